@@ -18,7 +18,6 @@
 #include "lib/log.h"
 #include "lib/util.h"
 #include "api/pins/view_pins.h"
-#include "api/ops/followers.h"
 #include "api/ops/problems.h"
 #include "api/ops/vport_view.h"
 
@@ -199,19 +198,17 @@ static void print_guard_drops(FILE *out, const char *instance)
 static void print_flow_log_losses(FILE *out, const char *instance)
 {
 	_cleanup_json_ json_t *reply = NULL;
-	const char *reason;
-	json_t *count;
+	_cleanup_arena_ struct arena arena = {};
+	struct dfwd_status status;
 
 	operation_call(&(struct dfw_context){.instance = instance}, OPERATION(status), NULL,
 		       &reply);
 	print_head(out, "dfw_flow_log_losses_total", "counter",
 		   "Flows, events, seconds or files that the flow log lacks, by reason.");
-	json_object_foreach (
-		json_object_get(json_object_get(json_object_get(reply, "result"), "flow_log"),
-				"losses"),
-		reason, count)
-		fprintf(out, "dfw_flow_log_losses_total{reason=\"%s\"} %lld\n", reason,
-			(long long)json_integer_value(count));
+	record_decode(dfwd_status, json_object_get(reply, "result"), &arena, &status);
+	list_for_each (loss, &status.flow_log.losses)
+		fprintf(out, "dfw_flow_log_losses_total{reason=\"%s\"} %" PRIu64 "\n", loss->key,
+			loss->value);
 }
 
 /* Counts the problems by kind. Only dfwd knows which devices are trusted or guarded, so that metric
@@ -219,16 +216,17 @@ static void print_flow_log_losses(FILE *out, const char *instance)
 static void print_problem_counts(FILE *out, const char *instance)
 {
 	_cleanup_json_ json_t *reply = NULL;
-	size_t i, counts[NR_PROBLEMS] = {};
-	const json_t *problem;
+	size_t counts[NR_PROBLEMS] = {};
+	_cleanup_arena_ struct arena arena = {};
+	struct found_problem_list problems;
 
 	daemon_hurry_ms = DFWD_PATIENCE_MS;
 	operation_call(&(struct dfw_context){.instance = instance}, OPERATION(doctor),
 		       json_pack("{s:b}", "quick", true), &reply);
 	counts[PROBLEM_DFWD_DOWN] = !json_object_get(reply, "result");
-	json_array_foreach (json_object_get(reply, "result"), i, problem)
-		for (size_t k = 0; k < NR_PROBLEMS; k++)
-			counts[k] += strcmp(json_text(problem, "name"), problem_kinds[k].name) == 0;
+	record_decode(found_problem_list, json_object_get(reply, "result"), &arena, &problems);
+	list_for_each (problem, &problems)
+		counts[problem->name]++;
 	print_head(out, "dfw_problems", "gauge",
 		   "Problems of this host and its cluster, as `dfwctl status` lists them.");
 	for (size_t k = 0; k < NR_PROBLEMS; k++)
@@ -251,21 +249,21 @@ static void print_followers(FILE *out, const char *instance)
 		 "Time since dfw was last known to equal the platform."},
 		{"dfw_follower_warnings", "Warnings about objects of the platform."},
 	};
-	_cleanup_json_ json_t *followers = followers_read(instance);
-	const json_t *one;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	const struct followed_platform_list platforms = followers_read(instance, &arena);
 
-	for (size_t k = 0; k < ARRAY_SIZE(metrics); k++)
-		json_array_foreach (followers, i, one) {
-			const json_int_t values[] = {json_is_true(json_object_get(one, "running")),
-						     json_number(one, "lag_ms") / 1000,
-						     json_number(one, "nr_warnings")};
+	if (!platforms.nr)
+		return;
+	for (size_t k = 0; k < ARRAY_SIZE(metrics); k++) {
+		print_head(out, metrics[k][0], "gauge", metrics[k][1]);
+		list_for_each (platform, &platforms) {
+			const uint64_t values[] = {platform->running, platform->lag_ms / 1000,
+						   platform->report.nr_warnings};
 
-			if (i == 0)
-				print_head(out, metrics[k][0], "gauge", metrics[k][1]);
-			fprintf(out, "%s{platform=\"%s\"} %lld\n", metrics[k][0],
-				json_text(one, "name"), values[k]);
+			fprintf(out, "%s{platform=\"%s\"} %" PRIu64 "\n", metrics[k][0],
+				platform->name, values[k]);
 		}
+	}
 }
 
 static void print_instance(FILE *out, const char *instance, const struct dfw_revision *revision)

@@ -3,74 +3,78 @@
 #include "instance.h"
 #include "problems.h"
 
-/* Runs an operation of all hosts, and judges each element of its result. */
-static void judge_answers(const struct dfw_context *context, const struct operation *operation,
-			  json_t *list, void (*judge)(struct findings at, const json_t *answer))
+/* Marks the result as incomplete after a failure, unless the problems name the cause already. */
+static void note_failure(const struct dfw_context *context, int r)
 {
-	_cleanup_json_ json_t *result = NULL;
-	const json_t *element;
-	size_t i;
-	int r = dfw_run(context, operation, NULL, &result);
-
 	if (r < 0 && r != -ECONNREFUSED && r != -EHOSTUNREACH)
 		reply_lacks(context, NULL, failure_text(r));
-	json_array_foreach (result, i, element)
-		judge((struct findings){list, json_text(element, "host"), NULL},
-		      json_object_get(element, "answer") ?: element);
+}
+
+static void check_drift(const struct dfw_context *context, struct findings at)
+{
+	struct host_drift_list hosts;
+
+	note_failure(context, operation_invoke(drift, context, at.arena, NULL, &hosts));
+	list_for_each (host, &hosts) {
+		at.host = host->host;
+		judge_drift(at, &host->drifted);
+	}
+}
+
+static void check_uplinks(const struct dfw_context *context, struct findings at)
+{
+	struct uplink_status_list uplinks;
+
+	note_failure(context, operation_invoke(uplink_list, context, at.arena, NULL, &uplinks));
+	list_for_each (uplink, &uplinks) {
+		at.host = uplink->host;
+		judge_uplink(at, uplink);
+	}
 }
 
 /* Lists the problems of `status`, also without dfwd, and those that take longer to find. */
-static int run_checks(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int run_checks(const struct dfw_context *context, struct arena *arena,
+		      const struct doctor_arguments *arguments, struct found_problem_list *result)
 {
 	_cleanup_free_ char *name = own_host_name(context->instance);
-	_cleanup_json_ json_t *status = NULL, *list = json_array();
-	const bool quick = json_is_true(json_object_get(arguments, "quick"));
-	_cleanup_json_ json_t *asked = json_pack("{s:b}", "warnings", !quick);
+	const struct host_status_arguments asked = {.warnings = !arguments->quick};
+	const struct findings here = {arena, result, name, NULL};
 	struct dfw_context answering = *context;
-	int r = dfw_run(context, OPERATION(host_status), json_incref(asked), &status);
+	struct host_status status;
+	int r = operation_invoke(host_status, context, arena, &asked, &status);
 	const bool silent =
 		r == -ETIMEDOUT || (r == -ENOTCONN && json_text(context->reply, "daemon"));
 
 	if (r < 0 && (status_of(r) != DFW_UNREACHABLE || !instance_exists(context->instance)))
 		return r;
 	if (r < 0) {
-		add_problem((struct findings){list, name, NULL},
-			    silent ? PROBLEM_DFWD_SILENT : PROBLEM_DFWD_DOWN, "%s",
+		const struct vport_drift_list no_drift = {};
+
+		add_problem(here, silent ? PROBLEM_DFWD_SILENT : PROBLEM_DFWD_DOWN, "%s",
 			    failure_text(r));
-		json_decref(status);
-		status = json_object();
-		status_read_back(context->instance, status);
-		json_object_set_new(
-			status, "problems",
-			problems_find(context->instance, status, status_scope(context, asked)));
+		status_read_back(context->instance, arena, &status);
+		status.problems = problems_find(context->instance, arena, &status, &no_drift,
+						status_scope(context, &asked));
 	}
-	json_array_extend(list, json_object_get(status, "problems"));
+	list_for_each (problem, &status.problems)
+		*list_push(arena, result) = *problem;
 	/* A daemon that hangs is not asked again. */
-	if (problems_have(list, PROBLEM_DFWSYNCD_SILENT, name))
+	if (problems_have(result, PROBLEM_DFWSYNCD_SILENT, name))
 		answering.local = true;
-	if (!quick && !silent) {
-		if (!json_is_true(json_object_get(arguments, "no_drift")))
-			judge_answers(&answering, OPERATION(drift), list, judge_drift);
-		judge_answers(&answering, OPERATION(uplink_list), list, judge_uplink);
+	if (!arguments->quick && !silent) {
+		if (!arguments->no_drift)
+			check_drift(&answering, here);
+		check_uplinks(&answering, here);
 	}
-	*result = TAKE_PTR(list);
-	return json_sort_by(*result, "name") ?: json_sort_by(*result, "severity");
+	problems_sort(result);
+	return 0;
 }
-
-static const struct field doctor_arguments[] = {
-	{"quick", IS_BOOLEAN, "only the problems that status lists"},
-	{"no_drift", IS_BOOLEAN,
-	 "take the drift that status finds, and do not wait for a complete comparison"},
-};
-
-static const struct field doctor_fields[] = {PROBLEM_FIELDS("")};
+OPERATION_RUNS(doctor, run_checks);
 
 const struct operation operation_doctor = {
 	.name = "doctor",
 	.help = "check this host and the cluster, and give advice",
-	ARGUMENTS(doctor_arguments),
+	.signature = signature_of_doctor,
 	.returns = "An array of problems, errors first:",
-	.returns_array = true,
-	RESULT(doctor_fields),
-	.run = run_checks,
+	.run = stub_doctor,
 };

@@ -9,6 +9,7 @@
 #include "api/control/request.h"
 #include "followers.h"
 #include "instance.h"
+#include "status_records.h"
 
 #define HANGS_AFTER_S 60
 
@@ -27,39 +28,38 @@ static bool follower_runs(const char *instance, const char *name, time_t *beat)
 	return flock(fd, LOCK_SH | LOCK_NB) < 0 && time(NULL) - *beat < HANGS_AFTER_S;
 }
 
-/* Returns an element of "followers" for a follower's file. */
-static json_t *follower_json(const char *instance, const char *path)
+/* Describes a platform by its follower's file. A damaged file gives an empty report. */
+static struct followed_platform read_platform(const char *instance, struct arena *arena,
+					      const char *path)
 {
 	_cleanup_json_ json_t *saved = json_load_file(path, 0, NULL);
-	json_t *warnings = json_object_get(saved, "warnings");
 	time_t since = json_number(saved, "behind_since"), beat;
+	const time_t now = time(NULL);
+	struct followed_platform platform = {};
 	char name[NAME_MAX + 1];
 	struct stat file;
-	bool runs;
 
 	snprintf(name, sizeof(name), "%.*s", (int)strcspn(basename(path), "."), basename(path));
 	beat = stat(path, &file) == 0 ? file.st_mtime : 0;
-	runs = follower_runs(instance, name, &beat);
-	since = since ?: runs ? 0 : beat;
-	return json_pack("{s:s, s:b, s:I, s:s?, s:b, s:I, s:I, s:I, s:o}", "name", name, "running",
-			 runs, "lag_ms",
-			 (json_int_t)(since && time(NULL) > since ? time(NULL) - since : 0) * 1000,
-			 "why", json_text(saved, "why"), "away",
-			 json_is_true(json_object_get(saved, "away")), "objects",
-			 json_number(saved, "objects"), "vports", json_number(saved, "vports"),
-			 "nr_warnings", json_number(saved, "nr_warnings"), "warnings",
-			 json_is_array(warnings) ? json_incref(warnings) : json_array());
+	platform.name = arena_strdup(arena, name);
+	platform.running = follower_runs(instance, name, &beat);
+	if (!since && !platform.running)
+		since = beat;
+	if (since && now > since)
+		platform.lag_ms = (now - since) * 1000;
+	record_decode(platform_report, saved, arena, &platform.report);
+	return platform;
 }
 
-json_t *followers_read(const char *instance)
+struct followed_platform_list followers_read(const char *instance, struct arena *arena)
 {
-	json_t *list = json_array();
+	struct followed_platform_list list = {};
 	char pattern[PATH_MAX];
 	glob_t found = {};
 
 	glob(state_path(instance, FOLLOWERS_FOLDER "/*.json", pattern), 0, NULL, &found);
 	for (size_t i = 0; i < found.gl_pathc; i++)
-		json_array_append_new(list, follower_json(instance, found.gl_pathv[i]));
+		*list_push(arena, &list) = read_platform(instance, arena, found.gl_pathv[i]);
 	globfree(&found);
 	return list;
 }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Judges the facts that the daemons tell. */
+/* Turns the facts about this host and the cluster into the problems of status and doctor. */
+#include <inttypes.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <sys/stat.h>
 
+#include "hash_table.h"
 #include "api/control/request.h"
 #include "api/model/bundle.h"
 #include "api/pins/view.h"
@@ -23,6 +25,13 @@ const struct problem_kind problem_kinds[NR_PROBLEMS] = {PROBLEMS(PROBLEM_KIND)};
 void add_problem(struct findings at, enum problem problem, const char *format, ...)
 {
 	const struct problem_kind *kind = &problem_kinds[problem];
+	struct found_problem found = {
+		.name = problem,
+		.severity = kind->is_error ? PROBLEM_IS_ERROR : PROBLEM_IS_WARNING,
+		.host = at.host,
+		.subject = at.subject,
+		.advice = kind->advice,
+	};
 	va_list arguments;
 	char text[1024];
 
@@ -31,94 +40,88 @@ void add_problem(struct findings at, enum problem problem, const char *format, .
 	va_end(arguments);
 	for (char *end = text; (end = strchr(end, '\n'));)
 		*end = ' ';
-	json_array_append_new(at.list,
-			      json_pack("{s:s, s:s, s:s?, s:s?, s:o, s:s}", "name", kind->name,
-					"severity", kind->is_error ? "error" : "warning", "host",
-					at.host, "subject", at.subject, "text",
-					json_string(text) ?: json_string(kind->name), "advice",
-					kind->advice));
+	found.text = text;
+	record_copy(found_problem, at.arena, list_push(at.arena, at.list), &found);
 }
 
-/* Returns NR_PROBLEMS for an unknown name. */
-static enum problem kind_of(const json_t *problem)
+bool problems_have(const struct found_problem_list *list, enum problem kind, const char *host)
 {
-	const char *name = json_text_or(problem, "name", "");
-	enum problem kind = 0;
-
-	while (kind < NR_PROBLEMS && strcmp(problem_kinds[kind].name, name) != 0)
-		kind++;
-	return kind;
-}
-
-static bool is_on_host(const json_t *problem, const char *host)
-{
-	return strcmp(json_text_or(problem, "host", ""), host ? host : "") == 0;
-}
-
-bool problems_have(const json_t *list, enum problem kind, const char *host)
-{
-	const json_t *problem;
-	size_t i;
-
-	json_array_foreach (list, i, problem)
-		if (is_on_host(problem, host) && kind_of(problem) == kind)
+	list_for_each (problem, list)
+		if (problem->name == kind && streq(problem->host, host))
 			return true;
 	return false;
 }
 
-/* Returns the place of the vport or device that the member `key` names. */
-static struct findings about(struct findings at, const json_t *object, const char *key)
+static int compare_kinds(const void *a, const void *b)
 {
-	at.subject = json_text_or(object, key, "?");
+	const struct found_problem *left = a, *right = b;
+
+	if (left->severity != right->severity)
+		return COMPARE(left->severity, right->severity);
+	return strcmp(problem_kinds[left->name].name, problem_kinds[right->name].name);
+}
+
+static int compare_hosts(const void *a, const void *b)
+{
+	const struct found_problem *left = a, *right = b;
+
+	return strcmp(string_or(left->host, ""), string_or(right->host, ""));
+}
+
+void problems_sort(struct found_problem_list *problems)
+{
+	list_sort(problems, compare_kinds);
+}
+
+/* Directs the next problems to a vport, device or guard of the same host. */
+static struct findings about(struct findings at, const char *subject)
+{
+	at.subject = subject;
 	return at;
+}
+
+/* Directs the next problems to a host, or with NULL to the whole cluster. */
+static struct findings on_host(struct findings at, const char *host)
+{
+	return (struct findings){at.arena, at.list, host, NULL};
 }
 
 /* ---- A host ---------------------------------------------------------------------------------- */
 
-json_t *secrets_readable(const char *instance)
+struct string_list secrets_readable(const char *instance, struct arena *arena)
 {
 	static const char *const secrets[] = {"cluster/host.key", "ca/ca.key"};
-	json_t *list = json_array();
+	struct string_list list = {};
 	char path[PATH_MAX];
 	struct stat file;
 
 	for (size_t i = 0; i < ARRAY_SIZE(secrets); i++)
 		if (stat(state_path(instance, secrets[i], path), &file) == 0 &&
 		    file.st_mode & (S_IRGRP | S_IROTH))
-			json_array_append_new(
-				list,
-				json_sprintf("the mode of %s lets other users read it", path));
+			*list_push(arena, &list) = arena_printf(
+				arena, "the mode of %s lets other users read it", path);
 	return list;
 }
 
-/* `followers` is that member of a status, or NULL. */
-static void judge_followers(struct findings at, const json_t *followers)
+/* Judges the process that keeps dfw equal to a platform such as Kubernetes. */
+static void judge_follower(struct findings at, const struct followed_platform *platform)
 {
-	const json_t *follower, *warning;
-	size_t i, k;
+	const long long lag_s = platform->lag_ms / 1000;
 
-	json_array_foreach (followers, i, follower) {
-		const json_int_t lag_ms = json_number(follower, "lag_ms");
-
-		at.subject = json_text_or(follower, "name", "?");
-		if (!json_is_true(json_object_get(follower, "running")))
-			add_problem(at, PROBLEM_FOLLOWER_DOWN,
-				    "its follower has not run for %lld s, so changes do not arrive",
-				    lag_ms / 1000);
-		else if (lag_ms >= LAGS_AFTER_MS || json_is_true(json_object_get(follower, "away")))
-			add_problem(at, PROBLEM_FOLLOWER_LAG, "its follower is %lld s behind: %s",
-				    lag_ms / 1000, json_text_or(follower, "why", "?"));
-		json_array_foreach (json_object_get(follower, "warnings"), k, warning)
-			add_problem(at, PROBLEM_FOLLOWER_WARNING, "%s: %s",
-				    json_text_or(warning, "object", "?"),
-				    json_text_or(warning, "text", "?"));
-	}
+	if (!platform->running)
+		add_problem(at, PROBLEM_FOLLOWER_DOWN,
+			    "its follower has not run for %lld s, so changes do not arrive", lag_s);
+	else if (platform->lag_ms >= LAGS_AFTER_MS || platform->report.away)
+		add_problem(at, PROBLEM_FOLLOWER_LAG, "its follower is %lld s behind: %s", lag_s,
+			    string_or(platform->report.why, "?"));
+	list_for_each (warning, &platform->report.warnings)
+		add_problem(at, PROBLEM_FOLLOWER_WARNING, "%s: %s", warning->object, warning->text);
 }
 
 /* `expires` is in seconds since 1970, or 0 if dfw-api does not run. */
-static void judge_api_certificate(struct findings at, json_int_t expires)
+static void judge_api_certificate(struct findings at, int64_t expires)
 {
-	const json_int_t now = time(NULL);
+	const int64_t now = time(NULL);
 	char text[32];
 
 	if (expires && expires <= now)
@@ -128,86 +131,82 @@ static void judge_api_certificate(struct findings at, json_int_t expires)
 			    time_text(expires, text));
 }
 
-void judge_devices(struct findings at, const json_t *status)
+void judge_devices(struct findings at, const struct host_status *status)
 {
-	const json_t *one, *history = json_object_get(status, "flow_log");
-	size_t i;
+	const struct dfwd_status *dfwd = &status->dfwd;
+	const struct flow_log_status *flow_log = &dfwd->flow_log;
 
-	if (json_text(status, "not_realised"))
+	if (dfwd->not_realised)
 		add_problem(at, PROBLEM_NOT_REALISED, "its kernel lacks the wanted state: %s",
-			    json_text(status, "not_realised"));
-	if (json_is_true(json_object_get(status, "offload_unchecked")))
+			    dfwd->not_realised);
+	if (dfwd->offload_unchecked)
 		add_problem(at, PROBLEM_OFFLOAD_UNCHECKED,
 			    "its kernel hides offload metadata, so a guest can evade some rules");
-	if (json_text(history, "error"))
+	if (flow_log->error)
 		add_problem(at, PROBLEM_FLOW_LOG,
-			    "its flow log is not kept, and has lost %lld flows: %s",
-			    json_number(json_object_get(history, "losses"), "unwritten"),
-			    json_text(history, "error"));
-	else if (json_text(history, "damaged"))
+			    "its flow log is not kept, and has lost %" PRIu64 " flows: %s",
+			    counter_by_name(&flow_log->losses, "unwritten"), flow_log->error);
+	else if (flow_log->damaged)
 		add_problem(at, PROBLEM_FLOW_LOG,
 			    "its flow log was damaged, and has begun anew; the old one is %s",
-			    json_text(history, "damaged"));
-	json_array_foreach (json_object_get(status, "open"), i, one)
-		add_problem(about(at, one, "vport"), PROBLEM_VPORT_OPEN, "%s",
-			    json_text_or(one, "why", "?"));
-	json_array_foreach (json_object_get(status, "blocked_vports"), i, one)
-		add_problem(about(at, one, "vport"), PROBLEM_VPORT_BLOCKED,
+			    flow_log->damaged);
+	list_for_each (one, &status->open)
+		add_problem(about(at, one->vport), PROBLEM_VPORT_OPEN, "%s", one->why);
+	list_for_each (one, &status->blocked_vports)
+		add_problem(about(at, one->vport), PROBLEM_VPORT_BLOCKED,
 			    "it drops everything: dfwd is not attached to %s",
-			    json_text_or(one, "dev", "?"));
-	json_array_foreach (json_object_get(status, "held"), i, one)
-		add_problem(about(at, one, "vport"), PROBLEM_VPORT_BLOCKED,
-			    "it denies everything: %s", json_text_or(one, "why", "?"));
-	json_array_foreach (json_object_get(status, "monitoring"), i, one)
-		add_problem((struct findings){at.list, at.host, json_string_value(one) ?: "?"},
-			    PROBLEM_VPORT_MONITORING, "it is in monitor mode, and drops nothing");
-	json_array_foreach (json_object_get(status, "blocked_hosts"), i, one)
+			    string_or(one->dev, "?"));
+	list_for_each (one, &dfwd->held)
+		add_problem(about(at, one->vport), PROBLEM_VPORT_BLOCKED,
+			    "it denies everything: %s", one->why);
+	list_for_each (one, &status->monitoring)
+		add_problem(about(at, *one), PROBLEM_VPORT_MONITORING,
+			    "it is in monitor mode, and drops nothing");
+	list_for_each (one, &dfwd->blocked_hosts)
 		add_problem(at, PROBLEM_HOST_BLOCKED, "host %s at %s is blocked by `block %s`",
-			    json_text_or(one, "name", "?"), json_text_or(one, "address", "?"),
-			    json_text_or(one, "block", "?"));
-	json_array_foreach (json_object_get(status, "rule_gaps"), i, one)
-		add_problem(about(at, one, "vport"), PROBLEM_RULE_GAP, "%s",
-			    json_text_or(one, "text", "?"));
-	json_array_foreach (json_object_get(status, "unguarded"), i, one)
-		if (!json_is_true(json_object_get(one, "blocked")))
-			add_problem(about(at, one, "device"), PROBLEM_UNGUARDED,
+			    one->name, one->address, one->block);
+	list_for_each (one, &status->rule_gaps)
+		add_problem(about(at, one->vport), PROBLEM_RULE_GAP, "%s", one->text);
+	list_for_each (one, &dfwd->unguarded)
+		if (!one->blocked)
+			add_problem(about(at, one->device), PROBLEM_UNGUARDED,
 				    "it has no vport: nothing is enforced there");
-	json_array_foreach (json_object_get(status, "guards"), i, one)
-		if (json_text(one, "fault"))
-			add_problem(about(at, one, "name"), PROBLEM_GUARD, "%s",
-				    json_text(one, "fault"));
-	judge_followers(at, json_object_get(status, "followers"));
-	judge_drift(at, status);
-	judge_api_certificate(at, json_number(status, "api_certificate_expires"));
+	list_for_each (one, &dfwd->guards)
+		if (one->fault)
+			add_problem(about(at, one->name), PROBLEM_GUARD, "%s", one->fault);
+	list_for_each (platform, &status->followers)
+		judge_follower(about(at, platform->name), platform);
+	judge_api_certificate(at, status->api_certificate_expires);
 }
 
-/* `host` may have "free_bytes" and "secrets". */
-static void judge_disk(struct findings at, const json_t *host)
+/* `secrets` is a result of secrets_readable(). */
+static void judge_disk(struct findings at, struct optional_i64 free_bytes,
+		       const struct string_list *secrets)
 {
-	const json_t *secret;
-	size_t i;
-
-	if (json_object_get(host, "free_bytes") &&
-	    json_number(host, "free_bytes") < DISK_FULL_BYTES)
+	if (free_bytes.set && free_bytes.value < DISK_FULL_BYTES)
 		add_problem(at, PROBLEM_DISK_FULL,
 			    "its disk is full or read-only, so it can save no policy and no vport");
-	json_array_foreach (json_object_get(host, "secrets"), i, secret)
-		add_problem(at, PROBLEM_SECRET, "%s", json_string_value(secret) ?: "?");
+	list_for_each (secret, secrets)
+		add_problem(at, PROBLEM_SECRET, "%s", *secret);
 }
 
 /* ---- The cluster ----------------------------------------------------------------------------- */
 
 /* Judges a host's certificate, and whether it has a clone. */
-static void judge_identity(struct findings at, const json_t *host)
+static void judge_identity(struct findings at, const struct member_status *host)
 {
-	const json_t *certificate = json_object_get(host, "certificate");
-	const json_int_t expires = json_number(certificate, "expires"), now = time(NULL);
+	const struct member_certificate *certificate = host->certificate;
+	const int64_t now = time(NULL);
+	int64_t expires;
 	char text[32];
 
-	if (json_text(host, "clone"))
+	if (host->clone)
 		add_problem(at, PROBLEM_CLONE, "a second machine, at %s, has its identity",
-			    json_text(host, "clone"));
-	if (json_is_true(json_object_get(certificate, "expired")) || (expires && expires <= now))
+			    host->clone);
+	if (!certificate)
+		return;
+	expires = certificate->expires.value;
+	if (certificate->expired || (expires && expires <= now))
 		add_problem(at, PROBLEM_CERTIFICATE_EXPIRED,
 			    "its certificate has expired, and needs `dfwctl cluster renew %s`",
 			    at.host);
@@ -217,83 +216,83 @@ static void judge_identity(struct findings at, const json_t *host)
 }
 
 /* Judges a host that is not known to be down. */
-static void judge_living_host(struct findings at, const json_t *host)
+static void judge_living_host(struct findings at, const struct member_status *host)
 {
-	const json_int_t offset_ms = json_number(host, "clock_offset_ms");
-	const json_int_t behind = json_number(host, "behind");
-	const bool self = json_is_true(json_object_get(host, "self"));
-	const char *error = json_text(host, "error");
+	const long long offset_ms = host->clock_offset_ms.value;
+	const bool answered = member_has_answered(host);
+	/* The daemon and the disk of this host are judged by its own status. */
+	const bool reports_health = answered && !host->self;
+	const char *error = host->error;
 
-	if (json_is_false(json_object_get(host, "dfwd")) && !self)
+	if (reports_health && !host->health.dfwd)
 		add_problem(at, PROBLEM_DFWD_DOWN,
 			    "its dfwd does not run, so it follows no change");
-	if (json_is_true(json_object_get(host, "dfwd_silent")) && !self)
+	if (reports_health && host->health.dfwd_silent)
 		add_problem(at, PROBLEM_DFWD_SILENT,
 			    "its dfwd does not answer, so it follows no change");
-	if (behind)
+	if (host->behind)
 		add_problem(at, PROBLEM_LAG, "it enforces another policy than the cluster's%s%s",
-			    error ? ": " : "", error ?: "");
-	else if (json_is_true(json_object_get(host, "history_lags")))
+			    error ? ": " : "", string_or(error, ""));
+	else if (host->history_lags)
 		add_problem(at, PROBLEM_LAG, "it lacks decisions of the cluster, such as blocks");
-	else if (error && json_object_get(host, "version"))
+	else if (error && answered)
 		add_problem(at, PROBLEM_LAG, "it cannot follow the cluster: %s", error);
-	if (!json_object_get(host, "version"))
+	if (!answered)
 		add_problem(at, PROBLEM_HOST_SILENT,
 			    "its dfwsyncd does not answer, so its state is unknown");
 	if (llabs(offset_ms) > CLOCK_DIFFERS_MS)
 		add_problem(at, PROBLEM_CLOCK, "its clock is %lld s %s the other hosts'",
 			    (llabs(offset_ms) + 500) / 1000, offset_ms > 0 ? "ahead of" : "behind");
-	if (!self)
-		judge_disk(at, host);
+	if (reports_health)
+		judge_disk(at, SOME_I64(host->health.free_bytes), &host->health.secrets);
 }
 
-/* Judges the "hosts" of cluster-status. */
-static void judge_hosts(json_t *list, const json_t *hosts)
+/* Whether the host still belongs to the cluster, even if it is down. */
+static bool is_member(const struct member_status *host)
 {
-	size_t i, members = 0, operators = 0;
-	const json_t *host;
-	bool known = true;
+	return host->state != MEMBER_IS_LEFT && !host->revoked;
+}
 
-	json_array_foreach (hosts, i, host) {
-		const struct findings at = {list, json_text_or(host, "host", "?"), NULL};
-		const json_t *certificate = json_object_get(host, "certificate");
-		const char *state = json_text_or(host, "state", "");
+static void judge_host(struct findings at, const struct member_status *host)
+{
+	judge_identity(at, host);
+	if (host->state != MEMBER_IS_DEAD)
+		judge_living_host(at, host);
+	else
+		add_problem(at, PROBLEM_HOST_DOWN, "it is down or cut off, and follows no change%s",
+			    host->writer ? "; it writes the policy, see `dfwctl cluster takeover`"
+					 : "");
+}
 
-		if (strcmp(state, "left") == 0 || json_is_true(json_object_get(host, "revoked")))
+/* Warns of a single operator, once the certificates of all members are known. */
+static void judge_operators(struct findings at, const struct member_status_list *hosts)
+{
+	size_t members = 0, operators = 0;
+
+	list_for_each (host, hosts) {
+		if (!is_member(host))
 			continue;
+		if (!host->certificate)
+			return;
 		members++;
-		operators += json_is_true(json_object_get(certificate, "operator"));
-		known &= json_is_object(certificate);
-		judge_identity(at, host);
-		if (strcmp(state, "dead") == 0)
-			add_problem(
-				at, PROBLEM_HOST_DOWN,
-				"it is down or cut off, and follows no change%s",
-				json_is_true(json_object_get(host, "writer"))
-					? "; it writes the policy, see `dfwctl cluster takeover`"
-					: "");
-		else
-			judge_living_host(at, host);
+		if (host->certificate->is_operator)
+			operators++;
 	}
-	if (known && members > 1 && operators < 2)
+	if (members > 1 && operators < 2)
 		add_problem(
-			(struct findings){.list = list}, PROBLEM_ONE_OPERATOR,
+			at, PROBLEM_ONE_OPERATOR,
 			"only one host is an operator: without it nobody can change the policy");
 }
 
 /* A host is not told why others refuse it, and the CA may have declared its certificate expired. */
-static void judge_isolation(struct findings here, const json_t *hosts)
+static void judge_isolation(struct findings here, const struct member_status_list *hosts)
 {
-	const json_t *host;
-	size_t i, down = 0;
+	size_t down = 0;
 
-	json_array_foreach (hosts, i, host) {
-		const char *state = json_text_or(host, "state", "");
-
-		if (json_is_true(json_object_get(host, "self")) ||
-		    json_is_true(json_object_get(host, "revoked")) || strcmp(state, "left") == 0)
+	list_for_each (host, hosts) {
+		if (host->self || !is_member(host))
 			continue;
-		if (strcmp(state, "dead") != 0)
+		if (host->state != MEMBER_IS_DEAD)
 			return;
 		down++;
 	}
@@ -305,108 +304,104 @@ static void judge_isolation(struct findings here, const json_t *hosts)
 			    here.host);
 }
 
-/* Judges the result of cluster-status, which may be NULL. */
-static void judge_cluster(struct findings here, const json_t *cluster)
+/* Judges the result of cluster-status. */
+static void judge_cluster(struct findings here, const struct cluster_status *cluster)
 {
-	const struct findings at = {.list = here.list};
-	const json_t *etcd = json_object_get(cluster, "etcd"), *one;
-	size_t i;
+	const struct findings at = on_host(here, NULL);
+	const struct etcd_connection *etcd = cluster->etcd;
 
-	judge_hosts(at.list, json_object_get(cluster, "hosts"));
-	judge_isolation(here, json_object_get(cluster, "hosts"));
-	if (json_number(cluster, "void_tokens"))
+	list_for_each (host, &cluster->hosts)
+		if (is_member(host))
+			judge_host(on_host(here, host->host), host);
+	judge_operators(at, &cluster->hosts);
+	judge_isolation(here, &cluster->hosts);
+	if (cluster->void_tokens)
 		add_problem(at, PROBLEM_VOID_TOKENS,
 			    "tokens are void, since the host that added them was revoked or "
-			    "forgotten: %lld",
-			    json_number(cluster, "void_tokens"));
-	if (json_text(cluster, "clone_of"))
+			    "forgotten: %" PRIu64,
+			    cluster->void_tokens);
+	if (cluster->clone_of)
 		add_problem(here, PROBLEM_CLONE, "it is a clone of the machine at %s",
-			    json_text(cluster, "clone_of"));
-	if (json_is_false(json_object_get(etcd, "reachable")))
+			    cluster->clone_of);
+	if (etcd && !etcd->reachable)
 		add_problem(here, PROBLEM_ETCD,
-			    "etcd does not answer, so the policy cannot change: %s",
-			    json_text_or(etcd, "error", "?"));
-	json_array_foreach (json_object_get(cluster, "forks"), i, one)
+			    "etcd does not answer, so the policy cannot change: %s", etcd->error);
+	list_for_each (one, &cluster->forks)
 		add_problem(
 			at, PROBLEM_FORK,
 			"two hosts have written a policy at once; that of %s on host %s has lost",
-			json_text_or(one, "who", "somebody"), json_text_or(one, "host", "?"));
-	json_array_foreach (json_object_get(cluster, "duplicates"), i, one)
-		add_problem(
-			at, PROBLEM_DUPLICATE, "the VM of vport %s runs on the hosts %s and %s",
-			json_text_or(one, "vport", "?"),
-			json_string_value(json_array_get(json_object_get(one, "hosts"), 0)) ?: "?",
-			json_string_value(json_array_get(json_object_get(one, "hosts"), 1)) ?: "?");
-	if (json_number(cluster, "conflicts"))
+			string_or(one->who, "somebody"), one->host);
+	list_for_each (one, &cluster->duplicates)
+		if (one->hosts.nr == 2)
+			add_problem(at, PROBLEM_DUPLICATE,
+				    "the VM of vport %s runs on the hosts %s and %s", one->vport,
+				    one->hosts.items[0], one->hosts.items[1]);
+	if (cluster->conflicts)
 		add_problem(at, PROBLEM_CONFLICT,
-			    "vports claim the name or an address of another one: %lld",
-			    json_number(cluster, "conflicts"));
-	if (json_number(cluster, "oversized_vports"))
+			    "vports claim the name or an address of another one: %" PRIu64,
+			    cluster->conflicts);
+	if (cluster->oversized_vports)
 		add_problem(here, PROBLEM_OVERSIZED,
 			    "vports have more tags or addresses than other hosts can be told, so "
-			    "rules there may miss them: %lld",
-			    json_number(cluster, "oversized_vports"));
-	if (json_number(cluster, "lost_vports"))
+			    "rules there may miss them: %" PRIu64,
+			    cluster->oversized_vports);
+	if (cluster->lost_vports)
 		add_problem(at, PROBLEM_LOST_VPORTS,
-			    "vports of hosts that are down are still in their groups: %lld",
-			    json_number(cluster, "lost_vports"));
+			    "vports of hosts that are down are still in their groups: %" PRIu64,
+			    cluster->lost_vports);
 }
 
 /* ---- The reports of other hosts -------------------------------------------------------------- */
 
-static void add_reported(json_t *report, enum problem kind, const char *subject, const char *text)
+struct reported_problem_list problems_report(struct arena *arena,
+					     const struct found_problem_list *problems,
+					     bool warnings)
 {
-	json_array_append_new(report,
-			      json_pack("{s:s, s:s?, s:s}", "name", problem_kinds[kind].name,
-					"subject", subject, "text", text));
-}
+	struct reported_problem_list report = {};
+	size_t counts[NR_PROBLEMS] = {};
 
-json_t *problems_report(const json_t *problems, bool warnings)
-{
-	size_t i, counts[NR_PROBLEMS] = {};
-	json_t *report = json_array();
-	const json_t *problem;
-	char text[64];
+	list_for_each (problem, problems) {
+		const struct problem_kind *kind = &problem_kinds[problem->name];
 
-	json_array_foreach (problems, i, problem) {
-		const enum problem kind = kind_of(problem);
-
-		if (kind == NR_PROBLEMS || (!warnings && !problem_kinds[kind].is_error))
+		if (!warnings && !kind->is_error)
 			continue;
-		if (++counts[kind] <= REPORTED_MAX)
-			add_reported(report, kind, json_text(problem, "subject"),
-				     json_text(problem, "text"));
+		if (++counts[problem->name] <= REPORTED_MAX)
+			*list_push(arena, &report) = (struct reported_problem){
+				kind->name, problem->subject, problem->text};
 	}
 	for (enum problem kind = 0; kind < NR_PROBLEMS; kind++) {
 		if (counts[kind] <= REPORTED_MAX)
 			continue;
-		snprintf(text, sizeof(text), "`dfwctl doctor` there lists %zu more",
-			 counts[kind] - REPORTED_MAX);
-		add_reported(report, kind, NULL, text);
+		*list_push(arena, &report) = (struct reported_problem){
+			.name = problem_kinds[kind].name,
+			.text = arena_printf(arena, "`dfwctl doctor` there lists %zu more",
+					     counts[kind] - REPORTED_MAX),
+		};
 	}
-	return json_pack("{s:o}", "problems", report);
+	return report;
 }
 
 /* A host can report only about itself, and chooses neither severity nor advice. A kind that only a
  * newer release knows counts as an error. */
-static void take_report(struct findings at, const json_t *report)
+static void take_report(struct findings at, const json_t *answer)
 {
-	size_t i, counts[NR_PROBLEMS] = {};
-	const json_t *problem;
+	size_t counts[NR_PROBLEMS] = {};
+	struct problem_report report;
 
-	json_array_foreach (json_object_get(report, "problems"), i, problem) {
-		enum problem kind = kind_of(problem);
+	if (record_decode(problem_report, answer, at.arena, &report) < 0)
+		add_problem(at, PROBLEM_UNCHECKED, "its report is malformed");
+	list_for_each (problem, &report.problems) {
+		int kind = enum_parse(&type_problem, problem->name);
 
-		if (kind == NR_PROBLEMS)
+		if (kind < 0)
 			kind = PROBLEM_UNCHECKED;
-		at.subject = json_text(problem, "subject");
 		if (counts[kind]++ <= REPORTED_MAX)
-			add_problem(at, kind, "%s", json_text_or(problem, "text", "?"));
+			add_problem(about(at, problem->subject), kind, "%s", problem->text);
 	}
 }
 
-/* A host without a report is an error. `entry` has the reason, as "status" and "error". */
-static void judge_missing_report(struct findings at, const json_t *entry)
+/* A host without a report is an error. It is left out if the list has its cause already. */
+static void judge_missing_report(struct findings at, const struct query_outcome *entry)
 {
 	static const enum problem causes[] = {PROBLEM_HOST_DOWN, PROBLEM_HOST_SILENT,
 					      PROBLEM_DFWD_DOWN, PROBLEM_DFWD_SILENT};
@@ -414,36 +409,39 @@ static void judge_missing_report(struct findings at, const json_t *entry)
 	for (size_t i = 0; i < ARRAY_SIZE(causes); i++)
 		if (problems_have(at.list, causes[i], at.host))
 			return;
-	if (json_number(entry, "status") == -ETIMEDOUT)
+	if (entry->status == -ETIMEDOUT)
 		add_problem(at, PROBLEM_DFWD_SILENT,
 			    "its dfwd does not answer, so it follows no change");
 	else
 		add_problem(at, PROBLEM_UNCHECKED, "the state of its kernel is unknown: %s",
-			    json_text_or(entry, "error", "?"));
+			    string_or(entry->error, "?"));
 }
 
 /* Adds the problems of the cluster and of the other hosts. Returns as dfw_run(). */
 static int ask_cluster(const struct dfw_context *context, struct findings here, bool warnings)
 {
-	_cleanup_json_ json_t *cluster = NULL, *reports = NULL;
-	const json_t *entry;
-	size_t i;
-	int r = dfw_run(context, OPERATION(cluster_status), NULL, &cluster);
+	const struct host_problems_arguments arguments = {.warnings = warnings};
+	_cleanup_json_ json_t *reports = NULL;
+	struct query_outcome_list outcomes;
+	struct cluster_status cluster;
+	int r = operation_invoke(cluster_status, context, here.arena, NULL, &cluster);
 
 	if (r < 0)
 		return r;
-	judge_cluster(here, cluster);
+	judge_cluster(here, &cluster);
 	r = daemon_call(context, DFWSYNCD, "ask",
-			json_pack("{s:s, s:{s:b}}", "command", "host-problems", "arguments",
-				  "warnings", warnings),
+			json_pack("{s:s, s:o}", "command", "host-problems", "arguments",
+				  record_encode(host_problems_arguments, &arguments)),
 			&reports);
-	json_array_foreach (json_object_get(reports, "answers"), i, entry) {
-		const struct findings at = {here.list, json_text_or(entry, "host", "?"), NULL};
-
-		if (json_object_get(entry, "answer"))
-			take_report(at, json_object_get(entry, "answer"));
+	if (r < 0)
+		return r;
+	r = record_decode(query_outcome_list, json_object_get(reports, "answers"), here.arena,
+			  &outcomes);
+	list_for_each (outcome, &outcomes) {
+		if (outcome->answer)
+			take_report(on_host(here, outcome->host), outcome->answer);
 		else
-			judge_missing_report(at, entry);
+			judge_missing_report(on_host(here, outcome->host), outcome);
 	}
 	return r;
 }
@@ -466,20 +464,23 @@ static void judge_dfwsyncd(struct findings here, int error)
 		    "%s, so this host gets no policies, vports or flows from the cluster", why);
 }
 
-json_t *problems_find(const char *instance, const json_t *status, enum problem_scope scope)
+struct found_problem_list problems_find(const char *instance, struct arena *arena,
+					const struct host_status *status,
+					const struct vport_drift_list *drifted,
+					enum problem_scope scope)
 {
 	_cleanup_json_ json_t *reply = json_object();
-	_cleanup_json_ json_t *own =
-		json_pack("{s:O*, s:o*}", "free_bytes", json_object_get(status, "free_bytes"),
-			  "secrets", secrets_readable(instance));
+	const struct string_list secrets = secrets_readable(instance, arena);
+	struct found_problem_list problems = {};
 	const struct dfw_context context = {.instance = instance, .reply = reply};
 	_cleanup_free_ char *name = own_host_name(instance);
-	const struct findings here = {json_array(), name, NULL};
+	const struct findings here = {arena, &problems, name, NULL};
 	const long hurry_ms = daemon_hurry_ms;
 	int r = 0;
 
 	judge_devices(here, status);
-	judge_disk(here, own);
+	judge_drift(here, drifted);
+	judge_disk(here, status->dfwd.free_bytes, &secrets);
 	daemon_hurry_ms = STATUS_TIMEOUT_MS;
 	if (name && daemon_running(instance, DFWSYNCD) == 0)
 		r = daemon_fail(&context, DFWSYNCD, -ECONNREFUSED);
@@ -488,42 +489,37 @@ json_t *problems_find(const char *instance, const json_t *status, enum problem_s
 	daemon_hurry_ms = hurry_ms;
 	if (r < 0)
 		judge_dfwsyncd(here, r);
-	json_sort_by(here.list, "host");
-	json_sort_by(here.list, "name");
-	json_sort_by(here.list, "severity");
-	return here.list;
+	list_sort(&problems, compare_hosts);
+	problems_sort(&problems);
+	return problems;
 }
 
 /* ---- The slower checks ----------------------------------------------------------------------- */
 
-void judge_drift(struct findings at, const json_t *host)
+void judge_drift(struct findings at, const struct vport_drift_list *drifted)
 {
-	const json_t *one, *drifted = json_object_get(host, "drifted");
-	_cleanup_json_ json_t *listed = json_object();
-	size_t i;
+	struct hash_table listed = {};
 
-	if (!json_array_size(drifted))
+	if (!drifted->nr)
 		return;
-	json_array_foreach (at.list, i, one)
-		if (is_on_host(one, at.host) &&
-		    (kind_of(one) == PROBLEM_VPORT_OPEN || kind_of(one) == PROBLEM_DRIFT))
-			json_object_set_new(listed, json_text_or(one, "subject", ""), json_true());
-	json_array_foreach (drifted, i, one)
-		if (!json_object_get(listed, json_text_or(one, "vport", "?")))
-			add_problem(about(at, one, "vport"), PROBLEM_DRIFT, "%s",
-				    json_text_or(one, "what", "?"));
+	list_for_each (problem, at.list) {
+		const bool covers_drift =
+			problem->name == PROBLEM_VPORT_OPEN || problem->name == PROBLEM_DRIFT;
+
+		if (covers_drift && problem->subject && streq(problem->host, at.host))
+			table_add_name(at.arena, &listed, problem->subject, problem);
+	}
+	list_for_each (drift, drifted)
+		if (!table_find_name(&listed, drift->vport))
+			add_problem(about(at, drift->vport), PROBLEM_DRIFT, "%s", drift->what);
 }
 
-void judge_uplink(struct findings at, const json_t *uplink)
+void judge_uplink(struct findings at, const struct uplink_status *uplink)
 {
-	const json_t *one;
-	const char *vport;
-
-	if (json_text(uplink, "why") &&
-	    strcmp(json_text_or(uplink, "obstacle", ""), obstacle_name(DFW_OBSTACLE_OFF)) != 0)
-		add_problem(about(at, uplink, "name"), PROBLEM_FAST_PATH, "no fast path: %s",
-			    json_text(uplink, "why"));
-	json_object_foreach (json_object_get(uplink, "excluded"), vport, one)
-		add_problem((struct findings){at.list, at.host, vport}, PROBLEM_FAST_PATH,
-			    "no fast path: %s", json_text_or(one, "why", "?"));
+	if (uplink->refusal.why && uplink->refusal.obstacle != DFW_OBSTACLE_OFF)
+		add_problem(about(at, uplink->name), PROBLEM_FAST_PATH, "no fast path: %s",
+			    uplink->refusal.why);
+	list_for_each (vport, &uplink->excluded)
+		add_problem(about(at, vport->key), PROBLEM_FAST_PATH, "no fast path: %s",
+			    string_or(vport->value.why, "?"));
 }

@@ -2,133 +2,15 @@
 #ifndef DFW_PROBLEMS_H
 #define DFW_PROBLEMS_H
 
-/* The one list of problems, for `status`, `doctor`, the metrics and dfwctl(8). The daemons tell
- * facts, and problems.c judges them. */
+/* Finds the problems of problem_kinds.h in the facts that the daemons report. */
 
-#include "operation.h"
-
-/* X(enumerator, stable name, true: an error; false: a warning, advice) */
-/* clang-format off */
-#define PROBLEMS(X) \
-	X(DFWD_DOWN, "dfwd-down", true, \
-	  "start it: `systemctl start dfwd`; `journalctl -u dfwd` says why it has ended") \
-	X(DFWSYNCD_DOWN, "dfwsyncd-down", true, \
-	  "start it: `systemctl start dfwsyncd`; `journalctl -u dfwsyncd` says why it has ended") \
-	X(NOT_REALISED, "not-realised", true, \
-	  "remove the cause, or run `dfwctl policy rollback`; dfwd keeps trying, see dfwd(8)") \
-	X(OFFLOAD_UNCHECKED, "offload-unchecked", true, \
-	  "boot Linux 6.2 or later, or with lockdown=integrity; see SECURITY.md") \
-	X(DFWD_SILENT, "dfwd-silent", true, \
-	  "unless it is starting or compiling a large policy, check disk and load, and " \
-	  "run `systemctl restart dfwd`") \
-	X(DFWSYNCD_SILENT, "dfwsyncd-silent", true, \
-	  "check the host's disk and load, and run `systemctl restart dfwsyncd`") \
-	X(NOT_JOINED, "not-joined", true, \
-	  "remove the reason; after a change of address, run `dfwctl cluster address ADDRESS`") \
-	X(VPORT_OPEN, "vport-open", true, \
-	  "remove the cause: see OPEN VPORTS in dfwctl(8)") \
-	X(VPORT_BLOCKED, "vport-blocked", false, \
-	  "`dfwctl vport show VPORT` and dfwd's log say why; `dfwctl migrate status VPORT` " \
-	  "shows a migration") \
-	X(VPORT_MONITORING, "vport-monitoring", false, \
-	  "look at `dfwctl drops`, and end monitor mode with `dfwctl vport set VPORT --mode " \
-	  "enforce`") \
-	X(HOST_BLOCKED, "host-blocked", false, \
-	  "end the block with `dfwctl unblock ADDRESS`, and exempt the hosts in its source, such " \
-	  "as fail2ban's ignoreip") \
-	X(RULE_GAP, "rule-gap", false, \
-	  "name the addresses in the policy, and remove the prefix or the rules with host names " \
-	  "from the vport; see NETWORKS in dfwctl(8)") \
-	X(UNGUARDED, "unguarded", false, \
-	  "add a vport, or block such devices with `dfwctl bridge guard` or `routed guard`") \
-	X(GUARD, "guard", false, \
-	  "correct the guard or its --trust: see GUARDS in dfwctl(8)") \
-	X(DISK_FULL, "disk-full", true, \
-	  "make space in /var/lib/dfw, or mount it for writing; the host then catches up") \
-	X(FLOW_LOG, "flow-log", false, \
-	  "make space in /var/lib/dfw, or repair the disk; delete a damaged file that was put " \
-	  "aside. No packet is affected") \
-	X(SECRET, "secret-readable", true, \
-	  "give the file mode 0600; if somebody may have read it, replace the key with " \
-	  "`dfwctl cluster rotate`") \
-	X(HOST_DOWN, "host-down", true, \
-	  "start the host and its dfwsyncd, or repair the network; revoke a host that is lost " \
-	  "for good") \
-	X(HOST_SILENT, "host-silent", true, \
-	  "if it lasts, check the host's load, its daemons and the network") \
-	X(UNCHECKED, "host-unchecked", true, \
-	  "run `dfwctl doctor` on that host") \
-	X(LAG, "lag", true, \
-	  "if it lasts for more than seconds, remove the reason; the host then catches up") \
-	X(FORK, "fork", true, \
-	  "compare the two policies with `dfwctl policy history` and `policy diff`, and apply " \
-	  "the right one") \
-	X(CONFLICT, "conflict", true, \
-	  "`dfwctl vport list` names them; delete the wrong vport, or change its address") \
-	X(DUPLICATE, "duplicate", true, \
-	  "stop one of the two VMs") \
-	X(LOST_VPORTS, "lost-vports", false, \
-	  "start the VMs elsewhere with `dfwctl vport add --moved`, or delete their vports") \
-	X(OVERSIZED, "oversized-vports", true, \
-	  "give them fewer tags or addresses") \
-	X(CLONE, "clone", true, \
-	  "on the clone, run `dfwctl cluster leave`, and join with an invitation of its own") \
-	X(CLOCK, "clock", true, \
-	  "synchronise the clocks by NTP: rules by time and --confirm depend on them") \
-	X(CERTIFICATE_EXPIRED, "certificate-expired", true, \
-	  "run `dfwctl cluster renew HOST` on the host that has the CA") \
-	X(ISOLATED, "isolated", false, \
-	  "run `dfwctl doctor` on the host that has the CA; `dfwctl cluster renew HOST` there " \
-	  "admits a host whose certificate has expired") \
-	X(API_EXPIRED, "api-certificate-expired", true, \
-	  "run `dfwctl api start` again with its options, after renewing the file of --cert") \
-	X(API_EXPIRES, "api-certificate-expires", false, \
-	  "run `dfwctl api start` again with its options, after renewing the file of --cert") \
-	X(VOID_TOKENS, "void-tokens", false, \
-	  "`dfwctl token list` names them until the next `token add`; replace or revoke them") \
-	X(CERTIFICATE_EXPIRES, "certificate-expires", false, \
-	  "start the host that has the CA, or restore the CA elsewhere; run `dfwctl cluster " \
-	  "renew` there") \
-	X(ONE_OPERATOR, "single-operator", false, \
-	  "invite a second host with `dfwctl cluster invite NAME --operator`, and join it again") \
-	X(ETCD, "etcd-down", true, \
-	  "restore etcd's quorum or the way to it, see dfw-etcd(7); the hosts' firewalls admit " \
-	  "only a host with a vport of its own: `dfwctl vport add NAME --type host`") \
-	X(FOLLOWER_DOWN, "follower-down", true, \
-	  "start it: `systemctl start dfw-follow@PLATFORM`; or end it for good with `dfw-follow " \
-	  "PLATFORM --leave`") \
-	X(FOLLOWER_LAG, "follower-lag", true, \
-	  "remove the reason; the follower then catches up") \
-	X(FOLLOWER_WARNING, "follower-warning", false, \
-	  "correct the object on its platform; see dfw-follow(8)") \
-	X(DRIFT, "drift", true, \
-	  "restart dfwd, and find the program that has changed the kernel's maps") \
-	X(FAST_PATH, "fast-path", false, \
-	  "packets take the slower way through the bridge; see UPLINKS in dfwctl(8)")
-
-/* The members of each problem in a result, after `prefix`. */
-#define PROBLEM_FIELDS(prefix) \
-	{prefix "name", IS_STRING, "its kind, see PROBLEMS"}, \
-	{prefix "severity", IS_STRING, "\"error\" or \"warning\""}, \
-	{prefix "host", IS_STRING | OR_NULL, "its host; null: the cluster, or a host in none"}, \
-	{prefix "subject", IS_STRING | OR_NULL, "the vport, device or guard of that host"}, \
-	{prefix "text", IS_STRING, "the problem, as a sentence"}, \
-	{prefix "advice", IS_STRING, "the remedy"}
-/* clang-format on */
-
-#define PROBLEM_ENUMERATOR(id, ...) PROBLEM_##id,
-enum problem { PROBLEMS(PROBLEM_ENUMERATOR) NR_PROBLEMS };
-
-struct problem_kind {
-	const char *name;
-	bool is_error;
-	const char *advice;
-};
-extern const struct problem_kind problem_kinds[NR_PROBLEMS];
+#include "status_records.h"
+#include "uplink_records.h"
 
 /* The list, and the place of the next problems. */
 struct findings {
-	json_t *list;
+	struct arena *arena;
+	struct found_problem_list *list;
 	const char *host;
 	const char *subject;
 };
@@ -136,13 +18,13 @@ struct findings {
 /* Appends a problem with its sentence. */
 void add_problem(struct findings at, enum problem problem, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-/* Judges all that a host finds out about itself: the vports, devices, guards, drift and so on in a
- * result of status. Each member may be missing. Other hosts get these problems by host-problems. */
-void judge_devices(struct findings at, const json_t *status);
-/* Judges an element of the result of drift. A vport that is listed already is left out. */
-void judge_drift(struct findings at, const json_t *host);
-/* Judges an element of the result of uplink-list. */
-void judge_uplink(struct findings at, const json_t *uplink);
+/* Judges the vports, devices, guards and followers of a host. `status->dfwd` is empty if dfwd has
+ * not answered. Other hosts get these problems by host-problems. */
+void judge_devices(struct findings at, const struct host_status *status);
+/* Adds a host's drift, except for vports that are listed already as open or drifted. */
+void judge_drift(struct findings at, const struct vport_drift_list *drifted);
+/* Adds the reasons why packets of an uplink cannot bypass the bridge. */
+void judge_uplink(struct findings at, const struct uplink_status *uplink);
 
 /* In the state directory: when the certificate of dfw-api ends, in seconds since 1970. It counts
  * only while dfw-api holds its lock. */
@@ -159,19 +41,26 @@ enum problem_scope {
 };
 
 /* Returns the scope that a call of status with these arguments asks for. */
-enum problem_scope status_scope(const struct dfw_context *context, const json_t *arguments);
-/* Returns the problems of this host by its `status`, and the others in the scope, as an array of
- * PROBLEM_FIELDS. NULL: no memory. */
-json_t *problems_find(const char *instance, const json_t *status, enum problem_scope scope);
-/* Returns {"problems": [{"name", "subject", "text"}]} for another host: the errors in `problems`,
- * and perhaps the warnings. Beyond 100 of a kind, one more counts the rest. NULL: no memory. */
-json_t *problems_report(const json_t *problems, bool warnings);
+enum problem_scope status_scope(const struct dfw_context *context,
+				const struct host_status_arguments *arguments);
+/* Returns the problems of this host by its status and drift, and the others in the scope. */
+struct found_problem_list problems_find(const char *instance, struct arena *arena,
+					const struct host_status *status,
+					const struct vport_drift_list *drifted,
+					enum problem_scope scope);
+/* Sorts by severity, errors first, and then by name. Problems of one kind keep their order. */
+void problems_sort(struct found_problem_list *problems);
+/* Selects for another host the errors in `problems`, and perhaps the warnings. Beyond 100 of a
+ * kind, one more counts the rest. */
+struct reported_problem_list problems_report(struct arena *arena,
+					     const struct found_problem_list *problems,
+					     bool warnings);
 /* Whether the list has a problem of this kind on the host, which is NULL outside a cluster. */
-bool problems_have(const json_t *list, enum problem kind, const char *host);
-/* Sets "attached", "open" and "blocked_vports" of a status from the devices themselves,
- * "quarantined", "monitoring", "rule_gaps" and "followers". Returns as in view.h. */
-int status_read_back(const char *instance, json_t *status);
-/* Returns an array with a sentence for each secret of the instance that other users can read. */
-json_t *secrets_readable(const char *instance);
+bool problems_have(const struct found_problem_list *list, enum problem kind, const char *host);
+/* Adds to a status the facts that need no daemon: the state of each vport's device, the followers,
+ * and the end of the API's certificate. Returns as in view.h. */
+int status_read_back(const char *instance, struct arena *arena, struct host_status *status);
+/* Returns a sentence for each secret of the instance that other users can read. */
+struct string_list secrets_readable(const char *instance, struct arena *arena);
 
 #endif

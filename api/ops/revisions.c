@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "cluster_records.h"
 #include "api/control/control.h"
 #include "api/model/followed_files.h"
 #include "api/pins/view.h"
@@ -187,39 +188,30 @@ int revisions_rollback_target(const char *instance, const json_t *base, unsigned
 	return 0;
 }
 
-/* Returns the seconds until an active generation is rolled back, from 0; NULL: it stays. */
-static json_t *seconds_to_rollback(const json_t *saved)
-{
-	const json_int_t left =
-		json_number(json_object_get(saved, "confirm"), "until") - time(NULL);
-
-	return bundle_unconfirmed(saved) ? json_integer(left > 0 ? left : 0) : NULL;
-}
-
-/* Returns bundle_went_back_to() as a number, or null. */
-static json_t *went_back_json(const json_t *saved)
-{
-	return bundle_went_back_to(saved) ? json_integer(bundle_went_back_to(saved)) : json_null();
-}
-
-void revisions_status(const char *instance, json_t *status)
+int64_t saved_policies_read(const char *instance, struct arena *arena,
+			    struct saved_policies *policies)
 {
 	_cleanup_json_ json_t *base = NULL, *staged = NULL;
-	char path[PATH_MAX], at[32] = "";
+	char path[PATH_MAX], at[32];
 	struct stat file;
+	int64_t left_s;
 
-	revisions_base(instance, &base);
+	*policies = (struct saved_policies){};
 	if (stat(state_path(instance, STAGED_FILE, path), &file) == 0 &&
-	    revisions_staged(instance, &staged) == 0)
-		time_text(file.st_mtime, at);
-	if (!json_object_get(status, "confirm_left_s"))
-		json_object_set_new(status, "confirm_left_s",
-				    seconds_to_rollback(base) ?: json_integer(0));
-	json_object_set_new(status, "went_back_to", went_back_json(base));
-	json_object_set_new(status, "staged_policy",
-			    staged ? json_pack("{s:s, s:s}", "main",
-					       json_text_or(staged, "main", "?"), "staged_at", at)
-				   : json_null());
+	    revisions_staged(instance, &staged) == 0) {
+		struct staged_policy_info *info = arena_new(arena, struct staged_policy_info, 1);
+
+		info->main = arena_strdup(arena, json_text_or(staged, "main", "?"));
+		info->staged_at = arena_strdup(arena, time_text(file.st_mtime, at));
+		policies->staged_policy = info;
+	}
+	revisions_base(instance, &base);
+	if (bundle_went_back_to(base))
+		policies->went_back_to = SOME_I64(bundle_went_back_to(base));
+	if (!bundle_unconfirmed(base))
+		return 0;
+	left_s = json_number(json_object_get(base, "confirm"), "until") - time(NULL);
+	return MAX(left_s, 0);
 }
 
 int policy_errors_fail(const struct dfw_context *context, int r, const struct policy_errors *errors)

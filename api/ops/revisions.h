@@ -56,17 +56,4 @@ int policy_check_confirmed(const json_t *base);
 int policy_errors_fail(const struct dfw_context *context, int r,
 		       const struct policy_errors *errors);
 
-/* clang-format off */
-#define REVISIONS_STATUS_FIELDS \
-	{"went_back_to", IS_INTEGER | OR_NULL, "the generation whose policy is active again, " \
-	 "since the newest was not confirmed; null: the newest is active"}, \
-	{"staged_policy", IS_OBJECT | OR_NULL, "the policy of `policy stage`; null: none"}, \
-	{"staged_policy.main", IS_STRING, "the name of its main file"}, \
-	{"staged_policy.staged_at", IS_STRING, "when it was staged"}
-/* clang-format on */
-
-/* Adds REVISIONS_STATUS_FIELDS to `status`, and "confirm_left_s" unless it is there. Cannot fail: a
- * policy that cannot be read counts as absent. */
-void revisions_status(const char *instance, json_t *status);
-
 #endif

@@ -1,24 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The operation shutdown: ends dfwd, and waits until it has gone. */
 #include <limits.h>
 #include <signal.h>
 
 #include "api/control/request.h"
 #include "api/pins/view.h"
 #include "instance.h"
-#include "operation.h"
+#include "status_records.h"
 
 #define POLL_MS	  10
 #define GONE_MS	  30000
 #define REAPED_MS 5000 /* dfwd's parent may never reap it */
 
-static const struct field shutdown_arguments[] = {
-	{"detach", IS_BOOLEAN, "remove everything from the kernel"},
-};
-
 const struct operation operation_dfwd_exit = {
 	.name = "dfwd-exit",
+	.signature = signature_of_dfwd_exit,
 	.audited_as = "shutdown",
-	ARGUMENTS(shutdown_arguments),
 	.writes = true,
 	.asker = OPERATOR_HOST,
 	.runner = IN_DFWD,
@@ -44,14 +41,14 @@ static int wait_for_exit(const char *instance, pid_t pid, bool detach)
 }
 
 /* Ends dfwd, and waits for its exit if it is this host's. */
-static int shut_down(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int shut_down(const struct dfw_context *context, struct arena *arena,
+		     const struct shutdown_arguments *arguments, struct shutdown_result *result)
 {
-	const bool detach = json_is_true(json_object_get(arguments, "detach"));
+	const bool detach = arguments->detach;
 	_cleanup_free_ char *name = own_host_name(context->instance);
 	const bool here = !context->host || (name && strcmp(name, context->host) == 0);
 	const pid_t pid = daemon_pid(context->instance, DFWD);
-	_cleanup_json_ json_t *done = NULL;
-	int r = dfw_run(context, &operation_dfwd_exit, json_incref((json_t *)arguments), &done);
+	int r = operation_invoke(dfwd_exit, context, arena, arguments, &(struct empty){});
 
 	if (here && detach && r == -ECONNREFUSED)
 		return fail(r, "%s; `dfwd -i %s --detach` ends the enforcement without it",
@@ -61,19 +58,15 @@ static int shut_down(const struct dfw_context *context, const json_t *arguments,
 		json_object_del(context->reply, "daemon");
 		r = wait_for_exit(context->instance, pid, detach);
 	}
-	*result = json_pack("{s:b}", "detached", detach);
+	result->detached = detach;
 	return r;
 }
-
-static const struct field shutdown_fields[] = {
-	{"detached", IS_BOOLEAN, "true: nothing is enforced any more"},
-};
+OPERATION_RUNS(shutdown, shut_down);
 
 const struct operation operation_shutdown = {
 	.name = "shutdown",
 	.help = "end dfwd",
-	ARGUMENTS(shutdown_arguments),
-	RESULT(shutdown_fields),
+	.signature = signature_of_shutdown,
 	.writes = true,
-	.run = shut_down,
+	.run = stub_shutdown,
 };

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* status and drift. */
+/* The operations status and drift. A status joins dfwd's facts with those read from the kernel. */
 #include <fcntl.h>
 #include <limits.h>
 #include <sys/file.h>
@@ -7,18 +7,16 @@
 #include "addr.h"
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
-#include "followers.h"
-#include "revisions.h"
 #include "instance.h"
-#include "operation.h"
 #include "problems.h"
 #include "vport_view.h"
 
 #define POLL_MS	      100
 #define NAMED_AT_MOST 5
 
-/* Adds the packets that the rules cannot tell apart at this vport to the array `gaps`. */
-static void find_rule_gaps(const char *name, const struct dfw_vport_config *config, json_t *gaps)
+/* Adds the packets that the rules cannot tell apart at this vport to `gaps`. */
+static void find_rule_gaps(const char *name, const struct dfw_vport_config *config,
+			   struct arena *arena, struct rule_gap_list *gaps)
 {
 	char prefix[PREFIX_TEXT_LEN];
 	bool several_spaces = false;
@@ -28,58 +26,69 @@ static void find_rule_gaps(const char *name, const struct dfw_vport_config *conf
 		if (config->address_flags[i] & DFW_ADDRESS_ONCE_USED &&
 		    config->address_bits[i] != DFW_ADDR_BITS &&
 		    !(config->profile.flags & DFW_PROFILE_GUARD_ADDRESS))
-			json_array_append_new(
-				gaps, json_pack("{s:s, s:s++}", "vport", name, "text",
-						"another vport overlaps its prefix ",
-						prefix_format(&config->addresses[i],
-							      config->address_bits[i], prefix),
-						", so allowances and denials by group miss that"));
+			*list_push(arena, gaps) = (struct rule_gap){
+				.vport = name,
+				.text = arena_printf(arena,
+						     "another vport overlaps its prefix %s, "
+						     "so allowances and denials by group miss that",
+						     prefix_format(&config->addresses[i],
+								   config->address_bits[i],
+								   prefix)),
+			};
 	for (size_t i = 0; i < ARRAY_SIZE(config->spaces.vlans); i++)
 		several_spaces |= dfw_space_of(&config->spaces, config->spaces.vlans[i]) !=
 				  dfw_space_of(&config->spaces, 0);
 	if (several_spaces && config->flags & DFW_VPORT_NAMES)
-		json_array_append_new(gaps,
-				      json_pack("{s:s, s:s}", "vport", name, "text",
-						"a DNS answer in one of its address spaces "
-						"counts for its rules with host names in all"));
+		*list_push(arena, gaps) = (struct rule_gap){
+			.vport = name,
+			.text = "a DNS answer in one of its address spaces "
+				"counts for its rules with host names in all",
+		};
 }
 
-/* Counts the vport's device in the status. */
-static int count_device(const struct shown_vport *vport, void *status)
-{
-	const struct view_device *device = &vport->device;
-	const bool open = device->state == DEVICE_OPEN;
+/* The status that count_device() fills. */
+struct status_reader {
+	struct arena *arena;
+	struct host_status *status;
+};
 
+static int count_device(const struct shown_vport *vport, void *data)
+{
+	const struct status_reader *reader = data;
+	const struct view_device *device = &vport->device;
+	struct host_status *status = reader->status;
+	struct arena *arena = reader->arena;
+	const char *name = arena_strdup(arena, vport->name);
+	const char *dev = json_text(vport->stored, "dev");
+	const bool is_filtered = device->state == DEVICE_FILTERED;
+	const bool is_of_host = json_text_or(vport->stored, "type", "")[0];
+
+	if (dev)
+		dev = arena_strdup(arena, dev);
 	if (vport->realised)
-		find_rule_gaps(vport->name, &vport->view.config,
-			       json_object_get(status, "rule_gaps"));
+		find_rule_gaps(name, &vport->view.config, arena, &status->rule_gaps);
 	if (vport_json_quarantined(vport->stored))
-		json_array_append_new(json_object_get(status, "quarantined"),
-				      json_string(vport->name));
+		*list_push(arena, &status->quarantined) = name;
 	if (vport_is_monitoring(vport))
-		json_array_append_new(json_object_get(status, "monitoring"),
-				      json_string(vport->name));
-	if (json_text_or(vport->stored, "type", "")[0])
-		json_array_append_new(json_object_get(status, "host_vports"),
-				      json_pack("{s:s, s:s?, s:b, s:I}", "vport", vport->name,
-						"dev", json_text(vport->stored, "dev"), "enforcing",
-						vport->realised &&
-							device->state == DEVICE_FILTERED &&
-							!vport_is_monitoring(vport),
-						"confirm_left_s", vport_confirm_left_s(vport)));
-	if (device->state == DEVICE_FILTERED)
-		json_object_set_new(status, "attached",
-				    json_integer(json_number(status, "attached") + 1));
+		*list_push(arena, &status->monitoring) = name;
+	if (is_of_host)
+		*list_push(arena, &status->host_vports) = (struct host_protection){
+			.vport = name,
+			.dev = dev,
+			.enforcing = vport->realised && is_filtered && !vport_is_monitoring(vport),
+			.confirm_left_s = vport_confirm_left_s(vport),
+		};
+	if (is_filtered)
+		status->dfwd.attached++;
+	else if (device->state == DEVICE_OPEN)
+		*list_push(arena, &status->open) = (struct open_device){
+			name, dev, device->open, open_reason_text(device->open)};
 	else if (device->state != DEVICE_ABSENT)
-		json_array_append_new(json_object_get(status, open ? "open" : "blocked_vports"),
-				      json_pack("{s:s, s:s?, s:s*, s:s*}", "vport", vport->name,
-						"dev", json_text(vport->stored, "dev"), "reason",
-						open_reason_name(device->open), "why",
-						open_reason_text(device->open)));
+		*list_push(arena, &status->blocked_vports) = (struct blocked_device){name, dev};
 	return 0;
 }
 
-static void read_api_expiry(const char *instance, json_t *status)
+static void read_api_expiry(const char *instance, struct host_status *status)
 {
 	char path[PATH_MAX], text[24] = "";
 	_cleanup_close_ int fd =
@@ -87,246 +96,139 @@ static void read_api_expiry(const char *instance, json_t *status)
 	const bool api_runs = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) < 0;
 
 	if (api_runs && read(fd, text, sizeof(text) - 1) > 0)
-		json_object_set_new(status, "api_certificate_expires",
-				    json_integer(strtoll(text, NULL, 10)));
+		status->api_certificate_expires = strtoll(text, NULL, 10);
 }
 
-int status_read_back(const char *instance, json_t *status)
+int status_read_back(const char *instance, struct arena *arena, struct host_status *status)
 {
+	struct status_reader reader = {arena, status};
 	_cleanup_json_ json_t *stored = NULL;
 	int r;
 
 	/* The kernel's vports can be examined even if the file is damaged. */
 	vports_stored(instance, &stored);
-	json_object_update_new(status,
-			       json_pack("{s:i, s:[], s:[], s:[], s:[], s:[], s:[]}", "attached", 0,
-					 "open", "blocked_vports", "quarantined", "monitoring",
-					 "host_vports", "rule_gaps"));
-	json_object_set_new(status, "followers", followers_read(instance));
+	status->followers = followers_read(instance, arena);
 	read_api_expiry(instance, status);
-	r = vports_each_device(instance, stored, count_device, status);
-	return r == -ENOENT ? 0 : r;
+	/* The devices themselves decide, and not dfwd's count. */
+	status->dfwd.attached = 0;
+	r = vports_each_device(instance, stored, count_device, &reader);
+	if (r == -ENOENT)
+		return 0;
+	return r;
 }
 
 /* Says that dfwd does not run, whether the kernel enforces a policy, and which vports are open. */
-static int dfwd_dead_fail(const char *instance)
+static int dfwd_dead_fail(const char *instance, struct arena *arena)
 {
 	const int r = -ECONNREFUSED;
-	_cleanup_json_ json_t *status = json_object();
+	struct host_status status = {};
 	_cleanup_free_ char *refusal = refusal_fail(instance, r) ? strdup(failure_text(r)) : NULL;
 	struct dfw_revision revision;
 	struct dfw_layout layout;
-	const json_t *vport;
-	size_t i;
 
-	status_read_back(instance, status);
+	status_read_back(instance, arena, &status);
 	fail(r, "dfwd of instance '%s' does not run", instance);
 	if (view_active(instance, &layout, &revision) == 0)
 		fail(r, "%s; the kernel goes on enforcing policy generation %u", failure_text(r),
 		     revision.generation);
-	if (json_array_size(json_object_get(status, "monitoring")))
+	if (status.monitoring.nr)
 		fail(r, "%s\nvports in monitor mode, which drop nothing: %zu", failure_text(r),
-		     json_array_size(json_object_get(status, "monitoring")));
+		     status.monitoring.nr);
 	if (refusal)
 		fail(r, "%s\n%s", failure_text(r), refusal);
-	json_array_foreach (json_object_get(status, "open"), i, vport) {
+	for (size_t i = 0; i < status.open.nr; i++) {
+		const struct open_device *vport = &status.open.items[i];
+
 		if (i == NAMED_AT_MOST)
 			return fail(
 				r, "%s\n%zu vports are open: `dfwctl vport list --local` names all",
-				failure_text(r), json_array_size(json_object_get(status, "open")));
-		fail(r, "%s\nvport %s is open: %s", failure_text(r), json_text(vport, "vport"),
-		     json_text(vport, "why"));
+				failure_text(r), status.open.nr);
+		fail(r, "%s\nvport %s is open: %s", failure_text(r), vport->vport, vport->why);
 	}
 	return r;
 }
 
 /* Unless the caller waits for dfwd's start, the answer has the drift, and a deadline. */
-static int ask_dfwd(const struct dfw_context *context, bool waits, json_t **result)
+static int ask_dfwd(const struct dfw_context *context, struct arena *arena, bool waits,
+		    struct dfwd_report *report)
 {
+	const struct dfwd_status_arguments arguments = {.drift = !waits};
+	const struct dfw_context here = {
+		.instance = context->instance, .local = true, .reply = context->reply};
 	const long hurry_ms = daemon_hurry_ms;
 	int r;
 
 	if (!waits && !hurry_ms)
 		daemon_hurry_ms = STATUS_TIMEOUT_MS;
-	r = daemon_call(context, DFWD, "dfwd-status",
-			waits ? NULL : json_pack("{s:b}", "drift", true), result);
+	r = operation_invoke(status, &here, arena, &arguments, report);
 	daemon_hurry_ms = hurry_ms;
 	if (r == -ETIMEDOUT)
 		return fail(r, "dfwd of instance '%s' runs but does not answer", context->instance);
 	return r;
 }
 
-enum problem_scope status_scope(const struct dfw_context *context, const json_t *arguments)
+static enum cluster_membership read_membership(const char *instance)
 {
-	if (context->local || json_number(arguments, "wait_ms"))
+	if (!in_cluster(instance))
+		return MEMBERSHIP_NONE;
+	if (daemon_running(instance, DFWSYNCD))
+		return MEMBERSHIP_MEMBER;
+	return MEMBERSHIP_DFWSYNCD_DEAD;
+}
+
+enum problem_scope status_scope(const struct dfw_context *context,
+				const struct host_status_arguments *arguments)
+{
+	if (context->local || arguments->wait_ms)
 		return PROBLEMS_OF_HOST;
-	if (json_is_true(json_object_get(arguments, "warnings")))
+	if (arguments->warnings)
 		return PROBLEMS_OF_ALL;
 	return PROBLEMS_OF_CLUSTER;
 }
 
 /* Asks this host's dfwd until it is ready, or "wait_ms" are over. The last answer counts. */
-static int read_host_status(const struct dfw_context *context, const json_t *arguments,
-			    json_t **result)
+static int read_host_status(const struct dfw_context *context, struct arena *arena,
+			    const struct host_status_arguments *arguments,
+			    struct host_status *result)
 {
-	const uint64_t wait_ms = (uint64_t)json_number(arguments, "wait_ms");
-	const uint64_t end = monotonic_ns() + wait_ms * 1000000;
+	const uint64_t end = monotonic_ns() + arguments->wait_ms * 1000000;
 	const char *instance = context->instance;
+	struct dfwd_report report;
 	int r;
 
-	while ((r = ask_dfwd(context, wait_ms > 0, result)) != -EPERM &&
-	       !json_is_true(json_object_get(*result, "ready")) && monotonic_ns() < end) {
-		json_decref(TAKE_PTR(*result));
-		json_object_del(context->reply, "daemon");
+	for (;;) {
+		r = ask_dfwd(context, arena, arguments->wait_ms > 0, &report);
+		if (r == -EPERM || report.status.ready || monotonic_ns() >= end)
+			break;
 		sleep_ms(POLL_MS);
 	}
+	if (r == -ECONNREFUSED)
+		return dfwd_dead_fail(instance, arena);
 	if (r < 0)
-		return r == -ECONNREFUSED ? dfwd_dead_fail(instance) : r;
-	json_object_set_new(*result, "cluster",
-			    json_pack("s?", !in_cluster(instance) ? NULL
-					    : daemon_running(instance, DFWSYNCD)
-						    ? "member"
-						    : "dfwsyncd-dead"));
-	revisions_status(instance, *result);
-	r = status_read_back(instance, *result);
+		return r;
+	result->dfwd = report.status;
+	result->cluster = read_membership(instance);
+	saved_policies_read(instance, arena, &result->policies);
+	r = status_read_back(instance, arena, result);
 	if (r < 0)
 		return pins_fail(instance, NULL, r);
-	r = json_object_set_new(*result, "problems",
-				problems_find(instance, *result, status_scope(context, arguments)));
-	json_object_del(*result, "drifted");
-	return r < 0 ? -ENOMEM : 0;
+	result->problems = problems_find(instance, arena, result, &report.drifted,
+					 status_scope(context, arguments));
+	return 0;
 }
-
-static const struct field status_arguments[] = {
-	{"wait_ms", IS_INTEGER, "wait up to this long until dfwd is ready"},
-	{"warnings", IS_BOOLEAN, "also list the warnings about the vports of other hosts"},
-};
-
-static const struct field status_fields[] = {
-	{"instance", IS_STRING, "name of the instance"},
-	{"problems", IS_ARRAY, "array of the problems of this host and of the cluster"},
-	PROBLEM_FIELDS("problems[]."),
-	{"free_bytes", IS_INTEGER, "the space on the disk of the state directory"},
-	{"version", IS_STRING, "version of dfwd"},
-	{"pid", IS_INTEGER, "its process id"},
-	{"ready", IS_BOOLEAN, "true: dfwd has started, and its policy is active"},
-	{"not_realised", IS_STRING | OR_NULL,
-	 "why the kernel lacks the wanted policy, vports or members; null: it has them"},
-	{"offload_unchecked", IS_BOOLEAN, "true: the kernel hides the offload metadata of frames"},
-	{"uptime_ms", IS_INTEGER, "time since dfwd started"},
-	{"generation", IS_INTEGER, "the active policy generation, 0: none"},
-	{"confirm_left_s", IS_INTEGER,
-	 "seconds until that policy is rolled back, unless it is confirmed; 0: it stays"},
-	REVISIONS_STATUS_FIELDS,
-	{"revision", IS_INTEGER,
-	 "number of changes that became active on this host: policies and vports"},
-	{"active_since_ms", IS_INTEGER, "time since the last of these changes"},
-	{"vports", IS_INTEGER, "number of vports"},
-	{"attached", IS_INTEGER, "number of vports whose device exists and is filtered"},
-	{"open", IS_ARRAY, "array of the vports that are open, see OPEN VPORTS"},
-	{"open[].vport", IS_STRING, "name of the vport"},
-	{"open[].dev", IS_STRING | OR_NULL, "its device"},
-	{"open[].reason", IS_STRING, "the reason, as a word"},
-	{"open[].why", IS_STRING, "the reason, in words"},
-	{"blocked_vports", IS_ARRAY,
-	 "array of the vports whose devices drop everything, since dfw cannot filter them"},
-	{"blocked_vports[].vport", IS_STRING, "name of the vport"},
-	{"blocked_vports[].dev", IS_STRING | OR_NULL, "its device"},
-	{"quarantined", IS_ARRAY,
-	 "array of the names of this host's vports that are in quarantine"},
-	{"monitoring", IS_ARRAY,
-	 "array of the names of this host's vports that are in monitor mode"},
-	{"rule_gaps", IS_ARRAY,
-	 "array of the limits that make rules inexact at this host's vports"},
-	{"rule_gaps[].vport", IS_STRING, "name of the vport"},
-	{"rule_gaps[].text", IS_STRING, "the limit, in words"},
-	{"blocked_hosts", IS_ARRAY,
-	 "array of the members and protected hosts that this host blocks"},
-	{"blocked_hosts[].name", IS_STRING, "name of the member, or of the host's vport"},
-	{"blocked_hosts[].address", IS_STRING, "its address"},
-	{"blocked_hosts[].block", IS_STRING, "the blocked address or prefix that covers it"},
-	{"host_vports", IS_ARRAY, "array of the vports that filter the host's own packets"},
-	{"host_vports[].vport", IS_STRING, "its name"},
-	{"host_vports[].dev", IS_STRING | OR_NULL, "its device"},
-	{"host_vports[].enforcing", IS_BOOLEAN, "true: the kernel enforces it now"},
-	{"host_vports[].confirm_left_s", IS_INTEGER,
-	 "seconds left for `vport confirm`; 0: no commit-confirm"},
-	FOLLOWER_FIELDS,
-	{"api_certificate_expires", IS_INTEGER,
-	 "only while dfw-api runs: the end of its certificate, in seconds since 1970"},
-	{"flows", IS_INTEGER, "number of confirmed flows, of all vports"},
-	{"events_lost", IS_INTEGER, "number of events that did not fit into the ring buffer"},
-	{"flow_log.days", IS_INTEGER, "days for which flows are remembered; 0: they are not"},
-	{"flow_log.error", IS_STRING | OR_NULL, "why the flow log is not written now"},
-	{"flow_log.damaged", IS_STRING | OR_NULL, "a damaged file of it that was put aside"},
-	{"flow_log.losses", IS_OBJECT, "its losses since dfwd's start, by reason; see dfwd(8)"},
-	{"log_suppressed", IS_INTEGER, "number of log lines that the rate limit left out"},
-	{"changes_in_place", IS_INTEGER,
-	 "number of changes of groups and vports, since dfwd's start, that changed the active "
-	 "tables"},
-	{"changes_staged", IS_INTEGER, "number of such changes that needed new tables"},
-	{"changes_no_room", IS_INTEGER, "number of those that did not fit into the active tables"},
-	{"dfwsyncd", IS_BOOLEAN, "true: dfwsyncd is running and connected"},
-	{"cluster", IS_STRING | OR_NULL,
-	 "\"member\"; \"dfwsyncd-dead\": the host is in a cluster, but its dfwsyncd does not run; "
-	 "null: it is in none"},
-	{"held", IS_ARRAY, "array of the vports that deny everything until a move has ended"},
-	{"held[].vport", IS_STRING, "name of the vport"},
-	{"held[].ms", IS_INTEGER | OR_NULL,
-	 "how long it has been held; null: it was held before dfwd started"},
-	{"held[].why", IS_STRING, "the reason, in words"},
-	{"guards", IS_ARRAY, "array of the guards, see GUARDS"},
-	{"guards[].name", IS_STRING, "its bridge or device, or a pattern"},
-	{"guards[].kind", IS_STRING,
-	 "\"bridge\", \"openvswitch\" or \"routed\"; with a fault also \"host\""},
-	{"guards[].exists", IS_BOOLEAN, "true: a device has such a name"},
-	{"guards[].trust", IS_ARRAY, "array of the names and patterns that it trusts"},
-	{"guards[].fault", IS_STRING | OR_NULL,
-	 "why it has no effect, or blocks the host's own device; null: it works"},
-	{"guard_drops", IS_OBJECT,
-	 "an object with the packets that guards have dropped, by their kind"},
-	{"unguarded", IS_ARRAY,
-	 "array of the guests' devices that have no vport and are not trusted"},
-	{"unguarded[].device", IS_STRING, "name of the device"},
-	{"unguarded[].on", IS_STRING,
-	 "only without a Linux bridge: openvswitch, socket (another switch in "
-	 "user space), macvtap or routed"},
-	{"unguarded[].bridge", IS_STRING, "name of its Linux bridge; empty: it has none"},
-	{"unguarded[].blocked", IS_BOOLEAN,
-	 "true: a guard drops all frames from and to the device"},
-};
-
-static const struct field drift_fields[] = {
-	{"host", IS_STRING, "the host, in a cluster"},
-	{"generation", IS_INTEGER, "its active policy generation"},
-	{"object", IS_STRING | OR_NULL, "the hash of that policy"},
-	{"vports", IS_INTEGER, "number of its vports"},
-	{"hash", IS_STRING, "the hash of the rules and tables in the kernel"},
-	{"wanted", IS_STRING, "the hash that the policy requires"},
-	{"drifted[].vport", IS_STRING,
-	 "a vport that differs from the policy; \"*\": the host has another policy"},
-	{"drifted[].what", IS_STRING, "the difference"},
-};
-
-static const struct field dfwd_status_arguments[] = {
-	{"drift", IS_BOOLEAN, "add \"drifted\", as in the result of drift"},
-};
+OPERATION_RUNS(host_status, read_host_status);
 
 const struct operation operation_status = {
 	.name = "dfwd-status",
-	ARGUMENTS(dfwd_status_arguments),
+	.signature = signature_of_status,
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
-};
-
-static const struct field host_problems_arguments[] = {
-	{"warnings", IS_BOOLEAN, "not only the errors"},
 };
 
 /* Answers with problems_report(). dfwd limits its cost for all askers alike. */
 const struct operation operation_host_problems = {
 	.name = "host-problems",
-	ARGUMENTS(host_problems_arguments),
+	.signature = signature_of_host_problems,
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
@@ -336,46 +238,54 @@ const struct operation operation_host_problems = {
 const struct operation operation_host_status = {
 	.name = "status",
 	.help = "whether this host's daemons run, and which policy is active",
-	ARGUMENTS(status_arguments),
+	.signature = signature_of_host_status,
 	.returns = "An object with the fields below. With --drift, an array with one object per "
 		   "host: host, generation, object (the policy's hash), vports, hash (of the rules "
 		   "and tables in the kernel), wanted (the hash that the policy requires) and "
 		   "drifted (an array of objects with the keys \"vport\" and \"what\").",
-	RESULT(status_fields),
-	.run = read_host_status,
+	.run = stub_host_status,
 };
 
 /* A host that enforces its own policy well has drifted too, if that is not the newest. */
+static void mark_outdated(struct arena *arena, struct host_drift_list *hosts)
+{
+	struct host_drift newest = {};
+	const char *what;
+
+	list_for_each (host, hosts)
+		if (host->object[0] && host->generation > newest.generation)
+			newest = *host;
+	if (!newest.generation)
+		return;
+	what = arena_printf(arena, "its policy is not generation %u of host %s", newest.generation,
+			    string_or(newest.host, "?"));
+	list_for_each (host, hosts)
+		if (!streq(host->object, newest.object))
+			*list_push(arena, &host->drifted) = (struct vport_drift){"*", what};
+}
+
 static int merge_drift(const struct dfw_context *context, const json_t *arguments, json_t *answers,
 		       json_t **result)
 {
-	json_t *newest = NULL, *host;
-	int r = merge_by_host(context, arguments, answers, result);
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *joined = NULL;
+	struct host_drift_list hosts;
+	int r = merge_by_host(context, arguments, answers, &joined);
 
-	json_array_foreach (*result, i, host)
-		if (json_text(host, "object") && *json_text(host, "object") &&
-		    json_number(host, "generation") > json_number(newest, "generation"))
-			newest = host;
-	json_array_foreach (*result, i, host)
-		if (newest &&
-		    strcmp(json_text_or(host, "object", ""), json_text(newest, "object")) != 0)
-			json_array_append_new(
-				json_object_get(host, "drifted"),
-				json_pack(
-					"{s:s, s:o}", "vport", "*", "what",
-					json_sprintf("its policy is not generation %lld of host %s",
-						     json_number(newest, "generation"),
-						     json_text_or(newest, "host", "?"))));
-	return r;
+	if (r == 0)
+		r = record_decode(host_drift_list, joined, &arena, &hosts);
+	if (r < 0)
+		return r;
+	mark_outdated(&arena, &hosts);
+	*result = record_encode(host_drift_list, &hosts);
+	return 0;
 }
 
 const struct operation operation_drift = {
 	.name = "drift",
 	.help = "compare the kernel of each host with the policy",
+	.signature = signature_of_drift,
 	.returns = "An array with an object for each host:",
-	.returns_array = true,
-	RESULT(drift_fields),
 	.costly = true,
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,

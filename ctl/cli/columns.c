@@ -45,6 +45,14 @@ void tuple_cells(struct table *table, const struct flow_tuple *tuple,
 		table_cell(table, COLOR_NONE, "%s", text);
 }
 
+struct table *host_table_new(const struct invocation *call, const struct column *columns, size_t nr,
+			     bool hosts)
+{
+	if (hosts)
+		return table_new(columns, nr, call->color);
+	return table_new(columns + 1, nr - 1, call->color);
+}
+
 void text_cell(struct table *table, const char *text)
 {
 	table_cell(table, COLOR_NONE, "%s", text && text[0] ? text : "-");

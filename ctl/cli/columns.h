@@ -48,6 +48,10 @@ enum exit_status print_rows_of(const struct invocation *call, const struct json_
 /* A command's `print` for a list of records: a table of the fields whose rows have a `.column`. */
 enum exit_status print_columns(const struct invocation *call, const json_t *result);
 
+/* Like table_new(), for `columns` that begin with HOST. That one is left out unless `hosts`. */
+struct table *host_table_new(const struct invocation *call, const struct column *columns, size_t nr,
+			     bool hosts);
+
 /* These add a cell without colour. It is "-" for NULL, an empty text or a negative time. */
 void text_cell(struct table *table, const char *text);
 void quantity_cell(struct table *table, uint64_t number);

@@ -1,46 +1,45 @@
 // SPDX-License-Identifier: GPL-2.0
-/* bridge guard, open; routed guard, open; and their lines in status */
-#include "bridge.h"
+/* The commands bridge guard, bridge open, routed guard and routed open. */
+#include "api/ops/uplink_records.h"
 #include "ctl/cli/client.h"
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/options.h"
 
-static bool guard_is(const json_t *guard, const char *kind)
+static void print_guarantee(const char *name, const struct guard_status *guard)
 {
-	return strcmp(json_text_or(guard, "kind", ""), kind) == 0;
-}
-
-static void print_guarantee(const char *name, const json_t *guard)
-{
-	if (guard_is(guard, "routed"))
+	if (guard->kind == GUARD_OF_ROUTED)
 		printf("the host exchanges packets with a routed device %s only if it is enforced "
 		       "or trusted\n",
 		       name);
-	else if (json_is_false(json_object_get(guard, "exists")))
+	else if (!guard->exists)
 		printf("bridge %s does not exist yet; it is guarded when it appears\n", name);
 	else
 		printf("bridge %s forwards only for devices that are enforced or trusted\n", name);
-	if (guard_is(guard, "openvswitch"))
+	if (guard->kind == GUARD_OF_OVS)
 		puts("Open vSwitch floods frames to a new port until dfwd has seen it; "
 		     "see dfwctl(8), GUARDS");
 }
 
 static enum exit_status run_guard(const struct invocation *call)
 {
+	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *result = NULL;
 	enum exit_status status = call_command(call, &result);
+	struct guard_status guard;
 
 	if (status != EXIT_DONE)
 		return status;
-	if (call->json)
-		status = print_json(json_incref(result));
-	else if (!json_text(result, "fault"))
-		print_guarantee(given_argument(call), result);
-	if (!json_text(result, "fault"))
+	status = decode_result(&type_guard_status, result, &arena, &guard);
+	if (status != EXIT_DONE)
 		return status;
-	return complain_failure("the guard is saved, but not active: %s",
-				json_text(result, "fault"));
+	if (call->json)
+		status = print_json(TAKE_PTR(result));
+	else if (!guard.fault)
+		print_guarantee(given_argument(call), &guard);
+	if (guard.fault)
+		return complain_failure("the guard is saved, but not active: %s", guard.fault);
+	return status;
 }
 
 static enum exit_status print_guard_end(const struct invocation *call, const json_t *result)
@@ -50,32 +49,6 @@ static enum exit_status print_guard_end(const struct invocation *call, const jso
 	       strcmp(call->command->name, "bridge open") == 0 ? "bridge" : "routed device",
 	       given_argument(call));
 	return EXIT_DONE;
-}
-
-void guard_lines(struct table *table, const json_t *status)
-{
-	const json_t *guards = json_object_get(status, "guards"), *guard;
-	json_int_t dropped = 0;
-	const char *kind;
-	json_t *packets;
-	size_t i;
-
-	json_array_foreach (guards, i, guard) {
-		const char *fault = json_text(guard, "fault");
-		const bool awaited = !guard_is(guard, "routed") &&
-				     json_is_false(json_object_get(guard, "exists"));
-
-		table_line(table, "guard", fault ? COLOR_RED : COLOR_NONE, "%s %s%s%s",
-			   json_text_or(guard, "kind", "?"), json_text_or(guard, "name", "?"),
-			   fault || awaited ? ": " : "",
-			   fault     ? fault
-			   : awaited ? "does not exist yet"
-				     : "");
-	}
-	json_object_foreach (json_object_get(status, "guard_drops"), kind, packets)
-		dropped += json_integer_value(packets);
-	if (json_array_size(guards) || dropped)
-		table_line(table, "dropped by guards", COLOR_NONE, "%lld", dropped);
 }
 
 static const struct option_spec bridge_options[] = {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* sync counters: the counters of dfwsyncd. */
+#include <inttypes.h>
+
+#include "api/ops/cluster_records.h"
 #include "ctl/cli/client.h"
-#include "json.h"
 #include "ctl/cli/output.h"
 #include "sync/daemon_counters.h"
 #include "sync/secure/channels.h"
@@ -24,7 +26,8 @@ static const struct counter_text {
 #undef SYNCD_TEXT
 };
 
-static enum exit_status print_sync_counters(const struct invocation *call, const json_t *result)
+static enum exit_status print_sync_counters(const struct invocation *call,
+					    const struct dfwsyncd_counters *result)
 {
 	static const struct column columns[] = {
 		COLUMN("PART"),
@@ -35,18 +38,20 @@ static enum exit_status print_sync_counters(const struct invocation *call, const
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
 
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
-		json_int_t count =
-			json_number(json_object_get(result, texts[i].part), texts[i].name);
+		const struct u64_map *part =
+			streq(texts[i].part, "core") ? &result->core : &result->network;
+		const uint64_t count = counter_by_name(part, texts[i].name);
 
 		if (!count)
 			continue;
 		table_cell(table, COLOR_NONE, "%s", texts[i].part);
 		table_cell(table, COLOR_BOLD, "%s", texts[i].name);
-		table_cell(table, COLOR_NONE, "%lld", count);
+		table_cell(table, COLOR_NONE, "%" PRIu64, count);
 		table_cell(table, COLOR_NONE, "%s", texts[i].help);
 	}
 	return finish_table(table);
 }
+RESULT_PRINTER(sync_counters, print_sync_counters);
 
 const struct command sync_counters_command = {
 	.name = "sync counters",
@@ -56,5 +61,5 @@ const struct command sync_counters_command = {
 		   "became a member. Messages from outside the cluster are dropped and counted "
 		   "here: see dfwsyncd(8).",
 	.operation = "sync-counters",
-	.print = print_sync_counters,
+	.print = print_sync_counters_stub,
 };

@@ -3,53 +3,52 @@
 #include "ctl/cli/client.h"
 #include "doctor.h"
 
-static bool is_an_error(const json_t *problem)
+enum exit_status status_by_problems(const struct found_problem_list *problems)
 {
-	return strcmp(json_text_or(problem, "severity", ""), "error") == 0;
-}
-
-enum exit_status status_by_problems(const json_t *problems)
-{
-	const json_t *problem;
-	size_t i;
-
-	json_array_foreach (problems, i, problem)
-		if (is_an_error(problem))
+	list_for_each (problem, problems)
+		if (problem->severity == PROBLEM_IS_ERROR)
 			return EXIT_FAILED;
 	return EXIT_DONE;
 }
 
-void problem_lines(struct table *table, const json_t *problems, bool all)
+static void problem_line(struct table *table, const struct found_problem *problem)
 {
-	const json_t *problem;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	const char *text = problem->text;
 
-	json_array_foreach (problems, i, problem) {
-		const char *host = json_text(problem, "host"),
-			   *subject = json_text(problem, "subject");
+	if (problem->subject)
+		text = arena_printf(&arena, "%s: %s", problem->subject, text);
+	if (problem->host)
+		text = arena_printf(&arena, "host %s: %s", problem->host, text);
+	table_line(table, enum_name(&type_problem_severity, problem->severity),
+		   problem->severity == PROBLEM_IS_ERROR ? COLOR_RED : COLOR_YELLOW, "%s: %s",
+		   enum_name(&type_problem, problem->name), text);
+}
 
-		if (subject && !all && !is_an_error(problem))
+void problem_lines(struct table *table, const struct found_problem_list *problems, bool all)
+{
+	for (size_t i = 0; i < problems->nr; i++) {
+		const struct found_problem *problem = &problems->items[i];
+		const bool ends_kind =
+			i + 1 == problems->nr || problems->items[i + 1].name != problem->name;
+
+		if (problem->subject && !all && problem->severity == PROBLEM_IS_WARNING)
 			continue;
-		table_line(table, json_text(problem, "severity"),
-			   is_an_error(problem) ? COLOR_RED : COLOR_YELLOW, "%s: %s%s%s%s%s%s",
-			   json_text(problem, "name"), host ? "host " : "", host ?: "",
-			   host ? ": " : "", subject ?: "", subject ? ": " : "",
-			   json_text(problem, "text"));
-		if (!json_equal(json_object_get(problem, "name"),
-				json_object_get(json_array_get(problems, i + 1), "name")))
-			table_line(table, "  advice", COLOR_NONE, "%s",
-				   json_text(problem, "advice"));
+		problem_line(table, problem);
+		if (ends_kind)
+			table_line(table, "  advice", COLOR_NONE, "%s", problem->advice);
 	}
 }
 
-static enum exit_status print_problems(const struct invocation *call, const json_t *problems)
+static enum exit_status print_problems(const struct invocation *call,
+				       const struct found_problem_list *problems)
 {
 	static const struct column columns[] = {{}, {}};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
 
 	if (!table)
 		return no_memory();
-	if (!json_array_size(problems))
+	if (!problems->nr)
 		puts("no problems were found");
 	problem_lines(table, problems, true);
 	return finish_table(table);
@@ -57,12 +56,19 @@ static enum exit_status print_problems(const struct invocation *call, const json
 
 static enum exit_status run_doctor(const struct invocation *call)
 {
-	_cleanup_json_ json_t *problems = NULL;
-	enum exit_status status = call_operation(call, "doctor", NULL, &problems)
-					  ?: call->json ? print_json(json_incref(problems))
-							: print_problems(call, problems);
+	_cleanup_arena_ struct arena arena = {};
+	struct found_problem_list problems;
+	enum exit_status status = command_invoke(doctor, call, &arena, NULL, &problems);
 
-	return status ?: status_by_problems(problems);
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		status = print_json(record_encode(found_problem_list, &problems));
+	else
+		status = print_problems(call, &problems);
+	if (status != EXIT_DONE)
+		return status;
+	return status_by_problems(&problems);
 }
 
 const struct command doctor_command = {

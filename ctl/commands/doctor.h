@@ -2,12 +2,13 @@
 #ifndef DFWCTL_DOCTOR_H
 #define DFWCTL_DOCTOR_H
 
+#include "api/ops/status_records.h"
 #include "ctl/cli/columns.h"
 
 /* Adds a line for each of the problems, and the advice for each kind, to a table of two columns.
  * Unless `all`, warnings about single vports and devices are left out. */
-void problem_lines(struct table *table, const json_t *problems, bool all);
+void problem_lines(struct table *table, const struct found_problem_list *problems, bool all);
 /* Returns EXIT_FAILED if one of the problems is an error. */
-enum exit_status status_by_problems(const json_t *problems);
+enum exit_status status_by_problems(const struct found_problem_list *problems);
 
 #endif

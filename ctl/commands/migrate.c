@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* migrate and sync status: move a vport, and show which hosts have its flows. */
+#include <inttypes.h>
+
+#include "api/ops/migration_records.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "vport.h"
@@ -10,24 +13,30 @@
 /* Runs a step of a migration. `done` describes the vport after it; NULL: the step prepares. */
 static enum exit_status migration_step(const struct invocation *call, const char *done)
 {
-	_cleanup_json_ json_t *move = NULL;
-	enum exit_status status = call_command(call, &move);
-	const char *open = json_text(move, "open");
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *result = NULL;
+	enum exit_status status = call_command(call, &result);
+	struct migration_step step;
 
 	if (status != EXIT_DONE)
 		return status;
-	if (!done)
-		done = json_is_true(json_object_get(move, "safe")) ? "is ready to be moved"
-								   : "is being prepared";
-	if (open)
-		complain_open(given_argument(call), NULL, open_reason_parse(open));
+	status = decode_result(&type_migration_step, result, &arena, &step);
+	if (status != EXIT_DONE)
+		return status;
+	if (step.open) {
+		complain_open(given_argument(call), NULL, open_reason_parse(step.open));
+		done = "is here, but open";
+	} else if (!done) {
+		done = step.progress.safe ? "is ready to be moved" : "is being prepared";
+	}
 	if (call->json)
-		status = print_json(json_incref(move));
+		status = print_json(TAKE_PTR(result));
 	else
-		printf("%s %s, %lld flow%s, %lld ms\n", given_argument(call),
-		       open ? "is here, but open" : done, json_number(move, "flows"),
-		       plural(json_number(move, "flows")), json_number(move, "took_us") / 1000);
-	return open ? EXIT_FAILED : status;
+		printf("%s %s, %" PRIu64 " flow%s, %" PRId64 " ms\n", given_argument(call), done,
+		       step.state.flows, plural(step.state.flows), step.took_us / 1000);
+	if (step.open)
+		return EXIT_FAILED;
+	return status;
 }
 
 static enum exit_status run_migrate_prepare(const struct invocation *call)
@@ -52,32 +61,44 @@ static enum exit_status run_migrate_rollback(const struct invocation *call)
 
 /* ---- migrate status, sync status ------------------------------------------------------------- */
 
-/* `peer` is NULL if no other host has the vport's flows. */
-static void vport_row(struct table *table, const json_t *vport, const json_t *peer)
+/* Adds the cells PEER, BEHIND, MS and TO MOVE. */
+static void peer_cells(struct table *table, const struct replica_lag *peer)
 {
-	const bool safe = json_is_true(json_object_get(peer, "safe"));
-	const bool fits = json_is_true(json_object_get(peer, "room"));
+	enum color color = COLOR_YELLOW;
+	const char *readiness = "behind";
 
-	cell_bold(table, vport, "vport");
-	cell_text(table, vport, "role");
-	cell_text(table, vport, "phase");
-	cell_number(table, vport, "flows");
-	cell_text(table, !peer || json_is_true(json_object_get(peer, "shares")) ? vport : NULL,
-		  "share");
-	cell_text(table, peer, "host");
-	cell_number(table, peer, "changes");
-	cell_number(table, peer, "ms");
-	if (peer)
-		table_cell(table, safe ? COLOR_GREEN : COLOR_YELLOW,
-			   !fits  ? "no space"
-			   : safe ? "safe"
-				  : "behind");
-	else
-		table_cell(table, COLOR_NONE, "-");
-	table_cell(table, COLOR_NONE, "%s", json_text_or(vport, "result", ""));
+	if (peer->safe) {
+		color = COLOR_GREEN;
+		readiness = "safe";
+	}
+	if (!peer->room)
+		readiness = "no space";
+	text_cell(table, peer->host);
+	table_cell(table, COLOR_NONE, "%" PRIu64, peer->changes);
+	table_cell(table, COLOR_NONE, "%" PRId64, peer->ms);
+	table_cell(table, color, "%s", readiness);
 }
 
-static enum exit_status print_replicas(const struct invocation *call, const json_t *result)
+/* `peer` is NULL if no other host has the vport's flows. */
+static void vport_row(struct table *table, const struct vport_replication *vport,
+		      const struct replica_lag *peer)
+{
+	table_cell(table, COLOR_BOLD, "%s", vport->state.vport);
+	text_cell(table, enum_name(&type_migration_role, vport->state.role));
+	text_cell(table, enum_name(&type_migration_phase, vport->state.phase));
+	table_cell(table, COLOR_NONE, "%" PRIu64, vport->state.flows);
+	text_cell(table, !peer || peer->shares ? vport->share : NULL);
+	if (peer) {
+		peer_cells(table, peer);
+	} else {
+		for (int i = 0; i < 4; i++)
+			text_cell(table, NULL);
+	}
+	table_cell(table, COLOR_NONE, "%s", string_or(vport->result, ""));
+}
+
+static enum exit_status print_replicas(const struct invocation *call,
+				       const struct vport_replication *vports, size_t nr)
 {
 	static const struct column columns[] = {
 		COLUMN("VPORT"),   COLUMN("ROLE"), COLUMN("PHASE"),   NUMBERS("FLOWS"),
@@ -85,21 +106,29 @@ static enum exit_status print_replicas(const struct invocation *call, const json
 		COLUMN("TO MOVE"), COLUMN("LAST"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	/* `migrate status` has one vport as its result. */
-	_cleanup_json_ json_t *one = json_pack("[O]", result);
-	const json_t *vports = json_object_get(result, "vports") ?: one, *vport, *peer;
-	size_t i, k;
 
-	json_array_foreach (vports, i, vport) {
-		const json_t *peers = json_object_get(vport, "peers");
-
-		json_array_foreach (peers, k, peer)
-			vport_row(table, vport, peer);
-		if (json_array_size(peers) == 0)
-			vport_row(table, vport, NULL);
+	for (size_t i = 0; i < nr; i++) {
+		list_for_each (peer, &vports[i].peers)
+			vport_row(table, &vports[i], peer);
+		if (!vports[i].peers.nr)
+			vport_row(table, &vports[i], NULL);
 	}
 	return finish_table(table);
 }
+
+static enum exit_status print_host(const struct invocation *call,
+				   const struct host_replication *host)
+{
+	return print_replicas(call, host->vports.items, host->vports.nr);
+}
+RESULT_PRINTER(sync_status, print_host);
+
+static enum exit_status print_migration(const struct invocation *call,
+					const struct vport_replication *vport)
+{
+	return print_replicas(call, vport, 1);
+}
+RESULT_PRINTER(migrate_status, print_migration);
 
 static const struct option_spec migrate_prepare_options[] = {
 	{.name = "--to",
@@ -120,7 +149,7 @@ const struct command sync_status_command = {
 		   "copying the rest takes some milliseconds. SHARE is the vport's share group, "
 		   "if PEER has another member of it.",
 	.operation = "sync-status",
-	.print = print_replicas,
+	.print = print_host_stub,
 };
 
 const struct command migrate_prepare_command = {
@@ -173,5 +202,5 @@ const struct command migrate_status_command = {
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	.help = "state of a move",
 	.operation = "migrate-status",
-	.print = print_replicas,
+	.print = print_migration_stub,
 };

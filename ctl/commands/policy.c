@@ -168,29 +168,28 @@ enum exit_status change_policy(const struct invocation *call, json_t *more)
 	return print_change(call, result);
 }
 
-void policy_status_lines(struct table *table, const json_t *status)
+void policy_status_lines(struct table *table, uint32_t generation, int64_t confirm_left_s,
+			 const struct saved_policies *policies)
 {
-	const json_t *staged = json_object_get(status, "staged_policy");
-	const json_int_t generation = json_number(status, "generation");
+	const struct staged_policy_info *staged = policies->staged_policy;
 	char time[DURATION_TEXT_LEN];
 
-	if (json_number(status, "confirm_left_s")) {
+	if (confirm_left_s) {
 		table_line(table, "unconfirmed", COLOR_YELLOW,
-			   "generation %lld is rolled back in %s unless you run `dfwctl policy "
+			   "generation %u is rolled back in %s unless you run `dfwctl policy "
 			   "confirm`",
-			   generation,
-			   duration_text(json_number(status, "confirm_left_s") * 1000, time));
+			   generation, duration_text(confirm_left_s * 1000, time));
 	}
-	if (json_number(status, "went_back_to")) {
+	if (policies->went_back_to.set) {
 		table_line(table, "rolled back", COLOR_YELLOW,
-			   "generation %lld was not confirmed: the policy of generation %lld is "
+			   "generation %u was not confirmed: the policy of generation %lld is "
 			   "active",
-			   generation, json_number(status, "went_back_to"));
+			   generation, (long long)policies->went_back_to.value);
 	}
-	if (json_is_object(staged)) {
+	if (staged) {
 		table_line(table, "staged policy", COLOR_NONE,
-			   "%s, since %s; see `dfwctl stage report`", json_text(staged, "main"),
-			   json_text(staged, "staged_at"));
+			   "%s, since %s; see `dfwctl stage report`", staged->main,
+			   staged->staged_at);
 	}
 }
 

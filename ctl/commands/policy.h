@@ -4,6 +4,7 @@
 
 /* The parts that the commands which change the policy share. */
 
+#include "api/ops/cluster_records.h"
 #include "api/ops/policy_records.h"
 #include "api/model/bundle.h"
 #include "ctl/cli/table.h"
@@ -36,8 +37,9 @@
  * arguments, and the members of `more`, which may be NULL. */
 enum exit_status change_policy(const struct invocation *call, json_t *more);
 
-/* Adds the lines about a commit-confirm and a staged policy, from the result of a status. */
-void policy_status_lines(struct table *table, const json_t *status);
+/* Adds lines about an unconfirmed, rolled back or staged policy to a table of two columns. */
+void policy_status_lines(struct table *table, uint32_t generation, int64_t confirm_left_s,
+			 const struct saved_policies *policies);
 
 /* Prints the differences between two policies. */
 enum exit_status print_policy_diff(const struct invocation *call,

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The command shutdown, which ends dfwd. */
+#include "api/ops/status_records.h"
 #include "ctl/cli/client.h"
-#include "json.h"
 #include "ctl/cli/options.h"
 
-static enum exit_status print_shutdown(const struct invocation *call, const json_t *result)
+static enum exit_status print_shutdown(const struct invocation *call,
+				       const struct shutdown_result *result)
 {
 	(void)call;
-	puts(json_is_true(json_object_get(result, "detached"))
-		     ? "dfwd has ended; nothing is enforced any more"
-		     : "dfwd has ended; the kernel goes on enforcing");
+	puts(result->detached ? "dfwd has ended; nothing is enforced any more"
+			      : "dfwd has ended; the kernel goes on enforcing");
 	return EXIT_DONE;
 }
+RESULT_PRINTER(shutdown, print_shutdown);
 
 static const struct option_spec shutdown_options[] = {
 	{.name = "--detach",
@@ -28,5 +30,5 @@ const struct command shutdown_command = {
 		   "time. dfwctl waits until dfwd has finished. If dfwd does not run, "
 		   "`dfwd --detach` ends the enforcement.",
 	.operation = "shutdown",
-	.print = print_shutdown,
+	.print = print_shutdown_stub,
 };

@@ -1,209 +1,221 @@
 // SPDX-License-Identifier: GPL-2.0
-#include "bridge.h"
+/* The commands status and version. `status --drift` compares the hosts' kernels with the policy. */
+#include <inttypes.h>
+
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "doctor.h"
 #include "policy.h"
 
-static void number_line(struct table *table, const char *label, const json_t *status,
-			const char *key)
+static void number_line(struct table *table, const char *label, int64_t number)
 {
-	table_line(table, label, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(status, key));
+	table_line(table, label, COLOR_NONE, "%" PRId64, number);
 }
 
-static void held_lines(struct table *table, const json_t *status)
+static void held_lines(struct table *table, const struct dfwd_status *dfwd)
 {
-	const json_t *held;
 	char time[DURATION_TEXT_LEN];
-	size_t i;
+	const char *note = "";
 
-	json_array_foreach (json_object_get(status, "held"), i, held) {
-		const char *vport = json_text(held, "vport"), *why = json_text(held, "why");
+	if (!dfwd->dfwsyncd)
+		note = "; only dfwsyncd can release the vport, and it does not run";
+	list_for_each (held, &dfwd->held) {
+		const char *duration = "longer than dfwd runs";
 
+		if (held->ms.set)
+			duration = duration_text(held->ms.value, time);
 		table_line(table, "held", COLOR_YELLOW, "%s denies everything for %s: %s%s",
-			   vport ? vport : "?", held_for(held, time), why ? why : "?",
-			   json_is_true(json_object_get(status, "dfwsyncd"))
-				   ? ""
-				   : "; only dfwsyncd can release the vport, and it does not run");
+			   held->vport, duration, held->why, note);
 	}
 }
 
-static void open_lines(struct table *table, const json_t *status)
+static void open_lines(struct table *table, const struct host_status *status)
 {
-	const json_t *vport;
-	size_t i;
-
-	json_array_foreach (json_object_get(status, "open"), i, vport) {
-		table_line(table, "open", COLOR_RED, "vport %s on %s: %s",
-			   json_text(vport, "vport"), json_text_or(vport, "dev", "?"),
-			   json_text(vport, "why"));
+	list_for_each (vport, &status->open) {
+		table_line(table, "open", COLOR_RED, "vport %s on %s: %s", vport->vport,
+			   string_or(vport->dev, "?"), vport->why);
 	}
-	json_array_foreach (json_object_get(status, "blocked_vports"), i, vport) {
+	list_for_each (vport, &status->blocked_vports) {
 		table_line(table, "blocked", COLOR_YELLOW,
-			   "vport %s drops everything: dfwd is not attached to %s",
-			   json_text(vport, "vport"), json_text_or(vport, "dev", "?"));
+			   "vport %s drops everything: dfwd is not attached to %s", vport->vport,
+			   string_or(vport->dev, "?"));
 	}
-	json_array_foreach (json_object_get(status, "host_vports"), i, vport) {
-		const char *name = json_text(vport, "vport"),
-			   *dev = json_text_or(vport, "dev", "?");
+	list_for_each (vport, &status->host_vports) {
+		const char *name = vport->vport, *dev = string_or(vport->dev, "?");
 
-		if (!json_is_true(json_object_get(vport, "enforcing")))
+		if (!vport->enforcing)
 			table_line(table, "this host", COLOR_YELLOW, "vport %s does not protect %s",
 				   name, dev);
-		else if (json_number(vport, "confirm_left_s"))
+		else if (vport->confirm_left_s)
 			table_line(table, "this host", COLOR_YELLOW,
 				   "vport %s protects %s for %lld s more, unless `vport confirm` "
 				   "keeps it",
-				   name, dev, json_number(vport, "confirm_left_s"));
+				   name, dev, (long long)vport->confirm_left_s);
 		else
 			table_line(table, "this host", COLOR_GREEN, "vport %s protects %s", name,
 				   dev);
 	}
-	json_array_foreach (json_object_get(status, "monitoring"), i, vport) {
-		table_line(table, "monitoring", COLOR_YELLOW, "vport %s drops nothing",
-			   json_string_value(vport));
+	list_for_each (vport, &status->monitoring) {
+		table_line(table, "monitoring", COLOR_YELLOW, "vport %s drops nothing", *vport);
 	}
-	json_array_foreach (json_object_get(status, "rule_gaps"), i, vport) {
-		table_line(table, "rule gap", COLOR_YELLOW, "vport %s: %s",
-			   json_text_or(vport, "vport", "?"), json_text_or(vport, "text", "?"));
+	list_for_each (vport, &status->rule_gaps) {
+		table_line(table, "rule gap", COLOR_YELLOW, "vport %s: %s", vport->vport,
+			   vport->text);
 	}
-	json_array_foreach (json_object_get(status, "quarantined"), i, vport) {
-		table_line(table, "quarantined", COLOR_RED, "vport %s", json_string_value(vport));
+	list_for_each (vport, &status->quarantined) {
+		table_line(table, "quarantined", COLOR_RED, "vport %s", *vport);
 	}
 }
 
-static const char *wiring_text(const char *on)
+static void guard_lines(struct table *table, const struct dfwd_status *dfwd)
 {
-	static const char *const texts[][2] = {
-		{"openvswitch", "on Open vSwitch"},
-		{"socket", "on a switch in user space"},
-		{"macvtap", "(macvtap)"},
-		{"routed", "(routed)"},
+	uint64_t dropped = 0;
+
+	list_for_each (guard, &dfwd->guards) {
+		const char *kind = string_or(enum_name(&type_guard_kind, guard->kind), "?");
+
+		if (guard->fault)
+			table_line(table, "guard", COLOR_RED, "%s %s: %s", kind, guard->name,
+				   guard->fault);
+		else if (guard->kind != GUARD_OF_ROUTED && !guard->exists)
+			table_line(table, "guard", COLOR_NONE, "%s %s: does not exist yet", kind,
+				   guard->name);
+		else
+			table_line(table, "guard", COLOR_NONE, "%s %s", kind, guard->name);
+	}
+	list_for_each (packets, &dfwd->guard_drops)
+		dropped += packets->value;
+	if (dfwd->guards.nr || dropped)
+		number_line(table, "dropped by guards", dropped);
+}
+
+static void unguarded_lines(struct table *table, const struct dfwd_status *dfwd)
+{
+	static const char *const wirings[] = {
+		[WIRING_BRIDGE] = "on bridge ",
+		[WIRING_OPENVSWITCH] = "on Open vSwitch",
+		[WIRING_SOCKET] = "on a switch in user space",
+		[WIRING_MACVTAP] = "(macvtap)",
+		[WIRING_ROUTED] = "(routed)",
 	};
 
-	for (size_t i = 0; on && i < ARRAY_SIZE(texts); i++)
-		if (strcmp(on, texts[i][0]) == 0)
-			return texts[i][1];
-	return "on bridge ";
-}
-
-static void unguarded_lines(struct table *table, const json_t *status)
-{
-	const json_t *port;
-	size_t i;
-
-	json_array_foreach (json_object_get(status, "unguarded"), i, port) {
-		const char *device = json_text(port, "device"), *bridge = json_text(port, "bridge");
-		bool blocked = json_is_true(json_object_get(port, "blocked"));
-
-		table_line(table, blocked ? "blocked" : "unguarded", COLOR_YELLOW,
-			   "%s %s%s has no vport%s", device ? device : "?",
-			   wiring_text(json_text(port, "on")), bridge ? bridge : "",
-			   blocked ? "" : ": nothing is enforced there");
+	list_for_each (port, &dfwd->unguarded) {
+		if (port->blocked)
+			table_line(table, "blocked", COLOR_YELLOW, "%s %s%s has no vport",
+				   port->device, wirings[port->on], port->bridge);
+		else
+			table_line(table, "unguarded", COLOR_YELLOW,
+				   "%s %s%s has no vport: nothing is enforced there", port->device,
+				   wirings[port->on], port->bridge);
 	}
 }
 
-static void follower_lines(struct table *table, const json_t *status)
+static void follower_lines(struct table *table, const struct followed_platform *platform)
 {
-	const json_t *follower, *warning;
-	size_t i, k;
+	const struct platform_report *report = &platform->report;
+	const enum color color = platform->running ? COLOR_NONE : COLOR_RED;
 
-	json_array_foreach (json_object_get(status, "followers"), i, follower) {
-		const bool runs = json_is_true(json_object_get(follower, "running"));
-
-		table_line(table, "follows", runs ? COLOR_NONE : COLOR_RED,
-			   "%s%s: lag %lld s, objects %lld, vports %lld, warnings %lld",
-			   json_text_or(follower, "name", "?"), runs ? "" : " (not running)",
-			   json_number(follower, "lag_ms") / 1000, json_number(follower, "objects"),
-			   json_number(follower, "vports"), json_number(follower, "nr_warnings"));
-		if (json_text(follower, "why"))
-			table_line(table, "  behind", COLOR_YELLOW, "%s",
-				   json_text(follower, "why"));
-		json_array_foreach (json_object_get(follower, "warnings"), k, warning)
-			table_line(table, "  warning", COLOR_YELLOW, "%s: %s",
-				   json_text_or(warning, "object", "?"),
-				   json_text_or(warning, "text", "?"));
-	}
+	table_line(table, "follows", color,
+		   "%s%s: lag %" PRId64 " s, objects %" PRIu64 ", vports %" PRIu64
+		   ", warnings %" PRIu64,
+		   platform->name, platform->running ? "" : " (not running)",
+		   platform->lag_ms / 1000, report->objects, report->vports, report->nr_warnings);
+	if (report->why)
+		table_line(table, "  behind", COLOR_YELLOW, "%s", report->why);
+	list_for_each (warning, &report->warnings)
+		table_line(table, "  warning", COLOR_YELLOW, "%s: %s", warning->object,
+			   warning->text);
 }
 
-static enum exit_status print_status(const struct invocation *call, const json_t *status)
+static enum exit_status print_status(const struct invocation *call,
+				     const struct host_status *status)
 {
 	static const struct column columns[] = {{}, {}};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	bool ready = json_is_true(json_object_get(status, "ready"));
-	const char *version = json_text(status, "version");
+	const struct dfwd_status *dfwd = &status->dfwd;
+	int64_t enforced = dfwd->generation;
 	char time[DURATION_TEXT_LEN];
-	const char *reason;
-	json_t *lost;
 
-	if (!table)
-		return no_memory();
-	table_line(table, "instance", COLOR_BOLD, "%s",
-		   json_text_or(status, "instance", call->instance));
-	table_line(table, "dfwd", ready ? COLOR_GREEN : COLOR_YELLOW, "%s",
-		   ready ? "ready" : "starting");
-	problem_lines(table, json_object_get(status, "problems"), false);
-	table_line(table, "version", COLOR_NONE, "%s", version ? version : "?");
-	number_line(table, "pid", status, "pid");
-	table_line(table, "up", COLOR_NONE, "%s",
-		   duration_text(json_number(status, "uptime_ms"), time));
-	number_line(table, "policy generation", status,
-		    json_number(status, "went_back_to") ? "went_back_to" : "generation");
-	policy_status_lines(table, status);
-	number_line(table, "revision", status, "revision");
+	if (status->policies.went_back_to.set)
+		enforced = status->policies.went_back_to.value;
+	table_line(table, "instance", COLOR_BOLD, "%s", dfwd->instance);
+	if (dfwd->ready)
+		table_line(table, "dfwd", COLOR_GREEN, "ready");
+	else
+		table_line(table, "dfwd", COLOR_YELLOW, "starting");
+	problem_lines(table, &status->problems, false);
+	table_line(table, "version", COLOR_NONE, "%s", dfwd->version);
+	number_line(table, "pid", dfwd->pid);
+	table_line(table, "up", COLOR_NONE, "%s", duration_text(dfwd->uptime_ms, time));
+	number_line(table, "policy generation", enforced);
+	policy_status_lines(table, dfwd->generation, dfwd->confirm_left_s, &status->policies);
+	number_line(table, "revision", dfwd->revision);
 	table_line(table, "active for", COLOR_NONE, "%s",
-		   duration_text(json_number(status, "active_since_ms"), time));
-	number_line(table, "vports", status, "vports");
-	number_line(table, "attached", status, "attached");
+		   duration_text(dfwd->active_since_ms, time));
+	number_line(table, "vports", dfwd->vports);
+	number_line(table, "attached", dfwd->attached);
 	open_lines(table, status);
-	held_lines(table, status);
-	guard_lines(table, status);
-	unguarded_lines(table, status);
-	follower_lines(table, status);
-	number_line(table, "flows", status, "flows");
-	number_line(table, "events lost", status, "events_lost");
-	json_object_foreach (json_object_get(json_object_get(status, "flow_log"), "losses"), reason,
-			     lost)
-		if (json_integer_value(lost))
-			table_line(table, "flow log lacks", COLOR_NONE, "%lld %s",
-				   json_integer_value(lost), reason);
-	number_line(table, "log lines left out", status, "log_suppressed");
-	number_line(table, "incremental changes", status, "changes_in_place");
-	number_line(table, "full rebuilds", status, "changes_staged");
-	number_line(table, "  for lack of space", status, "changes_no_room");
+	held_lines(table, dfwd);
+	guard_lines(table, dfwd);
+	unguarded_lines(table, dfwd);
+	list_for_each (platform, &status->followers)
+		follower_lines(table, platform);
+	number_line(table, "flows", dfwd->flows);
+	number_line(table, "events lost", dfwd->events_lost);
+	list_for_each (loss, &dfwd->flow_log.losses)
+		if (loss->value)
+			table_line(table, "flow log lacks", COLOR_NONE, "%" PRIu64 " %s",
+				   loss->value, loss->key);
+	number_line(table, "log lines left out", dfwd->log_suppressed);
+	number_line(table, "incremental changes", dfwd->changes_in_place);
+	number_line(table, "full rebuilds", dfwd->changes_staged);
+	number_line(table, "  for lack of space", dfwd->changes_no_room);
 	return finish_table(table);
 }
 
-static void cell_drift(struct table *table, const json_t *host, const char *key)
+static enum exit_status print_drift(const struct invocation *call,
+				    const struct host_drift_list *hosts)
 {
-	const size_t nr = json_array_size(json_object_get(host, key));
+	static const struct column columns[] = {
+		COLUMN("HOST"),	 NUMBERS("GENERATION"), NUMBERS("VPORTS"),
+		COLUMN("FOUND"), COLUMN("WANTED"),	COLUMN("DRIFT"),
+	};
+	const bool named = hosts->nr && hosts->items[0].host;
+	_cleanup_table_ struct table *table =
+		host_table_new(call, columns, ARRAY_SIZE(columns), named);
 
-	table_cell(table, nr ? COLOR_RED : COLOR_GREEN, nr ? "%zu drifted" : "none", nr);
+	list_for_each (host, hosts) {
+		if (named)
+			table_cell(table, COLOR_BOLD, "%s", string_or(host->host, "-"));
+		table_cell(table, COLOR_NONE, "%u", host->generation);
+		table_cell(table, COLOR_NONE, "%" PRIu64, host->vports);
+		text_cell(table, host->hash);
+		text_cell(table, host->wanted);
+		if (host->drifted.nr)
+			table_cell(table, COLOR_RED, "%zu drifted", host->drifted.nr);
+		else
+			table_cell(table, COLOR_GREEN, "none");
+	}
+	return finish_table(table);
 }
 
-static enum exit_status print_drift(const struct invocation *call)
+static enum exit_status run_drift(const struct invocation *call)
 {
-	static const struct json_column columns[] = {
-		LEFT_COLUMN("HOST", "host", cell_bold),
-		RIGHT_COLUMN("GENERATION", "generation", cell_number),
-		RIGHT_COLUMN("VPORTS", "vports", cell_number),
-		TEXT_COLUMN("FOUND", "hash"),
-		TEXT_COLUMN("WANTED", "wanted"),
-		LEFT_COLUMN("DRIFT", "drifted", cell_drift),
-		{},
-	};
-	_cleanup_json_ json_t *hosts = NULL;
-	enum exit_status status = call_operation(call, "drift", NULL, &hosts)
-					  ?: call->json ? print_json(json_incref(hosts))
-							: print_rows_of(call, columns, hosts);
-	const json_t *host, *vport;
-	size_t i, k;
+	_cleanup_arena_ struct arena arena = {};
+	struct host_drift_list hosts;
+	enum exit_status status = command_invoke(drift, call, &arena, NULL, &hosts);
 
-	json_array_foreach (hosts, i, host) {
-		json_array_foreach (json_object_get(host, "drifted"), k, vport) {
-			complain("status: vport %s%s%s: %s", json_text_or(vport, "vport", "?"),
-				 json_text(host, "host") ? " on host " : "",
-				 json_text_or(host, "host", ""), json_text_or(vport, "what", "?"));
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		status = print_json(record_encode(host_drift_list, &hosts));
+	else
+		status = print_drift(call, &hosts);
+	list_for_each (host, &hosts) {
+		list_for_each (drift, &host->drifted) {
+			complain("status: vport %s%s%s: %s", drift->vport,
+				 host->host ? " on host " : "", string_or(host->host, ""),
+				 drift->what);
 			status = EXIT_FAILED;
 		}
 	}
@@ -213,21 +225,28 @@ static enum exit_status print_drift(const struct invocation *call)
 static enum exit_status run_status(const struct invocation *call)
 {
 	const char *wait = given_value(call, "--wait");
-	_cleanup_json_ json_t *result = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct host_status_arguments arguments = {};
+	struct host_status result;
 	enum exit_status status;
 
 	if (given(call, "--drift"))
-		return print_drift(call);
-	status = call_operation(call, "status",
-				json_pack("{s:I}", "wait_ms",
-					  (json_int_t)(wait ? seconds_value(wait) * 1000 : 0)),
-				&result)
-			 ?: call->json ? print_json(json_incref(result))
-				       : print_status(call, result);
-	if (status != EXIT_DONE || (wait && json_is_true(json_object_get(result, "ready"))))
+		return run_drift(call);
+	if (wait)
+		arguments.wait_ms = (uint64_t)(seconds_value(wait) * 1000);
+	status = command_invoke(host_status, call, &arena, &arguments, &result);
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		status = print_json(record_encode(host_status, &result));
+	else
+		status = print_status(call, &result);
+	if (status != EXIT_DONE)
 		return status;
 	if (!wait)
-		return status_by_problems(json_object_get(result, "problems"));
+		return status_by_problems(&result.problems);
+	if (result.dfwd.ready)
+		return EXIT_DONE;
 	complain("dfwd of instance '%s' is not ready after %s s", call->instance, wait);
 	return EXIT_FAILED;
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* uplink add, set, del, list, stats */
+#include "api/ops/uplink_records.h"
+#include "hash_table.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "api/pins/view.h"
@@ -7,27 +9,35 @@
 
 /* ---- Changing -------------------------------------------------------------------------------- */
 
-static enum exit_status print_uplink_change(const struct invocation *call, const json_t *result)
+static enum exit_status print_uplink_change(const struct invocation *call,
+					    const struct uplink_change *result)
 {
-	if (json_object_get(result, "deleted")) {
-		printf("uplink %s deleted\n", given_argument(call));
-		return EXIT_DONE;
-	}
-	printf("uplink %s %s", given_argument(call),
-	       strcmp(call->command->name, "uplink add") == 0 ? "added" : "changed");
-	if (!json_number(result, "ifindex"))
+	const bool added = streq(call->command->name, "uplink add");
+
+	printf("uplink %s %s", given_argument(call), added ? "added" : "changed");
+	if (!result->ifindex)
 		printf(": no device");
-	else if (json_text(result, "why"))
-		printf(", without a fast path: %s", json_text(result, "why"));
+	else if (result->refusal.why)
+		printf(", without a fast path: %s", result->refusal.why);
 	putchar('\n');
 	return EXIT_DONE;
 }
+RESULT_PRINTER(uplink_add, print_uplink_change);
+
+static enum exit_status print_deletion(const struct invocation *call,
+				       const struct uplink_deletion *result)
+{
+	(void)call;
+	printf("uplink %s deleted\n", result->deleted);
+	return EXIT_DONE;
+}
+RESULT_PRINTER(uplink_del, print_deletion);
 
 static enum exit_status run_uplink_set(const struct invocation *call)
 {
 	if (given(call, "--mode") || given(call, "--fast-path"))
 		return run_operation(call, given_arguments(call, "uplink-set"),
-				     print_uplink_change);
+				     print_uplink_change_stub);
 	return complain_input("uplink set: nothing to set; see `dfwctl uplink set --help`");
 }
 
@@ -35,123 +45,123 @@ static enum exit_status run_uplink_set(const struct invocation *call)
 
 #define VPORTS_NAMED 5
 
-/* Prints a line for each obstacle that vports have. */
-static void print_excluded(const json_t *uplinks)
+/* Names the vports that have this obstacle. Several uplinks may list the same vport. */
+static void print_excluded(const struct uplink_status_list *uplinks, enum dfw_obstacle obstacle)
 {
-	_cleanup_json_ json_t *excluded = json_object();
-	json_t *one;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	struct hash_table seen = {};
 
-	json_array_foreach (uplinks, i, one)
-		json_object_update(excluded, json_object_get(one, "excluded"));
-	for (enum dfw_obstacle obstacle = 0; obstacle < DFW_OBSTACLE_COUNT; obstacle++) {
-		const char *vport;
-		size_t nr = 0;
-
-		json_object_foreach (excluded, vport, one)
-			if (strcmp(json_text_or(one, "obstacle", "?"), obstacle_name(obstacle)) ==
-				    0 &&
-			    nr++ < VPORTS_NAMED)
-				printf("%s%s", nr == 1 ? "No fast path for vport " : ", ", vport);
-		if (nr > VPORTS_NAMED)
-			printf(" and %zu more", nr - VPORTS_NAMED);
-		if (nr)
-			printf(": %s.\n", obstacle_text(obstacle));
-	}
-}
-
-static void cell_attached(struct table *table, const json_t *uplink, const char *key)
-{
-	const bool attached = json_is_true(json_object_get(uplink, key));
-
-	table_cell(table, attached ? COLOR_GREEN : COLOR_YELLOW,
-		   attached ? "attached" : "no device");
-}
-
-static void cell_hook(struct table *table, const json_t *uplink, const char *key)
-{
-	table_cell(table, COLOR_NONE, "%s%s", json_text_or(uplink, key, "?"),
-		   json_is_true(json_object_get(uplink, "shared")) ? ", shared" : "");
-}
-
-static void cell_fast_path(struct table *table, const json_t *uplink, const char *key)
-{
-	const char *obstacle = json_text(uplink, key), *name = json_text(uplink, "table");
-
-	if (!obstacle || strcmp(obstacle, obstacle_name(DFW_OBSTACLE_OFF)) == 0)
-		table_cell(table, COLOR_NONE, obstacle ? "off" : "on");
-	else
-		table_cell(table, COLOR_YELLOW, "no: %s%s%s%s", json_text_or(uplink, "why", "?"),
-			   name ? " (table " : "", name ?: "", name ? ")" : "");
-}
-
-static void cell_cause(struct table *table, const json_t *uplink, const char *key)
-{
-	table_cell(table, COLOR_NONE, "%s", json_text_or(uplink, key, ""));
-}
-
-static enum exit_status print_uplinks(const struct invocation *call, const json_t *uplinks)
-{
-	static const struct json_column columns[] = {
-		HOST_COLUMN,
-		LEFT_COLUMN("NAME", "name", cell_bold),
-		LEFT_COLUMN("STATE", "attached", cell_attached),
-		LEFT_COLUMN("HOOK", "hook", cell_hook),
-		LEFT_COLUMN("FAST PATH", "obstacle", cell_fast_path),
-		RIGHT_COLUMN("DIRECT", "direct", cell_quantity),
-		RIGHT_COLUMN("DROPPED", "dropped", cell_quantity),
-		RIGHT_COLUMN("NORMAL", "normal", cell_quantity),
-		LEFT_COLUMN("WHY NO XDP", "cause_text", cell_cause),
-		{},
-	};
-	const enum exit_status status = print_rows_of(call, columns, uplinks);
-
-	print_excluded(uplinks);
-	return status;
-}
-
-static void cell_way_source(struct table *table, const json_t *way, const char *key)
-{
-	table_cell(table, COLOR_BOLD, "%s", json_text_or(way, key, "vports"));
-}
-
-static void cell_way(struct table *table, const json_t *way, const char *key)
-{
-	const char *kind = json_text_or(way, "kind", "");
-
-	table_cell(table,
-		   strcmp(kind, "taken") == 0	 ? COLOR_GREEN
-		   : strcmp(kind, "normal") == 0 ? COLOR_YELLOW
-						 : COLOR_NONE,
-		   "%s", json_text_or(way, key, "?"));
-}
-
-static enum exit_status print_ways(const struct invocation *call, const json_t *hooks)
-{
-	static const struct json_column columns[] = {
-		HOST_COLUMN,
-		LEFT_COLUMN("FROM", "uplink", cell_way_source),
-		TEXT_COLUMN("HOOK", "hook"),
-		TEXT_COLUMN("KIND", "kind"),
-		LEFT_COLUMN("WAY", "way", cell_way),
-		RIGHT_COLUMN("FRAMES", "frames", cell_quantity),
-		TEXT_COLUMN("MEANING", "meaning"),
-		{},
-	};
-	struct rows rows = {.call = call, .columns = columns};
-	json_t *hook, *way;
-	size_t i, k;
-
-	json_array_foreach (hooks, i, hook) {
-		json_array_foreach (json_object_get(hook, "ways"), k, way) {
-			_cleanup_json_ json_t *row = json_copy(hook);
-
-			json_object_update(row, way);
-			print_row_of(row, &rows);
+	list_for_each (uplink, uplinks) {
+		list_for_each (vport, &uplink->excluded) {
+			if (vport->value.obstacle != obstacle || table_find_name(&seen, vport->key))
+				continue;
+			table_add_name(&arena, &seen, vport->key, vport);
+			if (seen.nr == 1)
+				printf("No fast path for vport %s", vport->key);
+			else if (seen.nr <= VPORTS_NAMED)
+				printf(", %s", vport->key);
 		}
 	}
-	return rows_end(&rows);
+	if (seen.nr > VPORTS_NAMED)
+		printf(" and %zu more", seen.nr - VPORTS_NAMED);
+	if (seen.nr)
+		printf(": %s.\n", obstacle_text(obstacle));
 }
+
+static void bypass_cell(struct table *table, const struct uplink_status *uplink)
+{
+	const char *why = string_or(uplink->refusal.why, "?");
+
+	if (uplink->refusal.obstacle == DFW_OBSTACLE_NONE)
+		text_cell(table, "on");
+	else if (uplink->refusal.obstacle == DFW_OBSTACLE_OFF)
+		text_cell(table, "off");
+	else if (uplink->table)
+		table_cell(table, COLOR_YELLOW, "no: %s (table %s)", why, uplink->table);
+	else
+		table_cell(table, COLOR_YELLOW, "no: %s", why);
+}
+
+static void uplink_cells(struct table *table, const struct uplink_status *uplink)
+{
+	table_cell(table, COLOR_BOLD, "%s", uplink->name);
+	if (uplink->attached)
+		table_cell(table, COLOR_GREEN, "attached");
+	else
+		table_cell(table, COLOR_YELLOW, "no device");
+	table_cell(table, COLOR_NONE, "%s%s", enum_name(&type_dfw_uplink_hook, uplink->hook),
+		   uplink->shared ? ", shared" : "");
+	bypass_cell(table, uplink);
+	quantity_cell(table, uplink->direct);
+	quantity_cell(table, uplink->dropped);
+	quantity_cell(table, uplink->normal);
+	table_cell(table, COLOR_NONE, "%s", string_or(uplink->cause_text, ""));
+}
+
+static enum exit_status print_uplinks(const struct invocation *call,
+				      const struct uplink_status_list *uplinks)
+{
+	static const struct column columns[] = {
+		COLUMN("HOST"),	    COLUMN("NAME"),	 COLUMN("STATE"),
+		COLUMN("HOOK"),	    COLUMN("FAST PATH"), NUMBERS("DIRECT"),
+		NUMBERS("DROPPED"), NUMBERS("NORMAL"),	 COLUMN("WHY NO XDP"),
+	};
+	const bool hosts = uplinks->nr && uplinks->items[0].host;
+	_cleanup_table_ struct table *table =
+		host_table_new(call, columns, ARRAY_SIZE(columns), hosts);
+	enum exit_status status;
+
+	list_for_each (uplink, uplinks) {
+		if (hosts)
+			text_cell(table, uplink->host);
+		uplink_cells(table, uplink);
+	}
+	status = finish_table(table);
+	for (enum dfw_obstacle obstacle = 0; obstacle < DFW_OBSTACLE_COUNT; obstacle++)
+		print_excluded(uplinks, obstacle);
+	return status;
+}
+RESULT_PRINTER(uplink_list, print_uplinks);
+
+static bool has_row_with_host(const struct hook_stats_list *hooks)
+{
+	list_for_each (hook, hooks)
+		if (hook->ways.nr && hook->host)
+			return true;
+	return false;
+}
+
+static enum exit_status print_ways(const struct invocation *call,
+				   const struct hook_stats_list *hooks)
+{
+	static const struct column columns[] = {
+		COLUMN("HOST"), COLUMN("FROM"),	   COLUMN("HOOK"),    COLUMN("KIND"),
+		COLUMN("WAY"),	NUMBERS("FRAMES"), COLUMN("MEANING"),
+	};
+	static const enum color colors[] = {
+		[DFW_WAY_KIND_TAKEN] = COLOR_GREEN,
+		[DFW_WAY_KIND_NORMAL] = COLOR_YELLOW,
+		[DFW_WAY_KIND_LEARNT] = COLOR_NONE,
+	};
+	const bool hosts = has_row_with_host(hooks);
+	_cleanup_table_ struct table *table =
+		host_table_new(call, columns, ARRAY_SIZE(columns), hosts);
+
+	list_for_each (hook, hooks) {
+		list_for_each (count, &hook->ways) {
+			if (hosts)
+				text_cell(table, hook->host);
+			table_cell(table, COLOR_BOLD, "%s", string_or(hook->uplink, "vports"));
+			text_cell(table, enum_name(&type_counting_hook, hook->hook));
+			text_cell(table, enum_name(&type_dfw_way_kind, count->kind));
+			table_cell(table, colors[count->kind], "%s", count->way);
+			quantity_cell(table, count->frames);
+			text_cell(table, count->meaning);
+		}
+	}
+	return finish_table(table);
+}
+RESULT_PRINTER(uplink_stats, print_ways);
 
 static const struct option_spec uplink_options[] = {
 	{.name = "--mode",
@@ -179,7 +189,7 @@ const struct command uplink_add_command = {
 		   "vports, and never changes a verdict. It has no fast path where other software "
 		   "would miss packets, and the command says so: see UPLINKS.",
 	.operation = "uplink-add",
-	.print = print_uplink_change,
+	.print = print_uplink_change_stub,
 };
 
 const struct command uplink_set_command = {
@@ -198,7 +208,7 @@ const struct command uplink_del_command = {
 	OPTIONS(host_options),
 	.help = "let all packets take the bridge again",
 	.operation = "uplink-del",
-	.print = print_uplink_change,
+	.print = print_deletion_stub,
 };
 
 const struct command uplink_list_command = {
@@ -206,7 +216,7 @@ const struct command uplink_list_command = {
 	OPTIONS(host_options),
 	.help = "uplinks, and how much traffic bypasses the bridge, or why none does",
 	.operation = "uplink-list",
-	.print = print_uplinks,
+	.print = print_uplinks_stub,
 };
 
 const struct command uplink_stats_command = {
@@ -216,5 +226,5 @@ const struct command uplink_stats_command = {
 	OPTIONS(host_options),
 	.help = "frames by the path that they took, and why",
 	.operation = "uplink-stats",
-	.print = print_ways,
+	.print = print_ways_stub,
 };

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the guards' rules in nftables and Open vSwitch current, and reports their state. */
 #include <errno.h>
 #include <poll.h>
 
@@ -18,13 +19,6 @@
 #define ANSWER_NS 10000000000ULL /* a command waits so long for Open vSwitch */
 #define RETRY_NS  60000000000ULL /* for the table of the host's vports */
 #define KEY_BYTES (sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN)
-
-static const char *const kind_names[GUARD_KINDS] = {
-	[GUARD_OF_BRIDGE] = "bridge",
-	[GUARD_OF_OVS] = "openvswitch",
-	[GUARD_OF_ROUTED] = "routed",
-	[GUARD_OF_HOST] = "host",
-};
 
 /* ---- The survey ------------------------------------------------------------------------------ */
 
@@ -322,10 +316,10 @@ static bool notice_flush(struct bridge_guard *guard)
 
 /* ---- Drops ----------------------------------------------------------------------------------- */
 
-static json_t *guard_drops(const struct bridge_guard *guard)
+struct u64_map bridge_guard_drops(const struct bridge_guard *guard, struct arena *arena)
 {
 	uint64_t packets[GUARD_KINDS] = {};
-	json_t *drops = json_object();
+	struct u64_map drops = {};
 	char name[NAME_MAX];
 
 	for (size_t i = 0; i < GUARD_TABLES; i++) {
@@ -336,9 +330,9 @@ static json_t *guard_drops(const struct bridge_guard *guard)
 	}
 	for (size_t i = 0; i < guard->nr_switches; i++)
 		packets[GUARD_OF_OVS] += guard->switches[i]->ports.dropped;
-	for (size_t kind = GUARD_OF_BRIDGE; kind < GUARD_KINDS; kind++)
-		json_object_set_new(drops, kind_names[kind],
-				    json_integer((json_int_t)packets[kind]));
+	for (enum guard_kind kind = GUARD_OF_BRIDGE; kind < GUARD_KINDS; kind++)
+		*list_push(arena, &drops) =
+			(struct u64_entry){enum_name(&type_guard_kind, kind), packets[kind]};
 	return drops;
 }
 
@@ -346,10 +340,15 @@ static json_t *guard_drops(const struct bridge_guard *guard)
 static void publish_drops(struct bridge_guard *guard)
 {
 	const bool any = json_object_size(guard->survey.guards) || guard->tables[HOST_TABLE].text;
-	_cleanup_json_ json_t *drops = any ? guard_drops(guard) : json_object();
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *drops = NULL;
+	struct u64_map packets = {};
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
 
+	if (any)
+		packets = bridge_guard_drops(guard, &arena);
+	drops = record_encode(u64_map, &packets);
 	if (json_equal(drops, guard->published_drops))
 		return;
 	run_dir_path(guard->instance, CONTROL_GUARD_DROPS_FILE, path);
@@ -615,7 +614,8 @@ static enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint3
 	return link_on_socket(&guard->survey.table, link) ? GUARD_NONE : GUARD_BLOCKS;
 }
 
-static json_t *guard_json(const struct bridge_guard *guard, const char *key)
+static struct guard_status describe_guard(const struct bridge_guard *guard, struct arena *arena,
+					  const char *key)
 {
 	const struct guard_survey *survey = &guard->survey;
 	const char *routed = guard_subject(key, true);
@@ -623,7 +623,7 @@ static json_t *guard_json(const struct bridge_guard *guard, const char *key)
 	struct guard_survey faults = {.guards = survey->guards,
 				      .faults = json_copy(survey->faults)};
 	bool exists = false;
-	json_t *json;
+	struct guard_status status;
 
 	for (size_t i = 0; i < survey->table.nr; i++) {
 		const char *name = survey->table.links[i].name;
@@ -637,66 +637,62 @@ static json_t *guard_json(const struct bridge_guard *guard, const char *key)
 	note_switch_faults(guard, &faults, true);
 	if (!tables_active(guard, kind))
 		guard_note_fault(&faults, key, "nftables lacks its rules; dfwd's log says why");
-	json = json_pack("{s:s, s:s, s:b, s:O, s:O?}", "name", routed ? routed : key, "kind",
-			 kind_names[kind], "exists", exists, "trust",
-			 json_object_get(survey->guards, key), "fault",
-			 json_object_get(faults.faults, key));
+	status = (struct guard_status){
+		.name = arena_strdup(arena, string_or(routed, key)),
+		.kind = kind,
+		.exists = exists,
+	};
+	record_decode(string_list, json_object_get(survey->guards, key), arena, &status.trust);
+	record_decode(optional_string, json_object_get(faults.faults, key), arena, &status.fault);
 	json_decref(faults.faults);
-	return json;
+	return status;
 }
 
-void bridge_guard_status(struct bridge_guard *guard, json_t *status)
+struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct arena *arena)
 {
-	json_t *list = json_array(), *trusted;
+	struct guard_status_list list = {};
+	json_t *trusted;
 	const char *key;
 
 	json_object_foreach (guard->survey.guards, key, trusted)
-		json_array_append_new(list, guard_json(guard, key));
+		*list_push(arena, &list) = describe_guard(guard, arena, key);
 	guard->failed |= notice_flush(guard);
 	update_host_table(guard);
 	if (guard->tables[HOST_TABLE].failed)
-		json_array_append_new(
-			list,
-			json_pack("{s:s, s:s, s:b, s:[], s:s}", "name", "input", "kind",
-				  kind_names[GUARD_OF_HOST], "exists", true, "trust", "fault",
-				  "nftables lacks its rules, so packets that netfilter "
-				  "redirects to this host pass its vports; install nftables"));
-	json_object_set_new(status, "guards", list);
-	json_object_set_new(status, "guard_drops", guard_drops(guard));
+		*list_push(arena, &list) = (struct guard_status){
+			.name = "input",
+			.kind = GUARD_OF_HOST,
+			.exists = true,
+			.fault = "nftables lacks its rules, so packets that netfilter "
+				 "redirects to this host pass its vports; install nftables",
+		};
+	return list;
 }
 
 /* ---- Guests without a vport ------------------------------------------------------------------ */
 
-/* Names the part of the host that takes the device's frames. NULL: a Linux bridge. */
-static const char *wiring_name(struct link_table *table, const struct link_event *link)
+/* Returns the part of the host that takes the device's frames. */
+static enum device_wiring wiring_of(struct link_table *table, const struct link_event *link)
 {
 	if (link->on == LINK_ON_BRIDGE)
-		return NULL;
+		return WIRING_BRIDGE;
 	if (link->on == LINK_ON_OVS)
-		return "openvswitch";
+		return WIRING_OPENVSWITCH;
 	if (link_on_socket(table, link))
-		return table->ovs_in_user_space ? "openvswitch" : "socket";
-	return link->lower ? "macvtap" : "routed";
+		return table->ovs_in_user_space ? WIRING_OPENVSWITCH : WIRING_SOCKET;
+	return link->lower ? WIRING_MACVTAP : WIRING_ROUTED;
 }
 
-static json_t *unguarded_json(struct link_table *table, const struct link_event *link, bool blocked)
-{
-	const struct link_event *bridge = link_table_find(table, link->bridge);
-
-	return json_pack("{s:s, s:s*, s:s, s:b}", "device", link->name, "on",
-			 wiring_name(table, link), "bridge", bridge ? bridge->name : "", "blocked",
-			 blocked);
-}
-
-json_t *unguarded_devices(struct bridge_guard *guard)
+int unguarded_devices(struct bridge_guard *guard, struct arena *arena,
+		      struct unguarded_device_list *list)
 {
 	_cleanup_link_table_ struct link_table table = {};
-	_cleanup_json_ json_t *list = json_array();
 
 	bridge_guard_refresh(guard);
 	link_table_read(&table);
 	for (size_t i = 0; i < table.nr; i++) {
 		const struct link_event *link = &table.links[i];
+		const struct link_event *bridge;
 		enum guard_verdict verdict;
 
 		if (vports_find_ifindex(guard->vports, link->ifindex) ||
@@ -705,16 +701,20 @@ json_t *unguarded_devices(struct bridge_guard *guard)
 		    !link_is_guest(&table, link))
 			continue;
 		verdict = bridge_guard_verdict(guard, link->ifindex);
-		if (verdict != GUARD_TRUSTS)
-			json_array_append_new(
-				list, unguarded_json(&table, link,
-						     verdict == GUARD_BLOCKS ||
-							     vports_await(guard->vports, link)));
+		if (verdict == GUARD_TRUSTS)
+			continue;
+		bridge = link_table_find(&table, link->bridge);
+		*list_push(arena, list) = (struct unguarded_device){
+			.device = arena_strdup(arena, link->name),
+			.on = wiring_of(&table, link),
+			.bridge = bridge ? arena_strdup(arena, bridge->name) : "",
+			.blocked = verdict == GUARD_BLOCKS || vports_await(guard->vports, link),
+		};
 	}
 	if (!table.error)
-		return TAKE_PTR(list);
+		return 0;
 	fail_errno(table.error, "cannot list the devices");
-	return NULL;
+	return -EIO;
 }
 
 bool device_is_open(struct bridge_guard *guard, const char *device)
@@ -772,30 +772,27 @@ static int guard_key(const char *name, bool routed, char *key)
 	return 0;
 }
 
-int bridge_guard(struct bridge_guard *guard, const char *name, bool routed, const json_t *trusted,
-		 json_t **result)
+int bridge_guard(struct bridge_guard *guard, const char *name, bool routed,
+		 const struct string_list *trusted, struct arena *arena,
+		 struct guard_status *result)
 {
 	_cleanup_json_ json_t *guarded = json_deep_copy(guard->guarded);
 	char key[KEY_BYTES];
-	const json_t *entry;
-	size_t i;
 	int r = guard_key(name, routed, key);
 
 	if (r < 0)
 		return r;
 	if (routed && !config_routed_valid(name))
 		return fail(-EINVAL, "name: \"%s\" " CONFIG_ROUTED_ADVICE, name);
-	if (trusted && !json_is_array(trusted))
-		return fail(-EINVAL, "trust: not an array");
-	json_array_foreach (trusted, i, entry)
-		if (!device_name_valid(json_string_value(entry)))
+	list_for_each (device, trusted)
+		if (!device_name_valid(*device))
 			return fail(-EINVAL, "trust: not the name of a network device");
-	json_object_set_new(guarded, key, trusted ? json_deep_copy(trusted) : json_array());
+	json_object_set_new(guarded, key, record_encode(string_list, trusted));
 	r = check_guard(guard, guarded, key);
 	if (r == 0)
 		r = change_guarded(guard, guarded);
 	if (r == 0)
-		*result = guard_json(guard, key);
+		*result = describe_guard(guard, arena, key);
 	return r;
 }
 

@@ -55,24 +55,28 @@ void bridge_guard_configure(struct bridge_guard *guard);
 void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex);
 
 /* Guards a switch, or with `routed` the routed devices of that name. `name` may end in an asterisk,
- * and need not exist yet. `trusted`: an array of names and patterns, or NULL. *result describes the
+ * and need not exist yet. `trusted`: names and patterns of devices. *result describes the
  * guard as `status` does. -EINVAL: wrong input, or the guard would have no effect or block the
  * host's own device. */
-int bridge_guard(struct bridge_guard *guard, const char *name, bool routed, const json_t *trusted,
-		 json_t **result);
+int bridge_guard(struct bridge_guard *guard, const char *name, bool routed,
+		 const struct string_list *trusted, struct arena *arena,
+		 struct guard_status *result);
 /* Ends such a guard. */
 int bridge_open(struct bridge_guard *guard, const char *name, bool routed);
 
-/* Adds "guards" and "guard_drops" to the result of `status`. */
-void bridge_guard_status(struct bridge_guard *guard, json_t *status);
+/* Describes all guards, for `status`. */
+struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct arena *arena);
+/* Returns the packets that the guards have dropped, by the name of their kind. */
+struct u64_map bridge_guard_drops(const struct bridge_guard *guard, struct arena *arena);
 
 /* Takes all rules away until the next start, whether a daemon runs or not. 0 or a negative errno,
  * logged. */
 int bridge_guard_end(const char *instance, const char *run_dir);
 
-/* Lists the guests' devices that have no vport, and are neither uplinks nor trusted:
- * [{"device","on","bridge","blocked"}]. NULL: the devices cannot be read; that is logged. */
-json_t *unguarded_devices(struct bridge_guard *guard);
+/* Lists the guests' devices that have no vport, and are neither uplinks nor trusted.
+ * Returns 0, or -EIO if the devices cannot be read; that is logged. */
+int unguarded_devices(struct bridge_guard *guard, struct arena *arena,
+		      struct unguarded_device_list *list);
 
 /* Whether the device exists and is neither filtered nor blocked, now that its vport is gone.
  * Updates the guard first, so that a guarded bridge blocks the device. */

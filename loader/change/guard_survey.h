@@ -2,20 +2,12 @@
 #ifndef DFW_LOADER_GUARD_SURVEY_H
 #define DFW_LOADER_GUARD_SURVEY_H
 
+#include "api/model/host_records.h"
 #include "api/model/link_table.h"
 #include "loader/kernel/ovs.h"
 #include "loader/state/vports.h"
 
 /* Decides for each device whether a guard covers it, and whether it is open. See bridge_guard.h. */
-
-enum guard_kind {
-	GUARD_OF_NOTHING,
-	GUARD_OF_BRIDGE,
-	GUARD_OF_OVS,
-	GUARD_OF_ROUTED,
-	GUARD_OF_HOST, /* only a table has this kind */
-	GUARD_KINDS,
-};
 
 struct surveyed_device {
 	enum guard_kind kind; /* the kind of its guard */

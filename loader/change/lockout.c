@@ -2,6 +2,7 @@
 /* Refuses changes that would cut a protected host off its cluster or its operators. */
 #include <errno.h>
 
+#include "hash_table.h"
 #include "addr.h"
 #include "api/model/bundle.h"
 #include "host_spec.h"
@@ -196,26 +197,32 @@ static int check_blocks(const struct check *check)
 	return 0;
 }
 
-json_t *lockout_blocked_hosts(const struct vport_editor *editor)
+struct blocked_host_list lockout_blocked_hosts(const struct vport_editor *editor,
+					       struct arena *arena)
 {
 	_cleanup_(check_free) struct check check = {};
-	_cleanup_json_ json_t *list = json_array(), *listed = json_object();
+	struct blocked_host_list list = {};
+	struct hash_table listed = {};
 	char prefix[PREFIX_TEXT_LEN], address[ADDR_TEXT_LEN];
 	struct vital_address vital;
 
 	if (check_init(&check, editor, &no_change, editor->realised->policy) < 0)
-		return NULL;
+		return list;
 	for (size_t n = 0; nth_vital_address(&check, n, &vital); n++) {
 		const struct group_prefix *block = find_block(&check.before, &vital);
+		struct blocked_host *host;
+		uint32_t number;
 
-		if (!block || json_object_get(listed, addr_format(vital.address, address)))
+		if (!block ||
+		    !table_number(arena, &listed, vital.address, sizeof(*vital.address), &number))
 			continue;
-		json_object_set_new(listed, address, json_true());
-		prefix_format(&block->address, block->bits, prefix);
-		json_array_append_new(list, json_pack("{s:s, s:s, s:s}", "name", vital.name,
-						      "address", address, "block", prefix));
+		host = list_push(arena, &list);
+		host->name = arena_strdup(arena, vital.name);
+		host->address = arena_strdup(arena, addr_format(vital.address, address));
+		host->block =
+			arena_strdup(arena, prefix_format(&block->address, block->bits, prefix));
 	}
-	return TAKE_PTR(list);
+	return list;
 }
 
 /* ---- The cluster's own traffic --------------------------------------------------------------- */

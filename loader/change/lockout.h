@@ -19,6 +19,7 @@
  * must not be able to prevent a block.
  */
 
+#include "api/model/host_records.h"
 #include "proposed_state.h"
 
 /* Whether any host of the cluster has a vport of its own. */
@@ -33,8 +34,8 @@ int lockout_check_vport(const struct vport_editor *editor, const struct vport_sp
  * passes, since applying it reports them. */
 int lockout_check_policy(const struct vport_editor *editor, const json_t *bundle);
 
-/* Returns [{"name", "address", "block"}] for the cluster members and protected hosts that this host
- * blocks. NULL: no memory. */
-json_t *lockout_blocked_hosts(const struct vport_editor *editor);
+/* Lists the cluster members and protected hosts that this host blocks. */
+struct blocked_host_list lockout_blocked_hosts(const struct vport_editor *editor,
+					       struct arena *arena);
 
 #endif

@@ -658,22 +658,22 @@ static const char *held_why(const struct vports *vports, const struct vport *vpo
 	return "it is handed over to another host, or a move has not ended";
 }
 
-json_t *moves_held_json(const struct vports *vports)
+struct held_vport_list moves_held(const struct vports *vports, struct arena *arena)
 {
-	json_t *list = json_array();
+	struct held_vport_list list = {};
 
 	for (size_t i = 0; i < vports->nr; i++) {
 		const struct vport *vport = vports->list[i];
 		uint64_t since = vport->spec->arriving ? vport->made_ns : vport->held_ns;
+		struct held_vport *held;
 
 		if (!(vport->config.flags & DFW_VPORT_HELD))
 			continue;
-		json_array_append_new(
-			list, json_pack("{s:s, s:o, s:s}", "vport", vport->spec->name, "ms",
-					since ? json_integer((json_int_t)((monotonic_ns() - since) /
-									  1000000))
-					      : json_null(),
-					"why", held_why(vports, vport)));
+		held = list_push(arena, &list);
+		held->vport = vport->spec->name;
+		held->why = held_why(vports, vport);
+		if (since)
+			held->ms = SOME_I64((monotonic_ns() - since) / 1000000);
 	}
 	return list;
 }

@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_MOVES_H
 #define DFW_LOADER_MOVES_H
 
+#include "api/model/host_records.h"
 #include "cluster_reply.h"
 #include "vport_editor.h"
 
@@ -54,9 +55,8 @@ void moves_tick(struct vports *vports);
  * it. */
 void moves_link_lost(struct vport_editor *editor);
 
-/* Lists the held vports as [{"vport", "ms", "why"}]. "ms" is the time held, or null if the hold
- * began before dfwd started. */
-json_t *moves_held_json(const struct vports *vports);
+/* Lists the vports that deny everything until a migration has ended. */
+struct held_vport_list moves_held(const struct vports *vports, struct arena *arena);
 
 /* Records that the VM of a held vport has sent a packet. */
 void moves_seen(struct vports *vports, struct vport *vport);

@@ -26,28 +26,19 @@ static const struct hook_side sides[HOOK_SIDES] = {
 	{"link_out", offsetof(struct programs, wire_out), .egress = true},
 };
 
-static const char *const mode_names[UPLINK_MODES] = {
-	[UPLINK_AUTO] = "auto",
-	[UPLINK_NATIVE] = "native",
-	[UPLINK_GENERIC] = "generic",
-};
-
 const char *uplink_mode_name(enum uplink_mode mode)
 {
-	if (mode < UPLINK_MODES)
-		return mode_names[mode];
-	return NULL;
+	return enum_name(&type_uplink_mode, mode);
 }
 
 int uplink_mode_parse(const char *text, enum uplink_mode *mode)
 {
-	for (size_t i = 0; i < UPLINK_MODES; i++) {
-		if (strcmp(text, mode_names[i]) != 0)
-			continue;
-		*mode = (enum uplink_mode)i;
-		return 0;
-	}
-	return -EINVAL;
+	const int value = enum_parse(&type_uplink_mode, text);
+
+	if (value < 0)
+		return -EINVAL;
+	*mode = (enum uplink_mode)value;
+	return 0;
 }
 
 struct uplink *uplinks_find(struct uplink *const *uplinks, const char *name)

@@ -8,18 +8,12 @@
 
 #include <dfw/path.h>
 
+#include "api/model/host_records.h"
 #include "device_name.h"
 #include "hooks.h"
 
 /* An uplink is the device that leads to the wire. It enforces nothing that the vports would not. It
  * applies their decisions as early as possible, and sends frames straight to them. */
-
-enum uplink_mode {
-	UPLINK_AUTO,	/* in XDP where that costs nothing, else in tc alone */
-	UPLINK_NATIVE,	/* in XDP, at the driver */
-	UPLINK_GENERIC, /* in XDP, on skbs */
-	UPLINK_MODES,
-};
 
 /* An uplink's settings, from a command or the configuration. */
 struct uplink_wish {

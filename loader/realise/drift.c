@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads the tables back from the kernel, and compares them with the active policy. */
+/* Finds drift: reads the kernel's maps back, and compares them with the compiled policy. */
 #include <errno.h>
 #include <inttypes.h>
 
 #include "clock.h"
 #include "drift.h"
-#include "json.h"
 #include "live.h"
 #include "loader/kernel/maps.h"
 #include "loader/state/vports.h"
@@ -27,16 +26,25 @@ struct drift {
 	struct device_probe *probe; /* NULL: devices are not examined */
 	struct realised *realised;
 	const struct revision *revision;
-	json_t *drifted;
+	struct arena *arena;
+	struct vport_drift_list *drifted;
 	uint64_t found, wanted; /* hashes */
 	bool tables_differ;
 	struct ruleset_hashes *rules, *rows; /* by the index in the kernel */
 };
 
+/* The name "*" stands for all vports. */
+static void add_difference(const struct drift *drift, const char *name, const char *what)
+{
+	struct vport_drift *difference = list_push(drift->arena, drift->drifted);
+
+	difference->vport = arena_strdup(drift->arena, name);
+	difference->what = arena_strdup(drift->arena, what);
+}
+
 static void add_drift(const struct drift *drift, const struct vport *vport, const char *what)
 {
-	json_array_append_new(drift->drifted,
-			      json_pack("{s:s, s:s}", "vport", vport->spec->name, "what", what));
+	add_difference(drift, vport->spec->name, what);
 }
 
 /* Reads the kernel's map, not our copy. */
@@ -185,19 +193,6 @@ static int compare_vport(struct drift *drift, size_t i)
 	return r;
 }
 
-static json_t *drift_result_json(const struct drift *drift, size_t nr)
-{
-	const struct realised *realised = drift->realised;
-	char found[17], wanted[17];
-
-	snprintf(found, sizeof(found), "%016" PRIx64, drift->found);
-	snprintf(wanted, sizeof(wanted), "%016" PRIx64, drift->wanted);
-	return json_pack("{s:I, s:s, s:I, s:s, s:s, s:O}", "generation",
-			 (json_int_t)realised->revision.generation, "object",
-			 realised->policy_object, "vports", (json_int_t)nr, "hash", found, "wanted",
-			 wanted, "drifted", drift->drifted);
-}
-
 /* Compares the shared tables, and then the vports from number *next on for up to `budget_ns`. Sets
  * *next to the first vport that is left, or to 0 if there is none. */
 static int compare_kernel(struct drift *drift, size_t *next, uint64_t budget_ns)
@@ -228,32 +223,34 @@ static int compare_kernel(struct drift *drift, size_t *next, uint64_t budget_ns)
 	return 0;
 }
 
-int drift_check(struct realised *realised, json_t **result)
+int drift_check(struct realised *realised, struct arena *arena, struct host_drift *result)
 {
-	_cleanup_json_ json_t *drifted = json_array();
 	_cleanup_probe_ struct device_probe probe = {};
-	struct drift drift = {.probe = &probe, .realised = realised, .drifted = drifted};
+	struct drift drift = {
+		.probe = &probe, .realised = realised, .arena = arena, .drifted = &result->drifted};
 	size_t next = 0;
 	int r = 0;
 
+	*result = (struct host_drift){
+		.generation = realised->revision.generation,
+		.object = realised->policy_object,
+		.vports = realised->vports->nr,
+	};
 	if (realised_lags(realised))
-		json_array_append_new(drifted, json_pack("{s:s, s:s}", "vport", "*", "what",
-							 "the kernel lacks the wanted state"));
+		add_difference(&drift, "*", "the kernel lacks the wanted state");
 	else
 		r = compare_kernel(&drift, &next, UINT64_MAX);
-	if (r == 0)
-		*result = drift_result_json(&drift, realised->vports->nr);
+	result->hash = arena_printf(arena, "%016" PRIx64, drift.found);
+	result->wanted = arena_printf(arena, "%016" PRIx64, drift.wanted);
 	return r;
 }
 
 void drift_scan_step(struct drift_scan *scan, struct realised *realised, uint64_t budget_ns)
 {
-	struct drift drift = {.realised = realised};
+	struct drift drift = {
+		.realised = realised, .arena = &scan->found.arena, .drifted = &scan->found.list};
 	int r = 0;
 
-	if (!scan->found)
-		scan->found = json_array();
-	drift.drifted = scan->found;
 	/* Without its copy of the active tables, dfwd would have to compile the policy. A kernel
 	 * that is known to lag is a problem of its own. */
 	if (realised->live.compiled && !realised_lags(realised))
@@ -261,25 +258,24 @@ void drift_scan_step(struct drift_scan *scan, struct realised *realised, uint64_
 	else
 		scan->next = 0;
 	if (r < 0)
-		json_array_append_new(scan->found, json_pack("{s:s, s:s}", "vport", "*", "what",
-							     failure_text(r)));
+		add_difference(&drift, "*", failure_text(r));
 	if (scan->next)
 		return;
-	json_decref(scan->drifted);
-	scan->drifted = TAKE_PTR(scan->found);
+	arena_free(&scan->drifted.arena);
+	scan->drifted = scan->found;
+	scan->found = (struct drift_findings){};
 }
 
-json_t *drift_scan_result(const struct drift_scan *scan)
+struct vport_drift_list drift_scan_result(const struct drift_scan *scan)
 {
-	json_t *result = json_array();
-
-	json_array_extend(result, json_array_size(scan->drifted) ? scan->drifted : scan->found);
-	return result;
+	if (scan->drifted.list.nr)
+		return scan->drifted.list;
+	return scan->found.list;
 }
 
 void drift_scan_free(struct drift_scan *scan)
 {
-	json_decref(scan->found);
-	json_decref(scan->drifted);
+	arena_free(&scan->found.arena);
+	arena_free(&scan->drifted.arena);
 	*scan = (struct drift_scan){};
 }

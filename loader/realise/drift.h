@@ -2,8 +2,7 @@
 #ifndef DFW_LOADER_DRIFT_H
 #define DFW_LOADER_DRIFT_H
 
-#include <jansson.h>
-#include <stdint.h>
+#include "api/model/host_records.h"
 
 struct realised;
 
@@ -11,25 +10,30 @@ struct realised;
  * Reads the kernel's tables back and compares them with the active policy: each vport's rules and
  * rows, and the classes of addresses and services.
  *
- * *result has "generation", "object", "vports" (a count), "hash" (of the kernel's tables), "wanted"
- * (the expected hash) and "drifted" (a vport and a text for each difference). Hashes of two hosts
- * are not comparable, since their vports differ. Rows and classes are compared only while dfwd
- * knows the active tables (<live.h>), that is, until a write to them fails. Errors are logged.
+ * Hashes of two hosts are not comparable, since their vports differ. Rows and classes are compared
+ * only while dfwd knows the active tables (<live.h>), that is, until a write to them fails. Errors
+ * are logged.
  */
-int drift_check(struct realised *realised, json_t **result);
+int drift_check(struct realised *realised, struct arena *arena, struct host_drift *result);
+
+/* Differences, and the memory that they live in. */
+struct drift_findings {
+	struct arena arena;
+	struct vport_drift_list list;
+};
 
 /* The same comparison in steps, for `status`, which examines the devices by itself. */
 struct drift_scan {
-	size_t next;	 /* the vport at which the scan goes on; 0: no scan is under way */
-	json_t *found;	 /* the differences so far */
-	json_t *drifted; /* those of the last complete scan */
+	size_t next; /* the vport at which the scan goes on; 0: no scan is under way */
+	struct drift_findings found;   /* the differences so far */
+	struct drift_findings drifted; /* those of the last complete scan */
 };
 
 /* Begins or continues a scan, and spends up to `budget_ns` on vports. A failure to read the kernel
  * counts as a difference of the vport "*". */
 void drift_scan_step(struct drift_scan *scan, struct realised *realised, uint64_t budget_ns);
-/* Returns the known differences as a new array, like "drifted" of drift_check(). */
-json_t *drift_scan_result(const struct drift_scan *scan);
+/* Returns the known differences. They are valid until the next step. */
+struct vport_drift_list drift_scan_result(const struct drift_scan *scan);
 void drift_scan_free(struct drift_scan *scan);
 
 #endif

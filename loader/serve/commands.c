@@ -9,7 +9,7 @@
 #include "api/model/etag.h"
 #include "api/model/policy_members.h"
 #include "api/model/tokens.h"
-#include "api/ops/problems.h"
+#include "api/ops/status_records.h"
 #include "api/ops/lent.h"
 #include "api/ops/operation.h"
 #include "cluster_link.h"
@@ -48,96 +48,6 @@
 
 #define MS_NS	 1000000
 #define LEAVE_MS 200 /* how long a last reply has to get out */
-
-/* ---- status ---------------------------------------------------------------------------------- */
-
-static int64_t ago_ms(uint64_t then_ns)
-{
-	return then_ns ? (int64_t)(monotonic_ns() - then_ns) / MS_NS : 0;
-}
-
-/* Sums the attached devices and the flows of all vports. */
-static void count_vports(const struct dfwd *d, json_int_t *attached, json_int_t *flows)
-{
-	*attached = *flows = 0;
-	for (size_t i = 0; i < d->vports.nr; i++) {
-		struct dfw_vport_state state;
-
-		*attached += d->vports.list[i]->ifindex != 0;
-		if (map_get(d->vports.list[i]->state, ONLY_KEY, &state) == 0)
-			*flows += state.flows;
-	}
-}
-
-/* Returns why the kernel lacks the wanted state, or a JSON null. */
-static json_t *not_realised_json(const struct realised *realised)
-{
-	json_t *text;
-
-	if (!realised_lags(realised))
-		return json_null();
-	/* The text may quote a damaged file, and then it need not be valid UTF-8. */
-	text = json_string(realised->failure);
-	return text ? text : json_string("see dfwd's log");
-}
-
-static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	_cleanup_arena_ struct arena arena = {};
-	const struct flow_log_status flow_log = flow_log_status(&d->flow_log, &arena);
-	json_t *unguarded = unguarded_devices(&d->bridge_guard);
-	json_int_t attached, flows;
-
-	if (!unguarded)
-		return -EIO;
-	count_vports(d, &attached, &flows);
-	reply->result = json_pack(
-		"{s:s, s:s, s:i, s:b, s:I, s:I, s:I, s:i, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-		"s:I, s:b, s:o, s:o}",
-		"instance", d->instance.name, "version", DFW_VERSION, "pid", (int)getpid(), "ready",
-		d->instance.ready, "uptime_ms", (json_int_t)ago_ms(d->started_ns), "generation",
-		(json_int_t)d->realised.revision.generation, "confirm_left_s",
-		(json_int_t)(d->policies.store.confirm_ms
-				     ? commit_confirm_seconds_left(d->policies.store.confirm_ms)
-				     : 0),
-		"revision", (int)d->realised.revision.revision, "active_since_ms",
-		(json_int_t)ago_ms(d->realised.active_since_ns), "vports", (json_int_t)d->vports.nr,
-		"attached", attached, "flows", flows, "events_lost", (json_int_t)d->events.losses,
-		"log_suppressed", (json_int_t)verdict_log_suppressed(), "changes_in_place",
-		(json_int_t)d->realised.changes.in_place, "changes_staged",
-		(json_int_t)d->realised.changes.rebuilt, "changes_no_room",
-		(json_int_t)d->realised.changes.no_space, "dfwsyncd", d->cluster.link.fd >= 0,
-		"held", moves_held_json(&d->vports), "unguarded", unguarded);
-	json_object_set_new(reply->result, "blocked_hosts", lockout_blocked_hosts(&d->editor));
-	bridge_guard_status(&d->bridge_guard, reply->result);
-	if (json_is_true(json_object_get(arguments, "drift")))
-		json_object_set_new(reply->result, "drifted", self_check_drift(&d->self_check));
-	json_object_set_new(reply->result, "not_realised", not_realised_json(&d->realised));
-	json_object_set_new(reply->result, "offload_unchecked",
-			    json_boolean(d->object.offload_unchecked));
-	json_object_set_new(reply->result, "flow_log", record_encode(flow_log_status, &flow_log));
-	json_object_set_new(reply->result, "free_bytes",
-			    json_integer(file_system_free(d->instance.state_dir)));
-	return 0;
-}
-
-static int serve_host_problems(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	const bool warnings = json_is_true(json_object_get(arguments, "warnings"));
-
-	if (self_check_is_due(&d->self_check)) {
-		const uint64_t begin_ns = monotonic_ns();
-		int r = serve_status(d, NULL, reply);
-
-		if (r == 0)
-			r = self_check_judge(&d->self_check, reply->result, begin_ns);
-		json_decref(TAKE_PTR(reply->result));
-		if (r < 0)
-			return r;
-	}
-	reply->result = problems_report(d->self_check.problems, warnings);
-	return reply->result ? 0 : -ENOMEM;
-}
 
 /* ---- vport-* --------------------------------------------------------------------------------- */
 
@@ -507,123 +417,6 @@ static int serve_vport_open(struct dfwd *d, const json_t *arguments, struct repl
 	return 0;
 }
 
-/* ---- uplink-* -------------------------------------------------------------------------------- */
-
-static json_t *uplink_status_json(const struct uplink *uplink)
-{
-	const enum dfw_obstacle obstacle = !uplink->fast     ? DFW_OBSTACLE_OFF
-					   : uplink->ifindex ? uplink->obstacle
-							     : DFW_OBSTACLE_NO_DEVICE;
-
-	return json_pack("{s:s, s:s, s:b, s:s*, s:s*, s:b, s:I}", "name", uplink->name, "mode",
-			 uplink_mode_name(uplink->mode), "fast_path", !obstacle, "obstacle",
-			 obstacle ? obstacle_name(obstacle) : NULL, "why",
-			 obstacle ? obstacle_text(obstacle) : NULL, "configured",
-			 uplink->configured, "ifindex", (json_int_t)uplink->ifindex);
-}
-
-static int find_uplink(struct dfwd *d, const json_t *arguments, struct uplink **uplink)
-{
-	const char *name = json_text(arguments, "name");
-
-	*uplink = name ? uplinks_find(d->uplinks.list, name) : NULL;
-	if (*uplink)
-		return uplink_must_be_ours(&d->uplinks, *uplink);
-	return fail(-EINVAL, "there is no uplink \"%s\"", name ? name : "");
-}
-
-/* Changes only the fields that the arguments name. */
-static int read_wish(const json_t *arguments, struct uplink_wish *wish)
-{
-	const json_t *fast = json_object_get(arguments, "fast_path");
-	const char *mode = json_text(arguments, "mode");
-
-	if (mode && uplink_mode_parse(mode, &wish->mode) < 0)
-		return fail(-EINVAL, "mode: \"%s\" is unknown; use native, generic or auto", mode);
-	if (json_is_boolean(fast))
-		wish->fast = json_is_true(fast);
-	return 0;
-}
-
-static int serve_uplink_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	struct uplink_wish wish = {.mode = UPLINK_AUTO, .fast = true};
-	const char *name = json_text(arguments, "name");
-	int r;
-
-	if (!device_name_valid(name))
-		return fail(-EINVAL, "name: \"%s\" is not the name of a network device",
-			    name ? name : "");
-	strcpy(wish.name, name);
-	r = read_wish(arguments, &wish);
-	if (r == 0)
-		r = uplink_add(&d->uplinks, &wish, false);
-	if (r == 0)
-		bridge_guard_configure(&d->bridge_guard);
-	if (r == 0)
-		reply->result = uplink_status_json(uplinks_find(d->uplinks.list, wish.name));
-	return r;
-}
-
-static int serve_uplink_set(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	struct uplink_wish wish = {};
-	struct uplink *uplink;
-	int r = find_uplink(d, arguments, &uplink);
-
-	if (r < 0)
-		return r;
-	strcpy(wish.name, uplink->name);
-	wish.mode = uplink->mode;
-	wish.fast = uplink->fast;
-	r = read_wish(arguments, &wish);
-	if (r == 0)
-		r = uplink_set(&d->uplinks, uplink, &wish);
-	if (r == 0)
-		reply->result = uplink_status_json(uplink);
-	return r;
-}
-
-static int serve_uplink_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	struct uplink *uplink;
-	int r = find_uplink(d, arguments, &uplink);
-
-	if (r == 0)
-		r = uplink_del(&d->uplinks, uplink);
-	if (r < 0)
-		return r;
-	bridge_guard_configure(&d->bridge_guard);
-	reply->result = json_pack("{s:O}", "deleted", json_object_get(arguments, "name"));
-	return 0;
-}
-
-/* ---- bridge-*, routed-* ---------------------------------------------------------------------- */
-
-static int serve_bridge_guard(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	return bridge_guard(&d->bridge_guard, json_text(arguments, "name"), false,
-			    json_object_get(arguments, "trust"), &reply->result);
-}
-
-static int serve_bridge_open(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	(void)reply;
-	return bridge_open(&d->bridge_guard, json_text(arguments, "name"), false);
-}
-
-static int serve_routed_guard(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	return bridge_guard(&d->bridge_guard, json_text(arguments, "name"), true,
-			    json_object_get(arguments, "trust"), &reply->result);
-}
-
-static int serve_routed_open(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	(void)reply;
-	return bridge_open(&d->bridge_guard, json_text(arguments, "name"), true);
-}
-
 /* ---- group-* --------------------------------------------------------------------------------- */
 
 static int check_members(const struct dfwd *d, const json_t *arguments,
@@ -766,21 +559,16 @@ static int serve_token_drop(struct dfwd *d, const json_t *arguments, struct repl
 	return serve_token_store(d, arguments, reply);
 }
 
-/* ---- flow-kill, drift, events ---------------------------------------------------------------- */
-
-static int serve_drift(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	(void)arguments;
-	return drift_check(&d->realised, &reply->result);
-}
-
 /* ---- cluster-leave --------------------------------------------------------------------------- */
 
-static int serve_leave_check(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int check_leave(const struct dfwd_request *request, struct arena *arena,
+		       const struct empty *arguments, struct empty *result)
 {
-	(void)arguments, (void)reply;
-	return lockout_check(&d->editor, &(struct proposed_change){.leaves_cluster = true});
+	(void)arena, (void)arguments, (void)result;
+	return lockout_check(&request->d->editor,
+			     &(struct proposed_change){.leaves_cluster = true});
 }
+DFWD_SERVES(leave_check, check_leave);
 
 /* ---- shutdown -------------------------------------------------------------------------------- */
 
@@ -815,17 +603,23 @@ static int instance_detach(struct dfwd *d)
 	return 0;
 }
 
-static int serve_dfwd_exit(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int begin_exit(const struct dfwd_request *request, struct arena *arena,
+		      const struct shutdown_arguments *arguments, struct empty *result)
 {
-	int r = json_is_true(json_object_get(arguments, "detach")) ? instance_detach(d) : 0;
+	struct dfwd *d = request->d;
 
-	(void)reply;
-	if (r < 0)
-		return r;
+	(void)arena, (void)result;
+	if (arguments->detach) {
+		int r = instance_detach(d);
+
+		if (r < 0)
+			return r;
+	}
 	d->stop = true;
-	d->stop_ms = (int64_t)(monotonic_ns() / 1000000) + LEAVE_MS;
+	d->stop_ms = (int64_t)(monotonic_ns() / MS_NS) + LEAVE_MS;
 	return 0;
 }
+DFWD_SERVES(dfwd_exit, begin_exit);
 
 /* ---- All of them ----------------------------------------------------------------------------- */
 

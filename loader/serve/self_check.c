@@ -17,7 +17,7 @@ static void scan_for_drift(struct self_check *check)
 	allowance_charge(&check->drift_time, begin_ns);
 }
 
-json_t *self_check_drift(struct self_check *check)
+struct vport_drift_list self_check_drift(struct self_check *check)
 {
 	scan_for_drift(check);
 	return drift_scan_result(&check->drift);
@@ -25,21 +25,33 @@ json_t *self_check_drift(struct self_check *check)
 
 bool self_check_is_due(const struct self_check *check)
 {
-	return !check->problems || allowance_is_left(&check->problems_time);
+	return !check->judged || allowance_is_left(&check->problems_time);
 }
 
-int self_check_judge(struct self_check *check, json_t *status, uint64_t begin_ns)
+static void forget_problems(struct self_check *check)
 {
-	const int r = status_read_back(check->realised->instance->name, status);
+	arena_free(&check->arena);
+	check->problems = (struct found_problem_list){};
+	check->judged = false;
+}
+
+int self_check_judge(struct self_check *check, const struct dfwd_status *dfwd, uint64_t begin_ns)
+{
+	const struct findings here = {.arena = &check->arena, .list = &check->problems};
+	_cleanup_arena_ struct arena arena = {};
+	struct host_status status = {.dfwd = *dfwd};
+	const int r = status_read_back(check->realised->instance->name, &arena, &status);
+	struct vport_drift_list drifted;
 
 	allowance_charge(&check->problems_time, begin_ns);
-	json_decref(TAKE_PTR(check->problems));
+	forget_problems(check);
 	if (r < 0)
 		return fail_errno(r, "cannot read the vports back from the kernel");
-	json_object_set_new(status, "drifted", self_check_drift(check));
-	check->problems = json_array();
-	judge_devices((struct findings){.list = check->problems}, status);
-	return check->problems ? 0 : -ENOMEM;
+	drifted = self_check_drift(check);
+	judge_devices(here, &status);
+	judge_drift(here, &drifted);
+	check->judged = true;
+	return 0;
 }
 
 void self_check_tick(struct self_check *check)
@@ -51,5 +63,5 @@ void self_check_tick(struct self_check *check)
 void self_check_free(struct self_check *check)
 {
 	drift_scan_free(&check->drift);
-	json_decref(TAKE_PTR(check->problems));
+	forget_problems(check);
 }

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+#include "api/ops/status_records.h"
 #include "allowance.h"
 #include "loader/realise/drift.h"
 
@@ -17,17 +18,19 @@ struct self_check {
 	struct realised *realised;
 
 	struct drift_scan drift;
-	json_t *problems; /* the last result of self_check_judge() */
+	bool judged;			    /* `problems` is valid */
+	struct arena arena;		    /* holds `problems` */
+	struct found_problem_list problems; /* the last result of self_check_judge() */
 	struct allowance drift_time, problems_time;
 };
 
 /* Advances the scan for drift if there is time for it, and returns drift_scan_result(). */
-json_t *self_check_drift(struct self_check *check);
+struct vport_drift_list self_check_drift(struct self_check *check);
 /* Whether there is time to renew `problems`. */
 bool self_check_is_due(const struct self_check *check);
 /* Renews `problems` from dfwd's answer to "status", which it began to make at `begin_ns`. Returns 0
  * or fail(). */
-int self_check_judge(struct self_check *check, json_t *status, uint64_t begin_ns);
+int self_check_judge(struct self_check *check, const struct dfwd_status *dfwd, uint64_t begin_ns);
 /* Continues a scan that a request has begun. Call it once a second. */
 void self_check_tick(struct self_check *check);
 void self_check_free(struct self_check *check);

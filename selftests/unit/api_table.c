@@ -64,7 +64,7 @@ int main(void)
 		CHECK(is_refused("stats", "{\"port\": 1}", "no argument \"port\""));
 		CHECK(is_refused("stats", "{\"vport\": 1}", "wrong type"));
 		CHECK(is_refused("stats", "{\"vport\": \"../x\"}", "not the name"));
-		CHECK(is_refused("uplink-add", "{\"name\": null}", "needs the argument \"name\""));
+		CHECK(is_refused("uplink-add", "{\"name\": null}", "name: a value is required"));
 		CHECK(!is_refused("uplink-add", "{\"name\": \"eth0\", \"mode\": null}", ""));
 	}
 	TEST("only a row's arguments are taken from another host's request")

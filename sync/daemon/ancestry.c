@@ -190,10 +190,11 @@ bool ancestry_has(const struct syncd *d, const struct digest *object)
 	       json_object_get(d->ancestry.line, digest_format(object, text));
 }
 
-json_t *forks_json(const struct syncd *d)
+struct policy_fork_list ancestry_forks(const struct syncd *d, struct arena *arena)
 {
 	const json_int_t active = entry_number(current_revision(&d->ancestry), "generation");
-	json_t *forks = json_array(), *lost;
+	struct policy_fork_list forks = {};
+	json_t *lost;
 	const char *object;
 
 	json_object_foreach (d->ancestry.lost, object, lost) {
@@ -202,13 +203,14 @@ json_t *forks_json(const struct syncd *d)
 
 		if (number && number < active)
 			continue;
-		json_array_append_new(forks,
-				      json_pack("{s:O?, s:I, s:s, s:s?, s:s, s:s}", "generation",
-						json_object_get(lost, "generation"), "was",
-						entry_number(entry, "generation"), "host",
-						json_text_or(entry, "where", "?"), "who",
-						json_text(entry, "who"), "applied_at",
-						entry_text(entry, "applied_at"), "object", object));
+		*list_push(arena, &forks) = (struct policy_fork){
+			.generation = {.set = number != 0, .value = number},
+			.was = entry_number(entry, "generation"),
+			.host = json_text_or(entry, "where", "?"),
+			.who = json_text(entry, "who"),
+			.applied_at = entry_text(entry, "applied_at"),
+			.object = object,
+		};
 	}
 	return forks;
 }

@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "api/ops/cluster_records.h"
 #include "sync/messages.h"
 
 struct syncd;
@@ -39,8 +40,7 @@ json_t *stored_bundle(struct syncd *d, const struct generation *generation);
 uint32_t next_generation_number(const struct syncd *d);
 /* Is the object the cluster's active policy, or one of its ancestors? */
 bool ancestry_has(const struct syncd *d, const struct digest *object);
-/* Returns an array of the lost policies that no later policy has answered yet; see "forks" of
- * cluster-status. */
-json_t *forks_json(const struct syncd *d);
+/* Lists the policies that have lost a fork, unless a later policy has been applied since. */
+struct policy_fork_list ancestry_forks(const struct syncd *d, struct arena *arena);
 
 #endif

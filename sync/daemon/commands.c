@@ -22,28 +22,42 @@
 /* Returns why this host does not follow the cluster, or NULL. */
 static const char *decisions_error(const struct syncd *d)
 {
-	const char *error = d->group_changes.error[0] ? d->group_changes.error : d->history.error;
-
 	if (d->recovery.step != RECOVERY_NONE)
 		return d->recovery.waits_for;
-	return generations_error(d) ?: error[0] ? error : NULL;
+	if (generations_error(d))
+		return generations_error(d);
+	if (d->group_changes.error[0])
+		return d->group_changes.error;
+	if (d->history.error[0])
+		return d->history.error;
+	return NULL;
 }
 
-static int syncd_host(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int report_host(struct syncd *d, struct control_call *call, struct arena *arena,
+		       const struct empty *arguments)
 {
+	const struct member_health health = {
+		.version = DFW_VERSION,
+		.starts = d->cluster.incarnation,
+		.uptime_ms = d->loop.now_ms - d->started_ms,
+		.dfwd = dfwd_connected(d),
+		.dfwd_silent = dfwd_is_silent(d),
+		.secrets = secrets_readable(d->instance, arena),
+		.free_bytes = file_system_free(d->disk.dir),
+	};
+	const struct member_report report = {
+		.health = health,
+		.error = decisions_error(d),
+		.flipped = d->generations.flipped,
+		.flipped_ago_us = generations_flipped_ago_us(d),
+		.clock_ms = (int64_t)event_time_us(monotonic_ns()) / 1000,
+	};
+
 	(void)arguments;
-	control_done(call,
-		     json_pack("{s:s, s:I, s:I, s:b, s:b, s:I, s:s?, s:I, s:o, s:I, s:I}",
-			       "version", DFW_VERSION, "starts", (json_int_t)d->cluster.incarnation,
-			       "uptime_ms", (json_int_t)(d->loop.now_ms - d->started_ms), "dfwd",
-			       dfwd_connected(d), "dfwd_silent", dfwd_is_silent(d),
-			       "flipped_ago_us", (json_int_t)generations_flipped_ago_us(d), "error",
-			       decisions_error(d), "flipped", (json_int_t)d->generations.flipped,
-			       "secrets", secrets_readable(d->instance), "clock_ms",
-			       (json_int_t)event_time_us(monotonic_ns()) / 1000, "free_bytes",
-			       (json_int_t)file_system_free(d->disk.dir)));
+	control_result(host, call, &report);
 	return 0;
 }
+SYNCD_SERVES(host, report_host);
 
 /* ---- cluster-* ------------------------------------------------------------------------------- */
 

@@ -1,44 +1,52 @@
 // SPDX-License-Identifier: GPL-2.0
-#include "json.h"
+/* Lists dfwsyncd's counters by name. */
 #include "sync/daemon/control.h"
 #include "sync/daemon/counters.h"
 #include "sync/daemon/daemon.h"
 
-#define ADD(json, name, value) json_object_set_new(json, #name, json_integer((json_int_t)(value)))
+#define ADD(name, value)                             \
+	*list_push(arena, &map) = (struct u64_entry) \
+	{                                            \
+		#name, value                         \
+	}
 
-static json_t *counters_network(const struct syncd *d)
+static struct u64_map counters_network(const struct syncd *d, struct arena *arena)
 {
 	const struct xport_counters *counters = xport_counters(d->cluster.xport);
-	json_t *json = json_object();
+	struct u64_map map = {};
 
-#define NETWORK_COUNTER(name, help) ADD(json, name, counters->name);
+#define NETWORK_COUNTER(name, help) ADD(name, counters->name);
 	XPORT_COUNTERS(NETWORK_COUNTER)
 #undef NETWORK_COUNTER
-	return json;
+	return map;
 }
 
-json_t *counters_core(const struct syncd *d)
+struct u64_map counters_core(const struct syncd *d, struct arena *arena)
 {
 	const struct sync_counters *counters = sync_counters(d->cluster.sync);
-	json_t *json = json_object();
+	struct u64_map map = {};
 
-#define CORE_COUNTER(name, help) ADD(json, name, counters->name);
+#define CORE_COUNTER(name, help) ADD(name, counters->name);
 	SYNC_COUNTERS(CORE_COUNTER)
 #undef CORE_COUNTER
-#define SYNCD_COUNTER(name, field, help) ADD(json, name, d->field);
+#define SYNCD_COUNTER(name, field, help) ADD(name, d->field);
 	SYNCD_COUNTERS(SYNCD_COUNTER)
 #undef SYNCD_COUNTER
-	return json;
+	return map;
 }
 
-int syncd_sync_counters(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int report_counters(struct syncd *d, struct control_call *call, struct arena *arena,
+			   const struct empty *arguments)
 {
+	struct dfwsyncd_counters counters;
 	int r = cluster_ready(d);
 
 	(void)arguments;
 	if (r < 0)
 		return r;
-	control_done(call, json_pack("{s:o, s:o}", "network", counters_network(d), "core",
-				     counters_core(d)));
+	counters.network = counters_network(d, arena);
+	counters.core = counters_core(d, arena);
+	control_result(sync_counters, call, &counters);
 	return 0;
 }
+SYNCD_SERVES(sync_counters, report_counters);

@@ -2,12 +2,13 @@
 #ifndef SYNC_DAEMON_COUNTERS_H
 #define SYNC_DAEMON_COUNTERS_H
 
-#include <jansson.h>
+#include "record.h"
 
 struct control_call;
 struct syncd;
 
-json_t *counters_core(const struct syncd *d);
+/* Returns the counters of members, vports, flows and policy, by name. */
+struct u64_map counters_core(const struct syncd *d, struct arena *arena);
 /* The command sync-counters. */
 int syncd_sync_counters(struct syncd *d, struct control_call *call, const json_t *arguments);
 

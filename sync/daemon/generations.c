@@ -344,6 +344,7 @@ static void find_newest_host(void *data, const struct member_record *member)
 static int become_writer(struct syncd *d, struct control_call *call, bool force)
 {
 	struct newest_host newest = {.d = d, .generation = next_generation_number(d) - 1};
+	struct cluster_takeover result;
 	char name[WIRE_TEXT_LEN];
 	struct manifest manifest;
 	uint32_t writer;
@@ -361,9 +362,9 @@ static int become_writer(struct syncd *d, struct control_call *call, bool force)
 	loop_wake(&d->loop, d->loop.now_ms);
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	log_notice("this host is the writer of the policy, term %u", manifest.term);
-	control_done(call, json_pack("{s:s, s:I, s:I}", "writer", d->cluster.config.name, "term",
-				     (json_int_t)manifest.term, "generation",
-				     (json_int_t)manifest.active.number));
+	result = (struct cluster_takeover){d->cluster.config.name, manifest.term,
+					   manifest.active.number};
+	control_result(cluster_takeover, call, &result);
 	return 0;
 }
 
@@ -633,14 +634,15 @@ static bool is_stale(const struct apply *apply, const struct generation *active)
  * texts again answers it. */
 static bool is_unchanged(const struct apply *apply)
 {
-	_cleanup_json_ json_t *active = NULL, *etcd = shared_store_json(apply->d);
-	_cleanup_json_ json_t *forks = forks_json(apply->d);
+	_cleanup_json_ json_t *active = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	const struct etcd_connection *etcd = shared_store_status(apply->d, &arena);
+	const struct policy_fork_list forks = ancestry_forks(apply->d, &arena);
 	struct manifest manifest;
 	uint32_t writer;
 
 	sync_policy_manifest(apply->d->cluster.sync, &manifest, &writer);
-	if (manifest.prepared.number || json_array_size(forks) ||
-	    json_is_false(json_object_get(etcd, "reachable")))
+	if (manifest.prepared.number || forks.nr || (etcd && !etcd->reachable))
 		return false;
 	active = stored_bundle(apply->d, &manifest.active);
 	return active && !json_object_get(active, "confirm") && bundle_equal(active, apply->object);

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Serves the steps of a live migration, and reports how far each vport's flows are replicated. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/ops/migration_records.h"
 #include "json.h"
 #include "log.h"
 #include "policy/policy.h"
@@ -37,97 +39,101 @@ static const char *const result_texts[MOVE_RESULTS] = {
 		"the destination lacks the cluster's policy: see `dfwctl cluster status`",
 };
 
-static const char *const phase_names[] = {
-#define PHASE_NAME(symbol, name) name,
-	MOVE_PHASES(PHASE_NAME)
-#undef PHASE_NAME
+static const enum migration_phase reported_phases[] = {
+#define REPORTED_PHASE(symbol, name) MIGRATION_PHASE_##symbol,
+	MOVE_PHASES(REPORTED_PHASE)
+#undef REPORTED_PHASE
 };
 
-static const char *const role_names[] = {
-	[VPORT_NONE] = "none",	       [VPORT_ACTIVE] = "active",   [VPORT_HANDOVER] = "handover",
-	[VPORT_RELEASED] = "released", [VPORT_REPLICA] = "replica", [VPORT_PREPARED] = "prepared",
-	[VPORT_COMPLETE] = "staged",   [VPORT_PULLING] = "pulling", [VPORT_OFFERING] = "offering",
+static const enum migration_role reported_roles[] = {
+	[VPORT_NONE] = MIGRATION_ROLE_NONE,	    [VPORT_ACTIVE] = MIGRATION_ROLE_ACTIVE,
+	[VPORT_HANDOVER] = MIGRATION_ROLE_HANDOVER, [VPORT_RELEASED] = MIGRATION_ROLE_RELEASED,
+	[VPORT_REPLICA] = MIGRATION_ROLE_REPLICA,   [VPORT_PREPARED] = MIGRATION_ROLE_PREPARED,
+	[VPORT_COMPLETE] = MIGRATION_ROLE_STAGED,   [VPORT_PULLING] = MIGRATION_ROLE_PULLING,
+	[VPORT_OFFERING] = MIGRATION_ROLE_OFFERING,
 };
 
 /* ---- Status of replication ------------------------------------------------------------------- */
 
-static json_t *lag_json(const struct syncd *d, const struct datapath_vport *vport,
-			const struct sync_lag *lag)
+/* Returns the changes that a peer lacks, with those that are not yet read from the kernel. */
+static uint64_t changes_behind(const struct datapath_vport *vport, const struct sync_lag *lag)
 {
-	char name[WIRE_TEXT_LEN];
-	uint64_t behind = lag->changes + (vport ? collect_queued(vport) : 0);
-	bool scans = vport && (vport->scan_wanted || vport->scanning);
-
-	return json_pack("{s:s, s:I, s:I, s:b, s:b, s:b}", "host",
-			 cluster_host_name(d, lag->peer, name), "changes", (json_int_t)behind, "ms",
-			 (json_int_t)lag->ms, "safe", lag->safe && behind <= SAFE_BEHIND && !scans,
-			 "room", lag->status != FLOWS_NO_SPACE, "shares", lag->shares);
+	if (!vport)
+		return lag->changes;
+	return lag->changes + collect_queued(vport);
 }
 
-static json_t *peers_json(const struct syncd *d, struct uuid id)
+/* Whether the peer lacks so little that the VM could be paused for a migration to it. */
+static bool lag_is_safe(const struct datapath_vport *vport, const struct sync_lag *lag)
 {
-	struct sync_lag lag[LAG_CAPACITY];
-	size_t nr = sync_lag(d->cluster.sync, id, lag, LAG_CAPACITY);
-	json_t *peers = json_array();
+	const bool scans = vport && (vport->scan_wanted || vport->scanning);
 
-	for (size_t i = 0; i < nr && i < LAG_CAPACITY; i++)
-		json_array_append_new(peers, lag_json(d, datapath_find(d, id), &lag[i]));
-	return peers;
+	return lag->safe && changes_behind(vport, lag) <= SAFE_BEHIND && !scans;
 }
 
-static json_t *lag_of(const struct syncd *d, struct uuid id, uint32_t peer)
+static bool is_safe(const struct syncd *d, struct uuid id, uint32_t peer)
 {
 	struct sync_lag lag[LAG_CAPACITY];
 	size_t nr = sync_lag(d->cluster.sync, id, lag, LAG_CAPACITY);
 
 	for (size_t i = 0; i < nr && i < LAG_CAPACITY; i++)
 		if (lag[i].peer == peer)
-			return lag_json(d, datapath_find(d, id), &lag[i]);
-	return NULL;
+			return lag_is_safe(datapath_find(d, id), &lag[i]);
+	return false;
 }
 
-static bool is_safe(const struct syncd *d, struct uuid id, uint32_t peer)
-{
-	_cleanup_json_ json_t *lag = lag_of(d, id, peer);
-
-	return json_is_true(json_object_get(lag, "safe"));
-}
-
-static void add_peer(const struct syncd *d, struct uuid id, uint32_t peer, json_t *json)
-{
-	_cleanup_json_ json_t *lag = lag_of(d, id, peer);
-	char name[WIRE_TEXT_LEN];
-
-	json_object_set_new(json, "peer", json_string(cluster_host_name(d, peer, name)));
-	if (!lag)
-		return;
-	json_object_set(json, "safe", json_object_get(lag, "safe"));
-	json_object_set(json, "behind", json_object_get(lag, "changes"));
-	json_object_set(json, "behind_ms", json_object_get(lag, "ms"));
-}
-
-static json_t *move_json(const struct syncd *d, const char *name, struct uuid id)
+/* Adds the hosts that get the vport's flows, and the progress of its migration, if there is one. */
+static void add_peers(const struct syncd *d, struct arena *arena, struct uuid id,
+		      const struct sync_move *move, struct vport_replication *status)
 {
 	const struct datapath_vport *vport = datapath_find(d, id);
+	const bool migrates = move->phase != PHASE_NONE && move->peer;
+	struct sync_lag lag[LAG_CAPACITY];
+	size_t nr = sync_lag(d->cluster.sync, id, lag, LAG_CAPACITY);
+	char name[WIRE_TEXT_LEN];
+
+	if (migrates)
+		status->progress.peer = arena_strdup(arena, cluster_host_name(d, move->peer, name));
+	for (size_t i = 0; i < nr && i < LAG_CAPACITY; i++) {
+		const struct replica_lag peer = {
+			.host = arena_strdup(arena, cluster_host_name(d, lag[i].peer, name)),
+			.changes = changes_behind(vport, &lag[i]),
+			.ms = lag[i].ms,
+			.safe = lag_is_safe(vport, &lag[i]),
+			.room = lag[i].status != FLOWS_NO_SPACE,
+			.shares = lag[i].shares,
+		};
+
+		*list_push(arena, &status->peers) = peer;
+		if (migrates && lag[i].peer == move->peer)
+			status->progress = (struct migration_progress){peer.host, peer.safe,
+								       peer.changes, peer.ms};
+	}
+}
+
+static struct vport_replication replication_of(const struct syncd *d, struct arena *arena,
+					       const char *name, struct uuid id)
+{
+	const struct datapath_vport *vport = datapath_find(d, id);
+	struct vport_replication status = {
+		.state.vport = name,
+		.share = sync_vport_share(d->cluster.sync, id),
+		.host = d->cluster.config.name,
+		.held = vport && vport->held,
+	};
 	struct sync_flows flows = {};
 	struct sync_move move = {};
-	uint64_t epoch;
-	enum vport_role role = sync_vport_role(d->cluster.sync, id, &epoch);
-	json_t *json;
 
 	sync_flows(d->cluster.sync, id, &flows);
 	sync_move_status(d->cluster.sync, id, &move);
-	json = json_pack("{s:s, s:s, s:s, s:s, s:s, s:I, s:I, s:b, s:b, s:o}", "vport", name,
-			 "share", sync_vport_share(d->cluster.sync, id), "host",
-			 d->cluster.config.name, "role", role_names[role], "phase",
-			 phase_names[move.phase], "epoch", (json_int_t)epoch, "flows",
-			 (json_int_t)(flows.count - flows.notes), "strict", move.strict, "held",
-			 vport && vport->held, "peers", peers_json(d, id));
-	if (move.phase != PHASE_NONE && move.peer)
-		add_peer(d, id, move.peer, json);
+	status.state.role = reported_roles[sync_vport_role(d->cluster.sync, id, &status.epoch)];
+	status.state.phase = reported_phases[move.phase];
+	status.state.flows = flows.count - flows.notes;
+	status.strict = move.strict;
+	add_peers(d, arena, id, &move, &status);
 	if (vport && vport->result >= 0)
-		json_object_set_new(json, "result", json_string(result_texts[vport->result]));
-	return json;
+		status.result = result_texts[vport->result];
+	return status;
 }
 
 /* ---- Calls that wait ------------------------------------------------------------------------- */
@@ -221,11 +227,15 @@ static int arrived(struct syncd *d, const struct move_call *call)
 
 static void complete(struct syncd *d, const struct move_call *call)
 {
-	json_t *json = move_json(d, call->name, call->id);
+	_cleanup_arena_ struct arena arena = {};
+	const struct vport_replication status = replication_of(d, &arena, call->name, call->id);
+	const struct migration_step step = {
+		.state = status.state,
+		.progress = status.progress,
+		.took_us = (int64_t)(monotonic_ns() - call->began_ns) / 1000,
+	};
 
-	json_object_set_new(json, "took_us",
-			    json_integer((json_int_t)(monotonic_ns() - call->began_ns) / 1000));
-	control_done(call->call, json);
+	control_done(call->call, record_encode(migration_step, &step));
 }
 
 static void give_up_call(const struct move_call *call, bool late)
@@ -236,12 +246,14 @@ static void give_up_call(const struct move_call *call, bool late)
 		[WAIT_ACTIVE] = "is not active here",
 		[WAIT_BACK] = "could not be taken back",
 	};
+	const char *why = "the move has ended";
 	char text[256];
 
-	snprintf(text, sizeof(text), "vport %s %s: %s%s", call->name, wanted[call->wait],
-		 call->result >= 0 ? result_texts[call->result]
-		 : late		   ? "it is taking too long, but continues"
-				   : "the move has ended",
+	if (call->result >= 0)
+		why = result_texts[call->result];
+	else if (late)
+		why = "it is taking too long, but continues";
+	snprintf(text, sizeof(text), "vport %s %s: %s%s", call->name, wanted[call->wait], why,
 		 call->wait == WAIT_HANDED_OVER ? "; `migrate rollback` activates it here again"
 						: "");
 	control_failed(call->call, DFW_FAILED, text, NULL);
@@ -285,18 +297,15 @@ void moves_stop(struct syncd *d)
 /* ---- Commands -------------------------------------------------------------------------------- */
 
 /* Finds a local vport. Commands for other hosts' vports were forwarded before. */
-static int find_moved_vport(struct syncd *d, const json_t *arguments,
-			    const struct local_vport **vport)
+static int find_moved_vport(struct syncd *d, const char *name, const struct local_vport **vport)
 {
-	const char *name = json_text(arguments, "vport");
 	int r = cluster_ready(d);
 
 	if (r < 0)
 		return r;
-	*vport = name ? vports_find_name(d, name) : NULL;
-	if (!*vport) {
-		return fail(-EINVAL, "there is no vport \"%s\" on this host", name ? name : "");
-	}
+	*vport = vports_find_name(d, name);
+	if (!*vport)
+		return fail(-EINVAL, "there is no vport \"%s\" on this host", name);
 	sync_clock(d->cluster.sync, d->loop.now_ms);
 	return 0;
 }
@@ -309,61 +318,62 @@ static void forget_result(const struct syncd *d, struct uuid id)
 		vport->result = -1;
 }
 
-static int find_named_host(struct syncd *d, const json_t *arguments, uint32_t *host)
+static int find_named_host(struct syncd *d, const char *name, uint32_t *host)
 {
-	const char *name = json_text(arguments, "to");
+	*host = cluster_host_find(d, name);
+	if (!*host)
+		return fail(-EINVAL, "there is no host \"%s\" in the cluster", name);
+	if (*host == d->cluster.host)
+		return fail(-EINVAL, "it is on host \"%s\" already", name);
+	return 0;
+}
 
-	*host = name ? cluster_host_find(d, name) : 0;
-	if (*host && *host != d->cluster.host)
+static int64_t limit_wait(int64_t ms)
+{
+	if (ms < 0)
 		return 0;
-	return fail(-EINVAL,
-		    *host ? "it is on host \"%s\" already"
-			  : "there is no host \"%s\" in the cluster",
-		    name ? name : "");
+	return MIN(ms, WAIT_MAX_MS);
 }
 
-static int64_t given_wait_ms(const json_t *arguments)
-{
-	json_int_t ms = json_number(arguments, "wait_ms");
-
-	return ms < 0 ? 0 : ms < WAIT_MAX_MS ? ms : WAIT_MAX_MS;
-}
-
-int syncd_migrate_begin(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int begin_migration(struct syncd *d, struct control_call *call, struct arena *arena,
+			   const struct migrate_prepare_arguments *arguments)
 {
 	const struct local_vport *vport;
 	uint32_t host = 0;
-	int r = find_moved_vport(d, arguments, &vport);
+	int r = find_moved_vport(d, arguments->vport, &vport);
 
+	(void)arena;
 	if (r == 0)
-		r = find_named_host(d, arguments, &host);
+		r = find_named_host(d, arguments->to, &host);
 	if (r < 0)
 		return r;
 	if (json_text_or(vport->json, "type", "")[0])
 		return fail(-EINVAL, "vport %s is a host's own: it never moves", vport->name);
 	forget_result(d, vport->id);
-	r = sync_move_begin(d->cluster.sync, vport->id, host,
-			    json_is_true(json_object_get(arguments, "strict")));
+	r = sync_move_begin(d->cluster.sync, vport->id, host, arguments->strict);
 	if (r == -ENOENT)
 		return fail(-EINVAL, "vport %s is not active on this host", vport->name);
 	if (r == -EALREADY)
 		return fail(-EINVAL, "vport %s: a move is under way: `migrate rollback` ends it",
 			    vport->name);
 	if (r == -EHOSTUNREACH)
-		fail(r, "host %s is not alive", json_text(arguments, "to"));
+		fail(r, "host %s is not alive", arguments->to);
 	if (r < 0)
 		return r;
-	return wait_for_move(d, call, vport, WAIT_SAFE, given_wait_ms(arguments));
+	return wait_for_move(d, call, vport, WAIT_SAFE, limit_wait(arguments->wait_ms.value));
 }
+SYNCD_SERVES(migrate_begin, begin_migration);
 
-int syncd_migrate_wait(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int await_migration(struct syncd *d, struct control_call *call, struct arena *arena,
+			   const struct migrate_wait_arguments *arguments)
 {
 	const struct local_vport *vport;
 	const struct datapath_vport *known;
-	int r = find_moved_vport(d, arguments, &vport);
+	int r = find_moved_vport(d, arguments->vport, &vport);
 
+	(void)arena;
 	if (r == 0)
-		r = wait_for_move(d, call, vport, WAIT_SAFE, given_wait_ms(arguments));
+		r = wait_for_move(d, call, vport, WAIT_SAFE, limit_wait(arguments->wait_ms));
 	if (r < 0)
 		return r;
 	/* The caller needs the reason also if the move has ended between two of its waits. */
@@ -372,12 +382,15 @@ int syncd_migrate_wait(struct syncd *d, struct control_call *call, const json_t 
 		d->moves.waiting->result = (uint8_t)known->result;
 	return 0;
 }
+SYNCD_SERVES(migrate_wait, await_migration);
 
-int syncd_migrate_start(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int start_migration(struct syncd *d, struct control_call *call, struct arena *arena,
+			   const struct migrate_arguments *arguments)
 {
 	const struct local_vport *vport;
-	int r = find_moved_vport(d, arguments, &vport);
+	int r = find_moved_vport(d, arguments->vport, &vport);
 
+	(void)arena;
 	if (r < 0)
 		return r;
 	forget_result(d, vport->id);
@@ -390,12 +403,15 @@ int syncd_migrate_start(struct syncd *d, struct control_call *call, const json_t
 		return fail_errno(r, "vport %s cannot be paused", vport->name);
 	return wait_for_move(d, call, vport, WAIT_HANDED_OVER, WAIT_MS);
 }
+SYNCD_SERVES(migrate_start, start_migration);
 
-int syncd_migrate_activate(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int activate_migration(struct syncd *d, struct control_call *call, struct arena *arena,
+			      const struct migrate_activate_arguments *arguments)
 {
 	const struct local_vport *vport;
-	int r = find_moved_vport(d, arguments, &vport);
+	int r = find_moved_vport(d, arguments->vport, &vport);
 
+	(void)arena;
 	if (r < 0)
 		return r;
 	if (sync_vport_role(d->cluster.sync, vport->id, NULL) == VPORT_HANDOVER) {
@@ -406,17 +422,20 @@ int syncd_migrate_activate(struct syncd *d, struct control_call *call, const jso
 	}
 	r = sync_move_activate(d->cluster.sync, vport->id);
 	if (r == -ENOENT)
-		r = datapath_here(d, vport, json_is_true(json_object_get(arguments, "strict")));
+		r = datapath_here(d, vport, arguments->strict);
 	if (r < 0)
 		return fail_errno(r, "vport %s cannot be activated", vport->name);
 	return wait_for_move(d, call, vport, WAIT_ACTIVE, WAIT_MS);
 }
+SYNCD_SERVES(migrate_activate, activate_migration);
 
-int syncd_migrate_rollback(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int roll_back_migration(struct syncd *d, struct control_call *call, struct arena *arena,
+			       const struct migrate_arguments *arguments)
 {
 	const struct local_vport *vport;
-	int r = find_moved_vport(d, arguments, &vport);
+	int r = find_moved_vport(d, arguments->vport, &vport);
 
+	(void)arena;
 	if (r < 0)
 		return r;
 	forget_result(d, vport->id);
@@ -428,16 +447,22 @@ int syncd_migrate_rollback(struct syncd *d, struct control_call *call, const jso
 		return fail_errno(r, "vport %s", vport->name);
 	return wait_for_move(d, call, vport, WAIT_BACK, WAIT_MS);
 }
+SYNCD_SERVES(migrate_rollback, roll_back_migration);
 
-int syncd_migrate_status(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int report_migration(struct syncd *d, struct control_call *call, struct arena *arena,
+			    const struct migrate_arguments *arguments)
 {
 	const struct local_vport *vport;
-	int r = find_moved_vport(d, arguments, &vport);
+	struct vport_replication status;
+	int r = find_moved_vport(d, arguments->vport, &vport);
 
-	if (r == 0)
-		control_done(call, move_json(d, vport->name, vport->id));
-	return r;
+	if (r < 0)
+		return r;
+	status = replication_of(d, arena, vport->name, vport->id);
+	control_result(migrate_status, call, &status);
+	return 0;
 }
+SYNCD_SERVES(migrate_status, report_migration);
 
 /* Any host may read a move's status, prepare a move to itself, and roll back a move to itself. It
  * may not run `start`, which holds the vport here. Otherwise any stolen host could take any
@@ -463,25 +488,30 @@ bool moves_concern(const struct syncd *d, uint32_t host, const char *command,
 
 struct duplicates {
 	const struct syncd *d;
-	json_t *list;
+	struct arena *arena;
+	struct duplicate_vm_list list;
 };
 
 static void add_duplicate(void *data, const struct sync_vport *vport)
 {
-	const struct duplicates *found = data;
-	char name[WIRE_TEXT_LEN], owner[WIRE_TEXT_LEN], other[WIRE_TEXT_LEN];
+	struct duplicates *found = data;
+	struct arena *arena = found->arena;
+	struct duplicate_vm *vm;
+	char name[WIRE_TEXT_LEN];
 
-	if (vport->duplicate && vport_text(vport->description, VPORT_NAME, name) == 0)
-		json_array_append_new(
-			found->list,
-			json_pack("{s:s, s:[s, s]}", "vport", name, "hosts",
-				  cluster_host_name(found->d, vport->host, owner),
-				  cluster_host_name(found->d, vport->duplicate, other)));
+	if (!vport->duplicate || vport_text(vport->description, VPORT_NAME, name) != 0)
+		return;
+	vm = list_push(arena, &found->list);
+	vm->vport = arena_strdup(arena, name);
+	*list_push(arena, &vm->hosts) =
+		arena_strdup(arena, cluster_host_name(found->d, vport->host, name));
+	*list_push(arena, &vm->hosts) =
+		arena_strdup(arena, cluster_host_name(found->d, vport->duplicate, name));
 }
 
-json_t *moves_duplicates(const struct syncd *d)
+struct duplicate_vm_list moves_duplicates(const struct syncd *d, struct arena *arena)
 {
-	struct duplicates found = {d, json_array()};
+	struct duplicates found = {.d = d, .arena = arena};
 
 	sync_each_vport(d->cluster.sync, add_duplicate, &found);
 	return found.list;
@@ -489,19 +519,23 @@ json_t *moves_duplicates(const struct syncd *d)
 
 /* ---- sync status ----------------------------------------------------------------------------- */
 
-int syncd_sync_status(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int report_replication(struct syncd *d, struct control_call *call, struct arena *arena,
+			      const struct empty *arguments)
 {
-	json_t *vports = json_array();
+	struct host_replication status = {};
 	int r = cluster_ready(d);
 
 	(void)arguments;
-	for (size_t i = 0; i < d->vports.nr && r == 0; i++)
-		json_array_append_new(vports,
-				      move_json(d, d->vports.list[i]->name, d->vports.list[i]->id));
-	if (r < 0) {
-		json_decref(vports);
+	if (r < 0)
 		return r;
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		const struct local_vport *vport = d->vports.list[i];
+
+		*list_push(arena, &status.vports) =
+			replication_of(d, arena, vport->name, vport->id);
 	}
-	control_done(call, json_pack("{s:o, s:o}", "vports", vports, "counters", counters_core(d)));
+	status.counters = counters_core(d, arena);
+	control_result(sync_status, call, &status);
 	return 0;
 }
+SYNCD_SERVES(sync_status, report_replication);

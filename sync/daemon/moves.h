@@ -2,6 +2,7 @@
 #ifndef SYNC_DAEMON_MOVES_H
 #define SYNC_DAEMON_MOVES_H
 
+#include "api/ops/cluster_records.h"
 #include "sync/daemon/control.h"
 #include "sync/env.h"
 
@@ -34,7 +35,7 @@ void moves_stop(struct syncd *d);
 /* The core reports that a move has ended or stalled. */
 void moves_on_event(struct syncd *d, struct uuid vport, enum move_result result);
 
-/* Lists the VMs that run on two hosts (O3), as [{"vport", "hosts": [owner, other]}]. */
-json_t *moves_duplicates(const struct syncd *d);
+/* Lists the VMs that run on two hosts at once. */
+struct duplicate_vm_list moves_duplicates(const struct syncd *d, struct arena *arena);
 
 #endif

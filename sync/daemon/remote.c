@@ -451,10 +451,11 @@ static json_int_t count_oversized(const struct syncd *d)
 	return nr;
 }
 
-void remote_count(const struct syncd *d, const json_t *health, json_t *status)
+void remote_count(const struct syncd *d, struct optional_i64 resolved,
+		  struct cluster_status *status)
 {
 	_cleanup_(collection_free) struct collection all = {.d = d};
-	json_int_t conflicts = json_number(health, "conflicts"), lost = 0;
+	uint64_t conflicts = (uint64_t)resolved.value, lost = 0;
 
 	sync_each_vport(d->cluster.sync, collect_remote, &all);
 	for (size_t i = 0; i < all.nr; i++) {
@@ -462,11 +463,11 @@ void remote_count(const struct syncd *d, const json_t *health, json_t *status)
 		lost += all.list[i].host->dead;
 	}
 	/* dfwd has resolved the claims already, unless it is down or has no policy. */
-	if (!json_object_get(health, "conflicts"))
+	if (!resolved.set)
 		conflicts = count_listed_conflicts(d);
-	json_object_update_new(status,
-			       json_pack("{s:I, s:I, s:I}", "conflicts", conflicts, "lost_vports",
-					 lost, "oversized_vports", count_oversized(d)));
+	status->conflicts = conflicts;
+	status->lost_vports = lost;
+	status->oversized_vports = count_oversized(d);
 }
 
 /* ---- Telling dfwd ---------------------------------------------------------------------------- */

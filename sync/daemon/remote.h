@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "api/ops/cluster_records.h"
 #include "sync/hostmap.h"
 #include "sync/sync.h"
 
@@ -65,8 +66,9 @@ uint32_t vport_stopped_on(const struct syncd *d, struct uuid vport);
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport);
 /* Whether the host is dead, and not merely unheard of since this start. */
 bool remote_host_lost(const struct syncd *d, uint32_t host);
-/* Sets "conflicts", "lost_vports" and "oversized_vports" of the cluster's status. `health` is
- * dfwd's answer to host-health, or NULL. */
-void remote_count(const struct syncd *d, const json_t *health, json_t *status);
+/* Sets `conflicts`, `lost_vports` and `oversized_vports` of the cluster's status. `resolved` is the
+ * number of address conflicts that dfwd has found, if it has answered. */
+void remote_count(const struct syncd *d, struct optional_i64 resolved,
+		  struct cluster_status *status);
 
 #endif

@@ -230,23 +230,28 @@ void shared_store_explain(const struct syncd *d, int result)
 	}
 }
 
-json_t *shared_store_json(const struct syncd *d)
+struct etcd_connection *shared_store_status(const struct syncd *d, struct arena *arena)
 {
 	const struct etcd_counters *counters;
 	struct etcd_status status;
-	json_t *json;
+	struct etcd_connection *connection;
 
 	if (!d->cluster.etcd)
-		return json_null();
+		return NULL;
 	status = etcd_status(d->cluster.etcd);
 	counters = etcd_counters(d->cluster.etcd);
-	json = json_pack("{s:s, s:b, s:b, s:I, s:I, s:s}", "endpoint", status.endpoint, "reachable",
-			 status.reachable, "watching", status.watching, "since_ms",
-			 (json_int_t)(d->loop.now_ms - status.since_ms), "revision",
-			 (json_int_t)status.revision, "error", status.error);
+	connection = arena_new(arena, struct etcd_connection, 1);
+	*connection = (struct etcd_connection){
+		.endpoint = status.endpoint,
+		.reachable = status.reachable,
+		.watching = status.watching,
+		.since_ms = d->loop.now_ms - status.since_ms,
+		.revision = status.revision,
+		.error = status.error,
+	};
 #define ETCD_COUNTER(name, help) \
-	json_object_set_new(json, #name, json_integer((json_int_t)counters->name));
+	*list_push(arena, &connection->counters) = (struct u64_entry){#name, counters->name};
 	ETCD_COUNTERS(ETCD_COUNTER)
 #undef ETCD_COUNTER
-	return json;
+	return connection;
 }

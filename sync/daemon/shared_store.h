@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "api/ops/cluster_records.h"
 #include "sync/etcd/etcd.h"
 
 struct syncd;
@@ -32,7 +33,7 @@ void shared_store_want(void *data, const struct digest *name);
 
 /* Logs why a write failed. */
 void shared_store_explain(const struct syncd *d, int result);
-/* For `cluster status`: {"endpoint", "reachable", ...}; null with the local store. */
-json_t *shared_store_json(const struct syncd *d);
+/* Describes the connection to etcd. Returns NULL with the local store. */
+struct etcd_connection *shared_store_status(const struct syncd *d, struct arena *arena);
 
 #endif

@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Serves cluster-status: the members as this host sees them, and each one's report on itself. */
 #include <errno.h>
 #include <string.h>
 
 #include <sodium.h>
 
+#include "api/ops/cluster_records.h"
+#include "api/ops/preflight.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
-#include "sync/daemon/health.h"
 #include "sync/daemon/shared_store.h"
 #include "sync/daemon/status.h"
 #include "sync/daemon/tokens.h"
@@ -18,240 +20,290 @@
 
 /* ---- A host ---------------------------------------------------------------------------------- */
 
-static const char *state_name(uint8_t state)
+/* A call of cluster-status that waits for the members' reports and for this host's dfwd. */
+struct status_call {
+	struct syncd *d;
+	struct control_call *call;
+	struct arena arena;
+	struct member_status_list hosts;
+	struct manifest manifest;
+	uint32_t writer;
+
+	int pending; /* how many of the next two have not arrived */
+	struct query_outcome_list reports;
+	struct host_health dfwd;
+};
+
+static void status_call_free(struct status_call *status)
 {
-	static const char *const names[] = {
-		[MEMBER_ALIVE] = "alive",
-		[MEMBER_SUSPECT] = "suspect",
-		[MEMBER_DEAD] = "dead",
-		[MEMBER_LEFT] = "left",
+	arena_free(&status->arena);
+	free(status);
+}
+
+static enum member_liveness liveness_of(uint8_t state)
+{
+	static const enum member_liveness by_state[] = {
+		[MEMBER_ALIVE] = MEMBER_IS_ALIVE,
+		[MEMBER_SUSPECT] = MEMBER_IS_SUSPECT,
+		[MEMBER_DEAD] = MEMBER_IS_DEAD,
+		[MEMBER_LEFT] = MEMBER_IS_LEFT,
 	};
 
-	return state < ARRAY_SIZE(names) ? names[state] : "unknown";
+	if (state >= ARRAY_SIZE(by_state))
+		return MEMBER_IS_UNKNOWN;
+	return by_state[state];
 }
 
-static json_t *certificate_json(const struct syncd *d, const struct certificate *certificate)
+static struct member_certificate *describe_certificate(const struct syncd *d, struct arena *arena,
+						       const struct certificate *certificate)
 {
-	char issuer[2 * KEY_BYTES + 1] = "";
+	struct member_certificate *described = arena_new(arena, struct member_certificate, 1);
+	char issuer[2 * KEY_BYTES + 1];
 
-	if (!certificate)
-		return json_null();
-	for (size_t i = 0; i < KEY_BYTES; i++)
-		sprintf(issuer + 2 * i, "%02x", certificate->issuer.bytes[i]);
-	return json_pack(
-		"{s:s, s:I, s:b, s:s, s:o?, s:b}", "name", certificate->name, "serial",
-		(json_int_t)certificate->serial, "operator", certificate->roles & ROLE_OPERATOR,
-		"issuer", issuer, "expires",
-		certificate->expires ? json_integer((json_int_t)certificate->expires) : NULL,
-		"expired", trust_bundle_expires(&d->cluster.identity->trust_bundle, certificate));
+	sodium_bin2hex(issuer, sizeof(issuer), certificate->issuer.bytes, KEY_BYTES);
+	*described = (struct member_certificate){
+		.name = arena_strdup(arena, certificate->name),
+		.serial = certificate->serial,
+		.is_operator = certificate->roles & ROLE_OPERATOR,
+		.issuer = arena_strdup(arena, issuer),
+		.expired = trust_bundle_expires(&d->cluster.identity->trust_bundle, certificate),
+	};
+	if (certificate->expires)
+		described->expires = SOME_I64(certificate->expires);
+	return described;
 }
 
-/* A digest of zeros is null. */
-static json_t *digest_json(const struct digest *digest)
+/* Returns a hash in hex, or NULL if it is all zeros, which means none. */
+static const char *hash_text(struct arena *arena, const struct digest *digest)
 {
 	char text[DIGEST_TEXT_LEN];
 
-	return digest_equal(digest, &(struct digest){}) ? json_null()
-							: json_string(digest_format(digest, text));
+	if (digest_equal(digest, &(struct digest){}))
+		return NULL;
+	return arena_strdup(arena, digest_format(digest, text));
 }
 
-struct status {
-	struct syncd *d;
-	struct control_call *call;
-	json_t *hosts;
-	json_t *answers, *dfwd; /* from each dfwsyncd, and from our dfwd; NULL: not here yet */
-	struct manifest manifest;
-	uint32_t writer;
-};
-
-static void add_host_status(struct status *status, uint32_t host, const char *address,
-			    const char *state, const struct host_info *info,
-			    const struct certificate *certificate)
+/* Appends a host with all that gossip says about it. `certificate` may be NULL. */
+static struct member_status *add_host(struct status_call *status, uint32_t id, const char *address,
+				      const struct host_info *info,
+				      const struct certificate *certificate)
 {
+	struct arena *arena = &status->arena;
+	struct member_status *host = list_push(arena, &status->hosts);
 	struct syncd *d = status->d;
 	char name[WIRE_TEXT_LEN];
 
-	json_array_append_new(
-		status->hosts,
-		json_pack("{s:s, s:I, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:o, s:o, s:b, s:o}",
-			  "host", cluster_host_name(d, host, name), "id", (json_int_t)host,
-			  "address", address, "state", state, "self", host == d->cluster.host,
-			  "writer", host == status->writer, "staged", (json_int_t)info->prepared,
-			  "active", (json_int_t)info->active, "behind",
-			  (json_int_t)generations_behind(d, info), "object",
-			  digest_json(&info->object), "head", digest_json(&info->head),
-			  "history_lags", host != d->cluster.host && history_lags(d, info),
-			  "certificate", certificate_json(d, certificate)));
+	*host = (struct member_status){
+		.host = arena_strdup(arena, cluster_host_name(d, id, name)),
+		.id = id,
+		.address = arena_strdup(arena, address),
+		.self = id == d->cluster.host,
+		.writer = id == status->writer,
+		.staged = info->prepared,
+		.active = info->active,
+		.behind = generations_behind(d, info),
+		.object = hash_text(arena, &info->object),
+		.head = hash_text(arena, &info->head),
+		.history_lags = id != d->cluster.host && history_lags(d, info),
+	};
+	if (certificate)
+		host->certificate = describe_certificate(d, arena, certificate);
+	return host;
 }
 
 static void add_member_status(void *data, const struct member_record *member)
 {
-	struct status *status = data;
+	struct status_call *status = data;
 	struct syncd *d = status->d;
+	const char *clone = xport_clone(d->cluster.xport, member->host);
 	struct host_info info = {};
 	struct xport_session session;
-	size_t nr = json_array_size(status->hosts);
-	json_t *entry;
+	struct member_status *host;
 
 	if (trust_bundle_forgets(&d->cluster.identity->trust_bundle, member->host))
 		return;
 	sync_host_info(d->cluster.sync, member->host, &info);
-	add_host_status(status, member->host, member->address, state_name(member->state), &info,
+	host = add_host(status, member->host, member->address, &info,
 			signatures_certificate(d, member->host));
-	entry = json_array_get(status->hosts, nr);
-	json_object_update_new(entry,
-			       json_pack("{s:b, s:s?}", "revoked", cluster_bans(d, member->host),
-					 "clone", xport_clone(d->cluster.xport, member->host)));
-	json_object_set_new(entry, "heard_ms",
-			    xport_session(d->cluster.xport, member->host, &session)
-				    ? json_integer((json_int_t)session.heard_ms)
-				    : json_null());
+	host->state = liveness_of(member->state);
+	host->revoked = cluster_bans(d, member->host);
+	if (clone)
+		host->clone = arena_strdup(&status->arena, clone);
+	if (xport_session(d->cluster.xport, member->host, &session))
+		host->heard_ms = SOME_I64(session.heard_ms);
 }
 
-static void add_self(struct status *status)
+static void add_self(struct status_call *status)
 {
-	struct syncd *d = status->d;
+	const struct cluster *cluster = &status->d->cluster;
+	struct member_status *host =
+		add_host(status, cluster->host, cluster->config.address,
+			 sync_own_info(cluster->sync), &cluster->identity->certificate);
 
-	add_host_status(status, d->cluster.host, d->cluster.config.address,
-			d->cluster.leave_ms ? "leaving" : "alive", sync_own_info(d->cluster.sync),
-			&d->cluster.identity->certificate);
-	json_object_update_new(
-		json_array_get(status->hosts, 0),
-		json_pack("{s:i, s:b, s:n}", "heard_ms", 0, "revoked", false, "clone"));
+	host->state = cluster->leave_ms ? MEMBER_IS_LEAVING : MEMBER_IS_ALIVE;
+	host->heard_ms = SOME_I64(0);
 }
 
 /* ---- The hosts' answers ---------------------------------------------------------------------- */
 
-static json_t *find_host_status(const json_t *hosts, json_int_t id)
+static struct member_status *find_host(const struct member_status_list *hosts, uint32_t id)
 {
-	json_t *entry;
-	size_t i;
-
-	json_array_foreach (hosts, i, entry)
-		if (json_number(entry, "id") == id)
-			return entry;
+	list_for_each (host, hosts)
+		if (host->id == id)
+			return host;
 	return NULL;
 }
 
-/* When the hosts flipped, on our clock. A host's "flipped_ago_us" counts back from the middle of
- * the round trip. */
-struct flips {
-	json_int_t first, last, error;
+/* When the hosts activated the current generation, by this host's CLOCK_MONOTONIC. */
+struct activations {
+	int64_t first_us, last_us;
+	int64_t error_us; /* half of the longest round trip */
 	size_t nr;
 };
 
-static void add_flip(struct flips *flips, const json_t *response, uint32_t generation)
+static void add_activation(struct activations *all, int64_t at_us, int64_t error_us)
 {
-	const json_t *answer = json_object_get(response, "answer");
-	json_int_t at = json_number(response, "at_us") - json_number(response, "took_us") / 2 -
-			json_number(answer, "flipped_ago_us");
+	if (all->nr == 0 || at_us < all->first_us)
+		all->first_us = at_us;
+	if (all->nr == 0 || at_us > all->last_us)
+		all->last_us = at_us;
+	all->error_us = MAX(all->error_us, error_us);
+	all->nr++;
+}
 
-	if (!generation || json_number(answer, "flipped") != generation)
+/* Enters a host's report, which counts as made in the middle of the round trip. The clock's offset
+ * is from this host's CLOCK_MONOTONIC, until centre_clocks() runs. */
+static void take_report(struct status_call *status, const struct query_outcome *outcome,
+			struct activations *activations)
+{
+	struct member_status *host = find_host(&status->hosts, outcome->id);
+	const int64_t made_us = outcome->at_us - outcome->took_us / 2;
+	struct member_report report;
+
+	if (!host || outcome->status == -EHOSTDOWN)
 		return;
-	if (flips->nr == 0 || at < flips->first)
-		flips->first = at;
-	if (flips->nr == 0 || at > flips->last)
-		flips->last = at;
-	if (json_number(response, "took_us") / 2 > flips->error)
-		flips->error = json_number(response, "took_us") / 2;
-	flips->nr++;
-}
-
-static void merge_answers(struct status *status, const json_t *answers, struct flips *flips)
-{
-	const json_t *response;
-	size_t i;
-
-	json_array_foreach (answers, i, response) {
-		json_t *entry = find_host_status(status->hosts, json_number(response, "id"));
-		json_t *answer = json_object_get(response, "answer");
-
-		if (!entry || json_number(response, "status") == -EHOSTDOWN)
-			continue;
-		if (!answer)
-			json_object_set(entry, "error", json_object_get(response, "error"));
-		else
-			json_object_update(entry, answer);
-		json_object_del(entry, "clock_ms");
-		json_object_del(entry, "flipped");
-		json_object_del(entry, "flipped_ago_us");
-		add_flip(flips, response, status->manifest.active.number);
+	if (!outcome->answer) {
+		host->error = outcome->error;
+		return;
 	}
+	if (record_decode(member_report, outcome->answer, &status->arena, &report) < 0) {
+		host->error = "its answer is malformed";
+		return;
+	}
+	host->health = report.health;
+	host->error = report.error;
+	if (host->behind && !host->error && report.health.free_bytes < DISK_FULL_BYTES)
+		host->error = "its disk is full";
+	if (report.clock_ms > 0 && report.clock_ms < INT64_MAX / 2)
+		host->clock_offset_ms = SOME_I64(report.clock_ms - made_us / 1000);
+	if (report.flipped && report.flipped == status->manifest.active.number)
+		add_activation(activations, made_us - report.flipped_ago_us, outcome->took_us / 2);
 }
 
-static json_t *flip_ms(const struct flips *flips, json_int_t us)
+static int compare_offsets(const void *a, const void *b)
 {
-	return flips->nr < 2 ? json_null() : json_real((double)us / 1000);
+	return COMPARE(*(const int64_t *)a, *(const int64_t *)b);
 }
 
-static void on_status_answers(void *data, json_t *answers)
+/* Makes the clocks' offsets relative to their median, so that all hosts blame the same clock. */
+static void centre_clocks(struct status_call *status)
 {
-	_cleanup_json_ json_t *owned = answers;
-	_cleanup_free_ struct status *status = data;
-	_cleanup_json_ json_t *dfwd = status->dfwd;
+	struct i64_list offsets = {};
+
+	list_for_each (host, &status->hosts)
+		if (host->clock_offset_ms.set)
+			*list_push(&status->arena, &offsets) = host->clock_offset_ms.value;
+	if (!offsets.nr)
+		return;
+	list_sort(&offsets, compare_offsets);
+	list_for_each (host, &status->hosts)
+		if (host->clock_offset_ms.set)
+			host->clock_offset_ms.value -= offsets.items[offsets.nr / 2];
+}
+
+static void send_status(struct status_call *status)
+{
+	struct arena *arena = &status->arena;
 	struct syncd *d = status->d;
-	struct flips flips = {};
+	struct cluster_status result = {
+		.instance = d->instance,
+		.host = d->cluster.config.name,
+		.store = d->cluster.config.etcd ? CLUSTER_STORE_ETCD : CLUSTER_STORE_LOCAL,
+		.etcd = shared_store_status(d, arena),
+		.term = status->manifest.term,
+		.generation = status->manifest.active.number,
+		.staged = status->manifest.prepared.number,
+		.duplicates = moves_duplicates(d, arena),
+		.object = hash_text(arena, &status->manifest.active.objects[0]),
+		.head = hash_text(arena, &d->history.heads[0]),
+		.entries = d->history.set.nr,
+		.entries_refused = d->history.refused,
+		.forks = ancestry_forks(d, arena),
+		.clone_of = xport_clone(d->cluster.xport, d->cluster.host),
+		.void_tokens = tokens_count_void(d),
+	};
+	struct activations activations = {};
+	double skew_ms, skew_error_ms;
 	char writer[WIRE_TEXT_LEN];
-	json_t *result;
 
-	if (!d->cluster.sync) {
-		control_failed(status->call, DFW_FAILED, "this host has left the cluster", NULL);
-		json_decref(status->hosts);
-		return;
+	list_for_each (outcome, &status->reports)
+		take_report(status, outcome, &activations);
+	centre_clocks(status);
+	result.hosts = status->hosts;
+	if (activations.nr >= 2) {
+		skew_ms = (double)(activations.last_us - activations.first_us) / 1000;
+		skew_error_ms = (double)activations.error_us / 1000;
+		result.skew_ms = &skew_ms;
+		result.skew_error_ms = &skew_error_ms;
 	}
-	merge_answers(status, owned, &flips);
-	health_merge(status->hosts, owned);
-	result = json_pack("{s:s, s:s, s:s?, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o, "
-			   "s:o, s:o, s:I, s:I, s:o, s:s?, s:o}",
-			   "instance", d->instance, "host", d->cluster.config.name, "writer",
-			   status->writer ? cluster_host_name(d, status->writer, writer) : NULL,
-			   "store", d->cluster.config.etcd ? "etcd" : "local", "etcd",
-			   shared_store_json(d), "term", (json_int_t)status->manifest.term,
-			   "generation", (json_int_t)status->manifest.active.number, "staged",
-			   (json_int_t)status->manifest.prepared.number, "skew_ms",
-			   flip_ms(&flips, flips.last - flips.first), "skew_error_ms",
-			   flip_ms(&flips, flips.error), "duplicates", moves_duplicates(d),
-			   "object", digest_json(&status->manifest.active.objects[0]), "head",
-			   digest_json(&d->history.heads[0]), "entries",
-			   (json_int_t)d->history.set.nr, "entries_refused",
-			   (json_int_t)d->history.refused, "forks", forks_json(d), "clone_of",
-			   xport_clone(d->cluster.xport, d->cluster.host), "hosts", status->hosts);
-	json_object_set_new(result, "void_tokens", json_integer((json_int_t)tokens_count_void(d)));
-	remote_count(d, json_object_get(json_array_get(dfwd, 0), "answer"), result);
-	control_done(status->call, result);
+	if (status->writer)
+		result.writer = cluster_host_name(d, status->writer, writer);
+	remote_count(d, status->dfwd.conflicts, &result);
+	control_result(cluster_status, status->call, &result);
 }
 
-/* The hosts and this host's dfwd are asked at once. The later gathering ends the call. */
+/* The members and this host's dfwd are asked at once. The later of the two ends the call. */
+static void count_arrival(struct status_call *status)
+{
+	if (--status->pending)
+		return;
+	if (status->d->cluster.sync)
+		send_status(status);
+	else
+		control_failed(status->call, DFW_FAILED, "this host has left the cluster", NULL);
+	status_call_free(status);
+}
+
 static void on_dfwsyncds(void *data, json_t *answers)
 {
-	struct status *status = data;
+	struct status_call *status = data;
 
-	status->answers = answers;
-	if (status->dfwd)
-		on_status_answers(status, answers);
+	record_decode(query_outcome_list, answers, &status->arena, &status->reports);
+	json_decref(answers);
+	count_arrival(status);
 }
 
 static void on_own_dfwd(void *data, json_t *answers)
 {
-	struct status *status = data;
+	const json_t *answer = json_object_get(json_array_get(answers, 0), "answer");
+	struct status_call *status = data;
 
-	status->dfwd = answers ?: json_null();
-	if (status->answers)
-		on_status_answers(status, status->answers);
+	record_decode(host_health, answer, &status->arena, &status->dfwd);
+	json_decref(answers);
+	count_arrival(status);
 }
 
-int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int begin_status(struct syncd *d, struct control_call *call, struct arena *arena,
+			const struct empty *arguments)
 {
-	struct status *status;
+	struct status_call *status;
 	int r = cluster_ready(d);
 
-	(void)arguments;
+	(void)arena, (void)arguments;
 	if (r < 0)
 		return r;
-	status = calloc(1, sizeof(*status));
-	if (!status)
-		return fail_errno(-ENOMEM, "cluster-status");
-	*status = (struct status){.d = d, .call = call, .hosts = json_array()};
+	status = must_have(malloc(sizeof(*status)));
+	*status = (struct status_call){.d = d, .call = call, .pending = 2};
 	sync_policy_manifest(d->cluster.sync, &status->manifest, &status->writer);
 	if (!status->writer && d->cluster.config.writer)
 		status->writer = d->cluster.host;
@@ -259,14 +311,16 @@ int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_
 	sync_each_member(d->cluster.sync, add_member_status, status);
 	r = query_gather(d, 0, query_request("host", json_object()), ASK_MS, on_dfwsyncds, status);
 	if (r < 0) {
-		json_decref(status->hosts);
-		free(status);
-	} else if (query_gather(d, d->cluster.host, query_request("host-health", json_object()),
-				ASK_MS, on_own_dfwd, status) < 0) {
-		on_own_dfwd(status, NULL);
+		status_call_free(status);
+		return r;
 	}
-	return r;
+	r = query_gather(d, d->cluster.host, query_request("host-health", json_object()), ASK_MS,
+			 on_own_dfwd, status);
+	if (r < 0)
+		count_arrival(status);
+	return 0;
 }
+SYNCD_SERVES(cluster_status, begin_status);
 
 /* ---- For the CA ------------------------------------------------------------------------------ */
 

@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_PROBLEM_KINDS_H
+#define DFW_PROBLEM_KINDS_H
+
+/* The one list of problems, for `status`, `doctor`, the metrics and dfwctl(8). The daemons tell
+ * facts, and problems.c judges them. */
+
+#include <stdbool.h>
+
+/* X(enumerator, stable name, true: an error; false: a warning, advice) */
+/* clang-format off */
+#define PROBLEMS(X) \
+	X(DFWD_DOWN, "dfwd-down", true, \
+	  "start it: `systemctl start dfwd`; `journalctl -u dfwd` says why it has ended") \
+	X(DFWSYNCD_DOWN, "dfwsyncd-down", true, \
+	  "start it: `systemctl start dfwsyncd`; `journalctl -u dfwsyncd` says why it has ended") \
+	X(NOT_REALISED, "not-realised", true, \
+	  "remove the cause, or run `dfwctl policy rollback`; dfwd keeps trying, see dfwd(8)") \
+	X(OFFLOAD_UNCHECKED, "offload-unchecked", true, \
+	  "boot Linux 6.2 or later, or with lockdown=integrity; see SECURITY.md") \
+	X(DFWD_SILENT, "dfwd-silent", true, \
+	  "unless it is starting or compiling a large policy, check disk and load, and " \
+	  "run `systemctl restart dfwd`") \
+	X(DFWSYNCD_SILENT, "dfwsyncd-silent", true, \
+	  "check the host's disk and load, and run `systemctl restart dfwsyncd`") \
+	X(NOT_JOINED, "not-joined", true, \
+	  "remove the reason; after a change of address, run `dfwctl cluster address ADDRESS`") \
+	X(VPORT_OPEN, "vport-open", true, \
+	  "remove the cause: see OPEN VPORTS in dfwctl(8)") \
+	X(VPORT_BLOCKED, "vport-blocked", false, \
+	  "`dfwctl vport show VPORT` and dfwd's log say why; `dfwctl migrate status VPORT` " \
+	  "shows a migration") \
+	X(VPORT_MONITORING, "vport-monitoring", false, \
+	  "look at `dfwctl drops`, and end monitor mode with `dfwctl vport set VPORT --mode " \
+	  "enforce`") \
+	X(HOST_BLOCKED, "host-blocked", false, \
+	  "end the block with `dfwctl unblock ADDRESS`, and exempt the hosts in its source, such " \
+	  "as fail2ban's ignoreip") \
+	X(RULE_GAP, "rule-gap", false, \
+	  "name the addresses in the policy, and remove the prefix or the rules with host names " \
+	  "from the vport; see NETWORKS in dfwctl(8)") \
+	X(UNGUARDED, "unguarded", false, \
+	  "add a vport, or block such devices with `dfwctl bridge guard` or `routed guard`") \
+	X(GUARD, "guard", false, \
+	  "correct the guard or its --trust: see GUARDS in dfwctl(8)") \
+	X(DISK_FULL, "disk-full", true, \
+	  "make space in /var/lib/dfw, or mount it for writing; the host then catches up") \
+	X(FLOW_LOG, "flow-log", false, \
+	  "make space in /var/lib/dfw, or repair the disk; delete a damaged file that was put " \
+	  "aside. No packet is affected") \
+	X(SECRET, "secret-readable", true, \
+	  "give the file mode 0600; if somebody may have read it, replace the key with " \
+	  "`dfwctl cluster rotate`") \
+	X(HOST_DOWN, "host-down", true, \
+	  "start the host and its dfwsyncd, or repair the network; revoke a host that is lost " \
+	  "for good") \
+	X(HOST_SILENT, "host-silent", true, \
+	  "if it lasts, check the host's load, its daemons and the network") \
+	X(UNCHECKED, "host-unchecked", true, \
+	  "run `dfwctl doctor` on that host") \
+	X(LAG, "lag", true, \
+	  "if it lasts for more than seconds, remove the reason; the host then catches up") \
+	X(FORK, "fork", true, \
+	  "compare the two policies with `dfwctl policy history` and `policy diff`, and apply " \
+	  "the right one") \
+	X(CONFLICT, "conflict", true, \
+	  "`dfwctl vport list` names them; delete the wrong vport, or change its address") \
+	X(DUPLICATE, "duplicate", true, \
+	  "stop one of the two VMs") \
+	X(LOST_VPORTS, "lost-vports", false, \
+	  "start the VMs elsewhere with `dfwctl vport add --moved`, or delete their vports") \
+	X(OVERSIZED, "oversized-vports", true, \
+	  "give them fewer tags or addresses") \
+	X(CLONE, "clone", true, \
+	  "on the clone, run `dfwctl cluster leave`, and join with an invitation of its own") \
+	X(CLOCK, "clock", true, \
+	  "synchronise the clocks by NTP: rules by time and --confirm depend on them") \
+	X(CERTIFICATE_EXPIRED, "certificate-expired", true, \
+	  "run `dfwctl cluster renew HOST` on the host that has the CA") \
+	X(ISOLATED, "isolated", false, \
+	  "run `dfwctl doctor` on the host that has the CA; `dfwctl cluster renew HOST` there " \
+	  "admits a host whose certificate has expired") \
+	X(API_EXPIRED, "api-certificate-expired", true, \
+	  "run `dfwctl api start` again with its options, after renewing the file of --cert") \
+	X(API_EXPIRES, "api-certificate-expires", false, \
+	  "run `dfwctl api start` again with its options, after renewing the file of --cert") \
+	X(VOID_TOKENS, "void-tokens", false, \
+	  "`dfwctl token list` names them until the next `token add`; replace or revoke them") \
+	X(CERTIFICATE_EXPIRES, "certificate-expires", false, \
+	  "start the host that has the CA, or restore the CA elsewhere; run `dfwctl cluster " \
+	  "renew` there") \
+	X(ONE_OPERATOR, "single-operator", false, \
+	  "invite a second host with `dfwctl cluster invite NAME --operator`, and join it again") \
+	X(ETCD, "etcd-down", true, \
+	  "restore etcd's quorum or the way to it, see dfw-etcd(7); the hosts' firewalls admit " \
+	  "only a host with a vport of its own: `dfwctl vport add NAME --type host`") \
+	X(FOLLOWER_DOWN, "follower-down", true, \
+	  "start it: `systemctl start dfw-follow@PLATFORM`; or end it for good with `dfw-follow " \
+	  "PLATFORM --leave`") \
+	X(FOLLOWER_LAG, "follower-lag", true, \
+	  "remove the reason; the follower then catches up") \
+	X(FOLLOWER_WARNING, "follower-warning", false, \
+	  "correct the object on its platform; see dfw-follow(8)") \
+	X(DRIFT, "drift", true, \
+	  "restart dfwd, and find the program that has changed the kernel's maps") \
+	X(FAST_PATH, "fast-path", false, \
+	  "packets take the slower way through the bridge; see UPLINKS in dfwctl(8)")
+/* clang-format on */
+
+#define PROBLEM_ENUMERATOR(id, ...) PROBLEM_##id,
+enum problem { PROBLEMS(PROBLEM_ENUMERATOR) NR_PROBLEMS };
+
+struct problem_kind {
+	const char *name;
+	bool is_error;
+	const char *advice;
+};
+extern const struct problem_kind problem_kinds[NR_PROBLEMS];
+
+#endif

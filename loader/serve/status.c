@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Serves dfwd's part of status and doctor: its own facts, its problems, and drift. */
+#include "api/ops/problems.h"
+#include "clock.h"
+#include "dfwd.h"
+#include "file.h"
+#include "loader/change/lockout.h"
+#include "loader/change/moves.h"
+#include "loader/kernel/maps.h"
+#include "loader/state/commit_confirm.h"
+#include "request.h"
+
+/* Returns the time since a reading of CLOCK_MONOTONIC, or 0 if there was none. */
+static int64_t ago_ms(uint64_t then_ns)
+{
+	if (!then_ns)
+		return 0;
+	return (int64_t)(monotonic_ns() - then_ns) / 1000000;
+}
+
+/* Sums the attached devices and the flows of all vports. */
+static void count_vports(const struct vports *vports, struct dfwd_status *status)
+{
+	for (size_t i = 0; i < vports->nr; i++) {
+		struct dfw_vport_state state;
+
+		if (vports->list[i]->ifindex)
+			status->attached++;
+		if (map_get(vports->list[i]->state, ONLY_KEY, &state) == 0)
+			status->flows += state.flows;
+	}
+}
+
+static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *status)
+{
+	const struct realised *realised = &d->realised;
+	int r;
+
+	*status = (struct dfwd_status){
+		.instance = d->instance.name,
+		.version = DFW_VERSION,
+		.pid = (uint32_t)getpid(),
+		.ready = d->instance.ready,
+		.uptime_ms = ago_ms(d->started_ns),
+		.generation = realised->revision.generation,
+		.revision = realised->revision.revision,
+		.active_since_ms = ago_ms(realised->active_since_ns),
+		.vports = d->vports.nr,
+		.events_lost = d->events.losses,
+		.log_suppressed = verdict_log_suppressed(),
+		.changes_in_place = realised->changes.in_place,
+		.changes_staged = realised->changes.rebuilt,
+		.changes_no_room = realised->changes.no_space,
+		.dfwsyncd = d->cluster.link.fd >= 0,
+		.held = moves_held(&d->vports, arena),
+		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),
+		.offload_unchecked = d->object.offload_unchecked,
+		.flow_log = flow_log_status(&d->flow_log, arena),
+		.free_bytes = SOME_I64(file_system_free(d->instance.state_dir)),
+	};
+	count_vports(&d->vports, status);
+	if (d->policies.store.confirm_ms)
+		status->confirm_left_s = commit_confirm_seconds_left(d->policies.store.confirm_ms);
+	if (realised_lags(realised))
+		status->not_realised = realised->failure;
+	/* This also brings the guards up to date, so it comes before they are described. */
+	r = unguarded_devices(&d->bridge_guard, arena, &status->unguarded);
+	if (r < 0)
+		return r;
+	status->guards = bridge_guard_status(&d->bridge_guard, arena);
+	status->guard_drops = bridge_guard_drops(&d->bridge_guard, arena);
+	return 0;
+}
+
+static int report_status(const struct dfwd_request *request, struct arena *arena,
+			 const struct dfwd_status_arguments *arguments, struct dfwd_report *result)
+{
+	int r = read_status(request->d, arena, &result->status);
+
+	if (r < 0)
+		return r;
+	if (arguments->drift)
+		result->drifted = self_check_drift(&request->d->self_check);
+	return 0;
+}
+DFWD_SERVES(status, report_status);
+
+static int report_problems(const struct dfwd_request *request, struct arena *arena,
+			   const struct host_problems_arguments *arguments,
+			   struct problem_report *result)
+{
+	struct self_check *check = &request->d->self_check;
+
+	if (self_check_is_due(check)) {
+		const uint64_t begin_ns = monotonic_ns();
+		struct dfwd_status status;
+		int r = read_status(request->d, arena, &status);
+
+		if (r == 0)
+			r = self_check_judge(check, &status, begin_ns);
+		if (r < 0)
+			return r;
+	}
+	result->problems = problems_report(arena, &check->problems, arguments->warnings);
+	return 0;
+}
+DFWD_SERVES(host_problems, report_problems);
+
+static int report_drift(const struct dfwd_request *request, struct arena *arena,
+			const struct empty *arguments, struct host_drift_list *result)
+{
+	(void)arguments;
+	return drift_check(&request->d->realised, arena, list_push(arena, result));
+}
+DFWD_SERVES(drift, report_drift);
