@@ -75,7 +75,7 @@ static void sort_part(struct group_prefix *items, size_t nr, const struct group_
 }
 
 /* Returns whether the list is sorted. *differ gets the bits in which its items differ. */
-static bool survey_items(const struct prefix_list *list, struct group_prefix *differ)
+static bool scan_items(const struct prefix_list *list, struct group_prefix *differ)
 {
 	uint64_t halves[2] = {};
 	bool in_order = true;
@@ -99,7 +99,7 @@ int prefix_list_sort(struct prefix_list *list)
 	struct group_prefix differ = {}, *sorted;
 	size_t top = 0, nr = 0;
 
-	if (survey_items(list, &differ))
+	if (scan_items(list, &differ))
 		return 0;
 	sorted = calloc(list->nr, sizeof(*sorted));
 	if (!sorted)

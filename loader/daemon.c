@@ -213,7 +213,7 @@ static int start_vports(struct dfwd *d)
 		r = recovery_hold_vports(&d->vports);
 	if (r < 0)
 		return r;
-	vports_remove_strangers(&d->realised);
+	vports_remove_unknown(&d->realised);
 	early_block_vports(&d->early_block);
 	r = uplinks_restore(&d->uplinks);
 	if (r == 0)
@@ -372,7 +372,7 @@ static int realise_saved_state(struct dfwd *d, const struct watchdog *watchdog)
 	/* The deadline has passed, even if the time of day says otherwise. */
 	if (d->policies.store.confirm_ms)
 		d->policies.store.confirm_ms = 1;
-	vports_remove_strangers(&d->realised);
+	vports_remove_unknown(&d->realised);
 	remote_vports_note_devices(&d->vports);
 	policies_tick(&d->policies);
 	return vports_realise(&d->realised);

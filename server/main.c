@@ -26,9 +26,9 @@
 #include "privsep.h"
 #include "routes.h"
 
-#define DEFAULT_ADDRESS ":9443"
-#define MAX_STRANGERS	64 /* connections of one address that have no login */
-#define PEM_BYTES	(1 << 20)
+#define DEFAULT_ADDRESS	    ":9443"
+#define MAX_UNAUTHENTICATED 64 /* connections of one address that have no login */
+#define PEM_BYTES	    (1 << 20)
 
 struct api_server {
 	const char *instance, *address, *certificate, *key, *console;
@@ -94,50 +94,53 @@ static struct in6_addr source_of_peer(const struct sockaddr_storage *peer)
 
 /* Returns the oldest connection without a login, of the address that has the most of them with one
  * more from `source`. So a flood ends its own connections. MAX_CLIENTS: all have a login. */
-static size_t choose_stranger(const struct api_server *server, const struct in6_addr *source,
+static size_t choose_eviction(const struct api_server *server, const struct in6_addr *source,
 			      size_t *most)
 {
-	size_t strangers[MAX_CLIENTS], nr = 0, chosen = MAX_CLIENTS;
+	size_t unauthenticated[MAX_CLIENTS], nr = 0, chosen = MAX_CLIENTS;
 
 	for (size_t i = 0; i < MAX_CLIENTS; i++)
 		if (server->clients[i].monitor && !share_has_login(server->shared, i))
-			strangers[nr++] = i;
+			unauthenticated[nr++] = i;
 	*most = 0;
 	for (size_t i = 0; i < nr; i++) {
-		const struct in6_addr *own = &server->clients[strangers[i]].source;
+		const struct in6_addr *own = &server->clients[unauthenticated[i]].source;
 		size_t same = IN6_ARE_ADDR_EQUAL(own, source);
 
 		for (size_t k = 0; k < nr; k++)
-			same += IN6_ARE_ADDR_EQUAL(own, &server->clients[strangers[k]].source);
+			same += IN6_ARE_ADDR_EQUAL(own,
+						   &server->clients[unauthenticated[k]].source);
 		if (chosen == MAX_CLIENTS || same > *most ||
 		    (same == *most &&
-		     server->clients[strangers[i]].number < server->clients[chosen].number)) {
-			chosen = strangers[i];
+		     server->clients[unauthenticated[i]].number < server->clients[chosen].number)) {
+			chosen = unauthenticated[i];
 			*most = same;
 		}
 	}
 	return chosen;
 }
 
-/* Returns a free entry of `clients`, for which a stranger may give way. MAX_CLIENTS: none. */
+/* Returns a free entry of `clients`, for which a client without a login may give way. MAX_CLIENTS:
+ * none. */
 static size_t place_for_client(struct api_server *server, const struct in6_addr *source,
 			       const char *name)
 {
 	for (;;) {
-		size_t vm_stopped = 0, most;
-		const size_t stranger = choose_stranger(server, source, &most);
+		size_t free_slot = 0, most;
+		const size_t evicted = choose_eviction(server, source, &most);
 
-		while (vm_stopped < MAX_CLIENTS && server->clients[vm_stopped].monitor)
-			vm_stopped++;
-		if (stranger == MAX_CLIENTS || (vm_stopped < MAX_CLIENTS && most <= MAX_STRANGERS))
-			return vm_stopped;
-		if (!share_end_stranger(server->shared, stranger,
-					server->clients[stranger].monitor))
+		while (free_slot < MAX_CLIENTS && server->clients[free_slot].monitor)
+			free_slot++;
+		if (evicted == MAX_CLIENTS ||
+		    (free_slot < MAX_CLIENTS && most <= MAX_UNAUTHENTICATED))
+			return free_slot;
+		if (!share_end_unauthenticated(server->shared, evicted,
+					       server->clients[evicted].monitor))
 			continue;
 		log_warning("%s: too many connections: an older one without a login is closed",
 			    name);
-		server->clients[stranger].monitor = 0;
-		return stranger;
+		server->clients[evicted].monitor = 0;
+		return evicted;
 	}
 }
 
@@ -149,27 +152,27 @@ static void accept_client(struct api_server *server)
 					 SOCK_CLOEXEC | SOCK_NONBLOCK);
 	const struct in6_addr source = source_of_peer(&peer);
 	char name[NI_MAXHOST] = "?";
-	size_t vm_stopped;
+	size_t free_slot;
 	pid_t monitor;
 
 	if (fd < 0)
 		return;
 	getnameinfo((struct sockaddr *)&peer, bytes, name, sizeof(name), NULL, 0, NI_NUMERICHOST);
-	vm_stopped = place_for_client(server, &source, name);
-	if (vm_stopped == MAX_CLIENTS) {
+	free_slot = place_for_client(server, &source, name);
+	if (free_slot == MAX_CLIENTS) {
 		log_warning("%s: refused: too many connections", name);
 		return;
 	}
 	monitor = fork();
 	if (monitor == 0)
-		_exit(serve_client(server, fd, (struct sockaddr *)&peer, bytes, name, vm_stopped));
+		_exit(serve_client(server, fd, (struct sockaddr *)&peer, bytes, name, free_slot));
 	if (monitor < 0) {
 		log_errno(-errno, "%s: refused: cannot start a process", name);
 		return;
 	}
-	server->clients[vm_stopped].monitor = monitor;
-	server->clients[vm_stopped].source = source;
-	server->clients[vm_stopped].number = server->accepted++;
+	server->clients[free_slot].monitor = monitor;
+	server->clients[free_slot].source = source;
+	server->clients[free_slot].number = server->accepted++;
 }
 
 static void reap_monitors(struct api_server *server)

@@ -55,7 +55,7 @@ bool share_has_login(int file, size_t place)
 	return fcntl(file, F_GETLK, &lock) < 0 || lock.l_type != F_UNLCK;
 }
 
-bool share_end_stranger(int file, size_t place, pid_t monitor)
+bool share_end_unauthenticated(int file, size_t place, pid_t monitor)
 {
 	if (lock_any_shared(file, (off_t)place, 1) < 0)
 		return false;

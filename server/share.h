@@ -31,7 +31,7 @@ enum turn {
 
 bool share_has_login(int file, size_t place);
 /* Kills and reaps the monitor of that place. Returns false instead if it has a login by now. */
-bool share_end_stranger(int file, size_t place, pid_t monitor);
+bool share_end_unauthenticated(int file, size_t place, pid_t monitor);
 
 /* ---- A monitor ------------------------------------------------------------------------------- */
 

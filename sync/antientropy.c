@@ -230,7 +230,7 @@ void antientropy_on_compare(struct sync *sync, uint32_t from, const struct compa
 	gossip_send(&sync->gossip, from, &packet);
 }
 
-/* Law M1 again, without suspicions. */
+/* Invariant M1, without suspicions: the higher incarnation wins, and then the worse state. */
 static bool line_is_newer(const struct digest_line *a, const struct digest_line *b)
 {
 	if (a->incarnation != b->incarnation)

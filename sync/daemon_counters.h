@@ -3,9 +3,9 @@
 #define SYNC_DAEMON_COUNTER_LISTS_H
 
 #define LIMITER_COUNTERS(X)                                                         \
-	X(strangers_refused,                                                        \
+	X(unauthenticated_refused,                                                  \
 	  "connections from unknown addresses, closed because there were too many") \
-	X(strangers_expired,                                                        \
+	X(unauthenticated_expired,                                                  \
 	  "connections from unknown addresses, closed because they were too old")   \
 	X(connections_refused,                                                      \
 	  "connections from a host's address, closed because it had more than it needs")

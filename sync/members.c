@@ -259,7 +259,7 @@ static void learn_self(struct members *members, const struct member_record *reco
 		refute(members, record->incarnation);
 }
 
-/* Law M1: later incarnation, or the same and worse. */
+/* Invariant M1: later incarnation, or the same and worse. */
 static bool supersedes(const struct member_record *record, const struct member *member)
 {
 	if (record->incarnation != member->incarnation)
@@ -432,7 +432,7 @@ void members_on_ack(struct members *members, int64_t now, uint32_t from, const s
 		struct relay *relay = &members->relays[i];
 
 		if (relay->nack_ms && relay->sequence == ack->sequence) {
-			send_ping_ack(members, relay->asker, relay->asker_sequence);
+			send_ping_ack(members, relay->requester, relay->requester_sequence);
 			relay->nack_ms = 0;
 		}
 	}
@@ -452,13 +452,13 @@ void members_on_ping_request(struct members *members, int64_t now, uint32_t from
 
 	if (members->leaving || !hostmap_find(&members->map, request->target))
 		return;
-	/* If all relays are in use, evict the oldest. Its asker only misses a NACK. */
+	/* If all relays are in use, evict the oldest. Its requester only misses a NACK. */
 	for (size_t i = 1; i < RELAYS; i++)
 		if (members->relays[i].nack_ms < relay->nack_ms)
 			relay = &members->relays[i];
 	*relay = (struct relay){
-		.asker = from,
-		.asker_sequence = request->sequence,
+		.requester = from,
+		.requester_sequence = request->sequence,
 		.sequence = ++members->sequence,
 		.nack_ms = now + PROBE_TIMEOUT_MS * 8 / 10,
 	};
@@ -481,8 +481,8 @@ static int64_t tick_relays(struct members *members, int64_t now)
 			continue;
 		}
 		packet_begin(&packet, bytes, sizeof(bytes));
-		put_nack(&packet, &(struct nack){.sequence = relay->asker_sequence});
-		gossip_send(members->gossip, relay->asker, &packet);
+		put_nack(&packet, &(struct nack){.sequence = relay->requester_sequence});
+		gossip_send(members->gossip, relay->requester, &packet);
 		relay->nack_ms = 0;
 	}
 	return next;

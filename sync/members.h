@@ -53,8 +53,8 @@ struct member {
 
 /* A probe on behalf of another host. */
 struct relay {
-	uint32_t asker;
-	uint32_t asker_sequence;
+	uint32_t requester;
+	uint32_t requester_sequence;
 	uint32_t sequence;
 	int64_t nack_ms; /* 0: free */
 };

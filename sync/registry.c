@@ -275,7 +275,7 @@ void registry_outdate(struct origin *origin)
 		origin->outdated = origin->entries[origin->nr - 1]->version;
 }
 
-/* Law R3: drops the entries up to the floor, which the origin has not rewritten. */
+/* Invariant R3: drops the entries up to the floor, which the origin has not rewritten. */
 static void drop_below(struct registry *registry, struct origin *origin, uint64_t floor)
 {
 	size_t nr = upper(origin, floor);

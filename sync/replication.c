@@ -557,7 +557,8 @@ static void ask_anew(struct sync *sync, const struct core_vport *vport)
 	sync->env->send(sync->env->data, vport->reading.source, bytes, writer_used(&packet));
 }
 
-/* Law F3. Returns false when the frame must not be read. */
+/* Invariant F3: a write from an earlier owner is refused. Returns false when the frame must not be
+ * read. */
 static bool may_write_flows(struct sync *sync, struct core_vport *vport, uint32_t from,
 			    const struct flows_head *head)
 {

@@ -166,7 +166,7 @@ static struct dfw_flow flow_of(const struct flow_record *record)
 	return flow;
 }
 
-/* Law H3, on records. */
+/* Invariant H3: a shared flow has the most advanced state that any member has seen. */
 static void merge_records(struct flow_record *record, const struct flow_record *with)
 {
 	const struct dfw_flow other = flow_of(with);
@@ -462,12 +462,13 @@ static void prune(struct sync *sync, struct core_vport *vport)
 	for (entry = flows_after(&vport->flows, 0); entry && entry->sequence <= head;
 	     entry = next) {
 		const struct dfw_flow_key *key = &entry->record.key;
-		const int64_t life_ms = dfw_key_is_auxiliary(key) ? EXPECTATION_MS : HALF_OPEN_MS;
+		const int64_t lifetime_ms =
+			dfw_key_is_auxiliary(key) ? EXPECTATION_MS : HALF_OPEN_MS;
 
 		next = flows_next(&vport->flows, entry);
 		if (!is_half_open(&entry->record) || dfw_key_is_note(key))
 			continue;
-		if (sync->now - entry->changed_ms > life_ms) {
+		if (sync->now - entry->changed_ms > lifetime_ms) {
 			struct flow_record end = entry->record;
 
 			end.flags = FLOW_GONE;

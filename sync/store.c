@@ -50,7 +50,7 @@ static int compare(uint32_t a, uint32_t b)
 	return a > b;
 }
 
-/* Law P1: below 0 when `a` is older than `b`. */
+/* Invariant P1: below 0 when `a` is older than `b`. */
 static int manifest_order(const struct manifest *a, const struct manifest *b)
 {
 	if (a->term != b->term)
@@ -302,8 +302,8 @@ static bool all_reported(const struct sync *sync)
 	return true;
 }
 
-/* Law P5: a rumour may miss a host. A comparison with the writer then delivers the manifest, or the
- * host's report. */
+/* Invariant P5: a rumour may miss a host. A comparison with the writer then delivers the manifest,
+ * or the host's report. */
 static void remind_tick(struct sync *sync)
 {
 	struct policy_state *policy = &sync->policy;
@@ -367,7 +367,7 @@ static void flip_tick(struct sync *sync)
 	}
 }
 
-/* Law S4. */
+/* Invariant S4: a store that is behind takes no host back; a host writes the manifest again. */
 static void mend_tick(struct sync *sync)
 {
 	struct policy_state *policy = &sync->policy;

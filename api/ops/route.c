@@ -4,7 +4,7 @@
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
-#include "lent.h"
+#include "proxied.h"
 #include "operation.h"
 
 enum dfw_status status_of(int r)
@@ -137,7 +137,8 @@ static int run_in_caller(const struct routing *call, json_t **answer)
 	_cleanup_json_ json_t *reply = NULL;
 	int r = operation->run(context, call->arguments, answer);
 
-	if (r == 0 || !context->local || context->remote || !operation_is_lent(operation->name) ||
+	if (r == 0 || !context->local || context->remote ||
+	    !operation_is_proxied(operation->name) ||
 	    (r != -EPERM && access(DFW_BPFFS "/dfw", X_OK) == 0) ||
 	    daemon_request(context->instance, DFWD, operation->name, json_incref(call->arguments),
 			   &reply) < 0 ||

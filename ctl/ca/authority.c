@@ -413,7 +413,7 @@ enum exit_status authority_open(const struct invocation *call, struct authority 
 		return complain_file(new, HOSTS_FILE, r);
 	r = identity_load_trust_bundle(new->directory, &new->trust_bundle);
 	if (r < 0)
-		return complain_file(new, "charter", r);
+		return complain_file(new, "trust-bundle", r);
 	status = learn_from_host(new);
 	if (status == EXIT_DONE)
 		*authority = TAKE_PTR(new);
@@ -558,7 +558,7 @@ enum exit_status authority_certify(struct authority *authority, json_t *host, co
 		.host = (uint32_t)json_number(host, "id"),
 		.roles = roles,
 		.serial = (uint64_t)serial,
-		.expires = (now > bundle_time ? now : bundle_time) + CERTIFICATE_LIFE,
+		.expires = (now > bundle_time ? now : bundle_time) + CERTIFICATE_LIFETIME,
 		.key = *key,
 	};
 	snprintf(certificate->name, sizeof(certificate->name), "%s", name);
@@ -643,7 +643,7 @@ enum exit_status authority_sign_trust_bundle(struct authority *authority)
 		return EXIT_FAILED;
 	}
 	r = identity_keep_trust_bundle(authority->directory, &authority->trust_bundle);
-	return r < 0 ? complain_file(authority, "charter", r) : EXIT_DONE;
+	return r < 0 ? complain_file(authority, "trust-bundle", r) : EXIT_DONE;
 }
 
 /* The newest certificate may be for a key that this host has not taken yet. */

@@ -29,8 +29,8 @@
  * The functions complain, and return dfwctl's exit status.
  */
 
-#define DAY_S		 86400
-#define CERTIFICATE_LIFE (365LL * DAY_S)
+#define DAY_S		     86400
+#define CERTIFICATE_LIFETIME (365LL * DAY_S)
 
 struct authority {
 	const struct invocation *call;

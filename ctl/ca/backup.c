@@ -197,7 +197,7 @@ static int skip_starts(const char *state)
 	char path[PATH_MAX], next[24];
 	size_t nr;
 
-	if (file_read(path_in(state, "sync/life", path), sizeof(next), &text, &nr) < 0)
+	if (file_read(path_in(state, "sync/incarnation", path), sizeof(next), &text, &nr) < 0)
 		return 0;
 	nr = (size_t)snprintf(next, sizeof(next), "%lu\n",
 			      strtoul(text, NULL, 10) + STARTS_AHEAD +

@@ -22,10 +22,10 @@
 #include "ctl/cli/options.h"
 #include "private_file.h"
 #include "store.h"
-#include "takealong.h"
+#include "local_state.h"
 #include "results.h"
 
-#define INVITATION_LIFE "24h"
+#define INVITATION_LIFETIME "24h"
 
 /* ---- init ------------------------------------------------------------------------------------ */
 
@@ -93,7 +93,7 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	if (status == EXIT_DONE)
 		status = cluster_config_check(call, directory, NULL);
 	if (status == EXIT_DONE)
-		status = takealong_check(call, &policy);
+		status = local_state_check(call, &policy);
 	if (status == EXIT_DONE)
 		status = cluster_folder_make(directory);
 	if (status == EXIT_DONE)
@@ -105,8 +105,8 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	cluster_folder_changed(call);
-	status = takealong(call, policy, &generation);
-	takealong_tokens(call, true);
+	status = local_state_import(call, policy, &generation);
+	local_state_end_tokens(call, true);
 	cluster_folder_check_daemon(call);
 	if (call->json) {
 		if (print_record(new_cluster, .member = {name, 1},
@@ -251,7 +251,7 @@ static enum exit_status certify_by_authority(const struct invocation *call,
 		return status;
 	invitation->expires =
 		time(NULL) +
-		duration_value_ms(given_value(call, "--for") ?: INVITATION_LIFE) / 1000;
+		duration_value_ms(given_value(call, "--for") ?: INVITATION_LIFETIME) / 1000;
 	json_object_set_new(host ?: authority_find(authority, name), "join_by",
 			    json_integer(invitation->expires));
 	return authority_publish(authority);
@@ -584,7 +584,7 @@ static const struct option_spec cluster_invite_options[] = {
 	{.name = "--operator", .help = "the new host may change the policy and other hosts"},
 	{.name = "--for",
 	 .argument = "DURATION",
-	 .help = "how long the invitation can be used (" INVITATION_LIFE ")",
+	 .help = "how long the invitation can be used (" INVITATION_LIFETIME ")",
 	 .check = check_duration},
 	FORCE_RESTORED,
 	{.name = "--out",

@@ -13,7 +13,7 @@
 #include "ctl/cli/client.h"
 #include "cluster_config.h"
 #include "cluster_folder.h"
-#include "takealong.h"
+#include "local_state.h"
 #include "file.h"
 #include "ctl/cli/input.h"
 #include "json.h"
@@ -255,7 +255,7 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	cluster_folder_changed(call);
-	takealong_tokens(call, false);
+	local_state_end_tokens(call, false);
 	cluster_folder_check_daemon(call);
 	if (call->json)
 		return print_record(new_member, .host = certificate->name, .id = certificate->host);

@@ -20,7 +20,7 @@
 #define RETRY_NS  60000000000ULL /* for the table of the host's vports */
 #define KEY_BYTES (sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN)
 
-/* ---- The survey ------------------------------------------------------------------------------ */
+/* ---- The scan -------------------------------------------------------------------------------- */
 
 /* Merges the guards from commands and from the configuration. */
 static json_t *wanted_guards(const struct bridge_guard *guard, const json_t *guarded)
@@ -80,24 +80,23 @@ static int add_switches(struct bridge_guard *guard, const char *instance,
 	return 0;
 }
 
-static int survey_guards(struct bridge_guard *guard, const json_t *guarded,
-			 struct guard_survey *survey)
+static int scan_guards(struct bridge_guard *guard, const json_t *guarded, struct guard_scan *scan)
 {
 	int r = 0;
 
-	guard_survey_free(survey);
-	survey->vports = guard->vports;
-	survey->guards = wanted_guards(guard, guarded);
-	survey->all_bridges = guard->no_bridge_names || !names_all_bridges(survey->guards);
-	survey->leaving = guard->leaving;
-	if (!survey->guards)
+	guard_scan_free(scan);
+	scan->vports = guard->vports;
+	scan->guards = wanted_guards(guard, guarded);
+	scan->all_bridges = guard->no_bridge_names || !names_all_bridges(scan->guards);
+	scan->leaving = guard->leaving;
+	if (!scan->guards)
 		r = -ENOMEM;
-	else if (json_object_size(survey->guards))
-		r = link_table_read(&survey->table);
+	else if (json_object_size(scan->guards))
+		r = link_table_read(&scan->table);
 	if (r == 0)
-		r = add_switches(guard, guard->instance->name, &survey->table, survey->guards);
+		r = add_switches(guard, guard->instance->name, &scan->table, scan->guards);
 	if (r == 0)
-		r = guard_survey_run(survey, guard->switches, guard->nr_switches);
+		r = guard_scan_run(scan, guard->switches, guard->nr_switches);
 	return r < 0 ? fail_errno(r, "cannot list the devices for the guard") : 0;
 }
 
@@ -105,21 +104,21 @@ static int survey_guards(struct bridge_guard *guard, const json_t *guarded,
 
 static bool switch_is_guarded(const struct bridge_guard *guard, const struct ovs *ovs)
 {
-	return guard_covering(guard->survey.guards, false, ovs->name);
+	return guard_covering(guard->scan.guards, false, ovs->name);
 }
 
 /* A port without a device is a tunnel or a patch. */
 static bool port_is_open(const struct bridge_guard *guard, const struct ovs_port *port)
 {
-	const struct guard_survey *survey = &guard->survey;
+	const struct guard_scan *scan = &guard->scan;
 
-	for (size_t i = 0; i < survey->table.nr; i++)
-		if (strcmp(survey->table.links[i].name, port->name) == 0)
-			return survey->devices[i].open;
+	for (size_t i = 0; i < scan->table.nr; i++)
+		if (strcmp(scan->table.links[i].name, port->name) == 0)
+			return scan->devices[i].open;
 	return port->name[0];
 }
 
-/* The survey must be younger than the switch's answer, so that it has all ports' devices. */
+/* The scan must be younger than the switch's answer, so that it has all ports' devices. */
 static void write_switch(const struct bridge_guard *guard, struct ovs *ovs)
 {
 	for (size_t i = 0; i < ovs->ports.nr; i++)
@@ -159,7 +158,7 @@ static bool switch_is_over(const struct bridge_guard *guard, const struct ovs *o
 	       (!ovs->answered || !ovs->ports.drops);
 }
 
-/* Call this just before a survey, since the latest one points to the switches' names. */
+/* Call this just before a scan, since the latest one points to the switches' names. */
 static void drop_switches(struct bridge_guard *guard)
 {
 	for (size_t i = guard->nr_switches; i > 0; i--) {
@@ -170,26 +169,26 @@ static void drop_switches(struct bridge_guard *guard)
 	}
 }
 
-static void note_switch_faults(const struct bridge_guard *guard, struct guard_survey *survey,
+static void note_switch_faults(const struct bridge_guard *guard, struct guard_scan *scan,
 			       bool must_drop)
 {
 	char path[PATH_MAX];
 
 	for (size_t i = 0; i < guard->nr_switches; i++) {
 		const struct ovs *ovs = guard->switches[i];
-		const char *key = guard_covering(survey->guards, false, ovs->name);
+		const char *key = guard_covering(scan->guards, false, ovs->name);
 
 		if (ovs->error == -EPROTO)
-			guard_note_fault(survey, key,
+			guard_note_fault(scan, key,
 					 "Open vSwitch refuses the guard of %s: its `protocols` "
 					 "must include OpenFlow13",
 					 ovs->name);
 		else if (ovs->error || !ovs->answered)
-			guard_note_fault(survey, key, "Open vSwitch does not answer at %s: %s",
+			guard_note_fault(scan, key, "Open vSwitch does not answer at %s: %s",
 					 ovs_socket_path(ovs->name, path, sizeof(path)),
 					 strerror(ovs->error ? -ovs->error : ETIMEDOUT));
 		else if (must_drop && !ovs->ports.drops)
-			guard_note_fault(survey, key, "Open vSwitch has no rule for %s yet",
+			guard_note_fault(scan, key, "Open vSwitch has no rule for %s yet",
 					 ovs->name);
 	}
 }
@@ -230,16 +229,15 @@ static char *guard_text(const struct bridge_guard *guard, const struct guard_tab
 	     table++)
 		if (only ? table == only
 			 : table->kind != GUARD_OF_OVS && table->kind != GUARD_OF_HOST &&
-				    guard_table_needed(table, &guard->survey))
-			guard_table_write(file, table, guard->instance->name, &guard->survey,
-					  !only);
+				    guard_table_needed(table, &guard->scan))
+			guard_table_write(file, table, guard->instance->name, &guard->scan, !only);
 	return fclose(file) == 0 ? text : NULL;
 }
 
 static int update_guard_table(struct bridge_guard *guard, size_t i, bool quiet)
 {
 	const struct guard_table *table = &guard_tables[i];
-	const bool needed = guard_table_needed(table, &guard->survey);
+	const bool needed = guard_table_needed(table, &guard->scan);
 	_cleanup_free_ char *text = needed ? guard_text(guard, table) : NULL;
 	int r = 0;
 
@@ -261,12 +259,12 @@ static int update_guard_table(struct bridge_guard *guard, size_t i, bool quiet)
 /* A refusal may mean that the kernel lacks the names of bridges. */
 static int update_bridge_table(struct bridge_guard *guard)
 {
-	int r = update_guard_table(guard, 0, !guard->survey.all_bridges);
+	int r = update_guard_table(guard, 0, !guard->scan.all_bridges);
 
-	if (r != -EIO || guard->survey.all_bridges)
+	if (r != -EIO || guard->scan.all_bridges)
 		return r;
-	guard->survey.all_bridges = true;
-	r = guard_survey_run(&guard->survey, guard->switches, guard->nr_switches);
+	guard->scan.all_bridges = true;
+	r = guard_scan_run(&guard->scan, guard->switches, guard->nr_switches);
 	if (r == 0)
 		r = update_guard_table(guard, 0, false);
 	guard->no_bridge_names = r == 0;
@@ -285,7 +283,7 @@ static int write_boot_file(struct bridge_guard *guard)
 	if (text && guard->boot_text && strcmp(text, guard->boot_text) == 0)
 		return 0;
 	state_dir_path(guard->instance, "guard.nft", path);
-	if (!json_object_size(guard->survey.guards))
+	if (!json_object_size(guard->scan.guards))
 		unlink(path);
 	else if (text)
 		r = file_replace(path, text, strlen(text));
@@ -339,7 +337,7 @@ struct u64_map bridge_guard_drops(const struct bridge_guard *guard, struct arena
 /* dfw-export has no right to read nftables. */
 static void publish_drops(struct bridge_guard *guard)
 {
-	const bool any = json_object_size(guard->survey.guards) || guard->tables[HOST_TABLE].text;
+	const bool any = json_object_size(guard->scan.guards) || guard->tables[HOST_TABLE].text;
 	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *drops = NULL;
 	struct u64_map packets = {};
@@ -363,7 +361,7 @@ static void publish_drops(struct bridge_guard *guard)
 
 /* ---- Updating -------------------------------------------------------------------------------- */
 
-/* This table needs no survey. A host may lack nft for good, so that fails no command, and is seldom
+/* This table needs no scan. A host may lack nft for good, so that fails no command, and is seldom
  * tried again. */
 static void update_host_table(struct bridge_guard *guard)
 {
@@ -375,13 +373,13 @@ static void update_host_table(struct bridge_guard *guard)
 /* A table that fails does not hold up the others. */
 static int update_guards(struct bridge_guard *guard)
 {
-	_cleanup_json_ json_t *previous = json_incref(guard->survey.faults);
+	_cleanup_json_ json_t *previous = json_incref(guard->scan.faults);
 	json_t *fault;
 	const char *key;
 	int r, one;
 
 	drop_switches(guard);
-	r = survey_guards(guard, guard->guarded, &guard->survey);
+	r = scan_guards(guard, guard->guarded, &guard->scan);
 	guard->failed = r < 0;
 	if (r < 0)
 		return r;
@@ -393,7 +391,7 @@ static int update_guards(struct bridge_guard *guard)
 	for (size_t i = 0; i < guard->nr_switches; i++)
 		if (guard->switches[i]->fresh)
 			write_switch(guard, guard->switches[i]);
-	json_object_foreach (guard->survey.faults, key, fault)
+	json_object_foreach (guard->scan.faults, key, fault)
 		if (!json_equal(fault, json_object_get(previous, key)))
 			log_warning("guard %s: %s", key, json_string_value(fault));
 	/* The rules for a boot depend on the kernel, as the first table shows. */
@@ -420,7 +418,7 @@ void bridge_guard_tick(struct bridge_guard *guard)
 {
 	const uint64_t now_ns = monotonic_ns();
 	const bool due = now_ns >= guard->check_ns, dirty = guard->bridges->guard_dirty;
-	bool update = read_switches(guard) || (dirty && json_object_size(guard->survey.guards));
+	bool update = read_switches(guard) || (dirty && json_object_size(guard->scan.guards));
 
 	guard->bridges->guard_dirty = false;
 	if (due) {
@@ -437,18 +435,18 @@ void bridge_guard_tick(struct bridge_guard *guard)
 		publish_drops(guard);
 }
 
-/* Changes nothing. The first survey finds the switches, and the second knows their ports. */
-static int survey_with_switches(struct bridge_guard *guard, const json_t *guarded,
-				struct guard_survey *survey)
+/* Changes nothing. The first scan finds the switches, and the second knows their ports. */
+static int scan_with_switches(struct bridge_guard *guard, const json_t *guarded,
+			      struct guard_scan *scan)
 {
 	const uint64_t until_ns = monotonic_ns() + ANSWER_NS;
-	int r = survey_guards(guard, guarded, survey);
+	int r = scan_guards(guard, guarded, scan);
 
 	guard->ask_switches = true;
 	ask_switches(guard);
 	while (r == 0 && await_switch(guard, until_ns))
 		read_switches(guard);
-	return r == 0 && guard->nr_switches ? survey_guards(guard, guarded, survey) : r;
+	return r == 0 && guard->nr_switches ? scan_guards(guard, guarded, scan) : r;
 }
 
 /* Updates, and waits for Open vSwitch to confirm it. */
@@ -474,7 +472,7 @@ void bridge_guard_configure(struct bridge_guard *guard)
 /* Brings the guards and the reports up to date with the devices and with nftables. */
 static void bridge_guard_refresh(struct bridge_guard *guard)
 {
-	if (!json_object_size(guard->survey.guards))
+	if (!json_object_size(guard->scan.guards))
 		return;
 	notice_flush(guard);
 	update_guards(guard);
@@ -516,7 +514,7 @@ static int bridge_guard_lacks_rules(struct bridge_guard *guard)
 	int r = guard->guarded ? 0 : read_guarded(guard);
 
 	if (r == 0)
-		r = survey_with_switches(guard, guard->guarded, &guard->survey);
+		r = scan_with_switches(guard, guard->guarded, &guard->scan);
 	for (size_t i = 0; i < guard->nr_switches && r == 0; i++)
 		r = !guard->switches[i]->ports.drops;
 	return r;
@@ -551,7 +549,7 @@ void bridge_guard_close(struct bridge_guard *guard)
 {
 	json_decref(TAKE_PTR(guard->guarded));
 	json_decref(TAKE_PTR(guard->published_drops));
-	guard_survey_free(&guard->survey);
+	guard_scan_free(&guard->scan);
 	for (size_t i = 0; i < GUARD_TABLES; i++)
 		free(TAKE_PTR(guard->tables[i].text));
 	free(TAKE_PTR(guard->boot_text));
@@ -601,8 +599,8 @@ enum guard_verdict {
 /* The guard's effect on a device that has no vport. */
 static enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint32_t ifindex)
 {
-	const struct surveyed_device *device = guard_survey_find(&guard->survey, ifindex);
-	const struct link_event *link = link_table_find(&guard->survey.table, ifindex);
+	const struct device_scaned_device *device = guard_scan_find(&guard->scan, ifindex);
+	const struct link_event *link = link_table_find(&guard->scan.table, ifindex);
 
 	if (device && device->trusted)
 		return GUARD_TRUSTS;
@@ -611,22 +609,21 @@ static enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint3
 	if (device->kind == GUARD_OF_OVS && !nft_can_quote(link->name))
 		return GUARD_NONE;
 	/* A switch in user space takes the frames before any hook. */
-	return link_on_socket(&guard->survey.table, link) ? GUARD_NONE : GUARD_BLOCKS;
+	return link_on_socket(&guard->scan.table, link) ? GUARD_NONE : GUARD_BLOCKS;
 }
 
 static struct guard_status describe_guard(const struct bridge_guard *guard, struct arena *arena,
 					  const char *key)
 {
-	const struct guard_survey *survey = &guard->survey;
+	const struct guard_scan *scan = &guard->scan;
 	const char *routed = guard_subject(key, true);
 	enum guard_kind kind = routed ? GUARD_OF_ROUTED : GUARD_OF_BRIDGE;
-	struct guard_survey faults = {.guards = survey->guards,
-				      .faults = json_copy(survey->faults)};
+	struct guard_scan faults = {.guards = scan->guards, .faults = json_copy(scan->faults)};
 	bool exists = false;
 	struct guard_status status;
 
-	for (size_t i = 0; i < survey->table.nr; i++) {
-		const char *name = survey->table.links[i].name;
+	for (size_t i = 0; i < scan->table.nr; i++) {
+		const char *name = scan->table.links[i].name;
 
 		if (!guard_covers(key, routed, name))
 			continue;
@@ -642,7 +639,7 @@ static struct guard_status describe_guard(const struct bridge_guard *guard, stru
 		.kind = kind,
 		.exists = exists,
 	};
-	record_decode(string_list, json_object_get(survey->guards, key), arena, &status.trust);
+	record_decode(string_list, json_object_get(scan->guards, key), arena, &status.trust);
 	record_decode(optional_string, json_object_get(faults.faults, key), arena, &status.fault);
 	json_decref(faults.faults);
 	return status;
@@ -654,7 +651,7 @@ struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct 
 	json_t *trusted;
 	const char *key;
 
-	json_object_foreach (guard->survey.guards, key, trusted)
+	json_object_foreach (guard->scan.guards, key, trusted)
 		*list_push(arena, &list) = describe_guard(guard, arena, key);
 	guard->failed |= notice_flush(guard);
 	update_host_table(guard);
@@ -753,14 +750,13 @@ static int change_guarded(struct bridge_guard *guard, json_t *guarded)
 /* Refuses a guard that has a fault. */
 static int check_guard(struct bridge_guard *guard, const json_t *guarded, const char *key)
 {
-	_cleanup_guard_survey_ struct guard_survey survey = {};
-	int r = survey_with_switches(guard, guarded, &survey);
+	_cleanup_guard_scan_ struct guard_scan scan = {};
+	int r = scan_with_switches(guard, guarded, &scan);
 
 	if (r < 0)
 		return r;
-	note_switch_faults(guard, &survey, false);
-	return json_text(survey.faults, key) ? fail(-EINVAL, "%s", json_text(survey.faults, key))
-					     : 0;
+	note_switch_faults(guard, &scan, false);
+	return json_text(scan.faults, key) ? fail(-EINVAL, "%s", json_text(scan.faults, key)) : 0;
 }
 
 static int guard_key(const char *name, bool routed, char *key)

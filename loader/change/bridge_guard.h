@@ -9,7 +9,7 @@
  * A guard blocks each device that no vport filters and that is not trusted, even while dfwd is
  * dead. It covers the ports of a Linux bridge or of Open vSwitch, or routed devices by their names.
  *
- * guard_survey.h decides which devices are open. guard_tables.h writes that for nftables, which
+ * guard_scan.h decides which devices are open. guard_tables.h writes that for nftables, which
  * knows open devices by index, so a new device with a known name is blocked. At boot, guard.nft in
  * the state directory restores the tables before dfwd starts. Open vSwitch calls no hook of
  * netfilter: loader/kernel/ovs.h drops the frames from its new ports, and nftables hooks each known
@@ -24,12 +24,12 @@ struct bridge_guard {
 	const struct vports *vports;
 	struct bridges *bridges;
 
-	json_t *guarded;	    /* set by commands: {"br0": ["eth0"], "routed:tap*": []} */
-	struct guard_survey survey; /* the latest one */
+	json_t *guarded;	/* set by commands: {"br0": ["eth0"], "routed:tap*": []} */
+	struct guard_scan scan; /* the latest one */
 	struct {
 		char *text;  /* in the kernel; NULL: unknown, or no table */
 		bool absent; /* known not to exist */
-		bool failed; /* the kernel has another text than the survey asks for */
+		bool failed; /* the kernel has another text than the scan asks for */
 	} tables[GUARD_TABLES];
 	char *boot_text;
 	struct ovs **switches;

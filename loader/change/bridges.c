@@ -48,7 +48,7 @@ struct facts {
 	bool has_filters; /* it has the discipline clsact or ingress */
 };
 
-struct survey {
+struct device_scan {
 	struct facts *facts;
 	size_t nr;
 	size_t capacity;
@@ -87,11 +87,11 @@ void paths_end(struct bridges *bridges)
 		__atomic_fetch_add(&bridges->state->epoch, 1, __ATOMIC_SEQ_CST);
 }
 
-static struct facts *facts_of(const struct survey *survey, uint32_t ifindex)
+static struct facts *facts_of(const struct device_scan *scan, uint32_t ifindex)
 {
-	return survey->nr ? bsearch(&ifindex, survey->facts, survey->nr, sizeof(*survey->facts),
-				    compare_ifindex)
-			  : NULL;
+	return scan->nr ? bsearch(&ifindex, scan->facts, scan->nr, sizeof(*scan->facts),
+				  compare_ifindex)
+			: NULL;
 }
 
 /* ---- Links ----------------------------------------------------------------------------------- */
@@ -120,16 +120,16 @@ static int take_link(const struct nlmsghdr *header, void *data)
 	const struct ifinfomsg *info = mnl_nlmsg_get_payload(header);
 	const struct attributes link = netlink_attributes(header, sizeof(*info));
 	const struct attributes kind = netlink_nest(link, IFLA_LINKINFO);
-	struct survey *survey = data;
+	struct device_scan *scan = data;
 	struct facts *facts;
 
 	if (header->nlmsg_type != RTM_NEWLINK)
 		return MNL_CB_OK;
-	if (ARRAY_GROW(&survey->facts, survey->nr, &survey->capacity, 64) < 0) {
+	if (ARRAY_GROW(&scan->facts, scan->nr, &scan->capacity, 64) < 0) {
 		errno = ENOMEM;
 		return MNL_CB_ERROR;
 	}
-	facts = &survey->facts[survey->nr++];
+	facts = &scan->facts[scan->nr++];
 	*facts = (struct facts){.ifindex = (uint32_t)info->ifi_index,
 				.master = netlink_number(link, IFLA_MASTER),
 				.up = info->ifi_flags & IFF_UP && info->ifi_flags & IFF_RUNNING,
@@ -163,17 +163,17 @@ static int take_vlans(const struct nlmsghdr *header, void *data)
 	return MNL_CB_OK;
 }
 
-static int survey_links(struct survey *survey)
+static int scan_links(struct device_scan *scan)
 {
 	struct nlmsghdr *links = NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg);
 	struct nlmsghdr *vlans =
 		NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg, .ifi_family = AF_BRIDGE);
-	int r = netlink_dump(NETLINK_ROUTE, links, take_link, survey);
+	int r = netlink_dump(NETLINK_ROUTE, links, take_link, scan);
 
-	if (survey->nr)
-		qsort(survey->facts, survey->nr, sizeof(*survey->facts), compare_ifindex);
+	if (scan->nr)
+		qsort(scan->facts, scan->nr, sizeof(*scan->facts), compare_ifindex);
 	mnl_attr_put_u32(vlans, IFLA_EXT_MASK, RTEXT_FILTER_BRVLAN_COMPRESSED);
-	return r < 0 ? r : netlink_dump(NETLINK_ROUTE, vlans, take_vlans, survey);
+	return r < 0 ? r : netlink_dump(NETLINK_ROUTE, vlans, take_vlans, scan);
 }
 
 /* ---- Traffic control ------------------------------------------------------------------------- */
@@ -242,7 +242,7 @@ static int take_features(const struct nlmsghdr *header, void *data)
 }
 
 /* Kernels before 6.3 do not report features. We then assume that only taps take XDP frames. */
-static int survey_features(struct survey *survey)
+static int scan_features(struct device_scan *scan)
 {
 	struct nlmsghdr *request = NETLINK_REQUEST(GENL_ID_CTRL, struct genlmsghdr,
 						   .cmd = CTRL_CMD_GETFAMILY, .version = 1);
@@ -253,28 +253,28 @@ static int survey_features(struct survey *survey)
 	r = netlink_ask(NETLINK_GENERIC, request, take_family, &family);
 	if (r < 0)
 		return r == -ENOENT ? 0 : r;
-	survey->has_features = true;
+	scan->has_features = true;
 	request = NETLINK_REQUEST((uint16_t)family, struct genlmsghdr, .cmd = NETDEV_DEV_GET,
 				  .version = 1);
-	return netlink_dump(NETLINK_GENERIC, request, take_features, survey);
+	return netlink_dump(NETLINK_GENERIC, request, take_features, scan);
 }
 
 /* ---- Obstacles ------------------------------------------------------------------------------- */
 
-static const struct facts *bridge_facts(const struct survey *survey, const struct facts *facts)
+static const struct facts *bridge_facts(const struct device_scan *scan, const struct facts *facts)
 {
-	const struct facts *master =
-		facts && facts->master ? facts_of(survey, facts->master) : NULL;
+	const struct facts *master = facts && facts->master ? facts_of(scan, facts->master) : NULL;
 
 	return master && master->is_bridge ? master : NULL;
 }
 
 /* Sets *table if the obstacle has one in nftables. */
-static enum dfw_obstacle port_obstacle(const struct bridges *bridges, const struct survey *survey,
+static enum dfw_obstacle port_obstacle(const struct bridges *bridges,
+				       const struct device_scan *scan,
 				       struct bridged_device *device, const char **table)
 {
-	const struct facts *facts = facts_of(survey, device->ifindex);
-	const struct facts *bridge = bridge_facts(survey, facts);
+	const struct facts *facts = facts_of(scan, device->ifindex);
+	const struct facts *bridge = bridge_facts(scan, facts);
 
 	if (!bridge)
 		return DFW_OBSTACLE_NO_BRIDGE;
@@ -292,17 +292,18 @@ static enum dfw_obstacle port_obstacle(const struct bridges *bridges, const stru
 							 : DFW_OBSTACLE_NONE;
 }
 
-static enum dfw_obstacle uplink_obstacle(const struct bridges *bridges, const struct survey *survey,
+static enum dfw_obstacle uplink_obstacle(const struct bridges *bridges,
+					 const struct device_scan *scan,
 					 const struct uplink *uplink, struct bridged_device *device,
 					 const char **table)
 {
 	enum dfw_obstacle obstacle = bridges->vports->instance->config.fast_path && uplink->fast
-					     ? port_obstacle(bridges, survey, device, table)
+					     ? port_obstacle(bridges, scan, device, table)
 					     : DFW_OBSTACLE_OFF;
 
 	/* XDP on a bond runs before the hooks of the bond's members. */
-	for (size_t i = 0; !obstacle && uplink->hook == DFW_UPLINK_NATIVE && i < survey->nr; i++) {
-		const struct facts *member = &survey->facts[i];
+	for (size_t i = 0; !obstacle && uplink->hook == DFW_UPLINK_NATIVE && i < scan->nr; i++) {
+		const struct facts *member = &scan->facts[i];
 
 		if (member->master != uplink->ifindex)
 			continue;
@@ -335,7 +336,7 @@ static void note_obstacle(const struct object *object, struct uplink *uplink,
 }
 
 /* The list begins with the devices of `uplinks`. The rest are those of vports. */
-static void find_obstacles(const struct bridges *bridges, const struct survey *survey,
+static void find_obstacles(const struct bridges *bridges, const struct device_scan *scan,
 			   struct uplink *const *uplinks, size_t nr_uplinks,
 			   struct bridged_device *list, size_t nr)
 {
@@ -344,11 +345,11 @@ static void find_obstacles(const struct bridges *bridges, const struct survey *s
 	for (size_t i = 0; i < nr_uplinks; i++) {
 		tables[i] = "";
 		list[i].value.obstacle =
-			uplink_obstacle(bridges, survey, uplinks[i], &list[i], &tables[i]);
+			uplink_obstacle(bridges, scan, uplinks[i], &list[i], &tables[i]);
 	}
 	for (size_t i = nr_uplinks; i < nr; i++)
 		list[i].value.obstacle = any_unhindered(list, nr_uplinks, list[i].value.bridge)
-						 ? port_obstacle(bridges, survey, &list[i], &unused)
+						 ? port_obstacle(bridges, scan, &list[i], &unused)
 						 : DFW_OBSTACLE_NO_UPLINK;
 	for (size_t i = 0; i < nr_uplinks; i++) {
 		struct dfw_device *device = &list[i].value;
@@ -365,27 +366,28 @@ static void find_obstacles(const struct bridges *bridges, const struct survey *s
 
 /* ---- The map `devices` ----------------------------------------------------------------------- */
 
-static bool takes_xdp_frames(const struct survey *survey, const struct facts *facts)
+static bool takes_xdp_frames(const struct device_scan *scan, const struct facts *facts)
 {
 	if (facts->queues) /* XDP would bypass the queue */
 		return false;
-	return survey->has_features ? facts->xdp_features & NETDEV_XDP_NDO_XMIT : facts->is_tap;
+	return scan->has_features ? facts->xdp_features & NETDEV_XDP_NDO_XMIT : facts->is_tap;
 }
 
 /* A tap always takes frames. A veth device does as long as its other end wants it, which may end at
  * any time. */
-static uint64_t xmit_until(const struct survey *survey, const struct facts *facts, uint64_t now_ns)
+static uint64_t xmit_until(const struct device_scan *scan, const struct facts *facts,
+			   uint64_t now_ns)
 {
-	if (!takes_xdp_frames(survey, facts))
+	if (!takes_xdp_frames(scan, facts))
 		return 0;
 	return facts->is_tap ? UINT64_MAX : now_ns + LEASE_NS;
 }
 
-static struct dfw_device describe(const struct survey *survey, uint32_t ifindex, uint8_t index,
+static struct dfw_device describe(const struct device_scan *scan, uint32_t ifindex, uint8_t index,
 				  uint64_t now_ns)
 {
-	const struct facts *facts = facts_of(survey, ifindex);
-	const struct facts *bridge = bridge_facts(survey, facts);
+	const struct facts *facts = facts_of(scan, ifindex);
+	const struct facts *bridge = bridge_facts(scan, facts);
 	struct dfw_device device = {.index = index};
 
 	if (!bridge)
@@ -398,7 +400,7 @@ static struct dfw_device describe(const struct survey *survey, uint32_t ifindex,
 		device.flags |= DFW_DEVICE_VLAN_AWARE;
 	if (facts->forwards && facts->up && bridge->up)
 		device.flags |= DFW_DEVICE_FORWARDS;
-	device.xmit_until_ns = xmit_until(survey, facts, now_ns);
+	device.xmit_until_ns = xmit_until(scan, facts, now_ns);
 	return device;
 }
 
@@ -410,20 +412,21 @@ static bool same_device(const struct dfw_device *a, const struct dfw_device *b)
 	       !a->xmit_until_ns == !b->xmit_until_ns;
 }
 
-static struct bridged_device list_entry(const struct bridges *bridges, const struct survey *survey,
-					uint32_t ifindex, uint8_t index, uint64_t now_ns)
+static struct bridged_device list_entry(const struct bridges *bridges,
+					const struct device_scan *scan, uint32_t ifindex,
+					uint8_t index, uint64_t now_ns)
 {
 	const struct bridged_device *known = known_device(bridges, ifindex);
 	struct bridged_device device = {.ifindex = ifindex};
 
 	if (known && !bridges->dirty)
 		device = *known;
-	device.value = describe(survey, ifindex, index, now_ns);
+	device.value = describe(scan, ifindex, index, now_ns);
 	return device;
 }
 
 static struct bridged_device *list_devices(const struct bridges *bridges,
-					   const struct survey *survey, size_t *nr)
+					   const struct device_scan *scan, size_t *nr)
 {
 	const struct vports *vports = bridges->vports;
 	struct bridged_device *list = calloc(vports->nr + DFW_MAX_UPLINKS, sizeof(*list));
@@ -437,7 +440,7 @@ static struct bridged_device *list_devices(const struct bridges *bridges,
 		if (!uplink || !uplink->ifindex)
 			continue;
 		uplinks[nr_uplinks] = uplink;
-		list[nr_uplinks++] = list_entry(bridges, survey, uplink->ifindex,
+		list[nr_uplinks++] = list_entry(bridges, scan, uplink->ifindex,
 						DFW_WAY_INDEX_UPLINK(uplink->number), now_ns);
 	}
 	*nr = nr_uplinks;
@@ -445,9 +448,9 @@ static struct bridged_device *list_devices(const struct bridges *bridges,
 		return list;
 	for (size_t i = 0; i < vports->nr; i++)
 		if (vports->list[i]->ifindex && !spec_is_host(vports->list[i]->spec))
-			list[(*nr)++] = list_entry(bridges, survey, vports->list[i]->ifindex,
+			list[(*nr)++] = list_entry(bridges, scan, vports->list[i]->ifindex,
 						   DFW_WAY_INDEX_VPORTS, now_ns);
-	find_obstacles(bridges, survey, uplinks, nr_uplinks, list, *nr);
+	find_obstacles(bridges, scan, uplinks, nr_uplinks, list, *nr);
 	qsort(list, *nr, sizeof(*list), compare_ifindex);
 	return list;
 }
@@ -540,7 +543,7 @@ static int take_entry(const struct nlmsghdr *header, void *data)
 }
 
 /* Copies all entries. Errors are only logged, since the datapath also learns by itself. */
-static void stations_survey(struct bridges *bridges)
+static void stations_scan(struct bridges *bridges)
 {
 	/* The kernel takes a struct ifinfomsg here, too, and tells them apart by their sizes. */
 	struct nlmsghdr *request =
@@ -597,23 +600,23 @@ static void grant_paths(const struct bridges *bridges, uint64_t until_ns)
 /* Scans all devices and updates `devices`. Sets *changed if any differ. */
 static int refresh_devices(struct bridges *bridges, bool *changed)
 {
-	struct survey survey = {};
+	struct device_scan scan = {};
 	struct bridged_device *list = NULL;
 	size_t nr = 0;
-	int r = survey_links(&survey);
+	int r = scan_links(&scan);
 
 	if (r == 0)
 		r = netlink_dump(NETLINK_ROUTE, NETLINK_REQUEST(RTM_GETQDISC, struct tcmsg),
-				 take_discipline, &survey);
+				 take_discipline, &scan);
 	if (r == 0)
-		r = survey_features(&survey);
+		r = scan_features(&scan);
 	if (r == 0 && bridges->dirty)
 		r = netfilter_read_chains(&bridges->netfilter, bridges->vports->instance->name);
 	if (r == 0) {
-		list = list_devices(bridges, &survey, &nr);
+		list = list_devices(bridges, &scan, &nr);
 		r = list ? write_devices(bridges, list, nr, changed) : -ENOMEM;
 	}
-	free(survey.facts);
+	free(scan.facts);
 	if (r < 0) {
 		free(list);
 		/* -EINTR: a list has changed while the kernel sent it. */
@@ -656,7 +659,7 @@ void bridges_tick(struct bridges *bridges)
 
 	if (!bridges->state || netfilter_listen(&bridges->netfilter, wanted) < 0)
 		return;
-	/* Paths need an uplink. Without one, a survey of all devices would change nothing. */
+	/* Paths need an uplink. Without one, a scan of all devices would change nothing. */
 	if (!wanted && !bridges->nr_known) {
 		switch_paths(bridges, false);
 		grant_paths(bridges, LONG_AGO_NS);
@@ -673,7 +676,7 @@ void bridges_tick(struct bridges *bridges)
 	if (changed) {
 		/* End the paths again: a packet in flight during the change may have added one. */
 		end_all(bridges);
-		stations_survey(bridges);
+		stations_scan(bridges);
 	}
 	if (!bridges->dirty)
 		grant_paths(bridges, now_ns + LEASE_NS);

@@ -81,7 +81,7 @@ static void dump(uint8_t family, mnl_cb_t take, struct stations *stations)
 			  family == AF_BRIDGE ? "the bridges" : "neighbours");
 }
 
-/* Marks the vports to be surveyed. Returns false if there are none. */
+/* Marks the vports to be scanned. Returns false if there are none. */
 static bool choose(const struct vports *vports)
 {
 	bool any = false;

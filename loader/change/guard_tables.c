@@ -38,7 +38,7 @@ static const struct end {
 struct table_writer {
 	FILE *file;
 	const struct guard_table *table;
-	const struct guard_survey *survey;
+	const struct guard_scan *scan;
 	char name[16 + NAME_MAX]; /* the family and the table */
 };
 
@@ -48,24 +48,24 @@ const char *guard_table_name(const struct guard_table *table, const char *instan
 	return name;
 }
 
-bool guard_table_needed(const struct guard_table *table, const struct guard_survey *survey)
+bool guard_table_needed(const struct guard_table *table, const struct guard_scan *scan)
 {
 	const char *key;
 	json_t *trusted;
 
 	if (table->kind == GUARD_OF_HOST) {
-		for (size_t i = 0; i < survey->vports->nr; i++)
-			if (spec_is_host(survey->vports->list[i]->spec))
+		for (size_t i = 0; i < scan->vports->nr; i++)
+			if (spec_is_host(scan->vports->list[i]->spec))
 				return true;
 		return false;
 	}
 	if (table->kind == GUARD_OF_OVS) {
-		for (size_t i = 0; i < survey->table.nr; i++)
-			if (survey->devices[i].ovs)
+		for (size_t i = 0; i < scan->table.nr; i++)
+			if (scan->devices[i].ovs)
 				return true;
 		return false;
 	}
-	json_object_foreach (survey->guards, key, trusted)
+	json_object_foreach (scan->guards, key, trusted)
 		if (guard_subject(key, table->kind == GUARD_OF_ROUTED))
 			return true;
 	return false;
@@ -87,52 +87,51 @@ static void add_set_name(const struct table_writer *out, const char *set, const 
 
 static void write_named_sets(const struct table_writer *out)
 {
-	const struct guard_survey *survey = out->survey;
+	const struct guard_scan *scan = out->scan;
 	const char *key;
 	json_t *trusted, *name;
 	size_t i;
 
 	empty_set(out, "bridges");
 	empty_set(out, "trusted");
-	json_object_foreach (survey->guards, key, trusted) {
+	json_object_foreach (scan->guards, key, trusted) {
 		add_set_name(out, "bridges", guard_subject(key, false));
 		json_array_foreach (trusted, i, name)
 			add_set_name(out, "trusted", json_string_value(name));
 	}
 	for (i = 0; i < DFW_MAX_UPLINKS; i++)
-		if (survey->vports->uplinks[i])
-			add_set_name(out, "trusted", survey->vports->uplinks[i]->name);
+		if (scan->vports->uplinks[i])
+			add_set_name(out, "trusted", scan->vports->uplinks[i]->name);
 }
 
 /* Whether the table must know the device as open. A filtered one may be plugged in at any time. */
 static bool is_open_in(const struct table_writer *out, size_t i)
 {
-	const struct surveyed_device *device = &out->survey->devices[i];
+	const struct device_scaned_device *device = &out->scan->devices[i];
 
 	if (!device->open || device->filtered)
 		return device->open;
 	return out->table->kind == GUARD_OF_ROUTED ? device->kind == GUARD_OF_ROUTED
-						   : out->survey->table.links[i].bridge != 0;
+						   : out->scan->table.links[i].bridge != 0;
 }
 
 static void write_device_sets(const struct table_writer *out)
 {
-	const struct guard_survey *survey = out->survey;
+	const struct guard_scan *scan = out->scan;
 	bool any = false;
 
 	empty_set(out, "inner");
-	for (size_t i = 0; i < survey->table.nr; i++)
-		if (survey->devices[i].behind &&
-		    survey->devices[i].behind != survey->table.links[i].name)
-			add_set_name(out, "inner", survey->table.links[i].name);
+	for (size_t i = 0; i < scan->table.nr; i++)
+		if (scan->devices[i].behind && scan->devices[i].behind != scan->table.links[i].name)
+			add_set_name(out, "inner", scan->table.links[i].name);
 	empty_set(out, "open");
-	for (size_t i = 0; i < survey->table.nr; i++) {
+	for (size_t i = 0; i < scan->table.nr; i++) {
 		if (!is_open_in(out, i))
 			continue;
 		if (!any)
 			fprintf(out->file, "add element %s open {", out->name);
 		/* nft would take a bare 7 for the device named "7". No name has a blank. */
-		fprintf(out->file, " \" %u\",", survey->table.links[i].ifindex);
+		fprintf(out->file, " \" %u\",", scan->table.links[i].ifindex);
 		any = true;
 	}
 	fputs(any ? " }\n" : "", out->file);
@@ -152,7 +151,7 @@ static void write_subject(const struct table_writer *out, const struct end *end,
 {
 	if (out->table->kind == GUARD_OF_ROUTED)
 		fprintf(out->file, "%s \"%s\" ", end->name, AS_BYTES(subject));
-	else if (!out->survey->all_bridges)
+	else if (!out->scan->all_bridges)
 		fprintf(out->file, "%s \"%s\" ", end->bridge, AS_BYTES(subject));
 }
 
@@ -162,7 +161,7 @@ static const char *subject_in(const struct table_writer *out, const char *key)
 
 	return device_name_valid(subject) &&
 			       (nft_can_match(subject) ||
-				(out->table->kind == GUARD_OF_BRIDGE && out->survey->all_bridges))
+				(out->table->kind == GUARD_OF_BRIDGE && out->scan->all_bridges))
 		       ? subject
 		       : NULL;
 }
@@ -175,7 +174,7 @@ static void write_judging_chain(const struct table_writer *out, const struct end
 	size_t i;
 
 	fprintf(out->file, "\tchain %s {\n\t\t%s @trusted return\n", end->chain, end->name);
-	json_object_foreach (out->survey->guards, key, trusted) {
+	json_object_foreach (out->scan->guards, key, trusted) {
 		json_array_foreach (trusted, i, entry) {
 			const char *pattern = json_string_value(entry);
 
@@ -187,12 +186,12 @@ static void write_judging_chain(const struct table_writer *out, const struct end
 			fprintf(out->file, "%s \"%s\" return\n", end->name, AS_BYTES(pattern));
 		}
 	}
-	if (out->table->kind == GUARD_OF_ROUTED || out->survey->all_bridges) {
+	if (out->table->kind == GUARD_OF_ROUTED || out->scan->all_bridges) {
 		fputs("\t\t" DROP "\t}\n", out->file);
 		return;
 	}
 	fprintf(out->file, "\t\t%s @bridges " DROP "\t\t%s @inner " DROP, end->bridge, end->bridge);
-	json_object_foreach (out->survey->guards, key, trusted)
+	json_object_foreach (out->scan->guards, key, trusted)
 		if (is_prefix_pattern(subject = subject_in(out, key)))
 			fprintf(out->file, "\t\t%s \"%s\" " DROP, end->bridge, AS_BYTES(subject));
 	fputs("\t}\n", out->file);
@@ -223,7 +222,7 @@ static void write_routed_chain(const struct table_writer *out, const struct end 
 
 	fprintf(out->file, "\tchain %s {\n\t\ttype filter hook %s priority -460; policy accept;\n",
 		hook, hook);
-	json_object_foreach (out->survey->guards, key, trusted) {
+	json_object_foreach (out->scan->guards, key, trusted) {
 		if (!subject_in(out, key))
 			continue;
 		fputs("\t\t", out->file);
@@ -233,10 +232,10 @@ static void write_routed_chain(const struct table_writer *out, const struct end 
 	fputs("\t}\n", out->file);
 }
 
-static bool is_hooked_port(const struct guard_survey *survey, size_t i)
+static bool is_hooked_port(const struct guard_scan *scan, size_t i)
 {
-	return survey->devices[i].ovs && !survey->devices[i].open &&
-	       nft_can_quote(survey->table.links[i].name);
+	return scan->devices[i].ovs && !scan->devices[i].open &&
+	       nft_can_quote(scan->table.links[i].name);
 }
 
 /* Replaces a chain by one that hooks the next blocked ports of Open vSwitch, from device *next
@@ -248,14 +247,14 @@ static void write_port_chain(const struct table_writer *out, const struct end *e
 
 	fprintf(out->file, "add chain %s %s%zu\ndelete chain %s %s%zu\n", out->name, end->chain,
 		chain, out->name, end->chain, chain);
-	for (; *next < out->survey->table.nr && nr < CHAIN_DEVICES; ++*next) {
-		if (!is_hooked_port(out->survey, *next))
+	for (; *next < out->scan->table.nr && nr < CHAIN_DEVICES; ++*next) {
+		if (!is_hooked_port(out->scan, *next))
 			continue;
 		if (!nr)
 			fprintf(out->file, "add chain %s %s%zu { type filter hook %s devices = {",
 				out->name, end->chain, chain, end->hook);
 		fprintf(out->file, "%s \"%s\"", nr++ ? "," : "",
-			AS_BYTES(out->survey->table.links[*next].name));
+			AS_BYTES(out->scan->table.links[*next].name));
 	}
 	if (nr)
 		fprintf(out->file, " } priority -600; }\nadd rule %s %s%zu jump blocked\n",
@@ -269,9 +268,9 @@ static void write_port_chains(const struct table_writer *out)
 		for (size_t chain = 0, next = 0; chain < DEVICE_CHAINS; chain++)
 			write_port_chain(out, &ends[i], chain, &next);
 	/* The text must differ when another device has taken a name. */
-	for (size_t i = 0; i < out->survey->table.nr; i++)
-		if (is_hooked_port(out->survey, i))
-			fprintf(out->file, "# %u\n", out->survey->table.links[i].ifindex);
+	for (size_t i = 0; i < out->scan->table.nr; i++)
+		if (is_hooked_port(out->scan, i))
+			fprintf(out->file, "# %u\n", out->scan->table.links[i].ifindex);
 }
 
 /* Drops the packets that reach the host's stack past its vports: those that netfilter has
@@ -279,7 +278,7 @@ static void write_port_chains(const struct table_writer *out)
  * neighbour discovery for a guest whose proxy it is. */
 static void write_host_chain(const struct table_writer *out)
 {
-	const struct vports *vports = out->survey->vports;
+	const struct vports *vports = out->scan->vports;
 	char text[PREFIX_TEXT_LEN];
 	struct dfw_addr address;
 	const json_t *entry;
@@ -311,9 +310,9 @@ static void write_host_chain(const struct table_writer *out)
 }
 
 void guard_table_write(FILE *file, const struct guard_table *table, const char *instance,
-		       const struct guard_survey *survey, bool boot)
+		       const struct guard_scan *scan, bool boot)
 {
-	struct table_writer out = {.file = file, .table = table, .survey = survey};
+	struct table_writer out = {.file = file, .table = table, .scan = scan};
 	char name[NAME_MAX];
 
 	snprintf(out.name, sizeof(out.name), "%.8s %s", table->family,

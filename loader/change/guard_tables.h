@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "guard_survey.h"
+#include "guard_scan.h"
 
 /* The guard's nftables tables as text. Each family has one, named dfw-INSTANCE, and the host's
  * vports have dfw-INSTANCE/host. The text changes a table in place, so its counter goes on
@@ -27,11 +27,11 @@ extern const struct guard_table guard_tables[GUARD_TABLES];
 const char *guard_table_name(const struct guard_table *table, const char *instance, char *name);
 
 /* Whether the guards need the table. */
-bool guard_table_needed(const struct guard_table *table, const struct guard_survey *survey);
+bool guard_table_needed(const struct guard_table *table, const struct guard_scan *scan);
 
 /* Writes the commands that make or update the table. Those for a `boot` know no existing device:
  * they open none by its index, and leave alone those that are open. */
 void guard_table_write(FILE *file, const struct guard_table *table, const char *instance,
-		       const struct guard_survey *survey, bool boot);
+		       const struct guard_scan *scan, bool boot);
 
 #endif

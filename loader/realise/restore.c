@@ -400,8 +400,8 @@ int vports_restore(struct realised *realised)
 	return r;
 }
 
-static void remove_stranger(const struct vports *vports, const struct found *found,
-			    const struct dfw_vport_config *config)
+static void remove_unknown(const struct vports *vports, const struct found *found,
+			   const struct dfw_vport_config *config)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_new();
 	struct vport *vport = calloc(1, sizeof(*vport));
@@ -420,7 +420,7 @@ static void remove_stranger(const struct vports *vports, const struct found *fou
 	vport_remove(vports, vport);
 }
 
-void vports_remove_strangers(struct realised *realised)
+void vports_remove_unknown(struct realised *realised)
 {
 	const char *instance = realised->instance->name, *name;
 	_cleanup_found_ struct found *found = NULL;
@@ -431,7 +431,7 @@ void vports_remove_strangers(struct realised *realised)
 		return;
 	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++)
 		if (found->taken[slot] && !vports_find(realised->vports, found->configs[slot].name))
-			remove_stranger(realised->vports, found, &found->configs[slot]);
+			remove_unknown(realised->vports, found, &found->configs[slot]);
 	/* The other folders are those of incomplete vports. */
 	dir = opendir(pin_path(instance, "vports", path));
 	while ((name = pin_folder_next(dir)))

@@ -16,6 +16,6 @@ int vports_restore(struct realised *realised);
 
 /* Removes from the kernel the vports that vports.json lacks: the previous dfwd ended while adding
  * or removing them. Call it before adding a vport, which could get one of their slots. */
-void vports_remove_strangers(struct realised *realised);
+void vports_remove_unknown(struct realised *realised);
 
 #endif

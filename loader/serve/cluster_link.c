@@ -224,12 +224,12 @@ static void serve_packet(struct dfwd *d, const struct link_packet *packet)
 	 * activated. */
 	if (!d->instance.detached)
 		devices_read(&d->devices);
-	d->asker = (struct flow_log_requester){.id = json_integer_value(id),
-					       .connection = d->cluster.connections};
+	d->requester = (struct flow_log_requester){.id = json_integer_value(id),
+						   .connection = d->cluster.connections};
 	json = cluster_request_run(d, packet, &reply);
 	if (id)
 		json_object_set(json, "id", (json_t *)id);
-	if (d->asker.waits)
+	if (d->requester.waits)
 		json_decref(json);
 	else
 		check_sent(d, sync_link_send(&d->cluster.link, json, reply.fds, reply.nr_fds));

@@ -10,7 +10,7 @@
 #include "api/model/policy_members.h"
 #include "api/model/tokens.h"
 #include "api/ops/status_records.h"
-#include "api/ops/lent.h"
+#include "api/ops/proxied.h"
 #include "api/ops/operation.h"
 #include "cluster_link.h"
 #include "commands.h"
@@ -679,7 +679,7 @@ static int run_row(struct dfwd *d, size_t n, const json_t *arguments, struct rep
 	const uint64_t begin_ns = monotonic_ns();
 	int r = operation_check(operation, arguments)
 			?: check_vport_match(d, arguments)
-			?: charged ? allowance_check(&d->allowance)
+			?: charged ? time_budget_check(&d->budget)
 				   : 0;
 
 	if (r < 0)
@@ -687,7 +687,7 @@ static int run_row(struct dfwd *d, size_t n, const json_t *arguments, struct rep
 	r = served[n] ? served[n](d, arguments, reply)
 		      : operation->run(&context, arguments, &reply->result);
 	if (charged)
-		allowance_charge(&d->allowance, begin_ns);
+		time_budget_charge(&d->budget, begin_ns);
 	if (reply->untrusted)
 		drops_redact_frames(json_object_get(reply->result, "drops"));
 	return r;
@@ -712,7 +712,7 @@ static json_t *run_request(struct dfwd *d, const json_t *request, bool for_host)
 {
 	const char *name = json_text_or(request, "command", "");
 	const bool runs_for_caller =
-		for_host ? operation_for_hosts(name) != NULL : operation_is_lent(name);
+		for_host ? operation_for_hosts(name) != NULL : operation_is_proxied(name);
 	struct reply reply = {.untrusted = for_host &&
 					   !json_is_true(json_object_get(request, "operator")),
 			      .from = for_host ? json_text(request, "from") : NULL};

@@ -15,7 +15,7 @@
 #define SERVE_AT_ONCE 16 /* requests, before other things have their turn */
 
 /* The socket is in the run directory, which has mode 0700, so only root can connect. A raw
- * socket gives us the asker's header, so that a reply can come later. */
+ * socket gives us the requester's header, so that a reply can come later. */
 int control_open(struct dfwd *d)
 {
 	const int longest = CONTROL_MAX_BYTES;
@@ -54,7 +54,7 @@ static void reply_send(const struct control *control, void *header, const json_t
 				    .msg_control = &header,
 				    .msg_controllen = NN_MSG};
 
-	/* The asker may have gone. */
+	/* The requester may have gone. */
 	if (nn_sendmsg(control->socket, &message, NN_DONTWAIT) < 0) {
 		log_debug("cannot send a reply: %s", nn_strerror(errno));
 		nn_freemsg(header);
@@ -90,24 +90,24 @@ void control_serve(struct dfwd *d)
 				log_warning("cannot receive a request: %s", nn_strerror(errno));
 			return;
 		}
-		d->asker = (struct flow_log_requester){.header = header};
+		d->requester = (struct flow_log_requester){.header = header};
 		reply = answer_request(d, message, (size_t)bytes);
 		nn_freemsg(message);
-		if (!d->asker.waits)
+		if (!d->requester.waits)
 			reply_send(&d->control, header, reply);
 	}
 }
 
 void send_late_replies(struct dfwd *d)
 {
-	struct flow_log_requester asker;
+	struct flow_log_requester requester;
 	json_t *reply;
 
-	while ((reply = flow_log_next_reply(&d->flow_log, &asker))) {
-		if (asker.header)
-			reply_send(&d->control, asker.header, reply);
-		else if (asker.connection == d->cluster.connections)
-			cluster_link_reply_late(d, asker.id, reply);
+	while ((reply = flow_log_next_reply(&d->flow_log, &requester))) {
+		if (requester.header)
+			reply_send(&d->control, requester.header, reply);
+		else if (requester.connection == d->cluster.connections)
+			cluster_link_reply_late(d, requester.id, reply);
 		json_decref(reply);
 	}
 }

@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_DFWD_H
 #define DFW_LOADER_DFWD_H
 
-#include "allowance.h"
+#include "time_budget.h"
 #include "cluster_link.h"
 #include "loader/change/bridge_guard.h"
 #include "loader/change/bridges.h"
@@ -37,7 +37,7 @@ struct dfwd {
 	struct bridge_guard bridge_guard;
 	struct uplinks uplinks;
 	struct enforcer enforcer;
-	struct allowance allowance;
+	struct time_budget budget;
 	struct policies policies;
 	struct learn learn;
 	struct vport_editor editor;
@@ -54,7 +54,7 @@ struct dfwd {
 		int fd;	    /* readable when a request waits */
 	} control;
 	struct cluster_link cluster;
-	struct flow_log_requester asker; /* the sender of the request that is being served */
+	struct flow_log_requester requester; /* the sender of the request that is being served */
 	uint64_t started_ns;
 	bool stop;
 	struct loop loop;

@@ -11,10 +11,10 @@ static void scan_for_drift(struct self_check *check)
 {
 	const uint64_t begin_ns = monotonic_ns();
 
-	if (!allowance_is_left(&check->drift_time))
+	if (!time_budget_is_left(&check->drift_time))
 		return;
 	drift_scan_step(&check->drift, check->realised, STEP_NS);
-	allowance_charge(&check->drift_time, begin_ns);
+	time_budget_charge(&check->drift_time, begin_ns);
 }
 
 struct vport_drift_list self_check_drift(struct self_check *check)
@@ -25,7 +25,7 @@ struct vport_drift_list self_check_drift(struct self_check *check)
 
 bool self_check_is_due(const struct self_check *check)
 {
-	return !check->judged || allowance_is_left(&check->problems_time);
+	return !check->judged || time_budget_is_left(&check->problems_time);
 }
 
 static void forget_problems(struct self_check *check)
@@ -43,7 +43,7 @@ int self_check_judge(struct self_check *check, const struct dfwd_status *dfwd, u
 	const int r = status_read_back(check->realised->instance->name, &arena, &status);
 	struct vport_drift_list drifted;
 
-	allowance_charge(&check->problems_time, begin_ns);
+	time_budget_charge(&check->problems_time, begin_ns);
 	forget_problems(check);
 	if (r < 0)
 		return fail_errno(r, "cannot read the vports back from the kernel");

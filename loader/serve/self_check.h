@@ -5,13 +5,13 @@
 #include <stdbool.h>
 
 #include "api/ops/status_records.h"
-#include "allowance.h"
+#include "time_budget.h"
 #include "loader/realise/drift.h"
 
 /*
  * Reads this host's kernel and devices back, for `status` on this host and on all others.
  *
- * Invariant: however often hosts ask, each of the two checks stays within its allowance of
+ * Invariant: however often hosts ask, each of the two checks stays within its budget of
  * time. Beyond that, a request gets the previous result. Nothing is checked while nobody asks.
  */
 struct self_check {
@@ -21,7 +21,7 @@ struct self_check {
 	bool judged;			    /* `problems` is valid */
 	struct arena arena;		    /* holds `problems` */
 	struct found_problem_list problems; /* the last result of self_check_judge() */
-	struct allowance drift_time, problems_time;
+	struct time_budget drift_time, problems_time;
 };
 
 /* Advances the scan for drift if there is time for it, and returns drift_scan_result(). */

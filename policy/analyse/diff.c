@@ -395,8 +395,9 @@ static void add_to_pair(struct differ *differ, uint32_t vport, enum dfw_directio
 
 /* ---- Queries --------------------------------------------------------------------------------- */
 
-/* Stores a change for the asker's vports. Changes that differ only in their vports are merged. */
-static void keep_queries(struct differ *differ, const struct asker *asker,
+/* Stores a change for the requester's vports. Changes that differ only in their vports are
+ * merged. */
+static void keep_queries(struct differ *differ, const struct requester *requester,
 			 const struct diff_queries *change)
 {
 	struct policy_diff *diff = differ->out;
@@ -415,8 +416,8 @@ static void keep_queries(struct differ *differ, const struct asker *asker,
 		out_of_memory();
 	if (table_number(&differ->arena, &differ->queries_by_text, differ->text, bytes, &key[0]))
 		*list_push(&diff->arena, &diff->queries) = *change;
-	for (size_t i = 0; i < asker->vports.nr; i++) {
-		key[1] = asker->vports.items[i];
+	for (size_t i = 0; i < requester->vports.nr; i++) {
+		key[1] = requester->vports.items[i];
 		if (table_number(&differ->arena, &differ->vports_of_queries, key, sizeof(key),
 				 &unused))
 			*list_push(&diff->arena, &diff->queries.items[key[0]].vports) = key[1];
@@ -424,7 +425,7 @@ static void keep_queries(struct differ *differ, const struct asker *asker,
 }
 
 /* Lists the names whose entry in `kinds` is `kind`. The last entry is that of all other names. */
-static void list_queries(struct differ *differ, const struct askers *all, const uint32_t *kinds,
+static void list_queries(struct differ *differ, const struct requesters *all, const uint32_t *kinds,
 			 uint32_t kind, struct diff_queries *change)
 {
 	struct arena *arena = &differ->out->arena;
@@ -451,8 +452,8 @@ static void list_queries(struct differ *differ, const struct askers *all, const 
 
 /* Finds the names that only the policy `side` lets be asked. Those with the same times are of one
  * kind, and make one change. */
-static void compare_asker(struct differ *differ, const struct askers *all,
-			  const struct asker *asker, size_t side)
+static void compare_requester(struct differ *differ, const struct requesters *all,
+			      const struct requester *requester, size_t side)
 {
 	const struct timeline *timeline = &differ->regions.timeline;
 	const size_t words = timeline_words(timeline);
@@ -465,7 +466,7 @@ static void compare_asker(struct differ *differ, const struct askers *all,
 		uint64_t any = 0;
 
 		for (size_t k = 0; k < 2; k++)
-			queries_times(all, asker, k, i, rows[k]);
+			queries_times(all, requester, k, i, rows[k]);
 		for (size_t word = 0; word < words; word++)
 			any |= rows[side][word] &= ~rows[!side][word];
 		if (table_number(&differ->scratch, &known, rows[side], words * sizeof(uint64_t),
@@ -482,18 +483,18 @@ static void compare_asker(struct differ *differ, const struct askers *all,
 			continue;
 		list_queries(differ, all, kinds, kind, &change);
 		if (differ->work)
-			keep_queries(differ, asker, &change);
+			keep_queries(differ, requester, &change);
 	}
 	arena_free(&differ->scratch);
 }
 
 static void compare_queries(struct differ *differ)
 {
-	struct askers all = {.regions = &differ->regions, .work = &differ->work};
+	struct requesters all = {.regions = &differ->regions, .work = &differ->work};
 
-	queries_find_askers(&all);
+	queries_find_requesters(&all);
 	for (size_t i = 0; i < 2 * all.list.nr && differ->work; i++)
-		compare_asker(differ, &all, &all.list.items[i / 2], i % 2);
+		compare_requester(differ, &all, &all.list.items[i / 2], i % 2);
 	differ->out->cut |= !differ->work;
 }
 

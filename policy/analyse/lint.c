@@ -681,7 +681,7 @@ static bool only_names_resolver(const struct linter *linter, const struct rule_r
 
 /* ---- guard-dns ------------------------------------------------------------------------------- */
 
-/* Implements askers.granted. */
+/* Implements requesters.granted. */
 static void note_granted(void *data, uint32_t id)
 {
 	const struct linter *linter = data;
@@ -690,14 +690,14 @@ static void note_granted(void *data, uint32_t id)
 	record->asks = true;
 }
 
-/* Finds the rules that let the asker use encrypted DNS at the addresses of `root`. */
-static void find_evasions(struct linter *linter, const struct asker *asker,
+/* Finds the rules that let the requester use encrypted DNS at the addresses of `root`. */
+static void find_evasions(struct linter *linter, const struct requester *requester,
 			  const struct region *root)
 {
 	static const struct word ports[] = {{"TLS", 853}, {"HTTPS", 443}};
 	const struct joint_class *classes = linter->regions.address_classes.items;
 	const struct compiled_ruleset *ruleset =
-		&linter->compiled->rulesets[asker->key.rulesets[0][DFW_OUT]];
+		&linter->compiled->rulesets[requester->key.rulesets[0][DFW_OUT]];
 
 	for (const struct word *port = ports; port < ports + ARRAY_SIZE(ports); port++) {
 		const struct policy_packet packet = {.local_is_own = true,
@@ -707,7 +707,7 @@ static void find_evasions(struct linter *linter, const struct asker *asker,
 						     .fields = dfw_fields_word(0)};
 		const struct dfw_rule_info *info = &ruleset->rules[lookup_classes(
 			linter->compiled, ruleset, &packet, classes[root->class].classes[0],
-			classes[asker->key.local].classes[0])];
+			classes[requester->key.local].classes[0])];
 		struct rule_record *record =
 			table_find(&linter->record_by_id, &info->id, sizeof(info->id));
 
@@ -728,25 +728,25 @@ static void lint_queries(struct linter *linter)
 {
 	const struct regions *regions = &linter->regions;
 	size_t *work = &linter->dns_work;
-	struct askers all = {
+	struct requesters all = {
 		.regions = &linter->regions, .work = work, .granted = note_granted, .data = linter};
 	bool *asks = arena_new(&linter->regions.arena, bool, linter->nr_vports + 1);
 	const struct region *v4 = regions->addresses.items;
 	uint64_t rows[TIMELINE_MAX_WORDS];
 
-	queries_find_askers(&all);
+	queries_find_requesters(&all);
 	while (v4->around != REGION_NONE || !v4->bits)
 		v4++;
 	for (size_t i = 0; i < all.list.nr && *work; i++) {
-		const struct asker *asker = &all.list.items[i];
+		const struct requester *requester = &all.list.items[i];
 		bool any = false;
 
 		for (size_t name = 0; name < all.nr_names; name++)
-			any |= queries_times(&all, asker, 0, name, rows);
-		for (size_t k = 0; k < asker->vports.nr; k++)
-			asks[asker->vports.items[k]] |= any;
-		find_evasions(linter, asker, regions->addresses.items);
-		find_evasions(linter, asker, v4);
+			any |= queries_times(&all, requester, 0, name, rows);
+		for (size_t k = 0; k < requester->vports.nr; k++)
+			asks[requester->vports.items[k]] |= any;
+		find_evasions(linter, requester, regions->addresses.items);
+		find_evasions(linter, requester, v4);
 	}
 	for (size_t i = 0; i < all.list.nr && *work; i++)
 		for (size_t k = 0; k < all.list.items[i].vports.nr; k++)
@@ -793,7 +793,7 @@ static bool excludes_only_vports(const struct operand_list *list)
 	return list->nr > 0;
 }
 
-static void tell_strangers(struct linter *linter, const struct rule *rule, const char *name)
+static void report_unknown_peers(struct linter *linter, const struct rule *rule, const char *name)
 {
 	for (int in = 1; in >= 0 && rule->action == DFW_ACTION_ALLOW; in--)
 		if (rule->direction != (in ? RULE_OUT : RULE_IN) &&
@@ -889,7 +889,7 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 			    "neither is an exception of the other, so their order matters",
 			    record->conflict->name,
 			    word_name(action_words, record->conflict->action));
-	tell_strangers(linter, rule, name);
+	report_unknown_peers(linter, rule, name);
 	tell_evasion(linter, record, place, name);
 	if (!record->wide)
 		return;

@@ -5,58 +5,58 @@
 #include "boxes.h"
 #include "queries.h"
 
-#define RULE_WORDS  (DFW_MAX_RULES / 64 + 1)
-#define ASKER_STEPS 2048 /* an asker takes memory, so it counts for more than its time */
+#define RULE_WORDS	(DFW_MAX_RULES / 64 + 1)
+#define REQUESTER_STEPS 2048 /* a requester takes memory, so it counts for more than its time */
 
-static void add_asker(struct askers *all, struct hash_table *known, const struct asker *like,
-		      uint32_t vport)
+static void add_requester(struct requesters *all, struct hash_table *known,
+			  const struct requester *like, uint32_t vport)
 {
 	struct arena *arena = &all->regions->arena;
-	struct asker *asker;
+	struct requester *requester;
 	uint32_t id;
 
 	if (table_number(arena, known, &like->key, sizeof(like->key), &id))
 		*list_push(arena, &all->list) = *like;
-	asker = &all->list.items[id];
-	if (!asker->vports.nr || asker->vports.items[asker->vports.nr - 1] != vport)
-		*list_push(arena, &asker->vports) = vport;
-	queries_spend(all->work, ASKER_STEPS);
+	requester = &all->list.items[id];
+	if (!requester->vports.nr || requester->vports.items[requester->vports.nr - 1] != vport)
+		*list_push(arena, &requester->vports) = vport;
+	queries_spend(all->work, REQUESTER_STEPS);
 }
 
 /* Adds a vport, by its index in compiled.vports, for each class of its addresses. */
-static void add_askers(struct askers *all, struct hash_table *known, size_t index)
+static void add_requesters(struct requesters *all, struct hash_table *known, size_t index)
 {
 	struct regions *regions = all->regions;
 	const uint32_t number = (uint32_t)regions->compiled[0]->vports[index].vport;
 	const struct policy_vport *vport = &regions->vports[number];
-	struct asker asker = {};
+	struct requester requester = {};
 	bool any_address = true;
 	struct own_regions own;
 
 	for (size_t i = 0; i < 2 && regions->compiled[i]; i++) {
 		const struct compiled_vport *of = &regions->compiled[i]->vports[index];
 
-		memcpy(asker.key.rulesets[i], of->ruleset, sizeof(of->ruleset));
-		asker.key.guarded |= of->profile.flags & DFW_PROFILE_GUARD_DNS ? 1U << i : 0;
+		memcpy(requester.key.rulesets[i], of->ruleset, sizeof(of->ruleset));
+		requester.key.guarded |= of->profile.flags & DFW_PROFILE_GUARD_DNS ? 1U << i : 0;
 		any_address &= owns_every_address(vport, of, DFW_OUT);
 	}
-	if (!asker.key.guarded || !vport_in_space(vport, regions->space))
+	if (!requester.key.guarded || !vport_in_space(vport, regions->space))
 		return;
 	if (any_address) {
-		for (; asker.key.local < regions->first_named; asker.key.local++)
-			if (regions->address_classes.items[asker.key.local].size)
-				add_asker(all, known, &asker, number);
+		for (; requester.key.local < regions->first_named; requester.key.local++)
+			if (regions->address_classes.items[requester.key.local].size)
+				add_requester(all, known, &requester, number);
 		return;
 	}
 	regions_own(regions, vport, &regions->arena, &own);
 	for (size_t i = 0; i < own.nr; i++) {
-		asker.key.local = own.items[i].class;
+		requester.key.local = own.items[i].class;
 		if (own.items[i].size)
-			add_asker(all, known, &asker, number);
+			add_requester(all, known, &requester, number);
 	}
 }
 
-void queries_find_askers(struct askers *all)
+void queries_find_requesters(struct requesters *all)
 {
 	const struct regions *regions = all->regions;
 	struct hash_table known = {};
@@ -65,11 +65,11 @@ void queries_find_askers(struct askers *all)
 	     all->names--)
 		all->nr_names++;
 	for (size_t i = 0; i < regions->compiled[0]->nr_vports && *all->work; i++)
-		add_askers(all, &known, i);
+		add_requesters(all, &known, i);
 }
 
 /* Adds the times of an `allow` rule with names to `rows`. Returns whether it has any new ones. */
-static bool add_times(const struct askers *all, size_t side, const struct dfw_rule_info *rule,
+static bool add_times(const struct requesters *all, size_t side, const struct dfw_rule_info *rule,
 		      uint64_t *rows)
 {
 	const struct timeline *timeline = &all->regions->timeline;
@@ -88,7 +88,7 @@ static bool add_times(const struct askers *all, size_t side, const struct dfw_ru
 	return more;
 }
 
-static bool add_ruleset_times(const struct askers *all, size_t side,
+static bool add_ruleset_times(const struct requesters *all, size_t side,
 			      const struct compiled_ruleset *ruleset, uint32_t local,
 			      const uint32_t names[REGION_NAMES], uint64_t *rows)
 {
@@ -110,14 +110,14 @@ static bool add_ruleset_times(const struct askers *all, size_t side,
 	return any;
 }
 
-bool queries_times(const struct askers *all, const struct asker *asker, size_t side, size_t name,
-		   uint64_t *rows)
+bool queries_times(const struct requesters *all, const struct requester *requester, size_t side,
+		   size_t name, uint64_t *rows)
 {
 	const struct regions *regions = all->regions;
 	const struct joint_class *classes = regions->address_classes.items;
 	bool any = false;
 
-	if (!(asker->key.guarded >> side & 1)) {
+	if (!(requester->key.guarded >> side & 1)) {
 		timeline_rows(&regions->timeline, side, 0, false, rows);
 		return true;
 	}
@@ -126,8 +126,8 @@ bool queries_times(const struct askers *all, const struct asker *asker, size_t s
 		any |= add_ruleset_times(
 			all, side,
 			&regions->compiled[side]
-				 ->rulesets[asker->key.rulesets[side][i ? DFW_IN : DFW_OUT]],
-			classes[asker->key.local].classes[side],
+				 ->rulesets[requester->key.rulesets[side][i ? DFW_IN : DFW_OUT]],
+			classes[requester->key.local].classes[side],
 			classes[all->names[name].class].names[side], rows);
 	return any;
 }

@@ -7,7 +7,7 @@
 #include "regions.h"
 
 /* The vports that have the guard in a policy, the same rules, and an address of the same class. */
-struct asker {
+struct requester {
 	struct {
 		size_t rulesets[2][DFW_DIRECTIONS]; /* by policy */
 		uint32_t guarded;		    /* a bit for each policy */
@@ -17,24 +17,24 @@ struct asker {
 };
 
 /* The caller sets the members up to `data`. The others last until regions_next_space(). */
-struct askers {
+struct requesters {
 	struct regions *regions;
 	size_t *work; /* the steps that are left; at 0 the list may be incomplete */
 	/* NULL, or hears of each rule that adds a time in queries_times(). */
 	void (*granted)(void *data, uint32_t rule_id);
 	void *data;
-	LIST_OF(struct asker) list;
+	LIST_OF(struct requester) list;
 	const struct region *names;
 	size_t nr_names;
 };
 
-/* Lists the askers and the names of the regions' address space. */
-void queries_find_askers(struct askers *all);
+/* Lists the requesters and the names of the regions' address space. */
+void queries_find_requesters(struct requesters *all);
 
-/* Fills `rows` with the rows of the timeline in which the policy `side` lets the asker ask for
+/* Fills `rows` with the rows of the timeline in which the policy `side` lets the requester ask for
  * all->names[name]. The index all->nr_names stands for all other names. Returns false for none. */
-bool queries_times(const struct askers *all, const struct asker *asker, size_t side, size_t name,
-		   uint64_t *rows);
+bool queries_times(const struct requesters *all, const struct requester *requester, size_t side,
+		   size_t name, uint64_t *rows);
 
 static inline void queries_spend(size_t *work, size_t steps)
 {

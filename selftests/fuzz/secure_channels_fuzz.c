@@ -178,7 +178,7 @@ static void still_works(void)
 {
 	struct channel_info info;
 
-	if (channels_counters(world.hosts[2].channels)->charters_followed ||
+	if (channels_counters(world.hosts[2].channels)->trust_bundles_followed ||
 	    channels_info(world.hosts[2].channels, NEWCOMER, &info))
 		return;
 	host_add(NEWCOMER, &world.cluster);

@@ -132,7 +132,7 @@ it "forged handshakes of members and of unknown hosts: few are verified" flooded
     "flooded bad_certificate bad_signature" looked_at
 held() { floods hold 0 "$HELD" && floods hold 1 "$HELD"; }
 it "$HELD connections to each port from one address, reopened when they are closed" flooded \
-    "strangers_refused" held
+    "unauthenticated_refused" held
 few() { (($(files a) < 100)); }
 let_go() { until_true 30 few || because "host a has $(files a) files"; }
 it "...of which it keeps a few, and none in the end" let_go
@@ -146,10 +146,10 @@ scattered() {
     done
     floods hold 0 "$HELD" "$NETWORK" && floods hold 1 "$HELD" "$NETWORK" && until_true 30 refuses ||
         because "nothing is refused" || return 1
-    refused=$(counted a strangers_refused)
+    refused=$(counted a unauthenticated_refused)
 }
-refuses() { (($(counted a strangers_refused) > refused + HELD)); }
-refused=$(counted a strangers_refused)
+refuses() { (($(counted a unauthenticated_refused) > refused + HELD)); }
+refused=$(counted a unauthenticated_refused)
 must "$HELD to each port from a thousand addresses, reopened when they are closed" scattered
 comes_back() {
     syncd_end_on c KILL && until_true 60 sees a c dead && syncd_on c &&
@@ -164,7 +164,7 @@ joins() {
         return 1
     echo "# after $((SECONDS - began)) s; host a: $(files a) files, $(in_kb a \
             VmRSS) KiB, $(ctl_on a -j sync counters |
-        jq -c '.network | {strangers_refused, strangers_expired, connections_refused}')"
+        jq -c '.network | {unauthenticated_refused, unauthenticated_expired, connections_refused}')"
 }
 it "...a new host joins" joins
 # The number may peak briefly on a busy machine. Without the connection limiter it would stay in the

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Law 8: bad input and bad surroundings get a clear error and change nothing in the enforcement.
+# Invariant 8: bad input and bad surroundings get a clear error and change nothing in enforcement.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Law 2: no policy means deny, from the moment the device is known.
+# Invariant 2: no policy means deny, from the moment the device is known.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root

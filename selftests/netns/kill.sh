@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Law 1: enforcement needs no running process.
+# Invariant 1: enforcement needs no running process.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Law 3: a vport is one folder of pinned maps, and its names explain themselves.
+# Invariant 3: a vport is one folder of pinned maps, and its names explain themselves.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root

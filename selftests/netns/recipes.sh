@@ -130,7 +130,7 @@ it "a clone is refused and named, and the original goes on" cloned
 counts_again() {
     local starts
     starts=$(ctl_on a -j cluster status | jq '.hosts[0].starts')
-    syncd_end_on a KILL && echo junk >"${HOST_STATE[a]}/sync/life" && syncd_on a &&
+    syncd_end_on a KILL && echo junk >"${HOST_STATE[a]}/sync/incarnation" && syncd_on a &&
         soon a ".hosts[0].starts > $starts" && cluster_whole
 }
 it "a host whose count of starts is damaged learns it from the others" counts_again

@@ -192,7 +192,7 @@ static void trap(struct world *world, uint16_t type, uint32_t victim)
 		world->trapped = victim;
 }
 
-/* Law V2: no host hears of a claim before the claim would survive a crash of the daemon. */
+/* Invariant V2: no host hears of a claim before the claim would survive a crash of the daemon. */
 static void inspect_claimed(struct world *world, struct sim_host *host, struct reader reader)
 {
 	struct move_claimed claimed;
@@ -207,7 +207,7 @@ static void inspect_claimed(struct world *world, struct sim_host *host, struct r
 			   host->id, sim_vport_index(world, claimed.vport));
 }
 
-/* Law F3 seen from outside: no host acknowledges a write of an epoch below one that it has
+/* Invariant F3 seen from outside: no host acknowledges a write of an epoch below one that it has
  * accepted. */
 static void inspect(struct world *world, struct sim_host *host, uint32_t to, const void *bytes,
 		    size_t nr)
@@ -352,7 +352,7 @@ static int env_ledger_write(void *data, const struct ledger *ledger)
 	uint32_t index = sim_vport_index(world, ledger->vport);
 	const struct sim_vport *vport = &world->vports[index];
 
-	/* Law V1: an orderly move writes nothing to disk while the VM is paused. */
+	/* Invariant V1: an orderly move writes nothing to disk while the VM is paused. */
 	if (vport->state == VM_PAUSED && vport->orderly && !vport->failed && !world->crashed &&
 	    (host->id == vport->vm || host->id == vport->to))
 		world_fail(world,
@@ -961,7 +961,7 @@ static void env_flow_apply(void *data, struct uuid id, const struct flow_record 
 	flow->incarnation = record->incarnation;
 }
 
-/* Law H4 seen from outside: a flow never returns to a host that has seen its end. */
+/* Invariant H4 seen from outside: a flow never returns to a host that has seen its end. */
 static void env_flow_share(void *data, struct uuid id, const struct flow_record *record,
 			   enum share_how how)
 {

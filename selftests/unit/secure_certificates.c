@@ -372,7 +372,7 @@ static void test_files(void)
 		test_cluster_sign(&cluster);
 		CHECK(identity_keep_trust_bundle(directory, &cluster.trust_bundle) == 0);
 		CHECK(identity_load(directory, &read) == -EKEYREVOKED);
-		snprintf(path, sizeof(path), "%s/charter", directory);
+		snprintf(path, sizeof(path), "%s/trust-bundle", directory);
 		CHECK(file_replace(path, "x", 1) == 0);
 		CHECK(identity_load(directory, &read) == -EBADMSG);
 		identity_free(other);

@@ -528,7 +528,7 @@ static void test_long_and_forged_trust_bundles(void)
 		test_cluster_sign(&other);
 		CHECK(channels_trust_bundle(A->channels, other.trust_bundle.bytes,
 					    other.trust_bundle.nr) == -EKEYREJECTED);
-		CHECK(COUNTER(1, charters_refused) == 1);
+		CHECK(COUNTER(1, trust_bundles_refused) == 1);
 		CHECK(channels_trust_bundle(A->channels, world.cluster.trust_bundle.bytes,
 					    world.cluster.trust_bundle.nr) == -ESTALE);
 		world_end();

@@ -6,7 +6,7 @@
 #define PAGE_BYTES (256 << 10)
 #define GUESTS	   "group guests { }\nguest: allow in from guests service tcp 80\n"
 
-static const char *const sync_files[] = {"history", "manifest", "life"};
+static const char *const sync_files[] = {"history", "manifest", "incarnation"};
 
 static char *state_file(const char *name)
 {
@@ -245,7 +245,7 @@ static void test_members(void)
 
 static void test_damage(void)
 {
-	static const char *const files[] = {"sync/history", "sync/manifest", "sync/life",
+	static const char *const files[] = {"sync/history", "sync/manifest", "sync/incarnation",
 					    "groups.journal", "policy/16.json"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {

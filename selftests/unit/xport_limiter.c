@@ -132,7 +132,7 @@ int main(void)
 		}
 		CHECK(staying(NULL) == 2 * LIMITER_UNKNOWN);
 		CHECK(stays(&guests[0]) && stays(&guests[1]) && !stays(&guests[19]));
-		CHECK(counters->strangers_refused == 20 - 2 * LIMITER_UNKNOWN);
+		CHECK(counters->unauthenticated_refused == 20 - 2 * LIMITER_UNKNOWN);
 	}
 	TEST("...and those are closed in time")
 	{
@@ -142,7 +142,7 @@ int main(void)
 		CHECK(staying(NULL) == 2 * LIMITER_UNKNOWN);
 		limiter_run(limiter, LASTS + 2 * LIMITER_UNKNOWN_MS);
 		CHECK(staying(NULL) == 0);
-		CHECK(counters->strangers_expired == 2 * LIMITER_UNKNOWN);
+		CHECK(counters->unauthenticated_expired == 2 * LIMITER_UNKNOWN);
 		bury();
 		CHECK(limiter_run(limiter, now) == INT64_MAX);
 	}

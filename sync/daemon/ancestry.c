@@ -61,7 +61,7 @@ uint32_t next_generation_number(const struct syncd *d)
 
 /* ---- Which policy holds ---------------------------------------------------------------------- */
 
-/* Law P7, for qsort: the policy that holds comes first. */
+/* Invariant P7, for qsort: the policy that holds comes first. */
 static int by_rank(const void *left, const void *right)
 {
 	const json_t *a = *(json_t *const *)left, *b = *(json_t *const *)right;
@@ -229,7 +229,7 @@ static bool highest_writer(const struct syncd *d, uint32_t *term, uint32_t *writ
 	return true;
 }
 
-/* Law P6. A generation that the history lacks may be newer: its entry is on its way. */
+/* Invariant P6. A generation that the history lacks may be newer: its entry is on its way. */
 static bool is_overruled(const struct ancestry *ancestry, const struct manifest *manifest)
 {
 	const json_t *current = current_revision(ancestry);
@@ -245,7 +245,7 @@ static bool is_overruled(const struct ancestry *ancestry, const struct manifest 
 	return entry_number(current, "generation") > manifest->active.number;
 }
 
-/* Law P10: may the manifest come from a host after its revocation? */
+/* Invariant P10: may the manifest come from a host after its revocation? */
 static bool is_doubted(const struct syncd *d, uint32_t writer)
 {
 	return d->history.voided_ms || (d->history.sealed && cluster_bans(d, writer));
@@ -326,7 +326,7 @@ static const json_t *unnumbered_policy(const struct ancestry *ancestry)
 	return found;
 }
 
-/* Law P8. */
+/* Invariant P8: a policy that has lost a fork stays available, under a new number. */
 static void record_lost(struct syncd *d, const json_t *entry)
 {
 	const uint32_t number = next_generation_number(d);
@@ -455,7 +455,7 @@ static bool save_generation(struct syncd *d, const json_t *entry, json_int_t num
 	return true;
 }
 
-/* Law P9. */
+/* Invariant P9: a host fetches the generations that it has missed among the newest 100. */
 static void save_generations(struct syncd *d)
 {
 	struct ancestry *ancestry = &d->ancestry;

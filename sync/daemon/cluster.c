@@ -443,7 +443,7 @@ int cluster_leave(struct syncd *d, struct control_call *call)
 static void finish_leaving(struct syncd *d)
 {
 	static const char *const files[] = {"cluster.json", "host.key",	     "host.cert",
-					    "charter",	    "etcd-ca.pem",   "etcd-cert.pem",
+					    "trust-bundle", "etcd-ca.pem",   "etcd-cert.pem",
 					    "etcd-key.pem", "etcd-password", "renewals"};
 	char path[PATH_MAX];
 

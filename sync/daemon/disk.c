@@ -124,7 +124,7 @@ int disk_next_incarnation(struct disk *disk, uint32_t *incarnation)
 	char path[PATH_MAX], next[16];
 	unsigned long previous = 0;
 	size_t bytes;
-	int r = file_read(disk_path(disk, "life", path), 64, &text, &bytes), length;
+	int r = file_read(disk_path(disk, "incarnation", path), 64, &text, &bytes), length;
 
 	if (r == 0)
 		previous = strtoul(text, NULL, 10);

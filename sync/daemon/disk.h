@@ -13,7 +13,7 @@ struct syncd;
  * dfwsyncd's files, in STATE_DIR/sync/. Writes are atomic, and durable when a function returns.
  *
  *	history		the cluster's decisions, see history.h; it grows by appends
- *	life		the incarnation: the number of starts
+ *	incarnation	the number of starts
  *	ledger		this host's role for each vport, see ledger.h
  *	manifest	the last manifest that was followed, and its writer
  *	objects/HASH	policy objects: the bundle of each generation

@@ -99,7 +99,7 @@ bool members_entry_holds(const json_t *entry, int64_t now)
 	return json_is_true(json_object_get(content_of(entry), "in")) && (!until || until > now);
 }
 
-/* Law L3. Every entry is later than none. */
+/* Invariant L3: the highest (clock, name) wins. Every entry is later than none. */
 static bool is_later(const json_t *entry, const json_t *other)
 {
 	if (json_number(entry, "clock") != json_number(other, "clock"))
@@ -166,7 +166,7 @@ json_t *names_as_keys(json_t *object, const json_t *names)
 	return object;
 }
 
-/* Law L6: a checkpoint covers no clock from its own on, even if it names one. */
+/* Invariant L6: a checkpoint covers no clock from its own on, even if it names one. */
 static json_t *covered_by(const json_t *checkpoint)
 {
 	const json_int_t last = json_number(checkpoint, "clock") - 1;
@@ -237,7 +237,7 @@ static const char *author_key(const json_t *entry, char key[24])
 	return key;
 }
 
-/* Law L6: a checkpoint covers the entry, and does not keep it. */
+/* Invariant L6: a checkpoint covers the entry, and does not keep it. */
 static bool is_dropped(const struct entries *set, const json_t *entry)
 {
 	const json_t *checkpoint;

@@ -97,7 +97,7 @@ static void on_flipped(void *data, int status, const struct link_packet *packet)
 		generations->flipped_us = now_us() - json_number(packet->json, "ago_us");
 		digest_format(&generations->flip.object, generations->dfwd_object);
 		log_info("policy generation %u is active", generations->flipped);
-		d->group_changes.survey = true;
+		d->group_changes.recount = true;
 	}
 	if (status == 0 && d->cluster.sync) {
 		ancestry_saved(d, generations->flipped, &generations->flip.object);
@@ -314,8 +314,8 @@ static void wait_end(struct wait *wait, json_t *hosts, bool complete)
 	control_done(wait->call, TAKE_PTR(wait->result));
 }
 
-/* Law P6: a writer first learns the live hosts' entries. A stolen host can always claim more, so
- * the wait ends at `until_ms`, unless this host has not met any other yet. */
+/* Invariant P6: a writer first learns the live hosts' entries. A stolen host can always claim more,
+ * so the wait ends at `until_ms`, unless this host has not met any other yet. */
 static bool still_learns(const struct syncd *d, int64_t until_ms)
 {
 	return !history_caught_up(d) &&
@@ -648,7 +648,7 @@ static bool is_unchanged(const struct apply *apply)
 	return active && !json_object_get(active, "confirm") && bundle_equal(active, apply->object);
 }
 
-/* Law P7: the object names its term and its parent. */
+/* Invariant P7: the object names its term and its parent. */
 static void place_in_ancestry(const struct apply *apply)
 {
 	const struct syncd *d = apply->d;

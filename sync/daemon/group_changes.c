@@ -127,7 +127,7 @@ static void repeat_group(struct syncd *d, const char *group)
 	holding_members(d, group, json_branch(d->history.set.changed, group));
 }
 
-/* Law G3. `counts` has the number of members of each group, or null if the policy lacks it,
+/* Invariant G3. `counts` has the number of members of each group, or null if the policy lacks it,
  * or false if that policy still waits for its confirmation. */
 static void follow_groups(struct syncd *d, json_t *counts)
 {
@@ -143,7 +143,7 @@ static void follow_groups(struct syncd *d, json_t *counts)
 
 		if (json_is_integer(count)) {
 			if (json_object_del(changes->left_out, group) == 0 ||
-			    (changes->surveying && json_integer_value(count) == 0))
+			    (changes->recounting && json_integer_value(count) == 0))
 				repeat_group(d, group);
 			continue;
 		}
@@ -151,7 +151,7 @@ static void follow_groups(struct syncd *d, json_t *counts)
 		json_object_set_new(changes->left_out, group, json_true());
 		if (json_is_false(count))
 			continue;
-		if (!changes->surveying || changes->survey || writer != d->cluster.host ||
+		if (!changes->recounting || changes->recount || writer != d->cluster.host ||
 		    !history_caught_up(d) ||
 		    !digest_equal(&d->generations.flip.object, &manifest.active.objects[0]))
 			continue;
@@ -180,7 +180,7 @@ static void on_members_changed(void *data, int status, const struct link_packet 
 		return;
 	json_object_foreach (sent, group, members)
 		json_object_update(json_branch(d->history.set.changed, group), members);
-	changes->survey |= changes->surveying;
+	changes->recount |= changes->recounting;
 	changes->again_ms = d->loop.now_ms + (packet ? RETRY_MS : 0);
 }
 
@@ -222,7 +222,7 @@ static json_t *take_changes(struct entries *set, json_t *sent)
 	return request;
 }
 
-/* Law G2: a command of another host has changed dfwd, and the history is behind that. */
+/* Invariant G2: a command of another host has changed dfwd, and the history is behind that. */
 static bool awaits_entry(struct syncd *d)
 {
 	struct group_changes *changes = &d->group_changes;
@@ -251,8 +251,8 @@ void group_changes_turn(struct syncd *d)
 		json_object_foreach (set->members, group, members)
 			repeat_group(d, group);
 	changes->repeat = false;
-	changes->survey &= json_object_size(set->members) > 0;
-	if (!json_object_size(set->changed) && !changes->survey) {
+	changes->recount &= json_object_size(set->members) > 0;
+	if (!json_object_size(set->changed) && !changes->recount) {
 		history_mark_applied(d);
 		return;
 	}
@@ -260,9 +260,9 @@ void group_changes_turn(struct syncd *d)
 		return;
 	changes->sent = json_object();
 	request = take_changes(set, changes->sent);
-	changes->surveying = changes->survey;
-	changes->survey = false;
-	if (changes->surveying)
+	changes->recounting = changes->recount;
+	changes->recount = false;
+	if (changes->recounting)
 		json_object_foreach (set->members, group, members)
 			json_branch(request, group);
 	if (!json_object_size(request)) {

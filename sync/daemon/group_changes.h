@@ -15,8 +15,8 @@ struct group_changes {
 	json_t *sent;	   /* the part of entries.changed that dfwd has not answered yet */
 	json_t *left_out;  /* {group: true}: dfwd's policy lacked it when members came */
 	bool repeat;	   /* dfwd may lack any member */
-	bool survey;	   /* its policy has changed, and perhaps its groups */
-	bool surveying;	   /* the request under way asks for them */
+	bool recount;	   /* its policy has changed, and perhaps its groups */
+	bool recounting;   /* the request under way asks for them */
 	int64_t again_ms;  /* after a failure */
 	int64_t waited_ms; /* since when changes wait for an expected pull; 0: they do not */
 	char error[160];   /* why dfwd has not taken the last changes; "": it has */

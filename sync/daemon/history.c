@@ -180,7 +180,7 @@ uint32_t history_ceiling(const struct syncd *d)
 	return version < 15000 ? (1U << 28) + ((uint32_t)version << 18) : UINT32_MAX - 1;
 }
 
-/* Law L9. */
+/* Invariant L9: refuse terms and clocks above the limit, so that no host can exhaust them. */
 static bool is_below_ceiling(const struct syncd *d, const struct history_entry *entry)
 {
 	const json_t *content = json_object_get(entry->json, "content");
@@ -207,7 +207,7 @@ static json_int_t sealed_revocations(const struct syncd *d)
 	return sum;
 }
 
-/* Laws L2 and L8. `is_parent`: an entry that counts has this one as a parent. */
+/* Invariants L2 and L8. `is_parent`: an entry that counts has this one as a parent. */
 static bool entry_counts(const struct syncd *d, const struct history_entry *entry, bool is_parent)
 {
 	const struct history *history = &d->history;
@@ -306,7 +306,7 @@ const json_t *history_records(const struct syncd *d, const char *kind)
 	return json_object_get(d->history.set.records, kind);
 }
 
-/* Law L2: without a seal, the entries of a revoked certificate need a valid child. */
+/* Invariant L2: without a seal, the entries of a revoked certificate need a valid child. */
 static void vouch_for_heads(struct syncd *d)
 {
 	struct history *history = &d->history;
@@ -576,8 +576,8 @@ static void ask_page(struct syncd *d, const char *after)
 		end_pull(d, false);
 }
 
-/* Law L4. Each page but the last must be full of entries that count and have not come yet. So a
- * host can neither fill this one's memory, nor hold it for longer than the history is large. */
+/* Invariant L4. Each page but the last must be full of entries that count and have not come yet. So
+ * a host can neither fill this one's memory, nor hold it for longer than the history is large. */
 static void on_page(void *data, const struct query *query, json_t *answer)
 {
 	struct syncd *d = data;
@@ -645,27 +645,26 @@ bool history_lags(const struct syncd *d, const struct host_info *info)
 	return names_head(info) && !digest_equal(&info->head, &d->history.heads[0]);
 }
 
-struct head_survey {
+struct head_scan {
 	struct syncd *d;
 	uint32_t living, unheard; /* hosts */
 	uint32_t differing, chosen;
 };
 
-static void survey_head(void *data, const struct member_record *member)
+static void scan_head(void *data, const struct member_record *member)
 {
-	struct head_survey *survey = data;
-	const struct history *history = &survey->d->history;
+	struct head_scan *scan = data;
+	const struct history *history = &scan->d->history;
 	char key[16], head[DIGEST_TEXT_LEN];
 	struct host_info info;
 	const json_t *pulled;
 
 	if ((member->state != MEMBER_ALIVE && member->state != MEMBER_SUSPECT) ||
-	    !signatures_proven(survey->d, member->host) ||
-	    signatures_revoked(survey->d, member->host))
+	    !signatures_proven(scan->d, member->host) || signatures_revoked(scan->d, member->host))
 		return;
-	survey->living++;
-	if (sync_host_info(survey->d->cluster.sync, member->host, &info) < 0) {
-		survey->unheard++;
+	scan->living++;
+	if (sync_host_info(scan->d->cluster.sync, member->host, &info) < 0) {
+		scan->unheard++;
 		return;
 	}
 	for (size_t i = 0; i < HISTORY_PREVIOUS_HEADS; i++)
@@ -673,32 +672,32 @@ static void survey_head(void *data, const struct member_record *member)
 			return;
 	pulled = json_object_get(history->pulled, host_key(member->host, key));
 	if (strcmp(json_text_or(pulled, "head", ""), digest_format(&info.head, head)) != 0)
-		survey->unheard++;
-	else if (survey->d->loop.now_ms < json_number(pulled, "again_ms"))
+		scan->unheard++;
+	else if (scan->d->loop.now_ms < json_number(pulled, "again_ms"))
 		return;
 	/* By chance, so that a host that never answers cannot keep this one from the others. */
-	if (randombytes_uniform(++survey->differing) == 0)
-		survey->chosen = member->host;
+	if (randombytes_uniform(++scan->differing) == 0)
+		scan->chosen = member->host;
 }
 
 static void compare_heads(struct syncd *d)
 {
 	struct history *history = &d->history;
-	struct head_survey survey = {.d = d};
+	struct head_scan scan = {.d = d};
 	struct host_info info = {};
 
 	history->look_ms = d->loop.now_ms + LOOK_MS;
-	sync_each_member(d->cluster.sync, survey_head, &survey);
-	if (survey.living)
+	sync_each_member(d->cluster.sync, scan_head, &scan);
+	if (scan.living)
 		history->alone_ms = sooner_of(history->alone_ms, d->loop.now_ms + MEET_MS);
 	if (d->loop.now_ms < history->alone_ms)
 		history->look_ms = sooner_of(history->look_ms, history->alone_ms);
-	history->caught_up = !survey.unheard && d->loop.now_ms >= history->alone_ms;
+	history->caught_up = !scan.unheard && d->loop.now_ms >= history->alone_ms;
 	history->informed |= history->caught_up &&
-			     (survey.living || json_object_size(history_records(d, "host")) <= 1);
-	if (history->pulling || !(history->expected || survey.chosen))
+			     (scan.living || json_object_size(history_records(d, "host")) <= 1);
+	if (history->pulling || !(history->expected || scan.chosen))
 		return;
-	history->pulling = history->expected ?: survey.chosen;
+	history->pulling = history->expected ?: scan.chosen;
 	history->awaits = history->expected;
 	history->expected = 0;
 	history->named = json_object();

@@ -15,7 +15,7 @@
 
 #include "sync/daemon/limiter.h"
 
-#define HOSTS_MAX 8192 /* further addresses count as strangers' */
+#define HOSTS_MAX 8192 /* further addresses count as unauthenticated peers' */
 #define CHUNK	  1024 /* descriptors that are looked at together */
 
 /* TCP keepalive finds a vanished peer after IDLE_S + NR * INTERVAL_S. The receiving side of the
@@ -28,10 +28,11 @@
  * this time is dialled again, so that a repaired network is noticed at once. */
 #define UNACKNOWLEDGED_MS 4000
 
-/* Strangers get a quarter of the descriptors on the datagram plane and a sixteenth on the bulk
- * plane, up to these limits. A legitimate sender on the bulk plane already has a session. */
-static const unsigned int strangers_max[LIMITER_PLANES] = {256, 64};
-static const unsigned int strangers_share[LIMITER_PLANES] = {4, 16};
+/* Unauthenticated peers get a quarter of the descriptors on the datagram plane and a sixteenth on
+ * the bulk plane, up to these limits. A legitimate sender on the bulk plane already has a
+ * session. */
+static const unsigned int unauthenticated_max[LIMITER_PLANES] = {256, 64};
+static const unsigned int unauthenticated_share[LIMITER_PLANES] = {4, 16};
 
 struct visit {
 	struct in6_addr address;
@@ -44,8 +45,8 @@ struct visit {
 struct limiter {
 	unsigned int port;
 	unsigned int files;
-	unsigned int max[LIMITER_PLANES]; /* strangers */
-	unsigned int strangers[LIMITER_PLANES];
+	unsigned int max[LIMITER_PLANES]; /* unauthenticated peers */
+	unsigned int unauthenticated[LIMITER_PLANES];
 	struct limiter_counters counters;
 	int nothing,
 		hand; /* `hand` is reserved for locks_out(); it duplicates `nothing` when idle */
@@ -289,36 +290,37 @@ static int by_address(const void *left, const void *right, void *data)
 	return order;
 }
 
-/* Judges the connections from one address to one port, oldest first. Copies the strangers that may
- * stay to `strangers`, and returns their number. */
+/* Judges the connections from one address to one port, oldest first. Copies the unauthenticated
+ * peers that may stay to `unauthenticated`, and returns their number. */
 static size_t judge_guests(struct limiter *limiter, const int *guests, size_t nr, int64_t now,
-			   int *strangers)
+			   int *unauthenticated)
 {
 	unsigned int hosts = hosts_at(limiter, &limiter->visits[guests[0]].address);
-	size_t capacity = hosts ? (size_t)hosts * LIMITER_HOST : LIMITER_UNKNOWN, nr_strangers = 0;
+	size_t capacity = hosts ? (size_t)hosts * LIMITER_HOST : LIMITER_UNKNOWN,
+	       nr_unauthenticated = 0;
 
 	for (size_t i = 0; i < nr; i++) {
 		int fd = guests[i];
 
 		if (!hosts && now - limiter->visits[fd].since_ms >= LIMITER_UNKNOWN_MS)
-			send_away(limiter, fd, &limiter->counters.strangers_expired);
+			send_away(limiter, fd, &limiter->counters.unauthenticated_expired);
 		else if (i >= capacity)
 			send_away(limiter, fd,
 				  hosts ? &limiter->counters.connections_refused
-					: &limiter->counters.strangers_refused);
+					: &limiter->counters.unauthenticated_refused);
 		else if (!hosts)
-			strangers[nr_strangers++] = fd;
+			unauthenticated[nr_unauthenticated++] = fd;
 	}
-	return nr_strangers;
+	return nr_unauthenticated;
 }
 
-static size_t draw_lots(struct limiter *limiter, int *strangers, size_t nr, unsigned int max)
+static size_t draw_lots(struct limiter *limiter, int *unauthenticated, size_t nr, unsigned int max)
 {
 	while (nr > max) {
 		size_t at = randombytes_uniform((uint32_t)nr);
 
-		send_away(limiter, strangers[at], &limiter->counters.strangers_refused);
-		strangers[at] = strangers[--nr];
+		send_away(limiter, unauthenticated[at], &limiter->counters.unauthenticated_refused);
+		unauthenticated[at] = unauthenticated[--nr];
 	}
 	return nr;
 }
@@ -342,8 +344,9 @@ int64_t limiter_run(struct limiter *limiter, int64_t now)
 		qsort_r(limiter->guests, limiter->nr_guests, sizeof(*limiter->guests), by_address,
 			limiter);
 	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++) {
-		int *strangers = limiter->guests + at; /* in place: writes never overtake reads */
-		size_t nr_strangers = 0;
+		int *unauthenticated =
+			limiter->guests + at; /* in place: writes never overtake reads */
+		size_t nr_unauthenticated = 0;
 
 		for (;
 		     at < limiter->nr_guests && limiter->visits[limiter->guests[at]].plane == plane;
@@ -352,14 +355,17 @@ int64_t limiter_run(struct limiter *limiter, int64_t now)
 			     at + nr < limiter->nr_guests &&
 			     same_group(limiter, limiter->guests[at], limiter->guests[at + nr]);)
 				nr++;
-			nr_strangers += judge_guests(limiter, limiter->guests + at, nr, now,
-						     strangers + nr_strangers);
+			nr_unauthenticated += judge_guests(limiter, limiter->guests + at, nr, now,
+							   unauthenticated + nr_unauthenticated);
 		}
-		nr_strangers = draw_lots(limiter, strangers, nr_strangers, limiter->max[plane]);
-		limiter->strangers[plane] = (unsigned int)nr_strangers;
-		for (size_t i = 0; i < nr_strangers; i++)
-			if (limiter->visits[strangers[i]].since_ms + LIMITER_UNKNOWN_MS < next)
-				next = limiter->visits[strangers[i]].since_ms + LIMITER_UNKNOWN_MS;
+		nr_unauthenticated = draw_lots(limiter, unauthenticated, nr_unauthenticated,
+					       limiter->max[plane]);
+		limiter->unauthenticated[plane] = (unsigned int)nr_unauthenticated;
+		for (size_t i = 0; i < nr_unauthenticated; i++)
+			if (limiter->visits[unauthenticated[i]].since_ms + LIMITER_UNKNOWN_MS <
+			    next)
+				next = limiter->visits[unauthenticated[i]].since_ms +
+				       LIMITER_UNKNOWN_MS;
 	}
 	return next;
 }
@@ -367,7 +373,7 @@ int64_t limiter_run(struct limiter *limiter, int64_t now)
 bool limiter_crowded(const struct limiter *limiter)
 {
 	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++)
-		if (limiter->strangers[plane] > limiter->max[plane] / 2)
+		if (limiter->unauthenticated[plane] > limiter->max[plane] / 2)
 			return true;
 	return false;
 }
@@ -389,9 +395,10 @@ struct limiter *limiter_new(unsigned int port, unsigned int files)
 	limiter->files = files;
 	limiter->listeners[0] = limiter->listeners[1] = limiter->signals = -1;
 	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++)
-		limiter->max[plane] = files / strangers_share[plane] < strangers_max[plane]
-					      ? files / strangers_share[plane]
-					      : strangers_max[plane];
+		limiter->max[plane] =
+			files / unauthenticated_share[plane] < unauthenticated_max[plane]
+				? files / unauthenticated_share[plane]
+				: unauthenticated_max[plane];
 	limiter->nothing = eventfd(0, EFD_CLOEXEC);
 	limiter->hand = eventfd(0, EFD_CLOEXEC);
 	limiter->visits = calloc(files, sizeof(*limiter->visits));

@@ -19,10 +19,12 @@
  * limit:
  *
  *   - The address of a known host may have as many connections as a host could need.
- *   - Any other address belongs to a stranger or a new host. A new host authenticates within a
- *     fraction of a second. So strangers get few connections per address, few in total, and none
+ *   - Any other address belongs to an unauthenticated peer or a new host. A new host authenticates
+ * within a
+ *     fraction of a second. So unauthenticated peers get few connections per address, few in total,
+ * and none
  *     for long. Above the total, random ones are closed. A host that keeps trying thus gets in,
- *     however many strangers come.
+ *     however many unauthenticated peers come.
  *
  * The scan also sets the options that nanomsg lacks: keepalives on accepted connections, and a time
  * limit for unacknowledged data on dialled ones.
@@ -33,7 +35,7 @@
 #define LIMITER_PLANES	   2
 #define LIMITER_HOST	   8	/* connections per port from an address, for each host there */
 #define LIMITER_UNKNOWN	   2	/* ... from any other address */
-#define LIMITER_UNKNOWN_MS 5000 /* lifetime of a stranger's connection */
+#define LIMITER_UNKNOWN_MS 5000 /* lifetime of an unauthenticated peer's connection */
 
 struct limiter_counters {
 #define LIMITER_COUNTER(name, help) uint64_t name;
@@ -63,7 +65,7 @@ void limiter_host(struct limiter *limiter, const struct in6_addr *address);
 
 /* Checks all connections. Returns when to check again if no new one arrives, or INT64_MAX. */
 int64_t limiter_run(struct limiter *limiter, int64_t now_ms);
-/* Are strangers about to be too many? Then look again soon. */
+/* Are unauthenticated peers about to be too many? Then look again soon. */
 bool limiter_crowded(const struct limiter *limiter);
 
 const struct limiter_counters *limiter_counters(const struct limiter *limiter);

@@ -17,7 +17,7 @@
 #define ASKED_MAX   4096
 #define SERVED_MAX  256
 #define SERVED_EACH 128 /* per host, so that no host locks out the others */
-/* bounds the kept answers, since an asker may stop reading */
+/* bounds the kept answers, since a requester may stop reading */
 #define KEPT_BYTES  (64U << 20)
 #define CHUNK_BYTES 32768
 
@@ -250,7 +250,7 @@ static void turn_asked(struct syncd *d)
 struct peer_request {
 	struct syncd *d;
 	uint64_t id;
-	uint32_t asker;
+	uint32_t requester;
 	json_t *text;
 	bool answered;
 	int status;
@@ -262,18 +262,18 @@ struct peer_request {
 	struct peer_request *next;
 };
 
-static struct peer_request *find_served(const struct syncd *d, uint32_t asker, uint64_t id)
+static struct peer_request *find_served(const struct syncd *d, uint32_t requester, uint64_t id)
 {
 	struct peer_request *request = d->queries.served;
 
-	while (request && (request->id != id || request->asker != asker))
+	while (request && (request->id != id || request->requester != requester))
 		request = request->next;
 	return request;
 }
 
 uint32_t peer_request_sender(const struct peer_request *request)
 {
-	return request->asker;
+	return request->requester;
 }
 
 const json_t *peer_request_text(const struct peer_request *request)
@@ -297,7 +297,7 @@ static int send_chunk(struct peer_request *request)
 				   .offset = request->sent,
 				   .total = request->nr,
 				   .text = {(const uint8_t *)request->answer + request->sent, nr}});
-	r = send_query_packet(request->d, request->asker, &packet);
+	r = send_query_packet(request->d, request->requester, &packet);
 	if (r == 0)
 		request->sent += nr;
 	return r;
@@ -319,7 +319,7 @@ static void forget_answer(struct syncd *d, struct peer_request *request)
 	request->nr = 0;
 }
 
-/* Keeps the answer until the asker has had time to ask for all of it again. */
+/* Keeps the answer until the requester has had time to ask for all of it again. */
 static void keep_response(struct syncd *d, struct peer_request *request)
 {
 	if (request->nr > KEPT_BYTES - d->queries.kept_bytes) {
@@ -348,13 +348,13 @@ static void finish_peer_request(struct peer_request *request, int status, json_t
 	}
 	request->answered = true;
 	request->forget_ms = d->loop.now_ms + REMEMBER_MS;
-	if (request->asker != d->cluster.host) {
+	if (request->requester != d->cluster.host) {
 		keep_response(d, request);
 		send_query_answer(request);
 		return;
 	}
 	/* Asked by this host itself. */
-	struct query *query = find_sent_query(d, request->asker, request->id);
+	struct query *query = find_sent_query(d, request->requester, request->id);
 
 	if (query) {
 		query->text = TAKE_PTR(request->answer);
@@ -386,21 +386,21 @@ static void forget_served(struct syncd *d, struct peer_request **at)
 	free(request);
 }
 
-/* Returns whether another request of `asker` may be served. At a limit the oldest answer that has
- * been sent completely makes way, so that only pending requests can lock an asker out. */
-static bool make_way(struct syncd *d, uint32_t asker)
+/* Returns whether another request of `requester` may be served. At a limit the oldest answer that
+ * has been sent completely makes way, so that only pending requests can lock a requester out. */
+static bool make_way(struct syncd *d, uint32_t requester)
 {
 	struct peer_request **oldest = NULL, **own = NULL, **gone;
 	size_t nr = 0;
 
 	for (struct peer_request **at = &d->queries.served; *at; at = &(*at)->next) {
-		nr += (*at)->asker == asker;
+		nr += (*at)->requester == requester;
 		if (!(*at)->answered || (*at)->sent < (*at)->nr)
 			continue;
 		oldest = at;
-		own = (*at)->asker == asker ? at : own;
+		own = (*at)->requester == requester ? at : own;
 	}
-	if (asker != d->cluster.host && nr == SERVED_EACH)
+	if (requester != d->cluster.host && nr == SERVED_EACH)
 		gone = own;
 	else if (d->queries.nr_served == SERVED_MAX)
 		gone = own ?: oldest;
@@ -411,11 +411,11 @@ static bool make_way(struct syncd *d, uint32_t asker)
 	return gone;
 }
 
-static struct peer_request *serve_peer_request(struct syncd *d, uint32_t asker, uint64_t id)
+static struct peer_request *serve_peer_request(struct syncd *d, uint32_t requester, uint64_t id)
 {
 	struct peer_request *request;
 
-	if (!make_way(d, asker)) {
+	if (!make_way(d, requester)) {
 		d->queries.refused++;
 		return NULL;
 	}
@@ -424,7 +424,7 @@ static struct peer_request *serve_peer_request(struct syncd *d, uint32_t asker, 
 		return NULL;
 	*request = (struct peer_request){.d = d,
 					 .id = id,
-					 .asker = asker,
+					 .requester = requester,
 					 .forget_ms = d->loop.now_ms + REMEMBER_MS,
 					 .next = d->queries.served};
 	d->queries.served = request;
@@ -605,7 +605,7 @@ bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr)
 void queries_bulk_ready(struct syncd *d, uint32_t to)
 {
 	for (struct peer_request *request = d->queries.served; request; request = request->next)
-		if (request->asker == to && request->answered && request->sent < request->nr)
+		if (request->requester == to && request->answered && request->sent < request->nr)
 			send_query_answer(request);
 }
 

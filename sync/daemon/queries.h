@@ -11,8 +11,8 @@ struct syncd;
 
 /*
  * Requests between hosts. Request and reply are the JSON objects of api/control/control.h.
- * The reply comes in chunks over the bulk plane. Both carry a random id from the asker. The asker
- * repeats a request until it times out. A repeated request is answered from memory, so
+ * The reply comes in chunks over the bulk plane. Both carry a random id from the requester. The
+ * requester repeats a request until it times out. A repeated request is answered from memory, so
  * nothing is done twice.
  */
 
@@ -27,7 +27,7 @@ struct queries {
 	struct peer_request *served; /* from other hosts: pending or recently answered */
 	size_t nr_asked, nr_served;
 	size_t kept_bytes; /* the size of answers that are remembered */
-	/* requests that were too many, or that the asker's certificate does not allow */
+	/* requests that were too many, or that the requester's certificate does not allow */
 	uint64_t refused;
 	uint64_t timeouts; /* unanswered queries */
 };

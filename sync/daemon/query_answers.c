@@ -30,12 +30,12 @@ static void on_dfwd_operation(void *peer, int status, const struct link_packet *
 			json_text_or(packet ? packet->json : NULL, "error", "its dfwd has gone"));
 }
 
-static bool may_ask(struct syncd *d, uint32_t asker, const struct operation *operation,
+static bool may_ask(struct syncd *d, uint32_t requester, const struct operation *operation,
 		    const json_t *arguments)
 {
-	return operation->asker == ANY_HOST || signatures_operator(d, asker) ||
+	return operation->asker == ANY_HOST || signatures_operator(d, requester) ||
 	       (operation->asker == MOVE_PEER &&
-		moves_concern(d, asker, operation->name, arguments));
+		moves_concern(d, requester, operation->name, arguments));
 }
 
 /* Only the row's arguments reach the daemon that runs it. */
@@ -46,19 +46,19 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 		json_pack("{s:s, s:o}", "command", operation->name, "arguments",
 			  operation_arguments(operation, members));
 	const json_t *arguments = json_object_get(request, "arguments");
-	const uint32_t asker = peer_request_sender(peer);
+	const uint32_t requester = peer_request_sender(peer);
 	struct control_call *call;
 	char name[WIRE_TEXT_LEN];
 	int r;
 
 	json_object_set_new(
 		request, "operator",
-		json_boolean(asker == d->cluster.host || signatures_operator(d, asker)));
+		json_boolean(requester == d->cluster.host || signatures_operator(d, requester)));
 	json_object_set(request, "by", json_object_get(peer_request_text(peer), "by"));
-	if (asker != d->cluster.host)
+	if (requester != d->cluster.host)
 		json_object_set_new(request, "from",
-				    json_string(cluster_host_name(d, asker, name)));
-	if (!may_ask(d, asker, operation, arguments)) {
+				    json_string(cluster_host_name(d, requester, name)));
+	if (!may_ask(d, requester, operation, arguments)) {
 		const char *why =
 			operation->asker == MOVE_PEER
 				? "only the other host of the move, and operators' hosts, "
@@ -72,11 +72,12 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 		return;
 	}
 	if (operation == OPERATION(members_add) || operation == OPERATION(members_del))
-		history_expect(d, asker);
-	/* Monitoring repeats these. Behind a hung dfwd they would use up the asker's requests. */
+		history_expect(d, requester);
+	/* Monitoring repeats these. Behind a hung dfwd they would use up the requester's
+	 * requests. */
 	if (dfwd_is_silent(d) &&
 	    (operation == OPERATION(host_problems) ||
-	     (operation == OPERATION(host_health) && asker == d->cluster.host))) {
+	     (operation == OPERATION(host_health) && requester == d->cluster.host))) {
 		peer_request_refuse(peer, -ETIMEDOUT, "its dfwd does not answer");
 		return;
 	}

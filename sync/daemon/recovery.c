@@ -227,7 +227,7 @@ static const char *missing_in_dfwd(const struct syncd *d)
 		return "the cluster's decisions";
 	if (generations_behind(d, sync_own_info(d->cluster.sync)))
 		return "the cluster's policy";
-	if (d->group_changes.sent || d->group_changes.survey || d->group_changes.repeat ||
+	if (d->group_changes.sent || d->group_changes.recount || d->group_changes.repeat ||
 	    json_object_size(d->history.set.changed))
 		return "the blocks and the members of groups";
 	if (d->remote.changed || d->remote.under_way ||
@@ -276,18 +276,18 @@ static int ask_dfwd_to_end(struct syncd *d)
 
 int syncd_recovery_compare(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
-	struct sync_origin askers;
+	struct sync_origin known;
 	const int r = cluster_ready(d);
 
 	if (r < 0)
 		return r;
-	askers = sync_origin(d->cluster.sync, (uint32_t)json_number(arguments, "origin"));
-	control_done(call,
-		     json_pack("{s:I, s:I, s:I, s:b, s:b}", "version", (json_int_t)askers.version,
-			       "checksum", (json_int_t)askers.checksum, "own_version",
-			       (json_int_t)sync_version(d->cluster.sync, d->cluster.host),
-			       "restored", d->recovery.pending, "withholds",
-			       recovery_withholds(&d->recovery)));
+	known = sync_origin(d->cluster.sync, (uint32_t)json_number(arguments, "origin"));
+	control_done(call, json_pack("{s:I, s:I, s:I, s:b, s:b}", "version",
+				     (json_int_t)known.version, "checksum",
+				     (json_int_t)known.checksum, "own_version",
+				     (json_int_t)sync_version(d->cluster.sync, d->cluster.host),
+				     "restored", d->recovery.pending, "withholds",
+				     recovery_withholds(&d->recovery)));
 	return 0;
 }
 

@@ -473,7 +473,7 @@ void remote_count(const struct syncd *d, struct optional_i64 resolved,
 /* ---- Telling dfwd ---------------------------------------------------------------------------- */
 
 /* This host's vports are here too: dfwd makes one a remote vport by itself when it moves away. */
-struct told_vport {
+struct sent_vport {
 	struct uuid id;
 	uint64_t hash;
 	struct host_share *share;
@@ -509,55 +509,55 @@ static int append_gone(json_t *gone, struct uuid id)
 											 : 0;
 }
 
-/* Returns the index of the vport in `told`, or of its place there. */
-static size_t index_of_told(const struct remote *remote, struct uuid id, bool *found)
+/* Returns the index of the vport in `sent`, or of its place there. */
+static size_t index_of_sent(const struct remote *remote, struct uuid id, bool *found)
 {
-	size_t low = 0, high = remote->nr_told;
+	size_t low = 0, high = remote->nr_sent;
 
 	while (low < high) {
 		size_t middle = (low + high) / 2;
 
-		if (by_vport_id(&remote->told[middle].id, &id) < 0)
+		if (by_vport_id(&remote->sent[middle].id, &id) < 0)
 			low = middle + 1;
 		else
 			high = middle;
 	}
-	*found = low < remote->nr_told && by_vport_id(&remote->told[low].id, &id) == 0;
+	*found = low < remote->nr_sent && by_vport_id(&remote->sent[low].id, &id) == 0;
 	return low;
 }
 
 /* Takes the vport out of its host's share. */
-static void leave_share(struct told_vport *told)
+static void leave_share(struct sent_vport *sent)
 {
-	if (told->bytes > 0)
-		told->share->bytes -= (size_t)told->bytes;
-	else if (told->bytes == -ENOSPC)
-		told->share->left_out--;
-	told->bytes = 0;
+	if (sent->bytes > 0)
+		sent->share->bytes -= (size_t)sent->bytes;
+	else if (sent->bytes == -ENOSPC)
+		sent->share->left_out--;
+	sent->bytes = 0;
 }
 
 /* Lists the vport, or names it as gone if dfwd must not know it. Returns 0 or -ENOMEM. */
-static int tell_found(struct syncd *d, const struct found_vport *found, struct told_vport *told,
+static int tell_found(struct syncd *d, const struct found_vport *found, struct sent_vport *sent,
 		      json_t *message)
 {
-	leave_share(told);
-	told->hash = hash_of_found(found);
-	told->share = share_of_host(&d->remote.shares, found->entry.host);
+	leave_share(sent);
+	sent->hash = hash_of_found(found);
+	sent->share = share_of_host(&d->remote.shares, found->entry.host);
 	if (found->entry.host != d->cluster.host || found->duplicate_claim ||
 	    found->host->over_quota)
-		told->bytes =
-			append_found(d, json_object_get(message, "vports"), found, told->share);
-	if (told->bytes > 0 || told->bytes == -ENOMEM)
-		return told->bytes > 0 ? 0 : -ENOMEM;
-	if (told->bytes == -ENOSPC) {
-		if (!told->share->logged)
+		sent->bytes =
+			append_found(d, json_object_get(message, "vports"), found, sent->share);
+	if (sent->bytes > 0 || sent->bytes == -ENOMEM)
+		return sent->bytes > 0 ? 0 : -ENOMEM;
+	if (sent->bytes == -ENOSPC) {
+		if (!sent->share->logged)
 			log_error("the vports of host %s take more than %d MiB: further ones are "
 				  "left out",
 				  found->host->name, SHARE_BYTES >> 20);
-		told->share->logged = true;
-		told->share->left_out++;
+		sent->share->logged = true;
+		sent->share->left_out++;
 	}
-	return append_gone(json_object_get(message, "gone"), told->id);
+	return append_gone(json_object_get(message, "gone"), sent->id);
 }
 
 static bool share_has_room(const struct host_share *share)
@@ -570,10 +570,10 @@ static int list_change(struct syncd *d, struct collection *one, struct uuid id, 
 		       json_t *message)
 {
 	struct remote *remote = &d->remote;
-	struct told_vport *told;
+	struct sent_vport *sent;
 	struct sync_vport entry;
 	bool known;
-	const size_t at = index_of_told(remote, id, &known);
+	const size_t at = index_of_sent(remote, id, &known);
 
 	remote->compared++;
 	one->nr = 0;
@@ -583,22 +583,22 @@ static int list_change(struct syncd *d, struct collection *one, struct uuid id, 
 		return -ENOMEM;
 	if (!one->nr && !known)
 		return 0;
-	if (!known && ARRAY_GROW(&remote->told, remote->nr_told, &remote->told_capacity, 64) < 0)
+	if (!known && ARRAY_GROW(&remote->sent, remote->nr_sent, &remote->sent_capacity, 64) < 0)
 		return -ENOMEM;
-	told = &remote->told[at];
+	sent = &remote->sent[at];
 	if (!one->nr) {
-		leave_share(told);
-		memmove(told, told + 1, (--remote->nr_told - at) * sizeof(*told));
+		leave_share(sent);
+		memmove(sent, sent + 1, (--remote->nr_sent - at) * sizeof(*sent));
 		return append_gone(json_object_get(message, "gone"), id);
 	}
 	if (!known) {
-		memmove(told + 1, told, (remote->nr_told++ - at) * sizeof(*told));
-		*told = (struct told_vport){.id = id};
-	} else if (!always && told->hash == hash_of_found(one->list) &&
-		   !(told->bytes == -ENOSPC && share_has_room(told->share))) {
+		memmove(sent + 1, sent, (remote->nr_sent++ - at) * sizeof(*sent));
+		*sent = (struct sent_vport){.id = id};
+	} else if (!always && sent->hash == hash_of_found(one->list) &&
+		   !(sent->bytes == -ENOSPC && share_has_room(sent->share))) {
 		return 0;
 	}
-	return tell_found(d, one->list, told, message);
+	return tell_found(d, one->list, sent, message);
 }
 
 /* Returns 0 or -ENOMEM. */
@@ -625,14 +625,14 @@ static int make_all_due(struct syncd *d)
 	d->vport_records.due = true;
 	remote->all_changed = false;
 	remote->nr_due = 0;
-	for (size_t i = 0; i < remote->nr_told; i++)
-		remote->all_changed |= make_due(remote, remote->told[i].id) < 0;
+	for (size_t i = 0; i < remote->nr_sent; i++)
+		remote->all_changed |= make_due(remote, remote->sent[i].id) < 0;
 	if (!remote->left)
 		sync_each_vport(d->cluster.sync, make_entry_due, remote);
 	return remote->all_changed ? -ENOMEM : 0;
 }
 
-/* Lists the differences between the registry and dfwd's list, and notes them as told.
+/* Lists the differences between the registry and dfwd's list, and notes them as sent.
  * With `all` every vport counts as changed. Returns 0 or -ENOMEM. */
 static int list_changes(struct syncd *d, bool all, json_t *message)
 {
@@ -747,7 +747,7 @@ void remote_vport_changed(struct syncd *d, struct uuid id)
 
 	remote->changed = true;
 	/* While dfwd is away, the changes would pile up. */
-	remote->all_changed = remote->all_changed || remote->nr_due > remote->nr_told + DUE_SLACK ||
+	remote->all_changed = remote->all_changed || remote->nr_due > remote->nr_sent + DUE_SLACK ||
 			      make_due(remote, id) < 0;
 }
 
@@ -806,7 +806,7 @@ void remote_turn(struct syncd *d)
 void remote_free(struct remote *remote)
 {
 	free_with_things(&remote->shares);
-	free(remote->told);
+	free(remote->sent);
 	free(remote->due);
 	*remote = (struct remote){};
 }

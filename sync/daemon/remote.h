@@ -16,7 +16,7 @@ struct syncd;
 struct remote {
 	bool changed;	       /* there may be something to tell dfwd */
 	bool hosts_changed;    /* `hosts` must be compared */
-	bool all_changed;      /* every vport must be compared with `told` */
+	bool all_changed;      /* every vport must be compared with `sent` */
 	bool resend;	       /* dfwd's list is not known */
 	bool under_way;	       /* dfwd has not answered yet */
 	bool left;	       /* the cluster was left: there are no remote vports */
@@ -24,12 +24,12 @@ struct remote {
 	int64_t retry_ms;      /* earliest next send after a failure */
 	int64_t vm_stopped_ms; /* when a vport of this host may become stopped, or INT64_MAX */
 	uint64_t hosts;	       /* a hash of all that the hosts add to their vports */
-	struct uuid *due;      /* the vports that must be compared with `told` */
+	struct uuid *due;      /* the vports that must be compared with `sent` */
 	size_t nr_due, due_capacity;
-	struct told_vport *told; /* the registry as dfwd was told, sorted by id */
-	size_t nr_told, told_capacity;
+	struct sent_vport *sent; /* the registry as dfwd was told, sorted by id */
+	size_t nr_sent, sent_capacity;
 	struct hostmap shares; /* each host's part of dfwd's list: struct host_share */
-	uint64_t compared;     /* counts the comparisons of a vport with `told` */
+	uint64_t compared;     /* counts the comparisons of a vport with `sent` */
 };
 
 /* The vport is new, changed or gone, in the registry or in this host's dfwd. */

@@ -8,7 +8,7 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/tokens.h"
 
-#define INFORMED_MS 20000 /* law T2; longer than other hosts take to find one that was dead */
+#define INFORMED_MS 20000 /* invariant T2; longer than other hosts take to find one that was dead */
 
 /* Returns {id: record}, or only the record of `only`. */
 static json_t *recorded_tokens(const struct syncd *d, const char *only)

@@ -884,8 +884,8 @@ void xport_serve(struct xport *xport, int64_t now)
 	serve_hellos(xport);
 	serve_plane(xport, xport->surveyor, BATCH, channels_receive);
 	serve_plane(xport, xport->pull, FRAME_BATCH, channels_receive_frame);
-	/* Check the connection limiter after receiving, since a message may have identified a
-	 * stranger. */
+	/* Check the connection limiter after receiving, since a message may have identified an
+	 * unauthenticated peer. */
 	look_if_due(xport);
 	pushers_flush(xport);
 	if (xport->now >= channels_next(xport->channels))

@@ -28,8 +28,8 @@ struct xport_config {
 	uint64_t rekey_messages;
 
 	void *data;
-	/* At most WIRE_DATAGRAM bytes; may be lost, doubled or out of order (never replayed by a
-	 * stranger). */
+	/* At most WIRE_DATAGRAM bytes; may be lost, doubled or out of order (never replayed by an
+	 * unauthenticated peer). */
 	void (*on_datagram)(void *data, uint32_t from, const void *bytes, size_t nr);
 	/* At most WIRE_FRAME bytes; in order; those of a peer that restarts or cannot be reached
 	 * may be lost. */

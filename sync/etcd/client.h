@@ -77,8 +77,8 @@ struct etcd {
 	uint64_t store;	  /* identity of the store that is read; 0: not known */
 	bool reads_store; /* the pending request reads the store's identity */
 	bool naming;
-	size_t strangers; /* consecutive answers from another store */
-	bool reported;	  /* reachability has been logged */
+	size_t foreign_answers; /* consecutive answers from another store */
+	bool reported;		/* reachability has been logged */
 	bool reachable;
 	int64_t since_ms;
 	unsigned int failures; /* in a row */

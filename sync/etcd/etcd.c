@@ -212,7 +212,7 @@ static void on_swap(struct etcd *etcd, const struct etcd_answer *answer)
 	}
 }
 
-/* Law E4. */
+/* Invariant E4: compare the manifest's revision and value, as a restored etcd reuses revisions. */
 static void swap_begin(struct etcd *etcd)
 {
 	const struct commit *commit = &etcd->commit;

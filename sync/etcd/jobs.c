@@ -134,7 +134,7 @@ void job_fail(struct etcd *etcd, uint64_t *counter, const char *text)
 	if (counter)
 		++*counter;
 	if (counter != &etcd->counters.foreign)
-		etcd->strangers = 0;
+		etcd->foreign_answers = 0;
 	if (etcd->swapping)
 		etcd->commit.sent = true;
 	endpoint_fails(etcd, text);
@@ -255,7 +255,7 @@ static uint64_t identity_in(const struct etcd *etcd, const struct etcd_answer *a
 	return pair ? strtoull((const char *)pair->value, NULL, 16) : 0;
 }
 
-/* Law E6: returns why the answering store must not be read, or NULL if it may. */
+/* Invariant E6: returns why the answering store must not be read, or NULL if it may. */
 static const char *store_foreign(struct etcd *etcd, const struct etcd_answer *answer)
 {
 	const uint64_t store = identity_in(etcd, answer);
@@ -265,9 +265,10 @@ static const char *store_foreign(struct etcd *etcd, const struct etcd_answer *an
 	if (store && others && others < store)
 		return "holds another policy store than the one that other hosts read";
 	/* If all endpoints agree, the store has lost its data or was replaced. */
-	if (etcd->store && store != etcd->store && ++etcd->strangers < http_endpoints(etcd->http))
+	if (etcd->store && store != etcd->store &&
+	    ++etcd->foreign_answers < http_endpoints(etcd->http))
 		return "holds another policy store than before";
-	etcd->strangers = 0;
+	etcd->foreign_answers = 0;
 	etcd->store = store;
 	if (etcd->config.reads)
 		etcd->config.reads(etcd->config.data, store);

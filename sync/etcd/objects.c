@@ -346,7 +346,8 @@ static void on_pruned(struct etcd *etcd, const struct etcd_answer *answer)
 	job_end(etcd);
 }
 
-/* Law E5: deletes the oldest known generation, and the objects that no other generation names. */
+/* Invariant E5: deletes the oldest known generation, and the objects that no other generation
+ * names. */
 void prune_begin(struct etcd *etcd)
 {
 	size_t nr = etcd->nr_history;

@@ -39,11 +39,11 @@
 #define FAREWELL_MS    250   /* a machine that leaves says so this often */
 
 /* Rate limits for handshakes that need signature checks. Each known host has its own bucket; all
- * strangers share one. */
-#define STRANGER_RATE  100 /* a second */
-#define STRANGER_BURST 1000
-#define HOST_RATE      2
-#define HOST_BURST     8
+ * unauthenticated peers share one. */
+#define UNAUTHENTICATED_RATE  100 /* a second */
+#define UNAUTHENTICATED_BURST 1000
+#define HOST_RATE	      2
+#define HOST_BURST	      8
 
 #define REKEY_MESSAGES	(1ULL << 30)
 #define EXPIRE_MESSAGES (1ULL << 32)
@@ -174,7 +174,7 @@ struct channels {
 	uint32_t seed_hosts[SEEDS_MAX]; /* the host that last answered at each seed */
 	size_t nr_seeds;
 	struct slot *slots;
-	struct token_bucket strangers;
+	struct token_bucket unauthenticated;
 	size_t spread; /* index of the next host to get the trust bundle */
 	int64_t spread_ms;
 	int64_t sweep_ms;
@@ -778,10 +778,10 @@ static int take_trust_bundle(struct channels *channels, const struct trust_bundl
 
 	if (r == 0) {
 		channels->identity->trust_bundle = *trust_bundle;
-		channels->counters.charters_followed++;
+		channels->counters.trust_bundles_followed++;
 		follow_trust_bundle(channels);
 	} else if (r != -ESTALE) {
-		channels->counters.charters_refused++;
+		channels->counters.trust_bundles_refused++;
 	}
 	return r;
 }
@@ -798,7 +798,7 @@ static void on_trust_bundle_frame(struct channels *channels, struct channel *cha
 	}
 	r = trust_bundle_open(trust_bundle, reader->at, reader_left(reader));
 	if (r < 0) {
-		channels->counters.charters_refused++;
+		channels->counters.trust_bundles_refused++;
 		return;
 	}
 	r = take_trust_bundle(channels, trust_bundle);
@@ -908,10 +908,10 @@ static void offer_trust_bundle(struct channels *channels, const char *address)
 }
 
 /* The gate does not authenticate the sender, so the signature checks are rate limited. */
-static bool serves_stranger(struct channels *channels)
+static bool serves_unauthenticated(struct channels *channels)
 {
-	bool serves =
-		bucket_take(&channels->strangers, channels->now, STRANGER_RATE, STRANGER_BURST);
+	bool serves = bucket_take(&channels->unauthenticated, channels->now, UNAUTHENTICATED_RATE,
+				  UNAUTHENTICATED_BURST);
 
 	if (!serves)
 		channels->counters.flooded++;
@@ -928,7 +928,7 @@ static void offer_renewal(struct channels *channels, const struct channel *chann
 	if (!newest || newest->serial <= offer->certificate.serial ||
 	    !public_key_equal(&newest->key, &offer->certificate.key) ||
 	    check_certificate(channels, channel, &offer->certificate) == 0 ||
-	    check_certificate(channels, channel, newest) < 0 || !serves_stranger(channels) ||
+	    check_certificate(channels, channel, newest) < 0 || !serves_unauthenticated(channels) ||
 	    handshake_verify(offer, NULL) < 0)
 		return;
 	if (offer->trust_bundle < channels->identity->trust_bundle.version)
@@ -946,7 +946,7 @@ static void on_offered_trust_bundle(struct channels *channels, struct reader *pl
 	if (!trust_bundle)
 		channels->counters.no_memory++;
 	else if (trust_bundle_open(trust_bundle, plain->at, reader_left(plain)) < 0)
-		channels->counters.charters_refused++;
+		channels->counters.trust_bundles_refused++;
 	else if (take_trust_bundle(channels, trust_bundle) == 0)
 		channels->env.on_trust_bundle(channels->env.data, trust_bundle);
 }
@@ -1091,7 +1091,7 @@ void channels_leave(struct channels *channels)
 	channels->farewell_ms = channels->next_ms = channels->now;
 }
 
-/* Law I3: a member's word counts only while no third host talks to this one. */
+/* Invariant I3: a member's word counts only while no third host talks to this one. */
 static bool is_credible(const struct channels *channels, const struct channel *teller)
 {
 	if (teller->certificate && teller->certificate->roles & ROLE_OPERATOR)
@@ -1290,7 +1290,7 @@ static bool worth_verifying(struct channels *channels, struct channel *channel,
 			    const struct handshake_offer *offer)
 {
 	uint32_t self = channels->identity->certificate.host;
-	struct token_bucket *bucket = channel ? &channel->bucket : &channels->strangers;
+	struct token_bucket *bucket = channel ? &channel->bucket : &channels->unauthenticated;
 	int r = check_certificate(channels, channel, &offer->certificate);
 
 	if (r < 0) {
@@ -1307,8 +1307,8 @@ static bool worth_verifying(struct channels *channels, struct channel *channel,
 		channels->counters.stale_handshakes++;
 		return false;
 	}
-	if (!bucket_take(bucket, channels->now, channel ? HOST_RATE : STRANGER_RATE,
-			 channel ? HOST_BURST : STRANGER_BURST)) {
+	if (!bucket_take(bucket, channels->now, channel ? HOST_RATE : UNAUTHENTICATED_RATE,
+			 channel ? HOST_BURST : UNAUTHENTICATED_BURST)) {
 		channels->counters.flooded++;
 		return false;
 	}
@@ -1623,7 +1623,7 @@ static void receive_gated(struct channels *channels, uint8_t *packet, size_t nr)
 			on_offer(channels, &plain);
 		else if (type == SECURE_ANSWER)
 			on_handshake_answer(channels, &plain);
-		else if (!serves_stranger(channels))
+		else if (!serves_unauthenticated(channels))
 			break;
 		else if (type == SECURE_CERTIFICATE)
 			on_certificate(channels, &plain);
@@ -2024,7 +2024,7 @@ struct channels *channels_new(const struct channels_config *config, const struct
 	channels->rekey_messages = config->rekey_messages ? config->rekey_messages : REKEY_MESSAGES;
 	channels->env = *env;
 	channels->now = now;
-	channels->strangers = (struct token_bucket){now, STRANGER_BURST * 1000};
+	channels->unauthenticated = (struct token_bucket){now, UNAUTHENTICATED_BURST * 1000};
 	channels->spread_ms = channels->farewell_ms = NEVER;
 	channels->sweep_ms = channels->next_ms = now + SWEEP_MS;
 	gate_init(&channels->gate, &channels->identity->trust_bundle.cluster);

@@ -53,8 +53,8 @@ struct channels;
 	X(silent_ways, "connections given up since nothing sent there was answered")           \
 	X(frames_out_of_order, "bulk frames that are not the next of their stream, dropped")   \
 	X(frames_lost, "bulk frames sent and given up, since their stream broke")              \
-	X(charters_followed, "newer trust bundles taken over")                                 \
-	X(charters_refused,                                                                    \
+	X(trust_bundles_followed, "newer trust bundles taken over")                            \
+	X(trust_bundles_refused,                                                               \
 	  "trust bundles refused: signed by no trusted key, or of another cluster")            \
 	X(renewals_refused, "renewed certificates for this host that do not fit it, refused")  \
 	X(no_memory, "messages dropped for lack of memory")

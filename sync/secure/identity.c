@@ -16,7 +16,7 @@
 #define KEY_FILE	  "host.key"
 #define NEXT_KEY_FILE	  "host.key.new"
 #define CERTIFICATE_FILE  "host.cert"
-#define TRUST_BUNDLE_FILE "charter"
+#define TRUST_BUNDLE_FILE "trust-bundle"
 #define RENEWALS_FILE	  "renewals"
 #define RENEWALS_MAX	  (4 << 20)
 

@@ -108,11 +108,11 @@ int invitation_write(const struct invitation *invitation, char **text)
 {
 	const struct certificate *certificate = &invitation->certificate;
 	const struct trust_bundle *trust_bundle = &invitation->trust_bundle;
-	json_t *json =
-		json_pack("{s:{s:s, s:o, s:o, s:o, s:I}}", "invitation", "name", certificate->name,
-			  "certificate", bytes_json(certificate->bytes, certificate->nr), "charter",
-			  bytes_json(trust_bundle->bytes, trust_bundle->nr), "seeds",
-			  seeds_json(invitation), "expires", (json_int_t)invitation->expires);
+	json_t *json = json_pack(
+		"{s:{s:s, s:o, s:o, s:o, s:I}}", "invitation", "name", certificate->name,
+		"certificate", bytes_json(certificate->bytes, certificate->nr), "trust_bundle",
+		bytes_json(trust_bundle->bytes, trust_bundle->nr), "seeds", seeds_json(invitation),
+		"expires", (json_int_t)invitation->expires);
 
 	if (json && invitation->store[0] &&
 	    json_object_set_new(json_object_get(json, "invitation"), "store",
@@ -175,7 +175,7 @@ static int read_trust_bundle(struct invitation *invitation, const json_t *body)
 
 	if (!bytes)
 		return -ENOMEM;
-	nr = json_bytes(body, "charter", bytes, TRUST_BUNDLE_MAX);
+	nr = json_bytes(body, "trust_bundle", bytes, TRUST_BUNDLE_MAX);
 	if (nr < 0)
 		return -EBADMSG;
 	return trust_bundle_open(&invitation->trust_bundle, bytes, (size_t)nr);

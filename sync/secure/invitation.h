@@ -10,7 +10,7 @@
  *
  *	request		{"request": {"name", "key", "signature"}}: this key asks for a certificate
  *			of that name
- *	invitation	{"invitation": {"certificate", "charter", "seeds": ["10.0.0.1:7472"],
+ *	invitation	{"invitation": {"certificate", "trust_bundle", "seeds": ["10.0.0.1:7472"],
  *			"expires", "store", "secret"}}
  *
  * Bytes are in base64. "store" names the policy store as on the command line; the default is

@@ -12,9 +12,9 @@
 #include "ctl/cli/client.h"
 #include "json.h"
 #include "log.h"
-#include "takealong.h"
+#include "local_state.h"
 
-enum exit_status takealong_check(const struct invocation *call, json_t **policy)
+enum exit_status local_state_check(const struct invocation *call, json_t **policy)
 {
 	unsigned int active = 0;
 	_cleanup_json_ json_t *base = NULL, *tokens = NULL;
@@ -133,7 +133,7 @@ static bool bring_group(const struct invocation *call, const char *group)
 	return members;
 }
 
-static bool takealong_members(const struct invocation *call)
+static bool import_members(const struct invocation *call)
 {
 	_cleanup_json_ json_t *groups = ask_this_host(call, "group-list", NULL);
 	const json_t *group;
@@ -146,7 +146,7 @@ static bool takealong_members(const struct invocation *call)
 	return all;
 }
 
-void takealong_tokens(const struct invocation *call, bool keep)
+void local_state_end_tokens(const struct invocation *call, bool keep)
 {
 	_cleanup_json_ json_t *records = NULL;
 	char path[PATH_MAX];
@@ -166,7 +166,8 @@ void takealong_tokens(const struct invocation *call, bool keep)
 	unlink(state_path(call->instance, TOKENS_FILE, path));
 }
 
-enum exit_status takealong(const struct invocation *call, json_t *policy, json_int_t *generation)
+enum exit_status local_state_import(const struct invocation *call, json_t *policy,
+				    json_int_t *generation)
 {
 	_cleanup_json_ json_t *result = NULL;
 	enum exit_status status;
@@ -185,7 +186,7 @@ enum exit_status takealong(const struct invocation *call, json_t *policy, json_i
 		return status;
 	}
 	*generation = json_number(result, "generation");
-	status = takealong_members(call) ? EXIT_DONE : EXIT_FAILED;
+	status = import_members(call) ? EXIT_DONE : EXIT_FAILED;
 	if (status != EXIT_DONE)
 		complain("other hosts may lack this host's blocks and added members: add them "
 			 "again");

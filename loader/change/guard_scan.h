@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_GUARD_SURVEY_H
-#define DFW_LOADER_GUARD_SURVEY_H
+#ifndef DFW_LOADER_GUARD_SCAN_H
+#define DFW_LOADER_GUARD_SCAN_H
 
 #include "api/model/host_records.h"
 #include "api/model/link_table.h"
@@ -9,7 +9,7 @@
 
 /* Decides for each device whether a guard covers it, and whether it is open. See bridge_guard.h. */
 
-struct surveyed_device {
+struct device_scaned_device {
 	enum guard_kind kind; /* the kind of its guard */
 	const char *under;    /* its guarded switch, the outermost one; if routed, its own name */
 	const char *ovs;      /* its guarded bridge of Open vSwitch, or NULL */
@@ -19,27 +19,26 @@ struct surveyed_device {
 	bool open;
 };
 
-struct guard_survey {
+struct guard_scan {
 	/* The caller sets these. */
 	const struct vports *vports;
-	json_t *guards;	  /* {"br0": ["eth0"], "routed:tap*": []}; the survey owns the reference */
+	json_t *guards;	  /* {"br0": ["eth0"], "routed:tap*": []}; the scan owns the reference */
 	bool all_bridges; /* nftables cannot tell the guarded bridges from others */
 	uint32_t leaving; /* a device that is about to lose its vport, or 0 */
 	struct link_table table;
 
-	struct surveyed_device *devices; /* in the order of the table */
+	struct device_scaned_device *devices; /* in the order of the table */
 	json_t *faults; /* by key of `guards`: why it has no effect, or harms the host */
 };
 
-#define _cleanup_guard_survey_ _cleanup_(guard_survey_free)
-void guard_survey_free(struct guard_survey *survey);
+#define _cleanup_guard_scan_ _cleanup_(guard_scan_free)
+void guard_scan_free(struct guard_scan *scan);
 
 /* Fills `devices` and `faults`. `switches` names the ports of Open vSwitch. 0 or -ENOMEM. */
-int guard_survey_run(struct guard_survey *survey, struct ovs *const *switches, size_t nr);
+int guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr);
 
-/* The result for a device; NULL: the survey has not seen it. */
-const struct surveyed_device *guard_survey_find(const struct guard_survey *survey,
-						uint32_t ifindex);
+/* The result for a device; NULL: the scan has not seen it. */
+const struct device_scaned_device *guard_scan_find(const struct guard_scan *scan, uint32_t ifindex);
 /* Whether the guard covers a switch, or a routed device. A guard takes only the pattern that
  * nftables has, too: an asterisk at the end. */
 bool guard_covers(const char *key, bool routed, const char *name);
@@ -48,7 +47,7 @@ const char *guard_covering(const json_t *guards, bool routed, const char *name);
 /* The name or pattern in a key of `guards`; NULL if the guard is of the other sort. */
 const char *guard_subject(const char *key, bool routed);
 /* Notes a fault of the guard, unless it has one already. */
-void guard_note_fault(struct guard_survey *survey, const char *key, const char *format, ...)
+void guard_note_fault(struct guard_scan *scan, const char *key, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
 #endif

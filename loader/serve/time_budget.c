@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+
+#include "time_budget.h"
+#include "clock.h"
+#include "log.h"
+
+#define FACTOR	 10
+#define BURST_NS (30 * SECOND_NS) /* so 3 s of work */
+#define LEAST_NS 2000000ULL	  /* for reading a request and sending its answer */
+
+bool time_budget_is_left(const struct time_budget *budget)
+{
+	return budget->paid_ns <= monotonic_ns() + BURST_NS;
+}
+
+int time_budget_check(const struct time_budget *budget)
+{
+	const uint64_t limit = monotonic_ns() + BURST_NS;
+
+	if (budget->paid_ns <= limit)
+		return 0;
+	return fail(-EBUSY,
+		    "hosts that are no operators have asked for too much work: try again in %llu s",
+		    (budget->paid_ns - limit) / SECOND_NS + 1);
+}
+
+void time_budget_charge(struct time_budget *budget, uint64_t begin_ns)
+{
+	if (budget->paid_ns < begin_ns)
+		budget->paid_ns = begin_ns;
+	budget->paid_ns += FACTOR * (monotonic_ns() - begin_ns + LEAST_NS);
+}
