@@ -36,6 +36,9 @@
 	X(HOST_BLOCKED, "host-blocked", false, \
 	  "end the block with `dfwctl unblock ADDRESS`, and exempt the hosts in its source, such " \
 	  "as fail2ban's ignoreip") \
+	X(NO_RESOLVER, "no-resolver", true, \
+	  "write `allow out to ADDRESS service dns` in a tier without applied-to; see Trusted " \
+	  "resolvers in dfw-policy(5)") \
 	X(RULE_GAP, "rule-gap", false, \
 	  "name the addresses in the policy, and remove the prefix or the rules with host names " \
 	  "from the vport; see NETWORKS in dfwctl(8)") \

@@ -52,6 +52,12 @@ struct status_reader {
 	struct host_status *status;
 };
 
+/* Without a trusted resolver no name has an address, so a denial by name stops nothing. */
+static bool lacks_resolver(const struct dfw_vport_config *config)
+{
+	return config->flags & DFW_VPORT_DENIES_NAMES && !(config->flags & DFW_VPORT_HAS_RESOLVER);
+}
+
 static int count_device(const struct shown_vport *vport, void *data)
 {
 	const struct status_reader *reader = data;
@@ -67,6 +73,8 @@ static int count_device(const struct shown_vport *vport, void *data)
 		dev = arena_strdup(arena, dev);
 	if (vport->realised)
 		find_rule_gaps(name, &vport->view.config, arena, &status->rule_gaps);
+	if (vport->realised && lacks_resolver(&vport->view.config))
+		*list_push(arena, &status->without_resolver) = name;
 	if (vport_json_quarantined(vport->stored))
 		*list_push(arena, &status->quarantined) = name;
 	if (vport_is_monitoring(vport))

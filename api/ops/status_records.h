@@ -185,6 +185,8 @@ ENUM_DECLARE(cluster_membership);
 	  "the names of this host's vports that are in monitor mode")                             \
 	F(host_protection_list, host_vports, VIEWER,                                              \
 	  "the vports that filter the host's own packets")                                        \
+	F(string_list, without_resolver, VIEWER,                                                  \
+	  "the names of this host's vports that deny by host name, but have no resolver")         \
 	F(rule_gap_list, rule_gaps, VIEWER,                                                       \
 	  "the limits that make rules inexact at this host's vports")                             \
 	F(followed_platform_list, followers, VIEWER, "the followed platforms, see dfw-follow(8)") \

@@ -104,6 +104,7 @@ enum dfw_vport_flag {
 	 * although nr_macs is 0. */
 	DFW_VPORT_HOST = 1 << 19,
 	DFW_VPORT_GUARDS_DNS = 1 << 20,	  /* its profile has `guard-dns` */
+	DFW_VPORT_DENIES_NAMES = 1 << 22, /* a rule drops or rejects by host name */
 	DFW_VPORT_HAS_RESOLVER = 1 << 23, /* a rule names a trusted DNS resolver */
 	/* On a macvtap or for the host: dfw_out runs at the egress, and dfw_in at the ingress. */
 	DFW_VPORT_REVERSED = 1 << 24,

@@ -258,6 +258,11 @@ static void fill_vport_prefixes(const struct revision *revision, size_t of,
 	}
 }
 
+static bool denies_by_name(const struct dfw_rule_info *rule)
+{
+	return rule->flags & DFW_RULE_NAMES && rule->action != DFW_ACTION_ALLOW;
+}
+
 int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 		     const struct compiled_vport *vport, struct installed_vport *installed)
 {
@@ -291,6 +296,8 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 				config->flags |= DFW_VPORT_EXPECTS;
 			if (ruleset->rules[i].flags & DFW_RULE_NAMES)
 				config->flags |= DFW_VPORT_NAMES;
+			if (denies_by_name(&ruleset->rules[i]))
+				config->flags |= DFW_VPORT_DENIES_NAMES;
 		}
 	}
 	return 0;

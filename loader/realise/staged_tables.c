@@ -49,8 +49,9 @@ static int future_config(const struct staged_tables *tables, const struct vport 
 	struct installed_vport future = {.config = vport->config};
 	int r;
 
-	future.config.flags &= ~(uint32_t)(DFW_VPORT_EXPECTS | DFW_VPORT_NAMES |
-					   DFW_VPORT_GUARDS_DNS | DFW_VPORT_HAS_RESOLVER);
+	future.config.flags &=
+		~(uint32_t)(DFW_VPORT_EXPECTS | DFW_VPORT_NAMES | DFW_VPORT_GUARDS_DNS |
+			    DFW_VPORT_HAS_RESOLVER | DFW_VPORT_DENIES_NAMES);
 	future.config.hits_count = 0;
 	spec_take_profile(vport->spec, &tables->of_slot[vport->slot]->profile, &future.config);
 	r = stage_fill_rules(tables->compiled, tables->rulesets, tables->of_slot[vport->slot],

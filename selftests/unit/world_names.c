@@ -115,6 +115,17 @@ static void test_resolvers(void)
 		CHECK(lints(REPO "r: allow out to 10.77.0.53 service dns applied-to vport vm2\n",
 			    "resolver: default/repo"));
 	}
+	TEST("a denial by name without a resolver is an error in the status of every host")
+	{
+		CHECK(applies_all(ASK_ANY "no: drop out to fqdn c.test\n"));
+		for (int i = 0; i < HOSTS; i++) {
+			on(i);
+			CHECK(soon_ends_with("status", 1, "no-resolver*vm1"));
+		}
+		CHECK(applies_all(ASK_ANY TRUST "no: drop out to fqdn c.test\n"));
+		CHECK(soon_shows("status", ""));
+		CHECK(applies_all(ASK_ANY REPO) && does("status"));
+	}
 	TEST("a rule that only names the resolver is neither shadowed nor redundant")
 	{
 		CHECK(lints(ASK_ANY TRUST REPO, "nothing found"));
