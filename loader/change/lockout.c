@@ -463,22 +463,9 @@ static int check_under(const struct vport_editor *editor, const struct proposed_
 	return check_connections(&check);
 }
 
-/* Returns the policy to which a running commit-confirm would return, or NULL. */
-static struct policy *fallback_policy(const struct policy_store *store)
-{
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_json_ json_t *saved = NULL;
-	struct policy *policy = NULL;
-
-	if (store->confirm_ms && store_load(store, store->active, &saved) == 0)
-		bundle_parse(json_object_get(json_object_get(saved, "confirm"), "previous"),
-			     &policy, &errors);
-	return policy;
-}
-
 static int check_change(const struct vport_editor *editor, const struct proposed_change *change)
 {
-	_cleanup_policy_ struct policy *fallback = fallback_policy(editor->realised->store);
+	_cleanup_policy_ struct policy *fallback = store_fallback_policy(editor->realised->store);
 
 	if (fallback) {
 		const int r = check_under(editor, change, fallback);

@@ -67,11 +67,38 @@ static int prepare_all(struct realised *realised, struct revision **revision,
 				realised->policy ? realised->store->active : 0, revision, errors);
 }
 
+static bool defines_profile(const struct policy *policy, const char *name)
+{
+	struct dfw_profile profile;
+
+	return profile_complete(policy, name, &profile) == 0;
+}
+
+/* The policy to which a commit-confirm returns cannot be compiled if it lacks a vport's profile. */
+static int check_fallback_profile(const struct realised *realised, const struct vport_spec *spec)
+{
+	const struct vport *vport = vports_find(realised->vports, spec->name);
+	const bool unchanged = vport && strcmp(vport->spec->profile, spec->profile) == 0;
+	_cleanup_policy_ struct policy *fallback = NULL;
+
+	if (unchanged || spec->pattern[0] || !defines_profile(realised->policy, spec->profile))
+		return 0;
+	fallback = store_fallback_policy(realised->store);
+	if (!fallback || defines_profile(fallback, spec->profile))
+		return 0;
+	return fail(-EINVAL,
+		    "profile \"%s\": only the unconfirmed policy defines it; run `dfwctl policy "
+		    "confirm` first",
+		    spec->profile);
+}
+
 /* Without a policy, only the default profile is defined. */
 static int check_spec_profile(const struct realised *realised, const struct vport_spec *spec)
 {
-	if (realised->policy || strcmp(spec->profile, DEFAULT_PROFILE) == 0)
+	if (strcmp(spec->profile, DEFAULT_PROFILE) == 0)
 		return 0;
+	if (realised->policy)
+		return check_fallback_profile(realised, spec);
 	return fail(-EINVAL,
 		    "profile \"%s\": there is no policy yet that defines it; until then use \"%s\"",
 		    spec->profile, DEFAULT_PROFILE);
@@ -322,9 +349,8 @@ int vport_try(const struct vport_editor *editor, const struct vport *vport,
 	      const struct vport_spec *spec)
 {
 	const struct policy *policy = editor->realised->policy;
-	struct dfw_profile profile;
 
-	if (policy && profile_complete(policy, spec->profile, &profile) < 0)
+	if (policy && !defines_profile(policy, spec->profile))
 		return fail(-EINVAL, "unknown profile '%s', the policy must define it",
 			    spec->profile);
 	return vports_conflict(editor->vports, spec, vport)
@@ -548,19 +574,23 @@ static bool prepares(struct realised *realised)
 	return r == 0;
 }
 
-static bool may_leave_out(const struct vport *vport)
+/* An active vport is left out only if the end of a commit-confirm has removed its profile. */
+static bool may_leave_out(const struct policy *policy, const struct vport *vport)
 {
-	return vport->spec->pattern[0] && !(vport->config.flags & DFW_VPORT_READY);
+	if (!vport->spec->pattern[0])
+		return false;
+	return !(vport->config.flags & DFW_VPORT_READY) ||
+	       !defines_profile(policy, vport->spec->profile);
 }
 
-/* Marks the vports made by patterns that the policy refuses, unless they are already active.
- * Returns whether the policy compiles without them. */
+/* Marks the vports made by patterns that the policy refuses. Returns whether the policy compiles
+ * without them. */
 static bool leave_out(struct realised *realised)
 {
 	bool any = false;
 
 	for (size_t i = 0; i < realised->vports->nr; i++)
-		if (may_leave_out(realised->vports->list[i]))
+		if (may_leave_out(realised->policy, realised->vports->list[i]))
 			any = realised->vports->list[i]->left_out = true;
 	if (!any || !prepares(realised))
 		return false;

@@ -326,3 +326,15 @@ void store_end_interrupted(struct policy_store *store)
 		unlink(path);
 	unlink(active);
 }
+
+struct policy *store_fallback_policy(const struct policy_store *store)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_json_ json_t *saved = NULL;
+	struct policy *policy = NULL;
+
+	if (store->confirm_ms && store_load(store, store->active, &saved) == 0)
+		bundle_parse(json_object_get(json_object_get(saved, "confirm"), "previous"),
+			     &policy, &errors);
+	return policy;
+}

@@ -80,6 +80,9 @@ void store_end_interrupted(struct policy_store *store);
 
 /* Reads a generation; generation_json() lists its keys. Errors are logged, even -ENOENT. */
 int store_load(const struct policy_store *store, uint32_t generation, json_t **bundle);
+/* Parses the policy to which a running commit-confirm would return. The caller frees it. Returns
+ * NULL if none is running, or if that policy cannot be read. */
+struct policy *store_fallback_policy(const struct policy_store *store);
 /* Writes beside the active, unconfirmed generation the file that will record its end. So a disk
  * that fills meanwhile needs only a rename. */
 void store_prepare_end(const struct policy_store *store);

@@ -310,6 +310,11 @@ static void configure(int number, const char *text)
 	on(0);
 }
 
+static bool desk_logs_in(void)
+{
+	return logs_in(DESK);
+}
+
 static void test_policies(void)
 {
 	TEST("the dry run warns, and --force overrides each refusal")
@@ -342,6 +347,29 @@ static void test_policies(void)
 		CHECK(dfwd_restarts());
 		CHECK(soon_shows("group show admins", "10.77.0.200"));
 		settle();
+	}
+	TEST("no profile of an unconfirmed policy prevents the return to the previous one")
+	{
+		uint32_t late;
+
+		set_up(&sites[0]);
+		CHECK(writes(POLICY_FILE, CLOSED "profile new { }; web: allow in service http"));
+		CHECK(does("policy apply --confirm 20 " POLICY_FILE " --wait") && !logs_in(DESK));
+		on(0);
+		CHECK(fails("vport set jump --profile new", 2, "policy confirm"));
+		configure(0, "[vports \"late0\"]\nprofile = new\n");
+		late = kernel_add_device("late0");
+		CHECK(soon_shows("vport show late0", "enforcing"));
+		CHECK(syn_passes(late, true, DESK, 70, 80));
+		poll(NULL, 0, 20000);
+		CHECK(until(desk_logs_in));
+		on(0);
+		CHECK(!syn_passes(late, true, DESK, 70, 80));
+		kernel_remove_device(late);
+		configure(0, "");
+		CHECK(does("policy apply --confirm 60 " POLICY_FILE " --wait"));
+		CHECK(does("policy confirm --wait") && does("vport set jump --profile new"));
+		CHECK(does("vport set jump --profile default"));
 	}
 	TEST("a follower may take ssh from one source, but not from all")
 	{
