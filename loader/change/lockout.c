@@ -457,8 +457,10 @@ static int check_under(const struct vport_editor *editor, const struct proposed_
 	r = check_blocks(&check);
 	if (r == 0)
 		r = check_connections(&check);
-	if (r < 0 || !check.after.evaluator.policy->timed)
+	if (r < 0)
 		return r;
+	if (!check.after.evaluator.policy->timed && !editor->realised->members.next_end)
+		return 0;
 	check.before.evaluator.worst_time = check.after.evaluator.worst_time = true;
 	return check_connections(&check);
 }

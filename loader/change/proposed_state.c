@@ -158,6 +158,24 @@ static bool list_belongs_to(const char *list, const char *group, uint64_t space)
 	return list[length] == '\0';
 }
 
+/* Like prefix_list_covering(). At the worst time, all temporary members have expired. */
+static const struct group_prefix *find_covering(const struct proposed_state *state,
+						const struct prefix_list *list,
+						const struct dfw_addr *address,
+						const struct prefix_list *except)
+{
+	const struct group_prefix *found = prefix_list_covering(list, address, except);
+
+	while (found && found->until && state->evaluator.worst_time) {
+		const size_t next = (size_t)(found - list->items) + 1;
+		const struct prefix_list rest = {.items = list->items + next,
+						 .nr = list->nr - next};
+
+		found = prefix_list_covering(&rest, address, except);
+	}
+	return found;
+}
+
 const struct group_prefix *state_find_member(const struct proposed_state *state, const char *group,
 					     uint64_t space, const struct dfw_addr *address)
 {
@@ -175,9 +193,9 @@ const struct group_prefix *state_find_member(const struct proposed_state *state,
 		if (!list_belongs_to(list->name, group, space))
 			continue;
 		if (!changes || change->action == MEMBERS_ADD)
-			found = prefix_list_covering(&list->list, address, NULL);
+			found = find_covering(state, &list->list, address, NULL);
 		else if (change->action == MEMBERS_REMOVE)
-			found = prefix_list_covering(&list->list, address, change->members);
+			found = find_covering(state, &list->list, address, change->members);
 	}
 	return found;
 }

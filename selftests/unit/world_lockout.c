@@ -382,6 +382,15 @@ static void test_policies(void)
 		CHECK(!call("policy-follow", "'name':'f','text':'','last_text':''"));
 		CHECK(say(strstr(said, "risk of a lockout")) && logs_in(STRANGER));
 	}
+	TEST("a temporary member does not replace permanent access")
+	{
+		set_up(&sites[1]);
+		CHECK(does("group add admins 10.77.0.192/26 --for 1h"));
+		CHECK(is_refused("group del admins 10.77.0.200"));
+		CHECK(does("group add dfw-management 10.77.0.192/26 --for 1h"));
+		CHECK(is_refused("rule del ssh"));
+		CHECK(does("group add dfw-management 10.77.0.200") && does("rule del ssh --wait"));
+	}
 	TEST("ssh may be closed once each host has a management address in its configuration")
 	{
 		set_up(&sites[0]);
