@@ -85,7 +85,9 @@ $(call tests,dfwd_%): | $(S)/kernel.so $(S)/later/dfwd $(addprefix $(B)/,$(PROGR
 WORLD := $(wildcard selftests/world/*.c)
 WORLD_PROGRAMS := $(patsubst %,$(S)/world/%.o,dfwd dfwsyncd dfwctl)
 $(foreach name,dfwd dfwsyncd dfwctl,$(eval $(S)/world/$(name).o: $(call obj,$(SOURCES_$(name)))))
-$(WORLD_PROGRAMS): $(S)/world/%.o: selftests/world/statics.ld $(B)/obj/sync.a $(B)/libdfw.a
+$(S)/world/follow.o: $(call obj,$(SOURCES_dfw-follow)) $(B)/obj/import.a
+$(WORLD_PROGRAMS) $(S)/world/follow.o: $(S)/world/%.o: selftests/world/statics.ld \
+		$(B)/obj/sync.a $(B)/libdfw.a
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
 	$(Q)$(LD) -r -o $@ -T $< $(filter %.o,$^) --start-group $(filter %.a,$^) --end-group
@@ -106,6 +108,7 @@ $(WORLD_COPIES): $(S)/world/%.o:
 $(call tests,world_year): $(WORLD_COPIES)
 $(call tests,world_certificates world_history world_member world_roles world_theft): \
 		$(B)/obj/sync.a
+$(call tests,world_follow): $(S)/world/follow.o
 $(call tests,world_member): $(call obj,sync/daemon/ledger.c sync/daemon/vport_text.c)
 $(call tests,seed_replay): | $(S)/unit/world_hosts
 

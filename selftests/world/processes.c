@@ -34,6 +34,7 @@ _Thread_local struct process *self = processes;
 	X(dfwsyncd, "/dfwsyncd")        \
 	X(second_dfwsyncd, "/dfwsyncd") \
 	X(third_dfwsyncd, "/dfwsyncd")  \
+	X(follow, "/dfw-follow")        \
 	X(dfwctl, "/dfwctl")
 #define DECLARE(name, path)                                           \
 	__attribute__((weak)) int name##_main(int argc, char **argv); \
@@ -236,7 +237,7 @@ REPLACE(posix_spawn, int, pid_t *pid, const char *path, void *actions UNUSED, vo
 	if (strcmp(path, "/proc/self/exe") == 0)
 		return ENOSYS;
 	if (!program)
-		world_fail("only dfwd, dfwsyncd and dfwctl can be started");
+		world_fail("this test is not linked with that program");
 	program->users++;
 	*pid = ++last_pid;
 	*new = (struct process){.pid = *pid,
