@@ -46,16 +46,18 @@ struct veth_end {
 
 static const char *cni_variable(const char *name)
 {
-	return getenv(name) ?: "";
+	return string_or(getenv(name), "");
 }
 
 /* Returns the value of a key in CNI_ARGS. NULL: it is missing. */
 static json_t *cni_argument(const char *key)
 {
-	for (const char *at = cni_variable("CNI_ARGS"); *at; at += strcspn(at, ";"), at += !!*at)
-		if (strncmp(at, key, strlen(key)) == 0 && at[strlen(key)] == '=')
-			return json_stringn(at + strlen(key) + 1,
-					    strcspn(at + strlen(key) + 1, ";"));
+	_cleanup_free_ char *copy = strdup(cni_variable("CNI_ARGS"));
+	char *rest = copy, *pair;
+
+	while ((pair = strsep(&rest, ";")))
+		if (streq(strsep(&pair, "="), key) && pair)
+			return json_string(pair);
 	return NULL;
 }
 
@@ -118,22 +120,28 @@ static int find_veth(const json_t *result, struct veth_end *pod, struct veth_end
 		    pod->name);
 }
 
+/* Replaces a destination by the source that the kernel chooses for it. No packet is sent. */
+static bool find_source(struct sockaddr *address, socklen_t bytes)
+{
+	_cleanup_close_ int fd = socket(address->sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+	return fd >= 0 && connect(fd, address, bytes) == 0 && getsockname(fd, address, &bytes) == 0;
+}
+
 /* Returns the address from which this node calls the given one. NULL: it has no route. */
 static json_t *source_towards(const char *text)
 {
-	struct sockaddr_in6 end = {.sin6_family = AF_INET6, .sin6_port = htons(9)};
-	struct sockaddr_in end4 = {.sin_family = AF_INET, .sin_port = htons(9)};
-	const bool v4 = inet_pton(AF_INET, text, &end4.sin_addr) == 1;
-	struct sockaddr *any = v4 ? (struct sockaddr *)&end4 : (struct sockaddr *)&end;
-	socklen_t bytes = v4 ? sizeof(end4) : sizeof(end);
-	_cleanup_close_ int fd = socket(any->sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	struct sockaddr_in6 ipv6 = {.sin6_family = AF_INET6, .sin6_port = htons(9)};
+	struct sockaddr_in ipv4 = {.sin_family = AF_INET, .sin_port = htons(9)};
 	char source[ADDR_TEXT_LEN];
 
-	if (fd < 0 || (!v4 && inet_pton(AF_INET6, text, &end.sin6_addr) != 1) ||
-	    connect(fd, any, bytes) < 0 || getsockname(fd, any, &bytes) < 0)
-		return NULL;
-	return json_string(inet_ntop(any->sa_family, v4 ? (void *)&end4.sin_addr : &end.sin6_addr,
-				     source, sizeof(source)));
+	if (inet_pton(AF_INET, text, &ipv4.sin_addr) == 1 &&
+	    find_source((struct sockaddr *)&ipv4, sizeof(ipv4)))
+		return json_string(inet_ntop(AF_INET, &ipv4.sin_addr, source, sizeof(source)));
+	if (inet_pton(AF_INET6, text, &ipv6.sin6_addr) == 1 &&
+	    find_source((struct sockaddr *)&ipv6, sizeof(ipv6)))
+		return json_string(inet_ntop(AF_INET6, &ipv6.sin6_addr, source, sizeof(source)));
+	return NULL;
 }
 
 /* A new bridge's address of IPv6 is tentative at first, and then no source. */
@@ -143,8 +151,9 @@ static bool is_own_address(const json_t *text)
 	struct in6_addr address;
 	bool found = false;
 
-	if (inet_pton(AF_INET6, json_string_value(text) ?: "", &address) != 1) {
-		_cleanup_json_ json_t *source = source_towards(json_string_value(text) ?: "");
+	if (inet_pton(AF_INET6, string_or(json_string_value(text), ""), &address) != 1) {
+		_cleanup_json_ json_t *source =
+			source_towards(string_or(json_string_value(text), ""));
 
 		return json_equal(source, text);
 	}
@@ -211,9 +220,9 @@ static int describe_nic(const json_t *config, json_t **nic)
 			 "container", cni_variable("CNI_CONTAINERID"), "interface", interface,
 			 "namespace", cni_argument("K8S_POD_NAMESPACE"), "pod",
 			 cni_argument("K8S_POD_NAME"), "uid", cni_argument("K8S_POD_UID"),
-			 "network", network ?: DFW_CNI_POD_NETWORK, "dev", host.name, "ifindex",
-			 host.ifindex, "mac", mac_format(pod.mac, mac), "ips", "node_ips",
-			 "profile", json_text(config, "profile"));
+			 "network", string_or(network, DFW_CNI_POD_NETWORK), "dev", host.name,
+			 "ifindex", host.ifindex, "mac", mac_format(pod.mac, mac), "ips",
+			 "node_ips", "profile", json_text(config, "profile"));
 	if (!*nic)
 		return fail(-EINVAL, "CNI_ARGS lacks K8S_POD_NAMESPACE or K8S_POD_NAME");
 	return take_result_addresses(*nic, result);
@@ -238,7 +247,8 @@ static int ask_follower(const char *instance, const char *text, int wait_ms)
 		return 0;
 	poll(&(struct pollfd){fd, POLLIN, 0}, 1, wait_ms);
 	bytes = recv(fd, packet, sizeof(packet), 0);
-	answer = bytes > 0 ? json_loadb(packet, (size_t)bytes, 0, NULL) : NULL;
+	if (bytes > 0)
+		answer = json_loadb(packet, (size_t)bytes, 0, NULL);
 	if (!json_is_object(answer) || json_object_size(answer))
 		return fail(-EAGAIN, "%s",
 			    json_text_or(answer, "error", "dfw-follow does not answer"));
@@ -254,7 +264,7 @@ static int await_vport(const char *instance, const json_t *nic, json_int_t wait_
 	for (int64_t pause_ms = 5; text; pause_ms = sooner_of(2 * pause_ms, LONGEST_PAUSE_MS)) {
 		const int64_t left_ms = end_ms - (int64_t)(monotonic_ns() / 1000000);
 
-		r = ask_follower(instance, text, left_ms > 1000 ? (int)left_ms : 1000);
+		r = ask_follower(instance, text, (int)MAX(left_ms, 1000));
 		if (r == 0 || left_ms < pause_ms)
 			break;
 		poll(NULL, 0, (int)pause_ms);
@@ -325,6 +335,17 @@ static int run_cni_command(const char *command, const json_t *config, json_t **o
 	return 0;
 }
 
+static json_t *error_result(const json_t *config, int code)
+{
+	const int cause = code == CNI_WRONG_CONFIGURATION ? -EINVAL : -EAGAIN;
+	json_t *message = json_string(failure_text(cause));
+
+	if (!message)
+		message = json_string("failed");
+	return json_pack("{s:s, s:i, s:o}", "cniVersion",
+			 json_text_or(config, "cniVersion", "1.0.0"), "code", code, "msg", message);
+}
+
 int main(int argc, char **argv)
 {
 	const char *command = getenv("CNI_COMMAND");
@@ -334,20 +355,18 @@ int main(int argc, char **argv)
 	if (!command) {
 		puts("dfw-cni " DFW_VERSION
 		     ": a container runtime starts this plugin; see dfw-cni(8)");
-		return argc == 2 && (!strcmp(argv[1], "--help") || !strcmp(argv[1], "--version"))
-			       ? EXIT_SUCCESS
-			       : EXIT_USAGE;
+		if (argc == 2 && (streq(argv[1], "--help") || streq(argv[1], "--version")))
+			return EXIT_SUCCESS;
+		return EXIT_USAGE;
 	}
 	log_set_level(LOG_CRIT);
 	config = json_loadf(stdin, 0, NULL);
 	code = run_cni_command(command, config, &output);
 	if (code)
-		output = json_pack("{s:s, s:i, s:o}", "cniVersion",
-				   json_text_or(config, "cniVersion", "1.0.0"), "code", code, "msg",
-				   json_string(failure_text(
-					   code == CNI_WRONG_CONFIGURATION ? -EINVAL : -EAGAIN))
-					   ?: json_string("failed"));
+		output = error_result(config, code);
 	if (output && (json_dumpf(output, stdout, JSON_COMPACT) < 0 || fflush(stdout) != 0))
 		return EXIT_FAILURE;
-	return code ? EXIT_FAILURE : EXIT_SUCCESS;
+	if (code)
+		return EXIT_FAILURE;
+	return EXIT_SUCCESS;
 }
