@@ -1,21 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfw-follow: the command line, and the rounds of the loop. */
-#include <fcntl.h>
+/* dfw-follow: the command line, and the tasks that it selects. */
 #include <getopt.h>
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
-#include <sys/file.h>
 #include <sys/signalfd.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
 
 #include "api/control/request.h"
 #include "api/model/links.h"
 #include "api/model/valid_names.h"
 #include "api/ops/followers.h"
-#include "api/ops/revisions.h"
 #include "api/ops/instance.h"
 #include "clock.h"
 #include "import/firewall.h"
@@ -24,10 +20,8 @@
 #include "follow/core/loop.h"
 #include "notify.h"
 
-#define TICK_MS		   1000
-#define CHECK_NS	   (10 * SECOND_NS) /* other hosts' vports wake nobody */
 #define ONCE_NS		   (30 * SECOND_NS)
-#define MAX_WARNINGS	   100
+#define LOCK_TRIES	   10
 #define SERVICE_FILE_BYTES 65536
 
 static const struct follow_reader *const readers[] = {
@@ -38,187 +32,22 @@ static const struct follow_reader *const readers[] = {
 
 enum task_kind { FOLLOW, ONCE, PRINT, SETUP, LEAVE };
 
-/* The state between rounds. */
-struct rounds {
-	struct timespec stamps[2]; /* the times of the active policy and the vports */
-	uint64_t check_ns;
-	uint64_t saved_ns;
-	time_t behind_since;
-	json_t *saved;
-};
-
-/* ---- A round --------------------------------------------------------------------------------- */
-
-/* Whether a file of dfwd has changed since the last call. */
-static bool state_changed(const struct follow *follow, const char *file, struct timespec *stamp)
-{
-	struct stat now = {};
-	char path[PATH_MAX];
-	bool same;
-
-	stat(state_path(follow->instance, file, path), &now);
-	same = now.st_mtim.tv_sec == stamp->tv_sec && now.st_mtim.tv_nsec == stamp->tv_nsec;
-	*stamp = now.st_mtim;
-	return !same;
-}
-
-/* Spares the next round the policy that this one has written. */
-static void note_own_generation(const struct follow *follow, struct timespec *stamp)
-{
-	unsigned int active;
-
-	if (state_changed(follow, "policy/active", stamp) &&
-	    (revisions_active(follow->instance, &active) < 0 || active != follow->tiers.generation))
-		*stamp = (struct timespec){};
-}
-
-/* Makes dfw equal to the objects, where either has changed. Returns 0 or fail(). */
-static int follow_objects(struct follow *follow, struct rounds *rounds)
-{
-	const bool due = monotonic_ns() >= rounds->check_ns, was_equal = follow->tiers.equal;
-	_cleanup_free_ char *why = NULL;
-	char path[PATH_MAX];
-	_cleanup_close_ int turn = open(run_path(follow->instance, "follow.lock", path),
-					O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
-	bool checks = due, foreign;
-	int r = 0, settled;
-
-	if (daemon_running(follow->instance, DFWD) <= 0)
-		return fail(-ECONNREFUSED, "dfwd of instance '%s' does not run", follow->instance);
-	/* A hook must not make a vport while the daemon does. */
-	if (turn < 0 || flock(turn, LOCK_EX) < 0)
-		return fail_errno(-errno, "%s", path);
-	if (due) {
-		rounds->check_ns = monotonic_ns() + CHECK_NS;
-		free(follow->host);
-		follow->host = own_host_name(follow->instance);
-	}
-	follow->tiers.stale |= follow->members.stale && follow_members_are_scarce(follow);
-	if (follow->partial) {
-		follow->tiers.present = !follow->tiers.stale || follow_tiers_present(follow);
-	} else if ((foreign = state_changed(follow, "policy/active", &rounds->stamps[0])) ||
-		   follow->tiers.stale || !follow->tiers.equal) {
-		r = follow_tiers(follow);
-		why = r < 0 ? strdup(failure_text(r)) : NULL;
-		checks |= foreign || !was_equal || r < 0 || follow->tiers.redefined;
-		if (r == 0)
-			note_own_generation(follow, &rounds->stamps[0]);
-		follow->vports.stale |=
-			follow->tiers.equal != was_equal || json_object_size(follow->vports.faults);
-	}
-	/* The active rules need their members, also while new rules must wait. */
-	settled = follow->partial ? 0 : follow_members(follow, checks);
-	if (r == 0 && (r = settled) < 0)
-		why = strdup(failure_text(r));
-	if (state_changed(follow, "vports.json", &rounds->stamps[1]) || due)
-		follow_forget_vports(follow);
-	/* Running VMs must not get their vports before the first rules. */
-	if (!follow->tiers.present)
-		return fail(-EAGAIN, "%s", why ?: "the policy lacks the follower's tiers");
-	settled = follow->vports.stale ? follow_vports(follow) : 0;
-	/* The list has this round's changes. An operator's in between wait for the check. */
-	if (follow->vports.here)
-		state_changed(follow, "vports.json", &rounds->stamps[1]);
-	return settled ?: r < 0 ? fail(r, "%s", why ?: "no memory") : 0;
-}
-
-static const char *follower_path(const struct follow *follow, char path[PATH_MAX])
-{
-	char file[64];
-
-	snprintf(file, sizeof(file), FOLLOWERS_FOLDER "/%s.json", follow->reader->name);
-	return state_path(follow->instance, file, path);
-}
-
-/* Logs the reason of a lag and the warnings, unless the previous state has them. */
-static void log_news(const json_t *state, const json_t *previous)
-{
-	const json_t *known = json_object_get(previous, "warnings"), *warning;
-	const char *why = json_text(state, "why");
-	size_t i, k;
-
-	if (why && strcmp(why, json_text_or(previous, "why", "")) != 0)
-		log_unlimited(LOG_WARNING, why);
-	json_array_foreach (json_object_get(state, "warnings"), i, warning) {
-		char line[1024];
-
-		for (k = 0; k < json_array_size(known); k++)
-			if (json_equal(warning, json_array_get(known, k)))
-				break;
-		snprintf(line, sizeof(line), "%s: %s", json_text(warning, "object"),
-			 json_text(warning, "text"));
-		if (k == json_array_size(known))
-			log_unlimited(LOG_WARNING, line);
-	}
-}
-
-/* Logs the outcome of a round, and with `saves` keeps it for `dfwctl status`. */
-static void tell_state(const struct follow *follow, struct rounds *rounds, const char *why,
-		       bool away, bool saves)
-{
-	_cleanup_json_ json_t *warnings = follow_warnings(follow), *state = NULL;
-	const size_t nr = json_array_size(warnings);
-	_cleanup_free_ char *text = NULL;
-	char path[PATH_MAX];
-	size_t bytes;
-
-	for (size_t i = nr; i > MAX_WARNINGS; i--)
-		json_array_remove(warnings, i - 1);
-	state = json_pack("{s:I, s:o?, s:b, s:I, s:I, s:I, s:O, s:O}", "behind_since",
-			  (json_int_t)rounds->behind_since, "why", json_string(why), "away", away,
-			  "objects", (json_int_t)json_object_size(follow->objects), "vports",
-			  (json_int_t)follow->vports.nr, "nr_warnings", (json_int_t)nr, "warnings",
-			  warnings, "settings", follow->settings);
-	if (json_equal(state, rounds->saved))
-		return;
-	log_set_level(LOG_INFO);
-	log_news(state, rounds->saved);
-	log_set_level(follow->log_level);
-	text = saves ? json_compact(state, &bytes) : NULL;
-	if (text &&
-	    (directory_make(state_path(follow->instance, FOLLOWERS_FOLDER, path), 0700) < 0 ||
-	     file_replace(follower_path(follow, path), text, bytes) < 0))
-		json_object_set(state, "unsaved", json_true());
-	json_decref(rounds->saved);
-	rounds->saved = TAKE_PTR(state);
-}
-
-/* Returns 0 if dfw equals the platform now, or else fail(). */
-static int run_round(struct follow *follow, struct rounds *rounds)
-{
-	_cleanup_free_ char *why = NULL;
-	int r, read;
-
-	failure_forget();
-	follow->wake_ms = TICK_MS;
-	read = follow->partial ? 0 : follow->reader->read(follow, follow->state);
-	r = read < 0 ? fail_errno(read, "the platform is not read yet")
-		     : follow_objects(follow, rounds);
-	why = r < 0 ? strdup(failure_text(r)) : NULL;
-	rounds->behind_since = r == 0 ? 0 : rounds->behind_since ?: time(NULL);
-	if (follow->reader->settled)
-		follow->reader->settled(follow, follow->state);
-	if (follow->lock >= 0 && monotonic_ns() - rounds->saved_ns >= SECOND_NS / 2) {
-		rounds->saved_ns = monotonic_ns();
-		futimens(follow->lock, NULL);
-		tell_state(follow, rounds, why, read < 0 && read != -EINPROGRESS, true);
-	}
-	return read == -EINPROGRESS ? read : r < 0 ? fail(-EIO, "%s", why ?: "no memory") : 0;
-}
-
 /* ---- The tasks ------------------------------------------------------------------------------- */
 
 static int lock_follower(struct follow *follow)
 {
 	char name[64], folder[PATH_MAX];
-	int r = -EBUSY;
+	int r;
 
 	snprintf(name, sizeof(name), FOLLOWER_LOCK, follow->reader->name);
+	run_path(follow->instance, "", folder);
 	/* `dfwctl status` holds the lock for a moment. */
-	for (int tries = 0; r == -EBUSY && tries < 10; tries++, sleep_ms(r < 0 ? 20 : 0))
-		r = daemon_lock(run_path(follow->instance, "", folder), name, follow->instance,
-				&follow->lock);
-	return r;
+	for (int tries = 1;; tries++) {
+		r = daemon_lock(folder, name, follow->instance, &follow->lock);
+		if (r != -EBUSY || tries == LOCK_TRIES)
+			return r;
+		sleep_ms(20);
+	}
 }
 
 static void device_changed(const struct link_event *event, void *follow)
@@ -227,7 +56,7 @@ static void device_changed(const struct link_event *event, void *follow)
 	((struct follow *)follow)->vports.stale = true;
 }
 
-static int follow_for_good(struct follow *follow, struct rounds *rounds)
+static int run_as_daemon(struct follow *follow)
 {
 	_cleanup_close_ int signals = -1;
 	sigset_t ending;
@@ -246,7 +75,7 @@ static int follow_for_good(struct follow *follow, struct rounds *rounds)
 		struct pollfd fds[] = {
 			{signals, POLLIN, 0}, {links.fd, POLLIN, 0}, {-1, POLLIN, 0}};
 
-		run_round(follow, rounds);
+		follow_round(follow);
 		notify_alive();
 		fds[2].fd = follow->wake_fd;
 		poll(fds, ARRAY_SIZE(fds), (int)follow->wake_ms);
@@ -259,32 +88,34 @@ static int follow_for_good(struct follow *follow, struct rounds *rounds)
 	return 0;
 }
 
-/* Waits until the reader has all objects. With `writes`, dfw then follows them once. */
-static int follow_once(struct follow *follow, struct rounds *rounds, bool writes)
+/* Repeats a step while the reader waits for its first list. */
+static int complete_step(struct follow *follow, int (*step)(struct follow *follow))
 {
 	const uint64_t end = monotonic_ns() + ONCE_NS;
 	int r;
 
-	for (;;) {
-		follow->wake_ms = TICK_MS;
-		r = writes	      ? run_round(follow, rounds)
-		    : follow->partial ? 0
-				      : follow->reader->read(follow, follow->state);
-		if (r != -EINPROGRESS || monotonic_ns() > end)
-			return r;
+	while ((r = step(follow)) == -EINPROGRESS && monotonic_ns() <= end)
 		poll(&(struct pollfd){follow->wake_fd, POLLIN, 0}, 1, (int)follow->wake_ms);
-	}
+	return r;
 }
 
-static int print_objects(const struct follow *follow)
+static int print_objects(struct follow *follow)
 {
 	_cleanup_json_ json_t *all = json_object();
-	const char *name;
-	json_t *record;
+	const int r = complete_step(follow, follow_read);
 
-	json_object_foreach (follow->objects, name, record)
-		json_object_set(all, name, json_object_get(record, "given"));
-	return json_dumpf(all, stdout, JSON_INDENT(2)) < 0 || puts("") < 0 ? -EIO : 0;
+	if (r < 0)
+		return r;
+	dict_for_each (object, &follow->objects) {
+		_cleanup_json_ json_t *name = record_encode(string, &dict_key(object));
+
+		if (object->was_read)
+			json_object_set_new(all, json_string_value(name),
+					    record_encode(follow_object, &object->given));
+	}
+	if (json_dumpf(all, stdout, JSON_INDENT(2)) < 0 || puts("") < 0)
+		return -EIO;
+	return 0;
 }
 
 /* Starts the follower's service, now and at each boot. */
@@ -295,86 +126,103 @@ static int enable_service(const struct follow *follow)
 	pid_t pid;
 
 	snprintf(unit, sizeof(unit), "dfw-follow@%s", follow->reader->name);
-	if (follow->by_hand || access("/run/systemd/system", F_OK) < 0) {
+	if (follow->differs_from_service || access("/run/systemd/system", F_OK) < 0) {
 		printf("Keep dfw-follow running with these settings: see the service %s.\n", unit);
 		return 0;
 	}
 	if (posix_spawnp(&pid, words[0], NULL, NULL, words, environ) == 0)
 		waitpid(pid, &status, 0);
-	return status ? fail(-EIO, "`systemctl enable --now %s` has failed", unit) : 0;
+	if (status != 0)
+		return fail(-EIO, "`systemctl enable --now %s` has failed", unit);
+	return 0;
 }
 
 /* Removes this host's vports. The last host to leave removes the tiers. */
 static int leave_platform(struct follow *follow)
 {
-	_cleanup_json_ json_t *all = NULL;
-	const json_t *vport;
 	char path[PATH_MAX];
-	bool last;
-	size_t i;
 	int r = lock_follower(follow);
 
+	if (r < 0)
+		return r;
 	follow->leaves = true;
 	follow->host = own_host_name(follow->instance);
-	if (r < 0 || (r = follow_vports(follow)) < 0)
+	r = follow_vports(follow);
+	if (r == 0 && follow_is_last_host(follow))
+		r = follow_tiers(follow);
+	if (r < 0)
 		return r;
-	last = follow_all_vports(follow, &all);
-	json_array_foreach (all, i, vport)
-		last &= strcmp(json_text_or(json_object_get(vport, "tags"), FOLLOW_TAG, ""),
-			       follow->reader->name) != 0 ||
-			strcmp(json_text_or(vport, "host", ""), follow->host ?: "") == 0;
-	r = last ? follow_tiers(follow) : 0;
-	if (r == 0 && unlink(follower_path(follow, path)) < 0 && errno != ENOENT)
+	if (unlink(follow_report_path(follow, path)) < 0 && errno != ENOENT)
 		return fail_errno(-errno, "%s", path);
-	return r;
+	return 0;
 }
 
-static int run_follow_task(struct follow *follow, struct rounds *rounds, enum task_kind task,
-			   const char *guest)
+static int finish_setup(struct follow *follow)
 {
 	const struct follow_reader *reader = follow->reader;
-	const json_t *fault;
-	const char *id;
 	int r;
 
-	/* A hook must make a vport as the daemon would. */
-	if (guest && task != PRINT) {
-		char path[PATH_MAX];
-		_cleanup_json_ json_t *saved = json_load_file(follower_path(follow, path), 0, NULL);
+	printf("dfw follows %s: %zu objects, and %zu vports on this host.\n", reader->name,
+	       dict_size(&follow->objects), follow->vports.nr);
+	r = enable_service(follow);
+	if (r < 0 || !reader->setup)
+		return r;
+	return reader->setup(follow, follow->state);
+}
 
-		follow->gentle = !saved;
-		if (json_object_get(saved, "settings")) {
-			json_object_clear(follow->settings);
-			json_object_update(follow->settings, json_object_get(saved, "settings"));
-		}
-	}
+/* A hook fails if a NIC of its guest lacks a usable vport. */
+static int check_guest(const struct follow *follow)
+{
+	dict_for_each (outcome, &follow->vports.outcomes)
+		if (!outcome->usable)
+			return fail(-EINVAL, "%s", outcome->warning.text);
+	return 0;
+}
+
+/* With a `guest`, it also reads the object of that one. */
+static int open_reader(struct follow *follow, const char *guest)
+{
+	const struct follow_reader *reader = follow->reader;
+	const int r = reader->open(follow, &follow->state);
+
+	if (r < 0 || !guest)
+		return r;
+	if (!reader->guest)
+		return fail(-EINVAL, "--guest: %s has no hook", reader->name);
+	follow->one_guest = true;
+	return reader->guest(follow, follow->state, guest);
+}
+
+static int run_task(struct follow *follow, enum task_kind task, const char *guest)
+{
+	int r = 0;
+
+	/* A hook must make a vport as the daemon would. */
+	if (guest && task != PRINT)
+		follow->hook_only = !follow_restore_settings(follow);
 	follow->once = task != FOLLOW;
-	follow->tiers.stale = !guest;
 	if (task == LEAVE)
 		return leave_platform(follow);
-	r = task == FOLLOW ? lock_follower(follow) : 0;
-	r = r ?: reader->open(follow, &follow->state);
-	if (r < 0 || task == FOLLOW)
-		return r ?: follow_for_good(follow, rounds);
-	follow->partial = guest;
+	if (task == FOLLOW)
+		r = lock_follower(follow);
+	if (r == 0)
+		r = open_reader(follow, guest);
+	if (r < 0)
+		return r;
+	if (task == FOLLOW)
+		return run_as_daemon(follow);
+	if (task == PRINT)
+		return print_objects(follow);
+
+	r = complete_step(follow, follow_round);
+	if (r < 0)
+		return r;
 	if (guest)
-		r = reader->guest ? reader->guest(follow, follow->state, guest)
-				  : fail(-EINVAL, "--guest: %s has no hook", reader->name);
-	r = r ?: follow_once(follow, rounds, task != PRINT);
-	if (r < 0 || task == PRINT)
-		return r ?: print_objects(follow);
-	if (guest) {
-		json_object_foreach (follow->vports.faults, id, fault)
-			if (follow_vport_fault(follow, id))
-				return fail(-EINVAL, "%s", json_text(fault, "text"));
-		return 0;
-	}
-	tell_state(follow, rounds, NULL, false, task == SETUP);
-	if (task != SETUP)
-		return 0;
-	printf("dfw follows %s: %zu objects, and %zu vports on this host.\n", reader->name,
-	       json_object_size(follow->objects), follow->vports.nr);
-	return enable_service(follow) ?: reader->setup ? reader->setup(follow, follow->state) : 0;
+		return check_guest(follow);
+	follow_report(follow, NULL, false, task == SETUP);
+	if (task == SETUP)
+		return finish_setup(follow);
+	return 0;
 }
 
 /* ---- The command line ------------------------------------------------------------------------ */
@@ -400,51 +248,55 @@ static int follow_usage(FILE *out, int status)
 
 static int take_setting(struct follow *follow, const char *word)
 {
-	_cleanup_free_ char *key = strndup(word, strcspn(word, "="));
+	char *value = arena_strdup(&follow->arena, word);
+	const char *key = strsep(&value, "=");
 
-	if (!strchr(word, '=') || !word_listed(follow->reader->settings, key) ||
-	    json_object_set_new(follow->settings, key, json_string(strchr(word, '=') + 1)))
+	if (!value || !word_listed(follow->reader->settings, key))
 		return fail(-EINVAL, "%s: give KEY=VALUE; the keys are: %s", word,
 			    follow->reader->settings);
+	*list_push(&follow->arena, &follow->settings) = (struct string_entry){key, value};
+	keyed_sort(&follow->settings);
 	return 0;
 }
 
-/* Returns the last value of a variable in the service's file, without its quotes. Each line is a
- * string, up to `end`. */
-static char *service_variable(char *lines, const char *end, const char *start)
+/* Returns the last value of a variable in the service's file, with blanks in place of its quotes.
+ * Returns NULL if it has none, or if `text` is NULL. */
+static char *service_variable(struct arena *arena, const char *text, const char *name)
 {
-	char *value = NULL;
+	char *rest = arena_strdup(arena, string_or(text, "")), *line, *value = NULL;
 
-	for (char *line = lines; line < end; line += strlen(line) + 1) {
+	for (char *quote = rest; (quote = strpbrk(quote, "\"'\r"));)
+		*quote = ' ';
+	while ((line = strsep(&rest, "\n"))) {
 		line += strspn(line, " \t");
-		if (strncmp(line, start, strlen(start)) == 0)
-			value = line + strlen(start);
+		if (streq(strsep(&line, "="), name) && line)
+			value = line + strspn(line, " \t");
 	}
-	return value ? value + strspn(value, " \t") : NULL;
+	return value;
 }
 
 /* Takes the service's instance and settings, unless the command line has another instance. So each
  * task works as the service does. Returns 0 or fail(). */
 static int read_service_file(struct follow *follow)
 {
-	char path[PATH_MAX], *instance, *rest, *word;
 	_cleanup_free_ char *text = NULL;
-	size_t bytes = 0;
+	char path[PATH_MAX], *words, *word;
+	const char *instance;
+	size_t bytes;
 	int r;
 
 	snprintf(path, sizeof(path), "/etc/default/dfw-follow-%s", follow->reader->name);
 	r = file_read(path, SERVICE_FILE_BYTES, &text, &bytes);
 	if (r < 0 && r != -ENOENT)
 		return fail_errno(r, "%s", path);
-	for (size_t i = 0; i < bytes; i++)
-		text[i] = (char)(text[i] == '\n' ? '\0' : strchr("\"'\r", text[i]) ? ' ' : text[i]);
-	instance = text ? service_variable(text, text + bytes, "INSTANCE=") : NULL;
-	rest = text ? service_variable(text, text + bytes, "SETTINGS=") : NULL;
-	snprintf(follow->service_instance, sizeof(follow->service_instance), "%s",
-		 instance ? strsep(&instance, " \t") : "default");
-	follow->instance = follow->instance ?: follow->service_instance;
-	follow->by_hand = strcmp(follow->instance, follow->service_instance) != 0;
-	while (!follow->by_hand && (word = strsep(&rest, " \t")))
+	words = service_variable(&follow->arena, text, "INSTANCE");
+	instance = string_or(strsep(&words, " \t"), "default");
+	follow->instance = string_or(follow->instance, instance);
+	follow->differs_from_service = !streq(follow->instance, instance);
+	if (follow->differs_from_service)
+		return 0;
+	words = service_variable(&follow->arena, text, "SETTINGS");
+	while ((word = strsep(&words, " \t")))
 		if (*word && (r = take_setting(follow, word)) < 0)
 			return fail(r, "%s: %s", path, failure_text(r));
 	return 0;
@@ -453,39 +305,40 @@ static int read_service_file(struct follow *follow)
 /* Takes PLATFORM and its settings. Returns 0 or fail(). */
 static int read_platform_words(struct follow *follow, char **words)
 {
-	_cleanup_json_ json_t *of_service = NULL;
+	struct string_map of_service;
 	int r;
 
 	for (size_t i = 0; i < ARRAY_SIZE(readers); i++)
-		if (strcmp(readers[i]->name, *words) == 0)
+		if (streq(readers[i]->name, *words))
 			follow->reader = readers[i];
 	if (!follow->reader)
 		return fail(-EINVAL, "there is no platform \"%s\"; --help lists them", *words);
 	r = read_service_file(follow);
-	of_service = json_copy(follow->settings);
+	record_copy(string_map, &follow->arena, &of_service, &follow->settings);
 	while (r == 0 && *++words)
 		r = take_setting(follow, *words);
-	follow->by_hand |= !json_equal(of_service, follow->settings);
-	return r ?: instance_name_check(follow->instance);
+	if (r < 0)
+		return r;
+	if (!record_equal(string_map, &of_service, &follow->settings))
+		follow->differs_from_service = true;
+	return instance_name_check(follow->instance);
 }
 
-static void follow_free(struct follow *follow)
+/* JSON that lacks a part for want of memory could be a policy that allows more. */
+static void *allocate_or_abort(size_t bytes)
 {
-	if (follow->state)
-		follow->reader->close(follow->state);
-	json_decref(follow->settings);
-	json_decref(follow->objects);
-	json_decref(follow->tiers.seen);
-	json_decref(follow->tiers.definitions);
-	json_decref(follow->members.given);
-	follow_forget_vports(follow);
-	json_decref(follow->vports.faults);
-	json_decref(follow->vports.fine);
-	json_decref(follow->vports.seen);
-	json_decref(follow->vports.ruled_for);
-	free(follow->tiers.texts[0]);
-	free(follow->tiers.texts[1]);
-	free(follow->host);
+	void *memory = malloc(bytes);
+
+	if (!memory)
+		abort();
+	return memory;
+}
+
+static int log_failure(int r, int exit_status)
+{
+	log_set_level(LOG_INFO);
+	log_error("%s", failure_text(r));
+	return exit_status;
 }
 
 int main(int argc, char **argv)
@@ -501,20 +354,8 @@ int main(int argc, char **argv)
 						{"guest", 1, NULL, 'g'},
 						{"take-over", 0, NULL, 't'},
 						{}};
-	_cleanup_(follow_free) struct follow follow = {
-		/* A refusal repeats in each round, so only tell_state() logs it. */
-		.log_level = LOG_CRIT,
-		.lock = -1,
-		.wake_fd = -1,
-		.settings = json_object(),
-		.objects = json_object(),
-		.vports = {.stale = true,
-			   .faults = json_object(),
-			   .fine = json_object(),
-			   .seen = json_object()},
-	};
+	_cleanup_(follow_free) struct follow follow = FOLLOW_INIT;
 	enum task_kind task = FOLLOW;
-	struct rounds rounds = {};
 	const char *guest = NULL;
 	int option, r;
 
@@ -533,20 +374,22 @@ int main(int argc, char **argv)
 		else if (option == 'V')
 			return puts("dfw-follow " DFW_VERSION) < 0;
 		else if (option == '?' || task != FOLLOW)
-			return follow_usage(stderr, 2);
+			return follow_usage(stderr, EXIT_USAGE);
 		else
 			task = (enum task_kind)option;
 	}
 	if (optind == argc || (guest && task > PRINT))
-		return follow_usage(stderr, 2);
+		return follow_usage(stderr, EXIT_USAGE);
 	log_set_level(follow.log_level);
 	signal(SIGPIPE, SIG_IGN);
+	json_set_alloc_funcs(allocate_or_abort, free);
 	r = read_platform_words(&follow, argv + optind);
-	option = r < 0 ? 2 : 1;
-	r = r ?: run_follow_task(&follow, &rounds, guest && task == FOLLOW ? ONCE : task, guest);
-	json_decref(rounds.saved);
-	log_set_level(LOG_INFO);
 	if (r < 0)
-		log_error("%s", failure_text(r));
-	return r < 0 ? option : 0;
+		return log_failure(r, EXIT_USAGE);
+	if (guest && task == FOLLOW)
+		task = ONCE;
+	r = run_task(&follow, task, guest);
+	if (r < 0)
+		return log_failure(r, EXIT_FAILURE);
+	return EXIT_SUCCESS;
 }

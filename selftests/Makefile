@@ -26,7 +26,8 @@ XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/limiter.c)
 # The parts of dfwctl and dfwsyncd that unit tests and fuzzers call.
 CTL_PARTS := $(call sources,ctl/cli import)
 SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c sync/daemon/entries.c
-KUBERNETES := $(patsubst %,follow/kubernetes/%.c,groups parts rules services store translate)
+KUBERNETES := $(filter-out %/reader.c %/watch.c,$(wildcard follow/kubernetes/*.c)) \
+	follow/core/records.c follow/core/values.c
 ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a) $(B)/obj/loader.a
 # selftests/lib/installer.h fills maps by this code.
 $(B)/obj/loader.a: $(call obj,$(call sources,$(addprefix loader/,realise state kernel)))
@@ -56,7 +57,7 @@ $(call tests,sync_%): $(call san,$(wildcard sync/*.c))
 $(call tests,etcd_% history_% secure_% xport_% vport_forms): $(B)/san/sync.a
 $(call tests,ctl_% import_%): $(B)/san/ctl.a
 $(call tests,kubernetes): $(call san,$(KUBERNETES))
-$(call tests,platform_files): $(call san,follow/core/files.c)
+$(call tests,platform_files): $(call san,follow/core/files.c follow/core/values.c)
 $(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a
 
@@ -70,6 +71,7 @@ OPTIMISED_TESTS := datapath_lane datapath_soak datapath_table
 $(patsubst %,$(B)/san/selftests/unit/%.o,$(filter-out $(OPTIMISED_TESTS),$(HOST_TESTS))): \
 	SANITIZE += -O0
 
+$(call unit,kubernetes): private LDLIBS += -Wl,--wrap=calloc
 $(call unit,policy_memory): private LDLIBS += -Wl,--wrap=calloc -Wl,--wrap=realloc
 
 # dfwd itself runs in a simulated kernel: selftests/kernel/kernel.h.
@@ -109,6 +111,7 @@ $(call tests,world_year): $(WORLD_COPIES)
 $(call tests,world_certificates world_history world_member world_roles world_theft): \
 		$(B)/obj/sync.a
 $(call tests,world_follow): $(S)/world/follow.o
+$(call tests,world_follow_core): $(call obj,$(call sources,follow/core))
 $(call tests,world_member): $(call obj,sync/daemon/ledger.c sync/daemon/vport_text.c)
 $(call tests,seed_replay): | $(S)/unit/world_hosts
 

@@ -1,39 +1,41 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Shares dfw's limits among the objects. The lightest objects come first, and one that does not fit
- * gets its fallback. So the objects that cause a shortage bear it. Only the objects decide that,
- * so all hosts decide alike.
+ * Shares dfw's limits among the objects. The smallest objects come first, and one that does not fit
+ * gets its fallback, which denies its guests. So the objects that cause a shortage bear it. The
+ * result depends only on the objects, so all hosts decide alike.
  */
+#include <inttypes.h>
+
 #include "addr.h"
 #include "api/model/group_members.h"
 #include "loop.h"
 #include "policy/language/model.h"
 
-enum resource { BYTES, RULES, PREFIXES, MEMBERS, RESOURCES };
+/* An eighth of each limit is left for the operator. */
+#define BUDGET(limit) ((limit) - (limit) / 8)
 
-/* An eighth of each limit is left for the operator. A text is shorter than its JSON. */
 static const struct {
-	json_int_t budget;
+	int64_t budget;
 	const char *unit;
-} resources[RESOURCES] = {
-	[BYTES] = {POLICY_MAX_BYTES - POLICY_MAX_BYTES / 8, "bytes"},
-	[RULES] = {DFW_MAX_RULES - DFW_MAX_RULES / 8, "rules"},
-	[PREFIXES] = {MODEL_MAX_RANGE_PREFIXES - MODEL_MAX_RANGE_PREFIXES / 8,
-		      "prefixes in ranges of addresses"},
-	[MEMBERS] = {GROUP_MEMBERS_MAX - GROUP_MEMBERS_MAX / 8, "members of groups"},
+} resources[NR_RESOURCES] = {
+	[RESOURCE_BYTES] = {BUDGET(POLICY_MAX_BYTES), "bytes"},
+	[RESOURCE_RULES] = {BUDGET(DFW_MAX_RULES), "rules"},
+	[RESOURCE_PREFIXES] = {BUDGET(MODEL_MAX_RANGE_PREFIXES), "prefixes in ranges of addresses"},
+	[RESOURCE_MEMBERS] = {BUDGET(GROUP_MEMBERS_MAX), "members of groups"},
 };
 
 #define WHOLE	   (1 << 20)	  /* the weight of an object that takes a whole budget */
-#define NEGLIGIBLE (WHOLE / 1024) /* a lighter object is no cause of a refusal by dfwd */
+#define NEGLIGIBLE (WHOLE / 1024) /* a lighter object is never blamed if dfwd refuses the policy */
 
 /* ---- Costs ----------------------------------------------------------------------------------- */
 
-static json_int_t count_range_prefixes(json_t *value)
+/* Counts the prefixes to which all ranges such as 10.0.0.1-10.0.0.9 within `value` expand. */
+static int64_t count_range_prefixes(json_t *value)
 {
 	const char *address = json_text(value, "address"), *key;
 	struct addr_range range;
 	struct dfw_addr prefix;
-	json_int_t nr = 0;
+	int64_t nr = 0;
 	uint32_t bits;
 	json_t *part;
 	size_t i;
@@ -48,199 +50,211 @@ static json_int_t count_range_prefixes(json_t *value)
 	return nr;
 }
 
-static json_t *cost_of(json_t *value, size_t rules)
+/* The bytes are an upper bound, since the policy language is shorter than its JSON form. */
+static struct cost cost_of(json_t *value)
 {
-	return json_pack("[I, I, I]", (json_int_t)json_dumpb(value, NULL, 0, JSON_COMPACT) + 1,
-			 (json_int_t)rules, count_range_prefixes(value));
+	struct cost cost = {};
+
+	cost.of[RESOURCE_BYTES] = (int64_t)json_dumpb(value, NULL, 0, JSON_COMPACT) + 1;
+	cost.of[RESOURCE_PREFIXES] = count_range_prefixes(value);
+	return cost;
 }
 
-json_t *follow_costs(const json_t *policy)
+void follow_count_costs(struct arena *arena, const json_t *policy, struct policy_fragment *fragment)
 {
-	json_t *costs = json_object(), *tiers = json_object_get(policy, "tiers"), *list, *one;
-	size_t i, rules = 0;
+	json_t *tiers = json_object_get(policy, "tiers"), *list, *item;
 	const char *kind;
-	char key[96];
+	size_t i;
 
-	json_array_foreach (tiers, i, one)
-		rules += json_array_size(json_object_get(one, "rules"));
-	json_object_set_new(costs, "", cost_of(tiers, rules));
-	json_object_foreach ((json_t *)policy, kind, list)
-		json_array_foreach (list == tiers ? NULL : list, i, one) {
-			snprintf(key, sizeof(key), "%s %s", kind, json_text_or(one, "name", ""));
-			json_object_set_new(costs, key, cost_of(one, 0));
-		}
-	return costs;
-}
-
-json_t *follow_all_members(const struct follow *follow)
-{
-	json_t *wanted = json_object(), *record;
-	const char *name;
-
-	json_object_foreach (follow->objects, name, record)
-		json_object_update(wanted,
-				   json_object_get(json_object_get(record, "given"), "members"));
-	return wanted;
-}
-
-struct sharing {
-	json_t *users;	 /* a definition's key: the number of objects that have it */
-	json_t *paid;	 /* a definition's key: true */
-	json_t *members; /* see follow_all_members() */
-	json_int_t left[RESOURCES];
-};
-
-/* Adds up the parts that are not yet paid for. With `shares`, each definition is divided among its
- * users. */
-static void sum_costs(const struct sharing *all, json_t *costs, bool shares,
-		      json_int_t sum[RESOURCES])
-{
-	const char *key;
-	json_t *cost;
-
-	memset(sum, 0, RESOURCES * sizeof(*sum));
-	json_object_foreach (costs, key, cost) {
-		const json_int_t users = shares && *key ? json_number(all->users, key) : 1;
-
-		if (json_object_get(all->paid, key))
+	fragment->tiers_cost = cost_of(tiers);
+	json_array_foreach (tiers, i, item)
+		fragment->tiers_cost.of[RESOURCE_RULES] +=
+			(int64_t)json_array_size(json_object_get(item, "rules"));
+	json_object_foreach ((json_t *)policy, kind, list) {
+		if (list == tiers)
 			continue;
-		for (size_t i = 0; i < MEMBERS; i++)
-			sum[i] += json_integer_value(json_array_get(cost, i)) / users;
-		if (strncmp(key, "groups ", 7) == 0)
-			sum[MEMBERS] += (json_int_t)json_array_size(
-						json_object_get(all->members, key + 7)) /
-					users;
+		json_array_foreach (list, i, item) {
+			struct definition_cost *definition =
+				list_push(arena, &fragment->definition_costs);
+			const char *name = json_text_or(item, "name", "");
+
+			definition->key = arena_printf(arena, "%s %s", kind, name);
+			definition->cost = cost_of(item);
+			if (streq(kind, "groups"))
+				definition->group = arena_strdup(arena, name);
+		}
 	}
 }
 
-static void pay_costs(struct sharing *all, json_t *costs)
-{
-	json_int_t sum[RESOURCES];
-	const char *key;
-	json_t *cost;
+struct account {
+	struct cost left;
+	struct member_lists members;
+	DICT_OF(int64_t) nr_users; /* by definition: the objects that have it */
+	struct string_set paid;	   /* definitions */
+};
 
-	sum_costs(all, costs, false, sum);
-	for (size_t i = 0; i < RESOURCES; i++)
-		all->left[i] -= sum[i];
-	json_object_foreach (costs, key, cost)
-		if (*key)
-			json_object_set(all->paid, key, json_true());
+enum pricing { FULL_PRICE, SPLIT_AMONG_USERS };
+
+/* Returns the cost of a fragment's tiers, and of its definitions that are not yet paid for. */
+static struct cost price_of(const struct account *account, const struct policy_fragment *fragment,
+			    enum pricing pricing)
+{
+	struct cost sum = fragment->tiers_cost;
+
+	list_for_each (definition, &fragment->definition_costs) {
+		struct cost cost = definition->cost;
+		int64_t nr_payers = 1;
+
+		if (dict_has(&account->paid, definition->key))
+			continue;
+		if (pricing == SPLIT_AMONG_USERS)
+			nr_payers = *dict_get(&account->nr_users, definition->key);
+		cost.of[RESOURCE_MEMBERS] =
+			(int64_t)strings_size(dict_get(&account->members, definition->group));
+		for (enum resource i = 0; i < NR_RESOURCES; i++)
+			sum.of[i] += cost.of[i] / nr_payers;
+	}
+	return sum;
+}
+
+static void pay(struct account *account, const struct policy_fragment *fragment)
+{
+	const struct cost price = price_of(account, fragment, FULL_PRICE);
+
+	for (enum resource i = 0; i < NR_RESOURCES; i++)
+		account->left.of[i] -= price.of[i];
+	list_for_each (definition, &fragment->definition_costs)
+		string_set_add(&account->paid, definition->key);
+}
+
+/* Pays for what the object needs in any case: its fallback, or its policy if it has none. */
+static void reserve(struct account *account, const struct tracked_object *object)
+{
+	list_for_each (definition, &object->policy->definition_costs)
+		++*dict_ensure(&account->nr_users, definition->key, free);
+	if (object->fallback)
+		pay(account, object->fallback);
+	else
+		pay(account, object->policy);
 }
 
 /* ---- Admission ------------------------------------------------------------------------------- */
 
-struct claim {
+/* An object that has a fallback, and so can be denied. */
+struct applicant {
 	const char *name;
-	json_t *record;
-	json_int_t weight; /* its largest share of a budget */
+	struct tracked_object *object;
+	int64_t weight; /* its largest share of any budget, out of WHOLE */
 	enum resource scarcest;
 };
 
-static int lightest_claim_first(const void *left, const void *right)
+static int lightest_first(const void *left, const void *right)
 {
-	const struct claim *a = left, *b = right;
+	const struct applicant *a = left, *b = right;
 
-	return (a->weight > b->weight) - (a->weight < b->weight) ?: strcmp(a->name, b->name);
+	if (a->weight != b->weight)
+		return COMPARE(a->weight, b->weight);
+	return strcmp(a->name, b->name);
 }
 
-static struct claim weigh_object(const struct sharing *all, const char *name, json_t *record)
+static struct applicant weigh(const struct account *account, const char *name,
+			      struct tracked_object *object)
 {
-	struct claim claim = {.name = name, .record = record};
-	json_int_t sum[RESOURCES];
+	const struct cost price = price_of(account, object->policy, SPLIT_AMONG_USERS);
+	struct applicant applicant = {.name = name, .object = object};
 
-	sum_costs(all, json_object_get(record, "costs"), true, sum);
-	for (enum resource i = 0; i < RESOURCES; i++)
-		if (sum[i] * WHOLE / resources[i].budget > claim.weight) {
-			claim.weight = sum[i] * WHOLE / resources[i].budget;
-			claim.scarcest = i;
+	for (enum resource i = 0; i < NR_RESOURCES; i++) {
+		const int64_t weight = price.of[i] * WHOLE / resources[i].budget;
+
+		if (weight > applicant.weight) {
+			applicant.weight = weight;
+			applicant.scarcest = i;
 		}
-	return claim;
-}
-
-/* Returns the resource that the object lacks, or else RESOURCES after it has paid. */
-static enum resource admit_object(struct sharing *all, const struct claim *claim)
-{
-	json_t *costs = json_object_get(claim->record, "costs");
-	const json_t *reserved = json_object_get(json_object_get(claim->record, "reserved"), "");
-	json_int_t sum[RESOURCES];
-
-	if (claim->weight > WHOLE / 2)
-		return claim->scarcest;
-	sum_costs(all, costs, false, sum);
-	for (enum resource i = 0; i < RESOURCES; i++)
-		if (sum[i] > all->left[i] + json_integer_value(json_array_get(reserved, i)))
-			return i;
-	for (size_t i = 0; i < RESOURCES; i++)
-		all->left[i] += json_integer_value(json_array_get(reserved, i));
-	pay_costs(all, costs);
-	return RESOURCES;
-}
-
-/* Lists the objects that can be denied. The others pay, and so does each fallback. */
-static size_t list_deniable(const struct follow *follow, struct sharing *all, struct claim *claims)
-{
-	json_t *record, *cost;
-	const char *name, *key;
-	size_t nr = 0;
-
-	json_object_foreach (follow->objects, name, record) {
-		json_object_del(record, "denial");
-		json_object_foreach (json_object_get(record, "costs"), key, cost)
-			json_object_set_new(all->users, key,
-					    json_integer(json_number(all->users, key) + 1));
-		pay_costs(all,
-			  json_object_get(record, "reserved") ?: json_object_get(record, "costs"));
 	}
-	json_object_foreach (follow->objects, name, record)
-		if (json_object_get(record, "reserved"))
-			claims[nr++] = weigh_object(all, name, record);
-	qsort(claims, nr, sizeof(*claims), lightest_claim_first);
-	return nr;
+	return applicant;
 }
 
-size_t follow_share_limits(struct follow *follow)
+static void deny(struct follow *follow, struct tracked_object *object, enum resource lacking)
 {
-	_cleanup_json_ json_t *users = must_have(json_object()), *paid = must_have(json_object());
-	_cleanup_json_ json_t *members = follow_all_members(follow);
-	_cleanup_free_ struct claim *claims =
-		must_have(calloc(json_object_size(follow->objects) + 1, sizeof(*claims)));
-	struct sharing all = {.users = users, .paid = paid, .members = members};
-	size_t nr, suspects = 0;
+	if (lacking == RESOURCE_MEMBERS)
+		follow->tiers.lacks_members = true;
+	snprintf(object->denial, sizeof(object->denial),
+		 "it is denied, since it takes too many %s: all objects may have %" PRId64
+		 ", and one may have half",
+		 resources[lacking].unit, resources[lacking].budget);
+}
 
-	for (size_t i = 0; i < RESOURCES; i++)
-		all.left[i] = resources[i].budget;
-	nr = list_deniable(follow, &all, claims);
-	follow->tiers.scarce = false;
-	for (size_t i = 0; i < nr; i++) {
-		const enum resource lack = admit_object(&all, &claims[i]);
+static void admit_or_deny(struct follow *follow, struct account *account,
+			  const struct applicant *applicant)
+{
+	struct tracked_object *object = applicant->object;
+	const struct cost price = price_of(account, object->policy, FULL_PRICE);
+	const struct cost refund = object->fallback->tiers_cost;
 
-		if (lack == RESOURCES)
+	if (applicant->weight > WHOLE / 2) {
+		deny(follow, object, applicant->scarcest);
+		return;
+	}
+	for (enum resource i = 0; i < NR_RESOURCES; i++) {
+		if (price.of[i] > account->left.of[i] + refund.of[i]) {
+			deny(follow, object, i);
+			return;
+		}
+	}
+	for (enum resource i = 0; i < NR_RESOURCES; i++)
+		account->left.of[i] += refund.of[i];
+	pay(account, object->policy);
+}
+
+static void deny_suspects(struct tiers_state *tiers, const struct applicant *sorted, size_t nr)
+{
+	tiers->nr_suspects = 0;
+	for (; nr > 0 && sorted[nr - 1].weight >= NEGLIGIBLE; nr--) {
+		struct tracked_object *object = sorted[nr - 1].object;
+
+		if (has_text(object->denial))
 			continue;
-		follow->tiers.scarce |= lack == MEMBERS;
-		json_object_set_new(
-			claims[i].record, "denial",
-			must_have(json_sprintf("it is denied, since it takes too many %s: all "
-					       "objects may have %lld, and one may have half",
-					       resources[lack].unit, resources[lack].budget)));
+		if (tiers->nr_suspects < tiers->nr_denied_suspects)
+			strcpy(object->denial, "it is denied, since it is among the largest "
+					       "objects of a policy that dfwd refuses");
+		tiers->nr_suspects++;
 	}
-	for (; nr && claims[nr - 1].weight >= NEGLIGIBLE; nr--)
-		if (!json_object_get(claims[nr - 1].record, "denial") &&
-		    suspects++ < follow->tiers.denials)
-			json_object_set_new(
-				claims[nr - 1].record, "denial",
-				must_have(json_string("it is denied, since it is among the largest "
-						      "objects of a policy that dfwd refuses")));
-	return suspects;
+}
+
+void follow_share_limits(struct follow *follow)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct account account = {.members = follow_all_members(follow)};
+	LIST_OF(struct applicant) applicants = {};
+
+	for (enum resource i = 0; i < NR_RESOURCES; i++)
+		account.left.of[i] = resources[i].budget;
+	dict_for_each (object, &follow->objects) {
+		object->denial[0] = '\0';
+		if (object->policy)
+			reserve(&account, object);
+	}
+	dict_for_each (object, &follow->objects)
+		if (object->fallback)
+			*list_push(&arena, &applicants) = weigh(&account, dict_key(object), object);
+	list_sort(&applicants, lightest_first);
+
+	follow->tiers.lacks_members = false;
+	list_for_each (applicant, &applicants)
+		admit_or_deny(follow, &account, applicant);
+	deny_suspects(&follow->tiers, applicants.items, applicants.nr);
+
+	dict_clear(&account.members);
+	dict_clear(&account.nr_users);
+	dict_clear(&account.paid);
 }
 
 bool follow_members_are_scarce(const struct follow *follow)
 {
-	_cleanup_json_ json_t *members = follow_all_members(follow);
-	json_int_t nr = 0;
-	const char *name;
-	json_t *list;
+	_cleanup_dict_ struct member_lists members = follow_all_members(follow);
+	int64_t nr = 0;
 
-	json_object_foreach (members, name, list)
-		nr += (json_int_t)json_array_size(list);
-	return follow->tiers.scarce || nr > resources[MEMBERS].budget / 2;
+	dict_for_each (list, &members)
+		nr += (int64_t)list->nr;
+	return follow->tiers.lacks_members || nr > resources[RESOURCE_MEMBERS].budget / 2;
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the texts of a platform's configuration files, and finds their changes by polling. */
 #include <ctype.h>
 #include <glob.h>
 #include <sys/stat.h>
@@ -8,8 +9,89 @@
 #include "file.h"
 #include "files.h"
 
-#define SCANS	20
-#define FRESH_S 5 /* a file's time may count in seconds, so a fresh one is read again */
+#define MAX_SCANS 20
+#define FRESH_S	  5 /* a file's time may count in seconds, so a fresh one is read again */
+
+/* Whether a file that has changed or gone keeps its old text for now. */
+static bool holds_back(struct platform_files *files, struct platform_file *file)
+{
+	const uint64_t now = monotonic_ns();
+
+	if (!file->held_until_ns)
+		file->held_until_ns = now + files->debounce_ns;
+	if (now >= file->held_until_ns)
+		return false;
+	file->stamp[0] = '\0';
+	files->has_held_files = true;
+	return true;
+}
+
+/* Sets *text, which is malloc'd, or NULL if the file is too long. Returns 0 or a negative errno. */
+static int read_text(const char *path, const struct stat *status, char **text)
+{
+	size_t bytes;
+	int r;
+
+	if (!S_ISREG(status->st_mode)) {
+		*text = must_have(strdup(""));
+		return 0;
+	}
+	r = file_read(path, PLATFORM_FILE_BYTES, text, &bytes);
+	if (r == -EFBIG)
+		return 0;
+	if (r < 0)
+		return r;
+	/* A NUL would hide the rest of the text. */
+	for (size_t i = 0; i < bytes; i++)
+		if ((*text)[i] == '\0')
+			(*text)[i] = '\1';
+	return 0;
+}
+
+static struct platform_file *new_file(struct platform_files *files, const char *text)
+{
+	struct platform_file *file = counted_new(struct platform_file);
+
+	if (text)
+		file->text = arena_strdup(counted_arena(file), text);
+	file->version = ++files->last_version;
+	files->changed = true;
+	return file;
+}
+
+/* Enters a file into `found`. Returns 0 or a negative errno. */
+static int scan_file(struct platform_files *files, struct platform_file_dict *found,
+		     const char *path)
+{
+	struct platform_file *file = dict_get(&files->by_path, path);
+	_cleanup_counted_ struct platform_file *replacement = NULL;
+	_cleanup_free_ char *text = NULL;
+	char stamp[sizeof(file->stamp)];
+	struct stat status;
+
+	if (stat(path, &status) < 0)
+		return -errno;
+	snprintf(stamp, sizeof(stamp), "%lld %llu %lld.%d", (long long)status.st_size,
+		 (unsigned long long)status.st_ino, (long long)status.st_mtime,
+		 (int)status.st_mtim.tv_nsec);
+	if (!file || !streq(file->stamp, stamp)) {
+		const int r = read_text(path, &status, &text);
+
+		if (r < 0)
+			return r;
+		if (file && streq(file->text, text))
+			file->held_until_ns = 0;
+		else if (!file || !holds_back(files, file))
+			file = replacement = new_file(files, text);
+	}
+	/* The files that pmxcfs makes up, such as .members, have no time. */
+	if (status.st_mtime && time(NULL) - status.st_mtime > FRESH_S && !file->held_until_ns)
+		strcpy(file->stamp, stamp);
+	else
+		file->stamp[0] = '\0';
+	dict_put_counted(found, path, file);
+	return 0;
+}
 
 static int stops_glob(const char *path, int error)
 {
@@ -17,119 +99,78 @@ static int stops_glob(const char *path, int error)
 	return error != ENOENT && error != ENOTDIR;
 }
 
-/* Whether a file that has changed or gone keeps its old text for now. */
-static bool is_held_back(const struct platform_files *old, const struct platform_files *now,
-			 const char *path)
+static int scan_pattern(struct platform_files *files, struct platform_file_dict *found,
+			const char *pattern)
 {
-	const json_int_t time = (json_int_t)monotonic_ns();
-	const json_int_t end = json_number(old->held, path) ?: time + (json_int_t)old->patience_ns;
+	_cleanup_(globfree) glob_t paths = {};
+	int r = glob(pattern, 0, stops_glob, &paths);
 
-	return time < end && json_object_set_new_nocheck(now->held, path, json_integer(end)) == 0;
-}
-
-/* Enters a file into `now`, from `old` if it is unchanged. Returns 0 or fail(). */
-static int scan_platform_file(const struct platform_files *old, const struct platform_files *now,
-			      const char *path)
-{
-	json_t *known = json_object_get(old->texts, path);
-	_cleanup_json_ json_t *stamp = NULL, *text = NULL;
-	_cleanup_free_ char *data = NULL;
-	struct stat file;
-	size_t bytes = 0;
-	int r;
-
-	if (stat(path, &file) < 0)
-		return errno == ENOENT ? 0 : fail_errno(-errno, "%s", path);
-	stamp = json_sprintf("%lld %llu %lld.%ld", (long long)file.st_size,
-			     (unsigned long long)file.st_ino, (long long)file.st_mtime,
-			     file.st_mtim.tv_nsec);
-	if (!known || !json_equal(stamp, json_object_get(old->stamps, path))) {
-		r = S_ISREG(file.st_mode) ? file_read(path, PLATFORM_FILE_BYTES, &data, &bytes) : 0;
-		if (r < 0 && r != -EFBIG)
-			return r == -ENOENT ? 0 : fail_errno(r, "%s", path);
-		/* A NUL would hide the rest of the text. */
-		for (size_t i = 0; data && i < bytes; i++)
-			data[i] = (char)(data[i] ?: '\1');
-		text = r < 0 ? json_null() : json_stringn_nocheck(data ?: "", bytes);
-		if (!known || (!json_equal(text, known) && !is_held_back(old, now, path)))
-			known = text;
+	if (r != 0 && r != GLOB_NOMATCH)
+		return fail(-EIO, "cannot list %s", pattern);
+	for (size_t i = 0; i < paths.gl_pathc; i++) {
+		r = scan_file(files, found, paths.gl_pathv[i]);
+		if (r < 0 && r != -ENOENT)
+			return fail_errno(r, "%s", paths.gl_pathv[i]);
 	}
-	/* The files that pmxcfs makes up, such as .members, have no time. */
-	if (file.st_mtime && time(NULL) - file.st_mtime > FRESH_S &&
-	    !json_object_get(now->held, path))
-		json_object_set_nocheck(now->stamps, path, stamp);
-	return json_object_set_nocheck(now->texts, path, known) < 0
-		       ? fail_errno(-ENOMEM, "%s", path)
-		       : 0;
+	return 0;
 }
 
-/* Keeps the texts of files that have just gone. Returns whether any file has come or gone. */
-static bool settle_paths(const struct platform_files *old, const struct platform_files *now)
+/* Makes `found` the present files, and empties it. Returns whether no file has come or gone. */
+static bool commit_scan(struct platform_files *files, struct platform_file_dict *found)
 {
-	bool gone = false;
-	const char *path;
-	json_t *text;
+	_cleanup_dict_ struct platform_file_dict before = files->by_path;
 
-	json_object_foreach (old->texts, path, text)
-		if (!json_object_get(now->texts, path))
-			gone |= !is_held_back(old, now, path) ||
-				json_object_set_nocheck(now->texts, path, text) < 0;
-	return gone || json_object_size(now->texts) != json_object_size(old->texts);
+	dict_for_each (file, &before)
+		if (!dict_has(found, dict_key(file)) && holds_back(files, file))
+			dict_put_counted(found, dict_key(file), file);
+	files->by_path = *found;
+	*found = (struct platform_file_dict){};
+	return dict_same_keys(&before, &files->by_path);
 }
 
 int platform_files_scan(struct platform_files *files, const char *const *patterns)
 {
-	for (int scan = 0; scan < SCANS; scan++) {
-		_cleanup_(platform_files_free) struct platform_files now = {
-			json_object(), json_object(), json_object(), files->patience_ns, false};
-		const struct platform_files old = *files;
-		int r = 0;
+	for (int scan = 0; scan < MAX_SCANS; scan++) {
+		_cleanup_dict_ struct platform_file_dict found = {};
 
-		for (size_t i = 0; patterns[i] && r == 0; i++) {
-			glob_t found = {};
+		files->has_held_files = false;
+		for (size_t i = 0; patterns[i]; i++) {
+			const int r = scan_pattern(files, &found, patterns[i]);
 
-			r = glob(patterns[i], 0, stops_glob, &found);
-			r = r && r != GLOB_NOMATCH ? fail(-EIO, "cannot list %s", patterns[i]) : 0;
-			for (size_t k = 0; k < found.gl_pathc && r == 0; k++)
-				r = scan_platform_file(files, &now, found.gl_pathv[k]);
-			globfree(&found);
+			if (r < 0)
+				return r;
 		}
-		if (r < 0)
-			return r;
-		r = settle_paths(&old, &now);
-		now.changed = old.changed || !json_equal(now.texts, old.texts);
-		*files = now;
-		now = old;
-		if (!r)
+		if (commit_scan(files, &found))
 			return 0;
+		files->changed = true;
 	}
 	return fail(-EINPROGRESS, "its files come and go all the time");
 }
 
 void platform_files_free(struct platform_files *files)
 {
-	json_decref(files->texts);
-	json_decref(files->stamps);
-	json_decref(files->held);
+	dict_clear(&files->by_path);
 }
 
-json_t *nic_vport_name(const char *machine, unsigned int nic)
+unsigned long platform_file_version(const struct platform_file *file)
 {
-	char name[64];
+	if (!file)
+		return 0;
+	return file->version;
+}
 
-	snprintf(name, nic ? 60 : sizeof(name), "%s", *machine ? machine : "_");
+const char *nic_vport_name(struct arena *arena, const char *machine, unsigned int nic)
+{
+	char *name;
+
+	if (!*machine)
+		machine = "_";
+	if (nic == 0)
+		name = arena_printf(arena, "%.63s", machine);
+	else
+		name = arena_printf(arena, "%.59s:%u", machine, nic);
 	for (char *letter = name; *letter; letter++)
 		if (!isalnum((unsigned char)*letter) && !strchr("-:", *letter))
 			*letter = '_';
-	return nic ? json_sprintf("%s:%u", name, nic) : json_string(name);
-}
-
-json_t *ascii_json(const char *text, size_t bytes)
-{
-	_cleanup_free_ char *copy = strndup(text, bytes);
-
-	for (char *letter = copy; letter && *letter; letter++)
-		if (!isprint((unsigned char)*letter))
-			*letter = '?';
-	return json_string(copy);
+	return name;
 }

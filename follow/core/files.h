@@ -5,18 +5,28 @@
 /* Helpers for readers whose platforms keep their objects in files. */
 
 #include "follow.h"
-#include "json.h"
-#include "log.h"
 
 #define PLATFORM_FILE_BYTES (4U << 20)
 
+/* It has a reference count. */
+struct platform_file {
+	char *text;		/* it need not be UTF-8; NULL: it is too long */
+	unsigned long version;	/* changes with the text; never 0 */
+	char stamp[80];		/* its size, inode and time; "": it must be read at the next scan */
+	uint64_t held_until_ns; /* it has changed or gone, but keeps its text until then; or 0 */
+};
+
+struct platform_file_dict {
+	DICT_OF(struct platform_file);
+};
+
 struct platform_files {
-	json_t *texts;	/* path: its text, which need not be UTF-8; null: it is too long */
-	json_t *stamps; /* path: its size, inode and time */
-	json_t *held;	/* path: the time of monotonic_ns() until which it keeps its old text */
+	struct platform_file_dict by_path; /* in the order of the patterns */
+	unsigned long last_version;
 	/* An editor empties or removes a file before it writes it. So a file's change counts only
 	 * if it is still there after this time. The reader sets it. */
-	uint64_t patience_ns;
+	uint64_t debounce_ns;
+	bool has_held_files;
 	bool changed; /* the reader clears it */
 };
 
@@ -25,10 +35,10 @@ struct platform_files {
  * moves is not missed. Returns 0 or fail(). */
 int platform_files_scan(struct platform_files *files, const char *const *patterns);
 void platform_files_free(struct platform_files *files);
+/* Returns 0 for NULL, which stands for a missing file. */
+unsigned long platform_file_version(const struct platform_file *file);
 
 /* Returns the name of the vport for a machine's NIC; the first NIC has the number 0. */
-json_t *nic_vport_name(const char *machine, unsigned int nic);
-/* Returns the text as a JSON string, with '?' for each byte that is not printable ASCII. */
-json_t *ascii_json(const char *text, size_t bytes);
+const char *nic_vport_name(struct arena *arena, const char *machine, unsigned int nic);
 
 #endif

@@ -4,55 +4,98 @@
 
 /*
  * dfw-follow keeps its own vports and tiers equal to the objects of a platform. A reader turns each
- * object into JSON, and knows nothing of dfwd. The loop does the rest:
+ * object into a struct follow_object, and knows nothing of dfwd. The core does the rest:
  *
  *	platform -> reader -> follow_put() -> objects.c -> tiers.c, vports.c -> operations
- *
- * An object has these members, all optional:
- *
- *   "vports"      Each has arguments of vport-add. The loop keeps the given fields, and leaves the
- *                 others to the operator. It adds the tags FOLLOW_TAG and FOLLOW_ID_TAG. Further:
- *       "id"        unique within the platform ("name"). Up to its first '/' or '.' it names the
- *                   guest. The name is only a wish: it gets a suffix if it is taken, and changes
- *                   only while the vport has no device.
- *       "place"     "defined": the vport is made here unless a host has it. "here": its VM starts
- *                   here, so it is also fetched from another host. Any vport is made or fetched
- *                   when its "dev" appears here; without a place that is a live migration.
- *       "limited"   true: the platform limits the rate at which the VM sends
- *       "fallback"  fields that replace the given ones if dfwd refuses those. Without it such a
- *                   vport is in quarantine until it is right.
- *       "fault"     a text: the vport is in quarantine for this reason
- *   "guest"       the start of its vports' ids. A vport in an operator's quarantine lasts as long
- *                 as its guest, so that the guest's next NIC is in quarantine, too.
- *   "policy"      "groups", "services", "profiles" and "tiers" in the JSON form of dfw-policy(5),
- *                 valid by themselves. All hosts must give the same. Definitions of one name in
- *                 several objects must be equal. Tiers of one name are joined in the order of their
- *                 objects' names. A tier also has "order", a number (0): the lowest comes first.
- *                 Each tier should have "applied_to", so that it concerns no other vports.
- *   "fallback"    a small policy that denies the object's VMs. It takes the place of a policy that
- *                 is invalid or too large: see budget.c. So each rule belongs into the object that
- *                 causes it.
- *   "members"     {GROUP: [address]}: all members that the group has at run time, on this host.
- *                 They change without a new policy, and a new group has them before its first rule.
- *   "warnings"  texts for `dfwctl status`
  *
  * A vport that no object lists is deleted once it has no device.
  */
 
-#include <jansson.h>
-#include <stdbool.h>
-
+#include "log.h"
 #include "policy/followed.h"
+#include "values.h"
+
+/* ---- Objects --------------------------------------------------------------------------------- */
+
+/* A list of VLANs such as "10" and "20-29". dfwd prints the former as a number. */
+TYPE_DECLARE(followed_vlans, struct string_list);
+OPTIONAL_DECLARE(followed_vlans);
+
+/* The fields of a vport that a platform can decide. One that is NULL is left to the operator. */
+#define FOLLOWED_SETTINGS_FIELDS(F)                                                             \
+	F(optional_string, dev, VIEWER, "the NIC's device on the host", .omit_empty = true)     \
+	F(optional_string_list, macs, VIEWER, "its MACs", .omit_empty = true)                   \
+	F(optional_string_list, ips, VIEWER, "its exclusive addresses", .omit_empty = true)     \
+	F(optional_string_list, shared_ips, VIEWER, "its shared addresses", .omit_empty = true) \
+	F(optional_followed_vlans, vlans, VIEWER, "the VLANs of its trunk", .omit_empty = true) \
+	F(optional_string_list, networks, VIEWER, "its networks", .omit_empty = true)           \
+	F(optional_string_map, tags, VIEWER, "its tags; the core adds two", .omit_empty = true) \
+	F(optional_string, profile, VIEWER, "its profile", .omit_empty = true)                  \
+	F(optional_string, type, VIEWER, "host: it filters the host itself", .omit_empty = true)
+RECORD_DECLARE(followed_settings, FOLLOWED_SETTINGS_FIELDS);
+
+/* Where a NIC's guest is. In any case, its vport is made or fetched when its device appears. */
+enum guest_place {
+	GUEST_ELSEWHERE,    /* a device that appears here means a live migration */
+	GUEST_DEFINED_HERE, /* the vport is made here, unless another host has it */
+	GUEST_RUNS_HERE,    /* the vport is also fetched from another host */
+};
+ENUM_DECLARE(guest_place);
+
+/*
+ * The `id` is unique within the platform. Up to its first '/' or '.', it names the guest. The
+ * `name` gets a suffix if it is taken, and changes only while the vport has no device. A vport
+ * whose settings dfwd refuses is in quarantine until they are right.
+ */
+#define WANTED_VPORT_FIELDS(F)                                                                \
+	F(string, id, VIEWER, "the value of the tag " FOLLOW_ID_TAG)                          \
+	F(string, name, VIEWER, "the requested name")                                         \
+	F(guest_place, place, VIEWER, "where the guest is", .omit_empty = true)               \
+	F(followed_settings, settings, VIEWER, "what the platform decides", .embedded = true) \
+	F(boolean, limited, VIEWER, "the platform limits the rate at which the guest sends")  \
+	F(boolean, ips_optional, VIEWER, "if dfwd refuses the vport, try it without ips",     \
+	  .omit_empty = true)                                                                 \
+	F(optional_i64, adopt, VIEWER, "seconds in which a new vport adopts connections",     \
+	  .omit_empty = true)                                                                 \
+	F(optional_string, fault, VIEWER, "why it must be in quarantine", .omit_empty = true)
+RECORD_DECLARE(wanted_vport, WANTED_VPORT_FIELDS);
+
+TYPE_DECLARE(followed_addresses, struct string_list);
+MAP_DECLARE(followed_addresses);
+
+/*
+ * guest     A vport in an operator's quarantine lasts as long as its guest, so that the guest's
+ *           next NIC begins in quarantine, too.
+ * policy    "groups", "services", "profiles" and "tiers" in the JSON form of dfw-policy(5), valid
+ *           by themselves. All hosts must give the same. Definitions of one name in several objects
+ *           must be equal. Tiers of one name are joined in the order of their objects' names. A
+ *           tier also has "order", a number (0): the lowest comes first. Each tier should have
+ *           "applied_to", so that it concerns no other vports.
+ * fallback  It takes the place of a policy that is invalid or too large. So each rule belongs into
+ *           the object that causes it.
+ * members   They change without a new policy, and a new group has them before its first rule.
+ */
+#define FOLLOW_OBJECT_FIELDS(F)                                                                   \
+	F(optional_string, guest, VIEWER, "the start of its vports' ids", .omit_empty = true)     \
+	F(wanted_vport_list, vports, VIEWER, "one for each NIC")                                  \
+	F(json, policy, VIEWER, "its part of the policy", .omit_empty = true)                     \
+	F(json, fallback, VIEWER, "a small policy that denies its guests", .omit_empty = true)    \
+	F(followed_addresses_map, members, VIEWER, "by group: all run-time members on this host", \
+	  .omit_empty = true)                                                                     \
+	F(string_list, warnings, VIEWER, "texts for `dfwctl status`")
+RECORD_DECLARE(follow_object, FOLLOW_OBJECT_FIELDS);
 
 /* Tiers of this order and above stand at the end of the policy, behind all of the operator's. */
 #define FOLLOW_LAST 1000000
+
+/* ---- Readers --------------------------------------------------------------------------------- */
 
 struct follow;
 
 struct follow_reader {
 	const char *name;
 	const char *settings; /* the KEYs that it takes as KEY=VALUE, separated by blanks */
-	/* Its vports come and go with their devices. The loop then need not list all vports for a
+	/* Its vports come and go with their devices. The core then need not list all vports for a
 	 * change of one. */
 	bool knows_devices;
 	/* Sets *state. Returns 0, or fail() for wrong settings; the platform may be away. */
@@ -60,11 +103,11 @@ struct follow_reader {
 	/* Puts and removes the objects that have changed. It must not block for long. It is called
 	 * each second, and when its descriptor is readable. Returns 0 if the objects are complete;
 	 * -EINPROGRESS while a first list is on its way; or fail() if the platform is away. The
-	 * loop changes nothing until it returns 0 again. */
+	 * core changes nothing until it returns 0 again. */
 	int (*read)(struct follow *follow, void *state);
 	void (*close)(void *state);
-	/* Optional: it is called after each round of the loop. See follow_vport_fault(). */
-	void (*settled)(struct follow *follow, void *state);
+	/* Optional: it is called after each round of the core. See follow_vport_fault(). */
+	void (*after_round)(struct follow *follow, void *state);
 	/* Optional, for hooks: puts the object of one guest that starts here, and returns 0 or
 	 * fail(). */
 	int (*guest)(struct follow *follow, void *state, const char *guest);
@@ -83,14 +126,13 @@ void follow_wake_in(struct follow *follow, long ms);
  * them. Its tiers must leave out the vports in quarantine. */
 void follow_limit_nics(struct follow *follow, size_t max);
 
-/* Adds or replaces an object, and takes the reference. An equal object costs only the comparison.
- * NULL, as after a failed json_pack(), keeps the previous object with a warning, and puts its
- * vports into quarantine. */
-void follow_put(struct follow *follow, const char *name, json_t *object);
+/* Adds or replaces an object by a copy. NULL means that it cannot be read: the previous object then
+ * stays, with a warning, and its vports are in quarantine. */
+void follow_put(struct follow *follow, const char *name, const struct follow_object *object);
 void follow_remove(struct follow *follow, const char *name);
-/* Whether the object was made from equal `inputs`, whose reference it takes. Such an object is
- * kept. Otherwise the reader must put it anew. */
-bool follow_unchanged(struct follow *follow, const char *name, json_t *inputs);
+/* `version` is any text that changes with the object's inputs. If it is that of the last call, the
+ * object is kept, and the result is true. Otherwise the reader must put the object again. */
+bool follow_unchanged(struct follow *follow, const char *name, const char *version);
 /* Removes the objects that were neither put nor kept since the last sweep. */
 void follow_sweep(struct follow *follow);
 
@@ -98,7 +140,7 @@ void follow_sweep(struct follow *follow);
 const char *follow_vport_fault(const struct follow *follow, const char *id);
 /* Like follow_vport_fault(), but the vport must also enforce the current rules on its device. */
 const char *follow_vport_unready(const struct follow *follow, const char *id);
-/* Makes the loop ask dfwd for all vports again. Otherwise these answers may be ten seconds old. */
+/* Makes the core ask dfwd for all vports again. Otherwise these answers may be ten seconds old. */
 void follow_forget_vports(struct follow *follow);
 
 const char *follow_instance(const struct follow *follow);

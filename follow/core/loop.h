@@ -2,97 +2,219 @@
 #ifndef DFW_FOLLOW_LOOP_H
 #define DFW_FOLLOW_LOOP_H
 
-/* The parts of the loop. Readers need only follow.h. */
+/* The state of the core, and the steps of its rounds. Readers need only follow.h. */
 
+#include <limits.h>
 #include <time.h>
 
 #include "follow.h"
-#include "json.h"
-#include "log.h"
+
+/* ---- Objects --------------------------------------------------------------------------------- */
+
+/* The limits of dfw that all objects share. */
+enum resource { RESOURCE_BYTES, RESOURCE_RULES, RESOURCE_PREFIXES, RESOURCE_MEMBERS, NR_RESOURCES };
+
+struct cost {
+	int64_t of[NR_RESOURCES];
+};
+
+/* The cost of a group, service or profile, which several objects may have. */
+struct definition_cost {
+	const char *key;   /* its kind and name */
+	const char *group; /* its name, if it is a group */
+	struct cost cost;
+};
+
+/* One object's rules for a tier, in the policy language. */
+struct tier_text {
+	const char *name;
+	int64_t order;
+	const char *head; /* the first line */
+	const char *rules;
+};
+
+/* A valid policy of one object. */
+struct policy_fragment {
+	struct string_map definitions; /* their texts, by their first lines */
+	LIST_OF(struct tier_text) tiers;
+	struct cost tiers_cost;
+	LIST_OF(struct definition_cost) definition_costs;
+};
+
+/* Lists of addresses with a reference count, by the names of their groups. */
+struct member_lists {
+	DICT_OF(const struct string_list);
+};
+
+/* An object of the reader, and what the core has derived from it. */
+struct tracked_object {
+	struct arena arena;
+	struct follow_object given;
+	struct member_lists members; /* holds the lists of given.members */
+	char *version;		     /* see follow_unchanged() */
+	uint64_t vports_serial;	     /* changes whenever its vports do */
+	bool kept;		     /* it survives the next follow_sweep() */
+	bool was_read;		     /* at least once */
+	bool unreadable;	     /* now */
+
+	struct arena policy_arena;
+	const struct policy_fragment *policy;	/* NULL: none; the fallback if its own is invalid */
+	const struct policy_fragment *fallback; /* NULL: it has none that differs from `policy` */
+	const char *invalid;			/* why its own policy is not used, or NULL */
+	char denial[160]; /* why it gets its fallback for lack of space, or "" */
+};
+
+#define OBJECT_WARNING_FIELDS(F)                        \
+	F(string, object, VIEWER, "name of the object") \
+	F(string, text, VIEWER, "what is wrong with it")
+RECORD_DECLARE(object_warning, OBJECT_WARNING_FIELDS);
+
+/* ---- The state ------------------------------------------------------------------------------- */
+
+/* The follower's two files in the policy: one before the operator's tiers, and one behind them. */
+struct tier_files {
+	char *first;
+	char *last;
+};
+
+struct tiers_state {
+	bool stale; /* an object's policy has changed since `wanted` was made */
+	struct tier_files wanted;
+	struct string_set definitions; /* the first lines of those in `wanted` */
+	bool redefined;		       /* the last follow_tiers() has added or removed one */
+	bool pending;		       /* `wanted` has changed since it was last active */
+	bool present;		/* the active policy has files of this follower, or needs none */
+	bool equal;		/* it has the wanted ones */
+	struct tier_files seen; /* the active files, while they differ */
+	uint64_t seen_since_ns;
+	int64_t generation; /* of the policy that was last read or written */
+	bool lacks_members; /* an object is denied for the members of its groups */
+	/* If dfwd refuses the policy, more and more of the largest objects are denied. */
+	size_t nr_suspects;
+	size_t nr_denied_suspects;
+	bool denials_are_futile;
+};
+
+struct members_state {
+	bool stale;
+	struct string_set checked; /* the groups of which it is known whether the policy has them */
+	struct string_set missing; /* those that it lacks */
+	struct member_lists active; /* the lists that dfwd is known to have */
+};
+
+/* What the last round has achieved for a wanted vport. It has a reference count. */
+struct vport_outcome {
+	struct object_warning warning; /* its text is NULL if all is well */
+	bool usable;		       /* this host has the vport, perhaps without its addresses */
+	bool enforces;
+	const char *open;	/* why its device is not filtered, or NULL */
+	uint64_t vports_serial; /* of its object */
+};
+
+struct vport_outcomes {
+	DICT_OF(const struct vport_outcome);
+};
+
+struct vports_state {
+	bool stale;
+	size_t nr; /* the follower's, on this host */
+	uint64_t last_serial;
+	struct vport_outcomes outcomes; /* by id */
+	struct string_set with_device; /* the names of those whose device the last round has seen */
+	size_t max_nics;	       /* see follow_limit_nics(); 0: any number */
+	DICT_OF(char)
+	ruled_macs; /* by id: the MAC of the NIC that the active rules were made for */
+	struct vport_index *cached; /* this host's vports, if the next round may use them again */
+};
+
+struct round_state {
+	struct timespec policy_time; /* when these files of dfwd have last changed */
+	struct timespec vports_time;
+	uint64_t next_check_ns;
+	uint64_t reported_ns;
+	time_t behind_since;	      /* 0: dfw equals the platform */
+	struct follow_report *report; /* the last one; it has a reference count */
+	bool report_is_unsaved;
+};
 
 struct follow {
+	struct arena arena;
 	const char *instance;
-	char service_instance[64];
 	const struct follow_reader *reader;
-	void *state;
-	json_t *settings;
-	bool once;	/* there is no later round */
-	bool take_over; /* vports with a guest's MAC become the follower's */
-	bool partial;	/* the objects are those of one guest, which starts here */
-	bool gentle;	/* no daemon is set up, so fields that the platform leaves empty stay */
+	void *state;		    /* the reader's */
+	struct string_map settings; /* sorted */
+	bool once;		    /* there is no later round */
+	bool take_over;		    /* vports with a guest's MAC become the follower's */
+	bool one_guest; /* a hook calls: the objects are those of one guest, which starts here */
+	bool hook_only; /* no service is set up, so fields that the platform leaves empty stay */
 	bool leaves;	/* all vports go */
-	bool by_hand;	/* the service would have another instance or other settings */
+	bool differs_from_service; /* in its instance or its settings */
 	int log_level;
 	int lock;     /* -1: this process is not the daemon */
 	int wake_fd;  /* the reader's */
 	long wake_ms; /* until the next round */
 	char *host;   /* this host's name; NULL: it is in no cluster */
-	/* name: {"given", "inputs", "kept", "unread", "fault", "denial", "costs"}, and "reserved"
-	 * with the costs of a fallback that can replace the policy. "texts" has the policy, and
-	 * "closed" the fallback, as {"definitions": {head: text}, "tiers": [{"name", "order",
-	 * "head", "rules"}]}. */
-	json_t *objects;
 
-	struct {
-		bool stale; /* an object's policy has changed since `texts` were made */
-		char *texts[2];
-		json_t *definitions; /* those in `texts`, by their heads */
-		bool redefined;	     /* the last follow_tiers() has added or removed one */
-		bool owed;	     /* the texts have changed since they were last active */
-		bool present; /* the active policy has texts of this follower, or needs none */
-		bool equal;   /* it has these texts */
-		json_t *seen; /* the active texts while they differ */
-		uint64_t differ_since; /* by monotonic_ns() */
-		bool scarce;	       /* an object is denied for its groups' members */
-		size_t suspects;       /* the objects that may be the cause if dfwd refuses */
-		size_t denials;	       /* so many of them are denied */
-		json_int_t generation; /* the last one that was read or written */
-		bool blameless;	       /* no denial makes dfwd accept these texts */
-	} tiers;
-
-	struct {
-		bool stale;
-		json_t *given; /* group: the list that dfwd has; false: there is no such group */
-	} members;
-
-	struct {
-		bool stale;
-		json_t *faults; /* id: {"object", "text"} */
-		json_t *fine;	/* id: the vport, or null */
-		json_t *seen; /* name: true, for the vports whose device the last round has seen */
-		size_t nr;
-		size_t max_nics;   /* see follow_limit_nics(); 0: any number */
-		json_t *ruled_for; /* with max_nics: the wanted vports of the active tiers */
-		/* The lists of the last round, while the next one may use them; or NULL. */
-		json_t *here, *wanted;
-	} vports;
+	DICT_OF(struct tracked_object) objects;
+	struct tiers_state tiers;
+	struct members_state members;
+	struct vports_state vports;
+	struct round_state round;
 };
 
-/* objects.c: sets *vports to those of all hosts. Returns false if some may be missing. */
-bool follow_all_vports(const struct follow *follow, json_t **vports);
-/* objects.c: returns [{"object", "text"}], without repeated texts. */
-json_t *follow_warnings(const struct follow *follow);
+/* A refusal repeats in each round, so by default only follow_report() logs it. */
+#define FOLLOW_INIT {.log_level = LOG_CRIT, .lock = -1, .wake_fd = -1, .vports.stale = true}
 
-/* budget.c: returns {KEY: [amount]} for the parts of a policy. "" is for its tiers. */
-json_t *follow_costs(const json_t *policy);
-/* budget.c: gives a "denial" to each object that does not fit, and to the tiers.denials heaviest of
- * the others. Returns the most that these can be. */
-size_t follow_share_limits(struct follow *follow);
-/* budget.c: whether a change of the groups' members can change the denials. */
+/* ---- round.c --------------------------------------------------------------------------------- */
+
+/* Lets the reader update the objects. Returns as its `read`. */
+int follow_read(struct follow *follow);
+/* Reads the platform, and makes dfw equal to it. Returns 0, -EINPROGRESS as `read`, or fail(). */
+int follow_round(struct follow *follow);
+/* Logs new warnings. With `saves`, it also writes the file that `dfwctl status` reads. `why` is the
+ * reason of a lag, or NULL. `away`: that reason is an outage of the platform. */
+void follow_report(struct follow *follow, const char *why, bool away, bool saves);
+const char *follow_report_path(const struct follow *follow, char path[PATH_MAX]);
+/* Takes the settings from that file. Returns false if there is none. */
+bool follow_restore_settings(struct follow *follow);
+void follow_free(struct follow *follow);
+
+/* ---- calls.c and objects.c ------------------------------------------------------------------- */
+
+/* Sets *vports to the result of vport-list for all hosts. Returns false if some may be missing. */
+bool follow_all_vports(const struct follow *follow, json_t **vports);
+/* Returns the warnings of all vports and objects. The texts are not copied. */
+struct object_warning_list follow_warnings(const struct follow *follow, struct arena *arena);
+/* Returns the members of all objects. The caller clears the dictionary. */
+struct member_lists follow_all_members(const struct follow *follow);
+
+/* ---- budget.c -------------------------------------------------------------------------------- */
+
+/* Fills in the costs of a fragment from its policy in the JSON form. */
+void follow_count_costs(struct arena *arena, const json_t *policy,
+			struct policy_fragment *fragment);
+/* Gives a `denial` to each object that does not fit, and to the tiers.nr_denied_suspects largest of
+ * the others. Sets tiers.nr_suspects. */
+void follow_share_limits(struct follow *follow);
+/* Whether a change of the groups' members can change the denials. */
 bool follow_members_are_scarce(const struct follow *follow);
 
-/* tiers.c and vports.c: make dfw equal to the objects. They return 0, or fail() if that must be
- * tried again. */
+/* ---- tiers.c, members.c and vports.c --------------------------------------------------------- */
+
+/* These make dfw equal to the objects. They return 0, or fail() if that must be tried again. */
 int follow_tiers(struct follow *follow);
 int follow_vports(struct follow *follow);
-/* budget.c: returns {group: [address]} of all objects. */
-json_t *follow_all_members(const struct follow *follow);
-/* members.c: like follow_vports(). With `checks` it first asks dfwd for the groups' sizes. */
+/* With `checks`, it first asks dfwd for the sizes of its groups. */
 int follow_members(struct follow *follow, bool checks);
-/* members.c: returns empty definitions of the groups with members that `wanted` defines and
- * `active` does not. Both are texts of policies. */
-json_t *follow_new_groups(const struct follow *follow, const char *active, const char *wanted);
-/* tiers.c: whether the active policy has texts of the follower. */
+
+/* Whether the active policy has files of the follower. */
 bool follow_tiers_present(const struct follow *follow);
+void tier_files_free(struct tier_files *files);
+/* Returns empty definitions, malloc'd, of the groups with members that `wanted` defines and
+ * `active` does not. Both are texts of policies. */
+char *follow_new_groups(const struct follow *follow, const char *active, const char *wanted);
+bool follow_has_vport_warnings(const struct follow *follow);
+/* Whether all hosts answer, and no other one has a vport of this follower. */
+bool follow_is_last_host(const struct follow *follow);
 
 #endif

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the members that groups have at run time equal to the objects'. */
+/* Keeps the members that groups have at run time equal to those that the objects give. */
 #include "loop.h"
 
 /* Whether a text that policy_to_text() has made defines the group. */
@@ -11,91 +11,140 @@ static bool defines_group(const char *text, const char *name)
 	return strstr(text, head);
 }
 
-json_t *follow_new_groups(const struct follow *follow, const char *active, const char *wanted)
+char *follow_new_groups(const struct follow *follow, const char *active, const char *wanted)
 {
-	_cleanup_json_ json_t *all = follow_all_members(follow);
-	json_t *text = json_string(""), *list;
-	const char *name;
+	_cleanup_dict_ struct member_lists all = follow_all_members(follow);
+	char *text = NULL;
+	size_t bytes;
+	FILE *out = must_have(open_memstream(&text, &bytes));
 
-	json_object_foreach (all, name, list)
-		if (json_array_size(list) && !defines_group(active, name) &&
-		    defines_group(wanted, name)) {
-			_cleanup_json_ json_t *before = text;
+	dict_for_each (list, &all) {
+		const char *name = dict_key(list);
 
-			text = json_sprintf("%sgroup %s { }\n", json_string_value(before), name);
-		}
-	return text;
+		if (list->nr > 0 && !defines_group(active, name) && defines_group(wanted, name))
+			fprintf(out, "group %s { }\n", name);
+	}
+	if (ferror(out) || fclose(out) != 0)
+		out_of_memory();
+	return must_have(text);
 }
 
-static size_t count_distinct(const json_t *list)
+static size_t count_distinct(const struct string_list *list)
 {
-	_cleanup_json_ json_t *seen = json_object();
-	const json_t *address;
-	size_t i;
+	_cleanup_dict_ struct string_set seen = {};
 
-	json_array_foreach (list, i, address)
-		json_object_set(seen, json_string_value(address), json_true());
-	return json_object_size(seen);
+	for (size_t i = 0; i < strings_size(list); i++)
+		string_set_add(&seen, list->items[i]);
+	return dict_size(&seen);
 }
 
-/* Forgets the lists that dfwd cannot have, as after a rollback or an operator's `group del`. */
-static int check_members(struct follow *follow, json_t *wanted)
+/* Forgets the lists whose size differs in dfwd, as after a rollback or an operator's `group
+ * del`. */
+static int check_groups(struct follow *follow, const struct member_lists *wanted)
 {
-	_cleanup_json_ json_t *groups = NULL, *before = TAKE_PTR(follow->members.given);
-	int r = follow_call(follow, "group-list", NULL, &groups);
-	const char *name;
-	json_t *one;
+	struct members_state *state = &follow->members;
+	_cleanup_dict_ struct member_lists before = state->active;
+	_cleanup_counted_ struct string_list *empty = counted_new(struct string_list);
+	_cleanup_json_ json_t *groups = NULL;
+	const json_t *group;
 	size_t i;
+	int r;
 
+	state->active = (struct member_lists){};
+	dict_clear(&state->checked);
+	dict_clear(&state->missing);
+	r = follow_call(follow, "group-list", NULL, &groups);
 	if (r < 0)
 		return r;
-	follow->members.given = json_object();
-	json_object_foreach (wanted, name, one)
-		json_object_set(follow->members.given, name, json_false());
-	json_array_foreach (groups, i, one) {
-		const size_t nr = (size_t)json_number(one, "added");
-		json_t *list = json_object_get(before, name = json_text(one, "name"));
+	dict_for_each_key (name, wanted) {
+		string_set_add(&state->checked, name);
+		string_set_add(&state->missing, name);
+	}
+	json_array_foreach (groups, i, group) {
+		const char *name = json_text(group, "name");
+		const size_t nr = (size_t)json_number(group, "added");
+		const struct string_list *list = dict_get(&before, name);
 
-		json_object_set_new(follow->members.given, name,
-				    !nr				 ? json_array()
-				    : count_distinct(list) == nr ? json_incref(list)
-								 : json_null());
+		string_set_add(&state->checked, name);
+		dict_remove(&state->missing, name);
+		if (nr == 0)
+			dict_put_counted(&state->active, name, empty);
+		else if (count_distinct(list) == nr)
+			dict_put_counted(&state->active, name, list);
 	}
 	return 0;
 }
 
+static int replace_members(struct follow *follow, const char *name, const struct string_list *list)
+{
+	const int r = follow_call(follow, "group-add",
+				  json_pack("{s:s, s:o, s:b}", "name", name, "members",
+					    record_encode(string_list, list), "replace", true),
+				  NULL);
+
+	if (r < 0)
+		dict_remove(&follow->members.active, name);
+	else
+		dict_put_counted(&follow->members.active, name, list);
+	return r;
+}
+
+enum trend { SHRINKING, GROWING };
+
+/* Sends the changed lists of one trend. A refusal of one does not hold up the others. */
+static int update_lists(struct follow *follow, const struct member_lists *wanted, enum trend trend)
+{
+	int last_error = 0;
+
+	dict_for_each (list, wanted) {
+		const char *name = dict_key(list);
+		const struct string_list *active = dict_get(&follow->members.active, name);
+		const bool grows = list->nr > strings_size(active);
+		int r;
+
+		if (dict_has(&follow->members.missing, name) || grows != (trend == GROWING))
+			continue;
+		if (active && strings_equal(active, list))
+			continue;
+		r = replace_members(follow, name, list);
+		if (r == -ECONNREFUSED)
+			return r;
+		if (r < 0)
+			last_error = r;
+	}
+	return last_error;
+}
+
+static int update_members(struct follow *follow, bool checks)
+{
+	_cleanup_dict_ struct member_lists wanted = follow_all_members(follow);
+	int r, shrunk;
+
+	/* The policy may lack a new group, such as that of a denied object. */
+	dict_for_each_key (name, &wanted)
+		if (!dict_has(&follow->members.checked, name))
+			checks = true;
+	if (checks && dict_size(&wanted) > 0) {
+		r = check_groups(follow, &wanted);
+		if (r < 0)
+			return r;
+	}
+	/* The lists that grow come last, since they may need the space of the others. */
+	shrunk = update_lists(follow, &wanted, SHRINKING);
+	if (shrunk == -ECONNREFUSED)
+		return shrunk;
+	r = update_lists(follow, &wanted, GROWING);
+	if (r < 0)
+		return r;
+	return shrunk;
+}
+
 int follow_members(struct follow *follow, bool checks)
 {
-	_cleanup_json_ json_t *wanted =
-		checks || follow->members.stale ? follow_all_members(follow) : NULL;
-	const char *name;
-	json_t *list;
 	int r = 0;
 
-	/* The policy may lack a new group, as that of a denied object. */
-	json_object_foreach (wanted, name, list)
-		checks |= !json_object_get(follow->members.given, name);
-	if (json_object_size(wanted) && checks)
-		r = check_members(follow, wanted);
-	/* The lists that grow come last, since they may need the space of the others. */
-	for (size_t grows = 0; grows < 2 && follow->members.given && r != -ECONNREFUSED; grows++)
-		json_object_foreach (wanted, name, list) {
-			const json_t *given = json_object_get(follow->members.given, name);
-			int added;
-
-			if (json_is_false(given) || json_equal(given, list) ||
-			    (json_array_size(list) > json_array_size(given)) != grows)
-				continue;
-			added = follow_call(follow, "group-add",
-					    json_pack("{s:s, s:O, s:b}", "name", name, "members",
-						      list, "replace", 1),
-					    NULL);
-			json_object_set(follow->members.given, name,
-					added < 0 ? json_null() : list);
-			r = added ?: r;
-			if (r == -ECONNREFUSED)
-				break;
-		}
+	if (checks || follow->members.stale)
+		r = update_members(follow, checks);
 	follow->members.stale = r < 0;
 	return r;
 }

@@ -1,21 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The objects that a reader has put. Each is checked alone, so a bad one harms no other. */
-#include <fcntl.h>
-#include <sys/stat.h>
-
-#include <dfw/api.h>
-
+/* Keeps the objects that a reader has put. Each is checked alone, so a bad one harms no other. */
 #include "api/model/bundle.h"
-#include "arena.h"
 #include "loop.h"
 
-#define OBJECT_WARNINGS 10 /* more would hide those of other objects */
+#define MAX_OBJECT_WARNINGS 10 /* more would hide those of other objects */
+#define BLOCK_END	    "\n}\n\n"
+
+RECORD_DEFINE(object_warning, OBJECT_WARNING_FIELDS);
 
 const char *follow_setting(const struct follow *follow, const char *key, const char *otherwise)
 {
-	const char *value = json_text(follow->settings, key);
+	const char *value = string_map_get(&follow->settings, key);
 
-	return value && *value ? value : otherwise;
+	if (has_text(value))
+		return value;
+	return otherwise;
 }
 
 const char *follow_instance(const struct follow *follow)
@@ -39,63 +38,32 @@ void follow_limit_nics(struct follow *follow, size_t max)
 	follow->vports.max_nics = max;
 }
 
-/* As dfw_call(), which may take long, and ends with the usual level of the log. */
-static enum dfw_status follow_ask(const struct follow *follow, bool local, const char *operation,
-				  json_t *arguments, json_t **reply)
-{
-	const struct dfw_context context = {.instance = follow->instance, .local = local};
-	const enum dfw_status status = dfw_call(&context, operation, arguments, reply);
+/* ---- Policies -------------------------------------------------------------------------------- */
 
-	log_set_level(follow->log_level);
-	if (follow->lock >= 0)
-		futimens(follow->lock, NULL);
-	return status;
+/* Returns the policy as malloc'd JSON, without the "order" of its tiers, which only the core
+ * knows. */
+static char *dump_without_order(const json_t *given)
+{
+	_cleanup_json_ json_t *policy = json_copy((json_t *)given), *tiers = json_array();
+	json_t *tier;
+	size_t i;
+
+	json_array_foreach (json_object_get(given, "tiers"), i, tier) {
+		json_t *copy = json_copy(tier);
+
+		json_object_del(copy, "order");
+		json_array_append_new(tiers, copy);
+	}
+	if (i > 0)
+		json_object_set(policy, "tiers", tiers);
+	return json_dumps(policy, JSON_COMPACT);
 }
 
-bool follow_all_vports(const struct follow *follow, json_t **vports)
-{
-	_cleanup_json_ json_t *reply = NULL;
-	const enum dfw_status status = follow_ask(follow, false, "vport-list", NULL, &reply);
-
-	*vports = json_incref(json_object_get(reply, "result"));
-	return status == DFW_DONE;
-}
-
-/* Whether the reply says that the request is faulty as a policy, or too large. */
-static bool is_excess(const json_t *reply)
-{
-	const char *text = json_text_or(reply, "error", "");
-
-	return json_array_size(json_object_get(reply, "errors")) ||
-	       strstr(text, "different rule sets") || strstr(text, strerror(ENOMEM));
-}
-
-int follow_call(const struct follow *follow, const char *operation, json_t *arguments,
-		json_t **result)
-{
-	/* Only these must see the other hosts. */
-	const bool everywhere =
-		strncmp(operation, "policy-", 7) == 0 || strncmp(operation, "migrate-", 8) == 0;
-	_cleanup_json_ json_t *reply = NULL;
-	const enum dfw_status status =
-		follow_ask(follow, !everywhere, operation, arguments, &reply);
-	const char *detail = json_string_value(json_array_get(json_object_get(reply, "errors"), 0));
-
-	if (!json_object_get(reply, "result"))
-		return fail(status == DFW_UNREACHABLE ? -ECONNREFUSED
-			    : is_excess(reply)	      ? -E2BIG
-						      : -EINVAL,
-			    "%s", detail ?: json_text_or(reply, "error", "no memory"));
-	if (result)
-		*result = json_incref(json_object_get(reply, "result"));
-	return 0;
-}
-
-/* Returns the text of a policy in the JSON form, malloc'd; or NULL after fail(). */
-static char *follow_policy_text(const json_t *policy)
+/* Returns the policy in the policy language, malloc'd; or NULL after fail(). */
+static char *text_of_policy(const json_t *policy)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_free_ char *json = json_dumps(policy, JSON_COMPACT);
+	_cleanup_free_ char *json = dump_without_order(policy);
 	_cleanup_json_ json_t *bundle = bundle_of_text("policy", json_string(json));
 	_cleanup_policy_ struct policy *parsed = NULL;
 	char *text = NULL;
@@ -107,177 +75,242 @@ static char *follow_policy_text(const json_t *policy)
 }
 
 /* Cuts a text of policy_to_text() into its blocks. `tiers` are those of its JSON form. */
-static json_t *cut_policy_text(const char *text, const json_t *tiers)
+static void cut_into_blocks(struct arena *arena, const char *text, const json_t *tiers,
+			    struct policy_fragment *fragment)
 {
-	json_t *definitions = must_have(json_object()), *parts = must_have(json_array());
-	const char *end;
-	int r = 0;
+	for (const char *end; (end = strstr(text, BLOCK_END)); text = end + strlen(BLOCK_END)) {
+		const json_t *tier = json_array_get(tiers, fragment->tiers.nr);
+		const size_t head_bytes = strcspn(text, "\n") + 1, bytes = (size_t)(end - text);
+		const char *head = arena_copy(arena, text, head_bytes);
 
-	for (; (end = strstr(text, "\n}\n\n")); text = end + 4) {
-		const json_t *tier = json_array_get(tiers, json_array_size(parts));
-		const size_t head = strcspn(text, "\n") + 1;
-
-		if (strncmp(text, "tier ", 5) != 0)
-			r |= json_object_setn_new(definitions, text, head,
-						  json_stringn(text, (size_t)(end + 4 - text)));
-		else
-			r |= json_array_append_new(
-				parts,
-				json_pack("{s:s, s:I, s:s%, s:s%}", "name", json_text(tier, "name"),
-					  "order", json_number(tier, "order"), "head", text, head,
-					  "rules", text + head, (size_t)(end + 1 - text) - head));
+		if (strncmp(text, "tier ", 5) != 0) {
+			*list_push(arena, &fragment->definitions) = (struct string_entry){
+				head, arena_copy(arena, text, bytes + strlen(BLOCK_END))};
+			continue;
+		}
+		*list_push(arena, &fragment->tiers) = (struct tier_text){
+			.name = arena_strdup(arena, json_text(tier, "name")),
+			.order = json_number(tier, "order"),
+			.head = head,
+			.rules = arena_copy(arena, text + head_bytes, bytes + 1 - head_bytes),
+		};
 	}
-	return must_have(
-		r < 0 ? NULL : json_pack("{s:o, s:o}", "definitions", definitions, "tiers", parts));
 }
 
-/* Returns the texts of one object's policy, or NULL after fail() if that is not valid alone. */
-static json_t *texts_of_policy(const json_t *given)
+/* Returns NULL after fail() if the policy is not valid by itself. */
+static const struct policy_fragment *make_fragment(struct arena *arena, const json_t *policy)
 {
-	_cleanup_json_ json_t *policy = json_copy((json_t *)given), *tiers = json_array();
-	_cleanup_free_ char *text = NULL;
-	json_t *tier;
-	size_t i;
+	_cleanup_free_ char *text = text_of_policy(policy);
+	struct policy_fragment *fragment;
 
-	json_array_foreach (json_object_get(given, "tiers"), i, tier) {
-		json_array_append_new(tiers, json_copy(tier));
-		json_object_del(json_array_get(tiers, i), "order");
-	}
-	if (i && (json_array_size(tiers) != i || json_object_set(policy, "tiers", tiers) < 0))
-		abort();
-	text = follow_policy_text(policy);
-	return text ? cut_policy_text(text, json_object_get(given, "tiers")) : NULL;
+	if (!text)
+		return NULL;
+	fragment = arena_new(arena, struct policy_fragment, 1);
+	cut_into_blocks(arena, text, json_object_get(policy, "tiers"), fragment);
+	follow_count_costs(arena, policy, fragment);
+	return fragment;
 }
 
-/* Enters the texts of the object's valid policy, and its costs, into the record. So a change of
- * another object does not read this one again. */
-static void take_object_policy(json_t *record, const json_t *given)
+static bool same_policy(const json_t *a, const json_t *b)
 {
-	json_t *policy = json_object_get(given, "policy");
-	json_t *fallback = json_object_get(given, "fallback");
-	_cleanup_json_ json_t *closed = fallback ? texts_of_policy(fallback) : NULL;
-	_cleanup_json_ json_t *texts = policy ? texts_of_policy(policy) : NULL;
-
-	json_object_del(record, "fault");
-	json_object_del(record, "reserved");
-	if (policy && !texts) {
-		json_object_set_new(
-			record, "fault",
-			json_sprintf("its rules are not valid: %s", failure_text(-EINVAL)));
-		policy = closed ? fallback : NULL;
-		texts = json_incref(closed);
-	}
-	if (policy && closed && !json_equal(policy, fallback))
-		json_object_set_new(record, "reserved", follow_costs(fallback));
-	json_object_set(record, "texts", texts ?: json_null());
-	json_object_set(record, "closed", closed ?: json_null());
-	json_object_set_new(record, "costs", policy ? follow_costs(policy) : json_null());
+	return a == b || json_equal(a, b);
 }
 
-/* Returns the record of an object, which is kept from now on. NULL: no memory. */
-static json_t *object_record(struct follow *follow, const char *name)
+/* Converts the object's policies once, so that a change of another object need not do so again. */
+static void take_policy(struct tracked_object *object, const struct follow_object *given)
 {
-	if (!json_object_get(follow->objects, name))
-		json_object_set_new(follow->objects, name, json_object());
-	json_object_set(json_object_get(follow->objects, name), "kept", json_true());
-	return json_object_get(follow->objects, name);
-}
+	struct arena *arena = &object->policy_arena;
 
-static bool same_member(const json_t *a, const json_t *b, const char *key)
-{
-	const json_t *one = json_object_get(a, key), *other = json_object_get(b, key);
-
-	return one == other || json_equal(one, other);
-}
-
-void follow_put(struct follow *follow, const char *name, json_t *object)
-{
-	_cleanup_json_ json_t *given = object;
-	json_t *record = object_record(follow, name);
-	const json_t *before = json_object_get(record, "given");
-
-	follow->vports.stale |= !given != !!json_object_get(record, "unread");
-	if (!given) {
-		json_object_set_new(record, "unread", json_string("it cannot be read"));
+	arena_free(arena);
+	object->policy = NULL;
+	object->fallback = NULL;
+	object->invalid = NULL;
+	if (!given->policy)
 		return;
+	if (given->fallback && !same_policy(given->policy, given->fallback))
+		object->fallback = make_fragment(arena, given->fallback);
+	object->policy = make_fragment(arena, given->policy);
+	if (!object->policy) {
+		object->invalid =
+			arena_printf(arena, "its rules are not valid: %s", failure_text(-EINVAL));
+		object->policy = TAKE_PTR(object->fallback);
 	}
-	json_object_del(record, "unread");
-	follow->vports.stale |= !same_member(before, given, "vports");
-	follow->members.stale |= !same_member(before, given, "members");
-	if (!same_member(before, given, "policy") || !same_member(before, given, "fallback")) {
-		take_object_policy(record, given);
+}
+
+/* ---- Objects --------------------------------------------------------------------------------- */
+
+static void free_object(void *data)
+{
+	struct tracked_object *object = data;
+
+	arena_free(&object->arena);
+	arena_free(&object->policy_arena);
+	dict_clear(&object->members);
+	free(object->version);
+	free(object);
+}
+
+static struct tracked_object *keep_object(struct follow *follow, const char *name)
+{
+	struct tracked_object *object = dict_ensure(&follow->objects, name, free_object);
+
+	object->kept = true;
+	return object;
+}
+
+/* Copies the lists that have changed. Returns whether there is any change. */
+static bool take_members(struct tracked_object *object, const struct followed_addresses_map *given)
+{
+	_cleanup_dict_ struct member_lists before = object->members;
+	bool changed = dict_size(&before) != given->nr;
+
+	object->members = (struct member_lists){};
+	list_for_each (group, given) {
+		const struct string_list *list = dict_get(&before, group->key);
+		_cleanup_counted_ struct string_list *copy = NULL;
+
+		if (!list || !strings_equal(list, &group->value)) {
+			copy = counted_new(struct string_list);
+			record_copy(string_list, counted_arena(copy), copy, &group->value);
+			list = copy;
+			changed = true;
+		}
+		dict_put_counted(&object->members, group->key, list);
+	}
+	return changed;
+}
+
+/* Copies the object, but shares the lists that take_members() has copied already. */
+static void copy_given(struct tracked_object *object, struct follow_object given)
+{
+	arena_free(&object->arena);
+	given.members = (struct followed_addresses_map){};
+	record_copy(follow_object, &object->arena, &object->given, &given);
+	dict_for_each (list, &object->members)
+		*list_push(&object->arena, &object->given.members) =
+			(struct followed_addresses_entry){dict_key(list), *list};
+}
+
+static void note_changed_vports(struct follow *follow, struct tracked_object *object)
+{
+	object->vports_serial = ++follow->vports.last_serial;
+	follow->vports.stale = true;
+}
+
+void follow_put(struct follow *follow, const char *name, const struct follow_object *given)
+{
+	struct tracked_object *object = keep_object(follow, name);
+	const struct follow_object *before = &object->given;
+	const bool was_unreadable = object->unreadable;
+
+	object->unreadable = !given;
+	if (object->unreadable != was_unreadable)
+		note_changed_vports(follow, object);
+	if (!given)
+		return;
+	if (!record_equal(wanted_vport_list, &before->vports, &given->vports))
+		note_changed_vports(follow, object);
+	if (take_members(object, &given->members))
+		follow->members.stale = true;
+	if (!same_policy(before->policy, given->policy) ||
+	    !same_policy(before->fallback, given->fallback)) {
+		take_policy(object, given);
 		follow->tiers.stale = true;
 	}
-	json_object_set(record, "given", given);
+	copy_given(object, *given);
+	object->was_read = true;
 }
 
-bool follow_unchanged(struct follow *follow, const char *name, json_t *inputs)
+bool follow_unchanged(struct follow *follow, const char *name, const char *version)
 {
-	json_t *record = object_record(follow, name);
-	const bool same = json_equal(json_object_get(record, "inputs"), inputs);
+	struct tracked_object *object = keep_object(follow, name);
 
-	json_object_set_new(record, "inputs", inputs);
-	return same;
+	if (streq(object->version, version))
+		return true;
+	free(object->version);
+	object->version = must_have(strdup(version));
+	return false;
 }
 
 void follow_remove(struct follow *follow, const char *name)
 {
-	const json_t *given = json_object_get(json_object_get(follow->objects, name), "given");
+	const struct tracked_object *object = dict_get(&follow->objects, name);
 
-	follow->tiers.stale |= json_object_get(given, "policy") != NULL;
-	follow->vports.stale |= json_object_get(given, "vports") != NULL;
-	json_object_del(follow->objects, name);
+	if (!object)
+		return;
+	if (object->given.policy)
+		follow->tiers.stale = true;
+	if (object->given.vports.nr > 0 || object->given.guest)
+		follow->vports.stale = true;
+	dict_remove(&follow->objects, name);
 }
 
 void follow_sweep(struct follow *follow)
 {
-	const char *name;
-	json_t *record;
-	void *next;
-
-	json_object_foreach_safe (follow->objects, next, name, record)
-		if (json_object_del(record, "kept") < 0)
-			follow_remove(follow, name);
-}
-
-static void add_warning(json_t *list, json_t *known, const char *object, const json_t *text)
-{
-	const char *words = json_string_value(text);
-
-	if (words && !json_object_get(known, words))
-		json_array_append_new(list,
-				      json_pack("{s:s, s:s}", "object", object, "text", words));
-	/* A fault of a shared file, "FILE:LINE: text", concerns many objects. */
-	if (words && words[strcspn(words, " :")] == ':')
-		json_object_set(known, words, json_true());
-}
-
-json_t *follow_warnings(const struct follow *follow)
-{
-	_cleanup_json_ json_t *known = json_object();
-	json_t *list = json_array(), *record, *text;
-	const char *name;
-	size_t i;
-
-	json_object_foreach (follow->vports.faults, name, record)
-		json_array_append(list, record);
-	json_object_foreach (follow->objects, name, record) {
-		const size_t end = json_array_size(list) + OBJECT_WARNINGS;
-
-		add_warning(list, known, name, json_object_get(record, "unread"));
-		add_warning(list, known, name, json_object_get(record, "fault"));
-		add_warning(list, known, name, json_object_get(record, "denial"));
-		json_array_foreach (json_object_get(json_object_get(record, "given"), "warnings"),
-				    i, text) {
-			_cleanup_json_ json_t *more = NULL;
-
-			if (json_array_size(list) == end)
-				more = json_string(
-					"it has more warnings: see `dfw-follow --print`");
-			add_warning(list, known, name, more ?: text);
-			if (more)
-				break;
-		}
+	dict_for_each (object, &follow->objects) {
+		if (object->kept)
+			object->kept = false;
+		else
+			follow_remove(follow, dict_key(object));
 	}
-	return list;
+}
+
+struct member_lists follow_all_members(const struct follow *follow)
+{
+	struct member_lists all = {};
+
+	dict_for_each (object, &follow->objects)
+		dict_for_each (list, &object->members)
+			dict_put(&all, dict_key(list), list);
+	return all;
+}
+
+/* ---- Warnings -------------------------------------------------------------------------------- */
+
+struct warning_collector {
+	struct arena *arena;
+	struct object_warning_list list;
+	struct string_set about_files;
+};
+
+static void add_warning(struct warning_collector *collector, const char *object, const char *text)
+{
+	if (!has_text(text))
+		return;
+	/* A warning "FILE:LINE: text" about a shared file comes from many objects. Show it once. */
+	if (text[strcspn(text, " :")] == ':' && !string_set_add(&collector->about_files, text))
+		return;
+	*list_push(collector->arena, &collector->list) = (struct object_warning){object, text};
+}
+
+static void add_object_warnings(struct warning_collector *collector, const char *name,
+				const struct tracked_object *object)
+{
+	const size_t limit = collector->list.nr + MAX_OBJECT_WARNINGS;
+
+	if (object->unreadable)
+		add_warning(collector, name, "it cannot be read");
+	add_warning(collector, name, object->invalid);
+	add_warning(collector, name, object->denial);
+	list_for_each (text, &object->given.warnings) {
+		if (collector->list.nr == limit) {
+			add_warning(collector, name,
+				    "it has more warnings: see `dfw-follow --print`");
+			return;
+		}
+		add_warning(collector, name, *text);
+	}
+}
+
+struct object_warning_list follow_warnings(const struct follow *follow, struct arena *arena)
+{
+	struct warning_collector collector = {.arena = arena};
+
+	dict_for_each (outcome, &follow->vports.outcomes)
+		if (outcome->warning.text)
+			*list_push(arena, &collector.list) = outcome->warning;
+	dict_for_each (object, &follow->objects)
+		add_object_warnings(&collector, dict_key(object), object);
+	dict_clear(&collector.about_files);
+	return collector.list;
 }

@@ -1,268 +1,339 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Joins the objects' policies to two texts, and keeps them in the active policy.
+ * Joins the objects' policies into two files, and keeps these in the active policy.
  *
- * All hosts of a cluster make the same texts, but not at the same moment. So the first line names
+ * All hosts of a cluster make the same files, but not at the same moment. So the first line names
  * the host that has written them, and that host writes each change at once. Another host writes
- * only if its own texts have changed, and the active ones have not followed within PATIENCE_NS.
- * Hosts that disagree thus write once for each change of their own, and then warn.
+ * only if its own files have changed, and the active ones have not followed within
+ * WRITER_TIMEOUT_NS. Hosts that disagree thus write once for each change of their own, then warn.
  */
+#include <inttypes.h>
+
 #include <dfw/ruleset.h>
 
 #include "api/model/followed_files.h"
 #include "api/ops/revisions.h"
-#include "arena.h"
 #include "clock.h"
+#include "hash_table.h"
 #include "loop.h"
 
-#define PATIENCE_NS (5 * SECOND_NS)
-#define HEAD	    "# dfw-follow has written this file, on host "
+#define WRITER_TIMEOUT_NS (5 * SECOND_NS)
+#define HEAD		  "# dfw-follow has written this file, on host "
+#define RULE_STEM_BYTES	  54 /* of a rule's name that gets a suffix */
 
-/* ---- The wanted texts ------------------------------------------------------------------------ */
+void tier_files_free(struct tier_files *files)
+{
+	free(TAKE_PTR(files->first));
+	free(TAKE_PTR(files->last));
+}
 
-/* Rules are known by a hash of their names, so a rule whose hash is taken gets another name. */
-static void join_rules(FILE *out, json_t *ids, const char *tier, const char *lines)
+static bool same_files(const struct tier_files *a, const struct tier_files *b)
+{
+	return streq(a->first, b->first) && streq(a->last, b->last);
+}
+
+static bool are_empty(const struct tier_files *files)
+{
+	return !*files->first && !*files->last;
+}
+
+static struct tier_files copy_files(const char *first, const char *last)
+{
+	return (struct tier_files){must_have(strdup(first)), must_have(strdup(last))};
+}
+
+/* ---- The wanted files ------------------------------------------------------------------------ */
+
+struct joined_tier {
+	const struct tier_text *first; /* the first object decides the head and the order */
+	struct string_list rules;      /* a text for each object */
+};
+
+struct joined_policy {
+	struct arena arena;
+	struct string_set definition_heads;
+	struct string_list definitions;
+	LIST_OF(struct joined_tier) tiers;
+	struct hash_table tier_numbers;
+	struct hash_table rule_ids;
+};
+
+static void join_fragment(struct joined_policy *joined, const struct policy_fragment *fragment)
+{
+	struct arena *arena = &joined->arena;
+
+	list_for_each (definition, &fragment->definitions)
+		if (string_set_add(&joined->definition_heads, definition->key))
+			strings_add(arena, &joined->definitions, definition->value);
+	list_for_each (tier, &fragment->tiers) {
+		uint32_t number;
+
+		if (table_number(arena, &joined->tier_numbers, tier->name, strlen(tier->name),
+				 &number))
+			list_push(arena, &joined->tiers)->first = tier;
+		strings_add(arena, &joined->tiers.items[number].rules, tier->rules);
+	}
+}
+
+static int by_order_and_name(const void *left, const void *right)
+{
+	const struct joined_tier *a = left, *b = right;
+
+	if (a->first->order != b->first->order)
+		return COMPARE(a->first->order, b->first->order);
+	return strcmp(a->first->name, b->first->name);
+}
+
+/* The datapath knows a rule by a hash of its name. Returns false if that hash is taken. */
+static bool claim_rule_id(struct joined_policy *joined, const char *tier, const char *name)
+{
+	const uint32_t id = policy_rule_id(tier, name);
+	uint32_t number;
+
+	return table_number(&joined->arena, &joined->rule_ids, &id, sizeof(id), &number);
+}
+
+/* Each of the lines is "\tNAME: rule". A rule whose id is taken gets a suffix. */
+static void print_rules(FILE *out, struct joined_policy *joined, const char *tier,
+			const char *lines)
 {
 	while (*lines) {
-		const char *rest = strchr(lines, ':'), *end = strchr(rest, '\n') + 1;
-		const int bytes = (int)(rest - lines - 1);
+		const char *start = lines + 1, *colon = strchr(start, ':');
+		const char *end = strchr(colon, '\n') + 1;
+		const int bytes = (int)(colon - start);
 		char name[DFW_RULE_NAME_LEN + 16];
-		uint32_t id;
 
-		snprintf(name, sizeof(name), "%.*s", bytes, lines + 1);
-		for (unsigned int n = 2; id = policy_rule_id(tier, name),
-				  json_object_getn(ids, (const char *)&id, sizeof(id));
-		     n++)
-			snprintf(name, sizeof(name), "%.*s_%u", bytes < 54 ? bytes : 54, lines + 1,
+		snprintf(name, sizeof(name), "%.*s", bytes, start);
+		for (unsigned int n = 2; !claim_rule_id(joined, tier, name); n++)
+			snprintf(name, sizeof(name), "%.*s_%u", MIN(bytes, RULE_STEM_BYTES), start,
 				 n);
-		if (json_object_setn_nocheck(ids, (const char *)&id, sizeof(id), json_true()) < 0)
-			abort();
-		fprintf(out, "\t%s%.*s", name, (int)(end - rest), rest);
+		fprintf(out, "\t%s%.*s", name, (int)(end - colon), colon);
 		lines = end;
 	}
 }
 
-/* Adds an object's texts. The first definition of a name counts, and so does a tier's first head.
- * `tiers` is {name: {"first", "key" for sorting, "parts": [rules]}}. */
-static void join_texts(json_t *definitions, json_t *tiers, const json_t *texts)
-{
-	int r = json_object_update_missing(definitions, json_object_get(texts, "definitions"));
-	json_t *part;
-	size_t i;
-
-	json_array_foreach (json_object_get(texts, "tiers"), i, part) {
-		const char *name = json_text(part, "name");
-		const unsigned long long order = (unsigned long long)json_number(part, "order");
-
-		if (!json_object_get(tiers, name))
-			r |= json_object_set_new(
-				tiers, name,
-				json_pack("{s:O, s:o, s:[]}", "first", part, "key",
-					  json_sprintf("%020llu %s", order + (1ULL << 63), name),
-					  "parts"));
-		r |= json_array_append(json_object_get(json_object_get(tiers, name), "parts"),
-				       json_object_get(part, "rules"));
-	}
-	if (r < 0)
-		abort(); /* without memory: a policy that lacks a rule must not be written */
-}
-
-/* Returns the definitions and the tiers before FOLLOW_LAST, or with `last` the other tiers. */
-static char *joined_text(json_t *definitions, const json_t *tiers, bool last, json_t *ids)
+/* Returns the definitions, and the tiers whose order is in this range, as a malloc'd text. */
+static char *print_file(struct joined_policy *joined, const struct string_list *definitions,
+			int64_t min_order, int64_t max_order)
 {
 	char *text = NULL;
-	size_t bytes, i, k;
+	size_t bytes;
 	FILE *out = must_have(open_memstream(&text, &bytes));
-	json_t *one, *rules;
-	const char *name;
 
-	json_object_foreach (last ? NULL : definitions, name, one)
-		fputs(json_string_value(one), out);
-	json_array_foreach (tiers, i, one) {
-		const json_t *first = json_object_get(one, "first");
-
-		if ((json_number(first, "order") >= FOLLOW_LAST) != last)
+	list_for_each (definition, definitions)
+		fputs(*definition, out);
+	list_for_each (tier, &joined->tiers) {
+		if (tier->first->order < min_order || tier->first->order > max_order)
 			continue;
-		fputs(json_text(first, "head"), out);
-		json_array_foreach (json_object_get(one, "parts"), k, rules)
-			join_rules(out, ids, json_text(first, "name"), json_string_value(rules));
+		fputs(tier->first->head, out);
+		list_for_each (rules, &tier->rules)
+			print_rules(out, joined, tier->first->name, *rules);
 		fputs("}\n\n", out);
 	}
 	if (ferror(out) || fclose(out) != 0)
-		abort();
+		out_of_memory();
 	return must_have(text);
 }
 
-/* Notes whether the policy gains or loses a definition. */
-static void keep_definitions(struct follow *follow, json_t *definitions)
+static void make_wanted_files(struct follow *follow)
 {
-	const json_t *before = follow->tiers.definitions;
-	const char *name;
-	json_t *text;
+	struct tiers_state *state = &follow->tiers;
+	struct joined_policy joined = {};
+	const struct string_list names = dict_sorted_keys(&joined.arena, &follow->objects);
+	struct tier_files files;
 
-	follow->tiers.redefined |= json_object_size(before) != json_object_size(definitions);
-	json_object_foreach (definitions, name, text)
-		follow->tiers.redefined |= !json_object_get(before, name);
-	json_decref(follow->tiers.definitions);
-	follow->tiers.definitions = json_incref(definitions);
-}
+	follow_share_limits(follow);
+	list_for_each (name, &names) {
+		const struct tracked_object *object = dict_get(&follow->objects, *name);
 
-static int make_tier_texts(struct follow *follow)
-{
-	_cleanup_json_ json_t *parts = must_have(json_array()), *tiers = must_have(json_array());
-	_cleanup_json_ json_t *definitions = must_have(json_object());
-	_cleanup_json_ json_t *by_name = must_have(json_object()), *ids = must_have(json_object());
-	char **texts = follow->tiers.texts, *text, *last;
-	const char *name;
-	json_t *one;
-	size_t i;
-
-	follow->tiers.suspects = follow_share_limits(follow);
-	json_object_foreach (follow->objects, name, one) {
-		json_t *own =
-			json_object_get(one, json_object_get(one, "denial") ? "closed" : "texts");
-
-		if (json_is_object(own) &&
-		    json_array_append_new(parts,
-					  json_pack("{s:s, s:O}", "name", name, "texts", own)) < 0)
-			return -ENOMEM;
+		if (has_text(object->denial))
+			join_fragment(&joined, object->fallback);
+		else if (object->policy)
+			join_fragment(&joined, object->policy);
 	}
-	if (json_sort_by(parts, "name") < 0)
-		return -ENOMEM;
-	json_array_foreach (parts, i, one)
-		join_texts(definitions, by_name, json_object_get(one, "texts"));
-	json_object_foreach (by_name, name, one)
-		if (json_array_append(tiers, one) < 0)
-			return -ENOMEM;
-	if (json_sort_by(tiers, "key") < 0)
-		return -ENOMEM;
-	keep_definitions(follow, definitions);
-	text = joined_text(definitions, tiers, false, ids);
-	last = joined_text(definitions, tiers, true, ids);
-	follow->tiers.owed |=
-		!texts[0] || strcmp(texts[0], text) != 0 || strcmp(texts[1], last) != 0;
-	free(texts[0]);
-	free(texts[1]);
-	texts[0] = text;
-	texts[1] = last;
-	follow->tiers.stale = false;
-	return 0;
+	list_sort(&joined.tiers, by_order_and_name);
+	files.first = print_file(&joined, &joined.definitions, INT64_MIN, FOLLOW_LAST - 1);
+	files.last = print_file(&joined, &(struct string_list){}, FOLLOW_LAST, INT64_MAX);
+	arena_free(&joined.arena);
+
+	if (!dict_same_keys(&state->definitions, &joined.definition_heads))
+		state->redefined = true;
+	dict_clear(&state->definitions);
+	state->definitions = joined.definition_heads;
+	if (!same_files(&state->wanted, &files))
+		state->pending = true;
+	tier_files_free(&state->wanted);
+	state->wanted = files;
+	state->stale = false;
 }
 
-/* ---- The active texts ------------------------------------------------------------------------ */
+/* ---- The active files ------------------------------------------------------------------------ */
 
-static const char *active_text(const struct follow *follow, const json_t *base, bool last)
+struct active_tiers {
+	struct tier_files files; /* without the line that names the writer */
+	bool present;
+	char writer[128];
+	int64_t generation;
+};
+
+static void active_tiers_free(struct active_tiers *active)
 {
+	tier_files_free(&active->files);
+}
+
+static const char *active_text(const struct follow *follow, const json_t *base, const char *suffix)
+{
+	const json_t *files = json_object_get(bundle_meant(base), "files");
 	char name[128];
 
-	snprintf(name, sizeof(name), FOLLOWED_FOLDER "%s%s", follow->reader->name,
-		 last ? FOLLOWED_LAST : "");
-	return json_string_value(bundle_text(json_object_get(bundle_meant(base), "files"), name))
-		       ?: "";
+	snprintf(name, sizeof(name), FOLLOWED_FOLDER "%s%s", follow->reader->name, suffix);
+	return string_or(json_string_value(bundle_text(files, name)), "");
+}
+
+static int read_active_tiers(const struct follow *follow, struct active_tiers *active)
+{
+	_cleanup_json_ json_t *base = NULL;
+	const int r = revisions_base(follow->instance, &base);
+	const char *first;
+
+	if (r < 0)
+		return r;
+	first = active_text(follow, base, "");
+	active->present = has_text(first);
+	active->generation = json_number(base, "generation");
+	if (strncmp(first, HEAD, strlen(HEAD)) == 0 && strchr(first, '\n')) {
+		sscanf(first + strlen(HEAD), "%127[^\n]", active->writer);
+		first = strchr(first, '\n') + 1;
+	}
+	active->files = copy_files(first, active_text(follow, base, FOLLOWED_LAST));
+	return 0;
 }
 
 bool follow_tiers_present(const struct follow *follow)
 {
-	_cleanup_json_ json_t *base = NULL;
+	_cleanup_(active_tiers_free) struct active_tiers active = {};
 
-	return revisions_base(follow->instance, &base) == 0 && *active_text(follow, base, false);
+	return read_active_tiers(follow, &active) == 0 && active.present;
 }
 
-/* Returns 0 if this host shall write now, or else fail(). `writer` has written the active texts. */
-static int await_turn(struct follow *follow, const char *writer, const char *const active[2])
+/* Whether this host shall replace the active files now. */
+static bool is_our_turn(struct follow *follow, const struct active_tiers *active)
 {
-	json_t *seen = json_pack("[s, s]", active[0], active[1]);
+	struct tiers_state *state = &follow->tiers;
 
-	if (!json_equal(seen, follow->tiers.seen))
-		follow->tiers.differ_since = monotonic_ns();
-	json_decref(follow->tiers.seen);
-	follow->tiers.seen = seen;
-	if (!follow->host || !*writer || strcmp(writer, follow->host) == 0 || follow->once ||
-	    (follow->tiers.owed && monotonic_ns() - follow->tiers.differ_since >= PATIENCE_NS))
-		return 0;
-	return fail(-EAGAIN, "host %s has written other tiers than this host would", writer);
+	if (!same_files(&state->seen, &active->files)) {
+		tier_files_free(&state->seen);
+		state->seen = copy_files(active->files.first, active->files.last);
+		state->seen_since_ns = monotonic_ns();
+	}
+	if (follow->once || !follow->host || !*active->writer ||
+	    streq(active->writer, follow->host))
+		return true;
+	return state->pending && monotonic_ns() - state->seen_since_ns >= WRITER_TIMEOUT_NS;
 }
 
-/* Writes `more` and the texts onto tiers.generation, and advances that. Returns 0 or fail(). */
-static int write_tier_texts(struct follow *follow, const char *more, const char *const *texts)
+/* Writes a policy on top of tiers.generation, and advances that. `groups` precede the first
+ * file. */
+static int write_files(struct follow *follow, const char *groups, const struct tier_files *files)
 {
-	json_int_t *generation = &follow->tiers.generation;
+	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *written = NULL;
-	json_t *first = *texts[0] || *texts[1]
-				? json_sprintf(HEAD "%s\n%s%s", follow->host ?: "-", more, texts[0])
-				: json_string("");
-	int r = follow_call(follow, "policy-follow",
-			    json_pack("{s:s, s:o, s:s, s:I}", "name", follow->reader->name, "text",
-				      first, "last_text", texts[1], "base", *generation),
-			    &written);
+	const char *first = "";
+	int r;
 
+	if (!are_empty(files))
+		first = arena_printf(&arena, HEAD "%s\n%s%s", string_or(follow->host, "-"), groups,
+				     files->first);
+	r = follow_call(follow, "policy-follow",
+			json_pack("{s:s, s:s, s:s, s:I}", "name", follow->reader->name, "text",
+				  first, "last_text", files->last, "base",
+				  (json_int_t)follow->tiers.generation),
+			&written);
 	if (r < 0)
 		return r;
-	*generation = json_number(written, "generation");
-	log_notice("generation %lld has the tiers", *generation);
+	follow->tiers.generation = json_number(written, "generation");
+	log_notice("generation %" PRId64 " has the tiers", follow->tiers.generation);
 	if (json_is_false(json_object_get(written, "realised")))
 		return fail(-EAGAIN, "this host has not activated the tiers");
 	return 0;
 }
 
-/* Returns 0 once the active policy has the texts, or fail(); -E2BIG: they are refused. */
-static int offer_tier_texts(struct follow *follow)
+/* A rule whose group is still empty would end flows, or miss a denial. So new groups are defined
+ * and filled under the active rules first. */
+static int fill_new_groups(struct follow *follow, const struct tier_files *active)
 {
-	char **texts = follow->tiers.texts, writer[128] = "";
-	_cleanup_json_ json_t *base = NULL, *groups = NULL;
-	int r = revisions_base(follow->instance, &base);
-	const char *active[2];
+	_cleanup_free_ char *groups =
+		follow_new_groups(follow, active->first, follow->tiers.wanted.first);
+	int r;
 
-	/* The denials for a refusal hold only for the policy that has refused. */
-	if (r == 0 && json_number(base, "generation") != follow->tiers.generation) {
-		follow->tiers.generation = json_number(base, "generation");
-		follow->tiers.stale |= follow->tiers.denials > 0;
-		follow->tiers.denials = 0;
-		follow->tiers.blameless = false;
-	}
-	if (r < 0 || (follow->tiers.stale && (r = make_tier_texts(follow)) < 0))
-		return fail_errno(r, "cannot make the tiers");
-	for (size_t i = 0; i < 2; i++)
-		active[i] = active_text(follow, base, i);
-	follow->tiers.present = *active[0] || (!*texts[0] && !*texts[1]);
-	if (strncmp(active[0], HEAD, strlen(HEAD)) == 0 && strchr(active[0], '\n')) {
-		sscanf(active[0] + strlen(HEAD), "%127[^\n]", writer);
-		active[0] = strchr(active[0], '\n') + 1;
-	}
-	if (strcmp(active[0], texts[0]) == 0 && strcmp(active[1], texts[1]) == 0)
+	if (!*active->first || !*groups)
 		return 0;
-	r = await_turn(follow, writer, active);
+	r = write_files(follow, groups, active);
 	if (r < 0)
 		return r;
-	/* A rule with a group that is still empty would end flows, or miss a denial. */
-	groups = follow_new_groups(follow, active[0], texts[0]);
-	if (*active[0] && json_string_length(groups))
-		r = write_tier_texts(follow, json_string_value(groups), active)
-			    ?: follow_members(follow, true);
-	return r ?: write_tier_texts(follow, "", (const char **)texts);
+	return follow_members(follow, true);
+}
+
+static void readmit_suspects(struct tiers_state *state)
+{
+	if (state->nr_denied_suspects > 0)
+		state->stale = true;
+	state->nr_denied_suspects = 0;
+	state->denials_are_futile = false;
+}
+
+/* Returns 0 once the active policy has the wanted files, or fail(); -E2BIG: dfwd refuses them. */
+static int offer_files(struct follow *follow)
+{
+	_cleanup_(active_tiers_free) struct active_tiers active = {};
+	struct tiers_state *state = &follow->tiers;
+	int r = read_active_tiers(follow, &active);
+
+	if (r < 0)
+		return fail_errno(r, "cannot make the tiers");
+	/* Somebody else has changed the policy, so it may have space again. */
+	if (active.generation != state->generation)
+		readmit_suspects(state);
+	state->generation = active.generation;
+	if (state->stale || !state->wanted.first)
+		make_wanted_files(follow);
+	state->present = active.present || are_empty(&state->wanted);
+	if (same_files(&active.files, &state->wanted))
+		return 0;
+	if (!is_our_turn(follow, &active))
+		return fail(-EAGAIN, "host %s has written other tiers than this host would",
+			    active.writer);
+	r = fill_new_groups(follow, &active.files);
+	if (r < 0)
+		return r;
+	return write_files(follow, "", &state->wanted);
 }
 
 int follow_tiers(struct follow *follow)
 {
-	size_t *denials = &follow->tiers.denials;
+	struct tiers_state *state = &follow->tiers;
 	int r;
 
-	follow->tiers.equal = follow->tiers.redefined = false;
-	if (follow->tiers.stale) {
-		*denials = 0;
-		follow->tiers.blameless = false;
-	}
-	/* The operator's files may leave less than the budget. A refusal changes nothing, so only
-	 * the denials that mend it take effect. If none do, the last try is without any. */
-	while ((r = offer_tier_texts(follow)) == -E2BIG && !follow->tiers.blameless) {
-		follow->tiers.blameless = *denials >= follow->tiers.suspects;
-		*denials = follow->tiers.blameless ? 0 : *denials + 1 + *denials / 4;
-		follow->tiers.stale = true;
+	state->equal = false;
+	state->redefined = false;
+	if (state->stale)
+		readmit_suspects(state);
+	/* The operator's files may leave less space than the budget assumes. Deny more and more of
+	 * the largest objects until dfwd accepts. If it never does, the last try is without such
+	 * denials. */
+	while ((r = offer_files(follow)) == -E2BIG && !state->denials_are_futile) {
+		state->denials_are_futile = state->nr_denied_suspects >= state->nr_suspects;
+		if (state->denials_are_futile)
+			state->nr_denied_suspects = 0;
+		else
+			state->nr_denied_suspects += 1 + state->nr_denied_suspects / 4;
+		state->stale = true;
 	}
 	if (r < 0)
 		return r;
-	json_decref(TAKE_PTR(follow->tiers.seen));
-	follow->tiers.present = follow->tiers.equal = true;
-	follow->tiers.owed = false;
+	tier_files_free(&state->seen);
+	state->present = true;
+	state->equal = true;
+	state->pending = false;
 	return 0;
 }

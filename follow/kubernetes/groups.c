@@ -1,267 +1,350 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Keeps the members of groups, pod by pod. A search answers one of these questions in a network:
- *
- *   {peer, only}          the addresses of the selected pods that are no vports here
- *   {ports, only, local}  the pods on this node that have these named ports
- *   {ports, peers}        the selected pods on any node that have them
- *
- * A name stands for another number at each pod. So each number has a group of its own, whose name
- * ends in a suffix such as "-tcp80". The search adds these to its question:
- *
- *   name      of the group, without a suffix
- *   found     {suffix: {key: [address]}}
- *   suffixes  those that have a group
- *   weight    the number of members, rounded up to a power of 2
- */
+/* Matches pods against selectors, and keeps the run-time members of groups up to date, pod by
+ * pod. */
 #include "addr.h"
-#include "parts.h"
+#include "steps.h"
 
-#define MEMBER_BYTES 16 /* the price of a member, in bytes of rules */
-#define MOST_NUMBERS 64 /* that one namespace's pods can add to a rule of others */
+#define MEMBER_BYTES	 16 /* the price of a member, in bytes of rules */
+#define MAX_PORT_NUMBERS 64 /* that one namespace's pods can add to a rule of others */
+
+RECORD_DEFINE(kube_query, KUBE_QUERY_FIELDS);
 
 /* ---- Selectors ------------------------------------------------------------------------------- */
 
-bool kube_selects(const json_t *selector, const json_t *object)
+bool kube_selects(const struct kube_requirement_list *selector, const struct string_map *tags)
 {
-	const json_t *tags = json_object_get(object, "tags");
+	list_for_each (requirement, selector) {
+		const struct string_entry *tag = keyed_find(tags, requirement->key);
+		const struct string_list *values = &requirement->values;
+		const bool matches =
+			tag && (values->nr == 0 || string_list_has(values, tag->value));
 
-	EACH_ELEMENT (requirement, selector) {
-		const char *value = json_text(tags, json_text(requirement, "key"));
-		const json_t *values = json_object_get(requirement, "values");
-
-		if ((value && (!values || kube_lists(values, value))) ==
-		    json_is_true(json_object_get(requirement, "not")))
+		if (matches == requirement->negated)
 			return false;
 	}
-	return tags;
+	return true;
 }
 
-static bool takes_namespace(const struct translation *t, const json_t *peer, const char *name)
+static bool selects_namespace(const struct translation *t, const struct kube_peer *peer,
+			      const char *name)
 {
-	return kube_selects(json_object_get(peer, "namespaces"),
-			    JSON_AT(t->store, "namespaces", "", name));
+	const struct kube_namespace *namespace = dict_get(kube_namespaces(t->store, ""), name);
+
+	return namespace && kube_selects(peer->namespaces, &namespace->tags);
 }
 
-bool kube_takes_pod(const struct translation *t, const json_t *peer, const json_t *pod)
+bool kube_selects_pod(const struct translation *t, const struct kube_peer *peer,
+		      const struct kube_pod *pod)
 {
-	return pod && kube_selects(json_object_get(peer, "pods"), pod) &&
-	       takes_namespace(t, peer, json_text(pod, "namespace"));
+	return kube_selects(peer->pods, &pod->tags) && selects_namespace(t, peer, pod->namespace);
 }
 
-static bool cidr_has(const json_t *cidr, const char *text)
+static bool selects_node_at(const struct translation *t, const struct kube_peer *peer,
+			    const char *address)
+{
+	dict_for_each (node, kube_nodes(t->store, ""))
+		if (string_list_has(&node->addresses, address) &&
+		    kube_selects(peer->nodes, &node->tags))
+			return true;
+	return false;
+}
+
+static bool cidr_has(const char *cidr, const char *text)
 {
 	struct dfw_addr prefix, address;
 	uint32_t bits;
 
-	return prefix_parse(json_string_value(cidr), &prefix, &bits) == 0 &&
-	       addr_parse(text, &address) == 0 && prefix_has(&prefix, bits, &address);
+	return prefix_parse(cidr, &prefix, &bits) == 0 && addr_parse(text, &address) == 0 &&
+	       prefix_has(&prefix, bits, &address);
 }
 
-static bool peer_takes(const struct translation *t, const json_t *peer, struct kube_end end)
+static bool peer_matches(const struct translation *t, const struct kube_peer *peer,
+			 struct kube_end end)
 {
-	const json_t *nodes = json_object_get(peer, "nodes");
-
-	if (json_object_get(peer, "pods"))
-		return kube_takes_pod(t, peer, end.pod);
-	EACH_MEMBER (node, nodes && !end.pod ? JSON_AT(t->store, "nodes", "") : NULL)
-		if (kube_lists(json_object_get(node, "addresses"), end.address) &&
-		    kube_selects(nodes, node))
-			return true;
-	EACH_ELEMENT (exception, json_object_get(peer, "except"))
-		if (cidr_has(exception, end.address))
+	if (peer->pods)
+		return end.pod && kube_selects_pod(t, peer, end.pod);
+	if (peer->nodes)
+		return !end.pod && selects_node_at(t, peer, end.address);
+	list_for_each (exception, &peer->except)
+		if (cidr_has(*exception, end.address))
 			return false;
-	return json_text(peer, "cidr") && cidr_has(json_object_get(peer, "cidr"), end.address);
+	return peer->cidr && cidr_has(peer->cidr, end.address);
 }
 
-bool kube_takes_peer(const struct translation *t, const json_t *rule, struct kube_end end)
+bool kube_peers_match(const struct translation *t, const struct kube_peer_list *peers,
+		      struct kube_end end)
 {
-	EACH_ELEMENT (peer, json_object_get(rule, "peers"))
-		if (peer_takes(t, peer, end))
+	if (!peers)
+		return true;
+	list_for_each (peer, peers)
+		if (peer_matches(t, peer, end))
 			return true;
-	return !json_object_get(rule, "peers");
+	return false;
 }
 
-json_int_t kube_named_number(const json_t *port, const json_t *pod, const char *protocol)
+uint16_t kube_named_number(const struct kube_port *port, const struct kube_pod *pod,
+			   enum kube_protocol protocol)
 {
-	if (!json_text(port, "name") ||
-	    (json_text(port, "protocol") && !member_is(port, "protocol", protocol)))
+	struct kube_named_port *named;
+
+	if (!pod || (port->protocol != KUBE_NO_PROTOCOL && port->protocol != protocol))
 		return 0;
-	return json_number(JSON_AT(pod, "ports", json_text(port, "name")), protocol);
+	named = keyed_find(&pod->ports, port->name);
+	if (!named)
+		return 0;
+	return *kube_named_port_slot(named, protocol);
 }
 
-/* ---- Searches -------------------------------------------------------------------------------- */
+/* ---- One pod in one search ------------------------------------------------------------------- */
 
-/* Returns {suffix: [address]} for the pod's ports that the question names, or NULL. */
-static json_t *named_ports_of(const struct translation *t, const json_t *search, const json_t *pod)
+struct pod_match {
+	struct arena arena;
+	struct string_list addresses;
+	DICT_OF(struct kube_port) groups; /* that get these addresses, by their suffixes */
+};
+
+static void match_addresses(const struct translation *t, const struct kube_query *query,
+			    const struct kube_pod *pod, struct pod_match *match)
 {
-	const bool local = JSON_AT(t->locals, json_text(pod, "namespace"), json_text(pod, "key"));
-	_cleanup_json_ json_t *all = NULL, *selected = NULL;
-	json_t *suffixes = NULL;
+	const struct string_list *claims = kube_claims(t, pod, query->network);
 
-	if (!local && json_object_get(search, "local"))
-		return NULL;
-	all = kube_addresses(t, pod, json_text(search, "network"));
-	selected = json_array();
-	EACH_ELEMENT (address, all)
-		if (kube_takes_peer(t, search, (struct kube_end){json_string_value(address), pod}))
-			json_array_append(selected, address);
-	/* The rule is ready before the pod has an address. */
-	if (!json_array_size(selected) &&
-	    !(local && kube_takes_peer(t, search, (struct kube_end){"", pod})))
-		return NULL;
-	EACH_ELEMENT (port, json_object_get(search, "ports"))
-		EACH_MEMBER (own, JSON_AT(pod, "ports", json_text_or(port, "name", ""))) {
+	list_for_each (address, claims)
+		if (!kube_claim_is_stale(t, pod, query->network, *address) &&
+		    kube_peers_match(t, query->peers, (struct kube_end){*address, pod}))
+			strings_add(&match->arena, &match->addresses, *address);
+}
+
+static void match_named_ports(const struct translation *t, const struct kube_query *query,
+			      const struct kube_pod *pod, struct pod_match *match)
+{
+	const bool is_local = kube_is_local(t, pod);
+
+	if (query->local && !is_local)
+		return;
+	match_addresses(t, query, pod, match);
+	/* The rule for a local pod must be ready before the pod has an address. */
+	if (match->addresses.nr == 0 &&
+	    !(is_local && kube_peers_match(t, query->peers, (struct kube_end){"", pod})))
+		return;
+	list_for_each (port, query->ports) {
+		for (enum kube_protocol protocol = KUBE_TCP; protocol <= KUBE_SCTP; protocol++) {
+			const uint16_t number = kube_named_number(port, pod, protocol);
 			char suffix[32];
 
-			snprintf(suffix, sizeof(suffix), "-%.4s%lld", KEY_OF(own),
-				 json_integer_value(own));
-			if (kube_named_number(port, pod, KEY_OF(own)))
-				json_object_set(suffixes = suffixes ?: json_object(), suffix,
-						selected);
+			if (number == 0)
+				continue;
+			snprintf(suffix, sizeof(suffix), "-%s%u", kube_protocol_name(protocol),
+				 number);
+			*dict_ensure(&match->groups, suffix, free) = (struct kube_port){
+				.protocol = protocol, .first = number, .last = number};
 		}
-	return suffixes;
+	}
 }
 
-static json_t *answer_of_pod(const struct translation *t, const json_t *search, const json_t *pod)
+/* A pod with a vport here is in the group by its tags already. */
+static void match_peer(const struct translation *t, const struct kube_query *query,
+		       const struct kube_pod *pod, struct pod_match *match)
 {
-	const char *network = json_text(search, "network");
-
-	if (!json_object_get(search, "peer"))
-		return named_ports_of(t, search, pod);
-	if (!kube_takes_pod(t, json_object_get(search, "peer"), pod) ||
-	    JSON_AT(t->attached, json_text(pod, "key"), network) ||
-	    !JSON_AT(t->claims, json_text(pod, "key"), network))
-		return NULL;
-	return json_pack("{s:o}", "", kube_addresses(t, pod, network));
+	if (!kube_selects_pod(t, query->peer, pod) || kube_is_attached(t, pod, query->network))
+		return;
+	match_addresses(t, query, pod, match);
+	if (match->addresses.nr > 0)
+		dict_put(&match->groups, "", NULL);
 }
 
 /* Returns whether the pod's entries have changed. `pod` is NULL if it is gone. */
-static bool search_pod(const struct translation *t, json_t *search, const char *key,
-		       const json_t *pod)
+static bool update_pod(const struct translation *t, struct search *search, const char *key,
+		       const struct kube_pod *pod)
 {
-	_cleanup_json_ json_t *answer = pod ? answer_of_pod(t, search, pod) : NULL;
-	json_t *found = json_object_get(search, "found"), *pods;
+	struct pod_match match = {};
 	bool changed = false;
-	const char *suffix;
-	void *next;
 
-	json_object_foreach_safe (found, next, suffix, pods)
-		if (!json_object_get(answer, suffix))
-			changed |= json_put_within(found, suffix, key, NULL);
-	EACH_MEMBER (addresses, answer)
-		changed |= json_put_within(found, KEY_OF(addresses), key, addresses);
+	if (pod && search->query.peer)
+		match_peer(t, &search->query, pod, &match);
+	else if (pod)
+		match_named_ports(t, &search->query, pod, &match);
+	dict_for_each_key (suffix, &search->groups)
+		if (!dict_has(&match.groups, suffix) &&
+		    dict_remove_inner(&search->groups, suffix, key))
+			changed = true;
+	dict_for_each (port, &match.groups) {
+		struct search_group *group = dict_inner(&search->groups, dict_key(port));
+		const struct string_list *before = dict_get(group, key);
+
+		if (before && strings_equal(before, &match.addresses))
+			continue;
+		if (port)
+			group->port = *port;
+		dict_put_owned(group, key, strings_pack(&match.addresses), free);
+		changed = true;
+	}
+	dict_clear(&match.groups);
+	arena_free(&match.arena);
 	return changed;
+}
+
+static void place_in_searches(struct translation *t, const char *scope, const char *key)
+{
+	const struct kube_pod *pod = kube_pod_at(t, key);
+
+	dict_for_each_key (name, dict_get(&t->searches_in, scope))
+		if (update_pod(t, dict_get(&t->searches, name), key, pod))
+			kube_schedule(t, STAGE_MEMBERS, name);
 }
 
 void kube_place_pod(struct translation *t, const char *key)
 {
-	char namespace[TOPIC_LEN];
-	const json_t *pod = kube_pod_at(t, key, namespace);
-
-	for (int own = 0; own < 2; own++)
-		EACH_MEMBER (search, json_object_get(t->scopes, own ? namespace : ""))
-			if (search_pod(t, search, key, pod))
-				kube_redo(t, STAGE_MEMBERS, KEY_OF(search));
+	place_in_searches(t, "", key);
+	place_in_searches(t, kube_namespace_in(t, key), key);
 }
 
-/* Charges one more number to a namespace of these pods. If none has room, it warns. */
-static bool admit_number(json_t *counts, const json_t *pods, json_t *warnings)
+/* ---- The members of a search's groups -------------------------------------------------------- */
+
+struct member_writer {
+	struct arena arena;
+	struct follow_object object;
+	DICT_OF(unsigned int) nr_port_numbers; /* by namespace */
+	size_t nr_members;
+};
+
+/* Each number of a named port costs a rule. Charges it to a namespace of the group's pods, or else
+ * returns false with a warning. */
+static bool admit_port_number(struct member_writer *writer, const struct search_group *group)
 {
-	_cleanup_json_ json_t *keys = kube_sorted_keys(pods);
-	char namespace[TOPIC_LEN] = "";
+	struct arena *arena = &writer->arena;
+	const struct string_list keys = dict_sorted_keys(arena, group);
+	const char *namespace = "";
 
-	EACH_ELEMENT (key, keys) {
-		const char *text = json_string_value(key);
-		json_int_t count;
+	list_for_each (key, &keys) {
+		unsigned int *nr;
 
-		snprintf(namespace, sizeof(namespace), "%.*s", (int)strcspn(text, "/"), text);
-		count = json_number(counts, namespace);
-		json_object_set_new(counts, namespace, json_integer(count + 1));
-		if (count < MOST_NUMBERS)
+		namespace = arena_copy(arena, *key, strcspn(*key, "/"));
+		nr = dict_ensure(&writer->nr_port_numbers, namespace, free);
+		if (*nr < MAX_PORT_NUMBERS) {
+			++*nr;
 			return true;
+		}
 	}
-	if (!json_array_size(warnings))
-		json_array_append_new(
-			warnings, json_sprintf("the pods of namespace %s give a named port more "
-					       "than %d numbers: rules do not match the others",
-					       namespace, MOST_NUMBERS));
+	if (writer->object.warnings.nr == 0)
+		strings_add(arena, &writer->object.warnings,
+			    arena_printf(arena,
+					 "the pods of namespace %s give a named port more "
+					 "than %d numbers: rules do not match the others",
+					 namespace, MAX_PORT_NUMBERS));
 	return false;
+}
+
+static void write_group(struct member_writer *writer, const struct search *search,
+			const char *suffix)
+{
+	struct followed_addresses_entry *group = list_push(&writer->arena, &writer->object.members);
+
+	group->key = arena_printf(&writer->arena, "%s%s", search->name, suffix);
+	dict_for_each (addresses, dict_get(&search->groups, suffix))
+		strings_extend(&writer->arena, &group->value, addresses);
+	writer->nr_members += group->value.nr;
+}
+
+static void write_port_groups(struct member_writer *writer, struct search *search)
+{
+	const struct string_list suffixes = dict_sorted_keys(&writer->arena, &search->groups);
+
+	list_for_each (suffix, &suffixes) {
+		/* A namespace pays for its own rules anyway. */
+		if (!search->query.only &&
+		    !admit_port_number(writer, dict_get(&search->groups, *suffix)))
+			continue;
+		write_group(writer, search, *suffix);
+		string_set_add(&search->suffixes, *suffix);
+	}
 }
 
 void kube_write_members(struct translation *t, const char *name)
 {
-	json_t *search = json_object_get(t->searches, name), *members = json_object();
-	_cleanup_json_ json_t *all = kube_sorted_keys(json_object_get(search, "found"));
-	_cleanup_json_ json_t *suffixes = json_array(), *counts = json_object();
-	const bool shared = json_object_get(search, "ports") && !json_object_get(search, "only");
-	json_t *warnings = json_array();
-	json_int_t weight = 1, nr = 0;
+	struct search *search = dict_get(&t->searches, name);
+	_cleanup_dict_ struct string_set old_suffixes = search->suffixes;
+	struct member_writer writer = {};
+	long weight = 1;
 
-	if (json_object_get(search, "peer"))
-		json_member(members, name, json_array);
-	EACH_ELEMENT (suffix, all) {
-		const json_t *pods = JSON_AT(search, "found", json_string_value(suffix));
-		char group[GROUP_NAME_LEN + 32];
-
-		if (shared && !admit_number(counts, pods, warnings))
-			continue;
-		snprintf(group, sizeof(group), "%s%s", name, json_string_value(suffix));
-		EACH_MEMBER (addresses, pods)
-			json_array_extend(json_member(members, group, json_array), addresses);
-		nr += (json_int_t)json_array_size(json_object_get(members, group));
-		if (json_string_length(suffix))
-			json_array_append(suffixes, suffix);
-	}
-	while (weight < nr)
+	search->suffixes = (struct string_set){};
+	if (search->query.peer)
+		write_group(&writer, search, "");
+	else
+		write_port_groups(&writer, search);
+	while ((size_t)weight < writer.nr_members)
 		weight *= 2;
-	if (weight != json_number(search, "weight") ||
-	    !json_equal(suffixes, json_object_get(search, "suffixes")))
-		kube_wake(t, "group", name);
-	json_object_set_new(search, "weight", json_integer(weight));
-	json_object_set(search, "suffixes", suffixes);
-	kube_put(t, "group", name,
-		 json_pack("{s:o, s:o}", "members", members, "warnings", warnings));
+	if (weight != search->weight || !dict_same_keys(&old_suffixes, &search->suffixes))
+		kube_invalidate(t, TOPIC_SEARCH, name);
+	search->weight = weight;
+	kube_put(t, "group", name, &writer.object);
+	dict_clear(&writer.nr_port_numbers);
+	arena_free(&writer.arena);
 }
 
-static void begin_search(struct translation *t, json_t *search, const char *name)
-{
-	const json_t *all =
-		json_object_get(search, "local") ? t->locals : JSON_AT(t->store, "pods");
-	const json_t *peer = json_object_get(search, "peer");
-	const char *only = json_text(search, "only");
+/* ---- Searches -------------------------------------------------------------------------------- */
 
-	json_object_set_new(search, "name", json_string(name));
-	json_object_set_new(search, "found", json_object());
-	json_object_set(t->searches, name, search);
-	json_put_within(t->scopes, only ?: "", name, search);
-	EACH_MEMBER (pod, only ? json_object_get(all, only) : NULL)
-		search_pod(t, search, json_text(pod, "key"), pod);
-	EACH_MEMBER (pods, only ? NULL : all)
-		EACH_MEMBER (pod, !peer || takes_namespace(t, peer, KEY_OF(pods)) ? pods : NULL)
-			search_pod(t, search, json_text(pod, "key"), pod);
+static void search_namespace(const struct translation *t, struct search *search,
+			     const char *namespace)
+{
+	const struct kube_pod_dict *pods = kube_pods(t->store, namespace);
+
+	if (search->query.peer && !selects_namespace(t, search->query.peer, namespace))
+		return;
+	if (search->query.local)
+		pods = dict_get(&t->local_pods, namespace);
+	dict_for_each (pod, pods)
+		update_pod(t, search, pod->key, pod);
+}
+
+static void free_search(void *data)
+{
+	struct search *search = data;
+
+	dict_clear(&search->groups);
+	dict_clear(&search->suffixes);
+	arena_free(&search->arena);
+	free(search);
+}
+
+static struct search *begin_search(struct translation *t, const char *name,
+				   const struct kube_query *query)
+{
+	struct search *search = dict_ensure(&t->searches, name, free_search);
+
+	search->name = arena_strdup(&search->arena, name);
+	record_copy(kube_query, &search->arena, &search->query, query);
+	string_sets_add(&t->searches_in, string_or(query->only, ""), name);
+	if (query->only)
+		search_namespace(t, search, query->only);
+	else
+		dict_for_each_key (namespace, &t->store->tables[KUBE_KIND_POD].records)
+			search_namespace(t, search, namespace);
 	kube_write_members(t, name);
-}
-
-const json_t *kube_search(struct translation *t, json_t *question)
-{
-	char name[GROUP_NAME_LEN] = "k8s-";
-	const json_t *search;
-
-	kube_digest(question, name + strlen(name));
-	if (!json_object_get(t->searches, name))
-		begin_search(t, question, name);
-	json_decref(question);
-	search = json_object_get(t->searches, name);
-	if (kube_reads(t, "group", name))
-		t->left -= MEMBER_BYTES * (long)json_number(search, "weight");
 	return search;
 }
 
-void kube_end_search(struct translation *t, const char *name)
+const struct search *kube_search(struct translation *t, const struct kube_query *query)
 {
-	json_put_within(t->scopes, json_text_or(json_object_get(t->searches, name), "only", ""),
-			name, NULL);
-	json_object_del(t->searches, name);
-	kube_put(t, "group", name, NULL);
+	const char *name = kube_name_of(t, kube_query, query);
+	const struct search *search = dict_get(&t->searches, name);
+
+	if (!search)
+		search = begin_search(t, name, query);
+	if (kube_depend(t, TOPIC_SEARCH, name))
+		t->bytes_left -= MEMBER_BYTES * search->weight;
+	return search;
+}
+
+void kube_end_unused_searches(struct translation *t)
+{
+	dict_for_each_key (name, &t->maybe_unused) {
+		const struct search *search = dict_get(&t->searches, name);
+
+		if (kube_has_dependents(t, TOPIC_SEARCH, name))
+			continue;
+		dict_remove_inner(&t->searches_in, string_or(search->query.only, ""), name);
+		dict_remove(&t->searches, name);
+		kube_put(t, "group", name, NULL);
+	}
+	dict_clear(&t->maybe_unused);
 }

@@ -21,6 +21,13 @@
 #define CALLERS	   64
 #define REQUEST_MS 100 /* dfw-cni sends its request at once, and tries again if that is late */
 
+#define CNI_ANSWER_FIELDS(F) \
+	F(optional_string, error, VIEWER, "why the vport does not enforce", .omit_empty = true)
+RECORD_DECLARE(cni_answer, CNI_ANSWER_FIELDS);
+RECORD_DEFINE(cni_answer, CNI_ANSWER_FIELDS);
+MAP_DECLARE(kube_nic);
+MAP_DEFINE(kube_nic);
+
 struct cni_caller {
 	int fd;
 	char id[128];
@@ -31,18 +38,17 @@ struct kubernetes {
 	struct translation *translation;
 	char node[256];
 	bool pod_network;
-	bool whole; /* the loop has the objects as they are */
+	bool whole; /* the core has the objects as they are */
 	int epoll;
 	int listener;
 	struct sockaddr_un address;
-	json_t *nics; /* {id of its vport: the request of dfw-cni} */
-	bool unsaved;
+	bool unsaved; /* the file lacks a change of the NICs */
 	char nics_path[PATH_MAX];
 	struct cni_caller callers[CALLERS];
 	size_t nr_callers;
 };
 
-/* ---- NICs ----------------------------------------------------------------------------------- */
+/* ---- NICs ------------------------------------------------------------------------------------ */
 
 /* Leaves the socket to a follower that has it, as with --print beside the service. */
 static void listen_for_cni(struct kubernetes *kube)
@@ -67,154 +73,199 @@ static void listen_for_cni(struct kubernetes *kube)
 /* `error` is NULL if the vport enforces. Closes the connection. */
 static void answer_cni(int fd, const char *error)
 {
-	_cleanup_json_ json_t *answer =
-		error ? json_pack("{s:o}", "error",
-				  json_string(error) ?: json_string("it is refused"))
-		      : json_object();
-	_cleanup_free_ char *text = json_dumps(answer, JSON_COMPACT);
+	const struct cni_answer answer = {.error = error};
+	_cleanup_json_ json_t *json = record_encode(cni_answer, &answer);
+	_cleanup_free_ char *text = must_have(json_dumps(json, JSON_COMPACT));
 
-	if (text)
-		send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT);
+	send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT);
 	close(fd);
 }
 
-static int check_nic(const struct kubernetes *kube, json_t *nic)
+static int receive_nic(int fd, struct arena *arena, struct kube_nic *nic)
 {
-	const char *network = json_text_or(nic, "network", "");
-	const json_t *pod;
+	_cleanup_json_ json_t *json = NULL;
+	char packet[DFW_CNI_BYTES];
+	ssize_t bytes;
 
-	if (!json_text(nic, "container") || !json_text(nic, "interface") || !json_text(nic, "dev"))
+	poll(&(struct pollfd){fd, POLLIN, 0}, 1, REQUEST_MS);
+	bytes = recv(fd, packet, sizeof(packet), 0);
+	if (bytes > 0)
+		json = kube_parse(packet, (size_t)bytes);
+	if (record_decode(kube_nic, json, arena, nic) < 0 || !*nic->container || !*nic->interface ||
+	    !*nic->dev)
 		return fail(-EINVAL, "the request is not valid");
-	if (strcmp(network, POD_NETWORK) == 0 && !kube->pod_network)
-		return fail(-EINVAL, "dfw-follow runs with networks=secondary");
-	if (strcmp(network, POD_NETWORK) != 0 && !kube_network_valid(network))
-		return fail(-EINVAL, "\"network\" must be NAMESPACE/NAME, not \"%s\"", network);
-	pod = kube_pod_of(kube->watch.store, nic);
-	if (!pod)
-		return -ENOENT;
-	if (strcmp(json_text(pod, "node"), kube->node) != 0)
-		return fail(-EINVAL, "the pod is on the node %s, but dfw-follow has node=%s",
-			    json_text(pod, "node"), kube->node);
-	/* A later pod of this name is another one. But a static pod may get a new mirror. */
-	return *json_text_or(nic, "uid", "")
-		       ? 0
-		       : json_object_set(nic, "uid", json_object_get(pod, "uid"));
+	return 0;
 }
 
-/* `away` is NULL, or the reason why no pod can start now. */
-static void hear_cni(struct follow *follow, struct kubernetes *kube, const char *away)
+static int check_nic(const struct kubernetes *kube, struct kube_nic *nic)
+{
+	const struct kube_pod *pod = kube_pod_of(&kube->watch.store, nic);
+
+	if (streq(nic->network, POD_NETWORK) && !kube->pod_network)
+		return fail(-EINVAL, "dfw-follow runs with networks=secondary");
+	if (!streq(nic->network, POD_NETWORK) && !kube_network_valid(nic->network))
+		return fail(-EINVAL, "\"network\" must be NAMESPACE/NAME, not \"%s\"",
+			    nic->network);
+	if (!pod)
+		return fail(-ENOENT, KUBE_UNKNOWN_POD, nic->namespace, nic->pod);
+	if (!streq(pod->node, kube->node))
+		return fail(-EINVAL, "the pod is on the node %s, but dfw-follow has node=%s",
+			    pod->node, kube->node);
+	/* The UID keeps a later pod of the same name from getting this NIC. A given one stays,
+	 * since a static pod may get a new mirror. */
+	if (!*nic->uid)
+		nic->uid = pod->uid;
+	return 0;
+}
+
+/* `away` is NULL, or the reason why no pod can start now. Returns 0 or fail(). */
+static int take_request(struct follow *follow, struct kubernetes *kube, struct cni_caller *caller,
+			const char *away)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct kube_nic *known;
+	struct kube_nic nic;
+	int r = receive_nic(caller->fd, &arena, &nic);
+
+	if (away)
+		return fail(-EAGAIN, "%s", away);
+	if (r == 0)
+		r = check_nic(kube, &nic);
+	if (r < 0)
+		return r;
+	snprintf(caller->id, sizeof(caller->id), "%.64s/%.16s", nic.container, nic.interface);
+	known = dict_get(&kube->watch.store.nics, caller->id);
+	nic.class = known ? known->class : kube_class_of(kube->translation, &nic);
+	/* A CHECK or a second try changes nothing, and needs the vport's present state. */
+	if (kube_store_nic(&kube->watch.store, caller->id, &nic))
+		kube->unsaved = true;
+	else
+		follow_forget_vports(follow);
+	return 0;
+}
+
+static void accept_callers(struct follow *follow, struct kubernetes *kube, const char *away)
 {
 	for (size_t tries = 0; tries < CALLERS && kube->nr_callers < CALLERS; tries++) {
 		struct cni_caller *caller = &kube->callers[kube->nr_callers];
-		_cleanup_json_ json_t *nic = NULL;
-		char packet[DFW_CNI_BYTES];
-		const json_t *known;
-		ssize_t bytes;
 		int r;
 
 		caller->fd = accept4(kube->listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
 		if (caller->fd < 0)
 			return;
-		poll(&(struct pollfd){caller->fd, POLLIN, 0}, 1, REQUEST_MS);
-		bytes = recv(caller->fd, packet, sizeof(packet), 0);
-		nic = bytes > 0 ? kube_parse(packet, (size_t)bytes) : NULL;
-		r = away ? -EAGAIN : check_nic(kube, nic);
-		if (r < 0) {
-			answer_cni(caller->fd, away ?: failure_text(r));
-			failure_forget();
-			continue;
-		}
-		snprintf(caller->id, sizeof(caller->id), "%.64s/%.16s", json_text(nic, "container"),
-			 json_text(nic, "interface"));
-		known = json_object_get(kube->nics, caller->id);
-		json_object_set(nic, "class",
-				known ? json_object_get(known, "class")
-				      : kube_class_of(kube->translation, nic));
-		/* A CHECK or a second try needs the vport's present state. */
-		if (json_equal(nic, known))
-			follow_forget_vports(follow);
+		r = take_request(follow, kube, caller, away);
+		if (r < 0)
+			answer_cni(caller->fd, failure_text(r));
 		else
-			kube->unsaved = true;
-		json_object_set(kube->nics, caller->id, nic);
-		kube->nr_callers++;
+			kube->nr_callers++;
+		failure_forget();
 	}
 }
 
-/* A NIC lasts as long as its device. The file lets a new follower go on with the NICs. */
+/* A NIC lasts as long as its device. */
+static void forget_unplugged_nics(struct kubernetes *kube)
+{
+	char name[DEVICE_NAME_LEN];
+	struct link_event link;
+
+	dict_for_each (nic, &kube->watch.store.nics) {
+		if (links_name(nic->ifindex, name) || links_get(nic->ifindex, &link) != -ENODEV)
+			continue;
+		kube_store_nic(&kube->watch.store, dict_key(nic), NULL);
+		kube->unsaved = true;
+	}
+}
+
+/* The file lets a restarted follower go on with the NICs. */
 static int save_nics(struct kubernetes *kube)
 {
+	_cleanup_json_ json_t *json = NULL;
 	_cleanup_free_ char *text = NULL;
-	char name[DEVICE_NAME_LEN];
-	const char *id;
-	json_t *nic;
 	size_t bytes;
-	void *next;
 	int r;
 
-	json_object_foreach_safe (kube->nics, next, id, nic) {
-		struct link_event link;
-
-		r = links_name((uint32_t)json_number(nic, "ifindex"), name)
-			    ? 0
-			    : links_get((uint32_t)json_number(nic, "ifindex"), &link);
-		if (r == -ENODEV)
-			kube->unsaved |= json_object_del(kube->nics, id) == 0;
-	}
-	if (kube->unsaved)
-		json_object_set(kube->watch.changes, KUBE_NICS, json_true());
 	if (!kube->unsaved || kube->listener < 0)
 		return 0;
-	text = json_compact(kube->nics, &bytes);
-	r = text ? file_replace(kube->nics_path, text, bytes) : -ENOMEM;
-	kube->unsaved = r < 0;
-	return r < 0 ? fail_errno(r, "%s", kube->nics_path) : 0;
+	json = json_object();
+	dict_for_each (nic, &kube->watch.store.nics)
+		json_object_set_new(json, dict_key(nic), record_encode(kube_nic, nic));
+	text = must_have(json_compact(json, &bytes));
+	r = file_replace(kube->nics_path, text, bytes);
+	if (r < 0)
+		return fail_errno(r, "%s", kube->nics_path);
+	kube->unsaved = false;
+	return 0;
+}
+
+static int load_nics(struct kubernetes *kube)
+{
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *json = NULL;
+	struct kube_nic_map nics;
+
+	if (access(kube->nics_path, F_OK) < 0 && errno == ENOENT)
+		return 0;
+	json = json_load_file(kube->nics_path, 0, NULL);
+	if (!json || record_decode(kube_nic_map, json, &arena, &nics) < 0)
+		return fail(-EINVAL, "%s cannot be read", kube->nics_path);
+	list_for_each (entry, &nics)
+		kube_store_nic(&kube->watch.store, entry->key, &entry->value);
+	return 0;
 }
 
 /* ---- The reader ------------------------------------------------------------------------------ */
 
-static void name_foreign_versions(struct follow *follow, const struct kube_watch *watch)
+static void warn_of_unknown_version(struct follow *follow, const struct kube_stream *stream)
 {
-	for (size_t i = 0; i < watch->nr_streams; i++) {
-		const struct kube_resource *resource = watch->streams[i].resource;
+	const struct kube_resource *resource = stream->resource;
+	_cleanup_arena_ struct arena arena = {};
+	struct follow_object object = {};
 
-		if (!watch->streams[i].foreign)
-			follow_remove(follow, resource->name);
-		else
-			follow_put(
-				follow, resource->name,
-				json_pack("{s:[o]}", "warnings",
-					  json_sprintf(
-						  "the API server has /%s, but no %s of a version "
-						  "that dfw knows: its policies are not followed",
-						  resource->group, resource->kind)));
+	if (!stream->foreign) {
+		follow_remove(follow, resource->name);
+		return;
 	}
+	strings_add(&arena, &object.warnings,
+		    arena_printf(&arena,
+				 "the API server has /%s, but no %s of a version "
+				 "that dfw knows: its policies are not followed",
+				 resource->group, resource->kind));
+	follow_put(follow, resource->name, &object);
+}
+
+static void hand_over(void *follow, const char *name, const struct follow_object *object)
+{
+	if (object)
+		follow_put(follow, name, object);
+	else
+		follow_remove(follow, name);
 }
 
 static int read_kubernetes(struct follow *follow, void *state)
 {
 	struct kubernetes *kube = state;
-	_cleanup_json_ json_t *objects = NULL;
-	char why[512];
+	char why[512] = "dfw-follow waits for the API server";
 	long wait_ms;
 	int r = kube_watch_serve(&kube->watch, &wait_ms);
 
-	snprintf(why, sizeof(why), "%s",
-		 r == -EINPROGRESS ? "dfw-follow waits for the API server" : failure_text(r));
+	kube->whole = false;
 	follow_wake_in(follow, wait_ms);
 	listen_for_cni(kube);
-	hear_cni(follow, kube, r < 0 ? why : NULL);
-	r = r < 0 ? fail(r, "%s", why) : save_nics(kube);
-	kube->whole = r == 0;
+	if (r < 0) {
+		if (r != -EINPROGRESS)
+			snprintf(why, sizeof(why), "%s", failure_text(r));
+		accept_callers(follow, kube, why);
+		return fail(r, "%s", why);
+	}
+	accept_callers(follow, kube, NULL);
+	forget_unplugged_nics(kube);
+	r = save_nics(kube);
 	if (r < 0)
 		return r;
-	objects = kube_translate(kube->translation, kube->watch.changes);
-	json_renew(&kube->watch.changes);
-	EACH_MEMBER (object, objects)
-		if (json_is_null(object))
-			follow_remove(follow, KEY_OF(object));
-		else
-			follow_put(follow, KEY_OF(object), json_incref(object));
-	name_foreign_versions(follow, &kube->watch);
+	kube_translate(kube->translation, hand_over, follow);
+	for (size_t i = 0; i < kube->watch.nr_streams; i++)
+		warn_of_unknown_version(follow, &kube->watch.streams[i]);
+	kube->whole = true;
 	return 0;
 }
 
@@ -229,16 +280,6 @@ static void answer_callers(struct follow *follow, void *state)
 	kube->nr_callers = 0;
 }
 
-/* JSON that lacks a part could be a policy that allows more. */
-static void *allocate_or_end(size_t bytes)
-{
-	void *memory = malloc(bytes);
-
-	if (!memory)
-		abort();
-	return memory;
-}
-
 static int open_api_server(struct kubernetes *kube, const struct follow *follow)
 {
 	const char *host = getenv("KUBERNETES_SERVICE_HOST"), *server, *error;
@@ -247,7 +288,7 @@ static int open_api_server(struct kubernetes *kube, const struct follow *follow)
 
 	if (host)
 		snprintf(url, sizeof(url), strchr(host, ':') ? "https://[%s]:%s" : "https://%s:%s",
-			 host, getenv("KUBERNETES_SERVICE_PORT") ?: "443");
+			 host, string_or(getenv("KUBERNETES_SERVICE_PORT"), "443"));
 	server = follow_setting(follow, "server", url);
 	error = strncmp(server, "https://", 8) == 0 ? http_url_error(server) : "it is missing";
 	if (error)
@@ -268,14 +309,11 @@ static int open_api_server(struct kubernetes *kube, const struct follow *follow)
 static int open_kubernetes(struct follow *follow, void **state)
 {
 	const char *networks = follow_setting(follow, "networks", "all");
-	struct kubernetes *kube = calloc(1, sizeof(*kube));
+	struct kubernetes *kube = must_have(calloc(1, sizeof(*kube)));
 	char host[HOST_NAME_MAX + 1] = "";
 	int r;
 
-	if (!kube)
-		return -ENOMEM;
 	*state = kube;
-	json_set_alloc_funcs(allocate_or_end, free);
 	kube->listener = -1;
 	kube->epoll = epoll_create1(EPOLL_CLOEXEC);
 	kube->pod_network = strcmp(networks, "all") == 0;
@@ -287,16 +325,14 @@ static int open_kubernetes(struct follow *follow, void **state)
 	snprintf(kube->address.sun_path, sizeof(kube->address.sun_path), DFW_CNI_SOCKET,
 		 follow_instance(follow));
 	run_path(follow_instance(follow), NICS_FILE, kube->nics_path);
-	kube->nics = access(kube->nics_path, F_OK) < 0 && errno == ENOENT
-			     ? json_object()
-			     : json_load_file(kube->nics_path, 0, NULL);
-	if (!json_is_object(kube->nics))
-		return fail(-EINVAL, "%s cannot be read", kube->nics_path);
-	r = sodium_init() < 0 ? -EIO : open_api_server(kube, follow);
+	if (sodium_init() < 0)
+		return -EIO;
+	r = load_nics(kube);
+	if (r == 0)
+		r = open_api_server(kube, follow);
 	if (r < 0)
 		return r;
-	kube->translation = kube_translation_new(kube->watch.store, kube->nics, kube->node);
-	json_object_set(kube->watch.changes, KUBE_NICS, json_true());
+	kube->translation = kube_translation_new(&kube->watch.store, kube->node);
 	if (epoll_ctl(kube->epoll, EPOLL_CTL_ADD, http_fd(kube->watch.http),
 		      &(struct epoll_event){.events = EPOLLIN}) < 0)
 		return fail_errno(-errno, "cannot watch the API server");
@@ -310,7 +346,6 @@ static void close_kubernetes(void *state)
 
 	kube_translation_free(kube->translation);
 	kube_watch_close(&kube->watch);
-	json_decref(kube->nics);
 	cleanup_close(&kube->listener);
 	cleanup_close(&kube->epoll);
 	free(kube);
@@ -322,6 +357,6 @@ const struct follow_reader kubernetes_follower = {
 	.knows_devices = true,
 	.open = open_kubernetes,
 	.read = read_kubernetes,
-	.settled = answer_callers,
+	.after_round = answer_callers,
 	.close = close_kubernetes,
 };

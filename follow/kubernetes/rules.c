@@ -1,417 +1,258 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Writes objects, and the rules of the three kinds of policies. */
-#include <dfw/ruleset.h>
+/* Turns NetworkPolicies, MultiNetworkPolicies and ClusterNetworkPolicies into dfw's rules. */
+#include "steps.h"
 
-#include "parts.h"
-
-/* The bytes of JSON at which the work on an object ends. The loop shares dfw's room among them. */
+/* The work on an object ends at so many bytes of JSON. The core enforces dfw's own limits. */
 #define NAMESPACE_BYTES (4L << 20)
 #define CLUSTER_BYTES	(16L << 20)
-#define SEARCH_BYTES	64 /* the price of a rule that may come to nothing */
+#define MIN_RULE_BYTES	64 /* the price of a rule even if it matches nothing */
 
-static const char *const tier_names[] = {
-	[KUBE_NODE] = "k8s-node",	  [KUBE_SERVICES] = "k8s-services",
-	[KUBE_ADMIN] = "k8s-admin",	  [KUBE_NAMESPACES] = "k8s-namespaces",
-	[KUBE_BASELINE] = "k8s-baseline", [KUBE_DEFAULT] = "k8s-default",
+/* One rule of a policy, in one of the policy's networks. */
+struct source {
+	const struct kube_policy *policy;
+	const struct kube_rule *rule;
+	const char *network;
 };
 
-/* ---- Writing an object ----------------------------------------------------------------------- */
+/* ---- Peers ----------------------------------------------------------------------------------- */
 
-/* Joins the expressions by `word`, and takes the reference. */
-static json_t *join_tags(const char *word, json_t *list)
+static const char *group_of_pods(struct translation *t, struct kube_peer *peer, const char *network)
 {
-	_cleanup_json_ json_t *all = list;
+	const struct kube_query query = {.network = network, .only = peer->only, .peer = peer};
+	const char *name = kube_search(t, &query)->name;
 
-	return json_array_size(all) == 1 ? json_incref(json_array_get(all, 0))
-					 : json_pack("{s:O}", word, all);
+	kube_define_group(t, name, kube_selected_vports(peer, network));
+	return name;
 }
 
-static json_t *tag_with(const char *key, const char *value)
+static const char *group_of_nodes(struct translation *t, const struct kube_peer *peer)
 {
-	return json_pack("{s:s, s:s*}", "key", key, "value", value);
+	const char *name = kube_name_of(t, kube_peer, peer);
+	struct string_list *members;
+
+	if (!kube_define_group(t, name, json_array()))
+		return name;
+	kube_depend(t, TOPIC_NODES, "");
+	members = kube_add_members(t, name);
+	dict_for_each (node, kube_nodes(t->store, ""))
+		if (kube_selects(peer->nodes, &node->tags))
+			strings_extend(&t->scratch, members, &node->addresses);
+	return name;
 }
 
-static void append_selector(json_t *all, const json_t *selector)
+static const char *group_of_ip_block(struct translation *t, const struct kube_peer *peer)
 {
-	EACH_ELEMENT (requirement, selector) {
-		const char *key = json_text(requirement, "key");
-		json_t *any = json_array(), *tag;
+	const char *name = kube_name_of(t, kube_peer, peer);
+	json_t *members = json_pack("[{s:s}]", "address", peer->cidr);
 
-		EACH_ELEMENT (value, json_object_get(requirement, "values"))
-			json_array_append_new(any, tag_with(key, json_string_value(value)));
-		if (!json_array_size(any))
-			json_array_append_new(any, tag_with(key, NULL));
-		tag = join_tags("or", any);
-		json_array_append_new(all, json_is_true(json_object_get(requirement, "not"))
-						   ? json_pack("{s:o}", "not", tag)
-						   : tag);
+	list_for_each (exception, &peer->except)
+		json_array_append_new(members,
+				      json_pack("{s:s, s:b}", "address", *exception, "not", true));
+	kube_define_group(t, name, members);
+	return name;
+}
+
+static json_t *operand_of_peer(struct translation *t, struct kube_peer *peer, const char *network)
+{
+	if (peer->pods)
+		return json_pack("{s:s}", "group", group_of_pods(t, peer, network));
+	if (peer->nodes)
+		return json_pack("{s:s}", "group", group_of_nodes(t, peer));
+	if (peer->except.nr > 0)
+		return json_pack("{s:s}", "group", group_of_ip_block(t, peer));
+	if (peer->cidr)
+		return json_pack("{s:s}", "address", peer->cidr);
+	return json_pack("{s:s}", "fqdn", peer->fqdn);
+}
+
+/* Returns "from" or "to": the rule's peers if it has this direction, or else the pod's own end. */
+static json_t *operands_of_end(struct translation *t, const struct source *source,
+			       enum kube_direction direction_of_peers)
+{
+	json_t *list;
+
+	if (source->rule->direction != direction_of_peers)
+		return kube_all_addresses();
+	if (!source->rule->peers)
+		return json_pack("[{s:b}]", "any", true);
+	list = json_array();
+	list_for_each (peer, source->rule->peers)
+		if (t->bytes_left >= 0)
+			json_array_append_new(list, operand_of_peer(t, peer, source->network));
+	return list;
+}
+
+/* ---- Rules ----------------------------------------------------------------------------------- */
+
+/* Takes the references of `from`, `to` and `service`. The last may be NULL: all protocols. */
+static void add_rule(struct translation *t, const struct source *source, const char *suffix,
+		     json_t *from, json_t *to, json_t *service)
+{
+	const struct kube_policy *policy = source->policy;
+	const struct kube_rule *rule = source->rule;
+	const char *direction = enum_name(&type_kube_direction, rule->direction);
+	char label[48];
+
+	if (policy->tier == KUBE_NAMESPACES && rule->action == KUBE_DROP)
+		snprintf(label, sizeof(label), "isolate-%s", direction);
+	else
+		snprintf(label, sizeof(label), "%s%u%s", direction, rule->index, suffix);
+	kube_add_rule(t, (struct rule_origin){policy->kind, policy->title}, label, source->network,
+		      json_pack("{s:s, s:s, s:o, s:o, s:o*, s:o}", "action",
+				enum_name(&type_kube_action, rule->action), "direction", direction,
+				"from", from, "to", to, "service", service, "applied_to",
+				kube_selected_vports(&policy->subject, source->network)));
+}
+
+/* Writes a rule for each number that the rule's named ports have at some destination. */
+static void write_named_ports(struct translation *t, const struct source *source)
+{
+	struct kube_query query = {.network = source->network, .ports = source->rule->ports};
+	const struct search *search;
+
+	if (source->rule->direction == KUBE_INGRESS) {
+		query.only = source->policy->subject.only;
+		query.local = true;
+	} else {
+		query.peers = source->rule->peers;
+	}
+	search = kube_search(t, &query);
+	dict_for_each_key (suffix, &search->suffixes) {
+		const struct kube_port *port = &dict_get(&search->groups, suffix)->port;
+		const char *group = arena_printf(&t->scratch, "%s%s", search->name, suffix);
+		json_t *from;
+
+		if (t->bytes_left < 0)
+			return;
+		from = operands_of_end(t, source, KUBE_INGRESS);
+		kube_define_group(t, group, json_array());
+		add_rule(t, source, suffix, from, json_pack("[{s:s}]", "group", group),
+			 json_pack("[o]",
+				   kube_service_item(port->protocol, port->first, port->last)));
 	}
 }
 
-json_t *kube_selected_vports(const json_t *peer, const char *network)
+static void write_rule(struct translation *t, const struct source *source)
 {
-	json_t *all = json_pack("[o]", tag_with(NETWORK_TAG, network));
+	const struct kube_rule *rule = source->rule;
+	_cleanup_json_ json_t *service = NULL;
 
-	append_selector(all, json_object_get(peer, "namespaces"));
-	append_selector(all, json_object_get(peer, "pods"));
-	return json_pack("[{s:o}]", "tag", join_tags("and", all));
-}
-
-json_t *kube_vports_of_pod(const json_t *pod)
-{
-	return json_pack("{s:{s:[o, o, o]}}", "tag", "and", tag_with(NETWORK_TAG, POD_NETWORK),
-			 tag_with(NAMESPACE_TAG, json_text(pod, "namespace")),
-			 tag_with(POD_TAG, json_text(pod, "name")));
-}
-
-json_t *kube_vports_but(const char *key, const char *value, const json_t *pods)
-{
-	json_t *all = json_pack("[o]", tag_with(key, value));
-
-	EACH_ELEMENT (pod, pods)
-		json_array_append_new(all, json_pack("{s:O}", "not", json_object_get(pod, "tag")));
-	return json_pack("{s:o}", "tag", join_tags("and", all));
-}
-
-/* At the vport's own end, `any` would leave out multicast and broadcast. */
-static json_t *all_addresses(void)
-{
-	return json_pack("[{s:s}, {s:s}]", "address", "0.0.0.0/0", "address", "::/0");
-}
-
-json_t *kube_address_members(const json_t *addresses)
-{
-	json_t *members = json_array();
-
-	EACH_ELEMENT (address, addresses)
-		json_array_append_new(members, json_pack("{s:O}", "address", address));
-	return members;
-}
-
-static void spend_bytes(struct translation *t, const json_t *value)
-{
-	t->left -= (long)json_dumpb(value, NULL, 0, JSON_COMPACT);
-}
-
-void kube_use_group(struct translation *t, json_t *list, const char *name, json_t *members)
-{
-	_cleanup_json_ json_t *group = json_pack("{s:s, s:o}", "name", name, "members", members);
-
-	json_array_append_new(list, json_pack("{s:s}", "group", name));
-	if (!json_object_get(t->groups, name))
-		spend_bytes(t, group);
-	json_object_set(t->groups, name, group);
-}
-
-void kube_emit_rule(struct translation *t, const json_t *origin, const char *label,
-		    const char *more, json_t *rule)
-{
-	const char *title = json_text(origin, "title");
-	char name[DFW_RULE_NAME_LEN], digest[DIGEST_LEN];
-	size_t attempt = 0;
-
-	do {
-		_cleanup_json_ json_t *identity =
-			json_pack("[s, s?, s, s, I]", title, json_text(origin, "kind"), label, more,
-				  (json_int_t)attempt++);
-
-		snprintf(name, sizeof(name), "%.36s.%.16s.%.8s", title, label,
-			 kube_digest(identity, digest));
-		if (strchr(name, '/'))
-			*strchr(name, '/') = '.';
-	} while (json_object_get(t->names, name));
-	json_object_set_new(t->names, name, json_true());
-	json_object_set_new(rule, "name", json_string(name));
-	json_object_set_new(rule, "comment",
-			    json_sprintf("%s %s", json_text_or(origin, "kind", "Service"), title));
-	spend_bytes(t, rule);
-	json_array_append_new(t->rules, rule);
-}
-
-json_t *kube_tier_policy(enum kube_tier tier, json_t *groups, json_t *rules)
-{
-	return json_pack("{s:o, s:[{s:s, s:i, s:[{s:o}], s:o}]}", "groups", groups, "tiers", "name",
-			 tier_names[tier], "order", tier == KUBE_DEFAULT ? FOLLOW_LAST : (int)tier,
-			 "applied_to", "tag", tag_with(FOLLOW_TAG, KUBE_FOLLOWER), "rules", rules);
-}
-
-json_t *kube_rules_for_all(const char *name, const char *action, json_t *vports)
-{
-	_cleanup_json_ json_t *list = vports;
-	json_t *rules = json_array();
-
-	for (int out = 0; out < 2; out++)
-		json_array_append_new(rules,
-				      json_pack("{s:s+, s:s, s:s, s:o, s:O*}", "name", name,
-						out ? ".out" : ".in", "action", action, "direction",
-						out ? "out" : "in", out ? "from" : "to",
-						all_addresses(), "applied_to", list));
-	return rules;
-}
-
-json_t *kube_node_groups(void)
-{
-	return json_pack("[{s:s, s:[]}, {s:s, s:[]}]", "name", ALL_NODES_4, "members", "name",
-			 ALL_NODES_6, "members");
-}
-
-void kube_begin_object(struct translation *t, long bytes)
-{
-	t->groups = json_object();
-	t->rules = json_array();
-	t->names = json_object();
-	t->members = json_object();
-	t->warnings = json_array();
-	t->left = bytes;
-}
-
-json_t *kube_end_object(struct translation *t, enum kube_tier tier, json_t *closed)
-{
-	_cleanup_json_ json_t *groups = tier == KUBE_SERVICES ? kube_node_groups() : json_array();
-	_cleanup_json_ json_t *fallback = kube_tier_policy(tier, json_copy(groups), closed);
-	json_t *object = json_object();
-
-	EACH_MEMBER (group, t->groups)
-		json_array_append(groups, group);
-	if (t->left < 0) {
-		json_array_append_new(t->warnings, json_string("its rules are too many, so they "
-							       "are replaced by a denial"));
-		json_object_set(object, "policy", fallback);
-	} else if (json_array_size(t->rules)) {
-		json_object_set_new(
-			object, "policy",
-			kube_tier_policy(tier, json_incref(groups), json_incref(t->rules)));
-		json_object_set(object, "fallback", fallback);
+	t->bytes_left -= MIN_RULE_BYTES;
+	if (rule->peers && rule->peers->nr == 0)
+		return;
+	if (rule->ports) {
+		service = json_array();
+		list_for_each (port, rule->ports)
+			if (!port->name)
+				json_array_append_new(
+					service,
+					kube_service_item(port->protocol, port->first, port->last));
+		if (json_array_size(service) < rule->ports->nr)
+			write_named_ports(t, source);
+		if (json_array_size(service) == 0)
+			return;
 	}
-	if (json_object_size(t->members))
-		json_object_set(object, "members", t->members);
-	if (json_array_size(t->warnings))
-		json_object_set(object, "warnings", t->warnings);
-	json_decref(t->groups);
-	json_decref(t->rules);
-	json_decref(t->names);
-	json_decref(t->members);
-	json_decref(t->warnings);
-	return object;
+	add_rule(t, source, "", operands_of_end(t, source, KUBE_INGRESS),
+		 operands_of_end(t, source, KUBE_EGRESS), TAKE_PTR(service));
 }
 
 /* ---- Policies -------------------------------------------------------------------------------- */
 
-static void write_peer(struct translation *t, json_t *list, const json_t *peer, const char *network)
+static void write_rules(struct translation *t, const struct kube_policy *policy,
+			enum kube_rule_filter filter)
 {
-	const json_t *nodes = json_object_get(peer, "nodes"), *search;
-	char name[GROUP_NAME_LEN] = "k8s-";
-	json_t *members;
-
-	if (json_object_get(peer, "pods")) {
-		search = kube_search(t, json_pack("{s:O, s:s, s:s*}", "peer", peer, "network",
-						  network, "only", json_text(peer, "only")));
-		kube_use_group(t, list, json_text(search, "name"),
-			       kube_selected_vports(peer, network));
-	} else if (nodes) {
-		kube_reads(t, "nodes", "");
-		kube_digest(peer, name + strlen(name));
-		kube_use_group(t, list, name, json_array());
-		json_object_set_new(t->members, name, members = json_array());
-		EACH_MEMBER (node, JSON_AT(t->store, "nodes", ""))
-			if (kube_selects(nodes, node))
-				json_array_extend(members, json_object_get(node, "addresses"));
-	} else if (json_array_size(json_object_get(peer, "except"))) {
-		members = json_pack("[{s:s}]", "address", json_text(peer, "cidr"));
-		EACH_ELEMENT (exception, json_object_get(peer, "except"))
-			json_array_append_new(
-				members, json_pack("{s:O, s:b}", "address", exception, "not", 1));
-		kube_digest(peer, name + strlen(name));
-		kube_use_group(t, list, name, members);
-	} else if (json_text(peer, "cidr")) {
-		json_array_append_new(list, json_pack("{s:s}", "address", json_text(peer, "cidr")));
-	} else {
-		json_array_append(list, (json_t *)peer);
+	list_for_each (network, &policy->networks) {
+		list_for_each (rule, &policy->rules) {
+			if (t->bytes_left < 0)
+				return;
+			if (kube_filter_takes(filter, rule))
+				write_rule(t, &(struct source){policy, rule, *network});
+		}
 	}
 }
 
-/* Returns NULL if the rule has peers, but none that is valid. */
-static json_t *write_peers(struct translation *t, const json_t *rule, const char *network)
+static void pass_on_warning(struct translation *t, const struct kube_policy *policy)
 {
-	const json_t *peers = json_object_get(rule, "peers");
-	json_t *list;
-
-	if (!json_array_size(peers))
-		return peers ? NULL : json_pack("[{s:b}]", "any", 1);
-	list = json_array();
-	EACH_ELEMENT (peer, peers)
-		if (t->left >= 0)
-			write_peer(t, list, peer, network);
-	return list;
+	if (policy->warning)
+		kube_warn(t, "%s %s: %s", policy->kind, policy->title, policy->warning);
 }
 
-json_t *kube_service_item(const char *protocol, json_int_t first, json_int_t last)
+static int by_precedence(const void *left, const void *right)
 {
-	if (!first)
-		return json_pack("{s:s}", "protocol", protocol);
-	return json_pack("{s:s, s:[o]}", "protocol", protocol, "ports",
-			 first == last ? json_integer(first)
-				       : json_sprintf("%lld-%lld", first, last));
+	const struct kube_policy *a = left, *b = right;
+
+	if (a->tier != b->tier)
+		return COMPARE(a->tier, b->tier);
+	if (a->priority != b->priority)
+		return COMPARE(a->priority, b->priority);
+	return strcmp(a->title, b->title);
 }
 
-/* Writes a rule of a policy. Takes the references of `from`, `to` and `service`. */
-static void write_policy_rule(struct translation *t, const json_t *policy, const json_t *rule,
-			      const char *network, const char *suffix, json_t *from, json_t *to,
-			      json_t *service)
+/* Appends shallow copies. */
+static void list_policies(struct translation *t, struct kube_policy_list *list,
+			  const struct kube_policy_dict *policies)
 {
-	const char *direction = json_text(rule, "direction");
-	char label[48];
-
-	if (json_number(policy, "tier") == KUBE_NAMESPACES && member_is(rule, "action", "drop"))
-		snprintf(label, sizeof(label), "isolate-%s", direction);
-	else
-		snprintf(label, sizeof(label), "%s%lld%s", direction, json_number(rule, "index"),
-			 suffix);
-	kube_emit_rule(
-		t, policy, label, network,
-		json_pack("{s:s, s:s, s:o, s:o, s:o*, s:o}", "action", json_text(rule, "action"),
-			  "direction", direction, "from", from, "to", to, "service", service,
-			  "applied_to",
-			  kube_selected_vports(json_object_get(policy, "subject"), network)));
+	dict_for_each (policy, policies)
+		*list_push(&t->scratch, list) = *policy;
 }
 
-/* Writes a rule for each number that the rule's named ports have at some pod. */
-static void write_named_ports(struct translation *t, const json_t *policy, const json_t *rule,
-			      const char *network)
+void kube_sort_cluster_policies(struct translation *t)
 {
-	const bool in = member_is(rule, "direction", "in");
-	const json_t *search = kube_search(
-		t, json_pack("{s:O, s:s, s:O*, s:O*, s:O*}", "ports", JSON_AT(rule, "ports"),
-			     "network", network, "only",
-			     in ? JSON_AT(policy, "subject", "only") : NULL, "local",
-			     in ? json_true() : NULL, "peers", in ? NULL : JSON_AT(rule, "peers")));
+	const struct kube_policy_dict *stored = kube_cluster_policies(t->store, "");
+	struct kube_policy_list sorted = {};
 
-	EACH_ELEMENT (element, json_object_get(search, "suffixes")) {
-		const char *suffix = json_string_value(element);
-		const int letters = (int)strcspn(suffix, "0123456789");
-		const long number = strtol(suffix + letters, NULL, 10);
-		char protocol[8], group[GROUP_NAME_LEN + 32];
-		json_t *from, *to;
-
-		if (t->left < 0 || !(from = in ? write_peers(t, rule, network) : all_addresses()))
-			return;
-		snprintf(protocol, sizeof(protocol), "%.*s", letters - 1, suffix + 1);
-		snprintf(group, sizeof(group), "%s%s", json_text(search, "name"), suffix);
-		kube_use_group(t, to = json_array(), group, json_array());
-		write_policy_rule(t, policy, rule, network, suffix, from, to,
-				  json_pack("[o]", kube_service_item(protocol, number, number)));
-	}
-}
-
-static void write_kube_rule(struct translation *t, const json_t *policy, const json_t *rule,
-			    const char *network)
-{
-	const json_t *ports = json_object_get(rule, "ports");
-	const bool in = member_is(rule, "direction", "in");
-	_cleanup_json_ json_t *service = ports ? json_array() : NULL;
-	json_t *peers;
-
-	EACH_ELEMENT (port, ports)
-		if (!json_text(port, "name"))
-			json_array_append_new(service,
-					      kube_service_item(json_text(port, "protocol"),
-								json_number(port, "first"),
-								json_number(port, "last")));
-	t->left -= SEARCH_BYTES;
-	if (json_array_size(service) < json_array_size(ports))
-		write_named_ports(t, policy, rule, network);
-	if ((!ports || json_array_size(service)) && (peers = write_peers(t, rule, network)))
-		write_policy_rule(t, policy, rule, network, "", in ? peers : all_addresses(),
-				  in ? all_addresses() : peers, TAKE_PTR(service));
-}
-
-/* Writes the policy's rules with this action; NULL: all. */
-static void write_kube_policy(struct translation *t, const json_t *policy, const char *action)
-{
-	EACH_MEMBER (network, json_object_get(policy, "networks"))
-		EACH_ELEMENT (rule, t->left >= 0 ? json_object_get(policy, "rules") : NULL)
-			if (t->left >= 0 && (!action || member_is(rule, "action", action)))
-				write_kube_rule(t, policy, rule, KEY_OF(network));
-}
-
-static void pass_warning(struct translation *t, const json_t *policy)
-{
-	if (json_text(policy, "warning"))
-		json_array_append_new(t->warnings,
-				      json_sprintf("%s %s: %s", json_text(policy, "kind"),
-						   json_text(policy, "title"),
-						   json_text(policy, "warning")));
-}
-
-static int by_precedence(const void *a, const void *b)
-{
-	const json_t *one = *(json_t *const *)a, *other = *(json_t *const *)b;
-
-	return (int)(json_number(one, "tier") - json_number(other, "tier")
-			     ?: json_number(one, "priority") - json_number(other, "priority"))
-		       ?: strcmp(json_text(one, "title"), json_text(other, "title"));
-}
-
-json_t *kube_in_precedence(const json_t *objects, const json_t *more)
-{
-	_cleanup_free_ json_t **all =
-		calloc(json_object_size(objects) + json_object_size(more) + 1, sizeof(json_t *));
-	json_t *list = json_array();
-	size_t nr = 0;
-
-	if (!all)
-		abort();
-	EACH_MEMBER (one, objects)
-		all[nr++] = one;
-	EACH_MEMBER (other, more)
-		all[nr++] = other;
-	qsort(all, nr, sizeof(json_t *), by_precedence);
-	for (size_t i = 0; i < nr; i++)
-		json_array_append(list, all[i]);
-	return list;
+	list_policies(t, &sorted, stored);
+	list_sort(&sorted, by_precedence);
+	dict_clear(&t->cluster_policies);
+	list_for_each (policy, &sorted)
+		dict_put_counted(&t->cluster_policies, policy->title,
+				 dict_get(stored, policy->title));
 }
 
 void kube_write_namespace(struct translation *t, const char *name)
 {
-	_cleanup_json_ json_t *policies = NULL;
+	struct kube_policy_list policies = {};
 
-	if (json_object_get(t->locals, name))
-		policies = kube_in_precedence(JSON_AT(t->store, "networkpolicies", name),
-					      JSON_AT(t->store, "multi-networkpolicies", name));
-	kube_begin_object(t, NAMESPACE_BYTES);
-	EACH_ELEMENT (policy, policies) {
-		pass_warning(t, policy);
-		t->left = json_object_get(policy, "oversized") ? -1 : t->left;
-		write_kube_policy(t, policy, "allow");
+	if (dict_has(&t->local_pods, name)) {
+		list_policies(t, &policies, kube_network_policies(t->store, name));
+		list_policies(t, &policies, kube_multi_policies(t->store, name));
+		list_sort(&policies, by_precedence);
 	}
-	EACH_ELEMENT (policy, policies)
-		write_kube_policy(t, policy, "drop");
-	kube_put(t, "namespace", name,
-		 kube_end_object(t, KUBE_NAMESPACES,
-				 kube_rules_for_all("closed", "drop",
-						    json_pack("[{s:o}]", "tag",
-							      tag_with(NAMESPACE_TAG, name)))));
+	t->bytes_left = NAMESPACE_BYTES;
+	list_for_each (policy, &policies) {
+		pass_on_warning(t, policy);
+		if (policy->oversized)
+			t->bytes_left = -1;
+		write_rules(t, policy, ALLOWING_RULES);
+	}
+	list_for_each (policy, &policies)
+		write_rules(t, policy, ISOLATING_RULES);
+	kube_finish_policy(t, KUBE_NAMESPACES,
+			   kube_rules_for_all("closed", KUBE_DROP,
+					      kube_tagged_vports(NAMESPACE_TAG, name, NULL)));
+	kube_put_draft(t, "namespace", name);
 }
 
-/* The loop joins the rules of a tier in the order of their objects' names. */
+/* The core joins the rules of a tier in the order of their objects' names. So the name of a
+ * ClusterNetworkPolicy's object begins with its priority. */
 void kube_write_cluster_policy(struct translation *t, const char *name)
 {
-	const json_t *policy = JSON_AT(t->store, "clusternetworkpolicies", "", name);
+	const struct kube_policy *policy = dict_get(&t->cluster_policies, name);
+	const char *old_object = dict_get(&t->cluster_objects, name), *object = NULL;
 
-	if (json_text(t->titles, name))
-		kube_put(t, "priority", json_text(t->titles, name), NULL);
-	json_object_del(t->titles, name);
+	if (policy)
+		object = arena_printf(&t->scratch, "%05u %s", policy->priority, name);
+	if (old_object && !streq(old_object, object))
+		kube_put(t, "priority", old_object, NULL);
+	dict_remove(&t->cluster_objects, name);
 	if (!policy)
 		return;
-	json_object_set_new(t->titles, name,
-			    json_sprintf("%05lld %s", json_number(policy, "priority"), name));
-	kube_begin_object(t, CLUSTER_BYTES);
-	pass_warning(t, policy);
-	write_kube_policy(t, policy, NULL);
-	kube_put(t, "priority", json_text(t->titles, name),
-		 kube_end_object(
-			 t, (enum kube_tier)json_number(policy, "tier"),
-			 kube_rules_for_all("closed", "drop",
-					    kube_selected_vports(json_object_get(policy, "subject"),
-								 POD_NETWORK))));
+	dict_put_owned(&t->cluster_objects, name, must_have(strdup(object)), free);
+	t->bytes_left = CLUSTER_BYTES;
+	pass_on_warning(t, policy);
+	write_rules(t, policy, ALL_RULES);
+	kube_finish_policy(t, policy->tier,
+			   kube_rules_for_all("closed", KUBE_DROP,
+					      kube_selected_vports(&policy->subject, POD_NETWORK)));
+	kube_put_draft(t, "priority", object);
 }

@@ -3,126 +3,110 @@
 #define DFW_KUBERNETES_STORE_H
 
 /*
- * The store holds the objects of Kubernetes as store[RESOURCE][NAMESPACE][NAME]. The namespace of
- * a cluster's object is "". Each object is checked once, and reduced to the parts that matter:
- *
- *   namespace  {tags}
- *   node       {tags, addresses}
- *   pod        {key, namespace, name, uid, mirror, node, tags, addresses: {NETWORK: []},
- *               ports: {NAME: {PROTOCOL: number}}, vm, migrates, ends,
- *               host_ports: [{name, protocol, port, target, address}]}
- *   VM         {addresses: {NETWORK: []}, macs: {INTERFACE: []}}
- *   service    {title, cluster: [], outer: [], masquerades,
- *               ports: [{name, protocol, port, node_port}]}
- *   slice      {service, addresses, ports: {NAME: number}, bytes, oversized}
- *   policy     {title, kind, tier, priority, networks: {NETWORK: true}, subject: PEER,
- *               rules: [{index, tier, direction, action, peers: [PEER], ports: [PORT]}], warning,
- *               egress: a digest if it has such rules, bytes, oversized}
- *
- *   PEER       {namespaces: SELECTOR, pods: SELECTOR, only: NAMESPACE}, {nodes: SELECTOR},
- *              {cidr, except: []} or {fqdn}
- *   SELECTOR   [{key, values, not}]; the keys are those of tags
- *   PORT       {protocol, first, last} or {protocol, name}; the latter may lack the protocol
- *
- * An object is "oversized" if its namespace has no space for it. It then stands for a denial.
- * A rule without "peers" or "ports" matches all. All addresses are in dfw's spelling.
+ * The store holds the records of objects.h by kind, namespace and name. The namespace of a
+ * cluster-wide object is "". A record has a reference count, and never changes. It is replaced only
+ * by one that differs.
  */
 
-#include <dfw/cni.h>
+#include "decode.h"
 
-#include "json.h"
-
-#define POD_NETWORK   DFW_CNI_POD_NETWORK
-#define NAMESPACE_TAG "k8s:namespace"
-#define POD_TAG	      "k8s:pod"
-#define NETWORK_TAG   "k8s:network"
-#define CLASS_TAG     "k8s:class"
-#define DIGEST_LEN    21
-
-enum kube_tier {
-	KUBE_NODE,
-	KUBE_SERVICES,
-	KUBE_ADMIN,
-	KUBE_NAMESPACES,
-	KUBE_BASELINE,
-	KUBE_DEFAULT
+enum kube_kind {
+	KUBE_KIND_NAMESPACE,
+	KUBE_KIND_POD,
+	KUBE_KIND_MULTI_POLICY,
+	KUBE_KIND_VM,
+	KUBE_KIND_NETWORK_POLICY,
+	KUBE_KIND_CLUSTER_POLICY,
+	KUBE_KIND_NODE,
+	KUBE_KIND_SERVICE,
+	KUBE_KIND_SLICE,
 };
+#define KUBE_KINDS (KUBE_KIND_SLICE + 1)
 
 struct kube_resource {
-	const char *name; /* in the URL, and in the store */
+	const char *name; /* in the URL */
 	const char *kind;
 	const char *group; /* the start of the URL's path */
 	/* The newest comes first. A last "" asks whether the group has other versions. */
 	const char *versions[4];
 	bool custom;	/* a cluster may lack it */
 	bool secondary; /* secondary networks need it */
-	long room;	/* the bytes of JSON that one namespace may take; 0: any */
-	/* Returns the reduced object, or NULL if it does not matter. */
-	json_t *(*reduce)(const json_t *object);
+	const struct value_type *type;
+	kube_decoder *decode;
+	size_t quota; /* in bytes of JSON, for each namespace; 0: none */
+	void (*shrink)(struct arena *arena, void *record);
 };
 
-#define KUBE_RESOURCES 9
-extern const struct kube_resource kube_resources[KUBE_RESOURCES];
+extern const struct kube_resource kube_resources[KUBE_KINDS];
 
-/* Parses JSON that a tenant has had a hand in. It first overwrites the parts of `text` that jansson
- * would refuse, since one such object would hide a whole list. NULL: it is no JSON. */
-json_t *kube_parse(char *text, size_t bytes);
+/* Declares `struct NAME_dict`, with records by their names. */
+#define KUBE_DICT(name)                     \
+	struct name##_dict {                \
+		DICT_OF(const struct name); \
+	}
+KUBE_DICT(kube_namespace);
+KUBE_DICT(kube_node);
+KUBE_DICT(kube_pod);
+KUBE_DICT(kube_vm);
+KUBE_DICT(kube_nic);
+KUBE_DICT(kube_service);
+KUBE_DICT(kube_slice);
+KUBE_DICT(kube_policy);
 
-/* Puts an object into store[RESOURCE], which is `objects`, or removes it if it is `gone`. `used`
- * counts the bytes of each namespace. A change is noted in changes[NAMESPACE][NAME]. */
-void kube_store(json_t *objects, json_t *used, const struct kube_resource *resource,
-		const json_t *object, bool gone, json_t *changes);
+struct kube_record_dict {
+	DICT_OF(const void);
+};
 
-/* Returns a hash of the value that no tenant can match on purpose. */
-const char *kube_digest(const json_t *value, char text[DIGEST_LEN]);
+/* What a namespace has used of its quota. */
+struct kube_usage {
+	DICT_OF(size_t); /* the bytes of each object */
+	size_t total;
+};
 
-/* Whether the text names a secondary network. */
-bool kube_network_valid(const char *text);
+/* The objects of one kind. All members are by namespace. */
+struct kube_table {
+	DICT_OF(struct kube_record_dict) records;
+	DICT_OF(struct kube_usage) usage;
+	struct string_sets changed; /* the names that have come, gone or changed */
+};
 
-/* Whether the array has this text. */
-bool kube_lists(const json_t *array, const char *text);
+struct kube_store {
+	struct kube_table tables[KUBE_KINDS];
+	struct kube_nic_dict nics; /* by the ids of their vports */
+	bool nics_changed;
+	bool has_pod_network; /* false: another program guards that, so its kinds are not read */
+};
 
-/* Follows a path of keys. NULL: one is missing. */
-#define JSON_AT(object, ...) json_follow(object, (const char *const[]){__VA_ARGS__, NULL})
+/* Defines a function that returns the records of a namespace, or NULL if it has none. */
+#define KUBE_ACCESSOR(function, kind, record)                                              \
+	static inline const struct record##_dict *function(const struct kube_store *store, \
+							   const char *namespace)          \
+	{                                                                                  \
+		return (const void *)dict_get(&store->tables[kind].records, namespace);    \
+	}
+KUBE_ACCESSOR(kube_namespaces, KUBE_KIND_NAMESPACE, kube_namespace)
+KUBE_ACCESSOR(kube_pods, KUBE_KIND_POD, kube_pod)
+KUBE_ACCESSOR(kube_multi_policies, KUBE_KIND_MULTI_POLICY, kube_policy)
+KUBE_ACCESSOR(kube_vms, KUBE_KIND_VM, kube_vm)
+KUBE_ACCESSOR(kube_network_policies, KUBE_KIND_NETWORK_POLICY, kube_policy)
+KUBE_ACCESSOR(kube_cluster_policies, KUBE_KIND_CLUSTER_POLICY, kube_policy)
+KUBE_ACCESSOR(kube_nodes, KUBE_KIND_NODE, kube_node)
+KUBE_ACCESSOR(kube_services, KUBE_KIND_SERVICE, kube_service)
+KUBE_ACCESSOR(kube_slices, KUBE_KIND_SLICE, kube_slice)
 
-static inline json_t *json_follow(const json_t *object, const char *const *keys)
-{
-	while (*keys)
-		object = json_object_get(object, *keys++);
-	return (json_t *)object;
-}
+/* Decodes an object of the API into the table, or removes it if it is `gone`. */
+void kube_table_put(struct kube_table *table, const struct kube_resource *resource,
+		    const json_t *object, bool gone);
+/* Makes `table` equal to a new, complete list, and notes the differences. It empties `listed`. */
+void kube_table_replace(struct kube_table *table, const struct kube_resource *resource,
+			struct kube_table *listed);
+void kube_table_clear(struct kube_table *table);
 
-/* Returns object[key], which `make` creates if it is missing. */
-static inline json_t *json_member(json_t *object, const char *key, json_t *(*make)(void))
-{
-	if (!json_object_get(object, key))
-		json_object_set_new(object, key, make());
-	return json_object_get(object, key);
-}
-
-/* Sets object[outer][inner], or deletes it if `value` is NULL. No empty object[outer] stays.
- * Returns whether that changed anything. */
-bool json_put_within(json_t *object, const char *outer, const char *inner, json_t *value);
-
-/* Replaces an object by an empty one. json_object_clear() would keep its buckets, and visit them
- * all at each later call. */
-static inline void json_renew(json_t **object)
-{
-	json_decref(*object);
-	*object = json_object();
-}
-
-/* Loops over the elements of an array, or the values of an object. Both may be NULL. */
-#define EACH_ELEMENT(element, array)                                             \
-	for (json_t *element##_all = (json_t *)(array), *element; element##_all; \
-	     element##_all = NULL)                                               \
-		for (size_t element##_at = 0;                                    \
-		     (element = json_array_get(element##_all, element##_at)); element##_at++)
-#define EACH_MEMBER(value, object)                                                              \
-	for (json_t *value##_all = (json_t *)(object), *value; value##_all; value##_all = NULL) \
-		for (void *value##_at = json_object_iter(value##_all);                          \
-		     (value = json_object_iter_value(value##_at));                              \
-		     value##_at = json_object_iter_next(value##_all, value##_at))
-#define KEY_OF(value) json_object_iter_key(value##_at)
+/* Adds or replaces a NIC by a copy; NULL removes it. Returns whether that is a change. */
+bool kube_store_nic(struct kube_store *store, const char *id, const struct kube_nic *nic);
+/* Returns the pod of a NIC, or NULL if the store lacks it or its namespace. */
+const struct kube_pod *kube_pod_of(const struct kube_store *store, const struct kube_nic *nic);
+#define KUBE_UNKNOWN_POD "the API server has not told of the pod %s/%s"
+void kube_store_free(struct kube_store *store);
 
 #endif

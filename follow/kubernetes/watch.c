@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the store equal to the API server: it lists each resource in pages, and then watches it. */
 #include <poll.h>
 #include <sodium.h>
 
@@ -22,9 +23,9 @@ static int64_t watch_now_ms(void)
 
 static json_t *parse_answer(const char *bytes, size_t nr)
 {
-	_cleanup_free_ char *copy = nr ? malloc(nr) : NULL;
+	_cleanup_arena_ struct arena arena = {};
 
-	return copy ? kube_parse(memcpy(copy, bytes, nr), nr) : NULL;
+	return kube_parse(arena_copy(&arena, bytes, nr), nr);
 }
 
 static void set_cursor(struct kube_stream *stream, const char *text)
@@ -44,32 +45,12 @@ static void stream_failed(struct kube_stream *stream, const char *why)
 			*at = '?';
 	stream->whole = stream->watches = false;
 	stream->due_ms = watch_now_ms() + pause_ms + randombytes_uniform(pause_ms);
-	json_decref(TAKE_PTR(stream->listed));
+	kube_table_clear(&stream->listed);
 	set_cursor(stream, NULL);
 }
 
-static json_t *changes_of(const struct kube_stream *stream)
+static void end_list(struct kube_stream *stream)
 {
-	return json_member(stream->watch->changes, stream->resource->name, json_object);
-}
-
-/* Notes the objects of `one` that `other` does not have alike. */
-static void note_unequal(const struct kube_stream *stream, const json_t *one, const json_t *other)
-{
-	EACH_MEMBER (names, one)
-		EACH_MEMBER (object, names)
-			if (!json_equal(object, JSON_AT(other, KEY_OF(names), KEY_OF(object))))
-				json_put_within(changes_of(stream), KEY_OF(names), KEY_OF(object),
-						json_true());
-}
-
-static void keep_listed(struct kube_stream *stream, json_t *objects)
-{
-	json_t *store = stream->watch->store;
-
-	note_unequal(stream, objects, json_object_get(store, stream->resource->name));
-	note_unequal(stream, json_object_get(store, stream->resource->name), objects);
-	json_object_set_new(store, stream->resource->name, objects);
 	stream->misses = 0;
 	stream->whole = true;
 	stream->why[0] = '\0';
@@ -80,7 +61,6 @@ static void keep_listed(struct kube_stream *stream, json_t *objects)
 static void miss_version(struct kube_stream *stream, bool exists)
 {
 	const char *const *versions = stream->resource->versions;
-	json_t *known = json_object_get(stream->watch->store, stream->resource->name);
 	unsigned int nr = 1;
 
 	while (versions[nr])
@@ -90,9 +70,28 @@ static void miss_version(struct kube_stream *stream, bool exists)
 	stream->version = (stream->version + 1) % nr;
 	if (++stream->misses < nr)
 		return;
-	keep_listed(stream, stream->foreign && known ? json_incref(known) : json_object());
+	if (!stream->foreign)
+		kube_table_replace(stream->table, stream->resource, &(struct kube_table){});
+	end_list(stream);
 	stream->version = 0;
 	stream->due_ms = watch_now_ms() + ABSENT_MS;
+}
+
+static void take_page(struct kube_stream *stream, const json_t *page)
+{
+	const char *next_page = TEXT_AT(page, "metadata", "continue");
+
+	stream->foreign = false;
+	EACH_ELEMENT (object, JSON_AT(page, "items"))
+		kube_table_put(&stream->listed, stream->resource, object, false);
+	stream->watches = !*next_page;
+	if (*next_page) {
+		set_cursor(stream, next_page);
+		return;
+	}
+	set_cursor(stream, TEXT_AT(page, "metadata", "resourceVersion"));
+	kube_table_replace(stream->table, stream->resource, &stream->listed);
+	end_list(stream);
 }
 
 static void on_list_page(void *data, const struct http_result *result)
@@ -117,21 +116,9 @@ static void on_list_page(void *data, const struct http_result *result)
 		   !*json_text_or(metadata, "resourceVersion", "")) {
 		stream_failed(stream, json_text_or(page, "message", "the answer is no list"));
 	} else {
-		if (!stream->listed) {
-			json_renew(&stream->listed);
-			json_renew(&stream->used);
-		}
-		stream->foreign = false;
 		if (result->nr < PAGE_BYTES / 4)
-			stream->page = sooner_of(2 * stream->page, PAGE_OBJECTS);
-		EACH_ELEMENT (object, json_object_get(page, "items"))
-			kube_store(stream->listed, stream->used, stream->resource, object, false,
-				   NULL);
-		stream->watches = !*json_text_or(metadata, "continue", "");
-		set_cursor(stream,
-			   json_text(metadata, stream->watches ? "resourceVersion" : "continue"));
-		if (stream->watches)
-			keep_listed(stream, TAKE_PTR(stream->listed));
+			stream->page = MIN(2 * stream->page, PAGE_OBJECTS);
+		take_page(stream, page);
 	}
 }
 
@@ -152,9 +139,7 @@ static void on_watch_line(void *data, const char *line, size_t nr)
 		return;
 	}
 	if (strcmp(type, "BOOKMARK") != 0)
-		kube_store(json_object_get(stream->watch->store, stream->resource->name),
-			   stream->used, stream->resource, object, strcmp(type, "DELETED") == 0,
-			   changes_of(stream));
+		kube_table_put(stream->table, stream->resource, object, streq(type, "DELETED"));
 	set_cursor(stream, version);
 	stream->failures = 0;
 }
@@ -173,10 +158,13 @@ static int read_bearer_token(const struct kube_watch *watch)
 {
 	_cleanup_free_ char *token = NULL, *header = NULL;
 	size_t bytes;
-	int r = watch->token_file ? file_read(watch->token_file, 64 << 10, &token, &bytes) : 0;
+	int r;
 
-	if (r < 0 || !token)
-		return r < 0 ? fail_errno(r, "%s", watch->token_file) : 0;
+	if (!watch->token_file)
+		return 0;
+	r = file_read(watch->token_file, 64 << 10, &token, &bytes);
+	if (r < 0)
+		return fail_errno(r, "%s", watch->token_file);
 	if (asprintf(&header, "Bearer %.*s", (int)strcspn(token, " \r\n"), token) < 0) {
 		header = NULL;
 		return -ENOMEM;
@@ -184,33 +172,43 @@ static int read_bearer_token(const struct kube_watch *watch)
 	return http_authorize(watch->http, header);
 }
 
-static int begin_stream(struct kube_stream *stream)
+static const char *request_path(struct arena *arena, const struct kube_stream *stream)
 {
 	const struct kube_resource *resource = stream->resource;
 	const char *version = resource->versions[stream->version];
-	_cleanup_free_ char *cursor = http_escape(stream->cursor ?: "");
-	_cleanup_json_ json_t *path = NULL;
-	int r = read_bearer_token(stream->watch);
+	_cleanup_free_ char *cursor = must_have(http_escape(string_or(stream->cursor, "")));
 
-	/* Without a version a watch would begin anew, and miss the deletions. */
-	stream->watches &= stream->cursor != NULL;
-	if (!version[0])
-		path = json_sprintf("/%s", resource->group);
-	else if (cursor && stream->watches)
-		path = json_sprintf("/%s/%s/%s?watch=1&allowWatchBookmarks=1&timeoutSeconds=%d&"
+	if (!*version)
+		return arena_printf(arena, "/%s", resource->group);
+	if (stream->watches)
+		return arena_printf(arena,
+				    "/%s/%s/%s?watch=1&allowWatchBookmarks=1&timeoutSeconds=%d&"
 				    "resourceVersion=%s",
 				    resource->group, version, resource->name, WATCH_S, cursor);
-	else if (cursor)
-		path = json_sprintf("/%s/%s/%s?limit=%u&continue=%s", resource->group, version,
-				    resource->name, stream->page, cursor);
-	if (r < 0 || !path)
-		return r ?: -ENOMEM;
+	return arena_printf(arena, "/%s/%s/%s?limit=%u&continue=%s", resource->group, version,
+			    resource->name, stream->page, cursor);
+}
+
+static int begin_stream(struct kube_stream *stream)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct http *http = stream->watch->http;
+	const int r = read_bearer_token(stream->watch);
+
+	if (r < 0)
+		return r;
+	/* Without a version, a watch would begin at the present, and miss the deletions. */
+	if (!stream->cursor)
+		stream->watches = false;
+	if (!stream->watches) {
+		stream->due_ms = 0;
+		return http_get(http, 0, request_path(&arena, stream), LIST_MS, NULL, on_list_page,
+				stream, &stream->call);
+	}
 	/* A server that ends each watch at once must not be asked without a pause. */
-	stream->due_ms = stream->watches ? watch_now_ms() + 1000 : 0;
-	return http_get(stream->watch->http, 0, json_string_value(path),
-			stream->watches ? 1000L * WATCH_S + 30000 : LIST_MS,
-			stream->watches ? on_watch_line : NULL,
-			stream->watches ? on_watch_end : on_list_page, stream, &stream->call);
+	stream->due_ms = watch_now_ms() + 1000;
+	return http_get(http, 0, request_path(&arena, stream), 1000L * WATCH_S + 30000,
+			on_watch_line, on_watch_end, stream, &stream->call);
 }
 
 int kube_watch_serve(struct kube_watch *watch, long *wait_ms)
@@ -239,7 +237,7 @@ int kube_watch_serve(struct kube_watch *watch, long *wait_ms)
 			r = -EINPROGRESS;
 	}
 	next_ms = sooner_of(next_ms, http_next(watch->http));
-	*wait_ms = next_ms > now_ms ? (long)(next_ms - now_ms) : 0;
+	*wait_ms = (long)MAX(next_ms - now_ms, 0);
 	for (size_t i = 0; i < watch->nr_streams; i++)
 		if (watch->streams[i].why[0])
 			return fail(r, "the API server does not give the %s: %s",
@@ -251,13 +249,13 @@ int kube_watch_open(struct kube_watch *watch, struct http_config config, bool po
 {
 	config.connect_ms = 10000;
 	config.longest = LONGEST_BYTES;
-	watch->store = json_object();
-	watch->changes = json_object();
-	for (size_t i = 0; i < KUBE_RESOURCES; i++)
+	watch->store.has_pod_network = pod_network;
+	for (size_t i = 0; i < KUBE_KINDS; i++)
 		if (pod_network || kube_resources[i].secondary)
 			watch->streams[watch->nr_streams++] =
 				(struct kube_stream){.watch = watch,
 						     .resource = &kube_resources[i],
+						     .table = &watch->store.tables[i],
 						     .page = PAGE_OBJECTS};
 	return http_open(&config, &watch->http);
 }
@@ -266,10 +264,8 @@ void kube_watch_close(struct kube_watch *watch)
 {
 	http_close(watch->http);
 	for (size_t i = 0; i < watch->nr_streams; i++) {
-		json_decref(watch->streams[i].listed);
-		json_decref(watch->streams[i].used);
+		kube_table_clear(&watch->streams[i].listed);
 		free(watch->streams[i].cursor);
 	}
-	json_decref(watch->changes);
-	json_decref(watch->store);
+	kube_store_free(&watch->store);
 }

@@ -11,11 +11,11 @@ struct kube_stream {
 	struct kube_watch *watch;
 	const struct kube_resource *resource;
 	struct http_call *call;
-	json_t *listed;	      /* the pages of a list so far */
-	json_t *used;	      /* see kube_store() */
-	unsigned int version; /* the index of the one that it asks for */
-	unsigned int misses;  /* the versions that the server has lacked, in a row */
-	bool foreign;	      /* the server has the resource's group, but in none of the versions */
+	struct kube_table *table; /* in the store */
+	struct kube_table listed; /* the pages of a list so far */
+	unsigned int version;	  /* the index of the one that it asks for */
+	unsigned int misses;	  /* the versions that the server has lacked, in a row */
+	bool foreign; /* the server has the resource's group, but in none of the versions */
 	char *cursor; /* the list's next page, or else the version that the watch has reached */
 	bool whole;   /* the store has the resource as the server has it */
 	bool watches;
@@ -28,9 +28,8 @@ struct kube_stream {
 struct kube_watch {
 	struct http *http;
 	const char *token_file; /* NULL: a certificate is enough */
-	json_t *store;
-	json_t *changes; /* see kube_translate(); the caller empties it */
-	struct kube_stream streams[KUBE_RESOURCES];
+	struct kube_store store;
+	struct kube_stream streams[KUBE_KINDS];
 	size_t nr_streams;
 };
 

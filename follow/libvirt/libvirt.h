@@ -2,15 +2,24 @@
 #ifndef DFW_FOLLOW_LIBVIRT_H
 #define DFW_FOLLOW_LIBVIRT_H
 
-#include <jansson.h>
+/* Makes the follower's objects from libvirt's XML. */
 
-/* Adds the names of a network to `local`, {"network NAME" and "bridge NAME": its name for dfw}, if
- * the XML describes one whose addresses count only on this host. */
-void libvirt_network(const json_t *xml, json_t *local);
+#include "follow/core/files.h"
 
-/* Returns the object (follow.h) of a domain, or NULL if no XML can be read. `live` is the XML of
- * the running domain, and `defined` that of its next start; either may be NULL. */
-json_t *libvirt_domain(const json_t *live, const json_t *defined, const json_t *local,
-		       const char *profile);
+/* What all domains of a host have in common. */
+struct libvirt_host {
+	const char *profile; /* for a NIC whose metadata names none */
+	/* dfw's names of the networks whose addresses count only on this host. Both are sorted. */
+	struct string_map local_by_name;
+	struct string_map local_by_bridge;
+};
+
+/* Adds a network to the host, if it is isolated or behind NAT. */
+void libvirt_network(struct arena *arena, struct libvirt_host *host, const char *xml);
+
+/* Returns the object of a domain, or NULL if it cannot be read. `live` is the XML of the running
+ * domain, and `defined` that of its next start; either may be NULL. */
+struct follow_object *libvirt_domain(struct arena *arena, const struct libvirt_host *host,
+				     const char *live, const char *defined);
 
 #endif

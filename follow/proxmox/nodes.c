@@ -13,6 +13,8 @@
 #define PROC_BYTES     4096 /* the default route is the first */
 #define COROSYNC_PORTS "-p udp -dport 5404:5405"
 
+RECORD_DEFINE(pve_address, PVE_ADDRESS_FIELDS);
+
 /* With nftables these come before the rules of the files. */
 static const char implied_by_nftables[] =
 	"[RULES]\n"
@@ -52,160 +54,212 @@ static bool proc_has(const char *path, const char *text)
 	return file_read(path, PROC_BYTES, &data, &bytes) == 0 && strstr(data, text);
 }
 
-static json_t *own_address_json(const struct ifaddrs *one, const char *address)
+static bool is_link_local(const char *address)
 {
-	const int bytes = (int)strcspn(one->ifa_name, ":");
-	char setting[64], route[IF_NAMESIZE + 16];
-	bool forwards;
-
-	snprintf(setting, sizeof(setting), "/proc/sys/net/ipv4/conf/%.*s/forwarding", bytes,
-		 one->ifa_name);
-	snprintf(route, sizeof(route), "\n%.*s\t00000000\t", bytes, one->ifa_name);
-	forwards =
-		strncmp(address, "fe80:", 5) != 0 &&
-		proc_has(strchr(address, ':') ? "/proc/sys/net/ipv6/conf/all/forwarding" : setting,
-			 "1");
-	return json_pack("{s:s#, s:s%, s:i, s:b, s:b}", "dev", one->ifa_name, bytes, "address",
-			 address, strcspn(address, "%"), "bits", netmask_bits(one->ifa_netmask),
-			 "forwards", forwards, "routes",
-			 forwards && !proc_has("/proc/net/route", route));
+	return strncmp(address, "fe80:", 5) == 0;
 }
 
-json_t *pve_own_addresses(void)
+static struct pve_address describe_address(struct arena *arena, const struct ifaddrs *entry,
+					   const char *text)
+{
+	struct pve_address own = {
+		.dev = arena_copy(arena, entry->ifa_name, strcspn(entry->ifa_name, ":")),
+		.address = arena_copy(arena, text, strcspn(text, "%")),
+		.bits = (uint32_t)netmask_bits(entry->ifa_netmask),
+	};
+	const char *default_route = arena_printf(arena, "\n%s\t00000000\t", own.dev);
+	const char *sysctl = "/proc/sys/net/ipv6/conf/all/forwarding";
+
+	if (!strchr(text, ':'))
+		sysctl = arena_printf(arena, "/proc/sys/net/ipv4/conf/%s/forwarding", own.dev);
+	own.forwards = !is_link_local(text) && proc_has(sysctl, "1");
+	own.routes = own.forwards && !proc_has("/proc/net/route", default_route);
+	return own;
+}
+
+int pve_own_addresses(struct arena *arena, struct pve_address_list *addresses)
 {
 	struct ifaddrs *all;
 	char text[NI_MAXHOST];
-	json_t *list;
 
 	if (getifaddrs(&all) < 0)
-		return NULL;
-	list = json_array();
-	/* Each tap has a link-local address, but only a bridge takes packets for it. */
-	for (const struct ifaddrs *one = all; one; one = one->ifa_next)
-		if (!(one->ifa_flags & IFF_LOOPBACK) && one->ifa_netmask &&
-		    socket_address_text(one->ifa_addr, text) &&
-		    (strncmp(text, "fe80:", 5) != 0 || strncmp(one->ifa_name, "vmbr", 4) == 0))
-			json_array_append_new(list, own_address_json(one, text));
-	freeifaddrs(all);
-	return list;
-}
-
-/* Returns {NODE: {RING: its address}} of corosync.conf, and "" as a key for multicast. */
-static json_t *corosync_nodes(struct firewall *scratch, const char *text)
-{
-	char *rest = arena_strdup(&scratch->arena, text), *line, key[32], value[256],
-	     name[256] = "";
-	_cleanup_json_ json_t *rings = json_object();
-	json_t *nodes = json_object();
-
-	while ((line = strsep(&rest, "\n"))) {
-		if (strchr(line, '}') && *name && json_object_size(rings))
-			json_object_set_new(nodes, name, json_copy(rings));
-		if (strpbrk(line, "{}")) {
-			*name = '\0';
-			json_object_clear(rings);
-		}
-		if (sscanf(line, " %31[^: ]: %255s", key, value) != 2)
+		return fail_errno(-errno, "cannot list the host's addresses");
+	for (const struct ifaddrs *entry = all; entry; entry = entry->ifa_next) {
+		if (entry->ifa_flags & IFF_LOOPBACK || !entry->ifa_netmask ||
+		    !socket_address_text(entry->ifa_addr, text))
 			continue;
-		if (strcmp(key, "name") == 0)
-			strcpy(name, value);
-		else if (strncmp(key, "ring", 4) == 0 && strstr(key, "_addr"))
-			json_object_set_new(rings, key, json_string(value));
-		else if (strcmp(key, "transport") == 0 && strcmp(value, "udp") == 0)
-			json_object_set_new(nodes, "", json_object());
+		/* Each tap has a link-local address, but only a bridge takes packets for it. */
+		if (!is_link_local(text) || strncmp(entry->ifa_name, "vmbr", 4) == 0)
+			*list_push(arena, addresses) = describe_address(arena, entry, text);
 	}
-	return nodes;
+	freeifaddrs(all);
+	return 0;
 }
 
-static const char *member_address(const json_t *members, const char *node)
+struct pve_members pve_read_members(struct arena *arena, const char *text)
 {
-	return json_text(json_object_get(json_object_get(members, "nodelist"), node), "ip");
+	const json_t *json = arena_take_json(arena, json_loads(text, 0, NULL)), *node;
+	const json_t *quorate = json_object_get(json_object_get(json, "cluster"), "quorate");
+	struct pve_members members = {
+		.own_name = json_text(json, "nodename"),
+		.lacks_quorum = quorate && !json_integer_value(quorate) && !json_is_true(quorate),
+	};
+	const char *name;
+
+	json_object_foreach (json_object_get(json, "nodelist"), name, node)
+		*list_push(arena, &members.addresses) =
+			(struct string_entry){name, json_text(node, "ip")};
+	return members;
 }
 
-/* Returns the address of a lone node: the one that /etc/hosts gives it, or else its first. DNS is
- * not asked, since its outage would stall the follower and change the rules. */
-static const char *lone_address(const char *node, const json_t *own)
+static const char *member_address(const struct pve_cluster *cluster, const char *node)
+{
+	return string_map_get(&cluster->members.addresses, node);
+}
+
+static const struct pve_address *find_own_address(const struct pve_cluster *cluster,
+						  const char *text)
+{
+	list_for_each (own, &cluster->addresses)
+		if (streq(own->address, text))
+			return own;
+	return NULL;
+}
+
+/* Returns the address of a lone node: the one that /etc/hosts gives it, or else its first, or NULL.
+ * DNS is not asked, since its outage would stall the follower and change the rules. */
+static const struct pve_address *lone_address(const struct pve_cluster *cluster)
 {
 	_cleanup_free_ char *hosts = NULL;
-	char *rest, *line, tidy[ADDR_TEXT_LEN];
+	char *rest = NULL, *line, tidy[ADDR_TEXT_LEN];
 	struct dfw_addr address;
-	const json_t *one;
-	size_t i, bytes;
+	size_t bytes;
 
-	rest = file_read("/etc/hosts", PLATFORM_FILE_BYTES, &hosts, &bytes) == 0 ? hosts : NULL;
+	if (file_read("/etc/hosts", PLATFORM_FILE_BYTES, &hosts, &bytes) == 0)
+		rest = hosts;
 	while ((line = strsep(&rest, "\n"))) {
+		const struct pve_address *own;
 		char *words = NULL, *word;
 
 		line[strcspn(line, "#")] = '\0';
 		word = strtok_r(line, " \t", &words);
 		if (!word || addr_parse(word, &address) < 0)
 			continue;
-		while ((word = strtok_r(NULL, " \t\r", &words)))
-			json_array_foreach (strcasecmp(word, node) == 0 ? own : NULL, i, one)
-				if (!strcmp(json_text(one, "address"), addr_format(&address, tidy)))
-					return json_text(one, "address");
+		own = find_own_address(cluster, addr_format(&address, tidy));
+		while (own && (word = strtok_r(NULL, " \t\r", &words)))
+			if (strcasecmp(word, cluster->node) == 0)
+				return own;
 	}
-	return json_text(json_array_get(own, 0), "address");
+	if (cluster->addresses.nr == 0)
+		return NULL;
+	return &cluster->addresses.items[0];
 }
 
-/* All nodes must find the same, so each takes the prefix length of its own address. */
+/* A node knows only its own prefix length. It assumes the same for the others. */
 const char *pve_node_network(struct firewall *scratch, const struct pve_cluster *cluster,
 			     const char *node)
 {
-	_cleanup_json_ json_t *members = json_loads(cluster->members, 0, NULL);
-	const json_t *own = cluster->addresses;
 	const char *alias = proxmox_alias(scratch, cluster->rules, "local_network");
-	const char *mine = alias ? NULL
-				 : member_address(members, cluster->node)
-					   ?: lone_address(cluster->node, own);
-	const json_t *one;
-	size_t i;
+	const char *in_cluster = member_address(cluster, cluster->node);
+	const struct pve_address *own;
 
-	json_array_foreach (own, i, one)
-		if (mine && strcmp(json_text(one, "address"), mine) == 0)
-			return import_text(scratch, "%s/%lld",
-					   member_address(members, node) ?: mine,
-					   json_number(one, "bits"));
-	return alias ?: "127.0.0.0/8";
+	if (alias)
+		return alias;
+	if (in_cluster)
+		own = find_own_address(cluster, in_cluster);
+	else
+		own = lone_address(cluster);
+	if (!own)
+		return "127.0.0.0/8";
+	return import_text(scratch, "%s/%u", string_or(member_address(cluster, node), own->address),
+			   own->bits);
 }
 
-/* ---- Rules ----------------------------------------------------------------------------------- */
+/* ---- The rules that Proxmox VE implies ------------------------------------------------------- */
 
-/* Returns " -source ADDRESS" or the like for an address of a ring. A name other than a node's
- * cannot be resolved alike on all nodes, and stands for any address. */
-static const char *ring_option(struct firewall *scratch, const json_t *members, const char *option,
-			       const char *ring)
+struct corosync {
+	DICT_OF(struct string_map) rings; /* by node: its address on each ring */
+	bool uses_multicast;
+};
+
+static struct corosync read_corosync(struct arena *arena, const char *text)
 {
-	const char *text = member_address(members, ring) ?: ring;
+	char *rest = arena_strdup(arena, text), *line, key[32], value[256];
+	struct corosync corosync = {};
+	struct string_map rings = {};
+	const char *name = NULL;
+
+	while ((line = strsep(&rest, "\n"))) {
+		if (strchr(line, '}') && name && rings.nr > 0) {
+			keyed_sort(&rings);
+			*dict_ensure(&corosync.rings, name, free) = rings;
+		}
+		if (strpbrk(line, "{}")) {
+			name = NULL;
+			rings = (struct string_map){};
+		}
+		if (sscanf(line, " %31[^: ]: %255s", key, value) != 2)
+			continue;
+		if (streq(key, "name"))
+			name = arena_strdup(arena, value);
+		else if (strncmp(key, "ring", 4) == 0 && strstr(key, "_addr"))
+			*list_push(arena, &rings) = (struct string_entry){
+				arena_strdup(arena, key), arena_strdup(arena, value)};
+		else if (streq(key, "transport") && streq(value, "udp"))
+			corosync.uses_multicast = true;
+	}
+	return corosync;
+}
+
+/* A name other than a node's cannot be resolved alike on all nodes, and stands for any address. */
+static void write_ring_option(FILE *out, const struct pve_cluster *cluster, const char *option,
+			      const char *ring)
+{
+	const char *text = string_or(member_address(cluster, ring), ring);
 	struct dfw_addr address;
 
-	return addr_parse(text, &address) == 0 ? import_text(scratch, " %s %s", option, text) : "";
+	if (addr_parse(text, &address) == 0)
+		fprintf(out, " %s %s", option, text);
 }
 
-static void write_corosync_rules(FILE *out, struct firewall *scratch, const json_t *members,
-				 const char *corosync, const char *node)
+static void write_ring_rule(FILE *out, const struct pve_cluster *cluster, const char *direction,
+			    const char *from, const char *to)
 {
-	_cleanup_json_ json_t *nodes = corosync_nodes(scratch, corosync);
-	const char *name, *ring;
-	json_t *rings, *address;
-
-	for (size_t i = 0; i < 4 && json_object_get(nodes, ""); i++)
-		fprintf(out, "%s ACCEPT -dest %s " COROSYNC_PORTS "\n", i / 2 ? "OUT" : "IN",
-			i % 2 ? "ff00::/8" : "224.0.0.0/4");
-	json_object_foreach (nodes, name, rings)
-		json_object_foreach (rings, ring, address) {
-			const char *ends[2] = {json_string_value(address),
-					       json_text(json_object_get(nodes, node), ring)};
-
-			for (size_t i = 0; i < 2 && ends[1] && strcmp(name, node) != 0; i++)
-				fprintf(out, "%s ACCEPT%s%s " COROSYNC_PORTS "\n", i ? "OUT" : "IN",
-					ring_option(scratch, members, "-source", ends[i]),
-					ring_option(scratch, members, "-dest", ends[!i]));
-		}
+	fprintf(out, "%s ACCEPT", direction);
+	write_ring_option(out, cluster, "-source", from);
+	write_ring_option(out, cluster, "-dest", to);
+	fputs(" " COROSYNC_PORTS "\n", out);
 }
 
-static const char *implied_rules(struct firewall *scratch, const struct pve_cluster *cluster,
-				 const json_t *members, const char *node, const char *network)
+static void write_corosync_rules(FILE *out, struct arena *arena, const struct pve_cluster *cluster,
+				 const char *node)
+{
+	struct corosync corosync = read_corosync(arena, cluster->corosync);
+	const struct string_map *own_rings = dict_get(&corosync.rings, node);
+
+	if (corosync.uses_multicast)
+		fputs("IN ACCEPT -dest 224.0.0.0/4 " COROSYNC_PORTS "\n"
+		      "IN ACCEPT -dest ff00::/8 " COROSYNC_PORTS "\n"
+		      "OUT ACCEPT -dest 224.0.0.0/4 " COROSYNC_PORTS "\n"
+		      "OUT ACCEPT -dest ff00::/8 " COROSYNC_PORTS "\n",
+		      out);
+	dict_for_each (rings, &corosync.rings) {
+		if (!own_rings || rings == own_rings)
+			continue;
+		list_for_each (peer, rings) {
+			const struct string_entry *own = keyed_find(own_rings, peer->key);
+
+			if (!own)
+				continue;
+			write_ring_rule(out, cluster, "IN", peer->value, own->value);
+			write_ring_rule(out, cluster, "OUT", own->value, peer->value);
+		}
+	}
+	dict_clear(&corosync.rings);
+}
+
+static const char *implied_by_iptables(struct arena *arena, const struct pve_cluster *cluster,
+				       const char *node, const char *network)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
@@ -223,118 +277,123 @@ static const char *implied_rules(struct firewall *scratch, const struct pve_clus
 		"22,3128,5900:5999,8006,60000:60050\n"
 		"OUT ACCEPT -dest %s -p tcp -dport 22,3128,5900:5999,8006\n",
 		tidy);
-	write_corosync_rules(out, scratch, members, cluster->corosync, node);
+	write_corosync_rules(out, arena, cluster, node);
 	if (fclose(out) != 0)
 		out_of_memory();
-	return arena_strdup(&scratch->arena, text);
+	return arena_strdup(arena, text);
 }
 
-/* Adds the words behind "-i" in a file to `devices`. */
-static void add_named_devices(json_t *devices, const char *text)
+/* ---- The node's object ----------------------------------------------------------------------- */
+
+struct node_reader {
+	struct arena *arena;
+	struct follow_object *object;
+	const char *node;
+	struct proxmox_files files;
+	const char *implied;
+	struct string_set devices; /* those that rules name with "-i" */
+};
+
+static void add_named_devices(struct string_set *devices, const char *text)
 {
 	char name[IF_NAMESIZE];
 
 	for (const char *at = text; (at = strstr(at, "-i ")); at++)
 		if (at > text && isblank((unsigned char)at[-1]) &&
 		    sscanf(at, "-i %15[a-zA-Z0-9_.-]", name) == 1)
-			json_object_set(devices, name, json_true());
+			string_set_add(devices, name);
 }
 
-static json_t *pve_tag_is(const char *key, const char *value)
+/* Returns the operand for the node's vport on a device; "": on all that no rule names. */
+static json_t *vports_on(const struct node_reader *reader, const char *device)
 {
-	return json_pack("{s:s, s:s}", "key", key, "value", value);
+	json_t *on_node = pve_tag_is(PVE_NODE_TAG, reader->node), *all;
+
+	if (*device)
+		return json_pack("{s:{s:[o, o]}}", "tag", "and", on_node,
+				 pve_tag_is(PVE_DEVICE_TAG, device));
+	if (dict_size(&reader->devices) == 0)
+		return json_pack("{s:o}", "tag", on_node);
+	all = json_pack("[o]", on_node);
+	dict_for_each_key (named, &reader->devices)
+		json_array_append_new(all,
+				      json_pack("{s:o}", "not", pve_tag_is(PVE_DEVICE_TAG, named)));
+	return json_pack("{s:{s:o}}", "tag", "and", all);
 }
 
-/* Adds the rules for each device that a rule names, and for all others. `devices` gets those names.
- * Returns whether the node filters. */
-static bool add_node_rules(json_t *object, const struct proxmox_files *files, const char *node,
-			   const char *implied, json_t *devices)
+/* Returns whether the node filters. */
+static bool add_device_rules(const struct node_reader *reader, const char *device)
 {
-	_cleanup_json_ json_t *others = json_pack("[o]", pve_tag_is(PVE_NODE_TAG, node));
-	_cleanup_json_ json_t *plain = nic_vport_name(node, 0);
-	const char *device;
-	bool filters = false;
-	json_t *value;
+	_cleanup_(firewall_free) struct firewall firewall = {};
+	const bool filters = read_proxmox_node(&firewall, &reader->files, device, reader->implied);
+	const char *prefix =
+		import_text(&firewall, "%.12s", nic_vport_name(reader->arena, reader->node, 0));
 
-	add_named_devices(devices, files->own);
-	add_named_devices(devices, files->cluster);
-	json_object_set(devices, "", json_true());
-	json_object_foreach (devices, device, value) {
-		_cleanup_(firewall_free) struct firewall firewall = {};
-		json_t *own = pve_tag_is(PVE_DEVICE_TAG, device);
-		json_t *tags = *device ? json_pack("[O, O]", json_array_get(others, 0), own)
-				       : json_copy(others);
-
-		filters = read_proxmox_node(&firewall, files, device, implied);
-		pve_add_rules(object, &firewall,
-			      json_array_size(tags) > 1
-				      ? json_pack("{s:{s:O}}", "tag", "and", tags)
-				      : json_pack("{s:O}", "tag", json_array_get(tags, 0)),
-			      import_text(&firewall, "%.12s%s%s", json_string_value(plain),
-					  *device ? "." : "", device),
-			      PVE_TRACKED);
-		json_array_append_new(others, json_pack("{s:o}", "not", own));
-		json_decref(tags);
-	}
+	if (*device)
+		prefix = import_text(&firewall, "%s.%s", prefix, device);
+	pve_add_rules(reader->arena, reader->object, &firewall, vports_on(reader, device), prefix,
+		      PVE_TRACKED);
 	return filters;
 }
 
 /* Returns the name that the rules have for a device. It may be an alternative name. */
-static const char *name_in_rules(json_t *devices, const char *dev)
+static const char *name_in_rules(const struct node_reader *reader, const char *dev)
 {
-	const unsigned int index = json_object_get(devices, dev) ? 0 : if_nametoindex(dev);
-	const char *name;
-	json_t *value;
+	const unsigned int ifindex = if_nametoindex(dev);
 
-	json_object_foreach (index ? devices : NULL, name, value)
-		if (if_nametoindex(name) == index)
-			return name;
+	if (!ifindex || dict_has(&reader->devices, dev))
+		return dev;
+	dict_for_each_key (name, &reader->devices)
+		if (if_nametoindex(name) == ifindex)
+			return arena_strdup(reader->arena, name);
 	return dev;
 }
 
-static void add_node_vports(json_t *object, const char *node, const json_t *addresses,
-			    json_t *devices)
+static void add_vport(const struct node_reader *reader, const char *dev)
 {
-	_cleanup_json_ json_t *done = json_object();
-	const json_t *one;
-	char name[64];
-	size_t i;
+	struct arena *arena = reader->arena;
+	struct string_map *tags = arena_new(arena, struct string_map, 1);
+	const char *id = arena_printf(arena, "%.40s:%s", reader->node, dev);
 
-	json_array_foreach (addresses, i, one) {
-		const char *dev = json_text(one, "dev");
-
-		if (json_object_get(done, dev))
-			continue;
-		json_object_set(done, dev, json_true());
-		snprintf(name, sizeof(name), "%.40s:%s", node, dev);
-		json_array_append_new(json_object_get(object, "vports"),
-				      json_pack("{s:o, s:s, s:s, s:s, s:s, s:s, s:{s:s, s:s}}",
-						"name", nic_vport_name(name, 0), "id", name,
-						"place", "here", "type", "host", "dev", dev,
-						"profile", "pve-open", "tags", PVE_NODE_TAG, node,
-						PVE_DEVICE_TAG, name_in_rules(devices, dev)));
-	}
+	tags_add(arena, tags, PVE_NODE_TAG, reader->node);
+	tags_add(arena, tags, PVE_DEVICE_TAG, name_in_rules(reader, dev));
+	*list_push(arena, &reader->object->vports) = (struct wanted_vport){
+		.id = id,
+		.name = nic_vport_name(arena, id, 0),
+		.place = GUEST_RUNS_HERE,
+		.settings = {.type = "host", .dev = dev, .profile = "pve-open", .tags = tags},
+	};
 }
 
-json_t *pve_node_object(const struct pve_cluster *cluster, const char *node, const char *rules)
+struct follow_object *pve_node_object(struct arena *arena, const struct pve_cluster *cluster,
+				      const char *node, const char *rules)
 {
-	_cleanup_(firewall_free) struct firewall scratch = {};
-	_cleanup_json_ json_t *members = json_loads(cluster->members, 0, NULL);
-	const struct proxmox_files files = {.cluster = cluster->rules,
-					    .sdn = json_text(cluster->sdn, "sets"),
-					    .own = rules,
-					    .id = "host",
-					    .network = pve_node_network(&scratch, cluster, node),
-					    .nftables = proxmox_uses_nftables(&scratch, rules),
-					    .max_rules = PVE_MAX_RULES};
-	const char *implied =
-		files.nftables ? implied_by_nftables
-			       : implied_rules(&scratch, cluster, members, node, files.network);
-	_cleanup_json_ json_t *devices = json_object();
-	json_t *object = pve_object_new();
+	struct firewall *scratch = pve_firewall_new(arena);
+	_cleanup_dict_ struct string_set with_vport = {};
+	struct node_reader reader = {
+		.arena = arena,
+		.object = pve_object_new(arena),
+		.node = node,
+		.files = {.cluster = cluster->rules,
+			  .sdn = cluster->sdn->sets,
+			  .own = rules,
+			  .id = "host",
+			  .network = pve_node_network(scratch, cluster, node),
+			  .nftables = proxmox_uses_nftables(scratch, rules),
+			  .max_rules = PVE_MAX_RULES},
+		.implied = implied_by_nftables,
+	};
 
-	if (add_node_rules(object, &files, node, implied, devices) && cluster->filters_node &&
-	    strcmp(node, cluster->node) == 0)
-		add_node_vports(object, node, cluster->addresses, devices);
-	return object;
+	if (!reader.files.nftables)
+		reader.implied = implied_by_iptables(arena, cluster, node, reader.files.network);
+	add_named_devices(&reader.devices, rules);
+	add_named_devices(&reader.devices, cluster->rules);
+	dict_for_each_key (device, &reader.devices)
+		add_device_rules(&reader, device);
+	if (add_device_rules(&reader, "") && cluster->filters_node && streq(node, cluster->node))
+		list_for_each (address, &cluster->addresses)
+			if (string_set_add(&with_vport, address->dev))
+				add_vport(&reader, address->dev);
+	dict_clear(&reader.devices);
+	return reader.object;
 }

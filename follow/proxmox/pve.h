@@ -23,18 +23,42 @@ enum pve_list {
 	PVE_FORWARD, /* the NIC's own rules decide, too */
 };
 
+/* An address of this host. */
+#define PVE_ADDRESS_FIELDS(F)                                           \
+	F(string, dev, VIEWER, "its device")                            \
+	F(string, address, VIEWER, "the address")                       \
+	F(u32, bits, VIEWER, "the length of its prefix")                \
+	F(boolean, forwards, VIEWER, "the host forwards packets there") \
+	F(boolean, routes, VIEWER, "it forwards, and knows no other router on that device")
+RECORD_DECLARE(pve_address, PVE_ADDRESS_FIELDS);
+
+/* The software-defined networks. */
+struct pve_sdn {
+	DICT_OF(const char) networks;  /* by VNet: its name in dfw */
+	struct string_lists subnets;   /* by VNet */
+	struct string_lists addresses; /* by MAC: those that the IPAM has assigned */
+	const char *sets;	       /* in the form of cluster.fw */
+};
+
+/* The file .members, in which pmxcfs describes the cluster. */
+struct pve_members {
+	const char *own_name; /* or NULL */
+	bool lacks_quorum;
+	struct string_map addresses; /* by node */
+};
+
 /* The files that concern all guests and nodes. */
 struct pve_cluster {
 	const char *node;    /* this one's name */
 	const char *rules;   /* cluster.fw; NULL: rules are not followed */
 	const char *profile; /* the profile of all vports then */
 	bool filters_node;   /* this node gets vports; all nodes have rules in any case */
-	const json_t *sdn;   /* the result of pve_sdn() */
-	const char *members; /* .members */
+	const struct pve_sdn *sdn;
+	struct pve_members members;
 	const char *corosync;
-	const json_t *addresses; /* this host's: see pve_own_addresses() */
-	bool nftables;		 /* some node has the firewall for nftables */
-	bool masked;		 /* this node's firewall for iptables is switched off */
+	struct pve_address_list addresses; /* this host's */
+	bool nftables;			   /* some node has the firewall for nftables */
+	bool masked;			   /* this node's firewall for iptables is switched off */
 };
 
 struct pve_guest {
@@ -47,42 +71,57 @@ struct pve_guest {
 	bool nftables;	     /* its node has that firewall */
 };
 
-/* guests.c: returns the object (follow.h) of a guest, or NULL without memory. */
-json_t *pve_guest_object(const struct pve_cluster *cluster, const struct pve_guest *guest);
-/* sdn.c: returns {"vnets": {VNET: its network}, "sets": a text, "macs": {MAC: [addresses]},
- * "subnets": {VNET: [prefixes]}}.
- * `running` is sdn/.running-config. If it is empty, `pending` counts: the texts of vnets.cfg and
- * subnets.cfg. `ipam` is pve-ipam-state.json. */
-json_t *pve_sdn(const char *running, const char *pending, const char *ipam);
+/* All results are allocated from `arena`. */
 
-/* nodes.c: returns the host's addresses, as [{"dev", "address", "bits", "forwards",
- * "routes"}]. "routes": the host forwards there, and knows no other router on that device. */
-json_t *pve_own_addresses(void);
-/* nodes.c: returns the network of a node's address, which Proxmox VE trusts for management. */
+/* ---- sdn.c and guests.c ---------------------------------------------------------------------- */
+
+/* `running` is sdn/.running-config. If it is empty, `pending` counts: the texts of vnets.cfg and
+ * subnets.cfg. `ipam` is pve-ipam-state.json. */
+const struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pending,
+			      const char *ipam);
+struct follow_object *pve_guest_object(struct arena *arena, const struct pve_cluster *cluster,
+				       const struct pve_guest *guest);
+
+/* ---- nodes.c --------------------------------------------------------------------------------- */
+
+/* Lists this host's addresses. Returns 0 or fail(). */
+int pve_own_addresses(struct arena *arena, struct pve_address_list *addresses);
+struct pve_members pve_read_members(struct arena *arena, const char *text);
+/* Returns the network of a node's address, which Proxmox VE trusts for management. */
 const char *pve_node_network(struct firewall *scratch, const struct pve_cluster *cluster,
 			     const char *node);
-/* nodes.c: returns the object of a node. `rules` is its host.fw. */
-json_t *pve_node_object(const struct pve_cluster *cluster, const char *node, const char *rules);
+/* `rules` is the node's host.fw. */
+struct follow_object *pve_node_object(struct arena *arena, const struct pve_cluster *cluster,
+				      const char *node, const char *rules);
 
-/* rules.c: returns the object of a VNet. `rules` is its file; NULL: that is too long. */
-json_t *pve_vnet_object(const struct pve_cluster *cluster, const char *vnet, const char *rules);
-/* rules.c: returns the object for the packets that a node routes. `rules` is its host.fw, and
- * `network` its pve_node_network(). */
-json_t *pve_router_object(const struct pve_cluster *cluster, const char *node, const char *rules,
-			  const char *network);
-/* rules.c: returns the object that exempts the packets within a VNet from those rules. Its name
- * must sort before the routers'. */
-json_t *pve_link_object(const char *network, const json_t *subnets);
-/* rules.c: returns an object without vports and rules. */
-json_t *pve_object_new(void);
-/* rules.c: adds the rules of a firewall that one NIC, node or VNet has filled, and its
- * warnings. `vports` is their operand, whose reference it takes, and `prefix` begins their names.
- * With a NULL firewall the vports are denied. */
-void pve_add_rules(json_t *object, struct firewall *firewall, json_t *vports, const char *prefix,
-		   enum pve_list list);
-/* rules.c: returns the name of the profile for these options. */
-json_t *pve_profile_name(const struct proxmox_card *nic, bool guards_addresses);
-/* rules.c: returns the object that has the profiles, and denies the vports without rules. */
-json_t *pve_common_object(void);
+/* ---- rules.c --------------------------------------------------------------------------------- */
+
+/* `rules` is the VNet's file; NULL: that is too long. */
+struct follow_object *pve_vnet_object(struct arena *arena, const struct pve_cluster *cluster,
+				      const char *vnet, const char *rules);
+/* Returns the object for the packets that a node routes. `rules` is its host.fw, and `network` its
+ * pve_node_network(). */
+struct follow_object *pve_router_object(struct arena *arena, const struct pve_cluster *cluster,
+					const char *node, const char *rules, const char *network);
+/* Returns the object that exempts the packets within a VNet from those rules. Its name must sort
+ * before the routers'. */
+struct follow_object *pve_link_object(struct arena *arena, const char *network,
+				      const struct string_list *subnets);
+/* Returns the object that has the profiles, and denies the vports without rules. */
+struct follow_object *pve_common_object(struct arena *arena);
+/* Returns an object with empty tiers for a guest or a node. */
+struct follow_object *pve_object_new(struct arena *arena);
+/* Returns an importer's firewall that is freed with the arena. */
+struct firewall *pve_firewall_new(struct arena *arena);
+/* Adds the rules of a firewall that one NIC, node or VNet has filled, and its warnings. `vports` is
+ * their operand, whose reference it takes, and `prefix` begins their names. With a NULL firewall
+ * the vports are denied. */
+void pve_add_rules(struct arena *arena, struct follow_object *object, struct firewall *firewall,
+		   json_t *vports, const char *prefix, enum pve_list list);
+/* Returns the name of the profile for these options. */
+const char *pve_profile_name(struct arena *arena, const struct proxmox_card *nic,
+			     bool guards_addresses);
+/* Returns a test of a tag in the JSON form of the policy. */
+json_t *pve_tag_is(const char *key, const char *value);
 
 #endif

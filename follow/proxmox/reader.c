@@ -10,7 +10,7 @@
 #include "pve.h"
 
 #define ADDRESSES_NS (5 * SECOND_NS)
-#define EDITOR_MS    200 /* see patience_ns */
+#define EDITOR_MS    200 /* see debounce_ns */
 /* A masked unit is an empty file, or a link to /dev/null. */
 #define PVE_UNIT "/etc/systemd/system/pve-firewall.service"
 /* A NIC takes two rule sets, and two more during a change. An eighth is left for the operator. */
@@ -28,27 +28,37 @@ struct pve {
 	const char *folder;
 	const char *patterns[ARRAY_SIZE(pve_patterns) + 2];
 	struct platform_files files;
-	json_t *addresses;
-	uint64_t addresses_ns;
-	/* For one pass over the files: */
-	const char *only; /* the id of the one guest that is wanted */
+	struct arena addresses_arena;
+	struct pve_address_list addresses;
+	unsigned long addresses_version;
+	uint64_t addresses_due_ns;
+	const char *only; /* for a hook: the id of the one guest that is wanted */
 	bool found;
+};
+
+/* What the rules of a guest depend on from its node. */
+struct node_facts {
+	const char *network; /* see pve_node_network() */
+	bool nftables;
+};
+
+/* One pass over the files. */
+struct pass {
+	struct pve *pve;
 	struct firewall scratch;
 	struct pve_cluster cluster;
-	json_t *sdn;
-	json_t *nodes;	/* node: {"network": see pve_node_network(), "nftables"} */
-	json_t *shared; /* the inputs of every object */
+	const char *version; /* of the inputs that all objects have */
+	DICT_OF(struct node_facts) nodes;
 };
 
 static int pve_open(struct follow *follow, void **state)
 {
-	struct pve *pve = *state = calloc(1, sizeof(*pve));
+	struct pve *pve = must_have(calloc(1, sizeof(*pve)));
 	const char *nics = follow_setting(follow, "cards", NULL);
 	uint64_t max = PVE_MAX_NICS;
 	size_t i;
 
-	if (!pve)
-		return fail_errno(-ENOMEM, "proxmox");
+	*state = pve;
 	pve->follow = follow;
 	pve->folder = follow_setting(follow, "folder", "/etc/pve");
 	if (strpbrk(pve->folder, "*?[\\"))
@@ -59,7 +69,7 @@ static int pve_open(struct follow *follow, void **state)
 		return fail(-EINVAL, "cards: give a number from 1 to %d", PVE_MAX_NICS);
 	if (strcmp(follow_setting(follow, "rules", "all"), "none") != 0)
 		follow_limit_nics(follow, max);
-	pve->files.patience_ns = EDITOR_MS * (SECOND_NS / 1000);
+	pve->files.debounce_ns = EDITOR_MS * (SECOND_NS / 1000);
 	for (i = 0; i < ARRAY_SIZE(pve_patterns); i++)
 		pve->patterns[i] = arena_printf(&pve->arena, "%s/%s", pve->folder, pve_patterns[i]);
 	pve->patterns[i] = PVE_UNIT;
@@ -71,243 +81,289 @@ static void pve_close(void *state)
 	struct pve *pve = state;
 
 	platform_files_free(&pve->files);
-	json_decref(pve->addresses);
+	arena_free(&pve->addresses_arena);
 	arena_free(&pve->arena);
 	free(pve);
 }
 
 /* ---- Files ----------------------------------------------------------------------------------- */
 
-/* Returns the text of a file as platform_files has it, or NULL if there is no such file. */
-static json_t *pve_file(struct pve *pve, const char *name)
+/* Returns a file below /etc/pve, or NULL. */
+static const struct platform_file *find_file(struct pass *pass, const char *name)
 {
-	return json_object_get(pve->files.texts,
-			       import_text(&pve->scratch, "%s/%s", pve->folder, name));
+	return dict_get(&pass->pve->files.by_path,
+			import_text(&pass->scratch, "%s/%s", pass->pve->folder, name));
 }
 
-static const char *pve_text(struct pve *pve, const char *name)
+/* A missing file is empty. NULL: it is too long. */
+static const char *whole_text(struct pass *pass, const char *name)
 {
-	return json_string_value(pve_file(pve, name)) ?: "";
+	const struct platform_file *file = find_file(pass, name);
+
+	if (!file)
+		return "";
+	return file->text;
 }
 
-/* The folder qemu-server is a link into this node's folder. */
-static const char *own_node_name(struct pve *pve, const json_t *members)
+static const char *text_of(struct pass *pass, const char *name)
 {
+	return string_or(whole_text(pass, name), "");
+}
+
+static unsigned long version_of(struct pass *pass, const char *name)
+{
+	return platform_file_version(find_file(pass, name));
+}
+
+/* Like text_of(), for a file that all objects depend on. */
+static const char *shared_text(struct pass *pass, const char *name)
+{
+	pass->version =
+		import_text(&pass->scratch, "%s %lu", pass->version, version_of(pass, name));
+	return text_of(pass, name);
+}
+
+static const char *own_node_name(struct pass *pass)
+{
+	const char *given =
+		follow_setting(pass->pve->follow, "node", pass->cluster.members.own_name);
+	const char *link = import_text(&pass->scratch, "%s/qemu-server", pass->pve->folder);
 	char target[PATH_MAX] = "", name[HOST_NAME_MAX + 1] = "";
-	const char *given = follow_setting(pve->follow, "node", json_text(members, "nodename"));
 
-	if (!given &&
-	    readlink(import_text(&pve->scratch, "%s/qemu-server", pve->folder), target,
-		     sizeof(target) - 1) > 0 &&
-	    strstr(target, "nodes/"))
+	if (given)
+		return printable_text(&pass->scratch, given);
+	/* The folder qemu-server is a link into this node's folder. */
+	if (readlink(link, target, sizeof(target) - 1) > 0 && strstr(target, "nodes/"))
 		sscanf(strstr(target, "nodes/"), "nodes/%64[^/]", name);
-	if (!given && !*name && gethostname(name, sizeof(name) - 1) == 0)
+	if (!*name && gethostname(name, sizeof(name) - 1) == 0)
 		name[strcspn(name, ".")] = '\0';
-	return printable_text(&pve->scratch, given ?: name);
+	return printable_text(&pass->scratch, name);
 }
 
-static bool some_node_has_nftables(struct pve *pve)
+static bool some_node_has_nftables(struct pass *pass)
 {
-	const char *path;
-	json_t *text;
-
-	json_object_foreach (pve->files.texts, path, text)
-		if (strcmp(basename(path), "host.fw") == 0 &&
-		    proxmox_uses_nftables(&pve->scratch, json_string_value(text) ?: ""))
+	dict_for_each (file, &pass->pve->files.by_path)
+		if (streq(basename(dict_key(file)), "host.fw") &&
+		    proxmox_uses_nftables(&pass->scratch, string_or(file->text, "")))
 			return true;
 	return false;
 }
 
-/* Reads the files that concern all. Returns 0, or fail() if the files cannot be trusted. */
-static int read_pve_cluster(struct pve *pve)
+static const struct pve_sdn *read_sdn(struct pass *pass)
 {
-	_cleanup_json_ json_t *members = json_loads(pve_text(pve, ".members"), 0, NULL);
-	const json_t *quorate = json_object_get(json_object_get(members, "cluster"), "quorate");
-	const bool rules = strcmp(follow_setting(pve->follow, "rules", "all"), "none") != 0;
-	const char *node = own_node_name(pve, members);
+	const char *running = shared_text(pass, "sdn/.running-config");
+	const char *vnets = shared_text(pass, "sdn/vnets.cfg");
+	const char *subnets = shared_text(pass, "sdn/subnets.cfg");
+	const char *ipam = shared_text(pass, "sdn/pve-ipam-state.json");
 
-	if (!pve_file(pve, import_text(&pve->scratch, "nodes/%s/", node)))
+	return pve_sdn(&pass->scratch.arena, running,
+		       import_text(&pass->scratch, "%s\n%s", vnets, subnets), ipam);
+}
+
+/* Reads the files that concern all objects. Returns 0, or fail() if they cannot be trusted. */
+static int begin_pass(struct pass *pass)
+{
+	const struct pve *pve = pass->pve;
+	const struct platform_file *unit = dict_get(&pve->files.by_path, PVE_UNIT);
+	const char *rules = follow_setting(pve->follow, "rules", "all");
+	struct pve_cluster *cluster = &pass->cluster;
+
+	cluster->members = pve_read_members(&pass->scratch.arena, text_of(pass, ".members"));
+	cluster->node = own_node_name(pass);
+	if (!find_file(pass, import_text(&pass->scratch, "nodes/%s/", cluster->node)))
 		return fail(-ENOENT, "%s/nodes/%s is not there: does pve-cluster run?", pve->folder,
-			    node);
-	if (quorate && !json_integer_value(quorate) && !json_is_true(quorate))
+			    cluster->node);
+	if (cluster->members.lacks_quorum)
 		return fail(-EIO, "this node has no quorum, so its files may be old");
-	if (json_is_null(pve_file(pve, "firewall/cluster.fw")))
+	if (!whole_text(pass, "firewall/cluster.fw"))
 		return fail(-EFBIG, "cluster.fw is too long");
-	pve->sdn = pve_sdn(pve_text(pve, "sdn/.running-config"),
-			   import_text(&pve->scratch, "%s\n%s", pve_text(pve, "sdn/vnets.cfg"),
-				       pve_text(pve, "sdn/subnets.cfg")),
-			   pve_text(pve, "sdn/pve-ipam-state.json"));
-	pve->cluster = (struct pve_cluster){
-		.node = node,
-		.rules = rules ? pve_text(pve, "firewall/cluster.fw") : NULL,
-		.profile = follow_setting(pve->follow, "profile", "default"),
-		.filters_node = strcmp(follow_setting(pve->follow, "rules", "all"), "all") == 0,
-		.sdn = pve->sdn,
-		.members = pve_text(pve, ".members"),
-		.corosync = pve_text(pve, "corosync.conf"),
-		.addresses = pve->addresses,
-		.nftables = some_node_has_nftables(pve),
-		.masked = !*json_text_or(pve->files.texts, PVE_UNIT, "none"),
-	};
-	pve->nodes = must_have(json_object());
-	pve->shared = must_have(
-		json_pack("[s, O?, O, O, b, b]", node, pve_file(pve, "firewall/cluster.fw"),
-			  pve->sdn, pve->addresses, pve->cluster.nftables, pve->cluster.masked));
+
+	cluster->profile = follow_setting(pve->follow, "profile", "default");
+	cluster->filters_node = streq(rules, "all");
+	cluster->corosync = text_of(pass, "corosync.conf");
+	cluster->addresses = pve->addresses;
+	cluster->nftables = some_node_has_nftables(pass);
+	cluster->masked = unit && streq(unit->text, "");
+	pass->version = import_text(&pass->scratch, "%s %lu %d %d", cluster->node,
+				    pve->addresses_version, cluster->nftables, cluster->masked);
+	cluster->sdn = read_sdn(pass);
+	if (!streq(rules, "none"))
+		cluster->rules = shared_text(pass, "firewall/cluster.fw");
 	return 0;
+}
+
+static void end_pass(struct pass *pass)
+{
+	dict_clear(&pass->nodes);
+	firewall_free(&pass->scratch);
 }
 
 /* ---- Objects --------------------------------------------------------------------------------- */
 
-static const char *host_rules(struct pve *pve, const char *node)
+static const char *host_rules_file(struct pass *pass, const char *node)
 {
-	return pve_text(pve, import_text(&pve->scratch, "nodes/%s/host.fw", node));
+	return import_text(&pass->scratch, "nodes/%s/host.fw", node);
 }
 
-/* Returns the node's entry of pve.nodes, or NULL if rules are not followed. */
-static json_t *pve_node_facts(struct pve *pve, const char *node)
+/* They are empty if rules are not followed. */
+static const struct node_facts *facts_of(struct pass *pass, const char *node)
 {
-	if (pve->cluster.rules && !json_object_get(pve->nodes, node))
-		json_object_set_new(
-			pve->nodes, node,
-			json_pack("{s:s, s:b}", "network",
-				  pve_node_network(&pve->scratch, &pve->cluster, node), "nftables",
-				  proxmox_uses_nftables(&pve->scratch, host_rules(pve, node))));
-	return json_object_get(pve->nodes, node);
+	struct node_facts *facts = dict_ensure(&pass->nodes, node, free);
+
+	if (pass->cluster.rules && !facts->network) {
+		facts->network = pve_node_network(&pass->scratch, &pass->cluster, node);
+		facts->nftables = proxmox_uses_nftables(&pass->scratch,
+							text_of(pass, host_rules_file(pass, node)));
+	}
+	return facts;
 }
 
-static void put_pve_guest(struct pve *pve, struct pve_guest *guest, json_t *configuration)
+static void put_guest(struct pass *pass, struct pve_guest guest,
+		      const struct platform_file *configuration)
 {
-	json_t *rules = pve_file(pve, import_text(&pve->scratch, "firewall/%s.fw", guest->id));
-	const char *name = import_text(&pve->scratch, "guest %s", guest->id);
-	json_t *node = pve_node_facts(pve, guest->node);
+	_cleanup_arena_ struct arena arena = {};
+	const struct node_facts *facts = facts_of(pass, guest.node);
+	const char *name = arena_printf(&arena, "guest %s", guest.id);
+	const char *rules_file = arena_printf(&arena, "firewall/%s.fw", guest.id);
+	const char *version = arena_printf(&arena, "%s %lu %lu %s %d", pass->version,
+					   configuration->version, version_of(pass, rules_file),
+					   string_or(facts->network, ""), facts->nftables);
+	const struct follow_object *object = NULL;
 
-	pve->found = true;
-	guest->configuration = json_string_value(configuration);
-	guest->rules = rules ? json_string_value(rules) : "";
-	guest->network = json_text(node, "network");
-	guest->nftables = json_is_true(json_object_get(node, "nftables"));
-	if (!follow_unchanged(pve->follow, name,
-			      json_pack("[O, O, O?, O?, b, b]", pve->shared, configuration, rules,
-					node, guest->container,
-					!strcmp(guest->node, pve->cluster.node))))
-		follow_put(pve->follow, name,
-			   guest->configuration ? pve_guest_object(&pve->cluster, guest) : NULL);
+	pass->pve->found = true;
+	if (follow_unchanged(pass->pve->follow, name, version))
+		return;
+	guest.configuration = configuration->text;
+	guest.rules = whole_text(pass, rules_file);
+	guest.network = facts->network;
+	guest.nftables = facts->nftables;
+	if (guest.configuration)
+		object = pve_guest_object(&arena, &pass->cluster, &guest);
+	follow_put(pass->pve->follow, name, object);
 }
 
-static void put_pve_node(struct pve *pve, const char *node)
+/* A node has two objects: one for its own packets, and one for those that it routes. */
+static void put_node(struct pass *pass, const char *node)
 {
-	json_t *rules = pve_file(pve, import_text(&pve->scratch, "nodes/%s/host.fw", node));
-	_cleanup_json_ json_t *inputs =
-		json_pack("[O, O?, O?, O?]", pve->shared, rules, pve_file(pve, ".members"),
-			  pve_file(pve, "corosync.conf"));
-	const char *name = import_text(&pve->scratch, "node %s", node);
-	const char *text = json_is_null(rules) ? NULL : host_rules(pve, node);
+	_cleanup_arena_ struct arena arena = {};
+	struct follow *follow = pass->pve->follow;
+	const char *file = host_rules_file(pass, node), *rules = whole_text(pass, file);
+	const char *version =
+		arena_printf(&arena, "%s %lu %lu %lu", pass->version, version_of(pass, file),
+			     version_of(pass, ".members"), version_of(pass, "corosync.conf"));
+	const char *own_name = arena_printf(&arena, "node %s", node);
+	const char *router_name = arena_printf(&arena, "router %s", node);
+	const bool keeps_own = follow_unchanged(follow, own_name, version);
+	const bool keeps_router = follow_unchanged(follow, router_name, version);
+	const struct follow_object *own = NULL, *router = NULL;
 
-	if (!follow_unchanged(pve->follow, name, json_incref(inputs)))
-		follow_put(pve->follow, name,
-			   text ? pve_node_object(&pve->cluster, node, text) : NULL);
-	name = import_text(&pve->scratch, "router %s", node);
-	if (!follow_unchanged(pve->follow, name, json_incref(inputs)))
-		follow_put(pve->follow, name,
-			   text ? pve_router_object(&pve->cluster, node, text,
-						    json_text(pve_node_facts(pve, node), "network"))
-				: NULL);
+	if (keeps_own && keeps_router)
+		return;
+	if (rules) {
+		own = pve_node_object(&arena, &pass->cluster, node, rules);
+		router = pve_router_object(&arena, &pass->cluster, node, rules,
+					   facts_of(pass, node)->network);
+	}
+	follow_put(follow, own_name, own);
+	follow_put(follow, router_name, router);
 }
 
-static void put_pve_vnet(struct pve *pve, const char *vnet, json_t *rules)
+static void put_vnet(struct pass *pass, const char *vnet, const struct platform_file *rules)
 {
-	const char *name = import_text(&pve->scratch, "vnet %s", vnet);
+	_cleanup_arena_ struct arena arena = {};
+	const char *name = arena_printf(&arena, "vnet %s", vnet);
+	const char *version = arena_printf(&arena, "%s %lu", pass->version, rules->version);
 
-	if (!follow_unchanged(pve->follow, name, json_pack("[O, O]", pve->shared, rules)))
-		follow_put(pve->follow, name,
-			   pve_vnet_object(&pve->cluster, vnet, json_string_value(rules)));
+	if (!follow_unchanged(pass->pve->follow, name, version))
+		follow_put(pass->pve->follow, name,
+			   pve_vnet_object(&arena, &pass->cluster, vnet, rules->text));
 }
 
 /* Puts the object of a file, if it has one. */
-static void put_pve_file(struct pve *pve, const char *name, json_t *text)
+static void put_file(struct pass *pass, const char *name, const struct platform_file *file)
 {
 	char node[HOST_NAME_MAX + 1], kind[16], id[16], rest[8];
 	const int parts =
 		sscanf(name, "nodes/%64[a-zA-Z0-9_.-]/%15[^/]/%9[0-9]%7s", node, kind, id, rest);
-	struct pve_guest guest = {.id = id, .node = node};
+	const char *only = pass->pve->only;
 
-	if (parts == 4 && strcmp(rest, ".conf") == 0 && (!pve->only || !strcmp(pve->only, id))) {
-		guest.container = strcmp(kind, "lxc") == 0;
-		put_pve_guest(pve, &guest, text);
-	}
-	if (pve->only || !pve->cluster.rules)
+	if (parts == 4 && streq(rest, ".conf") && (!only || streq(only, id)))
+		put_guest(
+			pass,
+			(struct pve_guest){.id = id, .node = node, .container = streq(kind, "lxc")},
+			file);
+	if (only || !pass->cluster.rules)
 		return;
 	if (parts == 1)
-		put_pve_node(pve, node);
-	if (sscanf(name, "sdn/firewall/%15[a-zA-Z0-9]%7s", id, rest) == 2 &&
-	    strcmp(rest, ".fw") == 0)
-		put_pve_vnet(pve, id, text);
+		put_node(pass, node);
+	if (sscanf(name, "sdn/firewall/%15[a-zA-Z0-9]%7s", id, rest) == 2 && streq(rest, ".fw"))
+		put_vnet(pass, id, file);
 }
 
-/* Frees the results of read_pve_cluster(). */
-static void end_pve_pass(struct pve *pve)
+static void put_links(struct pass *pass)
 {
-	firewall_free(&pve->scratch);
-	pve->scratch = (struct firewall){};
-	json_decref(TAKE_PTR(pve->sdn));
-	json_decref(TAKE_PTR(pve->shared));
-	json_decref(TAKE_PTR(pve->nodes));
-}
+	struct arena *arena = &pass->scratch.arena;
 
-/* Only a node with nftables has rules for routed packets. */
-static void put_pve_links(struct pve *pve)
-{
-	const json_t *subnets = json_object_get(pve->sdn, "subnets");
-	const char *vnet;
-	json_t *network;
+	dict_for_each (network, &pass->cluster.sdn->networks) {
+		const char *vnet = dict_key(network);
+		const struct string_list *subnets = dict_get(&pass->cluster.sdn->subnets, vnet);
 
-	json_object_foreach (json_object_get(pve->sdn, "vnets"), vnet, network)
-		if (pve->cluster.nftables && json_array_size(json_object_get(subnets, vnet)))
-			follow_put(pve->follow, import_text(&pve->scratch, "link %s", vnet),
-				   pve_link_object(json_string_value(network),
-						   json_object_get(subnets, vnet)));
-}
-
-static int put_pve_objects(struct pve *pve)
-{
-	int r = read_pve_cluster(pve);
-	const char *path;
-	json_t *text;
-
-	json_object_foreach (r == 0 ? pve->files.texts : NULL, path, text)
-		if (strcmp(path, PVE_UNIT) != 0)
-			put_pve_file(pve, path + strlen(pve->folder) + 1, text);
-	if (r == 0 && pve->cluster.rules) {
-		follow_put(pve->follow, "cluster", pve_common_object());
-		put_pve_links(pve);
+		if (subnets)
+			follow_put(pass->pve->follow, arena_printf(arena, "link %s", vnet),
+				   pve_link_object(arena, network, subnets));
 	}
-	if (r == 0)
-		follow_sweep(pve->follow);
-	end_pve_pass(pve);
-	return r;
 }
 
-/* Without memory the process ends, and changes nothing. Its service starts it again. */
+static int put_objects(struct pve *pve)
+{
+	_cleanup_(end_pass) struct pass pass = {.pve = pve};
+	const int r = begin_pass(&pass);
+
+	if (r < 0)
+		return r;
+	dict_for_each (file, &pve->files.by_path)
+		if (!streq(dict_key(file), PVE_UNIT))
+			put_file(&pass, dict_key(file) + strlen(pve->folder) + 1, file);
+	if (pass.cluster.rules) {
+		follow_put(pve->follow, "cluster", pve_common_object(&pass.scratch.arena));
+		/* Only a node with nftables has rules for routed packets. */
+		if (pass.cluster.nftables)
+			put_links(&pass);
+	}
+	follow_sweep(pve->follow);
+	return 0;
+}
+
+static int update_addresses(struct pve *pve)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct pve_address_list now = {};
+	const int r = pve_own_addresses(&arena, &now);
+
+	if (r < 0)
+		return r;
+	pve->addresses_due_ns = monotonic_ns() + ADDRESSES_NS;
+	if (pve->addresses_version && record_equal(pve_address_list, &now, &pve->addresses))
+		return 0;
+	arena_free(&pve->addresses_arena);
+	record_copy(pve_address_list, &pve->addresses_arena, &pve->addresses, &now);
+	pve->addresses_version++;
+	pve->files.changed = true;
+	return 0;
+}
+
 static int pve_read(struct follow *follow, void *state)
 {
 	struct pve *pve = state;
 	int r = platform_files_scan(&pve->files, pve->patterns);
 
-	if (json_object_size(pve->files.held))
+	if (pve->files.has_held_files)
 		follow_wake_in(follow, EDITOR_MS);
-	if (r == 0 && monotonic_ns() >= pve->addresses_ns) {
-		json_t *addresses = pve_own_addresses();
-
-		if (!addresses)
-			return fail_errno(-errno, "cannot list the host's addresses");
-		pve->files.changed |= !json_equal(addresses, pve->addresses);
-		json_decref(pve->addresses);
-		pve->addresses = addresses;
-		pve->addresses_ns = monotonic_ns() + ADDRESSES_NS;
-	}
+	if (r == 0 && monotonic_ns() >= pve->addresses_due_ns)
+		r = update_addresses(pve);
 	if (r < 0 || !pve->files.changed)
 		return r;
-	r = put_pve_objects(pve);
+	r = put_objects(pve);
 	pve->files.changed = r < 0;
 	return r;
 }
@@ -356,30 +412,45 @@ static int guard_pve_bridge(struct follow *follow, const struct if_nameindex *al
 	return r;
 }
 
-static int pve_setup(struct follow *follow, void *state)
+static bool is_guests_bridge(const struct pve_sdn *sdn, const struct if_nameindex *device)
 {
-	struct if_nameindex *all = if_nameindex();
-	struct pve *pve = state;
-	_cleanup_json_ json_t *status = NULL, *guarded = json_object();
-	int r = all ? follow_call(follow, "status", NULL, &status) : fail_errno(-errno, "devices");
+	struct link_event link;
+
+	if (strncmp(device->if_name, "vmbr", 4) != 0 && !dict_has(&sdn->networks, device->if_name))
+		return false;
+	return links_get(device->if_index, &link) == 0 && streq(link.kind, "bridge");
+}
+
+static int guard_new_bridges(struct follow *follow, const struct pve_sdn *sdn)
+{
+	_cleanup_dict_ struct string_set guarded = {};
+	_cleanup_json_ json_t *status = NULL;
+	int r = follow_call(follow, "status", NULL, &status);
+	struct if_nameindex *all;
 	const json_t *guard;
 	size_t i;
 
-	r = r ?: read_pve_cluster(pve);
+	if (r < 0)
+		return r;
 	json_array_foreach (json_object_get(status, "guards"), i, guard)
-		json_object_set(guarded, json_text(guard, "name"), json_true());
-	for (const struct if_nameindex *one = all; r == 0 && one->if_index; one++) {
-		struct link_event link;
+		string_set_add(&guarded, json_text_or(guard, "name", ""));
+	all = if_nameindex();
+	if (!all)
+		return fail_errno(-errno, "devices");
+	for (const struct if_nameindex *device = all; r == 0 && device->if_index; device++)
+		if (is_guests_bridge(sdn, device) && !dict_has(&guarded, device->if_name))
+			r = guard_pve_bridge(follow, all, device);
+	if_freenameindex(all);
+	return r;
+}
 
-		if ((strncmp(one->if_name, "vmbr", 4) == 0 ||
-		     json_object_get(json_object_get(pve->sdn, "vnets"), one->if_name)) &&
-		    links_get(one->if_index, &link) == 0 && strcmp(link.kind, "bridge") == 0 &&
-		    !json_object_get(guarded, one->if_name))
-			r = guard_pve_bridge(follow, all, one);
-	}
-	end_pve_pass(pve);
-	if (all)
-		if_freenameindex(all);
+static int pve_setup(struct follow *follow, void *state)
+{
+	_cleanup_(end_pass) struct pass pass = {.pve = state};
+	int r = begin_pass(&pass);
+
+	if (r == 0)
+		r = guard_new_bridges(follow, pass.cluster.sdn);
 	if (r == 0 && strcmp(follow_setting(follow, "rules", "all"), "all") == 0)
 		puts("Guard Open vSwitch and later bridges, too: `dfwctl bridge guard`.\n"
 		     "Both firewalls filter now. If `dfwctl status` has no warning, end Proxmox "

@@ -27,10 +27,37 @@ static json_t *pve_policy_new(void)
 			 pve_tier("proxmox", 0), pve_tier("proxmox-policy", FOLLOW_LAST));
 }
 
-json_t *pve_object_new(void)
+json_t *pve_tag_is(const char *key, const char *value)
 {
-	return must_have(json_pack("{s:[], s:[], s:o, s:o}", "vports", "warnings", "policy",
-				   pve_policy_new(), "fallback", pve_policy_new()));
+	return json_pack("{s:s, s:s}", "key", key, "value", value);
+}
+
+/* Takes the references of the policies, which may be NULL. */
+static struct follow_object *object_with(struct arena *arena, json_t *policy, json_t *fallback)
+{
+	struct follow_object *object = arena_new(arena, struct follow_object, 1);
+
+	object->policy = arena_take_json(arena, policy);
+	object->fallback = arena_take_json(arena, fallback);
+	return object;
+}
+
+struct follow_object *pve_object_new(struct arena *arena)
+{
+	return object_with(arena, pve_policy_new(), pve_policy_new());
+}
+
+static void release_firewall(void *firewall)
+{
+	firewall_free(firewall);
+}
+
+struct firewall *pve_firewall_new(struct arena *arena)
+{
+	struct firewall *firewall = arena_new(arena, struct firewall, 1);
+
+	arena_on_free(arena, release_firewall, firewall);
+	return firewall;
 }
 
 /* Appends a rule, and takes its reference. At the VM's end `any` would mean only the addresses that
@@ -51,13 +78,16 @@ static void append_pve_rule(json_t *policy, size_t tier, json_t *rule)
 		out_of_memory();
 }
 
-static void deny_pve_vports(json_t *policy, json_t *vports, const char *prefix)
+/* Denies both directions, by rules named PREFIXin and PREFIXout. NULL `vports`: all of the tier. */
+static void append_denials(json_t *policy, json_t *vports, const char *prefix)
 {
-	for (size_t out = 0; out < 2; out++)
+	static const char *const directions[] = {"in", "out"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(directions); i++)
 		append_pve_rule(policy, 0,
-				json_pack("{s:s+, s:s, s:s, s:[O]}", "name", prefix,
-					  out ? "-deny-out" : "-deny-in", "action", "drop",
-					  "direction", out ? "out" : "in", "applied_to", vports));
+				json_pack("{s:s+, s:s, s:s, s:O*}", "name", prefix, directions[i],
+					  "action", "drop", "direction", directions[i],
+					  "applied_to", vports));
 }
 
 /* ---- ICMP ------------------------------------------------------------------------------------ */
@@ -65,11 +95,25 @@ static void deny_pve_vports(json_t *policy, json_t *vports, const char *prefix)
 /* Returns 4 or 6 for an item of ICMP, and else 0. */
 static int icmp_version(const json_t *item)
 {
-	const char *name = json_text(item, "protocol") ?: json_text_or(item, "service", "");
+	const char *name = json_text_or(item, "protocol", json_text(item, "service"));
 
-	return word_listed("icmp icmp-echo", name)     ? 4
-	       : word_listed("icmp6 icmp6-echo", name) ? 6
-						       : 0;
+	if (word_listed("icmp icmp-echo", name))
+		return 4;
+	if (word_listed("icmp6 icmp6-echo", name))
+		return 6;
+	return 0;
+}
+
+/* Whether the type, a number or "TYPE/CODE", is an echo reply or a timestamp reply. */
+static bool is_icmp_answer(const json_t *item, const json_t *type)
+{
+	long long value = json_integer_value(type);
+
+	if (json_is_string(type))
+		value = atoll(json_string_value(type));
+	if (icmp_version(item) == 4)
+		return value == 0 || value == 14;
+	return value == 129;
 }
 
 /* Returns the items for answers, which begin no flow: all, or those that `items` name. */
@@ -84,12 +128,7 @@ static json_t *icmp_answers(const json_t *items)
 	answers = json_array();
 	json_array_foreach (items, i, item)
 		json_array_foreach (json_object_get(item, "types"), k, type) {
-			char word[24];
-
-			snprintf(word, sizeof(word), "%lld",
-				 json_is_string(type) ? atoll(json_string_value(type))
-						      : json_integer_value(type));
-			if (word_listed(icmp_version(item) == 4 ? "0 14" : "129", word))
+			if (is_icmp_answer(item, type))
 				json_array_append_new(answers,
 						      json_pack("{s:O, s:[O]}", "protocol",
 								json_object_get(item, "protocol"),
@@ -98,31 +137,40 @@ static json_t *icmp_answers(const json_t *items)
 	return answers;
 }
 
-/* Returns a rule that must stand before `rule`, or NULL. Proxmox VE drops ICMP in place of a
- * rejection. And only a stateless rule lets an answer pass without its request. */
-static json_t *icmp_rule_before(const json_t *rule, bool open)
+/* Returns the ICMP among a rule's items. NULL `items` stand for all protocols. */
+static json_t *icmp_items(const json_t *items)
 {
-	const json_t *items = json_object_get(rule, "service"), *item;
-	const bool rejects = strcmp(json_text(rule, "action"), "reject") == 0;
-	const bool allows = strcmp(json_text(rule, "action"), "allow") == 0;
-	_cleanup_json_ json_t *chosen =
-		allows && (items || open) ? icmp_answers(items) : json_array();
-	json_t *before;
+	json_t *chosen, *item;
 	size_t i;
 
+	if (!items)
+		return json_pack("[{s:s}, {s:s}]", "protocol", "icmp", "protocol", "icmp6");
+	chosen = json_array();
 	json_array_foreach (items, i, item)
-		if (rejects && icmp_version(item))
-			json_array_append(chosen, (json_t *)item);
-	for (i = 0; i < 2 && rejects && !items; i++)
-		json_array_append_new(chosen, json_pack("{s:s}", "protocol", i ? "icmp6" : "icmp"));
-	if (!json_array_size(chosen))
+		if (icmp_version(item))
+			json_array_append(chosen, item);
+	return chosen;
+}
+
+/* Returns a rule that must stand before `rule`, or NULL. Proxmox VE drops ICMP in place of a
+ * rejection. And only a stateless rule lets an answer pass without its request. */
+static json_t *icmp_rule_before(json_t *rule, bool open)
+{
+	const json_t *items = json_object_get(rule, "service");
+	const char *action = json_text(rule, "action");
+	_cleanup_json_ json_t *changes = NULL;
+	json_t *before;
+
+	if (streq(action, "reject"))
+		changes = json_pack("{s:o, s:s}", "service", icmp_items(items), "action", "drop");
+	else if (streq(action, "allow") && (items || open))
+		changes =
+			json_pack("{s:o, s:b}", "service", icmp_answers(items), "stateless", true);
+	if (json_array_size(json_object_get(changes, "service")) == 0)
 		return NULL;
-	before = must_have(json_copy((json_t *)rule));
-	json_object_update_new(
-		before,
-		must_have(json_pack("{s:s+, s:O, s:s, s:o*}", "name", json_text(rule, "name"),
-				    "-icmp", "service", chosen, "action", allows ? "allow" : "drop",
-				    "stateless", allows ? json_true() : NULL)));
+	before = json_copy(rule);
+	json_object_update(before, changes);
+	json_object_set_new(before, "name", json_sprintf("%s-icmp", json_text(rule, "name")));
 	return before;
 }
 
@@ -140,14 +188,19 @@ static json_t *imported_json(struct firewall *firewall)
 	if (bundle && bundle_parse_texts(bundle, &policy, &errors) == 0 &&
 	    policy_to_json(policy, &json) == 0)
 		return json_loads(json, 0, NULL);
-	firewall->refusal = firewall->refusal ?: import_text(firewall, "%s", error ?: "no memory");
+	if (!firewall->refusal)
+		firewall->refusal = import_text(firewall, "%s", string_or(error, "no memory"));
 	return NULL;
 }
+
+struct new_names {
+	DICT_OF(json_t);
+};
 
 /* Moves the definitions of a kind into `policy`. Each is named by its content, so that equal ones
  * of several guests are one. `names` gets the new name by the old one. */
 static void share_definitions(json_t *policy, const json_t *imported, const char *kind,
-			      const char *parts, json_t *names)
+			      const char *parts, struct new_names *names)
 {
 	json_t *all = json_object_get(policy, kind), *one;
 	size_t i, k;
@@ -155,14 +208,15 @@ static void share_definitions(json_t *policy, const json_t *imported, const char
 	json_array_foreach (json_object_get(imported, kind), i, one) {
 		_cleanup_free_ char *content =
 			json_dumps(json_object_get(one, parts), JSON_COMPACT);
+		const char *text = string_or(content, "");
 		uint8_t hash[crypto_hash_sha256_BYTES];
 		char digits[17];
 		json_t *name;
 
-		crypto_hash_sha256(hash, (const uint8_t *)(content ?: ""), strlen(content ?: ""));
+		crypto_hash_sha256(hash, (const uint8_t *)text, strlen(text));
 		name = must_have(json_sprintf("pve-%.40s-%s", json_text(one, "name"),
 					      sodium_bin2hex(digits, sizeof(digits), hash, 8)));
-		json_object_set(names, json_text(one, "name"), name);
+		dict_put(names, json_text(one, "name"), name);
 		json_object_set_new(one, "name", name);
 		for (k = 0; k < json_array_size(all) && !json_equal(json_array_get(all, k), one);)
 			k++;
@@ -171,25 +225,25 @@ static void share_definitions(json_t *policy, const json_t *imported, const char
 	}
 }
 
-static void rename_references(const json_t *list, const char *key, const json_t *names)
+static void rename_references(const json_t *list, const char *key, const struct new_names *names)
 {
 	json_t *one;
 	size_t i;
 
 	json_array_foreach (list, i, one)
-		if (json_object_get(names, json_text_or(one, key, "")))
-			json_object_set(one, key, json_object_get(names, json_text(one, key)));
+		if (dict_has(names, json_text(one, key)))
+			json_object_set(one, key, dict_get(names, json_text(one, key)));
 }
 
 static void adopt_imported(json_t *policy, const json_t *imported, json_t *vports,
 			   const char *prefix, enum pve_list list)
 {
-	_cleanup_json_ json_t *groups = json_object(), *services = json_object();
+	_cleanup_dict_ struct new_names groups = {}, services = {};
 	json_t *tier, *rule, *before;
 	size_t i, k;
 
-	share_definitions(policy, imported, "groups", "members", groups);
-	share_definitions(policy, imported, "services", "items", services);
+	share_definitions(policy, imported, "groups", "members", &groups);
+	share_definitions(policy, imported, "services", "items", &services);
 	json_array_foreach (json_object_get(imported, "tiers"), i, tier)
 		json_array_foreach (json_object_get(tier, "rules"), k, rule) {
 			const char *name = json_text(rule, "name");
@@ -199,15 +253,17 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 			const bool last =
 				list != PVE_FORWARD && (policy_rule || strcmp(name, "rest") == 0);
 
-			rename_references(json_object_get(rule, "from"), "group", groups);
-			rename_references(json_object_get(rule, "to"), "group", groups);
-			rename_references(json_object_get(rule, "service"), "service", services);
+			rename_references(json_object_get(rule, "from"), "group", &groups);
+			rename_references(json_object_get(rule, "to"), "group", &groups);
+			rename_references(json_object_get(rule, "service"), "service", &services);
 			json_object_del(rule, "comment");
+			if (policy_rule)
+				name += strlen("_");
 			json_object_update_new(
-				rule, must_have(json_pack("{s:o, s:[O]}", "name",
+				rule, must_have(json_pack("{s:o, s:O}", "name",
 							  json_sprintf("%.24s.%s.%.28s", prefix,
 								       json_text(rule, "direction"),
-								       name + policy_rule),
+								       name),
 							  "applied_to", vports)));
 			if (list == PVE_FORWARD && strcmp(json_text(rule, "action"), "allow") == 0)
 				json_object_set_new(rule, "action", must_have(json_string("pass")));
@@ -219,167 +275,196 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 }
 
 /* Adds the diagnostics that an operator must know of. */
-static void pve_add_warnings(json_t *object, const struct firewall *firewall)
+static void pve_add_warnings(struct arena *arena, struct follow_object *object,
+			     const struct firewall *firewall)
 {
 	for (size_t i = 0; i < firewall->diagnostics.nr; i++) {
 		const struct diagnostic *one = &firewall->diagnostics.items[i];
 
 		if (one->rank <= RANK_NARROWER || strncmp(one->text, "has no effect: ", 15) == 0 ||
 		    strncmp(one->text, "left out: this line", 19) == 0)
-			json_array_append_new(json_object_get(object, "warnings"),
-					      json_sprintf("%s: %s", one->place, one->text));
+			strings_add(arena, &object->warnings,
+				    arena_printf(arena, "%s: %s", one->place, one->text));
 	}
 }
 
-void pve_add_rules(json_t *object, struct firewall *firewall, json_t *vports, const char *prefix,
-		   enum pve_list list)
+void pve_add_rules(struct arena *arena, struct follow_object *object, struct firewall *firewall,
+		   json_t *vports, const char *prefix, enum pve_list list)
 {
-	_cleanup_json_ json_t *operand = must_have(vports);
-	_cleanup_json_ json_t *imported = firewall ? imported_json(firewall) : NULL;
+	_cleanup_json_ json_t *applied_to = must_have(json_pack("[o]", vports)), *imported = NULL;
+	const char *denial_prefix = arena_printf(arena, "%s-deny-", prefix);
+	const char *why = "the file is too long";
 
-	deny_pve_vports(json_object_get(object, "fallback"), operand, prefix);
-	if (imported)
-		adopt_imported(json_object_get(object, "policy"), imported, operand, prefix, list);
-	else
-		deny_pve_vports(json_object_get(object, "policy"), operand, prefix);
-	if (!imported)
-		json_array_append_new(
-			json_object_get(object, "warnings"),
-			json_sprintf("%s is denied, since its rules cannot be read: %s", prefix,
-				     firewall ? firewall->refusal ?: "no memory"
-					      : "the file is too long"));
+	if (firewall) {
+		imported = imported_json(firewall);
+		why = string_or(firewall->refusal, "no memory");
+	}
+	append_denials(object->fallback, applied_to, denial_prefix);
+	if (imported) {
+		adopt_imported(object->policy, imported, applied_to, prefix, list);
+	} else {
+		append_denials(object->policy, applied_to, denial_prefix);
+		strings_add(arena, &object->warnings,
+			    arena_printf(arena, "%s is denied, since its rules cannot be read: %s",
+					 prefix, why));
+	}
 	if (firewall)
-		pve_add_warnings(object, firewall);
+		pve_add_warnings(arena, object, firewall);
 }
 
 /* ---- Forwarded packets ----------------------------------------------------------------------- */
 
 /* Returns an object whose rules are in one tier before those of the NICs. */
-static json_t *forward_object_new(const char *tier, int order)
+static struct follow_object *forward_object_new(struct arena *arena, const char *tier, int order)
 {
-	return must_have(json_pack("{s:[], s:{s:[], s:[], s:[o]}, s:{s:[o]}}", "warnings", "policy",
-				   "groups", "services", "tiers", pve_tier(tier, order), "fallback",
-				   "tiers", pve_tier(tier, order)));
+	return object_with(arena,
+			   json_pack("{s:[], s:[], s:[o]}", "groups", "services", "tiers",
+				     pve_tier(tier, order)),
+			   json_pack("{s:[o]}", "tiers", pve_tier(tier, order)));
 }
 
-json_t *pve_vnet_object(const struct pve_cluster *cluster, const char *vnet, const char *rules)
+struct follow_object *pve_vnet_object(struct arena *arena, const struct pve_cluster *cluster,
+				      const char *vnet, const char *rules)
 {
-	const char *network = json_text(json_object_get(cluster->sdn, "vnets"), vnet);
+	const char *network = dict_get(&cluster->sdn->networks, vnet);
 	_cleanup_(firewall_free) struct firewall firewall = {};
 	const struct proxmox_files files = {.cluster = cluster->rules,
-					    .sdn = json_text(cluster->sdn, "sets"),
-					    .own = rules ?: "",
+					    .sdn = cluster->sdn->sets,
+					    .own = string_or(rules, ""),
 					    .id = vnet,
 					    .nftables = true,
 					    .max_rules = PVE_MAX_RULES};
-	json_t *object;
+	struct follow_object *object;
 
 	if (!network || !(read_proxmox_forward(&firewall, &files, false) || !rules))
-		return json_object();
-	if (!cluster->nftables)
-		return json_pack("{s:[s+]}", "warnings", vnet,
-				 ".fw: has no effect: Proxmox VE ignores it without `nftables: 1`");
-	object = forward_object_new("proxmox-vnet", ORDER_VNET);
-	pve_add_rules(object, rules ? &firewall : NULL, json_pack("{s:s}", "network", network),
-		      vnet, PVE_FORWARD);
+		return object_with(arena, NULL, NULL);
+	if (!cluster->nftables) {
+		object = object_with(arena, NULL, NULL);
+		strings_add(
+			arena, &object->warnings,
+			arena_printf(
+				arena,
+				"%s.fw: has no effect: Proxmox VE ignores it without `nftables: 1`",
+				vnet));
+		return object;
+	}
+	object = forward_object_new(arena, "proxmox-vnet", ORDER_VNET);
+	pve_add_rules(arena, object, rules ? &firewall : NULL,
+		      json_pack("{s:s}", "network", network), vnet, PVE_FORWARD);
 	return object;
 }
 
 /* No vport of a node sees the packets that it routes, so the guests' vports judge them. */
-json_t *pve_router_object(const struct pve_cluster *cluster, const char *node, const char *rules,
-			  const char *network)
+struct follow_object *pve_router_object(struct arena *arena, const struct pve_cluster *cluster,
+					const char *node, const char *rules, const char *network)
 {
 	_cleanup_(firewall_free) struct firewall firewall = {};
-	_cleanup_json_ json_t *plain = nic_vport_name(node, 0);
 	const struct proxmox_files files = {.cluster = cluster->rules,
-					    .sdn = json_text(cluster->sdn, "sets"),
+					    .sdn = cluster->sdn->sets,
 					    .own = rules,
 					    .id = "host",
 					    .network = network,
 					    .nftables = true,
 					    .max_rules = PVE_MAX_RULES};
 	bool forwards = false;
-	json_t *object, *one;
-	size_t i;
+	struct follow_object *object;
 
 	if (!proxmox_uses_nftables(&firewall, rules) ||
 	    !read_proxmox_forward(&firewall, &files, true))
-		return json_object();
-	json_array_foreach (cluster->addresses, i, one)
-		forwards |= json_is_true(json_object_get(one, "forwards"));
+		return object_with(arena, NULL, NULL);
+	list_for_each (address, &cluster->addresses)
+		if (address->forwards)
+			forwards = true;
 	if (forwards && strcmp(node, cluster->node) == 0)
 		diagnose(&firewall, RANK_WIDER, "host.fw",
 			 "the rules FORWARD hold only for the guests with the tag " PVE_ROUTER_TAG
 			 ": other routed packets need Proxmox VE's own firewall");
-	object = forward_object_new("proxmox-routed", ORDER_ROUTED);
-	pve_add_rules(object, &firewall,
+	object = forward_object_new(arena, "proxmox-routed", ORDER_ROUTED);
+	pve_add_rules(arena, object, &firewall,
 		      json_pack("{s:{s:s, s:s}}", "tag", "key", PVE_ROUTER_TAG, "value", node),
-		      import_text(&firewall, "%.12s", json_string_value(plain)), PVE_FORWARD);
+		      import_text(&firewall, "%.12s", nic_vport_name(arena, node, 0)), PVE_FORWARD);
 	return object;
 }
 
-json_t *pve_link_object(const char *network, const json_t *subnets)
+static void pass_unrouted(struct arena *arena, json_t *policy, const char *network,
+			  const char *direction, const char *far_end, json_t *addresses)
+{
+	const char *name = arena_printf(arena, "%.40s.%s.unrouted",
+					nic_vport_name(arena, network, 0), direction);
+
+	append_pve_rule(policy, 0,
+			json_pack("{s:s, s:s, s:s, s:O, s:[{s:s}]}", "name", name, "action", "pass",
+				  "direction", direction, far_end, addresses, "applied_to",
+				  "network", network));
+}
+
+struct follow_object *pve_link_object(struct arena *arena, const char *network,
+				      const struct string_list *subnets)
 {
 	static const char *const unrouted[] = {"0.0.0.0", "255.255.255.255", "224.0.0.0/4",
 					       "fe80::/10", "ff00::/8"};
-	_cleanup_json_ json_t *near = json_array(), *plain = nic_vport_name(network, 0);
-	json_t *object = forward_object_new("proxmox-routed", ORDER_ROUTED), *prefix;
-	size_t i;
+	struct follow_object *object = forward_object_new(arena, "proxmox-routed", ORDER_ROUTED);
+	_cleanup_json_ json_t *on_link = json_array();
 
-	for (i = 0; i < ARRAY_SIZE(unrouted); i++)
-		json_array_append_new(near, json_pack("{s:s}", "address", unrouted[i]));
-	json_array_foreach (subnets, i, prefix)
-		json_array_append_new(near, json_pack("{s:O}", "address", prefix));
-	for (size_t out = 0; out < 2; out++)
-		append_pve_rule(
-			json_object_get(object, "policy"), 0,
-			json_pack("{s:o, s:s, s:s, s:O, s:[{s:s}]}", "name",
-				  json_sprintf("%.40s.%s.unrouted", json_string_value(plain),
-					       out ? "out" : "in"),
-				  "action", "pass", "direction", out ? "out" : "in",
-				  out ? "to" : "from", near, "applied_to", "network", network));
+	for (size_t i = 0; i < ARRAY_SIZE(unrouted); i++)
+		json_array_append_new(on_link, json_pack("{s:s}", "address", unrouted[i]));
+	list_for_each (prefix, subnets)
+		json_array_append_new(on_link, json_pack("{s:s}", "address", *prefix));
+	pass_unrouted(arena, object->policy, network, "in", "from", on_link);
+	pass_unrouted(arena, object->policy, network, "out", "to", on_link);
 	return object;
 }
 
 /* ---- Profiles -------------------------------------------------------------------------------- */
 
-static json_t *pve_profile_of(int bits)
+const char *pve_profile_name(struct arena *arena, const struct proxmox_card *nic,
+			     bool guards_addresses)
 {
-	return json_sprintf("pve%s%s%s%s", bits & MACFILTER ? "" : "-anymac",
-			    bits & RADV ? "-radv" : "", bits & DHCP ? "" : "-nodhcp",
-			    bits & IPFILTER ? "-ipfilter" : "");
-}
+	const char *name = "pve";
 
-json_t *pve_profile_name(const struct proxmox_card *nic, bool guards_addresses)
-{
 	if (!nic->filtered)
-		return json_string("pve-open");
-	return pve_profile_of(nic->macfilter * MACFILTER | nic->radv * RADV | nic->dhcp * DHCP |
-			      guards_addresses * IPFILTER);
+		return "pve-open";
+	if (!nic->macfilter)
+		name = arena_printf(arena, "%s-anymac", name);
+	if (nic->radv)
+		name = arena_printf(arena, "%s-radv", name);
+	if (!nic->dhcp)
+		name = arena_printf(arena, "%s-nodhcp", name);
+	if (guards_addresses)
+		name = arena_printf(arena, "%s-ipfilter", name);
+	return name;
 }
 
-static json_t *pve_profile(json_t *name, int bits)
+static json_t *pve_profile(struct arena *arena, const struct proxmox_card *nic,
+			   bool guards_addresses)
 {
-	return json_pack("{s:o, s:{s:b, s:b, s:b, s:b, s:b}}", "name", name, "flags", "guard-mac",
-			 bits & MACFILTER, "guard-ra", !(bits & RADV), "dhcp", bits & DHCP,
-			 "guard-address", bits & IPFILTER, "guard-dhcp", false);
+	json_t *flags = json_pack("{s:b, s:b, s:b, s:b, s:b}", "guard-mac", nic->macfilter,
+				  "guard-ra", !nic->radv, "dhcp", nic->dhcp, "guard-address",
+				  guards_addresses, "guard-dhcp", false);
+
+	if (!nic->filtered)
+		json_object_update_new(
+			flags, json_pack("{s:b, s:b}", "strict", false, "ip-options", true));
+	return json_pack("{s:s, s:o}", "name", pve_profile_name(arena, nic, guards_addresses),
+			 "flags", flags);
 }
 
-json_t *pve_common_object(void)
+struct follow_object *pve_common_object(struct arena *arena)
 {
-	json_t *open = pve_profile(json_string("pve-open"), RADV | DHCP);
-	json_t *profiles = must_have(json_pack("[o]", open));
-	json_t *policy = must_have(json_pack("{s:o, s:[o]}", "profiles", profiles, "tiers",
-					     pve_tier("proxmox-unknown", FOLLOW_LAST + 1)));
+	const struct proxmox_card unfiltered = {.radv = true, .dhcp = true};
+	json_t *profiles = json_pack("[o]", pve_profile(arena, &unfiltered, false));
+	json_t *policy = json_pack("{s:o, s:[o]}", "profiles", profiles, "tiers",
+				   pve_tier("proxmox-unknown", FOLLOW_LAST + 1));
 
-	json_object_update_new(json_object_get(open, "flags"),
-			       json_pack("{s:b, s:b}", "strict", false, "ip-options", true));
 	/* All exist at all times, so a vport never waits for its profile. */
-	for (int bits = 0; bits < PVE_PROFILES; bits++)
-		json_array_append_new(profiles, pve_profile(pve_profile_of(bits), bits));
-	for (size_t out = 0; out < 2; out++)
-		append_pve_rule(policy, 0,
-				json_pack("{s:s, s:s, s:s}", "name", out ? "out" : "in", "action",
-					  "drop", "direction", out ? "out" : "in"));
-	return must_have(json_pack("{s:o}", "policy", policy));
+	for (int bits = 0; bits < PVE_PROFILES; bits++) {
+		const struct proxmox_card nic = {.filtered = true,
+						 .macfilter = bits & MACFILTER,
+						 .radv = bits & RADV,
+						 .dhcp = bits & DHCP};
+
+		json_array_append_new(profiles, pve_profile(arena, &nic, bits & IPFILTER));
+	}
+	append_denials(policy, NULL, "");
+	return object_with(arena, policy, NULL);
 }

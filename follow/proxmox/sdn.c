@@ -4,133 +4,193 @@
 #include "addr.h"
 #include "pve.h"
 
-/* Turns sections such as "vnet: v1\n\tzone z1" into the form of .running-config. */
-static json_t *sdn_sections(struct firewall *scratch, const char *text)
+/* The configuration of a VNet or a subnet. */
+struct section {
+	const char *zone; /* of a VNet */
+	const char *vnet; /* of a subnet, like the following */
+	const char *gateway;
+	struct string_list dhcp_ranges;
+};
+
+struct section_dict {
+	DICT_OF(struct section);
+};
+
+struct sdn_reader {
+	struct arena *arena;
+	struct firewall *scratch;
+	struct pve_sdn *sdn;
+	struct section_dict vnets;
+	struct section_dict subnets;
+	struct string_lists sets; /* their lines, by name */
+};
+
+/* Reads sections such as "vnet: v1\n\tzone z1". */
+static void read_pending(struct sdn_reader *reader, const char *text)
 {
-	json_t *all = json_pack("{s:{s:{}}, s:{s:{}}}", "vnets", "ids", "subnets", "ids");
-	char *rest = arena_strdup(&scratch->arena, text), *line, key[32], value[256];
-	json_t *section = NULL;
+	char *rest = arena_strdup(reader->arena, text), *line, key[32], word[256];
+	struct section before_first = {}, *section = &before_first;
 
 	while ((line = strsep(&rest, "\n"))) {
-		if (sscanf(line, "%31s %255s", key, value) != 2)
-			continue;
-		if (word_listed("vnet: subnet:", key)) {
-			json_t *ids = json_object_get(
-				json_object_get(all, *key == 'v' ? "vnets" : "subnets"), "ids");
+		const char *value;
 
-			json_object_set_new(ids, value, json_pack("{s:[]}", "dhcp-range"));
-			section = json_object_get(ids, value);
-		} else if (strcmp(key, "dhcp-range") == 0) {
-			json_array_append_new(json_object_get(section, key), json_string(value));
-		} else {
-			json_object_set_new(section, key, json_string(value));
-		}
+		if (sscanf(line, "%31s %255s", key, word) != 2)
+			continue;
+		value = printable_text(reader->scratch, word);
+		if (streq(key, "vnet:"))
+			section = dict_ensure(&reader->vnets, value, free);
+		else if (streq(key, "subnet:"))
+			section = dict_ensure(&reader->subnets, value, free);
+		else if (streq(key, "zone"))
+			section->zone = value;
+		else if (streq(key, "vnet"))
+			section->vnet = value;
+		else if (streq(key, "gateway"))
+			section->gateway = value;
+		else if (streq(key, "dhcp-range"))
+			strings_add(reader->arena, &section->dhcp_ranges, value);
 	}
-	return all;
 }
 
-/* Adds a line, unless it is NULL, to the set OWNER-KIND. */
-static void sdn_set_add(struct firewall *scratch, json_t *sets, const char *owner, const char *kind,
-			const char *line)
+static void read_running(struct arena *arena, const json_t *config, struct section_dict *sections)
 {
-	const char *name = import_text(scratch, "%s-%s", owner, kind);
+	const json_t *given, *range;
+	const char *id;
+	size_t i;
 
-	if (!json_object_get(sets, name))
-		json_object_set_new(sets, name, json_array());
-	json_array_append_new(json_object_get(sets, name), json_string(line));
+	json_object_foreach (json_object_get(config, "ids"), id, given) {
+		struct section *section = dict_ensure(sections, id, free);
+
+		section->zone = json_text(given, "zone");
+		section->vnet = json_text(given, "vnet");
+		section->gateway = json_text(given, "gateway");
+		json_array_foreach (json_object_get(given, "dhcp-range"), i, range)
+			strings_add(arena, &section->dhcp_ranges,
+				    string_or(json_string_value(range), ""));
+	}
+}
+
+/* Defines the set OWNER-KIND, and adds a line unless it is NULL. */
+static void add_to_set(struct sdn_reader *reader, const char *owner, const char *kind,
+		       const char *line)
+{
+	const char *name = arena_printf(reader->arena, "%s-%s", owner, kind);
+
+	strings_add(reader->arena, string_lists_at(&reader->sets, name), line);
+}
+
+static void add_vnet(struct sdn_reader *reader, const char *id, const struct section *vnet)
+{
+	static const char *const kinds[] = {"all", "gateway", "no-gateway", "dhcp"};
+
+	if (vnet->zone)
+		dict_put(&reader->sdn->networks, id,
+			 arena_printf(reader->arena, "%s/%s", vnet->zone, id));
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
+		add_to_set(reader, id, kinds[i], NULL);
 }
 
 /* A subnet's id is "ZONE-10.0.0.0-24". */
-static void add_sdn_subnet(struct firewall *scratch, json_t *sets, json_t *subnets, const char *id,
-			   const json_t *subnet)
+static const char *prefix_in_id(struct arena *arena, const char *id)
 {
-	const char *vnet = json_text_or(subnet, "vnet", ""),
-		   *gateway = json_text(subnet, "gateway");
-	char *prefix = arena_strdup(&scratch->arena, strchr(id, '-') ? strchr(id, '-') + 1 : id);
-	struct dfw_addr address;
-	const json_t *range;
-	uint32_t bits;
-	size_t i;
+	char *prefix = arena_strdup(arena, id);
 
 	if (strchr(prefix, '-'))
+		prefix = strchr(prefix, '-') + 1;
+	if (strchr(prefix, '-'))
 		*strchr(prefix, '-') = '/';
-	if (prefix_parse(prefix, &address, &bits) == 0)
-		json_array_append_new(json_object_get(subnets, vnet), json_string(prefix));
-	sdn_set_add(scratch, sets, vnet, "all", prefix);
-	sdn_set_add(scratch, sets, vnet, "gateway", gateway);
-	sdn_set_add(scratch, sets, vnet, "no-gateway", prefix);
-	sdn_set_add(scratch, sets, vnet, "no-gateway",
-		    gateway ? import_text(scratch, "!%s", gateway) : NULL);
-	json_array_foreach (json_object_get(subnet, "dhcp-range"), i, range) {
-		const char *text = json_string_value(range) ?: "";
-
-		sdn_set_add(scratch, sets, vnet, "dhcp",
-			    import_text(scratch, "%s-%s",
-					card_setting(scratch, text, "start-address"),
-					card_setting(scratch, text, "end-address")));
-	}
+	return prefix;
 }
 
-static void add_ipam_subnet(struct firewall *scratch, json_t *sets, json_t *macs,
-			    const json_t *subnet)
+static void add_subnet(struct sdn_reader *reader, const char *id, const struct section *subnet)
 {
-	const char *address;
-	json_t *entry;
+	struct arena *arena = reader->arena;
+	const char *vnet = string_or(subnet->vnet, ""), *prefix = prefix_in_id(arena, id);
+	struct dfw_addr address;
+	uint32_t bits;
 
-	json_object_foreach (json_object_get(subnet, "ips"), address, entry) {
-		const char *id =
-			json_text(entry, "vmid")
-				?: import_text(scratch, "%lld", json_number(entry, "vmid"));
-		char mac[MAC_TEXT_LEN];
-		uint8_t bytes[6];
+	if (prefix_parse(prefix, &address, &bits) == 0)
+		strings_add(arena, string_lists_at(&reader->sdn->subnets, vnet), prefix);
+	add_to_set(reader, vnet, "all", prefix);
+	add_to_set(reader, vnet, "gateway", subnet->gateway);
+	add_to_set(reader, vnet, "no-gateway", prefix);
+	if (subnet->gateway)
+		add_to_set(reader, vnet, "no-gateway", arena_printf(arena, "!%s", subnet->gateway));
+	list_for_each (range, &subnet->dhcp_ranges) {
+		const char *first = card_setting(reader->scratch, *range, "start-address");
+		const char *last = card_setting(reader->scratch, *range, "end-address");
 
-		if (mac_parse(json_text_or(entry, "mac", ""), bytes) < 0)
-			continue;
-		if (!json_object_get(macs, mac_format(bytes, mac)))
-			json_object_set_new(macs, mac, json_array());
-		json_array_append_new(json_object_get(macs, mac), json_string(address));
-		sdn_set_add(scratch, sets, "guest-ipam", id, address);
+		add_to_set(reader, vnet, "dhcp", arena_printf(arena, "%s-%s", first, last));
 	}
 }
 
-static json_t *sdn_sets_text(json_t *sets)
+static void add_assignment(struct sdn_reader *reader, const char *address, const json_t *entry)
+{
+	const char *guest = json_text(entry, "vmid");
+	char mac[MAC_TEXT_LEN];
+	uint8_t bytes[6];
+
+	if (mac_parse(json_text_or(entry, "mac", ""), bytes) < 0)
+		return;
+	if (!guest)
+		guest = arena_printf(reader->arena, "%lld", json_number(entry, "vmid"));
+	strings_add(reader->arena, string_lists_at(&reader->sdn->addresses, mac_format(bytes, mac)),
+		    address);
+	add_to_set(reader, "guest-ipam", guest, address);
+}
+
+static void read_ipam(struct sdn_reader *reader, const char *text)
+{
+	const json_t *ipam = arena_take_json(reader->arena, json_loads(text, 0, NULL));
+	const json_t *zone, *subnet, *entry;
+	const char *name, *prefix, *address;
+
+	json_object_foreach (json_object_get(ipam, "zones"), name, zone)
+		json_object_foreach (json_object_get(zone, "subnets"), prefix, subnet)
+			json_object_foreach (json_object_get(subnet, "ips"), address, entry)
+				add_assignment(reader, address, entry);
+}
+
+static const char *print_sets(const struct sdn_reader *reader)
 {
 	_cleanup_free_ char *text = NULL;
-	size_t i, bytes;
+	size_t bytes;
 	FILE *out = must_have(open_memstream(&text, &bytes));
-	json_t *lines, *line;
-	const char *name;
 
-	json_object_foreach (sets, name, lines) {
-		fprintf(out, "[IPSET %s]\n", name);
-		json_array_foreach (lines, i, line)
-			fprintf(out, "%s\n", json_string_value(line));
+	dict_for_each (lines, &reader->sets) {
+		fprintf(out, "[IPSET %s]\n", dict_key(lines));
+		list_for_each (line, lines)
+			fprintf(out, "%s\n", *line);
 	}
-	return fclose(out) == 0 ? json_string(text) : NULL;
+	if (ferror(out) || fclose(out) != 0)
+		out_of_memory();
+	return arena_strdup(reader->arena, text);
 }
 
-json_t *pve_sdn(const char *running, const char *pending, const char *ipam)
+const struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pending,
+			      const char *ipam)
 {
-	static const char *const kinds[] = {"all", "gateway", "no-gateway", "dhcp"};
-	_cleanup_(firewall_free) struct firewall scratch = {};
-	_cleanup_json_ json_t *config =
-		json_loads(running, 0, NULL) ?: sdn_sections(&scratch, pending);
-	_cleanup_json_ json_t *addresses = json_loads(ipam, 0, NULL), *sets = json_object();
-	json_t *vnets = json_object(), *macs = json_object(), *subnets = json_object();
-	json_t *one, *subnet;
-	const char *id, *prefix;
+	struct pve_sdn *sdn = arena_new(arena, struct pve_sdn, 1);
+	struct sdn_reader reader = {.arena = arena, .scratch = pve_firewall_new(arena), .sdn = sdn};
+	_cleanup_json_ json_t *config = json_loads(running, 0, NULL);
 
-	json_object_foreach (json_object_get(json_object_get(config, "vnets"), "ids"), id, one) {
-		json_object_set_new(vnets, id, json_pack("s++", json_text(one, "zone"), "/", id));
-		json_object_set_new(subnets, id, json_array());
-		for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
-			sdn_set_add(&scratch, sets, id, kinds[i], NULL);
+	arena_on_free(arena, dict_clear, &sdn->networks);
+	arena_on_free(arena, dict_clear, &sdn->subnets);
+	arena_on_free(arena, dict_clear, &sdn->addresses);
+	if (config) {
+		read_running(arena, json_object_get(config, "vnets"), &reader.vnets);
+		read_running(arena, json_object_get(config, "subnets"), &reader.subnets);
+	} else {
+		read_pending(&reader, pending);
 	}
-	json_object_foreach (json_object_get(json_object_get(config, "subnets"), "ids"), id, one)
-		add_sdn_subnet(&scratch, sets, subnets, id, one);
-	json_object_foreach (json_object_get(addresses, "zones"), id, one)
-		json_object_foreach (json_object_get(one, "subnets"), prefix, subnet)
-			add_ipam_subnet(&scratch, sets, macs, subnet);
-	return must_have(json_pack("{s:o, s:o, s:o, s:o}", "vnets", vnets, "sets",
-				   sdn_sets_text(sets), "macs", macs, "subnets", subnets));
+	dict_for_each (vnet, &reader.vnets)
+		add_vnet(&reader, dict_key(vnet), vnet);
+	dict_for_each (subnet, &reader.subnets)
+		add_subnet(&reader, dict_key(subnet), subnet);
+	read_ipam(&reader, ipam);
+	sdn->sets = print_sets(&reader);
+	dict_clear(&reader.vnets);
+	dict_clear(&reader.subnets);
+	dict_clear(&reader.sets);
+	return sdn;
 }

@@ -13,54 +13,51 @@
 
 #define FILES 7
 
-static void must_be_valid(json_t *object)
+static void must_be_valid(const struct follow_object *object)
 {
-	_cleanup_json_ json_t *objects = json_object();
-	struct follow follow = {.objects = objects};
-	const char *fault;
+	_cleanup_(follow_free) struct follow follow = FOLLOW_INIT;
+	const char *invalid;
 
 	follow_put(&follow, "one", object);
-	fault = json_text(json_object_get(objects, "one"), "fault");
-	if (fault) {
-		fprintf(stderr, "%s\n", fault);
+	invalid = dict_get(&follow.objects, "one")->invalid;
+	if (invalid) {
+		fprintf(stderr, "%s\n", invalid);
 		abort();
 	}
 }
 
 static void fuzz_libvirt(const char *const *files)
 {
-	_cleanup_json_ json_t *local = json_object(), *texts = json_array();
+	_cleanup_arena_ struct arena arena = {};
+	struct libvirt_host host = {.profile = "p"};
 
-	for (size_t i = 0; i < 3; i++)
-		json_array_append_new(texts, json_string_nocheck(files[i]));
-	libvirt_network(json_array_get(texts, 0), local);
-	must_be_valid(
-		libvirt_domain(json_array_get(texts, 1), json_array_get(texts, 2), local, "p"));
+	libvirt_network(&arena, &host, files[0]);
+	must_be_valid(libvirt_domain(&arena, &host, files[1], files[2]));
 }
 
 static void fuzz_proxmox(const char *const *files)
 {
-	_cleanup_json_ json_t *sdn = pve_sdn(files[5], files[5], files[6]);
-	_cleanup_json_ json_t *addresses =
-		json_pack("[{s:s, s:s, s:i}]", "dev", "vmbr0", "address", "10.0.0.1", "bits", 24);
+	_cleanup_arena_ struct arena arena = {};
+	struct pve_address address = {.dev = "vmbr0", .address = "10.0.0.1", .bits = 24};
 	const struct pve_cluster cluster = {
 		.node = "a",
 		.rules = files[0],
 		.profile = "p",
 		.filters_node = true,
-		.sdn = sdn,
-		.members = "{\"nodelist\": {\"a\": {\"ip\": \"10.0.0.1\"}}}",
+		.sdn = pve_sdn(&arena, files[5], files[5], files[6]),
+		.members =
+			pve_read_members(&arena, "{\"nodelist\": {\"a\": {\"ip\": \"10.0.0.1\"}}}"),
 		.corosync = files[4],
-		.addresses = addresses,
+		.addresses = {.items = &address, .nr = 1},
 		.nftables = strstr(files[2], "nftables") != NULL,
 	};
 
-	must_be_valid(pve_guest_object(&cluster,
+	must_be_valid(pve_guest_object(&arena, &cluster,
 				       &(struct pve_guest){"100", "a", false, files[3], files[1],
 							   "10.0.0.1/24", cluster.nftables}));
-	must_be_valid(pve_node_object(&cluster, "a", files[2]));
-	must_be_valid(pve_router_object(&cluster, "a", files[2], "10.0.0.1/24"));
-	must_be_valid(pve_vnet_object(&cluster, "v", files[2]));
+	must_be_valid(pve_node_object(&arena, &cluster, "a", files[2]));
+	must_be_valid(pve_router_object(&arena, &cluster, "a", files[2], "10.0.0.1/24"));
+	must_be_valid(pve_vnet_object(&arena, &cluster, "v", files[2]));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);

@@ -7,7 +7,7 @@
 #include "addr.h"
 #include "api/model/bundle.h"
 #include "api/model/vport.h"
-#include "follow/kubernetes/parts.h"
+#include "follow/kubernetes/translate.h"
 
 #define MOST_VPORTS 32
 
@@ -22,30 +22,26 @@ struct translated {
 
 /* A follower without its API server and its loop. */
 struct fed {
-	json_t *store, *used, *nics, *changes, *objects;
+	struct kube_store *store;
 	struct translation *translation;
+	DICT_OF(json_t) objects;
 	size_t nr;
 };
 
 static inline struct fed fed_new(void)
 {
-	struct fed fed = {
-		json_object(), json_object(), json_object(), json_object(), json_object(), NULL, 0};
+	struct kube_store *store = must_have(calloc(1, sizeof(*store)));
 
-	for (size_t i = 0; i < KUBE_RESOURCES; i++)
-		json_member(fed.store, kube_resources[i].name, json_object);
-	fed.translation = kube_translation_new(fed.store, fed.nics, "here");
-	return fed;
+	store->has_pod_network = true;
+	return (struct fed){.store = store, .translation = kube_translation_new(store, "here")};
 }
 
 static inline void fed_free(struct fed *fed)
 {
 	kube_translation_free(fed->translation);
-	json_decref(fed->store);
-	json_decref(fed->used);
-	json_decref(fed->nics);
-	json_decref(fed->changes);
-	json_decref(fed->objects);
+	kube_store_free(fed->store);
+	free(fed->store);
+	dict_clear(&fed->objects);
 }
 
 /* The object has its "kind", and "gone" if it is deleted. The kind NIC stands for a call of
@@ -54,61 +50,66 @@ static inline void feed_object(struct fed *fed, json_t *object)
 {
 	const char *kind = json_text_or(object, "kind", "");
 	const bool gone = json_is_true(json_object_get(object, "gone"));
+	_cleanup_arena_ struct arena arena = {};
+	struct kube_nic nic;
 	char id[32];
 
-	for (size_t i = 0; i < KUBE_RESOURCES; i++) {
-		const char *name = kube_resources[i].name;
-
-		if (strcmp(kube_resources[i].kind, kind) == 0)
-			kube_store(json_object_get(fed->store, name),
-				   json_member(fed->used, name, json_object), &kube_resources[i],
-				   object, gone, json_member(fed->changes, name, json_object));
-	}
+	for (size_t i = 0; i < KUBE_KINDS; i++)
+		if (streq(kube_resources[i].kind, kind))
+			kube_table_put(&fed->store->tables[i], &kube_resources[i], object, gone);
 	snprintf(id, sizeof(id), "nic%zu", (size_t)json_number(object, "id") ?: fed->nr);
 	fed->nr++;
-	if (strcmp(kind, "NIC") != 0 || json_object_size(fed->nics) >= MOST_VPORTS ||
-	    (json_object_get(object, "network") &&
-	     !kube_network_valid(json_text_or(object, "network", ""))))
+	if (!streq(kind, "NIC") || dict_size(&fed->store->nics) >= MOST_VPORTS ||
+	    record_decode(kube_nic, object, &arena, &nic) < 0)
 		return;
-	if (json_object_get(object, "class"))
-		json_object_set(object, "class",
-				kube_class_of(fed->translation, object) ?: json_null());
-	if (gone)
-		json_object_del(fed->nics, id);
-	else
-		json_object_set(fed->nics, id, object);
-	json_object_set(fed->changes, KUBE_NICS, json_true());
+	if (!*nic.network)
+		nic.network = POD_NETWORK;
+	else if (!kube_network_valid(nic.network))
+		return;
+	if (nic.class)
+		nic.class = kube_class_of(fed->translation, &nic);
+	kube_store_nic(fed->store, id, gone ? NULL : &nic);
+}
+
+static inline void release_object(void *object)
+{
+	json_decref(object);
+}
+
+/* Keeps the object as JSON, with the members as sets. */
+static inline void keep_object(void *data, const char *name, const struct follow_object *object)
+{
+	struct fed *fed = data;
+	json_t *json;
+
+	dict_remove(&fed->objects, name);
+	if (!object)
+		return;
+	json = record_encode(follow_object, object);
+	list_for_each (group, &object->members) {
+		json_t *set = json_object();
+
+		list_for_each (address, &group->value)
+			json_object_set_new(set, *address, json_string(*address));
+		json_object_set_new(JSON_AT(json, "members"), group->key, set);
+	}
+	dict_put_owned(&fed->objects, name, json, release_object);
 }
 
 static inline void translate_fed(struct fed *fed)
 {
-	_cleanup_json_ json_t *objects = kube_translate(fed->translation, fed->changes);
-
-	json_renew(&fed->changes);
-	EACH_MEMBER (object, objects)
-		if (json_is_null(object))
-			json_object_del(fed->objects, KEY_OF(object));
-		else
-			json_object_set(fed->objects, KEY_OF(object), object);
+	kube_translate(fed->translation, keep_object, fed);
 }
 
-/* Returns the objects in the order of their names, and the members as sets. */
+/* Returns the objects in the order of their names. */
 static inline json_t *fed_objects(const struct fed *fed)
 {
-	_cleanup_json_ json_t *names = kube_sorted_keys(fed->objects);
+	_cleanup_arena_ struct arena arena = {};
+	const struct string_list names = dict_sorted_keys(&arena, &fed->objects);
 	json_t *objects = json_object();
 
-	EACH_ELEMENT (name, names) {
-		json_t *object = json_copy(json_object_get(fed->objects, json_string_value(name)));
-		json_t *sets = json_object();
-
-		EACH_MEMBER (list, json_object_get(object, "members"))
-			EACH_ELEMENT (address, list)
-				json_put_within(sets, KEY_OF(list), json_string_value(address),
-						address);
-		json_object_set_new(object, "members", sets);
-		json_object_set_new(objects, json_string_value(name), object);
-	}
+	list_for_each (name, &names)
+		json_object_set(objects, *name, dict_get(&fed->objects, *name));
 	return objects;
 }
 

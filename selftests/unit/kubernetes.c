@@ -63,7 +63,7 @@ static void add_pod(const char *namespace, const char *name, const char *app, co
 	    "%d}]}]},"
 	    "'status': {'podIPs': [{'ip': '%s'}]}}",
 	    namespace, name, app, here ? "here" : "there", web, address);
-	snprintf(more, sizeof(more), "'ips': ['%s'], 'node_ips': ['" NODE "'], 'class': true",
+	snprintf(more, sizeof(more), "'ips': ['%s'], 'node_ips': ['" NODE "'], 'class': ''",
 		 address);
 	if (here)
 		add_nic(namespace, name, more);
@@ -194,9 +194,17 @@ static const json_t *vport_with(const char *id)
 {
 	EACH_MEMBER (object, objects())
 		EACH_ELEMENT (vport, json_object_get(object, "vports"))
-			if (member_is(vport, "id", id))
+			if (streq(json_text(vport, "id"), id))
 				return vport;
 	return NULL;
+}
+
+static bool lists(const json_t *array, const char *text)
+{
+	EACH_ELEMENT (element, array)
+		if (streq(json_string_value(element), text))
+			return true;
+	return false;
 }
 
 /* Returns `nr` texts with commas between them. Each has its index between `head` and `tail`. */
@@ -548,7 +556,7 @@ static void test_secondary_networks(void)
 		}
 		add_multi_policy("lan", "'ingress': [{'from': [{'podSelector': {}}]}]");
 		vport = vport_with("nic10");
-		CHECK(kube_lists(json_object_get(vport, "macs"), "52:54:00:00:00:0a"));
+		CHECK(lists(json_object_get(vport, "macs"), "52:54:00:00:00:0a"));
 		CHECK_TEXT(json_text_or(vport, "profile", ""), "k8s-learns");
 		CHECK(passes("172.16.0.11", "172.16.0.2", 1) &&
 		      !passes("172.16.0.10", "172.16.0.2", 1));
@@ -567,8 +575,8 @@ static void test_secondary_networks(void)
 			    "'domain': {'devices': {'interfaces': [{'name': 'a', '%s': {},"
 			    "'macAddress': '52:54:00:00:00:0a'}]}}}}",
 			    bridged ? "bridge" : "masquerade");
-			CHECK(kube_lists(json_object_get(vport_with("nic10"), "macs"),
-					 "52:54:00:00:00:0a") == bridged);
+			CHECK(lists(json_object_get(vport_with("nic10"), "macs"),
+				    "52:54:00:00:00:0a") == bridged);
 		}
 	}
 }
@@ -777,6 +785,7 @@ static void test_hostile_tenants(void)
 	{
 		_cleanup_json_ json_t *values = NULL;
 		_cleanup_(fed_free) struct fed fed = fed_new();
+		size_t stored = 0;
 		char head[60] = "'";
 
 		memset(head + 1, 'v', sizeof(head) - 2);
@@ -791,7 +800,12 @@ static void test_hostile_tenants(void)
 			    i, json_string_value(values));
 		EACH_ELEMENT (object, cluster)
 			feed_object(&fed, object);
-		CHECK(json_dumpb(fed.store, NULL, 0, JSON_COMPACT) < 4 << 20);
+		dict_for_each (policy, kube_network_policies(fed.store, "x")) {
+			_cleanup_json_ json_t *json = record_encode(kube_policy, policy);
+
+			stored += json_dumpb(json, NULL, 0, JSON_COMPACT);
+		}
+		CHECK(stored > 3 << 20 && stored < 4 << 20);
 		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) && warns("x/p5"));
 		for (int i = 0; i < 6; i++)
 			add("{'kind': 'NetworkPolicy', 'gone': true, 'metadata': {'namespace': 'x',"
@@ -799,7 +813,7 @@ static void test_hostile_tenants(void)
 			    i);
 		EACH_ELEMENT (object, cluster)
 			feed_object(&fed, json_object_get(object, "gone") ? object : NULL);
-		CHECK(!json_object_size(JSON_AT(fed.used, "networkpolicies")));
+		CHECK(!dict_size(&fed.store->tables[KUBE_KIND_NETWORK_POLICY].usage));
 	}
 	TEST("the next pod with an address does not inherit from a pod on another node")
 	{
@@ -888,7 +902,7 @@ static void add_any_change(void)
 	case 3:
 		return add(
 			"{'kind': 'NIC', 'gone': %s, 'id': %u, 'namespace': '%s', 'pod': '%s', %s"
-			"'ips': ['%s'], 'node_ips': ['%s'], 'class': true}",
+			"'ips': ['%s'], 'node_ips': ['%s'], 'class': ''}",
 			gone, 100 + roll(2), namespace, name, ONE_OF("", "'network': 'x/lan',"),
 			address, ONE_OF(NODE, "10.4.0.254"));
 	case 4:
@@ -929,6 +943,15 @@ static void add_any_change(void)
 			       "{'ipBlock': {'cidr': '10.4.0.1/32'}}"),
 			ONE_OF("", "{'port': 'web'}", "{'port': 80}"));
 	}
+}
+
+void *__real_calloc(size_t nr, size_t bytes);
+void *__wrap_calloc(size_t nr, size_t bytes);
+
+void *__wrap_calloc(size_t nr, size_t bytes)
+{
+	allocations++;
+	return __real_calloc(nr, bytes);
 }
 
 static void *allocate_and_count(size_t bytes)
@@ -982,11 +1005,30 @@ static void count_changes(int nr_namespaces, size_t counts[3])
 	counts[2] = follow_cluster(&fed);
 }
 
+/* Makes a store equal to another one, as a new list of each kind does after an outage. */
+static void relist(struct kube_store *store, const struct kube_store *source)
+{
+	for (size_t i = 0; i < KUBE_KINDS; i++) {
+		struct kube_table listed = {};
+
+		dict_for_each (records, &source->tables[i].records)
+			dict_for_each (record, records)
+				dict_put_counted(dict_inner(&listed.records, dict_key(records)),
+						 dict_key(record), record);
+		kube_table_replace(&store->tables[i], &kube_resources[i], &listed);
+	}
+	dict_for_each_key (id, &store->nics)
+		kube_store_nic(store, id, dict_get(&source->nics, id));
+	dict_for_each (nic, &source->nics)
+		kube_store_nic(store, dict_key(nic), nic);
+}
+
 static void test_changes(void)
 {
 	TEST("after any changes, the objects are those of a new follower")
 	{
 		_cleanup_(fed_free) struct fed fed = fed_new();
+		_cleanup_(fed_free) struct fed lagging = fed_new();
 		bool equal = true;
 
 		begin_cluster();
@@ -998,14 +1040,19 @@ static void test_changes(void)
 				add_any_change();
 			while (!roll(4));
 			follow_cluster(&fed);
-			json_object_update(fresh.store, fed.store);
-			json_object_update(fresh.nics, fed.nics);
-			json_object_update(fresh.changes, fed.store);
-			json_object_set(fresh.changes, KUBE_NICS, json_true());
+			relist(fresh.store, fed.store);
 			translate_fed(&fresh);
 			kept = fed_objects(&fed);
 			made = fed_objects(&fresh);
 			equal = CHECK(json_equal(kept, made));
+			if (step % 7 == 0) {
+				_cleanup_json_ json_t *caught_up = NULL;
+
+				relist(lagging.store, fed.store);
+				translate_fed(&lagging);
+				caught_up = fed_objects(&lagging);
+				CHECK(json_equal(kept, caught_up));
+			}
 			EACH_MEMBER (object, equal ? NULL : kept)
 				if (!json_equal(object, json_object_get(made, KEY_OF(object))))
 					printf("# step %d: %s differs\n", step, KEY_OF(object));

@@ -9,19 +9,19 @@
 
 static char folder[] = "/tmp/dfw-platform-XXXXXX";
 static char path[64];
-static struct platform_files files = {.patience_ns = 3600 * SECOND_NS};
+static struct platform_files files = {.debounce_ns = 3600 * SECOND_NS};
 
 /* Returns the file's text after a scan. */
 static const char *scanned(void)
 {
 	CHECK(platform_files_scan(&files, (const char *[]){path, NULL}) == 0);
-	return json_text_or(files.texts, path, "(none)");
+	return dict_has(&files.by_path, path) ? dict_get(&files.by_path, path)->text : "(none)";
 }
 
 /* Lets the time for an editor be over. */
-static void lose_patience(void)
+static void end_debounce(void)
 {
-	json_object_set_new(files.held, path, json_integer(1));
+	dict_get(&files.by_path, path)->held_until_ns = 1;
 }
 
 int main(void)
@@ -47,7 +47,7 @@ int main(void)
 	TEST("then its new text counts")
 	{
 		CHECK(file_replace(path, "new", 3) == 0);
-		lose_patience();
+		end_debounce();
 		CHECK_TEXT(scanned(), "new");
 		CHECK(files.changed);
 	}
@@ -55,7 +55,7 @@ int main(void)
 	{
 		CHECK(unlink(path) == 0);
 		CHECK_TEXT(scanned(), "new");
-		lose_patience();
+		end_debounce();
 		CHECK_TEXT(scanned(), "(none)");
 	}
 	platform_files_free(&files);

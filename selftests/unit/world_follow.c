@@ -79,11 +79,12 @@ static void write_guest(int n)
 	const char *ip = when(guest->has_address, text("10.77.0.%d/24", n)), *file;
 
 	if (platform == LIBVIRT) {
-		file = text("<domain><name>%s</name><uuid>10%d</uuid><metadata><vport xmlns='urn:dfw' "
-			    "tag='app=%s,port=%d' ip='%s' vlan='%s'/></metadata><devices><interface "
-			    "type='bridge'><mac address='" MAC "'/><target dev='tap10%di0'/>"
-			    "</interface></devices></domain>",
-			    guest->name, n, guest->app, guest->port, ip, vlan, n, n);
+		file = text(
+			"<domain><name>%s</name><uuid>10%d</uuid><metadata><vport xmlns='urn:dfw' "
+			"tag='app=%s,port=%d' ip='%s' vlan='%s'/></metadata><devices><interface "
+			"type='bridge'><mac address='" MAC "'/><target dev='tap10%di0'/>"
+			"</interface></devices></domain>",
+			guest->name, n, guest->app, guest->port, ip, vlan, n, n);
 		put_file(text("h%d/qemu/10%d.xml", guest->node, n), guest->exists ? file : NULL);
 		return;
 	}
@@ -162,18 +163,24 @@ static void stop_guest(int n)
 
 static void create_guest(int n, int node, const char *name)
 {
-	guests[n] = (struct guest){
-		.exists = true, .node = node, .name = name, .app = "web", .port = 7000,
-		.filtered = true, .has_address = true};
+	guests[n] = (struct guest){.exists = true,
+				   .node = node,
+				   .name = name,
+				   .app = "web",
+				   .port = 7000,
+				   .filtered = true,
+				   .has_address = true};
 	write_guest(n);
 }
 
 /* Each follower must remove its own vports, and the last one the tiers. */
 static void leave_platform(void)
 {
-	for (int node = 0; node < NODES; node++)
+	for (int node = 0; node < NODES; node++) {
 		CHECK(follower_ends(node, "--leave", 0, ""));
-	CHECK(shows("-j vport list", "[]"));
+		poll(NULL, 0, 2000);
+	}
+	CHECK(soon_shows("-j vport list", "[]"));
 	CHECK(does("policy show") && !strstr(printed, "tier proxmox"));
 	for (int n = 1; n <= GUESTS; n++)
 		stop_guest(n);
@@ -197,7 +204,8 @@ static const json_t *vport_of(int n)
 	size_t i;
 
 	json_array_foreach (vports, i, vport)
-		if (atoi(json_text_or(json_object_get(vport, "tags"), FOLLOW_ID_TAG, "")) == 100 + n)
+		if (atoi(json_text_or(json_object_get(vport, "tags"), FOLLOW_ID_TAG, "")) ==
+		    100 + n)
 			return vport;
 	return NULL;
 }
@@ -236,10 +244,10 @@ static const char *difference(int n)
 {
 	const struct guest *guest = &guests[n];
 	const bool quarantined = guest->isolated || guest->invalid;
-	const char *identity =
-		text("{'host': 'h%d', 'dev': 'tap10%di0', 'macs': ['" MAC "'], 'mode': '%s', "
-		     "'attached': %s, 'held': false}",
-		     guest->node, n, n, when(guest->enforced, "enforce"), guest->tap ? "true" : "false");
+	const char *identity = text(
+		"{'host': 'h%d', 'dev': 'tap10%di0', 'macs': ['" MAC "'], 'mode': '%s', "
+		"'attached': %s, 'held': false}",
+		guest->node, n, n, when(guest->enforced, "enforce"), guest->tap ? "true" : "false");
 	const char *fields = text("{'ips': [%s], 'vlans': [%s], 'tags': {'app': '%s'}}",
 				  when(guest->has_address, text("'10.77.0.%d'", n)),
 				  when(guest->vlan, text("%d", guest->vlan)), guest->app);
@@ -253,9 +261,22 @@ static const char *difference(int n)
 	if (!guest->tap && !quarantined && !name_is_taken(guest->name))
 		return "its name";
 	for (int port = 7000; guest->tap && port < 7003; port++)
-		if (gets_syn(n, port) != (!quarantined && (port == guest->port || !guest->filtered)))
+		if (gets_syn(n, port) !=
+		    (!quarantined && (port == guest->port || !guest->filtered)))
 			return text("the verdict for port %d", port);
 	return NULL;
+}
+
+/* A vport that has returned to a host waits there until its guest sends. */
+static void let_guests_send(void)
+{
+	for (int n = 1; n <= GUESTS; n++) {
+		const struct frame frame = tcp_frame(n, false, new_syn(9));
+
+		on(guests[n].node);
+		if (guests[n].tap)
+			device_passes(guests[n].tap, false, &frame);
+	}
 }
 
 static bool converges(void)
@@ -265,6 +286,7 @@ static bool converges(void)
 	for (int tries = 0; tries < 40; tries++) {
 		size_t nr = 0;
 
+		let_guests_send();
 		poll(NULL, 0, 1300);
 		list_vports();
 		why = NULL;
@@ -294,7 +316,8 @@ static void move_configuration(int n)
 	const int from = guests[n].node;
 
 	guests[n].node = !from;
-	CHECK(rename(text("%s/%s", root, pve_path(n, from)), text("%s/%s", root, pve_path(n, !from))) == 0);
+	CHECK(rename(text("%s/%s", root, pve_path(n, from)),
+		     text("%s/%s", root, pve_path(n, !from))) == 0);
 }
 
 static void act_as_operator(int n)
@@ -393,7 +416,8 @@ static void configure(int n, int node, int mac, int ip)
 {
 	guests[n].node = node;
 	put_file(pve_path(n, node),
-		 text("net0: virtio=" MAC ",bridge=br0,firewall=1\nipconfig0: ip=10.77.0.%d/24\n", mac, ip));
+		 text("net0: virtio=" MAC ",bridge=br0,firewall=1\nipconfig0: ip=10.77.0.%d/24\n",
+		      mac, ip));
 }
 
 static void test_conflicts(void)
@@ -408,13 +432,16 @@ static void test_conflicts(void)
 		start_guest(2);
 		CHECK(follows(0, "guest 102: guest 101 has its MAC * its vport does without"));
 		CHECK(follows(1, "belongs to vport 102 of host h0"));
-		CHECK(*quarantine_of(1) && !*quarantine_of(2) && *quarantine_of(3) && !*quarantine_of(4));
+		CHECK(*quarantine_of(1) && !*quarantine_of(2) && *quarantine_of(3) &&
+		      !*quarantine_of(4));
 		CHECK(vport_has(3, "{'macs': []}") && vport_has(4, "{'ips': []}"));
 		configure(1, 0, 5, 1);
 		CHECK(follows(0, "") && !*quarantine_of(1));
-		put_file("firewall/104.fw", "[OPTIONS]\nenable: 1\n[IPSET ipfilter-net0]\n10.77.0.1\n");
+		put_file("firewall/104.fw",
+			 "[OPTIONS]\nenable: 1\n[IPSET ipfilter-net0]\n10.77.0.1\n");
 		CHECK(follows(0, "guest 101: guest 104 has its address"));
-		CHECK(vport_has(1, "{'ips': []}") && vport_has(4, "{'shared_ips': ['10.77.0.1']}"));
+		CHECK(vport_has(1, "{'ips': []}") &&
+		      vport_has(4, "{'shared_ips': ['10.77.0.1', 'fe80::ff:fe00:7704']}"));
 		leave_platform();
 	}
 	TEST("an operator's vport stays until --take-over; a new MAC ends monitor mode")
@@ -496,8 +523,10 @@ static void test_hooks_and_moves(void)
 	TEST("wrong settings, and a node without quorum, are refused")
 	{
 		static const char *const cases[][2] = {{"rules=some", "give all"},
-			{"cards=0", "give a number"}, {"folder=/*", "odd name"},
-			{"node=h9", "is not there"}, {"", "no quorum"}};
+						       {"cards=0", "give a number"},
+						       {"folder=/*", "odd name"},
+						       {"node=h9", "is not there"},
+						       {"", "no quorum"}};
 
 		begin_platform(PROXMOX);
 		put_file(".members", "{\"cluster\": {\"quorate\": 0}}");
@@ -527,22 +556,26 @@ static void write_sdn(void)
 static bool reads_pve_guest(void)
 {
 	const bool container = coin(), filtered = world_below(4), macfilter = coin(), radv = coin();
-	const bool dhcp = coin(), ipfilter = coin(), vnet = coin(), limited = coin(), tagged = coin();
+	const bool dhcp = coin(), ipfilter = coin(), vnet = coin(), limited = coin(),
+		   tagged = coin();
 	const bool trunk = coin(), in_ipam = coin(), named = coin(), template = !world_below(8);
 	const bool guarded = filtered && ipfilter;
 	const int nic = (int)world_below(3), mac = in_ipam ? 2 : 1;
 	const char *profile = text("pve%s%s%s%s", when(!macfilter, "-anymac"), when(radv, "-radv"),
 				   when(!dhcp, "-nodhcp"), when(ipfilter, "-ipfilter"));
-	const char *vport = text(
-		"{'name': '%s%s', 'id': '101.net%d', 'place': 'defined', 'dev': '%s101i%d', "
-		"'macs': ['" MAC "'], 'ips': [%s%s], 'shared_ips': [%s], 'networks': [%s], "
-		"'vlans': [%s], 'profile': '%s', 'limited': %s, "
-		"'tags': {'a': 'b-c', 'a-b-c': 'yes', 'd': 'yes'}}",
-		named ? "a_b" : "101", when(nic, text(":%d", nic)), nic, container ? "veth" : "tap",
-		nic, mac, when(!guarded, "'10.1.0.1', 'fd00::1'"), when(!guarded && in_ipam, ", '10.5.0.7'"),
-		when(guarded, "'10.1.0.0/24', 'fd00::1'"), when(vnet, "'z1/v1'"),
-		trunk ? "'5', '7-9'" : when(!filtered && !tagged, "'1-4094'"),
-		filtered ? profile : "pve-open", limited ? "true" : "false");
+	const char *vport =
+		text("{'name': '%s%s', 'id': '101.net%d', 'place': 'defined', 'dev': '%s101i%d', "
+		     "'macs': ['" MAC "'], 'ips': [%s%s], 'shared_ips': [%s], 'networks': [%s], "
+		     "'vlans': [%s], 'profile': '%s', 'limited': %s, "
+		     "'tags': {'a': 'b-c', 'a-b-c': 'yes', 'd': 'yes'}}",
+		     named ? "a_b" : "101", when(nic, text(":%d", nic)), nic,
+		     container ? "veth" : "tap", nic, mac, when(!guarded, "'10.1.0.1', 'fd00::1'"),
+		     when(!guarded && in_ipam, ", '10.5.0.7'"),
+		     when(guarded, text("'10.1.0.0/24', 'fd00::1', 'fe80::ff:fe00:770%d'%s", mac,
+					when(container, ", '10.1.0.1'"))),
+		     when(vnet, "'z1/v1'"),
+		     trunk ? "'5', '7-9'" : when(!filtered && !tagged, "'1-4094'"),
+		     filtered ? profile : "pve-open", limited ? "true" : "false");
 
 	begin_platform(PROXMOX);
 	write_sdn();
@@ -551,15 +584,17 @@ static bool reads_pve_guest(void)
 		      ",bridge=%s,firewall=%d%s%s%s%sip=10.1.0.1/24,ip6=FD00:0::1/64\n",
 		      container ? "hostname" : "name", when(named, "a.b"), template, nic,
 		      container ? "hwaddr" : "virtio", mac, vnet ? "v1" : "vmbr0", filtered,
-		      when(limited, ",rate=0.5"), when(tagged, ",tag=3"), when(trunk, ",trunks=5;7-9"),
-		      container ? "," : text("\nipconfig%d: ", nic)));
+		      when(limited, ",rate=0.5"), when(tagged, ",tag=3"),
+		      when(trunk, ",trunks=5;7-9"), container ? "," : text("\nipconfig%d: ", nic)));
 	put_file("firewall/101.fw",
 		 text("[OPTIONS]\nenable: 1\nmacfilter: %d\nradv: %d\ndhcp: %d\n[IPSET %s-net%d]\n"
 		      "10.1.0.0/24\nfd00::1\n224.0.0.5\n127.0.0.1\n"
-		      "[RULES]\nIN REJECT -source +sdn/v1-dhcp\nIN ACCEPT -p icmp -icmp-type 0\nodd\n",
+		      "[RULES]\nIN REJECT -source +sdn/v1-dhcp\nIN ACCEPT -p icmp -icmp-type "
+		      "0\nodd\n",
 		      macfilter, radv, dhcp, ipfilter ? "ipfilter" : "other", nic));
 	return follower_ends(0, "--print", 0,
-			     text("{'guest 101': {'guest': '101', 'vports': [%s]}}", when(!template, vport))) &&
+			     text("{'guest 101': {'guest': '101', 'vports': [%s]}}",
+				  when(!template, vport))) &&
 	       CHECK(!strstr(printed, "evil")) &&
 	       CHECK(has_words(printed, "10.5.0.64") == (filtered && !template));
 }
@@ -577,8 +612,10 @@ static bool reads_pve_node(void)
 		      " ring0_addr: %s\n ring1_addr: 203.0.113.1\n}\ntotem {\n transport: %s\n}\n",
 		      by_name ? "h1" : "198.51.100.5", multicast ? "udp" : "knet"));
 	put_file("nodes/h0/host.fw",
-		 text("[OPTIONS]\nnftables: %d\n[RULES]\nIN ACCEPT -i eth7 -p tcp -dport 4712\n%s", nftables, forward));
-	put_file("sdn/firewall/v1.fw", text("[OPTIONS]\nenable: %d\n[RULES]\n%s", forwards, forward));
+		 text("[OPTIONS]\nnftables: %d\n[RULES]\nIN ACCEPT -i eth7 -p tcp -dport 4712\n%s",
+		      nftables, forward));
+	put_file("sdn/firewall/v1.fw",
+		 text("[OPTIONS]\nenable: %d\n[RULES]\n%s", forwards, forward));
 	return follower_ends(0, "--print", 0, "node h0*h0.eth7.in*4712") &&
 	       CHECK(has_words(printed, "198.51.100.9") == by_name) &&
 	       CHECK(has_words(printed, "198.51.100.5") == !by_name) &&
@@ -591,8 +628,10 @@ static bool reads_pve_node(void)
 
 static bool reads_domain(void)
 {
-	const bool runs = coin(), arrives = runs && coin(), own = coin(), nat = coin(), trunk = coin();
-	const bool limited = coin(), hostdev = !world_below(6), exempt = !world_below(6), twice = coin();
+	const bool runs = coin(), arrives = runs && coin(), own = coin(), nat = coin(),
+		   trunk = coin();
+	const bool limited = coin(), hostdev = !world_below(6), exempt = !world_below(6),
+		   twice = coin();
 	const char *interface = text(
 		"<interface type='%s'><mac address='52:54:00:00:00:0a'/><source %s/>%s<vlan>"
 		"<tag id='4' nativeMode='untagged'/>%s</vlan><filterref><parameter name='MAC' "
@@ -601,12 +640,15 @@ static bool reads_domain(void)
 		when(limited, "<bandwidth><outbound/></bandwidth>"), when(trunk, "<tag id='6'/>"));
 	const char *domain = text(
 		"<domain><name>a&amp;b</name><uuid>u</uuid><metadata><vport xmlns='urn:dfw' "
-		"tag='k=v , bare' enforce='%s'>%s</vport></metadata><devices><disk/>%s%s</devices></domain>",
+		"tag='k=v , bare' "
+		"enforce='%s'>%s</vport></metadata><devices><disk/>%s%s</devices></domain>",
 		exempt ? "no" : "yes",
-		when(own, "<card mac='52:54:00:00:00:0A' ip='10.2.0.1/24' profile='p' network='n'/>"),
+		when(own,
+		     "<card mac='52:54:00:00:00:0A' ip='10.2.0.1/24' profile='p' network='n'/>"),
 		interface, when(twice, interface));
 	const char *wanted = text(
-		"{'name': 'a_b', 'id': 'u/52:54:00:00:00:0a', 'ips': ['10.%d.0.1'], 'profile': '%s', "
+		"{'name': 'a_b', 'id': 'u/52:54:00:00:00:0a', 'ips': ['10.%d.0.1'], 'profile': "
+		"'%s', "
 		"'networks': [%s], 'vlans': [%s], 'limited': %s, 'tags': {'k': 'v', 'bare': ''}}%s",
 		own ? 2 : 1, own ? "p" : "default", own ? "'n'" : when(nat, "'local/virbr1'"),
 		when(trunk, "'6'"), limited ? "true" : "false",
@@ -619,10 +661,12 @@ static bool reads_domain(void)
 		      nat ? ONE_OF("", "<forward/>") : "<forward mode='route'/>"));
 	put_file("h0/qemu/d.xml", runs ? ONE_OF(domain, NULL, "<broken") : domain);
 	if (runs)
-		put_file("run/qemu/d.xml", text("<domstatus>%s%s</domstatus>",
+		put_file("run/qemu/d.xml",
+			 text("<domstatus>%s%s</domstatus>",
 			      when(arrives, "<job async='migration in'/>"), domain));
-	return follower_ends(0, "--print", 0,
-			     text("{'d': {'guest': 'u', 'vports': [%s]}}", when(has_vports, wanted))) &&
+	return follower_ends(
+		       0, "--print", 0,
+		       text("{'d': {'guest': 'u', 'vports': [%s]}}", when(has_vports, wanted))) &&
 	       CHECK(has_words(printed, "\"place\"") == (has_vports && !arrives)) &&
 	       CHECK(has_words(printed, "cannot filter") == (hostdev && !exempt));
 }
@@ -638,7 +682,8 @@ int main(void)
 	operators = NODES;
 	if (!say(make_cluster()) ||
 	    !enforces("default in drop\n"
-		      "group p0 { tag port=7000 }\ngroup p1 { tag port=7001 }\ngroup p2 { tag port=7002 }\n"
+		      "group p0 { tag port=7000 }\ngroup p1 { tag port=7001 }\ngroup p2 { tag "
+		      "port=7002 }\n"
 		      "r0: allow in to 0.0.0.0/0 service tcp 7000 applied-to p0\n"
 		      "r1: allow in to 0.0.0.0/0 service tcp 7001 applied-to p1\n"
 		      "r2: allow in to 0.0.0.0/0 service tcp 7002 applied-to p2\n"))

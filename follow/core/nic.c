@@ -1,0 +1,391 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Decides what one NIC needs on this host: nothing, a new or a changed vport, the vport that
+ * another host has, or a quarantine.
+ */
+#include <net/if.h>
+
+#include "addr.h"
+#include "api/model/links.h"
+#include "api/model/valid_names.h"
+#include "api/ops/instance.h"
+#include "vports.h"
+
+#define PREPARE_MS   2000
+#define HOST_IS_FULL "this host has %zu NICs with rules, and takes no more"
+
+bool nic_runs_here(const struct nic *nic)
+{
+	const char *dev = nic->wanted.settings.dev;
+
+	return nic->wanted.place == GUEST_RUNS_HERE || (has_text(dev) && if_nametoindex(dev));
+}
+
+/* ---- Finding its vport ----------------------------------------------------------------------- */
+
+/* A guest may have any MAC, so a vport with the NIC's MAC need not be the one that filters it. */
+static bool filters_other_device(const struct existing_vport *vport, bool is_local,
+				 const struct followed_settings *wanted)
+{
+	struct link_event link;
+	unsigned int ifindex;
+	uint8_t mac[6];
+
+	if (!has_text(wanted->dev) || streq(vport->settings.dev, wanted->dev))
+		return false;
+	ifindex = if_nametoindex(wanted->dev);
+	if (device_is_found_by_mac(wanted->dev))
+		return is_local && vport->attached && ifindex;
+	if (!ifindex || links_get(ifindex, &link) < 0)
+		return vport->attached;
+	return mac_parse(first_mac(wanted), mac) < 0 || !link_has_guest(&link, mac);
+}
+
+/* Returns the follower's vport for the NIC, or else one that an operator has made for it, or
+ * NULL. */
+static struct existing_vport *find_vport(const struct vport_task *task,
+					 const struct vport_index *index)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const struct follow *follow = task->pass->follow;
+	struct existing_vport *vport = dict_get(&index->by_id, wanted->id);
+
+	if (vport)
+		return vport;
+	vport = dict_get(&index->by_mac, first_mac(&wanted->settings));
+	if (!vport || existing_tag(vport, FOLLOW_TAG))
+		return NULL;
+	if (follow->take_over || follow->hook_only)
+		return vport;
+	if (filters_other_device(vport, index == task->pass->here, &wanted->settings))
+		return NULL;
+	return vport;
+}
+
+static const struct existing_vport *same_id_elsewhere(const struct vport_task *task)
+{
+	return dict_get(&vports_elsewhere(task->pass)->by_id, task->nic->wanted.id);
+}
+
+static bool belongs_to_operator(const struct vport_pass *pass, const struct existing_vport *vport)
+{
+	return !existing_id(pass->here, vport) && !pass->follow->take_over;
+}
+
+static bool name_is_taken(struct vport_pass *pass, const char *name)
+{
+	return dict_has(&pass->here->by_name, name) ||
+	       dict_has(&vports_elsewhere(pass)->by_name, name);
+}
+
+/* Returns the requested name if it is free, or else the first free one with a suffix. */
+static const char *choose_name(const struct vport_task *task)
+{
+	const char *requested = task->nic->wanted.name;
+	char name[DFW_VPORT_NAME_LEN];
+
+	snprintf(name, sizeof(name), "%s", requested);
+	for (unsigned int n = 2; name_is_taken(task->pass, name); n++)
+		snprintf(name, sizeof(name), "%.52s-%u", requested, n);
+	return arena_strdup(task->arena, name);
+}
+
+/* ---- Reasons for a quarantine ---------------------------------------------------------------- */
+
+/* dfwd attaches a vport to the first tap that has its MAC. That may be the tap of another guest. */
+static bool has_tap_of_duplicate(const struct vport_task *task, const struct existing_vport *own)
+{
+	const struct nic *duplicate = task->nic->same_mac;
+
+	return duplicate && own->attached && has_text(own->settings.dev) &&
+	       streq(own->settings.dev, duplicate->wanted.settings.dev) &&
+	       own == dict_get(&task->pass->here->by_mac, first_mac(&own->settings));
+}
+
+/*
+ * Returns why the NIC must not have its MAC, or NULL. `own` is its vport on any host, or NULL.
+ *
+ * dfwd itself refuses a MAC that another vport of this host has. Among hosts, the first vport keeps
+ * the MAC, unless only the other guest runs. So a guest that runs can migrate to any host.
+ */
+static const char *mac_fault(const struct vport_task *task, const struct existing_vport *own)
+{
+	const struct nic *nic = task->nic;
+	const char *mac = first_mac(&nic->wanted.settings);
+	const bool has_mac_already = own && streq(first_mac(&own->settings), mac);
+	const bool starts_without_vport = !own && task->runs;
+	const struct existing_vport *holder;
+
+	if (!mac)
+		return NULL;
+	if (has_mac_already && has_tap_of_duplicate(task, own))
+		return arena_printf(task->arena, "%s runs with its MAC %s", nic->same_mac->object,
+				    mac);
+	if (has_mac_already && (!nic->same_mac || own->attached))
+		return NULL;
+	holder = dict_get(&vports_elsewhere(task->pass)->by_mac, mac);
+	if (!holder || holder == own)
+		return NULL;
+	if (!holder->attached && (has_mac_already || starts_without_vport))
+		return NULL;
+	return arena_printf(task->arena, "mac %s belongs to vport %s of host %s already", mac,
+			    holder->name, holder->host);
+}
+
+/* Deletes a stopped guest's vport that has no settings of an operator. Returns whether it did. */
+static bool evict_stopped_nic(struct vport_pass *pass)
+{
+	dict_for_each (vport, &pass->here->with_rules) {
+		if (has_text(vport->mode) || has_text(vport->share))
+			continue;
+		if (existing_is_idle(pass->follow, vport) && existing_delete(pass, vport) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Whether the host has rule sets for the NIC. One that runs takes those of a stopped one. */
+static bool reserve_rule_sets(const struct vport_task *task)
+{
+	const struct vport_dict *with_rules = &task->pass->here->with_rules;
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const size_t max = task->pass->follow->vports.max_nics;
+
+	if (max == 0 || filters_host(&wanted->settings) || dict_has(with_rules, wanted->id))
+		return true;
+	/* Stopped NICs leave one slot free. Otherwise a running NIC that stays in quarantine would
+	 * evict one of them in each round. */
+	if (!task->runs)
+		return dict_size(with_rules) + 1 < max;
+	return dict_size(with_rules) < max || evict_stopped_nic(task->pass);
+}
+
+/* Returns why the NIC cannot have its rules, or NULL. */
+static const char *rules_fault(const struct vport_task *task)
+{
+	const struct vports_state *state = &task->pass->follow->vports;
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const char *ruled_mac = dict_get(&state->ruled_macs, wanted->id);
+
+	/* A new guest may get the number, and so the ids, of a destroyed one. */
+	if (ruled_mac && !streq(ruled_mac, string_or(first_mac(&wanted->settings), "")))
+		return "the active rules are those of an earlier NIC";
+	if (!reserve_rule_sets(task))
+		return arena_printf(task->arena, HOST_IS_FULL, state->max_nics);
+	return NULL;
+}
+
+/* Writes the vport, in quarantine if the NIC must not have its MAC or lacks its rules. */
+static int check_and_write(const struct vport_task *task, const struct existing_vport *own)
+{
+	struct wanted_vport wanted = task->nic->wanted;
+	const bool finds_device_by_mac = task->vport && !has_text(wanted.settings.dev);
+	const char *fault = mac_fault(task, own);
+
+	if (!fault)
+		fault = rules_fault(task);
+	else if (!finds_device_by_mac)
+		wanted.settings.macs = strings_new(task->arena);
+	if (fault)
+		wanted.fault = fault;
+	return vport_task_write(task, &wanted);
+}
+
+/* ---- Live migration -------------------------------------------------------------------------- */
+
+/* Begins the live migration of a vport to this host. Returns whether this host has it now. */
+static bool prepare_arrival(struct follow *follow, const char *name)
+{
+	follow_call(follow, "migrate-prepare",
+		    json_pack("{s:s, s:s, s:i}", "vport", name, "to", follow->host, "wait_ms",
+			      PREPARE_MS),
+		    NULL);
+	if (!vport_is_here(follow->instance, name))
+		return false;
+	log_notice("vport %s arrives", name);
+	string_set_add(&follow->vports.with_device, name);
+	return true;
+}
+
+void note_device_absent(struct follow *follow, const struct existing_vport *vport)
+{
+	const bool had_device = dict_remove(&follow->vports.with_device, vport->name);
+
+	if (had_device && vport->held && existing_is_expected(follow, vport)) {
+		log_notice("vport %s does not arrive", vport->name);
+		follow_call(follow, "migrate-rollback", json_pack("{s:s}", "vport", vport->name),
+			    NULL);
+	}
+}
+
+/* If a guest migrates back, dfwd itself makes a vport that waits, but does not fetch its flows. */
+static void note_device_present(const struct vport_task *task)
+{
+	struct follow *follow = task->pass->follow;
+	const struct existing_vport *vport = task->vport, *source;
+	const bool is_new = string_set_add(&follow->vports.with_device, vport->name);
+
+	if (!is_new || !vport->held || task->nic->wanted.place != GUEST_ELSEWHERE)
+		return;
+	source = same_id_elsewhere(task);
+	if (source && source->attached && !existing_is_expected(follow, vport))
+		prepare_arrival(follow, vport->name);
+}
+
+/* ---- A vport that this host lacks ------------------------------------------------------------ */
+
+static bool guest_is_in_quarantine(const struct vport_task *task)
+{
+	char guest[SPEC_TAG_BYTES];
+
+	guest_of_id(task->nic->wanted.id, guest);
+	return dict_has(&task->pass->here->quarantined, guest) ||
+	       dict_has(&vports_elsewhere(task->pass)->quarantined, guest);
+}
+
+/* Takes over the vport of another host, without its flows. */
+static int fetch_vport(struct vport_task *task, const struct existing_vport *remote)
+{
+	const char *dev = task->nic->wanted.settings.dev;
+
+	task->base.name = remote->name;
+	task->base.moved = true;
+	if (!belongs_to_operator(task->pass, remote))
+		return check_and_write(task, remote);
+	/* An operator's vport keeps all settings but its device, whose name is valid on one
+	 * host. */
+	if (!device_is_found_by_mac(dev))
+		task->base.settings.dev = dev;
+	return follow_call(task->pass->follow, "vport-add",
+			   value_encode_request(&type_followed_change, &task->base), NULL);
+}
+
+static int provide_vport(struct vport_task *task)
+{
+	struct follow *follow = task->pass->follow;
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const bool is_host = filters_host(&wanted->settings);
+	const struct existing_vport *remote;
+	bool migrates_live;
+
+	if (!task->runs && wanted->place == GUEST_ELSEWHERE)
+		return VPORT_NOT_NEEDED;
+	/* Without its rules, the host would be locked out. */
+	if (is_host && !follow->tiers.equal)
+		return VPORT_NOT_NEEDED;
+	remote = find_vport(task, vports_elsewhere(task->pass));
+	if (remote && !task->runs)
+		return VPORT_NOT_NEEDED;
+
+	/* A full host must not take the vport of a guest that still runs on its source. */
+	migrates_live = remote && remote->attached && wanted->place == GUEST_ELSEWHERE;
+	if ((!task->runs || migrates_live) && !reserve_rule_sets(task))
+		return fail(-ENOSPC, "it has no vport yet: " HOST_IS_FULL, follow->vports.max_nics);
+	if (migrates_live && prepare_arrival(follow, remote->name))
+		return 0;
+
+	task->base.adopt = wanted->adopt;
+	if (is_host)
+		task->base.confirm = SOME_I64(0);
+	if (remote)
+		return fetch_vport(task, remote);
+	task->base.name = choose_name(task);
+	task->inherits_quarantine = !is_host && guest_is_in_quarantine(task);
+	return check_and_write(task, NULL);
+}
+
+/* ---- A vport that this host has -------------------------------------------------------------- */
+
+/* If two hosts have made the same vport, the one with the device wins, or else the lower name. */
+static bool loses_tie(const struct follow *follow, const struct existing_vport *duplicate)
+{
+	return duplicate->attached || strcmp(duplicate->host, follow->host) <= 0;
+}
+
+static bool needs_rename(const struct vport_task *task)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+
+	if (streq(wanted->name, task->vport->name) || wanted->place == GUEST_ELSEWHERE)
+		return false;
+	if (task->vport->attached || existing_quarantine(task->vport) != NO_QUARANTINE)
+		return false;
+	return vport_name_valid(wanted->name) && !name_is_taken(task->pass, wanted->name);
+}
+
+/* Whether the vport should be deleted, and perhaps be made again, as soon as it is idle. */
+static bool is_obsolete(const struct vport_task *task)
+{
+	const struct existing_vport *vport = task->vport, *duplicate = NULL;
+
+	if (existing_quarantine(vport) == OPERATORS_QUARANTINE)
+		return false;
+	/* It has only the name of a tap that is gone, and another guest may get that name. */
+	if (!first_mac(&vport->settings) && !has_text(task->nic->wanted.settings.dev))
+		return true;
+	if (vport->conflict)
+		duplicate = same_id_elsewhere(task);
+	if (duplicate)
+		return loses_tie(task->pass->follow, duplicate);
+	return needs_rename(task);
+}
+
+/* The successor of a deleted vport gets the operator's settings, if it is for the same NIC. */
+static int replace_vport(struct vport_task *task)
+{
+	const struct existing_vport *deleted = TAKE_PTR(task->vport);
+
+	if (streq(first_mac(&deleted->settings), first_mac(&task->nic->wanted.settings))) {
+		task->base.mode = deleted->mode;
+		task->base.share = deleted->share;
+		task->base.settings.shared_ips = deleted->settings.shared_ips;
+	}
+	return provide_vport(task);
+}
+
+static int update_vport(struct vport_task *task)
+{
+	const struct existing_vport *vport = task->vport;
+	struct vport_pass *pass = task->pass;
+	struct follow *follow = pass->follow;
+
+	/* The profile and the tags come from dfwd's file, which changes before or after the
+	 * kernel. */
+	if (!has_text(vport->settings.profile) && !follow->one_guest) {
+		pass->must_repeat = true;
+		return fail(-EAGAIN, "dfwd is adding or removing vport %s", vport->name);
+	}
+	if (belongs_to_operator(pass, vport)) {
+		if (follow->one_guest)
+			return 0;
+		return fail(-EEXIST, "an operator's vport, %s, has its MAC: see --take-over",
+			    vport->name);
+	}
+	if (task->runs)
+		note_device_present(task);
+	else
+		note_device_absent(follow, vport);
+	if (vport->held)
+		return 0;
+	if (is_obsolete(task) && existing_is_idle(follow, vport) &&
+	    existing_delete(pass, vport) == 0)
+		return replace_vport(task);
+	task->base.name = vport->name;
+	return check_and_write(task, vport);
+}
+
+int nic_reconcile(struct vport_pass *pass, const struct nic *nic)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_task task = {
+		.pass = pass,
+		.arena = &arena,
+		.nic = nic,
+		.runs = pass->follow->one_guest || nic_runs_here(nic),
+	};
+
+	task.vport = find_vport(&task, pass->here);
+	if (task.vport)
+		return update_vport(&task);
+	return provide_vport(&task);
+}

@@ -1,0 +1,284 @@
+// SPDX-License-Identifier: GPL-2.0
+/* One round of the follower: read the platform; update tiers, members and vports; then report. */
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+
+#include "api/control/request.h"
+#include "api/ops/followers.h"
+#include "api/ops/revisions.h"
+#include "api/ops/instance.h"
+#include "clock.h"
+#include "file.h"
+#include "loop.h"
+
+#define TICK_MS	     1000
+#define CHECK_NS     (10 * SECOND_NS) /* no event tells of changes on other hosts */
+#define REPORT_NS    (SECOND_NS / 2)
+#define MAX_WARNINGS 100
+
+#define FOLLOW_REPORT_FIELDS(F)                                                        \
+	F(i64, behind_since, VIEWER, "Unix time since which dfw lags; 0: it does not") \
+	F(optional_string, why, VIEWER, "the reason of the lag")                       \
+	F(boolean, away, VIEWER, "the platform cannot be read")                        \
+	F(u64, objects, VIEWER, "number of objects")                                   \
+	F(u64, vports, VIEWER, "number of vports on this host")                        \
+	F(u64, nr_warnings, VIEWER, "number of warnings")                              \
+	F(object_warning_list, warnings, VIEWER, "the first of them")                  \
+	F(string_map, settings, VIEWER, "the settings, for hooks")
+RECORD_DECLARE(follow_report, FOLLOW_REPORT_FIELDS);
+RECORD_DEFINE(follow_report, FOLLOW_REPORT_FIELDS);
+
+/* ---- The report ------------------------------------------------------------------------------ */
+
+const char *follow_report_path(const struct follow *follow, char path[PATH_MAX])
+{
+	char file[64];
+
+	snprintf(file, sizeof(file), FOLLOWERS_FOLDER "/%s.json", follow->reader->name);
+	return state_path(follow->instance, file, path);
+}
+
+bool follow_restore_settings(struct follow *follow)
+{
+	char path[PATH_MAX];
+	_cleanup_json_ json_t *json = json_load_file(follow_report_path(follow, path), 0, NULL);
+	struct follow_report report;
+
+	if (!json)
+		return false;
+	if (record_decode(follow_report, json, &follow->arena, &report) == 0)
+		follow->settings = report.settings;
+	return true;
+}
+
+static bool has_warning(const struct follow_report *report, const struct object_warning *warning)
+{
+	list_for_each (known, &report->warnings)
+		if (streq(known->object, warning->object) && streq(known->text, warning->text))
+			return true;
+	return false;
+}
+
+/* `previous` may be NULL. */
+static void log_changes(const struct follow_report *report, const struct follow_report *previous)
+{
+	if (report->why && !(previous && streq(report->why, previous->why)))
+		log_unlimited(LOG_WARNING, report->why);
+	list_for_each (warning, &report->warnings) {
+		char line[1024];
+
+		if (previous && has_warning(previous, warning))
+			continue;
+		snprintf(line, sizeof(line), "%s: %s", warning->object, warning->text);
+		log_unlimited(LOG_WARNING, line);
+	}
+}
+
+static int save_report(const struct follow *follow, const struct follow_report *report)
+{
+	_cleanup_json_ json_t *json = record_encode(follow_report, report);
+	size_t bytes;
+	_cleanup_free_ char *text = must_have(json_compact(json, &bytes));
+	char path[PATH_MAX];
+	const int r = directory_make(state_path(follow->instance, FOLLOWERS_FOLDER, path), 0700);
+
+	if (r < 0)
+		return r;
+	return file_replace(follow_report_path(follow, path), text, bytes);
+}
+
+void follow_report(struct follow *follow, const char *why, bool away, bool saves)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct round_state *state = &follow->round;
+	struct follow_report report = {
+		.behind_since = state->behind_since,
+		.why = why,
+		.away = away,
+		.objects = dict_size(&follow->objects),
+		.vports = follow->vports.nr,
+		.warnings = follow_warnings(follow, &arena),
+		.settings = follow->settings,
+	};
+
+	report.nr_warnings = report.warnings.nr;
+	report.warnings.nr = MIN(report.warnings.nr, MAX_WARNINGS);
+	if (state->report && !state->report_is_unsaved &&
+	    record_equal(follow_report, &report, state->report))
+		return;
+	log_set_level(LOG_INFO);
+	log_changes(&report, state->report);
+	log_set_level(follow->log_level);
+	state->report_is_unsaved = saves && save_report(follow, &report) < 0;
+	counted_unref(state->report);
+	state->report = counted_new(struct follow_report);
+	record_copy(follow_report, counted_arena(state->report), state->report, &report);
+}
+
+/* ---- Reconciling ----------------------------------------------------------------------------- */
+
+/* Whether a file of dfwd has another time than *last, which is updated. */
+static bool file_has_changed(const struct follow *follow, const char *file, struct timespec *last)
+{
+	const struct timespec before = *last;
+	struct stat now = {};
+	char path[PATH_MAX];
+
+	stat(state_path(follow->instance, file, path), &now);
+	*last = now.st_mtim;
+	return last->tv_sec != before.tv_sec || last->tv_nsec != before.tv_nsec;
+}
+
+static bool policy_has_changed(struct follow *follow)
+{
+	return file_has_changed(follow, "policy/active", &follow->round.policy_time);
+}
+
+static bool vports_have_changed(struct follow *follow)
+{
+	return file_has_changed(follow, "vports.json", &follow->round.vports_time);
+}
+
+/* The next round need not read the policy again if the active one is still the follower's own. */
+static void skip_own_generation(struct follow *follow)
+{
+	unsigned int active;
+
+	if (!policy_has_changed(follow))
+		return;
+	if (revisions_active(follow->instance, &active) < 0 || active != follow->tiers.generation)
+		follow->round.policy_time = (struct timespec){};
+}
+
+/* Updates the tiers and the members. Returns NULL, or the first failure as a malloc'd text. */
+static char *reconcile_policy(struct follow *follow, bool checks_members)
+{
+	const bool was_equal = follow->tiers.equal, changed_by_others = policy_has_changed(follow);
+	char *why = NULL;
+	int r;
+
+	if (changed_by_others || follow->tiers.stale || !was_equal) {
+		r = follow_tiers(follow);
+		if (r < 0)
+			why = must_have(strdup(failure_text(r)));
+		else
+			skip_own_generation(follow);
+		if (changed_by_others || !was_equal || r < 0 || follow->tiers.redefined)
+			checks_members = true;
+		if (follow->tiers.equal != was_equal || follow_has_vport_warnings(follow))
+			follow->vports.stale = true;
+	}
+	/* The active rules need their members, also while new rules must wait. */
+	r = follow_members(follow, checks_members);
+	if (r < 0 && !why)
+		why = must_have(strdup(failure_text(r)));
+	return why;
+}
+
+/* Makes dfw equal to the objects, where either has changed. Returns 0 or fail(). */
+static int reconcile(struct follow *follow)
+{
+	const bool checks_all = monotonic_ns() >= follow->round.next_check_ns;
+	_cleanup_free_ char *why = NULL;
+	_cleanup_close_ int lock = -1;
+	char path[PATH_MAX];
+	int r = 0;
+
+	if (daemon_running(follow->instance, DFWD) <= 0)
+		return fail(-ECONNREFUSED, "dfwd of instance '%s' does not run", follow->instance);
+	/* A hook must not make a vport while the daemon does. */
+	lock = open(run_path(follow->instance, "follow.lock", path), O_RDONLY | O_CREAT | O_CLOEXEC,
+		    0600);
+	if (lock < 0 || flock(lock, LOCK_EX) < 0)
+		return fail_errno(-errno, "%s", path);
+	if (checks_all) {
+		follow->round.next_check_ns = monotonic_ns() + CHECK_NS;
+		free(follow->host);
+		follow->host = own_host_name(follow->instance);
+	}
+
+	if (follow->members.stale && follow_members_are_scarce(follow))
+		follow->tiers.stale = true;
+	if (follow->one_guest)
+		follow->tiers.present = !follow->tiers.stale || follow_tiers_present(follow);
+	else
+		why = reconcile_policy(follow, checks_all);
+
+	if (vports_have_changed(follow) || checks_all)
+		follow_forget_vports(follow);
+	/* Running VMs must not get their vports before the first rules. */
+	if (!follow->tiers.present)
+		return fail(-EAGAIN, "%s", string_or(why, "the policy lacks the follower's tiers"));
+	if (follow->vports.stale)
+		r = follow_vports(follow);
+	/* The cache has this round's own changes, so they must not invalidate it. A change that an
+	 * operator has made meanwhile is found by the next full check. */
+	if (follow->vports.cached)
+		vports_have_changed(follow);
+	if (r == 0 && why)
+		return fail(-EAGAIN, "%s", why);
+	return r;
+}
+
+int follow_read(struct follow *follow)
+{
+	follow->wake_ms = TICK_MS;
+	if (follow->one_guest)
+		return 0;
+	return follow->reader->read(follow, follow->state);
+}
+
+int follow_round(struct follow *follow)
+{
+	struct round_state *state = &follow->round;
+	_cleanup_free_ char *why = NULL;
+	bool away = false;
+	int r;
+
+	failure_forget();
+	r = follow_read(follow);
+	if (r < 0) {
+		away = r != -EINPROGRESS;
+		fail_errno(r, "the platform is not read yet");
+	} else {
+		r = reconcile(follow);
+	}
+	if (r < 0)
+		why = must_have(strdup(failure_text(r)));
+	if (r == 0)
+		state->behind_since = 0;
+	else if (!state->behind_since)
+		state->behind_since = time(NULL);
+
+	if (follow->reader->after_round)
+		follow->reader->after_round(follow, follow->state);
+	if (follow->lock >= 0 && monotonic_ns() - state->reported_ns >= REPORT_NS) {
+		state->reported_ns = monotonic_ns();
+		futimens(follow->lock, NULL);
+		follow_report(follow, why, away, true);
+	}
+	if (r < 0 && r != -EINPROGRESS)
+		return fail(-EIO, "%s", why);
+	return r;
+}
+
+void follow_free(struct follow *follow)
+{
+	if (follow->state)
+		follow->reader->close(follow->state);
+	dict_clear(&follow->objects);
+	tier_files_free(&follow->tiers.wanted);
+	tier_files_free(&follow->tiers.seen);
+	dict_clear(&follow->tiers.definitions);
+	dict_clear(&follow->members.checked);
+	dict_clear(&follow->members.missing);
+	dict_clear(&follow->members.active);
+	follow_forget_vports(follow);
+	dict_clear(&follow->vports.outcomes);
+	dict_clear(&follow->vports.with_device);
+	dict_clear(&follow->vports.ruled_macs);
+	counted_unref(follow->round.report);
+	free(follow->host);
+	arena_free(&follow->arena);
+}

@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Gives a vport the settings that its platform wants, or a quarantine if dfwd refuses them. */
+#include "vports.h"
+
+RECORD_DEFINE(followed_change, FOLLOWED_CHANGE_FIELDS);
+
+bool device_is_found_by_mac(const char *dev)
+{
+	struct vport_spec spec = {.nr_macs = 1};
+
+	snprintf(spec.dev, sizeof(spec.dev), "%s", string_or(dev, ""));
+	return !spec_names_device(&spec);
+}
+
+static void remove_tag(struct string_map *tags, const char *key)
+{
+	size_t kept = 0;
+
+	list_for_each (tag, tags)
+		if (!streq(tag->key, key))
+			tags->items[kept++] = *tag;
+	tags->nr = kept;
+}
+
+static void set_tag(struct arena *arena, struct string_map *tags, const char *key,
+		    const char *value)
+{
+	remove_tag(tags, key);
+	tags_add(arena, tags, key, value);
+}
+
+/* Sets *out to the given settings in dfwd's own spelling, with the follower's tags. Returns 0, or
+ * fail() for a wrong value. */
+static int normalise(const struct vport_task *task, const struct followed_settings *given,
+		     struct followed_settings *out)
+{
+	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
+	_cleanup_json_ json_t *json = record_encode(followed_settings, given), *printed = NULL;
+	int r = spec_read(spec, json);
+
+	if (r < 0)
+		return r;
+	printed = must_have(spec_to_json(spec));
+	json_object_update_existing(json, printed);
+	r = record_decode(followed_settings, json, task->arena, out);
+	if (r < 0)
+		return r;
+	if (!out->tags)
+		out->tags = arena_new(task->arena, struct string_map, 1);
+	/* A guest's owner must neither begin nor end a quarantine by a tag. */
+	remove_tag(out->tags, POLICY_QUARANTINE);
+	set_tag(task->arena, out->tags, FOLLOW_TAG, task->pass->follow->reader->name);
+	set_tag(task->arena, out->tags, FOLLOW_ID_TAG, task->nic->wanted.id);
+	if (first_mac(out) && out->dev && device_is_found_by_mac(out->dev))
+		out->dev = "";
+	return 0;
+}
+
+/* ---- The difference: each of these returns `wanted`, or NULL if nothing must change ---------- */
+
+static const char *changed_text(const char *wanted, const char *current)
+{
+	if (streq(wanted, string_or(current, "")))
+		return NULL;
+	return wanted;
+}
+
+/* dfwd reports the last name of a device that it has found by its MAC. That is no difference. */
+static const char *changed_device(const char *wanted, const char *current)
+{
+	if (!has_text(wanted) && device_is_found_by_mac(current))
+		return NULL;
+	return changed_text(wanted, current);
+}
+
+/* The order does not count. */
+static struct string_list *changed_list(struct string_list *wanted,
+					const struct string_list *current)
+{
+	if (!wanted || wanted->nr != strings_size(current))
+		return wanted;
+	list_for_each (item, wanted)
+		if (!string_list_has(current, *item))
+			return wanted;
+	return NULL;
+}
+
+static struct string_map *changed_tags(struct string_map *wanted, const struct string_map *current)
+{
+	size_t nr_equal = 0;
+
+	list_for_each (tag, current) {
+		/* dfwd keeps these two, whatever tags are set. */
+		if (streq(tag->key, POLICY_HOST) || streq(tag->key, POLICY_QUARANTINE))
+			continue;
+		if (!streq(string_map_get(wanted, tag->key), tag->value))
+			return wanted;
+		nr_equal++;
+	}
+	if (nr_equal != wanted->nr)
+		return wanted;
+	return NULL;
+}
+
+/* There are no designators, so that the compiler asks for a line for each new field. */
+static struct followed_settings difference(const struct followed_settings *wanted,
+					   const struct followed_settings *current)
+{
+	return (struct followed_settings){
+		changed_device(wanted->dev, current->dev),
+		changed_list(wanted->macs, current->macs),
+		changed_list(wanted->ips, current->ips),
+		changed_list(wanted->shared_ips, current->shared_ips),
+		changed_list(wanted->vlans, current->vlans),
+		changed_list(wanted->networks, current->networks),
+		changed_tags(wanted->tags, current->tags),
+		changed_text(wanted->profile, current->profile),
+		changed_text(wanted->type, current->type),
+	};
+}
+
+/* Drops the changes of settings that the platform leaves empty, so that an operator's values
+ * stay. */
+static void keep_operators_values(struct followed_settings *changes,
+				  const struct followed_settings *given)
+{
+	if (strings_size(given->ips) == 0)
+		changes->ips = NULL;
+	if (strings_size(given->shared_ips) == 0)
+		changes->shared_ips = NULL;
+	if (strings_size(given->vlans) == 0)
+		changes->vlans = NULL;
+	if (strings_size(given->networks) == 0)
+		changes->networks = NULL;
+	if (given->tags && given->tags->nr == 0)
+		changes->tags = NULL;
+	if (streq(given->profile, DEFAULT_PROFILE))
+		changes->profile = NULL;
+}
+
+/* ---- Writing --------------------------------------------------------------------------------- */
+
+static int send_change(const struct vport_task *task, const char *operation,
+		       const struct followed_change *change)
+{
+	_cleanup_json_ json_t *result = NULL;
+	struct existing_vport *vport;
+	const int r = follow_call(task->pass->follow, operation,
+				  value_encode_request(&type_followed_change, change), &result);
+
+	if (r < 0)
+		return r;
+	log_notice("vport %s is %s", change->name, task->vport ? "changed" : "added");
+	vport = vport_index_decode(task->pass->here, result);
+	if (!vport)
+		return -EINVAL;
+	vport_index_add(task->pass->here, vport);
+	return 0;
+}
+
+static int add_vport(const struct vport_task *task, const struct followed_settings *settings)
+{
+	struct followed_change change = task->base;
+
+	change.settings = *settings;
+	if (!settings->shared_ips)
+		change.settings.shared_ips = task->base.settings.shared_ips;
+	return send_change(task, "vport-add", &change);
+}
+
+static int change_vport(const struct vport_task *task, const struct followed_settings *changes)
+{
+	struct followed_change change = {.name = task->vport->name, .settings = *changes};
+
+	if (record_equal(followed_settings, changes, &(struct followed_settings){}))
+		return 0;
+	/* With another MAC it may be another guest, which must inherit no address and no
+	 * privilege. */
+	if (changes->macs) {
+		change.forget = strings_of(task->arena, "all");
+		if (streq(task->vport->mode, MODE_MONITOR))
+			change.mode = "";
+		if (has_text(task->vport->share))
+			change.share = "";
+	}
+	return send_change(task, "vport-set", &change);
+}
+
+/* Writes these settings. With `is_faulty`, it also begins the follower's quarantine. */
+static int write_settings(const struct vport_task *task, const struct followed_settings *given,
+			  bool is_faulty)
+{
+	enum quarantine_owner quarantine = NO_QUARANTINE;
+	struct followed_settings settings, changes;
+	const int r = normalise(task, given, &settings);
+
+	if (r < 0)
+		return r;
+	if (task->vport)
+		quarantine = existing_quarantine(task->vport);
+	if (task->inherits_quarantine)
+		tags_add(task->arena, settings.tags, POLICY_QUARANTINE, "yes");
+	else if (is_faulty && quarantine == NO_QUARANTINE)
+		tags_add(task->arena, settings.tags, POLICY_QUARANTINE, FOLLOW_FAULT);
+	if (!task->vport)
+		return add_vport(task, &settings);
+
+	changes = difference(&settings, &task->vport->settings);
+	if (task->pass->follow->hook_only && !changes.macs && !is_faulty &&
+	    quarantine != FOLLOWERS_QUARANTINE)
+		keep_operators_values(&changes, given);
+	return change_vport(task, &changes);
+}
+
+/* Writes these settings, and then ends the follower's own quarantine if the vport is in it. */
+static int write_and_release(const struct vport_task *task, const struct followed_settings *given)
+{
+	struct existing_vport *vport;
+	int r = write_settings(task, given, false);
+
+	if (r < 0)
+		return r;
+	vport = dict_get(&task->pass->here->by_name, task->base.name);
+	if (!vport || existing_quarantine(vport) != FOLLOWERS_QUARANTINE)
+		return 0;
+	r = follow_call(task->pass->follow, "unquarantine", json_pack("{s:s}", "name", vport->name),
+			NULL);
+	if (r < 0)
+		return r;
+	remove_tag(vport->settings.tags, POLICY_QUARANTINE);
+	vport_index_add(task->pass->here, vport);
+	return 0;
+}
+
+/* Writes only what dfwd needs to find the device. The MACs themselves may be what it refuses. */
+static bool write_quarantine(const struct vport_task *task, const struct followed_settings *given)
+{
+	const struct followed_settings with_macs = {.dev = given->dev, .macs = given->macs};
+	const struct followed_settings without_macs = {.dev = given->dev};
+
+	return write_settings(task, &with_macs, true) == 0 ||
+	       write_settings(task, &without_macs, true) == 0;
+}
+
+int vport_task_write(const struct vport_task *task, const struct wanted_vport *wanted)
+{
+	const char *why;
+	int r;
+
+	if (wanted->fault)
+		r = fail(-EINVAL, "%s", wanted->fault);
+	else
+		r = write_and_release(task, &wanted->settings);
+	if (r == 0 || r == -ECONNREFUSED || filters_host(&wanted->settings))
+		return r;
+
+	why = arena_strdup(task->arena, failure_text(r));
+	if (!wanted->fault && wanted->ips_optional) {
+		struct followed_settings without_ips = wanted->settings;
+
+		without_ips.ips = strings_new(task->arena);
+		if (write_and_release(task, &without_ips) == 0)
+			return fail(-ECANCELED, "%s; its vport does without", why);
+	}
+	if (write_quarantine(task, &wanted->settings))
+		return fail(r, "%s; its vport is in quarantine", why);
+	return fail(r, "%s; it is not filtered as wanted", why);
+}

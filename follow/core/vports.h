@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_FOLLOW_VPORTS_H
+#define DFW_FOLLOW_VPORTS_H
+
+/*
+ * One pass over the vports. vports.c lists the NICs of all objects, nic.c decides for each whether
+ * this host needs its vport, and vport_write.c sends the difference to dfwd.
+ */
+
+#include "api/model/vport.h"
+#include "loop.h"
+
+/* ---- The vports that exist ------------------------------------------------------------------- */
+
+/* What the follower reads from the results of vport-list, vport-add and vport-set. */
+#define EXISTING_VPORT_FIELDS(F)                                                               \
+	F(string, name, VIEWER, "its name")                                                    \
+	F(string, host, VIEWER, "its host")                                                    \
+	F(followed_settings, settings, VIEWER, "what a platform can decide", .embedded = true) \
+	F(string, mode, VIEWER, "monitor or enforce, if an operator has set that")             \
+	F(string, share, VIEWER, "its share group")                                            \
+	F(string, state, VIEWER, "its state")                                                  \
+	F(boolean, attached, VIEWER, "it filters a device")                                    \
+	F(boolean, ready, VIEWER, "it has its rules")                                          \
+	F(boolean, held, VIEWER, "it waits for a migration")                                   \
+	F(optional_string, open, VIEWER, "why its device is not filtered")                     \
+	F(optional_string, conflict, VIEWER, "a host that has its name or address, too")
+RECORD_DECLARE(existing_vport, EXISTING_VPORT_FIELDS);
+
+enum quarantine_owner { NO_QUARANTINE, FOLLOWERS_QUARANTINE, OPERATORS_QUARANTINE };
+
+struct vport_dict {
+	DICT_OF(struct existing_vport);
+};
+
+/* The vports of this host, or those of all other hosts. */
+struct vport_index {
+	struct arena arena;
+	const char *follower; /* its name */
+	struct vport_dict by_name;
+	struct vport_dict by_mac;
+	/* These have only the follower's own vports. */
+	struct vport_dict by_id;
+	struct vport_dict with_rules;  /* by id: the guests' vports that are in no quarantine */
+	struct vport_dict quarantined; /* by guest: a vport in an operator's quarantine */
+};
+
+/* ---- A pass ---------------------------------------------------------------------------------- */
+
+/* A wanted vport, and its conflicts with those of other objects. */
+struct nic {
+	struct wanted_vport wanted;
+	const char *object;
+	uint64_t vports_serial;	     /* of that object */
+	const struct nic *same_mac;  /* another NIC that has its MAC, or NULL */
+	const struct nic *yields_to; /* another NIC that shares one of its addresses, or NULL */
+};
+
+struct nic_dict {
+	DICT_OF(struct nic);
+};
+
+struct vport_pass {
+	struct follow *follow;
+	struct arena arena;
+	struct vport_index *here;
+	struct vport_index *elsewhere; /* NULL until vports_elsewhere() is called */
+	struct nic_dict nics;	       /* by id */
+	struct string_set guests;
+	struct vport_outcomes previous; /* those of the last pass, as far as they still hold */
+	bool must_repeat;		/* the list has caught a vport in the middle of a change */
+};
+
+/* The arguments of vport-add and vport-set. */
+#define FOLLOWED_CHANGE_FIELDS(F)                                                            \
+	F(string, name, VIEWER, "the vport")                                                 \
+	F(followed_settings, settings, VIEWER, "the settings that change", .embedded = true) \
+	F(optional_string, mode, VIEWER, "its mode")                                         \
+	F(optional_string, share, VIEWER, "its share group")                                 \
+	F(optional_string_list, forget, VIEWER, "learned addresses that it loses")           \
+	F(boolean, moved, VIEWER, "it is fetched from another host")                         \
+	F(optional_i64, adopt, VIEWER, "seconds in which it adopts connections")             \
+	F(optional_i64, confirm, VIEWER, "seconds until a host's vport must be confirmed")
+RECORD_DECLARE(followed_change, FOLLOWED_CHANGE_FIELDS);
+
+/* The work on one NIC. */
+struct vport_task {
+	struct vport_pass *pass;
+	struct arena *arena;
+	const struct nic *nic;
+	bool runs;		      /* its guest runs or starts on this host */
+	struct existing_vport *vport; /* on this host; NULL: it must be added */
+	struct followed_change base;  /* the arguments that do not come from the platform */
+	bool inherits_quarantine; /* an operator has put another NIC of the guest into quarantine */
+};
+
+/* ---- vport_index.c --------------------------------------------------------------------------- */
+
+struct vport_index *vport_index_new(const struct follow *follow);
+void vport_index_free(struct vport_index *index);
+/* Decodes a vport into the index's memory, without adding it. Returns NULL after fail(-EINVAL). */
+struct existing_vport *vport_index_decode(struct vport_index *index, const json_t *json);
+void vport_index_add(struct vport_index *index, struct existing_vport *vport);
+/* Adds the vports of this host. Returns 0 or fail(). */
+int vport_index_read_local(const struct follow *follow, struct vport_index *index);
+/* Returns the vports of the other hosts, which are asked once in a pass. */
+const struct vport_index *vports_elsewhere(struct vport_pass *pass);
+
+/* Returns the value of a tag, or NULL. */
+const char *existing_tag(const struct existing_vport *vport, const char *key);
+/* Returns NULL unless the vport is the follower's own. */
+const char *existing_id(const struct vport_index *index, const struct existing_vport *vport);
+enum quarantine_owner existing_quarantine(const struct existing_vport *vport);
+/* Whether the vport has neither a device nor a migration, so that its removal opens nothing. */
+bool existing_is_idle(const struct follow *follow, const struct existing_vport *vport);
+/* Whether a migration of the vport to this host is prepared. */
+bool existing_is_expected(const struct follow *follow, const struct existing_vport *vport);
+/* Deletes a vport of this host. Its struct stays valid. Returns 0 or fail(). */
+int existing_delete(struct vport_pass *pass, const struct existing_vport *vport);
+/* Copies the part of an id that names the guest, and returns `guest`. */
+const char *guest_of_id(const char *id, char guest[SPEC_TAG_BYTES]);
+
+static inline const char *first_mac(const struct followed_settings *settings)
+{
+	return strings_first(settings->macs);
+}
+
+static inline bool filters_host(const struct followed_settings *settings)
+{
+	return has_text(settings->type);
+}
+
+/* ---- vport_write.c --------------------------------------------------------------------------- */
+
+/* Whether dfwd ignores this name, and finds the device by its MAC, as with libvirt's "vnet0". */
+bool device_is_found_by_mac(const char *dev);
+/* Adds or changes the task's vport. If dfwd refuses, it does without optional addresses, or else
+ * puts the vport into quarantine. Returns 0, or fail() with the first refusal; -ECANCELED: the
+ * vport works without its addresses. */
+int vport_task_write(const struct vport_task *task, const struct wanted_vport *wanted);
+
+/* ---- nic.c ----------------------------------------------------------------------------------- */
+
+#define VPORT_NOT_NEEDED 1
+
+bool nic_runs_here(const struct nic *nic);
+/* Returns 0 if this host now has the vport as wanted, VPORT_NOT_NEEDED, or fail(). */
+int nic_reconcile(struct vport_pass *pass, const struct nic *nic);
+/* Notes that the vport has no device. If it had one, a migration to this host is rolled back. */
+void note_device_absent(struct follow *follow, const struct existing_vport *vport);
+
+#endif

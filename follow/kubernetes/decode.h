@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_KUBERNETES_DECODE_H
+#define DFW_KUBERNETES_DECODE_H
+
+/* From the JSON of the API server to the records of objects.h. */
+
+#include "objects.h"
+
+#define KUBE_NAME_BYTES	 253
+#define KUBE_LABEL_BYTES 63
+
+/* Follows a path of keys. NULL: one is missing. */
+#define JSON_AT(object, ...) json_follow(object, (const char *const[]){__VA_ARGS__, NULL})
+/* Returns the string at such a path, or "". */
+#define TEXT_AT(object, ...) string_or(json_string_value(JSON_AT(object, __VA_ARGS__)), "")
+
+static inline json_t *json_follow(const json_t *object, const char *const *keys)
+{
+	while (*keys)
+		object = json_object_get(object, *keys++);
+	return (json_t *)object;
+}
+
+/* Loops over the elements of an array, or the values of an object. Both may be NULL. */
+#define EACH_ELEMENT(element, array)                                             \
+	for (json_t *element##_all = (json_t *)(array), *element; element##_all; \
+	     element##_all = NULL)                                               \
+		for (size_t element##_at = 0;                                    \
+		     (element = json_array_get(element##_all, element##_at)); element##_at++)
+#define EACH_MEMBER(value, object)                                                              \
+	for (json_t *value##_all = (json_t *)(object), *value; value##_all; value##_all = NULL) \
+		for (void *value##_at = json_object_iter(value##_all);                          \
+		     (value = json_object_iter_value(value##_at));                              \
+		     value##_at = json_object_iter_next(value##_all, value##_at))
+#define KEY_OF(value) json_object_iter_key(value##_at)
+
+/* ---- syntax.c -------------------------------------------------------------------------------- */
+
+/* Parses JSON that a tenant has had a hand in. It first overwrites the parts of `text` that jansson
+ * would refuse, since one such object would hide a whole list. NULL: it is no JSON. */
+json_t *kube_parse(char *text, size_t bytes);
+/* Empties the record, and fills its rows that have FROM(). */
+void kube_read_rows(struct arena *arena, const struct value_type *type, const json_t *object,
+		    void *record);
+
+/* These two take NULL as not valid. */
+bool kube_name_valid(const char *text, size_t max_bytes);
+bool kube_label_value_valid(const char *text);
+/* Whether the text names a secondary network, as NAMESPACE/NAME. */
+bool kube_network_valid(const char *text);
+/* Completes a network's name by the namespace of `object`. NULL: it is not valid. */
+const char *kube_qualify_network(struct arena *arena, const json_t *object, const char *name);
+/* Returns NAME or NAMESPACE/NAME. */
+const char *kube_title(struct arena *arena, const json_t *object);
+/* Returns the key of a label's tag, "PREFIX:LABEL", or NULL if the label is not valid. */
+const char *kube_tag_key(struct arena *arena, const char *prefix, const char *label);
+
+/* These read as Kubernetes does: with leading zeros, with host bits, and with IPv4 inside IPv6.
+ * They return dfw's spelling, or NULL if the value is not valid. */
+const char *kube_read_address(struct arena *arena, const json_t *value);
+const char *kube_read_cidr(struct arena *arena, const json_t *value);
+/* Reads the member "protocol", which is TCP if missing. KUBE_NO_PROTOCOL: it is unknown. */
+enum kube_protocol kube_read_protocol(const json_t *port);
+/* Reads a member that is a number or its digits. 0: it is no port. */
+uint16_t kube_read_port(const json_t *object, const char *key);
+
+/* ---- decode.c and decode_policy.c ------------------------------------------------------------ */
+
+/* Completes a record after kube_read_rows(). The record may point into `object`. Returns false if
+ * the object does not matter. */
+typedef bool kube_decoder(struct arena *arena, const json_t *object, void *record);
+kube_decoder kube_decode_namespace, kube_decode_node, kube_decode_pod, kube_decode_vm;
+kube_decoder kube_decode_service, kube_decode_slice;
+kube_decoder kube_decode_network_policy, kube_decode_multi_policy, kube_decode_cluster_policy;
+
+/* The bytes that one namespace's records of a kind may take as JSON. */
+#define KUBE_POLICY_QUOTA (4L << 20)
+#define KUBE_SLICE_QUOTA  (1L << 20)
+/* These replace a record beyond the quota by a small one that stands for a denial. */
+void kube_shrink_slice(struct arena *arena, void *record);
+void kube_shrink_policy(struct arena *arena, void *record);
+
+#endif

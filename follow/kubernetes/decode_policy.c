@@ -1,0 +1,486 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Decodes the three kinds of network policies into one record. A part that is invalid or unknown
+ * fails closed: it allows nothing, and the policy gets a warning. The functions that return a truth
+ * value tell whether their part is valid.
+ */
+#include "decode.h"
+#include "policy/policy.h"
+
+/* The API's words for each direction. */
+static const struct {
+	const char *rules;
+	const char *type;
+	const char *peers;
+} words[] = {
+	[KUBE_INGRESS] = {"ingress", "Ingress", "from"},
+	[KUBE_EGRESS] = {"egress", "Egress", "to"},
+};
+
+static bool absent_or(const json_t *value, json_type type)
+{
+	return !value || json_is_null(value) || json_typeof(value) == type;
+}
+
+/* ---- Selectors, prefixes and ports ----------------------------------------------------------- */
+
+static bool add_requirement(struct arena *arena, struct kube_requirement_list *selector,
+			    const struct kube_requirement *requirement)
+{
+	if (!requirement->key)
+		return false;
+	list_for_each (value, &requirement->values)
+		if (!kube_label_value_valid(*value))
+			return false;
+	*list_push(arena, selector) = *requirement;
+	return true;
+}
+
+static bool add_expression(struct arena *arena, struct kube_requirement_list *selector,
+			   const char *prefix, const json_t *expression)
+{
+	const char *test = TEXT_AT(expression, "operator");
+	struct kube_requirement requirement = {
+		.key = kube_tag_key(arena, prefix, TEXT_AT(expression, "key")),
+		.negated = streq(test, "NotIn") || streq(test, "DoesNotExist"),
+	};
+	bool fits;
+
+	EACH_ELEMENT (value, JSON_AT(expression, "values"))
+		*list_push(arena, &requirement.values) = json_string_value(value);
+	if (requirement.values.nr > 0)
+		fits = streq(test, "In") || streq(test, "NotIn");
+	else
+		fits = streq(test, "Exists") || streq(test, "DoesNotExist");
+	return fits && add_requirement(arena, selector, &requirement);
+}
+
+/* Sets *selector in any case. It lacks the invalid requirements, and so may select too much. */
+static bool read_selector(struct arena *arena, const json_t *given, const char *prefix,
+			  struct kube_requirement_list **selector)
+{
+	const json_t *labels = JSON_AT(given, "matchLabels");
+	const json_t *expressions = JSON_AT(given, "matchExpressions");
+	bool valid = absent_or(given, JSON_OBJECT) && absent_or(labels, JSON_OBJECT) &&
+		     absent_or(expressions, JSON_ARRAY);
+
+	*selector = arena_new(arena, struct kube_requirement_list, 1);
+	EACH_MEMBER (value, labels) {
+		struct kube_requirement requirement = {
+			.key = kube_tag_key(arena, prefix, KEY_OF(value))};
+
+		*list_push(arena, &requirement.values) = json_string_value(value);
+		if (!add_requirement(arena, *selector, &requirement))
+			valid = false;
+	}
+	EACH_ELEMENT (expression, expressions)
+		if (!add_expression(arena, *selector, prefix, expression))
+			valid = false;
+	return valid;
+}
+
+/* A missing selector of namespaces stands for `own_namespace`, or for all if that is NULL. */
+static bool read_pods(struct arena *arena, const json_t *namespaces, const json_t *pods,
+		      const char *own_namespace, struct kube_peer *peer)
+{
+	const bool namespaces_valid = read_selector(arena, namespaces, "ns", &peer->namespaces);
+	const bool pods_valid = read_selector(arena, pods, "pod", &peer->pods);
+
+	if (own_namespace && !json_is_object(namespaces)) {
+		peer->only = own_namespace;
+		*list_push(arena, peer->namespaces) = (struct kube_requirement){
+			.key = NAMESPACE_TAG, .values = *strings_of(arena, own_namespace)};
+	}
+	return namespaces_valid && pods_valid;
+}
+
+static bool add_ip_block(struct arena *arena, struct kube_peer_list *peers, const json_t *cidr,
+			 const json_t *except)
+{
+	struct kube_peer peer = {.cidr = kube_read_cidr(arena, cidr)};
+
+	EACH_ELEMENT (exception, except)
+		strings_add(arena, &peer.except, kube_read_cidr(arena, exception));
+	if (!peer.cidr || !absent_or(except, JSON_ARRAY) ||
+	    peer.except.nr != json_array_size(except))
+		return false;
+	*list_push(arena, peers) = peer;
+	return true;
+}
+
+static bool add_all_ports(struct arena *arena, struct kube_port_list *ports,
+			  enum kube_protocol protocol)
+{
+	*list_push(arena, ports) = (struct kube_port){.protocol = protocol, .last = UINT16_MAX};
+	return true;
+}
+
+static bool add_port_range(struct arena *arena, struct kube_port_list *ports,
+			   enum kube_protocol protocol, uint16_t first, uint16_t last)
+{
+	if (first == 0 || first > last)
+		return false;
+	*list_push(arena, ports) =
+		(struct kube_port){.protocol = protocol, .first = first, .last = last};
+	return true;
+}
+
+static bool add_named_port(struct arena *arena, struct kube_port_list *ports,
+			   enum kube_protocol protocol, const char *name)
+{
+	if (!kube_name_valid(name, KUBE_LABEL_BYTES))
+		return false;
+	*list_push(arena, ports) = (struct kube_port){.protocol = protocol, .name = name};
+	return true;
+}
+
+/* ---- All policies ---------------------------------------------------------------------------- */
+
+/* Returns a rule that drops everything. */
+static struct kube_rule new_rule(const struct kube_policy *policy, enum kube_direction direction,
+				 size_t index)
+{
+	return (struct kube_rule){.index = (uint32_t)index,
+				  .tier = policy->tier,
+				  .direction = direction,
+				  .action = KUBE_DROP};
+}
+
+/* A policy keeps its first warning. */
+static void warn_of_rule(struct arena *arena, struct kube_policy *policy,
+			 const struct kube_rule *rule, const char *effect)
+{
+	if (!policy->warning)
+		policy->warning = arena_printf(arena, "spec.%s[%u] is not valid: %s",
+					       words[rule->direction].rules, rule->index, effect);
+}
+
+/* The digest covers the rules and their precedence, but not the subject. */
+static void digest_egress(struct arena *arena, struct kube_policy *policy)
+{
+	struct kube_policy egress = {.title = policy->title, .priority = policy->priority};
+
+	list_for_each (rule, &policy->rules)
+		if (rule->direction == KUBE_EGRESS)
+			*list_push(arena, &egress.rules) = *rule;
+	if (egress.rules.nr > 0)
+		policy->egress = kube_digest(kube_policy, &egress, arena_alloc(arena, DIGEST_LEN));
+}
+
+/* ---- NetworkPolicy and MultiNetworkPolicy ---------------------------------------------------- */
+
+static bool add_peer(struct arena *arena, struct kube_peer_list *peers, const json_t *given,
+		     const char *own_namespace)
+{
+	const json_t *namespaces = JSON_AT(given, "namespaceSelector");
+	const json_t *pods = JSON_AT(given, "podSelector"), *block = JSON_AT(given, "ipBlock");
+	const bool has_selector = json_is_object(namespaces) || json_is_object(pods);
+	struct kube_peer peer = {};
+
+	if (json_is_object(block))
+		return !has_selector &&
+		       add_ip_block(arena, peers, JSON_AT(block, "cidr"), JSON_AT(block, "except"));
+	if (!has_selector || !read_pods(arena, namespaces, pods, own_namespace, &peer))
+		return false;
+	*list_push(arena, peers) = peer;
+	return true;
+}
+
+static bool add_port(struct arena *arena, struct kube_port_list *ports, const json_t *given)
+{
+	const enum kube_protocol protocol = kube_read_protocol(given);
+	const uint16_t first = kube_read_port(given, "port");
+
+	if (!json_is_object(given) || protocol == KUBE_NO_PROTOCOL)
+		return false;
+	if (JSON_AT(given, "endPort"))
+		return add_port_range(arena, ports, protocol, first,
+				      kube_read_port(given, "endPort"));
+	if (!JSON_AT(given, "port"))
+		return add_all_ports(arena, ports, protocol);
+	if (first)
+		return add_port_range(arena, ports, protocol, first, first);
+	return add_named_port(arena, ports, protocol, TEXT_AT(given, "port"));
+}
+
+static bool read_allow_rule(struct arena *arena, const json_t *given, const char *own_namespace,
+			    struct kube_rule *rule)
+{
+	const json_t *peers = JSON_AT(given, words[rule->direction].peers);
+	const json_t *ports = JSON_AT(given, "ports");
+	bool valid = json_is_object(given) && absent_or(peers, JSON_ARRAY) &&
+		     absent_or(ports, JSON_ARRAY);
+
+	rule->action = KUBE_ALLOW;
+	/* In the API an empty list matches everything. Here it matches nothing. */
+	if (!valid || json_array_size(peers) > 0)
+		rule->peers = arena_new(arena, struct kube_peer_list, 1);
+	if (!valid)
+		return false;
+	if (json_array_size(ports) > 0)
+		rule->ports = arena_new(arena, struct kube_port_list, 1);
+	EACH_ELEMENT (peer, peers)
+		if (!add_peer(arena, rule->peers, peer, own_namespace))
+			valid = false;
+	EACH_ELEMENT (port, ports)
+		if (!add_port(arena, rule->ports, port))
+			valid = false;
+	return valid;
+}
+
+static void add_allow_rules(struct arena *arena, struct kube_policy *policy,
+			    enum kube_direction direction, const json_t *rules)
+{
+	EACH_ELEMENT (given, rules) {
+		struct kube_rule rule = new_rule(policy, direction, given_at);
+
+		if (!read_allow_rule(arena, given, policy->subject.only, &rule))
+			warn_of_rule(arena, policy, &rule, "the wrong part allows nothing");
+		*list_push(arena, &policy->rules) = rule;
+	}
+}
+
+/* Sets isolates[direction] by spec.policyTypes, or by its default. */
+static bool read_policy_types(const json_t *spec, bool isolates[2])
+{
+	const json_t *types = JSON_AT(spec, "policyTypes");
+
+	if (json_array_size(types) == 0) {
+		isolates[KUBE_INGRESS] = true;
+		isolates[KUBE_EGRESS] = json_array_size(JSON_AT(spec, "egress")) > 0;
+	}
+	EACH_ELEMENT (type, types) {
+		const char *name = json_string_value(type);
+
+		if (streq(name, words[KUBE_INGRESS].type))
+			isolates[KUBE_INGRESS] = true;
+		else if (streq(name, words[KUBE_EGRESS].type))
+			isolates[KUBE_EGRESS] = true;
+		else
+			return false;
+	}
+	return true;
+}
+
+static void read_namespaced_policy(struct arena *arena, const json_t *object,
+				   struct kube_policy *policy)
+{
+	const char *namespace = TEXT_AT(object, "metadata", "namespace");
+	const json_t *spec = JSON_AT(object, "spec");
+	bool isolates[2] = {};
+	const bool valid =
+		read_pods(arena, NULL, JSON_AT(spec, "podSelector"), namespace, &policy->subject) &&
+		read_policy_types(spec, isolates);
+
+	policy->title = kube_title(arena, object);
+	policy->tier = KUBE_NAMESPACES;
+	if (!valid)
+		policy->warning = "spec.podSelector or spec.policyTypes is not valid: it isolates "
+				  "pods, and allows nothing";
+	for (enum kube_direction direction = KUBE_INGRESS; direction <= KUBE_EGRESS; direction++) {
+		const json_t *rules = JSON_AT(spec, words[direction].rules);
+
+		if (valid && !isolates[direction])
+			continue;
+		if (valid)
+			add_allow_rules(arena, policy, direction, rules);
+		*list_push(arena, &policy->rules) =
+			new_rule(policy, direction, json_array_size(rules));
+	}
+	digest_egress(arena, policy);
+}
+
+bool kube_decode_network_policy(struct arena *arena, const json_t *object, void *record)
+{
+	struct kube_policy *policy = record;
+
+	policy->kind = "NetworkPolicy";
+	strings_add(arena, &policy->networks, POD_NETWORK);
+	read_namespaced_policy(arena, object, policy);
+	return true;
+}
+
+bool kube_decode_multi_policy(struct arena *arena, const json_t *object, void *record)
+{
+	char *rest = arena_strdup(
+		arena, TEXT_AT(object, "metadata", "annotations", "k8s.v1.cni.cncf.io/policy-for"));
+	struct kube_policy *policy = record;
+	size_t nr_names = 0;
+	const char *name;
+
+	policy->kind = "MultiNetworkPolicy";
+	read_namespaced_policy(arena, object, policy);
+	while ((name = strsep(&rest, ", \t\n"))) {
+		if (!*name)
+			continue;
+		nr_names++;
+		strings_add(arena, &policy->networks, kube_qualify_network(arena, object, name));
+	}
+	if (nr_names == 0 || policy->networks.nr < nr_names)
+		policy->warning = "the annotation k8s.v1.cni.cncf.io/policy-for is missing, or "
+				  "names something that is no network";
+	keyed_sort(&policy->networks);
+	return true;
+}
+
+void kube_shrink_policy(struct arena *arena, void *record)
+{
+	struct kube_policy *policy = record;
+
+	policy->oversized = true;
+	policy->networks = *strings_of(arena, POD_NETWORK);
+	policy->subject.pods->nr = 0;
+	policy->rules.nr = 0;
+	*list_push(arena, &policy->rules) = new_rule(policy, KUBE_INGRESS, 0);
+	*list_push(arena, &policy->rules) = new_rule(policy, KUBE_EGRESS, 0);
+	policy->warning = arena_printf(arena,
+				       "the policies of its namespace take more than %ld MiB: "
+				       "delete it, or delete others and change it",
+				       KUBE_POLICY_QUOTA >> 20);
+	digest_egress(arena, policy);
+}
+
+/* ---- ClusterNetworkPolicy -------------------------------------------------------------------- */
+
+/* Reads the subject, or a peer that selects pods. It has either "namespaces" or "pods". */
+static bool read_cluster_pods(struct arena *arena, const json_t *given, struct kube_peer *peer)
+{
+	const json_t *namespaces = JSON_AT(given, "namespaces"), *pods = JSON_AT(given, "pods");
+	const bool has_one = json_is_object(namespaces) != json_is_object(pods);
+
+	if (!namespaces)
+		namespaces = JSON_AT(pods, "namespaceSelector");
+	return read_pods(arena, namespaces, JSON_AT(pods, "podSelector"), NULL, peer) && has_one;
+}
+
+static bool add_domain(struct arena *arena, struct kube_peer_list *peers, const char *given)
+{
+	const char *without_wildcard;
+	char *name;
+
+	if (!has_text(given) || strlen(given) > KUBE_NAME_BYTES + strlen("*.."))
+		return false;
+	name = arena_strdup(arena, given);
+	if (name[strlen(name) - 1] == '.')
+		name[strlen(name) - 1] = '\0';
+	without_wildcard = strncmp(name, "*.", 2) == 0 ? name + 2 : name;
+	if (!policy_name_valid(without_wildcard))
+		return false;
+	list_push(arena, peers)->fqdn = name;
+	return true;
+}
+
+static bool add_cluster_peer(struct arena *arena, struct kube_rule *rule, const json_t *given)
+{
+	const bool may_have_domains = rule->action == KUBE_ALLOW && rule->direction == KUBE_EGRESS;
+	const json_t *networks = JSON_AT(given, "networks"), *nodes = JSON_AT(given, "nodes");
+	const json_t *domains = JSON_AT(given, "domainNames");
+
+	/* A further member would be one that dfw does not know, and might narrow the peer. */
+	if (json_object_size(given) != 1)
+		return false;
+	EACH_ELEMENT (cidr, networks)
+		if (!add_ip_block(arena, rule->peers, cidr, NULL))
+			return false;
+	EACH_ELEMENT (domain, domains)
+		if (!may_have_domains || !add_domain(arena, rule->peers, json_string_value(domain)))
+			return false;
+	if (json_array_size(networks) > 0 || json_array_size(domains) > 0)
+		return true;
+	if (json_is_object(nodes))
+		return read_selector(arena, nodes, "node", &list_push(arena, rule->peers)->nodes);
+	return read_cluster_pods(arena, given, list_push(arena, rule->peers));
+}
+
+static bool add_cluster_port(struct arena *arena, struct kube_port_list *ports, const json_t *given)
+{
+	if (json_object_size(given) != 1)
+		return false;
+	for (enum kube_protocol protocol = KUBE_TCP; protocol <= KUBE_SCTP; protocol++) {
+		const json_t *match = JSON_AT(given, kube_protocol_name(protocol));
+		const json_t *range = JSON_AT(match, "destinationPort", "range");
+		const uint16_t number = kube_read_port(JSON_AT(match, "destinationPort"), "number");
+
+		if (!json_is_object(match))
+			continue;
+		if (json_object_size(match) == 0)
+			return add_all_ports(arena, ports, protocol);
+		if (number)
+			return add_port_range(arena, ports, protocol, number, number);
+		return add_port_range(arena, ports, protocol, kube_read_port(range, "start"),
+				      kube_read_port(range, "end"));
+	}
+	return add_named_port(arena, ports, KUBE_NO_PROTOCOL,
+			      TEXT_AT(given, "destinationNamedPort"));
+}
+
+/* Of an invalid rule, only the action can be used. */
+static bool read_cluster_rule(struct arena *arena, const json_t *given, struct kube_rule *rule)
+{
+	const json_t *protocols = JSON_AT(given, "protocols");
+	const char *action = TEXT_AT(given, "action");
+
+	if (streq(action, "Accept"))
+		rule->action = KUBE_ALLOW;
+	else if (streq(action, "Pass"))
+		rule->action = KUBE_PASS;
+	else if (!streq(action, "Deny"))
+		return false;
+	rule->peers = arena_new(arena, struct kube_peer_list, 1);
+	EACH_ELEMENT (peer, JSON_AT(given, words[rule->direction].peers))
+		if (!add_cluster_peer(arena, rule, peer))
+			return false;
+	if (json_array_size(protocols) > 0)
+		rule->ports = arena_new(arena, struct kube_port_list, 1);
+	EACH_ELEMENT (protocol, protocols)
+		if (!add_cluster_port(arena, rule->ports, protocol))
+			return false;
+	return rule->peers->nr > 0 && absent_or(protocols, JSON_ARRAY);
+}
+
+/* The specification says how a rule fails closed: an Accept matches nothing, and a Deny or a Pass
+ * denies all. */
+static void add_cluster_rules(struct arena *arena, struct kube_policy *policy,
+			      enum kube_direction direction, const json_t *spec, bool subject_valid)
+{
+	EACH_ELEMENT (given, JSON_AT(spec, words[direction].rules)) {
+		struct kube_rule rule = new_rule(policy, direction, given_at);
+		const bool valid = read_cluster_rule(arena, given, &rule);
+
+		if (!valid && rule.action == KUBE_ALLOW) {
+			warn_of_rule(arena, policy, &rule, "it accepts nothing");
+			continue;
+		}
+		if (!valid) {
+			warn_of_rule(arena, policy, &rule, "it denies all");
+			rule = new_rule(policy, direction, rule.index);
+		}
+		if (!subject_valid && rule.action == KUBE_ALLOW)
+			continue;
+		if (!subject_valid)
+			rule.action = KUBE_DROP;
+		*list_push(arena, &policy->rules) = rule;
+	}
+}
+
+bool kube_decode_cluster_policy(struct arena *arena, const json_t *object, void *record)
+{
+	const json_t *spec = JSON_AT(object, "spec");
+	const char *tier = TEXT_AT(spec, "tier");
+	struct kube_policy *policy = record;
+	const bool valid = read_cluster_pods(arena, JSON_AT(spec, "subject"), &policy->subject) &&
+			   (streq(tier, "Admin") || streq(tier, "Baseline"));
+
+	policy->kind = "ClusterNetworkPolicy";
+	policy->title = kube_title(arena, object);
+	policy->tier = streq(tier, "Baseline") ? KUBE_BASELINE : KUBE_ADMIN;
+	policy->priority = kube_read_port(spec, "priority");
+	strings_add(arena, &policy->networks, POD_NETWORK);
+	if (!valid)
+		policy->warning = "spec.subject or spec.tier is not valid: it accepts nothing, and "
+				  "its other rules deny";
+	add_cluster_rules(arena, policy, KUBE_INGRESS, spec, valid);
+	add_cluster_rules(arena, policy, KUBE_EGRESS, spec, valid);
+	digest_egress(arena, policy);
+	return true;
+}

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Makes the vports of this node's pods, and the rules that every node has. */
+#include "api/model/vport.h"
+#include "steps.h"
+
+#define LEARNING_PROFILE "k8s-learns" /* for a NIC without IPAM */
+#define NODE_GROUP	 "k8s-node"
+
+/* Returns a name that tells the pod. The core makes it unique. */
+static const char *name_of_nic(struct arena *arena, const struct kube_nic *nic)
+{
+	char *name = arena_printf(arena, "%.16s:%.30s", nic->namespace, nic->pod);
+
+	if (!streq(nic->network, POD_NETWORK))
+		name = arena_printf(arena, "%s:%.15s", name, nic->interface);
+	for (char *at = name; *at; at++)
+		if (!strchr("abcdefghijklmnopqrstuvwxyz0123456789:-", *at))
+			*at = '_';
+	return name;
+}
+
+static const char *profile_of_nic(const struct kube_nic *nic)
+{
+	if (nic->profile)
+		return nic->profile;
+	if (nic->ips.nr == 0)
+		return LEARNING_PROFILE;
+	return DEFAULT_PROFILE;
+}
+
+/* Adds the tags of the pod and its namespace, and the MACs of a VM within it. */
+static void describe_pod(struct translation *t, const struct kube_pod *pod,
+			 const struct kube_nic *nic, struct followed_settings *settings)
+{
+	const struct kube_namespace *namespace =
+		dict_get(kube_namespaces(t->store, ""), pod->namespace);
+	const struct kube_vm *vm = dict_get(kube_vms(t->store, pod->namespace), pod->vm);
+	const struct string_list *macs = vm ? kube_list_at(&vm->macs, nic->interface) : NULL;
+	struct arena *arena = &t->scratch;
+
+	list_for_each (tag, &namespace->tags)
+		tags_add(arena, settings->tags, tag->key, tag->value);
+	list_for_each (tag, &pod->tags)
+		tags_add(arena, settings->tags, tag->key, tag->value);
+	tags_add(arena, settings->tags, NETWORK_TAG, nic->network);
+	if (nic->class)
+		tags_add(arena, settings->tags, CLASS_TAG, nic->class);
+	if (!macs)
+		return;
+	list_for_each (mac, macs)
+		if (!streq(*mac, nic->mac))
+			strings_add(arena, settings->macs, *mac);
+}
+
+static void add_vport(struct translation *t, const char *id, const struct kube_nic *nic)
+{
+	const struct kube_pod *pod = kube_pod_of(t->store, nic);
+	struct arena *arena = &t->scratch;
+	struct wanted_vport vport = {
+		.id = id,
+		.name = name_of_nic(arena, nic),
+		.place = GUEST_RUNS_HERE,
+		.adopt = SOME_I64(0),
+		.settings.dev = nic->dev,
+		.settings.macs = strings_of(arena, nic->mac),
+		.settings.ips = strings_new(arena),
+		.settings.networks = strings_new(arena),
+		.settings.tags = arena_new(arena, struct string_map, 1),
+		.settings.profile = profile_of_nic(nic),
+	};
+
+	strings_extend(arena, vport.settings.ips, &nic->ips);
+	if (!streq(nic->network, POD_NETWORK)) {
+		/* Each secondary network is an address space: tenants may use the same
+		 * addresses. */
+		strings_add(arena, vport.settings.networks, kube_name_of(t, string, &nic->network));
+		/* Any pod can say that it migrates, and an adopted connection may have begun at
+		 * either end. In the pod network that would lead around ClusterNetworkPolicy. */
+		if (pod && pod->migration)
+			vport.adopt = SOME_I64(ADOPT_SECONDS);
+	}
+	if (pod)
+		describe_pod(t, pod, nic, &vport.settings);
+	else
+		vport.fault = arena_printf(arena, KUBE_UNKNOWN_POD, nic->namespace, nic->pod);
+	*list_push(arena, &t->draft.object.vports) = vport;
+}
+
+static bool network_has_policies(const struct translation *t, const char *namespace,
+				 const char *network)
+{
+	dict_for_each (policy, kube_multi_policies(t->store, namespace))
+		if (keyed_find(&policy->networks, network))
+			return true;
+	return streq(network, POD_NETWORK) && t->store->has_pod_network;
+}
+
+static void warn_of_unfiltered_nics(struct translation *t, const struct kube_pod *pod)
+{
+	list_for_each (network, &pod->addresses) {
+		if (network->value.nr == 0 || kube_is_attached(t, pod, network->key))
+			continue;
+		if (network_has_policies(t, pod->namespace, network->key))
+			kube_warn(t,
+				  "pod %s is not filtered in the network %s: chain dfw-cni there, "
+				  "and start the pod again",
+				  pod->key, network->key);
+	}
+}
+
+void kube_write_local_pod(struct translation *t, const char *key)
+{
+	const struct kube_pod *pod = dict_get_inner(&t->local_pods, kube_namespace_in(t, key), key);
+	const struct kube_nic_dict *nics = dict_get(&t->nics_of, key);
+	const struct string_list ids = dict_sorted_keys(&t->scratch, nics);
+
+	kube_classify(t, key, pod);
+	list_for_each (id, &ids)
+		add_vport(t, *id, dict_get(nics, *id));
+	if (pod && !pod->terminating)
+		warn_of_unfiltered_nics(t, pod);
+	kube_put_draft(t, "pod", key);
+}
+
+static void add_node_addresses(struct translation *t)
+{
+	const struct string_list own = dict_sorted_keys(&t->scratch, &t->node_ips);
+	struct string_list all = {}, ipv4 = {}, ipv6 = {};
+
+	kube_depend(t, TOPIC_NODES, "");
+	strings_extend(&t->scratch, &all, &own);
+	dict_for_each (node, kube_nodes(t->store, ""))
+		strings_extend(&t->scratch, &all, &node->addresses);
+	list_for_each (address, &all)
+		strings_add(&t->scratch, strchr(*address, ':') ? &ipv6 : &ipv4, *address);
+	*kube_add_members(t, NODE_GROUP) = own;
+	*kube_add_members(t, ALL_NODES_4) = ipv4;
+	*kube_add_members(t, ALL_NODES_6) = ipv6;
+}
+
+/* The kubelet's probes reach every pod, and a pod that no policy isolates is open. */
+void kube_write_node(struct translation *t, const char *name)
+{
+	json_t *groups = json_pack("[{s:s, s:[]}]", "name", NODE_GROUP, "members");
+	json_t *probes = json_pack("[{s:s, s:s, s:s, s:[{s:s}], s:o}]", "name", "probes", "action",
+				   "allow", "direction", "in", "from", "group", NODE_GROUP,
+				   "applied_to", kube_selected_vports(NULL, POD_NETWORK));
+	json_t *defaults = kube_tier_policy(t, KUBE_DEFAULT, json_array(),
+					    kube_rules_for_all("not-isolated", KUBE_ALLOW, NULL));
+
+	t->draft.object.policy = kube_tier_policy(t, KUBE_NODE, groups, probes);
+	add_node_addresses(t);
+	kube_put_draft(t, "node", name);
+
+	json_object_set_new(defaults, "profiles",
+			    json_pack("[{s:s, s:{s:b}}]", "name", LEARNING_PROFILE, "flags",
+				      "learn-addresses", true));
+	kube_put(t, "default of", name, &(struct follow_object){.policy = defaults});
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Runs the steps of the translation, and tracks what each of them depends on. */
+#include "steps.h"
+
+void kube_schedule(struct translation *t, enum kube_stage stage, const char *name)
+{
+	string_set_add(&t->due[stage], name);
+}
+
+bool kube_depend(struct translation *t, enum kube_topic topic, const char *name)
+{
+	string_sets_add(&t->inputs[t->stage][topic], t->step, name);
+	return string_sets_add(&t->dependents[t->stage][topic], name, t->step);
+}
+
+void kube_invalidate(struct translation *t, enum kube_topic topic, const char *name)
+{
+	for (enum kube_stage stage = 0; stage < KUBE_STAGES; stage++)
+		dict_for_each_key (step, dict_get(&t->dependents[stage][topic], name))
+			kube_schedule(t, stage, step);
+}
+
+bool kube_has_dependents(const struct translation *t, enum kube_topic topic, const char *name)
+{
+	for (enum kube_stage stage = 0; stage < KUBE_STAGES; stage++)
+		if (dict_has(&t->dependents[stage][topic], name))
+			return true;
+	return false;
+}
+
+/* A step declares its inputs again each time that it runs. */
+static void forget_inputs(struct translation *t)
+{
+	for (enum kube_topic topic = 0; topic < KUBE_TOPICS; topic++) {
+		dict_for_each_key (name, dict_get(&t->inputs[t->stage][topic], t->step)) {
+			dict_remove_inner(&t->dependents[t->stage][topic], name, t->step);
+			if (topic == TOPIC_SEARCH)
+				string_set_add(&t->maybe_unused, name);
+		}
+		dict_remove(&t->inputs[t->stage][topic], t->step);
+	}
+}
+
+void kube_run_stage(struct translation *t, enum kube_stage stage,
+		    void (*run)(struct translation *t, const char *name))
+{
+	t->stage = stage;
+	dict_for_each_key (name, &t->due[stage]) {
+		t->step = name;
+		forget_inputs(t);
+		run(t, name);
+		dict_clear(&t->draft.groups);
+		dict_clear(&t->draft.rules);
+		t->draft.object = (struct follow_object){};
+		arena_free(&t->scratch);
+	}
+	dict_clear(&t->due[stage]);
+}
+
+void kube_put(struct translation *t, const char *kind, const char *name,
+	      const struct follow_object *object)
+{
+	t->sink(t->sink_data, arena_printf(&t->scratch, "%s %s", kind, name), object);
+}
+
+void kube_put_draft(struct translation *t, const char *kind, const char *name)
+{
+	const struct follow_object *object = &t->draft.object;
+
+	if (!object->policy && !object->vports.nr && !object->members.nr && !object->warnings.nr)
+		object = NULL;
+	kube_put(t, kind, name, object);
+}
+
+void kube_warn(struct translation *t, const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	strings_add(&t->scratch, &t->draft.object.warnings,
+		    arena_vprintf(&t->scratch, format, arguments));
+	va_end(arguments);
+}
+
+struct string_list *kube_add_members(struct translation *t, const char *group)
+{
+	struct followed_addresses_entry *entry = list_push(&t->scratch, &t->draft.object.members);
+
+	entry->key = group;
+	return &entry->value;
+}

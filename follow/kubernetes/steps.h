@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_KUBERNETES_STEPS_H
+#define DFW_KUBERNETES_STEPS_H
+
+/*
+ * The translation is incremental. It consists of steps, each a stage and a name. A step declares
+ * the topics that it depends on, and runs again only if one of them changes. It may also schedule
+ * steps of later stages.
+ *
+ * Labels are tags, so the policy does not change with them. A selector of peers is a group. Its
+ * tags cover this node's pods, and the addresses of all other pods are its members at run time. A
+ * node gets only the policies of the namespaces that have a pod on it.
+ *
+ * A pod's key is "NAMESPACE/NAME". A local pod is one on this node.
+ */
+
+#include "translate.h"
+
+#define ALL_NODES_4 "k8s-nodes4" /* the groups with the addresses of node ports */
+#define ALL_NODES_6 "k8s-nodes6"
+
+enum kube_stage {
+	STAGE_POD,	 /* by key: a pod's place in the groups */
+	STAGE_LOCAL,	 /* by key: the vports and the class of a local pod */
+	STAGE_MEMBERS,	 /* by search: the members of its groups */
+	STAGE_CLUSTER,	 /* by ClusterNetworkPolicy: its rules */
+	STAGE_NAMESPACE, /* by namespace: the rules of its policies */
+	STAGE_FRONTENDS, /* by namespace: its Services and host ports, with their endpoints */
+	STAGE_CALLERS,	 /* by namespace: the rules for calls that reach these as the node's */
+	STAGE_CLASSES,	 /* by owner, which is a namespace or the cluster: its classes of pods */
+	STAGE_PAIR,  /* by "OWNER/NAMESPACE": the verdicts of these classes for those frontends */
+	STAGE_CALLS, /* by owner: the rules for all of its pairs */
+	STAGE_NODE,  /* the objects that every node has */
+	KUBE_STAGES
+};
+
+enum kube_topic {
+	TOPIC_SEARCH,	/* by its name: which groups it has, and their size */
+	TOPIC_ADDRESS,	/* by address: the pod that has it in the pod network */
+	TOPIC_POLICIES, /* by namespace */
+	/* These have the name "". */
+	TOPIC_CLUSTER_POLICIES,
+	TOPIC_NODES,
+	TOPIC_LOCAL_PODS,
+	KUBE_TOPICS
+};
+
+/* A pod's addresses, by network. It has a reference count. */
+struct pod_addresses {
+	struct followed_addresses_map attached; /* those of its NICs, if it is local */
+	struct followed_addresses_map
+		claimed; /* from the best source; some may be another's by now */
+};
+
+struct pod_dicts {
+	DICT_OF(struct kube_pod_dict);
+};
+
+struct nic_dicts {
+	DICT_OF(struct kube_nic_dict);
+};
+
+/* Groups or rules in the JSON form of the policy. It owns their references. */
+struct policy_items {
+	DICT_OF(json_t);
+};
+
+/* The object that a step is writing. */
+struct draft {
+	struct follow_object object;
+	struct policy_items groups;
+	struct policy_items rules;
+};
+
+struct translation {
+	struct kube_store *store;
+	const char *node;
+	kube_sink *sink;
+	void *sink_data;
+
+	struct string_set due[KUBE_STAGES];
+	struct string_sets inputs[KUBE_STAGES]
+				 [KUBE_TOPICS]; /* from a step's name to topics' names */
+	struct string_sets dependents[KUBE_STAGES][KUBE_TOPICS]; /* the reverse */
+	struct string_set maybe_unused; /* searches that have lost a dependent */
+
+	/* The step that runs. If a budget falls below 0, its rules are replaced by a denial. */
+	enum kube_stage stage;
+	const char *step;
+	struct arena scratch;
+	struct draft draft;
+	long bytes_left; /* of rules in JSON */
+	long work_left;	 /* comparisons of an endpoint with a rule, a peer or a port */
+
+	/* pods.c */
+	struct nic_dicts nics_of;		       /* by key and id */
+	struct string_set node_ips;		       /* from which the node calls its pods */
+	DICT_OF(const struct pod_addresses) addresses; /* by key */
+	struct pod_dicts holders;	  /* by "NETWORK ADDRESS" and key: the pods that claim it */
+	struct string_sets attached;	  /* likewise, those that have it on a local NIC */
+	struct pod_dicts local_pods;	  /* by namespace and key */
+	struct pod_dicts with_host_ports; /* likewise, on all nodes */
+
+	/* groups.c and rules.c */
+	DICT_OF(struct search) searches;
+	struct string_sets searches_in;		  /* by their only namespace, or "" */
+	struct kube_policy_dict cluster_policies; /* in the order of their precedence */
+	DICT_OF(char) cluster_objects; /* by ClusterNetworkPolicy: the name of its object */
+
+	/* services.c and egress.c */
+	DICT_OF(const struct frontends) frontends; /* by namespace */
+	DICT_OF(struct sender_dict) senders;	   /* by owner and key */
+	DICT_OF(struct string_sets)
+	outdated_tags;			    /* by namespace and key: classes that it has left */
+	DICT_OF(struct class_dict) classes; /* by owner and name */
+	DICT_OF(struct pair_dict) pairs;    /* by owner and namespace */
+};
+
+/* ---- steps.c --------------------------------------------------------------------------------- */
+
+void kube_schedule(struct translation *t, enum kube_stage stage, const char *name);
+/* Notes that the running step depends on a topic. Returns false if that was known. */
+bool kube_depend(struct translation *t, enum kube_topic topic, const char *name);
+/* Schedules the steps that depend on a topic. */
+void kube_invalidate(struct translation *t, enum kube_topic topic, const char *name);
+bool kube_has_dependents(const struct translation *t, enum kube_topic topic, const char *name);
+void kube_run_stage(struct translation *t, enum kube_stage stage,
+		    void (*run)(struct translation *t, const char *name));
+/* Hands over the object "KIND NAME". NULL: it is gone. */
+void kube_put(struct translation *t, const char *kind, const char *name,
+	      const struct follow_object *object);
+/* Hands over the draft's object, which is gone if it is empty. */
+void kube_put_draft(struct translation *t, const char *kind, const char *name);
+void kube_warn(struct translation *t, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+/* Returns the list for a group's run-time members, which is valid until the next call. */
+struct string_list *kube_add_members(struct translation *t, const char *group);
+/* Returns a name for the policy that stands for this value. It lasts as long as the step. */
+#define kube_name_of(t, type, value) \
+	arena_printf(&(t)->scratch, "k8s-%s", kube_digest(type, value, (char[DIGEST_LEN]){}))
+
+/* ---- pods.c ---------------------------------------------------------------------------------- */
+
+/* Returns the namespace in a key, for as long as the step lasts. */
+const char *kube_namespace_in(struct translation *t, const char *key);
+/* Returns NULL if there is no such pod. */
+const struct kube_pod *kube_pod_at(struct translation *t, const char *key);
+bool kube_is_local(const struct translation *t, const struct kube_pod *pod);
+/* Whether the pod has a vport on this node in that network. */
+bool kube_is_attached(const struct translation *t, const struct kube_pod *pod, const char *network);
+/* Returns the addresses that the pod claims in a network; never NULL. */
+const struct string_list *kube_claims(const struct translation *t, const struct kube_pod *pod,
+				      const char *network);
+/* Whether one of those is another pod's by now. */
+bool kube_claim_is_stale(const struct translation *t, const struct kube_pod *pod,
+			 const char *network, const char *address);
+/* Returns the pod that has an address of the pod network, or NULL. The step depends on that. */
+const struct kube_pod *kube_holder(struct translation *t, const char *address);
+/* Takes in the store's NICs, and adds the keys of the pods whose NICs have changed. */
+void kube_index_nics(struct translation *t, struct string_set *keys);
+/* Takes in a change of a pod, or of its namespace, its VM or its NICs. */
+void kube_index_pod(struct translation *t, const char *key);
+
+/* ---- groups.c -------------------------------------------------------------------------------- */
+
+/* One end of a connection. */
+struct kube_end {
+	const char *address;
+	const struct kube_pod *pod; /* NULL: none has the address */
+};
+
+/* With `peer`, it asks for the addresses of the selected pods that have no vport here. With
+ * `ports`, it asks for those of the pods that have one of these named ports. */
+#define KUBE_QUERY_FIELDS(F)                                                                 \
+	F(string, network, VIEWER, "the network of the addresses")                           \
+	F(optional_string, only, VIEWER, "the one namespace to search", .omit_empty = true)  \
+	F(optional_kube_peer, peer, VIEWER, "selects the pods", .omit_empty = true)          \
+	F(optional_kube_port_list, ports, VIEWER, "the ports of a rule", .omit_empty = true) \
+	F(boolean, local, VIEWER, "with ports: only pods on this node", .omit_empty = true)  \
+	F(optional_kube_peer_list, peers, VIEWER, "with ports: only these", .omit_empty = true)
+RECORD_DECLARE(kube_query, KUBE_QUERY_FIELDS);
+
+/* A port's name stands for another number at each pod, so each number has a group of its own. */
+struct search_group {
+	DICT_OF(struct string_list); /* the addresses, by key */
+	struct kube_port port;
+};
+
+/* The answer to a query, which is kept up to date pod by pod. */
+struct search {
+	struct arena arena;
+	const char *name;
+	struct kube_query query;
+	/* By the suffix that the group's name has behind the search's: "-tcp80", or "" for a
+	 * peer. */
+	DICT_OF(struct search_group) groups;
+	struct string_set suffixes; /* of the ports that get rules, sorted */
+	long weight;		    /* the number of members, rounded up to a power of 2 */
+};
+
+bool kube_selects(const struct kube_requirement_list *selector, const struct string_map *tags);
+/* `peer` must be one that selects pods. */
+bool kube_selects_pod(const struct translation *t, const struct kube_peer *peer,
+		      const struct kube_pod *pod);
+/* Whether one of a rule's peers matches, or `peers` is NULL. */
+bool kube_peers_match(const struct translation *t, const struct kube_peer_list *peers,
+		      struct kube_end end);
+/* Returns the number that a rule's port names at a pod, which may be NULL; or 0. */
+uint16_t kube_named_number(const struct kube_port *port, const struct kube_pod *pod,
+			   enum kube_protocol protocol);
+/* Returns the search for a query. The step depends on it, and pays for its members. */
+const struct search *kube_search(struct translation *t, const struct kube_query *query);
+void kube_end_unused_searches(struct translation *t);
+
+/* ---- policy_json.c --------------------------------------------------------------------------- */
+
+/* These return parts of a policy in its JSON form, and take the references of their arguments. */
+
+/* A list of the vports in a network that `peer` selects; NULL: all. */
+json_t *kube_selected_vports(const struct kube_peer *peer, const char *network);
+/* A list of these pods' vports in the pod network. */
+json_t *kube_vports_of_pods(const struct string_set *keys);
+/* A list of the vports with this tag, apart from those of the pods in `except`, which may be
+ * NULL. */
+json_t *kube_tagged_vports(const char *key, const char *value, const struct string_set *except);
+json_t *kube_all_addresses(void);
+/* A list of items {KIND: name}, where KIND is "address" or "group". */
+json_t *kube_operands(const char *kind, const struct string_list *names);
+/* A `first` of 0 means all ports. */
+json_t *kube_service_item(enum kube_protocol protocol, uint16_t first, uint16_t last);
+/* A rule for each direction. `vports` may be NULL: all of the tier. */
+json_t *kube_rules_for_all(const char *name, enum kube_action action, json_t *vports);
+/* The result lasts as long as the step. */
+json_t *kube_tier_policy(struct translation *t, enum kube_tier tier, json_t *groups, json_t *rules);
+
+long kube_json_bytes(const json_t *value);
+/* Adds or replaces an item, and takes its reference. Returns whether the key is new. */
+bool kube_items_put(struct policy_items *items, const char *key, json_t *item);
+
+/* What a rule is made for. */
+struct rule_origin {
+	const char *kind; /* NULL: Service */
+	const char *title;
+};
+
+/* Defines a group in the draft, and takes the reference of `members`. Returns whether it is new. */
+bool kube_define_group(struct translation *t, const char *name, json_t *members);
+/* Adds a rule to the draft, and takes its reference. Its name consists of the origin's title,
+ * `label`, and a hash of those and `salt`. */
+void kube_add_rule(struct translation *t, struct rule_origin origin, const char *label,
+		   const char *salt, json_t *rule);
+/* Makes the draft's policy. The rules `denial`, whose reference it takes, replace its own if those
+ * are too many or not valid. */
+void kube_finish_policy(struct translation *t, enum kube_tier tier, json_t *denial);
+
+/* ---- rules.c and egress.c -------------------------------------------------------------------- */
+
+/* NetworkPolicies add up, so the allowing rules of all come before the isolating rule of any. */
+enum kube_rule_filter { ALL_RULES, ALLOWING_RULES, ISOLATING_RULES };
+
+static inline bool kube_filter_takes(enum kube_rule_filter filter, const struct kube_rule *rule)
+{
+	if (filter == ALLOWING_RULES)
+		return rule->action == KUBE_ALLOW;
+	if (filter == ISOLATING_RULES)
+		return rule->action == KUBE_DROP;
+	return true;
+}
+
+void kube_sort_cluster_policies(struct translation *t);
+/* Puts a local pod into its class. NULL: it is gone. */
+void kube_classify(struct translation *t, const char *key, const struct kube_pod *pod);
+
+/* ---- The stages ------------------------------------------------------------------------------ */
+
+void kube_place_pod(struct translation *t, const char *key);
+void kube_write_local_pod(struct translation *t, const char *key);
+void kube_write_members(struct translation *t, const char *name);
+void kube_write_cluster_policy(struct translation *t, const char *name);
+void kube_write_namespace(struct translation *t, const char *name);
+void kube_find_frontends(struct translation *t, const char *namespace);
+void kube_write_callers(struct translation *t, const char *namespace);
+void kube_find_classes(struct translation *t, const char *owner);
+void kube_judge_pair(struct translation *t, const char *name);
+void kube_write_calls(struct translation *t, const char *owner);
+void kube_write_node(struct translation *t, const char *name);
+
+#endif

@@ -1,0 +1,248 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Reads the JSON, names, labels, addresses and ports of Kubernetes. The API server checks little in
+ * custom resources and annotations, so each text that reaches the policy is checked here.
+ */
+#include <arpa/inet.h>
+#include <ctype.h>
+
+#include "addr.h"
+#include "api/model/vport.h"
+#include "decode.h"
+
+#define DIGITS		 "0123456789"
+#define LOWER_AND_DIGITS "abcdefghijklmnopqrstuvwxyz" DIGITS
+#define LABEL_LETTERS	 LOWER_AND_DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZ-_."
+#define LABEL_KEY_BYTES	 (KUBE_NAME_BYTES + 1 + KUBE_LABEL_BYTES)
+#define MAX_DEPTH	 64 /* no field that dfw reads lies deeper */
+#define MAX_DIGITS	 18 /* so many fit into json_int_t */
+
+/* ---- JSON ------------------------------------------------------------------------------------ */
+
+/* Replaces NUL, surrogates and bytes beyond ASCII by '?', in the string whose content begins at
+ * `at`. Returns the index of its closing quote. */
+static size_t sanitise_string(char *text, size_t at, size_t bytes)
+{
+	for (; at < bytes && text[at] != '"'; at++) {
+		if (text[at] & 0x80)
+			text[at] = '?';
+		if (text[at] != '\\')
+			continue;
+		at++;
+		if (at + 4 < bytes && text[at] == 'u' &&
+		    (memcmp(text + at + 1, "0000", 4) == 0 || (text[at + 1] | 0x20) == 'd'))
+			for (size_t i = 0; i < 4; i++)
+				text[at + 1 + i] = "003f"[i];
+	}
+	return MIN(at, bytes - 1);
+}
+
+/* Replaces a number that is too long by 0. Returns the index of its last byte. */
+static size_t sanitise_number(char *text, size_t start, size_t bytes)
+{
+	size_t end = start + 1;
+
+	while (end < bytes && text[end] && strchr(DIGITS ".eE+-", text[end]))
+		end++;
+	if (end - start > MAX_DIGITS) {
+		memset(text + start, ' ', end - start);
+		text[start] = '0';
+	}
+	return end - 1;
+}
+
+json_t *kube_parse(char *text, size_t bytes)
+{
+	long depth = 0;
+
+	for (size_t at = 0; at < bytes; at++) {
+		const size_t start = at;
+		const char first = text[at];
+
+		if (first == '}' || first == ']')
+			depth--;
+		else if (first == '"')
+			at = sanitise_string(text, at + 1, bytes);
+		else if (isdigit((unsigned char)first))
+			at = sanitise_number(text, at, bytes);
+		if (depth > MAX_DEPTH)
+			memset(text + start, ' ', at + 1 - start);
+		if (first == '{' || first == '[')
+			depth++;
+	}
+	return json_loadb(text, bytes, 0, NULL);
+}
+
+static const json_t *follow_pointer(struct arena *arena, const json_t *value, const char *pointer)
+{
+	char *rest = arena_strdup(arena, pointer + 1), *key, *escape;
+
+	while ((key = strsep(&rest, "/"))) {
+		while ((escape = strstr(key, "~1"))) {
+			*escape = '/';
+			memmove(escape + 1, escape + 2, strlen(escape + 1));
+		}
+		value = json_object_get(value, key);
+	}
+	return value;
+}
+
+void kube_read_rows(struct arena *arena, const struct value_type *type, const json_t *object,
+		    void *record)
+{
+	value_clear(type, record);
+	for_each_field (field, type) {
+		const json_t *value;
+
+		if (field_key(field)[0] != '/')
+			continue;
+		value = follow_pointer(arena, object, field->key);
+		if (value_decode(field->type, value, NULL, arena, (char *)record + field->offset) <
+		    0)
+			failure_forget();
+	}
+}
+
+/* ---- Names and labels ------------------------------------------------------------------------ */
+
+static bool made_of(const char *text, const char *letters, size_t max_bytes)
+{
+	return text && !text[strspn(text, letters)] && strlen(text) <= max_bytes;
+}
+
+bool kube_name_valid(const char *text, size_t max_bytes)
+{
+	return made_of(text, LOWER_AND_DIGITS "-.", max_bytes) && isalnum((unsigned char)text[0]);
+}
+
+bool kube_label_value_valid(const char *text)
+{
+	return made_of(text, LABEL_LETTERS, KUBE_LABEL_BYTES);
+}
+
+bool kube_network_valid(const char *text)
+{
+	const size_t length = strspn(text, LOWER_AND_DIGITS "-");
+
+	return length && length <= KUBE_LABEL_BYTES && text[length] == '/' &&
+	       kube_name_valid(text + length + 1, KUBE_NAME_BYTES);
+}
+
+const char *kube_qualify_network(struct arena *arena, const json_t *object, const char *name)
+{
+	if (!strchr(name, '/'))
+		name = arena_printf(arena, "%s/%s", TEXT_AT(object, "metadata", "namespace"), name);
+	if (!kube_network_valid(name))
+		return NULL;
+	return name;
+}
+
+const char *kube_title(struct arena *arena, const json_t *object)
+{
+	const char *namespace = TEXT_AT(object, "metadata", "namespace");
+	const char *name = TEXT_AT(object, "metadata", "name");
+
+	if (!*namespace)
+		return name;
+	return arena_printf(arena, "%s/%s", namespace, name);
+}
+
+/* No label has a colon, so none can pose as a tag of dfw or of the operator. */
+const char *kube_tag_key(struct arena *arena, const char *prefix, const char *label)
+{
+	char *key;
+
+	if (!has_text(label) || !made_of(label, LABEL_LETTERS "/", LABEL_KEY_BYTES))
+		return NULL;
+	key = arena_printf(arena, "%s:%s", prefix, label);
+	if (strlen(key) >= SPEC_TAG_BYTES) {
+		key[SPEC_TAG_BYTES - DIGEST_LEN - 1] = ':';
+		kube_digest(string, &label, key + SPEC_TAG_BYTES - DIGEST_LEN);
+	}
+	return key;
+}
+
+/* ---- Addresses and ports --------------------------------------------------------------------- */
+
+/* Returns false if the result does not fit. */
+static bool strip_leading_zeros(const char *text, char *out, size_t capacity)
+{
+	size_t nr = 0;
+
+	for (; *text && nr < capacity - 1; text++) {
+		const bool begins_number = nr == 0 || !isxdigit((unsigned char)out[nr - 1]);
+
+		if (!begins_number || *text != '0' || !isxdigit((unsigned char)text[1]))
+			out[nr++] = *text;
+	}
+	out[nr] = '\0';
+	return !*text;
+}
+
+static const char *read_prefix(struct arena *arena, const char *text)
+{
+	char plain[64], out[PREFIX_TEXT_LEN], *length = plain;
+	unsigned long bits = DFW_ADDR_BITS;
+	struct dfw_addr address;
+
+	if (!strip_leading_zeros(text, plain, sizeof(plain)))
+		return NULL;
+	strsep(&length, "/");
+	if (length) {
+		if (!*length || !made_of(length, DIGITS, 3))
+			return NULL;
+		bits = strtoul(length, NULL, 10);
+		if (!strchr(plain, ':'))
+			bits += DFW_V4_PREFIX_BITS;
+	}
+	if (bits > DFW_ADDR_BITS)
+		return NULL;
+	if (addr_parse(plain, &address) < 0 && inet_pton(AF_INET6, plain, address.bytes) != 1)
+		return NULL;
+	addr_mask(&address, (uint32_t)bits);
+	return arena_strdup(arena, prefix_format(&address, (uint32_t)bits, out));
+}
+
+const char *kube_read_address(struct arena *arena, const json_t *value)
+{
+	const char *text = json_string_value(value);
+
+	if (!text || strchr(text, '/'))
+		return NULL;
+	return read_prefix(arena, text);
+}
+
+const char *kube_read_cidr(struct arena *arena, const json_t *value)
+{
+	const char *text = json_string_value(value);
+
+	if (!text || !strchr(text, '/'))
+		return NULL;
+	return read_prefix(arena, text);
+}
+
+enum kube_protocol kube_read_protocol(const json_t *port)
+{
+	const json_t *given = JSON_AT(port, "protocol");
+	const char *name = json_string_value(given);
+
+	if (!given || streq(name, "TCP"))
+		return KUBE_TCP;
+	if (streq(name, "UDP"))
+		return KUBE_UDP;
+	if (streq(name, "SCTP"))
+		return KUBE_SCTP;
+	return KUBE_NO_PROTOCOL;
+}
+
+uint16_t kube_read_port(const json_t *object, const char *key)
+{
+	const char *digits = json_text(object, key);
+	json_int_t number = json_number(object, key);
+
+	if (made_of(digits, DIGITS, 5))
+		number = strtol(digits, NULL, 10);
+	if (number < 0 || number > UINT16_MAX)
+		return 0;
+	return (uint16_t)number;
+}

@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Derives the vports of a libvirt domain from its interfaces, and from dfw's part of its
+ * metadata. */
+#include "import/firewall.h"
+#include "libvirt.h"
+#include "xml.h"
+
+#define METADATA "urn:dfw vport"
+/* The frames of these types of interfaces pass no device of the host. */
+#define TYPES_WITHOUT_DEVICE "hostdev user vhostuser vdpa mcast udp server client null vds"
+
+/* In the file of a running domain or network, an element with its status encloses the usual
+ * root. */
+static const struct xml_element *find_top(const struct xml_element *document, const char *name)
+{
+	if (xml_child(document, name))
+		return xml_child(document, name);
+	return xml_child(xml_child(document, NULL), name);
+}
+
+static void add_local_network(struct arena *arena, struct string_map *map, const char *key,
+			      const char *name)
+{
+	if (key)
+		*list_push(arena, map) = (struct string_entry){key, name};
+	keyed_sort(map);
+}
+
+void libvirt_network(struct arena *arena, struct libvirt_host *host, const char *xml)
+{
+	const struct xml_element *network = find_top(xml_parse(arena, xml), "network");
+	const char *bridge = xml_attribute(xml_child(network, "bridge"), "name");
+	const char *mode = xml_attribute(xml_child(network, "forward"), "mode"), *name;
+
+	/* A network without <forward> is isolated, and the mode is NAT unless it is given. */
+	if (!bridge || (mode && !streq(mode, "nat")))
+		return;
+	name = arena_printf(arena, "local/%s",
+			    nic_vport_name(arena, bridge + strspn(bridge, "_-:."), 0));
+	add_local_network(arena, &host->local_by_name, xml_child_text(arena, network, "name"),
+			  name);
+	add_local_network(arena, &host->local_by_bridge, bridge, name);
+}
+
+/* ---- The settings of an interface ------------------------------------------------------------ */
+
+/* Splits an attribute such as "a, b", which may be NULL. */
+static struct string_list *split_list(struct arena *arena, const char *text)
+{
+	char *rest = arena_strdup(arena, string_or(text, "")), *word;
+	struct string_list *words = strings_new(arena);
+
+	while ((word = strsep(&rest, ","))) {
+		for (size_t end = strlen(word); end > 0 && word[end - 1] == ' '; end--)
+			word[end - 1] = '\0';
+		if (*word)
+			strings_add(arena, words, word + strspn(word, " "));
+	}
+	return words;
+}
+
+static struct string_map *read_tags(struct arena *arena, const char *text)
+{
+	struct string_map *tags = arena_new(arena, struct string_map, 1);
+	const struct string_list *words = split_list(arena, text);
+
+	list_for_each (word, words) {
+		char *value = arena_strdup(arena, *word);
+		const char *key = strsep(&value, "=");
+
+		tags_add(arena, tags, key, string_or(value, ""));
+	}
+	return tags;
+}
+
+/* A running interface has what it has really got from its network within <actual>. */
+static const struct xml_element *actual_child(const struct xml_element *interface, const char *name)
+{
+	const struct xml_element *child = xml_child(xml_child(interface, "actual"), name);
+
+	if (child)
+		return child;
+	return xml_child(interface, name);
+}
+
+/* Returns the VLANs whose tags reach the guest. A single <tag> is that of an access port. */
+static struct string_list *read_vlans(struct arena *arena, const struct xml_element *interface,
+				      const char *requested)
+{
+	const struct xml_element *vlan = actual_child(interface, "vlan"),
+				 *first = xml_child(vlan, NULL);
+	const bool is_trunk = streq(xml_attribute(vlan, "trunk"), "yes") || (first && first->next);
+	struct string_list *vlans = split_list(arena, requested);
+
+	if (requested || !is_trunk)
+		return vlans;
+	xml_for_each_child (tag, vlan) {
+		const char *id = xml_attribute(tag, "id");
+
+		if (!streq(xml_attribute(tag, "nativeMode"), "untagged") && !streq(id, "0"))
+			strings_add(arena, vlans, id);
+	}
+	return vlans;
+}
+
+static struct string_list *read_addresses(struct arena *arena, const struct xml_element *interface,
+					  const char *requested)
+{
+	struct string_list *ips = split_list(arena, requested);
+
+	if (ips->nr == 0)
+		xml_for_each_child (parameter, xml_child(interface, "filterref"))
+			if (streq(xml_attribute(parameter, "name"), "IP"))
+				strings_add(arena, ips, xml_attribute(parameter, "value"));
+	/* "10.0.0.11/24" is an address, not a prefix. */
+	list_for_each (ip, ips)
+		*ip = arena_copy(arena, *ip, strcspn(*ip, "/"));
+	return ips;
+}
+
+static struct string_list *read_networks(struct arena *arena, const struct libvirt_host *host,
+					 const struct xml_element *interface, const char *requested)
+{
+	const struct xml_element *source = xml_child(interface, "source");
+	const struct string_entry *local =
+		keyed_find(&host->local_by_name, xml_attribute(source, "network"));
+
+	if (!local)
+		local = keyed_find(&host->local_by_bridge, xml_attribute(source, "bridge"));
+	if (requested || !local)
+		return split_list(arena, requested);
+	return strings_of(arena, local->value);
+}
+
+/* ---- Domains --------------------------------------------------------------------------------- */
+
+struct domain_reader {
+	struct arena *arena;
+	const struct libvirt_host *host;
+	struct follow_object *object;
+	enum guest_place place;
+	struct string_set ids; /* of the NICs so far */
+
+	/* Of the XML that is being read. */
+	const char *name;
+	const char *uuid;
+	const struct xml_element *metadata;
+	DICT_OF(unsigned int) nr_with_mac;
+};
+
+/* Returns the metadata for one NIC: its <card>, or else that for all NICs. */
+static const struct xml_element *metadata_of(const struct domain_reader *reader, const char *mac)
+{
+	xml_for_each_child (element, reader->metadata)
+		if (strcasecmp(string_or(xml_attribute(element, "mac"), ""), mac) == 0)
+			return element;
+	return reader->metadata;
+}
+
+static const char *inherited(const struct domain_reader *reader, const struct xml_element *own,
+			     const char *name)
+{
+	return string_or(xml_attribute(own, name), xml_attribute(reader->metadata, name));
+}
+
+static struct followed_settings read_settings(const struct domain_reader *reader,
+					      const struct xml_element *interface, const char *mac)
+{
+	const struct xml_element *own = metadata_of(reader, mac);
+	const char *profile = inherited(reader, own, "profile");
+	struct arena *arena = reader->arena;
+
+	return (struct followed_settings){
+		.dev = string_or(xml_attribute(xml_child(interface, "target"), "dev"), ""),
+		.macs = strings_of(arena, mac),
+		.ips = read_addresses(arena, interface, xml_attribute(own, "ip")),
+		.vlans = read_vlans(arena, interface, inherited(reader, own, "vlan")),
+		.networks = read_networks(arena, reader->host, interface,
+					  inherited(reader, own, "network")),
+		.tags = read_tags(arena, inherited(reader, own, "tag")),
+		.profile = has_text(profile) ? profile : reader->host->profile,
+	};
+}
+
+/* libvirt lets several NICs of a guest have one MAC. Each has a tap that needs a vport. */
+static const char *next_id(struct domain_reader *reader, const char *mac)
+{
+	unsigned int *count = dict_ensure(&reader->nr_with_mac, mac, free);
+	const unsigned int nr_before = (*count)++;
+
+	if (nr_before == 0)
+		return arena_printf(reader->arena, "%s/%s", reader->uuid, mac);
+	return arena_printf(reader->arena, "%s/%s/%u", reader->uuid, mac, nr_before);
+}
+
+static void read_interface(struct domain_reader *reader, const struct xml_element *interface,
+			   unsigned int nic)
+{
+	const struct xml_element *actual = xml_child(interface, "actual");
+	const char *type = xml_attribute(actual ? actual : interface, "type");
+	const char *mac = xml_attribute(xml_child(interface, "mac"), "address");
+	const char *id = next_id(reader, string_or(mac, ""));
+	struct arena *arena = reader->arena;
+
+	if (!string_set_add(&reader->ids, id))
+		return;
+	if (word_listed(TYPES_WITHOUT_DEVICE, type)) {
+		strings_add(arena, &reader->object->warnings,
+			    arena_printf(arena, "%s has a NIC of type %s, which dfw cannot filter",
+					 reader->name, type));
+	} else if (mac) {
+		*list_push(arena, &reader->object->vports) = (struct wanted_vport){
+			.id = id,
+			.name = nic_vport_name(arena, reader->name, nic),
+			.place = reader->place,
+			.settings = read_settings(reader, interface, mac),
+			.limited =
+				xml_child(actual_child(interface, "bandwidth"), "outbound") != NULL,
+		};
+	}
+}
+
+static void read_domain(struct domain_reader *reader, const struct xml_element *domain)
+{
+	const char *uuid = xml_child_text(reader->arena, domain, "uuid");
+	unsigned int nic = 0;
+
+	reader->object->guest = string_or(reader->object->guest, uuid);
+	reader->name = string_or(xml_child_text(reader->arena, domain, "name"), "");
+	reader->uuid = string_or(uuid, reader->name);
+	reader->metadata = xml_child(xml_child(domain, "metadata"), METADATA);
+	if (streq(xml_attribute(reader->metadata, "enforce"), "no"))
+		return;
+	xml_for_each_child (device, xml_child(domain, "devices"))
+		if (streq(device->name, "interface"))
+			read_interface(reader, device, nic++);
+	dict_clear(&reader->nr_with_mac);
+}
+
+struct follow_object *libvirt_domain(struct arena *arena, const struct libvirt_host *host,
+				     const char *live, const char *defined)
+{
+	const struct xml_element *status = xml_parse(arena, live);
+	const struct xml_element *running = find_top(status, "domain");
+	const struct xml_element *next_start = find_top(xml_parse(arena, defined), "domain");
+	struct domain_reader reader = {
+		.arena = arena,
+		.host = host,
+		.object = arena_new(arena, struct follow_object, 1),
+		.place = GUEST_DEFINED_HERE,
+	};
+
+	/* A broken definition does not matter as long as the domain runs. */
+	if ((live && !running) || (!live && !next_start))
+		return NULL;
+	if (streq(xml_attribute(find_top(status, "job"), "async"), "migration in"))
+		reader.place = GUEST_ELSEWHERE;
+	read_domain(&reader, running);
+	/* A NIC that only the definition has gets its vport before it is plugged in. */
+	read_domain(&reader, next_start);
+	dict_clear(&reader.ids);
+	return reader.object;
+}

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Reads the domains of libvirt's driver for QEMU from its files. So it needs no libvirtd, which a
+ * hook must not call. libvirt replaces each file at once. */
+#include <limits.h>
+#include <sys/inotify.h>
+
+#include "libvirt.h"
+
+enum libvirt_folder { DEFINED, RUNNING, NETWORKS_DEFINED, NETWORKS_RUNNING, LIBVIRT_FOLDERS };
+
+struct libvirt {
+	char folders[LIBVIRT_FOLDERS][PATH_MAX];
+	char patterns[LIBVIRT_FOLDERS][PATH_MAX + 8];
+	struct platform_files domains;
+	struct platform_files networks;
+	struct arena host_arena;
+	struct libvirt_host host;
+	unsigned long host_version;
+	int inotify;
+};
+
+static int libvirt_open(struct follow *follow, void **state)
+{
+	static const char *const below[] = {"qemu", "qemu", "qemu/networks", "network"};
+	const char *const roots[] = {follow_setting(follow, "etc", "/etc/libvirt"),
+				     follow_setting(follow, "run", "/run/libvirt")};
+	struct libvirt *libvirt = must_have(calloc(1, sizeof(*libvirt)));
+
+	*state = libvirt;
+	libvirt->host.profile = follow_setting(follow, "profile", "default");
+	libvirt->inotify = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+	follow_wake_on(follow, libvirt->inotify);
+	for (size_t i = 0; i < LIBVIRT_FOLDERS; i++) {
+		if (strpbrk(roots[i % 2], "*?[\\") || strlen(roots[i % 2]) > PATH_MAX / 2)
+			return fail(-EINVAL, "%s: this folder has an odd name", roots[i % 2]);
+		snprintf(libvirt->folders[i], PATH_MAX, "%s/%s", roots[i % 2], below[i]);
+		snprintf(libvirt->patterns[i], PATH_MAX + 8, "%s/%s/*.xml", roots[i % 2], below[i]);
+	}
+	return 0;
+}
+
+static void libvirt_close(void *state)
+{
+	struct libvirt *libvirt = state;
+
+	platform_files_free(&libvirt->domains);
+	platform_files_free(&libvirt->networks);
+	arena_free(&libvirt->host_arena);
+	if (libvirt->inotify >= 0)
+		close(libvirt->inotify);
+	free(libvirt);
+}
+
+static int read_networks(struct libvirt *libvirt)
+{
+	const char *const patterns[] = {libvirt->patterns[NETWORKS_DEFINED],
+					libvirt->patterns[NETWORKS_RUNNING], NULL};
+	const int r = platform_files_scan(&libvirt->networks, patterns);
+
+	if (r < 0 || !libvirt->networks.changed)
+		return r;
+	arena_free(&libvirt->host_arena);
+	libvirt->host = (struct libvirt_host){.profile = libvirt->host.profile};
+	dict_for_each (file, &libvirt->networks.by_path)
+		libvirt_network(&libvirt->host_arena, &libvirt->host, file->text);
+	libvirt->host_version++;
+	libvirt->networks.changed = false;
+	libvirt->domains.changed = true;
+	return 0;
+}
+
+static const struct platform_file *domain_file(const struct libvirt *libvirt,
+					       enum libvirt_folder folder, const char *name)
+{
+	char path[PATH_MAX + NAME_MAX + 2];
+
+	snprintf(path, sizeof(path), "%s/%s", libvirt->folders[folder], name);
+	return dict_get(&libvirt->domains.by_path, path);
+}
+
+/* A file that is too long counts as broken, and not as missing. */
+static const char *xml_of(const struct platform_file *file)
+{
+	if (!file)
+		return NULL;
+	return string_or(file->text, "");
+}
+
+static void put_domain(struct follow *follow, const struct libvirt *libvirt, const char *file_name)
+{
+	const struct platform_file *live = domain_file(libvirt, RUNNING, file_name);
+	const struct platform_file *defined = domain_file(libvirt, DEFINED, file_name);
+	_cleanup_arena_ struct arena arena = {};
+	const char *name = arena_copy(&arena, file_name, strlen(file_name) - strlen(".xml"));
+	const char *version =
+		arena_printf(&arena, "%lu %lu %lu", libvirt->host_version,
+			     platform_file_version(live), platform_file_version(defined));
+
+	if (!follow_unchanged(follow, name, version))
+		follow_put(follow, name,
+			   libvirt_domain(&arena, &libvirt->host, xml_of(live), xml_of(defined)));
+}
+
+static int libvirt_read(struct follow *follow, void *state)
+{
+	struct libvirt *libvirt = state;
+	const char *const patterns[] = {libvirt->patterns[DEFINED], libvirt->patterns[RUNNING],
+					NULL};
+	char events[4096];
+	int r;
+
+	/* The events only wake the follower. The watches are renewed, since a folder may be new. */
+	while (read(libvirt->inotify, events, sizeof(events)) > 0)
+		;
+	for (size_t i = 0; i < LIBVIRT_FOLDERS; i++)
+		inotify_add_watch(libvirt->inotify, libvirt->folders[i],
+				  IN_MOVE | IN_DELETE | IN_CLOSE_WRITE);
+	r = read_networks(libvirt);
+	if (r == 0)
+		r = platform_files_scan(&libvirt->domains, patterns);
+	if (r == 0 && access(libvirt->folders[DEFINED], X_OK) < 0)
+		return fail_errno(-errno, "%s", libvirt->folders[DEFINED]);
+	if (r < 0 || !libvirt->domains.changed)
+		return r;
+	dict_for_each_key (path, &libvirt->domains.by_path)
+		put_domain(follow, libvirt, basename(path));
+	follow_sweep(follow);
+	libvirt->domains.changed = false;
+	return 0;
+}
+
+/* libvirt gives its hook the XML on standard input. The domain has no file yet. */
+static int libvirt_guest(struct follow *follow, void *state, const char *guest)
+{
+	_cleanup_arena_ struct arena arena = {};
+	char *xml = arena_alloc(&arena, PLATFORM_FILE_BYTES + 1);
+	const size_t bytes = fread(xml, 1, PLATFORM_FILE_BYTES, stdin);
+	struct libvirt *libvirt = state;
+	const int r = read_networks(libvirt);
+	const struct follow_object *object;
+
+	if (r < 0)
+		return r;
+	object = libvirt_domain(&arena, &libvirt->host, xml, NULL);
+	if (!object || strlen(xml) != bytes)
+		return fail(-EINVAL, "standard input has no XML of a domain");
+	follow_put(follow, guest, object);
+	return 0;
+}
+
+static int libvirt_setup(struct follow *follow, void *state)
+{
+	(void)follow, (void)state;
+	puts("Install the hook, so that a guest runs only when it is filtered, and moves with its "
+	     "flows:\n"
+	     "  ln -s /usr/share/dfw/hooks/libvirt /etc/libvirt/hooks/qemu\n"
+	     "  systemctl restart libvirtd\n"
+	     "Guard the guests' bridges, so that a NIC that is plugged in waits for its vport:\n"
+	     "  dfwctl bridge guard br0 --trust eno1");
+	return 0;
+}
+
+const struct follow_reader libvirt_follower = {
+	.name = "libvirt",
+	.settings = "etc run profile",
+	.open = libvirt_open,
+	.read = libvirt_read,
+	.close = libvirt_close,
+	.guest = libvirt_guest,
+	.setup = libvirt_setup,
+};

@@ -1,0 +1,351 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * The followers' core beside a real dfwd, with this test as its reader. Random objects with vports,
+ * tiers and members come, change, break and go, while an operator interferes. The verdicts, the
+ * warnings and the sharing of dfw's limits must be those of a plain twin.
+ */
+#include "api/model/group_members.h"
+#include "dfwd_ctl.h"
+#include "follow/core/loop.h"
+#include "policy/language/model.h"
+#include "selftests/world/world.h"
+
+#define FIRST_PEER     10
+#define PEERS	       3
+#define PORT	       7000
+#define OPERATORS_PORT 7001 /* the operator's own rule denies it */
+
+#define text(...) arena_printf(&arena, __VA_ARGS__)
+
+static struct arena arena;
+static struct follow follow = FOLLOW_INIT;
+static int read_result;
+
+static int read_nothing(struct follow *reading UNUSED, void *state UNUSED)
+{
+	return read_result;
+}
+
+static const struct follow_reader reader = {
+	.name = "twin", .knows_devices = true, .read = read_nothing};
+
+/* Object N has the vport of tapN, and allows the members of its group to call it. */
+static struct twin {
+	enum { ABSENT, VALID, INVALID, UNREADABLE } state;
+	unsigned int group;   /* its name changes with this */
+	unsigned int members; /* a bit for each peer */
+	bool last;	      /* its tier stands behind the operator's */
+	bool tagged;	      /* its vport has the tag that its rule needs */
+	unsigned int nr_warnings;
+} twins[TAPS + 1];
+
+/* Parses JSON with ' for ". */
+static json_t *parse(char *quoted)
+{
+	for (char *at = quoted; (at = strchr(at, '\''));)
+		*at = '"';
+	return arena_take_json(&arena, must(json_loads(quoted, 0, NULL)));
+}
+
+/* The rules of all objects have the same name, and share two tiers. */
+static json_t *policy_with(const char *groups, bool last, const char *rule)
+{
+	return parse(text("{'groups': [%s], 'tiers': [{'name': '%s', 'order': %d, 'rules': "
+			  "[{'name': 'r', 'direction': 'in', %s}]}]}",
+			  groups, last ? "late" : "early", last ? FOLLOW_LAST : 0, rule));
+}
+
+static void put_object(int n)
+{
+	const struct twin *twin = &twins[n];
+	const char *name = text("vm%d", n), *group = text("g%d-%u", n, twin->group);
+	const char *rule = text("'action': '%s', 'from': [{'group': '%s'}], 'applied_to': [{'tag': "
+				"{'key': 'vm%d'}}]",
+				twin->state == INVALID ? "odd" : "allow", group, n);
+	struct follow_object object = {
+		.policy =
+			policy_with(text("{'name': '%s', 'members': []}", group), twin->last, rule),
+		.fallback = policy_with(
+			"", false, text("'action': 'drop', 'to': [{'address': '10.77.0.%d'}]", n)),
+	};
+	struct followed_addresses_entry *members = list_push(&arena, &object.members);
+	struct string_map tags = {};
+
+	members->key = group;
+	for (int peer = 0; peer < PEERS; peer++)
+		if (twin->members & 1U << peer)
+			strings_add(&arena, &members->value, text("10.77.0.%d", FIRST_PEER + peer));
+	for (unsigned int i = 0; i < twin->nr_warnings; i++)
+		strings_add(&arena, &object.warnings, "it is odd");
+	tags_add(&arena, &tags, twin->tagged ? name : POLICY_QUARANTINE, "yes");
+	*list_push(&arena, &object.vports) = (struct wanted_vport){
+		.id = name,
+		.name = name,
+		.place = GUEST_RUNS_HERE,
+		.settings = {.dev = text("tap%d", n),
+			     .macs = strings_of(&arena, text("02:00:00:00:77:0%d", n)),
+			     .ips = strings_of(&arena, text("10.77.0.%d", n)),
+			     .tags = &tags},
+	};
+	if (!host->taps[n])
+		host->taps[n] = kernel_add_device(text("tap%d", n));
+	follow_put(&follow, name, &object);
+	if (twin->state == UNREADABLE)
+		follow_put(&follow, name, NULL);
+}
+
+static void remove_object(int n)
+{
+	if (host->taps[n])
+		kernel_remove_device(host->taps[n]);
+	host->taps[n] = 0;
+	twins[n].state = ABSENT;
+	follow_remove(&follow, text("vm%d", n));
+}
+
+/* The follower finds these changes at its next full check. */
+static void interfere(int n)
+{
+	switch (world_below(4)) {
+	case 0:
+		dfwctl(text("group add g%d-%u 10.77.0.%d", n, twins[n].group, FIRST_PEER));
+		break;
+	case 1:
+		dfwctl(text("group del g%d-%u 10.77.0.%d", n, twins[n].group, FIRST_PEER));
+		break;
+	case 2:
+		dfwctl(text("vport del vm%d", n));
+		break;
+	default:
+		dfwd_end(SIGKILL);
+		CHECK(follow_round(&follow) < 0 && follow_vport_unready(&follow, "vm1"));
+		CHECK(dfwd_start());
+	}
+	poll(NULL, 0, 10000);
+}
+
+static void change_object(int n)
+{
+	struct twin *twin = &twins[n];
+
+	twin->state = VALID;
+	switch (world_below(10)) {
+	case 0:
+		return remove_object(n);
+	case 1:
+		twin->state = INVALID;
+		break;
+	case 2:
+		twin->state = UNREADABLE;
+		break;
+	case 3:
+		twin->group = world_below(3);
+		break;
+	case 4:
+		twin->last = !twin->last;
+		break;
+	case 5:
+	case 6:
+		twin->tagged = world_below(4);
+		twin->nr_warnings = world_below(14);
+		break;
+	default:
+		twin->members = world_below(1 << PEERS);
+	}
+	put_object(n);
+}
+
+static void check_object(int n)
+{
+	const struct object_warning_list warnings = follow_warnings(&follow, &arena);
+	const struct twin *twin = &twins[n];
+	const char *name = text("vm%d", n);
+	const bool is_ready = twin->state == VALID || twin->state == INVALID;
+	unsigned int nr = 0;
+
+	list_for_each (warning, &warnings)
+		nr += streq(warning->object, name);
+	CHECK(!follow_vport_unready(&follow, name) == is_ready);
+	if (twin->state == ABSENT) {
+		CHECK(nr == 0 && access(text("/sys/fs/bpf/dfw/t/vports/%s", name), F_OK) < 0);
+		return;
+	}
+	/* Ten warnings are shown, and then a note. A vport in quarantine has one of its own. */
+	CHECK(nr == MIN(twin->nr_warnings + (twin->state != VALID), 11) + !is_ready);
+	for (int peer = 0; peer < PEERS; peer++) {
+		const bool allowed =
+			twin->state == VALID && twin->tagged && twin->members & 1U << peer;
+
+		CHECK(reaches(FIRST_PEER + peer, n, PORT) == allowed);
+		CHECK(reaches(FIRST_PEER + peer, n, OPERATORS_PORT) == (allowed && !twin->last));
+	}
+}
+
+static bool follows(void)
+{
+	int r;
+
+	poll(NULL, 0, 200);
+	r = follow_round(&follow);
+	if (r < 0)
+		printf("# %s\n", failure_text(r));
+	return r == 0;
+}
+
+static void test_histories(void)
+{
+	TEST("one round makes verdicts, vports and warnings those of the twin")
+	{
+		for (int n = 1; n <= TAPS; n++)
+			twins[n] = (struct twin){.tagged = true, .members = 1};
+		for (int step = 0; step < 150 && check_state.ok; step++) {
+			(world_below(8) ? change_object : interfere)(1 + (int)world_below(TAPS));
+			CHECK(follows());
+			for (int n = 1; n <= TAPS; n++)
+				check_object(n);
+		}
+	}
+	TEST("members need no new policy, and a new group is filled before its rule")
+	{
+		int64_t generation;
+
+		twins[1] = (struct twin){.state = VALID, .tagged = true, .members = 1};
+		put_object(1);
+		CHECK(follows());
+		generation = follow.tiers.generation;
+		twins[1].members = 6;
+		put_object(1);
+		CHECK(follow_vport_unready(&follow, "vm1"));
+		CHECK(follows() && follow.tiers.generation == generation);
+		twins[1].group = 7;
+		put_object(1);
+		CHECK(follows() && follow.tiers.generation == generation + 2);
+	}
+	TEST("nothing changes while the platform is away")
+	{
+		twins[1].members = 1;
+		put_object(1);
+		read_result = -EINPROGRESS;
+		CHECK(follow_round(&follow) == -EINPROGRESS);
+		read_result = -ENOENT;
+		CHECK(follow_round(&follow) == -EIO && follow.round.behind_since);
+		CHECK(!reaches(FIRST_PEER, 1, PORT));
+		read_result = 0;
+		CHECK(follows() && !follow.round.behind_since && reaches(FIRST_PEER, 1, PORT));
+	}
+	TEST("if dfwd refuses the policy, a large object is denied, and a small one is not blamed")
+	{
+		/* The operator's policy has a group of this name, too. */
+		const char *ranges = "{'address': '::1'}";
+		struct follow_object object = {.fallback = parse(text("{}"))};
+
+		object.policy =
+			parse(text("{'groups': [{'name': 'taken', 'members': [%s]}]}", ranges));
+		follow_put(&follow, "clash", &object);
+		CHECK(follow_round(&follow) < 0 && !*dict_get(&follow.objects, "clash")->denial);
+		for (int i = 1; i < 12; i++)
+			ranges = text("%s, {'address': '%d::1-%d:ffff::'}", ranges, i, i);
+		object.policy =
+			parse(text("{'groups': [{'name': 'taken', 'members': [%s]}]}", ranges));
+		follow_put(&follow, "clash", &object);
+		CHECK(follows() && strstr(dict_get(&follow.objects, "clash")->denial, "largest"));
+		check_object(1);
+	}
+}
+
+/* ---- The budget ------------------------------------------------------------------------------ */
+
+#define APPLICANTS 8
+
+/* Policies of such sizes would take minutes to parse, so these objects have only their costs. */
+static void share_one_budget(enum resource resource, int64_t limit)
+{
+	_cleanup_(follow_free) struct follow sharing = FOLLOW_INIT;
+	const int64_t budget = limit - limit / 8, unit = budget / 100,
+		      shared = 8 * unit * world_below(3);
+	struct policy_fragment policies[APPLICANTS] = {}, fallback = {};
+	struct tracked_object objects[APPLICANTS] = {};
+	int64_t costs[APPLICANTS], left = budget - APPLICANTS * unit, unpaid = shared;
+
+	fallback.tiers_cost.of[resource] = unit;
+	for (int i = APPLICANTS - 1; i >= 0; i--) {
+		struct definition_cost *definition =
+			list_push(&arena, &policies[i].definition_costs);
+
+		definition->key = "shared";
+		definition->cost.of[resource] = shared;
+		costs[i] = unit * (1 + world_below(world_below(2) ? 60 : 6));
+		policies[i].tiers_cost.of[resource] = costs[i];
+		objects[i] = (struct tracked_object){.policy = &policies[i], .fallback = &fallback};
+		dict_put(&sharing.objects, text("%d", i), &objects[i]);
+	}
+	follow_share_limits(&sharing);
+	/* The twin admits by size, and then by name. An admitted object needs no fallback. */
+	for (int64_t cost = unit; cost <= 60 * unit; cost += unit) {
+		for (int i = 0; i < APPLICANTS; i++) {
+			const bool fits = cost + shared / APPLICANTS <= budget / 2 &&
+					  cost + unpaid <= left + unit;
+
+			if (costs[i] != cost)
+				continue;
+			CHECK(fits == !*objects[i].denial);
+			if (fits) {
+				left -= cost + unpaid - unit;
+				unpaid = 0;
+			}
+		}
+	}
+}
+
+static void test_budget(void)
+{
+	TEST("the limits are shared as the twin shares them")
+	{
+		for (int i = 0; i < 300 && check_state.ok; i++) {
+			share_one_budget(RESOURCE_BYTES, POLICY_MAX_BYTES);
+			share_one_budget(RESOURCE_RULES, DFW_MAX_RULES);
+			share_one_budget(RESOURCE_PREFIXES, MODEL_MAX_RANGE_PREFIXES);
+		}
+	}
+	TEST("an object pays for its rules, its ranges and the members of its groups")
+	{
+		_cleanup_(follow_free) struct follow sharing = FOLLOW_INIT;
+		const struct follow_object given = {
+			.policy = policy_with(
+				"{'name': 'g', 'members': []}", false,
+				"'action': 'drop', 'to': [{'address': '10.0.0.1-10.0.0.6'}]"),
+			.fallback = parse(text("{}")),
+		};
+		struct string_list members = {.nr = GROUP_MEMBERS_MAX / 16 * 7};
+		struct tracked_object *object;
+
+		follow_put(&sharing, "one", &given);
+		object = dict_get(&sharing.objects, "one");
+		CHECK(object->policy->tiers_cost.of[RESOURCE_RULES] == 1);
+		CHECK(object->policy->tiers_cost.of[RESOURCE_PREFIXES] == 4);
+		dict_put(&object->members, "g", &members);
+		follow_share_limits(&sharing);
+		CHECK(!*object->denial && !follow_members_are_scarce(&sharing));
+		members.nr += 10;
+		CHECK(follow_members_are_scarce(&sharing));
+		follow_share_limits(&sharing);
+		members.nr = 0;
+		CHECK(strstr(object->denial, "members") && follow_members_are_scarce(&sharing));
+	}
+}
+
+int main(void)
+{
+	host_begin();
+	if (!dfwd_start() || !enforces("default in drop\ngroup taken { }\ntier own {\nno: drop in "
+				       "service tcp 7001\n}\n"))
+		host_fail("no dfwd");
+	world_is_sleepy = true;
+	log_set_level(LOG_CRIT);
+	follow.instance = host->instance;
+	follow.reader = &reader;
+	test_histories();
+	test_budget();
+	follow_free(&follow);
+	return host_end();
+}
