@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Parses and compares bundles, which hold all files of a policy, and reads the state of a saved
+ * generation's commit-confirm. */
 #include <dirent.h>
 #include <time.h>
 
@@ -170,15 +172,18 @@ int bundle_parse_texts(const json_t *bundle, struct policy **policy, struct poli
 	json_t *files = json_object_get(bundle, "files");
 	struct policy_reader reader = {.read = read_bundled, .data = files};
 
-	return name && json_is_array(files) ? policy_parse(&reader, name, policy, errors)
-					    : -EBADMSG;
+	if (name && json_is_array(files))
+		return policy_parse(&reader, name, policy, errors);
+	return -EBADMSG;
 }
 
 int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_errors *errors)
 {
 	int r = bundle_parse_texts(bundle, policy, errors);
 
-	return r < 0 ? r : bundle_set_time(bundle, policy, errors);
+	if (r < 0)
+		return r;
+	return bundle_set_time(bundle, policy, errors);
 }
 
 /* Returns the bundle's "confirm" if its state is `ended`, else NULL. */
@@ -186,7 +191,9 @@ static const json_t *confirm_of(const json_t *saved, bool ended)
 {
 	const json_t *confirm = json_object_get(saved, "confirm");
 
-	return confirm && !json_object_get(confirm, "ended") == !ended ? confirm : NULL;
+	if (confirm && !json_object_get(confirm, "ended") == !ended)
+		return confirm;
+	return NULL;
 }
 
 bool bundle_unconfirmed(const json_t *saved)
@@ -198,7 +205,9 @@ const json_t *bundle_meant(const json_t *saved)
 {
 	const json_t *ended = confirm_of(saved, true);
 
-	return ended ? json_object_get(ended, "previous") : saved;
+	if (ended)
+		return json_object_get(ended, "previous");
+	return saved;
 }
 
 unsigned int bundle_went_back_to(const json_t *saved)
@@ -215,7 +224,9 @@ unsigned int bundle_rolled_back_to(const json_t *saved)
 
 	if (generation)
 		return generation;
-	return cause && sscanf(cause, "rollback to %9u", &generation) == 1 ? generation : 0;
+	if (cause && sscanf(cause, "rollback to %9u", &generation) == 1)
+		return generation;
+	return 0;
 }
 
 json_t *policy_errors_json(const struct policy_errors *errors)
@@ -224,13 +235,15 @@ json_t *policy_errors_json(const struct policy_errors *errors)
 
 	for (size_t i = 0; i < errors->nr; i++) {
 		const struct policy_error *error = &errors->list[i];
+		json_t *line;
 
-		json_array_append_new(
-			list, error->line
-				      ? json_sprintf("%s:%u:%u: %s", error->file, error->line,
-						     error->column, error->text)
-				      : json_sprintf("%s: %s", error->file ? error->file : "policy",
-						     error->text));
+		if (error->line)
+			line = json_sprintf("%s:%u:%u: %s", error->file, error->line, error->column,
+					    error->text);
+		else
+			line = json_sprintf("%s: %s", string_or(error->file, "policy"),
+					    error->text);
+		json_array_append_new(list, line);
 	}
 	if (errors->nr_unreported)
 		json_array_append_new(list,
@@ -243,7 +256,7 @@ static int newest_first(const void *a, const void *b)
 {
 	const uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
 
-	return left < right ? 1 : left > right ? -1 : 0;
+	return COMPARE(right, left);
 }
 
 int saved_generations(const char *folder, uint32_t **numbers)
@@ -254,7 +267,7 @@ int saved_generations(const char *folder, uint32_t **numbers)
 
 	if (!dir)
 		return fail_errno(-errno, "%s", folder);
-	while (nr >= 0 && (entry = readdir(dir))) {
+	while ((entry = readdir(dir))) {
 		uint32_t number, *more;
 		int end = 0;
 
@@ -262,9 +275,12 @@ int saved_generations(const char *folder, uint32_t **numbers)
 		    entry->d_name[end] || !number)
 			continue;
 		more = reallocarray(*numbers, (size_t)nr + 1, sizeof(*more));
-		if (more)
-			(*numbers = more)[nr] = number;
-		nr = more ? nr + 1 : -ENOMEM;
+		if (!more) {
+			nr = -ENOMEM;
+			break;
+		}
+		*numbers = more;
+		more[nr++] = number;
 	}
 	closedir(dir);
 	if (nr > 0)

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the files that dfw-follow writes in a policy when an operator replaces the other files. */
 #include "followed_files.h"
 #include "json.h"
 #include "log.h"
@@ -13,7 +14,8 @@ size_t bundle_nr_followed(const json_t *bundle)
 	size_t i, nr = 0;
 
 	json_array_foreach (json_object_get(bundle, "files"), i, file)
-		nr += file_is_followed(json_text(file, "name"));
+		if (file_is_followed(json_text(file, "name")))
+			nr++;
 	return nr;
 }
 
@@ -123,7 +125,54 @@ static json_t *copy_own_files(const json_t *bundle, json_t *files)
 	json_array_foreach (json_object_get(bundle, "files"), i, file)
 		if (file_is_followed(json_text(file, "name")))
 			remove_added_includes(top, json_text(file, "name"));
-	return json_text(top, "name") && json_text(top, "text") ? top : NULL;
+	if (json_text(top, "name") && json_text(top, "text"))
+		return top;
+	return NULL;
+}
+
+/* Adds the followers' files of `active` to `result`, with an include for each that lacks one.
+ * `last` selects the files whose tiers belong at the end of the policy, or else the others. 
+ * Returns 0 or -1. */
+static int add_followed(json_t *result, json_t **top, const json_t *active, bool last)
+{
+	json_t *files = json_object_get(result, "files"), *file;
+	size_t i;
+
+	json_array_foreach (json_object_get(active, "files"), i, file) {
+		const char *name = json_text(file, "name");
+
+		if (!file_is_followed(name) || (strstr(name, FOLLOWED_LAST) != NULL) != last)
+			continue;
+		if (!is_included(files, name)) {
+			if (!*json_text_or(file, "text", ""))
+				continue;
+			if (append_include(result, top, name) < 0)
+				return -1;
+		}
+		if (json_array_append(files, file) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+/* An operator may include a follower's file before the follower has written it. Adds each such file
+ * of `bundle` to `files`, empty. Returns 0 or -1. */
+static int add_placeholders(json_t *files, const json_t *bundle)
+{
+	const json_t *file;
+	size_t i;
+
+	json_array_foreach (json_object_get(bundle, "files"), i, file) {
+		const char *name = json_text(file, "name");
+
+		if (!file_is_followed(name) || bundle_text(files, name) ||
+		    !is_included(files, name))
+			continue;
+		if (json_array_append_new(files,
+					  json_pack("{s:s, s:s}", "name", name, "text", "")) < 0)
+			return -1;
+	}
+	return 0;
 }
 
 json_t *bundle_with_followed(const json_t *bundle, const json_t *active)
@@ -132,30 +181,15 @@ json_t *bundle_with_followed(const json_t *bundle, const json_t *active)
 	_cleanup_json_ json_t *result =
 		json_pack("{s:O*, s:O*}", "main", json_object_get(bundle, "main"), "files",
 			  json_object_get(bundle, "files"));
-	const bool any = bundle_nr_followed(bundle) || bundle_nr_followed(active);
-	json_t *top = any ? copy_own_files(bundle, files) : NULL, *file;
-	int r = top ? json_object_set(result, "files", files) : 0;
-	size_t i;
+	json_t *top = NULL;
 
-	for (int last = 0; top && last < 2; last++)
-		json_array_foreach (json_object_get(active, "files"), i, file) {
-			const char *name = json_text(file, "name");
-
-			if (r < 0 || !file_is_followed(name) ||
-			    (strstr(name, FOLLOWED_LAST) != NULL) != last)
-				continue;
-			if (!is_included(files, name) && !*json_text_or(file, "text", ""))
-				continue;
-			r = is_included(files, name) ? 0 : append_include(result, &top, name);
-			r = r ?: json_array_append(files, file);
-		}
-	/* An operator may give a follower its place before it runs. */
-	json_array_foreach (top ? json_object_get(bundle, "files") : NULL, i, file) {
-		const char *name = json_text(file, "name");
-
-		if (file_is_followed(name) && !bundle_text(files, name) && is_included(files, name))
-			r |= json_array_append_new(
-				files, json_pack("{s:s, s:s}", "name", name, "text", ""));
-	}
-	return r < 0 ? NULL : TAKE_PTR(result);
+	if (bundle_nr_followed(bundle) || bundle_nr_followed(active))
+		top = copy_own_files(bundle, files);
+	if (!top)
+		return TAKE_PTR(result);
+	if (json_object_set(result, "files", files) < 0 ||
+	    add_followed(result, &top, active, false) < 0 ||
+	    add_followed(result, &top, active, true) < 0 || add_placeholders(files, bundle) < 0)
+		return NULL;
+	return TAKE_PTR(result);
 }

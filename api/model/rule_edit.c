@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Adds or removes one rule in a policy's texts, and keeps their comments and layout. */
 #include "json.h"
 #include "log.h"
 #include "policy/language/model.h"

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Builds the Ethernet frames that `trace` runs through the datapath, with valid checksums. */
 #include <string.h>
 
 #include <linux/if_ether.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 
 #include "addr.h"
 #include "arena.h"
@@ -11,6 +13,10 @@
 
 #define IP4_BYTES 20
 #define IP6_BYTES 40
+
+/* The offset of the Internet checksum in each protocol's header; 0: it has none. */
+static const uint8_t checksum_offsets[256] = {
+	[IPPROTO_TCP] = 16, [IPPROTO_UDP] = 6, [IPPROTO_ICMP] = 2, [IPPROTO_ICMPV6] = 2};
 
 /* Writes 16 bits in network byte order. */
 static void put16(uint8_t *at, uint32_t value)
@@ -46,16 +52,20 @@ static uint32_t crc32c(const uint8_t *bytes, size_t nr)
 static size_t write_tcp(uint8_t *l4, const struct frame_spec *spec)
 {
 	static const uint8_t options[] = {2, 4, 5, 0xb4}; /* for a SYN: MSS 1460 */
-	bool syn = spec->tcp_flags & 2;
+	size_t bytes = 20;
 
-	l4[7] = 1 + (spec->tcp_step > 1);
-	l4[11] = spec->tcp_flags & 16 ? 1 + (spec->tcp_step > 0) : 0;
-	l4[12] = syn ? 6 << 4 : 5 << 4;
+	/* Both ends begin with the sequence number 1, and a SYN uses one up. */
+	l4[7] = spec->tcp_step > 1 ? 2 : 1;
+	if (spec->tcp_flags & TH_ACK)
+		l4[11] = spec->tcp_step > 0 ? 2 : 1;
+	if (spec->tcp_flags & TH_SYN) {
+		memcpy(l4 + bytes, options, sizeof(options));
+		bytes += sizeof(options);
+	}
+	l4[12] = (uint8_t)(bytes / 4 << 4);
 	l4[13] = spec->tcp_flags;
-	put16(l4 + 14, 64240);
-	if (syn)
-		memcpy(l4 + 20, options, sizeof(options));
-	return syn ? 24 : 20;
+	put16(l4 + 14, 64240); /* the window */
+	return bytes;
 }
 
 /* Writes the transport header without its checksum, and returns its length. */
@@ -89,9 +99,8 @@ static size_t write_transport(uint8_t *l4, const struct frame_spec *spec)
 /* Writes the checksum of the `bytes` behind the IP header. */
 static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, bool v6)
 {
-	static const uint8_t places[256] = {
-		[IPPROTO_TCP] = 16, [IPPROTO_UDP] = 6, [IPPROTO_ICMP] = 2, [IPPROTO_ICMPV6] = 2};
-	uint8_t protocol = spec->service.protocol, place = places[protocol];
+	uint8_t protocol = spec->service.protocol, place = checksum_offsets[protocol];
+	const size_t address_bytes = v6 ? 16 : 4;
 	uint32_t sum = (uint32_t)bytes + protocol;
 
 	if (protocol == IPPROTO_SCTP) {
@@ -102,10 +111,14 @@ static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, 
 	}
 	if (!place)
 		return;
-	sum = sum_words(sum, spec->source.bytes + (v6 ? 0 : 12), v6 ? 16 : 4);
-	sum = sum_words(sum, spec->destination.bytes + (v6 ? 0 : 12), v6 ? 16 : 4);
-	sum = ~sum_words(protocol == IPPROTO_ICMP ? 0 : sum, l4, bytes) & 0xffff;
-	put16(l4 + place, protocol == IPPROTO_UDP && sum == 0 ? 0xffff : sum);
+	sum = sum_words(sum, spec->source.bytes + 16 - address_bytes, address_bytes);
+	sum = sum_words(sum, spec->destination.bytes + 16 - address_bytes, address_bytes);
+	if (protocol == IPPROTO_ICMP) /* it has no pseudo-header */
+		sum = 0;
+	sum = ~sum_words(sum, l4, bytes) & 0xffff;
+	if (protocol == IPPROTO_UDP && sum == 0) /* 0 would mean no checksum (RFC 768) */
+		sum = 0xffff;
+	put16(l4 + place, sum);
 }
 
 /* Puts the match fields that are packed into `word` into the IP header. */
@@ -133,7 +146,9 @@ static size_t write_query(uint8_t *message, const char *name)
 
 		*at = (uint8_t)label;
 		at = mempcpy(at + 1, name, label);
-		name += label + (name[label] == '.');
+		name += label;
+		if (*name == '.')
+			name++;
 	}
 	at[2] = at[4] = 1; /* A, IN */
 	return (size_t)(at + 5 - message);
@@ -192,13 +207,23 @@ void frame_finish_sum(uint8_t *frame, size_t bytes)
 	v6 = frame[12] == 0x86 && frame[13] == 0xdd;
 	if (!v6 && (frame[12] != 8 || frame[13] != 0 || (ip[6] & 0x3f) || ip[7]))
 		return;
-	protocol = ip[v6 ? 6 : 9];
-	l4 = ip + (v6 ? IP6_BYTES : (ip[0] & 15) * 4);
-	end = ip + (v6 ? IP6_BYTES + (ip[4] << 8 | ip[5]) : ip[2] << 8 | ip[3]);
-	place = protocol == IPPROTO_TCP ? 16 : protocol == IPPROTO_UDP ? 6 : 0;
-	if (!place || end > frame + bytes || end < l4 + place + 2)
+	if (v6) {
+		protocol = ip[6];
+		l4 = ip + IP6_BYTES;
+		end = l4 + (ip[4] << 8 | ip[5]);
+		sum = sum_words(protocol, ip + 8, 32);
+	} else {
+		protocol = ip[9];
+		l4 = ip + (ip[0] & 15) * 4;
+		end = ip + (ip[2] << 8 | ip[3]);
+		sum = sum_words(protocol, ip + 12, 8);
+	}
+	if (protocol != IPPROTO_TCP && protocol != IPPROTO_UDP)
 		return;
-	sum = sum_words((uint32_t)(end - l4) + protocol, ip + (v6 ? 8 : 12), v6 ? 32 : 8);
+	place = checksum_offsets[protocol];
+	if (end > frame + bytes || end < l4 + place + 2)
+		return;
+	sum = sum_words(sum + (uint32_t)(end - l4), NULL, 0);
 	if (sum != ((uint32_t)l4[place] << 8 | l4[place + 1]))
 		return;
 	/* The field holds the sum of the pseudo-header already. */

@@ -321,7 +321,12 @@ RECORD_DECLARE(policy_offer_arguments, POLICY_OFFER_ARGUMENTS_FIELDS);
 	F(u64, offset, VIEWER, "in bytes")
 RECORD_DECLARE(policy_fetch_arguments, POLICY_FETCH_ARGUMENTS_FIELDS);
 
-OPERATION_DECLARE(policy_offer, policy_offer_arguments, json);
-OPERATION_DECLARE(policy_fetch, policy_fetch_arguments, json);
+#define POLICY_SLICE_FIELDS(F)                                               \
+	F(string, text, VIEWER, "the next bytes of the request's JSON text") \
+	F(boolean, more, VIEWER, "false: these are the last ones")
+RECORD_DECLARE(policy_slice, POLICY_SLICE_FIELDS);
+
+OPERATION_DECLARE(policy_offer, policy_offer_arguments, policy_write_result);
+OPERATION_DECLARE(policy_fetch, policy_fetch_arguments, policy_slice);
 
 #endif

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Activates policy generations in the kernel, and reverts one that is not confirmed in time. */
 #include <errno.h>
 #include <string.h>
 

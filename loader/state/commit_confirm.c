@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the deadline of an unconfirmed policy, also across a restart or a reboot. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -37,7 +38,9 @@ static json_int_t age(const json_t *bundle)
 	const char *text = json_text(bundle, "applied_at");
 	struct tm tm = {};
 
-	return text && strptime(text, "%Y-%m-%dT%H:%M:%SZ", &tm) ? time(NULL) - timegm(&tm) : 0;
+	if (text && strptime(text, "%Y-%m-%dT%H:%M:%SZ", &tm))
+		return time(NULL) - timegm(&tm);
+	return 0;
 }
 
 json_t *commit_confirm_begin(const json_t *bundle)
@@ -68,9 +71,9 @@ json_t *commit_confirm_begin(const json_t *bundle)
 
 uint64_t commit_confirm_until_ms(const json_t *bundle)
 {
-	return bundle_unconfirmed(bundle)
-		       ? (uint64_t)json_number(json_object_get(bundle, "confirm"), "boot_ms")
-		       : 0;
+	if (bundle_unconfirmed(bundle))
+		return (uint64_t)json_number(json_object_get(bundle, "confirm"), "boot_ms");
+	return 0;
 }
 
 /* A clock that was set back to before the commit-confirm began is useless, so the commit-confirm
@@ -79,9 +82,9 @@ static uint64_t resume_by_day(const json_t *confirm)
 {
 	json_int_t left = json_number(confirm, "until") - time(NULL);
 
-	return left > 0 && left <= json_number(confirm, "seconds")
-		       ? boot_ms() + (uint64_t)left * 1000
-		       : 1;
+	if (left > 0 && left <= json_number(confirm, "seconds"))
+		return boot_ms() + (uint64_t)left * 1000;
+	return 1;
 }
 
 uint64_t commit_confirm_resume_ms(const json_t *saved)
@@ -95,7 +98,9 @@ uint64_t commit_confirm_resume_ms(const json_t *saved)
 		return 0;
 	if (!boot || !now || strcmp(boot, now) != 0)
 		until = resume_by_day(confirm);
-	return until > boot_ms() ? until : 1;
+	if (until > boot_ms())
+		return until;
+	return 1;
 }
 
 void confirm_end(json_t *saved, time_t at)

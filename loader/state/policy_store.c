@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Saves each policy generation as a file, and records which one is active. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -231,7 +232,8 @@ int store_prepare(struct policy_store *store, uint32_t number, const json_t *bun
 				       .confirm_ms = commit_confirm_until_ms(bundle)};
 	r = text ? file_prepare(generation_path(store, number, path), text, bytes, &new->bundle)
 		 : -ENOMEM;
-	r = r ?: prepare_active(store, number, &new->active);
+	if (r == 0)
+		r = prepare_active(store, number, &new->active);
 	if (r < 0)
 		return fail_errno(r, "cannot write generation %u to %s", number, store->dir);
 	if (number > store->last)

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Writes new policy generations to the cluster's store, has dfwd prepare and activate them, and
+ * waits until the hosts enforce them. */
 #include <errno.h>
 #include <string.h>
 #include <time.h>
 
 #include "api/model/bundle.h"
+#include "api/ops/policy_records.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
@@ -250,8 +253,8 @@ struct wait {
 struct hosts {
 	const struct syncd *d;
 	const struct wait *wait;
-	json_t *list;
-	bool complete;
+	struct arena *arena;
+	struct policy_rollout rollout;
 };
 
 /* Does the host have this generation, or one that descends from it? */
@@ -272,15 +275,17 @@ static void add_host_generation(struct hosts *hosts, uint32_t host, const struct
 				const char *error)
 {
 	char name[WIRE_TEXT_LEN];
-	bool realised = has_realised(hosts->d, info, hosts->wait->generation);
+	struct host_generation *entry = list_push(hosts->arena, &hosts->rollout.hosts);
 
+	entry->host = arena_strdup(hosts->arena, cluster_host_name(hosts->d, host, name));
+	entry->active = info->active;
+	entry->realised = has_realised(hosts->d, info, hosts->wait->generation);
+	if (entry->realised)
+		return;
+	hosts->rollout.realised = SOME_BOOLEAN(false);
+	entry->error = error;
 	if (!error && info->active >= hosts->wait->generation)
-		error = "has another policy: see `dfwctl cluster status`";
-	hosts->complete &= realised;
-	json_array_append_new(hosts->list, json_pack("{s:s, s:I, s:b, s:s?}", "host",
-						     cluster_host_name(hosts->d, host, name),
-						     "active", (json_int_t)info->active, "realised",
-						     realised, "error", realised ? NULL : error));
+		entry->error = "has another policy: see `dfwctl cluster status`";
 }
 
 static void add_member_generation(void *data, const struct member_record *member)
@@ -295,23 +300,16 @@ static void add_member_generation(void *data, const struct member_record *member
 	add_host_generation(hosts, member->host, &info, NULL);
 }
 
-static json_t *list_hosts(const struct syncd *d, const struct wait *wait, bool *complete)
+static struct policy_rollout list_hosts(const struct syncd *d, struct arena *arena,
+					const struct wait *wait)
 {
-	struct hosts hosts = {.d = d, .wait = wait, .list = json_array(), .complete = true};
+	struct hosts hosts = {d, wait, arena, {.realised = SOME_BOOLEAN(true)}};
 
 	add_host_generation(&hosts, d->cluster.host, sync_own_info(d->cluster.sync),
 			    generations_error(d));
 	if (wait->all)
 		sync_each_member(d->cluster.sync, add_member_generation, &hosts);
-	*complete = hosts.complete;
-	return hosts.list;
-}
-
-static void wait_end(struct wait *wait, json_t *hosts, bool complete)
-{
-	json_object_set_new(wait->result, "realised", json_boolean(complete));
-	json_object_set_new(wait->result, "hosts", hosts);
-	control_done(wait->call, TAKE_PTR(wait->result));
+	return hosts.rollout;
 }
 
 /* Invariant P6: a writer first learns the live hosts' entries. A stolen host can always claim more,
@@ -387,8 +385,8 @@ static bool takeover_look(struct syncd *d, struct wait *wait)
 /* True when the command was answered. */
 static bool wait_look(struct syncd *d, struct wait *wait)
 {
-	_cleanup_json_ json_t *hosts = NULL;
-	bool complete;
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_rollout rollout;
 
 	if (!d->cluster.sync) {
 		control_failed(wait->call, DFW_FAILED, "this host has left the cluster", NULL);
@@ -397,12 +395,13 @@ static bool wait_look(struct syncd *d, struct wait *wait)
 	}
 	if (wait->takeover)
 		return takeover_look(d, wait);
-	hosts = list_hosts(d, wait, &complete);
-	if (!complete && d->loop.now_ms < wait->deadline_ms) {
+	rollout = list_hosts(d, &arena, wait);
+	if (!rollout.realised.value && d->loop.now_ms < wait->deadline_ms) {
 		loop_wake(&d->loop, wait->deadline_ms);
 		return false;
 	}
-	wait_end(wait, json_incref(hosts), complete);
+	json_object_update_new(wait->result, record_encode(policy_rollout, &rollout));
+	control_done(wait->call, TAKE_PTR(wait->result));
 	return true;
 }
 
@@ -448,20 +447,20 @@ int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const jso
 	return r;
 }
 
-int syncd_policy_wait(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int wait_for_all(struct syncd *d, struct control_call *call, struct arena *arena,
+			const struct policy_wait_arguments *arguments)
 {
-	json_int_t generation = json_number(arguments, "generation");
-	json_int_t ms = json_number(arguments, "ms");
+	const int64_t ms = (int64_t)MIN(arguments->ms, LONGEST_MS);
 	int r = cluster_ready(d);
 
+	(void)arena;
 	if (r < 0)
 		return r;
-	if (generation < 1 || generation > UINT32_MAX || ms < 0) {
-		return fail(-EINVAL, "generation, ms: must be numbers");
-	}
-	return wait_begin(d, call, (uint32_t)generation, true, ms < LONGEST_MS ? ms : LONGEST_MS,
-			  json_pack("{s:I}", "generation", generation));
+	if (!arguments->generation)
+		return fail(-EINVAL, "generation: must be a number from 1");
+	return wait_begin(d, call, arguments->generation, true, ms, json_object());
 }
+SYNCD_SERVES(policy_wait, wait_for_all);
 
 /* ---- Applying -------------------------------------------------------------------------------- */
 
@@ -492,9 +491,17 @@ static void apply_fail(struct apply *apply, int r)
 	apply->state = APPLY_ENDED;
 }
 
-/* Answers the call when this host has the generation of `result`, and takes its reference. */
-static void apply_end(struct apply *apply, json_t *result)
+enum write_outcome { WRITE_DONE, WRITE_UNCHANGED, WRITE_STALE };
+
+/* Answers the call once this host has the generation. */
+static void apply_end(struct apply *apply, uint32_t generation, enum write_outcome outcome)
 {
+	const struct policy_write_result record = {
+		.written.generation = generation,
+		.written.changed = SOME_BOOLEAN(outcome == WRITE_DONE),
+		.stale = outcome == WRITE_STALE,
+	};
+	json_t *result = record_encode(policy_write_result, &record);
 	int r = generations_await(apply->d, apply->call, PATIENCE_MS, result);
 
 	apply->state = APPLY_ENDED;
@@ -550,8 +557,7 @@ static void on_committed(void *data, int result)
 	}
 	d->generations.written = apply->next;
 	log_notice("policy generation %u is in the store", apply->next.number);
-	apply_end(apply, json_pack("{s:I, s:b}", "generation", (json_int_t)apply->next.number,
-				   "changed", true));
+	apply_end(apply, apply->next.number, WRITE_DONE);
 }
 
 static int keep_object(struct syncd *d, const json_t *object, struct digest *name)
@@ -676,10 +682,12 @@ static void commit(struct apply *apply)
 		apply->again_ms = d->loop.now_ms + AGAIN_MS;
 		return;
 	}
-	if (r == 0 && (is_stale(apply, &active) || is_unchanged(apply))) {
-		apply_end(apply, json_pack("{s:I, s:b, s:o*}", "generation",
-					   (json_int_t)active.number, "changed", false, "stale",
-					   is_stale(apply, &active) ? json_true() : NULL));
+	if (r == 0 && is_stale(apply, &active)) {
+		apply_end(apply, active.number, WRITE_STALE);
+		return;
+	}
+	if (r == 0 && is_unchanged(apply)) {
+		apply_end(apply, active.number, WRITE_UNCHANGED);
 		return;
 	}
 	apply->next = (struct generation){.number = next_generation_number(d), .nr_objects = 1};
@@ -726,13 +734,12 @@ static void on_policy_checked(void *data, int status, const struct link_packet *
 		apply->state = APPLY_READY;
 		return;
 	}
+	if (lines)
+		error = "the policy has errors; nothing was changed";
 	control_failed(apply->call,
 		       lines || status == -EINVAL || status == -ENOLINK ? DFW_WRONG_INPUT
 									: DFW_FAILED,
-		       lines   ? "the policy has errors; nothing was changed"
-		       : error ? error
-			       : "dfwd of this host has gone",
-		       json_incref(lines));
+		       string_or(error, "dfwd of this host has gone"), json_incref(lines));
 	apply->state = APPLY_ENDED;
 }
 

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Takes a new policy to the host that writes the cluster's policy. A request between hosts is
+ * short, so this host only offers the policy, and the writer fetches it in slices. */
 #include <sodium.h>
 
 #include "api/control/control.h"
-#include "api/ops/operation.h"
+#include "api/ops/policy_records.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/policy_relay.h"
 
@@ -12,7 +14,7 @@
 #define WRITER_MS  24000
 #define REALISE_MS 5000
 
-/* A request at either end of its way. */
+/* A request at the offering host, or at the writer. */
 struct offer {
 	struct syncd *d;
 	struct control_call *call;
@@ -101,22 +103,24 @@ int policy_relay(struct syncd *d, struct control_call *call, const json_t *argum
 	return 0;
 }
 
-int syncd_policy_fetch(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int give_slice(struct syncd *d, struct control_call *call, struct arena *arena,
+		      const struct policy_fetch_arguments *arguments)
 {
-	const size_t offset = (size_t)json_number(arguments, "offset");
 	const struct offer *relay = d->generations.relays;
+	struct policy_slice slice;
 	size_t left;
 
-	while (relay && relay->id != json_number(arguments, "id"))
+	while (relay && relay->id != arguments->id)
 		relay = relay->next;
-	if (!relay || offset >= relay->bytes)
+	if (!relay || arguments->offset >= relay->bytes)
 		return fail(-EINVAL, "this host offers no such policy");
-	left = relay->bytes - offset;
-	control_done(call, json_pack("{s:s%, s:b}", "text", relay->text + offset,
-				     left < SLICE_BYTES ? left : SLICE_BYTES, "more",
-				     left > SLICE_BYTES));
+	left = relay->bytes - arguments->offset;
+	slice.text = arena_copy(arena, relay->text + arguments->offset, MIN(left, SLICE_BYTES));
+	slice.more = left > SLICE_BYTES;
+	control_done(call, record_encode(policy_slice, &slice));
 	return 0;
 }
+SYNCD_SERVES(policy_fetch, give_slice);
 
 /* ---- The writer ------------------------------------------------------------------------------ */
 
@@ -125,10 +129,10 @@ static query_done on_slice;
 /* Asks for the next slice. On success the query owns *relay. */
 static int fetch_slice(struct offer **relay)
 {
+	const struct policy_fetch_arguments next = {(*relay)->id, (*relay)->bytes};
 	int r = query_ask(
 		(*relay)->d, (*relay)->peer,
-		query_request("policy-fetch", json_pack("{s:I, s:I}", "id", (*relay)->id, "offset",
-							(json_int_t)(*relay)->bytes)),
+		query_request("policy-fetch", record_encode(policy_fetch_arguments, &next)),
 		FETCH_MS, on_slice, *relay);
 
 	if (r < 0)
@@ -138,59 +142,68 @@ static int fetch_slice(struct offer **relay)
 }
 
 /* Appends a slice, and writes the policy after the last one. */
-static int take_slice(struct offer **own, const json_t *answer)
+static int take_slice(struct offer **own, const struct policy_slice *slice)
 {
-	const json_t *slice = json_object_get(answer, "text");
-	const size_t bytes = json_string_length(slice);
-	const bool more = json_is_true(json_object_get(answer, "more"));
+	const size_t bytes = strlen(slice->text);
 	_cleanup_json_ json_t *arguments = NULL;
 	struct offer *relay = *own;
 	char *text;
+	int r;
 
-	if (!bytes || (more && bytes != SLICE_BYTES) || bytes > CONTROL_MAX_BYTES - relay->bytes)
+	if (!bytes || (slice->more && bytes != SLICE_BYTES) ||
+	    bytes > CONTROL_MAX_BYTES - relay->bytes)
 		return fail(-EIO, "the policy has not reached the writer; nothing was changed");
 	text = realloc(relay->text, relay->bytes + bytes);
 	if (!text)
 		return fail_errno(-ENOMEM, "the policy");
-	memcpy(text + relay->bytes, json_string_value(slice), bytes);
+	memcpy(text + relay->bytes, slice->text, bytes);
 	relay->text = text;
 	relay->bytes += bytes;
-	if (more)
+	if (slice->more)
 		return fetch_slice(own);
 	arguments = json_loadb(text, relay->bytes, JSON_ALLOW_NUL, NULL);
-	return operation_check(OPERATION(policy_write), arguments)
-		       ?: generations_apply(relay->d, relay->call, arguments);
+	r = operation_check(OPERATION(policy_write), arguments);
+	if (r < 0)
+		return r;
+	return generations_apply(relay->d, relay->call, arguments);
 }
 
 static void on_slice(void *data, const struct query *query, json_t *answer)
 {
 	_cleanup_(relay_free) struct offer *relay = data;
 	struct control_call *call = relay->call;
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_slice slice = {.text = ""};
 	int r;
 
+	/* Without a usable answer the slice stays empty, and is refused. */
+	if (query_status(query) == 0)
+		record_decode(policy_slice, answer, &arena, &slice);
 	failure_forget();
-	r = take_slice(&relay, query_status(query) == 0 ? answer : NULL);
+	r = take_slice(&relay, &slice);
 	if (r < 0)
 		control_failed_errno(call, r);
 }
 
-int syncd_policy_offer(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int accept_offer(struct syncd *d, struct control_call *call, struct arena *arena,
+			const struct policy_offer_arguments *arguments)
 {
-	_cleanup_(relay_free) struct offer *relay = calloc(1, sizeof(*relay));
+	_cleanup_(relay_free) struct offer *relay = must_have(malloc(sizeof(*relay)));
 
-	if (!relay)
-		return fail_errno(-ENOMEM, "the policy");
-	*relay = (struct offer){.d = d,
-				.call = call,
-				.peer = (uint32_t)json_number(arguments, "from"),
-				.id = json_number(arguments, "id")};
+	(void)arena;
+	*relay = (struct offer){.d = d, .call = call, .peer = arguments->from, .id = arguments->id};
 	return fetch_slice(&relay);
 }
+SYNCD_SERVES(policy_offer, accept_offer);
 
+/* The request stays JSON, since it is only passed on, hashed and stored. */
 int syncd_policy_write(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
-	return cluster_ready(d)
-		       ?: generations_writer(d) == d->cluster.host
-			  ? generations_apply(d, call, arguments)
-			  : policy_relay(d, call, arguments);
+	int r = cluster_ready(d);
+
+	if (r < 0)
+		return r;
+	if (generations_writer(d) == d->cluster.host)
+		return generations_apply(d, call, arguments);
+	return policy_relay(d, call, arguments);
 }
