@@ -337,7 +337,8 @@ static void test_budget(void)
 int main(void)
 {
 	host_begin();
-	if (!dfwd_start() || !enforces("default in drop\ngroup taken { }\ntier own {\nno: drop in "
+	if (!dfwd_start() || !enforces("default in drop\ngroup taken { }\ninclude "
+				       "\"/dfw-follow/twin\"\ntier own {\nno: drop in "
 				       "service tcp 7001\n}\n"))
 		host_fail("no dfwd");
 	world_is_sleepy = true;
