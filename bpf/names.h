@@ -29,14 +29,14 @@
 #define NAME_STEPS    (1 << 20) /* more than any name needs, see name_step */
 #define NO_TABLES     0xffffffffU
 
-#define NAME_STAR_STEPS (1 << 16) /* for all stars; one in the longest label takes 2,200 */
+#define NAME_WILDCARD_STEPS (1 << 16) /* for all wildcards; one in the longest label takes 2,200 */
 
 /* A pass over a name, from its end. The positions count the bytes that are left of the text. */
 struct name_pass {
 	struct dfw_name hash;
 	__u32 at;
-	__u32 skip; /* an outer pass: its star stands for the bytes from here up to `at` */
-	__u8 in_marked_label, in_star_label;
+	__u32 skip; /* an outer pass: its wildcard stands for the bytes from here up to `at` */
+	__u8 in_marked_label, in_wildcard_label;
 };
 
 /* A host name, and the policy's names that cover it. */
@@ -46,9 +46,10 @@ struct host_name {
 	__u32 nr_matches;
 	__u32 found; /* all matches, also those that the ring has lost */
 	__u32 tables;
-	/* The state of name_step. A pass waits in `outer` while a star is tried at its position. */
-	__u32 stars, star_steps;
-	struct name_pass pass, outer[DFW_NAME_STARS];
+	/* The state of name_step. A pass waits in `outer` while a wildcard is tried at its
+	 * position. */
+	__u32 wildcards, wildcard_steps;
+	struct name_pass pass, outer[DFW_NAME_WILDCARDS];
 
 	__u8 wanted;
 	__u8 changed;	/* `entry` differs from what other hosts know */
@@ -125,26 +126,26 @@ static __always_inline __u8 name_byte(const struct host_name *name, __u32 at)
 	return name->text[at & (NAME_CAPACITY - 1)];
 }
 
-/* Returns the pass that waits for the newest star. */
+/* Returns the pass that waits for the newest wildcard. */
 static __always_inline struct name_pass *name_outer(struct host_name *name)
 {
-	__u32 index = name->stars - 1;
+	__u32 index = name->wildcards - 1;
 
 	barrier_var(index);
-	return &name->outer[index & (DFW_NAME_STARS - 1)];
+	return &name->outer[index & (DFW_NAME_WILDCARDS - 1)];
 }
 
-/* Makes the pass go on after a star, which stands for the bytes from `skip` up to `at`. */
-static __always_inline void name_star(struct name_pass *pass)
+/* Makes the pass go on after a wildcard, which stands for the bytes from `skip` up to `at`. */
+static __always_inline void name_wildcard(struct name_pass *pass)
 {
 	dfw_name_take(&pass->hash, '*');
 	pass->at = pass->skip;
 	pass->in_marked_label = false;
-	pass->in_star_label = true;
+	pass->in_wildcard_label = true;
 }
 
-/* Hashes one more byte, from the end of the text. At the mark of a star, the passes for that star
- * come first: one for each number of bytes that it can stand for. Returns 1 at the end. */
+/* Hashes one more byte, from the end of the text. At the mark of a wildcard, the passes for that
+ * wildcard come first: one for each number of bytes that it can stand for. Returns 1 at the end. */
 DFW_STEP int name_step(struct host_name *name)
 {
 	struct name_pass *pass;
@@ -154,38 +155,39 @@ DFW_STEP int name_step(struct host_name *name)
 	if (!name)
 		return 1;
 	pass = &name->pass;
-	if (name->stars && (++name->star_steps > NAME_STAR_STEPS || !pass->at)) {
+	if (name->wildcards && (++name->wildcard_steps > NAME_WILDCARD_STEPS || !pass->at)) {
 		struct name_pass *outer = name_outer(name);
 
 		byte = name_byte(name, --outer->skip);
 		*pass = *outer;
-		if (byte == '.' || name->star_steps > NAME_STAR_STEPS)
-			name->stars--;
+		if (byte == '.' || name->wildcard_steps > NAME_WILDCARD_STEPS)
+			name->wildcards--;
 		else
-			name_star(pass);
+			name_wildcard(pass);
 		return 0;
 	}
 	if (!pass->at)
 		return 1;
 	byte = name_byte(name, --pass->at);
-	/* A star in the text is a letter that no pattern has. Else patterns would match twice. */
+	/* An asterisk in the text is a letter that no pattern has. Else patterns would match
+	 * twice. */
 	dfw_name_take(&pass->hash, byte == '*' ? 'X' : byte);
 	if (byte != '.' && !pass->in_marked_label)
 		return 0;
 	marked = name_look_up(name, &pass->hash, DFW_NAME_MARK);
 	if (byte == '.') {
-		if (pass->in_star_label && !marked)
+		if (pass->in_wildcard_label && !marked)
 			pass->at = 0;
 		else
 			name_look_up(name, &pass->hash, pass->at ? DFW_NAME_BELOW : DFW_NAME_WHOLE);
-		pass->in_star_label = false;
+		pass->in_wildcard_label = false;
 		pass->in_marked_label = marked;
 	}
-	if (marked && pass->at && name->stars < DFW_NAME_STARS) {
+	if (marked && pass->at && name->wildcards < DFW_NAME_WILDCARDS) {
 		pass->skip = pass->at;
-		name->stars++;
+		name->wildcards++;
 		*name_outer(name) = *pass;
-		name_star(pass);
+		name_wildcard(pass);
 	}
 	return 0;
 }
@@ -218,7 +220,7 @@ DFW_STEP int name_match(struct host_name *name, __u32 tables)
 	name->pass.at = name->bytes;
 	dfw_name_begin(&name->pass.hash);
 	bpf_loop(NAME_STEPS, name_each_step, &walk, 0);
-	if (name->star_steps > NAME_STAR_STEPS) {
+	if (name->wildcard_steps > NAME_WILDCARD_STEPS) {
 		__builtin_memset(name->matches, 0, sizeof(name->matches));
 		name->found = 0;
 		kind = DFW_NAME_UNMATCHED;

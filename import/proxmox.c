@@ -39,7 +39,7 @@ struct file {
 };
 
 enum rule_option {
-	CARD,
+	NIC,
 	PROTOCOL,
 	PORTS,
 	SOURCE_PORTS,
@@ -55,7 +55,7 @@ struct proxmox_reader {
 	struct file *cluster;
 	struct file *machine;
 	struct file *sdn; /* NULL: its sets are not known */
-	const char *card; /* "net0", or a node's device */
+	const char *nic;  /* "net0", or a node's device */
 	bool follows;	  /* see proxmox.h */
 	bool forwards;	  /* the rules FORWARD are for both chains, and no others count */
 	struct proxmox_files given;
@@ -699,13 +699,13 @@ static void read_proxmox_rule(struct proxmox_reader *reader, struct file *file, 
 	reader->file = file;
 	reader->line = line;
 	read_rule_options(reader, rest);
-	if (reader->options[CARD] && strcmp(line->section, "rules") != 0)
+	if (reader->options[NIC] && strcmp(line->section, "rules") != 0)
 		reader->unknown = "-i within a group";
 	for (enum rule_option i = PROTOCOL; i < RULE_OPTIONS; i++)
 		if (reader->options[i] && strcasecmp(kind, "GROUP") == 0)
 			reader->unknown = "more than -i behind a group";
 	if (!*kind || *kind == '|' ||
-	    (reader->options[CARD] && strcmp(reader->options[CARD], reader->card) != 0) ||
+	    (reader->options[NIC] && strcmp(reader->options[NIC], reader->nic) != 0) ||
 	    (reader->follows && strcasecmp(kind, "GROUP") != 0 &&
 	     (strcasecmp(kind, "FORWARD") == 0) != reader->forwards))
 		return;
@@ -779,7 +779,7 @@ const char *proxmox_setting(struct firewall *firewall, const char *text, const c
 	return trimmed(arena_copy(&firewall->arena, found, strcspn(found, "\n")));
 }
 
-const char *card_setting(struct firewall *firewall, const char *net, const char *name)
+const char *nic_setting(struct firewall *firewall, const char *net, const char *name)
 {
 	const char *found =
 		strstr(import_text(firewall, ",%s", net), import_text(firewall, ",%s=", name));
@@ -788,7 +788,7 @@ const char *card_setting(struct firewall *firewall, const char *net, const char 
 	return import_text(firewall, "%.*s", (int)strcspn(found, ",/"), found);
 }
 
-bool proxmox_card_mac(const char *net, uint8_t mac[6])
+bool proxmox_nic_mac(const char *net, uint8_t mac[6])
 {
 	for (const char *at = net; (at = strchr(at, '=')); at++) {
 		char text[18];
@@ -811,13 +811,13 @@ static void drop_by_set(struct proxmox_reader *reader, bool out, struct import_g
 	rule_group(reader->firewall, rule, false, set, out);
 }
 
-/* A card sends only from the addresses of its set ipfilter-netN, and from a container's own. The
+/* A NIC sends only from the addresses of its set ipfilter-netN, and from a container's own. The
  * set filters even without the option. With nftables it needs the option, and gets no container's
  * address. The profile guards link-local addresses. */
 static struct import_group *add_ipfilter(struct proxmox_reader *reader, const char *net)
 {
 	struct firewall *firewall = reader->firewall;
-	const char *name = import_text(firewall, "ipfilter-%s", reader->card);
+	const char *name = import_text(firewall, "ipfilter-%s", reader->nic);
 	const char *key = import_text(firewall, "%s-%s", reader->machine->machine, name);
 	struct import_group *set = group_add(firewall, key, key);
 	const bool listed = enter_set(reader, reader->machine, name, set);
@@ -829,14 +829,14 @@ static struct import_group *add_ipfilter(struct proxmox_reader *reader, const ch
 		return NULL;
 	if (reader->follows && !nftables)
 		group_enter(firewall, set, "fe80::/10", true);
-	if (reader->follows && proxmox_card_mac(net, mac)) {
+	if (reader->follows && proxmox_nic_mac(net, mac)) {
 		const struct dfw_addr derived = addr_of_mac(mac);
 
 		addr_format(&derived, link_local);
 	}
 	group_enter(firewall, set, link_local, false);
 	for (size_t v6 = 0; v6 < 2 && !(nftables && listed); v6++) {
-		const char *own = card_setting(firewall, net, v6 ? "ip6" : "ip");
+		const char *own = nic_setting(firewall, net, v6 ? "ip6" : "ip");
 
 		if (strpbrk(own, ".:"))
 			group_enter(firewall, set, own, false);
@@ -880,7 +880,7 @@ static void add_policy_exceptions(struct proxmox_reader *reader, bool out, enum 
 	}
 }
 
-static void set_card_policy(struct proxmox_reader *reader, struct file *file, bool out)
+static void set_nic_policy(struct proxmox_reader *reader, struct file *file, bool out)
 {
 	const char *policy =
 		option(file, out ? "policy_out" : "policy_in", out ? "ACCEPT" : "DROP");
@@ -973,9 +973,9 @@ static void drop_blacklisted(struct proxmox_reader *reader)
 		drop_by_set(reader, false, blocked, "blacklist");
 }
 
-static bool card_has_firewall(struct firewall *firewall, const char *net)
+static bool nic_has_firewall(struct firewall *firewall, const char *net)
 {
-	return strcmp(proxmox_boolean(card_setting(firewall, net, "firewall")), "1") == 0;
+	return strcmp(proxmox_boolean(nic_setting(firewall, net, "firewall")), "1") == 0;
 }
 
 /* `text` has a section [RULES] that Proxmox VE has in no file. */
@@ -996,13 +996,13 @@ static void drop_in_place_of_rejecting(struct import_chain *chain)
 	}
 }
 
-static struct proxmox_card read_card_rules(struct proxmox_reader *reader, unsigned int card,
-					   const char *net)
+static struct proxmox_nic read_nic_rules(struct proxmox_reader *reader, unsigned int nic,
+					 const char *net)
 {
-	struct proxmox_card options = {};
+	struct proxmox_nic options = {};
 
-	reader->card = import_text(reader->firewall, "net%u", card);
-	if (!card_has_firewall(reader->firewall, net))
+	reader->nic = import_text(reader->firewall, "net%u", nic);
+	if (!nic_has_firewall(reader->firewall, net))
 		return options;
 	drop_blacklisted(reader);
 	options.filtered = option_is(reader->machine, "enable", "1");
@@ -1017,7 +1017,7 @@ static struct proxmox_card read_card_rules(struct proxmox_reader *reader, unsign
 				   "OUT DROP -p udp -sport 546 -dport 547\n");
 	read_section_rules(reader, reader->machine, "rules");
 	for (size_t out = 0; out < 2; out++)
-		set_card_policy(reader, reader->machine, out);
+		set_nic_policy(reader, reader->machine, out);
 	/* nftables cannot answer at the hook where it filters packets to a guest. */
 	if (reader->given.nftables)
 		drop_in_place_of_rejecting(reader->chains[0]);
@@ -1026,11 +1026,11 @@ static struct proxmox_card read_card_rules(struct proxmox_reader *reader, unsign
 }
 
 /* The vport's name is that of the hook for Proxmox VE. */
-static void read_card(struct proxmox_reader *reader, const char *name, unsigned int card,
-		      const char *net)
+static void read_nic(struct proxmox_reader *reader, const char *name, unsigned int nic,
+		     const char *net)
 {
 	struct firewall *firewall = reader->firewall;
-	const char *vport = card ? import_text(firewall, "%.59s:%u", name, card) : name;
+	const char *vport = nic ? import_text(firewall, "%.59s:%u", name, nic) : name;
 	const char *place = import_text(firewall, "%s.conf", reader->machine->machine);
 
 	if (chain_find(firewall, vport, "in")) {
@@ -1039,10 +1039,10 @@ static void read_card(struct proxmox_reader *reader, const char *name, unsigned 
 		return;
 	}
 	begin_proxmox_chains(reader, vport);
-	if (!read_card_rules(reader, card, net).filtered)
+	if (!read_nic_rules(reader, nic, net).filtered)
 		diagnose(firewall, RANK_NOTE, place, "%s is open: %s", vport,
-			 card_has_firewall(firewall, net) ? "the guest's firewall is not enabled"
-							  : "its card lacks firewall=1");
+			 nic_has_firewall(firewall, net) ? "the guest's firewall is not enabled"
+							 : "its NIC lacks firewall=1");
 }
 
 /* Names an option of a guest that a profile would have to express. */
@@ -1075,7 +1075,7 @@ static bool diagnose_guest_option(struct firewall *firewall, const struct line *
 	return false;
 }
 
-/* Names the lines that no card has used. `active` says whether a card has the file's rules. */
+/* Names the lines that no NIC has used. `active` says whether a NIC has the file's rules. */
 static void account_lines(struct firewall *firewall, const struct file *file, bool active)
 {
 	for (size_t i = 0; i < file->lines.nr; i++) {
@@ -1103,7 +1103,7 @@ static void account_lines(struct firewall *firewall, const struct file *file, bo
 		else
 			diagnose(firewall, RANK_UNUSED, line->place,
 				 *line->text == '|' ? "it is switched off"
-						    : "no filtered card uses it");
+						    : "no filtered NIC uses it");
 	}
 }
 
@@ -1121,12 +1121,12 @@ static void read_guest(struct firewall *firewall, struct file *cluster, const ch
 	if (!configuration)
 		diagnose(firewall, RANK_NOTE, import_text(firewall, "%s.conf", id),
 			 "is not there: the rules of net0 are for the vport %s", name);
-	for (unsigned int card = 0; card < PROXMOX_CARDS; card++) {
+	for (unsigned int nic = 0; nic < PROXMOX_NICS; nic++) {
 		const char *net = proxmox_setting(firewall, configuration,
-						  import_text(firewall, "net%u", card));
+						  import_text(firewall, "net%u", nic));
 
-		if (net || (!configuration && !card))
-			read_card(&reader, name, card, net ? net : "firewall=1");
+		if (net || (!configuration && !nic))
+			read_nic(&reader, name, nic, net ? net : "firewall=1");
 	}
 	account_lines(firewall, reader.machine, option_is(reader.machine, "enable", "1"));
 }
@@ -1174,14 +1174,14 @@ static struct proxmox_reader begin_following(struct firewall *firewall,
 	return reader;
 }
 
-struct proxmox_card read_proxmox_card(struct firewall *firewall, const struct proxmox_files *files,
-				      unsigned int card, const char *net)
+struct proxmox_nic read_proxmox_nic(struct firewall *firewall, const struct proxmox_files *files,
+				    unsigned int nic, const char *net)
 {
 	struct proxmox_reader reader = begin_following(firewall, files);
-	struct proxmox_card options = {};
+	struct proxmox_nic options = {};
 
 	if (cluster_is_enabled(reader.cluster))
-		options = read_card_rules(&reader, card, net);
+		options = read_nic_rules(&reader, nic, net);
 	options.macfilter = !option_is(reader.machine, "macfilter", "0");
 	options.radv = option_is(reader.machine, "radv", "1");
 	options.dhcp = !option_is(reader.machine, "dhcp", "0");
@@ -1197,7 +1197,7 @@ bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *fi
 
 	if (!cluster_is_enabled(reader.cluster) || option_is(reader.machine, "enable", "0"))
 		return false;
-	reader.card = device;
+	reader.nic = device;
 	drop_blacklisted(&reader);
 	read_implied_rules(&reader, "igmp", "[RULES]\nIN ACCEPT -p 2\nOUT ACCEPT -p 2\n");
 	if (files->nftables)
@@ -1207,7 +1207,7 @@ bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *fi
 	if (!files->nftables)
 		read_implied_rules(&reader, "implied", implied);
 	for (size_t out = 0; out < 2; out++)
-		set_card_policy(&reader, reader.cluster, out);
+		set_nic_policy(&reader, reader.cluster, out);
 	drop_unresolvable(&reader);
 	for (size_t i = 0; i < reader.machine->lines.nr; i++)
 		if (strncasecmp(reader.machine->lines.items[i].text, "ndp:", 4) == 0)
@@ -1227,7 +1227,7 @@ bool read_proxmox_forward(struct firewall *firewall, const struct proxmox_files 
 	if (!cluster_is_enabled(reader.cluster) ||
 	    strcmp(option(reader.machine, "enable", node ? "1" : "0"), "1") != 0)
 		return false;
-	reader.card = "";
+	reader.nic = "";
 	reader.forwards = true;
 	read_section_rules(&reader, reader.machine, "rules");
 	if (node)

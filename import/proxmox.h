@@ -2,12 +2,12 @@
 #ifndef IMPORT_PROXMOX_H
 #define IMPORT_PROXMOX_H
 
-/* The reader of Proxmox VE's files, for dfw-follow: it reads the rules of one card or node at a
+/* The reader of Proxmox VE's files, for dfw-follow: it reads the rules of one NIC or node at a
  * time. They are for all vports, and each has its line's number in its name. */
 
 #include "firewall.h"
 
-#define PROXMOX_CARDS  32
+#define PROXMOX_NICS   32
 #define PROXMOX_POLICY "_policy" /* the name of a rule for policy_in or policy_out begins so */
 
 /* The texts of the files. */
@@ -21,8 +21,8 @@ struct proxmox_files {
 	size_t max_rules;    /* more give a refusal */
 };
 
-/* The options of a card that are no rules. */
-struct proxmox_card {
+/* The options of a NIC that are no rules. */
+struct proxmox_nic {
 	bool filtered;
 	bool macfilter;
 	bool radv;
@@ -31,15 +31,15 @@ struct proxmox_card {
 	struct import_group *ipfilter; /* NULL: none */
 };
 
-/* `net` is the line of that card in the guest's configuration. */
-struct proxmox_card read_proxmox_card(struct firewall *firewall, const struct proxmox_files *files,
-				      unsigned int card, const char *net);
+/* `net` is the line of that NIC in the guest's configuration. */
+struct proxmox_nic read_proxmox_nic(struct firewall *firewall, const struct proxmox_files *files,
+				    unsigned int nic, const char *net);
 /* Reads the node's rules for packets on a device; "" is a device that no rule names. `implied` has
  * the section [RULES] that Proxmox VE adds to those of the files. Returns whether the node
  * filters. */
 bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *files,
 		       const char *device, const char *implied);
-/* Reads the rules FORWARD of a VNet, or of a `node`, for both directions of a card. Returns whether
+/* Reads the rules FORWARD of a VNet, or of a `node`, for both directions of a NIC. Returns whether
  * they filter. */
 bool read_proxmox_forward(struct firewall *firewall, const struct proxmox_files *files, bool node);
 /* Whether a host.fw chooses the firewall for nftables. */
@@ -49,12 +49,12 @@ const char *proxmox_alias(struct firewall *firewall, const char *cluster, const 
 
 /* Returns the last value of a line such as "name: web1" in the guest's configuration, or NULL. */
 const char *proxmox_setting(struct firewall *firewall, const char *text, const char *name);
-/* Returns the value of a part such as "firewall=1" in the line of a card, or "". It ends before a
+/* Returns the value of a part such as "firewall=1" in the line of a NIC, or "". It ends before a
  * slash. */
-const char *card_setting(struct firewall *firewall, const char *net, const char *name);
+const char *nic_setting(struct firewall *firewall, const char *net, const char *name);
 /* Returns the numbers of a named type of ICMP, such as "3/1", or NULL. */
 const char *proxmox_icmp_type(struct firewall *firewall, const char *name, bool v6);
-/* Reads the MAC in the line of a card. Returns whether there is one. */
-bool proxmox_card_mac(const char *net, uint8_t mac[6]);
+/* Reads the MAC in the line of a NIC. Returns whether there is one. */
+bool proxmox_nic_mac(const char *net, uint8_t mac[6]);
 
 #endif

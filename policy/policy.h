@@ -326,7 +326,7 @@ static inline bool vport_keeps(const struct policy_vport *vport, size_t i)
 bool policy_name_valid(const char *name);
 /* The address that stands for a host name, or for all names `below` it: see <dfw/name.h>. */
 struct dfw_addr policy_name_address(const char *name, bool below);
-/* Whether `fqdn PATTERN` covers the name. A star in the name counts as a letter. */
+/* Whether `fqdn PATTERN` covers the name. An asterisk in the name counts as a letter. */
 bool policy_name_covers(const char *pattern, const char *name);
 
 /* Calls `each` for the members of all groups that are host names, with the address that stands for

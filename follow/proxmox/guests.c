@@ -31,7 +31,7 @@ static const char *numbered_setting(const struct guest_reader *reader, const cha
 /* Returns a part such as "bridge=vmbr0" of a NIC's line, or "". */
 static const char *option(const struct guest_reader *reader, const char *line, const char *name)
 {
-	return card_setting(reader->scratch, string_or(line, ""), name);
+	return nic_setting(reader->scratch, string_or(line, ""), name);
 }
 
 /* "app-web" is the tag app=web. Each tag is also a key, with the value "yes". */
@@ -225,7 +225,7 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 					    .network = guest->network,
 					    .nftables = guest->nftables,
 					    .max_rules = PVE_MAX_RULES / reader->nr_nics};
-	struct proxmox_card options = read_proxmox_card(&firewall, &files, nic, net);
+	struct proxmox_nic options = read_proxmox_nic(&firewall, &files, nic, net);
 	struct followed_settings *settings = &vport->settings;
 
 	if (!readable)
@@ -265,7 +265,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		return;
 	if (!has_text(name))
 		name = guest->id;
-	if (proxmox_card_mac(net, bytes))
+	if (proxmox_nic_mac(net, bytes))
 		mac = mac_format(bytes, arena_alloc(arena, MAC_TEXT_LEN));
 	vport = (struct wanted_vport){
 		.id = arena_printf(arena, "%s.net%u", guest->id, nic),
@@ -294,7 +294,7 @@ struct follow_object *pve_guest_object(struct arena *arena, const struct pve_clu
 				      .scratch = pve_firewall_new(arena),
 				      .cluster = cluster,
 				      .guest = guest};
-	const char *lines[PROXMOX_CARDS];
+	const char *lines[PROXMOX_NICS];
 
 	if (cluster->rules)
 		reader.object = pve_object_new(arena);
@@ -303,12 +303,12 @@ struct follow_object *pve_guest_object(struct arena *arena, const struct pve_clu
 	reader.object->guest = guest->id;
 	if (streq(setting(&reader, "template"), "1"))
 		return reader.object;
-	for (unsigned int nic = 0; nic < PROXMOX_CARDS; nic++) {
+	for (unsigned int nic = 0; nic < PROXMOX_NICS; nic++) {
 		lines[nic] = numbered_setting(&reader, "net", nic);
 		if (lines[nic])
 			reader.nr_nics++;
 	}
-	for (unsigned int nic = 0; nic < PROXMOX_CARDS; nic++)
+	for (unsigned int nic = 0; nic < PROXMOX_NICS; nic++)
 		if (lines[nic])
 			add_nic(&reader, nic, lines[nic]);
 	return reader.object;

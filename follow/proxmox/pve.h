@@ -119,7 +119,7 @@ struct firewall *pve_firewall_new(struct arena *arena);
 void pve_add_rules(struct arena *arena, struct follow_object *object, struct firewall *firewall,
 		   json_t *vports, const char *prefix, enum pve_list list);
 /* Returns the name of the profile for these options. */
-const char *pve_profile_name(struct arena *arena, const struct proxmox_card *nic,
+const char *pve_profile_name(struct arena *arena, const struct proxmox_nic *nic,
 			     bool guards_addresses);
 /* Returns a test of a tag in the JSON form of the policy. */
 json_t *pve_tag_is(const char *key, const char *value);

@@ -417,7 +417,7 @@ struct follow_object *pve_link_object(struct arena *arena, const char *network,
 
 /* ---- Profiles -------------------------------------------------------------------------------- */
 
-const char *pve_profile_name(struct arena *arena, const struct proxmox_card *nic,
+const char *pve_profile_name(struct arena *arena, const struct proxmox_nic *nic,
 			     bool guards_addresses)
 {
 	const char *name = "pve";
@@ -435,7 +435,7 @@ const char *pve_profile_name(struct arena *arena, const struct proxmox_card *nic
 	return name;
 }
 
-static json_t *pve_profile(struct arena *arena, const struct proxmox_card *nic,
+static json_t *pve_profile(struct arena *arena, const struct proxmox_nic *nic,
 			   bool guards_addresses)
 {
 	json_t *flags = json_pack("{s:b, s:b, s:b, s:b, s:b}", "guard-mac", nic->macfilter,
@@ -451,17 +451,17 @@ static json_t *pve_profile(struct arena *arena, const struct proxmox_card *nic,
 
 struct follow_object *pve_common_object(struct arena *arena)
 {
-	const struct proxmox_card unfiltered = {.radv = true, .dhcp = true};
+	const struct proxmox_nic unfiltered = {.radv = true, .dhcp = true};
 	json_t *profiles = json_pack("[o]", pve_profile(arena, &unfiltered, false));
 	json_t *policy = json_pack("{s:o, s:[o]}", "profiles", profiles, "tiers",
 				   pve_tier("proxmox-unknown", FOLLOW_LAST + 1));
 
 	/* All exist at all times, so a vport never waits for its profile. */
 	for (int bits = 0; bits < PVE_PROFILES; bits++) {
-		const struct proxmox_card nic = {.filtered = true,
-						 .macfilter = bits & MACFILTER,
-						 .radv = bits & RADV,
-						 .dhcp = bits & DHCP};
+		const struct proxmox_nic nic = {.filtered = true,
+						.macfilter = bits & MACFILTER,
+						.radv = bits & RADV,
+						.dhcp = bits & DHCP};
 
 		json_array_append_new(profiles, pve_profile(arena, &nic, bits & IPFILTER));
 	}

@@ -117,8 +117,8 @@ static void add_subnet(struct sdn_reader *reader, const char *id, const struct s
 	if (subnet->gateway)
 		add_to_set(reader, vnet, "no-gateway", arena_printf(arena, "!%s", subnet->gateway));
 	list_for_each (range, &subnet->dhcp_ranges) {
-		const char *first = card_setting(reader->scratch, *range, "start-address");
-		const char *last = card_setting(reader->scratch, *range, "end-address");
+		const char *first = nic_setting(reader->scratch, *range, "start-address");
+		const char *last = nic_setting(reader->scratch, *range, "end-address");
 
 		add_to_set(reader, vnet, "dhcp", arena_printf(arena, "%s-%s", first, last));
 	}

@@ -15,23 +15,23 @@
  * (Aumasson, Bernstein, "SipHash: a fast short-input PRF", 2012). The result is 112 bits of its
  * state.
  *
- * A star within a name (`api-*.example.org`) is hashed like a letter. Three marks in the tables
- * tell the datapath where to try one: for ".example.org" after the star's label, for the text after
- * the star (here the same), and for ".api-*.example.org" from the star's label on. Each
- * star of a name has its three marks.
+ * A wildcard within a name (`api-*.example.org`) is hashed like a letter. Three marks in the tables
+ * tell the datapath where to try one: for ".example.org" after the wildcard's label, for the text
+ * after the wildcard (here the same), and for ".api-*.example.org" from the wildcard's label on.
+ * Each wildcard of a name has its three marks.
  */
 
 #define DFW_NAME_FIRST 0x0001 /* the first 16 bits: 1::/16 is unassigned (RFC 4291 2.4) */
 #define DFW_NAME_BITS  16
 #define DFW_NAME_MAX   254 /* bytes, with the dot before the first label (RFC 1035 2.3.4) */
 
-#define DFW_NAME_MATCHES 8 /* a name counts for so many of a policy's, the longest */
-#define DFW_NAME_STARS	 4 /* within one name, each in a label of its own; a power of two */
+#define DFW_NAME_MATCHES   8 /* a name counts for so many of a policy's, the longest */
+#define DFW_NAME_WILDCARDS 4 /* within one name, each in a label of its own; a power of two */
 
 enum dfw_name_kind {
 	DFW_NAME_WHOLE = 1,	/* the name itself */
 	DFW_NAME_BELOW = 2,	/* any subdomain of the name */
-	DFW_NAME_MARK = 3,	/* a part of a name with a star within */
+	DFW_NAME_MARK = 3,	/* a part of a name with a wildcard within */
 	DFW_NAME_UNMATCHED = 4, /* a VM's name that took too many steps; no table has it */
 };
 

@@ -241,16 +241,16 @@ static int free_number(const struct uplinks *uplinks, uint32_t *number)
 		    DFW_MAX_UPLINKS);
 }
 
-static int check_wish(const struct uplinks *uplinks, const struct uplink_wish *wish)
+static int check_uplink_spec(const struct uplinks *uplinks, const struct uplink_spec *requested)
 {
-	const struct vport *vport = vports_find_device(uplinks->vports, wish->name);
+	const struct vport *vport = vports_find_device(uplinks->vports, requested->name);
 
-	if (uplinks_find(uplinks->list, wish->name))
-		return fail(-EEXIST, "there is an uplink %s already", wish->name);
+	if (uplinks_find(uplinks->list, requested->name))
+		return fail(-EEXIST, "there is an uplink %s already", requested->name);
 	if (vport)
-		return fail(-EEXIST, "device %s belongs to vport %s", wish->name,
+		return fail(-EEXIST, "device %s belongs to vport %s", requested->name,
 			    vport->spec->name);
-	return links_check_name(wish->name);
+	return links_check_name(requested->name);
 }
 
 /* Clears the counts of an earlier uplink with this number. */
@@ -301,11 +301,11 @@ static int list_and_attach(struct uplinks *uplinks, struct uplink *uplink, uint3
 	return attached < 0 && !uplink->configured ? attached : r;
 }
 
-int uplink_add(struct uplinks *uplinks, const struct uplink_wish *wish, bool configured)
+int uplink_add(struct uplinks *uplinks, const struct uplink_spec *requested, bool configured)
 {
 	struct uplink *uplink;
-	uint32_t number = 0, ifindex = links_index(wish->name);
-	int r = check_wish(uplinks, wish);
+	uint32_t number = 0, ifindex = links_index(requested->name);
+	int r = check_uplink_spec(uplinks, requested);
 
 	if (r == 0)
 		r = free_number(uplinks, &number);
@@ -315,10 +315,12 @@ int uplink_add(struct uplinks *uplinks, const struct uplink_wish *wish, bool con
 		return r;
 	uplink = calloc(1, sizeof(*uplink));
 	if (!uplink)
-		return fail_errno(-ENOMEM, "uplink %s", wish->name);
-	*uplink = (struct uplink){
-		.mode = wish->mode, .fast = wish->fast, .configured = configured, .number = number};
-	strcpy(uplink->name, wish->name);
+		return fail_errno(-ENOMEM, "uplink %s", requested->name);
+	*uplink = (struct uplink){.mode = requested->mode,
+				  .fast = requested->fast,
+				  .configured = configured,
+				  .number = number};
+	strcpy(uplink->name, requested->name);
 	uplinks->list[number] = uplink;
 	r = list_and_attach(uplinks, uplink, ifindex);
 	if (r < 0) {
@@ -353,14 +355,14 @@ static int change_mode(struct uplinks *uplinks, struct uplink *uplink, enum upli
 
 /* Applies the change and commits the prepared file, which only a broken disk prevents. */
 static int enforce_uplink(struct uplinks *uplinks, struct uplink *uplink,
-			  const struct uplink_wish *wish, struct prepared_file *file)
+			  const struct uplink_spec *requested, struct prepared_file *file)
 {
 	bool strips = uplink->strips;
-	int r = change_mode(uplinks, uplink, wish->mode);
+	int r = change_mode(uplinks, uplink, requested->mode);
 
 	if (r < 0)
 		return r;
-	uplink->fast = wish->fast;
+	uplink->fast = requested->fast;
 	r = uplink_publish(uplinks->object, uplink);
 	/* Only now do we know whether the device strips tags. */
 	if (r == 0 && strips != uplink->strips)
@@ -368,19 +370,19 @@ static int enforce_uplink(struct uplinks *uplinks, struct uplink *uplink,
 	return r < 0 ? r : commit_file(file);
 }
 
-int uplink_set(struct uplinks *uplinks, struct uplink *uplink, const struct uplink_wish *wish)
+int uplink_set(struct uplinks *uplinks, struct uplink *uplink, const struct uplink_spec *requested)
 {
 	_cleanup_prepared_ struct prepared_file file = {};
 	const struct uplink previous = *uplink;
 	struct uplink next = previous;
 	int r;
 
-	next.mode = wish->mode;
-	next.fast = wish->fast;
+	next.mode = requested->mode;
+	next.fast = requested->fast;
 	r = prepare_uplinks_file(uplinks, uplink, &next, &file);
 	if (r < 0)
 		return r;
-	r = enforce_uplink(uplinks, uplink, wish, &file);
+	r = enforce_uplink(uplinks, uplink, requested, &file);
 	if (r < 0) {
 		change_mode(uplinks, uplink, previous.mode);
 		uplink->fast = previous.fast;
@@ -417,19 +419,19 @@ void uplinks_configure(struct uplinks *uplinks)
 			uplink_del(uplinks, uplink);
 	}
 	for (size_t i = 0; i < uplinks->instance->config.nr_uplinks; i++) {
-		const struct uplink_wish *wish = &uplinks->instance->config.uplinks[i];
-		struct uplink *uplink = uplinks_find(uplinks->list, wish->name);
+		const struct uplink_spec *requested = &uplinks->instance->config.uplinks[i];
+		struct uplink *uplink = uplinks_find(uplinks->list, requested->name);
 
 		if (!uplink) {
-			uplink_add(uplinks, wish, true);
+			uplink_add(uplinks, requested, true);
 			continue;
 		}
-		if (uplink->configured && uplink->mode == wish->mode &&
-		    uplink->fast == wish->fast) {
+		if (uplink->configured && uplink->mode == requested->mode &&
+		    uplink->fast == requested->fast) {
 			uplink_publish(uplinks->object, uplink);
 			continue;
 		}
 		uplink->configured = true;
-		uplink_set(uplinks, uplink, wish);
+		uplink_set(uplinks, uplink, requested);
 	}
 }

@@ -16,7 +16,7 @@
  * applies their decisions as early as possible, and sends frames straight to them. */
 
 /* An uplink's settings, from a command or the configuration. */
-struct uplink_wish {
+struct uplink_spec {
 	char name[DEVICE_NAME_LEN];
 	enum uplink_mode mode;
 	bool fast;

@@ -34,7 +34,7 @@ static int find_uplink(struct dfwd *d, const char *name, struct uplink **uplink)
 }
 
 /* Changes only the settings that the arguments give. */
-static void read_settings(const struct uplink_arguments *arguments, struct uplink_wish *settings)
+static void read_settings(const struct uplink_arguments *arguments, struct uplink_spec *settings)
 {
 	if (arguments->mode)
 		settings->mode = *arguments->mode;
@@ -45,7 +45,7 @@ static void read_settings(const struct uplink_arguments *arguments, struct uplin
 static int add_uplink(const struct dfwd_request *request, struct arena *arena,
 		      const struct uplink_arguments *arguments, struct uplink_change *result)
 {
-	struct uplink_wish settings = {.mode = UPLINK_AUTO, .fast = true};
+	struct uplink_spec settings = {.mode = UPLINK_AUTO, .fast = true};
 	struct dfwd *d = request->d;
 	int r;
 
@@ -67,7 +67,7 @@ DFWD_SERVES(uplink_add, add_uplink);
 static int change_uplink(const struct dfwd_request *request, struct arena *arena,
 			 const struct uplink_arguments *arguments, struct uplink_change *result)
 {
-	struct uplink_wish settings = {};
+	struct uplink_spec settings = {};
 	struct uplink *uplink;
 	int r = find_uplink(request->d, arguments->name, &uplink);
 

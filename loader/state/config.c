@@ -31,7 +31,7 @@ struct config_reader {
 	struct config *config;
 	enum section section;	       /* the current one */
 	struct vport_pattern *pattern; /* the current section, if SECTION_VPORTS */
-	struct uplink_wish *uplink;    /* the current section, if SECTION_UPLINKS */
+	struct uplink_spec *uplink;    /* the current section, if SECTION_UPLINKS */
 	json_t *trusted;	       /* the current list, if SECTION_BRIDGES */
 	unsigned int given; /* bits of settings[]: of [daemon], and of the section we are in */
 	bool failed;	    /* the rest is still read, for its errors */
@@ -388,7 +388,7 @@ static int add_pattern(struct config_reader *reader, const char *pattern, const 
 static int add_uplink(struct config_reader *reader, const char *name, const char *at)
 {
 	struct config *config = reader->config;
-	struct uplink_wish *new = &config->uplinks[config->nr_uplinks];
+	struct uplink_spec *new = &config->uplinks[config->nr_uplinks];
 
 	if (!device_name_valid(name))
 		return complain_at(reader, at, "\"%s\" is not the name of a network device", name);
@@ -396,7 +396,7 @@ static int add_uplink(struct config_reader *reader, const char *name, const char
 		return complain_at(reader, at, "there is a section [uplinks \"%s\"] already", name);
 	if (config->nr_uplinks == DFW_MAX_UPLINKS)
 		return complain_at(reader, at, "more than %d [uplinks] sections", DFW_MAX_UPLINKS);
-	*new = (struct uplink_wish){.mode = UPLINK_AUTO, .fast = true};
+	*new = (struct uplink_spec){.mode = UPLINK_AUTO, .fast = true};
 	strcpy(new->name, name);
 	config->nr_uplinks++;
 	reader->uplink = new;
@@ -537,7 +537,7 @@ const struct vport_pattern *config_match(const struct config *config, const char
 	return NULL;
 }
 
-const struct uplink_wish *config_uplink(const struct config *config, const char *name)
+const struct uplink_spec *config_uplink(const struct config *config, const char *name)
 {
 	for (size_t i = 0; i < config->nr_uplinks; i++)
 		if (strcmp(config->uplinks[i].name, name) == 0)

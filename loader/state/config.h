@@ -30,7 +30,7 @@ struct config {
 	bool clsact;		   /* do not use tcx */
 	enum rate_limits rate_limits;
 	bool fast_path; /* packets may leave the normal way, where uplinks say so */
-	struct uplink_wish uplinks[DFW_MAX_UPLINKS];
+	struct uplink_spec uplinks[DFW_MAX_UPLINKS];
 	size_t nr_uplinks;
 	struct vport_pattern patterns[CONFIG_PATTERNS];
 	size_t nr_patterns;
@@ -47,7 +47,7 @@ void config_free(struct config *config);
 const struct vport_pattern *config_match(const struct config *config, const char *device);
 
 /* Returns the uplink's section, or NULL. */
-const struct uplink_wish *config_uplink(const struct config *config, const char *name);
+const struct uplink_spec *config_uplink(const struct config *config, const char *name);
 
 /* In `bridges`, this precedes the name of a routed guard. No device has a colon in its name. */
 #define CONFIG_ROUTED	     "routed:"

@@ -212,8 +212,8 @@ struct host_names {
 	const struct operand **items;
 	size_t nr;
 	size_t capacity;
-	LIST_OF(const struct operand *) wild;	 /* those with any star */
-	LIST_OF(const struct operand *) starred; /* those with a star within */
+	LIST_OF(const struct operand *) wild;	    /* those with any wildcard */
+	LIST_OF(const struct operand *) wildcarded; /* those with a wildcard within */
 };
 
 /* Returns the length of the name's key, which it writes into `key`. */
@@ -250,8 +250,8 @@ static void names_add_list(struct host_names *names, const struct operand_list *
 			continue;
 		if (strchr(operand->fqdn, '*'))
 			*list_push(names->arena, &names->wild) = operand;
-		if (fqdn_inner_star(operand->fqdn))
-			*list_push(names->arena, &names->starred) = operand;
+		if (fqdn_inner_wildcard(operand->fqdn))
+			*list_push(names->arena, &names->wildcarded) = operand;
 	}
 }
 
@@ -297,8 +297,8 @@ static const char *common_name(struct arena *arena, const char *a, const char *b
 
 #define MAX_NAME_PAIRS 200000
 
-/* Two patterns may overlap in part, if one has a star within. Adds a name for each overlap. Returns
- * false if there are too many to try. */
+/* Two patterns may overlap in part, if one has a wildcard within. Adds a name for each overlap.
+ * Returns false if there are too many to try. */
 static bool names_add_overlaps(struct host_names *names, struct arena *scratch)
 {
 	size_t left = MAX_NAME_PAIRS;
@@ -306,7 +306,7 @@ static bool names_add_overlaps(struct host_names *names, struct arena *scratch)
 	for (size_t i = 0; i < names->nr; i++) {
 		const char *fqdn = names->items[i]->fqdn;
 
-		for (size_t k = 0; fqdn_inner_star(fqdn) && k < names->wild.nr; k++) {
+		for (size_t k = 0; fqdn_inner_wildcard(fqdn) && k < names->wild.nr; k++) {
 			const char *both = common_name(scratch, fqdn, names->wild.items[k]->fqdn);
 			struct operand *overlap;
 
@@ -343,8 +343,8 @@ static void classes_of_name(const struct host_names *names, const struct operand
 	fqdn_key(name->fqdn, key);
 	if (key[0] == '*' && key[1] == '.')
 		dot++;
-	for (size_t i = 0; i < names->starred.nr && nr < REGION_NAMES; i++) {
-		const struct operand *pattern = names->starred.items[i];
+	for (size_t i = 0; i < names->wildcarded.nr && nr < REGION_NAMES; i++) {
+		const struct operand *pattern = names->wildcarded.items[i];
 
 		if (pattern == name || !policy_name_covers(pattern->fqdn, key))
 			continue;

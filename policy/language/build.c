@@ -204,7 +204,7 @@ struct dfw_addr policy_name_address(const char *name, bool below)
 	return hash_name(name, true, below ? DFW_NAME_BELOW : DFW_NAME_WHOLE);
 }
 
-const char *fqdn_inner_star(const char *fqdn)
+const char *fqdn_inner_wildcard(const char *fqdn)
 {
 	if (fqdn[0] == '*' && fqdn[1] == '.')
 		fqdn++;
@@ -221,14 +221,15 @@ static const char *label_before(const char *name, const char *end)
 
 size_t fqdn_marks(const char *fqdn, struct dfw_addr marks[FQDN_MARKS])
 {
-	const char *star = fqdn ? fqdn_inner_star(fqdn) : NULL;
+	const char *wildcard = fqdn ? fqdn_inner_wildcard(fqdn) : NULL;
 	size_t nr = 0;
 
-	for (; star && nr + 3 <= FQDN_MARKS; star = strchr(star + 1, '*')) {
-		marks[nr++] = hash_name(label_before(fqdn, star), true, DFW_NAME_MARK);
-		marks[nr++] = hash_name(star + 1, false, DFW_NAME_MARK);
-		if (star[1] != '.')
-			marks[nr++] = hash_name(star + strcspn(star, "."), false, DFW_NAME_MARK);
+	for (; wildcard && nr + 3 <= FQDN_MARKS; wildcard = strchr(wildcard + 1, '*')) {
+		marks[nr++] = hash_name(label_before(fqdn, wildcard), true, DFW_NAME_MARK);
+		marks[nr++] = hash_name(wildcard + 1, false, DFW_NAME_MARK);
+		if (wildcard[1] != '.')
+			marks[nr++] =
+				hash_name(wildcard + strcspn(wildcard, "."), false, DFW_NAME_MARK);
 	}
 	return nr;
 }
@@ -240,14 +241,14 @@ bool policy_name_covers(const char *pattern, const char *name)
 	for (;;) {
 		const char *wanted = label_before(pattern, pattern_end);
 		const char *label = label_before(name, name_end);
-		const char *star = memchr(wanted, '*', (size_t)(pattern_end - wanted));
-		const size_t head = (size_t)((star ?: pattern_end) - wanted);
-		const size_t tail = star ? (size_t)(pattern_end - star - 1) : 0;
+		const char *wildcard = memchr(wanted, '*', (size_t)(pattern_end - wanted));
+		const size_t head = (size_t)((wildcard ?: pattern_end) - wanted);
+		const size_t tail = wildcard ? (size_t)(pattern_end - wildcard - 1) : 0;
 		const size_t length = (size_t)(name_end - label);
 
-		if (star == pattern && !tail)
+		if (wildcard == pattern && !tail)
 			return length > 0;
-		if ((star ? length < head + tail : length != head) ||
+		if ((wildcard ? length < head + tail : length != head) ||
 		    strncasecmp(wanted, label, head) != 0 ||
 		    strncasecmp(pattern_end - tail, name_end - tail, tail) != 0)
 			return false;
@@ -270,9 +271,10 @@ void build_fqdn(struct parser *parser, const struct place *place, const char *te
 				    .prefix_bits = DFW_ADDR_BITS,
 				    .fqdn = text,
 				    .place = *place};
-	/* One star may stand in any label but the last. Any other star makes `plain` invalid. */
+	/* One wildcard may stand in any label but the last. Any other asterisk makes `plain`
+	 * invalid. */
 	snprintf(plain, sizeof(plain), "%.*s", DFW_NAME_MAX, name);
-	for (int i = 0; i < DFW_NAME_STARS; i++) {
+	for (int i = 0; i < DFW_NAME_WILDCARDS; i++) {
 		char *next = strchr(plain, '*');
 
 		if (next && next[1 + strcspn(next + 1, ".*")] == '.')
@@ -288,7 +290,7 @@ void build_fqdn(struct parser *parser, const struct place *place, const char *te
 			     "' is not the name of a host: that is www.example.org, or "
 			     "*.example.org for all below it; up to %d more labels may have one * "
 			     "each, as in api-*.example.org",
-			     text, DFW_NAME_STARS);
+			     text, DFW_NAME_WILDCARDS);
 	}
 }
 

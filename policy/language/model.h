@@ -371,13 +371,13 @@ const char *utc_text(int64_t time, char text[UTC_TEXT_LEN]);
  * -ENOENT. */
 int profile_complete(const struct policy *policy, const char *name, struct dfw_profile *complete);
 
-/* Returns the first star within a host name, apart from a leading "*.", or NULL. */
-const char *fqdn_inner_star(const char *fqdn);
+/* Returns the first wildcard within a host name, apart from a leading "*.", or NULL. */
+const char *fqdn_inner_wildcard(const char *fqdn);
 
-#define FQDN_MARKS (3 * DFW_NAME_STARS)
+#define FQDN_MARKS (3 * DFW_NAME_WILDCARDS)
 
-/* Makes the marks that the tables need for a name with such stars, see <dfw/name.h>. `fqdn` may be
- * NULL. Returns their number. */
+/* Makes the marks that the tables need for a name with such wildcards, see <dfw/name.h>. `fqdn` may
+ * be NULL. Returns their number. */
 size_t fqdn_marks(const char *fqdn, struct dfw_addr marks[FQDN_MARKS]);
 
 #endif

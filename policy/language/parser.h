@@ -61,7 +61,7 @@ void policy_resolve(struct parser *parser);
 
 /* Records an error if the datapath may need too many steps to match a name with `names`, or if
  * one tenant's patterns may hide another's. */
-void check_stars(struct parser *parser);
+void check_wildcards(struct parser *parser);
 
 /* As parser_error, without a parser; `place->file` may be NULL. */
 void errors_add(struct policy_errors *errors, const struct place *place, const char *format, ...)

@@ -710,7 +710,7 @@ void policy_resolve(struct parser *parser)
 	for (size_t i = 0; i < policy->groups.nr; i++)
 		walk_group(&resolver, policy->groups.items[i], &policy->groups.items[i]->place);
 	check_tiers(&resolver);
-	check_stars(parser);
+	check_wildcards(parser);
 	resolver.too_deep = false;
 	for (size_t i = 0; i < policy->services.nr; i++)
 		walk_service(&resolver, policy->services.items[i],

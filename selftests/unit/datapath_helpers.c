@@ -1251,7 +1251,7 @@ static struct message any_answer(void)
 	return m;
 }
 
-/* Returns a query for a name of few letters, so that the patterns with stars meet it. */
+/* Returns a query for a name of few letters, so that the patterns with wildcards meet it. */
 static struct message any_query(void)
 {
 	static const char *const labels[] = {"a",   "b",   "aa",   "ab", "aba",
@@ -1276,7 +1276,8 @@ static struct message any_query(void)
 
 static void test_queries_slowly(void)
 {
-	TEST("`guard-dns` and the stars within names decide random queries as a slow reader does")
+	TEST("`guard-dns` and the wildcards within names decide random queries as a slow reader "
+	     "does")
 	{
 		static const char *const patterns[] = {"*.example.org", "example.net", "a*a.b",
 						       "*.a.*.b",	"*ab.a.b",     "a*.b.*b.b",

@@ -305,9 +305,9 @@ static bool checks_tenants(const char *confinement, const char *more)
 	return writes(POLICY_FILE, policy) && dfwctl("policy check " POLICY_FILE) == 0;
 }
 
-static void test_stars(void)
+static void test_wildcards(void)
 {
-	TEST("two stars within a name: each stays in its label, for queries and answers")
+	TEST("two wildcards within a name: each stays in its label, for queries and answers")
 	{
 		CHECK(applies_all(GUARD GET("images", IMAGES)));
 		on(home);
@@ -327,7 +327,7 @@ static void test_stars(void)
 											IMAGES)));
 		CHECK(shows("policy diff active " POLICY_FILE, "fqdn images-*7.s3.*.example.org"));
 	}
-	TEST("two stars in diff and lint")
+	TEST("two wildcards in diff and lint")
 	{
 		CHECK(differs(GUARD GET("images", "\"images-*.s3.eu.example.org\""),
 			      "{'queries':[{'names':['images-*.s3.*.example.org'],"
@@ -347,7 +347,7 @@ static void test_stars(void)
 		CHECK(requests("images-7.s3.eu.example.org") &&
 		      !requests("images-7.s4.eu.example.org"));
 	}
-	TEST("four stars work; a fifth, two in a label and one in the last label are refused")
+	TEST("four wildcards work; a fifth, two in a label and one in the last label are refused")
 	{
 		CHECK(!applies_all(GUARD GET("five", "\"a*.*.*.*.*.test\"")));
 		CHECK(!applies_all(GUARD GET("two", "\"a*b*.test\"")));
@@ -430,7 +430,7 @@ int main(void)
 	test_staging();
 	test_lasting();
 	test_server_name();
-	test_stars();
+	test_wildcards();
 	test_small_words();
 	return cluster_end();
 }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The datapath gives up on a name after so many steps for stars (bpf/names.h), and no rule would
- * deny that name. So a policy is refused if some name might take that long.
+ * The datapath gives up on a name after so many steps for wildcards (bpf/names.h), and no rule
+ * would deny that name. So a policy is refused if some name might take that long.
  *
  * The patterns make a tree of their suffixes, label by label. In the label before a suffix, the
- * datapath tries a star for each text that follows one there, and goes on with each pattern that
- * fits. The bound takes the longest labels, and lets as many patterns fit as one label can.
+ * datapath tries a wildcard for each text that follows one there, and goes on with each pattern
+ * that fits. The bound takes the longest labels, and lets as many patterns fit as one label can.
  *
  * A name counts only for its DFW_NAME_MATCHES longest patterns, whichever tiers have them. So a
  * policy with a confined tier is also refused if more patterns might cover one name.
@@ -17,21 +17,21 @@
 #include "parser.h"
 #include "util.h"
 
-#define MOST_STEPS (1 << 16) /* NAME_STAR_STEPS */
-#define LABEL	   64	     /* bytes, with the dot */
-#define ONE_STAR   (LABEL * (LABEL + 5) / 2)
+#define MOST_STEPS   (1 << 16) /* NAME_WILDCARD_STEPS */
+#define LABEL	     64	       /* bytes, with the dot */
+#define ONE_WILDCARD (LABEL * (LABEL + 5) / 2)
 
 struct suffix {
 	const char *text;
 	struct suffix *parent; /* without the first label; NULL: that is the last one */
 	const struct name_pattern *pattern;
-	/* About the labels with a star before it: the most of their heads and tails that fit one
-	 * name, and their number. A head is the text before the star, and a tail the text after
-	 * it. */
-	size_t nr_heads, nr_tails, nr_starred;
-	size_t starred_steps, plain_steps; /* the most that such a child takes */
-	size_t starred_names, plain_names; /* the most that cover a name under such a child */
-	bool whole, below;		   /* the policy has the suffix; it has "*." before it */
+	/* About the labels with a wildcard before it: the most of their heads and tails that fit
+	 * one name, and their number. A head is the text before the wildcard, and a tail the text
+	 * after it. */
+	size_t nr_heads, nr_tails, nr_wildcarded;
+	size_t wildcarded_steps, plain_steps; /* the most that such a child takes */
+	size_t wildcarded_names, plain_names; /* the most that cover a name under such a child */
+	bool whole, below;		      /* the policy has the suffix; it has "*." before it */
 };
 
 struct suffix_tree {
@@ -41,8 +41,8 @@ struct suffix_tree {
 };
 
 /* Whether a label before the suffix has this head or tail. With `adds` it has from now on. */
-static bool has_star_part(struct suffix_tree *tree, const struct suffix *suffix, bool is_tail,
-			  const char *text, size_t length, bool adds)
+static bool has_wildcard_part(struct suffix_tree *tree, const struct suffix *suffix, bool is_tail,
+			      const char *text, size_t length, bool adds)
 {
 	const uintptr_t owner = (uintptr_t)suffix | is_tail;
 	char key[sizeof(owner) + LABEL];
@@ -69,8 +69,9 @@ static struct suffix *suffix_of(struct suffix_tree *tree, const char *text,
 	if (text[length])
 		suffix->parent = suffix_of(tree, text + length + 1, pattern);
 	if (head < length && suffix->parent) {
-		has_star_part(tree, suffix->parent, false, text, head, true);
-		has_star_part(tree, suffix->parent, true, text + head + 1, length - head - 1, true);
+		has_wildcard_part(tree, suffix->parent, false, text, head, true);
+		has_wildcard_part(tree, suffix->parent, true, text + head + 1, length - head - 1,
+				  true);
 	}
 	*list_push(tree->arena, &tree->all) = suffix;
 	return table_add_name(tree->arena, &tree->by_text, text, suffix);
@@ -82,11 +83,11 @@ static void raise_to(size_t *most, size_t value)
 		*most = value;
 }
 
-/* Returns the most labels with a star before this suffix that fit one name. */
+/* Returns the most labels with a wildcard before this suffix that fit one name. */
 static size_t nr_fitting(const struct suffix *suffix)
 {
 	return (size_t)sooner_of((int64_t)(suffix->nr_heads * suffix->nr_tails),
-				 (int64_t)suffix->nr_starred);
+				 (int64_t)suffix->nr_wildcarded);
 }
 
 /* Returns the most steps from this suffix on, and tells them to its parent. */
@@ -94,24 +95,26 @@ static size_t weigh_suffix(struct suffix_tree *tree, const struct suffix *suffix
 {
 	const char *text = suffix->text;
 	const size_t length = strcspn(text, "."), head = strcspn(text, ".*");
-	/* A label with a star is a mark itself, and each mark has a try without a text after it. */
-	const bool tries_empty_tail = (head < length || suffix->nr_starred) &&
-				      !has_star_part(tree, suffix, true, text, 0, false);
+	/* A label with a wildcard is a mark itself, and each mark has a try without a text after
+	 * it. */
+	const bool tries_empty_tail = (head < length || suffix->nr_wildcarded) &&
+				      !has_wildcard_part(tree, suffix, true, text, 0, false);
 	const size_t tries = tries_empty_tail ? suffix->nr_tails + 1U : suffix->nr_tails;
-	const size_t steps = LABEL + tries * ONE_STAR + nr_fitting(suffix) * suffix->starred_steps +
+	const size_t steps = LABEL + tries * ONE_WILDCARD +
+			     nr_fitting(suffix) * suffix->wildcarded_steps +
 			     (suffix->plain_steps ?: DFW_NAME_MAX);
 	struct suffix *parent = suffix->parent;
 	size_t heads = 0, tails = 0;
 
 	if (!parent)
 		return steps;
-	raise_to(head < length ? &parent->starred_steps : &parent->plain_steps, steps);
+	raise_to(head < length ? &parent->wildcarded_steps : &parent->plain_steps, steps);
 	for (size_t i = 0; head < length && i <= head; i++)
-		heads += has_star_part(tree, parent, false, text, i, false);
+		heads += has_wildcard_part(tree, parent, false, text, i, false);
 	for (size_t i = head + 1; i <= length; i++)
-		tails += has_star_part(tree, parent, true, text + i, length - i, false);
+		tails += has_wildcard_part(tree, parent, true, text + i, length - i, false);
 	if (head < length)
-		parent->nr_starred++;
+		parent->nr_wildcarded++;
 	raise_to(&parent->nr_heads, heads);
 	raise_to(&parent->nr_tails, tails);
 	return steps;
@@ -121,18 +124,19 @@ static size_t weigh_suffix(struct suffix_tree *tree, const struct suffix *suffix
  * parent. */
 static size_t count_covering(const struct suffix *suffix)
 {
-	const bool has_star = suffix->text[strcspn(suffix->text, ".*")] == '*';
+	const bool has_wildcard = suffix->text[strcspn(suffix->text, ".*")] == '*';
 	size_t nr =
-		suffix->below + nr_fitting(suffix) * suffix->starred_names + suffix->plain_names;
+		suffix->below + nr_fitting(suffix) * suffix->wildcarded_names + suffix->plain_names;
 
 	raise_to(&nr, suffix->whole);
 	if (suffix->parent)
-		raise_to(has_star ? &suffix->parent->starred_names : &suffix->parent->plain_names,
+		raise_to(has_wildcard ? &suffix->parent->wildcarded_names
+				      : &suffix->parent->plain_names,
 			 nr);
 	return nr;
 }
 
-/* Makes the tree of all names, or of those with a star within. */
+/* Makes the tree of all names, or of those with a wildcard within. */
 static void plant(struct suffix_tree *tree, const struct parser *parser, bool of_all)
 {
 	*tree = (struct suffix_tree){.arena = &parser->policy->arena};
@@ -159,7 +163,7 @@ static bool has_tenants(const struct policy *policy)
 	return false;
 }
 
-void check_stars(struct parser *parser)
+void check_wildcards(struct parser *parser)
 {
 	struct suffix_tree tree;
 
