@@ -88,6 +88,8 @@ static void add_to_joint_row(struct arena *arena, struct joint_row *joint,
 	const struct reported_row *row = &gathered->row;
 	struct flow_log_row *sum = &joint->row;
 
+	if (row->path.address && row->last >= sum->last)
+		sum->path.address = row->path.address;
 	if (row->path.network && (row->side == DFW_IN || !sum->path.network))
 		sum->path.network = row->path.network;
 	if (row->verdict == TRAFFIC_MONITORED)

@@ -87,6 +87,8 @@ RECORD_DECLARE(traffic_end, TRAFFIC_END_FIELDS);
 	F(traffic_end, to, TENANT, "the other end", .required = true)                   \
 	F(optional_string, network, TENANT, "the network, if the vport has one",        \
 	  .omit_empty = true)                                                           \
+	F(optional_string, address, TENANT,                                             \
+	  "if an end is a host name: its address in a recent flow", .omit_empty = true) \
 	F(string, proto, TENANT, "protocol")                                            \
 	F(u16, dport, TENANT, "destination port; missing for the many ports of a scan", \
 	  .omit_empty = true)                                                           \

@@ -9,11 +9,14 @@
 #include "ctl/cli/options.h"
 #include "policy.h"
 
-static void add_end_cell(struct table *table, const struct traffic_end *end)
+/* A host name is only a resolver's claim, so its address is shown beside it. */
+static void add_end_cell(struct table *table, const struct traffic_end *end, const char *address)
 {
 	const enum color color = end->inside ? COLOR_BOLD : COLOR_NONE;
 
-	if (end->gone)
+	if (end->kind == END_KIND_NAME && address)
+		table_cell(table, color, "%s (%s)", end->name, address);
+	else if (end->gone)
 		table_cell(table, color, "%s (deleted)", end->name);
 	else
 		table_cell(table, color, "%s", end->name);
@@ -24,8 +27,8 @@ static void add_path_cells(struct table *table, const struct flow_log_row *row)
 {
 	const struct traffic_path *path = &row->path;
 
-	add_end_cell(table, &path->from);
-	add_end_cell(table, &path->to);
+	add_end_cell(table, &path->from, path->address);
+	add_end_cell(table, &path->to, path->address);
 	if (path->icmp_type.set)
 		table_cell(table, COLOR_NONE, "%s %d", path->proto, (int)path->icmp_type.value);
 	else if (row->service)

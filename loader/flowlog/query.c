@@ -565,6 +565,8 @@ static struct reported_row report_line(struct arena *arena, struct answer_line *
 		row.path.from = key->peer->end;
 		row.path.to = key->vport->end;
 	}
+	if (key->peer->end.kind == END_KIND_NAME)
+		row.path.address = addr_format(&sample->remote, arena_alloc(arena, ADDR_TEXT_LEN));
 	if (key->network[0])
 		row.path.network = key->network;
 	if (key->port >= 0 && icmp)
