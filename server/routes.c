@@ -23,12 +23,13 @@
 	{"before", IS_STRING, "put it before the one of this name"}, \
 	{"after", IS_STRING, "put it after the one of this name"}, \
 	{"first", IS_BOOLEAN, "put it first"}
-#define TEXT_MEMBER(kind, member, key, wire, option, word, completes, needed, help) \
-	{key, IS_STRING, help},
-#define LIST_MEMBER(kind, member, key, wire, option, word, completes, needed, help) \
-	{key, IS_ARRAY, help},
-#define TAGS_MEMBER(kind, member, key, wire, option, word, completes, needed, help) \
-	{key, IS_OBJECT, help},
+#define JSON_TYPE_TEXT IS_STRING
+#define JSON_TYPE_LIST IS_ARRAY
+#define JSON_TYPE_SET  IS_ARRAY
+#define JSON_TYPE_TAGS IS_OBJECT
+#define VPORT_MEMBER(F, shape, kind, member, role, wire, label, option, argument, completion, \
+		     required, help) \
+	{#member, JSON_TYPE_##shape, help},
 
 static const struct field rule_members[] = {
 	NAME_MEMBER,
@@ -49,7 +50,7 @@ static const struct field tier_members[] = {
 };
 static const struct field vport_members[] = {
 	NAME_MEMBER,
-	VPORT_FIELDS(TEXT_MEMBER, LIST_MEMBER, LIST_MEMBER, TAGS_MEMBER)
+	VPORT_FIELDS(VPORT_MEMBER, )
 };
 static const struct field policy_members[] = {
 	{"main", IS_STRING | REQUIRED, "the name of the main file"},

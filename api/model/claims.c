@@ -428,7 +428,7 @@ int claims_resolve(struct candidate *candidates, size_t nr, struct space_address
 
 /* ---- In words -------------------------------------------------------------------------------- */
 
-json_t *candidate_loss_text(const struct candidate *candidate)
+const char *candidate_loss_text(const struct candidate *candidate, struct arena *arena)
 {
 	const struct remote_vport *conflicting =
 		candidate->loss ? candidate->conflicting->remote : NULL;
@@ -437,31 +437,37 @@ json_t *candidate_loss_text(const struct candidate *candidate)
 	if (!conflicting)
 		return NULL;
 	if (candidate->loss == LOSS_RESERVED)
-		return json_sprintf(
+		return arena_printf(
+			arena,
 			"it has a name, a tag or an address of the group " POLICY_RESERVED
 			" that no operator has granted, so its addresses get " AMBIGUOUS_TEXT
 			"; check it, and give `dfwctl vport grant %s` on an operator's host",
 			conflicting->vport.name);
 	if (candidate->loss == LOSS_NAME)
-		return json_sprintf(
+		return arena_printf(
+			arena,
 			"a vport of host %s has this name, so the addresses of this one "
 			"get " AMBIGUOUS_TEXT "; remove one of the two",
 			conflicting->host);
 	addr_format(candidate->address, text);
 	if (candidate->loss == LOSS_DUPLICATE)
-		return json_sprintf(
+		return arena_printf(
+			arena,
 			"the VM of vport %s on host %s had %s first and keeps it, so this "
 			"VM is in quarantine; change or remove one of the two",
 			conflicting->vport.name, conflicting->host, text);
 	if (candidate->loss == LOSS_AMBIGUOUS)
-		return json_sprintf(
+		return arena_printf(
+			arena,
 			"vport %s of host %s has %s too, so the address gets " AMBIGUOUS_TEXT
 			"; change or remove one of the two",
 			conflicting->vport.name, conflicting->host, text);
 	if (candidate->remote && candidate->remote->learned_stale)
-		return json_sprintf("its host is down, and %s counts for vport %s of host %s now",
+		return arena_printf(arena,
+				    "its host is down, and %s counts for vport %s of host %s now",
 				    text, conflicting->vport.name, conflicting->host);
-	return json_sprintf("%s counts for vport %s of host %s, and not for this one; change or "
+	return arena_printf(arena,
+			    "%s counts for vport %s of host %s, and not for this one; change or "
 			    "remove this vport",
 			    text, conflicting->vport.name, conflicting->host);
 }

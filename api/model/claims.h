@@ -8,6 +8,7 @@
  * in docs/sync-design.md.
  */
 
+#include "arena.h"
 #include "remote_list.h"
 
 #define AMBIGUOUS_TEXT "no group's allowance and every group's denial"
@@ -74,6 +75,6 @@ bool remote_overrules(const struct remote_vport *remote, const struct policy *po
 
 /* Returns a sentence that names the vport's loss and its consequence; NULL: nothing. Its
  * conflicting vport must be remote. */
-json_t *candidate_loss_text(const struct candidate *candidate);
+const char *candidate_loss_text(const struct candidate *candidate, struct arena *arena);
 
 #endif

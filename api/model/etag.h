@@ -11,11 +11,6 @@
 #define ETAG_ABSENT "none"			  /* as a condition: the object does not exist */
 #define ETAG_FAILED "the condition does not hold" /* is in the error's text */
 
-/* clang-format off */
-#define IF_MATCH_ARGUMENT(object) \
-	{"if_match", IS_STRING, "change nothing unless this is the ETag of " object}
-/* clang-format on */
-
 /* Writes the ETag that GET gives this object, with its quotes, and returns it. "" for NULL. */
 const char *etag_of(const json_t *object, char tag[ETAG_LEN]);
 /* `match` is NULL, a list of ETags, "*" or ETAG_ABSENT. `present` is NULL if there is no such

@@ -52,33 +52,6 @@ const struct group_prefix *members_lookup(const struct group_members *members, c
 	return prefix_list_seek(members_of(members, group), &(size_t){0}, prefix);
 }
 
-int members_compare(const struct prefix_list *members, const json_t *wanted, json_t **result)
-{
-	_cleanup_prefixes_ struct prefix_list list = {}, extra = {};
-	int r = prefix_list_read(&list, wanted, GROUP_MEMBERS_MAX);
-	size_t nr = 0, passed = 0;
-
-	if (r < 0)
-		return r;
-	for (size_t i = 0, at = 0; i < list.nr && r == 0; i++) {
-		const struct group_prefix *there = prefix_list_seek(members, &at, &list.items[i]);
-
-		while (passed < at && r == 0)
-			r = prefix_list_push(&extra, &members->items[passed++]);
-		if (there)
-			passed = at + 1;
-		if (!there || there->until)
-			list.items[nr++] = list.items[i];
-	}
-	while (passed < members->nr && r == 0)
-		r = prefix_list_push(&extra, &members->items[passed++]);
-	list.nr = nr;
-	*result = r < 0 ? NULL
-			: json_pack("{s:o, s:o, s:I}", "missing", prefix_list_json(&list), "extra",
-				    prefix_list_json(&extra), "members", (json_int_t)members->nr);
-	return *result ? 0 : fail_errno(-ENOMEM, "cannot compare the lists");
-}
-
 /* Keeps `next_end` at or before a member's time. */
 static void note_end(struct group_members *members, uint32_t until)
 {

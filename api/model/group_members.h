@@ -53,11 +53,6 @@ const struct prefix_list *members_of(const struct group_members *members, const 
 const struct group_prefix *members_lookup(const struct group_members *members, const char *group,
 					  const struct group_prefix *prefix);
 
-/* Compares a group's members with the list `wanted`, see prefix_list_read(). *result gets the lists
- * "missing", which the group lacks or has only for a time, and "extra", and the number of
- * "members". Returns 0 or fail(). */
-int members_compare(const struct prefix_list *members, const json_t *wanted, json_t **result);
-
 /* Fills the empty list `ended` with the members of one group, *name, that have expired by `now`,
  * for the caller to remove. Returns 0 or -ENOMEM. */
 int members_ended(struct group_members *members, uint32_t now, const char **name,

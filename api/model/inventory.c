@@ -250,11 +250,13 @@ int inventory_list(struct listing *listing, const struct policy *policy,
 /* Sets "conflict" and "conflict_text" in `json`, if the candidate has lost anything. */
 static int name_conflict(const struct candidate *candidate, json_t *json)
 {
+	_cleanup_arena_ struct arena arena = {};
+
 	if (!candidate->loss || !candidate->conflicting->remote)
 		return 0;
 	return json_object_update_new(
-		json, json_pack("{s:s, s:o}", "conflict", candidate->conflicting->remote->host,
-				"conflict_text", candidate_loss_text(candidate)));
+		json, json_pack("{s:s, s:s}", "conflict", candidate->conflicting->remote->host,
+				"conflict_text", candidate_loss_text(candidate, &arena)));
 }
 
 int inventory_name_conflicts(const json_t *vports, const struct policy *policy)
@@ -338,19 +340,27 @@ int inventory_for(const struct inventory *inventory, const struct policy *policy
 	return r;
 }
 
-int inventory_mark_conflicts(struct inventory *inventory, const struct policy *policy,
-			     const json_t *by_uuid)
+int inventory_find_conflicts(struct inventory *inventory, const struct policy *policy,
+			     struct arena *arena, struct hash_table *by_uuid)
 {
 	_cleanup_(listing_free) struct listing listing = {};
-	char uuid[UUID_TEXT_LEN];
 	int r = listing_make(&listing, policy, (const struct vport_spec *const *)inventory->specs,
 			     inventory->nr_specs, &inventory->remote, LIVENESS_NO_DEVICE);
 
-	for (size_t i = 0; r == 0 && i < listing.nr_candidates; i++) {
-		json_t *json =
-			json_object_get(by_uuid, uuid_format(listing.candidates[i].uuid, uuid));
+	if (r < 0)
+		return r;
+	for (size_t i = 0; i < listing.nr_candidates; i++) {
+		const struct candidate *candidate = &listing.candidates[i];
+		const char *text = candidate_loss_text(candidate, arena);
+		struct vport_conflict *conflict;
 
-		r = json && name_conflict(&listing.candidates[i], json) < 0 ? -ENOMEM : 0;
+		if (!text)
+			continue;
+		conflict = arena_new(arena, struct vport_conflict, 1);
+		uuid_format(candidate->uuid, conflict->uuid);
+		conflict->host = arena_strdup(arena, candidate->conflicting->remote->host);
+		conflict->text = text;
+		table_add_name(arena, by_uuid, conflict->uuid, conflict);
 	}
-	return r;
+	return 0;
 }

@@ -11,6 +11,7 @@
 #include <jansson.h>
 
 #include "group_members.h"
+#include "hash_table.h"
 #include "remote_list.h"
 #include "vport.h"
 
@@ -68,8 +69,17 @@ void inventory_free(struct inventory *inventory);
  * frees *vports. Returns 0 or -ENOMEM. */
 int inventory_for(const struct inventory *inventory, const struct policy *policy,
 		  struct policy_vport **vports, size_t *nr);
-/* Like inventory_name_conflicts(), for the values of an object whose keys are uuids. */
-int inventory_mark_conflicts(struct inventory *inventory, const struct policy *policy,
-			     const json_t *by_uuid);
+
+/* A vport that has lost its name or an address to a vport of another host. */
+struct vport_conflict {
+	char uuid[UUID_TEXT_LEN];
+	const char *host; /* of the other vport */
+	const char *text; /* the consequence, for the operator */
+};
+
+/* Adds a struct vport_conflict to `by_uuid` for each such vport. `policy` may be NULL. Returns 0 or
+ * -ENOMEM. */
+int inventory_find_conflicts(struct inventory *inventory, const struct policy *policy,
+			     struct arena *arena, struct hash_table *by_uuid);
 
 #endif

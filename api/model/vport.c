@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Parses, checks and compares the configuration of a vport, and derives its addresses. */
 #include <sys/random.h>
 
 #include <dfw/mac.h>
@@ -78,6 +79,30 @@ int spec_set_name(struct vport_spec *spec, const char *name)
 }
 
 /* ---- Kinds of values ------------------------------------------------------------------------- */
+
+/* Whether the text fits `size` bytes with its NUL, and has no control character. */
+static bool is_printable_text(const char *text, size_t size)
+{
+	if (!text || strlen(text) >= size)
+		return false;
+	for (; *text; text++)
+		if ((unsigned char)*text < ' ' || *text == 127)
+			return false;
+	return true;
+}
+
+/* Reads any short text, which may be empty. */
+static int read_short_text(const json_t *json, void *cell)
+{
+	const char *text = json_string_value(json);
+
+	if (!is_printable_text(text, SPEC_TEXT_LEN))
+		return wrong(
+			"\"%.80s\": must be a text of at most %d bytes, without control characters",
+			string_or(text, ""), SPEC_TEXT_LEN - 1);
+	strcpy(cell, text);
+	return 0;
+}
 
 /* Reads a device's name. An empty one means that the MACs find the device. */
 static int read_device(const json_t *json, void *cell)
@@ -279,6 +304,8 @@ static const struct vport_kind kind_network = {
 	.read = read_spec_network,
 	.json = spec_network_json,
 };
+static const struct vport_kind kind_text
+	__attribute__((unused)) = {.read = read_short_text, .json = text_json};
 static const struct vport_kind kind_device = {.read = read_device, .json = text_json};
 static const struct vport_kind kind_profile = {.read = read_spec_profile, .json = text_json};
 static const struct vport_kind kind_share = {.read = read_share, .json = text_json};
@@ -311,27 +338,22 @@ static const struct vport_kind kind_learned = {
 static const struct vport_kind kind_vlan = {
 	.read = read_spec_vlans, .json = spec_vlans_json, .set = true};
 
-#define MEMBER_SIZE(member) sizeof(((struct vport_spec *)0)->member)
-#define TEXT_FIELD(value, member, key_, wire_, option_, ...) \
-	{.key = key_,                                        \
-	 .option = option_,                                  \
-	 .wire = wire_,                                      \
-	 .kind = &kind_##value,                              \
-	 .at = offsetof(struct vport_spec, member)},
-#define LIST_FIELD(value, member, key_, wire_, option_, ...)  \
-	{.key = key_,                                         \
-	 .option = option_,                                   \
-	 .wire = wire_,                                       \
-	 .kind = &kind_##value,                               \
-	 .max = MEMBER_SIZE(member) / MEMBER_SIZE(member[0]), \
-	 .at = offsetof(struct vport_spec, member),           \
-	 .count_at = offsetof(struct vport_spec, nr_##member)},
-#define TAGS_FIELD(value, member, key_, wire_, option_, ...) \
-	{.key = key_, .option = option_, .wire = wire_, .max = SPEC_TAGS},
+#define MEMBER_SIZE(member)	   sizeof(((struct vport_spec *)0)->member)
+#define LAYOUT_TEXT(value, member) .kind = &kind_##value, .at = offsetof(struct vport_spec, member)
+#define LAYOUT_SET(value, member)  LAYOUT_TEXT(value, member)
+#define LAYOUT_TAGS(value, member) .max = SPEC_TAGS
+#define LAYOUT_LIST(value, member)                                                       \
+	LAYOUT_TEXT(value, member), .max = MEMBER_SIZE(member) / MEMBER_SIZE(member[0]), \
+		.count_at = offsetof(struct vport_spec, nr_##member)
+#define DESCRIBE_FIELD(F, shape, value, member, role, number, label, flag, ...) \
+	{.key = #member, .option = flag, .wire = number, LAYOUT_##shape(value, member)},
 
+/* clang-format off */
 const struct vport_field vport_fields[] = {
-	VPORT_FIELDS(TEXT_FIELD, LIST_FIELD, TEXT_FIELD, TAGS_FIELD)
-		LIST_FIELD(learned, learned, "learned", 9, NULL)};
+	VPORT_FIELDS(DESCRIBE_FIELD, )
+	{.key = "learned", .wire = VPORT_WIRE_LEARNED, LAYOUT_LIST(learned, learned)},
+};
+/* clang-format on */
 const size_t nr_vport_fields = ARRAY_SIZE(vport_fields);
 
 /* Whether one of the `nr` addresses is `addr`. */
@@ -546,17 +568,6 @@ void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other)
 
 /* ---- Tags ------------------------------------------------------------------------------------ */
 
-/* Whether a tag can have the text as its key or its value. */
-static bool tag_text_valid(const char *text)
-{
-	if (!text || strlen(text) >= SPEC_TAG_BYTES)
-		return false;
-	for (; *text; text++)
-		if ((unsigned char)*text < ' ' || *text == 127)
-			return false;
-	return true;
-}
-
 /* Whether dfwd itself sets the tag of this key. */
 static bool is_built_in_tag(const char *key)
 {
@@ -592,7 +603,8 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 	/* Written as KEY=VALUE, the tag would be read back with a shorter key. */
 	if (key && strchr(key, '='))
 		return wrong("tag \"%s\": a key has no '=' in it", key);
-	if (!tag_text_valid(key) || !key[0] || !tag_text_valid(value))
+	if (!is_printable_text(key, SPEC_TAG_BYTES) || !key[0] ||
+	    !is_printable_text(value, SPEC_TAG_BYTES))
 		return wrong("tag \"%.80s\": key and value are texts of at most %d bytes, and only "
 			     "the value may be empty",
 			     key ? key : "", SPEC_TAG_BYTES - 1);

@@ -18,17 +18,17 @@
 #include "vlans.h"
 
 /*
- * The only description of a vport: a struct and a table of its fields. The table generates the JSON
- * (vports.json, the control protocol, the link to dfwsyncd), the wire form (vport_text.c), and
- * the options of `vport add` and `vport set` with their checks, help and man page.
+ * A vport's configuration, called its spec, and the table of the fields that an operator sets.
  *
- * A new field needs a line in VPORT_FIELDS, a member of struct vport_spec, and its effect on the
- * datapath, see fill_identity() in loader/realise/install.c.
+ * One row of VPORT_FIELDS gives the member of struct vport_spec, its place in vports.json, its form
+ * on the wire (sync/daemon/vport_text.c), the argument of vport-add and vport-set, the member of
+ * their results with its visibility (api/ops/vport_records.h), and dfwctl's option and output.
  */
 
 #define SPEC_TAGS	     256
 #define SPEC_TAG_BYTES	     320   /* the size of a key or value, with the NUL */
 #define SPEC_TAGS_BYTES	     32768 /* the size of all keys and values, likewise */
+#define SPEC_TEXT_LEN	     64
 #define SPEC_PROFILE_LEN     64
 #define DEFAULT_PROFILE	     "default"
 #define MODE_MONITOR	     "monitor"
@@ -37,37 +37,46 @@
 #define HOST_CONFIRM_SECONDS 120
 
 /*
- * The fields that an operator sets. TEXT: a char array. LIST: an array, with its length in
- * nr_MEMBER. SET: like LIST for operators, but its kind reads the whole array. TAGS: a JSON object.
+ * The columns of a row, after F, which is only passed on to ROW:
  *
- *	(kind of value, member, JSON key, number on the wire, option, its argument, its shell
- *	completion, needed by `vport add`, help)
- *
- * dfwctl checks a value by check_KIND (ctl/cli/value.h); dfwd and dfwsyncd parse it in
- * api/model/vport.c. Never reuse a wire number. Hosts skip a field whose number they do not know.
+ *	shape       TEXT: a char array. LIST: an array, with its length in nr_MEMBER. SET: a list
+ *	            for operators, but one value in memory. TAGS: keys with values.
+ *	kind        its syntax; `text` is any short text. A kind has a type vport_KIND_storage
+ *	            below, a parser kind_KIND in vport.c, and check_KIND() in ctl/cli/value.h.
+ *	member      its name in struct vport_spec and in JSON
+ *	visibility  the least privileged role that sees it: TENANT, VIEWER or OPERATOR
+ *	wire        its number between hosts, which skip numbers that they do not know. Never reuse
+ *	            the number of a removed field.
+ *	label       its line in `vport show`; NULL: it has none
+ *	option, argument, completion, required, help
+ *	            its option of `vport add` and `vport set`
  */
-#define VPORT_FIELDS(TEXT, LIST, SET, TAGS)                                                  \
-	TEXT(device, dev, "dev", 4, "--dev", "IF", DEVICE, false,                            \
-	     "the VM's network device, if its name is stable; it need not exist yet")        \
-	LIST(mac, macs, "macs", 7, "--mac", "MAC", NOTHING, true, "a MAC address of the VM") \
-	LIST(address, ips, "ips", 3, "--ip", "ADDR", NOTHING, false,                         \
-	     "an IP address of the VM, or a prefix: the VM may use all addresses in it")     \
-	LIST(address, shared_ips, "shared_ips", 11, "--shared-ip", "ADDR", NOTHING, false,   \
-	     "an IP address shared with other vports, as with keepalived; '' for none")      \
-	SET(vlan, vlans, "vlans", 8, "--vlan", "ID", NOTHING, false,                         \
-	    "VLANs whose tags the VM may use (a trunk), such as 10,20-29; '' for none")      \
-	LIST(network, networks, "networks", 16, "--network", "NAME", NOTHING, false,         \
-	     "the VM's network, or VLAN=NAME on a trunk; '' for none. See NETWORKS")         \
-	TAGS(tag, tags, "tags", 2, "--tag", "K=V", NOTHING, false,                           \
-	     "a tag for the policy's groups; separate several tags with commas")             \
-	TEXT(profile, profile, "profile", 5, "--profile", "P", PROFILE, false,               \
-	     "the vport's profile in the policy (\"default\")")                              \
-	TEXT(share, share, "share", 10, "--share", "GROUP", NOTHING, false,                  \
-	     "in a cluster: the vport's share group; '' for none")                           \
-	TEXT(mode, mode, "mode", 12, "--mode", "MODE", MODE, false,                          \
-	     "monitor: record drops, but drop nothing; enforce; '': as the profile says")    \
-	TEXT(type, type, "type", 13, "--type", "TYPE", NOTHING, false,                       \
-	     "host: filter the host's own packets on --dev, instead of a VM's")
+#define VPORT_FIELDS(ROW, F)                                                                      \
+	ROW(F, TEXT, device, dev, TENANT, 4, "device", "--dev", "IF", DEVICE, false,              \
+	    "the VM's network device, if its name is stable; it need not exist yet")              \
+	ROW(F, LIST, mac, macs, TENANT, 7, "MAC addresses", "--mac", "MAC", NOTHING, true,        \
+	    "a MAC address of the VM")                                                            \
+	ROW(F, LIST, address, ips, TENANT, 3, "IP addresses", "--ip", "ADDR", NOTHING, false,     \
+	    "an IP address of the VM, or a prefix: the VM may use all addresses in it")           \
+	ROW(F, LIST, address, shared_ips, TENANT, 11, "shared", "--shared-ip", "ADDR", NOTHING,   \
+	    false, "an IP address shared with other vports, as with keepalived; '' for none")     \
+	ROW(F, SET, vlan, vlans, TENANT, 8, "VLANs", "--vlan", "ID", NOTHING, false,              \
+	    "VLANs whose tags the VM may use (a trunk), such as 10,20-29; '' for none")           \
+	ROW(F, LIST, network, networks, TENANT, 16, "networks", "--network", "NAME", NOTHING,     \
+	    false, "the VM's network, or VLAN=NAME on a trunk; '' for none. See NETWORKS")        \
+	ROW(F, TAGS, tag, tags, TENANT, 2, "tags", "--tag", "K=V", NOTHING, false,                \
+	    "a tag for the policy's groups; separate several tags with commas")                   \
+	ROW(F, TEXT, profile, profile, TENANT, 5, "profile", "--profile", "P", PROFILE, false,    \
+	    "the vport's profile in the policy (\"default\")")                                    \
+	ROW(F, TEXT, share, share, TENANT, 10, "share group", "--share", "GROUP", NOTHING, false, \
+	    "in a cluster: the vport's share group; '' for none")                                 \
+	ROW(F, TEXT, mode, mode, TENANT, 12, NULL, "--mode", "MODE", MODE, false,                 \
+	    "monitor: record drops, but drop nothing; enforce; '': as the profile says")          \
+	ROW(F, TEXT, type, type, TENANT, 13, NULL, "--type", "TYPE", NOTHING, false,              \
+	    "host: filter the host's own packets on --dev, instead of a VM's")
+
+/* The wire number of the learned addresses, which travel like a field. */
+#define VPORT_WIRE_LEARNED 9
 
 /* An address, or a prefix. */
 struct vport_address {
@@ -76,15 +85,30 @@ struct vport_address {
 	uint8_t zero[7];
 };
 
+/* How a field of each kind is stored in struct vport_spec. */
+typedef char vport_text_storage[SPEC_TEXT_LEN];
+typedef char vport_device_storage[DEVICE_NAME_LEN];
+typedef char vport_profile_storage[SPEC_PROFILE_LEN];
+typedef char vport_share_storage[DFW_VPORT_NAME_LEN];
+typedef char vport_mode_storage[sizeof(MODE_MONITOR)]; /* MODE_MONITOR, MODE_ENFORCE or "" */
+typedef char vport_type_storage[sizeof(TYPE_HOST)];    /* TYPE_HOST or "" */
+typedef struct dfw_vport_mac vport_mac_storage[DFW_VPORT_MACS];
+typedef struct vport_address vport_address_storage[DFW_VPORT_ADDRESSES];
+typedef struct policy_network vport_network_storage[DFW_VPORT_NETWORKS];
+typedef struct dfw_vlans vport_vlan_storage;
+typedef struct policy_tag *vport_tag_storage; /* malloc'd, and so are the strings */
+
+#define SPEC_LENGTH_TEXT(member)
+#define SPEC_LENGTH_SET(member)
+#define SPEC_LENGTH_LIST(member) size_t nr_##member;
+#define SPEC_LENGTH_TAGS(member) size_t nr_##member;
+#define SPEC_MEMBER(F, shape, kind, member, ...) \
+	vport_##kind##_storage member;           \
+	SPEC_LENGTH_##shape(member)
+
 struct vport_spec {
 	char name[DFW_VPORT_NAME_LEN];
-	char dev[DEVICE_NAME_LEN];
-	struct dfw_vport_mac macs[DFW_VPORT_MACS];
-	size_t nr_macs;
-	struct vport_address ips[DFW_VPORT_ADDRESSES]; /* set by the operator */
-	size_t nr_ips;
-	struct vport_address shared_ips[DFW_VPORT_ADDRESSES]; /* other vports have them, too */
-	size_t nr_shared_ips;
+	VPORT_FIELDS(SPEC_MEMBER, )
 	struct dfw_addr learned[DFW_VPORT_ADDRESSES]; /* in the order in which they came */
 	size_t nr_learned;
 	/* The exclusive addresses: those of `ips`, those that spec_derive_addresses derives,
@@ -94,19 +118,10 @@ struct vport_spec {
 	/* The addresses that others may share: the prefixes of `ips`, and `shared_ips`. */
 	struct policy_prefix prefixes[DFW_VPORT_ADDRESSES];
 	size_t nr_prefixes;
-	struct dfw_vlans vlans;
-	struct policy_network networks[DFW_VPORT_NETWORKS];
-	size_t nr_networks;
 	/* Its address spaces, from spec_place(). The list is that of struct policy_vport. */
 	struct dfw_vport_spaces by_vlan;
 	uint64_t spaces[VPORT_SPACES];
 	size_t nr_spaces;
-	struct policy_tag *tags; /* malloc'd, and so are the strings */
-	size_t nr_tags;
-	char profile[SPEC_PROFILE_LEN];
-	char share[DFW_VPORT_NAME_LEN];	 /* its share group, "": none */
-	char mode[sizeof(MODE_MONITOR)]; /* MODE_MONITOR, MODE_ENFORCE, or "": by the profile */
-	char type[sizeof(TYPE_HOST)];	 /* TYPE_HOST, or "": a VM's */
 	/* For TYPE_HOST, see loader/change/own_host.h. Only `confirmed` is in JSON. */
 	struct {
 		bool confirmed;

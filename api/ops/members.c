@@ -1,197 +1,208 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Changes of the members that groups get at run time. Blocks are members of a built-in group. */
+/* Changes the members that groups get at run time, on this host, in the cluster log and on the
+ * other hosts. Blocks are members of a built-in group. */
+#include "api/control/audit_log.h"
 #include "api/model/group_members.h"
+#include "group_records.h"
 #include "instance.h"
-#include "policy.h"
 
 #define MEMBERS_AT_ONCE PREFIX_LIST_SHORT /* a request to other hosts holds 32 KiB */
 
-#define MEMBERS_FIELD                                \
-	{"members", IS_ARRAY | IS_STRING | REQUIRED, \
-	 "addresses, prefixes and ranges; a string is dfwctl's packed form of a long list"}
+/* ---- The steps ------------------------------------------------------------------------------- */
 
-#define EVERYWHERE_FIELD \
-	{"everywhere", IS_BOOLEAN, "ask the other hosts even if this one is no operator"}
-
-#define COUNT_FIELD {"dry_run", IS_BOOLEAN, "change nothing, and count by this host's members"}
-
-static const struct field members_arguments[] = {
-	{"name", IS_STRING | REQUIRED,
-	 "name of the group; \"dfw-blocked\" for blocks; GROUP%SPACE in one address space"},
-	MEMBERS_FIELD,
-	{"seconds", IS_INTEGER, "added members expire after this time"},
-	EVERYWHERE_FIELD,
-	COUNT_FIELD,
-	FORCE_ARGUMENT,
+const struct operation operation_members_add = {
+	.name = "members-add",
+	.signature = signature_of_members_add,
+	.audited_as = "group-add",
+	.writes = true,
+	.route = ROUTE_ALL,
+	.asker = OPERATOR_HOST,
+	.runner = IN_DFWD,
 };
 
-static const struct field add_arguments[] = {
-	{"name", IS_STRING | REQUIRED,
-	 "name of the group; \"dfw-blocked\" for blocks; GROUP%SPACE in one address space"},
-	MEMBERS_FIELD,
-	{"seconds", IS_INTEGER, "added members expire after this time"},
-	{"replace", IS_BOOLEAN, "true: then remove all other members that were added at run time"},
-	EVERYWHERE_FIELD,
-	COUNT_FIELD,
-	FORCE_ARGUMENT,
+const struct operation operation_members_del = {
+	.name = "members-del",
+	.signature = signature_of_members_del,
+	.audited_as = "group-del",
+	.writes = true,
+	.route = ROUTE_ALL,
+	.asker = OPERATOR_HOST,
+	.runner = IN_DFWD,
 };
 
-static const struct field part_arguments[] = {
-	{"name", IS_STRING | REQUIRED, "name of the group"},
-	MEMBERS_FIELD,
-	{"seconds", IS_INTEGER, "added members expire after this time"},
-	{"recorded", IS_BOOLEAN, "true: the history may have removed the members already"},
-	FORCE_ARGUMENT,
+/* Puts a change into the cluster log, for hosts that are away or join later. */
+const struct operation operation_members_record = {
+	.name = "members-record",
+	.signature = signature_of_members_record,
+	.writes = true,
+	.runner = IN_DFWSYNCD,
 };
 
-/* An address counts once, however many hosts have it: each number is the highest of any host. */
-static int merge_members(const struct dfw_context *context, const json_t *arguments,
-			 json_t *answers, json_t **result)
+/* Compares a list with the group in this host's dfwd. */
+const struct operation operation_members_compare = {
+	.name = "members-compare",
+	.signature = signature_of_members_compare,
+	.runner = IN_DFWD,
+};
+
+/* Compares a list with the group in the cluster log. */
+const struct operation operation_record_compare = {
+	.name = "record-compare",
+	.signature = signature_of_record_compare,
+	.runner = IN_DFWSYNCD,
+};
+
+/* ---- Adding and removing --------------------------------------------------------------------- */
+
+/* An addition or a removal on its way to the hosts. */
+struct update {
+	struct arena *arena;
+	bool adds;
+	bool everywhere; /* ask the other hosts even if this one is no operator */
+	struct host_members_arguments arguments;
+};
+
+static void raise_count(struct optional_i64 *count, struct optional_i64 other)
 {
-	json_t *entry, *value;
-	const char *key;
-	size_t i;
-
-	(void)context;
-	*result = json_pack("{s:O}", "group", json_object_get(arguments, "name"));
-	json_array_foreach (answers, i, entry)
-		json_object_foreach (json_object_get(entry, "answer"), key, value)
-			if (json_is_integer(value) &&
-			    json_integer_value(value) >= json_number(*result, key))
-				json_object_set(*result, key, value);
-	return 0;
+	if (other.set && other.value >= count->value)
+		*count = other;
 }
 
-#define MEMBERS_PART(own, public)   \
-	{.name = own,               \
-	 .audited_as = public,      \
-	 ARGUMENTS(part_arguments), \
-	 .writes = true,            \
-	 .route = ROUTE_ALL,        \
-	 .asker = OPERATOR_HOST,    \
-	 .runner = IN_DFWD,         \
-	 .merge = merge_members}
+/* Adds without a sign, since another host may send any number. */
+static void add_count(struct optional_i64 *count, struct optional_i64 more)
+{
+	if (more.set)
+		*count = SOME_I64((uint64_t)count->value + (uint64_t)more.value);
+}
 
-const struct operation operation_members_add = MEMBERS_PART("members-add", "group-add");
-const struct operation operation_members_del = MEMBERS_PART("members-del", "group-del");
+/* An address counts once, however many hosts have it: each number is the highest of any host. */
+static void keep_highest(struct members_result *result, const struct members_result *other)
+{
+	raise_count(&result->added, other->added);
+	raise_count(&result->removed, other->removed);
+	result->members = MAX(result->members, other->members);
+	result->permanent = MAX(result->permanent, other->permanent);
+}
 
-static const struct field record_arguments[] = {
-	{"name", IS_STRING | REQUIRED, "name of the group"},
-	MEMBERS_FIELD,
-	{"seconds", IS_INTEGER, "added members expire after this time"},
-	{"in", IS_BOOLEAN, "true: they are added"},
-	{"applied", IS_BOOLEAN, "true: this host's dfwd has the change"},
-	{"who", IS_STRING, "for the history"},
-};
+/* Sends the update in one request to the hosts of the context. */
+static int send_update(const struct dfw_context *context, const struct update *update,
+		       struct members_result *result)
+{
+	struct members_add_answers additions = {};
+	struct members_del_answers removals = {};
+	int r;
 
-/* Puts a change into the cluster's history, for hosts that are away or join later. */
-const struct operation operation_members_record = {.name = "members-record",
-						   ARGUMENTS(record_arguments),
-						   .writes = true,
-						   .runner = IN_DFWSYNCD};
+	if (update->adds)
+		r = operation_gather(members_add, context, update->arena, &update->arguments,
+				     &additions);
+	else
+		r = operation_gather(members_del, context, update->arena, &update->arguments,
+				     &removals);
+	*result = (struct members_result){.group = update->arguments.change.name};
+	list_for_each (answer, &additions)
+		keep_highest(result, answer->result);
+	list_for_each (answer, &removals)
+		keep_highest(result, answer->result);
+	return r;
+}
 
-static const struct field compare_arguments[] = {
-	{"name", IS_STRING | REQUIRED, "name of the group"},
-	MEMBERS_FIELD,
-	{"replace", IS_BOOLEAN, "for the lockout check: the list is to replace the members"},
-	{"remove", IS_BOOLEAN, "likewise: it is to be removed; by default it is to be added"},
-	FORCE_ARGUMENT,
-};
-
-/* These compare a list with the group in dfwd, and in the history: see members_compare(). */
-const struct operation operation_members_compare = {
-	.name = "members-compare", ARGUMENTS(compare_arguments), .runner = IN_DFWD};
-const struct operation operation_record_compare = {
-	.name = "record-compare", ARGUMENTS(compare_arguments), .runner = IN_DFWSYNCD};
-
-/* Runs `part` for all members: at once if only this host is asked, else in pieces. */
-static int change_in_pieces(const struct dfw_context *context, const struct operation *part,
-			    const json_t *arguments, json_t **result)
+/* Sends the update at once if only this host is asked, and else in chunks that fit a request. */
+static int send_in_chunks(const struct dfw_context *context, const struct update *update,
+			  struct members_result *result)
 {
 	_cleanup_prefixes_ struct prefix_list all = {};
-	size_t at = 0;
 	int r;
 
 	if (context->local || !in_cluster(context->instance))
-		return dfw_run(context, part, json_copy((json_t *)arguments), result);
-	r = prefix_list_read(&all, json_object_get(arguments, "members"), GROUP_MEMBERS_MAX);
+		return send_update(context, update, result);
+	r = prefix_list_read(&all, update->arguments.change.members, GROUP_MEMBERS_MAX);
 	if (r < 0)
 		return r;
-	*result = json_object();
-	do {
-		const struct prefix_list piece = {
-			.items = at ? &all.items[at] : all.items,
-			.nr = all.nr - at < MEMBERS_AT_ONCE ? all.nr - at : MEMBERS_AT_ONCE};
-		json_t *request = json_copy((json_t *)arguments), *value;
-		_cleanup_json_ json_t *done = NULL;
-		const char *key;
+	/* dfwd explains why it refuses an empty list. */
+	if (all.nr == 0)
+		return send_update(context, update, result);
 
-		json_object_set_new(request, "members", prefix_list_json(&piece));
-		r = dfw_run(context, part, request, &done);
+	*result = (struct members_result){.group = update->arguments.change.name};
+	for (size_t at = 0; at < all.nr; at += MEMBERS_AT_ONCE) {
+		const struct prefix_list members = {.items = &all.items[at],
+						    .nr = MIN(all.nr - at, MEMBERS_AT_ONCE)};
+		_cleanup_arena_ struct arena arena = {};
+		struct update chunk = *update;
+		struct members_result done;
+
+		chunk.arena = &arena;
+		chunk.arguments.change.members = encode_prefixes(&arena, &members);
+		r = send_update(context, &chunk, &done);
 		if (r < 0 && at)
 			return fail(-EIO, "%s; the first %zu members, by address, are changed",
 				    failure_text(r), at);
 		if (r < 0)
 			return r;
-		at += piece.nr;
-		json_object_foreach (done, key, value)
-			if (json_is_integer(value) && strcmp(key, "members") != 0)
-				json_add_number(*result, done, key);
-			else
-				json_object_set(*result, key, value);
-	} while (at < all.nr);
+		add_count(&result->added, done.added);
+		add_count(&result->removed, done.removed);
+		result->permanent += done.permanent;
+		result->members = done.members;
+	}
 	return 0;
 }
 
-/* Puts the change into the cluster's history. A failure makes the answer incomplete. Returns
- * false if this host is no operator. */
-static bool record_change(const struct dfw_context *context, const struct operation *part,
-			  const json_t *arguments, bool applied)
+/* Puts the update into the cluster log. `applied` says that this host's dfwd has it. A failure
+ * makes the reply incomplete. Returns false if this host is no operator. */
+static bool record_update(const struct dfw_context *context, const struct update *update,
+			  bool applied)
 {
-	json_t *request = operation_arguments(&operation_members_record, arguments);
-	_cleanup_json_ json_t *done = NULL;
+	const struct members_record_arguments request = {
+		.change = update->arguments.change,
+		.in = update->adds,
+		.applied = applied,
+		.who = audit_user(),
+	};
+	struct members_record_result result;
 
-	json_object_set_new(request, "in", json_boolean(part == &operation_members_add));
-	json_object_set_new(request, "applied", json_boolean(applied));
-	json_object_set_new(request, "who", author_json());
-	if (dfw_run(context, &operation_members_record, request, &done) < 0)
+	if (operation_invoke(members_record, context, update->arena, &request, &result) < 0)
 		reply_lacks(context, NULL, failure_text(-EIO));
-	return !json_object_get(done, "local");
+	return !result.local;
 }
 
-/* This host checks the change, the history keeps it, and then the other hosts get it at once. */
-static int change_members(const struct dfw_context *context, const struct operation *part,
-			  const json_t *given, json_t **result)
+/* This host checks the update, the cluster log keeps it, and then the other hosts get it at
+ * once. */
+static int change_members(const struct dfw_context *context, const struct update *update,
+			  struct members_result *result)
 {
 	struct dfw_context here = *context, others = *context;
-	_cleanup_json_ json_t *own = NULL, *theirs = NULL, *answers = NULL;
-	_cleanup_json_ json_t *arguments = operation_arguments(part, given);
+	struct update checked = *update;
+	struct members_result theirs;
+	bool is_operator;
 	int r;
 
 	if (context->local || context->host || !in_cluster(context->instance))
-		return change_in_pieces(context, part, arguments, result);
-	here.local = others.others = true;
-	r = change_in_pieces(&here, part, arguments, &own);
-	if (r == -ENOLINK)
+		return send_in_chunks(context, update, result);
+	here.local = true;
+	r = send_in_chunks(&here, update, result);
+	if (r == -ENOLINK) /* it would lock the operators out */
 		return r;
 	/* Hosts differ in the members of groups, so the change may be valid for the others. */
 	if (r < 0) {
-		r = change_in_pieces(context, part, arguments, result);
+		r = send_in_chunks(context, update, result);
 		if (r == 0)
-			record_change(context, part, arguments, false);
+			record_update(context, update, false);
 		return r;
 	}
-	if (!record_change(context, part, arguments, true) &&
-	    !json_is_true(json_object_get(given, "everywhere"))) {
-		*result = TAKE_PTR(own);
-		return json_object_set_new(*result, "local", json_true()) < 0 ? -ENOMEM : 0;
+
+	is_operator = record_update(context, update, true);
+	if (!is_operator && !update->everywhere) {
+		result->local = true;
+		return 0;
 	}
-	json_object_set_new(arguments, "recorded", json_true());
+
+	others.others = true;
+	checked.arguments.recorded = true;
 	/* This host has made the lockout check for all. */
-	json_object_set_new(arguments, "force", json_true());
-	r = change_in_pieces(&others, part, arguments, &theirs);
-	answers = json_pack("[{s:O}, {s:O}]", "answer", own, "answer", theirs);
-	return r ?: merge_members(context, arguments, answers, result);
+	checked.arguments.change.force = true;
+	r = send_in_chunks(&others, &checked, &theirs);
+	if (r == 0)
+		keep_highest(result, &theirs);
+	return r;
 }
 
 /* ---- Replacing ------------------------------------------------------------------------------- */
@@ -200,7 +211,7 @@ static int change_members(const struct dfw_context *context, const struct operat
 struct replacement {
 	struct prefix_list missing;
 	struct prefix_list extra;
-	json_int_t nr; /* the members so far */
+	uint32_t nr; /* the members so far */
 };
 
 /* Frees the contents. */
@@ -214,163 +225,181 @@ static void replacement_free(struct replacement *replacement)
 static int unite_prefixes(struct prefix_list *list, const json_t *json)
 {
 	_cleanup_prefixes_ struct prefix_list more = {};
-	int r = prefix_list_read(&more, json, SIZE_MAX) ?: prefix_list_reserve(list, more.nr);
+	int r = prefix_list_read(&more, json, SIZE_MAX);
 
+	if (r == 0)
+		r = prefix_list_reserve(list, more.nr);
 	if (r == 0)
 		prefix_list_put(list, &more);
 	return r;
 }
 
-/* Adds the differences that `compare` finds on this host. */
+/* Adds the differences that `compare` finds: members-compare or record-compare. */
 static int find_replacement(const struct dfw_context *context, const struct operation *compare,
-			    const json_t *arguments, struct replacement *replacement)
+			    const struct members_compare_arguments *request,
+			    struct replacement *replacement)
 {
-	_cleanup_json_ json_t *found = NULL;
-	int r = dfw_run(context, compare, operation_arguments(compare, arguments), &found);
+	_cleanup_arena_ struct arena arena = {};
+	struct members_difference found;
+	int r = invoke_row(context, compare, &arena, request, &found);
 
-	replacement->nr = json_number(found, "members");
-	return r ?: unite_prefixes(&replacement->missing, json_object_get(found, "missing"))
-		 ?: unite_prefixes(&replacement->extra, json_object_get(found, "extra"));
+	if (r < 0)
+		return r;
+	replacement->nr = found.members;
+	r = unite_prefixes(&replacement->missing, found.missing);
+	if (r < 0)
+		return r;
+	return unite_prefixes(&replacement->extra, found.extra);
 }
 
-/* Runs `part` for the members in `arguments`, whose reference it takes, and updates `result`. */
-static int replace_part(const struct dfw_context *context, const struct operation *part,
-			json_t *arguments, json_t *result)
+/* Makes the additions or the removals of a replacement, and updates its result. */
+static int replace_half(const struct dfw_context *context, struct update *update,
+			struct members_result *result)
 {
-	_cleanup_json_ json_t *given = arguments, *done = NULL;
+	struct members_result done;
+	int r;
 
 	/* The replacement has passed the lockout check as a whole. */
-	json_object_set_new(given, "force", json_true());
-	return given ? change_members(context, part, given, &done)
-			       ?: json_object_update(result, done)
-		     : -ENOMEM;
+	update->arguments.change.force = true;
+	r = change_members(context, update, &done);
+	if (r < 0)
+		return r;
+	keep_highest(result, &done);
+	result->members = done.members;
+	if (done.local)
+		result->local = true;
+	return 0;
 }
 
 /* Sends only the differences. The additions come first, so that no block has a gap. */
-static int replace_members(const struct dfw_context *context, const json_t *arguments,
-			   json_t **result)
+static int replace_members(const struct dfw_context *context, struct arena *arena,
+			   const struct members_change *wanted, struct members_result *result)
 {
-	_cleanup_(replacement_free) struct replacement change = {};
-	const char *name = json_text(arguments, "name");
+	const struct members_compare_arguments comparison = {.change = *wanted, .replace = true};
+	struct update addition = {.arena = arena, .adds = true, .arguments.change = *wanted};
+	struct update removal = {.arena = arena,
+				 .arguments = {.change.name = wanted->name, .recorded = true}};
+	_cleanup_(replacement_free) struct replacement replacement = {};
 	int r;
 
 	if (context->host)
 		return fail(-EINVAL, "to replace the list of one host, do it there with --local");
-	r = find_replacement(context, &operation_members_compare, arguments, &change);
+	r = find_replacement(context, &operation_members_compare, &comparison, &replacement);
 	if (r < 0)
 		return r;
-	*result = json_pack("{s:s, s:i, s:i, s:I}", "group", name, "added", 0, "removed", 0,
-			    "members", change.nr);
+	*result = (struct members_result){
+		.group = wanted->name,
+		.added = SOME_I64(0),
+		.removed = SOME_I64(0),
+		.members = replacement.nr,
+	};
 	if (!context->local && in_cluster(context->instance) &&
-	    find_replacement(context, &operation_record_compare, arguments, &change) < 0)
+	    find_replacement(context, &operation_record_compare, &comparison, &replacement) < 0)
 		reply_lacks(context, NULL, failure_text(-EIO));
-	/* With a time, all members get it anew. */
-	if (json_number(arguments, "seconds") > 0)
-		r = replace_part(context, &operation_members_add,
-				 operation_arguments(&operation_members_add, arguments), *result);
-	else if (change.missing.nr)
-		r = replace_part(context, &operation_members_add,
-				 json_pack("{s:s, s:o}", "name", name, "members",
-					   prefix_list_json(&change.missing)),
-				 *result);
-	if (r < 0 || !change.extra.nr)
+
+	if (wanted->seconds > 0) {
+		/* The members that stay get the new time, too. */
+		r = replace_half(context, &addition, result);
+	} else if (replacement.missing.nr) {
+		addition.arguments.change.members = encode_prefixes(arena, &replacement.missing);
+		r = replace_half(context, &addition, result);
+	}
+	if (r < 0 || !replacement.extra.nr)
 		return r;
-	r = replace_part(context, &operation_members_del,
-			 json_pack("{s:s, s:o, s:b}", "name", name, "members",
-				   prefix_list_json(&change.extra), "recorded", true),
-			 *result);
-	return r < 0 ? fail(-EIO, "%s; the new members are added", failure_text(r)) : 0;
+
+	removal.arguments.change.members = encode_prefixes(arena, &replacement.extra);
+	r = replace_half(context, &removal, result);
+	if (r < 0)
+		return fail(-EIO, "%s; the new members are added", failure_text(r));
+	return 0;
 }
 
-/* ---- The operations -------------------------------------------------------------------------- */
+/* ---- group-add and group-del ----------------------------------------------------------------- */
 
-/* Sets *result to the numbers that adding (`in`) or removing the members would give here. */
-static int count_members_change(const struct dfw_context *context, const json_t *arguments, bool in,
-				json_t **result)
+/* For a dry run: gives the numbers that the change would have on this host. */
+static int count_change(const struct dfw_context *context,
+			const struct members_compare_arguments *request,
+			struct members_result *result)
 {
-	_cleanup_(replacement_free) struct replacement change = {};
+	_cleanup_(replacement_free) struct replacement replacement = {};
 	_cleanup_prefixes_ struct prefix_list given = {};
-	const int r = find_replacement(context, &operation_members_compare, arguments, &change)
-			      ?: unite_prefixes(&given, json_object_get(arguments, "members"));
-	const bool replace = json_is_true(json_object_get(arguments, "replace"));
-	const json_int_t known = change.nr - (json_int_t)change.extra.nr;
-	const json_int_t added = in ? (json_int_t)given.nr - known : 0;
-	const json_int_t removed = !in ? known : replace ? (json_int_t)change.extra.nr : 0;
+	size_t present; /* given prefixes that are members already */
+	int r = find_replacement(context, &operation_members_compare, request, &replacement);
 
+	if (r == 0)
+		r = unite_prefixes(&given, request->change.members);
 	if (r < 0)
 		return r;
-	*result = json_pack("{s:O, s:o*, s:I, s:I}", "group", json_object_get(arguments, "name"),
-			    "added", in ? json_integer(added) : NULL, "removed", removed, "members",
-			    change.nr + added - removed);
-	return *result ? 0 : -ENOMEM;
+	present = replacement.nr - replacement.extra.nr;
+	result->group = request->change.name;
+	result->removed = SOME_I64(0);
+	if (request->remove)
+		result->removed = SOME_I64(present);
+	else
+		result->added = SOME_I64(given.nr - present);
+	if (request->replace)
+		result->removed = SOME_I64(replacement.extra.nr);
+	result->members = (uint64_t)(replacement.nr + result->added.value - result->removed.value);
+	return 0;
 }
 
-/* Adds the members on all hosts. */
-static int add_members(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int add_members(const struct dfw_context *context, struct arena *arena,
+		       const struct group_add_arguments *arguments, struct members_result *result)
 {
+	const struct group_change_arguments *common = &arguments->common;
+	const struct members_compare_arguments comparison = {.change = common->change,
+							     .replace = arguments->replace};
+	const struct update update = {
+		.arena = arena,
+		.adds = true,
+		.everywhere = common->everywhere,
+		.arguments.change = common->change,
+	};
 	int r;
 
-	if (json_is_true(json_object_get(arguments, "dry_run")))
-		return count_members_change(context, arguments, true, result);
-	if (!json_is_true(json_object_get(arguments, "replace")))
-		return change_members(context, &operation_members_add, arguments, result);
-	r = replace_members(context, arguments, result);
-	if (r == 0 && json_object_get(*result, "local") &&
-	    json_is_true(json_object_get(arguments, "everywhere")))
+	if (common->dry_run)
+		return count_change(context, &comparison, result);
+	if (!arguments->replace)
+		return change_members(context, &update, result);
+	r = replace_members(context, arena, &common->change, result);
+	if (r == 0 && result->local && common->everywhere)
 		reply_lacks(context, NULL, "they obey only hosts that are operators");
 	return r;
 }
-
-/* Removes the members on all hosts. */
-static int delete_members(const struct dfw_context *context, const json_t *arguments,
-			  json_t **result)
-{
-	_cleanup_json_ json_t *removal = NULL;
-
-	if (!json_is_true(json_object_get(arguments, "dry_run")))
-		return change_members(context, &operation_members_del, arguments, result);
-	removal = json_copy((json_t *)arguments);
-	if (json_object_set_new(removal, "remove", json_true()) < 0)
-		return -ENOMEM;
-	return count_members_change(context, removal, false, result);
-}
-
-#define LOCAL_FIELD \
-	{"local", IS_BOOLEAN, "true: only this host has changed, since it is no operator"}
-
-static const struct field group_add_fields[] = {
-	{"group", IS_STRING, "name of the group"},
-	{"added", IS_INTEGER, "members that were not there before"},
-	{"members", IS_INTEGER, "current number of members added at run time"},
-	{"removed", IS_INTEGER, "members that are gone; only with \"replace\""},
-	{"permanent", IS_INTEGER,
-	 "members that stay for good although a time is given; absent: none"},
-	LOCAL_FIELD,
-};
+OPERATION_RUNS(group_add, add_members);
 
 const struct operation operation_group_add = {
 	.name = "group-add",
 	.help = "add addresses to a group, or block them",
-	ARGUMENTS(add_arguments),
+	.signature = signature_of_group_add,
 	.returns = "An object; each number is the highest of any host:",
-	RESULT(group_add_fields),
 	.writes = true,
-	.run = add_members,
+	.run = stub_group_add,
 };
 
-static const struct field group_del_fields[] = {
-	{"group", IS_STRING, "name of the group"},
-	{"removed", IS_INTEGER, "members that are gone"},
-	{"members", IS_INTEGER, "current number of members added at run time"},
-	LOCAL_FIELD,
-};
+static int delete_members(const struct dfw_context *context, struct arena *arena,
+			  const struct group_change_arguments *arguments,
+			  struct members_result *result)
+{
+	const struct members_compare_arguments comparison = {.change = arguments->change,
+							     .remove = true};
+	const struct update update = {
+		.arena = arena,
+		.everywhere = arguments->everywhere,
+		.arguments.change = arguments->change,
+	};
+
+	if (arguments->dry_run)
+		return count_change(context, &comparison, result);
+	return change_members(context, &update, result);
+}
+OPERATION_RUNS(group_del, delete_members);
 
 const struct operation operation_group_del = {
 	.name = "group-del",
 	.help = "remove addresses from a group, or unblock them",
-	ARGUMENTS(members_arguments),
+	.signature = signature_of_group_del,
 	.returns = "An object; each number is the highest of any host:",
-	RESULT(group_del_fields),
 	.writes = true,
-	.run = delete_members,
+	.run = stub_group_del,
 };

@@ -31,23 +31,3 @@ int split_request(struct arena *arena, const json_t *request, struct request_par
 	}
 	return 0;
 }
-
-int send_in_parts(const struct dfw_context *context, const struct operation *operation,
-		  const json_t *bundle, json_int_t *sender, json_t **result)
-{
-	_cleanup_arena_ struct arena arena = {};
-	struct request_part_list parts;
-	int r = split_request(&arena, bundle, &parts);
-
-	*result = NULL;
-	if (r < 0)
-		return r;
-	list_for_each (part, &parts) {
-		*sender = part->sender;
-		json_decref(TAKE_PTR(*result));
-		r = dfw_run(context, operation, record_encode(request_part, part), result);
-		if (r < 0)
-			return r;
-	}
-	return 0;
-}

@@ -65,11 +65,6 @@ OPERATION_RUNS(policy_check, check_policy);
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-json_t *author_json(void)
-{
-	return json_string(audit_user());
-}
-
 bool rollout_is_incomplete(const struct policy_rollout *rollout)
 {
 	return rollout->realised.set && !rollout->realised.value;

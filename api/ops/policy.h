@@ -46,9 +46,6 @@ int policy_check_match(const struct write_options *options, const json_t *base);
 /* Whether a host of the cluster is known to lack the written generation. */
 bool rollout_is_incomplete(const struct policy_rollout *rollout);
 
-/* Returns "USER@HOST" with the name of the login user, even after sudo or su. */
-json_t *author_json(void);
-
 /* Returns the result of policy-check for these errors, without notes. */
 struct policy_check_result describe_policy_errors(struct arena *arena,
 						  const struct policy_errors *errors);

@@ -114,8 +114,6 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 	return fail(-EINVAL, "the policy has errors");
 }
 
-const struct operation operation_inventory = {.name = "inventory", .runner = IN_DFWD};
-
 /* ---- Flows that would end -------------------------------------------------------------------- */
 
 void ending_flows_add(struct arena *arena, struct ending_flows *all,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* vport-list, vport-show and vport-on. */
+/* The operations that read vports: vport-list, open-vports, vport-show and vport-on. */
 #include <limits.h>
 #include <net/if.h>
 
@@ -8,7 +8,7 @@
 #include "api/pins/view_pins.h"
 #include "groups.h"
 #include "instance.h"
-#include "operation.h"
+#include "preflight.h"
 #include "vport_view.h"
 
 #define POLL_MS 10
@@ -16,61 +16,81 @@
 /* ---- vport-list ------------------------------------------------------------------------------ */
 
 struct own_listing {
+	struct arena *arena;
 	struct vport_page page;
 	const char *host; /* NULL: it is not named */
+	struct vport_info_list *result;
+	int error; /* of vport_describe() */
 };
 
-/* Offers the vport to the page. Returns as vport_page_add(). */
-static int add_shown_vport(const struct shown_vport *vport, void *data)
+/* Offers the vport to the page. Returns 1 if no more vports are wanted, else 0. */
+static int offer_own_vport(const struct shown_vport *vport, void *data)
 {
 	struct own_listing *listing = data;
-	_cleanup_json_ json_t *json = vport_json(vport);
+	struct vport_info info;
 
-	json_object_set_new(json, "host", json_string(listing->host));
-	return json ? vport_page_add(&listing->page, json) : -ENOMEM;
+	listing->error = vport_describe(vport, listing->arena, &info);
+	if (listing->error < 0)
+		return 1;
+	info.status.host = listing->host;
+	if (vport_page_takes(&listing->page, &info))
+		*list_push(listing->arena, listing->result) = info;
+	return listing->page.left == 0;
 }
 
-/* Adds the conflicts that this host's dfwd knows to an array of vports. Returns 0 or fail(). */
-static int add_conflicts(const char *instance, const json_t *vports)
+/* Marks the vports that have lost a name or an address to another host. This reads dfwd's files, so
+ * it works while both daemons are down. Returns 0 or -ENOMEM. */
+static int add_conflicts(const char *instance, struct arena *arena, struct vport_info *vports,
+			 size_t nr)
 {
 	_cleanup_inventory_ struct inventory inventory = {};
 	_cleanup_policy_ struct policy *policy = NULL;
-	_cleanup_json_ json_t *by_uuid = json_object();
+	struct hash_table conflicts = {};
 	char path[PATH_MAX];
-	json_t *vport;
-	size_t i;
+	int r;
 
 	/* The vports are listed even if a file is damaged. */
 	if (!in_cluster(instance) || inventory_of_host(instance, &inventory) < 0 ||
 	    remote_file_restore(&inventory.remote, state_path(instance, "", path)) < 0)
 		return 0;
-	json_array_foreach (vports, i, vport)
-		json_object_set(by_uuid, json_text(vport, "uuid"), vport);
 	policy = policy_enforced(instance, 0);
-	if (inventory_mark_conflicts(&inventory, policy, by_uuid) < 0)
-		return -ENOMEM;
-	json_array_foreach (vports, i, vport)
-		if (json_text(vport, "conflict") && !json_text(vport, "open") &&
-		    strcmp(json_text_or(vport, "state", ""), "blocked") != 0)
-			json_object_set_new(vport, "state", json_string("conflict"));
+	r = inventory_find_conflicts(&inventory, policy, arena, &conflicts);
+	if (r < 0)
+		return r;
+	for (size_t i = 0; i < nr; i++) {
+		struct vport_status *status = &vports[i].status;
+		const struct vport_conflict *conflict =
+			table_find_name(&conflicts, string_or(status->uuid, ""));
+
+		if (!conflict)
+			continue;
+		status->cluster.conflict = conflict->host;
+		status->cluster.conflict_text = conflict->text;
+		vport_update_state(status, STATUS_FROM_HOST);
+	}
 	return 0;
 }
 
 /* Lists the vports of this host, whose name is `host` or NULL. Returns 0 or fail(). */
-static int list_own_vports(const char *instance, const char *host, const json_t *arguments,
-			   json_t **result)
+static int list_own_vports(const char *instance, const char *host, struct arena *arena,
+			   const struct vport_list_arguments *arguments,
+			   struct vport_info_list *result)
 {
+	struct own_listing listing = {
+		.arena = arena, .page = vport_page_begin(arguments), .result = result};
 	_cleanup_json_ json_t *stored = NULL;
-	struct own_listing listing = {.host = host};
 	int r = vports_stored(instance, &stored);
-	size_t first;
 
 	if (r < 0)
 		return r;
-	listing.page = vport_page_begin(arguments, &first);
-	*result = listing.page.list;
-	r = vports_each_shown(instance, stored, first, add_shown_vport, &listing);
-	return r < 0 ? pins_fail(instance, NULL, r) : add_conflicts(instance, *result);
+	if (host)
+		listing.host = arena_strdup(arena, host);
+	r = vports_each_shown(instance, stored, listing.page.first, offer_own_vport, &listing);
+	if (r < 0)
+		return pins_fail(instance, NULL, r);
+	if (listing.error < 0)
+		return listing.error;
+	return add_conflicts(instance, arena, result->items, result->nr);
 }
 
 /* Adds an entry of vports.json to the object `stored`, by its name. */
@@ -80,45 +100,28 @@ static int keep_stored_vport(json_t *entry, void *stored)
 	return 0;
 }
 
-/* Sets each vport's state. The registry knows only dfwd's last report, so the devices of `own`,
- * this host, are asked. */
-static void resolve_states(const char *instance, const char *own, json_t *vports)
+/* Inspects the devices of the vports of this host, whose name is `own`. The cluster's registry has
+ * only dfwd's last report, and a filter may have been removed since. */
+static void inspect_own_devices(const char *instance, const char *own,
+				struct vport_info_list *vports)
 {
 	_cleanup_probe_ struct device_probe probe = {};
 	_cleanup_json_index_ struct json_index file = {};
-	_cleanup_json_ json_t *stored = json_object();
-	struct shown_vport vport;
-	json_t *json;
-	size_t i;
+	_cleanup_json_ json_t *stored = must_have(json_object());
 
 	state_vports_index(instance, &file);
 	device_probe_open(&probe, instance);
-	json_array_foreach (vports, i, json) {
-		const bool here = strcmp(json_text_or(json, "host", ""), own) == 0;
-		const char *name = json_text_or(json, "name", "");
-		enum device_state device = DEVICE_ABSENT;
+	list_for_each (info, vports) {
+		struct shown_vport vport;
 
-		if (here)
-			json_index_each(&file, name, keep_stored_vport, stored);
-		if (here && vport_read(&probe, name, stored, &vport) == 0) {
-			if (vport_is_monitoring(&vport))
-				json_object_set_new(json, "monitoring", json_true());
-			json_object_update_new(
-				json, json_pack("{s:b, s:b, s:s?}", "attached",
-						vport.device.state == DEVICE_FILTERED, "blocked",
-						vport.device.state == DEVICE_BLOCKED, "open",
-						open_reason_name(vport.device.open)));
-		}
-		if (json_text(json, "open"))
-			device = DEVICE_OPEN;
-		else if (json_is_true(json_object_get(json, "blocked")))
-			device = DEVICE_BLOCKED;
-		else if (json_is_true(json_object_get(json, "attached")) ||
-			 json_is_true(json_object_get(json, "held")))
-			device = DEVICE_FILTERED; /* a vport that moves may have lost its device */
-		json_object_set_new(json, "state",
-				    json_string(vport_state_text(json, device, true)));
-		json_object_del(json, "blocked");
+		if (!streq(info->status.host, own))
+			continue;
+		json_index_each(&file, info->name, keep_stored_vport, stored);
+		if (vport_read(&probe, info->name, stored, &vport) < 0)
+			continue;
+		if (vport_is_monitoring(&vport))
+			info->status.monitoring = true;
+		vport_describe_device(&vport.device, &info->status);
 	}
 }
 
@@ -126,91 +129,201 @@ static void resolve_states(const char *instance, const char *own, json_t *vports
 static bool has_no_conflicts(const char *instance)
 {
 	_cleanup_json_ json_t *reply = NULL;
-	const json_t *health;
+	_cleanup_arena_ struct arena arena = {};
+	struct host_health health;
 
 	daemon_request(instance, DFWD, "host-health", NULL, &reply);
-	health = json_object_get(reply, "result");
-	return json_object_get(health, "conflicts") && !json_number(health, "conflicts");
+	record_decode(host_health, json_object_get(reply, "result"), &arena, &health);
+	return health.conflicts.set && health.conflicts.value == 0;
 }
 
-/* Lists the cluster's vports from the registry, which each host has whole. No other host is asked,
- * so a dead one does not delay the hooks that start VMs. */
-static int list_cluster_vports(const struct dfw_context *context, const json_t *arguments,
-			       json_t **result)
+/* Asks this host's dfwsyncd for vports of the cluster. Returns 0 or fail(). */
+static int query_registry(const struct dfw_context *context, struct arena *arena,
+			  const struct registry_query *query, struct registry_listing *listing)
 {
-	_cleanup_free_ char *own = context->local ? NULL : own_host_name(context->instance);
-	_cleanup_json_ json_t *registry = NULL, *asked = json_deep_copy(arguments);
+	_cleanup_json_ json_t *answer = NULL;
+	int r = daemon_call(context, DFWSYNCD, "vport-list", record_encode(registry_query, query),
+			    &answer);
+
+	if (r < 0)
+		return r;
+	if (record_decode(registry_listing, answer, arena, listing) < 0)
+		return daemon_fail(context, DFWSYNCD, -EBADMSG);
+	return 0;
+}
+
+/* Lists the cluster's vports from the registry, of which each host has a full copy. No other host
+ * is asked, so a dead one does not delay the hooks that start VMs. */
+static int list_vports(const struct dfw_context *context, struct arena *arena,
+		       const struct vport_list_arguments *arguments, struct vport_info_list *result)
+{
+	struct registry_query query = {.selection = *arguments, .host = context->host};
+	_cleanup_free_ char *own = NULL;
+	struct registry_listing registry;
 	int r;
 
+	if (!context->local)
+		own = own_host_name(context->instance);
 	if (context->host && !own)
 		return fail(-EINVAL, "there is no host \"%s\": this host is in no cluster",
 			    context->host);
+	if (!own)
+		return list_own_vports(context->instance, NULL, arena, arguments, result);
+
 	if (context->host)
-		json_object_update_new(
-			asked, json_pack("{s:s, s:s}", "on", context->host, "host", context->host));
+		query.selection.on = context->host;
 	/* To find conflicts, dfwsyncd would have to read all vports, and not only the first. */
-	if (own && json_number(arguments, "most") > 0 && has_no_conflicts(context->instance))
-		json_object_set_new(asked, "no_conflicts", json_true());
-	r = own ? daemon_call(context, DFWSYNCD, "vport-list", json_incref(asked), &registry) : 0;
+	query.no_conflicts = arguments->most > 0 && has_no_conflicts(context->instance);
+	r = query_registry(context, arena, &query, &registry);
 	if (r == -EPERM || (r == -EINVAL && context->host))
 		return r;
-	if (r < 0)
+	if (r < 0) {
 		reply_lacks(context, NULL, failure_text(r));
-	if (!registry)
-		return list_own_vports(context->instance, own, arguments, result);
-	*result = json_incref(json_object_get(registry, "vports"));
-	resolve_states(context->instance, own, *result);
-	return *result ? 0 : -ENOMEM;
+		return list_own_vports(context->instance, own, arena, arguments, result);
+	}
+
+	*result = registry.vports;
+	inspect_own_devices(context->instance, own, result);
+	list_for_each (vport, result)
+		vport_update_state(&vport->status, STATUS_FROM_REGISTRY);
+	return 0;
 }
+OPERATION_RUNS(vport_list, list_vports);
+
+const struct operation operation_vport_list = {
+	.name = "vport-list",
+	.help = "all vports, of all hosts",
+	.signature = signature_of_vport_list,
+	.returns = "An array of objects, sorted by name. A cluster's list lacks the fields from "
+		   "found to names_evicted, which only a vport's own host knows:",
+	.run = stub_vport_list,
+};
+
+/* ---- open-vports ----------------------------------------------------------------------------- */
+
+/* Makes dfwd inspect the devices now. */
+const struct operation operation_vport_open = {
+	.name = "vport-open",
+	.signature = signature_of_vport_open,
+	.runner = IN_DFWD,
+};
+
+/* Lists the vports whose frames pass without a verdict, as far as the daemons answer. */
+static int list_open_vports(const struct dfw_context *context, struct arena *arena,
+			    const struct empty *arguments, struct unfiltered_vport_list *result)
+{
+	const struct registry_query query = {.open = true};
+	struct registry_listing registry;
+	struct vport_inspection here;
+
+	if (operation_invoke(vport_open, context, arena, arguments, &here) == 0)
+		*result = here.vports;
+	if (!in_cluster(context->instance) || query_registry(context, arena, &query, &registry) < 0)
+		return 0;
+	list_for_each (vport, &registry.vports) {
+		const struct vport_status *status = &vport->status;
+
+		if (status->open != OPEN_NOT && !streq(status->host, registry.host))
+			*list_push(arena, result) = (struct unfiltered_vport){
+				.name = vport->name, .open = status->open, .host = status->host};
+	}
+	return 0;
+}
+OPERATION_RUNS(open_vports, list_open_vports);
+
+const struct operation operation_open_vports = {
+	.name = "open-vports",
+	.signature = signature_of_open_vports,
+	.run = stub_open_vports,
+};
 
 /* ---- vport-show ------------------------------------------------------------------------------ */
 
 /* Reads one vport of this host. */
-static int read_host_vport(const struct dfw_context *context, const json_t *arguments,
-			   json_t **result)
+static int read_host_vport(const struct dfw_context *context, struct arena *arena,
+			   const struct vport_show_arguments *arguments, struct vport_info *result)
 {
-	json_int_t adopts_s;
+	struct vport_reading reading;
+	int r = vport_read_status(context->instance, arguments->vport, NULL, arena, &reading);
 
-	return vport_read_json(context->instance, json_text(arguments, "vport"), NULL, result,
-			       &adopts_s);
+	if (r == 0)
+		*result = reading.vport;
+	return r;
 }
+OPERATION_RUNS(host_vport, read_host_vport);
 
-/* Reads a vport at its owner. Only the owner's dfwd knows why a vport is held. */
-static int show_vport(const struct dfw_context *context, const json_t *arguments, json_t **result)
+const struct operation operation_host_vport = {
+	.name = "host-vport",
+	.signature = signature_of_host_vport,
+	.route = ROUTE_OWNER,
+	.vport = "vport",
+	.asker = ANY_HOST,
+	.run = stub_host_vport,
+};
+
+/* Asks the vport's host since when and why the vport is held. Only its dfwd knows that. */
+static void explain_hold(const struct dfw_context *context, struct arena *arena,
+			 struct vport_details *details)
 {
-	_cleanup_json_ json_t *found = NULL, *status = NULL;
+	_cleanup_json_ json_t *status = NULL;
 	struct dfw_context owner = *context;
 	const json_t *held;
 	size_t i;
-	int r = dfw_run(context, OPERATION(host_vport), json_incref((json_t *)arguments), &found);
+
+	owner.host = details->vport.status.host;
+	dfw_run(&owner, OPERATION(status), NULL, &status);
+	json_array_foreach (json_object_get(status, "held"), i, held) {
+		if (!streq(json_text(held, "vport"), details->vport.name))
+			continue;
+		record_decode(optional_i64, json_object_get(held, "ms"), arena, &details->held_ms);
+		record_decode(optional_string, json_object_get(held, "why"), arena,
+			      &details->held_why);
+	}
+}
+
+/* Reads a vport at the host that owns it. */
+static int show_vport(const struct dfw_context *context, struct arena *arena,
+		      const struct vport_show_arguments *arguments, struct vport_details *result)
+{
+	struct host_vport_answers answers;
+	int r = operation_gather(host_vport, context, arena, arguments, &answers);
 
 	if (r < 0)
 		return r;
-	*result = json_incref(json_array_get(found, 0));
-	json_object_update_new(*result, json_pack("{s:n, s:n}", "held_ms", "held_why"));
-	owner.host = json_text(*result, "host");
-	if (json_is_true(json_object_get(*result, "held")))
-		dfw_run(&owner, OPERATION(status), NULL, &status);
-	json_array_foreach (json_object_get(status, "held"), i, held)
-		if (json_equal(json_object_get(held, "vport"), json_object_get(*result, "name")))
-			json_object_update_new(*result,
-					       json_pack("{s:O?, s:O?}", "held_ms",
-							 json_object_get(held, "ms"), "held_why",
-							 json_object_get(held, "why")));
-	return add_conflicts(context->instance, found);
+	result->vport = *answers.items[0].result;
+	result->vport.status.host = answers.items[0].origin.host;
+	if (result->vport.status.held)
+		explain_hold(context, arena, result);
+	return add_conflicts(context->instance, arena, &result->vport, 1);
 }
+OPERATION_RUNS(vport_show, show_vport);
+
+const struct operation operation_vport_show = {
+	.name = "vport-show",
+	.help = "one vport, of any host",
+	.signature = signature_of_vport_show,
+	.run = stub_vport_show,
+};
 
 /* ---- vport-on -------------------------------------------------------------------------------- */
 
-/* Appends the device's vport to `list`. Returns 1 if it is enforced there, 0, or an errno. */
-static int find_vport_on(struct device_probe *probe, const char *device, json_t *list)
+/* Whether the error says only that there is no such device, or that it has no vport. */
+static bool means_no_vport(const struct device_probe *probe, int r)
+{
+	return r == -ENODEV || r == -EINVAL || (r == -ENOENT && !probe->error);
+}
+
+/* Asks the kernel which vport the device has. Returns 0 or a negative errno. */
+static int find_vport_on(struct device_probe *probe, const char *device, struct arena *arena,
+			 struct device_vport *row)
 {
 	char bytes[IF_NAMESIZE], name[DFW_VPORT_NAME_LEN] = "";
 	struct view_device found = {};
 	struct link_event link;
-	bool enforced;
-	int r = probe->error ?: links_get(if_nametoindex(device_name_bytes(device, bytes)), &link);
+	int r = probe->error;
 
+	if (r == 0)
+		r = links_get(if_nametoindex(device_name_bytes(device, bytes)), &link);
 	if (r == 0) {
 		found = device_probe_link(probe, &link);
 		if (found.state == DEVICE_OPEN && link.host &&
@@ -218,175 +331,65 @@ static int find_vport_on(struct device_probe *probe, const char *device, json_t 
 			found = (struct view_device){DEVICE_FILTERED, OPEN_NOT};
 		r = view_device(probe->instance, link.ifindex, name);
 	}
-	if (r < 0 && r != -ENODEV && r != -EINVAL && (r != -ENOENT || probe->error))
+	if (r < 0 && !means_no_vport(probe, r))
 		return r;
-	enforced = name[0] && found.state == DEVICE_FILTERED;
-	json_array_append_new(list, json_pack("{s:s, s:s?, s:s?, s:s?, s:b}", "dev", device,
-					      "vport", enforced ? name : NULL, "open",
-					      name[0] ? open_reason_name(found.open) : NULL, "name",
-					      name[0] ? name : NULL, "blocked",
-					      found.state == DEVICE_BLOCKED));
-	return enforced;
+
+	*row = (struct device_vport){.dev = device, .blocked = found.state == DEVICE_BLOCKED};
+	if (!name[0])
+		return 0;
+	row->name = arena_strdup(arena, name);
+	row->open = found.open;
+	if (found.state == DEVICE_FILTERED)
+		row->vport = row->name;
+	return 0;
 }
 
-/* Finds the vport of each device. Tries again until all are enforced, or "wait_ms" are over. */
-static int find_vports_on(const struct dfw_context *context, const json_t *arguments,
-			  json_t **result)
+/* Finds the vport of each device. Tries again until all are enforced, or the time is over. */
+static int find_vports_on(const struct dfw_context *context, struct arena *arena,
+			  const struct vport_on_arguments *arguments,
+			  struct device_vport_list *result)
 {
-	const uint64_t end = monotonic_ns() + (uint64_t)json_number(arguments, "wait_ms") * 1000000;
+	const uint64_t end_ns = monotonic_ns() + (uint64_t)arguments->wait_ms * 1000000;
 
-	for (*result = json_array();; sleep_ms(POLL_MS)) {
+	for (;; sleep_ms(POLL_MS)) {
 		_cleanup_probe_ struct device_probe probe = {};
-		const json_t *device;
-		size_t i, enforced = 0;
+		_cleanup_arena_ struct arena attempt = {};
+		struct device_vport_list rows = {};
+		bool all_enforced = true;
 
-		json_array_clear(*result);
 		device_probe_open(&probe, context->instance);
-		json_array_foreach (json_object_get(arguments, "devices"), i, device) {
+		list_for_each (device, &arguments->devices) {
+			struct device_vport *row = list_push(&attempt, &rows);
 			int r;
 
-			if (!device_name_valid(json_string_value(device)))
+			if (!device_name_valid(*device))
 				return fail(-EINVAL, "devices: each must be the name of a device");
-			r = find_vport_on(&probe, json_string_value(device), *result);
+			r = find_vport_on(&probe, *device, &attempt, row);
 			if (r < 0)
 				return pins_fail(context->instance, NULL, r);
-			enforced += (size_t)r;
+			if (!row->vport)
+				all_enforced = false;
 		}
-		if (enforced == i || monotonic_ns() >= end)
+		if (all_enforced || monotonic_ns() >= end_ns) {
+			record_copy(device_vport_list, arena, result, &rows);
 			return 0;
+		}
 	}
 }
-
-/* ---- The rows -------------------------------------------------------------------------------- */
-
-static const struct field vport_list_arguments[] = {
-	{"match", IS_STRING,
-	 "only with this tag K=V, or this text in the name, an address or a tag"},
-	{"on", IS_STRING, "only those on this host"},
-	{"skip", IS_INTEGER, "leave out the first so many"},
-	{"most", IS_INTEGER, "only the first so many"},
-};
-
-static const struct field show_arguments[] = {{"vport", IS_STRING | REQUIRED, "name of the vport"}};
-
-static const struct field on_arguments[] = {
-	{"devices", IS_ARRAY | REQUIRED, "names of devices of this host"},
-	{"wait_ms", IS_INTEGER, "wait until each device has a vport, but no longer than this"},
-};
-
-static const struct field vport_show_fields[] = {
-	{"name", IS_STRING, "name of the vport"},
-	{"host", IS_STRING, "its host, in a cluster"},
-	{"dev", IS_STRING | OR_NULL,
-	 "its network device; null when dfwd's file does not know the vport"},
-	{"found", IS_BOOLEAN, "only if dfwd has found that device by the VM's MAC address"},
-	{"macs", IS_ARRAY, "array of its MAC addresses"},
-	{"ips", IS_ARRAY, "array of its IP addresses, as given"},
-	{"shared_ips", IS_ARRAY, "array of the addresses that other vports may have, too"},
-	{"derived_ips", IS_ARRAY,
-	 "array of the link-local addresses derived from its MAC addresses"},
-	{"learned_ips", IS_ARRAY,
-	 "array of the addresses that it has learned, see learn-addresses in "
-	 "dfw-policy(5)"},
-	{"vlans", IS_ARRAY,
-	 "array of the VLAN ids of a trunk port; empty: an access port. With more than 8 VLANs, "
-	 "a range is a text such as \"2-4094\""},
-	{"networks", IS_ARRAY, "array of its networks: NAME, or VLAN=NAME on a trunk"},
-	{"tags", IS_OBJECT, "object of its tags"},
-	{"profile", IS_STRING | OR_NULL, "name of its profile"},
-	{"share", IS_STRING | OR_NULL, "the share group that it is a member of; \"\": none"},
-	{"mode", IS_STRING | OR_NULL, "\"monitor\", \"enforce\", or \"\": as its profile says"},
-	{"type", IS_STRING | OR_NULL, "\"host\": it filters the host's own packets; \"\": a VM's"},
-	{"confirm_left_s", IS_INTEGER,
-	 "only during a commit-confirm: seconds until it returns to monitor mode"},
-	{"monitoring", IS_BOOLEAN, "only if it is in monitor mode now, and so drops nothing"},
-	{"pattern", IS_STRING | OR_NULL,
-	 "the device name pattern of dfwd's configuration that made it; empty: made by "
-	 "`vport add`"},
-	{"uuid", IS_STRING | OR_NULL, "its id on all hosts"},
-	{"epoch", IS_INTEGER, "counts the vport's owners, so it grows with each move"},
-	{"attached", IS_BOOLEAN, "true: its device is there and filtered in both directions"},
-	{"open", IS_STRING | OR_NULL,
-	 "the reason why frames pass without a verdict, see OPEN VPORTS; null: none do"},
-	{"state", IS_STRING, "its state, as `vport list` prints it"},
-	{"ready", IS_BOOLEAN,
-	 "true: a policy is active on the vport; until then everything is dropped"},
-	{"held", IS_BOOLEAN,
-	 "true: everything is dropped until it has moved, see "
-	 "Vports that are held in dfwsyncd(8)"},
-	{"adopts", IS_BOOLEAN,
-	 "true: TCP connections that are older than the vport may still go on"},
-	{"held_ms", IS_INTEGER | OR_NULL,
-	 "how long it has been held; null: not held, held before dfwd started, or dfwd "
-	 "is not running (this field and the next are only in `vport show`)"},
-	{"held_why", IS_STRING | OR_NULL,
-	 "the reason for the hold, in words; null when held_ms is null"},
-	{"slot", IS_INTEGER | OR_NULL,
-	 "its index in the kernel's maps; null: it is not in the kernel"},
-	{"flows", IS_INTEGER | OR_NULL,
-	 "number of confirmed flows; null: the vport is not in the kernel"},
-	{"max_flows", IS_INTEGER | OR_NULL,
-	 "the limit of its flows; null: the vport is not in the kernel"},
-	{"flows_unreported", IS_INTEGER | OR_NULL,
-	 "number of unanswered flows and unfinished handshakes that newer ones "
-	 "evicted while an exporter listened; they have no record"},
-	{"names_evicted", IS_INTEGER | OR_NULL,
-	 "number of host names and addresses from DNS that were forgotten for lack of space"},
-	{"graves_lost", IS_INTEGER | OR_NULL,
-	 "number of ended flows that the kernel had no space to remember; if one was killed, "
-	 "`adopts` ends; null: the vport is not in the kernel"},
-};
-
-static const struct field vport_on_fields[] = {
-	{"dev", IS_STRING, "the device"},
-	{"vport", IS_STRING | OR_NULL, "the vport that is enforced on it; null: none is"},
-	{"open", IS_STRING | OR_NULL,
-	 "the reason why the device's vport is open, see OPEN VPORTS; or null"},
-	{"name", IS_STRING | OR_NULL, "the device's vport, even if it is not enforced; or null"},
-	{"blocked", IS_BOOLEAN, "true: dfw cannot filter the device, and drops everything there"},
-};
-
-const struct operation operation_vport_list = {
-	.name = "vport-list",
-	.help = "all vports, of all hosts",
-	ARGUMENTS(vport_list_arguments),
-	.returns = "An array of objects as in `vport show`, sorted by name. In a cluster each also "
-		   "has conflict (the host of the vport that it is in conflict with, or null), "
-		   "duplicate (another host on which the VM runs too, if there is one), "
-		   "conflict_text (the consequence), vm_stopped (true: its VM has ended, and so "
-		   "have the rights of its addresses), lost (true: its host is dead), "
-		   "duplicate_claim (true: another VM had its address or name first), "
-		   "plain (true: its host is no operator), grant (see `vport grant`), removed "
-		   "(true: an operator has removed it, but its VM runs), "
-		   "ended (true: removed where it was last, and that host has not heard of it yet) "
-		   "and learned, but lacks the fields that only its own host knows.",
-	.returns_array = true,
-	.run = list_cluster_vports,
-};
-
-const struct operation operation_host_vport = {
-	.name = "host-vport",
-	ARGUMENTS(show_arguments),
-	.route = ROUTE_OWNER,
-	.vport = "vport",
-	.asker = ANY_HOST,
-	.run = read_host_vport,
-	.merge = merge_by_host,
-};
-
-const struct operation operation_vport_show = {
-	.name = "vport-show",
-	.help = "one vport, of any host",
-	ARGUMENTS(show_arguments),
-	RESULT(vport_show_fields),
-	.run = show_vport,
-};
+OPERATION_RUNS(vport_on, find_vports_on);
 
 const struct operation operation_vport_on = {
 	.name = "vport-on",
 	.help = "which vport is enforced on a device",
-	ARGUMENTS(on_arguments),
+	.signature = signature_of_vport_on,
 	.returns = "An array of objects, in the order of the arguments:",
-	RESULT_ARRAY(vport_on_fields),
-	.run = find_vports_on,
+	.run = stub_vport_on,
+};
+
+/* ---- inventory ------------------------------------------------------------------------------- */
+
+const struct operation operation_inventory = {
+	.name = "inventory",
+	.signature = signature_of_inventory,
+	.runner = IN_DFWD,
 };

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads the vports of this host from the kernel, their devices and vports.json, without dfwd. */
 #include "addr.h"
 #include "api/model/vport.h"
 #include "api/pins/view_pins.h"
@@ -24,7 +25,9 @@ int vports_stored(const char *instance, json_t **stored)
 	*stored = json_object();
 	json_array_foreach (json_object_get(file, "vports"), i, entry)
 		json_object_set(*stored, json_text(entry, "name"), entry);
-	return *stored ? 0 : -ENOMEM;
+	if (*stored)
+		return 0;
+	return -ENOMEM;
 }
 
 struct attached_search {
@@ -68,7 +71,9 @@ static int read_pinned_config(const char *instance, const char *name, struct vie
 									 sizeof(view->config))
 							: -ENOENT;
 
-	return fd < 0 ? fd : array_read(fd, 0, &view->config);
+	if (fd < 0)
+		return fd;
+	return array_read(fd, 0, &view->config);
 }
 
 /* Implements vport_read(). `read` fills in the view. */
@@ -124,9 +129,14 @@ static int walk_shown_vports(const char *instance, const json_t *stored, const j
 		r = read_shown_vport(&probe, name, stored, &vport,
 				     !whole || json_object_get(whole, name) ? view_vport
 									    : read_pinned_config);
-		r = r == -ENOENT ? 0 : r ?: each(&vport, data);
+		if (r == 0)
+			r = each(&vport, data);
+		else if (r == -ENOENT) /* it was deleted meanwhile */
+			r = 0;
 	}
-	return r < 0 ? r : 0;
+	if (r < 0)
+		return r;
+	return 0;
 }
 
 int vports_each_shown(const char *instance, const json_t *stored, size_t skip,
@@ -148,29 +158,6 @@ bool vport_json_quarantined(const json_t *vport)
 	return json_object_get(json_object_get(vport, "tags"), POLICY_QUARANTINE);
 }
 
-const char *vport_state_text(const json_t *vport, enum device_state device, bool realised)
-{
-	const bool monitoring = json_is_true(json_object_get(vport, "monitoring"));
-
-	if (device == DEVICE_OPEN || device == DEVICE_BLOCKED)
-		return device == DEVICE_OPEN ? "open" : "blocked";
-	if (json_text(vport, "duplicate"))
-		return "duplicate";
-	if (json_text(vport, "conflict"))
-		return "conflict";
-	if (!realised)
-		return "not realised";
-	if (device == DEVICE_ABSENT)
-		return "no device";
-	if (!json_is_true(json_object_get(vport, "ready")) && !monitoring)
-		return "no policy";
-	if (json_is_true(json_object_get(vport, "held")))
-		return "moving";
-	if (monitoring)
-		return "monitoring";
-	return vport_json_quarantined(vport) ? "quarantined" : "enforcing";
-}
-
 bool vport_is_monitoring(const struct shown_vport *vport)
 {
 	return vport->realised && dfw_vport_monitors(&vport->view.config, monotonic_ns());
@@ -190,201 +177,216 @@ static json_int_t vport_adopts_seconds(const struct shown_vport *vport)
 {
 	const uint64_t until = vport->view.state.adopts_until_ns, now = monotonic_ns();
 
-	return vport->realised && until > now ? (json_int_t)((until - now + 999999999) / 1000000000)
-					      : 0;
+	if (vport->realised && until > now)
+		return (json_int_t)((until - now + 999999999) / 1000000000);
+	return 0;
 }
 
-/* The members of vport_json() that dfwd's file has: the key, the key there, and the value if the
- * file lacks it, for json_pack(). */
-static const char *const stored_members[][3] = {
-	{"dev", "dev", "n"},
-	{"profile", "profile", "n"},
-	{"share", "share", "n"},
-	{"mode", "mode", "n"},
-	{"type", "type", "n"},
-	{"pattern", "pattern", "n"},
-	{"tags", "tags", "{}"},
-	{"macs", "macs", "[]"},
-	{"ips", "ips", "[]"},
-	{"shared_ips", "shared_ips", "[]"},
-	{"derived_ips", "derived", "[]"},
-	{"learned_ips", "learned", "[]"},
-	{"vlans", "vlans", "[]"},
-	{"networks", "networks", "[]"},
-	{"uuid", "uuid", "n"},
-};
+/* ---- A vport's status ------------------------------------------------------------------------ */
 
-/* Returns the member that lists an address. Only dfwd's file records the origin of addresses. */
-static const char *address_member(const struct shown_vport *vport, const struct dfw_addr *address,
-				  const char *text)
+/* The members of an entry of vports.json that the status shows. */
+#define STORED_VPORT_FIELDS(F)                                                        \
+	F(vport_settings, settings, OPERATOR, "", .embedded = true)                   \
+	F(string_list, learned, OPERATOR, "its learned addresses")                    \
+	F(optional_string, uuid, OPERATOR, "its id on all hosts")                     \
+	F(i64, epoch, OPERATOR, "grows with each move")                               \
+	F(optional_string, pattern, OPERATOR, "the device name pattern that made it") \
+	F(boolean, found, OPERATOR, "its device was found by the VM's MAC address")   \
+	F(boolean, vm_stopped, OPERATOR, "its VM has ended")
+RECORD_DECLARE(stored_vport, STORED_VPORT_FIELDS);
+RECORD_DEFINE(stored_vport, STORED_VPORT_FIELDS);
+
+/* Whether the address is the link-local one of a MAC of the vport (RFC 4291 appendix A). */
+static bool is_derived_from_mac(const struct dfw_vport_config *config,
+				const struct dfw_addr *address)
 {
-	static const char *const origins[][2] = {
-		{"ips", "ips"}, {"shared_ips", "shared_ips"}, {"learned_ips", "learned"}};
-	const struct dfw_vport_config *config = &vport->view.config;
-	const json_t *entry;
-	size_t k;
-
-	for (size_t i = 0; i < ARRAY_SIZE(origins); i++)
-		json_array_foreach (json_object_get(vport->stored, origins[i][1]), k, entry)
-			if (strcmp(json_string_value(entry) ?: "", text) == 0)
-				return origins[i][0];
 	for (uint32_t i = 0; i < config->nr_macs && i < DFW_VPORT_MACS; i++) {
-		const struct dfw_addr of_mac = addr_of_mac(config->macs[i].bytes);
+		const struct dfw_addr derived = addr_of_mac(config->macs[i].bytes);
 
-		if (memcmp(&of_mac, address, sizeof(of_mac)) == 0)
-			return "derived_ips";
+		if (memcmp(&derived, address, sizeof(derived)) == 0)
+			return true;
 	}
-	return "ips";
+	return false;
 }
 
-/* Replaces the members of the file by those that the kernel has. */
-static void add_kernel(json_t *json, const struct shown_vport *vport)
+/* Lists the addresses that the kernel enforces. It keeps them all in one list, so their origin is
+ * looked up in the stored entry. */
+static void describe_addresses(const struct dfw_vport_config *config,
+			       const struct stored_vport *stored, struct arena *arena,
+			       struct vport_status *status)
 {
-	const struct dfw_vport_config *config = &vport->view.config;
-	const struct dfw_vport_state *state = &vport->view.state;
-	char text[PREFIX_TEXT_LEN];
-	json_t *kernel = json_pack(
-		"{s:[], s:[], s:[], s:[], s:[], s:o, s:s, s:I, s:b, s:b, s:I, s:I, s:I, s:I, s:I, "
-		"s:I}",
-		"macs", "ips", "shared_ips", "derived_ips", "learned_ips", "vlans",
-		vlans_to_json(&config->vlans), "uuid", uuid_format(config->uuid, text), "epoch",
-		(json_int_t)config->epoch, "ready", !!(config->flags & DFW_VPORT_READY), "held",
-		!!(config->flags & DFW_VPORT_HELD), "slot", (json_int_t)config->slot, "flows",
-		(json_int_t)state->flows, "max_flows", (json_int_t)config->profile.max_flows,
-		"graves_lost", (json_int_t)state->graves_lost, "flows_unreported",
-		(json_int_t)state->flows_unreported, "names_evicted",
-		(json_int_t)state->names_evicted);
-
-	json_object_update_new(json, kernel);
-	for (uint32_t i = 0; i < config->nr_macs && i < DFW_VPORT_MACS; i++)
-		json_array_append_new(json_object_get(json, "macs"),
-				      json_string(mac_format(config->macs[i].bytes, text)));
+	status->settings.ips = (struct string_list){};
+	status->settings.shared_ips = (struct string_list){};
+	status->local.learned_ips = (struct string_list){};
 	for (uint32_t i = 0; i < config->nr_addresses && i < DFW_VPORT_ADDRESSES; i++) {
 		const struct dfw_addr *address = &config->addresses[i];
+		struct string_list *list = &status->settings.ips;
+		uint32_t bits = config->address_bits[i];
+		char text[PREFIX_TEXT_LEN];
 
-		prefix_format(address, config->address_bits[i] ?: DFW_ADDR_BITS, text);
-		json_array_append_new(json_object_get(json, address_member(vport, address, text)),
-				      json_string(text));
+		if (!bits)
+			bits = DFW_ADDR_BITS;
+		prefix_format(address, bits, text);
+		if (!string_list_has(&stored->settings.ips, text)) {
+			if (string_list_has(&stored->settings.shared_ips, text))
+				list = &status->settings.shared_ips;
+			else if (string_list_has(&stored->learned, text))
+				list = &status->local.learned_ips;
+			else if (is_derived_from_mac(config, address))
+				list = &status->local.derived_ips;
+		}
+		*list_push(arena, list) = arena_strdup(arena, text);
 	}
 }
 
-json_t *vport_json(const struct shown_vport *vport)
+/* Adds the counters, and replaces the stored values by those that the kernel enforces. */
+static int describe_kernel(const struct view_vport *view, const struct stored_vport *stored,
+			   struct arena *arena, struct vport_status *status)
 {
-	const enum device_state device = vport->device.state;
-	json_t *json = json_pack("{s:s}", "name", vport->name);
-	json_t *unrealised = json_pack(
-		"{s:I, s:b, s:s?, s:n, s:b, s:b, s:b, s:n, s:n, s:n, s:n, s:n, s:n}", "epoch",
-		json_number(vport->stored, "epoch"), "attached", device == DEVICE_FILTERED, "open",
-		open_reason_name(vport->device.open), "state", "ready", false, "held", false,
-		"adopts", vport_adopts_seconds(vport) > 0, "slot", "flows", "max_flows",
-		"graves_lost", "flows_unreported", "names_evicted");
+	const struct dfw_vport_config *config = &view->config;
+	_cleanup_json_ json_t *vlans = must_have(vlans_to_json(&config->vlans));
+	char uuid[UUID_TEXT_LEN], mac[MAC_TEXT_LEN];
 
-	for (size_t i = 0; i < ARRAY_SIZE(stored_members); i++) {
-		json_t *value =
-			json_deep_copy(json_object_get(vport->stored, stored_members[i][1]));
+	status->uuid = arena_strdup(arena, uuid_format(config->uuid, uuid));
+	status->epoch = (int64_t)config->epoch;
+	status->ready = config->flags & DFW_VPORT_READY;
+	status->held = config->flags & DFW_VPORT_HELD;
 
-		json_object_set_new(json, stored_members[i][0],
-				    value ?: json_pack(stored_members[i][2]));
+	status->local.slot = SOME_I64(config->slot);
+	status->local.flows = SOME_I64(view->state.flows);
+	status->local.max_flows = SOME_I64(config->profile.max_flows);
+	status->local.graves_lost = SOME_I64(view->state.graves_lost);
+	status->local.flows_unreported = SOME_I64(view->state.flows_unreported);
+	status->local.names_evicted = SOME_I64(view->state.names_evicted);
+
+	status->settings.macs = (struct string_list){};
+	for (uint32_t i = 0; i < config->nr_macs && i < DFW_VPORT_MACS; i++) {
+		mac_format(config->macs[i].bytes, mac);
+		*list_push(arena, &status->settings.macs) = arena_strdup(arena, mac);
 	}
-	json_object_update_new(json, unrealised);
-	if (vport_is_monitoring(vport))
-		json_object_set_new(json, "monitoring", json_true());
-	if (vport_confirm_left_s(vport))
-		json_object_set_new(json, "confirm_left_s",
-				    json_integer(vport_confirm_left_s(vport)));
-	if (json_is_true(json_object_get(vport->stored, "vm_stopped")))
-		json_object_set_new(json, "vm_stopped", json_true());
-	if (json_is_true(json_object_get(vport->stored, "found")))
-		json_object_set_new(json, "found", json_true());
+	describe_addresses(config, stored, arena, status);
+	return record_decode(vlan_item_list, vlans, arena, &status->settings.vlans);
+}
+
+void vport_describe_device(const struct view_device *device, struct vport_status *status)
+{
+	status->attached = device->state == DEVICE_FILTERED;
+	status->blocked = device->state == DEVICE_BLOCKED;
+	status->open = device->open;
+}
+
+int vport_describe(const struct shown_vport *vport, struct arena *arena, struct vport_info *info)
+{
+	struct stored_vport stored;
+	int r = record_decode(stored_vport, vport->stored, arena, &stored);
+
+	if (r < 0)
+		return fail(-EIO, "vports.json is damaged: vport %s: %s", vport->name,
+			    failure_text(r));
+	info->name = arena_strdup(arena, vport->name);
+	info->status = (struct vport_status){
+		.settings = stored.settings,
+		.uuid = stored.uuid,
+		.epoch = stored.epoch,
+		.monitoring = vport_is_monitoring(vport),
+		.vm_stopped = stored.vm_stopped,
+		.local.found = stored.found,
+		.local.pattern = stored.pattern,
+		.local.learned_ips = stored.learned,
+		.local.confirm_left_s = vport_confirm_left_s(vport),
+		.local.adopts = vport_adopts_seconds(vport) > 0,
+	};
+	vport_describe_device(&vport->device, &info->status);
 	if (vport->realised)
-		add_kernel(json, vport);
-	json_object_set_new(json, "state",
-			    json_string(vport_state_text(json, device, vport->realised)));
-	/* Further fields of <api/model/vport.h> are shown as the file has them. */
-	for (size_t i = 0; i < nr_vport_fields; i++) {
-		const char *key = vport_fields[i].key;
-
-		if (vport_fields[i].option && !json_object_get(json, key))
-			json_object_set(json, key,
-					json_object_get(vport->stored, key) ?: json_null());
-	}
-	return json;
+		r = describe_kernel(&vport->view, &stored, arena, &info->status);
+	vport_update_state(&info->status, STATUS_FROM_HOST);
+	return r;
 }
 
-int vport_read_json(const char *instance, const char *name, const json_t *entry, json_t **json,
-		    json_int_t *adopts_s)
+int vport_read_status(const char *instance, const char *name, const json_t *entry,
+		      struct arena *arena, struct vport_reading *reading)
 {
-	_cleanup_json_ json_t *stored = entry ? json_pack("{s:O}", name, entry) : NULL;
 	_cleanup_probe_ struct device_probe probe = {};
+	_cleanup_json_ json_t *stored = NULL;
 	struct shown_vport vport;
-	int r = entry ? 0 : vports_stored(instance, &stored);
+	int r = 0;
 
+	if (entry)
+		stored = json_pack("{s:O}", name, entry);
+	else
+		r = vports_stored(instance, &stored);
 	if (r < 0)
 		return r;
 	device_probe_open(&probe, instance);
 	r = vport_read(&probe, name, stored, &vport);
 	if (r < 0)
 		return pins_fail(instance, name, r);
-	*json = vport_json(&vport);
-	*adopts_s = vport_adopts_seconds(&vport);
-	return 0;
+	reading->adopts_s = SOME_I64(vport_adopts_seconds(&vport));
+	return vport_describe(&vport, arena, &reading->vport);
+}
+
+/* ---- Pages of a listing ---------------------------------------------------------------------- */
+
+/* Whether an item of the list, which may be NULL, contains the text. */
+static bool any_contains(const struct string_list *list, const char *text)
+{
+	if (!list)
+		return false;
+	list_for_each (item, list)
+		if (strstr(*item, text))
+			return true;
+	return false;
 }
 
 /* Whether the vport has the tag K=V; or else has the text in its name, an address or a tag. */
-static bool vport_has_text(const json_t *vport, const char *text)
+static bool vport_matches(const struct vport_info *vport, const char *text)
 {
-	static const char *const lists[] = {"ips", "shared_ips", "learned_ips", "learned", "macs"};
-	json_t *tags = json_object_get(vport, "tags"), *item;
-	const char *equals = strchr(text, '='), *key;
-	size_t k;
+	const struct vport_settings *settings = &vport->status.settings;
+	const char *equals = strchr(text, '=');
 
 	if (equals) {
-		item = json_object_getn(tags, text, (size_t)(equals - text));
-		return json_is_string(item) && strcmp(json_string_value(item), equals + 1) == 0;
+		_cleanup_free_ char *key = must_have(strndup(text, (size_t)(equals - text)));
+
+		return streq(string_map_get(&settings->tags, key), equals + 1);
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
-		json_array_foreach (json_object_get(vport, lists[i]), k, item)
-			if (strstr(json_string_value(item) ?: "", text))
-				return true;
-	json_object_foreach (tags, key, item)
-		if (strstr(json_string_value(item) ?: "", text))
+	list_for_each (tag, &settings->tags)
+		if (strstr(tag->value, text))
 			return true;
-	return strstr(json_text_or(vport, "name", ""), text);
+	return strstr(vport->name, text) || any_contains(&settings->macs, text) ||
+	       any_contains(&settings->ips, text) || any_contains(&settings->shared_ips, text) ||
+	       any_contains(&vport->status.local.learned_ips, text) ||
+	       any_contains(vport->status.cluster.learned, text);
 }
 
-struct vport_page vport_page_begin(const json_t *arguments, size_t *first)
+struct vport_page vport_page_begin(const struct vport_list_arguments *arguments)
 {
-	struct vport_page page = {.match = json_text(arguments, "match"),
-				  .on = json_text(arguments, "on"),
-				  .skip = (size_t)json_number(arguments, "skip"),
-				  .most = (size_t)json_number(arguments, "most") ?: SIZE_MAX,
-				  .list = json_array()};
+	struct vport_page page = {
+		.arguments = arguments,
+		.filters = arguments->match || arguments->on,
+		.left = SIZE_MAX,
+	};
 
-	*first = page.match || page.on ? 0 : page.skip;
-	page.skip -= *first;
+	if (arguments->most)
+		page.left = (size_t)arguments->most;
+	if (page.filters)
+		page.skip = (size_t)arguments->skip;
+	else
+		page.first = (size_t)arguments->skip;
 	return page;
 }
 
-int vport_page_add(struct vport_page *page, json_t *vport)
+bool vport_page_takes(struct vport_page *page, const struct vport_info *vport)
 {
-	if ((page->match && !vport_has_text(vport, page->match)) ||
-	    (page->on && strcmp(json_text_or(vport, "host", ""), page->on) != 0))
-		return 0;
-	if (page->skip)
+	const struct vport_list_arguments *arguments = page->arguments;
+
+	if (arguments->match && !vport_matches(vport, arguments->match))
+		return false;
+	if (arguments->on && !streq(string_or(vport->status.host, ""), arguments->on))
+		return false;
+	if (page->skip) {
 		page->skip--;
-	else if (json_array_append(page->list, vport) < 0)
-		return -ENOMEM;
-	return json_array_size(page->list) >= page->most;
-}
-
-json_t *vports_narrowed(const json_t *vports, const json_t *arguments)
-{
-	size_t i;
-	struct vport_page page = vport_page_begin(arguments, &i);
-	_cleanup_json_ json_t *list = page.list;
-	int r = 0;
-
-	for (; r == 0 && i < json_array_size(vports); i++)
-		r = vport_page_add(&page, json_array_get(vports, i));
-	return r < 0 ? NULL : TAKE_PTR(list);
+		return false;
+	}
+	page->left--;
+	return true;
 }

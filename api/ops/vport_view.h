@@ -8,6 +8,7 @@
 
 #include "api/pins/view.h"
 #include "api/pins/view_device.h"
+#include "vport_records.h"
 
 /* A vport: as dfwd keeps it on disk, and as the kernel has it. One of the two may be missing. */
 struct shown_vport {
@@ -26,10 +27,10 @@ int vports_stored(const char *instance, json_t **stored);
 int vport_read(struct device_probe *probe, const char *name, const json_t *stored,
 	       struct shown_vport *vport);
 
-/* Sets *json to vport_json() of one vport. `entry` is its entry of vports.json; NULL: that file is
- * read. It still picks up older connections for *adopts_s. Returns 0 or fail(). */
-int vport_read_json(const char *instance, const char *name, const json_t *entry, json_t **json,
-		    json_int_t *adopts_s);
+/* Reads the status of one vport. `entry` is its entry of vports.json; if it is NULL, that file is
+ * read. Returns 0 or fail(). */
+int vport_read_status(const char *instance, const char *name, const json_t *entry,
+		      struct arena *arena, struct vport_reading *reading);
 
 /* Whether the "tags" of a vport's JSON put it in quarantine. */
 bool vport_json_quarantined(const json_t *vport);
@@ -38,11 +39,12 @@ bool vport_json_quarantined(const json_t *vport);
 bool vport_is_monitoring(const struct shown_vport *vport);
 /* Returns the seconds for which an unconfirmed host's vport still enforces, or 0. */
 json_int_t vport_confirm_left_s(const struct shown_vport *vport);
-/* Returns "enforcing", "no policy", ... for a vport of vport_json() or of dfwsyncd's registry. */
-const char *vport_state_text(const json_t *vport, enum device_state device, bool realised);
 
-/* Returns the object that `vport show -j` prints. */
-json_t *vport_json(const struct shown_vport *vport);
+/* Fills *info from the vport's entry, its maps and its device. Returns 0, or fail() if the entry is
+ * damaged. */
+int vport_describe(const struct shown_vport *vport, struct arena *arena, struct vport_info *info);
+/* Sets `attached`, `blocked` and `open` from an inspection of the vport's device. */
+void vport_describe_device(const struct view_device *device, struct vport_status *status);
 
 /* Calls `each` for the vports of this host, in the kernel or in `stored`, by name, but not for the
  * first `skip`. `each` returns 0, 1 if it has enough, or a negative errno. Returns 0, or the first
@@ -58,19 +60,19 @@ int vports_each_device(const char *instance, const json_t *stored,
  * they cannot be read. */
 json_t *vports_with_devices(const char *instance);
 
-/* The vports that the arguments of vport-list ask for. */
+/* Selects the vports that the arguments of vport-list ask for, from a sorted sequence. */
 struct vport_page {
-	const char *match, *on;
-	size_t skip, most;
-	json_t *list; /* the caller frees it */
+	const struct vport_list_arguments *arguments;
+	bool filters; /* the selection depends on the vports, and not only on their positions */
+	size_t first; /* the position of the first vport that must be offered */
+	size_t skip;  /* matching vports that are still to be left out */
+	size_t left;  /* vports that are still wanted */
 };
 
-/* Returns an empty page. The caller offers it the sorted vports, from the index *first on. */
-struct vport_page vport_page_begin(const json_t *arguments, size_t *first);
-/* Offers the next vport. Returns 0, 1 if the page is full, or -ENOMEM. */
-int vport_page_add(struct vport_page *page, json_t *vport);
-/* Returns a new array with those `vports` that the arguments of vport-list ask for. NULL: no
- * memory. */
-json_t *vports_narrowed(const json_t *vports, const json_t *arguments);
+/* Returns an empty page. `arguments` must outlive it. */
+struct vport_page vport_page_begin(const struct vport_list_arguments *arguments);
+/* Offers the next vport, and returns whether it belongs on the page. Stop when `left` is 0. The
+ * vport is looked at only if the page `filters`. */
+bool vport_page_takes(struct vport_page *page, const struct vport_info *vport);
 
 #endif

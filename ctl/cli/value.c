@@ -164,6 +164,13 @@ const char *check_profile(const char *value)
 	return "is not a valid profile name: 1 to 63 characters, no spaces";
 }
 
+const char *check_text(const char *value)
+{
+	if (strlen(value) < MAX_NAME && !has_control(value))
+		return NULL;
+	return "is not a text of at most 63 bytes without control characters";
+}
+
 const char *check_share(const char *value)
 {
 	if (!value[0] || vport_name_valid(value))

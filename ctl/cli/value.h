@@ -27,6 +27,7 @@ const char *check_network_change(const char *value);
 const char *check_vlan_change(const char *value);
 bool is_change(const char *value);
 const char *check_profile(const char *value);
+const char *check_text(const char *value);  /* a short text of a vport; "" is none */
 const char *check_share(const char *value); /* "" is none */
 const char *check_mode(const char *value);  /* "" leaves it to the profile */
 const char *check_type(const char *value);

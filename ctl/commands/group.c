@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* group ... */
+/* The commands that list groups and change their members: group, block and unblock. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -9,6 +9,7 @@
 #include "addr.h"
 #include "api/model/networks.h"
 #include "api/model/policy_members.h"
+#include "api/ops/group_records.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "json.h"
@@ -20,78 +21,62 @@
 
 /* ---- list, show ------------------------------------------------------------------------------ */
 
-static enum exit_status print_groups(const struct invocation *call, const json_t *groups)
+static void left_cell(struct table *table, struct optional_i64 left_s)
 {
-	static const struct json_column columns[] = {
-		TEXT_COLUMN("GROUP", "name"),
-		RIGHT_COLUMN("POLICY", "policy", cell_number),
-		RIGHT_COLUMN("ADDED", "added", cell_number),
-		{},
-	};
-
-	return print_rows_of(call, columns, groups);
+	if (left_s.set)
+		duration_cell(table, (uint32_t)left_s.value * 1000LL);
+	else
+		duration_cell(table, -1);
 }
 
-static enum exit_status run_group_list(const struct invocation *call)
+/* `network` may be NULL. */
+static void address_cell(struct table *table, const char *indent, const char *address,
+			 const char *network)
 {
-	return run_operation(call, NULL, print_groups);
+	if (network)
+		table_cell(table, COLOR_NONE, "%s%s in %s", indent, address, network);
+	else
+		table_cell(table, COLOR_NONE, "%s%s", indent, address);
 }
 
-static void left_cell(struct table *table, const json_t *row)
+/* Says why an address belongs to a member. */
+static void origin_cell(struct table *table, const struct group_address *row)
 {
-	const json_t *left = json_object_get(row, "left_s");
-	char text[DURATION_TEXT_LEN];
+	const char *vport = row->owner.vport;
 
-	table_cell(table, COLOR_NONE, "%s",
-		   duration_text(json_is_integer(left) ? (uint32_t)json_integer_value(left) * 1000LL
-						       : -1,
-				 text));
-}
-
-static void address_cell(struct table *table, const char *indent, const json_t *row,
-			 const char *key)
-{
-	table_cell(table, COLOR_NONE, "%s%s%s%s", indent, json_text_or(row, key, "-"),
-		   json_text(row, "network") ? " in " : "", json_text_or(row, "network", ""));
+	if (!vport)
+		text_cell(table, "group");
+	else if (row->name)
+		table_cell(table, COLOR_NONE, "%s, learned by %s", string_or(row->asked, row->name),
+			   vport);
+	else if (row->ambiguous)
+		table_cell(table, COLOR_NONE, "vport %s, ambiguous", vport);
+	else
+		table_cell(table, COLOR_NONE, "vport %s", vport);
 }
 
 /* The contents of a member stand indented below it. */
-static enum exit_status print_group(const struct invocation *call, const json_t *members)
+static enum exit_status print_group(const struct invocation *call,
+				    const struct listed_member_list *members)
 {
 	static const struct column columns[] = {COLUMN("MEMBER"), COLUMN("FROM"), NUMBERS("LEFT")};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	const json_t *member, *row;
-	size_t i, k;
 
-	if (!table)
-		return no_memory();
-	json_array_foreach (members, i, member) {
-		address_cell(table, "", member, "member");
-		table_cell(table, COLOR_NONE, "%s",
-			   json_is_true(json_object_get(member, "added")) ? "added" : "policy");
-		left_cell(table, member);
-		json_array_foreach (json_object_get(member, "contents"), k, row) {
-			const char *vport = json_text(row, "vport"), *name = json_text(row, "name");
+	list_for_each (member, members) {
+		address_cell(table, "", member->member, member->network);
+		text_cell(table, member->added ? "added" : "policy");
+		left_cell(table, member->left_s);
+		list_for_each (row, &member->contents) {
+			const char *indent = row->excepted ? "  not " : "  ";
 
-			address_cell(table, json_object_get(row, "not") ? "  not " : "  ", row,
-				     "address");
-			if (vport && name)
-				table_cell(table, COLOR_NONE, "%s, learned by %s",
-					   json_text_or(row, "asked", name), vport);
-			else
-				table_cell(table, COLOR_NONE, "%s%s%s", vport ? "vport " : "",
-					   vport ?: "group",
-					   json_object_get(row, "ambiguous") ? ", ambiguous" : "");
-			left_cell(table, row);
+			address_cell(table, indent, string_or(row->address, "-"), row->network);
+			origin_cell(table, row);
+			left_cell(table, row->left_s);
 		}
 	}
 	return finish_table(table);
 }
-
-static enum exit_status run_group_show(const struct invocation *call)
-{
-	return run_operation(call, json_pack("{s:s}", "name", given_argument(call)), print_group);
-}
+RESULT_PRINTER(group_show, print_group);
 
 /* ---- add, del -------------------------------------------------------------------------------- */
 
@@ -164,68 +149,83 @@ static const char *changed_group(const struct invocation *call)
 	return call->command->more.name ? given_argument(call) : POLICY_BLOCKED;
 }
 
-static enum exit_status print_members_changed(const struct invocation *call, const json_t *result)
+static void print_counts(const struct invocation *call, const struct members_result *result)
 {
-	const bool added = json_object_get(result, "added");
-	const char *done = added ? "added" : "removed", *network = given_value(call, "--network");
-	const json_int_t changed = json_number(result, done), now = json_number(result, "members");
-	const json_int_t permanent = json_number(result, "permanent");
+	const char *group = changed_group(call);
+	const bool blocks = streq(group, POLICY_BLOCKED);
+	const long long added = result->added.value, removed = result->removed.value;
+	const unsigned long long now = result->members;
+
+	if (given(call, "--replace"))
+		printf("group %s: %lld added, %lld removed, %llu at run time now\n", group, added,
+		       removed, now);
+	else if (blocks && result->added.set)
+		printf("%lld blocked, %llu blocked now\n", added, now);
+	else if (blocks)
+		printf("%lld unblocked, %llu blocked now\n", removed, now);
+	else if (result->added.set)
+		printf("group %s: %lld member%s added, %llu at run time now\n", group, added,
+		       plural(added), now);
+	else
+		printf("group %s: %lld member%s removed, %llu at run time now\n", group, removed,
+		       plural(removed), now);
+}
+
+static enum exit_status print_members_changed(const struct invocation *call,
+					      const struct members_result *result)
+{
+	const char *network = given_value(call, "--network");
+	const bool on_all_hosts = !given(call, "--local") && !given(call, "--host");
+	const long long permanent = (long long)result->permanent;
 
 	if (permanent)
-		complain("%s: --for is ignored for %" JSON_INTEGER_FORMAT " permanent member%s; to "
-			 "set a time, remove the member first",
+		complain("%s: --for is ignored for %lld permanent member%s; to set a time, remove "
+			 "the member first",
 			 call->command->name, permanent, plural(permanent));
 	if (given(call, "--follow"))
 		return EXIT_DONE;
-	if (json_object_get(result, "local"))
+	if (result->local)
 		complain("note: only this host has changed: it is no operator");
-	else if (network && network_is_in(network, NETWORK_LOCAL) && !given(call, "--local") &&
-		 !given(call, "--host"))
+	else if (network && network_is_in(network, NETWORK_LOCAL) && on_all_hosts)
 		complain("note: each host has a network %s of its own, and this holds in all of "
 			 "them; --host chooses one",
 			 network);
-	if (given(call, "--replace"))
-		printf("group %s: %" JSON_INTEGER_FORMAT " added, %" JSON_INTEGER_FORMAT
-		       " removed, %" JSON_INTEGER_FORMAT " at run time now\n",
-		       changed_group(call), changed, json_number(result, "removed"), now);
-	else if (strcmp(changed_group(call), POLICY_BLOCKED) == 0)
-		printf("%" JSON_INTEGER_FORMAT " %s, %" JSON_INTEGER_FORMAT " blocked now\n",
-		       changed, added ? "blocked" : "unblocked", now);
-	else
-		printf("group %s: %" JSON_INTEGER_FORMAT " member%s %s, %" JSON_INTEGER_FORMAT
-		       " at run time now\n",
-		       changed_group(call), changed, plural(changed), done, now);
+	print_counts(call, result);
 	return EXIT_DONE;
 }
+RESULT_PRINTER(group_add, print_members_changed);
 
-/* Returns the name under which dfwd keeps the members. The networks of a space share them. */
-static json_t *members_name(const struct invocation *call)
+/* Returns the name under which dfwd keeps the members. All networks of an address space share them,
+ * and each host-local network is an address space of its own. */
+static const char *members_name(const struct invocation *call, struct arena *arena)
 {
-	const char *network = given_value(call, "--network");
+	const char *space = given_value(call, "--network");
 
-	if (!network)
-		return json_string(changed_group(call));
-	return json_sprintf("%s%c%.*s", changed_group(call), MEMBERS_ZONE,
-			    (int)strcspn(network, network_is_in(network, NETWORK_LOCAL) ? "" : "/"),
-			    network);
+	if (!space)
+		return changed_group(call);
+	if (!network_is_in(space, NETWORK_LOCAL))
+		space = arena_copy(arena, space, strcspn(space, "/"));
+	return arena_printf(arena, "%s%c%s", changed_group(call), MEMBERS_ZONE, space);
 }
 
+/* Runs group-add or group-del. Their arguments differ only in `replace`, which is sent if set. */
 static enum exit_status send_sorted_members(const struct invocation *call,
 					    const struct prefix_list *list)
 {
 	const char *time = given_value(call, "--for");
-	json_t *members = prefix_list_json(list);
+	_cleanup_arena_ struct arena arena = {};
+	struct group_add_arguments arguments = {
+		.common.change.name = members_name(call, &arena),
+		.common.change.members = encode_prefixes(&arena, list),
+		.common.change.force = given(call, "--force"),
+		.common.everywhere = given(call, "--everywhere"),
+		.replace = given(call, "--replace"),
+	};
 
-	if (!members)
-		return no_memory();
-	return run_operation(call,
-			     json_pack("{s:o, s:b, s:o, s:o*, s:o*, s:o*}", "name",
-				       members_name(call), "everywhere",
-				       given(call, "--everywhere"), "members", members, "seconds",
-				       time ? json_integer(duration_value_ms(time) / 1000) : NULL,
-				       "replace", given(call, "--replace") ? json_true() : NULL,
-				       "force", given(call, "--force") ? json_true() : NULL),
-			     print_members_changed);
+	if (time)
+		arguments.common.change.seconds = duration_value_ms(time) / 1000;
+	return run_operation(call, operation_encode_arguments(&operation_group_add, &arguments),
+			     print_members_changed_stub);
 }
 
 static enum exit_status send_members(const struct invocation *call, struct prefix_list *list)
@@ -308,8 +308,13 @@ static enum exit_status run_group_change(const struct invocation *call)
 	const size_t first = call->command->more.name ? 1 : 0;
 	_cleanup_prefixes_ struct prefix_list list = {};
 
-	if (!given(call, "--follow"))
-		return collect_members(call, first, &list) ?: send_members(call, &list);
+	if (!given(call, "--follow")) {
+		const enum exit_status status = collect_members(call, first, &list);
+
+		if (status != EXIT_DONE)
+			return status;
+		return send_members(call, &list);
+	}
 	if (given(call, "--replace")) {
 		complain("%s: --follow and --replace exclude each other", call->command->name);
 		return EXIT_INPUT;
@@ -378,7 +383,7 @@ const struct command group_list_command = {
 	.details = "POLICY counts the members that the policy names, ADDED the addresses and "
 		   "prefixes that `group add` has added.",
 	.operation = "group-list",
-	.run = run_group_list,
+	.print = print_columns,
 };
 
 const struct command group_show_command = {
@@ -389,7 +394,7 @@ const struct command group_show_command = {
 		   "hosts. "
 		   "Below a host name stand the addresses that VMs have learned for it.",
 	.operation = "group-show",
-	.run = run_group_show,
+	.print = print_group_stub,
 };
 
 const struct command group_add_command = {

@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0
-/* quarantine, unquarantine */
+/* The commands quarantine and unquarantine, which isolate a VM and end its isolation. */
 #include "ctl/cli/client.h"
 #include "ctl/cli/value.h"
-#include "json.h"
+#include "api/ops/vport_records.h"
 #include "ctl/cli/options.h"
 
-static enum exit_status print_quarantine(const struct invocation *call, const json_t *result)
+static enum exit_status print_quarantine(const struct invocation *call,
+					 const struct quarantine_result *result)
 {
-	printf("vport %s: %s%s\n", given_argument(call),
-	       json_is_true(json_object_get(result, "quarantined")) ? "quarantined"
-								    : "not quarantined",
-	       json_is_true(json_object_get(result, "changed")) ? "" : ", unchanged");
+	printf("vport %s: %s", given_argument(call),
+	       result->quarantined ? "quarantined" : "not quarantined");
+	if (!result->changed)
+		printf(", unchanged");
+	putchar('\n');
 	return EXIT_DONE;
 }
+RESULT_PRINTER(quarantine, print_quarantine);
 
 static const struct option_spec quarantine_options[] = {LOCKOUT_OPTION};
 
@@ -31,7 +34,7 @@ const struct command quarantine_command = {
 	.if_open = IF_OPEN_WARNS,
 	OPTIONS(quarantine_options),
 	.operation = "quarantine",
-	.print = print_quarantine,
+	.print = print_quarantine_stub,
 };
 
 const struct command unquarantine_command = {
@@ -39,5 +42,5 @@ const struct command unquarantine_command = {
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	OPTIONS(quarantine_options),
 	.operation = "unquarantine",
-	.print = print_quarantine,
+	.print = print_quarantine_stub,
 };

@@ -20,8 +20,8 @@ enum exit_status vport_lines(const struct invocation *call, const char *file, ch
 /* Prints the reply to vport-apply as text. */
 enum exit_status vports_tell_applied(const struct invocation *call, const json_t *result);
 
-/* The word in text for a state of JSON, whose values are fixed. */
-const char *vport_state_word(const char *state);
+/* The word for a state in text output. */
+const char *vport_state_word(enum vport_state state);
 /* Says on stderr that the vport is open. `host` may be NULL. */
 void complain_open(const char *vport, const char *host, enum open_reason reason);
 /* Follows a command that has succeeded: see enum if_open. */

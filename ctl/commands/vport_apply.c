@@ -32,7 +32,9 @@ static char *cut_word(char **rest)
 		else
 			*to++ = *from;
 	}
-	*rest = from + (*from != '\0');
+	if (*from)
+		from++;
+	*rest = from;
 	*to = '\0';
 	return word;
 }
@@ -106,38 +108,44 @@ static enum exit_status read_vports_file(const struct invocation *call, const ch
 
 /* ---- Output ---------------------------------------------------------------------------------- */
 
-static size_t tell_names(const json_t *result, const char *key, const char *sign)
+static void print_names(char sign, const struct string_list *names)
 {
-	const json_t *names = json_object_get(result, key), *name;
-	size_t i;
-
-	json_array_foreach (names, i, name)
-		printf("%s %s\n", sign, json_string_value(name));
-	return json_array_size(names);
+	list_for_each (name, names)
+		printf("%c %s\n", sign, *name);
 }
+
+static enum exit_status print_applied(const struct invocation *call,
+				      const struct vport_apply_result *result)
+{
+	print_names('+', &result->added);
+	print_names('~', &result->changed);
+	print_names('-', &result->removed);
+	if (given(call, "--dry-run"))
+		printf("would be: ");
+	printf("%zu added, %zu changed, %zu removed, %llu unchanged\n", result->added.nr,
+	       result->changed.nr, result->removed.nr, (unsigned long long)result->unchanged);
+	list_for_each (device, &result->opened)
+		printf("nothing filters %s any more: its VM is open\n", *device);
+	return EXIT_DONE;
+}
+RESULT_PRINTER(vport_apply, print_applied);
 
 enum exit_status vports_tell_applied(const struct invocation *call, const json_t *result)
 {
-	const json_t *device;
-	size_t added = tell_names(result, "added", "+"),
-	       changed = tell_names(result, "changed", "~");
-	size_t removed = tell_names(result, "removed", "-"), i;
-
-	printf("%s%zu added, %zu changed, %zu removed, %lld unchanged\n",
-	       given(call, "--dry-run") ? "would be: " : "", added, changed, removed,
-	       json_number(result, "unchanged"));
-	json_array_foreach (json_object_get(result, "opened"), i, device)
-		printf("nothing filters %s any more: its VM is open\n", json_string_value(device));
-	return EXIT_DONE;
+	return print_applied_stub(call, result);
 }
 
 static enum exit_status run_vport_apply(const struct invocation *call)
 {
-	_cleanup_json_ json_t *vports = NULL, *arguments = given_arguments(call, "vport-apply");
+	_cleanup_json_ json_t *vports = NULL;
 	const enum exit_status status = read_vports_file(call, given_argument(call), &vports);
+	json_t *arguments;
 
+	if (status != EXIT_DONE)
+		return status;
+	arguments = given_arguments(call, "vport-apply");
 	json_object_set(arguments, "vports", vports);
-	return status ?: run_operation(call, json_incref(arguments), vports_tell_applied);
+	return run_operation(call, arguments, print_applied_stub);
 }
 
 static const struct option_spec vport_apply_options[] = {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* vport add, vport set, vport del */
+/* The commands that change one vport: vport add, set, confirm, del and grant. */
 #include "ctl/cli/client.h"
 #include "ctl/cli/input.h"
 #include "json.h"
@@ -56,7 +56,7 @@ static enum exit_status take_list(const struct invocation *call, const struct vp
 /* One tag of --tag into `tags`: "k=v" or "+k=v", and null for "-k". */
 static enum exit_status take_tag(const char *text, json_t *tags)
 {
-	const char *key = text + (text[0] == '+' || text[0] == '-');
+	const char *key = is_change(text) ? text + 1 : text;
 	const char *equals = text[0] == '-' ? NULL : strchr(key, '=');
 	_cleanup_free_ char *name = equals ? strndup(key, (size_t)(equals - key)) : strdup(key);
 
@@ -83,7 +83,7 @@ static enum exit_status take_tags(const struct invocation *call, json_t *argumen
 			return no_memory();
 		/* "a=b,c=d" is two tags, as lists print them. */
 		while (status == EXIT_DONE && (text = strsep(&rest, ",")))
-			status = take_tag(text, text[0] == '+' || text[0] == '-' ? changes : plain);
+			status = take_tag(text, is_change(text) ? changes : plain);
 	}
 	if (status != EXIT_DONE)
 		return status;
@@ -127,74 +127,91 @@ enum exit_status vport_arguments(const struct invocation *call, json_t *argument
 	return status;
 }
 
-static bool has_no_address(const json_t *vport)
+/* Whether the kernel has the vport, but no address for it. */
+static bool has_no_address(const struct vport_status *status)
 {
-	static const char *const lists[] = {"ips", "shared_ips", "derived_ips", "learned_ips"};
-
-	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
-		if (json_array_size(json_object_get(vport, lists[i])))
-			return false;
-	return json_is_integer(json_object_get(vport, "slot"));
+	return status->local.slot.set && !status->settings.ips.nr &&
+	       !status->settings.shared_ips.nr && !status->local.derived_ips.nr &&
+	       !status->local.learned_ips.nr;
 }
 
-static void print_changed_vport(const char *name, const char *done, const json_t *vport)
+/* Returns the state of a changed vport, in words that say what happens next. */
+static const char *outlook(const struct vport_edit_result *result)
 {
-	const bool changed = json_is_true(json_object_get(vport, "changed"));
-	const char *state = vport_state_word(json_text_or(vport, "state", "?"));
+	const enum vport_state state = result->now.vport.status.state;
 
-	if (json_object_get(vport, "unconfirmed") && strcmp(state, "moving") == 0)
-		state = "it denies everything until the cluster confirms that this host owns it";
-	else if (strcmp(state, "no device") == 0)
-		state = "it is filtered as soon as its device appears";
-	printf("vport %s %s: %s\n", name, changed ? done : "unchanged", state);
-	if (json_number(vport, "confirm_left_s"))
+	if (state == VPORT_STATE_MOVING && result->unconfirmed)
+		return "it denies everything until the cluster confirms that this host owns it";
+	if (state == VPORT_STATE_NO_DEVICE)
+		return "it is filtered as soon as its device appears";
+	return vport_state_word(state);
+}
+
+/* `done` is "added" or "changed". */
+static void print_changed_vport(const char *name, const char *done,
+				const struct vport_edit_result *result)
+{
+	const struct vport_status *status = &result->now.vport.status;
+
+	if (!result->changed)
+		done = "unchanged";
+	printf("vport %s %s: %s\n", name, done, outlook(result));
+	if (status->local.confirm_left_s)
 		printf("it returns to monitor mode in %lld s, unless you log in anew and run "
 		       "`dfwctl vport confirm %s`\n",
-		       json_number(vport, "confirm_left_s"), name);
-	if (json_text_or(vport, "type", "")[0])
+		       (long long)status->local.confirm_left_s, name);
+	if (streq(status->settings.type, TYPE_HOST))
 		return;
-	if (changed && strcmp(done, "added") == 0 && json_number(vport, "adopts_s"))
+	if (streq(done, "added") && result->now.adopts_s.value) {
 		printf("its VM runs already: for %lld s the vport adopts connections that the "
-		       "policy allows%s\n",
-		       json_number(vport, "adopts_s"),
-		       json_is_true(json_object_get(vport, "ready"))
-			       ? ""
-			       : ", once there is one: `dfwctl policy apply FILE`");
-	if (json_text(vport, "opened"))
+		       "policy allows",
+		       (long long)result->now.adopts_s.value);
+		if (!status->ready)
+			printf(", once there is one: `dfwctl policy apply FILE`");
+		putchar('\n');
+	}
+	if (result->opened)
 		printf("nothing filters %s any more, the vport's previous device\n",
-		       json_text(vport, "opened"));
-	if (has_no_address(vport))
+		       result->opened);
+	if (has_no_address(status))
 		fprintf(stderr,
 			"note: %s has no IP address, so it may send from any, unless its profile "
 			"has learn-addresses on\n",
 			name);
 }
 
-/* Fails unless the vport's device is filtered or absent. */
+/* Runs vport-add or vport-set. Fails unless the vport's device is then filtered or absent. */
 static enum exit_status change_vport(const struct invocation *call, const char *done)
 {
 	const char *name = given_argument(call);
-	_cleanup_json_ json_t *arguments = json_object(), *vport = NULL;
-	enum exit_status status = arguments ? vport_arguments(call, arguments) : no_memory();
+	_cleanup_json_ json_t *arguments = must_have(json_object()), *json = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_edit_result result;
+	const struct vport_status *vport = &result.now.vport.status;
+	enum exit_status status = vport_arguments(call, arguments);
 
 	if (status == EXIT_DONE)
-		status = call_operation(call, call->command->operation, json_incref(arguments),
-					&vport);
+		status = call_operation(call, call->command->operation, TAKE_PTR(arguments), &json);
+	if (status == EXIT_DONE)
+		status = decode_result(&type_vport_edit_result, json, &arena, &result);
 	if (status != EXIT_DONE)
 		return status;
 	if (call->json)
-		status = print_json(json_incref(vport));
+		status = print_json(TAKE_PTR(json));
 	else
-		print_changed_vport(name, done, vport);
-	if (json_text(vport, "open"))
-		complain_open(name, NULL, open_reason_parse(json_text(vport, "open")));
-	else if (strcmp(json_text_or(vport, "state", ""), "blocked") == 0)
+		print_changed_vport(name, done, &result);
+
+	if (vport->state == VPORT_STATE_OPEN) {
+		complain_open(name, NULL, vport->open);
+		return EXIT_FAILED;
+	}
+	if (vport->state == VPORT_STATE_BLOCKED) {
 		complain("vport %s is blocked: dfwd cannot attach to its device, and its log says "
 			 "why",
 			 name);
-	else
-		return status;
-	return EXIT_FAILED;
+		return EXIT_FAILED;
+	}
+	return status;
 }
 
 /* Whether a VM has sent something by that device. */
@@ -244,47 +261,43 @@ static enum exit_status run_vport_set(const struct invocation *call)
 	return complain_input("vport set: nothing to set; see `dfwctl vport set --help`");
 }
 
-static enum exit_status print_deleted_vport(const struct invocation *call, const json_t *result)
+static enum exit_status print_deleted_vport(const struct invocation *call,
+					    const struct vport_deletion *result)
 {
-	const char *name = given_argument(call), *device = json_text(result, "device");
-	const bool open = device && json_is_true(json_object_get(result, "open"));
+	const char *name = given_argument(call), *device = result->device;
+	const bool open = device && result->open;
 
 	printf("vport %s deleted", name);
-	if (device && json_text(result, "type"))
+	if (device && result->type)
 		printf(": nothing filters the host's packets on %s now", device);
 	else if (open)
 		printf(": its VM is open now, nothing filters %s", device);
 	else if (device)
 		printf(": its VM is blocked now, since the bridge of %s is guarded", device);
-	if (json_text(result, "lost_host"))
+	if (result->lost_host)
 		printf(" on all hosts; host %s is dead, and deletes it when it is back",
-		       json_text(result, "lost_host"));
+		       result->lost_host);
 	putchar('\n');
 	return EXIT_DONE;
 }
+RESULT_PRINTER(vport_del, print_deleted_vport);
 
-/* The fields of api/model/vport.h. */
-#define VPORT_OPTION(value, member, key, wire, option, word, completes, needed, text, ...) \
-	{.name = option,                                                                   \
-	 .argument = word,                                                                 \
-	 .help = text,                                                                     \
-	 .check = check_##value,                                                           \
-	 .completion = COMPLETE_##completes,                                               \
-	 __VA_ARGS__},
-
-#define VPORT_TEXT_ADD(value, member, key, wire, option, word, completes, needed, text) \
-	VPORT_OPTION(value, member, key, wire, option, word, completes, needed, text,   \
-		     .required = needed)
-
-#define VPORT_LIST_ADD(value, member, key, wire, option, word, completes, needed, text) \
-	VPORT_OPTION(value, member, key, wire, option, word, completes, needed, text,   \
-		     .required = needed, .unless = "--type", .repeats = true)
-
-#define VPORT_TEXT_SET(...) VPORT_OPTION(__VA_ARGS__, .required = false)
-
-#define VPORT_LIST_SET(value, ...) VPORT_OPTION(value##_change, __VA_ARGS__, .repeats = true)
-
-#define VPORT_TAGS_SET(...) VPORT_OPTION(__VA_ARGS__, .repeats = true)
+/* The options for the rows of VPORT_FIELDS. In `vport set`, a list also takes +VALUE and -VALUE. */
+#define ADD_TEXT(kind, needed)	  .check = check_##kind, .required = needed
+#define ADD_LIST(kind, needed)	  ADD_TEXT(kind, needed), .unless = "--type", .repeats = true
+#define ADD_SET			  ADD_LIST
+#define ADD_TAGS		  ADD_LIST
+#define CHANGE_TEXT(kind, needed) .check = check_##kind
+#define CHANGE_LIST(kind, needed) .check = check_##kind##_change, .repeats = true
+#define CHANGE_SET		  CHANGE_LIST
+#define CHANGE_TAGS(kind, needed) .check = check_##kind, .repeats = true
+#define FIELD_OPTION(use, shape, kind, member, role, wire, label, option, word, completes, needed, \
+		     text)                                                                         \
+	{.name = option,                                                                           \
+	 .argument = word,                                                                         \
+	 .help = text,                                                                             \
+	 .completion = COMPLETE_##completes,                                                       \
+	 use##_##shape(kind, needed)},
 
 #define FORCE_DEVICE        \
 	{.name = "--force", \
@@ -296,10 +309,9 @@ static enum exit_status print_deleted_vport(const struct invocation *call, const
 			"this time (2m); 0: no commit-confirm")
 
 static const struct option_spec vport_add_options[] = {
-	VPORT_FIELDS(VPORT_TEXT_ADD, VPORT_LIST_ADD, VPORT_LIST_ADD,
-		     VPORT_LIST_ADD){.name = "--moved",
-				     .help = "in a cluster: the VM has come here from the host "
-					     "that still has the vport"},
+	VPORT_FIELDS(FIELD_OPTION, ADD){.name = "--moved",
+					.help = "in a cluster: the VM has come here from the host "
+						"that still has the vport"},
 	SECONDS_OPTION(
 		"--adopt", "SECONDS",
 		"how long to pick up existing connections that the policy allows; 0: never (600 "
@@ -310,7 +322,7 @@ static const struct option_spec vport_add_options[] = {
 };
 
 static const struct option_spec vport_set_options[] = {
-	VPORT_FIELDS(VPORT_TEXT_SET, VPORT_LIST_SET, VPORT_LIST_SET, VPORT_TAGS_SET){
+	VPORT_FIELDS(FIELD_OPTION, CHANGE){
 		.name = "--forget",
 		.argument = "ADDR",
 		.help = "forget a learned address, or \"all\"; an address in use is learned again",
@@ -368,13 +380,14 @@ const struct command vport_set_command = {
 	.run = run_vport_set,
 };
 
-static enum exit_status print_confirmed_vport(const struct invocation *call, const json_t *result)
+static enum exit_status print_confirmed_vport(const struct invocation *call,
+					      const struct vport_confirmation *result)
 {
 	printf("vport %s %s\n", given_argument(call),
-	       json_is_true(json_object_get(result, "changed")) ? "is confirmed"
-								: "was confirmed before");
+	       result->changed ? "is confirmed" : "was confirmed before");
 	return EXIT_DONE;
 }
+RESULT_PRINTER(vport_confirm, print_confirmed_vport);
 
 const struct command vport_confirm_command = {
 	.name = "vport confirm",
@@ -386,7 +399,7 @@ const struct command vport_confirm_command = {
 		   "which proves that you can still log in. `vport set NAME --mode enforce` begins "
 		   "another commit-confirm.",
 	.operation = "vport-confirm",
-	.print = print_confirmed_vport,
+	.print = print_confirmed_vport_stub,
 };
 
 static const struct option_spec vport_del_options[] = {LOCKOUT_OPTION};
@@ -405,7 +418,7 @@ const struct command vport_del_command = {
 		   "deletes it when it is back, unless the VM runs there.",
 	OPTIONS(vport_del_options),
 	.operation = "vport-del",
-	.print = print_deleted_vport,
+	.print = print_deleted_vport_stub,
 };
 
 static enum exit_status print_grant(const struct invocation *call, const json_t *result)

@@ -1,35 +1,50 @@
 // SPDX-License-Identifier: GPL-2.0
-/* vport on */
+/* The command `vport on`: which vport is enforced on a device. Hooks that start VMs wait on it. */
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 #include "vport.h"
 
-static void cell_found(struct table *table, const json_t *found, const char *key)
+static enum exit_status print_devices(const struct invocation *call,
+				      const struct device_vport_list *devices)
 {
-	if (json_text(found, key))
-		cell_bold(table, found, key);
-	else
-		table_cell(table, COLOR_RED, "%s: it is %s", json_text_or(found, "name", "none"),
-			   json_is_true(json_object_get(found, "blocked")) ? "blocked" : "open");
+	static const struct column columns[] = {COLUMN("DEVICE"), COLUMN("VPORT")};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+
+	list_for_each (device, devices) {
+		const char *name = string_or(device->name, "none");
+
+		text_cell(table, device->dev);
+		if (device->vport)
+			table_cell(table, COLOR_BOLD, "%s", device->vport);
+		else if (device->blocked)
+			table_cell(table, COLOR_RED, "%s: it is blocked", name);
+		else
+			table_cell(table, COLOR_RED, "%s: it is open", name);
+	}
+	return finish_table(table);
 }
 
 static enum exit_status run_vport_on(const struct invocation *call)
 {
-	static const struct json_column columns[] = {
-		TEXT_COLUMN("DEVICE", "dev"), LEFT_COLUMN("VPORT", "vport", cell_found), {}};
-	_cleanup_json_ json_t *list = NULL;
-	enum exit_status status = call_command(call, &list)
-					  ?: call->json ? print_json(json_incref(list))
-							: print_rows_of(call, columns, list);
-	const json_t *found;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_on_arguments arguments;
+	struct device_vport_list devices;
+	enum exit_status status = command_arguments(vport_on, call, &arena, &arguments);
 
-	json_array_foreach (list, i, found) {
-		if (json_text(found, "open"))
-			complain_open(json_text(found, "name"), NULL,
-				      open_reason_parse(json_text(found, "open")));
-		if (!json_text(found, "vport"))
+	if (status == EXIT_DONE)
+		status = command_invoke(vport_on, call, &arena, &arguments, &devices);
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		status = print_json(record_encode(device_vport_list, &devices));
+	else
+		status = print_devices(call, &devices);
+
+	list_for_each (device, &devices) {
+		if (device->open != OPEN_NOT)
+			complain_open(device->name, NULL, device->open);
+		if (!device->vport)
 			status = EXIT_FAILED;
 	}
 	return status;

@@ -9,8 +9,10 @@
 
 void complain_open(const char *vport, const char *host, enum open_reason reason)
 {
-	complain("vport %s%s%s is open: %s", vport, host ? " on host " : "", host ? host : "",
-		 open_reason_text(reason));
+	if (host)
+		complain("vport %s on host %s is open: %s", vport, host, open_reason_text(reason));
+	else
+		complain("vport %s is open: %s", vport, open_reason_text(reason));
 }
 
 /* ---- After a change -------------------------------------------------------------------------- */
@@ -18,24 +20,22 @@ void complain_open(const char *vport, const char *host, enum open_reason reason)
 enum exit_status tell_open_vports(const struct invocation *call)
 {
 	const char *only = given_value(call, "--vport");
-	_cleanup_json_ json_t *list = NULL;
-	const json_t *vport;
+	_cleanup_arena_ struct arena arena = {};
+	struct unfiltered_vport_list list;
 	bool fails = false;
-	size_t i, nr = 0;
+	size_t nr = 0;
 
 	if (!call->command->if_open || given(call, "--dry-run"))
 		return EXIT_DONE;
-	if (call_operation(call, "open-vports", NULL, &list) != EXIT_DONE)
+	if (command_invoke(open_vports, call, &arena, NULL, &list) != EXIT_DONE)
 		return EXIT_FAILED;
-	json_array_foreach (list, i, vport) {
-		const char *name = json_text_or(vport, "name", "?"),
-			   *host = json_text(vport, "host");
-
-		if (only && strcmp(only, name) != 0)
+	list_for_each (vport, &list) {
+		if (only && !streq(only, vport->name))
 			continue;
 		if (nr++ < NAMED_AT_MOST)
-			complain_open(name, host, open_reason_parse(json_text(vport, "open")));
-		fails |= only || (!host && call->command->if_open == IF_OPEN_FAILS);
+			complain_open(vport->name, vport->host, vport->open);
+		if (only || (!vport->host && call->command->if_open == IF_OPEN_FAILS))
+			fails = true;
 	}
 	if (nr)
 		complain("%s: frames pass %zu open vport%s regardless", call->command->name, nr,

@@ -1,132 +1,242 @@
 // SPDX-License-Identifier: GPL-2.0
-/* vport list, vport show */
+/* The commands `vport list` and `vport show`, which print the status of vports. */
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 #include "vport.h"
 
-/* "a, b" of an array, "k=v, k=v" of an object, or a single value. */
-static void cell_values(struct table *table, const json_t *vport, const char *key)
+/* ---- Cells ----------------------------------------------------------------------------------- */
+
+/* Adds a cell such as "a, b"; or "-" for an empty list. */
+static void list_cell(struct table *table, const struct string_list *list)
 {
-	json_t *values = json_object_get(vport, key), *value;
 	_cleanup_free_ char *text = NULL;
-	size_t bytes, i;
-	FILE *out = open_memstream(&text, &bytes);
-	const char *name;
+	const char *separator = "";
+	size_t bytes;
+	FILE *out = must_have(open_memstream(&text, &bytes));
 
-	json_array_foreach (out ? values : NULL, i, value) {
-		if (json_is_integer(value))
-			fprintf(out, ", %lld", json_integer_value(value));
-		else
-			fprintf(out, ", %s", json_string_value(value) ?: "?");
+	list_for_each (item, list) {
+		fprintf(out, "%s%s", separator, *item);
+		separator = ", ";
 	}
-	json_object_foreach (out ? values : NULL, name, value)
-		fprintf(out, ", %s=%s", name, json_string_value(value) ?: "?");
-	if (out && fclose(out) == 0 && text[0])
-		table_cell(table, COLOR_NONE, "%s", text + 2);
+	if (fclose(out) != 0)
+		out_of_memory();
+	text_cell(table, text);
+}
+
+static void tags_cell(struct table *table, const struct string_map *tags)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list texts = {};
+
+	list_for_each (tag, tags)
+		*list_push(&arena, &texts) = arena_printf(&arena, "%s=%s", tag->key, tag->value);
+	list_cell(table, &texts);
+}
+
+static void vlans_cell(struct table *table, const struct vlan_item_list *vlans)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list texts = {};
+
+	list_for_each (vlan, vlans) {
+		const char *text = vlan->text;
+
+		if (!text)
+			text = arena_printf(&arena, "%lld", (long long)vlan->id);
+		*list_push(&arena, &texts) = text;
+	}
+	list_cell(table, &texts);
+}
+
+static void count_cell(struct table *table, struct optional_i64 count)
+{
+	if (count.set)
+		table_cell(table, COLOR_NONE, "%lld", (long long)count.value);
 	else
-		(json_is_integer(values) ? cell_number : cell_text)(table, vport, key);
+		text_cell(table, NULL);
 }
 
-const char *vport_state_word(const char *state)
+const char *vport_state_word(enum vport_state state)
 {
-	return strcmp(state, "not realised") == 0 ? "not active" : state;
+	if (state == VPORT_STATE_NOT_REALISED)
+		return "not active";
+	return enum_name(&type_vport_state, state);
 }
 
-static void cell_vport_state(struct table *table, const json_t *vport, const char *key)
+static enum color state_color(enum vport_state state)
 {
-	const char *state = json_text_or(vport, key, "-");
-	const bool waits = strcmp(state, "not realised") == 0 || strcmp(state, "no device") == 0 ||
-			   strcmp(state, "moving") == 0 || strcmp(state, "monitoring") == 0;
-
-	state = vport_state_word(state);
-	table_cell(table,
-		   strcmp(state, "enforcing") == 0 ? COLOR_GREEN
-		   : waits			   ? COLOR_YELLOW
-						   : COLOR_RED,
-		   "%s", state);
-}
-
-static enum exit_status run_vport_list(const struct invocation *call)
-{
-	struct json_column columns[] = {
-		LEFT_COLUMN("NAME", "name", cell_bold),
-		HOST_COLUMN,
-		TEXT_COLUMN("DEVICE", "dev"),
-		LEFT_COLUMN("STATE", "state", cell_vport_state),
-		LEFT_COLUMN("MAC", "macs", cell_values),
-		LEFT_COLUMN("IP", "ips", cell_values),
-		LEFT_COLUMN("TAGS", "tags", cell_values),
-		TEXT_COLUMN("PROFILE", "profile"),
-		TEXT_COLUMN("SHARE", "share"),
-		{},
-		{},
-		{},
-	};
-	_cleanup_json_ json_t *vports = NULL;
-	const enum exit_status status = call_operation(call, "vport-list", NULL, &vports);
-	const json_t *vport;
-	struct json_column *more = &columns[ARRAY_SIZE(columns) - 3];
-	size_t i, networks = 0;
-
-	if (status != EXIT_DONE)
-		return status;
-	json_array_foreach (vports, i, vport)
-		networks += json_array_size(json_object_get(vport, "networks"));
-	if (networks)
-		*more++ = (struct json_column)LEFT_COLUMN("NETWORK", "networks", cell_values);
-	/* The cluster's registry counts no flows. */
-	if (given(call, "--local"))
-		*more = (struct json_column)RIGHT_COLUMN("FLOWS", "flows", cell_number);
-	json_array_foreach (call->json ? NULL : vports, i, vport) {
-		if (json_text(vport, "open"))
-			complain_open(json_text(vport, "name"), json_text(vport, "host"),
-				      open_reason_parse(json_text(vport, "open")));
-		if (json_text(vport, "conflict_text"))
-			complain("vport %s: %s", json_text_or(vport, "name", "?"),
-				 json_text(vport, "conflict_text"));
+	switch (state) {
+	case VPORT_STATE_ENFORCING:
+		return COLOR_GREEN;
+	case VPORT_STATE_NOT_REALISED:
+	case VPORT_STATE_NO_DEVICE:
+	case VPORT_STATE_MOVING:
+	case VPORT_STATE_MONITORING:
+		return COLOR_YELLOW;
+	default:
+		return COLOR_RED;
 	}
-	return print_rows_of(call, columns, vports);
 }
 
-static enum exit_status print_details(const struct invocation *call, const json_t *vport)
+/* ---- vport list ------------------------------------------------------------------------------ */
+
+/* The columns that not every listing has. */
+struct optional_columns {
+	bool host;
+	bool network;
+	bool flows;
+};
+
+static size_t list_headers(const struct optional_columns *with, struct column columns[MAX_COLUMNS])
 {
-	static const char *const lines[][2] = {
-		{"host", "host"},	    {"device", "dev"},	      {"MAC addresses", "macs"},
-		{"IP addresses", "ips"},    {"shared", "shared_ips"}, {"of its MAC", "derived_ips"},
-		{"learned", "learned_ips"}, {"VLANs", "vlans"},	      {"networks", "networks"},
-		{"tags", "tags"},	    {"profile", "profile"},   {"share group", "share"},
-		{"uuid", "uuid"},	    {"epoch", "epoch"},
-	};
+	static const char *const always[] = {"DEVICE", "STATE",	  "MAC",  "IP",
+					     "TAGS",   "PROFILE", "SHARE"};
+	size_t nr = 0;
+
+	columns[nr++] = (struct column)COLUMN("NAME");
+	if (with->host)
+		columns[nr++] = (struct column)COLUMN("HOST");
+	for (size_t i = 0; i < ARRAY_SIZE(always); i++)
+		columns[nr++] = (struct column)COLUMN(always[i]);
+	if (with->network)
+		columns[nr++] = (struct column)COLUMN("NETWORK");
+	if (with->flows)
+		columns[nr++] = (struct column)NUMBERS("FLOWS");
+	return nr;
+}
+
+static void list_row(struct table *table, const struct optional_columns *with,
+		     const struct vport_info *vport)
+{
+	const struct vport_status *status = &vport->status;
+
+	table_cell(table, COLOR_BOLD, "%s", vport->name);
+	if (with->host)
+		text_cell(table, status->host);
+	text_cell(table, status->settings.dev);
+	table_cell(table, state_color(status->state), "%s", vport_state_word(status->state));
+	list_cell(table, &status->settings.macs);
+	list_cell(table, &status->settings.ips);
+	tags_cell(table, &status->settings.tags);
+	text_cell(table, status->settings.profile);
+	text_cell(table, status->settings.share);
+	if (with->network)
+		list_cell(table, &status->settings.networks);
+	if (with->flows)
+		count_cell(table, status->local.flows);
+}
+
+static enum exit_status print_vports(const struct invocation *call,
+				     const struct vport_info_list *vports)
+{
+	/* Only a vport's own host counts its flows. */
+	struct optional_columns with = {.flows = given(call, "--local")};
+	struct column columns[MAX_COLUMNS];
+	_cleanup_table_ struct table *table = NULL;
+
+	list_for_each (vport, vports) {
+		const struct vport_status *status = &vport->status;
+
+		if (status->host)
+			with.host = true;
+		if (status->settings.networks.nr)
+			with.network = true;
+		if (status->open != OPEN_NOT)
+			complain_open(vport->name, status->host, status->open);
+		if (status->cluster.conflict_text)
+			complain("vport %s: %s", vport->name, status->cluster.conflict_text);
+	}
+	table = table_new(columns, list_headers(&with, columns), call->color);
+	list_for_each (vport, vports)
+		list_row(table, &with, vport);
+	return finish_table(table);
+}
+RESULT_PRINTER(vport_list, print_vports);
+
+/* ---- vport show ------------------------------------------------------------------------------ */
+
+static void state_lines(struct table *table, const struct vport_details *details)
+{
+	const struct vport_status *status = &details->vport.status;
+	char duration[DURATION_TEXT_LEN];
+
+	table_line(table, "state", state_color(status->state), "%s",
+		   vport_state_word(status->state));
+	if (status->open != OPEN_NOT)
+		table_line(table, "  since", COLOR_RED, "%s", open_reason_text(status->open));
+	if (status->cluster.conflict_text)
+		table_line(table, "  since", COLOR_RED, "%s", status->cluster.conflict_text);
+	if (!details->held_why)
+		return;
+	if (details->held_ms.set)
+		table_line(table, "denies for", COLOR_YELLOW, "%s",
+			   duration_text(details->held_ms.value, duration));
+	else
+		table_line(table, "denies for", COLOR_YELLOW, "longer than dfwd runs");
+	table_line(table, "  since", COLOR_NONE, "%s", details->held_why);
+}
+
+/* Adds the line of one row of VPORT_FIELDS. */
+static void setting_line(struct table *table, const char *label, const struct record_field *field,
+			 const struct vport_settings *settings)
+{
+	const void *value = (const char *)settings + field->offset;
+
+	text_cell(table, label);
+	if (field->type == &type_string_list)
+		list_cell(table, value);
+	else if (field->type == &type_vlan_item_list)
+		vlans_cell(table, value);
+	else if (field->type == &type_string_map)
+		tags_cell(table, value);
+	else
+		text_cell(table, *(const char *const *)value);
+}
+
+#define FIELD_LABEL(F, shape, kind, member, role, wire, label, ...) label,
+
+static void setting_lines(struct table *table, const struct vport_status *status)
+{
+	static const char *const labels[] = {VPORT_FIELDS(FIELD_LABEL, )};
+	const struct record_field *fields = type_vport_settings.fields();
+
+	for (size_t i = 0; i < ARRAY_SIZE(labels); i++) {
+		if (labels[i])
+			setting_line(table, labels[i], &fields[i], &status->settings);
+		/* The addresses that no operator has given follow those that one has. */
+		if (fields[i].offset == offsetof(struct vport_settings, shared_ips)) {
+			text_cell(table, "of its MAC");
+			list_cell(table, &status->local.derived_ips);
+			text_cell(table, "learned");
+			list_cell(table, &status->local.learned_ips);
+		}
+	}
+}
+
+static enum exit_status print_details(const struct invocation *call,
+				      const struct vport_details *details)
+{
 	static const struct column columns[] = {{}, {}};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	_cleanup_json_ json_t *held = json_pack("{s:O?}", "ms", json_object_get(vport, "held_ms"));
-	char time[DURATION_TEXT_LEN];
+	const struct vport_status *status = &details->vport.status;
+	const struct vport_local_status *local = &status->local;
 
-	table_line(table, "vport", COLOR_BOLD, "%s", json_text_or(vport, "name", "?"));
-	table_cell(table, COLOR_NONE, "state");
-	cell_vport_state(table, vport, "state");
-	if (json_text(vport, "open"))
-		table_line(table, "  since", COLOR_RED, "%s",
-			   open_reason_text(open_reason_parse(json_text(vport, "open"))));
-	if (json_text(vport, "conflict_text"))
-		table_line(table, "  since", COLOR_RED, "%s", json_text(vport, "conflict_text"));
-	if (json_text(vport, "held_why")) {
-		table_line(table, "denies for", COLOR_YELLOW, "%s", held_for(held, time));
-		table_line(table, "  since", COLOR_NONE, "%s", json_text(vport, "held_why"));
-	}
-	for (size_t i = !json_text(vport, "host"); i < ARRAY_SIZE(lines); i++) {
-		table_cell(table, COLOR_NONE, "%s", lines[i][0]);
-		cell_values(table, vport, lines[i][1]);
-	}
-	if (json_is_integer(json_object_get(vport, "slot"))) {
-		table_cell(table, COLOR_NONE, "slot");
-		cell_number(table, vport, "slot");
+	table_line(table, "vport", COLOR_BOLD, "%s", details->vport.name);
+	state_lines(table, details);
+	if (status->host)
+		table_line(table, "host", COLOR_NONE, "%s", status->host);
+	setting_lines(table, status);
+	table_line(table, "uuid", COLOR_NONE, "%s", string_or(status->uuid, "-"));
+	table_line(table, "epoch", COLOR_NONE, "%lld", (long long)status->epoch);
+	if (local->slot.set) {
+		table_line(table, "slot", COLOR_NONE, "%lld", (long long)local->slot.value);
 		table_line(table, "flows", COLOR_NONE, "%lld of at most %lld",
-			   json_number(vport, "flows"), json_number(vport, "max_flows"));
+			   (long long)local->flows.value, (long long)local->max_flows.value);
 	}
 	return finish_table(table);
 }
+RESULT_PRINTER(vport_show, print_details);
 
 static const struct option_spec vport_list_options[] = {
 	IDLE_NUMERIC_OPTION,
@@ -149,12 +259,12 @@ const struct command vport_list_command = {
 		"it has none for 4 s, or two running VMs have it, the address gets no group's "
 		"allowance and every group's denial.",
 	.operation = "vport-list",
-	.run = run_vport_list,
+	.print = print_vports_stub,
 };
 
 const struct command vport_show_command = {
 	.name = "vport show",
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	.operation = "vport-show",
-	.print = print_details,
+	.print = print_details_stub,
 };

@@ -299,15 +299,3 @@ void inspect_tick(struct enforcer *enforcer)
 		enforcer->owed = enforcer->vports->nr;
 	inspect_in_turn(enforcer, enforcer->owed ? IN_TURN : 1);
 }
-
-json_t *open_vports_json(const struct vports *vports)
-{
-	json_t *list = json_array();
-
-	for (size_t i = 0; i < vports->nr; i++)
-		if (vports->list[i]->open)
-			json_array_append_new(
-				list, json_pack("{s:s, s:s}", "name", vports->list[i]->spec->name,
-						"open", open_reason_name(vports->list[i]->open)));
-	return list;
-}

@@ -59,7 +59,4 @@ void inspect_vports(struct enforcer *enforcer);
  * program. So all vports get a turn after a sign of either, and else only one a second. */
 void inspect_tick(struct enforcer *enforcer);
 
-/* Lists the vports that were open at their last inspection: [{"name","open"}]. */
-json_t *open_vports_json(const struct vports *vports);
-
 #endif

@@ -87,23 +87,27 @@ static int copy_follower_tags(struct vport_spec *spec, const struct vport *old)
 	return r;
 }
 
-static int read_vport_entry(const struct vports *vports, const json_t *entry,
+static int read_vport_entry(const struct vports *vports, const struct vport_document *entry,
 			    struct vport_spec **spec)
 {
 	_cleanup_spec_ struct vport_spec *read = spec_new();
-	int r = read ? spec_set_name(read, json_text(entry, "name"))
-		     : fail_errno(-ENOMEM, "vport-apply");
+	int r;
 
+	if (!read)
+		return fail_errno(-ENOMEM, "vport-apply");
+	r = spec_set_name(read, entry->name);
 	if (r == 0)
-		r = copy_follower_tags(read, vports_find(vports, read->name))
-			    ?: spec_read(read, entry);
-	if (r == 0 && !read->dev[0] && !read->nr_macs)
-		r = fail(-EINVAL,
-			 "vport %s: a vport needs the MAC of its VM, or the name of its device",
-			 read->name);
+		r = copy_follower_tags(read, vports_find(vports, read->name));
 	if (r == 0)
-		*spec = TAKE_PTR(read);
-	return r;
+		r = spec_read(read, entry->json);
+	if (r < 0)
+		return r;
+	if (!read->dev[0] && !read->nr_macs)
+		return fail(-EINVAL,
+			    "vport %s: a vport needs the MAC of its VM, or the name of its device",
+			    read->name);
+	*spec = TAKE_PTR(read);
+	return 0;
 }
 
 /* Whether `spec` has the device of `old`, and one of its MACs if both have any. */
@@ -126,8 +130,8 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 	if (r == 0 && plan->vport)
 		r = vport_must_be_ours(realised->instance, plan->vport);
 	/* Another host's list may be older than a migration, or mean its own VM of that name. */
-	if (r == 0 && list->forwarded && !list->force && plan->vport && plan->vport->ifindex &&
-	    !is_same_guest(plan->spec, plan->vport->spec))
+	if (r == 0 && list->forwarded && !list->request->force && plan->vport &&
+	    plan->vport->ifindex && !is_same_guest(plan->spec, plan->vport->spec))
 		r = fail(-EEXIST,
 			 "vport %s filters a running VM on %s of another host, and the list has "
 			 "another device or MAC: correct the list, or give --force",
@@ -138,7 +142,7 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 		r = vports_conflict(realised->vports, plan->spec, plan->vport);
 	if (r == 0)
 		r = device_check(plan->spec->dev);
-	if (r == 0 && !list->force && !spec_is_host(plan->spec))
+	if (r == 0 && !list->request->force && !spec_is_host(plan->spec))
 		r = device_check_guest(realised->vports, plan->spec->dev);
 	return r;
 }
@@ -160,7 +164,7 @@ static int plans_conflict(const struct plans *plans, const struct vport_spec *sp
 }
 
 static int plan_entry(struct vport_editor *editor, const struct vport_list *list,
-		      const json_t *entry, struct plans *plans)
+		      const struct vport_document *entry, struct plans *plans)
 {
 	struct plan plan = {};
 	int r = read_vport_entry(editor->vports, entry, &plan.spec);
@@ -176,14 +180,15 @@ static int plan_entry(struct vport_editor *editor, const struct vport_list *list
 	if (plan.vport) {
 		/* An existing vport must keep its device throughout. New vports find theirs in one
 		 * scan, after all are created. */
-		r = inherit(plan.spec, plan.vport->spec)
-			    ?: device_find(editor->enforcer, plan.spec);
+		r = inherit(plan.spec, plan.vport->spec);
+		if (r == 0)
+			r = device_find(editor->enforcer, plan.spec);
 	}
 	if (r == 0 && editor->cluster_member)
 		r = spec_check_entry(plan.spec, plan.vport ? plan.vport->spec : NULL);
 	if (r == 0)
 		r = check_entry(editor->realised, list, &plan);
-	if (r == 0 && list->dry_run)
+	if (r == 0 && list->request->dry_run)
 		r = vport_try(editor, plan.vport, plan.spec);
 	if (r == 0)
 		r = plans_conflict(plans, plan.spec);
@@ -196,16 +201,14 @@ static void plan_removals(const struct vports *vports, const struct vport_list *
 			  struct plans *plans)
 {
 	bool listed[DFW_MAX_VPORTS] = {};
-	const json_t *entry;
-	size_t i;
 
-	json_array_foreach (list->entries, i, entry) {
-		const struct vport *vport = vports_find(vports, json_text(entry, "name"));
+	list_for_each (entry, &list->request->vports) {
+		const struct vport *vport = vports_find(vports, entry->name);
 
 		if (vport)
 			listed[vport->slot] = true;
 	}
-	for (i = 0; i < vports->nr; i++) {
+	for (size_t i = 0; i < vports->nr; i++) {
 		struct vport *vport = vports->list[i];
 
 		/* A list of the VMs must not open the host, or a platform's guests. */
@@ -219,28 +222,24 @@ static void plan_removals(const struct vports *vports, const struct vport_list *
 static int make_plans(struct vport_editor *editor, const struct vport_list *list,
 		      struct plans *plans)
 {
-	const json_t *entry;
-	size_t i;
+	const struct vport_document_list *entries = &list->request->vports;
 
-	if (!json_is_array(list->entries))
-		return fail(-EINVAL, "vports: must be a list");
-	if (json_array_size(list->entries) > DFW_MAX_VPORTS)
+	if (entries->nr > DFW_MAX_VPORTS)
 		return fail(-ENOSPC, "a host can have at most %d vports: the list has %zu",
-			    DFW_MAX_VPORTS, json_array_size(list->entries));
+			    DFW_MAX_VPORTS, entries->nr);
 	plans->index = calloc(1, sizeof(*plans->index));
-	plans->list = calloc(json_array_size(list->entries) + editor->vports->nr + 1,
-			     sizeof(*plans->list));
+	plans->list = calloc(entries->nr + editor->vports->nr + 1, sizeof(*plans->list));
 	if (!plans->list || !plans->index)
 		return fail_errno(-ENOMEM, "vport-apply");
-	json_array_foreach (list->entries, i, entry) {
-		const char *name = json_text(entry, "name");
+	for (size_t i = 0; i < entries->nr; i++) {
+		const struct vport_document *entry = &entries->items[i];
 		int r = plan_entry(editor, list, entry, plans);
 
 		if (r < 0)
-			return fail_errno(r, "vport %s, entry %zu of the list", name ? name : "?",
-					  i + 1);
+			return fail_errno(r, "vport %s, entry %zu of the list",
+					  string_or(entry->name, "?"), i + 1);
 	}
-	if (list->prune)
+	if (list->request->prune)
 		plan_removals(editor->vports, list, plans);
 	return 0;
 }
@@ -260,21 +259,22 @@ static int check_lockout(const struct vport_editor *editor, const struct plans *
 	return lockout_check(editor, &change);
 }
 
-static json_t *tell_plans(const struct plans *plans)
+/* Names the vports that will be added, changed and removed. */
+static void report_plans(const struct plans *plans, struct arena *arena,
+			 struct vport_apply_result *result)
 {
-	json_t *added = json_array(), *changed = json_array(), *removed = json_array();
-
 	for (size_t i = 0; i < plans->nr; i++) {
 		const struct plan *plan = &plans->list[i];
-		const struct vport_spec *spec = plan->spec ? plan->spec : plan->vport->spec;
 
-		json_array_append_new(!plan->spec   ? removed
-				      : plan->vport ? changed
-						    : added,
-				      json_string(spec->name));
+		if (!plan->spec)
+			*list_push(arena, &result->removed) =
+				arena_strdup(arena, plan->vport->spec->name);
+		else if (plan->vport)
+			*list_push(arena, &result->changed) = arena_strdup(arena, plan->spec->name);
+		else
+			*list_push(arena, &result->added) = arena_strdup(arena, plan->spec->name);
 	}
-	return json_pack("{s:o, s:o, s:o, s:[], s:I}", "added", added, "changed", changed,
-			 "removed", removed, "opened", "unchanged", (json_int_t)plans->unchanged);
+	result->unchanged = plans->unchanged;
 }
 
 /* ---- Applying the plans ---------------------------------------------------------------------- */
@@ -299,8 +299,8 @@ static int add_new(struct vport_editor *editor, struct plans *plans, struct poli
 }
 
 /* `opened` gets the devices that nothing filters any more. */
-static int remove_vport(struct vport_editor *editor, struct vport *vport, json_t *opened,
-			struct policy_errors *errors)
+static int remove_vport(struct vport_editor *editor, struct vport *vport, struct arena *arena,
+			struct string_list *opened, struct policy_errors *errors)
 {
 	char device[DEVICE_NAME_LEN] = "";
 	int r;
@@ -310,12 +310,12 @@ static int remove_vport(struct vport_editor *editor, struct vport *vport, json_t
 	vport_forget_migrated(editor, vport->spec->name, vport->spec);
 	r = remote_vports_end(editor, vport, errors);
 	if (r == 0 && device_is_open(editor->bridge_guard, device))
-		json_array_append_new(opened, json_string(device));
+		*list_push(arena, opened) = arena_strdup(arena, device);
 	return r;
 }
 
-static int change_old(struct vport_editor *editor, struct plans *plans, json_t *opened,
-		      struct policy_errors *errors)
+static int change_old(struct vport_editor *editor, struct plans *plans, struct arena *arena,
+		      struct string_list *opened, struct policy_errors *errors)
 {
 	int r = 0;
 
@@ -324,33 +324,31 @@ static int change_old(struct vport_editor *editor, struct plans *plans, json_t *
 
 		if (!plan->vport)
 			continue;
-		r = plan->spec ? vport_set(editor, plan->vport, &plan->spec, errors)
-			       : remove_vport(editor, plan->vport, opened, errors);
+		if (plan->spec)
+			r = vport_set(editor, plan->vport, &plan->spec, errors);
+		else
+			r = remove_vport(editor, plan->vport, arena, opened, errors);
 	}
 	return r;
 }
 
-int vports_apply(struct devices *devices, const struct vport_list *list, json_t **response,
-		 struct policy_errors *errors)
+int vports_apply(struct devices *devices, const struct vport_list *list, struct arena *arena,
+		 struct vport_apply_result *result, struct policy_errors *errors)
 {
 	_cleanup_plans_ struct plans plans = {};
-	_cleanup_json_ json_t *names = NULL;
 	int r = make_plans(devices->editor, list, &plans);
 
-	if (r == 0 && !list->force)
+	if (r == 0 && !list->request->force)
 		r = check_lockout(devices->editor, &plans);
 	if (r < 0)
 		return r;
-	names = tell_plans(&plans);
-	if (!list->dry_run) {
-		r = add_new(devices->editor, &plans, errors);
-		if (r == 0)
-			r = change_old(devices->editor, &plans, json_object_get(names, "opened"),
-				       errors);
-		if (r == 0 && plans.nr)
-			r = devices_scan(devices);
-	}
+	report_plans(&plans, arena, result);
+	if (list->request->dry_run)
+		return 0;
+	r = add_new(devices->editor, &plans, errors);
 	if (r == 0)
-		*response = TAKE_PTR(names);
+		r = change_old(devices->editor, &plans, arena, &result->opened, errors);
+	if (r == 0 && plans.nr)
+		r = devices_scan(devices);
 	return r;
 }

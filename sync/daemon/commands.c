@@ -81,25 +81,22 @@ static int syncd_leave_now(struct syncd *d, struct control_call *call, const jso
 static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
 				  const json_t *arguments)
 {
-	const char *host = json_text(arguments, "host");
-	_cleanup_json_ json_t *all = NULL;
-	json_t *kept;
+	_cleanup_arena_ struct arena arena = {};
+	struct registry_query query;
+	json_t *vports;
 	int r = cluster_ready(d);
 
+	if (r == 0)
+		r = record_decode(registry_query, arguments, &arena, &query);
 	if (r < 0)
 		return r;
-	if (host && !cluster_host_find(d, host))
-		return fail(-EINVAL, "there is no host \"%s\" in the cluster", host);
-	if (json_is_true(json_object_get(arguments, "no_conflicts"))) {
-		kept = remote_first(d, arguments);
-	} else {
-		all = json_is_true(json_object_get(arguments, "open")) ? remote_open(d)
-								       : remote_all(d);
-		kept = all ? vports_narrowed(all, arguments) : NULL;
-	}
-	if (!kept)
+	if (query.host && !cluster_host_find(d, query.host))
+		return fail(-EINVAL, "there is no host \"%s\" in the cluster", query.host);
+	vports = remote_list(d, &query);
+	if (!vports)
 		return fail_errno(-ENOMEM, "vport-list");
-	control_done(call, json_pack("{s:s, s:o}", "host", d->cluster.config.name, "vports", kept));
+	control_done(call,
+		     json_pack("{s:s, s:o}", "host", d->cluster.config.name, "vports", vports));
 	return 0;
 }
 

@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "addr.h"
+#include "api/ops/group_records.h"
 #include "api/model/group_members.h"
 #include "json.h"
 #include "log.h"
@@ -42,27 +43,30 @@ static int record_members(struct syncd *d, const char *group, json_t *members, b
 	return r;
 }
 
-int syncd_members_record(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int record_members_change(struct syncd *d, struct control_call *call, struct arena *arena,
+				 const struct members_record_arguments *arguments)
 {
-	const char *group = json_text(arguments, "name"), *member;
-	const bool in = json_is_true(json_object_get(arguments, "in"));
-	const json_int_t seconds = in ? json_number(arguments, "seconds") : 0;
+	const char *group = arguments->change.name, *member;
+	const bool in = arguments->in;
+	const json_int_t seconds = in ? arguments->change.seconds : 0;
 	const json_t *known = json_object_get(d->history.set.members, group);
 	_cleanup_json_ json_t *members = json_object();
 	_cleanup_prefixes_ struct prefix_list list = {};
 	json_t *value;
 	int r = cluster_ready(d);
 
+	(void)arena;
 	if (r < 0)
 		return r;
 	/* Such a host changes only its own groups. */
 	if (!signatures_operator(d, d->cluster.host)) {
-		control_done(call, json_pack("{s:b}", "local", true));
+		control_result(members_record, call,
+			       &(struct members_record_result){.local = true});
 		return 0;
 	}
 	if (seconds > UINT32_MAX - time(NULL))
 		return fail(-EINVAL, "seconds: the time is too long");
-	r = prefix_list_read(&list, json_object_get(arguments, "members"), GROUP_MEMBERS_MAX);
+	r = prefix_list_read(&list, arguments->change.members, GROUP_MEMBERS_MAX);
 	if (r < 0)
 		return r;
 	for (size_t i = 0; i < list.nr; i++) {
@@ -74,22 +78,25 @@ int syncd_members_record(struct syncd *d, struct control_call *call, const json_
 			json_object_set_new(members, text, json_true());
 	}
 	r = record_members(d, group, members, in, seconds > 0 ? time(NULL) + seconds : 0,
-			   json_text(arguments, "who"));
+			   arguments->who);
 	if (r < 0)
 		return r;
-	if (json_is_true(json_object_get(arguments, "applied")))
+	if (arguments->applied)
 		json_object_foreach (members, member, value)
 			json_object_del(json_object_get(d->history.set.changed, group), member);
 	control_done(call, NULL);
 	return 0;
 }
+SYNCD_SERVES(members_record, record_members_change);
 
-int syncd_record_compare(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int compare_with_log(struct syncd *d, struct control_call *call, struct arena *arena,
+			    const struct members_compare_arguments *arguments)
 {
-	json_t *known = json_object_get(d->history.set.members, json_text(arguments, "name"));
+	json_t *known = json_object_get(d->history.set.members, arguments->change.name);
 	_cleanup_prefixes_ struct prefix_list members = {};
 	const int64_t now = time(NULL);
-	json_t *entry, *result = NULL;
+	struct members_difference result;
+	json_t *entry;
 	const char *member;
 	int r = cluster_ready(d);
 
@@ -100,12 +107,15 @@ int syncd_record_compare(struct syncd *d, struct control_call *call, const json_
 		    prefix_parse(member, &prefix.address, &prefix.bits) == 0)
 			r = prefix_list_push(&members, &prefix);
 	}
-	r = r ?: prefix_list_sort(&members)
-		      ?: members_compare(&members, json_object_get(arguments, "members"), &result);
 	if (r == 0)
-		control_done(call, result);
+		r = prefix_list_sort(&members);
+	if (r == 0)
+		r = members_compare(&members, &arguments->change, arena, &result);
+	if (r == 0)
+		control_result(record_compare, call, &result);
 	return r;
 }
+SYNCD_SERVES(record_compare, compare_with_log);
 
 /* ---- Telling dfwd ---------------------------------------------------------------------------- */
 

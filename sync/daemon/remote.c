@@ -337,14 +337,16 @@ static json_t *list_vports_of_cluster(const struct syncd *d, bool only_open)
 	return json_incref(list);
 }
 
-json_t *remote_all(const struct syncd *d)
+/* Appends a vport of append_found() to `list`, if the page takes it. */
+static void offer_vport(struct vport_page *page, json_t *vport, json_t *list)
 {
-	return list_vports_of_cluster(d, false);
-}
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_info info = {};
 
-json_t *remote_open(const struct syncd *d)
-{
-	return list_vports_of_cluster(d, true);
+	if (page->filters && record_decode(vport_info, vport, &arena, &info) < 0)
+		return;
+	if (vport_page_takes(page, &info) && json_array_append(list, vport) < 0)
+		out_of_memory();
 }
 
 struct named_vport {
@@ -359,13 +361,12 @@ static int by_name_and_host(const void *a, const void *b)
 	return strcmp(x->name, y->name) ?: strcmp(x->found->host->name, y->found->host->name);
 }
 
-json_t *remote_first(const struct syncd *d, const json_t *arguments)
+/* Lists a page of vports without looking for conflicts, and so decodes no vport behind it. */
+static json_t *list_first_vports(const struct syncd *d, struct vport_page *page)
 {
-	size_t first;
-	struct vport_page page = vport_page_begin(arguments, &first);
 	_cleanup_(collection_free) struct collection all = {.d = d};
 	_cleanup_(free_with_things) struct hostmap shares = {};
-	_cleanup_json_ json_t *list = page.list;
+	_cleanup_json_ json_t *list = json_array();
 	int r = collect_vports(&all);
 	_cleanup_free_ struct named_vport *order = calloc(all.nr + 1, sizeof(*order));
 
@@ -376,18 +377,35 @@ json_t *remote_first(const struct syncd *d, const json_t *arguments)
 		vport_text(all.list[i].entry.description, VPORT_NAME, order[i].name);
 	}
 	qsort(order, all.nr, sizeof(*order), by_name_and_host);
-	for (size_t i = first; i < all.nr && r != 1; i++) {
+	for (size_t i = page->first; i < all.nr && page->left; i++) {
 		const struct found_vport *found = order[i].found;
 		_cleanup_json_ json_t *one = json_array();
 
 		r = append_found(d, one, found, share_of_host(&shares, found->entry.host));
 		if (r >= 0)
-			r = vport_page_add(&page, json_array_get(one, 0));
+			offer_vport(page, json_array_get(one, 0), list);
 		if (r == -ENOMEM)
 			return NULL;
 	}
 	mark_removed(list);
 	return json_incref(list);
+}
+
+json_t *remote_list(const struct syncd *d, const struct registry_query *query)
+{
+	struct vport_page page = vport_page_begin(&query->selection);
+	_cleanup_json_ json_t *all = NULL;
+	json_t *list;
+
+	if (query->no_conflicts)
+		return list_first_vports(d, &page);
+	all = list_vports_of_cluster(d, query->open);
+	if (!all)
+		return NULL;
+	list = json_array();
+	for (size_t i = page.first; i < json_array_size(all) && page.left; i++)
+		offer_vport(&page, json_array_get(all, i), list);
+	return list;
 }
 
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport)
@@ -427,7 +445,7 @@ bool remote_host_lost(const struct syncd *d, uint32_t host)
 
 static json_int_t count_listed_conflicts(const struct syncd *d)
 {
-	_cleanup_json_ json_t *all = remote_all(d);
+	_cleanup_json_ json_t *all = list_vports_of_cluster(d, false);
 	json_int_t conflicts = 0;
 	const json_t *vport;
 	size_t i;

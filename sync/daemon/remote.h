@@ -47,15 +47,10 @@ void remote_left(struct syncd *d);
 void remote_turn(struct syncd *d);
 void remote_free(struct remote *remote);
 
-/* Returns all vports of the cluster, local ones too, sorted by name. Each is as from vport_to_json,
- * plus "host", "ended", "lost", "plain", "grant" and the members of inventory_name_conflicts().
- * NULL: no memory. */
-json_t *remote_all(const struct syncd *d);
-/* Like remote_all(), but only the open vports. */
-json_t *remote_open(const struct syncd *d);
-/* Like vports_narrowed() of remote_all(), if no vport has lost a claim. Reads no more vports than
- * the arguments ask for. */
-json_t *remote_first(const struct syncd *d, const json_t *arguments);
+struct registry_query;
+/* Returns the cluster's vports that the query selects, local ones too, as the JSON of a struct
+ * vport_info_list. NULL: no memory. */
+json_t *remote_list(const struct syncd *d, const struct registry_query *query);
 /* Whether an operator has removed the vport in this epoch or a later one. */
 bool vport_is_removed(const struct syncd *d, const struct sync_vport *vport);
 /* Returns the vport's grant as in vport_grant(), or NULL. */

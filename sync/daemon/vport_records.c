@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "api/ops/vport_records.h"
 #include "api/model/bundle.h"
 #include "api/model/claims.h"
 #include "api/model/inventory.h"
@@ -13,10 +14,9 @@
 
 /* ---- Commands -------------------------------------------------------------------------------- */
 
-/* Finds the vport that "name" means, on an operator's host. Returns 0 or fail(). */
-static int find_decided(struct syncd *d, const json_t *arguments, struct sync_vport *vport)
+/* Finds the vport of this name, on an operator's host. Returns 0 or fail(). */
+static int find_decided(struct syncd *d, const char *name, struct sync_vport *vport)
 {
-	const char *name = json_text(arguments, "name");
 	int r = cluster_ready(d);
 
 	if (r < 0)
@@ -28,32 +28,35 @@ static int find_decided(struct syncd *d, const json_t *arguments, struct sync_vp
 	return 0;
 }
 
-int syncd_vport_remove(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int remove_lost_vport(struct syncd *d, struct control_call *call, struct arena *arena,
+			     const struct vport_target *arguments)
 {
 	char uuid[UUID_TEXT_LEN], host[WIRE_TEXT_LEN];
-	const char *name = json_text(arguments, "name");
+	const char *name = arguments->name;
+	const struct vport_deletion result = {.deleted = name, .lost_host = host};
 	struct sync_vport vport;
-	int r = find_decided(d, arguments, &vport);
+	int r = find_decided(d, arguments->name, &vport);
 
+	(void)arena;
 	if (r < 0)
 		return r;
 	cluster_host_name(d, vport.host, host);
 	if (!remote_host_lost(d, vport.host))
 		return fail(-EBUSY, "vport %s: host %s is not known to be lost; try again", name,
 			    host);
-	if (json_text(arguments, "if_match"))
+	if (arguments->if_match)
 		return fail(-EBUSY,
 			    "vport %s: host %s is lost, and only that host could check an ETag",
 			    name, host);
-	if (!json_is_true(json_object_get(arguments, "dry_run")))
+	if (!arguments->dry_run)
 		r = history_append(d, RECORD_REMOVAL, uuid_format(vport.vport.bytes, uuid), NULL,
 				   json_pack("{s:s, s:s, s:I}", "name", name, "host", host, "epoch",
 					     (json_int_t)vport.epoch));
 	if (r == 0)
-		control_done(call, json_pack("{s:s, s:n, s:b, s:s}", "deleted", name, "device",
-					     "open", false, "lost_host", host));
+		control_result(vport_remove, call, &result);
 	return r;
 }
+SYNCD_SERVES(vport_remove, remove_lost_vport);
 
 /* Binds the vport's grant to the host (A9). 0 ends that. Returns 0 or fail(). */
 static int record_stop(struct syncd *d, struct uuid id, uint32_t host)
@@ -89,12 +92,14 @@ static int record_grant(struct syncd *d, struct uuid id, const json_t *vport)
 			      json_incref(grant));
 }
 
-int syncd_vport_grant(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int grant_named_vport(struct syncd *d, struct control_call *call, struct arena *arena,
+			     const struct vport_name_arguments *arguments)
 {
 	_cleanup_json_ json_t *json = NULL;
 	struct sync_vport vport;
-	int r = find_decided(d, arguments, &vport);
+	int r = find_decided(d, arguments->name, &vport);
 
+	(void)arena;
 	if (r < 0)
 		return r;
 	r = vport_to_json(vport.vport, vport.epoch, vport.description, &json);
@@ -106,6 +111,7 @@ int syncd_vport_grant(struct syncd *d, struct control_call *call, const json_t *
 		control_done(call, json_incref(vport_granted(d, vport.vport)));
 	return r;
 }
+SYNCD_SERVES(vport_grant, grant_named_vport);
 
 /* ---- Stopped VMs (A9) ------------------------------------------------------------------------ */
 

@@ -18,6 +18,26 @@ static const struct {
 	      {"held", VPORT_HELD},
 	      {"by_pattern", VPORT_BY_PATTERN}};
 
+_Static_assert(SPEC_TEXT_LEN <= WIRE_TEXT_LEN, "a text field must fit an attribute");
+
+#define CASE_OF_FIELD(F, shape, kind, member, role, wire, ...) case wire:
+
+/* Never runs. A row of VPORT_FIELDS whose wire number is taken fails to compile here. */
+__attribute__((unused)) static void wire_numbers_must_differ(uint8_t number)
+{
+	switch (number) {
+	case VPORT_NAME:
+	case VPORT_STATE:
+	case VPORT_MONITORING:
+	case VPORT_VM_STOPPED:
+	case VPORT_MANAGED:
+	case VPORT_SUCCESSOR:
+	case VPORT_WIRE_LEARNED:
+		VPORT_FIELDS(CASE_OF_FIELD, )
+		break;
+	}
+}
+
 /* ---- From dfwd ------------------------------------------------------------------------------- */
 
 static int put_text_field(struct writer *writer, uint8_t number, const char *text)

@@ -1,0 +1,518 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Serves the operations that add, change, quarantine and delete the vports of this host. */
+#include "addr.h"
+#include "api/model/etag.h"
+#include "api/model/packed_tags.h"
+#include "api/ops/vport_records.h"
+#include "commands.h"
+#include "loader/change/bridge_guard.h"
+#include "loader/change/devices.h"
+#include "loader/change/enforce.h"
+#include "loader/change/lockout.h"
+#include "loader/change/moves.h"
+#include "loader/change/remote_vports.h"
+#include "loader/change/staged_policy.h"
+#include "loader/change/vport_editor.h"
+#include "loader/change/vport_list.h"
+#include "loader/state/vports.h"
+#include "request.h"
+
+#define CONFIRM_SECONDS_MAX 86400
+
+static int no_such_vport(const char *name)
+{
+	return fail(-EINVAL, "there is no vport \"%s\"", name);
+}
+
+/* Checks the condition of a write (If-Match, RFC 9110 13.1.1), which may be NULL. */
+static int check_etag(const struct dfwd *d, const char *name, const char *if_match)
+{
+	_cleanup_json_ json_t *stored = NULL, *present = NULL;
+	const struct vport *vport = vports_find(&d->vports, name);
+
+	if (if_match && vport) {
+		stored = must_have(spec_to_json(vport->spec));
+		present = must_have(vport_object(stored));
+	}
+	return etag_check(if_match, present);
+}
+
+/* ---- vport-add and vport-set ----------------------------------------------------------------- */
+
+/* One request of vport-add or vport-set. */
+struct edit {
+	struct dfwd *d;
+	struct arena *arena;
+	const struct vport_edit_arguments *arguments;
+	const json_t *json; /* the same arguments, for spec_read() */
+	struct policy_errors *errors;
+	struct vport_edit_answer answer;
+};
+
+static void answer_with_vport(struct edit *edit, const struct vport *vport)
+{
+	edit->answer.stored = arena_take_json(edit->arena, must_have(spec_to_json(vport->spec)));
+	edit->answer.attached = vport->ifindex != 0;
+	edit->answer.awaits_cluster = vport->answer_ns != 0;
+}
+
+/* Refuses a device or a MAC that carries the host's own traffic, unless the operator forces it. */
+static int check_guest(const struct edit *edit, const struct vport_spec *spec)
+{
+	const struct vport_update *update = &edit->arguments->update;
+	int r = 0;
+
+	if (edit->arguments->target.force || spec_is_host(spec))
+		return 0;
+	if (update->dev && update->dev[0])
+		r = device_check_guest(&edit->d->vports, update->dev);
+	if (r == 0 && (update->dev || update->macs))
+		r = device_check_macs(&edit->d->enforcer, spec);
+	return r;
+}
+
+/* A commit-confirm begins if the operator gives a time, or lets an unconfirmed host vport
+ * enforce. */
+static int read_confirm_time(struct vport_spec *spec, const struct vport_edit_arguments *arguments)
+{
+	const bool is_unconfirmed_host = spec_is_host(spec) && !spec->host.confirmed;
+	const bool is_to_enforce = arguments->update.mode && !streq(spec->mode, MODE_MONITOR);
+	int64_t seconds = HOST_CONFIRM_SECONDS;
+
+	if (arguments->confirm.set)
+		seconds = arguments->confirm.value;
+	if (seconds < 0 || seconds > CONFIRM_SECONDS_MAX)
+		return fail(-EINVAL, "confirm: a commit-confirm lasts a day at most");
+	spec->host.asked_s = (uint32_t)seconds;
+	spec->host.asked = arguments->confirm.set || (is_unconfirmed_host && is_to_enforce);
+	return 0;
+}
+
+/* Puts the request's values into `spec`. `previous` is NULL for a new vport. */
+static int read_request(const struct edit *edit, struct vport_spec *spec,
+			const struct vport_spec *previous)
+{
+	int r = spec_read(spec, edit->json);
+
+	if (r == 0)
+		r = read_confirm_time(spec, edit->arguments);
+	if (r == 0 && edit->d->editor.cluster_member)
+		r = spec_check_entry(spec, previous);
+	return r;
+}
+
+/* Serves `vport add --moved` if dfwd has re-created the vport already, because the VM's device came
+ * back to this host. The VM's flows may still be on their way, so the vport is changed in place. */
+static int confirm_return(struct edit *edit, struct vport *vport)
+{
+	_cleanup_spec_ struct vport_spec *spec = must_have(spec_copy(vport->spec));
+	struct dfwd *d = edit->d;
+	int r = spec_read(spec, edit->json);
+
+	if (r == 0)
+		r = device_find(&d->enforcer, spec);
+	if (r == 0 && !vport_equal(&d->vports, spec)) {
+		r = spec_check_entry(spec, vport->spec);
+		if (r == 0)
+			r = check_guest(edit, spec);
+		if (r == 0)
+			r = remote_vports_conflict(&d->realised.remote, spec, vport->spec);
+		if (r == 0)
+			r = vport_set(&d->editor, vport, &spec, edit->errors);
+	}
+	if (r == 0)
+		r = moves_confirm_return(&d->editor, vport);
+	if (r < 0)
+		return r;
+	edit->answer.changed = true;
+	answer_with_vport(edit, vport);
+	return 0;
+}
+
+/* Checks a new vport against the host and the cluster, and adds it unless this is a dry run. */
+static int add_checked_vport(const struct edit *edit, struct vport_spec **spec)
+{
+	const struct vport_edit_arguments *arguments = edit->arguments;
+	struct dfwd *d = edit->d;
+	int r = check_guest(edit, *spec);
+
+	if (r == 0)
+		r = remote_vports_conflict(&d->realised.remote, *spec, NULL);
+	/* A VM that has moved runs here already. A refusal would leave it without a vport. */
+	if (r == 0 && !arguments->moved && !arguments->target.force)
+		r = lockout_check_vport(&d->editor, NULL, *spec);
+	if (r < 0)
+		return r;
+	if (arguments->target.dry_run)
+		return vport_try(&d->editor, NULL, *spec);
+	return vport_add(&d->editor, spec, edit->errors);
+}
+
+/* Whether an earlier command has added this very vport. One that dfwd has re-created by itself, and
+ * still holds, does not count. */
+static bool is_added_already(const struct dfwd *d, const struct vport_spec *spec)
+{
+	const struct vport *same = vport_equal(&d->vports, spec);
+
+	return same && !(same->returned && same->spec->released);
+}
+
+static int add_vport(struct edit *edit)
+{
+	const struct vport_edit_arguments *arguments = edit->arguments;
+	_cleanup_spec_ struct vport_spec *spec = spec_new();
+	struct dfwd *d = edit->d;
+	struct vport *vport;
+	bool was_here_before;
+	int r;
+
+	if (!spec)
+		return fail_errno(-ENOMEM, "vport-add");
+	if (arguments->moved && arguments->target.dry_run)
+		return fail(-EINVAL, "moved: the arrival of a VM has no dry run");
+	r = spec_set_name(spec, arguments->target.name);
+	if (r == 0 && arguments->moved)
+		r = moves_inherit(&d->editor, spec);
+	if (r < 0)
+		return r;
+	vport = vports_find_uuid(&d->vports, spec->uuid);
+	if (vport && vport->returned)
+		return confirm_return(edit, vport);
+
+	r = read_request(edit, spec, NULL);
+	if (r == 0)
+		r = device_find(&d->enforcer, spec);
+	if (r < 0)
+		return r;
+	if (arguments->adopt.set)
+		spec->adopt_seconds = (uint32_t)arguments->adopt.value;
+	was_here_before = arguments->moved && migrated_of_uuid(&d->vports.migrated, spec->uuid);
+	edit->answer.changed = !is_added_already(d, spec);
+	if (edit->answer.changed)
+		r = add_checked_vport(edit, &spec);
+	if (r < 0 || arguments->target.dry_run)
+		return r;
+
+	vport = vports_find(&d->vports, arguments->target.name);
+	vport->returned = was_here_before && vport->config.flags & DFW_VPORT_HELD;
+	if (arguments->moved)
+		moves_vm_came(&d->editor, vport);
+	answer_with_vport(edit, vport);
+	return 0;
+}
+
+/* Removes these learned addresses, or "all". The vport learns them again if the VM uses them. */
+static int forget_learned(struct vport_spec *spec, const struct string_list *addresses)
+{
+	list_for_each (text, addresses) {
+		struct dfw_addr address;
+
+		if (streq(*text, "all")) {
+			spec->nr_learned = 0;
+			spec_derive_addresses(spec);
+			continue;
+		}
+		if (addr_parse(*text, &address) < 0 || !spec_has_learned(spec, &address))
+			return fail(-EINVAL, "forget: vport %s has not learned \"%s\"", spec->name,
+				    *text);
+		spec_forget(spec, &address);
+	}
+	return 0;
+}
+
+/* Checks a change against the host and the cluster, and makes it unless this is a dry run. */
+static int set_checked_vport(const struct edit *edit, struct vport *vport, struct vport_spec **spec)
+{
+	struct dfwd *d = edit->d;
+	int r = vport_may_change(vport, *spec);
+
+	if (r == 0)
+		r = check_guest(edit, *spec);
+	if (r == 0)
+		r = remote_vports_conflict(&d->realised.remote, *spec, vport->spec);
+	if (r == 0 && !edit->arguments->target.force)
+		r = lockout_check_vport(&d->editor, vport->spec, *spec);
+	if (r < 0)
+		return r;
+	if (edit->arguments->target.dry_run)
+		return vport_try(&d->editor, vport, *spec);
+	return vport_set(&d->editor, vport, spec, edit->errors);
+}
+
+static int set_vport(struct edit *edit)
+{
+	const struct vport_edit_arguments *arguments = edit->arguments;
+	struct dfwd *d = edit->d;
+	struct vport *vport = vports_find(&d->vports, arguments->target.name);
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	const char *previous_device;
+	int r;
+
+	if (!vport)
+		return no_such_vport(arguments->target.name);
+	previous_device = arena_strdup(edit->arena, vport->spec->dev);
+	spec = spec_copy(vport->spec);
+	if (!spec)
+		return fail_errno(-ENOMEM, "vport-set");
+	r = read_request(edit, spec, vport->spec);
+	if (r == 0 && (arguments->update.dev || arguments->update.macs))
+		r = device_find(&d->enforcer, spec);
+	if (r == 0 && arguments->forget)
+		r = forget_learned(spec, arguments->forget);
+	if (r < 0)
+		return r;
+
+	edit->answer.changed =
+		arguments->forget || spec->host.asked || !vport_equal(&d->vports, spec);
+	if (edit->answer.changed)
+		r = set_checked_vport(edit, vport, &spec);
+	if (r < 0)
+		return r;
+	answer_with_vport(edit, vport);
+	if (!streq(previous_device, vport->spec->dev) &&
+	    device_is_open(&d->bridge_guard, previous_device))
+		edit->answer.opened = previous_device;
+	return 0;
+}
+
+/* Stands in for DFWD_SERVES(), since dfwd's answer is not yet the result of these two operations:
+ * the caller makes that by reading the vport from the kernel. */
+static int serve_edit(struct dfwd *d, const json_t *json, struct reply *reply,
+		      int (*handler)(struct edit *edit))
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_edit_arguments arguments;
+	struct edit edit = {.d = d,
+			    .arena = &arena,
+			    .arguments = &arguments,
+			    .json = json,
+			    .errors = &reply->errors};
+	int r = record_decode(vport_edit_arguments, json, &arena, &arguments);
+
+	if (r == 0)
+		r = check_etag(d, arguments.target.name, arguments.target.if_match);
+	if (r == 0)
+		r = handler(&edit);
+	if (r >= 0)
+		reply->result = record_encode(vport_edit_answer, &edit.answer);
+	return r;
+}
+
+int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	return serve_edit(d, arguments, reply, add_vport);
+}
+
+int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	return serve_edit(d, arguments, reply, set_vport);
+}
+
+/* ---- quarantine and unquarantine ------------------------------------------------------------- */
+
+/* The VM may be the one from which operators log in to the hosts. */
+static int check_quarantine(const struct dfwd *d, const struct vport *vport, bool on)
+{
+	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
+	int r;
+
+	if (!spec)
+		return -ENOMEM;
+	r = spec_quarantine(spec, on);
+	if (r < 0)
+		return r;
+	return lockout_check_vport(&d->editor, vport->spec, spec);
+}
+
+static int set_quarantine(const struct dfwd_request *request, const struct vport_target *target,
+			  bool on, struct quarantine_result *result)
+{
+	struct dfwd *d = request->d;
+	struct vport *vport = vports_find(&d->vports, target->name);
+	int r = check_etag(d, target->name, target->if_match);
+
+	if (r < 0)
+		return r;
+	if (!vport)
+		return no_such_vport(target->name);
+	if (vport->config.flags & DFW_VPORT_HELD && (!d->vports.restored || vport->spec->arriving))
+		return fail(-EBUSY,
+			    "vport %s is held here, as in a live migration: name its owner with "
+			    "--host, or try again",
+			    target->name);
+
+	result->name = target->name;
+	result->quarantined = on;
+	result->changed = spec_is_quarantined(vport->spec) != on;
+	if (result->changed && !target->force)
+		r = check_quarantine(d, vport, on);
+	if (r < 0 || target->dry_run)
+		return r;
+	return vport_quarantine(&d->editor, vport, on, &request->reply->errors);
+}
+
+static int begin_quarantine(const struct dfwd_request *request, struct arena *arena,
+			    const struct vport_target *target, struct quarantine_result *result)
+{
+	(void)arena;
+	return set_quarantine(request, target, true, result);
+}
+DFWD_SERVES(quarantine, begin_quarantine);
+
+static int end_quarantine(const struct dfwd_request *request, struct arena *arena,
+			  const struct vport_target *target, struct quarantine_result *result)
+{
+	(void)arena;
+	return set_quarantine(request, target, false, result);
+}
+DFWD_SERVES(unquarantine, end_quarantine);
+
+/* ---- vport-confirm, vport-del and vport-open ------------------------------------------------- */
+
+static int confirm_vport(const struct dfwd_request *request, struct arena *arena,
+			 const struct vport_name_arguments *arguments,
+			 struct vport_confirmation *result)
+{
+	struct vport *vport = vports_find(&request->d->vports, arguments->name);
+
+	(void)arena;
+	if (!vport)
+		return no_such_vport(arguments->name);
+	result->name = arguments->name;
+	result->changed = !vport->spec->host.confirmed;
+	return own_host_confirm(&request->d->editor, vport, &request->reply->errors);
+}
+DFWD_SERVES(vport_confirm, confirm_vport);
+
+/* Checks that the vport may go, and deletes it unless this is a dry run. */
+static int delete_checked_vport(const struct dfwd_request *request,
+				const struct vport_target *target, struct vport *vport)
+{
+	struct dfwd *d = request->d;
+	int r = vport_must_be_ours(&d->instance, vport);
+
+	if (r == 0 && !target->force)
+		r = lockout_check_vport(&d->editor, vport->spec, NULL);
+	if (r < 0 || target->dry_run)
+		return r;
+	vport_forget_migrated(&d->editor, target->name, vport->spec);
+	return remote_vports_end(&d->editor, vport, &request->reply->errors);
+}
+
+/* Deletes a vport of this host, or the record that it keeps of a vport that has migrated away. */
+static int delete_vport(const struct dfwd_request *request, struct arena *arena,
+			const struct vport_target *target, struct vport_deletion *result)
+{
+	struct dfwd *d = request->d;
+	struct vport *vport = vports_find(&d->vports, target->name);
+	int r = check_etag(d, target->name, target->if_match);
+
+	if (r < 0)
+		return r;
+	if (vport) {
+		if (spec_is_host(vport->spec))
+			result->type = TYPE_HOST;
+		if (vport->ifindex)
+			result->device = arena_strdup(arena, vport->spec->dev);
+		r = delete_checked_vport(request, target, vport);
+	} else if (target->dry_run || !vport_forget_migrated(&d->editor, target->name, NULL)) {
+		r = no_such_vport(target->name);
+	}
+	if (r < 0)
+		return r;
+	result->deleted = target->name;
+	result->open = device_is_open(&d->bridge_guard, string_or(result->device, ""));
+	return 0;
+}
+DFWD_SERVES(vport_del, delete_vport);
+
+/* Inspects all devices now, and lists the vports whose frames pass without a verdict. */
+static int find_open_vports(const struct dfwd_request *request, struct arena *arena,
+			    const struct empty *arguments, struct vport_inspection *result)
+{
+	struct dfwd *d = request->d;
+
+	(void)arguments;
+	inspect_vports(&d->enforcer);
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		const struct vport *vport = d->vports.list[i];
+
+		if (vport->open != OPEN_NOT)
+			*list_push(arena, &result->vports) = (struct unfiltered_vport){
+				.name = vport->spec->name, .open = vport->open};
+	}
+	return 0;
+}
+DFWD_SERVES(vport_open, find_open_vports);
+
+/* ---- vport-apply ----------------------------------------------------------------------------- */
+
+static int apply_list(const struct dfwd_request *request, struct arena *arena,
+		      const struct vport_list *list, struct vport_apply_result *result)
+{
+	const struct vport_document_list *vports = &list->request->vports;
+
+	if (list->request->if_match) {
+		int r;
+
+		if (vports->nr != 1 || !vports->items[0].name)
+			return fail(-EINVAL,
+				    "an ETag belongs to one vport, so the list must have just one");
+		r = check_etag(request->d, vports->items[0].name, list->request->if_match);
+		if (r < 0)
+			return r;
+	}
+	return vports_apply(&request->d->devices, list, arena, result, &request->reply->errors);
+}
+
+static int apply_own_list(const struct dfwd_request *request, struct arena *arena,
+			  const struct vport_apply_arguments *arguments,
+			  struct vport_apply_result *result)
+{
+	const struct vport_list list = {.request = arguments};
+
+	return apply_list(request, arena, &list, result);
+}
+DFWD_SERVES(apply_here, apply_own_list);
+
+/* Collects another host's request of apply-here, and serves it when the last part has come. */
+static int apply_forwarded_list(const struct dfwd_request *request, struct arena *arena,
+				const struct request_part *part, struct vport_apply_result *result)
+{
+	_cleanup_json_ json_t *whole = NULL;
+	struct vport_apply_arguments arguments;
+	const struct vport_list list = {.request = &arguments, .forwarded = true};
+	int r = staged_policy_gather(part, request->reply->untrusted, &whole);
+
+	if (r < 0 || !whole)
+		return r;
+	r = operation_check(&operation_apply_here, whole);
+	if (r == 0)
+		r = record_decode(vport_apply_arguments, whole, arena, &arguments);
+	if (r < 0)
+		return r;
+	return apply_list(request, arena, &list, result);
+}
+DFWD_SERVES(apply_part, apply_forwarded_list);
+
+/* ---- inventory ------------------------------------------------------------------------------- */
+
+static int list_inventory(const struct dfwd_request *request, struct arena *arena,
+			  const struct empty *arguments, struct inventory_result *result)
+{
+	const struct dfwd *d = request->d;
+
+	(void)arguments;
+	result->vports = arena_take_json(arena, must_have(json_array()));
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		json_t *spec = spec_to_json(d->vports.list[i]->spec);
+
+		json_object_set_new(spec, "attached", json_boolean(d->vports.list[i]->ifindex));
+		if (json_array_append_new(result->vports, spec) < 0)
+			out_of_memory();
+	}
+	result->remote = arena_take_json(arena, must_have(remote_vports_json(&d->realised.remote)));
+	result->management = d->instance.config.management;
+	return 0;
+}
+DFWD_SERVES(inventory, list_inventory);
