@@ -1,16 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Resolves conflicts between the vports of a cluster that have the same name or address, and checks
+ * that reserved tags and addresses are granted by an operator. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "addr.h"
 #include "claims.h"
+#include "hash_table.h"
 #include "json.h"
 #include "util.h"
 #include "vport.h"
 
 #define EPOCH_HOST_MASK 0xffffff /* an epoch ends with its owner's id */
-/* The most vports that one host records as a duplicate, so that no member fills the history. */
+/* The most duplicates that one host records, so that no member can fill the cluster log. */
 #define DUPLICATES_MAX	    256
 #define DUPLICATES_PER_HOST 128 /* for one host's vports */
 
@@ -29,16 +32,16 @@ static void note_loss(struct candidate *loser, enum loss loss, const struct cand
 
 /* ---- Ranks ----------------------------------------------------------------------------------- */
 
+/* How strong a vport's claim to a name or an address is. The highest rank wins. */
 enum rank {
-	RANK_ENDED,
+	RANK_ENDED, /* the vport was removed */
 	RANK_VM_STOPPED,
-	RANK_DUPLICATE,
-	RANK_STALE, /* learned on a host that has died since */
+	RANK_DUPLICATE, /* the cluster log says that another VM had it first */
+	RANK_STALE,	/* learned on a host that has died since */
 	RANK_NO_DEVICE,
-	RANK_FRESH,
-	RANK_OVER_QUOTA,
-	/* Any member can push a host over its quota, and can feign a learned address. So neither
-	 * wins. */
+	RANK_FRESH,	 /* a VM on a host that is no operator has only just begun to use it */
+	RANK_OVER_QUOTA, /* its host has too many duplicates for the cluster log to name each */
+	/* Any member can push a host over its quota, or fake a learned address. So neither wins. */
 	RANK_LEARNED = RANK_OVER_QUOTA,
 	RANK_ESTABLISHED,
 };
@@ -46,8 +49,10 @@ enum rank {
 /* Returns the rank of the vport's name and given addresses, or of its learned addresses. */
 static enum rank rank_of(const struct candidate *candidate, bool learned)
 {
-	if (candidate->liveness < LIVENESS_NO_DEVICE)
-		return candidate->liveness == LIVENESS_ENDED ? RANK_ENDED : RANK_VM_STOPPED;
+	if (candidate->liveness == LIVENESS_ENDED)
+		return RANK_ENDED;
+	if (candidate->liveness == LIVENESS_VM_STOPPED)
+		return RANK_VM_STOPPED;
 	if (candidate->entry && candidate->entry->duplicate_claim)
 		return RANK_DUPLICATE;
 	if (learned && candidate->remote && candidate->remote->learned_stale)
@@ -61,8 +66,8 @@ static enum rank rank_of(const struct candidate *candidate, bool learned)
 	return learned ? RANK_LEARNED : RANK_ESTABLISHED;
 }
 
-/* Notes which of two conflicting vports is a duplicate (A7). A vport stays a duplicate while a live
- * host has its conflicting vport. */
+/* Notes which of two conflicting vports the cluster log should record as the duplicate, so that the
+ * VM that ran first keeps its address (A7). The record lasts while the winner's host is alive. */
 static void note_conflicts(const struct candidate *winner, enum rank won,
 			   const struct candidate *loser, enum rank lost)
 {
@@ -75,34 +80,36 @@ static void note_conflicts(const struct candidate *winner, enum rank won,
 
 json_t *claims_duplicates(struct remote_vports *remote)
 {
-	_cleanup_json_ json_t *counts = json_object();
+	_cleanup_arena_ struct arena arena = {};
+	struct hash_table counts = {};
 	json_t *duplicates = json_object();
 
 	for (size_t i = 0; remote->any_duplicate && i < remote->nr; i++) {
 		const struct remote_vport *vport = remote->list[i];
-		const json_int_t nr =
-			vport->seems_duplicate ? json_number(counts, vport->host) + 1 : 0;
+		const char *key = vport->host;
+		size_t *nr_of_host;
 
-		if (!nr)
+		if (!vport->seems_duplicate)
 			continue;
-		json_object_set_new(counts, vport->host, json_integer(nr));
-		json_object_set_new(duplicates,
-				    nr <= DUPLICATES_PER_HOST &&
-						    json_object_size(duplicates) < DUPLICATES_MAX
-					    ? json_text(vport->json, "uuid")
-					    : vport->host,
-				    json_string(vport->host));
+		nr_of_host =
+			table_add_name(&arena, &counts, vport->host, arena_new(&arena, size_t, 1));
+		++*nr_of_host;
+		if (*nr_of_host <= DUPLICATES_PER_HOST &&
+		    json_object_size(duplicates) < DUPLICATES_MAX)
+			key = json_text(vport->json, "uuid");
+		json_object_set_new(duplicates, key, json_string(vport->host));
 	}
-	remote->any_duplicate = json_object_size(duplicates);
+	remote->any_duplicate = json_object_size(duplicates) > 0;
 	return duplicates;
 }
 
 bool remote_overrules(const struct remote_vport *remote, const struct policy *policy)
 {
-	return !json_is_true(json_object_get(remote->json, "plain")) ||
-	       (remote->liveness == LIVENESS_DEVICE && !remote->fresh_ns &&
-		!remote->duplicate_claim && !remote->over_quota &&
-		remote_lacks_grant(remote, policy) == 0);
+	if (!remote->plain)
+		return true;
+	return remote->liveness == LIVENESS_DEVICE && !remote->fresh_ns &&
+	       !remote->duplicate_claim && !remote->over_quota &&
+	       remote_lacks_grant(remote, policy) == 0;
 }
 
 /* ---- Reserved tags and addresses ------------------------------------------------------------- */
@@ -184,22 +191,30 @@ static int exceeds_grant(const struct remote_vport *remote, const struct policy 
 		if (!granted || strcmp(granted, tag->value) != 0)
 			more[rest.nr_tags++] = *tag;
 	}
-	return rest.nr_tags ? vport_is_reserved(policy, &rest) : 0;
+	if (!rest.nr_tags)
+		return false;
+	return vport_is_reserved(policy, &rest);
 }
 
 int remote_lacks_grant(const struct remote_vport *remote, const struct policy *policy)
 {
-	const int r = json_is_true(json_object_get(remote->json, "plain"))
-			      ? vport_is_reserved(policy, &remote->vport)
-			      : 0;
+	int r;
 
-	return r > 0 ? exceeds_grant(remote, policy) : r;
+	if (!remote->plain)
+		return false;
+	r = vport_is_reserved(policy, &remote->vport);
+	if (r <= 0)
+		return r;
+	return exceeds_grant(remote, policy);
 }
 
 int candidate_check_grant(struct candidate *candidate, const struct policy *policy)
 {
-	const int r = candidate->remote ? remote_lacks_grant(candidate->remote, policy) : 0;
+	int r;
 
+	if (!candidate->remote)
+		return 0;
+	r = remote_lacks_grant(candidate->remote, policy);
 	if (r <= 0)
 		return r;
 	candidate->liveness = LIVENESS_ENDED;
@@ -215,13 +230,15 @@ static int by_name_and_right(const void *a, const void *b)
 {
 	const struct candidate *left = *(struct candidate *const *)a;
 	const struct candidate *right = *(struct candidate *const *)b;
-	const int order = strcmp(left->vport->name, right->vport->name)
-				  ?: (int)rank_of(right, false) - (int)rank_of(left, false);
+	int order = strcmp(left->vport->name, right->vport->name);
 
-	if (order)
-		return order;
-	return (int)(left->epoch & EPOCH_HOST_MASK) - (int)(right->epoch & EPOCH_HOST_MASK)
-		       ?: memcmp(left->uuid, right->uuid, 16);
+	if (!order)
+		order = COMPARE(rank_of(right, false), rank_of(left, false));
+	if (!order)
+		order = COMPARE(left->epoch & EPOCH_HOST_MASK, right->epoch & EPOCH_HOST_MASK);
+	if (!order)
+		order = memcmp(left->uuid, right->uuid, 16);
+	return order;
 }
 
 /* The compiler needs unique names. */
@@ -272,10 +289,13 @@ struct address_claim {
 static int by_key_and_rank(const void *a, const void *b)
 {
 	const struct address_claim *left = a, *right = b;
+	int order = memcmp(&left->key, &right->key, sizeof(left->key));
 
-	return memcmp(&left->key, &right->key, sizeof(left->key))
-		       ?: right->rank - left->rank
-		       ?: (int)left->order - (int)right->order;
+	if (!order)
+		order = COMPARE(right->rank, left->rank);
+	if (!order)
+		order = COMPARE(left->order, right->order);
+	return order;
 }
 
 /* Appends the vport's claims in one space, and returns their end. */
@@ -312,8 +332,9 @@ static const struct dfw_addr *claimed_address(const struct address_claim *claim)
 {
 	const struct policy_vport *vport = claim->candidate->vport;
 
-	return claim->shared ? &vport->prefixes[claim->index].address
-			     : &vport->addresses[claim->index];
+	if (claim->shared)
+		return &vport->prefixes[claim->index].address;
+	return &vport->addresses[claim->index];
 }
 
 /* Whether the vport is a host's own. A quarantine would cut that host off from the cluster. */
@@ -325,7 +346,21 @@ static bool is_of_host(const struct policy_vport *vport)
 	return false;
 }
 
-/* Resolves the claims to one address, the best first. */
+/* Whether the VM that has lost this claim must be blocked, because its packets would have the
+ * winner's rights. A learned address is forgotten instead. */
+static bool loss_blocks_vm(const struct address_claim *claim)
+{
+	const struct candidate *candidate = claim->candidate;
+	const size_t nr_configured = candidate->vport->nr_addresses - candidate->nr_learned;
+	const bool learned = !claim->shared && claim->index >= nr_configured;
+
+	if (learned || is_of_host(candidate->vport))
+		return false;
+	return claim->rank == RANK_DUPLICATE || claim->rank == RANK_OVER_QUOTA;
+}
+
+/* Resolves the claims to one address, which are sorted with the best first. If a conflicting claim
+ * is as good as the best, the address counts for no vport. */
 static void resolve_address(const struct address_claim *best, const struct address_claim *end)
 {
 	const struct address_claim *equal = NULL;
@@ -336,22 +371,19 @@ static void resolve_address(const struct address_claim *best, const struct addre
 	for (const struct address_claim *at = equal ? best : best + 1; at < end; at++) {
 		struct candidate *candidate = at->candidate;
 		const bool agrees = claims_agree(best, at);
-		const bool learned = !at->shared && at->index >= candidate->vport->nr_addresses -
-									 candidate->nr_learned;
-		/* Its packets would have the winner's rights. A learned address is forgotten. */
-		const bool blocked = !equal && !agrees && !learned &&
-				     (at->rank == RANK_DUPLICATE || at->rank == RANK_OVER_QUOTA) &&
-				     !is_of_host(candidate->vport);
+		const struct candidate *other =
+			agrees && equal ? equal->candidate : best->candidate;
 
-		candidate->blocked |= blocked;
 		if (!agrees)
 			note_conflicts(best->candidate, best->rank, candidate, at->rank);
-		if (equal || !agrees)
-			note_loss(candidate,
-				  equal	    ? LOSS_AMBIGUOUS
-				  : blocked ? LOSS_DUPLICATE
-					    : LOSS_ADDRESS,
-				  (agrees ? equal : best)->candidate, claimed_address(at));
+		if (equal) {
+			note_loss(candidate, LOSS_AMBIGUOUS, other, claimed_address(at));
+		} else if (!agrees && loss_blocks_vm(at)) {
+			candidate->blocked = true;
+			note_loss(candidate, LOSS_DUPLICATE, other, claimed_address(at));
+		} else if (!agrees) {
+			note_loss(candidate, LOSS_ADDRESS, other, claimed_address(at));
+		}
 		/* A shared address stays in the groups of all VMs that may use it. */
 		if (at->shared && (equal || !agrees || candidate->liveness < LIVENESS_NO_DEVICE))
 			candidate->lost_prefixes |= 1U << at->index;
@@ -364,10 +396,11 @@ static void resolve_address(const struct address_claim *best, const struct addre
 static bool is_claim_kept(const struct address_claim *claim)
 {
 	const struct candidate *candidate = claim->candidate;
+	const uint32_t bit = 1U << claim->index;
 
-	return !((claim->shared ? candidate->lost_prefixes : candidate->vport->lost_addresses) >>
-			 claim->index &
-		 1);
+	if (claim->shared)
+		return !(candidate->lost_prefixes & bit);
+	return !(candidate->vport->lost_addresses & bit);
 }
 
 /* Returns the end of the sorted claims that have the key of `first`. */

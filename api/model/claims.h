@@ -4,8 +4,9 @@
 
 /*
  * Decides which vport a name or an address counts for, if several vports of a cluster claim it. The
- * result depends on the vports alone, so all hosts reach the same once no claim is fresh. See A1-A7
- * in docs/sync-design.md.
+ * result depends on the vports alone, so all hosts reach the same one, once a new claim is a few
+ * seconds old. An address that counts for no vport is ambiguous: rules that allow a group do not
+ * match it, and rules that deny a group do. docs/sync-design.md has the invariants.
  */
 
 #include "arena.h"
@@ -51,7 +52,8 @@ int vport_is_reserved(const struct policy *policy, const struct policy_vport *vp
 /* Returns the grant that covers the vport of this JSON form. NULL: no memory. */
 json_t *vport_grant(const json_t *vport);
 
-/* Returns whether a plain host's vport has anything reserved without a grant, or -ENOMEM. */
+/* Returns whether the vport's host is no operator, and the vport has a reserved name, tag or
+ * address without a grant, or -ENOMEM. */
 int remote_lacks_grant(const struct remote_vport *remote, const struct policy *policy);
 
 /* Lets a vport of another host lose all its claims if it has anything reserved without a grant.
@@ -65,9 +67,9 @@ int candidate_check_grant(struct candidate *candidate, const struct policy *poli
 int claims_resolve(struct candidate *candidates, size_t nr, struct space_address *ambiguous,
 		   size_t *nr_ambiguous);
 
-/* Returns the records that the resolved claims need (A7), as an object. A key is the uuid of a
- * duplicate vport, or the name of a host with too many of them. Its value names that host.
- * NULL: no memory. */
+/* Returns the duplicates that the cluster log should record, so that the VM that ran first keeps
+ * its address (A7). A key of the object is the uuid of a duplicate vport, or the name of a host
+ * with too many of them. Its value names that host. NULL: no memory. */
 json_t *claims_duplicates(struct remote_vports *remote);
 
 /* Whether a VM that has learned an address must give it up, if this vport was given it (A5). */

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Remembers what each vport contributes to the compiled tables, and finds the few vports that a
+ * change can affect, so that dfwd need not compile all of them again. */
 #include "addr.h"
 #include "claims.h"
 #include "effective_vports.h"
@@ -6,10 +8,15 @@
 
 enum holder { HOLDER_HERE, HOLDER_REMOTE, HOLDER_NONE /* an ambiguous address or prefix */ };
 
-/* How a change has reached an effective vport. A conflicting vport claims the very name or address
- * of a changed vport. It may win or lose by the change, and so begin or cease to reach into the
- * prefixes of others. */
-enum reach { REACH_NOT, REACH_FAR, REACH_CONFLICTING, REACH_CHANGED };
+/* How closely a change concerns a vport. */
+enum reach {
+	REACH_NOT,
+	REACH_FAR, /* it overlaps another vport that the change concerns */
+	/* It claims the very name or address of a changed vport. It may win or lose by the change,
+	 * and so begin or cease to overlap the prefixes of others. */
+	REACH_CONFLICTING,
+	REACH_CHANGED,
+};
 
 /* One block, with the keys and all that `vport` points to. */
 struct effective_vport {
@@ -23,8 +30,7 @@ struct effective_vport {
 	struct claim_key keys[];
 };
 
-/* ---- One effective vport
- * ----------------------------------------------------------------------------- */
+/* ---- One effective vport --------------------------------------------------------------------- */
 
 /* Copies the bytes to *end, moves *end behind them, and returns the copy. */
 static void *pack_bytes(char **end, const void *data, size_t bytes)
@@ -105,93 +111,103 @@ static bool same_effective_vport(const struct policy_vport *a, const struct poli
 	       same_bytes(a->prefixes, b->prefixes, a->nr_prefixes * sizeof(*a->prefixes));
 }
 
-/* ---- The effective vports of a listing
- * --------------------------------------------------------------- */
+/* ---- The effective vports of a listing ------------------------------------------------------- */
 
-/* Each candidate has an effective vport, and then each ambiguous address or prefix. */
+/* Counts the listing's vports, but not a last one that makes every address ambiguous. */
 static size_t nr_effective_vports(const struct listing *listing)
 {
-	return listing->nr - (listing->nr > listing->nr_candidates &&
-			      listing->vports[listing->nr - 1].spaces[0] == DFW_SPACE_ALL);
+	if (listing->nr > listing->nr_candidates &&
+	    listing->vports[listing->nr - 1].spaces[0] == DFW_SPACE_ALL)
+		return listing->nr - 1;
+	return listing->nr;
 }
 
 /* Returns the only key of a vport that stands for an ambiguous address or prefix. */
 static struct claim_key claim_of_ambiguity(const struct policy_vport *vport)
 {
-	return vport->nr_addresses
-		       ? claim_of_prefix(vport->spaces[0], vport->addresses, DFW_ADDR_BITS)
-		       : claim_of_prefix(vport->spaces[0], &vport->prefixes->address,
-					 vport->prefixes->bits);
+	if (vport->nr_addresses)
+		return claim_of_prefix(vport->spaces[0], vport->addresses, DFW_ADDR_BITS);
+	return claim_of_prefix(vport->spaces[0], &vport->prefixes->address, vport->prefixes->bits);
 }
 
-/* NULL: no memory. */
+/* Makes the entry for an ambiguous address or prefix. NULL: no memory. */
+static struct effective_vport *make_ambiguous(const struct policy_vport *vport)
+{
+	const struct claim_key key = claim_of_ambiguity(vport);
+	struct effective_vport *new = effective_vport_new(vport, vport, key.value.bytes);
+
+	if (!new)
+		return NULL;
+	new->holder = HOLDER_NONE;
+	/* It has no uuid and no name, so the index finds it by its address alone. */
+	new->keys[0] = new->keys[new->nr_keys - 1];
+	new->nr_keys = 1;
+	return new;
+}
+
+/* Makes the entry for the n-th vport after the change. NULL: no memory. */
 static struct effective_vport *make_effective_vport(const struct resolution *resolution, size_t n)
 {
 	const struct listing *now = &resolution->now;
-	const struct candidate *candidate = n < now->nr_candidates ? &now->candidates[n] : NULL;
-	const struct policy_vport vport = now->vports[n];
-	struct policy_vport claimed = vport;
-	struct claim_key key = {};
+	const struct candidate *candidate;
+	struct policy_vport claimed;
 	struct effective_vport *new;
 
-	if (candidate)
-		claimed = candidate->remote ? candidate->remote->vport
-					    : vport_of_spec(resolution->specs.items[n]);
+	if (n >= now->nr_candidates)
+		return make_ambiguous(&now->vports[n]);
+	candidate = &now->candidates[n];
+	if (candidate->remote)
+		claimed = candidate->remote->vport;
 	else
-		key = claim_of_ambiguity(&vport);
-	new = effective_vport_new(&vport, &claimed, candidate ? candidate->uuid : key.value.bytes);
+		claimed = vport_of_spec(resolution->specs.items[n]);
+	new = effective_vport_new(&now->vports[n], &claimed, candidate->uuid);
 	if (!new)
 		return NULL;
-	new->holder = !candidate ? HOLDER_NONE : candidate->remote ? HOLDER_REMOTE : HOLDER_HERE;
-	new->lost = candidate && candidate->loss != LOSS_NONE;
-	/* Only its address leads to an ambiguous address. */
-	if (!candidate) {
-		new->keys[0] = new->keys[new->nr_keys - 1];
-		new->nr_keys = 1;
-	}
+	new->holder = candidate->remote ? HOLDER_REMOTE : HOLDER_HERE;
+	new->lost = candidate->loss != LOSS_NONE;
 	return new;
 }
 
 /* Takes the effective vport out of the index, and frees it. */
-static void remove_effective_vport(struct effective_vports *effective_vports,
+static void remove_effective_vport(struct effective_vports *installed,
 				   struct effective_vport *effective)
 {
-	claim_index_remove(&effective_vports->index, effective->keys, effective->nr_keys);
-	effective_vports->nr--;
-	effective_vports->nr_lost -= effective->lost;
+	claim_index_remove(&installed->index, effective->keys, effective->nr_keys);
+	installed->nr--;
+	if (effective->lost)
+		installed->nr_lost--;
 	free(effective);
 }
 
-int effective_vports_take(struct effective_vports *effective_vports, struct resolution *resolution)
+int effective_vports_take(struct effective_vports *installed, struct resolution *resolution)
 {
 	while (resolution->was.nr)
-		remove_effective_vport(effective_vports,
-				       resolution->was.items[--resolution->was.nr]);
+		remove_effective_vport(installed, resolution->was.items[--resolution->was.nr]);
 	for (size_t i = 0; i < nr_effective_vports(&resolution->now); i++) {
 		struct effective_vport *new = make_effective_vport(resolution, i);
 
-		if (!new ||
-		    claim_index_add(&effective_vports->index, new->keys, new->nr_keys) < 0) {
+		if (!new || claim_index_add(&installed->index, new->keys, new->nr_keys) < 0) {
 			free(new);
 			return -ENOMEM;
 		}
-		effective_vports->nr++;
-		effective_vports->nr_lost += new->lost;
+		installed->nr++;
+		if (new->lost)
+			installed->nr_lost++;
 	}
-	effective_vports->nr_reserved = resolution->nr_reserved;
+	installed->nr_reserved = resolution->nr_reserved;
 	return 0;
 }
 
-void effective_vports_free(struct effective_vports *effective_vports)
+void effective_vports_free(struct effective_vports *installed)
 {
 	const struct claim_key *key;
 
-	while ((key = claim_index_any(&effective_vports->index)))
-		remove_effective_vport(effective_vports, key->owner);
-	*effective_vports = (struct effective_vports){};
+	while ((key = claim_index_any(&installed->index)))
+		remove_effective_vport(installed, key->owner);
+	*installed = (struct effective_vports){};
 }
 
-bool effective_vports_match(const struct effective_vports *effective_vports,
+bool effective_vports_match(const struct effective_vports *installed,
 			    const struct resolution *resolution)
 {
 	const struct listing *now = &resolution->now;
@@ -204,13 +220,13 @@ bool effective_vports_match(const struct effective_vports *effective_vports,
 		const struct effective_vport *effective;
 
 		do
-			effective = claim_index_next(&effective_vports->index, &search);
+			effective = claim_index_next(&installed->index, &search);
 		while (effective && !same_effective_vport(&effective->vport, &vport));
 		if (!effective)
 			return false;
 	}
-	return effective_vports->nr == nr_effective_vports(now) &&
-	       effective_vports->nr_reserved == resolution->nr_reserved;
+	return installed->nr == nr_effective_vports(now) &&
+	       installed->nr_reserved == resolution->nr_reserved;
 }
 
 /* ---- The reach of a change ------------------------------------------------------------------- */
@@ -218,7 +234,7 @@ bool effective_vports_match(const struct effective_vports *effective_vports,
 /* The functions that take a walk may call out_of_memory(). */
 struct walk {
 	struct resolution *resolution;
-	const struct effective_vports *effective_vports;
+	const struct effective_vports *installed;
 	const struct vport_change *change;
 };
 
@@ -244,7 +260,7 @@ static void reach_keys(const struct walk *walk, const struct claim_key *keys, si
 		struct claim_search search = {.key = keys[i]};
 		struct effective_vport *effective;
 
-		while ((effective = claim_index_next(&walk->effective_vports->index, &search))) {
+		while ((effective = claim_index_next(&walk->installed->index, &search))) {
 			if (effective->reach == REACH_NOT) {
 				*list_push(NULL, &walk->resolution->was) = effective;
 				effective->reach = REACH_FAR;
@@ -292,8 +308,7 @@ static void reach_from_uuid(const struct walk *walk, const uint8_t uuid[16])
 		reach_keys(walk, remote->keys, nr_claims(&remote->vport), REACH_CONFLICTING, true);
 }
 
-/* Adds the effective vport of a changed vport of this host, and the conflicting vports of its new
- * claims. */
+/* Adds a changed vport of this host, and the vports that conflict with its new claims. */
 static void reach_from_local(const struct walk *walk, const struct vport_spec *changed)
 {
 	const struct vport_spec *spec = add_local(walk, changed->name);
@@ -305,7 +320,7 @@ static void reach_from_local(const struct walk *walk, const struct vport_spec *c
 		   REACH_CONFLICTING, true);
 }
 
-/* Collects the effective vports that the change concerns, and their vports, some of them twice. */
+/* Collects the vports that the change concerns, as they were and as they are; some come twice. */
 static int walk_change(void *data)
 {
 	const struct walk *walk = data;
@@ -341,8 +356,7 @@ static int walk_change(void *data)
 	return 0;
 }
 
-/* ---- Resolving
- * -------------------------------------------------------------------------------- */
+/* ---- Resolving ------------------------------------------------------------------------------- */
 
 void resolution_free(struct resolution *resolution)
 {
@@ -392,31 +406,32 @@ static int list_now(struct resolution *resolution, const struct vport_change *ch
 	for (size_t i = 0; r == 0 && i < resolution->now.nr_candidates; i++) {
 		const struct candidate *candidate = &resolution->now.candidates[i];
 
-		resolution->nr_reserved += vport_has_reserved(candidate->vport);
+		if (vport_has_reserved(candidate->vport))
+			resolution->nr_reserved++;
 		change->remote->any_duplicate |=
 			candidate->entry && candidate->entry->seems_duplicate;
 	}
 	return r;
 }
 
-int resolve_change(struct resolution *resolution, struct effective_vports *effective_vports,
+int resolve_change(struct resolution *resolution, struct effective_vports *installed,
 		   const struct vport_change *change)
 {
 	struct remote_vports *remote = &resolution->remote;
-	int r = arena_try(walk_change, &(struct walk){resolution, effective_vports, change});
+	int r = arena_try(walk_change, &(struct walk){resolution, installed, change});
 
 	for (size_t i = 0; i < resolution->was.nr; i++)
 		resolution->was.items[i]->reach = REACH_NOT;
 	resolution->before = calloc(resolution->was.nr + 1, sizeof(*resolution->before));
 	if (r < 0 || !resolution->before)
 		return -ENOMEM;
-	resolution->nr_reserved = effective_vports->nr_reserved;
+	resolution->nr_reserved = installed->nr_reserved;
 	for (size_t i = 0; i < resolution->was.nr; i++) {
 		const struct effective_vport *effective = resolution->was.items[i];
 
 		resolution->before[i] = effective->vport;
-		resolution->nr_reserved -=
-			effective->holder != HOLDER_NONE && vport_has_reserved(&effective->vport);
+		if (effective->holder != HOLDER_NONE && vport_has_reserved(&effective->vport))
+			resolution->nr_reserved--;
 	}
 	resolution->specs.nr =
 		sort_once(resolution->specs.items, resolution->specs.nr, by_spec_name);

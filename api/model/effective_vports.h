@@ -3,10 +3,10 @@
 #define DFW_EFFECTIVE_VPORTS_H
 
 /*
- * A vport's effective vport is its part in the compiled tables: its name and tags, and the
- * addresses that count for it. An effective vport depends only on the vport and its conflicting
- * vports, which claim the same uuid, name or addresses. So a change is resolved among the changed
- * vports, the vports that conflict with them, and the vports that conflict with those.
+ * An effective vport is what a vport contributes to the compiled tables: its name, its tags, and
+ * the addresses that count for it. That depends only on the vport and on those that claim the same
+ * uuid, name or addresses. So a change is resolved among the changed vports, the vports that
+ * conflict with them, and the vports that conflict with those.
  * docs/performance.md, "A change of a vport", has the invariants.
  */
 
@@ -24,7 +24,7 @@ struct effective_vports {
 };
 
 /* Frees all effective vports, and leaves none. */
-void effective_vports_free(struct effective_vports *effective_vports);
+void effective_vports_free(struct effective_vports *installed);
 
 /* The vports of a cluster, as they are after a change. */
 struct vport_change {
@@ -47,7 +47,7 @@ struct resolution {
 	LIST_OF(const struct vport_spec *) specs;
 	struct remote_vports remote;
 	struct listing now;
-	size_t nr_reserved; /* the effective vports', after the change */
+	size_t nr_reserved; /* in the whole cluster, after the change */
 };
 
 /* Frees the contents, and leaves an empty resolution. */
@@ -57,17 +57,17 @@ void resolution_free(struct resolution *resolution);
  * vports and the effective vports, and changes none of the effective vports. */
 
 /* Resolves a change. */
-int resolve_change(struct resolution *resolution, struct effective_vports *effective_vports,
+int resolve_change(struct resolution *resolution, struct effective_vports *installed,
 		   const struct vport_change *change);
 /* Resolves all vports anew. `changed` lists all of this host, and find_local is not called. */
 int resolve_all(struct resolution *resolution, const struct vport_change *change);
 
-/* Replaces the effective vports that the resolution concerns. One of resolve_all() needs empty
- * effective vports. Returns 0, or -ENOMEM: then the effective vports can only be freed. */
-int effective_vports_take(struct effective_vports *effective_vports, struct resolution *resolution);
+/* Replaces the entries that the resolution concerns. After resolve_all(), `installed` must be
+ * empty. Returns 0, or -ENOMEM: then `installed` can only be freed. */
+int effective_vports_take(struct effective_vports *installed, struct resolution *resolution);
 
 /* Whether the effective vports equal those of a resolution of resolve_all(). */
-bool effective_vports_match(const struct effective_vports *effective_vports,
+bool effective_vports_match(const struct effective_vports *installed,
 			    const struct resolution *resolution);
 
 #endif

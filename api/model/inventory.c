@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Lists the vports of all hosts for the policy compiler, each with the addresses and prefixes that
+ * count for it once conflicts are resolved. */
 #include "addr.h"
 #include "claims.h"
 #include "inventory.h"
@@ -168,25 +170,35 @@ void listing_free(struct listing *listing)
 	free(listing->candidates);
 }
 
-/* Appends a vport for each address that counts for no vport. With `all`, a last one has every
- * address in every space. */
-static void add_ambiguous(struct listing *listing, const struct space_address *ambiguous, size_t nr,
-			  bool all)
+/* Appends a nameless vport for each address that counts for no vport. */
+static void add_ambiguous(struct listing *listing, const struct space_address *ambiguous, size_t nr)
+{
+	for (size_t i = 0; i < nr; i++)
+		listing->vports[listing->nr++] = (struct policy_vport){
+			.name = POLICY_AMBIGUOUS_NAME,
+			.addresses = &ambiguous[i].address,
+			.nr_addresses = 1,
+			.ambiguous = true,
+			.spaces = &ambiguous[i].space,
+			.nr_spaces = 1,
+		};
+}
+
+/* Makes every address in every space ambiguous, for when the other hosts' vports are unknown. */
+static void add_all_as_ambiguous(struct listing *listing)
 {
 	static const struct policy_prefix everything[] = {
 		{.bits = 0}, {.address.bytes = {[10] = 0xff, 0xff}, .bits = DFW_V4_PREFIX_BITS}};
 	static const uint64_t everywhere = DFW_SPACE_ALL;
 
-	for (size_t i = 0; i < nr + all; i++)
-		listing->vports[listing->nr++] =
-			(struct policy_vport){.name = POLICY_AMBIGUOUS_NAME,
-					      .addresses = &ambiguous[i].address,
-					      .nr_addresses = i < nr,
-					      .prefixes = everything,
-					      .nr_prefixes = i < nr ? 0 : ARRAY_SIZE(everything),
-					      .ambiguous = true,
-					      .spaces = i < nr ? &ambiguous[i].space : &everywhere,
-					      .nr_spaces = 1};
+	listing->vports[listing->nr++] = (struct policy_vport){
+		.name = POLICY_AMBIGUOUS_NAME,
+		.prefixes = everything,
+		.nr_prefixes = ARRAY_SIZE(everything),
+		.ambiguous = true,
+		.spaces = &everywhere,
+		.nr_spaces = 1,
+	};
 }
 
 /* The addresses of a vport are ambiguous if its liveness is below `least`. */
@@ -214,9 +226,9 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 		calloc(1, capacity * sizeof(*listing->vports) + nr_prefixes * sizeof(*prefixes) +
 				  most_ambiguous * sizeof(*ambiguous));
 	listing->candidates = calloc(nr_specs + remote->nr + 1, sizeof(*listing->candidates));
-	r = listing->vports && listing->candidates
-		    ? list_candidates(specs, nr_specs, remote, listing->vports, listing->candidates)
-		    : -ENOMEM;
+	if (!listing->vports || !listing->candidates)
+		return -ENOMEM;
+	r = list_candidates(specs, nr_specs, remote, listing->vports, listing->candidates);
 	if (r < 0)
 		return (int)r;
 	listing->nr = listing->nr_candidates = (size_t)r;
@@ -236,8 +248,12 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 		}
 	if (r >= 0 && nr_prefixes)
 		r = resolve_prefixes(listing, prefixes);
-	add_ambiguous(listing, ambiguous, nr_ambiguous, remote->unknown);
-	return r < 0 ? (int)r : 0;
+	add_ambiguous(listing, ambiguous, nr_ambiguous);
+	if (remote->unknown)
+		add_all_as_ambiguous(listing);
+	if (r < 0)
+		return (int)r;
+	return 0;
 }
 
 int inventory_list(struct listing *listing, const struct policy *policy,
@@ -269,7 +285,9 @@ int inventory_name_conflicts(const json_t *vports, const struct policy *policy)
 		r = listing_make(&listing, policy, NULL, 0, &all, LIVENESS_NO_DEVICE);
 	for (size_t i = 0; r >= 0 && i < listing.nr_candidates; i++)
 		r = name_conflict(&listing.candidates[i], listing.candidates[i].remote->json);
-	return r < 0 ? -ENOMEM : 0;
+	if (r < 0)
+		return -ENOMEM;
+	return 0;
 }
 
 /* ---- Outside dfwd ---------------------------------------------------------------------------- */
@@ -308,7 +326,9 @@ int inventory_read(struct inventory *inventory, const json_t *answer, const char
 		inventory->vports[i].here = true;
 		inventory->any_stopped |= listing.candidates[i].liveness == LIVENESS_VM_STOPPED;
 	}
-	return r < 0 ? r : members_read(&inventory->members, members_path);
+	if (r < 0)
+		return r;
+	return members_read(&inventory->members, members_path);
 }
 
 void inventory_free(struct inventory *inventory)

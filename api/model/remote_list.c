@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the vports of other hosts, as dfwsyncd reports them, and finds those that conflict with a
+ * vport of this host. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,8 +30,9 @@ static enum liveness liveness_of(const json_t *json)
 		return LIVENESS_ENDED;
 	if (json_is_true(json_object_get(json, "attached")) || json_text(json, "open"))
 		return LIVENESS_DEVICE;
-	return json_is_true(json_object_get(json, "vm_stopped")) ? LIVENESS_VM_STOPPED
-								 : LIVENESS_NO_DEVICE;
+	if (json_is_true(json_object_get(json, "vm_stopped")))
+		return LIVENESS_VM_STOPPED;
+	return LIVENESS_NO_DEVICE;
 }
 
 /* Makes the vport and its arrays in one block. `spec` was read from `json`. NULL: no memory. */
@@ -63,6 +66,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 		.liveness = liveness_of(json),
 		.is_host = spec_is_host(spec),
 		.lost = json_is_true(json_object_get(json, "lost")),
+		.plain = json_is_true(json_object_get(json, "plain")),
 		.learned_stale = json_is_true(json_object_get(json, "learned_stale")),
 		.duplicate_claim = json_is_true(json_object_get(json, "duplicate_claim")),
 		.over_quota = json_is_true(json_object_get(json, "over_quota")),
@@ -133,7 +137,7 @@ static void note_fresh(struct remote_vport *new, const struct remote_vport *old,
 
 	new->ran = new->liveness == LIVENESS_DEVICE ||
 		   (goes_on && new->liveness == LIVENESS_NO_DEVICE);
-	if (new->ran && json_is_true(json_object_get(new->json, "plain")))
+	if (new->ran &&new->plain)
 		new->fresh_ns = goes_on ? old->fresh_ns : fresh_ns;
 }
 
@@ -158,8 +162,9 @@ struct remote_vport *remote_vports_find(const struct remote_vports *remote, cons
 {
 	const size_t at = remote_vports_place(remote, uuid);
 
-	return at < remote->nr && memcmp(remote->list[at]->uuid, uuid, 16) == 0 ? remote->list[at]
-										: NULL;
+	if (at == remote->nr || memcmp(remote->list[at]->uuid, uuid, 16) != 0)
+		return NULL;
+	return remote->list[at];
 }
 
 void remote_vport_note(const struct remote_vport *vport, json_t **changes)
@@ -198,12 +203,12 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	uint8_t uuid[16] = {};
-	struct remote_vport *vport = uuid_parse(json_text(json, "uuid"), uuid) == 0
-					     ? remote_vports_find(remote, uuid)
-					     : NULL;
+	struct remote_vport *vport = NULL;
 	size_t at;
 	int r;
 
+	if (uuid_parse(json_text(json, "uuid"), uuid) == 0)
+		vport = remote_vports_find(remote, uuid);
 	/* null: dfwsyncd cannot tell yet, so the previous value stays. */
 	if (json_is_null(json_object_get(json, "learned_stale"))) {
 		if (vport && vport->learned_stale)
@@ -284,7 +289,7 @@ json_t *remote_vports_json(const struct remote_vports *remote)
 	return json_incref(list);
 }
 
-/* ---- Questions ------------------------------------------------------------------------------- */
+/* ---- Conflicts with the vports of this host -------------------------------------------------- */
 
 /* Whether the vport was given the address, alone or shared. */
 static bool has_given_or_shared(const struct remote_vport *remote, const struct dfw_addr *address)
@@ -394,8 +399,10 @@ int remote_vports_conflict(const struct remote_vports *remote, const struct vpor
 	const bool joins = spec->share[0] &&
 			   (!previous || strcmp(previous->share, spec->share) != 0 ||
 			    memcmp(&previous->by_vlan, &spec->by_vlan, sizeof(spec->by_vlan)) != 0);
-	int r = joins ? check_share_group(remote, spec) : 0;
+	int r = 0;
 
+	if (joins)
+		r = check_share_group(remote, spec);
 	for (size_t i = 0; i < nr; i++) {
 		struct claim_search search = {.key = keys[i]};
 		const struct remote_vport *other;

@@ -21,7 +21,7 @@ struct vport_spec;
 #define VPORT_LINGER_MS 4000
 #define VPORT_AWAIT_MS	1000
 
-/* How well a vport stands for a running VM. A higher one has the better claim to an address. */
+/* Whether a vport's VM runs. A higher value has the better claim to an address. */
 enum liveness {
 	LIVENESS_ENDED,	     /* it was removed, and its host does not know or still runs the VM */
 	LIVENESS_VM_STOPPED, /* its device has been missing for seconds, outside a migration */
@@ -40,12 +40,16 @@ struct remote_vport {
 	bool lost;	    /* its host is dead */
 	bool learned_stale; /* so its learned addresses lose to any live claim (A10) */
 	bool is_host;	    /* it filters its host's own packets */
-	/* See A7 in docs/sync-design.md. */
-	bool ran;	      /* its VM has run since the vport was last stopped */
-	bool duplicate_claim; /* an operator's host has recorded that */
-	bool over_quota;      /* its host has more duplicate vports than are recorded */
-	bool seems_duplicate; /* claims_resolve() finds that it needs this record */
+	bool plain;	    /* its host is no operator */
+
+	/* Of two VMs with one address, the one that ran first keeps it (A7 in
+	 * docs/sync-design.md). */
+	bool ran;	      /* its VM has run since it was last stopped */
+	bool duplicate_claim; /* the cluster log says that another VM came first */
+	bool over_quota;      /* its host has more duplicates than the log records */
+	bool seems_duplicate; /* claims_resolve() finds that the log should say so */
 	uint64_t fresh_ns;    /* when its claims count as established; 0: they do */
+
 	/* The learned addresses come last. */
 	struct policy_vport vport;
 	size_t nr_learned;

@@ -73,7 +73,7 @@ int spec_set_name(struct vport_spec *spec, const char *name)
 	if (!name || !vport_name_valid(name))
 		return wrong("name \"%s\": 1 to %d letters, digits, '_', '-' and ':' make the name "
 			     "of a vport",
-			     name ? name : "", DFW_VPORT_NAME_LEN - 1);
+			     string_or(name, ""), DFW_VPORT_NAME_LEN - 1);
 	strcpy(spec->name, name);
 	return 0;
 }
@@ -116,7 +116,7 @@ static int read_device(const json_t *json, void *cell)
 	if (!device_name_valid(dev))
 		return wrong("dev \"%s\": not the name of a device (1 to %d characters, no "
 			     "blanks, no '/' or ':')",
-			     dev ? dev : "", IF_NAMESIZE - 1);
+			     string_or(dev, ""), IF_NAMESIZE - 1);
 	if (strcmp(dev, "lo") == 0)
 		return wrong("dev \"lo\": the loopback device belongs to no VM");
 	strcpy(cell, dev);
@@ -129,7 +129,7 @@ static int read_spec_profile(const json_t *json, void *cell)
 	const char *profile = json_string_value(json);
 
 	if (!profile || !profile[0] || strlen(profile) >= SPEC_PROFILE_LEN)
-		return wrong("profile \"%s\": a name of 1 to %d characters", profile ? profile : "",
+		return wrong("profile \"%s\": a name of 1 to %d characters", string_or(profile, ""),
 			     SPEC_PROFILE_LEN - 1);
 	strcpy(cell, profile);
 	return 0;
@@ -144,7 +144,7 @@ static int read_share(const json_t *json, void *cell)
 		return wrong(
 			"share \"%s\": 1 to %d letters, digits, '_', '-' and ':' make the name "
 			"of a share group",
-			share ? share : "", DFW_VPORT_NAME_LEN - 1);
+			string_or(share, ""), DFW_VPORT_NAME_LEN - 1);
 	strcpy(cell, share);
 	return 0;
 }
@@ -157,7 +157,7 @@ static int read_spec_mode(const json_t *json, void *cell)
 	if (!mode ||
 	    (mode[0] && strcmp(mode, MODE_MONITOR) != 0 && strcmp(mode, MODE_ENFORCE) != 0))
 		return wrong("mode \"%s\": must be " MODE_MONITOR " or " MODE_ENFORCE,
-			     mode ? mode : "");
+			     string_or(mode, ""));
 	strcpy(cell, mode);
 	return 0;
 }
@@ -168,7 +168,7 @@ static int read_spec_type(const json_t *json, void *cell)
 	const char *type = json_string_value(json);
 
 	if (!type || (type[0] && strcmp(type, TYPE_HOST) != 0))
-		return wrong("type \"%s\": must be " TYPE_HOST ", or empty", type ? type : "");
+		return wrong("type \"%s\": must be " TYPE_HOST ", or empty", string_or(type, ""));
 	strcpy(cell, type);
 	return 0;
 }
@@ -188,7 +188,7 @@ static int read_mac(const json_t *json, void *cell)
 
 	if (!text || mac_parse(text, mac->bytes) < 0)
 		return wrong("mac \"%s\": not a MAC address, which would be like 52:54:00:12:34:56",
-			     text ? text : "");
+			     string_or(text, ""));
 	if (!mac_of_station(mac->bytes))
 		return wrong("mac \"%s\": a VM cannot have this multicast address", text);
 	if (memcmp(mac->bytes, none, sizeof(none)) == 0)
@@ -228,7 +228,8 @@ static int read_spec_address(const json_t *json, void *cell)
 	if (r == -EDOM)
 		return wrong("ip \"%s\": the prefix has host bits set", text);
 	if (r < 0)
-		return wrong("ip \"%s\": not an IPv4 or IPv6 address, or prefix", text ? text : "");
+		return wrong("ip \"%s\": not an IPv4 or IPv6 address, or prefix",
+			     string_or(text, ""));
 	if (!addr_is_unicast(&address.address) || bits == 0 || bits == DFW_V4_PREFIX_BITS)
 		return wrong("ip \"%s\": not an address that a VM can have", text);
 	address.bits = bits == DFW_ADDR_BITS ? 0 : (uint8_t)bits;
@@ -285,9 +286,11 @@ static json_t *spec_vlans_json(const void *vlans)
 /* Reads "NAME" or "VLAN=NAME" into a struct policy_network. */
 static int read_spec_network(const json_t *json, void *cell)
 {
-	const char *text = json_string_value(json) ?: "";
+	const char *text = string_or(json_string_value(json), "");
 
-	return network_parse(text, cell) < 0 ? wrong("network \"%s\": " NETWORK_TEXT, text) : 0;
+	if (network_parse(text, cell) < 0)
+		return wrong("network \"%s\": " NETWORK_TEXT, text);
+	return 0;
 }
 
 /* Is network_json(), with the type that struct vport_kind needs. */
@@ -587,10 +590,14 @@ size_t spec_tag_bytes(const struct vport_spec *spec)
 /* Whether the vport can take this tag, too. The other tags leave space for the built-in ones. */
 static bool has_space_for_tag(const struct vport_spec *spec, const char *key, const char *value)
 {
-	const size_t missing = (size_t)!spec_is_quarantined(spec) + !spec_host_tag(spec);
+	size_t missing = 0;
 
 	if (is_built_in_tag(key))
 		return spec->nr_tags < SPEC_TAGS;
+	if (!spec_is_quarantined(spec))
+		missing++;
+	if (!spec_host_tag(spec))
+		missing++;
 	return spec->nr_tags + missing < SPEC_TAGS &&
 	       spec_tag_bytes(spec) + strlen(key) + strlen(value) + 2 <= SPEC_TAGS_BYTES;
 }
@@ -607,7 +614,7 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 	    !is_printable_text(value, SPEC_TAG_BYTES))
 		return wrong("tag \"%.80s\": key and value are texts of at most %d bytes, and only "
 			     "the value may be empty",
-			     key ? key : "", SPEC_TAG_BYTES - 1);
+			     string_or(key, ""), SPEC_TAG_BYTES - 1);
 	if (!has_space_for_tag(spec, key, value))
 		return wrong("tag \"%.80s\": a vport has at most %d tags beside " POLICY_QUARANTINE
 			     " and " POLICY_HOST ", of %d bytes together",
@@ -649,7 +656,9 @@ int spec_quarantine(struct vport_spec *spec, bool on)
 {
 	if (!on)
 		remove_tag(spec, POLICY_QUARANTINE);
-	return on && !spec_is_quarantined(spec) ? spec_add_tag(spec, POLICY_QUARANTINE, "yes") : 0;
+	else if (!spec_is_quarantined(spec))
+		return spec_add_tag(spec, POLICY_QUARANTINE, "yes");
+	return 0;
 }
 
 bool spec_is_followed(const struct vport_spec *spec)
@@ -770,10 +779,12 @@ static int read_spec_list(struct vport_spec *spec, const struct vport_field *fie
 	*nr = 0;
 	json_array_foreach (list, i, entry) {
 		uint8_t *element = elements + i * kind->bytes;
-		int r = i < field->max ? kind->read(entry, element)
-				       : wrong("%s: a vport has at most %u %s", field->key,
-					       field->max, kind->plural);
+		int r;
 
+		if (i == field->max)
+			return wrong("%s: a vport has at most %u %s", field->key, field->max,
+				     kind->plural);
+		r = kind->read(entry, element);
 		if (r < 0)
 			return r;
 		for (size_t k = 0; k < i; k++)
@@ -790,14 +801,17 @@ static int read_changes(struct vport_spec *spec, const struct vport_field *field
 {
 	_cleanup_json_ json_t *list = field_list_json(spec, field);
 	const json_t *entry;
-	int r = 0;
 	size_t i;
 
-	json_array_foreach (changes, i, entry)
-		r = r < 0 ? r : change_list(field, entry, list);
-	if (r == 0 && field->at == offsetof(struct vport_spec, macs) && !json_array_size(list))
-		r = wrong("macs: this is the last MAC of the VM");
-	return r < 0 ? r : read_spec_list(spec, field, list);
+	json_array_foreach (changes, i, entry) {
+		int r = change_list(field, entry, list);
+
+		if (r < 0)
+			return r;
+	}
+	if (field->at == offsetof(struct vport_spec, macs) && !json_array_size(list))
+		return wrong("macs: this is the last MAC of the VM");
+	return read_spec_list(spec, field, list);
 }
 
 /* Reads the value of any field. Returns as spec_read(). */
@@ -807,8 +821,9 @@ static int read_field(struct vport_spec *spec, const struct vport_field *field, 
 		return read_spec_tags(spec, value, false);
 	if (!field->max)
 		return field->kind->read(value, (uint8_t *)spec + field->at);
-	return is_change_entry(json_array_get(value, 0)) ? read_changes(spec, field, value)
-							 : read_spec_list(spec, field, value);
+	if (is_change_entry(json_array_get(value, 0)))
+		return read_changes(spec, field, value);
+	return read_spec_list(spec, field, value);
 }
 
 /* Whether the vport has a MAC that no other vport may share. */
@@ -862,9 +877,10 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 	if (r == 0 && changes)
 		r = read_spec_tags(spec, changes, true);
 	/* A script that sets the tags must neither end a quarantine nor change its owner. */
-	if (r == 0 && quarantined)
-		r = spec_quarantine(spec, false)
-			    ?: spec_add_tag(spec, POLICY_QUARANTINE, faulty ? FOLLOW_FAULT : "yes");
+	if (r == 0 && quarantined) {
+		remove_tag(spec, POLICY_QUARANTINE);
+		r = spec_add_tag(spec, POLICY_QUARANTINE, faulty ? FOLLOW_FAULT : "yes");
+	}
 	if (r == 0 && spec->nr_macs && !has_own_mac(spec))
 		r = wrong("macs: a cluster's multicast MAC needs the VM's own MAC beside it");
 	if (r == 0 && spec->nr_ips + spec->nr_shared_ips > DFW_VPORT_ADDRESSES)
@@ -900,7 +916,9 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 		~(uint32_t)(DFW_PROFILE_GUARD_MAC | DFW_PROFILE_GUARD_ADDRESS |
 			    DFW_PROFILE_GUARD_DHCP | DFW_PROFILE_GUARD_RA | DFW_PROFILE_LEARN);
 	config->profile.flags |= DFW_PROFILE_ALLOW_ARP_ND;
-	config->flags |= DFW_VPORT_HOST | (spec->host.confirmed ? 0 : DFW_VPORT_MONITOR);
+	config->flags |= DFW_VPORT_HOST;
+	if (!spec->host.confirmed)
+		config->flags |= DFW_VPORT_MONITOR;
 	config->trial_until_s = monitors ? 0 : spec->host.confirm_until_s;
 	memcpy(config->macs[0].bytes, spec->host.mac, sizeof(spec->host.mac));
 }
@@ -910,9 +928,10 @@ static json_t *field_json(const struct vport_spec *spec, const struct vport_fiel
 {
 	json_t *tags;
 
+	if (field->kind && field->max)
+		return field_list_json(spec, field);
 	if (field->kind)
-		return field->max ? field_list_json(spec, field)
-				  : field->kind->json((const uint8_t *)spec + field->at);
+		return field->kind->json((const uint8_t *)spec + field->at);
 	tags = json_object();
 	for (size_t i = 0; i < spec->nr_tags; i++)
 		json_object_set_new(tags, spec->tags[i].key, json_string(spec->tags[i].value));
@@ -945,8 +964,10 @@ json_t *spec_to_json(const struct vport_spec *spec)
 static int read_learned(struct vport_spec *spec, json_t *list)
 {
 	const struct vport_field *learned = &vport_fields[nr_vport_fields - 1];
-	int r = list ? read_spec_list(spec, learned, list) : 0;
+	int r = 0;
 
+	if (list)
+		r = read_spec_list(spec, learned, list);
 	spec_derive_addresses(spec);
 	return r;
 }
@@ -969,7 +990,9 @@ int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now
 		r = spec_quarantine(spec, false);
 	if (r == 0)
 		r = spec_read(spec, changes);
-	return r ?: read_learned(spec, json_object_get(changes, "learned"));
+	if (r < 0)
+		return r;
+	return read_learned(spec, json_object_get(changes, "learned"));
 }
 
 struct policy_vport vport_of_spec(const struct vport_spec *spec)

@@ -100,7 +100,9 @@ static enum exit_status add_line(struct prefix_list *list, const char *file, uns
 	while (*line == ' ' || *line == '\t')
 		line++;
 	line[strcspn(line, " \t#;\r\n")] = '\0';
-	return line[0] ? add_given_member(list, file, number, line) : EXIT_DONE;
+	if (line[0])
+		return add_given_member(list, file, number, line);
+	return EXIT_DONE;
 }
 
 static enum exit_status add_file(struct prefix_list *list, const char *file)
@@ -146,7 +148,9 @@ static enum exit_status collect_members(const struct invocation *call, size_t n,
 /* The group that the command changes. `block` and `unblock` have no such argument. */
 static const char *changed_group(const struct invocation *call)
 {
-	return call->command->more.name ? given_argument(call) : POLICY_BLOCKED;
+	if (call->command->more.name)
+		return given_argument(call);
+	return POLICY_BLOCKED;
 }
 
 static void print_counts(const struct invocation *call, const struct members_result *result)

@@ -87,8 +87,9 @@ static enum exit_status read_json(const char *file, const char *text, size_t byt
 
 	/* The text begins with '[', so any result is an array. */
 	*vports = json_loadb(text, bytes, JSON_REJECT_DUPLICATES, &error);
-	return *vports ? EXIT_DONE
-		       : complain_input("%s:%d:%d: %s", file, error.line, error.column, error.text);
+	if (*vports)
+		return EXIT_DONE;
+	return complain_input("%s:%d:%d: %s", file, error.line, error.column, error.text);
 }
 
 static enum exit_status read_vports_file(const struct invocation *call, const char *file,
@@ -103,7 +104,9 @@ static enum exit_status read_vports_file(const struct invocation *call, const ch
 	if (text[strspn(text, " \t\r\n")] == '[')
 		return read_json(file, text, bytes, vports);
 	*vports = json_array();
-	return *vports ? vport_lines(call, file, text, *vports) : no_memory();
+	if (*vports)
+		return vport_lines(call, file, text, *vports);
+	return no_memory();
 }
 
 /* ---- Output ---------------------------------------------------------------------------------- */

@@ -44,9 +44,10 @@ static void note_followed(struct vport *vport, json_t *description)
 static int lacks_grant(const struct policy *policy, const struct vport_spec *spec, json_t *grant)
 {
 	_cleanup_json_ json_t *json = spec_to_json(spec);
-	const struct remote_vport changed = {.json = json, .vport = vport_of_spec(spec)};
+	const struct remote_vport changed = {
+		.json = json, .plain = true, .vport = vport_of_spec(spec)};
 
-	if (json_object_update_new(json, json_pack("{s:b, s:O*}", "plain", true, "grant", grant)))
+	if (json_object_update_new(json, json_pack("{s:O*}", "grant", grant)))
 		return -ENOMEM;
 	return remote_lacks_grant(&changed, policy);
 }
@@ -96,7 +97,7 @@ static void vet_mode(const struct vport_editor *editor, struct vport_spec *spec,
 
 	if (runs || strcmp(spec->mode, MODE_MONITOR) != 0 || strcmp(before, MODE_MONITOR) == 0)
 		return;
-	if (owners && !json_is_true(json_object_get(owners->json, "plain")) &&
+	if (owners && !owners->plain &&
 	    strcmp(json_text_or(owners->json, "mode", ""), MODE_MONITOR) == 0)
 		return;
 	log_warning("vport %s: its monitor mode is ignored, since it comes from no operator's host",
@@ -123,7 +124,7 @@ static void vet_move_back(const struct vport_editor *editor, struct vport_spec *
 		remote_vports_find(&editor->realised->remote, spec->uuid);
 
 	if (!asks_to_monitor(policy, spec->mode, spec->profile) ||
-	    (owners && !json_is_true(json_object_get(owners->json, "plain")) &&
+	    (owners && !owners->plain &&
 	     asks_to_monitor(policy, json_text_or(owners->json, "mode", ""),
 			     json_text_or(owners->json, "profile", ""))))
 		return;

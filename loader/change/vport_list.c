@@ -61,7 +61,9 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 	spec->host = from->host;
 	if (spec_is_host(from) && spec_host_tag(from))
 		return spec_tag_host(spec, spec_host_tag(from));
-	return spec_is_quarantined(from) ? spec_quarantine(spec, true) : 0;
+	if (spec_is_quarantined(from))
+		return spec_quarantine(spec, true);
+	return 0;
 }
 
 const struct vport *vport_equal(const struct vports *vports, const struct vport_spec *wanted)
@@ -71,7 +73,9 @@ const struct vport *vport_equal(const struct vports *vports, const struct vport_
 
 	if (!same || inherit(same, vport->spec) < 0)
 		return NULL;
-	return spec_equal(same, vport->spec) ? vport : NULL;
+	if (spec_equal(same, vport->spec))
+		return vport;
+	return NULL;
 }
 
 /* A list must not take a vport out of its follower's tiers. spec_read() keeps these tags. */

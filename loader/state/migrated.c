@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Remembers the vports that have migrated away, so that a VM that starts here again is filtered. */
 #include <dirent.h>
 #include <errno.h>
 #include <string.h>
@@ -81,7 +82,9 @@ static int read_migrated_file(struct migrated *migrated, const char *file)
 		return append_migrated(migrated, spec, number) ? 0 : -ENOMEM;
 	log_error("%s is damaged, so a VM that has left this host needs a hook or a guard here",
 		  path);
-	return r == -ENOMEM ? r : 0;
+	if (r == -ENOMEM)
+		return r;
+	return 0;
 }
 
 static int by_departure(const void *a, const void *b)
@@ -89,7 +92,7 @@ static int by_departure(const void *a, const void *b)
 	const struct migrated_vport *left = *(struct migrated_vport *const *)a;
 	const struct migrated_vport *right = *(struct migrated_vport *const *)b;
 
-	return (left->number > right->number) - (left->number < right->number);
+	return COMPARE(left->number, right->number);
 }
 
 int migrated_read(struct migrated *migrated, const struct instance *instance)
@@ -107,7 +110,9 @@ int migrated_read(struct migrated *migrated, const struct instance *instance)
 	closedir(folder);
 	if (migrated->nr)
 		qsort(migrated->list, migrated->nr, sizeof(struct migrated_vport *), by_departure);
-	return r < 0 ? fail_errno(r, "cannot read %s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot read %s", path);
+	return 0;
 }
 
 void migrated_save(struct migrated *migrated)
@@ -215,7 +220,7 @@ const char *migrated_like(const struct migrated *migrated, size_t i, const struc
 	struct device_key key;
 
 	device_key_set(&key, spec);
-	return memcmp(one->uuid, spec->uuid, 16) == 0 || device_keys_meet(&key, &one->key)
-		       ? one->text
-		       : NULL;
+	if (memcmp(one->uuid, spec->uuid, 16) == 0 || device_keys_meet(&key, &one->key))
+		return one->text;
+	return NULL;
 }

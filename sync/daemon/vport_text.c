@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Converts a vport between dfwd's JSON and the numbered attributes that hosts send each other. */
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
@@ -129,8 +130,9 @@ static int put_field(struct writer *writer, const struct vport_field *field, jso
 		return put_tags(writer, field, value);
 	if (field->kind->set)
 		return put_vlans(writer, field, value);
-	return field->max ? put_list(writer, field, value)
-			  : put_text_field(writer, field->wire, json_string_value(value));
+	if (field->max)
+		return put_list(writer, field, value);
+	return put_text_field(writer, field->wire, json_string_value(value));
 }
 
 int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
@@ -160,7 +162,9 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 
 		r = put_field(&writer, field, json_object_get(json, field->key));
 	}
-	return r < 0 ? r : value_end(&writer, nr);
+	if (r < 0)
+		return r;
+	return value_end(&writer, nr);
 }
 
 /* ---- To dfwd --------------------------------------------------------------------------------- */
@@ -178,7 +182,9 @@ static int get_text_field(struct reader *value, const char *key, json_t *json)
 	char text[WIRE_TEXT_LEN];
 
 	get_text(value, text);
-	return value->bad ? -EBADMSG : json_object_set_new(json, key, json_string(text));
+	if (value->bad)
+		return -EBADMSG;
+	return json_object_set_new(json, key, json_string(text));
 }
 
 static int get_element(struct reader *value, const struct vport_field *field, json_t *list)
@@ -205,7 +211,9 @@ static int get_vlans(struct reader *value, struct dfw_vlans *vlans)
 	while (first <= last)
 		vlans->words[first++] |= bits;
 	/* 0 and 4095 are no VLANs. */
-	return vlans->words[0] & 1 || vlans->words[63] >> 63 ? -EBADMSG : 0;
+	if (vlans->words[0] & 1 || vlans->words[63] >> 63)
+		return -EBADMSG;
+	return 0;
 }
 
 static int get_tag(const struct reader *value, json_t *tags)
@@ -239,15 +247,18 @@ static int get_packed_tags(const struct writer *pieces, const uint8_t *packed, j
 			return -EBADMSG;
 		at = end + 1;
 	}
-	return bytes < 0 ? bytes : 0;
+	if (bytes < 0)
+		return bytes;
+	return 0;
 }
 
 static int get_field(struct reader *value, const struct vport_field *field, json_t *json)
 {
 	json_t *list = json_object_get(json, field->key);
 
-	return field->max ? get_element(value, field, list)
-			  : get_text_field(value, field->key, json);
+	if (field->max)
+		return get_element(value, field, list);
+	return get_text_field(value, field->key, json);
 }
 
 static void get_state(struct reader *value, json_t *json)
@@ -277,6 +288,15 @@ bool vport_value_is_open(struct slice slice)
 	return state >> VPORT_OPEN_SHIFT;
 }
 
+static json_t *empty_value(const struct vport_field *field)
+{
+	if (!field->kind)
+		return json_object();
+	if (field->max)
+		return json_array();
+	return json_string("");
+}
+
 /* Returns the defaults for the fields that a value leaves out. */
 static json_t *empty_json(struct uuid vport, uint64_t epoch)
 {
@@ -285,10 +305,7 @@ static json_t *empty_json(struct uuid vport, uint64_t epoch)
 				 uuid_format(vport.bytes, uuid), "epoch", (json_int_t)epoch);
 
 	for (size_t i = 0; i < nr_vport_fields; i++)
-		json_object_set_new(json, vport_fields[i].key,
-				    !vport_fields[i].kind ? json_object()
-				    : vport_fields[i].max ? json_array()
-							  : json_string(""));
+		json_object_set_new(json, vport_fields[i].key, empty_value(&vport_fields[i]));
 	for (size_t i = 0; i < ARRAY_SIZE(states); i++)
 		json_object_set_new(json, states[i].key, json_false());
 	json_object_set_new(json, "open", json_null());
@@ -331,8 +348,10 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 	}
 	if (r == 0 && (writer_used(&pieces) || pieces.full))
 		r = get_packed_tags(&pieces, packed, json_object_get(read, "tags"));
-	if (r < 0 || reader.bad)
-		return r < 0 ? r : -EBADMSG;
+	if (r < 0)
+		return r;
+	if (reader.bad)
+		return -EBADMSG;
 	if (json_object_set_new(read, "vlans", vlans_to_json(&vlans)) < 0)
 		return -ENOMEM;
 	/* An empty text means the same as none, as in put_text_field(). */

@@ -951,8 +951,7 @@ static void on_offered_trust_bundle(struct channels *channels, struct reader *pl
 		channels->env.on_trust_bundle(channels->env.data, trust_bundle);
 }
 
-/* ---- Contenders: a second address for one id (I3)
- * ------------------------------------------------ */
+/* ---- Contenders: a second address for one id (I3) -------------------------------------------- */
 
 static bool is_elsewhere(const struct channel *channel, const char *address)
 {
