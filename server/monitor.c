@@ -12,9 +12,12 @@
 
 #define CERTIFICATE_BYTES 16384
 
+RECORD_DEFINE(user_profile, USER_PROFILE_FIELDS);
+
 struct monitor_stream {
 	const struct api_monitor *monitor;
-	const json_t *request, *user;
+	const json_t *request;
+	const struct api_user *user;
 	uint64_t checked_ns;
 	bool ended; /* the login no longer holds */
 };
@@ -28,7 +31,8 @@ static int send_json(int worker, int number, const json_t *json)
 						     : -EMSGSIZE;
 }
 
-static int identify_request(const char *instance, const json_t *request, json_t **user)
+static int identify_request(const char *instance, const json_t *request, struct arena *arena,
+			    struct api_user *user)
 {
 	const char *hex = json_text(request, "certificate");
 	unsigned char der[CERTIFICATE_BYTES];
@@ -39,15 +43,17 @@ static int identify_request(const char *instance, const json_t *request, json_t 
 	if (hex && sodium_hex2bin(der, sizeof(der), hex, strlen(hex), NULL,
 				  &credentials.certificate_bytes, NULL) == 0)
 		credentials.certificate = der;
-	return access_identify(instance, &credentials, user);
+	return access_identify(instance, &credentials, arena, user);
 }
 
 static void check_login_again(struct monitor_stream *stream)
 {
-	_cleanup_json_ json_t *user = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct api_user user;
+	int r = identify_request(stream->monitor->instance, stream->request, &arena, &user);
 
-	stream->ended |= identify_request(stream->monitor->instance, stream->request, &user) < 0 ||
-			 !json_equal(user, stream->user);
+	if (r < 0 || !record_equal(api_user, &user, stream->user))
+		stream->ended = true;
 }
 
 /* Once a second it checks the login again, and sends an empty element if there is no other. So a
@@ -102,7 +108,7 @@ static int http_status_of(enum dfw_status status, const json_t *reply)
 }
 
 /* The caller ends the call by share_end_call(). */
-static int call_for_user(const struct api_monitor *monitor, const json_t *user,
+static int call_for_user(const struct api_monitor *monitor, const struct api_user *user,
 			 const json_t *request, json_t **reply)
 {
 	struct monitor_stream stream = {monitor, request, .user = user};
@@ -115,7 +121,7 @@ static int call_for_user(const struct api_monitor *monitor, const json_t *user,
 	const char *name = json_text_or(request, "operation", "");
 	const struct operation *row = operation_find(name);
 	json_t *arguments = json_object_get(request, "arguments");
-	const bool limited = row && strcmp(json_text_or(user, "role", ""), "operator") != 0;
+	const bool limited = row && user->role != USER_OPERATOR;
 	const bool charged = limited && row->writes;
 	enum dfw_status status = DFW_FAILED;
 	unsigned int seconds;
@@ -128,8 +134,7 @@ static int call_for_user(const struct api_monitor *monitor, const json_t *user,
 		return refuse_request(reply, 429,
 				      "you have too many calls under way: wait for one");
 	if (charged && (seconds = share_write_delay(&monitor->share))) {
-		log_warning("%s: %s writes too much, and is refused", monitor->peer,
-			    json_text_or(user, "name", "?"));
+		log_warning("%s: %s writes too much, and is refused", monitor->peer, user->name);
 		return refuse_write(reply, seconds);
 	}
 	if (r > 0)
@@ -147,14 +152,16 @@ static int call_for_user(const struct api_monitor *monitor, const json_t *user,
 /* Returns an HTTP status, and sets *reply. */
 static int answer_verb(struct api_monitor *monitor, int verb, const json_t *request, json_t **reply)
 {
-	_cleanup_json_ json_t *user = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct user_profile profile;
+	struct api_user *user = &profile.user;
 	char session[SESSION_TEXT_LEN];
 	int r;
 
 	failure_forget();
 	log_set_level(LOG_CRIT); /* fail() would print */
-	r = identify_request(monitor->instance, request, &user);
-	if (!share_claim(&monitor->share, r == 0 ? json_text(user, "name") : NULL))
+	r = identify_request(monitor->instance, request, &arena, user);
+	if (!share_claim(&monitor->share, user->name))
 		r = fail(-EMFILE, "you have too many connections: close one");
 	if (r == 0 && verb == MONITOR_LOGIN)
 		r = session_begin(monitor->instance, user, session);
@@ -174,9 +181,9 @@ static int answer_verb(struct api_monitor *monitor, int verb, const json_t *requ
 		share_end_call(&monitor->share);
 		return r;
 	}
-	json_object_set_new(user, "operations", access_operations(user));
-	*reply = json_pack("{s:O, s:s*}", "result", user, "session",
-			   verb == MONITOR_LOGIN ? session : NULL);
+	profile.operations = access_operations(&arena, user);
+	*reply = json_pack("{s:o, s:s*}", "result", record_encode(user_profile, &profile),
+			   "session", verb == MONITOR_LOGIN ? session : NULL);
 	return 200;
 }
 

@@ -13,6 +13,7 @@
  * and a reply as from dfw_call() as its text. With "each", the elements come before the answer.
  */
 
+#include "api/access/access.h"
 #include "share.h"
 
 #define MONITOR_REQUEST_BYTES (32 << 20)
@@ -20,11 +21,16 @@
 #define MONITOR_ELEMENT	      100 /* the number of an element; an empty one shows life */
 
 enum monitor_verb {
-	MONITOR_IDENTIFY, /* the result is the user */
+	MONITOR_IDENTIFY, /* the result is a struct user_profile */
 	MONITOR_LOGIN,	  /* likewise, and the reply has "session" */
 	MONITOR_LOGOUT,
 	MONITOR_CALL,
 };
+
+#define USER_PROFILE_FIELDS(F)                          \
+	F(api_user, user, TENANT, "", .embedded = true) \
+	F(string_list, operations, TENANT, "the operations that the user may call")
+RECORD_DECLARE(user_profile, USER_PROFILE_FIELDS);
 
 struct api_monitor {
 	const char *instance;

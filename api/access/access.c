@@ -24,7 +24,7 @@ struct guarded {
 	const struct dfw_context *given; /* with the caller's `each` */
 	const struct operation *row;
 	const struct right *right;
-	const json_t *user;
+	const struct api_user *user;
 	bool editor;
 	struct scope scope;
 	const char *request; /* an editor's arguments, as JSON */
@@ -34,31 +34,31 @@ struct guarded {
 };
 
 /* Whether the role may call the row at all. */
-static bool role_may_call(const json_t *user, const struct operation *row)
+static bool role_may_call(const struct api_user *user, const struct operation *row)
 {
 	const struct right *right = row ? right_find(row->name) : NULL;
 
-	if (!right || token_has(user, "role", "operator"))
+	if (!right || user->role == USER_OPERATOR)
 		return right;
-	if (token_has(user, "role", "viewer"))
+	if (user->role == USER_VIEWER)
 		return !row->writes && !right->secret;
-	return token_has(user, "role", "editor") && right->concern != NO_EDITOR;
+	return user->role == USER_EDITOR && right->concern != NO_EDITOR;
 }
 
 /* Whether the row writes, and the user cannot do that on this host. */
-static bool is_read_only_here(const json_t *user, const struct operation *row)
+static bool is_read_only_here(const struct api_user *user, const struct operation *row)
 {
-	return row->writes && !json_is_false(json_object_get(user, "read_only"));
+	return row->writes && user->read_only;
 }
 
-json_t *access_operations(const json_t *user)
+struct string_list access_operations(struct arena *arena, const struct api_user *user)
 {
-	json_t *names = json_array();
+	struct string_list names = {};
 
 	for (size_t i = 0; i < nr_operations; i++)
 		if (operations[i]->help && role_may_call(user, operations[i]) &&
 		    !is_read_only_here(user, operations[i]))
-			json_array_append_new(names, json_string(operations[i]->name));
+			*list_push(arena, &names) = operations[i]->name;
 	return names;
 }
 
@@ -239,8 +239,7 @@ static int confine_arguments(const struct dfw_context *context, struct guarded *
 		return forbid(context, "%s: an editor must name an own vport, by \"%s\"",
 			      right->operation, right->needed);
 	if (operation_argument(call->row, "who"))
-		json_object_set_new(arguments, "who",
-				    json_sprintf("%s@", json_text(call->user, "name")));
+		json_object_set_new(arguments, "who", json_sprintf("%s@", call->user->name));
 	if (operation_argument(call->row, "ends"))
 		confine_ends(&call->scope, arguments);
 	if (call->row == OPERATION(group_add))
@@ -261,7 +260,7 @@ static json_t *visible_value(const struct guarded *call, const struct value_type
 	_cleanup_arena_ struct arena arena = {};
 	void *value = arena_alloc(&arena, type->size);
 
-	if (token_has(call->user, "role", "operator"))
+	if (call->user->role == USER_OPERATOR)
 		return json_incref(json);
 	if (call->editor)
 		audience = (struct audience){VISIBLE_TO_TENANT, scope_may_see, &call->scope};
@@ -314,7 +313,7 @@ static bool is_editors_element(const struct guarded *call, const json_t *element
 	case ABOUT_RULES:
 		return scope_has_rule(&call->scope, name);
 	case ABOUT_CHANGES:
-		return token && token_has(call->user, "id", token + 1);
+		return token && streq(call->user->id, token + 1);
 	default:
 		return false;
 	}
@@ -362,7 +361,7 @@ static void redact_by_role(const struct guarded *call, json_t *value)
 	json_t *inner;
 	void *next;
 
-	if (!token_has(call->user, "role", "operator"))
+	if (call->user->role != USER_OPERATOR)
 		redact_frames(value);
 	if (!call->editor)
 		return;
@@ -479,7 +478,7 @@ static int admit_call(const struct dfw_context *context, struct guarded *call, c
 		return fail(-EINVAL, "there is no operation \"%.64s\"", name ?: "");
 	if (!role_may_call(call->user, call->row))
 		return call->right ? forbid(context, "the role %s cannot call %s",
-					    json_text_or(call->user, "role", "?"), name)
+					    enum_name(&type_user_role, call->user->role), name)
 				   : forbid(context, "%s is closed to the API", name);
 	if (is_read_only_here(call->user, call->row))
 		return forbid(context, "this host is no operator of its cluster, so its API only "
@@ -511,15 +510,15 @@ static void audit_forbidden(const char *instance, const char *name, json_t *argu
 	}
 }
 
-enum dfw_status access_call(const struct dfw_context *context, const json_t *user, const char *name,
-			    json_t *arguments, json_t **reply)
+enum dfw_status access_call(const struct dfw_context *context, const struct api_user *user,
+			    const char *name, json_t *arguments, json_t **reply)
 {
 	struct dfw_context caller = *context, own;
 	struct guarded call = {.given = &caller,
 			       .row = operation_find(name),
 			       .right = right_find(name),
 			       .user = user,
-			       .editor = token_has(user, "role", "editor"),
+			       .editor = user->role == USER_EDITOR,
 			       .scope.user = user,
 			       .left = SIZE_MAX};
 	const struct policy_view view = {&call, make_editors_view, merge_editors_view};
@@ -536,7 +535,7 @@ enum dfw_status access_call(const struct dfw_context *context, const json_t *use
 	own.each = caller.each ? pass_element : NULL;
 	own.data = &call;
 	own.reply = *reply = json_object();
-	audit_act_as(json_text_or(user, "name", "?"), json_text_or(user, "id", "?"));
+	audit_act_as(user->name, user->id);
 	log_set_level(LOG_CRIT); /* fail() would print */
 	failure_forget();
 	r = admit_call(&own, &call, name, given, checked);

@@ -8,6 +8,7 @@
  * users" in SECURITY.md.
  */
 
+#include "api/model/tokens.h"
 #include "api/ops/operation.h"
 
 #define SESSION_TEXT_LEN 96 /* with the NUL; letters, digits and '_' */
@@ -22,24 +23,36 @@ struct credentials {
 	const char *proxy_user; /* it counts only with a certificate of the role "proxy" */
 };
 
-/* Sets *user to {"name", "role", "tiers", "networks", "id", "expires", "read_only"}. "read_only"
- * is true for a viewer, and on a host that is no operator. Returns 0, or fail(): -EACCES, nobody is
- * logged in; any other error, the tokens cannot be read now. */
-int access_identify(const char *instance, const struct credentials *credentials, json_t **user);
+#define API_USER_FIELDS(F)                                                  \
+	F(string, name, TENANT, "the user's name in the audit log")         \
+	F(user_role, role, TENANT, "the user's role, which is never proxy") \
+	F(string_list, tiers, TENANT, "the tiers of an editor")             \
+	F(string_list, networks, TENANT, "the networks of an editor")       \
+	F(string, id, TENANT, "the id of the user's token")                 \
+	F(string, expires, TENANT, "the token's end, RFC 3339, UTC")        \
+	F(boolean, read_only, TENANT, "the user is a viewer, or this host is no operator")
+RECORD_DECLARE(api_user, API_USER_FIELDS);
+
+/* Finds the user that the credentials log in, and allocates from `arena`. Returns 0, or fail():
+ * -EACCES, nobody is logged in; any other error, the tokens cannot be read now. After a failure,
+ * *user is empty and may call nothing. */
+int access_identify(const char *instance, const struct credentials *credentials,
+		    struct arena *arena, struct api_user *user);
 
 /* Like dfw_call(), in the name of a user from access_identify(). The audit log names the user.
  * An editor gets only the own scope of a result. If the role forbids the call, the status is
  * DFW_WRONG_INPUT and the reply has "forbidden": true. During a stream the caller
  * identifies the user again from time to time. */
-enum dfw_status access_call(const struct dfw_context *context, const json_t *user, const char *name,
-			    json_t *arguments, json_t **reply);
+enum dfw_status access_call(const struct dfw_context *context, const struct api_user *user,
+			    const char *name, json_t *arguments, json_t **reply);
 
-/* Returns the names of the operations that the user may call, as an array. NULL: no memory. */
-json_t *access_operations(const json_t *user);
+/* Returns the names of the operations that the user may call. */
+struct string_list access_operations(struct arena *arena, const struct api_user *user);
 
 /* Begins a browser's session for a user, and writes its secret to `session`. It ends with the
  * user's token, by session_end(), or after SESSION_SECONDS. Returns 0 or fail(). */
-int session_begin(const char *instance, const json_t *user, char session[SESSION_TEXT_LEN]);
+int session_begin(const char *instance, const struct api_user *user,
+		  char session[SESSION_TEXT_LEN]);
 /* Ends a session. An unknown one is no error. Returns 0 or fail(). */
 int session_end(const char *instance, const char *session);
 

@@ -13,10 +13,28 @@
 #include "api/ops/tokens.h"
 #include "file.h"
 
-/* In the run directory: {hash of the secret: {"id" of the token, "expires"}}, the oldest first. */
+/* In the run directory: a browser_session_map by the hash of each secret, the oldest first. */
 #define SESSIONS_FILE	   "sessions.json"
 #define SESSIONS_PER_TOKEN 32
-#define SESSIONS_MOST	   4096
+#define SESSIONS_MAX	   4096
+
+#define BROWSER_SESSION_FIELDS(F)                                        \
+	F(string, id, OPERATOR, "the id of the token that has begun it") \
+	F(i64, expires, OPERATOR, "its end, in seconds since 1970")
+RECORD_DECLARE(browser_session, BROWSER_SESSION_FIELDS);
+MAP_DECLARE(browser_session);
+
+RECORD_DEFINE(browser_session, BROWSER_SESSION_FIELDS);
+MAP_DEFINE(browser_session);
+RECORD_DEFINE(api_user, API_USER_FIELDS);
+
+/* One attempt to log in. */
+struct login {
+	const char *instance;
+	struct arena *arena;
+	struct host_tokens known;
+	struct api_user *user; /* the result */
+};
 
 /* Does not tell which proof was wrong. */
 static int refuse_login(void)
@@ -26,194 +44,242 @@ static int refuse_login(void)
 }
 
 /* Like tokens_read(), unless this host may have missed a revocation. Never returns -EACCES. */
-static int read_logins(const char *instance, const char *id, json_t **known)
+static int read_known_tokens(struct login *login, const char *id)
 {
-	int r = tokens_read(instance, id, known);
+	int r = tokens_read(login->instance, id, login->arena, &login->known);
 
-	if (r == 0 && !json_is_true(json_object_get(*known, "informed")))
+	if (r == -EACCES)
+		return -EPERM;
+	if (r == 0 && !login->known.informed)
 		return fail(-EAGAIN, "this host has just started, and still learns the cluster's "
 				     "tokens: try again in some seconds");
-	return r == -EACCES ? -EPERM : r;
+	return r;
 }
 
-/* Returns the record of an id in the result of tokens_read(), if it is valid. Else NULL. */
-static const json_t *valid_record(const json_t *known, const char *id)
+/* Logs the user of a token in, whose proof the caller has checked. `id` may be NULL. */
+static int accept_token(const struct login *login, const char *id)
 {
-	const json_t *record = id ? json_object_get(json_object_get(known, "tokens"), id) : NULL;
-
-	return record && strcmp(token_state(record), "valid") == 0 ? record : NULL;
-}
-
-/* Sets *user for the id, which may be NULL. Returns as access_identify(). */
-static int user_of(const json_t *known, const char *id, json_t **user)
-{
-	const json_t *record = valid_record(known, id);
-	const bool viewer = token_has(record, "role", "viewer");
+	const struct stored_token *token = token_find(&login->known.tokens, id);
 	char until[32];
 
-	if (!viewer && !token_has(record, "role", "editor") &&
-	    !token_has(record, "role", "operator"))
+	if (!token || token_state(token) != TOKEN_VALID || token->role == USER_PROXY)
 		return refuse_login();
-	*user = json_pack("{s:s, s:O, s:O, s:O, s:s, s:s, s:b}", "name", json_text(record, "name"),
-			  "role", json_object_get(record, "role"), "tiers",
-			  json_object_get(record, "tiers"), "networks",
-			  json_object_get(record, "networks"), "id", id, "expires",
-			  time_text(json_number(record, "expires"), until), "read_only",
-			  viewer || !json_is_true(json_object_get(known, "operator")));
-	return *user ? 0 : refuse_login();
+	*login->user = (struct api_user){
+		.name = token->name,
+		.role = token->role,
+		.tiers = token->tiers,
+		.networks = token->networks,
+		.id = id,
+		.expires = arena_strdup(login->arena, time_text(token->expires, until)),
+		.read_only = token->role == USER_VIEWER || !login->known.is_operator,
+	};
+	return 0;
 }
 
-/* Identifies by the id of a token whose proof has been checked before. `id` may be NULL. */
-static int user_by_id(const char *instance, const char *id, json_t **user)
-{
-	_cleanup_json_ json_t *known = NULL;
-
-	return id ? read_logins(instance, id, &known) ?: user_of(known, id, user) : refuse_login();
-}
-
-/* Identifies by "dfw_ID_SECRET". */
-static int user_by_token(const char *instance, const char *token, json_t **user)
+/* `text` should be "dfw_ID_SECRET". */
+static int log_in_by_token(struct login *login, const char *text)
 {
 	const size_t id_at = strlen(TOKEN_PREFIX), secret_at = id_at + TOKEN_ID_LEN + 1;
-	char id[TOKEN_ID_LEN + 1] = "", hash[TOKEN_HASH_LEN + 1];
-	_cleanup_json_ json_t *known = NULL;
-	const json_t *record;
+	const struct stored_token *token;
+	char hash[TOKEN_HASH_LEN + 1];
+	const char *id;
 	int r;
 
-	if (strlen(token) != secret_at + TOKEN_HASH_LEN ||
-	    strncmp(token, TOKEN_PREFIX, id_at) != 0 ||
-	    strspn(token + id_at, "0123456789abcdef") != TOKEN_ID_LEN ||
-	    token[secret_at - 1] != '_')
+	if (strlen(text) != secret_at + TOKEN_HASH_LEN || strncmp(text, TOKEN_PREFIX, id_at) != 0 ||
+	    strspn(text + id_at, "0123456789abcdef") != TOKEN_ID_LEN || text[secret_at - 1] != '_')
 		return refuse_login();
-	memcpy(id, token + id_at, TOKEN_ID_LEN);
-	r = read_logins(instance, id, &known);
+	id = arena_copy(login->arena, text + id_at, TOKEN_ID_LEN);
+	r = read_known_tokens(login, id);
 	if (r < 0)
 		return r;
-	record = valid_record(known, id);
-	if (!token_has(record, "login", "token") ||
-	    strlen(json_text_or(record, "hash", "")) != TOKEN_HASH_LEN ||
-	    sodium_memcmp(token_hash(token + secret_at, TOKEN_HASH_LEN, hash),
-			  json_text(record, "hash"), TOKEN_HASH_LEN) != 0)
+	token = token_find(&login->known.tokens, id);
+	if (!token || token->login != LOGIN_BY_TOKEN || strlen(token->hash) != TOKEN_HASH_LEN)
 		return refuse_login();
-	return user_of(known, id, user);
+	token_hash(text + secret_at, TOKEN_HASH_LEN, hash);
+	if (sodium_memcmp(hash, token->hash, TOKEN_HASH_LEN) != 0)
+		return refuse_login();
+	return accept_token(login, id);
 }
 
-/* Returns the id of the valid record with this login and member. NULL: none, or several. */
-static const char *only_login(const json_t *known, const char *login, const char *key,
-			      const char *text)
+/* Returns the id of the valid token for a certificate's hash, or for a name from a proxy. Returns
+ * NULL if there is none, or several. */
+static const char *only_token_for(const struct login *login, enum login_method method,
+				  const char *identity)
 {
-	const char *id, *found = NULL;
-	const json_t *record;
-	size_t nr = 0;
+	const char *found = NULL;
 
-	json_object_foreach (json_object_get(known, "tokens"), id, record)
-		if (token_has(record, "login", login) && token_has(record, key, text) &&
-		    valid_record(known, id)) {
-			found = id;
-			nr++;
-		}
-	return nr == 1 ? found : NULL;
+	list_for_each (entry, &login->known.tokens) {
+		const struct stored_token *token = &entry->value;
+
+		if (token->login != method || token_state(token) != TOKEN_VALID)
+			continue;
+		if (!streq(identity, method == LOGIN_BY_SSO ? token->name : token->hash))
+			continue;
+		if (found)
+			return NULL;
+		found = entry->key;
+	}
+	return found;
 }
 
-/* Identifies by a certificate. That of a proxy stands for the user that the proxy names. */
-static int user_by_certificate(const char *instance, const struct credentials *credentials,
-			       json_t **user)
+/* The certificate of a proxy stands for the user that the proxy names. */
+static int log_in_by_certificate(struct login *login, const struct credentials *credentials)
 {
-	_cleanup_json_ json_t *known = NULL;
-	int r = read_logins(instance, NULL, &known);
+	int r = read_known_tokens(login, NULL);
+	const struct stored_token *token;
 	char hash[TOKEN_HASH_LEN + 1];
 	const char *id;
 
 	if (r < 0)
 		return r;
-	id = only_login(known, "certificate", "hash",
-			token_hash(credentials->certificate, credentials->certificate_bytes, hash));
-	if (credentials->proxy_user && token_has(valid_record(known, id), "role", "proxy"))
-		id = only_login(known, "sso", "name", credentials->proxy_user);
-	return user_of(known, id, user);
+	token_hash(credentials->certificate, credentials->certificate_bytes, hash);
+	id = only_token_for(login, LOGIN_BY_CERTIFICATE, hash);
+	token = token_find(&login->known.tokens, id);
+	if (token && token->role == USER_PROXY && credentials->proxy_user)
+		id = only_token_for(login, LOGIN_BY_SSO, credentials->proxy_user);
+	return accept_token(login, id);
 }
 
 /* ---- Sessions -------------------------------------------------------------------------------- */
 
-/* Returns the sessions. A damaged file ends them all. */
-static json_t *read_sessions(const char *instance)
+/* A damaged file ends all sessions. */
+static struct browser_session_map read_sessions(const char *instance, struct arena *arena)
 {
 	char path[PATH_MAX];
-	json_t *sessions = json_load_file(run_path(instance, SESSIONS_FILE, path), 0, NULL);
+	_cleanup_json_ json_t *json =
+		json_load_file(run_path(instance, SESSIONS_FILE, path), 0, NULL);
+	struct browser_session_map sessions;
 
-	if (json_is_object(sessions))
-		return sessions;
-	json_decref(sessions);
-	return json_object();
+	if (record_decode(browser_session_map, json, arena, &sessions) < 0)
+		failure_forget();
+	return sessions;
 }
 
-/* Identifies by a session's secret. */
-static int user_by_session(const char *instance, const char *session, json_t **user)
+static int write_sessions(const char *instance, const struct browser_session_map *sessions)
 {
-	_cleanup_json_ json_t *sessions = read_sessions(instance);
+	_cleanup_json_ json_t *json = record_encode(browser_session_map, sessions);
+	size_t bytes;
+	_cleanup_free_ char *text = must_have(json_compact(json, &bytes));
+	char path[PATH_MAX];
+	int r = file_replace(run_path(instance, SESSIONS_FILE, path), text, bytes);
+
+	if (r < 0)
+		return fail(-EIO, "cannot write the sessions: %s", strerror(-r));
+	return 0;
+}
+
+/* Keeps other processes from changing the sessions until *lock is closed. Returns 0 or fail(). */
+static int lock_sessions(const char *instance, int *lock)
+{
+	char path[PATH_MAX];
+
+	*lock = open(run_path(instance, "", path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (*lock < 0 || flock(*lock, LOCK_EX) < 0)
+		return fail(-EIO, "cannot lock %s: %s", path, strerror(errno));
+	return 0;
+}
+
+static int log_in_by_session(struct login *login, const char *secret)
+{
+	const struct browser_session_map sessions = read_sessions(login->instance, login->arena);
 	char hash[TOKEN_HASH_LEN + 1];
-	const json_t *found = json_object_get(sessions, token_hash(session, strlen(session), hash));
 
-	return user_by_id(instance, token_expired(found) ? NULL : json_text(found, "id"), user);
+	token_hash(secret, strlen(secret), hash);
+	list_for_each (session, &sessions) {
+		int r;
+
+		if (!streq(session->key, hash) || session->value.expires <= time(NULL))
+			continue;
+		r = read_known_tokens(login, session->value.id);
+		if (r < 0)
+			return r;
+		return accept_token(login, session->value.id);
+	}
+	return refuse_login();
 }
 
-/* Adds the session for the token `id`, or removes it if that is NULL. A token's oldest sessions
- * give way, so nobody ends those of another token. Returns 0 or fail(). */
-static int change_sessions(const char *instance, const char *session, const char *id)
+/* Returns the sessions that stay when the token `id` begins another one. Its own oldest sessions
+ * give way, so that nobody can end those of another token. */
+static struct browser_session_map remaining_sessions(const char *instance, struct arena *arena,
+						     const char *id)
 {
-	char path[PATH_MAX], hash[TOKEN_HASH_LEN + 1];
-	_cleanup_close_ int lock =
-		open(run_path(instance, "", path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	_cleanup_json_ json_t *sessions = NULL;
-	_cleanup_free_ char *text = NULL;
-	size_t own = 0, bytes;
-	const char *key;
-	json_t *one;
-	void *next;
+	const struct browser_session_map all = read_sessions(instance, arena);
+	struct browser_session_map kept = {};
+	size_t nr_own = 0;
+
+	list_for_each (session, &all)
+		if (streq(session->value.id, id))
+			nr_own++;
+	list_for_each (session, &all) {
+		if (nr_own >= SESSIONS_PER_TOKEN && streq(session->value.id, id))
+			nr_own--;
+		else if (session->value.expires > time(NULL))
+			*list_push(arena, &kept) = *session;
+	}
+	return kept;
+}
+
+int session_begin(const char *instance, const struct api_user *user, char session[SESSION_TEXT_LEN])
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct browser_session_map sessions;
+	_cleanup_close_ int lock = -1;
+	char hash[TOKEN_HASH_LEN + 1];
 	int r;
 
-	if (lock < 0 || flock(lock, LOCK_EX) < 0)
-		return fail(-EIO, "cannot lock %s: %s", path, strerror(errno));
-	sessions = read_sessions(instance);
-	if (json_object_del(sessions, token_hash(session, strlen(session), hash)) < 0 && !id)
-		return 0;
-	json_object_foreach (sessions, key, one)
-		own += id && token_has(one, "id", id);
-	json_object_foreach_safe (sessions, next, key, one)
-		if ((id && token_has(one, "id", id) && own-- >= SESSIONS_PER_TOKEN) ||
-		    token_expired(one))
-			json_object_del(sessions, key);
-	if (id && json_object_size(sessions) >= SESSIONS_MOST)
-		return fail(-ENOSPC, "this host has %d sessions already", SESSIONS_MOST);
-	if (!id || json_object_set_new(sessions, hash,
-				       json_pack("{s:s, s:I}", "id", id, "expires",
-						 (json_int_t)time(NULL) + SESSION_SECONDS)) == 0)
-		text = json_compact(sessions, &bytes);
-	r = text ? file_replace(run_path(instance, SESSIONS_FILE, path), text, bytes) : -ENOMEM;
-	return r < 0 ? fail(-EIO, "cannot write the sessions: %s", strerror(-r)) : 0;
-}
-
-int session_begin(const char *instance, const json_t *user, char session[SESSION_TEXT_LEN])
-{
-	return token_random(session, TOKEN_HASH_LEN)
-		       ?: change_sessions(instance, session, json_text_or(user, "id", ""));
+	r = token_random(session, TOKEN_HASH_LEN);
+	if (r < 0)
+		return r;
+	r = lock_sessions(instance, &lock);
+	if (r < 0)
+		return r;
+	sessions = remaining_sessions(instance, &arena, user->id);
+	if (sessions.nr >= SESSIONS_MAX)
+		return fail(-ENOSPC, "this host has %d sessions already", SESSIONS_MAX);
+	*list_push(&arena, &sessions) = (struct browser_session_entry){
+		.key = token_hash(session, strlen(session), hash),
+		.value = {.id = user->id, .expires = time(NULL) + SESSION_SECONDS},
+	};
+	return write_sessions(instance, &sessions);
 }
 
 int session_end(const char *instance, const char *session)
 {
-	return change_sessions(instance, session, NULL);
+	_cleanup_arena_ struct arena arena = {};
+	struct browser_session_map all, kept = {};
+	_cleanup_close_ int lock = -1;
+	char hash[TOKEN_HASH_LEN + 1];
+	int r = lock_sessions(instance, &lock);
+
+	if (r < 0)
+		return r;
+	token_hash(session, strlen(session), hash);
+	all = read_sessions(instance, &arena);
+	list_for_each (entry, &all)
+		if (!streq(entry->key, hash))
+			*list_push(&arena, &kept) = *entry;
+	if (kept.nr == all.nr)
+		return 0;
+	return write_sessions(instance, &kept);
 }
 
-int access_identify(const char *instance, const struct credentials *credentials, json_t **user)
+int access_identify(const char *instance, const struct credentials *credentials,
+		    struct arena *arena, struct api_user *user)
 {
+	struct login login = {.instance = instance, .arena = arena, .user = user};
 	int r;
 
+	*user = (struct api_user){};
 	log_set_level(LOG_CRIT); /* fail() would print */
 	failure_forget();
-	r = credentials->token	       ? user_by_token(instance, credentials->token, user)
-	    : credentials->session     ? user_by_session(instance, credentials->session, user)
-	    : credentials->certificate ? user_by_certificate(instance, credentials, user)
-				       : refuse_login();
+	if (credentials->token)
+		r = log_in_by_token(&login, credentials->token);
+	else if (credentials->session)
+		r = log_in_by_session(&login, credentials->session);
+	else if (credentials->certificate)
+		r = log_in_by_certificate(&login, credentials);
+	else
+		r = refuse_login();
 	log_set_level(LOG_INFO);
 	return r;
 }

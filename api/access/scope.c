@@ -131,11 +131,8 @@ static int mark_used(const struct scope *scope, json_t *set, json_t *value)
 /* Whether the network is one of the editor's, or lies in one of the editor's address spaces. */
 static bool is_editors_network(const struct scope *scope, const char *network)
 {
-	const json_t *given;
-	size_t i;
-
-	json_array_foreach (json_object_get(scope->user, "networks"), i, given)
-		if (json_is_string(given) && network_is_in(network, json_string_value(given)))
+	list_for_each (given, &scope->user->networks)
+		if (network_is_in(network, *given))
 			return true;
 	return false;
 }
@@ -143,15 +140,13 @@ static bool is_editors_network(const struct scope *scope, const char *network)
 /* Whether the token names the tier, or the tier is confined to the editor's networks. */
 static bool is_editors_tier(const struct scope *scope, const struct tier *tier)
 {
-	const json_t *given;
-	size_t i, networks = 0;
+	size_t networks = 0;
 
 	if (has_beginning(tier->place.file ?: "", FOLLOWED))
 		return false;
-	json_array_foreach (json_object_get(scope->user, "tiers"), i, given)
-		if (strcmp(json_string_value(given) ?: "", tier->name) == 0)
-			return true;
-	for (i = 0; i < tier->applied_to.nr; i++) {
+	if (string_list_has(&scope->user->tiers, tier->name))
+		return true;
+	for (size_t i = 0; i < tier->applied_to.nr; i++) {
 		const struct operand *operand = &tier->applied_to.items[i];
 
 		if (operand->negated)

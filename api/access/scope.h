@@ -7,15 +7,15 @@
  * known here by kind and name, as in "tier acme", "group acme-web", "service pg" and "key app".
  */
 
+#include "access.h"
 #include "api/model/bundle.h"
-#include "api/ops/operation.h"
 
 #define SCOPE_TEXT_MOST (1 << 20) /* bytes of an editor's policy */
 #define OWN_PREFIX	"dfw-"	  /* dfw itself gives these names a meaning */
 
 /* Set `user`, zero the rest, and call scope_read(). The sets are objects. */
 struct scope {
-	const json_t *user;
+	const struct api_user *user;
 	json_t *saved; /* the generation, as from revisions_base() */
 	struct policy *policy;
 	json_t *model;	  /* its JSON form */

@@ -3,38 +3,64 @@
 #define DFW_TOKENS_H
 
 /*
- * A token gives a user a role for some time. Its record is {"name", "role", "tiers", "networks",
- * "login", "hash", "expires", "added_by"}, under a random id that is never used again. "hash" is
- * the SHA-256 of the secret or of the client certificate. "expires" counts seconds from 1970.
- * A cluster keeps the records in its history, and a lone host in TOKENS_FILE.
+ * A token gives a user of the API a role for some time. It is stored under a random id that is
+ * never used again: in the cluster log, or on a lone host in TOKENS_FILE.
  */
 
-#include <jansson.h>
-#include <stdbool.h>
-#include <stddef.h>
+#include "record.h"
 
-#define TOKENS_FILE	 "tokens.json" /* in the state directory: {id: record} */
+#define TOKENS_FILE	 "tokens.json" /* in the state directory; a stored_token_map, by id */
 #define TOKENS_MOST	 1024
 #define TOKENS_FULL_TEXT "there are 1024 tokens already: revoke some"
-#define TOKEN_KIND	 "token" /* in the history */
+#define TOKEN_KIND	 "token" /* in the cluster log */
 #define TOKEN_PREFIX	 "dfw_"	 /* a token is "dfw_ID_SECRET" */
 #define TOKEN_ID_LEN	 16	 /* hexadecimal digits */
 #define TOKEN_HASH_LEN	 64	 /* likewise; a secret has as many */
+
+enum user_role {
+	USER_PROXY, /* only vouches for other users; as the value 0, it grants nothing by mistake */
+	USER_VIEWER,
+	USER_EDITOR,
+	USER_OPERATOR,
+};
+ENUM_DECLARE(user_role);
+
+enum login_method { LOGIN_BY_TOKEN, LOGIN_BY_CERTIFICATE, LOGIN_BY_SSO };
+ENUM_DECLARE(login_method);
+
+#define STORED_TOKEN_FIELDS(F)                                                               \
+	F(string, name, OPERATOR, "the user", .required = true)                              \
+	F(user_role, role, OPERATOR, "the user's role", .required = true)                    \
+	F(string_list, tiers, OPERATOR, "an editor's tiers")                                 \
+	F(string_list, networks, OPERATOR, "an editor's networks")                           \
+	F(login_method, login, OPERATOR, "how the user logs in", .required = true)           \
+	F(string, hash, OPERATOR, "the SHA-256 of the secret or of the client certificate")  \
+	F(i64, expires, OPERATOR, "its end, in seconds since 1970")                          \
+	F(string, added_by, OPERATOR, "the user that has added it")                          \
+	F(boolean, is_void, OPERATOR, "the host that has added it is revoked; never stored", \
+	  .key = "void", .omit_empty = true)
+RECORD_DECLARE(stored_token, STORED_TOKEN_FIELDS);
+MAP_DECLARE(stored_token);
+
+enum token_state { TOKEN_VALID, TOKEN_EXPIRED, TOKEN_VOID };
+ENUM_DECLARE(token_state);
 
 /* Writes the SHA-256 of the bytes to `text` in hexadecimal, and returns it. */
 const char *token_hash(const void *data, size_t bytes, char text[TOKEN_HASH_LEN + 1]);
 /* Writes `digits` random hexadecimal digits and a NUL. `digits` is even, and at most
  * TOKEN_HASH_LEN. Returns 0 or fail(). */
 int token_random(char *text, size_t digits);
-/* Whether the record's time is over. */
-bool token_expired(const json_t *record);
-/* Whether the record's member `key` is this text. */
-bool token_has(const json_t *record, const char *key, const char *text);
+/* Whether the token's time is over, by this host's clock. */
+bool token_expired(const struct stored_token *token);
+/* Returns the token's state now. One that is both void and expired counts as void. */
+enum token_state token_state(const struct stored_token *token);
+/* Returns the token with this id, or NULL. `id` may be NULL. */
+const struct stored_token *token_find(const struct stored_token_map *tokens, const char *id);
 
-/* Sets *records to those of the file, which may be missing. Returns 0 or fail(). */
-int tokens_file_read(const char *path, json_t **records);
-/* Stores a record in the file, and drops the expired ones. If `record` is NULL, only removes that
- * of the id. Returns 0 or fail(). */
-int tokens_file_change(const char *path, const char *id, json_t *record);
+/* Reads the tokens of the file, which may be missing. Returns 0 or fail(). */
+int tokens_file_read(const char *path, struct arena *arena, struct stored_token_map *tokens);
+/* Stores a token in the file, and drops the expired ones. If `token` is NULL, only removes the one
+ * with this id. Returns 0 or fail(). */
+int tokens_file_change(const char *path, const char *id, const struct stored_token *token);
 
 #endif

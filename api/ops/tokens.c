@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* token-add, token-list and token-revoke. */
+/* Adds, lists and revokes the tokens by which users log in to the API. */
 #include <ctype.h>
 #include <limits.h>
 #include <time.h>
@@ -12,90 +12,137 @@
 #include "policy/language/model.h"
 #include "tokens.h"
 
-#define USUAL_SECONDS (90 * 86400)
-#define MOST_SECONDS  (3650 * 86400)
-#define MOST_PARTS    64 /* tiers, and networks */
-#define NAME_MOST     64
-#define SPREAD_NS     3000000000ULL /* the wait for the other hosts */
-#define LETTERS	      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+#define DEFAULT_SECONDS (90 * 86400)
+#define SECONDS_MAX	(3650 * 86400)
+#define SCOPE_NAMES_MAX 64 /* an editor's tiers, and also its networks */
+#define USER_NAME_MAX	64
+#define POLL_MS		50
+#define SPREAD_NS	3000000000ULL /* the wait for the other hosts */
+#define LETTERS		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
-int tokens_read(const char *instance, const char *id, json_t **known)
+RECORD_DEFINE(token_info, TOKEN_INFO_FIELDS);
+RECORD_DEFINE(token_add_arguments, TOKEN_ADD_ARGUMENTS_FIELDS);
+RECORD_DEFINE(new_token, NEW_TOKEN_FIELDS);
+RECORD_DEFINE(token_revoke_arguments, TOKEN_REVOKE_ARGUMENTS_FIELDS);
+RECORD_DEFINE(revoked_tokens, REVOKED_TOKENS_FIELDS);
+RECORD_DEFINE(token_store_arguments, TOKEN_STORE_ARGUMENTS_FIELDS);
+RECORD_DEFINE(token_drop_arguments, TOKEN_DROP_ARGUMENTS_FIELDS);
+RECORD_DEFINE(token_query, TOKEN_QUERY_FIELDS);
+RECORD_DEFINE(host_tokens, HOST_TOKENS_FIELDS);
+
+static int ask_dfwsyncd(const char *instance, const char *id, struct arena *arena,
+			struct host_tokens *known)
 {
-	_cleanup_json_ json_t *unused = json_object(), *records = NULL;
-	const struct dfw_context here = {.instance = instance, .reply = unused};
+	const struct dfw_context here = {.instance = instance,
+					 .local = true,
+					 .reply = arena_take_json(arena, json_object())};
+	const struct token_query query = {id};
+	struct token_records_answers answers;
+	int r = operation_gather(token_records, &here, arena, &query, &answers);
+
+	if (r < 0)
+		return r;
+	*known = *answers.items[0].result;
+	return 0;
+}
+
+int tokens_read(const char *instance, const char *id, struct arena *arena,
+		struct host_tokens *known)
+{
 	char path[PATH_MAX];
 	int r;
 
+	*known = (struct host_tokens){};
 	if (in_cluster(instance))
-		return daemon_call(&here, DFWSYNCD, "token-records", json_pack("{s:s*}", "id", id),
-				   known);
+		return ask_dfwsyncd(instance, id, arena, known);
 	if (access(state_path(instance, NULL, path), F_OK) < 0 && errno == ENOENT)
 		return fail(-EIO, "there is no instance '%s'", instance);
-	r = tokens_file_read(state_path(instance, TOKENS_FILE, path), &records);
+	r = tokens_file_read(state_path(instance, TOKENS_FILE, path), arena, &known->tokens);
 	if (r < 0)
 		return r;
-	*known =
-		json_pack("{s:O, s:b, s:b}", "tokens", records, "operator", true, "informed", true);
-	return *known ? 0 : -ENOMEM;
+	known->is_operator = true;
+	known->informed = true;
+	return 0;
 }
 
-const char *token_state(const json_t *record)
+/* Returns a token as the operations show it, which is without the hash of its secret. */
+static struct token_info describe_token(struct arena *arena, const char *id,
+					const struct stored_token *token)
 {
-	return json_object_get(record, "void") ? "void"
-	       : token_expired(record)	       ? "expired"
-					       : "valid";
-}
-
-/* Returns a record as the operations show it. */
-static json_t *shown_token(const char *id, json_t *record)
-{
-	json_t *shown = json_copy(record);
 	char until[32];
+	struct token_info info = {
+		.id = id,
+		.name = token->name,
+		.role = token->role,
+		.tiers = token->tiers,
+		.networks = token->networks,
+		.login = token->login,
+		.expires = arena_strdup(arena, time_text(token->expires, until)),
+		.state = token_state(token),
+		.added_by = token->added_by,
+	};
 
-	if (token_has(record, "login", "certificate"))
-		json_object_set(shown, "certificate", json_object_get(record, "hash"));
-	json_object_del(shown, "hash");
-	json_object_del(shown, "void");
-	json_object_update_new(shown, json_pack("{s:s, s:s, s:s}", "id", id, "state",
-						token_state(record), "expires",
-						time_text(json_number(record, "expires"), until)));
-	return shown;
+	if (token->login == LOGIN_BY_CERTIFICATE)
+		info.certificate = token->hash;
+	return info;
 }
 
-/* Waits until the other hosts have the record, or with `gone` until they lack it. A host that keeps
- * a revoked one goes into the reply. */
-static void await_token(const struct dfw_context *context, const char *id, bool gone)
+/* What the hosts of the cluster have said about one token. */
+struct token_poll {
+	struct string_list having;
+	struct string_list lacking;
+	const json_t *missing; /* the hosts that have not answered, as in a reply */
+	const char *error;     /* why no host could be asked, or NULL */
+};
+
+static struct token_poll poll_hosts(const char *instance, struct arena *arena, const char *id)
+{
+	const struct dfw_context all = {.instance = instance,
+					.reply = arena_take_json(arena, json_object())};
+	const struct token_query query = {id};
+	struct token_records_answers answers;
+	int r = operation_gather(token_records, &all, arena, &query, &answers);
+	struct token_poll poll = {.missing = json_object_get(all.reply, "missing")};
+
+	if (r < 0)
+		poll.error = arena_strdup(arena, failure_text(r));
+	list_for_each (answer, &answers) {
+		if (token_find(&answer->result->tokens, id))
+			*list_push(arena, &poll.having) = answer->origin.host;
+		else
+			*list_push(arena, &poll.lacking) = answer->origin.host;
+	}
+	return poll;
+}
+
+/* Waits a few seconds at most until all hosts that answer know the new token. */
+static void await_addition(const char *instance, struct arena *arena, const char *id)
 {
 	const uint64_t end_ns = monotonic_ns() + SPREAD_NS;
 
-	for (bool late = !in_cluster(context->instance); !late; sleep_ms(late ? 0 : 50)) {
-		_cleanup_json_ json_t *reply = json_object(), *answers = NULL;
-		const struct dfw_context all = {.instance = context->instance, .reply = reply};
-		const json_t *entry;
-		bool lags = false;
-		size_t i;
-		int r = dfw_run(&all, OPERATION(token_records), json_pack("{s:s}", "id", id),
-				&answers);
+	while (poll_hosts(instance, arena, id).lacking.nr && monotonic_ns() < end_ns)
+		sleep_ms(POLL_MS);
+}
 
-		late = monotonic_ns() >= end_ns;
-		if (r < 0 && gone)
-			reply_lacks(context, NULL, failure_text(r));
-		json_array_foreach (answers, i, entry) {
-			const json_t *answer = json_object_get(entry, "answer");
+/* Waits a few seconds at most until all hosts refuse the token. The reply names the others. */
+static void await_revocation(const struct dfw_context *context, struct arena *arena, const char *id)
+{
+	const uint64_t end_ns = monotonic_ns() + SPREAD_NS;
+	struct token_poll poll = poll_hosts(context->instance, arena, id);
+	const json_t *absent;
+	size_t i;
 
-			if (!json_object_get(json_object_get(answer, "tokens"), id) == gone)
-				continue;
-			lags = true;
-			if (late && gone)
-				reply_lacks(context, json_text(entry, "host"),
-					    "still accepts the token");
-		}
-		late |= !lags;
-		json_array_foreach (json_object_get(reply, "missing"), i, entry)
-			if (late && gone)
-				reply_lacks(context, json_text(entry, "host"),
-					    "accepts the token until it reaches another host");
+	while (poll.having.nr && monotonic_ns() < end_ns) {
+		sleep_ms(POLL_MS);
+		poll = poll_hosts(context->instance, arena, id);
 	}
+	if (poll.error)
+		reply_lacks(context, NULL, poll.error);
+	list_for_each (host, &poll.having)
+		reply_lacks(context, *host, "still accepts the token");
+	json_array_foreach (poll.missing, i, absent)
+		reply_lacks(context, json_text(absent, "host"),
+			    "accepts the token until it reaches another host");
 }
 
 /* ---- token-add ------------------------------------------------------------------------------- */
@@ -109,30 +156,26 @@ static bool is_plain_name(const char *text, const char *marks, size_t most)
 	return text && text[0] && strlen(text) <= most;
 }
 
-/* Checks "role", "tiers" and "networks". Returns 0 or fail(). */
-static int check_token_role(const json_t *arguments)
+/* Checks that the tiers, the networks and the login suit the role. Returns 0 or fail(). */
+static int check_role(const struct token_add_arguments *arguments)
 {
-	const json_t *tiers = json_object_get(arguments, "tiers"), *one;
-	const json_t *networks = json_object_get(arguments, "networks");
-	const bool editor = token_has(arguments, "role", "editor");
-	size_t i;
+	const struct string_list *tiers = &arguments->tiers, *networks = &arguments->networks;
+	const bool is_editor = arguments->role == USER_EDITOR;
+	const bool has_scope = tiers->nr || networks->nr;
 
-	if (!editor && !token_has(arguments, "role", "viewer") &&
-	    !token_has(arguments, "role", "operator") && !token_has(arguments, "role", "proxy"))
-		return fail(-EINVAL, "role: must be viewer, editor, operator or proxy");
-	if (editor != (json_array_size(tiers) || json_array_size(networks)))
+	if (is_editor != has_scope)
 		return fail(-EINVAL,
 			    "an editor needs tiers or networks, and no other role has any");
-	if (json_array_size(tiers) > MOST_PARTS || json_array_size(networks) > MOST_PARTS)
+	if (tiers->nr > SCOPE_NAMES_MAX || networks->nr > SCOPE_NAMES_MAX)
 		return fail(-EINVAL, "an editor has at most %d tiers and as many networks",
-			    MOST_PARTS);
-	json_array_foreach (tiers, i, one)
-		if (!is_plain_name(json_string_value(one), "_.-", MODEL_MAX_NAME))
+			    SCOPE_NAMES_MAX);
+	for (size_t i = 0; i < tiers->nr; i++)
+		if (!is_plain_name(tiers->items[i], "_.-", MODEL_MAX_NAME))
 			return fail(-EINVAL, "tiers[%zu]: is not the name of a tier", i);
-	json_array_foreach (networks, i, one)
-		if (!json_is_string(one) || !policy_network_valid(json_string_value(one)))
+	for (size_t i = 0; i < networks->nr; i++)
+		if (!policy_network_valid(networks->items[i]))
 			return fail(-EINVAL, "networks[%zu]: is not the name of a network", i);
-	if (token_has(arguments, "role", "proxy") && !json_text(arguments, "certificate"))
+	if (arguments->role == USER_PROXY && !arguments->certificate)
 		return fail(-EINVAL, "a proxy needs a certificate");
 	return 0;
 }
@@ -152,243 +195,246 @@ static int read_fingerprint(const char *text, char hash[TOKEN_HASH_LEN + 1])
 	return 0;
 }
 
-/* A certificate, or a name from a proxy, must stand for one record. Returns 0 or fail(). */
-static int check_login_unique(const json_t *known, const json_t *record)
+static bool has_same_login(const struct stored_token *a, const struct stored_token *b)
 {
-	const char *login = json_text(record, "login"), *id;
-	const char *key = strcmp(login, "sso") == 0 ? "name" : "hash";
-	const json_t *other;
+	if (a->login != b->login)
+		return false;
+	if (a->login == LOGIN_BY_SSO)
+		return streq(a->name, b->name);
+	return streq(a->hash, b->hash);
+}
 
-	json_object_foreach (json_object_get(known, "tokens"), id, other)
-		if (token_has(other, "login", login) &&
-		    token_has(other, key, json_text(record, key)) &&
-		    strcmp(token_state(other), "valid") == 0)
+/* A certificate, or a name from a proxy, must stand for one token. Returns 0 or fail(). */
+static int check_login_unique(const char *instance, struct arena *arena,
+			      const struct stored_token *token)
+{
+	struct host_tokens known;
+	int r = tokens_read(instance, NULL, arena, &known);
+
+	if (r < 0)
+		return r;
+	list_for_each (other, &known.tokens)
+		if (has_same_login(&other->value, token) &&
+		    token_state(&other->value) == TOKEN_VALID)
 			return fail(-EEXIST, "token %s has this login already: revoke it first",
-				    id);
+				    other->key);
 	return 0;
 }
 
 /* Returns a sentence for each of the named tiers that is missing, or decides at all vports. */
-static json_t *tier_notes(const char *instance, const json_t *names)
+static struct string_list tier_notes(const char *instance, struct arena *arena,
+				     const struct string_list *names)
 {
-	_cleanup_policy_ struct policy *policy = names ? policy_enforced(instance, 0) : NULL;
-	json_t *notes = json_array(), *name;
-	size_t i;
+	_cleanup_policy_ struct policy *policy = policy_enforced(instance, 0);
+	struct string_list notes = {};
 
-	json_array_foreach (names, i, name) {
+	list_for_each (name, names) {
 		const struct tier *tier = NULL;
 
-		for (size_t k = 0; policy && k < policy->tiers.nr; k++)
-			if (strcmp(policy->tiers.items[k]->name, json_string_value(name)) == 0)
-				tier = policy->tiers.items[k];
-		if (!tier || !tier->applied_to.nr)
-			json_array_append_new(
-				notes, json_sprintf("tier %s %s", json_string_value(name),
-						    tier ? "has no applied-to, so this editor's "
-							   "rules decide at every vport"
-							 : "is not in the policy"));
+		for (size_t i = 0; policy && i < policy->tiers.nr; i++)
+			if (streq(policy->tiers.items[i]->name, *name))
+				tier = policy->tiers.items[i];
+		if (!tier)
+			*list_push(arena, &notes) =
+				arena_printf(arena, "tier %s is not in the policy", *name);
+		else if (!tier->applied_to.nr)
+			*list_push(arena, &notes) =
+				arena_printf(arena,
+					     "tier %s has no applied-to, so this editor's rules "
+					     "decide at every vport",
+					     *name);
 	}
 	return notes;
 }
 
-/* Makes a record, and for the login "token" its secret. */
-static int add_token(const struct dfw_context *context, const json_t *arguments, json_t **result)
+/* Sets the token's login method and hash. Writes a new `secret` if that method needs one. */
+static int choose_login(struct arena *arena, const struct token_add_arguments *arguments,
+			struct stored_token *token, char secret[TOKEN_HASH_LEN + 1])
 {
-	const char *name = json_text(arguments, "name");
-	const char *certificate = json_text(arguments, "certificate");
-	const bool sso = json_is_true(json_object_get(arguments, "sso"));
-	const json_int_t seconds = json_object_get(arguments, "for_s")
-					   ? json_number(arguments, "for_s")
-					   : USUAL_SECONDS;
-	char id[TOKEN_ID_LEN + 1], secret[TOKEN_HASH_LEN + 1], hash[TOKEN_HASH_LEN + 1] = "";
-	_cleanup_json_ json_t *known = NULL, *record = NULL, *stored = NULL;
+	char *hash = arena_alloc(arena, TOKEN_HASH_LEN + 1);
 	int r;
 
-	if (!is_plain_name(name, "_.-+@", NAME_MOST))
-		return fail(-EINVAL, "name: must be 1 to %d letters, digits and \"_.-+@\"",
-			    NAME_MOST);
-	if (seconds < 1 || seconds > MOST_SECONDS)
-		return fail(-EINVAL, "a token lasts from a second to 3650 days");
-	if (sso && certificate)
-		return fail(-EINVAL, "a certificate and single sign-on exclude each other");
-	r = check_token_role(arguments) ?: token_random(id, TOKEN_ID_LEN);
-	r = r ?: token_random(secret, TOKEN_HASH_LEN);
-	if (r == 0 && certificate)
-		r = read_fingerprint(certificate, hash);
-	else if (r == 0 && !sso)
-		token_hash(secret, TOKEN_HASH_LEN, hash);
+	token->hash = hash;
+	if (arguments->sso) {
+		token->login = LOGIN_BY_SSO;
+		return 0;
+	}
+	if (arguments->certificate) {
+		token->login = LOGIN_BY_CERTIFICATE;
+		return read_fingerprint(arguments->certificate, hash);
+	}
+	r = token_random(secret, TOKEN_HASH_LEN);
 	if (r < 0)
 		return r;
-	record = json_pack(
-		"{s:s, s:O, s:o, s:o, s:s, s:s, s:I, s:s}", "name", name, "role",
-		json_object_get(arguments, "role"), "tiers",
-		json_incref(json_object_get(arguments, "tiers")) ?: json_array(), "networks",
-		json_incref(json_object_get(arguments, "networks")) ?: json_array(), "login",
-		sso	      ? "sso"
-		: certificate ? "certificate"
-			      : "token",
-		"hash", hash, "expires", (json_int_t)time(NULL) + seconds, "added_by",
-		audit_user());
-	r = record ? tokens_read(context->instance, NULL, &known) : -ENOMEM;
-	r = r ?: check_login_unique(known, record);
-	r = r
-		    ?: dfw_run(context, OPERATION(token_store),
-			       json_pack("{s:s, s:s, s:O}", "id", id, "name", name, "token",
-					 record),
-			       &stored);
-	if (r < 0)
-		return r;
-	await_token(context, id, false);
-	*result = shown_token(id, record);
-	json_object_set_new(*result, "notes",
-			    tier_notes(context->instance, json_object_get(arguments, "tiers")));
-	if (!sso && !certificate)
-		json_object_set_new(*result, "token",
-				    json_sprintf(TOKEN_PREFIX "%s_%s", id, secret));
-	return *result ? 0 : -ENOMEM;
+	token->login = LOGIN_BY_TOKEN;
+	token_hash(secret, TOKEN_HASH_LEN, hash);
+	return 0;
 }
+
+/* Checks the arguments, and makes *token from them. Returns 0 or fail(). */
+static int make_token(struct arena *arena, const struct token_add_arguments *arguments,
+		      struct stored_token *token, char secret[TOKEN_HASH_LEN + 1])
+{
+	const int64_t seconds = arguments->for_s.set ? arguments->for_s.value : DEFAULT_SECONDS;
+	int r;
+
+	if (!is_plain_name(arguments->name, "_.-+@", USER_NAME_MAX))
+		return fail(-EINVAL, "name: must be 1 to %d letters, digits and \"_.-+@\"",
+			    USER_NAME_MAX);
+	if (seconds < 1 || seconds > SECONDS_MAX)
+		return fail(-EINVAL, "a token lasts from a second to 3650 days");
+	if (arguments->sso && arguments->certificate)
+		return fail(-EINVAL, "a certificate and single sign-on exclude each other");
+	r = check_role(arguments);
+	if (r < 0)
+		return r;
+	*token = (struct stored_token){
+		.name = arguments->name,
+		.role = arguments->role,
+		.tiers = arguments->tiers,
+		.networks = arguments->networks,
+		.expires = time(NULL) + seconds,
+		.added_by = audit_user(),
+	};
+	return choose_login(arena, arguments, token, secret);
+}
+
+static int add_token(const struct dfw_context *context, struct arena *arena,
+		     const struct token_add_arguments *arguments, struct new_token *result)
+{
+	char *id = arena_alloc(arena, TOKEN_ID_LEN + 1);
+	struct token_store_arguments store = {.id = id, .name = arguments->name};
+	char secret[TOKEN_HASH_LEN + 1] = "";
+	struct empty stored;
+	int r;
+
+	r = make_token(arena, arguments, &store.token, secret);
+	if (r < 0)
+		return r;
+	r = token_random(id, TOKEN_ID_LEN);
+	if (r < 0)
+		return r;
+	r = check_login_unique(context->instance, arena, &store.token);
+	if (r < 0)
+		return r;
+	r = operation_invoke(token_store, context, arena, &store, &stored);
+	if (r < 0)
+		return r;
+	if (in_cluster(context->instance))
+		await_addition(context->instance, arena, id);
+	result->info = describe_token(arena, id, &store.token);
+	if (arguments->tiers.nr)
+		result->notes = tier_notes(context->instance, arena, &arguments->tiers);
+	if (store.token.login == LOGIN_BY_TOKEN)
+		result->token = arena_printf(arena, TOKEN_PREFIX "%s_%s", id, secret);
+	return 0;
+}
+OPERATION_RUNS(token_add, add_token);
 
 /* ---- token-list, token-revoke ---------------------------------------------------------------- */
 
-/* Lists the records by name. */
-static int list_tokens(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int compare_names(const void *a, const void *b)
 {
-	_cleanup_json_ json_t *known = NULL;
-	int r = tokens_read(context->instance, NULL, &known);
-	json_t *record;
-	const char *id;
+	const struct token_info *left = a, *right = b;
+
+	return strcmp(left->name, right->name);
+}
+
+static int list_tokens(const struct dfw_context *context, struct arena *arena,
+		       const struct empty *arguments, struct token_info_list *result)
+{
+	struct host_tokens known;
+	int r = tokens_read(context->instance, NULL, arena, &known);
 
 	(void)arguments;
 	if (r < 0)
 		return r;
-	*result = json_array();
-	json_object_foreach (json_object_get(known, "tokens"), id, record)
-		json_array_append_new(*result, shown_token(id, record));
-	return json_sort_by(*result, "name");
+	list_for_each (entry, &known.tokens)
+		*list_push(arena, result) = describe_token(arena, entry->key, &entry->value);
+	list_sort(result, compare_names);
+	return 0;
 }
+OPERATION_RUNS(token_list, list_tokens);
 
-/* Removes the record of an id, or all records of a name. */
-static int revoke_tokens(const struct dfw_context *context, const json_t *arguments,
-			 json_t **result)
+/* Removes the token with an id, or all tokens of a user. */
+static int revoke_tokens(const struct dfw_context *context, struct arena *arena,
+			 const struct token_revoke_arguments *arguments,
+			 struct revoked_tokens *result)
 {
-	_cleanup_json_ json_t *known = NULL, *revoked = json_array();
-	const char *name = json_text(arguments, "name"), *id, *last = NULL;
-	int r = tokens_read(context->instance, NULL, &known);
-	json_t *record;
+	struct string_list *revoked = &result->revoked;
+	struct host_tokens known;
+	int r = tokens_read(context->instance, NULL, arena, &known);
 
-	json_object_foreach (json_object_get(known, "tokens"), id, record) {
-		_cleanup_json_ json_t *dropped = NULL;
+	if (r < 0)
+		return r;
+	list_for_each (entry, &known.tokens) {
+		const struct token_drop_arguments drop = {
+			.id = entry->key, .name = entry->value.name, .who = audit_user()};
+		struct empty dropped;
 
-		if (r < 0 || (strcmp(id, name) != 0 && !token_has(record, "name", name)))
+		if (!streq(drop.id, arguments->name) && !streq(drop.name, arguments->name))
 			continue;
-		r = dfw_run(context, OPERATION(token_drop),
-			    json_pack("{s:s, s:O?, s:s}", "id", id, "name",
-				      json_object_get(record, "name"), "who", audit_user()),
-			    &dropped);
-		json_array_append_new(revoked, json_string(id));
-		last = id;
+		r = operation_invoke(token_drop, context, arena, &drop, &dropped);
+		if (r < 0)
+			return r;
+		*list_push(arena, revoked) = drop.id;
 	}
-	if (r < 0 || !last)
-		return r ?: fail(-EINVAL, "there is no token with the name or id \"%s\"", name);
-	await_token(context, last, true);
-	*result = json_pack("{s:O}", "revoked", revoked);
-	return *result ? 0 : -ENOMEM;
+	if (!revoked->nr)
+		return fail(-EINVAL, "there is no token with the name or id \"%s\"",
+			    arguments->name);
+	/* A host applies the revocations in their order, so the last one stands for all. */
+	if (in_cluster(context->instance))
+		await_revocation(context, arena, revoked->items[revoked->nr - 1]);
+	return 0;
 }
+OPERATION_RUNS(token_revoke, revoke_tokens);
 
 /* ---- The rows -------------------------------------------------------------------------------- */
 
-static const struct field store_arguments[] = {
-	{"id", IS_STRING | REQUIRED, "the token's id"},
-	{"name", IS_STRING, "its user, for the audit log"},
-	{"token", IS_OBJECT | REQUIRED, "its record"},
+const struct operation operation_token_store = {
+	.name = "token-store",
+	.signature = signature_of_token_store,
+	.audited_as = "token-add",
+	.writes = true,
+	.runner = IN_EITHER,
 };
 
-const struct operation operation_token_store = {.name = "token-store",
-						.audited_as = "token-add",
-						ARGUMENTS(store_arguments),
-						.writes = true,
-						.runner = IN_EITHER};
-
-static const struct field drop_arguments[] = {
-	{"id", IS_STRING | REQUIRED, "the token's id"},
-	{"name", IS_STRING, "its user, for the audit log"},
-	{"who", IS_STRING, "for the history"},
+const struct operation operation_token_drop = {
+	.name = "token-drop",
+	.signature = signature_of_token_drop,
+	.audited_as = "token-revoke",
+	.writes = true,
+	.runner = IN_EITHER,
 };
 
-const struct operation operation_token_drop = {.name = "token-drop",
-					       .audited_as = "token-revoke",
-					       ARGUMENTS(drop_arguments),
-					       .writes = true,
-					       .runner = IN_EITHER};
-
-static const struct field records_arguments[] = {{"id", IS_STRING, "only this record"}};
-
-/* Answers as tokens_read() says. Every member has these records in its history anyway. */
-const struct operation operation_token_records = {.name = "token-records",
-						  ARGUMENTS(records_arguments),
-						  .route = ROUTE_ALL,
-						  .asker = ANY_HOST,
-						  .runner = IN_DFWSYNCD};
-
-/* clang-format off */
-#define TOKEN_FIELDS                                                                             \
-	{"id", IS_STRING, "names the token, also in the audit log; it is no secret"},            \
-	{"name", IS_STRING, "the user"},                                                       \
-	{"role", IS_STRING, "viewer, editor, operator or proxy"},                                \
-	{"tiers", IS_ARRAY, "an editor's tiers"},                                                \
-	{"networks", IS_ARRAY, "an editor's networks"},                                          \
-	{"login", IS_STRING, "token, certificate or sso"},                                       \
-	{"certificate", IS_STRING, "with that login: its SHA-256 fingerprint"},                  \
-	{"expires", IS_STRING, "its end, RFC 3339, UTC"},                                        \
-	{"state", IS_STRING, "valid, expired, or void: the host that has added it is revoked"},  \
-	{"added_by", IS_STRING, "the user that has added it"}
-/* clang-format on */
-
-static const struct field add_arguments[] = {
-	{"name", IS_STRING | REQUIRED, "the user"},
-	{"role", IS_STRING | REQUIRED, "viewer, editor, operator or proxy"},
-	{"tiers", IS_ARRAY, "an editor's tiers"},
-	{"networks", IS_ARRAY, "an editor's networks, or address spaces"},
-	{"for_s", IS_INTEGER, "seconds until it expires (90 days)"},
-	{"certificate", IS_STRING, "log in by the client certificate of this SHA-256 fingerprint"},
-	{"sso", IS_BOOLEAN, "log in by a proxy that names the user"},
-};
-
-static const struct field add_fields[] = {
-	{"token", IS_STRING, "with that login: the secret; it is never shown again"},
-	TOKEN_FIELDS,
-	{"notes", IS_ARRAY, "probable mistakes; dfwctl prints them on stderr"},
+/* Any host may ask, since each has the same tokens in its copy of the cluster log. */
+const struct operation operation_token_records = {
+	.name = "token-records",
+	.signature = signature_of_token_records,
+	.route = ROUTE_ALL,
+	.asker = ANY_HOST,
+	.runner = IN_DFWSYNCD,
 };
 
 const struct operation operation_token_add = {
 	.name = "token-add",
+	.signature = signature_of_token_add,
 	.help = "let a user log in to the API, with a role",
-	ARGUMENTS(add_arguments),
-	RESULT(add_fields),
 	.writes = true,
-	.run = add_token,
+	.run = stub_token_add,
 };
-
-static const struct field list_fields[] = {TOKEN_FIELDS};
 
 const struct operation operation_token_list = {
 	.name = "token-list",
+	.signature = signature_of_token_list,
 	.help = "the users that can log in, with their roles",
-	RESULT_ARRAY(list_fields),
-	.run = list_tokens,
+	.run = stub_token_list,
 };
-
-static const struct field revoke_arguments[] = {
-	{"name", IS_STRING | REQUIRED, "a token's id; or a user, for all of their tokens"},
-};
-
-static const struct field revoke_fields[] = {{"revoked", IS_ARRAY, "the ids of the tokens"}};
 
 const struct operation operation_token_revoke = {
 	.name = "token-revoke",
+	.signature = signature_of_token_revoke,
 	.help = "end a token and its sessions, on all hosts",
-	ARGUMENTS(revoke_arguments),
-	RESULT(revoke_fields),
 	.writes = true,
-	.run = revoke_tokens,
+	.run = stub_token_revoke,
 };

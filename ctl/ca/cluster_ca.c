@@ -332,19 +332,19 @@ static void succeed_writer(const struct invocation *call)
 /* A revoked host may have been stolen, so the tokens that it has added end with it. */
 static void name_void_tokens(const struct invocation *call)
 {
-	_cleanup_json_ json_t *known = NULL;
-	const json_t *record;
-	const char *id;
+	_cleanup_arena_ struct arena arena = {};
+	struct host_tokens known;
 
-	if (tokens_read(call->instance, NULL, &known) < 0)
+	if (tokens_read(call->instance, NULL, &arena, &known) < 0)
 		complain("note: all tokens that were added on that host are void");
-	json_object_foreach (json_object_get(known, "tokens"), id, record)
-		if (json_object_get(record, "void") && !token_expired(record))
+	list_for_each (entry, &known.tokens) {
+		const struct stored_token *token = &entry->value;
+
+		if (token->is_void && !token_expired(token))
 			complain("note: the token of %s (%s) is void, since a revoked host has "
-				 "added it; "
-				 "`dfwctl token add` makes a new one",
-				 json_text_or(record, "name", "?"),
-				 json_text_or(record, "role", "?"));
+				 "added it; `dfwctl token add` makes a new one",
+				 token->name, enum_name(&type_user_role, token->role));
+	}
 }
 
 /* Publishes the CA's changes, and says `done`. */

@@ -1,24 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0
-/* token add, token list, token revoke */
+/* The commands that add, list and revoke the tokens of the API. */
+#include "api/ops/tokens.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 
-static enum exit_status print_new_token(const struct invocation *call, const json_t *result)
+static enum exit_status print_new_token(const struct invocation *call,
+					const struct new_token *result)
 {
-	const json_t *note;
-	size_t i;
+	const struct token_info *info = &result->info;
 
 	(void)call;
-	json_array_foreach (json_object_get(result, "notes"), i, note)
-		complain("note: %s", json_string_value(note) ?: "?");
-	if (json_text(result, "token"))
-		printf("%s\n", json_text(result, "token"));
+	list_for_each (note, &result->notes)
+		complain("note: %s", *note);
+	if (info->login == LOGIN_BY_TOKEN)
+		printf("%s\n", result->token);
 	else
-		printf("%s may log in as %s until %s\n", json_text_or(result, "name", "?"),
-		       json_text_or(result, "role", "?"), json_text_or(result, "expires", "?"));
+		printf("%s may log in as %s until %s\n", info->name,
+		       enum_name(&type_user_role, info->role), info->expires);
 	return EXIT_DONE;
 }
+RESULT_PRINTER(token_add, print_new_token);
 
 static const struct option_spec token_options[] = {
 	TEXT_OPTION("--role", "ROLE", "viewer, editor, operator or proxy", .required = true),
@@ -48,56 +50,25 @@ const struct command token_add_command = {
 		"uses them. Every editor may use the groups and services that begin with "
 		"\"shared-\".",
 	.operation = "token-add",
-	.print = print_new_token,
+	.print = print_new_token_stub,
 };
-
-static void cell_names(struct table *table, const json_t *row, const char *key)
-{
-	char text[256] = "";
-	const json_t *name;
-	size_t i, used = 0;
-
-	json_array_foreach (json_object_get(row, key), i, name)
-		if (used < sizeof(text))
-			used += (size_t)snprintf(text + used, sizeof(text) - used, "%s%s",
-						 i ? "," : "", json_string_value(name) ?: "?");
-	table_cell(table, COLOR_NONE, "%s%s", used ? text : "-", used < sizeof(text) ? "" : "...");
-}
-
-static enum exit_status print_tokens(const struct invocation *call, const json_t *tokens)
-{
-	static const struct json_column columns[] = {
-		LEFT_COLUMN("NAME", "name", cell_bold),
-		TEXT_COLUMN("ID", "id"),
-		TEXT_COLUMN("ROLE", "role"),
-		LEFT_COLUMN("TIERS", "tiers", cell_names),
-		LEFT_COLUMN("NETWORKS", "networks", cell_names),
-		TEXT_COLUMN("LOGIN", "login"),
-		TEXT_COLUMN("EXPIRES", "expires"),
-		TEXT_COLUMN("STATE", "state"),
-		{},
-	};
-
-	return print_rows_of(call, columns, tokens);
-}
 
 const struct command token_list_command = {
 	.name = "token list",
 	.details = "Tokens that are expired or void are listed until the next one is added.",
 	.operation = "token-list",
-	.print = print_tokens,
+	.print = print_columns,
 };
 
-static enum exit_status print_revoked_tokens(const struct invocation *call, const json_t *result)
+static enum exit_status print_revoked(const struct invocation *call,
+				      const struct revoked_tokens *result)
 {
-	const json_t *id;
-	size_t i;
-
 	(void)call;
-	json_array_foreach (json_object_get(result, "revoked"), i, id)
-		printf("token %s: revoked\n", json_string_value(id) ?: "?");
+	list_for_each (id, &result->revoked)
+		printf("token %s: revoked\n", *id);
 	return EXIT_DONE;
 }
+RESULT_PRINTER(token_revoke, print_revoked);
 
 const struct command token_revoke_command = {
 	.name = "token revoke",
@@ -107,5 +78,5 @@ const struct command token_revoke_command = {
 	.details = "It waits until all hosts refuse the token, and names those that do not yet. "
 		   "They learn it from the cluster's history.",
 	.operation = "token-revoke",
-	.print = print_revoked_tokens,
+	.print = print_revoked_stub,
 };

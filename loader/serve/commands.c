@@ -4,7 +4,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "api/model/tokens.h"
+#include "api/ops/tokens.h"
 #include "api/ops/status_records.h"
 #include "api/ops/proxied.h"
 #include "api/ops/operation.h"
@@ -63,22 +63,32 @@ static int serve_audit_keep(struct dfwd *d, const json_t *arguments, struct repl
 
 /* ---- token-add, token-revoke ----------------------------------------------------------------- */
 
-static int serve_token_store(struct dfwd *d, const json_t *arguments, struct reply *reply)
+/* Stores a lone host's token, or removes it if `token` is NULL. */
+static int change_token(struct dfwd *d, const char *id, const struct stored_token *token)
 {
 	char path[PATH_MAX];
+	int r = refuse_in_cluster(d);
 
-	(void)reply;
-	return refuse_in_cluster(d)
-		       ?: tokens_file_change(state_dir_path(&d->instance, TOKENS_FILE, path),
-					     json_text(arguments, "id"),
-					     json_object_get(arguments, "token"));
+	if (r < 0)
+		return r;
+	return tokens_file_change(state_dir_path(&d->instance, TOKENS_FILE, path), id, token);
 }
 
-/* Its row has no "token". */
-static int serve_token_drop(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int store_token(const struct dfwd_request *request, struct arena *arena,
+		       const struct token_store_arguments *arguments, struct empty *result)
 {
-	return serve_token_store(d, arguments, reply);
+	(void)arena, (void)result;
+	return change_token(request->d, arguments->id, &arguments->token);
 }
+DFWD_SERVES(token_store, store_token);
+
+static int drop_token(const struct dfwd_request *request, struct arena *arena,
+		      const struct token_drop_arguments *arguments, struct empty *result)
+{
+	(void)arena, (void)result;
+	return change_token(request->d, arguments->id, NULL);
+}
+DFWD_SERVES(token_drop, drop_token);
 
 /* ---- cluster-leave --------------------------------------------------------------------------- */
 

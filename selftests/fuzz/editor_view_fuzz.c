@@ -18,12 +18,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_json_ json_t *user = json_pack("{s:[s]}", "tiers", "a"), *reply = json_object();
+	const struct api_user user = {.tiers = {.items = (const char *[]){"a"}, .nr = 1}};
+	_cleanup_json_ json_t *reply = json_object();
 	_cleanup_json_ json_t *saved = bundle_of_text(
 		"p", json_string(BEFORE OWN BETWEEN "tier a applied-to tag t=a { }" AFTER));
 	_cleanup_json_ json_t *view = bundle_of_text("v", json_stringn((const char *)data, size));
 	_cleanup_json_ json_t *whole = NULL, *next = NULL, *again = NULL;
-	_cleanup_scope_ struct scope scope = {.user = user};
+	_cleanup_scope_ struct scope scope = {.user = &user};
 	const struct dfw_context context = {.reply = reply};
 	const char *text;
 

@@ -47,10 +47,13 @@ static bool makes_token(const char *words, char token[128])
 /* Returns the result of access_identify(). `name` is the user that it must find. */
 static int identifies(struct credentials credentials, const char *name)
 {
-	_cleanup_json_ json_t *user = NULL;
-	int r = access_identify("t", &credentials, &user);
+	_cleanup_arena_ struct arena arena = {};
+	struct api_user user;
+	int r = access_identify("t", &credentials, &arena, &user);
 
-	return r ?: token_has(user, "name", name) ? 0 : -EBADR;
+	if (r == 0 && !streq(user.name, name))
+		return -EBADR;
+	return r;
 }
 
 static int logs_in(const char *token, const char *name)
@@ -73,13 +76,14 @@ static bool settles_on(const char *token, const char *name, int wanted)
 static enum dfw_status calls_in(const struct dfw_context *context, const char *token,
 				const char *name, json_t *arguments)
 {
-	_cleanup_json_ json_t *user = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct api_user user;
 	enum dfw_status status;
 
-	if (access_identify("t", &(struct credentials){.token = token}, &user) < 0)
+	if (access_identify("t", &(struct credentials){.token = token}, &arena, &user) < 0)
 		host_fail(failure_text(-EIO));
 	json_decref(reply);
-	status = access_call(context, user, name, arguments, &reply);
+	status = access_call(context, &user, name, arguments, &reply);
 	free(printed);
 	printed = json_dumps(reply, JSON_COMPACT);
 	return status;
@@ -182,11 +186,13 @@ static void test_lone_host(void)
 	}
 	TEST("a token and its session end with their time")
 	{
-		_cleanup_json_ json_t *user = NULL;
+		_cleanup_arena_ struct arena arena = {};
+		struct api_user user;
 
 		CHECK(makes_token("tim --role viewer --for 1h", token));
-		CHECK(access_identify("t", &(struct credentials){.token = token}, &user) == 0);
-		CHECK(session_begin("t", user, session) == 0);
+		CHECK(access_identify("t", &(struct credentials){.token = token}, &arena, &user) ==
+		      0);
+		CHECK(session_begin("t", &user, session) == 0);
 		CHECK(identifies((struct credentials){.session = session}, "tim") == 0);
 		world->clock_offset_s = 3600;
 		CHECK(logs_in(token, "tim") == -EACCES && logs_in(tokens[VIEWER], "vera") == 0);
@@ -196,15 +202,16 @@ static void test_lone_host(void)
 	}
 	TEST("a session ends by logout, by age, and behind 32 newer ones of its own token")
 	{
-		_cleanup_json_ json_t *user = NULL;
+		_cleanup_arena_ struct arena arena = {};
+		struct api_user user;
 		char first[SESSION_TEXT_LEN], later[SESSION_TEXT_LEN];
 
-		CHECK(access_identify("t", &(struct credentials){.token = tokens[VIEWER]}, &user) ==
-		      0);
-		CHECK(session_begin("t", user, first) == 0);
+		CHECK(access_identify("t", &(struct credentials){.token = tokens[VIEWER]}, &arena,
+				      &user) == 0);
+		CHECK(session_begin("t", &user, first) == 0);
 		for (int i = 0; i < 32; i++) {
 			CHECK(identifies((struct credentials){.session = first}, "vera") == 0);
-			CHECK(session_begin("t", user, later) == 0);
+			CHECK(session_begin("t", &user, later) == 0);
 		}
 		CHECK(identifies((struct credentials){.session = first}, "vera") == -EACCES);
 		CHECK(identifies((struct credentials){.session = session}, "tim") == 0);
@@ -558,11 +565,13 @@ static bool editor_reads_error(const struct scope *scope, const char *line)
 
 static void test_editor_messages(void)
 {
-	_cleanup_json_ json_t *user = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct api_user user;
 	_cleanup_scope_ struct scope scope = {};
 
-	CHECK(access_identify("t", &(struct credentials){.token = tokens[EDITOR]}, &user) == 0);
-	scope.user = user;
+	CHECK(access_identify("t", &(struct credentials){.token = tokens[EDITOR]}, &arena, &user) ==
+	      0);
+	scope.user = &user;
 	CHECK(scope_read_active(&scope, "t") == 0);
 	TEST("no error of the compiler or of a host names another tenant's objects to an editor")
 	{
@@ -593,7 +602,7 @@ static void test_editor_messages(void)
 		on(2);
 		syncd_end(2, SIGKILL);
 		json_decref(reply);
-		access_call(&(struct dfw_context){.instance = "t"}, user, "trace", packet, &reply);
+		access_call(&(struct dfw_context){.instance = "t"}, &user, "trace", packet, &reply);
 		free(printed);
 		printed = json_dumps(reply, JSON_COMPACT);
 		CHECK(or_show(strstr(printed, "outside your scope") && !tells_of_others(),
@@ -719,10 +728,11 @@ static void test_editor_writes(void)
 	}
 	TEST("an editor does not redefine a built-in service that begins with the tier's name")
 	{
-		_cleanup_json_ json_t *user = json_pack("{s:[s]}", "tiers", "etcd");
+		const struct api_user user = {
+			.tiers = {.items = (const char *[]){"etcd"}, .nr = 1}};
 		_cleanup_json_ json_t *texts = bundle_of_text("m", json_string("tier etcd { }"));
 		_cleanup_(policy_errors_free) struct policy_errors errors = {};
-		_cleanup_scope_ struct scope scope = {.user = user};
+		_cleanup_scope_ struct scope scope = {.user = &user};
 
 		CHECK(scope_read(&scope, texts, &errors) == 0);
 		CHECK(scope_owns(&scope, "service", "etcd-own") &&

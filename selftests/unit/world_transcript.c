@@ -263,23 +263,23 @@ static void run_commands(const char *option)
 /* ---- The API --------------------------------------------------------------------------------- */
 
 /* Makes a token by `dfwctl token add WORDS`, and returns the user that it logs in. */
-static json_t *log_in(const char *words)
+static struct api_user *log_in(struct arena *arena, const char *words)
 {
 	_cleanup_free_ char *line = host_text("-j token add %s", words);
 	_cleanup_json_ json_t *token = NULL;
 	struct credentials credentials = {};
-	json_t *user = NULL;
+	struct api_user *user = arena_new(arena, struct api_user, 1);
 
 	CHECK(does(line));
 	token = json_within(printed);
 	credentials.token = json_text(token, "token");
-	if (access_identify(host->instance, &credentials, &user) < 0)
+	if (access_identify(host->instance, &credentials, arena, user) < 0)
 		host_fail(line);
 	return user;
 }
 
 /* `arguments` is JSON with ' for ". */
-static void call(const json_t *user, const char *operation, const char *arguments)
+static void call(const struct api_user *user, const char *operation, const char *arguments)
 {
 	const struct dfw_context context = {.instance = host->instance};
 	_cleanup_free_ char *json = strdup(arguments);
@@ -298,7 +298,8 @@ static void call(const json_t *user, const char *operation, const char *argument
 
 static void run_calls(const char *token_words)
 {
-	_cleanup_json_ json_t *user = log_in(token_words);
+	_cleanup_arena_ struct arena arena = {};
+	const struct api_user *user = log_in(&arena, token_words);
 
 	call(user, "vport-list", "{}");
 	call(user, "vport-show", "{'vport':'vm2'}");

@@ -1,79 +1,91 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the API's tokens in the cluster log, and answers which of them this host knows. */
 #include <errno.h>
 
-#include "api/model/tokens.h"
+#include "api/ops/tokens.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/tokens.h"
 
-#define INFORMED_MS 20000 /* invariant T2; longer than other hosts take to find one that was dead */
+/* After its start, a host accepts no login until it has caught up with another host, or for this
+ * time (T2). It is longer than other hosts take to find a host that was dead. */
+#define INFORMED_MS 20000
 
-/* Returns {id: record}, or only the record of `only`. */
-static json_t *recorded_tokens(const struct syncd *d, const char *only)
+/* Returns all tokens, or only the one with the id `only`. */
+static struct stored_token_map recorded_tokens(const struct syncd *d, struct arena *arena,
+					       const char *only)
 {
-	json_t *tokens = json_object(), *entry;
+	struct stored_token_map tokens = {};
+	const json_t *entry;
 	const char *id;
 
 	json_object_foreach ((json_t *)history_records(d, TOKEN_KIND), id, entry) {
-		json_t *record = json_object_get(entry, "content");
+		const json_t *content = json_object_get(entry, "content");
+		struct stored_token token;
 
-		if (!record || (only && strcmp(id, only) != 0))
+		if (!content || (only && !streq(id, only)))
 			continue;
-		record = json_copy(record);
-		if (cluster_bans(d, (uint32_t)json_number(entry, "host")))
-			json_object_set_new(record, "void", json_true());
-		json_object_set_new(tokens, id, record);
+		if (record_decode(stored_token, content, arena, &token) < 0)
+			continue;
+		token.is_void = cluster_bans(d, (uint32_t)json_number(entry, "host"));
+		*list_push(arena, &tokens) =
+			(struct stored_token_entry){arena_strdup(arena, id), token};
 	}
 	return tokens;
 }
 
 size_t tokens_count_void(const struct syncd *d)
 {
-	_cleanup_json_ json_t *tokens = recorded_tokens(d, NULL);
-	const json_t *record;
-	const char *id;
+	_cleanup_arena_ struct arena arena = {};
+	const struct stored_token_map tokens = recorded_tokens(d, &arena, NULL);
 	size_t nr = 0;
 
-	json_object_foreach (tokens, id, record)
-		if (json_object_get(record, "void") && !token_expired(record))
+	list_for_each (entry, &tokens)
+		if (entry->value.is_void && !token_expired(&entry->value))
 			nr++;
 	return nr;
 }
 
-int syncd_token_store(struct syncd *d, struct control_call *call, const json_t *arguments)
+/* Adds a token, and removes those that are expired or void. */
+static int store_token(struct syncd *d, struct control_call *call, struct arena *arena,
+		       const struct token_store_arguments *arguments)
 {
-	_cleanup_json_ json_t *tokens = recorded_tokens(d, NULL);
-	json_t *record = json_object_get(arguments, "token"), *old;
+	const struct stored_token_map tokens = recorded_tokens(d, arena, NULL);
 	size_t kept = 0;
-	const char *id;
-	int r = 0;
+	int r;
 
-	json_object_foreach (tokens, id, old)
-		if (token_expired(old) || json_object_get(old, "void"))
-			r = r ?: history_append(d, TOKEN_KIND, id, NULL, NULL);
-		else
+	list_for_each (entry, &tokens) {
+		if (token_state(&entry->value) == TOKEN_VALID) {
 			kept++;
+			continue;
+		}
+		r = history_append(d, TOKEN_KIND, entry->key, NULL, NULL);
+		if (r < 0)
+			return r;
+	}
 	if (kept >= TOKENS_MOST)
 		return fail(-EINVAL, TOKENS_FULL_TEXT);
-	r = r
-		    ?: history_append(d, TOKEN_KIND, json_text(arguments, "id"),
-				      json_text(record, "added_by"), json_incref(record));
+	r = history_append(d, TOKEN_KIND, arguments->id, arguments->token.added_by,
+			   record_encode(stored_token, &arguments->token));
 	if (r == 0)
 		control_done(call, NULL);
 	return r;
 }
+SYNCD_SERVES(token_store, store_token);
 
-int syncd_token_drop(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int drop_token(struct syncd *d, struct control_call *call, struct arena *arena,
+		      const struct token_drop_arguments *arguments)
 {
-	int r = history_append(d, TOKEN_KIND, json_text(arguments, "id"),
-			       json_text(arguments, "who"), NULL);
+	int r = history_append(d, TOKEN_KIND, arguments->id, arguments->who, NULL);
 
+	(void)arena;
 	if (r == 0)
 		control_done(call, NULL);
 	return r;
 }
+SYNCD_SERVES(token_drop, drop_token);
 
 /* A backup may have tokens that were revoked long ago, so a restored host has no timeout. */
 static bool knows_revocations(const struct syncd *d)
@@ -83,15 +95,18 @@ static bool knows_revocations(const struct syncd *d)
 	return d->history.informed || d->loop.now_ms >= d->started_ms + INFORMED_MS;
 }
 
-int syncd_token_records(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int report_tokens(struct syncd *d, struct control_call *call, struct arena *arena,
+			 const struct token_query *query)
 {
+	struct host_tokens known;
 	int r = cluster_ready(d);
 
 	if (r < 0)
 		return r;
-	control_done(call, json_pack("{s:o, s:b, s:b}", "tokens",
-				     recorded_tokens(d, json_text(arguments, "id")), "operator",
-				     signatures_operator(d, d->cluster.host), "informed",
-				     knows_revocations(d)));
+	known.tokens = recorded_tokens(d, arena, query->id);
+	known.is_operator = signatures_operator(d, d->cluster.host);
+	known.informed = knows_revocations(d);
+	control_result(token_records, call, &known);
 	return 0;
 }
+SYNCD_SERVES(token_records, report_tokens);
