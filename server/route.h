@@ -39,7 +39,8 @@ struct api_route {
 static inline bool call_takes_host(const struct operation *row)
 {
 	return row->asker != NO_OTHER_HOST ||
-	       among_words("drops flow-history flow-kill flow-list group-add group-del open-vports "
+	       among_words("audit drops flow-history flow-kill flow-list group-add group-del "
+			   "open-vports "
 			   "rules shutdown vport-apply vport-list vport-show watch",
 			   row->name);
 }

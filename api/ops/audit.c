@@ -1,288 +1,329 @@
 // SPDX-License-Identifier: GPL-2.0
-/* audit: the changes on all hosts, as one log. */
+/* Searches the audit log of each host, and joins what they find into one log. */
 #include <dirent.h>
 #include <limits.h>
 
 #include "api/control/audit_log.h"
 #include "api/pins/event_text.h"
 #include "api/pins/view_pins.h"
+#include "audit.h"
+#include "hash_table.h"
 #include "instance.h"
-#include "operation.h"
 
 #define REMOTE_BYTES (3 << 20) /* the limit for each log, in an answer to another host */
 
+ENUM_DEFINE(audit_outcome, [AUDIT_DONE] = "done", [AUDIT_REFUSED] = "refused",
+	    [AUDIT_FAILED] = "failed");
+RECORD_DEFINE(audit_arguments, AUDIT_ARGUMENTS_FIELDS);
+RECORD_DEFINE(audit_entry, AUDIT_ENTRY_FIELDS);
+RECORD_DEFINE(host_audit, HOST_AUDIT_FIELDS);
+RECORD_DEFINE(audit_copy, AUDIT_COPY_FIELDS);
+
+/* ---- One host's logs ------------------------------------------------------------------------- */
+
 struct audit_search {
-	const json_t *arguments;
-	char since[EVENT_TIME_LEN]; /* "": from the beginning */
-	json_t *found;		    /* the newest first */
-	size_t left, bytes_left;
+	struct arena *arena;
+	const struct audit_arguments *arguments;
+	char since[EVENT_TIME_LEN];    /* "": from the beginning */
+	struct audit_entry_list found; /* the newest first */
+	size_t bytes_left;
 	bool more; /* entries were left out for their size */
 };
 
-/* Whether the entry's member `key` begins with the argument of that name, if that is given. */
-static bool begins_as_asked(const json_t *entry, const json_t *arguments, const char *key)
+static struct audit_search begin_search(struct arena *arena,
+					const struct audit_arguments *arguments, size_t max_bytes)
 {
-	const char *wanted = json_text_or(arguments, key, "");
-
-	return strncmp(json_text_or(entry, key, ""), wanted, strlen(wanted)) == 0;
-}
-
-/* Adds the entry to the search if it matches. Returns 1 if the search has enough. */
-static int consider_audited(json_t *entry, void *data)
-{
-	struct audit_search *search = data;
-	const json_t *arguments = search->arguments;
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
-
-	/* An entry that is too old does not end the search: the clock may have jumped. */
-	if (strcmp(json_text_or(entry, "time", ""), search->since) < 0 ||
-	    !begins_as_asked(entry, arguments, "who") ||
-	    !begins_as_asked(entry, arguments, "operation"))
-		return 0;
-	text = json_compact(entry, &bytes);
-	if (!text || !strstr(text, json_text_or(arguments, "match", "")))
-		return 0;
-	if (bytes > search->bytes_left)
-		return search->more = true;
-	search->bytes_left -= bytes;
-	json_array_append(search->found, entry);
-	return --search->left == 0;
-}
-
-/* Returns a search that appends to `found`. `remote`: another host has asked. */
-static struct audit_search begin_audit_search(const json_t *arguments, bool remote, json_t *found)
-{
+	struct audit_search search = {
+		.arena = arena, .arguments = arguments, .bytes_left = max_bytes};
 	const int64_t now_us = event_time_us(monotonic_ns());
-	const json_int_t ago_ms = json_number(arguments, "ago_ms");
-	struct audit_search search = {.arguments = arguments,
-				      .found = found,
-				      .left = (size_t)json_number(arguments, "last") ?: SIZE_MAX,
-				      .bytes_left = remote ? REMOTE_BYTES : SIZE_MAX};
 
-	if (ago_ms > 0 && ago_ms < now_us / 1000)
-		event_time(now_us - ago_ms * 1000, search.since);
+	if (arguments->ago_ms > 0 && arguments->ago_ms < now_us / 1000)
+		event_time(now_us - arguments->ago_ms * 1000, search.since);
 	return search;
 }
 
-/* Appends the matching entries of the copies that this host keeps for others, each with "of". */
-static void read_copies(const struct dfw_context *context, const json_t *arguments, json_t *copies)
+static bool begins_with(const char *text, const char *prefix)
 {
-	_cleanup_json_ json_t *done = json_object();
-	char path[PATH_MAX];
-	DIR *folder = opendir(state_path(context->instance, NULL, path));
-	size_t bytes_left = REMOTE_BYTES / 2;
-
-	for (struct dirent *file; folder && (file = readdir(folder));) {
-		struct audit_search search = begin_audit_search(arguments, false, copies);
-		const size_t first = json_array_size(copies);
-		char *log = file->d_name, *end = strrchr(log, 'l');
-
-		/* A log has one or two files: NAME.log and NAME.log.1. */
-		if (strncmp(log, AUDIT_COPY, strlen(AUDIT_COPY)) != 0 || !end)
-			continue;
-		end[-1] = '\0';
-		if (json_object_get(done, log) || json_object_set_new(done, log, json_true()) < 0)
-			continue;
-		search.bytes_left = bytes_left;
-		audit_each(context->instance, log, consider_audited, &search);
-		bytes_left = search.bytes_left;
-		for (size_t k = first; k < json_array_size(copies); k++)
-			json_object_set_new(json_array_get(copies, k), "of",
-					    json_string(log + strlen(AUDIT_COPY)));
-	}
-	if (folder)
-		closedir(folder);
+	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-/* Reads this host's logs: {"entries", "more", "copies"}. */
-static int read_host_audit(const struct dfw_context *context, const json_t *arguments,
-			   json_t **result)
+/* Adds a line of a log to the search if it matches. Returns 1 if the search has enough. */
+static int consider_line(json_t *line, void *data)
 {
-	_cleanup_json_ json_t *found = json_array(), *entries = json_array();
-	_cleanup_json_ json_t *copies = json_array();
+	struct audit_search *search = data;
+	const struct audit_arguments *arguments = search->arguments;
+	_cleanup_arena_ struct arena scratch = {};
+	_cleanup_free_ char *text = NULL;
+	struct audit_entry entry;
+	size_t bytes;
+
+	if (record_decode(audit_entry, line, &scratch, &entry) < 0)
+		return 0;
+	/* An entry that is too old does not end the search: the clock may have jumped. */
+	if (strcmp(entry.time, search->since) < 0 ||
+	    !begins_with(string_or(entry.who, ""), arguments->who) ||
+	    !begins_with(entry.operation, arguments->operation))
+		return 0;
+	text = json_compact(line, &bytes);
+	if (!text || !strstr(text, arguments->match))
+		return 0;
+	if (bytes > search->bytes_left) {
+		search->more = true;
+		return 1;
+	}
+	search->bytes_left -= bytes;
+	record_copy(audit_entry, search->arena, list_push(search->arena, &search->found), &entry);
+	return search->found.nr == arguments->last;
+}
+
+static int compare_times(const void *a, const void *b)
+{
+	const struct audit_entry *left = a, *right = b;
+
+	return strcmp(left->time, right->time);
+}
+
+/* Returns the names of the logs that this host keeps for other hosts. */
+static struct string_list list_copied_logs(const char *instance, struct arena *arena)
+{
 	char path[PATH_MAX];
-	bool more = false;
+	DIR *folder = opendir(state_path(instance, NULL, path));
+	struct string_list logs = {};
+
+	if (!folder)
+		return logs;
+	for (struct dirent *file; (file = readdir(folder));) {
+		/* A log has one or two files: NAME.log and NAME.log.1. */
+		const char *extension = strrchr(file->d_name, 'l');
+		const char *log;
+
+		if (!begins_with(file->d_name, AUDIT_COPY) || !extension || extension[-1] != '.')
+			continue;
+		log = arena_copy(arena, file->d_name, (size_t)(extension - 1 - file->d_name));
+		if (!string_list_has(&logs, log))
+			*list_push(arena, &logs) = log;
+	}
+	closedir(folder);
+	return logs;
+}
+
+/* Returns the matching entries that this host keeps for other hosts, each with its `host`. */
+static struct audit_entry_list search_copies(const char *instance, struct arena *arena,
+					     const struct audit_arguments *arguments)
+{
+	const struct string_list logs = list_copied_logs(instance, arena);
+	struct audit_entry_list copies = {};
+	size_t bytes_left = REMOTE_BYTES / 2;
+
+	list_for_each (log, &logs) {
+		struct audit_search search = begin_search(arena, arguments, bytes_left);
+
+		audit_each(instance, *log, consider_line, &search);
+		bytes_left = search.bytes_left;
+		list_for_each (entry, &search.found) {
+			entry->host = *log + strlen(AUDIT_COPY);
+			*list_push(arena, &copies) = *entry;
+		}
+	}
+	return copies;
+}
+
+/* Adds the matching entries of one of this host's own logs to the result. Returns 0 or fail(). */
+static int search_log(const struct dfw_context *context, struct arena *arena,
+		      const struct audit_arguments *arguments, const char *log,
+		      struct host_audit *result)
+{
+	struct audit_search search =
+		begin_search(arena, arguments, context->remote ? REMOTE_BYTES : SIZE_MAX);
+	int r = audit_each(context->instance, log, consider_line, &search);
+
+	if (r == -EACCES)
+		return fail(-EPERM, "not allowed to read the audit log: run this as root");
+	if (r < 0)
+		return fail_errno(r, "cannot read the audit log");
+	for (size_t i = search.found.nr; i > 0; i--)
+		*list_push(arena, &result->entries) = search.found.items[i - 1];
+	list_sort(&result->entries, compare_times);
+	if (search.more)
+		result->more = true;
+	return 0;
+}
+
+static int search_host(const struct dfw_context *context, struct arena *arena,
+		       const struct audit_arguments *arguments, struct host_audit *result)
+{
+	char path[PATH_MAX];
+	int r;
 
 	if (access(state_path(context->instance, NULL, path), F_OK) < 0 && errno == ENOENT)
 		return fail(-EIO, "there is no instance '%s'", context->instance);
-	for (int failed = json_is_true(json_object_get(arguments, "failed")); failed < 2;
-	     failed++) {
-		struct audit_search search = begin_audit_search(arguments, context->remote, found);
-		int r = audit_each(context->instance, failed ? AUDIT_FAILURES : AUDIT_CHANGES,
-				   consider_audited, &search);
+	r = search_log(context, arena, arguments, AUDIT_FAILURES, result);
+	if (r < 0 || arguments->failed)
+		return r;
+	result->copies = search_copies(context->instance, arena, arguments);
+	return search_log(context, arena, arguments, AUDIT_CHANGES, result);
+}
+OPERATION_RUNS(host_audit, search_host);
 
-		if (r == -EACCES)
-			return fail(-EPERM, "not allowed to read the audit log: run this as root");
-		if (r < 0)
-			return fail_errno(r, "cannot read the audit log");
-		more |= search.more;
-	}
-	for (size_t i = json_array_size(found); i--;)
-		json_array_append(entries, json_array_get(found, i));
-	if (!json_is_true(json_object_get(arguments, "failed")))
-		read_copies(context, arguments, copies);
-	*result = json_pack("{s:O, s:b, s:O}", "entries", entries, "more", more, "copies", copies);
-	return *result ? json_sort_by(entries, "time") : -ENOMEM;
+/* ---- The whole cluster ----------------------------------------------------------------------- */
+
+static bool has_answered(const struct host_audit_answers *answers, const char *host)
+{
+	list_for_each (answer, answers)
+		if (streq(string_or(answer->origin.host, ""), host))
+			return true;
+	return false;
 }
 
-/* Returns the element of `answers` for the host, or NULL. */
-static const json_t *answer_of_host(const json_t *answers, const char *host)
+/* Returns an entry of the cluster log in the form of the audit log. */
+static struct audit_entry entry_of_decision(struct arena *arena, const json_t *decision)
 {
-	const json_t *entry;
-	size_t i;
+	json_t *details = arena_take_json(arena, must_have(json_object()));
 
-	json_array_foreach (answers, i, entry)
-		if (strcmp(json_text_or(entry, "host", ""), host) == 0)
-			return entry;
-	return NULL;
+	json_object_update(details, json_object_get(decision, "content"));
+	json_object_del(details, "certificate");
+	json_object_set(details, "key", json_object_get(decision, "key"));
+	return (struct audit_entry){
+		.time = arena_printf(arena, "%.19s.000000Z", json_text_or(decision, "at", "")),
+		.who = json_text(decision, "who"),
+		.operation = arena_printf(arena, "history-%s", json_text_or(decision, "kind", "?")),
+		.arguments = details,
+		.outcome = AUDIT_DONE,
+		.host = json_text_or(decision, "where", "?"),
+	};
 }
 
-/* Every host has the history of decisions. It stands in for the logs of absent hosts.
- * Returns those decisions as an answer without a host. */
-static json_t *absent_decisions(const struct dfw_context *context, const json_t *arguments,
-				const json_t *answers)
+/* Every host has the cluster log. Adds the decisions that absent hosts have recorded there. */
+static void add_absent_decisions(const char *instance, struct arena *arena,
+				 const struct audit_arguments *arguments,
+				 const struct host_audit_answers *answers,
+				 struct audit_entry_list *all)
 {
-	_cleanup_json_ json_t *unused = json_object(), *history = NULL, *found = json_array();
-	const struct dfw_context own = {.instance = context->instance, .reply = unused};
-	struct audit_search search = begin_audit_search(arguments, false, found);
-	bool enough = context->local || context->host || !in_cluster(context->instance) ||
-		      json_is_true(json_object_get(arguments, "failed")) ||
-		      dfw_run(&own, OPERATION(history_list), NULL, &history) < 0;
+	const struct dfw_context own = {.instance = instance,
+					.reply = arena_take_json(arena, json_object())};
+	struct audit_search search = begin_search(arena, arguments, SIZE_MAX);
+	_cleanup_json_ json_t *decisions = NULL;
 
-	for (size_t i = json_array_size(history); !enough && i--;) {
-		const json_t *decision = json_array_get(history, i);
-		const char *host = json_text_or(decision, "where", "?");
-		_cleanup_json_ json_t *entry = NULL;
+	if (dfw_run(&own, OPERATION(history_list), NULL, &decisions) < 0)
+		return;
+	for (size_t i = json_array_size(decisions); i > 0; i--) {
+		const struct audit_entry entry =
+			entry_of_decision(arena, json_array_get(decisions, i - 1));
+		_cleanup_json_ json_t *line = NULL;
 
-		/* Entries that only tidy the history up have no author. */
-		if (answer_of_host(answers, host) || !json_text(decision, "who"))
+		/* Entries that only tidy the cluster log up have no author. */
+		if (has_answered(answers, entry.host) || !entry.who)
 			continue;
-		entry = json_pack("{s:o, s:O, s:n, s:s+, s:o, s:s, s:s}", "time",
-				  json_sprintf("%.19s.000000Z", json_text_or(decision, "at", "")),
-				  "who", json_object_get(decision, "who"), "from", "operation",
-				  "history-", json_text_or(decision, "kind", "?"), "arguments",
-				  json_copy(json_object_get(decision, "content")) ?: json_object(),
-				  "outcome", "done", "host", host);
-		json_object_del(json_object_get(entry, "arguments"), "certificate");
-		json_object_set(json_object_get(entry, "arguments"), "key",
-				json_object_get(decision, "key"));
-		enough = entry && consider_audited(entry, &search);
+		line = record_encode(audit_entry, &entry);
+		if (consider_line(line, &search))
+			break;
 	}
-	json_sort_by(found, "time");
-	return json_pack("{s:{s:O}}", "answer", "entries", found);
+	list_for_each (entry, &search.found)
+		*list_push(arena, all) = *entry;
 }
 
-/* Adds the entry's identity to the object `seen`. Returns whether it is new. */
-static bool is_first_seen(json_t *seen, const char *host, const json_t *entry)
+/* Adds the entry's identity to the set `seen`. Returns whether it is new. */
+static bool remember_entry(struct arena *arena, struct hash_table *seen,
+			   const struct audit_entry *entry)
 {
-	char key[256];
+	char *key = arena_printf(arena, "%s %s %s", string_or(entry->host, ""), entry->time,
+				 entry->operation);
 
-	snprintf(key, sizeof(key), "%s %s %s", host, json_text_or(entry, "time", ""),
-		 json_text_or(entry, "operation", ""));
-	return !json_object_get(seen, key) && json_object_set_new(seen, key, json_true()) == 0;
+	return table_add_name(arena, seen, key, key) == key;
 }
 
-/* Returns the copied changes that their own hosts have not sent, as an answer without a host. */
-static json_t *absent_changes(const json_t *answers)
+/* Adds the copied changes that their own hosts have not sent. */
+static void add_absent_changes(struct arena *arena, const struct host_audit_answers *answers,
+			       struct audit_entry_list *all)
 {
-	_cleanup_json_ json_t *seen = json_object(), *found = json_array();
-	json_t *answer, *entry;
-	size_t i, k;
+	struct hash_table seen = {};
 
-	json_array_foreach (answers, i, answer)
-		json_array_foreach (json_object_get(json_object_get(answer, "answer"), "entries"),
-				    k, entry)
-			is_first_seen(seen, json_text_or(answer, "host", ""), entry);
-	json_array_foreach (answers, i, answer)
-		json_array_foreach (json_object_get(json_object_get(answer, "answer"), "copies"), k,
-				    entry) {
-			if (!json_text(entry, "of") ||
-			    !is_first_seen(seen, json_text(entry, "of"), entry))
-				continue;
-			json_object_set(entry, "host", json_object_get(entry, "of"));
-			json_object_set(entry, "copy_on", json_object_get(answer, "host"));
-			json_object_del(entry, "of");
-			json_array_append(found, entry);
+	list_for_each (entry, all)
+		remember_entry(arena, &seen, entry);
+	list_for_each (answer, answers)
+		list_for_each (copy, &answer->result->copies) {
+			copy->copy_on = answer->origin.host;
+			if (*copy->host && remember_entry(arena, &seen, copy))
+				*list_push(arena, all) = *copy;
 		}
-	json_sort_by(found, "time");
-	return json_pack("{s:{s:O}}", "answer", "entries", found);
 }
 
-/* Joins the hosts' entries by time, and keeps the newest. */
-static int merge_audits(const struct dfw_context *context, const json_t *arguments, json_t *answers,
-			json_t **result)
+static void explain_missing_hosts(const struct dfw_context *context)
 {
-	const size_t last = (size_t)json_number(arguments, "last") ?: SIZE_MAX;
-	_cleanup_json_ json_t *all = NULL;
-	json_t *entry;
+	json_t *missing;
 	size_t i;
 
-	json_array_foreach (json_object_get(context->reply, "missing"), i, entry)
+	json_array_foreach (json_object_get(context->reply, "missing"), i, missing)
 		json_object_set_new(
-			entry, "error",
+			missing, "error",
 			json_sprintf("%s; its changes are shown from another host's copy, "
 				     "which may lack the last ones",
-				     json_text_or(entry, "error", "?")));
-	if (!context->local && !context->host)
-		json_array_append_new(answers, absent_changes(answers));
-	json_array_append_new(answers, absent_decisions(context, arguments, answers));
-	all = join_by_time(answers, "entries");
-	json_array_foreach (answers, i, entry)
-		if (json_is_true(json_object_get(json_object_get(entry, "answer"), "more")))
-			reply_lacks(context, json_text(entry, "host"),
-				    "sent only its newest entries: narrow the search");
-	*result = json_array();
-	json_array_foreach (all, i, entry)
-		if (json_array_size(all) - i <= last)
-			json_array_append(*result, entry);
-	return all ? 0 : -ENOMEM;
+				     json_text_or(missing, "error", "?")));
 }
 
-static const struct field audit_arguments[] = {
-	{"last", IS_INTEGER, "only the newest so many"},
-	{"ago_ms", IS_INTEGER, "only entries that are not older than this"},
-	{"who", IS_STRING, "only entries whose \"who\" begins so"},
-	{"operation", IS_STRING, "only entries whose \"operation\" begins so"},
-	{"match", IS_STRING, "only entries whose JSON contains this text"},
-	{"failed", IS_BOOLEAN, "only requests that failed or were refused"},
-};
+struct audit_entry_list audit_merge(const struct dfw_context *context, struct arena *arena,
+				    const struct audit_arguments *arguments,
+				    const struct host_audit_answers *answers)
+{
+	const bool asks_all_hosts = !context->local && !context->host;
+	struct audit_entry_list all = {};
 
-static const struct field audit_fields[] = {
-	{"time", IS_STRING, "time of the request by the clock of its host, RFC 3339, UTC"},
-	{"host", IS_STRING, "the host that carried it out or refused it, in a cluster"},
-	{"copy_on", IS_STRING,
-	 "only if that host has not sent it: the host whose copy this is from"},
-	{"who", IS_STRING | OR_NULL,
-	 "the user as USER@HOST, or NAME@HOST/TOKEN for a user of the API, as the asking host "
-	 "names it; null: dfw itself, or not known"},
-	{"from", IS_STRING | OR_NULL, "the asking host, by its certificate; null: the same host"},
-	{"operation", IS_STRING,
-	 "name of the operation; history-KIND for a decision of a host that does not answer"},
-	{"arguments", IS_OBJECT, "its arguments, each cut to 1 KiB, without the texts of a policy"},
-	{"outcome", IS_STRING, "\"done\", \"refused\" or \"failed\""},
-	{"error", IS_STRING | OR_NULL, "unless it was done: the reason"},
-	{"generation", IS_INTEGER, "the policy generation that it made"},
-};
+	explain_missing_hosts(context);
+	list_for_each (answer, answers) {
+		list_for_each (entry, &answer->result->entries) {
+			entry->host = answer->origin.host;
+			*list_push(arena, &all) = *entry;
+		}
+		if (answer->result->more)
+			reply_lacks(context, answer->origin.host,
+				    "sent only its newest entries: narrow the search");
+	}
+	if (asks_all_hosts)
+		add_absent_changes(arena, answers, &all);
+	if (asks_all_hosts && !arguments->failed && in_cluster(context->instance))
+		add_absent_decisions(context->instance, arena, arguments, answers, &all);
+	list_sort(&all, compare_times);
+	if (arguments->last && all.nr > arguments->last) {
+		all.items += all.nr - arguments->last;
+		all.nr = all.capacity = arguments->last;
+	}
+	return all;
+}
+
+static int search_cluster(const struct dfw_context *context, struct arena *arena,
+			  const struct audit_arguments *arguments, struct audit_entry_list *result)
+{
+	struct host_audit_answers answers;
+	int r = operation_gather(host_audit, context, arena, arguments, &answers);
+
+	if (r < 0)
+		return r;
+	*result = audit_merge(context, arena, arguments, &answers);
+	return 0;
+}
+OPERATION_RUNS(audit, search_cluster);
 
 const struct operation operation_audit = {
 	.name = "audit",
 	.help = "the changes on all hosts, with their users and times",
-	ARGUMENTS(audit_arguments),
+	.signature = signature_of_audit,
 	.returns = "An array of objects, the oldest first:",
-	.returns_array = true,
-	RESULT(audit_fields),
+	.run = stub_audit,
+};
+
+const struct operation operation_host_audit = {
+	.name = "host-audit",
+	.signature = signature_of_host_audit,
 	.costly = true,
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
-	.run = read_host_audit,
-	.merge = merge_audits,
+	.run = stub_host_audit,
 };
 
-static const struct field keep_arguments[] = {{"entries", IS_ARRAY | REQUIRED, NULL}};
-
-const struct operation operation_audit_keep = {.name = "audit-keep",
-					       ARGUMENTS(keep_arguments),
-					       .costly = true,
-					       .asker = ANY_HOST,
-					       .runner = IN_DFWD};
+const struct operation operation_audit_keep = {
+	.name = "audit-keep",
+	.signature = signature_of_audit_keep,
+	.costly = true,
+	.asker = ANY_HOST,
+	.runner = IN_DFWD,
+};

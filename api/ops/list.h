@@ -16,6 +16,7 @@ DFWD(host_health)
 DFWD(host_problems)
 CALLER(doctor)
 CALLER(audit)
+CALLER(host_audit)
 DFWD(audit_keep)
 
 /* Flows, drops and rules */

@@ -3,6 +3,8 @@
 #include "columns.h"
 #include "api/ops/operation.h"
 
+#define NAMES_WIDTH 255
+
 static const char *format_end(const char *address, int64_t port, const char *service,
 			      char text[END_TEXT_LEN])
 {
@@ -157,6 +159,21 @@ enum exit_status print_rows_of(const struct invocation *call, const struct json_
 	return rows_end(&rows);
 }
 
+/* Prints a list of names, with commas between them. */
+static void cell_names(struct table *table, const json_t *row, const char *key)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *text = NULL;
+	struct string_list names;
+
+	record_decode(string_list, json_object_get(row, key), &arena, &names);
+	list_for_each (name, &names)
+		text = text ? arena_printf(&arena, "%s,%s", text, *name) : *name;
+	if (text && strlen(text) > NAMES_WIDTH)
+		text = arena_printf(&arena, "%.*s...", NAMES_WIDTH, text);
+	text_cell(table, text);
+}
+
 static struct json_column column_of(const struct record_field *field)
 {
 	static cell_printer *const printers[] = {
@@ -171,6 +188,8 @@ static struct json_column column_of(const struct record_field *field)
 
 	if (is_number && field->format == FORMAT_PLAIN)
 		column.cell = cell_number;
+	if (field->type == &type_string_list)
+		column.cell = cell_names;
 	return column;
 }
 

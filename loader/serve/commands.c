@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "api/ops/audit.h"
 #include "api/ops/tokens.h"
 #include "api/ops/status_records.h"
 #include "api/ops/proxied.h"
@@ -46,20 +47,25 @@
 
 /* ---- audit-keep ------------------------------------------------------------------------------ */
 
-static int serve_audit_keep(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int keep_audit_copy(const struct dfwd_request *request, struct arena *arena,
+			   const struct audit_copy *copy, struct empty *result)
 {
-	char log[NAME_MAX];
-	const json_t *entry;
-	size_t i;
+	const char *sender = request->reply->from;
+	const char *log;
 
-	if (!reply->from || strchr(reply->from, '/'))
+	(void)result;
+	if (!sender || strchr(sender, '/'))
 		return fail(-EINVAL, "only another host leaves a copy of its audit log");
-	snprintf(log, sizeof(log), AUDIT_COPY "%s", reply->from);
-	json_array_foreach (json_object_get(arguments, "entries"), i, entry)
-		if (audit_append_to(d->instance.name, log, entry) < 0)
+	log = arena_printf(arena, AUDIT_COPY "%s", sender);
+	list_for_each (entry, &copy->entries) {
+		_cleanup_json_ json_t *line = record_encode(audit_entry, entry);
+
+		if (audit_append_to(request->d->instance.name, log, line) < 0)
 			return fail(-EIO, "cannot write the copy of the audit log");
+	}
 	return 0;
 }
+DFWD_SERVES(audit_keep, keep_audit_copy);
 
 /* ---- token-add, token-revoke ----------------------------------------------------------------- */
 

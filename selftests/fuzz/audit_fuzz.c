@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "api/control/audit_log.h"
-#include "api/ops/operation.h"
+#include "api/ops/audit.h"
 #include "json.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -31,24 +31,37 @@ static void record_again(const json_t *request)
 		abort();
 }
 
+/* Decodes a host's answer. One that is malformed stays empty. */
+static struct host_audit_answer answer_of(struct arena *arena, const char *host, const json_t *json)
+{
+	struct host_audit_answer answer = {.origin.host = host,
+					   .result = arena_new(arena, struct host_audit, 1)};
+
+	record_decode(host_audit, json, arena, answer.result);
+	return answer;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	_cleanup_json_ json_t *entries = json_array(), *reply = json_object(), *result = NULL;
-	_cleanup_json_ json_t *arguments = json_pack("{s:i}", "last", 5), *answers = NULL;
-	const struct dfw_context context = {.local = true, .reply = reply};
+	_cleanup_json_ json_t *entries = json_array(), *reply = json_object();
+	_cleanup_json_ json_t *all = json_pack("{s:O, s:O}", "entries", entries, "copies", entries);
+	const struct audit_arguments arguments = {.last = 5, .failed = true};
+	const struct dfw_context context = {.reply = reply};
+	_cleanup_arena_ struct arena arena = {};
+	struct host_audit_answers answers = {};
 	json_t *entry;
 	size_t i;
 
+	log_set_level(LOG_CRIT);
 	audit_lines((const char *)data, size, collect_entry, entries);
-	answers = json_pack("[{s:s, s:{s:O}}, {s:s, s:{s:o}}]", "host", "a", "answer", "entries",
-			    entries, "host", "b", "answer", "entries", json_deep_copy(entries));
+	answers.items = arena_new(&arena, struct host_audit_answer, json_array_size(entries) + 2);
+	answers.items[answers.nr++] = answer_of(&arena, "a", all);
+	answers.items[answers.nr++] = answer_of(&arena, "b", all);
 	json_array_foreach (entries, i, entry) {
 		record_again(entry);
-		json_array_append_new(answers, json_pack("{s:s, s:o}", "host", "c", "answer",
-							 json_deep_copy(entry)));
+		answers.items[answers.nr++] = answer_of(&arena, "c", entry);
 	}
-	if (OPERATION(audit)->merge(&context, arguments, answers, &result) < 0 ||
-	    json_array_size(result) > 5)
+	if (audit_merge(&context, &arena, &arguments, &answers).nr > arguments.last)
 		abort();
 	return 0;
 }
