@@ -202,7 +202,7 @@ int monitor_hear(const struct http_exchange *http, char **text)
 
 int monitor_ask(struct http_exchange *http, enum monitor_verb verb, json_t *request, char **text)
 {
-	const struct api_worker *worker = http->site->data;
+	struct api_worker *worker = http->site->data;
 	_cleanup_json_ json_t *owned = request, *reply = NULL;
 	size_t bytes;
 	_cleanup_free_ char *sent = json_compact(owned, &bytes);
@@ -210,6 +210,7 @@ int monitor_ask(struct http_exchange *http, enum monitor_verb verb, json_t *requ
 				   ? monitor_hear(http, text)
 				   : 0;
 
+	worker->last_error = ERROR_OTHER;
 	if (number == 200 || number == MONITOR_ELEMENT)
 		return number;
 	if (!number) {
@@ -219,6 +220,7 @@ int monitor_ask(struct http_exchange *http, enum monitor_verb verb, json_t *requ
 				      "carried out");
 	}
 	reply = json_loads(*text, JSON_ALLOW_NUL, NULL);
+	worker->last_error = reply_code(reply);
 	return answer_failed_reply(http, (unsigned int)number, reply);
 }
 

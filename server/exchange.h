@@ -5,6 +5,7 @@
 /* The worker's means to read a request, to ask the monitor, and to answer. A function that returns
  * false or NULL has answered with a problem. */
 
+#include "api/control/error_code.h"
 #include "api/model/etag.h"
 #include "api/ops/operation.h"
 #include "http.h"
@@ -20,8 +21,9 @@
 /* The `data` of the site. */
 struct api_worker {
 	int monitor;
-	int console;		  /* the folder of its files, or -1 */
-	const char *proxy_header; /* NULL: none counts */
+	int console;		    /* the folder of its files, or -1 */
+	const char *proxy_header;   /* NULL: none counts */
+	enum error_code last_error; /* of the monitor's latest answer */
 };
 
 /* A request that has found its route. */

@@ -4,7 +4,7 @@
 #include <sodium.h>
 
 #include "api/access/access.h"
-#include "api/model/etag.h"
+#include "api/control/error_code.h"
 #include "clock.h"
 #include "http.h"
 #include "monitor.h"
@@ -97,14 +97,39 @@ static int http_status_of(enum dfw_status status, const json_t *reply)
 {
 	if (json_object_get(reply, "result"))
 		return 200;
-	if (json_is_true(json_object_get(reply, "forbidden")))
+	if (reply_code(reply) == ERROR_FORBIDDEN)
 		return 403;
-	if (strstr(json_text_or(reply, "error", ""), ETAG_FAILED))
+	if (reply_code(reply) == ERROR_PRECONDITION)
 		return 412;
-	return status == DFW_WRONG_INPUT   ? 422
-	       : status == DFW_UNREACHABLE ? 503
-	       : status == DFW_INCOMPLETE  ? 502
-					   : 409;
+	switch (status) {
+	case DFW_WRONG_INPUT:
+		return 422;
+	case DFW_UNREACHABLE:
+		return 503;
+	case DFW_INCOMPLETE:
+		return 502;
+	default:
+		return 409;
+	}
+}
+
+static int http_status_of_login(int r)
+{
+	if (r == -EACCES)
+		return 401;
+	if (r == -EMFILE)
+		return 429;
+	return 503;
+}
+
+/* Returns the turn that a call must wait for. `row` may be NULL. */
+static enum turn turn_of(const struct api_user *user, const struct operation *row)
+{
+	if (!row || user->role == USER_OPERATOR || row == OPERATION(watch))
+		return NO_TURN;
+	if (row->writes || row == OPERATION(policy_diff))
+		return WRITE_TURN;
+	return READ_TURN;
 }
 
 /* The caller ends the call by share_end_call(). */
@@ -125,10 +150,7 @@ static int call_for_user(const struct api_monitor *monitor, const struct api_use
 	const bool charged = limited && row->writes;
 	enum dfw_status status = DFW_FAILED;
 	unsigned int seconds;
-	int r = share_begin_call(&monitor->share, !limited || row == OPERATION(watch) ? NO_TURN
-						  : charged || row == OPERATION(policy_diff)
-							  ? WRITE_TURN
-							  : READ_TURN);
+	int r = share_begin_call(&monitor->share, turn_of(user, row));
 
 	if (r < 0)
 		return refuse_request(reply, 429,
@@ -171,11 +193,7 @@ static int answer_verb(struct api_monitor *monitor, int verb, const json_t *requ
 	if (r < 0 && json_object_size(request))
 		log_warning("%s: no login: %s", monitor->peer, failure_text(r));
 	if (r < 0)
-		return refuse_request(reply,
-				      r == -EACCES   ? 401
-				      : r == -EMFILE ? 429
-						     : 503,
-				      failure_text(r));
+		return refuse_request(reply, http_status_of_login(r), failure_text(r));
 	if (verb == MONITOR_CALL) {
 		r = call_for_user(monitor, user, request, reply);
 		share_end_call(&monitor->share);

@@ -238,6 +238,7 @@ static json_t *change_policy_texts(const struct api_request *request, const json
 				   const json_t *changes)
 {
 	struct http_exchange *http = request->http;
+	const struct api_worker *worker = http->site->data;
 	json_int_t base, previous = -1;
 	json_t *outcome = NULL;
 
@@ -255,7 +256,7 @@ static json_t *change_policy_texts(const struct api_request *request, const json
 			break;
 		outcome = is_dry_run(request) ? try_texts(request, before, after)
 					      : write_texts(request, after, base);
-		if (!outcome && (http->status != 409 || !strstr(http->text, "nothing was changed")))
+		if (!outcome && worker->last_error != ERROR_STALE)
 			break;
 	}
 	return outcome;

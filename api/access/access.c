@@ -419,7 +419,7 @@ static void filter_reply(struct guarded *call, bool newest, json_t *reply)
 
 	json_object_foreach_safe (reply, next, key, element)
 		if (call->editor &&
-		    !among_words("status result error errors daemon missing forbidden", key))
+		    !among_words("status result error errors daemon missing code", key))
 			json_object_del(reply, key);
 	if (call->editor)
 		redact_messages(&call->scope, call->request, reply);
@@ -552,7 +552,7 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 		redact_result(&call, *reply);
 		filter_reply(&call, json_object_get(given, "last"), *reply);
 	}
-	if (call.row && call.row->writes && json_object_get(*reply, "forbidden"))
+	if (call.row && call.row->writes && reply_code(*reply) == ERROR_FORBIDDEN)
 		audit_forbidden(own.instance, name, given, *reply);
 	audit_act_as(NULL, NULL);
 	scope_free(&call.scope);

@@ -41,7 +41,7 @@ int access_identify(const char *instance, const struct credentials *credentials,
 
 /* Like dfw_call(), in the name of a user from access_identify(). The audit log names the user.
  * An editor gets only the own scope of a result. If the role forbids the call, the status is
- * DFW_WRONG_INPUT and the reply has "forbidden": true. During a stream the caller
+ * DFW_WRONG_INPUT and the reply has ERROR_FORBIDDEN. During a stream the caller
  * identifies the user again from time to time. */
 enum dfw_status access_call(const struct dfw_context *context, const struct api_user *user,
 			    const char *name, json_t *arguments, json_t **reply);

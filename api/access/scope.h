@@ -8,6 +8,7 @@
  */
 
 #include "access.h"
+#include "api/control/error_code.h"
 #include "api/model/bundle.h"
 
 #define SCOPE_TEXT_MOST (1 << 20) /* bytes of an editor's policy */
@@ -79,8 +80,7 @@ void redact_messages(const struct scope *scope, const char *request, json_t *val
 bool scope_has_rule(const struct scope *scope, const char *rule);
 
 /* Marks the context's reply as "forbidden", and returns -EINVAL by fail(). */
-#define forbid(context, ...)                                              \
-	(json_object_set_new((context)->reply, "forbidden", json_true()), \
-	 fail(-EINVAL, __VA_ARGS__))
+#define forbid(context, ...) \
+	(reply_set_code((context)->reply, ERROR_FORBIDDEN), fail(-EINVAL, __VA_ARGS__))
 
 #endif

@@ -10,6 +10,7 @@
  *            {"status": 1, "error": "the reason"}                   failed, nothing changed
  *            {"status": 2, "error": "...", "errors": ["f:1:2: ..."]} wrong input, nothing changed
  *
+ * A failed reply may also have a "code", see error_code.h.
  * The commands are the operations that api/ops/list.h gives to the daemon.
  * Their rows list the arguments. To a request of another host dfwsyncd adds "from", its name,
  * and "operator": whether its certificate has that role. "by" is for the audit log.

@@ -8,6 +8,8 @@
 #include "log.h"
 #include "vport.h"
 
+#define ETAG_FAILED "the condition does not hold"
+
 const char *etag_of(const json_t *object, char tag[ETAG_LEN])
 {
 	_cleanup_free_ char *text =

@@ -8,8 +8,7 @@
 #include "json.h"
 
 #define ETAG_LEN    20
-#define ETAG_ABSENT "none"			  /* as a condition: the object does not exist */
-#define ETAG_FAILED "the condition does not hold" /* is in the error's text */
+#define ETAG_ABSENT "none" /* as a condition: the object does not exist */
 
 /* Writes the ETag that GET gives this object, with its quotes, and returns it. "" for NULL. */
 const char *etag_of(const json_t *object, char tag[ETAG_LEN]);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Takes an operation to the hosts that its row names, and merges their answers. */
 #include "api/control/control.h"
+#include "api/control/error_code.h"
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
@@ -94,6 +95,7 @@ static int take_daemon_reply(const struct dfw_context *context, int daemon, cons
 {
 	const json_t *status = json_object_get(reply, "status");
 	json_t *errors = json_object_get(reply, "errors");
+	int r;
 
 	if (!json_is_integer(status))
 		return daemon_fail(context, daemon, -EBADMSG);
@@ -104,9 +106,8 @@ static int take_daemon_reply(const struct dfw_context *context, int daemon, cons
 	json_object_set_new(context->reply, "daemon", json_string(daemon_name(daemon)));
 	if (errors)
 		json_object_set(context->reply, "errors", errors);
-	if (json_is_true(json_object_get(reply, "lockout")))
-		return fail(-ENOLINK, "%s", json_text_or(reply, "error", "risk of a lockout"));
-	return fail(json_integer_value(status) == DFW_WRONG_INPUT ? -EINVAL : -EIO, "%s",
+	r = json_integer_value(status) == DFW_WRONG_INPUT ? -EINVAL : -EIO;
+	return fail(error_code_errno(reply_code(reply), r), "%s",
 		    json_text_or(reply, "error", "failed, and the daemon gave no reason"));
 }
 
@@ -229,8 +230,10 @@ static int host_fail(const struct routing *call, const char *host, const json_t 
 
 	if (status == -EINVAL || status == -EACCES || status == -EIO) {
 		json_object_set_new(call->context->reply, "daemon", json_string("dfwsyncd"));
-		return status == -EINVAL ? fail(-EINVAL, "%s", entry_error(entry))
-					 : fail(-EIO, "host %s: %s", host, entry_error(entry));
+		if (status == -EINVAL)
+			return fail(-EINVAL, "%s", entry_error(entry));
+		return fail(error_code_errno(reply_code(json_object_get(entry, "reply")), -EIO),
+			    "host %s: %s", host, entry_error(entry));
 	}
 	reply_lacks(call->context, host, entry_error(entry));
 	return fail(-EHOSTUNREACH, "no answer from host %s%s", host,
@@ -462,6 +465,7 @@ enum dfw_status operation_call(const struct dfw_context *context, const struct o
 	log_set_level(LOG_INFO);
 	status = r == 0 && json_object_get(own.reply, "missing") ? DFW_INCOMPLETE : status_of(r);
 	json_object_set_new(own.reply, "status", json_integer(status));
+	reply_set_code(own.reply, error_code_of(r));
 	if (r == 0)
 		json_object_set_new(own.reply, "result", result ? TAKE_PTR(result) : json_object());
 	else

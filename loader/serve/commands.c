@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "api/control/error_code.h"
 #include "api/ops/audit.h"
 #include "api/ops/tokens.h"
 #include "api/ops/status_records.h"
@@ -186,8 +187,7 @@ static json_t *failed_reply(int r, const struct reply *reply)
 	if (reply->errors.nr)
 		text = "the policy has errors; nothing was changed";
 	json = json_pack("{s:i, s:s}", "status", status, "error", text);
-	if (r == -ENOLINK)
-		json_object_set_new(json, "lockout", json_true());
+	reply_set_code(json, error_code_of(r));
 	if (reply->errors.nr)
 		json_object_set_new(json, "errors", policy_errors_json(&reply->errors));
 	return json;

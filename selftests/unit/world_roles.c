@@ -102,7 +102,7 @@ static enum dfw_status calls(const char *token, const char *name, const char *ar
 
 static bool is_forbidden(void)
 {
-	return json_object_get(reply, "forbidden") && !json_object_get(reply, "result");
+	return reply_code(reply) == ERROR_FORBIDDEN && !json_object_get(reply, "result");
 }
 
 static bool tells_of_others(void)
