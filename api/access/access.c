@@ -72,7 +72,7 @@ static bool may_name_end(const struct guarded *call, const char *text)
 	uint32_t bits;
 
 	return scope_has_vport(&call->scope, text) ||
-	       (!json_object_get(call->scope.vports, text) &&
+	       (!scope_find_vport(&call->scope, text) &&
 		(prefix_parse(text, &address, &bits) == 0 ||
 		 (call->right->needed && strchr(text, '.') && policy_name_valid(text))));
 }
@@ -87,8 +87,8 @@ static bool is_within_scope(const struct guarded *call, const char *key, const j
 	    (strcmp(key, "name") == 0 && call->right->concern == ABOUT_VPORTS))
 		return scope_has_vport(scope, text);
 	if (strcmp(key, "name") == 0)
-		return text && scope_sees(scope, "group", text) &&
-		       (!call->row->writes || scope_owns(scope, "group", text));
+		return text && scope_sees(scope, SCOPE_GROUP, text) &&
+		       (!call->row->writes || scope_owns(scope, SCOPE_GROUP, text));
 	if (among_words("addr from to", key))
 		return text && may_name_end(call, text);
 	/* A number would be an earlier generation, with all tiers. */
@@ -118,7 +118,8 @@ static int check_editors_service(const struct scope *scope, const char *text)
 static int confine_tags(const struct dfw_context *context, const struct scope *scope,
 			json_t *arguments)
 {
-	json_t *present = json_object_get(scope->vports, json_text(arguments, "name"));
+	const struct scope_vport *vport = scope_find_vport(scope, json_text(arguments, "name"));
+	_cleanup_json_ json_t *present = record_encode(string_map, &vport->tags);
 	json_t *tags = json_object_get(arguments, "tags"), *value;
 	_cleanup_json_ json_t *changes = json_object();
 	const char *key;
@@ -131,7 +132,7 @@ static int confine_tags(const struct dfw_context *context, const struct scope *s
 			json_object_set(changes, key, value);
 	json_object_update(changes, json_object_get(arguments, "tag_changes"));
 	json_object_foreach (changes, key, value)
-		if (!scope_owns(scope, "key", key))
+		if (!scope_owns(scope, SCOPE_TAG_KEY, key))
 			return forbid(context,
 				      "the tag %.64s is not yours: an editor sets only tags "
 				      "\"TIER-...\" that the rest of the policy does not use%s",
@@ -146,16 +147,15 @@ static int confine_tags(const struct dfw_context *context, const struct scope *s
 static void confine_ends(const struct scope *scope, json_t *arguments)
 {
 	json_t *asked = json_object_get(arguments, "ends"), *ends = json_array(), *value;
-	const char *name;
 	size_t i;
 
 	json_array_foreach (asked, i, value)
 		if (scope_has_vport(scope, json_string_value(value)))
 			json_array_append(ends, value);
 	if (!json_array_size(ends))
-		json_object_foreach (scope->vports, name, value)
-			if (scope_has_vport(scope, name))
-				json_array_append_new(ends, json_string(name));
+		list_for_each (vport, &scope->vports)
+			if ((*vport)->own)
+				json_array_append_new(ends, json_string((*vport)->name));
 	/* The result is filtered anyway, so a list that is too long for other hosts is left out. */
 	if (json_dumpb(ends, NULL, 0, JSON_COMPACT) > ENDS_BYTES)
 		json_array_clear(ends);
@@ -180,7 +180,7 @@ static int check_editors_members(const struct dfw_context *context, const struct
 	size_t i;
 
 	json_array_foreach (groups, i, group)
-		if (scope_owns(scope, "group", json_text(group, "name")) &&
+		if (scope_owns(scope, SCOPE_GROUP, json_text(group, "name")) &&
 		    strcmp(json_text(group, "name"), replaced) != 0)
 			nr += json_number(group, "added");
 	return r
@@ -309,7 +309,7 @@ static bool is_editors_element(const struct guarded *call, const json_t *element
 	case ABOUT_VPORTS:
 		return scope_has_vport(&call->scope, name);
 	case ABOUT_GROUPS:
-		return json_text(element, "member") || scope_sees(&call->scope, "group", name);
+		return json_text(element, "member") || scope_sees(&call->scope, SCOPE_GROUP, name);
 	case ABOUT_RULES:
 		return scope_has_rule(&call->scope, name);
 	case ABOUT_CHANGES:

@@ -31,14 +31,14 @@ bool scope_has_rule(const struct scope *scope, const char *rule)
 {
 	char tier[MODEL_MAX_NAME + 1];
 
-	return rule && strchr(rule, '/') && scope_owns(scope, "tier", tier_of_rule(rule, tier));
+	return rule && strchr(rule, '/') && scope_owns(scope, SCOPE_TIER, tier_of_rule(rule, tier));
 }
 
 /* Whether the rule decides at all vports, as a default does, or is the editor's. */
 static bool is_known_rule(const struct scope *scope, const char *rule)
 {
 	char name[MODEL_MAX_NAME + 1];
-	const json_t *tier = scope_declaration(scope, "tier", tier_of_rule(rule, name));
+	const json_t *tier = scope_declaration(scope, SCOPE_TIER, tier_of_rule(rule, name));
 
 	return !strchr(rule, '/') || strcmp(name, POLICY_FIRST_TIER) == 0 ||
 	       scope_has_rule(scope, rule) || (tier && !json_object_get(tier, "applied_to"));
@@ -52,10 +52,10 @@ bool scope_may_see(const void *data, int kind, const char *name)
 	case REF_VPORT:
 		return scope_has_vport(scope, name);
 	case REF_GROUP:
-		return scope_sees(scope, "group", name);
+		return scope_sees(scope, SCOPE_GROUP, name);
 	case REF_SERVICE:
-		return !scope_declaration(scope, "service", name) ||
-		       scope_sees(scope, "service", name);
+		return !scope_declaration(scope, SCOPE_SERVICE, name) ||
+		       scope_sees(scope, SCOPE_SERVICE, name);
 	case REF_RULE:
 		return is_known_rule(scope, name);
 	case REF_OWN_RULE:
@@ -80,7 +80,7 @@ static bool element_stays(const struct scope *scope, const char *key, const json
 	if (name && among_words("vports profiles", key))
 		return scope_has_vport(scope, name);
 	if (name && strcmp(key, "groups") == 0)
-		return scope_sees(scope, "group", name);
+		return scope_sees(scope, SCOPE_GROUP, name);
 	if (name && strcmp(key, "rules") == 0)
 		return is_known_rule(scope, name);
 	/* The times of the other gaps are those of somebody's traffic. */
@@ -97,7 +97,8 @@ static bool element_stays(const struct scope *scope, const char *key, const json
 static bool names_foreign(const struct scope *scope, const char *key, const char *name)
 {
 	if (name && strcmp(key, "service") == 0)
-		return scope_declaration(scope, key, name) && !scope_sees(scope, key, name);
+		return scope_declaration(scope, SCOPE_SERVICE, name) &&
+		       !scope_sees(scope, SCOPE_SERVICE, name);
 	return name && among_words("vport src_name dst_name peer_name from owner", key) &&
 	       !scope_has_vport(scope, name);
 }
@@ -165,12 +166,13 @@ static bool is_hidden_name(const struct scope *scope, const char *request, const
 
 	snprintf(name, sizeof(name), "%.*s", (int)length, at);
 	snprintf(file, sizeof(file), "%.*s", (int)strcspn(at, ":"), at);
-	return (json_is_false(json_object_get(scope->vports, name)) ||
-		(scope_declaration(scope, "group", name) && !scope_sees(scope, "group", name)) ||
-		(scope_declaration(scope, "service", name) &&
-		 !scope_sees(scope, "service", name)) ||
-		(json_object_get(scope_declaration(scope, "tier", name), "applied_to") &&
-		 !scope_owns(scope, "tier", name))) &&
+	return ((scope_find_vport(scope, name) && !scope_has_vport(scope, name)) ||
+		(scope_declaration(scope, SCOPE_GROUP, name) &&
+		 !scope_sees(scope, SCOPE_GROUP, name)) ||
+		(scope_declaration(scope, SCOPE_SERVICE, name) &&
+		 !scope_sees(scope, SCOPE_SERVICE, name)) ||
+		(json_object_get(scope_declaration(scope, SCOPE_TIER, name), "applied_to") &&
+		 !scope_owns(scope, SCOPE_TIER, name))) &&
 	       !is_named_in(request, name) && !is_named_in(request, file);
 }
 

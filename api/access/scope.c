@@ -6,23 +6,19 @@
 #include "policy/compile/vport_bitmaps.h"
 #include "policy/language/words.h"
 
-#define OBJECT_KEY_LEN (sizeof("service ") + SPEC_TAG_BYTES)
-#define SHARED_PREFIX  "shared-"
-#define FOLLOWED       "/dfw-follow/" /* a platform writes these files */
+#define SHARED_PREFIX "shared-"
+#define FOLLOWED      "/dfw-follow/" /* a platform writes these files */
 
-static const char *const sections[][2] = {
-	{"groups", "group"}, {"services", "service"}, {"tiers", "tier"}};
+ENUM_DEFINE(scope_kind, [SCOPE_GROUP] = "group", [SCOPE_SERVICE] = "service", [SCOPE_TIER] = "tier",
+	    [SCOPE_TAG_KEY] = "key");
 
-/* Writes "KIND NAME" to `text`, and returns it. */
-static const char *object_key(const char *kind, const char *name, char text[OBJECT_KEY_LEN])
-{
-	snprintf(text, OBJECT_KEY_LEN, "%s %s", kind, name ?: "");
-	return text;
-}
+/* The arrays of the policy's JSON form that declare each kind. */
+static const char *const sections[] = {
+	[SCOPE_GROUP] = "groups", [SCOPE_SERVICE] = "services", [SCOPE_TIER] = "tiers"};
 
 bool among_words(const char *list, const char *word)
 {
-	for (size_t length; list && *list; list += length + (list[length] == ' ')) {
+	for (size_t length; list && *list; list += length + strspn(list + length, " ")) {
 		length = strcspn(list, " ");
 		if (length == strlen(word) && strncmp(list, word, length) == 0)
 			return true;
@@ -41,19 +37,35 @@ void scope_free(struct scope *scope)
 	json_decref(scope->saved);
 	policy_free(scope->policy);
 	json_decref(scope->model);
-	json_decref(scope->declared);
-	json_decref(scope->tiers);
-	json_decref(scope->foreign);
-	json_decref(scope->visible);
-	json_decref(scope->vports);
+	arena_free(&scope->arena);
 	*scope = (struct scope){.user = scope->user};
 }
 
-json_t *scope_declaration(const struct scope *scope, const char *kind, const char *name)
+struct scope_object *scope_find(const struct scope *scope, enum scope_kind kind, const char *name)
 {
-	char object[OBJECT_KEY_LEN];
+	if (!name)
+		return NULL;
+	return table_find_name(&scope->objects_by_name[kind], name);
+}
 
-	return json_object_get(scope->declared, object_key(kind, name, object));
+/* Returns the object, and adds it if it is new. `name` must last as long as the scope. */
+static struct scope_object *find_or_add(struct scope *scope, enum scope_kind kind, const char *name)
+{
+	struct scope_object *object = scope_find(scope, kind, name);
+
+	if (object)
+		return object;
+	object = arena_new(&scope->arena, struct scope_object, 1);
+	*object = (struct scope_object){.kind = kind, .name = name};
+	*list_push(&scope->arena, &scope->objects) = object;
+	return table_add_name(&scope->arena, &scope->objects_by_name[kind], name, object);
+}
+
+json_t *scope_declaration(const struct scope *scope, enum scope_kind kind, const char *name)
+{
+	const struct scope_object *object = scope_find(scope, kind, name);
+
+	return object ? object->declaration : NULL;
 }
 
 /* Whether the name begins with one of the editor's tiers and a dash. The longest tier decides, so
@@ -67,65 +79,74 @@ static bool is_named_for_editor(const struct scope *scope, const char *name)
 
 		snprintf(tier, sizeof(tier), "%.*s", (int)length, name);
 		if ((name[length] == '-' || !name[length]) &&
-		    scope_declaration(scope, "tier", tier))
-			return name[length] && json_object_get(scope->tiers, tier);
+		    scope_declaration(scope, SCOPE_TIER, tier))
+			return name[length] && scope_find(scope, SCOPE_TIER, tier)->is_own_tier;
 	}
 	return false;
 }
 
-bool scope_owns(const struct scope *scope, const char *kind, const char *name)
+static bool is_built_in_service(const char *name)
 {
-	char object[OBJECT_KEY_LEN];
+	for (size_t i = 0; built_in_services[i].name; i++)
+		if (streq(built_in_services[i].name, name))
+			return true;
+	return false;
+}
 
-	if (strcmp(kind, "tier") == 0)
-		return name && json_object_get(scope->tiers, name);
+bool scope_owns(const struct scope *scope, enum scope_kind kind, const char *name)
+{
+	const struct scope_object *object = scope_find(scope, kind, name);
+
+	if (kind == SCOPE_TIER)
+		return object && object->is_own_tier;
+	if (!is_named_for_editor(scope, name))
+		return false;
 	/* A definition would hide the built-in service from everybody, the tier dfw included. */
-	for (size_t i = 0; name && strcmp(kind, "service") == 0 && built_in_services[i].name; i++)
-		if (strcmp(built_in_services[i].name, name) == 0)
-			return false;
-	return is_named_for_editor(scope, name) &&
-	       !json_object_get(scope->foreign, object_key(kind, name, object));
+	if (kind == SCOPE_SERVICE && is_built_in_service(name))
+		return false;
+	return !object || !object->foreign;
 }
 
-bool scope_sees(const struct scope *scope, const char *kind, const char *name)
+bool scope_sees(const struct scope *scope, enum scope_kind kind, const char *name)
 {
-	char object[OBJECT_KEY_LEN];
+	const struct scope_object *object = scope_find(scope, kind, name);
 
-	return json_object_get(scope->visible, object_key(kind, name, object)) &&
-	       json_object_get(scope->declared, object);
+	return object && object->visible && object->declaration;
 }
 
-/* It and mark_object() call each other. */
-static int mark_used(const struct scope *scope, json_t *set, json_t *value);
+enum mark { MARK_VISIBLE, MARK_FOREIGN };
 
-/* Adds an object to the set, and all that its declaration uses. Returns 0 or -ENOMEM. */
-static int mark_object(const struct scope *scope, json_t *set, const char *kind, const char *name)
+static void mark_used(struct scope *scope, enum mark mark, json_t *value);
+
+/* Marks an object, and all that its declaration uses. */
+static void mark_object(struct scope *scope, enum mark mark, struct scope_object *object)
 {
-	char object[OBJECT_KEY_LEN];
+	bool *marked = mark == MARK_VISIBLE ? &object->visible : &object->foreign;
 
-	if (json_object_get(set, object_key(kind, name, object)))
-		return 0;
-	if (json_object_set_new(set, object, json_true()) < 0)
-		return -ENOMEM;
-	return mark_used(scope, set, json_object_get(scope->declared, object));
+	if (*marked)
+		return;
+	*marked = true;
+	mark_used(scope, mark, object->declaration);
 }
 
-/* Adds the groups, services and keys of tags that a piece of the model names. */
-static int mark_used(const struct scope *scope, json_t *set, json_t *value)
+/* Marks the groups, services and keys of tags that a part of the policy's JSON form names. */
+static void mark_used(struct scope *scope, enum mark mark, json_t *value)
 {
 	const char *key;
 	json_t *inner;
-	int r = 0;
 	size_t i;
 
 	json_array_foreach (value, i, inner)
-		r = r ?: mark_used(scope, set, inner);
-	json_object_foreach (value, key, inner)
-		if (json_is_string(inner) && among_words("group service key", key))
-			r = r ?: mark_object(scope, set, key, json_string_value(inner));
+		mark_used(scope, mark, inner);
+	json_object_foreach (value, key, inner) {
+		const int kind = enum_parse(&type_scope_kind, key);
+		const char *name = json_string_value(inner);
+
+		if (name && kind >= 0 && kind != SCOPE_TIER)
+			mark_object(scope, mark, find_or_add(scope, (enum scope_kind)kind, name));
 		else
-			r = r ?: mark_used(scope, set, inner);
-	return r;
+			mark_used(scope, mark, inner);
+	}
 }
 
 /* Whether the network is one of the editor's, or lies in one of the editor's address spaces. */
@@ -159,43 +180,39 @@ static bool is_editors_tier(const struct scope *scope, const struct tier *tier)
 	return networks;
 }
 
-/* Puts a declaration's uses into the two sets. A tier's confinement is never the editor's. */
-static int sort_declaration(struct scope *scope, const char *kind, json_t *declaration)
+/* Marks a declared object and all that it uses. */
+static void mark_declaration(struct scope *scope, struct scope_object *object)
 {
-	const char *name = json_text_or(declaration, "name", "");
-	const bool tier = strcmp(kind, "tier") == 0;
+	const bool is_tier = object->kind == SCOPE_TIER;
 
-	if (tier ? json_object_get(scope->tiers, name) != NULL : is_named_for_editor(scope, name))
-		return mark_object(scope, scope->visible, kind, name)
-			       ?: mark_used(scope, scope->foreign,
-					    json_object_get(declaration, "applied_to"));
-	return mark_object(scope, scope->foreign, kind, name)
-		       ?: !tier && has_beginning(name, SHARED_PREFIX)
-			  ? mark_object(scope, scope->visible, kind, name)
-			  : 0;
+	if (object->is_own_tier || (!is_tier && is_named_for_editor(scope, object->name))) {
+		mark_object(scope, MARK_VISIBLE, object);
+		/* Otherwise the editor could extend the tier to other vports. */
+		mark_used(scope, MARK_FOREIGN, json_object_get(object->declaration, "applied_to"));
+		return;
+	}
+	mark_object(scope, MARK_FOREIGN, object);
+	if (!is_tier && has_beginning(object->name, SHARED_PREFIX))
+		mark_object(scope, MARK_VISIBLE, object);
 }
 
-/* Fills the sets from the model. Returns 0 or -ENOMEM. */
-static int sort_model(struct scope *scope)
+static void classify_objects(struct scope *scope)
 {
-	char object[OBJECT_KEY_LEN];
-	json_t *one;
-	int r = 0;
-	size_t k;
+	json_t *declaration;
+	size_t i, nr_declared;
 
-	for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
-		json_array_foreach (json_object_get(scope->model, sections[i][0]), k, one)
-			r |= json_object_set(
-				scope->declared,
-				object_key(sections[i][1], json_text(one, "name"), object), one);
-	for (size_t i = 0; i < scope->policy->tiers.nr; i++)
-		if (is_editors_tier(scope, scope->policy->tiers.items[i]))
-			r |= json_object_set_new(scope->tiers, scope->policy->tiers.items[i]->name,
-						 json_true());
-	for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
-		json_array_foreach (json_object_get(scope->model, sections[i][0]), k, one)
-			r |= sort_declaration(scope, sections[i][1], one);
-	return r ? -ENOMEM : 0;
+	for (enum scope_kind kind = 0; kind < ARRAY_SIZE(sections); kind++)
+		json_array_foreach (json_object_get(scope->model, sections[kind]), i, declaration) {
+			const char *name = json_text_or(declaration, "name", "");
+
+			find_or_add(scope, kind, name)->declaration = declaration;
+		}
+	nr_declared = scope->objects.nr;
+	list_for_each (tier, &scope->policy->tiers)
+		if (is_editors_tier(scope, *tier))
+			find_or_add(scope, SCOPE_TIER, (*tier)->name)->is_own_tier = true;
+	for (i = 0; i < nr_declared; i++)
+		mark_declaration(scope, scope->objects.items[i]);
 }
 
 int scope_read(struct scope *scope, json_t *saved, struct policy_errors *errors)
@@ -205,30 +222,30 @@ int scope_read(struct scope *scope, json_t *saved, struct policy_errors *errors)
 
 	scope_free(scope);
 	scope->saved = json_incref(saved);
-	r = bundle_parse_texts(bundle_meant(saved), &scope->policy, errors)
-		    ?: policy_to_json(scope->policy, &text);
+	r = bundle_parse_texts(bundle_meant(saved), &scope->policy, errors);
+	if (r < 0)
+		return r;
+	r = policy_to_json(scope->policy, &text);
 	if (r < 0)
 		return r;
 	scope->model = json_loads(text, 0, NULL);
-	scope->declared = json_object();
-	scope->tiers = json_object();
-	scope->foreign = json_object();
-	scope->visible = json_object();
-	scope->vports = json_object();
-	return scope->model ? sort_model(scope) : -ENOMEM;
+	if (!scope->model)
+		return -ENOMEM;
+	classify_objects(scope);
+	return 0;
 }
 
 json_t *scope_rest(const struct scope *scope)
 {
 	json_t *rest = json_deep_copy(scope->model);
 
-	for (size_t i = 0; i < ARRAY_SIZE(sections); i++) {
-		json_t *list = json_object_get(rest, sections[i][0]);
+	for (enum scope_kind kind = 0; kind < ARRAY_SIZE(sections); kind++) {
+		json_t *list = json_object_get(rest, sections[kind]);
 
 		for (size_t k = json_array_size(list); k--;) {
 			json_t *one = json_array_get(list, k);
 
-			if (scope_owns(scope, sections[i][1], json_text(one, "name")) &&
+			if (scope_owns(scope, kind, json_text(one, "name")) &&
 			    json_object_del(one, "rules") < 0)
 				json_array_remove(list, k);
 		}
@@ -283,34 +300,55 @@ static bool is_editors_in(const struct vport_sorting *sorting, struct policy_vpo
 	return is_editors_network(sorting->scope, network.name) || editors_tier_at(sorting, &vport);
 }
 
-/* Adds a vport to scope->vports. A trunk must be the editor's in each of its networks. Returns 0 or
- * -ENOMEM. */
+/* Requests go by name, so a name is the editor's only if all vports with that name are. */
+static void remember_vport(struct scope *scope, const struct vport_spec *spec, bool own)
+{
+	struct scope_vport *vport = scope_find_vport(scope, spec->name);
+	struct arena *arena = &scope->arena;
+
+	if (!vport) {
+		vport = arena_new(arena, struct scope_vport, 1);
+		*vport = (struct scope_vport){.name = arena_strdup(arena, spec->name), .own = true};
+		table_add_name(arena, &scope->vports_by_name, vport->name, vport);
+		*list_push(arena, &scope->vports) = vport;
+	}
+	vport->own = vport->own && own;
+	vport->tags.nr = 0;
+	for (size_t i = 0; vport->own && i < spec->nr_tags; i++)
+		*list_push(arena, &vport->tags) = (struct string_entry){
+			.key = arena_strdup(arena, spec->tags[i].key),
+			.value = arena_strdup(arena, spec->tags[i].value),
+		};
+}
+
+/* Adds a vport to the scope. A trunk is the editor's only if it is so in each of its networks. */
 static int scope_add_vport(const struct vport_spec *spec, void *data)
 {
 	const struct policy_vport vport = vport_of_spec(spec);
 	const struct vport_sorting *sorting = data;
 	struct scope *scope = sorting->scope;
-	bool own = true, untagged = false;
-	json_t *tags;
+	const bool is_host = spec->type[0];
+	bool own = true, untagged = false, is_trunk = false, may_overlap;
 
 	for (size_t i = 0; i < spec->nr_networks; i++) {
 		own = own && is_editors_in(sorting, vport, spec->networks[i]);
-		untagged |= !spec->networks[i].vlan;
+		if (spec->networks[i].vlan)
+			is_trunk = true;
+		else
+			untagged = true;
 	}
 	if (own && !untagged)
 		own = is_editors_in(sorting, vport,
 				    (struct policy_network){.name = POLICY_DEFAULT_NETWORK});
 	/* A host's vport is never the editor's. A tier has to name it, and not just its network. */
-	if (spec->type[0] ? !is_editors_in(sorting, vport, (struct policy_network){.name = "?"})
-			  : !own && spec->nr_networks > untagged)
-		scope->overlapping_tier =
-			scope->overlapping_tier ?: editors_tier_at(sorting, &vport);
-	/* Requests go by name, so all vports of one name must be the editor's. */
-	own &= !spec->type[0] && !json_is_false(json_object_get(scope->vports, spec->name));
-	tags = own ? json_object() : json_false();
-	for (size_t i = 0; own && i < spec->nr_tags; i++)
-		json_object_set_new(tags, spec->tags[i].key, json_string(spec->tags[i].value));
-	return json_object_set_new(scope->vports, spec->name, tags) < 0 ? -ENOMEM : 0;
+	if (is_host)
+		may_overlap = !is_editors_in(sorting, vport, (struct policy_network){.name = "?"});
+	else
+		may_overlap = is_trunk && !own;
+	if (may_overlap && !scope->overlapping_tier)
+		scope->overlapping_tier = editors_tier_at(sorting, &vport);
+	remember_vport(scope, spec, own && !is_host);
+	return 0;
 }
 
 /* Fills scope->vports. Returns 0 or a negative errno. */
@@ -325,15 +363,24 @@ static int sort_vports(struct scope *scope, const char *instance)
 		return -ENOMEM;
 	for (size_t i = 0, nr = 0; i < policy->tiers.nr; i++)
 		if (policy->tiers.items[i]->applied_to.nr &&
-		    scope_owns(scope, "tier", policy->tiers.items[i]->name))
+		    scope_owns(scope, SCOPE_TIER, policy->tiers.items[i]->name))
 			tiers[nr++] = policy->tiers.items[i];
 	return naming_each_vport(instance, scope_add_vport,
 				 &(struct vport_sorting){scope, tiers, known});
 }
 
+struct scope_vport *scope_find_vport(const struct scope *scope, const char *name)
+{
+	if (!name)
+		return NULL;
+	return table_find_name(&scope->vports_by_name, name);
+}
+
 bool scope_has_vport(const struct scope *scope, const char *name)
 {
-	return name && json_is_object(json_object_get(scope->vports, name));
+	const struct scope_vport *vport = scope_find_vport(scope, name);
+
+	return vport && vport->own;
 }
 
 int scope_read_active(struct scope *scope, const char *instance)
@@ -344,7 +391,9 @@ int scope_read_active(struct scope *scope, const char *instance)
 
 	if (r < 0)
 		return r;
-	r = scope_read(scope, saved, &errors) ?: sort_vports(scope, instance);
+	r = scope_read(scope, saved, &errors);
+	if (r == 0)
+		r = sort_vports(scope, instance);
 	if (r == 0)
 		return 0;
 	scope_free(scope);

@@ -2,29 +2,48 @@
 #ifndef DFW_ACCESS_SCOPE_H
 #define DFW_ACCESS_SCOPE_H
 
-/*
- * An editor's scope within the firewall. "Roles of users" in SECURITY.md gives the rules. Objects are
- * known here by kind and name, as in "tier acme", "group acme-web", "service pg" and "key app".
- */
+/* The tiers, groups, services, tags and vports that an editor sees or may change. "Roles of users"
+ * in SECURITY.md gives the rules. */
 
 #include "access.h"
 #include "api/control/error_code.h"
 #include "api/model/bundle.h"
+#include "hash_table.h"
 
 #define SCOPE_TEXT_MOST (1 << 20) /* bytes of an editor's policy */
 #define OWN_PREFIX	"dfw-"	  /* dfw itself gives these names a meaning */
 
-/* Set `user`, zero the rest, and call scope_read(). The sets are objects. */
+/* The kinds of named objects in a policy. The keys of tags need no declaration. */
+enum scope_kind { SCOPE_GROUP, SCOPE_SERVICE, SCOPE_TIER, SCOPE_TAG_KEY, SCOPE_KINDS };
+ENUM_DECLARE(scope_kind);
+
+/* An object that the policy declares or uses. */
+struct scope_object {
+	enum scope_kind kind;
+	const char *name;
+	json_t *declaration; /* in the policy's JSON form; NULL if it has none */
+	bool is_own_tier;
+	bool visible; /* the editor may use it */
+	bool foreign; /* the rest of the policy uses it, so the editor cannot change it */
+};
+
+struct scope_vport {
+	const char *name;
+	bool own;
+	struct string_map tags; /* of an own vport */
+};
+
+/* Set `user`, zero the rest, and call scope_read(). */
 struct scope {
 	const struct api_user *user;
+	struct arena arena;
 	json_t *saved; /* the generation, as from revisions_base() */
 	struct policy *policy;
-	json_t *model;	  /* its JSON form */
-	json_t *declared; /* {object: its element of `model`} */
-	json_t *tiers;	  /* the set of the editor's tiers, by name */
-	json_t *foreign;  /* the set of the objects that the rest of the policy uses */
-	json_t *visible;  /* the set of the objects that the editor may use */
-	json_t *vports;	  /* {name: its tags, or false if it is not the editor's} */
+	json_t *model; /* its JSON form */
+	LIST_OF(struct scope_object *) objects;
+	struct hash_table objects_by_name[SCOPE_KINDS];
+	LIST_OF(struct scope_vport *) vports; /* of the whole cluster */
+	struct hash_table vports_by_name;
 	/* One of the editor's tiers whose network has another's trunk, or a host; or NULL. */
 	const struct tier *overlapping_tier;
 };
@@ -43,12 +62,15 @@ int scope_read(struct scope *scope, json_t *saved, struct policy_errors *errors)
 /* Like scope_read(), for the active policy and with all vports. Returns 0 or fail(). */
 int scope_read_active(struct scope *scope, const char *instance);
 
+/* These return the object or the vport, or NULL if there is none. `name` may be NULL. */
+struct scope_object *scope_find(const struct scope *scope, enum scope_kind kind, const char *name);
+struct scope_vport *scope_find_vport(const struct scope *scope, const char *name);
 /* Returns the element of the model for an object, or NULL. */
-json_t *scope_declaration(const struct scope *scope, const char *kind, const char *name);
+json_t *scope_declaration(const struct scope *scope, enum scope_kind kind, const char *name);
 /* Whether the editor may define or change the object. It need not exist. */
-bool scope_owns(const struct scope *scope, const char *kind, const char *name);
+bool scope_owns(const struct scope *scope, enum scope_kind kind, const char *name);
 /* Whether the object exists, and the editor may read it. */
-bool scope_sees(const struct scope *scope, const char *kind, const char *name);
+bool scope_sees(const struct scope *scope, enum scope_kind kind, const char *name);
 /* Whether the vport is the editor's. `name` may be NULL. */
 bool scope_has_vport(const struct scope *scope, const char *name);
 /* Returns the model without all that the editor may change. NULL: no memory. */

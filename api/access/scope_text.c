@@ -11,7 +11,8 @@
 
 /* The text of a group, a service or a tier. */
 struct text_block {
-	const char *kind, *name;
+	enum scope_kind kind;
+	const char *name;
 	const char *text;  /* its file */
 	const char *begin; /* the comments right above it, or else `head` */
 	const char *head;  /* its keyword */
@@ -56,7 +57,8 @@ static const char *start_of_line(const char *text, const char *at)
 /* Finds the block whose name is at `place`. Returns false if the text has none there. */
 static bool find_block(const json_t *files, const struct place *place, struct text_block *block)
 {
-	const size_t length = strlen(block->kind);
+	const char *keyword = enum_name(&type_scope_kind, block->kind);
+	const size_t length = strlen(keyword);
 	const char *text = place->file ? json_string_value(bundle_text(files, place->file)) : NULL;
 	const char *line = text, *at;
 
@@ -66,7 +68,7 @@ static bool find_block(const json_t *files, const struct place *place, struct te
 		return false;
 	for (at = line + place->column - 1; at > line && isspace((unsigned char)at[-1]);)
 		at--;
-	if ((size_t)(at - line) < length || strncmp(at - length, block->kind, length) != 0)
+	if ((size_t)(at - line) < length || strncmp(at - length, keyword, length) != 0)
 		return false;
 	block->text = text;
 	block->begin = block->head = at - length;
@@ -81,7 +83,7 @@ static bool find_block(const json_t *files, const struct place *place, struct te
 	return block->end;
 }
 
-typedef bool object_test(const struct scope *scope, const char *kind, const char *name);
+typedef bool object_test(const struct scope *scope, enum scope_kind kind, const char *name);
 
 /* Adds a block of `texts` if `wanted` says so for `scope`. Returns 0 or fail(). */
 static int add_text_block(const struct scope *texts, const struct scope *scope, object_test *wanted,
@@ -95,7 +97,7 @@ static int add_text_block(const struct scope *texts, const struct scope *scope, 
 		return fail(-EINVAL,
 			    "%s %s is not written as a block of text; an editor cannot work on the "
 			    "JSON form, or on rules outside of tiers",
-			    block.kind, block.name);
+			    enum_name(&type_scope_kind, block.kind), block.name);
 	if (ARRAY_GROW(&blocks->items, blocks->nr, &blocks->capacity, 16) < 0)
 		return -ENOMEM;
 	blocks->items[blocks->nr++] = block;
@@ -114,9 +116,9 @@ static int list_text_blocks(const struct scope *texts, const struct scope *scope
 	r = add_text_block(texts, scope, wanted,                                                   \
 			   (struct text_block){.kind = word, .name = policy->list.items[i]->name}, \
 			   &policy->list.items[i]->place, blocks)
-	ADD_BLOCKS(groups, "group");
-	ADD_BLOCKS(services, "service");
-	ADD_BLOCKS(tiers, "tier");
+	ADD_BLOCKS(groups, SCOPE_GROUP);
+	ADD_BLOCKS(services, SCOPE_SERVICE);
+	ADD_BLOCKS(tiers, SCOPE_TIER);
 #undef ADD_BLOCKS
 	return r;
 }
@@ -147,7 +149,7 @@ int scope_view(const struct scope *scope, json_t **view)
 	FILE *out = r == 0 ? open_memstream(&text, &bytes) : NULL;
 
 	if (!out)
-		return r ?: -ENOMEM;
+		return r < 0 ? r : -ENOMEM;
 	for (size_t i = 0; i < blocks.nr; i++) {
 		const struct text_block *block = &blocks.items[i];
 		const bool own = scope_owns(scope, block->kind, block->name);
@@ -173,40 +175,48 @@ static bool has_equal(const json_t *a, const json_t *b, const char *key)
 	       json_equal(json_object_get(a, key), json_object_get(b, key));
 }
 
-/* Refuses an edited view that changes more than the editor's scope. No message tells whether a
- * hidden object exists. */
+/* Refuses an object of an edited view that the editor may not use or define in this way. No message
+ * tells whether a hidden object exists. */
+static int check_edited_object(const struct dfw_context *context, const struct scope *scope,
+			       const struct scope_object *edited)
+{
+	const struct scope_object *old = scope_find(scope, edited->kind, edited->name);
+	const json_t *old_declaration = scope_declaration(scope, edited->kind, edited->name);
+	const char *kind = enum_name(&type_scope_kind, edited->kind);
+	const bool was_visible = old && old->visible;
+	const bool is_unchanged = was_visible && json_equal(edited->declaration, old_declaration);
+	const bool is_reserved_group = edited->kind == SCOPE_GROUP &&
+				       strncmp(edited->name, OWN_PREFIX, strlen(OWN_PREFIX)) == 0;
+
+	if (edited->declaration && !is_unchanged && !scope_owns(scope, edited->kind, edited->name))
+		return forbid(context,
+			      "%s %s is not yours: an editor changes the rules of the own tiers, "
+			      "and the groups and services \"TIER-...\" that only they use",
+			      kind, edited->name);
+	if (edited->declaration && !has_equal(edited->declaration, old_declaration, "applied_to"))
+		return forbid(context, "%s %s: only an operator changes its applied-to", kind,
+			      edited->name);
+	/* dfw's own groups need no declaration, and a group around one would show its members. */
+	if (is_reserved_group && edited->visible && !was_visible)
+		return forbid(context, "only an operator uses the group %s", edited->name);
+	return 0;
+}
+
+/* Refuses an edited view that changes more than the editor's scope. */
 static int check_edited_view(const struct dfw_context *context, const struct scope *scope,
 			     const struct scope *edited)
 {
-	const char *object;
-	json_t *one;
+	list_for_each (object, &edited->objects) {
+		int r = check_edited_object(context, scope, *object);
 
-	json_object_foreach (edited->declared, object, one) {
-		const char *name = json_text(one, "name");
-		char kind[sizeof("service")];
-
-		snprintf(kind, sizeof(kind), "%.*s", (int)strcspn(object, " "), object);
-		if (!scope_owns(scope, kind, name) &&
-		    !(scope_sees(scope, kind, name) &&
-		      json_equal(one, scope_declaration(scope, kind, name))))
-			return forbid(
-				context,
-				"%s is not yours: an editor changes the rules of the own tiers, "
-				"and the groups and services \"TIER-...\" that only they use",
-				object);
-		if (!has_equal(one, scope_declaration(scope, kind, name), "applied_to"))
-			return forbid(context, "%s: only an operator changes its applied-to",
-				      object);
+		if (r < 0)
+			return r;
 	}
-	/* They need no declaration, and a group around them would show their members. */
-	json_object_foreach (edited->visible, object, one)
-		if (strstr(object, "group " OWN_PREFIX) == object &&
-		    !json_object_get(scope->visible, object))
-			return forbid(context, "only an operator uses the %s", object);
-	json_object_foreach (scope->tiers, object, one)
-		if (!scope_declaration(edited, "tier", object))
+	list_for_each (object, &scope->objects)
+		if ((*object)->is_own_tier &&
+		    !scope_declaration(edited, SCOPE_TIER, (*object)->name))
 			return forbid(context, "tier %s is missing: only an operator removes it",
-				      object);
+				      (*object)->name);
 	for (int i = 0; i < DFW_DIRECTIONS; i++)
 		if (edited->policy->defaults[i].given &&
 		    !has_equal(json_object_get(edited->model, "defaults"),
@@ -224,7 +234,7 @@ static const struct text_block *same_block(const struct text_blocks *blocks,
 {
 	for (size_t i = 0; i < blocks->nr; i++)
 		if (strcmp(blocks->items[i].name, like->name) == 0 &&
-		    strcmp(blocks->items[i].kind, like->kind) == 0)
+		    blocks->items[i].kind == like->kind)
 			return &blocks->items[i];
 	return NULL;
 }
@@ -282,11 +292,12 @@ static int splice_blocks(const struct scope *scope, const struct scope *edited, 
 	_cleanup_(text_blocks_free) struct text_blocks old = {}, new = {};
 	const json_t *bundle = bundle_meant(scope->saved);
 	_cleanup_json_ json_t *files = json_array();
-	int r = list_text_blocks(scope, scope, scope_owns, &old)
-			?: list_text_blocks(edited, scope, scope_owns, &new);
+	int r = list_text_blocks(scope, scope, scope_owns, &old);
 	json_t *file;
 	size_t i;
 
+	if (r == 0)
+		r = list_text_blocks(edited, scope, scope_owns, &new);
 	json_array_foreach (json_object_get(bundle, "files"), i, file)
 		if (r == 0 && json_array_append_new(
 				      files, json_pack("{s:O, s:o}", "name",
@@ -331,7 +342,10 @@ int scope_merge(const struct dfw_context *context, const struct scope *scope, co
 	r = scope_read(&edited, texts, &errors);
 	if (r < 0)
 		return policy_errors_fail(context, r, &errors);
-	r = check_edited_view(context, scope, &edited) ?: splice_blocks(scope, &edited, &spliced);
+	r = check_edited_view(context, scope, &edited);
+	if (r < 0)
+		return r;
+	r = splice_blocks(scope, &edited, &spliced);
 	if (r < 0)
 		return r;
 	/* This check alone must keep the editor in the scope, with any text. */

@@ -735,9 +735,9 @@ static void test_editor_writes(void)
 		_cleanup_scope_ struct scope scope = {.user = &user};
 
 		CHECK(scope_read(&scope, texts, &errors) == 0);
-		CHECK(scope_owns(&scope, "service", "etcd-own") &&
-		      scope_owns(&scope, "group", "etcd-peer"));
-		CHECK(!scope_owns(&scope, "service", "etcd-peer"));
+		CHECK(scope_owns(&scope, SCOPE_SERVICE, "etcd-own") &&
+		      scope_owns(&scope, SCOPE_GROUP, "etcd-peer"));
+		CHECK(!scope_owns(&scope, SCOPE_SERVICE, "etcd-peer"));
 	}
 	TEST("an editor's text cannot steer an operator's terminal, and a comment is short")
 	{
