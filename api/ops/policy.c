@@ -2,6 +2,7 @@
 /* The operations that check a policy or make a new generation. Each is composed of
  * policy_write(). */
 #include "api/control/audit_log.h"
+#include "api/control/error_code.h"
 #include "api/control/request.h"
 #include "api/model/followed_files.h"
 #include "api/pins/view_pins.h"
@@ -313,9 +314,11 @@ static int apply_edited(const struct dfw_context *context, struct arena *arena,
 
 	if (r < 0)
 		return r;
-	if (bundle_generation(base) != arguments->base)
+	if (bundle_generation(base) != arguments->base) {
+		reply_set_code(context->reply, ERROR_STALE);
 		return fail(-ESTALE, "%s has made generation %u meanwhile; nothing was changed",
 			    json_text_or(base, "who", "somebody"), bundle_generation(base));
+	}
 	if (!arguments->options.confirm_s.set) {
 		r = policy_check_confirmed(base);
 		if (r < 0)
@@ -325,7 +328,10 @@ static int apply_edited(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	change.base = base;
-	return policy_write_or_diff(context, arena, &change, result);
+	r = policy_write_or_diff(context, arena, &change, result);
+	if (r == -ESTALE)
+		reply_set_code(context->reply, ERROR_STALE);
+	return r;
 }
 OPERATION_RUNS(policy_edit, apply_edited);
 
