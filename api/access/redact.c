@@ -1,140 +1,227 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Takes out of a result all that a role must not see. */
+/*
+ * Removes from a result all that the user must not see. The rows of the result's records decide
+ * that, see lib/record.h. This file adds the few rules for tenants that a row cannot express, and
+ * searches the texts of errors for hidden names.
+ */
 #include <ctype.h>
 #include <limits.h>
 
-#include "scope.h"
+#include "api/ops/audit.h"
+#include "api/ops/policy_records.h"
+#include "api/ops/trace.h"
+#include "api/pins/event_records.h"
 #include "policy/language/model.h"
+#include "redact.h"
 
-void redact_frames(json_t *value)
+static json_t *encode_for_tenant(const struct scope *scope, const struct value_type *type,
+				 const void *value)
 {
-	const char *key;
-	json_t *inner;
-	size_t i;
+	const struct audience tenant = {VISIBLE_TO_TENANT, scope_may_see, scope};
 
-	if (json_text(value, "frame"))
-		json_object_set_new(value, "frame", json_string(""));
-	json_array_foreach (value, i, inner)
-		redact_frames(inner);
-	json_object_foreach (value, key, inner)
-		redact_frames(inner);
+	return value_encode(type, value, &tenant);
 }
 
-/* Writes the tier of "TIER/NAME" to `tier`, and returns it. */
-static const char *tier_of_rule(const char *rule, char tier[MODEL_MAX_NAME + 1])
+/* ---- Records that a tenant gets only under a condition --------------------------------------- */
+
+/* The name of a deleted vport may since have gone to another tenant. */
+static bool is_own_end(const struct scope *scope, const struct traffic_end *end)
 {
-	snprintf(tier, MODEL_MAX_NAME + 1, "%.*s", (int)strcspn(rule, "/"), rule);
-	return tier;
+	return end->kind == END_KIND_VPORT && !end->gone && scope_has_vport(scope, end->name);
 }
 
-bool scope_has_rule(const struct scope *scope, const char *rule)
+static bool has_own_end(const struct scope *scope, const struct flow_log_row *row)
 {
-	char tier[MODEL_MAX_NAME + 1];
-
-	return rule && strchr(rule, '/') && scope_owns(scope, SCOPE_TIER, tier_of_rule(rule, tier));
+	return is_own_end(scope, &row->path.from) || is_own_end(scope, &row->path.to);
 }
 
-/* Whether the rule decides at all vports, as a default does, or is the editor's. */
-static bool is_known_rule(const struct scope *scope, const char *rule)
+/* The times of the other gaps in a flow log are those of somebody's traffic. */
+static bool is_independent_of_traffic(const struct flow_log_gap *gap)
 {
-	char name[MODEL_MAX_NAME + 1];
-	const json_t *tier = scope_declaration(scope, SCOPE_TIER, tier_of_rule(rule, name));
-
-	return !strchr(rule, '/') || strcmp(name, POLICY_FIRST_TIER) == 0 ||
-	       scope_has_rule(scope, rule) || (tier && !json_object_get(tier, "applied_to"));
+	switch (gap->reason) {
+	case LOSS_YOUNG:
+	case LOSS_AWAY:
+	case LOSS_OFF:
+	case LOSS_DAMAGED:
+	case LOSS_SILENT:
+	case LOSS_REMOVED:
+		return true;
+	default:
+		return false;
+	}
 }
 
-bool scope_may_see(const void *data, int kind, const char *name)
+/* An event is about a vport, or is nothing but a note about the stream. */
+static bool is_own_event(const struct scope *scope, const struct event_record *event)
 {
-	const struct scope *scope = data;
+	const struct event_record only_note = {.note = event->note};
 
-	switch ((enum reference)kind) {
-	case REF_VPORT:
-		return scope_has_vport(scope, name);
-	case REF_GROUP:
-		return scope_sees(scope, SCOPE_GROUP, name);
-	case REF_SERVICE:
-		return !scope_declaration(scope, SCOPE_SERVICE, name) ||
-		       scope_sees(scope, SCOPE_SERVICE, name);
-	case REF_RULE:
-		return is_known_rule(scope, name);
-	case REF_OWN_RULE:
-		return scope_has_rule(scope, name);
+	if (scope_has_vport(scope, event->head.vport))
+		return true;
+	return event->note && record_equal(event_record, event, &only_note);
+}
+
+/* `author` is "NAME@HOST/TOKEN" for a user of the API. Names need not be unique, but tokens are. */
+static bool is_own_change(const struct scope *scope, const char *author)
+{
+	const char *slash = strrchr(string_or(author, ""), '/');
+
+	return slash && streq(slash + 1, scope->user->id);
+}
+
+static bool is_for_tenant(const struct scope *scope, const struct value_type *type,
+			  const void *value)
+{
+	if (type == &type_flow_log_row)
+		return has_own_end(scope, value);
+	if (type == &type_flow_log_gap)
+		return is_independent_of_traffic(value);
+	if (type == &type_event_record)
+		return is_own_event(scope, value);
+	if (type == &type_audit_entry)
+		return is_own_change(scope, ((const struct audit_entry *)value)->who);
+	if (type == &type_policy_revision)
+		return is_own_change(scope, ((const struct policy_revision *)value)->origin.who);
+	return true;
+}
+
+/* ---- Fields that are written anew for a tenant ----------------------------------------------- */
+
+static void anonymise_end(const struct scope *scope, struct traffic_end *end)
+{
+	if (end->inside && !is_own_end(scope, end))
+		*end = (struct traffic_end){.kind = END_KIND_OUTSIDE, .name = "other vports"};
+}
+
+/* The full text names the peers, which may be other tenants' vports. */
+static void shorten_change_text(struct arena *arena, struct verdict_change *change)
+{
+	change->text = arena_printf(arena, "service %s, with some or all peers", change->service);
+	if (change->when)
+		change->text = arena_printf(arena, "%s, %s", change->text, change->when);
+}
+
+static void count_own_flows(const struct scope *scope, struct policy_diff_result *diff)
+{
+	diff->ends = (struct optional_i64){};
+	if (!diff->flows)
+		return;
+	diff->ends.set = true;
+	list_for_each (ending, diff->flows)
+		if (scope_has_vport(scope, ending->flow.vport))
+			diff->ends.value++;
+}
+
+/* The steps of a trace quote its other fields, so they are made from those that the tenant sees. */
+static void rewrite_steps(const struct scope *scope, struct arena *arena, struct trace_hop *hop)
+{
+	_cleanup_json_ json_t *visible = encode_for_tenant(scope, &type_trace_hop, hop);
+
+	/* A hop that is hidden or malformed becomes empty, and so has no vport to show. */
+	record_decode(trace_hop, visible, arena, hop);
+	list_for_each (frame, &hop->frames)
+		frame->steps = trace_steps(arena, hop, frame);
+}
+
+/* An editor's change is logged with the main file of the whole policy. */
+static void hide_main_file(struct audit_entry *entry)
+{
+	json_object_del(entry->arguments, "main");
+}
+
+static void rewrite_for_tenant(const struct scope *scope, const struct value_type *type,
+			       struct arena *arena, void *value)
+{
+	if (type == &type_traffic_end)
+		anonymise_end(scope, value);
+	else if (type == &type_verdict_change)
+		shorten_change_text(arena, value);
+	else if (type == &type_policy_diff_result)
+		count_own_flows(scope, value);
+	else if (type == &type_trace_hop)
+		rewrite_steps(scope, arena, value);
+	else if (type == &type_audit_entry)
+		hide_main_file(value);
+}
+
+/* ---- Whole values ---------------------------------------------------------------------------- */
+
+static bool adapt_value(const struct scope *scope, const struct value_type *type,
+			struct arena *arena, void *value);
+
+/* Adapts the items of a list or a map, and removes those that are not for the tenant. */
+static void adapt_items(const struct scope *scope, const struct value_type *type,
+			struct arena *arena, void *value)
+{
+	LIST_OF(char) list;
+	size_t nr_kept = 0;
+
+	memcpy(&list, value, sizeof(list));
+	for (size_t i = 0; i < list.nr; i++) {
+		char *item = list.items + i * type->item_size;
+
+		if (adapt_value(scope, type->element, arena, item + type->value_offset))
+			memmove(list.items + nr_kept++ * type->item_size, item, type->item_size);
+	}
+	list.nr = nr_kept;
+	memcpy(value, &list, sizeof(list));
+}
+
+/* Applies the rules above to each record within a value, whichever operation it is from. Returns
+ * false if the value, or a part of it that is not in a list, is not for the tenant. */
+static bool adapt_value(const struct scope *scope, const struct value_type *type,
+			struct arena *arena, void *value)
+{
+	void *target;
+
+	switch (type->kind) {
+	case TYPE_SCALAR:
+	case TYPE_ENUM:
+		return true;
+	case TYPE_OPTIONAL:
+		memcpy(&target, value, sizeof(target));
+		return !target || adapt_value(scope, type->element, arena, target);
+	case TYPE_LIST:
+	case TYPE_MAP:
+		adapt_items(scope, type, arena, value);
+		return true;
+	case TYPE_RECORD:
+		if (!is_for_tenant(scope, type, value))
+			return false;
+		for_each_field (field, type)
+			if (!adapt_value(scope, field->type, arena, (char *)value + field->offset))
+				return false;
+		rewrite_for_tenant(scope, type, arena, value);
+		return true;
 	}
 	return false;
 }
 
-/* Whether the end of a remembered flow is one of the editor's vports. */
-static bool is_own_end(const struct scope *scope, const json_t *end)
+json_t *redact_value(const struct scope *scope, const struct value_type *type, struct arena *arena,
+		     void *value)
 {
-	return strcmp(json_text_or(end, "kind", ""), "vport") == 0 &&
-	       !json_is_true(json_object_get(end, "gone")) &&
-	       scope_has_vport(scope, json_text(end, "name"));
+	const struct audience viewer = {.role = VISIBLE_TO_VIEWER};
+
+	if (scope->user->role == USER_OPERATOR)
+		return value_encode(type, value, NULL);
+	if (scope->user->role == USER_VIEWER)
+		return value_encode(type, value, &viewer);
+	if (!adapt_value(scope, type, arena, value))
+		return NULL;
+	return encode_for_tenant(scope, type, value);
 }
 
-/* Whether an element of the array `key` stays. */
-static bool element_stays(const struct scope *scope, const char *key, const json_t *element)
+json_t *redact_json(const struct scope *scope, const struct value_type *type, json_t *json)
 {
-	const char *name = json_string_value(element);
+	_cleanup_arena_ struct arena arena = {};
+	void *value;
 
-	if (name && among_words("vports profiles", key))
-		return scope_has_vport(scope, name);
-	if (name && strcmp(key, "groups") == 0)
-		return scope_sees(scope, SCOPE_GROUP, name);
-	if (name && strcmp(key, "rules") == 0)
-		return is_known_rule(scope, name);
-	/* The times of the other gaps are those of somebody's traffic. */
-	if (strcmp(key, "gaps") == 0)
-		return among_words("young away off damaged silent removed",
-				   json_text_or(element, "reason", "?"));
-	if (json_is_object(json_object_get(element, "from")))
-		return is_own_end(scope, json_object_get(element, "from")) ||
-		       is_own_end(scope, json_object_get(element, "to"));
-	return !json_text(element, "vport") || scope_has_vport(scope, json_text(element, "vport"));
-}
-
-/* Whether a member names a vport or a service that the editor does not see. */
-static bool names_foreign(const struct scope *scope, const char *key, const char *name)
-{
-	if (name && strcmp(key, "service") == 0)
-		return scope_declaration(scope, SCOPE_SERVICE, name) &&
-		       !scope_sees(scope, SCOPE_SERVICE, name);
-	return name && among_words("vport src_name dst_name peer_name from owner", key) &&
-	       !scope_has_vport(scope, name);
-}
-
-/* Does redact_foreign() for the member `key`. */
-static void redact_within(const struct scope *scope, const char *members, const char *key,
-			  json_t *value)
-{
-	const char *inner_key;
-	json_t *inner;
-	void *next;
-
-	for (size_t i = json_array_size(value); i--;) {
-		bool stays = element_stays(scope, key, inner = json_array_get(value, i));
-
-		redact_within(scope, members, key, inner);
-		if (!stays || (json_is_array(json_object_get(inner, "vports")) &&
-			       !json_array_size(json_object_get(inner, "vports"))))
-			json_array_remove(value, i);
-	}
-	if (json_is_true(json_object_get(value, "inside")) && !is_own_end(scope, value)) {
-		json_object_clear(value);
-		json_object_update_new(value, json_pack("{s:s, s:s, s:b}", "kind", "outside",
-							"name", "other vports", "inside", false));
-	}
-	json_object_foreach_safe (value, next, inner_key, inner)
-		if (among_words(members, inner_key) ||
-		    names_foreign(scope, inner_key, json_string_value(inner)))
-			json_object_del(value, inner_key);
-		else
-			redact_within(scope, members, inner_key, inner);
-}
-
-void redact_foreign(const struct scope *scope, const char *members, json_t *value)
-{
-	redact_within(scope, members, "", value);
+	if (scope->user->role == USER_OPERATOR)
+		return json_incref(json);
+	value = arena_alloc(&arena, type->size);
+	if (value_decode(type, json, NULL, &arena, value) < 0)
+		return NULL;
+	return redact_value(scope, type, &arena, value);
 }
 
 /* ---- Messages -------------------------------------------------------------------------------- */
@@ -150,10 +237,14 @@ static bool is_name_byte(char byte)
 /* Whether the editor's own `request` has the name, as a word of its own. */
 static bool is_named_in(const char *request, const char *name)
 {
-	for (const char *at = request; at && (at = strstr(at, name)); at++)
-		if ((at == request || !is_name_byte(at[-1])) &&
-		    !is_name_byte(at[strlen(name) + (at[strlen(name)] == ':')]))
+	for (const char *at = request; at && (at = strstr(at, name)); at++) {
+		const char *after = at + strlen(name);
+
+		if (*after == ':')
+			after++;
+		if ((at == request || !is_name_byte(at[-1])) && !is_name_byte(*after))
 			return true;
+	}
 	return false;
 }
 
@@ -183,7 +274,7 @@ static bool tells_hidden_name(const struct scope *scope, const char *request, co
 {
 	char before[sizeof("service ")] = "";
 
-	for (const char *at = text, *end; at && *at; at = end + (*end != '\0')) {
+	for (const char *at = text, *end; at && *at; at = *end ? end + 1 : end) {
 		size_t length;
 
 		for (end = at; is_name_byte(*end);)

@@ -399,3 +399,49 @@ int scope_read_active(struct scope *scope, const char *instance)
 	scope_free(scope);
 	return fail(-EIO, "cannot read the policy and the vports: %s", strerror(-r));
 }
+
+/* ---- Names in results and arguments ---------------------------------------------------------- */
+
+/* Writes the tier of "TIER/NAME" to `tier`, and returns it. */
+static const char *tier_of_rule(const char *rule, char tier[MODEL_MAX_NAME + 1])
+{
+	snprintf(tier, MODEL_MAX_NAME + 1, "%.*s", (int)strcspn(rule, "/"), rule);
+	return tier;
+}
+
+static bool is_own_rule(const struct scope *scope, const char *rule)
+{
+	char tier[MODEL_MAX_NAME + 1];
+
+	return strchr(rule, '/') && scope_owns(scope, SCOPE_TIER, tier_of_rule(rule, tier));
+}
+
+/* Whether the rule decides at all vports, as a default does, or is the editor's. */
+static bool is_known_rule(const struct scope *scope, const char *rule)
+{
+	char name[MODEL_MAX_NAME + 1];
+	const json_t *tier = scope_declaration(scope, SCOPE_TIER, tier_of_rule(rule, name));
+
+	return !strchr(rule, '/') || strcmp(name, POLICY_FIRST_TIER) == 0 ||
+	       is_own_rule(scope, rule) || (tier && !json_object_get(tier, "applied_to"));
+}
+
+bool scope_may_see(const void *data, int kind, const char *name)
+{
+	const struct scope *scope = data;
+
+	switch ((enum reference)kind) {
+	case REF_VPORT:
+		return scope_has_vport(scope, name);
+	case REF_GROUP:
+		return scope_sees(scope, SCOPE_GROUP, name);
+	case REF_SERVICE:
+		return !scope_declaration(scope, SCOPE_SERVICE, name) ||
+		       scope_sees(scope, SCOPE_SERVICE, name);
+	case REF_RULE:
+		return is_known_rule(scope, name);
+	case REF_OWN_RULE:
+		return is_own_rule(scope, name);
+	}
+	return false;
+}

@@ -73,6 +73,8 @@ bool scope_owns(const struct scope *scope, enum scope_kind kind, const char *nam
 bool scope_sees(const struct scope *scope, enum scope_kind kind, const char *name);
 /* Whether the vport is the editor's. `name` may be NULL. */
 bool scope_has_vport(const struct scope *scope, const char *name);
+/* Implements audience.may_see for a struct scope. `kind` is an enum reference. */
+bool scope_may_see(const void *data, int kind, const char *name);
 /* Returns the model without all that the editor may change. NULL: no memory. */
 json_t *scope_rest(const struct scope *scope);
 
@@ -85,21 +87,6 @@ int scope_view(const struct scope *scope, json_t **view);
  * fail(). Errors of the text, and "forbidden", go into the context's reply. */
 int scope_merge(const struct dfw_context *context, const struct scope *scope, const json_t *view,
 		json_t **whole);
-
-/* ---- redact.c -------------------------------------------------------------------------------- */
-
-/* Implements audience.may_see for a struct scope. `kind` is an enum reference. */
-bool scope_may_see(const void *data, int kind, const char *name);
-/* Empties each "frame" within the value. */
-void redact_frames(json_t *value);
-/* Removes from a value the elements about other vports, the names of other vports, groups, services
- * and tenants' rules, and the members in `members`. */
-void redact_foreign(const struct scope *scope, const char *members, json_t *value);
-/* Replaces the messages of a reply, a result or an element that name something outside the scope.
- * A name in `request`, the JSON of the editor's arguments, is no secret. That may be NULL. */
-void redact_messages(const struct scope *scope, const char *request, json_t *value);
-/* Whether the rule "TIER/NAME" is in one of the editor's tiers. `rule` may be NULL. */
-bool scope_has_rule(const struct scope *scope, const char *rule);
 
 /* Marks the context's reply as "forbidden", and returns -EINVAL by fail(). */
 #define forbid(context, ...) \

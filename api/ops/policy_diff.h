@@ -81,7 +81,8 @@ RECORD_DECLARE(deciding_rule, DECIDING_RULE_FIELDS);
 	F(string, fields, TENANT, "match fields as in a rule, \"or\" between parts; or \"any\"")  \
 	F(deciding_rule, before, TENANT, "the rule that decides the packets in A")                \
 	F(deciding_rule, after, TENANT, "the rule that decides them in B")                        \
-	F(string, text, VIEWER, "the packets in short, with names of vports and services")
+	F(string, text, TENANT,                                                                   \
+	  "the packets in short, with names of vports and services; an editor gets no names")
 RECORD_DECLARE(verdict_change, VERDICT_CHANGE_FIELDS);
 
 #define DNS_GUARD_CHANGE_FIELDS(F)                                                             \
@@ -111,7 +112,8 @@ RECORD_DECLARE(dns_guard_change, DNS_GUARD_CHANGE_FIELDS);
 	F(u64, nr_vports, VIEWER, "number of all vports")                                       \
 	F(optional_string, lockout, TENANT,                                                     \
 	  "why the lockout check would refuse B; missing: it would not", .omit_empty = true)    \
-	F(optional_i64, ends, VIEWER, "number of the active flows that would or may end",       \
+	F(optional_i64, ends, TENANT,                                                           \
+	  "number of the active flows that would or may end; for an editor, of those listed",   \
 	  .omit_empty = true)                                                                   \
 	F(past_traffic, past, TENANT, "", .embedded = true, .omit_empty = true)
 RECORD_DECLARE(policy_diff_result, POLICY_DIFF_RESULT_FIELDS);

@@ -73,7 +73,7 @@ RECORD_DECLARE(trace_step, TRACE_STEP_FIELDS);
 	F(optional_string, proto, TENANT, "its protocol", .omit_empty = true)                   \
 	F(optional_traced_end, source, TENANT, "the sender", .omit_empty = true)                \
 	F(optional_traced_end, destination, TENANT, "the receiver", .omit_empty = true)         \
-	F(trace_step_list, steps, VIEWER, "the steps of the decision", .omit_empty = true)      \
+	F(trace_step_list, steps, TENANT, "the steps of the decision", .omit_empty = true)      \
 	F(u64, packet, TENANT, "its number in the file of --pcap, from 1", .omit_empty = true)
 RECORD_DECLARE(traced_frame, TRACED_FRAME_FIELDS);
 

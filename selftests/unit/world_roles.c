@@ -3,10 +3,11 @@
  * The test calls api/access/ as dfw-api does. */
 #define PER_PROCESS _Thread_local
 #include "api/access/access.h"
-#include "api/access/scope.h"
+#include "api/access/redact.h"
 #include "api/access/rights.h"
 #include "api/control/request.h"
 #include "api/model/tokens.h"
+#include "api/pins/event_records.h"
 #include "dfwd_forge.h"
 
 #define ACME_HEAD "tier acme applied-to tag tenant=acme {"
@@ -339,11 +340,13 @@ static void test_walk(void)
 	}
 	TEST("no open operation takes a path or a program")
 	{
+		static const char *const names[] = {"file",    "path",	  "dir",   "folder",
+						    "program", "command", "output"};
+
 		for (size_t i = 0; i < nr_operations; i++)
-			for (size_t k = 0; k < operations[i]->nr_arguments; k++)
+			for (size_t k = 0; k < ARRAY_SIZE(names); k++)
 				CHECK(!right_find(operations[i]->name) ||
-				      !among_words("file path dir folder program command output",
-						   operations[i]->arguments[k].name));
+				      !operation_argument(operations[i], names[k]));
 		calls(tokens[OPERATOR], "policy-check",
 		      "{'main':'m','files':[{'name':'m','text':'include \\'" POLICY_FILE "\\''}]}");
 		CHECK(or_show(has_json(printed, "{'result':{'valid':false}}"), "include"));
@@ -588,10 +591,10 @@ static void test_editor_messages(void)
 		_cleanup_json_ json_t *events = json_pack(
 			"[{s:s, s:s}, {s:s, s:s}, {s:s, s:s}]", "vport", "vm1", "from", "vm2",
 			"vport", "vm1", "owner", "vm2", "vport", "vm1", "owner", "vm3");
+		_cleanup_json_ json_t *shown = redact_json(&scope, &type_event_record_list, events);
 
-		redact_foreign(&scope, NULL, events);
 		free(printed);
-		printed = json_dumps(events, JSON_COMPACT);
+		printed = json_dumps(shown, JSON_COMPACT);
 		CHECK(or_show(!tells_of_others() && strstr(printed, "vm3"), "events"));
 	}
 	TEST("a trace that fails does not name the vport behind an address")
@@ -797,6 +800,35 @@ static void test_editor_writes(void)
 	}
 }
 
+static bool fails_with(enum error_code code, int role, const char *name, const char *arguments)
+{
+	return or_show(calls(tokens[role], name, arguments) != DFW_DONE &&
+			       reply_code(reply) == code,
+		       arguments);
+}
+
+static void test_error_codes(void)
+{
+	TEST("a failed condition and a lost race have their codes, also from another host")
+	{
+		for (int role = EDITOR; role <= OPERATOR; role++) {
+			CHECK(fails_with(ERROR_PRECONDITION, role, "quarantine",
+					 "{'name':'vm1','if_match':'x'}"));
+			CHECK(fails_with(ERROR_PRECONDITION, role, "vport-set",
+					 "{'name':'vm3','if_match':'x'}"));
+			CHECK(fails_with(ERROR_PRECONDITION, role, "rule-del",
+					 "{'rule':'web','if_match':'x'}"));
+			CHECK(fails_with(ERROR_STALE, role, "policy-edit",
+					 "{'main':'m','files':[],'base':1}"));
+			CHECK(fails_with(ERROR_OTHER, role, "rule-del",
+					 "{'rule':'the condition does not hold'}"));
+		}
+		CHECK(fails_with(ERROR_PRECONDITION, OPERATOR, "vport-apply",
+				 "{'vports':[{'name':'vm3','macs':['02:00:00:00:77:03']}],"
+				 "'if_match':'none'}"));
+	}
+}
+
 static void test_audit(void)
 {
 	TEST("each write has its user in the audit log, on the host that ran it")
@@ -898,6 +930,7 @@ int main(void)
 	test_editor_messages();
 	test_editor_writes();
 	test_audit();
+	test_error_codes();
 	test_cluster();
 	json_decref(reply);
 	return cluster_end();

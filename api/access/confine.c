@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Keeps the arguments of an editor's call within the editor's scope. The rows of the arguments say
+ * which of them a tenant may give, and which are names. This file adds what a row cannot express.
+ */
+#include "confine.h"
+#include "addr.h"
+#include "api/ops/group_records.h"
+#include "api/ops/naming.h"
+#include "policy/language/model.h"
+#include "prefix_list.h"
+#include "rights.h"
+
+#define COMMENT_BYTES	   1024	 /* every host keeps it with the policy's revision */
+#define ENDS_BYTES	   16384 /* half of a request between hosts */
+#define EDITOR_MEMBERS_MAX 32768 /* added to an editor's groups; all groups share a limit */
+
+/* Returns the field with this key, if its row and those that embed it say TENANT; or else NULL. */
+static const struct record_field *find_tenant_field(const struct value_type *record,
+						    const char *key)
+{
+	for_each_field (field, record) {
+		if (field->visibility != VISIBLE_TO_TENANT)
+			continue;
+		if (field->embedded && field_find(field->type, key))
+			return find_tenant_field(field->type, key);
+		if (!field->embedded && streq(field_key(field), key))
+			return field;
+	}
+	return NULL;
+}
+
+/* Whether the editor may name this end of a packet. Other vports' names would tell their
+ * addresses. A trace may also have a host name, unless a vport has that name. */
+static bool may_name_end(const struct scope *scope, const struct operation *row, const char *text)
+{
+	struct dfw_addr address;
+	uint32_t bits;
+
+	if (scope_find_vport(scope, text))
+		return scope_has_vport(scope, text);
+	if (prefix_parse(text, &address, &bits) == 0)
+		return true;
+	return row == OPERATION(trace_packet) && strchr(text, '.') && policy_name_valid(text);
+}
+
+static bool is_within_scope(const struct scope *scope, const struct operation *row,
+			    const struct record_field *field, const json_t *value)
+{
+	const char *text = json_string_value(value);
+	const char *key = field_key(field);
+
+	if (field->refers_to == REF_GROUP && row->writes && !scope_owns(scope, SCOPE_GROUP, text))
+		return false;
+	if (field->refers_to)
+		return text && scope_may_see(scope, field->refers_to, text);
+	if (among_words("addr from to", key))
+		return text && may_name_end(scope, row, text);
+	/* An editor compares own texts with the active policy. An earlier one has all tiers. */
+	if (row == OPERATION(policy_diff) && streq(key, "after"))
+		return json_is_object(value);
+	if (row == OPERATION(policy_diff))
+		return text && streq(text, "active");
+	return true;
+}
+
+/* Reads a service in the editor's view. The operation reads it in the whole policy, whose errors
+ * would suggest hidden names. Returns 0 or fail(). */
+static int check_editors_service(const struct scope *scope, const char *text)
+{
+	_cleanup_policy_ struct policy *service = NULL;
+	_cleanup_json_ json_t *view = NULL;
+
+	/* A policy in the JSON form has no view, and leaves the built-in services. */
+	if (scope_view(scope, &view) < 0)
+		failure_forget();
+	return naming_service_in(
+		json_text(json_array_get(json_object_get(view, "files"), 0), "text"), text,
+		&service);
+}
+
+/* Returns the word for an argument in an error. */
+static const char *argument_noun(const struct record_field *field)
+{
+	if (field->refers_to == REF_VPORT)
+		return "vport";
+	if (field->refers_to == REF_GROUP)
+		return "group";
+	return field_key(field);
+}
+
+/* Checks each argument by itself. Returns 0 or fail(). */
+static int check_each_argument(const struct dfw_context *context, const struct scope *scope,
+			       const struct operation *row, json_t *arguments)
+{
+	const char *key;
+	json_t *value;
+	void *next;
+
+	json_object_foreach_safe (arguments, next, key, value) {
+		const struct record_field *field =
+			find_tenant_field(row->signature().arguments, key);
+
+		/* Clients also send the switches that are off. */
+		if (!field && json_is_false(value)) {
+			json_object_del(arguments, key);
+			continue;
+		}
+		if (!field)
+			return forbid(context, "%s: an editor cannot give the argument \"%s\"",
+				      row->name, key);
+		if (!is_within_scope(scope, row, field, value))
+			return forbid(context, "%s: there is no such object in your scope",
+				      argument_noun(field));
+		if (among_words("service port", key) && json_is_string(value)) {
+			int r = check_editors_service(scope, json_string_value(value));
+
+			if (r < 0)
+				return r;
+		}
+	}
+	return 0;
+}
+
+/* Whether one of the arguments in `keys` names an own vport. */
+static bool names_own_vport(const struct scope *scope, const char *keys, json_t *arguments)
+{
+	const json_t *value;
+	const char *key;
+
+	json_object_foreach (arguments, key, value)
+		if (among_words(keys, key) && scope_has_vport(scope, json_string_value(value)))
+			return true;
+	return false;
+}
+
+/* Turns "tags" into "tag_changes", so that other tags stay even if they change meanwhile. Refuses
+ * keys that are not the editor's: the rest of the policy may give rights by them. */
+static int confine_tags(const struct dfw_context *context, const struct scope *scope,
+			json_t *arguments)
+{
+	const struct scope_vport *vport = scope_find_vport(scope, json_text(arguments, "name"));
+	_cleanup_json_ json_t *present = record_encode(string_map, &vport->tags);
+	json_t *tags = json_object_get(arguments, "tags"), *value;
+	_cleanup_json_ json_t *changes = json_object();
+	const char *key;
+
+	json_object_foreach (tags ? present : NULL, key, value)
+		if (!json_object_get(tags, key) && strncmp(key, "dfw-", strlen("dfw-")) != 0)
+			json_object_set_new(changes, key, json_null());
+	json_object_foreach (tags, key, value)
+		if (!json_equal(value, json_object_get(present, key)))
+			json_object_set(changes, key, value);
+	json_object_update(changes, json_object_get(arguments, "tag_changes"));
+	json_object_foreach (changes, key, value)
+		if (!scope_owns(scope, SCOPE_TAG_KEY, key))
+			return forbid(context,
+				      "the tag %.64s is not yours: an editor sets only tags "
+				      "\"TIER-...\" that the rest of the policy does not use%s",
+				      key,
+				      tags ? "; `--tag +K=V`, or \"tag_changes\", keeps the others"
+					   : "");
+	json_object_del(arguments, "tags");
+	return json_object_set(arguments, "tag_changes", changes) < 0 ? -ENOMEM : 0;
+}
+
+/* Asks the flow log for the editor's vports, each alone. Sums would include other vports. */
+static void confine_ends(const struct scope *scope, json_t *arguments)
+{
+	json_t *asked = json_object_get(arguments, "ends"), *ends = json_array(), *value;
+	size_t i;
+
+	json_array_foreach (asked, i, value)
+		if (scope_has_vport(scope, json_string_value(value)))
+			json_array_append(ends, value);
+	if (!json_array_size(ends))
+		list_for_each (vport, &scope->vports)
+			if ((*vport)->own)
+				json_array_append_new(ends, json_string((*vport)->name));
+	/* The result is filtered anyway, so a list that is too long for other hosts is left out. */
+	if (json_dumpb(ends, NULL, 0, JSON_COMPACT) > ENDS_BYTES)
+		json_array_clear(ends);
+	json_object_set_new(arguments, "ends", ends);
+	json_object_del(arguments, "sum_by");
+	json_object_del(arguments, "outside");
+}
+
+/* Keeps an editor from using up the members that the operator's blocks need, too. */
+static int check_member_quota(const struct dfw_context *context, const struct scope *scope,
+			      const json_t *arguments)
+{
+	const bool replaces = json_is_true(json_object_get(arguments, "replace"));
+	_cleanup_prefixes_ struct prefix_list given = {};
+	_cleanup_arena_ struct arena arena = {};
+	struct group_summary_list groups;
+	uint64_t nr;
+	int r;
+
+	r = prefix_list_read(&given, json_object_get(arguments, "members"), EDITOR_MEMBERS_MAX);
+	if (r < 0)
+		return r;
+	r = operation_invoke(group_list, context, &arena, NULL, &groups);
+	if (r < 0)
+		return r;
+	nr = given.nr;
+	list_for_each (group, &groups) {
+		const bool is_replaced =
+			replaces && streq(group->name, json_text(arguments, "name"));
+
+		if (scope_owns(scope, SCOPE_GROUP, group->name) && !is_replaced)
+			nr += group->added;
+	}
+	if (nr > EDITOR_MEMBERS_MAX)
+		return forbid(context, "an editor's groups have at most %d added members",
+			      EDITOR_MEMBERS_MAX);
+	return 0;
+}
+
+int confine_arguments(const struct dfw_context *context, const struct scope *scope,
+		      const struct operation *row, json_t *arguments)
+{
+	const struct right *right = right_find(row->name);
+	int r;
+
+	if (json_string_length(json_object_get(arguments, "comment")) > COMMENT_BYTES)
+		return forbid(context, "an editor's comment has at most %d bytes", COMMENT_BYTES);
+	if (scope->overlapping_tier && right->changes_tiers)
+		return forbid(context,
+			      "tier %s also decides at a host, or at a trunk with other networks: "
+			      "an operator must except that vport from the tier",
+			      scope->overlapping_tier->name);
+	r = check_each_argument(context, scope, row, arguments);
+	if (r < 0)
+		return r;
+	if (right->needed && !names_own_vport(scope, right->needed, arguments))
+		return forbid(context, "%s: an editor must name an own vport, by \"%s\"", row->name,
+			      right->needed);
+	if (operation_argument(row, "who"))
+		json_object_set_new(arguments, "who", json_sprintf("%s@", scope->user->name));
+	if (operation_argument(row, "ends"))
+		confine_ends(scope, arguments);
+	if (row == OPERATION(group_add))
+		return check_member_quota(context, scope, arguments);
+	if (operation_argument(row, "tags"))
+		return confine_tags(context, scope, arguments);
+	return 0;
+}

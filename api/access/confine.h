@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_ACCESS_CONFINE_H
+#define DFW_ACCESS_CONFINE_H
+
+#include "scope.h"
+
+/* Refuses an editor's arguments if they reach beyond the scope, and narrows those that would
+ * otherwise cover other tenants. The operation must be open to editors, and `arguments` must have
+ * passed operation_check(). Returns 0, or fail(), mostly by forbid(). */
+int confine_arguments(const struct dfw_context *context, const struct scope *scope,
+		      const struct operation *row, json_t *arguments);
+
+#endif
