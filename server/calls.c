@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Serves the paths that run an operation, stream events, or begin and end a session. */
 #include "calls.h"
 #include "route.h"
 

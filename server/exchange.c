@@ -157,7 +157,9 @@ json_t *parsed_body(struct http_exchange *http)
 /* A credential or a condition that is not UTF-8 must fail, and not count as absent. */
 static json_t *header_json(const char *text)
 {
-	return text ? json_string(text) ?: json_string("") : NULL;
+	if (!text)
+		return NULL;
+	return json_string(text) ?: json_string("");
 }
 
 json_t *request_condition(const struct http_exchange *http)

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Serves the policy, its parts and the vports as REST objects, with ETags and dry runs. */
 #include "api/control/request.h"
 #include "api/model/vport.h"
 #include "objects.h"
@@ -23,6 +24,23 @@ static bool is_dry_run(const struct api_request *request)
 	return json_is_true(json_object_get(request->query, "dry_run"));
 }
 
+static unsigned int http_status_of_errno(int r)
+{
+	switch (-r) {
+	case ENOENT:
+		return 404;
+	case EEXIST:
+	case ENOTSUP:
+		return 409;
+	case ECANCELED:
+		return 412;
+	case ENOMEM:
+		return 503;
+	default:
+		return 422;
+	}
+}
+
 /* Answers for a negative errno with its text, see fail(). Returns false. */
 static bool answer_errno(struct http_exchange *http, int r, const struct policy_errors *errors)
 {
@@ -33,13 +51,7 @@ static bool answer_errno(struct http_exchange *http, int r, const struct policy_
 					     : failure_text(r)),
 			  "errors", placed ? policy_errors_json(errors) : NULL);
 
-	return answer_failed_reply(http,
-				   r == -ENOENT			   ? 404
-				   : r == -EEXIST || r == -ENOTSUP ? 409
-				   : r == -ECANCELED		   ? 412
-				   : r == -ENOMEM		   ? 503
-								   : 422,
-				   reply);
+	return answer_failed_reply(http, http_status_of_errno(r), reply);
 }
 
 /* Checks a change, as in POST /changes, against the object that is there. Returns 0 or fail(). */
@@ -71,10 +83,10 @@ static int check_spelling(const json_t *sent, const json_t *read_back)
 {
 	_cleanup_free_ char *text = read_back ? json_dumps(read_back, JSON_SORT_KEYS) : NULL;
 
-	return json_equal(sent, read_back)
-		       ? 0
-		       : fail(-EINVAL, "it would not read back as it was sent, but as %s",
-			      text ?: "something else");
+	if (json_equal(sent, read_back))
+		return 0;
+	return fail(-EINVAL, "it would not read back as it was sent, but as %s",
+		    string_or(text, "something else"));
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
@@ -104,11 +116,13 @@ static void await_new_vport(const struct api_request *request, const char *name)
 
 static int check_vport_object(const json_t *object)
 {
-	_cleanup_spec_ struct vport_spec *spec = spec_new();
+	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
 	_cleanup_json_ json_t *stored = NULL, *read_back = NULL;
-	int r = spec ? spec_set_name(spec, json_text(object, "name")) ?: spec_read(spec, object)
-		     : -ENOMEM;
+	int r = spec_set_name(spec, json_text(object, "name"));
 
+	if (r < 0)
+		return r;
+	r = spec_read(spec, object);
 	if (r < 0)
 		return r;
 	stored = spec_to_json(spec);
@@ -125,11 +139,13 @@ static json_t *change_vport_object(const struct api_request *request, json_t *ch
 	int r = 0;
 
 	if (find_vport_object(request, name, &present))
-		r = check_conditions(change, present) ?: object ? check_vport_object(object) : 0;
+		r = check_conditions(change, present);
 	else if (!object && request->http->status == 502)
 		request->http->status = 0; /* vport-del also removes the vport of a lost host */
 	else
 		return NULL;
+	if (r == 0 && object)
+		r = check_vport_object(object);
 	if (r < 0) {
 		answer_errno(request->http, r, NULL);
 		return NULL;
@@ -172,14 +188,21 @@ static int make_one_change(struct policy_text *text, json_t *change, struct poli
 	const json_t *object = json_object_get(change, "object");
 	_cleanup_json_ json_t *present = NULL, *read_back = NULL, *id = object_id(kind, object);
 	const char *name = json_text(change, "name") ?: json_string_value(id);
-	int r = text_find_object(text, kind, name, &present) ?: check_conditions(change, present);
+	int r = text_find_object(text, kind, name, &present);
 
+	if (r < 0)
+		return r;
+	r = check_conditions(change, present);
+	if (r < 0)
+		return r;
 	json_object_set_new(change, "new", json_boolean(!present));
-	r = r ?: text_change_object(text, kind, present, change, errors);
+	r = text_change_object(text, kind, present, change, errors);
 	if (r < 0 || !object)
 		return r;
-	return text_find_object(text, kind, json_string_value(id), &read_back)
-		       ?: check_spelling(object, read_back);
+	r = text_find_object(text, kind, json_string_value(id), &read_back);
+	if (r < 0)
+		return r;
+	return check_spelling(object, read_back);
 }
 
 /* Returns the texts after the changes. NULL: it has answered with a problem. */
@@ -200,7 +223,8 @@ static json_t *changed_texts(const struct api_request *request, const json_t *be
 		if (r < 0 && listed)
 			fail(r, "changes[%zu]: %s", i, failure_text(r));
 	}
-	r = r ?: text_result(&text, before, &after);
+	if (r == 0)
+		r = text_result(&text, before, &after);
 	if (r < 0)
 		answer_errno(request->http, r, &errors);
 	return after;
@@ -327,9 +351,10 @@ void objects_get(const struct api_request *request)
 		r = text_find_object(&text, request->kind, request->name, &object);
 	if (object)
 		answer_json(request->http, 200, object);
+	else if (r < 0)
+		answer_errno(request->http, r, NULL);
 	else if (!request->http->status)
-		answer_errno(request->http,
-			     r ?: fail(-ENOENT, "\"%s\" does not exist", request->name), NULL);
+		answer_problem(request->http, 404, "\"%s\" does not exist", request->name);
 }
 
 /* Returns a change with the conditions of the request's headers. Takes the reference of `rest`. */
@@ -390,9 +415,12 @@ void objects_write(const struct api_request *request)
 	json_object_set_new(change, "kind", json_integer(request->kind));
 	if (strcmp(request->http->method, "DELETE") != 0)
 		json_object_set(change, "object", request->body);
-	outcome = request->kind == OBJECT_VPORT ? change_vport_object(request, change)
-		  : policy			? change_policy_texts(request, change, NULL)
-						: change_policy_texts(request, any, changes);
+	if (request->kind == OBJECT_VPORT)
+		outcome = change_vport_object(request, change);
+	else if (policy)
+		outcome = change_policy_texts(request, change, NULL);
+	else
+		outcome = change_policy_texts(request, any, changes);
 	if (outcome && is_dry_run(request))
 		answer_json(request->http, 200, json_incref(outcome));
 	else if (outcome)

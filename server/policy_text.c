@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads rules, groups, services and tiers from the policy's text, and writes them into it. */
 #include "api/model/rule_edit.h"
 #include "json.h"
 #include "log.h"
@@ -45,7 +46,9 @@ static const char *line_after(const char *at)
 	if (*at != '#' && *at != '\n' && *at)
 		return NULL;
 	at = strchrnul(at, '\n');
-	return at + (*at == '\n');
+	if (*at == '\n')
+		at++;
+	return at;
 }
 
 /* Returns the words between two bytes as one line, without comments and without separators at its
@@ -91,10 +94,16 @@ struct text_entry {
 
 static size_t nr_in_model(const struct policy *policy, enum object_kind kind)
 {
-	return kind == OBJECT_RULE	? policy->nr_rules
-	       : kind == OBJECT_GROUP	? policy->groups.nr
-	       : kind == OBJECT_SERVICE ? policy->services.nr
-					: policy->tiers.nr;
+	switch (kind) {
+	case OBJECT_RULE:
+		return policy->nr_rules;
+	case OBJECT_GROUP:
+		return policy->groups.nr;
+	case OBJECT_SERVICE:
+		return policy->services.nr;
+	default:
+		return policy->tiers.nr;
+	}
 }
 
 static struct text_entry entry_in_model(const struct policy *policy, enum object_kind kind,
@@ -184,9 +193,9 @@ static int compare_text_members(const void *a, const void *b)
 	const struct place *left = ((const struct text_member *)a)->place;
 	const struct place *right = ((const struct text_member *)b)->place;
 
-	return left->line != right->line
-		       ? (left->line > right->line) - (left->line < right->line)
-		       : (left->column > right->column) - (left->column < right->column);
+	if (left->line != right->line)
+		return COMPARE(left->line, right->line);
+	return COMPARE(left->column, right->column);
 }
 
 /* The pieces of a statement. A rule has no braces. */
@@ -364,7 +373,8 @@ static unsigned int count_lines(const char *from, const char *to)
 	unsigned int nr = 0;
 
 	for (; from < to; from++)
-		nr += *from == '\n';
+		if (*from == '\n')
+			nr++;
 	return nr;
 }
 
@@ -394,8 +404,10 @@ static int replace_bytes(const struct text_edit *edit, const char *from, const c
 	const char *words = json_string_value(with) ?: "";
 	const unsigned int first = count_lines(json_string_value(text->content), from) + 1;
 	const unsigned int old = count_lines(from, to), new = count_lines(words, strchr(words, 0));
-	int r = splice_text(text->content, from, to, with) ?: parse_again(text, edit->errors);
+	int r = splice_text(text->content, from, to, with);
 
+	if (r == 0)
+		r = parse_again(text, edit->errors);
 	text->changed = true;
 	for (size_t i = 0; i < edit->errors->nr; i++) {
 		struct policy_error *error = &edit->errors->list[i];
@@ -600,18 +612,24 @@ static int edit_one_rule(const struct text_edit *edit, const json_t *removed)
 				 .before = json_text(edit->change, "before"),
 				 .after = json_text(edit->change, "after"),
 				 .first = json_is_true(json_object_get(edit->change, "first"))};
-	int r = line ? (removed ? rule_edit_remove : rule_edit_add)(edit->text->bundle, &rule,
-								    edit->errors)
-		     : -ENOMEM;
+	int r;
 
+	if (!line)
+		return -ENOMEM;
+	if (removed)
+		r = rule_edit_remove(edit->text->bundle, &rule, edit->errors);
+	else
+		r = rule_edit_add(edit->text->bundle, &rule, edit->errors);
 	free(rule.name);
 	free(rule.text);
 	edit->text->changed = true;
-	for (size_t i = 0; line && i < edit->errors->nr; i++)
+	for (size_t i = 0; i < edit->errors->nr; i++)
 		if (edit->errors->list[i].line == 1)
 			blame_object(edit->text, &edit->errors->list[i], json_string_value(line),
 				     OBJECT_RULE, edit->object);
-	return r ?: parse_again(edit->text, edit->errors);
+	if (r != 0)
+		return r;
+	return parse_again(edit->text, edit->errors);
 }
 
 /* Whether the object at this index of the model is where the change wants it. */
@@ -637,12 +655,17 @@ static bool is_in_position(const struct text_edit *edit, size_t index)
 static int check_object_form(const struct text_edit *edit)
 {
 	const json_t *values = json_object_get(edit->object, values_of_kinds[edit->kind]), *value;
-	const int positions = !!json_text(edit->change, "before") +
-			      !!json_text(edit->change, "after") +
-			      json_is_true(json_object_get(edit->change, "first"));
+	const bool is_ordered = edit->kind == OBJECT_RULE || edit->kind == OBJECT_TIER;
+	int positions = 0;
 	size_t i;
 
-	if (positions > (edit->kind == OBJECT_RULE || edit->kind == OBJECT_TIER))
+	if (json_text(edit->change, "before"))
+		positions++;
+	if (json_text(edit->change, "after"))
+		positions++;
+	if (json_is_true(json_object_get(edit->change, "first")))
+		positions++;
+	if (positions > 1 || (positions && !is_ordered))
 		return fail(-EINVAL, "a rule or a tier takes one of before, after and first");
 	if (edit->object && !name_valid(json_text(edit->object, "name")))
 		return fail(-EINVAL, "a name has up to %d letters, digits, '_', '.' and '-'",
@@ -659,11 +682,19 @@ static int move_object(const struct text_edit *edit, const json_t *present,
 		       const struct statement *old)
 {
 	_cleanup_free_ char *words = NULL;
+	int r;
 
-	if (edit->kind == OBJECT_RULE)
-		return edit_one_rule(edit, present) ?: edit_one_rule(edit, NULL);
+	if (edit->kind == OBJECT_RULE) {
+		r = edit_one_rule(edit, present);
+		if (r < 0)
+			return r;
+		return edit_one_rule(edit, NULL);
+	}
 	words = strndup(old->start, (size_t)(old->close + 1 - old->start));
-	return cut_statement(edit, old) ?: insert_statement(edit, words);
+	r = cut_statement(edit, old);
+	if (r < 0)
+		return r;
+	return insert_statement(edit, words);
 }
 
 /* Returns 1 if it has only moved the object, whose values may still differ. */
@@ -688,8 +719,13 @@ static int change_present_object(const struct text_edit *edit, const json_t *pre
 	if (!edit->object)
 		return edit->kind == OBJECT_RULE ? edit_one_rule(edit, present)
 						 : cut_statement(edit, &old);
-	if (!stays)
-		return move_object(edit, present, &old) ?: edit->kind == OBJECT_TIER;
+	if (!stays) {
+		const int r = move_object(edit, present, &old);
+
+		if (r == 0 && edit->kind == OBJECT_TIER)
+			return 1;
+		return r;
+	}
 	if (edit->kind == OBJECT_RULE)
 		return replace_bytes(edit, old.value, old.value_end,
 				     json_incref(json_object_get(edit->object, "text")));

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Limits each user's connections, calls and writes, across all processes of the server. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

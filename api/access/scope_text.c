@@ -146,17 +146,21 @@ int scope_view(const struct scope *scope, json_t **view)
 	char *text = NULL;
 	json_t *rule;
 	size_t bytes;
-	FILE *out = r == 0 ? open_memstream(&text, &bytes) : NULL;
+	FILE *out;
 
-	if (!out)
-		return r < 0 ? r : -ENOMEM;
+	if (r < 0)
+		return r;
+	out = must_have(open_memstream(&text, &bytes));
 	for (size_t i = 0; i < blocks.nr; i++) {
 		const struct text_block *block = &blocks.items[i];
-		const bool own = scope_owns(scope, block->kind, block->name);
 
-		write_between(out, own ? block->begin : block->head,
-			      own ? block->end : after_brace(block->head));
-		fputs(own ? "\n\n" : " # only an operator changes this\n\n", out);
+		if (scope_owns(scope, block->kind, block->name)) {
+			write_between(out, block->begin, block->end);
+		} else {
+			write_between(out, block->head, after_brace(block->head));
+			fputs(" # only an operator changes this", out);
+		}
+		fputs("\n\n", out);
 	}
 	json_object_foreach (json_object_get(scope->model, "defaults"), direction, rule)
 		fprintf(out, "default %s %s%s\n", direction, json_text_or(rule, "action", "drop"),
@@ -223,9 +227,9 @@ static int check_edited_view(const struct dfw_context *context, const struct sco
 			       json_object_get(scope->model, "defaults"),
 			       i == DFW_IN ? "in" : "out"))
 			return forbid(context, "only an operator changes the defaults");
-	return json_array_size(json_object_get(edited->model, "profiles"))
-		       ? forbid(context, "only an operator defines profiles")
-		       : 0;
+	if (json_array_size(json_object_get(edited->model, "profiles")))
+		return forbid(context, "only an operator defines profiles");
+	return 0;
 }
 
 /* Returns the block of the list with the kind and name of `like`, or NULL. */
@@ -274,8 +278,8 @@ static json_t *spliced_text(const char *text, const struct text_blocks *old,
 			}
 		at = block->end;
 		if (!successor) {
-			at += block->begin == start_of_line(text, block->begin) ? strspn(at, "\n")
-										: 0;
+			if (block->begin == start_of_line(text, block->begin))
+				at += strspn(at, "\n");
 			continue;
 		}
 		write_between(out, successor->begin, successor->end);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Makes the entries of a host's audit log, and writes and reads its files. */
 #include <fcntl.h>
 #include <limits.h>
 #include <pwd.h>
@@ -130,13 +131,14 @@ bool audit_end(json_t *entry, const json_t *reply)
 	const bool done = result && json_number(reply, "status") == DFW_DONE;
 	const bool idle = json_is_true(json_object_get(entry, "idle")) ||
 			  json_is_false(json_object_get(result, "changed"));
+	const char *outcome = "failed";
 
+	if (done)
+		outcome = "done";
+	else if (json_number(reply, "status") == DFW_WRONG_INPUT)
+		outcome = "refused";
 	json_object_del(entry, "idle");
-	json_object_set_new(entry, "outcome",
-			    json_string(done ? "done"
-					: json_number(reply, "status") == DFW_WRONG_INPUT
-						? "refused"
-						: "failed"));
+	json_object_set_new(entry, "outcome", json_string(outcome));
 	if (!done)
 		json_object_set_new(entry, "error",
 				    clipped_text(json_text(reply, "error"), ARGUMENT_BYTES));
@@ -179,7 +181,11 @@ static int append_audit_line(int fd, const char *text, off_t size)
 	}
 	file_reserve(fd, (size_t)size);
 	written = write(fd, line, (size_t)bytes);
-	return written == bytes ? 0 : written < 0 ? -errno : -ENOSPC;
+	if (written < 0)
+		return -errno;
+	if (written < bytes)
+		return -ENOSPC;
+	return 0;
 }
 
 int audit_append_to(const char *instance, const char *log, const json_t *entry)
@@ -189,10 +195,12 @@ int audit_append_to(const char *instance, const char *log, const json_t *entry)
 	_cleanup_close_ int fd = open(audit_path(instance, log, false, path),
 				      O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
 	struct stat file = {};
-	int r = fd < 0 || fstat(fd, &file) < 0 ? -errno
-		: text			       ? append_audit_line(fd, text, file.st_size)
-					       : -ENOMEM;
+	int r = -ENOMEM;
 
+	if (fd < 0 || fstat(fd, &file) < 0)
+		r = -errno;
+	else if (text)
+		r = append_audit_line(fd, text, file.st_size);
 	if (file.st_size >= AUDIT_FILE_BYTES &&
 	    rename(path, audit_path(instance, log, true, older)) < 0)
 		r = -errno;
