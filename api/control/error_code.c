@@ -5,7 +5,8 @@
 #include "error_code.h"
 
 ENUM_DEFINE(error_code, [ERROR_FORBIDDEN] = "forbidden", [ERROR_LOCKOUT] = "lockout",
-	    [ERROR_PRECONDITION] = "precondition", [ERROR_STALE] = "stale");
+	    [ERROR_PRECONDITION] = "precondition", [ERROR_STALE] = "stale",
+	    [ERROR_HOST_DOWN] = "host-down");
 
 static const struct {
 	enum error_code code;

@@ -13,6 +13,7 @@ enum error_code {
 	ERROR_LOCKOUT,	    /* -ENOLINK: the change might cut the operator off from a host */
 	ERROR_PRECONDITION, /* -ECANCELED: the object does not have the ETag in "if_match" */
 	ERROR_STALE,	    /* another writer has changed the policy first */
+	ERROR_HOST_DOWN,    /* in an entry of "missing": the cluster knows that the host is down */
 };
 ENUM_DECLARE(error_code);
 

@@ -30,7 +30,8 @@ enum dfw_status status_of(int r)
 	}
 }
 
-void reply_lacks(const struct dfw_context *context, const char *host, const char *why)
+static void add_missing(const struct dfw_context *context, const char *host, enum error_code code,
+			const char *why)
 {
 	_cleanup_json_ json_t *entry = json_pack("{s:s?, s:s}", "host", host, "error", why);
 	const json_t *known;
@@ -41,7 +42,13 @@ void reply_lacks(const struct dfw_context *context, const char *host, const char
 	json_array_foreach (json_object_get(context->reply, "missing"), i, known)
 		if (json_equal(json_object_get(known, "host"), json_object_get(entry, "host")))
 			return;
+	reply_set_code(entry, code);
 	json_array_append(json_object_get(context->reply, "missing"), entry);
+}
+
+void reply_lacks(const struct dfw_context *context, const char *host, const char *why)
+{
+	add_missing(context, host, ERROR_OTHER, why);
 }
 
 struct dfw_context context_at(const struct dfw_context *context, const json_t *answers)
@@ -194,6 +201,15 @@ static const char *entry_error(const json_t *entry)
 	return json_text_or(entry, "error", "gave no reason");
 }
 
+/* Notes in the reply that the host's entry has no answer. */
+static void add_unanswered(const struct routing *call, const char *host, const json_t *entry)
+{
+	const bool is_down = json_number(entry, "status") == -EHOSTDOWN;
+
+	add_missing(call->context, host, is_down ? ERROR_HOST_DOWN : ERROR_OTHER,
+		    entry_error(entry));
+}
+
 /* Adds the answers of all hosts. One host's failure is the call's only if no other has answered. */
 static int answer_everywhere(const struct routing *call)
 {
@@ -217,7 +233,7 @@ static int answer_everywhere(const struct routing *call)
 		return fail(here, "%s", why ?: "no memory");
 	json_array_foreach (entries, i, entry)
 		if (!json_object_get(entry, "answer"))
-			reply_lacks(call->context, json_text(entry, "host"), entry_error(entry));
+			add_unanswered(call, json_text(entry, "host"), entry);
 	if (here < 0)
 		reply_lacks(call->context, call->name, why ?: "no memory");
 	return json_sort_by(call->answers, "host");
@@ -235,7 +251,7 @@ static int host_fail(const struct routing *call, const char *host, const json_t 
 		return fail(error_code_errno(reply_code(json_object_get(entry, "reply")), -EIO),
 			    "host %s: %s", host, entry_error(entry));
 	}
-	reply_lacks(call->context, host, entry_error(entry));
+	add_unanswered(call, host, entry);
 	return fail(-EHOSTUNREACH, "no answer from host %s%s", host,
 		    call->operation->writes && status == -ETIMEDOUT
 			    ? "; it may or may not have carried out the command"

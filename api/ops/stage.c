@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The staged policy: it runs beside the active one on all hosts, and decides nothing. */
+#include "api/control/error_code.h"
 #include "stage.h"
 #include "naming.h"
 #include "policy.h"
@@ -21,7 +22,7 @@ static int check_all_reached(const struct dfw_context *context)
 	size_t i;
 
 	json_array_foreach (json_object_get(context->reply, "missing"), i, missing)
-		if (strcmp(json_text(missing, "error"), "is down") != 0)
+		if (reply_code(missing) != ERROR_HOST_DOWN)
 			return fail(-EIO, "the policy cannot be staged on all hosts");
 	return 0;
 }
