@@ -293,6 +293,14 @@ static bool tells_hidden_name(const struct scope *scope, const char *request, co
 	return false;
 }
 
+/* Whether the object's member `key` is a free text that may quote names. */
+static bool is_message(const json_t *object, const char *key)
+{
+	if (streq(key, "text"))
+		return json_text(object, "host");
+	return among_words("error note lockout", key);
+}
+
 void redact_messages(const struct scope *scope, const char *request, json_t *value)
 {
 	const char *key;
@@ -306,10 +314,9 @@ void redact_messages(const struct scope *scope, const char *request, json_t *val
 	json_array_foreach (value, i, inner)
 		redact_messages(scope, request, inner);
 	json_object_foreach (value, key, inner)
-		if (among_words("missing hosts obstacles", key))
+		if (among_words("missing hosts obstacles diff", key))
 			redact_messages(scope, request, inner);
-		else if (among_words(json_text(value, "host") ? "error note text" : "error note",
-				     key) &&
+		else if (is_message(value, key) &&
 			 tells_hidden_name(scope, request, json_string_value(inner)))
 			json_object_set_new(value, key, json_string(ELSEWHERE));
 }

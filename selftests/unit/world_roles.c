@@ -586,6 +586,14 @@ static void test_editor_messages(void)
 		CHECK(editor_reads_error(&scope, "vm1: the blue rule acme/web or infra/admin"));
 		CHECK(editor_reads_error(&scope, "blue.dfw:1:2: unknown service 'globex-sql'"));
 	}
+	TEST("nor does a dry run's warning of a lockout")
+	{
+		_cleanup_json_ json_t *result =
+			json_pack("{s:{s:s}}", "diff", "lockout", "rule globex/sql would deny");
+
+		redact_messages(&scope, NULL, result);
+		CHECK(!strstr(json_text(json_object_get(result, "diff"), "lockout"), "globex"));
+	}
 	TEST("the event of an address does not name its previous owner to an editor")
 	{
 		_cleanup_json_ json_t *events = json_pack(
