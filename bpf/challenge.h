@@ -121,7 +121,7 @@ static __always_inline bool challenge_proven(const struct packet *p)
 }
 
 /* Must the sender of this allowed SYN be challenged? If so, sets p->challenge. If not, takes a
- * token, unless `ahead` says that the full path will take it later. */
+ * token, unless `ahead` says that the slow path will take it later. */
 DFW_STEP bool challenge_due(struct packet *p, const struct dfw_vport_config *config, bool ahead)
 {
 	struct dfw_vport_state *state;

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * The datapath at a vport's device. dfw_out sees packets from the VM (the device's ingress), dfw_in
- * packets to the VM (egress). They run the lane, and hand other packets to the full path:
+ * packets to the VM (egress). They run the fast path, and hand other packets to the slow path:
  * dfw_parse (parse.h, offload.h, spoof.h) and dfw_decide (flow.h, track.h, classify.h, verdict.h).
  * A few go on to dfw_hello (server_name.h) or dfw_dns (dns.h). At an uplink, dfw_wire_in and
- * dfw_wire_out decide nothing; they only serve the fast path (path.h).
+ * dfw_wire_out decide nothing; they only serve the bridge bypass (path.h).
  */
 #include "context.h"
 #include "maps.h"
@@ -21,7 +21,7 @@
 #include "icmp.h"
 #include "igmp.h"
 #include "parse.h"
-#include "lane.h"
+#include "fast_path.h"
 #include "helpers.h"
 #include "lost_flow.h"
 #include "monitor.h"
@@ -692,7 +692,7 @@ static __always_inline bool decide_parsed(context_t *ctx, struct packet *p,
 	return unlikely(p->hello) && p->parsed == STEP_PASS;
 }
 
-/* The end of the full path: counts, reports and answers the decided packet. */
+/* The end of the slow path: counts, reports and answers the decided packet. */
 static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 					const struct dfw_vport_config *config)
 {
@@ -733,8 +733,8 @@ static __always_inline int packet_leave(int action)
 	return action;
 }
 
-/* Like packet_leave, for an allowed packet. Sends one from the VM along the fast path, if there is
- * one. The switch is read here, too, which saves a call on hosts without a fast path. */
+/* Like packet_leave, for an allowed packet. Sends one from the VM along the bridge bypass, if there
+ * is one. The switch is read here, too, which saves a call on hosts without a bridge bypass. */
 static __always_inline int go_on(context_t *ctx, const struct packet *p, __u32 direction)
 {
 	__u64 now_ns;
@@ -746,7 +746,7 @@ static __always_inline int go_on(context_t *ctx, const struct packet *p, __u32 d
 	return path_take(ctx, now_ns);
 }
 
-/* Runs the full path, allowing for another build's datapath behind this one. Leaves the packet. */
+/* Runs the slow path, allowing for another build's datapath behind this one. Leaves the packet. */
 static __always_inline int handle_upgrading(context_t *ctx, struct packet *p,
 					    const struct dfw_vport_config *config)
 {
@@ -792,7 +792,7 @@ static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 	return direction == DFW_IN ? bpf_redirect(ctx->ifindex, BPF_F_INGRESS) : TC_ACT_UNSPEC;
 }
 
-/* The full path is four programs that both hooks share, so the verifier checks it once, and on two
+/* The slow path is four programs that both hooks share, so the verifier checks it once, and on two
  * CPUs. Each load has a map of its own, so a packet never meets two builds. */
 struct {
 	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
@@ -920,13 +920,13 @@ int dfw_full(struct __sk_buff *skb)
 }
 
 /* The two checks share ip_summed, because reading it costs a helper call on Linux 6.1. */
-static __always_inline bool sum_and_offload_ok(context_t *ctx, const struct lane *lane,
+static __always_inline bool sum_and_offload_ok(context_t *ctx, const struct fast_path *fast,
 					       const struct packet *p,
 					       const struct dfw_vport_config *config)
 {
 	const enum ip_summed summed = context_ip_summed(ctx);
 
-	return lane_sum_ok(ctx, lane, p, config, summed) &&
+	return fast_sum_ok(ctx, fast, p, config, summed) &&
 	       offload_fast_ok(ctx, p, summed == CHECKSUM_PARTIAL);
 }
 
@@ -934,7 +934,7 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 {
 	const struct dfw_vport_config *config;
 	struct packet *p;
-	struct lane lane;
+	struct fast_path fast;
 	__u32 slot;
 
 	if (unlikely((ctx->mark | 1) == DFW_MARK_PASS))
@@ -954,16 +954,16 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 		return drop_unready(ctx, p);
 	if (likely((config->flags & (DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_UPGRADING)) ==
 			   DFW_VPORT_READY &&
-		   lane_parse(ctx, &lane, p, config, direction) &&
-		   sum_and_offload_ok(ctx, &lane, p, config))) {
-		struct dfw_flow_entry *entry = lane_find(&lane, p, direction);
+		   fast_parse(ctx, &fast, p, config, direction) &&
+		   sum_and_offload_ok(ctx, &fast, p, config))) {
+		struct dfw_flow_entry *entry = fast_find(&fast, p, direction);
 
-		if (likely(entry && lane_pass(&lane, p, entry, config, direction)))
+		if (likely(entry && fast_pass(&fast, p, entry, config, direction)))
 			return go_on(ctx, p, direction);
-		/* The lane has read the whole key, and reads neither fragments nor ICMP. */
+		/* The fast path has read the whole key, and reads neither fragments nor ICMP. */
 		if (!dhcp_server_speaks(p) && !(config->flags & DFW_VPORT_HOST) &&
 		    !dns_guarded(p, config)) {
-			lane_leave(ctx, p);
+			fast_leave(ctx, p);
 			packet_take_switches(p, config);
 			p->parsed = STEP_GO_ON;
 			return hand_over(ctx, p, DFW_FULL_PATH_DECIDE);

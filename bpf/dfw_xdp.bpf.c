@@ -15,7 +15,7 @@
 #include "maps.h"
 
 #include "answer.h"
-#include "lane.h"
+#include "fast_path.h"
 #include "path.h"
 
 /* Each uplink has its own program. On a bond, the frame's device is a slave and not the uplink. */
@@ -84,15 +84,15 @@ static __always_inline const struct dfw_vport_config *ready_config(const struct 
 DFW_STEP enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p, bool whole)
 {
 	const struct dfw_vport_config *config = ready_config(p);
-	struct lane_ruling ruling;
+	struct fast_ruling ruling;
 	bool asks;
 
 	if (!config)
 		return DFW_WAY_NOT_READY;
-	ruling = lane_judge(ctx, p, config);
+	ruling = fast_judge(ctx, p, config);
 	asks = ruling.reason == DFW_REASON_SYN_CHALLENGE;
 	if (ruling.reason == DFW_REASON_PASSED || (asks && !(whole && may_answer(p))) ||
-	    !lane_refuse(ctx, p, config, &ruling))
+	    !fast_refuse(ctx, p, config, &ruling))
 		return DFW_WAY_UNDECIDED;
 	return asks && ask(ctx, p) ? DFW_WAY_ASKED : DFW_WAY_DROPPED;
 }
@@ -102,23 +102,23 @@ DFW_STEP int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flags
 {
 	const struct dfw_vport_config *config = ready_config(p);
 	struct dfw_flow_entry *entry;
-	struct lane lane;
+	struct fast_path fast;
 
 	if (!config)
 		return DFW_WAY_NOT_READY;
-	if (!lane_parse(ctx, &lane, p, config, DFW_IN))
+	if (!fast_parse(ctx, &fast, p, config, DFW_IN))
 		return DFW_WAY_NOT_PLAIN;
-	entry = lane_find(&lane, p, DFW_IN);
+	entry = fast_find(&fast, p, DFW_IN);
 	if (!entry)
-		return lane_sum_ok(ctx, &lane, p, config, CHECKSUM_NONE) ? STEP_GO_ON
+		return fast_sum_ok(ctx, &fast, p, config, CHECKSUM_NONE) ? STEP_GO_ON
 									 : DFW_WAY_NOT_PLAIN;
 	if (!(path_flags & DFW_PATH_XMIT) || !may_redirect())
 		return DFW_WAY_NO_XMIT;
 	if (is_bulk(p, &entry->flow))
 		return DFW_WAY_BULK;
-	if (!lane_sum_ok(ctx, &lane, p, config, CHECKSUM_NONE))
+	if (!fast_sum_ok(ctx, &fast, p, config, CHECKSUM_NONE))
 		return DFW_WAY_NOT_PLAIN;
-	return lane_pass(&lane, p, entry, config, DFW_IN) ? DFW_WAY_DIRECT : DFW_WAY_UNDECIDED;
+	return fast_pass(&fast, p, entry, config, DFW_IN) ? DFW_WAY_DIRECT : DFW_WAY_UNDECIDED;
 }
 
 /* Decides a frame for the path's vport. DIRECT, DROPPED and ASKED are verdicts. Any other result

@@ -9,7 +9,7 @@
 /*
  * The profile's `guard-dns`: the VM may ask only for the names that its rules allow, and for
  * those that such a name refers to (dns.h). The guard sees
- * each packet of the VM to port 53 before its flow and the rules do. The lane passes none. A
+ * each packet of the VM to port 53 before its flow and the rules do. The fast path passes none. A
  * staged policy is asked, too, and the queries that only one policy refuses are counted.
  *
  * Invariants:

@@ -13,9 +13,9 @@
  * Invariants:
  *   - Only whole lines count, in a segment that begins at a line boundary of the stream. So an
  *     attacker cannot announce a port by making an end echo text or split it.
- *   - A leg has DFW_LEG_LINE while its next byte begins a line. The lane leaves such flows to the
- *     full path. If both ends are in the middle of a line, the stream is not FTP (perhaps TLS), and
- *     parsing stops.
+ *   - A leg has DFW_LEG_LINE while its next byte begins a line. The fast path leaves such flows to
+ *     the slow path. If both ends are in the middle of a line, the stream is not FTP (perhaps TLS),
+ *     and parsing stops.
  *   - Ports below 1024 are never expected: servers listen there.
  *
  * SIP messages name the port on which each end receives a stream (SDP, RFC 8866 5.14). If the rule

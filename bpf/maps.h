@@ -274,7 +274,7 @@ struct {
 	__uint(map_flags, BPF_F_NO_PREALLOC);
 	__type(key, struct dfw_tombstone_key);
 	__type(value, struct dfw_tombstone);
-} graves SEC(".maps");
+} tombstones SEC(".maps");
 
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);

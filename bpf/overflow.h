@@ -226,7 +226,7 @@ static __always_inline struct dfw_flow_entry *chain_guess_likely(__u32 slot, voi
 #define CHAIN_GUESS_DEPTH 4
 
 /* Returns an entry that is probably the key's, with fewer calls than chain_index. In a full table
- * it misses a few flows in a thousand, which the full path then finds. */
+ * it misses a few flows in a thousand, which the slow path then finds. */
 static __always_inline struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw_flow_page *head,
 							  __u32 home,
 							  const struct dfw_flow_key *key,

@@ -7,7 +7,8 @@
 #include "verdict.h"
 
 /*
- * The fast path bypasses the bridge if the bridge would only forward the frame to a known device.
+ * The bridge bypass bypasses the bridge if the bridge would only forward the frame to a known
+ * device.
  * <dfw/path.h> has the tables.
  *
  *	path_take	at ingress: takes the path, or marks the frame and leaves it to the bridge
@@ -41,7 +42,7 @@ static __always_inline void count_way(__u32 index, __u32 way)
 	barrier_var(way); /* the verifier must see the bound on the register that is used */
 	if (!of_index || way >= DFW_WAY_COUNT)
 		return;
-	/* The fast path runs with preemption enabled, because a new tag may need memory. */
+	/* The bridge bypass runs with preemption enabled, because a new tag may need memory. */
 	if (packets_nest())
 		__sync_fetch_and_add((__u64 *)of_index + way, 1);
 	else

@@ -18,7 +18,7 @@
  * Invariants:
  *   - The initiator's leg has DFW_LEG_LINE until the server has acknowledged the hello, and the
  *     other leg until the name has been checked against the active rules. Either keeps the flow off
- *     the lane. The flags never leave the host: revalidation sets them again (flow_set_rule).
+ *     the fast path. The flags never leave the host: revalidation sets them again (flow_set_rule).
  *   - Data of the server make an undecided flow nameless. So does the loss of a note. In a share
  *     group and during a move, the flow first waits for the other host's news (hello_may_lag).
  *   - Until the hello is acknowledged, the VM sends no fragments and no urgent data: the server

@@ -81,8 +81,8 @@ static __always_inline bool cast_to_many(const struct packet *p,
 }
 
 /* Drops such frames, and packets with a multicast or broadcast source (RFC 1122 3.2.1.3), even if
- * they match a flow. The lane can skip this check: it takes no multicast frames, and a flow to a
- * multicast address is never answered, so never confirmed. */
+ * they match a flow. The fast path can skip this check: it takes no multicast frames, and a flow to
+ * a multicast address is never answered, so never confirmed. */
 static __always_inline int spoof_groups(struct packet *p, const struct dfw_vport_config *config)
 {
 	const struct dfw_addr *source = packet_source(p);

@@ -61,7 +61,7 @@ static __always_inline struct dfw_vport_state *tombstone_lost(const struct dfw_v
 	inner = bpf_map_lookup_elem(&states, &tombstone->incarnation);
 	state = inner ? bpf_map_lookup_elem(inner, &tombstone->zero) : NULL;
 	if (state)
-		__sync_fetch_and_add(&state->graves_lost, 1);
+		__sync_fetch_and_add(&state->tombstones_lost, 1);
 	return state;
 }
 
@@ -77,10 +77,10 @@ DFW_STEP int tombstone_set(const struct dfw_vport_config *config, const struct d
 
 	if (!name)
 		return 0;
-	there = bpf_map_lookup_elem(&graves, name);
+	there = bpf_map_lookup_elem(&tombstones, name);
 	if (there && there->incarnation >= incarnation && !tombstone_is_old(there, now_ns))
 		return 0;
-	if (bpf_map_update_elem(&graves, name, &tombstone, BPF_ANY) == 0)
+	if (bpf_map_update_elem(&tombstones, name, &tombstone, BPF_ANY) == 0)
 		return 0;
 	state = tombstone_lost(config, &tombstone);
 	if (state)
@@ -96,8 +96,8 @@ DFW_STEP int tombstone_set_first(const struct dfw_vport_config *config,
 	struct dfw_tombstone tombstone = {.set_ns = now_ns};
 	const struct dfw_tombstone_key *name = tombstone_name(config, key, user);
 
-	if (name && !bpf_map_lookup_elem(&graves, name) &&
-	    bpf_map_update_elem(&graves, name, &tombstone, BPF_NOEXIST))
+	if (name && !bpf_map_lookup_elem(&tombstones, name) &&
+	    bpf_map_update_elem(&tombstones, name, &tombstone, BPF_NOEXIST))
 		tombstone_lost(config, &tombstone);
 	return 0;
 }
@@ -107,7 +107,8 @@ DFW_STEP int tombstone_next_incarnation(const struct dfw_vport_config *config,
 					const struct dfw_flow_key *key)
 {
 	const struct dfw_tombstone_key *name = tombstone_name(config, key, TOMBSTONE_PACKET);
-	const struct dfw_tombstone *tombstone = name ? bpf_map_lookup_elem(&graves, name) : NULL;
+	const struct dfw_tombstone *tombstone =
+		name ? bpf_map_lookup_elem(&tombstones, name) : NULL;
 
 	return !tombstone				   ? 0
 	       : tombstone->incarnation == INCARNATION_MAX ? INCARNATION_MAX
@@ -119,7 +120,8 @@ DFW_STEP int tombstone_holds(const struct dfw_vport_config *config, const struct
 			     __u32 incarnation, __u64 now_ns)
 {
 	const struct dfw_tombstone_key *name = tombstone_name(config, key, TOMBSTONE_EXCHANGE);
-	const struct dfw_tombstone *tombstone = name ? bpf_map_lookup_elem(&graves, name) : NULL;
+	const struct dfw_tombstone *tombstone =
+		name ? bpf_map_lookup_elem(&tombstones, name) : NULL;
 
 	return tombstone && incarnation <= tombstone->incarnation &&
 	       !tombstone_is_old(tombstone, now_ns);

@@ -277,7 +277,7 @@ static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 t
 	if (asked)
 		((struct dfw_query_event *)record)->name = *asked;
 	event_capture(record, ctx);
-	/* Not p->source_mac: the lane has not read it. */
+	/* Not p->source_mac: the fast path has not read it. */
 	__builtin_memcpy(record->event.mac, record->frame + sizeof(record->event.mac),
 			 sizeof(record->event.mac));
 	event_submit(&record->event);

@@ -4,7 +4,7 @@ import {redraw} from './page.js';
 
 const LIVE_MS = 3000;
 const LATE_MS = 1000; // a late query waits for the others at most this long
-const PATIENCE_MS = 60000; // for the answer to a live query
+const TIMEOUT_MS = 60000; // for the answer to a live query
 const REST = 10; // a query rests at least so many times as long as it took
 
 export const session = {me: null, acting: false, outcome: null};
@@ -39,7 +39,7 @@ let asked = new Set();
 async function load(entry) {
   const start = performance.now(), turn = entry.turn = Symbol();
   entry.due = Infinity;
-  const signal = entry.live ? AbortSignal.timeout(PATIENCE_MS) : undefined;
+  const signal = entry.live ? AbortSignal.timeout(TIMEOUT_MS) : undefined;
   const reply = await call(entry.name, entry.values, signal).catch(error => ({error}));
   if (turn !== entry.turn) return;
   const now = performance.now();

@@ -23,7 +23,7 @@
 
 #define KEEP_NS 1000000000ULL /* the text is cached this long */
 
-#define DFWD_PATIENCE_MS 2000
+#define DFWD_TIMEOUT_MS 2000
 
 /* ---- The monitor ----------------------------------------------------------------------------- */
 
@@ -220,7 +220,7 @@ static void print_problem_counts(FILE *out, const char *instance)
 	_cleanup_arena_ struct arena arena = {};
 	struct found_problem_list problems;
 
-	daemon_hurry_ms = DFWD_PATIENCE_MS;
+	daemon_hurry_ms = DFWD_TIMEOUT_MS;
 	operation_call(&(struct dfw_context){.instance = instance}, OPERATION(doctor),
 		       json_pack("{s:b}", "quick", true), &reply);
 	counts[PROBLEM_DFWD_DOWN] = !json_object_get(reply, "result");

@@ -67,7 +67,7 @@ $(call unit,$(HOST_TESTS)): $(call san,$(HOST))
 $(call unit,$(HOST_TESTS)) $(BPF_TESTS): $(B)/obj/loader.a
 $(call san,$(HOST_TESTS:%=selftests/unit/%.c) $(HOST)): CPPFLAGS += $(HOST_FLAGS)
 # Each of them holds the whole datapath. To optimise it takes longer than most of them run.
-OPTIMISED_TESTS := datapath_lane datapath_soak datapath_table
+OPTIMISED_TESTS := datapath_fast_path datapath_soak datapath_table
 $(patsubst %,$(B)/san/selftests/unit/%.o,$(filter-out $(OPTIMISED_TESTS),$(HOST_TESTS))): \
 	SANITIZE += -O0
 

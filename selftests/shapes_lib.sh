@@ -12,7 +12,7 @@
 #   needs     functions has_X. The shape is skipped if one fails
 #   verdicts  whether dfw can filter there; if not, the vports must be listed as open
 #   guard     the kind of guard that works there; no: the command is refused
-#   fast      whether frames from the wire take the fast path to VM 1 after `uplink add`
+#   fast      whether frames from the wire take the bridge bypass to VM 1 after `uplink add`
 SHAPES='
 name      | needs       | verdicts | guard       | fast | title
 bridge    |             | yes      | bridge      | yes  | Linux bridge
@@ -112,7 +112,7 @@ defaults() {
     GUARD=(bridge guard br0)         # the command, without --trust
     TRUST=(--trust up0)              # its option; without it the command is refused if OWN is set
     OWN=                             # the host's device that the refusal names
-    UPLINK=up0                       # for the fast path
+    UPLINK=up0                       # for the bridge bypass
     OUTSIDE=("$WIRE_IP" "$WIRE_IP6") # the wire, as VMs call it
     PUBLIC=("${VM_IP[1]}" "${VM_IP6[1]}") # VM 1, as the wire calls it
     OPTIONS=()                       # by N: more options of `vport add`
@@ -625,7 +625,7 @@ check_shape() {
     fi
     [[ $(type -t "also_$name") != function ]] || it "$title: its own needs" "also_$name"
     [[ $verdicts == no ]] ||
-        it "$title: the fast path changes no verdict; frames take it: $fast" check_fast "$fast"
+        it "$title: the bridge bypass changes no verdict; frames take it: $fast" check_fast "$fast"
     [[ $guard == no ]] || it "$title: without the guard that device is open again" check_opened
 }
 

@@ -15,7 +15,7 @@
 #define COMPARE_AGAIN_MS 1000 /* until a host says "equal"; longer in large clusters */
 #define AGREE_NEWS	 2    /* "equal" answers after news: two hosts may both lack it */
 #define ANSWER_FRAMES	 16   /* per digest chunk; the rest comes next time */
-#define JOIN_PATIENCE_MS 3000 /* then a host that meets no other assumes it is the first */
+#define JOIN_TIMEOUT_MS	 3000 /* then a host that meets no other assumes it is the first */
 #define LEARN_MS	 1000 /* from the first digest until its entries have arrived */
 
 /* Packs the records for one host into few packets. A small packet is sent as a datagram. */
@@ -116,7 +116,7 @@ uint64_t sync_hash(const struct sync *sync)
 void antientropy_init(struct sync *sync)
 {
 	sync->compare_ms = sync->now + (int64_t)random_below(sync->env, COMPARE_AGAIN_MS);
-	sync->ready_ms = sync->now + (sync->config.nr_seeds ? JOIN_PATIENCE_MS : 0);
+	sync->ready_ms = sync->now + (sync->config.nr_seeds ? JOIN_TIMEOUT_MS : 0);
 }
 
 static int64_t again_ms(const struct sync *sync)

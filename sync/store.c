@@ -7,11 +7,11 @@
 /* Policy generations: prepared everywhere, then flipped; see P1-P5 and S1-S5 in
  * docs/sync-design.md. */
 
-#define PATIENCE_MS 5000  /* the writer waits this long for all hosts to prepare */
-#define ORPHAN_MS   15000 /* shared store: after this any host flips a prepared generation */
-#define STUCK_MS    20000 /* after this the next generation may replace it */
-#define RETRY_MS    1000
-#define JITTER_MS   2000 /* spreads hosts that would write at the same time */
+#define TIMEOUT_MS 5000	 /* the writer waits this long for all hosts to prepare */
+#define ORPHAN_MS  15000 /* shared store: after this any host flips a prepared generation */
+#define STUCK_MS   20000 /* after this the next generation may replace it */
+#define RETRY_MS   1000
+#define JITTER_MS  2000 /* spreads hosts that would write at the same time */
 /* The writer contacts hosts that have not reported: first after REMIND_MS, then at doubling
  * intervals up to REMIND_LAST, and REMIND_MAX hosts at a time. */
 #define REMIND_MS   150
@@ -103,7 +103,7 @@ static int follow_manifest(struct sync *sync, const struct manifest *manifest, u
 	policy->manifest = *manifest;
 	policy->writer = writer;
 	policy->retry_ms = sync->now;
-	policy->flip_ms = sync->now + PATIENCE_MS;
+	policy->flip_ms = sync->now + TIMEOUT_MS;
 	policy->orphan_ms = sync->now + ORPHAN_MS + (shared(sync) ? jitter(sync) : 0);
 	policy->stuck_ms = sync->now + STUCK_MS;
 	policy->reminding_ms = REMIND_MS;
@@ -413,7 +413,7 @@ int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint
 	policy->writer = writer;
 	policy->is_writer = writer == sync->config.host && !shared(sync);
 	policy->retry_ms = sync->now;
-	policy->flip_ms = sync->now + PATIENCE_MS;
+	policy->flip_ms = sync->now + TIMEOUT_MS;
 	policy->orphan_ms = sync->now + ORPHAN_MS;
 	policy->stuck_ms = sync->now + STUCK_MS;
 	return policy->is_writer ? publish_manifest(sync) : 0;

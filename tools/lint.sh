@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 #
 # lint.sh [CHECK...]: checks the sources without running them. It prints a line a check, and exits
-# with 1 if any fails. Without an argument it runs all: format columns prose plain rooms tidy sparse
-# shell man packages first-line leftovers faults.
+# with 1 if any fails. Without an argument it runs all: format columns prose plain layers tidy
+# sparse shell man packages first-line leftovers faults.
 #
 # lint.sh --list prints those names. --quick, before the checks, is for `make check`. It runs no
 # make, so the programs and the packages must be there. And shellcheck does not read the files that
@@ -15,7 +15,8 @@ set -u -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
-CHECKS=(format columns prose plain rooms tidy sparse shell man packages first-line leftovers faults)
+CHECKS=(format columns prose plain layers tidy sparse shell man packages first-line leftovers
+    faults)
 JOBS=$(nproc)
 BUILD=build
 SHELLCHECK=(-n 8 shellcheck -x)
@@ -72,8 +73,8 @@ check_plain() {
 }
 
 # A folder uses only those below it.
-check_rooms() {
-    tools/rooms.py
+check_layers() {
+    tools/layers.py
 }
 
 # .clang-tidy selects the checks and gives the reasons.
@@ -197,7 +198,7 @@ for check in "${@:-${CHECKS[@]}}"; do
     }
 done
 # These checks need generated headers, objects or programs.
-if [[ ${*:-${CHECKS[*]}} =~ rooms|tidy|sparse|man|packages ]]; then
+if [[ ${*:-${CHECKS[*]}} =~ layers|tidy|sparse|man|packages ]]; then
     make -s all >/dev/null || exit 1
 fi
 

@@ -10,8 +10,8 @@
 #include "api/model/bundle.h"
 #include "hash_table.h"
 
-#define SCOPE_TEXT_MOST (1 << 20) /* bytes of an editor's policy */
-#define OWN_PREFIX	"dfw-"	  /* dfw itself gives these names a meaning */
+#define SCOPE_TEXT_MAX (1 << 20) /* bytes of an editor's policy */
+#define OWN_PREFIX     "dfw-"	 /* dfw itself gives these names a meaning */
 
 /* The kinds of named objects in a policy. The keys of tags need no declaration. */
 enum scope_kind { SCOPE_GROUP, SCOPE_SERVICE, SCOPE_TIER, SCOPE_TAG_KEY, SCOPE_KINDS };

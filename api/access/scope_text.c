@@ -337,8 +337,8 @@ int scope_merge(const struct dfw_context *context, const struct scope *scope, co
 	size_t i;
 	int r;
 
-	if (json_dumpb(texts, NULL, 0, JSON_COMPACT) > SCOPE_TEXT_MOST)
-		return forbid(context, "an editor's policy has at most %d bytes", SCOPE_TEXT_MOST);
+	if (json_dumpb(texts, NULL, 0, JSON_COMPACT) > SCOPE_TEXT_MAX)
+		return forbid(context, "an editor's policy has at most %d bytes", SCOPE_TEXT_MAX);
 	/* `dfwctl policy show` prints comments as they are, so one could hide a rule there. */
 	json_array_foreach (json_object_get(texts, "files"), i, file)
 		if (steers_terminal(json_text_or(file, "text", "")))

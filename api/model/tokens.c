@@ -91,7 +91,7 @@ int tokens_file_change(const char *path, const char *id, const struct stored_tok
 			continue;
 		*list_push(&arena, &kept) = *entry;
 	}
-	if (token && kept.nr >= TOKENS_MOST)
+	if (token && kept.nr >= TOKENS_MAX)
 		return fail(-EINVAL, TOKENS_FULL_TEXT);
 	if (token)
 		*list_push(&arena, &kept) = (struct stored_token_entry){id, *token};

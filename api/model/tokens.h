@@ -10,7 +10,7 @@
 #include "record.h"
 
 #define TOKENS_FILE	 "tokens.json" /* in the state directory; a stored_token_map, by id */
-#define TOKENS_MOST	 1024
+#define TOKENS_MAX	 1024
 #define TOKENS_FULL_TEXT "there are 1024 tokens already: revoke some"
 #define TOKEN_KIND	 "token" /* in the cluster log */
 #define TOKEN_PREFIX	 "dfw_"	 /* a token is "dfw_ID_SECRET" */

@@ -919,7 +919,7 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 	config->flags |= DFW_VPORT_HOST;
 	if (!spec->host.confirmed)
 		config->flags |= DFW_VPORT_MONITOR;
-	config->trial_until_s = monitors ? 0 : spec->host.confirm_until_s;
+	config->confirm_until_s = monitors ? 0 : spec->host.confirm_until_s;
 	memcpy(config->macs[0].bytes, spec->host.mac, sizeof(spec->host.mac));
 }
 

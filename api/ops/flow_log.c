@@ -285,7 +285,7 @@ const struct operation operation_host_flow_log = {
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
-	.patience_ms = HOST_TIMEOUT_MS,
+	.timeout_ms = HOST_TIMEOUT_MS,
 };
 
 const struct operation operation_first_hosts = {

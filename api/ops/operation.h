@@ -87,7 +87,7 @@ struct operation {
 	const char *vport; /* the argument that names the vport, for ROUTE_OWNER and ROUTE_ALL */
 	enum asker asker;
 	enum runner runner;
-	int patience_ms; /* how long another host may take; 0: some seconds */
+	int timeout_ms; /* how long another host may take; 0: some seconds */
 	operation_run *run;
 	operation_merge *merge; /* NULL: the only answer; for ROUTE_ALL, `answers` as they are */
 };

@@ -9,7 +9,7 @@
 #include "parts.h"
 #include "preflight.h"
 
-#define PATIENCE_MS 1500
+#define TIMEOUT_MS 1500
 
 RECORD_DEFINE(host_health, HOST_HEALTH_FIELDS);
 RECORD_DEFINE(policy_probe_result, POLICY_PROBE_RESULT_FIELDS);
@@ -20,7 +20,7 @@ const struct operation operation_host_health = {
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
-	.patience_ms = PATIENCE_MS,
+	.timeout_ms = TIMEOUT_MS,
 };
 
 const struct operation operation_policy_probe = {
@@ -29,7 +29,7 @@ const struct operation operation_policy_probe = {
 	.route = ROUTE_ALL,
 	.asker = OPERATOR_HOST,
 	.runner = IN_DFWD,
-	.patience_ms = PATIENCE_MS,
+	.timeout_ms = TIMEOUT_MS,
 };
 
 /* Returns why a host will not follow a policy of this size in time, or NULL. */

@@ -520,9 +520,9 @@ void judge_drift(struct findings at, const struct vport_drift_list *drifted)
 void judge_uplink(struct findings at, const struct uplink_status *uplink)
 {
 	if (uplink->refusal.why && uplink->refusal.obstacle != DFW_OBSTACLE_OFF)
-		add_problem(about(at, uplink->name), PROBLEM_FAST_PATH, "no fast path: %s",
+		add_problem(about(at, uplink->name), PROBLEM_FAST_PATH, "no bridge bypass: %s",
 			    uplink->refusal.why);
 	list_for_each (vport, &uplink->excluded)
-		add_problem(about(at, vport->key), PROBLEM_FAST_PATH, "no fast path: %s",
+		add_problem(about(at, vport->key), PROBLEM_FAST_PATH, "no bridge bypass: %s",
 			    string_or(vport->value.why, "?"));
 }

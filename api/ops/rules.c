@@ -431,7 +431,7 @@ const struct operation operation_host_rules = {
 	.signature = signature_of_host_rules,
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
-	.patience_ms = 15000, /* thousands of vports take seconds */
+	.timeout_ms = 15000, /* thousands of vports take seconds */
 	.run = stub_host_rules,
 };
 
@@ -441,7 +441,7 @@ const struct operation operation_vport_rules = {
 	.route = ROUTE_OWNER,
 	.vport = "vport",
 	.asker = ANY_HOST,
-	.patience_ms = 15000,
+	.timeout_ms = 15000,
 	.run = stub_host_rules,
 };
 

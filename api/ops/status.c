@@ -11,8 +11,8 @@
 #include "problems.h"
 #include "vport_view.h"
 
-#define POLL_MS	      100
-#define NAMED_AT_MOST 5
+#define POLL_MS	  100
+#define NAMED_MAX 5
 
 /* Adds the packets that the rules cannot tell apart at this vport to `gaps`. */
 static void find_rule_gaps(const char *name, const struct dfw_vport_config *config,
@@ -147,7 +147,7 @@ static int dfwd_dead_fail(const char *instance, struct arena *arena)
 	for (size_t i = 0; i < status.open.nr; i++) {
 		const struct open_device *vport = &status.open.items[i];
 
-		if (i == NAMED_AT_MOST)
+		if (i == NAMED_MAX)
 			return fail(
 				r, "%s\n%zu vports are open: `dfwctl vport list --local` names all",
 				failure_text(r), status.open.nr);
@@ -240,7 +240,7 @@ const struct operation operation_host_problems = {
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
-	.patience_ms = HOST_PROBLEMS_TIMEOUT_MS,
+	.timeout_ms = HOST_PROBLEMS_TIMEOUT_MS,
 };
 
 const struct operation operation_host_status = {

@@ -169,7 +169,7 @@ json_int_t vport_confirm_left_s(const struct shown_vport *vport)
 
 	if (!vport->realised || !(config->flags & DFW_VPORT_MONITOR) || vport_is_monitoring(vport))
 		return 0;
-	return (json_int_t)config->trial_until_s - (json_int_t)(monotonic_ns() / 1000000000);
+	return (json_int_t)config->confirm_until_s - (json_int_t)(monotonic_ns() / 1000000000);
 }
 
 /* Returns the seconds for which the vport still picks up connections older than itself. */
@@ -255,7 +255,7 @@ static int describe_kernel(const struct view_vport *view, const struct stored_vp
 	status->local.slot = SOME_I64(config->slot);
 	status->local.flows = SOME_I64(view->state.flows);
 	status->local.max_flows = SOME_I64(config->profile.max_flows);
-	status->local.graves_lost = SOME_I64(view->state.graves_lost);
+	status->local.tombstones_lost = SOME_I64(view->state.tombstones_lost);
 	status->local.flows_unreported = SOME_I64(view->state.flows_unreported);
 	status->local.names_evicted = SOME_I64(view->state.names_evicted);
 

@@ -56,7 +56,7 @@ int view_would_drops(const char *instance, uint32_t slot,
 int view_uplinks(const char *instance, struct dfw_uplink uplinks[DFW_MAX_UPLINKS]);
 /* Waits at most two seconds while dfwd looks for obstacles after a change. */
 void view_await_obstacles(const char *instance);
-/* Returns the enum dfw_obstacle of the uplink's fast path, or a negative errno. */
+/* Returns the enum dfw_obstacle of the uplink's bridge bypass, or a negative errno. */
 int view_obstacle(const char *instance, const struct dfw_uplink *uplink);
 /* Calls `each` for the vports on the uplink's bridge that have an obstacle of their own. */
 int view_excluded(const char *instance, const struct dfw_uplink *uplink,

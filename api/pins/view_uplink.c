@@ -37,7 +37,7 @@ const char *obstacle_text(enum dfw_obstacle obstacle)
 	return obstacle < DFW_OBSTACLE_COUNT ? obstacles[obstacle].text : "?";
 }
 
-/* Reads whether dfwd has granted the fast path. */
+/* Reads whether dfwd has granted the bridge bypass. */
 static int read_path_state(const char *instance, struct dfw_path_state *state)
 {
 	return instance_map_read(instance, "path_state", 0, state, sizeof(*state));

@@ -284,7 +284,7 @@ static void print_man_uplinks(void)
 	puts(".SS Ways");
 #define WAY_ENTRY(symbol, field, name, kind, help) print_tagged(".B", name, help);
 	DFW_WAYS(WAY_ENTRY)
-	puts(".SS \"Obstacles to the fast path\"");
+	puts(".SS \"Obstacles to the bridge bypass\"");
 	for (enum dfw_obstacle i = DFW_OBSTACLE_NONE + 1; i < DFW_OBSTACLE_COUNT; i++)
 		print_tagged(".B", obstacle_name(i), obstacle_text(i));
 	puts(".SS \"Why auto does without XDP\"");

@@ -18,7 +18,7 @@ static enum exit_status print_uplink_change(const struct invocation *call,
 	if (!result->ifindex)
 		printf(": no device");
 	else if (result->refusal.why)
-		printf(", without a fast path: %s", result->refusal.why);
+		printf(", without a bridge bypass: %s", result->refusal.why);
 	putchar('\n');
 	return EXIT_DONE;
 }
@@ -57,7 +57,7 @@ static void print_excluded(const struct uplink_status_list *uplinks, enum dfw_ob
 				continue;
 			table_add_name(&arena, &seen, vport->key, vport);
 			if (seen.nr == 1)
-				printf("No fast path for vport %s", vport->key);
+				printf("No bridge bypass for vport %s", vport->key);
 			else if (seen.nr <= VPORTS_NAMED)
 				printf(", %s", vport->key);
 		}
@@ -102,9 +102,9 @@ static enum exit_status print_uplinks(const struct invocation *call,
 				      const struct uplink_status_list *uplinks)
 {
 	static const struct column columns[] = {
-		COLUMN("HOST"),	    COLUMN("NAME"),	 COLUMN("STATE"),
-		COLUMN("HOOK"),	    COLUMN("FAST PATH"), NUMBERS("DIRECT"),
-		NUMBERS("DROPPED"), NUMBERS("NORMAL"),	 COLUMN("WHY NO XDP"),
+		COLUMN("HOST"),	    COLUMN("NAME"),    COLUMN("STATE"),
+		COLUMN("HOOK"),	    COLUMN("BYPASS"),  NUMBERS("DIRECT"),
+		NUMBERS("DROPPED"), NUMBERS("NORMAL"), COLUMN("WHY NO XDP"),
 	};
 	const bool hosts = uplinks->nr && uplinks->items[0].host;
 	_cleanup_table_ struct table *table =
@@ -174,7 +174,7 @@ static const struct option_spec uplink_options[] = {
 	 .argument = "on|off",
 	 .help = "whether packets may bypass the bridge (\"on\"). Packets between vports do so "
 		 "only "
-		 "while an uplink on their bridge has a fast path",
+		 "while an uplink on their bridge has a bridge bypass",
 	 .check = check_switch,
 	 .completion = COMPLETE_SWITCH},
 	HOST_OPTION,
@@ -185,9 +185,10 @@ const struct command uplink_add_command = {
 	.argument = DEVICE_ARGUMENT("IF", "the device that leads to the wire"),
 	OPTIONS(uplink_options),
 	.help = "filter frames at the wire, and let packets bypass the bridge",
-	.details = "The device need not exist yet. An uplink enforces only the policy of the "
-		   "vports, and never changes a verdict. It has no fast path where other software "
-		   "would miss packets, and the command says so: see UPLINKS.",
+	.details =
+		"The device need not exist yet. An uplink enforces only the policy of the "
+		"vports, and never changes a verdict. It has no bridge bypass where other software "
+		"would miss packets, and the command says so: see UPLINKS.",
 	.operation = "uplink-add",
 	.print = print_uplink_change_stub,
 };

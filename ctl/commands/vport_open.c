@@ -5,7 +5,7 @@
 #include "ctl/cli/output.h"
 #include "vport.h"
 
-#define NAMED_AT_MOST 10
+#define NAMED_MAX 10
 
 void complain_open(const char *vport, const char *host, enum open_reason reason)
 {
@@ -32,7 +32,7 @@ enum exit_status tell_open_vports(const struct invocation *call)
 	list_for_each (vport, &list) {
 		if (only && !streq(only, vport->name))
 			continue;
-		if (nr++ < NAMED_AT_MOST)
+		if (nr++ < NAMED_MAX)
 			complain_open(vport->name, vport->host, vport->open);
 		if (only || (!vport->host && call->command->if_open == IF_OPEN_FAILS))
 			fails = true;

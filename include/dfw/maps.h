@@ -81,7 +81,7 @@
 #define DFW_LISTED	 DFW_MAX_TABLES /* the index of the address list in addr_exact */
 #define DFW_EVENTS_BYTES (2U << 20)
 
-/* The programs of the full path, by their index in the map of this name. */
+/* The programs of the slow path, by their index in the map of this name. */
 #define DFW_FULL_PATH	    "full_path"
 #define DFW_FULL_PATH_NAMES {"dfw_parse", "dfw_decide", "dfw_hello", "dfw_dns"}
 /* With DFW_PREEMPTION_NESTED, this program takes all places. */

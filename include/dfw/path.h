@@ -85,7 +85,7 @@ struct dfw_path_state {
 };
 DFW_ASSERT_SIZE(struct dfw_path_state, 24);
 
-/* Only dfwd sees a new obstacle. So it grants the fast path for a few seconds at a time. */
+/* Only dfwd sees a new obstacle. So it grants the bridge bypass for a few seconds at a time. */
 static inline int dfw_path_granted(const struct dfw_path_state *state, __u64 now_ns)
 {
 	return now_ns < state->until_s * 1000000000ULL;
@@ -109,7 +109,7 @@ static inline int dfw_path_granted(const struct dfw_path_state *state, __u64 now
 	X(EBTABLES, "ebtables", "a table of ebtables-legacy is loaded")                            \
 	X(DEVICE_CHAIN, "device-chain", "nftables has a netdev or ingress chain on the device")    \
 	X(FILTER, "tc-filter", "the device has another tc filter or tcx program")                  \
-	X(NO_UPLINK, "no-uplink", "no uplink on the bridge has a fast path")                       \
+	X(NO_UPLINK, "no-uplink", "no uplink on the bridge has a bridge bypass")                   \
 	X(NO_VPORT, "no-vport", "the bridge has no vport's device that can take it")
 
 enum dfw_obstacle {
@@ -162,7 +162,7 @@ struct dfw_uplink {
 	__u8 hook;			/* enum dfw_uplink_hook */
 	__u8 cause;			/* enum dfw_uplink_cause */
 	__u8 shared;			/* other XDP programs run there, too */
-	__u8 fast;			/* the fast path is switched on */
+	__u8 fast;			/* the bridge bypass is switched on */
 	char table[DFW_TABLE_NAME_LEN]; /* the obstacle's table of nftables, or "" */
 	__u8 obstacle;			/* enum dfw_obstacle */
 	__u8 reserved[7];
@@ -221,7 +221,7 @@ enum dfw_way_kind {
 	X(EXPIRED, expired, "expired", NORMAL,                                                     \
 	  "the path is a second old: one packet renews it through the bridge")                     \
 	X(ENDED, ended, "ended", NORMAL, "a device, a station or a bridge has changed since")      \
-	X(OFF, off, "off", NORMAL, "the device has no fast path: `uplink list` says why")          \
+	X(OFF, off, "off", NORMAL, "the device has no bridge bypass: `uplink list` says why")      \
 	X(MTU, mtu, "mtu", NORMAL, "longer than the MTU at the path's end")                        \
 	X(NO_XMIT, no_xmit, "no-xmit", NORMAL, "the device takes no frames from XDP; tc forwards") \
 	X(PIECES, pieces, "pieces", NORMAL, "the frame spans several buffers")                     \
@@ -236,7 +236,7 @@ enum dfw_way_kind {
 	X(UNBRIDGED, unbridged, "unbridged", LEARNT, "did not go through one bridge and VLAN")     \
 	X(UNHEARD, unheard, "unheard", LEARNT, "flooded: the destination was not heard there")     \
 	X(REFUSED, refused, "refused", LEARNT,                                                     \
-	  "the outgoing device has no fast path, or dfwd has not checked it lately")
+	  "the outgoing device has no bridge bypass, or dfwd has not checked it lately")
 
 enum dfw_way {
 #define DFW_WAY_ENUM(symbol, field, name, kind, help) DFW_WAY_##symbol,

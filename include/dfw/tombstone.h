@@ -8,10 +8,10 @@
 /*
  * a tombstone remembers a flow that a command killed in a share group, even if no process was
  * listening. Otherwise another member's late report would bring the flow back (law H4 in
- * docs/sync-design.md). The map `graves` outlives every process. It holds the highest tombstoned
- * incarnation of a key. A new flow with that key gets the next incarnation, and a flow from outside
- * must have a higher one. dfwd removes old tombstones. A full map takes no new ones, and
- * `graves_lost` counts them.
+ * docs/sync-design.md). The map `tombstones` outlives every process. It holds the highest
+ * tombstoned incarnation of a key. A new flow with that key gets the next incarnation, and a flow
+ * from outside must have a higher one. dfwd removes old tombstones. A full map takes no new ones,
+ * and `tombstones_lost` counts them.
  */
 struct dfw_tombstone_key {
 	__u8 vport[16]; /* the vport's uuid */

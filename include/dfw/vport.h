@@ -185,7 +185,7 @@ struct dfw_vport_config {
 	__u8 address_bits[DFW_VPORT_ADDRESSES];
 	__u8 address_flags[DFW_VPORT_ADDRESSES]; /* enum dfw_address_flag */
 	/* With DFW_VPORT_MONITOR: the vport enforces until then, in seconds of CLOCK_MONOTONIC. */
-	__u32 trial_until_s;
+	__u32 confirm_until_s;
 	__u32 reserved[14];
 	struct dfw_vlans vlans;
 	struct dfw_vport_spaces spaces;
@@ -198,7 +198,8 @@ DFW_INLINE int dfw_vport_monitors(const struct dfw_vport_config *config, __u64 n
 {
 	if ((config->flags & (DFW_VPORT_HOST | DFW_VPORT_READY)) == DFW_VPORT_HOST)
 		return 1;
-	return config->flags & DFW_VPORT_MONITOR && now_ns >= config->trial_until_s * 1000000000ULL;
+	return config->flags & DFW_VPORT_MONITOR &&
+	       now_ns >= config->confirm_until_s * 1000000000ULL;
 }
 
 /* The state that the datapath itself changes, by atomic operations: the only value of a vport's
@@ -214,7 +215,7 @@ struct dfw_vport_state {
 	__s64 over;		/* how many of `flows` are over; they count towards no limit */
 	__u64 adopts_until_ns;	/* until then, connections older than the vport are adopted */
 	__u64 overflows;	/* 1: the vport may have overflow pages, which a sweep can free */
-	__u64 graves_lost;	/* tombstones that found no space, see <dfw/tombstone.h> */
+	__u64 tombstones_lost;	/* tombstones that found no space, see <dfw/tombstone.h> */
 	__u64 flows_unreported; /* half-open flows that were evicted without their event */
 	__u64 bucket_lost_ns;	/* token bucket of the records of bpf/lost_flow.h */
 	__u64 bucket_signed_ns; /* token bucket of signed SYNs during a flood */

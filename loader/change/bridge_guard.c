@@ -450,9 +450,9 @@ static int scan_with_switches(struct bridge_guard *guard, const json_t *guarded,
 }
 
 /* Updates, and waits for Open vSwitch to confirm it. */
-static int settle_guards(struct bridge_guard *guard, uint64_t patience_ns)
+static int settle_guards(struct bridge_guard *guard, uint64_t timeout_ns)
 {
-	const uint64_t until_ns = monotonic_ns() + patience_ns;
+	const uint64_t until_ns = monotonic_ns() + timeout_ns;
 	int r = update_guards(guard);
 
 	guard->ask_switches = true;

@@ -105,7 +105,7 @@ static void read_bridge(struct attributes data, struct facts *facts)
 	facts->ageing_ns = netlink_number(data, IFLA_BR_AGEING_TIME) * (SECOND_NS / 100);
 }
 
-/* A bridge port that does more than forward and learn is excluded from the fast path. */
+/* A bridge port that does more than forward and learn is excluded from the bridge bypass. */
 static bool only_forwards(struct attributes port)
 {
 	return netlink_number(port, IFLA_BRPORT_STATE) == BR_STATE_FORWARDING &&
@@ -331,8 +331,8 @@ static void note_obstacle(const struct object *object, struct uplink *uplink,
 	uplink->obstacle = obstacle;
 	snprintf(uplink->table, sizeof(uplink->table), "%s", table);
 	uplink_publish(object, uplink);
-	log_info("uplink %s: %s%s", uplink->name, obstacle ? "no fast path: " : "fast path is on",
-		 obstacle_text(obstacle));
+	log_info("uplink %s: %s%s", uplink->name,
+		 obstacle ? "no bridge bypass: " : "bridge bypass is on", obstacle_text(obstacle));
 }
 
 /* The list begins with the devices of `uplinks`. The rest are those of vports. */

@@ -13,10 +13,10 @@
 #include "loader/kernel/netfilter.h"
 
 /*
- * dfwd's part of the fast path. The datapath learns paths by itself. dfwd lists the devices that
- * take part (`devices`), and ends all paths when a device, a bridge, its VLANs or its stations
+ * dfwd's part of the bridge bypass. The datapath learns paths by itself. dfwd lists the devices
+ * that take part (`devices`), and ends all paths when a device, a bridge, its VLANs or its stations
  * change. A device takes no part if its frames would miss something on a path: DFW_OBSTACLES.
- * Without dfwd, the fast path ends after a few seconds.
+ * Without dfwd, the bridge bypass ends after a few seconds.
  */
 
 struct bridges {

@@ -596,7 +596,7 @@ int moves_hello_fds(const struct object *object, int fds[HELLO_FDS])
 	fds[1] = object->change_losses;
 	fds[2] = object->programs.exchange;
 	fds[3] = object->exchange;
-	fds[4] = object->graves;
+	fds[4] = object->tombstones;
 	return HELLO_FDS;
 }
 

@@ -9,7 +9,7 @@
  * Their learned addresses are the device's.
  *
  * Invariants:
- *   - An unconfirmed one enforces only until config.trial_until_s. The kernel ends that, so it
+ *   - An unconfirmed one enforces only until config.confirm_until_s. The kernel ends that, so it
  *     needs no dfwd, and a reboot ends it, too.
  *   - One that has no policy monitors. None is ever held, blocked or in quarantine.
  */

@@ -135,11 +135,12 @@ static void follow_rate_limits(struct repair *repair)
 	else
 		log_notice(
 			"this host uses rate limits: frames of vports take a detour, which leaves "
-			"their devices' qdiscs free, but is slower and has no fast path");
+			"their devices' qdiscs free, but is slower and has no bridge bypass");
 	suspect_all(repair);
 }
 
-/* The fast path and frames under way would miss the detour, so both end before our filters do. */
+/* The bridge bypass and frames under way would miss the detour, so both end before our filters
+ * do. */
 static void take_detour(struct repair *repair, const struct hooked_device *device)
 {
 	int r = hooks_divert(repair->hooks, &device->owner, device->ifindex);

@@ -41,14 +41,14 @@ static void sweep_tombstones(const struct object *object, uint64_t now)
 {
 	struct dfw_tombstone_key key, next;
 	struct dfw_tombstone tombstone;
-	int r = bpf_map_get_next_key(object->graves, NULL, &next);
+	int r = bpf_map_get_next_key(object->tombstones, NULL, &next);
 
 	while (r == 0) {
 		key = next;
-		r = bpf_map_get_next_key(object->graves, &key, &next);
-		if (map_get(object->graves, &key, &tombstone) == 0 &&
+		r = bpf_map_get_next_key(object->tombstones, &key, &next);
+		if (map_get(object->tombstones, &key, &tombstone) == 0 &&
 		    now >= tombstone.set_ns + DFW_TOMBSTONE_SECONDS * SECOND_NS)
-			map_remove(object->graves, &key);
+			map_remove(object->tombstones, &key);
 	}
 }
 

@@ -13,7 +13,7 @@ struct sweep {
 
 	size_t next;		/* index in the list of vports */
 	uint64_t due_ns;	/* when the next sweep is due */
-	uint64_t tombstones_ns; /* when `graves` was swept last */
+	uint64_t tombstones_ns; /* when `tombstones` was swept last */
 };
 
 /* Removes expired flows, from a few vports per call, so that each vport is swept once per

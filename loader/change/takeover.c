@@ -74,9 +74,9 @@ int takeover_begin(struct takeover *takeover)
 	/* The next start may choose another kind of hook. */
 	previous_choose_hook(&takeover->previous, takeover->hooks);
 	takeover->previous.hooks.hook = takeover->hooks->hook;
-	copy_memory(takeover, "graves", takeover->object->graves);
+	copy_memory(takeover, "tombstones", takeover->object->tombstones);
 	copy_memory(takeover, "proven", takeover->object->proven);
-	r = previous_end_fast_path(&takeover->previous);
+	r = previous_end_bypass(&takeover->previous);
 	return r < 0 ? r : object_packets_end(takeover->object);
 }
 

@@ -279,7 +279,7 @@ static void remove_uplink(struct uplinks *uplinks, struct uplink *uplink)
 	bridges_changed(uplinks->bridges);
 }
 
-/* Updates the fast path now, since a change must be active when its command returns. */
+/* Updates the bridge bypass now, since a change must be active when its command returns. */
 static void refresh_bridges(struct bridges *bridges)
 {
 	bridges_changed(bridges);

@@ -333,7 +333,8 @@ static int add_shortcut(uint32_t ifindex, int program)
 		INSN_SET(BPF_REG_2, MARK_PASSED),
 		INSN_STORE_FIELD(mark, BPF_REG_2),
 		INSN_SET(BPF_REG_2, 0),
-		INSN_STORE_FIELD(tc_index, BPF_REG_2), /* a fast path would bypass the policer */
+		INSN_STORE_FIELD(tc_index,
+				 BPF_REG_2), /* a bridge bypass would bypass the policer */
 		INSN_SET(BPF_REG_0, TC_ACT_UNSPEC),
 		INSN_EXIT,
 	};

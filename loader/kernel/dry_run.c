@@ -342,7 +342,8 @@ static int copy_maps(struct dry_run *dry, const struct vport *vport, const int f
 	if (r == 0)
 		r = copy_hash(twin_map(dry, "rule_flows"), object->rule_flows, vport, is_number_of);
 	if (r == 0)
-		r = copy_hash(twin_map(dry, "graves"), object->graves, vport, is_tombstone_of);
+		r = copy_hash(twin_map(dry, "tombstones"), object->tombstones, vport,
+			      is_tombstone_of);
 	if (r == 0)
 		r = map_get(vport->state, ONLY_KEY, &state);
 	if (r == 0)

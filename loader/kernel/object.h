@@ -33,7 +33,7 @@
 	X(listeners)       \
 	X(changes)         \
 	X(change_losses)   \
-	X(graves)          \
+	X(tombstones)      \
 	X(exchange)        \
 	X(paths)           \
 	X(stations)        \

@@ -347,10 +347,10 @@ int previous_flows(const struct previous *previous, const struct vport *vport, b
 	return table < 0 ? table : flow_table_each(table, more, each, data);
 }
 
-/* ---- The fast path, and the end -------------------------------------------------------------- */
+/* ---- The bridge bypass, and the end ---------------------------------------------------------- */
 
 /* One store, as the previous dfwd would do it. `on` has the same offset in all layouts so far. */
-int previous_end_fast_path(struct previous *previous)
+int previous_end_bypass(struct previous *previous)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int map = pin_open(pin_path(previous->instance, "path_state", path));
@@ -358,7 +358,7 @@ int previous_end_fast_path(struct previous *previous)
 
 	if (!state)
 		return fail_errno(map < 0 ? map : -errno,
-				  "cannot switch the previous fast path off");
+				  "cannot switch the previous bridge bypass off");
 	__atomic_store_n(&state->on, 0, __ATOMIC_SEQ_CST);
 	munmap(state, sizeof(*state));
 	return uplinks_end_all(previous->instance, previous->hooks.run_dir);

@@ -56,9 +56,9 @@ void previous_close(struct previous *previous);
 /* Chooses the previous build's kind of hook, so that our programs can run before its programs. */
 void previous_choose_hook(const struct previous *previous, struct hooks *hooks);
 
-/* Switches off the previous fast path, which bypasses our hooks, and detaches it from the
+/* Switches off the previous bridge bypass, which bypasses our hooks, and detaches it from the
  * uplinks. */
-int previous_end_fast_path(struct previous *previous);
+int previous_end_bypass(struct previous *previous);
 
 /* NULL: the previous datapath has no vport of that name, or on that device. */
 struct vport *previous_find(const struct previous *previous, const char *name);

@@ -33,9 +33,9 @@ struct programs {
 
 void programs_close(struct programs *programs);
 
-/* Chooses the programs of the full path that an opened object shall load. */
+/* Chooses the programs of the slow path that an opened object shall load. */
 void programs_choose(struct bpf_object *opened, enum dfw_preemption preemption);
-/* Enters the programs of a loaded object's full path into its map. Returns the map's descriptor,
+/* Enters the programs of a loaded object's slow path into its map. Returns the map's descriptor,
  * which the object owns. */
 int programs_link(const struct bpf_object *loaded);
 /* Links a loaded object, pins it as `build`, and opens its programs. */

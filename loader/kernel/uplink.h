@@ -25,7 +25,7 @@ struct uplink_spec {
 struct uplink {
 	char name[DEVICE_NAME_LEN];
 	enum uplink_mode mode;
-	bool fast;	 /* the fast path, from here and to here */
+	bool fast;	 /* the bridge bypass, from here and to here */
 	bool configured; /* by dfwd's configuration, not by a command */
 	bool strips;	 /* we turned VLAN tag stripping off, and restore it when we detach */
 	uint32_t number; /* index in `uplink_list`, and place of its counters */

@@ -355,11 +355,11 @@ int live_change_vports(struct live *live, const struct object *object,
 void live_tidy(struct live *live, const struct object *object)
 {
 	struct compiled_changes changes;
-	size_t graves = live->compiled ? compiled_tombstones(live->compiled) : 0;
+	size_t tombstones = live->compiled ? compiled_tombstones(live->compiled) : 0;
 	int r;
 
-	if (graves == 0 ||
-	    (graves < MANY_TOMBSTONES && monotonic_ns() - live->changed_ns < SECOND_NS))
+	if (tombstones == 0 ||
+	    (tombstones < MANY_TOMBSTONES && monotonic_ns() - live->changed_ns < SECOND_NS))
 		return;
 	r = compiled_purge(live->compiled, MAX_REMOVED, &changes);
 	if (r == 0)

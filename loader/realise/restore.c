@@ -243,7 +243,8 @@ static int restore_existing(struct realised *realised, struct found *found,
 	(*spec)->arriving &= (config->flags & DFW_VPORT_HELD) != 0;
 	(*spec)->released &= (*spec)->arriving;
 	if (spec_is_host(*spec)) {
-		(*spec)->host.confirm_until_s = (*spec)->host.confirmed ? 0 : config->trial_until_s;
+		(*spec)->host.confirm_until_s =
+			(*spec)->host.confirmed ? 0 : config->confirm_until_s;
 		memcpy((*spec)->host.mac, config->macs[0].bytes, sizeof((*spec)->host.mac));
 	}
 	r = vport_open_pins(realised->object, spec, config, vport);

@@ -22,7 +22,7 @@
 #include "self_check.h"
 
 /* The process: all parts, the lowest first, and the loop. A single thread runs all but the early
- * block and the disk of `memory`. The rooms below this one take only parts; see
+ * block and the disk of `memory`. The layers below this one take only parts; see
  * docs/ARCHITECTURE.md. */
 struct dfwd {
 	struct object object;

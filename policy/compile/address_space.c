@@ -561,7 +561,7 @@ void address_space_free(struct address_space *space)
 	for (size_t k = 0; k < space->layers.nr; k++)
 		for (size_t i = 0; i < ADDRESS_FAMILIES; i++)
 			tree_free(space->layers.items[k]->families[i]);
-	free(space->graves.items);
+	free(space->tombstones.items);
 	arena_free(&space->arena);
 }
 
@@ -626,7 +626,7 @@ int address_space_change(struct address_space *space, uint64_t layer,
 	if (r < 0 || node->nr_own)
 		return r;
 	if (node->listed && bits == DFW_ADDR_BITS && changed)
-		*list_push(NULL, &space->graves) = (struct space_address){*address, layer};
+		*list_push(NULL, &space->tombstones) = (struct space_address){*address, layer};
 	if (!node->listed)
 		node_remove(tries, &prefix);
 	return 0;
@@ -653,10 +653,11 @@ int address_space_purge(struct address_space *space, size_t max, struct address_
 {
 	int r = 0;
 
-	while (space->graves.nr && changes->nr < max && r == 0) {
-		const struct space_address *grave = &space->graves.items[--space->graves.nr];
-		const struct prefix prefix = prefix_of(&grave->address, DFW_ADDR_BITS);
-		struct address_layer *layer = layer_make(space, grave->space);
+	while (space->tombstones.nr && changes->nr < max && r == 0) {
+		const struct space_address *tombstone =
+			&space->tombstones.items[--space->tombstones.nr];
+		const struct prefix prefix = prefix_of(&tombstone->address, DFW_ADDR_BITS);
+		struct address_layer *layer = layer_make(space, tombstone->space);
 		struct address_node *node = node_find(layer, &prefix);
 
 		if (!node || node->nr_own || !node->listed)

@@ -82,7 +82,7 @@ struct address_space {
 	size_t max_prefixes;
 	/* Addresses that have left their last set. Their elements stay until address_space_purge().
 	 * An address in this list may have joined a set again. */
-	LIST_OF(struct space_address) graves;
+	LIST_OF(struct space_address) tombstones;
 	struct derived_sets derived;
 	bool *holds;	/* scratch by set, up to the last derived one; all false between uses */
 	uint32_t *step; /* scratch, in the arena */

@@ -110,7 +110,7 @@ static int change_member(struct compiled *compiled, const struct policy_member *
 
 size_t compiled_tombstones(const struct compiled *compiled)
 {
-	return compiled->compiler->addresses.graves.nr;
+	return compiled->compiler->addresses.tombstones.nr;
 }
 
 struct layer_visit {

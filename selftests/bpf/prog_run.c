@@ -1213,7 +1213,7 @@ static void test_xdp_flows(void)
 	TEST("XDP: an established flow's packets go straight on, if they may")
 	{
 		expect(DFW_OUT, &f, "passed");
-		/* A question ends after one or two answers. The full path must see that this flow
+		/* A question ends after one or two answers. The slow path must see that this flow
 		 * goes on. */
 		for (int i = 0; i < 3; i++)
 			expect(DFW_IN, &g, "passed");

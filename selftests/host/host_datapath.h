@@ -69,7 +69,7 @@ static inline void host_begin(void)
 	host_map_update(&listeners, &(uint32_t){0}, &(uint32_t){1}, BPF_ANY);
 	HOST_RING(changes);
 	HOST_MAP(change_losses);
-	HOST_MAP(graves);
+	HOST_MAP(tombstones);
 	HOST_MAP(tombstone_names);
 	HOST_MAP(exchange);
 	HOST_MAP(exchange_copies);
@@ -253,7 +253,7 @@ static inline int host_run(uint32_t slot, enum dfw_direction direction, context_
 	return action;
 }
 
-/* Like host_run, but always takes the full path, never the lane. */
+/* Like host_run, but always takes the slow path, never the fast path. */
 static inline int host_run_fully(uint32_t slot, enum dfw_direction direction, context_t *skb)
 {
 	struct packet *p = packet_enter(PACKET_INDEX_TRAFFIC, direction, slot);

@@ -3,9 +3,9 @@
 #define SELFTESTS_SPOILERS_H
 
 /*
- * Sends the packet of each reason as the first of a flow, and within an established flow. The lane
- * (bpf/lane.h) parses both, so a check that only bpf/parse.h has fails here. The policy must allow
- * everything out, and TCP 80 and UDP 5000 in.
+ * Sends the packet of each reason as the first of a flow, and within an established flow. The fast
+ * path (bpf/fast_path.h) parses both, so a check that only bpf/parse.h has fails here. The policy
+ * must allow everything out, and TCP 80 and UDP 5000 in.
  */
 
 #include <stdio.h>
@@ -163,7 +163,7 @@ static inline void good_packet_fill(struct good_packet *p, uint16_t port, bool f
 /* `send` returns the reason that is counted for a frame. */
 typedef enum dfw_reason frame_sender(enum dfw_direction direction, const struct frame *frame);
 
-/* Opens a flow from this port of the client. After six packets the lane takes it, also UDP. */
+/* Opens a flow from this port of the client. After six packets the fast path takes it, also UDP. */
 static inline void good_flow(struct good_packet *p, uint16_t port, frame_sender *send)
 {
 	static const uint8_t flags[] = {TH_SYN, TH_SYN | TH_ACK, TH_ACK, TH_ACK, TH_ACK, TH_ACK};

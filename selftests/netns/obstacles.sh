@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The fast path gives way to other software that would miss packets, and `uplink list` says why.
+# The bridge bypass gives way to other software that would miss packets, and `uplink list` says why.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -28,15 +28,15 @@ traffic() { burst 1 "$WIRE_IP" && burst 1 "${VM_IP[2]}"; }
 bypasses() {
     local before
     before=$(direct)
-    "$@" && (($(direct) > before)) || because "no frame took the fast path"
+    "$@" && (($(direct) > before)) || because "no frame took the bridge bypass"
 }
 bridged() {
     local before
     before=$(direct)
-    "$@" && (($(direct) == before)) || because "frames took the fast path"
+    "$@" && (($(direct) == before)) || because "frames took the bridge bypass"
 }
 fast() { until_true 30 told on && until_true 30 bypasses traffic; }
-must "without an obstacle, frames take the fast path" fast
+must "without an obstacle, frames take the bridge bypass" fast
 
 # hinders TOLD PUT REMOVE: two commands in the host
 hinders() {
@@ -96,7 +96,7 @@ it "a mirror of the frames to the wire" \
 others() {
     in_host bash -c "$(mirror tap1 egress)" && until_true 30 told "on tc-filter" &&
         bypasses burst 2 "$WIRE_IP" || return 1
-    ctl uplink list | grep -q '^No fast path for vport vm1: .*tc filter' ||
+    ctl uplink list | grep -q '^No bridge bypass for vport vm1: .*tc filter' ||
         because "$(ctl uplink list)" || return 1
     in_host bash -c "$(unmirror tap1 egress)" && fast
 }
@@ -120,7 +120,7 @@ elsewhere() {
     link add br1 up type bridge && link set up0 master br1 && until_true 30 told no-vport &&
         bridged burst 1 "${VM_IP[2]}" && link set up0 nomaster && until_true 30 told no-bridge &&
         ctl uplink del up0 >/dev/null || return 1
-    [[ $(ctl uplink add up0) == *"without a fast path: "*bridge ]] ||
+    [[ $(ctl uplink add up0) == *"without a bridge bypass: "*bridge ]] ||
         because "uplink add does not say why" || return 1
     link set up0 master br0 && fast
 }
@@ -148,7 +148,7 @@ dead() {
     dfwd_end "$1" && until_true 30 told unwatched && until_true 30 bridged traffic && dfwd_start &&
         fast
 }
-it "the fast path ends after a crash of dfwd, and returns with it" dead KILL
+it "the bridge bypass ends after a crash of dfwd, and returns with it" dead KILL
 
 # A legacy table stays until its namespace ends.
 legacy() {

@@ -38,7 +38,7 @@
 #define ALLOWED	     "7000"
 #define DROPPED	     "7001"
 #define REJECTED     "7002"
-#define PATIENCE_MS  30000 /* it only catches hangs */
+#define TIMEOUT_MS   30000 /* it only catches hangs */
 #define STREAM_BYTES (256 * 1024)
 
 static const char *sender, *receiver, *address;
@@ -122,7 +122,7 @@ static bool delivers(int from, int to, size_t bytes, size_t expected)
 {
 	struct sockaddr_storage peer;
 
-	for (int ms = 0; ms < PATIENCE_MS; ms += 200) {
+	for (int ms = 0; ms < TIMEOUT_MS; ms += 200) {
 		socklen_t length = sizeof(peer);
 
 		send(from, data, bytes, 0);
@@ -158,7 +158,7 @@ static void stream(int from, int to)
 					{to, POLLIN, 0}};
 		ssize_t bytes;
 
-		must(poll(ends, 2, PATIENCE_MS) > 0, "TCP stands still");
+		must(poll(ends, 2, TIMEOUT_MS) > 0, "TCP stands still");
 		must(!((ends[0].revents | ends[1].revents) & (POLLERR | POLLHUP)), "TCP is reset");
 		bytes = send(from, data, sent < STREAM_BYTES ? 32768 : 0, MSG_NOSIGNAL);
 		sent += bytes > 0 ? (size_t)bytes : 0;
@@ -172,7 +172,7 @@ static void exchange_streams(void)
 	const int limiter = server(SOCK_STREAM, ALLOWED), from = client(SOCK_STREAM, ALLOWED, NULL);
 	int to;
 
-	must(ready(limiter, POLLIN, PATIENCE_MS), "TCP does not connect");
+	must(ready(limiter, POLLIN, TIMEOUT_MS), "TCP does not connect");
 	to = accept4(limiter, NULL, NULL, SOCK_NONBLOCK);
 	stream(from, to);
 	stream(to, from);
@@ -206,7 +206,7 @@ static bool has_size(int fd, ssize_t bytes, int ms)
 /* An allowed datagram follows the denied packets on their way. Its arrival ends the wait. */
 static void send_denied(bool open, const char *forged)
 {
-	const int ms = open ? PATIENCE_MS : 0;
+	const int ms = open ? TIMEOUT_MS : 0;
 	const int dropped = server(SOCK_DGRAM, DROPPED), rejected = server(SOCK_DGRAM, REJECTED);
 	const int allowed = server(SOCK_DGRAM, ALLOWED), limiter = server(SOCK_STREAM, REJECTED);
 	const int raw = socket(family, SOCK_RAW | SOCK_NONBLOCK, IPPROTO_TCP);
@@ -223,11 +223,11 @@ static void send_denied(bool open, const char *forged)
 	last = client(SOCK_DGRAM, ALLOWED, NULL);
 	must(send(last, data, 77, 0) == 77, "send");
 	for (ssize_t bytes = 0; bytes != 77;) {
-		must(ready(allowed, POLLIN, PATIENCE_MS), "UDP does not pass");
+		must(ready(allowed, POLLIN, TIMEOUT_MS), "UDP does not pass");
 		bytes = recv(allowed, data, sizeof(data), 0);
 		must(bytes != 66, "the forged source arrives");
 	}
-	must(ready(refused, POLLOUT, PATIENCE_MS), "TCP is neither accepted nor rejected");
+	must(ready(refused, POLLOUT, TIMEOUT_MS), "TCP is neither accepted nor rejected");
 	must(ready(dropped, POLLIN, ms) == open && ready(rejected, POLLIN, ms) == open,
 	     open ? "UDP does not arrive at all ports" : "denied UDP arrives");
 	must(has_denied_segment(raw, ms) == open,

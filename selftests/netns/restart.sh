@@ -114,7 +114,7 @@ unpinned() {
     dfwd_end TERM && rm "$PINS"/builds/*/full_path &&
         until_true 30 closed "${VM[2]}" "${VM_IP[1]}" 7000 && dfwd_start && decides
 }
-it "without the pin of the full path no new flow passes, and a start mends that" unpinned
+it "without the pin of the slow path no new flow passes, and a start mends that" unpinned
 
 leak() {
     apply_open 7020 && leak_watch "$WIRE" "${VM[1]}" "${VM_IP[1]}" 7020 7021 || return 1

@@ -241,14 +241,15 @@ killed_last() {
         stays_dead quick
 }
 it "...also those that were killed in its last moments" killed_last
-graves_of() {
-    bpftool -j map dump pinned "/sys/fs/bpf/dfw/${HOST_INSTANCE[$1]}/graves" | jq length
+tombstones_of() {
+    bpftool -j map dump pinned "/sys/fs/bpf/dfw/${HOST_INSTANCE[$1]}/tombstones" | jq length
 }
 killed_again() {
     local before
-    whole && talks_on_both again && before=$(graves_of b) && kill_on_a &&
+    whole && talks_on_both again && before=$(tombstones_of b) && kill_on_a &&
         until_true 5 not has_flow b tcp || because "$FAIL_REASON; b: $(flows_of b)" || return 1
-    (($(graves_of b) == before + 1)) || because "b has $(graves_of b) tombstones after $before" ||
+    (($(tombstones_of b) == before + 1)) ||
+        because "b has $(tombstones_of b) tombstones after $before" ||
         return 1
     syncd_end_on b KILL && syncd_end_on a KILL && syncd_on b && syncd_on a && stays_dead again
 }

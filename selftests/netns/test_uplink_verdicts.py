@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0
 """No verdict and no counter depends on the way a packet takes: the conformance cases and random
-conversations, through the bridge alone, through tc's fast path, and through XDP at the driver."""
+conversations, through the bridge alone, through tc's bypass, and through XDP at the driver."""
 import itertools, json, os, subprocess, sys, tempfile
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.normpath(os.path.join(HERE, "../.."))
@@ -84,6 +84,6 @@ it(
     "in XDP too, and some are dropped there",
     "" if min(ways.get("up0 xdp direct", 0), ways.get("up0 xdp dropped", 0)) > 100 else f"{ways}",
 )
-it("tc's fast path: the same verdicts and counters", differences(got["none"], got["auto"]))
+it("tc's bypass: the same verdicts and counters", differences(got["none"], got["auto"]))
 it("XDP: the same verdicts and counters", differences(got["none"], got["native"]))
 sys.exit(failed)

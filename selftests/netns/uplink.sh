@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Uplinks and the fast path: real clients, and everything that must send them back to the bridge.
+# Uplinks and the bridge bypass: real clients, and everything that must send them back to the
+# bridge.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -47,7 +48,7 @@ later() {
 }
 it "a device may come later, and go" later
 
-# ---- the fast path in tc -------------------------------------------------------------------------
+# ---- the bridge bypass in tc ---------------------------------------------------------------------
 
 talk in "$WIRE" "${VM_IP[1]}" 7000 && talk out "${VM[1]}" "$WIRE_IP" 7000 &&
     talk across "${VM[2]}" "${VM_IP6[1]}" 7000 || exit 1

@@ -6,7 +6,7 @@
 #include "selftests/sim/scenario.h"
 
 #define TROUBLE_MS     12000 /* things happen this long, */
-#define PATIENCE_MS    90000 /* then the cluster has this long to settle */
+#define TIMEOUT_MS     90000 /* then the cluster has this long to settle */
 #define HOOK_MS	       50    /* the hypervisor looks at its moves this often */
 #define GRATUITOUS_MS  1000  /* a running VM shows where it is */
 #define PRECOPY_MAX_MS 5000
@@ -543,7 +543,7 @@ void scenario_run(struct world *world, enum scenario scenario)
 	world_log(world, "all faults have ended");
 	world->trap_type = 0;
 	world->refuse_capacity = false;
-	while (!world->failure[0] && world->now < TROUBLE_MS + PATIENCE_MS) {
+	while (!world->failure[0] && world->now < TROUBLE_MS + TIMEOUT_MS) {
 		heal(world, &trouble, true);
 		run_until(world, world->now + HOOK_MS);
 		if (world->failure[0])
@@ -554,6 +554,6 @@ void scenario_run(struct world *world, enum scenario scenario)
 			return;
 	}
 	if (!world->failure[0] && world_unsettled(world, text))
-		world_fail(world, "the cluster has not settled after %d s: %s", PATIENCE_MS / 1000,
+		world_fail(world, "the cluster has not settled after %d s: %s", TIMEOUT_MS / 1000,
 			   text);
 }

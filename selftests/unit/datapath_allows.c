@@ -165,7 +165,7 @@ static void try_strict(bool allowed)
 static void try_guard_mac(bool allowed)
 {
 	for (int v6 = 0; v6 < 2; v6++)
-		for (int again = 0; again < 2; again++) { /* the second time in the lane */
+		for (int again = 0; again < 2; again++) { /* the second time in the fast path */
 			PASSES_IF(allowed, out(udp(&inner, &peer, v6, 4000, 53)), "source-mac");
 			PASSES_IF(allowed, in(udp(&peer, &inner, v6, 53, 4000)), "destination-mac");
 		}
@@ -543,7 +543,7 @@ static void test_retransmissions(void)
 				stream_sent(cases[i].scale, cases[i].window, cases[i].bytes);
 			const struct frame oldest = stream_segment(&s, FIRST, MSS, 0);
 
-			/* The lane decides before the FIN, the full path after it. */
+			/* The fast path decides before the FIN, the slow path after it. */
 			for (uint32_t fin = 0; fin < 2; fin++) {
 				if (fin)
 					out(stream_segment(&s, s.end, 0, TH_FIN));

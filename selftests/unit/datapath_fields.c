@@ -274,7 +274,8 @@ int main(void)
 		const char *name;
 		void (*run)(void);
 	} tests[] = {
-		{"a rule matches the field's value and no other, in the lane and on the full path",
+		{"a rule matches the field's value and no other, in the fast path and on the slow "
+		 "path",
 		 test_values},
 		{"...also where a rule set uses all dimensions", test_all_dimensions},
 		{"the first packet decides; later packets, replies and errors may differ",

@@ -282,7 +282,7 @@ static struct dfw_flow *flow_of(const struct connection *c)
 	return entry ? &entry->flow : NULL;
 }
 
-static bool on_lane(const struct connection *c)
+static bool on_fast_path(const struct connection *c)
 {
 	return !((flow_of(c)->leg_flags[DFW_ORIG] | flow_of(c)->leg_flags[DFW_REPLY]) &
 		 DFW_LEG_LINE);
@@ -354,7 +354,7 @@ static void test_rules(void)
 
 		begin_with(DNS PAY "web: allow out to 10.1.0.1 service http max-flows 1\n");
 		c = dial(80, false);
-		CHECK(says(&c, 1, "220 the server speaks first") && talks(&c) && on_lane(&c));
+		CHECK(says(&c, 1, "220 the server speaks first") && talks(&c) && on_fast_path(&c));
 		CHECK(flow_of(&c)->rule == policy_rule_id("default", "web"));
 		c = dial(80, false);
 		CHECK(!says(&c, 0, "nameless") && DROPS(DFW_OUT, rule_limit) == 1);
@@ -367,7 +367,7 @@ static void test_rules(void)
 		c = dial(443, false);
 		vport_config(0, 0)->flags |= DFW_VPORT_MONITOR;
 		vport_config(0, 1)->flags |= DFW_VPORT_MONITOR;
-		CHECK(greets(&c, hello_for("evil.test")) && talks(&c) && on_lane(&c));
+		CHECK(greets(&c, hello_for("evil.test")) && talks(&c) && on_fast_path(&c));
 		CHECK(flow_of(&c)->on_change == DFW_ON_CHANGE_MONITORED);
 		enforce(DNS PAY);
 		CHECK(!talks(&c) && DROPS(DFW_IN, other_server_name) == 1);
@@ -415,7 +415,7 @@ static void test_undecided(void)
 
 		begin_with(DNS PAY);
 		c = dial(443, false);
-		CHECK(says_bytes(&c, 0, good.bytes, 100) && says(&c, 1, "") && !on_lane(&c));
+		CHECK(says_bytes(&c, 0, good.bytes, 100) && says(&c, 1, "") && !on_fast_path(&c));
 		CHECK(!says(&c, 1, "early") && DROPS(DFW_IN, no_server_name) == 1);
 	}
 	TEST("a flow is undecided for a limited time")
@@ -454,7 +454,8 @@ static void test_undecided(void)
 		CHECK(says_bytes(&c, 0, good.bytes, 200));
 		CHECK(says_bytes(&c, 0, good.bytes + 200, good.nr - 200) && talks(&c));
 	}
-	TEST("a hello cannot be replaced until the server has it; then the flow takes the lane")
+	TEST("a hello cannot be replaced until the server has it; then the flow takes the fast "
+	     "path")
 	{
 		struct connection c;
 		uint32_t begin;
@@ -465,8 +466,8 @@ static void test_undecided(void)
 		CHECK(passes_bytes(&c, 0, begin, TH_ACK, good.bytes, good.nr) && says(&c, 1, ""));
 		CHECK(!passes_bytes(&c, 0, begin, TH_ACK, evil.bytes, evil.nr));
 		CHECK(DROPS(DFW_OUT, hello_segment) == 1);
-		CHECK(greets(&c, good) && !on_lane(&c) && transcripts() == 1);
-		CHECK(says(&c, 1, "") && on_lane(&c) && transcripts() == 0);
+		CHECK(greets(&c, good) && !on_fast_path(&c) && transcripts() == 1);
+		CHECK(says(&c, 1, "") && on_fast_path(&c) && transcripts() == 0);
 	}
 	TEST("...also after a RST, which the server may never get")
 	{
@@ -555,7 +556,7 @@ static void test_changes(void)
 		pays = dial(443, false);
 		CHECK(greets(&pays, good) && talks(&pays));
 		enforce(DNS UPDATES PAY);
-		CHECK(talks(&pays) && on_lane(&pays));
+		CHECK(talks(&pays) && on_fast_path(&pays));
 		enforce(DNS NAMELESS UPDATES);
 		CHECK(talks(&pays));
 		enforce(DNS PAY UPDATES);
@@ -589,7 +590,7 @@ static void test_changes(void)
 
 		begin_with(DNS NAMELESS);
 		c = dial(443, false);
-		CHECK(greets(&c, evil) && talks(&c) && on_lane(&c));
+		CHECK(greets(&c, evil) && talks(&c) && on_fast_path(&c));
 		enforce(DNS PAY);
 		CHECK(!greets(&c, good) && DROPS(DFW_OUT, no_server_name) == 1);
 	}
@@ -605,7 +606,7 @@ static void test_changes(void)
 		CHECK(!greets(&bad, evil));
 		CHECK(says_bytes(&c, 0, good.bytes + good.nr - 12, 12) && talks(&c));
 		enforce(DNS);
-		CHECK(talks(&c) && on_lane(&c));
+		CHECK(talks(&c) && on_fast_path(&c));
 	}
 }
 

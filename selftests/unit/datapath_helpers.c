@@ -1142,7 +1142,7 @@ static void test_guard(void)
 		CHECK(!passes_bytes(&c, 0, seq, data, two, both));
 		CHECK(!passes_bytes(&c, 0, seq + 1, data, two, one));
 		CHECK(!passes_bytes(&c, 0, c.seq[0], data, two, one));
-		/* An answer in two parts takes the flow back to the lane. */
+		/* An answer in two parts takes the flow back to the fast path. */
 		CHECK(says(&c, 1, "\1\1 a part"));
 		CHECK(says_bytes(&c, 0, two, both) && says(&c, 1, ""));
 		CHECK(!passes_bytes(&c, 0, c.seq[0], data, mixed + one, one));

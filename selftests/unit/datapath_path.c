@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Compares the fast path (bpf/path.h) with a model bridge of one table and a loop. Frames are
- * random, stations move, and VLANs, MTUs and bridges change. A frame on the fast path must leave as
- * the bridge would send it now. If dfwd is dead, it must leave as the bridge has sent such a frame
- * within the last second, and only until dfwd's last grant ends. Usage: datapath_path [SEED]
+ * Compares the bridge bypass (bpf/path.h) with a model bridge of one table and a loop. Frames are
+ * random, stations move, and VLANs, MTUs and bridges change. A frame on the bridge bypass must
+ * leave as the bridge would send it now. If dfwd is dead, it must leave as the bridge has sent such
+ * a frame within the last second, and only until dfwd's last grant ends. Usage: datapath_path
+ * [SEED]
  */
 #include "check.h"
 #include "random.h"
@@ -400,12 +401,12 @@ int main(int argc, char **argv)
 	if (argc > 1)
 		random_state = strtoull(argv[1], NULL, 0) | 1;
 	host_begin();
-	TEST("a frame on the fast path leaves as the bridge would send it")
+	TEST("a frame on the bridge bypass leaves as the bridge would send it")
 	for (int round = 0; round < ROUNDS && check_state.ok; round++)
 		live();
 	printf("# %llu frames, %llu past the bridge\n", (unsigned long long)frames,
 	       (unsigned long long)direct);
-	TEST("a fair part of the frames takes the fast path")
+	TEST("a fair part of the frames takes the bridge bypass")
 	CHECK(direct > frames / 20);
 	return check_done();
 }

@@ -428,7 +428,8 @@ static void sweep_after(uint64_t seconds)
 	host_sweep(0, DFW_SWEEP_EXPIRED, NULL);
 }
 
-/* The lane finds 99 % of the first `nr` flows, with at most `percent` lookups for 100 of them. */
+/* The fast path finds 99 % of the first `nr` flows, with at most `percent` lookups for 100 of
+ * them. */
 static void check_guesses(uint32_t nr, uint32_t percent)
 {
 	const uint64_t before = host_hash_lookups;
@@ -599,23 +600,23 @@ static void test_full_tombstones(void)
 
 	host_forget(0);
 	for (uint64_t i = 0; i < DFW_MAX_TOMBSTONES; i++)
-		host_map_update(&graves, &(struct dfw_tombstone_key){.epoch = i},
+		host_map_update(&tombstones, &(struct dfw_tombstone_key){.epoch = i},
 				&(struct dfw_tombstone){}, BPF_ANY);
 	vport_numbers()->adopts_until_ns = UINT64_MAX;
 	TEST("an expired flow without space for its tombstone is counted, and adoption goes on")
 	{
 		CHECK(connects(&other, 100));
 		sweep_after(30 * 86400);
-		CHECK(vport_numbers()->graves_lost == 1 && vport_numbers()->adopts_until_ns);
+		CHECK(vport_numbers()->tombstones_lost == 1 && vport_numbers()->adopts_until_ns);
 	}
 	TEST("a killed flow without space for its tombstone is counted, and is not adopted again")
 	{
 		CHECK(connects(&key, 100));
 		CHECK(host_sweep(0, DFW_SWEEP_KILL, &key) == 1);
 		CHECK(say(&key, true, TH_ACK, 101, 7001) == DFW_REASON_TCP_NO_FLOW);
-		CHECK(vport_numbers()->graves_lost == 2);
+		CHECK(vport_numbers()->tombstones_lost == 2);
 	}
-	host_map_clear(&graves);
+	host_map_clear(&tombstones);
 }
 
 int main(void)

@@ -149,8 +149,8 @@ static inline bool does(const char *command)
 
 /* Repeats the body until `break`, with growing pauses, as long as a slow machine may need.
  * After a failed test it gives up soon. */
-#define PATIENTLY()                                                                \
-	for (int waited = 0; waited < PATIENCE_MS / (check_state.failed ? 30 : 1); \
+#define PATIENTLY()                                                               \
+	for (int waited = 0; waited < TIMEOUT_MS / (check_state.failed ? 30 : 1); \
 	     poll(NULL, 0, 20 + waited / 4), waited += 20 + waited / 4)
 
 static inline bool soon_ends_with(const char *command, int status, const char *wanted)

@@ -40,8 +40,8 @@
 #ifndef SPARES
 #define SPARES 0 /* machines beside the hosts */
 #endif
-#define TAPS	    3
-#define PATIENCE_MS 60000 /* for steps that take a second on a slow machine */
+#define TAPS	   3
+#define TIMEOUT_MS 60000 /* for steps that take a second on a slow machine */
 
 static struct host {
 	const char *instance;
@@ -281,7 +281,7 @@ static inline void dfwd_spawn(void)
 /* Waits as long as a slow machine may need. */
 static inline bool until(bool (*holds)(void))
 {
-	for (int i = 0; i < PATIENCE_MS; i += 20) {
+	for (int i = 0; i < TIMEOUT_MS; i += 20) {
 		if (holds())
 			return true;
 		poll(NULL, 0, 20);
@@ -320,7 +320,7 @@ static inline bool dfwd_gone(void)
 /* Waits until dfwd is ready. Returns false if it ends first. */
 static inline bool dfwd_wait(void)
 {
-	for (int i = 0; i < PATIENCE_MS && !dfwd_gone(); i += 5) {
+	for (int i = 0; i < TIMEOUT_MS && !dfwd_gone(); i += 5) {
 		if (host_is_ready())
 			return true;
 		poll(NULL, 0, 5);
@@ -427,7 +427,7 @@ static inline bool device_passes(uint32_t ifindex, bool egress, const struct fra
 {
 	const uint32_t verdict = device_verdict(ifindex, egress, frame);
 
-	/* 7: TC_ACT_REDIRECT, by the fast path. */
+	/* 7: TC_ACT_REDIRECT, by the bridge bypass. */
 	return verdict == PASSES_ON || verdict == 0 || verdict == 7;
 }
 

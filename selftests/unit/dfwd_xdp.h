@@ -43,7 +43,7 @@ static inline void write_path(int vm, const struct frame *frame, uint32_t epoch)
 {
 	_cleanup_close_ int paths = pinned_map("paths"), slots = pinned_map("port_slots");
 	struct dfw_path path = {.key.ifindex = if_nametoindex("up0"),
-				.learnt_ns = monotonic_ns() + PATIENCE_MS * 1000000ULL,
+				.learnt_ns = monotonic_ns() + TIMEOUT_MS * 1000000ULL,
 				.epoch = epoch,
 				.ifindex = host->taps[vm],
 				.mtu = 1500,

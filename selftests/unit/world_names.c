@@ -164,7 +164,7 @@ static void test_staging(void)
 		CHECK(applies_all(ASK REPO) && dns_passes(&c, "a.repo.test", NULL));
 		CHECK(dns_passes(&c, "a.repo.test", "10.77.0.80") && stages(GUARD REPO));
 		CHECK(asks(VM, "a.repo.test") && asks(VM, "Evil.test") && asks(VM, "other.test"));
-		/* The lane would pass this one, since it has a flow. */
+		/* The fast path would pass this one, since it has a flow. */
 		CHECK(dns_passes(&c, "evil.test", NULL) && dns_passes(&c, "evil.test", NULL));
 		on(1);
 		CHECK(shows("-j stage report",

@@ -283,7 +283,7 @@ void collect_tombstones(struct syncd *d)
 		return;
 	d->datapath.tombstones_wanted = false;
 	sync_clock(d->cluster.sync, d->loop.now_ms);
-	r = tombstones_read(d->datapath.graves, monotonic_ns(), on_tombstone, d);
+	r = tombstones_read(d->datapath.tombstones, monotonic_ns(), on_tombstone, d);
 	if (r < 0)
 		log_errno(r, "cannot read which flows were killed");
 }

@@ -117,7 +117,7 @@ static int64_t ask_timeout_ms(const struct operation *operation)
 		return ASK_MS;
 	if (operation->writes && operation->route != ROUTE_ALL)
 		return ASK_WRITE_MS;
-	return operation->patience_ms ? operation->patience_ms : ASK_MS;
+	return operation->timeout_ms ? operation->timeout_ms : ASK_MS;
 }
 
 /* The arguments are a request (queries.h), plus the name of the "host" to ask. Without it, all

@@ -914,7 +914,7 @@ static void close_kernel(struct syncd *d)
 		loop_remove(&d->loop, datapath->ring.fd);
 	flow_exchange_close(&datapath->exchange);
 	change_ring_close(&datapath->ring);
-	cleanup_close(&datapath->graves);
+	cleanup_close(&datapath->tombstones);
 	datapath->open = false;
 }
 
@@ -932,7 +932,7 @@ static int open_kernel(struct syncd *d, const int *fds)
 		r = loop_add(&d->loop, ring, EPOLLIN, on_ring, d);
 	if (r < 0)
 		return r;
-	datapath->graves = dup(fds[4]);
+	datapath->tombstones = dup(fds[4]);
 	datapath->losses = change_ring_losses(&datapath->ring);
 	datapath->open = true;
 	return 0;
@@ -1194,7 +1194,7 @@ void datapath_turn(struct syncd *d)
 
 void datapath_init(struct syncd *d)
 {
-	d->datapath.exchange.program = d->datapath.ring.fd = d->datapath.graves = -1;
+	d->datapath.exchange.program = d->datapath.ring.fd = d->datapath.tombstones = -1;
 }
 
 void datapath_start(struct syncd *d)

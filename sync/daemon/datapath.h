@@ -126,7 +126,7 @@ struct datapath {
 	struct flow_exchange exchange;
 	struct dfw_exchange collected[DFW_EXCHANGE_MAX];
 	struct change_ring ring;
-	int graves;		  /* the map */
+	int tombstones;		  /* the map */
 	bool open;		  /* exchange, ring and tombstones */
 	bool tombstones_wanted;	  /* the ring may have missed a kill */
 	bool adding;		  /* the core is adding a vport that dfwd already has */

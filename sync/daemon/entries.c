@@ -7,7 +7,7 @@
 #include "json.h"
 #include "sync/daemon/entries.h"
 
-#define CLOCK_MOST    (INT64_MAX / 2)
+#define CLOCK_MAX     (INT64_MAX / 2)
 #define EXPIRED_FOR_S 86400 /* a checkpoint drops an expired member after this: clocks differ */
 #define BYTES_RECENT  (8U << 20)
 
@@ -32,7 +32,7 @@ static bool is_well_formed(const json_t *json)
 		if (json_string_length(parent) != ENTRY_NAME_LEN)
 			return false;
 	if (!json_is_array(parents) || !json_text(json, "kind") || json_number(json, "host") < 1 ||
-	    json_number(json, "clock") < 1 || json_number(json, "clock") > CLOCK_MOST)
+	    json_number(json, "clock") < 1 || json_number(json, "clock") > CLOCK_MAX)
 		return false;
 	return !entry_is_kind(json, "members") ||
 	       (json_text(content_of(json), "group") && json_text(content_of(json), "members"));
@@ -318,7 +318,7 @@ int entries_add(struct entries *set, struct history_entry *entry)
 	if (!entries_lack(set, own.json))
 		return 0;
 	if (!checkpoint && strcmp(json_text(own.json, "name"), set->seal) != 0 &&
-	    (set->nr >= ENTRIES_MOST || set->bytes >= ENTRIES_BYTES))
+	    (set->nr >= ENTRIES_MAX || set->bytes >= ENTRIES_BYTES))
 		return -ENOSPC;
 	if (ARRAY_GROW(&set->list, set->nr, &set->capacity, 64) < 0)
 		return -ENOMEM;
@@ -403,7 +403,7 @@ static json_t *mark_json(const struct entries *set, size_t nr)
 }
 
 /* Hosts mostly differ in their newest entries, so the marks are densest there. */
-#define MARKS_MOST 8
+#define MARKS_MAX 8
 
 json_t *entries_marks(const struct entries *set)
 {
@@ -416,7 +416,7 @@ json_t *entries_marks(const struct entries *set)
 
 size_t entries_shared(const struct entries *set, const json_t *marks)
 {
-	for (size_t i = 0; i < json_array_size(marks) && i < MARKS_MOST; i++) {
+	for (size_t i = 0; i < json_array_size(marks) && i < MARKS_MAX; i++) {
 		const json_t *mark = json_array_get(marks, i);
 		const size_t nr = (size_t)json_integer_value(json_array_get(mark, 0));
 		_cleanup_json_ json_t *own = nr <= set->nr ? mark_json(set, nr) : NULL;
@@ -433,7 +433,7 @@ bool entries_want_checkpoint(const struct entries *set)
 {
 	/* Half of the room that is left, so that a set near its limit still gets one. */
 	return set->nr >= set->kept + (size_t)2 * ENTRIES_RECENT ||
-	       (set->nr > set->kept + 16 && set->nr > (set->kept + ENTRIES_MOST) / 2) ||
+	       (set->nr > set->kept + 16 && set->nr > (set->kept + ENTRIES_MAX) / 2) ||
 	       (set->nr > set->kept &&
 		set->bytes > 2 * set->kept_bytes + (size_t)2 * BYTES_RECENT) ||
 	       (set->nr > set->kept && set->bytes > (set->kept_bytes + ENTRIES_BYTES) / 2);
@@ -526,7 +526,7 @@ json_t *entries_seal(const struct entries *set, json_int_t revoked, int64_t now_
 
 		/* A thief leaves neither a full history, nor a checkpoint of the future. */
 		if (json_number(entry->json, "host") == revoked &&
-		    (++nr > (size_t)ENTRIES_MOST / 4 * 3 ||
+		    (++nr > (size_t)ENTRIES_MAX / 4 * 3 ||
 		     (bytes += strlen(entry->line)) > (size_t)ENTRIES_BYTES / 4 * 3 ||
 		     (entry_is_kind(entry->json, "checkpoint") && entry->clock > now_ms)))
 			continue;

@@ -17,7 +17,7 @@
 
 #define ENTRIES_RECENT	 2048 /* a checkpoint keeps so many of the newest, obsolete or not */
 #define ENTRIES_POLICIES 256  /* and so many of the kind "policy" */
-#define ENTRIES_MOST	 65536
+#define ENTRIES_MAX	 65536
 #define ENTRIES_BYTES	 (256U << 20)
 #define ENTRY_LINE_MAX	 (5U << 20)
 #define ENTRY_NAME_LEN	 64 /* hexadecimal digits */

@@ -313,7 +313,7 @@ int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
 
 struct tombstone_part {
 	struct dfw_tombstone_key keys[TOMBSTONES_PART];
-	struct dfw_tombstone graves[TOMBSTONES_PART];
+	struct dfw_tombstone tombstones[TOMBSTONES_PART];
 	uint8_t index[sizeof(struct dfw_tombstone_key)]; /* the kernel's batch cursor */
 };
 
@@ -332,13 +332,14 @@ int tombstones_read(int map, uint64_t now_ns,
 		uint32_t nr = TOMBSTONES_PART;
 
 		r = bpf_map_lookup_batch(map, begun ? part->index : NULL, part->index, part->keys,
-					 part->graves, &nr, NULL);
+					 part->tombstones, &nr, NULL);
 		if (r < 0 && r != -ENOENT)
 			continue;
 		begun = true;
 		for (uint32_t i = 0; i < nr; i++)
-			if (now_ns < part->graves[i].set_ns + DFW_TOMBSTONE_SECONDS * 1000000000ULL)
-				each(data, &part->keys[i], part->graves[i].incarnation);
+			if (now_ns <
+			    part->tombstones[i].set_ns + DFW_TOMBSTONE_SECONDS * 1000000000ULL)
+				each(data, &part->keys[i], part->tombstones[i].incarnation);
 	}
 	free(part);
 	return r == -ENOENT ? 0 : r;

@@ -59,7 +59,7 @@ int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
 
 /* ---- Tombstones ------------------------------------------------------------------------------ */
 
-/* Calls `each` for every unexpired entry of the map `graves`. Returns 0 or a negative errno. */
+/* Calls `each` for every unexpired entry of the map `tombstones`. Returns 0 or a negative errno. */
 int tombstones_read(int map, uint64_t now_ns,
 		    void (*each)(void *data, const struct dfw_tombstone_key *key,
 				 uint32_t incarnation),

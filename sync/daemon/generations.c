@@ -14,12 +14,12 @@
 #include "sync/daemon/shared_store.h"
 #include "api/pins/view_pins.h"
 
-#define OBJECT_MAX  (16 << 20) /* the largest object that the core transfers */
-#define PATIENCE_MS 10000      /* an apply waits this long for the previous one, and for dfwd */
-#define FIRST_HOST  1	       /* the host of `cluster init` writes the first generation */
-#define AGAIN_MS    50
-#define LEARN_MS    3000  /* the longest wait for the history of live hosts */
-#define LONGEST_MS  20000 /* the length of one wait; a caller may ask again */
+#define OBJECT_MAX (16 << 20) /* the largest object that the core transfers */
+#define TIMEOUT_MS 10000      /* an apply waits this long for the previous one, and for dfwd */
+#define FIRST_HOST 1	      /* the host of `cluster init` writes the first generation */
+#define AGAIN_MS   50
+#define LEARN_MS   3000	 /* the longest wait for the history of live hosts */
+#define LONGEST_MS 20000 /* the length of one wait; a caller may ask again */
 
 /* ---- Steps of the core ----------------------------------------------------------------------- */
 
@@ -502,7 +502,7 @@ static void apply_end(struct apply *apply, uint32_t generation, enum write_outco
 		.stale = outcome == WRITE_STALE,
 	};
 	json_t *result = record_encode(policy_write_result, &record);
-	int r = generations_await(apply->d, apply->call, PATIENCE_MS, result);
+	int r = generations_await(apply->d, apply->call, TIMEOUT_MS, result);
 
 	apply->state = APPLY_ENDED;
 	if (r < 0)
@@ -789,7 +789,7 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 	*apply = (struct apply){.d = d,
 				.call = call,
 				.learn_ms = d->loop.now_ms + LEARN_MS,
-				.deadline_ms = d->loop.now_ms + PATIENCE_MS};
+				.deadline_ms = d->loop.now_ms + TIMEOUT_MS};
 	for (size_t i = 0; i < ARRAY_SIZE(check_options); i++)
 		json_object_set(object, check_options[i],
 				json_object_get(arguments, check_options[i]));
@@ -816,7 +816,7 @@ static bool is_stuck(const struct syncd *d, const struct apply *apply)
 	if (apply->state == APPLY_READY)
 		return !d->cluster.sync;
 	if (apply->state == APPLY_COMMITTING)
-		return d->loop.now_ms > apply->deadline_ms + PATIENCE_MS;
+		return d->loop.now_ms > apply->deadline_ms + TIMEOUT_MS;
 	return apply->state == APPLY_LOST;
 }
 

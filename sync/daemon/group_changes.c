@@ -10,9 +10,9 @@
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 
-#define MEMBERS_MOST 20000 /* in one entry, and in one request to dfwd */
-#define RETRY_MS     5000
-#define EXPECT_MS    1000
+#define ADDED_MEMBERS_MAX 20000 /* in one entry, and in one request to dfwd */
+#define RETRY_MS	  5000
+#define EXPECT_MS	  1000
 
 /* ---- Recording ------------------------------------------------------------------------------- */
 
@@ -20,7 +20,7 @@
 static int record_members(struct syncd *d, const char *group, json_t *members, bool in,
 			  int64_t until, const char *who)
 {
-	_cleanup_free_ char *text = malloc((size_t)MEMBERS_MOST * (PREFIX_TEXT_LEN + 1) + 1);
+	_cleanup_free_ char *text = malloc((size_t)ADDED_MEMBERS_MAX * (PREFIX_TEXT_LEN + 1) + 1);
 	size_t nr = 0, used = 0;
 	const char *member;
 	json_t *value;
@@ -31,7 +31,7 @@ static int record_members(struct syncd *d, const char *group, json_t *members, b
 	json_object_foreach (members, member, value) {
 		used += (size_t)sprintf(text + used, " %.*s", PREFIX_TEXT_LEN, member);
 		nr++;
-		if (nr % MEMBERS_MOST && nr < json_object_size(members))
+		if (nr % ADDED_MEMBERS_MAX && nr < json_object_size(members))
 			continue;
 		r = r
 			    ?: history_append(d, "members", NULL, who,
@@ -202,7 +202,7 @@ static int64_t decided_at(const json_t *entry)
 	return strptime(json_text_or(entry, "at", ""), "%Y-%m-%dT%H:%M:%SZ", &tm) ? timegm(&tm) : 0;
 }
 
-/* Moves up to MEMBERS_MOST changes into `sent`, and returns them as dfwd reads them. */
+/* Moves up to ADDED_MEMBERS_MAX changes into `sent`, and returns them as dfwd reads them. */
 static json_t *take_changes(struct entries *set, json_t *sent)
 {
 	json_t *request = json_object(), *members, *former;
@@ -216,7 +216,7 @@ static json_t *take_changes(struct entries *set, json_t *sent)
 				json_object_get(json_object_get(set->members, group), member);
 			const json_t *content = json_object_get(entry, "content");
 
-			if (nr++ == MEMBERS_MOST)
+			if (nr++ == ADDED_MEMBERS_MAX)
 				return request;
 			json_object_set_new(
 				json_branch(request, group), member,

@@ -23,7 +23,7 @@
 #define PAGE_BYTES   (256U << 10)
 #define BAD_BYTES    (64U << 10) /* refused lines that end a pull; each counts 1 KiB more */
 #define CLOCK_SHIFT  18		 /* from the ceiling of terms to that of clocks */
-#define LISTED_MOST  10		 /* members of an entry in history-list */
+#define LISTED_MAX   10		 /* members of an entry in history-list */
 #define APPLIED_LINE "applied"
 #define BASE64	     sodium_base64_VARIANT_ORIGINAL
 
@@ -598,7 +598,7 @@ static void on_page(void *data, const struct query *query, json_t *answer)
 		}
 	}
 	if (query_status(query) < 0 || !json_is_array(lines) || !history->named ||
-	    history->nr_staged > (size_t)2 * ENTRIES_MOST ||
+	    history->nr_staged > (size_t)2 * ENTRIES_MAX ||
 	    history->good_bytes > (size_t)2 * ENTRIES_BYTES)
 		end_pull(d, false);
 	else if (!after || history->bad_bytes >= BAD_BYTES)
@@ -828,7 +828,7 @@ static json_t *listed_entry(json_t *entry)
 		return listed;
 	for (const char *at = members; *at; at++) {
 		count += *at == ' ';
-		bytes += count <= LISTED_MOST;
+		bytes += count <= LISTED_MAX;
 	}
 	content = json_copy(json_object_get(entry, "content"));
 	json_object_set_new(content, "members", json_stringn(members, bytes));

@@ -65,7 +65,7 @@ static int store_token(struct syncd *d, struct control_call *call, struct arena 
 		if (r < 0)
 			return r;
 	}
-	if (kept >= TOKENS_MOST)
+	if (kept >= TOKENS_MAX)
 		return fail(-EINVAL, TOKENS_FULL_TEXT);
 	r = history_append(d, TOKEN_KIND, arguments->id, arguments->token.added_by,
 			   record_encode(stored_token, &arguments->token));

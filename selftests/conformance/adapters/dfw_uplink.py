@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-"""dfw behind an uplink, on a bridge that knows its stations: the fast path needs to see where it
+"""dfw behind an uplink, on a bridge that knows its stations: the bypass needs to see where it
 sends them. DFW_UPLINK says how: "none" (no uplink: every frame takes the bridge), or a mode of
 `dfwctl uplink add`."""
 import json, os

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: GPL-2.0
-"""Checks the order of the rooms: which folder may use which, by the calls that the linker sees, by
+"""Checks the order of the layers: which folder may use which, by the calls that the linker sees, by
 includes, and by the structs that a file names. The table of folders in docs/ARCHITECTURE.md gives
 the order. Also checks that no files call each other in a circle.
 
@@ -17,9 +17,9 @@ TABLE = "docs/ARCHITECTURE.md"
 PROGRAMS = ["api", "cni", "ctl", "export", "follow", "import", "lib", "loader", "policy",
             "server", "sync"]
 PRODUCT = PROGRAMS + ["bpf", "include"]
-# Every room may use these: they know no firewall.
+# Every layer may use these: they know no firewall.
 BASICS = ["include/dfw/types.h"]
-# The interface of the rooms above it names their structs, but cannot look into them.
+# The interface of the layers above it names their structs, but cannot look into them.
 INTERFACE = "policy/policy.h"
 
 
@@ -37,16 +37,16 @@ def read(path):
 
 
 def read_order():
-    """For each room, all rooms that it may use: itself, those in its row, and theirs."""
+    """For each layer, all layers that it may use: itself, those in its row, and theirs."""
     rows = re.findall(r"^\| `([\w/]+)/` *\|.*\|(.*)\|$", read(TABLE), re.MULTILINE)
-    below = {room: re.findall(r"`([\w/]+)/`", uses) for room, uses in rows}
+    below = {layer: re.findall(r"`([\w/]+)/`", uses) for layer, uses in rows}
 
-    def reach(room, way):
-        if room in way or room not in below:
-            sys.exit(f"{TABLE}: {' > '.join(way + [room])} is a circle, or ends in no row")
-        return {room}.union(*(reach(other, way + [room]) for other in below[room]))
+    def reach(layer, way):
+        if layer in way or layer not in below:
+            sys.exit(f"{TABLE}: {' > '.join(way + [layer])} is a circle, or ends in no row")
+        return {layer}.union(*(reach(other, way + [layer]) for other in below[layer]))
 
-    return {room: reach(room, []) for room in below}
+    return {layer: reach(layer, []) for layer in below}
 
 
 def calls():
@@ -55,7 +55,7 @@ def calls():
                for source in sources(*PROGRAMS) if source.endswith(".c")}
     defined, wanted = {}, []
     if not all(map(os.path.exists, objects)):
-        sys.exit("rooms.py: needs the objects of `make all`")
+        sys.exit("layers.py: needs the objects of `make all`")
     output = subprocess.run(["nm", "-A", "-g", *objects],
                             check=True, capture_output=True, text=True).stdout
     for line in output.splitlines():
@@ -112,9 +112,9 @@ def find_circle(uses, start):
 
 def main():
     order, uses = read_order(), {}
-    rooms = {os.path.dirname(source) for source in sources(*PRODUCT)}
-    if rooms != set(order):
-        sys.exit(f"{TABLE}: a row or a folder is missing: {', '.join(sorted(rooms ^ set(order)))}")
+    layers = {os.path.dirname(source) for source in sources(*PRODUCT)}
+    if layers != set(order):
+        sys.exit(f"{TABLE}: a row or a folder is missing: {', '.join(sorted(layers ^ set(order)))}")
 
     def goes_up(user, used):
         return used not in BASICS and os.path.dirname(used) not in order[os.path.dirname(user)]
@@ -130,7 +130,7 @@ def main():
                for user, homes, name in named_structs()
                if user != INTERFACE and all(goes_up(user, home) for home in homes)]
     if errors:
-        errors.append(f"a room uses only those below it: see the table of folders in {TABLE}")
+        errors.append(f"a layer uses only those below it: see the table of folders in {TABLE}")
     circles = [circle for circle in (find_circle(uses, file) for file in sorted(uses)) if circle]
     if circles:
         circle = min(circles, key=len)

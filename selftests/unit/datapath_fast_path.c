@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Compares the lane (bpf/lane.h) with the full path. Each frame of random conversations goes
- * through both, each at its own vport. After each frame both vports must hold the same flows,
- * fragments and counters. Usage: datapath_lane [SEED]
+ * Compares the fast path (bpf/fast_path.h) with the slow path. Each frame of random conversations
+ * goes through both, each at its own vport. After each frame both vports must hold the same flows,
+ * fragments and counters. Usage: datapath_fast_path [SEED]
  */
 #include "check.h"
 #include "selftests/host/host_datapath.h"
@@ -16,7 +16,7 @@
 
 enum { VPORT_STRICT, VPORT_OPEN, VPORT_TRUNK, NR_VPORTS };
 
-/* The vport's twin, which never sees the lane. */
+/* The vport's twin, which never sees the fast path. */
 #define TWIN(vport) ((vport) + NR_VPORTS)
 
 #define VM_MAC	 {0x02, 0, 0, 0, 0, 0x02}
@@ -64,7 +64,7 @@ static const char *const policies[DFW_BANKS] = {
 
 static const uint8_t untouched[6] = {0xde, 0xad, 0xbe, 0xef, 0xde, 0xad};
 
-static uint64_t frames, passed, by_lane;
+static uint64_t frames, passed, by_fast_path;
 static unsigned int nr_events; /* the events of the path that runs */
 static char where[256];
 
@@ -78,7 +78,7 @@ static void tell_counters(uint32_t slot, enum dfw_direction direction)
 {
 	const struct dfw_reason_counter *counter = (void *)host_counters(slot, direction);
 
-	printf("# %s:", slot < NR_VPORTS ? "lane" : "full path");
+	printf("# %s:", slot < NR_VPORTS ? "fast" : "slow path");
 	for (uint32_t i = 0; i < DFW_REASON_COUNT; i++)
 		if (counter[i].packets)
 			printf(" %s %llu/%llu", host_reason_names[i],
@@ -101,13 +101,13 @@ static bool send_both(uint32_t vport, bool out, const struct frame *f, const con
 
 	host_skb_put(&one, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
 	host_skb_put(&other, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
-	memcpy(p->source_mac, untouched, sizeof(untouched)); /* which only the full path writes */
+	memcpy(p->source_mac, untouched, sizeof(untouched)); /* which only the slow path writes */
 	nr_events = 0;
 	action = host_run(vport, direction, &one);
 	events_of_one = nr_events;
 	frames++;
 	passed += action == TC_ACT_UNSPEC;
-	by_lane += memcmp(p->source_mac, untouched, sizeof(untouched)) == 0;
+	by_fast_path += memcmp(p->source_mac, untouched, sizeof(untouched)) == 0;
 	nr_events = 0;
 	host_map_clear(&event_limits);
 	wanted = host_run_fully(TWIN(vport), direction, &other);
@@ -439,17 +439,17 @@ int main(int argc, char **argv)
 	}
 	host_flip(0, 1, 1);
 
-	TEST("the lane changes flows and counters exactly as the full path does")
+	TEST("the fast path changes flows and counters exactly as the slow path does")
 	{
 		for (uint32_t i = 0; i < CONVERSATIONS / (check_quickly() ? 8 : 1); i++)
 			converse(i % NR_VPORTS);
 	}
-	TEST("the lane handles a good part of the passed frames")
+	TEST("the fast path handles a good part of the passed frames")
 	{
-		CHECK(by_lane * 2 > passed);
-		printf("# %llu frames, %llu passed, %llu of them by the lane\n",
+		CHECK(by_fast_path * 2 > passed);
+		printf("# %llu frames, %llu passed, %llu of them by the fast path\n",
 		       (unsigned long long)frames, (unsigned long long)passed,
-		       (unsigned long long)by_lane);
+		       (unsigned long long)by_fast_path);
 	}
 	for (uint32_t bank = 0; bank < DFW_BANKS; bank++) {
 		compiled_free(compiled[bank]);

@@ -1,40 +1,41 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_BPF_LANE_H
-#define DFW_BPF_LANE_H
+#ifndef DFW_BPF_FAST_PATH_H
+#define DFW_BPF_FAST_PATH_H
 
 #include "classify.h"
 #include "expect.h"
 #include "track.h"
 
 /*
- * The lane handles ordinary packets, which nearly all are. Such a packet is unfragmented and
+ * The fast path handles ordinary packets, which nearly all are. Such a packet is unfragmented and
  * linear, and has at most one tag. It is TCP or UDP, without IPv4 options or IPv6 extension
- * headers. Its flow is established, alive, and decided by the active revision. The lane calls only
- * array lookups and, if necessary, the checksum step. It clears and copies as little as possible.
+ * headers. Its flow is established, alive, and decided by the active revision. The fast path calls
+ * only array lookups and, if necessary, the checksum step. It clears and copies as little as
+ * possible.
  *
- * The lane never disagrees with the full path. It leaves any other packet to the full path, with
- * nothing changed. For a packet that it passes, it updates the flow and the counters exactly as the
- * full path would. selftests/unit/datapath_lane.c compares the two.
+ * The fast path never disagrees with the slow path. It leaves any other packet to the slow path,
+ * with nothing changed. For a packet that it passes, it updates the flow and the counters exactly
+ * as the slow path would. selftests/unit/datapath_fast_path.c compares the two.
  *
- *	lane_parse	parses the headers, if they are ordinary
- *	lane_sum_ok	checks the transport checksum
- *	lane_find	looks up the flow, and changes nothing
- *	lane_pass	tracks and counts the packet if its flow passes it, or changes nothing
- *	lane_leave	hands the parsed headers to the full path
+ *	fast_parse	parses the headers, if they are ordinary
+ *	fast_sum_ok	checks the transport checksum
+ *	fast_find	looks up the flow, and changes nothing
+ *	fast_pass	tracks and counts the packet if its flow passes it, or changes nothing
+ *	fast_leave	hands the parsed headers to the slow path
  *
  * The flow is the most likely cache miss. So it is prefetched as soon as the key is known, and the
  * headers are validated while it loads.
  *
- * XDP has no full path, and uses two more functions for a packet without a flow:
+ * XDP has no slow path, and uses two more functions for a packet without a flow:
  *
- *	lane_judge	asks whether the rules simply drop it, or allow a challenge in a flood
- *	lane_refuse	drops or challenges it and counts it, or changes nothing
+ *	fast_judge	asks whether the rules simply drop it, or allow a challenge in a flood
+ *	fast_refuse	drops or challenges it and counts it, or changes nothing
  *
  * `p` comes from packet_enter.
  */
 
-/* Pointers and values that the lane's steps share. */
-struct lane {
+/* Pointers and values that the fast path's steps share. */
+struct fast_path {
 	/* The vport's flow table and counters. */
 	void *flows;
 	void *hits;
@@ -53,17 +54,17 @@ struct lane {
 };
 
 /* Looks up the vport's maps first, as the frame may miss the cache. False: a map is missing. */
-static __always_inline bool lane_enter(struct lane *lane, const struct packet *p,
+static __always_inline bool fast_enter(struct fast_path *fast, const struct packet *p,
 				       const __u32 direction)
 {
-	lane->flows = vport_map(&flows, p);
-	lane->hits = vport_hits(p);
-	lane->of_direction = vport_counters(p->slot, direction);
-	return likely(lane->flows && lane->hits && lane->of_direction);
+	fast->flows = vport_map(&flows, p);
+	fast->hits = vport_hits(p);
+	fast->of_direction = vport_counters(p->slot, direction);
+	return likely(fast->flows && fast->hits && fast->of_direction);
 }
 
 /* The MAC at this place of the frame, see mac_number. */
-static __always_inline __u64 lane_mac(const __u8 *mac)
+static __always_inline __u64 fast_mac(const __u8 *mac)
 {
 	__u64 number = 0;
 
@@ -72,7 +73,7 @@ static __always_inline __u64 lane_mac(const __u8 *mac)
 }
 
 /* Checks the MACs like parse_frame, but refuses multicast, which has no connections. */
-static __always_inline bool lane_macs(const struct ethernet *ethernet,
+static __always_inline bool fast_macs(const struct ethernet *ethernet,
 				      const struct dfw_vport_config *config, const __u32 direction)
 {
 	if (unlikely(ethernet->destination[0] & 1 || ethernet->source[0] & 1))
@@ -82,77 +83,77 @@ static __always_inline bool lane_macs(const struct ethernet *ethernet,
 	if (likely(config->nr_macs == 1)) {
 		const __u64 own = *(const __u64 *)&config->macs[0];
 
-		return direction == DFW_OUT ? lane_mac(ethernet->source) == own
-					    : lane_mac(ethernet->destination) == own &&
-						      lane_mac(ethernet->source) != own;
+		return direction == DFW_OUT ? fast_mac(ethernet->source) == own
+					    : fast_mac(ethernet->destination) == own &&
+						      fast_mac(ethernet->source) != own;
 	}
 	if (direction == DFW_OUT)
-		return vport_owns_number(config, lane_mac(ethernet->source));
-	return vport_owns_number(config, lane_mac(ethernet->destination)) &&
-	       !vport_owns_number(config, lane_mac(ethernet->source));
+		return vport_owns_number(config, fast_mac(ethernet->source));
+	return vport_owns_number(config, fast_mac(ethernet->destination)) &&
+	       !vport_owns_number(config, fast_mac(ethernet->source));
 }
 
-/* Parses the link header. Here and below, false means that the packet is not for the lane. */
-static __always_inline bool lane_read_link(context_t *ctx, struct lane *lane, struct packet *p,
+/* Parses the link header. Here and below, false means that the packet is not for the fast path. */
+static __always_inline bool fast_read_link(context_t *ctx, struct fast_path *fast, struct packet *p,
 					   const struct dfw_vport_config *config,
 					   const __u32 direction)
 {
 	const void *at = context_data(ctx);
 	const struct ethernet *ethernet = at;
-	bool tagged = context_tag(ctx, &lane->vlan);
+	bool tagged = context_tag(ctx, &fast->vlan);
 	__be16 type;
 
-	lane->end = context_data_end(ctx);
-	if (unlikely(at + sizeof(*ethernet) + sizeof(struct ip4) > lane->end))
+	fast->end = context_data_end(ctx);
+	if (unlikely(at + sizeof(*ethernet) + sizeof(struct ip4) > fast->end))
 		return false;
-	lane->ip = at + sizeof(*ethernet);
+	fast->ip = at + sizeof(*ethernet);
 	p->l3_offset = sizeof(*ethernet);
 	type = ethernet->type;
 	if (unlikely(type == bpf_htons(ETH_P_8021Q))) {
-		const struct vlan_tag *tag = lane->ip;
+		const struct vlan_tag *tag = fast->ip;
 
 		if (tagged)
 			return false;
-		lane->ip += sizeof(*tag);
+		fast->ip += sizeof(*tag);
 		p->l3_offset += sizeof(*tag);
-		lane->vlan = bpf_ntohs(tag->tci) & VLAN_VID_MASK;
+		fast->vlan = bpf_ntohs(tag->tci) & VLAN_VID_MASK;
 		type = tag->type;
 	}
-	if (unlikely((unlikely(lane->vlan) && !vport_owns_vlan(config, lane->vlan)) ||
-		     !lane_macs(ethernet, config, direction)))
+	if (unlikely((unlikely(fast->vlan) && !vport_owns_vlan(config, fast->vlan)) ||
+		     !fast_macs(ethernet, config, direction)))
 		return false;
-	lane->v6 = type == bpf_htons(ETH_P_IPV6);
-	return likely(type == bpf_htons(ETH_P_IP)) || lane->v6;
+	fast->v6 = type == bpf_htons(ETH_P_IPV6);
+	return likely(type == bpf_htons(ETH_P_IP)) || fast->v6;
 }
 
 /* Reads only the fields of the flow's key. */
-static __always_inline bool lane_read_ip4(struct lane *lane, struct packet *p,
+static __always_inline bool fast_read_ip4(struct fast_path *fast, struct packet *p,
 					  const __u32 direction)
 {
-	const struct ip4 *ip = lane->ip;
+	const struct ip4 *ip = fast->ip;
 
-	lane->transport = lane->ip + sizeof(*ip);
-	if (unlikely(lane->transport + sizeof(struct udp) > lane->end))
+	fast->transport = fast->ip + sizeof(*ip);
+	if (unlikely(fast->transport + sizeof(struct udp) > fast->end))
 		return false;
 	p->l4_offset = p->l3_offset + sizeof(*ip);
 	p->flags = 0;
-	lane->protocol = ip->protocol;
+	fast->protocol = ip->protocol;
 	addr_from_v4(&p->key.local, direction == DFW_OUT ? ip->source : ip->destination);
 	addr_from_v4(&p->key.remote, direction == DFW_OUT ? ip->destination : ip->source);
 	return true;
 }
 
-static __always_inline bool lane_read_ip6(struct lane *lane, struct packet *p,
+static __always_inline bool fast_read_ip6(struct fast_path *fast, struct packet *p,
 					  const __u32 direction)
 {
-	const struct ip6_words *ip = lane->ip;
+	const struct ip6_words *ip = fast->ip;
 
-	lane->transport = lane->ip + sizeof(*ip);
-	if (lane->transport + sizeof(struct udp) > lane->end)
+	fast->transport = fast->ip + sizeof(*ip);
+	if (fast->transport + sizeof(struct udp) > fast->end)
 		return false;
 	p->l4_offset = p->l3_offset + sizeof(*ip);
 	p->flags = PACKET_V6;
-	lane->protocol = ip->next_header;
+	fast->protocol = ip->next_header;
 	context_copy(&p->key.local, direction == DFW_OUT ? ip->source : ip->destination,
 		     sizeof(ip->source));
 	context_copy(&p->key.remote, direction == DFW_OUT ? ip->destination : ip->source,
@@ -161,32 +162,32 @@ static __always_inline bool lane_read_ip6(struct lane *lane, struct packet *p,
 }
 
 /* Reads the key and prefetches its flow. */
-static __always_inline bool lane_read(context_t *ctx, struct lane *lane, struct packet *p,
+static __always_inline bool fast_read(context_t *ctx, struct fast_path *fast, struct packet *p,
 				      const struct dfw_vport_config *config, const __u32 direction)
 {
 	const struct udp *ports; /* TCP has them in the same place */
 
-	if (!lane_read_link(ctx, lane, p, config, direction) ||
-	    !(unlikely(lane->v6) ? lane_read_ip6(lane, p, direction)
-				 : lane_read_ip4(lane, p, direction)) ||
-	    (lane->protocol != PROTOCOL_UDP && lane->protocol != PROTOCOL_TCP))
+	if (!fast_read_link(ctx, fast, p, config, direction) ||
+	    !(unlikely(fast->v6) ? fast_read_ip6(fast, p, direction)
+				 : fast_read_ip4(fast, p, direction)) ||
+	    (fast->protocol != PROTOCOL_UDP && fast->protocol != PROTOCOL_TCP))
 		return false;
-	ports = lane->transport;
+	ports = fast->transport;
 	p->source_port = bpf_ntohs(ports->source);
 	p->destination_port = bpf_ntohs(ports->destination);
 	key_end(&p->key, direction == DFW_OUT ? p->source_port : p->destination_port,
-		direction == DFW_OUT ? p->destination_port : p->source_port, lane->vlan,
-		lane->protocol);
+		direction == DFW_OUT ? p->destination_port : p->source_port, fast->vlan,
+		fast->protocol);
 	p->hash = flow_hash(&p->key);
-	lane->bucket = table_bucket(lane->flows, p->hash);
-	if (unlikely(!lane->bucket.page))
+	fast->bucket = table_bucket(fast->flows, p->hash);
+	if (unlikely(!fast->bucket.page))
 		return false;
-	lane->tops = bucket_approach(lane->flows, lane->bucket, p->hash);
+	fast->tops = bucket_approach(fast->flows, fast->bucket, p->hash);
 	return true;
 }
 
 /* An IPv4 header without options, of a whole packet. */
-static __always_inline bool lane_check_ip4(const struct ip4 *ip, struct packet *p)
+static __always_inline bool fast_check_ip4(const struct ip4 *ip, struct packet *p)
 {
 	if (unlikely(ip->version_ihl != 0x45 || ip->fragment & bpf_htons(IP4_MORE | IP4_OFFSET) ||
 		     !checksum_right(checksum_words((const __u32 *)ip, sizeof(*ip) / 4))))
@@ -196,7 +197,7 @@ static __always_inline bool lane_check_ip4(const struct ip4 *ip, struct packet *
 }
 
 /* An IPv6 header with the transport header behind it. */
-static __always_inline bool lane_check_ip6(const struct ip6_words *ip, struct packet *p)
+static __always_inline bool fast_check_ip6(const struct ip6_words *ip, struct packet *p)
 {
 	const __be32 version = bpf_htonl(6U << 28), version_mask = bpf_htonl(15U << 28);
 
@@ -205,13 +206,13 @@ static __always_inline bool lane_check_ip6(const struct ip6_words *ip, struct pa
 	       !addr_v4(&p->key.local) && !addr_v4(&p->key.remote);
 }
 
-static __always_inline bool lane_check_tcp(context_t *ctx, const struct lane *lane,
+static __always_inline bool fast_check_tcp(context_t *ctx, const struct fast_path *fast,
 					   struct packet *p)
 {
-	const struct tcp *tcp = lane->transport;
+	const struct tcp *tcp = fast->transport;
 	__u32 header_bytes;
 
-	if (unlikely(lane->transport + sizeof(*tcp) > lane->end))
+	if (unlikely(fast->transport + sizeof(*tcp) > fast->end))
 		return false;
 	header_bytes = (tcp->offset >> 4) * 4;
 	if (header_bytes < sizeof(*tcp) || header_bytes > p->l4_bytes || !tcp->source ||
@@ -226,14 +227,14 @@ static __always_inline bool lane_check_tcp(context_t *ctx, const struct lane *la
 	return true;
 }
 
-static __always_inline bool lane_check_udp(context_t *ctx, const struct lane *lane,
+static __always_inline bool fast_check_udp(context_t *ctx, const struct fast_path *fast,
 					   struct packet *p, const struct dfw_vport_config *config)
 {
-	const struct udp *udp = lane->transport;
+	const struct udp *udp = fast->transport;
 	__u32 bytes = bpf_ntohs(udp->bytes), gso_size = context_gso_size(ctx);
 
 	if (unlikely(!udp->destination || bytes < sizeof(*udp) || p->l4_bytes < sizeof(*udp) ||
-		     (!udp->checksum && lane->v6 && !udp6_may_be_unsummed(config->profile.flags))))
+		     (!udp->checksum && fast->v6 && !udp6_may_be_unsummed(config->profile.flags))))
 		return false;
 	if (is_bfd_echo(p)) /* has a special key, see key_ports */
 		return false;
@@ -246,39 +247,39 @@ static __always_inline bool lane_check_udp(context_t *ctx, const struct lane *la
 	return true;
 }
 
-/* Validates the fields that lane_read has skipped. */
-static __always_inline bool lane_check(context_t *ctx, const struct lane *lane, struct packet *p,
-				       const struct dfw_vport_config *config)
+/* Validates the fields that fast_read has skipped. */
+static __always_inline bool fast_check(context_t *ctx, const struct fast_path *fast,
+				       struct packet *p, const struct dfw_vport_config *config)
 {
-	if (unlikely(!(unlikely(lane->v6) ? lane_check_ip6(lane->ip, p)
-					  : lane_check_ip4(lane->ip, p)) ||
+	if (unlikely(!(unlikely(fast->v6) ? fast_check_ip6(fast->ip, p)
+					  : fast_check_ip4(fast->ip, p)) ||
 		     p->l3_offset + p->bytes > context_bytes(ctx)))
 		return false;
 	p->l4_bytes = p->l3_offset + p->bytes - p->l4_offset;
-	return lane->protocol == PROTOCOL_TCP ? lane_check_tcp(ctx, lane, p)
-					      : lane_check_udp(ctx, lane, p, config);
+	return fast->protocol == PROTOCOL_TCP ? fast_check_tcp(ctx, fast, p)
+					      : fast_check_udp(ctx, fast, p, config);
 }
 
 /* Parses the frame's headers. On false, the header fields of `p` are undefined. */
-static __always_inline bool lane_parse(context_t *ctx, struct lane *lane, struct packet *p,
+static __always_inline bool fast_parse(context_t *ctx, struct fast_path *fast, struct packet *p,
 				       const struct dfw_vport_config *config, const __u32 direction)
 {
-	return lane_enter(lane, p, direction) && lane_read(ctx, lane, p, config, direction) &&
-	       lane_check(ctx, lane, p, config);
+	return fast_enter(fast, p, direction) && fast_read(ctx, fast, p, config, direction) &&
+	       fast_check(ctx, fast, p, config);
 }
 
 /* Is the transport checksum right, or not required? `summed` is the frame's context_ip_summed. */
-static __always_inline bool lane_sum_ok(context_t *ctx, const struct lane *lane,
+static __always_inline bool fast_sum_ok(context_t *ctx, const struct fast_path *fast,
 					const struct packet *p,
 					const struct dfw_vport_config *config,
 					enum ip_summed summed)
 {
-	const struct udp *udp = lane->transport;
+	const struct udp *udp = fast->transport;
 
 	if (!(config->profile.flags & DFW_PROFILE_CHECKSUM))
 		return true;
-	/* RFC 768: 0 means no checksum. lane_check_udp has checked whether one is required. */
-	if (lane->protocol == PROTOCOL_UDP && !udp->checksum)
+	/* RFC 768: 0 means no checksum. fast_check_udp has checked whether one is required. */
+	if (fast->protocol == PROTOCOL_UDP && !udp->checksum)
 		return true;
 	if (checksum_vouched(summed))
 		return true;
@@ -286,18 +287,18 @@ static __always_inline bool lane_sum_ok(context_t *ctx, const struct lane *lane,
 }
 
 /* Returns a guess at the confirmed flow of an ordinary packet (see flow_guess). Changes nothing. */
-static __always_inline struct dfw_flow_entry *lane_find(const struct lane *lane, struct packet *p,
-							const __u32 direction)
+static __always_inline struct dfw_flow_entry *fast_find(const struct fast_path *fast,
+							struct packet *p, const __u32 direction)
 {
-	if (unlikely(lane->protocol == PROTOCOL_TCP
+	if (unlikely(fast->protocol == PROTOCOL_TCP
 			     ? p->tcp_flags & (TCP_SYN | TCP_FIN | TCP_RST)
 			     : direction == DFW_OUT && dhcp_server_speaks(p)))
 		return NULL;
-	return flow_guess(lane->flows, lane->bucket, lane->tops, p);
+	return flow_guess(fast->flows, fast->bucket, fast->tops, p);
 }
 
 /* Tracks the packet and returns true if the locked flow passes it. */
-static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *flow,
+static __always_inline bool fast_track(const struct packet *p, struct dfw_flow *flow,
 				       const struct dfw_vport_config *config, const __u32 from)
 {
 	bool watched = config->flags & DFW_VPORT_WATCHED;
@@ -317,7 +318,7 @@ static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *
 	if (unlikely(flow->state != DFW_FLOW_UDP_STREAM) &&
 	    (watched || flow->state != DFW_FLOW_UDP_REPLIED))
 		return false;
-	/* The full path revives a flow that was over (flow_turn) and parses payload (helpers.h). */
+	/* The slow path revives a flow that was over (flow_turn) and parses payload (helpers.h). */
 	if (unlikely(flow->flags & (DFW_FLOW_OVER | DFW_FLOW_HELPER)) &&
 	    (flow_helper(flow) == DFW_HELPER_SIP || flow_helper(flow) == DFW_HELPER_DNS ||
 	     (flow->flags & DFW_FLOW_OVER &&
@@ -328,7 +329,7 @@ static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *
 }
 
 /* Lets the packet pass, if its flow does. False: nothing has changed. */
-static __always_inline bool lane_pass(const struct lane *lane, struct packet *p,
+static __always_inline bool fast_pass(const struct fast_path *fast, struct packet *p,
 				      struct dfw_flow_entry *entry,
 				      const struct dfw_vport_config *config, const __u32 direction)
 {
@@ -339,8 +340,8 @@ static __always_inline bool lane_pass(const struct lane *lane, struct packet *p,
 		return false;
 	initiator = flow->initiator;
 	from = direction == initiator ? DFW_ORIG : DFW_REPLY;
-	if (unlikely(!(from == DFW_ORIG ? lane_track(p, flow, config, DFW_ORIG)
-					: lane_track(p, flow, config, DFW_REPLY)))) {
+	if (unlikely(!(from == DFW_ORIG ? fast_track(p, flow, config, DFW_ORIG)
+					: fast_track(p, flow, config, DFW_REPLY)))) {
 		flow_unlock(entry);
 		return false;
 	}
@@ -348,15 +349,15 @@ static __always_inline bool lane_pass(const struct lane *lane, struct packet *p,
 	dfw_leg_count(&flow->legs[from & 1], p->segments, p->bytes);
 	rule_slot = flow->rule_slot;
 	flow_unlock(entry);
-	count_hit(lane->hits, p, config, initiator, rule_slot, 0);
-	count_packets(lane->of_direction, DFW_REASON_PASSED, p->segments, p->bytes);
+	count_hit(fast->hits, p, config, initiator, rule_slot, 0);
+	count_packets(fast->of_direction, DFW_REASON_PASSED, p->segments, p->bytes);
 	return true;
 }
 
 /* Like tcp_syn_scale. The options of Linux and of Windows need no walk. They are:
  *   MSS, SACK permitted, timestamps, NOP, scale
  *   MSS, NOP, scale, NOP, NOP, SACK permitted */
-DFW_STEP int lane_syn_scale(context_t *ctx, struct packet *p)
+DFW_STEP int fast_syn_scale(context_t *ctx, struct packet *p)
 {
 	const __be32 sack_and_stamps = bpf_htonl(0x0402080a), padded_sack = bpf_htonl(0x01010402);
 	const __u32 mss = 0x0204, padded_scale = 0x01030300;
@@ -378,25 +379,25 @@ DFW_STEP int lane_syn_scale(context_t *ctx, struct packet *p)
 	return tcp_syn_scale(ctx, p);
 }
 
-/* Prepares `p` for the full path after a successful lane_parse. */
-static __always_inline void lane_leave(context_t *ctx, struct packet *p)
+/* Prepares `p` for the slow path after a successful fast_parse. */
+static __always_inline void fast_leave(context_t *ctx, struct packet *p)
 {
 	packet_clear_decision(p);
 	p->ethertype = p->flags & PACKET_V6 ? ETH_P_IPV6 : ETH_P_IP;
 	context_load(ctx, sizeof(p->source_mac), p->source_mac, sizeof(p->source_mac));
 	if (p->key.protocol == PROTOCOL_TCP)
-		p->tcp_scale = p->tcp_flags & TCP_SYN ? lane_syn_scale(ctx, p) : TCP_NO_SCALE;
+		p->tcp_scale = p->tcp_flags & TCP_SYN ? fast_syn_scale(ctx, p) : TCP_NO_SCALE;
 }
 
 /* The rules' answer for a packet without a flow. */
-struct lane_ruling {
+struct fast_ruling {
 	const struct dfw_rule_info *info;
 	__u16 slot;
-	/* The reason to drop. SYN_CHALLENGE: challenge if due. PASSED: needs the full path. */
+	/* The reason to drop. SYN_CHALLENGE: challenge if due. PASSED: needs the slow path. */
 	__u16 reason;
 };
 
-static __always_inline __u16 lane_reason(const struct packet *p, const struct dfw_rule_info *info)
+static __always_inline __u16 fast_reason(const struct packet *p, const struct dfw_rule_info *info)
 {
 	if (info->flags & DFW_RULE_LOG)
 		return DFW_REASON_PASSED;
@@ -409,10 +410,10 @@ static __always_inline __u16 lane_reason(const struct packet *p, const struct df
 }
 
 /* Asks the rules. Changes nothing. */
-static __always_inline struct lane_ruling lane_judge(context_t *ctx, struct packet *p,
+static __always_inline struct fast_ruling fast_judge(context_t *ctx, struct packet *p,
 						     const struct dfw_vport_config *config)
 {
-	struct lane_ruling ruling = {.reason = DFW_REASON_PASSED};
+	struct fast_ruling ruling = {.reason = DFW_REASON_PASSED};
 	__u32 ruleset = config->ruleset[p->direction & 1];
 	bool own;
 	int slot;
@@ -434,16 +435,16 @@ static __always_inline struct lane_ruling lane_judge(context_t *ctx, struct pack
 	if (!ruling.info)
 		return ruling;
 	ruling.slot = slot;
-	ruling.reason = lane_reason(p, ruling.info);
+	ruling.reason = fast_reason(p, ruling.info);
 	return ruling;
 }
 
-/* Refuses the packet for the ruling's reason, which must not be PASSED. It does so only if the full
+/* Refuses the packet for the ruling's reason, which must not be PASSED. It does so only if the slow
  * path would, with no other effect than counters and rate-limited events. For SYN_CHALLENGE it sets
  * p->challenge. On false nothing has changed. */
-static __always_inline bool lane_refuse(context_t *ctx, struct packet *p,
+static __always_inline bool fast_refuse(context_t *ctx, struct packet *p,
 					const struct dfw_vport_config *config,
-					const struct lane_ruling *ruling)
+					const struct fast_ruling *ruling)
 {
 	/* The other order could miss a flow that is being confirmed. */
 	if (flow_search(p->slot, &p->key, p->hash, true) ||
@@ -455,7 +456,7 @@ static __always_inline bool lane_refuse(context_t *ctx, struct packet *p,
 	if (ruling->reason == DFW_REASON_SYN_CHALLENGE) {
 		__u32 challenge = p->challenge;
 
-		lane_leave(ctx, p);
+		fast_leave(ctx, p);
 		if (p->tcp_signed) /* may pass without a challenge, see challenge_due */
 			return false;
 		p->challenge = challenge;
