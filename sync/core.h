@@ -259,7 +259,7 @@ void vport_wake(struct sync *sync, struct core_vport *vport, int64_t at);
 /* Returns a vport that is due and has had no tick in this one of the host, or NULL. It is not due
  * again until it is woken. */
 struct core_vport *vport_take_due(struct sync *sync);
-int vport_describe(struct core_vport *vport, struct slice description);
+int core_vport_describe(struct core_vport *vport, struct slice description);
 void vport_clear_flows(struct sync *sync, struct core_vport *vport);
 /* Ends the vport's move, successful or not. */
 void vport_move_end(struct core_vport *vport);

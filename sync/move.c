@@ -870,7 +870,7 @@ static void begin_with_copy(struct sync *sync, struct core_vport *vport)
 /* Attaches the vport and holds it. An error leaves the role unchanged; -EINPROGRESS: call again. */
 static int arrive(struct sync *sync, struct core_vport *vport, const struct move_prepare *message)
 {
-	int r = vport_describe(vport, message->description);
+	int r = core_vport_describe(vport, message->description);
 
 	if (r == 0)
 		r = env_of(sync)->vport_prepare(env_of(sync)->data, vport->id, message->description,
@@ -1019,7 +1019,7 @@ static void tell_final(struct sync *sync, const struct core_vport *vport, struct
 static void take_description(struct sync *sync, struct core_vport *vport, struct slice description)
 {
 	if (vport->role != VPORT_PULLING && description.nr &&
-	    vport_describe(vport, description) < 0)
+	    core_vport_describe(vport, description) < 0)
 		sync->counters.no_memory++;
 	tell_final(sync, vport, description);
 }

@@ -52,7 +52,7 @@ int sync_vport_add(struct sync *sync, struct uuid id, struct slice description, 
 	vport = vport_get(sync, id);
 	if (!vport)
 		return -ENOMEM;
-	r = vport_describe(vport, description);
+	r = core_vport_describe(vport, description);
 	if (r < 0)
 		return r;
 	sync->shares |= vport->share[0] != '\0';

@@ -154,7 +154,7 @@ void vport_forget(struct sync *sync, struct core_vport *vport)
 	free(vport);
 }
 
-int vport_describe(struct core_vport *vport, struct slice description)
+int core_vport_describe(struct core_vport *vport, struct slice description)
 {
 	uint8_t *copy = malloc(description.nr + 1U);
 
