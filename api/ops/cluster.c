@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The cluster, as dfwsyncd knows it. */
 #include "api/control/request.h"
+#include "cluster_log_records.h"
 #include "cluster_records.h"
 
 uint64_t counter_by_name(const struct u64_map *counters, const char *name)
@@ -43,41 +44,32 @@ const struct operation operation_host = {
 	.runner = IN_DFWSYNCD,
 };
 
-static const struct field append_arguments[] = {
-	{"kind", IS_STRING | REQUIRED, "the kind of the entry"},
-	{"key", IS_STRING, "makes it a record: the newest entry of a kind and key holds"},
-	{"who", IS_STRING, "its author, as USER@HOST"},
-	{"content", IS_OBJECT, "absent: deletes the record"},
-};
-
 /* The next four serve the history of decisions, see sync/daemon/history.h. */
-const struct operation operation_history_append = {.name = "history-append",
-						   ARGUMENTS(append_arguments),
-						   .writes = true,
-						   .runner = IN_DFWSYNCD};
-
-static const struct field seal_arguments[] = {
-	{"revoked", IS_INTEGER, "the id of the host that is being revoked"},
-	{"force", IS_BOOLEAN, "also if a live host claims to have more entries"},
+const struct operation operation_history_append = {
+	.name = "history-append",
+	.signature = signature_of_history_append,
+	.writes = true,
+	.runner = IN_DFWSYNCD,
 };
 
 const struct operation operation_history_seal = {
-	.name = "history-seal", ARGUMENTS(seal_arguments), .runner = IN_DFWSYNCD};
-
-static const struct field entries_arguments[] = {{"kind", IS_STRING, "only entries of this kind"}};
-
-const struct operation operation_history_list = {
-	.name = "history-list", ARGUMENTS(entries_arguments), .runner = IN_DFWSYNCD};
-
-static const struct field pull_arguments[] = {
-	{"marks", IS_ARRAY, "hashes of the entries that the asker has"},
-	{"after", IS_STRING, "the last entry of the previous answer"},
+	.name = "history-seal",
+	.signature = signature_of_history_seal,
+	.runner = IN_DFWSYNCD,
 };
 
-const struct operation operation_history_fetch = {.name = "history-fetch",
-						  ARGUMENTS(pull_arguments),
-						  .asker = ANY_HOST,
-						  .runner = IN_DFWSYNCD};
+const struct operation operation_history_list = {
+	.name = "history-list",
+	.signature = signature_of_history_list,
+	.runner = IN_DFWSYNCD,
+};
+
+const struct operation operation_history_fetch = {
+	.name = "history-fetch",
+	.signature = signature_of_history_fetch,
+	.asker = ANY_HOST,
+	.runner = IN_DFWSYNCD,
+};
 
 const struct operation operation_cluster_takeover = {
 	.name = "cluster-takeover",
@@ -131,28 +123,27 @@ const struct operation operation_cluster_reload = {
 	.runner = IN_DFWSYNCD,
 };
 
-/* For the CA: {"hosts": [{"certificate" in base64, "alive", "address"}]}, this host first. */
-const struct operation operation_cluster_certificates = {.name = "cluster-certificates",
-							 .runner = IN_DFWSYNCD};
-
-static const struct field inherit_arguments[] = {
-	{"generation", IS_INTEGER | REQUIRED, "its number, below all that the cluster has"},
-	{"bundle", IS_OBJECT | REQUIRED, "the generation as dfwd has saved it"},
+/* Tells the CA the members' certificates. */
+const struct operation operation_cluster_certificates = {
+	.name = "cluster-certificates",
+	.signature = signature_of_cluster_certificates,
+	.runner = IN_DFWSYNCD,
 };
 
 /* For `cluster init`. It changes no policy. */
 const struct operation operation_policy_inherit = {
-	.name = "policy-inherit", ARGUMENTS(inherit_arguments), .runner = IN_DFWSYNCD};
-
-static const struct field compare_arguments[] = {
-	{"origin", IS_INTEGER | REQUIRED, "the id of the restored host"},
+	.name = "policy-inherit",
+	.signature = signature_of_policy_inherit,
+	.runner = IN_DFWSYNCD,
 };
 
 /* Tells a restored host which of its registry entries this host has. */
-const struct operation operation_recovery_compare = {.name = "recovery-compare",
-						     ARGUMENTS(compare_arguments),
-						     .asker = ANY_HOST,
-						     .runner = IN_DFWSYNCD};
+const struct operation operation_recovery_compare = {
+	.name = "recovery-compare",
+	.signature = signature_of_recovery_compare,
+	.asker = ANY_HOST,
+	.runner = IN_DFWSYNCD,
+};
 
 /* For `restore --force`: a restored host stops waiting for the other hosts. */
 const struct operation operation_recovery_force = {

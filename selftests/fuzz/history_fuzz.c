@@ -19,13 +19,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	char *rest = text;
 
 	for (const char *line; (line = strsep(&rest, "\n"));) {
-		_cleanup_json_ json_t *marks = json_loads(line, 0, NULL);
+		struct log_mark mark = {strtoull(line, NULL, 10), line};
+		const struct log_mark_list marks = {.items = &mark, .nr = 1};
 		struct history_entry entry;
 
 		if (history_entry_read(line, strlen(line), &entry) == 0 ||
 		    history_entry_make("signature", line, &entry) == 0)
 			entries_add(&set, &entry);
-		if (entries_shared(&set, marks) > set.nr)
+		if (entries_shared(&set, &marks) > set.nr)
 			abort();
 	}
 	content = entries_checkpoint(&set, 0, &parents);

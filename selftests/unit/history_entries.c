@@ -49,8 +49,9 @@ static bool checkpoint(int host)
 static size_t pull(int host)
 {
 	const struct entries *from = &sets[!host];
-	_cleanup_json_ json_t *marks = entries_marks(&sets[host]);
-	const size_t shared = entries_shared(from, marks);
+	_cleanup_arena_ struct arena arena = {};
+	const struct log_mark_list marks = entries_marks(&sets[host], &arena);
+	const size_t shared = entries_shared(from, &marks);
 
 	for (size_t i = shared; i < from->nr; i++) {
 		struct history_entry entry;

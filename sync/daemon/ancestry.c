@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Finds the current policy and its ancestors in the cluster log, and makes this host follow it. */
 #include <sodium.h>
 
 #include "api/model/state_file.h"
@@ -10,29 +11,45 @@
 #define FETCH_MS    250
 #define FETCH_TRIES 40
 
-static json_int_t entry_number(const json_t *entry, const char *key)
+/* Returns a term, generation or host id of the entry's content, or 0 if it is out of range. */
+static uint32_t entry_number(const struct history_entry *entry, const char *key)
 {
-	const json_int_t number = json_number(json_object_get(entry, "content"), key);
+	const json_int_t number = json_number(entry->content, key);
 
-	return number > 0 && number <= UINT32_MAX ? number : 0;
+	if (number < 0 || number > UINT32_MAX)
+		return 0;
+	return (uint32_t)number;
 }
 
-static const char *entry_text(const json_t *entry, const char *key)
+static const char *entry_text(struct arena *arena, const struct history_entry *entry,
+			      const char *key)
 {
-	return json_text_or(json_object_get(entry, "content"), key, "");
+	return arena_strdup(arena, json_text_or(entry->content, key, ""));
 }
 
-/* The generation has the number 0 if the entry names no policy. */
-static struct generation generation_of_entry(const json_t *entry)
+/* Appends an entry of the kind "policy" to `policies`, unless it names no valid generation. */
+static void add_policy(struct ancestry *ancestry, const struct history_entry *entry)
 {
-	struct generation generation = {.nr_objects = 1};
-	const char *object = entry_text(entry, "object");
+	struct arena *arena = &ancestry->arena;
+	struct logged_policy policy = {
+		.term = entry_number(entry, "term"),
+		.generation = {.number = entry_number(entry, "generation"), .nr_objects = 1},
+		.object = entry_text(arena, entry, "object"),
+		.previous = entry_text(arena, entry, "previous"),
+		.applied_at = entry_text(arena, entry, "applied_at"),
+		.host = (uint32_t)entry->host,
+		.where = arena_strdup(arena, entry->where),
+	};
+	struct digest *hash = &policy.generation.objects[0];
 
-	if (strlen(object) == DIGEST_TEXT_LEN - 1 &&
-	    sodium_hex2bin(generation.objects[0].bytes, sizeof(generation.objects[0]), object,
-			   strlen(object), NULL, NULL, NULL) == 0)
-		generation.number = (uint32_t)entry_number(entry, "generation");
-	return generation;
+	if (!policy.generation.number || strlen(policy.object) != DIGEST_TEXT_LEN - 1)
+		return;
+	if (sodium_hex2bin(hash->bytes, sizeof(*hash), policy.object, DIGEST_TEXT_LEN - 1, NULL,
+			   NULL, NULL) != 0)
+		return;
+	if (entry->who)
+		policy.who = arena_strdup(arena, entry->who);
+	*list_push(arena, &ancestry->policies) = policy;
 }
 
 json_t *stored_bundle(struct syncd *d, const struct generation *generation)
@@ -51,65 +68,48 @@ uint32_t next_generation_number(const struct syncd *d)
 	uint32_t writer, number;
 
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	number = manifest.active.number > manifest.prepared.number ? manifest.active.number
-								   : manifest.prepared.number;
-	number = number > d->ancestry.highest ? number : d->ancestry.highest;
+	number = MAX(manifest.active.number, manifest.prepared.number);
+	number = MAX(number, d->ancestry.highest);
 	/* A cluster's first generation is above those that the host had on its own. */
-	return (number > d->generations.dfwd_last || number ? number : d->generations.dfwd_last) +
-	       1;
+	if (!number)
+		number = d->generations.dfwd_last;
+	return number + 1;
 }
 
 /* ---- Which policy holds ---------------------------------------------------------------------- */
 
-/* Invariant P7, for qsort: the policy that holds comes first. */
+/* Invariant P7: the highest term wins, and then the highest generation. The winner sorts first. */
 static int by_rank(const void *left, const void *right)
 {
-	const json_t *a = *(json_t *const *)left, *b = *(json_t *const *)right;
+	const struct logged_policy *a = left, *b = right;
 
-	if (entry_number(a, "term") != entry_number(b, "term"))
-		return entry_number(a, "term") < entry_number(b, "term") ? 1 : -1;
-	if (entry_number(a, "generation") != entry_number(b, "generation"))
-		return entry_number(a, "generation") < entry_number(b, "generation") ? 1 : -1;
-	return strcmp(entry_text(b, "applied_at"), entry_text(a, "applied_at"))
-		       ?: strcmp(entry_text(b, "object"), entry_text(a, "object"));
+	if (a->term != b->term)
+		return COMPARE(b->term, a->term);
+	if (a->generation.number != b->generation.number)
+		return COMPARE(b->generation.number, a->generation.number);
+	if (!streq(a->applied_at, b->applied_at))
+		return strcmp(b->applied_at, a->applied_at);
+	return strcmp(b->object, a->object);
 }
 
-static json_t *ranked_policies(const struct entries *set)
+static struct logged_policy *find_policy(const struct ancestry *ancestry, const char *object)
 {
-	_cleanup_free_ json_t **entries = calloc(set->nr + 1, sizeof(json_t *));
-	json_t *policies = json_array();
-	size_t nr = 0;
-
-	for (size_t i = 0; entries && i < set->nr; i++)
-		if (strcmp(json_text(set->list[i].json, "kind"), "policy") == 0 &&
-		    generation_of_entry(set->list[i].json).number)
-			entries[nr++] = set->list[i].json;
-	if (nr)
-		qsort(entries, nr, sizeof(json_t *), by_rank);
-	for (size_t i = 0; i < nr; i++)
-		json_array_append(policies, entries[i]);
-	return policies;
+	return table_find_name(&ancestry->by_object, object);
 }
 
 static bool has_policy_entry(const struct ancestry *ancestry, const char *object)
 {
-	const json_t *entry;
-	size_t i;
-
-	json_array_foreach (ancestry->policies, i, entry)
-		if (entry_number(entry, "term") && strcmp(entry_text(entry, "object"), object) == 0)
-			return true;
-	return false;
+	return find_policy(ancestry, object) != NULL;
 }
 
 /* Is the entry the parent of `child`? Where the parent is unknown, the numbers decide. */
-static bool precedes(const struct ancestry *ancestry, const json_t *entry, const json_t *child)
+static bool precedes(const struct ancestry *ancestry, const struct logged_policy *entry,
+		     const struct logged_policy *child)
 {
-	const char *previous = entry_text(child, "previous");
-
-	return strcmp(entry_text(entry, "object"), previous) == 0 ||
-	       (entry_number(entry, "generation") < entry_number(child, "generation") &&
-		!has_policy_entry(ancestry, previous));
+	if (streq(entry->object, child->previous))
+		return true;
+	return entry->generation.number < child->generation.number &&
+	       !has_policy_entry(ancestry, child->previous);
 }
 
 /* All entries count, not only each writer's latest: a restored writer repeats an old term. */
@@ -118,98 +118,102 @@ static uint64_t highest_takeover(const struct entries *set)
 	uint64_t highest = 0;
 
 	for (size_t i = 0; i < set->nr; i++) {
-		const json_t *entry = set->list[i].json;
+		const struct history_entry *entry = &set->list[i];
 		const uint64_t rank = (uint64_t)entry_number(entry, "term") << 32 |
 				      (uint64_t)entry_number(entry, "writer");
 
-		if (entry_is_kind(entry, "takeover") && rank > highest)
+		if (streq(entry->kind, "takeover") && rank > highest)
 			highest = rank;
 	}
 	return highest;
 }
 
-/* Follows the line from the policy that holds. Entries without a term come last, and give a lost
- * policy its new number. */
-static void trace_ancestry(struct ancestry *ancestry, const struct entries *set)
+/* Follows the parents from the current revision, and marks all other policies as orphaned. Entries
+ * without a term come last, and give an orphaned policy its new number, if that is free. */
+static void number_policies(struct ancestry *ancestry)
 {
-	_cleanup_json_ json_t *taken = json_object();
-	json_t *entry, *last = NULL;
-	size_t i;
+	const struct logged_policy *child = NULL;
+	struct hash_table taken = {};
 
-	json_decref(ancestry->policies);
-	json_decref(ancestry->line);
-	json_decref(ancestry->lost);
-	ancestry->policies = ranked_policies(set);
-	ancestry->line = json_object();
-	ancestry->lost = json_object();
-	ancestry->changes = set->policy_changes;
-	ancestry->highest = 0;
-	ancestry->takeover = highest_takeover(set);
-	json_array_foreach (ancestry->policies, i, entry) {
-		const char *object = entry_text(entry, "object");
-		const json_int_t number = entry_number(entry, "generation");
-		json_t *lost = json_object_get(ancestry->lost, object);
-		char key[24];
+	list_for_each (entry, &ancestry->policies) {
+		struct logged_policy *policy = find_policy(ancestry, entry->object);
+		const uint32_t *number = &entry->generation.number;
 
-		snprintf(key, sizeof(key), "%" JSON_INTEGER_FORMAT, number);
-		ancestry->highest =
-			number > ancestry->highest ? (uint32_t)number : ancestry->highest;
-		if (!entry_number(entry, "term")) {
-			if (!lost || json_number(lost, "generation") || json_object_get(taken, key))
+		if (!entry->term) {
+			if (!policy || policy->number_now ||
+			    table_find(&taken, number, sizeof(*number)))
 				continue;
-			json_object_set_new(lost, "generation", json_integer(number));
-		} else if (lost || json_object_get(ancestry->line, object)) {
+		} else if (entry != policy) {
 			continue;
-		} else if (last && !precedes(ancestry, entry, last)) {
-			json_object_set_new(ancestry->lost, object,
-					    json_pack("{s:O}", "entry", entry));
+		} else if (child && !precedes(ancestry, entry, child)) {
+			policy->orphaned = true;
 			continue;
 		} else {
-			json_object_set_new(ancestry->line, object, json_integer(number));
-			last = entry;
+			child = entry;
 		}
-		json_object_set_new(taken, key, json_true());
+		policy->number_now = *number;
+		table_add(&ancestry->arena, &taken, number, sizeof(*number), policy);
 	}
 }
 
-static const json_t *current_revision(const struct ancestry *ancestry)
+static void trace_ancestry(struct ancestry *ancestry, const struct entries *set)
 {
-	const json_t *first = json_array_get(ancestry->policies, 0);
+	arena_free(&ancestry->arena);
+	memset(&ancestry->policies, 0, sizeof(ancestry->policies));
+	ancestry->by_object = (struct hash_table){};
+	ancestry->changes = set->policy_changes;
+	ancestry->highest = 0;
+	ancestry->takeover = highest_takeover(set);
+	for (size_t i = 0; i < set->nr; i++)
+		if (streq(set->list[i].kind, "policy"))
+			add_policy(ancestry, &set->list[i]);
+	list_sort(&ancestry->policies, by_rank);
+	list_for_each (entry, &ancestry->policies) {
+		ancestry->highest = MAX(ancestry->highest, entry->generation.number);
+		if (entry->term)
+			table_add_name(&ancestry->arena, &ancestry->by_object, entry->object,
+				       entry);
+	}
+	number_policies(ancestry);
+}
 
-	return entry_number(first, "term") ? first : NULL;
+static const struct logged_policy *current_revision(const struct ancestry *ancestry)
+{
+	if (!ancestry->policies.nr || !ancestry->policies.items[0].term)
+		return NULL;
+	return &ancestry->policies.items[0];
 }
 
 bool ancestry_has(const struct syncd *d, const struct digest *object)
 {
 	char text[DIGEST_TEXT_LEN];
+	const struct logged_policy *policy = find_policy(&d->ancestry, digest_format(object, text));
 	struct manifest manifest;
 	uint32_t writer;
 
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	return digest_equal(object, &manifest.active.objects[0]) ||
-	       json_object_get(d->ancestry.line, digest_format(object, text));
+	return digest_equal(object, &manifest.active.objects[0]) || (policy && !policy->orphaned);
 }
 
 struct policy_fork_list ancestry_forks(const struct syncd *d, struct arena *arena)
 {
-	const json_int_t active = entry_number(current_revision(&d->ancestry), "generation");
+	const struct logged_policy *current = current_revision(&d->ancestry);
 	struct policy_fork_list forks = {};
-	json_t *lost;
-	const char *object;
 
-	json_object_foreach (d->ancestry.lost, object, lost) {
-		const json_t *entry = json_object_get(lost, "entry");
-		const json_int_t number = json_number(lost, "generation");
+	if (!current)
+		return forks;
+	list_for_each (policy, &d->ancestry.policies) {
+		const uint32_t number = policy->number_now;
 
-		if (number && number < active)
+		if (!policy->orphaned || (number && number < current->generation.number))
 			continue;
 		*list_push(arena, &forks) = (struct policy_fork){
 			.generation = {.set = number != 0, .value = number},
-			.was = entry_number(entry, "generation"),
-			.host = json_text_or(entry, "where", "?"),
-			.who = json_text(entry, "who"),
-			.applied_at = entry_text(entry, "applied_at"),
-			.object = object,
+			.was = policy->generation.number,
+			.host = policy->where,
+			.who = policy->who,
+			.applied_at = policy->applied_at,
+			.object = policy->object,
 		};
 	}
 	return forks;
@@ -232,17 +236,17 @@ static bool highest_writer(const struct syncd *d, uint32_t *term, uint32_t *writ
 /* Invariant P6. A generation that the history lacks may be newer: its entry is on its way. */
 static bool is_overruled(const struct ancestry *ancestry, const struct manifest *manifest)
 {
-	const json_t *current = current_revision(ancestry);
+	const struct logged_policy *current = current_revision(ancestry);
 	char object[DIGEST_TEXT_LEN];
 
 	digest_format(&manifest->active.objects[0], object);
-	if (!current || strcmp(object, entry_text(current, "object")) == 0)
+	if (!current || strcmp(object, current->object) == 0)
 		return false;
 	if (!manifest->active.number || has_policy_entry(ancestry, object))
 		return true;
-	if (entry_number(current, "term") != manifest->term)
-		return entry_number(current, "term") > manifest->term;
-	return entry_number(current, "generation") > manifest->active.number;
+	if (current->term != manifest->term)
+		return current->term > manifest->term;
+	return current->generation.number > manifest->active.number;
 }
 
 /* Invariant P10: may the manifest come from a host after its revocation? */
@@ -253,7 +257,7 @@ static bool is_doubted(const struct syncd *d, uint32_t writer)
 
 static void follow_ancestry(struct syncd *d)
 {
-	const json_t *current = current_revision(&d->ancestry);
+	const struct logged_policy *current = current_revision(&d->ancestry);
 	struct manifest manifest, next;
 	uint32_t writer, next_writer;
 	bool overruled;
@@ -265,7 +269,7 @@ static void follow_ancestry(struct syncd *d)
 	if (current && is_doubted(d, writer) &&
 	    (history_caught_up(d) ||
 	     (d->loop.now_ms >= d->history.voided_ms + STAND_IN_MS && !history_lacks_sealed(d)))) {
-		next = (struct manifest){.active = generation_of_entry(current)};
+		next = (struct manifest){.active = current->generation};
 		next_writer = 0;
 		overruled = manifest.prepared.number ||
 			    next.active.number != manifest.active.number ||
@@ -273,12 +277,12 @@ static void follow_ancestry(struct syncd *d)
 		d->history.voided_ms = 0;
 	}
 	if (overruled)
-		next.active = generation_of_entry(current);
+		next.active = current->generation;
 	if (!d->cluster.config.etcd)
 		highest_writer(d, &next.term, &next_writer);
-	if (entry_number(current, "term") > next.term) {
-		next.term = (uint32_t)entry_number(current, "term");
-		next_writer = (uint32_t)json_number(current, "host");
+	if (current && current->term > next.term) {
+		next.term = current->term;
+		next_writer = current->host;
 	}
 	if (!overruled && next.term == manifest.term && next_writer == writer)
 		return;
@@ -296,48 +300,44 @@ static void record_policy(struct syncd *d, const struct manifest *manifest, uint
 			  const char *object)
 {
 	_cleanup_json_ json_t *bundle = stored_bundle(d, &manifest->active);
-	const json_int_t term = json_number(bundle, "term");
+	json_int_t term = json_number(bundle, "term");
 
 	if (!bundle)
 		return;
+	if (term <= 0 || term >= manifest->term)
+		term = MAX(manifest->term, 1U);
 	history_append(d, "policy", NULL, json_text(bundle, "who"),
 		       json_pack("{s:I, s:I, s:I, s:s, s:O*, s:O*, s:O*, s:O*}", "writer",
-				 (json_int_t)writer, "term",
-				 term > 0 && term < manifest->term
-					 ? term
-					 : (json_int_t)(manifest->term ?: 1),
-				 "generation", (json_int_t)manifest->active.number, "object",
-				 object, "previous", json_object_get(bundle, "previous"),
-				 "applied_at", json_object_get(bundle, "applied_at"), "cause",
+				 (json_int_t)writer, "term", term, "generation",
+				 (json_int_t)manifest->active.number, "object", object, "previous",
+				 json_object_get(bundle, "previous"), "applied_at",
+				 json_object_get(bundle, "applied_at"), "cause",
 				 json_object_get(bundle, "cause"), "comment",
 				 json_object_get(bundle, "comment")));
 }
 
 /* Returns a lost policy that has no number yet, the oldest first. */
-static const json_t *unnumbered_policy(const struct ancestry *ancestry)
+static const struct logged_policy *unnumbered_policy(const struct ancestry *ancestry)
 {
-	const json_t *found = NULL;
-	const char *object;
-	json_t *lost;
+	const struct logged_policy *found = NULL;
 
-	json_object_foreach (ancestry->lost, object, lost)
-		if (!json_number(lost, "generation"))
-			found = json_object_get(lost, "entry");
+	list_for_each (policy, &ancestry->policies)
+		if (policy->orphaned && !policy->number_now)
+			found = policy;
 	return found;
 }
 
 /* Invariant P8: a policy that has lost a fork stays available, under a new number. */
-static void record_lost(struct syncd *d, const json_t *entry)
+static void record_lost(struct syncd *d, const struct logged_policy *entry)
 {
 	const uint32_t number = next_generation_number(d);
 
-	log_warning("the policy has forked: generation %" JSON_INTEGER_FORMAT " of host %s is not "
+	log_warning("the policy has forked: generation %u of host %s is not "
 		    "active, and is kept as generation %u",
-		    entry_number(entry, "generation"), json_text_or(entry, "where", "?"), number);
+		    entry->generation.number, entry->where, number);
 	history_append(d, "policy", NULL, NULL,
 		       json_pack("{s:I, s:s, s:I}", "generation", (json_int_t)number, "object",
-				 entry_text(entry, "object"), "was",
-				 entry_number(entry, "generation")));
+				 entry->object, "was", (json_int_t)entry->generation.number));
 }
 
 /* Adds the manifest's policy and writer to the history. The writer does so at once. Other operators
@@ -345,7 +345,7 @@ static void record_lost(struct syncd *d, const json_t *entry)
 static void record_manifest(struct syncd *d)
 {
 	struct ancestry *ancestry = &d->ancestry;
-	const json_t *lost = unnumbered_policy(ancestry);
+	const struct logged_policy *lost = unnumbered_policy(ancestry);
 	char object[DIGEST_TEXT_LEN], key[16];
 	struct manifest manifest;
 	uint32_t writer, term, recorded;
@@ -416,9 +416,10 @@ static void on_generation_saved(void *data, int status, const struct link_packet
 }
 
 /* Gives dfwd the generation, or fetches its object. Returns false if there is nothing to do. */
-static bool save_generation(struct syncd *d, const json_t *entry, json_int_t number, bool lost)
+static bool save_generation(struct syncd *d, const struct logged_policy *entry, json_int_t number,
+			    bool lost)
 {
-	const struct generation generation = generation_of_entry(entry);
+	const struct generation generation = entry->generation;
 	const struct digest *object = &generation.objects[0];
 	_cleanup_json_ json_t *bundle = NULL;
 	char key[SAVED_KEY_LEN], cause[128];
@@ -433,7 +434,7 @@ static bool save_generation(struct syncd *d, const json_t *entry, json_int_t num
 	if (!bundle) {
 		json_object_set_new(d->ancestry.saved, key, json_integer(tries + 1));
 		sync_policy_fetch(d->cluster.sync, d->loop.now_ms, object,
-				  tries % 8 < 2 ? (uint32_t)json_number(entry, "host") : 0);
+				  tries % 8 < 2 ? entry->host : 0);
 		d->ancestry.save_ms = d->loop.now_ms + FETCH_MS;
 		return true;
 	}
@@ -441,9 +442,9 @@ static bool save_generation(struct syncd *d, const json_t *entry, json_int_t num
 	if (!lost && json_object_get(bundle, "confirm"))
 		return false;
 	json_object_del(bundle, "confirm");
-	json_object_set_new(bundle, "object", json_string(entry_text(entry, "object")));
+	json_object_set_new(bundle, "object", json_string(entry->object));
 	snprintf(cause, sizeof(cause), "lost in a fork: was %u on host %s", generation.number,
-		 json_text_or(entry, "where", "?"));
+		 entry->where);
 	if (lost) {
 		json_object_set_new(bundle, "cause", json_string(cause));
 		json_object_set_new(bundle, "lost", json_integer(generation.number));
@@ -459,22 +460,22 @@ static bool save_generation(struct syncd *d, const json_t *entry, json_int_t num
 static void save_generations(struct syncd *d)
 {
 	struct ancestry *ancestry = &d->ancestry;
-	const json_t *current = current_revision(ancestry), *entry;
-	const struct generation active = generation_of_entry(current);
-	size_t i;
+	const struct logged_policy *current = current_revision(ancestry);
 
-	if (ancestry->saving || d->loop.now_ms < ancestry->save_ms || !dfwd_connected(d) ||
-	    !digest_equal(&sync_own_info(d->cluster.sync)->object, &active.objects[0]))
+	if (!current || ancestry->saving || d->loop.now_ms < ancestry->save_ms ||
+	    !dfwd_connected(d) ||
+	    !digest_equal(&sync_own_info(d->cluster.sync)->object, &current->generation.objects[0]))
 		return;
-	json_array_foreach (ancestry->policies, i, entry) {
-		const char *object = entry_text(entry, "object");
-		const json_t *lost = json_object_get(ancestry->lost, object);
-		const json_int_t number = lost ? json_number(lost, "generation")
-					       : json_number(ancestry->line, object);
+	list_for_each (entry, &ancestry->policies) {
+		const struct logged_policy *policy = find_policy(ancestry, entry->object);
+		int64_t number;
 
-		if (!entry_number(entry, "term") || !number || number == active.number ||
+		if (!entry->term)
+			continue;
+		number = policy->number_now;
+		if (!number || number == current->generation.number ||
 		    number + POLICY_REVISIONS_KEPT <= ancestry->highest ||
-		    !save_generation(d, entry, number, lost))
+		    !save_generation(d, entry, number, policy->orphaned))
 			continue;
 		loop_wake(&d->loop, ancestry->save_ms);
 		return;
@@ -506,9 +507,7 @@ void ancestry_turn(struct syncd *d)
 
 void ancestry_stop(struct syncd *d)
 {
-	json_decref(d->ancestry.policies);
-	json_decref(d->ancestry.line);
-	json_decref(d->ancestry.lost);
+	arena_free(&d->ancestry.arena);
 	json_decref(d->ancestry.saved);
 	d->ancestry = (struct ancestry){};
 }

@@ -5,6 +5,7 @@
 #include <jansson.h>
 
 #include "api/ops/cluster_records.h"
+#include "hash_table.h"
 #include "sync/messages.h"
 
 struct syncd;
@@ -15,12 +16,26 @@ struct syncd;
  * P6-P9 in docs/sync-design.md.
  */
 
+/* An entry of the kind "policy". */
+struct logged_policy {
+	uint32_t term; /* 0: the entry only gives an orphaned policy its new number */
+	struct generation generation;
+	const char *object, *previous; /* the hashes of the policy and of its parent, in hex */
+	const char *applied_at;
+	uint32_t host;		 /* the entry's author */
+	const char *where, *who; /* the name of that host; the user, or NULL */
+
+	/* Only the entries in `by_object` have these. */
+	bool orphaned; /* by a fork: it is neither the current revision nor an ancestor of it */
+	uint32_t number_now; /* 0: it is orphaned, and has no new number yet */
+};
+
 struct ancestry {
-	uint64_t changes;   /* the history's policy_changes when the next five were computed */
-	json_t *policies;   /* the entries, by rank: the first one holds */
-	json_t *line;	    /* {object: generation} for that one and its ancestors */
-	json_t *lost;	    /* {object: {"entry", "generation": its number now, or 0}} */
-	uint32_t highest;   /* the highest generation in the history */
+	uint64_t changes; /* the log's policy_changes when the next five were computed */
+	struct arena arena;
+	LIST_OF(struct logged_policy) policies; /* by rank: the current revision comes first */
+	struct hash_table by_object;		/* the first of them with a term, for each policy */
+	uint32_t highest;			/* the highest generation in the history */
 	uint64_t takeover;  /* the highest one in the history: term << 32 | writer */
 	int64_t missing_ms; /* since when the history lacks something that this host could add */
 	json_t *saved;	    /* {"GENERATION OBJECT": tries to fetch it; true: dfwd needs nothing} */

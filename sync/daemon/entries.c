@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the cluster log's entries in order, and derives records and group members from them. */
 #include <errno.h>
 #include <time.h>
 
@@ -13,7 +14,7 @@
 
 /* ---- One entry ------------------------------------------------------------------------------- */
 
-bool entry_is_kind(const json_t *entry, const char *kind)
+static bool entry_is_kind(const json_t *entry, const char *kind)
 {
 	return strcmp(json_text(entry, "kind"), kind) == 0;
 }
@@ -68,6 +69,15 @@ int history_entry_read(const char *line, size_t bytes, struct history_entry *ent
 	    !(entry->line = strndup(line, bytes)))
 		return -ENOMEM;
 	entry->clock = json_number(json, "clock");
+	entry->hex_name = json_text(json, "name");
+	entry->kind = json_text(json, "kind");
+	entry->key = json_text(json, "key");
+	entry->content = content_of(json);
+	entry->host = json_number(json, "host");
+	entry->serial = json_number(json, "serial");
+	entry->where = json_text_or(json, "where", "?");
+	entry->at = json_text_or(json, "at", "?");
+	entry->who = json_text(json, "who");
 	entry->json = TAKE_PTR(json);
 	return 0;
 }
@@ -309,7 +319,7 @@ void entries_drop(struct entries *set,
 int entries_add(struct entries *set, struct history_entry *entry)
 {
 	_cleanup_(history_entry_free) struct history_entry own = *entry;
-	const bool checkpoint = entry_is_kind(own.json, "checkpoint");
+	const bool checkpoint = streq(own.kind, "checkpoint");
 	size_t at = set->nr;
 
 	*entry = (struct history_entry){};
@@ -317,7 +327,7 @@ int entries_add(struct entries *set, struct history_entry *entry)
 		fold_anew(set);
 	if (!entries_lack(set, own.json))
 		return 0;
-	if (!checkpoint && strcmp(json_text(own.json, "name"), set->seal) != 0 &&
+	if (!checkpoint && strcmp(own.hex_name, set->seal) != 0 &&
 	    (set->nr >= ENTRIES_MAX || set->bytes >= ENTRIES_BYTES))
 		return -ENOSPC;
 	if (ARRAY_GROW(&set->list, set->nr, &set->capacity, 64) < 0)
@@ -328,7 +338,7 @@ int entries_add(struct entries *set, struct history_entry *entry)
 	set->nr++;
 	set->bytes += strlen(own.line);
 	set->changes++;
-	if (entry_is_kind(own.json, "policy") || entry_is_kind(own.json, "takeover"))
+	if (streq(own.kind, "policy") || streq(own.kind, "takeover"))
 		set->policy_changes++;
 	own = (struct history_entry){};
 	fold_entry(set, set->list[at].json, true);
@@ -393,36 +403,39 @@ struct digest entries_head(const struct entries *set)
 	return hash_first(set, set->nr);
 }
 
-static json_t *mark_json(const struct entries *set, size_t nr)
+/* Returns `text`: hash_first() in hex. */
+static const char *mark_text(const struct entries *set, size_t nr, char text[ENTRY_NAME_LEN + 1])
 {
 	const struct digest hash = hash_first(set, nr);
-	char text[ENTRY_NAME_LEN + 1];
 
-	return json_pack("[I, s]", (json_int_t)nr,
-			 sodium_bin2hex(text, sizeof(text), hash.bytes, sizeof(hash.bytes)));
+	return sodium_bin2hex(text, ENTRY_NAME_LEN + 1, hash.bytes, sizeof(hash.bytes));
 }
 
 /* Hosts mostly differ in their newest entries, so the marks are densest there. */
 #define MARKS_MAX 8
 
-json_t *entries_marks(const struct entries *set)
+struct log_mark_list entries_marks(const struct entries *set, struct arena *arena)
 {
-	json_t *marks = json_array();
+	struct log_mark_list marks = {};
+	char text[ENTRY_NAME_LEN + 1];
 
-	for (size_t back = 0; back < set->nr; back = back ? 8 * back : 2)
-		json_array_append_new(marks, mark_json(set, set->nr - back));
+	for (size_t back = 0; back < set->nr; back = back ? 8 * back : 2) {
+		struct log_mark *mark = list_push(arena, &marks);
+
+		mark->nr = set->nr - back;
+		mark->hash = arena_strdup(arena, mark_text(set, mark->nr, text));
+	}
 	return marks;
 }
 
-size_t entries_shared(const struct entries *set, const json_t *marks)
+size_t entries_shared(const struct entries *set, const struct log_mark_list *marks)
 {
-	for (size_t i = 0; i < json_array_size(marks) && i < MARKS_MAX; i++) {
-		const json_t *mark = json_array_get(marks, i);
-		const size_t nr = (size_t)json_integer_value(json_array_get(mark, 0));
-		_cleanup_json_ json_t *own = nr <= set->nr ? mark_json(set, nr) : NULL;
+	for (size_t i = 0; i < marks->nr && i < MARKS_MAX; i++) {
+		const struct log_mark *mark = &marks->items[i];
+		char text[ENTRY_NAME_LEN + 1];
 
-		if (json_equal(own, mark))
-			return nr;
+		if (mark->nr <= set->nr && streq(mark->hash, mark_text(set, mark->nr, text)))
+			return mark->nr;
 	}
 	return 0;
 }
@@ -472,10 +485,10 @@ static void keep_recent(const struct entries *set, json_t *keeps)
 	for (size_t back = 0; back < set->nr; back++) {
 		const struct history_entry *entry = &set->list[set->nr - 1 - back];
 
-		if (entry_is_kind(entry->json, "checkpoint"))
+		if (streq(entry->kind, "checkpoint"))
 			continue;
 		if ((back < ENTRIES_RECENT && bytes < BYTES_RECENT) ||
-		    (entry_is_kind(entry->json, "policy") && policies++ < ENTRIES_POLICIES))
+		    (streq(entry->kind, "policy") && policies++ < ENTRIES_POLICIES))
 			keep_entry(keeps, entry->json);
 		bytes += strlen(entry->line);
 	}
@@ -525,12 +538,12 @@ json_t *entries_seal(const struct entries *set, json_int_t revoked, int64_t now_
 		const struct history_entry *entry = &set->list[i];
 
 		/* A thief leaves neither a full history, nor a checkpoint of the future. */
-		if (json_number(entry->json, "host") == revoked &&
+		if (entry->host == revoked &&
 		    (++nr > (size_t)ENTRIES_MAX / 4 * 3 ||
 		     (bytes += strlen(entry->line)) > (size_t)ENTRIES_BYTES / 4 * 3 ||
-		     (entry_is_kind(entry->json, "checkpoint") && entry->clock > now_ms)))
+		     (streq(entry->kind, "checkpoint") && entry->clock > now_ms)))
 			continue;
-		if (!entry_is_kind(entry->json, "seal"))
+		if (!streq(entry->kind, "seal"))
 			json_array_append(parents, json_object_get(entry->json, "name"));
 	}
 	return parents;

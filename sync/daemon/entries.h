@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "api/ops/cluster_log_records.h"
 #include "sync/messages.h"
 
 /*
@@ -26,7 +27,15 @@ struct history_entry {
 	struct digest name;
 	int64_t clock;
 	char *line;
-	json_t *json; /* TEXT, and "name" */
+	json_t *json; /* TEXT, and "name". It owns all that the members below point to. */
+
+	const char *hex_name;
+	const char *kind;
+	const char *key;	/* the record that it sets; NULL: none */
+	const json_t *content;	/* NULL: none; with a key, the record is deleted */
+	int64_t host, serial;	/* its author's id, and the serial number of its certificate */
+	const char *where, *at; /* its author's name and time; "?": unknown */
+	const char *who;	/* "USER@HOST"; NULL: dfwsyncd has made it by itself */
 };
 
 /* All members are zero in an empty set. */
@@ -58,7 +67,6 @@ int history_entry_make(const char *signature, const char *text, struct history_e
 void history_entry_free(struct history_entry *entry);
 /* Whether an entry of the kind "members" adds them, and their time has not ended by `now`. */
 bool members_entry_holds(const json_t *entry, int64_t now);
-bool entry_is_kind(const json_t *entry, const char *kind);
 /* Adds the strings of the array `names` to the keys of `object`, and returns that. */
 json_t *names_as_keys(json_t *object, const json_t *names);
 /* Returns object[key], which is made if it is missing. NULL: no memory. */
@@ -81,9 +89,9 @@ int64_t entries_next_clock(const struct entries *set, int64_t now_ms);
 json_t *entries_next_parents(const struct entries *set);
 
 /* Describes the set to another host, in a few hashes. */
-json_t *entries_marks(const struct entries *set);
+struct log_mark_list entries_marks(const struct entries *set, struct arena *arena);
 /* Returns how many of the first entries the host with these marks has for certain. */
-size_t entries_shared(const struct entries *set, const json_t *marks);
+size_t entries_shared(const struct entries *set, const struct log_mark_list *marks);
 
 /* Has the set grown enough for a checkpoint? */
 bool entries_want_checkpoint(const struct entries *set);

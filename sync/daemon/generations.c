@@ -575,37 +575,46 @@ static int keep_object(struct syncd *d, const json_t *object, struct digest *nam
 	return disk_object_put(&d->disk, name, (const uint8_t *)text, (uint32_t)nr);
 }
 
-int syncd_policy_inherit(struct syncd *d, struct control_call *call, const json_t *arguments)
+static bool is_below_all_generations(const struct ancestry *ancestry, int64_t number)
 {
-	const json_t *bundle = json_object_get(arguments, "bundle");
-	const json_int_t number = json_number(arguments, "generation");
+	list_for_each (policy, &ancestry->policies)
+		if (policy->generation.number <= number)
+			return false;
+	return ancestry->policies.nr > 0;
+}
+
+/* Enters a policy into the cluster log that the first host had before `cluster init`. */
+static int inherit_policy(struct syncd *d, struct control_call *call, struct arena *arena,
+			  const struct policy_inherit_arguments *arguments)
+{
+	const json_t *bundle = arguments->bundle;
+	const json_int_t number = arguments->generation;
 	char object[DIGEST_TEXT_LEN];
-	const json_t *entry;
 	struct digest name;
 	int r = cluster_ready(d);
-	size_t i;
 
+	(void)arena;
+	if (!json_is_object(bundle))
+		return fail(-EINVAL, "bundle: the value has the wrong type");
 	if (r < 0)
 		return r;
 	ancestry_turn(d);
-	json_array_foreach (d->ancestry.policies, i, entry)
-		if (json_number(json_object_get(entry, "content"), "generation") <= number)
-			break;
-	if (number < 1 || i == 0 || i < json_array_size(d->ancestry.policies))
+	if (number < 1 || !is_below_all_generations(&d->ancestry, number))
 		return fail(-EINVAL, "generation: must be below all that the cluster has");
 	r = keep_object(d, bundle, &name);
-	r = r
-		    ?: history_append(d, "policy", NULL, json_text(bundle, "who"),
-				      json_pack("{s:i, s:I, s:s, s:O*, s:O*, s:O*}", "term", 1,
-						"generation", number, "object",
-						digest_format(&name, object), "applied_at",
-						json_object_get(bundle, "applied_at"), "cause",
-						json_object_get(bundle, "cause"), "comment",
-						json_object_get(bundle, "comment")));
+	if (r < 0)
+		return r;
+	r = history_append(d, "policy", NULL, json_text(bundle, "who"),
+			   json_pack("{s:i, s:I, s:s, s:O*, s:O*, s:O*}", "term", 1, "generation",
+				     number, "object", digest_format(&name, object), "applied_at",
+				     json_object_get(bundle, "applied_at"), "cause",
+				     json_object_get(bundle, "cause"), "comment",
+				     json_object_get(bundle, "comment")));
 	if (r == 0)
 		control_done(call, NULL);
 	return r;
 }
+SYNCD_SERVES(policy_inherit, inherit_policy);
 
 /* If dfwd had an older generation at its check, the rules with `for` keep the starts that the
  * store's active generation has. -EAGAIN: that generation has not arrived yet. */

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The cluster log: signs and verifies entries, keeps them on disk, and pulls them from other
+ * hosts. */
 #include <errno.h>
 #include <fcntl.h>
 #include <time.h>
@@ -139,8 +141,10 @@ static int keep_entries(struct syncd *d, struct history_entry *entries, size_t n
 
 		length = text ? sprintf(text + used, "%s\n", entries[i].line) : 0;
 		added = entries_add(&history->set, &entries[i]);
-		r = added < 0 ? added : r;
-		used += added > 0 ? (size_t)length : 0;
+		if (added < 0)
+			r = added;
+		if (added > 0)
+			used += (size_t)length;
 		history->rewrite |= added > 0 && (!text || history->set.nr <= before);
 	}
 	if (used) {
@@ -161,16 +165,15 @@ static bool is_signed_entry(const struct syncd *d, const struct history_entry *e
 {
 	const char *signature = entry->line + ENTRY_NAME_LEN + 1;
 	const char *text = strchr(signature, ' ') + 1;
-	const json_int_t serial = json_number(entry->json, "serial");
+	const json_int_t serial = entry->serial;
 	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
 	size_t nr;
 
-	return json_number(entry->json, "host") <= HOST_ID_MAX && serial > 0 &&
+	return entry->host <= HOST_ID_MAX && serial > 0 &&
 	       sodium_base642bin(bytes, sizeof(bytes), signature, (size_t)(text - 1 - signature),
 				 NULL, &nr, NULL, BASE64) == 0 &&
-	       operator_verify(d, SIGNED_HISTORY, (uint32_t)json_number(entry->json, "host"),
-			       (uint64_t)serial, text, strlen(text),
-			       (struct slice){bytes, (uint16_t)nr}) == 0;
+	       operator_verify(d, SIGNED_HISTORY, (uint32_t)entry->host, (uint64_t)serial, text,
+			       strlen(text), (struct slice){bytes, (uint16_t)nr}) == 0;
 }
 
 uint32_t history_ceiling(const struct syncd *d)
@@ -183,7 +186,7 @@ uint32_t history_ceiling(const struct syncd *d)
 /* Invariant L9: refuse terms and clocks above the limit, so that no host can exhaust them. */
 static bool is_below_ceiling(const struct syncd *d, const struct history_entry *entry)
 {
-	const json_t *content = json_object_get(entry->json, "content");
+	const json_t *content = entry->content;
 	const int64_t ceiling = history_ceiling(d);
 
 	return entry->clock <= ceiling << CLOCK_SHIFT && json_number(content, "term") <= ceiling &&
@@ -192,7 +195,7 @@ static bool is_below_ceiling(const struct syncd *d, const struct history_entry *
 
 static bool is_the_seal(const struct history *history, const struct history_entry *entry)
 {
-	return entry->line && strcmp(json_text(entry->json, "name"), history->set.seal) == 0;
+	return entry->line && strcmp(entry->hex_name, history->set.seal) == 0;
 }
 
 /* Returns a number that grows with each revocation, or 0 until the seal has voided entries. */
@@ -207,25 +210,25 @@ static json_int_t sealed_revocations(const struct syncd *d)
 	return sum;
 }
 
-/* Invariants L2 and L8. `is_parent`: an entry that counts has this one as a parent. */
+/* Invariants L2 and L8: an entry counts if an operator has signed it, or the seal lists it.
+ * `is_parent`: an entry that counts has this one as a parent. */
 static bool entry_counts(const struct syncd *d, const struct history_entry *entry, bool is_parent)
 {
 	const struct history *history = &d->history;
-	const json_t *content = json_object_get(entry->json, "content");
+	const json_t *content = entry->content;
 	const json_int_t writer = json_number(content, "writer");
 
-	if (is_the_seal(history, entry) ||
-	    json_object_get(history->sealed, json_text(entry->json, "name")))
+	if (is_the_seal(history, entry) || json_object_get(history->sealed, entry->hex_name))
 		return true;
 	if (!is_below_ceiling(d, entry))
 		return false;
 	if (!history->sealed)
 		return is_parent || is_signed_entry(d, entry);
 	/* Its author may have dropped entries that only a thief has overruled. */
-	if (entry_is_kind(entry->json, "checkpoint") &&
+	if (streq(entry->kind, "checkpoint") &&
 	    json_number(content, "revocations") != sealed_revocations(d))
 		return false;
-	return !entry_is_kind(entry->json, "seal") && !cluster_bans(d, (uint32_t)writer) &&
+	return !streq(entry->kind, "seal") && !cluster_bans(d, (uint32_t)writer) &&
 	       is_signed_entry(d, entry);
 }
 
@@ -261,7 +264,9 @@ static int sign_entry(struct syncd *d, const char *kind, const char *key, const 
 	sodium_bin2base64(signature, sizeof(signature), bytes,
 			  operator_sign(d, SIGNED_HISTORY, text, strlen(text), bytes), BASE64);
 	r = history_entry_make(signature, text, entry);
-	return r < 0 ? fail_errno(r, "an entry of the kind \"%s\"", kind) : 0;
+	if (r < 0)
+		return fail_errno(r, "an entry of the kind \"%s\"", kind);
+	return 0;
 }
 
 /* Takes the references of `content` and `parents`. */
@@ -281,7 +286,9 @@ static int append_entry(struct syncd *d, const char *kind, const char *key, cons
 	history->record_ms = d->loop.now_ms + history->pause_ms;
 	if (r == -ERANGE)
 		return fail(r, "a host has used up the history's numbers: revoke that host");
-	return r < 0 ? fail(r, "%s", history->error) : 0;
+	if (r < 0)
+		return fail(r, "%s", history->error);
+	return 0;
 }
 
 bool history_may_record(struct syncd *d)
@@ -317,7 +324,7 @@ static void vouch_for_heads(struct syncd *d)
 	for (size_t i = 0; i < history->set.nr; i++) {
 		const struct history_entry *entry = &history->set.list[i];
 
-		if (json_object_get(history->set.heads, json_text(entry->json, "name")) &&
+		if (json_object_get(history->set.heads, entry->hex_name) &&
 		    !is_signed_entry(d, entry)) {
 			history_append(d, "merge", NULL, NULL, NULL);
 			return;
@@ -341,14 +348,13 @@ static bool is_void_entry(void *data, const struct history_entry *entry)
 
 	if (entry_counts(d, entry, true))
 		return false;
-	if (entry_is_kind(entry->json, "policy") || entry_is_kind(entry->json, "takeover"))
+	if (streq(entry->kind, "policy") || streq(entry->kind, "takeover"))
 		d->history.voided_ms = d->loop.now_ms;
-	if (!entry_is_kind(entry->json, "seal") &&
-	    !(entry_is_kind(entry->json, "checkpoint") && is_signed_entry(d, entry)))
+	if (!streq(entry->kind, "seal") &&
+	    !(streq(entry->kind, "checkpoint") && is_signed_entry(d, entry)))
 		log_warning(
 			"a decision of host %s (%s, at %s) is void: it came after its revocation",
-			json_text_or(entry->json, "where", "?"), json_text(entry->json, "kind"),
-			json_text_or(entry->json, "at", "?"));
+			entry->where, entry->kind, entry->at);
 	return true;
 }
 
@@ -393,9 +399,10 @@ static void read_next_seal(struct syncd *d)
 	_cleanup_free_ char *line = NULL;
 	char path[PATH_MAX];
 	size_t bytes;
-	int r = file_read(seal_path(d, path), ENTRY_LINE_MAX, &line, &bytes)
-			?: history_entry_read(line, bytes, &d->history.next_seal);
+	int r = file_read(seal_path(d, path), ENTRY_LINE_MAX, &line, &bytes);
 
+	if (r == 0)
+		r = history_entry_read(line, bytes, &d->history.next_seal);
 	if (r < 0 && r != -ENOENT)
 		log_errno(r, "cannot read %s", path);
 }
@@ -465,29 +472,33 @@ static json_t *seal_parents(const struct history *history, json_int_t revoked)
 
 /* Answers without a "name" if this host has not caught up, or lacks the last seal. In the second
  * case it may lack entries that only that seal keeps. */
-int syncd_history_seal(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int make_seal(struct syncd *d, struct control_call *call, struct arena *arena,
+		     const struct log_seal_arguments *arguments)
 {
 	struct history *history = &d->history;
-	const json_int_t revoked = json_number(arguments, "revoked");
+	const json_int_t revoked = arguments->revoked;
 	int r = cluster_ready(d);
+	struct log_seal seal;
 	bool learns;
 
+	(void)arena;
 	if (r < 0)
 		return r;
-	learns = !history->caught_up && (!json_is_true(json_object_get(arguments, "force")) ||
-					 d->loop.now_ms < history->alone_ms + SEAL_MS);
+	learns = !history->caught_up &&
+		 (!arguments->force || d->loop.now_ms < history->alone_ms + SEAL_MS);
 	history_entry_free(&history->next_seal);
 	if (!learns && (history->sealed || strspn(history->set.seal, "0") == ENTRY_NAME_LEN))
 		r = sign_entry(d, "seal", NULL, NULL, NULL, seal_parents(history, revoked),
 			       &history->next_seal);
-	if (r == 0 && history->next_seal.line)
+	if (r < 0)
+		return r;
+	if (history->next_seal.line)
 		save_next_seal(d);
-	if (r == 0)
-		control_done(call, json_pack("{s:s*, s:b}", "name",
-					     json_text(history->next_seal.json, "name"), "learns",
-					     learns));
-	return r;
+	seal = (struct log_seal){history->next_seal.hex_name, learns};
+	control_result(history_seal, call, &seal);
+	return 0;
 }
+SYNCD_SERVES(history_seal, make_seal);
 
 /* ---- Pulling --------------------------------------------------------------------------------- */
 
@@ -503,7 +514,7 @@ static bool stage_line(struct syncd *d, const json_t *line)
 
 	if (history_entry_read(json_string_value(line), json_string_length(line), &entry) < 0)
 		return false;
-	name = json_text(entry.json, "name");
+	name = entry.hex_name;
 	named = json_object_get(history->named, name);
 	if (json_is_true(named) ||
 	    (!json_object_get(history->set.names, name) &&
@@ -550,7 +561,8 @@ static void end_pull(struct syncd *d, bool whole)
 	char key[16], head[DIGEST_TEXT_LEN];
 
 	if (whole && !again) {
-		history->refused += keep_entries(d, history->staged, history->nr_staged) < 0;
+		if (keep_entries(d, history->staged, history->nr_staged) < 0)
+			history->refused++;
 		json_object_set_new(history->pulled, host_key(history->pulling, key),
 				    json_pack("{s:s, s:I}", "head",
 					      digest_format(&history->pulling_head, head),
@@ -568,11 +580,13 @@ static query_done on_page;
 /* `after` is the name of the last entry of the previous page, or NULL. */
 static void ask_page(struct syncd *d, const char *after)
 {
-	if (query_ask(d, d->history.pulling,
-		      query_request("history-fetch",
-				    json_pack("{s:o, s:s*}", "marks",
-					      entries_marks(&d->history.set), "after", after)),
-		      PULL_MS, on_page, d) < 0)
+	_cleanup_arena_ struct arena arena = {};
+	const struct log_fetch_arguments arguments = {entries_marks(&d->history.set, &arena),
+						      after};
+	json_t *request =
+		query_request("history-fetch", record_encode(log_fetch_arguments, &arguments));
+
+	if (query_ask(d, d->history.pulling, request, PULL_MS, on_page, d) < 0)
 		end_pull(d, false);
 }
 
@@ -610,28 +624,30 @@ static void on_page(void *data, const struct query *query, json_t *answer)
 }
 
 /* Answers with the newest entries first. */
-int syncd_history_fetch(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int send_page(struct syncd *d, struct control_call *call, struct arena *arena,
+		     const struct log_fetch_arguments *arguments)
 {
 	const struct entries *set = &d->history.set;
-	const char *after = json_text(arguments, "after");
-	const size_t shared = entries_shared(set, json_object_get(arguments, "marks"));
+	const char *after = arguments->after;
+	const size_t shared = entries_shared(set, &arguments->marks);
 	size_t at = set->nr, bytes = 0;
-	json_t *lines;
+	struct log_page page = {};
 
 	if (after && !json_object_get(set->names, after))
 		return fail(-EAGAIN, "a checkpoint has ended that entry");
 	for (size_t i = 0; after && i < set->nr; i++)
 		if (strncmp(set->list[i].line, after, ENTRY_NAME_LEN) == 0)
 			at = i;
-	lines = json_array();
 	while (at > shared && bytes < PAGE_BYTES) {
-		json_array_append_new(lines, json_string(set->list[--at].line));
+		*list_push(arena, &page.lines) = set->list[--at].line;
 		bytes += strlen(set->list[at].line);
 	}
-	control_done(call, json_pack("{s:o, s:s*}", "lines", lines, "more_after",
-				     at > shared ? json_text(set->list[at].json, "name") : NULL));
+	if (at > shared)
+		page.more_after = set->list[at].hex_name;
+	control_result(history_fetch, call, &page);
 	return 0;
 }
+SYNCD_SERVES(history_fetch, send_page);
 
 /* ---- Comparing heads ------------------------------------------------------------------------- */
 
@@ -767,7 +783,7 @@ void history_turn(struct syncd *d)
 	vouch_for_heads(d);
 	/* Only the author of the newest entry, so that one host makes it. */
 	if (history->caught_up && entries_want_checkpoint(&history->set) &&
-	    json_number(history->set.list[history->set.nr - 1].json, "host") == d->cluster.host)
+	    history->set.list[history->set.nr - 1].host == d->cluster.host)
 		make_checkpoint(d);
 }
 
@@ -800,56 +816,79 @@ void history_stop(struct syncd *d)
 
 /* ---- Commands -------------------------------------------------------------------------------- */
 
-int syncd_history_append(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int append_decision(struct syncd *d, struct control_call *call, struct arena *arena,
+			   const struct log_append_arguments *arguments)
 {
 	static const char *const own[] = {"checkpoint", "members", "policy", "seal", "takeover"};
-	const char *kind = json_text(arguments, "kind");
+	const char *kind = arguments->kind;
 	int r;
 
+	(void)arena;
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
 		if (strcmp(kind, own[i]) == 0)
 			return fail(-EINVAL, "kind: only dfwsyncd makes \"%s\" entries", kind);
-	r = history_append(d, kind, json_text(arguments, "key"), json_text(arguments, "who"),
-			   json_incref(json_object_get(arguments, "content")));
+	if (arguments->content && !json_is_object(arguments->content))
+		return fail(-EINVAL, "content: the value has the wrong type");
+	r = history_append(d, kind, arguments->key, arguments->who,
+			   json_incref(arguments->content));
 	if (r == 0)
 		control_done(call, NULL);
 	return r;
 }
+SYNCD_SERVES(history_append, append_decision);
 
-/* Returns the entry without its long parts: the parents, and all but the first members. */
-static json_t *listed_entry(json_t *entry)
+/* Returns a copy of a change of a group that has only the first members, and their count. */
+static json_t *shorten_members(const json_t *change)
 {
-	json_t *listed = json_copy(entry), *content;
-	const char *members = json_text(json_object_get(entry, "content"), "members");
+	const char *members = json_text(change, "members");
+	json_t *copy = json_copy((json_t *)change);
 	size_t count = 1, bytes = 0;
 
-	json_object_del(listed, "parents");
-	if (!members || strcmp(json_text(entry, "kind"), "members") != 0)
-		return listed;
 	for (const char *at = members; *at; at++) {
-		count += *at == ' ';
-		bytes += count <= LISTED_MAX;
+		if (*at == ' ')
+			count++;
+		if (count <= LISTED_MAX)
+			bytes++;
 	}
-	content = json_copy(json_object_get(entry, "content"));
-	json_object_set_new(content, "members", json_stringn(members, bytes));
-	json_object_set_new(content, "count", json_integer((json_int_t)count));
-	json_object_set_new(listed, "content", content);
-	return listed;
+	json_object_set_new(copy, "members", json_stringn(members, bytes));
+	json_object_set_new(copy, "count", json_integer((json_int_t)count));
+	return copy;
 }
 
-int syncd_history_list(struct syncd *d, struct control_call *call, const json_t *arguments)
+static struct listed_decision describe_entry(struct arena *arena, const struct history_entry *entry)
+{
+	struct listed_decision decision = {
+		.name = entry->hex_name,
+		.clock = entry->clock,
+		.host = entry->host,
+		.serial = entry->serial,
+		.where = entry->where,
+		.who = entry->who,
+		.at = entry->at,
+		.kind = entry->kind,
+		.key = entry->key,
+		.content = (json_t *)entry->content,
+	};
+
+	if (streq(entry->kind, "members"))
+		decision.content = arena_take_json(arena, shorten_members(entry->content));
+	return decision;
+}
+
+static int list_decisions(struct syncd *d, struct control_call *call, struct arena *arena,
+			  const struct log_list_arguments *arguments)
 {
 	const struct entries *set = &d->history.set;
-	const char *kind = json_text(arguments, "kind");
-	json_t *list;
+	const char *kind = arguments->kind;
+	struct listed_decision_list list = {};
 	int r = cluster_ready(d);
 
 	if (r < 0)
 		return r;
-	list = json_array();
 	for (size_t i = 0; i < set->nr; i++)
-		if (!kind || strcmp(json_text(set->list[i].json, "kind"), kind) == 0)
-			json_array_append_new(list, listed_entry(set->list[i].json));
-	control_done(call, list);
+		if (!kind || strcmp(set->list[i].kind, kind) == 0)
+			*list_push(arena, &list) = describe_entry(arena, &set->list[i]);
+	control_result(history_list, call, &list);
 	return 0;
 }
+SYNCD_SERVES(history_list, list_decisions);

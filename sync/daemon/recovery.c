@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "api/ops/cluster_log_records.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
@@ -274,36 +275,40 @@ static int ask_dfwd_to_end(struct syncd *d)
 
 /* ---- Comparing with the other hosts ---------------------------------------------------------- */
 
-int syncd_recovery_compare(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int compare_registries(struct syncd *d, struct control_call *call, struct arena *arena,
+			      const struct recovery_compare_arguments *arguments)
 {
+	struct registry_comparison result;
 	struct sync_origin known;
 	const int r = cluster_ready(d);
 
+	(void)arena;
 	if (r < 0)
 		return r;
-	known = sync_origin(d->cluster.sync, (uint32_t)json_number(arguments, "origin"));
-	control_done(call, json_pack("{s:I, s:I, s:I, s:b, s:b}", "version",
-				     (json_int_t)known.version, "checksum",
-				     (json_int_t)known.checksum, "own_version",
-				     (json_int_t)sync_version(d->cluster.sync, d->cluster.host),
-				     "restored", d->recovery.pending, "withholds",
-				     recovery_withholds(&d->recovery)));
+	known = sync_origin(d->cluster.sync, arguments->origin);
+	result = (struct registry_comparison){
+		.version = (int64_t)known.version,
+		.checksum = (int64_t)known.checksum,
+		.own_version = (int64_t)sync_version(d->cluster.sync, d->cluster.host),
+		.restored = d->recovery.pending,
+		.withholds = recovery_withholds(&d->recovery),
+	};
+	control_result(recovery_compare, call, &result);
 	return 0;
 }
+SYNCD_SERVES(recovery_compare, compare_registries);
 
 /* Whether the exchange of entries with a host is complete for the present step. */
-static bool is_in_step_with(const struct syncd *d, uint32_t host, const json_t *answer)
+static bool is_in_step_with(const struct syncd *d, uint32_t host,
+			    const struct registry_comparison *answer)
 {
 	const struct sync_origin own = own_entries(d);
-	const uint64_t version = (uint64_t)json_number(answer, "version");
-	const uint64_t theirs = (uint64_t)json_number(answer, "own_version");
+	const uint64_t version = (uint64_t)answer->version;
+	const uint64_t theirs = (uint64_t)answer->own_version;
 
-	if (!answer)
-		return false;
 	/* A host that relays entries cannot forge one, but it could leave one out. */
 	if (d->recovery.step == RECOVERY_FETCH)
-		return version == own.version &&
-		       (uint64_t)json_number(answer, "checksum") == own.checksum;
+		return version == own.version && (uint64_t)answer->checksum == own.checksum;
 	return version >= d->recovery.merged_version &&
 	       sync_version(d->cluster.sync, host) >= theirs;
 }
@@ -327,26 +332,29 @@ static bool knows_members(const struct syncd *d)
 static bool hosts_agree(struct syncd *d, const json_t *answers)
 {
 	const char *absent = NULL;
-	const json_t *response;
+	_cleanup_arena_ struct arena arena = {};
+	struct query_outcome_list outcomes;
 	bool any_intact = false;
-	size_t i;
 
-	json_array_foreach (answers, i, response) {
-		const json_t *answer = json_object_get(response, "answer");
-		const char *name = json_text_or(response, "host", "?");
+	if (record_decode(query_outcome_list, answers, &arena, &outcomes) < 0)
+		return false;
+	list_for_each (response, &outcomes) {
+		const char *name = response->host;
+		struct registry_comparison answer;
 
-		if (json_number(response, "status") == -EHOSTDOWN) {
+		if (response->status == -EHOSTDOWN) {
 			absent = name;
 			continue;
 		}
-		if (!is_in_step_with(d, (uint32_t)json_number(response, "id"), answer)) {
+		if (!response->answer ||
+		    record_decode(registry_comparison, response->answer, &arena, &answer) < 0 ||
+		    !is_in_step_with(d, response->id, &answer)) {
 			wait_for(d, "it is not in step with host ", name);
 			return false;
 		}
-		if (json_is_false(json_object_get(answer, "restored")))
+		if (!answer.restored)
 			any_intact = true;
-		if (d->recovery.step == RECOVERY_PUBLISH &&
-		    json_is_true(json_object_get(answer, "withholds")))
+		if (d->recovery.step == RECOVERY_PUBLISH && answer.withholds)
 			absent = name;
 	}
 	if (any_intact)

@@ -5,6 +5,7 @@
 
 #include <sodium.h>
 
+#include "api/ops/cluster_log_records.h"
 #include "api/ops/cluster_records.h"
 #include "api/ops/preflight.h"
 #include "json.h"
@@ -326,7 +327,8 @@ SYNCD_SERVES(cluster_status, begin_status);
 
 struct certificate_list {
 	const struct syncd *d;
-	json_t *hosts;
+	struct arena *arena;
+	struct certified_host_list *hosts;
 };
 
 static void add_member_certificate(void *data, const struct member_record *member)
@@ -339,28 +341,32 @@ static void add_member_certificate(void *data, const struct member_record *membe
 		return;
 	sodium_bin2base64(text, sizeof(text), certificate->bytes, certificate->nr,
 			  sodium_base64_VARIANT_ORIGINAL);
-	json_array_append_new(list->hosts,
-			      json_pack("{s:s, s:b, s:s}", "certificate", text, "alive",
-					member->state < MEMBER_DEAD, "address", member->address));
+	*list_push(list->arena, list->hosts) = (struct certified_host){
+		.certificate = arena_strdup(list->arena, text),
+		.alive = member->state < MEMBER_DEAD,
+		.address = arena_strdup(list->arena, member->address),
+	};
 }
 
-int syncd_cluster_certificates(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int report_certificates(struct syncd *d, struct control_call *call, struct arena *arena,
+			       const struct empty *arguments)
 {
-	struct certificate_list list = {.d = d};
+	struct cluster_certificates result = {};
+	struct certificate_list list = {d, arena, &result.hosts};
 	struct member_record self;
 	int r = cluster_ready(d);
 
 	(void)arguments;
 	if (r < 0)
 		return r;
-	list.hosts = json_array();
 	if (sync_member(d->cluster.sync, d->cluster.host, &self) == 0)
 		add_member_certificate(&list, &self);
 	sync_each_member(d->cluster.sync, add_member_certificate, &list);
-	control_done(call,
-		     json_pack("{s:I, s:o, s:o, s:b}", "writer", (json_int_t)generations_writer(d),
-			       "hosts", list.hosts, "records",
-			       json_copy((json_t *)history_records(d, "host")) ?: json_object(),
-			       "sealed", d->history.sealed != NULL));
+	result.writer = generations_writer(d);
+	result.sealed = d->history.sealed != NULL;
+	result.records = arena_take_json(arena, json_object());
+	json_object_update(result.records, (json_t *)history_records(d, "host"));
+	control_result(cluster_certificates, call, &result);
 	return 0;
 }
+SYNCD_SERVES(cluster_certificates, report_certificates);
