@@ -214,7 +214,8 @@ static bool joins(int number)
 					  number < operators ? " --operator" : "")))
 		return false;
 	on(number);
-	return ctl("cluster join %s --address %s", invitation, address(number));
+	return ctl("cluster join %s --address %s --replicas %d", invitation, address(number),
+		   replicas);
 }
 
 static inline void collect(void)
