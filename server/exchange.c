@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
+/* In a connection's unprivileged worker: reads requests, asks the privileged process, answers. */
 #include <sodium.h>
 #include <stdarg.h>
 
 #include "exchange.h"
 #include "privsep.h"
+#include "shapes.h"
 
 #define JSON_FORM (JSON_COMPACT | JSON_SORT_KEYS)
 
@@ -24,39 +26,52 @@ void answer_json(struct http_exchange *http, unsigned int status, json_t *json)
 }
 
 /* Splits "FILE:LINE:COLUMN: text". A file that begins with '#' is a member of the body. */
-static json_t *place_of_line(const char *text)
+static struct api_text_error split_error_line(struct arena *arena, const char *text)
 {
+	struct api_text_error error = {.text = text};
+
 	for (const char *colon = text; (colon = strchr(colon, ':')); colon++) {
 		char line[10], column[10];
+		const char *source;
 		int used = 0;
 
-		if (sscanf(colon, ":%9[0-9]:%9[0-9]: %n", line, column, &used) == 2 && used)
-			return json_pack("{s:s%, s:I, s:I, s:s}", *text == '#' ? "pointer" : "file",
-					 text, (size_t)(colon - text), "line",
-					 strtoll(line, NULL, 10), "column",
-					 strtoll(column, NULL, 10), "text", colon + used);
+		if (sscanf(colon, ":%9[0-9]:%9[0-9]: %n", line, column, &used) != 2 || !used)
+			continue;
+		source = arena_copy(arena, text, (size_t)(colon - text));
+		if (*source == '#')
+			error.pointer = source;
+		else
+			error.file = source;
+		error.line = (uint32_t)strtoul(line, NULL, 10);
+		error.column = (uint32_t)strtoul(column, NULL, 10);
+		error.text = colon + used;
+		break;
 	}
-	return json_pack("{s:s}", "text", text);
+	return error;
 }
 
 bool answer_failed_reply(struct http_exchange *http, unsigned int status, const json_t *reply)
 {
-	const json_t *lines = json_object_get(reply, "errors"), *line;
-	json_t *places = lines ? json_array() : NULL;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	struct api_problem problem = {
+		.type = "about:blank",
+		.title = http_phrase(status),
+		.status = status,
+		.detail = json_text_or(reply, "error", "failed"),
+		.daemon = json_text(reply, "daemon"),
+	};
+	struct string_list lines;
 
-	json_array_foreach (lines, i, line)
-		json_array_append_new(places, place_of_line(json_string_value(line) ?: ""));
+	record_decode(api_missing_host_list, json_object_get(reply, "missing"), &arena,
+		      &problem.missing);
+	record_decode(string_list, json_object_get(reply, "errors"), &arena, &lines);
+	list_for_each (line, &lines)
+		*list_push(&arena, &problem.errors) = split_error_line(&arena, *line);
 	if (status == 401)
 		http_set(http, "WWW-Authenticate", "Bearer realm=\"dfw\"");
 	if (json_text(reply, "retry_after"))
 		http_set(http, "Retry-After", json_text(reply, "retry_after"));
-	answer_typed_json(http, status, PROBLEM_TYPE,
-			  json_pack("{s:s, s:s, s:i, s:s, s:o*, s:O*, s:O*}", "type", "about:blank",
-				    "title", http_phrase(status), "status", (int)status, "detail",
-				    json_text_or(reply, "error", "failed"), "errors", places,
-				    "missing", json_object_get(reply, "missing"), "daemon",
-				    json_object_get(reply, "daemon")));
+	answer_typed_json(http, status, PROBLEM_TYPE, record_encode(api_problem, &problem));
 	return false;
 }
 
@@ -96,25 +111,24 @@ static json_t *typed_value(unsigned int types, const char *text)
 	const size_t digits = strspn(text, "0123456789");
 	json_t *array;
 
-	if (types & IS_BOOLEAN)
-		return strcmp(text, "false") == 0	     ? json_false()
-		       : !*text || strcmp(text, "true") == 0 ? json_true()
-							     : NULL;
+	if (types & IS_BOOLEAN && streq(text, "false"))
+		return json_false();
+	if (types & IS_BOOLEAN && (!*text || streq(text, "true")))
+		return json_true();
 	if (types & IS_INTEGER && digits && digits < 16 && !text[digits])
 		return json_integer(strtoll(text, NULL, 10));
 	if (!(types & IS_ARRAY))
 		return types & IS_STRING ? json_string(text) : NULL;
 	array = json_array();
-	for (size_t length; *text; text += length + (text[length] == ',')) {
+	for (size_t length; *text; text += length + strspn(text + length, ",")) {
 		length = strcspn(text, ",");
 		json_array_append_new(array, json_stringn(text, length));
 	}
 	return array;
 }
 
-json_t *typed_query(struct http_exchange *http, const struct field *fields, size_t nr)
+json_t *typed_query(struct http_exchange *http, const struct value_type *record)
 {
-	const struct operation row = {.arguments = fields, .nr_arguments = nr};
 	_cleanup_json_ json_t *texts = http_query(http), *query = json_object();
 	const char *key;
 	json_t *text;
@@ -124,7 +138,8 @@ json_t *typed_query(struct http_exchange *http, const struct field *fields, size
 		return NULL;
 	}
 	json_object_foreach (texts, key, text) {
-		const unsigned int types = operation_argument(&row, key);
+		const struct record_field *field = field_find(record, key);
+		const unsigned int types = field ? type_json_types(field->type) : 0;
 
 		if (types && json_object_set_new(query, key,
 						 typed_value(types, json_string_value(text))) == 0)

@@ -43,8 +43,8 @@ bool answer_failed_reply(struct http_exchange *http, unsigned int status, const 
 /* Answers with JSON, and takes its reference. Equal objects have equal texts. */
 void answer_json(struct http_exchange *http, unsigned int status, json_t *json);
 
-/* Returns the query with the types of `fields`. An unknown parameter is a problem. */
-json_t *typed_query(struct http_exchange *http, const struct field *fields, size_t nr);
+/* Returns the query with the types of the record's fields. An unknown parameter is a problem. */
+json_t *typed_query(struct http_exchange *http, const struct value_type *record);
 /* Returns the body, which must be a JSON object or empty. */
 json_t *parsed_body(struct http_exchange *http);
 /* Returns the request's credentials, as the monitor takes them. Cannot fail. */

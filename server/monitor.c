@@ -12,8 +12,6 @@
 
 #define CERTIFICATE_BYTES 16384
 
-RECORD_DEFINE(user_profile, USER_PROFILE_FIELDS);
-
 struct monitor_stream {
 	const struct api_monitor *monitor;
 	const json_t *request;

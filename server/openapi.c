@@ -3,32 +3,14 @@
 #include <ctype.h>
 
 #include "route.h"
+#include "shapes.h"
 
 #define SCHEMAS "#/components/schemas/"
 
-static const struct field problem_members[] = {
-	{"type", IS_STRING | REQUIRED, "about:blank"},
-	{"title", IS_STRING | REQUIRED, "the phrase of the status"},
-	{"status", IS_INTEGER | REQUIRED, "the HTTP status"},
-	{"detail", IS_STRING | REQUIRED, "the reason"},
-	{"errors", IS_ARRAY, "the places, if a text has errors"},
-	{"errors[].file", IS_STRING, "a file of the policy"},
-	{"errors[].pointer", IS_STRING, "or a member of the body: #/members/2"},
-	{"errors[].line", IS_INTEGER, "from 1"},
-	{"errors[].column", IS_INTEGER, "from 1, in bytes"},
-	{"errors[].text", IS_STRING, "the error, and how to correct it"},
-	{"missing", IS_ARRAY, "the hosts that have not answered"},
-	{"daemon", IS_STRING, "the daemon that has reported the error"},
-};
-
-static const struct field reply_members[] = {
-	{"status", IS_INTEGER | REQUIRED, "0; or 4, if the result lacks a host"},
-	{"result", IS_OBJECT | REQUIRED, ""},
-	{"missing", IS_ARRAY, "the hosts that the result lacks, each {\"host\", \"error\"}"},
-	{"next", IS_INTEGER, "with a limit: the offset of the next page; null: this is the last"},
-};
-
-static const struct field if_match_header = {"If-Match", 0, "the ETag of GET; else status 412"};
+/* Client generators join an answer's media types into one union, so only prose names the stream. */
+#define REPLY_HELP                                                                   \
+	"The reply. With `Accept: " LINES_TYPE "` it is a stream of lines instead: " \
+	"{\"element\": ...} for the elements of a long list, and last {\"reply\": ...}."
 
 /* Returns the schema of a row's "arguments" or "result". */
 static json_t *schema_of_row(const struct operation *row, const char *part)
@@ -44,18 +26,15 @@ static json_t *schema_of_row(const struct operation *row, const char *part)
 
 /* Adds the shape to `schemas`, and returns a reference to it. Later versions may add members to an
  * answer, so only a shape that is `sent` is closed. */
-static json_t *refer_to_shape(json_t *schemas, const struct operation *shape, bool sent)
+static json_t *refer_to_shape(json_t *schemas, struct api_shape shape, bool sent)
 {
-	json_t *schema = schema_of_row(shape, "arguments");
-	char name[32];
-
-	snprintf(name, sizeof(name), "%c%s", toupper(*shape->name), shape->name + 1);
-	if (!sent)
-		json_object_del(schema, "additionalProperties");
-	if (sent || !json_object_get(schemas, name))
-		json_object_set(schemas, name, schema);
-	json_decref(schema);
-	return json_pack("{s:s+}", "$ref", SCHEMAS, name);
+	if (!shape.type)
+		return NULL;
+	if (sent)
+		json_object_set_new(schemas, shape.name, request_schema(shape.type));
+	else if (!json_object_get(schemas, shape.name))
+		json_object_set_new(schemas, shape.name, reply_schema(shape.type));
+	return json_pack("{s:s+}", "$ref", SCHEMAS, shape.name);
 }
 
 static json_t *described_content(const char *help, const char *type, json_t *schema)
@@ -64,16 +43,49 @@ static json_t *described_content(const char *help, const char *type, json_t *sch
 			 schema);
 }
 
-static void add_parameter(json_t *parameters, const char *in, const struct field *field)
+/* `in` is "path", "query" or "header". */
+static void add_parameter(json_t *method, const char *in, const char *name,
+			  const struct value_type *type, const char *help)
 {
-	const char *type = field->type & IS_BOOLEAN   ? "boolean"
-			   : field->type & IS_INTEGER ? "integer"
-						      : "string";
+	json_t *parameter =
+		json_pack("{s:s, s:s, s:s, s:b, s:o}", "name", name, "in", in, "description", help,
+			  "required", streq(in, "path"), "schema", request_schema(type));
 
-	json_array_append_new(parameters,
-			      json_pack("{s:s, s:s, s:s, s:b, s:{s:s}}", "name", field->name, "in",
-					in, "description", field->help, "required",
-					field->type & REQUIRED, "schema", "type", type));
+	/* A list is written ?a=1,2. OpenAPI's default is ?a=1&a=2, which the server refuses. */
+	if (type_json_types(type) & IS_ARRAY)
+		json_object_set_new(parameter, "explode", json_false());
+	json_array_append_new(json_object_get(method, "parameters"), parameter);
+}
+
+static void add_if_match(json_t *method)
+{
+	add_parameter(method, "header", "If-Match", &type_string,
+		      "the ETag of GET; else status 412");
+}
+
+/* Whether a field of struct call_query has a meaning for the operation. */
+static bool applies_to_call(const struct record_field *field, const struct operation *row)
+{
+	if (field->type == &type_page_query)
+		return operation_returns_array(row);
+	if (streq(field->name, "dry_run"))
+		return operation_argument(row, "dry_run");
+	if (streq(field->name, "host"))
+		return call_takes_host(row);
+	return true;
+}
+
+/* Adds a parameter for each field. `row` is the operation that the method calls, or NULL. */
+static void add_query(json_t *method, const struct value_type *record, const struct operation *row)
+{
+	for_each_field (field, record) {
+		if (row && !applies_to_call(field, row))
+			continue;
+		if (field->embedded)
+			add_query(method, field->type, row);
+		else
+			add_parameter(method, "query", field_key(field), field->type, field->help);
+	}
 }
 
 /* Adds a method of a path, and returns it. Takes the references of `path` and `body`. */
@@ -100,56 +112,58 @@ static void describe_call(json_t *paths, const struct api_route *route, const st
 {
 	json_t *described = add_method(paths, json_sprintf("/operations/%s", row->name), "POST",
 				       row->name, row->help, schema_of_row(row, "arguments"));
-	json_t *reply = schema_of_row(SHAPE("reply", reply_members), "arguments");
-	json_t *answer = described_content("The reply.", JSON_TYPE, reply);
+	json_t *reply = reply_schema(&type_api_reply);
 
-	json_object_del(reply, "additionalProperties");
 	json_object_set_new(json_object_get(reply, "properties"), "result",
 			    schema_of_row(row, "result"));
-	json_object_set_new(json_object_get(answer, "content"), LINES_TYPE,
-			    json_pack("{s:{s:s}}", "schema", "type", "string"));
-	json_object_set_new(json_object_get(described, "responses"), "200", answer);
-	for (size_t i = 0; i < route->query->nr_arguments; i++) {
-		const struct field *field = &route->query->arguments[i];
-
-		if (field->type & IS_INTEGER		  ? operation_returns_array(row)
-		    : strcmp(field->name, "dry_run") == 0 ? !!operation_argument(row, "dry_run")
-		    : strcmp(field->name, "host") == 0	  ? call_takes_host(row)
-							  : true)
-			add_parameter(json_object_get(described, "parameters"), "query", field);
-	}
+	json_object_set_new(json_object_get(described, "responses"), "200",
+			    described_content(REPLY_HELP, JSON_TYPE, reply));
+	add_query(described, route->query, row);
 	if (operation_argument(row, "if_match"))
-		add_parameter(json_object_get(described, "parameters"), "header", &if_match_header);
+		add_if_match(described);
+}
+
+static bool has_dry_run(const struct api_route *route)
+{
+	return route->query && field_find(route->query, "dry_run");
+}
+
+/* Returns the answer with the status 200, or NULL if there is none. `shape` refers to the route's
+ * answer, and may be NULL. */
+static json_t *describe_success(const struct api_route *route, json_t *shape)
+{
+	if (route->flags & ROUTE_STREAM)
+		return described_content("Server-sent events.", EVENTS_TYPE,
+					 reply_schema(&type_string));
+	if (route->flags & ROUTE_LIST)
+		return described_content("A page.", JSON_TYPE,
+					 json_pack("{s:s, s:[s, s], s:{s:{s:s, s:O}, s:o}}", "type",
+						   "object", "required", "items", "next",
+						   "properties", "items", "type", "array", "items",
+						   shape, "next",
+						   reply_schema(&type_optional_i64)));
+	if (has_dry_run(route) && !shape)
+		return described_content("The effect of a dry run.", JSON_TYPE,
+					 json_pack("{s:s}", "$ref", SCHEMAS "Changed"));
+	if (has_dry_run(route) && route->answer.type != &type_api_changed)
+		return described_content(
+			"The object, or the effect of a dry run.", JSON_TYPE,
+			json_pack("{s:[O, {s:s}]}", "anyOf", shape, "$ref", SCHEMAS "Changed"));
+	if (shape)
+		return described_content("The answer.", JSON_TYPE, json_incref(shape));
+	if (streq(route->method, "GET"))
+		return described_content("The answer.", JSON_TYPE,
+					 json_pack("{s:s}", "type", "object"));
+	return NULL;
 }
 
 static void describe_answers(json_t *responses, json_t *schemas, const struct api_route *route)
 {
-	const bool get = strcmp(route->method, "GET") == 0;
-	const bool dry = route->query && operation_argument(route->query, "dry_run");
-	_cleanup_json_ json_t *shape =
-		route->answer ? refer_to_shape(schemas, route->answer, false) : NULL;
-	json_t *usual = NULL;
+	_cleanup_json_ json_t *shape = refer_to_shape(schemas, route->answer, false);
+	const bool get = streq(route->method, "GET");
+	const bool dry = has_dry_run(route);
 
-	if (route->flags & ROUTE_STREAM)
-		usual = described_content("Server-sent events.", EVENTS_TYPE,
-					  json_pack("{s:s}", "type", "string"));
-	else if (route->flags & ROUTE_LIST)
-		usual = described_content(
-			"A page.", JSON_TYPE,
-			json_pack("{s:s, s:[s, s], s:{s:{s:s, s:O}, s:{s:[s, s]}}}", "type",
-				  "object", "required", "items", "next", "properties", "items",
-				  "type", "array", "items", shape, "next", "type", "integer",
-				  "null"));
-	else if (dry && route->answer && strcmp(route->answer->name, "changed") != 0)
-		usual = described_content(
-			"The object, or the effect of a dry run.", JSON_TYPE,
-			json_pack("{s:[O, {s:s}]}", "anyOf", shape, "$ref", SCHEMAS "Changed"));
-	else if (shape || get || dry)
-		usual = described_content("The answer.", JSON_TYPE,
-					  shape ? json_incref(shape)
-					  : dry ? json_pack("{s:s}", "$ref", SCHEMAS "Changed")
-						: json_pack("{s:s}", "type", "object"));
-	json_object_set_new(responses, "200", usual);
+	json_object_set_new(responses, "200", describe_success(route, shape));
 	if (!shape && !get)
 		json_object_set_new(responses, "204", json_pack("{s:s}", "description", "Done."));
 	if (shape && dry)
@@ -165,19 +179,17 @@ static void describe_answers(json_t *responses, json_t *schemas, const struct ap
 
 static void describe_route(json_t *paths, json_t *schemas, const struct api_route *route)
 {
-	json_t *described =
-		add_method(paths, json_string(route->path), route->method, route->id, route->help,
-			   route->body ? refer_to_shape(schemas, route->body, true) : NULL);
-	json_t *parameters = json_object_get(described, "parameters");
+	json_t *described = add_method(paths, json_string(route->path), route->method, route->id,
+				       route->help, refer_to_shape(schemas, route->body, true));
 
 	if (strstr(route->path, "{tier}"))
-		add_parameter(parameters, "path", &(struct field){"tier", REQUIRED, "its tier"});
+		add_parameter(described, "path", "tier", &type_string, "its tier");
 	if (strstr(route->path, "{name}"))
-		add_parameter(parameters, "path", &(struct field){"name", REQUIRED, "its name"});
-	for (size_t i = 0; route->query && i < route->query->nr_arguments; i++)
-		add_parameter(parameters, "query", &route->query->arguments[i]);
+		add_parameter(described, "path", "name", &type_string, "its name");
+	if (route->query)
+		add_query(described, route->query, NULL);
 	if (route->flags & ROUTE_TAGGED)
-		add_parameter(parameters, "header", &if_match_header);
+		add_if_match(described);
 	if (route->flags & ROUTE_OPEN)
 		json_object_set_new(described, "security", json_array());
 	describe_answers(json_object_get(described, "responses"), schemas, route);
@@ -185,21 +197,16 @@ static void describe_route(json_t *paths, json_t *schemas, const struct api_rout
 
 json_t *openapi_describe(const struct api_route *routes, size_t nr)
 {
-	json_t *paths = json_object(), *schemas = json_object(), *element = NULL;
+	json_t *paths = json_object(), *schemas = json_object();
+	const struct api_shape problem = {"Problem", &type_api_problem};
 
 	for (const struct api_route *route = routes; route < routes + nr; route++)
-		if (!route->path)
-			element = refer_to_shape(schemas, route->body, true);
-		else if (route->id)
+		if (route->id)
 			describe_route(paths, schemas, route);
 		else
 			for (size_t i = 0; i < nr_operations; i++)
 				if (operations[i]->help)
 					describe_call(paths, route, operations[i]);
-	json_object_set_new(
-		json_object_get(json_object_get(json_object_get(schemas, "Changes"), "properties"),
-				"changes"),
-		"items", element);
 	return json_pack(
 		"{s:s, s:{s:s, s:s, s:s, s:{s:s, s:s}}, s:[{s:s}], s:[{s:[]}, {s:[]}, {s:[]}], "
 		"s:o, "
@@ -209,9 +216,8 @@ json_t *openapi_describe(const struct api_route *routes, size_t nr)
 		"GPL-2.0", "identifier", "GPL-2.0-only", "servers", "url", API_ROOT, "security",
 		"token", "session", "certificate", "paths", paths, "components", "responses",
 		"Problem",
-		described_content(
-			"A problem, as in RFC 9457.", PROBLEM_TYPE,
-			refer_to_shape(schemas, SHAPE("problem", problem_members), false)),
+		described_content("A problem, as in RFC 9457.", PROBLEM_TYPE,
+				  refer_to_shape(schemas, problem, false)),
 		"schemas", schemas, "securitySchemes", "token", "type", "http", "scheme", "bearer",
 		"session", "type", "apiKey", "in", "cookie", "name", SESSION_COOKIE, "certificate",
 		"type", "mutualTLS");

@@ -13,27 +13,25 @@ enum route_flag {
 	ROUTE_STREAM = 1 << 4, /* the answer is a stream of events */
 };
 
+/* A record, with its name in the OpenAPI description. It is zeroed if there is none. */
+struct api_shape {
+	const char *name;
+	const struct value_type *type;
+};
+
 /* A path of the API. The dispatch, the checks of a request and the OpenAPI description come from
- * these rows. A shape is a row whose `arguments` describe a JSON object. */
+ * these rows. */
 struct api_route {
 	const char *method;
 	const char *path; /* after API_ROOT; "{..}" is the request's `name` */
 	const char *id;
 	const char *help;
 	void (*serve)(const struct api_request *request);
-	const struct operation *query, *body, *answer; /* shapes, or NULL */
+	const struct value_type *query; /* a record, or NULL */
+	struct api_shape body, answer;
 	unsigned int flags;
 	int kind;
 };
-
-#define SHAPE(word, fields) \
-	(&(const struct operation){.name = word, .help = word, ARGUMENTS(fields)})
-
-/* clang-format off */
-#define PAGE_PARAMETERS \
-	{"limit", IS_INTEGER, "the size of a page (100, at most 10000)"}, \
-	{"offset", IS_INTEGER, "the \"next\" of the previous page"}
-/* clang-format on */
 
 /* Whether the operation takes the parameter "host". The others would run as without it. */
 static inline bool call_takes_host(const struct operation *row)

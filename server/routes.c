@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The paths of the API, and the checks that every request passes. */
-#include "api/ops/policy.h"
-#include "api/model/vport.h"
+#include "api/ops/watch.h"
 #include "calls.h"
 #include "files.h"
 #include "objects.h"
 #include "route.h"
 #include "routes.h"
+#include "shapes.h"
 
 #define LOGIN_BYTES  1024
 #define LESSER_BYTES (2 << 20) /* the body of a viewer or an editor; parsed, it grows 50-fold */
@@ -17,185 +17,94 @@
 /* ---- The table ------------------------------------------------------------------------------- */
 
 /* clang-format off */
-#define NAME_MEMBER {"name", IS_STRING | REQUIRED, "its name"}
-#define DRY_RUN     {"dry_run", IS_BOOLEAN, "change nothing, and tell the effect"}
-#define POSITION \
-	{"before", IS_STRING, "put it before the one of this name"}, \
-	{"after", IS_STRING, "put it after the one of this name"}, \
-	{"first", IS_BOOLEAN, "put it first"}
-#define JSON_TYPE_TEXT IS_STRING
-#define JSON_TYPE_LIST IS_ARRAY
-#define JSON_TYPE_SET  IS_ARRAY
-#define JSON_TYPE_TAGS IS_OBJECT
-#define VPORT_MEMBER(F, shape, kind, member, role, wire, label, option, argument, completion, \
-		     required, help) \
-	{#member, JSON_TYPE_##shape, help},
-
-static const struct field rule_members[] = {
-	NAME_MEMBER,
-	{"tier", IS_STRING | REQUIRED, "its tier; rules outside of tiers are in \"default\""},
-	{"text", IS_STRING | REQUIRED, "the rule in the policy language, without its name"},
-};
-static const struct field group_members[] = {
-	NAME_MEMBER,
-	{"members", IS_ARRAY | REQUIRED, "each a text in the policy language: \"tag app=web\""},
-};
-static const struct field service_members[] = {
-	NAME_MEMBER,
-	{"items", IS_ARRAY | REQUIRED, "each a text in the policy language: \"tcp 80, 443\""},
-};
-static const struct field tier_members[] = {
-	NAME_MEMBER,
-	{"applied_to", IS_STRING, "the vports that it is confined to, in the policy language"},
-};
-static const struct field vport_members[] = {
-	NAME_MEMBER,
-	VPORT_FIELDS(VPORT_MEMBER, )
-};
-static const struct field policy_members[] = {
-	{"main", IS_STRING | REQUIRED, "the name of the main file"},
-	{"files", IS_ARRAY | REQUIRED, "all files, each {\"name\", \"text\"}"},
-};
-static const struct field change_members[] = {
-	{"kind", IS_STRING | REQUIRED, "rule, group, service or tier"},
-	{"name", IS_STRING, "the object to replace or delete; without it, a new one is made"},
-	{"object", IS_OBJECT, "as for PUT; without it, the named one is deleted"},
-	{"if_match", IS_STRING, "the ETag that the named object must have"},
-	POSITION,
-};
-static const struct field changes_members[] = {
-	{"changes", IS_ARRAY | REQUIRED, "each a Change; the policy must be valid after each"},
-};
-static const struct field changed_members[] = {
-	{"changed", IS_BOOLEAN | REQUIRED, "false: all was like this already"},
-	{"generation", IS_INTEGER, "the generation that has the changes"},
-	{"dry_run", IS_BOOLEAN, "true: nothing was changed"},
-	{"diff", IS_OBJECT, "after a dry run: the result of policy-diff"},
-	{"policy", IS_OBJECT, "after a dry run: the texts that would be applied"},
-	{"result", IS_OBJECT, "the result of policy-edit"},
-};
-static const struct field login_members[] = {
-	{"token", IS_STRING | REQUIRED, "from `dfwctl token add`"},
-};
-static const struct field user_members[] = {
-	{"name", IS_STRING | REQUIRED, "the user's name in the audit log"},
-	{"role", IS_STRING | REQUIRED, "viewer, editor or operator"},
-	{"tiers", IS_ARRAY, "the tiers of an editor"},
-	{"networks", IS_ARRAY, "the networks of an editor"},
-	{"operations", IS_ARRAY | REQUIRED, "the operations that the user may call"},
-};
-
-#define WRITE_ARGUMENTS \
-	{"comment", IS_STRING, "the reason, for the history"}, \
-	{"confirm_s", IS_INTEGER, "roll back after so many seconds unless it is confirmed"}, \
-	{"wait_ms", IS_INTEGER, "wait so long until every active host enforces the policy"}
-
-static const struct field page_query[] = {PAGE_PARAMETERS};
-static const struct field policy_query[] = {DRY_RUN, FORCE_ARGUMENT, WRITE_ARGUMENTS};
-static const struct field ordered_query[] = {DRY_RUN, FORCE_ARGUMENT, WRITE_ARGUMENTS, POSITION};
-static const struct field vport_query[] = {
-	DRY_RUN,
-	FORCE_ARGUMENT,
-	{"host", IS_STRING, "the host of a new vport (that of the server)"},
-};
-static const struct field call_query[] = {
-	{"host", IS_STRING, "ask only this host"},
-	{"local", IS_BOOLEAN, "ask only the server's host"},
-	DRY_RUN,
-	PAGE_PARAMETERS,
-};
-
-#define ITEM_ROUTES(path, id, word, fields, parameters, k) \
-	{"GET", path, "get-" id, "read a " word, objects_get, \
-	 .answer = SHAPE(word, fields), .kind = k}, \
-	{"PUT", path, "put-" id, "replace or create a " word, objects_write, \
-	 SHAPE("", parameters), SHAPE(word, fields), SHAPE(word, fields), ROUTE_TAGGED, k}, \
-	{"DELETE", path, "delete-" id, "delete a " word, objects_write, \
-	 SHAPE("", parameters), .flags = ROUTE_TAGGED, .kind = k}
-#define OBJECT_ROUTES(word, fields, parameters, k) \
-	{"GET", "/" word "s", "list-" word "s", "list the " word "s", objects_list, \
-	 SHAPE("", page_query), NULL, SHAPE(word, fields), ROUTE_LIST, k}, \
-	{"POST", "/" word "s", "create-" word, "create a " word, objects_write, \
-	 SHAPE("", parameters), SHAPE(word, fields), SHAPE(word, fields), 0, k}, \
-	ITEM_ROUTES("/" word "s/{name}", word, word, fields, parameters, k)
+#define ITEM_ROUTES(path, id, word, title, query, k) \
+	{"GET", path, "get-" id, "read a " #word, objects_get, \
+	 .answer = {title, &type_api_##word}, .kind = k}, \
+	{"PUT", path, "put-" id, "replace or create a " #word, objects_write, &type_##query, \
+	 {title, &type_api_##word}, {title, &type_api_##word}, ROUTE_TAGGED, k}, \
+	{"DELETE", path, "delete-" id, "delete a " #word, objects_write, &type_##query, \
+	 .flags = ROUTE_TAGGED, .kind = k}
+#define OBJECT_ROUTES(word, title, query, k) \
+	{"GET", "/" #word "s", "list-" #word "s", "list the " #word "s", objects_list, \
+	 &type_page_query, .answer = {title, &type_api_##word}, .flags = ROUTE_LIST, .kind = k}, \
+	{"POST", "/" #word "s", "create-" #word, "create a " #word, objects_write, &type_##query, \
+	 {title, &type_api_##word}, {title, &type_api_##word}, .kind = k}, \
+	ITEM_ROUTES("/" #word "s/{name}", #word, word, title, query, k)
 
 static void api_description(const struct api_request *request);
 static void api_changes(const struct api_request *request);
-extern const struct operation operation_watch;
 
 static const struct api_route api_routes[] = {
-	{"POST", "/operations/{name}", NULL, NULL, api_operation, SHAPE("", call_query),
+	{"POST", "/operations/{name}", NULL, NULL, api_operation, &type_call_query,
 	 .flags = ROUTE_TAGGED},
-	{"GET", "/events", "events", "events as they come", api_events, &operation_watch,
+	{"GET", "/events", "events", "events as they come", api_events, &type_watch_arguments,
 	 .flags = ROUTE_LINK | ROUTE_STREAM},
 	{"POST", "/login", "login", "begin a session, and set its cookie", api_login,
-	 NULL, SHAPE("login", login_members), SHAPE("user", user_members), .flags = ROUTE_OPEN},
+	 .body = {"Login", &type_api_login}, .answer = {"User", &type_user_profile},
+	 .flags = ROUTE_OPEN},
 	{"POST", "/logout", "logout", "end the session", .serve = api_logout},
-	{"GET", "/me", "me", "the user that asks", api_me,
-	 .answer = SHAPE("user", user_members)},
+	{"GET", "/me", "me", "the user that asks", api_me, .answer = {"User", &type_user_profile}},
 	{"GET", "/openapi.json", "openapi", "this description", api_description,
 	 .flags = ROUTE_LINK},
 	{"GET", "/policy", "get-policy", "read the policy's texts", objects_get,
-	 .answer = SHAPE("policy", policy_members), .kind = OBJECT_POLICY},
+	 .answer = {"Policy", &type_policy_bundle}, .kind = OBJECT_POLICY},
 	{"PUT", "/policy", "put-policy", "replace the policy's texts", objects_write,
-	 SHAPE("", policy_query), SHAPE("policy", policy_members), SHAPE("policy", policy_members),
+	 &type_policy_write_query, {"Policy", &type_policy_bundle}, {"Policy", &type_policy_bundle},
 	 ROUTE_TAGGED, OBJECT_POLICY},
 	{"POST", "/changes", "changes", "change several objects in one generation", api_changes,
-	 SHAPE("", policy_query), SHAPE("changes", changes_members),
-	 SHAPE("changed", changed_members), .flags = ROUTE_TAGGED},
-	OBJECT_ROUTES("rule", rule_members, ordered_query, OBJECT_RULE),
-	ITEM_ROUTES("/rules/{tier}/{name}", "rule-of-tier", "rule", rule_members, ordered_query,
+	 &type_policy_write_query, {"Changes", &type_api_changes}, {"Changed", &type_api_changed},
+	 .flags = ROUTE_TAGGED},
+	OBJECT_ROUTES(rule, "Rule", ordered_write_query, OBJECT_RULE),
+	ITEM_ROUTES("/rules/{tier}/{name}", "rule-of-tier", rule, "Rule", ordered_write_query,
 		    OBJECT_RULE),
-	OBJECT_ROUTES("group", group_members, policy_query, OBJECT_GROUP),
-	OBJECT_ROUTES("service", service_members, policy_query, OBJECT_SERVICE),
-	OBJECT_ROUTES("tier", tier_members, ordered_query, OBJECT_TIER),
-	OBJECT_ROUTES("vport", vport_members, vport_query, OBJECT_VPORT),
-	/* Without a path, only for the description. */
-	{.body = SHAPE("change", change_members)},
+	OBJECT_ROUTES(group, "Group", policy_write_query, OBJECT_GROUP),
+	OBJECT_ROUTES(service, "Service", policy_write_query, OBJECT_SERVICE),
+	OBJECT_ROUTES(tier, "Tier", ordered_write_query, OBJECT_TIER),
+	OBJECT_ROUTES(vport, "Vport", vport_write_query, OBJECT_VPORT),
 };
 /* clang-format on */
 
-#define NR_PATHS (ARRAY_SIZE(api_routes) - 1)
+#define NR_PATHS ARRAY_SIZE(api_routes)
 
 static void api_description(const struct api_request *request)
 {
-	answer_json(request->http, 200, openapi_describe(api_routes, ARRAY_SIZE(api_routes)));
+	answer_json(request->http, 200, openapi_describe(api_routes, NR_PATHS));
 }
 
-/* Returns the route that creates an object of this kind, or NULL. */
-static const struct api_route *route_of_kind(const char *word)
+/* Returns 0 if the JSON is a record of this type, without other members; or else fail(). */
+static int check_shape(const struct value_type *type, const json_t *json)
 {
-	for (size_t i = 0; i < NR_PATHS; i++)
-		if (api_routes[i].serve == objects_write && api_routes[i].kind < OBJECT_POLICY &&
-		    api_routes[i].body && strcmp(api_routes[i].body->name, word) == 0)
-			return &api_routes[i];
-	return NULL;
+	const struct audience any_field = {.role = VISIBLE_TO_OPERATOR};
+	_cleanup_arena_ struct arena arena = {};
+
+	return value_decode(type, json, &any_field, &arena, arena_alloc(&arena, type->size));
 }
 
-/* Checks the form of each change, and replaces its "kind" by the number. */
+/* Checks the object of each change, and replaces its "kind" by the number. */
 static void api_changes(const struct api_request *request)
 {
-	const json_t *changes = json_object_get(request->body, "changes");
+	static const struct value_type *const types[] = {
+		[OBJECT_RULE] = &type_api_rule,
+		[OBJECT_GROUP] = &type_api_group,
+		[OBJECT_SERVICE] = &type_api_service,
+		[OBJECT_TIER] = &type_api_tier,
+	};
 	json_t *change;
 	size_t i;
 
-	json_array_foreach (changes, i, change) {
-		const struct api_route *route = route_of_kind(json_text_or(change, "kind", ""));
+	json_array_foreach (json_object_get(request->body, "changes"), i, change) {
 		const json_t *object = json_object_get(change, "object");
-		int r = operation_check(api_routes[NR_PATHS].body, change);
+		_cleanup_arena_ struct arena arena = {};
+		struct api_change decoded;
+		int r = record_decode(api_change, change, &arena, &decoded);
 
-		if (r == 0 && !route)
-			r = fail(
-				-EINVAL,
-				"the kind must be rule, group, service or tier; a generation holds "
-				"no vports, and the operation vport-apply changes several");
-		else if (r == 0 && (object || !json_text(change, "name")))
-			r = operation_check(route->body, object);
-		if (r < 0 || !route) {
+		if (r == 0 && (object || !decoded.name))
+			r = check_shape(types[decoded.kind], object);
+		if (r < 0) {
 			answer_problem(request->http, 422, "changes[%zu]: %s", i, failure_text(r));
 			return;
 		}
-		json_object_set_new(change, "kind", json_integer(route->kind));
+		json_object_set_new(change, "kind", json_integer(decoded.kind));
 	}
 	objects_change(request);
 }
@@ -320,15 +229,13 @@ void api_admit(struct http_exchange *http)
 
 static void follow_route(struct http_exchange *http, const struct api_route *route)
 {
-	_cleanup_json_ json_t *query =
-		typed_query(http, route->query ? route->query->arguments : NULL,
-			    route->query ? route->query->nr_arguments : 0);
+	_cleanup_json_ json_t *query = typed_query(http, route->query ?: &type_empty);
 	_cleanup_json_ json_t *body = query ? parsed_body(http) : NULL;
 	int r;
 
 	if (!body)
 		return;
-	r = route->body ? operation_check(route->body, body) : 0;
+	r = route->body.type ? check_shape(route->body.type, body) : 0;
 	if (r < 0)
 		answer_problem(http, 422, "%s", failure_text(r));
 	else if (http_header(http, "If-Match") && !(route->flags & ROUTE_TAGGED))

@@ -155,6 +155,23 @@ def described():
     same(ask("GET", "me").json["name"], "ann")
 
 
+def untyped_arrays(value, path=""):
+    if isinstance(value, dict) and "array" in value.get("type", ()) and not value.get("items"):
+        yield path
+    if isinstance(value, (dict, list)):
+        for key, inner in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from untyped_arrays(inner, f"{path}/{key}")
+
+
+@test
+def typed():
+    "a generated client knows the type of each array's items, and of each answer"
+    same(list(untyped_arrays(DESCRIPTION)), [])
+    for path, methods in DESCRIPTION["paths"].items():
+        for method in methods.values():
+            assert len(method["responses"].get("200", {}).get("content", ())) <= 1, path
+
+
 @test
 def nothing_without_login():
     "without a login only the login page is served"
