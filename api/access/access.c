@@ -45,7 +45,7 @@ static bool role_may_call(const struct api_user *user, const struct operation *r
 	case USER_VIEWER:
 		return !row->writes && !right->secret;
 	case USER_EDITOR:
-		return right->editor && row->signature;
+		return right->editor;
 	default:
 		return false;
 	}
@@ -136,7 +136,7 @@ static void redact_result(const struct user_call *call, json_t *reply)
 {
 	json_t *result = json_object_get(reply, "result");
 
-	if (!result || !call->row->signature)
+	if (!result)
 		return;
 	if (call->row->route != ROUTE_ALL || call->row->merge) {
 		redact_member(call, reply, "result");
@@ -186,7 +186,7 @@ static int pass_element(json_t *element, void *data)
 			return r;
 		call->read_ns = monotonic_ns();
 	}
-	if (!element || !call->row->signature)
+	if (!element)
 		return caller->each(element, caller->data);
 	visible = visible_part(call, streamed_type(call->row), element);
 	if (!visible)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks of arguments, and the usual ways to merge answers. */
+/* Checks of arguments, and the usual way to merge answers. */
 #include "operation.h"
 
 const char *operation_audit_name(const struct operation *operation)
@@ -9,8 +9,6 @@ const char *operation_audit_name(const struct operation *operation)
 
 bool operation_returns_array(const struct operation *operation)
 {
-	if (!operation->signature)
-		return operation->returns_array;
 	return operation->signature().result->kind == TYPE_LIST;
 }
 
@@ -32,14 +30,8 @@ json_t *operation_encode_arguments(const struct operation *operation, const void
 
 unsigned int operation_argument(const struct operation *operation, const char *name)
 {
-	const struct record_field *field;
+	const struct record_field *field = field_find(operation->signature().arguments, name);
 
-	for (size_t i = 0; i < operation->nr_arguments; i++)
-		if (strcmp(operation->arguments[i].name, name) == 0)
-			return operation->arguments[i].type;
-	if (!operation->signature)
-		return 0;
-	field = field_find(operation->signature().arguments, name);
 	if (!field)
 		return 0;
 	return type_json_types(field->type);
@@ -55,7 +47,7 @@ static int check_record(const struct operation *operation, const json_t *argumen
 	return value_decode(type, arguments, &author, &arena, arena_alloc(&arena, type->size));
 }
 
-/* Returns the bits of enum field_type that admit the value. */
+/* Returns the bits of enum json_types that admit the value. */
 static unsigned int types_of(const json_t *value)
 {
 	static const unsigned int types[] = {
@@ -83,15 +75,7 @@ int operation_check(const struct operation *operation, const json_t *arguments)
 		if (!(types & types_of(value)))
 			return fail(-EINVAL, "%s: the value has the wrong type", name);
 	}
-	if (operation->signature)
-		return check_record(operation, arguments);
-	for (size_t i = 0; i < operation->nr_arguments; i++) {
-		name = operation->arguments[i].name;
-		value = json_object_get(arguments, name);
-		if (operation->arguments[i].type & REQUIRED && (!value || json_is_null(value)))
-			return fail(-EINVAL, "%s needs the argument \"%s\"", operation->name, name);
-	}
-	return 0;
+	return check_record(operation, arguments);
 }
 
 json_t *operation_arguments(const struct operation *operation, const json_t *members)
@@ -105,44 +89,11 @@ json_t *operation_arguments(const struct operation *operation, const json_t *mem
 	return arguments;
 }
 
-int result_add(const struct dfw_context *context, json_t *result, json_t *element)
-{
-	if (element && context->each)
-		return context->each(element, context->data);
-	return json_array_append(result, element) < 0 ? -ENOMEM : 0;
-}
-
 json_t *with_host(json_t *element, const json_t *entry)
 {
 	if (json_text(entry, "host"))
 		json_object_set(element, "host", json_object_get(entry, "host"));
 	return element;
-}
-
-json_t *join_by_time(const json_t *answers, const char *key)
-{
-	_cleanup_json_ json_t *all = json_array();
-	json_t *entry, *element;
-	size_t i, k;
-
-	json_array_foreach (answers, i, entry) {
-		const char *latest = "";
-
-		json_array_foreach (json_object_get(json_object_get(entry, "answer"), key), k,
-				    element) {
-			if (!json_text(element, "time"))
-				continue;
-			if (strcmp(json_text(element, "time"), latest) > 0)
-				latest = json_text(element, "time");
-			json_object_set_new(element, "order", json_string(latest));
-			json_array_append(all, with_host(element, entry));
-		}
-	}
-	if (json_sort_by(all, "order") < 0)
-		return NULL;
-	json_array_foreach (all, i, element)
-		json_object_del(element, "order");
-	return TAKE_PTR(all);
 }
 
 int merge_by_host(const struct dfw_context *context, const json_t *arguments, json_t *answers,
@@ -160,30 +111,6 @@ int merge_by_host(const struct dfw_context *context, const json_t *arguments, js
 			json_array_append(*result, with_host(answer, entry));
 		json_array_foreach (answer, k, element)
 			json_array_append(*result, with_host(element, entry));
-	}
-	return 0;
-}
-
-int merge_sums(const struct dfw_context *context, const json_t *arguments, json_t *answers,
-	       json_t **result)
-{
-	json_t *entry, *value;
-	const char *key;
-	size_t i;
-
-	(void)context, (void)arguments;
-	*result = json_object();
-	json_array_foreach (answers, i, entry) {
-		json_t *answer = json_object_get(entry, "answer");
-
-		json_object_foreach (answer, key, value) {
-			if (json_is_integer(value))
-				json_add_number(*result, answer, key);
-			else if (!json_object_get(*result, key))
-				json_object_set(*result, key, value);
-			else
-				json_array_extend(json_object_get(*result, key), value);
-		}
 	}
 	return 0;
 }

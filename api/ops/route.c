@@ -384,7 +384,7 @@ int dfw_run(const struct dfw_context *context, const struct operation *operation
 
 	if (r < 0)
 		return r;
-	if (operation->signature && operation->route == ROUTE_ALL)
+	if (operation->route == ROUTE_ALL)
 		drop_malformed(context, operation, answers);
 	if (operation->merge) {
 		_cleanup_json_ json_t *checked = operation_arguments(operation, given);

@@ -6,8 +6,8 @@
 #include "output.h"
 #include "value.h"
 
-/* Returns the JSON for a word that has passed `check`, as the argument `name` with these bits of enum
- * json_types. `word` is NULL for a switch. */
+/* Returns the JSON for a word that has passed `check`, as the argument `name` with these bits of
+ * enum json_types. `word` is NULL for a switch. */
 static json_t *argument_value(const char *name, unsigned int types, value_check *check,
 			      const char *word)
 {
@@ -64,11 +64,8 @@ static void set_option(json_t *arguments, const struct operation *row,
 /* Returns the name of the operation's first argument, or "". */
 static const char *first_argument(const struct operation *row)
 {
-	const struct record_field *field;
+	const struct record_field *field = row->signature().arguments->fields();
 
-	if (!row->signature)
-		return row->arguments ? row->arguments->name : "";
-	field = row->signature().arguments->fields();
 	while (field->embedded)
 		field = field->type->fields();
 	return string_or(field_key(field), "");

@@ -99,13 +99,10 @@ static struct operation command_row(const struct command *command)
 {
 	const struct operation *row = operation_find(command->operation);
 
-	return row ? *row
-		   : (struct operation){.help = command->help,
-					.writes = true,
-					.signature = command->signature,
-					.returns = command->json,
-					.result = command->fields,
-					.nr_result = command->nr_fields};
+	if (row)
+		return *row;
+	return (struct operation){
+		.help = command->help, .writes = true, .signature = command->signature};
 }
 
 enum exit_status print_schema(void)
@@ -116,7 +113,7 @@ enum exit_status print_schema(void)
 		_cleanup_free_ char *name = strdup(commands[i]->name);
 		struct operation row = command_row(commands[i]);
 
-		if (!name || (!commands[i]->json && !commands[i]->signature))
+		if (!name || !commands[i]->signature)
 			continue;
 		if (strchr(name, ' '))
 			*strchr(name, ' ') = '-';
@@ -192,18 +189,11 @@ static void print_json_fields(const struct command *command)
 {
 	const struct operation row = command_row(command);
 
-	if (!row.returns && !row.nr_result && !row.signature)
+	if (!row.signature)
 		return;
 	puts(".PP\nWith\n.BR \\-j :");
 	print_man_line(operation_returns(&row));
-	if (row.signature)
-		print_result_fields(row.signature().result);
-	if (!row.nr_result)
-		return;
-	puts(".RS");
-	for (size_t i = 0; i < row.nr_result; i++)
-		print_tagged(".B", row.result[i].name, row.result[i].help);
-	puts(".RE");
+	print_result_fields(row.signature().result);
 }
 
 static void man_option_synopsis(const struct option_spec *spec)

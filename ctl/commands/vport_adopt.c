@@ -13,6 +13,13 @@
 #include "vport.h"
 #include "ctl/cli/options.h"
 
+#define ADOPTION_RESULT_FIELDS(F)                                         \
+	F(vport_document_list, proposed, OPERATOR,                        \
+	  "the vports, each with name, macs, ips, tags and dev as given") \
+	F(string_list, added, OPERATOR, "names of the vports that were added; empty without --yes")
+COMMAND_RESULT_DECLARE(adoption_result, ADOPTION_RESULT_FIELDS);
+RECORD_DEFINE(adoption_result, ADOPTION_RESULT_FIELDS);
+
 static const char *const managers[] = {"libvirt", "proxmox", "lxc", "incus"};
 
 /* The hooks' folder relative to dfwctl: when installed, and in the build tree. */
@@ -139,6 +146,22 @@ static enum exit_status add_adopted_vports(const struct invocation *call, json_t
 	return take_call_reply(call, reply, result);
 }
 
+/* Prints the output of -j. `result` is that of vport-apply, or NULL if nothing was added. */
+static enum exit_status print_adoption(const json_t *vports, const json_t *result)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_document_list proposed;
+	struct vport_apply_result applied = {};
+	enum exit_status status =
+		decode_result(&type_vport_document_list, vports, &arena, &proposed);
+
+	if (status == EXIT_DONE && result)
+		status = decode_result(&type_vport_apply_result, result, &arena, &applied);
+	if (status != EXIT_DONE)
+		return status;
+	return print_record(adoption_result, .proposed = proposed, .added = applied.added);
+}
+
 static enum exit_status run_vport_adopt(const struct invocation *call)
 {
 	_cleanup_json_ json_t *vports = json_array(), *result = NULL;
@@ -157,11 +180,11 @@ static enum exit_status run_vport_adopt(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	if (call->json)
-		print_json(json_pack("{s:O, s:o}", "proposed", vports, "added",
-				     result ? json_incref(json_object_get(result, "added"))
-					    : json_array()));
+		status = print_adoption(vports, result);
 	else if (result)
 		vports_tell_applied(call, result);
+	if (status != EXIT_DONE)
+		return status;
 	return asked;
 }
 
@@ -174,12 +197,6 @@ static const struct option_spec vport_adopt_options[] = {
 	 .check = check_network_name},
 };
 
-static const struct field vport_adopt_fields[] = {
-	{"proposed", IS_ARRAY,
-	 "array of the vports, each with name, macs, ips, tags and dev as given"},
-	{"added", IS_ARRAY, "names of the vports that were added; empty without --yes"},
-};
-
 const struct command vport_adopt_command = {
 	.name = "vport adopt",
 	OPTIONS(vport_adopt_options),
@@ -189,8 +206,7 @@ const struct command vport_adopt_command = {
 		   "taken from this host's neighbour table. On a terminal the command shows the "
 		   "vports and asks. Elsewhere, without --yes, it only prints them, as a file for "
 		   "`vport apply`. Connections of the machines go on, see `vport add --adopt`.",
-	.json = "An object:",
-	FIELDS(vport_adopt_fields),
+	.signature = signature_of_adoption_result,
 	.if_open = IF_OPEN_FAILS,
 	.run = run_vport_adopt,
 };

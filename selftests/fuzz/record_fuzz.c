@@ -48,7 +48,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	char *rest = text;
 	const struct operation *operation = operation_find(strsep(&rest, "\n"));
 
-	if (operation && operation->signature && rest)
+	if (operation && rest)
 		json = json_loads(rest, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
 	if (!json)
 		return -1;

@@ -53,9 +53,9 @@ int main(void)
 		EACH_ROW(row->vport ? operation_argument(row, row->vport)
 				    : row->route != ROUTE_OWNER);
 	}
-	TEST("a row of the schema describes its result")
+	TEST("each row has the types of its arguments and its result")
 	{
-		EACH_ROW(!row->help || row->signature || row->returns || row->nr_result);
+		EACH_ROW(row->signature && row->signature().arguments->kind == TYPE_RECORD);
 	}
 	TEST("wrong arguments are refused before any daemon is asked")
 	{
