@@ -7,7 +7,7 @@ modules=$(mktemp -d) || exit 1
 trap 'rm -rf "$modules"' EXIT
 cp "$HERE"/openapi/package*.json "$modules/"
 if (cd "$modules" && npm ci --ignore-scripts --engine-strict --no-audit) >/dev/null 2>&1; then
-    export DFW_REDOCLY=$modules/node_modules/.bin/redocly
+    export DFW_REDOCLY=$modules/node_modules/.bin/redocly DFW_NODE_MODULES=$modules/node_modules
 else
     echo "ok - a linter accepts the description # SKIP needs npm, and Node.js 20.19 or later"
 fi

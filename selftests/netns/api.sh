@@ -133,6 +133,13 @@ lints() {
         --extends recommended-strict --format summary openapi.json >out 2>&1 || because "$(cat out)"
 }
 [[ ! ${DFW_REDOCLY:-} ]] || it "Redocly's linter accepts the description, without a warning" lints
+client_compiles() {
+    ln -s "$DFW_NODE_MODULES" node_modules && cp "$HERE/long/openapi/client.ts" . &&
+        node_modules/.bin/openapi-typescript openapi.json -o dfw.d.ts >out 2>&1 &&
+        node_modules/.bin/tsc --strict --noEmit --skipLibCheck --target es2022 \
+            --moduleResolution bundler client.ts >out 2>&1 || because "$(cat out)"
+}
+[[ ! ${DFW_NODE_MODULES:-} ]] || it "a generated TypeScript client compiles" client_compiles
 
 own_certificate() {
     kill "$API" && until_true 30 not kill -0 "$API" &&
