@@ -17,6 +17,7 @@
 #include "policy/language/words.h"
 #include "policy_records.h"
 #include "revisions.h"
+#include "vport_records.h"
 
 #define MAX_ADDRESSES 8	 /* named in a rule; more become prefixes */
 #define MAX_PREFIXES  16 /* more become any */
@@ -319,8 +320,10 @@ static void add_to_end(struct draft *made, enum traffic_end_kind kind, const cha
 }
 
 /* Lists the groups of the active policy that hold the vport. */
-static void find_groups(struct draft *made, const json_t *json, struct known_vport *vport)
+static void find_groups(struct draft *made, const struct vport_info *info,
+			struct known_vport *vport)
 {
+	_cleanup_json_ json_t *json = record_encode(vport_info, info);
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	_cleanup_free_ bool *holds = NULL;
 	struct policy_vport model;
@@ -335,15 +338,15 @@ static void find_groups(struct draft *made, const json_t *json, struct known_vpo
 }
 
 /* Notes a vport, and its host for each end that it may be a part of. */
-static void add_vport(struct draft *made, const json_t *info)
+static void add_vport(struct draft *made, const struct vport_info *info)
 {
 	struct known_vport *vport = list_push(made->arena, &made->vports);
 
-	vport->name = json_text_or(info, "name", "");
-	vport->host = json_text_or(info, "host", "");
-	vport->has_moved = EPOCH_HAS_MOVED(json_number(info, "epoch"));
+	vport->name = info->name;
+	vport->host = string_or(info->status.host, "");
+	vport->has_moved = EPOCH_HAS_MOVED(info->status.epoch);
 	if (made->key)
-		vport->tag = json_text(json_object_get(info, "tags"), made->key);
+		vport->tag = string_map_get(&info->status.settings.tags, made->key);
 	if (made->by_group)
 		find_groups(made, info, vport);
 
@@ -921,9 +924,9 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	_cleanup_(merge_plan_free) struct merge_plan plan = {};
 	struct draft made = {.arena = arena, .plan = &plan, .ends = &selection->ends};
 	_cleanup_json_ json_t *active = NULL, *merged = NULL;
-	_cleanup_json_ json_t *vports = NULL;
+	struct vport_info_list vports;
 	struct flow_log_result log;
-	int r = dfw_run(context, OPERATION(vport_list), NULL, &vports);
+	int r = operation_invoke(vport_list, context, arena, NULL, &vports);
 
 	if (r < 0)
 		return r;
@@ -942,8 +945,8 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	made.by_group = streq(log.sum_by, "group");
 	if (strncmp(log.sum_by, "tag:", strlen("tag:")) == 0)
 		made.key = log.sum_by + strlen("tag:");
-	for (size_t i = 0; i < json_array_size(vports); i++)
-		add_vport(&made, json_array_get(vports, i));
+	list_for_each (vport, &vports)
+		add_vport(&made, vport);
 	note_stateless_rules(context, arena, made.active, NULL, &log.coverage.notes);
 	r = write_suggestion(&made, &log, &merged);
 	if (r < 0)

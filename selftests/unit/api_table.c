@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the table of operations, and the check of arguments. */
-#include "api/ops/operation.h"
+#include "api/ops/policy_model.h"
 #include "check.h"
 
 static const enum runner listed[] = {
@@ -32,6 +32,21 @@ static bool is_refused(const char *name, const char *arguments, const char *word
 	       strstr(json_text(reply, "error"), words);
 }
 
+/* Whether each array within the JSON schema has a schema for its items. */
+static bool has_item_types(json_t *schema)
+{
+	const char *key;
+	json_t *inner;
+
+	if (streq(json_text(schema, "type"), "array") &&
+	    !json_object_size(json_object_get(schema, "items")))
+		return false;
+	json_object_foreach (schema, key, inner)
+		if (!has_item_types(inner))
+			return false;
+	return true;
+}
+
 int main(void)
 {
 	TEST("list.h and each row agree on the process that runs it")
@@ -56,6 +71,15 @@ int main(void)
 	TEST("each row has the types of its arguments and its result")
 	{
 		EACH_ROW(row->signature && row->signature().arguments->kind == TYPE_RECORD);
+	}
+	TEST("the schemas that are written by hand describe a policy's texts and its JSON form")
+	{
+		_cleanup_json_ json_t *choice = request_schema(&type_policy_choice);
+		_cleanup_json_ json_t *model = reply_schema(&type_policy_model);
+		_cleanup_json_ json_t *defaults = reply_schema(&type_model_defaults);
+
+		CHECK(json_object_get(choice, "properties") && has_item_types(choice));
+		CHECK(json_object_get(defaults, "properties") && has_item_types(model));
 	}
 	TEST("wrong arguments are refused before any daemon is asked")
 	{
