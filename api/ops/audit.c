@@ -204,7 +204,7 @@ static void add_absent_decisions(const char *instance, struct arena *arena,
 	struct audit_search search = begin_search(arena, arguments, SIZE_MAX);
 	_cleanup_json_ json_t *decisions = NULL;
 
-	if (dfw_run(&own, OPERATION(history_list), NULL, &decisions) < 0)
+	if (dfw_run(&own, OPERATION(cluster_log_list), NULL, &decisions) < 0)
 		return;
 	for (size_t i = json_array_size(decisions); i > 0; i--) {
 		const struct audit_entry entry =

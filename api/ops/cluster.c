@@ -44,29 +44,29 @@ const struct operation operation_host = {
 	.runner = IN_DFWSYNCD,
 };
 
-/* The next four serve the history of decisions, see sync/daemon/history.h. */
-const struct operation operation_history_append = {
-	.name = "history-append",
-	.signature = signature_of_history_append,
+/* The next four serve the cluster log, see sync/daemon/cluster_log.h. */
+const struct operation operation_cluster_log_append = {
+	.name = "cluster-log-append",
+	.signature = signature_of_cluster_log_append,
 	.writes = true,
 	.runner = IN_DFWSYNCD,
 };
 
-const struct operation operation_history_seal = {
-	.name = "history-seal",
-	.signature = signature_of_history_seal,
+const struct operation operation_cluster_log_seal = {
+	.name = "cluster-log-seal",
+	.signature = signature_of_cluster_log_seal,
 	.runner = IN_DFWSYNCD,
 };
 
-const struct operation operation_history_list = {
-	.name = "history-list",
-	.signature = signature_of_history_list,
+const struct operation operation_cluster_log_list = {
+	.name = "cluster-log-list",
+	.signature = signature_of_cluster_log_list,
 	.runner = IN_DFWSYNCD,
 };
 
-const struct operation operation_history_fetch = {
-	.name = "history-fetch",
-	.signature = signature_of_history_fetch,
+const struct operation operation_cluster_log_fetch = {
+	.name = "cluster-log-fetch",
+	.signature = signature_of_cluster_log_fetch,
 	.asker = ANY_HOST,
 	.runner = IN_DFWSYNCD,
 };

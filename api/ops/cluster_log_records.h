@@ -66,10 +66,10 @@ RECORD_DECLARE(log_page, LOG_PAGE_FIELDS);
 	F(json, bundle, OPERATOR, "the generation as dfwd has saved it", .required = true)
 RECORD_DECLARE(policy_inherit_arguments, POLICY_INHERIT_ARGUMENTS_FIELDS);
 
-OPERATION_DECLARE(history_append, log_append_arguments, empty);
-OPERATION_DECLARE(history_seal, log_seal_arguments, log_seal);
-OPERATION_DECLARE(history_list, log_list_arguments, listed_decision_list);
-OPERATION_DECLARE(history_fetch, log_fetch_arguments, log_page);
+OPERATION_DECLARE(cluster_log_append, log_append_arguments, empty);
+OPERATION_DECLARE(cluster_log_seal, log_seal_arguments, log_seal);
+OPERATION_DECLARE(cluster_log_list, log_list_arguments, listed_decision_list);
+OPERATION_DECLARE(cluster_log_fetch, log_fetch_arguments, log_page);
 OPERATION_DECLARE(policy_inherit, policy_inherit_arguments, empty);
 
 /* ---- For the CA ------------------------------------------------------------------------------ */

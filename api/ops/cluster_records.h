@@ -75,7 +75,7 @@ ENUM_DECLARE(member_liveness);
 	  "has another policy")                                                                 \
 	F(optional_string, object, VIEWER, "the hash of its policy; null: none")                \
 	F(optional_string, head, VIEWER, "the hash of its cluster log; null: not known yet")    \
-	F(boolean, history_lags, VIEWER, "true: its cluster log differs from this host's")      \
+	F(boolean, cluster_log_lags, VIEWER, "true: its cluster log differs from this host's")  \
 	F(optional_member_certificate, certificate, VIEWER,                                     \
 	  "its certificate; null: no session yet")                                              \
 	F(optional_i64, heard_ms, VIEWER, "time since its last message; null: there was none")  \

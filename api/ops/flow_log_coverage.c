@@ -103,8 +103,8 @@ void describe_removed_hosts(const char *instance, struct arena *arena,
 	size_t i;
 
 	/* Without dfwsyncd, all other hosts are named as missing anyway. */
-	if (daemon_request(instance, DFWSYNCD, "history-list", json_pack("{s:s}", "kind", "host"),
-			   &reply) < 0)
+	if (daemon_request(instance, DFWSYNCD, "cluster-log-list",
+			   json_pack("{s:s}", "kind", "host"), &reply) < 0)
 		return;
 	json_array_foreach (json_object_get(reply, "result"), i, entry) {
 		const json_t *host = json_object_get(entry, "content");

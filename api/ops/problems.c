@@ -236,7 +236,7 @@ static void judge_living_host(struct findings at, const struct member_status *ho
 	if (host->behind)
 		add_problem(at, PROBLEM_LAG, "it enforces another policy than the cluster's%s%s",
 			    error ? ": " : "", string_or(error, ""));
-	else if (host->history_lags)
+	else if (host->cluster_log_lags)
 		add_problem(at, PROBLEM_LAG, "it lacks decisions of the cluster, such as blocks");
 	else if (error && answered)
 		add_problem(at, PROBLEM_LAG, "it cannot follow the cluster: %s", error);

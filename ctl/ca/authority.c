@@ -297,7 +297,7 @@ static json_t *ask_dfwsyncd(const struct authority *authority, const char *name,
 	return json_incref(json_object_get(reply, "result"));
 }
 
-/* The history also has the hosts that were invited and have never joined. */
+/* The cluster log also has the hosts that were invited and have never joined. */
 static int learn_records(struct authority *authority)
 {
 	struct certificate certificate;
@@ -604,7 +604,7 @@ enum exit_status authority_may_sign(const struct authority *authority)
 
 /* Law L8. dfwsyncd first catches up: for 3 s, or up to 18 s after its start. If it has answered
  * before and does not now, it may be restarting, and gets 5 s for that. */
-static void seal_history(struct authority *authority)
+static void seal_cluster_log(struct authority *authority)
 {
 	struct trust_bundle *bundle = &authority->trust_bundle;
 	_cleanup_json_ json_t *seal = NULL;
@@ -612,7 +612,7 @@ static void seal_history(struct authority *authority)
 
 	for (int tries = 0, silent = 0; authority->known && tries < 300; tries++) {
 		json_decref(seal);
-		seal = ask_dfwsyncd(authority, "history-seal",
+		seal = ask_dfwsyncd(authority, "cluster-log-seal",
 				    json_pack("{s:I, s:b}", "revoked",
 					      (json_int_t)authority->revoking, "force",
 					      tries >= 30));
@@ -635,7 +635,7 @@ enum exit_status authority_sign_trust_bundle(struct authority *authority)
 
 	if (authority_may_sign(authority) != EXIT_DONE)
 		return EXIT_FAILED;
-	seal_history(authority);
+	seal_cluster_log(authority);
 	authority->trust_bundle.version++;
 	r = trust_bundle_sign(&authority->trust_bundle, authority->keys, authority->nr_keys);
 	if (r < 0) {
@@ -730,11 +730,11 @@ static void record_hosts(const struct authority *authority)
 			continue;
 		json_object_set(content, "certificate", json_object_get(host, "certificate"));
 		json_object_set(content, "join_by", json_object_get(host, "join_by"));
-		done = ask_dfwsyncd(authority, "history-append",
+		done = ask_dfwsyncd(authority, "cluster-log-append",
 				    json_pack("{s:s, s:s, s:s, s:O}", "kind", "host", "key", id,
 					      "who", audit_user(), "content", content));
 		if (!done) {
-			complain("note: the history lacks this change until this host is an "
+			complain("note: the cluster log lacks this change until this host is an "
 				 "operator and runs `cluster renew`");
 			return;
 		}

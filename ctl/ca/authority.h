@@ -43,7 +43,7 @@ struct authority {
 	/* The hosts that dfwsyncd knows with a valid certificate: {"ID": {"certificate", "alive",
 	 * "address"}}. NULL: it does not answer. */
 	json_t *known;
-	json_t *records;   /* the history's entries for hosts, by their ids (I8) */
+	json_t *records;   /* the cluster log's entries for hosts, by their ids (I8) */
 	bool sealed;	   /* this host has the seal of its trust bundle (L8) */
 	uint32_t writer;   /* the policy's writer; 0: unknown */
 	uint32_t revoking; /* the host that this command revokes for good */
@@ -84,10 +84,10 @@ enum exit_status authority_certificate(const struct authority *authority, const 
 				       struct certificate *certificate);
 /* Fails on a host that was restored and has met no other, unless --force is given (I2). */
 enum exit_status authority_may_sign(const struct authority *authority);
-/* Seals the history, and signs and saves the trust bundle after a change. */
+/* Seals the cluster log, and signs and saves the trust bundle after a change. */
 enum exit_status authority_sign_trust_bundle(struct authority *authority);
 /* Saves hosts.json, and puts the trust bundle and the renewed certificates into the cluster folder.
- * dfwsyncd hands them on. Records the hosts in the history. */
+ * dfwsyncd hands them on. Records the hosts in the cluster log. */
 enum exit_status authority_publish(struct authority *authority);
 /* Explains the result of trust_bundle_revoke() or trust_bundle_forget(). */
 enum exit_status authority_revocation(int r);

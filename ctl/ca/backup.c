@@ -280,8 +280,8 @@ static int keep_present_tokens(const char *live, const char *state)
 			return keep_present(live, state, TOKENS_FILE);
 		return 0;
 	}
-	in = fopen(path_in(live, "sync/history", path), "re");
-	out = in ? fopen(path_in(state, "sync/history", path), "ae") : NULL;
+	in = fopen(path_in(live, "sync/log", path), "re");
+	out = in ? fopen(path_in(state, "sync/log", path), "ae") : NULL;
 	if (!out) {
 		if (errno != ENOENT)
 			return -errno;

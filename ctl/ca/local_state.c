@@ -96,7 +96,7 @@ static json_t *ask_this_host(const struct invocation *call, const char *name, js
 	return json_incref(json_object_get(reply, "result"));
 }
 
-/* Adds the group's run-time members again, which records them in the cluster's history. Members
+/* Adds the group's run-time members again, which records them in the cluster log. Members
  * that expire at the same time share one request. */
 static bool bring_group(const struct invocation *call, const char *group)
 {

@@ -12,10 +12,10 @@
  * could not be taken along. */
 enum exit_status local_state_check(const struct invocation *call, json_t **policy);
 /* Afterwards: makes `policy`, which may be NULL, the cluster's *generation. Adds the newest earlier
- * generations, the blocked addresses and the added members of groups to the cluster's history. */
+ * generations, the blocked addresses and the added members of groups to the cluster log. */
 enum exit_status local_state_import(const struct invocation *call, json_t *policy,
 				    json_int_t *generation);
-/* Ends the tokens that this host had alone. With `keep` they first enter the cluster's history. */
+/* Ends the tokens that this host had alone. With `keep` they first enter the cluster log. */
 void local_state_end_tokens(const struct invocation *call, bool keep);
 
 #endif

@@ -68,7 +68,7 @@ const struct command audit_command = {
 		"is the claim of that host. Dry runs, and requests that change nothing, are left "
 		"out.\n"
 		"For a host that does not answer, it lists only that host's decisions from "
-		"the cluster's history, and says that its other changes are missing.\n"
+		"the cluster log, and says that its other changes are missing.\n"
 		"A host keeps 4 to 8 MiB of changes, at least 20,000 ordinary ones, and as much "
 		"of failures. Each entry also goes to dfwd's log, after the word \"audit:\". Root "
 		"can alter the records of its own host, so forward that log if you need proof.",

@@ -40,8 +40,8 @@ static void error_cell(struct table *table, const struct member_status *host)
 	const char *direction = offset_ms > 0 ? "ahead" : "behind";
 	const char *error = string_or(host->error, "");
 
-	if (!host->error && host->history_lags)
-		error = "its history of decisions differs";
+	if (!host->error && host->cluster_log_lags)
+		error = "its cluster log differs";
 	if (host->revoked)
 		table_cell(table, COLOR_NONE, "revoked");
 	else if (host->certificate && host->certificate->expired)

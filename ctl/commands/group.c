@@ -414,9 +414,10 @@ const struct command group_add_command = {
 		"when dfwd starts again. A range joins as the prefixes that make it up.\n"
 		"To follow a published list, give each new version to --file with --replace. "
 		"The new addresses join before the old ones leave. An empty file is refused.\n"
-		"In a cluster the change enters the history of decisions. A host that is away is "
+		"In a cluster the change enters the cluster log. A host that is away is "
 		"named, and the exit status is 4. It gets the change when it is back, and so does "
-		"a new host. A change with --local or --host does not enter the history; a member "
+		"a new host. A change with --local or --host does not enter the cluster log; a "
+		"member "
 		"that is removed this way returns when that host's daemons start again.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "group-add",

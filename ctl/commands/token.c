@@ -76,7 +76,7 @@ const struct command token_revoke_command = {
 		     .help = "a user, for all of their tokens; or one token",
 		     .check = check_utf8},
 	.details = "It waits until all hosts refuse the token, and names those that do not yet. "
-		   "They learn it from the cluster's history.",
+		   "They learn it from the cluster log.",
 	.operation = "token-revoke",
 	.print = print_revoked_stub,
 };

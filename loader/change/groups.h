@@ -28,7 +28,7 @@ int64_t groups_time(struct realised *realised);
 int groups_change(struct realised *realised, const char *group, struct prefix_list *list, bool in,
 		  size_t *changed);
 
-/* Makes the changes of the cluster's history; "members" in <sync_link.h> has their form and that of
+/* Makes the changes of the cluster log; "members" in <sync_link.h> has their form and that of
  * `counts`. A group that the policy lacks is left out. Returns 0 or fail(). */
 int groups_follow(struct realised *realised, json_t *changes, json_t *counts);
 

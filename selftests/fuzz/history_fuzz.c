@@ -21,10 +21,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	for (const char *line; (line = strsep(&rest, "\n"));) {
 		struct log_mark mark = {strtoull(line, NULL, 10), line};
 		const struct log_mark_list marks = {.items = &mark, .nr = 1};
-		struct history_entry entry;
+		struct log_entry entry;
 
-		if (history_entry_read(line, strlen(line), &entry) == 0 ||
-		    history_entry_make("signature", line, &entry) == 0)
+		if (log_entry_read(line, strlen(line), &entry) == 0 ||
+		    log_entry_make("signature", line, &entry) == 0)
 			entries_add(&set, &entry);
 		if (entries_shared(&set, &marks) > set.nr)
 			abort();

@@ -56,7 +56,7 @@ fires() {
         because "$(on journalctl -q -n 4 -u "$UNIT.service" | tr '\n' ' ')"
 }
 it "the timer runs the confined renewal, which ends the invitation" fires
-recorded() { on dfwctl audit --operation history-append | grep -q revoked_below; }
+recorded() { on dfwctl audit --operation cluster-log-append | grep -q revoked_below; }
 it "the renewal has reached dfwsyncd, and the history" until_true 30 recorded
 stops() {
     saying on systemctl stop dfwsyncd && until_true 30 says "$UNIT.timer" ActiveState inactive

@@ -10,7 +10,7 @@
 #include "sync/secure/identity.h"
 #include "sync/secure/signature.h"
 
-#define HISTORY_FILE "/var/lib/dfw/t/sync/history"
+#define CLUSTER_LOG_FILE "/var/lib/dfw/t/sync/log"
 
 /* Signs an entry with the key and certificate of host `author`, and appends it to the file of host
  * `holder`, whose dfwsyncd must be stopped. `fields` adds to the usual ones, or replaces them. */
@@ -42,7 +42,7 @@ static inline bool forges(int author, int holder, json_t *fields)
 			 text);
 	crypto_generichash(hash, sizeof(hash), (uint8_t *)rest, strlen(rest), NULL, 0);
 	on(holder);
-	file = fopen(HISTORY_FILE, "ae");
+	file = fopen(CLUSTER_LOG_FILE, "ae");
 	return file && fprintf(file, "%s %s\n",
 			       sodium_bin2hex(name, sizeof(name), hash, sizeof(hash)), rest) > 0;
 }

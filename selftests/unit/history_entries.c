@@ -24,9 +24,9 @@ static int append(struct entries *set, int host, const char *kind, const char *k
 		"clock", (json_int_t)entries_next_clock(set, now_ms += 10), "host", host, "kind",
 		kind, "key", key, "content", content);
 	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
-	struct history_entry entry;
+	struct log_entry entry;
 
-	return history_entry_make("signature", text, &entry) ?: entries_add(set, &entry);
+	return log_entry_make("signature", text, &entry) ?: entries_add(set, &entry);
 }
 
 static bool change(int host, int first, int second, bool in)
@@ -54,10 +54,9 @@ static size_t pull(int host)
 	const size_t shared = entries_shared(from, &marks);
 
 	for (size_t i = shared; i < from->nr; i++) {
-		struct history_entry entry;
+		struct log_entry entry;
 
-		if (history_entry_read(from->list[i].line, strlen(from->list[i].line), &entry) <
-			    0 ||
+		if (log_entry_read(from->list[i].line, strlen(from->list[i].line), &entry) < 0 ||
 		    entries_add(&sets[host], &entry) < 0)
 			abort();
 	}
@@ -183,16 +182,16 @@ int main(void)
 	{
 		_cleanup_free_ char *line = strdup(sets[0].list[0].line);
 		const size_t bytes = strlen(line);
-		struct history_entry entry;
+		struct log_entry entry;
 
 		for (size_t i = 0; i < bytes; i++) {
-			CHECK(history_entry_read(line, i, &entry) == -EBADMSG);
+			CHECK(log_entry_read(line, i, &entry) == -EBADMSG);
 			line[i] ^= 1;
-			CHECK(history_entry_read(line, bytes, &entry) == -EBADMSG);
+			CHECK(log_entry_read(line, bytes, &entry) == -EBADMSG);
 			line[i] ^= 1;
 		}
-		CHECK(history_entry_read(line, bytes, &entry) == 0);
-		history_entry_free(&entry);
+		CHECK(log_entry_read(line, bytes, &entry) == 0);
+		log_entry_free(&entry);
 	}
 	TEST("two policies of one number are drift")
 	{

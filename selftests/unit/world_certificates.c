@@ -112,7 +112,7 @@ static void test_expiry(void)
 		CHECK(forges(2, 1, block_of(22)));
 		syncd_rises(1);
 		CHECK(reaches(22, 1, 7000) && !reaches(21, 1, 7000));
-		CHECK(shows("-j cluster status", "{'hosts':[{},{'history_lags':false},{}]}"));
+		CHECK(shows("-j cluster status", "{'hosts':[{},{'cluster_log_lags':false},{}]}"));
 	}
 	TEST("cluster renew NAME lets it in again")
 	{

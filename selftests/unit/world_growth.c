@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Checks that the daemons' memory and dfwsyncd's files stop growing while vports, policies, blocks
- * and tokens come and go. dfwsyncd holds the cluster's history in memory, and a checkpoint cuts it
+ * and tokens come and go. dfwsyncd holds the cluster log in memory, and a checkpoint cuts it
  * back after 4,096 new entries. So the test compares the sizes right after successive checkpoints.
  * All daemons of the three hosts share one heap.
  */
@@ -55,7 +55,7 @@ static bool sets_record(int round, int number, json_t *content)
 	json_t *arguments = json_pack("{s:s, s:o, s:o*}", "kind", "filler", "key",
 				      json_sprintf("%05d-%d", round, number), "content", content);
 
-	return operation_call(&(struct dfw_context){.instance = "t"}, OPERATION(history_append),
+	return operation_call(&(struct dfw_context){.instance = "t"}, OPERATION(cluster_log_append),
 			      arguments, &reply) == DFW_DONE;
 }
 

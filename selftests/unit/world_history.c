@@ -6,7 +6,7 @@
 #define PAGE_BYTES (256 << 10)
 #define GUESTS	   "group guests { }\nguest: allow in from guests service tcp 80\n"
 
-static const char *const sync_files[] = {"history", "manifest", "incarnation"};
+static const char *const sync_files[] = {"log", "manifest", "incarnation"};
 
 static char *state_file(const char *name)
 {
@@ -53,7 +53,7 @@ static bool soon_shows_on(int number, const char *status)
 	return soon_shows("-j cluster status", status);
 }
 
-#define IN_STEP "{'state':'alive','behind':0,'history_lags':false,'error':null}"
+#define IN_STEP "{'state':'alive','behind':0,'cluster_log_lags':false,'error':null}"
 
 static bool in_step(void)
 {
@@ -245,7 +245,7 @@ static void test_members(void)
 
 static void test_damage(void)
 {
-	static const char *const files[] = {"sync/history", "sync/manifest", "sync/incarnation",
+	static const char *const files[] = {"sync/log", "sync/manifest", "sync/incarnation",
 					    "groups.journal", "policy/16.json"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
@@ -290,11 +290,11 @@ static void test_theft(void)
 	{
 		CHECK(soon_shows_on(0, "{'entries_refused':0}"));
 		stop_on(2);
-		CHECK(copies_entry("/var/lib/dfw/t/sync/history"));
+		CHECK(copies_entry("/var/lib/dfw/t/sync/log"));
 		start_on(2);
 		CHECK(soon_shows_on(0, "{'entries_refused':1}"));
 		stop_on(2);
-		CHECK(unlink("/var/lib/dfw/t/sync/history") == 0);
+		CHECK(unlink("/var/lib/dfw/t/sync/log") == 0);
 		stop_on(0);
 		start_on(0);
 		start_on(2);
@@ -306,7 +306,7 @@ static void test_theft(void)
  * right name but no signature. */
 static bool plants_blocks(int nr, int peer)
 {
-	_cleanup_fclose_ FILE *file = fopen("/var/lib/dfw/t/sync/history", "ae");
+	_cleanup_fclose_ FILE *file = fopen("/var/lib/dfw/t/sync/log", "ae");
 	char name[2 * crypto_generichash_BYTES + 1];
 
 	snprintf(name, sizeof(name), "%064d", 0);
@@ -337,13 +337,13 @@ static void test_planted(void)
 		CHECK(plants_blocks(1, 27));
 		start_on(2);
 		CHECK(passes_on(2, 27, 7000, false));
-		CHECK(soon_shows_on(0, "{'hosts':[{},{},{'history_lags':true}]}"));
+		CHECK(soon_shows_on(0, "{'hosts':[{},{},{'cluster_log_lags':true}]}"));
 		/* The entry is refused at each pull. */
 		poll(NULL, 0, 3000);
 		CHECK(number_of("-j cluster status", "entries_refused") > before);
 		CHECK(passes_on(0, 27, 7000, true) && passes_on(1, 27, 7000, true));
 		stop_on(2);
-		CHECK(unlink("/var/lib/dfw/t/sync/history") == 0);
+		CHECK(unlink("/var/lib/dfw/t/sync/log") == 0);
 		start_on(2);
 		CHECK(in_step());
 	}
@@ -352,11 +352,11 @@ static void test_planted(void)
 		stop_on(2);
 		CHECK(plants_blocks(3000, 27));
 		start_on(2);
-		CHECK(soon_shows_on(0, "{'hosts':[{},{},{'history_lags':true}]}"));
+		CHECK(soon_shows_on(0, "{'hosts':[{},{},{'cluster_log_lags':true}]}"));
 		poll(NULL, 0, 3000);
 		CHECK(number_of("-j cluster status", "entries_refused") < 2000);
 		stop_on(2);
-		CHECK(unlink("/var/lib/dfw/t/sync/history") == 0);
+		CHECK(unlink("/var/lib/dfw/t/sync/log") == 0);
 		start_on(2);
 		CHECK(in_step());
 	}
@@ -422,7 +422,7 @@ static void test_revocation(void)
 		on(2);
 		CHECK(does("unblock --local 10.77.0.26") && passes_on(2, 26, 7000, true));
 		stop_on(2);
-		CHECK(unlink("/var/lib/dfw/t/sync/history") == 0);
+		CHECK(unlink("/var/lib/dfw/t/sync/log") == 0);
 		start_on(2);
 		CHECK(passes_on(2, 26, 7000, false));
 		start_on(1);

@@ -108,7 +108,7 @@ static const char *const without_examples[] = {
 	/* Steps of operations that have examples. */
 	"members-add", "members-del", "members-record", "policy-write", "policy-offer",
 	"stage-part", "apply-here", "vport-apply-part", "vport-remove", "migrate-begin",
-	"history-append", "host-flow-kill",
+	"cluster-log-append", "host-flow-kill",
 	/* These deny no packet. */
 	"token-add", "token-revoke", "token-store", "token-drop", "shutdown", "dfwd-exit",
 	/* See test_membership(). */

@@ -5,7 +5,7 @@
 
 #define CEILING(version) ((json_int_t)((1 << 28) + ((version) << 18)))
 #define MANIFEST_FILE	 "/var/lib/dfw/t/sync/manifest"
-#define IN_STEP		 "{'state':'alive','behind':0,'history_lags':false,'error':null}"
+#define IN_STEP		 "{'state':'alive','behind':0,'cluster_log_lags':false,'error':null}"
 
 static void stop_on(int number)
 {
@@ -68,10 +68,11 @@ static bool is_refused(json_t *fields)
 
 	stop_on(0);
 	start_on(0);
-	refused = in_step() && plants(1, fields) &&
-		  soon_shows_on(0, "{'entries_refused':1,'hosts':[{},{'history_lags':true},{}]}");
+	refused =
+		in_step() && plants(1, fields) &&
+		soon_shows_on(0, "{'entries_refused':1,'hosts':[{},{'cluster_log_lags':true},{}]}");
 	stop_on(1);
-	unlink(HISTORY_FILE);
+	unlink(CLUSTER_LOG_FILE);
 	start_on(1);
 	return refused && in_step();
 }
@@ -83,7 +84,7 @@ static json_t *wide_checkpoint(bool keeps)
 	json_t *parents = json_array();
 	size_t bytes;
 
-	if (keeps && file_read(HISTORY_FILE, 1 << 24, &text, &bytes) == 0)
+	if (keeps && file_read(CLUSTER_LOG_FILE, 1 << 24, &text, &bytes) == 0)
 		for (char *rest = text, *line; (line = strsep(&rest, "\n"));)
 			if (strlen(line) > 64)
 				json_array_append_new(parents, json_stringn(line, 64));
@@ -98,7 +99,7 @@ static bool history_has(const char *first, const char *second, bool damages)
 	bool found = false;
 	size_t bytes;
 
-	if (file_read(HISTORY_FILE, 1 << 26, &text, &bytes) < 0)
+	if (file_read(CLUSTER_LOG_FILE, 1 << 26, &text, &bytes) < 0)
 		return false;
 	for (char *line = text, *end; (end = strchr(line, '\n')); line = end + 1) {
 		*end = '\0';
@@ -108,7 +109,7 @@ static bool history_has(const char *first, const char *second, bool damages)
 		}
 		*end = '\n';
 	}
-	return found && (!damages || file_replace(HISTORY_FILE, text, bytes) == 0);
+	return found && (!damages || file_replace(CLUSTER_LOG_FILE, text, bytes) == 0);
 }
 
 /* h2 gets so many bytes of `author` that it makes a checkpoint after its next own one. */
@@ -350,7 +351,7 @@ static void test_revocation(void)
 	{
 		on(1);
 		CHECK(dfwctl("block 10.77.0.37 --for 1000h") == 4 && seconds_blocked(2, 37) > 3600);
-		CHECK(soon_shows_on(1, "{'hosts':[{},{},{'history_lags':false}]}"));
+		CHECK(soon_shows_on(1, "{'hosts':[{},{},{'cluster_log_lags':false}]}"));
 		stop_on(1);
 		CHECK(floods_h2(1));
 		start_on(1);
@@ -374,7 +375,7 @@ static void test_revocation(void)
 		on(2);
 		CHECK(does("unblock --local 10.77.0.30") && passes_on(2, 30, 7000, true));
 		stop_on(2);
-		CHECK(unlink(HISTORY_FILE) == 0);
+		CHECK(unlink(CLUSTER_LOG_FILE) == 0);
 		start_on(2);
 		CHECK(passes_on(2, 30, 7000, false) && passes_on(2, 31, 7000, true));
 	}
@@ -410,7 +411,7 @@ static void test_revocation(void)
 		CHECK(soon_shows_on(0, "{'hosts':[" IN_STEP "," IN_STEP "]}"));
 		CHECK(does("cluster renew"));
 		stop_on(2);
-		CHECK(unlink(HISTORY_FILE) == 0 && forges(1, 2, block_of(35)));
+		CHECK(unlink(CLUSTER_LOG_FILE) == 0 && forges(1, 2, block_of(35)));
 		CHECK(does("unblock --local 10.77.0.30"));
 		start_on(2);
 		CHECK(passes_on(2, 30, 7000, false) && honest_decide(35, 7000, true));
@@ -429,7 +430,7 @@ static void test_revocation(void)
 					  "content", "term", CEILING(5), "writer", 3)));
 		CHECK(soon_shows_on(0, "{'writer':'h2'}"));
 		CHECK(fails("block 10.77.0.33", 4, "revoke") && dfwctl("cluster takeover") == 1);
-		CHECK(opens_port(0, 7004) && logs_rarely("used up the history's numbers"));
+		CHECK(opens_port(0, 7004) && logs_rarely("used up the cluster log's numbers"));
 		CHECK(does("cluster revoke h2") && does("block 10.77.0.34"));
 		CHECK(opens_port(0, 7003) && passes_on(0, 20, 7003, true));
 	}

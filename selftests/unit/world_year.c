@@ -1395,7 +1395,7 @@ static void test_terms(void)
 		tell(restore, 0);
 		tell(power_off, 0);
 		on(0);
-		remove_part(DISK "/sync/history");
+		remove_part(DISK "/sync/log");
 		tell(power_on, 0);
 		live(20);
 		CHECK(term_of(0) < term_of(2));

@@ -12,7 +12,7 @@
 #define FETCH_TRIES 40
 
 /* Returns a term, generation or host id of the entry's content, or 0 if it is out of range. */
-static uint32_t entry_number(const struct history_entry *entry, const char *key)
+static uint32_t entry_number(const struct log_entry *entry, const char *key)
 {
 	const json_int_t number = json_number(entry->content, key);
 
@@ -21,14 +21,13 @@ static uint32_t entry_number(const struct history_entry *entry, const char *key)
 	return (uint32_t)number;
 }
 
-static const char *entry_text(struct arena *arena, const struct history_entry *entry,
-			      const char *key)
+static const char *entry_text(struct arena *arena, const struct log_entry *entry, const char *key)
 {
 	return arena_strdup(arena, json_text_or(entry->content, key, ""));
 }
 
 /* Appends an entry of the kind "policy" to `policies`, unless it names no valid generation. */
-static void add_policy(struct ancestry *ancestry, const struct history_entry *entry)
+static void add_policy(struct ancestry *ancestry, const struct log_entry *entry)
 {
 	struct arena *arena = &ancestry->arena;
 	struct logged_policy policy = {
@@ -118,7 +117,7 @@ static uint64_t highest_takeover(const struct entries *set)
 	uint64_t highest = 0;
 
 	for (size_t i = 0; i < set->nr; i++) {
-		const struct history_entry *entry = &set->list[i];
+		const struct log_entry *entry = &set->list[i];
 		const uint64_t rank = (uint64_t)entry_number(entry, "term") << 32 |
 				      (uint64_t)entry_number(entry, "writer");
 
@@ -221,7 +220,8 @@ struct policy_fork_list ancestry_forks(const struct syncd *d, struct arena *aren
 
 /* ---- The manifest ---------------------------------------------------------------------------- */
 
-/* Raises *term and *writer to the history's highest. Returns whether the history has that one. */
+/* Raises *term and *writer to the cluster log's highest. Returns whether the cluster log has that
+ * one. */
 static bool highest_writer(const struct syncd *d, uint32_t *term, uint32_t *writer)
 {
 	const uint64_t highest = d->ancestry.takeover;
@@ -233,7 +233,7 @@ static bool highest_writer(const struct syncd *d, uint32_t *term, uint32_t *writ
 	return true;
 }
 
-/* Invariant P6. A generation that the history lacks may be newer: its entry is on its way. */
+/* Invariant P6. A generation that the cluster log lacks may be newer: its entry is on its way. */
 static bool is_overruled(const struct ancestry *ancestry, const struct manifest *manifest)
 {
 	const struct logged_policy *current = current_revision(ancestry);
@@ -252,7 +252,7 @@ static bool is_overruled(const struct ancestry *ancestry, const struct manifest 
 /* Invariant P10: may the manifest come from a host after its revocation? */
 static bool is_doubted(const struct syncd *d, uint32_t writer)
 {
-	return d->history.voided_ms || (d->history.sealed && cluster_bans(d, writer));
+	return d->log.voided_ms || (d->log.sealed && cluster_bans(d, writer));
 }
 
 static void follow_ancestry(struct syncd *d)
@@ -267,14 +267,14 @@ static void follow_ancestry(struct syncd *d)
 	next_writer = writer;
 	overruled = is_overruled(&d->ancestry, &manifest);
 	if (current && is_doubted(d, writer) &&
-	    (history_caught_up(d) ||
-	     (d->loop.now_ms >= d->history.voided_ms + STAND_IN_MS && !history_lacks_sealed(d)))) {
+	    (cluster_log_caught_up(d) ||
+	     (d->loop.now_ms >= d->log.voided_ms + STAND_IN_MS && !cluster_log_lacks_sealed(d)))) {
 		next = (struct manifest){.active = current->generation};
 		next_writer = 0;
 		overruled = manifest.prepared.number ||
 			    next.active.number != manifest.active.number ||
 			    !digest_equal(&next.active.objects[0], &manifest.active.objects[0]);
-		d->history.voided_ms = 0;
+		d->log.voided_ms = 0;
 	}
 	if (overruled)
 		next.active = current->generation;
@@ -295,7 +295,7 @@ static void follow_ancestry(struct syncd *d)
 
 /* ---- Recording ------------------------------------------------------------------------------- */
 
-/* Appends the manifest's active policy to the history, in the term in which it was written. */
+/* Appends the manifest's active policy to the cluster log, in the term in which it was written. */
 static void record_policy(struct syncd *d, const struct manifest *manifest, uint32_t writer,
 			  const char *object)
 {
@@ -306,14 +306,14 @@ static void record_policy(struct syncd *d, const struct manifest *manifest, uint
 		return;
 	if (term <= 0 || term >= manifest->term)
 		term = MAX(manifest->term, 1U);
-	history_append(d, "policy", NULL, json_text(bundle, "who"),
-		       json_pack("{s:I, s:I, s:I, s:s, s:O*, s:O*, s:O*, s:O*}", "writer",
-				 (json_int_t)writer, "term", term, "generation",
-				 (json_int_t)manifest->active.number, "object", object, "previous",
-				 json_object_get(bundle, "previous"), "applied_at",
-				 json_object_get(bundle, "applied_at"), "cause",
-				 json_object_get(bundle, "cause"), "comment",
-				 json_object_get(bundle, "comment")));
+	cluster_log_append(d, "policy", NULL, json_text(bundle, "who"),
+			   json_pack("{s:I, s:I, s:I, s:s, s:O*, s:O*, s:O*, s:O*}", "writer",
+				     (json_int_t)writer, "term", term, "generation",
+				     (json_int_t)manifest->active.number, "object", object,
+				     "previous", json_object_get(bundle, "previous"), "applied_at",
+				     json_object_get(bundle, "applied_at"), "cause",
+				     json_object_get(bundle, "cause"), "comment",
+				     json_object_get(bundle, "comment")));
 }
 
 /* Returns a lost policy that has no number yet, the oldest first. */
@@ -335,13 +335,13 @@ static void record_lost(struct syncd *d, const struct logged_policy *entry)
 	log_warning("the policy has forked: generation %u of host %s is not "
 		    "active, and is kept as generation %u",
 		    entry->generation.number, entry->where, number);
-	history_append(d, "policy", NULL, NULL,
-		       json_pack("{s:I, s:s, s:I}", "generation", (json_int_t)number, "object",
-				 entry->object, "was", (json_int_t)entry->generation.number));
+	cluster_log_append(d, "policy", NULL, NULL,
+			   json_pack("{s:I, s:s, s:I}", "generation", (json_int_t)number, "object",
+				     entry->object, "was", (json_int_t)entry->generation.number));
 }
 
-/* Adds the manifest's policy and writer to the history. The writer does so at once. Other operators
- * stand in for a writer that is lost. */
+/* Adds the manifest's policy and writer to the cluster log. The writer does so at once. Other
+ * operators stand in for a writer that is lost. */
 static void record_manifest(struct syncd *d)
 {
 	struct ancestry *ancestry = &d->ancestry;
@@ -366,15 +366,15 @@ static void record_manifest(struct syncd *d)
 	ancestry->missing_ms = ancestry->missing_ms ?: d->loop.now_ms;
 	/* Not later than that: a stolen host can keep this one from catching up. */
 	if (d->loop.now_ms < ancestry->missing_ms + STAND_IN_MS &&
-	    !(writer == d->cluster.host && history_caught_up(d)) &&
+	    !(writer == d->cluster.host && cluster_log_caught_up(d)) &&
 	    !(policy &&
 	      digest_equal(&d->generations.written.objects[0], &manifest.active.objects[0])))
 		return;
 	snprintf(key, sizeof(key), "%u", writer);
 	if (takeover)
-		history_append(d, "takeover", key, NULL,
-			       json_pack("{s:I, s:I}", "term", (json_int_t)term, "writer",
-					 (json_int_t)writer));
+		cluster_log_append(d, "takeover", key, NULL,
+				   json_pack("{s:I, s:I}", "term", (json_int_t)term, "writer",
+					     (json_int_t)writer));
 	if (policy)
 		record_policy(d, &manifest, writer, object);
 	else if (lost)
@@ -487,9 +487,9 @@ static void save_generations(struct syncd *d)
 
 static void update_ancestry(struct syncd *d)
 {
-	if (d->ancestry.changes == d->history.set.policy_changes)
+	if (d->ancestry.changes == d->log.set.policy_changes)
 		return;
-	trace_ancestry(&d->ancestry, &d->history.set);
+	trace_ancestry(&d->ancestry, &d->log.set);
 	d->ancestry.save_ms = 0;
 }
 
@@ -499,7 +499,7 @@ void ancestry_turn(struct syncd *d)
 		return;
 	update_ancestry(d);
 	follow_ancestry(d);
-	if (history_may_record(d))
+	if (cluster_log_may_record(d))
 		record_manifest(d);
 	update_ancestry(d);
 	save_generations(d);

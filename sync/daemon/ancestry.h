@@ -11,9 +11,9 @@
 struct syncd;
 
 /*
- * The policies and takeovers of the history: which policy holds, which ones led to it, and which
- * ones a fork has lost. Keeps the manifest and dfwd's saved generations in step with them. See
- * P6-P9 in docs/sync-design.md.
+ * The policies and takeovers of the cluster log: which policy holds, which ones led to it, and
+ * which ones a fork has lost. Keeps the manifest and dfwd's saved generations in step with them.
+ * See P6-P9 in docs/sync-design.md.
  */
 
 /* An entry of the kind "policy". */
@@ -35,9 +35,9 @@ struct ancestry {
 	struct arena arena;
 	LIST_OF(struct logged_policy) policies; /* by rank: the current revision comes first */
 	struct hash_table by_object;		/* the first of them with a term, for each policy */
-	uint32_t highest;			/* the highest generation in the history */
-	uint64_t takeover;  /* the highest one in the history: term << 32 | writer */
-	int64_t missing_ms; /* since when the history lacks something that this host could add */
+	uint32_t highest;			/* the highest generation in the cluster log */
+	uint64_t takeover;  /* the highest one in the cluster log: term << 32 | writer */
+	int64_t missing_ms; /* since when the log lacks something that this host could add */
 	json_t *saved;	    /* {"GENERATION OBJECT": tries to fetch it; true: dfwd needs nothing} */
 	int64_t save_ms;    /* when to look for the next generation that dfwd may lack */
 	bool saving;

@@ -167,8 +167,8 @@ static int restore_manifest(struct syncd *d)
 	struct manifest manifest;
 	uint32_t writer;
 
-	history_start(d);
-	d->recovery.backup_entries = d->history.set.nr;
+	cluster_log_start(d);
+	d->recovery.backup_entries = d->log.set.nr;
 	if (disk_manifest_read(&d->disk, &manifest, &writer) < 0)
 		return 0;
 	return sync_policy_restore(d->cluster.sync, &manifest, writer);
@@ -257,7 +257,7 @@ static void stop(struct syncd *d)
 		generations_stop(d);
 		group_changes_stop(d);
 		ancestry_stop(d);
-		history_stop(d);
+		cluster_log_stop(d);
 		moves_stop(d);
 		datapath_stop(d);
 		registry_file_close(d);

@@ -28,8 +28,8 @@ static const char *decisions_error(const struct syncd *d)
 		return generations_error(d);
 	if (d->group_changes.error[0])
 		return d->group_changes.error;
-	if (d->history.error[0])
-		return d->history.error;
+	if (d->log.error[0])
+		return d->log.error;
 	return NULL;
 }
 

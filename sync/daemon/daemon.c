@@ -100,7 +100,7 @@ static void turn(void *data)
 	peers_turn(d);
 	moves_turn(d);
 	queries_turn(d);
-	history_turn(d);
+	cluster_log_turn(d);
 	ancestry_turn(d);
 	generations_turn(d);
 	group_changes_turn(d);

@@ -13,7 +13,7 @@
 #include "sync/daemon/disk.h"
 #include "sync/daemon/generations.h"
 #include "sync/daemon/group_changes.h"
-#include "sync/daemon/history.h"
+#include "sync/daemon/cluster_log.h"
 #include "sync/daemon/ancestry.h"
 #include "sync/daemon/link.h"
 #include "loop.h"
@@ -48,7 +48,7 @@ struct syncd {
 	struct vport_records vport_records;
 	struct peers peers;
 	struct generations generations;
-	struct history history;
+	struct cluster_log log;
 	struct ancestry ancestry;
 	struct group_changes group_changes;
 	struct queries queries;

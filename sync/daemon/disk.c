@@ -149,7 +149,7 @@ static void collect_record(void *data, const struct ledger *record)
 
 void disk_forget(struct disk *disk)
 {
-	static const char *const files[] = {"manifest", "history", "seal", "peers", REGISTRY_FILE};
+	static const char *const files[] = {"manifest", "log", "seal", "peers", REGISTRY_FILE};
 	char path[PATH_MAX];
 
 	ledger_each(&disk->ledger, collect_record, disk);
@@ -178,7 +178,7 @@ int disk_manifest_read(const struct disk *disk, struct manifest *manifest, uint3
 				    manifest);
 	}
 	if (r < 0)
-		log_errno(r, "%s: is left out, and made again from the history", path);
+		log_errno(r, "%s: is left out, and made again from the cluster log", path);
 	return r;
 }
 

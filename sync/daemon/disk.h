@@ -12,7 +12,7 @@ struct syncd;
 /*
  * dfwsyncd's files, in STATE_DIR/sync/. Writes are atomic, and durable when a function returns.
  *
- *	history		the cluster's decisions, see history.h; it grows by appends
+ *	log		the cluster's decisions, see cluster log.h; it grows by appends
  *	incarnation	the number of starts
  *	ledger		this host's role for each vport, see ledger.h
  *	manifest	the last manifest that was followed, and its writer
@@ -48,7 +48,7 @@ void disk_close(struct syncd *d);
  * begins again. */
 int disk_next_incarnation(struct disk *disk, uint32_t *incarnation);
 
-/* Removes ledger records, manifest, history and peers after the host has left its cluster. */
+/* Removes ledger records, manifest, cluster log and peers after the host has left its cluster. */
 void disk_forget(struct disk *disk);
 
 /* -ENOENT: none was followed yet. Other errors are logged. */

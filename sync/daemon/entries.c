@@ -48,13 +48,13 @@ static void name_line(const char *line, size_t bytes, struct digest *name,
 	sodium_bin2hex(text, ENTRY_NAME_LEN + 1, name->bytes, sizeof(name->bytes));
 }
 
-int history_entry_read(const char *line, size_t bytes, struct history_entry *entry)
+int log_entry_read(const char *line, size_t bytes, struct log_entry *entry)
 {
 	_cleanup_json_ json_t *json = NULL;
 	char name[ENTRY_NAME_LEN + 1];
 	const char *text;
 
-	*entry = (struct history_entry){};
+	*entry = (struct log_entry){};
 	if (bytes <= ENTRY_NAME_LEN || bytes > ENTRY_LINE_MAX || line[ENTRY_NAME_LEN] != ' ' ||
 	    memchr(line, '\n', bytes) || memchr(line, '\0', bytes))
 		return -EBADMSG;
@@ -82,7 +82,7 @@ int history_entry_read(const char *line, size_t bytes, struct history_entry *ent
 	return 0;
 }
 
-int history_entry_make(const char *signature, const char *text, struct history_entry *entry)
+int log_entry_make(const char *signature, const char *text, struct log_entry *entry)
 {
 	const size_t bytes = ENTRY_NAME_LEN + strlen(signature) + strlen(text) + 2;
 	_cleanup_free_ char *line = malloc(bytes + 1);
@@ -92,14 +92,14 @@ int history_entry_make(const char *signature, const char *text, struct history_e
 	sprintf(line + ENTRY_NAME_LEN + 1, "%s %s", signature, text);
 	name_line(line, bytes, &entry->name, line);
 	line[ENTRY_NAME_LEN] = ' ';
-	return history_entry_read(line, bytes, entry);
+	return log_entry_read(line, bytes, entry);
 }
 
-void history_entry_free(struct history_entry *entry)
+void log_entry_free(struct log_entry *entry)
 {
 	free(entry->line);
 	json_decref(entry->json);
-	*entry = (struct history_entry){};
+	*entry = (struct log_entry){};
 }
 
 bool members_entry_holds(const json_t *entry, int64_t now)
@@ -291,8 +291,8 @@ bool entries_lack(const struct entries *set, const json_t *entry)
 	return !json_object_get(set->names, json_text(entry, "name")) && !is_dropped(set, entry);
 }
 
-void entries_drop(struct entries *set,
-		  bool (*is_void)(void *data, const struct history_entry *entry), void *data)
+void entries_drop(struct entries *set, bool (*is_void)(void *data, const struct log_entry *entry),
+		  void *data)
 {
 	_cleanup_json_ json_t *before = json_incref(set->members);
 	size_t nr = 0;
@@ -304,7 +304,7 @@ void entries_drop(struct entries *set,
 			continue;
 		}
 		set->bytes -= strlen(set->list[i].line);
-		history_entry_free(&set->list[i]);
+		log_entry_free(&set->list[i]);
 	}
 	if (nr == set->nr)
 		return;
@@ -316,13 +316,13 @@ void entries_drop(struct entries *set,
 	note_differences(set, before);
 }
 
-int entries_add(struct entries *set, struct history_entry *entry)
+int entries_add(struct entries *set, struct log_entry *entry)
 {
-	_cleanup_(history_entry_free) struct history_entry own = *entry;
+	_cleanup_(log_entry_free) struct log_entry own = *entry;
 	const bool checkpoint = streq(own.kind, "checkpoint");
 	size_t at = set->nr;
 
-	*entry = (struct history_entry){};
+	*entry = (struct log_entry){};
 	if (!set->names)
 		fold_anew(set);
 	if (!entries_lack(set, own.json))
@@ -340,7 +340,7 @@ int entries_add(struct entries *set, struct history_entry *entry)
 	set->changes++;
 	if (streq(own.kind, "policy") || streq(own.kind, "takeover"))
 		set->policy_changes++;
-	own = (struct history_entry){};
+	own = (struct log_entry){};
 	fold_entry(set, set->list[at].json, true);
 	if (checkpoint) {
 		entries_drop(set, NULL, NULL);
@@ -353,7 +353,7 @@ int entries_add(struct entries *set, struct history_entry *entry)
 void entries_free(struct entries *set)
 {
 	while (set->nr)
-		history_entry_free(&set->list[--set->nr]);
+		log_entry_free(&set->list[--set->nr]);
 	free(set->list);
 	forget_state(set);
 	json_decref(set->changed);
@@ -483,7 +483,7 @@ static void keep_recent(const struct entries *set, json_t *keeps)
 	size_t policies = 0, bytes = 0;
 
 	for (size_t back = 0; back < set->nr; back++) {
-		const struct history_entry *entry = &set->list[set->nr - 1 - back];
+		const struct log_entry *entry = &set->list[set->nr - 1 - back];
 
 		if (streq(entry->kind, "checkpoint"))
 			continue;
@@ -535,9 +535,9 @@ json_t *entries_seal(const struct entries *set, json_int_t revoked, int64_t now_
 	size_t nr = 0, bytes = 0;
 
 	for (size_t i = 0; i < set->nr; i++) {
-		const struct history_entry *entry = &set->list[i];
+		const struct log_entry *entry = &set->list[i];
 
-		/* A thief leaves neither a full history, nor a checkpoint of the future. */
+		/* A thief leaves neither a full cluster log, nor a checkpoint of the future. */
 		if (entry->host == revoked &&
 		    (++nr > (size_t)ENTRIES_MAX / 4 * 3 ||
 		     (bytes += strlen(entry->line)) > (size_t)ENTRIES_BYTES / 4 * 3 ||

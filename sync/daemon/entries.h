@@ -8,8 +8,8 @@
 #include "sync/messages.h"
 
 /*
- * The entries of the history, and the state that follows from them. There is no I/O here. See L1-L9
- * in docs/sync-design.md.
+ * The entries of the cluster log, and the state that follows from them. There is no I/O here. See
+ * L1-L9 in docs/sync-design.md.
  *
  * On disk and between hosts an entry is one line, "NAME SIGNATURE TEXT". NAME is the hash of the
  * rest. TEXT is JSON: {"parents", "clock", "host", "serial", "where", "who", "at", "kind", "key",
@@ -23,7 +23,7 @@
 #define ENTRY_LINE_MAX	 (5U << 20)
 #define ENTRY_NAME_LEN	 64 /* hexadecimal digits */
 
-struct history_entry {
+struct log_entry {
 	struct digest name;
 	int64_t clock;
 	char *line;
@@ -40,7 +40,7 @@ struct history_entry {
 
 /* All members are zero in an empty set. */
 struct entries {
-	struct history_entry *list; /* by (clock, name) */
+	struct log_entry *list; /* by (clock, name) */
 	size_t nr, capacity;
 	size_t bytes;
 	size_t kept, kept_bytes; /* by the last checkpoint */
@@ -61,10 +61,10 @@ struct entries {
 
 /* Reads a line without its newline. It checks the name and the form, but not the signature. Returns
  * 0, -EBADMSG or -ENOMEM. */
-int history_entry_read(const char *line, size_t bytes, struct history_entry *entry);
-/* Makes an entry of its two parts. Errors as of history_entry_read(). */
-int history_entry_make(const char *signature, const char *text, struct history_entry *entry);
-void history_entry_free(struct history_entry *entry);
+int log_entry_read(const char *line, size_t bytes, struct log_entry *entry);
+/* Makes an entry of its two parts. Errors as of log_entry_read(). */
+int log_entry_make(const char *signature, const char *text, struct log_entry *entry);
+void log_entry_free(struct log_entry *entry);
 /* Whether an entry of the kind "members" adds them, and their time has not ended by `now`. */
 bool members_entry_holds(const json_t *entry, int64_t now);
 /* Adds the strings of the array `names` to the keys of `object`, and returns that. */
@@ -74,12 +74,12 @@ json_t *json_branch(json_t *object, const char *key);
 
 /* Adds the entry, and takes its contents in any case. Returns 1; 0 if the set has it already, or a
  * checkpoint has ended it; -ENOSPC if the set is full; or -ENOMEM. */
-int entries_add(struct entries *set, struct history_entry *entry);
+int entries_add(struct entries *set, struct log_entry *entry);
 /* Is the entry new, and has no checkpoint ended it? */
 bool entries_lack(const struct entries *set, const json_t *entry);
 /* Removes the entries that a checkpoint has ended, and those that `is_void` names, if set. */
-void entries_drop(struct entries *set,
-		  bool (*is_void)(void *data, const struct history_entry *entry), void *data);
+void entries_drop(struct entries *set, bool (*is_void)(void *data, const struct log_entry *entry),
+		  void *data);
 void entries_free(struct entries *set);
 
 /* Returns one hash over all names. It is never zero. */

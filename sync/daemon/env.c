@@ -50,7 +50,7 @@ static void env_member_changed(void *data, const struct member_record *member)
 		xport_peer(d->cluster.xport, member->host, member->address);
 	d->datapath.endpoints_changed = true;
 	peers_changed(d);
-	history_on_host(d);
+	cluster_log_on_host(d);
 	remote_hosts_changed(d);
 }
 
@@ -59,7 +59,7 @@ static void env_host_changed(void *data)
 	struct syncd *d = data;
 
 	d->datapath.endpoints_changed = true;
-	history_on_host(data);
+	cluster_log_on_host(data);
 	remote_hosts_changed(data);
 }
 
@@ -105,7 +105,7 @@ static int env_object_put(void *data, const struct digest *name, const uint8_t *
 static int env_policy_keep(void *data, const struct manifest *manifest, uint32_t writer)
 {
 	struct syncd *d = data;
-	const uint32_t ceiling = history_ceiling(d);
+	const uint32_t ceiling = cluster_log_ceiling(d);
 
 	if (manifest->term > ceiling || manifest->active.number > ceiling ||
 	    manifest->prepared.number > ceiling)

@@ -18,7 +18,7 @@
 #define TIMEOUT_MS 10000      /* an apply waits this long for the previous one, and for dfwd */
 #define FIRST_HOST 1	      /* the host of `cluster init` writes the first generation */
 #define AGAIN_MS   50
-#define LEARN_MS   3000	 /* the longest wait for the history of live hosts */
+#define LEARN_MS   3000	 /* the longest wait for the cluster log of live hosts */
 #define LONGEST_MS 20000 /* the length of one wait; a caller may ask again */
 
 /* ---- Steps of the core ----------------------------------------------------------------------- */
@@ -244,7 +244,7 @@ struct wait {
 	struct control_call *call;
 	uint32_t generation;
 	bool all;      /* on all live hosts; else on this one */
-	bool takeover; /* it waits for the history instead, and then takes over */
+	bool takeover; /* it waits for the cluster log instead, and then takes over */
 	int64_t deadline_ms;
 	json_t *result; /* members of the answer */
 	struct wait *next;
@@ -316,8 +316,8 @@ static struct policy_rollout list_hosts(const struct syncd *d, struct arena *are
  * so the wait ends at `until_ms`, unless this host has not met any other yet. */
 static bool still_learns(const struct syncd *d, int64_t until_ms)
 {
-	return !history_caught_up(d) &&
-	       (d->loop.now_ms < until_ms || d->loop.now_ms < d->history.alone_ms + LEARN_MS);
+	return !cluster_log_caught_up(d) &&
+	       (d->loop.now_ms < until_ms || d->loop.now_ms < d->log.alone_ms + LEARN_MS);
 }
 
 struct newest_host {
@@ -338,7 +338,7 @@ static void find_newest_host(void *data, const struct member_record *member)
 	newest->generation = info.active;
 }
 
-/* Another host may enforce a generation that this host's history lacks. */
+/* Another host may enforce a generation that this host's cluster log lacks. */
 static int become_writer(struct syncd *d, struct control_call *call, bool force)
 {
 	struct newest_host newest = {.d = d, .generation = next_generation_number(d) - 1};
@@ -479,7 +479,7 @@ struct apply {
 		APPLY_ENDED,
 	} state;
 	int64_t again_ms;
-	int64_t learn_ms; /* until then it waits for the history of other hosts */
+	int64_t learn_ms; /* until then it waits for the cluster log of other hosts */
 	int64_t deadline_ms;
 	struct generation next;
 	struct apply *next_apply;
@@ -604,12 +604,13 @@ static int inherit_policy(struct syncd *d, struct control_call *call, struct are
 	r = keep_object(d, bundle, &name);
 	if (r < 0)
 		return r;
-	r = history_append(d, "policy", NULL, json_text(bundle, "who"),
-			   json_pack("{s:i, s:I, s:s, s:O*, s:O*, s:O*}", "term", 1, "generation",
-				     number, "object", digest_format(&name, object), "applied_at",
-				     json_object_get(bundle, "applied_at"), "cause",
-				     json_object_get(bundle, "cause"), "comment",
-				     json_object_get(bundle, "comment")));
+	r = cluster_log_append(d, "policy", NULL, json_text(bundle, "who"),
+			       json_pack("{s:i, s:I, s:s, s:O*, s:O*, s:O*}", "term", 1,
+					 "generation", number, "object",
+					 digest_format(&name, object), "applied_at",
+					 json_object_get(bundle, "applied_at"), "cause",
+					 json_object_get(bundle, "cause"), "comment",
+					 json_object_get(bundle, "comment")));
 	if (r == 0)
 		control_done(call, NULL);
 	return r;

@@ -58,11 +58,11 @@ int generations_flip(struct syncd *d, uint32_t generation);
 /* Returns by how many generations a host lags: at least 1 if its policy is not the cluster's. */
 uint32_t generations_behind(const struct syncd *d, const struct host_info *info);
 
-/* The operation cluster-takeover. It first waits for the history of all live hosts. */
+/* The operation cluster-takeover. It first waits for the cluster log of all live hosts. */
 int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* Returns the host that writes the next generation. With etcd each host writes for itself. */
 uint32_t generations_writer(const struct syncd *d);
-/* The operation policy-inherit: a generation from before the cluster enters its history. */
+/* The operation policy-inherit: a generation from before the cluster enters its cluster log. */
 int syncd_policy_inherit(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* The operation policy-write: its texts become a generation of all hosts. The call is answered when
  * that is active here. An error is logged and returned, and leaves the call unanswered. */

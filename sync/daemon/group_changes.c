@@ -34,10 +34,10 @@ static int record_members(struct syncd *d, const char *group, json_t *members, b
 		if (nr % ADDED_MEMBERS_MAX && nr < json_object_size(members))
 			continue;
 		r = r
-			    ?: history_append(d, "members", NULL, who,
-					      json_pack("{s:s, s:b, s:I, s:s}", "group", group,
-							"in", in, "until", (json_int_t)until,
-							"members", text + 1));
+			    ?: cluster_log_append(d, "members", NULL, who,
+						  json_pack("{s:s, s:b, s:I, s:s}", "group", group,
+							    "in", in, "until", (json_int_t)until,
+							    "members", text + 1));
 		used = 0;
 	}
 	return r;
@@ -49,7 +49,7 @@ static int record_members_change(struct syncd *d, struct control_call *call, str
 	const char *group = arguments->change.name, *member;
 	const bool in = arguments->in;
 	const json_int_t seconds = in ? arguments->change.seconds : 0;
-	const json_t *known = json_object_get(d->history.set.members, group);
+	const json_t *known = json_object_get(d->log.set.members, group);
 	_cleanup_json_ json_t *members = json_object();
 	_cleanup_prefixes_ struct prefix_list list = {};
 	json_t *value;
@@ -83,7 +83,7 @@ static int record_members_change(struct syncd *d, struct control_call *call, str
 		return r;
 	if (arguments->applied)
 		json_object_foreach (members, member, value)
-			json_object_del(json_object_get(d->history.set.changed, group), member);
+			json_object_del(json_object_get(d->log.set.changed, group), member);
 	control_done(call, NULL);
 	return 0;
 }
@@ -92,7 +92,7 @@ SYNCD_SERVES(members_record, record_members_change);
 static int compare_with_log(struct syncd *d, struct control_call *call, struct arena *arena,
 			    const struct members_compare_arguments *arguments)
 {
-	json_t *known = json_object_get(d->history.set.members, arguments->change.name);
+	json_t *known = json_object_get(d->log.set.members, arguments->change.name);
 	_cleanup_prefixes_ struct prefix_list members = {};
 	const int64_t now = time(NULL);
 	struct members_difference result;
@@ -122,7 +122,7 @@ SYNCD_SERVES(record_compare, compare_with_log);
 /* Adds the members of the group that hold to the keys of `into`, and returns that. */
 static json_t *holding_members(const struct syncd *d, const char *group, json_t *into)
 {
-	json_t *members = json_object_get(d->history.set.members, group), *entry;
+	json_t *members = json_object_get(d->log.set.members, group), *entry;
 	const int64_t now = time(NULL);
 	const char *member;
 
@@ -134,7 +134,7 @@ static json_t *holding_members(const struct syncd *d, const char *group, json_t 
 
 static void repeat_group(struct syncd *d, const char *group)
 {
-	holding_members(d, group, json_branch(d->history.set.changed, group));
+	holding_members(d, group, json_branch(d->log.set.changed, group));
 }
 
 /* Invariant G3. `counts` has the number of members of each group, or null if the policy lacks it,
@@ -162,7 +162,7 @@ static void follow_groups(struct syncd *d, json_t *counts)
 		if (json_is_false(count))
 			continue;
 		if (!changes->recounting || changes->recount || writer != d->cluster.host ||
-		    !history_caught_up(d) ||
+		    !cluster_log_caught_up(d) ||
 		    !digest_equal(&d->generations.flip.object, &manifest.active.objects[0]))
 			continue;
 		gone = holding_members(d, group, json_object());
@@ -189,7 +189,7 @@ static void on_members_changed(void *data, int status, const struct link_packet 
 	if (status == 0)
 		return;
 	json_object_foreach (sent, group, members)
-		json_object_update(json_branch(d->history.set.changed, group), members);
+		json_object_update(json_branch(d->log.set.changed, group), members);
 	changes->recount |= changes->recounting;
 	changes->again_ms = d->loop.now_ms + (packet ? RETRY_MS : 0);
 }
@@ -232,12 +232,12 @@ static json_t *take_changes(struct entries *set, json_t *sent)
 	return request;
 }
 
-/* Invariant G2: a command of another host has changed dfwd, and the history is behind that. */
+/* Invariant G2: a command of another host has changed dfwd, and the cluster log is behind that. */
 static bool awaits_entry(struct syncd *d)
 {
 	struct group_changes *changes = &d->group_changes;
 
-	if (d->history.expected || d->history.awaits) {
+	if (d->log.expected || d->log.awaits) {
 		changes->waited_ms = changes->waited_ms ?: d->loop.now_ms;
 		if (d->loop.now_ms < changes->waited_ms + EXPECT_MS)
 			return true;
@@ -249,7 +249,7 @@ static bool awaits_entry(struct syncd *d)
 void group_changes_turn(struct syncd *d)
 {
 	struct group_changes *changes = &d->group_changes;
-	struct entries *set = &d->history.set;
+	struct entries *set = &d->log.set;
 	_cleanup_json_ json_t *request = NULL;
 	const char *group;
 	json_t *members;
@@ -263,7 +263,7 @@ void group_changes_turn(struct syncd *d)
 	changes->repeat = false;
 	changes->recount &= json_object_size(set->members) > 0;
 	if (!json_object_size(set->changed) && !changes->recount) {
-		history_mark_applied(d);
+		cluster_log_mark_applied(d);
 		return;
 	}
 	if (d->loop.now_ms < changes->again_ms || awaits_entry(d))
@@ -277,7 +277,7 @@ void group_changes_turn(struct syncd *d)
 			json_branch(request, group);
 	if (!json_object_size(request)) {
 		json_decref(TAKE_PTR(changes->sent));
-		history_mark_applied(d);
+		cluster_log_mark_applied(d);
 		return;
 	}
 	r = dfwd_request_text(d, json_pack("{s:s}", "request", "members"), request,

@@ -9,8 +9,8 @@
 struct control_call;
 struct syncd;
 
-/* The blocks and run-time members of groups in the history: records them, and gives them to dfwd.
- * See G1-G4 in docs/sync-design.md. */
+/* The blocks and run-time members of groups in the cluster log: records them, and gives them to
+ * dfwd. See G1-G4 in docs/sync-design.md. */
 struct group_changes {
 	json_t *sent;	   /* the part of entries.changed that dfwd has not answered yet */
 	json_t *left_out;  /* {group: true}: dfwd's policy lacked it when members came */

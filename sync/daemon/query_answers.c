@@ -72,7 +72,7 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 		return;
 	}
 	if (operation == OPERATION(members_add) || operation == OPERATION(members_del))
-		history_expect(d, requester);
+		cluster_log_expect(d, requester);
 	/* Monitoring repeats these. Behind a hung dfwd they would use up the requester's
 	 * requests. */
 	if (dfwd_is_silent(d) &&

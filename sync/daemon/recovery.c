@@ -224,12 +224,12 @@ static int ask_dfwd_to_merge(struct syncd *d)
 /* Returns what dfwd still lacks of the cluster's state, or NULL. */
 static const char *missing_in_dfwd(const struct syncd *d)
 {
-	if (!history_caught_up(d))
+	if (!cluster_log_caught_up(d))
 		return "the cluster's decisions";
 	if (generations_behind(d, sync_own_info(d->cluster.sync)))
 		return "the cluster's policy";
 	if (d->group_changes.sent || d->group_changes.recount || d->group_changes.repeat ||
-	    json_object_size(d->history.set.changed))
+	    json_object_size(d->log.set.changed))
 		return "the blocks and the members of groups";
 	if (d->remote.changed || d->remote.under_way ||
 	    (!d->registry_file.whole && sync_alive(d->cluster.sync) > 1))
@@ -260,12 +260,12 @@ static int ask_dfwd_to_end(struct syncd *d)
 		json_array_append_new(report,
 				      json_sprintf("policy: generation %u; the backup had %u",
 						   generation, recovery->backup_generation));
-	if (d->history.set.nr > recovery->backup_entries)
+	if (d->log.set.nr > recovery->backup_entries)
 		json_array_append_new(
 			report,
 			json_sprintf("later decisions, such as blocks and tokens: %zu; see `dfwctl "
 				     "audit`",
-				     d->history.set.nr - recovery->backup_entries));
+				     d->log.set.nr - recovery->backup_entries));
 	if (recovery->forced)
 		json_array_append_new(report, json_string("--force has ended the wait for other "
 							  "hosts: later changes may be lost"));
@@ -417,7 +417,7 @@ static int ask_next(struct syncd *d)
 	if (!missing || recovery->forced)
 		return ask_dfwd_to_end(d);
 	wait_for(d, "it lacks ", missing);
-	/* The hosts may be gone when it has come, and the history then counts as caught up. */
+	/* The hosts may be gone when it has come, and the cluster log then counts as caught up. */
 	recovery->agreed = false;
 	return -EAGAIN;
 }

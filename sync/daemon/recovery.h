@@ -28,7 +28,7 @@ struct recovery {
 	uint64_t saved_version;	 /* the content of the file `published` */
 	uint64_t merged_version; /* this host's registry version after RECOVERY_MERGE */
 	uint32_t backup_generation; /* the policy at dfwd's start */
-	size_t backup_entries;	    /* the length of the history at the start */
+	size_t backup_entries;	    /* the length of the cluster log at the start */
 	json_t *report;		    /* sentences for the operator, or NULL */
 	char waits_for[384];	    /* for `status` */
 };

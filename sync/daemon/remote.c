@@ -31,7 +31,7 @@ static json_t *record_content(const json_t *records, const char *key)
 
 static json_t *record_of_vport(const struct syncd *d, const char *kind, struct uuid vport)
 {
-	const json_t *records = history_records(d, kind);
+	const json_t *records = cluster_log_records(d, kind);
 	char text[UUID_TEXT_LEN];
 
 	return records ? record_content(records, uuid_format(vport.bytes, text)) : NULL;
@@ -80,9 +80,9 @@ static void record_duplicate(struct syncd *d, const char *key, const char *host)
 	    (sync_vport_find(d->cluster.sync, id, &vport) < 0 ||
 	     strcmp(cluster_host_name(d, vport.host, name), host) != 0))
 		return;
-	history_append(d, RECORD_DUPLICATE, key, NULL,
-		       vport.contested ? json_pack("{s:I}", "owner", (json_int_t)vport.host)
-				       : json_object());
+	cluster_log_append(d, RECORD_DUPLICATE, key, NULL,
+			   vport.contested ? json_pack("{s:I}", "owner", (json_int_t)vport.host)
+					   : json_object());
 }
 
 /* On an operator's host: records the keys of `duplicates`, see claims_duplicates(), and ends this
@@ -93,16 +93,16 @@ static void record_duplicates(struct syncd *d, json_t *duplicates)
 	const json_t *record;
 	const char *key;
 
-	if (!duplicates || !d->cluster.sync || !history_may_record(d))
+	if (!duplicates || !d->cluster.sync || !cluster_log_may_record(d))
 		return;
-	records = json_copy((json_t *)history_records(d, RECORD_DUPLICATE));
+	records = json_copy((json_t *)cluster_log_records(d, RECORD_DUPLICATE));
 	json_object_foreach (duplicates, key, record)
 		if (!record_content(records, key))
 			record_duplicate(d, key, json_string_value(record));
 	json_object_foreach (records, key, record)
 		if (json_number(record, "host") == d->cluster.host &&
 		    !json_object_get(duplicates, key) && record_content(records, key))
-			history_append(d, RECORD_DUPLICATE, key, NULL, NULL);
+			cluster_log_append(d, RECORD_DUPLICATE, key, NULL, NULL);
 }
 
 /* ---- All vports of the cluster --------------------------------------------------------------- */
@@ -177,7 +177,7 @@ static void look_at_host(const struct syncd *d, uint32_t host, struct host_view 
 	cluster_host_name(d, host, view->name);
 	view->revoked = signatures_revoked(d, host);
 	view->plain = !signatures_operator((struct syncd *)d, host);
-	view->over_quota = record_content(history_records(d, RECORD_DUPLICATE), view->name);
+	view->over_quota = record_content(cluster_log_records(d, RECORD_DUPLICATE), view->name);
 	view->dead =
 		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
 	view->unheard = view->dead && !remote_host_lost(d, host);

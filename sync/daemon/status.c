@@ -105,7 +105,7 @@ static struct member_status *add_host(struct status_call *status, uint32_t id, c
 		.behind = generations_behind(d, info),
 		.object = hash_text(arena, &info->object),
 		.head = hash_text(arena, &info->head),
-		.history_lags = id != d->cluster.host && history_lags(d, info),
+		.cluster_log_lags = id != d->cluster.host && cluster_log_lags(d, info),
 	};
 	if (certificate)
 		host->certificate = describe_certificate(d, arena, certificate);
@@ -236,9 +236,9 @@ static void send_status(struct status_call *status)
 		.staged = status->manifest.prepared.number,
 		.duplicates = moves_duplicates(d, arena),
 		.object = hash_text(arena, &status->manifest.active.objects[0]),
-		.head = hash_text(arena, &d->history.heads[0]),
-		.entries = d->history.set.nr,
-		.entries_refused = d->history.refused,
+		.head = hash_text(arena, &d->log.heads[0]),
+		.entries = d->log.set.nr,
+		.entries_refused = d->log.refused,
 		.forks = ancestry_forks(d, arena),
 		.clone_of = xport_clone(d->cluster.xport, d->cluster.host),
 		.void_tokens = tokens_count_void(d),
@@ -363,9 +363,9 @@ static int report_certificates(struct syncd *d, struct control_call *call, struc
 		add_member_certificate(&list, &self);
 	sync_each_member(d->cluster.sync, add_member_certificate, &list);
 	result.writer = generations_writer(d);
-	result.sealed = d->history.sealed != NULL;
+	result.sealed = d->log.sealed != NULL;
 	result.records = arena_take_json(arena, json_object());
-	json_object_update(result.records, (json_t *)history_records(d, "host"));
+	json_object_update(result.records, (json_t *)cluster_log_records(d, "host"));
 	control_result(cluster_certificates, call, &result);
 	return 0;
 }

@@ -21,7 +21,7 @@ static struct stored_token_map recorded_tokens(const struct syncd *d, struct are
 	const json_t *entry;
 	const char *id;
 
-	json_object_foreach ((json_t *)history_records(d, TOKEN_KIND), id, entry) {
+	json_object_foreach ((json_t *)cluster_log_records(d, TOKEN_KIND), id, entry) {
 		const json_t *content = json_object_get(entry, "content");
 		struct stored_token token;
 
@@ -61,14 +61,14 @@ static int store_token(struct syncd *d, struct control_call *call, struct arena 
 			kept++;
 			continue;
 		}
-		r = history_append(d, TOKEN_KIND, entry->key, NULL, NULL);
+		r = cluster_log_append(d, TOKEN_KIND, entry->key, NULL, NULL);
 		if (r < 0)
 			return r;
 	}
 	if (kept >= TOKENS_MAX)
 		return fail(-EINVAL, TOKENS_FULL_TEXT);
-	r = history_append(d, TOKEN_KIND, arguments->id, arguments->token.added_by,
-			   record_encode(stored_token, &arguments->token));
+	r = cluster_log_append(d, TOKEN_KIND, arguments->id, arguments->token.added_by,
+			       record_encode(stored_token, &arguments->token));
 	if (r == 0)
 		control_done(call, NULL);
 	return r;
@@ -78,7 +78,7 @@ SYNCD_SERVES(token_store, store_token);
 static int drop_token(struct syncd *d, struct control_call *call, struct arena *arena,
 		      const struct token_drop_arguments *arguments)
 {
-	int r = history_append(d, TOKEN_KIND, arguments->id, arguments->who, NULL);
+	int r = cluster_log_append(d, TOKEN_KIND, arguments->id, arguments->who, NULL);
 
 	(void)arena;
 	if (r == 0)
@@ -92,7 +92,7 @@ static bool knows_revocations(const struct syncd *d)
 {
 	if (d->recovery.pending)
 		return false;
-	return d->history.informed || d->loop.now_ms >= d->started_ms + INFORMED_MS;
+	return d->log.informed || d->loop.now_ms >= d->started_ms + INFORMED_MS;
 }
 
 static int report_tokens(struct syncd *d, struct control_call *call, struct arena *arena,

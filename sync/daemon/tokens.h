@@ -7,7 +7,7 @@
 struct control_call;
 struct syncd;
 
-/* The operations of these names: users' tokens in the history. See T1-T3 in
+/* The operations of these names: users' tokens in the cluster log. See T1-T3 in
  * docs/sync-design.md. */
 int syncd_token_store(struct syncd *d, struct control_call *call, const json_t *arguments);
 int syncd_token_drop(struct syncd *d, struct control_call *call, const json_t *arguments);

@@ -49,9 +49,10 @@ static int remove_lost_vport(struct syncd *d, struct control_call *call, struct 
 			    "vport %s: host %s is lost, and only that host could check an ETag",
 			    name, host);
 	if (!arguments->dry_run)
-		r = history_append(d, RECORD_REMOVAL, uuid_format(vport.vport.bytes, uuid), NULL,
-				   json_pack("{s:s, s:s, s:I}", "name", name, "host", host, "epoch",
-					     (json_int_t)vport.epoch));
+		r = cluster_log_append(d, RECORD_REMOVAL, uuid_format(vport.vport.bytes, uuid),
+				       NULL,
+				       json_pack("{s:s, s:s, s:I}", "name", name, "host", host,
+						 "epoch", (json_int_t)vport.epoch));
 	if (r == 0)
 		control_result(vport_remove, call, &result);
 	return r;
@@ -69,7 +70,7 @@ static int record_stop(struct syncd *d, struct uuid id, uint32_t host)
 	stop = host ? json_pack("{s:I}", "owner", (json_int_t)host) : NULL;
 	if (host && !stop)
 		return fail_errno(-ENOMEM, "cannot record a stop");
-	return history_append(d, RECORD_STOP, uuid_format(id.bytes, uuid), NULL, stop);
+	return cluster_log_append(d, RECORD_STOP, uuid_format(id.bytes, uuid), NULL, stop);
 }
 
 static bool is_vm_stopped(const json_t *vport)
@@ -88,8 +89,8 @@ static int record_grant(struct syncd *d, struct uuid id, const json_t *vport)
 		return fail_errno(-ENOMEM, "cannot record a grant");
 	if (grant ? json_equal(grant, old) : !old)
 		return 0;
-	return history_append(d, RECORD_GRANT, uuid_format(id.bytes, uuid), NULL,
-			      json_incref(grant));
+	return cluster_log_append(d, RECORD_GRANT, uuid_format(id.bytes, uuid), NULL,
+				  json_incref(grant));
 }
 
 static int grant_named_vport(struct syncd *d, struct control_call *call, struct arena *arena,
@@ -134,7 +135,7 @@ static void follow_stop(struct syncd *d, struct uuid id)
 	struct sync_vport vport;
 	char uuid[UUID_TEXT_LEN];
 	const json_t *grant =
-		json_object_get(history_records(d, RECORD_GRANT), uuid_format(id.bytes, uuid));
+		json_object_get(cluster_log_records(d, RECORD_GRANT), uuid_format(id.bytes, uuid));
 
 	if (!grant || !records_stops(d, grant))
 		return;
@@ -173,7 +174,7 @@ static void grant_own(struct syncd *d, const struct local_vport *local)
  * of stopped VMs. */
 static void follow_grants(struct syncd *d)
 {
-	_cleanup_json_ json_t *grants = json_copy((json_t *)history_records(d, RECORD_GRANT));
+	_cleanup_json_ json_t *grants = json_copy((json_t *)cluster_log_records(d, RECORD_GRANT));
 	struct sync_vport vport;
 	const json_t *record;
 	const char *key;
@@ -214,7 +215,7 @@ static bool knows_all_vports(struct syncd *d)
 
 static void follow_records(struct syncd *d)
 {
-	const bool decides = history_may_record(d) && history_caught_up(d);
+	const bool decides = cluster_log_may_record(d) && cluster_log_caught_up(d);
 	struct vport_records *records = &d->vport_records;
 	const bool all = records->due;
 
@@ -275,19 +276,19 @@ void vport_records_turn(struct syncd *d)
 
 	if (!d->cluster.sync)
 		return;
-	if (records->changes != d->history.set.record_changes) {
+	if (records->changes != d->log.set.record_changes) {
 		remote_all_changed(d);
 		records->due = true;
 	}
-	records->changes = d->history.set.record_changes;
+	records->changes = d->log.set.record_changes;
 	records->due |= follow_policy(d) || knows_all_vports(d) > records->knew_all ||
-			history_may_record(d) > records->might_record;
+			cluster_log_may_record(d) > records->might_record;
 	records->knew_all = knows_all_vports(d);
-	records->might_record = history_may_record(d);
+	records->might_record = cluster_log_may_record(d);
 	if (!records->due && !records->nr_changed)
 		return;
 	follow_records(d);
-	records->due = !history_caught_up(d) && records->policy;
+	records->due = !cluster_log_caught_up(d) && records->policy;
 }
 
 void vport_records_free(struct vport_records *records)

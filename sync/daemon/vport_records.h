@@ -17,14 +17,14 @@ struct syncd;
 
 #define RECORDS_CHANGED_MAX 64
 
-/* Operators' decisions about vports, as records of the history: removals (R12), grants (A6),
+/* Operators' decisions about vports, as records of the cluster log: removals (R12), grants (A6),
  * duplicate claims (A7) and stops (A9). */
 struct vport_records {
-	uint64_t changes;      /* the history's counter when remote.c was last told */
+	uint64_t changes;      /* the cluster log's counter when remote.c was last told */
 	struct digest object;  /* the active generation's */
 	struct policy *policy; /* that generation; NULL: it reserves nothing */
 	bool knew_all;	       /* the registry was in step in the last turn */
-	bool might_record;     /* history_may_record() in the last turn */
+	bool might_record;     /* cluster_log_may_record() in the last turn */
 	bool due;	       /* all vports of this host must be compared with the records */
 	struct uuid changed[RECORDS_CHANGED_MAX]; /* or only these */
 	size_t nr_changed;

@@ -20,77 +20,77 @@
 #define REPULL_MS    10000 /* a host whose head stays different is asked again after this */
 #define ALONE_MS     15000 /* longer than other hosts take to find one that was dead (M4) */
 #define MEET_MS	     500   /* from meeting one host until the others are known */
-#define PAUSE_MAX_MS 60000 /* between tries of a record that the history refuses */
+#define PAUSE_MAX_MS 60000 /* between tries of a record that the cluster log refuses */
 #define REWRITE_MS   5000
 #define PAGE_BYTES   (256U << 10)
 #define BAD_BYTES    (64U << 10) /* refused lines that end a pull; each counts 1 KiB more */
 #define CLOCK_SHIFT  18		 /* from the ceiling of terms to that of clocks */
-#define LISTED_MAX   10		 /* members of an entry in history-list */
+#define LISTED_MAX   10		 /* members of an entry in cluster-log-list */
 #define APPLIED_LINE "applied"
 #define BASE64	     sodium_base64_VARIANT_ORIGINAL
 
-static void note_history_error(struct history *history, int r, const char *what)
+static void note_log_error(struct cluster_log *log, int r, const char *what)
 {
-	if (!history->error[0])
+	if (!log->error[0])
 		log_errno(r, "%s", what);
-	snprintf(history->error, sizeof(history->error), "%s: %s", what,
+	snprintf(log->error, sizeof(log->error), "%s: %s", what,
 		 r == -E2BIG ? "it is full" : strerror(-r));
 }
 
 /* ---- The file -------------------------------------------------------------------------------- */
 
-static const char *decisions_path(const struct syncd *d, char path[PATH_MAX])
+static const char *log_path(const struct syncd *d, char path[PATH_MAX])
 {
-	snprintf(path, PATH_MAX, "%s/history", d->disk.dir);
+	snprintf(path, PATH_MAX, "%s/log", d->disk.dir);
 	return path;
 }
 
-static void read_history(struct syncd *d)
+static void read_log(struct syncd *d)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 	_cleanup_free_ char *text = NULL;
 	size_t bytes = 0, damaged = 0;
 	char path[PATH_MAX];
-	int r = file_read(decisions_path(d, path), (size_t)2 * ENTRIES_BYTES, &text, &bytes);
+	int r = file_read(log_path(d, path), (size_t)2 * ENTRIES_BYTES, &text, &bytes);
 
 	for (size_t at = 0, length; r == 0 && at < bytes; at += length + 1) {
 		const char *line = text + at, *end = memchr(line, '\n', bytes - at);
-		struct history_entry entry;
+		struct log_entry entry;
 
 		length = end ? (size_t)(end - line) : bytes - at;
-		history->torn = !end;
+		log->torn = !end;
 		if (length == strlen(APPLIED_LINE) && memcmp(line, APPLIED_LINE, length) == 0)
-			json_object_clear(history->set.changed);
-		else if (length && (history_entry_read(line, length, &entry) < 0 ||
-				    entries_add(&history->set, &entry) < 0))
+			json_object_clear(log->set.changed);
+		else if (length && (log_entry_read(line, length, &entry) < 0 ||
+				    entries_add(&log->set, &entry) < 0))
 			damaged++;
 	}
-	history->unmarked = json_object_size(history->set.changed);
-	history->rewrite = damaged || (r < 0 && r != -ENOENT);
-	if (history->rewrite)
+	log->unmarked = json_object_size(log->set.changed);
+	log->rewrite = damaged || (r < 0 && r != -ENOENT);
+	if (log->rewrite)
 		log_error("%s: is damaged; the missing entries are fetched from other hosts", path);
 }
 
 /* Entries that cannot be written stay in memory, and reach other hosts all the same. */
-static void grow_history(struct syncd *d, const char *text, size_t bytes, bool durable)
+static void grow_log(struct syncd *d, const char *text, size_t bytes, bool durable)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 	char path[PATH_MAX];
 	_cleanup_close_ int fd =
-		open(decisions_path(d, path), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+		open(log_path(d, path), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
 
 	errno = fd < 0 ? errno : ENOSPC; /* a short write sets none */
-	history->torn = fd < 0 || (history->torn && write(fd, "\n", 1) != 1) ||
-			write(fd, text, bytes) != (ssize_t)bytes || (durable && fdatasync(fd) < 0);
-	if (!history->torn)
+	log->torn = fd < 0 || (log->torn && write(fd, "\n", 1) != 1) ||
+		    write(fd, text, bytes) != (ssize_t)bytes || (durable && fdatasync(fd) < 0);
+	if (!log->torn)
 		return;
-	history->rewrite = true;
-	note_history_error(history, -errno, "cannot write the history");
+	log->rewrite = true;
+	note_log_error(log, -errno, "cannot write the cluster log");
 }
 
-static int rewrite_history(struct syncd *d)
+static int rewrite_log(struct syncd *d)
 {
-	const struct entries *set = &d->history.set;
+	const struct entries *set = &d->log.set;
 	_cleanup_free_ char *text = malloc(set->bytes + set->nr + sizeof(APPLIED_LINE) + 1);
 	char path[PATH_MAX], *at = text;
 
@@ -99,35 +99,35 @@ static int rewrite_history(struct syncd *d)
 	for (size_t i = 0; i < set->nr; i++)
 		at += sprintf(at, "%s\n", set->list[i].line);
 	at += sprintf(at, APPLIED_LINE "\n");
-	return file_replace(decisions_path(d, path), text, (size_t)(at - text));
+	return file_replace(log_path(d, path), text, (size_t)(at - text));
 }
 
 /* The file is rewritten only here: a removal must not leave it before dfwd has made it. */
-void history_mark_applied(struct syncd *d)
+void cluster_log_mark_applied(struct syncd *d)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 	int r;
 
-	if (history->unmarked && !history->rewrite)
-		grow_history(d, APPLIED_LINE "\n", strlen(APPLIED_LINE "\n"), false);
-	history->unmarked = false;
-	if (!history->rewrite || d->loop.now_ms < history->rewrite_ms)
+	if (log->unmarked && !log->rewrite)
+		grow_log(d, APPLIED_LINE "\n", strlen(APPLIED_LINE "\n"), false);
+	log->unmarked = false;
+	if (!log->rewrite || d->loop.now_ms < log->rewrite_ms)
 		return;
-	history->rewrite_ms = d->loop.now_ms + REWRITE_MS;
-	r = rewrite_history(d);
-	history->rewrite = r < 0;
-	history->torn &= r < 0;
+	log->rewrite_ms = d->loop.now_ms + REWRITE_MS;
+	r = rewrite_log(d);
+	log->rewrite = r < 0;
+	log->torn &= r < 0;
 	if (r < 0)
-		note_history_error(history, r, "cannot write the history");
+		note_log_error(log, r, "cannot write the cluster log");
 	else
-		history->error[0] = '\0';
+		log->error[0] = '\0';
 }
 
 /* Adds the entries, the last one first, and takes their contents. Returns 0, or the last error of
  * entries_add(). */
-static int keep_entries(struct syncd *d, struct history_entry *entries, size_t nr)
+static int keep_entries(struct syncd *d, struct log_entry *entries, size_t nr)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 	_cleanup_free_ char *text = NULL;
 	size_t bytes = 0, used = 0;
 	int r = 0;
@@ -136,32 +136,31 @@ static int keep_entries(struct syncd *d, struct history_entry *entries, size_t n
 		bytes += strlen(entries[i].line) + 1;
 	text = malloc(bytes + 1);
 	for (size_t i = nr; i-- > 0;) {
-		const size_t before = history->set.nr;
+		const size_t before = log->set.nr;
 		int length, added;
 
 		length = text ? sprintf(text + used, "%s\n", entries[i].line) : 0;
-		added = entries_add(&history->set, &entries[i]);
+		added = entries_add(&log->set, &entries[i]);
 		if (added < 0)
 			r = added;
 		if (added > 0)
 			used += (size_t)length;
-		history->rewrite |= added > 0 && (!text || history->set.nr <= before);
+		log->rewrite |= added > 0 && (!text || log->set.nr <= before);
 	}
 	if (used) {
-		grow_history(d, text, used, true);
+		grow_log(d, text, used, true);
 		loop_wake(&d->loop, d->loop.now_ms);
 	}
-	history->unmarked |= json_object_size(history->set.changed) > 0;
+	log->unmarked |= json_object_size(log->set.changed) > 0;
 	if (r < 0)
-		note_history_error(history, r == -ENOSPC ? -E2BIG : r,
-				   "the history takes no entry");
+		note_log_error(log, r == -ENOSPC ? -E2BIG : r, "the cluster log takes no entry");
 	return r;
 }
 
 /* ---- Signatures ------------------------------------------------------------------------------ */
 
 /* Has a host signed the entry that is an operator now? */
-static bool is_signed_entry(const struct syncd *d, const struct history_entry *entry)
+static bool is_signed_entry(const struct syncd *d, const struct log_entry *entry)
 {
 	const char *signature = entry->line + ENTRY_NAME_LEN + 1;
 	const char *text = strchr(signature, ' ') + 1;
@@ -176,7 +175,7 @@ static bool is_signed_entry(const struct syncd *d, const struct history_entry *e
 			       strlen(text), (struct slice){bytes, (uint16_t)nr}) == 0;
 }
 
-uint32_t history_ceiling(const struct syncd *d)
+uint32_t cluster_log_ceiling(const struct syncd *d)
 {
 	const uint64_t version = d->cluster.identity->trust_bundle.version;
 
@@ -184,18 +183,18 @@ uint32_t history_ceiling(const struct syncd *d)
 }
 
 /* Invariant L9: refuse terms and clocks above the limit, so that no host can exhaust them. */
-static bool is_below_ceiling(const struct syncd *d, const struct history_entry *entry)
+static bool is_below_ceiling(const struct syncd *d, const struct log_entry *entry)
 {
 	const json_t *content = entry->content;
-	const int64_t ceiling = history_ceiling(d);
+	const int64_t ceiling = cluster_log_ceiling(d);
 
 	return entry->clock <= ceiling << CLOCK_SHIFT && json_number(content, "term") <= ceiling &&
 	       json_number(content, "generation") <= ceiling;
 }
 
-static bool is_the_seal(const struct history *history, const struct history_entry *entry)
+static bool is_the_seal(const struct cluster_log *log, const struct log_entry *entry)
 {
-	return entry->line && strcmp(entry->hex_name, history->set.seal) == 0;
+	return entry->line && strcmp(entry->hex_name, log->set.seal) == 0;
 }
 
 /* Returns a number that grows with each revocation, or 0 until the seal has voided entries. */
@@ -204,7 +203,7 @@ static json_int_t sealed_revocations(const struct syncd *d)
 	const struct trust_bundle *bundle = &d->cluster.identity->trust_bundle;
 	json_int_t sum = 0;
 
-	for (size_t i = 0; d->history.sealed && i < bundle->nr_revoked; i++)
+	for (size_t i = 0; d->log.sealed && i < bundle->nr_revoked; i++)
 		sum += bundle->revoked[i].below < UINT32_MAX ? (json_int_t)bundle->revoked[i].below
 							     : UINT32_MAX;
 	return sum;
@@ -212,17 +211,17 @@ static json_int_t sealed_revocations(const struct syncd *d)
 
 /* Invariants L2 and L8: an entry counts if an operator has signed it, or the seal lists it.
  * `is_parent`: an entry that counts has this one as a parent. */
-static bool entry_counts(const struct syncd *d, const struct history_entry *entry, bool is_parent)
+static bool entry_counts(const struct syncd *d, const struct log_entry *entry, bool is_parent)
 {
-	const struct history *history = &d->history;
+	const struct cluster_log *log = &d->log;
 	const json_t *content = entry->content;
 	const json_int_t writer = json_number(content, "writer");
 
-	if (is_the_seal(history, entry) || json_object_get(history->sealed, entry->hex_name))
+	if (is_the_seal(log, entry) || json_object_get(log->sealed, entry->hex_name))
 		return true;
 	if (!is_below_ceiling(d, entry))
 		return false;
-	if (!history->sealed)
+	if (!log->sealed)
 		return is_parent || is_signed_entry(d, entry);
 	/* Its author may have dropped entries that only a thief has overruled. */
 	if (streq(entry->kind, "checkpoint") &&
@@ -242,7 +241,7 @@ static int64_t wall_clock_ms(void)
 
 /* Takes the references of `content` and `parents`. */
 static int sign_entry(struct syncd *d, const char *kind, const char *key, const char *who,
-		      json_t *content, json_t *parents, struct history_entry *entry)
+		      json_t *content, json_t *parents, struct log_entry *entry)
 {
 	char at[32], signature[sodium_base64_ENCODED_LEN(OPERATOR_SIGNATURE_MAX, BASE64)];
 	const int64_t now_ms = wall_clock_ms();
@@ -253,17 +252,17 @@ static int sign_entry(struct syncd *d, const char *kind, const char *key, const 
 
 	json = json_pack("{s:o*, s:o, s:I, s:I, s:I, s:s, s:s?, s:s, s:s, s:s*}", "content",
 			 content, "parents", parents, "clock",
-			 (json_int_t)entries_next_clock(&d->history.set, now_ms), "host",
+			 (json_int_t)entries_next_clock(&d->log.set, now_ms), "host",
 			 (json_int_t)d->cluster.host, "serial",
 			 (json_int_t)d->cluster.identity->certificate.serial, "where",
 			 d->cluster.config.name, "who", who, "at", time_text(now_ms / 1000, at),
 			 "kind", kind, "key", key);
 	text = json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS);
 	if (!text)
-		return fail_errno(-ENOMEM, "the history");
+		return fail_errno(-ENOMEM, "the cluster log");
 	sodium_bin2base64(signature, sizeof(signature), bytes,
 			  operator_sign(d, SIGNED_HISTORY, text, strlen(text), bytes), BASE64);
-	r = history_entry_make(signature, text, entry);
+	r = log_entry_make(signature, text, entry);
 	if (r < 0)
 		return fail_errno(r, "an entry of the kind \"%s\"", kind);
 	return 0;
@@ -273,8 +272,8 @@ static int sign_entry(struct syncd *d, const char *kind, const char *key, const 
 static int append_entry(struct syncd *d, const char *kind, const char *key, const char *who,
 			json_t *content, json_t *parents)
 {
-	_cleanup_(history_entry_free) struct history_entry entry = {};
-	struct history *history = &d->history;
+	_cleanup_(log_entry_free) struct log_entry entry = {};
+	struct cluster_log *log = &d->log;
 	int r = sign_entry(d, kind, key, who, content, parents, &entry);
 
 	if (r < 0)
@@ -282,51 +281,50 @@ static int append_entry(struct syncd *d, const char *kind, const char *key, cons
 	if (!signatures_operator(d, d->cluster.host))
 		return fail(-EPERM, "only a host that is an operator may decide for the cluster");
 	r = is_below_ceiling(d, &entry) ? keep_entries(d, &entry, 1) : -ERANGE;
-	history->pause_ms = r < 0 ? sooner_of(2 * history->pause_ms + LOOK_MS, PAUSE_MAX_MS) : 0;
-	history->record_ms = d->loop.now_ms + history->pause_ms;
+	log->pause_ms = r < 0 ? sooner_of(2 * log->pause_ms + LOOK_MS, PAUSE_MAX_MS) : 0;
+	log->record_ms = d->loop.now_ms + log->pause_ms;
 	if (r == -ERANGE)
-		return fail(r, "a host has used up the history's numbers: revoke that host");
+		return fail(r, "a host has used up the cluster log's numbers: revoke that host");
 	if (r < 0)
-		return fail(r, "%s", history->error);
+		return fail(r, "%s", log->error);
 	return 0;
 }
 
-bool history_may_record(struct syncd *d)
+bool cluster_log_may_record(struct syncd *d)
 {
-	return signatures_operator(d, d->cluster.host) && d->loop.now_ms >= d->history.record_ms;
+	return signatures_operator(d, d->cluster.host) && d->loop.now_ms >= d->log.record_ms;
 }
 
-int history_append(struct syncd *d, const char *kind, const char *key, const char *who,
-		   json_t *content)
+int cluster_log_append(struct syncd *d, const char *kind, const char *key, const char *who,
+		       json_t *content)
 {
 	int r = cluster_ready(d);
 
 	if (r == 0)
-		return append_entry(d, kind, key, who, content,
-				    entries_next_parents(&d->history.set));
+		return append_entry(d, kind, key, who, content, entries_next_parents(&d->log.set));
 	json_decref(content);
 	return r;
 }
 
-const json_t *history_records(const struct syncd *d, const char *kind)
+const json_t *cluster_log_records(const struct syncd *d, const char *kind)
 {
-	return json_object_get(d->history.set.records, kind);
+	return json_object_get(d->log.set.records, kind);
 }
 
 /* Invariant L2: without a seal, the entries of a revoked certificate need a valid child. */
 static void vouch_for_heads(struct syncd *d)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 
-	if (history->sealed || d->loop.now_ms < history->vouch_ms)
+	if (log->sealed || d->loop.now_ms < log->vouch_ms)
 		return;
-	history->vouch_ms = INT64_MAX;
-	for (size_t i = 0; i < history->set.nr; i++) {
-		const struct history_entry *entry = &history->set.list[i];
+	log->vouch_ms = INT64_MAX;
+	for (size_t i = 0; i < log->set.nr; i++) {
+		const struct log_entry *entry = &log->set.list[i];
 
-		if (json_object_get(history->set.heads, entry->hex_name) &&
+		if (json_object_get(log->set.heads, entry->hex_name) &&
 		    !is_signed_entry(d, entry)) {
-			history_append(d, "merge", NULL, NULL, NULL);
+			cluster_log_append(d, "merge", NULL, NULL, NULL);
 			return;
 		}
 	}
@@ -334,7 +332,7 @@ static void vouch_for_heads(struct syncd *d)
 
 static void make_checkpoint(struct syncd *d)
 {
-	json_t *parents, *content = entries_checkpoint(&d->history.set, time(NULL), &parents);
+	json_t *parents, *content = entries_checkpoint(&d->log.set, time(NULL), &parents);
 
 	json_object_set_new(content, "revocations", json_integer(sealed_revocations(d)));
 	append_entry(d, "checkpoint", NULL, NULL, content, parents);
@@ -342,14 +340,14 @@ static void make_checkpoint(struct syncd *d)
 
 /* ---- The seal (L8) --------------------------------------------------------------------------- */
 
-static bool is_void_entry(void *data, const struct history_entry *entry)
+static bool is_void_entry(void *data, const struct log_entry *entry)
 {
 	struct syncd *d = data;
 
 	if (entry_counts(d, entry, true))
 		return false;
 	if (streq(entry->kind, "policy") || streq(entry->kind, "takeover"))
-		d->history.voided_ms = d->loop.now_ms;
+		d->log.voided_ms = d->loop.now_ms;
 	if (!streq(entry->kind, "seal") &&
 	    !(streq(entry->kind, "checkpoint") && is_signed_entry(d, entry)))
 		log_warning(
@@ -361,19 +359,18 @@ static bool is_void_entry(void *data, const struct history_entry *entry)
 /* Judges all entries again. Other hosts may have some that a void checkpoint has dropped here. */
 static void apply_seal(struct syncd *d)
 {
-	struct history *history = &d->history;
-	const json_t *seal = json_object_get(history->set.names, history->set.seal);
-	const size_t before = history->set.nr;
+	struct cluster_log *log = &d->log;
+	const json_t *seal = json_object_get(log->set.names, log->set.seal);
+	const size_t before = log->set.nr;
 
-	json_decref(history->sealed);
-	history->sealed =
-		seal ? names_as_keys(json_object(), json_object_get(seal, "parents")) : NULL;
-	entries_drop(&history->set, seal ? is_void_entry : NULL, d);
-	history->rewrite |= history->set.nr < before;
-	history->caught_up = false;
-	history->look_ms = d->loop.now_ms;
-	json_object_clear(history->pulled);
-	json_decref(TAKE_PTR(history->named));
+	json_decref(log->sealed);
+	log->sealed = seal ? names_as_keys(json_object(), json_object_get(seal, "parents")) : NULL;
+	entries_drop(&log->set, seal ? is_void_entry : NULL, d);
+	log->rewrite |= log->set.nr < before;
+	log->caught_up = false;
+	log->look_ms = d->loop.now_ms;
+	json_object_clear(log->pulled);
+	json_decref(TAKE_PTR(log->named));
 }
 
 static const char *seal_path(const struct syncd *d, char path[PATH_MAX])
@@ -385,7 +382,7 @@ static const char *seal_path(const struct syncd *d, char path[PATH_MAX])
 /* The CA may sign a trust bundle with this seal while dfwsyncd does not run. */
 static void save_next_seal(struct syncd *d)
 {
-	const char *line = d->history.next_seal.line;
+	const char *line = d->log.next_seal.line;
 	char path[PATH_MAX];
 	int r = file_replace(seal_path(d, path), line, strlen(line));
 
@@ -402,7 +399,7 @@ static void read_next_seal(struct syncd *d)
 	int r = file_read(seal_path(d, path), ENTRY_LINE_MAX, &line, &bytes);
 
 	if (r == 0)
-		r = history_entry_read(line, bytes, &d->history.next_seal);
+		r = log_entry_read(line, bytes, &d->log.next_seal);
 	if (r < 0 && r != -ENOENT)
 		log_errno(r, "cannot read %s", path);
 }
@@ -411,41 +408,41 @@ static void name_seal(struct syncd *d)
 {
 	const struct trust_bundle *bundle = &d->cluster.identity->trust_bundle;
 
-	sodium_bin2hex(d->history.set.seal, sizeof(d->history.set.seal), bundle->seal,
+	sodium_bin2hex(d->log.set.seal, sizeof(d->log.set.seal), bundle->seal,
 		       sizeof(bundle->seal));
 }
 
 static void follow_trust(struct syncd *d)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 	const struct identity *identity = d->cluster.identity;
 	const uint64_t trust = identity->trust_bundle.version + identity->certificate.serial;
 
-	if (history->trust == trust)
+	if (log->trust == trust)
 		return;
-	history->trust = trust;
-	history->record_ms = history->pause_ms = 0;
-	history->vouch_ms = d->loop.now_ms + SEAL_MS;
+	log->trust = trust;
+	log->record_ms = log->pause_ms = 0;
+	log->vouch_ms = d->loop.now_ms + SEAL_MS;
 	name_seal(d);
-	if (is_the_seal(history, &history->next_seal))
-		keep_entries(d, &history->next_seal, 1);
+	if (is_the_seal(log, &log->next_seal))
+		keep_entries(d, &log->next_seal, 1);
 	apply_seal(d);
 }
 
 /* Returns the names that the seal has, that this host lacks, and that no later checkpoint has
  * ended. */
-static json_t *missing_sealed(const struct history *history)
+static json_t *missing_sealed(const struct cluster_log *log)
 {
 	json_t *missing = json_array(), *value;
 	const json_t *checkpoint;
 	const char *name;
 	size_t i;
 
-	json_object_foreach (history->sealed, name, value) {
-		bool lacks = !json_object_get(history->set.names, name);
+	json_object_foreach (log->sealed, name, value) {
+		bool lacks = !json_object_get(log->set.names, name);
 
-		json_array_foreach (history->set.checkpoints, i, checkpoint)
-			lacks &= json_object_get(history->sealed, json_text(checkpoint, "name")) ||
+		json_array_foreach (log->set.checkpoints, i, checkpoint)
+			lacks &= json_object_get(log->sealed, json_text(checkpoint, "name")) ||
 				 json_object_get(json_object_get(checkpoint, "keeps"), name);
 		if (lacks)
 			json_array_append_new(missing, json_string(name));
@@ -453,18 +450,18 @@ static json_t *missing_sealed(const struct history *history)
 	return missing;
 }
 
-bool history_lacks_sealed(const struct syncd *d)
+bool cluster_log_lacks_sealed(const struct syncd *d)
 {
-	_cleanup_json_ json_t *missing = missing_sealed(&d->history);
+	_cleanup_json_ json_t *missing = missing_sealed(&d->log);
 
 	return json_array_size(missing);
 }
 
 /* Other hosts may have entries that this one has lost, and that only a seal keeps. */
-static json_t *seal_parents(const struct history *history, json_int_t revoked)
+static json_t *seal_parents(const struct cluster_log *log, json_int_t revoked)
 {
-	json_t *parents = entries_seal(&history->set, revoked, wall_clock_ms());
-	_cleanup_json_ json_t *missing = missing_sealed(history);
+	json_t *parents = entries_seal(&log->set, revoked, wall_clock_ms());
+	_cleanup_json_ json_t *missing = missing_sealed(log);
 
 	json_array_extend(parents, missing);
 	return parents;
@@ -475,7 +472,7 @@ static json_t *seal_parents(const struct history *history, json_int_t revoked)
 static int make_seal(struct syncd *d, struct control_call *call, struct arena *arena,
 		     const struct log_seal_arguments *arguments)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 	const json_int_t revoked = arguments->revoked;
 	int r = cluster_ready(d);
 	struct log_seal seal;
@@ -484,21 +481,20 @@ static int make_seal(struct syncd *d, struct control_call *call, struct arena *a
 	(void)arena;
 	if (r < 0)
 		return r;
-	learns = !history->caught_up &&
-		 (!arguments->force || d->loop.now_ms < history->alone_ms + SEAL_MS);
-	history_entry_free(&history->next_seal);
-	if (!learns && (history->sealed || strspn(history->set.seal, "0") == ENTRY_NAME_LEN))
-		r = sign_entry(d, "seal", NULL, NULL, NULL, seal_parents(history, revoked),
-			       &history->next_seal);
+	learns = !log->caught_up && (!arguments->force || d->loop.now_ms < log->alone_ms + SEAL_MS);
+	log_entry_free(&log->next_seal);
+	if (!learns && (log->sealed || strspn(log->set.seal, "0") == ENTRY_NAME_LEN))
+		r = sign_entry(d, "seal", NULL, NULL, NULL, seal_parents(log, revoked),
+			       &log->next_seal);
 	if (r < 0)
 		return r;
-	if (history->next_seal.line)
+	if (log->next_seal.line)
 		save_next_seal(d);
-	seal = (struct log_seal){history->next_seal.hex_name, learns};
-	control_result(history_seal, call, &seal);
+	seal = (struct log_seal){log->next_seal.hex_name, learns};
+	control_result(cluster_log_seal, call, &seal);
 	return 0;
 }
-SYNCD_SERVES(history_seal, make_seal);
+SYNCD_SERVES(cluster_log_seal, make_seal);
 
 /* ---- Pulling --------------------------------------------------------------------------------- */
 
@@ -506,46 +502,45 @@ SYNCD_SERVES(history_seal, make_seal);
  * Children come first, since they may vouch for their parents (L2). */
 static bool stage_line(struct syncd *d, const json_t *line)
 {
-	_cleanup_(history_entry_free) struct history_entry entry = {};
-	struct history *history = &d->history;
+	_cleanup_(log_entry_free) struct log_entry entry = {};
+	struct cluster_log *log = &d->log;
 	const json_t *parent, *named;
 	const char *name;
 	size_t i;
 
-	if (history_entry_read(json_string_value(line), json_string_length(line), &entry) < 0)
+	if (log_entry_read(json_string_value(line), json_string_length(line), &entry) < 0)
 		return false;
 	name = entry.hex_name;
-	named = json_object_get(history->named, name);
+	named = json_object_get(log->named, name);
 	if (json_is_true(named) ||
-	    (!json_object_get(history->set.names, name) &&
-	     !entry_counts(d, &entry, named || json_object_get(history->set.parents, name))))
+	    (!json_object_get(log->set.names, name) &&
+	     !entry_counts(d, &entry, named || json_object_get(log->set.parents, name))))
 		return false;
-	json_object_set_new(history->named, name, json_true());
-	if (!entries_lack(&history->set, entry.json))
+	json_object_set_new(log->named, name, json_true());
+	if (!entries_lack(&log->set, entry.json))
 		return true;
 	json_array_foreach (json_object_get(entry.json, "parents"), i, parent)
-		if (!json_object_get(history->named, json_string_value(parent)))
-			json_object_set_new(history->named, json_string_value(parent),
-					    json_false());
-	if (is_the_seal(history, &entry)) {
+		if (!json_object_get(log->named, json_string_value(parent)))
+			json_object_set_new(log->named, json_string_value(parent), json_false());
+	if (is_the_seal(log, &entry)) {
 		keep_entries(d, &entry, 1);
 		apply_seal(d);
 		return true;
 	}
-	if (ARRAY_GROW(&history->staged, history->nr_staged, &history->staged_capacity, 64) < 0)
+	if (ARRAY_GROW(&log->staged, log->nr_staged, &log->staged_capacity, 64) < 0)
 		return false;
-	history->staged[history->nr_staged++] = entry;
-	entry = (struct history_entry){};
+	log->staged[log->nr_staged++] = entry;
+	entry = (struct log_entry){};
 	return true;
 }
 
-static void forget_pull(struct history *history)
+static void forget_pull(struct cluster_log *log)
 {
-	while (history->nr_staged)
-		history_entry_free(&history->staged[--history->nr_staged]);
-	free(TAKE_PTR(history->staged));
-	json_decref(TAKE_PTR(history->named));
-	history->staged_capacity = history->good_bytes = history->bad_bytes = 0;
+	while (log->nr_staged)
+		log_entry_free(&log->staged[--log->nr_staged]);
+	free(TAKE_PTR(log->staged));
+	json_decref(TAKE_PTR(log->named));
+	log->staged_capacity = log->good_bytes = log->bad_bytes = 0;
 }
 
 static const char *host_key(uint32_t host, char key[16])
@@ -556,23 +551,23 @@ static const char *host_key(uint32_t host, char key[16])
 
 static void end_pull(struct syncd *d, bool whole)
 {
-	struct history *history = &d->history;
-	const bool again = !history->named;
+	struct cluster_log *log = &d->log;
+	const bool again = !log->named;
 	char key[16], head[DIGEST_TEXT_LEN];
 
 	if (whole && !again) {
-		if (keep_entries(d, history->staged, history->nr_staged) < 0)
-			history->refused++;
-		json_object_set_new(history->pulled, host_key(history->pulling, key),
+		if (keep_entries(d, log->staged, log->nr_staged) < 0)
+			log->refused++;
+		json_object_set_new(log->pulled, host_key(log->pulling, key),
 				    json_pack("{s:s, s:I}", "head",
-					      digest_format(&history->pulling_head, head),
-					      "again_ms", (json_int_t)d->loop.now_ms + REPULL_MS));
+					      digest_format(&log->pulling_head, head), "again_ms",
+					      (json_int_t)d->loop.now_ms + REPULL_MS));
 	}
-	forget_pull(history);
-	history->pulling = 0;
-	history->awaits = false;
-	history->look_ms = d->loop.now_ms + (whole || again ? 0 : LOOK_MS / 10);
-	loop_wake(&d->loop, history->look_ms);
+	forget_pull(log);
+	log->pulling = 0;
+	log->awaits = false;
+	log->look_ms = d->loop.now_ms + (whole || again ? 0 : LOOK_MS / 10);
+	loop_wake(&d->loop, log->look_ms);
 }
 
 static query_done on_page;
@@ -581,43 +576,42 @@ static query_done on_page;
 static void ask_page(struct syncd *d, const char *after)
 {
 	_cleanup_arena_ struct arena arena = {};
-	const struct log_fetch_arguments arguments = {entries_marks(&d->history.set, &arena),
-						      after};
+	const struct log_fetch_arguments arguments = {entries_marks(&d->log.set, &arena), after};
 	json_t *request =
-		query_request("history-fetch", record_encode(log_fetch_arguments, &arguments));
+		query_request("cluster-log-fetch", record_encode(log_fetch_arguments, &arguments));
 
-	if (query_ask(d, d->history.pulling, request, PULL_MS, on_page, d) < 0)
+	if (query_ask(d, d->log.pulling, request, PULL_MS, on_page, d) < 0)
 		end_pull(d, false);
 }
 
 /* Invariant L4. Each page but the last must be full of entries that count and have not come yet. So
- * a host can neither fill this one's memory, nor hold it for longer than the history is large. */
+ * a host can neither fill this one's memory, nor hold it for longer than the cluster log is
+ * large. */
 static void on_page(void *data, const struct query *query, json_t *answer)
 {
 	struct syncd *d = data;
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 	json_t *lines = json_object_get(answer, "lines"), *line;
 	const char *after = json_text(answer, "more_after");
-	const size_t before = history->good_bytes + history->bad_bytes;
+	const size_t before = log->good_bytes + log->bad_bytes;
 	size_t i;
 
 	json_array_foreach (lines, i, line) {
-		if (!history->named || history->bad_bytes >= BAD_BYTES)
+		if (!log->named || log->bad_bytes >= BAD_BYTES)
 			break;
 		if (stage_line(d, line)) {
-			history->good_bytes += json_string_length(line);
+			log->good_bytes += json_string_length(line);
 		} else {
-			history->bad_bytes += json_string_length(line) + 1024;
-			history->refused++;
+			log->bad_bytes += json_string_length(line) + 1024;
+			log->refused++;
 		}
 	}
-	if (query_status(query) < 0 || !json_is_array(lines) || !history->named ||
-	    history->nr_staged > (size_t)2 * ENTRIES_MAX ||
-	    history->good_bytes > (size_t)2 * ENTRIES_BYTES)
+	if (query_status(query) < 0 || !json_is_array(lines) || !log->named ||
+	    log->nr_staged > (size_t)2 * ENTRIES_MAX || log->good_bytes > (size_t)2 * ENTRIES_BYTES)
 		end_pull(d, false);
-	else if (!after || history->bad_bytes >= BAD_BYTES)
+	else if (!after || log->bad_bytes >= BAD_BYTES)
 		end_pull(d, true);
-	else if (history->good_bytes + history->bad_bytes < before + PAGE_BYTES)
+	else if (log->good_bytes + log->bad_bytes < before + PAGE_BYTES)
 		end_pull(d, false);
 	else
 		ask_page(d, after);
@@ -627,7 +621,7 @@ static void on_page(void *data, const struct query *query, json_t *answer)
 static int send_page(struct syncd *d, struct control_call *call, struct arena *arena,
 		     const struct log_fetch_arguments *arguments)
 {
-	const struct entries *set = &d->history.set;
+	const struct entries *set = &d->log.set;
 	const char *after = arguments->after;
 	const size_t shared = entries_shared(set, &arguments->marks);
 	size_t at = set->nr, bytes = 0;
@@ -644,10 +638,10 @@ static int send_page(struct syncd *d, struct control_call *call, struct arena *a
 	}
 	if (at > shared)
 		page.more_after = set->list[at].hex_name;
-	control_result(history_fetch, call, &page);
+	control_result(cluster_log_fetch, call, &page);
 	return 0;
 }
-SYNCD_SERVES(history_fetch, send_page);
+SYNCD_SERVES(cluster_log_fetch, send_page);
 
 /* ---- Comparing heads ------------------------------------------------------------------------- */
 
@@ -656,9 +650,9 @@ static bool names_head(const struct host_info *info)
 	return !digest_equal(&info->head, &(struct digest){});
 }
 
-bool history_lags(const struct syncd *d, const struct host_info *info)
+bool cluster_log_lags(const struct syncd *d, const struct host_info *info)
 {
-	return names_head(info) && !digest_equal(&info->head, &d->history.heads[0]);
+	return names_head(info) && !digest_equal(&info->head, &d->log.heads[0]);
 }
 
 struct head_scan {
@@ -670,7 +664,7 @@ struct head_scan {
 static void scan_head(void *data, const struct member_record *member)
 {
 	struct head_scan *scan = data;
-	const struct history *history = &scan->d->history;
+	const struct cluster_log *log = &scan->d->log;
 	char key[16], head[DIGEST_TEXT_LEN];
 	struct host_info info;
 	const json_t *pulled;
@@ -683,10 +677,10 @@ static void scan_head(void *data, const struct member_record *member)
 		scan->unheard++;
 		return;
 	}
-	for (size_t i = 0; i < HISTORY_PREVIOUS_HEADS; i++)
-		if (!names_head(&info) || digest_equal(&info.head, &history->heads[i]))
+	for (size_t i = 0; i < CLUSTER_LOG_PREVIOUS_HEADS; i++)
+		if (!names_head(&info) || digest_equal(&info.head, &log->heads[i]))
 			return;
-	pulled = json_object_get(history->pulled, host_key(member->host, key));
+	pulled = json_object_get(log->pulled, host_key(member->host, key));
 	if (strcmp(json_text_or(pulled, "head", ""), digest_format(&info.head, head)) != 0)
 		scan->unheard++;
 	else if (scan->d->loop.now_ms < json_number(pulled, "again_ms"))
@@ -698,120 +692,119 @@ static void scan_head(void *data, const struct member_record *member)
 
 static void compare_heads(struct syncd *d)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 	struct head_scan scan = {.d = d};
 	struct host_info info = {};
 
-	history->look_ms = d->loop.now_ms + LOOK_MS;
+	log->look_ms = d->loop.now_ms + LOOK_MS;
 	sync_each_member(d->cluster.sync, scan_head, &scan);
 	if (scan.living)
-		history->alone_ms = sooner_of(history->alone_ms, d->loop.now_ms + MEET_MS);
-	if (d->loop.now_ms < history->alone_ms)
-		history->look_ms = sooner_of(history->look_ms, history->alone_ms);
-	history->caught_up = !scan.unheard && d->loop.now_ms >= history->alone_ms;
-	history->informed |= history->caught_up &&
-			     (scan.living || json_object_size(history_records(d, "host")) <= 1);
-	if (history->pulling || !(history->expected || scan.chosen))
+		log->alone_ms = sooner_of(log->alone_ms, d->loop.now_ms + MEET_MS);
+	if (d->loop.now_ms < log->alone_ms)
+		log->look_ms = sooner_of(log->look_ms, log->alone_ms);
+	log->caught_up = !scan.unheard && d->loop.now_ms >= log->alone_ms;
+	log->informed |= log->caught_up &&
+			 (scan.living || json_object_size(cluster_log_records(d, "host")) <= 1);
+	if (log->pulling || !(log->expected || scan.chosen))
 		return;
-	history->pulling = history->expected ?: scan.chosen;
-	history->awaits = history->expected;
-	history->expected = 0;
-	history->named = json_object();
-	sync_host_info(d->cluster.sync, history->pulling, &info);
-	history->pulling_head = info.head;
+	log->pulling = log->expected ?: scan.chosen;
+	log->awaits = log->expected;
+	log->expected = 0;
+	log->named = json_object();
+	sync_host_info(d->cluster.sync, log->pulling, &info);
+	log->pulling_head = info.head;
 	ask_page(d, NULL);
 }
 
 /* Each announcement costs all hosts a signature to check, so they are rarer in a large cluster. */
 static void announce_head(struct syncd *d)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 
-	if (history->headed != history->set.changes) {
-		history->headed = history->set.changes;
-		memmove(history->heads + 1, history->heads,
-			sizeof(history->heads) - sizeof(history->heads[0]));
-		history->heads[0] = entries_head(&history->set);
+	if (log->headed != log->set.changes) {
+		log->headed = log->set.changes;
+		memmove(log->heads + 1, log->heads, sizeof(log->heads) - sizeof(log->heads[0]));
+		log->heads[0] = entries_head(&log->set);
 	}
-	if (digest_equal(&sync_own_info(d->cluster.sync)->head, &history->heads[0]))
+	if (digest_equal(&sync_own_info(d->cluster.sync)->head, &log->heads[0]))
 		return;
-	if (d->loop.now_ms < history->announce_ms) {
-		loop_wake(&d->loop, history->announce_ms);
+	if (d->loop.now_ms < log->announce_ms) {
+		loop_wake(&d->loop, log->announce_ms);
 		return;
 	}
-	history->announce_ms = d->loop.now_ms + 10 * (int64_t)sync_alive(d->cluster.sync);
-	sync_history_head(d->cluster.sync, &history->heads[0]);
+	log->announce_ms = d->loop.now_ms + 10 * (int64_t)sync_alive(d->cluster.sync);
+	sync_history_head(d->cluster.sync, &log->heads[0]);
 	loop_wake(&d->loop, d->loop.now_ms);
 }
 
-bool history_caught_up(const struct syncd *d)
+bool cluster_log_caught_up(const struct syncd *d)
 {
-	return d->history.caught_up;
+	return d->log.caught_up;
 }
 
-void history_on_host(void *data)
+void cluster_log_on_host(void *data)
 {
 	struct syncd *d = data;
 
-	d->history.look_ms = d->loop.now_ms;
+	d->log.look_ms = d->loop.now_ms;
 }
 
-void history_expect(struct syncd *d, uint32_t host)
+void cluster_log_expect(struct syncd *d, uint32_t host)
 {
 	struct host_info info;
 
 	if (sync_host_info(d->cluster.sync, host, &info) < 0 || !names_head(&info) ||
 	    host == d->cluster.host)
 		return;
-	d->history.expected = host;
-	history_on_host(d);
+	d->log.expected = host;
+	cluster_log_on_host(d);
 	loop_wake(&d->loop, d->loop.now_ms);
 }
 
-void history_turn(struct syncd *d)
+void cluster_log_turn(struct syncd *d)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 
 	if (!d->cluster.sync)
 		return;
 	follow_trust(d);
 	announce_head(d);
-	if (d->loop.now_ms >= history->look_ms)
+	if (d->loop.now_ms >= log->look_ms)
 		compare_heads(d);
-	if (!history_may_record(d))
+	if (!cluster_log_may_record(d))
 		return;
 	vouch_for_heads(d);
 	/* Only the author of the newest entry, so that one host makes it. */
-	if (history->caught_up && entries_want_checkpoint(&history->set) &&
-	    history->set.list[history->set.nr - 1].host == d->cluster.host)
+	if (log->caught_up && entries_want_checkpoint(&log->set) &&
+	    log->set.list[log->set.nr - 1].host == d->cluster.host)
 		make_checkpoint(d);
 }
 
-void history_start(struct syncd *d)
+void cluster_log_start(struct syncd *d)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 
-	history->pulled = json_object();
-	history->alone_ms = d->cluster.config.nr_seeds ? d->loop.now_ms + ALONE_MS : 0;
+	log->pulled = json_object();
+	log->alone_ms = d->cluster.config.nr_seeds ? d->loop.now_ms + ALONE_MS : 0;
 	name_seal(d);
-	read_history(d);
+	read_log(d);
 	read_next_seal(d);
 	follow_trust(d);
-	history->headed = history->set.changes;
-	history->heads[0] = entries_head(&history->set);
-	sync_history_head(d->cluster.sync, &history->heads[0]);
+	log->headed = log->set.changes;
+	log->heads[0] = entries_head(&log->set);
+	sync_history_head(d->cluster.sync, &log->heads[0]);
 }
 
-void history_stop(struct syncd *d)
+void cluster_log_stop(struct syncd *d)
 {
-	struct history *history = &d->history;
+	struct cluster_log *log = &d->log;
 
-	entries_free(&history->set);
-	json_decref(history->pulled);
-	json_decref(history->sealed);
-	history_entry_free(&history->next_seal);
-	forget_pull(history);
-	*history = (struct history){.set = history->set};
+	entries_free(&log->set);
+	json_decref(log->pulled);
+	json_decref(log->sealed);
+	log_entry_free(&log->next_seal);
+	forget_pull(log);
+	*log = (struct cluster_log){.set = log->set};
 }
 
 /* ---- Commands -------------------------------------------------------------------------------- */
@@ -829,13 +822,13 @@ static int append_decision(struct syncd *d, struct control_call *call, struct ar
 			return fail(-EINVAL, "kind: only dfwsyncd makes \"%s\" entries", kind);
 	if (arguments->content && !json_is_object(arguments->content))
 		return fail(-EINVAL, "content: the value has the wrong type");
-	r = history_append(d, kind, arguments->key, arguments->who,
-			   json_incref(arguments->content));
+	r = cluster_log_append(d, kind, arguments->key, arguments->who,
+			       json_incref(arguments->content));
 	if (r == 0)
 		control_done(call, NULL);
 	return r;
 }
-SYNCD_SERVES(history_append, append_decision);
+SYNCD_SERVES(cluster_log_append, append_decision);
 
 /* Returns a copy of a change of a group that has only the first members, and their count. */
 static json_t *shorten_members(const json_t *change)
@@ -855,7 +848,7 @@ static json_t *shorten_members(const json_t *change)
 	return copy;
 }
 
-static struct listed_decision describe_entry(struct arena *arena, const struct history_entry *entry)
+static struct listed_decision describe_entry(struct arena *arena, const struct log_entry *entry)
 {
 	struct listed_decision decision = {
 		.name = entry->hex_name,
@@ -878,7 +871,7 @@ static struct listed_decision describe_entry(struct arena *arena, const struct h
 static int list_decisions(struct syncd *d, struct control_call *call, struct arena *arena,
 			  const struct log_list_arguments *arguments)
 {
-	const struct entries *set = &d->history.set;
+	const struct entries *set = &d->log.set;
 	const char *kind = arguments->kind;
 	struct listed_decision_list list = {};
 	int r = cluster_ready(d);
@@ -888,7 +881,7 @@ static int list_decisions(struct syncd *d, struct control_call *call, struct are
 	for (size_t i = 0; i < set->nr; i++)
 		if (!kind || strcmp(set->list[i].kind, kind) == 0)
 			*list_push(arena, &list) = describe_entry(arena, &set->list[i]);
-	control_result(history_list, call, &list);
+	control_result(cluster_log_list, call, &list);
 	return 0;
 }
-SYNCD_SERVES(history_list, list_decisions);
+SYNCD_SERVES(cluster_log_list, list_decisions);
