@@ -24,15 +24,6 @@ const char *quantity_text(uint64_t value, char *text)
 	return text;
 }
 
-const char *held_for(const json_t *held, char *text)
-{
-	const json_t *ms = json_object_get(held, "ms");
-
-	if (json_is_integer(ms))
-		return duration_text(json_integer_value(ms), text);
-	return "longer than dfwd runs";
-}
-
 const char *plural(int64_t number)
 {
 	return number == 1 ? "" : "s";

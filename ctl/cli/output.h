@@ -18,8 +18,6 @@
 
 /* "98304", "1.2M". Both return `text`. */
 const char *quantity_text(uint64_t value, char *text);
-/* How long a vport has been held, from its entry in dfwd's status. May use `text`. */
-const char *held_for(const json_t *held, char *text);
 
 /* "" for one, "s" for others. */
 const char *plural(int64_t number);
