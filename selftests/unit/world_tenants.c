@@ -574,7 +574,7 @@ int main(int argc, char **argv)
 
 	if (argc > 1)
 		random_state = 2 * strtoull(argv[1], NULL, 10) + 1;
-	cluster_begin();
+	CHECK(say(make_cluster()));
 	TEST("on random sites, an editor gets all own objects and no foreign name")
 	{
 		struct string_list open;
