@@ -382,7 +382,8 @@ static const struct {
 	[DFW_PROFILE_BIT_SYN_CHALLENGE] = {try_syn_challenge, false, ALL_RULES},
 	[DFW_PROFILE_BIT_UDP6_UNSUMMED] = {try_udp6_unsummed, true, ALL_RULES},
 	[DFW_PROFILE_BIT_MONITOR] = {try_monitor, true, NO_RULES},
-	[DFW_PROFILE_BIT_LEARN_NAMES] = {try_learn_names, true, ALL_RULES},
+	[DFW_PROFILE_BIT_LEARN_NAMES] = {try_learn_names, true,
+					 NO_RULES "dns: allow out to 10.0.0.1 service dns\n"},
 	[DFW_PROFILE_BIT_GUARD_DNS] = {try_guard_dns, false, ALL_RULES},
 };
 
