@@ -111,7 +111,9 @@ $(call tests,world_year): $(WORLD_COPIES)
 $(call tests,world_certificates world_history world_member world_roles world_theft): \
 		$(B)/obj/sync.a
 $(call tests,world_follow): $(S)/world/follow.o
-$(call tests,world_follow_core): $(call obj,$(call sources,follow/core))
+$(call tests,world_follow_core): $(call obj,$(call sources,follow/core follow/proxmox)) \
+		$(B)/obj/import.a
+$(call tests,world_follow_kubernetes): $(call obj,$(call sources,follow/core follow/kubernetes))
 $(call tests,world_member): $(call obj,sync/daemon/ledger.c sync/daemon/vport_text.c)
 $(call tests,seed_replay): | $(S)/unit/world_hosts
 

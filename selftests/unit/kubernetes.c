@@ -1072,6 +1072,191 @@ static void test_changes(void)
 	}
 }
 
+/* ---- Random policies against a twin ---------------------------------------------------------- */
+
+/* The ends of begin_cluster() and add_far_node(). A set of them has a bit for each. */
+enum { X_WEB = 1, X_DB = 2, Y_WEB = 4, X_FAR = 8, Y_DB = 16, FAR_NODE = 32, NR_ENDS = 6 };
+enum { IN_X = X_WEB | X_DB | X_FAR, IN_Y = Y_WEB | Y_DB, PODS = IN_X | IN_Y, DBS = X_DB | Y_DB };
+#define NR_LOCAL 3
+static const char *const end_addresses[NR_ENDS] = {WEB, DB, GUEST, FAR, FAR_DB, "10.9.0.1"};
+static const int web_ports[NR_ENDS] = {80, 81, 80, 80, 82};
+
+#define EXPRESSION(rest) "{'matchExpressions': [{'key': 'app', 'operator': " rest "}]}"
+
+/* Each is given for a NetworkPolicy, and for a ClusterNetworkPolicy. */
+static const struct twin_port {
+	const char *texts[2];
+	int first, last; /* of TCP; -1: the port named "web" */
+} twin_ports[] = {
+	{{"", ""}, 0, 65535},
+	{{"{'protocol': 'TCP'}", "{'tcp': {}}"}, 0, 65535},
+	{{"{'protocol': 'UDP'}, {'protocol': 'SCTP', 'port': 'web'}", "{'udp': {}}, {'sctp': {}}"},
+	 0,
+	 0},
+	{{"{'port': '80'}", "{'tcp': {'destinationPort': {'number': 80}}}"}, 80, 80},
+	{{"{'port': 81, 'endPort': 8080}",
+	  "{'tcp': {'destinationPort': {'range': {'start': 81, 'end': 8080}}}}"},
+	 81,
+	 8080},
+	{{"{'port': 'web'}", "{'destinationNamedPort': 'web'}"}, -1, -1},
+};
+
+static const struct twin_set {
+	const char *text;
+	unsigned int ends;
+} twin_selectors[] =
+	{
+		{"{}", PODS},
+		{APP("db"), DBS},
+		{EXPRESSION("'NotIn', 'values': ['db', 'none']"), PODS & ~DBS},
+		{EXPRESSION("'In', 'values': ['none', 'web']"), PODS & ~DBS},
+		{EXPRESSION("'Exists'"), PODS},
+		{EXPRESSION("'DoesNotExist'"), 0},
+},
+  twin_peers[] =
+	  {
+		  {"", PODS | FAR_NODE},
+		  {"{'namespaceSelector': {'matchLabels': {'team': 'y'}}}", IN_Y},
+		  {"{'namespaceSelector': {}, 'podSelector': " APP("db") "}", DBS},
+		  {"{'ipBlock': {'cidr': '010.0.0.1/8', 'except': ['10.1.0.2/31']}}",
+		   X_WEB | X_FAR | Y_DB | FAR_NODE},
+		  {"{'ipBlock': {'cidr': '::ffff:10.2.0.0/112'}}, {'ipBlock': {'cidr': "
+		   "'10.1.0.1'}}",
+		   X_FAR | Y_DB},
+},
+  twin_cluster_peers[] = {
+	  {EVERYBODY, PODS},
+	  {"{'pods': {'podSelector': " APP("db") "}}", DBS},
+	  {"{'nodes': {}}", FAR_NODE},
+	  {"{'networks': ['10.2.0.0/16', '10.1.0.1/32']}", X_WEB | X_FAR | Y_DB},
+};
+
+#define ANY_OF(array) (&(array)[roll(ARRAY_SIZE(array))])
+
+/* Each is the one rule of a policy. Their order is that of their priorities. */
+static struct twin_rule {
+	enum kube_tier tier;
+	enum kube_action action;
+	bool egress;
+	unsigned int subjects, peers;
+	const struct twin_port *port;
+} twin_rules[4];
+
+static void add_twin_policy(int priority)
+{
+	static const char *const actions[] = {
+		[KUBE_DROP] = "Deny", [KUBE_ALLOW] = "Accept", [KUBE_PASS] = "Pass"};
+	const struct twin_set *subject = ANY_OF(twin_selectors), *peer = ANY_OF(twin_peers);
+	const bool in_x = roll(2), egress = roll(2);
+	const char *list = egress ? "egress" : "ingress", *side = egress ? "to" : "from";
+	struct twin_rule *rule = &twin_rules[priority];
+	char spec[512];
+
+	*rule = (struct twin_rule){KUBE_NAMESPACES, KUBE_ALLOW,
+				   egress,	    subject->ends & (in_x ? IN_X : IN_Y),
+				   peer->ends,	    ANY_OF(twin_ports)};
+	if (roll(2)) {
+		snprintf(spec, sizeof(spec),
+			 "'podSelector': %s, 'policyTypes': ['%s'], '%s': [{'%s': [%s], 'ports': "
+			 "[%s]}]",
+			 subject->text, egress ? "Egress" : "Ingress", list, side, peer->text,
+			 rule->port->texts[0]);
+		return add_policy(in_x ? "x" : "y", spec);
+	}
+	peer = ANY_OF(twin_cluster_peers);
+	rule->tier = roll(2) ? KUBE_ADMIN : KUBE_BASELINE;
+	rule->action = roll(3);
+	rule->subjects = IN_X;
+	rule->peers = peer->ends;
+	snprintf(spec, sizeof(spec), "'%s': [{'action': '%s', '%s': [%s], 'protocols': [%s]}]",
+		 list, actions[rule->action], side, peer->text, rule->port->texts[1]);
+	add_cluster_policy(rule->tier == KUBE_ADMIN ? "Admin" : "Baseline", priority, spec);
+}
+
+/* Returns the tier that denies a call at one of its ends, or 0. */
+static enum kube_tier twin_denial(bool egress, int from, int to, int port)
+{
+	for (enum kube_tier tier = KUBE_ADMIN; tier <= KUBE_BASELINE; tier++) {
+		bool selected = false;
+
+		for (size_t i = 0; i < ARRAY_SIZE(twin_rules); i++) {
+			const struct twin_rule *rule = &twin_rules[i];
+			const bool has_port =
+				rule->port->first < 0
+					? port == web_ports[to]
+					: rule->port->first <= port && port <= rule->port->last;
+
+			if (rule->tier != tier || rule->egress != egress ||
+			    !(rule->subjects & 1U << (egress ? from : to)))
+				continue;
+			selected = true;
+			if (!has_port || !(rule->peers & 1U << (egress ? to : from)))
+				continue;
+			if (rule->action == KUBE_PASS)
+				break;
+			return rule->action == KUBE_DROP ? tier : 0;
+		}
+		if (selected && tier == KUBE_NAMESPACES)
+			return tier;
+	}
+	return 0;
+}
+
+static void check_direct_calls(int from, int to)
+{
+	for (int port = 80; port <= 82 && from != to; port++) {
+		const bool leaves = from >= NR_LOCAL || !twin_denial(true, from, to, port);
+		const bool arrives = to >= NR_LOCAL || !twin_denial(false, from, to, port);
+
+		CHECK(passes(end_addresses[from], end_addresses[to], (uint16_t)port) ==
+		      (leaves && arrives));
+	}
+}
+
+/* The sender's vport also speaks for the receiver wherever the node hides the sender. */
+static void check_service_calls(int from, const int endpoints[2], bool masquerades)
+{
+	bool at_cluster_ip = true, at_node_port = !twin_denial(true, from, NR_ENDS - 1, 30080);
+
+	for (int i = 0; i < 2; i++) {
+		const int to = endpoints[i];
+		const enum kube_tier ingress = twin_denial(false, from, to, 80);
+
+		if (twin_denial(true, from, to, 80) ||
+		    (from == to && ingress && ingress != KUBE_NAMESPACES))
+			at_cluster_ip = at_node_port = false;
+		if (masquerades && from != to && ingress)
+			at_node_port = false;
+	}
+	CHECK(passes(end_addresses[from], SERVICE, 8080) == at_cluster_ip);
+	CHECK(passes(end_addresses[from], end_addresses[NR_ENDS - 1], 30080) == at_node_port);
+}
+
+static void test_twin(void)
+{
+	TEST("random policies give the twin's verdicts, between pods and through a Service")
+	{
+		for (int round = 0; round < 200 && check_state.ok; round++) {
+			const int endpoints[2] = {(int)roll(NR_ENDS - 1), (int)roll(NR_ENDS - 1)};
+			const bool masquerades = roll(2);
+			char addresses[64];
+
+			begin_cluster();
+			add_far_node();
+			snprintf(addresses, sizeof(addresses), "'%s', '%s'",
+				 end_addresses[endpoints[0]], end_addresses[endpoints[1]]);
+			add_service(masquerades ? "'externalTrafficPolicy': 'Cluster'," : "",
+				    addresses);
+			for (int priority = ARRAY_SIZE(twin_rules) - 1; priority >= 0; priority--)
+				add_twin_policy(priority);
+			for (int i = 0; i < NR_ENDS * NR_ENDS; i++)
+				check_direct_calls(i / NR_ENDS, i % NR_ENDS);
+			for (int from = 0; from < NR_LOCAL; from++)
+				check_service_calls(from, endpoints, masquerades);
+		}
+	}
+}
+
 int main(void)
 {
 	log_set_level(LOG_CRIT);
@@ -1082,6 +1267,7 @@ int main(void)
 	test_odd_objects();
 	test_hostile_tenants();
 	test_changes();
+	test_twin();
 	end_cluster();
 	return check_done();
 }

@@ -486,6 +486,68 @@ static void test_conflicts(void)
 	}
 }
 
+static void make_too_long(const char *name)
+{
+	put_file(name, "");
+	CHECK(truncate(text("%s/%s", root, name), 5 << 20) == 0);
+}
+
+static void test_limits_and_setup(void)
+{
+	TEST("a file that is too long denies its guest, and a long ipfilter is named")
+	{
+		const char *filter = "[OPTIONS]\nenable: 1\n[IPSET ipfilter-net0]\n";
+
+		begin_platform(PROXMOX);
+		for (int n = 1; n <= 3; n++)
+			create_guest(n, 0, "ant");
+		start_guest(1);
+		put_file("firewall/102.fw", text("%s0.0.0.0/1\n", filter));
+		for (int i = 0; i < 40; i++)
+			filter = text("%s10.9.%d.1\n", filter, i);
+		put_file("firewall/103.fw", filter);
+		CHECK(follows(0, "begins at zero * only 32") && gets_syn(1, 7000));
+		CHECK(json_array_size(json_object_get(vport_of(3), "shared_ips")) == 32);
+		make_too_long("firewall/101.fw");
+		make_too_long(pve_path(4, 0));
+		make_too_long("nodes/h1/host.fw");
+		CHECK(follows(
+			0, "h1: it cannot be read * 101.net0 is denied * 104: it cannot be read"));
+		CHECK(!gets_syn(1, 7000));
+		make_too_long("firewall/cluster.fw");
+		CHECK(follower_ends(0, "--once", 1, "cluster.fw is too long"));
+		leave_platform();
+	}
+	TEST("after --setup a hook has its settings, and fails for a vport in quarantine")
+	{
+		begin_platform(PROXMOX);
+		CHECK(follower_ends(0, "--setup", 0,
+				    "dfw follows proxmox * Keep dfw-follow running"));
+		create_guest(1, 0, "ant");
+		settings = "folder=/nowhere";
+		CHECK(follower_ends(0, "--guest 101", 0, ""));
+		guests[1].invalid = true;
+		write_guest(1);
+		CHECK(follower_ends(0, "--guest 101", 1, "its vport is in quarantine"));
+		settings = "";
+		leave_platform();
+	}
+	TEST("an operator's vport follows its guest to another host, and stays the operator's")
+	{
+		begin_platform(PROXMOX);
+		on(0);
+		CHECK(does(text("vport add own --dev old0 --tag a=b --mac " MAC, 1)));
+		configure(1, 1, 1, 1);
+		CHECK(follows(1, "") && shows("-j vport list", "[{'host': 'h0'}]"));
+		CHECK(follower_ends(1, "--guest 101", 0, ""));
+		CHECK(soon_shows(
+			"-j vport list",
+			"[{'host': 'h1', 'dev': 'tap101i0', 'ips': [], 'tags': {'a': 'b'}}]"));
+		CHECK(does("vport del own"));
+		leave_platform();
+	}
+}
+
 static void test_hooks_and_moves(void)
 {
 	TEST("a hook makes only its guest's vport, and keeps what the platform leaves empty")
@@ -544,7 +606,14 @@ static void test_hooks_and_moves(void)
 
 static void write_sdn(void)
 {
-	put_file("sdn/vnets.cfg", "vnet: v1\n\tzone z1\n");
+	if (coin())
+		put_file("sdn/.running-config",
+			 "{\"vnets\": {\"ids\": {\"v1\": {\"zone\": \"z1\"}, \"v2\": {}}}, "
+			 "\"subnets\": {\"ids\": {\"odd\": {}, \"z1-10.5.0.0-24\": {\"vnet\": "
+			 "\"v1\", \"dhcp-range\": "
+			 "[\"start-address=10.5.0.64,end-address=10.5.0.127\"]}}}}");
+	else
+		put_file("sdn/vnets.cfg", "vnet: v1\n\tzone z1\n");
 	put_file("sdn/subnets.cfg",
 		 "subnet: z1-10.5.0.0-24\n\tvnet v1\n\tgateway 10.5.0.1\n"
 		 "\tdhcp-range start-address=10.5.0.64,end-address=10.5.0.127\n");
@@ -710,6 +779,7 @@ int main(void)
 		play_history(LIBVIRT, 30);
 	}
 	test_conflicts();
+	test_limits_and_setup();
 	test_hooks_and_moves();
 	return cluster_end();
 }

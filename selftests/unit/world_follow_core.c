@@ -7,6 +7,7 @@
 #include "api/model/group_members.h"
 #include "dfwd_ctl.h"
 #include "follow/core/loop.h"
+#include "follow/proxmox/pve.h"
 #include "policy/language/model.h"
 #include "selftests/world/world.h"
 
@@ -334,6 +335,78 @@ static void test_budget(void)
 	}
 }
 
+/* ---- A node of Proxmox VE, with addresses that the world cannot give it ---------------------- */
+
+static bool policy_has(const struct follow_object *object, const char *words)
+{
+	_cleanup_free_ char *dump = json_dumps(object->policy, JSON_COMPACT);
+
+	return dump && has_words(dump, words);
+}
+
+static void check_random_node(void)
+{
+	const bool in_cluster = world_below(2), routes = world_below(2), tagged = world_below(2);
+	const bool enabled = world_below(4), is_own = world_below(2);
+	struct pve_address addresses[] = {{"vmbr0", "198.18.0.1", 24, false, false},
+					  {"vmbr0", "fd00::1", 64, false, false},
+					  {"vmbr0.7", "198.19.0.1", 16, routes, routes}};
+	const struct pve_cluster cluster = {
+		.node = "a",
+		.rules = text("[OPTIONS]\nenable: %d\n", enabled),
+		.filters_node = world_below(4),
+		.sdn = pve_sdn(&arena, "", "", ""),
+		.members = pve_read_members(
+			&arena,
+			in_cluster ? "{\"nodelist\": {\"a\": {\"ip\": \"198.19.0.1\"}}}" : ""),
+		.corosync = "",
+		.addresses = {.items = addresses, .nr = ARRAY_SIZE(addresses)},
+		.nftables = world_below(2),
+		.masked = world_below(2),
+	};
+	const struct pve_guest guest = {
+		.id = "100",
+		.node = "a",
+		.configuration = text(
+			"net0: virtio=02:00:00:00:00:01,bridge=vmbr0,firewall=1%s\nnet1: e1000\n",
+			tagged ? ",tag=7" : ""),
+		.rules = "[OPTIONS]\nenable: 1\nips: 1\n[RULES]\nIN REJECT -p icmp\nIN REJECT -p "
+			 "tcp\n"
+			 "OUT ACCEPT -p icmpv6 -icmp-type echo-reply\nOUT DROP\n",
+	};
+	const char *node = is_own ? "a" : "b";
+	const struct follow_object *object =
+		pve_node_object(&arena, &cluster, node, "[RULES]\nIN DROP -i vmbr0 -p udp\n");
+
+	CHECK(object->vports.nr == (enabled && is_own && cluster.filters_node ? 2 : 0));
+	list_for_each (vport, &object->vports)
+		CHECK(streq(vport->settings.type, "host") &&
+		      streq(string_map_get(vport->settings.tags, PVE_DEVICE_TAG),
+			    vport->settings.dev));
+	CHECK(policy_has(object, in_cluster ? "198.19.0.0/16" : "198.18.0.0/24") == enabled);
+	object = pve_router_object(&arena, &cluster, node,
+				   "[OPTIONS]\nnftables: 1\n[RULES]\nFORWARD DROP -p udp\n",
+				   "198.18.0.1/24");
+	CHECK(object->warnings.nr == (enabled && routes && is_own));
+	object = pve_guest_object(&arena, &cluster, &guest);
+	if (!CHECK(object->vports.nr == 1))
+		return;
+	CHECK(streq(string_map_get(object->vports.items->settings.tags, PVE_ROUTER_TAG), "a") ==
+	      (cluster.nftables && routes && tagged));
+	CHECK(!object->vports.items->fault == !(enabled && cluster.masked));
+	CHECK(policy_has(object, "-icmp\",\"action\":\"drop") == enabled &&
+	      policy_has(object, "stateless"));
+}
+
+static void test_node_addresses(void)
+{
+	TEST("a node's addresses decide its vports, its management network and its routed guests")
+	{
+		for (int i = 0; i < 60 && check_state.ok; i++)
+			check_random_node();
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -347,6 +420,7 @@ int main(void)
 	follow.reader = &reader;
 	test_histories();
 	test_budget();
+	test_node_addresses();
 	follow_free(&follow);
 	return host_end();
 }
