@@ -506,13 +506,13 @@ static void test_limits_and_setup(void)
 		for (int i = 0; i < 40; i++)
 			filter = text("%s10.9.%d.1\n", filter, i);
 		put_file("firewall/103.fw", filter);
-		CHECK(follows(0, "begins at zero * only 32") && gets_syn(1, 7000));
+		CHECK(follows(0, "begins at zero*only 32") && gets_syn(1, 7000));
 		CHECK(json_array_size(json_object_get(vport_of(3), "shared_ips")) == 32);
 		make_too_long("firewall/101.fw");
 		make_too_long(pve_path(4, 0));
 		make_too_long("nodes/h1/host.fw");
-		CHECK(follows(
-			0, "h1: it cannot be read * 101.net0 is denied * 104: it cannot be read"));
+		CHECK(follows(0,
+			      "h1: it cannot be read * 101.net0 is denied*104: it cannot be read"));
 		CHECK(!gets_syn(1, 7000));
 		make_too_long("firewall/cluster.fw");
 		CHECK(follower_ends(0, "--once", 1, "cluster.fw is too long"));
@@ -522,7 +522,7 @@ static void test_limits_and_setup(void)
 	{
 		begin_platform(PROXMOX);
 		CHECK(follower_ends(0, "--setup", 0,
-				    "dfw follows proxmox * Keep dfw-follow running"));
+				    "dfw follows proxmox*Keep dfw-follow running"));
 		create_guest(1, 0, "ant");
 		settings = "folder=/nowhere";
 		CHECK(follower_ends(0, "--guest 101", 0, ""));
@@ -544,6 +544,60 @@ static void test_limits_and_setup(void)
 			"-j vport list",
 			"[{'host': 'h1', 'dev': 'tap101i0', 'ips': [], 'tags': {'a': 'b'}}]"));
 		CHECK(does("vport del own"));
+		leave_platform();
+	}
+}
+
+static bool parts_second_node(const char *one, const char *other)
+{
+	return streq(one, hosts[1].folder) != streq(other, hosts[1].folder);
+}
+
+static void test_duplicates(void)
+{
+	TEST("of two hosts that have made the same vport, the one with the guest or the first "
+	     "keeps it")
+	{
+		begin_platform(LIBVIRT);
+		world_parts = parts_second_node;
+		for (int node = 0; node < NODES; node++) {
+			create_guest(1, node, "ant");
+			create_guest(2, node, "bee");
+			CHECK(follows(node, ""));
+		}
+		start_guest(2);
+		guests[1].node = 0;
+		world_parts = NULL;
+		for (int node = 0; node < NODES; node++)
+			start_follower(node);
+		CHECK(converges());
+		for (int node = 0; node < NODES; node++)
+			stop_follower(node);
+		leave_platform();
+	}
+	TEST("among hosts, a guest that starts takes the MAC from a stopped one")
+	{
+		begin_platform(PROXMOX);
+		configure(1, 0, 1, 1);
+		configure(2, 1, 1, 2);
+		CHECK(follows(0, "") && !*quarantine_of(1));
+		start_guest(2);
+		CHECK(follows(1, "") && follows(0, "belongs to vport 102 of host h1"));
+		CHECK(*quarantine_of(1) && vport_has(2, "{'attached': true}") &&
+		      !*quarantine_of(2));
+		leave_platform();
+	}
+	TEST("an operator's vport with a guest's MAC on another device does not leave that guest "
+	     "open")
+	{
+		begin_platform(PROXMOX);
+		on(0);
+		CHECK(does(text("vport add own --dev tap2 --mac " MAC, 1)));
+		configure(1, 0, 1, 1);
+		CHECK(follows(0, "its vport is in quarantine") && does("vport del 101"));
+		start_guest(1);
+		CHECK(follows(0, "its vport is in quarantine") && !gets_syn(1, 7000));
+		CHECK(does("vport del own") && follows(0, "") && gets_syn(1, 7000));
 		leave_platform();
 	}
 }
@@ -780,6 +834,7 @@ int main(void)
 	}
 	test_conflicts();
 	test_limits_and_setup();
+	test_duplicates();
 	test_hooks_and_moves();
 	return cluster_end();
 }
