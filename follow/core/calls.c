@@ -21,13 +21,15 @@ static enum dfw_status call(const struct follow *follow, bool local, const char 
 	return status;
 }
 
-bool follow_all_vports(const struct follow *follow, json_t **vports)
+bool follow_all_vports(const struct follow *follow, struct arena *arena,
+		       struct vport_info_list *vports)
 {
 	_cleanup_json_ json_t *reply = NULL;
-	const enum dfw_status status = call(follow, false, "vport-list", NULL, &reply);
+	const enum dfw_status status = call(follow, false, operation_vport_list.name, NULL, &reply);
 
-	*vports = json_incref(json_object_get(reply, "result"));
-	return status == DFW_DONE;
+	return record_decode(vport_info_list, json_object_get(reply, "result"), arena, vports) ==
+		       0 &&
+	       status == DFW_DONE;
 }
 
 static int fail_by_reply(enum dfw_status status, const json_t *reply)
@@ -43,18 +45,21 @@ static int fail_by_reply(enum dfw_status status, const json_t *reply)
 	return fail(-EINVAL, "%s", text);
 }
 
-int follow_call(const struct follow *follow, const char *operation, json_t *arguments,
-		json_t **result)
+int follow_call(const struct follow *follow, const struct operation *operation, struct arena *arena,
+		const void *arguments, void *result)
 {
+	const char *name = operation->name;
 	const bool needs_cluster =
-		strncmp(operation, "policy-", 7) == 0 || strncmp(operation, "migrate-", 8) == 0;
+		strncmp(name, "policy-", 7) == 0 || strncmp(name, "migrate-", 8) == 0;
+	const struct signature signature = operation->signature();
+	json_t *request = arguments ? value_encode_request(signature.arguments, arguments) : NULL;
 	_cleanup_json_ json_t *reply = NULL;
-	const enum dfw_status status = call(follow, !needs_cluster, operation, arguments, &reply);
-	json_t *value = json_object_get(reply, "result");
+	const enum dfw_status status = call(follow, !needs_cluster, name, request, &reply);
+	const json_t *value = json_object_get(reply, "result");
 
 	if (!value)
 		return fail_by_reply(status, reply);
-	if (result)
-		*result = json_incref(value);
-	return 0;
+	if (!result)
+		return 0;
+	return value_decode(signature.result, value, NULL, arena, result);
 }

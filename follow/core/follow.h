@@ -11,28 +11,12 @@
  * A vport that no object lists is deleted once it has no device.
  */
 
+#include "api/ops/vport_records.h"
 #include "log.h"
 #include "policy/followed.h"
 #include "values.h"
 
 /* ---- Objects --------------------------------------------------------------------------------- */
-
-/* A list of VLANs such as "10" and "20-29". dfwd prints the former as a number. */
-TYPE_DECLARE(followed_vlans, struct string_list);
-OPTIONAL_DECLARE(followed_vlans);
-
-/* The fields of a vport that a platform can decide. One that is NULL is left to the operator. */
-#define FOLLOWED_SETTINGS_FIELDS(F)                                                             \
-	F(optional_string, dev, VIEWER, "the NIC's device on the host", .omit_empty = true)     \
-	F(optional_string_list, macs, VIEWER, "its MACs", .omit_empty = true)                   \
-	F(optional_string_list, ips, VIEWER, "its exclusive addresses", .omit_empty = true)     \
-	F(optional_string_list, shared_ips, VIEWER, "its shared addresses", .omit_empty = true) \
-	F(optional_followed_vlans, vlans, VIEWER, "the VLANs of its trunk", .omit_empty = true) \
-	F(optional_string_list, networks, VIEWER, "its networks", .omit_empty = true)           \
-	F(optional_string_map, tags, VIEWER, "its tags; the core adds two", .omit_empty = true) \
-	F(optional_string, profile, VIEWER, "its profile", .omit_empty = true)                  \
-	F(optional_string, type, VIEWER, "host: it filters the host itself", .omit_empty = true)
-RECORD_DECLARE(followed_settings, FOLLOWED_SETTINGS_FIELDS);
 
 /* Where a NIC's guest is. In any case, its vport is made or fetched when its device appears. */
 enum guest_place {
@@ -45,20 +29,24 @@ ENUM_DECLARE(guest_place);
 /*
  * The `id` is unique within the platform. Up to its first '/' or '.', it names the guest. The
  * `name` gets a suffix if it is taken, and changes only while the vport has no device. A vport
- * whose settings dfwd refuses is in quarantine until they are right.
+ * whose settings dfwd refuses is in quarantine until they are right. A setting that is NULL is
+ * left to the operator. The core adds the tags FOLLOW_TAG and FOLLOW_ID_TAG.
  */
-#define WANTED_VPORT_FIELDS(F)                                                                \
-	F(string, id, VIEWER, "the value of the tag " FOLLOW_ID_TAG)                          \
-	F(string, name, VIEWER, "the requested name")                                         \
-	F(guest_place, place, VIEWER, "where the guest is", .omit_empty = true)               \
-	F(followed_settings, settings, VIEWER, "what the platform decides", .embedded = true) \
-	F(boolean, limited, VIEWER, "the platform limits the rate at which the guest sends")  \
-	F(boolean, ips_optional, VIEWER, "if dfwd refuses the vport, try it without ips",     \
-	  .omit_empty = true)                                                                 \
-	F(optional_i64, adopt, VIEWER, "seconds in which a new vport adopts connections",     \
-	  .omit_empty = true)                                                                 \
+#define WANTED_VPORT_FIELDS(F)                                                               \
+	F(string, id, VIEWER, "the value of the tag " FOLLOW_ID_TAG)                         \
+	F(string, name, VIEWER, "the requested name")                                        \
+	F(guest_place, place, VIEWER, "where the guest is", .omit_empty = true)              \
+	F(vport_update, settings, VIEWER, "what the platform decides", .embedded = true)     \
+	F(boolean, limited, VIEWER, "the platform limits the rate at which the guest sends") \
+	F(boolean, ips_optional, VIEWER, "if dfwd refuses the vport, try it without ips",    \
+	  .omit_empty = true)                                                                \
+	F(optional_i64, adopt, VIEWER, "seconds in which a new vport adopts connections",    \
+	  .omit_empty = true)                                                                \
 	F(optional_string, fault, VIEWER, "why it must be in quarantine", .omit_empty = true)
 RECORD_DECLARE(wanted_vport, WANTED_VPORT_FIELDS);
+
+/* Makes the setting `vlans` from texts such as "10" and "20-29". */
+struct vlan_item_list *follow_vlans(struct arena *arena, const struct string_list *texts);
 
 TYPE_DECLARE(followed_addresses, struct string_list);
 MAP_DECLARE(followed_addresses);
@@ -145,10 +133,15 @@ void follow_forget_vports(struct follow *follow);
 
 const char *follow_instance(const struct follow *follow);
 
-/* Runs an operation on this host, and takes the reference of `arguments`. `result` may be NULL.
- * Returns 0 or fail(); -ECONNREFUSED: a daemon is away; -E2BIG: the policy cannot take that. */
-int follow_call(const struct follow *follow, const char *operation, json_t *arguments,
-		json_t **result);
+/* Runs an operation on this host, as operation_invoke() does. Returns 0 or fail(); -ECONNREFUSED: a
+ * daemon is away; -E2BIG: the policy cannot take that. */
+#define follow_query(follow, name, arena, arguments, result)                                    \
+	follow_call(follow, &operation_##name, arena, (const arguments_of_##name *){arguments}, \
+		    (result_of_##name *){result})
+/* Like follow_query(), without the result. */
+#define follow_command(follow, name, arguments) follow_query(follow, name, NULL, arguments, NULL)
+int follow_call(const struct follow *follow, const struct operation *operation, struct arena *arena,
+		const void *arguments, void *result);
 
 /* Each reader has a line in `readers` of main.c. */
 extern const struct follow_reader kubernetes_follower;

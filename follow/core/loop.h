@@ -182,7 +182,8 @@ void follow_free(struct follow *follow);
 /* ---- calls.c and objects.c ------------------------------------------------------------------- */
 
 /* Sets *vports to the result of vport-list for all hosts. Returns false if some may be missing. */
-bool follow_all_vports(const struct follow *follow, json_t **vports);
+bool follow_all_vports(const struct follow *follow, struct arena *arena,
+		       struct vport_info_list *vports);
 /* Returns the warnings of all vports and objects. The texts are not copied. */
 struct object_warning_list follow_warnings(const struct follow *follow, struct arena *arena);
 /* Returns the members of all objects. The caller clears the dictionary. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the members that groups have at run time equal to those that the objects give. */
+#include "api/ops/group_records.h"
 #include "loop.h"
 
 /* Whether a text that policy_to_text() has made defines the group. */
@@ -45,31 +46,29 @@ static int check_groups(struct follow *follow, const struct member_lists *wanted
 	struct members_state *state = &follow->members;
 	_cleanup_dict_ struct member_lists before = state->active;
 	_cleanup_counted_ struct string_list *empty = counted_new(struct string_list);
-	_cleanup_json_ json_t *groups = NULL;
-	const json_t *group;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	struct group_summary_list groups;
 	int r;
 
 	state->active = (struct member_lists){};
 	dict_clear(&state->checked);
 	dict_clear(&state->missing);
-	r = follow_call(follow, "group-list", NULL, &groups);
+	r = follow_query(follow, group_list, &arena, NULL, &groups);
 	if (r < 0)
 		return r;
 	dict_for_each_key (name, wanted) {
 		string_set_add(&state->checked, name);
 		string_set_add(&state->missing, name);
 	}
-	json_array_foreach (groups, i, group) {
-		const char *name = json_text(group, "name");
-		const size_t nr = (size_t)json_number(group, "added");
+	list_for_each (group, &groups) {
+		const char *name = group->name;
 		const struct string_list *list = dict_get(&before, name);
 
 		string_set_add(&state->checked, name);
 		dict_remove(&state->missing, name);
-		if (nr == 0)
+		if (group->added == 0)
 			dict_put_counted(&state->active, name, empty);
-		else if (count_distinct(list) == nr)
+		else if (count_distinct(list) == group->added)
 			dict_put_counted(&state->active, name, list);
 	}
 	return 0;
@@ -77,10 +76,10 @@ static int check_groups(struct follow *follow, const struct member_lists *wanted
 
 static int replace_members(struct follow *follow, const char *name, const struct string_list *list)
 {
-	const int r = follow_call(follow, "group-add",
-				  json_pack("{s:s, s:o, s:b}", "name", name, "members",
-					    record_encode(string_list, list), "replace", true),
-				  NULL);
+	_cleanup_json_ json_t *members = record_encode(string_list, list);
+	const struct group_add_arguments arguments = {
+		.common.change = {.name = name, .members = members}, .replace = true};
+	const int r = follow_command(follow, group_add, &arguments);
 
 	if (r < 0)
 		dict_remove(&follow->members.active, name);

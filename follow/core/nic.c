@@ -9,6 +9,7 @@
 #include "api/model/links.h"
 #include "api/model/valid_names.h"
 #include "api/ops/instance.h"
+#include "api/ops/migration_records.h"
 #include "vports.h"
 
 #define PREPARE_MS   2000
@@ -24,31 +25,30 @@ bool nic_runs_here(const struct nic *nic)
 /* ---- Finding its vport ----------------------------------------------------------------------- */
 
 /* A guest may have any MAC, so a vport with the NIC's MAC need not be the one that filters it. */
-static bool filters_other_device(const struct existing_vport *vport, bool is_local,
-				 const struct followed_settings *wanted)
+static bool filters_other_device(const struct vport_info *vport, bool is_local,
+				 const struct vport_update *wanted)
 {
 	struct link_event link;
 	unsigned int ifindex;
 	uint8_t mac[6];
 
-	if (!has_text(wanted->dev) || streq(vport->settings.dev, wanted->dev))
+	if (!has_text(wanted->dev) || streq(vport->status.settings.dev, wanted->dev))
 		return false;
 	ifindex = if_nametoindex(wanted->dev);
 	if (device_is_found_by_mac(wanted->dev))
-		return is_local && vport->attached && ifindex;
+		return is_local && vport->status.attached && ifindex;
 	if (!ifindex || links_get(ifindex, &link) < 0)
-		return vport->attached;
+		return vport->status.attached;
 	return mac_parse(first_mac(wanted), mac) < 0 || !link_has_guest(&link, mac);
 }
 
 /* Returns the follower's vport for the NIC, or else one that an operator has made for it, or
  * NULL. */
-static struct existing_vport *find_vport(const struct vport_task *task,
-					 const struct vport_index *index)
+static struct vport_info *find_vport(const struct vport_task *task, const struct vport_index *index)
 {
 	const struct wanted_vport *wanted = &task->nic->wanted;
 	const struct follow *follow = task->pass->follow;
-	struct existing_vport *vport = dict_get(&index->by_id, wanted->id);
+	struct vport_info *vport = dict_get(&index->by_id, wanted->id);
 
 	if (vport)
 		return vport;
@@ -62,12 +62,12 @@ static struct existing_vport *find_vport(const struct vport_task *task,
 	return vport;
 }
 
-static const struct existing_vport *same_id_elsewhere(const struct vport_task *task)
+static const struct vport_info *same_id_elsewhere(const struct vport_task *task)
 {
 	return dict_get(&vports_elsewhere(task->pass)->by_id, task->nic->wanted.id);
 }
 
-static bool belongs_to_operator(const struct vport_pass *pass, const struct existing_vport *vport)
+static bool belongs_to_operator(const struct vport_pass *pass, const struct vport_info *vport)
 {
 	return !existing_id(pass->here, vport) && !pass->follow->take_over;
 }
@@ -93,13 +93,13 @@ static const char *choose_name(const struct vport_task *task)
 /* ---- Reasons for a quarantine ---------------------------------------------------------------- */
 
 /* dfwd attaches a vport to the first tap that has its MAC. That may be the tap of another guest. */
-static bool has_tap_of_duplicate(const struct vport_task *task, const struct existing_vport *own)
+static bool has_tap_of_duplicate(const struct vport_task *task, const struct vport_info *own)
 {
 	const struct nic *duplicate = task->nic->same_mac;
 
-	return duplicate && own->attached && has_text(own->settings.dev) &&
-	       streq(own->settings.dev, duplicate->wanted.settings.dev) &&
-	       own == dict_get(&task->pass->here->by_mac, first_mac(&own->settings));
+	return duplicate && own->status.attached && has_text(own->status.settings.dev) &&
+	       streq(own->status.settings.dev, duplicate->wanted.settings.dev) &&
+	       own == dict_get(&task->pass->here->by_mac, existing_mac(own));
 }
 
 /*
@@ -108,35 +108,35 @@ static bool has_tap_of_duplicate(const struct vport_task *task, const struct exi
  * dfwd itself refuses a MAC that another vport of this host has. Among hosts, the first vport keeps
  * the MAC, unless only the other guest runs. So a guest that runs can migrate to any host.
  */
-static const char *mac_fault(const struct vport_task *task, const struct existing_vport *own)
+static const char *mac_fault(const struct vport_task *task, const struct vport_info *own)
 {
 	const struct nic *nic = task->nic;
 	const char *mac = first_mac(&nic->wanted.settings);
-	const bool has_mac_already = own && streq(first_mac(&own->settings), mac);
+	const bool has_mac_already = own && streq(existing_mac(own), mac);
 	const bool starts_without_vport = !own && task->runs;
-	const struct existing_vport *holder;
+	const struct vport_info *holder;
 
 	if (!mac)
 		return NULL;
 	if (has_mac_already && has_tap_of_duplicate(task, own))
 		return arena_printf(task->arena, "%s runs with its MAC %s", nic->same_mac->object,
 				    mac);
-	if (has_mac_already && (!nic->same_mac || own->attached))
+	if (has_mac_already && (!nic->same_mac || own->status.attached))
 		return NULL;
 	holder = dict_get(&vports_elsewhere(task->pass)->by_mac, mac);
 	if (!holder || holder == own)
 		return NULL;
-	if (!holder->attached && (has_mac_already || starts_without_vport))
+	if (!holder->status.attached && (has_mac_already || starts_without_vport))
 		return NULL;
 	return arena_printf(task->arena, "mac %s belongs to vport %s of host %s already", mac,
-			    holder->name, holder->host);
+			    holder->name, holder->status.host);
 }
 
 /* Deletes a stopped guest's vport that has no settings of an operator. Returns whether it did. */
 static bool evict_stopped_nic(struct vport_pass *pass)
 {
 	dict_for_each (vport, &pass->here->with_rules) {
-		if (has_text(vport->mode) || has_text(vport->share))
+		if (has_text(vport->status.settings.mode) || has_text(vport->status.settings.share))
 			continue;
 		if (existing_is_idle(pass->follow, vport) && existing_delete(pass, vport) == 0)
 			return true;
@@ -176,7 +176,7 @@ static const char *rules_fault(const struct vport_task *task)
 }
 
 /* Writes the vport, in quarantine if the NIC must not have its MAC or lacks its rules. */
-static int check_and_write(const struct vport_task *task, const struct existing_vport *own)
+static int check_and_write(const struct vport_task *task, const struct vport_info *own)
 {
 	struct wanted_vport wanted = task->nic->wanted;
 	const bool finds_device_by_mac = task->vport && !has_text(wanted.settings.dev);
@@ -196,10 +196,10 @@ static int check_and_write(const struct vport_task *task, const struct existing_
 /* Begins the live migration of a vport to this host. Returns whether this host has it now. */
 static bool prepare_arrival(struct follow *follow, const char *name)
 {
-	follow_call(follow, "migrate-prepare",
-		    json_pack("{s:s, s:s, s:i}", "vport", name, "to", follow->host, "wait_ms",
-			      PREPARE_MS),
-		    NULL);
+	const struct migrate_prepare_arguments arguments = {
+		.vport = name, .to = follow->host, .wait_ms = SOME_I64(PREPARE_MS)};
+
+	follow_command(follow, migrate_prepare, &arguments);
 	if (!vport_is_here(follow->instance, name))
 		return false;
 	log_notice("vport %s arrives", name);
@@ -207,14 +207,13 @@ static bool prepare_arrival(struct follow *follow, const char *name)
 	return true;
 }
 
-void note_device_absent(struct follow *follow, const struct existing_vport *vport)
+void note_device_absent(struct follow *follow, const struct vport_info *vport)
 {
 	const bool had_device = dict_remove(&follow->vports.with_device, vport->name);
 
-	if (had_device && vport->held && existing_is_expected(follow, vport)) {
+	if (had_device && vport->status.held && existing_is_expected(follow, vport)) {
 		log_notice("vport %s does not arrive", vport->name);
-		follow_call(follow, "migrate-rollback", json_pack("{s:s}", "vport", vport->name),
-			    NULL);
+		follow_command(follow, migrate_rollback, &(struct migrate_arguments){vport->name});
 	}
 }
 
@@ -222,13 +221,13 @@ void note_device_absent(struct follow *follow, const struct existing_vport *vpor
 static void note_device_present(const struct vport_task *task)
 {
 	struct follow *follow = task->pass->follow;
-	const struct existing_vport *vport = task->vport, *source;
+	const struct vport_info *vport = task->vport, *source;
 	const bool is_new = string_set_add(&follow->vports.with_device, vport->name);
 
-	if (!is_new || !vport->held || task->nic->wanted.place != GUEST_ELSEWHERE)
+	if (!is_new || !vport->status.held || task->nic->wanted.place != GUEST_ELSEWHERE)
 		return;
 	source = same_id_elsewhere(task);
-	if (source && source->attached && !existing_is_expected(follow, vport))
+	if (source && source->status.attached && !existing_is_expected(follow, vport))
 		prepare_arrival(follow, vport->name);
 }
 
@@ -244,20 +243,19 @@ static bool guest_is_in_quarantine(const struct vport_task *task)
 }
 
 /* Takes over the vport of another host, without its flows. */
-static int fetch_vport(struct vport_task *task, const struct existing_vport *remote)
+static int fetch_vport(struct vport_task *task, const struct vport_info *remote)
 {
 	const char *dev = task->nic->wanted.settings.dev;
 
-	task->base.name = remote->name;
+	task->base.target.name = remote->name;
 	task->base.moved = true;
 	if (!belongs_to_operator(task->pass, remote))
 		return check_and_write(task, remote);
 	/* An operator's vport keeps all settings but its device, whose name is valid on one
 	 * host. */
 	if (!device_is_found_by_mac(dev))
-		task->base.settings.dev = dev;
-	return follow_call(task->pass->follow, "vport-add",
-			   value_encode_request(&type_followed_change, &task->base), NULL);
+		task->base.update.dev = dev;
+	return follow_command(task->pass->follow, vport_add, &task->base);
 }
 
 static int provide_vport(struct vport_task *task)
@@ -265,7 +263,7 @@ static int provide_vport(struct vport_task *task)
 	struct follow *follow = task->pass->follow;
 	const struct wanted_vport *wanted = &task->nic->wanted;
 	const bool is_host = filters_host(&wanted->settings);
-	const struct existing_vport *remote;
+	const struct vport_info *remote;
 	bool migrates_live;
 
 	if (!task->runs && wanted->place == GUEST_ELSEWHERE)
@@ -278,7 +276,7 @@ static int provide_vport(struct vport_task *task)
 		return VPORT_NOT_NEEDED;
 
 	/* A full host must not take the vport of a guest that still runs on its source. */
-	migrates_live = remote && remote->attached && wanted->place == GUEST_ELSEWHERE;
+	migrates_live = remote && remote->status.attached && wanted->place == GUEST_ELSEWHERE;
 	if ((!task->runs || migrates_live) && !reserve_rule_sets(task))
 		return fail(-ENOSPC, "it has no vport yet: " HOST_IS_FULL, follow->vports.max_nics);
 	if (migrates_live && prepare_arrival(follow, remote->name))
@@ -289,7 +287,7 @@ static int provide_vport(struct vport_task *task)
 		task->base.confirm = SOME_I64(0);
 	if (remote)
 		return fetch_vport(task, remote);
-	task->base.name = choose_name(task);
+	task->base.target.name = choose_name(task);
 	task->inherits_quarantine = !is_host && guest_is_in_quarantine(task);
 	return check_and_write(task, NULL);
 }
@@ -297,9 +295,9 @@ static int provide_vport(struct vport_task *task)
 /* ---- A vport that this host has -------------------------------------------------------------- */
 
 /* If two hosts have made the same vport, the one with the device wins, or else the lower name. */
-static bool loses_tie(const struct follow *follow, const struct existing_vport *duplicate)
+static bool loses_tie(const struct follow *follow, const struct vport_info *duplicate)
 {
-	return duplicate->attached || strcmp(duplicate->host, follow->host) <= 0;
+	return duplicate->status.attached || strcmp(duplicate->status.host, follow->host) <= 0;
 }
 
 static bool needs_rename(const struct vport_task *task)
@@ -308,7 +306,7 @@ static bool needs_rename(const struct vport_task *task)
 
 	if (streq(wanted->name, task->vport->name) || wanted->place == GUEST_ELSEWHERE)
 		return false;
-	if (task->vport->attached || existing_quarantine(task->vport) != NO_QUARANTINE)
+	if (task->vport->status.attached || existing_quarantine(task->vport) != NO_QUARANTINE)
 		return false;
 	return vport_name_valid(wanted->name) && !name_is_taken(task->pass, wanted->name);
 }
@@ -316,14 +314,14 @@ static bool needs_rename(const struct vport_task *task)
 /* Whether the vport should be deleted, and perhaps be made again, as soon as it is idle. */
 static bool is_obsolete(const struct vport_task *task)
 {
-	const struct existing_vport *vport = task->vport, *duplicate = NULL;
+	const struct vport_info *vport = task->vport, *duplicate = NULL;
 
 	if (existing_quarantine(vport) == OPERATORS_QUARANTINE)
 		return false;
 	/* It has only the name of a tap that is gone, and another guest may get that name. */
-	if (!first_mac(&vport->settings) && !has_text(task->nic->wanted.settings.dev))
+	if (!existing_mac(vport) && !has_text(task->nic->wanted.settings.dev))
 		return true;
-	if (vport->conflict)
+	if (vport->status.cluster.conflict)
 		duplicate = same_id_elsewhere(task);
 	if (duplicate)
 		return loses_tie(task->pass->follow, duplicate);
@@ -333,25 +331,25 @@ static bool is_obsolete(const struct vport_task *task)
 /* The successor of a deleted vport gets the operator's settings, if it is for the same NIC. */
 static int replace_vport(struct vport_task *task)
 {
-	const struct existing_vport *deleted = TAKE_PTR(task->vport);
+	struct vport_info *deleted = TAKE_PTR(task->vport);
 
-	if (streq(first_mac(&deleted->settings), first_mac(&task->nic->wanted.settings))) {
-		task->base.mode = deleted->mode;
-		task->base.share = deleted->share;
-		task->base.settings.shared_ips = deleted->settings.shared_ips;
+	if (streq(existing_mac(deleted), first_mac(&task->nic->wanted.settings))) {
+		task->base.update.mode = deleted->status.settings.mode;
+		task->base.update.share = deleted->status.settings.share;
+		task->base.update.shared_ips = &deleted->status.settings.shared_ips;
 	}
 	return provide_vport(task);
 }
 
 static int update_vport(struct vport_task *task)
 {
-	const struct existing_vport *vport = task->vport;
+	const struct vport_info *vport = task->vport;
 	struct vport_pass *pass = task->pass;
 	struct follow *follow = pass->follow;
 
 	/* The profile and the tags come from dfwd's file, which changes before or after the
 	 * kernel. */
-	if (!has_text(vport->settings.profile) && !follow->one_guest) {
+	if (!has_text(vport->status.settings.profile) && !follow->one_guest) {
 		pass->must_repeat = true;
 		return fail(-EAGAIN, "dfwd is adding or removing vport %s", vport->name);
 	}
@@ -365,12 +363,12 @@ static int update_vport(struct vport_task *task)
 		note_device_present(task);
 	else
 		note_device_absent(follow, vport);
-	if (vport->held)
+	if (vport->status.held)
 		return 0;
 	if (is_obsolete(task) && existing_is_idle(follow, vport) &&
 	    existing_delete(pass, vport) == 0)
 		return replace_vport(task);
-	task->base.name = vport->name;
+	task->base.target.name = vport->name;
 	return check_and_write(task, vport);
 }
 

@@ -12,6 +12,7 @@
 #include <dfw/ruleset.h>
 
 #include "api/model/followed_files.h"
+#include "api/ops/policy_records.h"
 #include "api/ops/revisions.h"
 #include "clock.h"
 #include "hash_table.h"
@@ -237,23 +238,23 @@ static bool is_our_turn(struct follow *follow, const struct active_tiers *active
 static int write_files(struct follow *follow, const char *groups, const struct tier_files *files)
 {
 	_cleanup_arena_ struct arena arena = {};
-	_cleanup_json_ json_t *written = NULL;
-	const char *first = "";
+	struct policy_follow_arguments arguments = {
+		.name = follow->reader->name,
+		.last_text = files->last,
+		.base = follow->tiers.generation,
+	};
+	struct written_policy written;
 	int r;
 
 	if (!are_empty(files))
-		first = arena_printf(&arena, HEAD "%s\n%s%s", string_or(follow->host, "-"), groups,
-				     files->first);
-	r = follow_call(follow, "policy-follow",
-			json_pack("{s:s, s:s, s:s, s:I}", "name", follow->reader->name, "text",
-				  first, "last_text", files->last, "base",
-				  (json_int_t)follow->tiers.generation),
-			&written);
+		arguments.text = arena_printf(&arena, HEAD "%s\n%s%s", string_or(follow->host, "-"),
+					      groups, files->first);
+	r = follow_query(follow, policy_follow, &arena, &arguments, &written);
 	if (r < 0)
 		return r;
-	follow->tiers.generation = json_number(written, "generation");
+	follow->tiers.generation = written.generation;
 	log_notice("generation %" PRId64 " has the tiers", follow->tiers.generation);
-	if (json_is_false(json_object_get(written, "realised")))
+	if (written.rollout.realised.set && !written.rollout.realised.value)
 		return fail(-EAGAIN, "this host has not activated the tiers");
 	return 0;
 }

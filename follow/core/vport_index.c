@@ -1,22 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads the vports that exist, and finds them by name, MAC, id and guest. */
+#include "api/ops/migration_records.h"
 #include "vports.h"
 
-RECORD_DEFINE(existing_vport, EXISTING_VPORT_FIELDS);
-
-const char *existing_tag(const struct existing_vport *vport, const char *key)
+const char *existing_tag(const struct vport_info *vport, const char *key)
 {
-	return string_map_get(vport->settings.tags, key);
+	return string_map_get(&vport->status.settings.tags, key);
 }
 
-const char *existing_id(const struct vport_index *index, const struct existing_vport *vport)
+const char *existing_id(const struct vport_index *index, const struct vport_info *vport)
 {
 	if (!streq(existing_tag(vport, FOLLOW_TAG), index->follower))
 		return NULL;
 	return existing_tag(vport, FOLLOW_ID_TAG);
 }
 
-enum quarantine_owner existing_quarantine(const struct existing_vport *vport)
+enum quarantine_owner existing_quarantine(const struct vport_info *vport)
 {
 	const char *tag = existing_tag(vport, POLICY_QUARANTINE);
 
@@ -56,46 +55,33 @@ void vport_index_free(struct vport_index *index)
 	free(index);
 }
 
-struct existing_vport *vport_index_decode(struct vport_index *index, const json_t *json)
-{
-	struct existing_vport *vport = arena_new(&index->arena, struct existing_vport, 1);
-
-	if (record_decode(existing_vport, json, &index->arena, vport) < 0)
-		return NULL;
-	if (!vport->settings.tags)
-		vport->settings.tags = arena_new(&index->arena, struct string_map, 1);
-	if (!vport->settings.macs)
-		vport->settings.macs = strings_new(&index->arena);
-	return vport;
-}
-
-void vport_index_add(struct vport_index *index, struct existing_vport *vport)
+void vport_index_add(struct vport_index *index, struct vport_info *vport)
 {
 	const enum quarantine_owner quarantine = existing_quarantine(vport);
 	const char *id = existing_id(index, vport);
 	char guest[SPEC_TAG_BYTES];
 
 	dict_put(&index->by_name, vport->name, vport);
-	list_for_each (mac, vport->settings.macs)
+	list_for_each (mac, &vport->status.settings.macs)
 		dict_put(&index->by_mac, *mac, vport);
 	if (!id)
 		return;
 	dict_put(&index->by_id, id, vport);
 	if (quarantine == OPERATORS_QUARANTINE)
 		dict_put(&index->quarantined, guest_of_id(id, guest), vport);
-	if (quarantine == NO_QUARANTINE && !filters_host(&vport->settings))
+	if (quarantine == NO_QUARANTINE && !existing_filters_host(vport))
 		dict_put(&index->with_rules, id, vport);
 	else
 		dict_remove(&index->with_rules, id);
 }
 
-static void remove_from_index(struct vport_index *index, const struct existing_vport *vport)
+static void remove_from_index(struct vport_index *index, const struct vport_info *vport)
 {
 	const char *id = existing_id(index, vport);
 	char guest[SPEC_TAG_BYTES];
 
 	dict_remove(&index->by_name, vport->name);
-	list_for_each (mac, vport->settings.macs)
+	list_for_each (mac, &vport->status.settings.macs)
 		dict_remove(&index->by_mac, *mac);
 	if (!id)
 		return;
@@ -107,39 +93,25 @@ static void remove_from_index(struct vport_index *index, const struct existing_v
 
 int vport_index_read_local(const struct follow *follow, struct vport_index *index)
 {
-	_cleanup_json_ json_t *list = NULL;
-	const int r = follow_call(follow, "vport-list", NULL, &list);
-	const json_t *json;
-	size_t i;
+	struct vport_info_list list;
+	const int r = follow_query(follow, vport_list, &index->arena, NULL, &list);
 
 	if (r < 0)
 		return r;
-	json_array_foreach (list, i, json) {
-		struct existing_vport *vport = vport_index_decode(index, json);
-
-		if (!vport)
-			return -EINVAL;
+	list_for_each (vport, &list)
 		vport_index_add(index, vport);
-	}
 	return 0;
 }
 
 /* Adds the vports of the other hosts. Returns false if some may be missing. */
 static bool read_remote(const struct follow *follow, struct vport_index *index)
 {
-	_cleanup_json_ json_t *list = NULL;
-	bool complete = follow_all_vports(follow, &list);
-	const json_t *json;
-	size_t i;
+	struct vport_info_list list;
+	const bool complete = follow_all_vports(follow, &index->arena, &list);
 
-	json_array_foreach (list, i, json) {
-		struct existing_vport *vport = vport_index_decode(index, json);
-
-		if (!vport)
-			complete = false;
-		else if (!streq(vport->host, string_or(follow->host, "")))
+	list_for_each (vport, &list)
+		if (vport->status.host && !streq(vport->status.host, follow->host))
 			vport_index_add(index, vport);
-	}
 	return complete;
 }
 
@@ -164,39 +136,46 @@ bool follow_is_last_host(const struct follow *follow)
 
 /* ---- Calls about one vport ------------------------------------------------------------------- */
 
-/* Returns NULL if it is not known. */
-static json_t *migration_status(const struct follow *follow, const struct existing_vport *vport)
+/* Returns false if it is not known. Only the role and the phase are set. */
+static bool read_migration(const struct follow *follow, const struct vport_info *vport,
+			   struct migration_state *state)
 {
-	json_t *status = NULL;
+	const struct migrate_arguments arguments = {.vport = vport->name};
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_replication result;
 
-	follow_call(follow, "migrate-status", json_pack("{s:s}", "vport", vport->name), &status);
-	return status;
+	if (follow_query(follow, migrate_status, &arena, &arguments, &result) < 0)
+		return false;
+	*state = (struct migration_state){.role = result.state.role, .phase = result.state.phase};
+	return true;
 }
 
-bool existing_is_idle(const struct follow *follow, const struct existing_vport *vport)
+bool existing_is_idle(const struct follow *follow, const struct vport_info *vport)
 {
-	_cleanup_json_ json_t *status = NULL;
+	const struct vport_status *status = &vport->status;
+	struct migration_state migration;
 
-	if (vport->attached || vport->held || vport->open || streq(vport->state, "blocked"))
+	if (status->attached || status->held || status->open ||
+	    status->state == VPORT_STATE_BLOCKED)
 		return false;
 	if (!follow->host)
 		return true;
-	status = migration_status(follow, vport);
-	return streq(json_text(status, "phase"), "none");
+	return read_migration(follow, vport, &migration) && migration.phase == MIGRATION_PHASE_NONE;
 }
 
-bool existing_is_expected(const struct follow *follow, const struct existing_vport *vport)
+bool existing_is_expected(const struct follow *follow, const struct vport_info *vport)
 {
-	_cleanup_json_ json_t *status = migration_status(follow, vport);
-	const char *role = json_text(status, "role");
+	struct migration_state migration;
 
-	return streq(role, "prepared") || streq(role, "staged");
+	if (!read_migration(follow, vport, &migration))
+		return false;
+	return migration.role == MIGRATION_ROLE_PREPARED || migration.role == MIGRATION_ROLE_STAGED;
 }
 
-int existing_delete(struct vport_pass *pass, const struct existing_vport *vport)
+int existing_delete(struct vport_pass *pass, const struct vport_info *vport)
 {
-	const int r = follow_call(pass->follow, "vport-del",
-				  json_pack("{s:s}", "name", vport->name), NULL);
+	const int r = follow_command(pass->follow, vport_del,
+				     &(struct vport_target){.name = vport->name});
 
 	if (r < 0)
 		return r;

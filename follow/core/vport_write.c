@@ -2,8 +2,6 @@
 /* Gives a vport the settings that its platform wants, or a quarantine if dfwd refuses them. */
 #include "vports.h"
 
-RECORD_DEFINE(followed_change, FOLLOWED_CHANGE_FIELDS);
-
 bool device_is_found_by_mac(const char *dev)
 {
 	struct vport_spec spec = {.nr_macs = 1};
@@ -31,18 +29,18 @@ static void set_tag(struct arena *arena, struct string_map *tags, const char *ke
 
 /* Sets *out to the given settings in dfwd's own spelling, with the follower's tags. Returns 0, or
  * fail() for a wrong value. */
-static int normalise(const struct vport_task *task, const struct followed_settings *given,
-		     struct followed_settings *out)
+static int normalise(const struct vport_task *task, const struct vport_update *given,
+		     struct vport_update *out)
 {
 	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
-	_cleanup_json_ json_t *json = record_encode(followed_settings, given), *printed = NULL;
+	_cleanup_json_ json_t *json = record_encode(vport_update, given), *printed = NULL;
 	int r = spec_read(spec, json);
 
 	if (r < 0)
 		return r;
 	printed = must_have(spec_to_json(spec));
 	json_object_update_existing(json, printed);
-	r = record_decode(followed_settings, json, task->arena, out);
+	r = record_decode(vport_update, json, task->arena, out);
 	if (r < 0)
 		return r;
 	if (!out->tags)
@@ -102,33 +100,40 @@ static struct string_map *changed_tags(struct string_map *wanted, const struct s
 	return NULL;
 }
 
-/* There are no designators, so that the compiler asks for a line for each new field. */
-static struct followed_settings difference(const struct followed_settings *wanted,
-					   const struct followed_settings *current)
+static struct vlan_item_list *changed_vlans(struct vlan_item_list *wanted,
+					    const struct vlan_item_list *current)
 {
-	return (struct followed_settings){
-		changed_device(wanted->dev, current->dev),
-		changed_list(wanted->macs, current->macs),
-		changed_list(wanted->ips, current->ips),
-		changed_list(wanted->shared_ips, current->shared_ips),
-		changed_list(wanted->vlans, current->vlans),
-		changed_list(wanted->networks, current->networks),
-		changed_tags(wanted->tags, current->tags),
-		changed_text(wanted->profile, current->profile),
-		changed_text(wanted->type, current->type),
+	if (wanted && record_equal(vlan_item_list, wanted, current))
+		return NULL;
+	return wanted;
+}
+
+/* Each setting that some reader gives needs a line here. */
+static struct vport_update difference(const struct vport_update *wanted,
+				      const struct vport_settings *current)
+{
+	return (struct vport_update){
+		.dev = changed_device(wanted->dev, current->dev),
+		.macs = changed_list(wanted->macs, &current->macs),
+		.ips = changed_list(wanted->ips, &current->ips),
+		.shared_ips = changed_list(wanted->shared_ips, &current->shared_ips),
+		.vlans = changed_vlans(wanted->vlans, &current->vlans),
+		.networks = changed_list(wanted->networks, &current->networks),
+		.tags = changed_tags(wanted->tags, &current->tags),
+		.profile = changed_text(wanted->profile, current->profile),
+		.type = changed_text(wanted->type, current->type),
 	};
 }
 
 /* Drops the changes of settings that the platform leaves empty, so that an operator's values
  * stay. */
-static void keep_operators_values(struct followed_settings *changes,
-				  const struct followed_settings *given)
+static void keep_operators_values(struct vport_update *changes, const struct vport_update *given)
 {
 	if (strings_size(given->ips) == 0)
 		changes->ips = NULL;
 	if (strings_size(given->shared_ips) == 0)
 		changes->shared_ips = NULL;
-	if (strings_size(given->vlans) == 0)
+	if (given->vlans && given->vlans->nr == 0)
 		changes->vlans = NULL;
 	if (strings_size(given->networks) == 0)
 		changes->networks = NULL;
@@ -140,58 +145,63 @@ static void keep_operators_values(struct followed_settings *changes,
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-static int send_change(const struct vport_task *task, const char *operation,
-		       const struct followed_change *change)
+static void note_written(const struct vport_task *task, const struct vport_edit_result *result,
+			 const char *how)
 {
-	_cleanup_json_ json_t *result = NULL;
-	struct existing_vport *vport;
-	const int r = follow_call(task->pass->follow, operation,
-				  value_encode_request(&type_followed_change, change), &result);
+	struct vport_index *here = task->pass->here;
+	struct vport_info *vport = arena_new(&here->arena, struct vport_info, 1);
 
-	if (r < 0)
-		return r;
-	log_notice("vport %s is %s", change->name, task->vport ? "changed" : "added");
-	vport = vport_index_decode(task->pass->here, result);
-	if (!vport)
-		return -EINVAL;
-	vport_index_add(task->pass->here, vport);
-	return 0;
+	record_copy(vport_info, &here->arena, vport, &result->now.vport);
+	vport_index_add(here, vport);
+	log_notice("vport %s is %s", vport->name, how);
 }
 
-static int add_vport(const struct vport_task *task, const struct followed_settings *settings)
+static int add_vport(const struct vport_task *task, const struct vport_update *settings)
 {
-	struct followed_change change = task->base;
+	const struct vport_update *inherited = &task->base.update;
+	struct vport_edit_arguments edit = task->base;
+	struct vport_edit_result result;
+	int r;
 
-	change.settings = *settings;
+	edit.update = *settings;
+	edit.update.mode = inherited->mode;
+	edit.update.share = inherited->share;
 	if (!settings->shared_ips)
-		change.settings.shared_ips = task->base.settings.shared_ips;
-	return send_change(task, "vport-add", &change);
+		edit.update.shared_ips = inherited->shared_ips;
+	r = follow_query(task->pass->follow, vport_add, task->arena, &edit, &result);
+	if (r == 0)
+		note_written(task, &result, "added");
+	return r;
 }
 
-static int change_vport(const struct vport_task *task, const struct followed_settings *changes)
+static int change_vport(const struct vport_task *task, const struct vport_update *changes)
 {
-	struct followed_change change = {.name = task->vport->name, .settings = *changes};
+	struct vport_edit_arguments edit = {.target.name = task->vport->name, .update = *changes};
+	struct vport_edit_result result;
+	int r;
 
-	if (record_equal(followed_settings, changes, &(struct followed_settings){}))
+	if (record_equal(vport_update, changes, &(struct vport_update){}))
 		return 0;
-	/* With another MAC it may be another guest, which must inherit no address and no
-	 * privilege. */
+	/* With another MAC it may be another guest, which must inherit no address or privilege. */
 	if (changes->macs) {
-		change.forget = strings_of(task->arena, "all");
-		if (streq(task->vport->mode, MODE_MONITOR))
-			change.mode = "";
-		if (has_text(task->vport->share))
-			change.share = "";
+		edit.forget = strings_of(task->arena, "all");
+		if (streq(task->vport->status.settings.mode, MODE_MONITOR))
+			edit.update.mode = "";
+		if (has_text(task->vport->status.settings.share))
+			edit.update.share = "";
 	}
-	return send_change(task, "vport-set", &change);
+	r = follow_query(task->pass->follow, vport_set, task->arena, &edit, &result);
+	if (r == 0)
+		note_written(task, &result, "changed");
+	return r;
 }
 
 /* Writes these settings. With `is_faulty`, it also begins the follower's quarantine. */
-static int write_settings(const struct vport_task *task, const struct followed_settings *given,
+static int write_settings(const struct vport_task *task, const struct vport_update *given,
 			  bool is_faulty)
 {
 	enum quarantine_owner quarantine = NO_QUARANTINE;
-	struct followed_settings settings, changes;
+	struct vport_update settings, changes;
 	const int r = normalise(task, given, &settings);
 
 	if (r < 0)
@@ -205,7 +215,7 @@ static int write_settings(const struct vport_task *task, const struct followed_s
 	if (!task->vport)
 		return add_vport(task, &settings);
 
-	changes = difference(&settings, &task->vport->settings);
+	changes = difference(&settings, &task->vport->status.settings);
 	if (task->pass->follow->hook_only && !changes.macs && !is_faulty &&
 	    quarantine != FOLLOWERS_QUARANTINE)
 		keep_operators_values(&changes, given);
@@ -213,30 +223,30 @@ static int write_settings(const struct vport_task *task, const struct followed_s
 }
 
 /* Writes these settings, and then ends the follower's own quarantine if the vport is in it. */
-static int write_and_release(const struct vport_task *task, const struct followed_settings *given)
+static int write_and_release(const struct vport_task *task, const struct vport_update *given)
 {
-	struct existing_vport *vport;
+	struct vport_info *vport;
 	int r = write_settings(task, given, false);
 
 	if (r < 0)
 		return r;
-	vport = dict_get(&task->pass->here->by_name, task->base.name);
+	vport = dict_get(&task->pass->here->by_name, task->base.target.name);
 	if (!vport || existing_quarantine(vport) != FOLLOWERS_QUARANTINE)
 		return 0;
-	r = follow_call(task->pass->follow, "unquarantine", json_pack("{s:s}", "name", vport->name),
-			NULL);
+	r = follow_command(task->pass->follow, unquarantine,
+			   &(struct vport_target){.name = vport->name});
 	if (r < 0)
 		return r;
-	remove_tag(vport->settings.tags, POLICY_QUARANTINE);
+	remove_tag(&vport->status.settings.tags, POLICY_QUARANTINE);
 	vport_index_add(task->pass->here, vport);
 	return 0;
 }
 
 /* Writes only what dfwd needs to find the device. The MACs themselves may be what it refuses. */
-static bool write_quarantine(const struct vport_task *task, const struct followed_settings *given)
+static bool write_quarantine(const struct vport_task *task, const struct vport_update *given)
 {
-	const struct followed_settings with_macs = {.dev = given->dev, .macs = given->macs};
-	const struct followed_settings without_macs = {.dev = given->dev};
+	const struct vport_update with_macs = {.dev = given->dev, .macs = given->macs};
+	const struct vport_update without_macs = {.dev = given->dev};
 
 	return write_settings(task, &with_macs, true) == 0 ||
 	       write_settings(task, &without_macs, true) == 0;
@@ -256,7 +266,7 @@ int vport_task_write(const struct vport_task *task, const struct wanted_vport *w
 
 	why = arena_strdup(task->arena, failure_text(r));
 	if (!wanted->fault && wanted->ips_optional) {
-		struct followed_settings without_ips = wanted->settings;
+		struct vport_update without_ips = wanted->settings;
 
 		without_ips.ips = strings_new(task->arena);
 		if (write_and_release(task, &without_ips) == 0)

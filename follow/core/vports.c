@@ -111,7 +111,7 @@ static void remember_ruled_macs(const struct vport_pass *pass)
 /* ---- The pass -------------------------------------------------------------------------------- */
 
 /* Whether a vport that no object has can go now. */
-static bool may_delete(const struct vport_pass *pass, const struct existing_vport *vport,
+static bool may_delete(const struct vport_pass *pass, const struct vport_info *vport,
 		       const char *id)
 {
 	char guest[SPEC_TAG_BYTES];
@@ -120,7 +120,7 @@ static bool may_delete(const struct vport_pass *pass, const struct existing_vpor
 	if (existing_quarantine(vport) == OPERATORS_QUARANTINE &&
 	    dict_has(&pass->guests, guest_of_id(id, guest)))
 		return false;
-	return pass->follow->leaves || filters_host(&vport->settings) ||
+	return pass->follow->leaves || existing_filters_host(vport) ||
 	       existing_is_idle(pass->follow, vport);
 }
 
@@ -143,7 +143,7 @@ static int delete_unwanted(struct vport_pass *pass)
 /* `r` is 0 or fail(), as from vport_task_write(). */
 static void record_outcome(struct vport_pass *pass, const struct nic *nic, int r)
 {
-	const struct existing_vport *vport = dict_get(&pass->here->by_id, nic->wanted.id);
+	const struct vport_info *vport = dict_get(&pass->here->by_id, nic->wanted.id);
 	_cleanup_counted_ struct vport_outcome *outcome = counted_new(struct vport_outcome);
 	struct arena *arena = counted_arena(outcome);
 
@@ -153,9 +153,9 @@ static void record_outcome(struct vport_pass *pass, const struct nic *nic, int r
 		outcome->warning.object = arena_strdup(arena, nic->object);
 		outcome->warning.text = arena_strdup(arena, failure_text(r));
 	}
-	outcome->enforces = vport && vport->attached && vport->ready;
-	if (vport && vport->open)
-		outcome->open = arena_strdup(arena, vport->open);
+	outcome->enforces = vport && vport->status.attached && vport->status.ready;
+	if (vport && vport->status.open)
+		outcome->open = enum_name(&type_open_reason, vport->status.open);
 	dict_put_counted(&pass->follow->vports.outcomes, nic->wanted.id, outcome);
 }
 

@@ -12,25 +12,10 @@
 
 /* ---- The vports that exist ------------------------------------------------------------------- */
 
-/* What the follower reads from the results of vport-list, vport-add and vport-set. */
-#define EXISTING_VPORT_FIELDS(F)                                                               \
-	F(string, name, VIEWER, "its name")                                                    \
-	F(string, host, VIEWER, "its host")                                                    \
-	F(followed_settings, settings, VIEWER, "what a platform can decide", .embedded = true) \
-	F(string, mode, VIEWER, "monitor or enforce, if an operator has set that")             \
-	F(string, share, VIEWER, "its share group")                                            \
-	F(string, state, VIEWER, "its state")                                                  \
-	F(boolean, attached, VIEWER, "it filters a device")                                    \
-	F(boolean, ready, VIEWER, "it has its rules")                                          \
-	F(boolean, held, VIEWER, "it waits for a migration")                                   \
-	F(optional_string, open, VIEWER, "why its device is not filtered")                     \
-	F(optional_string, conflict, VIEWER, "a host that has its name or address, too")
-RECORD_DECLARE(existing_vport, EXISTING_VPORT_FIELDS);
-
 enum quarantine_owner { NO_QUARANTINE, FOLLOWERS_QUARANTINE, OPERATORS_QUARANTINE };
 
 struct vport_dict {
-	DICT_OF(struct existing_vport);
+	DICT_OF(struct vport_info);
 };
 
 /* The vports of this host, or those of all other hosts. */
@@ -71,26 +56,14 @@ struct vport_pass {
 	bool must_repeat;		/* the list has caught a vport in the middle of a change */
 };
 
-/* The arguments of vport-add and vport-set. */
-#define FOLLOWED_CHANGE_FIELDS(F)                                                            \
-	F(string, name, VIEWER, "the vport")                                                 \
-	F(followed_settings, settings, VIEWER, "the settings that change", .embedded = true) \
-	F(optional_string, mode, VIEWER, "its mode")                                         \
-	F(optional_string, share, VIEWER, "its share group")                                 \
-	F(optional_string_list, forget, VIEWER, "learned addresses that it loses")           \
-	F(boolean, moved, VIEWER, "it is fetched from another host")                         \
-	F(optional_i64, adopt, VIEWER, "seconds in which it adopts connections")             \
-	F(optional_i64, confirm, VIEWER, "seconds until a host's vport must be confirmed")
-RECORD_DECLARE(followed_change, FOLLOWED_CHANGE_FIELDS);
-
 /* The work on one NIC. */
 struct vport_task {
 	struct vport_pass *pass;
 	struct arena *arena;
 	const struct nic *nic;
-	bool runs;		      /* its guest runs or starts on this host */
-	struct existing_vport *vport; /* on this host; NULL: it must be added */
-	struct followed_change base;  /* the arguments that do not come from the platform */
+	bool runs;			  /* its guest runs or starts on this host */
+	struct vport_info *vport;	  /* on this host; NULL: it must be added */
+	struct vport_edit_arguments base; /* the arguments that do not come from the platform */
 	bool inherits_quarantine; /* an operator has put another NIC of the guest into quarantine */
 };
 
@@ -98,34 +71,43 @@ struct vport_task {
 
 struct vport_index *vport_index_new(const struct follow *follow);
 void vport_index_free(struct vport_index *index);
-/* Decodes a vport into the index's memory, without adding it. Returns NULL after fail(-EINVAL). */
-struct existing_vport *vport_index_decode(struct vport_index *index, const json_t *json);
-void vport_index_add(struct vport_index *index, struct existing_vport *vport);
+/* The vport must be allocated from the index's arena. */
+void vport_index_add(struct vport_index *index, struct vport_info *vport);
 /* Adds the vports of this host. Returns 0 or fail(). */
 int vport_index_read_local(const struct follow *follow, struct vport_index *index);
 /* Returns the vports of the other hosts, which are asked once in a pass. */
 const struct vport_index *vports_elsewhere(struct vport_pass *pass);
 
 /* Returns the value of a tag, or NULL. */
-const char *existing_tag(const struct existing_vport *vport, const char *key);
+const char *existing_tag(const struct vport_info *vport, const char *key);
 /* Returns NULL unless the vport is the follower's own. */
-const char *existing_id(const struct vport_index *index, const struct existing_vport *vport);
-enum quarantine_owner existing_quarantine(const struct existing_vport *vport);
+const char *existing_id(const struct vport_index *index, const struct vport_info *vport);
+enum quarantine_owner existing_quarantine(const struct vport_info *vport);
 /* Whether the vport has neither a device nor a migration, so that its removal opens nothing. */
-bool existing_is_idle(const struct follow *follow, const struct existing_vport *vport);
+bool existing_is_idle(const struct follow *follow, const struct vport_info *vport);
 /* Whether a migration of the vport to this host is prepared. */
-bool existing_is_expected(const struct follow *follow, const struct existing_vport *vport);
+bool existing_is_expected(const struct follow *follow, const struct vport_info *vport);
 /* Deletes a vport of this host. Its struct stays valid. Returns 0 or fail(). */
-int existing_delete(struct vport_pass *pass, const struct existing_vport *vport);
+int existing_delete(struct vport_pass *pass, const struct vport_info *vport);
 /* Copies the part of an id that names the guest, and returns `guest`. */
 const char *guest_of_id(const char *id, char guest[SPEC_TAG_BYTES]);
 
-static inline const char *first_mac(const struct followed_settings *settings)
+static inline const char *first_mac(const struct vport_update *settings)
 {
 	return strings_first(settings->macs);
 }
 
-static inline bool filters_host(const struct followed_settings *settings)
+static inline const char *existing_mac(const struct vport_info *vport)
+{
+	return strings_first(&vport->status.settings.macs);
+}
+
+static inline bool existing_filters_host(const struct vport_info *vport)
+{
+	return has_text(vport->status.settings.type);
+}
+
+static inline bool filters_host(const struct vport_update *settings)
 {
 	return has_text(settings->type);
 }
@@ -147,6 +129,6 @@ bool nic_runs_here(const struct nic *nic);
 /* Returns 0 if this host now has the vport as wanted, VPORT_NOT_NEEDED, or fail(). */
 int nic_reconcile(struct vport_pass *pass, const struct nic *nic);
 /* Notes that the vport has no device. If it had one, a migration to this host is rolled back. */
-void note_device_absent(struct follow *follow, const struct existing_vport *vport);
+void note_device_absent(struct follow *follow, const struct vport_info *vport);
 
 #endif

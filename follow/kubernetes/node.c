@@ -30,7 +30,7 @@ static const char *profile_of_nic(const struct kube_nic *nic)
 
 /* Adds the tags of the pod and its namespace, and the MACs of a VM within it. */
 static void describe_pod(struct translation *t, const struct kube_pod *pod,
-			 const struct kube_nic *nic, struct followed_settings *settings)
+			 const struct kube_nic *nic, struct vport_update *settings)
 {
 	const struct kube_namespace *namespace =
 		dict_get(kube_namespaces(t->store, ""), pod->namespace);

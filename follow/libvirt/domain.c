@@ -163,18 +163,19 @@ static const char *inherited(const struct domain_reader *reader, const struct xm
 	return string_or(xml_attribute(own, name), xml_attribute(reader->metadata, name));
 }
 
-static struct followed_settings read_settings(const struct domain_reader *reader,
-					      const struct xml_element *interface, const char *mac)
+static struct vport_update read_settings(const struct domain_reader *reader,
+					 const struct xml_element *interface, const char *mac)
 {
 	const struct xml_element *own = metadata_of(reader, mac);
 	const char *profile = inherited(reader, own, "profile");
 	struct arena *arena = reader->arena;
 
-	return (struct followed_settings){
+	return (struct vport_update){
 		.dev = string_or(xml_attribute(xml_child(interface, "target"), "dev"), ""),
 		.macs = strings_of(arena, mac),
 		.ips = read_addresses(arena, interface, xml_attribute(own, "ip")),
-		.vlans = read_vlans(arena, interface, inherited(reader, own, "vlan")),
+		.vlans = follow_vlans(arena,
+				      read_vlans(arena, interface, inherited(reader, own, "vlan"))),
 		.networks = read_networks(arena, reader->host, interface,
 					  inherited(reader, own, "network")),
 		.tags = read_tags(arena, inherited(reader, own, "tag")),

@@ -226,7 +226,7 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 					    .nftables = guest->nftables,
 					    .max_rules = PVE_MAX_RULES / reader->nr_nics};
 	struct proxmox_nic options = read_proxmox_nic(&firewall, &files, nic, net);
-	struct followed_settings *settings = &vport->settings;
+	struct vport_update *settings = &vport->settings;
 
 	if (!readable)
 		options.filtered = true;
@@ -283,7 +283,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 	if (streq(guest->node, cluster->node))
 		vport.place = GUEST_DEFINED_HERE;
 	unfiltered = cluster->rules && add_nic_rules(reader, &vport, nic, net);
-	vport.settings.vlans = read_vlans(reader, net, unfiltered);
+	vport.settings.vlans = follow_vlans(arena, read_vlans(reader, net, unfiltered));
 	*list_push(arena, &reader->object->vports) = vport;
 }
 

@@ -6,6 +6,8 @@
 #include <dfw/maps.h>
 
 #include "api/model/links.h"
+#include "api/ops/status_records.h"
+#include "api/ops/uplink_records.h"
 #include "clock.h"
 #include "pve.h"
 
@@ -397,16 +399,16 @@ static bool is_pve_guest_device(const char *name)
 static int guard_pve_bridge(struct follow *follow, const struct if_nameindex *all,
 			    const struct if_nameindex *bridge)
 {
-	json_t *trust = json_array();
+	_cleanup_arena_ struct arena arena = {};
+	struct guard_arguments arguments = {.name = bridge->if_name};
 	struct link_event link;
 	int r;
 
 	for (; all->if_index; all++)
 		if (links_get(all->if_index, &link) == 0 && link.master == bridge->if_index &&
 		    !is_pve_guest_device(all->if_name))
-			json_array_append_new(trust, json_string(all->if_name));
-	r = follow_call(follow, "bridge-guard",
-			json_pack("{s:s, s:o}", "name", bridge->if_name, "trust", trust), NULL);
+			strings_add(&arena, &arguments.trust, all->if_name);
+	r = follow_command(follow, bridge_guard, &arguments);
 	if (r == 0)
 		printf("Bridge %s is guarded: a new port waits for its vport.\n", bridge->if_name);
 	return r;
@@ -424,16 +426,15 @@ static bool is_guests_bridge(const struct pve_sdn *sdn, const struct if_nameinde
 static int guard_new_bridges(struct follow *follow, const struct pve_sdn *sdn)
 {
 	_cleanup_dict_ struct string_set guarded = {};
-	_cleanup_json_ json_t *status = NULL;
-	int r = follow_call(follow, "status", NULL, &status);
+	_cleanup_arena_ struct arena arena = {};
+	struct dfwd_report report;
+	int r = follow_query(follow, status, &arena, NULL, &report);
 	struct if_nameindex *all;
-	const json_t *guard;
-	size_t i;
 
 	if (r < 0)
 		return r;
-	json_array_foreach (json_object_get(status, "guards"), i, guard)
-		string_set_add(&guarded, json_text_or(guard, "name", ""));
+	list_for_each (guard, &report.status.guards)
+		string_set_add(&guarded, guard->name);
 	all = if_nameindex();
 	if (!all)
 		return fail_errno(-errno, "devices");

@@ -408,6 +408,7 @@ static bool follows(int node, const char *words)
 
 	poll(NULL, 0, 1000);
 	done = follower_ends(node, "--once", 0, words);
+	poll(NULL, 0, 2000); /* until all hosts know of the changes */
 	list_vports();
 	return done;
 }
