@@ -89,7 +89,8 @@ json_t *operation_arguments(const struct operation *operation, const json_t *mem
 	return arguments;
 }
 
-json_t *with_host(json_t *element, const json_t *entry)
+/* Sets the element's "host" to that of an entry of `answers`, in a cluster. Returns the element. */
+static json_t *with_host(json_t *element, const json_t *entry)
 {
 	if (json_text(entry, "host"))
 		json_object_set(element, "host", json_object_get(entry, "host"));

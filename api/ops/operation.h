@@ -13,23 +13,6 @@
 #include "api/model/field_types.h"
 #include "log.h"
 
-/* For `type` of an argument, beside the bits of enum json_types. */
-enum { REQUIRED = 1 << 7 };
-
-/* A member of the arguments or of the result. "a.b" is a member of the object "a", and "a[].b" one
- * of each element of the array "a". */
-struct field {
-	const char *name;
-	unsigned int type;
-	const char *help;
-};
-
-#define FORCE_ARGUMENT {"force", IS_BOOLEAN, "make the change even if it may lock a host out"}
-
-#define ARGUMENTS(list)	   .arguments = (list), .nr_arguments = ARRAY_SIZE(list)
-#define RESULT(list)	   .result = (list), .nr_result = ARRAY_SIZE(list)
-#define RESULT_ARRAY(list) RESULT(list), .returns_array = true
-
 /* The hosts that an operation goes to, unless the context names one. */
 enum route {
 	ROUTE_HERE,
@@ -73,12 +56,7 @@ struct operation {
 	const char *name; /* "vport-add" */
 	const char *help; /* one line; NULL: a part of other operations, and not in the schema */
 	struct signature (*signature)(void); /* signature_of_NAME, from OPERATION_DECLARE() */
-	const struct field *arguments;
-	size_t nr_arguments;
-	const char *returns; /* optional; see operation_returns() */
-	bool returns_array;  /* `result` describes each element */
-	const struct field *result;
-	size_t nr_result;
+	const char *returns;		     /* optional; see operation_returns() */
 	bool writes; /* the daemon that runs it records it in the audit log */
 	/* For a step of another operation: that operation's name, which the audit log shows. */
 	const char *audited_as;
@@ -224,20 +202,9 @@ int operation_check(const struct operation *operation, const json_t *arguments);
 /* Returns a new object with only those `members` that are arguments of the row and not null. */
 json_t *operation_arguments(const struct operation *operation, const json_t *members);
 
-/* Gives the context's `each` an element of the result, or else appends it to the array `result`.
- * Returns 0; 1 if no more elements are wanted; or -ENOMEM. */
-int result_add(const struct dfw_context *context, json_t *result, json_t *element);
-/* Sets the element's "host" to that of an entry of `answers`, in a cluster. Returns the element. */
-json_t *with_host(json_t *element, const json_t *entry);
-
-/* Joins the arrays `key` of the hosts' answers by the "time" of their elements, and by with_host().
- * Each host's elements keep their order, even if its clock has jumped. NULL: no memory. */
-json_t *join_by_time(const json_t *answers, const char *key);
-
-/* Joins the hosts' objects, or their arrays of objects, into one array, by with_host(). */
+/* Joins the hosts' objects, or their arrays of objects, into one array. In a cluster, it sets
+ * the "host" of each. */
 operation_merge merge_by_host;
-/* Joins the hosts' objects: integers are added, arrays are joined, other members are the first. */
-operation_merge merge_sums;
 /* Sorts an array of objects by the string `key`; equal ones keep their order. 0 or -ENOMEM. */
 int json_sort_by(json_t *array, const char *key);
 

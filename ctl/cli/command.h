@@ -99,9 +99,6 @@ struct command {
 	const char *details;		     /* for the man page; a newline separates paragraphs */
 	const char *operation;		     /* its row describes the output of -j */
 	struct signature (*signature)(void); /* instead, see COMMAND_RESULT_DECLARE() */
-	const char *json; /* with `fields`: the same for a command that runs in dfwctl alone */
-	const struct field *fields;
-	size_t nr_fields;
 	enum if_open if_open;
 	bool anywhere; /* it works with --server, although it has no `operation` */
 	bool audited;  /* it changes files or hands out secrets without a daemon */

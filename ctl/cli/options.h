@@ -9,7 +9,6 @@
 #include "util.h"
 
 #define OPTIONS(list) .options = (list), .nr_options = ARRAY_SIZE(list)
-#define FIELDS(list)  .fields = (list), .nr_fields = ARRAY_SIZE(list)
 
 /* Options by the kind of their value. `word` stands for it in the help. Members may follow. */
 #define VALUE_OPTION(option, word, test, text, ...) \
