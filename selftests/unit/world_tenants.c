@@ -103,10 +103,10 @@ static bool sees_name(int t, const char *name)
 	for (int v = 0; v < VPORTS; v++) {
 		if (streq(name, vports[v].name))
 			return owns_vport(t, v);
-		/* A tenant learns the names of the rules that decide at its vports. */
+		/* A tenant learns the "TIER/NAME" of the rules that decide at its vports. */
 		for (int other = 0; other < TENANTS; other++)
-			if (streq(name, tenants[other].rule) && owns_vport(t, v) &&
-			    is_decided_by(other, v))
+			if (owns_vport(t, v) && is_decided_by(other, v) &&
+			    (streq(name, tenants[other].rule) || streq(name, tenants[other].tier)))
 				return true;
 	}
 	return streq(name, tenant->service);
