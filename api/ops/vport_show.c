@@ -9,6 +9,7 @@
 #include "groups.h"
 #include "instance.h"
 #include "preflight.h"
+#include "status_records.h"
 #include "vport_view.h"
 
 #define POLL_MS 10
@@ -265,19 +266,16 @@ const struct operation operation_host_vport = {
 static void explain_hold(const struct dfw_context *context, struct arena *arena,
 			 struct vport_details *details)
 {
-	_cleanup_json_ json_t *status = NULL;
 	struct dfw_context owner = *context;
-	const json_t *held;
-	size_t i;
+	struct dfwd_report report;
 
 	owner.host = details->vport.status.host;
-	dfw_run(&owner, OPERATION(status), NULL, &status);
-	json_array_foreach (json_object_get(status, "held"), i, held) {
-		if (!streq(json_text(held, "vport"), details->vport.name))
+	operation_invoke(status, &owner, arena, NULL, &report);
+	list_for_each (held, &report.status.held) {
+		if (!streq(held->vport, details->vport.name))
 			continue;
-		record_decode(optional_i64, json_object_get(held, "ms"), arena, &details->held_ms);
-		record_decode(optional_string, json_object_get(held, "why"), arena,
-			      &details->held_why);
+		details->held_ms = held->ms;
+		details->held_why = held->why;
 	}
 }
 
