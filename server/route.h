@@ -36,7 +36,7 @@ struct api_route {
 /* Whether the operation takes the parameter "host". The others would run as without it. */
 static inline bool call_takes_host(const struct operation *row)
 {
-	return row->asker != NO_OTHER_HOST ||
+	return row->allowed_hosts != NO_OTHER_HOST ||
 	       among_words("audit drops flow-history flow-kill flow-list group-add group-del "
 			   "open-vports "
 			   "rules shutdown vport-apply vport-list vport-show watch",

@@ -316,7 +316,7 @@ const struct operation operation_host_audit = {
 	.signature = signature_of_host_audit,
 	.costly = true,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.run = stub_host_audit,
 };
 
@@ -324,6 +324,6 @@ const struct operation operation_audit_keep = {
 	.name = "audit-keep",
 	.signature = signature_of_audit_keep,
 	.costly = true,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
 };

@@ -29,7 +29,7 @@ const struct operation *operation_for_hosts(const char *name)
 {
 	const struct operation *operation = operation_find(name);
 
-	if (!operation || operation->asker == NO_OTHER_HOST)
+	if (!operation || operation->allowed_hosts == NO_OTHER_HOST)
 		return NULL;
 	return operation;
 }

@@ -40,7 +40,7 @@ const struct operation operation_cluster_status = {
 const struct operation operation_host = {
 	.name = "host",
 	.signature = signature_of_host,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWSYNCD,
 };
 
@@ -67,7 +67,7 @@ const struct operation operation_cluster_log_list = {
 const struct operation operation_cluster_log_fetch = {
 	.name = "cluster-log-fetch",
 	.signature = signature_of_cluster_log_fetch,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWSYNCD,
 };
 
@@ -76,7 +76,7 @@ const struct operation operation_cluster_takeover = {
 	.help = "make a host the writer of the policy",
 	.signature = signature_of_cluster_takeover,
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWSYNCD,
 };
 
@@ -141,7 +141,7 @@ const struct operation operation_policy_inherit = {
 const struct operation operation_recovery_compare = {
 	.name = "recovery-compare",
 	.signature = signature_of_recovery_compare,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWSYNCD,
 };
 
@@ -157,6 +157,6 @@ const struct operation operation_sync_counters = {
 	.name = "sync-counters",
 	.help = "counters of a host's dfwsyncd",
 	.signature = signature_of_sync_counters,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWSYNCD,
 };

@@ -134,7 +134,7 @@ const struct operation operation_host_drops = {
 	.name = "host-drops",
 	.signature = signature_of_host_drops,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.run = stub_host_drops,
 };
 

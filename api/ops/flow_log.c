@@ -283,7 +283,7 @@ const struct operation operation_host_flow_log = {
 	.signature = signature_of_host_flow_log,
 	.costly = true,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
 	.timeout_ms = HOST_TIMEOUT_MS,
 };

@@ -508,7 +508,7 @@ const struct operation operation_host_flows = {
 	.signature = signature_of_host_flows,
 	.route = ROUTE_ALL,
 	.vport = "vport",
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.run = stub_host_flows,
 };
 
@@ -533,7 +533,7 @@ const struct operation operation_flow_kill = {
 	.writes = true,
 	.route = ROUTE_ALL,
 	.vport = "vport",
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 

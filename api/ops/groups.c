@@ -148,7 +148,7 @@ const struct operation operation_group_list = {
 	.signature = signature_of_group_list,
 	.returns = "An array of objects, in the order of the policy:",
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.run = stub_group_list,
 	.merge = merge_groups,
 };
@@ -489,7 +489,7 @@ const struct operation operation_group_show = {
 	.help = "the members of a group",
 	.signature = signature_of_group_show,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.run = stub_group_show,
 	.merge = merge_group,
 };

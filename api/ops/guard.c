@@ -7,7 +7,7 @@ const struct operation operation_bridge_guard = {
 	.help = "block bridge ports that are neither enforced nor trusted",
 	.signature = signature_of_bridge_guard,
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -16,7 +16,7 @@ const struct operation operation_routed_guard = {
 	.help = "block routed devices that are neither enforced nor trusted",
 	.signature = signature_of_routed_guard,
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -26,7 +26,7 @@ const struct operation operation_bridge_open = {
 	.signature = signature_of_bridge_open,
 	.returns = "An empty object.",
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -36,6 +36,6 @@ const struct operation operation_routed_open = {
 	.signature = signature_of_routed_open,
 	.returns = "An empty object.",
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };

@@ -16,7 +16,7 @@ const struct operation operation_members_add = {
 	.audited_as = "group-add",
 	.writes = true,
 	.route = ROUTE_ALL,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -26,7 +26,7 @@ const struct operation operation_members_del = {
 	.audited_as = "group-del",
 	.writes = true,
 	.route = ROUTE_ALL,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 

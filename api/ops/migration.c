@@ -80,7 +80,7 @@ const struct operation operation_migrate_begin = {
 	.writes = true,
 	.route = ROUTE_OWNER,
 	.vport = "vport",
-	.asker = MOVE_PEER,
+	.allowed_hosts = MOVE_PEER,
 	.runner = IN_DFWSYNCD,
 };
 
@@ -89,7 +89,7 @@ const struct operation operation_migrate_wait = {
 	.signature = signature_of_migrate_wait,
 	.route = ROUTE_OWNER,
 	.vport = "vport",
-	.asker = MOVE_PEER,
+	.allowed_hosts = MOVE_PEER,
 	.runner = IN_DFWSYNCD,
 };
 
@@ -100,7 +100,7 @@ const struct operation operation_migrate_start = {
 	.writes = true,
 	.route = ROUTE_OWNER,
 	.vport = "vport",
-	.asker = MOVE_PEER,
+	.allowed_hosts = MOVE_PEER,
 	.runner = IN_DFWSYNCD,
 };
 
@@ -111,7 +111,7 @@ const struct operation operation_migrate_rollback = {
 	.writes = true,
 	.route = ROUTE_OWNER,
 	.vport = "vport",
-	.asker = MOVE_PEER,
+	.allowed_hosts = MOVE_PEER,
 	.runner = IN_DFWSYNCD,
 };
 
@@ -121,7 +121,7 @@ const struct operation operation_migrate_activate = {
 	.signature = signature_of_migrate_activate,
 	.writes = true,
 	.vport = "vport",
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWSYNCD,
 	.merge = merge_arrival,
 };
@@ -132,7 +132,7 @@ const struct operation operation_migrate_status = {
 	.signature = signature_of_migrate_status,
 	.route = ROUTE_OWNER,
 	.vport = "vport",
-	.asker = MOVE_PEER,
+	.allowed_hosts = MOVE_PEER,
 	.runner = IN_DFWSYNCD,
 };
 
@@ -140,6 +140,6 @@ const struct operation operation_sync_status = {
 	.name = "sync-status",
 	.help = "state of the replicas of a host's flows",
 	.signature = signature_of_sync_status,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWSYNCD,
 };

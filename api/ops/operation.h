@@ -22,7 +22,7 @@ enum route {
 };
 
 /* The other hosts that may ask for an operation. The host that runs it checks this. */
-enum asker {
+enum allowed_hosts {
 	NO_OTHER_HOST, /* it always runs here, even if the context names a host */
 	ANY_HOST,
 	OPERATOR_HOST,
@@ -63,7 +63,7 @@ struct operation {
 	bool costly; /* hosts that are no operators get a tenth of dfwd's time for such rows */
 	enum route route;
 	const char *vport; /* the argument that names the vport, for ROUTE_OWNER and ROUTE_ALL */
-	enum asker asker;
+	enum allowed_hosts allowed_hosts;
 	enum runner runner;
 	int timeout_ms; /* how long another host may take; 0: some seconds */
 	operation_run *run;

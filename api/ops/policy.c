@@ -427,14 +427,14 @@ const struct operation operation_policy_offer = {
 	.name = "policy-offer",
 	.signature = signature_of_policy_offer,
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWSYNCD,
 };
 
 const struct operation operation_policy_fetch = {
 	.name = "policy-fetch",
 	.signature = signature_of_policy_fetch,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWSYNCD,
 };
 

@@ -154,7 +154,7 @@ const struct operation operation_policy_flows = {
 	.signature = signature_of_policy_flows,
 	.costly = true,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
 };
 

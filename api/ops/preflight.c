@@ -18,7 +18,7 @@ const struct operation operation_host_health = {
 	.name = "host-health",
 	.signature = signature_of_host_health,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
 	.timeout_ms = TIMEOUT_MS,
 };
@@ -27,7 +27,7 @@ const struct operation operation_policy_probe = {
 	.name = "policy-probe",
 	.signature = signature_of_policy_probe,
 	.route = ROUTE_ALL,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 	.timeout_ms = TIMEOUT_MS,
 };

@@ -9,7 +9,7 @@ const struct operation operation_quarantine = {
 	.writes = true,
 	.route = ROUTE_OWNER,
 	.vport = "name",
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -20,6 +20,6 @@ const struct operation operation_unquarantine = {
 	.writes = true,
 	.route = ROUTE_OWNER,
 	.vport = "name",
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };

@@ -319,7 +319,7 @@ static int collect_answers(const struct routing *call)
 	if (context->local && call->name && passed_on &&
 	    !(vport && vport_is_here(context->instance, vport)))
 		return fail(-EINVAL, "--local: %s concerns other hosts", vport ?: "the policy");
-	if (operation->asker == NO_OTHER_HOST || context->local)
+	if (operation->allowed_hosts == NO_OTHER_HOST || context->local)
 		return answer_here(call);
 	if (context->host)
 		return call->name && strcmp(context->host, call->name) == 0

@@ -430,7 +430,7 @@ const struct operation operation_host_rules = {
 	.name = "host-rules",
 	.signature = signature_of_host_rules,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.timeout_ms = 15000, /* thousands of vports take seconds */
 	.run = stub_host_rules,
 };
@@ -440,7 +440,7 @@ const struct operation operation_vport_rules = {
 	.signature = signature_of_vport_rules,
 	.route = ROUTE_OWNER,
 	.vport = "vport",
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.timeout_ms = 15000,
 	.run = stub_host_rules,
 };

@@ -17,7 +17,7 @@ const struct operation operation_dfwd_exit = {
 	.signature = signature_of_dfwd_exit,
 	.audited_as = "shutdown",
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 

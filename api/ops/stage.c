@@ -210,7 +210,7 @@ const struct operation operation_stage_part = {
 	.signature = signature_of_stage_part,
 	.writes = true,
 	.route = ROUTE_ALL,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -236,7 +236,7 @@ const struct operation operation_stage_discard = {
 	.signature = signature_of_stage_discard,
 	.writes = true,
 	.route = ROUTE_ALL,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 	.merge = merge_by_host,
 };
@@ -247,7 +247,7 @@ const struct operation operation_stage_report = {
 	.signature = signature_of_stage_report,
 	.costly = true,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
 	.merge = merge_reports,
 };

@@ -150,7 +150,7 @@ const struct operation operation_stats = {
 	.returns = "An array of objects, even for one vport:",
 	.route = ROUTE_ALL,
 	.vport = "vport",
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.run = stub_stats,
 	.merge = merge_stats,
 };
@@ -159,6 +159,6 @@ const struct operation operation_host_counters = {
 	.name = "host-counters",
 	.signature = signature_of_host_counters,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.run = stub_host_counters,
 };

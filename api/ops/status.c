@@ -229,7 +229,7 @@ OPERATION_RUNS(host_status, read_host_status);
 const struct operation operation_status = {
 	.name = "dfwd-status",
 	.signature = signature_of_status,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -238,7 +238,7 @@ const struct operation operation_host_problems = {
 	.name = "host-problems",
 	.signature = signature_of_host_problems,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
 	.timeout_ms = HOST_PROBLEMS_TIMEOUT_MS,
 };
@@ -296,7 +296,7 @@ const struct operation operation_drift = {
 	.returns = "An array with an object for each host:",
 	.costly = true,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
 	.merge = merge_drift,
 };

@@ -412,7 +412,7 @@ const struct operation operation_token_records = {
 	.name = "token-records",
 	.signature = signature_of_token_records,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWSYNCD,
 };
 

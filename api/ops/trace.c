@@ -478,7 +478,7 @@ const struct operation operation_trace = {
 	.signature = signature_of_trace,
 	.route = ROUTE_OWNER,
 	.vport = "vport",
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
 };
 

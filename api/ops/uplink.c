@@ -41,7 +41,7 @@ const struct operation operation_uplink_add = {
 	.help = "filter frames at the wire",
 	.signature = signature_of_uplink_add,
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -50,7 +50,7 @@ const struct operation operation_uplink_set = {
 	.help = "change an uplink",
 	.signature = signature_of_uplink_set,
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -59,7 +59,7 @@ const struct operation operation_uplink_del = {
 	.help = "remove an uplink",
 	.signature = signature_of_uplink_del,
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -158,7 +158,7 @@ const struct operation operation_uplink_list = {
 	.help = "the uplinks of all hosts",
 	.signature = signature_of_uplink_list,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.run = stub_uplink_list,
 	.merge = merge_by_host,
 };
@@ -230,7 +230,7 @@ const struct operation operation_uplink_stats = {
 	.help = "frames by the path that they took",
 	.signature = signature_of_uplink_stats,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.run = stub_uplink_stats,
 	.merge = merge_ways,
 };

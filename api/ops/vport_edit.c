@@ -28,7 +28,7 @@ OPERATION_RUNS(vport_read_back, read_back_vport);
 const struct operation operation_vport_read_back = {
 	.name = "vport-read-back",
 	.signature = signature_of_vport_read_back,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.run = stub_vport_read_back,
 };
 
@@ -84,7 +84,7 @@ const struct operation operation_vport_add = {
 	.signature = signature_of_vport_add,
 	.returns = "An object; after a dry run it has only name and changed:",
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 	.merge = merge_changed_vport,
 };
@@ -97,7 +97,7 @@ const struct operation operation_vport_set = {
 	.writes = true,
 	.route = ROUTE_OWNER,
 	.vport = "name",
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 	.merge = merge_changed_vport,
 };
@@ -109,7 +109,7 @@ const struct operation operation_vport_confirm = {
 	.writes = true,
 	.route = ROUTE_OWNER,
 	.vport = "name",
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -120,7 +120,7 @@ const struct operation operation_vport_del = {
 	.writes = true,
 	.route = ROUTE_OWNER,
 	.vport = "name",
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 
@@ -156,7 +156,7 @@ const struct operation operation_apply_part = {
 	.name = "vport-apply-part",
 	.signature = signature_of_apply_part,
 	.writes = true,
-	.asker = OPERATOR_HOST,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
 

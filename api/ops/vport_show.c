@@ -258,7 +258,7 @@ const struct operation operation_host_vport = {
 	.signature = signature_of_host_vport,
 	.route = ROUTE_OWNER,
 	.vport = "vport",
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.run = stub_host_vport,
 };
 

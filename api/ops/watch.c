@@ -317,7 +317,7 @@ const struct operation operation_events = {
 	.name = "host-events",
 	.signature = signature_of_events,
 	.route = ROUTE_ALL,
-	.asker = ANY_HOST,
+	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
 };
 

@@ -60,11 +60,12 @@ int main(void)
 	}
 	TEST("a row that writes needs a role")
 	{
-		EACH_ROW(!row->writes || row->asker != ANY_HOST);
+		EACH_ROW(!row->writes || row->allowed_hosts != ANY_HOST);
 	}
 	TEST("a row that goes to other hosts may be asked by them, and names its vport")
 	{
-		EACH_ROW(row->asker || row->route == ROUTE_HERE || row->route == ROUTE_WRITER);
+		EACH_ROW(row->allowed_hosts || row->route == ROUTE_HERE ||
+			 row->route == ROUTE_WRITER);
 		EACH_ROW(row->vport ? operation_argument(row, row->vport)
 				    : row->route != ROUTE_OWNER);
 	}

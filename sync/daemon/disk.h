@@ -12,7 +12,7 @@ struct syncd;
 /*
  * dfwsyncd's files, in STATE_DIR/sync/. Writes are atomic, and durable when a function returns.
  *
- *	log		the cluster's decisions, see cluster log.h; it grows by appends
+ *	log		the cluster's decisions, see cluster_log.h; it grows by appends
  *	incarnation	the number of starts
  *	ledger		this host's role for each vport, see ledger.h
  *	manifest	the last manifest that was followed, and its writer

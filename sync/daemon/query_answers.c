@@ -33,8 +33,8 @@ static void on_dfwd_operation(void *peer, int status, const struct link_packet *
 static bool may_ask(struct syncd *d, uint32_t requester, const struct operation *operation,
 		    const json_t *arguments)
 {
-	return operation->asker == ANY_HOST || signatures_operator(d, requester) ||
-	       (operation->asker == MOVE_PEER &&
+	return operation->allowed_hosts == ANY_HOST || signatures_operator(d, requester) ||
+	       (operation->allowed_hosts == MOVE_PEER &&
 		moves_concern(d, requester, operation->name, arguments));
 }
 
@@ -60,7 +60,7 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 				    json_string(cluster_host_name(d, requester, name)));
 	if (!may_ask(d, requester, operation, arguments)) {
 		const char *why =
-			operation->asker == MOVE_PEER
+			operation->allowed_hosts == MOVE_PEER
 				? "only the other host of the move, and operators' hosts, "
 				  "may ask for this"
 				: "only hosts that are operators may ask for this";
