@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The C functions with which a hypervisor drives the live migration of a vport. */
 #include <dfw/api.h>
 #include <dfw/maps.h>
 #include <dfw/migrate.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* dfwctl: parses the command line, runs the command, and sets the exit status. */
 #include <limits.h>
 
 #include <bpf/libbpf.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Starts and stops dfwd's components, and runs its event loop and periodic work. */
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Sends a request to the control socket of dfwd or dfwsyncd, and waits for the reply. */
 #include <endian.h>
 #include <fcntl.h>
 #include <limits.h>

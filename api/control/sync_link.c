@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Sends and receives messages and file descriptors on the socket between the two daemons. */
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/socket.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Indexes the cluster's vports by the uuids, names and addresses that they claim. */
 #include <search.h>
 
 #include "addr.h"

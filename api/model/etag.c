@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Computes and checks the ETags of conditional writes (RFC 9110 13.1.1). */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>

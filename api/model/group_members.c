@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the addresses that were added to groups at run time, and their journal on disk. */
 #include <fcntl.h>
 #include <sys/stat.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Takes a snapshot of the host's network devices, and tells their roles. */
 #include <sys/socket.h>
 
 #include <linux/if_ether.h>

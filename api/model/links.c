@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Lists and watches network devices by rtnetlink. */
 #include <errno.h>
 #include <net/if.h>
 #include <net/if_arp.h>

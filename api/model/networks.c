@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Parses the names of networks, and maps them to address spaces. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Compresses a vport's tags, so that its registry entry fits into one datagram. */
 #include <errno.h>
 #include <string.h>
 #include <zlib.h>

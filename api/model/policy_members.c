@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Adds the run-time members of groups to a parsed policy. */
 #include <stdlib.h>
 
 #include "addr.h"

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The names, meanings and remedies of the drop reasons. */
 #include <string.h>
 
 #include "reasons.h"

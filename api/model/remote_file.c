@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Stores other hosts' vports on disk, so that groups stay complete while dfwsyncd is down. */
 #include <fcntl.h>
 #include <sys/random.h>
 

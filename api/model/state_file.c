@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads a JSON file from dfwd's state directory. */
 #include "file.h"
 #include "log.h"
 #include "state_file.h"

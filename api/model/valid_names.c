@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Checks the names of instances and vports. */
 #include <errno.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Parses and formats the set of VLANs of a trunk port. */
 #include <ctype.h>
 
 #include "log.h"

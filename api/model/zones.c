@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Looks up time zones for the schedules of rules. */
 #include <limits.h>
 
 #include "util.h"

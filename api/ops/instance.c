@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads an instance's state from its pinned maps and files, without the daemons. */
 #include <limits.h>
 #include <linux/magic.h>
 #include <sys/vfs.h>

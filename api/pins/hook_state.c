@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads which tc and tcx programs are attached to a device, and in which order. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <limits.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads from the kernel which addresses a VM has got for which host names. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads from the kernel the TLS or HTTP server name of a flow. */
 #include <ctype.h>
 
 #include "server_names.h"

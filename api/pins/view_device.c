@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Determines from the kernel whether a device is filtered, blocked or open. */
 #include <fcntl.h>
 #include <glob.h>
 #include <sched.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Opens pinned maps and reads them whole. */
 #include <limits.h>
 #include <time.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads the uplinks' hooks, counters and bridge bypass from the pinned maps. */
 #include <bpf/bpf.h>
 
 #include "util.h"

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Imports a lone host's policy, group members and tokens into the cluster that it creates. */
 #include <errno.h>
 #include <limits.h>
 #include <unistd.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Finds commands in their table, and reads the options that a command line has given. */
 #include "api/ops/operation.h"
 #include "options.h"
 

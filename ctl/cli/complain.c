@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Prints dfwctl's error messages, and remembers them for the output of -j. */
 #include <stdarg.h>
 
 #include "command.h"

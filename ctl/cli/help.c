@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Prints the usage of commands. */
 #include "command.h"
 #include "util.h"
 

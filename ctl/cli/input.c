@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads input files, and asks the user for confirmation. */
 #include "file.h"
 #include "input.h"
 #include "util.h"

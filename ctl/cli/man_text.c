@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The handwritten sections of dfwctl(8), in roff. */
 #include "man_text.h"
 
 const char man_introduction[] =

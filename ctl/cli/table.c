@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Prints aligned tables, in parts if they are long. */
 #include <stdarg.h>
 
 #include "table.h"

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Checks and converts the values of command-line options. */
 #include <dfw/mac.h>
 
 #include "addr.h"

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Decides for which devices frames may bypass the bridge, and revokes that upon changes. */
 #include <errno.h>
 #include <libmnl/libmnl.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Tracks the vports' devices as they appear, disappear and are renamed. */
 #include <errno.h>
 #include <string.h>
 

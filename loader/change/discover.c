@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Finds the IP addresses of VMs that were running before they got a vport. */
 #include <string.h>
 #include <sys/socket.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* A thread that blocks a VM's new device at once, until the datapath is attached to it. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

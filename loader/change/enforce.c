@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Finds and checks the device of a vport, and has the datapath attached to it. */
 #include <errno.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Adds, removes and expires the run-time members of groups. */
 #include <errno.h>
 #include <limits.h>
 #include <malloc.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Finds the bridge ports and routed devices without a vport, and whether they are blocked. */
 #include <limits.h>
 #include <stdarg.h>
 

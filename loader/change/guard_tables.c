@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Writes the nftables tables that block devices which have no vport. */
 #include <limits.h>
 #include <linux/netfilter.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the addresses and the commit-confirm of a vport that protects the host itself. */
 #include <errno.h>
 #include <limits.h>
 #include <linux/rtnetlink.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Learns a vport's IP addresses from its traffic, after probing for other owners. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>

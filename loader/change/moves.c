@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Carries out dfwsyncd's requests to hold, activate and release vports in a migration. */
 #include <errno.h>
 #include <limits.h>
 #include <string.h>

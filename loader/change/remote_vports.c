@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Applies changes of other hosts' vports to this host's groups. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

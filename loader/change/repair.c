@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Restores dfw's hooks and pins after other software has removed or displaced them. */
 #include <errno.h>
 #include <limits.h>
 #include <string.h>

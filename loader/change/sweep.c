@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Removes expired flows and tombstones from the kernel, a few vports at a time. */
 #include <bpf/bpf.h>
 
 #include <dfw/tombstone.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Upgrades under traffic from a build with another map layout, and copies its flows. */
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the list of uplinks, and attaches to their devices as these come and go. */
 #include <errno.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Adds, changes and deletes vports, atomically in the kernel, in memory and on disk. */
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>

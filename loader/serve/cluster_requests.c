@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Dispatches the requests that dfwsyncd sends to dfwd. */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Serves dfwd's control socket, which only root can reach. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

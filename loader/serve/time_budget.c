@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Limits the share of dfwd's time that costly requests of other hosts may take. */
 #include <errno.h>
 
 #include "time_budget.h"

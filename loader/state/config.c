@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads dfwd's configuration file, which dfwd(8) describes. */
 #include <ctype.h>
 #include <errno.h>
 #include <fnmatch.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Describes how a vport names its device: by the device's name or by the VM's MACs. */
 #include <string.h>
 
 #include <dfw/mac.h>

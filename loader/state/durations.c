@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Ends a rule with `for` on time even if the wall clock is behind or is set back. */
 #include <limits.h>
 
 #include "api/model/state_file.h"

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Lists the devices of guests, which must be blocked whenever they are not filtered. */
 #include <errno.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* A file with a JSON list whose entries are changed in place, safely against crashes. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Records why dfwd cannot start, for the log and for `dfwctl status`. */
 #include <ctype.h>
 #include <errno.h>
 #include <limits.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Indexes this host's vports by name, uuid, device, MAC and IP address. */
 #include <string.h>
 
 #include "hash.h"

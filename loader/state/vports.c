@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the list of this host's vports, and its file vports.json. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Joins and leaves the cluster as the host's certificate and settings come and go. */
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>

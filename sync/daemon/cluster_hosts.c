@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Looks up the cluster's hosts by name and id. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Dispatches operations to their handlers in dfwsyncd, and audits those that write. */
 #include <errno.h>
 #include <string.h>
 

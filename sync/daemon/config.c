@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads cluster.json, which has this host's name, address and seed hosts. */
 #include <errno.h>
 #include <string.h>
 

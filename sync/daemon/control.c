@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Serves dfwsyncd's control socket, with many calls in progress at a time. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

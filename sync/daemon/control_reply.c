@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Completes a call on dfwsyncd's control socket with a result or an error. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

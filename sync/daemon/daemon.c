@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Starts and stops dfwsyncd's components, and runs its event loop. */
 #include <errno.h>
 #include <signal.h>
 #include <sys/signalfd.h>

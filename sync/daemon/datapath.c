@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Connects replication and migration to the kernel's flow tables and to dfwd. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads and durably writes dfwsyncd's state files. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

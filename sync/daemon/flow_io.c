@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Converts flows between kernel entries and replication records, and transfers them in batches. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Forwards a command about a vport to the host that owns the vport. */
 #include <errno.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Records blocks and run-time group members in the cluster log, and hands them to dfwd. */
 #include <errno.h>
 #include <time.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Durably records this host's role and epoch for each vport, before it acts on them. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Limits the number and the age of unauthenticated TCP connections to dfwsyncd. */
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* dfwsyncd's end of the socket to dfwd: sends requests, and matches the replies. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

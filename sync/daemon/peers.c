@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Remembers other hosts' addresses, to use them as seeds at the next start. */
 #include <errno.h>
 #include <limits.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Drops dfwsyncd's root privileges after its start. */
 #include <errno.h>
 #include <grp.h>
 #include <linux/capability.h>

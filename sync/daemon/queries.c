@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Sends requests to other hosts, and reassembles their replies. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

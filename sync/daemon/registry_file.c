@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Saves other hosts' registry entries, so that they are known at once after a restart. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>

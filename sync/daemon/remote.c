@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Tells dfwd of other hosts' vports, which it needs for the policy's groups. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Restricts dfwsyncd to the system calls that it needs. */
 #include <errno.h>
 #include <linux/audit.h>
 #include <linux/bpf.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Connects dfwsyncd to etcd, if the cluster keeps its policy there. */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>

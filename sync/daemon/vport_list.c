@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* dfwsyncd's sorted list of this host's vports. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

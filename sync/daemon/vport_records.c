@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps decisions about vports, such as removals and grants, in the cluster log. */
 #include <errno.h>
 #include <string.h>
 
