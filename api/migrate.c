@@ -29,7 +29,9 @@ static int request_move(const char *instance, const char *command, json_t *argum
 		snprintf(move->error, sizeof(move->error), "%s",
 			 json_text_or(reply, "error",
 				      wrong ? "wrong input" : "dfwsyncd gave no reason"));
-		return wrong ? -EINVAL : -EIO;
+		if (wrong)
+			return -EINVAL;
+		return -EIO;
 	}
 	snprintf(move->role, sizeof(move->role), "%s", json_text_or(result, "role", ""));
 	snprintf(move->phase, sizeof(move->phase), "%s", json_text_or(result, "phase", ""));

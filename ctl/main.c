@@ -20,7 +20,9 @@ static enum exit_status flush_output(enum exit_status status)
 	if (fflush(stdout) == 0 && !ferror(stdout))
 		return status;
 	complain("cannot write the output: %s", strerror(errno));
-	return status == EXIT_DONE ? EXIT_FAILED : status;
+	if (status == EXIT_DONE)
+		return EXIT_FAILED;
+	return status;
 }
 
 /* Records the command with its words. Secrets are in files, never among those. */
@@ -77,7 +79,9 @@ static enum exit_status run_invocation(const struct invocation *call)
 		status = call->command->run ? call->command->run(call) : run_help(call);
 	if (call->command->audited && !remote_in_use())
 		audit_command_line(call, status);
-	return status == EXIT_DONE ? tell_open_vports(call) : status;
+	if (status != EXIT_DONE)
+		return status;
+	return tell_open_vports(call);
 }
 
 int main(int argc, char **argv)

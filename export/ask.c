@@ -38,7 +38,9 @@ int ask_serve(int fd, const char *instance, const struct monitor_request *reques
 		if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, NOTIFY_ALIVE_MS) > 0)
 			r = answer_worker(fd, instance, requests);
 	}
-	return r == -EPIPE || r == -ECONNRESET ? 0 : r;
+	if (r == -EPIPE || r == -ECONNRESET)
+		return 0;
+	return r;
 }
 
 int ask(int fd, const char *request, char **text, size_t *bytes)
@@ -52,8 +54,11 @@ int ask(int fd, const char *request, char **text, size_t *bytes)
 	if (r < 0)
 		return r;
 	r = privsep_receive(fd, ASK_ANSWER_BYTES, &status, &data, bytes);
-	if (r < 0 || status < 0)
-		return r < 0 ? r : status;
+	if (r < 0 || status < 0) {
+		if (r < 0)
+			return r;
+		return status;
+	}
 	*text = TAKE_PTR(data);
 	return 0;
 }

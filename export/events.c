@@ -30,7 +30,9 @@ static int subscribe_to_events(const char *instance)
 		r = -nn_errno();
 		nn_close(nn);
 	}
-	return r < 0 ? r : nn;
+	if (r < 0)
+		return r;
+	return nn;
 }
 
 /* Lines of JSON, without the topic. */
@@ -65,7 +67,9 @@ static int events_answer(const char *instance, const char *rest, char **text, si
 		write_events(out);
 	else
 		sleep_ms(LOOK_AGAIN_MS);
-	return fclose(out) == 0 ? 0 : -ENOMEM;
+	if (fclose(out) != 0)
+		return -ENOMEM;
+	return 0;
 }
 
 const struct monitor_request events_requests[] = {{"events", events_answer}, {}};

@@ -92,9 +92,9 @@ static int export(const struct exporter *exporter, const char *instance, const c
 	notify("READY=1");
 	notify_alive_while_busy();
 	r = ask_serve(monitor, instance, exporter->requests);
-	return r < 0 ? fail_errno(r, "%s", exporter->name)
-		     : fail(-EPIPE, "%s: the process that serves the network has ended",
-			    exporter->name);
+	if (r < 0)
+		return fail_errno(r, "%s", exporter->name);
+	return fail(-EPIPE, "%s: the process that serves the network has ended", exporter->name);
 }
 
 int main(int argc, char **argv)
@@ -111,5 +111,7 @@ int main(int argc, char **argv)
 		fail(-EINVAL, "%s: unexpected argument; see dfw-export --help", argv[optind + 2]);
 		return EXIT_USAGE;
 	}
-	return export(exporter, instance, argv[optind + 1]) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+	if (export(exporter, instance, argv[optind + 1]) < 0)
+		return EXIT_FAILURE;
+	return EXIT_SUCCESS;
 }

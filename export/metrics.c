@@ -130,11 +130,15 @@ static int sample_vport(const struct shown_vport *vport, void *data)
 	struct dfw_direction_counters counters[DFW_DIRECTIONS], spared[DFW_DIRECTIONS];
 	const bool monitoring = vport_is_monitoring(vport);
 	struct samples *samples = data;
-	int r = view_counters(samples->instance, vport->name, counters)
-			?: view_would_drops(samples->instance, vport->view.config.slot, spared);
+	int r = view_counters(samples->instance, vport->name, counters);
 
-	if (r < 0)
-		return r == -ENOENT ? 0 : r;
+	if (r == 0)
+		r = view_would_drops(samples->instance, vport->view.config.slot, spared);
+	if (r < 0) {
+		if (r == -ENOENT)
+			return 0;
+		return r;
+	}
 	samples->vport = vport->name;
 	add_sample(samples, ATTACHED, NULL, NULL,
 		   filtered || vport->device.state == DEVICE_BLOCKED);
@@ -316,7 +320,9 @@ static int answer_metrics(const char *instance, const char *rest, char **text, s
 		print_instance(out, instance, &revision);
 		print_problem_counts(out, instance);
 		print_followers(out, instance);
-		r = print_vport_metrics(out, instance) ?: fflush(out) == 0 ? 0 : -ENOMEM;
+		r = print_vport_metrics(out, instance);
+		if (r == 0)
+			r = fflush(out) == 0 ? 0 : -ENOMEM;
 	}
 	if (r < 0)
 		log_errno(r, "cannot read the firewall \"%s\"", instance);

@@ -184,7 +184,9 @@ static int upgrade(struct dfwd *d)
 	r = uplinks_upgrade(&d->uplinks);
 	if (r < 0)
 		attach_go_back(&d->hooks, d->vports.list, d->vports.nr);
-	return r < 0 ? r : object_pin_programs(&d->object);
+	if (r < 0)
+		return r;
+	return object_pin_programs(&d->object);
 }
 
 static int start_kernel(struct dfwd *d)
@@ -198,14 +200,18 @@ static int start_kernel(struct dfwd *d)
 		r = takeover_begin(&d->takeover);
 	if (r == 0)
 		r = realised_read(&d->realised);
-	return r < 0 ? r : events_open(&d->events, listeners_of(d));
+	if (r < 0)
+		return r;
+	return events_open(&d->events, listeners_of(d));
 }
 
 /* Enforces every known device before the policy is read; new vports deny. */
 static int start_vports(struct dfwd *d)
 {
-	int r = migrated_read(&d->vports.migrated, &d->instance) ?: vports_restore(&d->realised);
+	int r = migrated_read(&d->vports.migrated, &d->instance);
 
+	if (r == 0)
+		r = vports_restore(&d->realised);
 	if (r < 0)
 		return r;
 	moves_find_returned(&d->vports);
@@ -230,7 +236,9 @@ static int start_policy(struct dfwd *d)
 
 	policies_restore(&d->policies);
 	r = remote_vports_open(&d->realised);
-	return r < 0 ? r : groups_restore(&d->realised);
+	if (r < 0)
+		return r;
+	return groups_restore(&d->realised);
 }
 
 /* dfwd starts even if this fails, so that an operator can repair the cause. Only an upgrade to new
@@ -266,7 +274,9 @@ static int start_devices(struct dfwd *d)
 		r = bridges_open(&d->bridges);
 	if (r == 0)
 		r = repair_open(&d->repair);
-	return r < 0 ? r : bridge_guard_open(&d->bridge_guard);
+	if (r < 0)
+		return r;
+	return bridge_guard_open(&d->bridge_guard);
 }
 
 static int open_dfwd_signals(struct dfwd *d)
@@ -280,7 +290,9 @@ static int open_dfwd_signals(struct dfwd *d)
 	/* Block them before nanomsg starts its threads, which inherit the mask. */
 	sigprocmask(SIG_BLOCK, &set, NULL);
 	d->signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
-	return d->signals < 0 ? -errno : 0;
+	if (d->signals < 0)
+		return -errno;
+	return 0;
 }
 
 static void become_ready(struct dfwd *d)
@@ -304,7 +316,9 @@ int daemon_guard(struct dfwd *d, bool configured)
 	r = hooks_init(&d->hooks, &d->object, d->instance.run_dir, d->instance.config.clsact);
 	d->hooks.state_dir = d->instance.state_dir;
 	d->hooks.rate_limits = d->instance.config.rate_limits;
-	return r < 0 ? r : early_block_begin(&d->early_block, configured);
+	if (r < 0)
+		return r;
+	return early_block_begin(&d->early_block, configured);
 }
 
 int daemon_start(struct dfwd *d)
@@ -511,7 +525,9 @@ static void handle_tick(struct dfwd *d)
 
 static int fd_of(const struct mnl_socket *socket)
 {
-	return socket ? mnl_socket_get_fd(socket) : -1;
+	if (!socket)
+		return -1;
+	return mnl_socket_get_fd(socket);
 }
 
 struct watched {

@@ -172,10 +172,9 @@ static int set_directory(char *directory, size_t bytes, const char *given, const
 	const int length = given ? snprintf(directory, bytes, "%s", given)
 				 : snprintf(directory, bytes, "%s/%s", parent, instance);
 
-	return length < (int)bytes
-		       ? 0
-		       : fail(-ENAMETOOLONG, "--run-dir and --state-dir: at most %zu characters",
-			      bytes - 1);
+	if (length < (int)bytes)
+		return 0;
+	return fail(-ENAMETOOLONG, "--run-dir and --state-dir: at most %zu characters", bytes - 1);
 }
 
 /* Keeps new devices blocked after a start that has failed with `error`. */
@@ -305,26 +304,34 @@ int main(int argc, char **argv)
 	instance->config_path = arguments.config ? arguments.config : config;
 	instance->config_wanted = arguments.config != NULL;
 
-	if (arguments.check)
-		return config_read(instance->config_path, instance->config_wanted,
-				   &instance->config) < 0
-			       ? EXIT_FAILURE
-			       : EXIT_SUCCESS;
+	if (arguments.check) {
+		if (config_read(instance->config_path, instance->config_wanted, &instance->config) <
+		    0)
+			return EXIT_FAILURE;
+		return EXIT_SUCCESS;
+	}
 	r = set_directory(instance->run_dir, sizeof(instance->run_dir), arguments.run_dir,
 			  CONTROL_RUN_DIR, instance->name);
 	if (r == 0)
 		r = set_directory(instance->state_dir, sizeof(instance->state_dir),
 				  arguments.state_dir, CONTROL_STATE_DIR, instance->name);
-	if (r == 0 && arguments.keep)
-		return run_watchdog(&d, arguments.keep) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+	if (r == 0 && arguments.keep) {
+		if (run_watchdog(&d, arguments.keep) < 0)
+			return EXIT_FAILURE;
+		return EXIT_SUCCESS;
+	}
 	watchdog_init(argc, argv);
 	if (r == 0)
 		r = check_privileges();
 	if (r == 0 && arguments.guard) {
 		r = config_read(instance->config_path, instance->config_wanted, &instance->config);
-		return r < 0 || guard_once(instance) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+		if (r < 0 || guard_once(instance) < 0)
+			return EXIT_FAILURE;
+		return EXIT_SUCCESS;
 	}
 	if (r == 0)
 		r = arguments.detach ? detach_instance(instance) : serve_instance(&d);
-	return r < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+	if (r < 0)
+		return EXIT_FAILURE;
+	return EXIT_SUCCESS;
 }

@@ -14,11 +14,15 @@ static bool frame_piece(struct http_exchange *http, int number, const char *text
 
 	if (number != MONITOR_ELEMENT) {
 		http->more = NULL;
-		bytes = lines ? asprintf(&piece, "{\"reply\":%s}\n", text)
-			      : asprintf(&piece, "event: end\ndata: %s\n\n", text);
+		if (lines)
+			bytes = asprintf(&piece, "{\"reply\":%s}\n", text);
+		else
+			bytes = asprintf(&piece, "event: end\ndata: %s\n\n", text);
 	} else if (*text) {
-		bytes = lines ? asprintf(&piece, "{\"element\":%s}\n", text)
-			      : asprintf(&piece, "data: %s\n\n", text);
+		if (lines)
+			bytes = asprintf(&piece, "{\"element\":%s}\n", text);
+		else
+			bytes = asprintf(&piece, "data: %s\n\n", text);
 	} else {
 		bytes = asprintf(&piece, "%s", lines ? "{}\n" : ":\n\n");
 	}

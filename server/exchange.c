@@ -117,8 +117,11 @@ static json_t *typed_value(unsigned int types, const char *text)
 		return json_true();
 	if (types & IS_INTEGER && digits && digits < 16 && !text[digits])
 		return json_integer(strtoll(text, NULL, 10));
-	if (!(types & IS_ARRAY))
-		return types & IS_STRING ? json_string(text) : NULL;
+	if (!(types & IS_ARRAY)) {
+		if (types & IS_STRING)
+			return json_string(text);
+		return NULL;
+	}
 	array = json_array();
 	for (size_t length; *text; text += length + strspn(text + length, ",")) {
 		length = strcspn(text, ",");
@@ -212,9 +215,9 @@ int monitor_hear(const struct http_exchange *http, char **text)
 	size_t bytes;
 	int number;
 
-	return privsep_receive(worker->monitor, MONITOR_ANSWER_BYTES, &number, text, &bytes) < 0
-		       ? 0
-		       : number;
+	if (privsep_receive(worker->monitor, MONITOR_ANSWER_BYTES, &number, text, &bytes) < 0)
+		return 0;
+	return number;
 }
 
 int monitor_ask(struct http_exchange *http, enum monitor_verb verb, json_t *request, char **text)

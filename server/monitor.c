@@ -25,8 +25,9 @@ static int send_json(int worker, int number, const json_t *json)
 	size_t bytes;
 	_cleanup_free_ char *text = json_compact(json, &bytes);
 
-	return text && bytes <= MONITOR_ANSWER_BYTES ? privsep_send(worker, number, text, bytes)
-						     : -EMSGSIZE;
+	if (text && bytes <= MONITOR_ANSWER_BYTES)
+		return privsep_send(worker, number, text, bytes);
+	return -EMSGSIZE;
 }
 
 static int identify_request(const char *instance, const json_t *request, struct arena *arena,
@@ -69,8 +70,9 @@ static int stream_element(json_t *element, void *data)
 	}
 	if (stream->ended)
 		return 1;
-	return element ? send_json(stream->monitor->worker, MONITOR_ELEMENT, element)
-		       : privsep_send(stream->monitor->worker, MONITOR_ELEMENT, "", 0);
+	if (element)
+		return send_json(stream->monitor->worker, MONITOR_ELEMENT, element);
+	return privsep_send(stream->monitor->worker, MONITOR_ELEMENT, "", 0);
 }
 
 static int refuse_request(json_t **reply, int http, const char *why)

@@ -158,16 +158,19 @@ static json_t *change_vport_object(const struct api_request *request, json_t *ch
 	json_object_set(arguments, "force", json_object_get(request->query, "force"));
 	json_object_set_new(arguments, object ? "vports" : "name",
 			    object ? json_pack("[O]", object) : json_string(name));
-	result = object ? result_of_call(request, "vport-apply", arguments)
-			: result_of_call(&(struct api_request){.http = request->http}, "vport-del",
-					 arguments);
+	if (object)
+		result = result_of_call(request, "vport-apply", arguments);
+	else
+		result = result_of_call(&(struct api_request){.http = request->http}, "vport-del",
+					arguments);
 	if (!named && request->http->status == 412)
 		answer_problem(request->http, 409, "\"%s\" exists already", name);
 	if (result && !present && !is_dry_run(request) && json_text(request->query, "host"))
 		await_new_vport(request, name);
-	return result ? json_pack("{s:b, s:b}", "changed", !json_number(result, "unchanged"),
-				  "dry_run", is_dry_run(request))
-		      : NULL;
+	if (!result)
+		return NULL;
+	return json_pack("{s:b, s:b}", "changed", !json_number(result, "unchanged"), "dry_run",
+			 is_dry_run(request));
 }
 
 /* ---- The policy ------------------------------------------------------------------------------ */
@@ -234,9 +237,10 @@ static json_t *try_texts(const struct api_request *request, json_t *before, json
 {
 	json_t *diff = result_of_call(request, "policy-diff", json_pack("{s:O}", "after", after));
 
-	return diff ? json_pack("{s:b, s:b, s:o, s:O}", "changed", !json_equal(before, after),
-				"dry_run", true, "diff", diff, "policy", after)
-		    : NULL;
+	if (!diff)
+		return NULL;
+	return json_pack("{s:b, s:b, s:o, s:O}", "changed", !json_equal(before, after), "dry_run",
+			 true, "diff", diff, "policy", after);
 }
 
 static json_t *write_texts(const struct api_request *request, json_t *after, json_int_t base)
@@ -250,10 +254,11 @@ static json_t *write_texts(const struct api_request *request, json_t *after, jso
 			arguments, "comment",
 			json_sprintf("%s %.160s", request->http->method, request->http->path));
 	result = result_of_call(request, "policy-edit", arguments);
-	return result ? json_pack("{s:b, s:I, s:o}", "changed",
-				  !json_is_false(json_object_get(result, "changed")), "generation",
-				  json_number(result, "generation"), "result", result)
-		      : NULL;
+	if (!result)
+		return NULL;
+	return json_pack("{s:b, s:I, s:o}", "changed",
+			 !json_is_false(json_object_get(result, "changed")), "generation",
+			 json_number(result, "generation"), "result", result);
 }
 
 /* Makes the `changes`, or else takes the body's texts. `whole` has the conditions for the policy.
@@ -274,12 +279,16 @@ static json_t *change_policy_texts(const struct api_request *request, const json
 			answer_errno(http, r, NULL);
 		if (!before || r < 0 || base == previous)
 			break;
-		after = changes ? changed_texts(request, before, changes)
-				: json_incref(request->body);
+		if (changes)
+			after = changed_texts(request, before, changes);
+		else
+			after = json_incref(request->body);
 		if (!after)
 			break;
-		outcome = is_dry_run(request) ? try_texts(request, before, after)
-					      : write_texts(request, after, base);
+		if (is_dry_run(request))
+			outcome = try_texts(request, before, after);
+		else
+			outcome = write_texts(request, after, base);
 		if (!outcome && worker->last_error != ERROR_STALE)
 			break;
 	}
@@ -373,9 +382,9 @@ static unsigned int status_of_outcome(struct http_exchange *http, const json_t *
 	snprintf(number, sizeof(number), "%lld", json_number(outcome, "generation"));
 	if (json_object_get(outcome, "generation"))
 		http_set(http, "Dfw-Generation", number);
-	return json_is_false(json_object_get(json_object_get(outcome, "result"), "realised"))
-		       ? 202
-		       : usual;
+	if (json_is_false(json_object_get(json_object_get(outcome, "result"), "realised")))
+		return 202;
+	return usual;
 }
 
 static void answer_written(const struct api_request *request, const json_t *change,

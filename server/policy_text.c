@@ -6,6 +6,7 @@
 #include "policy/language/model.h"
 #include "policy/language/words.h"
 #include "policy_text.h"
+#include "util.h"
 
 #define SHORT_BODY 60 /* members of so many bytes stay on one line */
 
@@ -36,7 +37,9 @@ static const char *line_begun_by(const struct policy_text *text, const char *at)
 
 	while (at > begin && strchr(BLANKS, at[-1]))
 		at--;
-	return at == begin || at[-1] == '\n' ? at : NULL;
+	if (at == begin || at[-1] == '\n')
+		return at;
+	return NULL;
 }
 
 /* Returns the start of the next line if only blanks and a comment follow `at`; else NULL. */
@@ -76,7 +79,9 @@ static json_t *words_between(const char *from, const char *to, const char **end)
 		}
 		from = next;
 	}
-	return line ? json_stringn(line, kept) : NULL;
+	if (!line)
+		return NULL;
+	return json_stringn(line, kept);
 }
 
 /* ---- Reading --------------------------------------------------------------------------------- */
@@ -313,9 +318,9 @@ json_t *text_object(struct policy_text *text, enum object_kind kind, size_t n)
 
 json_t *object_id(enum object_kind kind, const json_t *object)
 {
-	return kind == OBJECT_RULE
-		       ? json_pack("s++", json_text(object, "tier"), "/", json_text(object, "name"))
-		       : json_incref(json_object_get(object, "name"));
+	if (kind == OBJECT_RULE)
+		return json_pack("s++", json_text(object, "tier"), "/", json_text(object, "name"));
+	return json_incref(json_object_get(object, "name"));
 }
 
 int text_find_object(struct policy_text *text, enum object_kind kind, const char *name,
@@ -328,7 +333,9 @@ int text_find_object(struct policy_text *text, enum object_kind kind, const char
 		return fail(-EEXIST, "%zu tiers have a rule \"%s\": name it as TIER/NAME", nr,
 			    name);
 	*object = nr ? object_in_model(text, kind, index) : NULL;
-	return nr && !*object ? -ENOMEM : 0;
+	if (nr && !*object)
+		return -ENOMEM;
+	return 0;
 }
 
 /* ---- Errors ---------------------------------------------------------------------------------- */
@@ -455,7 +462,8 @@ static void copy_up_to(FILE *out, const char **at, const char *to)
 {
 	if (to > *at)
 		fwrite(*at, 1, (size_t)(to - *at), out);
-	*at = to > *at ? to : *at;
+	if (to > *at)
+		*at = to;
 }
 
 /* Writes a body of several lines again. It cuts out and inserts single members. */
@@ -509,7 +517,9 @@ static json_t *body_text(const struct text_edit *edit, const struct statement *o
 		put_changed_body(out, edit->text, old, members);
 	else
 		put_new_body(out, members);
-	return fclose(out) == 0 ? json_string(body) : NULL;
+	if (fclose(out) != 0)
+		return NULL;
+	return json_string(body);
 }
 
 /* Returns the part of a tier's head after its name. For other kinds, that is a blank. */
@@ -525,10 +535,10 @@ static json_t *new_statement(const struct text_edit *edit)
 	_cleanup_json_ json_t *head = head_text(edit->object), *body = body_text(edit, NULL);
 	const char *name = json_text(edit->object, "name"), *quote = name_plain(name) ? "" : "\"";
 
-	return head && body
-		       ? json_sprintf("%s %s%s%s%s{%s}", keywords_of_kinds[edit->kind], quote, name,
-				      quote, json_string_value(head), json_string_value(body))
-		       : NULL;
+	if (head && body)
+		return json_sprintf("%s %s%s%s%s{%s}", keywords_of_kinds[edit->kind], quote, name,
+				    quote, json_string_value(head), json_string_value(body));
+	return NULL;
 }
 
 /* Finds the neighbour of a new statement: as the change says, else the last of its kind, else the
@@ -544,10 +554,10 @@ static int find_neighbour(const struct text_edit *edit, struct text_entry *neigh
 		return fail(-EINVAL, "there is no tier \"%s\"", named);
 	if (named) {
 		*neighbour = entry_in_model(policy, edit->kind, index);
-		return *after && neighbour->built_in
-			       ? fail(-EINVAL, "tier \"%s\" has no braces: name its successor",
-				      named)
-			       : (int)edit->kind;
+		if (*after && neighbour->built_in)
+			return fail(-EINVAL, "tier \"%s\" has no braces: name its successor",
+				    named);
+		return (int)edit->kind;
 	}
 	while (!json_is_true(json_object_get(edit->change, "first")) && index-- > 0) {
 		*neighbour = entry_in_model(policy, edit->kind, index);
@@ -648,8 +658,9 @@ static bool is_in_position(const struct text_edit *edit, size_t index)
 		return false;
 	if (strcmp(beside.tier, tier) != 0)
 		return !named;
-	return named ? beside.name && strcmp(beside.name, named) == 0
-		     : !json_is_true(json_object_get(edit->change, "first"));
+	if (named)
+		return beside.name && strcmp(beside.name, named) == 0;
+	return !json_is_true(json_object_get(edit->change, "first"));
 }
 
 static int check_object_form(const struct text_edit *edit)
@@ -716,9 +727,11 @@ static int change_present_object(const struct text_edit *edit, const json_t *pre
 		return fail(-ENOTSUP, "tier \"%s\" has rules%s", entry.name,
 			    edit->object ? " outside of braces" : ": delete them first");
 	read_statement(edit->text, edit->kind, &entry, &old);
-	if (!edit->object)
-		return edit->kind == OBJECT_RULE ? edit_one_rule(edit, present)
-						 : cut_statement(edit, &old);
+	if (!edit->object) {
+		if (edit->kind == OBJECT_RULE)
+			return edit_one_rule(edit, present);
+		return cut_statement(edit, &old);
+	}
 	if (!stays) {
 		const int r = move_object(edit, present, &old);
 
@@ -729,9 +742,9 @@ static int change_present_object(const struct text_edit *edit, const json_t *pre
 	if (edit->kind == OBJECT_RULE)
 		return replace_bytes(edit, old.value, old.value_end,
 				     json_incref(json_object_get(edit->object, "text")));
-	return edit->kind == OBJECT_TIER
-		       ? replace_bytes(edit, old.value, old.open, head_text(edit->object))
-		       : replace_bytes(edit, old.open + 1, old.close, body_text(edit, &old));
+	if (edit->kind == OBJECT_TIER)
+		return replace_bytes(edit, old.value, old.open, head_text(edit->object));
+	return replace_bytes(edit, old.open + 1, old.close, body_text(edit, &old));
 }
 
 int text_change_object(struct policy_text *text, enum object_kind kind, const json_t *present,
@@ -746,7 +759,9 @@ int text_change_object(struct policy_text *text, enum object_kind kind, const js
 		return r;
 	if (present) {
 		r = change_present_object(&edit, present, true);
-		return r == 1 ? change_present_object(&edit, present, false) : r;
+		if (r != 1)
+			return r;
+		return change_present_object(&edit, present, false);
 	}
 	if (kind == OBJECT_RULE)
 		return edit_one_rule(&edit, NULL);
@@ -795,5 +810,7 @@ int text_result(const struct policy_text *text, const json_t *before, json_t **a
 			    "the policy includes a file in the JSON form: change its texts");
 	else if (policy_to_json(text->policy, &converted) == 0)
 		*after = bundle_of_text(json_text(before, "main"), json_string(converted));
-	return *after ? 0 : -ENOMEM;
+	if (*after)
+		return 0;
+	return -ENOMEM;
 }

@@ -124,9 +124,9 @@ static const char *match_route(const struct api_route *route, const char *path)
 	if (strncmp(path, API_ROOT, strlen(API_ROOT)) != 0)
 		return NULL;
 	path += strlen(API_ROOT);
-	return strncmp(path, route->path, fixed) == 0 && !path[fixed] == !route->path[fixed]
-		       ? path + fixed
-		       : NULL;
+	if (strncmp(path, route->path, fixed) == 0 && !path[fixed] == !route->path[fixed])
+		return path + fixed;
+	return NULL;
 }
 
 static const struct api_route *find_route(const struct http_exchange *http)
@@ -211,12 +211,13 @@ void api_admit(struct http_exchange *http)
 	if (flags & ROUTE_OPEN)
 		return;
 	http->state = monitor_reply(http, MONITOR_IDENTIFY, json_incref(credentials));
-	if (http->state)
-		http->max_body =
-			strcmp(json_text_or(json_object_get(http->state, "result"), "role", ""),
-			       "operator") == 0
-				? MONITOR_REQUEST_BYTES
-				: LESSER_BYTES;
+	if (http->state) {
+		if (strcmp(json_text_or(json_object_get(http->state, "result"), "role", ""),
+			   "operator") == 0)
+			http->max_body = MONITOR_REQUEST_BYTES;
+		else
+			http->max_body = LESSER_BYTES;
+	}
 	/* An old cookie would hide a certificate. */
 	if (http->status == 401 && json_text(credentials, "session") &&
 	    !json_text(credentials, "token"))

@@ -92,7 +92,9 @@ int share_begin_call(const struct share *share, enum turn turn)
 		return call;
 	if (turn == NO_TURN || lock_any_shared(share->file, first, nr) >= 0)
 		return 0;
-	return lock_shared(share->file, F_SETLKW, F_WRLCK, first + call % nr, 1) ? 1 : -EBUSY;
+	if (!lock_shared(share->file, F_SETLKW, F_WRLCK, first + call % nr, 1))
+		return -EBUSY;
+	return 1;
 }
 
 void share_end_call(const struct share *share)
@@ -104,10 +106,10 @@ static uint64_t seconds_owed(const struct share *share, uint64_t now_s)
 {
 	uint64_t paid_s;
 
-	return pread(share->file, &paid_s, sizeof(paid_s), share->user) == sizeof(paid_s) &&
-			       paid_s > now_s
-		       ? paid_s - now_s
-		       : 0;
+	if (pread(share->file, &paid_s, sizeof(paid_s), share->user) == sizeof(paid_s) &&
+	    paid_s > now_s)
+		return paid_s - now_s;
+	return 0;
 }
 
 unsigned int share_write_delay(const struct share *share)

@@ -161,7 +161,9 @@ static int confine_tags(const struct dfw_context *context, const struct scope *s
 				      tags ? "; `--tag +K=V`, or \"tag_changes\", keeps the others"
 					   : "");
 	json_object_del(arguments, "tags");
-	return json_object_set(arguments, "tag_changes", changes) < 0 ? -ENOMEM : 0;
+	if (json_object_set(arguments, "tag_changes", changes) < 0)
+		return -ENOMEM;
+	return 0;
 }
 
 /* Asks the flow log for the editor's vports, each alone. Sums would include other vports. */

@@ -65,7 +65,9 @@ json_t *scope_declaration(const struct scope *scope, enum scope_kind kind, const
 {
 	const struct scope_object *object = scope_find(scope, kind, name);
 
-	return object ? object->declaration : NULL;
+	if (!object)
+		return NULL;
+	return object->declaration;
 }
 
 /* Whether the name begins with one of the editor's tiers and a dash. The longest tier decides, so

@@ -78,7 +78,8 @@ static bool find_block(const json_t *files, const struct place *place, struct te
 	for (bool above = line + strspn(line, " \t") == block->head; above && line > text;) {
 		line = start_of_line(text, line - 1);
 		above = line[strspn(line, " \t")] == '#';
-		block->begin = above ? line : block->begin;
+		if (above)
+			block->begin = line;
 	}
 	return block->end;
 }
@@ -167,7 +168,9 @@ int scope_view(const struct scope *scope, json_t **view)
 			json_object_get(rule, "log") ? " log" : "");
 	*view = bundle_of_text(VIEW_FILE, closed_text(out, &text));
 	json_object_set(*view, "generation", json_object_get(scope->saved, "generation"));
-	return *view ? 0 : -ENOMEM;
+	if (*view)
+		return 0;
+	return -ENOMEM;
 }
 
 /* ---- The way back ---------------------------------------------------------------------------- */
@@ -312,7 +315,9 @@ static int splice_blocks(const struct scope *scope, const struct scope *edited, 
 	if (r == 0)
 		*whole = json_pack("{s:O, s:O}", "main", json_object_get(bundle, "main"), "files",
 				   files);
-	return r == 0 && !*whole ? -ENOMEM : r;
+	if (r == 0 && !*whole)
+		return -ENOMEM;
+	return r;
 }
 
 /* Whether a text has a control character other than a tab or the end of a line. */

@@ -52,7 +52,8 @@ const char *audit_user(void)
 		login = (uid_t)strtoul(text, NULL, 10);
 	/* After a login as root, sudo knows the user better. */
 	if ((login != (uid_t)-1 && login != 0) || !user || !user[0]) {
-		login = login == (uid_t)-1 ? getuid() : login;
+		if (login == (uid_t)-1)
+			login = getuid();
 		entry = getpwuid(login);
 		user = entry ? entry->pw_name : NULL;
 	}

@@ -59,7 +59,9 @@ static int dial_daemon(const char *instance, enum daemon_id daemon)
 	if (strlen(run_path(instance, daemons[daemon].socket, path)) >= sizeof(address.sun_path))
 		return -ENAMETOOLONG;
 	strcpy(address.sun_path, path);
-	return connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0 ? -errno : TAKE_FD(fd);
+	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
+		return -errno;
+	return TAKE_FD(fd);
 }
 
 int daemon_running(const char *instance, enum daemon_id daemon)
@@ -69,8 +71,13 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 		open(run_path(instance, daemons[daemon].lock, path), O_RDONLY | O_CLOEXEC);
 	pid_t pid;
 
-	if (fd < 0)
-		return errno == ENOENT || errno == ENOTDIR ? 0 : errno == EACCES ? -EPERM : -errno;
+	if (fd < 0) {
+		if (errno == ENOENT || errno == ENOTDIR)
+			return 0;
+		if (errno == EACCES)
+			return -EPERM;
+		return -errno;
+	}
 	/* Check the pid first: probing the lock could make a starting daemon give up. */
 	pid = owner(fd);
 	if (pid <= 0)
@@ -82,8 +89,11 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 		if (connection < 0 && connection != -EAGAIN)
 			return 0;
 	}
-	if (flock(fd, LOCK_SH | LOCK_NB) < 0)
-		return errno == EWOULDBLOCK ? 1 : -errno;
+	if (flock(fd, LOCK_SH | LOCK_NB) < 0) {
+		if (errno != EWOULDBLOCK)
+			return -errno;
+		return 1;
+	}
 	return 0;
 }
 
@@ -125,10 +135,17 @@ static int wait_connected(int nn, const char *instance, enum daemon_id daemon)
 	for (long waited = 0, wait; waited < CLIENT_CONNECT_MS * 1000L; waited += wait) {
 		if (nn_get_statistic(nn, NN_STAT_CURRENT_CONNECTIONS) > 0)
 			return 0;
-		wait = waited < 1000 ? 50 : waited < POLL_MS * 2000 ? 1000 : POLL_MS * 1000;
+		if (waited < 1000)
+			wait = 50;
+		else if (waited < POLL_MS * 2000)
+			wait = 1000;
+		else
+			wait = POLL_MS * 1000;
 		nanosleep(&(struct timespec){.tv_nsec = wait * 1000}, NULL);
 	}
-	return daemon_running(instance, daemon) == 0 ? -ECONNREFUSED : -ENOTCONN;
+	if (daemon_running(instance, daemon) == 0)
+		return -ECONNREFUSED;
+	return -ENOTCONN;
 }
 
 int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, const char *file)
@@ -144,8 +161,11 @@ int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, con
 	char path[PATH_MAX], url[PATH_MAX + 8];
 	int nn, r = daemon_running(instance, daemon);
 
-	if (r <= 0)
-		return r < 0 ? r : -ECONNREFUSED;
+	if (r <= 0) {
+		if (r < 0)
+			return r;
+		return -ECONNREFUSED;
+	}
 	r = nn = nn_socket(AF_SP, protocol);
 	for (size_t i = 0; i < ARRAY_SIZE(options) && r >= 0; i++)
 		r = nn_setsockopt(nn, NN_SOL_SOCKET, options[i].name, &options[i].value,
@@ -154,7 +174,9 @@ int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, con
 	r = r < 0 || nn_connect(nn, url) < 0 ? -nn_errno() : wait_connected(nn, instance, daemon);
 	if (r < 0 && nn >= 0)
 		nn_close(nn);
-	return r < 0 ? r : nn;
+	if (r < 0)
+		return r;
+	return nn;
 }
 
 /*
@@ -234,7 +256,9 @@ static int greet(const struct connection *to)
 
 	if (r == 0)
 		r = transfer(to, POLLIN, hello, sizeof(hello), CLIENT_CONNECT_MS);
-	return r == 0 && memcmp(hello, expected, sizeof(hello)) != 0 ? -EBADMSG : r;
+	if (r == 0 && memcmp(hello, expected, sizeof(hello)) != 0)
+		return -EBADMSG;
+	return r;
 }
 
 /* Returns the socket. */
@@ -243,7 +267,9 @@ static int connect_once(const char *instance, enum daemon_id daemon)
 	_cleanup_close_ int fd = dial_daemon(instance, daemon);
 	int r = fd < 0 ? fd : greet(&(struct connection){instance, daemon, fd});
 
-	return r < 0 ? r : TAKE_FD(fd);
+	if (r < 0)
+		return r;
+	return TAKE_FD(fd);
 }
 
 /* A daemon that is starting has its lock before its socket. Returns the socket. */
@@ -252,11 +278,17 @@ static int connect_daemon(const char *instance, enum daemon_id daemon)
 	for (long waited = 0; waited < CLIENT_CONNECT_MS; waited += POLL_MS) {
 		int r = daemon_running(instance, daemon);
 
-		if (r <= 0)
-			return r < 0 ? r : -ECONNREFUSED;
+		if (r <= 0) {
+			if (r < 0)
+				return r;
+			return -ECONNREFUSED;
+		}
 		r = connect_once(instance, daemon);
-		if (r != -ENOENT && r != -ECONNREFUSED && r != -ECONNRESET && r != -EAGAIN)
-			return r == -ETIMEDOUT ? -ENOTCONN : r;
+		if (r != -ENOENT && r != -ECONNREFUSED && r != -ECONNRESET && r != -EAGAIN) {
+			if (r == -ETIMEDOUT)
+				return -ENOTCONN;
+			return r;
+		}
 		sleep_ms(POLL_MS);
 	}
 	return -ENOTCONN;
@@ -315,5 +347,7 @@ int daemon_request(const char *instance, enum daemon_id daemon, const char *comm
 	const struct connection to = {instance, daemon, fd};
 	int r = fd < 0 ? fd : send_request(&to, request);
 
-	return r < 0 ? r : receive_reply(&to, reply);
+	if (r < 0)
+		return r;
+	return receive_reply(&to, reply);
 }

@@ -62,7 +62,8 @@ static void dequeue_packet(struct sync_link *link)
 	if (!link->first)
 		link->last = NULL;
 	link->nr_waiting--;
-	link->nr_waiting_fds -= packet->nr_fds > 0;
+	if (packet->nr_fds > 0)
+		link->nr_waiting_fds--;
 	link_packet_clear(packet);
 	free(packet);
 }
@@ -99,8 +100,11 @@ static int send_now(const struct sync_link *link, const json_t *json, const int 
 		rights->cmsg_len = CMSG_LEN(nr_fds * sizeof(int));
 		memcpy(CMSG_DATA(rights), fds, nr_fds * sizeof(int));
 	}
-	if (sendmsg(link->fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL) < 0)
-		return errno == EPIPE ? -ECONNRESET : -errno;
+	if (sendmsg(link->fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL) < 0) {
+		if (errno == EPIPE)
+			return -ECONNRESET;
+		return -errno;
+	}
 	return 0;
 }
 
@@ -132,7 +136,8 @@ static int queue_packet(struct sync_link *link, json_t *json, const int *fds, si
 		link->first = packet;
 	link->last = packet;
 	link->nr_waiting++;
-	link->nr_waiting_fds += nr_fds > 0;
+	if (nr_fds > 0)
+		link->nr_waiting_fds++;
 	return 0;
 }
 
@@ -159,7 +164,9 @@ int sync_link_send_text(struct sync_link *link, json_t *json, const json_t *text
 	_cleanup_close_ int fd = -1;
 	int r = json_memfd(text, &fd);
 
-	return r < 0 ? r : sync_link_send(link, json_incref(owned), &fd, 1);
+	if (r < 0)
+		return r;
+	return sync_link_send(link, json_incref(owned), &fd, 1);
 }
 
 int sync_link_flush(struct sync_link *link)
@@ -167,8 +174,11 @@ int sync_link_flush(struct sync_link *link)
 	while (link->first) {
 		int r = send_now(link, link->first->json, link->first->fds, link->first->nr_fds);
 
-		if (r < 0)
-			return r == -EAGAIN ? 0 : r;
+		if (r < 0) {
+			if (r == -EAGAIN)
+				return 0;
+			return r;
+		}
 		dequeue_packet(link);
 	}
 	return 0;
@@ -205,15 +215,20 @@ int sync_link_receive(const struct sync_link *link, struct link_packet *packet)
 	if (!bytes)
 		return -ENOMEM;
 	nr = recvmsg(link->fd, &message, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
-	if (nr < 0)
-		return errno == EINTR ? -EAGAIN : -errno;
+	if (nr < 0) {
+		if (errno == EINTR)
+			return -EAGAIN;
+		return -errno;
+	}
 	take_fds(&message, packet);
 	if (nr > 0 && !(message.msg_flags & (MSG_TRUNC | MSG_CTRUNC)))
 		packet->json = json_loadb(bytes, (size_t)nr, 0, NULL);
 	if (json_is_object(packet->json))
 		return 0;
 	link_packet_clear(packet);
-	return nr == 0 ? -ECONNRESET : -EBADMSG;
+	if (nr == 0)
+		return -ECONNRESET;
+	return -EBADMSG;
 }
 
 void link_packet_clear(struct link_packet *packet)
@@ -257,5 +272,7 @@ int link_packet_text(const struct link_packet *packet, json_t **text)
 		return -errno;
 	*text = json_loadb(bytes, (size_t)stat.st_size, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
 	munmap(bytes, (size_t)stat.st_size);
-	return *text ? 0 : -EBADMSG;
+	if (*text)
+		return 0;
+	return -EBADMSG;
 }

@@ -65,15 +65,23 @@ size_t claims_of_vport(const struct policy_vport *vport, const uint8_t uuid[16],
 static int by_claim(const void *a, const void *b)
 {
 	const struct claim_key *left = a, *right = b;
-	const int order = left->kind - right->kind
-				  ?: (left->space > right->space) - (left->space < right->space)
-				  ?: memcmp(&left->value, &right->value, sizeof(left->value))
-				  ?: left->bits - right->bits;
+	int order = left->kind - right->kind;
 
-	if (order || !left->uuid)
-		return order ?: -1;
-	return memcmp(left->uuid, right->uuid, 16)
-		       ?: ((uintptr_t)a > (uintptr_t)b) - ((uintptr_t)a < (uintptr_t)b);
+	if (order == 0)
+		order = COMPARE(left->space, right->space);
+	if (order == 0)
+		order = memcmp(&left->value, &right->value, sizeof(left->value));
+	if (order == 0)
+		order = left->bits - right->bits;
+
+	if (order != 0)
+		return order;
+	if (!left->uuid)
+		return -1;
+	order = memcmp(left->uuid, right->uuid, 16);
+	if (order != 0)
+		return order;
+	return COMPARE((uintptr_t)a, (uintptr_t)b);
 }
 
 int claim_index_add(struct claim_index *index, const struct claim_key *keys, size_t nr)
@@ -98,7 +106,9 @@ void claim_index_remove(struct claim_index *index, const struct claim_key *keys,
 
 const struct claim_key *claim_index_any(const struct claim_index *index)
 {
-	return index->root ? *(const struct claim_key *const *)index->root : NULL;
+	if (!index->root)
+		return NULL;
+	return *(const struct claim_key *const *)index->root;
 }
 
 /* ---- Searching ------------------------------------------------------------------------------- */

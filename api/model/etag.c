@@ -28,9 +28,11 @@ int etag_check(const char *match, const json_t *present)
 
 	if (!match)
 		return 0;
-	if (strcmp(match, ETAG_ABSENT) == 0)
-		return present ? fail(-ECANCELED, ETAG_FAILED ": it exists; nothing was changed")
-			       : 0;
+	if (strcmp(match, ETAG_ABSENT) == 0) {
+		if (present)
+			return fail(-ECANCELED, ETAG_FAILED ": it exists; nothing was changed");
+		return 0;
+	}
 	if (*etag_of(present, tag) && (strcmp(match, "*") == 0 || strstr(match, tag)))
 		return 0;
 	return fail(-ECANCELED, ETAG_FAILED ": it has changed meanwhile; nothing was changed");

@@ -36,7 +36,9 @@ struct member_group *members_group(struct group_members *members, const char *na
 		return NULL;
 	members->groups = moved;
 	moved[members->nr_groups] = (struct member_group){.name = strdup(name)};
-	return moved[members->nr_groups].name ? &moved[members->nr_groups++] : NULL;
+	if (!moved[members->nr_groups].name)
+		return NULL;
+	return &moved[members->nr_groups++];
 }
 
 const struct prefix_list *members_of(const struct group_members *members, const char *group)
@@ -114,7 +116,9 @@ static int read_journal_line(struct group_members *members, char *line)
 		return -EBADMSG;
 	prefix.bits |= line[0] == '-' ? REMOVED : 0;
 	group = members_group(members, name);
-	return group ? prefix_list_push(&group->list, &prefix) : -ENOMEM;
+	if (!group)
+		return -ENOMEM;
+	return prefix_list_push(&group->list, &prefix);
 }
 
 /* Turns each group's changes into its members: the last change of a prefix counts. */
@@ -159,7 +163,8 @@ int members_read(struct group_members *members, const char *path)
 		r = read_journal_line(members, line);
 	}
 	free(TAKE_PTR(text));
-	r = r ?: settle_changes(members);
+	if (r == 0)
+		r = settle_changes(members);
 	if (r == 0 && members->journal_bytes < bytes)
 		log_warning("%s ends within line %zu: later changes of groups and blocks are lost",
 			    path, members->journal_lines + 1);
@@ -207,7 +212,9 @@ int members_open(struct group_members *members, const char *path)
 		return r;
 	members->path = strdup(path);
 	r = members->path ? open_members_journal(members) : -ENOMEM;
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return 0;
 }
 
 /* Writes a line for each member. */
@@ -246,7 +253,10 @@ static int write_to_journal(int journal, bool in, const char *group, const struc
 			return -ENOMEM;
 		write_changes_of(out, in, group, &some);
 		r = ferror(out) ? -ENOMEM : 0;
-		r = fclose(out) != 0 ? -ENOMEM : r ?: write_all(journal, text, length);
+		if (fclose(out) != 0)
+			r = -ENOMEM;
+		else if (r == 0)
+			r = write_all(journal, text, length);
 		*bytes += length;
 	}
 	return r;
@@ -284,7 +294,8 @@ int members_change(struct group_members *members, const char *group, const struc
 {
 	struct member_group *found = members_group(members, group);
 	size_t bytes = members->journal_bytes;
-	int r = found ? prefix_list_reserve(&found->list, in ? list->nr : 0) : -ENOMEM;
+	const size_t added = in ? list->nr : 0;
+	int r = found ? prefix_list_reserve(&found->list, added) : -ENOMEM;
 
 	if (r < 0 || list->nr == 0)
 		return r;
@@ -313,7 +324,10 @@ static int compact(struct group_members *members)
 	for (size_t i = 0; i < members->nr_groups; i++)
 		write_changes_of(out, true, members->groups[i].name, &members->groups[i].list);
 	r = ferror(out) ? -ENOMEM : 0;
-	r = fclose(out) != 0 ? -ENOMEM : r ?: file_replace(members->path, text, bytes);
+	if (fclose(out) != 0)
+		r = -ENOMEM;
+	else if (r == 0)
+		r = file_replace(members->path, text, bytes);
 	if (r < 0)
 		return r;
 	cleanup_close(&members->journal);
@@ -327,7 +341,11 @@ static uint32_t shifted_time(uint32_t time, int64_t seconds)
 {
 	const int64_t shifted = time + seconds;
 
-	return shifted < 1 ? 1 : shifted > UINT32_MAX ? UINT32_MAX : (uint32_t)shifted;
+	if (shifted < 1)
+		return 1;
+	if (shifted > UINT32_MAX)
+		return UINT32_MAX;
+	return (uint32_t)shifted;
 }
 
 void members_shift(struct group_members *members, int64_t seconds)
@@ -359,5 +377,7 @@ int members_sync(struct group_members *members)
 	file_reserve(members->journal, members->journal_bytes);
 	members->unsynced = r < 0;
 	members->outdated &= r < 0;
-	return r < 0 ? fail_errno(r, "%s", members->path) : 0;
+	if (r < 0)
+		return fail_errno(r, "%s", members->path);
+	return 0;
 }

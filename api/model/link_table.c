@@ -7,6 +7,7 @@
 
 #include "link_table.h"
 #include "netlink.h"
+#include "util.h"
 
 #define DUMP_TRIES 50 /* a change during a dump ends it with -EINTR */
 
@@ -18,7 +19,7 @@ static int compare_first_index(const void *a, const void *b)
 {
 	const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
-	return (x > y) - (x < y);
+	return COMPARE(x, y);
 }
 
 /* Keeps `r` if it is the first error. */
@@ -106,9 +107,10 @@ void link_table_free(struct link_table *table)
 
 const struct link_event *link_table_find(const struct link_table *table, uint32_t ifindex)
 {
-	return table->nr ? bsearch(&ifindex, table->links, table->nr, sizeof(*table->links),
-				   compare_first_index)
-			 : NULL;
+	if (!table->nr)
+		return NULL;
+	return bsearch(&ifindex, table->links, table->nr, sizeof(*table->links),
+		       compare_first_index);
 }
 
 /* ---- Sockets and routes ---------------------------------------------------------------------- */
@@ -225,7 +227,9 @@ static bool is_on_switch(struct link_table *table, const struct link_event *link
 static const struct link_event *veth_peer(const struct link_table *table,
 					  const struct link_event *link)
 {
-	return strcmp(link->kind, "veth") == 0 ? link_table_find(table, link->lower) : NULL;
+	if (strcmp(link->kind, "veth") != 0)
+		return NULL;
+	return link_table_find(table, link->lower);
 }
 
 bool link_joins_switches(struct link_table *table, const struct link_event *link)

@@ -67,10 +67,11 @@ static const struct {
 static const char *why_host(struct attributes link, const char *kind)
 {
 	/* The representor of a virtual function, "pf0vf3", is hardware with a VM behind it. */
-	if (!kind[0])
-		return strstr(netlink_text(link, IFLA_PHYS_PORT_NAME), "vf")
-			       ? NULL
-			       : "is a network card of the host";
+	if (!kind[0]) {
+		if (strstr(netlink_text(link, IFLA_PHYS_PORT_NAME), "vf"))
+			return NULL;
+		return "is a network card of the host";
+	}
 	for (size_t i = 0; i < ARRAY_SIZE(host_kinds); i++)
 		if (strcmp(kind, host_kinds[i].kind) == 0)
 			return host_kinds[i].why;
@@ -84,10 +85,14 @@ static void read_wiring(struct attributes link, struct link_event *event)
 
 	event->master = netlink_number(link, IFLA_MASTER);
 	/* A device in a VRF is routed like one without a master. */
-	event->on = !event->master || strcmp(kind, "vrf") == 0 ? LINK_ALONE
-		    : strcmp(kind, "bridge") == 0	       ? LINK_ON_BRIDGE
-		    : strcmp(kind, "openvswitch") == 0	       ? LINK_ON_OVS
-							       : LINK_ON_OTHER;
+	if (!event->master || strcmp(kind, "vrf") == 0)
+		event->on = LINK_ALONE;
+	else if (strcmp(kind, "bridge") == 0)
+		event->on = LINK_ON_BRIDGE;
+	else if (strcmp(kind, "openvswitch") == 0)
+		event->on = LINK_ON_OVS;
+	else
+		event->on = LINK_ON_OTHER;
 	event->bridge = event->on == LINK_ON_BRIDGE ? event->master : 0;
 	if (!netlink_find(link, IFLA_LINK_NETNSID))
 		event->lower = netlink_number(link, IFLA_LINK);
@@ -236,5 +241,7 @@ int links_find(const char *name, struct link_event *link)
 {
 	int r = request_link(0, name, link);
 
-	return r == 0 && strcmp(link->name, name) != 0 ? -ENODEV : r;
+	if (r == 0 && strcmp(link->name, name) != 0)
+		return -ENODEV;
+	return r;
 }

@@ -28,8 +28,9 @@ json_t *network_json(const struct policy_network *network)
 	if (!memchr(network->name, '\0', sizeof(network->name)) ||
 	    !policy_network_valid(network->name) || network->vlan > DFW_VLAN_LAST)
 		return NULL;
-	return network->vlan ? json_sprintf("%u=%s", network->vlan, network->name)
-			     : json_string(network->name);
+	if (network->vlan)
+		return json_sprintf("%u=%s", network->vlan, network->name);
+	return json_string(network->name);
 }
 
 /* ---- Spaces ---------------------------------------------------------------------------------- */

@@ -37,7 +37,8 @@ static bool fits_escaped(const char *texts, size_t bytes)
 	size_t escaped = bytes;
 
 	for (size_t i = 0; i < bytes; i++)
-		escaped += texts[i] == '"' || texts[i] == '\\';
+		if (texts[i] == '"' || texts[i] == '\\')
+			escaped++;
 	return escaped <= TAGS_UNPACKED_MAX;
 }
 
@@ -69,7 +70,9 @@ int tags_pack(json_t *tags, uint8_t packed[TAGS_PACKED_MAX])
 	if (r == Z_OK)
 		r = deflate(&stream, Z_FINISH);
 	deflateEnd(&stream);
-	return r == Z_STREAM_END ? (int)stream.total_out : -EMSGSIZE;
+	if (r != Z_STREAM_END)
+		return -EMSGSIZE;
+	return (int)stream.total_out;
 }
 
 int tags_unpack(const uint8_t *packed, size_t nr, char texts[TAGS_UNPACKED_MAX])
@@ -90,9 +93,9 @@ int tags_unpack(const uint8_t *packed, size_t nr, char texts[TAGS_UNPACKED_MAX])
 	inflateEnd(&stream);
 	if (r == Z_MEM_ERROR)
 		return -ENOMEM;
-	return r == Z_STREAM_END && bytes && !texts[bytes - 1] && fits_escaped(texts, bytes)
-		       ? (int)bytes
-		       : -EBADMSG;
+	if (r == Z_STREAM_END && bytes && !texts[bytes - 1] && fits_escaped(texts, bytes))
+		return (int)bytes;
+	return -EBADMSG;
 }
 
 /* Returns the most bytes that the field takes in an entry, see sync/daemon/vport_text.c. */
@@ -106,13 +109,15 @@ static size_t field_entry_bytes(const struct vport_spec *spec, const struct vpor
 		return 0;
 	if (field->at == offsetof(struct vport_spec, dev))
 		return 2 + sizeof(spec->dev);
-	if (!kind->set)
-		return field->max
-			       ? *(const size_t *)(base + field->count_at) * (2 + kind->wire_bytes)
-			       : 3 + strlen(base + field->at);
+	if (!kind->set) {
+		if (field->max)
+			return *(const size_t *)(base + field->count_at) * (2 + kind->wire_bytes);
+		return 3 + strlen(base + field->at);
+	}
 	for (size_t i = 0; i < ARRAY_SIZE(spec->vlans.words); i++)
-		runs += spec->vlans.words[i] &&
-			(i == 0 || spec->vlans.words[i] != spec->vlans.words[i - 1]);
+		if (spec->vlans.words[i] &&
+		    (i == 0 || spec->vlans.words[i] != spec->vlans.words[i - 1]))
+			runs++;
 	return 12 * runs;
 }
 

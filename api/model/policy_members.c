@@ -44,9 +44,9 @@ static struct prefix_list wanted_members(const struct group_members *members, si
 {
 	const struct prefix_list *all = &members->groups[group].list;
 
-	return whole || strchr(members->groups[group].name, MEMBERS_ZONE)
-		       ? *all
-		       : prefix_list_part(all, false);
+	if (whole || strchr(members->groups[group].name, MEMBERS_ZONE))
+		return *all;
+	return prefix_list_part(all, false);
 }
 
 /* `whole`: with the whole addresses. */
@@ -67,8 +67,9 @@ static struct policy_member *list_members(const struct group_members *members,
 	json_array_foreach (management, i, entry) {
 		list[*nr].group = policy_group(policy, POLICY_MANAGEMENT);
 		list[*nr].space = DFW_SPACE_DEFAULT;
-		*nr += prefix_parse(json_string_value(entry), &list[*nr].address,
-				    &list[*nr].prefix_bits) == 0;
+		if (prefix_parse(json_string_value(entry), &list[*nr].address,
+				 &list[*nr].prefix_bits) == 0)
+			(*nr)++;
 	}
 	for (i = 0; i < members->nr_groups; i++) {
 		uint64_t space = DFW_SPACE_ALL;

@@ -55,7 +55,9 @@ static json_t *apply_changes(const json_t *vports, json_t *changes)
 	json_object_foreach (changes, uuid, vport)
 		if (!json_is_null(vport))
 			r |= json_array_append(list, vport);
-	return r < 0 ? NULL : json_incref(list);
+	if (r < 0)
+		return NULL;
+	return json_incref(list);
 }
 
 /* Reads the journal first: a list that is newer than it has all of its changes. */
@@ -115,7 +117,9 @@ int remote_file_restore(struct remote_vports *remote, const char *state_dir)
 		return fail_errno(r, "%s/" REMOTE_VPORTS_FILE " or its journal", state_dir);
 	remote->unknown = json_is_true(json_object_get(json, "unknown"));
 	r = remote_vports_put(remote, json_object_get(json, "vports"));
-	return r < 0 ? r : 0;
+	if (r < 0)
+		return r;
+	return 0;
 }
 
 /* ---- Writing --------------------------------------------------------------------------------- */
@@ -163,7 +167,9 @@ static char *line_of_changes(const struct remote_vports *remote)
 			return NULL;
 	}
 	text = json_dumps(changes, JSON_COMPACT);
-	return text && asprintf(&line, "%s\n", text) >= 0 ? line : NULL;
+	if (text && asprintf(&line, "%s\n", text) >= 0)
+		return line;
+	return NULL;
 }
 
 /* Appends one line to the journal, and syncs it. After an error the list must be written. */
@@ -188,7 +194,9 @@ static int append_changes(struct remote_file *file, const struct remote_vports *
 	file->changes += json_object_size(remote->unsaved);
 	fd = open(path, O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW);
 	r = fd < 0 ? -errno : write_all(fd, line, strlen(line));
-	return r == 0 && fdatasync(fd) < 0 ? -errno : r;
+	if (r == 0 && fdatasync(fd) < 0)
+		return -errno;
+	return r;
 }
 
 /* A failure affects only the next start, which would use an outdated list. */

@@ -423,5 +423,7 @@ json_t *remote_vports_named(const struct remote_vports *remote, const char *name
 		if (strcmp(vport->vport.name, name) == 0 &&
 		    (!best || vport->liveness > best->liveness))
 			best = vport;
-	return best ? best->json : NULL;
+	if (!best)
+		return NULL;
+	return best->json;
 }

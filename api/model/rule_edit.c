@@ -56,9 +56,10 @@ static int match_one_rule(const struct policy *policy, const char *tier, const c
 	if (nr == 0)
 		return fail(-EINVAL, "%s%s has no rule '%s'", tier ? "tier " : "the policy",
 			    tier ?: "", text ?: name);
-	return nr == 1 ? 0
-		       : fail(-EINVAL, "%zu rules are '%s': name one, such as %s/%s", nr,
-			      text ?: name, (*found)->tier->name, (*found)->name);
+	if (nr != 1)
+		return fail(-EINVAL, "%zu rules are '%s': name one, such as %s/%s", nr,
+			    text ?: name, (*found)->tier->name, (*found)->name);
+	return 0;
 }
 
 /* Whether the text of a rule begins with "NAME:". */
@@ -111,7 +112,9 @@ static const char *own_line(const char *text, const struct place *place)
 {
 	const char *line = text_at(text, place) - (place->column - 1);
 
-	return strspn(line, BLANKS) == place->column - 1 ? line : NULL;
+	if (strspn(line, BLANKS) == place->column - 1)
+		return line;
+	return NULL;
 }
 
 const char *comment_above(const char *text, const char *line)
@@ -136,7 +139,9 @@ int splice_text(json_t *file, const char *from, const char *to, json_t *with)
 	_cleanup_json_ json_t *whole =
 		json_pack("s%++", text, (size_t)(from - text), json_string_value(middle), to);
 
-	return whole && json_string_set(file, json_string_value(whole)) == 0 ? 0 : -ENOMEM;
+	if (whole && json_string_set(file, json_string_value(whole)) == 0)
+		return 0;
+	return -ENOMEM;
 }
 
 /* Writes a rule before or after a neighbour: on a line of its own if the neighbour has one. */
@@ -163,7 +168,8 @@ const char *next_in_code(const char *at)
 	if (*at != '"')
 		return *at == '#' ? strchrnul(at, '\n') : at + 1;
 	for (at++; *at != '"'; at++)
-		at += *at == '\\';
+		if (*at == '\\')
+			at++;
 	return at + 1;
 }
 
@@ -254,10 +260,12 @@ static int change_json_file(json_t *file, json_t *root, const char *tier,
 	if (alone && policy_to_json(alone, &model) == 0)
 		parsed = json_loads(model, 0, NULL);
 	tiers = json_object_get(parsed, "tiers");
-	r = alone ? json_array_insert(
-			    rules, index,
-			    json_array_get(json_object_get(json_array_get(tiers, 0), "rules"), 0))
-		  : json_array_remove(rules, index);
+	if (alone)
+		r = json_array_insert(
+			rules, index,
+			json_array_get(json_object_get(json_array_get(tiers, 0), "rules"), 0));
+	else
+		r = json_array_remove(rules, index);
 	dumped = r == 0 ? json_dumps(root, JSON_INDENT(indent)) : NULL;
 	return splice_text(file, text, text + strlen(text), json_pack("s+", dumped, "\n"));
 }
@@ -268,7 +276,9 @@ json_t *file_to_change(json_t *bundle, const char *name)
 {
 	_cleanup_free_ char *path = bundle_resolve(NULL, name);
 
-	return path ? (json_t *)bundle_text(json_object_get(bundle, "files"), path) : NULL;
+	if (!path)
+		return NULL;
+	return (json_t *)bundle_text(json_object_get(bundle, "files"), path);
 }
 
 /* Parses the changed bundle, which must have `nr_rules`. A line that is indented more than a rule
@@ -303,7 +313,8 @@ static int find_position(const struct policy *policy, const struct rule_edit *ed
 			       : !policy->tiers.items[i]->applied_to.nr && !(edit->first && *tier))
 			*tier = policy->tiers.items[i];
 	for (size_t i = 0; i < policy->tiers.nr; i++)
-		own += !file_is_followed(policy->tiers.items[i]->place.file);
+		if (!file_is_followed(policy->tiers.items[i]->place.file))
+			own++;
 	if (!edit->tier && !*tier && own)
 		return fail(-EINVAL, "every tier is confined to some vports: name one");
 	if (edit->tier && !*tier && (own || !name_plain(edit->tier)))
@@ -317,7 +328,9 @@ static int find_position(const struct policy *policy, const struct rule_edit *ed
 /* Sets edit->name. Returns 0 or -ENOMEM. */
 static int name_edited(struct rule_edit *edit, const char *tier, const char *name)
 {
-	return asprintf(&edit->name, "%s/%s", tier, name) < 0 ? -ENOMEM : 0;
+	if (asprintf(&edit->name, "%s/%s", tier, name) < 0)
+		return -ENOMEM;
+	return 0;
 }
 
 int rule_edit_add(json_t *bundle, struct rule_edit *edit, struct policy_errors *errors)
@@ -345,13 +358,16 @@ int rule_edit_add(json_t *bundle, struct rule_edit *edit, struct policy_errors *
 	if (r < 0 || (r = policy_rule_text(alone, alone->rules_by_id[0]->id, &edit->text)) < 0)
 		return r;
 	name = alone->rules_by_id[0]->name;
-	tier_name = tier ? tier->name : edit->tier ?: "default";
-	if (match_rules(policy, tier_name, label[0] ? NULL : name, edit->text, &same))
-		return rule_end(same) > policy->now
-			       ? name_edited(edit, tier_name, same->name)
-			       : fail(-EINVAL,
-				      "rule %s/%s is the same, but has ended: delete it first",
-				      tier_name, same->name);
+	if (tier)
+		tier_name = tier->name;
+	else
+		tier_name = edit->tier ?: "default";
+	if (match_rules(policy, tier_name, label[0] ? NULL : name, edit->text, &same)) {
+		if (rule_end(same) > policy->now)
+			return name_edited(edit, tier_name, same->name);
+		return fail(-EINVAL, "rule %s/%s is the same, but has ended: delete it first",
+			    tier_name, same->name);
+	}
 	if (match_rules(policy, tier_name, name, NULL, &same))
 		return fail(-EINVAL, "tier %s has another rule '%s': delete it first", tier_name,
 			    name);
@@ -361,12 +377,18 @@ int rule_edit_add(json_t *bundle, struct rule_edit *edit, struct policy_errors *
 	if (!file || asprintf(&line, "%s%s", label, rule) < 0)
 		return -ENOMEM;
 	root = json_of_file(file);
-	r = root	? change_json_file(file, root, tier_name, neighbour, after, alone)
-	    : neighbour ? insert_beside(file, neighbour, after, line)
-			: insert_first(file, tier, edit->tier, line);
+	if (root)
+		r = change_json_file(file, root, tier_name, neighbour, after, alone);
+	else if (neighbour)
+		r = insert_beside(file, neighbour, after, line);
+	else
+		r = insert_first(file, tier, edit->tier, line);
 	edit->changed = true;
-	r = r ?: check_edited(bundle, policy->nr_rules + 1, errors);
-	return r ?: name_edited(edit, tier_name, name);
+	if (r == 0)
+		r = check_edited(bundle, policy->nr_rules + 1, errors);
+	if (r != 0)
+		return r;
+	return name_edited(edit, tier_name, name);
 }
 
 int rule_edit_remove(json_t *bundle, struct rule_edit *edit, struct policy_errors *errors)
@@ -395,10 +417,16 @@ int rule_edit_remove(json_t *bundle, struct rule_edit *edit, struct policy_error
 	if (!file)
 		return -ENOMEM;
 	root = json_of_file(file);
-	r = root ? change_json_file(file, root, rule->tier->name, rule, false, NULL)
-		 : cut_rule(file, rule);
+	if (root)
+		r = change_json_file(file, root, rule->tier->name, rule, false, NULL);
+	else
+		r = cut_rule(file, rule);
 	edit->changed = true;
-	r = r ?: check_edited(bundle, policy->nr_rules - 1, errors);
-	r = r ?: policy_rule_text(policy, rule->id, &edit->text);
-	return r ?: name_edited(edit, rule->tier->name, rule->name);
+	if (r == 0)
+		r = check_edited(bundle, policy->nr_rules - 1, errors);
+	if (r == 0)
+		r = policy_rule_text(policy, rule->id, &edit->text);
+	if (r != 0)
+		return r;
+	return name_edited(edit, rule->tier->name, rule->name);
 }

@@ -47,8 +47,11 @@ int state_format_of(const char *directory)
 	DIR *entries = opendir(directory);
 	int highest = 0;
 
-	if (!entries)
-		return errno == ENOENT ? STATE_FORMAT : -errno;
+	if (!entries) {
+		if (errno != ENOENT)
+			return -errno;
+		return STATE_FORMAT;
+	}
 	for (const struct dirent *entry; (entry = readdir(entries));) {
 		const int format = format_of_name(entry->d_name);
 

@@ -434,9 +434,14 @@ static int compare_edits(const void *left, const void *right)
 {
 	const struct text_edit *a = left, *b = right;
 
-	if (a->from != b->from)
-		return a->from < b->from ? -1 : 1;
-	return a->order < b->order ? -1 : 1;
+	if (a->from != b->from) {
+		if (a->from < b->from)
+			return -1;
+		return 1;
+	}
+	if (a->order < b->order)
+		return -1;
+	return 1;
 }
 
 /* Returns the edited text as a string. NULL: no memory. */

@@ -957,7 +957,9 @@ json_t *spec_to_json(const struct vport_spec *spec)
 		r |= json_object_set_new(json, "confirmed", json_true());
 	if (spec->vm_stopped)
 		r |= json_object_set_new(json, "vm_stopped", json_true());
-	return r < 0 ? NULL : json_incref(json);
+	if (r < 0)
+		return NULL;
+	return json_incref(json);
 }
 
 /* Replaces the learned addresses by `list`, unless it is NULL. Returns 0 or fail(). */

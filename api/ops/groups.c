@@ -15,6 +15,7 @@
 #include "revisions.h"
 #include "instance.h"
 #include "operation.h"
+#include "util.h"
 
 #define MAX_REMOTE_ROWS 20000 /* in an answer to another host */
 
@@ -30,7 +31,9 @@ int inventory_of_host(const char *instance, struct inventory *inventory)
 		return r;
 	answer = json_pack("{s:O?}", "vports", json_object_get(stored, "vports"));
 	r = inventory_read(inventory, answer, state_path(instance, GROUP_MEMBERS_FILE, path));
-	return r < 0 ? fail_errno(r, "cannot read vports and groups") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot read vports and groups");
+	return 0;
 }
 
 /* A vport of this host, with the addresses that its VM has resolved. */
@@ -370,8 +373,10 @@ static int list_walked_vports(struct group_reading *reading, struct member_walk 
 	       strcmp(reading->vports[reading->nr_listed].name, POLICY_AMBIGUOUS_NAME) != 0)
 		reading->nr_listed++;
 	walk->vports = reading->vports;
-	walk->nr_vports =
-		context->local || context->host ? inventory->nr_specs : reading->nr_listed;
+	if (context->local || context->host)
+		walk->nr_vports = inventory->nr_specs;
+	else
+		walk->nr_vports = reading->nr_listed;
 	return r;
 }
 

@@ -45,8 +45,9 @@ bool bpffs_mounted(void)
 {
 	struct statfs fs;
 
-	return statfs(DFW_BPFFS, &fs) < 0 ? errno == EACCES
-					  : (unsigned long)fs.f_type == BPF_FS_MAGIC;
+	if (statfs(DFW_BPFFS, &fs) < 0)
+		return errno == EACCES;
+	return (unsigned long)fs.f_type == BPF_FS_MAGIC;
 }
 
 int state_json(const char *instance, const char *file, json_t **json)
@@ -54,13 +55,18 @@ int state_json(const char *instance, const char *file, json_t **json)
 	char path[PATH_MAX];
 	_cleanup_fclose_ FILE *in = fopen(state_path(instance, file, path), "re");
 
-	if (!in)
-		return errno == EACCES ? -EPERM : -errno;
+	if (!in) {
+		if (errno == EACCES)
+			return -EPERM;
+		return -errno;
+	}
 	*json = json_loadf(in, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
 	/* dfwd changes a vport in its file in place, and may have done so just now. */
 	if (!*json && fseek(in, 0, SEEK_SET) == 0)
 		*json = json_loadf(in, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
-	return *json ? 0 : -EBADMSG;
+	if (*json)
+		return 0;
+	return -EBADMSG;
 }
 
 int state_vports(const char *instance, bool remote, json_t **json)
@@ -71,7 +77,9 @@ int state_vports(const char *instance, bool remote, json_t **json)
 	if (!remote)
 		return state_json(instance, "vports.json", json);
 	r = remote_file_read(state_path(instance, NULL, path), json);
-	return r == -EACCES ? -EPERM : r;
+	if (r == -EACCES)
+		return -EPERM;
+	return r;
 }
 
 int state_vports_index(const char *instance, struct json_index *index)
@@ -80,7 +88,9 @@ int state_vports_index(const char *instance, struct json_index *index)
 	int r = json_index_read(index, state_path(instance, "vports.json", path));
 
 	/* See state_json(). */
-	return r == -EBADMSG ? json_index_read(index, path) : r;
+	if (r == -EBADMSG)
+		return json_index_read(index, path);
+	return r;
 }
 
 int state_json_or_fail(const char *instance, const char *file, const char *missing, json_t **json)

@@ -215,7 +215,9 @@ const char *naming_address(struct naming *naming, const char *address)
 	}
 	naming_key(naming->space ?: DFW_SPACE_DEFAULT, address, key);
 	owner = table_find_name(&naming->owners, key);
-	return owner ? owner->vport : NULL;
+	if (!owner)
+		return NULL;
+	return owner->vport;
 }
 
 /* ---- Services -------------------------------------------------------------------------------- */
@@ -233,9 +235,9 @@ int naming_service(const char *instance, const char *text, struct policy **servi
 	_cleanup_policy_ struct policy *active = policy_enforced(instance, 0);
 	_cleanup_free_ char *before = NULL;
 
-	return active && policy_to_text(active, &before) < 0
-		       ? -ENOMEM
-		       : naming_service_in(before, text, service);
+	if (active && policy_to_text(active, &before) < 0)
+		return -ENOMEM;
+	return naming_service_in(before, text, service);
 }
 
 int naming_service_in(const char *before, const char *text, struct policy **service)

@@ -127,7 +127,9 @@ static int compare_sorted(const void *a, const void *b)
 {
 	const struct sorted_element *left = a, *right = b;
 
-	return strcmp(left->key, right->key) ?: left->index < right->index ? -1 : 1;
+	if (!streq(left->key, right->key))
+		return strcmp(left->key, right->key);
+	return COMPARE(left->index, right->index);
 }
 
 int json_sort_by(json_t *array, const char *key)

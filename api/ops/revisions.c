@@ -93,7 +93,9 @@ int revisions_whole_base(const char *instance, json_t **base)
 	*base = json_pack("{s:i, s:s, s:[{s:s, s:s}]}", "generation", 0, "main", "policy.dfw",
 			  "files", "name", "policy.dfw", "text",
 			  "default in drop\ndefault out drop\n");
-	return *base ? 0 : -ENOMEM;
+	if (*base)
+		return 0;
+	return -ENOMEM;
 }
 
 bool revisions_may_be_followed(const char *instance)

@@ -124,8 +124,9 @@ int daemon_call(const struct dfw_context *context, int daemon, const char *reque
 	_cleanup_json_ json_t *reply = NULL;
 	int r = daemon_request(context->instance, daemon, request, arguments, &reply);
 
-	return r < 0 ? daemon_fail(context, daemon, r)
-		     : take_daemon_reply(context, daemon, reply, result);
+	if (r < 0)
+		return daemon_fail(context, daemon, r);
+	return take_daemon_reply(context, daemon, reply, result);
 }
 
 /* One call on its way. `name` is this host's, or NULL outside a cluster. */
@@ -166,10 +167,10 @@ static int answer_here(const struct routing *call)
 		(operation->runner == IN_EITHER && in_cluster(call->context->instance));
 	const json_int_t begin_us = (json_int_t)(monotonic_ns() / 1000);
 	_cleanup_json_ json_t *answer = NULL;
-	int r = operation->runner == IN_CALLER
-			? run_in_caller(call, &answer)
-			: daemon_call(call->context, in_syncd ? DFWSYNCD : DFWD, operation->name,
-				      json_incref(call->arguments), &answer);
+	const int daemon = in_syncd ? DFWSYNCD : DFWD;
+	int r = operation->runner == IN_CALLER ? run_in_caller(call, &answer)
+					       : daemon_call(call->context, daemon, operation->name,
+							     json_incref(call->arguments), &answer);
 	const json_int_t end_us = (json_int_t)(monotonic_ns() / 1000);
 
 	if (r < 0)
@@ -178,7 +179,9 @@ static int answer_here(const struct routing *call)
 				  json_pack("{s:s?, s:o, s:I, s:I}", "host", call->name, "answer",
 					    answer ? TAKE_PTR(answer) : json_object(), "took_us",
 					    end_us - begin_us, "at_us", end_us));
-	return r < 0 ? -ENOMEM : 0;
+	if (r < 0)
+		return -ENOMEM;
+	return 0;
 }
 
 /* ---- Other hosts ----------------------------------------------------------------------------- */
@@ -275,7 +278,9 @@ static int answer_there(const struct routing *call, const char *host)
 		return take_daemon_reply(call->context, DFWSYNCD, failure, &unused);
 	if (!json_object_get(entry, "answer"))
 		return host_fail(call, host, entry);
-	return json_array_append(call->answers, entry) < 0 ? -ENOMEM : 0;
+	if (json_array_append(call->answers, entry) < 0)
+		return -ENOMEM;
+	return 0;
 }
 
 /* Adds the answer of the vport's owner. */
@@ -301,8 +306,9 @@ static int answer_at_owner(const struct routing *call, const char *vport)
 			&(struct operation){.name = "vport-remove", .runner = IN_DFWSYNCD};
 		return answer_here(&removal);
 	}
-	return json_text(found, "host") ? answer_there(call, json_text(found, "host"))
-					: answer_here(call);
+	if (json_text(found, "host"))
+		return answer_there(call, json_text(found, "host"));
+	return answer_here(call);
 }
 
 /* Adds the answers of the hosts that the context and the row choose. */
@@ -321,14 +327,16 @@ static int collect_answers(const struct routing *call)
 		return fail(-EINVAL, "--local: %s concerns other hosts", vport ?: "the policy");
 	if (operation->allowed_hosts == NO_OTHER_HOST || context->local)
 		return answer_here(call);
-	if (context->host)
-		return call->name && strcmp(context->host, call->name) == 0
-			       ? answer_here(call)
-			       : answer_there(call, context->host);
+	if (context->host) {
+		if (call->name && strcmp(context->host, call->name) == 0)
+			return answer_here(call);
+		return answer_there(call, context->host);
+	}
 	if (!call->name || operation->route == ROUTE_HERE || passed_on)
 		return answer_here(call);
-	return operation->route == ROUTE_ALL && !vport ? answer_everywhere(call)
-						       : answer_at_owner(call, vport);
+	if (operation->route == ROUTE_ALL && !vport)
+		return answer_everywhere(call);
+	return answer_at_owner(call, vport);
 }
 
 /* Runs the operation where it belongs, and appends each host's entry to `answers`. */

@@ -66,7 +66,9 @@ static struct dfw_flow_page *map_pages(int table, uint32_t nr)
 	void *pages = mmap(NULL, nr * sizeof(struct dfw_flow_page), PROT_READ | PROT_WRITE,
 			   MAP_SHARED, table, 0);
 
-	return pages == MAP_FAILED ? NULL : pages;
+	if (pages == MAP_FAILED)
+		return NULL;
+	return pages;
 }
 
 int flow_table_init(int table, struct flow_table_size size)
@@ -221,8 +223,11 @@ int flow_walk_next(struct flow_walk *walk)
 				     &walk->cursor, numbers, walk->pages, &nr, NULL);
 
 	walk->nr = 0;
-	if (r < 0 && r != -ENOENT)
-		return r == -EINTR ? 1 : r;
+	if (r < 0 && r != -ENOENT) {
+		if (r == -EINTR)
+			return 1;
+		return r;
+	}
 	for (uint32_t i = 0; i < nr; i++) {
 		walk->overflows |= walk->pages[i].elsewhere != 0;
 		if (walk->at == 0 || dfw_overflow_has(&walk->overflow, numbers[i]))
@@ -253,7 +258,9 @@ int flow_table_each(int table, int more,
 		for (uint32_t i = 0; i < walk.nr && r == 0; i++)
 			r = each(walk.entries[i], data);
 	}
-	return r ? r : left;
+	if (r)
+		return r;
+	return left;
 }
 
 /* ---- Filling --------------------------------------------------------------------------------- */
@@ -270,7 +277,9 @@ int flow_filler_begin(struct flow_filler *filler, int table, const __u64 *secret
 	if (!filler->pages)
 		return -errno;
 	filler->overflow = calloc(filler->size.overflow.pages + 1, sizeof(*filler->overflow));
-	return filler->overflow ? 0 : -ENOMEM;
+	if (!filler->overflow)
+		return -ENOMEM;
+	return 0;
 }
 
 void flow_filler_end(struct flow_filler *filler)

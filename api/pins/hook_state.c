@@ -55,7 +55,9 @@ int tcx_list(uint32_t ifindex, bool egress, struct tcx_programs *programs)
 	r = bpf_prog_query((int)ifindex, TCX_SIDE(egress), 0, NULL, programs->ids, &programs->nr);
 	if (r < 0)
 		programs->nr = 0;
-	return r == -EINVAL || r == -EOPNOTSUPP ? 0 : r;
+	if (r == -EINVAL || r == -EOPNOTSUPP)
+		return 0;
+	return r;
 }
 
 /* Tells by its handle whether a filter is ours, and which one. */
@@ -63,8 +65,9 @@ static enum filter_role role_of_filter(uint32_t handle)
 {
 	if (handle == FILTER_MAIN_AGAIN)
 		return FILTER_MAIN;
-	return handle >= FILTER_FRONT && handle <= FILTER_LEAVE ? (enum filter_role)handle
-								: FILTER_FOREIGN;
+	if (handle >= FILTER_FRONT && handle <= FILTER_LEAVE)
+		return (enum filter_role)handle;
+	return FILTER_FOREIGN;
 }
 
 /* Each classifier nests its actions in its own way, but an action's kind is always this text. */
@@ -147,9 +150,12 @@ static int read_qdisc_kind(const struct nlmsghdr *message, void *data)
 	const char *kind =
 		netlink_text(netlink_attributes(message, sizeof(struct tcmsg)), TCA_KIND);
 
-	*(int *)data = strcmp(kind, "clsact") == 0    ? QDISC_CLSACT
-		       : strcmp(kind, "ingress") == 0 ? QDISC_INGRESS
-						      : QDISC_NONE;
+	if (strcmp(kind, "clsact") == 0)
+		*(int *)data = QDISC_CLSACT;
+	else if (strcmp(kind, "ingress") == 0)
+		*(int *)data = QDISC_INGRESS;
+	else
+		*(int *)data = QDISC_NONE;
 	return MNL_CB_OK;
 }
 
@@ -162,7 +168,9 @@ int ingress_qdisc_of(uint32_t ifindex)
 
 	request->nlmsg_flags = NLM_F_ECHO;
 	r = netlink_ask(NETLINK_ROUTE, request, read_qdisc_kind, &kind);
-	return r < 0 && r != -ENOENT ? r : kind;
+	if (r < 0 && r != -ENOENT)
+		return r;
+	return kind;
 }
 
 /* ---- The detour ------------------------------------------------------------------------------ */
@@ -207,8 +215,11 @@ static int detour_is_up(uint32_t ifindex)
 	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg,
 						   .ifi_index = (int)(ifindex | DFW_DETOUR_INDEX));
 	bool up = false;
+	int r = netlink_ask(NETLINK_ROUTE, request, read_link_is_up, &up);
 
-	return netlink_ask(NETLINK_ROUTE, request, read_link_is_up, &up) ?: up;
+	if (r != 0)
+		return r;
+	return up;
 }
 
 /* Counts the parts of a table that are as they shall be. */
@@ -225,11 +236,13 @@ static int count_table_part(const struct nlmsghdr *message, void *data)
 
 	switch (NFNL_MSG_TYPE(message->nlmsg_type)) {
 	case NFT_MSG_NEWTABLE:
-		parts->nr += !netlink_number(all, NFTA_TABLE_FLAGS);
+		if (!netlink_number(all, NFTA_TABLE_FLAGS))
+			parts->nr++;
 		break;
 	case NFT_MSG_NEWCHAIN:
-		parts->nr += strcmp(netlink_text(netlink_nest(all, NFTA_CHAIN_HOOK), NFTA_HOOK_DEV),
-				    parts->device) == 0;
+		if (strcmp(netlink_text(netlink_nest(all, NFTA_CHAIN_HOOK), NFTA_HOOK_DEV),
+			   parts->device) == 0)
+			parts->nr++;
 		break;
 	default:
 		parts->nr++;
@@ -263,8 +276,11 @@ int detour_forwards(uint32_t ifindex)
 		r = count_table_parts(ifindex, NFT_MSG_GETCHAIN, detour_chains[i], &parts);
 	if (r == 0)
 		r = count_table_parts(ifindex, NFT_MSG_GETRULE, NULL, &rules);
-	if (r < 0)
-		return r == -ENOENT ? 0 : r;
+	if (r < 0) {
+		if (r == -ENOENT)
+			return 0;
+		return r;
+	}
 	return parts.nr == 1 + ARRAY_SIZE(detour_chains) && rules.nr == DETOUR_RULES;
 }
 
@@ -313,7 +329,9 @@ static int read_program_facts(uint32_t id, struct program_facts *facts)
 	*facts = (struct program_facts){};
 	r = fd < 0 ? fd : bpf_obj_get_info_by_fd(fd, &info, &bytes);
 	memcpy(facts->name, info.name, sizeof(facts->name));
-	return r == -ENOENT ? 0 : r;
+	if (r == -ENOENT)
+		return 0;
+	return r;
 }
 
 bool program_is_named(uint32_t id, const char *prefix)
@@ -374,7 +392,9 @@ static int walk_tcx(struct side_walk *walk, uint32_t ifindex)
 
 	for (uint32_t i = 0; i < programs.nr && fault == HOOK_MISSING; i++)
 		fault = meet_program(walk, programs.ids[i]);
-	return r < 0 ? r : fault;
+	if (r < 0)
+		return r;
+	return fault;
 }
 
 /* Meets the side's filters, and leaves them in *filters. Returns as meet_program(). */
@@ -386,7 +406,9 @@ static int walk_filters(struct side_walk *walk, uint32_t ifindex, struct tc_filt
 		fault = meet_program(walk, filters->list[i].program);
 	if (fault == HOOK_MISSING && filters_find(filters, FILTER_MAIN))
 		fault = HOOK_REPLACED;
-	return r < 0 ? r : fault;
+	if (r < 0)
+		return r;
+	return fault;
 }
 
 /* A policer may precede the detour, since the frames that it passes still reach our program. */
@@ -396,8 +418,11 @@ static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
 	struct tc_filters filters;
 	int r = filters_list(ifindex, false, &filters);
 
-	if (r < 0 || filters.redirects)
-		return r < 0 ? r : HOOK_NOT_FIRST;
+	if (r < 0 || filters.redirects) {
+		if (r < 0)
+			return r;
+		return HOOK_NOT_FIRST;
+	}
 	leave = filters_find(&filters, FILTER_LEAVE);
 	if (!leave || !filters_find(&filters, FILTER_ENTER))
 		return HOOK_OK;
@@ -419,7 +444,11 @@ static int walk_detour(struct side_walk *walk, uint32_t ifindex)
 	r = detour_forwards(ifindex);
 	if (r > 0)
 		r = detour_is_up(ifindex);
-	return r < 0 ? r : r ? HOOK_OK : HOOK_NO_FORWARDING;
+	if (r < 0)
+		return r;
+	if (r)
+		return HOOK_OK;
+	return HOOK_NO_FORWARDING;
 }
 
 /* Returns the enum hook_fault of one side, or a negative errno. */
@@ -447,5 +476,7 @@ int hook_check(struct hook_probe *probe, uint32_t ifindex, enum hook_layout layo
 	if (r != HOOK_OK && r != HOOK_BLOCKER)
 		return r;
 	other = check_hook_side(&ingress, ifindex);
-	return other == HOOK_OK ? r : other;
+	if (other == HOOK_OK)
+		return r;
+	return other;
 }

@@ -67,5 +67,7 @@ int protocol_parse(const char *text)
 			return word->value;
 	if (strcasecmp(text, "icmpv6") == 0)
 		return 58;
-	return number_parse(text, UINT8_MAX, &number) < 0 ? -EINVAL : (int)number;
+	if (number_parse(text, UINT8_MAX, &number) < 0)
+		return -EINVAL;
+	return (int)number;
 }

@@ -23,7 +23,7 @@ static int compare_resolved(const void *a, const void *b)
 
 	return memcmp(&x->address, &y->address, sizeof(x->address))
 		       ?: memcmp(x->known, y->known, sizeof(x->known[0]))
-		       ?: (x->left_ms < y->left_ms) - (x->left_ms > y->left_ms);
+		       ?: COMPARE(y->left_ms, x->left_ms);
 }
 
 /* Joins the parts of the name's text. `key` is that of the address. A VM may ask for any bytes, so

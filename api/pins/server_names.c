@@ -24,9 +24,10 @@ static int open_notes(struct server_names *names, const char *instance, const ch
 	snprintf(names->vport, sizeof(names->vport), "%s", vport);
 	names->table = vport_map_open(instance, vport, "half_open", sizeof(struct dfw_flow_page));
 	names->more = vport_map_open(instance, vport, "more_flows", sizeof(struct dfw_flow_page));
-	r = flow_table_read_size(names->table, &names->size)
-		    ?: instance_map_read(instance, "secrets", 0, &names->secrets,
-					 sizeof(names->secrets));
+	r = flow_table_read_size(names->table, &names->size);
+	if (r == 0)
+		r = instance_map_read(instance, "secrets", 0, &names->secrets,
+				      sizeof(names->secrets));
 	if (r < 0)
 		server_names_close(names);
 	return r;

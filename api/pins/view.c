@@ -36,8 +36,11 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 	/* A missing folder means an instance without vports. */
 	if (!dir && (r < 0 || errno == ENOENT))
 		return r;
-	if (!dir)
-		return errno == EACCES ? -EPERM : -errno;
+	if (!dir) {
+		if (errno == EACCES)
+			return -EPERM;
+		return -errno;
+	}
 	/* dfwd makes a vport's folder under a name that begins with '.' and renames it. */
 	while (r == 0 && (entry = readdir(dir))) {
 		if (!vport_name_valid(entry->d_name))
@@ -66,7 +69,9 @@ int view_vport(const char *instance, const char *name, struct view_vport *vport)
 
 	if (r == 0)
 		r = fd = vport_map_open(instance, name, "state", sizeof(vport->state));
-	return r < 0 ? r : array_read(fd, 0, &vport->state);
+	if (r < 0)
+		return r;
+	return array_read(fd, 0, &vport->state);
 }
 
 int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN])
@@ -109,5 +114,7 @@ int view_would_drops(const char *instance, uint32_t slot,
 	for (uint32_t i = 0; fd >= 0 && i < DFW_DIRECTIONS && (r == 0 || r == -ENOENT); i++)
 		r = bpf_map_lookup_elem(fd, &(uint32_t){slot * DFW_DIRECTIONS + i}, &counters[i]);
 	/* A direction has no element until monitor mode passes one of its packets. */
-	return r == -ENOENT ? 0 : r;
+	if (r == -ENOENT)
+		return 0;
+	return r;
 }

@@ -95,10 +95,9 @@ static uint32_t device_probe_slot(const struct device_probe *probe, uint32_t ifi
 {
 	uint32_t slot;
 
-	return probe->port_slots >= 0 &&
-			       bpf_map_lookup_elem(probe->port_slots, &ifindex, &slot) == 0
-		       ? slot
-		       : DFW_MAX_VPORTS;
+	if (probe->port_slots >= 0 && bpf_map_lookup_elem(probe->port_slots, &ifindex, &slot) == 0)
+		return slot;
+	return DFW_MAX_VPORTS;
 }
 
 /* These take a frame before it reaches the hooks of tc. */
@@ -142,9 +141,9 @@ struct view_device device_probe_link(struct device_probe *probe, const struct li
 /* Like links_find(). Once all devices are read, a missing one costs no request. */
 static int find_named(const struct device_probe *probe, const char *name, struct link_event *link)
 {
-	return probe->names && !probe->table.error && !json_object_get(probe->names, name)
-		       ? -ENODEV
-		       : links_find(name, link);
+	if (probe->names && !probe->table.error && !json_object_get(probe->names, name))
+		return -ENODEV;
+	return links_find(name, link);
 }
 
 /* Reads all devices, unless that is done. */
@@ -182,13 +181,17 @@ static int find_attached(struct device_probe *probe, uint32_t slot, const char *
 		return 0;
 	if (!probe->devices) {
 		probe->devices = calloc(DFW_MAX_VPORTS, sizeof(*probe->devices));
-		probe->error = probe->devices ? map_each(probe->port_slots, note_slot_device,
-							 probe->devices)
-					      : -ENOMEM;
+		if (probe->devices)
+			probe->error =
+				map_each(probe->port_slots, note_slot_device, probe->devices);
+		else
+			probe->error = -ENOMEM;
 	}
 	if (probe->error)
 		return probe->error;
-	return probe->devices[slot] ? links_get(probe->devices[slot], link) : -ENODEV;
+	if (!probe->devices[slot])
+		return -ENODEV;
+	return links_get(probe->devices[slot], link);
 }
 
 /* Whether no vport but that of `slot` has the device. */
@@ -243,14 +246,17 @@ struct view_device device_probe_vport(struct device_probe *probe, uint32_t slot,
 				      const json_t *stored)
 {
 	struct link_event link;
-	int r = probe->error ?: find_attached(probe, slot, json_text(stored, "dev"), &link);
+	int r = probe->error;
 
+	if (r == 0)
+		r = find_attached(probe, slot, json_text(stored, "dev"), &link);
 	if (r == -ENODEV)
 		r = find_wanted_device(probe, slot, stored, &link);
 	if (r == -ENODEV)
 		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
 	if (r < 0)
 		return open_because(OPEN_UNKNOWN);
-	return json_text_or(stored, "type", "")[0] ? device_probe_host(probe, &link)
-						   : device_probe_link(probe, &link);
+	if (json_text_or(stored, "type", "")[0])
+		return device_probe_host(probe, &link);
+	return device_probe_link(probe, &link);
 }

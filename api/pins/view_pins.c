@@ -36,14 +36,18 @@ static int with_value_size(int opened, size_t value_size)
 	if (r < 0)
 		return r;
 	/* An object that is not a map fills in another struct, so its size differs, too. */
-	return info.value_size == value_size ? TAKE_FD(fd) : -ESTALE;
+	if (info.value_size != value_size)
+		return -ESTALE;
+	return TAKE_FD(fd);
 }
 
 int map_open(const char *path, size_t value_size)
 {
 	int fd = with_value_size(bpf_obj_get(path), value_size);
 
-	return fd == -EACCES ? -EPERM : fd;
+	if (fd == -EACCES)
+		return -EPERM;
+	return fd;
 }
 
 int instance_map_open(const char *instance, const char *part, size_t value_size)
@@ -91,7 +95,9 @@ int inner_map_open(const char *instance, const char *part, uint32_t index, size_
 	uint32_t id;
 	int r = instance_map_read(instance, part, index, &id, sizeof(id));
 
-	return r < 0 ? r : with_value_size(bpf_map_get_fd_by_id(id), value_size);
+	if (r < 0)
+		return r;
+	return with_value_size(bpf_map_get_fd_by_id(id), value_size);
 }
 
 int map_each(int fd, int (*each)(const void *key, const void *value, void *data), void *data)
@@ -126,7 +132,9 @@ static int revision_active(const char *instance, struct dfw_revision *revision)
 {
 	int r = instance_map_read(instance, "active", 0, revision, sizeof(*revision));
 
-	return r == 0 && revision->bank >= DFW_BANKS ? -ESTALE : r;
+	if (r == 0 && revision->bank >= DFW_BANKS)
+		return -ESTALE;
+	return r;
 }
 
 int config_active(const char *instance, uint32_t slot, uint32_t bank,
@@ -157,7 +165,9 @@ int vport_read_config(const char *instance, const char *vport, struct dfw_vport_
 	if (r == 0 && strncmp(active.name, vport, sizeof(active.name)) == 0)
 		*config = active;
 	/* -ENOENT: the vport is being added or removed, and its pin is the latest. */
-	return r == -ENOENT ? 0 : r;
+	if (r == -ENOENT)
+		return 0;
+	return r;
 }
 
 int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revision *revision)
@@ -168,6 +178,7 @@ int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revi
 
 	if (r < 0)
 		return r;
-	return layout->version == DFW_LAYOUT_VERSION ? revision_active(instance, revision)
-						     : -ESTALE;
+	if (layout->version != DFW_LAYOUT_VERSION)
+		return -ESTALE;
+	return revision_active(instance, revision);
 }

@@ -158,5 +158,7 @@ int view_rules(const char *instance, const char *vport, enum dfw_direction direc
 			free(TAKE_PTR(*rules));
 		before = after;
 	}
-	return r < 0 ? r : -EAGAIN;
+	if (r < 0)
+		return r;
+	return -EAGAIN;
 }

@@ -97,8 +97,11 @@ int view_excluded(const char *instance, const struct dfw_uplink *uplink,
 	_cleanup_close_ int fd = instance_map_open(instance, "devices", sizeof(device));
 	int r = fd < 0 ? fd : bpf_map_lookup_elem(fd, &uplink->ifindex, &device);
 
-	if (r < 0)
-		return fd >= 0 && r == -ENOENT ? 0 : r;
+	if (r < 0) {
+		if (fd >= 0 && r == -ENOENT)
+			return 0;
+		return r;
+	}
 	return map_each(fd, tell_excluded,
 			&(struct excluded_walk){instance, device.bridge, each, data});
 }

@@ -63,7 +63,9 @@ bool is_command_group(const char *word)
 
 const char *given_argument(const struct invocation *call)
 {
-	return call->nr_arguments ? call->arguments[0] : NULL;
+	if (!call->nr_arguments)
+		return NULL;
+	return call->arguments[0];
 }
 
 const char *given_nth(const struct invocation *call, const char *option, size_t n)

@@ -70,7 +70,9 @@ static void print_wrapped(const char *text)
 		if (nr == 0)
 			nr = left;
 		printf("%.*s\n", (int)nr, text);
-		text += nr + (text[nr] != '\0');
+		text += nr;
+		if (*text)
+			text++;
 	}
 }
 

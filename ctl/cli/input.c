@@ -11,7 +11,9 @@ enum exit_status input_read(const char *file, size_t longest, char **text, size_
 	if (r == 0)
 		return EXIT_DONE;
 	complain("%s: %s", file, strerror(-r));
-	return r == -ENOMEM ? EXIT_FAILED : EXIT_INPUT;
+	if (r == -ENOMEM)
+		return EXIT_FAILED;
+	return EXIT_INPUT;
 }
 
 bool input_person(void)

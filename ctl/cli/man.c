@@ -88,10 +88,11 @@ static void print_option(const struct option_spec *spec)
 	print_option_form(spec, "\\fR");
 	putchar('\n');
 	print_man_text(spec->help);
-	puts(spec->required && spec->repeats ? "; needed, may be repeated"
-	     : spec->required		     ? "; needed"
-	     : spec->repeats		     ? "; may be repeated"
-					     : "");
+	if (spec->required)
+		printf("; needed");
+	if (spec->repeats)
+		printf("%s may be repeated", spec->required ? "," : ";");
+	putchar('\n');
 }
 
 /* Returns the row that describes the output of -j. Without any, it has no result. */

@@ -33,7 +33,9 @@ const char *plural(int64_t number)
 /* A write error is not a lack of memory: flush_output() reports it, with its cause. */
 static enum exit_status unprinted(void)
 {
-	return ferror(stdout) ? EXIT_FAILED : no_memory();
+	if (ferror(stdout))
+		return EXIT_FAILED;
+	return no_memory();
 }
 
 /* JSON has been printed, or begun. */

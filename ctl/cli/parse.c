@@ -143,9 +143,9 @@ static enum exit_status check_value(const char *where, value_check *check, const
 /* Returns a device's name in dfw's spelling, and any other word as it is. */
 static const char *spell_word(struct argv_parser *parser, enum completion kind, const char *word)
 {
-	return word && kind == COMPLETE_DEVICE
-		       ? device_name_text(word, parser->call->device_names[parser->next - 1])
-		       : word;
+	if (word && kind == COMPLETE_DEVICE)
+		return device_name_text(word, parser->call->device_names[parser->next - 1]);
+	return word;
 }
 
 static enum exit_status take_option(struct argv_parser *parser, const struct option_spec *spec,
@@ -293,9 +293,11 @@ static enum exit_status check_complete(const struct invocation *call)
 	const struct command *command = call->command;
 	const struct argument_spec *next;
 
-	if (!command)
-		return call->group ? complain_incomplete_group(call->group)
-				   : complain_input("no command; see `dfwctl --help`");
+	if (!command) {
+		if (call->group)
+			return complain_incomplete_group(call->group);
+		return complain_input("no command; see `dfwctl --help`");
+	}
 	next = call->nr_arguments ? &command->more : &command->argument;
 	if (call->nr_arguments < 2 && next->name && !next->optional)
 		return complain_input("%s: %s is missing: %s", command->name, next->name,

@@ -51,6 +51,17 @@ static void take_stream_line(void *data, const char *line, size_t bytes)
 	answer->last_line = json;
 }
 
+static enum dfw_status status_of_problem(long http, const json_t *problem)
+{
+	if (http == 422 || http == 403)
+		return DFW_WRONG_INPUT;
+	if (http == 502 && json_is_object(problem))
+		return DFW_INCOMPLETE;
+	if (http >= 502)
+		return DFW_UNREACHABLE;
+	return DFW_FAILED;
+}
+
 /* Turns a problem of RFC 9457 back into a reply. */
 static json_t *reply_of_problem(long http, const json_t *problem)
 {
@@ -67,11 +78,7 @@ static json_t *reply_of_problem(long http, const json_t *problem)
 								    json_number(place, "column"),
 								    json_text_or(place, "text", ""))
 						     : json_string(json_text(place, "text")));
-	return json_pack("{s:i, s:o, s:o*, s:O*, s:O*}", "status",
-			 http == 422 || http == 403		  ? DFW_WRONG_INPUT
-			 : http == 502 && json_is_object(problem) ? DFW_INCOMPLETE
-			 : http >= 502				  ? DFW_UNREACHABLE
-								  : DFW_FAILED,
+	return json_pack("{s:i, s:o, s:o*, s:O*, s:O*}", "status", status_of_problem(http, problem),
 			 "error",
 			 json_text(problem, "detail")
 				 ? json_sprintf("%s%s", json_text(problem, "detail"), advice)
@@ -191,7 +198,9 @@ static const char *remote_setting(const struct invocation *call, const char *opt
 {
 	const char *value = given_value(call, option) ?: getenv(variable);
 
-	return value && *value ? value : NULL;
+	if (value && *value)
+		return value;
+	return NULL;
 }
 
 /* A token is never a word of the command line, which other users can see. */

@@ -34,7 +34,8 @@ static size_t screen_width(const char *text)
 	size_t width = 0;
 
 	for (; *text; text++)
-		width += ((unsigned char)*text & 0xc0) != 0x80;
+		if (((unsigned char)*text & 0xc0) != 0x80)
+			width++;
 	return width;
 }
 
@@ -113,7 +114,9 @@ enum exit_status finish_table(struct table *table)
 {
 	if (table)
 		print_rows(table);
-	return !table || table->lost ? no_memory() : EXIT_DONE;
+	if (!table || table->lost)
+		return no_memory();
+	return EXIT_DONE;
 }
 
 void table_free(struct table *table)

@@ -33,9 +33,9 @@ const char *check_vport(const char *value)
 /* Mirrors the kernel's dev_valid_name(). */
 const char *check_device(const char *value)
 {
-	return device_name_valid(value)
-		       ? NULL
-		       : "is not a valid device name: 1 to 15 characters, no '/', ':' or space";
+	if (device_name_valid(value))
+		return NULL;
+	return "is not a valid device name: 1 to 15 characters, no '/', ':' or space";
 }
 
 const char *check_uplink_mode(const char *value)
@@ -48,8 +48,9 @@ const char *check_uplink_mode(const char *value)
 
 const char *check_switch(const char *value)
 {
-	return strcmp(value, "on") == 0 || strcmp(value, "off") == 0 ? NULL
-								     : "is neither on nor off";
+	if (strcmp(value, "on") == 0 || strcmp(value, "off") == 0)
+		return NULL;
+	return "is neither on nor off";
 }
 
 const char *check_mac(const char *value)
@@ -89,15 +90,18 @@ const char *check_prefix(const char *value)
 		return "has a prefix length that is too long: at most 32 for IPv4, 128 for IPv6";
 	if (r == -EDOM)
 		return "has bits set beyond its prefix length";
-	return r < 0 ? "is not an IP address or prefix such as 10.0.0.0/8 or 2001:db8::1" : NULL;
+	if (r < 0)
+		return "is not an IP address or prefix such as 10.0.0.0/8 or 2001:db8::1";
+	return NULL;
 }
 
 const char *check_addresses(const char *value)
 {
 	struct addr_range range;
 
-	return strpbrk(value, ".:") && strchr(value, '-') ? addr_range_parse(value, &range)
-							  : check_prefix(value);
+	if (strpbrk(value, ".:") && strchr(value, '-'))
+		return addr_range_parse(value, &range);
+	return check_prefix(value);
 }
 
 const char *check_address(const char *value)
@@ -120,15 +124,21 @@ const char *check_address(const char *value)
 
 const char *check_forgotten(const char *value)
 {
-	return strcmp(value, "all") == 0 ? NULL : check_address(value);
+	if (strcmp(value, "all") == 0)
+		return NULL;
+	return check_address(value);
 }
 
 static const char *check_one_tag(const char *tag, size_t len)
 {
-	const char *key = tag + (tag[0] == '+'), *equals = memchr(tag, '=', len);
+	const char *key = tag[0] == '+' ? tag + 1 : tag;
+	const char *equals = memchr(tag, '=', len);
 
-	if (tag[0] == '-')
-		return len > 1 && !equals ? NULL : "is not a tag to remove: write -KEY";
+	if (tag[0] == '-') {
+		if (len > 1 && !equals)
+			return NULL;
+		return "is not a tag to remove: write -KEY";
+	}
 	if (!equals || equals == key)
 		return "is not a tag: write KEY=VALUE, several with a comma between them";
 	if (equals - key >= SPEC_TAG_BYTES || tag + len - (equals + 1) >= SPEC_TAG_BYTES)
@@ -153,9 +163,9 @@ const char *check_tag(const char *value)
 
 const char *check_group(const char *value)
 {
-	return value[0] && strlen(value) < MAX_NAME && !has_control(value)
-		       ? NULL
-		       : "is not a valid group name: 1 to 63 characters";
+	if (value[0] && strlen(value) < MAX_NAME && !has_control(value))
+		return NULL;
+	return "is not a valid group name: 1 to 63 characters";
 }
 
 const char *check_profile(const char *value)
@@ -188,20 +198,25 @@ const char *check_mode(const char *value)
 
 const char *check_type(const char *value)
 {
-	return strcmp(value, "host") == 0 ? NULL : "is not a type of vport: host";
+	if (strcmp(value, "host") == 0)
+		return NULL;
+	return "is not a type of vport: host";
 }
 
 const char *check_network(const char *value)
 {
 	struct policy_network network;
 
-	return !value[0] || network_parse(value, &network) == 0 ? NULL : "is wrong: " NETWORK_TEXT;
+	if (!value[0] || network_parse(value, &network) == 0)
+		return NULL;
+	return "is wrong: " NETWORK_TEXT;
 }
 
 const char *check_network_name(const char *value)
 {
-	return policy_network_valid(value) ? NULL
-					   : "is not the name of a network: NAME or SPACE/NAME";
+	if (policy_network_valid(value))
+		return NULL;
+	return "is not the name of a network: NAME or SPACE/NAME";
 }
 
 const char *check_protocol(const char *value)
@@ -229,9 +244,9 @@ const char *check_vlan(const char *value)
 {
 	struct dfw_vlans vlans = {};
 
-	return !value[0] || vlans_parse(value, true, &vlans) == 0
-		       ? NULL
-		       : "is not a VLAN id: a number from 1 to 4094, or a range such as 10-20";
+	if (!value[0] || vlans_parse(value, true, &vlans) == 0)
+		return NULL;
+	return "is not a VLAN id: a number from 1 to 4094, or a range such as 10-20";
 }
 
 const char *check_port(const char *value)
@@ -243,31 +258,39 @@ const char *check_port(const char *value)
 
 const char *check_named_port(const char *value)
 {
-	return !value[0] || value[0] == '-' || is_number(value) ? check_port(value) : NULL;
+	if (!value[0] || value[0] == '-' || is_number(value))
+		return check_port(value);
+	return NULL;
 }
 
 const char *check_end(const char *value)
 {
-	return vport_name_valid(value) ? NULL : check_prefix(value);
+	if (vport_name_valid(value))
+		return NULL;
+	return check_prefix(value);
 }
 
 const char *check_utf8(const char *value)
 {
 	_cleanup_json_ json_t *text = json_string(value);
 
-	return text ? NULL : "is not UTF-8 text";
+	if (text)
+		return NULL;
+	return "is not UTF-8 text";
 }
 
 const char *check_count(const char *value)
 {
-	return number_value(value) ? NULL : "is not a count: a number from 1 to 4294967295";
+	if (number_value(value))
+		return NULL;
+	return "is not a count: a number from 1 to 4294967295";
 }
 
 const char *check_generation(const char *value)
 {
-	return number_value(value)
-		       ? NULL
-		       : "is not a generation: a number, as `dfwctl policy history` shows";
+	if (number_value(value))
+		return NULL;
+	return "is not a generation: a number, as `dfwctl policy history` shows";
 }
 
 double seconds_value(const char *value)
@@ -321,13 +344,16 @@ const char *check_reason(const char *value)
 
 const char *check_policy(const char *value)
 {
-	return value[0] ? NULL
-			: "is not a policy: give a file, a generation's number or \"active\"";
+	if (value[0])
+		return NULL;
+	return "is not a policy: give a file, a generation's number or \"active\"";
 }
 
 const char *check_file(const char *value)
 {
-	return value[0] ? NULL : "is not a file name; - is the standard input";
+	if (value[0])
+		return NULL;
+	return "is not a file name; - is the standard input";
 }
 
 bool is_change(const char *value)

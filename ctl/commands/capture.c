@@ -84,7 +84,9 @@ enum exit_status capture_write(const char *path, const struct logged_drop_list *
 	failed = fflush(file) != 0 || ferror(file);
 	if (!standard)
 		failed |= fclose(file) != 0;
-	return failed ? complain_failure("cannot write %s", path) : EXIT_DONE;
+	if (failed)
+		return complain_failure("cannot write %s", path);
+	return EXIT_DONE;
 }
 
 enum exit_status capture_read(const char *path, capture_each *each, void *data)
@@ -111,5 +113,7 @@ enum exit_status capture_read(const char *path, capture_each *each, void *data)
 		pcap_close(capture);
 	else
 		fclose(file);
-	return r == PCAP_ERROR ? EXIT_INPUT : EXIT_DONE;
+	if (r == PCAP_ERROR)
+		return EXIT_INPUT;
+	return EXIT_DONE;
 }

@@ -87,8 +87,11 @@ static enum exit_status add_given_member(struct prefix_list *list, const char *w
 	const char *fault;
 	const int r = prefix_list_push_text(list, text, &fault);
 
-	if (r != -EINVAL)
-		return r < 0 ? no_memory() : EXIT_DONE;
+	if (r != -EINVAL) {
+		if (r < 0)
+			return no_memory();
+		return EXIT_DONE;
+	}
 	complain("%s%s%.0u: '%s' %s", where, line ? ":" : "", line, text, check_addresses(text));
 	return EXIT_INPUT;
 }

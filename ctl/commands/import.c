@@ -52,19 +52,24 @@ static const struct import_format *find_format(const char *name)
 
 const char *check_format(const char *value)
 {
-	return find_format(value) ? NULL
-				  : "is not a format; the formats are nft, iptables, ufw, proxmox, "
-				    "openstack and nsx";
+	if (find_format(value))
+		return NULL;
+	return "is not a format; the formats are nft, iptables, ufw, proxmox, "
+	       "openstack and nsx";
 }
 
 static const char *check_rank(const char *value)
 {
-	return word_listed("wider blocking", value) ? NULL : "is neither wider nor blocking";
+	if (word_listed("wider blocking", value))
+		return NULL;
+	return "is neither wider nor blocking";
 }
 
 static const char *check_import_family(const char *value)
 {
-	return word_listed("ipv4 ipv6", value) ? NULL : "is neither ipv4 nor ipv6";
+	if (word_listed("ipv4 ipv6", value))
+		return NULL;
+	return "is neither ipv4 nor ipv6";
 }
 
 static int read_earlier(struct firewall *firewall, const char *file)
@@ -299,7 +304,9 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 			 "(%s); --accept blocking writes it all the same, and --lenient leaves out "
 			 "the drops that cannot be expressed",
 			 refused->place);
-	return refused ? EXIT_FAILED : EXIT_DONE;
+	if (refused)
+		return EXIT_FAILED;
+	return EXIT_DONE;
 }
 
 static int import_files(void *data)
@@ -334,7 +341,9 @@ static enum exit_status run_import(const struct invocation *call)
 
 	log_init("dfwctl"); /* the readers print their errors by fail() */
 	status = arena_try(import_files, (void *)call);
-	return status < 0 ? no_memory() : (enum exit_status)status;
+	if (status < 0)
+		return no_memory();
+	return (enum exit_status)status;
 }
 
 static const struct option_spec import_options[] = {

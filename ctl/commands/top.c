@@ -314,8 +314,9 @@ static size_t find_view(const char *name)
 
 const char *check_view(const char *value)
 {
-	return find_view(value) < TOP_VIEWS ? NULL
-					    : "is not a view: use vports, flows, rules or drops";
+	if (find_view(value) < TOP_VIEWS)
+		return NULL;
+	return "is not a view: use vports, flows, rules or drops";
 }
 
 /* Reads the counters once, which tell whether there is a cluster, and then the first view. */

@@ -7,6 +7,7 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "top_sample.h"
+#include "util.h"
 
 #define NS_PER_SECOND 1000000000.0
 
@@ -277,8 +278,11 @@ static int compare_top_rows(const void *a, const void *b)
 	bool left_holds = row_holds(left), right_holds = row_holds(right);
 	double difference;
 
-	if (left_holds != right_holds)
-		return left_holds ? -1 : 1;
+	if (left_holds != right_holds) {
+		if (left_holds)
+			return -1;
+		return 1;
+	}
 	if (order.column < order.view->nr_texts) {
 		int by_text = strcmp(left->texts[order.column], right->texts[order.column]);
 

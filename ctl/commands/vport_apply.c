@@ -74,7 +74,8 @@ enum exit_status vport_lines(const struct invocation *call, const char *file, ch
 
 		if (status != EXIT_DONE)
 			complain("%s:%u: this line is not valid for `vport add`", file, number);
-		all = status != EXIT_DONE ? status : all;
+		if (status != EXIT_DONE)
+			all = status;
 	}
 	return all;
 }

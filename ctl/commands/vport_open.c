@@ -40,5 +40,7 @@ enum exit_status tell_open_vports(const struct invocation *call)
 	if (nr)
 		complain("%s: frames pass %zu open vport%s regardless", call->command->name, nr,
 			 plural((json_int_t)nr));
-	return fails ? EXIT_FAILED : EXIT_DONE;
+	if (fails)
+		return EXIT_FAILED;
+	return EXIT_DONE;
 }

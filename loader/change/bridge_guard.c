@@ -97,7 +97,9 @@ static int scan_guards(struct bridge_guard *guard, const json_t *guarded, struct
 		r = add_switches(guard, guard->instance->name, &scan->table, scan->guards);
 	if (r == 0)
 		r = guard_scan_run(scan, guard->switches, guard->nr_switches);
-	return r < 0 ? fail_errno(r, "cannot list the devices for the guard") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot list the devices for the guard");
+	return 0;
 }
 
 /* ---- Open vSwitch ---------------------------------------------------------------------------- */
@@ -231,7 +233,9 @@ static char *guard_text(const struct bridge_guard *guard, const struct guard_tab
 			 : table->kind != GUARD_OF_OVS && table->kind != GUARD_OF_HOST &&
 				    guard_table_needed(table, &guard->scan))
 			guard_table_write(file, table, guard->instance->name, &guard->scan, !only);
-	return fclose(file) == 0 ? text : NULL;
+	if (fclose(file) != 0)
+		return NULL;
+	return text;
 }
 
 static int update_guard_table(struct bridge_guard *guard, size_t i, bool quiet)
@@ -446,7 +450,9 @@ static int scan_with_switches(struct bridge_guard *guard, const json_t *guarded,
 	ask_switches(guard);
 	while (r == 0 && await_switch(guard, until_ns))
 		read_switches(guard);
-	return r == 0 && guard->nr_switches ? scan_guards(guard, guarded, scan) : r;
+	if (r == 0 && guard->nr_switches)
+		return scan_guards(guard, guarded, scan);
+	return r;
 }
 
 /* Updates, and waits for Open vSwitch to confirm it. */
@@ -494,7 +500,9 @@ static int add_all_switches(struct bridge_guard *guard, const char *instance)
 	_cleanup_link_table_ struct link_table table = {};
 	int r = link_table_read(&table);
 
-	return r < 0 ? r : add_switches(guard, instance, &table, NULL);
+	if (r < 0)
+		return r;
+	return add_switches(guard, instance, &table, NULL);
 }
 
 static int read_guarded(struct bridge_guard *guard)
@@ -505,7 +513,9 @@ static int read_guarded(struct bridge_guard *guard)
 
 	if (r == -ENOENT)
 		guard->guarded = json_object();
-	return r == -ENOENT ? 0 : r;
+	if (r == -ENOENT)
+		return 0;
+	return r;
 }
 
 /* Returns 1 if a guarded bridge of Open vSwitch has no rules, else 0, or a negative errno. */
@@ -577,7 +587,9 @@ int bridge_guard_end(const char *instance, const char *run_dir)
 			r = fail(-ETIMEDOUT,
 				 "Open vSwitch does not answer: %s may still be guarded",
 				 none.switches[i]->name);
-	return r < 0 ? fail_errno(r, "cannot end the guards") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot end the guards");
+	return 0;
 }
 
 /* ---- Reports --------------------------------------------------------------------------------- */
@@ -756,7 +768,9 @@ static int check_guard(struct bridge_guard *guard, const json_t *guarded, const 
 	if (r < 0)
 		return r;
 	note_switch_faults(guard, &scan, false);
-	return json_text(scan.faults, key) ? fail(-EINVAL, "%s", json_text(scan.faults, key)) : 0;
+	if (json_text(scan.faults, key))
+		return fail(-EINVAL, "%s", json_text(scan.faults, key));
+	return 0;
 }
 
 static int guard_key(const char *name, bool routed, char *key)
@@ -863,7 +877,9 @@ static int find_stand_ins(const struct instance *instance, struct stand_ins *all
 	r = hook_probe_init(&all->probe, instance->name);
 	if (r == 0)
 		r = links_list(stand_in_vport, all);
-	return r < 0 && r != -ENOENT ? fail_errno(r, "cannot find the filtered devices") : 0;
+	if (r < 0 && r != -ENOENT)
+		return fail_errno(r, "cannot find the filtered devices");
+	return 0;
 }
 
 int guard_once(const struct instance *instance)
@@ -882,5 +898,7 @@ int guard_once(const struct instance *instance)
 		if (r == -EBUSY && i < TRIES)
 			r = (int)sleep(1);
 	}
-	return r < 0 ? r : bridge_guard_restore(&guard);
+	if (r < 0)
+		return r;
+	return bridge_guard_restore(&guard);
 }

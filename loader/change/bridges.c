@@ -69,12 +69,16 @@ static int compare_ifindex(const void *a, const void *b)
 {
 	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
-	return x < y ? -1 : x > y;
+	if (x < y)
+		return -1;
+	return x > y;
 }
 
 static struct bridged_device *find_bridged(struct bridged_device *list, size_t nr, uint32_t ifindex)
 {
-	return nr ? bsearch(&ifindex, list, nr, sizeof(*list), compare_ifindex) : NULL;
+	if (!nr)
+		return NULL;
+	return bsearch(&ifindex, list, nr, sizeof(*list), compare_ifindex);
 }
 
 static const struct bridged_device *known_device(const struct bridges *bridges, uint32_t ifindex)
@@ -90,9 +94,9 @@ void paths_end(struct bridges *bridges)
 
 static struct facts *facts_of(const struct device_scan *scan, uint32_t ifindex)
 {
-	return scan->nr ? bsearch(&ifindex, scan->facts, scan->nr, sizeof(*scan->facts),
-				  compare_ifindex)
-			: NULL;
+	if (!scan->nr)
+		return NULL;
+	return bsearch(&ifindex, scan->facts, scan->nr, sizeof(*scan->facts), compare_ifindex);
 }
 
 /* ---- Links ----------------------------------------------------------------------------------- */
@@ -174,7 +178,9 @@ static int scan_links(struct device_scan *scan)
 	if (scan->nr)
 		qsort(scan->facts, scan->nr, sizeof(*scan->facts), compare_ifindex);
 	mnl_attr_put_u32(vlans, IFLA_EXT_MASK, RTEXT_FILTER_BRVLAN_COMPRESSED);
-	return r < 0 ? r : netlink_dump(NETLINK_ROUTE, vlans, take_vlans, scan);
+	if (r < 0)
+		return r;
+	return netlink_dump(NETLINK_ROUTE, vlans, take_vlans, scan);
 }
 
 /* ---- Traffic control ------------------------------------------------------------------------- */
@@ -252,8 +258,11 @@ static int scan_features(struct device_scan *scan)
 
 	mnl_attr_put_strz(request, CTRL_ATTR_FAMILY_NAME, NETDEV_FAMILY);
 	r = netlink_ask(NETLINK_GENERIC, request, take_family, &family);
-	if (r < 0)
-		return r == -ENOENT ? 0 : r;
+	if (r < 0) {
+		if (r == -ENOENT)
+			return 0;
+		return r;
+	}
 	scan->has_features = true;
 	request = NETLINK_REQUEST((uint16_t)family, struct genlmsghdr, .cmd = NETDEV_DEV_GET,
 				  .version = 1);
@@ -266,7 +275,9 @@ static const struct facts *bridge_facts(const struct device_scan *scan, const st
 {
 	const struct facts *master = facts && facts->master ? facts_of(scan, facts->master) : NULL;
 
-	return master && master->is_bridge ? master : NULL;
+	if (master && master->is_bridge)
+		return master;
+	return NULL;
 }
 
 /* Sets *table if the obstacle has one in nftables. */
@@ -348,10 +359,12 @@ static void find_obstacles(const struct bridges *bridges, const struct device_sc
 		list[i].value.obstacle =
 			uplink_obstacle(bridges, scan, uplinks[i], &list[i], &tables[i]);
 	}
-	for (size_t i = nr_uplinks; i < nr; i++)
-		list[i].value.obstacle = any_unhindered(list, nr_uplinks, list[i].value.bridge)
-						 ? port_obstacle(bridges, scan, &list[i], &unused)
-						 : DFW_OBSTACLE_NO_UPLINK;
+	for (size_t i = nr_uplinks; i < nr; i++) {
+		if (any_unhindered(list, nr_uplinks, list[i].value.bridge))
+			list[i].value.obstacle = port_obstacle(bridges, scan, &list[i], &unused);
+		else
+			list[i].value.obstacle = DFW_OBSTACLE_NO_UPLINK;
+	}
 	for (size_t i = 0; i < nr_uplinks; i++) {
 		struct dfw_device *device = &list[i].value;
 
@@ -621,7 +634,9 @@ static int refresh_devices(struct bridges *bridges, bool *changed)
 	if (r < 0) {
 		free(list);
 		/* -EINTR: a list has changed while the kernel sent it. */
-		return r == -EINTR ? r : fail_errno(r, "cannot read the devices and their bridges");
+		if (r == -EINTR)
+			return r;
+		return fail_errno(r, "cannot read the devices and their bridges");
 	}
 	free(bridges->known);
 	bridges->known = list;

@@ -58,8 +58,10 @@ static void belongs_to_owner(struct enforcer *enforcer, struct vport *owner,
 	int r;
 
 	device_note_name(enforcer->vports, owner, event->name);
-	r = event->unfit ? device_refuse(owner, event->unfit)
-			 : device_attach(enforcer, owner, event->ifindex);
+	if (event->unfit)
+		r = device_refuse(owner, event->unfit);
+	else
+		r = device_attach(enforcer, owner, event->ifindex);
 	owner->attach_failed = r < 0;
 }
 
@@ -68,8 +70,9 @@ static int make_owner(struct devices *devices, const struct link_event *event)
 {
 	const char *migrated = vports_await(devices->vports, event);
 
-	return migrated ? moves_return(devices->editor, migrated)
-			: vport_add_by_pattern(devices->editor, event->name);
+	if (migrated)
+		return moves_return(devices->editor, migrated);
+	return vport_add_by_pattern(devices->editor, event->name);
 }
 
 static void seen(struct devices *devices, const struct link_event *event)

@@ -51,9 +51,11 @@ static int block_one_device(struct blocking *blocking, uint32_t ifindex)
 
 	if (blocking->program < 0)
 		blocking->program = blocker_program(early_block->instance->name);
-	r = blocking->program < 0 ? blocking->program
-				  : blocker_attach(early_block->hooks, early_block->instance->name,
-						   ifindex, blocking->program);
+	if (blocking->program < 0)
+		r = blocking->program;
+	else
+		r = blocker_attach(early_block->hooks, early_block->instance->name, ifindex,
+				   blocking->program);
 	early_block->blocked = true;
 	if (r < 0 && links_name(ifindex, name))
 		log_error("device %s: cannot be blocked until it is enforced: %s", name,
@@ -136,7 +138,9 @@ int early_block_begin(struct early_block *early_block, bool configured)
 	early_block->stop = stop;
 	r = -pthread_create(&early_block->thread, NULL, run_early_block, early_block);
 	early_block->stop = r < 0 ? 0 : TAKE_FD(stop);
-	return r < 0 ? fail_errno(r, "cannot start the thread that blocks new devices") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot start the thread that blocks new devices");
+	return 0;
 }
 
 void early_block_end(struct early_block *early_block)

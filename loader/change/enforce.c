@@ -46,9 +46,12 @@ int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifind
 	r = takeover_meet(enforcer->vports, vport, ifindex);
 	if (r == 0)
 		r = device_orient(enforcer->vports, vport, ifindex);
-	if (r == 0)
-		r = holder ? attach_pass(enforcer->hooks, holder, vport)
-			   : attach_device(enforcer->hooks, vport, ifindex);
+	if (r == 0) {
+		if (holder)
+			r = attach_pass(enforcer->hooks, holder, vport);
+		else
+			r = attach_device(enforcer->hooks, vport, ifindex);
+	}
 	if (r < 0)
 		return r;
 	vport->attach_failed = false;
@@ -72,13 +75,16 @@ int device_enforce(struct enforcer *enforcer, struct vport *vport)
 	struct link_event link;
 	int r = links_find(vport->spec->dev, &link);
 
-	if (r < 0)
-		return r == -ENODEV ? 0
-				    : fail_errno(r, "cannot ask for device %s", vport->spec->dev);
+	if (r < 0) {
+		if (r == -ENODEV)
+			return 0;
+		return fail_errno(r, "cannot ask for device %s", vport->spec->dev);
+	}
 	if (vports_find_owner(enforcer->vports, &link) != vport)
 		return 0;
-	return link.unfit ? device_refuse(vport, link.unfit)
-			  : device_attach(enforcer, vport, link.ifindex);
+	if (link.unfit)
+		return device_refuse(vport, link.unfit);
+	return device_attach(enforcer, vport, link.ifindex);
 }
 
 /* ---- Finding the device ---------------------------------------------------------------------- */
@@ -123,7 +129,9 @@ int device_find(struct enforcer *enforcer, struct vport_spec *spec)
 	if (!spec->nr_macs || (spec_names_device(spec) && links_index(spec->dev)))
 		return 0;
 	r = list_by_macs(enforcer, spec, find_tap, spec);
-	return r < 0 ? fail_errno(r, "cannot list the devices") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot list the devices");
+	return 0;
 }
 
 struct mac_check {
@@ -167,7 +175,9 @@ int device_check_macs(struct enforcer *enforcer, const struct vport_spec *spec)
 
 	if (exists && !spec_names_device(spec))
 		check_link_mac(&check.own, &check);
-	return r < 0 ? fail_errno(r, "cannot list the devices") : check.r;
+	if (r < 0)
+		return fail_errno(r, "cannot list the devices");
+	return check.r;
 }
 
 /* ---- Checking the device --------------------------------------------------------------------- */
@@ -189,7 +199,9 @@ const char *device_of_host(const struct vports *vports, const char *name)
 
 	if (uplinks_find(vports->uplinks, name))
 		return "is an uplink, which leads to the other hosts";
-	return links_find(name, &link) == 0 ? link.host : NULL;
+	if (links_find(name, &link) != 0)
+		return NULL;
+	return link.host;
 }
 
 int device_check_guest(const struct vports *vports, const char *name)
@@ -214,9 +226,10 @@ int device_begin(const struct vports *vports, const struct vport *vport, const c
 		return fail(-EBUSY, "dev: %s belonged to another vport a moment ago: try again",
 			    name);
 	r = attach_begin(vports->hooks, vport, ifindex, attaching);
-	return r < 0 ? fail(r, "vport %s: cannot attach to device %s: %s", vport->spec->name, name,
-			    hooks_strerror(r))
-		     : 0;
+	if (r < 0)
+		return fail(r, "vport %s: cannot attach to device %s: %s", vport->spec->name, name,
+			    hooks_strerror(r));
+	return 0;
 }
 
 /* ---- Inspection ------------------------------------------------------------------------------ */

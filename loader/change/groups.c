@@ -24,10 +24,16 @@
 /* Finishes a change in place, whose result is `r`: one that has failed is compiled instead. */
 static int or_compile(struct realised *realised, int r)
 {
-	realised->changes.no_space += r == -ENOSPC;
+	if (r == -ENOSPC)
+		realised->changes.no_space++;
 	/* The live tables are forgotten now, so this compiles them. Then packets must leave the
 	 * previous ones, which lack the new pairs. */
-	return r == 0 ? 0 : vports_realise(realised) ?: realise_tidy(realised);
+	if (r == 0)
+		return 0;
+	r = vports_realise(realised);
+	if (r != 0)
+		return r;
+	return realise_tidy(realised);
 }
 
 /* Changes the members that are part of the tables: prefixes, and all within one space. */
@@ -42,9 +48,10 @@ static int enforce_prefixes(struct realised *realised, const struct group *group
 	for (size_t i = 0; i < part.nr; i++)
 		members[i] = (struct policy_member){group, part.items[i].address,
 						    part.items[i].bits, space};
-	return part.nr ? live_change_members(&realised->live, realised->object, members, part.nr,
-					     in, changed)
-		       : 0;
+	if (part.nr)
+		return live_change_members(&realised->live, realised->object, members, part.nr, in,
+					   changed);
+	return 0;
 }
 
 /* Makes the kernel follow a change that the journal has. Returns 0 once the change is active. */
@@ -67,11 +74,16 @@ static int enforce_members(struct realised *realised, const char *name,
 		if (in_place < 0)
 			live_forget(&realised->live);
 		changed |= written || listed->list.next.nr;
-		r = or_compile(realised, in_place) ?: listed_write(listed, realised->object);
+		r = or_compile(realised, in_place);
+		if (r == 0)
+			r = listed_write(listed, realised->object);
 	}
 	address_list_cancel(&listed->list);
-	realised->changes.in_place += r == 0 && in_place == 0;
-	return r == 0 && changed ? revision_bump(realised) : r;
+	if (r == 0 && in_place == 0)
+		realised->changes.in_place++;
+	if (r == 0 && changed)
+		return revision_bump(realised);
+	return r;
 }
 
 /* Notes a change in dfwd's address list alone. The next build writes that list to the kernel. */
@@ -103,7 +115,9 @@ static int record_members(struct realised *realised, const char *group,
 	fail_errno(r, "cannot write %s", realised->members.path);
 	for (size_t i = 0; !in && urgent && i < list->nr; i++)
 		urgent = list->items[i].until && list->items[i].until <= time(NULL);
-	return urgent ? members_change_unsaved(&realised->members, group, list, in) : r;
+	if (!urgent)
+		return r;
+	return members_change_unsaved(&realised->members, group, list, in);
 }
 
 /* Makes a change in which each prefix joins or leaves the group. If the tables cannot follow, a
@@ -159,8 +173,10 @@ static void forget_groups(struct realised *realised, bool enforced)
 		r = prefix_list_reserve(&all, group->list.nr);
 		if (r == 0) {
 			prefix_list_put(&all, &group->list);
-			r = enforced ? change_members_now(realised, group->name, &all, false, true)
-				     : members_change(&realised->members, group->name, &all, false);
+			if (enforced)
+				r = change_members_now(realised, group->name, &all, false, true);
+			else
+				r = members_change(&realised->members, group->name, &all, false);
 		}
 		if (r < 0)
 			log_errno(r, "group %s: cannot forget its members", group->name);
@@ -429,10 +445,15 @@ int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
 		const bool known = group_exists(realised, group);
 
 		/* Additions come first, so that a block that is replaced leaves no gap. */
-		if (known)
-			r = r	       ?: follow_group(realised, group, members, true)
-				       ?: follow_group(realised, group, members, false);
+		if (known) {
+			if (r == 0)
+				r = follow_group(realised, group, members, true);
+			if (r == 0)
+				r = follow_group(realised, group, members, false);
+		}
 		json_object_set_new(counts, group, count_json(realised, group));
 	}
-	return r ?: members_sync(&realised->members);
+	if (r != 0)
+		return r;
+	return members_sync(&realised->members);
 }

@@ -13,9 +13,14 @@ const char *guard_subject(const char *key, bool routed)
 {
 	const size_t length = strlen(CONFIG_ROUTED);
 
-	if (strncmp(key, CONFIG_ROUTED, length) == 0)
-		return routed ? key + length : NULL;
-	return routed ? NULL : key;
+	if (strncmp(key, CONFIG_ROUTED, length) == 0) {
+		if (!routed)
+			return NULL;
+		return key + length;
+	}
+	if (routed)
+		return NULL;
+	return key;
 }
 
 bool guard_covers(const char *key, bool routed, const char *name)
@@ -74,8 +79,10 @@ void guard_note_fault(struct guard_scan *scan, const char *key, const char *form
 	va_end(arguments);
 	/* A path need not be UTF-8. */
 	for (char *at = text; json_object_set_new(scan->faults, key, json_string(text)) < 0 && *at;
-	     at++)
-		*at = *at & 0x80 ? '?' : *at;
+	     at++) {
+		if (*at & 0x80)
+			*at = '?';
+	}
 }
 
 /* ---- Devices --------------------------------------------------------------------------------- */
@@ -83,7 +90,9 @@ void guard_note_fault(struct guard_scan *scan, const char *key, const char *form
 static struct device_scaned_device *scanned(const struct guard_scan *scan,
 					    const struct link_event *link)
 {
-	return link && scan->devices ? &scan->devices[link - scan->table.links] : NULL;
+	if (link && scan->devices)
+		return &scan->devices[link - scan->table.links];
+	return NULL;
 }
 
 const struct device_scaned_device *guard_scan_find(const struct guard_scan *scan, uint32_t ifindex)
@@ -147,8 +156,9 @@ static const struct link_event *far_end(const struct guard_scan *scan,
 
 	if (peer && !is_routed(link) && !is_routed(peer))
 		return peer;
-	return link_is(link, "openvswitch") && link->bridge && scanned(scan, link)->ovs ? link
-											: NULL;
+	if (link_is(link, "openvswitch") && link->bridge && scanned(scan, link)->ovs)
+		return link;
+	return NULL;
 }
 
 static bool has_own_port(const struct guard_scan *scan, const struct link_event *far)
@@ -200,8 +210,10 @@ static void judge_device(struct guard_scan *scan, const struct link_event *link)
 	} else if (!device->kind || device->open) {
 		return;
 	} else if (far) {
-		device->open = far == link ? device->kind == GUARD_OF_BRIDGE
-					   : scanned(scan, far)->kind != GUARD_OF_NOTHING;
+		if (far == link)
+			device->open = device->kind == GUARD_OF_BRIDGE;
+		else
+			device->open = scanned(scan, far)->kind != GUARD_OF_NOTHING;
 		if (!device->open)
 			guard_note_fault(scan, key,
 					 "%s, a port of %s, leads to a switch that is not guarded, "

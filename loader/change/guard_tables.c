@@ -112,8 +112,9 @@ static bool is_open_in(const struct table_writer *out, size_t i)
 
 	if (!device->open || device->filtered)
 		return device->open;
-	return out->table->kind == GUARD_OF_ROUTED ? device->kind == GUARD_OF_ROUTED
-						   : out->scan->table.links[i].bridge != 0;
+	if (out->table->kind == GUARD_OF_ROUTED)
+		return device->kind == GUARD_OF_ROUTED;
+	return out->scan->table.links[i].bridge != 0;
 }
 
 static void write_device_sets(const struct table_writer *out)
@@ -160,11 +161,11 @@ static const char *subject_in(const struct table_writer *out, const char *key)
 {
 	const char *subject = guard_subject(key, out->table->kind == GUARD_OF_ROUTED);
 
-	return device_name_valid(subject) &&
-			       (nft_can_match(subject) ||
-				(out->table->kind == GUARD_OF_BRIDGE && out->scan->all_bridges))
-		       ? subject
-		       : NULL;
+	if (device_name_valid(subject) &&
+	    (nft_can_match(subject) ||
+	     (out->table->kind == GUARD_OF_BRIDGE && out->scan->all_bridges)))
+		return subject;
+	return NULL;
 }
 
 /* Judges a device that is not open by its index. */

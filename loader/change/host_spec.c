@@ -56,8 +56,10 @@ static int take_host_address(const struct nlmsghdr *header, void *data)
 		memcpy(address.bytes + 16 - bytes, mnl_attr_get_payload(attribute), bytes);
 		found = true;
 	}
-	if (found && !spec_has(dump->spec, &address))
-		dump->left_out += spec_learn(dump->spec, &address) == -ENOSPC;
+	if (found && !spec_has(dump->spec, &address)) {
+		if (spec_learn(dump->spec, &address) == -ENOSPC)
+			dump->left_out++;
+	}
 	return MNL_CB_OK;
 }
 
@@ -66,8 +68,9 @@ const char *host_tag_now(const struct vport_editor *editor)
 	char path[PATH_MAX];
 
 	state_dir_path(editor->instance, CONTROL_CLUSTER_FILE, path);
-	return editor->cluster_member || access(path, F_OK) == 0 ? POLICY_HOST_MEMBER
-								 : POLICY_HOST_ALONE;
+	if (editor->cluster_member || access(path, F_OK) == 0)
+		return POLICY_HOST_MEMBER;
+	return POLICY_HOST_ALONE;
 }
 
 /* Returns when the absent address expires, or 0 if it is not absent. */
@@ -176,7 +179,9 @@ static int check_host_device(const struct vports *vports, const char *name)
 			    "dev: %s is an uplink, which has no effect outside a bridge; remove it "
 			    "with `dfwctl uplink del %s`, or from dfwd's configuration",
 			    name, name);
-	return exists && link_shows_guest(&link) ? fail(-EINVAL, "dev: %s leads to a VM", name) : 0;
+	if (exists && link_shows_guest(&link))
+		return fail(-EINVAL, "dev: %s leads to a VM", name);
+	return 0;
 }
 
 static int check_host_spec(const struct vport_spec *spec)
@@ -191,7 +196,9 @@ static int check_host_spec(const struct vport_spec *spec)
 		why = "never moves, and only an operator of its host adds it";
 	else if (spec_is_quarantined(spec))
 		why = "cannot be in quarantine";
-	return why ? fail(-EINVAL, "vport %s: a host's vport %s", spec->name, why) : 0;
+	if (why)
+		return fail(-EINVAL, "vport %s: a host's vport %s", spec->name, why);
+	return 0;
 }
 
 /* Begins a commit-confirm if the vport is about to enforce on a device where it has not done so. */
@@ -224,10 +231,11 @@ int host_spec_prepare(const struct vport_editor *editor, const struct vport_spec
 			    spec->name);
 	if (!spec_is_host(spec) && spec_host_tag(spec))
 		return fail(-EINVAL, "tag " POLICY_HOST ": only dfwd gives it, to a host's vport");
-	if (!spec_is_host(spec))
-		return spec->host.asked
-			       ? fail(-EINVAL, "confirm: only a host's vport has a commit-confirm")
-			       : 0;
+	if (!spec_is_host(spec)) {
+		if (spec->host.asked)
+			return fail(-EINVAL, "confirm: only a host's vport has a commit-confirm");
+		return 0;
+	}
 	r = check_host_spec(spec);
 	if (r == 0 && (!old || strcmp(old->dev, spec->dev) != 0))
 		r = check_host_device(editor->vports, spec->dev);

@@ -246,7 +246,8 @@ static size_t count_claims(const struct learn *learn, uint32_t slot)
 	size_t nr = 0;
 
 	for (size_t i = 0; i < learn->nr; i++)
-		nr += learn->claims[i].slot == slot;
+		if (learn->claims[i].slot == slot)
+			nr++;
 	return nr;
 }
 
@@ -643,7 +644,9 @@ static int realise_learned(struct realised *realised, struct wanted *wanted)
 	log_policy_errors(&errors);
 	if (r == 0)
 		r = revision_commit(revision);
-	return r < 0 ? r : vports_commit_file(realised->vports, &file);
+	if (r < 0)
+		return r;
+	return vports_commit_file(realised->vports, &file);
 }
 
 static void wait_after(struct learn *learn, int r)
@@ -717,7 +720,9 @@ static int decide_all(struct learn *learn, const struct claim *claims, size_t nr
 		learned |= decisions[i].outcome == OUTCOME_LEARNED ||
 			   decisions[i].outcome == OUTCOME_MOVED;
 	}
-	return r == 0 && learned ? realise_learned(learn->realised, &wanted) : r;
+	if (r == 0 && learned)
+		return realise_learned(learn->realised, &wanted);
+	return r;
 }
 
 /* Asks the stations that the answers name, since a proxy's answer may be out of date or made up.
@@ -875,7 +880,9 @@ static void end_silent(struct learn *learn)
 	r = wanted_extend(&wanted, learn->vports, NULL);
 	for (size_t i = 0; i < wanted.nr && r == 0; i++)
 		r = forget_ended(learn->realised->events, &wanted.list[i]);
-	wait_after(learn, r ?: realise_learned(learn->realised, &wanted));
+	if (r == 0)
+		r = realise_learned(learn->realised, &wanted);
+	wait_after(learn, r);
 }
 
 bool learn_tick(struct learn *learn)

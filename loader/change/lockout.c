@@ -582,8 +582,11 @@ int lockout_check_policy(const struct vport_editor *editor, const json_t *bundle
 	if (exempt || !lockout_possible(editor))
 		return 0;
 	r = bundle_parse(bundle, &policy, &errors);
-	if (r < 0)
-		return r == -ENOMEM ? r : 0;
+	if (r < 0) {
+		if (r == -ENOMEM)
+			return r;
+		return 0;
+	}
 	policy_inherit_starts(policy, editor->realised->policy, 0);
 	change.policy = policy;
 	return lockout_check(editor, &change);

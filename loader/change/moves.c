@@ -80,7 +80,8 @@ static int follow_granted(const struct realised *realised, struct vport_spec *sp
 		r = lacks_grant(realised->policy, next, json_object_get(entry, "grant"));
 	if (r > 0 || (r == 0 && spec_is_host(next)))
 		return spec_is_quarantined(next) ? spec_quarantine(spec, true) : 0;
-	r = r ?: spec_follow(spec, before, now);
+	if (r == 0)
+		r = spec_follow(spec, before, now);
 	/* The end of a quarantine must not bring monitor mode either. */
 	if (r == 0 && plain && !monitored && spec_quarantine(next, false) == 0 &&
 	    would_monitor(realised->policy, next))
@@ -155,9 +156,12 @@ static int follow(struct vport_editor *editor, struct vport *vport, json_t *desc
 	if (!description)
 		return 0;
 	spec = spec_copy(vport->spec);
-	r = !spec	      ? -ENOMEM
-	    : vport->returned ? follow_granted(editor->realised, spec, vport->followed, description)
-			      : spec_follow(spec, vport->followed, description);
+	if (!spec)
+		r = -ENOMEM;
+	else if (vport->returned)
+		r = follow_granted(editor->realised, spec, vport->followed, description);
+	else
+		r = spec_follow(spec, vport->followed, description);
 	if (r == 0)
 		vet_mode(editor, spec, vport->spec->mode, runs);
 	if (r == 0 && !vport->returned)
@@ -217,8 +221,10 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec)
 		return r;
 	}
 	migrated = json_loads(text, 0, NULL);
-	return spec_follow(spec, NULL, migrated)
-		       ?: follow_granted(editor->realised, spec, NULL, json);
+	r = spec_follow(spec, NULL, migrated);
+	if (r != 0)
+		return r;
+	return follow_granted(editor->realised, spec, NULL, json);
 }
 
 void moves_vm_came(struct vport_editor *editor, struct vport *vport)
@@ -332,9 +338,10 @@ int run_vport_watch(struct vport_editor *editor, const struct link_packet *packe
 	int r = find_moving_vport(editor->vports, packet, &vport);
 
 	(void)reply;
-	return r < 0 ? r
-		     : switches_set(editor->object, vport, on ? DFW_VPORT_WATCHED : 0,
-				    on ? 0 : DFW_VPORT_WATCHED);
+	if (r < 0)
+		return r;
+	return switches_set(editor->object, vport, on ? DFW_VPORT_WATCHED : 0,
+			    on ? 0 : DFW_VPORT_WATCHED);
 }
 
 /* ---- Arriving and leaving -------------------------------------------------------------------- */
@@ -364,7 +371,10 @@ static void take_pattern(const struct instance *instance, struct vport_spec *spe
 {
 	const struct vport_pattern *pattern = config_match(&instance->config, spec->dev);
 
-	strcpy(spec->pattern, !by_pattern ? "" : pattern ? pattern->pattern : "*");
+	if (by_pattern)
+		strcpy(spec->pattern, pattern ? pattern->pattern : "*");
+	else
+		spec->pattern[0] = '\0';
 }
 
 static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool by_pattern,
@@ -381,8 +391,9 @@ static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool
 		(*spec)->dev[0] = '\0';
 	device_find(editor->enforcer, *spec);
 	/* Any member can prepare a move, and must not cut this host off by that. */
-	r = device_check_guest(editor->vports, (*spec)->dev)
-		    ?: vport_add(editor, spec, &reply->errors);
+	r = device_check_guest(editor->vports, (*spec)->dev);
+	if (r == 0)
+		r = vport_add(editor, spec, &reply->errors);
 	if (r == 0)
 		*vport = vports_find(editor->vports, name);
 	else if (reply->errors.nr)
@@ -426,8 +437,9 @@ static int release(struct vport_editor *editor, struct vport *vport, const char 
 		keep_held(editor, vport);
 		return 0;
 	}
-	return host ? remote_vports_give(editor, vport, host, errors)
-		    : vport_del(editor, vport, errors);
+	if (host)
+		return remote_vports_give(editor, vport, host, errors);
+	return vport_del(editor, vport, errors);
 }
 
 int run_vport_prepare(struct vport_editor *editor, const struct link_packet *packet,
@@ -443,8 +455,9 @@ int run_vport_prepare(struct vport_editor *editor, const struct link_packet *pac
 		return r;
 	vport = vports_find_uuid(editor->vports, spec->uuid);
 	if (vport) {
-		r = switches_set(editor->object, vport, DFW_VPORT_HELD, 0)
-			    ?: follow(editor, vport, description, spec->attached);
+		r = switches_set(editor->object, vport, DFW_VPORT_HELD, 0);
+		if (r == 0)
+			r = follow(editor, vport, description, spec->attached);
 	} else {
 		vet_mode(editor, spec, "", spec->attached);
 		vet_move_back(editor, spec);
@@ -477,7 +490,9 @@ int run_vport_release(struct vport_editor *editor, const struct link_packet *pac
 	struct vport *vport;
 	int r = find_moving_vport(editor->vports, packet, &vport);
 
-	return r < 0 ? r : release(editor, vport, json_text(packet->json, "host"), &reply->errors);
+	if (r < 0)
+		return r;
+	return release(editor, vport, json_text(packet->json, "host"), &reply->errors);
 }
 
 /* ---- Returning ------------------------------------------------------------------------------- */
@@ -511,9 +526,10 @@ int moves_return(struct vport_editor *editor, const char *migrated)
 	spec->vm_stopped = false;
 	spec->epoch = 1;
 	take_successor(&editor->realised->remote, spec);
-	r = vports_find_uuid(editor->vports, spec->uuid)
-		    ? fail(-EEXIST, "vport %s has another device now", spec->name)
-		    : device_find(editor->enforcer, spec) ?: vport_add(editor, &spec, &errors);
+	if (vports_find_uuid(editor->vports, spec->uuid))
+		r = fail(-EEXIST, "vport %s has another device now", spec->name);
+	else
+		r = device_find(editor->enforcer, spec) ?: vport_add(editor, &spec, &errors);
 	if (r < 0) {
 		log_warning("vport %s: has left this host, and cannot return: %s; its device is "
 			    "blocked until `vport add` or `vport del --local`",

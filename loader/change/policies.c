@@ -104,9 +104,10 @@ static void take_policy(struct policies *policies, struct policy **policy, const
 static int begin_confirm(const json_t *given, json_t **bundle)
 {
 	*bundle = commit_confirm_begin(given);
-	return *bundle ? 0
-		       : fail(-EINVAL, "confirm: must be {\"seconds\": from 1, \"previous\": "
-				       "{\"main\", \"files\"}}");
+	if (*bundle)
+		return 0;
+	return fail(-EINVAL, "confirm: must be {\"seconds\": from 1, \"previous\": "
+			     "{\"main\", \"files\"}}");
 }
 
 static int parse_bundle(const json_t *bundle, struct policy **policy, struct policy_errors *errors)
@@ -246,7 +247,9 @@ int policies_notes(struct realised *realised, struct policy_errors *notes)
 	size_t nr;
 	int r = realised->policy ? realised_vports(realised, realised->policy, &vports, &nr) : 0;
 
-	return r == 0 && realised->policy ? policy_notes(realised->policy, vports, nr, notes) : r;
+	if (r == 0 && realised->policy)
+		return policy_notes(realised->policy, vports, nr, notes);
+	return r;
 }
 
 int policies_vports(struct realised *realised, const struct policy *policy,

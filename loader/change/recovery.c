@@ -161,8 +161,11 @@ static int update_vport(struct merge *merge, json_t *description)
 		vport = vports_find(vports, json_text_or(description, "name", ""));
 	if (!vport && json_is_true(json_object_get(description, "by_pattern")))
 		return 0;
-	if (!vport)
-		return json_array_append(merge->missing, description) < 0 ? -ENOMEM : 0;
+	if (!vport) {
+		if (json_array_append(merge->missing, description) < 0)
+			return -ENOMEM;
+		return 0;
+	}
 	spec = spec_copy(vport->spec);
 	if (!spec)
 		return -ENOMEM;
@@ -243,7 +246,9 @@ int run_recovery_vports(struct vport_editor *editor, const struct link_packet *p
 		note_result(&merge, element, add_missing_vport(&merge, element));
 	reported = !vports->news.untold.nr && !vports->news.gone;
 	reply->text = json_pack("{s:O, s:b}", "failures", failures, "reported", reported);
-	return reply->text ? 0 : -ENOMEM;
+	if (!reply->text)
+		return -ENOMEM;
+	return 0;
 }
 
 /* ---- The end --------------------------------------------------------------------------------- */

@@ -43,7 +43,9 @@ static int drop_unlisted(struct remote_vports *remote, const json_t *message)
 		if (!json_object_get(listed, json_text(vport->json, "uuid")))
 			remote_vports_drop(remote, vport->uuid);
 	}
-	return r < 0 ? -ENOMEM : remote->nr != nr;
+	if (r < 0)
+		return -ENOMEM;
+	return remote->nr != nr;
 }
 
 /* Applies a message of dfwsyncd to the list. Returns whether that has changed, or -ENOMEM. */
@@ -193,7 +195,9 @@ int remote_vports_open(struct realised *realised)
 	snprintf(path, sizeof(path), "%s/" REMOTE_VPORTS_FILE, state_dir);
 	snprintf(aside, sizeof(aside), "%s/" REMOTE_VPORTS_FILE ".damaged", state_dir);
 	/* A copy, since a start without the file would take the list for empty. */
-	r = file_read(path, CONTROL_MAX_BYTES, &bytes, &nr) ?: file_replace(aside, bytes, nr);
+	r = file_read(path, CONTROL_MAX_BYTES, &bytes, &nr);
+	if (r == 0)
+		r = file_replace(aside, bytes, nr);
 	if (r < 0)
 		log_errno(r, "cannot keep %s", aside);
 	log_error("%s is damaged and set aside%s", path,

@@ -78,7 +78,9 @@ int takeover_begin(struct takeover *takeover)
 	copy_memory(takeover, "tombstones", takeover->object->tombstones);
 	copy_memory(takeover, "proven", takeover->object->proven);
 	r = previous_end_bypass(&takeover->previous);
-	return r < 0 ? r : object_packets_end(takeover->object);
+	if (r < 0)
+		return r;
+	return object_packets_end(takeover->object);
 }
 
 int takeover_hold(struct takeover *takeover)
@@ -162,7 +164,9 @@ static int compare_known(const void *a, const void *b)
 	const struct known *x = a, *y = b;
 	int r = memcmp(&x->key, &y->key, sizeof(x->key));
 
-	return r ? r : (int)x->half_open - (int)y->half_open;
+	if (r)
+		return r;
+	return (int)x->half_open - (int)y->half_open;
 }
 
 #define CARRY_TRIES 10
@@ -178,7 +182,8 @@ static uint32_t keep_busy(struct carrying *carrying)
 		if (cell.result == DFW_EXCHANGE_BUSY || cell.result == DFW_EXCHANGE_NO_MEMORY)
 			carrying->cells[kept++] = cell;
 		/* Half-open flows do not count: a full table evicts them anyway. */
-		carrying->lost += cell.result == DFW_EXCHANGE_FULL && !cell.half_open;
+		if (cell.result == DFW_EXCHANGE_FULL && !cell.half_open)
+			carrying->lost++;
 	}
 	return kept;
 }
@@ -218,7 +223,9 @@ static int put_flow(struct carrying *carrying, const struct known *flow)
 {
 	int r = flow->half_open ? 0 : add_index(carrying, DFW_EXCHANGE_REMOVE, flow, true);
 
-	return r < 0 ? r : add_index(carrying, DFW_EXCHANGE_PUT, flow, flow->half_open);
+	if (r < 0)
+		return r;
+	return add_index(carrying, DFW_EXCHANGE_PUT, flow, flow->half_open);
 }
 
 /* Copies the flows that are new since `old`, merges those that both datapaths have, and removes
@@ -232,9 +239,14 @@ static int carry_changes(struct carrying *carrying, const struct flow_list *old,
 
 	*put = 0;
 	while (r >= 0 && (i < old->nr || k < new->nr)) {
-		int order = i == old->nr   ? 1
-			    : k == new->nr ? -1
-					   : compare_known(&old->flows[i], &new->flows[k]);
+		int order;
+
+		if (i == old->nr)
+			order = 1;
+		else if (k == new->nr)
+			order = -1;
+		else
+			order = compare_known(&old->flows[i], &new->flows[k]);
 
 		if (order < 0 && old->flows[i].ours)
 			r = 0; /* we have seen its end, too */
@@ -246,11 +258,16 @@ static int carry_changes(struct carrying *carrying, const struct flow_list *old,
 		else
 			r = add_index(carrying, DFW_EXCHANGE_JOIN, &new->flows[k],
 				      new->flows[k].half_open);
-		*put += order > 0 && !new->flows[k].ours;
-		i += order <= 0;
-		k += order >= 0;
+		if (order > 0 && !new->flows[k].ours)
+			(*put)++;
+		if (order <= 0)
+			i++;
+		if (order >= 0)
+			k++;
 	}
-	return r < 0 ? r : carry(carrying);
+	if (r < 0)
+		return r;
+	return carry(carrying);
 }
 
 #define PASSES_MAX 10
@@ -284,7 +301,8 @@ static int carry_passes(struct takeover *takeover, struct carrying *carrying,
 			r = carry_changes(carrying, old, new, &put);
 		if (r == 0)
 			r = object_packets_end(takeover->object);
-		put += pass == 0;
+		if (pass == 0)
+			put++;
 	}
 	return r;
 }
@@ -370,7 +388,7 @@ static void take_counters(struct takeover *takeover, const struct vport *vport,
 	_cleanup_free_ struct dfw_direction_counters *counters =
 		cpus > 0 ? calloc((size_t)cpus, sizeof(*counters)) : NULL;
 	_cleanup_close_ int map = vport_open_map(takeover->object, vport, "counters");
-	int r = !counters ? -ENOMEM : map < 0 ? map : 0;
+	int r = counters ? MIN(map, 0) : -ENOMEM;
 
 	for (uint32_t direction = 0; r == 0 && direction < DFW_DIRECTIONS; direction++) {
 		r = previous_counters(&takeover->previous, theirs, direction, counters, cpus);
@@ -429,10 +447,11 @@ static int lead(struct takeover *takeover)
 	takeover->object->took_over = true;
 	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
 		r = lead_vport(takeover, takeover->vports->list[i]);
-	return r < 0 ? r
-		     : previous_retire(takeover->object, &takeover->previous, takeover->hooks,
-				       takeover->vports->list, takeover->vports->nr, run_alone,
-				       takeover->object);
+	if (r < 0)
+		return r;
+	return previous_retire(takeover->object, &takeover->previous, takeover->hooks,
+			       takeover->vports->list, takeover->vports->nr, run_alone,
+			       takeover->object);
 }
 
 int takeover_finish(struct takeover *takeover)

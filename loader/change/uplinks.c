@@ -50,14 +50,18 @@ static int prepare_uplinks_file(const struct uplinks *uplinks, const struct upli
 
 	state_dir_path(uplinks->instance, UPLINKS_FILE, path);
 	r = text ? file_prepare(path, text, strlen(text), file) : -ENOMEM;
-	return r < 0 ? fail_errno(r, "cannot write %s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot write %s", path);
+	return 0;
 }
 
 static int commit_file(struct prepared_file *file)
 {
 	int r = file_commit(file);
 
-	return r < 0 ? fail_errno(r, "cannot rename %s into its place", file->temporary) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot rename %s into its place", file->temporary);
+	return 0;
 }
 
 static int write_uplinks_file(const struct uplinks *uplinks)
@@ -65,7 +69,9 @@ static int write_uplinks_file(const struct uplinks *uplinks)
 	_cleanup_prepared_ struct prepared_file file = {};
 	int r = prepare_uplinks_file(uplinks, NULL, NULL, &file);
 
-	return r < 0 ? r : commit_file(&file);
+	if (r < 0)
+		return r;
+	return commit_file(&file);
 }
 
 static int read_uplink(const json_t *json, struct uplink *uplink)
@@ -106,8 +112,11 @@ int uplinks_restore(struct uplinks *uplinks)
 	size_t i;
 	int r = state_file_read(state_dir_path(uplinks->instance, UPLINKS_FILE, path), &json);
 
-	if (r < 0)
-		return r == -ENOENT ? 0 : r;
+	if (r < 0) {
+		if (r == -ENOENT)
+			return 0;
+		return r;
+	}
 	list = json_object_get(json, "uplinks");
 	if (!json_is_array(list))
 		return fail(-EBADMSG, "%s: has no list \"uplinks\"", path);
@@ -263,7 +272,9 @@ static int clear_counters(const struct object *object, uint32_t number)
 	for (size_t i = 0; i < ARRAY_SIZE(indices) && r == 0; i++)
 		r = map_clear_percpu(object->path_ways, &indices[i],
 				     sizeof(struct dfw_way_counters));
-	return r < 0 ? fail_errno(r, "cannot clear the counters of the uplink") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot clear the counters of the uplink");
+	return 0;
 }
 
 static void remove_uplink(struct uplinks *uplinks, struct uplink *uplink)
@@ -294,12 +305,16 @@ static int list_and_attach(struct uplinks *uplinks, struct uplink *uplink, uint3
 
 	if (r < 0)
 		return r;
-	attached = ifindex ? attach_uplink(uplinks, uplink, ifindex)
-			   : uplink_publish(uplinks->object, uplink);
+	if (ifindex)
+		attached = attach_uplink(uplinks, uplink, ifindex);
+	else
+		attached = uplink_publish(uplinks->object, uplink);
 	if (uplink->strips)
 		r = write_uplinks_file(uplinks);
 	/* A configured uplink stays in the list even if it cannot be attached yet. */
-	return attached < 0 && !uplink->configured ? attached : r;
+	if (attached < 0 && !uplink->configured)
+		return attached;
+	return r;
 }
 
 int uplink_add(struct uplinks *uplinks, const struct uplink_spec *requested, bool configured)
@@ -368,7 +383,9 @@ static int enforce_uplink(struct uplinks *uplinks, struct uplink *uplink,
 	/* Only now do we know whether the device strips tags. */
 	if (r == 0 && strips != uplink->strips)
 		r = prepare_uplinks_file(uplinks, NULL, NULL, file);
-	return r < 0 ? r : commit_file(file);
+	if (r < 0)
+		return r;
+	return commit_file(file);
 }
 
 int uplink_set(struct uplinks *uplinks, struct uplink *uplink, const struct uplink_spec *requested)

@@ -58,7 +58,9 @@ static int prepare_change(struct realised *realised, struct vport *changed,
 		wanted.list[wanted.nr++] = (struct wanted_vport){.vport = changed, .spec = spec};
 		r = unlearn(realised->vports, &wanted, spec);
 	}
-	return r < 0 ? r : revision_prepare_vports(realised, &wanted, file, revision, errors);
+	if (r < 0)
+		return r;
+	return revision_prepare_vports(realised, &wanted, file, revision, errors);
 }
 
 static int prepare_all(struct realised *realised, struct revision **revision,
@@ -136,7 +138,9 @@ static int prepare_new(struct realised *realised, struct new_vport *new, size_t 
 	wanted_sort(&wanted);
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = unlearn(realised->vports, &wanted, *new[i].spec);
-	return r < 0 ? r : revision_prepare_vports(realised, &wanted, file, revision, errors);
+	if (r < 0)
+		return r;
+	return revision_prepare_vports(realised, &wanted, file, revision, errors);
 }
 
 static int create_vport(const struct realised *realised, struct new_vport *new,
@@ -193,7 +197,9 @@ static int check_new(const struct realised *realised, const struct vport_spec *s
 
 	if (r == 0)
 		r = device_check(spec->dev);
-	return r < 0 ? r : check_spec_profile(realised, spec);
+	if (r < 0)
+		return r;
+	return check_spec_profile(realised, spec);
 }
 
 static int add_new_vports(struct vport_editor *editor, struct new_vport *new, size_t nr,
@@ -210,7 +216,9 @@ static int add_new_vports(struct vport_editor *editor, struct new_vport *new, si
 		return r;
 	for (size_t i = 0; i < nr; i++)
 		switches_hold_new(editor->object, editor->cluster_member, new[i].vport);
-	r = revision_commit(revision) ?: vports_commit_file(editor->vports, &file);
+	r = revision_commit(revision);
+	if (r == 0)
+		r = vports_commit_file(editor->vports, &file);
 	if (r == 0)
 		return 0;
 	/* The tables and the file may have the vports already. */
@@ -257,8 +265,9 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		new[i].spec = &specs[i];
-		r = host_spec_prepare(editor, NULL, specs[i])
-			    ?: check_new(editor->realised, specs[i]);
+		r = host_spec_prepare(editor, NULL, specs[i]);
+		if (r == 0)
+			r = check_new(editor->realised, specs[i]);
 	}
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = displace_returned(editor, specs[i], errors);
@@ -302,9 +311,10 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	_cleanup_attaching_ struct attaching attaching = {};
 	bool moves = strcmp(vport->spec->dev, (*spec)->dev) != 0;
 	const uint32_t ifindex = vport->ifindex;
-	int r = host_spec_prepare(editor, vport->spec, *spec)
-			?: vports_conflict(editor->vports, *spec, vport);
+	int r = host_spec_prepare(editor, vport->spec, *spec);
 
+	if (r == 0)
+		r = vports_conflict(editor->vports, *spec, vport);
 	if (r == 0 && moves)
 		r = device_check((*spec)->dev);
 	if (r == 0)
@@ -350,13 +360,18 @@ int vport_try(const struct vport_editor *editor, const struct vport *vport,
 	      const struct vport_spec *spec)
 {
 	const struct policy *policy = editor->realised->policy;
+	int r;
 
 	if (policy && !defines_profile(policy, spec->profile))
 		return fail(-EINVAL, "unknown profile '%s', the policy must define it",
 			    spec->profile);
-	return vports_conflict(editor->vports, spec, vport)
-		       ?: device_check(spec->dev)
-		       ?: check_spec_profile(editor->realised, spec);
+	r = vports_conflict(editor->vports, spec, vport);
+	if (r != 0)
+		return r;
+	r = device_check(spec->dev);
+	if (r != 0)
+		return r;
+	return check_spec_profile(editor->realised, spec);
 }
 
 /* ---- Del ------------------------------------------------------------------------------------- */

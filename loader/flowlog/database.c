@@ -370,10 +370,12 @@ static void write_aggregate(struct flow_db *database, struct period *period,
 		fold = FOLD_PEER;
 	addr_mask(&network, bits);
 	for (; fold <= FOLD_PORT; fold++) {
-		if (fold == FOLD_ADDRESS && !aggregate->peer)
-			sum[ADDRESS].data = *(const char *)sum[NAME].data
-						    ? ""
-						    : prefix_format(&network, bits, prefix);
+		if (fold == FOLD_ADDRESS && !aggregate->peer) {
+			if (*(const char *)sum[NAME].data)
+				sum[ADDRESS].data = "";
+			else
+				sum[ADDRESS].data = prefix_format(&network, bits, prefix);
+		}
 		if (fold >= FOLD_PEER) {
 			sum[PEER].number = 0;
 			sum[ADDRESS].data = sum[NAME].data = "";

@@ -594,7 +594,12 @@ int decisions_last_serial(const struct object *object, uint32_t *serial)
 	const size_t cpus = (size_t)libbpf_num_possible_cpus();
 	_cleanup_free_ struct dfw_decision_index *of_cpu = calloc(cpus, sizeof(*of_cpu));
 	_cleanup_headers_ struct dfw_ruleset *headers = map_mmap(object->rulesets, HEADERS_BYTES);
-	int r = !headers ? -errno : of_cpu ? 0 : -ENOMEM;
+	int r = 0;
+
+	if (!headers)
+		r = -errno;
+	else if (!of_cpu)
+		r = -ENOMEM;
 
 	*serial = 0;
 	for (uint32_t i = 0; headers && i < DFW_MAX_RULESETS; i++)

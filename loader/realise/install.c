@@ -189,9 +189,10 @@ int install_compiled(struct revision *revision)
 	if (!revision->compiled || revision->compiled->nr_vports == 0)
 		return 0;
 	/* Rule sets can be shared with the active bank only if the tables are. */
-	shared = find_tables(revision)
-			 ?: install_new_tables(revision->realised->object, revision->compiled,
-					       &revision->use, &revision->batch, &revision->tables);
+	shared = find_tables(revision);
+	if (shared == 0)
+		shared = install_new_tables(revision->realised->object, revision->compiled,
+					    &revision->use, &revision->batch, &revision->tables);
 	return shared < 0 ? shared : install_rulesets(revision, shared);
 }
 

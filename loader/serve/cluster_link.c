@@ -65,7 +65,9 @@ static json_t *vport_notice_json(const struct dfwd *d, const struct vport *vport
 		json_object_set_new(state, "managed", json_true());
 	if (vport->returned)
 		json_object_set_new(state, "returned", json_true());
-	return json_object_update_new(json, state) < 0 ? NULL : json_incref(json);
+	if (json_object_update_new(json, state) < 0)
+		return NULL;
+	return json_incref(json);
 }
 
 static void tell_vports(struct dfwd *d)
@@ -80,9 +82,11 @@ static void tell_vports(struct dfwd *d)
 	slot_set_foreach (&vports->news.untold, slot)
 		if (!all)
 			r |= json_array_append_new(list, vport_notice_json(d, vports->slots[slot]));
-	text = all ? json_incref(list)
-		   : json_pack("{s:O, s:o}", "vports", list, "gone",
-			       json_incref(vports->news.gone) ?: json_array());
+	if (all)
+		text = json_incref(list);
+	else
+		text = json_pack("{s:O, s:o}", "vports", list, "gone",
+				 json_incref(vports->news.gone) ?: json_array());
 	check_sent(d, text && r == 0
 			      ? sync_link_send_text(&d->cluster.link,
 						    json_pack("{s:s}", "notice",

@@ -27,7 +27,9 @@ static int read_bundle(const struct link_packet *packet, json_t **bundle)
 {
 	int r = link_packet_text(packet, bundle);
 
-	return r < 0 ? fail_errno(r, "cannot read the policy that dfwsyncd sends") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot read the policy that dfwsyncd sends");
+	return 0;
 }
 
 static uint32_t generation_of_packet(const struct link_packet *packet)
@@ -59,9 +61,9 @@ static int serve_cluster_prepare(struct dfwd *d, const struct link_packet *packe
 	_cleanup_json_ json_t *bundle = NULL;
 	int r = read_bundle(packet, &bundle);
 
-	return r < 0 ? r
-		     : policies_prepare(&d->policies, generation_of_packet(packet), bundle,
-					&reply->errors);
+	if (r < 0)
+		return r;
+	return policies_prepare(&d->policies, generation_of_packet(packet), bundle, &reply->errors);
 }
 
 static int run_policy_flip(struct dfwd *d, const struct link_packet *packet,
@@ -83,12 +85,16 @@ static int serve_cluster_save(struct dfwd *d, const struct link_packet *packet,
 {
 	const uint32_t generation = generation_of_packet(packet);
 	_cleanup_json_ json_t *bundle = NULL;
+	int r;
 
 	(void)reply;
 	if (!generation || generation == d->policies.store.active ||
 	    generation == d->policies.prepared.new.number)
 		return fail(-EBUSY, "generation %u is in use", generation);
-	return read_bundle(packet, &bundle) ?: store_save(&d->policies.store, generation, bundle);
+	r = read_bundle(packet, &bundle);
+	if (r != 0)
+		return r;
+	return store_save(&d->policies.store, generation, bundle);
 }
 
 static int serve_cluster_members(struct dfwd *d, const struct link_packet *packet,
@@ -162,7 +168,9 @@ static int run_for_host(struct dfwd *d, const struct link_packet *packet,
 	if (r < 0)
 		return fail_errno(r, "cannot read the request of another host");
 	reply->text = command_run_for_host(d, request);
-	return reply->text ? 0 : -ENOMEM;
+	if (!reply->text)
+		return -ENOMEM;
+	return 0;
 }
 
 /* Appends dfwsyncd's entries to the audit log. */
@@ -249,8 +257,10 @@ json_t *cluster_request_run(struct dfwd *d, const struct link_packet *packet,
 
 		if (!name || strcmp(requests[i].name, name) != 0)
 			continue;
-		r = requests[i].run ? requests[i].run(d, packet, reply)
-				    : requests[i].edit(&d->editor, packet, reply);
+		if (requests[i].run)
+			r = requests[i].run(d, packet, reply);
+		else
+			r = requests[i].edit(&d->editor, packet, reply);
 		return answer_dfwsyncd(r, reply);
 	}
 	return answer_dfwsyncd(fail(-ENOSYS,

@@ -215,14 +215,16 @@ static int run_row(struct dfwd *d, size_t n, const json_t *arguments, struct rep
 		.instance = d->instance.name, .local = true, .remote = true, .reply = unused};
 	const bool charged = reply->untrusted && operation->costly;
 	const uint64_t begin_ns = monotonic_ns();
-	int r = operation_check(operation, arguments)
-			?: charged ? time_budget_check(&d->budget)
-				   : 0;
+	int r = operation_check(operation, arguments);
 
+	if (r == 0)
+		r = charged ? time_budget_check(&d->budget) : 0;
 	if (r < 0)
 		return r;
-	r = served[n] ? served[n](d, arguments, reply)
-		      : operation->run(&context, arguments, &reply->result);
+	if (served[n])
+		r = served[n](d, arguments, reply);
+	else
+		r = operation->run(&context, arguments, &reply->result);
 	if (charged)
 		time_budget_charge(&d->budget, begin_ns);
 	if (reply->untrusted)

@@ -71,7 +71,9 @@ static int flows_kill(const struct object *object, const struct vport *vport,
 			    name, list.nr);
 	}
 	free(list.keys);
-	return r < 0 ? fail_errno(r, "vport %s: cannot kill its flows", name) : 0;
+	if (r < 0)
+		return fail_errno(r, "vport %s: cannot kill its flows", name);
+	return 0;
 }
 
 int flows_kill_matching(const struct vports *vports, const struct filter_arguments *arguments,

@@ -205,9 +205,9 @@ static int add_trusted(struct config_reader *reader, char *value)
 	if (!device_name_valid(name))
 		return complain_at(reader, value, "\"%s\" is not the name of a network device",
 				   value);
-	return json_array_append_new(reader->trusted, json_string(name)) < 0
-		       ? complain_at(reader, value, "out of memory")
-		       : 0;
+	if (json_array_append_new(reader->trusted, json_string(name)) < 0)
+		return complain_at(reader, value, "out of memory");
+	return 0;
 }
 
 static int add_management(struct config_reader *reader, char *value)
@@ -219,9 +219,9 @@ static int add_management(struct config_reader *reader, char *value)
 		return complain_at(reader, value, "\"%s\" is not an address or prefix", value);
 	if (!reader->config->management)
 		reader->config->management = json_array();
-	return json_array_append_new(reader->config->management, json_string(value)) < 0
-		       ? complain_at(reader, value, "out of memory")
-		       : 0;
+	if (json_array_append_new(reader->config->management, json_string(value)) < 0)
+		return complain_at(reader, value, "out of memory");
+	return 0;
 }
 
 static const struct setting {
@@ -325,7 +325,12 @@ static const char *element_end(const char *element)
 		bool nested = *end == '[' && end[1] && strchr(":.=", end[1]);
 		const char *inner = nested ? strstr(end + 2, close) : NULL;
 
-		end = inner ? inner + 2 : *end == '\\' && end[1] ? end + 2 : end + 1;
+		if (inner)
+			end = inner + 2;
+		else if (*end == '\\' && end[1])
+			end = end + 2;
+		else
+			end = end + 1;
 	}
 	/* An unclosed bracket is a literal. */
 	return *end ? end + 1 : element + 1;
@@ -426,9 +431,9 @@ static int add_guard(struct config_reader *reader, const char *name, bool routed
 	if (!*bridges)
 		*bridges = json_object();
 	reader->trusted = json_array();
-	return json_object_set_new(*bridges, key, reader->trusted) < 0
-		       ? complain_at(reader, at, "out of memory")
-		       : 0;
+	if (json_object_set_new(*bridges, key, reader->trusted) < 0)
+		return complain_at(reader, at, "out of memory");
+	return 0;
 }
 
 /* Matches [KIND "NAME"]. `begin` is the text before NAME; `name` has 64 bytes. */
@@ -494,7 +499,9 @@ static int read_config_lines(struct config_reader *reader, char *text, size_t by
 		return fail(-EINVAL, "%s: holds a NUL byte: not a configuration", reader->path);
 	while (text)
 		read_config_line(reader, strsep(&text, "\n"));
-	return reader->failed ? -EINVAL : 0;
+	if (reader->failed)
+		return -EINVAL;
+	return 0;
 }
 
 int config_read(const char *path, bool wanted, struct config *config)

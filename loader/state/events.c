@@ -16,6 +16,7 @@
 #include "log.h"
 #include "vports.h"
 #include "api/pins/view_pins.h"
+#include "util.h"
 
 #define CONSUME_AT_ONCE 8192 /* events, before other things have their turn */
 
@@ -90,7 +91,9 @@ static const char *find_rule_name(const struct rule_name *rules, size_t nr, uint
 	const struct rule_name *found =
 		nr ? bsearch(&key, rules, nr, sizeof(key), compare_rule_ids) : NULL;
 
-	return found ? found->name : NULL;
+	if (!found)
+		return NULL;
+	return found->name;
 }
 
 const char *events_rule_name(const struct events *events, uint32_t id)
@@ -191,7 +194,9 @@ static int consume_one(void *data, void *record, size_t bytes)
 		return 0;
 	events_tell(events, event, bytes);
 	/* An error ends the round; this event counts as taken. */
-	return --events->left ? 0 : -EAGAIN;
+	if (--events->left)
+		return 0;
+	return -EAGAIN;
 }
 
 static uint32_t heard_of_flows(const struct events *events)

@@ -141,9 +141,10 @@ static bool sector_holds(const struct list_write *write, const char *name)
 
 	if (pread(write->fd, text, sizeof(text), write->sector * SECTOR_BYTES) != sizeof(text))
 		return false;
-	return name ? name_bytes(text) == strlen(name) && text[SECTOR_BYTES - 1] == '\n' &&
-			       memcmp(text + sizeof(NAME), name, strlen(name)) == 0
-		    : is_blank(text);
+	if (name)
+		return name_bytes(text) == strlen(name) && text[SECTOR_BYTES - 1] == '\n' &&
+		       memcmp(text + sizeof(NAME), name, strlen(name)) == 0;
+	return is_blank(text);
 }
 
 bool list_write_prepare(struct list_file *file, const char *path, const char *name,
@@ -169,20 +170,32 @@ bool list_write_prepare(struct list_file *file, const char *path, const char *na
 /* Returns 0, or -1 without memory. */
 static int note_sector(struct list_file *file, const char *name, const struct list_write *write)
 {
-	if (is_blank(write->text))
-		return json_object_del(file->sectors, name)
-			       ?: json_array_append_new(file->blanks, json_integer(write->sector));
+	int r;
+
+	if (is_blank(write->text)) {
+		r = json_object_del(file->sectors, name);
+		if (r != 0)
+			return r;
+		return json_array_append_new(file->blanks, json_integer(write->sector));
+	}
 	if (json_object_get(file->sectors, name))
 		return 0;
-	return json_array_remove(file->blanks, json_array_size(file->blanks) - 1)
-		       ?: json_object_set_new(file->sectors, name, json_integer(write->sector));
+	r = json_array_remove(file->blanks, json_array_size(file->blanks) - 1);
+	if (r != 0)
+		return r;
+	return json_object_set_new(file->sectors, name, json_integer(write->sector));
 }
 
 int list_write_commit(struct list_file *file, const char *name, const struct list_write *write)
 {
 	const ssize_t written =
 		pwrite(write->fd, write->text, SECTOR_BYTES, write->sector * SECTOR_BYTES);
-	int r = written < 0 ? -errno : written != SECTOR_BYTES ? -EIO : 0;
+	int r = 0;
+
+	if (written < 0)
+		r = -errno;
+	else if (written != SECTOR_BYTES)
+		r = -EIO;
 
 	if (r == 0 && fdatasync(write->fd) < 0)
 		r = -errno;

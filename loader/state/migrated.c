@@ -9,6 +9,7 @@
 #include "guest_devices.h"
 #include "json.h"
 #include "log.h"
+#include "util.h"
 
 #define MIGRATED_FOLDER "migrated"
 
@@ -78,8 +79,11 @@ static int read_migrated_file(struct migrated *migrated, const char *file)
 		return 0;
 	json = json_load_file(migrated_path(migrated, number, path), 0, NULL);
 	r = json ? spec_from_json(json, &spec) : -EBADMSG;
-	if (r == 0)
-		return append_migrated(migrated, spec, number) ? 0 : -ENOMEM;
+	if (r == 0) {
+		if (!append_migrated(migrated, spec, number))
+			return -ENOMEM;
+		return 0;
+	}
 	log_error("%s is damaged, so a VM that has left this host needs a hook or a guard here",
 		  path);
 	if (r == -ENOMEM)
@@ -103,8 +107,11 @@ int migrated_read(struct migrated *migrated, const struct instance *instance)
 	int r = 0;
 
 	*migrated = (struct migrated){.instance = instance};
-	if (!folder)
-		return errno == ENOENT ? 0 : fail_errno(-errno, "cannot read %s", path);
+	if (!folder) {
+		if (errno != ENOENT)
+			return fail_errno(-errno, "cannot read %s", path);
+		return 0;
+	}
 	while (r == 0 && (entry = readdir(folder)))
 		r = read_migrated_file(migrated, entry->d_name);
 	closedir(folder);

@@ -112,7 +112,9 @@ static int write_saved(const char *path, const json_t *saved)
 	size_t bytes;
 	_cleanup_free_ char *text = json_compact(saved, &bytes);
 
-	return text ? file_replace(path, text, bytes) : -ENOMEM;
+	if (!text)
+		return -ENOMEM;
+	return file_replace(path, text, bytes);
 }
 
 void store_prepare_end(const struct policy_store *store)
@@ -230,8 +232,10 @@ int store_prepare(struct policy_store *store, uint32_t number, const json_t *bun
 
 	*new = (struct new_generation){.number = number,
 				       .confirm_ms = commit_confirm_until_ms(bundle)};
-	r = text ? file_prepare(generation_path(store, number, path), text, bytes, &new->bundle)
-		 : -ENOMEM;
+	if (text)
+		r = file_prepare(generation_path(store, number, path), text, bytes, &new->bundle);
+	else
+		r = -ENOMEM;
 	if (r == 0)
 		r = prepare_active(store, number, &new->active);
 	if (r < 0)
@@ -246,7 +250,9 @@ int store_place(struct new_generation *new)
 	int r = file_commit(&new->bundle);
 
 	new->placed = r == 0;
-	return r < 0 ? fail_errno(r, "cannot rename %s", new->bundle.temporary) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot rename %s", new->bundle.temporary);
+	return 0;
 }
 
 void store_abort(const struct policy_store *store, struct new_generation *new)

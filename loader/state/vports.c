@@ -22,7 +22,9 @@
 
 static struct vport *next_vport(const struct vports *vports, struct vport_search *search)
 {
-	return vport_index_next(&vports->index, search) ? vports->slots[search->number] : NULL;
+	if (!vport_index_next(&vports->index, search))
+		return NULL;
+	return vports->slots[search->number];
 }
 
 struct vport *vports_find(const struct vports *vports, const char *name)
@@ -90,9 +92,9 @@ struct vport *vports_find_owner(const struct vports *vports, const struct link_e
 
 const char *vports_await(const struct vports *vports, const struct link_event *link)
 {
-	return link->unfit || uplinks_find(vports->uplinks, link->name)
-		       ? NULL
-		       : migrated_of_device(&vports->migrated, link);
+	if (link->unfit || uplinks_find(vports->uplinks, link->name))
+		return NULL;
+	return migrated_of_device(&vports->migrated, link);
 }
 
 struct vport *vports_find_ifindex(const struct vports *vports, uint32_t ifindex)
@@ -110,9 +112,12 @@ struct view_device vport_examine(const struct vports *vports, struct device_prob
 				 const struct vport *vport)
 {
 	struct link_event link;
-	int r = vport->ifindex	       ? links_get(vport->ifindex, &link)
-		: vport->attach_failed ? links_find(vport->spec->dev, &link)
-				       : -ENODEV;
+	int r = -ENODEV;
+
+	if (vport->ifindex)
+		r = links_get(vport->ifindex, &link);
+	else if (vport->attach_failed)
+		r = links_find(vport->spec->dev, &link);
 
 	if (r == -ENODEV)
 		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
@@ -120,8 +125,9 @@ struct view_device vport_examine(const struct vports *vports, struct device_prob
 		return (struct view_device){DEVICE_OPEN, OPEN_UNKNOWN};
 	if (!probe->instance)
 		device_probe_open(probe, vports->instance->name);
-	return spec_is_host(vport->spec) ? device_probe_host(probe, &link)
-					 : device_probe_link(probe, &link);
+	if (spec_is_host(vport->spec))
+		return device_probe_host(probe, &link);
+	return device_probe_link(probe, &link);
 }
 
 /* Only an operator's command displaces a vport that has become active. */
@@ -370,9 +376,9 @@ static int compare_name(const void *name, const void *entry)
 
 struct wanted_vport *wanted_find(const struct wanted *wanted, const char *name)
 {
-	return wanted->nr ? bsearch(name, wanted->list, wanted->nr, sizeof(*wanted->list),
-				    compare_name)
-			  : NULL;
+	if (!wanted->nr)
+		return NULL;
+	return bsearch(name, wanted->list, wanted->nr, sizeof(*wanted->list), compare_name);
 }
 
 struct vport_spec *wanted_change(struct wanted_vport *wanted)
@@ -435,7 +441,9 @@ static int prepare_whole(const struct vports *vports, const struct wanted *wante
 		text = list_file_text("vports", list, &bytes);
 	state_dir_path(vports->instance, VPORTS_FILE, path);
 	r = text ? file_prepare(path, text, bytes, prepared) : -ENOMEM;
-	return r < 0 ? fail_errno(r, "cannot write %s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot write %s", path);
+	return 0;
 }
 
 /* False: the whole file must be written. */
@@ -477,20 +485,24 @@ int vports_commit_file(struct vports *vports, struct vports_write *write)
 
 	if (whole)
 		list_file_forget(&vports->file);
-	r = whole ? file_commit(&write->file)
-		  : list_write_commit(&vports->file, write->name, &write->sector);
+	if (whole)
+		r = file_commit(&write->file);
+	else
+		r = list_write_commit(&vports->file, write->name, &write->sector);
 	vports->unsaved = r < 0;
-	return r < 0 ? fail_errno(r, "cannot %s %s", whole ? "replace" : "write",
-				  state_dir_path(vports->instance, VPORTS_FILE, path))
-		     : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot %s %s", whole ? "replace" : "write",
+				  state_dir_path(vports->instance, VPORTS_FILE, path));
+	return 0;
 }
 
 void vports_save(struct vports *vports)
 {
 	_cleanup_vports_write_ struct vports_write write = {};
-	int r = prepare_whole(vports, &(struct wanted){}, &write.file)
-			?: vports_commit_file(vports, &write);
+	int r = prepare_whole(vports, &(struct wanted){}, &write.file);
 
+	if (r == 0)
+		r = vports_commit_file(vports, &write);
 	vports->unsaved = r < 0;
 	vports->news.unsaved = (struct slot_set){};
 	for (size_t i = 0; i < vports->nr && r == 0; i++)

@@ -6,6 +6,7 @@
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
+#include "util.h"
 
 #define STAND_IN_MS 3000 /* another operator waits this long for the writer's entry */
 #define FETCH_MS    250
@@ -58,7 +59,9 @@ json_t *stored_bundle(struct syncd *d, const struct generation *generation)
 				       ? disk_object_get(&d->disk, &generation->objects[0], &nr)
 				       : NULL;
 
-	return bytes ? json_loadb((const char *)bytes, nr, JSON_ALLOW_NUL, NULL) : NULL;
+	if (!bytes)
+		return NULL;
+	return json_loadb((const char *)bytes, nr, JSON_ALLOW_NUL, NULL);
 }
 
 uint32_t next_generation_number(const struct syncd *d)

@@ -158,7 +158,9 @@ static int open_xport(struct syncd *d, struct identity *identity)
 		return fail_errno(r, "cannot listen on %s and the next port", config.address);
 	cluster->address_ms = address_is_here(config.address) == 0 ? d->loop.now_ms : 0;
 	r = loop_add(&d->loop, xport_fd(cluster->xport), EPOLLIN, on_xport, d);
-	return r < 0 ? fail_errno(r, "cannot watch the network") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot watch the network");
+	return 0;
 }
 
 /* ---- The core -------------------------------------------------------------------------------- */

@@ -138,7 +138,9 @@ static int run_ask(struct syncd *d, struct control_call *call, const json_t *arg
 		return fail(-EINVAL, "there is no host \"%s\" in the cluster", host);
 	r = query_gather(d, id, json_deep_copy(arguments), ask_timeout_ms(operation), on_answers,
 			 call);
-	return r < 0 ? fail_errno(r, "cannot ask the hosts") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot ask the hosts");
+	return 0;
 }
 
 /* Replies {"host", "lost"}: the owner of "vport"; null for this host, or if there is none. */
@@ -205,8 +207,9 @@ static int run_listed(struct syncd *d, struct control_call *call, const json_t *
 			owner = forward_owner(d, arguments);
 		if (owner)
 			return forward_command(d, owner, call, request);
-		return operation->writes ? run_writing(d, call, i, request)
-					 : functions[i](d, call, arguments);
+		if (operation->writes)
+			return run_writing(d, call, i, request);
+		return functions[i](d, call, arguments);
 	}
 	return fail(-EINVAL, "there is no command \"%s\"", name);
 }

@@ -131,7 +131,9 @@ int syncd_control_open(struct syncd *d)
 	r = open_control_socket(d->control, address);
 	if (r == 0)
 		r = loop_add(&d->loop, d->control->fd, EPOLLIN, on_request, d);
-	return r < 0 ? fail_errno(r, "cannot open the control socket %s", address) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot open the control socket %s", address);
+	return 0;
 }
 
 void syncd_control_close(struct syncd *d)

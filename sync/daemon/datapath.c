@@ -811,7 +811,8 @@ void datapath_flow_share(void *data, struct uuid id, const struct flow_record *r
 	 * new flow also removes any with a lower incarnation, even one that the core does not know
 	 * yet. */
 	if (gone || (how != SHARE_JOIN && record->incarnation)) {
-		end.incarnation -= !gone;
+		if (!gone)
+			end.incarnation--;
 		end.flags = FLOW_GONE | (record->flags & FLOW_KILLED);
 		change_flow(data, id, &end, flow_exchange_put);
 		end.flags |= FLOW_HALF_OPEN;
@@ -839,7 +840,9 @@ int datapath_flows_held(void *data, struct uuid id)
 		return -ENOSPC;
 	if (vport->refused)
 		return -EPERM;
-	return vport->failed ? -EIO : 0;
+	if (vport->failed)
+		return -EIO;
+	return 0;
 }
 
 uint64_t datapath_flows(void *data, struct uuid id)

@@ -17,6 +17,7 @@
 #include "log.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/disk.h"
+#include "util.h"
 
 #define OBJECT_LARGEST (64U << 20)
 #define MANIFEST_BYTES (sizeof(uint32_t) + ENTRY_VALUE_MAX)
@@ -62,7 +63,9 @@ static int make_disk_folder(const struct syncd *d, const char *name)
 		fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
 		r = fd < 0 ? -errno : give_folder(d, fd);
 	}
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return 0;
 }
 
 /* Lets the daemon's user traverse the folder. Root's files in it are protected by their own modes.
@@ -107,7 +110,9 @@ int disk_open(struct syncd *d)
 	if (sodium_init() < 0)
 		return fail_errno(-EIO, "libsodium");
 	r = ledger_open(disk_path(disk, "ledger", path), &disk->ledger);
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return 0;
 }
 
 void disk_close(struct syncd *d)
@@ -136,7 +141,9 @@ int disk_next_incarnation(struct disk *disk, uint32_t *incarnation)
 	*incarnation = (previous > *incarnation ? (uint32_t)previous : *incarnation) + 1;
 	length = snprintf(next, sizeof(next), "%u\n", *incarnation);
 	r = file_replace(path, next, (size_t)length);
-	return r < 0 ? fail_errno(r, "cannot write %s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot write %s", path);
+	return 0;
 }
 
 /* ---- Leaving a cluster ----------------------------------------------------------------------- */
@@ -193,7 +200,9 @@ int disk_manifest_write(const struct disk *disk, const struct manifest *manifest
 	memcpy(bytes, &writer, sizeof(writer));
 	if (r == 0)
 		r = file_replace(disk_path(disk, "manifest", path), bytes, sizeof(writer) + nr);
-	return r < 0 ? fail_errno(r, "cannot write %s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot write %s", path);
+	return 0;
 }
 
 /* ---- Objects --------------------------------------------------------------------------------- */
@@ -283,9 +292,12 @@ static int newest_stored_first(const void *a, const void *b)
 	const struct timespec *left = &((const struct old_object *)a)->at;
 	const struct timespec *right = &((const struct old_object *)b)->at;
 
-	if (left->tv_sec != right->tv_sec)
-		return left->tv_sec < right->tv_sec ? 1 : -1;
-	return (left->tv_nsec < right->tv_nsec) - (left->tv_nsec > right->tv_nsec);
+	if (left->tv_sec != right->tv_sec) {
+		if (left->tv_sec < right->tv_sec)
+			return 1;
+		return -1;
+	}
+	return COMPARE(right->tv_nsec, left->tv_nsec);
 }
 
 /* Deletes the oldest objects. It runs after each put, so a bounded list holds them all. */

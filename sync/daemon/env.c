@@ -76,7 +76,9 @@ static int env_ledger_write(void *data, const struct ledger *record)
 	struct syncd *d = data;
 	int r = ledger_write(&d->disk.ledger, record);
 
-	return r < 0 ? fail_errno(r, "cannot write the ledger") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot write the ledger");
+	return 0;
 }
 
 static void env_ledger_drop(void *data, struct uuid vport)

@@ -343,7 +343,9 @@ int tombstones_read(int map, uint64_t now_ns,
 				each(data, &part->keys[i], part->tombstones[i].incarnation);
 	}
 	free(part);
-	return r == -ENOENT ? 0 : r;
+	if (r == -ENOENT)
+		return 0;
+	return r;
 }
 
 /* ---- The ring of changes --------------------------------------------------------------------- */

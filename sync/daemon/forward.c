@@ -19,10 +19,10 @@ uint32_t forward_owner(const struct syncd *d, const json_t *arguments)
 	const char *name = json_text(arguments, "vport");
 	struct sync_vport vport;
 
-	return d->cluster.sync && name && remote_find(d, name, &vport) &&
-			       vport.host != d->cluster.host
-		       ? vport.host
-		       : 0;
+	if (d->cluster.sync && name && remote_find(d, name, &vport) &&
+	    vport.host != d->cluster.host)
+		return vport.host;
+	return 0;
 }
 
 /* ---- Asking ---------------------------------------------------------------------------------- */
@@ -50,5 +50,7 @@ int forward_command(struct syncd *d, uint32_t host, struct control_call *call,
 				    json_object_get(request, "by")),
 			  LONGEST_MS, on_forwarded_answer, call);
 
-	return r < 0 ? fail_errno(r, "cannot ask the vport's host") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot ask the vport's host");
+	return 0;
 }

@@ -36,9 +36,12 @@ static void remember_error(struct syncd *d, uint32_t generation, const struct li
 	const json_t *lines = packet ? json_object_get(packet->json, "errors") : NULL;
 	json_t *error = json_incref(json_array_get(lines, 0));
 
-	if (!error)
-		error = packet ? json_incref(json_object_get(packet->json, "error"))
-			       : json_string("dfwd has gone");
+	if (!error) {
+		if (packet)
+			error = json_incref(json_object_get(packet->json, "error"));
+		else
+			error = json_string("dfwd has gone");
+	}
 	/* The step is retried each second, so log only a new error. */
 	if (generations->failed != generation || !json_equal(generations->error, error))
 		log_error("policy generation %u: %s", generation,
@@ -216,13 +219,16 @@ const char *generations_error(const struct syncd *d)
 
 	if (!generations->failed)
 		return NULL;
-	return json_is_string(generations->error) ? json_string_value(generations->error)
-						  : "dfwd gave no reason";
+	if (json_is_string(generations->error))
+		return json_string_value(generations->error);
+	return "dfwd gave no reason";
 }
 
 int64_t generations_flipped_ago_us(const struct syncd *d)
 {
-	return d->generations.flipped ? now_us() - d->generations.flipped_us : -1;
+	if (!d->generations.flipped)
+		return -1;
+	return now_us() - d->generations.flipped_us;
 }
 
 uint32_t generations_behind(const struct syncd *d, const struct host_info *info)
@@ -628,7 +634,9 @@ static int keep_starts(const struct apply *apply, const struct generation *activ
 		return 0;
 	bundle = stored_bundle(apply->d, active);
 	json_object_update_existing(starts, json_object_get(bundle, "started"));
-	return bundle ? 0 : -EAGAIN;
+	if (!bundle)
+		return -EAGAIN;
+	return 0;
 }
 
 /* Whether the request was made from another generation than the store's active one. Before its

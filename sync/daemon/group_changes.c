@@ -34,11 +34,11 @@ static int record_members(struct syncd *d, const char *group, json_t *members, b
 		nr++;
 		if (nr % ADDED_MEMBERS_MAX && nr < json_object_size(members))
 			continue;
-		r = r
-			    ?: cluster_log_append(d, "members", NULL, who,
-						  json_pack("{s:s, s:b, s:I, s:s}", "group", group,
-							    "in", in, "until", (json_int_t)until,
-							    "members", text + 1));
+		if (r == 0)
+			r = cluster_log_append(d, "members", NULL, who,
+					       json_pack("{s:s, s:b, s:I, s:s}", "group", group,
+							 "in", in, "until", (json_int_t)until,
+							 "members", text + 1));
 		used = 0;
 	}
 	return r;

@@ -56,7 +56,9 @@ static int write_at(int fd, const void *bytes, size_t nr, off_t at)
 
 	if (written < 0)
 		return -errno;
-	return (size_t)written == nr ? 0 : -EIO;
+	if ((size_t)written != nr)
+		return -EIO;
+	return 0;
 }
 
 /* Writes zeros instead of leaving a hole, so that later writes change no metadata. */
@@ -103,8 +105,11 @@ static int read_all_records(struct ledger_file *file, size_t nr)
 		struct ledger_record pair[2];
 		ssize_t got = pread(file->fd, pair, sizeof(pair), (off_t)(file->nr * PAIR_BYTES));
 
-		if (got != (ssize_t)sizeof(pair))
-			return got < 0 ? -errno : -EBADMSG;
+		if (got != (ssize_t)sizeof(pair)) {
+			if (got < 0)
+				return -errno;
+			return -EBADMSG;
+		}
 		read_pair(&file->cells[file->nr], pair);
 	}
 	return 0;
@@ -123,7 +128,9 @@ int ledger_open(const char *path, struct ledger_file *file)
 		return -EBADMSG;
 	/* A crash while the file grew leaves a part of a pair, with nothing in it. */
 	r = read_all_records(file, (size_t)stat.st_size / PAIR_BYTES);
-	return r == 0 && file->nr == 0 ? grow_file(file) : r;
+	if (r == 0 && file->nr == 0)
+		return grow_file(file);
+	return r;
 }
 
 void ledger_close(struct ledger_file *file)

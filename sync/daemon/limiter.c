@@ -15,6 +15,7 @@
 #include <util.h>
 
 #include "sync/daemon/limiter.h"
+#include "util.h"
 
 #define HOSTS_MAX 8192 /* further addresses count as unauthenticated peers' */
 #define CHUNK	  1024 /* descriptors that are looked at together */
@@ -218,7 +219,9 @@ int limiter_listen(struct limiter *limiter, int64_t now)
 			return -errno;
 	}
 	limiter->signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
-	return limiter->signals < 0 ? -errno : limiter->signals;
+	if (limiter->signals < 0)
+		return -errno;
+	return limiter->signals;
 }
 
 bool limiter_signalled(struct limiter *limiter)
@@ -229,7 +232,8 @@ bool limiter_signalled(struct limiter *limiter)
 
 	if (limiter->signals < 0)
 		return true;
-	signals += read(limiter->signals, &info, sizeof(info)) > 0;
+	if (read(limiter->signals, &info, sizeof(info)) > 0)
+		signals++;
 	limiter->signals_seen = signals;
 	return signals != seen;
 }
@@ -287,7 +291,7 @@ static int by_address(const void *left, const void *right, void *data)
 		order = by_bytes(&a->address, &b->address);
 	/* Oldest first, so that a new connection does not evict a working one. */
 	if (order == 0)
-		order = (a->since_ms > b->since_ms) - (a->since_ms < b->since_ms);
+		order = COMPARE(a->since_ms, b->since_ms);
 	return order;
 }
 
@@ -395,11 +399,12 @@ struct limiter *limiter_new(unsigned int port, unsigned int files)
 	limiter->port = port;
 	limiter->files = files;
 	limiter->listeners[0] = limiter->listeners[1] = limiter->signals = -1;
-	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++)
-		limiter->max[plane] =
-			files / unauthenticated_share[plane] < unauthenticated_max[plane]
-				? files / unauthenticated_share[plane]
-				: unauthenticated_max[plane];
+	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++) {
+		if (files / unauthenticated_share[plane] < unauthenticated_max[plane])
+			limiter->max[plane] = files / unauthenticated_share[plane];
+		else
+			limiter->max[plane] = unauthenticated_max[plane];
+	}
 	limiter->nothing = eventfd(0, EFD_CLOEXEC);
 	limiter->hand = eventfd(0, EFD_CLOEXEC);
 	limiter->visits = calloc(files, sizeof(*limiter->visits));

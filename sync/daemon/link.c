@@ -94,7 +94,9 @@ int dfwd_link_open(struct syncd *d, const struct dfwd_notice *notices,
 	r = sync_link_listen(d->run_dir, &d->dfwd.listener);
 	if (r == 0)
 		r = loop_add(&d->loop, d->dfwd.listener, EPOLLIN, on_connection, d);
-	return r < 0 ? fail_errno(r, "cannot listen at %s/" SYNC_LINK_SOCKET, d->run_dir) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot listen at %s/" SYNC_LINK_SOCKET, d->run_dir);
+	return 0;
 }
 
 void dfwd_link_close(struct syncd *d)
@@ -158,7 +160,9 @@ int dfwd_request_text(struct syncd *d, json_t *request, const json_t *text, dfwd
 	_cleanup_close_ int fd = -1;
 	int r = json_memfd(text, &fd);
 
-	return r < 0 ? r : dfwd_request(d, json_incref(owned), &fd, 1, answer, data);
+	if (r < 0)
+		return r;
+	return dfwd_request(d, json_incref(owned), &fd, 1, answer, data);
 }
 
 /* Answers come in the order of the requests, except for those about the flow log. The

@@ -135,5 +135,7 @@ int main(int argc, char **argv)
 		return EXIT_FAILURE;
 	come_early();
 	d.files = set_files();
-	return serve_cluster(&d) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+	if (serve_cluster(&d) < 0)
+		return EXIT_FAILURE;
+	return EXIT_SUCCESS;
 }

@@ -208,15 +208,21 @@ static int arrived(struct syncd *d, const struct move_call *call)
 	case WAIT_SAFE:
 		if (move.phase == PHASE_PRECOPY)
 			return is_safe(d, call->id, move.peer);
-		return move.phase == PHASE_PREPARING ? 0 : -1;
+		if (move.phase != PHASE_PREPARING)
+			return -1;
+		return 0;
 	case WAIT_HANDED_OVER:
 		if (move.phase == PHASE_HANDED_OVER || role == VPORT_RELEASED)
 			return 1;
-		return failed || role == VPORT_NONE ? -1 : 0;
+		if (failed || role == VPORT_NONE)
+			return -1;
+		return 0;
 	case WAIT_ACTIVE:
 		if (role == VPORT_ACTIVE)
 			return vport && !vport->epoch;
-		return role == VPORT_NONE || role == VPORT_RELEASED ? -1 : 0;
+		if (role == VPORT_NONE || role == VPORT_RELEASED)
+			return -1;
+		return 0;
 	case WAIT_BACK:
 		if (call->result == MOVE_CLAIMED || role == VPORT_RELEASED || role == VPORT_NONE)
 			return -1;

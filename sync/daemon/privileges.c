@@ -55,7 +55,9 @@ int privileges_bound(void)
 
 	if (r == 0 && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
 		r = -errno;
-	return r < 0 ? fail_errno(r, "cannot bound privileges") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot bound privileges");
+	return 0;
 }
 
 /* The C library changes the user of all threads. The kernel then clears their capabilities. */
@@ -70,5 +72,7 @@ int privileges_drop(const struct syncd *d)
 		r = drop_capabilities();
 	if (r == 0)
 		r = seccomp_install();
-	return r < 0 ? fail_errno(r, "cannot drop privileges") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot drop privileges");
+	return 0;
 }

@@ -395,11 +395,13 @@ static bool make_way(struct syncd *d, uint32_t requester)
 	size_t nr = 0;
 
 	for (struct peer_request **at = &d->queries.served; *at; at = &(*at)->next) {
-		nr += (*at)->requester == requester;
+		if ((*at)->requester == requester)
+			nr++;
 		if (!(*at)->answered || (*at)->sent < (*at)->nr)
 			continue;
 		oldest = at;
-		own = (*at)->requester == requester ? at : own;
+		if ((*at)->requester == requester)
+			own = at;
 	}
 	if (requester != d->cluster.host && nr == SERVED_EACH)
 		gone = own;
@@ -566,7 +568,9 @@ int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout
 
 	if (!gathering || !owned || !d->cluster.sync) {
 		free(gathering);
-		return d->cluster.sync ? -ENOMEM : -ENOTCONN;
+		if (d->cluster.sync)
+			return -ENOMEM;
+		return -ENOTCONN;
 	}
 	*gathering = (struct gathering){.d = d,
 					.request = json_incref(owned),

@@ -124,7 +124,9 @@ static int take_entry(struct merge *merge, const struct sync_vport *entry)
 	r = vport_to_json(entry->vport, entry->epoch, entry->description, &description);
 	if (r < 0)
 		return r;
-	return json_array_append_new(merge->newer, description) < 0 ? -ENOMEM : 0;
+	if (json_array_append_new(merge->newer, description) < 0)
+		return -ENOMEM;
+	return 0;
 }
 
 static void on_own_entry(void *data, const struct sync_vport *entry)

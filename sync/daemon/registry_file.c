@@ -54,7 +54,11 @@ static int write_registry_at(int fd, const void *bytes, size_t nr, uint64_t at)
 {
 	const ssize_t written = pwrite(fd, bytes, nr, (off_t)at);
 
-	return written < 0 ? -errno : (size_t)written == nr ? 0 : -ENOSPC;
+	if (written < 0)
+		return -errno;
+	if ((size_t)written != nr)
+		return -ENOSPC;
+	return 0;
 }
 
 static int write_registry_head(struct syncd *d)
@@ -78,7 +82,8 @@ static int append_parts(struct syncd *d)
 				      sizeof(struct registry_head) + file->length);
 		file->length += r == 0 ? nr : 0;
 
-		r = r ?: write_registry_head(d);
+		if (r == 0)
+			r = write_registry_head(d);
 	}
 	return r;
 }
@@ -111,7 +116,9 @@ static int rewrite_registry(struct syncd *d)
 	file->length = head.length;
 	file->longest = 2 * head.length + REGISTRY_SLACK;
 	file->fd = open(path, O_WRONLY | O_CLOEXEC);
-	return file->fd < 0 ? -errno : 0;
+	if (file->fd < 0)
+		return -errno;
+	return 0;
 }
 
 /* After a failed write the file misses all later changes. This works on a full disk. */

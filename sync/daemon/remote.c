@@ -27,7 +27,9 @@ static json_t *record_content(const json_t *records, const char *key)
 {
 	json_t *content = json_object_get(json_object_get(records, key), "content");
 
-	return json_is_object(content) ? content : NULL;
+	if (!json_is_object(content))
+		return NULL;
+	return content;
 }
 
 static json_t *record_of_vport(const struct syncd *d, const char *kind, struct uuid vport)
@@ -35,7 +37,9 @@ static json_t *record_of_vport(const struct syncd *d, const char *kind, struct u
 	const json_t *records = cluster_log_records(d, kind);
 	char text[UUID_TEXT_LEN];
 
-	return records ? record_content(records, uuid_format(vport.bytes, text)) : NULL;
+	if (!records)
+		return NULL;
+	return record_content(records, uuid_format(vport.bytes, text));
 }
 
 bool vport_is_removed(const struct syncd *d, const struct sync_vport *vport)
@@ -247,7 +251,9 @@ static int collect_vports(struct collection *collection)
 	sync_each_vport(collection->d->cluster.sync, collect_remote, collection);
 	if (collection->nr)
 		qsort(collection->list, collection->nr, sizeof(*collection->list), by_vport_id);
-	return collection->failed ? -ENOMEM : 0;
+	if (collection->failed)
+		return -ENOMEM;
+	return 0;
 }
 
 /* Marks the learned addresses of a dead host, which nobody confirms any more (A10). While a daemon
@@ -271,10 +277,14 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 	char other[WIRE_TEXT_LEN];
 	json_t *json;
 	size_t bytes;
-	int r = !share ? -ENOMEM
-		: share->bytes >= SHARE_BYTES
-			? -ENOSPC
-			: vport_to_json(entry->vport, entry->epoch, entry->description, &json);
+	int r;
+
+	if (!share)
+		r = -ENOMEM;
+	else if (share->bytes >= SHARE_BYTES)
+		r = -ENOSPC;
+	else
+		r = vport_to_json(entry->vport, entry->epoch, entry->description, &json);
 
 	if (r < 0)
 		return r;
@@ -452,7 +462,8 @@ static json_int_t count_listed_conflicts(const struct syncd *d)
 	size_t i;
 
 	json_array_foreach (all, i, vport)
-		conflicts += json_text(vport, "conflict") != NULL;
+		if (json_text(vport, "conflict") != NULL)
+			conflicts++;
 	return conflicts;
 }
 
@@ -524,8 +535,9 @@ static int append_gone(json_t *gone, struct uuid id)
 {
 	char text[UUID_TEXT_LEN];
 
-	return json_array_append_new(gone, json_string(uuid_format(id.bytes, text))) < 0 ? -ENOMEM
-											 : 0;
+	if (json_array_append_new(gone, json_string(uuid_format(id.bytes, text))) < 0)
+		return -ENOMEM;
+	return 0;
 }
 
 /* Returns the index of the vport in `sent`, or of its place there. */
@@ -566,8 +578,11 @@ static int tell_found(struct syncd *d, const struct found_vport *found, struct s
 	    found->host->over_quota)
 		sent->bytes =
 			append_found(d, json_object_get(message, "vports"), found, sent->share);
-	if (sent->bytes > 0 || sent->bytes == -ENOMEM)
-		return sent->bytes > 0 ? 0 : -ENOMEM;
+	if (sent->bytes > 0 || sent->bytes == -ENOMEM) {
+		if (sent->bytes > 0)
+			return 0;
+		return -ENOMEM;
+	}
 	if (sent->bytes == -ENOSPC) {
 		if (!sent->share->logged)
 			log_error("the vports of host %s take more than %d MiB: further ones are "
@@ -648,7 +663,9 @@ static int make_all_due(struct syncd *d)
 		remote->all_changed |= make_due(remote, remote->sent[i].id) < 0;
 	if (!remote->left)
 		sync_each_vport(d->cluster.sync, make_entry_due, remote);
-	return remote->all_changed ? -ENOMEM : 0;
+	if (remote->all_changed)
+		return -ENOMEM;
+	return 0;
 }
 
 /* Lists the differences between the registry and dfwd's list, and notes them as sent.
@@ -739,10 +756,13 @@ static void send_remote_vports(struct syncd *d)
 	if (remote->hosts_changed && !remote->left)
 		compare_hosts(d);
 	r = json ? list_changes(d, all, json) : -ENOMEM;
-	if (d->loop.now_ms >= remote->vm_stopped_ms)
-		remote->vm_stopped_ms =
-			remote->left ? INT64_MAX
-				     : vports_vm_stopped(d, json_object_get(json, "vm_stopped"));
+	if (d->loop.now_ms >= remote->vm_stopped_ms) {
+		if (remote->left)
+			remote->vm_stopped_ms = INT64_MAX;
+		else
+			remote->vm_stopped_ms =
+				vports_vm_stopped(d, json_object_get(json, "vm_stopped"));
+	}
 	remote->changed = remote->all_changed;
 	remote->resend = false;
 	if (r == 0 && !whole && is_empty(json, "vports") && is_empty(json, "gone") &&

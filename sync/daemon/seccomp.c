@@ -205,5 +205,7 @@ int seccomp_install(void)
 
 	if (r < 0)
 		return -errno;
-	return r > 0 ? -EBUSY : 0;
+	if (r > 0)
+		return -EBUSY;
+	return 0;
 }

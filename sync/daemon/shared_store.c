@@ -96,7 +96,9 @@ static void on_store_ready(void *data, uint32_t events)
 static const char *file_of(const struct syncd *d, const char *name, char path[PATH_MAX])
 {
 	snprintf(path, PATH_MAX, "%s/%s", d->cluster.dir, name);
-	return access(path, F_OK) == 0 ? path : NULL;
+	if (access(path, F_OK) != 0)
+		return NULL;
+	return path;
 }
 
 static int read_urls(const json_t *list, const char *urls[HTTP_URLS_MAX], size_t *nr)
@@ -152,7 +154,9 @@ int shared_store_open(struct syncd *d)
 		r = etcd_open(&config, d->loop.now_ms, &d->cluster.etcd);
 	if (r == 0)
 		r = loop_add(&d->loop, etcd_fd(d->cluster.etcd), EPOLLIN, on_store_ready, d);
-	return r < 0 ? fail_errno(r, "cannot use etcd as the policy store") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot use etcd as the policy store");
+	return 0;
 }
 
 void shared_store_close(struct syncd *d)
@@ -185,7 +189,9 @@ int shared_store_commit(void *data, uint64_t revision, const struct manifest *ne
 
 	if (!d->cluster.etcd)
 		return -ENOTCONN;
-	return shared_store_writable(d) ? etcd_commit(d->cluster.etcd, revision, next) : -EPERM;
+	if (!shared_store_writable(d))
+		return -EPERM;
+	return etcd_commit(d->cluster.etcd, revision, next);
 }
 
 void shared_store_want(void *data, const struct digest *name)

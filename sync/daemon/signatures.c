@@ -84,7 +84,9 @@ static int open_certificate(const struct syncd *d, uint32_t origin, struct slice
 		r = trust_bundle_admits(&identity_of(d)->trust_bundle, certificate);
 	/* Keep a revoked host's entries, but never use them. If only some hosts refused them,
 	 * anti-entropy would resend them for ever. */
-	return r == -EKEYREVOKED ? 0 : r;
+	if (r == -EKEYREVOKED)
+		return 0;
+	return r;
 }
 
 static bool is_signed(const struct entry_record *record, const void *bytes, size_t nr,
@@ -115,15 +117,17 @@ static int verify_entry(const struct syncd *d, uint32_t origin, const struct ent
 
 	if (!certificate)
 		return -ENOKEY;
-	return is_signed(record, bytes, nr, certificate) ? 0 : -EKEYREJECTED;
+	if (!is_signed(record, bytes, nr, certificate))
+		return -EKEYREJECTED;
+	return 0;
 }
 
 int signatures_verify(void *data, uint32_t origin, const struct entry_record *record,
 		      const void *bytes, size_t nr)
 {
-	return record->kind == ENTRY_CERTIFICATE
-		       ? verify_certificate_record(data, origin, record, bytes, nr)
-		       : verify_entry(data, origin, record, bytes, nr);
+	if (record->kind == ENTRY_CERTIFICATE)
+		return verify_certificate_record(data, origin, record, bytes, nr);
+	return verify_entry(data, origin, record, bytes, nr);
 }
 
 /* ---- Decisions ------------------------------------------------------------------------------- */
@@ -166,7 +170,9 @@ int operator_verify(const struct syncd *d, enum signed_thing thing, uint32_t aut
 	    (serial && serial != certificate.serial) ||
 	    trust_bundle_expires(&identity_of(d)->trust_bundle, &certificate))
 		return -EKEYREJECTED;
-	return signature_right(thing, bytes, nr, &certificate.key, made) ? 0 : -EKEYREJECTED;
+	if (!signature_right(thing, bytes, nr, &certificate.key, made))
+		return -EKEYREJECTED;
+	return 0;
 }
 
 /* ---- This host's own ------------------------------------------------------------------------- */

@@ -33,7 +33,9 @@ const struct local_vport *find_local_vport(const struct syncd *d, struct uuid id
 	bool found;
 	const size_t at = index_of_local(&d->vports, id, &found);
 
-	return found ? d->vports.list[at] : NULL;
+	if (!found)
+		return NULL;
+	return d->vports.list[at];
 }
 
 struct local_vport *vports_get(struct local_vports *vports, struct uuid id)

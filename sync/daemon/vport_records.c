@@ -105,8 +105,10 @@ static int grant_named_vport(struct syncd *d, struct control_call *call, struct 
 	if (r < 0)
 		return r;
 	r = vport_to_json(vport.vport, vport.epoch, vport.description, &json);
-	r = r < 0 ? fail_errno(r, "cannot read the vport's entry")
-		  : record_grant(d, vport.vport, json);
+	if (r < 0)
+		r = fail_errno(r, "cannot read the vport's entry");
+	else
+		r = record_grant(d, vport.vport, json);
 	if (r == 0)
 		r = record_stop(d, vport.vport, is_vm_stopped(json) ? vport.host : 0);
 	if (r == 0)

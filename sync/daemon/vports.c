@@ -70,8 +70,10 @@ static int put_vports(struct syncd *d, const json_t *list)
 	size_t i;
 	int r = 0;
 
-	json_array_foreach (list, i, json)
-		r = r ?: put_vport(d, json);
+	json_array_foreach (list, i, json) {
+		if (r == 0)
+			r = put_vport(d, json);
+	}
 	return r;
 }
 
@@ -105,8 +107,10 @@ void vports_on_list(struct syncd *d, const struct link_packet *packet)
 	_cleanup_json_ json_t *json = NULL;
 	int r = link_packet_text(packet, &json);
 
-	r = r ?: json_is_array(json) ? drop_unreported(d, json) : -EBADMSG;
-	r = r ?: put_vports(d, json);
+	if (r == 0)
+		r = json_is_array(json) ? drop_unreported(d, json) : -EBADMSG;
+	if (r == 0)
+		r = put_vports(d, json);
 	d->vports.known |= r == 0;
 	check_notice(d, r);
 }
@@ -122,7 +126,9 @@ void vports_on_changes(struct syncd *d, const struct link_packet *packet)
 	json_array_foreach (json_object_get(json, "gone"), i, uuid)
 		if (uuid_parse(json_string_value(uuid), id.bytes) == 0 && find_local_vport(d, id))
 			drop_vport(d, id);
-	check_notice(d, r ?: put_vports(d, json_object_get(json, "vports")));
+	if (r == 0)
+		r = put_vports(d, json_object_get(json, "vports"));
+	check_notice(d, r);
 }
 
 /* Removes the ledger record of a vport that was deleted while dfwsyncd was down. */

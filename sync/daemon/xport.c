@@ -125,7 +125,9 @@ static int own_url(const struct xport *xport, unsigned int plane, char url[URL_L
 
 	if (r < 0)
 		return r;
-	return snprintf(url, URL_LEN, "tcp://%s:%u", host, port + plane) < URL_LEN ? 0 : -EINVAL;
+	if (snprintf(url, URL_LEN, "tcp://%s:%u", host, port + plane) < URL_LEN)
+		return 0;
+	return -EINVAL;
 }
 
 /* Builds the URL to dial. Its source is our listening address, which the peer's connection limiter
@@ -141,17 +143,18 @@ static int make_url(const struct xport *xport, const char *address, unsigned int
 		r = address_split(xport->address, own, &own_port);
 	if (r < 0)
 		return r;
-	return snprintf(url, URL_LEN, "tcp://%s;%s:%u", own, host, port + plane) < URL_LEN
-		       ? 0
-		       : -EINVAL;
+	if (snprintf(url, URL_LEN, "tcp://%s;%s:%u", own, host, port + plane) < URL_LEN)
+		return 0;
+	return -EINVAL;
 }
 
 /* ---- nanomsg --------------------------------------------------------------------------------- */
 
 static int set_xport_option(int nn, int option, int value)
 {
-	return nn_setsockopt(nn, NN_SOL_SOCKET, option, &value, sizeof(value)) < 0 ? -nn_errno()
-										   : 0;
+	if (nn_setsockopt(nn, NN_SOL_SOCKET, option, &value, sizeof(value)) < 0)
+		return -nn_errno();
+	return 0;
 }
 
 static int get_option(int nn, int option)
@@ -210,7 +213,9 @@ static int watch_fd(const struct xport *xport, int fd)
 
 	if (fd < 0)
 		return fd;
-	return epoll_ctl(xport->epoll, EPOLL_CTL_ADD, fd, &event) < 0 ? -errno : 0;
+	if (epoll_ctl(xport->epoll, EPOLL_CTL_ADD, fd, &event) < 0)
+		return -errno;
+	return 0;
 }
 
 /* The header of a raw message as nn_cmsg(3) has it: a size_t with its length, then the header. */
@@ -297,9 +302,9 @@ static struct peer_route *way_find(const struct xport *xport, const char *addres
 {
 	size_t at = way_lower(xport, address);
 
-	return at < xport->nr_ways && strcmp(xport->ways[at]->address, address) == 0
-		       ? xport->ways[at]
-		       : NULL;
+	if (at < xport->nr_ways && strcmp(xport->ways[at]->address, address) == 0)
+		return xport->ways[at];
+	return NULL;
 }
 
 static void way_close(struct xport *xport, size_t at)
@@ -731,9 +736,10 @@ static bool env_push(void *data, const char *address, void *message, size_t nr)
 
 	if (!pusher)
 		pusher = pusher_open(xport, address);
-	frame = pusher && pusher->nr < CHANNEL_WINDOW && xport->waiting + nr <= PUSHER_BYTES
-			? calloc(1, sizeof(*frame))
-			: NULL;
+	if (pusher && pusher->nr < CHANNEL_WINDOW && xport->waiting + nr <= PUSHER_BYTES)
+		frame = calloc(1, sizeof(*frame));
+	else
+		frame = NULL;
 	if (!frame) {
 		nn_freemsg(message);
 		return false;
@@ -880,7 +886,8 @@ static void sweep_xport(struct xport *xport)
 
 void xport_serve(struct xport *xport, int64_t now)
 {
-	xport->now = now > xport->now ? now : xport->now;
+	if (now > xport->now)
+		xport->now = now;
 	serve_hellos(xport);
 	serve_plane(xport, xport->surveyor, BATCH, channels_receive);
 	serve_plane(xport, xport->pull, FRAME_BATCH, channels_receive_frame);
@@ -933,7 +940,9 @@ int xport_peer(struct xport *xport, uint32_t host, const char *address)
 	char canonical[ADDRESS_LEN];
 	int r = address_canonical(address, canonical);
 
-	return r < 0 ? r : channels_peer(xport->channels, host, canonical);
+	if (r < 0)
+		return r;
+	return channels_peer(xport->channels, host, canonical);
 }
 
 void xport_forget(struct xport *xport, uint32_t host)
@@ -992,7 +1001,9 @@ const struct certificate *xport_certificate(const struct xport *xport, uint32_t 
 {
 	struct channel_info info;
 
-	return channels_info(xport->channels, host, &info) ? info.certificate : NULL;
+	if (!channels_info(xport->channels, host, &info))
+		return NULL;
+	return info.certificate;
 }
 
 const char *xport_clone(const struct xport *xport, uint32_t host)
@@ -1027,7 +1038,9 @@ static int open_limiter(struct xport *xport)
 	if (r < 0)
 		return r;
 	xport->limiter = limiter_new(port, xport->config.files ? xport->config.files : FILES_USUAL);
-	return xport->limiter ? 0 : -ENOMEM;
+	if (!xport->limiter)
+		return -ENOMEM;
+	return 0;
 }
 
 static int open_planes(struct xport *xport)
