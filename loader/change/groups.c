@@ -125,13 +125,8 @@ static int record_members(struct realised *realised, const char *group,
 static int change_members_now(struct realised *realised, const char *group,
 			      const struct prefix_list *list, bool in, bool binding)
 {
-	int r;
+	int r = record_members(realised, group, list, in);
 
-	if (realised_lags(realised) && !binding)
-		return fail(-EIO,
-			    "group %s cannot grow while the kernel lacks the wanted state: %s",
-			    group, realised->failure);
-	r = record_members(realised, group, list, in);
 	if (r < 0)
 		return r;
 	realised->trim |= list->nr > PREFIX_LIST_SHORT;
@@ -350,6 +345,11 @@ static int change_members(struct realised *realised, const char *group, struct p
 	*changed = 0;
 	if (!group_exists(realised, group))
 		return fail(-EINVAL, "there is no group \"%s\" in the active policy", group);
+	/* This also holds for a member that dfwd knows already: the kernel may lack it. */
+	if (realised_lags(realised) && !binding)
+		return fail(-EIO,
+			    "group %s cannot grow while the kernel lacks the wanted state: %s",
+			    group, realised->failure);
 	r = select_prefixes(realised, group, list, in, &renewed);
 	if (r < 0)
 		return r;
@@ -358,9 +358,9 @@ static int change_members(struct realised *realised, const char *group, struct p
 			-ENOSPC,
 			"all groups together have at most %u members that were added at run time",
 			GROUP_MEMBERS_MAX);
-	r = members_change(&realised->members, group, &renewed, true);
+	r = record_members(realised, group, &renewed, true);
 	if (r < 0)
-		return fail_errno(r, "cannot write %s", realised->members.path);
+		return r;
 	if (list->nr == 0)
 		return 0;
 	r = change_members_now(realised, group, list, in, binding);

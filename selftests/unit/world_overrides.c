@@ -231,14 +231,15 @@ static void test_resources(void)
 	TEST("blocks, quarantines and expiry need no disk, and are saved later")
 	{
 		CHECK(does("group add vendors 10.77.0.30 --for 3s") && reaches(30, 1, 23));
+		CHECK(does("block 10.77.0.61 --for 60s"));
 		world->disk_full = true;
-		CHECK(does("block 10.77.0.60") && !reaches(60, 1, 80));
+		CHECK(does("block 10.77.0.60 10.77.0.61") && !reaches(60, 1, 80));
 		dfwctl("quarantine vm2");
 		CHECK(!reaches(20, 2, 80) && soon_reaches(30, 1, 23, false));
 		world->disk_full = false;
 		wait_seconds(3);
 		CHECK(dfwd_restarts() && !reaches(60, 1, 80) && !reaches(20, 2, 80));
-		CHECK(does("unblock 10.77.0.60") && does("unquarantine vm2") &&
+		CHECK(does("unblock 10.77.0.60 10.77.0.61") && does("unquarantine vm2") &&
 		      does("vport del vm2"));
 	}
 }
@@ -310,6 +311,9 @@ static void test_cluster(void)
 		wait_seconds(125);
 		CHECK(dfwd_restarts() && until(sees_all));
 		on(0);
+		CHECK(dfwctl("group add vendors 10.77.0.33") > 0 && has_words(printed, LAGS));
+		/* Now h1 knows the member from the cluster, but its kernel still lacks it. */
+		wait_seconds(5);
 		CHECK(dfwctl("group add vendors 10.77.0.33") > 0 && has_words(printed, LAGS));
 		CHECK(fails("status", 1, "not-realised: host h1"));
 		CHECK(does("block 10.77.0.60"));
