@@ -85,7 +85,7 @@ it "...so do vport list, show and on" in_lists
 it "...also from another network namespace" says '^vm1 .* open ' "$DFWCTL" -i "$ID" vport list
 it "...and a trace" says 'the vport is open' ctl trace --from vm1 --to "$WIRE_IP" tcp 80
 watched() {
-    event '"change":"is open".*"vport":"vm1".*"reason":"packet-socket"' &&
+    event '"vport":"vm1".*"change":"is open".*"reason":"packet-socket"' &&
         metric 'dfw_vport_open{vport="vm1",reason="packet-socket"} 1' &&
         metric 'dfw_vport_enforced{vport="vm1"} 0' && metric 'dfw_vport_enforced{vport="vm2"} 1'
 }
