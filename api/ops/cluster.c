@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The cluster, as dfwsyncd knows it. */
+#include "address_check.h"
 #include "api/control/request.h"
 #include "cluster_log_records.h"
 #include "cluster_records.h"
@@ -78,6 +79,14 @@ const struct operation operation_cluster_takeover = {
 	.writes = true,
 	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWSYNCD,
+};
+
+RECORD_DEFINE(moved_endpoint, MOVED_ENDPOINT_FIELDS);
+
+const struct operation operation_address_check = {
+	.name = "address-check",
+	.signature = signature_of_address_check,
+	.runner = IN_DFWD,
 };
 
 /* The two steps of cluster-leave. */

@@ -5,6 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "addr.h"
+#include "api/control/error_code.h"
+#include "api/ops/address_check.h"
 #include "cluster_config.h"
 #include "cluster_folder.h"
 #include "api/ops/instance.h"
@@ -156,6 +159,30 @@ enum exit_status cluster_config_seeds(const struct invocation *call, struct invi
 
 /* ---- cluster address ------------------------------------------------------------------------- */
 
+/* Whether dfwd refuses the new address, because protected hosts would not reach it. The address of
+ * a host can also be changed while its dfwd does not run. */
+static bool risks_lockout(const struct invocation *call, const char *name, const char *address)
+{
+	const struct dfw_context context = {.instance = call->instance, .local = true};
+	struct moved_endpoint moved = {.name = name};
+	_cleanup_json_ json_t *reply = NULL;
+	char host[WIRE_TEXT_LEN];
+	unsigned int port;
+
+	if (address_split(address, host, &port) < 0)
+		return false;
+	host[strcspn(host, "]")] = '\0';
+	if (addr_parse(host + strspn(host, "["), &moved.address) < 0)
+		return false;
+	moved.port = (uint16_t)port;
+	operation_call(&context, &operation_address_check, record_encode(moved_endpoint, &moved),
+		       &reply);
+	if (reply_code(reply) != ERROR_LOCKOUT)
+		return false;
+	complain("%s", json_text(reply, "error"));
+	return true;
+}
+
 static enum exit_status run_cluster_address(const struct invocation *call)
 {
 	_cleanup_json_ json_t *config = NULL;
@@ -176,6 +203,8 @@ static enum exit_status run_cluster_address(const struct invocation *call)
 			 strerror(-r));
 		return EXIT_INPUT;
 	}
+	if (!given(call, "--force") && risks_lockout(call, json_text(config, "name"), address))
+		return EXIT_INPUT;
 	status = cluster_config_set(cluster_folder(call->instance, directory), config, "address",
 				    json_string(address));
 	if (status != EXIT_DONE)
@@ -187,12 +216,15 @@ static enum exit_status run_cluster_address(const struct invocation *call)
 	return EXIT_DONE;
 }
 
+static const struct option_spec address_options[] = {LOCKOUT_OPTION};
+
 const struct command cluster_address_command = {
 	.name = "cluster address",
 	.audited = true,
 	.argument = {.name = "ADDR[:PORT]",
 		     .help = "where this host listens for other hosts from now on",
 		     .check = check_cluster_address},
+	OPTIONS(address_options),
 	.help = "give this host another address",
 	.details = "The other hosts accept the new address when the old one has not answered for "
 		   "5 seconds. If both answer, the new one is refused as a clone.",

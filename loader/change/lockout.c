@@ -134,7 +134,7 @@ static bool is_affected(const struct check *check, const struct dfw_addr *addres
 {
 	const struct proposed_change *change = check->after.change;
 
-	if (change->policy || change->leaves_cluster)
+	if (change->policy || change->leaves_cluster || change->moved)
 		return true;
 	if (change->group)
 		return change->action == MEMBERS_REPLACE ||
@@ -250,11 +250,24 @@ static bool endpoints_connect(struct check *check, struct proposed_state *state,
 	return state_connects(state, &client, &server, port, &check->denial);
 }
 
+/* Returns the endpoint as it is after the change. */
+static const struct cluster_endpoint *endpoint_after(const struct check *check,
+						     const struct cluster_endpoint *endpoint)
+{
+	const struct cluster_endpoint *moved = check->after.change->moved;
+
+	if (moved && !endpoint->etcd && streq(moved->name, endpoint->name))
+		return moved;
+	return endpoint;
+}
+
 static int check_endpoints(struct check *check, const struct cluster_endpoint *from,
 			   const struct cluster_endpoint *to)
 {
 	/* Between two servers of etcd the next port is that for peers, by convention. */
 	const int nr_ports = from->etcd == to->etcd ? 2 : 1;
+	const struct cluster_endpoint *new_from = endpoint_after(check, from);
+	const struct cluster_endpoint *new_to = endpoint_after(check, to);
 
 	if ((from->etcd && !to->etcd) ||
 	    memcmp(&from->address, &to->address, sizeof(to->address)) == 0)
@@ -263,10 +276,11 @@ static int check_endpoints(struct check *check, const struct cluster_endpoint *f
 		return 0;
 	for (int i = 0; i < nr_ports; i++) {
 		const uint16_t port = (uint16_t)(to->port + i);
+		const uint16_t new_port = (uint16_t)(new_to->port + i);
 
 		if (endpoints_connect(check, &check->before, from, to, port) &&
-		    !endpoints_connect(check, &check->after, from, to, port))
-			return refuse(check, from->name, to->name, port);
+		    !endpoints_connect(check, &check->after, new_from, new_to, new_port))
+			return refuse(check, from->name, to->name, new_port);
 	}
 	return check_progress(check);
 }

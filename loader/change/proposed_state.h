@@ -29,6 +29,7 @@ struct proposed_change {
 	size_t nr_vports;
 
 	bool leaves_cluster;
+	const struct cluster_endpoint *moved; /* the new address and port of a member */
 };
 
 struct proposed_state {

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "api/control/error_code.h"
+#include "api/ops/address_check.h"
 #include "api/ops/audit.h"
 #include "api/ops/tokens.h"
 #include "api/ops/status_records.h"
@@ -98,7 +99,7 @@ static int drop_token(const struct dfwd_request *request, struct arena *arena,
 }
 DFWD_SERVES(token_drop, drop_token);
 
-/* ---- cluster-leave --------------------------------------------------------------------------- */
+/* ---- cluster-leave, cluster address ---------------------------------------------------------- */
 
 static int check_leave(const struct dfwd_request *request, struct arena *arena,
 		       const struct empty *arguments, struct empty *result)
@@ -108,6 +109,17 @@ static int check_leave(const struct dfwd_request *request, struct arena *arena,
 			     &(struct proposed_change){.leaves_cluster = true});
 }
 DFWD_SERVES(leave_check, check_leave);
+
+static int check_address(const struct dfwd_request *request, struct arena *arena,
+			 const struct moved_endpoint *arguments, struct empty *result)
+{
+	struct cluster_endpoint moved = {.address = arguments->address, .port = arguments->port};
+
+	(void)arena, (void)result;
+	snprintf(moved.name, sizeof(moved.name), "%s", arguments->name);
+	return lockout_check(&request->d->editor, &(struct proposed_change){.moved = &moved});
+}
+DFWD_SERVES(address_check, check_address);
 
 /* ---- shutdown -------------------------------------------------------------------------------- */
 
