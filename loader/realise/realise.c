@@ -322,7 +322,7 @@ int revision_prepare_rollback(struct realised *realised, const struct policy *po
 {
 	int r = revision_prepare(realised, policy, generation, revision, errors);
 
-	if (!realised->policy || (r == -EINVAL && !realised_lags(realised)))
+	if (!realised->policy)
 		return r;
 	if (r < 0) {
 		*revision = revision_new(realised, policy, generation);

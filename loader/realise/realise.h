@@ -49,8 +49,7 @@ void revision_free(struct revision **revision);
 int revision_prepare(struct realised *realised, const struct policy *policy, uint32_t generation,
 		     struct revision **revision, struct policy_errors *errors);
 /* Like revision_prepare(), for an earlier policy. If its tables cannot be built, both steps succeed
- * all the same: the commit calls overrides_roll_back() and realised_fail(). Only a host that does
- * not lag refuses a policy with errors, since it has a working one. */
+ * all the same: the commit calls overrides_roll_back() and realised_fail(). */
 int revision_prepare_rollback(struct realised *realised, const struct policy *policy,
 			      uint32_t generation, struct revision **revision,
 			      struct policy_errors *errors);

@@ -161,6 +161,26 @@ static void test_limit(void)
 
 static void test_revert_at_start(void)
 {
+	TEST("a healthy host ends a commit-confirm although the earlier policy no longer compiles")
+	{
+		CHECK(writes_heavy("") && does("policy apply " POLICY_FILE));
+		CHECK(writes(POLICY_FILE, BASE "tier more {\nnew: allow in service tcp 26\n}\n"));
+		CHECK(does("policy apply --confirm 130s " POLICY_FILE));
+		CHECK(adds_vport(3, "--tag heavy=1") && reaches(20, 1, 26) && !lags());
+		wait_seconds(135);
+		CHECK(lags() && !reaches(20, 1, 26) && reaches(20, 1, 80));
+		CHECK(does("vport del vm3") && recovers());
+	}
+	TEST("...and carries out a rollback to such a policy")
+	{
+		CHECK(writes_heavy("") && does("policy apply " POLICY_FILE));
+		CHECK(enforces(BASE "tier more {\nnew: allow in service tcp 26\n}\n"));
+		wait_seconds(125);
+		CHECK(adds_vport(3, "--tag heavy=1") && reaches(20, 1, 26) && !lags());
+		CHECK(shows("policy rollback", "only in part"));
+		CHECK(lags() && !reaches(20, 1, 26) && reaches(20, 1, 80));
+		CHECK(does("vport del vm3") && recovers());
+	}
 	TEST("a commit-confirm that ends while dfwd is dead needs no compile either")
 	{
 		CHECK(writes_heavy("") && does("policy apply " POLICY_FILE));
