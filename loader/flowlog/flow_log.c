@@ -99,7 +99,7 @@ static void give_database_up(struct flow_log_job *job, char text[256])
 	job_loses(job, LOSS_DAMAGED, database->damaged);
 	if (database->damaged)
 		database->begun = database->now;
-	snprintf(text, 256, "%s: %s%s", FLOW_DB_FILE,
+	snprintf(text, 256, "%s: %.190s%s", FLOW_DB_FILE,
 		 database->error[0] ? database->error : "no memory",
 		 database->damaged ? "; it is put aside, and the flow log begins anew" : "");
 	flow_db_close(database);
