@@ -61,8 +61,9 @@ struct value_type {
 	size_t size;		 /* of the C type */
 	unsigned int json_types; /* with OR_NULL, the zeroed value is encoded as null */
 
-	/* TYPE_SCALAR. `decode` gets JSON of one of `json_types`, but never null. It returns NULL, or
-	 * a phrase that says what is wrong. `is_empty` may be NULL if the C type has no padding. */
+	/* TYPE_SCALAR. `decode` gets JSON of one of `json_types`, but never null. It returns NULL,
+	 * or a phrase that says what is wrong. `is_empty` may be NULL if the C type has no
+	 * padding. */
 	json_t *(*encode)(const void *value);
 	const char *(*decode)(const json_t *json, struct arena *arena, void *value);
 	bool (*is_empty)(const void *value);
@@ -103,8 +104,9 @@ struct record_field {
 	bool required;	 /* the decoder refuses a record without it */
 	bool omit_empty; /* the encoder leaves it out if it is 0, false, NULL or has no items */
 	bool embedded;	 /* it is a record, whose fields stand among the outer record's in JSON */
-	/* The string, or each string of the list, names an object of this kind. An audience that may
-	 * not see the object gets no such name, and cannot give one. The caller numbers the kinds. */
+	/* The string, or each string of the list, names an object of this kind. An audience that
+	 * may not see the object gets no such name, and cannot give one. The caller numbers the
+	 * kinds. */
 	int refers_to;
 	/* The whole record is about that object, and is hidden along with its name. A record with
 	 * several subjects is shown if one of them is. An empty subject is never shown. */

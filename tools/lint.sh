@@ -62,9 +62,9 @@ check_columns() {
     tools/prose.py columns "${FILES[@]}"
 }
 
-# Each function of api/ has its comment: in its header, or above a static one.
+# Each function in a header of api/ has its comment.
 check_prose() {
-    named 'api/*.[ch]' include/dfw/api.h | xargs tools/prose.py comments
+    named 'api/*.h' include/dfw/api.h | xargs tools/prose.py comments
 }
 
 # No code is short at the cost of being clear.

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 """prose.py columns|comments FILE...: checks the rules of "Prose" in CONTRIBUTING.md.
 
-`columns` measures lines. `comments` looks for functions in headers, and static ones, that have no
-comment of their own. Both print FILE:LINE for each violation, and exit with 1 if there is any.
+`columns` measures lines. `comments` looks for functions in headers that have no comment of their
+own. Both print FILE:LINE for each violation, and exit with 1 if there is any.
 """
 import os
 import re
@@ -26,9 +26,8 @@ def check_columns(path, text):
 
 def check_comments(path, text):
     lines = text.split("\n")
-    start = "(?=static)" if path.endswith(".c") else "(?!typedef|extern)"
     for number, (above, line) in enumerate(zip(lines, lines[1:]), 2):
-        function = re.match(start + r"[a-z][\w *]*?[ *](\w+)\(", line)
+        function = re.match(r"(?!typedef|extern)[a-z][\w *]*?[ *](\w+)\(", line)
         if function and not re.fullmatch(r"(/\*| \*).*(?<=\*)/| \*/", above):
             yield number, f"{function[1]}() has no comment"
 

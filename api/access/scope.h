@@ -62,8 +62,9 @@ int scope_read(struct scope *scope, json_t *saved, struct policy_errors *errors)
 /* Like scope_read(), for the active policy and with all vports. Returns 0 or fail(). */
 int scope_read_active(struct scope *scope, const char *instance);
 
-/* These return the object or the vport, or NULL if there is none. `name` may be NULL. */
+/* Returns the object, or NULL if there is none. `name` may be NULL. */
 struct scope_object *scope_find(const struct scope *scope, enum scope_kind kind, const char *name);
+/* Returns the vport, or NULL if there is none. `name` may be NULL. */
 struct scope_vport *scope_find_vport(const struct scope *scope, const char *name);
 /* Returns the element of the model for an object, or NULL. */
 json_t *scope_declaration(const struct scope *scope, enum scope_kind kind, const char *name);

@@ -89,6 +89,7 @@ ENUM_DECLARE(member_liveness);
 	  "its clock minus the median of the hosts' clocks", .omit_empty = true)
 RECORD_DECLARE(member_status, MEMBER_STATUS_FIELDS);
 
+/* Whether the member has reported its own health. */
 static inline bool member_has_answered(const struct member_status *member)
 {
 	return member->health.version && member->health.version[0];

@@ -20,6 +20,7 @@
 		_stop;                                                            \
 	})
 
+/* Gives the item to the context's `each`, takes its reference, and returns as that function. */
 static inline int stream_json(const struct dfw_context *context, json_t *item)
 {
 	const int r = context->each(item, context->data);

@@ -351,8 +351,8 @@ static bool call_json(int t, const char *name, json_t *arguments)
 	return or_show(call_in(&(struct dfw_context){.instance = "t"}, t, name, arguments), name);
 }
 
-/* Checks that the call succeeds just if it is `permitted`, and is forbidden otherwise. `arguments` is
- * JSON with ' for ". */
+/* Checks that the call succeeds just if it is `permitted`, and is forbidden otherwise. `arguments`
+ * is JSON with ' for ". */
 static void call(int t, bool permitted, const char *name, const char *arguments)
 {
 	char *json = arena_strdup(&texts, arguments);
