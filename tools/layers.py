@@ -88,9 +88,11 @@ def named_structs():
     for source in sources(*PROGRAMS, "include"):
         text = re.sub(r"(?s)/\*.*?\*/", "", read(source))
         own = set(re.findall(r"\bstruct (\w+) \{", text))
+        own |= set(re.findall(r"(?m)^RECORD_DECLARE\((\w+)", text))
         for name in own:
             homes.setdefault(name, []).append(source)
-        named |= {(source, name) for name in set(re.findall(r"\bstruct (\w+)", text)) - own}
+        used = set(re.findall(r"\bstruct (\w+)\b(?!##)", text))
+        named |= {(source, name) for name in used - own}
     # A macro defines the messages of sync/, so a struct of that name elsewhere is another one.
     return [(user, homes[name], name) for user, name in sorted(named) if name in homes and
             (not user.startswith("sync/") or homes[name][-1].startswith("sync/"))]

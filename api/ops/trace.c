@@ -17,18 +17,6 @@
 #define PART_PACKETS 200
 #define PART_BYTES   12000
 
-ENUM_DEFINE(
-	traced_verdict, [TRACED_DROP] = "drop", [TRACED_REJECT] = "reject", [TRACED_PASS] = "pass");
-RECORD_DEFINE(trace_arguments, TRACE_ARGUMENTS_FIELDS);
-RECORD_DEFINE(traced_flow, TRACED_FLOW_FIELDS);
-RECORD_DEFINE(traced_end, TRACED_END_FIELDS);
-RECORD_DEFINE(trace_step, TRACE_STEP_FIELDS);
-RECORD_DEFINE(traced_frame, TRACED_FRAME_FIELDS);
-RECORD_DEFINE(traced_name, TRACED_NAME_FIELDS);
-RECORD_DEFINE(trace_hop, TRACE_HOP_FIELDS);
-RECORD_DEFINE(host_trace_arguments, HOST_TRACE_ARGUMENTS_FIELDS);
-RECORD_DEFINE(host_trace_result, HOST_TRACE_RESULT_FIELDS);
-
 /* One end of the packet: a vport, or an address that no vport has. */
 struct end {
 	const char *given;

@@ -258,3 +258,13 @@ bool follow_members_are_scarce(const struct follow *follow)
 		nr += (int64_t)list->nr;
 	return follow->tiers.lacks_members || nr > resources[RESOURCE_MEMBERS].budget / 2;
 }
+
+struct member_lists follow_all_members(const struct follow *follow)
+{
+	struct member_lists all = {};
+
+	dict_for_each (object, &follow->objects)
+		dict_for_each (list, &object->members)
+			dict_put(&all, dict_key(list), list);
+	return all;
+}

@@ -186,11 +186,11 @@ bool follow_all_vports(const struct follow *follow, struct arena *arena,
 		       struct vport_info_list *vports);
 /* Returns the warnings of all vports and objects. The texts are not copied. */
 struct object_warning_list follow_warnings(const struct follow *follow, struct arena *arena);
-/* Returns the members of all objects. The caller clears the dictionary. */
-struct member_lists follow_all_members(const struct follow *follow);
 
 /* ---- budget.c -------------------------------------------------------------------------------- */
 
+/* Returns the members of all objects. The caller clears the dictionary. */
+struct member_lists follow_all_members(const struct follow *follow);
 /* Fills in the costs of a fragment from its policy in the JSON form. */
 void follow_count_costs(struct arena *arena, const json_t *policy,
 			struct policy_fragment *fragment);

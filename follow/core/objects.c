@@ -255,16 +255,6 @@ void follow_sweep(struct follow *follow)
 	}
 }
 
-struct member_lists follow_all_members(const struct follow *follow)
-{
-	struct member_lists all = {};
-
-	dict_for_each (object, &follow->objects)
-		dict_for_each (list, &object->members)
-			dict_put(&all, dict_key(list), list);
-	return all;
-}
-
 /* ---- Warnings -------------------------------------------------------------------------------- */
 
 struct warning_collector {

@@ -12,7 +12,7 @@
 #include "loader/change/lockout.h"
 #include "loader/change/policies.h"
 #include "loader/change/staged_policy.h"
-#include "loader/daemon.h"
+#include "dfwd.h"
 #include "request.h"
 
 /* ---- Applying -------------------------------------------------------------------------------- */

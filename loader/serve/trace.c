@@ -15,7 +15,7 @@
 #include "loader/kernel/maps.h"
 #include "loader/realise/realised.h"
 #include "loader/state/vports.h"
-#include "loader/daemon.h"
+#include "dfwd.h"
 #include "log.h"
 #include "request.h"
 #include "trace.h"
