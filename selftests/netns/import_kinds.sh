@@ -301,7 +301,7 @@ nsx narrower 'each scope' "$TAG" '"action": "ALLOW"'
 nsx wider 'each scope' "$TAG" '"action": "ALLOW", "sources_excluded": true'
 nsx exact 'prod=yes or env=prod' "$TAG" '"action": "DROP"' \
     '{"id": "a", "tags": [{"scope": "env", "tag": "prod"}]}'
-nsx exact 'tag app_db-\w+=yes.*--tag \+app_db-' '"key": "Tag", "value": "app|db"' \
+nsx exact 'needs.*--tag \+app_db-.*tag app_db-\w+=yes' '"key": "Tag", "value": "app|db"' \
     '"action": "DROP"' \
     '{"id": "a", "tags": [{"scope": "app", "tag": "web"}, {"scope": "app", "tag": "db"}]}'
 nsx wider 'another VM' '"key": "Name", "value": "a b"' '"action": "ALLOW"' \
