@@ -4,7 +4,7 @@
 #include "util.h"
 
 #define OPEN_NAME(symbol, name, text) [OPEN_##symbol] = name,
-#define OPEN_TEXT(symbol, name, text) [OPEN_##symbol] = text,
+#define OPEN_TEXT(symbol, name, text) [OPEN_##symbol] = (text),
 
 ENUM_DEFINE(open_reason, OPEN_REASONS(OPEN_NAME));
 static const char *const texts[] = {OPEN_REASONS(OPEN_TEXT)};

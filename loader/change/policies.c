@@ -498,7 +498,11 @@ void policies_retry(struct policies *policies)
 	if (realised->overrides.incomplete)
 		overrides_update(realised);
 	/* A policy that is being reverted is not wanted any more. */
-	if (revert_is_due || (policies->retry.wait && --policies->retry.wait))
+	if (revert_is_due)
+		return;
+	if (policies->retry.wait)
+		policies->retry.wait--;
+	if (policies->retry.wait)
 		return;
 	if (policies->retry.pause < RETRY_PAUSE_MAX_S)
 		policies->retry.pause++;

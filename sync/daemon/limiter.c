@@ -15,7 +15,6 @@
 #include <util.h>
 
 #include "sync/daemon/limiter.h"
-#include "util.h"
 
 #define HOSTS_MAX 8192 /* further addresses count as unauthenticated peers' */
 #define CHUNK	  1024 /* descriptors that are looked at together */
