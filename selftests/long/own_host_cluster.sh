@@ -54,6 +54,11 @@ etcd_ports() {
         closed "$SWITCH" "${HOST_ADDRESS[b]}" 2379
 }
 it "etcd's port is open to members alone" etcd_ports
+closed_port() {
+    refuses 2 "risk of a lockout" ctl_on b cluster address "${HOST_ADDRESS[b]}:9000" &&
+        runs b cluster address "${HOST_ADDRESS[b]}:7472" && cluster_whole
+}
+it "a host does not move dfwsyncd to a port that the policy closes" closed_port
 
 block_bans() { ctl_on a block --follow <"$TMP/bans"; }
 blocks() {

@@ -407,15 +407,6 @@ static void test_policies(void)
 
 static void test_membership(void)
 {
-	TEST("a protected host does not move to a port that the other hosts cannot reach")
-	{
-		_cleanup_free_ char *closed = host_text("cluster address %s:9000", address(2));
-		_cleanup_free_ char *open = host_text("cluster address %s:7472", address(2));
-
-		set_up(&sites[0]);
-		on(2);
-		CHECK(is_refused(closed) && does(open));
-	}
 	TEST("a host does not leave the cluster that has its jump host")
 	{
 		set_up(&sites[2]);
