@@ -274,8 +274,12 @@ static inline void cluster_begin(void)
 static int cluster_end(void)
 {
 	for (int i = 0; i < HOSTS; i++) {
+		/* With DFW_CASE, the case that starts a host or its dfwsyncd may not have run. */
+		if (!hosts[i].folder)
+			continue;
 		on(i);
-		syncd_end(i, SIGTERM);
+		if (syncds[i])
+			syncd_end(i, SIGTERM);
 		host_remove();
 	}
 	return check_done();
