@@ -426,17 +426,22 @@ static bool passes_original(struct verifier *verifier, struct frame_spec *spec, 
 	uint8_t frame[FRAME_MAX], data[128] = {};
 	const size_t bytes = frame_write(spec, frame) - ETH_HLEN;
 	bool arrived = false;
+	ssize_t sent;
 
 	if (inbound && !*receiver)
 		*receiver = socket(v6 ? AF_INET6 : AF_INET, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC,
 				   spec->service.protocol);
 	memcpy(&to6.sin6_addr, spec->destination.bytes, sizeof(to6.sin6_addr));
 	memcpy(&to4.sin_addr, spec->destination.bytes + 12, sizeof(to4.sin_addr));
-	if (*end != HOST && write(*end, frame + ETH_HLEN, bytes) < 0)
-		return false;
-	if (*end == HOST &&
-	    sendto(verifier->senders[v6], frame + ETH_HLEN, bytes, 0,
-		   v6 ? (void *)&to6 : (void *)&to4, v6 ? sizeof(to6) : sizeof(to4)) < 0)
+	if (*end != HOST)
+		sent = write(*end, frame + ETH_HLEN, bytes);
+	else if (v6)
+		sent = sendto(verifier->senders[v6], frame + ETH_HLEN, bytes, 0, (void *)&to6,
+			      sizeof(to6));
+	else
+		sent = sendto(verifier->senders[v6], frame + ETH_HLEN, bytes, 0, (void *)&to4,
+			      sizeof(to4));
+	if (sent < 0)
 		return false;
 	for (size_t i = 0; i <= host; i++) {
 		const int fd = i < host ? verifier->devices.items[i] : *receiver;

@@ -33,7 +33,8 @@ static void report_fields(json_t *report, const json_t *backup, const json_t *no
 		new_text = json_dumps(new, JSON_ENCODE_ANY);
 		json_array_append_new(report, json_sprintf("vport %s: %s %s; the backup had %s",
 							   json_text_or(now, "name", "?"), key,
-							   new_text ?: "none", old_text ?: "none"));
+							   string_or(new_text, "none"),
+							   string_or(old_text, "none")));
 	}
 }
 

@@ -223,7 +223,8 @@ static struct frame wrapped(const struct frame *inner, bool v6, uint8_t protocol
 
 static void test_offloads_of_family(bool v6)
 {
-	const uint32_t l4 = v6 ? 54 : 34, tcp_type = v6 ? GSO_TCPV6 : GSO_TCPV4;
+	const uint32_t l4 = v6 ? 54 : 34;
+	const uint32_t tcp_type = v6 ? GSO_TCPV6 : GSO_TCPV4;
 	const struct checksum_request none = {}, tcp = {l4, 16}, udp = {l4, 6}, gre = {l4, 4};
 	const struct checksum_request inner = {l4 + 8 + l4, 16};
 	struct tcp_fields fields = {.source = 1, .destination = 2, .flags = TH_ACK, .bytes = 20};

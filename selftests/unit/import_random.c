@@ -193,7 +193,9 @@ static const char *protocol_text(uint8_t protocol)
 
 static const char *address_text(uint32_t value)
 {
-	return TEXT(model.v6 ? "fd00::1%x" : "10.0.0.%u", model.v6 ? value : value + 16);
+	if (model.v6)
+		return TEXT("fd00::1%x", value);
+	return TEXT("10.0.0.%u", value + 16);
 }
 
 /* Returns the length of the prefix that is this span, or 0 if it is none. */
@@ -499,6 +501,9 @@ static void import_proxmox(void)
 
 static void import_openstack(void)
 {
+	const char *direction = model.base == INPUT ? "ingress" : "egress";
+	const int ip_version = model.v6 ? 6 : 4;
+
 	APPEND("{'security_groups':[{'id':'1','name':'web','security_group_rules':[");
 	for (size_t i = 0; i < CHAIN_RULES; i++) {
 		const struct test_rule *rule = &model.rules[0][i];
@@ -506,7 +511,7 @@ static void import_openstack(void)
 		const struct test_condition *remote = &rule->conditions[remote_address()];
 
 		APPEND("%s\n{'id':'r%zu','direction':'%s','ethertype':'IPv%d'", i ? "," : "", i,
-		       model.base == INPUT ? "ingress" : "egress", model.v6 ? 6 : 4);
+		       direction, ip_version);
 		if (rule->protocol)
 			APPEND(",'protocol':'%s'", protocol_text(rule->protocol));
 		if (ports->nr)

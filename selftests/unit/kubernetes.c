@@ -1148,7 +1148,8 @@ static void add_twin_policy(int priority)
 		[KUBE_DROP] = "Deny", [KUBE_ALLOW] = "Accept", [KUBE_PASS] = "Pass"};
 	const struct twin_set *subject = ANY_OF(twin_selectors), *peer = ANY_OF(twin_peers);
 	const bool in_x = roll(2), egress = roll(2);
-	const char *list = egress ? "egress" : "ingress", *side = egress ? "to" : "from";
+	const char *list = egress ? "egress" : "ingress";
+	const char *side = egress ? "to" : "from";
 	struct twin_rule *rule = &twin_rules[priority];
 	char spec[512];
 

@@ -690,6 +690,9 @@ static bool reads_pve_guest(void)
 	const int nic = (int)world_below(3), mac = in_ipam ? 2 : 1;
 	const char *profile = text("pve%s%s%s%s", when(!macfilter, "-anymac"), when(radv, "-radv"),
 				   when(!dhcp, "-nodhcp"), when(ipfilter, "-ipfilter"));
+	const char *wanted_profile = filtered ? profile : "pve-open";
+	const char *mac_option = container ? "hwaddr" : "virtio";
+	const char *bridge = vnet ? "v1" : "vmbr0";
 	const char *vport =
 		text("{'name': '%s%s', 'id': '101.net%d', 'place': 'defined', 'dev': '%s101i%d', "
 		     "'macs': ['" MAC "'], 'ips': [%s%s], 'shared_ips': [%s], 'networks': [%s], "
@@ -701,8 +704,8 @@ static bool reads_pve_guest(void)
 		     when(guarded, text("'10.1.0.0/24', 'fd00::1', 'fe80::ff:fe00:770%d'%s", mac,
 					when(container, ", '10.1.0.1'"))),
 		     when(vnet, "'z1/v1'"),
-		     trunk ? "'5', '7-9'" : when(!filtered && !tagged, "'1-4094'"),
-		     filtered ? profile : "pve-open", limited ? "true" : "false");
+		     trunk ? "'5', '7-9'" : when(!filtered && !tagged, "'1-4094'"), wanted_profile,
+		     limited ? "true" : "false");
 
 	begin_platform(PROXMOX);
 	write_sdn();
@@ -710,9 +713,9 @@ static bool reads_pve_guest(void)
 		 text("%s: %s\ntemplate: %d\ntags: a-b-c;dfw-evil;d;a\nnet%d: %s=" MAC
 		      ",bridge=%s,firewall=%d%s%s%s%sip=10.1.0.1/24,ip6=FD00:0::1/64\n",
 		      container ? "hostname" : "name", when(named, "a.b"), template, nic,
-		      container ? "hwaddr" : "virtio", mac, vnet ? "v1" : "vmbr0", filtered,
-		      when(limited, ",rate=0.5"), when(tagged, ",tag=3"),
-		      when(trunk, ",trunks=5;7-9"), container ? "," : text("\nipconfig%d: ", nic)));
+		      mac_option, mac, bridge, filtered, when(limited, ",rate=0.5"),
+		      when(tagged, ",tag=3"), when(trunk, ",trunks=5;7-9"),
+		      container ? "," : text("\nipconfig%d: ", nic)));
 	put_file("firewall/101.fw",
 		 text("[OPTIONS]\nenable: 1\nmacfilter: %d\nradv: %d\ndhcp: %d\n[IPSET %s-net%d]\n"
 		      "10.1.0.0/24\nfd00::1\n224.0.0.5\n127.0.0.1\n"
