@@ -153,8 +153,8 @@ filters() {
 it "...also with the filters of the older hook" filters
 # Only the host's pins and state are left. The other namespace becomes the host.
 moved_in() {
-    dfwd_start && dfwd_end KILL && ip netns del "$HOST" && until_true 30 no_device vm1 &&
-        until_true 30 no_device vm2 || because "the devices stay" || return 1
+    dfwd_start && dfwd_end KILL && ip netns del "$HOST" && until_true 30 lost_device 1 &&
+        until_true 30 lost_device 2 || because "the devices stay" || return 1
     HOST=$OTHER
     ip link add eth0 netns "${VM[2]}" address "${VM_MAC[2]}" type veth peer name tap2 netns \
             "$HOST" &&
@@ -164,5 +164,6 @@ moved_in() {
     dfwd_start && opens "$HOST" "${VM_IP[2]}" 7020 && closed "$HOST" "${VM_IP[2]}" 7001 &&
         dfwd_end TERM && dfwd_start
 }
-no_device() { "$DFWCTL" -i "$ID" -j vport show "$1" | jq -e ".attached == false"; }
+# The kernel destroys a deleted namespace in the background. A veth goes together with its peer.
+lost_device() { ! ip -n "${VM[$1]}" link show eth0; }
 it "when that namespace has gone with its devices, the pins are taken over" moved_in
