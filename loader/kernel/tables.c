@@ -298,9 +298,20 @@ uint64_t compiled_ruleset_hash(const struct compiled_ruleset *ruleset)
 
 /* ---- Hashes of rows and tables --------------------------------------------------------------- */
 
+/* These arrays have megabytes. Four independent chains keep the processor's multiplier busy. */
 static uint64_t hash_values(uint64_t hash, const void *values, size_t bytes, size_t capacity)
 {
-	return hash_bytes(hash_word(hash, capacity ? capacity : 1), values, bytes);
+	uint64_t chains[4] = {hash, MAX(capacity, 1), bytes, 0}, words[4];
+	const uint8_t *at = values;
+
+	for (; bytes >= sizeof(words); bytes -= sizeof(words), at += sizeof(words)) {
+		memcpy(words, at, sizeof(words));
+		chains[0] = hash_word(chains[0], words[0]);
+		chains[1] = hash_word(chains[1], words[1]);
+		chains[2] = hash_word(chains[2], words[2]);
+		chains[3] = hash_word(chains[3], words[3]);
+	}
+	return hash_bytes(hash_bytes(0, chains, sizeof(chains)), at, bytes);
 }
 
 /* Hashes only the first `nr` elements; packets never read the others. */

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -166,6 +167,15 @@ static long get_batch(struct handle *map, union bpf_attr *attr)
 	const uint32_t wanted = attr->batch.count, *from = user(attr->batch.in_batch);
 	uint32_t index = from ? *from : 0, got = 0;
 
+	/* dfwd often reads large arrays back, so a dense one is copied as a whole. */
+	if (!has_slots(map) && index < map->max_entries &&
+	    user_bytes(map) == map_value_stride(map->object)) {
+		const uint32_t nr = MIN(wanted, map->max_entries - index);
+
+		memcpy(values, map_find(map, &index), nr * user_bytes(map));
+		for (; got < nr; got++, index++)
+			memcpy(keys + got * sizeof(index), &index, sizeof(index));
+	}
 	for (; got < wanted; got++) {
 		void *key = &index, *value = NULL;
 		uint32_t next = has_slots(map) ? map_next(map, index, &key, &value) : index + 1;
