@@ -40,6 +40,7 @@
 #include "loader/state/listener.h"
 #include "loader/state/refusal.h"
 #include "loader/state/rule_stats.h"
+#include "loader/change/lockout.h"
 #include "log.h"
 #include "netlink.h"
 #include "notify.h"
@@ -432,13 +433,29 @@ int daemon_revert(struct dfwd *d, const struct watchdog *watchdog)
 
 /* ---- Run ------------------------------------------------------------------------------------- */
 
+/* Reads the configuration for a reload. Returns 0, or a negative errno after logging the cause. */
+static int read_new_config(struct dfwd *d, struct config *config)
+{
+	const struct proposed_change change = {.config = config, .unattended = true};
+	int r = config_read(d->instance.config_path, d->instance.config_wanted, config);
+
+	if (r < 0)
+		return r;
+	r = lockout_check(&d->editor, &change);
+	if (r < 0) {
+		log_error("%s", failure_text(r));
+		config_free(config);
+	}
+	return r;
+}
+
 static void reload(struct dfwd *d)
 {
 	struct config config;
 	bool others;
 
 	notify("RELOADING=1");
-	if (config_read(d->instance.config_path, d->instance.config_wanted, &config) < 0) {
+	if (read_new_config(d, &config) < 0) {
 		log_error("the configuration stays as it was");
 	} else {
 		others = (config.management || d->instance.config.management) &&

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The cluster, as dfwsyncd knows it. */
-#include "address_check.h"
+#include "membership_check.h"
 #include "api/control/request.h"
 #include "cluster_log_records.h"
 #include "cluster_records.h"
@@ -81,20 +81,15 @@ const struct operation operation_cluster_takeover = {
 	.runner = IN_DFWSYNCD,
 };
 
-RECORD_DEFINE(moved_endpoint, MOVED_ENDPOINT_FIELDS);
+RECORD_DEFINE(membership_change, MEMBERSHIP_CHANGE_FIELDS);
 
-const struct operation operation_address_check = {
-	.name = "address-check",
-	.signature = signature_of_address_check,
+const struct operation operation_membership_check = {
+	.name = "membership-check",
+	.signature = signature_of_membership_check,
 	.runner = IN_DFWD,
 };
 
-/* The two steps of cluster-leave. */
-const struct operation operation_leave_check = {
-	.name = "leave-check",
-	.signature = signature_of_leave_check,
-	.runner = IN_DFWD,
-};
+/* The step of cluster-leave that follows the lockout check. */
 const struct operation operation_leave_now = {
 	.name = "leave-now",
 	.signature = signature_of_leave_now,
@@ -107,8 +102,10 @@ const struct operation operation_leave_now = {
 static int leave_cluster(const struct dfw_context *context, struct arena *arena,
 			 const struct cluster_leave_arguments *arguments, struct empty *result)
 {
+	const struct membership_change change = {.leaves = true};
+
 	if (!arguments->force &&
-	    operation_invoke(leave_check, context, arena, NULL, result) == -ENOLINK)
+	    operation_invoke(membership_check, context, arena, &change, result) == -ENOLINK)
 		return -ENOLINK;
 	failure_forget();
 	return operation_invoke(leave_now, context, arena, NULL, result);

@@ -215,7 +215,6 @@ RECORD_DECLARE(cluster_leave_arguments, CLUSTER_LEAVE_ARGUMENTS_FIELDS);
 
 OPERATION_DECLARE(cluster_takeover, cluster_takeover_arguments, cluster_takeover);
 OPERATION_DECLARE(cluster_leave, cluster_leave_arguments, empty);
-OPERATION_DECLARE(leave_check, empty, empty);
 OPERATION_DECLARE(leave_now, empty, empty);
 OPERATION_DECLARE(cluster_reload, empty, empty);
 OPERATION_DECLARE(recovery_force, empty, empty);

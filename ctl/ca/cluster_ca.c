@@ -90,6 +90,9 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	cluster_folder(call->instance, directory);
 	if (status == EXIT_DONE)
 		status = refuse_member(directory);
+	if (status == EXIT_DONE &&
+	    membership_risks_lockout(call, &(struct membership_change){.founds = true}))
+		status = EXIT_INPUT;
 	if (status == EXIT_DONE)
 		status = cluster_config_check(call, directory, NULL);
 	if (status == EXIT_DONE)
@@ -393,6 +396,12 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 			 name);
 		return EXIT_INPUT;
 	}
+	if (host && !old) {
+		const struct membership_change change = {.revoked = json_text(host, "name")};
+
+		if (membership_risks_lockout(call, &change))
+			return EXIT_INPUT;
+	}
 	authority->revoking = old ? 0 : id;
 	if (host && forget)
 		status = authority_revocation(trust_bundle_forget(&authority->trust_bundle, id));
@@ -566,6 +575,7 @@ static const struct option_spec cluster_init_options[] = {
 	 .argument = "NAME",
 	 .help = "name of this host (the machine's)",
 	 .check = check_host_name},
+	LOCKOUT_OPTION,
 	OWN_ADDRESS(true),
 	REPLICAS,
 	OWN_STORE("where the policy is kept: local, or etcd=URL[,URL].. (local)"),
@@ -594,12 +604,17 @@ static const struct option_spec cluster_invite_options[] = {
 	 .completion = COMPLETE_FILE},
 };
 
+#define FORCE_REVOCATION                                                                        \
+	{.name = "--force",                                                                     \
+	 .help = "go on despite the risk of a lockout, or although this host was restored and " \
+		 "has met no other"}
+
 static const struct option_spec cluster_revoke_options[] = {
 	{.name = "--old", .help = "revoke only its previous certificates; it stays a member"},
-	FORCE_RESTORED,
+	FORCE_REVOCATION,
 };
 
-static const struct option_spec cluster_forget_options[] = {FORCE_RESTORED};
+static const struct option_spec cluster_forget_options[] = {FORCE_REVOCATION};
 
 static const struct option_spec cluster_rotate_options[] = {
 	{.name = "--ca", .help = "make a new key for the CA, and new certificates for all hosts"},

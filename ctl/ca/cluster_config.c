@@ -7,7 +7,6 @@
 
 #include "addr.h"
 #include "api/control/error_code.h"
-#include "api/ops/address_check.h"
 #include "cluster_config.h"
 #include "cluster_folder.h"
 #include "api/ops/instance.h"
@@ -157,15 +156,27 @@ enum exit_status cluster_config_seeds(const struct invocation *call, struct invi
 	return EXIT_DONE;
 }
 
-/* ---- cluster address ------------------------------------------------------------------------- */
-
-/* Whether dfwd refuses the new address, because protected hosts would not reach it. The address of
- * a host can also be changed while its dfwd does not run. */
-static bool risks_lockout(const struct invocation *call, const char *name, const char *address)
+bool membership_risks_lockout(const struct invocation *call, const struct membership_change *change)
 {
 	const struct dfw_context context = {.instance = call->instance, .local = true};
-	struct moved_endpoint moved = {.name = name};
 	_cleanup_json_ json_t *reply = NULL;
+
+	if (given(call, "--force"))
+		return false;
+	operation_call(&context, &operation_membership_check,
+		       record_encode(membership_change, change), &reply);
+	if (reply_code(reply) != ERROR_LOCKOUT)
+		return false;
+	complain("%s", json_text(reply, "error"));
+	return true;
+}
+
+/* ---- cluster address ------------------------------------------------------------------------- */
+
+static bool address_risks_lockout(const struct invocation *call, const char *name,
+				  const char *address)
+{
+	struct membership_change moved = {.readdressed = name};
 	char host[WIRE_TEXT_LEN];
 	unsigned int port;
 
@@ -175,12 +186,7 @@ static bool risks_lockout(const struct invocation *call, const char *name, const
 	if (addr_parse(host + strspn(host, "["), &moved.address) < 0)
 		return false;
 	moved.port = (uint16_t)port;
-	operation_call(&context, &operation_address_check, record_encode(moved_endpoint, &moved),
-		       &reply);
-	if (reply_code(reply) != ERROR_LOCKOUT)
-		return false;
-	complain("%s", json_text(reply, "error"));
-	return true;
+	return membership_risks_lockout(call, &moved);
 }
 
 static enum exit_status run_cluster_address(const struct invocation *call)
@@ -203,7 +209,7 @@ static enum exit_status run_cluster_address(const struct invocation *call)
 			 strerror(-r));
 		return EXIT_INPUT;
 	}
-	if (!given(call, "--force") && risks_lockout(call, json_text(config, "name"), address))
+	if (address_risks_lockout(call, json_text(config, "name"), address))
 		return EXIT_INPUT;
 	status = cluster_config_set(cluster_folder(call->instance, directory), config, "address",
 				    json_string(address));

@@ -2,6 +2,7 @@
 #ifndef DFWCTL_CLUSTER_CONFIG_H
 #define DFWCTL_CLUSTER_CONFIG_H
 
+#include "api/ops/membership_check.h"
 #include "ctl/cli/command.h"
 #include "sync/secure/invitation.h"
 
@@ -24,5 +25,10 @@ enum exit_status cluster_config_write(const struct invocation *call, const char 
 enum exit_status cluster_config_seeds(const struct invocation *call, struct invitation *invitation);
 /* Ignores a duplicate, and an address that does not fit. */
 void cluster_config_add_seed(struct invitation *invitation, const char *address);
+
+/* Whether dfwd's lockout check refuses the change; if so, prints the reason. With --force, or while
+ * dfwd does not run, nothing is refused. */
+bool membership_risks_lockout(const struct invocation *call,
+			      const struct membership_change *change);
 
 #endif

@@ -30,7 +30,9 @@ static void check_free(struct check *check)
 
 static const char *remedy(const struct check *check)
 {
-	if (check->after.change->by_follower)
+	if (check->after.change->config)
+		return "restart dfwd if that is meant";
+	if (check->after.change->unattended)
 		return "correct the platform's rules, or set a management address";
 	if (check->after.change->policy)
 		return "try it with --confirm 2m, or give --force";
@@ -133,8 +135,10 @@ static int check_init(struct check *check, const struct vport_editor *editor,
 static bool is_affected(const struct check *check, const struct dfw_addr *address)
 {
 	const struct proposed_change *change = check->after.change;
+	const bool changes_membership =
+		change->leaves_cluster || change->revoked_host || change->moved;
 
-	if (change->policy || change->leaves_cluster || change->moved)
+	if (change->policy || change->config || changes_membership)
 		return true;
 	if (change->group)
 		return change->action == MEMBERS_REPLACE ||
@@ -271,6 +275,8 @@ static int check_endpoints(struct check *check, const struct cluster_endpoint *f
 
 	if ((from->etcd && !to->etcd) ||
 	    memcmp(&from->address, &to->address, sizeof(to->address)) == 0)
+		return 0;
+	if (state_revokes(&check->after, from->name) || state_revokes(&check->after, to->name))
 		return 0;
 	if (!is_affected(check, &from->address) && !is_affected(check, &to->address))
 		return 0;
@@ -412,8 +418,8 @@ static int check_each_source(struct check *check, const struct ssh_sources *sour
 		if (!source_connects(check, &check->before, source, host) ||
 		    source_connects(check, &check->after, source, host))
 			continue;
-		/* A refusal would hold back the rules of all guests of the platform. */
-		if (check->after.change->by_follower)
+		/* Such a change cannot be forced, so only a complete lockout stops it. */
+		if (check->after.change->unattended)
 			return check_any_source(check, host);
 		return refuse(check, source->name, peer_vport(host).name, SSH_PORT);
 	}
@@ -534,8 +540,9 @@ static int complete_vport(const struct vport_editor *editor, struct proposed_vpo
 	return r;
 }
 
-/* Appends the change of the tag POLICY_HOST that follows when this host leaves its cluster. */
-static int complete_leaving(const struct vport_editor *editor, struct completed_vports *vports)
+/* Appends the change of the tag POLICY_HOST that follows when this host's membership changes. */
+static int complete_membership(const struct vport_editor *editor, const char *tag_value,
+			       struct completed_vports *vports)
 {
 	int r = 0;
 
@@ -546,7 +553,7 @@ static int complete_leaving(const struct vport_editor *editor, struct completed_
 			continue;
 		r = complete_vport(editor, (struct proposed_vport){spec, spec}, vports);
 		if (r == 0)
-			r = spec_tag_host(vports->copies[vports->nr - 1], POLICY_HOST_ALONE);
+			r = spec_tag_host(vports->copies[vports->nr - 1], tag_value);
 	}
 	return r;
 }
@@ -567,7 +574,9 @@ int lockout_check(const struct vport_editor *editor, const struct proposed_chang
 	for (size_t i = 0; i < change->nr_vports && r == 0; i++)
 		r = complete_vport(editor, change->vports[i], &vports);
 	if (r == 0 && change->leaves_cluster)
-		r = complete_leaving(editor, &vports);
+		r = complete_membership(editor, POLICY_HOST_ALONE, &vports);
+	if (r == 0 && change->founds_cluster)
+		r = complete_membership(editor, POLICY_HOST_MEMBER, &vports);
 	if (r < 0)
 		return r;
 	completed.vports = vports.items;
@@ -588,7 +597,7 @@ int lockout_check_policy(const struct vport_editor *editor, const json_t *bundle
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_policy_ struct policy *policy = NULL;
 	struct proposed_change change = {
-		.by_follower = json_is_true(json_object_get(bundle, "by_follower"))};
+		.unattended = json_is_true(json_object_get(bundle, "by_follower"))};
 	const bool exempt = json_is_true(json_object_get(bundle, "allow_lockout")) ||
 			    json_object_get(bundle, "confirm");
 	int r;

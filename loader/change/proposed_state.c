@@ -9,6 +9,18 @@
 
 #define CLIENT_PORT 50000 /* an ephemeral port on all common systems */
 
+const struct config *state_config(const struct proposed_state *state)
+{
+	if (state->change->config)
+		return state->change->config;
+	return &state->editor->instance->config;
+}
+
+bool state_revokes(const struct proposed_state *state, const char *host)
+{
+	return state->change->revoked_host && streq(state->change->revoked_host, host);
+}
+
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 struct policy_vport peer_vport(const struct peer *peer)
@@ -42,6 +54,8 @@ struct peer state_update_peer(const struct proposed_state *state, const struct p
 {
 	struct peer updated = *peer;
 
+	if (peer->remote && state_revokes(state, peer->remote->host))
+		updated.remote = NULL;
 	for (size_t i = 0; peer->local && i < state->change->nr_vports; i++)
 		if (state->change->vports[i].old == peer->local)
 			updated.local = state->change->vports[i].spec;
@@ -98,7 +112,8 @@ struct peer state_find_peer(const struct proposed_state *state, uint64_t space,
 	if (peer.local)
 		return peer;
 	while ((vport = claim_index_next(index, &search))) {
-		if (!prefix_has(&search.found->value, search.found->bits, address))
+		if (!prefix_has(&search.found->value, search.found->bits, address) ||
+		    state_revokes(state, vport->host))
 			continue;
 		if (!peer.remote || vport->liveness >= peer.remote->liveness)
 			peer.remote = vport;
@@ -230,8 +245,7 @@ static bool has_member(const void *data, const struct group *group, const struct
 	const bool configuration_applies = at->peer->local && space == DFW_SPACE_DEFAULT &&
 					   strcmp(group->name, POLICY_MANAGEMENT) == 0;
 
-	if (configuration_applies &&
-	    is_configured_management(&at->state->editor->instance->config, address))
+	if (configuration_applies && is_configured_management(state_config(at->state), address))
 		return true;
 	return state_find_member(at->state, group->name, space, address);
 }

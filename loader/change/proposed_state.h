@@ -19,7 +19,8 @@ struct proposed_vport {
 /* A zeroed struct changes nothing. */
 struct proposed_change {
 	const struct policy *policy;
-	bool by_follower; /* nobody is there to confirm the policy */
+	const struct config *config;
+	bool unattended; /* it can be neither confirmed nor forced: a follower's, or a reload */
 
 	const char *group; /* GROUP or GROUP%SPACE, whose run-time members change */
 	const struct prefix_list *members;
@@ -28,7 +29,9 @@ struct proposed_change {
 	const struct proposed_vport *vports;
 	size_t nr_vports;
 
+	bool founds_cluster;
 	bool leaves_cluster;
+	const char *revoked_host;
 	const struct cluster_endpoint *moved; /* the new address and port of a member */
 };
 
@@ -56,6 +59,10 @@ uint64_t peer_space(const struct peer *peer);
 /* Whether the peer's vport is a host's own. */
 bool peer_is_host(const struct peer *peer);
 
+/* Returns dfwd's configuration as it is after the change. */
+const struct config *state_config(const struct proposed_state *state);
+/* Whether the change revokes the host of this name. */
+bool state_revokes(const struct proposed_state *state, const char *host);
 /* Returns a peer of the present state with the vport that it has after the change. */
 struct peer state_update_peer(const struct proposed_state *state, const struct peer *peer);
 /* Returns the address with the vport that has it in this address space. */

@@ -179,7 +179,7 @@ static void add_management(struct source_search *search)
 	size_t i;
 
 	search->origin = SOURCE_OF_CONFIGURATION;
-	json_array_foreach (search->state->editor->instance->config.management, i, entry)
+	json_array_foreach (state_config(search->state)->management, i, entry)
 		add_prefix_text(search, json_string_value(entry));
 	search->origin = SOURCE_OF_MANAGEMENT_GROUP;
 	add_group(search, policy_group(search->state->evaluator.policy, POLICY_MANAGEMENT));

@@ -6,7 +6,7 @@
 #include <time.h>
 
 #include "api/control/error_code.h"
-#include "api/ops/address_check.h"
+#include "api/ops/membership_check.h"
 #include "api/ops/audit.h"
 #include "api/ops/tokens.h"
 #include "api/ops/status_records.h"
@@ -99,27 +99,26 @@ static int drop_token(const struct dfwd_request *request, struct arena *arena,
 }
 DFWD_SERVES(token_drop, drop_token);
 
-/* ---- cluster-leave, cluster address ---------------------------------------------------------- */
+/* ---- membership-check ------------------------------------------------------------------------ */
 
-static int check_leave(const struct dfwd_request *request, struct arena *arena,
-		       const struct empty *arguments, struct empty *result)
-{
-	(void)arena, (void)arguments, (void)result;
-	return lockout_check(&request->d->editor,
-			     &(struct proposed_change){.leaves_cluster = true});
-}
-DFWD_SERVES(leave_check, check_leave);
-
-static int check_address(const struct dfwd_request *request, struct arena *arena,
-			 const struct moved_endpoint *arguments, struct empty *result)
+static int check_membership(const struct dfwd_request *request, struct arena *arena,
+			    const struct membership_change *arguments, struct empty *result)
 {
 	struct cluster_endpoint moved = {.address = arguments->address, .port = arguments->port};
+	struct proposed_change change = {
+		.founds_cluster = arguments->founds,
+		.leaves_cluster = arguments->leaves,
+		.revoked_host = arguments->revoked,
+	};
 
 	(void)arena, (void)result;
-	snprintf(moved.name, sizeof(moved.name), "%s", arguments->name);
-	return lockout_check(&request->d->editor, &(struct proposed_change){.moved = &moved});
+	if (arguments->readdressed) {
+		snprintf(moved.name, sizeof(moved.name), "%s", arguments->readdressed);
+		change.moved = &moved;
+	}
+	return lockout_check(&request->d->editor, &change);
 }
-DFWD_SERVES(address_check, check_address);
+DFWD_SERVES(membership_check, check_membership);
 
 /* ---- shutdown -------------------------------------------------------------------------------- */
 

@@ -400,8 +400,18 @@ static void test_policies(void)
 		}
 		CHECK(does("rule del ssh --wait") && logs_in(DESK) && !logs_in(STRANGER));
 		CHECK(is_refused("vport set hv1 --network other"));
+	}
+	TEST("a reload may change the management address, but not remove the last way in")
+	{
+		configure(1, "");
+		CHECK(logs_in(DESK));
+		configure(1, "[daemon]\nmanagement = 10.77.0.222\n");
+		CHECK(reaches_host(STRANGER, 1, 22) && !reaches_host(DESK, 1, 22));
+		on(0);
+		CHECK(does("policy rollback --wait"));
 		for (int i = 0; i < HOSTS; i++)
 			configure(i, "");
+		CHECK(!reaches_host(STRANGER, 1, 23));
 	}
 }
 
@@ -414,6 +424,13 @@ static void test_membership(void)
 		CHECK(is_refused("cluster leave") && does("cluster leave --force"));
 		settle();
 		CHECK(!reaches_host(JUMP_VM, 2, 22));
+	}
+	TEST("a lone host founds no cluster if its rule for ssh would then miss it")
+	{
+		CHECK(writes(POLICY_FILE,
+			     CLOSED "ssh: allow in service ssh applied-to tag dfw-host=alone"));
+		CHECK(does("policy apply --force " POLICY_FILE) && reaches_host(DESK, 2, 22));
+		CHECK(is_refused("cluster init --name h2 --address 10.77.0.3"));
 	}
 	TEST("a host that joins a cluster whose policy locks it out returns to monitor mode")
 	{
@@ -428,6 +445,15 @@ static void test_membership(void)
 		CHECK(soon_shows("policy show", "role=jump") && !reaches_host(DESK, 2, 22));
 		poll(NULL, 0, 22000);
 		CHECK(reaches_host(DESK, 2, 22));
+	}
+	TEST("the host of the only jump host is revoked only with --force")
+	{
+		on(0);
+		CHECK(is_refused("cluster revoke h1") && is_refused("cluster forget h1"));
+		CHECK(does("cluster revoke h3") && reaches_host(JUMP_VM, 0, 22));
+		CHECK(does("cluster revoke h1 --force"));
+		settle();
+		CHECK(!reaches_host(JUMP_VM, 0, 22));
 	}
 }
 
