@@ -442,10 +442,8 @@ static int read_new_config(struct dfwd *d, struct config *config)
 	if (r < 0)
 		return r;
 	r = lockout_check(&d->editor, &change);
-	if (r < 0) {
-		log_error("%s", failure_text(r));
+	if (r < 0)
 		config_free(config);
-	}
 	return r;
 }
 
