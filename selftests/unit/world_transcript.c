@@ -52,6 +52,7 @@ static struct mask {
 	{.pattern = "([0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9:.]+Z?)", .replacement = "TIME"},
 	{.pattern = "([A-Z][a-z]{2} [A-Z][a-z]{2} [0-9]{2} [0-9:]{5})", .replacement = "TIME"},
 	{.pattern = "([0-9]{2}:[0-9]{2}:[0-9]{2}\\.[0-9]+)", .replacement = "TIME"},
+	{.pattern = " ([0-9]{2}:[0-9]{2}:[0-9]{2}) ", .replacement = "TIME"},
 	{.pattern = "(dfw_[0-9a-f]+_[[:alnum:]_-]+)", .replacement = "TOKEN"},
 	{.pattern = "\\b(([0-9.]+ ?(us|ms|s|m|h))+)\\b", .replacement = "DURATION"},
 	{.pattern = "_[mun]?s\": ?(-?[0-9.e-]+)", .replacement = "DURATION"},
