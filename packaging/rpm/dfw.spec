@@ -48,7 +48,7 @@ The program dfw-api, which serves the firewall's API and console over HTTPS.
 
 %package devel
 Summary:  Stateful firewall for virtual machines: library for C
-Requires: jansson-devel, libbpf-devel, libmnl-devel, libsodium-devel, nanomsg-devel
+Requires: jansson-devel, libbpf-devel, libmnl-devel, libsodium-devel, nanomsg-devel, sqlite-devel
 %description devel
 A static library and its headers. With them a program calls each operation of
 dfwctl, or moves a virtual machine with its connections.

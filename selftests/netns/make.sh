@@ -30,7 +30,7 @@ it "goals that install packages use all processors" parallel
 # links HEADER CONDITION: the header names the libraries that a program needs.
 links() {
     local libraries
-    read -r -a libraries < <(grep -o -- '-ldfw[ a-z-]*' "$ROOT/include/dfw/$1")
+    read -r -a libraries < <(grep -o -- '-ldfw[ a-z0-9-]*' "$ROOT/include/dfw/$1")
     printf '#include <dfw/%s>\nint main(void) { return !(%s); }\n' "$@" >"$TMP/calls.c"
     cc -I"$ROOT/include" -o "$TMP/calls" "$TMP/calls.c" -L"$BUILD" "${libraries[@]}" \
         2>"$TMP/out" && "$TMP/calls" || because "$(head -n 3 "$TMP/out")"
