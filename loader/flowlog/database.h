@@ -3,7 +3,7 @@
 #define DFW_LOADER_DATABASE_H
 
 /* The flow log on disk, in SQLite. Only the helper thread calls these functions, so they do
- * not log. They return 0, or -1 with the database's `error` set. */
+ * not log. They return 0, or a negative errno of <db.h>, which they also leave in `error`. */
 
 #include "batch.h"
 
@@ -18,10 +18,8 @@ struct flow_db {
 	int64_t since, until; /* the open file's: its start, and its last write */
 	int64_t overflows
 		[NR_LOSSES]; /* the flows that the last write had no space for in the day */
-	char error[200];
-	bool damaged;
-	struct sqlite3 *db; /* NULL: closed */
-	struct sqlite3_stmt *statements[20];
+	int error;
+	struct db *db; /* NULL: closed */
 };
 
 /* A stored aggregate. Its texts last until the next one. */
@@ -38,6 +36,8 @@ struct stored_aggregate {
 
 /* Opens the file, or makes it. */
 int flow_db_open(struct flow_db *database);
+/* Whether `error` means that the file is of no more use. */
+bool flow_db_is_damaged(const struct flow_db *database);
 /* Closes the file. A damaged one is put aside, so that the next one begins empty. */
 void flow_db_close(struct flow_db *database);
 /* Stores all of the batch and the losses, or nothing. With `expires` it also removes a period that

@@ -95,16 +95,20 @@ static int open_job_database(struct flow_log_job *job)
 static void give_database_up(struct flow_log_job *job, char text[256])
 {
 	struct flow_db *database = &job->database;
+	const char *reason = "no memory";
 
-	job_loses(job, LOSS_DAMAGED, database->damaged);
-	if (database->damaged)
+	if (flow_db_is_damaged(database)) {
+		job_loses(job, LOSS_DAMAGED, 1);
 		database->begun = database->now;
-	snprintf(text, 256, "%s: %.190s%s", FLOW_DB_FILE,
-		 database->error[0] ? database->error : "no memory",
-		 database->damaged ? "; it is put aside, and the flow log begins anew" : "");
+		reason = "is damaged; it is put aside, and the flow log begins anew";
+	} else if (database->error == -ENOSPC) {
+		reason = "database or disk is full";
+	} else if (database->error < 0) {
+		reason = strerror(-database->error);
+	}
+	snprintf(text, 256, "%s: %s", FLOW_DB_FILE, reason);
 	flow_db_close(database);
-	database->error[0] = '\0';
-	database->damaged = false;
+	database->error = 0;
 }
 
 /* Counts the flows of a batch that is not stored. */
