@@ -31,7 +31,7 @@ declare -A PACKAGES=(
         python3-jsonschema python3-scapy sip-tester strace tcpdump tmux util-linux valgrind xz-utils
         bind9-dnsutils dhcpcd-base dnsmasq-base isc-dhcp-client keepalived libusrsctp-dev
         busybox-static cpio debian-archive-keyring qemu-system-x86 xdp-tools
-        bc dpkg-dev libssl-dev pahole
+        bc dpkg-dev libssl-dev pahole sqlite3
         ipset iptables openssl ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
     [long]="ansible-core firefox-esr gnutls-bin ipxe mmdebstrap ovmf qemu-system-arm rpm

@@ -304,14 +304,20 @@ int ftruncate(int fd, off_t bytes)
 	return NEXT(ftruncate)(fd, bytes);
 }
 
-static bool is_on_full_disk(int fd)
+/* SQLite's shared index is exempt from faults: it only takes back the blocks that it has freed. */
+static bool is_state_file(int fd)
 {
 	char link[32], path[PATH_MAX] = "";
 
-	if (!world || !world->disk_full)
-		return false;
 	snprintf(link, sizeof(link), "/proc/thread-self/fd/%d", fd);
-	return readlink(link, path, sizeof(path) - 1) > 0 && strstr(path, "/var/lib/dfw");
+	if (readlink(link, path, sizeof(path) - 1) < 0)
+		return false;
+	return strstr(path, "/var/lib/dfw") && !strstr(path, ".db-shm");
+}
+
+static bool is_on_full_disk(int fd)
+{
+	return world && world->disk_full && is_state_file(fd);
 }
 
 /* Only writes to files count. Sockets and wake-up descriptors do not. */
@@ -332,6 +338,48 @@ ssize_t pwrite(int fd, const void *data, size_t bytes, off_t at)
 {
 	count_call();
 	return NEXT(pwrite)(fd, data, bytes, at);
+}
+
+/* ---- Databases: the calls of SQLite's VFS ---------------------------------------------------- */
+
+#define SECTOR_BYTES 512
+
+static bool is_allocated(int fd, off64_t end)
+{
+	struct stat file;
+
+	return fstat(fd, &file) == 0 && end <= file.st_blocks * SECTOR_BYTES;
+}
+
+/* Only the writes of pages count. A kill before one leaves a header without its page in the log. */
+ssize_t pwrite64(int fd, const void *data, size_t bytes, off64_t at)
+{
+	if (bytes >= SECTOR_BYTES)
+		count_call();
+	if (world && world->disk_stuck && is_state_file(fd)) {
+		errno = EROFS;
+		return -1;
+	}
+	if (is_on_full_disk(fd) && !is_allocated(fd, at + (off64_t)bytes)) {
+		errno = ENOSPC;
+		return -1;
+	}
+	return NEXT(pwrite64)(fd, data, bytes, at);
+}
+
+int ftruncate64(int fd, off64_t bytes)
+{
+	count_call();
+	return NEXT(ftruncate64)(fd, bytes);
+}
+
+/* A kill here leaves a commit that is written, but that readers have not been told of. */
+int fdatasync(int fd)
+{
+	count_call();
+	if (world)
+		return 0;
+	return NEXT(fdatasync)(fd);
 }
 
 /* ---- Sockets in those folders ---------------------------------------------------------------- */

@@ -71,9 +71,9 @@ struct world {
 	uint32_t last_ifindex;
 	uint32_t last_user, last_group; /* the ids to which a process has changed last */
 	int64_t clock_offset_s;		/* in selftests/world/: the error of the time of day */
-	bool disk_full;			/* writes to files in /var/lib/dfw fail */
+	bool disk_full;			/* files in /var/lib/dfw get no more blocks */
 	bool no_zones;			/* the host lacks the package tzdata */
-	bool disk_stuck;		/* renames there fail */
+	bool disk_stuck;		/* renames and writes to databases fail there */
 	/* Faults of dfwd's bpf(2) calls, which then return ENOMEM: */
 	bool no_new_maps; /* no map can be created */
 	int fail_at;	  /* counts the calls down; the call that reaches 0 fails */

@@ -14,6 +14,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
+#include <sqlite3.h>
 #include <net/if.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -117,6 +118,44 @@ static inline void host_configure(const char *text)
 				  : host_text("/etc/dfw/simulated.conf");
 	if (file_replace(host->config, text, strlen(text)) < 0)
 		host_fail(host->config);
+}
+
+/* Runs SQL on a database of the current host. Returns the first value that it yields, or else "";
+ * NULL after an error. The text is valid until the next call. */
+static inline const char *host_sql(const char *path, const char *format, ...)
+{
+	static char *value;
+	sqlite3 *db = NULL;
+	char *sql, **table = NULL;
+	int code, nr_rows = 0, nr_columns = 0;
+	va_list arguments;
+
+	va_start(arguments, format);
+	sql = sqlite3_vmprintf(format, arguments); /* %Q quotes a string */
+	va_end(arguments);
+	free(TAKE_PTR(value));
+	code = sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, NULL);
+	if (code == SQLITE_OK) {
+		sqlite3_db_config(db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
+		sqlite3_busy_timeout(db, 30000);
+		code = sqlite3_get_table(db, sql, &table, &nr_rows, &nr_columns, NULL);
+	}
+	if (code == SQLITE_OK)
+		value = strdup(nr_rows ? string_or(table[nr_columns], "") : "");
+	else
+		printf("# %s: %s\n", path, sqlite3_errmsg(db));
+	sqlite3_free_table(table);
+	sqlite3_free(sql);
+	sqlite3_close(db);
+	return value;
+}
+
+/* Cuts the database of a stopped daemon short, after emptying its write-ahead log. */
+static inline bool host_damages_db(const char *path)
+{
+	_cleanup_close_ int fd = open(path, O_WRONLY | O_CLOEXEC);
+
+	return host_sql(path, "PRAGMA wal_checkpoint(TRUNCATE)") && ftruncate(fd, 6000) == 0;
 }
 
 static inline void host_begin(void)

@@ -2,7 +2,6 @@
 /* Checks the flow log in a cluster, and its users: the dry run and `policy suggest`.
  * It begins on a Friday. */
 #define PER_PROCESS _Thread_local
-#include <sqlite3.h>
 #include <sys/stat.h>
 
 #include "dfwd_cluster.h"
@@ -622,13 +621,7 @@ static void test_gaps(void)
 /* The member changes its own history. */
 static bool forges(const char *statements)
 {
-	sqlite3 *db = NULL;
-	const bool done = does("flow history --local") &&
-			  sqlite3_open(DATABASE, &db) == SQLITE_OK &&
-			  sqlite3_exec(db, statements, NULL, NULL, NULL) == SQLITE_OK;
-
-	sqlite3_close(db);
-	return done;
+	return does("flow history --local") && host_sql(DATABASE, "%s", statements);
 }
 
 /* Has the last suggestion a rule that ends so, either active or as a comment? */

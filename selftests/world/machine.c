@@ -105,6 +105,7 @@ REPLACE(main, int, int argc, char **argv)
 	close(WAITERS_FD);
 	if (epoll_create1(EPOLL_CLOEXEC) != WAITERS_FD)
 		world_fail("cannot make an epoll");
+	vfs_install();
 	sem_init(&self->turn, 0, 0);
 	status = REAL(main)(argc, argv);
 	printf("# trace %016" PRIx64 "\n", trace_hash);

@@ -190,6 +190,7 @@ static void *live(void *process)
 		run_main();
 	world_trace(self->status == SIGKILL ? "dies" : "ends", &self->status, sizeof(self->status));
 	nanomsg_close_all();
+	vfs_end_process();
 	objects_forget();
 	while (mappings)
 		munmap(mappings->at, mappings->bytes);

@@ -13,6 +13,7 @@
  *	processes.c	a process is a thread with its own descriptors, environment and statics
  *	machine.c	random numbers, helper threads, properties of the real machine
  *	nanomsg.c	the network and the control sockets
+ *	vfs.c		SQLite's locks, waits and memory
  *
  * The seed is the test's first argument, or DFW_SEED. The last line of output is a hash of all
  * turns and messages. DFW_TRACE=FILE appends a line for each.
@@ -96,6 +97,10 @@ char *process_variable(const struct process *process, const char *name);
 void process_load_statics(void);
 /* Does not return if the signal ends the process. */
 void process_take_signal(void);
+
+void vfs_install(void);
+/* Releases the databases that this process has left open, as the kernel would. */
+void vfs_end_process(void);
 
 /* Does the work of nanomsg's threads for this process. Returns the time of the next work. */
 int64_t nanomsg_work(void);
