@@ -67,7 +67,7 @@ static struct dfw_addr address_of_prefix(const struct prefix *prefix)
 /* How many leading bits both have in common, at most the length of the shorter. */
 static uint32_t common_bits(const struct prefix *a, const struct prefix *b)
 {
-	uint32_t max = a->bits < b->bits ? a->bits : b->bits, common;
+	uint32_t max = MIN(a->bits, b->bits), common;
 
 	if (a->high != b->high)
 		common = (uint32_t)__builtin_clzll(a->high ^ b->high);
@@ -75,7 +75,7 @@ static uint32_t common_bits(const struct prefix *a, const struct prefix *b)
 		common = 64 + (uint32_t)__builtin_clzll(a->low ^ b->low);
 	else
 		common = 128;
-	return common < max ? common : max;
+	return MIN(common, max);
 }
 
 static bool contains(const struct prefix *outer, const struct prefix *inner)
@@ -131,9 +131,14 @@ static size_t family_of_prefix(const struct prefix *prefix)
 static const struct address_layer *layer_find(const struct address_space *space, uint64_t id)
 {
 	static const struct address_layer empty;
+	const struct address_layer *layer;
 
-	return (id ? table_find(&space->layer_by_id, &id, sizeof(id)) : space->layers.items[0])
-		       ?: &empty;
+	if (id == DFW_SPACE_ALL)
+		return space->layers.items[0];
+	layer = table_find(&space->layer_by_id, &id, sizeof(id));
+	if (!layer)
+		return &empty;
+	return layer;
 }
 
 static struct address_layer *layer_make(struct address_space *space, uint64_t id)
@@ -296,7 +301,7 @@ static bool node_count(struct address_node *node, uint32_t set, bool more)
 	}
 	if (!more)
 		return false;
-	if (node->nr_own == (node->capacity_own ? node->capacity_own : 1)) {
+	if (node->nr_own == MAX(node->capacity_own, 1)) {
 		capacity = 2 * node->nr_own + 2;
 		moved = must_have(malloc(capacity * sizeof(*moved)));
 		memcpy(moved, sets, node->nr_own * sizeof(*moved));
@@ -321,69 +326,94 @@ static bool holds_any(const struct address_space *space, const struct set_list *
 	return false;
 }
 
-/* Counts the derived sets that hold an address of these sets, and lists them in `to` unless that
- * is NULL. */
-static uint32_t derive_sets(struct address_space *space, const uint32_t *sets, uint32_t nr,
-			    uint32_t *to)
+static void set_holds(const struct address_space *space, const uint32_t *sets, size_t nr,
+		      bool holds)
 {
-	const struct derived_sets *all = &space->derived;
-	const uint32_t end = all->nr ? all->items[all->nr - 1].set + 1 : 0;
-	uint32_t found = 0;
-
-	for (uint32_t i = 0; i < nr && sets[i] < end; i++)
-		space->holds[sets[i]] = true;
-	for (size_t i = 0; i < all->nr; i++) {
-		const struct derived_set *derived = &all->items[i];
-
-		if (!(derived->any || holds_any(space, &derived->in)) ||
-		    holds_any(space, &derived->out))
-			continue;
-		space->holds[derived->set] = true;
-		if (to)
-			to[found] = derived->set;
-		found++;
-	}
-	memset(space->holds, false, end);
-	return found;
+	for (size_t i = 0; i < nr; i++)
+		space->holds[sets[i]] = holds;
 }
 
-/* The class of exactly these sets. NULL: there is no space for another class. */
-static struct address_class *intern(struct address_space *space, const uint32_t *sets, uint32_t nr)
+struct set_list address_space_sets(const struct address_space *space, uint32_t class)
 {
-	struct address_class *class = table_find(&space->by_sets, sets, nr * sizeof(*sets));
-	uint32_t nr_all;
+	struct set_list sets = {.items = space->expanded};
+	bool *lost_below = space->holds;
 
-	if (class || space->classes.nr == space->max_classes)
-		return class;
-	nr_all = nr + derive_sets(space, sets, nr, NULL);
-	class = arena_alloc(&space->arena, sizeof(*class) + nr_all * sizeof(*sets));
+	/* Each loss cancels the nearest gain above it, so all marks are cleared in the end. */
+	for (const struct address_class *at = space->classes.items[class]; at; at = at->parent) {
+		for (uint32_t i = 0; i < at->nr_gained; i++) {
+			if (lost_below[at->sets[i]])
+				lost_below[at->sets[i]] = false;
+			else
+				sets.items[sets.nr++] = at->sets[i];
+		}
+		set_holds(space, &at->sets[at->nr_gained], at->nr_lost, true);
+	}
+	return sets;
+}
+
+/* Updates the derived sets in `holds`, and records those that the class gains and loses. */
+static void derive_sets(struct address_space *space, struct address_class *class)
+{
+	list_for_each (derived, &space->derived) {
+		const bool included = derived->any || holds_any(space, &derived->in);
+		const bool holds = included && !holds_any(space, &derived->out);
+
+		if (holds && !space->holds[derived->set])
+			space->gained[class->nr_gained++] = derived->set;
+		if (!holds && space->holds[derived->set])
+			space->lost[class->nr_lost++] = derived->set;
+		space->holds[derived->set] = holds;
+	}
+}
+
+/* Stores a new class, with the sets in space->gained and space->lost. */
+static struct address_class *add_class(struct address_space *space,
+				       const struct address_class *draft)
+{
+	const size_t gained_bytes = draft->nr_gained * sizeof(uint32_t);
+	const size_t lost_bytes = draft->nr_lost * sizeof(uint32_t);
+	struct address_class *class =
+		arena_alloc(&space->arena, sizeof(*class) + gained_bytes + lost_bytes);
+
+	*class = *draft;
 	class->id = (uint32_t)space->classes.nr;
-	class->nr = nr;
-	class->nr_all = nr_all;
-	if (nr)
-		memcpy(class->sets, sets, nr * sizeof(*sets));
-	if (nr_all > nr)
-		derive_sets(space, sets, nr, &class->sets[nr]);
+	memcpy(class->sets, space->gained, gained_bytes);
+	memcpy(&class->sets[class->nr_gained], space->lost, lost_bytes);
 	*list_push(&space->arena, &space->classes) = class;
-	return table_add(&space->arena, &space->by_sets, class->sets, nr * sizeof(*sets), class);
+	return table_add(&space->arena, &space->by_combination, &class->combination,
+			 sizeof(class->combination), class);
 }
 
-/* Merges the sorted sets of `outer` and of the node into `sets`. Returns their number. */
-static uint32_t merge_sets(const struct address_class *outer, struct address_node *node,
-			   uint32_t *sets)
+/* Finds or creates the class that has the sets of `outer`, which may be NULL, and these `nr` sets.
+ * Returns NULL if the limit of classes is reached. */
+static struct address_class *intern(struct address_space *space, const struct address_class *outer,
+				    const uint32_t *sets, uint32_t nr)
 {
-	const struct own_set *own = own_sets(node);
-	uint32_t taken = 0, nr = 0;
+	struct address_class draft = {.parent = outer}, *class;
+	struct set_list inherited = {};
 
-	for (uint32_t i = 0; i < node->nr_own; i++) {
-		while (taken < outer->nr && outer->sets[taken] < own[i].set)
-			sets[nr++] = outer->sets[taken++];
-		if (taken == outer->nr || outer->sets[taken] != own[i].set)
-			sets[nr++] = own[i].set;
+	if (outer) {
+		draft.combination = outer->combination;
+		inherited = address_space_sets(space, outer->id);
 	}
-	while (taken < outer->nr)
-		sets[nr++] = outer->sets[taken++];
-	return nr;
+	set_holds(space, inherited.items, inherited.nr, true);
+	for (uint32_t i = 0; i < nr; i++) {
+		if (space->holds[sets[i]])
+			continue;
+		space->holds[sets[i]] = true;
+		space->gained[draft.nr_gained++] = sets[i];
+		combination_toggle(&draft.combination, &space->key, sets[i]);
+	}
+	draft.nr_direct = draft.nr_gained;
+
+	class = table_find(&space->by_combination, &draft.combination, sizeof(draft.combination));
+	if (!class && space->classes.nr < space->max_classes) {
+		derive_sets(space, &draft);
+		class = add_class(space, &draft);
+	}
+	set_holds(space, inherited.items, inherited.nr, false);
+	set_holds(space, space->gained, draft.nr_gained, false);
+	return class;
 }
 
 /* Like intern(), for the class of the node within `outer`. Results are cached, because a group of
@@ -399,10 +429,6 @@ static const struct address_class *class_within(struct address_space *space,
 
 	if (node->nr_own == 0)
 		return outer;
-	if (space->step_capacity <= outer->nr + node->nr_own) {
-		space->step_capacity = 2 * ((size_t)outer->nr + node->nr_own);
-		space->step = arena_new(&space->arena, uint32_t, space->step_capacity);
-	}
 	space->step[0] = outer->id;
 	for (uint32_t i = 0; i < node->nr_own; i++)
 		space->step[i + 1] = own[i].set;
@@ -410,7 +436,7 @@ static const struct address_class *class_within(struct address_space *space,
 	if (class)
 		return class;
 	key = arena_copy(&space->arena, space->step, bytes);
-	class = intern(space, space->step, merge_sets(outer, node, space->step));
+	class = intern(space, outer, &key[1], node->nr_own);
 	if (!class)
 		return NULL;
 	return table_add(&space->arena, &space->by_step, key, bytes, class);
@@ -476,13 +502,28 @@ static int relist(struct address_space *space, uint64_t layer, struct address_no
 
 /* ---- Copies from DFW_SPACE_ALL --------------------------------------------------------------- */
 
+static int compare_sets(const void *a, const void *b)
+{
+	return COMPARE(*(const uint32_t *)a, *(const uint32_t *)b);
+}
+
 /* Lets the node gain or lose the sets that its prefix has in every space. */
 static void copy_sets(const struct address_space *space, struct address_node *node, bool more)
 {
 	const struct address_node *all = innermost(space->layers.items[0], &node->prefix);
+	uint32_t *sets = space->expanded;
+	size_t nr = 0;
 
-	for (uint32_t i = 0; all && i < all->class->nr; i++)
-		node_count(node, all->class->sets[i], more);
+	if (!all)
+		return;
+	for (const struct address_class *class = all->class; class; class = class->parent) {
+		memcpy(&sets[nr], class->sets, class->nr_direct * sizeof(*sets));
+		nr += class->nr_direct;
+	}
+	/* A node takes sets fastest in ascending order. */
+	qsort(sets, nr, sizeof(*sets), compare_sets);
+	for (size_t i = 0; i < nr; i++)
+		node_count(node, sets[i], more);
 }
 
 /* Copies a subtree of DFW_SPACE_ALL into the layer, except for the prefix `top`. */
@@ -541,18 +582,23 @@ static int follow_copies(const struct address_space *space, struct address_node 
 
 /* ---- The space ------------------------------------------------------------------------------- */
 
-void address_space_init(struct address_space *space, const struct derived_sets *derived)
+void address_space_init(struct address_space *space, size_t nr_sets,
+			const struct derived_sets *derived)
 {
 	*space = (struct address_space){
+		.key = combination_key_new(),
 		.max_classes = UINT32_MAX,
 		.max_exact = SIZE_MAX,
 		.max_prefixes = SIZE_MAX,
 		.derived = *derived,
 	};
-	space->holds = arena_alloc(&space->arena,
-				   derived->nr ? derived->items[derived->nr - 1].set + 1 : 1);
+	space->holds = arena_new(&space->arena, bool, nr_sets + 1);
+	space->expanded = arena_new(&space->arena, uint32_t, nr_sets + 1);
+	space->gained = arena_new(&space->arena, uint32_t, nr_sets + 1);
+	space->lost = arena_new(&space->arena, uint32_t, nr_sets + 1);
+	space->step = arena_new(&space->arena, uint32_t, nr_sets + 1);
 	/* Class 0 holds the addresses that are in no set. */
-	intern(space, NULL, 0);
+	intern(space, NULL, NULL, 0);
 	layer_make(space, DFW_SPACE_ALL);
 }
 
@@ -610,12 +656,11 @@ int address_space_change(struct address_space *space, uint64_t layer,
 	else if (is_copied(space, &prefix))
 		r = -ENOTSUP;
 
+	if (r < 0)
+		return r;
 	/* An empty layer stays until the next compile. */
-	if (r < 0 || space->layers.nr > space->max_exact) {
-		if (r != 0)
-			return r;
+	if (space->layers.nr > space->max_exact)
 		return -ENOSPC;
-	}
 	for (size_t i = 0; i < sets->nr_join; i++)
 		changed |= node_count(node, sets->join[i], true);
 	for (size_t i = 0; i < sets->nr_leave; i++)

@@ -28,14 +28,20 @@
 #include <dfw/types.h>
 
 #include "arena.h"
+#include "combination.h"
 #include "policy/policy.h"
 #include "hash_table.h"
 
+/* A class stores only how its sets differ from those of its parent, the class of the prefix within
+ * which it first appeared. Full lists would grow with the square of the overlapping ranges. */
 struct address_class {
-	uint32_t id;
-	uint32_t nr;	 /* the sets that its prefixes are put into */
-	uint32_t nr_all; /* with the derived sets, which follow those */
-	uint32_t sets[]; /* each of the two parts is sorted */
+	uint32_t id;			    /* higher than the parent's */
+	const struct address_class *parent; /* NULL for class 0 */
+	struct combination combination;	    /* of all its sets that are not derived */
+	uint32_t nr_direct;		    /* the first so many gained sets are not derived */
+	uint32_t nr_gained;
+	uint32_t nr_lost; /* only derived sets can be lost */
+	uint32_t sets[];  /* the gained sets, then the lost ones */
 };
 
 struct set_list {
@@ -70,7 +76,8 @@ struct address_layer {
 
 struct address_space {
 	struct arena arena; /* holds the classes */
-	struct hash_table by_sets;
+	struct combination_key key;
+	struct hash_table by_combination;
 	struct hash_table by_step; /* class of the enclosing prefix, own sets -> class */
 	LIST_OF(struct address_class *) classes;
 	size_t max_classes;
@@ -84,9 +91,9 @@ struct address_space {
 	 * An address in this list may have joined a set again. */
 	LIST_OF(struct space_address) tombstones;
 	struct derived_sets derived;
-	bool *holds;	/* scratch by set, up to the last derived one; all false between uses */
-	uint32_t *step; /* scratch, in the arena */
-	size_t step_capacity;
+	/* Scratch arrays, each with an element for every set. */
+	bool *holds; /* all false between uses */
+	uint32_t *expanded, *gained, *lost, *step;
 };
 
 /* Sets that a prefix joins and leaves, at once. */
@@ -100,8 +107,9 @@ struct set_changes {
 /* The functions below may call out_of_memory(). Those with a result return 0, or -ENOSPC when a
  * max_* limit is reached. After either the space can only be freed. */
 
-/* The derived sets must last as long as the space. */
-void address_space_init(struct address_space *space, const struct derived_sets *derived);
+/* Sets are numbered below `nr_sets`. The derived sets must last as long as the space. */
+void address_space_init(struct address_space *space, size_t nr_sets,
+			const struct derived_sets *derived);
 void address_space_free(struct address_space *space);
 
 /* Adds a prefix to a set, before address_space_classify(). Adding it twice counts twice. */
@@ -127,6 +135,10 @@ int address_space_purge(struct address_space *space, size_t max, struct address_
 /* The class of the innermost prefix, of its family, that holds the address; 0: none. */
 uint32_t address_space_class(const struct address_space *space, uint64_t layer,
 			     const struct dfw_addr *address);
+
+/* Returns all sets of a class, derived ones included, in no particular order. The list is valid
+ * until the next call on this space. */
+struct set_list address_space_sets(const struct address_space *space, uint32_t class);
 
 /* Whether the address has an element of its own in DFW_SPACE_ALL. */
 bool address_space_exact(const struct address_space *space, const struct dfw_addr *address,

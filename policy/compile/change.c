@@ -32,12 +32,15 @@ static int add_classes(struct compiled *compiled, size_t first, struct row_chang
 	uint64_t bits[DFW_MAX_CHUNKS * DFW_CHUNK_WORDS];
 	int r = 0;
 
-	for (size_t i = first; i < space->classes.nr && r == 0; i++)
+	for (size_t i = first; i < space->classes.nr && r == 0; i++) {
+		const struct set_list sets = address_space_sets(space, (uint32_t)i);
+
 		for (size_t j = 0; j < compiled->nr_rulesets && r == 0; j++) {
 			changes->ruleset = j;
-			r = ruleset_add_class(&compiled->rulesets[j], space->classes.items[i], bits,
+			r = ruleset_add_class(&compiled->rulesets[j], (uint32_t)i, &sets, bits,
 					      changes);
 		}
+	}
 	compiled->nr_address_classes = (uint32_t)space->classes.nr;
 	return r;
 }

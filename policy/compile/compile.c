@@ -767,18 +767,36 @@ void show_v4_tree(struct compiler *compiler)
 	compiler->out->capacity_v4_nodes = compiler->v4.capacity;
 }
 
-/* Turns "sets of each class" into "classes of each set". */
+/* Indexes the tree of address classes by parent and by set, and counts the classes of each set. */
 static void list_classes(struct compiler *compiler)
 {
 	const struct address_space *space = &compiler->addresses;
-	struct set_uses *classes_of = &compiler->classes.classes_of;
+	const uint32_t nr_classes = (uint32_t)space->classes.nr;
+	struct arena *scratch = &compiler->scratch, *unsorted = &compiler->ruleset_scratch;
+	struct classes *classes = &compiler->classes;
+	uint32_t *subtree_size = arena_new(unsorted, uint32_t, nr_classes);
 
-	for (uint32_t i = 0; i < space->classes.nr; i++)
-		for (uint32_t j = 0; j < space->classes.items[i]->nr_all; j++)
-			*list_push(&compiler->ruleset_scratch, classes_of) =
-				(struct set_use){space->classes.items[i]->sets[j], i};
-	set_uses_sort(classes_of, compiler->classes.nr_address_sets, &compiler->scratch,
-		      &compiler->scratch);
+	classes->nr_in_set = arena_new(scratch, uint32_t, classes->nr_address_sets + 1);
+	/* Children come before their parents in this order. */
+	for (uint32_t id = nr_classes; id-- > 0;) {
+		const struct address_class *class = space->classes.items[id];
+
+		subtree_size[id]++;
+		for (uint32_t i = 0; i < class->nr_gained; i++) {
+			*list_push(unsorted, &classes->gained_by) =
+				(struct set_use){class->sets[i], id};
+			classes->nr_in_set[class->sets[i]] += subtree_size[id];
+		}
+		for (uint32_t i = 0; i < class->nr_lost; i++)
+			classes->nr_in_set[class->sets[class->nr_gained + i]] -= subtree_size[id];
+		if (class->parent) {
+			subtree_size[class->parent->id] += subtree_size[id];
+			*list_push(unsorted, &classes->children) =
+				(struct set_use){class->parent->id, id};
+		}
+	}
+	set_uses_sort(&classes->gained_by, classes->nr_address_sets, scratch, scratch);
+	set_uses_sort(&classes->children, nr_classes, scratch, scratch);
 }
 
 static void add_address_set(struct compiler *compiler, uint32_t id, uint32_t *visited)
@@ -804,7 +822,7 @@ static void build_address_classes(struct compiler *compiler)
 	const struct policy *policy = compiler->policy;
 	uint32_t *visited = arena_new(&compiler->scratch, uint32_t, policy->groups.nr + 1);
 
-	address_space_init(&compiler->addresses, &compiler->derived);
+	address_space_init(&compiler->addresses, compiler->address_sets.nr, &compiler->derived);
 	for (uint32_t i = 0; i < compiler->address_sets.nr; i++)
 		add_address_set(compiler, i, visited);
 	for (size_t i = 0; i < policy->groups.nr; i++)

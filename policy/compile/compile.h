@@ -85,7 +85,10 @@ void set_uses_sort(struct set_uses *uses, uint32_t nr_sets, struct arena *arena,
 
 struct classes {
 	const struct address_space *addresses;
-	struct set_uses classes_of;  /* the classes of each address set */
+	struct set_uses
+		gained_by; /* by address set: the classes that have it, unlike their parent */
+	struct set_uses children;    /* by address class: the classes whose parent it is */
+	uint32_t *nr_in_set;	     /* by address set: how many classes it has */
 	uint32_t capacity_addresses; /* the maximum number of address classes */
 	uint32_t nr_address_sets;
 	bool spaces; /* as in struct compiled */
@@ -117,7 +120,7 @@ void ruleset_build(const struct policy *policy, const struct rule_match *matches
 
 /* Builds the rows of a new class and records them in *changes. `bits` is scratch for one row.
  * Returns 0, or -ENOSPC if the chunks do not fit. */
-int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_class *class,
+int ruleset_add_class(struct compiled_ruleset *ruleset, uint32_t class, const struct set_list *sets,
 		      uint64_t *bits, struct row_changes *changes);
 
 /* The set of addresses that one operand selects. */

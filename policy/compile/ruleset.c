@@ -149,14 +149,14 @@ static void mark_rules(const struct ruleset_rows *rows, const struct set_uses *u
 
 /* Builds the row of a class. The bitmaps `in` and `out` are NULL when only one row is built. */
 static void make_row(const struct ruleset_rows *rows, const struct address_rows *dimension,
-		     uint64_t *const *in, uint64_t *const *out, const struct address_class *class,
+		     uint64_t *const *in, uint64_t *const *out, const struct set_list *sets,
 		     uint64_t *bits)
 {
 	memcpy(bits, dimension->base, row_bytes(rows));
-	for (uint32_t i = 0; i < class->nr_all; i++)
-		mark_rules(rows, &dimension->in, in, class->sets[i], true, bits);
-	for (uint32_t i = 0; dimension->out.nr && i < class->nr_all; i++)
-		mark_rules(rows, &dimension->out, out, class->sets[i], false, bits);
+	for (uint32_t i = 0; i < sets->nr; i++)
+		mark_rules(rows, &dimension->in, in, sets->items[i], true, bits);
+	for (uint32_t i = 0; dimension->out.nr && i < sets->nr; i++)
+		mark_rules(rows, &dimension->out, out, sets->items[i], false, bits);
 }
 
 /* Sorts the uses. Returns for each set its rules as a bitmap, or NULL if they are few. A set that
@@ -207,6 +207,33 @@ static bool address_terms(struct builder *builder, enum dfw_dimension dimension)
 	return unused;
 }
 
+/* A list of address classes without duplicates. */
+struct class_list {
+	uint32_t *items;
+	size_t nr;
+	bool *has; /* by class */
+};
+
+/* Adds the classes that the index has under this key. */
+static void collect_classes(struct class_list *list, const struct set_uses *index, uint32_t key)
+{
+	for (uint32_t i = index->begin[key]; i < index->begin[key + 1]; i++) {
+		const uint32_t class = index->items[i].user;
+
+		if (!list->has[class])
+			list->items[list->nr++] = class;
+		list->has[class] = true;
+	}
+}
+
+/* Adds the classes that gain one of the used sets. */
+static void collect_gainers(struct class_list *list, const struct classes *classes,
+			    const struct set_uses *uses)
+{
+	for (size_t use = 0; use < uses->nr; use = uses->begin[uses->items[use].set + 1])
+		collect_classes(list, &classes->gained_by, uses->items[use].set);
+}
+
 /* Makes the rows of all classes in the sets that the dimension's rules name. */
 static void address_rows(struct builder *builder, struct address_rows *dimension,
 			 struct dfw_row_ref *refs)
@@ -214,25 +241,21 @@ static void address_rows(struct builder *builder, struct address_rows *dimension
 	const struct classes *classes = builder->classes;
 	uint64_t **in = index_uses(builder, &dimension->in);
 	uint64_t **out = index_uses(builder, &dimension->out);
-	bool *done = arena_new(builder->arena, bool, classes->capacity_addresses);
+	struct class_list affected = {
+		.items = arena_new(builder->arena, uint32_t, classes->addresses->classes.nr),
+		.has = arena_new(builder->arena, bool, classes->addresses->classes.nr),
+	};
 
-	for (int side = 0; side < 2; side++) {
-		const struct set_uses *uses = side ? &dimension->out : &dimension->in;
+	collect_gainers(&affected, classes, &dimension->in);
+	collect_gainers(&affected, classes, &dimension->out);
+	for (size_t i = 0; i < affected.nr; i++) {
+		const uint32_t class = affected.items[i];
+		const struct set_list sets = address_space_sets(classes->addresses, class);
 
-		for (size_t use = 0; use < uses->nr; use = uses->begin[uses->items[use].set + 1]) {
-			const uint32_t *begin = &classes->classes_of.begin[uses->items[use].set];
-
-			for (uint32_t i = begin[0]; i < begin[1]; i++) {
-				const uint32_t class = classes->classes_of.items[i].user;
-
-				if (done[class])
-					continue;
-				done[class] = true;
-				make_row(builder->rows, dimension, in, out,
-					 classes->addresses->classes.items[class], builder->bits);
-				refs[class] = add_row(builder, builder->bits);
-			}
-		}
+		make_row(builder->rows, dimension, in, out, &sets, builder->bits);
+		refs[class] = add_row(builder, builder->bits);
+		/* Children inherit the sets. */
+		collect_classes(&affected, &classes->children, class);
 	}
 	dimension->in.begin = dimension->out.begin = NULL; /* they were in the scratch memory */
 }
@@ -262,15 +285,15 @@ static void build_addresses(struct builder *builder, enum dfw_dimension dimensio
 	address_rows(builder, rows, refs);
 }
 
-static bool uses_any(const struct set_uses *uses, const struct address_class *class)
+static bool uses_any(const struct set_uses *uses, const struct set_list *sets)
 {
-	for (uint32_t i = 0; i < class->nr_all; i++)
-		if (first_use(uses, class->sets[i]) < first_use(uses, class->sets[i] + 1))
+	for (uint32_t i = 0; i < sets->nr; i++)
+		if (first_use(uses, sets->items[i]) < first_use(uses, sets->items[i] + 1))
 			return true;
 	return false;
 }
 
-int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_class *class,
+int ruleset_add_class(struct compiled_ruleset *ruleset, uint32_t class, const struct set_list *sets,
 		      uint64_t *bits, struct row_changes *changes)
 {
 	struct ruleset_rows *rows = ruleset->rows;
@@ -282,14 +305,14 @@ int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_cla
 		uint32_t ref;
 
 		if (!dimension->kept ||
-		    (!uses_any(&dimension->in, class) && !uses_any(&dimension->out, class)))
+		    (!uses_any(&dimension->in, sets) && !uses_any(&dimension->out, sets)))
 			continue;
-		ref = ruleset->header.base[i] + class->id;
+		ref = ruleset->header.base[i] + class;
 		change = list_push(NULL, changes);
 		*change = (struct row_change){.ruleset = changes->ruleset,
 					      .ref = ref,
 					      .chunk = (uint32_t)rows->rows.nr_chunks};
-		make_row(rows, dimension, NULL, NULL, class, bits);
+		make_row(rows, dimension, NULL, NULL, sets, bits);
 		r = rows_add(&rows->rows, bits, rows->filed[i], &ruleset->refs[ref]);
 		change->nr_chunks = (uint32_t)rows->rows.nr_chunks - change->chunk;
 	}
@@ -378,7 +401,6 @@ static double accepted_share(const struct builder *builder, size_t rule,
 			     enum dfw_dimension dimension)
 {
 	const struct classes *classes = builder->classes;
-	const uint32_t *begin = classes->classes_of.begin;
 	struct address_term term;
 	double nr = 0;
 
@@ -392,7 +414,7 @@ static double accepted_share(const struct builder *builder, size_t rule,
 	if (term.all)
 		return 1;
 	for (size_t i = 0; i < term.match->in.nr; i++)
-		nr += begin[term.match->in.items[i] + 1] - begin[term.match->in.items[i]];
+		nr += classes->nr_in_set[term.match->in.items[i]];
 	return nr / (double)classes->addresses->classes.nr;
 }
 
@@ -430,6 +452,27 @@ static void file_rules(struct builder *builder)
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
+static uint8_t rule_flags(const struct policy *policy, const struct rule *rule)
+{
+	uint8_t flags = 0;
+
+	if (rule->log)
+		flags |= DFW_RULE_LOG;
+	if (rule->stateless)
+		flags |= DFW_RULE_STATELESS;
+	if (rule->limit_per_source)
+		flags |= DFW_RULE_LIMIT_SOURCE;
+	if (rule->tier == policy->first)
+		flags |= DFW_RULE_BUILT_IN;
+	if (rule->names)
+		flags |= DFW_RULE_NAMES;
+	if (rule->traffic->helpers[0].kind)
+		flags |= DFW_RULE_HELPERS;
+	if (rule_asks_header(rule))
+		flags |= DFW_RULE_FIELDS;
+	return flags;
+}
+
 static void build_infos(struct builder *builder, const struct policy *policy)
 {
 	const struct default_rule *fallback = &policy->defaults[builder->list->direction];
@@ -449,14 +492,7 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 		info->id = rule->id;
 		info->action = rule->action;
 		info->on_change = rule->on_change;
-		info->flags = (uint8_t)((rule->log ? DFW_RULE_LOG : 0) |
-					(rule->stateless ? DFW_RULE_STATELESS : 0) |
-					(rule->limit_per_source ? DFW_RULE_LIMIT_SOURCE : 0) |
-					(rule->tier == policy->first ? DFW_RULE_BUILT_IN : 0) |
-					(rule->names ? DFW_RULE_NAMES : 0) |
-					(rule->traffic->helpers[0].kind ? DFW_RULE_HELPERS : 0));
-		if (rule_asks_header(rule))
-			info->flags |= DFW_RULE_FIELDS;
+		info->flags = rule_flags(policy, rule);
 		memcpy(info->helpers, rule->traffic->helpers, sizeof(info->helpers));
 		if (rule->server_name)
 			info->helpers[0].kind = DFW_HELPER_HELLO;

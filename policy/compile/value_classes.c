@@ -2,23 +2,11 @@
 /* Partitions ports, ICMP types and protocols into classes by the ranges that rules name. */
 #include <stdlib.h>
 
+#include "combination.h"
 #include "hash.h"
 #include "hash_table.h"
 #include "value_classes.h"
 #include "util.h"
-
-/* Identifies a combination of sets by the XOR of a random number for each set (Zobrist 1970). A
- * step then costs time only for the sets that change. The chance of a collision among 131,072
- * combinations is below 2^-94. */
-struct combination {
-	uint64_t halves[2];
-};
-
-static void toggle(struct combination *combination, uint32_t set)
-{
-	combination->halves[0] ^= hash_mix(set + 0x9e3779b97f4a7c15ULL);
-	combination->halves[1] ^= hash_mix(~((uint64_t)set * 0xd1342543de82ef95ULL));
-}
 
 static int compare_events(const void *a, const void *b)
 {
@@ -51,6 +39,7 @@ void value_classes_build(struct arena *arena, const struct value_sets *sets,
 			 struct dfw_l4_block *l4, struct value_classes *classes)
 {
 	size_t nr_events = 2 * count_ranges(sets), nr = 0;
+	const struct combination_key key = combination_key_new();
 	struct combination combination = {0};
 	struct hash_table table = {0};
 
@@ -77,7 +66,7 @@ void value_classes_build(struct arena *arena, const struct value_sets *sets,
 		     nr++) {
 			const uint32_t set = classes->events[i + nr].set;
 
-			toggle(&combination, set);
+			combination_toggle(&combination, &key, set);
 			/* A range's begin and end together add the classes that are new in it. */
 			classes->nr_in_set[set] = classes->nr - classes->nr_in_set[set];
 		}

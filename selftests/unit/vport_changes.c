@@ -188,12 +188,12 @@ static uint64_t sets_in(const struct compiled *tables, unsigned int host)
 {
 	const struct dfw_addr address = {.bytes = {[10] = 0xff, 0xff, 10, 0, 0, (uint8_t)host}};
 	const struct address_space *space = &tables->compiler->addresses;
-	const struct address_class *class =
-		space->classes.items[address_space_class(space, DFW_SPACE_ALL, &address)];
+	const struct set_list list =
+		address_space_sets(space, address_space_class(space, DFW_SPACE_ALL, &address));
 	uint64_t sets = 0;
 
-	for (uint32_t i = 0; i < class->nr; i++)
-		sets |= 1ULL << class->sets[i];
+	list_for_each (set, &list)
+		sets |= 1ULL << *set;
 	return sets;
 }
 
