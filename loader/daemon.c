@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/signalfd.h>
 
+#include "api/store/state_db.h"
 #include "api/model/state_format.h"
 #include "api/control/control.h"
 #include "api/control/request.h"
@@ -335,6 +336,8 @@ int daemon_start(struct dfwd *d)
 		return fail_errno(r, "%s", d->instance.state_dir);
 	r = state_format_claim(d->instance.state_dir);
 	if (r == 0)
+		r = state_db_open(d->instance.state_dir, &d->instance.db);
+	if (r == 0)
 		r = start_kernel(d);
 	if (r == 0)
 		r = start_vports(d);
@@ -394,7 +397,7 @@ static int realise_saved_state(struct dfwd *d, const struct watchdog *watchdog)
 	return vports_realise(&d->realised);
 }
 
-int daemon_revert(struct dfwd *d, const struct watchdog *watchdog)
+int daemon_revert(struct dfwd *d, struct watchdog *watchdog)
 {
 	struct instance *instance = &d->instance;
 	char state_dir[sizeof(instance->state_dir)];
@@ -405,6 +408,7 @@ int daemon_revert(struct dfwd *d, const struct watchdog *watchdog)
 		     instance->run_dir) >= (int)sizeof(state_dir))
 		return fail_errno(-ENAMETOOLONG, "%s", instance->run_dir);
 	instance->config = watchdog->snapshot.config;
+	instance->db = watchdog->snapshot.db;
 	log_set_level(LOG_CRIT); /* the journal may wait for the disk, too */
 	r = snapshot_write(&watchdog->snapshot, instance->state_dir);
 	if (r == 0)
@@ -423,7 +427,10 @@ int daemon_revert(struct dfwd *d, const struct watchdog *watchdog)
 	}
 	/* A dfwd that starts when this process exits must find the lock of the pins free. */
 	object_close(&d->object);
-	r = store_open(&d->policies.store, state_dir);
+	snapshot_close(&watchdog->snapshot);
+	r = state_db_open(state_dir, &instance->db);
+	if (r == 0)
+		r = store_open(&d->policies.store, state_dir);
 	if (r < 0)
 		return r;
 	d->policies.store.active = watchdog->generation;
@@ -662,5 +669,6 @@ void daemon_stop(struct dfwd *d)
 	object_close(&d->object);
 	takeover_end(&d->takeover);
 	config_free(&d->instance.config);
+	db_close(&d->instance.db);
 	loop_close(&d->loop);
 }

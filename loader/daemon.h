@@ -13,7 +13,7 @@ int daemon_guard(struct dfwd *d, bool configured);
 int daemon_start(struct dfwd *d);
 /* Instead of all other functions here, after watchdog_wait(): activates the previous policy from
  * the watchdog's snapshot. The process must exit afterwards. Errors are logged. */
-int daemon_revert(struct dfwd *d, const struct watchdog *watchdog);
+int daemon_revert(struct dfwd *d, struct watchdog *watchdog);
 /* Serves until a signal or a request ends it. */
 int daemon_run(struct dfwd *d);
 /* Frees the process's resources, but not the early block's and the signalfd. Enforcement

@@ -7,7 +7,7 @@
 
 #include "config.h"
 
-/* The instance's name, paths and configuration. */
+/* The instance's name, paths, configuration and database. */
 struct instance {
 	const char *name;
 	const char *config_path;
@@ -15,6 +15,7 @@ struct instance {
 	char run_dir[256];
 	char state_dir[256];
 	struct config config;
+	struct db *db; /* state.db; in the commit-confirm watchdog, a copy in memory */
 	bool ready;
 	bool detached; /* enforcement was taken away: nothing is left to be done */
 };

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <string.h>
 
+#include "api/store/state_db.h"
 #include "api/model/group_members.h"
 #include "api/model/remote_file.h"
 #include "api/model/state_file.h"
@@ -69,6 +70,66 @@ static void update_config(struct snapshot *snapshot, const struct instance *inst
 	snapshot->config = config;
 }
 
+/* ---- The database ---------------------------------------------------------------------------- */
+
+#define COPY_TIMEOUT_S 1
+
+static void *copy_if_changed(void *data)
+{
+	struct snapshot_copier *copier = data;
+	int64_t version;
+
+	if (!copier->source && state_db_read_at(copier->directory, &copier->source) < 0)
+		return NULL;
+	if (db_get_int(copier->source, &version, "PRAGMA data_version") < 0)
+		return NULL;
+	if (version != copier->data_version && db_backup(copier->source, &copier->copy) == 0)
+		copier->data_version = version;
+	return NULL;
+}
+
+/* The caller forks afterwards, so this leaves neither a thread nor an open file behind. */
+static int make_first_copy(struct snapshot *snapshot, const struct instance *instance)
+{
+	_cleanup_db_ struct db *source = NULL;
+	int r = state_db_read_at(instance->state_dir, &source);
+
+	if (r < 0)
+		return r;
+	snapshot->copier.directory = instance->state_dir;
+	return db_backup(source, &snapshot->db);
+}
+
+/* A copy that does not end in time goes on, and a later call takes it. */
+static void update_copy(struct snapshot *snapshot)
+{
+	struct snapshot_copier *copier = &snapshot->copier;
+	struct timespec deadline;
+
+	if (!copier->running && pthread_create(&copier->thread, NULL, copy_if_changed, copier) != 0)
+		return;
+	clock_gettime(CLOCK_MONOTONIC, &deadline);
+	deadline.tv_sec += COPY_TIMEOUT_S;
+	copier->running =
+		pthread_clockjoin_np(copier->thread, NULL, CLOCK_MONOTONIC, &deadline) != 0;
+	if (copier->running || !copier->copy)
+		return;
+	db_close(&snapshot->db);
+	snapshot->db = TAKE_PTR(copier->copy);
+}
+
+void snapshot_close(struct snapshot *snapshot)
+{
+	struct snapshot_copier *copier = &snapshot->copier;
+
+	if (copier->running)
+		pthread_join(copier->thread, NULL);
+	copier->running = false;
+	db_close(&copier->source);
+	db_close(&copier->copy);
+	db_close(&snapshot->db);
+}
+
 int snapshot_update(struct snapshot *snapshot, const struct instance *instance, uint32_t generation)
 {
 	const bool first = !snapshot->files[0].name[0];
@@ -76,6 +137,13 @@ int snapshot_update(struct snapshot *snapshot, const struct instance *instance, 
 	int result;
 
 	update_config(snapshot, instance, first);
+	if (first) {
+		result = make_first_copy(snapshot, instance);
+		if (result < 0)
+			return result;
+	} else {
+		update_copy(snapshot);
+	}
 	snprintf(policy, sizeof(policy), "policy/%u.json", generation);
 	result = update_file(&snapshot->files[0], instance, policy);
 	for (size_t i = 0; i < ARRAY_SIZE(state_files); i++) {
