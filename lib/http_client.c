@@ -251,11 +251,8 @@ static void call_end(struct http_call *call, CURLcode code)
 							    : curl.easy_strerror(code)};
 	http_done *done = call->done;
 	void *data = call->data;
-	curl_off_t sent_us = 0;
 
 	curl.easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE, &result.status);
-	curl.easy_getinfo(call->easy, CURLINFO_PRETRANSFER_TIME_T, &sent_us);
-	result.sent = sent_us > 0;
 	result.untrusted = code == CURLE_PEER_FAILED_VERIFICATION;
 	if (call->too_long)
 		result.text = "the answer is too long";

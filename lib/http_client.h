@@ -40,7 +40,6 @@ struct http_result {
 	 * broke, or the answer was cut short. -ETIMEDOUT. -EMSGSIZE: the answer is too long.
 	 * -EPROTO: not HTTP, or TLS failed. */
 	int error;
-	bool sent;	/* the other end may have acted on it */
 	bool untrusted; /* the server's certificate could not be verified */
 	long status;
 	const char *body;

@@ -119,11 +119,9 @@ $(call tests,seed_replay): | $(S)/unit/world_hosts
 
 # ---- The tests' tools ----------------------------------------------------------------------------
 
-# A host's core and etcd client without the rest: selftests/netns/etcd.sh drives it.
-$(S)/etcd_host: $(call san,selftests/etcd/host.c)
 # These play a stranger and a stolen host for selftests/long/strangers.sh.
 $(S)/handshakes $(S)/liar: $(S)/%: $(B)/san/selftests/secure/%.o
-$(S)/etcd_host $(S)/handshakes $(S)/liar: $(B)/san/sync.a $(B)/san/libdfw.a
+$(S)/handshakes $(S)/liar: $(B)/san/sync.a $(B)/san/libdfw.a
 # For other kernels in qemu: without sanitizers, which slow an emulated machine.
 $(S)/frame $(S)/offloads $(S)/senders: $(S)/%: $(B)/obj/selftests/qemu/%.o
 $(S)/verifier: $(call obj,selftests/bpf/verifier_stats.c)
@@ -152,7 +150,7 @@ $(S)/bench/classify: $(call obj,$(TESTLIB) selftests/bench/dpdk.c) $(B)/obj/load
 $(S)/bench/inject: | $(S)/bench/inject.bpf.o
 $(S)/bench/inject.bpf.o: BPF_CFLAGS += -Wno-unused-parameter
 
-TOOLS := $(addprefix $(S)/,etcd_host handshakes liar frame offloads senders verifier year \
+TOOLS := $(addprefix $(S)/,handshakes liar frame offloads senders verifier year \
 	later/dfwd later/dfwctl later/dfwsyncd)
 
 # ---- Fuzzers -------------------------------------------------------------------------------------

@@ -174,15 +174,14 @@ static inline bool is_copy(const struct core_vport *vport)
 struct policy_state {
 	struct manifest manifest; /* the manifest that this host follows */
 	uint32_t writer;	  /* the host that wrote it */
-	bool is_writer;		  /* in the local store */
-	uint32_t prepared;	  /* generations here */
+	bool is_writer;
+	uint32_t prepared; /* generations here */
 	uint32_t active;
 	/* their first objects: after a fork one number stands for two policies */
 	struct digest prepared_object, active_object;
 	/* the object that is being fetched */
 	struct digest fetching;
 	bool is_fetching;
-	bool asked_store; /* the last request went to the store, not to a host */
 	uint32_t fetch_from;
 	uint32_t fetch_tries; /* unanswered requests, capped; sets the backoff */
 	uint8_t *bytes;
@@ -191,21 +190,10 @@ struct policy_state {
 	int64_t fetch_ms;
 	int64_t retry_ms;     /* when to retry preparing */
 	int64_t flip_ms;      /* when the writer stops waiting for other hosts */
-	int64_t orphan_ms;    /* shared store: when any other host may flip */
 	int64_t remind_ms;    /* when to contact the hosts that have not reported */
 	int64_t reminding_ms; /* interval until the reminder after that */
 	int64_t stuck_ms;     /* when a generation that is still prepared may be replaced */
 	int64_t write_ms;     /* earliest next write after a failed one */
-	/* shared store */
-	bool read;	   /* once at least */
-	bool behind;	   /* the store's manifest is older than ours */
-	bool committing;   /* a write is under way */
-	uint64_t revision; /* at which the manifest was last read */
-	int64_t mend_ms;   /* when to repair a store that is behind */
-	void (*done)(void *caller, int result);
-	void *caller;
-	void (*watcher)(void *data);
-	void *watcher_data;
 };
 
 /* ---- The host -------------------------------------------------------------------------------- */

@@ -176,7 +176,7 @@ struct sync_env {
 	bool (*host_proven)(void *data, uint32_t host);
 	/* Is the host revoked? Then it is not worth a message. NULL: none is. */
 	bool (*host_revoked)(void *data, uint32_t host);
-	/* Local store: may the host write the policy? NULL: any may. */
+	/* May the host write the policy? NULL: any may. */
 	bool (*policy_writer)(void *data, uint32_t host);
 
 	/* Another host is new, or its state or address changed. May be NULL. */
@@ -188,13 +188,6 @@ struct sync_env {
 	/* The core has worked on a vport of the datapath. Its role, its move and
 	 * sync_vport_followed() may have changed. May be NULL. */
 	void (*vport_ticked)(void *data, struct uuid vport);
-
-	/* Shared store only. Begins to replace the manifest that was read at `revision` (0: none).
-	 * Returns 0, and sync_policy_committed follows later; or a negative errno, and nothing has
-	 * begun. */
-	int (*policy_commit)(void *data, uint64_t revision, const struct manifest *next);
-	/* Asks the store for an object. sync_policy_object reports its arrival. */
-	void (*object_want)(void *data, const struct digest *name);
 };
 
 #endif

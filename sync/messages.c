@@ -502,7 +502,6 @@ int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX
 	put_text(&writer, info->name);
 	put_u32(&writer, info->prepared);
 	put_u32(&writer, info->active);
-	put_u64(&writer, info->store);
 	put_digest(&writer, info->object);
 	put_digest(&writer, info->head);
 	return value_end(&writer, nr);
@@ -516,7 +515,6 @@ int host_info_decode(struct slice value, struct host_info *info)
 	get_text(&reader, info->name);
 	get_u32(&reader, &info->prepared);
 	get_u32(&reader, &info->active);
-	get_u64(&reader, &info->store);
 	get_digest(&reader, &info->object);
 	get_digest(&reader, &info->head);
 	if (reader.bad)

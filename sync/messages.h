@@ -337,7 +337,6 @@ struct host_info {
 	char name[WIRE_TEXT_LEN];
 	uint32_t prepared;    /* policy generation that could be flipped to at once */
 	uint32_t active;      /* policy generation that is realised */
-	uint64_t store;	      /* identity of the shared policy store that the host reads; 0: none */
 	struct digest object; /* the first object of the generation `active` */
 	struct digest head;   /* the head of its history */
 };

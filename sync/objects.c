@@ -7,12 +7,11 @@
 /* Fetches policy objects, one at a time. An object is accepted only if its hash is its name
  * (P2). */
 
-#define RETRY_MS	 1000
-#define FETCH_FIRST_MS	 250  /* first timeout for an answer; it doubles */
-#define FETCH_LAST_MS	 1000 /* up to this, since all hosts may fetch at once */
-#define STORE_TIMEOUT_MS 2000
-#define CHUNK_BYTES	 32768
-#define OBJECT_MAX	 (16U << 20)
+#define RETRY_MS       1000
+#define FETCH_FIRST_MS 250  /* first timeout for an answer; it doubles */
+#define FETCH_LAST_MS  1000 /* up to this, since all hosts may fetch at once */
+#define CHUNK_BYTES    32768
+#define OBJECT_MAX     (16U << 20)
 
 /* A host that has the generation; the writer when no other is found. A host that has just not
  * answered comes last: it may be alive, and yet out of this host's reach. */
@@ -53,7 +52,7 @@ static void fetch_end(struct policy_state *policy)
 	free(policy->bytes);
 	policy->bytes = NULL;
 	policy->nr = policy->total = 0;
-	policy->is_fetching = policy->asked_store = false;
+	policy->is_fetching = false;
 	policy->fetch_tries = 0;
 }
 
@@ -75,12 +74,6 @@ static void fetch_object(struct sync *sync, const struct digest *name, uint32_t 
 		policy->fetch_tries++;
 	policy->is_fetching = true;
 	policy->fetching = *name;
-	policy->asked_store = sync->config.shared_store && !policy->asked_store;
-	if (policy->asked_store) {
-		sync->env->object_want(sync->env->data, name);
-		policy->fetch_ms = sync->now + STORE_TIMEOUT_MS;
-		return;
-	}
 	policy->fetch_from = from;
 	if (from && from != sync->config.host)
 		send_object_get(sync);
@@ -108,14 +101,6 @@ void sync_policy_fetch(struct sync *sync, int64_t wall, const struct digest *nam
 		     members_alive(&sync->members, host) && host != sync->config.host
 			     ? host
 			     : members_random(&sync->members));
-}
-
-void sync_policy_object(struct sync *sync, int64_t wall)
-{
-	advance(sync, wall);
-	fetch_end(&sync->policy);
-	sync->policy.retry_ms = sync->now;
-	wake(sync, sync->now);
 }
 
 void policy_on_object_get(struct sync *sync, uint32_t from, const struct object_get *message)

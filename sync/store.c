@@ -4,35 +4,17 @@
 
 #include "sync/core.h"
 
-/* Policy generations: prepared everywhere, then flipped; see P1-P5 and S1-S5 in
+/* Policy generations: prepared everywhere, then flipped; see P1-P5 in
  * docs/sync-design.md. */
 
 #define TIMEOUT_MS 5000	 /* the writer waits this long for all hosts to prepare */
-#define ORPHAN_MS  15000 /* shared store: after this any host flips a prepared generation */
 #define STUCK_MS   20000 /* after this the next generation may replace it */
 #define RETRY_MS   1000
-#define JITTER_MS  2000 /* spreads hosts that would write at the same time */
 /* The writer contacts hosts that have not reported: first after REMIND_MS, then at doubling
  * intervals up to REMIND_LAST, and REMIND_MAX hosts at a time. */
 #define REMIND_MS   150
 #define REMIND_LAST 8000
 #define REMIND_MAX  8
-
-static int64_t jitter(const struct sync *sync)
-{
-	return (int64_t)(sync->env->random(sync->env->data) % JITTER_MS);
-}
-
-static bool shared(const struct sync *sync)
-{
-	return sync->config.shared_store;
-}
-
-/* Is the prepared generation this host's to flip, as its writer? */
-static bool mine(const struct sync *sync)
-{
-	return shared(sync) ? sync->policy.writer == sync->config.host : sync->policy.is_writer;
-}
 
 /* ---- The manifest that is followed ----------------------------------------------------------- */
 
@@ -72,7 +54,7 @@ static bool manifest_equal(const struct manifest *a, const struct manifest *b)
 	       generation_equal(&a->prepared, &b->prepared);
 }
 
-/* Local store: is the manifest newer than ours? If two writers took the same term, the higher host
+/* Is the manifest newer than ours? If two writers took the same term, the higher host
  * id wins. A writer that was restored may give a number a second time. */
 static bool follows(const struct policy_state *policy, const struct manifest *manifest,
 		    uint32_t writer)
@@ -89,7 +71,6 @@ static int follow_manifest(struct sync *sync, const struct manifest *manifest, u
 			   bool kept)
 {
 	struct policy_state *policy = &sync->policy;
-	bool changed = manifest->active.number != policy->manifest.active.number;
 	int r;
 
 	r = sync->env->policy_keep(sync->env->data, manifest, writer);
@@ -104,13 +85,10 @@ static int follow_manifest(struct sync *sync, const struct manifest *manifest, u
 	policy->writer = writer;
 	policy->retry_ms = sync->now;
 	policy->flip_ms = sync->now + TIMEOUT_MS;
-	policy->orphan_ms = sync->now + ORPHAN_MS + (shared(sync) ? jitter(sync) : 0);
 	policy->stuck_ms = sync->now + STUCK_MS;
 	policy->reminding_ms = REMIND_MS;
 	policy->remind_ms = sync->now + REMIND_MS;
 	wake(sync, sync->now);
-	if (changed && policy->watcher)
-		policy->watcher(policy->watcher_data);
 	return r;
 }
 
@@ -127,22 +105,14 @@ static int publish_manifest(struct sync *sync)
 			    (struct slice){value, nr});
 }
 
-/* The local store is written on return. It saves to disk first, since no host could repair a
- * manifest that the writer forgot. For a shared store the write has only begun. */
+/* Saves to disk first, since no host could repair a manifest that the writer forgot. */
 static int write_manifest(struct sync *sync, const struct manifest *manifest)
 {
-	struct policy_state *policy = &sync->policy;
-	int r;
+	int r = follow_manifest(sync, manifest, sync->config.host, true);
 
-	if (!shared(sync)) {
-		r = follow_manifest(sync, manifest, sync->config.host, true);
-		if (r < 0)
-			return r;
-		return publish_manifest(sync);
-	}
-	r = sync->env->policy_commit(sync->env->data, policy->revision, manifest);
-	policy->committing = r == 0;
-	return r;
+	if (r < 0)
+		return r;
+	return publish_manifest(sync);
 }
 
 void policy_on_entry(struct sync *sync, const struct entry *entry)
@@ -154,7 +124,7 @@ void policy_on_entry(struct sync *sync, const struct entry *entry)
 	if (entry->kind == ENTRY_HOST) {
 		if (sync->env->host_changed)
 			sync->env->host_changed(sync->env->data);
-		if (policy->manifest.prepared.number && mine(sync))
+		if (policy->manifest.prepared.number && policy->is_writer)
 			wake(sync, sync->now);
 		return;
 	}
@@ -168,8 +138,8 @@ void policy_on_entry(struct sync *sync, const struct entry *entry)
 		sync->counters.foreign_writers++;
 		return;
 	}
-	if (shared(sync) || !follows(policy, &manifest, writer)) {
-		if (shared(sync) || writer != policy->writer)
+	if (!follows(policy, &manifest, writer)) {
+		if (writer != policy->writer)
 			sync->counters.foreign_writers++;
 		return;
 	}
@@ -310,7 +280,7 @@ static void remind_tick(struct sync *sync)
 	const struct hostmap *map = &sync->members.map;
 	size_t reminded = 0, begin;
 
-	if (!mine(sync) || policy->remind_ms == INT64_MAX)
+	if (!policy->is_writer || policy->remind_ms == INT64_MAX)
 		return;
 	if (sync->now < policy->remind_ms) {
 		wake(sync, policy->remind_ms);
@@ -338,8 +308,6 @@ static bool writable(struct sync *sync)
 {
 	const struct policy_state *policy = &sync->policy;
 
-	if (shared(sync) && (!policy->read || policy->committing))
-		return false;
 	if (sync->now < policy->write_ms)
 		wake(sync, policy->write_ms);
 	return sync->now >= policy->write_ms;
@@ -349,13 +317,13 @@ static void flip_tick(struct sync *sync)
 {
 	struct policy_state *policy = &sync->policy;
 	struct manifest next = policy->manifest;
-	int64_t at = mine(sync) ? policy->flip_ms : policy->orphan_ms;
+	int64_t at = policy->flip_ms;
 
 	if (!next.prepared.number || !is_prepared(policy, &next.prepared))
 		return;
-	if (!(mine(sync) || shared(sync)) || !writable(sync))
+	if (!policy->is_writer || !writable(sync))
 		return;
-	if (sync->now < at && !(mine(sync) && all_reported(sync))) {
+	if (sync->now < at && !all_reported(sync)) {
 		wake(sync, at);
 		return;
 	}
@@ -365,20 +333,6 @@ static void flip_tick(struct sync *sync)
 		policy->write_ms = sync->now + RETRY_MS;
 		wake(sync, policy->write_ms);
 	}
-}
-
-/* Invariant S4: a store that is behind takes no host back; a host writes the manifest again. */
-static void mend_tick(struct sync *sync)
-{
-	struct policy_state *policy = &sync->policy;
-
-	if (!policy->behind || !writable(sync))
-		return;
-	if (sync->now >= policy->mend_ms) {
-		policy->mend_ms = sync->now + RETRY_MS + jitter(sync);
-		write_manifest(sync, &policy->manifest);
-	}
-	wake(sync, policy->mend_ms);
 }
 
 void policy_tick(struct sync *sync)
@@ -391,7 +345,6 @@ void policy_tick(struct sync *sync)
 		policy->retry_ms = INT64_MAX;
 		follow_store(sync);
 	}
-	mend_tick(sync);
 	flip_tick(sync);
 	remind_tick(sync);
 	wake(sync, policy->retry_ms);
@@ -399,7 +352,7 @@ void policy_tick(struct sync *sync)
 
 void policy_init(struct sync *sync)
 {
-	sync->policy.is_writer = sync->config.writer && !shared(sync);
+	sync->policy.is_writer = sync->config.writer;
 	sync->policy.flip_ms = sync->policy.retry_ms = sync->policy.remind_ms = INT64_MAX;
 }
 
@@ -411,10 +364,9 @@ int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint
 		return -EINVAL;
 	policy->manifest = *manifest;
 	policy->writer = writer;
-	policy->is_writer = writer == sync->config.host && !shared(sync);
+	policy->is_writer = writer == sync->config.host;
 	policy->retry_ms = sync->now;
 	policy->flip_ms = sync->now + TIMEOUT_MS;
-	policy->orphan_ms = sync->now + ORPHAN_MS;
 	policy->stuck_ms = sync->now + STUCK_MS;
 	return policy->is_writer ? publish_manifest(sync) : 0;
 }
@@ -424,8 +376,6 @@ int sync_policy_take_over(struct sync *sync)
 	struct manifest manifest = sync->policy.manifest;
 	int r;
 
-	if (shared(sync))
-		return -EOPNOTSUPP;
 	manifest.term++;
 	r = write_manifest(sync, &manifest);
 	if (r < 0)
@@ -439,7 +389,7 @@ void sync_policy_adopt(struct sync *sync, int64_t wall, const struct manifest *m
 {
 	advance(sync, wall);
 	follow_manifest(sync, manifest, writer, false);
-	sync->policy.is_writer = writer == sync->config.host && !shared(sync);
+	sync->policy.is_writer = writer == sync->config.host;
 	if (sync->policy.is_writer && publish_manifest(sync))
 		sync->counters.no_memory++;
 }
@@ -453,15 +403,6 @@ void sync_policy_realised(struct sync *sync, int64_t wall, const struct generati
 	policy->prepared_object = policy->active_object = generation->objects[0];
 	policy->retry_ms = sync->now;
 	wake(sync, sync->now);
-	if (sync->started && host_info_publish(sync))
-		sync->counters.no_memory++;
-}
-
-void sync_policy_reads(struct sync *sync, uint64_t store)
-{
-	if (sync->info.store == store)
-		return;
-	sync->info.store = store;
 	if (sync->started && host_info_publish(sync))
 		sync->counters.no_memory++;
 }
@@ -489,91 +430,15 @@ uint32_t sync_policy_prepared(const struct sync *sync)
 	return sync->policy.prepared;
 }
 
-/* ---- The shared store ------------------------------------------------------------------------ */
-
-void sync_policy_learn(struct sync *sync, int64_t wall, uint64_t revision,
-		       const struct manifest *manifest, uint32_t writer)
+int sync_policy_propose(struct sync *sync, const struct generation *next)
 {
-	struct policy_state *policy = &sync->policy;
-	int order;
-
-	advance(sync, wall);
-	policy->revision = revision;
-	policy->read = true;
-	/* An empty store is not behind a host that has no manifest either. */
-	order = manifest_order(manifest ? manifest : &(struct manifest){0}, &policy->manifest);
-	if (order > 0) {
-		follow_manifest(sync, manifest, writer, false);
-	} else if (order == 0 && manifest) {
-		if (manifest_equal(manifest, &policy->manifest))
-			policy->writer = writer;
-		else
-			sync->counters.forks++;
-	}
-	if (order < 0 && !policy->behind) {
-		sync->counters.store_behind++;
-		policy->mend_ms = sync->now + RETRY_MS + jitter(sync);
-	}
-	policy->behind = order < 0;
-	wake(sync, sync->now);
-}
-
-void sync_policy_committed(struct sync *sync, int64_t wall, int result)
-{
-	struct policy_state *policy = &sync->policy;
-	void (*done)(void *caller, int result) = policy->done;
-
-	advance(sync, wall);
-	policy->committing = false;
-	policy->done = NULL;
-	if (result < 0)
-		policy->write_ms = sync->now + RETRY_MS + jitter(sync);
-	wake(sync, sync->now);
-	if (done)
-		done(policy->caller, result);
-}
-
-/* ---- The store interface --------------------------------------------------------------------- */
-
-static int store_get(void *data, struct generation *active)
-{
-	const struct sync *sync = data;
-
-	*active = sync->policy.manifest.active;
-	return 0;
-}
-
-/* 0 when a manifest may be written now. */
-static int store_ready(const struct sync *sync)
-{
-	const struct policy_state *policy = &sync->policy;
-
-	if (!shared(sync)) {
-		if (!policy->is_writer)
-			return -EPERM;
-		return 0;
-	}
-	if (!policy->read)
-		return -ENOTCONN;
-	if (policy->committing)
-		return -EBUSY;
-	return 0;
-}
-
-static int store_cas(void *data, uint32_t expected, const struct generation *next,
-		     void (*done)(void *caller, int result), void *caller)
-{
-	struct sync *sync = data;
 	struct policy_state *policy = &sync->policy;
 	struct manifest manifest = policy->manifest;
 	uint32_t nr;
-	int r;
 
-	r = store_ready(sync);
-	if (r < 0)
-		return r;
-	if (manifest.active.number != expected ||
-	    (manifest.prepared.number && sync->now < policy->stuck_ms))
+	if (!policy->is_writer)
+		return -EPERM;
+	if (manifest.prepared.number && sync->now < policy->stuck_ms)
 		return -EAGAIN;
 	if (next->number <= newest(&manifest) || next->nr_objects > GENERATION_OBJECTS)
 		return -EINVAL;
@@ -583,60 +448,5 @@ static int store_cas(void *data, uint32_t expected, const struct generation *nex
 	manifest.prepared = *next;
 	if (!manifest.term)
 		manifest.term = 1;
-	r = write_manifest(sync, &manifest);
-	if (r < 0)
-		return r;
-	if (policy->committing) {
-		policy->done = done;
-		policy->caller = caller;
-	} else if (done) {
-		done(caller, 0);
-	}
-	return 0;
-}
-
-static void store_watch(void *data, void (*changed)(void *watcher), void *watcher)
-{
-	struct sync *sync = data;
-
-	sync->policy.watcher = changed;
-	sync->policy.watcher_data = watcher;
-}
-
-static void store_list(void *data,
-		       void (*each)(void *each_data, const struct generation *generation),
-		       void *each_data)
-{
-	const struct sync *sync = data;
-	const struct hostmap *origins = &sync->registry.origins;
-	const struct manifest *mine = &sync->policy.manifest;
-
-	if (shared(sync)) {
-		if (mine->active.number)
-			each(each_data, &mine->active);
-		if (mine->prepared.number)
-			each(each_data, &mine->prepared);
-		return;
-	}
-	for (size_t i = 0; i < origins->nr; i++) {
-		const struct entry *entry = registry_get(&sync->registry, origins->hosts[i],
-							 ENTRY_POLICY, (struct uuid){0});
-		struct manifest manifest;
-
-		if (!entry || manifest_decode(entry_value(entry), &manifest))
-			continue;
-		if (manifest.active.number)
-			each(each_data, &manifest.active);
-		if (manifest.prepared.number)
-			each(each_data, &manifest.prepared);
-	}
-}
-
-struct generation_store sync_policy_store(struct sync *sync)
-{
-	return (struct generation_store){.data = sync,
-					 .get = store_get,
-					 .cas = store_cas,
-					 .watch = store_watch,
-					 .list = store_list};
+	return write_manifest(sync, &manifest);
 }

@@ -585,7 +585,7 @@ int64_t sync_next(const struct sync *sync)
 /* ---- Setup and teardown ---------------------------------------------------------------------- */
 
 /* A message or a saved registry entry can lead to any callback, whatever the host is used for. */
-static bool env_is_complete(const struct sync_env *env, const struct sync_config *config)
+static bool env_is_complete(const struct sync_env *env)
 {
 	const bool network = env->send && env->send_seed && env->bulk;
 	const bool ledger = env->ledger_write && env->ledger_drop;
@@ -597,8 +597,6 @@ static bool env_is_complete(const struct sync_env *env, const struct sync_config
 	const bool policy = env->object_get && env->object_put && env->policy_prepare &&
 			    env->policy_flip && env->policy_keep;
 
-	if (config->shared_store && (!env->policy_commit || !env->object_want))
-		return false;
 	return env->random && network && ledger && moves && vport_state && flows && policy;
 }
 
@@ -611,7 +609,7 @@ struct sync *sync_new(const struct sync_config *config, const struct sync_env *e
 	if (!config->host || config->host >> EPOCH_HOST_BITS || !config->incarnation ||
 	    config->incarnation > INT32_MAX || config->replicas > 2)
 		return NULL;
-	if (!env_is_complete(env, config))
+	if (!env_is_complete(env))
 		return NULL;
 	sync = calloc(1, sizeof(*sync));
 	if (!sync)

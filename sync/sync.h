@@ -27,8 +27,7 @@ struct sync_config {
 	uint32_t replicas;	   /* 0..2 */
 	uint32_t min_age_ms;	   /* replica hosts get only flows of at least this age */
 	uint64_t replica_capacity; /* most flows that this host keeps for others */
-	bool writer;		   /* this host writes the policy, in the local store */
-	bool shared_store;	   /* the manifest is in a store that all hosts share (S1-S5) */
+	bool writer;		   /* this host writes the policy */
 	bool restored; /* publish nothing, and take no vport, until sync_reclaim_entries() */
 };
 
@@ -57,9 +56,7 @@ struct sync_config {
 	X(bad_objects, "policy objects that could not be kept, or of a wrong hash")              \
 	X(foreign_writers, "manifests of a host that is not the writer, not followed")           \
 	X(forged_entries, "entries that their origin has not signed, or may not write, refused") \
-	X(unknown_origins, "entries of hosts whose certificate is not known yet, put off")       \
-	X(store_behind, "times that the shared store's manifest was older than this host's")     \
-	X(forks, "manifests of the shared store that contradict the one that is followed")
+	X(unknown_origins, "entries of hosts whose certificate is not known yet, put off")
 
 struct sync_counters {
 #define SYNC_COUNTER(name, help) uint64_t name;
@@ -288,31 +285,12 @@ int sync_move_status(const struct sync *sync, struct uuid vport, struct sync_mov
 
 /* ---- Policy ---------------------------------------------------------------------------------- */
 
-/* The store of policy generations: one interface for the local one (a writer whose manifest the
- * gossip spreads) and the shared one (a register outside the cluster that every host may write).
- * Objects are put first, then named by a generation. */
-struct generation_store {
-	void *data;
-	/* The active generation in the cluster, number 0 when there is none. */
-	int (*get)(void *data, struct generation *active);
-	/* Makes `next` the generation if `expected` is active and nothing is prepared. Returns 0 if
-	 * the write has begun, or:
-	 *   - -EAGAIN: another generation is active, or one is prepared.
-	 *   - -EPERM: this host is not the writer.
-	 *   - -EINVAL: the number is not above all known ones.
-	 *   - -ENOENT: an object is not here.
-	 *   - -EBUSY, -ENOTCONN: the shared store is being written, or was not read yet.
-	 * `done` (may be NULL) gets the result, perhaps before cas returns: 0, -EAGAIN if another
-	 * writer was first, or -ETIMEDOUT if the write may yet take effect. */
-	int (*cas)(void *data, uint32_t expected, const struct generation *next,
-		   void (*done)(void *caller, int result), void *caller);
-	/* Sets the one callback for changes of the active generation. NULL removes it. */
-	void (*watch)(void *data, void (*changed)(void *watcher), void *watcher);
-	/* All generations that are known: active and prepared ones of all terms. */
-	void (*list)(void *data, void (*each)(void *each_data, const struct generation *generation),
-		     void *each_data);
-};
-struct generation_store sync_policy_store(struct sync *sync);
+/* Begins to distribute a new generation. Returns 0, an error of the disk, or:
+ *   - -EPERM: this host is not the writer.
+ *   - -EAGAIN: the previous generation is still being prepared.
+ *   - -EINVAL: the number is not above all known ones.
+ *   - -ENOENT: an object is not here. */
+int sync_policy_propose(struct sync *sync, const struct generation *next);
 
 /* Restores the last arguments of policy_keep. Call it before sync_start. */
 int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint32_t writer);
@@ -329,20 +307,8 @@ void sync_policy_fetch(struct sync *sync, int64_t now_ms, const struct digest *n
 void sync_policy_continue(struct sync *sync, int64_t now_ms);
 /* The manifest that is followed, and its writer. */
 void sync_policy_manifest(const struct sync *sync, struct manifest *manifest, uint32_t *writer);
-/* Makes this host the writer, by command: a new term. -EOPNOTSUPP: the store is shared. */
+/* Makes this host the writer, in a new term. */
 int sync_policy_take_over(struct sync *sync);
-
-/* Reports the shared store's manifest, read at `revision`. NULL: it has no usable manifest. */
-void sync_policy_learn(struct sync *sync, int64_t now_ms, uint64_t revision,
-		       const struct manifest *manifest, uint32_t writer);
-/* Completes policy_commit. With `result` 0, sync_policy_learn must have got the new manifest
- * before. -EAGAIN: the revision had changed. Other errors: the outcome is unknown. */
-void sync_policy_committed(struct sync *sync, int64_t now_ms, int result);
-/* An object that object_want asked for is here now. */
-void sync_policy_object(struct sync *sync, int64_t now_ms);
-
-/* Tells the other hosts which shared store this one reads, by its identity; 0: none. */
-void sync_policy_reads(struct sync *sync, uint64_t store);
 
 /* The generation that this host has realised, and the one that it could flip to at once. */
 uint32_t sync_policy_active(const struct sync *sync);

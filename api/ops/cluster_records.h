@@ -110,13 +110,13 @@ RECORD_DECLARE(staged_policy_info, STAGED_POLICY_INFO_FIELDS);
 	  "the policy of `policy stage`; null: none")
 RECORD_DECLARE(saved_policies, SAVED_POLICIES_FIELDS);
 
-#define ETCD_CONNECTION_FIELDS(F)                                              \
-	F(string, endpoint, VIEWER, "the endpoint in use")                     \
-	F(boolean, reachable, VIEWER, "true: its last answer was valid")       \
-	F(boolean, watching, VIEWER, "true: it reports changes of the policy") \
-	F(i64, since_ms, VIEWER, "time since reachable last changed")          \
-	F(u64, revision, VIEWER, "the revision of the manifest")               \
-	F(string, error, VIEWER, "the last error")                             \
+#define ETCD_CONNECTION_FIELDS(F)                                                               \
+	F(string, endpoint, VIEWER, "the endpoint in use")                                      \
+	F(boolean, reachable, VIEWER, "true: its last answer was valid")                        \
+	F(optional_string, elected, VIEWER, "the host that holds the writer's key; null: none") \
+	F(i64, since_ms, VIEWER, "time since reachable last changed")                           \
+	F(u64, revision, VIEWER, "the revision of the writer's key")                            \
+	F(string, error, VIEWER, "the last error")                                              \
 	F(u64_map, counters, VIEWER, "counters since dfwsyncd started, see dfw-etcd(7)")
 RECORD_DECLARE(etcd_connection, ETCD_CONNECTION_FIELDS);
 
@@ -141,41 +141,39 @@ enum cluster_store {
 };
 ENUM_DECLARE(cluster_store);
 
-#define CLUSTER_STATUS_FIELDS(F)                                                                \
-	F(string, instance, VIEWER, "name of the instance")                                     \
-	F(string, host, VIEWER, "name of this host")                                            \
-	F(optional_string, writer, VIEWER,                                                      \
-	  "the host that writes the policy, with etcd the one that wrote it last; null: none "  \
-	  "has yet")                                                                            \
-	F(cluster_store, store, VIEWER, "where the policy is kept: \"local\" or \"etcd\"")      \
-	F(optional_etcd_connection, etcd, VIEWER,                                               \
-	  "the connection to etcd; null with the local store")                                  \
-	F(u32, term, VIEWER, "number of writers so far")                                        \
-	F(u32, generation, VIEWER, "the active policy generation in the cluster, 0: none")      \
-	F(u32, staged, VIEWER, "the generation that all hosts are preparing, 0: none")          \
-	F(optional_real, skew_ms, VIEWER,                                                       \
-	  "time from the first to the last host that activated the generation; null: the time " \
-	  "is known for fewer than two hosts")                                                  \
-	F(optional_real, skew_error_ms, VIEWER, "the uncertainty of skew_ms")                   \
-	F(duplicate_vm_list, duplicates, VIEWER,                                                \
-	  "the VMs that run on two hosts; both copies are filtered")                            \
-	F(optional_string, object, VIEWER, "the hash of the active policy")                     \
-	F(optional_string, head, VIEWER, "the hash of this host's cluster log")                 \
-	F(u64, entries, VIEWER, "number of entries in that log")                                \
-	F(u64, entries_refused, VIEWER, "entries of other hosts that were forged or malformed") \
-	F(policy_fork_list, forks, VIEWER,                                                      \
-	  "policies that a fork has lost, until the next policy is applied")                    \
-	F(optional_string, clone_of, VIEWER,                                                    \
-	  "this host is refused as a clone of the host at this address; null: it is not")       \
-	F(member_status_list, hosts, VIEWER, "the members, this host first")                    \
-	F(u64, void_tokens, VIEWER, "tokens that have ended because their host was revoked")    \
-	F(u64, conflicts, VIEWER, "vports that claim a name or an address of another one")      \
-	F(u64, lost_vports, VIEWER, "vports of dead hosts; they stay in their groups")          \
-	F(u64, oversized_vports, VIEWER,                                                        \
-	  "vports of this host that other hosts know only in part, and of others that it "      \
-	  "leaves out")                                                                         \
-	F(i64, confirm_left_s, VIEWER,                                                          \
-	  "seconds until the policy is rolled back unless it is confirmed; 0: never")           \
+#define CLUSTER_STATUS_FIELDS(F)                                                                  \
+	F(string, instance, VIEWER, "name of the instance")                                       \
+	F(string, host, VIEWER, "name of this host")                                              \
+	F(optional_string, writer, VIEWER, "the host that writes the policy; null: none has yet") \
+	F(cluster_store, store, VIEWER, "\"local\", or \"etcd\" if etcd elects the writer")       \
+	F(optional_etcd_connection, etcd, VIEWER,                                                 \
+	  "the connection to etcd; null with the local store")                                    \
+	F(u32, term, VIEWER, "number of writers so far")                                          \
+	F(u32, generation, VIEWER, "the active policy generation in the cluster, 0: none")        \
+	F(u32, staged, VIEWER, "the generation that all hosts are preparing, 0: none")            \
+	F(optional_real, skew_ms, VIEWER,                                                         \
+	  "time from the first to the last host that activated the generation; null: the time "   \
+	  "is known for fewer than two hosts")                                                    \
+	F(optional_real, skew_error_ms, VIEWER, "the uncertainty of skew_ms")                     \
+	F(duplicate_vm_list, duplicates, VIEWER,                                                  \
+	  "the VMs that run on two hosts; both copies are filtered")                              \
+	F(optional_string, object, VIEWER, "the hash of the active policy")                       \
+	F(optional_string, head, VIEWER, "the hash of this host's cluster log")                   \
+	F(u64, entries, VIEWER, "number of entries in that log")                                  \
+	F(u64, entries_refused, VIEWER, "entries of other hosts that were forged or malformed")   \
+	F(policy_fork_list, forks, VIEWER,                                                        \
+	  "policies that a fork has lost, until the next policy is applied")                      \
+	F(optional_string, clone_of, VIEWER,                                                      \
+	  "this host is refused as a clone of the host at this address; null: it is not")         \
+	F(member_status_list, hosts, VIEWER, "the members, this host first")                      \
+	F(u64, void_tokens, VIEWER, "tokens that have ended because their host was revoked")      \
+	F(u64, conflicts, VIEWER, "vports that claim a name or an address of another one")        \
+	F(u64, lost_vports, VIEWER, "vports of dead hosts; they stay in their groups")            \
+	F(u64, oversized_vports, VIEWER,                                                          \
+	  "vports of this host that other hosts know only in part, and of others that it "        \
+	  "leaves out")                                                                           \
+	F(i64, confirm_left_s, VIEWER,                                                            \
+	  "seconds until the policy is rolled back unless it is confirmed; 0: never")             \
 	F(saved_policies, policies, VIEWER, "", .embedded = true)
 RECORD_DECLARE(cluster_status, CLUSTER_STATUS_FIELDS);
 

@@ -578,7 +578,7 @@ static const struct option_spec cluster_init_options[] = {
 	LOCKOUT_OPTION,
 	OWN_ADDRESS(true),
 	REPLICAS,
-	OWN_STORE("where the policy is kept: local, or etcd=URL[,URL].. (local)"),
+	OWN_STORE("how the writer is chosen: local, or etcd=URL[,URL].. (local)"),
 	STORE_OPTIONS,
 };
 

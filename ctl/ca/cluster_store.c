@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* cluster store: shows or changes where the policy is kept. */
+/* cluster store: shows or changes how the policy's writer is chosen. */
 #include <limits.h>
 #include <stdio.h>
 
@@ -64,9 +64,10 @@ const struct command cluster_store_command = {
 		     .check = check_store,
 		     .optional = true},
 	OPTIONS(cluster_store_options),
-	.help = "show or change where the policy is kept",
-	.details = "dfwsyncd switches to the new store within a second, and takes the policy "
-		   "along. Run the same command on every host of the cluster. The given files are "
+	.help = "show or change how the policy's writer is chosen",
+	.details = "With etcd the operators' hosts elect the writer; with the local store only "
+		   "`cluster takeover` changes it. dfwsyncd switches within a second. "
+		   "Run the same command on every host of the cluster. The given files are "
 		   "copied into the cluster folder, and files that are not given stay. A switch "
 		   "to the local store deletes them. See dfw-etcd(7).",
 	.signature = signature_of_store_setting,

@@ -89,7 +89,8 @@ static enum exit_status print_hosts(const struct invocation *call,
 static void print_etcd(const struct etcd_connection *etcd)
 {
 	if (etcd->reachable)
-		printf("etcd at %s\n", etcd->endpoint);
+		printf("etcd at %s has elected %s\n", etcd->endpoint,
+		       string_or(etcd->elected, "no host"));
 	else
 		printf("etcd has not answered for %.0f s, the policy stays as it is: %s\n",
 		       (double)etcd->since_ms / 1000, etcd->error);

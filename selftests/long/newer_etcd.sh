@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The policy store on the etcds of later Debians, each version once: 3.5 of Debian 13, and newer
+# The election on the etcds of later Debians, each version once: 3.5 of Debian 13, and newer
 # ones.
 # shellcheck disable=SC2317
 HERE=$(cd "$(dirname "$0")" && pwd)

@@ -57,7 +57,7 @@ set_up() {
             tail -n 3 etcd-a)" || return 1
     done
 }
-must "the manual's steps set up etcd, and the policy moves there" set_up
+must "the manual's steps set up etcd, and it elects a writer" set_up
 health() {
     on b curl -sf -m 20 --http1.1 --cacert "$PEM-ca.pem" "${@:2}" \
         "https://${HOST_ADDRESS[a]}:$1/version"
@@ -72,7 +72,22 @@ guarded() {
 it "etcd wants a certificate, and a member's at its peer port" guarded
 fails_over() {
     pid_end "${ETCDS[a]}" KILL && host_die a && echo "default in drop # after" >after.dfw &&
-        until_true 90 ctl_on d policy apply after.dfw && until_true 60 has_policy
+        until_true 90 succeeded && until_true 90 ctl_on d policy apply after.dfw &&
+        until_true 60 has_policy
 }
+succeeded() { ctl_on d -j cluster status | jq -e '.writer != "a"'; }
 has_policy() { ctl_on b policy show | grep -q after; }
 it "the first host dies, and another one writes without a takeover" fails_over
+wrong_ca() {
+    runs ctl_on d cluster store "etcd=$(cat d/urls)" --etcd-ca d/client.pem &&
+        until_true 90 distrusts
+}
+distrusts() {
+    ctl_on d -j cluster status | jq -e '.etcd | .counters.bad_answers > 0 and (.reachable | not)'
+}
+it "an etcd that the given CA has not certified is refused" wrong_ca
+no_quorum() {
+    pid_end "${ETCDS[b]}" KILL && until_true 90 not reads c && has_policy && etcd_on b &&
+        until_true 90 reads c
+}
+it "one member of three elects nobody, and two are enough again" no_quorum

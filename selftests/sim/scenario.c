@@ -143,7 +143,6 @@ struct trouble {
 	int64_t disk_ms[64];
 	int64_t heal_ms;
 	int64_t one_way_ms;
-	int64_t store_ms;
 	int64_t hook_ms;
 	int64_t act_ms;
 };
@@ -260,42 +259,16 @@ static void do_disk(struct world *world, struct trouble *trouble)
 	world_log(world, "the disk of host %u is full", host + 1);
 }
 
-/* In most worlds the store is sound, or there is none outside the cluster. */
-static void do_store(struct world *world, struct trouble *trouble)
-{
-	switch (world_below(world, 3)) {
-	case 0:
-		world->store.down = true;
-		trouble->store_ms = some_time(world, 10000);
-		world_log(world, "the store is unreachable");
-		break;
-	case 1:
-		store_back_up(world);
-		break;
-	case 2:
-		store_rewind(world);
-		break;
-	}
-}
-
 void apply_next(struct world *world)
 {
-	struct sim_host *host = &world->hosts[world->store.used ? any_host(world) : 0];
-	struct generation next = {.number = world->generation + 1, .nr_objects = 1}, active;
-	struct generation_store store;
+	struct sim_host *host = &world->hosts[0];
+	struct generation next = {.number = world->generation + 1, .nr_objects = 1};
 
 	if (!usable(world, host) || next.number >= WORLD_GENERATIONS)
 		return;
-	if (world->store.used) {
-		store_apply(host);
-		host_schedule(world, host);
-		return;
-	}
-	store = sync_policy_store(host->sync);
-	store.get(store.data, &active);
 	next.objects[0] = object_name(next.number);
 	host->objects[next.number] = true;
-	if (store.cas(store.data, active.number, &next, NULL, NULL) == 0) {
+	if (sync_policy_propose(host->sync, &next) == 0) {
 		world->generation = next.number;
 		world_log(world, "generation %u is applied", next.number);
 	}
@@ -313,7 +286,7 @@ struct action {
 	unsigned int weight[SCENARIOS]; /* the weights, in thousandths */
 };
 
-/* Weights by scenario: calm, move, crash, partition, pause, disk, unannounced, store, share,
+/* Weights by scenario: calm, move, crash, partition, pause, disk, unannounced, policy, share,
  * all. */
 static const struct action actions[] = {
 	{do_flow, {950, 850, 850, 850, 850, 850, 900, 835, 880, 850}},
@@ -326,12 +299,12 @@ static const struct action actions[] = {
 	{do_pause, {0, 0, 0, 0, 50, 0, 10, 10, 30, 10}},
 	{do_clock, {0, 0, 0, 0, 20, 0, 0, 5, 0, 5}},
 	{do_disk, {0, 0, 0, 0, 0, 40, 0, 10, 0, 10}},
-	{do_store, {0, 0, 0, 0, 0, 0, 0, 35, 0, 0}},
-	{do_policy, {10, 10, 10, 10, 10, 10, 10, 40, 10, 8}},
+	{do_policy, {10, 10, 10, 10, 10, 10, 10, 75, 10, 8}},
 };
 
-const char *const scenario_names[SCENARIOS] = {"calm", "move",	      "crash", "partition", "pause",
-					       "disk", "unannounced", "store", "share",	    "all"};
+const char *const scenario_names[SCENARIOS] = {"calm",	"move", "crash",       "partition",
+					       "pause", "disk", "unannounced", "policy",
+					       "share", "all"};
 
 static void act(struct world *world, struct trouble *trouble, enum scenario scenario)
 {
@@ -367,8 +340,6 @@ static void heal(struct world *world, struct trouble *trouble, bool all)
 		world->partitioned = false;
 	if (all || world->now >= trouble->one_way_ms)
 		world->one_way_from = world->one_way_to = 0;
-	if (all || world->now >= trouble->store_ms)
-		world->store.down = false;
 }
 
 /* ---- The end --------------------------------------------------------------------------------- */
@@ -465,15 +436,11 @@ const char *world_unsettled(const struct world *world, char text[128])
 				 host->id);
 			return text;
 		}
-		if (!world->store.used && sync_policy_active(host->sync) != world->generation) {
+		if (sync_policy_active(host->sync) != world->generation) {
 			snprintf(text, 128, "host %u is at generation %u, not %u", host->id,
 				 sync_policy_active(host->sync), world->generation);
 			return text;
 		}
-	}
-	if (world->store.used && store_unsettled(world)) {
-		snprintf(text, 128, "%s", store_unsettled(world));
-		return text;
 	}
 	for (uint32_t i = 0; i < world->nr_vports; i++) {
 		const char *reason = vport_unsettled(world, i);
@@ -517,8 +484,6 @@ void scenario_run(struct world *world, enum scenario scenario)
 	struct trouble trouble = {.act_ms = 1};
 	char text[128];
 
-	world->store.used = scenario == SCENARIO_STORE ||
-			    (scenario != SCENARIO_CALM && world_chance(world, 0.5));
 	if (scenario == SCENARIO_SHARE || (scenario == SCENARIO_ALL && world_chance(world, 0.5)))
 		world_share(world);
 	world_boot(world);

@@ -12,7 +12,7 @@ enum scenario {
 	SCENARIO_PAUSE,
 	SCENARIO_DISK,
 	SCENARIO_UNANNOUNCED,
-	SCENARIO_STORE,
+	SCENARIO_POLICY,
 	SCENARIO_SHARE,
 	SCENARIO_ALL,
 	SCENARIOS
@@ -23,8 +23,7 @@ extern const char *const scenario_names[SCENARIOS];
 /* Starts all hosts and adds all vports where their VMs are. */
 void world_boot(struct world *world);
 
-/* Applies the next generation: at the writer, or at any host if the store is shared. Does nothing
- * if that host cannot accept it. */
+/* Applies the next generation at the writer. Does nothing if that host cannot accept it. */
 void apply_next(struct world *world);
 
 /* Injects faults, then lets the cluster settle. Sets world->failure on error. At most 64 hosts. */

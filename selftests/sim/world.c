@@ -115,8 +115,6 @@ void host_schedule(struct world *world, struct sim_host *host)
 	if (!host->sync)
 		return;
 	at = sync_next(host->sync) - host->skew;
-	if (store_next(host) < at)
-		at = store_next(host);
 	if (at < host->paused_until)
 		at = host->paused_until;
 	if (at <= world->now)
@@ -1059,8 +1057,6 @@ static const struct sync_env env_template = {
 	.policy_prepare = env_policy_prepare,
 	.policy_flip = env_policy_flip,
 	.policy_keep = env_policy_keep,
-	.policy_commit = store_env_commit,
-	.object_want = store_env_want,
 };
 
 /* ---- Hosts ----------------------------------------------------------------------------------- */
@@ -1114,7 +1110,6 @@ void host_start(struct world *world, struct sim_host *host)
 		.min_age_ms = 2000,
 		.replica_capacity = 1000000,
 		.writer = host->id == 1 && host->incarnation == 1,
-		.shared_store = world->store.used,
 	};
 
 	host->env = env_template;
@@ -1131,7 +1126,6 @@ void host_start(struct world *world, struct sim_host *host)
 	if (world->nr_hosts < WORLD_SIGNED_HOSTS &&
 	    sync_certificate(host->sync, (struct slice){(const uint8_t *)"certificate", 11}))
 		abort();
-	store_started(host);
 	for (uint32_t i = 0; i < world->nr_vports; i++)
 		if (host->ledgers[i].role || host->twins[i])
 			restore_vport(world, host, i);
@@ -1157,7 +1151,6 @@ void host_crash(struct world *world, struct sim_host *host)
 			end_activation(world, host, i);
 		host->twins[i]->activating = 0;
 	}
-	store_crashed(host);
 	sync_free(host->sync);
 	host->sync = NULL;
 }
@@ -1210,7 +1203,6 @@ bool world_step(struct world *world, int64_t until)
 	} else {
 		host = world_host(world, event.host);
 		if (host->sync && host->tick_at == event.at) {
-			store_tick(host);
 			for (uint32_t i = 0; i < world->nr_vports; i++)
 				tell_killed(world, host, i);
 			if (host->bulk_refused && world_chance(world, 0.5))

@@ -11,12 +11,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "selftests/sim/store.h"
 #include "sync/sync.h"
 
-#define WORLD_KEYS     16 /* flows a vport can have */
-#define WORLD_BIRTHS   4096
-#define WORLD_OVERHEAD 120 /* bytes around a message: nanomsg, AEAD, TCP, IP, Ethernet */
+#define WORLD_GENERATIONS 32
+#define WORLD_KEYS	  16 /* flows a vport can have */
+#define WORLD_BIRTHS	  4096
+#define WORLD_OVERHEAD	  120 /* bytes around a message: nanomsg, AEAD, TCP, IP, Ethernet */
 
 struct twin_flow {
 	bool present;
@@ -109,7 +109,6 @@ struct sim_host {
 	uint32_t prepared, flipped;
 	/* the generation being prepared; the second request for it succeeds */
 	uint32_t staging;
-	struct store_client client;
 	uint32_t bulk_refused; /* the last host whose frames were refused; 0: none */
 	uint64_t bytes_out, bytes_in, packets_out;
 };
@@ -164,8 +163,7 @@ struct world {
 	uint32_t births;
 	bool ended[WORLD_BIRTHS]; /* births that were killed */
 
-	uint32_t generation; /* last one applied in the local store */
-	struct sim_store store;
+	uint32_t generation; /* last one applied */
 	bool verbose;
 	char failure[256]; /* first violation, "" while all is well */
 };

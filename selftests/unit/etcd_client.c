@@ -13,9 +13,9 @@
 
 #include "check.h"
 #include "log.h"
-#include "sync/etcd/client.h"
+#include "sync/etcd/etcd.h"
+#include "util.h"
 
-#define PREFIX	    "/dfw/test/"
 #define CONNECTIONS 16
 #define REQUEST_MAX (2 << 20)
 #define HEADER                                                                                    \
@@ -35,10 +35,11 @@ struct server {
 	char url[64];
 	struct connection connections[CONNECTIONS];
 	/* The whole HTTP answer to each kind of request; NULL: no answer. */
-	const char *range, *txn, *watch, *login;
+	const char *range, *txn, *grant, *keepalive, *login;
 	bool close; /* after the answer */
-	unsigned int ranges, txns, watches, logins;
-	char last[65536]; /* the last request that was no watch */
+	unsigned int ranges, txns, keepalives, logins;
+	char last[65536]; /* the last request */
+	char last_txn[4096];
 };
 
 static void server_open(struct server *server)
@@ -75,9 +76,11 @@ static void server_close(struct server *server)
 
 static const char *answer_to(struct server *server, const char *request)
 {
-	if (!strncmp(request, "POST /v3/watch ", 15)) {
-		server->watches++;
-		return server->watch;
+	if (strstr(request, "POST /v3/lease/grant "))
+		return server->grant;
+	if (strstr(request, "POST /v3/lease/keepalive ")) {
+		server->keepalives++;
+		return server->keepalive;
 	}
 	snprintf(server->last, sizeof(server->last), "%s", request);
 	if (!strncmp(request, "POST /v3/kv/range ", 18)) {
@@ -85,6 +88,7 @@ static const char *answer_to(struct server *server, const char *request)
 		return server->range;
 	}
 	if (!strncmp(request, "POST /v3/kv/txn ", 16)) {
+		snprintf(server->last_txn, sizeof(server->last_txn), "%s", request);
 		server->txns++;
 		return server->txn;
 	}
@@ -157,109 +161,8 @@ static void server_serve(struct server *server)
 
 struct host {
 	struct etcd *etcd;
-	int64_t leap; /* the leap of its clock */
-	unsigned int learned, empty, committed, came;
-	uint64_t revision;
-	struct manifest manifest;
-	int result;
-	bool unknown_writer;
-	uint64_t reads, others_read; /* identities of stores */
-	uint8_t object[ETCD_CHUNK + 1000];
-	uint32_t object_nr; /* 0: it is not here */
+	int64_t leap; /* how far its clock is ahead */
 };
-
-static uint64_t host_random(void *data)
-{
-	(void)data;
-	return 4; /* backoff draws the least */
-}
-
-/* The signature is only a hash, because these tests care about the signed bytes. */
-static int host_sign(void *data, const void *bytes, size_t nr, uint8_t *signature,
-		     uint16_t *signature_nr)
-{
-	(void)data;
-	*signature_nr = 32;
-	return crypto_generichash(signature, 32, bytes, nr, NULL, 0);
-}
-
-static int host_verify(void *data, uint32_t writer, const void *bytes, size_t nr,
-		       struct slice signature)
-{
-	const struct host *host = data;
-	uint8_t expected[32];
-
-	if (host->unknown_writer || writer > 9)
-		return -ENOKEY;
-	crypto_generichash(expected, sizeof(expected), bytes, nr, NULL, 0);
-	return signature.nr == 32 && !memcmp(signature.bytes, expected, 32) ? 0 : -EKEYREJECTED;
-}
-
-static void name_of(const void *bytes, size_t nr, struct digest *name)
-{
-	crypto_generichash(name->bytes, sizeof(name->bytes), bytes, nr, NULL, 0);
-}
-
-static const uint8_t *host_object_get(void *data, const struct digest *name, uint32_t *nr)
-{
-	struct host *host = data;
-	struct digest mine;
-
-	name_of(host->object, host->object_nr, &mine);
-	*nr = host->object_nr;
-	return host->object_nr && !memcmp(&mine, name, sizeof(mine)) ? host->object : NULL;
-}
-
-static int host_object_put(void *data, const struct digest *name, const uint8_t *bytes, uint32_t nr)
-{
-	struct host *host = data;
-	struct digest its;
-
-	name_of(bytes, nr, &its);
-	if (memcmp(&its, name, sizeof(its)) != 0)
-		return -EBADMSG;
-	memcpy(host->object, bytes, nr);
-	host->object_nr = nr;
-	return 0;
-}
-
-static void host_learned(void *data, uint64_t revision, const struct manifest *manifest,
-			 uint32_t writer)
-{
-	struct host *host = data;
-
-	(void)writer;
-	host->revision = revision;
-	if (manifest) {
-		host->manifest = *manifest;
-		host->learned++;
-	} else {
-		host->empty++;
-	}
-}
-
-static void host_committed(void *data, int result)
-{
-	struct host *host = data;
-
-	host->result = result;
-	host->committed++;
-}
-
-static void host_object_came(void *data)
-{
-	((struct host *)data)->came++;
-}
-
-static void host_reads(void *data, uint64_t store)
-{
-	((struct host *)data)->reads = store;
-}
-
-static uint64_t host_others_read(void *data)
-{
-	return ((struct host *)data)->others_read;
-}
 
 static int64_t real_ms(void)
 {
@@ -279,28 +182,16 @@ static int host_open(struct host *host, const char *const *urls, size_t nr,
 {
 	const struct etcd_config config = {
 		.http = {.urls = urls, .nr_urls = nr},
-		.prefix = PREFIX,
+		.key = "/dfw/test/writer",
 		.password_file = password_file,
-		.host = 1,
-		.random = host_random,
-		.data = host,
-		.sign = host_sign,
-		.verify = host_verify,
-		.object_get = host_object_get,
-		.object_put = host_object_put,
-		.learned = host_learned,
-		.committed = host_committed,
-		.object_came = host_object_came,
-		.reads = host_reads,
-		.others_read = host_others_read,
+		.poll_ms = 10,
 	};
 
 	*host = (struct host){0};
 	return etcd_open(&config, now_of(host), &host->etcd);
 }
 
-/* Serves both until `condition` holds, for at most `ms` of real time, and returns whether it holds.
- * The client's clock skips its own pauses, so only the network takes time. */
+/* Serves both until `condition` holds, for at most `ms` of real time, and checks it. */
 #define UNTIL(ms, here, there, condition)                \
 	({                                               \
 		int64_t end_ = real_ms() + (ms);         \
@@ -315,10 +206,6 @@ static void turn(struct server *server, struct host *host)
 
 	server_serve(server);
 	poll(&ready, 1, 1);
-	/* Skip a pause of the client if no request is in flight. curl's timers run in real time. */
-	if (!host->etcd->call && etcd_next(host->etcd) > now_of(host) &&
-	    etcd_next(host->etcd) != INT64_MAX && http_next(host->etcd->http) == INT64_MAX)
-		host->leap += etcd_next(host->etcd) - now_of(host);
 	etcd_serve(host->etcd, now_of(host));
 }
 
@@ -365,91 +252,23 @@ static void to_base64(char *text, size_t capacity, const void *bytes, size_t nr)
 	sodium_bin2base64(text, capacity, bytes, nr, sodium_base64_VARIANT_ORIGINAL);
 }
 
-/* A record as the client of host `writer` would write it. */
-static uint16_t record_of(const struct manifest *manifest, uint32_t writer,
-			  uint8_t bytes[RECORD_MAX])
+/* The answer to a read of the key. */
+static const char *key_answer(int revision, const char *value, int lease)
 {
-	uint8_t covered[RECORD_SIGNED_MAX], signature[32];
-	uint16_t nr, signature_nr;
-	size_t covered_nr;
+	char body[512], value64[128];
 
-	if (record_begin(manifest, writer, bytes, &nr))
-		abort();
-	covered_nr = record_signed(PREFIX, (struct slice){bytes, nr}, covered);
-	host_sign(NULL, covered, covered_nr, signature, &signature_nr);
-	if (record_end((struct slice){signature, signature_nr}, bytes, &nr))
-		abort();
-	return nr;
+	to_base64(value64, sizeof(value64), value, strlen(value));
+	snprintf(body, sizeof(body),
+		 "{" HEADER
+		 ",\"kvs\":[{\"mod_revision\":\"%d\",\"lease\":\"%d\",\"value\":\"%s\"}]}",
+		 revision, revision, lease, value64);
+	return http(body);
 }
 
-static const char *pair_of(const char *key, int revision, const void *bytes, size_t nr)
+static struct etcd_status status_of(const struct host *host)
 {
-	char *text = text_new();
-	char key64[512], value64[4096];
-
-	to_base64(key64, sizeof(key64), key, strlen(key));
-	to_base64(value64, sizeof(value64), bytes, nr);
-	snprintf(text, sizeof(texts[0]),
-		 "{\"key\":\"%s\",\"create_revision\":\"1\",\"mod_revision\":\"%d\",\"version\":"
-		 "\"1\",\"value\":\"%s\"}",
-		 key64, revision, value64);
-	return text;
+	return etcd_status(host->etcd, now_of(host));
 }
-
-static const char *range_of(int revision, const char *pair)
-{
-	char *text = text_new();
-
-	snprintf(text, sizeof(texts[0]),
-		 pair ? "{" HEADER ",\"kvs\":[%s],\"count\":\"1\"}" : "{" HEADER "}", revision,
-		 pair);
-	return http(text);
-}
-
-static const char *manifest_answer(int revision, const struct manifest *manifest, uint32_t writer)
-{
-	uint8_t bytes[RECORD_MAX];
-	uint16_t nr = record_of(manifest, writer, bytes);
-
-	return range_of(revision, pair_of(PREFIX "manifest", revision, bytes, nr));
-}
-
-/* An answer with a manifest, from a store that has an identity. */
-static const char *store_answer(const char *identity, int revision, const struct manifest *manifest)
-{
-	uint8_t bytes[RECORD_MAX];
-	uint16_t nr = record_of(manifest, 3, bytes);
-	char *pairs = text_new();
-
-	snprintf(pairs, sizeof(texts[0]), "%s,%s",
-		 pair_of(PREFIX "identity", 1, identity, strlen(identity)),
-		 pair_of(PREFIX "manifest", revision, bytes, nr));
-	return range_of(revision, pairs);
-}
-
-static const char *swapped(int revision)
-{
-	char *text = text_new();
-
-	snprintf(text, sizeof(texts[0]), "{" HEADER ",\"succeeded\":true,\"responses\":[]}",
-		 revision);
-	return http(text);
-}
-
-static const char *not_swapped(int revision, const char *pair)
-{
-	char *text = text_new();
-
-	snprintf(text, sizeof(texts[0]),
-		 pair ? "{" HEADER
-			",\"responses\":[{\"response_range\":{\"kvs\":[%s],\"count\":\"1\"}}]}"
-		      : "{" HEADER ",\"responses\":[{\"response_range\":{}}]}",
-		 revision, pair);
-	return http(text);
-}
-
-static const struct manifest five = {.term = 1, .active = {.number = 5}};
-static const struct manifest six = {.term = 1, .active = {.number = 5}, .prepared = {.number = 6}};
 
 static void open_both(struct server *server, struct host *host)
 {
@@ -464,91 +283,6 @@ static void close_both(struct server *server, struct host *host)
 {
 	etcd_close(host->etcd);
 	server_close(server);
-}
-
-/* ---- Tests ----------------------------------------------------------------------------------- */
-
-static void reading(void)
-{
-	static struct server server;
-	static struct host host;
-	uint8_t bytes[RECORD_MAX];
-	uint16_t nr;
-
-	TEST("a manifest is read, and read again later")
-	{
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		UNTIL(30000, &server, &host, host.learned >= 2);
-		CHECK(host.revision == 12 && host.manifest.active.number == 5 && !host.empty);
-		CHECK(etcd_status(host.etcd).reachable);
-		CHECK(etcd_counters(host.etcd)->reads >= 2);
-		close_both(&server, &host);
-	}
-	TEST("a store without a manifest is reported as such")
-	{
-		open_both(&server, &host);
-		server.range = range_of(3, NULL);
-		UNTIL(30000, &server, &host, host.empty);
-		CHECK(host.revision == 0 && !host.learned);
-		close_both(&server, &host);
-	}
-	TEST("a manifest with a wrong signature counts as missing, at its revision")
-	{
-		open_both(&server, &host);
-		nr = record_of(&five, 3, bytes);
-		bytes[nr - 1] ^= 1;
-		server.range = range_of(9, pair_of(PREFIX "manifest", 8, bytes, nr));
-		UNTIL(30000, &server, &host, host.empty);
-		CHECK(host.revision == 8 && !host.learned);
-		CHECK(etcd_counters(host.etcd)->bad_signatures == 1);
-		close_both(&server, &host);
-	}
-	TEST("a manifest signed for another cluster counts as missing")
-	{
-		uint8_t covered[RECORD_SIGNED_MAX], signature[32];
-		uint16_t signature_nr;
-		size_t covered_nr;
-
-		open_both(&server, &host);
-		record_begin(&five, 3, bytes, &nr);
-		covered_nr = record_signed("/dfw/other/", (struct slice){bytes, nr}, covered);
-		host_sign(NULL, covered, covered_nr, signature, &signature_nr);
-		record_end((struct slice){signature, signature_nr}, bytes, &nr);
-		server.range = range_of(9, pair_of(PREFIX "manifest", 8, bytes, nr));
-		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->bad_signatures);
-		CHECK(!host.learned);
-		close_both(&server, &host);
-	}
-	TEST("a manifest of a writer that is not known yet is left alone")
-	{
-		open_both(&server, &host);
-		host.unknown_writer = true;
-		server.range = manifest_answer(12, &five, 3);
-		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->unknown_writers >= 2);
-		CHECK(!host.learned && !host.empty);
-		host.unknown_writer = false;
-		UNTIL(30000, &server, &host, host.learned);
-		close_both(&server, &host);
-	}
-	TEST("a record that only a newer version can read is left alone")
-	{
-		open_both(&server, &host);
-		nr = record_of(&five, 3, bytes);
-		bytes[1] = PROTOCOL_VERSION + 1;
-		server.range = range_of(9, pair_of(PREFIX "manifest", 8, bytes, nr));
-		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->too_new);
-		CHECK(!host.learned && !host.empty);
-		close_both(&server, &host);
-	}
-	TEST("a value that is not a record counts as missing")
-	{
-		open_both(&server, &host);
-		server.range = range_of(9, pair_of(PREFIX "manifest", 8, "\1\1garbage", 9));
-		UNTIL(30000, &server, &host, host.empty);
-		CHECK(etcd_counters(host.etcd)->bad_records == 1 && host.revision == 8);
-		close_both(&server, &host);
-	}
 }
 
 static char *huge(size_t nr)
@@ -590,10 +324,7 @@ static void nonsense(void)
 		BODY("a number beyond 64 bits",
 		     "{\"header\":{\"cluster_id\":\"99999999999999999999\"}}"),
 		BODY("a number that is a list", "{\"header\":{\"cluster_id\":[]}}"),
-		BODY("a value that is not base64",
-		     KNOWN ",\"kvs\":[{\"key\":\"YQ==\",\"value\":\"$$$$\"}]}"),
-		BODY("a pair without a key", KNOWN ",\"kvs\":[{}]}"),
-		BODY("a key with a NUL", KNOWN ",\"kvs\":[{\"key\":\"AAA=\"}]}"),
+		BODY("a pair without a revision", KNOWN ",\"kvs\":[{}]}"),
 		BODY("pairs that are not a list", KNOWN ",\"kvs\":\"no\"}"),
 		BODY("a member twice", KNOWN ",\"header\":{\"cluster_id\":\"8\"}}"),
 		RAW("no HTTP", bad_answers, "hello\r\n\r\n", true),
@@ -631,12 +362,12 @@ static void nonsense(void)
 			server.range = cases[i].body ? http(cases[i].body) : cases[i].answer;
 			server.close = cases[i].close;
 			UNTIL(30000, &server, &host, *counter >= 2);
-			CHECK(!host.learned && !host.empty && !etcd_status(host.etcd).reachable);
-			CHECK(etcd_status(host.etcd).error[0]);
+			CHECK(!status_of(&host).key.host && !status_of(&host).reachable);
+			CHECK(status_of(&host).error[0]);
 			server.close = false;
-			server.range = manifest_answer(12, &five, 3);
-			UNTIL(30000, &server, &host, host.learned);
-			CHECK(!etcd_status(host.etcd).error[0]);
+			server.range = key_answer(12, "3 4", 66);
+			UNTIL(30000, &server, &host, status_of(&host).key.host);
+			CHECK(!status_of(&host).error[0]);
 			close_both(&server, &host);
 		}
 	}
@@ -649,21 +380,21 @@ static void nonsense(void)
 		server.close = true;
 		UNTIL(30000, &server, &host,
 		      etcd_counters(host.etcd)->oversized || etcd_counters(host.etcd)->unreachable);
-		CHECK(!host.learned && !host.empty);
+		CHECK(!status_of(&host).key.host);
 		close_both(&server, &host);
 	}
 	TEST("no answer at all is a timeout")
 	{
 		open_both(&server, &host);
 		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->timeouts);
-		CHECK(!etcd_status(host.etcd).reachable);
+		CHECK(!status_of(&host).reachable);
 		close_both(&server, &host);
 	}
 }
 
 static void endpoints(void)
 {
-	static struct server server, other;
+	static struct server server;
 	static struct host host;
 
 	TEST("an endpoint that refuses connections is passed over")
@@ -671,59 +402,12 @@ static void endpoints(void)
 		const char *const urls[] = {"http://127.0.0.1:1", server.url};
 
 		server_open(&server);
-		server.range = manifest_answer(12, &five, 3);
+		server.range = key_answer(12, "3 4", 66);
 		CHECK(!host_open(&host, urls, 2, NULL));
-		UNTIL(30000, &server, &host, host.learned);
+		UNTIL(30000, &server, &host, status_of(&host).key.host);
 		CHECK(etcd_counters(host.etcd)->failovers == 1 &&
 		      etcd_counters(host.etcd)->unreachable == 1);
-		CHECK_TEXT(etcd_status(host.etcd).endpoint, server.url);
-		close_both(&server, &host);
-	}
-	TEST("an endpoint that holds another store is not read")
-	{
-		const char *const urls[] = {server.url, other.url};
-
-		server_open(&server);
-		server_open(&other);
-		server.range = store_answer("6774a00000000001", 12, &five);
-		other.range = store_answer("6774a00000000002", 99, &six);
-		CHECK(!host_open(&host, urls, 2, NULL));
-		UNTIL(30000, &server, &host, host.learned);
-		server.range = refusal_of(14, "etcdserver: no leader");
-		for (unsigned int i = 0; i < 2000 && !etcd_counters(host.etcd)->foreign; i++) {
-			server_serve(&other);
-			turn(&server, &host);
-		}
-		CHECK(etcd_counters(host.etcd)->foreign >= 1);
-		CHECK(!host.empty && host.revision == 12);
-		/* It is not read even if the first endpoint stays away for long. */
-		for (unsigned int i = 0; i < 200 && etcd_counters(host.etcd)->foreign < 5; i++) {
-			server_serve(&other);
-			turn(&server, &host);
-		}
-		CHECK(host.revision == 12);
-		server_close(&other);
-		close_both(&server, &host);
-	}
-	TEST("a store that all endpoints hold is read, even if it replaces another")
-	{
-		open_both(&server, &host);
-		server.range = store_answer("6774a00000000001", 12, &five);
-		UNTIL(30000, &server, &host, host.learned);
-		server.range = store_answer("6774a00000000002", 3, &six);
-		UNTIL(30000, &server, &host, host.revision == 3);
-		close_both(&server, &host);
-	}
-	TEST("a store that is older than the one that other hosts read is read, a newer one not")
-	{
-		open_both(&server, &host);
-		host.others_read = 0x6774a00000000002;
-		server.range = store_answer("6774a00000000003", 12, &five);
-		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->foreign >= 2);
-		CHECK(!host.learned && !host.reads);
-		server.range = store_answer("6774a00000000001", 12, &five);
-		UNTIL(30000, &server, &host, host.learned);
-		CHECK(host.reads == 0x6774a00000000001);
+		CHECK_TEXT(status_of(&host).endpoint, server.url);
 		close_both(&server, &host);
 	}
 	TEST("a URL is scheme, host and port")
@@ -746,264 +430,75 @@ static void endpoints(void)
 	}
 }
 
-static void writing(void)
+/* Host 2 campaigns for term 5 against revision 12, and gets the lease 77. etcd answers `txn`. */
+static void campaign(struct server *server, struct host *host, const char *txn)
 {
-	static struct server server;
-	static struct host host;
-	uint8_t bytes[RECORD_MAX];
-	uint16_t nr;
-
-	TEST("a swap that succeeds is learned, then reported")
-	{
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		server.txn = swapped(13);
-		UNTIL(30000, &server, &host, host.learned);
-		CHECK(!etcd_commit(host.etcd, 12, &six));
-		CHECK(etcd_commit(host.etcd, 12, &six) == -EBUSY);
-		UNTIL(30000, &server, &host, host.committed);
-		CHECK(host.result == 0 && host.revision == 13 &&
-		      host.manifest.prepared.number == 6);
-		CHECK(server.txns == 1);
-		close_both(&server, &host);
-	}
-	TEST("a swap that finds another manifest says so, and that manifest is learned")
-	{
-		struct manifest theirs = six;
-
-		theirs.prepared.number = 7;
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		nr = record_of(&theirs, 2, bytes);
-		server.txn = not_swapped(14, pair_of(PREFIX "manifest", 14, bytes, nr));
-		UNTIL(30000, &server, &host, host.learned);
-		etcd_commit(host.etcd, 12, &six);
-		UNTIL(30000, &server, &host, host.committed);
-		CHECK(host.result == -EAGAIN && host.revision == 14 &&
-		      host.manifest.prepared.number == 7);
-		CHECK(etcd_counters(host.etcd)->conflicts == 1);
-		close_both(&server, &host);
-	}
-	TEST("a swap whose answer was lost has happened if its record is in the store")
-	{
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		UNTIL(30000, &server, &host, host.learned);
-		server.txn = "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{\"head";
-		server.close = true;
-		etcd_commit(host.etcd, 12, &six);
-		UNTIL(30000, &server, &host, server.txns);
-		nr = record_of(&six, 1, bytes);
-		server.txn = not_swapped(13, pair_of(PREFIX "manifest", 13, bytes, nr));
-		server.close = false;
-		UNTIL(30000, &server, &host, host.committed);
-		CHECK(host.result == 0 && host.revision == 13 &&
-		      host.manifest.prepared.number == 6);
-		close_both(&server, &host);
-	}
-	TEST("the outcome of an unanswered swap is unknown")
-	{
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		UNTIL(30000, &server, &host, host.learned);
-		server.txn = "";
-		server.close = true;
-		etcd_commit(host.etcd, 12, &six);
-		UNTIL(30000, &server, &host, server.txns >= 2);
-		host.leap += 10000;
-		UNTIL(30000, &server, &host, host.committed);
-		CHECK(host.result == -ETIMEDOUT && etcd_counters(host.etcd)->unknown_writes == 1);
-		close_both(&server, &host);
-	}
-	TEST("a swap that could not be sent did not happen")
-	{
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		UNTIL(30000, &server, &host, host.learned);
-		for (size_t i = 0; i < CONNECTIONS; i++)
-			connection_close(&server.connections[i]);
-		close(server.listener);
-		server.listener = -1;
-		etcd_commit(host.etcd, 12, &six);
-		UNTIL(30000, &server, &host, host.committed);
-		CHECK(host.result == -EHOSTUNREACH);
-		close_both(&server, &host);
-	}
-	TEST("a full store is reported")
-	{
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		UNTIL(30000, &server, &host, host.learned);
-		server.txn = refusal_of(8, "etcdserver: mvcc: database space exceeded");
-		etcd_commit(host.etcd, 12, &six);
-		UNTIL(30000, &server, &host, host.committed);
-		CHECK(host.result == -ENOSPC && etcd_counters(host.etcd)->refused >= 1);
-		close_both(&server, &host);
-	}
-	TEST("a write that the user has no permission for is reported")
-	{
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		UNTIL(30000, &server, &host, host.learned);
-		server.txn = refusal_of(7, "etcdserver: permission denied");
-		etcd_commit(host.etcd, 12, &six);
-		UNTIL(30000, &server, &host, host.committed);
-		CHECK(host.result == -EACCES && etcd_counters(host.etcd)->refused >= 1);
-		close_both(&server, &host);
-	}
-	TEST("an object that is here goes up in chunks, its size last, before the swap names it")
-	{
-		struct manifest next = six;
-
-		open_both(&server, &host);
-		server.range = range_of(12, NULL);
-		server.txn = swapped(13);
-		UNTIL(30000, &server, &host, host.empty);
-		memset(host.object, 'x', sizeof(host.object));
-		host.object_nr = sizeof(host.object);
-		next.prepared.nr_objects = 1;
-		name_of(host.object, host.object_nr, &next.prepared.objects[0]);
-		etcd_commit(host.etcd, 0, &next);
-		UNTIL(30000, &server, &host, host.committed);
-		CHECK(host.result == 0 && server.txns == 4);
-		CHECK(etcd_counters(host.etcd)->objects_put == 1);
-		close_both(&server, &host);
-	}
-	TEST("a missing object aborts a write")
-	{
-		struct manifest next = six;
-
-		open_both(&server, &host);
-		server.range = range_of(12, NULL);
-		UNTIL(30000, &server, &host, host.empty);
-		next.prepared.nr_objects = 1;
-		etcd_commit(host.etcd, 0, &next);
-		UNTIL(30000, &server, &host, host.committed);
-		CHECK(host.result == -ENOENT && server.txns == 0);
-		close_both(&server, &host);
+	open_both(server, host);
+	server->range = key_answer(12, "3 4", 66);
+	server->grant = http(KNOWN ",\"ID\":\"77\",\"TTL\":\"8\"}");
+	server->keepalive = http("{\"result\":" KNOWN ",\"ID\":\"77\",\"TTL\":\"8\"}}");
+	server->txn = txn;
+	for (int64_t end = real_ms() + 30000; !server->txns && real_ms() < end;) {
+		etcd_campaign(host->etcd, now_of(host), 2, 5);
+		turn(server, host);
 	}
 }
 
-static void objects(void)
+static void win(struct server *server, struct host *host, const char *txn)
 {
-	static struct server server;
-	static struct host host;
-	static const char bytes[] = "a policy";
-	struct digest name;
-	char key[2 * sizeof(name.bytes) + 32], hex[2 * sizeof(name.bytes) + 1];
-	const char *size, *good, *bad;
-
-	name_of(bytes, 8, &name);
-	sodium_bin2hex(hex, sizeof(hex), name.bytes, sizeof(name.bytes));
-	snprintf(key, sizeof(key), PREFIX "object/%s", hex);
-
-	TEST("an object is taken if its hash is its name")
-	{
-		open_both(&server, &host);
-		server.range = range_of(12, NULL);
-		UNTIL(30000, &server, &host, host.empty);
-		size = range_of(12, pair_of(key, 3, "8", 1));
-		strcat(key, "/0000");
-		good = range_of(12, pair_of(key, 3, bytes, 8));
-		bad = range_of(12, pair_of(key, 3, "a Policy", 8));
-		server.range = size;
-		etcd_want(host.etcd, &name);
-		UNTIL(30000, &server, &host, host.etcd->want.total == 8 && host.etcd->call);
-		server.range = bad;
-		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->bad_objects == 1);
-		CHECK(!host.came && !host.object_nr);
-		host.etcd->want.total = 0;
-		server.range = size;
-		etcd_want(host.etcd, &name);
-		UNTIL(30000, &server, &host, host.etcd->want.total == 8 && host.etcd->call);
-		server.range = good;
-		UNTIL(30000, &server, &host, host.came == 1);
-		CHECK(host.object_nr == 8 && !memcmp(host.object, bytes, 8));
-		close_both(&server, &host);
-	}
-	TEST("a size beyond all bounds is refused")
-	{
-		open_both(&server, &host);
-		server.range = range_of(12, pair_of(key, 3, "99999999", 8));
-		etcd_want(host.etcd, &name);
-		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->bad_objects == 1);
-		CHECK(!host.came);
-		close_both(&server, &host);
-	}
+	campaign(server, host, txn);
+	CHECK(!status_of(host).leads);
+	server->range = key_answer(13, "2 5", 77);
+	UNTIL(30000, server, host, status_of(host).leads);
 }
 
-#define STREAM "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
-#define RESULT "{\"result\":{\"header\":{\"cluster_id\":\"7\",\"revision\":\"12\"}"
-
-static const char *stream_of(const char *lines)
+static void elections(void)
 {
-	char *text = text_new();
-
-	snprintf(text, sizeof(texts[0]), STREAM "%zx\r\n%s\r\n", strlen(lines), lines);
-	return text;
-}
-
-static void watching(void)
-{
+	static const char succeeded[] = KNOWN ",\"succeeded\":true}";
 	static struct server server;
 	static struct host host;
 
-	TEST("a change that a watch reports is read at once")
+	TEST("a campaign swaps the revision that was read, and the winner leads for one lease")
 	{
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		server.watch = stream_of(
-			RESULT
-			",\"created\":true}}\n" RESULT
-			",\"events\":[{\"kv\":{\"key\":\"YQ==\",\"mod_revision\":\"12\"}}]}}\n");
-		UNTIL(30000, &server, &host, etcd_status(host.etcd).watching);
-		CHECK(etcd_counters(host.etcd)->watches == 1);
-		UNTIL(30000, &server, &host, host.learned >= 2);
-		CHECK(!etcd_counters(host.etcd)->lost_events);
+		win(&server, &host, http(succeeded));
+		CHECK(strstr(server.last_txn, "\"mod_revision\":\"12\""));
+		CHECK(strstr(server.last_txn, "\"value\":\"MiA1\",\"lease\":\"77\""));
+		host.leap += ETCD_LEASE_S * 1000L;
+		CHECK(!status_of(&host).leads);
+		UNTIL(30000, &server, &host, status_of(&host).leads);
+		CHECK(server.keepalives);
+		etcd_resign(host.etcd);
+		CHECK(!status_of(&host).leads);
 		close_both(&server, &host);
 	}
-	TEST("a change that no watch reported is counted as a lost event")
+	TEST("a swap whose answer is lost still makes the host the leader")
 	{
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		server.watch = stream_of(RESULT ",\"created\":true}}\n");
-		UNTIL(30000, &server, &host, etcd_status(host.etcd).watching);
-		UNTIL(30000, &server, &host, host.learned >= 2);
-		server.range = manifest_answer(13, &six, 3);
-		UNTIL(30000, &server, &host, host.revision == 13);
-		CHECK(etcd_counters(host.etcd)->lost_events == 1);
+		win(&server, &host, refusal_of(14, "etcdserver: request timed out"));
 		close_both(&server, &host);
 	}
-	TEST("a watch whose revision was compacted is counted, and restarted after a read")
+	TEST("a key with another lease makes no leader, even if it names this host")
 	{
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		server.watch =
-			stream_of(RESULT ",\"created\":true}}\n" RESULT
-					 ",\"canceled\":true,\"compact_revision\":\"11\"}}\n");
-		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->compacted >= 2);
-		CHECK(server.watches >= 2 && host.learned >= 2);
+		campaign(&server, &host, http(KNOWN "}"));
+		server.range = key_answer(13, "2 5", 78);
+		UNTIL(30000, &server, &host, status_of(&host).key.revision == 13);
+		CHECK(!status_of(&host).leads);
 		close_both(&server, &host);
 	}
-	TEST("a watch that sends nonsense is restarted, with pauses")
+	TEST("the leader notices a key that was overwritten")
 	{
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		server.watch = stream_of("nonsense\n");
-		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->bad_answers >= 3);
-		CHECK(server.watches >= 3 && !etcd_counters(host.etcd)->watches);
-		CHECK(etcd_status(host.etcd).reachable && host.etcd->watch.failures >= 3);
+		win(&server, &host, http(succeeded));
+		server.range = key_answer(14, "2 5 and more", 77);
+		host.leap += 1000;
+		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->leases_lost);
+		CHECK(!status_of(&host).leads && etcd_counters(host.etcd)->bad_keys == 1);
 		close_both(&server, &host);
 	}
-	TEST("a watch's line without an end is cut")
+	TEST("the reason for a refused campaign outlasts later reads")
 	{
-		_cleanup_free_ char *line = huge(100000);
-
-		open_both(&server, &host);
-		server.range = manifest_answer(12, &five, 3);
-		server.watch = line;
-		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->oversized);
-		CHECK(!etcd_counters(host.etcd)->watches);
+		campaign(&server, &host, refusal_of(8, "database space exceeded"));
+		server.range = http(KNOWN "}");
+		UNTIL(30000, &server, &host, !status_of(&host).key.revision);
+		CHECK(status_of(&host).error[0]);
 		close_both(&server, &host);
 	}
 }
@@ -1030,13 +525,13 @@ static void passwords(void)
 		fchmod(fd, 0600);
 		CHECK(!host_open(&host, urls, 1, path));
 		server.login = http("{\"header\":{\"cluster_id\":\"7\"},\"token\":\"abc.1\"}");
-		server.range = manifest_answer(12, &five, 3);
-		UNTIL(30000, &server, &host, host.learned);
+		server.range = key_answer(12, "3 4", 66);
+		UNTIL(30000, &server, &host, status_of(&host).key.host);
 		CHECK(server.logins == 1 && strstr(server.last, "Authorization: abc.1"));
 		server.range = refusal_of(16, "etcdserver: invalid auth token");
 		UNTIL(30000, &server, &host, server.logins == 2);
-		server.range = manifest_answer(13, &six, 3);
-		UNTIL(30000, &server, &host, host.revision == 13);
+		server.range = key_answer(13, "3 4", 66);
+		UNTIL(30000, &server, &host, status_of(&host).key.revision == 13);
 		etcd_close(host.etcd);
 	}
 	TEST("a token that is not valid in a header is refused")
@@ -1045,7 +540,7 @@ static void passwords(void)
 		server.login =
 			http("{\"header\":{\"cluster_id\":\"7\"},\"token\":\"a\\r\\nEvil: 1\"}");
 		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->bad_answers);
-		CHECK(!host.learned);
+		CHECK(!status_of(&host).key.host);
 		etcd_close(host.etcd);
 	}
 	TEST("a wrong password is counted")
@@ -1054,8 +549,8 @@ static void passwords(void)
 		server.login = refusal_of(
 			3, "etcdserver: authentication failed, invalid user ID or password");
 		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->denied);
-		CHECK(!host.learned &&
-		      strstr(etcd_status(host.etcd).error, "authentication failed"));
+		CHECK(!status_of(&host).key.host &&
+		      strstr(status_of(&host).error, "authentication failed"));
 		etcd_close(host.etcd);
 	}
 	TEST("a certificate with a CommonName, which etcd's gateway refuses, is reported")
@@ -1066,8 +561,7 @@ static void passwords(void)
 			       "sending a request against gateway will be ignored and not used as "
 			       "expected";
 		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->bad_answers);
-		CHECK(strstr(etcd_status(host.etcd).error,
-			     "certificate for etcd has a CommonName"));
+		CHECK(strstr(status_of(&host).error, "CommonName of client"));
 		etcd_close(host.etcd);
 	}
 	server_close(&server);
@@ -1080,12 +574,9 @@ int main(void)
 	log_set_level(LOG_CRIT);
 	if (sodium_init() < 0)
 		return EXIT_FAILURE;
-	reading();
 	nonsense();
 	endpoints();
-	writing();
-	objects();
-	watching();
+	elections();
 	passwords();
 	is_3_4 = true;
 	passwords();

@@ -281,8 +281,7 @@ static void follow_ancestry(struct syncd *d)
 	}
 	if (overruled)
 		next.active = current->generation;
-	if (!d->cluster.config.etcd)
-		highest_writer(d, &next.term, &next_writer);
+	highest_writer(d, &next.term, &next_writer);
 	if (current && current->term > next.term) {
 		next.term = current->term;
 		next_writer = current->host;
@@ -359,7 +358,7 @@ static void record_manifest(struct syncd *d)
 	term = manifest.term;
 	recorded = writer;
 	policy = manifest.active.number && !has_policy_entry(ancestry, object);
-	takeover = term && !d->cluster.config.etcd && !highest_writer(d, &term, &recorded);
+	takeover = term && !highest_writer(d, &term, &recorded);
 	if (is_doubted(d, writer) && (current_revision(ancestry) || cluster_bans(d, writer)))
 		policy = takeover = false;
 	if (!policy && !takeover && !lost) {

@@ -11,7 +11,6 @@
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
-#include "sync/daemon/shared_store.h"
 #include "sync/secure/address.h"
 #include "util.h"
 
@@ -201,7 +200,6 @@ static int start_core(struct syncd *d)
 		.min_age_ms = MIN_AGE_MS,
 		.replica_capacity = REPLICA_CAPACITY,
 		.writer = cluster->config.writer,
-		.shared_store = cluster->config.etcd != NULL,
 		.restored = d->recovery.pending,
 	};
 	int r;
@@ -221,7 +219,7 @@ static int start_core(struct syncd *d)
 		vports_start(d);
 	r = restore_manifest(d);
 	if (r == 0)
-		r = shared_store_open(d);
+		r = election_start(d);
 	if (r == 0)
 		r = sync_start(cluster->sync);
 	if (r < 0)
@@ -257,7 +255,6 @@ static void stop(struct syncd *d)
 	if (cluster->sync) {
 		recovery_stop(d);
 		queries_stop(d);
-		generations_stop(d);
 		group_changes_stop(d);
 		ancestry_stop(d);
 		cluster_log_stop(d);
@@ -266,7 +263,7 @@ static void stop(struct syncd *d)
 		registry_file_close(d);
 		vport_records_free(&d->vport_records);
 	}
-	shared_store_close(d);
+	election_stop(d);
 	sync_free(cluster->sync);
 	cluster->sync = NULL;
 	if (cluster->xport) {
@@ -505,7 +502,7 @@ void cluster_turn(struct syncd *d)
 		return;
 	if (d->loop.now_ms >= xport_next(cluster->xport))
 		xport_serve(cluster->xport, d->loop.now_ms);
-	shared_store_turn(d);
+	election_turn(d);
 	if (d->loop.now_ms >= sync_next(cluster->sync))
 		sync_tick(cluster->sync, d->loop.now_ms);
 	loop_wake(&d->loop, xport_next(cluster->xport));

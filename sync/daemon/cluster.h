@@ -16,7 +16,6 @@ struct syncd;
 struct cluster {
 	struct sync *sync;   /* NULL: in no cluster, or not ready yet */
 	struct xport *xport; /* exists while `sync` does */
-	struct etcd *etcd;   /* the policy store, if it is not the local one */
 	struct cluster_config config;
 	struct sync_env env;
 	struct identity *identity; /* a copy, for signing */

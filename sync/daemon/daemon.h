@@ -11,6 +11,7 @@
 #include "sync/daemon/cluster.h"
 #include "sync/daemon/datapath.h"
 #include "sync/daemon/disk.h"
+#include "sync/daemon/election.h"
 #include "sync/daemon/generations.h"
 #include "sync/daemon/group_changes.h"
 #include "sync/daemon/cluster_log.h"
@@ -47,6 +48,7 @@ struct syncd {
 	struct remote remote;
 	struct vport_records vport_records;
 	struct peers peers;
+	struct election election;
 	struct generations generations;
 	struct cluster_log log;
 	struct ancestry ancestry;

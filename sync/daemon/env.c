@@ -6,7 +6,6 @@
 
 #include "log.h"
 #include "sync/daemon/daemon.h"
-#include "sync/daemon/shared_store.h"
 
 static uint64_t env_random(void *data)
 {
@@ -158,8 +157,6 @@ const struct sync_env cluster_env = {
 	.policy_keep = env_policy_keep,
 	.policy_prepare = env_policy_prepare,
 	.policy_flip = env_policy_flip,
-	.policy_commit = shared_store_commit,
-	.object_want = shared_store_want,
 	.vport_prepare = datapath_prepare,
 	.vport_final = datapath_final,
 	.vport_pause = datapath_pause,

@@ -11,7 +11,6 @@
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
-#include "sync/daemon/shared_store.h"
 #include "api/pins/view_pins.h"
 
 #define OBJECT_MAX (16 << 20) /* the largest object that the core transfers */
@@ -441,12 +440,9 @@ int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const jso
 
 	if (r < 0)
 		return r;
-	if (!shared_store_writable(d)) {
-		shared_store_explain(d, -EPERM);
-		return -EPERM;
-	}
-	if (d->cluster.config.etcd)
-		return fail(-EINVAL, "the policy store is shared: every host may write it");
+	if (!signatures_operator(d, d->cluster.host))
+		return fail(-EPERM, "only a host that is an operator may write the policy: others "
+				    "would not follow this one");
 	r = wait_begin(d, call, 0, false, LEARN_MS, json_deep_copy(arguments));
 	if (r == 0)
 		d->generations.waits->takeover = true;
@@ -480,8 +476,6 @@ struct apply {
 	enum apply_state {
 		APPLY_CHECKING, /* dfwd of this host looks at it */
 		APPLY_READY,
-		APPLY_COMMITTING, /* at most one: the store takes one write at a time */
-		APPLY_LOST,	  /* the core was stopped during the write */
 		APPLY_ENDED,
 	} state;
 	int64_t again_ms;
@@ -521,7 +515,7 @@ uint32_t generations_writer(const struct syncd *d)
 	uint32_t writer;
 
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	if (d->cluster.config.etcd || (!writer && d->cluster.config.writer))
+	if (!writer && d->cluster.config.writer)
 		return d->cluster.host;
 	return writer ?: FIRST_HOST;
 }
@@ -532,38 +526,6 @@ static int refuse_writing(const struct syncd *d)
 		-EPERM,
 		"host %s is not the writer of the policy: `dfwctl cluster takeover` makes it so",
 		d->cluster.config.name);
-}
-
-static struct apply *committing(const struct syncd *d)
-{
-	struct apply *apply = d->generations.applies;
-
-	while (apply && apply->state != APPLY_COMMITTING)
-		apply = apply->next_apply;
-	return apply;
-}
-
-/* The store may answer after the apply has timed out and was freed. */
-static void on_committed(void *data, int result)
-{
-	struct syncd *d = data;
-	struct apply *apply = committing(d);
-
-	if (!apply)
-		return;
-	if (result == -EAGAIN) {
-		apply->state = APPLY_READY;
-		apply->again_ms = d->loop.now_ms + AGAIN_MS;
-		return;
-	}
-	if (result < 0) {
-		shared_store_explain(d, result);
-		apply_fail(apply, result);
-		return;
-	}
-	d->generations.written = apply->next;
-	log_notice("policy generation %u is in the store", apply->next.number);
-	apply_end(apply, apply->next.number, WRITE_DONE);
 }
 
 static int keep_object(struct syncd *d, const json_t *object, struct digest *name)
@@ -660,13 +622,12 @@ static bool is_unchanged(const struct apply *apply)
 {
 	_cleanup_json_ json_t *active = NULL;
 	_cleanup_arena_ struct arena arena = {};
-	const struct etcd_connection *etcd = shared_store_status(apply->d, &arena);
 	const struct policy_fork_list forks = ancestry_forks(apply->d, &arena);
 	struct manifest manifest;
 	uint32_t writer;
 
 	sync_policy_manifest(apply->d->cluster.sync, &manifest, &writer);
-	if (manifest.prepared.number || forks.nr || (etcd && !etcd->reachable))
+	if (manifest.prepared.number || forks.nr)
 		return false;
 	active = stored_bundle(apply->d, &manifest.active);
 	return active && !json_object_get(active, "confirm") && bundle_equal(active, apply->object);
@@ -688,52 +649,66 @@ static void place_in_ancestry(const struct apply *apply)
 						: d->generations.dfwd_object));
 }
 
-/* One after the other: while a generation is on its way the next one waits. */
+/* Returns 0, -EAGAIN while the previous generation is being distributed, or fail(). */
+static int write_generation(struct apply *apply, const struct generation *active)
+{
+	struct syncd *d = apply->d;
+	int r;
+
+	apply->next = (struct generation){.number = next_generation_number(d), .nr_objects = 1};
+	place_in_ancestry(apply);
+	r = keep_starts(apply, active);
+	if (r < 0)
+		return r;
+	r = keep_object(d, apply->object, &apply->next.objects[0]);
+	if (r < 0)
+		return r;
+	r = sync_policy_propose(d->cluster.sync, &apply->next);
+	if (r == -EPERM)
+		return refuse_writing(d);
+	if (r < 0 && r != -EAGAIN)
+		return fail(r, "cannot write the policy: %s; nothing was changed", strerror(-r));
+	return r;
+}
+
+/* Ends the apply, or leaves it for another try. */
 static void commit(struct apply *apply)
 {
 	struct syncd *d = apply->d;
-	struct generation_store store = sync_policy_store(d->cluster.sync);
-	struct generation active;
-	int r = store.get(store.data, &active);
+	const bool timed_out = d->loop.now_ms >= apply->deadline_ms;
+	struct manifest manifest;
+	uint32_t writer;
+	int r;
 
-	if (still_learns(d, apply->learn_ms)) {
-		apply->again_ms = d->loop.now_ms + AGAIN_MS;
+	apply->again_ms = d->loop.now_ms + AGAIN_MS;
+	if (still_learns(d, apply->learn_ms))
+		return;
+	if (!election_permits_writing(d)) {
+		if (timed_out)
+			apply_fail(apply, election_refuse_writing(d));
 		return;
 	}
-	if (r == 0 && is_stale(apply, &active)) {
-		apply_end(apply, active.number, WRITE_STALE);
+	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
+	if (is_stale(apply, &manifest.active)) {
+		apply_end(apply, manifest.active.number, WRITE_STALE);
 		return;
 	}
-	if (r == 0 && is_unchanged(apply)) {
-		apply_end(apply, active.number, WRITE_UNCHANGED);
+	if (is_unchanged(apply)) {
+		apply_end(apply, manifest.active.number, WRITE_UNCHANGED);
 		return;
 	}
-	apply->next = (struct generation){.number = next_generation_number(d), .nr_objects = 1};
-	apply->state = APPLY_COMMITTING;
-	place_in_ancestry(apply);
-	if (r == 0)
-		r = keep_starts(apply, &active);
-	if (r == 0 && (r = keep_object(d, apply->object, &apply->next.objects[0])) < 0) {
+	r = write_generation(apply, &manifest.active);
+	if (r == -EAGAIN && !timed_out)
+		return;
+	if (r == -EAGAIN)
+		fail(r, "another generation is being distributed; nothing was changed");
+	if (r < 0) {
 		apply_fail(apply, r);
 		return;
 	}
-	if (r == 0)
-		r = store.cas(store.data, active.number, &apply->next, on_committed, d);
-	if (r == 0)
-		return;
-	if (r == -EPERM && !d->cluster.config.etcd) {
-		apply_fail(apply, refuse_writing(d));
-	} else if ((r == -EAGAIN || r == -EBUSY || r == -ENOTCONN) &&
-		   d->loop.now_ms < apply->deadline_ms) {
-		apply->state = APPLY_READY;
-		apply->again_ms = d->loop.now_ms + AGAIN_MS;
-	} else {
-		if (r == -EAGAIN || r == -EBUSY)
-			fail(r, "another generation is being distributed; nothing was changed");
-		else
-			shared_store_explain(d, r);
-		apply_fail(apply, r);
-	}
+	d->generations.written = apply->next;
+	log_notice("policy generation %u is in the store", apply->next.number);
+	apply_end(apply, apply->next.number, WRITE_DONE);
 }
 
 static void on_policy_checked(void *data, int status, const struct link_packet *packet)
@@ -775,17 +750,6 @@ static json_t *object_json(const json_t *arguments)
 		"confirm", json_object_get(arguments, "confirm"));
 }
 
-/* Refuses early, before dfwd compiles the policy. */
-static int may_write_policy(struct syncd *d)
-{
-	if (generations_writer(d) != d->cluster.host)
-		return refuse_writing(d);
-	if (!d->cluster.config.etcd || shared_store_writable(d))
-		return 0;
-	shared_store_explain(d, -EPERM);
-	return -EPERM;
-}
-
 /* Arguments that dfwd's check needs, and that are no part of the generation. */
 static const char *const check_options[] = {"force", "allow_lockout", "by_follower"};
 
@@ -795,8 +759,9 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 	_cleanup_free_ struct apply *apply = calloc(1, sizeof(*apply));
 	int r = cluster_ready(d);
 
-	if (r == 0)
-		r = may_write_policy(d);
+	/* Refuse early, before dfwd compiles the policy. */
+	if (r == 0 && generations_writer(d) != d->cluster.host)
+		r = refuse_writing(d);
 	if (r < 0)
 		return r;
 	if (!object) {
@@ -829,15 +794,6 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 
 /* ---- Turns ----------------------------------------------------------------------------------- */
 
-static bool is_stuck(const struct syncd *d, const struct apply *apply)
-{
-	if (apply->state == APPLY_READY)
-		return !d->cluster.sync;
-	if (apply->state == APPLY_COMMITTING)
-		return d->loop.now_ms > apply->deadline_ms + TIMEOUT_MS;
-	return apply->state == APPLY_LOST;
-}
-
 static void turn_applies(struct syncd *d)
 {
 	struct apply **at = &d->generations.applies;
@@ -845,13 +801,8 @@ static void turn_applies(struct syncd *d)
 	while (*at) {
 		struct apply *apply = *at;
 
-		if (is_stuck(d, apply)) {
-			control_failed(apply->call, DFW_FAILED,
-				       "the policy store does not answer; the policy may or may "
-				       "not become active",
-				       NULL);
-			apply->state = APPLY_ENDED;
-		}
+		if (apply->state == APPLY_READY && !d->cluster.sync)
+			apply_fail(apply, cluster_ready(d));
 		if (apply->state == APPLY_READY && d->loop.now_ms >= apply->again_ms)
 			commit(apply);
 		if (apply->state == APPLY_READY)
@@ -887,14 +838,6 @@ void generations_turn(struct syncd *d)
 {
 	turn_applies(d);
 	turn_waits(d);
-}
-
-void generations_stop(struct syncd *d)
-{
-	struct apply *apply = committing(d);
-
-	if (apply)
-		apply->state = APPLY_LOST;
 }
 
 void generations_free(struct syncd *d)

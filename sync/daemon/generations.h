@@ -44,8 +44,6 @@ struct generations {
 
 /* Called when the core or dfwd has started. */
 void generations_start(struct syncd *d);
-/* Called before the core is freed. */
-void generations_stop(struct syncd *d);
 void generations_on_hello(struct syncd *d, const struct link_packet *packet);
 /* Once in each turn of the loop. */
 void generations_turn(struct syncd *d);
@@ -60,7 +58,7 @@ uint32_t generations_behind(const struct syncd *d, const struct host_info *info)
 
 /* The operation cluster-takeover. It first waits for the cluster log of all live hosts. */
 int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const json_t *arguments);
-/* Returns the host that writes the next generation. With etcd each host writes for itself. */
+/* Returns the host that writes the next generation. */
 uint32_t generations_writer(const struct syncd *d);
 /* The operation policy-inherit: a generation from before the cluster enters its cluster log. */
 int syncd_policy_inherit(struct syncd *d, struct control_call *call, const json_t *arguments);

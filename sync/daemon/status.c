@@ -12,7 +12,6 @@
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
-#include "sync/daemon/shared_store.h"
 #include "sync/daemon/status.h"
 #include "sync/daemon/tokens.h"
 #include "sync/daemon/vport_text.h"
@@ -230,7 +229,7 @@ static void send_status(struct status_call *status)
 		.instance = d->instance,
 		.host = d->cluster.config.name,
 		.store = d->cluster.config.etcd ? CLUSTER_STORE_ETCD : CLUSTER_STORE_LOCAL,
-		.etcd = shared_store_status(d, arena),
+		.etcd = election_status(d, arena),
 		.term = status->manifest.term,
 		.generation = status->manifest.active.number,
 		.staged = status->manifest.prepared.number,

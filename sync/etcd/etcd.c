@@ -1,297 +1,303 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The policy store on etcd v3: commits a new policy, and reports the current one. */
+/*
+ * Takes part in a leader election on etcd. One request is under way at a time:
+ *
+ *	a poll:		[authenticate] -> [renew the lease] -> read the key
+ *	a campaign:	get a lease -> compare and swap the key -> read the key
+ *
+ * After any failure a new poll begins at the next endpoint. Only a read makes this host the leader,
+ * so a swap whose answer is lost needs no special treatment.
+ */
 #include <errno.h>
-#include <inttypes.h>
 #include <sodium.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 
+#include "arena.h"
 #include "file.h"
 #include "log.h"
-#include "sync/etcd/client.h"
+#include "sync/etcd/etcd.h"
+#include "sync/wire.h"
 #include "util.h"
 
-#define READ_MS		  10000 /* the manifest is read this often, even if the watch is silent */
-#define COMMIT_TIMEOUT_MS 10000
-#define COMMIT_ROUNDS	  3 /* objects that vanish between upload and swap: twice is bad luck */
+#define CALL_TIMEOUT_MS	  3000
+#define RENEW_MS	  1000
 #define PASSWORD_FILE_MAX 1024
-#define IDENTITY_LEN	  17
 
-/* ---- Reading --------------------------------------------------------------------------------- */
+typedef void etcd_answered(struct etcd *etcd, const struct etcd_answer *answer);
 
-/* Verifies the record's signature. -ENOKEY: the writer is not known yet. */
-static int verify_etcd_record(struct etcd *etcd, const struct record *record)
+struct etcd {
+	struct http *http;
+	char name[ETCD_KEY_MAX];
+	char *user, *password; /* NULL: none */
+	bool logged_in;
+	bool token_worked; /* the key has been read since the login */
+	int64_t now_ms;
+	int64_t interval_ms;
+	int64_t poll_ms; /* when the next poll begins */
+
+	size_t endpoint;
+	size_t failures; /* since the last read of the key */
+	bool reachable;
+	int64_t since_ms;
+	char error[2 * ETCD_ERROR_LEN];
+
+	struct http_call *call; /* NULL: no request is under way */
+	etcd_answered *answered;
+	int64_t sent_ms;
+
+	struct etcd_key key; /* as last read */
+	struct etcd_key own; /* what this host has written, or tries to; lease 0: nothing */
+	int64_t expires_ms;  /* the lease lasts at least until then */
+	int64_t campaign_ms; /* the earliest time for the next campaign */
+	bool campaigning;    /* the last campaign has no result yet, or has failed */
+	struct etcd_counters counters;
+};
+
+/* ---- Failures -------------------------------------------------------------------------------- */
+
+/* Goes on at the next endpoint: at once, or after a pause if all of them have failed. */
+static void fail_over(struct etcd *etcd, const char *reason)
 {
-	uint8_t bytes[RECORD_SIGNED_MAX];
-	size_t nr = record_signed(etcd->prefix, record->body, bytes);
+	const size_t nr = http_endpoints(etcd->http);
 
-	return etcd->config.verify(etcd->config.data, record->writer, bytes, nr, record->signature);
+	snprintf(etcd->error, sizeof(etcd->error), "%.100s: %.200s",
+		 http_url(etcd->http, etcd->endpoint), reason);
+	etcd->endpoint = (etcd->endpoint + 1) % nr;
+	if (nr > 1)
+		etcd->counters.failovers++;
+	etcd->failures++;
+	etcd->poll_ms = etcd->now_ms;
+	if (etcd->failures % nr == 0)
+		etcd->poll_ms += etcd->interval_ms;
+	if (etcd->failures != nr)
+		return;
+	log_warning("etcd does not answer: %s; the policy stays as it is", etcd->error);
+	etcd->reachable = false;
+	etcd->since_ms = etcd->now_ms;
 }
 
-/* A record that cannot be judged here is left alone (S4): the core is not told. */
-static void learn_record(struct etcd *etcd, struct slice bytes)
+static void refuse_answer(struct etcd *etcd, const char *reason)
 {
-	struct record record;
-	int r = record_parse(bytes, &record);
+	etcd->counters.bad_answers++;
+	fail_over(etcd, reason);
+}
 
-	if (r == -EPROTO) {
-		etcd->counters.too_new++;
+static void on_http_error(struct etcd *etcd, const struct http_result *result)
+{
+	switch (result->error) {
+	case -ETIMEDOUT:
+		etcd->counters.timeouts++;
+		break;
+	case -ECONNREFUSED:
+	case -ECONNRESET:
+		etcd->counters.unreachable++;
+		break;
+	case -EMSGSIZE:
+		etcd->counters.oversized++;
+		break;
+	default:
+		etcd->counters.bad_answers++;
+	}
+	fail_over(etcd, result->text);
+}
+
+static void on_etcd_error(struct etcd *etcd, const struct http_result *result)
+{
+	const bool was_login = etcd->user && !etcd->logged_in;
+	char reason[ETCD_ERROR_LEN + 40];
+	struct etcd_error error;
+
+	if (etcd_error_parse(result->body, result->nr, &error) < 0) {
+		snprintf(reason, sizeof(reason), "HTTP status %ld: %s", result->status, error.text);
+		refuse_answer(etcd, reason);
 		return;
 	}
-	if (r < 0) {
-		etcd->counters.bad_records++;
-		etcd->config.learned(etcd->config.data, etcd->revision, NULL, 0);
-		return;
-	}
-	r = verify_etcd_record(etcd, &record);
-	if (r == -ENOKEY) {
-		etcd->counters.unknown_writers++;
-		return;
-	}
-	if (r < 0) {
-		etcd->counters.bad_signatures++;
-		etcd->config.learned(etcd->config.data, etcd->revision, NULL, 0);
-		return;
-	}
-	etcd->manifest = record.manifest;
-	etcd->config.learned(etcd->config.data, etcd->revision, &record.manifest, record.writer);
-}
-
-static void remember_record(struct etcd *etcd, uint64_t revision, const void *record, size_t nr)
-{
-	if (etcd->revision != revision)
-		etcd->prune = false;
-	etcd->revision = revision;
-	etcd->record_nr = nr <= sizeof(etcd->record) ? (uint16_t)nr : 0;
-	if (etcd->record_nr)
-		memcpy(etcd->record, record, etcd->record_nr);
-}
-
-/* `pair` NULL: there is no manifest. */
-static void learn_pair(struct etcd *etcd, const struct etcd_pair *pair)
-{
-	if (!pair) {
-		remember_record(etcd, 0, NULL, 0);
-		etcd->config.learned(etcd->config.data, 0, NULL, 0);
-		return;
-	}
-	remember_record(etcd, pair->revision, pair->value, pair->nr);
-	learn_record(etcd, pair->nr > UINT16_MAX ? (struct slice){0}
-						 : (struct slice){pair->value, (uint16_t)pair->nr});
-}
-
-static void store_name(struct etcd *etcd);
-
-static void on_read(struct etcd *etcd, const struct etcd_answer *answer)
-{
-	const struct etcd_pair *pair;
-	char key[KEY_LEN];
-
-	if (!etcd->store && etcd->config.names && !etcd->naming) {
-		store_name(etcd);
-		return;
-	}
-	key_of(etcd, key, "manifest");
-	pair = etcd_answer_find(answer, key);
-	if (etcd->periodic && etcd->watch.created && !etcd->watch.changed &&
-	    etcd->revision != (pair ? pair->revision : 0))
-		etcd->counters.lost_events++;
-	etcd->counters.reads++;
-	etcd->read_ms = etcd->now_ms + READ_MS;
-	job_end(etcd);
-	learn_pair(etcd, pair);
-}
-
-/* Reads identity and manifest as one range. No other key of ours sorts between them. */
-static void read_post(struct etcd *etcd)
-{
-	char key[KEY_LEN], last[KEY_LEN];
-
-	key_of(etcd, key, "identity");
-	key_of(etcd, last, "manifest0");
-	job_post(etcd, "/v3/kv/range", etcd_range(key, last), on_read);
-	etcd->reads_store = true;
-}
-
-static void read_begin(struct etcd *etcd)
-{
-	etcd->naming = false;
-	read_post(etcd);
-}
-
-/* ---- The store's identity -------------------------------------------------------------------- */
-
-static const char *identity_text(uint64_t store, char text[IDENTITY_LEN])
-{
-	snprintf(text, IDENTITY_LEN, "%016" PRIx64, store);
-	return text;
-}
-
-/* Another host may have been first: the next answer tells. */
-static void on_named(struct etcd *etcd, const struct etcd_answer *answer)
-{
-	(void)answer;
-	read_post(etcd);
-}
-
-/* Gives the store an identity if it has none, and reads on. */
-static void store_name(struct etcd *etcd)
-{
-	const uint64_t drawn = etcd->config.random(etcd->config.data);
-	char key[KEY_LEN], text[IDENTITY_LEN];
-	struct etcd_txn txn;
-
-	etcd->naming = true;
-	identity_text((uint64_t)time(NULL) << 32 | (drawn & UINT32_MAX), text);
-	key_of(etcd, key, "identity");
-	txn_begin(&txn);
-	txn_if_revision(&txn, key, 0);
-	txn_put(&txn, key, text, strlen(text));
-	job_post(etcd, "/v3/kv/txn", txn.object, on_named);
-}
-
-/* ---- Writing --------------------------------------------------------------------------------- */
-
-static int prepare_commit(struct etcd *etcd)
-{
-	struct commit *commit = &etcd->commit;
-	uint8_t bytes[RECORD_SIGNED_MAX], signature[RECORD_SIGNATURE_MAX];
-	uint16_t nr = 0;
-	size_t covered;
-	int r;
-
-	r = record_begin(&commit->next, etcd->config.host, commit->record, &commit->nr);
-	if (r < 0)
-		return r;
-	covered = record_signed(etcd->prefix, (struct slice){commit->record, commit->nr}, bytes);
-	r = etcd->config.sign(etcd->config.data, bytes, covered, signature, &nr);
-	if (r == 0)
-		r = record_end((struct slice){signature, nr}, commit->record, &commit->nr);
-	return r;
-}
-
-static void commit_done(struct etcd *etcd, uint64_t revision)
-{
-	struct commit *commit = &etcd->commit;
-
-	remember_record(etcd, revision, commit->record, commit->nr);
-	etcd->manifest = commit->next;
-	etcd->prune = !commit->next.prepared.number;
-	if (etcd->prune)
-		want_job(etcd, JOB_HISTORY);
-	etcd->config.learned(etcd->config.data, revision, &commit->next, etcd->config.host);
-	commit_end(etcd, 0);
-}
-
-static void on_swap(struct etcd *etcd, const struct etcd_answer *answer)
-{
-	struct commit *commit = &etcd->commit;
-	const struct etcd_pair *pair;
-	char key[KEY_LEN];
-
-	job_end(etcd);
-	if (answer->succeeded) {
-		commit_done(etcd, answer->revision);
-		return;
-	}
-	key_of(etcd, key, "manifest");
-	pair = etcd_answer_find(answer, key);
-	if (pair && pair->nr == commit->nr && !memcmp(pair->value, commit->record, commit->nr)) {
-		/* The answer to an earlier try was lost, or there is nothing to do. */
-		commit_done(etcd, pair->revision);
-	} else if ((pair ? pair->revision : 0) == commit->revision &&
-		   etcd->revision == commit->revision && ++commit->rounds < COMMIT_ROUNDS) {
-		/* The revision matched, so an object was missing. */
-		want_job(etcd, JOB_COMMIT);
-	} else {
-		etcd->counters.conflicts++;
-		upload_void(etcd);
-		learn_pair(etcd, pair);
-		commit_end(etcd, -EAGAIN);
-	}
-}
-
-/* Invariant E4: compare the manifest's revision and value, as a restored etcd reuses revisions. */
-static void swap_begin(struct etcd *etcd)
-{
-	const struct commit *commit = &etcd->commit;
-	const struct generation *generations[] = {&commit->next.active, &commit->next.prepared};
-	char key[KEY_LEN], object[KEY_LEN], end[KEY_LEN];
-	struct etcd_txn txn;
-
-	txn_begin(&txn);
-	if (etcd->store) {
-		char text[IDENTITY_LEN];
-
-		identity_text(etcd->store, text);
-		key_of(etcd, key, "identity");
-		txn_if_value(&txn, key, text, strlen(text));
-	}
-	key_of(etcd, key, "manifest");
-	txn_if_revision(&txn, key, commit->revision);
-	if (commit->revision && commit->revision == etcd->revision && etcd->record_nr)
-		txn_if_value(&txn, key, etcd->record, etcd->record_nr);
-	txn_put(&txn, key, commit->record, commit->nr);
-	txn_else_range(&txn, key);
-	for (size_t i = 0; i < ARRAY_SIZE(generations); i++) {
-		for (size_t j = 0; j < generations[i]->nr_objects; j++) {
-			object_keys(etcd, &generations[i]->objects[j], object, end);
-			txn_if_there(&txn, object);
+	/* A token ends when it expires, or when users or roles change. etcd reports the second case
+	 * as an invalid argument. Neither is a failure of the endpoint. */
+	if (etcd->logged_in &&
+	    (error.code == ETCD_UNAUTHENTICATED || error.code == ETCD_INVALID_ARGUMENT)) {
+		etcd->logged_in = false;
+		if (etcd->token_worked) {
+			etcd->poll_ms = etcd->now_ms;
+			return;
 		}
 	}
-	key_of(etcd, key, "generation/%010" PRIu32,
-	       commit->next.prepared.number ? commit->next.prepared.number
-					    : commit->next.active.number);
-	txn_put(&txn, key, commit->record, commit->nr);
-	etcd->swapping = true;
-	job_post(etcd, "/v3/kv/txn", txn.object, on_swap);
+	etcd->counters.refused++;
+	if (was_login || error.code == ETCD_DENIED || error.code == ETCD_UNAUTHENTICATED)
+		etcd->counters.denied++;
+	fail_over(etcd, error.text);
 }
 
-static void commit_begin(struct etcd *etcd)
-{
-	struct commit *commit = &etcd->commit;
-	int r = commit->prepared ? 0 : prepare_commit(etcd);
+/* ---- Requests -------------------------------------------------------------------------------- */
 
-	if (r < 0) {
-		commit_end(etcd, r);
-		job_end(etcd);
-		return;
+static void on_result(void *data, const struct http_result *result)
+{
+	struct etcd *etcd = data;
+	struct etcd_answer answer;
+
+	etcd->call = NULL;
+	if (result->error)
+		on_http_error(etcd, result);
+	else if (result->status != 200 || etcd_answer_parse(result->body, result->nr, &answer) < 0)
+		on_etcd_error(etcd, result);
+	else
+		etcd->answered(etcd, &answer);
+}
+
+/* Takes ownership of `body`. */
+static void post(struct etcd *etcd, const char *path, char *body, etcd_answered *answered)
+{
+	int r;
+
+	etcd->answered = answered;
+	etcd->sent_ms = etcd->now_ms;
+	etcd->counters.requests++;
+	r = http_post(etcd->http, etcd->endpoint, path, body, CALL_TIMEOUT_MS, on_result, etcd,
+		      &etcd->call);
+	if (r < 0)
+		fail_over(etcd, strerror(-r));
+}
+
+/* ---- Polling --------------------------------------------------------------------------------- */
+
+static bool has_key(const struct etcd *etcd)
+{
+	return etcd->own.lease && etcd->key.lease == etcd->own.lease &&
+	       etcd->key.host == etcd->own.host && etcd->key.term == etcd->own.term;
+}
+
+static void on_key(struct etcd *etcd, const struct etcd_answer *answer)
+{
+	const struct etcd_key *key = &answer->key;
+	const bool had_key = has_key(etcd);
+	const bool is_new = key->revision && key->revision != etcd->key.revision;
+
+	if (is_new && (!key->host || !key->lease))
+		etcd->counters.bad_keys++;
+	etcd->key = *key;
+	if (!has_key(etcd)) {
+		if (had_key)
+			etcd->counters.leases_lost++;
+		etcd->own.lease = 0;
 	}
-	commit->prepared = true;
-	upload_begin(etcd, swap_begin);
+	if (!etcd->reachable) {
+		log_notice("etcd at %s answers", http_url(etcd->http, etcd->endpoint));
+		etcd->reachable = true;
+		etcd->since_ms = etcd->now_ms;
+	}
+	etcd->failures = 0;
+	/* A full etcd, or one that lets this user only read, refuses only the campaign. */
+	if (!etcd->campaigning || key->lease)
+		etcd->error[0] = '\0';
+	etcd->token_worked = true;
+	etcd->poll_ms = etcd->now_ms + (etcd->own.lease ? RENEW_MS : etcd->interval_ms);
 }
 
-int etcd_commit(struct etcd *etcd, uint64_t revision, const struct manifest *next)
+static void read_key(struct etcd *etcd)
 {
-	if (etcd->commit.wanted)
-		return -EBUSY;
-	etcd->commit = (struct commit){.wanted = true,
-				       .revision = revision,
-				       .next = *next,
-				       .deadline_ms = etcd->now_ms + COMMIT_TIMEOUT_MS};
-	want_job(etcd, JOB_COMMIT);
-	return 0;
+	post(etcd, "/v3/kv/range", etcd_range_request(etcd->name), on_key);
 }
 
-/* ---- User and password ----------------------------------------------------------------------- */
+/* The lease is counted from the request, so that it ends here before it ends in etcd. */
+static void extend_lease(struct etcd *etcd, const struct etcd_answer *answer)
+{
+	etcd->expires_ms = etcd->sent_ms + 1000 * (int64_t)MIN(answer->lease_seconds, ETCD_LEASE_S);
+}
+
+static void on_renewed(struct etcd *etcd, const struct etcd_answer *answer)
+{
+	extend_lease(etcd, answer);
+	read_key(etcd);
+}
+
+static void renew_and_read(struct etcd *etcd)
+{
+	if (etcd->own.lease)
+		post(etcd, "/v3/lease/keepalive", etcd_keepalive_request(etcd->own.lease),
+		     on_renewed);
+	else
+		read_key(etcd);
+}
 
 static void on_login(struct etcd *etcd, const struct etcd_answer *answer)
 {
-	if (!answer->token || http_authorize(etcd->http, answer->token) < 0) {
-		job_fail(etcd, &etcd->counters.bad_answers, "no token");
+	if (!answer->token[0] || http_authorize(etcd->http, answer->token) < 0) {
+		refuse_answer(etcd, "the answer has no token");
 		return;
 	}
-	etcd->logged_in = etcd->unproven = true;
-	job_end(etcd);
+	etcd->logged_in = true;
+	etcd->token_worked = false;
+	renew_and_read(etcd);
 }
 
-static void login_begin(struct etcd *etcd)
+static void begin_poll(struct etcd *etcd)
 {
+	if (!etcd->user || etcd->logged_in) {
+		renew_and_read(etcd);
+		return;
+	}
 	http_authorize(etcd->http, NULL);
-	job_post(etcd, "/v3/auth/authenticate", etcd_authenticate(etcd->user, etcd->password),
-		 on_login);
+	post(etcd, "/v3/auth/authenticate", etcd_authenticate_request(etcd->user, etcd->password),
+	     on_login);
 }
+
+void etcd_serve(struct etcd *etcd, int64_t now_ms)
+{
+	etcd->now_ms = now_ms;
+	http_serve(etcd->http, now_ms);
+	if (!etcd->call && now_ms >= etcd->poll_ms)
+		begin_poll(etcd);
+}
+
+int64_t etcd_next(const struct etcd *etcd)
+{
+	if (etcd->call)
+		return http_next(etcd->http);
+	return sooner_of(http_next(etcd->http), etcd->poll_ms);
+}
+
+/* ---- Campaigning ----------------------------------------------------------------------------- */
+
+static void on_swapped(struct etcd *etcd, const struct etcd_answer *answer)
+{
+	etcd->campaigning = false;
+	if (answer->succeeded)
+		etcd->counters.elections_won++;
+	else
+		etcd->counters.elections_lost++;
+	read_key(etcd);
+}
+
+static void on_granted(struct etcd *etcd, const struct etcd_answer *answer)
+{
+	if (!answer->lease) {
+		refuse_answer(etcd, "the answer has no lease");
+		return;
+	}
+	etcd->own.lease = answer->lease;
+	extend_lease(etcd, answer);
+	post(etcd, "/v3/kv/txn", etcd_swap_request(etcd->name, &etcd->own), on_swapped);
+}
+
+void etcd_campaign(struct etcd *etcd, int64_t now_ms, uint32_t host, uint32_t term)
+{
+	if (etcd->call || etcd->own.lease || !etcd->reachable || now_ms < etcd->campaign_ms)
+		return;
+	etcd->now_ms = now_ms;
+	etcd->campaign_ms = now_ms + etcd->interval_ms;
+	etcd->campaigning = true;
+	etcd->own = (struct etcd_key){.revision = etcd->key.revision, .host = host, .term = term};
+	post(etcd, "/v3/lease/grant", etcd_grant_request(ETCD_LEASE_S), on_granted);
+}
+
+void etcd_resign(struct etcd *etcd)
+{
+	etcd->own.lease = 0;
+	etcd->counters.resignations++;
+}
+
+/* ---- Setup and status ------------------------------------------------------------------------ */
 
 /* Reads USER:PASSWORD from a file that only its owner may access. */
 static int read_password(struct etcd *etcd, const char *path)
@@ -314,35 +320,26 @@ static int read_password(struct etcd *etcd, const char *path)
 		return fail_errno(r, "%s", path);
 	text[strcspn(text, "\r\n")] = '\0';
 	colon = strchr(text, ':');
-	if (!colon || colon == text) {
+	if (!colon || colon == text || !text_valid(text, strlen(text))) {
 		log_error("%s: its first line is not USER:PASSWORD", path);
 		r = -EINVAL;
 	} else {
 		*colon = '\0';
-		etcd->user = strdup(text);
-		etcd->password = strdup(colon + 1);
-		r = etcd->user && etcd->password ? 0 : -ENOMEM;
+		etcd->user = must_have(strdup(text));
+		etcd->password = must_have(strdup(colon + 1));
 	}
 	sodium_memzero(text, nr);
 	return r;
 }
 
-/* ---- Setup and teardown ---------------------------------------------------------------------- */
-
 int etcd_open(const struct etcd_config *config, int64_t now_ms, struct etcd **out)
 {
-	struct etcd *etcd = calloc(1, sizeof(*etcd));
+	struct etcd *etcd = must_have(calloc(1, sizeof(*etcd)));
 	int r;
 
-	if (!etcd)
-		return -ENOMEM;
-	if (strlen(config->prefix) > RECORD_PREFIX_MAX) {
-		free(etcd);
-		return -EINVAL;
-	}
-	etcd->config = *config;
-	etcd->now_ms = etcd->since_ms = now_ms;
-	snprintf(etcd->prefix, sizeof(etcd->prefix), "%s", config->prefix);
+	etcd->now_ms = etcd->since_ms = etcd->poll_ms = now_ms;
+	etcd->interval_ms = config->poll_ms;
+	snprintf(etcd->name, sizeof(etcd->name), "%s", config->key);
 	r = http_open(&config->http, &etcd->http);
 	if (r == 0 && config->password_file)
 		r = read_password(etcd, config->password_file);
@@ -350,9 +347,6 @@ int etcd_open(const struct etcd_config *config, int64_t now_ms, struct etcd **ou
 		etcd_close(etcd);
 		return r;
 	}
-	want_job(etcd, JOB_READ);
-	if (etcd->user)
-		want_job(etcd, JOB_LOGIN);
 	*out = etcd;
 	return 0;
 }
@@ -366,7 +360,6 @@ void etcd_close(struct etcd *etcd)
 		sodium_memzero(etcd->password, strlen(etcd->password));
 	free(etcd->password);
 	free(etcd->user);
-	free(etcd->want.bytes);
 	free(etcd);
 }
 
@@ -375,69 +368,19 @@ int etcd_fd(const struct etcd *etcd)
 	return http_fd(etcd->http);
 }
 
-static bool is_pending(const struct etcd *etcd, enum job job)
-{
-	return etcd->job == job || etcd->due & JOB_BIT(job);
-}
-
-/* Runs jobs in the order of enum job. A write needs the login, and would outdate an earlier
- * read. */
-static void jobs_serve(struct etcd *etcd)
-{
-	static void (*const begin[JOBS])(struct etcd *etcd) = {
-		[JOB_LOGIN] = login_begin,     [JOB_COMMIT] = commit_begin,
-		[JOB_READ] = read_begin,       [JOB_WANT] = download_begin,
-		[JOB_HISTORY] = history_begin, [JOB_PRUNE] = prune_begin,
-	};
-
-	while (etcd->job == JOB_NONE && etcd->due && etcd->now_ms >= etcd->retry_ms) {
-		etcd->job = (enum job)__builtin_ctz(etcd->due);
-		etcd->due &= ~JOB_BIT(etcd->job);
-		begin[etcd->job](etcd);
-	}
-}
-
-void etcd_serve(struct etcd *etcd, int64_t now_ms)
-{
-	etcd->now_ms = now_ms;
-	http_serve(etcd->http, now_ms);
-	watch_serve(etcd);
-	if (now_ms >= etcd->read_ms && !is_pending(etcd, JOB_READ)) {
-		etcd->periodic = true;
-		etcd->read_ms = now_ms + READ_MS;
-		want_job(etcd, JOB_READ);
-	}
-	if (etcd->commit.wanted && etcd->job != JOB_COMMIT && now_ms >= etcd->commit.deadline_ms)
-		commit_end(etcd, etcd->commit.sent ? -ETIMEDOUT : -EHOSTUNREACH);
-	jobs_serve(etcd);
-}
-
-int64_t etcd_next(const struct etcd *etcd)
-{
-	int64_t next = sooner_of(http_next(etcd->http), watch_next(etcd));
-
-	if (!is_pending(etcd, JOB_READ))
-		next = sooner_of(next, etcd->read_ms);
-	if (etcd->commit.wanted && etcd->job != JOB_COMMIT)
-		next = sooner_of(next, etcd->commit.deadline_ms);
-	if (etcd->due && etcd->job == JOB_NONE)
-		next = sooner_of(next, etcd->retry_ms);
-	return next;
-}
-
 const struct etcd_counters *etcd_counters(const struct etcd *etcd)
 {
 	return &etcd->counters;
 }
 
-struct etcd_status etcd_status(const struct etcd *etcd)
+struct etcd_status etcd_status(const struct etcd *etcd, int64_t now_ms)
 {
 	return (struct etcd_status){
 		.endpoint = http_url(etcd->http, etcd->endpoint),
 		.reachable = etcd->reachable,
-		.watching = etcd->watch.created && etcd->watch.call,
 		.since_ms = etcd->since_ms,
-		.revision = etcd->revision,
 		.error = etcd->error,
+		.key = etcd->key,
+		.leads = etcd->reachable && has_key(etcd) && now_ms < etcd->expires_ms,
 	};
 }

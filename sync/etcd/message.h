@@ -3,7 +3,7 @@
 #define SYNC_ETCD_MESSAGE_H
 
 /*
- * Requests and answers of etcd's JSON gateway (/v3/...). Bytes travel as base64 and 64 bit numbers
+ * Requests and answers of etcd's JSON gateway (/v3/...). Bytes travel as base64, and 64-bit numbers
  * as text. A member that is zero or empty is left out. Answers are untrusted, so decoding is total
  * and bounded.
  */
@@ -12,93 +12,54 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "json.h"
-
-#define ETCD_KEY_MAX   256
-#define ETCD_KEYS_MAX  64 /* in an answer */
-#define ETCD_VALUE_MAX (1 << 20)
+#define ETCD_KEY_MAX   128
+#define ETCD_TOKEN_LEN 4096
 #define ETCD_ERROR_LEN 160
+
+/* The key of the election. Its value is the text "HOST TERM", in decimal. */
+struct etcd_key {
+	uint64_t revision;   /* of its last change; 0: the key does not exist */
+	uint64_t lease;	     /* 0: none, so the key never expires */
+	uint32_t host, term; /* both 0 if the value is malformed */
+};
 
 /* ---- Requests -------------------------------------------------------------------------------- */
 
-/* All return a new object, NULL without memory. `end` NULL: that key alone; else all keys in [key,
- * end). */
-json_t *etcd_range(const char *key, const char *end);
-/* The last `limit` keys in [key, end). */
-json_t *etcd_range_last(const char *key, const char *end, unsigned int limit);
-/* Changes of the key from `revision` on. */
-json_t *etcd_watch(const char *key, uint64_t revision);
-json_t *etcd_authenticate(const char *user, const char *password);
-
-/* A transaction. If all txn_if_* conditions hold, etcd does the puts and deletes; else it returns
- * the ranges. Without memory `object` becomes NULL, and the functions do nothing. */
-struct etcd_txn {
-	json_t *object;
-};
-
-void txn_begin(struct etcd_txn *txn);
-void txn_if_revision(struct etcd_txn *txn, const char *key, uint64_t revision); /* 0: not there */
-void txn_if_value(struct etcd_txn *txn, const char *key, const void *bytes, size_t nr);
-void txn_if_there(struct etcd_txn *txn, const char *key);
-void txn_put(struct etcd_txn *txn, const char *key, const void *bytes, size_t nr);
-void txn_delete(struct etcd_txn *txn, const char *key, const char *end);
-void txn_else_range(struct etcd_txn *txn, const char *key);
+/* Each returns the malloc'd body of a request. `name` is shorter than ETCD_KEY_MAX. */
+char *etcd_authenticate_request(const char *user, const char *password);
+char *etcd_range_request(const char *name);
+char *etcd_grant_request(unsigned int seconds);
+char *etcd_keepalive_request(uint64_t lease);
+/* A transaction that writes the key if it still has the revision `key->revision`. */
+char *etcd_swap_request(const char *name, const struct etcd_key *key);
 
 /* ---- Answers --------------------------------------------------------------------------------- */
 
-struct etcd_pair {
-	char key[ETCD_KEY_MAX];
-	uint64_t revision; /* the revision of its last change */
-	uint8_t *value;
-	size_t nr;
-};
-
-/* The answer to a range, a transaction or an authentication. */
+/* The answer to any of the requests. Members that it does not have are zero. */
 struct etcd_answer {
-	uint64_t cluster;
-	uint64_t revision; /* the revision of the whole store */
-	bool succeeded;	   /* a transaction: its conditions held */
-	char *token;	   /* the token from an authentication, or NULL */
-	struct etcd_pair *pairs;
-	size_t nr_pairs;
+	struct etcd_key key;
+	bool succeeded; /* a transaction has written the key */
+	uint64_t lease;
+	uint64_t lease_seconds; /* 0: the lease has expired */
+	char token[ETCD_TOKEN_LEN];
 };
 
-/* An error from etcd: gRPC's code, and a text made printable. */
+/* The status codes of gRPC that the client distinguishes. */
 enum etcd_code {
 	ETCD_INVALID_ARGUMENT = 3,
 	ETCD_DENIED = 7,
-	ETCD_EXHAUSTED = 8,
-	ETCD_COMPACTED = 11,
 	ETCD_UNAUTHENTICATED = 16,
 };
 
 struct etcd_error {
 	unsigned int code;
-	char text[ETCD_ERROR_LEN];
+	char text[ETCD_ERROR_LEN]; /* printable ASCII */
 };
 
-/* One line of a watch. */
-struct etcd_event {
-	uint64_t cluster;
-	uint64_t revision; /* the store's revision, or the newest change's if there are some */
-	bool created;	   /* the watch is active from now on */
-	bool changed;	   /* something happened to the key */
-	bool canceled;
-	uint64_t compacted; /* if compaction canceled it: the oldest revision left; else 0 */
-};
-
-#define _cleanup_answer_ _cleanup_(etcd_answer_free)
-
-/* Returns 0, -EBADMSG or -ENOMEM. Call etcd_answer_free in any case. */
+/* Decodes the `nr` bytes of a body. Returns 0 or -EBADMSG. */
 int etcd_answer_parse(const char *body, size_t nr, struct etcd_answer *answer);
-void etcd_answer_free(struct etcd_answer *answer);
-/* The pair of that key, or NULL. */
-const struct etcd_pair *etcd_answer_find(const struct etcd_answer *answer, const char *key);
-
-/* 0 or -EBADMSG. */
+/* Returns 0, or -EBADMSG if the body is no error of etcd. In that case the text is the start of the
+ * body, since the gateway and proxies give some of their reasons in plain text. */
 int etcd_error_parse(const char *body, size_t nr, struct etcd_error *error);
-/* Returns 0, -EBADMSG, or -EREMOTEIO if the line is an error; then it fills `error`. */
-int etcd_event_parse(const char *line, size_t nr, struct etcd_event *event,
-		     struct etcd_error *error);
 
 #endif

@@ -13,7 +13,6 @@ enum signed_thing {
 	SIGNED_HANDSHAKE = 4,
 	SIGNED_ANSWER = 5,
 	SIGNED_ENTRY = 6,
-	SIGNED_MANIFEST = 7,
 	SIGNED_HISTORY = 8,
 };
 
