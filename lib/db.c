@@ -326,6 +326,21 @@ int db_run_values(struct db *db, const char *sql, const struct db_value *values)
 	return query.error;
 }
 
+int db_run_values_as(struct db *db, unsigned int mode, const char *sql,
+		     const struct db_value *values)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int r;
+
+	if (db->depth > 0)
+		return db_run_values(db, sql, values);
+	r = db_begin(db, mode, &transaction);
+	if (r < 0)
+		return r;
+	db_run_values(db, sql, values);
+	return db_commit(&transaction);
+}
+
 int db_changes(struct db *db)
 {
 	return sqlite3_changes(db->sqlite);
@@ -463,11 +478,16 @@ static int on_commit(void *data, sqlite3 *sqlite, const char *name, int wal_page
 	return SQLITE_OK;
 }
 
+bool db_wants_checkpoint(const struct db *db)
+{
+	return db->wal_pages >= CHECKPOINT_PAGES && db->depth == 0;
+}
+
 void db_checkpoint(struct db *db)
 {
 	char touch[48];
 
-	if (db->wal_pages < CHECKPOINT_PAGES || db->depth > 0)
+	if (!db_wants_checkpoint(db))
 		return;
 	/* The first write after a checkpoint syncs the log's new header, so make that write now. */
 	snprintf(touch, sizeof(touch), "PRAGMA user_version = %d", db->format->version);
@@ -701,10 +721,11 @@ int db_remove(const char *path)
 
 int db_set_aside(const char *path)
 {
-	char aside[PATH_MAX];
+	char wal[PATH_MAX], aside[PATH_MAX];
 
 	if (rename(path, with_suffix(path, ".damaged", aside)) < 0 && errno != ENOENT)
 		return -errno;
+	rename(with_suffix(path, "-wal", wal), with_suffix(path, ".damaged-wal", aside));
 	return db_remove(path);
 }
 

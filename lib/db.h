@@ -60,7 +60,7 @@ int db_open_readonly(const char *path, const struct db_format *format, struct db
 void db_close(struct db **db);
 /* Removes a closed database together with its journal files. It may be missing. */
 int db_remove(const char *path);
-/* Like db_remove(), but keeps the main file as PATH.damaged. */
+/* Like db_remove(), but keeps the database as PATH.damaged. */
 int db_set_aside(const char *path);
 
 /* ---- Transactions ---------------------------------------------------------------------------- */
@@ -91,6 +91,7 @@ int db_sync(struct db *db);
 /* Copies the write-ahead log into the main file if it has grown long, which takes three syncs.
  * Without `defers_checkpoints`, commits do that; with it, only once the log is much longer. */
 void db_checkpoint(struct db *db);
+bool db_wants_checkpoint(const struct db *db);
 
 /* ---- Parameters ------------------------------------------------------------------------------ */
 
@@ -118,6 +119,8 @@ struct db_value {
  * text, so the text must not contain data. */
 
 #define db_run(db, sql, ...) db_run_values(db, sql, DB_VALUES(__VA_ARGS__))
+/* Runs the statement in a transaction of its own, which has this mode. */
+#define db_run_as(db, mode, sql, ...) db_run_values_as(db, mode, sql, DB_VALUES(__VA_ARGS__))
 /* Returns the number of rows that the last INSERT, UPDATE or DELETE has changed. */
 int db_changes(struct db *db);
 
@@ -183,6 +186,8 @@ int db_copy_table(struct db *db, struct db *from, const char *table);
 
 struct db_query db_query_values(struct db *db, const char *sql, const struct db_value *values);
 int db_run_values(struct db *db, const char *sql, const struct db_value *values);
+int db_run_values_as(struct db *db, unsigned int mode, const char *sql,
+		     const struct db_value *values);
 int db_get_int_values(struct db *db, int64_t *number, const char *sql,
 		      const struct db_value *values);
 int db_get_record_values(struct db *db, const struct value_type *type, struct arena *arena,

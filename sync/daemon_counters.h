@@ -30,7 +30,7 @@
 	  "flows from other members of share groups that the kernel did not take")                 \
 	X(vport_turns, datapath.turns, "times that the daemon has worked on a vport of this host") \
 	X(vports_compared, remote.compared, "comparisons of a vport with the copy that dfwd has")  \
-	X(registry_errors, registry_file.errors,                                                   \
+	X(registry_errors, saved_registry.errors,                                                  \
 	  "failed writes and damaged copies of the registry on disk")                              \
 	X(questions_unanswered, queries.timeouts, "requests to hosts that did not answer")         \
 	X(questions_refused, queries.refused,                                                      \

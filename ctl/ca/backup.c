@@ -24,6 +24,7 @@
 #include "api/model/tokens.h"
 #include "api/model/vport.h"
 #include "api/ops/instance.h"
+#include "api/store/sync_db.h"
 #include "cluster_folder.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
@@ -76,8 +77,41 @@ static enum exit_status print_backup(const struct invocation *call, bool ca, con
 
 /* ---- backup ---------------------------------------------------------------------------------- */
 
+/* Writes a consistent copy of a database of `state` into the folder `copies`. It may be missing. */
+static int copy_database(const char *state, const char *copies, const char *file,
+			 const struct db_format *format)
+{
+	_cleanup_db_ struct db *db = NULL, *copy = NULL;
+	_cleanup_free_ char *image = NULL;
+	char path[PATH_MAX];
+	size_t bytes;
+	int r = db_open_readonly(path_in(state, file, path), format, &db);
+
+	if (r == -ENOENT)
+		return 0;
+	if (r == 0)
+		r = db_backup(db, &copy);
+	if (r == 0)
+		r = db_to_image(copy, &image, &bytes);
+	if (r == 0)
+		r = file_replace(path_in(copies, file, path), image, bytes);
+	return r;
+}
+
+/* sync.db comes first, so that the vports are at least as new as its SYNC_PUBLISHED says. */
+static int copy_databases(const char *state, const char *scratch)
+{
+	char copies[PATH_MAX], path[PATH_MAX];
+	int r = directory_make(path_in(scratch, "state/sync", path), 0700);
+
+	path_in(scratch, "state", copies);
+	if (r == 0)
+		r = copy_database(state, copies, SYNC_DB_FILE, &sync_db_format);
+	return r;
+}
+
 /* Returns the exit status of tar, which is 1 if a file has changed meanwhile. */
-static int write_archive(const char *instance, const char *state, int fd)
+static int write_archive(const char *instance, const char *state, const char *scratch, int fd)
 {
 	char config[PATH_MAX];
 	const bool configured = access(config_of(instance, config), F_OK) == 0;
@@ -85,13 +119,13 @@ static int write_archive(const char *instance, const char *state, int fd)
 
 	if (ftruncate(fd, 0) < 0 || lseek(fd, 0, SEEK_SET) < 0)
 		return -errno;
-	/* Sorted, so that vports.json is at least as new as sync/published says. */
 	return tool_run(WORDS("tar", "--create", "--sort=name", "--gzip", "--file=-",
 			      "--absolute-names", "--hard-dereference", "--warning=no-file-changed",
 			      "--warning=no-file-removed", ("--exclude=./" PREVIOUS),
-			      ("--exclude=./" FLOWS "*"), ("--exclude=./" RECOVERY_REPORT_FILE),
-			      "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory", state,
-			      ".", real),
+			      ("--exclude=./" FLOWS "*"), "--exclude=./sync",
+			      ("--exclude=./" RECOVERY_REPORT_FILE),
+			      "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory", scratch,
+			      "state", "--directory", state, ".", real),
 			-1, fd);
 }
 
@@ -100,9 +134,9 @@ static enum exit_status run_backup(const struct invocation *call)
 	_cleanup_prepared_ struct prepared_file file = {};
 	const char *name = given_argument(call);
 	_cleanup_close_ int fd = -1;
-	char state[PATH_MAX];
+	char state[PATH_MAX], scratch[PATH_MAX];
 	struct stat old;
-	int r = 1;
+	int r;
 
 	if (access(state_path(call->instance, "", state), R_OK) < 0)
 		return failed_at(state, -errno);
@@ -113,8 +147,17 @@ static enum exit_status run_backup(const struct invocation *call)
 	fd = private_file_open(name, &file);
 	if (fd < 0)
 		return failed_at(name, fd);
-	for (int tries = 0; r == 1 && tries < TRIES; tries++)
-		r = write_archive(call->instance, state, fd);
+	/* Beside the backup, since the disk of the state may be full. */
+	snprintf(scratch, sizeof(scratch), "%s.XXXXXX", name);
+	if (!mkdtemp(scratch))
+		return failed_at(name, -errno);
+	r = copy_databases(state, scratch);
+	for (int tries = 0; r >= 0 && tries < TRIES; tries++) {
+		r = write_archive(call->instance, state, scratch, fd);
+		if (r != 1)
+			break;
+	}
+	directory_remove(scratch);
 	if (r != 0) {
 		complain("%s: no backup was made%s", name,
 			 r == 1 ? ": the state kept changing; try again" : "");
@@ -193,16 +236,52 @@ static enum exit_status unpack(const struct invocation *call, const char *folder
 /* A start with the number of an earlier one could go unnoticed (I4). Two restores differ, too. */
 static int skip_starts(const char *state)
 {
-	_cleanup_free_ char *text = NULL;
-	char path[PATH_MAX], next[24];
-	size_t nr;
+	_cleanup_db_ struct db *db = NULL;
+	char path[PATH_MAX];
+	uint64_t starts;
+	int r = db_open(path_in(state, SYNC_DB_FILE, path), &sync_db_format, &db);
 
-	if (file_read(path_in(state, "sync/incarnation", path), sizeof(next), &text, &nr) < 0)
+	if (r < 0)
+		return r;
+	starts = sync_db_number(db, SYNC_INCARNATION) + STARTS_AHEAD +
+		 randombytes_uniform(STARTS_AHEAD);
+	return sync_db_set(db, DB_WRITE, SYNC_INCARNATION, DB_INT(starts));
+}
+
+static int copy_ledger(struct db *db, struct db *from)
+{
+	return db_copy_table(db, from, "ledger");
+}
+
+static int copy_token_entries(struct db *db, struct db *from)
+{
+	_cleanup_query_ struct db_query query =
+		db_query(from, "SELECT line FROM log WHERE instr(line, ?) ORDER BY id",
+			 DB_TEXT("\"kind\":\"" TOKEN_KIND "\""));
+	int r = 0;
+
+	while (r == 0 && db_next(&query))
+		r = db_run(db, "INSERT INTO log (line) VALUES (?)", DB_TEXT(db_text(&query, 0)));
+	if (r < 0)
+		return r;
+	return query.error;
+}
+
+/* Copies from the present sync.db, if it is intact, into the restored one. */
+static int keep_present_sync(const char *live, const char *state,
+			     int (*copy)(struct db *db, struct db *from))
+{
+	_cleanup_db_ struct db *file = NULL, *present = NULL, *restored = NULL;
+	char path[PATH_MAX];
+	int r;
+
+	if (db_open_readonly(path_in(live, SYNC_DB_FILE, path), &sync_db_format, &file) < 0 ||
+	    db_backup(file, &present) < 0)
 		return 0;
-	nr = (size_t)snprintf(next, sizeof(next), "%lu\n",
-			      strtoul(text, NULL, 10) + STARTS_AHEAD +
-				      randombytes_uniform(STARTS_AHEAD));
-	return file_replace(path, next, nr);
+	r = db_open(path_in(state, SYNC_DB_FILE, path), &sync_db_format, &restored);
+	if (r < 0)
+		return r;
+	return copy(restored, present);
 }
 
 /* Returns the first of `names` that the state in `folder` lacks, or NULL. */
@@ -270,29 +349,12 @@ static bool is_same_member(const char *live, const char *state)
 /* A restore brings no revoked token back, even if no other host knows of the revocation. */
 static int keep_present_tokens(const char *live, const char *state)
 {
-	_cleanup_fclose_ FILE *in = NULL, *out = NULL;
-	_cleanup_free_ char *line = NULL;
-	char path[PATH_MAX];
-	size_t capacity = 0;
-
 	if (!is_same_member(live, state)) {
 		if (has_entry(live, TOKENS_FILE) || has_entry(live, CONTROL_CLUSTER_FILE))
 			return keep_present(live, state, TOKENS_FILE);
 		return 0;
 	}
-	in = fopen(path_in(live, "sync/log", path), "re");
-	out = in ? fopen(path_in(state, "sync/log", path), "ae") : NULL;
-	if (!out) {
-		if (errno != ENOENT)
-			return -errno;
-		return 0;
-	}
-	while (getline(&line, &capacity, in) > 0)
-		if (strstr(line, "\"kind\":\"" TOKEN_KIND "\""))
-			fprintf(out, "\n%s", line);
-	if (fchmod(fileno(out), 0600) < 0 || fflush(out) != 0 || ferror(out))
-		return -EIO;
-	return 0;
+	return keep_present_sync(live, state, copy_token_entries);
 }
 
 /* The same member's files of dfwsyncd stay too, or it would go back to its old policy. */
@@ -302,10 +364,7 @@ static int keep_present_policies(const char *live, const char *state)
 
 	if (r < 0 || !is_same_member(live, state))
 		return r;
-	r = keep_present_folder(live, state, "sync");
-	if (r != 0)
-		return r;
-	return keep_present_folder(live, state, "sync/objects");
+	return keep_present_sync(live, state, db_restore);
 }
 
 /* dfwd takes the kernel's generation for the active one, if the disk has that number. */
@@ -361,7 +420,7 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 			 vport);
 		r = keep_present(live, state, "vports.json");
 		if (r == 0)
-			r = keep_present(live, state, "sync/ledger");
+			r = keep_present_sync(live, state, copy_ledger);
 	}
 	if (!lost && newer_policy && r == 0) {
 		complain("note: the active policy is newer than the backup, and stays; `policy "
@@ -466,10 +525,7 @@ static int keep_later_state(const char *live, const char *state)
 		r = keep_present(live, state, files[i]);
 	if (r < 0 || !is_same_member(live, state))
 		return r;
-	r = keep_present_folder(live, state, "sync");
-	if (r < 0)
-		return r;
-	return keep_present_folder(live, state, "sync/objects");
+	return keep_present_sync(live, state, db_restore);
 }
 
 static bool has_intact_policy(const char *folder)

@@ -130,7 +130,8 @@ it "a clone is refused and named, and the original goes on" cloned
 counts_again() {
     local starts
     starts=$(ctl_on a -j cluster status | jq '.hosts[0].starts')
-    syncd_end_on a KILL && echo junk >"${HOST_STATE[a]}/sync/incarnation" && syncd_on a &&
+    syncd_end_on a KILL && sqlite3 "${HOST_STATE[a]}/sync/sync.db" \
+        "UPDATE settings SET value = 'junk' WHERE key = 'incarnation'" && syncd_on a &&
         soon a ".hosts[0].starts > $starts" && cluster_whole
 }
 it "a host whose count of starts is damaged learns it from the others" counts_again

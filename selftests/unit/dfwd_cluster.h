@@ -9,6 +9,8 @@
 #define HOSTS 3
 #include "dfwd_host.h"
 
+#define SYNC_DB "/var/lib/dfw/t/sync/sync.db"
+
 #define VM	  1
 #define FORBIDDEN 7009
 #define POLICY(port) \

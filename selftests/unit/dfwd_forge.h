@@ -10,16 +10,13 @@
 #include "sync/secure/identity.h"
 #include "sync/secure/signature.h"
 
-#define CLUSTER_LOG_FILE "/var/lib/dfw/t/sync/log"
-
-/* Signs an entry with the key and certificate of host `author`, and appends it to the file of host
+/* Signs an entry with the key and certificate of host `author`, and appends it to the log of host
  * `holder`, whose dfwsyncd must be stopped. `fields` adds to the usual ones, or replaces them. */
 static inline bool forges(int author, int holder, json_t *fields)
 {
 	_cleanup_json_ json_t *own = fields, *json = NULL;
 	_cleanup_identity_ struct identity *identity = NULL;
 	_cleanup_free_ char *text = NULL, *rest = NULL;
-	_cleanup_fclose_ FILE *file = NULL;
 	uint8_t bytes[2 + CERTIFICATE_MAX + SIGNATURE_BYTES], made[SIGNATURE_BYTES], hash[32];
 	char signature[2 * sizeof(bytes)], name[2 * sizeof(hash) + 1];
 	struct writer writer;
@@ -42,9 +39,8 @@ static inline bool forges(int author, int holder, json_t *fields)
 			 text);
 	crypto_generichash(hash, sizeof(hash), (uint8_t *)rest, strlen(rest), NULL, 0);
 	on(holder);
-	file = fopen(CLUSTER_LOG_FILE, "ae");
-	return file && fprintf(file, "%s %s\n",
-			       sodium_bin2hex(name, sizeof(name), hash, sizeof(hash)), rest) > 0;
+	return host_sql(SYNC_DB, "INSERT INTO log (line) VALUES ('%q %q')",
+			sodium_bin2hex(name, sizeof(name), hash, sizeof(hash)), rest);
 }
 
 /* Returns the fields of an entry that blocks the peer. */

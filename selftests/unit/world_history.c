@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that hosts catch up on the cluster's decisions after an absence, a restore, a fork or a
  * damaged file. h0 and h1 are operators. */
+#include "api/store/sync_db.h"
 #include "dfwd_forge.h"
 
 #define PAGE_BYTES (256 << 10)
 #define GUESTS	   "group guests { }\nguest: allow in from guests service tcp 80\n"
 
-static const char *const sync_files[] = {"log", "manifest", "incarnation"};
+static const char *const sync_files[] = {"sync.db", "sync.db-wal"};
 
 static char *state_file(const char *name)
 {
@@ -245,8 +246,7 @@ static void test_members(void)
 
 static void test_damage(void)
 {
-	static const char *const files[] = {"sync/log", "sync/manifest", "sync/incarnation",
-					    "groups.journal", "policy/16.json"};
+	static const char *const files[] = {"groups.journal", "policy/16.json"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
 		printf("# %s\n", files[i]);
@@ -262,26 +262,83 @@ static void test_damage(void)
 	}
 }
 
+static bool damages_rows(void)
+{
+	return host_sql(SYNC_DB,
+			"UPDATE log SET line = substr(line, 1, 99) WHERE id %% 2;"
+			"UPDATE manifest SET content = x'01'; UPDATE objects SET content = x'01';"
+			"UPDATE registry SET frame = x'01'; UPDATE settings SET value = 'junk'");
+}
+
+static bool damages_sync_db(void)
+{
+	return host_damages_db(SYNC_DB);
+}
+
+/* Overwrites the first page of one table with zeros. */
+static bool damages_table(const char *table)
+{
+	static const char zeros[4096];
+	_cleanup_close_ int fd = open(SYNC_DB, O_WRONLY | O_CLOEXEC);
+	const char *page;
+
+	host_sql(SYNC_DB, "PRAGMA wal_checkpoint(TRUNCATE)");
+	page = host_sql(SYNC_DB, "SELECT rootpage - 1 FROM sqlite_schema WHERE name = %Q", table);
+	return page && pwrite(fd, zeros, sizeof(zeros), atol(page) * 4096) == sizeof(zeros);
+}
+
+static void check_repair(bool (*damages)(void))
+{
+	stop_on(2);
+	CHECK(damages());
+	start_on(2);
+	CHECK(soon_shows("-j cluster status", "{'host':'h2'}") && dfwd_restarts());
+	CHECK(in_step() && passes_on(2, 20, 7013, true));
+	CHECK(passes_on(2, 22, 7000, false) && passes_on(2, 23, 7000, false));
+}
+
+static void test_damaged_sync_db(void)
+{
+	TEST("the readable tables of a damaged sync.db are kept, without any other host")
+	{
+		for (int i = 0; i < HOSTS; i++)
+			stop_on(i);
+		CHECK(damages_table("ledger"));
+		start_on(2);
+		CHECK(soon_shows("-j cluster status", "{'host':'h2'}"));
+		CHECK(access(SYNC_DB ".damaged", F_OK) == 0);
+		CHECK(streq(host_sql(SYNC_DB, "SELECT count(*) > 10 FROM log"), "1"));
+		start_on(0);
+		start_on(1);
+		CHECK(in_step());
+	}
+	TEST("damaged rows of sync.db, or all of it, are repaired from other hosts")
+	{
+		check_repair(damages_rows);
+		check_repair(damages_sync_db);
+	}
+}
+
 /* Appends a copy of the first entry, with a byte after its signature and so a new name. */
-static bool copies_entry(const char *path)
+static bool copies_entry(void)
 {
 	const int base64 = sodium_base64_VARIANT_ORIGINAL;
-	_cleanup_free_ char *text = NULL, *rest = NULL, *all = NULL;
+	const char *text = host_sql(SYNC_DB, "SELECT line FROM log ORDER BY id LIMIT 1");
+	_cleanup_free_ char *rest = NULL;
 	char name[65], signature[2048];
 	uint8_t bytes[1024] = {}, hash[32];
 	const char *json;
-	size_t nr;
+	size_t nr = strlen(string_or(text, ""));
 
-	if (file_read(path, 1 << 24, &text, &nr) < 0 || nr <= sizeof(name) ||
+	if (nr <= sizeof(name) ||
 	    sodium_base642bin(bytes, sizeof(bytes) - 1, text + sizeof(name), nr - sizeof(name),
 			      NULL, &nr, &json, base64) < 0)
 		return false;
 	sodium_bin2base64(signature, sizeof(signature), bytes, nr + 1, base64);
 	rest = host_text("%s%.*s", signature, (int)strcspn(json, "\n"), json);
 	crypto_generichash(hash, sizeof(hash), (uint8_t *)rest, strlen(rest), NULL, 0);
-	all = host_text("%s%s %s\n", text, sodium_bin2hex(name, sizeof(name), hash, sizeof(hash)),
-			rest);
-	return file_replace(path, all, strlen(all)) == 0;
+	return host_sql(SYNC_DB, "INSERT INTO log (line) VALUES ('%q %q')",
+			sodium_bin2hex(name, sizeof(name), hash, sizeof(hash)), rest);
 }
 
 static void test_theft(void)
@@ -290,11 +347,11 @@ static void test_theft(void)
 	{
 		CHECK(soon_shows_on(0, "{'entries_refused':0}"));
 		stop_on(2);
-		CHECK(copies_entry("/var/lib/dfw/t/sync/log"));
+		CHECK(copies_entry());
 		start_on(2);
 		CHECK(soon_shows_on(0, "{'entries_refused':1}"));
 		stop_on(2);
-		CHECK(unlink("/var/lib/dfw/t/sync/log") == 0);
+		CHECK(host_sql(SYNC_DB, "DELETE FROM log"));
 		stop_on(0);
 		start_on(0);
 		start_on(2);
@@ -302,15 +359,16 @@ static void test_theft(void)
 	}
 }
 
-/* Appends a chain of entries to the file of a stopped dfwsyncd. Each blocks the peer, and has the
+/* Appends a chain of entries to the log of a stopped dfwsyncd. Each blocks the peer, and has the
  * right name but no signature. */
 static bool plants_blocks(int nr, int peer)
 {
-	_cleanup_fclose_ FILE *file = fopen("/var/lib/dfw/t/sync/log", "ae");
+	_cleanup_db_ struct db *db = NULL;
+	int r = db_open(SYNC_DB, &sync_db_format, &db);
 	char name[2 * crypto_generichash_BYTES + 1];
 
 	snprintf(name, sizeof(name), "%064d", 0);
-	for (int i = 0; file && i < nr; i++) {
+	for (int i = 0; r == 0 && i < nr; i++) {
 		_cleanup_free_ char *text = host_text(
 			"%0400d {\"parents\":[\"%s\"],\"clock\":%d,\"host\":1,\"kind\":\"members\","
 			"\"content\":{\"group\":\"dfw-blocked\",\"in\":true,"
@@ -319,10 +377,11 @@ static bool plants_blocks(int nr, int peer)
 		uint8_t hash[crypto_generichash_BYTES];
 
 		crypto_generichash(hash, sizeof(hash), (uint8_t *)text, strlen(text), NULL, 0);
-		fprintf(file, "%s %s\n", sodium_bin2hex(name, sizeof(name), hash, sizeof(hash)),
-			text);
+		sodium_bin2hex(name, sizeof(name), hash, sizeof(hash));
+		r = db_run(db, "INSERT INTO log (line) VALUES (? || ' ' || ?)", DB_TEXT(name),
+			   DB_TEXT(text));
 	}
-	return file;
+	return r == 0;
 }
 
 static void test_planted(void)
@@ -343,7 +402,7 @@ static void test_planted(void)
 		CHECK(number_of("-j cluster status", "entries_refused") > before);
 		CHECK(passes_on(0, 27, 7000, true) && passes_on(1, 27, 7000, true));
 		stop_on(2);
-		CHECK(unlink("/var/lib/dfw/t/sync/log") == 0);
+		CHECK(host_sql(SYNC_DB, "DELETE FROM log"));
 		start_on(2);
 		CHECK(in_step());
 	}
@@ -356,7 +415,7 @@ static void test_planted(void)
 		poll(NULL, 0, 3000);
 		CHECK(number_of("-j cluster status", "entries_refused") < 2000);
 		stop_on(2);
-		CHECK(unlink("/var/lib/dfw/t/sync/log") == 0);
+		CHECK(host_sql(SYNC_DB, "DELETE FROM log"));
 		start_on(2);
 		CHECK(in_step());
 	}
@@ -422,7 +481,7 @@ static void test_revocation(void)
 		on(2);
 		CHECK(does("unblock --local 10.77.0.26") && passes_on(2, 26, 7000, true));
 		stop_on(2);
-		CHECK(unlink("/var/lib/dfw/t/sync/log") == 0);
+		CHECK(host_sql(SYNC_DB, "DELETE FROM log"));
 		start_on(2);
 		CHECK(passes_on(2, 26, 7000, false));
 		start_on(1);
@@ -437,6 +496,7 @@ int main(void)
 	test_forks();
 	test_members();
 	test_damage();
+	test_damaged_sync_db();
 	test_theft();
 	test_planted();
 	if (getenv("DFW_LONG")) /* selftests/long/in_full.sh */

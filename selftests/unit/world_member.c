@@ -4,9 +4,10 @@
 
 /* The simulated kernel has a struct object, too. */
 #define object message_object
+#include "api/store/sync_db.h"
 #include "sync/daemon/ledger.h"
 #include "sync/daemon/vport_text.h"
-#include "sync/registry_format.h"
+#include "sync/sync.h"
 #undef object
 
 #include "dfwd_forge.h"
@@ -205,19 +206,19 @@ static bool claims_round(uint64_t round)
 	struct ledger record = {.epoch = round << EPOCH_ROUND_BIT | 5 << 24 | (THIEF + 1),
 				.role = VPORT_ACTIVE};
 	_cleanup_json_ json_t *vport = NULL;
-	struct ledger_file file;
+	struct db *db = NULL;
 	int r;
 
 	syncd(THIEF, false);
 	if (!does("-j " MOVED "--tag app=guest"))
 		return false;
 	vport = json_within(printed);
-	r = uuid_parse(json_text(vport, "uuid"), record.vport.bytes)
-		    ?: ledger_open("/var/lib/dfw/t/sync/ledger", &file);
-	if (r == 0) {
-		r = ledger_write(&file, &record);
-		ledger_close(&file);
-	}
+	r = uuid_parse(json_text(vport, "uuid"), record.vport.bytes);
+	if (r == 0)
+		r = db_open(SYNC_DB, &sync_db_format, &db);
+	if (r == 0)
+		r = ledger_write(db, &record);
+	db_close(&db);
 	syncd(THIEF, true);
 	return r == 0;
 }
@@ -380,8 +381,7 @@ static void test_lint(void)
 	}
 }
 
-#define REGISTRY "/var/lib/dfw/t/sync/registry"
-#define BLOATED	 16000 /* vports, which are more than 64 MiB of JSON */
+#define BLOATED 16000 /* vports, which are more than 64 MiB of JSON */
 
 /* Writes the thief's entry of a vport whose tags expand to 4 KB. */
 static void put_bloated(struct writer *packet, const struct identity *thief, uint32_t number)
@@ -411,30 +411,27 @@ static void put_bloated(struct writer *packet, const struct identity *thief, uin
 /* Adds such entries to the registry of h0, whose dfwsyncd must be stopped. */
 static bool bloats(void)
 {
-	static struct registry_part part;
+	static uint8_t frame[WIRE_FRAME];
 	_cleanup_identity_ struct identity *thief = NULL;
-	_cleanup_fclose_ FILE *file = NULL;
-	struct registry_head head;
+	_cleanup_db_ struct db *db = NULL;
 
 	on(THIEF);
 	if (identity_load("/var/lib/dfw/t/cluster", &thief) < 0)
 		return false;
 	on(0);
-	file = fopen(REGISTRY, "r+e");
-	if (!file || fread(&head, sizeof(head), 1, file) != 1 ||
-	    fseek(file, (long)head.length, SEEK_CUR) < 0)
+	if (db_open(SYNC_DB, &sync_db_format, &db) < 0)
 		return false;
 	for (uint32_t number = 0; number < BLOATED;) {
 		struct writer packet;
 
-		packet_begin(&packet, part.bytes, sizeof(part.bytes));
+		packet_begin(&packet, frame, sizeof(frame));
 		for (int i = 0; i < 100; i++)
 			put_bloated(&packet, thief, number++);
-		part.length = writer_used(&packet);
-		head.length += fwrite(&part, 1, registry_part_seal(&part), file);
+		if (db_run(db, "INSERT INTO registry (frame) VALUES (?)",
+			   DB_BLOB(frame, writer_used(&packet))) < 0)
+			return false;
 	}
-	head = registry_head(head.host, head.length, true);
-	return fseek(file, 0, SEEK_SET) == 0 && fwrite(&head, sizeof(head), 1, file) == 1;
+	return sync_db_set(db, DB_WRITE, SYNC_REGISTRY_WHOLE, DB_INT(true)) == 0;
 }
 
 static void test_bloat(void)

@@ -428,9 +428,9 @@ static void test_restarts(void)
 	{
 		syncd(1, false);
 		syncd(0, false);
-		CHECK(cut_short(STATE "sync/registry"));
+		CHECK(host_damages_db(SYNC_DB));
 		syncd(0, true);
-		CHECK(stays(is_web) && access(STATE "sync/registry.damaged", F_OK) == 0);
+		CHECK(stays(is_web) && access(SYNC_DB ".damaged", F_OK) == 0);
 		syncd(1, true);
 		CHECK(stays(is_web) && stays(is_web));
 		CHECK(shows("-j vport list", "[{},{'name':'vm2','host':'h2'}]"));

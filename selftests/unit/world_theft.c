@@ -4,7 +4,6 @@
 #include "dfwd_forge.h"
 
 #define CEILING(version) ((json_int_t)((1 << 28) + ((version) << 18)))
-#define MANIFEST_FILE	 "/var/lib/dfw/t/sync/manifest"
 #define IN_STEP		 "{'state':'alive','behind':0,'cluster_log_lags':false,'error':null}"
 
 static void stop_on(int number)
@@ -72,7 +71,7 @@ static bool is_refused(json_t *fields)
 		in_step() && plants(1, fields) &&
 		soon_shows_on(0, "{'entries_refused':1,'hosts':[{},{'cluster_log_lags':true},{}]}");
 	stop_on(1);
-	unlink(CLUSTER_LOG_FILE);
+	host_sql(SYNC_DB, "DELETE FROM log");
 	start_on(1);
 	return refused && in_step();
 }
@@ -80,14 +79,12 @@ static bool is_refused(json_t *fields)
 /* Returns the fields of a checkpoint that covers all entries of h0, also future ones. */
 static json_t *wide_checkpoint(bool keeps)
 {
-	_cleanup_free_ char *text = NULL;
+	const char *names =
+		host_sql(SYNC_DB, "SELECT group_concat(substr(line, 1, 64), '') FROM log");
 	json_t *parents = json_array();
-	size_t bytes;
 
-	if (keeps && file_read(CLUSTER_LOG_FILE, 1 << 24, &text, &bytes) == 0)
-		for (char *rest = text, *line; (line = strsep(&rest, "\n"));)
-			if (strlen(line) > 64)
-				json_array_append_new(parents, json_stringn(line, 64));
+	for (; keeps && names && *names; names += 64)
+		json_array_append_new(parents, json_stringn(names, 64));
 	return json_pack("{s:s, s:o, s:{s:{s:I}}}", "kind", "checkpoint", "parents", parents,
 			 "content", "covers", "1", (json_int_t)1 << 60);
 }
@@ -95,21 +92,12 @@ static json_t *wide_checkpoint(bool keeps)
 /* Does a line of this host's history have both texts? With `damages` such lines are spoilt. */
 static bool history_has(const char *first, const char *second, bool damages)
 {
-	_cleanup_free_ char *text = NULL;
-	bool found = false;
-	size_t bytes;
+	const char *sql = "SELECT 1 FROM log WHERE instr(line, %Q) AND instr(line, %Q)";
 
-	if (file_read(CLUSTER_LOG_FILE, 1 << 26, &text, &bytes) < 0)
-		return false;
-	for (char *line = text, *end; (end = strchr(line, '\n')); line = end + 1) {
-		*end = '\0';
-		if (strstr(line, first) && strstr(line, second)) {
-			found = true;
-			line[0] = '-';
-		}
-		*end = '\n';
-	}
-	return found && (!damages || file_replace(CLUSTER_LOG_FILE, text, bytes) == 0);
+	if (damages)
+		sql = "UPDATE log SET line = '-' || substr(line, 2)"
+		      " WHERE instr(line, %Q) AND instr(line, %Q) RETURNING 1";
+	return streq(host_sql(SYNC_DB, sql, first, second), "1");
 }
 
 /* h2 gets so many bytes of `author` that it makes a checkpoint after its next own one. */
@@ -132,13 +120,11 @@ static bool floods_h2(int author)
 
 static bool sets_manifest(uint32_t writer, uint32_t term)
 {
-	_cleanup_free_ char *bytes = NULL;
-	size_t nr = 0;
+	const char *rest = host_sql(SYNC_DB, "SELECT hex(substr(content, 5)) FROM manifest");
 
-	if (file_read(MANIFEST_FILE, 4096, &bytes, &nr) < 0 || nr <= 8)
-		return false;
-	memcpy(bytes, (uint32_t[]){writer, term}, 8);
-	return file_replace(MANIFEST_FILE, bytes, nr) == 0;
+	return rest && rest[0] &&
+	       host_sql(SYNC_DB, "UPDATE manifest SET writer = %u, content = x'%08x%s'", writer,
+			__builtin_bswap32(term), rest);
 }
 
 /* Returns the time that is left of the peer's block on the host, or 0. */
@@ -299,7 +285,7 @@ static void test_entries(void)
 		      has_json(printed, "{'core':{}}"));
 		CHECK(soon_shows_on(0, "{'writer':'h0','term':1}"));
 		stop_on(1);
-		CHECK(unlink(MANIFEST_FILE) == 0);
+		CHECK(host_sql(SYNC_DB, "DELETE FROM manifest"));
 		start_on(1);
 		CHECK(in_step());
 	}
@@ -375,7 +361,7 @@ static void test_revocation(void)
 		on(2);
 		CHECK(does("unblock --local 10.77.0.30") && passes_on(2, 30, 7000, true));
 		stop_on(2);
-		CHECK(unlink(CLUSTER_LOG_FILE) == 0);
+		CHECK(host_sql(SYNC_DB, "DELETE FROM log"));
 		start_on(2);
 		CHECK(passes_on(2, 30, 7000, false) && passes_on(2, 31, 7000, true));
 	}
@@ -411,7 +397,7 @@ static void test_revocation(void)
 		CHECK(soon_shows_on(0, "{'hosts':[" IN_STEP "," IN_STEP "]}"));
 		CHECK(does("cluster renew"));
 		stop_on(2);
-		CHECK(unlink(CLUSTER_LOG_FILE) == 0 && forges(1, 2, block_of(35)));
+		CHECK(host_sql(SYNC_DB, "DELETE FROM log") && forges(1, 2, block_of(35)));
 		CHECK(does("unblock --local 10.77.0.30"));
 		start_on(2);
 		CHECK(passes_on(2, 30, 7000, false) && honest_decide(35, 7000, true));

@@ -587,6 +587,13 @@ static void remove_part(const char *part)
 		directory_remove(path);
 }
 
+static void change_sync_db(const char *sql)
+{
+	_cleanup_free_ char *path = host_text("%s%s", host->folder, SYNC_DB);
+
+	CHECK(host_sql(path, "%s", sql));
+}
+
 static void remove_taps(void)
 {
 	for (int i = 1; i <= TAPS; i++) {
@@ -1364,7 +1371,7 @@ static void test_decisions(void)
 		/* The registry has the writer's manifest. Then only the history is left. */
 		tell(power_off, 2);
 		on(2);
-		remove_part(DISK "/sync/registry");
+		change_sync_db("DELETE FROM settings WHERE key = 'registry_host'");
 		tell(power_on, 2);
 		tell(power_on, 0);
 		tell(linger, 0);
@@ -1395,7 +1402,7 @@ static void test_terms(void)
 		tell(restore, 0);
 		tell(power_off, 0);
 		on(0);
-		remove_part(DISK "/sync/log");
+		change_sync_db("DELETE FROM log");
 		tell(power_on, 0);
 		live(20);
 		CHECK(term_of(0) < term_of(2));

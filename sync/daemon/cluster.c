@@ -225,7 +225,7 @@ static int start_core(struct syncd *d)
 	if (r < 0)
 		return r;
 	generations_start(d);
-	registry_file_open(d);
+	saved_registry_open(d);
 	remote_start(d);
 	return 0;
 }
@@ -260,7 +260,7 @@ static void stop(struct syncd *d)
 		cluster_log_stop(d);
 		moves_stop(d);
 		datapath_stop(d);
-		registry_file_close(d);
+		saved_registry_close(d);
 		vport_records_free(&d->vport_records);
 	}
 	election_stop(d);

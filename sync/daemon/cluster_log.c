@@ -2,13 +2,11 @@
 /* The cluster log: signs and verifies entries, keeps them on disk, and pulls them from other
  * hosts. */
 #include <errno.h>
-#include <fcntl.h>
 #include <time.h>
 
 #include <sodium.h>
 
 #include "api/model/bundle.h"
-#include "file.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
@@ -26,7 +24,6 @@
 #define BAD_BYTES    (64U << 10) /* refused lines that end a pull; each counts 1 KiB more */
 #define CLOCK_SHIFT  18		 /* from the ceiling of terms to that of clocks */
 #define LISTED_MAX   10		 /* members of an entry in cluster-log-list */
-#define APPLIED_LINE "applied"
 #define BASE64	     sodium_base64_VARIANT_ORIGINAL
 
 static void note_log_error(struct cluster_log *log, int r, const char *what)
@@ -37,86 +34,64 @@ static void note_log_error(struct cluster_log *log, int r, const char *what)
 		 r == -E2BIG ? "it is full" : strerror(-r));
 }
 
-/* ---- The file -------------------------------------------------------------------------------- */
+/* ---- Storage --------------------------------------------------------------------------------- */
 
-static const char *log_path(const struct syncd *d, char path[PATH_MAX])
+static void load_line(void *data, const char *line, bool applied)
 {
-	snprintf(path, PATH_MAX, "%s/log", d->disk.dir);
-	return path;
+	struct cluster_log *log = data;
+	struct log_entry entry;
+
+	if (log_entry_read(line, strlen(line), &entry) < 0 || entries_add(&log->set, &entry) < 0)
+		log->rewrite = true;
+	if (applied && json_object_size(log->set.changed))
+		json_object_clear(log->set.changed);
 }
 
 static void read_log(struct syncd *d)
 {
 	struct cluster_log *log = &d->log;
-	_cleanup_free_ char *text = NULL;
-	size_t bytes = 0, damaged = 0;
-	char path[PATH_MAX];
-	int r = file_read(log_path(d, path), (size_t)2 * ENTRIES_BYTES, &text, &bytes);
 
-	for (size_t at = 0, length; r == 0 && at < bytes; at += length + 1) {
-		const char *line = text + at, *end = memchr(line, '\n', bytes - at);
-		struct log_entry entry;
-
-		length = end ? (size_t)(end - line) : bytes - at;
-		log->torn = !end;
-		if (length == strlen(APPLIED_LINE) && memcmp(line, APPLIED_LINE, length) == 0)
-			json_object_clear(log->set.changed);
-		else if (length && (log_entry_read(line, length, &entry) < 0 ||
-				    entries_add(&log->set, &entry) < 0))
-			damaged++;
-	}
+	if (disk_log_each(&d->disk, load_line, log) < 0)
+		log->rewrite = true;
 	log->unmarked = json_object_size(log->set.changed);
-	log->rewrite = damaged || (r < 0 && r != -ENOENT);
 	if (log->rewrite)
-		log_error("%s: is damaged; the missing entries are fetched from other hosts", path);
+		log_error("the cluster log is damaged; lost entries are fetched from other hosts");
 }
 
 /* Entries that cannot be written stay in memory, and reach other hosts all the same. */
-static void grow_log(struct syncd *d, const char *text, size_t bytes, bool durable)
+static void check_written(struct cluster_log *log, int r)
 {
-	struct cluster_log *log = &d->log;
-	char path[PATH_MAX];
-	_cleanup_close_ int fd =
-		open(log_path(d, path), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
-
-	errno = fd < 0 ? errno : ENOSPC; /* a short write sets none */
-	log->torn = fd < 0 || (log->torn && write(fd, "\n", 1) != 1) ||
-		    write(fd, text, bytes) != (ssize_t)bytes || (durable && fdatasync(fd) < 0);
-	if (!log->torn)
+	if (r == 0)
 		return;
 	log->rewrite = true;
-	note_log_error(log, -errno, "cannot write the cluster log");
+	note_log_error(log, r, "cannot write the cluster log");
 }
 
 static int rewrite_log(struct syncd *d)
 {
 	const struct entries *set = &d->log.set;
-	_cleanup_free_ char *text = malloc(set->bytes + set->nr + sizeof(APPLIED_LINE) + 1);
-	char path[PATH_MAX], *at = text;
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list lines = {};
 
-	if (!text)
-		return -ENOMEM;
 	for (size_t i = 0; i < set->nr; i++)
-		at += sprintf(at, "%s\n", set->list[i].line);
-	at += sprintf(at, APPLIED_LINE "\n");
-	return file_replace(log_path(d, path), text, (size_t)(at - text));
+		*list_push(&arena, &lines) = set->list[i].line;
+	return disk_log_replace(&d->disk, &lines);
 }
 
-/* The file is rewritten only here: a removal must not leave it before dfwd has made it. */
+/* The table is rewritten only here: a removal must not leave it before dfwd has made it. */
 void cluster_log_mark_applied(struct syncd *d)
 {
 	struct cluster_log *log = &d->log;
 	int r;
 
 	if (log->unmarked && !log->rewrite)
-		grow_log(d, APPLIED_LINE "\n", strlen(APPLIED_LINE "\n"), false);
+		check_written(log, disk_log_mark_applied(&d->disk));
 	log->unmarked = false;
 	if (!log->rewrite || d->loop.now_ms < log->rewrite_ms)
 		return;
 	log->rewrite_ms = d->loop.now_ms + REWRITE_MS;
 	r = rewrite_log(d);
 	log->rewrite = r < 0;
-	log->torn &= r < 0;
 	if (r < 0)
 		note_log_error(log, r, "cannot write the cluster log");
 	else
@@ -128,27 +103,23 @@ void cluster_log_mark_applied(struct syncd *d)
 static int keep_entries(struct syncd *d, struct log_entry *entries, size_t nr)
 {
 	struct cluster_log *log = &d->log;
-	_cleanup_free_ char *text = NULL;
-	size_t bytes = 0, used = 0;
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list lines = {};
 	int r = 0;
 
-	for (size_t i = 0; i < nr; i++)
-		bytes += strlen(entries[i].line) + 1;
-	text = malloc(bytes + 1);
 	for (size_t i = nr; i-- > 0;) {
+		const char *line = arena_strdup(&arena, entries[i].line);
 		const size_t before = log->set.nr;
-		int length, added;
+		const int added = entries_add(&log->set, &entries[i]);
 
-		length = text ? sprintf(text + used, "%s\n", entries[i].line) : 0;
-		added = entries_add(&log->set, &entries[i]);
 		if (added < 0)
 			r = added;
 		if (added > 0)
-			used += (size_t)length;
-		log->rewrite |= added > 0 && (!text || log->set.nr <= before);
+			*list_push(&arena, &lines) = line;
+		log->rewrite |= added > 0 && log->set.nr <= before;
 	}
-	if (used) {
-		grow_log(d, text, used, true);
+	if (lines.nr) {
+		check_written(log, disk_log_append(&d->disk, &lines));
 		loop_wake(&d->loop, d->loop.now_ms);
 	}
 	log->unmarked |= json_object_size(log->set.changed) > 0;
@@ -373,35 +344,28 @@ static void apply_seal(struct syncd *d)
 	json_decref(TAKE_PTR(log->named));
 }
 
-static const char *seal_path(const struct syncd *d, char path[PATH_MAX])
-{
-	snprintf(path, PATH_MAX, "%s/seal", d->disk.dir);
-	return path;
-}
-
 /* The CA may sign a trust bundle with this seal while dfwsyncd does not run. */
 static void save_next_seal(struct syncd *d)
 {
-	const char *line = d->log.next_seal.line;
-	char path[PATH_MAX];
-	int r = file_replace(seal_path(d, path), line, strlen(line));
+	int r = sync_db_set(d->disk.db, DB_URGENT, SYNC_NEXT_SEAL, DB_TEXT(d->log.next_seal.line));
 
 	if (r < 0)
-		log_errno(r, "cannot write %s", path);
+		log_errno(r, "cannot save the seal");
 }
 
 /* The entry counts only if the trust bundle has its name, which is its checksum. */
 static void read_next_seal(struct syncd *d)
 {
-	_cleanup_free_ char *line = NULL;
-	char path[PATH_MAX];
-	size_t bytes;
-	int r = file_read(seal_path(d, path), ENTRY_LINE_MAX, &line, &bytes);
+	_cleanup_query_ struct db_query query = sync_db_get(d->disk.db, SYNC_NEXT_SEAL);
+	const char *line;
+	int r;
 
-	if (r == 0)
-		r = log_entry_read(line, bytes, &d->log.next_seal);
-	if (r < 0 && r != -ENOENT)
-		log_errno(r, "cannot read %s", path);
+	if (!db_next(&query))
+		return;
+	line = db_text(&query, 0);
+	r = log_entry_read(line, strlen(line), &d->log.next_seal);
+	if (r < 0)
+		log_errno(r, "cannot read the saved seal");
 }
 
 static void name_seal(struct syncd *d)

@@ -9,7 +9,7 @@ struct syncd;
 
 /*
  * The cluster's decisions, as signed entries. Any operator's host appends one. Every host keeps
- * them in the file `log`, and pulls those that it lacks from any other host. See "Cluster log" in
+ * them in sync.db, and pulls those that it lacks from any other host. See "Cluster log" in
  * docs/sync-design.md.
  */
 
@@ -42,16 +42,15 @@ struct cluster_log {
 	json_t *sealed;	  /* {name: true}: the parents of the trust bundle's seal; NULL: not here */
 	struct log_entry next_seal; /* made for the CA; no trust bundle names it yet */
 	int64_t voided_ms; /* when a policy or takeover became void, until ancestry.c resets it */
-	/* The file */
+	/* The table `log` */
 	bool rewrite;  /* it lacks entries, or has some that a checkpoint has ended */
-	bool torn;     /* it may end within a line */
 	bool unmarked; /* it has entries after its last mark, see cluster_log_mark_applied() */
 	int64_t rewrite_ms;
 	char error[160];  /* why entries are not kept; "": they are */
 	uint64_t refused; /* entries of other hosts that were malformed, forged, or too many */
 };
 
-/* Reads the file. A damaged line is logged, and its entry comes again from other hosts. */
+/* Reads the table. A damaged line is logged, and its entry comes again from other hosts. */
 void cluster_log_start(struct syncd *d);
 void cluster_log_stop(struct syncd *d);
 /* Once in each turn of the loop. */

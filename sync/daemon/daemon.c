@@ -105,12 +105,13 @@ static void turn(void *data)
 	ancestry_turn(d);
 	generations_turn(d);
 	group_changes_turn(d);
-	registry_file_turn(d);
+	saved_registry_turn(d);
 	vport_records_turn(d);
 	remote_turn(d);
 	recovery_turn(d);
 	audit_turn(d);
 	dfwd_link_turn(d);
+	disk_turn(d);
 	log_tell_left_out();
 }
 

@@ -22,7 +22,7 @@
 #include "sync/daemon/moves.h"
 #include "sync/daemon/queries.h"
 #include "sync/daemon/recovery.h"
-#include "sync/daemon/registry_file.h"
+#include "sync/daemon/saved_registry.h"
 #include "sync/daemon/remote.h"
 #include "sync/daemon/signatures.h"
 #include "sync/daemon/vport_records.h"
@@ -43,7 +43,7 @@ struct syncd {
 	struct disk disk;
 	struct cluster cluster;
 	struct local_vports vports;
-	struct registry_file registry_file;
+	struct saved_registry saved_registry;
 	struct recovery recovery;
 	struct remote remote;
 	struct vport_records vport_records;

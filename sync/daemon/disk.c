@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads and durably writes dfwsyncd's state files. */
+/* Opens dfwsyncd's database, and stores the cluster log and the policy objects in it. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -19,14 +19,9 @@
 #include "sync/daemon/disk.h"
 #include "util.h"
 
-#define OBJECT_LARGEST (64U << 20)
-#define MANIFEST_BYTES (sizeof(uint32_t) + ENTRY_VALUE_MAX)
-
-static const char *disk_path(const struct disk *disk, const char *file, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/%s", disk->dir, file);
-	return path;
-}
+#define CHECKPOINT_MS 1000
+/* A policy up to this size is stored even on a full disk, since it may be a rollback. */
+#define URGENT_OBJECT_BYTES (512U << 10)
 
 /* ---- Folders --------------------------------------------------------------------------------- */
 
@@ -94,9 +89,41 @@ int disk_make(struct syncd *d)
 		r = make_disk_folder(d, "cluster");
 	if (r == 0)
 		r = make_disk_folder(d, "sync");
-	if (r == 0)
-		r = make_disk_folder(d, "sync/objects");
 	return r;
+}
+
+/* ---- The database ---------------------------------------------------------------------------- */
+
+/* Begins a new database with those tables of a damaged one that are still readable. The other hosts
+ * supply the rest. */
+static int replace_damaged(struct disk *disk, const char *path)
+{
+	static const char *const tables[] = {"ledger", "log", "objects", "manifest"};
+	_cleanup_db_ struct db *damaged = NULL;
+	_cleanup_transaction_ struct db_transaction snapshot = {};
+	int64_t nr_tables = 0;
+	int r;
+
+	/* The snapshot keeps the files open while they are renamed. */
+	if (db_open_readonly(path, &sync_db_format, &damaged) == 0 &&
+	    db_begin(damaged, DB_READ, &snapshot) == 0)
+		db_get_int(damaged, &nr_tables, "SELECT count(*) FROM sqlite_schema");
+	r = db_set_aside(path);
+	if (r < 0)
+		return fail_errno(r, "cannot set %s aside", path);
+	r = db_open(path, &sync_db_format, &disk->db);
+	if (r < 0)
+		return r;
+	for (size_t i = 0; nr_tables > 0 && i < ARRAY_SIZE(tables); i++) {
+		/* This confines a read error to its table. */
+		_cleanup_transaction_ struct db_transaction attempt = {};
+
+		if (db_begin(damaged, DB_READ, &attempt) == 0)
+			db_copy_table(disk->db, damaged, tables[i]);
+	}
+	failure_forget();
+	log_error("%s is damaged: it is set aside, and refilled from other hosts", path);
+	return 0;
 }
 
 int disk_open(struct syncd *d)
@@ -105,104 +132,157 @@ int disk_open(struct syncd *d)
 	char path[PATH_MAX];
 	int r;
 
-	*disk = (struct disk){.ledger.fd = -1};
 	snprintf(disk->dir, sizeof(disk->dir), "%s/sync", d->state_dir);
+	snprintf(path, sizeof(path), "%s/" SYNC_DB_FILE, d->state_dir);
 	if (sodium_init() < 0)
 		return fail_errno(-EIO, "libsodium");
-	r = ledger_open(disk_path(disk, "ledger", path), &disk->ledger);
-	if (r < 0)
-		return fail_errno(r, "%s", path);
-	return 0;
+	r = db_open(path, &sync_db_format, &disk->db);
+	if (r != -EBADMSG)
+		return r;
+	d->saved_registry.errors++;
+	return replace_damaged(disk, path);
+}
+
+/* A checkpoint waits for the disk, so it is put off while a migrating VM may be paused. */
+void disk_turn(struct syncd *d)
+{
+	struct disk *disk = &d->disk;
+
+	if (!db_wants_checkpoint(disk->db) || d->loop.now_ms < disk->checkpoint_ms)
+		return;
+	disk->checkpoint_ms = d->loop.now_ms + CHECKPOINT_MS;
+	if (!ledger_has_move(disk->db))
+		db_checkpoint(disk->db);
+}
+
+static void clear_object_cache(struct disk *disk)
+{
+	while (disk->nr_objects)
+		free(disk->objects[--disk->nr_objects].bytes);
 }
 
 void disk_close(struct syncd *d)
 {
-	ledger_close(&d->disk.ledger);
-	while (d->disk.nr_objects)
-		free(d->disk.objects[--d->disk.nr_objects].bytes);
+	db_close(&d->disk.db);
+	clear_object_cache(&d->disk);
 }
-
-/* ---- Starts ---------------------------------------------------------------------------------- */
 
 int disk_next_incarnation(struct disk *disk, uint32_t *incarnation)
 {
-	_cleanup_free_ char *text = NULL;
-	char path[PATH_MAX], next[16];
-	unsigned long previous = 0;
-	size_t bytes;
-	int r = file_read(disk_path(disk, "incarnation", path), 64, &text, &bytes), length;
+	const uint64_t previous = sync_db_number(disk->db, SYNC_INCARNATION);
 
-	if (r == 0)
-		previous = strtoul(text, NULL, 10);
-	if (r != -ENOENT && (previous == 0 || previous >= INT32_MAX)) {
-		log_warning("%s: is damaged; the other hosts know the number of starts", path);
-		previous = 0;
-	}
-	*incarnation = (previous > *incarnation ? (uint32_t)previous : *incarnation) + 1;
-	length = snprintf(next, sizeof(next), "%u\n", *incarnation);
-	r = file_replace(path, next, (size_t)length);
-	if (r < 0)
-		return fail_errno(r, "cannot write %s", path);
-	return 0;
-}
-
-/* ---- Leaving a cluster ----------------------------------------------------------------------- */
-
-static void collect_record(void *data, const struct ledger *record)
-{
-	struct disk *disk = data;
-
-	ledger_drop(&disk->ledger, record->vport);
+	if (previous < INT32_MAX && previous > *incarnation)
+		*incarnation = (uint32_t)previous;
+	++*incarnation;
+	return sync_db_set(disk->db, DB_URGENT, SYNC_INCARNATION, DB_INT(*incarnation));
 }
 
 void disk_forget(struct disk *disk)
 {
-	static const char *const files[] = {"manifest", "log", "seal", "peers", REGISTRY_FILE};
-	char path[PATH_MAX];
+	const uint64_t incarnation = sync_db_number(disk->db, SYNC_INCARNATION);
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int r = db_begin(disk->db, DB_URGENT, &transaction);
 
-	ledger_each(&disk->ledger, collect_record, disk);
-	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
-		if (unlink(disk_path(disk, files[i], path)) < 0 && errno != ENOENT)
-			log_errno(-errno, "%s", path);
+	if (r == 0) {
+		db_run(disk->db, "DELETE FROM ledger");
+		db_run(disk->db, "DELETE FROM log");
+		db_run(disk->db, "DELETE FROM objects");
+		db_run(disk->db, "DELETE FROM manifest");
+		db_run(disk->db, "DELETE FROM registry");
+		db_run(disk->db, "DELETE FROM settings");
+		sync_db_set(disk->db, DB_URGENT, SYNC_INCARNATION, DB_INT(incarnation));
+		r = db_commit(&transaction);
+	}
+	if (r < 0)
+		log_errno(r, "cannot remove the state of the cluster");
+	clear_object_cache(disk);
+}
+
+/* ---- The cluster log ------------------------------------------------------------------------- */
+
+int disk_log_each(struct disk *disk, void (*each)(void *data, const char *line, bool applied),
+		  void *data)
+{
+	const int64_t last_applied = (int64_t)sync_db_number(disk->db, SYNC_LOG_APPLIED);
+	_cleanup_query_ struct db_query query =
+		db_query(disk->db, "SELECT id, line FROM log ORDER BY id");
+
+	while (db_next(&query))
+		each(data, db_text(&query, 1), db_int(&query, 0) <= last_applied);
+	return query.error;
+}
+
+static void insert_lines(struct disk *disk, const struct string_list *lines)
+{
+	list_for_each (line, lines)
+		db_run(disk->db, "INSERT INTO log (line) VALUES (?)", DB_TEXT(*line));
+}
+
+int disk_log_append(struct disk *disk, const struct string_list *lines)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int r = db_begin(disk->db, DB_URGENT, &transaction);
+
+	if (r < 0)
+		return r;
+	insert_lines(disk, lines);
+	return db_commit(&transaction);
+}
+
+int disk_log_replace(struct disk *disk, const struct string_list *lines)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int r = db_begin(disk->db, DB_WRITE, &transaction);
+
+	if (r < 0)
+		return r;
+	db_run(disk->db, "DELETE FROM log");
+	insert_lines(disk, lines);
+	disk_log_mark_applied(disk);
+	return db_commit(&transaction);
+}
+
+int disk_log_mark_applied(struct disk *disk)
+{
+	int64_t last;
+	int r = db_get_int(disk->db, &last, "SELECT max(id) FROM log");
+
+	if (r < 0)
+		return r;
+	return sync_db_set(disk->db, DB_URGENT | DB_NO_SYNC, SYNC_LOG_APPLIED, DB_INT(last));
 }
 
 /* ---- Manifest -------------------------------------------------------------------------------- */
 
 int disk_manifest_read(const struct disk *disk, struct manifest *manifest, uint32_t *writer)
 {
-	_cleanup_free_ char *bytes = NULL;
-	char path[PATH_MAX];
+	_cleanup_query_ struct db_query query =
+		db_query(disk->db, "SELECT writer, content FROM manifest");
+	const uint8_t *bytes;
+	int r = -EBADMSG;
 	size_t nr;
-	int r = file_read(disk_path(disk, "manifest", path), MANIFEST_BYTES, &bytes, &nr);
 
-	if (r == -ENOENT)
-		return r;
-	if (r == 0 && nr < sizeof(*writer))
-		r = -EBADMSG;
-	if (r == 0) {
-		memcpy(writer, bytes, sizeof(*writer));
-		r = manifest_decode((struct slice){.bytes = (uint8_t *)bytes + sizeof(*writer),
-						   .nr = (uint16_t)(nr - sizeof(*writer))},
-				    manifest);
-	}
+	if (!db_next(&query))
+		return -ENOENT;
+	*writer = (uint32_t)db_int(&query, 0);
+	bytes = db_blob(&query, 1, &nr);
+	if (nr <= ENTRY_VALUE_MAX)
+		r = manifest_decode((struct slice){.bytes = bytes, .nr = (uint16_t)nr}, manifest);
 	if (r < 0)
-		log_errno(r, "%s: is left out, and made again from the cluster log", path);
+		log_errno(r, "the saved manifest is left out, and made again from the cluster log");
 	return r;
 }
 
 int disk_manifest_write(const struct disk *disk, const struct manifest *manifest, uint32_t writer)
 {
-	uint8_t bytes[MANIFEST_BYTES];
-	char path[PATH_MAX];
+	uint8_t bytes[ENTRY_VALUE_MAX];
 	uint16_t nr;
-	int r = manifest_encode(manifest, bytes + sizeof(writer), &nr);
+	int r = manifest_encode(manifest, bytes, &nr);
 
-	memcpy(bytes, &writer, sizeof(writer));
-	if (r == 0)
-		r = file_replace(disk_path(disk, "manifest", path), bytes, sizeof(writer) + nr);
 	if (r < 0)
-		return fail_errno(r, "cannot write %s", path);
-	return 0;
+		return fail_errno(r, "cannot encode the manifest");
+	return db_run_as(disk->db, DB_URGENT, "REPLACE INTO manifest VALUES (1, ?, ?)",
+			 DB_INT(writer), DB_BLOB(bytes, nr));
 }
 
 /* ---- Objects --------------------------------------------------------------------------------- */
@@ -220,43 +300,42 @@ char *digest_format(const struct digest *digest, char text[DIGEST_TEXT_LEN])
 	return sodium_bin2hex(text, DIGEST_TEXT_LEN, digest->bytes, sizeof(digest->bytes));
 }
 
-static const char *object_path(const struct disk *disk, const struct digest *name, char *path)
+/* Copies the bytes. A full cache evicts the least recently used object. */
+static void cache_object(struct disk *disk, const struct digest *name, const void *bytes,
+			 uint32_t nr)
 {
-	char text[DIGEST_TEXT_LEN];
+	uint8_t *copy = memcpy(must_have(calloc(nr + 1U, 1)), bytes, nr);
 
-	snprintf(path, PATH_MAX, "%s/objects/%s", disk->dir, digest_format(name, text));
-	return path;
-}
-
-/* Takes ownership of the bytes. A full cache evicts the least recently used object. */
-static void cache_object(struct disk *disk, const struct digest *name, uint8_t *bytes, uint32_t nr)
-{
 	if (disk->nr_objects == DISK_OBJECTS)
 		free(disk->objects[--disk->nr_objects].bytes);
 	memmove(disk->objects + 1, disk->objects, disk->nr_objects * sizeof(disk->objects[0]));
-	disk->objects[0] = (struct disk_object){.name = *name, .bytes = bytes, .nr = nr};
+	disk->objects[0] = (struct disk_object){.name = *name, .bytes = copy, .nr = nr};
 	disk->nr_objects++;
 }
 
 /* A damaged object counts as missing. */
 static int read_object(struct disk *disk, const struct digest *name)
 {
-	_cleanup_free_ char *bytes = NULL;
+	const struct db_value key = DB_BLOB(name, sizeof(*name));
+	_cleanup_query_ struct db_query query =
+		db_query(disk->db, "SELECT content FROM objects WHERE name = ?", key);
+	char text[DIGEST_TEXT_LEN];
 	struct digest digest;
-	char path[PATH_MAX];
+	const void *bytes;
 	size_t nr;
-	int r = file_read(object_path(disk, name, path), OBJECT_LARGEST, &bytes, &nr);
 
-	if (r < 0)
-		return r;
+	if (!db_next(&query))
+		return -ENOENT;
+	bytes = db_blob(&query, 0, &nr);
 	digest = object_digest(bytes, nr);
-	if (!digest_equal(&digest, name)) {
-		log_error("%s: is damaged, and fetched again", path);
-		unlink(path);
-		return -EBADMSG;
+	if (digest_equal(&digest, name)) {
+		cache_object(disk, name, bytes, (uint32_t)nr);
+		return 0;
 	}
-	cache_object(disk, name, (uint8_t *)TAKE_PTR(bytes), (uint32_t)nr);
-	return 0;
+	log_error("policy object %s is damaged, and fetched again", digest_format(name, text));
+	db_query_end(&query);
+	db_run_as(disk->db, DB_URGENT, "DELETE FROM objects WHERE name = ?", key);
+	return -EBADMSG;
 }
 
 const uint8_t *disk_object_get(struct disk *disk, const struct digest *name, uint32_t *nr)
@@ -282,67 +361,26 @@ const uint8_t *disk_object_get(struct disk *disk, const struct digest *name, uin
  * ones stores them after the active one, which must still be among these. */
 #define OBJECTS_KEPT (POLICY_REVISIONS_KEPT + DISK_OBJECTS)
 
-struct old_object {
-	char name[DIGEST_TEXT_LEN];
-	struct timespec at;
-};
-
-static int newest_stored_first(const void *a, const void *b)
-{
-	const struct timespec *left = &((const struct old_object *)a)->at;
-	const struct timespec *right = &((const struct old_object *)b)->at;
-
-	if (left->tv_sec != right->tv_sec) {
-		if (left->tv_sec < right->tv_sec)
-			return 1;
-		return -1;
-	}
-	return COMPARE(right->tv_nsec, left->tv_nsec);
-}
-
-/* Deletes the oldest objects. It runs after each put, so a bounded list holds them all. */
-static void trim_disk(const struct disk *disk)
-{
-	struct old_object objects[2 * OBJECTS_KEPT];
-	char path[PATH_MAX];
-	DIR *dir = opendir(disk_path(disk, "objects", path));
-	struct dirent *entry;
-	size_t nr = 0;
-
-	if (!dir)
-		return;
-	while (nr < ARRAY_SIZE(objects) && (entry = readdir(dir))) {
-		struct stat stat;
-
-		if (strlen(entry->d_name) != DIGEST_TEXT_LEN - 1 ||
-		    fstatat(dirfd(dir), entry->d_name, &stat, AT_SYMLINK_NOFOLLOW) < 0)
-			continue;
-		strcpy(objects[nr].name, entry->d_name);
-		objects[nr++].at = stat.st_mtim;
-	}
-	qsort(objects, nr, sizeof(objects[0]), newest_stored_first);
-	while (nr > OBJECTS_KEPT)
-		unlinkat(dirfd(dir), objects[--nr].name, 0);
-	closedir(dir);
-}
-
 int disk_object_put(struct disk *disk, const struct digest *name, const uint8_t *bytes, uint32_t nr)
 {
-	struct digest digest = object_digest(bytes, nr);
-	_cleanup_free_ uint8_t *copy = NULL;
-	char path[PATH_MAX];
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	const struct digest digest = object_digest(bytes, nr);
 	int r;
 
 	if (!digest_equal(&digest, name))
 		return -EBADMSG;
-	copy = malloc(nr + 1U);
-	if (!copy)
-		return -ENOMEM;
-	memcpy(copy, bytes, nr);
-	r = file_replace(object_path(disk, name, path), bytes, nr);
+	r = db_begin(disk->db, nr <= URGENT_OBJECT_BYTES ? DB_URGENT : DB_WRITE, &transaction);
 	if (r < 0)
-		return fail_errno(r, "cannot write %s", path);
-	trim_disk(disk);
-	cache_object(disk, name, TAKE_PTR(copy), nr);
+		return r;
+	db_run(disk->db, "REPLACE INTO objects (name, content) VALUES (?, ?)",
+	       DB_BLOB(name, sizeof(*name)), DB_BLOB(bytes, nr));
+	db_run(disk->db,
+	       "DELETE FROM objects"
+	       " WHERE id <= (SELECT id FROM objects ORDER BY id DESC LIMIT 1 OFFSET ?)",
+	       DB_INT(OBJECTS_KEPT));
+	r = db_commit(&transaction);
+	if (r < 0)
+		return r;
+	cache_object(disk, name, bytes, nr);
 	return 0;
 }

@@ -5,22 +5,13 @@
 #include <limits.h>
 #include <stdint.h>
 
+#include "api/store/sync_db.h"
 #include "sync/daemon/ledger.h"
 
 struct syncd;
 
-/*
- * dfwsyncd's files, in STATE_DIR/sync/. Writes are atomic, and durable when a function returns.
- *
- *	log		the cluster's decisions, see cluster_log.h; it grows by appends
- *	incarnation	the number of starts
- *	ledger		this host's role for each vport, see ledger.h
- *	manifest	the last manifest that was followed, and its writer
- *	objects/HASH	policy objects: the bundle of each generation
- *	peers		addresses of other hosts, see peers.h
- *	registry	the other hosts and their entries, see registry_file.h
- *	seal		the last seal that was made for the CA (L8)
- */
+/* dfwsyncd's access to sync.db. Unless noted, a write is durable when its function returns, and
+ * errors are those of <db.h>. */
 
 #define DISK_OBJECTS 16 /* in memory */
 
@@ -32,7 +23,8 @@ struct disk_object {
 
 struct disk {
 	char dir[PATH_MAX / 2];
-	struct ledger_file ledger;
+	struct db *db;
+	int64_t checkpoint_ms; /* when to consider the next checkpoint of the database */
 	struct disk_object objects[DISK_OBJECTS]; /* read so far, the newest first */
 	size_t nr_objects;
 };
@@ -40,16 +32,29 @@ struct disk {
 /* As root: makes the folders `cluster` and `sync`, and gives them and their files to the daemon's
  * user. */
 int disk_make(struct syncd *d);
-/* As the daemon's user. Errors are logged. */
+/* As the daemon's user. A damaged database is set aside, and its readable tables are kept. */
 int disk_open(struct syncd *d);
+/* Once in each turn of the loop. */
+void disk_turn(struct syncd *d);
 void disk_close(struct syncd *d);
 
-/* Counts this start on disk, and raises *incarnation to its number. A damaged count is logged, and
- * begins again. */
+/* Counts this start on disk, and raises *incarnation to its number. A lost count begins again,
+ * until the other hosts correct it. */
 int disk_next_incarnation(struct disk *disk, uint32_t *incarnation);
 
-/* Removes ledger records, manifest, cluster log and peers after the host has left its cluster. */
+/* Removes everything but the count of starts, after the host has left its cluster. */
 void disk_forget(struct disk *disk);
+
+/* Calls `each` for the lines of the cluster log in the order of their arrival. `applied` says that
+ * disk_log_mark_applied() was called after the line was stored. */
+int disk_log_each(struct disk *disk, void (*each)(void *data, const char *line, bool applied),
+		  void *data);
+/* Appends all lines or none. This works on a full disk, so that a block can be stored. */
+int disk_log_append(struct disk *disk, const struct string_list *lines);
+/* Replaces all lines, and marks them as applied. */
+int disk_log_replace(struct disk *disk, const struct string_list *lines);
+/* Does not sync: if the mark is lost, the next start only repeats some changes. */
+int disk_log_mark_applied(struct disk *disk);
 
 /* -ENOENT: none was followed yet. Other errors are logged. */
 int disk_manifest_read(const struct disk *disk, struct manifest *manifest, uint32_t *writer);

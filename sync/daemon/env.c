@@ -73,7 +73,7 @@ static void env_vport_changed(void *data, struct uuid vport)
 static int env_ledger_write(void *data, const struct ledger *record)
 {
 	struct syncd *d = data;
-	int r = ledger_write(&d->disk.ledger, record);
+	int r = ledger_write(d->disk.db, record);
 
 	if (r < 0)
 		return fail_errno(r, "cannot write the ledger");
@@ -83,7 +83,7 @@ static int env_ledger_write(void *data, const struct ledger *record)
 static void env_ledger_drop(void *data, struct uuid vport)
 {
 	struct syncd *d = data;
-	int r = ledger_drop(&d->disk.ledger, vport);
+	int r = ledger_drop(d->disk.db, vport);
 
 	if (r < 0)
 		log_errno(r, "cannot write the ledger");

@@ -1,70 +1,50 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Remembers other hosts' addresses, to use them as seeds at the next start. */
-#include <errno.h>
-#include <limits.h>
 #include <string.h>
 
-#include "file.h"
-#include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
 
-#define WRITE_MS    10000 /* batches changes of the membership */
-#define PEERS_BYTES 65536
-
-static const char *peers_path(const struct syncd *d, char path[PATH_MAX])
-{
-	snprintf(path, PATH_MAX, "%s/peers", d->disk.dir);
-	return path;
-}
+#define WRITE_MS 10000 /* batches changes of the membership */
 
 void peers_read(struct syncd *d, const char **seeds, size_t *nr, size_t capacity)
 {
-	_cleanup_free_ char *text = NULL;
-	const json_t *entry;
-	char path[PATH_MAX];
-	size_t bytes, i;
+	_cleanup_query_ struct db_query query = sync_db_get(d->disk.db, SYNC_PEERS);
+	struct string_list addresses = {};
 
 	peers_free(&d->peers);
-	if (file_read(peers_path(d, path), PEERS_BYTES, &text, &bytes) < 0)
-		return;
-	d->peers.list = json_loadb(text, bytes, 0, NULL);
-	json_array_foreach (d->peers.list, i, entry) {
-		const char *address = json_string_value(entry);
-
-		if (address && strlen(address) < WIRE_TEXT_LEN && *nr < capacity &&
-		    strcmp(address, d->cluster.config.address) != 0)
-			seeds[(*nr)++] = address;
-	}
+	if (db_next(&query))
+		db_record(&query, 0, string_list, &d->peers.arena, &addresses);
+	list_for_each (address, &addresses)
+		if (strlen(*address) < WIRE_TEXT_LEN && *nr < capacity &&
+		    !streq(*address, d->cluster.config.address))
+			seeds[(*nr)++] = *address;
 }
+
+struct peer_scan {
+	struct arena *arena;
+	struct string_list addresses;
+};
 
 static void add_member_as_peer(void *data, const struct member_record *member)
 {
-	json_t *list = data;
+	struct peer_scan *scan = data;
 
-	if (member->state != MEMBER_LEFT && member->address[0] &&
-	    json_array_size(list) < PEERS_KEPT)
-		json_array_append_new(list, json_string(member->address));
+	if (member->state == MEMBER_LEFT || !member->address[0] || scan->addresses.nr == PEERS_KEPT)
+		return;
+	*list_push(scan->arena, &scan->addresses) = arena_strdup(scan->arena, member->address);
 }
 
 static void write_list(struct syncd *d)
 {
-	_cleanup_json_ json_t *list = json_array();
-	_cleanup_free_ char *text = NULL;
-	char path[PATH_MAX];
+	_cleanup_arena_ struct arena arena = {};
+	struct peer_scan scan = {.arena = &arena};
 	int r;
 
-	sync_each_member(d->cluster.sync, add_member_as_peer, list);
-	if (json_equal(list, d->peers.kept ? d->peers.kept : d->peers.list))
-		return;
-	text = json_dumps(list, JSON_INDENT(1));
-	r = text ? file_replace(peers_path(d, path), text, strlen(text)) : -ENOMEM;
-	if (r < 0) {
-		log_errno(r, "cannot write %s", peers_path(d, path));
-		return;
-	}
-	json_decref(d->peers.kept);
-	d->peers.kept = json_incref(list);
+	sync_each_member(d->cluster.sync, add_member_as_peer, &scan);
+	r = sync_db_set(d->disk.db, DB_URGENT, SYNC_PEERS, DB_RECORD(string_list, &scan.addresses));
+	if (r < 0)
+		log_errno(r, "cannot save the addresses of other hosts");
 }
 
 void peers_changed(struct syncd *d)
@@ -87,7 +67,6 @@ void peers_turn(struct syncd *d)
 
 void peers_free(struct peers *peers)
 {
-	json_decref(peers->list);
-	json_decref(peers->kept);
+	arena_free(&peers->arena);
 	*peers = (struct peers){};
 }

@@ -2,23 +2,23 @@
 #ifndef SYNC_DAEMON_PEERS_H
 #define SYNC_DAEMON_PEERS_H
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#include "arena.h"
 
 struct syncd;
 
 #define PEERS_KEPT 16
 
 /*
- * The last known addresses of other hosts, an array in STATE_DIR/sync/peers. They are seeds at the
+ * The last known addresses of other hosts, which are kept in sync.db. They are seeds at the
  * next start. Otherwise the first host of a cluster, which has no seeds, would have to wait until
  * it is found.
  */
 struct peers {
-	json_t *list; /* read at this start; owns the seeds' strings */
-	json_t *kept; /* the list that was written last */
+	struct arena arena; /* owns the seeds' strings */
 	bool changed;
 	int64_t write_ms; /* earliest next write */
 };

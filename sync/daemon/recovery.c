@@ -5,7 +5,6 @@
  * publishes anything. See "Recovery" in docs/sync-design.md.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -33,25 +32,6 @@ static void wait_for(struct syncd *d, const char *what, const char *detail)
 
 /* ---- The age of a backup --------------------------------------------------------------------- */
 
-/* The file `published` has this host's last registry version, and its complement as a checksum. */
-static int open_published(const struct syncd *d, int flags)
-{
-	char path[PATH_MAX];
-
-	snprintf(path, sizeof(path), "%s/published", d->disk.dir);
-	return open(path, flags | O_CLOEXEC, 0600);
-}
-
-static uint64_t read_published(const struct syncd *d)
-{
-	_cleanup_close_ int fd = open_published(d, O_RDONLY);
-	uint64_t words[2];
-
-	if (fd < 0 || read(fd, words, sizeof(words)) != sizeof(words) || words[0] != ~words[1])
-		return 0;
-	return words[0];
-}
-
 static struct sync_origin own_entries(const struct syncd *d)
 {
 	return sync_origin(d->cluster.sync, d->cluster.host);
@@ -61,15 +41,14 @@ static struct sync_origin own_entries(const struct syncd *d)
 static void write_published(struct syncd *d)
 {
 	const uint64_t version = sync_version(d->cluster.sync, d->cluster.host);
-	const uint64_t words[2] = {version, ~version};
-	_cleanup_close_ int fd = -1;
+	int r;
 
 	if (version == d->recovery.saved_version)
 		return;
 	d->recovery.saved_version = version;
-	fd = open_published(d, O_WRONLY | O_CREAT);
-	if (fd < 0 || pwrite(fd, words, sizeof(words), 0) < 0)
-		log_errno(-errno, "cannot write %s/published", d->disk.dir);
+	r = sync_db_set(d->disk.db, DB_NO_SYNC, SYNC_PUBLISHED, DB_INT(version));
+	if (r < 0)
+		log_errno(r, "cannot save this host's registry version");
 }
 
 /* ---- Merging --------------------------------------------------------------------------------- */
@@ -117,7 +96,7 @@ static int take_entry(struct merge *merge, const struct sync_vport *entry)
 	    has_moved_away(d, entry->vport, entry->epoch))
 		return 0;
 	if ((uint64_t)json_number(merge->epochs, uuid) < entry->epoch) {
-		r = ledger_write(&d->disk.ledger, &record);
+		r = ledger_write(d->disk.db, &record);
 		if (r < 0)
 			return r;
 	}
@@ -210,7 +189,7 @@ static int ask_dfwd_to_merge(struct syncd *d)
 	struct merge merge = {d, epochs, json_object_get(message, "vports"), listed, 0};
 	int r;
 
-	ledger_each(&d->disk.ledger, note_epoch, &merge);
+	ledger_each(d->disk.db, note_epoch, &merge);
 	sync_each_vport_of(d->cluster.sync, d->cluster.host, on_own_entry, &merge);
 	if (merge.error < 0)
 		return merge.error;
@@ -234,7 +213,7 @@ static const char *missing_in_dfwd(const struct syncd *d)
 	    json_object_size(d->log.set.changed))
 		return "the blocks and the members of groups";
 	if (d->remote.changed || d->remote.under_way ||
-	    (!d->registry_file.whole && sync_alive(d->cluster.sync) > 1))
+	    (!d->saved_registry.whole && sync_alive(d->cluster.sync) > 1))
 		return "the vports of other hosts";
 	return NULL;
 }
@@ -405,7 +384,7 @@ static int ask_next(struct syncd *d)
 		recovery->step = RECOVERY_MERGE;
 		recovery->agreed = false;
 		/* All live hosts have been heard, so R10 need not wait for them. */
-		d->registry_file.whole_ms = d->loop.now_ms;
+		d->saved_registry.whole_ms = d->loop.now_ms;
 	}
 	if (recovery->step == RECOVERY_MERGE)
 		return ask_dfwd_to_merge(d);
@@ -463,7 +442,7 @@ void recovery_start(struct syncd *d)
 		return;
 	recovery->step = RECOVERY_FETCH;
 	recovery->agreed = false;
-	recovery->saved_version = read_published(d);
+	recovery->saved_version = sync_db_number(d->disk.db, SYNC_PUBLISHED);
 	recovery->search_ms = d->loop.now_ms + SEARCH_MS;
 	recovery->backup_generation = d->generations.dfwd_generation;
 	recovery->report = json_array();

@@ -25,7 +25,7 @@ struct recovery {
 	enum recovery_step step;
 	int64_t next_ms;
 	int64_t search_ms;	 /* until then, hosts that the backup does not know may turn up */
-	uint64_t saved_version;	 /* the content of the file `published` */
+	uint64_t saved_version;	 /* the setting SYNC_PUBLISHED */
 	uint64_t merged_version; /* this host's registry version after RECOVERY_MERGE */
 	uint32_t backup_generation; /* the policy at dfwd's start */
 	size_t backup_entries;	    /* the length of the cluster log at the start */

@@ -443,7 +443,7 @@ bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vpo
 /* Whether this daemon has run long enough to have heard of all live hosts. */
 static bool knows_liveness(const struct syncd *d)
 {
-	return sync_in_step(d->cluster.sync) || d->loop.now_ms >= d->registry_file.whole_ms;
+	return sync_in_step(d->cluster.sync) || d->loop.now_ms >= d->saved_registry.whole_ms;
 }
 
 bool remote_host_lost(const struct syncd *d, uint32_t host)
@@ -748,7 +748,7 @@ static bool is_empty(const json_t *message, const char *key)
 static void send_remote_vports(struct syncd *d)
 {
 	struct remote *remote = &d->remote;
-	const bool whole = remote->left || (remote->resend && d->registry_file.whole);
+	const bool whole = remote->left || (remote->resend && d->saved_registry.whole);
 	const bool all = whole || (remote->resend && sync_in_step(d->cluster.sync));
 	_cleanup_json_ json_t *json = new_message(whole);
 	int r;
@@ -814,7 +814,7 @@ void remote_start(struct syncd *d)
 	d->remote.vm_stopped_ms = d->loop.now_ms;
 	remote_all_changed(d);
 	/* The rest of a damaged registry may be older than dfwd's list. */
-	if (!d->registry_file.whole)
+	if (!d->saved_registry.whole)
 		list_changes(d, false, unsent);
 	remote_resend(d);
 }

@@ -213,7 +213,7 @@ static void follow_record(struct syncd *d, const struct local_vport *local, bool
 
 static bool knows_all_vports(struct syncd *d)
 {
-	return d->registry_file.whole && sync_in_step(d->cluster.sync);
+	return d->saved_registry.whole && sync_in_step(d->cluster.sync);
 }
 
 static void follow_records(struct syncd *d)

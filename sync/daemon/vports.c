@@ -152,8 +152,8 @@ static void restore_record(void *data, const struct ledger *record)
 
 void vports_start(struct syncd *d)
 {
-	ledger_each(&d->disk.ledger, restore_record, d);
+	ledger_each(d->disk.db, restore_record, d);
 	for (size_t i = 0; i < d->vports.nr; i++)
 		datapath_add(d, d->vports.list[i]);
-	ledger_each(&d->disk.ledger, drop_missing, d);
+	ledger_each(d->disk.db, drop_missing, d);
 }

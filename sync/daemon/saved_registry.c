@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Saves other hosts' registry entries, so that they are known at once after a restart. */
+#include "log.h"
+#include "sync/daemon/daemon.h"
+
+#define SLACK_BYTES (256U << 10)
+#define REFILL_MS   10000 /* every live host has been heard by then */
+#define RETRY_MS    10000 /* after a failed write */
+
+void saved_registry_open(struct syncd *d)
+{
+	struct saved_registry *saved = &d->saved_registry;
+	_cleanup_query_ struct db_query query =
+		db_query(d->disk.db, "SELECT frame FROM registry ORDER BY id");
+
+	*saved = (struct saved_registry){
+		.open = true,
+		.whole_ms = d->loop.now_ms + REFILL_MS,
+		.errors = saved->errors,
+	};
+	if (sync_db_number(d->disk.db, SYNC_REGISTRY_HOST) != d->cluster.host)
+		return;
+	saved->whole = sync_db_number(d->disk.db, SYNC_REGISTRY_WHOLE);
+	while (db_next(&query)) {
+		size_t nr;
+		const void *frame = db_blob(&query, 0, &nr);
+
+		/* Entries are refused if they are damaged, or their certificate is revoked. */
+		if (nr > WIRE_FRAME || sync_load(d->cluster.sync, frame, nr) < 0)
+			saved->whole = false;
+	}
+	if (query.error < 0) {
+		saved->whole = false;
+		saved->errors++;
+		log_errno(query.error, "the registry is refilled from other hosts");
+	}
+}
+
+/* Nothing is synced, since a VM may be paused for a move. A power cut costs the last changes. */
+static int save_changes(struct syncd *d, bool became_whole)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	struct saved_registry *saved = &d->saved_registry;
+	const bool compacts = saved->bytes >= saved->compact_at;
+	struct db *db = d->disk.db;
+	uint8_t frame[WIRE_FRAME];
+	size_t nr = sync_save(d->cluster.sync, compacts, frame);
+	int r;
+
+	if (nr == 0 && !compacts && !became_whole)
+		return 0;
+	r = db_begin(db, DB_NO_SYNC, &transaction);
+	if (r < 0)
+		return r;
+	if (compacts) {
+		db_run(db, "DELETE FROM registry");
+		sync_db_set(db, DB_NO_SYNC, SYNC_REGISTRY_HOST, DB_INT(d->cluster.host));
+		saved->bytes = 0;
+	}
+	for (; nr > 0; nr = sync_save(d->cluster.sync, false, frame)) {
+		db_run(db, "INSERT INTO registry (frame) VALUES (?)", DB_BLOB(frame, nr));
+		saved->bytes += nr;
+	}
+	if (compacts)
+		saved->compact_at = 2 * saved->bytes + SLACK_BYTES;
+	sync_db_set(db, DB_NO_SYNC, SYNC_REGISTRY_WHOLE, DB_INT(saved->whole));
+	return db_commit(&transaction);
+}
+
+/* A host that knows of no other is a cluster of one. */
+static bool is_refilled(const struct syncd *d)
+{
+	return d->loop.now_ms >= d->saved_registry.whole_ms &&
+	       (sync_in_step(d->cluster.sync) ||
+		(!d->cluster.config.nr_seeds && sync_alive(d->cluster.sync) == 1));
+}
+
+void saved_registry_turn(struct syncd *d)
+{
+	struct saved_registry *saved = &d->saved_registry;
+	bool became_whole;
+	int r;
+
+	if (!saved->open)
+		return;
+	became_whole = !saved->whole && is_refilled(d);
+	if (became_whole) {
+		saved->whole = true;
+		remote_resend(d);
+	}
+	if (d->loop.now_ms < saved->retry_ms)
+		return;
+	r = save_changes(d, became_whole);
+	if (r == 0)
+		return;
+	/* The table misses changes from now on, so the next start must not rely on it. */
+	sync_db_set(d->disk.db, DB_URGENT | DB_NO_SYNC, SYNC_REGISTRY_WHOLE, DB_INT(false));
+	saved->compact_at = 0;
+	saved->errors++;
+	saved->retry_ms = d->loop.now_ms + RETRY_MS;
+	log_errno(r, "cannot save the registry");
+}
+
+void saved_registry_close(struct syncd *d)
+{
+	d->saved_registry.open = false;
+}

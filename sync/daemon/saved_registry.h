@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef SYNC_DAEMON_SAVED_REGISTRY_H
+#define SYNC_DAEMON_SAVED_REGISTRY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct syncd;
+
+/*
+ * Keeps the other hosts and their registry entries in sync.db, so that they outlive all daemons (R9
+ * in docs/sync-design.md). A change appends a frame. The table is compacted at each start, and when
+ * it has doubled.
+ */
+struct saved_registry {
+	bool open;
+	bool whole;	     /* the registry lacks no host that this one has ever known (R10) */
+	uint64_t bytes;	     /* of all frames in the table */
+	uint64_t compact_at; /* the size at which the table is written anew; 0: at once */
+	int64_t whole_ms;    /* earliest time at which a refilled registry is whole */
+	int64_t retry_ms;    /* earliest next write after a failure */
+	uint64_t errors;
+};
+
+/* Loads the table into a core that has just started. */
+void saved_registry_open(struct syncd *d);
+/* Once in each turn of the loop, before dfwd is told of changes. */
+void saved_registry_turn(struct syncd *d);
+void saved_registry_close(struct syncd *d);
+
+#endif
