@@ -29,21 +29,31 @@
 #define SKIP_LEAST  4096
 #define SKIP_RANDOM 65536
 
+#define ID_TEXT_LEN 16
+
+RECORD_DEFINE(ca_host, CA_HOST_FIELDS);
+RECORD_DEFINE(ca_index, CA_INDEX_FIELDS);
+ENUM_DEFINE(admission, [ADMISSION_ADMITTED] = "admitted", [ADMISSION_REVOKED] = "revoked",
+	    [ADMISSION_FORGOTTEN] = "forgotten");
+RECORD_DEFINE(host_decision, HOST_DECISION_FIELDS);
+RECORD_DEFINE(logged_host, LOGGED_HOST_FIELDS);
+
 void authority_free(struct authority *authority)
 {
 	if (!authority)
 		return;
 	sodium_memzero(authority->keys, sizeof(authority->keys));
-	json_decref(authority->hosts);
-	json_decref(authority->known);
-	json_decref(authority->records);
+	dict_clear(&authority->known);
+	dict_clear(&authority->records);
+	arena_free(&authority->arena);
 	cleanup_close(&authority->lock);
 	free(authority);
 }
 
-const json_t *authority_hosts(const struct authority *authority)
+static const char *id_text(uint32_t id, char text[ID_TEXT_LEN])
 {
-	return json_object_get(authority->hosts, "hosts");
+	snprintf(text, ID_TEXT_LEN, "%u", id);
+	return text;
 }
 
 /* ---- Files ----------------------------------------------------------------------------------- */
@@ -71,11 +81,13 @@ static enum exit_status keep_file(const struct authority *authority, const char 
 	char path[PATH_MAX];
 	int r = file_replace(authority_file(authority, file, path), data, nr);
 
-	return r < 0 ? complain_file(authority, file, r) : EXIT_DONE;
+	if (r < 0)
+		return complain_file(authority, file, r);
+	return EXIT_DONE;
 }
 
 /* No tool can copy a file's time of last status change. Returns it in microseconds, or 0. */
-static json_int_t key_place(const struct authority *authority)
+static int64_t key_ctime_us(const struct authority *authority)
 {
 	char path[PATH_MAX];
 	struct stat key;
@@ -85,14 +97,14 @@ static json_int_t key_place(const struct authority *authority)
 	return key.st_ctim.tv_sec * 1000000LL + key.st_ctim.tv_nsec / 1000;
 }
 
-static enum exit_status keep_hosts(const struct authority *authority)
+static enum exit_status keep_hosts(struct authority *authority)
 {
+	_cleanup_json_ json_t *json = NULL;
 	_cleanup_free_ char *text = NULL;
 
-	json_object_set_new(authority->hosts, "place", json_integer(key_place(authority)));
-	text = json_dumps(authority->hosts, JSON_INDENT(2));
-	if (!text)
-		return no_memory();
+	authority->index.key_ctime_us = key_ctime_us(authority);
+	json = record_encode(ca_index, &authority->index);
+	text = must_have(json_dumps(json, JSON_INDENT(2)));
 	return keep_file(authority, HOSTS_FILE, text, strlen(text));
 }
 
@@ -128,6 +140,7 @@ static int read_keys(struct authority *authority)
 
 static int read_hosts(struct authority *authority)
 {
+	_cleanup_json_ json_t *json = NULL;
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
 	size_t nr;
@@ -138,17 +151,16 @@ static int read_hosts(struct authority *authority)
 			return -EBADMSG;
 		return r;
 	}
-	authority->hosts = json_loadb(text, nr, 0, NULL);
-	if (json_is_array(authority_hosts(authority)) &&
-	    json_number(authority->hosts, "next") > 0 &&
-	    json_number(authority->hosts, "serial") > 0)
-		return 0;
-	return -EBADMSG;
+	json = json_loadb(text, nr, 0, NULL);
+	if (!json || record_decode(ca_index, json, &authority->arena, &authority->index) < 0)
+		return -EBADMSG;
+	if (authority->index.next == 0 || authority->index.serial == 0)
+		return -EBADMSG;
+	return 0;
 }
 
-static int decode_certificate(const json_t *host, struct certificate *certificate)
+static int decode_certificate(const char *text, struct certificate *certificate)
 {
-	const char *text = json_text(host, "certificate");
 	uint8_t bytes[CERTIFICATE_MAX];
 	size_t nr;
 
@@ -158,39 +170,38 @@ static int decode_certificate(const json_t *host, struct certificate *certificat
 	return certificate_open(certificate, bytes, nr);
 }
 
-static int note_certificate(json_t *host, const struct certificate *certificate)
+static void note_certificate(struct authority *authority, struct ca_host *host,
+			     const struct certificate *certificate)
 {
 	char text[sodium_base64_ENCODED_LEN(CERTIFICATE_MAX, BASE64)];
 
 	sodium_bin2base64(text, sizeof(text), certificate->bytes, certificate->nr, BASE64);
-	json_object_del(host, "renewed");
-	return json_object_update_new(
-		host,
-		json_pack("{s:I, s:s, s:I, s:I, s:s}", "id", (json_int_t)certificate->host, "name",
-			  certificate->name, "serial", (json_int_t)certificate->serial, "roles",
-			  (json_int_t)certificate->roles, "certificate", text));
+	host->id = certificate->host;
+	host->name = arena_strdup(&authority->arena, certificate->name);
+	host->serial = certificate->serial;
+	host->roles = certificate->roles;
+	host->certificate = arena_strdup(&authority->arena, text);
+	host->renewed = false;
 }
 
 /* ---- Learning from this host (I1, I2) -------------------------------------------------------- */
 
-static void raise_number(const struct authority *authority, const char *key, json_int_t least)
-{
-	if (json_number(authority->hosts, key) < least)
-		json_object_set_new(authority->hosts, key, json_integer(least));
-}
-
 /* Another copy may have given numbers that no host here has seen. */
-static void doubt_numbers(const struct authority *authority)
+static void mark_copied(struct ca_index *index)
 {
-	json_object_set_new(authority->hosts, "copied", json_true());
-	raise_number(authority, "serial", time(NULL));
+	const uint64_t now = (uint64_t)time(NULL);
+
+	index->copied = true;
+	index->serial = MAX(index->serial, now);
 }
 
-static void learn_number(const struct authority *authority, const char *key, json_int_t used)
+/* Moves *next, which is one of the index's counters, past a number that is in use. */
+static void learn_number(struct ca_index *index, uint64_t *next, uint64_t used)
 {
-	if (used >= json_number(authority->hosts, key))
-		doubt_numbers(authority);
-	raise_number(authority, key, used + 1);
+	if (used < *next)
+		return;
+	*next = used + 1;
+	mark_copied(index);
 }
 
 static bool same_bundle(const struct trust_bundle *a, const struct trust_bundle *b)
@@ -249,102 +260,100 @@ static enum exit_status learn_trust_bundle(struct authority *authority, struct t
 		*own = *hosts;
 	*unsent |= !same_bundle(own, older) && unite_revocations(own, older);
 	for (size_t i = 0; i < own->nr_revoked; i++)
-		learn_number(authority, "next", own->revoked[i].host);
+		learn_number(&authority->index, &authority->index.next, own->revoked[i].host);
 	return EXIT_DONE;
 }
 
-static json_t *find_by_id(const struct authority *authority, json_int_t id)
+static struct ca_host *find_by_id(const struct authority *authority, uint32_t id)
 {
-	json_t *host;
-	size_t i;
 
-	json_array_foreach (authority_hosts(authority), i, host)
-		if (json_number(host, "id") == id)
+	list_for_each (host, &authority->index.hosts)
+		if (host->id == id)
 			return host;
 	return NULL;
 }
 
-/* Records a certificate that is in use. Returns 1 if it is valid, 0 if not, or -ENOMEM. */
-static int learn_host(struct authority *authority, const struct certificate *certificate)
+/* Records a certificate that is in use. Returns whether it is valid. */
+static bool learn_host(struct authority *authority, const struct certificate *certificate)
 {
 	const int admits = trust_bundle_admits(&authority->trust_bundle, certificate);
-	json_t *host = find_by_id(authority, certificate->host);
+	struct ca_host *host = find_by_id(authority, certificate->host);
 
 	if (admits < 0 && admits != -EKEYREVOKED)
-		return 0;
-	learn_number(authority, "next", certificate->host);
-	learn_number(authority, "serial", (json_int_t)certificate->serial);
-	if (!host) {
-		host = json_object();
-		if (json_array_append_new(json_object_get(authority->hosts, "hosts"), host) < 0)
-			return -ENOMEM;
+		return false;
+	learn_number(&authority->index, &authority->index.next, certificate->host);
+	learn_number(&authority->index, &authority->index.serial, certificate->serial);
+	if (!host)
+		host = list_push(&authority->arena, &authority->index.hosts);
+	if (certificate->serial >= host->serial) {
+		host->join_by = 0;
+		note_certificate(authority, host, certificate);
 	}
-	if ((json_int_t)certificate->serial >= json_number(host, "serial"))
-		json_object_del(host, "join_by");
-	if ((json_int_t)certificate->serial >= json_number(host, "serial") &&
-	    note_certificate(host, certificate) < 0)
-		return -ENOMEM;
 	return admits == 0;
 }
 
-/* Calls dfwsyncd without a complaint, and takes the reference of `arguments`. NULL: it failed. */
-static json_t *ask_dfwsyncd(const struct authority *authority, const char *name, json_t *arguments)
-{
-	_cleanup_json_ json_t *reply = NULL;
+/* Calls an operation without a complaint, and returns whether it has succeeded. */
+#define ask_dfwsyncd(authority, name, arguments, result)                                     \
+	call_quietly(authority, &operation_##name, (const arguments_of_##name *){arguments}, \
+		     (result_of_##name *){result})
 
-	dfw_call(&(struct dfw_context){.instance = authority->call->instance}, name, arguments,
-		 &reply);
-	return json_incref(json_object_get(reply, "result"));
+static bool call_quietly(struct authority *authority, const struct operation *operation,
+			 const void *arguments, void *result)
+{
+	const struct dfw_context context = {.instance = authority->call->instance};
+	_cleanup_json_ json_t *reply = NULL;
+	const json_t *json;
+
+	operation_call(&context, operation, operation_encode_arguments(operation, arguments),
+		       &reply);
+	json = json_object_get(reply, "result");
+	return json && value_decode(operation->signature().result, json, NULL, &authority->arena,
+				    result) == 0;
 }
 
 /* The cluster log also has the hosts that were invited and have never joined. */
-static int learn_records(struct authority *authority)
+static void learn_record(struct authority *authority, const char *id, const json_t *content)
 {
+	struct logged_host *record = arena_new(&authority->arena, struct logged_host, 1);
 	struct certificate certificate;
-	const json_t *record;
-	const char *id;
-	int r = 0;
+	struct ca_host *host;
 
-	json_object_foreach (authority->records, id, record) {
-		const json_t *content = json_object_get(record, "content");
-
-		if (r < 0 || decode_certificate(content, &certificate) < 0 ||
-		    find_by_id(authority, certificate.host))
-			continue;
-		r = learn_host(authority, &certificate);
-		json_object_set(find_by_id(authority, certificate.host), "join_by",
-				json_object_get(content, "join_by"));
-	}
-	return r;
+	/* A stolen host may have written a malformed record, which must not stop the CA. */
+	if (record_decode(logged_host, content, &authority->arena, record) < 0)
+		return;
+	dict_put(&authority->records, id, record);
+	if (decode_certificate(record->certificate, &certificate) < 0 ||
+	    find_by_id(authority, certificate.host))
+		return;
+	learn_host(authority, &certificate);
+	host = find_by_id(authority, certificate.host);
+	if (host)
+		host->join_by = record->join_by;
 }
 
-static enum exit_status learn_hosts(struct authority *authority, const struct certificate *self)
+static void learn_hosts(struct authority *authority, const struct certificate *self)
 {
-	_cleanup_json_ json_t *result = ask_dfwsyncd(authority, "cluster-certificates", NULL);
-	json_t *hosts = json_object_get(result, "hosts"), *host;
-	struct certificate certificate;
-	size_t i;
-	int r;
+	struct cluster_certificates cluster = {};
+	const json_t *entry;
+	const char *key;
 
-	authority->records = json_incref(json_object_get(result, "records"));
-	authority->writer = (uint32_t)json_number(result, "writer");
-	authority->sealed = json_is_true(json_object_get(result, "sealed"));
-	r = learn_records(authority) < 0 ? -ENOMEM : learn_host(authority, self);
-	authority->known = hosts ? json_object() : NULL;
-	json_array_foreach (hosts, i, host) {
-		char id[16];
+	authority->daemon_answers = ask_dfwsyncd(authority, cluster_certificates, NULL, &cluster);
+	authority->writer = cluster.writer;
+	authority->sealed = cluster.sealed;
+	json_object_foreach (cluster.records, key, entry)
+		learn_record(authority, key, json_object_get(entry, "content"));
+	learn_host(authority, self);
+	list_for_each (host, &cluster.hosts) {
+		struct certificate certificate;
+		char id[ID_TEXT_LEN];
 
-		if (r < 0 || decode_certificate(host, &certificate) < 0 ||
-		    (r = learn_host(authority, &certificate)) <= 0)
+		if (decode_certificate(host->certificate, &certificate) < 0 ||
+		    !learn_host(authority, &certificate))
 			continue;
-		snprintf(id, sizeof(id), "%u", certificate.host);
-		r = json_object_set(authority->known, id, host);
-		if (certificate.host != self->host && json_is_true(json_object_get(host, "alive")))
-			json_object_del(authority->hosts, "restored");
+		dict_put(&authority->known, id_text(certificate.host, id), host);
+		if (certificate.host != self->host && host->alive)
+			authority->index.restored = false;
 	}
-	if (r < 0)
-		return no_memory();
-	return EXIT_DONE;
 }
 
 static enum exit_status learn_from_host(struct authority *authority)
@@ -357,17 +366,16 @@ static enum exit_status learn_from_host(struct authority *authority)
 		status = learn_trust_bundle(authority, &self->trust_bundle, &unsent);
 	if (status != EXIT_DONE)
 		return status;
-	if (json_number(authority->hosts, "place") != key_place(authority)) {
-		doubt_numbers(authority);
-		if ((json_number(authority->hosts, "holder") ?: 1) == self->certificate.host &&
-		    json_array_size(authority_hosts(authority)) > 1)
-			json_object_set_new(authority->hosts, "restored", json_true());
+	if (authority->index.key_ctime_us != key_ctime_us(authority)) {
+		mark_copied(&authority->index);
+		if (authority->index.holder == self->certificate.host &&
+		    authority->index.hosts.nr > 1)
+			authority->index.restored = true;
 	}
-	json_object_set_new(authority->hosts, "holder", json_integer(self->certificate.host));
-	status = learn_hosts(authority, &self->certificate);
-	if (status == EXIT_DONE)
-		status = keep_hosts(authority);
-	if (status != EXIT_DONE || !unsent || json_object_get(authority->hosts, "restored"))
+	authority->index.holder = self->certificate.host;
+	learn_hosts(authority, &self->certificate);
+	status = keep_hosts(authority);
+	if (status != EXIT_DONE || !unsent || authority->index.restored)
 		return status;
 	status = authority_sign_trust_bundle(authority);
 	if (status != EXIT_DONE)
@@ -453,10 +461,12 @@ enum exit_status authority_make(const struct invocation *call, struct authority 
 	trust_bundle_trust(&new->trust_bundle, &key);
 	sodium_bin2hex(cluster, sizeof(cluster), new->trust_bundle.cluster.bytes,
 		       sizeof(struct uuid));
-	new->hosts = json_pack("{s:s, s:i, s:i, s:[]}", "cluster", cluster, "next", 1, "serial", 1,
-			       "hosts");
-	if (!new->hosts)
-		return no_memory();
+	new->index = (struct ca_index){
+		.cluster = arena_strdup(&new->arena, cluster),
+		.next = 1,
+		.serial = 1,
+		.holder = 1,
+	};
 	/* Write the key last: a CA without a key does not count, and is created again. */
 	status = keep_hosts(new);
 	if (status == EXIT_DONE)
@@ -470,24 +480,24 @@ enum exit_status authority_make(const struct invocation *call, struct authority 
 
 /* ---- Hosts ----------------------------------------------------------------------------------- */
 
-bool authority_revoked(const struct authority *authority, const json_t *host)
+bool authority_revoked(const struct authority *authority, const struct ca_host *host)
 {
-	return trust_bundle_bans(&authority->trust_bundle, (uint32_t)json_number(host, "id"));
+	return trust_bundle_bans(&authority->trust_bundle, host->id);
 }
 
-static json_t *find_certified(const struct authority *authority, const char *name, bool revoked)
+static struct ca_host *find_certified(const struct authority *authority, const char *name,
+				      bool revoked)
 {
-	json_t *host, *by_id = NULL;
-	size_t i;
+	struct ca_host *by_id = NULL;
 
-	json_array_foreach (authority_hosts(authority), i, host) {
-		const uint32_t id = (uint32_t)json_number(host, "id");
+	list_for_each (host, &authority->index.hosts) {
+		const uint32_t id = host->id;
 		char number[16];
 
 		if (authority_revoked(authority, host) != revoked ||
 		    trust_bundle_forgets(&authority->trust_bundle, id))
 			continue;
-		if (strcmp(json_text_or(host, "name", ""), name) == 0)
+		if (streq(host->name, name))
 			return host;
 		snprintf(number, sizeof(number), "%u", id);
 		if (strcmp(number, name) == 0)
@@ -496,69 +506,58 @@ static json_t *find_certified(const struct authority *authority, const char *nam
 	return by_id;
 }
 
-json_t *authority_find(const struct authority *authority, const char *name)
+struct ca_host *authority_find(const struct authority *authority, const char *name)
 {
 	return find_certified(authority, name, false);
 }
 
-json_t *authority_find_revoked(const struct authority *authority, const char *name)
+struct ca_host *authority_find_revoked(const struct authority *authority, const char *name)
 {
 	return find_certified(authority, name, true);
 }
 
-const json_t *authority_known(const struct authority *authority, const json_t *host)
+const struct certified_host *authority_known(const struct authority *authority,
+					     const struct ca_host *host)
 {
-	char id[24];
+	char id[ID_TEXT_LEN];
 
-	snprintf(id, sizeof(id), "%lld", json_number(host, "id"));
-	return json_object_get(authority->known, id);
+	return dict_get(&authority->known, id_text(host->id, id));
 }
 
-static int take_next_number(const struct authority *authority, const char *key, json_int_t *number)
+/* Adds a host with the next id. Returns NULL if there is no id left. */
+static struct ca_host *add_host(struct authority *authority)
 {
-	*number = json_number(authority->hosts, key);
-	return json_object_set_new(authority->hosts, key, json_integer(*number + 1));
-}
+	struct ca_index *index = &authority->index;
+	struct ca_host *host;
 
-/* Adds an entry for a new host. The list keeps the reference. */
-static json_t *add_certified_host(struct authority *authority, const char *name)
-{
-	json_t *hosts = json_object_get(authority->hosts, "hosts"), *host;
-	json_int_t id;
-
-	if (take_next_number(authority, "next", &id) < 0)
+	if (index->copied)
+		index->next += SKIP_LEAST + randombytes_uniform(SKIP_RANDOM);
+	index->copied = false;
+	if (index->next > HOST_ID_MAX)
 		return NULL;
-	host = json_pack("{s:I, s:s}", "id", id, "name", name);
-	if (json_array_append_new(hosts, host) < 0)
-		return NULL;
+	host = list_push(&authority->arena, &index->hosts);
+	host->id = (uint32_t)index->next++;
 	return host;
 }
 
-enum exit_status authority_certify(struct authority *authority, json_t *host, const char *name,
-				   const struct public_key *key, uint32_t roles,
+enum exit_status authority_certify(struct authority *authority, struct ca_host *host,
+				   const char *name, const struct public_key *key, uint32_t roles,
 				   struct certificate *certificate)
 {
 	const uint64_t now = (uint64_t)time(NULL), bundle_time = authority->trust_bundle.time;
-	json_int_t serial;
 
-	if (!host && json_object_del(authority->hosts, "copied") == 0)
-		raise_number(authority, "next",
-			     json_number(authority->hosts, "next") + SKIP_LEAST +
-				     randombytes_uniform(SKIP_RANDOM));
-	if (!host && json_number(authority->hosts, "next") > (json_int_t)HOST_ID_MAX) {
+	if (!host)
+		host = add_host(authority);
+	if (!host) {
 		complain("the cluster has used up all of its %u host ids", HOST_ID_MAX);
 		return EXIT_FAILED;
 	}
-	if (!host)
-		host = add_certified_host(authority, name);
-	if (!host || take_next_number(authority, "serial", &serial) < 0)
-		return no_memory();
 	*certificate = (struct certificate){
 		.cluster = authority->trust_bundle.cluster,
-		.host = (uint32_t)json_number(host, "id"),
+		.host = host->id,
 		.roles = roles,
-		.serial = (uint64_t)serial,
-		.expires = (now > bundle_time ? now : bundle_time) + CERTIFICATE_LIFETIME,
+		.serial = authority->index.serial++,
+		.expires = MAX(now, bundle_time) + CERTIFICATE_LIFETIME,
 		.key = *key,
 	};
 	snprintf(certificate->name, sizeof(certificate->name), "%s", name);
@@ -566,27 +565,26 @@ enum exit_status authority_certify(struct authority *authority, json_t *host, co
 		complain("%s cannot be certified", name);
 		return EXIT_FAILED;
 	}
-	if (note_certificate(host, certificate) < 0)
-		return no_memory();
+	note_certificate(authority, host, certificate);
 	return keep_hosts(authority);
 }
 
-enum exit_status authority_renew(struct authority *authority, json_t *host,
+enum exit_status authority_renew(struct authority *authority, struct ca_host *host,
 				 const struct certificate *previous)
 {
 	struct certificate certificate;
 	enum exit_status status = authority_certify(authority, host, previous->name, &previous->key,
 						    previous->roles, &certificate);
 
-	if (status == EXIT_DONE && json_object_set_new(host, "renewed", json_true()) < 0)
-		return no_memory();
+	if (status == EXIT_DONE)
+		host->renewed = true;
 	return status;
 }
 
-enum exit_status authority_certificate(const struct authority *authority, const json_t *host,
+enum exit_status authority_certificate(const struct authority *authority, const char *text,
 				       struct certificate *certificate)
 {
-	if (decode_certificate(host, certificate) < 0)
+	if (decode_certificate(text, certificate) < 0)
 		return complain_file(authority, HOSTS_FILE, -EBADMSG);
 	return EXIT_DONE;
 }
@@ -595,32 +593,34 @@ enum exit_status authority_certificate(const struct authority *authority, const 
 
 enum exit_status authority_may_sign(const struct authority *authority)
 {
-	if (!json_object_get(authority->hosts, "restored") || given(authority->call, "--force"))
+	if (!authority->index.restored || given(authority->call, "--force"))
 		return EXIT_DONE;
 	complain("this host may come from a backup, and has met no other host since: it could undo "
 		 "a later revocation; --force goes on anyway");
 	return EXIT_FAILED;
 }
 
-/* Law L8. dfwsyncd first catches up: for 3 s, or up to 18 s after its start. If it has answered
+/* Lets the trust bundle name all valid decisions, so that a revoked host can add none (L8).
+ * dfwsyncd first catches up: for 3 s, or up to 18 s after its start. If it has answered
  * before and does not now, it may be restarting, and gets 5 s for that. */
 static void seal_cluster_log(struct authority *authority)
 {
 	struct trust_bundle *bundle = &authority->trust_bundle;
-	_cleanup_json_ json_t *seal = NULL;
+	struct log_seal seal = {};
 	const char *name;
 
-	for (int tries = 0, silent = 0; authority->known && tries < 300; tries++) {
-		json_decref(seal);
-		seal = ask_dfwsyncd(authority, "cluster-log-seal",
-				    json_pack("{s:I, s:b}", "revoked",
-					      (json_int_t)authority->revoking, "force",
-					      tries >= 30));
-		if (seal ? !json_is_true(json_object_get(seal, "learns")) : ++silent > 50)
+	for (int tries = 0, silent = 0; authority->daemon_answers && tries < 300 && silent <= 50;
+	     tries++) {
+		const struct log_seal_arguments arguments = {.revoked = authority->revoking,
+							     .force = tries >= 30};
+
+		if (!ask_dfwsyncd(authority, cluster_log_seal, &arguments, &seal))
+			silent++;
+		else if (!seal.learns)
 			break;
 		usleep(100000);
 	}
-	name = json_text_or(seal, "name", "");
+	name = string_or(seal.name, "");
 	memset(bundle->seal, 0, sizeof(bundle->seal));
 	sodium_hex2bin(bundle->seal, sizeof(bundle->seal), name, strlen(name), NULL, NULL, NULL);
 	if (!name[0] && authority->revoking)
@@ -643,7 +643,9 @@ enum exit_status authority_sign_trust_bundle(struct authority *authority)
 		return EXIT_FAILED;
 	}
 	r = identity_keep_trust_bundle(authority->directory, &authority->trust_bundle);
-	return r < 0 ? complain_file(authority, "trust-bundle", r) : EXIT_DONE;
+	if (r < 0)
+		return complain_file(authority, "trust-bundle", r);
+	return EXIT_DONE;
 }
 
 /* The newest certificate may be for a key that this host has not taken yet. */
@@ -660,23 +662,20 @@ static int keep_own_renewal(const char *directory, const struct certificate *cer
 
 static int keep_renewals(const struct authority *authority, const char *directory)
 {
-	const size_t capacity = json_array_size(authority_hosts(authority)) * (CERTIFICATE_MAX + 2);
+	const size_t capacity = authority->index.hosts.nr * (CERTIFICATE_MAX + 2);
 	_cleanup_free_ uint8_t *bytes = malloc(capacity + 1);
 	struct certificate certificate;
 	struct writer writer;
-	const json_t *host;
-	size_t i;
 	int r = 0;
 
 	if (!bytes)
 		return -ENOMEM;
 	writer_init(&writer, bytes, capacity);
-	json_array_foreach (authority_hosts(authority), i, host) {
-		if (r < 0 || !json_object_get(host, "renewed") ||
-		    authority_revoked(authority, host) ||
-		    decode_certificate(host, &certificate) < 0)
+	list_for_each (host, &authority->index.hosts) {
+		if (r < 0 || !host->renewed || authority_revoked(authority, host) ||
+		    decode_certificate(host->certificate, &certificate) < 0)
 			continue;
-		if (certificate.host == json_number(authority->hosts, "holder"))
+		if (certificate.host == authority->index.holder)
 			r = keep_own_renewal(directory, &certificate);
 		else
 			put_slice(&writer, (struct slice){certificate.bytes, certificate.nr});
@@ -686,59 +685,65 @@ static int keep_renewals(const struct authority *authority, const char *director
 	return identity_keep_renewals(directory, bytes, writer_used(&writer));
 }
 
-static const char *admission_of(const struct trust_bundle *bundle, uint32_t id)
+static enum admission admission_of(const struct trust_bundle *bundle, uint32_t id)
 {
 	if (trust_bundle_forgets(bundle, id))
-		return "forgotten";
+		return ADMISSION_FORGOTTEN;
 	if (trust_bundle_bans(bundle, id))
-		return "revoked";
-	return "admitted";
+		return ADMISSION_REVOKED;
+	return ADMISSION_ADMITTED;
 }
 
 /* Returns the decisions about the host. A renewal is none. */
-static json_t *host_decisions(const struct authority *authority, const json_t *host)
+static struct host_decision decision_about(const struct authority *authority,
+					   const struct ca_host *host)
 {
 	const struct trust_bundle *bundle = &authority->trust_bundle;
-	const uint32_t id = (uint32_t)json_number(host, "id");
-	json_t *below = NULL;
+	struct host_decision decision = {
+		.name = host->name,
+		.state = admission_of(bundle, host->id),
+		.is_operator = host->roles & ROLE_OPERATOR,
+	};
 
-	for (size_t i = 0; i < bundle->nr_revoked && !below; i++)
-		if (bundle->revoked[i].host == id && bundle->revoked[i].below != REVOKED_FOR_GOOD)
-			below = json_integer((json_int_t)bundle->revoked[i].below);
-	return json_pack("{s:s, s:s, s:b, s:o*}", "name", json_text_or(host, "name", ""), "state",
-			 admission_of(bundle, id), "operator",
-			 (int)(json_number(host, "roles") & ROLE_OPERATOR), "revoked_below", below);
+	for (size_t i = 0; i < bundle->nr_revoked; i++)
+		if (bundle->revoked[i].host == host->id &&
+		    bundle->revoked[i].below != REVOKED_FOR_GOOD)
+			decision.revoked_below = bundle->revoked[i].below;
+	return decision;
 }
 
-/* Law I8: appends the missing records. After a failure the CA's next command tries again. */
-static void record_hosts(const struct authority *authority)
+/* Appends the decision about a host unless the cluster log has it. Returns false if that fails. */
+static bool record_host(struct authority *authority, const struct ca_host *host)
 {
-	const json_t *host;
-	size_t i;
+	const struct logged_host record = {decision_about(authority, host), host->certificate,
+					   host->join_by};
+	struct arena *arena = &authority->arena;
+	char id[ID_TEXT_LEN];
+	const struct logged_host *old = dict_get(&authority->records, id_text(host->id, id));
+	struct log_append_arguments arguments = {.kind = "host", .key = id};
+	struct empty done;
 
-	json_array_foreach (authority->records ? authority_hosts(authority) : NULL, i, host) {
-		_cleanup_json_ json_t *content = host_decisions(authority, host), *old = NULL,
-				      *done = NULL;
-		char id[24];
+	if (old && record_equal(host_decision, &old->decision, &record.decision))
+		return true;
+	arguments.who = audit_user();
+	arguments.content = arena_take_json(arena, record_encode(logged_host, &record));
+	if (!ask_dfwsyncd(authority, cluster_log_append, &arguments, &done))
+		return false;
+	dict_put(&authority->records, id, arena_copy(arena, &record, sizeof(record)));
+	return true;
+}
 
-		snprintf(id, sizeof(id), "%lld", json_number(host, "id"));
-		old = json_copy(
-			json_object_get(json_object_get(authority->records, id), "content"));
-		json_object_del(old, "certificate");
-		json_object_del(old, "join_by");
-		if (json_equal(content, old))
+/* The cluster log gets each decision of the CA (I8). The next command repeats what has failed. */
+static void record_hosts(struct authority *authority)
+{
+	if (!authority->daemon_answers)
+		return;
+	list_for_each (host, &authority->index.hosts) {
+		if (record_host(authority, host))
 			continue;
-		json_object_set(content, "certificate", json_object_get(host, "certificate"));
-		json_object_set(content, "join_by", json_object_get(host, "join_by"));
-		done = ask_dfwsyncd(authority, "cluster-log-append",
-				    json_pack("{s:s, s:s, s:s, s:O}", "kind", "host", "key", id,
-					      "who", audit_user(), "content", content));
-		if (!done) {
-			complain("note: the cluster log lacks this change until this host is an "
-				 "operator and runs `cluster renew`");
-			return;
-		}
-		json_object_set_new(authority->records, id, json_pack("{s:O}", "content", content));
+		complain("note: the cluster log lacks this change until this host is an "
+			 "operator and runs `cluster renew`");
+		return;
 	}
 }
 

@@ -2,29 +2,18 @@
 #ifndef DFWCTL_AUTHORITY_H
 #define DFWCTL_AUTHORITY_H
 
-#include <jansson.h>
-
+#include "api/ops/cluster_log_records.h"
+#include "authority_records.h"
 #include "ctl/cli/command.h"
+#include "dict.h"
 #include "sync/secure/identity.h"
 
 /*
  * The cluster's CA. It is stored in the instance's folder ca/, which only root can read:
  *
  *	ca.key		the secret keys; the first signs certificates, all sign the trust bundle
- *	hosts.json	{"cluster": "hex", "next": 4, "serial": 7, "hosts": [{"id", "name",
- *			"serial", "roles", "certificate"}]}: every host ever certified,
- *			so that no id or serial is given twice
- *	trust bundle	the newest trust bundle
- *
- * Further members of hosts.json; see "Identity" in docs/sync-design.md:
- *
- *	place		when ca.key was made on this disk; a copy has another time
- *	holder		the id of the host that has the CA
- *	copied		true: the next new host skips ids (I1)
- *	restored	true: the holder was restored, and has met no other host since (I2)
- *	hosts[].join_by	the deadline of an invitation that has not been used (I6)
- *	hosts[].renewed	true: dfwsyncd hands the certificate to its host
- *	hosts[].missed	the number of runs of `cluster renew` since the host was alive (I5)
+ *	hosts.json	the issued certificates, as struct ca_index
+ *	trust-bundle	the newest trust bundle
  *
  * The functions complain, and return dfwctl's exit status.
  */
@@ -38,15 +27,15 @@ struct authority {
 	int lock;
 	struct secret_key keys[TRUST_BUNDLE_KEYS];
 	size_t nr_keys;
-	json_t *hosts; /* hosts.json */
+	struct arena arena;
+	struct ca_index index;
 	struct trust_bundle trust_bundle;
-	/* The hosts that dfwsyncd knows with a valid certificate: {"ID": {"certificate", "alive",
-	 * "address"}}. NULL: it does not answer. */
-	json_t *known;
-	json_t *records;   /* the cluster log's entries for hosts, by their ids (I8) */
-	bool sealed;	   /* this host has the seal of its trust bundle (L8) */
-	uint32_t writer;   /* the policy's writer; 0: unknown */
-	uint32_t revoking; /* the host that this command revokes for good */
+	bool daemon_answers;		      /* dfwsyncd has supplied the next four members */
+	DICT_OF(struct certified_host) known; /* the hosts with a valid certificate, by id */
+	DICT_OF(struct logged_host) records;  /* what the cluster log has about hosts, by id */
+	bool sealed;			      /* this host has the seal of its trust bundle (L8) */
+	uint32_t writer;		      /* the policy's writer; 0: unknown */
+	uint32_t revoking;		      /* the host that this command revokes for good */
 };
 
 /* Creates a CA, with a trust bundle that trusts its key. Fails if a CA exists. */
@@ -63,24 +52,24 @@ static inline void cleanup_authority(struct authority **authority)
 }
 
 /* Returns the host of that name, or else of that id, that is not revoked; or NULL. */
-json_t *authority_find(const struct authority *authority, const char *name);
+struct ca_host *authority_find(const struct authority *authority, const char *name);
 /* Like authority_find(), among the revoked hosts that are not forgotten. */
-json_t *authority_find_revoked(const struct authority *authority, const char *name);
+struct ca_host *authority_find_revoked(const struct authority *authority, const char *name);
 /* Returns the host's element of `known`, or NULL. */
-const json_t *authority_known(const struct authority *authority, const json_t *host);
-bool authority_revoked(const struct authority *authority, const json_t *host);
-const json_t *authority_hosts(const struct authority *authority);
+const struct certified_host *authority_known(const struct authority *authority,
+					     const struct ca_host *host);
+bool authority_revoked(const struct authority *authority, const struct ca_host *host);
 
 /* Issues a certificate for `key`. `host` comes from authority_find(), or is NULL for a new host.
  * The certificate is recorded on disk before it is returned. */
-enum exit_status authority_certify(struct authority *authority, json_t *host, const char *name,
-				   const struct public_key *key, uint32_t roles,
+enum exit_status authority_certify(struct authority *authority, struct ca_host *host,
+				   const char *name, const struct public_key *key, uint32_t roles,
 				   struct certificate *certificate);
 /* Certifies the key and roles of `previous` again. authority_publish() sends it on its way. */
-enum exit_status authority_renew(struct authority *authority, json_t *host,
+enum exit_status authority_renew(struct authority *authority, struct ca_host *host,
 				 const struct certificate *previous);
-/* Returns the newest certificate of an element of authority_hosts(), or that of one of `known`. */
-enum exit_status authority_certificate(const struct authority *authority, const json_t *host,
+/* Decodes a certificate in base64. */
+enum exit_status authority_certificate(const struct authority *authority, const char *text,
 				       struct certificate *certificate);
 /* Fails on a host that was restored and has met no other, unless --force is given (I2). */
 enum exit_status authority_may_sign(const struct authority *authority);

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "api/ops/cluster_records.h"
 #include "api/ops/tokens.h"
 #include "authority.h"
 #include "ctl/cli/client.h"
@@ -50,8 +51,8 @@ static enum exit_status own_name(const struct invocation *call, char name[WIRE_T
 	return EXIT_DONE;
 }
 
-static enum exit_status certify_self(struct authority *authority, json_t *host, const char *name,
-				     const char *directory)
+static enum exit_status certify_self(struct authority *authority, struct ca_host *host,
+				     const char *name, const char *directory)
 {
 	struct certificate certificate;
 	struct secret_key secret;
@@ -113,7 +114,7 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	cluster_folder_check_daemon(call);
 	if (call->json) {
 		if (print_record(new_cluster, .member = {name, 1},
-				 .cluster = json_text(authority->hosts, "cluster"),
+				 .cluster = authority->index.cluster,
 				 .generation = generation) != EXIT_DONE)
 			return EXIT_FAILED;
 		return status;
@@ -135,23 +136,20 @@ static enum exit_status run_cluster_init(const struct invocation *call)
  * for the cluster. */
 static void add_living(const struct authority *authority, struct invitation *invitation)
 {
-	const json_t *host;
-	const char *id;
-
-	json_object_foreach (authority->known, id, host)
-		if (json_is_true(json_object_get(host, "alive")))
-			cluster_config_add_seed(invitation, json_text_or(host, "address", ""));
+	dict_for_each (host, &authority->known)
+		if (host->alive)
+			cluster_config_add_seed(invitation, host->address);
 }
 
 /* A name means one host, so a new host takes the place of revoked ones in all lists. */
 static enum exit_status forget_revoked(struct authority *authority, const char *name, bool *any)
 {
 	enum exit_status status = EXIT_DONE;
-	const json_t *host;
+	const struct ca_host *host;
 
 	while (status == EXIT_DONE && (host = authority_find_revoked(authority, name))) {
-		status = authority_revocation(trust_bundle_forget(
-			&authority->trust_bundle, (uint32_t)json_number(host, "id")));
+		status = authority_revocation(
+			trust_bundle_forget(&authority->trust_bundle, host->id));
 		*any = true;
 	}
 	return status;
@@ -192,7 +190,7 @@ static void make_key(struct invitation *invitation, struct public_key *key)
 
 /* A member keeps its key, unless it asks for another one. */
 static enum exit_status present_key(const struct invocation *call,
-				    const struct authority *authority, const json_t *host,
+				    const struct authority *authority, const struct ca_host *host,
 				    struct public_key *key)
 {
 	const char *name = given_argument(call);
@@ -206,7 +204,7 @@ static enum exit_status present_key(const struct invocation *call,
 			 name, name, name);
 		return EXIT_INPUT;
 	}
-	status = authority_certificate(authority, host, &certificate);
+	status = authority_certificate(authority, host->certificate, &certificate);
 	*key = certificate.key;
 	return status;
 }
@@ -216,21 +214,19 @@ static enum exit_status certify_by_authority(const struct invocation *call,
 					     struct invitation *invitation)
 {
 	const char *name = given_argument(call);
-	json_t *host = authority_find(authority, name);
-	uint32_t roles = (uint32_t)json_number(host, "roles");
+	struct ca_host *host = authority_find(authority, name);
+	uint32_t roles = 0;
 	enum exit_status status = EXIT_DONE;
-	const json_int_t join_by = json_number(host, "join_by");
 	struct public_key key;
 	bool forgot = false;
 
 	/* An invitation that was never used and has expired leaves its name free. */
-	if (join_by && join_by < time(NULL) && authority->known &&
+	if (host && host->join_by && host->join_by < time(NULL) && authority->daemon_answers &&
 	    !authority_known(authority, host)) {
-		status = authority_revocation(trust_bundle_forget(
-			&authority->trust_bundle, (uint32_t)json_number(host, "id")));
+		status = authority_revocation(
+			trust_bundle_forget(&authority->trust_bundle, host->id));
 		forgot = true;
 		host = NULL;
-		roles = 0;
 	}
 	if (status != EXIT_DONE)
 		return status;
@@ -240,6 +236,10 @@ static enum exit_status certify_by_authority(const struct invocation *call,
 		status = present_key(call, authority, host, &key);
 	else
 		make_key(invitation, &key);
+	if (host) {
+		roles = host->roles;
+		name = host->name; /* the argument may be its id */
+	}
 	if (given(call, "--operator"))
 		roles |= ROLE_OPERATOR;
 	if (status == EXIT_DONE && !host)
@@ -247,16 +247,16 @@ static enum exit_status certify_by_authority(const struct invocation *call,
 	if (status == EXIT_DONE && forgot)
 		status = authority_sign_trust_bundle(authority);
 	if (status == EXIT_DONE)
-		status = authority_certify(authority, host,
-					   host ? json_text_or(host, "name", name) : name, &key,
-					   roles, &invitation->certificate);
+		status = authority_certify(authority, host, name, &key, roles,
+					   &invitation->certificate);
 	if (status != EXIT_DONE)
 		return status;
 	invitation->expires =
 		time(NULL) +
 		duration_value_ms(given_value(call, "--for") ?: INVITATION_LIFETIME) / 1000;
-	json_object_set_new(host ?: authority_find(authority, name), "join_by",
-			    json_integer(invitation->expires));
+	if (!host)
+		host = authority_find(authority, name);
+	host->join_by = invitation->expires;
 	return authority_publish(authority);
 }
 
@@ -375,7 +375,7 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 	const char *name = given_argument(call);
 	bool old = given(call, "--old"), forgot = false;
 	enum exit_status status = authority_open(call, &authority);
-	json_t *host;
+	struct ca_host *host;
 	uint32_t id;
 
 	if (status == EXIT_DONE && forget)
@@ -384,20 +384,21 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 		return status;
 	/* A revoked host goes before a member that has taken its name. */
 	host = forgot ? NULL : authority_find(authority, name);
-	id = (uint32_t)json_number(host, "id");
+	id = host ? host->id : 0;
 	if (!host && !forgot) {
 		complain("there is no host %s that is not %s%s", name,
 			 forget ? "forgotten" : "revoked",
-			 authority->known ? "" : "; dfwsyncd may know it, but does not answer");
+			 authority->daemon_answers ? ""
+						   : "; dfwsyncd may know it, but does not answer");
 		return EXIT_INPUT;
 	}
-	if (!old && id == json_number(authority->hosts, "holder")) {
+	if (!old && id == authority->index.holder) {
 		complain("%s is this host, with the cluster's CA: use `cluster leave` to remove it",
 			 name);
 		return EXIT_INPUT;
 	}
 	if (host && !old) {
-		const struct membership_change change = {.revoked = json_text(host, "name")};
+		const struct membership_change change = {.revoked = host->name};
 
 		if (membership_risks_lockout(call, &change))
 			return EXIT_INPUT;
@@ -407,8 +408,7 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 		status = authority_revocation(trust_bundle_forget(&authority->trust_bundle, id));
 	else if (host)
 		status = authority_revocation(trust_bundle_revoke(
-			&authority->trust_bundle, id,
-			old ? (uint64_t)json_number(host, "serial") : REVOKED_FOR_GOOD));
+			&authority->trust_bundle, id, old ? host->serial : REVOKED_FOR_GOOD));
 	if (status != EXIT_DONE)
 		return status;
 	status = authority_sign_trust_bundle(authority);
@@ -472,12 +472,11 @@ static enum exit_status renew_all(struct authority *authority)
 {
 	enum exit_status status = EXIT_DONE;
 	struct certificate previous;
-	json_t *host;
-	size_t i;
 
-	json_array_foreach (authority_hosts(authority), i, host)
+	list_for_each (host, &authority->index.hosts)
 		if (status == EXIT_DONE && !authority_revoked(authority, host) &&
-		    (status = authority_certificate(authority, host, &previous)) == EXIT_DONE &&
+		    (status = authority_certificate(authority, host->certificate, &previous)) ==
+			    EXIT_DONE &&
 		    trust_bundle_admits(&authority->trust_bundle, &previous) != -EKEYREVOKED)
 			status = authority_renew(authority, host, &previous);
 	return status;
@@ -509,30 +508,25 @@ static enum exit_status rotate_ca(const struct invocation *call, struct authorit
 static enum exit_status check_renewed(const struct invocation *call,
 				      const struct public_key *newest)
 {
-	_cleanup_json_ json_t *result = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct cluster_status cluster;
 	char issuer[2 * KEY_BYTES + 1];
 	enum exit_status status;
-	const json_t *host;
-	size_t i;
 
 	if (given(call, "--force"))
 		return EXIT_DONE;
 	sodium_bin2hex(issuer, sizeof(issuer), newest->bytes, KEY_BYTES);
-	status = call_operation(call, "cluster-status", NULL, &result);
+	status = command_invoke(cluster_status, call, &arena, NULL, &cluster);
 	if (status != EXIT_DONE)
 		return status;
-	json_array_foreach (json_object_get(result, "hosts"), i, host) {
-		const char *state = json_text(host, "state"),
-			   *shown = json_text(json_object_get(host, "certificate"), "issuer");
-
-		if ((state && strcmp(state, "left") == 0) ||
-		    json_is_true(json_object_get(host, "revoked")))
+	list_for_each (host, &cluster.hosts) {
+		if (host->state == MEMBER_IS_LEFT || host->revoked)
 			continue;
-		if (shown && strcmp(shown, issuer) == 0)
+		if (host->certificate && streq(host->certificate->issuer, issuer))
 			continue;
 		complain("host %s has no certificate of the new key yet and would be locked out; "
 			 "--force goes on anyway",
-			 json_text(host, "host"));
+			 host->host);
 		status = EXIT_FAILED;
 	}
 	return status;

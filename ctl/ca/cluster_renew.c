@@ -8,7 +8,6 @@
 #include "cluster_config.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
-#include "json.h"
 #include "results.h"
 
 #define RENEW_AFTER (30LL * DAY_S)
@@ -24,30 +23,41 @@ struct renewal {
 	struct renewal_result result;
 };
 
-static bool known_alive(const json_t *known)
+static bool known_alive(const struct certified_host *known)
 {
-	return json_is_true(json_object_get(known, "alive"));
+	return known && known->alive;
+}
+
+/* Gets the certificate that the host uses, or else the newest one that it was issued. */
+static enum exit_status used_certificate(const struct authority *authority,
+					 const struct ca_host *host, struct certificate *used)
+{
+	const struct certified_host *known = authority_known(authority, host);
+
+	if (known)
+		return authority_certificate(authority, known->certificate, used);
+	return authority_certificate(authority, host->certificate, used);
 }
 
 static bool hears_most(const struct authority *authority)
 {
-	size_t members = 0, alive = 0, i;
-	const json_t *host;
+	size_t members = 0, alive = 0;
 
-	json_array_foreach (authority_hosts(authority), i, host) {
-		const json_t *known = authority_known(authority, host);
+	list_for_each (host, &authority->index.hosts) {
+		const struct certified_host *known = authority_known(authority, host);
 
-		if (!authority_revoked(authority, host) && (known || !json_number(host, "join_by")))
+		if (!authority_revoked(authority, host) && (known || !host->join_by))
 			members++;
-		alive += known_alive(known);
+		if (known_alive(known))
+			alive++;
 	}
-	return 2 * alive > members && !json_object_get(authority->hosts, "restored");
+	return 2 * alive > members && !authority->index.restored;
 }
 
-static enum exit_status renew_host(struct renewal *renewal, json_t *host,
+static enum exit_status renew_host(struct renewal *renewal, struct ca_host *host,
 				   const struct certificate *certificate)
 {
-	json_object_del(host, "join_by");
+	host->join_by = 0;
 	*list_push(renewal->arena, &renewal->result.renewed) =
 		arena_strdup(renewal->arena, certificate->name);
 	return authority_renew(renewal->authority, host, certificate);
@@ -67,23 +77,25 @@ static enum exit_status end_invitation(struct renewal *renewal, const struct cer
 		trust_bundle_revoke(bundle, invited->host, invited->serial + 1));
 }
 
-static enum exit_status look_after_host(struct renewal *renewal, json_t *host)
+static enum exit_status look_after_host(struct renewal *renewal, struct ca_host *host)
 {
-	const json_t *known = authority_known(renewal->authority, host);
-	const uint64_t join_by = (uint64_t)json_number(host, "join_by");
-	const json_int_t missed =
-		known_alive(known) ? 0 : json_number(host, "missed") + renewal->may_expire;
+	const struct certified_host *known = authority_known(renewal->authority, host);
+	const uint64_t join_by = (uint64_t)host->join_by;
 	struct certificate newest, used;
-	enum exit_status status = authority_certificate(renewal->authority, host, &newest);
+	enum exit_status status =
+		authority_certificate(renewal->authority, host->certificate, &newest);
 
 	if (status == EXIT_DONE)
-		status = authority_certificate(renewal->authority, known ?: host, &used);
+		status = used_certificate(renewal->authority, host, &used);
 	if (status != EXIT_DONE)
 		return status;
 	if (join_by && !known)
 		return join_by < renewal->now ? end_invitation(renewal, &newest) : EXIT_DONE;
-	json_object_set_new(host, "missed", json_integer(missed));
-	if (missed < MISSED_RUNS && used.expires && used.expires < renewal->limit)
+	if (known_alive(known))
+		host->missed = 0;
+	else if (renewal->may_expire)
+		host->missed++;
+	if (host->missed < MISSED_RUNS && used.expires && used.expires < renewal->limit)
 		renewal->limit = used.expires;
 	/* A higher serial voids an invitation for a new key or role. */
 	if (join_by)
@@ -104,12 +116,10 @@ static bool move_time(struct renewal *renewal)
 	struct authority *authority = renewal->authority;
 	bool moves = renewal->now < authority->trust_bundle.time;
 	struct certificate newest;
-	const json_t *host;
-	size_t i;
 
-	json_array_foreach (authority_hosts(authority), i, host) {
+	list_for_each (host, &authority->index.hosts) {
 		if (authority_revoked(authority, host) ||
-		    authority_certificate(authority, host, &newest) != EXIT_DONE ||
+		    authority_certificate(authority, host->certificate, &newest) != EXIT_DONE ||
 		    !newest.expires || newest.expires >= renewal->limit ||
 		    trust_bundle_expires(&authority->trust_bundle, &newest))
 			continue;
@@ -126,16 +136,14 @@ static enum exit_status renew_due(struct renewal *renewal)
 {
 	struct authority *authority = renewal->authority;
 	enum exit_status status = EXIT_DONE;
-	json_t *host;
-	size_t i;
 
-	if (!authority->known) {
+	if (!authority->daemon_answers) {
 		complain("dfwsyncd does not answer, so the CA cannot tell which hosts are alive");
 		return EXIT_UNREACHABLE;
 	}
 	renewal->may_expire = hears_most(authority);
 	renewal->revoked = authority->trust_bundle.nr_revoked && !authority->sealed;
-	json_array_foreach (authority_hosts(authority), i, host)
+	list_for_each (host, &authority->index.hosts)
 		if (status == EXIT_DONE && !authority_revoked(authority, host))
 			status = look_after_host(renewal, host);
 	if (status == EXIT_DONE && renewal->may_expire && (move_time(renewal) || renewal->revoked))
@@ -145,7 +153,7 @@ static enum exit_status renew_due(struct renewal *renewal)
 
 static enum exit_status renew_named(struct renewal *renewal, const char *name)
 {
-	json_t *host = authority_find(renewal->authority, name);
+	struct ca_host *host = authority_find(renewal->authority, name);
 	struct certificate certificate;
 	enum exit_status status;
 
@@ -153,9 +161,7 @@ static enum exit_status renew_named(struct renewal *renewal, const char *name)
 		complain("there is no host %s that is not revoked", name);
 		return EXIT_INPUT;
 	}
-	status = authority_certificate(renewal->authority,
-				       authority_known(renewal->authority, host) ?: host,
-				       &certificate);
+	status = used_certificate(renewal->authority, host, &certificate);
 	if (status != EXIT_DONE)
 		return status;
 	return renew_host(renewal, host, &certificate);
