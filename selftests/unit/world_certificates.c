@@ -157,6 +157,8 @@ static void test_recorded(void)
 	}
 	TEST("audit shows admissions and revocations while the CA's host is away, and its gap")
 	{
+		CHECK(soon_shows("-j cluster status",
+				 "{'hosts':[{},{'cluster_log_lags':false},{}]}"));
 		syncd_falls(0);
 		on(1);
 		CHECK(fails("audit --match h3", 4, "h0 *@* history-host done*h3*admitted"));
