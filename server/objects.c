@@ -1,27 +1,42 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the policy, its parts and the vports as REST objects, with ETags and dry runs. */
-#include "api/control/request.h"
-#include "api/model/vport.h"
 #include "objects.h"
+#include "api/control/request.h"
+#include "api/model/bundle.h"
+#include "api/model/vport.h"
+#include "policy/edit/draft.h"
 
 #define MAX_CHANGES 1000
 #define AWAIT_TRIES 100
 #define AWAIT_MS    50
 #define MAX_RACES   50 /* each lost race is another writer's success */
 
-/* Runs an operation, and returns its result. NULL: it has answered with a problem. */
-static json_t *result_of_call(const struct api_request *request, const char *operation,
-			      json_t *arguments)
-{
-	_cleanup_json_ json_t *reply = monitor_reply(request->http, MONITOR_CALL,
-						     call_request(request, operation, arguments));
+/* A function that returns bool has answered with a problem if that is false. */
 
-	return json_incref(json_object_get(reply, "result"));
+/* Runs an operation. *result is allocated from the arena. */
+#define call_operation(name, request, arena, arguments, result)                             \
+	call_row(request, OPERATION(name), arena, (const arguments_of_##name *){arguments}, \
+		 (result_of_##name *){result})
+
+/* Returns an operation's result as the user may see it, or NULL after a problem. */
+static json_t *result_of_call(const struct api_request *request, const struct operation *row,
+			      struct arena *arena, const void *arguments)
+{
+	json_t *call = call_request(request, row->name, operation_encode_arguments(row, arguments));
+	json_t *reply = arena_take_json(arena, monitor_reply(request->http, MONITOR_CALL, call));
+
+	return json_object_get(reply, "result");
 }
 
-static bool is_dry_run(const struct api_request *request)
+static bool call_row(const struct api_request *request, const struct operation *row,
+		     struct arena *arena, const void *arguments, void *result)
 {
-	return json_is_true(json_object_get(request->query, "dry_run"));
+	const json_t *json = result_of_call(request, row, arena, arguments);
+	const int r = value_decode(row->signature().result, json, NULL, arena, result);
+
+	if (json && r < 0)
+		return answer_problem(request->http, 500, "%s: %s", row->name, failure_text(r));
+	return json;
 }
 
 static unsigned int http_status_of_errno(int r)
@@ -41,84 +56,88 @@ static unsigned int http_status_of_errno(int r)
 	}
 }
 
-/* Answers for a negative errno with its text, see fail(). Returns false. */
+/* Answers for a negative errno with its text, see fail(). `errors` may be NULL. Returns false. */
 static bool answer_errno(struct http_exchange *http, int r, const struct policy_errors *errors)
 {
-	const bool placed = errors && errors->nr;
-	_cleanup_json_ json_t *reply =
-		json_pack("{s:o*, s:o*}", "error",
-			  json_string(placed ? "the policy would have errors; nothing was changed"
-					     : failure_text(r)),
-			  "errors", placed ? policy_errors_json(errors) : NULL);
+	_cleanup_json_ json_t *reply = json_pack("{s:o*}", "error", json_string(failure_text(r)));
 
+	if (errors)
+		json_object_set_new(reply, "errors", policy_errors_json(errors));
 	return answer_failed_reply(http, http_status_of_errno(r), reply);
 }
 
-/* Checks a change, as in POST /changes, against the object that is there. Returns 0 or fail(). */
-static int check_conditions(const json_t *change, const json_t *present)
+/* One request that writes. */
+struct api_write {
+	const struct api_request *request;
+	struct arena *arena;
+	struct ordered_write_query query;
+	const char *if_match; /* the condition for the whole policy */
+	struct api_change_list changes;
+	bool is_list;	 /* the body is a list of changes */
+	const char *id;	 /* of the last object that was written */
+	bool created;	 /* that object is new */
+	bool incomplete; /* a host lacks the new generation */
+	struct api_changed outcome;
+};
+
+/* Checks a change against the object that is there. `name` is that of the change's object. Returns
+ * 0 or fail(). */
+static int check_conditions(const struct api_change *change, const char *name,
+			    const json_t *present)
 {
-	const char *name = json_text(change, "name");
-	const json_t *object = json_object_get(change, "object");
-	const char *own = json_text_or(object, "name", "");
-	const char *slash =
-		json_number(change, "kind") == OBJECT_RULE && name ? strchr(name, '/') : NULL;
-	const int r = etag_check(json_text(change, "if_match"), present);
+	const int r = etag_check(change->if_match, present);
 
 	if (r < 0)
 		return r;
-	if (!name && present)
-		return fail(-EEXIST, "\"%s\" exists already", own);
-	if (!object && !present)
-		return fail(-ENOENT, "\"%s\" does not exist", name);
-	if (name && object && strcmp(slash ? slash + 1 : name, own) != 0)
-		return fail(-EINVAL, "the object's name, \"%s\", is not that of its path", own);
-	if (slash && object &&
-	    (strlen(json_text(object, "tier")) != (size_t)(slash - name) ||
-	     strncmp(name, json_text(object, "tier"), (size_t)(slash - name)) != 0))
-		return fail(-EINVAL, "the rule's tier is not that of its path");
+	if (!change->name && present)
+		return fail(-EEXIST, "\"%s\" exists already", name);
+	if (!change->object && !present)
+		return fail(-ENOENT, "\"%s\" does not exist", change->name);
 	return 0;
 }
 
-static int check_spelling(const json_t *sent, const json_t *read_back)
+static int refuse_name(const char *name)
 {
-	_cleanup_free_ char *text = read_back ? json_dumps(read_back, JSON_SORT_KEYS) : NULL;
-
-	if (json_equal(sent, read_back))
-		return 0;
-	return fail(-EINVAL, "it would not read back as it was sent, but as %s",
-		    string_or(text, "something else"));
+	return fail(-EINVAL, "the object's name, \"%s\", is not that of its path", name);
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-/* Sets *object, to NULL if there is no such vport. Returns false after a problem. */
-static bool find_vport_object(const struct api_request *request, const char *name, json_t **object)
+/* Sets *object, to NULL if there is no such vport. */
+static bool find_vport(struct http_exchange *http, struct arena *arena, const char *name,
+		       json_t **object)
 {
-	_cleanup_json_ json_t *shown =
-		result_of_call(&(struct api_request){.http = request->http}, "vport-show",
-			       json_pack("{s:s}", "vport", name));
+	const struct vport_show_arguments arguments = {name};
+	const json_t *shown = result_of_call(&(struct api_request){.http = http},
+					     OPERATION(vport_show), arena, &arguments);
 
-	*object = shown ? vport_object(shown) : NULL;
-	if (request->http->status == 422)
-		request->http->status = 0;
-	return !request->http->status;
+	*object = NULL;
+	if (shown)
+		*object = arena_take_json(arena, vport_object(shown));
+	if (http->status == 422)
+		http->status = 0;
+	return !http->status;
 }
 
 /* This host hears of another one's new vport a moment later. A client reads it back at once. */
-static void await_new_vport(const struct api_request *request, const char *name)
+static void await_new_vport(const struct api_write *write)
 {
-	_cleanup_json_ json_t *object = NULL;
+	json_t *object;
 
-	for (int i = 0; i < AWAIT_TRIES && find_vport_object(request, name, &object) && !object;
-	     i++)
+	for (int i = 0; i < AWAIT_TRIES; i++) {
+		if (!find_vport(write->request->http, write->arena, write->id, &object) || object)
+			return;
 		sleep_ms(AWAIT_MS);
+	}
 }
 
-static int check_vport_object(const json_t *object)
+/* Returns 0 if GET would give the same object, or else fail(). */
+static int check_vport_spelling(const char *name, const json_t *object)
 {
 	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
 	_cleanup_json_ json_t *stored = NULL, *read_back = NULL;
-	int r = spec_set_name(spec, json_text(object, "name"));
+	_cleanup_free_ char *text = NULL;
+	int r = spec_set_name(spec, name);
 
 	if (r < 0)
 		return r;
@@ -127,188 +146,78 @@ static int check_vport_object(const json_t *object)
 		return r;
 	stored = spec_to_json(spec);
 	read_back = vport_object(stored);
-	return check_spelling(object, read_back);
+	if (json_equal(object, read_back))
+		return 0;
+	text = must_have(json_dumps(read_back, JSON_SORT_KEYS));
+	return fail(-EINVAL, "it would not read back as it was sent, but as %s", text);
 }
 
-/* Returns the outcome, a Changed of the description. NULL: it has answered with a problem. */
-static json_t *change_vport_object(const struct api_request *request, json_t *change)
+/* Here and in delete_vport(), the vport's dfwd checks the condition again, in one step with the
+ * change. */
+static bool put_vport(struct api_write *write, const struct api_change *change)
 {
-	json_t *object = json_object_get(change, "object"), *arguments;
-	const char *named = json_text(change, "name"), *name = named ?: json_text(object, "name");
-	_cleanup_json_ json_t *present = NULL, *result = NULL;
-	int r = 0;
+	const struct api_request *request = write->request;
+	const char *name = json_text(change->object, "name");
+	struct vport_apply_arguments arguments = {
+		.dry_run = write->outcome.dry_run,
+		.force = write->query.write.write.force,
+		.if_match = change->name ? change->if_match : ETAG_ABSENT,
+	};
+	struct vport_apply_result result;
+	json_t *present;
+	int r;
 
-	if (find_vport_object(request, name, &present))
-		r = check_conditions(change, present);
-	else if (!object && request->http->status == 502)
-		request->http->status = 0; /* vport-del also removes the vport of a lost host */
-	else
-		return NULL;
-	if (r == 0 && object)
-		r = check_vport_object(object);
-	if (r < 0) {
-		answer_errno(request->http, r, NULL);
-		return NULL;
-	}
-	json_object_set_new(change, "new", json_boolean(!present));
-	/* The vport's dfwd checks the condition again, in one step with the change. */
-	arguments = json_pack("{s:s*, s:o*}", "if_match",
-			      named ? json_text(change, "if_match") : ETAG_ABSENT, "dry_run",
-			      is_dry_run(request) ? json_true() : NULL);
-	json_object_set(arguments, "force", json_object_get(request->query, "force"));
-	json_object_set_new(arguments, object ? "vports" : "name",
-			    object ? json_pack("[O]", object) : json_string(name));
-	if (object)
-		result = result_of_call(request, "vport-apply", arguments);
-	else
-		result = result_of_call(&(struct api_request){.http = request->http}, "vport-del",
-					arguments);
-	if (!named && request->http->status == 412)
-		answer_problem(request->http, 409, "\"%s\" exists already", name);
-	if (result && !present && !is_dry_run(request) && json_text(request->query, "host"))
-		await_new_vport(request, name);
-	if (!result)
-		return NULL;
-	return json_pack("{s:b, s:b}", "changed", !json_number(result, "unchanged"), "dry_run",
-			 is_dry_run(request));
-}
-
-/* ---- The policy ------------------------------------------------------------------------------ */
-
-/* Returns the active texts as {"main", "files"}. NULL: it has answered with a problem. */
-static json_t *active_texts(const struct api_request *request, json_int_t *generation)
-{
-	_cleanup_json_ json_t *result =
-		result_of_call(request, "policy-text", json_pack("{s:b}", "to_edit", true));
-
-	*generation = json_number(result, "generation");
-	return policy_object(result);
-}
-
-static int make_one_change(struct policy_text *text, json_t *change, struct policy_errors *errors)
-{
-	const enum object_kind kind = (enum object_kind)json_number(change, "kind");
-	const json_t *object = json_object_get(change, "object");
-	_cleanup_json_ json_t *present = NULL, *read_back = NULL, *id = object_id(kind, object);
-	const char *name = json_text(change, "name") ?: json_string_value(id);
-	int r = text_find_object(text, kind, name, &present);
-
-	if (r < 0)
-		return r;
-	r = check_conditions(change, present);
-	if (r < 0)
-		return r;
-	json_object_set_new(change, "new", json_boolean(!present));
-	r = text_change_object(text, kind, present, change, errors);
-	if (r < 0 || !object)
-		return r;
-	r = text_find_object(text, kind, json_string_value(id), &read_back);
-	if (r < 0)
-		return r;
-	return check_spelling(object, read_back);
-}
-
-/* Returns the texts after the changes. NULL: it has answered with a problem. */
-static json_t *changed_texts(const struct api_request *request, const json_t *before,
-			     const json_t *changes)
-{
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_(text_close) struct policy_text text = {};
-	json_t *after = NULL;
-	int r = text_open(before, &text, &errors);
-
-	for (size_t i = 0; r == 0 && i < json_array_size(changes); i++) {
-		const bool listed = changes == json_object_get(request->body, "changes");
-
-		if (listed)
-			snprintf(text.pointer, sizeof(text.pointer), "/changes/%zu/object", i);
-		r = make_one_change(&text, json_array_get(changes, i), &errors);
-		if (r < 0 && listed)
-			fail(r, "changes[%zu]: %s", i, failure_text(r));
-	}
+	write->id = string_or(change->name, name);
+	if (!find_vport(request->http, write->arena, write->id, &present))
+		return false;
+	r = check_conditions(change, name, present);
+	if (r == 0 && !streq(write->id, name))
+		r = refuse_name(name);
 	if (r == 0)
-		r = text_result(&text, before, &after);
+		r = check_vport_spelling(name, change->object);
 	if (r < 0)
-		answer_errno(request->http, r, &errors);
-	return after;
+		return answer_errno(request->http, r, NULL);
+
+	list_push(write->arena, &arguments.vports)->json = change->object;
+	if (!call_operation(vport_apply, request, write->arena, &arguments, &result)) {
+		if (!change->name && request->http->status == 412)
+			answer_problem(request->http, 409, "\"%s\" exists already", name);
+		return false;
+	}
+	write->created = !present;
+	write->outcome.changed = !result.unchanged;
+	if (!present && !arguments.dry_run && json_text(request->query, "host"))
+		await_new_vport(write);
+	return true;
 }
 
-static json_t *try_texts(const struct api_request *request, json_t *before, json_t *after)
+static bool delete_vport(struct api_write *write, const struct api_change *change)
 {
-	json_t *diff = result_of_call(request, "policy-diff", json_pack("{s:O}", "after", after));
+	struct http_exchange *http = write->request->http;
+	const struct vport_target target = {
+		.name = change->name,
+		.dry_run = write->outcome.dry_run,
+		.if_match = change->if_match,
+		.force = write->query.write.write.force,
+	};
+	json_t *present;
 
-	if (!diff)
-		return NULL;
-	return json_pack("{s:b, s:b, s:o, s:O}", "changed", !json_equal(before, after), "dry_run",
-			 true, "diff", diff, "policy", after);
-}
-
-static json_t *write_texts(const struct api_request *request, json_t *after, json_int_t base)
-{
-	json_t *arguments = operation_arguments(OPERATION(policy_edit), request->query), *result;
-
-	json_object_update(arguments, after);
-	json_object_set_new(arguments, "base", json_integer(base));
-	if (!json_object_get(arguments, "comment"))
-		json_object_set_new(
-			arguments, "comment",
-			json_sprintf("%s %.160s", request->http->method, request->http->path));
-	result = result_of_call(request, "policy-edit", arguments);
-	if (!result)
-		return NULL;
-	return json_pack("{s:b, s:I, s:o}", "changed",
-			 !json_is_false(json_object_get(result, "changed")), "generation",
-			 json_number(result, "generation"), "result", result);
-}
-
-/* Makes the `changes`, or else takes the body's texts. `whole` has the conditions for the policy.
- * If another writer comes first, all is done again on its policy. Returns the outcome. */
-static json_t *change_policy_texts(const struct api_request *request, const json_t *whole,
-				   const json_t *changes)
-{
-	struct http_exchange *http = request->http;
-	const struct api_worker *worker = http->site->data;
-	json_int_t base, previous = -1;
-	json_t *outcome = NULL;
-
-	for (int i = 0; i < MAX_RACES && !outcome; i++, previous = base) {
-		_cleanup_json_ json_t *before = active_texts(request, &base), *after = NULL;
-		int r = before ? check_conditions(whole, before) : 0;
+	if (find_vport(http, write->arena, change->name, &present)) {
+		const int r = check_conditions(change, change->name, present);
 
 		if (r < 0)
-			answer_errno(http, r, NULL);
-		if (!before || r < 0 || base == previous)
-			break;
-		if (changes)
-			after = changed_texts(request, before, changes);
-		else
-			after = json_incref(request->body);
-		if (!after)
-			break;
-		if (is_dry_run(request))
-			outcome = try_texts(request, before, after);
-		else
-			outcome = write_texts(request, after, base);
-		if (!outcome && worker->last_error != ERROR_STALE)
-			break;
+			return answer_errno(http, r, NULL);
+	} else if (http->status == 502) {
+		http->status = 0; /* vport-del also removes the vport of a lost host */
+	} else {
+		return false;
 	}
-	return outcome;
+	write->outcome.changed = true;
+	return result_of_call(&(struct api_request){.http = http}, OPERATION(vport_del),
+			      write->arena, &target);
 }
 
-/* ---- The routes ------------------------------------------------------------------------------ */
-
-/* Reads the active texts. Returns false after a problem. */
-static bool open_active_text(const struct api_request *request, struct policy_text *text)
-{
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	json_int_t generation;
-	_cleanup_json_ json_t *texts = active_texts(request, &generation);
-
-	return texts && (text_open(texts, text, &errors) == 0 ||
-			 answer_problem(request->http, 500, "the active policy cannot be read"));
-}
-
-static void list_vport_objects(const struct api_request *request)
+static void list_vports(const struct api_request *request)
 {
 	_cleanup_json_ json_t *reply = page_of_call(request, "vport-list", json_object());
 	json_t *items = json_object_get(reply, "result");
@@ -326,128 +235,411 @@ static void list_vport_objects(const struct api_request *request)
 	}
 }
 
+/* ---- Rules, groups, services and tiers ------------------------------------------------------- */
+
+static const struct {
+	enum syntax_kind syntax;
+	const struct value_type *type;
+	const char *values; /* the field that is in the policy language */
+} kinds[] = {
+	[OBJECT_RULE] = {SYNTAX_RULE, &type_api_rule, "text"},
+	[OBJECT_GROUP] = {SYNTAX_GROUP, &type_api_group, "members"},
+	[OBJECT_SERVICE] = {SYNTAX_SERVICE, &type_api_service, "items"},
+	[OBJECT_TIER] = {SYNTAX_TIER, &type_api_tier, "applied_to"},
+};
+
+union api_object {
+	struct api_rule rule;
+	struct api_group group;
+	struct api_service service;
+	struct api_tier tier;
+};
+
+/* Returns the object as GET gives it, in the arena; NULL if `entry` is NULL. */
+static json_t *encode_entry(struct arena *arena, enum object_kind kind,
+			    const struct draft_entry *entry)
+{
+	struct draft_object object;
+	union api_object shown;
+
+	if (!entry)
+		return NULL;
+	object = draft_get(arena, entry);
+	if (kind == OBJECT_RULE)
+		shown.rule = (struct api_rule){object.name, object.tier, object.value};
+	else if (kind == OBJECT_GROUP)
+		shown.group = (struct api_group){object.name, object.members};
+	else if (kind == OBJECT_SERVICE)
+		shown.service = (struct api_service){object.name, object.members};
+	else
+		shown.tier = (struct api_tier){object.name, object.value};
+	return arena_take_json(arena, value_encode(kinds[kind].type, &shown, NULL));
+}
+
+/* Returns 0, or fail() if the change's object is missing or has another shape. */
+static int decode_object(struct arena *arena, const struct api_change *change,
+			 struct draft_object *object)
+{
+	const struct audience any_field = {.role = VISIBLE_TO_OPERATOR};
+	const struct value_type *type = kinds[change->kind].type;
+	union api_object sent;
+	const int r = value_decode(type, change->object, &any_field, arena, &sent);
+
+	if (r < 0)
+		return r;
+	if (!json_equal(change->object, arena_take_json(arena, value_encode(type, &sent, NULL))))
+		return fail(-EINVAL,
+			    "it would not read back as it was sent: leave out empty values");
+	object->kind = kinds[change->kind].syntax;
+	object->name = sent.rule.name; /* all begin with their name */
+	if (change->kind == OBJECT_RULE) {
+		object->tier = sent.rule.tier;
+		object->value = sent.rule.text;
+	} else if (change->kind == OBJECT_GROUP) {
+		object->members = sent.group.members;
+	} else if (change->kind == OBJECT_SERVICE) {
+		object->members = sent.service.items;
+	} else if (*sent.tier.applied_to) {
+		object->value = sent.tier.applied_to;
+	}
+	return 0;
+}
+
+/* Passes on the result of a function of the editor, as 0 or fail(). */
+static int explained(const struct policy_draft *draft, int r)
+{
+	if (r < 0)
+		return fail(r, "%s", draft->refusal);
+	return 0;
+}
+
+/* `pointer` is the place of the change's object in the body (RFC 6901). Returns 0 or fail(). */
+static int make_change(struct api_write *write, struct policy_draft *draft,
+		       const struct api_change *change, const char *pointer)
+{
+	const struct draft_position position = {change->position.before, change->position.after,
+						change->position.first};
+	_cleanup_arena_ struct arena arena = {};
+	const struct draft_entry *present;
+	struct draft_object object = {};
+	int r;
+
+	if (change->object || !change->name) {
+		r = decode_object(&arena, change, &object);
+		if (r < 0)
+			return r;
+		if (object.tier)
+			write->id = arena_printf(write->arena, "%s/%s", object.tier, object.name);
+		else
+			write->id = arena_strdup(write->arena, object.name);
+	}
+	r = draft_find(draft, kinds[change->kind].syntax, string_or(change->name, write->id),
+		       &present);
+	if (r < 0)
+		return explained(draft, r);
+	r = check_conditions(change, object.name, encode_entry(&arena, change->kind, present));
+	if (r < 0)
+		return r;
+	if (!change->object)
+		return explained(draft, draft_delete(draft, present));
+	if (change->name && !streq(change->name, object.name) && !streq(change->name, write->id))
+		return refuse_name(write->id);
+
+	write->created = !present;
+	object.origin = arena_printf(&arena, "#%s/%s", pointer, kinds[change->kind].values);
+	if (present)
+		r = draft_move(draft, present, object.tier, position);
+	if (r == 0)
+		r = draft_put(draft, &object, position);
+	return explained(draft, r);
+}
+
+/* ---- The policy ------------------------------------------------------------------------------ */
+
+static bool read_active(const struct api_request *request, struct arena *arena,
+			struct policy_text_result *active)
+{
+	const struct policy_show_arguments arguments = {.to_edit = true};
+
+	return call_operation(policy_text, request, arena, &arguments, active);
+}
+
+static bool open_active(const struct api_request *request, struct policy_draft *draft)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_text_result active;
+
+	if (!read_active(request, &arena, &active))
+		return false;
+	if (draft_open(draft, &active.bundle) < 0)
+		return answer_problem(request->http, 500, "the active policy cannot be read");
+	return true;
+}
+
+/* Opens the draft, and makes all changes in it. Returns 0 or fail(). */
+static int make_changes(struct api_write *write, const struct policy_bundle *active,
+			struct policy_draft *draft)
+{
+	int r = explained(draft, draft_open(draft, active));
+
+	for (size_t i = 0; r == 0 && i < write->changes.nr; i++) {
+		char pointer[48] = "";
+
+		if (write->is_list)
+			snprintf(pointer, sizeof(pointer), "/changes/%zu/object", i);
+		r = make_change(write, draft, &write->changes.items[i], pointer);
+		if (r < 0 && write->is_list)
+			fail(r, "changes[%zu]: %s", i, failure_text(r));
+	}
+	return r;
+}
+
+static bool try_texts(struct api_write *write, const struct policy_bundle *before,
+		      const struct policy_bundle *after)
+{
+	_cleanup_json_ json_t *texts = record_encode(policy_bundle, after);
+	const struct policy_diff_arguments arguments = {.after.bundle = texts};
+	struct api_changed *outcome = &write->outcome;
+
+	outcome->changed = !record_equal(policy_bundle, before, after);
+	outcome->policy = arena_new(write->arena, struct policy_bundle, 1);
+	record_copy(policy_bundle, write->arena, outcome->policy, after);
+	outcome->diff = arena_new(write->arena, struct policy_diff_result, 1);
+	return call_operation(policy_diff, write->request, write->arena, &arguments, outcome->diff);
+}
+
+static bool write_texts(struct api_write *write, const struct policy_bundle *after, int64_t base)
+{
+	const struct policy_write_query *query = &write->query.write;
+	const struct http_exchange *http = write->request->http;
+	const char *request_line =
+		arena_printf(write->arena, "%s %.160s", http->method, http->path);
+	const struct policy_edit_arguments arguments = {
+		.bundle = *after,
+		.options.force = query->write.force,
+		.options.comment = string_or(query->comment, request_line),
+		.options.confirm_s = query->confirm_s,
+		.options.wait_ms = query->wait_ms,
+		.base = base,
+	};
+	struct policy_apply_result *result = arena_new(write->arena, struct policy_apply_result, 1);
+	struct written_policy *written = &result->written;
+
+	if (!call_operation(policy_edit, write->request, write->arena, &arguments, result))
+		return false;
+	write->outcome.changed = !written->changed.set || written->changed.value;
+	write->outcome.generation = written->generation;
+	write->outcome.result = written;
+	write->incomplete = written->rollout.realised.set && !written->rollout.realised.value;
+	return true;
+}
+
+/* Makes the changes on top of `active`, or else takes the body's texts. */
+static bool change_once(struct api_write *write, const struct policy_text_result *active)
+{
+	_cleanup_json_ json_t *present = record_encode(policy_bundle, &active->bundle);
+	const struct api_request *request = write->request;
+	_cleanup_draft_ struct policy_draft draft = {};
+	int r = etag_check(write->if_match, present);
+
+	if (r < 0)
+		return answer_errno(request->http, r, NULL);
+	if (request->kind == OBJECT_POLICY)
+		r = record_decode(policy_bundle, request->body, &draft.arena, &draft.bundle);
+	else
+		r = make_changes(write, &active->bundle, &draft);
+	if (r < 0)
+		return answer_errno(request->http, r, &draft.errors);
+	if (write->outcome.dry_run)
+		return try_texts(write, &active->bundle, &draft.bundle);
+	return write_texts(write, &draft.bundle, active->generation.value);
+}
+
+/* If another writer comes first, all is done again on its policy. */
+static bool change_policy(struct api_write *write)
+{
+	struct api_worker *worker = write->request->http->site->data;
+	int64_t previous = -1;
+
+	for (int i = 0; i < MAX_RACES; i++) {
+		_cleanup_arena_ struct arena arena = {};
+		struct policy_text_result active;
+
+		if (!read_active(write->request, &arena, &active) ||
+		    active.generation.value == previous)
+			break;
+		if (change_once(write, &active))
+			return true;
+		if (worker->last_error != ERROR_STALE)
+			break;
+		previous = active.generation.value;
+	}
+	return false;
+}
+
+/* ---- The routes ------------------------------------------------------------------------------ */
+
 void objects_list(const struct api_request *request)
 {
-	_cleanup_(text_close) struct policy_text text = {};
+	_cleanup_draft_ struct policy_draft draft = {};
+	const struct draft_entries *entries;
 	json_t *items, *next;
 	size_t first, end;
 
 	if (request->kind == OBJECT_VPORT) {
-		list_vport_objects(request);
+		list_vports(request);
 		return;
 	}
-	if (!open_active_text(request, &text))
+	if (!open_active(request, &draft))
 		return;
-	next = page_range(request, text_count(&text, request->kind), &first, &end);
+	entries = &draft.entries[kinds[request->kind].syntax];
+	next = page_range(request, entries->nr, &first, &end);
 	items = json_array();
 	for (size_t i = first; i < end; i++)
-		json_array_append_new(items, text_object(&text, request->kind, i));
+		json_array_append(items,
+				  encode_entry(&draft.arena, request->kind, &entries->items[i]));
 	answer_json(request->http, 200, json_pack("{s:o, s:o}", "items", items, "next", next));
+}
+
+/* Sets *object to the one that the path names, or to NULL. */
+static bool find_object(const struct api_request *request, struct arena *arena, json_t **object)
+{
+	_cleanup_draft_ struct policy_draft draft = {};
+	struct policy_text_result active;
+	const struct draft_entry *entry;
+	int r;
+
+	if (request->kind == OBJECT_VPORT)
+		return find_vport(request->http, arena, request->name, object);
+	if (request->kind == OBJECT_POLICY) {
+		if (!read_active(request, arena, &active))
+			return false;
+		*object = arena_take_json(arena, record_encode(policy_bundle, &active.bundle));
+		return true;
+	}
+	if (!open_active(request, &draft))
+		return false;
+	r = draft_find(&draft, kinds[request->kind].syntax, request->name, &entry);
+	if (r < 0)
+		return answer_errno(request->http, explained(&draft, r), NULL);
+	*object = encode_entry(arena, request->kind, entry);
+	return true;
 }
 
 void objects_get(const struct api_request *request)
 {
-	_cleanup_(text_close) struct policy_text text = {};
+	_cleanup_arena_ struct arena arena = {};
 	json_t *object = NULL;
-	json_int_t generation;
-	int r = 0;
 
-	if (request->kind == OBJECT_POLICY)
-		object = active_texts(request, &generation);
-	else if (request->kind == OBJECT_VPORT)
-		find_vport_object(request, request->name, &object);
-	else if (open_active_text(request, &text))
-		r = text_find_object(&text, request->kind, request->name, &object);
+	if (!find_object(request, &arena, &object))
+		return;
 	if (object)
-		answer_json(request->http, 200, object);
-	else if (r < 0)
-		answer_errno(request->http, r, NULL);
-	else if (!request->http->status)
+		answer_json(request->http, 200, json_incref(object));
+	else
 		answer_problem(request->http, 404, "\"%s\" does not exist", request->name);
 }
 
-/* Returns a change with the conditions of the request's headers. Takes the reference of `rest`. */
-static json_t *with_conditions(const struct api_request *request, json_t *rest)
+/* Reads the query, which the route has checked, and the condition of the headers. */
+static struct api_write begin_write(const struct api_request *request, struct arena *arena)
 {
-	json_object_set_new(rest, "if_match", request_condition(request->http));
-	return rest;
+	struct api_write write = {.request = request, .arena = arena};
+
+	record_decode(ordered_write_query, request->query, arena, &write.query);
+	write.if_match =
+		json_string_value(arena_take_json(arena, request_condition(request->http)));
+	write.outcome.dry_run = write.query.write.write.dry_run;
+	return write;
 }
 
 /* Names the generation. Returns 202 if a host lacks it, and else `usual`. */
-static unsigned int status_of_outcome(struct http_exchange *http, const json_t *outcome,
-				      unsigned int usual)
+static unsigned int status_of_write(const struct api_write *write, unsigned int usual)
 {
-	char number[24];
-
-	snprintf(number, sizeof(number), "%lld", json_number(outcome, "generation"));
-	if (json_object_get(outcome, "generation"))
-		http_set(http, "Dfw-Generation", number);
-	if (json_is_false(json_object_get(json_object_get(outcome, "result"), "realised")))
+	if (write->outcome.result)
+		http_set(write->request->http, "Dfw-Generation",
+			 arena_printf(write->arena, "%u", write->outcome.generation));
+	if (write->incomplete)
 		return 202;
 	return usual;
 }
 
-static void answer_written(const struct api_request *request, const json_t *change,
-			   const json_t *outcome)
+/* The fields that the monitor has hidden from an editor must not come back as zeros. */
+static json_t *encode_outcome(const struct api_write *write)
 {
+	const json_t *user = json_object_get(write->request->http->state, "result");
+	struct audience audience = {.role = VISIBLE_TO_OPERATOR};
+
+	if (enum_parse(&type_user_role, json_text_or(user, "role", "")) == USER_EDITOR)
+		audience.role = VISIBLE_TO_TENANT;
+	return value_encode(&type_api_changed, &write->outcome, &audience);
+}
+
+static void answer_written(const struct api_write *write)
+{
+	const struct api_request *request = write->request;
 	struct http_exchange *http = request->http;
-	const bool created = json_is_true(json_object_get(change, "new"));
-	_cleanup_json_ json_t *id = object_id(request->kind, request->body);
-	_cleanup_json_ json_t *place = json_pack("s++", http->path, "/", json_string_value(id));
 	char tag[ETAG_LEN];
 
-	if (strcmp(http->method, "DELETE") == 0) {
-		http_say(http, status_of_outcome(http, outcome, 204), "");
+	if (write->is_list || write->outcome.dry_run) {
+		answer_json(http, status_of_write(write, 200), encode_outcome(write));
 		return;
 	}
-	if (place && strcmp(http->method, "POST") == 0)
-		http_set(http, "Location", json_string_value(place));
+	if (streq(http->method, "DELETE")) {
+		http_say(http, status_of_write(write, 204), "");
+		return;
+	}
+	if (streq(http->method, "POST"))
+		http_set(http, "Location",
+			 arena_printf(write->arena, "%s/%s", http->path, write->id));
 	if (request->kind != OBJECT_POLICY)
 		http_set(http, "ETag", etag_of(request->body, tag));
-	answer_json(http, status_of_outcome(http, outcome, created ? 201 : 200),
+	answer_json(http, status_of_write(write, write->created ? 201 : 200),
 		    json_incref(request->body));
+}
+
+static bool write_object(struct api_write *write)
+{
+	const struct api_request *request = write->request;
+	struct api_change *change = list_push(write->arena, &write->changes);
+
+	if (!arena_take_json(write->arena, json_string(request->name)))
+		return answer_problem(request->http, 400, "the path is not UTF-8");
+	if (request->kind == OBJECT_POLICY)
+		return change_policy(write);
+	change->kind = request->kind;
+	change->if_match = TAKE_PTR(write->if_match);
+	change->position = write->query.position;
+	if (*request->name)
+		change->name = request->name;
+	if (!streq(request->http->method, "DELETE"))
+		change->object = request->body;
+	if (request->kind != OBJECT_VPORT)
+		return change_policy(write);
+	if (change->object)
+		return put_vport(write, change);
+	return delete_vport(write, change);
 }
 
 void objects_write(const struct api_request *request)
 {
-	const bool policy = request->kind == OBJECT_POLICY;
-	const bool named = policy || *request->name;
-	json_t *change = with_conditions(request, json_copy(request->query));
-	_cleanup_json_ json_t *changes = json_pack("[o]", change), *outcome = NULL;
-	_cleanup_json_ json_t *any = json_pack("{s:s}", "name", "");
+	_cleanup_arena_ struct arena arena = {};
+	struct api_write write = begin_write(request, &arena);
 
-	if (!changes ||
-	    (named && json_object_set_new(change, "name", json_string(request->name)))) {
-		answer_problem(request->http, 400, "the path is not UTF-8");
-		return;
-	}
-	json_object_set_new(change, "kind", json_integer(request->kind));
-	if (strcmp(request->http->method, "DELETE") != 0)
-		json_object_set(change, "object", request->body);
-	if (request->kind == OBJECT_VPORT)
-		outcome = change_vport_object(request, change);
-	else if (policy)
-		outcome = change_policy_texts(request, change, NULL);
-	else
-		outcome = change_policy_texts(request, any, changes);
-	if (outcome && is_dry_run(request))
-		answer_json(request->http, 200, json_incref(outcome));
-	else if (outcome)
-		answer_written(request, change, outcome);
+	if (write_object(&write))
+		answer_written(&write);
 }
 
 void objects_change(const struct api_request *request)
 {
-	_cleanup_json_ json_t *whole = with_conditions(request, json_pack("{s:s}", "name", ""));
-	const json_t *changes = json_object_get(request->body, "changes");
-	json_t *outcome;
+	_cleanup_arena_ struct arena arena = {};
+	struct api_write write = begin_write(request, &arena);
+	struct api_changes body;
 
-	if (json_array_size(changes) > MAX_CHANGES) {
+	record_decode(api_changes, request->body, &arena, &body);
+	write.changes = body.changes;
+	write.is_list = true;
+	if (write.changes.nr > MAX_CHANGES)
 		answer_problem(request->http, 422,
 			       "at most %d changes: use PUT on /policy for more", MAX_CHANGES);
-		return;
-	}
-	outcome = change_policy_texts(request, whole, changes);
-	if (outcome)
-		answer_json(request->http, status_of_outcome(request->http, outcome, 200), outcome);
+	else if (change_policy(&write))
+		answer_written(&write);
 }

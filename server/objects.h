@@ -6,13 +6,13 @@
  * own. GET returns exactly the object that was sent: any other spelling is refused. */
 
 #include "exchange.h"
-#include "policy_text.h"
+#include "shapes.h"
 
 void objects_list(const struct api_request *request);
 void objects_get(const struct api_request *request);
 /* POST, PUT and DELETE. */
 void objects_write(const struct api_request *request);
-/* The body has checked "changes", whose "kind" is an enum object_kind. */
+/* POST /changes. */
 void objects_change(const struct api_request *request);
 
 #endif

@@ -32,7 +32,6 @@
 	ITEM_ROUTES("/" #word "s/{name}", #word, word, title, query, k)
 
 static void api_description(const struct api_request *request);
-static void api_changes(const struct api_request *request);
 
 static const struct api_route api_routes[] = {
 	{"POST", "/operations/{name}", NULL, NULL, api_operation, &type_call_query,
@@ -51,7 +50,7 @@ static const struct api_route api_routes[] = {
 	{"PUT", "/policy", "put-policy", "replace the policy's texts", objects_write,
 	 &type_policy_write_query, {"Policy", &type_policy_bundle}, {"Policy", &type_policy_bundle},
 	 ROUTE_TAGGED, OBJECT_POLICY},
-	{"POST", "/changes", "changes", "change several objects in one generation", api_changes,
+	{"POST", "/changes", "changes", "change several objects in one generation", objects_change,
 	 &type_policy_write_query, {"Changes", &type_api_changes}, {"Changed", &type_api_changed},
 	 .flags = ROUTE_TAGGED},
 	OBJECT_ROUTES(rule, "Rule", ordered_write_query, OBJECT_RULE),
@@ -78,35 +77,6 @@ static int check_shape(const struct value_type *type, const json_t *json)
 	_cleanup_arena_ struct arena arena = {};
 
 	return value_decode(type, json, &any_field, &arena, arena_alloc(&arena, type->size));
-}
-
-/* Checks the object of each change, and replaces its "kind" by the number. */
-static void api_changes(const struct api_request *request)
-{
-	static const struct value_type *const types[] = {
-		[OBJECT_RULE] = &type_api_rule,
-		[OBJECT_GROUP] = &type_api_group,
-		[OBJECT_SERVICE] = &type_api_service,
-		[OBJECT_TIER] = &type_api_tier,
-	};
-	json_t *change;
-	size_t i;
-
-	json_array_foreach (json_object_get(request->body, "changes"), i, change) {
-		const json_t *object = json_object_get(change, "object");
-		_cleanup_arena_ struct arena arena = {};
-		struct api_change decoded;
-		int r = record_decode(api_change, change, &arena, &decoded);
-
-		if (r == 0 && (object || !decoded.name))
-			r = check_shape(types[decoded.kind], object);
-		if (r < 0) {
-			answer_problem(request->http, 422, "changes[%zu]: %s", i, failure_text(r));
-			return;
-		}
-		json_object_set_new(change, "kind", json_integer(decoded.kind));
-	}
-	objects_change(request);
 }
 
 /* ---- Dispatch -------------------------------------------------------------------------------- */

@@ -11,7 +11,15 @@
 #include "api/control/error_code.h"
 #include "api/ops/policy_records.h"
 #include "api/ops/vport_records.h"
-#include "policy_text.h"
+
+enum object_kind {
+	OBJECT_RULE,
+	OBJECT_GROUP,
+	OBJECT_SERVICE,
+	OBJECT_TIER,
+	OBJECT_POLICY,
+	OBJECT_VPORT,
+};
 
 /* ---- Queries --------------------------------------------------------------------------------- */
 
@@ -37,16 +45,17 @@ RECORD_DECLARE(write_query, WRITE_QUERY_FIELDS);
 	F(string, host, TENANT, "the host of a new vport (that of the server)")
 RECORD_DECLARE(vport_write_query, VPORT_WRITE_QUERY_FIELDS);
 
-#define POLICY_WRITE_QUERY_FIELDS(F)                                                          \
-	F(write_query, write, TENANT, "", .embedded = true)                                   \
-	F(string, comment, TENANT, "the reason, for the history")                             \
-	F(u64, confirm_s, OPERATOR, "roll back after so many seconds unless it is confirmed") \
-	F(u64, wait_ms, TENANT, "wait so long until every active host enforces the policy")
+#define POLICY_WRITE_QUERY_FIELDS(F)                                       \
+	F(write_query, write, TENANT, "", .embedded = true)                \
+	F(optional_string, comment, TENANT, "the reason, for the history") \
+	F(optional_i64, confirm_s, OPERATOR,                               \
+	  "roll back after so many seconds unless it is confirmed")        \
+	F(optional_i64, wait_ms, TENANT, "wait so long until every active host enforces the policy")
 RECORD_DECLARE(policy_write_query, POLICY_WRITE_QUERY_FIELDS);
 
-#define API_POSITION_FIELDS(F)                                          \
-	F(string, before, TENANT, "put it before the one of this name") \
-	F(string, after, TENANT, "put it after the one of this name")   \
+#define API_POSITION_FIELDS(F)                                                   \
+	F(optional_string, before, TENANT, "put it before the one of this name") \
+	F(optional_string, after, TENANT, "put it after the one of this name")   \
 	F(boolean, first, TENANT, "put it first")
 RECORD_DECLARE(api_position, API_POSITION_FIELDS);
 
@@ -105,15 +114,15 @@ RECORD_DECLARE(api_change, API_CHANGE_FIELDS);
 	F(api_change_list, changes, TENANT, "the policy must be valid after each", .required = true)
 RECORD_DECLARE(api_changes, API_CHANGES_FIELDS);
 
-#define API_CHANGED_FIELDS(F)                                                                 \
-	F(boolean, changed, TENANT, "false: all was like this already")                       \
-	F(u32, generation, TENANT, "the generation that has the changes", .omit_empty = true) \
-	F(boolean, dry_run, TENANT, "true: nothing was changed", .omit_empty = true)          \
-	F(policy_diff_result, diff, TENANT, "after a dry run: the result of policy-diff",     \
-	  .omit_empty = true)                                                                 \
-	F(policy_bundle, policy, TENANT, "after a dry run: the texts that would be applied",  \
-	  .omit_empty = true)                                                                 \
-	F(written_policy, result, TENANT, "the result of policy-edit", .omit_empty = true)
+#define API_CHANGED_FIELDS(F)                                                                      \
+	F(boolean, changed, TENANT, "false: all was like this already")                            \
+	F(u32, generation, TENANT, "the generation that has the changes", .omit_empty = true)      \
+	F(boolean, dry_run, TENANT, "true: nothing was changed", .omit_empty = true)               \
+	F(optional_policy_diff_result, diff, TENANT, "after a dry run: the result of policy-diff", \
+	  .omit_empty = true)                                                                      \
+	F(optional_policy_bundle, policy, TENANT,                                                  \
+	  "after a dry run: the texts that would be applied", .omit_empty = true)                  \
+	F(optional_written_policy, result, TENANT, "the result of policy-edit", .omit_empty = true)
 RECORD_DECLARE(api_changed, API_CHANGED_FIELDS);
 
 /* ---- Logins, replies and errors -------------------------------------------------------------- */

@@ -69,14 +69,13 @@ static bool is_within_scope(const struct scope *scope, const struct operation *r
 static int check_editors_service(const struct scope *scope, const char *text)
 {
 	_cleanup_policy_ struct policy *service = NULL;
-	_cleanup_json_ json_t *view = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	const char *view = NULL;
 
-	/* A policy in the JSON form has no view, and leaves the built-in services. */
-	if (scope_view(scope, &view) < 0)
+	/* Rules outside of tiers have no view. That leaves the built-in services. */
+	if (scope_view_text(scope, &arena, &view) < 0)
 		failure_forget();
-	return naming_service_in(
-		json_text(json_array_get(json_object_get(view, "files"), 0), "text"), text,
-		&service);
+	return naming_service_in(view, text, &service);
 }
 
 /* Returns the word for an argument in an error. */

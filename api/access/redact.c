@@ -254,16 +254,17 @@ static bool is_hidden_name(const struct scope *scope, const char *request, const
 			   size_t length)
 {
 	char name[MODEL_MAX_NAME + DFW_VPORT_NAME_LEN], file[NAME_MAX];
+	const struct scope_object *tier;
 
 	snprintf(name, sizeof(name), "%.*s", (int)length, at);
 	snprintf(file, sizeof(file), "%.*s", (int)strcspn(at, ":"), at);
+	tier = scope_declaration(scope, SCOPE_TIER, name);
 	return ((scope_find_vport(scope, name) && !scope_has_vport(scope, name)) ||
 		(scope_declaration(scope, SCOPE_GROUP, name) &&
 		 !scope_sees(scope, SCOPE_GROUP, name)) ||
 		(scope_declaration(scope, SCOPE_SERVICE, name) &&
 		 !scope_sees(scope, SCOPE_SERVICE, name)) ||
-		(json_object_get(scope_declaration(scope, SCOPE_TIER, name), "applied_to") &&
-		 !scope_owns(scope, SCOPE_TIER, name))) &&
+		(tier && tier->tier->applied_to.nr && !scope_owns(scope, SCOPE_TIER, name))) &&
 	       !is_named_in(request, name) && !is_named_in(request, file);
 }
 

@@ -4,17 +4,13 @@
 #include "api/ops/naming.h"
 #include "scope.h"
 #include "policy/compile/vport_bitmaps.h"
+#include "policy/followed.h"
 #include "policy/language/words.h"
 
 #define SHARED_PREFIX "shared-"
-#define FOLLOWED      "/dfw-follow/" /* a platform writes these files */
 
 ENUM_DEFINE(scope_kind, [SCOPE_GROUP] = "group", [SCOPE_SERVICE] = "service", [SCOPE_TIER] = "tier",
 	    [SCOPE_TAG_KEY] = "key");
-
-/* The arrays of the policy's JSON form that declare each kind. */
-static const char *const sections[] = {
-	[SCOPE_GROUP] = "groups", [SCOPE_SERVICE] = "services", [SCOPE_TIER] = "tiers"};
 
 bool among_words(const char *list, const char *word)
 {
@@ -35,8 +31,7 @@ static bool has_beginning(const char *text, const char *prefix)
 void scope_free(struct scope *scope)
 {
 	json_decref(scope->saved);
-	policy_free(scope->policy);
-	json_decref(scope->model);
+	draft_free(&scope->draft);
 	arena_free(&scope->arena);
 	*scope = (struct scope){.user = scope->user};
 }
@@ -61,13 +56,14 @@ static struct scope_object *find_or_add(struct scope *scope, enum scope_kind kin
 	return table_add_name(&scope->arena, &scope->objects_by_name[kind], name, object);
 }
 
-json_t *scope_declaration(const struct scope *scope, enum scope_kind kind, const char *name)
+const struct scope_object *scope_declaration(const struct scope *scope, enum scope_kind kind,
+					     const char *name)
 {
 	const struct scope_object *object = scope_find(scope, kind, name);
 
-	if (!object)
-		return NULL;
-	return object->declaration;
+	if (object && (object->node || object->tier))
+		return object;
+	return NULL;
 }
 
 /* Whether the name begins with one of the editor's tiers and a dash. The longest tier decides, so
@@ -111,14 +107,39 @@ bool scope_owns(const struct scope *scope, enum scope_kind kind, const char *nam
 
 bool scope_sees(const struct scope *scope, enum scope_kind kind, const char *name)
 {
-	const struct scope_object *object = scope_find(scope, kind, name);
+	const struct scope_object *object = scope_declaration(scope, kind, name);
 
-	return object && object->visible && object->declaration;
+	return object && object->visible;
 }
 
 enum mark { MARK_VISIBLE, MARK_FOREIGN };
 
-static void mark_used(struct scope *scope, enum mark mark, json_t *value);
+static void mark_object(struct scope *scope, enum mark mark, struct scope_object *object);
+
+static void mark_tag_keys(struct scope *scope, enum mark mark, const struct tag_expr *expression)
+{
+	if (expression->key)
+		mark_object(scope, mark, find_or_add(scope, SCOPE_TAG_KEY, expression->key));
+	list_for_each (child, &expression->children)
+		mark_tag_keys(scope, mark, *child);
+}
+
+static void mark_operands(struct scope *scope, enum mark mark, const struct operand_list *operands)
+{
+	list_for_each (operand, operands) {
+		if (operand->kind == OPERAND_GROUP)
+			mark_object(scope, mark, find_or_add(scope, SCOPE_GROUP, operand->name));
+		if (operand->kind == OPERAND_TAG)
+			mark_tag_keys(scope, mark, operand->tag);
+	}
+}
+
+static void mark_services(struct scope *scope, enum mark mark, const struct item_list *items)
+{
+	list_for_each (item, items)
+		if (item->kind == ITEM_SERVICE)
+			mark_object(scope, mark, find_or_add(scope, SCOPE_SERVICE, item->name));
+}
 
 /* Marks an object, and all that its declaration uses. */
 static void mark_object(struct scope *scope, enum mark mark, struct scope_object *object)
@@ -128,26 +149,20 @@ static void mark_object(struct scope *scope, enum mark mark, struct scope_object
 	if (*marked)
 		return;
 	*marked = true;
-	mark_used(scope, mark, object->declaration);
-}
-
-/* Marks the groups, services and keys of tags that a part of the policy's JSON form names. */
-static void mark_used(struct scope *scope, enum mark mark, json_t *value)
-{
-	const char *key;
-	json_t *inner;
-	size_t i;
-
-	json_array_foreach (value, i, inner)
-		mark_used(scope, mark, inner);
-	json_object_foreach (value, key, inner) {
-		const int kind = enum_parse(&type_scope_kind, key);
-		const char *name = json_string_value(inner);
-
-		if (name && kind >= 0 && kind != SCOPE_TIER)
-			mark_object(scope, mark, find_or_add(scope, (enum scope_kind)kind, name));
-		else
-			mark_used(scope, mark, inner);
+	if (object->group) {
+		mark_operands(scope, mark, &object->group->members);
+		mark_operands(scope, mark, &object->group->exceptions);
+	}
+	if (object->service)
+		mark_services(scope, mark, &object->service->items);
+	if (!object->tier)
+		return;
+	mark_operands(scope, mark, &object->tier->applied_to);
+	list_for_each (rule, &object->tier->rules) {
+		mark_operands(scope, mark, &(*rule)->from);
+		mark_operands(scope, mark, &(*rule)->to);
+		mark_operands(scope, mark, &(*rule)->applied_to);
+		mark_services(scope, mark, &(*rule)->services);
 	}
 }
 
@@ -165,7 +180,7 @@ static bool is_editors_tier(const struct scope *scope, const struct tier *tier)
 {
 	size_t networks = 0;
 
-	if (has_beginning(tier->place.file ?: "", FOLLOWED))
+	if (file_is_followed(tier->place.file))
 		return false;
 	if (string_list_has(&scope->user->tiers, tier->name))
 		return true;
@@ -190,7 +205,8 @@ static void mark_declaration(struct scope *scope, struct scope_object *object)
 	if (object->is_own_tier || (!is_tier && is_named_for_editor(scope, object->name))) {
 		mark_object(scope, MARK_VISIBLE, object);
 		/* Otherwise the editor could extend the tier to other vports. */
-		mark_used(scope, MARK_FOREIGN, json_object_get(object->declaration, "applied_to"));
+		if (is_tier)
+			mark_operands(scope, MARK_FOREIGN, &object->tier->applied_to);
 		return;
 	}
 	mark_object(scope, MARK_FOREIGN, object);
@@ -198,61 +214,49 @@ static void mark_declaration(struct scope *scope, struct scope_object *object)
 		mark_object(scope, MARK_VISIBLE, object);
 }
 
+static struct scope_object *declare(struct scope *scope, enum scope_kind kind, const char *name,
+				    const struct syntax_node *node)
+{
+	struct scope_object *object = find_or_add(scope, kind, name);
+
+	object->node = node;
+	return object;
+}
+
 static void classify_objects(struct scope *scope)
 {
-	json_t *declaration;
-	size_t i, nr_declared;
+	const struct policy *policy = scope->draft.policy;
+	size_t nr_declared;
 
-	for (enum scope_kind kind = 0; kind < ARRAY_SIZE(sections); kind++)
-		json_array_foreach (json_object_get(scope->model, sections[kind]), i, declaration) {
-			const char *name = json_text_or(declaration, "name", "");
+	list_for_each (group, &policy->groups)
+		if (!(*group)->built_in)
+			declare(scope, SCOPE_GROUP, (*group)->name, (*group)->node)->group = *group;
+	list_for_each (one, &policy->services)
+		if (!(*one)->built_in)
+			declare(scope, SCOPE_SERVICE, (*one)->name, (*one)->node)->service = *one;
+	list_for_each (tier, &policy->tiers) {
+		struct scope_object *object =
+			declare(scope, SCOPE_TIER, (*tier)->name, (*tier)->node);
 
-			find_or_add(scope, kind, name)->declaration = declaration;
-		}
+		object->tier = *tier;
+		object->is_own_tier = is_editors_tier(scope, *tier);
+	}
 	nr_declared = scope->objects.nr;
-	list_for_each (tier, &scope->policy->tiers)
-		if (is_editors_tier(scope, *tier))
-			find_or_add(scope, SCOPE_TIER, (*tier)->name)->is_own_tier = true;
-	for (i = 0; i < nr_declared; i++)
+	for (size_t i = 0; i < nr_declared; i++)
 		mark_declaration(scope, scope->objects.items[i]);
 }
 
-int scope_read(struct scope *scope, json_t *saved, struct policy_errors *errors)
+int scope_read(struct scope *scope, json_t *saved)
 {
-	_cleanup_free_ char *text = NULL;
 	int r;
 
 	scope_free(scope);
 	scope->saved = json_incref(saved);
-	r = bundle_parse_texts(bundle_meant(saved), &scope->policy, errors);
+	r = bundle_open_draft(bundle_meant(saved), &scope->draft);
 	if (r < 0)
 		return r;
-	r = policy_to_json(scope->policy, &text);
-	if (r < 0)
-		return r;
-	scope->model = json_loads(text, 0, NULL);
-	if (!scope->model)
-		return -ENOMEM;
 	classify_objects(scope);
 	return 0;
-}
-
-json_t *scope_rest(const struct scope *scope)
-{
-	json_t *rest = json_deep_copy(scope->model);
-
-	for (enum scope_kind kind = 0; kind < ARRAY_SIZE(sections); kind++) {
-		json_t *list = json_object_get(rest, sections[kind]);
-
-		for (size_t k = json_array_size(list); k--;) {
-			json_t *one = json_array_get(list, k);
-
-			if (scope_owns(scope, kind, json_text(one, "name")) &&
-			    json_object_del(one, "rules") < 0)
-				json_array_remove(list, k);
-		}
-	}
-	return rest;
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
@@ -286,7 +290,7 @@ static const struct tier *editors_tier_at(const struct vport_sorting *sorting,
 {
 	const struct tier **tier = sorting->tiers;
 
-	memset(sorting->known, 0, sorting->scope->policy->groups.nr);
+	memset(sorting->known, 0, sorting->scope->draft.policy->groups.nr);
 	while (*tier && !is_confined_to(*tier, &(struct vport_query){vport, sorting->known}))
 		tier++;
 	return *tier;
@@ -356,7 +360,7 @@ static int scope_add_vport(const struct vport_spec *spec, void *data)
 /* Fills scope->vports. Returns 0 or a negative errno. */
 static int sort_vports(struct scope *scope, const char *instance)
 {
-	const struct policy *policy = scope->policy;
+	const struct policy *policy = scope->draft.policy;
 	_cleanup_free_ const struct tier **tiers =
 		calloc(policy->tiers.nr + 1, sizeof(struct tier *));
 	_cleanup_free_ unsigned char *known = malloc(policy->groups.nr + 1);
@@ -387,13 +391,12 @@ bool scope_has_vport(const struct scope *scope, const char *name)
 
 int scope_read_active(struct scope *scope, const char *instance)
 {
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_json_ json_t *saved = NULL;
 	int r = revisions_whole_base(instance, &saved);
 
 	if (r < 0)
 		return r;
-	r = scope_read(scope, saved, &errors);
+	r = scope_read(scope, saved);
 	if (r == 0)
 		r = sort_vports(scope, instance);
 	if (r == 0)
@@ -422,10 +425,11 @@ static bool is_own_rule(const struct scope *scope, const char *rule)
 static bool is_known_rule(const struct scope *scope, const char *rule)
 {
 	char name[MODEL_MAX_NAME + 1];
-	const json_t *tier = scope_declaration(scope, SCOPE_TIER, tier_of_rule(rule, name));
+	const struct scope_object *object =
+		scope_declaration(scope, SCOPE_TIER, tier_of_rule(rule, name));
 
 	return !strchr(rule, '/') || strcmp(name, POLICY_FIRST_TIER) == 0 ||
-	       is_own_rule(scope, rule) || (tier && !json_object_get(tier, "applied_to"));
+	       is_own_rule(scope, rule) || (object && !object->tier->applied_to.nr);
 }
 
 bool scope_may_see(const void *data, int kind, const char *name)

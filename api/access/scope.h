@@ -7,7 +7,7 @@
 
 #include "access.h"
 #include "api/control/error_code.h"
-#include "api/model/bundle.h"
+#include "api/model/bundle_draft.h"
 #include "hash_table.h"
 
 #define SCOPE_TEXT_MAX (1 << 20) /* bytes of an editor's policy */
@@ -21,7 +21,11 @@ ENUM_DECLARE(scope_kind);
 struct scope_object {
 	enum scope_kind kind;
 	const char *name;
-	json_t *declaration; /* in the policy's JSON form; NULL if it has none */
+	/* Its declaration, by its kind. All are NULL if the policy only uses it. */
+	struct group *group;
+	struct service *service;
+	struct tier *tier;
+	const struct syntax_node *node; /* also NULL for the tier of the rules outside any tier */
 	bool is_own_tier;
 	bool visible; /* the editor may use it */
 	bool foreign; /* the rest of the policy uses it, so the editor cannot change it */
@@ -38,8 +42,7 @@ struct scope {
 	const struct api_user *user;
 	struct arena arena;
 	json_t *saved; /* the generation, as from revisions_base() */
-	struct policy *policy;
-	json_t *model; /* its JSON form */
+	struct policy_draft draft;
 	LIST_OF(struct scope_object *) objects;
 	struct hash_table objects_by_name[SCOPE_KINDS];
 	LIST_OF(struct scope_vport *) vports; /* of the whole cluster */
@@ -57,8 +60,8 @@ bool among_words(const char *list, const char *word);
 void scope_free(struct scope *scope);
 #define _cleanup_scope_ _cleanup_(scope_free)
 /* Finds the scope in a saved generation, or in a bundle. Replaces the earlier contents. Returns 0,
- * or as bundle_parse() with *errors. */
-int scope_read(struct scope *scope, json_t *saved, struct policy_errors *errors);
+ * or as bundle_open_draft() with the draft's errors. */
+int scope_read(struct scope *scope, json_t *saved);
 /* Like scope_read(), for the active policy and with all vports. Returns 0 or fail(). */
 int scope_read_active(struct scope *scope, const char *instance);
 
@@ -66,8 +69,9 @@ int scope_read_active(struct scope *scope, const char *instance);
 struct scope_object *scope_find(const struct scope *scope, enum scope_kind kind, const char *name);
 /* Returns the vport, or NULL if there is none. `name` may be NULL. */
 struct scope_vport *scope_find_vport(const struct scope *scope, const char *name);
-/* Returns the element of the model for an object, or NULL. */
-json_t *scope_declaration(const struct scope *scope, enum scope_kind kind, const char *name);
+/* Returns the object if the policy declares it, or else NULL. */
+const struct scope_object *scope_declaration(const struct scope *scope, enum scope_kind kind,
+					     const char *name);
 /* Whether the editor may define or change the object. It need not exist. */
 bool scope_owns(const struct scope *scope, enum scope_kind kind, const char *name);
 /* Whether the object exists, and the editor may read it. */
@@ -76,13 +80,12 @@ bool scope_sees(const struct scope *scope, enum scope_kind kind, const char *nam
 bool scope_has_vport(const struct scope *scope, const char *name);
 /* Implements audience.may_see for a struct scope. `kind` is an enum reference. */
 bool scope_may_see(const void *data, int kind, const char *name);
-/* Returns the model without all that the editor may change. NULL: no memory. */
-json_t *scope_rest(const struct scope *scope);
 
 /* ---- scope_text.c ---------------------------------------------------------------------------- */
 
-/* Sets *view to a policy of one file with all that the editor sees, and with the "generation".
- * Returns 0 or fail(). */
+/* Sets *text to a policy with all that the editor sees. Returns 0 or fail(). */
+int scope_view_text(const struct scope *scope, struct arena *arena, const char **text);
+/* Sets *view to a bundle of that text, with the "generation". Returns 0 or fail(). */
 int scope_view(const struct scope *scope, json_t **view);
 /* Sets *whole to the policy's texts with the changes of an edited view. Returns 0, or -EINVAL by
  * fail(). Errors of the text, and "forbidden", go into the context's reply. */

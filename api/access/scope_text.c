@@ -1,185 +1,128 @@
 // SPDX-License-Identifier: GPL-2.0
 /* An editor's view of the policy, and its way back into the policy's texts. */
-#include <ctype.h>
-
 #include "api/ops/revisions.h"
+#include "policy/language/text_write.h"
 #include "scope.h"
-#include "policy/language/model.h"
 #include "utf8.h"
 
 #define VIEW_FILE "policy.dfw"
 
-/* The text of a group, a service or a tier. */
-struct text_block {
-	enum scope_kind kind;
-	const char *name;
-	const char *text;  /* its file */
-	const char *begin; /* the comments right above it, or else `head` */
-	const char *head;  /* its keyword */
-	const char *end;   /* after its '}', and a comment on that line */
-};
-
-struct text_blocks {
-	struct text_block *items;
-	size_t nr, capacity;
-};
-
-/* Frees the list. */
-static void text_blocks_free(struct text_blocks *blocks)
+/* Returns 0, or fail() if one of the editor's tiers is not a block of text. */
+static int check_blocks(const struct scope *scope)
 {
-	free(blocks->items);
-}
-
-/* Returns the place after the next '}' that is in no string or comment, or NULL. */
-static const char *after_brace(const char *at)
-{
-	for (bool quoted = false; *at; at++) {
-		if (quoted && *at == '\\' && at[1])
-			at++;
-		else if (*at == '"')
-			quoted = !quoted;
-		else if (!quoted && *at == '#')
-			at += strcspn(at, "\n") - 1;
-		else if (!quoted && *at == '}')
-			return at + 1;
-	}
-	return NULL;
-}
-
-/* Returns the start of the line that has `at`. */
-static const char *start_of_line(const char *text, const char *at)
-{
-	while (at > text && at[-1] != '\n')
-		at--;
-	return at;
-}
-
-/* Finds the block whose name is at `place`. Returns false if the text has none there. */
-static bool find_block(const json_t *files, const struct place *place, struct text_block *block)
-{
-	const char *keyword = enum_name(&type_scope_kind, block->kind);
-	const size_t length = strlen(keyword);
-	const char *text = place->file ? json_string_value(bundle_text(files, place->file)) : NULL;
-	const char *line = text, *at;
-
-	for (unsigned int i = 1; line && i < place->line; i++)
-		line = strchr(line, '\n') ? strchr(line, '\n') + 1 : NULL;
-	if (!line || place->path || !place->column || place->column > strcspn(line, "\n"))
-		return false;
-	for (at = line + place->column - 1; at > line && isspace((unsigned char)at[-1]);)
-		at--;
-	if ((size_t)(at - line) < length || strncmp(at - length, keyword, length) != 0)
-		return false;
-	block->text = text;
-	block->begin = block->head = at - length;
-	block->end = after_brace(at);
-	if (block->end && block->end[strspn(block->end, " \t")] == '#')
-		block->end += strcspn(block->end, "\n");
-	for (bool above = line + strspn(line, " \t") == block->head; above && line > text;) {
-		line = start_of_line(text, line - 1);
-		above = line[strspn(line, " \t")] == '#';
-		if (above)
-			block->begin = line;
-	}
-	return block->end;
-}
-
-typedef bool object_test(const struct scope *scope, enum scope_kind kind, const char *name);
-
-/* Adds a block of `texts` if `wanted` says so for `scope`. Returns 0 or fail(). */
-static int add_text_block(const struct scope *texts, const struct scope *scope, object_test *wanted,
-			  struct text_block block, const struct place *place,
-			  struct text_blocks *blocks)
-{
-	if (!scope_declaration(texts, block.kind, block.name) ||
-	    !wanted(scope, block.kind, block.name))
-		return 0;
-	if (!find_block(json_object_get(bundle_meant(texts->saved), "files"), place, &block))
-		return fail(-EINVAL,
-			    "%s %s is not written as a block of text; an editor cannot work on the "
-			    "JSON form, or on rules outside of tiers",
-			    enum_name(&type_scope_kind, block.kind), block.name);
-	if (ARRAY_GROW(&blocks->items, blocks->nr, &blocks->capacity, 16) < 0)
-		return -ENOMEM;
-	blocks->items[blocks->nr++] = block;
+	list_for_each (object, &scope->objects)
+		if ((*object)->is_own_tier && !(*object)->node)
+			return fail(-EINVAL,
+				    "tier %s is not written as a block; an editor cannot work on "
+				    "rules outside of tiers",
+				    (*object)->name);
 	return 0;
 }
 
-/* Lists groups, services and tiers by add_text_block(). */
-static int list_text_blocks(const struct scope *texts, const struct scope *scope,
-			    object_test *wanted, struct text_blocks *blocks)
+/* Joins texts, with an empty line between two. */
+static const char *join_paragraphs(struct arena *arena, const struct string_list *paragraphs)
 {
-	const struct policy *policy = texts->policy;
-	int r = 0;
+	size_t bytes = 1;
+	char *text, *to;
 
-#define ADD_BLOCKS(list, word)                                                                     \
-	for (size_t i = 0; i < policy->list.nr && r == 0; i++)                                     \
-	r = add_text_block(texts, scope, wanted,                                                   \
-			   (struct text_block){.kind = word, .name = policy->list.items[i]->name}, \
-			   &policy->list.items[i]->place, blocks)
-	ADD_BLOCKS(groups, SCOPE_GROUP);
-	ADD_BLOCKS(services, SCOPE_SERVICE);
-	ADD_BLOCKS(tiers, SCOPE_TIER);
-#undef ADD_BLOCKS
-	return r;
+	list_for_each (paragraph, paragraphs)
+		bytes += strlen(*paragraph) + 2;
+	text = to = arena_alloc(arena, bytes);
+	list_for_each (paragraph, paragraphs) {
+		if (to > text)
+			to = stpcpy(to, "\n\n");
+		to = stpcpy(to, *paragraph);
+	}
+	return text;
 }
 
-/* Writes the bytes from `begin` up to `end`. */
-static void write_between(FILE *out, const char *begin, const char *end)
+static struct policy defaults_of(const struct scope *scope)
 {
-	fwrite(begin, 1, (size_t)(end - begin), out);
+	struct policy model = {};
+
+	memcpy(model.defaults, scope->draft.policy->defaults, sizeof(model.defaults));
+	return model;
 }
 
-/* Closes a stream of open_memstream(), frees its text, and returns that as a string. */
-static json_t *closed_text(FILE *out, char **text)
+int scope_view_text(const struct scope *scope, struct arena *arena, const char **text)
 {
-	json_t *string = fclose(out) == 0 ? json_string(*text) : NULL;
+	const struct policy defaults = defaults_of(scope);
+	const int r = check_blocks(scope);
+	struct string_list blocks = {};
 
-	free(*text);
-	return string;
+	if (r < 0)
+		return r;
+	list_for_each (object, &scope->objects) {
+		const struct syntax_node *node = (*object)->node;
+		const char *block;
+
+		if (!node || !(*object)->visible)
+			continue;
+		if (scope_owns(scope, (*object)->kind, (*object)->name))
+			block = node_text(arena, node);
+		else
+			block = arena_printf(arena, "%s # only an operator changes this",
+					     span_text(arena, node->file, node->span));
+		*list_push(arena, &blocks) = block;
+	}
+	*list_push(arena, &blocks) = model_text(arena, &defaults);
+	*text = join_paragraphs(arena, &blocks);
+	return 0;
 }
 
 int scope_view(const struct scope *scope, json_t **view)
 {
-	_cleanup_(text_blocks_free) struct text_blocks blocks = {};
-	int r = list_text_blocks(scope, scope, scope_sees, &blocks);
-	const char *direction;
-	char *text = NULL;
-	json_t *rule;
-	size_t bytes;
-	FILE *out;
+	_cleanup_arena_ struct arena arena = {};
+	const char *text = NULL;
+	const int r = scope_view_text(scope, &arena, &text);
 
 	if (r < 0)
 		return r;
-	out = must_have(open_memstream(&text, &bytes));
-	for (size_t i = 0; i < blocks.nr; i++) {
-		const struct text_block *block = &blocks.items[i];
-
-		if (scope_owns(scope, block->kind, block->name)) {
-			write_between(out, block->begin, block->end);
-		} else {
-			write_between(out, block->head, after_brace(block->head));
-			fputs(" # only an operator changes this", out);
-		}
-		fputs("\n\n", out);
-	}
-	json_object_foreach (json_object_get(scope->model, "defaults"), direction, rule)
-		fprintf(out, "default %s %s%s\n", direction, json_text_or(rule, "action", "drop"),
-			json_object_get(rule, "log") ? " log" : "");
-	*view = bundle_of_text(VIEW_FILE, closed_text(out, &text));
+	*view = must_have(bundle_of_text(VIEW_FILE, json_string(text)));
 	json_object_set(*view, "generation", json_object_get(scope->saved, "generation"));
-	if (*view)
-		return 0;
-	return -ENOMEM;
+	return 0;
 }
 
 /* ---- The way back ---------------------------------------------------------------------------- */
 
-/* Whether two members are equal, or both missing. */
-static bool has_equal(const json_t *a, const json_t *b, const char *key)
+/* Adds an object's declaration to a model, if it has one. An editor's tier gets no rules there. */
+static void add_declaration(struct arena *arena, struct policy *model,
+			    const struct scope_object *object)
 {
-	return json_object_get(a, key) == json_object_get(b, key) ||
-	       json_equal(json_object_get(a, key), json_object_get(b, key));
+	if (object->group)
+		*list_push(arena, &model->groups) = object->group;
+	if (object->service)
+		*list_push(arena, &model->services) = object->service;
+	if (object->tier) {
+		struct tier *tier = arena_copy(arena, object->tier, sizeof(*tier));
+
+		if (object->is_own_tier)
+			tier->rules.nr = 0;
+		*list_push(arena, &model->tiers) = tier;
+	}
+}
+
+/* Whether both are declared alike, apart from the rules of an editor's tier. */
+static bool have_same_declaration(const struct scope_object *a, const struct scope_object *b)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct policy left = {}, right = {};
+
+	add_declaration(&arena, &left, a);
+	add_declaration(&arena, &right, b);
+	return streq(model_text(&arena, &left), model_text(&arena, &right));
+}
+
+/* Returns the canonical text of all that the editor may not change. */
+static const char *text_of_rest(struct arena *arena, const struct scope *scope)
+{
+	struct policy rest = defaults_of(scope);
+
+	rest.profiles = scope->draft.policy->profiles;
+	list_for_each (object, &scope->objects)
+		if ((*object)->tier || !scope_owns(scope, (*object)->kind, (*object)->name))
+			add_declaration(arena, &rest, *object);
+	return model_text(arena, &rest);
 }
 
 /* Refuses an object of an edited view that the editor may not use or define in this way. No message
@@ -188,19 +131,19 @@ static int check_edited_object(const struct dfw_context *context, const struct s
 			       const struct scope_object *edited)
 {
 	const struct scope_object *old = scope_find(scope, edited->kind, edited->name);
-	const json_t *old_declaration = scope_declaration(scope, edited->kind, edited->name);
+	const bool is_declared = edited->node || edited->tier;
 	const char *kind = enum_name(&type_scope_kind, edited->kind);
 	const bool was_visible = old && old->visible;
-	const bool is_unchanged = was_visible && json_equal(edited->declaration, old_declaration);
+	const bool is_unchanged = was_visible && have_same_declaration(edited, old);
 	const bool is_reserved_group = edited->kind == SCOPE_GROUP &&
 				       strncmp(edited->name, OWN_PREFIX, strlen(OWN_PREFIX)) == 0;
 
-	if (edited->declaration && !is_unchanged && !scope_owns(scope, edited->kind, edited->name))
+	if (is_declared && !is_unchanged && !scope_owns(scope, edited->kind, edited->name))
 		return forbid(context,
 			      "%s %s is not yours: an editor changes the rules of the own tiers, "
 			      "and the groups and services \"TIER-...\" that only they use",
 			      kind, edited->name);
-	if (edited->declaration && !has_equal(edited->declaration, old_declaration, "applied_to"))
+	if (edited->tier && !is_unchanged)
 		return forbid(context, "%s %s: only an operator changes its applied-to", kind,
 			      edited->name);
 	/* dfw's own groups need no declaration, and a group around one would show its members. */
@@ -224,100 +167,48 @@ static int check_edited_view(const struct dfw_context *context, const struct sco
 		    !scope_declaration(edited, SCOPE_TIER, (*object)->name))
 			return forbid(context, "tier %s is missing: only an operator removes it",
 				      (*object)->name);
-	for (int i = 0; i < DFW_DIRECTIONS; i++)
-		if (edited->policy->defaults[i].given &&
-		    !has_equal(json_object_get(edited->model, "defaults"),
-			       json_object_get(scope->model, "defaults"),
-			       i == DFW_IN ? "in" : "out"))
+	for (int i = 0; i < DFW_DIRECTIONS; i++) {
+		const struct default_rule *old = &scope->draft.policy->defaults[i];
+		const struct default_rule *new = &edited->draft.policy->defaults[i];
+
+		if (new->given &&
+		    (!old->given || new->action != old->action || new->log != old->log))
 			return forbid(context, "only an operator changes the defaults");
-	if (json_array_size(json_object_get(edited->model, "profiles")))
+	}
+	if (edited->draft.policy->profiles.nr)
 		return forbid(context, "only an operator defines profiles");
 	return 0;
 }
 
-/* Returns the block of the list with the kind and name of `like`, or NULL. */
-static const struct text_block *same_block(const struct text_blocks *blocks,
-					   const struct text_block *like)
+/* Replaces the editor's blocks by those of `edited`. New ones precede the editor's last tier. */
+static void splice_blocks(struct splices *splices, const struct scope *scope,
+			  const struct scope *edited)
 {
-	for (size_t i = 0; i < blocks->nr; i++)
-		if (strcmp(blocks->items[i].name, like->name) == 0 &&
-		    blocks->items[i].kind == like->kind)
-			return &blocks->items[i];
-	return NULL;
-}
+	struct arena *arena = &splices->arena;
+	const struct scope_object *last_tier = NULL;
+	struct string_list added = {};
 
-/* Returns the first block of the file that begins at `from` or later, or NULL. */
-static const struct text_block *next_block(const struct text_blocks *blocks, const char *text,
-					   const char *from)
-{
-	const struct text_block *next = NULL;
+	list_for_each (new, &edited->objects)
+		if ((*new)->node && !scope_declaration(scope, (*new)->kind, (*new)->name))
+			*list_push(arena, &added) = node_text(arena, (*new)->node);
+	list_for_each (old, &scope->objects)
+		if ((*old)->is_own_tier)
+			last_tier = *old;
+	list_for_each (object, &scope->objects) {
+		const struct scope_object *old = *object;
+		const struct scope_object *new = scope_declaration(edited, old->kind, old->name);
 
-	for (const struct text_block *one = blocks->items; one < blocks->items + blocks->nr; one++)
-		if (one->text == text && one->head >= from && (!next || one->head < next->head))
-			next = one;
-	return next;
-}
-
-/* Returns a file's text with the `new` blocks in place of the `old` ones. Those without a
- * predecessor come before the editor's last tier. */
-static json_t *spliced_text(const char *text, const struct text_blocks *old,
-			    const struct text_blocks *new)
-{
-	const char *at = text;
-	char *spliced = NULL;
-	size_t bytes;
-	FILE *out = open_memstream(&spliced, &bytes);
-
-	if (!out)
-		return NULL;
-	for (const struct text_block *block; (block = next_block(old, text, at));) {
-		const struct text_block *successor = same_block(new, block);
-
-		write_between(out, at, block->begin);
-		for (size_t i = 0; block == &old->items[old->nr - 1] && i < new->nr; i++)
-			if (!same_block(old, &new->items[i])) {
-				write_between(out, new->items[i].begin, new->items[i].end);
-				fputs("\n\n", out);
-			}
-		at = block->end;
-		if (!successor) {
-			if (block->begin == start_of_line(text, block->begin))
-				at += strspn(at, "\n");
+		if (!old->node || !scope_owns(scope, old->kind, old->name))
 			continue;
+		if (!new) {
+			splice_replace(splices, old->node, "");
+		} else if (old == last_tier) {
+			*list_push(arena, &added) = node_text(arena, new->node);
+			splice_replace(splices, old->node, join_paragraphs(arena, &added));
+		} else {
+			splice_replace(splices, old->node, node_text(arena, new->node));
 		}
-		write_between(out, successor->begin, successor->end);
-		if (successor->end != after_brace(successor->head) && *at != '\n')
-			fputc('\n', out);
 	}
-	fputs(at, out);
-	return closed_text(out, &spliced);
-}
-
-/* Sets *whole to the bundle of `scope` with the editor's blocks of `edited`. */
-static int splice_blocks(const struct scope *scope, const struct scope *edited, json_t **whole)
-{
-	_cleanup_(text_blocks_free) struct text_blocks old = {}, new = {};
-	const json_t *bundle = bundle_meant(scope->saved);
-	_cleanup_json_ json_t *files = json_array();
-	int r = list_text_blocks(scope, scope, scope_owns, &old);
-	json_t *file;
-	size_t i;
-
-	if (r == 0)
-		r = list_text_blocks(edited, scope, scope_owns, &new);
-	json_array_foreach (json_object_get(bundle, "files"), i, file)
-		if (r == 0 && json_array_append_new(
-				      files, json_pack("{s:O, s:o}", "name",
-						       json_object_get(file, "name"), "text",
-						       spliced_text(json_text_or(file, "text", ""),
-								    &old, &new))) < 0)
-			r = -ENOMEM;
-	if (r == 0)
-		*whole = json_pack("{s:O, s:O}", "main", json_object_get(bundle, "main"), "files",
-				   files);
-	if (r == 0 && !*whole)
-		return -ENOMEM;
-	return r;
 }
 
 /* Whether a text has a control character other than a tab or the end of a line. */
@@ -329,40 +220,54 @@ static bool steers_terminal(const char *text)
 	return false;
 }
 
+/* Reads an edited view into *edited, and checks it. Returns as scope_merge(). */
+static int read_edited_view(const struct dfw_context *context, const struct scope *scope,
+			    const json_t *view, struct scope *edited)
+{
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *texts = NULL;
+	struct policy_bundle bundle;
+	int r;
+
+	if (record_decode(policy_bundle, view, &arena, &bundle) < 0)
+		return fail(-EINVAL, BUNDLE_FORM_TEXT);
+	texts = record_encode(policy_bundle, &bundle);
+	if (json_dumpb(texts, NULL, 0, JSON_COMPACT) > SCOPE_TEXT_MAX)
+		return forbid(context, "an editor's policy has at most %d bytes", SCOPE_TEXT_MAX);
+	r = scope_read(edited, texts);
+	/* `dfwctl policy show` prints comments as they are, so one could hide a rule. JSON has
+	 * become text by now, so its escapes are covered. */
+	list_for_each (file, &edited->draft.bundle.files)
+		if (steers_terminal(file->text))
+			return forbid(context, "an editor's policy cannot have control characters");
+	if (r < 0)
+		return policy_errors_fail(context, r, &edited->draft.errors);
+	r = check_edited_view(context, scope, edited);
+	if (r < 0)
+		return r;
+	return check_blocks(edited);
+}
+
 int scope_merge(const struct dfw_context *context, const struct scope *scope, const json_t *view,
 		json_t **whole)
 {
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_scope_ struct scope edited = {.user = scope->user}, after = edited;
-	_cleanup_json_ json_t *texts =
-		json_pack("{s:O*, s:O*}", "main", json_object_get(view, "main"), "files",
-			  json_object_get(view, "files"));
-	_cleanup_json_ json_t *spliced = NULL, *rest_before = NULL, *rest_after = NULL;
-	const json_t *file;
-	size_t i;
-	int r;
+	_cleanup_splices_ struct splices splices = {};
+	_cleanup_json_ json_t *spliced = NULL;
+	struct policy_bundle bundle;
+	int r = check_blocks(scope);
 
-	if (json_dumpb(texts, NULL, 0, JSON_COMPACT) > SCOPE_TEXT_MAX)
-		return forbid(context, "an editor's policy has at most %d bytes", SCOPE_TEXT_MAX);
-	/* `dfwctl policy show` prints comments as they are, so one could hide a rule there. */
-	json_array_foreach (json_object_get(texts, "files"), i, file)
-		if (steers_terminal(json_text_or(file, "text", "")))
-			return forbid(context, "an editor's policy cannot have control characters");
-	r = scope_read(&edited, texts, &errors);
-	if (r < 0)
-		return policy_errors_fail(context, r, &errors);
-	r = check_edited_view(context, scope, &edited);
 	if (r < 0)
 		return r;
-	r = splice_blocks(scope, &edited, &spliced);
+	r = read_edited_view(context, scope, view, &edited);
 	if (r < 0)
 		return r;
+	splice_blocks(&splices, scope, &edited);
+	bundle = draft_spliced(&scope->draft, &splices);
+	spliced = record_encode(policy_bundle, &bundle);
 	/* This check alone must keep the editor in the scope, with any text. */
-	if (scope_read(&after, spliced, &errors) == 0) {
-		rest_before = scope_rest(scope);
-		rest_after = scope_rest(&after);
-	}
-	if (!json_equal(rest_before, rest_after))
+	if (scope_read(&after, spliced) < 0 ||
+	    !streq(text_of_rest(&splices.arena, scope), text_of_rest(&splices.arena, &after)))
 		return forbid(context, "the change collides with the rest of the policy; try other "
 				       "names, or ask an operator");
 	*whole = TAKE_PTR(spliced);

@@ -9,6 +9,7 @@
 
 #include <jansson.h>
 
+#include "policy/edit/texts.h"
 #include "policy/policy.h"
 
 /* The error message for a malformed bundle. */
@@ -45,11 +46,6 @@ json_t *policy_errors_json(const struct policy_errors *errors);
 bool bundle_equal(const json_t *a, const json_t *b);
 /* Whether both have the same texts, under any names. */
 bool bundle_same_texts(const json_t *a, const json_t *b);
-
-/* Returns the canonical name of an included file, without "./" and "//". A relative name starts at
- * the folder of the including file `from` (NULL: the main file). The result is malloc'd, or NULL
- * without memory. */
-char *bundle_resolve(const char *from, const char *name);
 
 /* Returns the text with this canonical name, or NULL. The names in `files` need not be
  * canonical. */

@@ -3,10 +3,10 @@
 #include "followed_files.h"
 #include "json.h"
 #include "log.h"
-#include "rule_edit.h"
+#include "policy/edit/draft.h"
+#include "util.h"
 
-#define ADDED_MARK    " # placed by dfw\n"
-#define ADDED_INCLUDE "include \"%s\"" ADDED_MARK
+#define ADDED_MARK "# placed by dfw" /* ends the line of an include that is not the operator's */
 
 size_t bundle_nr_followed(const json_t *bundle)
 {
@@ -37,159 +37,180 @@ int bundle_check_followed(const json_t *edited, const json_t *active)
 	return 0;
 }
 
-/* Whether one of the operator's files has the statement `include "name"`. */
-static bool is_included(const json_t *files, const char *name)
+static bool is_added_include(const struct syntax_node *node)
 {
-	const json_t *file;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
 
-	json_array_foreach (files, i, file) {
-		const char *text = json_text_or(file, "text", "");
+	return node->kind == SYNTAX_INCLUDE && file_is_followed(node->included) &&
+	       streq(span_text(&arena, node->file, node_end_comment(node)), ADDED_MARK);
+}
 
-		if (file_is_followed(json_text(file, "name")))
+void pin_followed_includes(struct splices *splices, const struct syntax_file *main_file)
+{
+	list_for_each (node, &main_file->root.children) {
+		const struct text_span mark = {(*node)->span.end, node_end_comment(*node).end};
+
+		if (is_added_include(*node))
+			splice_span(splices, main_file, mark, "");
+	}
+}
+
+/* The operator's files, on their way to the bundle `result`. */
+struct joining {
+	struct arena *arena;
+	struct hash_table own;	 /* the operator's files, see bundle_index() */
+	struct string_list used; /* the main file, and all that the operator includes */
+	struct hash_table is_used;
+	const struct syntax_file *main_file;
+	struct splices *splices; /* of the main file */
+	struct policy_bundle result;
+};
+
+static void release_policy(void *policy)
+{
+	policy_free(policy);
+}
+
+/* Returns the syntax tree of one file, in the arena; or NULL if the file has errors. */
+static const struct syntax_file *parse_file(struct arena *arena, const char *name, const char *text)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	const struct syntax_file *syntax = NULL;
+	struct policy *policy;
+
+	if (policy_parse_fragment(name, text, &policy, &syntax, &errors) == -ENOMEM)
+		out_of_memory();
+	arena_on_free(arena, release_policy, policy);
+	return syntax;
+}
+
+static void use_file(struct joining *joining, const char *from, const char *name)
+{
+	const char *path = bundle_path(joining->arena, from, name);
+
+	if (table_add_name(joining->arena, &joining->is_used, path, (void *)path) == path)
+		*list_push(joining->arena, &joining->used) = path;
+}
+
+/* Follows the operator's includes, and deletes those that an earlier call has added. Returns false
+ * if a file is missing or has errors. */
+static bool follow_includes(struct joining *joining)
+{
+	use_file(joining, NULL, joining->result.main);
+	for (size_t i = 0; i < joining->used.nr; i++) {
+		const char *path = joining->used.items[i];
+		const struct bundle_file *file = table_find_name(&joining->own, path);
+		const struct syntax_file *syntax;
+
+		if (file_is_followed(path))
 			continue;
-		for (const char *at = text; (at = strstr(at, "include")); at++) {
-			const char *line = memrchr(text, '\n', (size_t)(at - text)) ?: text;
-			const char *quote = at + 7 + strspn(at + 7, " \t");
-
-			if (*quote == '"' && strncmp(quote + 1, name, strlen(name)) == 0 &&
-			    quote[1 + strlen(name)] == '"' &&
-			    !memchr(line, '#', (size_t)(at - line)))
-				return true;
+		if (!file)
+			return false;
+		syntax = parse_file(joining->arena, path, file->text);
+		if (!syntax)
+			return false;
+		if (!joining->main_file)
+			joining->main_file = syntax;
+		list_for_each (node, &syntax->root.children) {
+			if (syntax == joining->main_file && is_added_include(*node))
+				splice_delete(joining->splices, *node);
+			else if ((*node)->kind == SYNTAX_INCLUDE)
+				use_file(joining, path, (*node)->included);
 		}
 	}
-	return false;
+	return joining->main_file;
 }
 
-/* Removes the includes that an earlier call has added, so that they stay at the end. */
-static void remove_added_includes(json_t *file, const char *name)
+/* Adds a follower's file, and an include for it unless the operator has written one. */
+static void add_followed(struct joining *joining, struct bundle_file_list *files,
+			 const struct bundle_file *file)
 {
-	_cleanup_json_ json_t *line = json_sprintf(ADDED_INCLUDE, name);
-	const char *text = json_text_or(file, "text", "");
-	const char *at = line ? strstr(text, json_string_value(line)) : NULL;
+	const struct insertion_point end = {INSERT_AT_END_OF, &joining->main_file->root};
 
-	if (at && (at == text || at[-1] == '\n'))
-		json_object_set_new(
-			file, "text",
-			json_pack("s%+", text, (size_t)(at - text), at + json_string_length(line)));
-}
-
-int bundle_fix_followed_order(json_t *bundle)
-{
-	json_t *text = file_to_change(bundle, json_text(bundle, "main"));
-	const char *mark;
-	int r = 0;
-
-	if (!text)
-		return -ENOMEM;
-	while (r == 0 && (mark = strstr(json_string_value(text), ADDED_MARK)))
-		r = splice_text(text, mark, mark + strlen(ADDED_MARK), json_string("\n"));
-	return r;
-}
-
-/* Appends an include to the main file. The JSON form has none, so it gets a main file above it. */
-static int append_include(json_t *bundle, json_t **top, const char *name)
-{
-	const char *text = json_text(*top, "text"), *own = json_text(*top, "name");
-	const char *start = text + (strncmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0);
-
-	if (start[strspn(start, " \t\r\n")] == '{') {
-		*top = json_pack("{s:s+, s:o}", "name", own, ".dfw", "text",
-				 json_sprintf("include \"%s\"\n", basename(own)));
-		if (json_array_insert_new(json_object_get(bundle, "files"), 0, *top) < 0 ||
-		    json_object_set(bundle, "main", json_object_get(*top, "name")) < 0)
-			return -ENOMEM;
-		text = json_text(*top, "text");
+	if (!table_find_name(&joining->is_used, file->name)) {
+		if (!*file->text)
+			return;
+		splice_insert(
+			joining->splices, end, SYNTAX_INCLUDE,
+			arena_printf(joining->arena, "include \"%s\" " ADDED_MARK, file->name));
 	}
-	return json_object_set_new(*top, "text",
-				   json_sprintf("%s%s" ADDED_INCLUDE, text,
-						*text && text[strlen(text) - 1] != '\n' ? "\n" : "",
-						name));
+	*list_push(joining->arena, files) = *file;
 }
 
-/* Copies the operator's files into `files`. Returns the copy of the main file, or NULL. */
-static json_t *copy_own_files(const json_t *bundle, json_t *files)
+/* Returns the followers' files that the result needs. */
+static struct bundle_file_list choose_followed(struct joining *joining,
+					       const struct policy_bundle *active)
 {
-	_cleanup_free_ char *wanted = bundle_resolve(NULL, json_text_or(bundle, "main", ""));
-	json_t *file, *top = NULL;
-	size_t i;
+	struct bundle_file_list files = {};
+	struct hash_table written = {};
 
-	json_array_foreach (json_object_get(bundle, "files"), i, file) {
-		_cleanup_free_ char *path = bundle_resolve(NULL, json_text_or(file, "name", ""));
-		json_t *copy = file_is_followed(path) ? NULL : json_copy(file);
-
-		if (json_array_append_new(files, copy) == 0 && !top && path && wanted &&
-		    strcmp(path, wanted) == 0)
-			top = copy;
-	}
-	json_array_foreach (json_object_get(bundle, "files"), i, file)
-		if (file_is_followed(json_text(file, "name")))
-			remove_added_includes(top, json_text(file, "name"));
-	if (json_text(top, "name") && json_text(top, "text"))
-		return top;
-	return NULL;
+	list_for_each (file, &active->files)
+		if (file_is_followed(file->name) && !strstr(file->name, FOLLOWED_LAST))
+			add_followed(joining, &files, file);
+	list_for_each (file, &active->files)
+		if (file_is_followed(file->name) && strstr(file->name, FOLLOWED_LAST))
+			add_followed(joining, &files, file);
+	/* An operator may include a follower's file before the follower has written it. */
+	bundle_index(joining->arena, active, &written);
+	list_for_each (path, &joining->used)
+		if (file_is_followed(*path) && !table_find_name(&written, *path))
+			*list_push(joining->arena, &files) = (struct bundle_file){*path, ""};
+	return files;
 }
 
-/* Adds the followers' files of `active` to `result`, with an include for each that lacks one.
- * `last` selects the files whose tiers belong at the end of the policy, or else the others. 
- * Returns 0 or -1. */
-static int add_followed(json_t *result, json_t **top, const json_t *active, bool last)
+/* Replaces the followers' files of `bundle` by those of `active`, unless it has errors. */
+static void join_followed(struct arena *arena, struct policy_bundle *bundle,
+			  const struct policy_bundle *active)
 {
-	json_t *files = json_object_get(result, "files"), *file;
-	size_t i;
+	_cleanup_splices_ struct splices splices = {};
+	struct joining joining = {.arena = arena, .splices = &splices, .result.main = bundle->main};
+	struct bundle_file_list followed;
+	struct bundle_file *main_file;
 
-	json_array_foreach (json_object_get(active, "files"), i, file) {
-		const char *name = json_text(file, "name");
-
-		if (!file_is_followed(name) || (strstr(name, FOLLOWED_LAST) != NULL) != last)
-			continue;
-		if (!is_included(files, name)) {
-			if (!*json_text_or(file, "text", ""))
-				continue;
-			if (append_include(result, top, name) < 0)
-				return -1;
-		}
-		if (json_array_append(files, file) < 0)
-			return -1;
-	}
-	return 0;
+	list_for_each (file, &bundle->files)
+		if (!file_is_followed(bundle_path(arena, NULL, file->name)))
+			*list_push(arena, &joining.result.files) = *file;
+	bundle_index(arena, &joining.result, &joining.own);
+	if (!follow_includes(&joining))
+		return;
+	followed = choose_followed(&joining, active);
+	main_file = table_find_name(&joining.own, joining.main_file->name);
+	main_file->text = arena_strdup(arena, splices_apply(&splices, joining.main_file));
+	list_for_each (file, &followed)
+		*list_push(arena, &joining.result.files) = *file;
+	*bundle = joining.result;
 }
 
-/* An operator may include a follower's file before the follower has written it. Adds each such file
- * of `bundle` to `files`, empty. Returns 0 or -1. */
-static int add_placeholders(json_t *files, const json_t *bundle)
+static bool has_errors(const json_t *bundle)
 {
-	const json_t *file;
-	size_t i;
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_policy_ struct policy *policy = NULL;
 
-	json_array_foreach (json_object_get(bundle, "files"), i, file) {
-		const char *name = json_text(file, "name");
-
-		if (!file_is_followed(name) || bundle_text(files, name) ||
-		    !is_included(files, name))
-			continue;
-		if (json_array_append_new(files,
-					  json_pack("{s:s, s:s}", "name", name, "text", "")) < 0)
-			return -1;
-	}
-	return 0;
+	return bundle_parse(bundle, &policy, &errors) == -EINVAL;
 }
 
 json_t *bundle_with_followed(const json_t *bundle, const json_t *active)
 {
-	_cleanup_json_ json_t *files = json_array();
-	_cleanup_json_ json_t *result =
+	_cleanup_json_ json_t *unchanged =
 		json_pack("{s:O*, s:O*}", "main", json_object_get(bundle, "main"), "files",
 			  json_object_get(bundle, "files"));
-	json_t *top = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *result = NULL;
+	struct policy_bundle texts, followed = {};
+	size_t nr_converted;
 
-	if (bundle_nr_followed(bundle) || bundle_nr_followed(active))
-		top = copy_own_files(bundle, files);
-	if (!top)
-		return TAKE_PTR(result);
-	if (json_object_set(result, "files", files) < 0 ||
-	    add_followed(result, &top, active, false) < 0 ||
-	    add_followed(result, &top, active, true) < 0 || add_placeholders(files, bundle) < 0)
-		return NULL;
+	if (record_decode(policy_bundle, bundle, &arena, &texts) < 0)
+		return TAKE_PTR(unchanged);
+	nr_converted = bundle_convert_json(&arena, &texts);
+	if (bundle_nr_followed(active))
+		record_decode(policy_bundle, active, &arena, &followed);
+	if (followed.files.nr || bundle_nr_followed(bundle))
+		join_followed(&arena, &texts, &followed);
+	else if (!nr_converted)
+		return TAKE_PTR(unchanged);
+	result = record_encode(policy_bundle, &texts);
+	/* Errors should point into the JSON that the operator has written. */
+	if (nr_converted && has_errors(result) && has_errors(unchanged))
+		return TAKE_PTR(unchanged);
 	return TAKE_PTR(result);
 }

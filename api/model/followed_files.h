@@ -8,14 +8,18 @@
 #include "bundle.h"
 #include "policy/followed.h"
 
-/* Returns {"main", "files"} with the operator's files of `bundle`, and the followers' files of
- * `active`, which may be NULL. The main file gets an include at its end for each that the operator
- * has not included. A malformed bundle stays as it is. NULL: no memory. */
+/* Returns the texts that an apply makes active, as {"main", "files"}: the operator's files of
+ * `bundle` in the text form, and the followers' files of `active`, which may be NULL. The main file
+ * gets an include at its end for each that the operator has not included. A bundle that the parser
+ * refuses may stay as it is. */
 json_t *bundle_with_followed(const json_t *bundle, const json_t *active);
 
+struct splices;
+struct syntax_file;
+
 /* Turns the includes that bundle_with_followed() has added into the operator's own, so that they no
- * longer move to the end of the main file. Changes the bundle in place. Returns 0 or -ENOMEM. */
-int bundle_fix_followed_order(json_t *bundle);
+ * longer move to the end of the main file. */
+void pin_followed_includes(struct splices *splices, const struct syntax_file *main_file);
 
 /* Returns the number of the followers' files. */
 size_t bundle_nr_followed(const json_t *bundle);

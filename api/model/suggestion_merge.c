@@ -1,93 +1,66 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Places suggested rules in the active policy, after its denials. The files are edited in place, so
  * that the operator's comments and layout stay. */
-#include <ctype.h>
-
-#include "followed_files.h"
-#include "json.h"
-#include "log.h"
-#include "policy/language/model.h"
-#include "rule_edit.h"
 #include "suggestion_merge.h"
+#include "followed_files.h"
+#include "log.h"
+#include "policy/language/text_write.h"
+#include "util.h"
 
-/* Parses a bundle. `what` names it in the error. */
-static int parse_or_explain(const json_t *bundle, const char *what, struct policy **policy)
+/* Explains by fail() why the draft of `what` could not be opened. */
+static int explain(const struct policy_draft *draft, int r, const char *what)
 {
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	int r = bundle_parse_texts(bundle, policy, &errors);
-
-	if (r < 0 && errors.nr)
-		return fail(-EINVAL, "%s is not valid: %s", what, errors.list[0].text);
-	return r;
+	if (draft->errors.nr)
+		return fail(r, "%s is not valid: %s", what, draft->errors.list[0].text);
+	return fail(r, "%s: %s", what, draft->refusal);
 }
 
 /* ---- A policy as a single file --------------------------------------------------------------- */
 
-/* Writes a model, which may hold only a part of a policy. Returns 0 or -ENOMEM. */
-static int write_model(FILE *out, const struct policy *part)
+/* Returns the operator's groups, services and profiles. */
+static struct policy own_definitions(struct arena *arena, const struct policy *policy)
 {
-	_cleanup_free_ char *text = NULL;
-	int r = policy_to_text(part, &text);
+	struct policy own = {};
 
-	if (r == 0)
-		fputs(text, out);
-	return r;
+	list_for_each (group, &policy->groups)
+		if (!file_is_followed((*group)->place.file))
+			*list_push(arena, &own.groups) = *group;
+	list_for_each (service, &policy->services)
+		if (!file_is_followed((*service)->place.file))
+			*list_push(arena, &own.services) = *service;
+	list_for_each (profile, &policy->profiles)
+		if (!file_is_followed((*profile)->place.file))
+			*list_push(arena, &own.profiles) = *profile;
+	return own;
 }
 
-/* Removes the definitions of dfw-follow from a list of groups, services or profiles. */
-#define REMOVE_FOLLOWED(list)                                               \
-	do {                                                                \
-		size_t kept = 0;                                            \
-                                                                            \
-		for (size_t n = 0; n < (list).nr; n++)                      \
-			if (!file_is_followed((list).items[n]->place.file)) \
-				(list).items[kept++] = (list).items[n];     \
-		(list).nr = kept;                                           \
-	} while (0)
-
-/* Writes the operator's tiers, and an include in the position of each file of dfw-follow. */
-static int write_tiers_and_includes(FILE *out, struct tier **tiers, size_t nr)
+/* Returns the operator's files as one text without comments. It has an include in the position of
+ * each file of dfw-follow. */
+static const char *flatten(struct arena *arena, const struct policy *policy)
 {
-	const char *previous_file = "";
-	int r = 0;
+	const struct policy definitions = own_definitions(arena, policy);
+	const char *previous_file = NULL;
+	_cleanup_free_ char *text = NULL;
+	struct policy defaults = {};
+	size_t bytes;
+	FILE *out = must_have(open_memstream(&text, &bytes));
 
-	for (size_t i = 0; i < nr && r == 0; i++) {
-		const char *file = tiers[i]->place.file;
+	fputs(model_text(arena, &definitions), out);
+	list_for_each (tier, &policy->tiers) {
+		const struct policy alone = {.tiers = {.items = tier, .nr = 1}};
+		const char *file = (*tier)->place.file;
 
 		if (!file_is_followed(file))
-			r = write_model(out,
-					&(struct policy){.tiers = {.items = &tiers[i], .nr = 1}});
-		else if (strcmp(file, previous_file) != 0)
+			fputs(model_text(arena, &alone), out);
+		else if (!streq(file, previous_file))
 			fprintf(out, "include \"%s\"\n", file);
 		previous_file = file;
 	}
-	return r;
-}
-
-/* Returns the operator's files of a valid bundle as one string in the text form, without comments.
- * NULL: no memory. */
-static json_t *flatten(const json_t *bundle)
-{
-	_cleanup_policy_ struct policy *policy = NULL;
-	_cleanup_free_ char *text = NULL;
-	struct policy defaults = {};
-	size_t bytes, nr_tiers;
-	_cleanup_fclose_ FILE *out = open_memstream(&text, &bytes);
-
-	if (!out || parse_or_explain(bundle, "the policy", &policy) < 0)
-		return NULL;
-	REMOVE_FOLLOWED(policy->groups);
-	REMOVE_FOLLOWED(policy->services);
-	REMOVE_FOLLOWED(policy->profiles);
-	nr_tiers = policy->tiers.nr;
-	policy->tiers.nr = 0;
 	memcpy(defaults.defaults, policy->defaults, sizeof(policy->defaults));
-	memset(policy->defaults, 0, sizeof(policy->defaults));
-	if (write_model(out, policy) < 0 ||
-	    write_tiers_and_includes(out, policy->tiers.items, nr_tiers) < 0 ||
-	    write_model(out, &defaults) < 0 || fflush(out) != 0)
-		return NULL;
-	return json_string(text);
+	fputs(model_text(arena, &defaults), out);
+	if (ferror(out) || fclose(out) != 0)
+		out_of_memory();
+	return arena_strdup(arena, text);
 }
 
 /* ---- The position ---------------------------------------------------------------------------- */
@@ -99,12 +72,10 @@ static bool rule_can_deny(const struct rule *rule)
 	       rule->limit || rule->max_flows || rule->server_name;
 }
 
-/* Whether this is the tier of the rules outside any tier. It has the place of its first rule. */
+/* Whether this is the tier of the rules outside any tier. */
 static bool tier_is_implicit(const struct tier *tier)
 {
-	return tier->rules.nr && tier->place.line &&
-	       tier->place.line == tier->rules.items[0]->place.line &&
-	       tier->place.column == tier->rules.items[0]->place.column;
+	return !tier->node;
 }
 
 /* Whether a packet can bypass a rule that is added to the tier. */
@@ -125,23 +96,13 @@ static bool uses_host_names(const struct policy *policy)
 	return false;
 }
 
-/* Whether the files can be edited in place. JSON cannot hold the suggestion's comments, and rules
- * outside any tier cannot be followed by a new tier, if one is needed. */
+/* Whether the files can be edited in place. Rules outside any tier cannot be followed by a new
+ * tier, if one is needed. */
 static bool is_editable(const struct merge_plan *plan)
 {
-	const struct policy *policy = plan->policy;
-	const json_t *file;
-	size_t i;
+	const struct policy *policy = plan->draft.policy;
 
-	json_array_foreach (json_object_get(plan->bundle, "files"), i, file) {
-		const char *start = text_at(json_text_or(file, "text", ""),
-					    &(struct place){.line = 1, .column = 1});
-
-		if (start[strspn(start, BLANKS "\n")] == '{' &&
-		    !file_is_followed(json_text(file, "name")))
-			return false;
-	}
-	for (i = 0; i < policy->tiers.nr; i++)
+	for (size_t i = 0; i < policy->tiers.nr; i++)
 		if (tier_is_implicit(policy->tiers.items[i]))
 			return policy->tiers.nr == 1 && !plan->confined &&
 			       !tier_can_be_skipped(policy->tiers.items[i]);
@@ -154,8 +115,8 @@ static size_t find_last_denial(struct merge_plan *plan)
 {
 	size_t nr_rules = 0, tier_end = 0;
 
-	for (size_t i = 0; i < plan->policy->tiers.nr; i++) {
-		const struct tier *tier = plan->policy->tiers.items[i];
+	for (size_t i = 0; i < plan->draft.policy->tiers.nr; i++) {
+		const struct tier *tier = plan->draft.policy->tiers.items[i];
 		const bool followed = file_is_followed(tier->place.file);
 		size_t kept = tier->rules.nr;
 
@@ -174,7 +135,7 @@ static size_t find_last_denial(struct merge_plan *plan)
 /* Fills in the plan's position. */
 static void choose_position(struct merge_plan *plan)
 {
-	const struct policy *policy = plan->policy;
+	const struct policy *policy = plan->draft.policy;
 	const size_t rest_of_tier = find_last_denial(plan);
 	const bool replaces_all_rules = plan->all_vports && !plan->nr_rules_before;
 
@@ -194,11 +155,14 @@ static void choose_position(struct merge_plan *plan)
 /* Gives the plan the operator's files of `own`, and those of dfw-follow in `active`. */
 static int load_plan(struct merge_plan *plan, const json_t *own, const json_t *active)
 {
+	_cleanup_json_ json_t *bundle = bundle_with_followed(own, active);
+	int r;
+
 	merge_plan_free(plan);
-	plan->bundle = bundle_with_followed(own, active);
-	if (!plan->bundle)
-		return -ENOMEM;
-	return parse_or_explain(plan->bundle, "the active policy", &plan->policy);
+	r = bundle_open_draft(bundle, &plan->draft);
+	if (r < 0)
+		return explain(&plan->draft, r, "the active policy");
+	return 0;
 }
 
 int merge_plan_make(const json_t *active, bool all_vports, struct merge_plan *plan)
@@ -207,12 +171,11 @@ int merge_plan_make(const json_t *active, bool all_vports, struct merge_plan *pl
 
 	if (r < 0)
 		return r;
-	plan->confined = uses_host_names(plan->policy);
+	plan->confined = uses_host_names(plan->draft.policy);
 	if (!is_editable(plan)) {
-		_cleanup_json_ json_t *flat = bundle_of_text("policy.dfw", flatten(active));
+		const char *text = flatten(&plan->draft.arena, plan->draft.policy);
+		_cleanup_json_ json_t *flat = bundle_of_text("policy.dfw", json_string(text));
 
-		if (!flat)
-			return -ENOMEM;
 		r = load_plan(plan, flat, active);
 		if (r < 0)
 			return r;
@@ -224,13 +187,12 @@ int merge_plan_make(const json_t *active, bool all_vports, struct merge_plan *pl
 
 void merge_plan_free(struct merge_plan *plan)
 {
-	json_decref(TAKE_PTR(plan->bundle));
-	policy_free(TAKE_PTR(plan->policy));
+	draft_free(&plan->draft);
 }
 
 bool merge_keeps_tier(const struct merge_plan *plan, size_t index)
 {
-	const struct tier *tier = plan->policy->tiers.items[index];
+	const struct tier *tier = plan->draft.policy->tiers.items[index];
 
 	if (!plan->all_vports || index < plan->nr_tiers_before)
 		return true;
@@ -244,287 +206,109 @@ bool merge_keeps_tier(const struct merge_plan *plan, size_t index)
 	return false;
 }
 
-/* ---- Editing a file -------------------------------------------------------------------------- */
-
-/* Replaces the bytes from `from` to before `to`. */
-struct text_edit {
-	const char *from, *to, *with;
-	size_t order; /* among insertions at one position */
-};
-
-/* The edits of one file. They are applied together, since the model's places refer to the original
- * text. */
-struct file_editor {
-	const char *name; /* as bundle_resolve() gives it */
-	const char *text;
-	struct text_edit *edits;
-	size_t nr, capacity;
-	bool no_memory;
-};
-
-/* Frees the list of edits. */
-static void file_editor_free(struct file_editor *file)
-{
-	free(file->edits);
-}
-
-/* Records an edit. Edits must not overlap. */
-static void replace_bytes(struct file_editor *file, const char *from, const char *to,
-			  const char *with)
-{
-	if (ARRAY_GROW(&file->edits, file->nr, &file->capacity, 16) < 0) {
-		file->no_memory = true;
-		return;
-	}
-	file->edits[file->nr] = (struct text_edit){from, to, with, file->nr};
-	file->nr++;
-}
-
-/* Inserts whole lines. The newline before them ends a statement or comment at that position. */
-static void insert_lines(struct file_editor *file, const char *at, const char *lines)
-{
-	const bool after_empty_line = at - file->text >= 2 && strncmp(at - 2, "\n\n", 2) == 0;
-	const bool after_insertion = file->nr && file->edits[file->nr - 1].from == at;
-
-	if (!lines[0])
-		return;
-	if (!after_empty_line || after_insertion)
-		replace_bytes(file, at, at, "\n");
-	replace_bytes(file, at, at, lines);
-}
-
-/* Whether the place is in this file. */
-static bool file_has(const struct file_editor *file, const struct place *place)
-{
-	return strcmp(place->file, file->name) == 0;
-}
-
-/* Steps back over blanks. */
-static const char *before_blanks(const char *text, const char *at)
-{
-	while (at > text && strchr(BLANKS, at[-1]))
-		at--;
-	return at;
-}
-
-/* Returns the start of the statement at `at`, with its indentation and the comment above it. */
-static const char *statement_start(const char *text, const char *at)
-{
-	at = before_blanks(text, at);
-	if (at > text && at[-1] == '\n')
-		return comment_above(text, at);
-	return at;
-}
-
-/* Like statement_start(), for a rule. */
-static const char *rule_start(const char *text, const struct rule *rule)
-{
-	return statement_start(text, text_at(text, &rule->place));
-}
-
-/* Like statement_start(), for a tier. A tier's place is that of its name, after the keyword. */
-static const char *tier_start(const char *text, const struct tier *tier)
-{
-	const char *at = before_blanks(text, text_at(text, &tier->place));
-
-	while (at > text && isalpha((unsigned char)at[-1]))
-		at--;
-	return statement_start(text, at);
-}
-
-/* Removes a statement, and its newline if it has its lines to itself. */
-static void remove_statement(struct file_editor *file, const char *from, const char *to)
-{
-	const bool begins_line = from == file->text || from[-1] == '\n';
-
-	if (begins_line && *to == '\n')
-		to++;
-	replace_bytes(file, from, to, "");
-}
+/* ---- Editing the texts ----------------------------------------------------------------------- */
 
 /* Removes the rules and tiers that a suggestion for all vports replaces. */
-static void remove_replaced(struct file_editor *file, const struct merge_plan *plan)
+static void remove_replaced(struct splices *splices, const struct merge_plan *plan)
 {
-	size_t nr_rules = 0;
+	for (size_t i = 0; i < plan->draft.policy->tiers.nr; i++) {
+		const struct tier *tier = plan->draft.policy->tiers.items[i];
 
-	for (size_t i = 0; i < plan->policy->tiers.nr; i++) {
-		const struct tier *tier = plan->policy->tiers.items[i];
-		const bool whole_tier = !merge_keeps_tier(plan, i) && !tier_is_implicit(tier);
-
-		if (whole_tier && file_has(file, &tier->place)) {
-			const char *start = tier_start(file->text, tier);
-
-			remove_statement(file, start, find_in_code(start, '}') + 1);
+		if (!merge_keeps_tier(plan, i) && !tier_is_implicit(tier)) {
+			splice_delete_with_comments(splices, tier->node);
+			continue;
 		}
-		for (size_t k = 0; k < tier->rules.nr; k++, nr_rules++) {
-			const struct rule *rule = tier->rules.items[k];
-			const bool replaced = nr_rules >= plan->nr_rules_before && !rule->resolver;
-
-			if (!whole_tier && replaced && file_has(file, &rule->place))
-				remove_statement(file, rule_start(file->text, rule),
-						 text_at(file->text, &rule->end));
-		}
+		list_for_each (rule, &tier->rules)
+			if ((*rule)->order >= plan->nr_rules_before && !(*rule)->resolver)
+				splice_delete_with_comments(splices, (*rule)->node);
 	}
 }
 
 /* Turns each `default allow` into `default drop log`. */
-static void close_defaults(struct file_editor *file, const struct policy *policy)
+static void close_defaults(struct splices *splices, const struct policy *policy)
 {
-	const char *previous = NULL;
+	const struct syntax_node *previous = NULL;
 
 	for (int i = 0; i < DFW_DIRECTIONS; i++) {
-		const struct default_rule *rule = &policy->defaults[i];
-		const char *action;
+		const struct syntax_node *node = policy->defaults[i].node;
 
-		if (!rule->given || rule->action != DFW_ACTION_ALLOW ||
-		    !file_has(file, &rule->place))
-			continue;
-		action = strstr(text_at(file->text, &rule->place), "allow");
 		/* One statement can set both directions. */
-		if (action != previous)
-			replace_bytes(file, action, action + strlen("allow"),
-				      rule->log ? "drop" : "drop log");
-		previous = action;
+		if (node && node != previous && policy->defaults[i].action == DFW_ACTION_ALLOW)
+			splice_span(splices, node->file, node->value, "drop log");
+		previous = node;
 	}
 }
 
-/* Returns the end of the text, or the start of the lines with defaults that it ends with. */
-static const char *end_of_rules(const char *text)
+/* Returns the end of the file, or the start of the defaults that it ends with. */
+static struct insertion_point end_of_rules(const struct syntax_file *file)
 {
-	const char *end = text + strlen(text);
+	const struct syntax_nodes *statements = &file->root.children;
+	struct insertion_point point = {INSERT_AT_END_OF, &file->root};
 
-	while (end > text) {
-		const char *newline = memrchr(text, '\n', (size_t)(end - 1 - text));
-		const char *line = newline ? newline + 1 : text;
-
-		if (strncmp(line, "default ", strlen("default ")) != 0 ||
-		    memchr(line, ';', (size_t)(end - line)))
-			break;
-		end = comment_above(text, line);
-	}
-	return end;
+	for (size_t n = statements->nr; n && statements->items[n - 1]->kind == SYNTAX_DEFAULT; n--)
+		point = (struct insertion_point){INSERT_BEFORE, statements->items[n - 1]};
+	return point;
 }
 
-/* Inserts the parts of the suggestion that belong into this file. */
-static void insert_suggestion(struct file_editor *file, bool is_main, const struct merge_plan *plan,
+/* Inserts whole lines, after an empty one. */
+static void insert_paragraph(struct splices *splices, struct insertion_point point,
+			     enum syntax_kind kind, const char *lines)
+{
+	if (*lines)
+		splice_insert(splices, point, kind, arena_printf(&splices->arena, "\n%s", lines));
+}
+
+static void insert_suggestion(struct splices *splices, const struct merge_plan *plan,
 			      const struct suggested_texts *texts)
 {
-	const struct policy *policy = plan->policy;
-	const bool before_rules = !plan->all_vports && plan->nr_rules_before < policy->nr_rules;
-	const struct rule *next = before_rules ? policy->rules[plan->nr_rules_before] : NULL;
-	const char *end = end_of_rules(file->text);
+	const struct insertion_point end = end_of_rules(plan->draft.syntax.items[0]);
+	struct insertion_point for_groups = end, for_rules = end;
 
-	if (next && file_has(file, &next->place)) {
-		const char *rule = rule_start(file->text, next);
-		const char *tier = plan->untiered ? rule : tier_start(file->text, next->tier);
+	if (!plan->all_vports && plan->nr_rules_before < plan->draft.policy->nr_rules) {
+		const struct rule *next = plan->draft.policy->rules[plan->nr_rules_before];
 
-		insert_lines(file, tier, texts->groups);
-		insert_lines(file, plan->joins_tier ? rule : tier, texts->rules);
+		for_groups = for_rules = (struct insertion_point){INSERT_BEFORE, next->node};
+		if (!plan->untiered)
+			for_groups.anchor = next->tier->node;
+		if (!plan->joins_tier)
+			for_rules = for_groups;
 	}
-	if (!next && is_main) {
-		insert_lines(file, end, texts->groups);
-		insert_lines(file, end, texts->rules);
-	}
-	if (is_main)
-		insert_lines(file, end, texts->last);
+	insert_paragraph(splices, for_groups, SYNTAX_GROUP, texts->groups);
+	insert_paragraph(splices, for_rules, SYNTAX_RULE, texts->rules);
+	insert_paragraph(splices, end, SYNTAX_RULE, texts->last);
 }
 
-/* Orders edits by their position, for qsort(). */
-static int compare_edits(const void *left, const void *right)
+int merge_suggestion(struct arena *arena, const struct merge_plan *plan,
+		     const struct suggested_texts *texts, struct merged_policy *merged)
 {
-	const struct text_edit *a = left, *b = right;
-
-	if (a->from != b->from) {
-		if (a->from < b->from)
-			return -1;
-		return 1;
-	}
-	if (a->order < b->order)
-		return -1;
-	return 1;
-}
-
-/* Returns the edited text as a string. NULL: no memory. */
-static json_t *apply_edits(struct file_editor *file)
-{
-	_cleanup_free_ char *text = NULL;
-	const char *at = file->text;
-	size_t bytes;
-	_cleanup_fclose_ FILE *out = open_memstream(&text, &bytes);
-
-	if (!out || file->no_memory)
-		return NULL;
-	if (file->nr)
-		qsort(file->edits, file->nr, sizeof(*file->edits), compare_edits);
-	for (size_t i = 0; i < file->nr; i++) {
-		const struct text_edit *edit = &file->edits[i];
-
-		if (edit->from > at)
-			fwrite(at, 1, (size_t)(edit->from - at), out);
-		fputs(edit->with, out);
-		at = edit->to;
-	}
-	fputs(at, out);
-	if (fflush(out) != 0)
-		return NULL;
-	return json_string(text);
-}
-
-/* Edits a copy of one of the plan's files, {"name", "text"}. Returns 0 or -ENOMEM. */
-static int merge_into_file(json_t *copy, const struct merge_plan *plan,
-			   const struct suggested_texts *texts)
-{
-	_cleanup_free_ char *name = bundle_resolve(NULL, json_text_or(copy, "name", ""));
-	_cleanup_free_ char *main_name = bundle_resolve(NULL, json_text(plan->bundle, "main"));
-	_cleanup_(file_editor_free) struct file_editor file = {.name = name,
-							       .text = json_text(copy, "text")};
-
-	if (!name || !main_name)
-		return -ENOMEM;
-	/* If several files have one name, the parser has read only the first. */
-	if (!json_equal(json_object_get(copy, "text"),
-			bundle_text(json_object_get(plan->bundle, "files"), name)))
-		return 0;
-	if (plan->all_vports)
-		remove_replaced(&file, plan);
-	close_defaults(&file, plan->policy);
-	insert_suggestion(&file, strcmp(name, main_name) == 0, plan, texts);
-	if (json_object_set_new(copy, "text", apply_edits(&file)) < 0)
-		return -ENOMEM;
-	return 0;
-}
-
-int merge_suggestion(const struct merge_plan *plan, const struct suggested_texts *texts,
-		     json_t **merged)
-{
-	_cleanup_json_ json_t *bundle = json_deep_copy(plan->bundle);
-	_cleanup_policy_ struct policy *policy = NULL;
-	json_t *files = json_object_get(bundle, "files"), *file, *text;
-	size_t i;
+	_cleanup_splices_ struct splices splices = {};
+	_cleanup_draft_ struct policy_draft result = {};
+	struct policy_bundle bundle;
+	size_t nr_own_files = 0;
 	int r;
 
-	if (!bundle)
-		return -ENOMEM;
-	json_array_foreach (files, i, file) {
-		r = merge_into_file(file, plan, texts);
-		if (r < 0)
-			return r;
+	if (plan->all_vports)
+		remove_replaced(&splices, plan);
+	close_defaults(&splices, plan->draft.policy);
+	insert_suggestion(&splices, plan, texts);
+	pin_followed_includes(&splices, plan->draft.syntax.items[0]);
+	bundle = draft_spliced(&plan->draft, &splices);
+	for (size_t i = 0; i < bundle.files.nr; i++) {
+		const struct bundle_file *file = &bundle.files.items[i];
+
+		if (!file_is_followed(file->name))
+			nr_own_files++;
+		else if (!streq(file->text, plan->draft.bundle.files.items[i].text))
+			return fail(-EINVAL, "dfw-follow writes %s: change it on its platform",
+				    file->name);
 	}
-	r = bundle_fix_followed_order(bundle);
+	r = draft_open(&result, &bundle);
 	if (r < 0)
-		return r;
-	r = bundle_check_followed(bundle, plan->bundle);
-	if (r < 0)
-		return r;
-	r = parse_or_explain(bundle, "the policy with the suggested rules", &policy);
-	if (r < 0)
-		return r;
-	if (json_array_size(files) - bundle_nr_followed(bundle) == 1)
-		text = json_incref(file_to_change(bundle, json_text(bundle, "main")));
+		return explain(&result, r, "the policy with the suggested rules");
+	record_copy(policy_bundle, arena, &merged->bundle, &bundle);
+	if (nr_own_files == 1)
+		merged->text = arena_strdup(arena, result.syntax.items[0]->text);
 	else
-		text = flatten(bundle);
-	if (json_object_set_new(bundle, "text", text) < 0)
-		return -ENOMEM;
-	*merged = TAKE_PTR(bundle);
+		merged->text = flatten(arena, result.policy);
 	return 0;
 }

@@ -16,12 +16,11 @@
  *   - Groups, services and profiles stay.
  */
 
-#include "bundle.h"
+#include "bundle_draft.h"
 
 /* The active policy, and the position of the suggested rules in it. */
 struct merge_plan {
-	json_t *bundle;
-	struct policy *policy;
+	struct policy_draft draft;
 	bool all_vports;
 	bool confined; /* the rules need a tier with `applied-to`, which names no resolver */
 	size_t nr_tiers_before; /* tiers that begin before the suggested rules */
@@ -45,9 +44,14 @@ void merge_plan_free(struct merge_plan *plan);
 /* Whether the merged policy still has the tier with this index. */
 bool merge_keeps_tier(const struct merge_plan *plan, size_t index);
 
-/* Sets *merged to {"main", "files", "text"}: the bundle with the suggestion, and the same policy as
- * a single file. Returns 0, -ENOMEM, or -EINVAL by fail() if it exceeds a limit of the language. */
-int merge_suggestion(const struct merge_plan *plan, const struct suggested_texts *texts,
-		     json_t **merged);
+/* The active policy with the suggestion. */
+struct merged_policy {
+	struct policy_bundle bundle;
+	const char *text; /* the same as a single file */
+};
+
+/* Fills *merged from the arena. Returns 0, or fail() if it exceeds a limit of the language. */
+int merge_suggestion(struct arena *arena, const struct merge_plan *plan,
+		     const struct suggested_texts *texts, struct merged_policy *merged);
 
 #endif

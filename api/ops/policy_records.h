@@ -4,21 +4,8 @@
 
 /* The records of the operations that check, change and show the policy. */
 
+#include "policy/edit/texts.h"
 #include "policy_diff.h"
-
-/* ---- A policy's texts ------------------------------------------------------------------------ */
-
-#define BUNDLE_FILE_FIELDS(F)                                        \
-	F(string, name, TENANT, "the file's name", .required = true) \
-	F(string, text, TENANT, "its text", .required = true)
-RECORD_DECLARE(bundle_file, BUNDLE_FILE_FIELDS);
-
-/* The JSON of this record is what api/model/bundle.h calls a bundle. */
-#define POLICY_BUNDLE_FIELDS(F)                                                             \
-	F(string, main, TENANT, "the name of the main file", .required = true)              \
-	F(bundle_file_list, files, TENANT, "the main file, and all files that it includes", \
-	  .required = true)
-RECORD_DECLARE(policy_bundle, POLICY_BUNDLE_FIELDS);
 
 /* ---- policy-check ---------------------------------------------------------------------------- */
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* rule-add and rule-del: one rule of the active policy. */
+#include "api/model/bundle_draft.h"
 #include "api/model/followed_files.h"
 #include "api/model/rule_edit.h"
 #include "revisions.h"
@@ -8,32 +9,36 @@
 #define MAX_TRIES 50 /* each lost race is another writer's success */
 
 struct rule_request {
-	int (*edit_texts)(json_t *bundle, struct rule_edit *edit, struct policy_errors *errors);
+	int (*edit_texts)(struct arena *arena, struct policy_draft *draft, struct rule_edit *edit);
 	const char *command;	   /* for `policy history` */
 	enum rule_outcome outcome; /* if the texts change */
 	struct rule_edit edit;
 	const struct write_options *options;
 };
 
-/* Makes the change in `bundle`, a copy of the texts of `base`. */
+/* Sets *bundle to the texts of `base` with the change. */
 static int edit_bundle(const struct dfw_context *context, struct arena *arena,
-		       const struct rule_request *request, const json_t *base, json_t *bundle,
+		       const struct rule_request *request, const json_t *base, json_t **bundle,
 		       struct edited_rule *edited)
 {
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_draft_ struct policy_draft draft = {};
 	struct rule_edit edit = request->edit;
-	int r;
+	int r = bundle_open_draft(bundle_meant(base), &draft);
 
 	edit.number = bundle_generation(base) + 1;
-	r = request->edit_texts(bundle, &edit, &errors);
-	arena_on_free(arena, free, edit.name);
-	arena_on_free(arena, free, edit.text);
+	if (r == 0)
+		r = bundle_set_time(bundle_meant(base), &draft.policy, &draft.errors);
+	if (r == 0)
+		r = request->edit_texts(arena, &draft, &edit);
+	if (r < 0 && draft.errors.nr)
+		return policy_errors_fail(context, r, &draft.errors);
 	if (r < 0)
-		return policy_errors_fail(context, r, &errors);
+		return fail(r, "%s", draft.refusal);
+	*bundle = record_encode(policy_bundle, &draft.bundle);
 	*edited = (struct edited_rule){edit.name, edit.text, RULE_OUTCOME_EXISTS};
 	if (edit.changed)
 		edited->outcome = request->outcome;
-	return bundle_check_followed(bundle, bundle_meant(base));
+	return bundle_check_followed(*bundle, bundle_meant(base));
 }
 
 /* Edits the active texts once, and applies them. Returns as policy_write(). */
@@ -53,8 +58,7 @@ static int try_change(const struct dfw_context *context, struct arena *arena,
 		r = policy_check_confirmed(base);
 	if (r < 0)
 		return r;
-	bundle = must_have(json_deep_copy(bundle_meant(base)));
-	r = edit_bundle(context, arena, request, base, bundle, &result->edited);
+	r = edit_bundle(context, arena, request, base, &bundle, &result->edited);
 	if (r < 0)
 		return r;
 
@@ -93,9 +97,7 @@ static int add_rule(const struct dfw_context *context, struct arena *arena,
 		.outcome = RULE_OUTCOME_ADDED,
 		.edit.rule = arguments->rule,
 		.edit.tier = arguments->tier,
-		.edit.before = arguments->before,
-		.edit.after = arguments->after,
-		.edit.first = arguments->first,
+		.edit.position = {arguments->before, arguments->after, arguments->first},
 		.options = &arguments->options,
 	};
 

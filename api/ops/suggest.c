@@ -881,7 +881,8 @@ static int choose_selection(struct draft *made)
 }
 
 /* Sets *merged as merge_suggestion() does, and adds to the log's notes what has got no rule. */
-static int write_suggestion(struct draft *made, struct flow_log_result *log, json_t **merged)
+static int write_suggestion(struct draft *made, struct flow_log_result *log,
+			    struct merged_policy *merged)
 {
 	struct string_list *notes = &log->coverage.notes;
 	struct arena *arena = made->arena;
@@ -912,7 +913,8 @@ static int write_suggestion(struct draft *made, struct flow_log_result *log, jso
 	if (write_unsegmented(last_out, made) < 0 || fflush(groups_out) != 0 ||
 	    fflush(rules_out) != 0 || fflush(last_out) != 0)
 		return -ENOMEM;
-	return merge_suggestion(made->plan, &(struct suggested_texts){groups, rules, last}, merged);
+	return merge_suggestion(arena, made->plan, &(struct suggested_texts){groups, rules, last},
+				merged);
 }
 
 static int suggest_policy(const struct dfw_context *context, struct arena *arena,
@@ -923,7 +925,8 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 		.selection = *selection, .outside = OUTSIDE_BY_NAME, .limit = INT32_MAX};
 	_cleanup_(merge_plan_free) struct merge_plan plan = {};
 	struct draft made = {.arena = arena, .plan = &plan, .ends = &selection->ends};
-	_cleanup_json_ json_t *active = NULL, *merged = NULL;
+	_cleanup_json_ json_t *active = NULL;
+	struct merged_policy merged = {};
 	struct vport_info_list vports;
 	struct flow_log_result log;
 	int r = operation_invoke(vport_list, context, arena, NULL, &vports);
@@ -941,7 +944,7 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	if (r < 0)
 		return r;
 
-	made.active = plan.policy;
+	made.active = plan.draft.policy;
 	made.by_group = streq(log.sum_by, "group");
 	if (strncmp(log.sum_by, "tag:", strlen("tag:")) == 0)
 		made.key = log.sum_by + strlen("tag:");
@@ -952,7 +955,8 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	if (r < 0)
 		return r;
 
-	r = record_decode(policy_suggestion, merged, arena, result);
+	result->bundle = merged.bundle;
+	result->text = merged.text;
 	result->flows = made.flows;
 	result->sum_by = log.sum_by;
 	result->coverage = log.coverage;

@@ -25,18 +25,10 @@ struct definition_cost {
 	struct cost cost;
 };
 
-/* One object's rules for a tier, in the policy language. */
-struct tier_text {
-	const char *name;
-	int64_t order;
-	const char *head; /* the first line */
-	const char *rules;
-};
-
 /* A valid policy of one object. */
 struct policy_fragment {
-	struct string_map definitions; /* their texts, by their first lines */
-	LIST_OF(struct tier_text) tiers;
+	struct policy *model; /* its names are not resolved */
+	int64_t *orders;      /* of each of its tiers */
 	struct cost tiers_cost;
 	LIST_OF(struct definition_cost) definition_costs;
 };
@@ -80,7 +72,7 @@ struct tier_files {
 struct tiers_state {
 	bool stale; /* an object's policy has changed since `wanted` was made */
 	struct tier_files wanted;
-	struct string_set definitions; /* the first lines of those in `wanted` */
+	struct string_set definitions; /* "KIND NAME" of those in `wanted` */
 	bool redefined;		       /* the last follow_tiers() has added or removed one */
 	bool pending;		       /* `wanted` has changed since it was last active */
 	bool present;		/* the active policy has files of this follower, or needs none */
@@ -211,9 +203,6 @@ int follow_members(struct follow *follow, bool checks);
 /* Whether the active policy has files of the follower. */
 bool follow_tiers_present(const struct follow *follow);
 void tier_files_free(struct tier_files *files);
-/* Returns empty definitions, malloc'd, of the groups with members that `wanted` defines and
- * `active` does not. Both are texts of policies. */
-char *follow_new_groups(const struct follow *follow, const char *active, const char *wanted);
 bool follow_has_vport_warnings(const struct follow *follow);
 /* Whether all hosts answer, and no other one has a vport of this follower. */
 bool follow_is_last_host(const struct follow *follow);

@@ -3,33 +3,6 @@
 #include "api/ops/group_records.h"
 #include "loop.h"
 
-/* Whether a text that policy_to_text() has made defines the group. */
-static bool defines_group(const char *text, const char *name)
-{
-	char head[96];
-
-	snprintf(head, sizeof(head), "group %s {", name);
-	return strstr(text, head);
-}
-
-char *follow_new_groups(const struct follow *follow, const char *active, const char *wanted)
-{
-	_cleanup_dict_ struct member_lists all = follow_all_members(follow);
-	char *text = NULL;
-	size_t bytes;
-	FILE *out = must_have(open_memstream(&text, &bytes));
-
-	dict_for_each (list, &all) {
-		const char *name = dict_key(list);
-
-		if (list->nr > 0 && !defines_group(active, name) && defines_group(wanted, name))
-			fprintf(out, "group %s { }\n", name);
-	}
-	if (ferror(out) || fclose(out) != 0)
-		out_of_memory();
-	return must_have(text);
-}
-
 static size_t count_distinct(const struct string_list *list)
 {
 	_cleanup_dict_ struct string_set seen = {};

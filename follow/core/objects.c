@@ -2,9 +2,9 @@
 /* Keeps the objects that a reader has put. Each is checked alone, so a bad one harms no other. */
 #include "api/model/bundle.h"
 #include "loop.h"
+#include "policy/language/syntax.h"
 
 #define MAX_OBJECT_WARNINGS 10 /* more would hide those of other objects */
-#define BLOCK_END	    "\n}\n\n"
 
 RECORD_DEFINE(object_warning, OBJECT_WARNING_FIELDS);
 
@@ -59,54 +59,42 @@ static char *dump_without_order(const json_t *given)
 	return json_dumps(policy, JSON_COMPACT);
 }
 
-/* Returns the policy in the policy language, malloc'd; or NULL after fail(). */
-static char *text_of_policy(const json_t *policy)
+/* Returns the model of a valid policy, or NULL after fail(). A resolved model also holds all that
+ * is built in, which is too much to keep for each object. So the result is a fragment. */
+static struct policy *model_of_policy(const json_t *policy)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_free_ char *json = dump_without_order(policy);
 	_cleanup_json_ json_t *bundle = bundle_of_text("policy", json_string(json));
-	_cleanup_policy_ struct policy *parsed = NULL;
-	char *text = NULL;
+	_cleanup_policy_ struct policy *resolved = NULL;
+	struct policy *model = NULL;
 
-	if (!bundle || bundle_parse_texts(bundle, &parsed, &errors) < 0 ||
-	    policy_to_text(parsed, &text) < 0)
+	if (!bundle || bundle_parse_texts(bundle, &resolved, &errors) < 0 ||
+	    policy_parse_fragment("policy", json, &model, NULL, &errors) < 0)
 		fail(-EINVAL, "%s", errors.nr ? errors.list[0].text : "no memory");
-	return text;
+	return model;
 }
 
-/* Cuts a text of policy_to_text() into its blocks. `tiers` are those of its JSON form. */
-static void cut_into_blocks(struct arena *arena, const char *text, const json_t *tiers,
-			    struct policy_fragment *fragment)
+static void release_model(void *model)
 {
-	for (const char *end; (end = strstr(text, BLOCK_END)); text = end + strlen(BLOCK_END)) {
-		const json_t *tier = json_array_get(tiers, fragment->tiers.nr);
-		const size_t head_bytes = strcspn(text, "\n") + 1, bytes = (size_t)(end - text);
-		const char *head = arena_copy(arena, text, head_bytes);
-
-		if (strncmp(text, "tier ", 5) != 0) {
-			*list_push(arena, &fragment->definitions) = (struct string_entry){
-				head, arena_copy(arena, text, bytes + strlen(BLOCK_END))};
-			continue;
-		}
-		*list_push(arena, &fragment->tiers) = (struct tier_text){
-			.name = arena_strdup(arena, json_text(tier, "name")),
-			.order = json_number(tier, "order"),
-			.head = head,
-			.rules = arena_copy(arena, text + head_bytes, bytes + 1 - head_bytes),
-		};
-	}
+	policy_free(model);
 }
 
 /* Returns NULL after fail() if the policy is not valid by itself. */
 static const struct policy_fragment *make_fragment(struct arena *arena, const json_t *policy)
 {
-	_cleanup_free_ char *text = text_of_policy(policy);
+	const json_t *tiers = json_object_get(policy, "tiers");
+	struct policy *model = model_of_policy(policy);
 	struct policy_fragment *fragment;
 
-	if (!text)
+	if (!model)
 		return NULL;
+	arena_on_free(arena, release_model, model);
 	fragment = arena_new(arena, struct policy_fragment, 1);
-	cut_into_blocks(arena, text, json_object_get(policy, "tiers"), fragment);
+	fragment->model = model;
+	fragment->orders = arena_new(arena, int64_t, model->tiers.nr);
+	for (size_t i = 0; i < model->tiers.nr; i++)
+		fragment->orders[i] = json_number(json_array_get(tiers, i), "order");
 	follow_count_costs(arena, policy, fragment);
 	return fragment;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Joins the objects' policies into two files, and keeps these in the active policy.
+ * Joins the models of the objects' policies, and keeps them in the active policy as two files.
  *
  * All hosts of a cluster make the same files, but not at the same moment. So the first line names
  * the host that has written them, and that host writes each change at once. Another host writes
@@ -17,6 +17,7 @@
 #include "clock.h"
 #include "hash_table.h"
 #include "loop.h"
+#include "policy/language/syntax.h"
 
 #define WRITER_TIMEOUT_NS (5 * SECOND_NS)
 #define HEAD		  "# dfw-follow has written this file, on host "
@@ -45,34 +46,58 @@ static struct tier_files copy_files(const char *first, const char *last)
 
 /* ---- The wanted files ------------------------------------------------------------------------ */
 
+/* The first object that has a tier decides its applied-to and its order. */
 struct joined_tier {
-	const struct tier_text *first; /* the first object decides the head and the order */
-	struct string_list rules;      /* a text for each object */
+	struct tier tier;
+	int64_t order;
 };
 
 struct joined_policy {
 	struct arena arena;
-	struct string_set definition_heads;
-	struct string_list definitions;
+	struct string_set definitions; /* see definition_key() */
+	struct policy first, last;     /* the models of the two files */
 	LIST_OF(struct joined_tier) tiers;
 	struct hash_table tier_numbers;
 	struct hash_table rule_ids;
 };
 
+static const char *definition_key(struct arena *arena, const char *kind, const char *name)
+{
+	return arena_printf(arena, "%s %s", kind, name);
+}
+
+/* Returns false if another object has this definition already. */
+static bool claim_definition(struct joined_policy *joined, const char *kind, const char *name)
+{
+	return string_set_add(&joined->definitions, definition_key(&joined->arena, kind, name));
+}
+
 static void join_fragment(struct joined_policy *joined, const struct policy_fragment *fragment)
 {
+	const struct policy *model = fragment->model;
 	struct arena *arena = &joined->arena;
 
-	list_for_each (definition, &fragment->definitions)
-		if (string_set_add(&joined->definition_heads, definition->key))
-			strings_add(arena, &joined->definitions, definition->value);
-	list_for_each (tier, &fragment->tiers) {
+	list_for_each (group, &model->groups)
+		if (claim_definition(joined, "group", (*group)->name))
+			*list_push(arena, &joined->first.groups) = *group;
+	list_for_each (service, &model->services)
+		if (claim_definition(joined, "service", (*service)->name))
+			*list_push(arena, &joined->first.services) = *service;
+	list_for_each (profile, &model->profiles)
+		if (claim_definition(joined, "profile", (*profile)->name))
+			*list_push(arena, &joined->first.profiles) = *profile;
+	for (size_t i = 0; i < model->tiers.nr; i++) {
+		const struct tier *tier = model->tiers.items[i];
 		uint32_t number;
 
 		if (table_number(arena, &joined->tier_numbers, tier->name, strlen(tier->name),
 				 &number))
-			list_push(arena, &joined->tiers)->first = tier;
-		strings_add(arena, &joined->tiers.items[number].rules, tier->rules);
+			*list_push(arena, &joined->tiers) = (struct joined_tier){
+				.tier = {.name = tier->name, .applied_to = tier->applied_to},
+				.order = fragment->orders[i],
+			};
+		list_for_each (rule, &tier->rules)
+			*list_push(arena, &joined->tiers.items[number].tier.rules) = *rule;
 	}
 }
 
@@ -80,9 +105,9 @@ static int by_order_and_name(const void *left, const void *right)
 {
 	const struct joined_tier *a = left, *b = right;
 
-	if (a->first->order != b->first->order)
-		return COMPARE(a->first->order, b->first->order);
-	return strcmp(a->first->name, b->first->name);
+	if (a->order != b->order)
+		return COMPARE(a->order, b->order);
+	return strcmp(a->tier.name, b->tier.name);
 }
 
 /* The datapath knows a rule by a hash of its name. Returns false if that hash is taken. */
@@ -94,46 +119,35 @@ static bool claim_rule_id(struct joined_policy *joined, const char *tier, const 
 	return table_number(&joined->arena, &joined->rule_ids, &id, sizeof(id), &number);
 }
 
-/* Each of the lines is "\tNAME: rule". A rule whose id is taken gets a suffix. */
-static void print_rules(FILE *out, struct joined_policy *joined, const char *tier,
-			const char *lines)
+/* Replaces each rule whose id is taken by a copy whose name has a suffix. */
+static void make_ids_unique(struct joined_policy *joined, struct tier *tier)
 {
-	while (*lines) {
-		const char *start = lines + 1, *colon = strchr(start, ':');
-		const char *end = strchr(colon, '\n') + 1;
-		const int bytes = (int)(colon - start);
+	list_for_each (rule, &tier->rules) {
 		char name[DFW_RULE_NAME_LEN + 16];
+		unsigned int suffix = 2;
 
-		snprintf(name, sizeof(name), "%.*s", bytes, start);
-		for (unsigned int n = 2; !claim_rule_id(joined, tier, name); n++)
-			snprintf(name, sizeof(name), "%.*s_%u", MIN(bytes, RULE_STEM_BYTES), start,
-				 n);
-		fprintf(out, "\t%s%.*s", name, (int)(end - colon), colon);
-		lines = end;
+		if (claim_rule_id(joined, tier->name, (*rule)->name))
+			continue;
+		do
+			snprintf(name, sizeof(name), "%.*s_%u", RULE_STEM_BYTES, (*rule)->name,
+				 suffix++);
+		while (!claim_rule_id(joined, tier->name, name));
+		*rule = arena_copy(&joined->arena, *rule, sizeof(**rule));
+		(*rule)->name = arena_strdup(&joined->arena, name);
 	}
 }
 
-/* Returns the definitions, and the tiers whose order is in this range, as a malloc'd text. */
-static char *print_file(struct joined_policy *joined, const struct string_list *definitions,
-			int64_t min_order, int64_t max_order)
+/* Puts the tiers into the two models, in their order. */
+static void place_tiers(struct joined_policy *joined)
 {
-	char *text = NULL;
-	size_t bytes;
-	FILE *out = must_have(open_memstream(&text, &bytes));
-
-	list_for_each (definition, definitions)
-		fputs(*definition, out);
-	list_for_each (tier, &joined->tiers) {
-		if (tier->first->order < min_order || tier->first->order > max_order)
-			continue;
-		fputs(tier->first->head, out);
-		list_for_each (rules, &tier->rules)
-			print_rules(out, joined, tier->first->name, *rules);
-		fputs("}\n\n", out);
+	list_sort(&joined->tiers, by_order_and_name);
+	list_for_each (one, &joined->tiers) {
+		make_ids_unique(joined, &one->tier);
+		if (one->order < FOLLOW_LAST)
+			*list_push(&joined->arena, &joined->first.tiers) = &one->tier;
+		else
+			*list_push(&joined->arena, &joined->last.tiers) = &one->tier;
 	}
-	if (ferror(out) || fclose(out) != 0)
-		out_of_memory();
-	return must_have(text);
 }
 
 static void make_wanted_files(struct follow *follow)
@@ -152,15 +166,16 @@ static void make_wanted_files(struct follow *follow)
 		else if (object->policy)
 			join_fragment(&joined, object->policy);
 	}
-	list_sort(&joined.tiers, by_order_and_name);
-	files.first = print_file(&joined, &joined.definitions, INT64_MIN, FOLLOW_LAST - 1);
-	files.last = print_file(&joined, &(struct string_list){}, FOLLOW_LAST, INT64_MAX);
+	place_tiers(&joined);
+	if (policy_to_text(&joined.first, &files.first) < 0 ||
+	    policy_to_text(&joined.last, &files.last) < 0)
+		out_of_memory();
 	arena_free(&joined.arena);
 
-	if (!dict_same_keys(&state->definitions, &joined.definition_heads))
+	if (!dict_same_keys(&state->definitions, &joined.definitions))
 		state->redefined = true;
 	dict_clear(&state->definitions);
-	state->definitions = joined.definition_heads;
+	state->definitions = joined.definitions;
 	if (!same_files(&state->wanted, &files))
 		state->pending = true;
 	tier_files_free(&state->wanted);
@@ -233,9 +248,8 @@ static bool is_our_turn(struct follow *follow, const struct active_tiers *active
 	return state->pending && monotonic_ns() - state->seen_since_ns >= WRITER_TIMEOUT_NS;
 }
 
-/* Writes a policy on top of tiers.generation, and advances that. `groups` precede the first
- * file. */
-static int write_files(struct follow *follow, const char *groups, const struct tier_files *files)
+/* Writes a policy on top of tiers.generation, and advances that. */
+static int write_files(struct follow *follow, const struct tier_files *files)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct policy_follow_arguments arguments = {
@@ -247,8 +261,8 @@ static int write_files(struct follow *follow, const char *groups, const struct t
 	int r;
 
 	if (!are_empty(files))
-		arguments.text = arena_printf(&arena, HEAD "%s\n%s%s", string_or(follow->host, "-"),
-					      groups, files->first);
+		arguments.text = arena_printf(&arena, HEAD "%s\n%s", string_or(follow->host, "-"),
+					      files->first);
 	r = follow_query(follow, policy_follow, &arena, &arguments, &written);
 	if (r < 0)
 		return r;
@@ -259,17 +273,49 @@ static int write_files(struct follow *follow, const char *groups, const struct t
 	return 0;
 }
 
+/* Adds an empty definition to `active` for each wanted group with members that it lacks. Returns
+ * whether there is one. */
+static bool define_new_groups(const struct follow *follow, const struct member_lists *members,
+			      struct policy *active)
+{
+	const size_t nr_before = active->groups.nr;
+	struct arena *arena = &active->arena;
+	struct hash_table defined = {};
+
+	list_for_each (group, &active->groups)
+		table_add_name(arena, &defined, (*group)->name, *group);
+	dict_for_each (list, members) {
+		const struct group empty = {.name = dict_key(list)};
+		const char *key = definition_key(arena, "group", empty.name);
+
+		if (list->nr > 0 && dict_has(&follow->tiers.definitions, key) &&
+		    !table_find_name(&defined, empty.name))
+			*list_push(arena, &active->groups) =
+				arena_copy(arena, &empty, sizeof(empty));
+	}
+	return active->groups.nr > nr_before;
+}
+
 /* A rule whose group is still empty would end flows, or miss a denial. So new groups are defined
  * and filled under the active rules first. */
 static int fill_new_groups(struct follow *follow, const struct tier_files *active)
 {
-	_cleanup_free_ char *groups =
-		follow_new_groups(follow, active->first, follow->tiers.wanted.first);
+	_cleanup_dict_ struct member_lists members = follow_all_members(follow);
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_policy_ struct policy *model = NULL;
+	_cleanup_free_ char *first = NULL;
 	int r;
 
-	if (!*active->first || !*groups)
+	if (!*active->first || dict_size(&members) == 0)
 		return 0;
-	r = write_files(follow, groups, active);
+	r = policy_parse_fragment(follow->reader->name, active->first, &model, NULL, &errors);
+	if (r < 0)
+		return fail_errno(r, "cannot read the active tiers");
+	if (!define_new_groups(follow, &members, model))
+		return 0;
+	if (policy_to_text(model, &first) < 0)
+		out_of_memory();
+	r = write_files(follow, &(struct tier_files){first, active->last});
 	if (r < 0)
 		return r;
 	return follow_members(follow, true);
@@ -307,7 +353,7 @@ static int offer_files(struct follow *follow)
 	r = fill_new_groups(follow, &active.files);
 	if (r < 0)
 		return r;
-	return write_files(follow, "", &state->wanted);
+	return write_files(follow, &state->wanted);
 }
 
 int follow_tiers(struct follow *follow)

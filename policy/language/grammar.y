@@ -43,7 +43,18 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 
 #include "util.h"
 
-#define YYLLOC_DEFAULT(current, rhs, n) ((current) = YYRHSLOC(rhs, (n) ? 1 : 0))
+/* A symbol has the place of its first token, and a span up to its last. An empty symbol ends where
+ * the previous one does. */
+#define YYLLOC_DEFAULT(current, rhs, n)                          \
+	do {                                                     \
+		(current) = YYRHSLOC(rhs, MIN(n, 1));            \
+		(current).span.end = YYRHSLOC(rhs, n).span.end;  \
+	} while (0)
+#define ADD_NODE(node_kind, place, ...) \
+	source_add_node(source,         \
+			(struct syntax_node){.kind = node_kind, .span = (place).span, __VA_ARGS__})
+#define BETWEEN(left, right) {(left).span.end, (right).span.begin}
+#define FROM_TO(first, last) {(first).span.begin, (last).span.end}
 #define PARSER (source->parser)
 #define ARENA  (&source->parser->policy->arena)
 
@@ -57,7 +68,7 @@ static void policy_yyerror(const struct place *place, struct source *source, con
 
 static void begin_rule(struct source *source, const struct place *place, const char *name,
 		       int action);
-static void end_rule(struct source *source);
+static void end_rule(struct source *source, const struct place *place);
 static void once(struct source *source, const struct place *place, enum clause clause,
 		 const char *word);
 static void read_unit(struct source *source, const struct place *place, const char *unit);
@@ -141,7 +152,11 @@ statement:
 ;
 
 include:
-  INCLUDE STRING	{ parser_file(PARSER, source->file, $2, &@2); }
+  INCLUDE STRING
+	{
+		ADD_NODE(SYNTAX_INCLUDE, @$, .included = $2);
+		parser_file(PARSER, source->file, $2, &@2);
+	}
 ;
 
 name:
@@ -158,7 +173,13 @@ reference:
 /* ---- Groups */
 
 group:
-  GROUP name '{' members '}'	{ build_members(PARSER, build_group(PARSER, &@2, $2), $4); }
+  GROUP name '{' members '}'
+	{
+		struct group *group = build_group(PARSER, &@2, $2);
+
+		build_members(PARSER, group, $4);
+		group->node = ADD_NODE(SYNTAX_GROUP, @$, .body = BETWEEN(@3, @5));
+	}
 ;
 
 members:
@@ -173,6 +194,7 @@ members:
 member_list:
   member
 	{
+		ADD_NODE(SYNTAX_MEMBER, @1);
 		$$ = (struct operand_list){0};
 		PUSH($$, $1);
 	}
@@ -183,6 +205,7 @@ member_list:
 	}
 | member_list separators member
 	{
+		ADD_NODE(SYNTAX_MEMBER, @3);
 		$$ = $1;
 		PUSH($$, $3);
 	}
@@ -276,7 +299,13 @@ tag_unary:
 /* ---- Services */
 
 service:
-  SERVICE name '{' items '}'	{ build_service(PARSER, &@2, $2)->items = $4; }
+  SERVICE name '{' items '}'
+	{
+		struct service *service = build_service(PARSER, &@2, $2);
+
+		service->items = $4;
+		service->node = ADD_NODE(SYNTAX_SERVICE, @$, .body = BETWEEN(@3, @5));
+	}
 ;
 
 items:
@@ -291,6 +320,7 @@ items:
 item_list:
   item
 	{
+		ADD_NODE(SYNTAX_MEMBER, @1);
 		$$ = (struct item_list){0};
 		PUSH($$, $1);
 	}
@@ -301,6 +331,7 @@ item_list:
 	}
 | item_list separators item
 	{
+		ADD_NODE(SYNTAX_MEMBER, @3);
 		$$ = $1;
 		PUSH($$, $3);
 	}
@@ -434,15 +465,28 @@ value:
 /* ---- Tiers and rules */
 
 tier:
-  tier_head '{' rules '}'	{ source->tier = NULL; }
+  tier_head '{' rules '}'
+	{
+		source->tier->node = ADD_NODE(SYNTAX_TIER, @$, .value = source->tier_applied_to,
+					      .head = {source->tier_name_end, @2.span.begin},
+					      .body = BETWEEN(@2, @4));
+		source->tier = NULL;
+	}
 ;
 
 tier_head:
-  TIER name		{ source->tier = build_tier(PARSER, &@2, $2); }
+  TIER name
+	{
+		source->tier = build_tier(PARSER, &@2, $2);
+		source->tier_name_end = @2.span.end;
+		source->tier_applied_to = (struct text_span){0};
+	}
 | TIER name APPLIED_TO whats
 	{
 		source->tier = build_tier(PARSER, &@2, $2);
 		source->tier->applied_to = $4;
+		source->tier_name_end = @2.span.end;
+		source->tier_applied_to = @4.span;
 	}
 ;
 
@@ -466,13 +510,17 @@ rule_or_error:
 ;
 
 rule:
-  rule_head clauses	{ end_rule(source); }
+  rule_head clauses	{ end_rule(source, &@$); }
 | rule_head error	{ yyerrok; }
 | LABEL error		{ yyerrok; }
 ;
 
 rule_head:
-  LABEL action		{ begin_rule(source, &@1, $1, $2); }
+  LABEL action
+	{
+		begin_rule(source, &@1, $1, $2);
+		source->action_begin = @2.span.begin;
+	}
 ;
 
 action:
@@ -663,11 +711,20 @@ services:
 /* ---- Defaults and profiles */
 
 default:
-  DEFAULT direction action log	{ build_default(PARSER, &@1, $2, $3, $4); }
+  DEFAULT direction action log
+	{
+		build_default(PARSER, &@1, $2, $3, $4);
+		PARSER->policy->defaults[$2].node =
+			ADD_NODE(SYNTAX_DEFAULT, @$, .value = FROM_TO(@3, @4));
+	}
 | DEFAULT action log
 	{
+		struct default_rule *defaults = PARSER->policy->defaults;
+
 		if (build_default(PARSER, &@1, DFW_IN, $2, $3))
 			build_default(PARSER, &@1, DFW_OUT, $2, $3);
+		defaults[DFW_IN].node = ADD_NODE(SYNTAX_DEFAULT, @$, .value = FROM_TO(@2, @3));
+		defaults[DFW_OUT].node = defaults[DFW_IN].node;
 	}
 ;
 
@@ -677,7 +734,11 @@ log:
 ;
 
 profile:
-  profile_head '{' settings '}'	{ source->profile = NULL; }
+  profile_head '{' settings '}'
+	{
+		ADD_NODE(SYNTAX_PROFILE, @$, .body = BETWEEN(@2, @4));
+		source->profile = NULL;
+	}
 ;
 
 profile_head:
@@ -694,8 +755,8 @@ settings:
 ;
 
 setting_list:
-  setting
-| setting_list separators setting
+  setting				{ ADD_NODE(SYNTAX_MEMBER, @1); }
+| setting_list separators setting	{ ADD_NODE(SYNTAX_MEMBER, @3); }
 ;
 
 setting:
@@ -725,9 +786,10 @@ static void begin_rule(struct source *source, const struct place *place, const c
 	source->clauses = 0;
 }
 
-static void end_rule(struct source *source)
+static void end_rule(struct source *source, const struct place *place)
 {
-	source->rule->end = source->given_place; /* the parser has looked one token ahead */
+	source->rule->node =
+		ADD_NODE(SYNTAX_RULE, *place, .value = {source->action_begin, place->span.end});
 	build_rule(PARSER, source->tier, TAKE_PTR(source->rule));
 }
 

@@ -18,6 +18,9 @@
 	{                                                                              \
 		yyextra->token.place.line = yyextra->line;                             \
 		yyextra->token.place.column = yyextra->column;                         \
+		yyextra->token.place.span.begin = yyextra->offset;                     \
+		yyextra->offset += (uint32_t)yyleng;                                   \
+		yyextra->token.place.span.end = yyextra->offset;                       \
 		yyextra->token.text = NULL;                                            \
 		yyextra->column += (unsigned int)yyleng;                               \
 	}
@@ -59,7 +62,7 @@ BLANK   [ \t\r]
 %%
 
 <*>{BLANK}+                     ;
-<*>"#"[^\n]*                    ;
+<*>"#"[^\n]*                    source_add_comment(yyextra, yyextra->token.place.span);
 <*>\n                           {
 	BEGIN(INITIAL);
 	yyextra->line++;
@@ -85,6 +88,7 @@ BLANK   [ \t\r]
 }
 <LITERAL>.                      {
 	yyextra->column -= (unsigned int)yyleng;
+	yyextra->offset -= (uint32_t)yyleng;
 	yyless(0);
 	BEGIN(INITIAL);
 }

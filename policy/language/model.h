@@ -26,12 +26,23 @@
 #define MODEL_MAX_NESTING 32 /* groups in groups, services in services */
 #define MODEL_MAX_DEPTH	  64 /* the depth of a tag expression */
 
+/* Bytes of a file, as offsets from its start. */
+struct text_span {
+	uint32_t begin;
+	uint32_t end; /* excluded */
+};
+
+/* A definition's statement, see syntax.h. A pointer to it is NULL unless the syntax tree was asked
+ * for, and for whatever is built in, implicit or from JSON. */
+struct syntax_node;
+
 /* A position for errors: a line and column in a text, or a path in a JSON document. */
 struct place {
 	const char *file;
 	const char *path; /* "tiers[0].rules[3].from", NULL in a text */
 	unsigned int line;
 	unsigned int column;
+	struct text_span span;
 };
 
 struct range {
@@ -134,6 +145,7 @@ enum walk {
 struct group {
 	const char *name;
 	struct place place;
+	const struct syntax_node *node;
 	struct operand_list members;
 	struct operand_list exceptions; /* all are negated */
 	size_t index;			/* in policy.groups */
@@ -214,6 +226,7 @@ struct traffic {
 struct service {
 	const char *name;
 	struct place place;
+	const struct syntax_node *node;
 	struct item_list items;
 	bool built_in;
 	enum walk walk;
@@ -251,7 +264,7 @@ enum rule_direction {
 struct rule {
 	const char *name;
 	struct place place;
-	struct place end; /* in a text: the newline, ';' or '}' after it, or the end of the file */
+	const struct syntax_node *node;
 	struct tier *tier;
 	size_t order; /* among all rules */
 	uint32_t id;
@@ -287,6 +300,7 @@ struct rule {
 struct tier {
 	const char *name;
 	struct place place;
+	const struct syntax_node *node;
 	size_t index;
 	struct operand_list applied_to; /* it is confined to these vports; empty: it is not */
 	LIST_OF(struct rule *) rules;
@@ -297,6 +311,7 @@ struct tier {
 struct default_rule {
 	bool given;
 	struct place place;
+	const struct syntax_node *node;
 	enum dfw_action action;
 	bool log;
 };

@@ -54,6 +54,31 @@ static bool is_json(const char *text, size_t bytes)
 	return i < bytes && text[i] == '{';
 }
 
+bool policy_text_is_json(const char *text)
+{
+	const size_t bytes = strlen(text), mark = mark_length(text, bytes);
+
+	return is_json(text + mark, bytes - mark);
+}
+
+/* Begins the syntax tree of a file. Returns NULL if none is recorded. */
+static struct syntax_file *begin_syntax(struct parser *parser, const char *name, const char *text,
+					size_t bytes)
+{
+	const struct text_span all = {(uint32_t)mark_length(text, bytes), (uint32_t)bytes};
+	struct arena *arena = &parser->policy->arena;
+	struct syntax_file *file;
+
+	if (!parser->syntax)
+		return NULL;
+	file = arena_new(arena, struct syntax_file, 1);
+	file->name = name;
+	file->text = arena_copy(arena, text, bytes);
+	file->root = (struct syntax_node){SYNTAX_FILE, all, .body = all, .file = file};
+	*list_push(arena, parser->syntax) = file;
+	return file;
+}
+
 /* A file that the reader has given. */
 struct source_text {
 	struct parser *parser;
@@ -81,11 +106,13 @@ static int parse_file(void *data)
 			"at most %u",
 			name, file->bytes, file->bytes - left, POLICY_MAX_BYTES);
 	} else {
+		struct syntax_file *syntax = begin_syntax(parser, name, file->text, file->bytes);
+
 		parser->bytes += file->bytes;
 		if (is_json(file->text + mark, file->bytes - mark))
 			json_read(parser, name, file->text + mark, file->bytes - mark);
 		else
-			text_read(parser, name, file->text + mark, file->bytes - mark);
+			text_read(parser, name, file->text + mark, file->bytes - mark, syntax);
 	}
 	parser->files.items[index].open = false;
 	return 0;
@@ -98,6 +125,8 @@ void parser_file(struct parser *parser, const char *from, const char *name,
 	size_t depth = 0;
 	int r;
 
+	if (from && parser->is_fragment)
+		return;
 	for (size_t i = 0; i < parser->files.nr; i++)
 		depth += parser->files.items[i].open;
 	if (depth > POLICY_MAX_INCLUDE_DEPTH) {
@@ -124,22 +153,73 @@ static int parse_policy(void *data)
 	struct parser *parser = data;
 
 	parser_file(parser, NULL, parser->name, &(struct place){.file = parser->name});
-	if (!parser->incomplete)
+	if (!parser->incomplete && !parser->is_fragment)
 		policy_resolve(parser);
 	if (parser->errors->nr || parser->errors->nr_unreported)
 		return -EINVAL;
 	return 0;
 }
 
+static int run_parser(struct parser *parser, struct policy **policy)
+{
+	_cleanup_policy_ struct policy *parsed = calloc(1, sizeof(*parsed));
+	int r;
+
+	*parser->errors = (struct policy_errors){0};
+	*policy = NULL;
+	if (!parsed)
+		return -ENOMEM;
+	parser->policy = parsed;
+	r = arena_try(parse_policy, parser);
+	if (r == 0)
+		*policy = TAKE_PTR(parsed);
+	return r;
+}
+
 int policy_parse(const struct policy_reader *reader, const char *name, struct policy **policy,
 		 struct policy_errors *errors)
 {
-	_cleanup_policy_ struct policy *parsed = calloc(1, sizeof(*parsed));
-	struct parser parser = {.policy = parsed, .errors = errors, .reader = reader, .name = name};
+	struct parser parser = {.errors = errors, .reader = reader, .name = name};
+
+	return run_parser(&parser, policy);
+}
+
+int policy_parse_syntax(const struct policy_reader *reader, const char *name,
+			struct policy **policy, struct syntax_files *syntax,
+			struct policy_errors *errors)
+{
+	struct parser parser = {.errors = errors, .reader = reader, .name = name, .syntax = syntax};
+
+	*syntax = (struct syntax_files){};
+	return run_parser(&parser, policy);
+}
+
+/* Implements policy_reader.read for the one text in `data`. */
+static int read_fragment(void *data, const char *from, const char *name, char **text, size_t *bytes,
+			 char **resolved)
+{
+	(void)from;
+	*bytes = strlen(data);
+	*text = strdup(data);
+	*resolved = strdup(name);
+	if (!*text || !*resolved)
+		return -ENOMEM;
+	return 0;
+}
+
+int policy_parse_fragment(const char *name, const char *text, struct policy **policy,
+			  const struct syntax_file **syntax, struct policy_errors *errors)
+{
+	const struct policy_reader reader = {read_fragment, (void *)text};
+	struct parser parser = {
+		.errors = errors, .reader = &reader, .name = name, .is_fragment = true};
+	struct syntax_files files = {};
 	int r;
 
-	*errors = (struct policy_errors){0};
-	r = parsed ? arena_try(parse_policy, &parser) : -ENOMEM;
-	*policy = r == 0 ? TAKE_PTR(parsed) : NULL;
+	if (syntax)
+		parser.syntax = &files;
+	r = run_parser(&parser, policy);
+	if (r == 0 && syntax)
+		*syntax = files.items[0];
 	return r;
 }

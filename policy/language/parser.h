@@ -7,7 +7,7 @@
 #include <stdarg.h>
 
 #include "model.h"
-#include "policy/policy.h"
+#include "syntax.h"
 
 struct parser_file {
 	const char *name;
@@ -26,10 +26,12 @@ struct parser {
 	struct policy *policy;
 	struct policy_errors *errors;
 	const struct policy_reader *reader;
-	const char *name;      /* the main file's */
-	size_t bytes;	       /* the size of all texts so far */
-	size_t range_prefixes; /* the prefixes of all address ranges so far */
-	bool incomplete;       /* an error lost a definition, so unknown names may be defined */
+	struct syntax_files *syntax; /* NULL: no syntax tree is recorded */
+	bool is_fragment;	     /* includes and names are not resolved */
+	const char *name;	     /* the main file's */
+	size_t bytes;		     /* the size of all texts so far */
+	size_t range_prefixes;	     /* the prefixes of all address ranges so far */
+	bool incomplete; /* an error lost a definition, so unknown names may be defined */
 	struct tier *implicit_tier; /* the tier for rules outside of tiers */
 	LIST_OF(struct parser_file) files;
 	LIST_OF(struct name_pattern) names;
@@ -52,8 +54,9 @@ static inline bool parser_errors_full(const struct parser *parser)
 void parser_file(struct parser *parser, const char *from, const char *name,
 		 const struct place *place);
 
-/* These parse the two forms. `text` need not end with NUL. */
-void text_read(struct parser *parser, const char *file, const char *text, size_t bytes);
+/* These parse the two forms. `text` need not end with NUL. `syntax` may be NULL. */
+void text_read(struct parser *parser, const char *file, const char *text, size_t bytes,
+	       struct syntax_file *syntax);
 void json_read(struct parser *parser, const char *file, const char *text, size_t bytes);
 
 /* Links names to their definitions, and runs the checks that need the whole policy. */

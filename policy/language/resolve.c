@@ -76,7 +76,7 @@ static struct service *add_built_in_service(struct resolver *resolver, const cha
 	if (!known->name)
 		return NULL;
 	text = arena_printf(&policy->arena, "service %s { %s }", name, known->text);
-	text_read(resolver->parser, "built-in", text, strlen(text));
+	text_read(resolver->parser, "built-in", text, strlen(text), NULL);
 	service = policy->services.items[nr];
 	service->built_in = true;
 	return table_add_name(&policy->arena, &resolver->services, service->name, service);
@@ -115,7 +115,7 @@ static void add_first_tier(struct resolver *resolver)
 	struct policy *policy = resolver->policy;
 	size_t groups = policy->groups.nr;
 
-	text_read(resolver->parser, "built-in", text, strlen(text));
+	text_read(resolver->parser, "built-in", text, strlen(text), NULL);
 	policy->first = policy->tiers.items[--policy->tiers.nr];
 	for (size_t i = groups; i < policy->groups.nr; i++)
 		policy->groups.items[i]->built_in = true;

@@ -23,11 +23,11 @@ struct source {
 	struct token token; /* the lexer's last token */
 	struct token ahead; /* read but not given to the grammar yet */
 	bool has_ahead;
-	int given;		  /* the kind the grammar got last, */
-	struct place given_place; /* its place, */
-	const char *token_text;	  /* and its text, NULL: none */
-	unsigned int line;	  /* the lexer's line */
+	int given;		/* the kind the grammar got last, */
+	const char *token_text; /* and its text, NULL: none */
+	unsigned int line;	/* the lexer's line */
 	unsigned int column;
+	uint32_t offset;
 	unsigned int braces; /* open ones */
 	unsigned int brace_line;
 	unsigned int parentheses;
@@ -39,6 +39,12 @@ struct source {
 	const struct header_field *field; /* the field whose values are being read */
 	uint8_t icmp;			  /* the protocol whose types are being read */
 	unsigned int clauses;		  /* bit of enum clause: those the rule has */
+
+	struct syntax_file *syntax;   /* NULL: no syntax tree is recorded */
+	struct syntax_nodes children; /* of the block that is being read */
+	uint32_t action_begin;	      /* the offset of the current rule's action */
+	uint32_t tier_name_end;
+	struct text_span tier_applied_to;
 };
 
 enum clause {
@@ -67,5 +73,10 @@ const struct word *source_keyword(const char *word);
 
 /* After an error, skips the rest of the statement and its block, if it has one. */
 void source_skip_statement(struct source *source);
+
+/* Adds a node to the syntax tree. A block follows its members or rules, and adopts them. Returns
+ * NULL if no tree is recorded. */
+const struct syntax_node *source_add_node(struct source *source, struct syntax_node node);
+void source_add_comment(struct source *source, struct text_span span);
 
 #endif

@@ -227,7 +227,6 @@ static int give_token(struct source *source, const struct token *token, int kind
 		break;
 	}
 	source->given = kind;
-	source->given_place = token->place;
 	source->token_text = token->text;
 	return kind;
 }
@@ -274,6 +273,32 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 	return give_token(source, &token, kind);
 }
 
+const struct syntax_node *source_add_node(struct source *source, struct syntax_node node)
+{
+	struct arena *arena = &source->parser->policy->arena;
+	struct syntax_node *added;
+
+	if (!source->syntax)
+		return NULL;
+	added = arena_new(arena, struct syntax_node, 1);
+	*added = node;
+	added->file = source->syntax;
+	if (node.kind == SYNTAX_MEMBER || (node.kind == SYNTAX_RULE && source->tier)) {
+		*list_push(arena, &source->children) = added;
+		return added;
+	}
+	added->children = source->children;
+	source->children = (struct syntax_nodes){};
+	*list_push(arena, &source->syntax->root.children) = added;
+	return added;
+}
+
+void source_add_comment(struct source *source, struct text_span span)
+{
+	if (source->syntax)
+		*list_push(&source->parser->policy->arena, &source->syntax->comments) = span;
+}
+
 /* Whether a text may contain the UTF-8 character that begins with this byte. */
 static bool of_text(unsigned char byte)
 {
@@ -317,7 +342,8 @@ static int parse_source(void *data)
 	return 0;
 }
 
-void text_read(struct parser *parser, const char *file, const char *text, size_t bytes)
+void text_read(struct parser *parser, const char *file, const char *text, size_t bytes,
+	       struct syntax_file *syntax)
 {
 	struct source source = {.parser = parser, .file = file, .line = 1, .column = 1};
 	int r;
@@ -325,6 +351,9 @@ void text_read(struct parser *parser, const char *file, const char *text, size_t
 	if (!check_text(parser, file, text, bytes))
 		return;
 	source.given = T_SEPARATOR;
+	source.syntax = syntax;
+	if (syntax)
+		source.offset = syntax->root.span.begin;
 	if (policy_scan_lex_init_extra(&source, &source.scanner) != 0)
 		out_of_memory();
 	policy_scan__scan_bytes(text, (int)bytes, source.scanner);

@@ -10,6 +10,7 @@
 #include "build.h"
 #include "model.h"
 #include "policy/policy.h"
+#include "text_write.h"
 #include "util.h"
 #include "words.h"
 
@@ -395,6 +396,27 @@ int policy_to_text(const struct policy *policy, char **text)
 		fputc('\n', out);
 	}
 	return finish_text(out, text);
+}
+
+const char *model_text(struct arena *arena, const struct policy *model)
+{
+	_cleanup_free_ char *text = NULL;
+
+	if (policy_to_text(model, &text) < 0)
+		out_of_memory();
+	return arena_strdup(arena, text);
+}
+
+const char *model_rule_text(struct arena *arena, const struct rule *rule)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	FILE *out = must_have(open_memstream(&text, &bytes));
+
+	write_rule(out, rule);
+	if (finish_text(out, &text) < 0)
+		out_of_memory();
+	return arena_strdup(arena, text);
 }
 
 static void tell_rule(const struct rule *rule, struct policy_rule *told)

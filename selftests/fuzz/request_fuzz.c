@@ -20,7 +20,7 @@ static const char usual_policy[] =
 	"group web { tag app=web, not 10.0.0.1 } # front\n"
 	"group db {\n\t# old\n\tvport \"db-*\" # one\n\t10.1.0.0/16\n}\n"
 	"service pg { tcp 5432, 5433; udp 53 }\n"
-	"top: drop from 192.0.2.1\n"
+	"tier top { drop-it: drop from 192.0.2.1 }\n"
 	"tier a applied-to tag t {\n\tr: allow from web # why\n\t\tto db\n}\n"
 	"tier b { r: drop; s: allow service pg }\n";
 static json_t *active, *pending;

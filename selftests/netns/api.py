@@ -524,10 +524,11 @@ def editor():
 
 @test
 def json_form():
-    "a policy in the JSON form stays in it"
+    "a policy in the JSON form becomes text at the apply"
     ctl("policy", "apply", "-", text=ctl("-j", "policy", "show"))
+    assert text().startswith("group web {")
     ask("PUT", "groups/db", {"name": "db", "members": ["10.3.0.0/16"]})
-    assert {"name": "db", "members": [{"address": "10.3.0.0/16"}]} in json.loads(text())["groups"]
+    assert "group db {\n\t10.3.0.0/16\n}" in text()
 
 
 # ---- Bounds --------------------------------------------------------------------------------------

@@ -2,7 +2,7 @@
 /* Checks that adding and removing a rule changes just that rule's bytes. */
 #include "api/model/rule_edit.h"
 #include "check.h"
-#include "json.h"
+#include "api/model/bundle.h"
 #include "log.h"
 
 #define ADD(...) (struct rule_edit){.number = 7, .rule = __VA_ARGS__}, rule_edit_add
@@ -18,32 +18,34 @@ static char refusal[512];
 /* Edits the main file `text`. Then the file of this index must be `wanted`, and the other file is
  * as before. Without an index, the edit must be refused with these words. */
 static bool edits_file(int index, const char *text, struct rule_edit edit,
-		       int (*change)(json_t *, struct rule_edit *, struct policy_errors *),
-		       const char *wanted)
+		       __typeof__(rule_edit_add) *change, const char *wanted)
 {
-	_cleanup_json_ json_t *bundle =
-		json_pack("{s:s, s:[{s:s, s:s}, {s:s, s:s}]}", "main", "./etc/p", "files", "name",
-			  "etc/p", "text", text, "name", "etc/more", "text", included);
-	const json_t *files = json_object_get(bundle, "files");
-	struct policy_errors errors = {};
-	const int r = change(bundle, &edit, &errors);
-	const char *is = json_text(json_array_get(files, index == 1), "text");
-	const char *other = json_text(json_array_get(files, index != 1), "text");
+	struct bundle_file files[] = {{"etc/p", text}, {"etc/more", included}};
+	const struct policy_bundle bundle = {"./etc/p", {.items = files, .nr = 2}};
+	_cleanup_draft_ struct policy_draft draft = {};
+	_cleanup_arena_ struct arena arena = {};
+	const struct policy_error *error;
+	const char *is, *other;
 	bool holds;
+	int r;
 
-	if (errors.nr)
-		snprintf(refusal, sizeof(refusal), "%s:%u:%u: %s", errors.list[0].file,
-			 errors.list[0].line, errors.list[0].column, errors.list[0].text);
+	if (draft_open(&draft, &bundle) < 0 ||
+	    bundle_set_time(NULL, &draft.policy, &draft.errors) < 0)
+		return false;
+	r = change(&arena, &draft, &edit);
+	is = draft.bundle.files.items[index == 1].text;
+	other = draft.bundle.files.items[index != 1].text;
+	error = draft.errors.list;
+	if (error)
+		snprintf(refusal, sizeof(refusal), "%s:%u:%u: %s", error->file, error->line,
+			 error->column, error->text);
 	else
-		snprintf(refusal, sizeof(refusal), "%s", r < 0 ? failure_text(r) : "");
+		strcpy(refusal, draft.refusal);
 	holds = index < 0
 			? r == -EINVAL && strstr(refusal, wanted)
 			: r == 0 && !strcmp(is, wanted) && !strcmp(other, index ? text : included);
 	if (!holds)
 		printf("# %s: %s\n%s\n", edit.rule, refusal, is);
-	policy_errors_free(&errors);
-	free(edit.name);
-	free(edit.text);
 	return holds;
 }
 
@@ -58,25 +60,26 @@ static void test_adding(void)
 		      "x: drop\n" NEW "\ndefault in drop\n");
 		EDITS(TIERS, ADD(NEW),
 		      "# head\ntier a {\n  # about x\n  x: drop out # why\n  y: allow\n"
-		      "     service ssh\n}\n\ntier b { z: drop ; " NEW " }\n");
+		      "     service ssh\n}\n\ntier b { z: drop; " NEW " }\n");
 		EDITS(TIERS, ADD(NEW, .tier = "a"),
 		      "# head\ntier a {\n  # about x\n  x: drop out # why\n  y: allow\n"
 		      "     service ssh\n  " NEW "\n}\n\ntier b { z: drop }\n");
-		EDITS(TIERS, ADD(NEW, .first = true),
+		EDITS(TIERS, ADD(NEW, .position.first = true),
 		      "# head\ntier a {\n  " NEW "\n  # about x\n  x: drop out # why\n  y: allow\n"
 		      "     service ssh\n}\n\ntier b { z: drop }\n");
-		EDITS(TIERS, ADD(NEW, .after = "a/x"),
+		EDITS(TIERS, ADD(NEW, .position.after = "a/x"),
 		      "# head\ntier a {\n  # about x\n  x: drop out # why\n  " NEW "\n  y: allow\n"
 		      "     service ssh\n}\n\ntier b { z: drop }\n");
-		EDITS("x: drop; y: drop in", ADD(NEW, .before = "y"),
+		EDITS("x: drop; y: drop in", ADD(NEW, .position.before = "y"),
 		      "x: drop; " NEW "; y: drop in");
-		EDITS("# head\nx: drop\n", ADD(NEW, .before = "x"), "# head\n" NEW "\nx: drop\n");
+		EDITS("# head\nx: drop\n", ADD(NEW, .position.before = "x"),
+		      "# head\n" NEW "\nx: drop\n");
 	}
 	TEST("a rule goes into a confined tier only if that is named")
 	{
 #define TENANT "tier b applied-to tag x=\"\\\"{\", # {\n vport y {"
 		EDITS("tier a {}\n" TENANT "}", ADD(NEW), "tier a {\n\t" NEW "\n}\n" TENANT "}");
-		EDITS(TENANT "}\ntier a {}", ADD(NEW, .first = true),
+		EDITS(TENANT "}\ntier a {}", ADD(NEW, .position.first = true),
 		      TENANT "}\ntier a {\n\t" NEW "\n}");
 		EDITS(TENANT "}", ADD(NEW, .tier = "b"), TENANT "\n\t" NEW "\n}");
 		REFUSES(TENANT "}", ADD(NEW), "every tier is confined");
@@ -84,8 +87,10 @@ static void test_adding(void)
 	TEST("untidy texts take a rule: no last newline, CRLF, a byte order mark, empty tiers")
 	{
 		EDITS("x: drop # last", ADD(NEW), "x: drop # last\n" NEW "\n");
+		EDITS("tier t { x: drop }", ADD(NEW " # why"),
+		      "tier t { x: drop\n\t" NEW " # why\n}");
 		EDITS("x: drop\r\n", ADD(NEW), "x: drop\r\n" NEW "\r\n");
-		EDITS("\xef\xbb\xbfx: drop\n", ADD(NEW, .first = true),
+		EDITS("\xef\xbb\xbfx: drop\n", ADD(NEW, .position.first = true),
 		      "\xef\xbb\xbf" NEW "\nx: drop\n");
 		EDITS("tier t {}", ADD(NEW), "tier t {\n\t" NEW "\n}");
 		EDITS("tier t { # none\n}", ADD(NEW), "tier t { # none\n\t" NEW "\n}");
@@ -106,14 +111,16 @@ static void test_adding(void)
 	TEST("wrong input is refused, with its place in the rule")
 	{
 		REFUSES("group web {}\n", ADD("allow from wep"), "rule:1:12: ");
+		REFUSES("group web {}\n", ADD("x: allow from wep"), "rule:1:15: ");
 		EDITS("group web {}\n", ADD("allow from web"),
 		      "group web {}\nrule-7: allow from web\n");
 		REFUSES("x: drop\n", ADD("allow; default in allow"), "one rule");
 		REFUSES("x: drop\n", ADD("allow\ndefault in allow"), "one rule");
 		REFUSES(TIERS, ADD("allow } tier c { w: allow"), "rule:1:7: ");
 		REFUSES(TIERS, ADD(NEW, .tier = "c"), "no tier 'c'");
-		REFUSES(TIERS, ADD(NEW, .before = "q"), "no rule 'q'");
-		REFUSES(TIERS, ADD(NEW, .before = "x", .first = true), "only one");
+		REFUSES(TIERS, ADD(NEW, .position.before = "q"), "no rule 'q'");
+		REFUSES(TIERS, ADD(NEW, .position.before = "x", .position.first = true),
+			"only one");
 		REFUSES("", ADD(NEW, .tier = "t { } tier u"), "no tier");
 	}
 }
@@ -150,31 +157,9 @@ static void test_files(void)
 				 "tier i {\n\t# mine\n\tv: drop\n\t" NEW "\n}\n"));
 		CHECK(edits_file(1, "include \"more\"\n", DEL("v"), "tier i {\n\t# mine\n}\n"));
 	}
-	TEST("a JSON policy stays JSON, with its order and its indentation")
+	TEST("a JSON policy becomes text")
 	{
-		const char *one = "{\n    \"tiers\": [\n        {\n            \"rules\": [],\n"
-				  "            \"name\": \"t\"\n        }\n    ]\n}\n";
-		_cleanup_json_ json_t *bundle = json_pack("{s:s, s:[{s:s, s:s}]}", "main", "p",
-							  "files", "name", "p", "text", one);
-		const json_t *file = json_array_get(json_object_get(bundle, "files"), 0);
-		struct rule_edit edits[] = {{.rule = "b: drop service tcp 22"},
-					    {.rule = "a: allow", .before = "b"},
-					    {.rule = "b"},
-					    {.rule = "allow"}};
-		struct policy_errors errors = {};
-		const char *text;
-
-		CHECK(rule_edit_add(bundle, &edits[0], &errors) == 0);
-		CHECK(rule_edit_add(bundle, &edits[1], &errors) == 0);
-		text = strstr(json_text(file, "text"), "\"name\": \"a\"");
-		CHECK(text && strstr(text, "\"name\": \"b\"") && strstr(text, "22"));
-		CHECK(rule_edit_remove(bundle, &edits[2], &errors) == 0);
-		CHECK(rule_edit_remove(bundle, &edits[3], &errors) == 0);
-		CHECK(strcmp(json_text(file, "text"), one) == 0);
-		for (size_t i = 0; i < ARRAY_SIZE(edits); i++) {
-			free(edits[i].name);
-			free(edits[i].text);
-		}
+		EDITS("{\"tiers\": [{\"name\": \"t\"}]}", ADD(NEW), "tier t {\n\t" NEW "\n}\n\n");
 	}
 }
 

@@ -742,13 +742,27 @@ static void test_editor_writes(void)
 		const struct api_user user = {
 			.tiers = {.items = (const char *[]){"etcd"}, .nr = 1}};
 		_cleanup_json_ json_t *texts = bundle_of_text("m", json_string("tier etcd { }"));
-		_cleanup_(policy_errors_free) struct policy_errors errors = {};
 		_cleanup_scope_ struct scope scope = {.user = &user};
 
-		CHECK(scope_read(&scope, texts, &errors) == 0);
+		CHECK(scope_read(&scope, texts) == 0);
 		CHECK(scope_owns(&scope, SCOPE_SERVICE, "etcd-own") &&
 		      scope_owns(&scope, SCOPE_GROUP, "etcd-peer"));
 		CHECK(!scope_owns(&scope, SCOPE_SERVICE, "etcd-peer"));
+	}
+	TEST("the comment of a deleted group does not fall to the next tenant")
+	{
+		const struct api_user user = {.tiers = {.items = (const char *[]){"a"}, .nr = 1}};
+		_cleanup_json_ json_t *texts = bundle_of_text(
+			"p", json_string("# private\ngroup a-x { }\ntier b { }\ntier a { }\n"));
+		_cleanup_json_ json_t *view = bundle_of_text("v", json_string("tier a { }"));
+		_cleanup_json_ json_t *wanted =
+			bundle_of_text("p", json_string("tier b { }\ntier a { }\n"));
+		_cleanup_scope_ struct scope scope = {.user = &user};
+		_cleanup_json_ json_t *whole = NULL;
+
+		CHECK(scope_read(&scope, texts) == 0);
+		CHECK(scope_merge(&(struct dfw_context){}, &scope, view, &whole) == 0);
+		CHECK(json_equal(whole, wanted));
 	}
 	TEST("an editor's text cannot steer an operator's terminal, and a comment is short")
 	{

@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Opens a policy for editing: parses its texts, and lists its objects. */
+#include "draft.h"
+#include "policy/language/text_write.h"
+#include "util.h"
+
+void draft_free(struct policy_draft *draft)
+{
+	policy_free(draft->policy);
+	policy_errors_free(&draft->errors);
+	arena_free(&draft->arena);
+	*draft = (struct policy_draft){};
+}
+
+int draft_refuse(struct policy_draft *draft, int r, const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(draft->refusal, sizeof(draft->refusal), format, arguments);
+	va_end(arguments);
+	policy_errors_free(&draft->errors);
+	return r;
+}
+
+size_t bundle_convert_json(struct arena *arena, struct policy_bundle *bundle)
+{
+	size_t nr = 0;
+
+	list_for_each (file, &bundle->files) {
+		_cleanup_(policy_errors_free) struct policy_errors errors = {};
+		_cleanup_policy_ struct policy *model = NULL;
+
+		if (!policy_text_is_json(file->text))
+			continue;
+		if (policy_parse_fragment(file->name, file->text, &model, NULL, &errors) == -ENOMEM)
+			out_of_memory();
+		if (!model)
+			continue;
+		file->text = model_text(arena, model);
+		nr++;
+	}
+	return nr;
+}
+
+/* Implements policy_reader.read. `data` is the index of the draft's files. */
+static int read_file(void *data, const char *from, const char *name, char **text, size_t *bytes,
+		     char **resolved)
+{
+	const struct bundle_file *file;
+
+	*resolved = bundle_resolve(from, name);
+	if (!*resolved)
+		return -ENOMEM;
+	file = table_find_name(data, *resolved);
+	if (!file)
+		return -ENOENT;
+	*bytes = strlen(file->text);
+	*text = strdup(file->text);
+	if (!*text)
+		return -ENOMEM;
+	return 0;
+}
+
+static int parse_bundle(struct policy_draft *draft)
+{
+	const struct policy_reader reader = {read_file, &draft->files};
+
+	policy_free(TAKE_PTR(draft->policy));
+	return policy_parse_syntax(&reader, draft->bundle.main, &draft->policy, &draft->syntax,
+				   &draft->errors);
+}
+
+static void add_entry(struct policy_draft *draft, enum syntax_kind kind, const char *tier,
+		      const char *name, const struct syntax_node *node)
+{
+	*list_push(&draft->arena, &draft->entries[kind]) =
+		(struct draft_entry){kind, name, tier, node};
+}
+
+static void list_entries(struct policy_draft *draft)
+{
+	list_for_each (group, &draft->policy->groups)
+		if (!(*group)->built_in)
+			add_entry(draft, SYNTAX_GROUP, NULL, (*group)->name, (*group)->node);
+	list_for_each (service, &draft->policy->services)
+		if (!(*service)->built_in)
+			add_entry(draft, SYNTAX_SERVICE, NULL, (*service)->name, (*service)->node);
+	list_for_each (tier, &draft->policy->tiers) {
+		add_entry(draft, SYNTAX_TIER, NULL, (*tier)->name, (*tier)->node);
+		list_for_each (rule, &(*tier)->rules)
+			add_entry(draft, SYNTAX_RULE, (*tier)->name, (*rule)->name, (*rule)->node);
+	}
+}
+
+int draft_open(struct policy_draft *draft, const struct policy_bundle *bundle)
+{
+	int r;
+
+	record_copy(policy_bundle, &draft->arena, &draft->bundle, bundle);
+	bundle_index(&draft->arena, &draft->bundle, &draft->files);
+	/* JSON is converted only when it is known to be valid, so that its errors point into it. */
+	r = parse_bundle(draft);
+	if (r == 0 && bundle_convert_json(&draft->arena, &draft->bundle) > 0)
+		r = parse_bundle(draft);
+	if (r == -EINVAL) {
+		strcpy(draft->refusal, "the policy would have errors; nothing was changed");
+		return r;
+	}
+	if (r < 0)
+		return draft_refuse(draft, r, "there is not enough memory for the policy");
+	list_entries(draft);
+	return 0;
+}
+
+struct policy_bundle draft_spliced(const struct policy_draft *draft, struct splices *splices)
+{
+	const struct bundle_file_list *files = &draft->bundle.files;
+	struct policy_bundle bundle = {.main = draft->bundle.main};
+
+	list_for_each (file, files)
+		*list_push(&splices->arena, &bundle.files) = *file;
+	list_for_each (parsed, &draft->syntax) {
+		const struct bundle_file *file = table_find_name(&draft->files, (*parsed)->name);
+
+		bundle.files.items[file - files->items].text = splices_apply(splices, *parsed);
+	}
+	return bundle;
+}

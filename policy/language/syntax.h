@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_SYNTAX_H
+#define POLICY_SYNTAX_H
+
+/* The syntax tree: where each statement and member stands in the text. The parser records it on
+ * request, for policy/edit/. It lives in the arena of the policy that it was parsed with. */
+
+#include "model.h"
+#include "policy/policy.h"
+
+enum syntax_kind {
+	SYNTAX_RULE,
+	SYNTAX_GROUP,
+	SYNTAX_SERVICE,
+	SYNTAX_TIER,
+	SYNTAX_PROFILE,
+	SYNTAX_DEFAULT,
+	SYNTAX_INCLUDE,
+	SYNTAX_MEMBER, /* of a group, a service or a profile */
+	SYNTAX_FILE,
+};
+
+struct syntax_nodes {
+	struct syntax_node **items;
+	size_t nr, capacity;
+};
+
+struct syntax_node {
+	enum syntax_kind kind;
+	struct text_span span; /* from its first token to its last */
+	/* A rule after its name, a default from its action on, or the operands of a tier's
+	 * applied-to. */
+	struct text_span value;
+	struct text_span head; /* of a tier: between its name and its '{' */
+	struct text_span body; /* between its braces */
+	const char *included;  /* the file name of an include */
+	const struct syntax_file *file;
+	struct syntax_nodes children; /* a file's statements, a tier's rules, or members */
+};
+
+struct syntax_file {
+	const char *name;
+	const char *text;
+	struct syntax_node root;	    /* its span and body leave out a byte order mark */
+	LIST_OF(struct text_span) comments; /* each from its '#' up to the line feed */
+};
+
+/* The files in the order in which the parser has opened them. A JSON file has no statements. */
+struct syntax_files {
+	struct syntax_file **items;
+	size_t nr, capacity;
+};
+
+/* Like policy_parse(), and fills *syntax. */
+int policy_parse_syntax(const struct policy_reader *reader, const char *name,
+			struct policy **policy, struct syntax_files *syntax,
+			struct policy_errors *errors);
+
+/* Parses one file without following its includes or resolving its names. Such a model can be
+ * written, but not compiled. `syntax` may be NULL. Returns as policy_parse(). */
+int policy_parse_fragment(const char *name, const char *text, struct policy **policy,
+			  const struct syntax_file **syntax, struct policy_errors *errors);
+
+/* Whether the parser reads this text as JSON. */
+bool policy_text_is_json(const char *text);
+
+#endif

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_TEXT_WRITE_H
+#define POLICY_TEXT_WRITE_H
+
+/* Writes parts of a model in the canonical text form: equal parts have equal texts. The names in
+ * them need not be resolved. The results live in the arena. */
+
+#include "model.h"
+
+/* Like policy_to_text(). Only the lists of definitions and the defaults need to be set. */
+const char *model_text(struct arena *arena, const struct policy *model);
+/* Returns a rule without its name. */
+const char *model_rule_text(struct arena *arena, const struct rule *rule);
+
+#endif
