@@ -12,6 +12,7 @@
 #include "file.h"
 #include "revisions.h"
 #include "instance.h"
+#include "policy/language/text_write.h"
 #include "policy_model.h"
 
 #define STAGED_FILE "policy/staged.json"
@@ -338,16 +339,15 @@ static int read_shown(const char *instance, const struct policy_show_arguments *
 	return 0;
 }
 
-/* Parses a saved bundle, and sets *text to the result of `write`. */
-static int write_shown(const struct dfw_context *context, const json_t *bundle,
-		       int (*write)(const struct policy *policy, char **text), char **text)
+/* Parses a saved bundle. Returns 0 or fail(). */
+static int parse_shown(const struct dfw_context *context, const json_t *bundle,
+		       struct policy **policy)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_policy_ struct policy *policy = NULL;
-	int r = bundle_parse(bundle, &policy, &errors);
+	int r = bundle_parse(bundle, policy, &errors);
 
 	if (r == 0)
-		return write(policy, text);
+		return 0;
 	policy_errors_fail(context, r, &errors);
 	return fail(-EIO, "this policy cannot be read by this dfwctl: is dfwd of another version?");
 }
@@ -356,20 +356,20 @@ static int write_shown(const struct dfw_context *context, const json_t *bundle,
 static int show_model(const struct dfw_context *context, struct arena *arena,
 		      const struct policy_show_arguments *arguments, struct policy_model *result)
 {
-	_cleanup_json_ json_t *saved = NULL, *model = NULL;
-	_cleanup_free_ char *text = NULL;
+	_cleanup_json_ json_t *saved = NULL;
+	_cleanup_policy_ struct policy *policy = NULL;
+	struct policy_model form;
 	const json_t *bundle;
 	int r = read_shown(context->instance, arguments, &saved, &bundle);
 
 	if (r < 0)
 		return r;
-	r = write_shown(context, bundle, policy_to_json, &text);
+	r = parse_shown(context, bundle, &policy);
 	if (r < 0)
 		return r;
-	model = json_loads(text, 0, NULL);
-	if (!model)
-		return -ENOMEM;
-	return record_decode(policy_model, model, arena, result);
+	form = policy_json_form(&policy->arena, policy);
+	record_copy(policy_model, arena, result, &form);
+	return 0;
 }
 OPERATION_RUNS(policy_show, show_model);
 
@@ -380,7 +380,7 @@ static int show_texts(const struct dfw_context *context, struct arena *arena,
 		      struct policy_text_result *result)
 {
 	_cleanup_json_ json_t *saved = NULL;
-	_cleanup_free_ char *text = NULL;
+	_cleanup_policy_ struct policy *policy = NULL;
 	const json_t *bundle;
 	int r = read_shown(context->instance, arguments, &saved, &bundle);
 
@@ -395,10 +395,10 @@ static int show_texts(const struct dfw_context *context, struct arena *arena,
 		result->text = result->bundle.files.items[0].text;
 		return 0;
 	}
-	r = write_shown(context, bundle, policy_to_text, &text);
+	r = parse_shown(context, bundle, &policy);
 	if (r < 0)
 		return r;
-	result->text = arena_strdup(arena, text);
+	result->text = model_text(arena, policy);
 	return 0;
 }
 OPERATION_RUNS(policy_text, show_texts);

@@ -73,11 +73,11 @@ int main(void)
 	{
 		EACH_ROW(row->signature && row->signature().arguments->kind == TYPE_RECORD);
 	}
-	TEST("the schemas that are written by hand describe a policy's texts and its JSON form")
+	TEST("the schemas describe a policy's texts and its JSON form")
 	{
 		_cleanup_json_ json_t *choice = request_schema(&type_policy_choice);
 		_cleanup_json_ json_t *model = reply_schema(&type_policy_model);
-		_cleanup_json_ json_t *defaults = reply_schema(&type_model_defaults);
+		_cleanup_json_ json_t *defaults = reply_schema(&type_form_defaults);
 
 		CHECK(json_object_get(choice, "properties") && has_item_types(choice));
 		CHECK(json_object_get(defaults, "properties") && has_item_types(model));
