@@ -5,8 +5,11 @@
  */
 #include "confine.h"
 #include "addr.h"
+#include "api/ops/audit.h"
+#include "api/ops/flow_log_records.h"
 #include "api/ops/group_records.h"
 #include "api/ops/naming.h"
+#include "api/ops/vport_records.h"
 #include "policy/language/model.h"
 #include "prefix_list.h"
 #include "rights.h"
@@ -133,71 +136,90 @@ static bool names_own_vport(const struct scope *scope, const char *keys, json_t 
 	return false;
 }
 
+/* Returns the changes that turn a vport's tags into `wanted`. dfw's own tags stay. */
+static struct string_map changes_of_tags(struct arena *arena, const struct string_map *present,
+					 const struct string_map *wanted)
+{
+	struct string_map changes = {};
+
+	list_for_each (tag, present)
+		if (!string_map_get(wanted, tag->key) &&
+		    strncmp(tag->key, OWN_PREFIX, strlen(OWN_PREFIX)) != 0)
+			list_push(arena, &changes)->key = tag->key;
+	list_for_each (tag, wanted)
+		if (!streq(tag->value, string_map_get(present, tag->key)))
+			*list_push(arena, &changes) = *tag;
+	return changes;
+}
+
 /* Turns "tags" into "tag_changes", so that other tags stay even if they change meanwhile. Refuses
  * keys that are not the editor's: the rest of the policy may give rights by them. */
 static int confine_tags(const struct dfw_context *context, const struct scope *scope,
-			json_t *arguments)
+			struct arena *arena, struct vport_edit_arguments *arguments)
 {
-	const struct scope_vport *vport = scope_find_vport(scope, json_text(arguments, "name"));
-	_cleanup_json_ json_t *present = record_encode(string_map, &vport->tags);
-	json_t *tags = json_object_get(arguments, "tags"), *value;
-	_cleanup_json_ json_t *changes = json_object();
-	const char *key;
+	const struct scope_vport *vport = scope_find_vport(scope, arguments->target.name);
+	struct string_map changes = {};
+	const char *advice = "";
 
-	json_object_foreach (tags ? present : NULL, key, value)
-		if (!json_object_get(tags, key) && strncmp(key, "dfw-", strlen("dfw-")) != 0)
-			json_object_set_new(changes, key, json_null());
-	json_object_foreach (tags, key, value)
-		if (!json_equal(value, json_object_get(present, key)))
-			json_object_set(changes, key, value);
-	json_object_update(changes, json_object_get(arguments, "tag_changes"));
-	json_object_foreach (changes, key, value)
-		if (!scope_owns(scope, SCOPE_TAG_KEY, key))
+	if (arguments->update.tags) {
+		changes = changes_of_tags(arena, &vport->tags, TAKE_PTR(arguments->update.tags));
+		advice = "; `--tag +K=V`, or \"tag_changes\", keeps the others";
+	}
+	list_for_each (change, &arguments->tag_changes)
+		*list_push(arena, &changes) = *change;
+	list_for_each (change, &changes)
+		if (!scope_owns(scope, SCOPE_TAG_KEY, change->key))
 			return forbid(context,
 				      "the tag %.64s is not yours: an editor sets only tags "
 				      "\"TIER-...\" that the rest of the policy does not use%s",
-				      key,
-				      tags ? "; `--tag +K=V`, or \"tag_changes\", keeps the others"
-					   : "");
-	json_object_del(arguments, "tags");
-	if (json_object_set(arguments, "tag_changes", changes) < 0)
-		return -ENOMEM;
+				      change->key, advice);
+	arguments->tag_changes = changes;
 	return 0;
 }
 
 /* Asks the flow log for the editor's vports, each alone. Sums would include other vports. */
-static void confine_ends(const struct scope *scope, json_t *arguments)
+static void confine_ends(const struct scope *scope, struct arena *arena,
+			 struct flow_log_arguments *arguments)
 {
-	json_t *asked = json_object_get(arguments, "ends"), *ends = json_array(), *value;
-	size_t i;
+	struct string_list ends = {};
+	size_t bytes = 0;
 
-	json_array_foreach (asked, i, value)
-		if (scope_has_vport(scope, json_string_value(value)))
-			json_array_append(ends, value);
-	if (!json_array_size(ends))
+	list_for_each (name, &arguments->selection.ends)
+		if (scope_has_vport(scope, *name))
+			*list_push(arena, &ends) = *name;
+	if (!ends.nr)
 		list_for_each (vport, &scope->vports)
 			if ((*vport)->own)
-				json_array_append_new(ends, json_string((*vport)->name));
+				*list_push(arena, &ends) = (*vport)->name;
 	/* The result is filtered anyway, so a list that is too long for other hosts is left out. */
-	if (json_dumpb(ends, NULL, 0, JSON_COMPACT) > ENDS_BYTES)
-		json_array_clear(ends);
-	json_object_set_new(arguments, "ends", ends);
-	json_object_del(arguments, "sum_by");
-	json_object_del(arguments, "outside");
+	list_for_each (name, &ends)
+		bytes += strlen(*name) + strlen("\"\",");
+	if (bytes > ENDS_BYTES)
+		ends.nr = 0;
+	arguments->selection.ends = ends;
+	arguments->selection.sum_by = NULL;
+	arguments->outside = OUTSIDE_BY_ADDRESS;
+}
+
+/* Asks the audit log for the editor's own entries. */
+static void confine_author(const struct scope *scope, struct arena *arena,
+			   struct audit_arguments *arguments)
+{
+	arguments->who = arena_printf(arena, "%s@", scope->user->name);
 }
 
 /* Keeps an editor from using up the members that the operator's blocks need, too. */
 static int check_member_quota(const struct dfw_context *context, const struct scope *scope,
-			      const json_t *arguments)
+			      const struct group_add_arguments *arguments)
 {
-	const bool replaces = json_is_true(json_object_get(arguments, "replace"));
+	const struct members_change *change = &arguments->common.change;
 	_cleanup_prefixes_ struct prefix_list given = {};
 	_cleanup_arena_ struct arena arena = {};
 	struct group_summary_list groups;
 	uint64_t nr;
 	int r;
 
-	r = prefix_list_read(&given, json_object_get(arguments, "members"), EDITOR_MEMBERS_MAX);
+	r = prefix_list_read(&given, change->members, EDITOR_MEMBERS_MAX);
 	if (r < 0)
 		return r;
 	r = operation_invoke(group_list, context, &arena, NULL, &groups);
@@ -205,8 +227,7 @@ static int check_member_quota(const struct dfw_context *context, const struct sc
 		return r;
 	nr = given.nr;
 	list_for_each (group, &groups) {
-		const bool is_replaced =
-			replaces && streq(group->name, json_text(arguments, "name"));
+		const bool is_replaced = arguments->replace && streq(group->name, change->name);
 
 		if (scope_owns(scope, SCOPE_GROUP, group->name) && !is_replaced)
 			nr += group->added;
@@ -215,6 +236,33 @@ static int check_member_quota(const struct dfw_context *context, const struct sc
 		return forbid(context, "an editor's groups have at most %d added members",
 			      EDITOR_MEMBERS_MAX);
 	return 0;
+}
+
+/* Applies the rules for the operation's record of arguments, and updates the request. */
+static int narrow_arguments(const struct dfw_context *context, const struct scope *scope,
+			    const struct operation *row, json_t *request)
+{
+	const struct value_type *type = row->signature().arguments;
+	_cleanup_arena_ struct arena arena = {};
+	void *arguments = arena_alloc(&arena, type->size);
+	int r = value_decode(type, request, NULL, &arena, arguments);
+
+	if (r < 0)
+		return r;
+	if (type == &type_group_add_arguments)
+		return check_member_quota(context, scope, arguments);
+	if (type == &type_audit_arguments)
+		confine_author(scope, &arena, arguments);
+	else if (type == &type_flow_log_arguments)
+		confine_ends(scope, &arena, arguments);
+	else if (type == &type_vport_edit_arguments)
+		r = confine_tags(context, scope, &arena, arguments);
+	else
+		return 0;
+	json_object_clear(request);
+	if (json_object_update_new(request, value_encode_request(type, arguments)) < 0)
+		out_of_memory();
+	return r;
 }
 
 int confine_arguments(const struct dfw_context *context, const struct scope *scope,
@@ -236,13 +284,5 @@ int confine_arguments(const struct dfw_context *context, const struct scope *sco
 	if (right->needed && !names_own_vport(scope, right->needed, arguments))
 		return forbid(context, "%s: an editor must name an own vport, by \"%s\"", row->name,
 			      right->needed);
-	if (operation_argument(row, "who"))
-		json_object_set_new(arguments, "who", json_sprintf("%s@", scope->user->name));
-	if (operation_argument(row, "ends"))
-		confine_ends(scope, arguments);
-	if (row == OPERATION(group_add))
-		return check_member_quota(context, scope, arguments);
-	if (operation_argument(row, "tags"))
-		return confine_tags(context, scope, arguments);
-	return 0;
+	return narrow_arguments(context, scope, row, arguments);
 }
