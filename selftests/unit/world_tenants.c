@@ -21,6 +21,8 @@
 #define VPORTS	   7	/* the first TAPS have devices on h0; the others are on h1 */
 #define FIRST_PORT 7100 /* each tenant's service has its own port */
 
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+
 /* ---- The model ------------------------------------------------------------------------------- */
 
 enum confinement { BY_TAG, BY_GROUP, BY_NETWORK, CONFINEMENTS };
@@ -187,13 +189,15 @@ static const char *tenant_text(int t)
 /* Each group has the vports of all tenants as its members. */
 static const char *site_policy(void)
 {
-	const char *text = "";
+	static const char *const endings[] = {"\n", "\r\n", "; ", " # }\n"};
+	const char *text = BYTE_ORDER_MARK;
 
 	for (int g = 0; g < GROUPS; g++) {
 		const int inner = groups[g].inner;
 
-		text = TEXT("%sgroup %s { tag tenant, %s }\n", text, groups[g].name,
-			    inner == NOBODY ? "10.77.0.0/24" : groups[inner].name);
+		text = TEXT("%sgroup %s { tag tenant, %s }%s", text, groups[g].name,
+			    inner == NOBODY ? "10.77.0.0/24" : groups[inner].name,
+			    endings[below(ARRAY_SIZE(endings))]);
 	}
 	for (int t = 0; t < TENANTS; t++)
 		text = TEXT("%s%s", text, tenant_text(t));
@@ -507,9 +511,157 @@ static void use_vport(int t, int v)
 	call(t, false, "vport-set", TEXT("{'name':'%s','tag_changes':{'tenant':'%d'}}", name, t));
 }
 
+/* Arguments that cover several vports, or that replace all tags. */
+static void use_wide_arguments(int t, int v)
+{
+	const struct site_vport *vport = &vports[v];
+	const bool own = owns_vport(t, v);
+	const char *tags = TEXT("'%s-role':'web'", tenants[t].tier);
+
+	call(t, own && vport->tag == NOBODY && !vport->exempt, "vport-set",
+	     TEXT("{'name':'%s','tags':{%s},'dry_run':true}", vport->name, tags));
+	tags = "";
+	if (vport->tag != NOBODY)
+		tags = TEXT("'tenant':'%d'", vport->tag);
+	call(t, own && !vport->exempt, "vport-set",
+	     TEXT("{'name':'%s','tags':{%s},'force':false}", vport->name, tags));
+	call(t, false, "vport-set", TEXT("{'name':'%s','force':true}", vport->name));
+	call(t, true, "flow-history", TEXT("{'ends':['%s']}", vport->name));
+	call(t, own, "trace",
+	     TEXT("{'from':'%s','to':'www.example.org','service':'%s'}", vport->name,
+		  tenants[t].service));
+	call(t, false, "trace", TEXT("{'from':'%s','to':'no..name','service':'ssh'}", vport->name));
+	call(t, false, "flow-list", "{'to':'www.example.org'}");
+}
+
+/* ---- Edited views and messages --------------------------------------------------------------- */
+
+/* New text gets the line ends of its file. */
+static const char *without_returns(const char *text)
+{
+	char *copy = arena_alloc(&texts, strlen(text) + 1);
+
+	for (char *to = copy; *text; text++)
+		if (*text != '\r')
+			*to++ = *text;
+	return copy;
+}
+
+/* Merges the view with `old` replaced by `new`. That must succeed just if it is `permitted`. Then
+ * the editor must see the new text, and the other tenants the same as before. */
+static void edit_view(int t, const struct scope *scopes, bool permitted, const char *old,
+		      const char *new)
+{
+	_cleanup_json_ json_t *reply = json_object(), *edited = NULL, *whole = NULL;
+	const struct dfw_context context = {.reply = reply};
+	const char *view = "", *at;
+
+	CHECK(scope_view_text(&scopes[t], &texts, &view) == 0);
+	at = strstr(view, old);
+	if (!CHECK(or_show(at, old)))
+		return;
+	view = TEXT("%.*s%s%s", (int)(at - view), view, new, at + strlen(old));
+	edited = bundle_of_text("view", json_string(view));
+	CHECK(or_show((scope_merge(&context, &scopes[t], edited, &whole) == 0) == permitted, view));
+	for (int other = 0; whole && other < TENANTS; other++) {
+		_cleanup_scope_ struct scope scope = {.user = scopes[other].user};
+		const char *before = "", *after = "";
+
+		CHECK(scope_view_text(&scopes[other], &texts, &before) == 0);
+		CHECK(scope_read(&scope, whole) == 0 &&
+		      scope_view_text(&scope, &texts, &after) == 0);
+		if (other == t)
+			CHECK(or_show(strstr(without_returns(after), new), after));
+		else
+			CHECK(streq(before, after));
+	}
+}
+
+static void edit_views(int t, const struct scope *scopes)
+{
+	const char *tier = tenants[t].tier, *other = tenants[(t + 1) % TENANTS].tier;
+	const struct {
+		bool permitted;
+		const char *old, *new;
+	} edits[] = {
+		{true, "web: allow", "# why\n\tfirst: drop; web: reject"},
+		{true, "", TEXT("# new\ngroup %s-new { tag a or not b } # group\n", tier)},
+		{true, "", TEXT("service %s-new { ssh, %s }\n", tier, tenants[t].service)},
+		{true, "default in drop", ""},
+		{false, "default in drop", "default in drop log"},
+		{false, "default in drop", "default in allow"},
+		{false, "applied-to ", "applied-to vport *, "},
+		{false, "from ", "from dfw-blocked, "},
+		{false, "", TEXT("group %s-new { }\n", other)},
+		{false, "", TEXT("group %s { }\n", tier)},
+		{false, "", TEXT("tier %s { }\n", other)},
+		{false, "", "group shared-new { }\n"},
+		{false, "", "profile p { }\n"},
+		{false, "", "# one\r# two\n"},
+		{false, "", "outside: allow\n"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(edits); i++)
+		edit_view(t, scopes, edits[i].permitted, edits[i].old, edits[i].new);
+	for (int g = 0; g < GROUPS; g++) {
+		const char *head = TEXT("group %s {", groups[g].name);
+
+		if (sees_group(t, g))
+			edit_view(t, scopes, owns_group(t, g), head, TEXT("%s ::1,", head));
+		else
+			edit_view(t, scopes, false, "", TEXT("%s }\n", head));
+	}
+}
+
+/* A message that quotes a name stays just if the editor sees that name, or has sent it. */
+static void redact_message(const struct scope *scope, const char *name, bool visible)
+{
+	const char *const messages[] = {TEXT("there is no group %s.", name),
+					TEXT("%s: wrong", name), TEXT("see '%s/web'", name),
+					TEXT("not %s.1", name)};
+	const char *const requests[] = {name, TEXT("\"%s: drop\"", name),
+					TEXT("x%s %sx", name, name), NULL};
+	const char *message = messages[below(ARRAY_SIZE(messages))];
+	const size_t request = below(ARRAY_SIZE(requests));
+	_cleanup_json_ json_t *reply =
+		json_pack("{s:s, s:[s], s:[{s:s, s:s}]}", "error", message, "errors", message,
+			  "obstacles", "host", "h1", "text", message);
+	_cleanup_free_ char *shown = NULL;
+
+	redact_messages(scope, requests[request], reply);
+	shown = json_dumps(reply, 0);
+	CHECK(or_show((strstr(shown, name) != NULL) == (visible || request < 2), message));
+}
+
+static void use_scopes(void)
+{
+	struct scope scopes[TENANTS] = {};
+
+	for (int t = 0; t < TENANTS; t++) {
+		scopes[t].user = &tenants[t].editor;
+		CHECK(scope_read_active(&scopes[t], "t") == 0);
+	}
+	log_set_level(LOG_CRIT);
+	for (int t = 0; t < TENANTS; t++) {
+		edit_views(t, scopes);
+		for (int g = 0; g < GROUPS; g++)
+			redact_message(&scopes[t], groups[g].name, sees_group(t, g));
+		for (int v = 0; v < VPORTS; v++)
+			redact_message(&scopes[t], vports[v].name, owns_vport(t, v));
+		for (int other = 0; other < TENANTS; other++) {
+			redact_message(&scopes[t], tenants[other].tier, other == t);
+			redact_message(&scopes[t], tenants[other].service, other == t);
+		}
+	}
+	log_set_level(LOG_INFO);
+	for (int t = 0; t < TENANTS; t++)
+		scope_free(&scopes[t]);
+}
+
 static void run_round(void)
 {
 	set_up_site();
+	use_scopes();
 	for (int t = 0; t < TENANTS; t++) {
 		read_lists(t);
 		watch_drops(t);
@@ -518,6 +670,8 @@ static void run_round(void)
 			use_group(t, g);
 		for (int v = 0; v < VPORTS; v++)
 			use_vport(t, v);
+		for (int v = t; v < VPORTS; v += TENANTS)
+			use_wide_arguments(t, v);
 	}
 	/* The control: the same checks find fault with an unfiltered list. */
 	CHECK(does("-j group list") && foreign_name(0, printed, ""));
