@@ -515,7 +515,7 @@ static void handle_tick(struct dfwd *d)
 	bridges_tick(&d->bridges);
 	bridge_guard_tick(&d->bridge_guard);
 	flow_log_tick(&d->flow_log);
-	send_late_replies(d);
+	flow_log_send_replies(&d->flow_log);
 	sweep_some(&d->sweep);
 	realise_tidy(&d->realised);
 	live_tidy(&d->realised.live, &d->object);

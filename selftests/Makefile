@@ -58,6 +58,7 @@ $(call tests,etcd_% history_% secure_% xport_% vport_forms): $(B)/san/sync.a
 $(call tests,ctl_% import_%): $(B)/san/ctl.a
 $(call tests,kubernetes): $(call san,$(KUBERNETES))
 $(call tests,platform_files): $(call san,follow/core/files.c follow/core/values.c)
+$(call tests,host_queries): $(call san,sync/daemon/queries.c) $(B)/san/sync.a
 $(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a
 
@@ -163,7 +164,7 @@ FUZZ_CFLAGS := -std=gnu17 -g -O1 -fsanitize=address,undefined -fno-sanitize-reco
 FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
 SEARCHERS := $(FUZZERS:%=$(B)/fuzz/%)
 REPLAYS := $(FUZZERS:%=$(S)/fuzz/%)
-FUZZED := $(LIBRARY) $(SYNC_PARTS) $(CTL_PARTS) selftests/lib/installer.c
+FUZZED := sync/daemon/queries.c $(LIBRARY) $(SYNC_PARTS) $(CTL_PARTS) selftests/lib/installer.c
 FUZZED += $(sort $(KUBERNETES) $(filter-out %/main.c,$(SOURCES_dfw-follow)))
 fuzzed = $(patsubst %.c,$(B)/fuzz/obj/%.o,$(1))
 $(B)/fuzz/obj/%.o: %.c | $(GENERATED_HEADERS)

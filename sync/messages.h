@@ -99,15 +99,20 @@ static inline bool digest_equal(const struct digest *a, const struct digest *b)
 	F(slice, data)
 
 /* Between daemons, beside the core: see <sync/daemon/queries.h>. */
-#define FIELDS_QUERY(F)                                          \
-	F(u64, id)                                               \
-	F(u32, offset) /* bytes of the answer received so far */ \
+#define FIELDS_QUERY(F)                                           \
+	F(u64, id)                                                \
+	F(u8, repeated)	 /* the requester has seen no progress */ \
+	F(u32, received) /* bytes of the answer that it has */    \
+	F(u32, offset)                                            \
+	F(u32, total)                                             \
 	F(slice, text)
-#define FIELDS_ANSWER(F)                    \
-	F(u64, id)                          \
-	F(u32, status) /* 0, or an errno */ \
-	F(u32, offset)                      \
-	F(u32, total)                       \
+#define FIELDS_QUERY_RESUME(F) \
+	F(u64, id)             \
+	F(u32, offset) /* bytes of the request that have arrived */
+#define FIELDS_ANSWER(F) \
+	F(u64, id)       \
+	F(u32, offset)   \
+	F(u32, total)    \
 	F(slice, text)
 
 /* M(type on the wire, ENUMERATOR, struct) */
@@ -129,7 +134,8 @@ static inline bool digest_equal(const struct digest *a, const struct digest *b)
 	M(48, OBJECT_GET, object_get)     \
 	M(49, OBJECT, object)             \
 	M(96, QUERY, query_message)       \
-	M(97, ANSWER, answer_message)
+	M(97, ANSWER, answer_message)     \
+	M(98, QUERY_RESUME, query_resume)
 
 enum message_type {
 #define MESSAGE_ENUM(number, symbol, name) MESSAGE_##symbol = number,

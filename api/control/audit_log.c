@@ -104,7 +104,7 @@ static json_t *logged_value(const char *key, json_t *value)
 json_t *audit_begin(const char *operation, const json_t *request)
 {
 	/* Whole policies are in the history. The others are the protocol's own. */
-	static const char left_out[] = ",files,who,base,base_object,sender,offset,";
+	static const char left_out[] = ",files,who,base,base_object,sender,";
 	const json_t *given = json_object_get(request, "arguments");
 	json_t *arguments = json_object(), *value;
 	char time[EVENT_TIME_LEN], word[40];
@@ -115,15 +115,11 @@ json_t *audit_begin(const char *operation, const json_t *request)
 		    !strstr(left_out, word) && !json_is_null(value) &&
 		    json_object_size(arguments) < MOST_ARGUMENTS)
 			json_object_set_new(arguments, key, logged_value(key, value));
-	return json_pack(
-		"{s:s, s:o, s:s?, s:s, s:o, s:b}", "time",
-		event_time(event_time_us(monotonic_ns()), time), "who",
-		clipped_text(json_text(request, "by"), NAME_BYTES), "from",
-		json_text(request, "from"), "operation", operation, "arguments", arguments, "idle",
-		json_is_true(json_object_get(given, "dry_run")) ||
-			json_number(given, "bytes") - (json_int_t)json_string_length(
-							      json_object_get(given, "text")) >
-				json_number(given, "offset"));
+	return json_pack("{s:s, s:o, s:s?, s:s, s:o, s:b}", "time",
+			 event_time(event_time_us(monotonic_ns()), time), "who",
+			 clipped_text(json_text(request, "by"), NAME_BYTES), "from",
+			 json_text(request, "from"), "operation", operation, "arguments", arguments,
+			 "idle", json_is_true(json_object_get(given, "dry_run")));
 }
 
 bool audit_end(json_t *entry, const json_t *reply)

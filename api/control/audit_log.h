@@ -23,11 +23,11 @@
 const char *audit_user(void);
 /* Lets audit_user() return "NAME@HOST/TOKEN" for a user of the API, until `name` is NULL. */
 void audit_act_as(const char *name, const char *token_id);
-/* Returns the beginning of an entry for a request as in control.h. Long arguments are shortened.
+/* Returns the beginning of an entry for a request as in envelope.h. Long arguments are shortened.
  * NULL: no memory. */
 json_t *audit_begin(const char *operation, const json_t *request);
-/* Completes the entry by the reply, as in control.h. Returns false if the request has succeeded
- * without a change: a dry run, a repetition, or a part before the last. */
+/* Completes the entry by the reply, as in envelope.h. Returns false if the request has succeeded
+ * without a change: a dry run or a repetition. */
 bool audit_end(json_t *entry, const json_t *reply);
 /* Writes a complete entry to the log of this process. */
 void audit_tell(const json_t *entry);

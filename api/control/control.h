@@ -3,17 +3,7 @@
 #define DFW_CONTROL_H
 
 /*
- * How dfwctl speaks to dfwd: nanomsg REQ/REP over ipc, JSON both ways, one request at a time.
- *
- *   request  {"command": "vport-add", "arguments": {...}, "by": "USER@HOST"}
- *   reply    {"status": 0, "result": {...}}                         done
- *            {"status": 1, "error": "the reason"}                   failed, nothing changed
- *            {"status": 2, "error": "...", "errors": ["f:1:2: ..."]} wrong input, nothing changed
- *
- * A failed reply may also have a "code", see error_code.h.
- * The commands are the operations that api/ops/list.h gives to the daemon.
- * Their rows list the arguments. To a request of another host dfwsyncd adds "from", its name,
- * and "operator": whether its certificate has that role. "by" is for the audit log.
+ * dfwctl speaks to the daemons by nanomsg REQ/REP over ipc. envelope.h has the messages.
  *
  * Events are published (nanomsg PUB/SUB) as one JSON object a message, after a topic of two bytes:
  * "f ", flows; "v ", logged verdicts; "d ", drops; "a ", learned addresses; "s ", the daemon's own

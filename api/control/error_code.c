@@ -4,9 +4,9 @@
 
 #include "error_code.h"
 
-ENUM_DEFINE(error_code, [ERROR_FORBIDDEN] = "forbidden", [ERROR_LOCKOUT] = "lockout",
-	    [ERROR_PRECONDITION] = "precondition", [ERROR_STALE] = "stale",
-	    [ERROR_HOST_DOWN] = "host-down");
+ENUM_DEFINE(error_code, [ERROR_OTHER] = "unknown", [ERROR_FORBIDDEN] = "forbidden",
+	    [ERROR_LOCKOUT] = "lockout", [ERROR_PRECONDITION] = "precondition",
+	    [ERROR_STALE] = "stale", [ERROR_HOST_DOWN] = "host-down");
 
 static const struct {
 	enum error_code code;

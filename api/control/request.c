@@ -16,7 +16,7 @@
 #include "request.h"
 #include "audit_log.h"
 #include "control.h"
-#include "json.h"
+#include "envelope.h"
 #include "util.h"
 
 #define POLL_MS	       10  /* while connecting */
@@ -340,10 +340,11 @@ static int send_request(const struct connection *to, const json_t *request)
 int daemon_request(const char *instance, enum daemon_id daemon, const char *command,
 		   json_t *arguments, json_t **reply)
 {
-	_cleanup_json_ json_t *request =
-		json_pack("{s:s, s:o, s:o*}", "command", command, "arguments",
-			  arguments ? arguments : json_object(), "by", json_string(audit_user()));
-	_cleanup_close_ int fd = request ? connect_daemon(instance, daemon) : -ENOMEM;
+	_cleanup_json_ json_t *owned = arguments ? arguments : json_object();
+	const struct rpc_request envelope = {
+		.command = command, .arguments = owned, .by = audit_user()};
+	_cleanup_json_ json_t *request = rpc_request_encode(&envelope);
+	_cleanup_close_ int fd = connect_daemon(instance, daemon);
 	const struct connection to = {instance, daemon, fd};
 	int r = fd < 0 ? fd : send_request(&to, request);
 

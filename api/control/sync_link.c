@@ -11,6 +11,16 @@
 #include "sync_link.h"
 #include "util.h"
 
+#define IN_MEMFD "+"
+
+/* A packet that waits to be sent; owns its descriptors. */
+struct queued_packet {
+	struct queued_packet *next;
+	int fds[SYNC_LINK_FDS];
+	size_t nr_fds;
+	char text[];
+};
+
 /* Space for the descriptors of a packet, as SCM_RIGHTS carries them. */
 union fds_message {
 	char bytes[CMSG_SPACE(sizeof(int) * SYNC_LINK_FDS)];
@@ -53,10 +63,17 @@ int sync_link_connect(const char *run_dir, int *fd)
 	return link_socket(run_dir, false, fd);
 }
 
+static void free_queued(struct queued_packet *packet)
+{
+	for (size_t i = 0; i < packet->nr_fds; i++)
+		close(packet->fds[i]);
+	free(packet);
+}
+
 /* Removes the first of the queued packets. */
 static void dequeue_packet(struct sync_link *link)
 {
-	struct link_packet *packet = link->first;
+	struct queued_packet *packet = link->first;
 
 	link->first = packet->next;
 	if (!link->first)
@@ -64,8 +81,7 @@ static void dequeue_packet(struct sync_link *link)
 	link->nr_waiting--;
 	if (packet->nr_fds > 0)
 		link->nr_waiting_fds--;
-	link_packet_clear(packet);
-	free(packet);
+	free_queued(packet);
 }
 
 void sync_link_close(struct sync_link *link)
@@ -78,19 +94,13 @@ void sync_link_close(struct sync_link *link)
 /* ---- Sending --------------------------------------------------------------------------------- */
 
 /* Sends one packet. -EAGAIN: the socket is full. */
-static int send_now(const struct sync_link *link, const json_t *json, const int *fds, size_t nr_fds)
+static int send_now(const struct sync_link *link, const char *text, const int *fds, size_t nr_fds)
 {
-	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
 	union fds_message control = {};
-	struct iovec iov = {.iov_base = text};
+	struct iovec iov = {.iov_base = (char *)text, .iov_len = strlen(text)};
 	struct msghdr message = {.msg_iov = &iov, .msg_iovlen = 1};
 	struct cmsghdr *rights;
 
-	if (!text)
-		return -ENOMEM;
-	iov.iov_len = strlen(text);
-	if (iov.iov_len > SYNC_LINK_BYTES)
-		return -EMSGSIZE;
 	if (nr_fds) {
 		message.msg_control = control.bytes;
 		message.msg_controllen = CMSG_SPACE(nr_fds * sizeof(int));
@@ -109,14 +119,14 @@ static int send_now(const struct sync_link *link, const json_t *json, const int 
 }
 
 /* Appends a packet to the queue, with copies of the descriptors. */
-static int queue_packet(struct sync_link *link, json_t *json, const int *fds, size_t nr_fds)
+static int queue_packet(struct sync_link *link, const char *text, const int *fds, size_t nr_fds)
 {
-	struct link_packet *packet;
+	struct queued_packet *packet;
 
 	if (link->nr_waiting == SYNC_LINK_WAITING ||
 	    (nr_fds && link->nr_waiting_fds == SYNC_LINK_WAITING_FDS))
 		return -ENOBUFS;
-	packet = calloc(1, sizeof(*packet));
+	packet = calloc(1, sizeof(*packet) + strlen(text) + 1);
 	if (!packet)
 		return -ENOMEM;
 	for (; packet->nr_fds < nr_fds; packet->nr_fds++) {
@@ -124,12 +134,11 @@ static int queue_packet(struct sync_link *link, json_t *json, const int *fds, si
 		if (packet->fds[packet->nr_fds] < 0) {
 			int r = -errno;
 
-			link_packet_clear(packet);
-			free(packet);
+			free_queued(packet);
 			return r;
 		}
 	}
-	packet->json = json_incref(json);
+	strcpy(packet->text, text);
 	if (link->last)
 		link->last->next = packet;
 	else
@@ -141,38 +150,57 @@ static int queue_packet(struct sync_link *link, json_t *json, const int *fds, si
 	return 0;
 }
 
-int sync_link_send(struct sync_link *link, json_t *json, const int *fds, size_t nr_fds)
+static int send_or_queue(struct sync_link *link, const char *text, const int *fds, size_t nr_fds)
 {
-	_cleanup_json_ json_t *owned = json;
-	int r = 0;
-
-	if (link->fd < 0)
-		return -ENOTCONN;
-	if (!owned)
-		return -ENOMEM;
 	if (!link->first) {
-		r = send_now(link, owned, fds, nr_fds);
+		const int r = send_now(link, text, fds, nr_fds);
+
 		if (r != -EAGAIN)
 			return r;
 	}
-	return queue_packet(link, owned, fds, nr_fds);
+	return queue_packet(link, text, fds, nr_fds);
 }
 
-int sync_link_send_text(struct sync_link *link, json_t *json, const json_t *text)
+static int send_in_memfd(struct sync_link *link, const char *text, const int *fds, size_t nr_fds)
+{
+	_cleanup_close_ int memfd = memfd_create("dfw", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+	int all[SYNC_LINK_FDS];
+
+	if (memfd < 0)
+		return -errno;
+	if (write_all(memfd, text, strlen(text)) < 0)
+		return -ENOMEM;
+	/* The seals let the reader rely on the length. */
+	if (fcntl(memfd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL) < 0)
+		return -errno;
+	for (size_t i = 0; i < nr_fds; i++)
+		all[i] = fds[i];
+	all[nr_fds] = memfd;
+	return send_or_queue(link, IN_MEMFD, all, nr_fds + 1);
+}
+
+int sync_link_send(struct sync_link *link, json_t *json, const int *fds, size_t nr_fds)
 {
 	_cleanup_json_ json_t *owned = json;
-	_cleanup_close_ int fd = -1;
-	int r = json_memfd(text, &fd);
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
 
-	if (r < 0)
-		return r;
-	return sync_link_send(link, json_incref(owned), &fd, 1);
+	if (link->fd < 0)
+		return -ENOTCONN;
+	text = json_compact(owned, &bytes);
+	if (!text)
+		return -ENOMEM;
+	if (bytes > SYNC_LINK_TEXT_MAX)
+		return -EMSGSIZE;
+	if (bytes > SYNC_LINK_BYTES)
+		return send_in_memfd(link, text, fds, nr_fds);
+	return send_or_queue(link, text, fds, nr_fds);
 }
 
 int sync_link_flush(struct sync_link *link)
 {
 	while (link->first) {
-		int r = send_now(link, link->first->json, link->first->fds, link->first->nr_fds);
+		int r = send_now(link, link->first->text, link->first->fds, link->first->nr_fds);
 
 		if (r < 0) {
 			if (r == -EAGAIN)
@@ -196,6 +224,37 @@ static void take_fds(struct msghdr *message, struct link_packet *packet)
 		packet->nr_fds = (header->cmsg_len - CMSG_LEN(0)) / sizeof(int);
 		memcpy(packet->fds, CMSG_DATA(header), packet->nr_fds * sizeof(int));
 	}
+}
+
+/* Returns the JSON in a sealed memfd, or NULL. Any other file could shrink while it is mapped. */
+static json_t *read_memfd(int fd)
+{
+	const int seals = fcntl(fd, F_GET_SEALS);
+	struct stat stat;
+	json_t *json;
+	void *bytes;
+
+	if (seals < 0 || !(seals & F_SEAL_SHRINK))
+		return NULL;
+	if (fstat(fd, &stat) < 0 || stat.st_size <= 0 || stat.st_size > SYNC_LINK_TEXT_MAX)
+		return NULL;
+	bytes = mmap(NULL, (size_t)stat.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
+	if (bytes == MAP_FAILED)
+		return NULL;
+	json = json_loadb(bytes, (size_t)stat.st_size, JSON_ALLOW_NUL, NULL);
+	munmap(bytes, (size_t)stat.st_size);
+	return json;
+}
+
+/* Returns the message of a packet with these bytes, or NULL. */
+static json_t *read_message(struct link_packet *packet, const char *bytes, size_t nr)
+{
+	_cleanup_close_ int memfd = -1;
+
+	if (bytes[0] != IN_MEMFD[0] || !packet->nr_fds)
+		return json_loadb(bytes, nr, JSON_ALLOW_NUL, NULL);
+	memfd = packet->fds[--packet->nr_fds];
+	return read_memfd(memfd);
 }
 
 int sync_link_receive(const struct sync_link *link, struct link_packet *packet)
@@ -222,7 +281,7 @@ int sync_link_receive(const struct sync_link *link, struct link_packet *packet)
 	}
 	take_fds(&message, packet);
 	if (nr > 0 && !(message.msg_flags & (MSG_TRUNC | MSG_CTRUNC)))
-		packet->json = json_loadb(bytes, (size_t)nr, 0, NULL);
+		packet->json = read_message(packet, bytes, (size_t)nr);
 	if (json_is_object(packet->json))
 		return 0;
 	link_packet_clear(packet);
@@ -237,42 +296,4 @@ void link_packet_clear(struct link_packet *packet)
 	while (packet->nr_fds)
 		close(packet->fds[--packet->nr_fds]);
 	packet->json = NULL;
-}
-
-/* ---- Texts ----------------------------------------------------------------------------------- */
-
-int json_memfd(const json_t *json, int *fd)
-{
-	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
-	_cleanup_close_ int new = memfd_create("dfw", MFD_CLOEXEC | MFD_ALLOW_SEALING);
-
-	if (new < 0)
-		return -errno;
-	if (!text || write_all(new, text, strlen(text)) < 0)
-		return -ENOMEM;
-	/* The seals let the reader rely on the length. */
-	if (fcntl(new, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL) < 0)
-		return -errno;
-	*fd = TAKE_FD(new);
-	return 0;
-}
-
-int link_packet_text(const struct link_packet *packet, json_t **text)
-{
-	struct stat stat;
-	void *bytes;
-
-	if (packet->nr_fds == 0 || fstat(packet->fds[0], &stat) < 0 || stat.st_size <= 0 ||
-	    !(fcntl(packet->fds[0], F_GET_SEALS) & F_SEAL_SHRINK))
-		return -EBADMSG;
-	if (stat.st_size > SYNC_LINK_TEXT_MAX)
-		return -EFBIG;
-	bytes = mmap(NULL, (size_t)stat.st_size, PROT_READ, MAP_PRIVATE, packet->fds[0], 0);
-	if (bytes == MAP_FAILED)
-		return -errno;
-	*text = json_loadb(bytes, (size_t)stat.st_size, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
-	munmap(bytes, (size_t)stat.st_size);
-	if (*text)
-		return 0;
-	return -EBADMSG;
 }

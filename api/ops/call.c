@@ -25,15 +25,6 @@ const struct operation *operation_find(const char *name)
 	return NULL;
 }
 
-const struct operation *operation_for_hosts(const char *name)
-{
-	const struct operation *operation = operation_find(name);
-
-	if (!operation || operation->allowed_hosts == NO_OTHER_HOST)
-		return NULL;
-	return operation;
-}
-
 enum dfw_status dfw_call(const struct dfw_context *context, const char *name, json_t *arguments,
 			 json_t **reply)
 {

@@ -14,27 +14,24 @@ uint64_t counter_by_name(const struct u64_map *counters, const char *name)
 }
 
 /* Adds the state of this host's policies to dfwsyncd's answer. */
-static int add_policy_state(const struct dfw_context *context, const json_t *arguments,
-			    json_t *answers, json_t **result)
+static int add_policy_state(const struct dfw_context *context, struct arena *arena,
+			    const struct empty *arguments,
+			    const struct cluster_status_answers *answers,
+			    struct cluster_status *result)
 {
-	const json_t *answer = json_object_get(json_array_get(answers, 0), "answer");
-	_cleanup_arena_ struct arena arena = {};
-	struct cluster_status status;
-
 	(void)arguments;
-	if (record_decode(cluster_status, answer, &arena, &status) < 0)
-		return daemon_fail(context, DFWSYNCD, -EBADMSG);
-	status.confirm_left_s = saved_policies_read(context->instance, &arena, &status.policies);
-	*result = record_encode(cluster_status, &status);
+	*result = *answers->items[0].result;
+	result->confirm_left_s = saved_policies_read(context->instance, arena, &result->policies);
 	return 0;
 }
+OPERATION_MERGES(cluster_status, add_policy_state);
 
 const struct operation operation_cluster_status = {
 	.name = "cluster-status",
 	.help = "the hosts of the cluster and its policy",
 	.signature = signature_of_cluster_status,
 	.runner = IN_DFWSYNCD,
-	.merge = add_policy_state,
+	.merge = merge_of_cluster_status,
 };
 
 /* One host's part of cluster-status. */

@@ -4,6 +4,7 @@
 
 /* The records of the operations on the cluster and its members. */
 
+#include "api/control/envelope.h"
 #include "operation.h"
 
 /* ---- Requests to other hosts ----------------------------------------------------------------- */
@@ -15,9 +16,28 @@
 	F(json, answer, VIEWER, "the result of the operation", .omit_empty = true)      \
 	F(optional_string, error, VIEWER, "why there is no answer", .omit_empty = true) \
 	F(i64, status, VIEWER, "that reason as a negative errno")                       \
+	F(optional_rpc_reply, reply, VIEWER, "if the operation has run and failed",     \
+	  .omit_empty = true)                                                           \
 	F(i64, took_us, VIEWER, "the round-trip time")                                  \
 	F(i64, at_us, VIEWER, "the arrival of the answer, by CLOCK_MONOTONIC")
 RECORD_DECLARE(query_outcome, QUERY_OUTCOME_FIELDS);
+
+#define ASK_ARGUMENTS_FIELDS(F)                                                    \
+	F(string, command, OPERATOR, "the name of an operation", .required = true) \
+	F(json, arguments, OPERATOR, "its arguments")                              \
+	F(optional_string, host, OPERATOR, "the host to ask; null: all but this one")
+RECORD_DECLARE(ask_arguments, ASK_ARGUMENTS_FIELDS);
+
+#define LOCATE_ARGUMENTS_FIELDS(F) F(string, vport, OPERATOR, "name of the vport")
+RECORD_DECLARE(locate_arguments, LOCATE_ARGUMENTS_FIELDS);
+
+#define VPORT_LOCATION_FIELDS(F)                                                  \
+	F(optional_string, host, OPERATOR, "its owner; null: this host, or none") \
+	F(boolean, lost, OPERATOR, "the cluster has lost that host")
+RECORD_DECLARE(vport_location, VPORT_LOCATION_FIELDS);
+
+OPERATION_DECLARE(ask, ask_arguments, query_outcome_list);
+OPERATION_DECLARE(locate, locate_arguments, vport_location);
 
 /* ---- A member -------------------------------------------------------------------------------- */
 

@@ -117,33 +117,27 @@ static int list_groups(const struct dfw_context *context, struct arena *arena,
 OPERATION_RUNS(group_list, list_groups);
 
 /* Lists each group once, with the highest count: added members are mostly the same on all hosts. */
-static int merge_groups(const struct dfw_context *context, const json_t *arguments, json_t *answers,
-			json_t **result)
+static int merge_groups(const struct dfw_context *context, struct arena *arena,
+			const struct empty *arguments, const struct group_list_answers *answers,
+			struct group_summary_list *result)
 {
-	_cleanup_arena_ struct arena arena = {};
-	struct group_summary_list all = {};
 	struct hash_table positions = {};
-	const json_t *entry;
-	size_t i;
 
 	(void)context, (void)arguments;
-	json_array_foreach (answers, i, entry) {
-		struct group_summary_list groups;
-
-		record_decode(group_summary_list, json_object_get(entry, "answer"), &arena,
-			      &groups);
-		list_for_each (group, &groups) {
+	list_for_each (answer, answers) {
+		list_for_each (group, answer->result) {
 			uint32_t at;
 
-			if (table_number(&arena, &positions, group->name, strlen(group->name), &at))
-				*list_push(&arena, &all) = *group;
+			if (table_number(arena, &positions, group->name, strlen(group->name), &at))
+				*list_push(arena, result) = *group;
 			else
-				all.items[at].added = MAX(all.items[at].added, group->added);
+				result->items[at].added =
+					MAX(result->items[at].added, group->added);
 		}
 	}
-	*result = record_encode(group_summary_list, &all);
 	return 0;
 }
+OPERATION_MERGES(group_list, merge_groups);
 
 const struct operation operation_group_list = {
 	.name = "group-list",
@@ -153,7 +147,7 @@ const struct operation operation_group_list = {
 	.route = ROUTE_ALL,
 	.allowed_hosts = ANY_HOST,
 	.run = stub_group_list,
-	.merge = merge_groups,
+	.merge = merge_of_group_list,
 };
 
 /* ---- group-show on one host ------------------------------------------------------------------ */
@@ -463,31 +457,26 @@ static int by_vport(const void *a, const void *b)
 }
 
 /* Lists each member once, and its contents once each, by vport. */
-static int merge_group(const struct dfw_context *context, const json_t *arguments, json_t *answers,
-		       json_t **result)
+static int merge_group(const struct dfw_context *context, struct arena *arena,
+		       const struct group_show_arguments *arguments,
+		       const struct group_show_answers *answers, struct listed_member_list *result)
 {
 	_cleanup_free_ char *own = own_host_name(context->instance);
-	_cleanup_arena_ struct arena arena = {};
-	struct group_union all = {.arena = &arena};
-	const json_t *entry;
-	size_t i;
+	struct group_union all = {.arena = arena};
 
 	(void)arguments;
-	json_array_foreach (answers, i, entry) {
-		const bool with_vports =
-			context->host || !own || streq(json_text(entry, "host"), own);
-		struct listed_member_list members;
+	list_for_each (answer, answers) {
+		const bool with_vports = context->host || !own || streq(answer->origin.host, own);
 
-		record_decode(listed_member_list, json_object_get(entry, "answer"), &arena,
-			      &members);
-		list_for_each (member, &members)
+		list_for_each (member, answer->result)
 			unite_member(&all, member, with_vports);
 	}
 	list_for_each (member, &all.members)
 		list_sort(&member->contents, by_vport);
-	*result = record_encode(listed_member_list, &all.members);
+	*result = all.members;
 	return 0;
 }
+OPERATION_MERGES(group_show, merge_group);
 
 const struct operation operation_group_show = {
 	.name = "group-show",
@@ -496,5 +485,5 @@ const struct operation operation_group_show = {
 	.route = ROUTE_ALL,
 	.allowed_hosts = ANY_HOST,
 	.run = stub_group_show,
-	.merge = merge_group,
+	.merge = merge_of_group_show,
 };

@@ -55,23 +55,21 @@ const struct operation operation_migrate_prepare = {
 };
 
 /* Adds to dfwsyncd's answer whether the vport is open, that is, unfiltered, on its new host. */
-static int merge_arrival(const struct dfw_context *context, const json_t *arguments,
-			 json_t *answers, json_t **result)
+static int merge_arrival(const struct dfw_context *context, struct arena *arena,
+			 const struct migrate_activate_arguments *arguments,
+			 const struct migrate_activate_answers *answers,
+			 struct migration_step *result)
 {
-	const struct dfw_context at = context_at(context, answers);
-	const json_t *answer = json_object_get(json_array_get(answers, 0), "answer");
-	_cleanup_arena_ struct arena arena = {};
-	_cleanup_json_ json_t *vport = NULL;
-	struct migration_step step;
+	const struct dfw_context at = context_at(context, &answers->items[0].origin);
+	json_t *vport = NULL;
 
-	if (record_decode(migration_step, answer, &arena, &step) < 0)
-		return daemon_fail(context, DFWSYNCD, -EBADMSG);
-	dfw_run(&at, OPERATION(vport_read_back),
-		json_pack("{s:O}", "name", json_object_get(arguments, "vport")), &vport);
-	step.open = json_text(vport, "open");
-	*result = record_encode(migration_step, &step);
+	dfw_run(&at, OPERATION(vport_read_back), json_pack("{s:s}", "name", arguments->vport),
+		&vport);
+	*result = *answers->items[0].result;
+	result->open = json_text(arena_take_json(arena, vport), "open");
 	return 0;
 }
+OPERATION_MERGES(migrate_activate, merge_arrival);
 
 const struct operation operation_migrate_begin = {
 	.name = "migrate-begin",
@@ -123,7 +121,7 @@ const struct operation operation_migrate_activate = {
 	.vport = "vport",
 	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWSYNCD,
-	.merge = merge_arrival,
+	.merge = merge_of_migrate_activate,
 };
 
 const struct operation operation_migrate_status = {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks of arguments, and the usual way to merge answers. */
+/* Describes an operation by its row, and checks its arguments. */
 #include "operation.h"
 
 const char *operation_audit_name(const struct operation *operation)
@@ -87,33 +87,6 @@ json_t *operation_arguments(const struct operation *operation, const json_t *mem
 		if (operation_argument(operation, name) && !json_is_null(value))
 			json_object_set(arguments, name, value);
 	return arguments;
-}
-
-/* Sets the element's "host" to that of an entry of `answers`, in a cluster. Returns the element. */
-static json_t *with_host(json_t *element, const json_t *entry)
-{
-	if (json_text(entry, "host"))
-		json_object_set(element, "host", json_object_get(entry, "host"));
-	return element;
-}
-
-int merge_by_host(const struct dfw_context *context, const json_t *arguments, json_t *answers,
-		  json_t **result)
-{
-	json_t *entry, *element;
-	size_t i, k;
-
-	(void)context, (void)arguments;
-	*result = json_array();
-	json_array_foreach (answers, i, entry) {
-		json_t *answer = json_object_get(entry, "answer");
-
-		if (json_is_object(answer))
-			json_array_append(*result, with_host(answer, entry));
-		json_array_foreach (answer, k, element)
-			json_array_append(*result, with_host(element, entry));
-	}
-	return 0;
 }
 
 struct sorted_element {

@@ -41,11 +41,27 @@ enum runner {
  * object. Returns 0 and sets *result, or returns fail(): -EINVAL is wrong input. */
 typedef int operation_run(const struct dfw_context *context, const json_t *arguments,
 			  json_t **result);
-/* Makes *result from one or more `answers`: [{"host", "answer", "took_us", "at_us"}], sorted by
- * host. "host" is null outside a cluster. "at_us" is the arrival, of CLOCK_MONOTONIC. An answer of
- * another host may have any form. Returns 0 or fail(). */
-typedef int operation_merge(const struct dfw_context *context, const json_t *arguments,
-			    json_t *answers, json_t **result);
+
+/* Where and when an answer was given. */
+struct answer_origin {
+	const char *host; /* NULL outside a cluster */
+	int64_t took_us;
+	int64_t at_us; /* its arrival, by CLOCK_MONOTONIC */
+};
+
+/* The layout of each struct NAME_answers. */
+struct any_answers {
+	struct any_answer {
+		struct answer_origin origin;
+		void *result;
+	} *items;
+	size_t nr;
+};
+
+/* Fills the empty *result from the hosts' decoded answers. See OPERATION_MERGES(). */
+typedef int operation_merge(const struct dfw_context *context, struct arena *arena,
+			    const json_t *arguments, const struct any_answers *answers,
+			    void *result);
 
 struct signature {
 	const struct value_type *arguments; /* a record */
@@ -61,13 +77,19 @@ struct operation {
 	/* For a step of another operation: that operation's name, which the audit log shows. */
 	const char *audited_as;
 	bool costly; /* hosts that are no operators get a tenth of dfwd's time for such rows */
+	bool large_request; /* those hosts may send it 4 MiB instead of 32 KiB */
+	bool link_only;	    /* only the other daemon of this host may ask for it, see link.h */
+	/* dfwd runs it for a local caller that cannot read the pins. That takes CAP_SYS_ADMIN,
+	 * which a follower in a container does without. */
+	bool proxied;
 	enum route route;
 	const char *vport; /* the argument that names the vport, for ROUTE_OWNER and ROUTE_ALL */
 	enum allowed_hosts allowed_hosts;
 	enum runner runner;
 	int timeout_ms; /* how long another host may take; 0: some seconds */
 	operation_run *run;
-	operation_merge *merge; /* NULL: the only answer; for ROUTE_ALL, `answers` as they are */
+	operation_merge *merge; /* NULL: the only answer; for ROUTE_ALL, each host's answer */
+	const struct value_type *answer; /* the type that `merge` gets, if it is not the result's */
 };
 
 /* The row operation_NAME. */
@@ -78,13 +100,6 @@ struct operation {
 	})
 
 /* ---- Typed calls ----------------------------------------------------------------------------- */
-
-/* Where and when an answer was given. */
-struct answer_origin {
-	const char *host; /* NULL outside a cluster */
-	int64_t took_us;
-	int64_t at_us; /* its arrival, by CLOCK_MONOTONIC */
-};
 
 /* Declares an operation with the types of its arguments and its result. */
 #define OPERATION_DECLARE(name, argument_type, result_type)                            \
@@ -143,14 +158,56 @@ struct answer_origin {
 #define OPERATION_RUNS(name, handler) \
 	OPERATION_STUB(stub_##name, name, const struct dfw_context *, handler)
 
+/*
+ * Defines merge_of_NAME, the `merge` of an operation, from
+ *
+ *	int handler(context, arena, const ARGUMENTS *, const struct NAME_answers *, RESULT *)
+ *
+ * The answers are sorted by host. The handler returns 0 or fail().
+ */
+#define OPERATION_MERGES(name, handler)                                                           \
+	static int merge_of_##name(const struct dfw_context *context, struct arena *arena,        \
+				   const json_t *request, const struct any_answers *untyped,      \
+				   void *result)                                                  \
+	{                                                                                         \
+		const struct name##_answers answers = {(void *)untyped->items, untyped->nr};      \
+		arguments_of_##name arguments;                                                    \
+		int r = value_decode(signature_of_##name().arguments, request, NULL, arena,       \
+				     &arguments);                                                 \
+                                                                                                  \
+		if (r < 0)                                                                        \
+			return r;                                                                 \
+		return handler(context, arena, &arguments, &answers, (result_of_##name *)result); \
+	}                                                                                         \
+	extern const struct operation operation_##name
+
+/* Appends the items of each host's list to *list, and in a cluster sets their `host`. */
+#define join_by_host(arena, answers, list)                                      \
+	list_for_each (joined_answer, answers)                                  \
+		list_for_each (joined_item, joined_answer->result) {            \
+			if (joined_answer->origin.host)                         \
+				joined_item->host = joined_answer->origin.host; \
+			*list_push(arena, list) = *joined_item;                 \
+		}
+
+/* Defines a merge_of_NAME that does only that. */
+#define OPERATION_JOINS(name)                                                                  \
+	static int join_##name(const struct dfw_context *context, struct arena *arena,         \
+			       const arguments_of_##name *arguments,                           \
+			       const struct name##_answers *answers, result_of_##name *result) \
+	{                                                                                      \
+		(void)context, (void)arguments;                                                \
+		join_by_host(arena, answers, result);                                          \
+		return 0;                                                                      \
+	}                                                                                      \
+	OPERATION_MERGES(name, join_##name)
+
 /* ---- call.c ---------------------------------------------------------------------------------- */
 
 extern const struct operation *const operations[];
 extern const size_t nr_operations;
 /* Returns the row of this name, or NULL. */
 const struct operation *operation_find(const char *name);
-/* Returns the row of this name if other hosts may ask for it, or else NULL. */
-const struct operation *operation_for_hosts(const char *name);
 /* Adds a row that is not in the table to a result of dfw_schema(). */
 void schema_add(json_t *schema, const struct operation *row);
 
@@ -172,18 +229,15 @@ int invoke_row(const struct dfw_context *context, const struct operation *operat
 /* Implements operation_gather(). */
 int gather_row(const struct dfw_context *context, const struct operation *operation,
 	       struct arena *arena, const void *arguments, void *answers);
-/* Sends one request to a daemon of this host, and takes the reference of `arguments`. Returns as
- * dfw_run(). `daemon` is an enum daemon_id. */
-int daemon_call(const struct dfw_context *context, int daemon, const char *request,
-		json_t *arguments, json_t **result);
 /* Explains a negative errno of daemon_request() by fail(), and returns it. */
 int daemon_fail(const struct dfw_context *context, int daemon, int r);
 /* Notes that the result lacks `host`, or all other hosts if it is NULL. */
 void reply_lacks(const struct dfw_context *context, const char *host, const char *why);
 /* Returns the status that belongs to a result of dfw_run(). */
 enum dfw_status status_of(int r);
-/* Returns a copy of the context that asks only the host of the first of `answers`. */
-struct dfw_context context_at(const struct dfw_context *context, const json_t *answers);
+/* Returns a copy of the context that asks only the host of an answer. */
+struct dfw_context context_at(const struct dfw_context *context,
+			      const struct answer_origin *origin);
 
 /* ---- operation.c ----------------------------------------------------------------------------- */
 
@@ -202,9 +256,6 @@ int operation_check(const struct operation *operation, const json_t *arguments);
 /* Returns a new object with only those `members` that are arguments of the row and not null. */
 json_t *operation_arguments(const struct operation *operation, const json_t *members);
 
-/* Joins the hosts' objects, or their arrays of objects, into one array. In a cluster, it sets
- * the "host" of each. */
-operation_merge merge_by_host;
 /* Sorts an array of objects by the string `key`; equal ones keep their order. 0 or -ENOMEM. */
 int json_sort_by(json_t *array, const char *key);
 

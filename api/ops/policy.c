@@ -420,22 +420,8 @@ const struct operation operation_policy_write = {
 	.audited_as = "policy-apply",
 	.writes = true,
 	.route = ROUTE_WRITER,
+	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_EITHER,
-};
-
-const struct operation operation_policy_offer = {
-	.name = "policy-offer",
-	.signature = signature_of_policy_offer,
-	.writes = true,
-	.allowed_hosts = OPERATOR_HOST,
-	.runner = IN_DFWSYNCD,
-};
-
-const struct operation operation_policy_fetch = {
-	.name = "policy-fetch",
-	.signature = signature_of_policy_fetch,
-	.allowed_hosts = OPERATOR_HOST,
-	.runner = IN_DFWSYNCD,
 };
 
 const struct operation operation_policy_wait = {

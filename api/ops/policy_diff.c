@@ -152,6 +152,7 @@ void ending_flows_finish(const char *instance, struct arena *arena, struct endin
 const struct operation operation_policy_flows = {
 	.name = "policy-flows",
 	.signature = signature_of_policy_flows,
+	.large_request = true,
 	.costly = true,
 	.route = ROUTE_ALL,
 	.allowed_hosts = ANY_HOST,
@@ -159,16 +160,14 @@ const struct operation operation_policy_flows = {
 };
 
 /* Adds to the diff the flows of all hosts that an apply of the bundle would end. */
-static int add_ending_flows(const struct dfw_context *context, struct arena *arena,
-			    const json_t *bundle, struct policy_diff_result *diff)
+static int add_ending_flows(const struct dfw_context *context, struct arena *arena, json_t *bundle,
+			    struct policy_diff_result *diff)
 {
 	struct ending_flows *all = arena_new(arena, struct ending_flows, 1);
 	struct policy_flows_answers answers = {};
-	struct request_part_list parts;
-	int r = split_request(arena, bundle, &parts);
+	int r = operation_gather(policy_flows, context, arena, &(struct tried_policy){bundle},
+				 &answers);
 
-	for (size_t i = 0; r == 0 && i < parts.nr; i++)
-		r = operation_gather(policy_flows, context, arena, &parts.items[i], &answers);
 	if (r < 0)
 		return r;
 	list_for_each (answer, &answers) {

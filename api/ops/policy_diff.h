@@ -6,7 +6,7 @@
 
 #include "api/pins/flow_records.h"
 #include "flow_log_records.h"
-#include "parts.h"
+#include "operation.h"
 #include "policy/analyse/lint.h"
 
 /* A policy as an argument: new texts, a saved generation, or else the active policy. */
@@ -45,8 +45,13 @@ RECORD_DECLARE(ending_flows, ENDING_FLOWS_FIELDS);
 	  .omit_empty = true)
 RECORD_DECLARE(host_dry_run, HOST_DRY_RUN_FIELDS);
 
-/* Each dfwd loads the policy when its last part arrives, and checks the host's flows against it. */
-OPERATION_DECLARE(policy_flows, request_part, host_dry_run);
+#define TRIED_POLICY_FIELDS(F)                                                             \
+	F(json, bundle, VIEWER, "new texts or a saved generation, see api/model/bundle.h", \
+	  .required = true)
+RECORD_DECLARE(tried_policy, TRIED_POLICY_FIELDS);
+
+/* Each dfwd loads the policy, and checks the host's flows against it. */
+OPERATION_DECLARE(policy_flows, tried_policy, host_dry_run);
 
 /* Adds the flows of `host`, which is NULL outside a cluster, to those of all hosts. */
 void ending_flows_add(struct arena *arena, struct ending_flows *all,

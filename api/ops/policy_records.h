@@ -297,23 +297,4 @@ OPERATION_DECLARE(policy_write, policy_write_arguments, policy_write_result);
 OPERATION_DECLARE(policy_wait, policy_wait_arguments, policy_rollout);
 OPERATION_DECLARE(policy_notes, empty, policy_summary);
 
-/* The next two take a policy-write to the cluster's writer, see sync/daemon/policy_relay.h. */
-#define POLICY_OFFER_ARGUMENTS_FIELDS(F)                                                  \
-	F(u32, from, VIEWER, "the id of the host that has the request", .required = true) \
-	F(i64, id, VIEWER, "the request's random name", .required = true)
-RECORD_DECLARE(policy_offer_arguments, POLICY_OFFER_ARGUMENTS_FIELDS);
-
-#define POLICY_FETCH_ARGUMENTS_FIELDS(F)                   \
-	F(i64, id, VIEWER, "as offered", .required = true) \
-	F(u64, offset, VIEWER, "in bytes")
-RECORD_DECLARE(policy_fetch_arguments, POLICY_FETCH_ARGUMENTS_FIELDS);
-
-#define POLICY_SLICE_FIELDS(F)                                               \
-	F(string, text, VIEWER, "the next bytes of the request's JSON text") \
-	F(boolean, more, VIEWER, "false: these are the last ones")
-RECORD_DECLARE(policy_slice, POLICY_SLICE_FIELDS);
-
-OPERATION_DECLARE(policy_offer, policy_offer_arguments, policy_write_result);
-OPERATION_DECLARE(policy_fetch, policy_fetch_arguments, policy_slice);
-
 #endif

@@ -6,7 +6,6 @@
 #include "api/pins/event_text.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
-#include "parts.h"
 #include "preflight.h"
 
 #define TIMEOUT_MS 1500
@@ -61,21 +60,16 @@ static bool is_faulty(const json_t *bundle)
 	return bundle_parse(bundle, &policy, &errors) < 0;
 }
 
-/* Sends the policy to the other hosts, and returns their answers; none after a failure. *bytes
- * gets the policy's size. */
+/* Sends the policy to the other hosts, and returns their answers; none after a failure. */
 static struct policy_probe_answers probe_hosts(const char *instance, struct arena *arena,
-					       const json_t *texts, size_t *bytes)
+					       json_t *texts)
 {
 	_cleanup_json_ json_t *reply = json_object();
 	const struct dfw_context others = {.instance = instance, .others = true, .reply = reply};
 	struct policy_probe_answers answers = {};
-	struct request_part_list parts;
-	int r = split_request(arena, texts, &parts);
+	int r = operation_gather(policy_probe, &others, arena, &(struct tried_policy){texts},
+				 &answers);
 
-	for (size_t i = 0; r == 0 && i < parts.nr; i++) {
-		*bytes = parts.items[i].bytes;
-		r = operation_gather(policy_probe, &others, arena, &parts.items[i], &answers);
-	}
 	failure_forget();
 	if (r < 0)
 		answers.nr = 0;
@@ -102,11 +96,12 @@ int preflight_policy(const struct dfw_context *context, struct arena *arena, con
 {
 	_cleanup_json_ json_t *texts = policy_object(bundle);
 	struct policy_probe_answers answers;
-	size_t bytes = 0;
+	size_t bytes;
 
 	if (!texts || !in_cluster(context->instance))
 		return 0;
-	answers = probe_hosts(context->instance, arena, texts, &bytes);
+	answers = probe_hosts(context->instance, arena, texts);
+	bytes = json_dumpb(texts, NULL, 0, JSON_COMPACT);
 	list_for_each (answer, &answers)
 		if (answer->result->error)
 			add_obstacle(arena, obstacles, answer->origin.host,

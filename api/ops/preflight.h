@@ -25,8 +25,7 @@ RECORD_DECLARE(host_health, HOST_HEALTH_FIELDS);
 RECORD_DECLARE(policy_probe_result, POLICY_PROBE_RESULT_FIELDS);
 
 OPERATION_DECLARE(host_health, empty, host_health);
-/* The result is empty until the policy's last part has arrived. */
-OPERATION_DECLARE(policy_probe, request_part, policy_probe_result);
+OPERATION_DECLARE(policy_probe, tried_policy, policy_probe_result);
 
 /* Appends to `obstacles` each other host that cannot follow the bundle, and gives each to the
  * context's `each`. Hosts that do not answer are left out. Returns 0; or, if `strict`, -EINVAL by

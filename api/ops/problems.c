@@ -424,7 +424,8 @@ static void judge_missing_report(struct findings at, const struct query_outcome 
 static int ask_cluster(const struct dfw_context *context, struct findings here, bool warnings)
 {
 	const struct host_problems_arguments arguments = {.warnings = warnings};
-	_cleanup_json_ json_t *reports = NULL;
+	_cleanup_json_ json_t *encoded = record_encode(host_problems_arguments, &arguments);
+	const struct ask_arguments request = {.command = "host-problems", .arguments = encoded};
 	struct query_outcome_list outcomes;
 	struct cluster_status cluster;
 	int r = operation_invoke(cluster_status, context, here.arena, NULL, &cluster);
@@ -432,14 +433,7 @@ static int ask_cluster(const struct dfw_context *context, struct findings here, 
 	if (r < 0)
 		return r;
 	judge_cluster(here, &cluster);
-	r = daemon_call(context, DFWSYNCD, "ask",
-			json_pack("{s:s, s:o}", "command", "host-problems", "arguments",
-				  record_encode(host_problems_arguments, &arguments)),
-			&reports);
-	if (r < 0)
-		return r;
-	r = record_decode(query_outcome_list, json_object_get(reports, "answers"), here.arena,
-			  &outcomes);
+	r = operation_invoke(ask, context, here.arena, &request, &outcomes);
 	list_for_each (outcome, &outcomes) {
 		if (outcome->answer)
 			take_report(on_host(here, outcome->host), outcome->answer);

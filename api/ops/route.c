@@ -4,8 +4,8 @@
 #include "api/control/error_code.h"
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
+#include "cluster_records.h"
 #include "instance.h"
-#include "proxied.h"
 #include "operation.h"
 
 enum dfw_status status_of(int r)
@@ -51,11 +51,11 @@ void reply_lacks(const struct dfw_context *context, const char *host, const char
 	add_missing(context, host, ERROR_OTHER, why);
 }
 
-struct dfw_context context_at(const struct dfw_context *context, const json_t *answers)
+struct dfw_context context_at(const struct dfw_context *context, const struct answer_origin *origin)
 {
 	struct dfw_context at = *context;
 
-	at.host = json_text(json_array_get(answers, 0), "host");
+	at.host = origin->host;
 	at.local = !at.host;
 	return at;
 }
@@ -96,46 +96,46 @@ int daemon_fail(const struct dfw_context *context, int daemon, int r)
 	}
 }
 
-/* Turns a reply as in control.h into *result or a failure. */
-static int take_daemon_reply(const struct dfw_context *context, int daemon, const json_t *reply,
-			     json_t **result)
+/* Repeats the failure in a daemon's reply, by fail(). */
+static int reply_fail(const struct dfw_context *context, int daemon, const struct rpc_reply *reply)
 {
-	const json_t *status = json_object_get(reply, "status");
-	json_t *errors = json_object_get(reply, "errors");
-	int r;
+	const int r = reply->status == DFW_WRONG_INPUT ? -EINVAL : -EIO;
 
-	if (!json_is_integer(status))
-		return daemon_fail(context, daemon, -EBADMSG);
-	if (json_integer_value(status) == DFW_DONE) {
-		*result = json_incref(json_object_get(reply, "result"));
-		return 0;
-	}
 	json_object_set_new(context->reply, "daemon", json_string(daemon_name(daemon)));
-	if (errors)
-		json_object_set(context->reply, "errors", errors);
-	r = json_integer_value(status) == DFW_WRONG_INPUT ? -EINVAL : -EIO;
-	return fail(error_code_errno(reply_code(reply), r), "%s",
-		    json_text_or(reply, "error", "failed, and the daemon gave no reason"));
+	if (reply->errors.nr)
+		json_object_set_new(context->reply, "errors",
+				    record_encode(string_list, &reply->errors));
+	return fail(error_code_errno(reply->code, r), "%s", reply->error);
 }
 
-int daemon_call(const struct dfw_context *context, int daemon, const char *request,
-		json_t *arguments, json_t **result)
+/* Sends one request to a daemon of this host, and takes the reference of `arguments`. Returns as
+ * dfw_run(). */
+static int daemon_call(const struct dfw_context *context, int daemon, const char *command,
+		       json_t *arguments, json_t **result)
 {
-	_cleanup_json_ json_t *reply = NULL;
-	int r = daemon_request(context->instance, daemon, request, arguments, &reply);
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *json = NULL;
+	struct rpc_reply reply;
+	int r = daemon_request(context->instance, daemon, command, arguments, &json);
 
 	if (r < 0)
 		return daemon_fail(context, daemon, r);
-	return take_daemon_reply(context, daemon, reply, result);
+	if (rpc_reply_decode(json, &arena, &reply) < 0)
+		return daemon_fail(context, daemon, -EBADMSG);
+	if (reply.status != DFW_DONE)
+		return reply_fail(context, daemon, &reply);
+	*result = json_incref(reply.result);
+	return 0;
 }
 
-/* One call on its way. `name` is this host's, or NULL outside a cluster. */
+/* One call on its way. */
 struct routing {
 	const struct dfw_context *context;
 	const struct operation *operation;
+	struct arena *arena; /* for the next members, until the call ends */
 	json_t *arguments;
-	const char *name;
-	json_t *answers;
+	const char *name;		   /* this host's, or NULL outside a cluster */
+	struct query_outcome_list answers; /* only those that have a result, which is still JSON */
 };
 
 /* Runs an operation in this process, or else lets dfwd read the pins. */
@@ -146,173 +146,203 @@ static int run_in_caller(const struct routing *call, json_t **answer)
 	_cleanup_json_ json_t *reply = NULL;
 	int r = operation->run(context, call->arguments, answer);
 
-	if (r == 0 || !context->local || context->remote ||
-	    !operation_is_proxied(operation->name) ||
-	    (r != -EPERM && access(DFW_BPFFS "/dfw", X_OK) == 0) ||
-	    daemon_request(context->instance, DFWD, operation->name, json_incref(call->arguments),
-			   &reply) < 0 ||
-	    !json_object_get(reply, "result"))
+	if (r == 0 || !context->local || context->remote || !operation->proxied)
+		return r;
+	if (r != -EPERM && access(DFW_BPFFS "/dfw", X_OK) == 0)
+		return r;
+	daemon_request(context->instance, DFWD, operation->name, json_incref(call->arguments),
+		       &reply);
+	json_decref(*answer);
+	*answer = json_incref(json_object_get(reply, "result"));
+	if (!*answer)
 		return r;
 	failure_forget();
-	json_decref(TAKE_PTR(*answer));
-	return take_daemon_reply(context, DFWD, reply, answer);
+	return 0;
 }
 
-/* Runs the operation on this host, and adds its answer. */
-static int answer_here(const struct routing *call)
+static int run_here(const struct routing *call, const struct operation *operation, json_t **answer)
 {
-	const struct operation *operation = call->operation;
 	const bool in_syncd =
 		operation->runner == IN_DFWSYNCD ||
 		(operation->runner == IN_EITHER && in_cluster(call->context->instance));
-	const json_int_t begin_us = (json_int_t)(monotonic_ns() / 1000);
+
+	if (operation->runner == IN_CALLER)
+		return run_in_caller(call, answer);
+	return daemon_call(call->context, in_syncd ? DFWSYNCD : DFWD, operation->name,
+			   json_incref(call->arguments), answer);
+}
+
+/* Runs `operation` on this host with the call's arguments, and adds its answer. */
+static int answer_here_by(struct routing *call, const struct operation *operation)
+{
+	const int64_t begin_us = (int64_t)(monotonic_ns() / 1000);
 	_cleanup_json_ json_t *answer = NULL;
-	const int daemon = in_syncd ? DFWSYNCD : DFWD;
-	int r = operation->runner == IN_CALLER ? run_in_caller(call, &answer)
-					       : daemon_call(call->context, daemon, operation->name,
-							     json_incref(call->arguments), &answer);
-	const json_int_t end_us = (json_int_t)(monotonic_ns() / 1000);
+	const int r = run_here(call, operation, &answer);
+	const int64_t end_us = (int64_t)(monotonic_ns() / 1000);
 
 	if (r < 0)
 		return r;
-	r = json_array_append_new(call->answers,
-				  json_pack("{s:s?, s:o, s:I, s:I}", "host", call->name, "answer",
-					    answer ? TAKE_PTR(answer) : json_object(), "took_us",
-					    end_us - begin_us, "at_us", end_us));
-	if (r < 0)
-		return -ENOMEM;
+	if (!answer)
+		answer = json_object();
+	*list_push(call->arena, &call->answers) = (struct query_outcome){
+		.host = call->name,
+		.answer = arena_take_json(call->arena, TAKE_PTR(answer)),
+		.took_us = end_us - begin_us,
+		.at_us = end_us,
+	};
 	return 0;
+}
+
+static int answer_here(struct routing *call)
+{
+	return answer_here_by(call, call->operation);
 }
 
 /* ---- Other hosts ----------------------------------------------------------------------------- */
 
-/* Asks `host`, or all other hosts if it is NULL. *entries is as in query_gather(). */
-static int ask_through_dfwsyncd(const struct routing *call, const char *host, json_t **entries)
-{
-	json_t *request = json_pack("{s:s, s:O, s:s*}", "command", call->operation->name,
-				    "arguments", call->arguments, "host", host);
-	_cleanup_json_ json_t *result = NULL;
-	int r = daemon_call(call->context, DFWSYNCD, "ask", request, &result);
+const struct operation operation_ask = {
+	.name = "ask",
+	.signature = signature_of_ask,
+	.runner = IN_DFWSYNCD,
+};
 
-	*entries = json_incref(json_object_get(result, "answers"));
+const struct operation operation_locate = {
+	.name = "locate",
+	.signature = signature_of_locate,
+	.runner = IN_DFWSYNCD,
+};
+
+/* Asks `host`, or all other hosts if it is NULL. */
+static int ask_through_dfwsyncd(const struct routing *call, const char *host,
+				struct query_outcome_list *outcomes)
+{
+	const struct ask_arguments request = {call->operation->name, call->arguments, host};
+	_cleanup_json_ json_t *result = NULL;
+	int r = daemon_call(call->context, DFWSYNCD, operation_ask.name,
+			    record_encode(ask_arguments, &request), &result);
+
+	if (record_decode(query_outcome_list, result, call->arena, outcomes) < 0)
+		return daemon_fail(call->context, DFWSYNCD, -EBADMSG);
 	return r;
 }
 
-/* Returns why the entry has no answer. */
-static const char *entry_error(const json_t *entry)
+static const char *outcome_error(const struct query_outcome *outcome)
 {
-	return json_text_or(entry, "error", "gave no reason");
+	return string_or(outcome->error, "gave no reason");
 }
 
-/* Notes in the reply that the host's entry has no answer. */
-static void add_unanswered(const struct routing *call, const char *host, const json_t *entry)
+/* Notes in the reply that a host has no answer. */
+static void add_unanswered(const struct routing *call, const struct query_outcome *outcome)
 {
-	const bool is_down = json_number(entry, "status") == -EHOSTDOWN;
+	const bool is_down = outcome->status == -EHOSTDOWN;
 
-	add_missing(call->context, host, is_down ? ERROR_HOST_DOWN : ERROR_OTHER,
-		    entry_error(entry));
+	add_missing(call->context, outcome->host, is_down ? ERROR_HOST_DOWN : ERROR_OTHER,
+		    outcome_error(outcome));
+}
+
+static int compare_hosts(const void *a, const void *b)
+{
+	const struct query_outcome *left = a, *right = b;
+
+	return strcmp(left->host, right->host);
 }
 
 /* Adds the answers of all hosts. One host's failure is the call's only if no other has answered. */
-static int answer_everywhere(const struct routing *call)
+static int answer_everywhere(struct routing *call)
 {
 	const int here = call->context->others ? 0 : answer_here(call);
-	_cleanup_free_ char *why = here < 0 ? strdup(failure_text(here)) : NULL;
-	_cleanup_json_ json_t *entries = NULL;
-	json_t *entry;
-	size_t i;
+	const char *why = arena_strdup(call->arena, failure_text(here));
+	struct query_outcome_list outcomes;
 	int r;
 
 	/* Hosts differ in the members of groups, so a write may be valid for the others. */
 	if (here == -EPERM || here == -ENOMEM || (here == -EINVAL && !call->operation->writes))
 		return here;
-	r = ask_through_dfwsyncd(call, NULL, &entries);
+	r = ask_through_dfwsyncd(call, NULL, &outcomes);
 	if (r < 0)
 		reply_lacks(call->context, NULL, failure_text(r));
-	json_array_foreach (entries, i, entry)
-		if (json_object_get(entry, "answer"))
-			json_array_append(call->answers, entry);
-	if (here < 0 && !json_array_size(call->answers))
-		return fail(here, "%s", why ?: "no memory");
-	json_array_foreach (entries, i, entry)
-		if (!json_object_get(entry, "answer"))
-			add_unanswered(call, json_text(entry, "host"), entry);
+	list_for_each (outcome, &outcomes)
+		if (outcome->answer)
+			*list_push(call->arena, &call->answers) = *outcome;
+	if (here < 0 && !call->answers.nr)
+		return fail(here, "%s", why);
+	list_for_each (outcome, &outcomes)
+		if (!outcome->answer)
+			add_unanswered(call, outcome);
 	if (here < 0)
-		reply_lacks(call->context, call->name, why ?: "no memory");
-	return json_sort_by(call->answers, "host");
+		reply_lacks(call->context, call->name, why);
+	list_sort(&call->answers, compare_hosts);
+	return 0;
 }
 
 /* Explains why the only host that was asked has no answer. */
-static int host_fail(const struct routing *call, const char *host, const json_t *entry)
+static int host_fail(const struct routing *call, const struct query_outcome *outcome)
 {
-	const json_int_t status = json_number(entry, "status");
+	const enum error_code code = outcome->reply ? outcome->reply->code : ERROR_OTHER;
+	const int64_t status = outcome->status;
 
 	if (status == -EINVAL || status == -EACCES || status == -EIO) {
 		json_object_set_new(call->context->reply, "daemon", json_string("dfwsyncd"));
 		if (status == -EINVAL)
-			return fail(-EINVAL, "%s", entry_error(entry));
-		return fail(error_code_errno(reply_code(json_object_get(entry, "reply")), -EIO),
-			    "host %s: %s", host, entry_error(entry));
+			return fail(-EINVAL, "%s", outcome_error(outcome));
+		return fail(error_code_errno(code, -EIO), "host %s: %s", outcome->host,
+			    outcome_error(outcome));
 	}
-	add_unanswered(call, host, entry);
-	return fail(-EHOSTUNREACH, "no answer from host %s%s", host,
-		    call->operation->writes && status == -ETIMEDOUT
-			    ? "; it may or may not have carried out the command"
-			    : "");
+	add_unanswered(call, outcome);
+	if (call->operation->writes && status == -ETIMEDOUT)
+		return fail(
+			-EHOSTUNREACH,
+			"no answer from host %s; it may or may not have carried out the command",
+			outcome->host);
+	return fail(-EHOSTUNREACH, "no answer from host %s", outcome->host);
 }
 
 /* Adds the answer of one other host. A write that fails there is reported as if it had failed here,
  * with all its error lines. */
-static int answer_there(const struct routing *call, const char *host)
+static int answer_there(struct routing *call, const char *host)
 {
 	const struct operation *operation = call->operation;
-	_cleanup_json_ json_t *entries = NULL, *unused = NULL;
-	json_t *entry, *failure;
-	int r = ask_through_dfwsyncd(call, host, &entries);
+	struct query_outcome outcome = {.host = host};
+	struct query_outcome_list outcomes;
+	int r = ask_through_dfwsyncd(call, host, &outcomes);
 
 	if (r < 0)
 		return r;
-	entry = json_array_get(entries, 0);
-	failure = json_object_get(entry, "reply");
-	if (failure && operation->writes && operation->route != ROUTE_ALL)
-		return take_daemon_reply(call->context, DFWSYNCD, failure, &unused);
-	if (!json_object_get(entry, "answer"))
-		return host_fail(call, host, entry);
-	if (json_array_append(call->answers, entry) < 0)
-		return -ENOMEM;
+	if (outcomes.nr)
+		outcome = outcomes.items[0];
+	if (outcome.reply && operation->writes && operation->route != ROUTE_ALL)
+		return reply_fail(call->context, DFWSYNCD, outcome.reply);
+	if (!outcome.answer)
+		return host_fail(call, &outcome);
+	*list_push(call->arena, &call->answers) = outcome;
 	return 0;
 }
 
 /* Adds the answer of the vport's owner. */
-static int answer_at_owner(const struct routing *call, const char *vport)
+static int answer_at_owner(struct routing *call, const char *vport)
 {
-	_cleanup_json_ json_t *found = NULL;
+	static const struct operation removal = {.name = "vport-remove", .runner = IN_DFWSYNCD};
+	struct vport_location location;
 	int r;
 
 	if (!vport || vport_is_here(call->context->instance, vport))
 		return answer_here(call);
-	r = daemon_call(call->context, DFWSYNCD, "locate", json_pack("{s:s}", "vport", vport),
-			&found);
+	r = operation_invoke(locate, call->context, call->arena, &(struct locate_arguments){vport},
+			     &location);
 	if (r == -ECONNREFUSED)
 		return fail(r, "vport %s is not on this host, and %s", vport, failure_text(r));
 	if (r < 0)
 		return r;
 	/* A lost host cannot delete its vport, so this host does that for all. */
-	if (json_is_true(json_object_get(found, "lost")) &&
-	    strcmp(call->operation->name, "vport-del") == 0) {
-		struct routing removal = *call;
-
-		removal.operation =
-			&(struct operation){.name = "vport-remove", .runner = IN_DFWSYNCD};
-		return answer_here(&removal);
-	}
-	if (json_text(found, "host"))
-		return answer_there(call, json_text(found, "host"));
+	if (location.lost && streq(call->operation->name, "vport-del"))
+		return answer_here_by(call, &removal);
+	if (location.host)
+		return answer_there(call, location.host);
 	return answer_here(call);
 }
 
 /* Adds the answers of the hosts that the context and the row choose. */
-static int collect_answers(const struct routing *call)
+static int collect_answers(struct routing *call)
 {
 	const struct dfw_context *context = call->context;
 	const struct operation *operation = call->operation;
@@ -325,7 +355,8 @@ static int collect_answers(const struct routing *call)
 	if (context->local && call->name && passed_on &&
 	    !(vport && vport_is_here(context->instance, vport)))
 		return fail(-EINVAL, "--local: %s concerns other hosts", vport ?: "the policy");
-	if (operation->allowed_hosts == NO_OTHER_HOST || context->local)
+	if (operation->allowed_hosts == NO_OTHER_HOST || operation->route == ROUTE_WRITER ||
+	    context->local)
 		return answer_here(call);
 	if (context->host) {
 		if (call->name && strcmp(context->host, call->name) == 0)
@@ -339,127 +370,145 @@ static int collect_answers(const struct routing *call)
 	return answer_at_owner(call, vport);
 }
 
-/* Runs the operation where it belongs, and appends each host's entry to `answers`. */
-static int run_on_hosts(const struct dfw_context *context, const struct operation *operation,
-			const json_t *arguments, json_t *answers)
+/* Runs the operation where it belongs, and fills call->answers. Takes `arguments`. */
+static int run_on_hosts(struct routing *call, json_t *arguments)
 {
-	_cleanup_json_ json_t *checked = must_have(operation_arguments(operation, arguments));
-	_cleanup_free_ char *name = own_host_name(context->instance);
-	const struct routing call = {context, operation, checked, name, answers};
-	int r = operation_check(operation, arguments);
+	_cleanup_free_ char *name = own_host_name(call->context->instance);
+	_cleanup_json_ json_t *given = arguments;
+	int r = operation_check(call->operation, given);
 
-	json_object_del(context->reply, "daemon");
-	json_object_del(context->reply, "errors");
+	json_object_del(call->context->reply, "daemon");
+	json_object_del(call->context->reply, "errors");
 	if (r < 0)
 		return r;
-	return collect_answers(&call);
+	if (name)
+		call->name = arena_strdup(call->arena, name);
+	call->arguments = arena_take_json(call->arena, operation_arguments(call->operation, given));
+	return collect_answers(call);
 }
 
-/* Decodes the result in a host's entry. If that fails, notes the host as missing and returns NULL,
- * so that one faulty host cannot spoil the answers of the others. */
-static void *decode_answer(const struct dfw_context *context, const struct operation *operation,
-			   const json_t *entry, struct arena *arena)
-{
-	const struct value_type *type = operation->signature().result;
-	void *result = arena_alloc(arena, type->size);
-	int r = value_decode(type, json_object_get(entry, "answer"), NULL, arena, result);
+/* ---- Results --------------------------------------------------------------------------------- */
 
-	if (r == 0)
-		return result;
-	reply_lacks(context, json_text(entry, "host"),
-		    arena_printf(arena, "its answer is malformed: %s", failure_text(r)));
-	return NULL;
+static int decode_answer(const struct routing *call, const struct query_outcome *outcome,
+			 struct arena *arena, struct any_answer *answer)
+{
+	const struct value_type *type = call->operation->answer;
+
+	if (!type)
+		type = call->operation->signature().result;
+	answer->origin = (struct answer_origin){NULL, outcome->took_us, outcome->at_us};
+	if (outcome->host)
+		answer->origin.host = arena_strdup(arena, outcome->host);
+	answer->result = arena_alloc(arena, type->size);
+	return value_decode(type, outcome->answer, NULL, arena, answer->result);
 }
 
-/* Removes the entries that decode_answer() refuses. */
-static void drop_malformed(const struct dfw_context *context, const struct operation *operation,
-			   json_t *answers)
+/* Decodes each answer, once. Among several hosts, one with a malformed answer counts as missing, so
+ * that it cannot spoil the answers of the others. Returns 0 or fail(). */
+static int decode_answers(const struct routing *call, struct arena *arena, struct any_answers *all)
 {
-	for (size_t i = json_array_size(answers); i > 0; i--) {
-		_cleanup_arena_ struct arena arena = {};
+	*all = (struct any_answers){.items = arena_new(arena, struct any_answer, call->answers.nr)};
+	list_for_each (outcome, &call->answers) {
+		const int r = decode_answer(call, outcome, arena, &all->items[all->nr]);
 
-		if (!decode_answer(context, operation, json_array_get(answers, i - 1), &arena))
-			json_array_remove(answers, i - 1);
+		if (r == 0)
+			all->nr++;
+		else if (call->operation->route == ROUTE_ALL)
+			reply_lacks(call->context, outcome->host,
+				    arena_printf(arena, "its answer is malformed: %s",
+						 failure_text(r)));
+		else
+			return fail(-EBADMSG, "the answer to %s is malformed: %s",
+				    call->operation->name, failure_text(r));
 	}
+	if (!all->nr && !call->context->others)
+		return fail(-EHOSTUNREACH, "no host has given a usable answer");
+	return 0;
+}
+
+/* Returns [{"host", "answer", "took_us", "at_us"}], the result of all hosts without a merge. */
+static json_t *encode_each_answer(const struct value_type *type, const struct any_answers *answers)
+{
+	json_t *list = must_have(json_array());
+
+	list_for_each (answer, answers) {
+		const struct answer_origin *origin = &answer->origin;
+		json_t *entry =
+			json_pack("{s:s?, s:o, s:I, s:I}", "host", origin->host, "answer",
+				  value_encode(type, answer->result, NULL), "took_us",
+				  (json_int_t)origin->took_us, "at_us", (json_int_t)origin->at_us);
+
+		json_array_append_new(list, entry);
+	}
+	return list;
 }
 
 int dfw_run(const struct dfw_context *context, const struct operation *operation, json_t *arguments,
 	    json_t **result)
 {
-	_cleanup_json_ json_t *given = arguments;
-	_cleanup_json_ json_t *answers = must_have(json_array());
-	int r = run_on_hosts(context, operation, given, answers);
+	const struct value_type *type = operation->signature().result;
+	_cleanup_arena_ struct arena arena = {};
+	struct routing call = {.context = context, .operation = operation, .arena = &arena};
+	struct any_answers answers;
+	void *merged;
+	int r = run_on_hosts(&call, arguments);
 
 	if (r < 0)
 		return r;
-	if (operation->route == ROUTE_ALL)
-		drop_malformed(context, operation, answers);
-	if (operation->merge) {
-		_cleanup_json_ json_t *checked = operation_arguments(operation, given);
-
-		return operation->merge(context, checked, answers, result);
+	if (!operation->merge && operation->route != ROUTE_ALL) {
+		*result = json_incref(call.answers.items[0].answer);
+		return 0;
 	}
-	if (operation->route == ROUTE_ALL)
-		*result = TAKE_PTR(answers);
-	else
-		*result = json_incref(json_object_get(json_array_get(answers, 0), "answer"));
-	return 0;
+	r = decode_answers(&call, &arena, &answers);
+	if (r < 0)
+		return r;
+	if (!operation->merge) {
+		*result = encode_each_answer(type, &answers);
+		return 0;
+	}
+	merged = arena_alloc(&arena, type->size);
+	value_clear(type, merged);
+	r = operation->merge(context, &arena, call.arguments, &answers, merged);
+	if (r == 0)
+		*result = value_encode(type, merged, NULL);
+	return r;
+}
+
+int gather_row(const struct dfw_context *context, const struct operation *operation,
+	       struct arena *arena, const void *arguments, void *answers)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct routing call = {.context = context, .operation = operation, .arena = &scratch};
+	struct any_answers all = {};
+	int r = run_on_hosts(&call, operation_encode_arguments(operation, arguments));
+
+	if (r == 0)
+		r = decode_answers(&call, arena, &all);
+	memcpy(answers, &all, sizeof(all));
+	return r;
 }
 
 int invoke_row(const struct dfw_context *context, const struct operation *operation,
 	       struct arena *arena, const void *arguments, void *result)
 {
 	const struct value_type *type = operation->signature().result;
-	_cleanup_json_ json_t *json = NULL;
-	int r = dfw_run(context, operation, operation_encode_arguments(operation, arguments),
-			&json);
+	_cleanup_arena_ struct arena scratch = {};
+	struct routing call = {.context = context, .operation = operation, .arena = &scratch};
+	struct any_answers answers = {};
+	int r = run_on_hosts(&call, operation_encode_arguments(operation, arguments));
 
 	value_clear(type, result);
-	if (r < 0)
+	if (r == 0)
+		r = decode_answers(&call, arena, &answers);
+	if (r < 0 || !answers.nr)
 		return r;
-	r = value_decode(type, json, NULL, arena, result);
-	if (r < 0)
-		return fail(-EBADMSG, "the answer to %s is malformed: %s", operation->name,
-			    failure_text(r));
-	return 0;
-}
-
-/* The layout of each struct NAME_answers. */
-struct any_answers {
-	struct any_answer {
-		struct answer_origin origin;
-		void *result;
-	} *items;
-	size_t nr;
-};
-
-int gather_row(const struct dfw_context *context, const struct operation *operation,
-	       struct arena *arena, const void *arguments, void *answers)
-{
-	_cleanup_json_ json_t *request = operation_encode_arguments(operation, arguments);
-	_cleanup_json_ json_t *entries = must_have(json_array());
-	const int r = run_on_hosts(context, operation, request, entries);
-	struct any_answers all = {
-		.items = arena_new(arena, struct any_answer, json_array_size(entries))};
-	const json_t *entry;
-	size_t i;
-
-	json_array_foreach (entries, i, entry) {
-		const char *host = json_text(entry, "host");
-		struct any_answer answer = {
-			.origin.took_us = json_number(entry, "took_us"),
-			.origin.at_us = json_number(entry, "at_us"),
-			.result = decode_answer(context, operation, entry, arena),
-		};
-
-		if (host)
-			answer.origin.host = arena_strdup(arena, host);
-		if (answer.result)
-			all.items[all.nr++] = answer;
+	if (!operation->merge) {
+		memcpy(result, answers.items[0].result, type->size);
+		return 0;
 	}
-	memcpy(answers, &all, sizeof(all));
-	if (r == 0 && !all.nr && !context->others)
-		return fail(-EHOSTUNREACH, "no host has given a usable answer");
+	r = operation->merge(context, arena, call.arguments, &answers, result);
+	if (r < 0)
+		value_clear(type, result);
 	return r;
 }
 

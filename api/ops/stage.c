@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The staged policy: it runs beside the active one on all hosts, and decides nothing. */
+#include <sys/random.h>
+
 #include "api/control/error_code.h"
 #include "stage.h"
 #include "naming.h"
@@ -7,7 +9,8 @@
 #include "revisions.h"
 
 RECORD_DEFINE(policy_stage_result, POLICY_STAGE_RESULT_FIELDS);
-RECORD_DEFINE(stage_part_arguments, STAGE_PART_ARGUMENTS_FIELDS);
+RECORD_DEFINE(stage_proposal, STAGE_PROPOSAL_FIELDS);
+RECORD_DEFINE(stage_decision, STAGE_DECISION_FIELDS);
 RECORD_DEFINE(discarded_stage, DISCARDED_STAGE_FIELDS);
 RECORD_DEFINE(staged_verdict, STAGED_VERDICT_FIELDS);
 RECORD_DEFINE(staged_difference, STAGED_DIFFERENCE_FIELDS);
@@ -15,7 +18,7 @@ RECORD_DEFINE(stage_report, STAGE_REPORT_FIELDS);
 
 /* ---- Staging and promoting ------------------------------------------------------------------- */
 
-/* Returns fail() if a host lacks parts of the policy. Only a host that is down may miss them. */
+/* Returns fail() if a host lacks the policy. Only a host that is down may miss it. */
 static int check_all_reached(const struct dfw_context *context)
 {
 	const json_t *missing;
@@ -27,56 +30,43 @@ static int check_all_reached(const struct dfw_context *context)
 	return 0;
 }
 
-static int send_to_all(const struct dfw_context *context,
-		       const struct stage_part_arguments *request)
+/* Tells all hosts to stage the policy that they have got, or to forget it. */
+static int finish_staging(const struct dfw_context *context, int64_t sender, bool stage)
 {
+	const struct stage_decision decision = {sender, stage};
 	_cleanup_arena_ struct arena arena = {};
-	struct stage_part_answers answers;
-
-	return operation_gather(stage_part, context, &arena, request, &answers);
-}
-
-/* Tells all hosts to stage the parts that they have got, or to forget them. */
-static int end_parts(const struct dfw_context *context, const struct request_part_list *parts,
-		     bool stage)
-{
-	const struct stage_part_arguments request = {.part.sender = parts->items[0].sender,
-						     .stage = SOME_BOOLEAN(stage)};
-	int r = send_to_all(context, &request);
+	struct stage_finish_answers answers;
+	int r = operation_gather(stage_finish, context, &arena, &decision, &answers);
 
 	if (r < 0)
 		return r;
 	return check_all_reached(context);
 }
 
-/* No host stages the policy until every host has all its parts. A host that has parts refuses other
- * senders, so hosts never stage different policies. */
-static int stage_everywhere(const struct dfw_context *context,
-			    const struct request_part_list *parts)
+/* A two-phase commit: no host stages the policy until every host has it. A host that has one
+ * refuses other senders, so hosts never stage different policies. */
+static int stage_everywhere(const struct dfw_context *context, struct arena *arena,
+			    const struct stage_proposal *proposal)
 {
-	int r;
+	struct stage_prepare_answers answers;
+	int r = operation_gather(stage_prepare, context, arena, proposal, &answers);
 
-	list_for_each (part, parts) {
-		r = send_to_all(context, &(struct stage_part_arguments){.part = *part});
-		if (r < 0)
-			return r;
-	}
-	r = check_all_reached(context);
+	if (r == 0)
+		r = check_all_reached(context);
 	if (r < 0)
 		return r;
-	return end_parts(context, parts, true);
+	return finish_staging(context, proposal->sender, true);
 }
 
-/* Lets the hosts forget the parts after the failure `r`, which stays the one that is reported. */
-static int abandon_parts(const struct dfw_context *context, const struct request_part_list *parts,
-			 int r)
+/* Lets the hosts forget the policy after the failure `r`, which stays the one that is reported. */
+static int abandon_staging(const struct dfw_context *context, int64_t sender, int r)
 {
 	_cleanup_free_ char *why = must_have(strdup(failure_text(r)));
 	_cleanup_json_ json_t *ignored = json_object();
 	struct dfw_context quiet = *context;
 
 	quiet.reply = ignored;
-	end_parts(&quiet, parts, false);
+	finish_staging(&quiet, sender, false);
 	return fail(r, "%s", why);
 }
 
@@ -87,18 +77,20 @@ static int stage_policy(const struct dfw_context *context, struct arena *arena,
 	_cleanup_json_ json_t *bundle = record_encode(policy_bundle, &arguments->bundle);
 	_cleanup_json_ json_t *texts = NULL;
 	struct policy_check_result checked;
-	struct request_part_list parts;
+	struct stage_proposal proposal;
 	int r = operation_invoke(policy_check, context, arena, arguments, &checked);
 
 	if (r < 0)
 		return r;
 	texts = must_have(revisions_with_followed(context->instance, bundle));
-	r = split_request(arena, texts, &parts);
+	r = record_decode(policy_bundle, texts, arena, &proposal.bundle);
 	if (r < 0)
 		return r;
-	r = stage_everywhere(context, &parts);
+	if (getrandom(&proposal.sender, sizeof(proposal.sender), 0) < 0)
+		return fail_errno(-errno, "cannot get a random number");
+	r = stage_everywhere(context, arena, &proposal);
 	if (r < 0)
-		return abandon_parts(context, &parts, r);
+		return abandon_staging(context, proposal.sender, r);
 	result->staged = true;
 	result->notes = checked.notes;
 	return 0;
@@ -173,41 +165,43 @@ static void add_report(struct arena *arena, struct stage_report *all,
 }
 
 /* Joins the hosts' reports, and adds the names of peers and services. */
-static int merge_reports(const struct dfw_context *context, const json_t *arguments,
-			 json_t *answers, json_t **result)
+static int merge_reports(const struct dfw_context *context, struct arena *arena,
+			 const struct empty *arguments, const struct stage_report_answers *answers,
+			 struct stage_report *result)
 {
 	_cleanup_naming_ struct naming naming = {.instance = context->instance};
-	_cleanup_arena_ struct arena arena = {};
 	struct stage_report all = {};
-	const json_t *entry;
-	size_t i;
 
 	(void)arguments;
-	json_array_foreach (answers, i, entry) {
-		struct stage_report report;
-		int r = record_decode(stage_report, json_object_get(entry, "answer"), &arena,
-				      &report);
-
-		if (r < 0)
-			return r;
-		add_report(&arena, &all, &report, json_text(entry, "host"));
-	}
+	list_for_each (answer, answers)
+		add_report(arena, &all, answer->result, answer->origin.host);
 	list_for_each (row, &all.differences) {
 		naming_network(&naming, row->vport, 0);
 		row->peer_name = naming_address(&naming, string_or(row->peer, ""));
 		row->service = naming_port(&naming, string_or(row->proto, ""), row->dport.value);
 	}
 	list_sort(&all.differences, compare_differences);
-	ending_flows_finish(context->instance, &arena, &all.ending);
-	*result = record_encode(stage_report, &all);
+	ending_flows_finish(context->instance, arena, &all.ending);
+	/* The names end with `naming`. */
+	record_copy(stage_report, arena, result, &all);
 	return 0;
 }
+OPERATION_MERGES(stage_report, merge_reports);
 
 /* ---- The rows -------------------------------------------------------------------------------- */
 
-const struct operation operation_stage_part = {
-	.name = "stage-part",
-	.signature = signature_of_stage_part,
+const struct operation operation_stage_prepare = {
+	.name = "stage-prepare",
+	.signature = signature_of_stage_prepare,
+	.writes = true,
+	.route = ROUTE_ALL,
+	.allowed_hosts = OPERATOR_HOST,
+	.runner = IN_DFWD,
+};
+
+const struct operation operation_stage_finish = {
+	.name = "stage-finish",
+	.signature = signature_of_stage_finish,
 	.writes = true,
 	.route = ROUTE_ALL,
 	.allowed_hosts = OPERATOR_HOST,
@@ -230,6 +224,8 @@ const struct operation operation_stage_promote = {
 	.run = stub_stage_promote,
 };
 
+OPERATION_JOINS(stage_discard);
+
 const struct operation operation_stage_discard = {
 	.name = "stage-discard",
 	.help = "forget the staged policy",
@@ -238,7 +234,7 @@ const struct operation operation_stage_discard = {
 	.route = ROUTE_ALL,
 	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
-	.merge = merge_by_host,
+	.merge = merge_of_stage_discard,
 };
 
 const struct operation operation_stage_report = {
@@ -249,5 +245,5 @@ const struct operation operation_stage_report = {
 	.route = ROUTE_ALL,
 	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
-	.merge = merge_reports,
+	.merge = merge_of_stage_report,
 };

@@ -12,10 +12,16 @@
 	F(optional_policy_message_list, notes, VIEWER, "as of `policy check`", .omit_empty = true)
 RECORD_DECLARE(policy_stage_result, POLICY_STAGE_RESULT_FIELDS);
 
-#define STAGE_PART_ARGUMENTS_FIELDS(F)                      \
-	F(request_part, part, VIEWER, "", .embedded = true) \
-	F(optional_boolean, stage, VIEWER, "after the parts: true stages them, false forgets them")
-RECORD_DECLARE(stage_part_arguments, STAGE_PART_ARGUMENTS_FIELDS);
+#define STAGE_PROPOSAL_FIELDS(F)                                                            \
+	F(i64, sender, VIEWER, "a random number that names this attempt", .required = true) \
+	F(policy_bundle, bundle, VIEWER, "", .embedded = true)
+RECORD_DECLARE(stage_proposal, STAGE_PROPOSAL_FIELDS);
+
+#define STAGE_DECISION_FIELDS(F)                                                            \
+	F(i64, sender, VIEWER, "a random number that names this attempt", .required = true) \
+	F(boolean, stage, VIEWER, "true stages the prepared policy, false forgets it",      \
+	  .required = true)
+RECORD_DECLARE(stage_decision, STAGE_DECISION_FIELDS);
 
 #define DISCARDED_STAGE_FIELDS(F)                                                      \
 	F(optional_string, host, VIEWER, "the host, in a cluster", .omit_empty = true) \
@@ -62,7 +68,8 @@ RECORD_DECLARE(staged_difference, STAGED_DIFFERENCE_FIELDS);
 RECORD_DECLARE(stage_report, STAGE_REPORT_FIELDS);
 
 OPERATION_DECLARE(policy_stage, policy_check_arguments, policy_stage_result);
-OPERATION_DECLARE(stage_part, stage_part_arguments, empty);
+OPERATION_DECLARE(stage_prepare, stage_proposal, empty);
+OPERATION_DECLARE(stage_finish, stage_decision, empty);
 OPERATION_DECLARE(stage_promote, write_options, policy_apply_result);
 OPERATION_DECLARE(stage_discard, empty, discarded_stage_list);
 OPERATION_DECLARE(stage_report, empty, stage_report);

@@ -87,16 +87,24 @@ static int read_stats(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_RUNS(stats, read_stats);
 
-/* Joins the hosts' vports, by name. */
-static int merge_stats(const struct dfw_context *context, const json_t *arguments, json_t *answers,
-		       json_t **result)
+static int compare_vports(const void *a, const void *b)
 {
-	int r = merge_by_host(context, arguments, answers, result);
+	const struct vport_stats *left = a, *right = b;
 
-	if (r < 0)
-		return r;
-	return json_sort_by(*result, "vport");
+	return strcmp(left->vport, right->vport);
 }
+
+/* Joins the hosts' vports, by name. */
+static int merge_stats(const struct dfw_context *context, struct arena *arena,
+		       const struct stats_arguments *arguments, const struct stats_answers *answers,
+		       struct vport_stats_list *result)
+{
+	(void)context, (void)arguments;
+	join_by_host(arena, answers, result);
+	list_sort(result, compare_vports);
+	return 0;
+}
+OPERATION_MERGES(stats, merge_stats);
 
 struct totals_reader {
 	struct arena *arena;
@@ -152,7 +160,7 @@ const struct operation operation_stats = {
 	.vport = "vport",
 	.allowed_hosts = ANY_HOST,
 	.run = stub_stats,
-	.merge = merge_stats,
+	.merge = merge_of_stats,
 };
 
 const struct operation operation_host_counters = {

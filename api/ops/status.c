@@ -272,22 +272,16 @@ static void mark_outdated(struct arena *arena, struct host_drift_list *hosts)
 			*list_push(arena, &host->drifted) = (struct vport_drift){"*", what};
 }
 
-static int merge_drift(const struct dfw_context *context, const json_t *arguments, json_t *answers,
-		       json_t **result)
+static int merge_drift(const struct dfw_context *context, struct arena *arena,
+		       const struct empty *arguments, const struct drift_answers *answers,
+		       struct host_drift_list *result)
 {
-	_cleanup_arena_ struct arena arena = {};
-	_cleanup_json_ json_t *joined = NULL;
-	struct host_drift_list hosts;
-	int r = merge_by_host(context, arguments, answers, &joined);
-
-	if (r == 0)
-		r = record_decode(host_drift_list, joined, &arena, &hosts);
-	if (r < 0)
-		return r;
-	mark_outdated(&arena, &hosts);
-	*result = record_encode(host_drift_list, &hosts);
+	(void)context, (void)arguments;
+	join_by_host(arena, answers, result);
+	mark_outdated(arena, result);
 	return 0;
 }
+OPERATION_MERGES(drift, merge_drift);
 
 const struct operation operation_drift = {
 	.name = "drift",
@@ -298,5 +292,5 @@ const struct operation operation_drift = {
 	.route = ROUTE_ALL,
 	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
-	.merge = merge_drift,
+	.merge = merge_of_drift,
 };

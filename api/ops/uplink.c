@@ -153,6 +153,8 @@ static int list_uplinks(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_RUNS(uplink_list, list_uplinks);
 
+OPERATION_JOINS(uplink_list);
+
 const struct operation operation_uplink_list = {
 	.name = "uplink-list",
 	.help = "the uplinks of all hosts",
@@ -160,7 +162,7 @@ const struct operation operation_uplink_list = {
 	.route = ROUTE_ALL,
 	.allowed_hosts = ANY_HOST,
 	.run = stub_uplink_list,
-	.merge = merge_by_host,
+	.merge = merge_of_uplink_list,
 };
 
 /* ---- uplink-stats ---------------------------------------------------------------------------- */
@@ -214,16 +216,17 @@ static int read_ways(const struct dfw_context *context, struct arena *arena,
 OPERATION_RUNS(uplink_stats, read_ways);
 
 /* Joins the hosts' ways. It is wrong input if no host has the uplink. */
-static int merge_ways(const struct dfw_context *context, const json_t *arguments, json_t *answers,
-		      json_t **result)
+static int merge_ways(const struct dfw_context *context, struct arena *arena,
+		      const struct uplink_stats_arguments *arguments,
+		      const struct uplink_stats_answers *answers, struct hook_stats_list *result)
 {
-	int r = merge_by_host(context, arguments, answers, result);
-
-	if (r < 0 || json_array_size(*result))
-		return r;
-	return fail(-EINVAL, "there is no uplink '%s' in instance '%s'",
-		    json_text_or(arguments, "name", ""), context->instance);
+	join_by_host(arena, answers, result);
+	if (!result->nr)
+		return fail(-EINVAL, "there is no uplink '%s' in instance '%s'",
+			    string_or(arguments->name, ""), context->instance);
+	return 0;
 }
+OPERATION_MERGES(uplink_stats, merge_ways);
 
 const struct operation operation_uplink_stats = {
 	.name = "uplink-stats",
@@ -232,5 +235,5 @@ const struct operation operation_uplink_stats = {
 	.route = ROUTE_ALL,
 	.allowed_hosts = ANY_HOST,
 	.run = stub_uplink_stats,
-	.merge = merge_ways,
+	.merge = merge_of_uplink_stats,
 };

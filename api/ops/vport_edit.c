@@ -5,7 +5,6 @@
 #include "api/pins/view_pins.h"
 #include "hash_table.h"
 #include "instance.h"
-#include "parts.h"
 #include "vport_view.h"
 
 #define CONFIRMED_MS 1000 /* how long a new vport waits for the cluster's confirmation */
@@ -28,6 +27,7 @@ OPERATION_RUNS(vport_read_back, read_back_vport);
 const struct operation operation_vport_read_back = {
 	.name = "vport-read-back",
 	.signature = signature_of_vport_read_back,
+	.proxied = true,
 	.allowed_hosts = ANY_HOST,
 	.run = stub_vport_read_back,
 };
@@ -54,28 +54,23 @@ static int read_changed_vport(const struct dfw_context *host, struct arena *aren
 }
 
 /* Makes the result of vport-add and vport-set from dfwd's answer. */
-static int merge_changed_vport(const struct dfw_context *context, const json_t *arguments,
-			       json_t *answers, json_t **reply)
+static int merge_changed_vport(const struct dfw_context *context, struct arena *arena,
+			       const json_t *arguments, const struct any_answers *answers,
+			       void *merged)
 {
-	const json_t *first = json_object_get(json_array_get(answers, 0), "answer");
-	const struct dfw_context host = context_at(context, answers);
-	_cleanup_arena_ struct arena arena = {};
-	struct vport_edit_result result = {};
-	struct vport_edit_answer answer;
+	const struct dfw_context host = context_at(context, &answers->items[0].origin);
+	const struct vport_edit_answer *answer = answers->items[0].result;
+	struct vport_edit_result *result = merged;
 	struct vport_target target;
-	int r = record_decode(vport_target, arguments, &arena, &target);
+	int r = record_decode(vport_target, arguments, arena, &target);
 
 	if (r < 0)
 		return r;
-	if (record_decode(vport_edit_answer, first, &arena, &answer) < 0)
-		return daemon_fail(context, DFWD, -EBADMSG);
-	result.now.vport.name = target.name;
-	result.changed = answer.changed;
-	if (!target.dry_run)
-		r = read_changed_vport(&host, &arena, target.name, &answer, &result);
-	if (r == 0)
-		*reply = record_encode(vport_edit_result, &result);
-	return r;
+	result->now.vport.name = target.name;
+	result->changed = answer->changed;
+	if (target.dry_run)
+		return 0;
+	return read_changed_vport(&host, arena, target.name, answer, result);
 }
 
 const struct operation operation_vport_add = {
@@ -87,6 +82,7 @@ const struct operation operation_vport_add = {
 	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 	.merge = merge_changed_vport,
+	.answer = &type_vport_edit_answer,
 };
 
 const struct operation operation_vport_set = {
@@ -100,6 +96,7 @@ const struct operation operation_vport_set = {
 	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 	.merge = merge_changed_vport,
+	.answer = &type_vport_edit_answer,
 };
 
 const struct operation operation_vport_confirm = {
@@ -147,14 +144,6 @@ const struct operation operation_apply_here = {
 	.name = "apply-here",
 	.signature = signature_of_apply_here,
 	.audited_as = "vport-apply",
-	.writes = true,
-	.runner = IN_DFWD,
-};
-
-/* Brings the arguments of apply-here to another host. The last part gets the result. */
-const struct operation operation_apply_part = {
-	.name = "vport-apply-part",
-	.signature = signature_of_apply_part,
 	.writes = true,
 	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
@@ -238,19 +227,10 @@ static int apply_on_host(const struct distribution *plan, const char *host,
 			 const struct vport_apply_arguments *request,
 			 struct vport_apply_result *result)
 {
-	_cleanup_json_ json_t *encoded = NULL;
 	struct dfw_context there = *plan->context;
-	struct request_part_list parts;
-	int r;
 
-	if (streq(host, plan->own))
-		return operation_invoke(apply_here, plan->context, plan->arena, request, result);
-	there.host = host;
-	encoded = operation_encode_arguments(&operation_apply_here, request);
-	r = split_request(plan->arena, encoded, &parts);
-	for (size_t i = 0; r == 0 && i < parts.nr; i++)
-		r = operation_invoke(apply_part, &there, plan->arena, &parts.items[i], result);
-	return r;
+	there.host = streq(host, plan->own) ? NULL : host;
+	return operation_invoke(apply_here, &there, plan->arena, request, result);
 }
 
 static void append_names(struct arena *arena, struct string_list *list,

@@ -7,7 +7,7 @@
 #include "api/model/open_reason.h"
 #include "api/model/vport.h"
 #include "operation.h"
-#include "parts.h"
+#include "operation.h"
 
 /* ---- The fields that an operator sets -------------------------------------------------------- */
 
@@ -361,7 +361,7 @@ RECORD_DECLARE(vport_apply_arguments, VPORT_APPLY_ARGUMENTS_FIELDS);
 RECORD_DECLARE(vport_apply_result, VPORT_APPLY_RESULT_FIELDS);
 OPERATION_DECLARE(vport_apply, vport_apply_arguments, vport_apply_result);
 OPERATION_DECLARE(apply_here, vport_apply_arguments, vport_apply_result);
-OPERATION_DECLARE(apply_part, request_part, vport_apply_result);
+OPERATION_DECLARE(registry_list, registry_query, registry_listing);
 
 /* ---- The inventory --------------------------------------------------------------------------- */
 

@@ -138,20 +138,11 @@ static bool has_no_conflicts(const char *instance)
 	return health.conflicts.set && health.conflicts.value == 0;
 }
 
-/* Asks this host's dfwsyncd for vports of the cluster. Returns 0 or fail(). */
-static int query_registry(const struct dfw_context *context, struct arena *arena,
-			  const struct registry_query *query, struct registry_listing *listing)
-{
-	_cleanup_json_ json_t *answer = NULL;
-	int r = daemon_call(context, DFWSYNCD, "vport-list", record_encode(registry_query, query),
-			    &answer);
-
-	if (r < 0)
-		return r;
-	if (record_decode(registry_listing, answer, arena, listing) < 0)
-		return daemon_fail(context, DFWSYNCD, -EBADMSG);
-	return 0;
-}
+const struct operation operation_registry_list = {
+	.name = "registry-list",
+	.signature = signature_of_registry_list,
+	.runner = IN_DFWSYNCD,
+};
 
 /* Lists the cluster's vports from the registry, of which each host has a full copy. No other host
  * is asked, so a dead one does not delay the hooks that start VMs. */
@@ -175,7 +166,7 @@ static int list_vports(const struct dfw_context *context, struct arena *arena,
 		query.selection.on = context->host;
 	/* To find conflicts, dfwsyncd would have to read all vports, and not only the first. */
 	query.no_conflicts = arguments->most > 0 && has_no_conflicts(context->instance);
-	r = query_registry(context, arena, &query, &registry);
+	r = operation_invoke(registry_list, context, arena, &query, &registry);
 	if (r == -EPERM || (r == -EINVAL && context->host))
 		return r;
 	if (r < 0) {
@@ -195,6 +186,7 @@ const struct operation operation_vport_list = {
 	.name = "vport-list",
 	.help = "all vports, of all hosts",
 	.signature = signature_of_vport_list,
+	.proxied = true,
 	.returns = "An array of objects, sorted by name. A cluster's list lacks the fields from "
 		   "found to names_evicted, which only a vport's own host knows:",
 	.run = stub_vport_list,
@@ -219,7 +211,8 @@ static int list_open_vports(const struct dfw_context *context, struct arena *are
 
 	if (operation_invoke(vport_open, context, arena, arguments, &here) == 0)
 		*result = here.vports;
-	if (!in_cluster(context->instance) || query_registry(context, arena, &query, &registry) < 0)
+	if (!in_cluster(context->instance) ||
+	    operation_invoke(registry_list, context, arena, &query, &registry) < 0)
 		return 0;
 	list_for_each (vport, &registry.vports) {
 		const struct vport_status *status = &vport->status;

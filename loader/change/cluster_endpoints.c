@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/ops/link.h"
 #include "addr.h"
 #include "cluster_endpoints.h"
 
@@ -26,22 +27,18 @@ static void add_endpoint(struct cluster_endpoints *endpoints, const char *name, 
 		endpoints->items[endpoints->nr++] = endpoint;
 }
 
-int cluster_endpoints_read(struct cluster_endpoints *endpoints, const json_t *report)
+int cluster_endpoints_read(struct cluster_endpoints *endpoints, const struct peer_addresses *report)
 {
-	json_t *members = json_object_get(report, "members"), *value;
-	const json_t *urls = json_object_get(report, "etcd");
 	struct cluster_endpoint *items =
-		calloc(json_object_size(members) + json_array_size(urls) + 1, sizeof(*items));
-	const char *name;
-	size_t i;
+		calloc(report->members.nr + report->etcd.nr + 1, sizeof(*items));
 
 	if (!items)
 		return -ENOMEM;
 	free(endpoints->items);
 	*endpoints = (struct cluster_endpoints){.items = items};
-	json_object_foreach (members, name, value)
-		add_endpoint(endpoints, name, json_string_value(value), false);
-	json_array_foreach (urls, i, value)
-		add_endpoint(endpoints, "etcd", json_string_value(value), true);
+	list_for_each (member, &report->members)
+		add_endpoint(endpoints, member->key, member->value, false);
+	list_for_each (url, &report->etcd)
+		add_endpoint(endpoints, "etcd", *url, true);
 	return 0;
 }

@@ -2,10 +2,11 @@
 #ifndef DFW_LOADER_CLUSTER_ENDPOINTS_H
 #define DFW_LOADER_CLUSTER_ENDPOINTS_H
 
-#include <jansson.h>
 #include <stdbool.h>
 
 #include <dfw/types.h>
+
+struct peer_addresses;
 
 /* An address at which a member's dfwsyncd or an etcd server listens. */
 struct cluster_endpoint {
@@ -20,8 +21,9 @@ struct cluster_endpoints {
 	size_t nr;
 };
 
-/* Replaces the list by dfwsyncd's report: {"members": {NAME: "ADDRESS:PORT"}, "etcd": [URL]}. URLs
- * with a host name are left out. Returns 0 or -ENOMEM. */
-int cluster_endpoints_read(struct cluster_endpoints *endpoints, const json_t *report);
+/* Replaces the list by dfwsyncd's report. URLs with a host name are left out.
+ * Returns 0 or -ENOMEM. */
+int cluster_endpoints_read(struct cluster_endpoints *endpoints,
+			   const struct peer_addresses *report);
 
 #endif

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Carries out dfwsyncd's requests to hold, activate and release vports in a migration. */
 #include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <string.h>
 #include <unistd.h>
@@ -20,16 +21,14 @@
 #include "api/pins/view_pins.h"
 #include "vport_editor.h"
 
-static int find_moving_vport(const struct vports *vports, const struct link_packet *packet,
-			     struct vport **vport)
+static int find_moving_vport(const struct vports *vports, const char *text, struct vport **vport)
 {
-	const char *text = json_text(packet->json, "uuid");
 	uint8_t uuid[16];
 
-	*vport = text && uuid_parse(text, uuid) == 0 ? vports_find_uuid(vports, uuid) : NULL;
+	*vport = uuid_parse(text, uuid) == 0 ? vports_find_uuid(vports, uuid) : NULL;
 	if (*vport)
 		return 0;
-	return fail(-ENOENT, "there is no vport with the uuid \"%s\"", text ? text : "");
+	return fail(-ENOENT, "there is no vport with the uuid \"%s\"", text);
 }
 
 /* ---- Following the owner --------------------------------------------------------------------- */
@@ -238,14 +237,12 @@ void moves_vm_came(struct vport_editor *editor, struct vport *vport)
 
 /* ---- Holding --------------------------------------------------------------------------------- */
 
-int run_vport_hold(struct vport_editor *editor, const struct link_packet *packet,
-		   struct cluster_reply *reply)
+int run_vport_hold(struct vport_editor *editor, const struct vport_hold *request)
 {
 	struct vport *vport;
 	bool held;
-	int r = find_moving_vport(editor->vports, packet, &vport);
+	int r = find_moving_vport(editor->vports, request->uuid, &vport);
 
-	(void)reply;
 	if (r < 0)
 		return r;
 	held = vport->config.flags & DFW_VPORT_HELD;
@@ -253,20 +250,18 @@ int run_vport_hold(struct vport_editor *editor, const struct link_packet *packet
 	vport->seen &= held;
 	r = switches_set(editor->object, vport, DFW_VPORT_HELD, 0);
 	if (r == 0)
-		vport->pulled = json_is_true(json_object_get(packet->json, "pull"));
+		vport->pulled = request->pull;
 	if (r == 0 && !held)
 		log_info("vport %s: is held", vport->spec->name);
 	vports_touch(editor->vports, vport, false);
 	return r;
 }
 
-int run_vport_copied(struct vport_editor *editor, const struct link_packet *packet,
-		     struct cluster_reply *reply)
+int run_vport_copied(struct vport_editor *editor, const struct vport_uuid *request)
 {
 	struct vport *vport;
-	int r = find_moving_vport(editor->vports, packet, &vport);
+	int r = find_moving_vport(editor->vports, request->uuid, &vport);
 
-	(void)reply;
 	if (r < 0)
 		return r;
 	/* Only a vport created for a move qualifies: it has seen no VM before this one. */
@@ -275,38 +270,27 @@ int run_vport_copied(struct vport_editor *editor, const struct link_packet *pack
 	return switches_set(editor->object, vport, DFW_VPORT_COPIED, 0);
 }
 
-int run_vport_quiet(struct vport_editor *editor, const struct link_packet *packet,
-		    struct cluster_reply *reply)
+int run_vport_activate(struct vport_editor *editor, const struct vport_activation *request)
 {
-	(void)packet;
-	(void)reply;
-	/* A VM is paused meanwhile, so use the faster wait. */
-	return object_packets_end(editor->object);
-}
-
-int run_vport_activate(struct vport_editor *editor, const struct link_packet *packet,
-		       struct cluster_reply *reply)
-{
-	json_int_t epoch = json_number(packet->json, "epoch");
+	const uint64_t epoch = request->epoch;
 	struct dfw_vport_config next;
 	struct vport *vport;
 	bool held;
-	int r = find_moving_vport(editor->vports, packet, &vport);
+	int r = find_moving_vport(editor->vports, request->uuid, &vport);
 
-	(void)reply;
 	if (r < 0)
 		return r;
 	if (editor->vports->restored)
 		return fail(-EBUSY, "this host has not caught up since its restore");
 	if (epoch < 1)
 		return fail(-EINVAL, "vport %s: its epoch is missing", vport->spec->name);
-	r = follow(editor, vport, json_object_get(packet->json, "vport"), false);
+	r = follow(editor, vport, request->vport, false);
 	if (r < 0)
 		return r;
 	next = vport->config;
 	held = next.flags & DFW_VPORT_HELD;
 	next.flags &= ~(uint32_t)(DFW_VPORT_HELD | DFW_VPORT_COPIED);
-	next.epoch = (uint64_t)epoch;
+	next.epoch = epoch;
 	r = switches_write(editor->object, vport, &next);
 	if (r < 0)
 		return r;
@@ -318,26 +302,23 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	note_followed(vport, NULL);
 	if (vport->spec->arriving)
 		vport->arrived_ns = monotonic_ns();
-	if (vport->spec->arriving || vport->spec->epoch != (uint64_t)epoch) {
+	if (vport->spec->arriving || vport->spec->epoch != epoch) {
 		vport->spec->arriving = vport->spec->released = false;
-		vport->spec->epoch = (uint64_t)epoch;
+		vport->spec->epoch = epoch;
 		vports_touch(editor->vports, vport, true);
 	}
 	if (held)
-		log_info("vport %s: is active here, epoch %" JSON_INTEGER_FORMAT, vport->spec->name,
-			 epoch);
+		log_info("vport %s: is active here, epoch %" PRIu64, vport->spec->name, epoch);
 	vports_touch(editor->vports, vport, false);
 	return 0;
 }
 
-int run_vport_watch(struct vport_editor *editor, const struct link_packet *packet,
-		    struct cluster_reply *reply)
+int run_vport_watch(struct vport_editor *editor, const struct vport_watch *request)
 {
-	bool on = json_is_true(json_object_get(packet->json, "on"));
+	bool on = request->on;
 	struct vport *vport;
-	int r = find_moving_vport(editor->vports, packet, &vport);
+	int r = find_moving_vport(editor->vports, request->uuid, &vport);
 
-	(void)reply;
 	if (r < 0)
 		return r;
 	return switches_set(editor->object, vport, on ? DFW_VPORT_WATCHED : 0,
@@ -354,15 +335,15 @@ static int refuse_errors(const struct policy_errors *errors, const char *name)
 	return -EINVAL;
 }
 
-static int check_capacity(const struct vport *vport, json_int_t flows)
+static int check_capacity(const struct vport *vport, uint64_t flows)
 {
 	uint32_t capacity = vport->config.profile.max_flows;
 
-	if (flows <= (json_int_t)capacity)
+	if (flows <= capacity)
 		return 0;
 	return fail(-ENOSPC,
 		    "vport %s: its profile has space for %u flows here, but it has "
-		    "%" JSON_INTEGER_FORMAT,
+		    "%" PRIu64,
 		    vport->spec->name, capacity, flows);
 }
 
@@ -378,8 +359,9 @@ static void take_pattern(const struct instance *instance, struct vport_spec *spe
 }
 
 static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool by_pattern,
-		     struct cluster_reply *reply, struct vport **vport)
+		     struct vport **vport)
 {
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	char name[DFW_VPORT_NAME_LEN];
 	int r;
 
@@ -393,11 +375,11 @@ static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool
 	/* Any member can prepare a move, and must not cut this host off by that. */
 	r = device_check_guest(editor->vports, (*spec)->dev);
 	if (r == 0)
-		r = vport_add(editor, spec, &reply->errors);
+		r = vport_add(editor, spec, &errors);
 	if (r == 0)
 		*vport = vports_find(editor->vports, name);
-	else if (reply->errors.nr)
-		refuse_errors(&reply->errors, name);
+	else if (errors.nr)
+		refuse_errors(&errors, name);
 	return r;
 }
 
@@ -442,10 +424,10 @@ static int release(struct vport_editor *editor, struct vport *vport, const char 
 	return vport_del(editor, vport, errors);
 }
 
-int run_vport_prepare(struct vport_editor *editor, const struct link_packet *packet,
-		      struct cluster_reply *reply)
+int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *request,
+		      struct vport_slot *result)
 {
-	json_t *description = json_object_get(packet->json, "vport");
+	json_t *description = request->vport;
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	struct vport *vport;
 	bool made = false;
@@ -462,12 +444,11 @@ int run_vport_prepare(struct vport_editor *editor, const struct link_packet *pac
 		vet_mode(editor, spec, "", spec->attached);
 		vet_move_back(editor, spec);
 		r = make_held(editor, &spec,
-			      json_is_true(json_object_get(description, "by_pattern")), reply,
-			      &vport);
+			      json_is_true(json_object_get(description, "by_pattern")), &vport);
 		made = r == 0;
 	}
 	if (r == 0)
-		r = check_capacity(vport, json_number(packet->json, "flows"));
+		r = check_capacity(vport, request->flows);
 	if (r < 0 && made) {
 		struct policy_errors errors = {};
 
@@ -480,19 +461,19 @@ int run_vport_prepare(struct vport_editor *editor, const struct link_packet *pac
 	vports_touch(editor->vports, vport, vport->spec->released);
 	vport->spec->released = false;
 	note_followed(vport, description);
-	reply->result = json_pack("{s:I}", "slot", (json_int_t)vport->slot);
+	result->slot = vport->slot;
 	return 0;
 }
 
-int run_vport_release(struct vport_editor *editor, const struct link_packet *packet,
-		      struct cluster_reply *reply)
+int run_vport_release(struct vport_editor *editor, const struct vport_release *request,
+		      struct policy_errors *errors)
 {
 	struct vport *vport;
-	int r = find_moving_vport(editor->vports, packet, &vport);
+	int r = find_moving_vport(editor->vports, request->uuid, &vport);
 
 	if (r < 0)
 		return r;
-	return release(editor, vport, json_text(packet->json, "host"), &reply->errors);
+	return release(editor, vport, request->host, errors);
 }
 
 /* ---- Returning ------------------------------------------------------------------------------- */
@@ -584,15 +565,15 @@ static int open_read_only(const struct instance *instance, const struct vport *v
 	return bpf_obj_get_opts(path, &options);
 }
 
-int run_vport_maps(struct vport_editor *editor, const struct link_packet *packet,
-		   struct cluster_reply *reply)
+int run_vport_maps(struct vport_editor *editor, const struct vport_layout *request,
+		   struct control_call *call, struct vport_slot *result)
 {
 	static const char *const pins[] = {"flows", "more_flows", "half_open", "state"};
 	struct vport *vport;
-	int r = find_moving_vport(editor->vports, packet, &vport);
+	int r = find_moving_vport(editor->vports, request->uuid, &vport);
 
 	/* The kernel would write beyond the buffers of a reader of another layout. */
-	if (r == 0 && json_number(packet->json, "layout") != DFW_FLOWS_SINCE)
+	if (r == 0 && request->layout != DFW_FLOWS_SINCE)
 		return fail(-ESTALE, "dfwsyncd and dfwd have different versions: restart both");
 	for (size_t i = 0; i < ARRAY_SIZE(pins) && r == 0; i++) {
 		int map = open_read_only(editor->instance, vport, pins[i]);
@@ -600,10 +581,10 @@ int run_vport_maps(struct vport_editor *editor, const struct link_packet *packet
 		if (map < 0)
 			r = fail_errno(map, "vport %s: %s", vport->spec->name, pins[i]);
 		else
-			reply->fds[reply->nr_fds++] = map;
+			call->fds[call->nr_fds++] = map;
 	}
 	if (r == 0)
-		reply->result = json_pack("{s:I}", "slot", (json_int_t)vport->slot);
+		result->slot = vport->slot;
 	return r;
 }
 
@@ -618,14 +599,6 @@ int moves_hello_fds(const struct object *object, int fds[HELLO_FDS])
 }
 
 /* ---- New vports in a cluster ----------------------------------------------------------------- */
-
-int run_member(struct vport_editor *editor, const struct link_packet *packet,
-	       struct cluster_reply *reply)
-{
-	(void)reply;
-	editor->cluster_member = json_is_true(json_object_get(packet->json, "member"));
-	return 0;
-}
 
 static void give_up_vport(struct vports *vports, struct vport *vport)
 {

@@ -3,29 +3,22 @@
 #define DFW_LOADER_MOVES_H
 
 #include "api/model/host_records.h"
-#include "cluster_reply.h"
+#include "api/ops/link.h"
+#include "api/ops/server.h"
 #include "vport_editor.h"
 
-/* Requests of dfwsyncd to move a vport or copy its flows. <sync_link.h> has the protocol. */
+/* Requests of dfwsyncd to move a vport or copy its flows. api/ops/link.h describes them. */
 
-int run_vport_prepare(struct vport_editor *editor, const struct link_packet *packet,
-		      struct cluster_reply *reply);
-int run_vport_hold(struct vport_editor *editor, const struct link_packet *packet,
-		   struct cluster_reply *reply);
-int run_vport_copied(struct vport_editor *editor, const struct link_packet *packet,
-		     struct cluster_reply *reply);
-int run_vport_quiet(struct vport_editor *editor, const struct link_packet *packet,
-		    struct cluster_reply *reply);
-int run_vport_activate(struct vport_editor *editor, const struct link_packet *packet,
-		       struct cluster_reply *reply);
-int run_vport_release(struct vport_editor *editor, const struct link_packet *packet,
-		      struct cluster_reply *reply);
-int run_vport_watch(struct vport_editor *editor, const struct link_packet *packet,
-		    struct cluster_reply *reply);
-int run_vport_maps(struct vport_editor *editor, const struct link_packet *packet,
-		   struct cluster_reply *reply);
-int run_member(struct vport_editor *editor, const struct link_packet *packet,
-	       struct cluster_reply *reply);
+int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *request,
+		      struct vport_slot *result);
+int run_vport_hold(struct vport_editor *editor, const struct vport_hold *request);
+int run_vport_copied(struct vport_editor *editor, const struct vport_uuid *request);
+int run_vport_activate(struct vport_editor *editor, const struct vport_activation *request);
+int run_vport_release(struct vport_editor *editor, const struct vport_release *request,
+		      struct policy_errors *errors);
+int run_vport_watch(struct vport_editor *editor, const struct vport_watch *request);
+int run_vport_maps(struct vport_editor *editor, const struct vport_layout *request,
+		   struct control_call *call, struct vport_slot *result);
 
 /* The descriptors sent with `hello`: changes, change_losses, the program exchange, its map,
  * tombstones. */

@@ -217,22 +217,19 @@ static int add_missing_vport(struct merge *merge, const json_t *description)
 	return r;
 }
 
-int run_recovery_vports(struct vport_editor *editor, const struct link_packet *packet,
-			struct cluster_reply *reply)
+int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
+			const struct recovered_vports *request, struct recovery_progress *result)
 {
-	_cleanup_json_ json_t *message = NULL, *missing = json_array(), *failures = json_array();
+	_cleanup_json_ json_t *missing = json_array();
+	json_t *failures = arena_take_json(arena, json_array());
 	struct merge merge = {.editor = editor, .missing = missing, .failures = failures};
 	struct vports *vports = editor->vports;
 	json_t *element;
-	bool reported;
 	size_t i;
-	const int r = link_packet_text(packet, &message);
 
-	if (r < 0)
-		return fail_errno(r, "cannot read the vports that dfwsyncd has recovered");
 	if (!vports->restored)
 		return fail(-EINVAL, "this host was not restored");
-	json_array_foreach (json_object_get(message, "unknown"), i, element) {
+	json_array_foreach (request->unknown, i, element) {
 		const json_t *backup =
 			json_object_get(vports->restored, json_string_value(element));
 		struct vport *vport = find_by_uuid(vports, backup);
@@ -240,14 +237,12 @@ int run_recovery_vports(struct vport_editor *editor, const struct link_packet *p
 		if (vport && !vport->spec->pattern[0])
 			note_result(&merge, backup, remove_vport(&merge, vport));
 	}
-	json_array_foreach (json_object_get(message, "vports"), i, element)
+	json_array_foreach (request->vports, i, element)
 		note_result(&merge, element, update_vport(&merge, element));
 	json_array_foreach (missing, i, element)
 		note_result(&merge, element, add_missing_vport(&merge, element));
-	reported = !vports->news.untold.nr && !vports->news.gone;
-	reply->text = json_pack("{s:O, s:b}", "failures", failures, "reported", reported);
-	if (!reply->text)
-		return -ENOMEM;
+	result->reported = !vports->news.untold.nr && !vports->news.gone;
+	result->failures = failures;
 	return 0;
 }
 
@@ -278,18 +273,11 @@ static int end_recovery(struct vports *vports, json_t *sentences)
 	return 0;
 }
 
-int run_recovery_end(struct vport_editor *editor, const struct link_packet *packet,
-		     struct cluster_reply *reply)
+int run_recovery_end(struct vport_editor *editor, const struct recovery_summary *request)
 {
-	_cleanup_json_ json_t *sentences = NULL;
-	const int r = link_packet_text(packet, &sentences);
-
-	(void)reply;
-	if (r < 0)
-		return fail_errno(r, "cannot read the report of dfwsyncd");
 	if (!editor->vports->restored)
 		return 0;
-	return end_recovery(editor->vports, sentences);
+	return end_recovery(editor->vports, request->sentences);
 }
 
 void recovery_tick(struct vports *vports)

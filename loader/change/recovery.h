@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_RECOVERY_H
 #define DFW_LOADER_RECOVERY_H
 
-#include "cluster_reply.h"
+#include "api/ops/link.h"
 #include "vport_editor.h"
 
 /* Holds all VMs' vports if the host was restored and has not caught up with its cluster. Call it at
@@ -11,10 +11,9 @@ int recovery_hold_vports(struct vports *vports);
 /* Once a second: ends the hold if the host has left its cluster. */
 void recovery_tick(struct vports *vports);
 
-/* The requests recovery-vports and recovery-end of dfwsyncd, see <sync_link.h>. */
-int run_recovery_vports(struct vport_editor *editor, const struct link_packet *packet,
-			struct cluster_reply *reply);
-int run_recovery_end(struct vport_editor *editor, const struct link_packet *packet,
-		     struct cluster_reply *reply);
+/* The requests link-recovery-vports and link-recovery-end of dfwsyncd, see api/ops/link.h. */
+int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
+			const struct recovered_vports *request, struct recovery_progress *result);
+int run_recovery_end(struct vport_editor *editor, const struct recovery_summary *request);
 
 #endif

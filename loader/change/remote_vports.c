@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster_reply.h"
+#include "api/ops/link.h"
 #include "api/control/control.h"
 #include "api/model/claims.h"
 #include "api/model/remote_file.h"
@@ -24,18 +24,17 @@
 /* ---- From dfwsyncd --------------------------------------------------------------------------- */
 
 /* Drops the vports that a complete list lacks. Returns whether any was dropped, or -ENOMEM. */
-static int drop_unlisted(struct remote_vports *remote, const json_t *message)
+static int drop_unlisted(struct remote_vports *remote, const struct vport_news *message)
 {
-	const bool whole = json_is_true(json_object_get(message, "whole"));
 	_cleanup_json_ json_t *listed = json_object();
 	const size_t nr = remote->nr;
 	json_t *entry;
 	size_t i;
 	int r = 0;
 
-	if (!whole)
+	if (!message->whole)
 		return false;
-	json_array_foreach (json_object_get(message, "vports"), i, entry)
+	json_array_foreach (message->vports, i, entry)
 		r |= json_object_set(listed, json_text_or(entry, "uuid", ""), entry);
 	for (i = nr; i > 0 && r == 0; i--) {
 		const struct remote_vport *vport = remote->list[i - 1];
@@ -49,20 +48,18 @@ static int drop_unlisted(struct remote_vports *remote, const json_t *message)
 }
 
 /* Applies a message of dfwsyncd to the list. Returns whether that has changed, or -ENOMEM. */
-static int take_remote_changes(struct remote_vports *remote, const json_t *message)
+static int take_remote_changes(struct remote_vports *remote, const struct vport_news *message)
 {
-	int changes = remote_vports_put(remote, json_object_get(message, "vports"));
+	int changes = remote_vports_put(remote, message->vports);
 	const int dropped = changes < 0 ? changes : drop_unlisted(remote, message);
-	const json_t *entry;
 	uint8_t uuid[16];
-	size_t i;
 
 	if (dropped < 0)
 		return dropped;
-	json_array_foreach (json_object_get(message, "gone"), i, entry)
-		if (uuid_parse(json_string_value(entry), uuid) == 0)
+	list_for_each (text, &message->gone)
+		if (uuid_parse(*text, uuid) == 0)
 			changes += remote_vports_drop(remote, uuid);
-	if (remote->unknown && json_is_true(json_object_get(message, "whole"))) {
+	if (remote->unknown && message->whole) {
 		log_notice("the vports of other hosts are known again");
 		remote->unknown = false;
 		json_decref(TAKE_PTR(remote->unresolved));
@@ -86,32 +83,29 @@ static void mark_vm_stopped(struct vports *vports, struct vport *vport)
 }
 
 /* Marks the listed vports of this host as stopped. */
-static void take_vm_stopped(struct vports *vports, const json_t *uuids)
+static void take_vm_stopped(struct vports *vports, const struct string_list *uuids)
 {
-	const json_t *entry;
 	uint8_t uuid[16];
-	size_t i;
 
-	json_array_foreach (uuids, i, entry)
-		if (uuid_parse(json_string_value(entry), uuid) == 0)
+	list_for_each (text, uuids)
+		if (uuid_parse(*text, uuid) == 0)
 			mark_vm_stopped(vports, vports_find_uuid(vports, uuid));
 }
 
-int remote_vports_set(struct vport_editor *editor, const json_t *message,
-		      struct cluster_reply *reply)
+int remote_vports_set(struct vport_editor *editor, const struct remote_news *news,
+		      json_t **duplicates)
 {
 	struct realised *realised = editor->realised;
 	int r;
 
 	realised->remote.fresh_ns = monotonic_ns() + FRESH_NS;
-	r = take_remote_changes(&realised->remote, message);
+	r = take_remote_changes(&realised->remote, &news->changes);
 	editor->vports->news.save_remote |= r != 0;
 	if (r < 0)
 		return fail_errno(r, "cannot keep the vports of other hosts");
-	take_vm_stopped(editor->vports, json_object_get(message, "vm_stopped"));
+	take_vm_stopped(editor->vports, &news->vm_stopped);
 	vports_realise_pending(realised);
-	reply->result =
-		json_pack("{s:o}", "duplicate_claims", claims_duplicates(&realised->remote));
+	*duplicates = claims_duplicates(&realised->remote);
 	return 0;
 }
 

@@ -10,9 +10,9 @@
 
 #include "policy/policy.h"
 
-struct cluster_reply;
 struct policy_errors;
 struct realised;
+struct remote_news;
 struct vport;
 struct vport_editor;
 struct vport_spec;
@@ -28,10 +28,10 @@ void remote_vports_note_devices(struct vports *vports);
 /* Applies the changes that time alone brings. Call it once a second. */
 void remote_vports_tick(struct vport_editor *editor);
 
-/* Serves the request remote-vports: changes the list and realises the policy. After a failure the
- * next request realises it again. */
-int remote_vports_set(struct vport_editor *editor, const json_t *message,
-		      struct cluster_reply *reply);
+/* Serves link-remote-vports: changes the list and realises the policy. After a failure the
+ * next request realises it again. *duplicates gets the result of claims_duplicates(). */
+int remote_vports_set(struct vport_editor *editor, const struct remote_news *news,
+		      json_t **duplicates);
 
 /* Hands a local vport over to `host`. One revision removes it here and makes it a remote vport, so
  * it stays in its groups without waiting for dfwsyncd. Returns as vport_del does. */

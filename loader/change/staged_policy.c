@@ -491,106 +491,39 @@ static int staged_policy_set(struct realised *realised, const json_t *bundle,
 	return 0;
 }
 
-/* ---- Policies that arrive in parts ----------------------------------------------------------- */
+/* ---- Staging on all hosts -------------------------------------------------------------------- */
 
-#define ARRIVAL_NS 30000000000ULL /* a sender times out after this silence */
+#define PROPOSAL_NS 30000000000ULL /* a sender times out after this silence */
 
-/* The first is for staging. All hosts have all of that policy before any host stages it. Meanwhile
- * they refuse other policies, so hosts never stage different ones. The next four are for dry runs
- * and lists of vports. The last two are for hosts that are no operators. */
-static struct arrival {
+/* The policy that waits until all hosts have it. Meanwhile other policies are refused. */
+static struct {
 	int64_t sender;
-	char *text; /* NULL: there is none */
-	size_t used;
-	size_t bytes;
-	uint64_t touched_ns;
-} arrivals[7];
-#define FIRST_UNTRUSTED 5
-#define UNTRUSTED_BYTES (4 << 20)
+	json_t *bundle; /* NULL: there is none */
+	uint64_t arrived_ns;
+} proposed;
 
-static void arrival_end(struct arrival *arrival)
+int staged_policy_prepare(const struct stage_proposal *proposal)
 {
-	free(arrival->text);
-	*arrival = (struct arrival){};
-}
-
-static int arrival_add(struct arrival *arrival, const struct request_part *part)
-{
-	const size_t length = strlen(string_or(part->text, "")), bytes = part->bytes;
-
-	if (part->offset == 0) {
-		arrival_end(arrival);
-		if (part->bytes <= CONTROL_MAX_BYTES)
-			arrival->text = malloc(bytes + 1);
-		if (!arrival->text)
-			return fail(-ENOMEM, "no memory for a policy of %zu bytes", bytes);
-		arrival->sender = part->sender;
-		arrival->bytes = bytes;
-	}
-	if (!arrival->text || !length || arrival->sender != part->sender ||
-	    part->offset != arrival->used || length > arrival->bytes - arrival->used)
-		return fail(-EIO, "a part of the policy is missing here: try again");
-	memcpy(arrival->text + arrival->used, part->text, length);
-	arrival->used += length;
-	arrival->touched_ns = monotonic_ns();
-	return 0;
-}
-
-/* Ends the arrival, and sets *bundle to its policy. */
-static int arrival_take(struct arrival *arrival, json_t **bundle)
-{
-	*bundle = NULL;
-	if (arrival->text && arrival->used == arrival->bytes)
-		*bundle = json_loadb(arrival->text, arrival->used, JSON_ALLOW_NUL, NULL);
-	arrival_end(arrival);
-	if (!*bundle)
-		return fail(-EIO, "a part of the policy is missing here: try again");
-	return 0;
-}
-
-int staged_policy_part(struct realised *realised, const struct stage_part_arguments *request,
-		       struct policy_errors *errors)
-{
-	struct arrival *arrival = &arrivals[0];
-	_cleanup_json_ json_t *whole = NULL;
-	int r;
-
-	if (arrival->text && arrival->sender != request->part.sender) {
-		if (request->stage.set && !request->stage.value)
-			return 0;
+	if (proposed.bundle)
 		return fail(-EBUSY, "somebody else is staging a policy right now");
-	}
-	if (request->part.text)
-		return arrival_add(arrival, &request->part);
-	if (!request->stage.value) {
-		arrival_end(arrival);
-		return 0;
-	}
-	r = arrival_take(arrival, &whole);
-	if (r < 0)
-		return r;
-	return staged_policy_set(realised, whole, errors);
+	proposed.sender = proposal->sender;
+	proposed.bundle = record_encode(policy_bundle, &proposal->bundle);
+	proposed.arrived_ns = monotonic_ns();
+	return 0;
 }
 
-int staged_policy_gather(const struct request_part *part, bool untrusted, json_t **bundle)
+int staged_policy_finish(struct realised *realised, const struct stage_decision *decision,
+			 struct policy_errors *errors)
 {
-	const size_t first = untrusted ? FIRST_UNTRUSTED : 1;
-	const size_t end = untrusted ? ARRAY_SIZE(arrivals) : FIRST_UNTRUSTED;
-	struct arrival *arrival = &arrivals[first];
-	int r;
+	_cleanup_json_ json_t *bundle = NULL;
 
-	if (untrusted && part->bytes > UNTRUSTED_BYTES)
-		return fail(-EPERM, "only operators' hosts may send a policy of more than %d MiB",
-			    UNTRUSTED_BYTES >> 20);
-	/* A new sender displaces the one that has been silent longest. */
-	for (size_t i = first + 1; i < end && arrival->sender != part->sender; i++)
-		if (arrivals[i].sender == part->sender ||
-		    arrivals[i].touched_ns < arrival->touched_ns)
-			arrival = &arrivals[i];
-	r = arrival_add(arrival, part);
-	if (r < 0 || arrival->used < arrival->bytes)
-		return r;
-	return arrival_take(arrival, bundle);
+	if (proposed.sender == decision->sender)
+		bundle = TAKE_PTR(proposed.bundle);
+	if (!decision->stage)
+		return 0;
+	if (!bundle)
+		return fail(-EIO, "the policy has not arrived here: try again");
+	return staged_policy_set(realised, bundle, errors);
 }
 
 /* ---- Discarding and resuming ----------------------------------------------------------------- */
@@ -646,9 +579,8 @@ static void staged_policy_tick(void *part)
 	int64_t now = time(NULL);
 	int r = 0;
 
-	for (size_t i = 0; i < ARRAY_SIZE(arrivals); i++)
-		if (monotonic_ns() - arrivals[i].touched_ns > ARRIVAL_NS)
-			arrival_end(&arrivals[i]);
+	if (monotonic_ns() - proposed.arrived_ns > PROPOSAL_NS)
+		json_decref(TAKE_PTR(proposed.bundle));
 	if (!begun && realised->instance->ready) {
 		begun = true;
 		r = resume_staged(realised, &errors);

@@ -20,15 +20,12 @@ struct realised;
 
 extern const struct listener listener_staged_policy; /* its part is a struct realised */
 
-/* Stages a policy in place of any previous one. Policy errors return -EINVAL and fill *errors. The
- * bundle comes in parts, since requests from other hosts are short.
- * The parts come in order. Then a request without a text stages or discards them. -EBUSY: another
- * sender's bundle is arriving. */
-int staged_policy_part(struct realised *realised, const struct stage_part_arguments *request,
-		       struct policy_errors *errors);
-/* Takes a part of any other large request. The last one sets *bundle to the whole request.
- * `untrusted`: the part comes from a host that is no operator, and displaces no operator's. */
-int staged_policy_gather(const struct request_part *part, bool untrusted, json_t **bundle);
+/* Keeps a policy until staged_policy_finish(). -EBUSY: another sender's policy is waiting. */
+int staged_policy_prepare(const struct stage_proposal *proposal);
+/* Stages the sender's policy in place of any previous one, or forgets it. Policy errors return
+ * -EINVAL and fill *errors. */
+int staged_policy_finish(struct realised *realised, const struct stage_decision *decision,
+			 struct policy_errors *errors);
 /* Fills the zeroed *report for this host, unsorted. -EINVAL: there is no staged policy. */
 int staged_policy_report(struct realised *realised, struct arena *arena,
 			 struct stage_report *report, struct policy_errors *errors);

@@ -6,6 +6,8 @@
 
 #include <dfw/api.h>
 
+#include "api/ops/flow_log.h"
+#include "api/ops/server.h"
 #include "clock.h"
 #include "hash.h"
 #include "json.h"
@@ -32,7 +34,7 @@
 struct flow_log_query {
 	struct flow_log_request request;
 	struct arena arena; /* of the request */
-	struct flow_log_requester requester;
+	struct control_call *call;
 	uint64_t asked_ns;
 	bool untrusted;
 	bool in_job;
@@ -394,7 +396,7 @@ struct flow_log_status flow_log_status(const struct flow_log *log, struct arena 
 /* ---- Queries --------------------------------------------------------------------------------- */
 
 int flow_log_ask(struct flow_log *log, const struct flow_log_request *request, bool untrusted,
-		 struct flow_log_requester *requester)
+		 struct control_call **call)
 {
 	struct flow_log_query *query, **place = NULL;
 	size_t nr_untrusted = 0;
@@ -411,46 +413,47 @@ int flow_log_ask(struct flow_log *log, const struct flow_log_request *request, b
 		return fail(-EBUSY, "too many queries about the flow log wait: try again");
 	query = must_have(malloc(sizeof(*query)));
 	*query = (struct flow_log_query){
-		.requester = *requester,
+		.call = TAKE_PTR(*call),
 		.asked_ns = monotonic_ns(),
 		.untrusted = untrusted,
 	};
 	record_copy(flow_log_request, &query->arena, &query->request, request);
 	*place = query;
-	requester->waits = true;
 	return 0;
 }
 
 static void free_query(struct flow_log_query **query)
 {
+	if (!(*query)->replied)
+		control_failed((*query)->call, "dfwd is stopping");
 	arena_free(&(*query)->arena);
 	free((*query)->answer);
 	free(TAKE_PTR(*query));
 }
 
-json_t *flow_log_next_reply(struct flow_log *log, struct flow_log_requester *requester)
+static void reply_to_query(const struct flow_log_query *query)
 {
-	json_t *reply = NULL;
+	const char *why = query->done ? query->error : "the disk is too slow";
 
-	for (size_t i = 0; i < MAX_QUERIES && !reply; i++) {
+	if (query->done && query->answer)
+		control_result(host_flow_log, query->call, &(struct packed_report){query->answer});
+	else
+		control_failed_errno(query->call, fail(-EIO, "cannot read the flow log: %s", why));
+}
+
+void flow_log_send_replies(struct flow_log *log)
+{
+	for (size_t i = 0; i < MAX_QUERIES; i++) {
 		struct flow_log_query *query = log->queries[i];
 
 		if (!query || (!query->done && monotonic_ns() - query->asked_ns < TIMEOUT_NS))
 			continue;
-		/* As one string, a long answer costs dfwd and dfwsyncd little time. */
-		if (!query->replied && query->done && query->answer)
-			reply = json_pack("{s:i, s:{s:o}}", "status", DFW_DONE, "result", "text",
-					  json_string_nocheck(query->answer));
-		else if (!query->replied)
-			reply = json_pack("{s:i, s:s+}", "status", DFW_FAILED, "error",
-					  "cannot read the flow log: ",
-					  query->done ? query->error : "the disk is too slow");
-		*requester = query->requester;
+		if (!query->replied)
+			reply_to_query(query);
 		__atomic_store_n(&query->replied, true, __ATOMIC_RELAXED);
 		if (query->done || !query->in_job)
 			free_query(&log->queries[i]);
 	}
-	return reply;
 }
 
 /* ---- The listener ---------------------------------------------------------------------------- */

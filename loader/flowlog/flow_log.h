@@ -14,13 +14,7 @@
 
 #define MAX_QUERIES 16
 
-/* The way back to a requester: nanomsg's header, or else the id of dfwsyncd's request. */
-struct flow_log_requester {
-	void *header;
-	json_int_t id;
-	uint64_t connection;
-	bool waits; /* flow_log_ask() has taken the request */
-};
+struct control_call;
 
 struct flow_log {
 	struct scan scan; /* set its `realised`, and zero the rest */
@@ -50,11 +44,11 @@ void flow_log_tick(struct flow_log *log);
 bool flow_log_hurry(struct flow_log *log);
 /* Returns the flow log's part of dfwd's status, in the arena. */
 struct flow_log_status flow_log_status(const struct flow_log *log, struct arena *arena);
-/* Queues a query, whose reply comes from flow_log_next_reply(). `untrusted`: it is from a host that
- * is no operator. Returns 0 or fail(). */
+/* Queues a query, and takes *call, which flow_log_send_replies() ends. `untrusted`: it is from a
+ * host that is no operator. Returns 0, or fail() and leaves *call. */
 int flow_log_ask(struct flow_log *log, const struct flow_log_request *request, bool untrusted,
-		 struct flow_log_requester *requester);
-/* Returns the next reply that is ready, as in control.h, or NULL. */
-json_t *flow_log_next_reply(struct flow_log *log, struct flow_log_requester *requester);
+		 struct control_call **call);
+/* Answers the queries that are done, or have timed out. */
+void flow_log_send_replies(struct flow_log *log);
 
 #endif

@@ -3,7 +3,7 @@
 #include <errno.h>
 
 #include "cluster_link.h"
-#include "cluster_requests.h"
+#include "commands.h"
 #include "dfwd.h"
 #include "json.h"
 #include "loader/change/devices.h"
@@ -46,6 +46,15 @@ static void check_sent(struct dfwd *d, int r)
 	disconnect_dfwsyncd(d, "the link is closed");
 }
 
+static void send_notice(struct dfwd *d, const struct operation *operation, const void *arguments,
+			const int *fds, size_t nr_fds)
+{
+	_cleanup_json_ json_t *encoded = operation_encode_arguments(operation, arguments);
+	const struct rpc_request request = {.command = operation->name, .arguments = encoded};
+
+	check_sent(d, sync_link_send(&d->cluster.link, rpc_request_encode(&request), fds, nr_fds));
+}
+
 /* NULL: no memory. */
 static json_t *vport_notice_json(const struct dfwd *d, const struct vport *vport)
 {
@@ -74,7 +83,9 @@ static void tell_vports(struct dfwd *d)
 {
 	const struct vports *vports = &d->vports;
 	const bool all = vports->news.all;
-	_cleanup_json_ json_t *list = json_array(), *text = NULL;
+	_cleanup_json_ json_t *list = json_array();
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_news news = {.vports = list, .whole = all};
 	int r = 0;
 
 	for (size_t i = 0; all && i < vports->nr; i++)
@@ -82,32 +93,25 @@ static void tell_vports(struct dfwd *d)
 	slot_set_foreach (&vports->news.untold, slot)
 		if (!all)
 			r |= json_array_append_new(list, vport_notice_json(d, vports->slots[slot]));
-	if (all)
-		text = json_incref(list);
-	else
-		text = json_pack("{s:O, s:o}", "vports", list, "gone",
-				 json_incref(vports->news.gone) ?: json_array());
-	check_sent(d, text && r == 0
-			      ? sync_link_send_text(&d->cluster.link,
-						    json_pack("{s:s}", "notice",
-							      all ? "vports" : "vport-changes"),
-						    text)
-			      : -ENOMEM);
+	if (r < 0)
+		out_of_memory();
+	if (!all)
+		record_decode(string_list, vports->news.gone, &arena, &news.gone);
+	send_notice(d, &operation_link_vports, &news, NULL, 0);
 }
 
 static void tell_hello(struct dfwd *d)
 {
+	const struct dfwd_hello hello = {
+		.version = DFW_VERSION,
+		.generation = d->realised.revision.generation,
+		.last = d->policies.store.last,
+		.object = d->realised.policy_object,
+		.restored = d->vports.restored != NULL,
+	};
 	int fds[HELLO_FDS], nr = moves_hello_fds(&d->object, fds);
 
-	check_sent(d, sync_link_send(&d->cluster.link,
-				     json_pack("{s:s, s:s, s:s, s:I, s:I, s:s, s:b}", "notice",
-					       "hello", "instance", d->instance.name, "version",
-					       DFW_VERSION, "generation",
-					       (json_int_t)d->realised.revision.generation, "last",
-					       (json_int_t)d->policies.store.last, "object",
-					       d->realised.policy_object, "restored",
-					       d->vports.restored != NULL),
-				     fds, (size_t)nr));
+	send_notice(d, &operation_link_hello, &hello, fds, (size_t)nr);
 }
 
 /* ---- Connecting ------------------------------------------------------------------------------ */
@@ -168,10 +172,9 @@ static void save_lists(struct dfwd *d)
 
 static void tell_audited(struct dfwd *d)
 {
-	_cleanup_json_ json_t *text = json_pack("{s:o}", "entries", TAKE_PTR(d->cluster.audited));
+	_cleanup_json_ json_t *entries = TAKE_PTR(d->cluster.audited);
 
-	check_sent(d, sync_link_send_text(&d->cluster.link, json_pack("{s:s}", "notice", "audited"),
-					  text));
+	send_notice(d, &operation_link_audited, &(struct audit_batch){entries}, NULL, 0);
 }
 
 void cluster_link_turn(struct dfwd *d)
@@ -219,32 +222,53 @@ void cluster_link_close(struct dfwd *d)
 
 /* ---- Serving --------------------------------------------------------------------------------- */
 
-static void serve_packet(struct dfwd *d, const struct link_packet *packet)
-{
-	struct cluster_reply reply = {};
-	const json_t *id = json_object_get(packet->json, "id");
-	json_t *json;
+/* The way back for a reply. An id holds only within its connection. */
+struct link_sender {
+	uint64_t connection;
+	uint64_t id;
+};
 
+static void respond_on_link(const struct control_call *call, const struct rpc_reply *reply)
+{
+	_cleanup_free_ struct link_sender *sender = call->sender;
+	struct rpc_reply addressed = *reply;
+	struct dfwd *d = call->daemon;
+	int r;
+
+	if (sender->connection != d->cluster.connections)
+		return;
+	addressed.id = sender->id;
+	r = sync_link_send(&d->cluster.link, rpc_reply_encode(&addressed), call->fds, call->nr_fds);
+	/* A result that is too long must not end the link. */
+	if (r == -EMSGSIZE) {
+		addressed = rpc_failure(fail(r, "the result is too long"));
+		addressed.id = sender->id;
+		r = sync_link_send(&d->cluster.link, rpc_reply_encode(&addressed), NULL, 0);
+	}
+	check_sent(d, r);
+}
+
+/* Returns 0 or -EBADMSG. */
+static int serve_packet(struct dfwd *d, const struct link_packet *packet)
+{
+	struct control_call origin = {
+		.service = &dfwd_link_service, .daemon = d, .respond = respond_on_link};
+	_cleanup_arena_ struct arena arena = {};
+	struct rpc_request request;
+	struct link_sender *sender;
+	const int r = rpc_request_decode(packet->json, &arena, &request);
+
+	if (r < 0)
+		return r;
 	/* A request must not overtake the kernel's news: a VM's tap comes just before its vport is
 	 * activated. */
 	if (!d->instance.detached)
 		devices_read(&d->devices);
-	d->requester = (struct flow_log_requester){.id = json_integer_value(id),
-						   .connection = d->cluster.connections};
-	json = cluster_request_run(d, packet, &reply);
-	if (id)
-		json_object_set(json, "id", (json_t *)id);
-	if (d->requester.waits)
-		json_decref(json);
-	else
-		check_sent(d, sync_link_send(&d->cluster.link, json, reply.fds, reply.nr_fds));
-	cluster_reply_clear(&reply);
-}
-
-void cluster_link_reply_late(struct dfwd *d, json_int_t id, const json_t *reply)
-{
-	check_sent(d, sync_link_send_text(&d->cluster.link,
-					  json_pack("{s:i, s:I}", "status", 0, "id", id), reply));
+	sender = must_have(malloc(sizeof(*sender)));
+	*sender = (struct link_sender){d->cluster.connections, request.id};
+	origin.sender = sender;
+	rpc_serve(&origin, &request);
+	return 0;
 }
 
 static void cluster_link_serve(void *data, uint32_t events __attribute__((unused)))
@@ -261,7 +285,7 @@ static void cluster_link_serve(void *data, uint32_t events __attribute__((unused
 		r = sync_link_receive(&d->cluster.link, &packet);
 		if (r < 0)
 			break;
-		serve_packet(d, &packet);
+		r = serve_packet(d, &packet);
 		link_packet_clear(&packet);
 	}
 	if (r == -ECONNRESET)

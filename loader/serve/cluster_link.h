@@ -26,8 +26,6 @@ struct cluster_link {
 };
 
 void cluster_link_close(struct dfwd *d);
-/* Answers an earlier request "operation" with a reply as in control.h. */
-void cluster_link_reply_late(struct dfwd *d, json_int_t id, const json_t *reply);
 
 /* Called in each turn of the loop. Reconnects when due, and reports changes. */
 void cluster_link_turn(struct dfwd *d);

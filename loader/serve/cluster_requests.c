@@ -1,279 +1,229 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Dispatches the requests that dfwsyncd sends to dfwd. */
-#include <errno.h>
-#include <string.h>
-#include <unistd.h>
-
-#include "cluster_requests.h"
+/* Serves the operations that dfwsyncd asks of dfwd on their link; see api/ops/link.h. */
 #include "api/control/audit_log.h"
-#include "api/model/bundle.h"
-#include "commands.h"
+#include "api/ops/link.h"
+#include "clock.h"
 #include "dfwd.h"
 #include "flows.h"
-#include "json.h"
 #include "loader/change/groups.h"
 #include "loader/change/lockout.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/recovery.h"
 #include "loader/change/remote_vports.h"
-#include "log.h"
+#include "request.h"
 #include "uuid.h"
-#include "api/pins/view_pins.h"
 
 /* ---- Policy ---------------------------------------------------------------------------------- */
 
-static int read_bundle(const struct link_packet *packet, json_t **bundle)
+static int check_policy(const struct dfwd_request *request, struct arena *arena,
+			const struct numbered_policy *arguments, struct checked_policy *result)
 {
-	int r = link_packet_text(packet, bundle);
+	struct dfwd *d = request->d;
+	int r = lockout_check_policy(&d->editor, arguments->bundle);
 
-	if (r < 0)
-		return fail_errno(r, "cannot read the policy that dfwsyncd sends");
-	return 0;
-}
-
-static uint32_t generation_of_packet(const struct link_packet *packet)
-{
-	json_int_t generation = json_number(packet->json, "generation");
-
-	return generation > 0 && generation <= UINT32_MAX ? (uint32_t)generation : 0;
-}
-
-static int serve_cluster_check(struct dfwd *d, const struct link_packet *packet,
-			       struct cluster_reply *reply)
-{
-	_cleanup_json_ json_t *bundle = NULL;
-	int r = read_bundle(packet, &bundle);
-
+	(void)arena;
 	if (r == 0)
-		r = lockout_check_policy(&d->editor, bundle);
-	if (r == 0)
-		r = policies_check(&d->policies, bundle, &reply->errors);
-	if (r == 0)
-		reply->text = json_pack("{s:O, s:I}", "started", json_object_get(bundle, "started"),
-					"generation", (json_int_t)d->policies.store.active);
+		r = policies_check(&d->policies, arguments->bundle, &request->reply->errors);
+	result->started = json_object_get(arguments->bundle, "started");
+	result->generation = d->policies.store.active;
 	return r;
 }
+DFWD_SERVES(link_policy_check, check_policy);
 
-static int serve_cluster_prepare(struct dfwd *d, const struct link_packet *packet,
-				 struct cluster_reply *reply)
+static int prepare_policy(const struct dfwd_request *request, struct arena *arena,
+			  const struct numbered_policy *arguments, struct empty *result)
 {
-	_cleanup_json_ json_t *bundle = NULL;
-	int r = read_bundle(packet, &bundle);
-
-	if (r < 0)
-		return r;
-	return policies_prepare(&d->policies, generation_of_packet(packet), bundle, &reply->errors);
+	(void)arena, (void)result;
+	return policies_prepare(&request->d->policies, arguments->generation, arguments->bundle,
+				&request->reply->errors);
 }
+DFWD_SERVES(link_policy_prepare, prepare_policy);
 
-static int run_policy_flip(struct dfwd *d, const struct link_packet *packet,
-			   struct cluster_reply *reply)
+static int flip_policy(const struct dfwd_request *request, struct arena *arena,
+		       const struct numbered_policy *arguments, struct flipped_policy *result)
 {
+	struct dfwd *d = request->d;
 	struct applied applied;
-	int r = policies_flip(&d->policies, generation_of_packet(packet), &applied, &reply->errors);
+	int r = policies_flip(&d->policies, arguments->generation, &applied,
+			      &request->reply->errors);
 
-	if (r == 0)
-		reply->result = json_pack(
-			"{s:I, s:I, s:I}", "vports", (json_int_t)applied.vports, "rules",
-			(json_int_t)applied.rules, "ago_us",
-			(json_int_t)(monotonic_ns() - d->realised.active_since_ns) / 1000);
+	(void)arena;
+	result->ago_us = (int64_t)(monotonic_ns() - d->realised.active_since_ns) / 1000;
 	return r;
 }
+DFWD_SERVES(link_policy_flip, flip_policy);
 
-static int serve_cluster_save(struct dfwd *d, const struct link_packet *packet,
-			      struct cluster_reply *reply)
+static int save_policy(const struct dfwd_request *request, struct arena *arena,
+		       const struct numbered_policy *arguments, struct empty *result)
 {
-	const uint32_t generation = generation_of_packet(packet);
-	_cleanup_json_ json_t *bundle = NULL;
-	int r;
+	struct dfwd *d = request->d;
+	const uint32_t generation = arguments->generation;
 
-	(void)reply;
+	(void)arena, (void)result;
 	if (!generation || generation == d->policies.store.active ||
 	    generation == d->policies.prepared.new.number)
 		return fail(-EBUSY, "generation %u is in use", generation);
-	r = read_bundle(packet, &bundle);
-	if (r != 0)
-		return r;
-	return store_save(&d->policies.store, generation, bundle);
+	return store_save(&d->policies.store, generation, arguments->bundle);
 }
+DFWD_SERVES(link_policy_save, save_policy);
 
-static int serve_cluster_members(struct dfwd *d, const struct link_packet *packet,
-				 struct cluster_reply *reply)
+static int follow_members(const struct dfwd_request *request, struct arena *arena,
+			  const struct member_updates *arguments, struct member_counts *result)
 {
-	_cleanup_json_ json_t *changes = NULL;
-	int r = link_packet_text(packet, &changes);
-
-	if (r < 0)
-		return fail_errno(r, "cannot read the members that dfwsyncd sends");
-	reply->text = json_object();
-	return groups_follow(&d->realised, changes, reply->text);
+	result->groups = arena_take_json(arena, json_object());
+	return groups_follow(&request->d->realised, arguments->groups, result->groups);
 }
-
-static int serve_endpoints(struct dfwd *d, const struct link_packet *packet,
-			   struct cluster_reply *reply)
-{
-	_cleanup_json_ json_t *report = NULL;
-	int r = link_packet_text(packet, &report);
-
-	(void)reply;
-	if (r < 0)
-		return fail_errno(r, "cannot read the addresses that dfwsyncd sends");
-	return cluster_endpoints_read(&d->editor.endpoints, report);
-}
+DFWD_SERVES(link_members, follow_members);
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-static int serve_remote_vports(struct vport_editor *editor, const struct link_packet *packet,
-			       struct cluster_reply *reply)
+static int set_remote_vports(const struct dfwd_request *request, struct arena *arena,
+			     const struct remote_news *arguments, struct duplicate_claims *result)
 {
-	_cleanup_json_ json_t *message = NULL;
-	int r = link_packet_text(packet, &message);
+	struct dfwd *d = request->d;
+	int r = remote_vports_set(&d->editor, arguments, &result->hosts);
 
 	if (r < 0)
-		return fail_errno(r, "cannot read the vports of other hosts");
-	r = remote_vports_set(editor, message, reply);
-	if (r == 0)
-		moves_follow_owners(editor, json_object_get(message, "vports"));
-	return r;
+		return r;
+	arena_take_json(arena, result->hosts);
+	moves_follow_owners(&d->editor, arguments->changes.vports);
+	return 0;
 }
+DFWD_SERVES(link_remote_vports, set_remote_vports);
+
+static int watch_vport(const struct dfwd_request *request, struct arena *arena,
+		       const struct vport_watch *arguments, struct empty *result)
+{
+	(void)arena, (void)result;
+	return run_vport_watch(&request->d->editor, arguments);
+}
+DFWD_SERVES(link_vport_watch, watch_vport);
+
+static int open_maps(const struct dfwd_request *request, struct arena *arena,
+		     const struct vport_layout *arguments, struct vport_slot *result)
+{
+	(void)arena;
+	return run_vport_maps(&request->d->editor, arguments, request->reply->call, result);
+}
+DFWD_SERVES(link_vport_maps, open_maps);
+
+static int prepare_vport(const struct dfwd_request *request, struct arena *arena,
+			 const struct vport_arrival *arguments, struct vport_slot *result)
+{
+	(void)arena;
+	return run_vport_prepare(&request->d->editor, arguments, result);
+}
+DFWD_SERVES(link_vport_prepare, prepare_vport);
+
+static int hold_vport(const struct dfwd_request *request, struct arena *arena,
+		      const struct vport_hold *arguments, struct empty *result)
+{
+	(void)arena, (void)result;
+	return run_vport_hold(&request->d->editor, arguments);
+}
+DFWD_SERVES(link_vport_hold, hold_vport);
+
+static int await_packets(const struct dfwd_request *request, struct arena *arena,
+			 const struct vport_uuid *arguments, struct empty *result)
+{
+	(void)arena, (void)arguments, (void)result;
+	/* A VM is paused meanwhile, so use the faster wait. */
+	return object_packets_end(&request->d->object);
+}
+DFWD_SERVES(link_vport_quiet, await_packets);
+
+static int note_copied(const struct dfwd_request *request, struct arena *arena,
+		       const struct vport_uuid *arguments, struct empty *result)
+{
+	(void)arena, (void)result;
+	return run_vport_copied(&request->d->editor, arguments);
+}
+DFWD_SERVES(link_vport_copied, note_copied);
+
+static int activate_vport(const struct dfwd_request *request, struct arena *arena,
+			  const struct vport_activation *arguments, struct empty *result)
+{
+	(void)arena, (void)result;
+	return run_vport_activate(&request->d->editor, arguments);
+}
+DFWD_SERVES(link_vport_activate, activate_vport);
 
 /* A vport that stays for its device loses its flows. It may come back, but the flows that have
  * ended elsewhere meanwhile must not. */
-static int serve_release(struct dfwd *d, const struct link_packet *packet,
-			 struct cluster_reply *reply)
+static int release_vport(const struct dfwd_request *request, struct arena *arena,
+			 const struct vport_release *arguments, struct empty *result)
 {
+	struct dfwd *d = request->d;
 	struct filter_arguments filter = {};
 	struct killed_flows killed = {};
 	const struct vport *vport = NULL;
 	uint8_t uuid[16];
-	int r = run_vport_release(&d->editor, packet, reply);
+	int r = run_vport_release(&d->editor, arguments, &request->reply->errors);
 
-	if (r == 0 && uuid_parse(json_text(packet->json, "uuid"), uuid) == 0)
+	(void)arena, (void)result;
+	if (r == 0 && uuid_parse(arguments->uuid, uuid) == 0)
 		vport = vports_find_uuid(&d->vports, uuid);
 	if (!vport)
 		return r;
 	filter.vport = vport->spec->name;
 	return flows_kill_matching(&d->vports, &filter, &killed);
 }
+DFWD_SERVES(link_vport_release, release_vport);
 
-/* ---- Commands -------------------------------------------------------------------------------- */
+/* ---- The host -------------------------------------------------------------------------------- */
 
-/* Runs an operation for another host. Both the request and the reply are as in control.h. */
-static int run_for_host(struct dfwd *d, const struct link_packet *packet,
-			struct cluster_reply *reply)
+static int set_membership(const struct dfwd_request *request, struct arena *arena,
+			  const struct host_membership *arguments, struct empty *result)
 {
-	_cleanup_json_ json_t *request = NULL;
-	int r = link_packet_text(packet, &request);
-
-	if (r < 0)
-		return fail_errno(r, "cannot read the request of another host");
-	reply->text = command_run_for_host(d, request);
-	if (!reply->text)
-		return -ENOMEM;
+	(void)arena, (void)result;
+	request->d->editor.cluster_member = arguments->member;
 	return 0;
 }
+DFWD_SERVES(link_member, set_membership);
 
-/* Appends dfwsyncd's entries to the audit log. */
-static int run_audit_entries(struct dfwd *d, const struct link_packet *packet,
-			     struct cluster_reply *reply)
+static int set_endpoints(const struct dfwd_request *request, struct arena *arena,
+			 const struct peer_addresses *arguments, struct empty *result)
 {
-	_cleanup_json_ json_t *entries = NULL;
+	(void)arena, (void)result;
+	return cluster_endpoints_read(&request->d->editor.endpoints, arguments);
+}
+DFWD_SERVES(link_endpoints, set_endpoints);
+
+static int recover_vports(const struct dfwd_request *request, struct arena *arena,
+			  const struct recovered_vports *arguments,
+			  struct recovery_progress *result)
+{
+	return run_recovery_vports(&request->d->editor, arena, arguments, result);
+}
+DFWD_SERVES(link_recovery_vports, recover_vports);
+
+static int end_recovery(const struct dfwd_request *request, struct arena *arena,
+			const struct recovery_summary *arguments, struct empty *result)
+{
+	(void)arena, (void)result;
+	return run_recovery_end(&request->d->editor, arguments);
+}
+DFWD_SERVES(link_recovery_end, end_recovery);
+
+static int append_audit(const struct dfwd_request *request, struct arena *arena,
+			const struct audit_batch *arguments, struct empty *result)
+{
+	struct dfwd *d = request->d;
 	json_t *entry;
 	size_t i;
-	int r = link_packet_text(packet, &entries);
 
-	(void)reply;
-	json_array_foreach (json_object_get(entries, "entries"), i, entry) {
+	(void)arena, (void)result;
+	json_array_foreach (arguments->entries, i, entry)
 		audit_record(d->instance.name, entry, &d->cluster.audited);
-	}
-	return r;
-}
-
-static int serve_ping(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
-{
-	(void)d;
-	(void)packet;
-	(void)reply;
 	return 0;
 }
+DFWD_SERVES(link_audit, append_audit);
 
-/* ---- All of them ----------------------------------------------------------------------------- */
-
-static const struct request_handler {
-	const char *name;
-	/* One of these is set. It returns 0 or a negative errno, with its text: see fail(). */
-	int (*run)(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
-	int (*edit)(struct vport_editor *editor, const struct link_packet *packet,
-		    struct cluster_reply *reply);
-} requests[] = {
-	{"remote-vports", .edit = serve_remote_vports},
-	{"policy-check", .run = serve_cluster_check},
-	{"policy-stage", .run = serve_cluster_prepare},
-	{"policy-flip", .run = run_policy_flip},
-	{"policy-save", .run = serve_cluster_save},
-	{"members", .run = serve_cluster_members},
-	{"vport-prepare", .edit = run_vport_prepare},
-	{"vport-hold", .edit = run_vport_hold},
-	{"vport-quiet", .edit = run_vport_quiet},
-	{"vport-activate", .edit = run_vport_activate},
-	{"vport-release", .run = serve_release},
-	{"vport-watch", .edit = run_vport_watch},
-	{"vport-copied", .edit = run_vport_copied},
-	{"vport-maps", .edit = run_vport_maps},
-	{"member", .edit = run_member},
-	{"recovery-vports", .edit = run_recovery_vports},
-	{"recovery-end", .edit = run_recovery_end},
-	{"endpoints", .run = serve_endpoints},
-	{"operation", .run = run_for_host},
-	{"ping", .run = serve_ping},
-	{"audit", .run = run_audit_entries},
-};
-
-static json_t *answer_dfwsyncd(int r, struct cluster_reply *reply)
+static int answer_ping(const struct dfwd_request *request, struct arena *arena,
+		       const struct empty *arguments, struct empty *result)
 {
-	json_t *json = reply->result ? json_incref(reply->result) : json_object();
-
-	if (r == 0 && reply->text) {
-		r = json_memfd(reply->text, &reply->fds[0]);
-		reply->nr_fds = r == 0;
-	}
-
-	json_object_set_new(json, "status", json_integer(r));
-	if (r < 0)
-		json_object_set_new(json, "error", json_string(failure_text(r)));
-	if (reply->errors.nr)
-		json_object_set_new(json, "errors", policy_errors_json(&reply->errors));
-	return json;
+	(void)request, (void)arena, (void)arguments, (void)result;
+	return 0;
 }
-
-json_t *cluster_request_run(struct dfwd *d, const struct link_packet *packet,
-			    struct cluster_reply *reply)
-{
-	const char *name = json_text(packet->json, "request");
-
-	failure_forget();
-	for (size_t i = 0; i < ARRAY_SIZE(requests); i++) {
-		int r;
-
-		if (!name || strcmp(requests[i].name, name) != 0)
-			continue;
-		if (requests[i].run)
-			r = requests[i].run(d, packet, reply);
-		else
-			r = requests[i].edit(&d->editor, packet, reply);
-		return answer_dfwsyncd(r, reply);
-	}
-	return answer_dfwsyncd(fail(-ENOSYS,
-				    "dfwsyncd asks for \"%s\", which this dfwd does not know",
-				    name ? name : ""),
-			       reply);
-}
-
-void cluster_reply_clear(struct cluster_reply *reply)
-{
-	json_decref(reply->result);
-	json_decref(reply->text);
-	policy_errors_free(&reply->errors);
-	while (reply->nr_fds)
-		close(reply->fds[--reply->nr_fds]);
-}
+DFWD_SERVES(link_ping, answer_ping);

@@ -10,7 +10,6 @@
 #include "api/ops/audit.h"
 #include "api/ops/tokens.h"
 #include "api/ops/status_records.h"
-#include "api/ops/proxied.h"
 #include "api/ops/operation.h"
 #include "cluster_link.h"
 #include "commands.h"
@@ -45,8 +44,9 @@
 #include "request.h"
 #include "api/pins/view_pins.h"
 
-#define MS_NS	 1000000
-#define LEAVE_MS 200 /* how long a last reply has to get out */
+#define MS_NS	      1000000
+#define LEAVE_MS      200 /* how long a last reply has to get out */
+#define SERVE_AT_ONCE 16  /* requests, before other things have their turn */
 
 /* ---- audit-keep ------------------------------------------------------------------------------ */
 
@@ -188,101 +188,109 @@ static int (*const served[])(struct dfwd *d, const json_t *arguments, struct rep
 #include "api/ops/list.h"
 };
 
-static json_t *failed_reply(int r, const struct reply *reply)
+static void reply_with_failure(int r, const struct reply *reply)
 {
-	enum dfw_status status = r == -EINVAL || r == -EEXIST || r == -EBADMSG || r == -ENOLINK
-					 ? DFW_WRONG_INPUT
-					 : DFW_FAILED;
-	const char *text = failure_text(r);
-	json_t *json;
+	_cleanup_arena_ struct arena arena = {};
+	struct rpc_reply failure = rpc_failure(r);
 
-	if (reply->errors.nr)
-		text = "the policy has errors; nothing was changed";
-	json = json_pack("{s:i, s:s}", "status", status, "error", text);
-	reply_set_code(json, error_code_of(r));
-	if (reply->errors.nr)
-		json_object_set_new(json, "errors", policy_errors_json(&reply->errors));
-	return json;
+	if (reply->errors.nr) {
+		_cleanup_json_ json_t *lines = policy_errors_json(&reply->errors);
+
+		failure.error = "the policy has errors; nothing was changed";
+		record_decode(string_list, lines, &arena, &failure.errors);
+	}
+	control_reply(reply->call, &failure);
 }
 
-/* Ends a request with the result `r`, and returns its reply. */
-static json_t *finish_reply(int r, struct reply *reply)
+/* Runs dfwd's handler, or else the one that a local caller would run by itself. */
+static int run_handler(struct dfwd *d, const struct control_call *call, struct reply *reply)
 {
-	json_t *json = r < 0 ? failed_reply(r, reply)
-			     : json_pack("{s:i, s:o}", "status", DFW_DONE, "result",
-					 reply->result ? TAKE_PTR(reply->result) : json_object());
-
-	json_decref(reply->result);
-	policy_errors_free(&reply->errors);
-	return json;
-}
-
-/* Runs the n-th of `operations`. */
-static int run_row(struct dfwd *d, size_t n, const json_t *arguments, struct reply *reply)
-{
-	const struct operation *operation = operations[n];
 	_cleanup_json_ json_t *unused = json_object();
 	const struct dfw_context context = {
 		.instance = d->instance.name, .local = true, .remote = true, .reply = unused};
-	const bool charged = reply->untrusted && operation->costly;
-	const uint64_t begin_ns = monotonic_ns();
-	int r = operation_check(operation, arguments);
 
-	if (r == 0)
-		r = charged ? time_budget_check(&d->budget) : 0;
+	if (served[call->row])
+		return served[call->row](d, call->request->arguments, reply);
+	return call->operation->run(&context, call->request->arguments, &reply->result);
+}
+
+static int run_call(struct control_call *call)
+{
+	struct dfwd *d = call->daemon;
+	struct reply reply = {
+		.untrusted = call->request->untrusted, .from = call->request->from, .call = call};
+	const bool charged = reply.untrusted && call->operation->costly;
+	const uint64_t begin_ns = monotonic_ns();
+	int r = charged ? time_budget_check(&d->budget) : 0;
+
 	if (r < 0)
 		return r;
-	if (served[n])
-		r = served[n](d, arguments, reply);
-	else
-		r = operation->run(&context, arguments, &reply->result);
+	r = run_handler(d, call, &reply);
 	if (charged)
 		time_budget_charge(&d->budget, begin_ns);
-	if (reply->untrusted)
-		drops_redact_frames(json_object_get(reply->result, "drops"));
-	return r;
+	if (reply.untrusted)
+		drops_redact_frames(json_object_get(reply.result, "drops"));
+
+	if (r < 0)
+		reply_with_failure(r, &reply);
+	else if (reply.call)
+		control_done(call, TAKE_PTR(reply.result));
+	json_decref(reply.result);
+	policy_errors_free(&reply.errors);
+	return 0;
 }
 
-/* Returns the reply of the n-th of `operations`. A write gets an entry in the audit log. */
-static json_t *run_audited(struct dfwd *d, size_t n, const json_t *request, struct reply *reply)
+static void audit_write(void *daemon, json_t *entry, const json_t *reply)
 {
-	_cleanup_json_ json_t *entry =
-		operations[n]->writes ? audit_begin(operation_audit_name(operations[n]), request)
-				      : NULL;
-	json_t *json =
-		finish_reply(run_row(d, n, json_object_get(request, "arguments"), reply), reply);
+	struct dfwd *d = daemon;
 
-	if (entry && audit_end(entry, json))
+	if (audit_end(entry, reply))
 		audit_record(d->instance.name, entry, &d->cluster.audited);
-	return json;
 }
 
-/* For another host dfwd also runs the rows that a caller runs by itself. */
-static json_t *run_request(struct dfwd *d, const json_t *request, bool for_host)
-{
-	const char *name = json_text_or(request, "command", "");
-	const bool runs_for_caller =
-		for_host ? operation_for_hosts(name) != NULL : operation_is_proxied(name);
-	struct reply reply = {.untrusted = for_host &&
-					   !json_is_true(json_object_get(request, "operator")),
-			      .from = for_host ? json_text(request, "from") : NULL};
+/* ---- Who may ask for what -------------------------------------------------------------------- */
 
-	failure_forget();
-	for (size_t i = 0; i < nr_operations; i++) {
-		if (strcmp(operations[i]->name, name) != 0)
-			continue;
-		if (served[i] || (operations[i]->runner == IN_CALLER && runs_for_caller))
-			return run_audited(d, i, request, &reply);
-	}
-	return finish_reply(fail(-EINVAL, "there is no command \"%s\"", name), &reply);
+/* dfwsyncd has checked the role of another host. It runs without privileges, so it gets nothing
+ * that is meant only for root on this host. */
+static int admit_on_link(const struct control_call *call)
+{
+	const struct operation *operation = call->operation;
+	const bool runs_here = operation->runner == IN_DFWD || operation->runner == IN_CALLER;
+	const bool is_for_dfwsyncd = operation->link_only && !call->request->from;
+
+	if (runs_here && (is_for_dfwsyncd || operation->allowed_hosts != NO_OTHER_HOST))
+		return 0;
+	return rpc_not_offered(call);
 }
 
-json_t *command_run(struct dfwd *d, const json_t *request)
+const struct rpc_service dfwd_link_service = {admit_on_link, run_call, audit_write};
+
+static int admit_root(const struct control_call *call)
 {
-	return run_request(d, request, false);
+	if (call->operation->proxied || (served[call->row] && !call->operation->link_only))
+		return 0;
+	return rpc_not_offered(call);
 }
 
-json_t *command_run_for_host(struct dfwd *d, const json_t *request)
+int control_open(struct dfwd *d)
 {
-	return run_request(d, request, true);
+	static const struct rpc_service service = {admit_root, run_call, audit_write};
+
+	d->control = (struct rpc_socket){.service = &service, .daemon = d};
+	return rpc_socket_open(&d->control, d->instance.run_dir, "control.sock");
+}
+
+void control_close(struct dfwd *d)
+{
+	/* After a detach another daemon may have taken the socket's place: closing would remove its
+	 * file. */
+	if (!d->instance.detached)
+		rpc_socket_close(&d->control);
+}
+
+void control_serve(struct dfwd *d)
+{
+	for (int i = 0; i < SERVE_AT_ONCE && !d->instance.detached; i++)
+		if (!rpc_socket_serve(&d->control))
+			return;
 }

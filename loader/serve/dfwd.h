@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_DFWD_H
 #define DFW_LOADER_DFWD_H
 
+#include "api/ops/server.h"
 #include "time_budget.h"
 #include "cluster_link.h"
 #include "loader/change/bridge_guard.h"
@@ -48,13 +49,8 @@ struct dfwd {
 	struct flow_log flow_log;
 	struct self_check self_check;
 
-	struct control {
-		bool open;
-		int socket; /* nanomsg's */
-		int fd;	    /* readable when a request waits */
-	} control;
+	struct rpc_socket control;
 	struct cluster_link cluster;
-	struct flow_log_requester requester; /* the sender of the request that is being served */
 	uint64_t started_ns;
 	bool stop;
 	struct loop loop;

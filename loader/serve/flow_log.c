@@ -13,7 +13,7 @@ static int queue_query(const struct dfwd_request *request, struct arena *arena,
 	(void)arena, (void)result;
 	/* The drops of the last moment may still be in the ring buffer. */
 	events_consume(&d->events);
-	return flow_log_ask(&d->flow_log, query, request->reply->untrusted, &d->requester);
+	return flow_log_ask(&d->flow_log, query, request->reply->untrusted, &request->reply->call);
 }
 DFWD_SERVES(host_flow_log, queue_query);
 

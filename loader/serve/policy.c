@@ -163,16 +163,13 @@ DFWD_SERVES(host_health, report_health);
 
 /* Parses a policy that another host is about to write. */
 static int probe_policy(const struct dfwd_request *request, struct arena *arena,
-			const struct request_part *part, struct policy_probe_result *result)
+			const struct tried_policy *tried, struct policy_probe_result *result)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_policy_ struct policy *policy = NULL;
-	_cleanup_json_ json_t *bundle = NULL;
+	const json_t *bundle = tried->bundle;
 	struct string_list lines = {};
-	int r = staged_policy_gather(part, request->reply->untrusted, &bundle);
 
-	if (r < 0 || !bundle)
-		return r;
 	if (bundle_parse(bundle, &policy, &errors) < 0)
 		lines = error_lines(arena, &errors);
 	if (lines.nr)
@@ -182,16 +179,13 @@ static int probe_policy(const struct dfwd_request *request, struct arena *arena,
 DFWD_SERVES(policy_probe, probe_policy);
 
 static int find_ending_flows(const struct dfwd_request *request, struct arena *arena,
-			     const struct request_part *part, struct host_dry_run *result)
+			     const struct tried_policy *tried, struct host_dry_run *result)
 {
 	struct reply *reply = request->reply;
-	_cleanup_json_ json_t *bundle = NULL;
+	const json_t *bundle = tried->bundle;
 	struct dfwd *d = request->d;
 	struct applied applied;
-	int r = staged_policy_gather(part, reply->untrusted, &bundle);
 
-	if (r < 0 || !bundle)
-		return r;
 	/* An unchanged policy makes no generation, so not even `on-change kill` ends a flow. */
 	if (policies_active(&d->policies, bundle, &applied))
 		return 0;
@@ -205,13 +199,21 @@ DFWD_SERVES(policy_flows, find_ending_flows);
 
 /* ---- The staged policy ----------------------------------------------------------------------- */
 
-static int take_staged_part(const struct dfwd_request *request, struct arena *arena,
-			    const struct stage_part_arguments *arguments, struct empty *result)
+static int prepare_staging(const struct dfwd_request *request, struct arena *arena,
+			   const struct stage_proposal *proposal, struct empty *result)
+{
+	(void)request, (void)arena, (void)result;
+	return staged_policy_prepare(proposal);
+}
+DFWD_SERVES(stage_prepare, prepare_staging);
+
+static int finish_staging(const struct dfwd_request *request, struct arena *arena,
+			  const struct stage_decision *decision, struct empty *result)
 {
 	(void)arena, (void)result;
-	return staged_policy_part(&request->d->realised, arguments, &request->reply->errors);
+	return staged_policy_finish(&request->d->realised, decision, &request->reply->errors);
 }
-DFWD_SERVES(stage_part, take_staged_part);
+DFWD_SERVES(stage_finish, finish_staging);
 
 static int report_differences(const struct dfwd_request *request, struct arena *arena,
 			      const struct empty *arguments, struct stage_report *result)

@@ -4,7 +4,7 @@
 
 /* What the handler of an operation in dfwd knows about its request. */
 
-#include "api/ops/operation.h"
+#include "api/ops/server.h"
 #include "policy/policy.h"
 
 struct dfwd;
@@ -14,6 +14,8 @@ struct reply {
 	struct policy_errors errors; /* the policy's errors */
 	bool untrusted;		     /* the request comes from a host that is no operator */
 	const char *from;	     /* the asking host, by its certificate; NULL: this one */
+	struct control_call
+		*call; /* a handler that ends the call later takes it, and leaves NULL */
 };
 
 struct dfwd_request {

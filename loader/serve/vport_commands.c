@@ -465,35 +465,16 @@ static int apply_list(const struct dfwd_request *request, struct arena *arena,
 	return vports_apply(&request->d->devices, list, arena, result, &request->reply->errors);
 }
 
-static int apply_own_list(const struct dfwd_request *request, struct arena *arena,
-			  const struct vport_apply_arguments *arguments,
-			  struct vport_apply_result *result)
+static int apply_given_list(const struct dfwd_request *request, struct arena *arena,
+			    const struct vport_apply_arguments *arguments,
+			    struct vport_apply_result *result)
 {
-	const struct vport_list list = {.request = arguments};
+	const struct vport_list list = {.request = arguments,
+					.forwarded = request->reply->from != NULL};
 
 	return apply_list(request, arena, &list, result);
 }
-DFWD_SERVES(apply_here, apply_own_list);
-
-/* Collects another host's request of apply-here, and serves it when the last part has come. */
-static int apply_forwarded_list(const struct dfwd_request *request, struct arena *arena,
-				const struct request_part *part, struct vport_apply_result *result)
-{
-	_cleanup_json_ json_t *whole = NULL;
-	struct vport_apply_arguments arguments;
-	const struct vport_list list = {.request = &arguments, .forwarded = true};
-	int r = staged_policy_gather(part, request->reply->untrusted, &whole);
-
-	if (r < 0 || !whole)
-		return r;
-	r = operation_check(&operation_apply_here, whole);
-	if (r == 0)
-		r = record_decode(vport_apply_arguments, whole, arena, &arguments);
-	if (r < 0)
-		return r;
-	return apply_list(request, arena, &list, result);
-}
-DFWD_SERVES(apply_part, apply_forwarded_list);
+DFWD_SERVES(apply_here, apply_given_list);
 
 /* ---- inventory ------------------------------------------------------------------------------- */
 

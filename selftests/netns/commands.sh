@@ -405,7 +405,7 @@ it "a token of one host is known on all" of_people
 has_user() {
     local lacking
     lacking=$(by_user | jq -c '["migrate-" + ("prepare", "start", "rollback", "activate"),
-        "vport-grant", "cluster-takeover", "policy-offer", "token-add", "token-revoke"] -
+        "vport-grant", "cluster-takeover", "policy-apply", "token-add", "token-revoke"] -
         map(.operation)')
     [[ $lacking == "[]" ]] || because "$lacking"
 }

@@ -61,6 +61,7 @@ int main(void)
 	TEST("a row that writes needs a role")
 	{
 		EACH_ROW(!row->writes || row->allowed_hosts != ANY_HOST);
+		EACH_ROW(!row->link_only || row->allowed_hosts == NO_OTHER_HOST);
 	}
 	TEST("a row that goes to other hosts may be asked by them, and names its vport")
 	{

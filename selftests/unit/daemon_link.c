@@ -46,18 +46,16 @@ int main(void)
 			received++;
 		CHECK(!sync_link_waits(&ends[0]) && receive_number() == -EAGAIN);
 	}
-	TEST("a text that is longer than a packet comes beside it")
+	TEST("a message that is longer than a packet arrives whole, with its descriptors")
 	{
-		_cleanup_json_ json_t *text = json_array(), *read = NULL;
+		_cleanup_json_ json_t *text = json_array();
 		struct link_packet packet;
 
 		for (int i = 0; i < SYNC_LINK_BYTES; i++)
 			json_array_append_new(text, json_integer(i));
-		CHECK(sync_link_send(&ends[0], json_pack("{s:O}", "n", text), NULL, 0) ==
-		      -EMSGSIZE);
-		CHECK(sync_link_send_text(&ends[0], json_object(), text) == 0);
-		CHECK(sync_link_receive(&ends[1], &packet) == 0);
-		CHECK(link_packet_text(&packet, &read) == 0 && json_equal(read, text));
+		CHECK(sync_link_send(&ends[0], json_pack("{s:O}", "n", text), fds, 1) == 0);
+		CHECK(sync_link_receive(&ends[1], &packet) == 0 && packet.nr_fds == 1);
+		CHECK(json_equal(json_object_get(packet.json, "n"), text));
 		link_packet_clear(&packet);
 	}
 	TEST("a packet that is no object is refused")

@@ -62,10 +62,11 @@ static int refuse(const char *name, int ms)
 	for (; ms > 0; ms--, d.loop.now_ms++) {
 		datapath_turn(&d);
 		while (sync_link_receive(&dfwd, &packet) == 0) {
-			nr += strcmp(json_text(packet.json, "request"), name) == 0;
+			nr += strcmp(json_text(packet.json, "command"), name) == 0;
 			sync_link_send(&dfwd,
-				       json_pack("{s:I, s:i}", "id", json_number(packet.json, "id"),
-						 "status", -ESTALE),
+				       json_pack("{s:I, s:i, s:i}", "id",
+						 json_number(packet.json, "id"), "status",
+						 DFW_FAILED, "errno", ESTALE),
 				       NULL, 0);
 			link_packet_clear(&packet);
 		}
@@ -110,9 +111,9 @@ int main(void)
 
 	TEST("a request that dfwd refuses is repeated, but seldom")
 	{
-		CHECK(is_repeated_seldom("vport-maps"));
-		CHECK(is_repeated_seldom("vport-watch"));
-		CHECK(is_repeated_seldom("vport-activate"));
+		CHECK(is_repeated_seldom("link-vport-maps"));
+		CHECK(is_repeated_seldom("link-vport-watch"));
+		CHECK(is_repeated_seldom("link-vport-activate"));
 	}
 	TEST("flows that arrive in the same turn as a new dfwd's hello reach the kernel")
 	{
@@ -129,7 +130,7 @@ int main(void)
 	}
 	TEST("the new dfwd is asked at once")
 	{
-		CHECK(refuse("vport-maps", 1) == 1);
+		CHECK(refuse("link-vport-maps", 1) == 1);
 	}
 	return check_done();
 }

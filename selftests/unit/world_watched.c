@@ -9,6 +9,7 @@
 
 #include "api/control/audit_log.h"
 #include "api/control/request.h"
+#include "api/model/bundle.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 
@@ -168,20 +169,28 @@ static void test_zones(void)
 	}
 }
 
-/* A host sends h1 one byte of the policy of a dry run. Does the answer have the text? */
-static bool asks_h1(int number, int sender, int bytes, int offset, const char *wanted)
+/* Does a daemon's reply to the request have the text? Takes the reference of `arguments`. */
+static bool replies(enum daemon_id daemon, const char *command, json_t *arguments,
+		    const char *wanted)
 {
 	_cleanup_json_ json_t *reply = NULL;
 	_cleanup_free_ char *text = NULL;
 
-	on(number);
-	daemon_request("t", DFWSYNCD, "ask",
-		       json_pack("{s:s, s:s, s:{s:i, s:i, s:i, s:s}}", "command", "policy-flows",
-				 "host", "h1", "arguments", "sender", sender, "bytes", bytes,
-				 "offset", offset, "text", " "),
-		       &reply);
+	daemon_request("t", daemon, command, arguments, &reply);
 	text = json_dumps(reply, 0);
 	return text && strstr(text, wanted);
+}
+
+/* A host sends h1 a command with a policy of this size. Does the answer have the text? */
+static bool asks_h1(int number, const char *command, int bytes, const char *wanted)
+{
+	json_t *bundle = bundle_of_text("p.dfw", json_sprintf(BASE "%*s", bytes, ""));
+
+	on(number);
+	return replies(DFWSYNCD, "ask",
+		       json_pack("{s:s, s:s, s:{s:o}}", "command", command, "host", "h1",
+				 "arguments", "bundle", bundle),
+		       wanted);
 }
 
 static void test_members(void)
@@ -196,14 +205,20 @@ static void test_members(void)
 	}
 	TEST("only an operator's host makes others compile a large policy")
 	{
-		CHECK(asks_h1(2, 1, 5 << 20, 0, "only operators' hosts"));
-		CHECK(asks_h1(0, 1, 5 << 20, 0, "\"ends\""));
+		CHECK(asks_h1(2, "policy-flows", 100000, "\"ends\""));
+		CHECK(asks_h1(2, "policy-flows", 4 << 20, "only operators' hosts"));
 	}
-	TEST("other hosts do not displace the parts of an operator's request")
+	TEST("a member's other requests are short")
 	{
-		for (int sender = 2; sender < 12; sender++)
-			CHECK(asks_h1(2, sender, 100, 0, "\"ends\""));
-		CHECK(asks_h1(0, 1, 5 << 20, 1, "\"ends\""));
+		CHECK(asks_h1(2, "host-health", 100, "\"clock_ms\""));
+		CHECK(asks_h1(0, "host-health", 100000, "\"clock_ms\""));
+		CHECK(asks_h1(2, "host-health", 100000, "only operators' hosts"));
+	}
+	TEST("the operations of the daemons' link are offered nowhere else")
+	{
+		CHECK(asks_h1(0, "link-ping", 0, "there is no command"));
+		CHECK(replies(DFWD, "link-ping", NULL, "there is no command"));
+		CHECK(replies(DFWSYNCD, "link-vports", NULL, "there is no command"));
 	}
 }
 

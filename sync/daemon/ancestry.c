@@ -407,14 +407,14 @@ void ancestry_saved(struct syncd *d, uint32_t generation, const struct digest *o
 	json_object_set_new(d->ancestry.saved, saved_key(generation, object, key), json_true());
 }
 
-static void on_generation_saved(void *data, int status, const struct link_packet *packet)
+static void on_generation_saved(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d = data;
 
 	d->ancestry.saving = false;
-	if (status < 0 && packet)
+	if (status < 0 && reply)
 		log_warning("`policy history` lacks a generation on this host: %s",
-			    json_text_or(packet->json, "error", "dfwd gave no reason"));
+			    reply->envelope.error);
 }
 
 /* Gives dfwd the generation, or fetches its object. Returns false if there is nothing to do. */
@@ -424,6 +424,7 @@ static bool save_generation(struct syncd *d, const struct logged_policy *entry, 
 	const struct generation generation = entry->generation;
 	const struct digest *object = &generation.objects[0];
 	_cleanup_json_ json_t *bundle = NULL;
+	struct numbered_policy policy = {.generation = (uint32_t)number};
 	char key[SAVED_KEY_LEN], cause[128];
 	const json_t *state =
 		json_object_get(d->ancestry.saved, saved_key((uint32_t)number, object, key));
@@ -451,10 +452,8 @@ static bool save_generation(struct syncd *d, const struct logged_policy *entry, 
 		json_object_set_new(bundle, "cause", json_string(cause));
 		json_object_set_new(bundle, "lost", json_integer(generation.number));
 	}
-	d->ancestry.saving =
-		dfwd_request_text(
-			d, json_pack("{s:s, s:I}", "request", "policy-save", "generation", number),
-			bundle, on_generation_saved, d) == 0;
+	policy.bundle = bundle;
+	d->ancestry.saving = dfwd_call(d, link_policy_save, &policy, on_generation_saved, d) == 0;
 	return true;
 }
 

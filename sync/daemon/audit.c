@@ -12,14 +12,9 @@
 #define COPY_WAIT_MS 5000
 #define COPY_BYTES   (QUERY_BYTES - 1024)
 
-struct audited_call {
-	struct syncd *d;
-	struct control_call *call;
-	json_t *entry;
-};
-
-static void queue_audited(struct syncd *d, json_t *entry, const json_t *reply)
+void audit_write(void *daemon, json_t *entry, const json_t *reply)
 {
+	struct syncd *d = daemon;
 	const size_t most =
 		json_number(reply, "status") == DFW_DONE ? MOST_WAITING : MOST_WAITING / 2;
 	const bool full = json_array_size(d->audit.waiting) >= most;
@@ -37,43 +32,12 @@ static void queue_audited(struct syncd *d, json_t *entry, const json_t *reply)
 	audit_turn(d);
 }
 
-static void on_audited_reply(void *data, json_t *reply)
-{
-	_cleanup_free_ struct audited_call *audited = data;
-
-	queue_audited(audited->d, audited->entry, reply);
-	json_decref(audited->entry);
-	control_reply(audited->call, reply);
-}
-
-struct control_call *audit_call(struct syncd *d, struct control_call *call, const char *operation,
-				const json_t *request)
-{
-	struct audited_call *audited = malloc(sizeof(*audited));
-	struct control_call *outer = audited ? control_call_new(on_audited_reply, audited) : NULL;
-
-	if (outer)
-		*audited = (struct audited_call){d, call, audit_begin(operation, request)};
-	else
-		free(audited);
-	return outer;
-}
-
-void audit_refusal(struct syncd *d, const char *operation, const json_t *request, const char *why)
-{
-	_cleanup_json_ json_t *entry = audit_begin(operation, request);
-	_cleanup_json_ json_t *reply =
-		json_pack("{s:i, s:s}", "status", DFW_WRONG_INPUT, "error", why);
-
-	queue_audited(d, entry, reply);
-}
-
 /* If the link broke, the entries are sent again. If dfwd refuses them, they are logged here. */
-static void on_audit_taken(void *data, int status, const struct link_packet *packet)
+static void on_audit_taken(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct audit_queue *queue = &((struct syncd *)data)->audit;
 
-	for (; packet && queue->nr_sent; queue->nr_sent--) {
+	for (; reply && queue->nr_sent; queue->nr_sent--) {
 		if (status < 0)
 			audit_tell(json_array_get(queue->waiting, 0));
 		json_array_remove(queue->waiting, 0);
@@ -83,16 +47,19 @@ static void on_audit_taken(void *data, int status, const struct link_packet *pac
 
 /* ---- The copy on another host ---------------------------------------------------------------- */
 
-void audit_on_changes(struct syncd *d, const struct link_packet *packet)
+static int queue_for_copy(struct syncd *d, struct control_call *call, struct arena *arena,
+			  const struct audit_batch *batch)
 {
-	_cleanup_json_ json_t *text = NULL;
 	json_t *entry;
 	size_t i;
 
-	if (link_packet_text(packet, &text) == 0)
-		json_array_foreach (json_object_get(text, "entries"), i, entry)
-			audit_enqueue(&d->audit.uncopied, entry);
+	(void)arena;
+	json_array_foreach (batch->entries, i, entry)
+		audit_enqueue(&d->audit.uncopied, entry);
+	control_done(call, NULL);
+	return 0;
 }
+SYNCD_SERVES(link_audited, queue_for_copy);
 
 /* Finds the live host whose id comes next, in a ring. */
 static void consider_keeper(void *data, const struct member_record *member)
@@ -157,13 +124,10 @@ static void copy_changes(struct syncd *d)
 
 void audit_turn(struct syncd *d)
 {
-	_cleanup_json_ json_t *text = NULL;
-
 	copy_changes(d);
 	if (d->audit.nr_sent || !json_array_size(d->audit.waiting) || !dfwd_connected(d))
 		return;
-	text = json_pack("{s:O}", "entries", d->audit.waiting);
-	if (dfwd_request_text(d, json_pack("{s:s}", "request", "audit"), text, on_audit_taken, d) ==
+	if (dfwd_call(d, link_audit, &(struct audit_batch){d->audit.waiting}, on_audit_taken, d) ==
 	    0)
 		d->audit.nr_sent = json_array_size(d->audit.waiting);
 }

@@ -4,8 +4,6 @@
 
 #include "sync/daemon/control.h"
 
-struct link_packet;
-
 /* dfwsyncd's entries for the audit log. dfwd writes them, so they wait here while it is away. */
 struct audit_queue {
 	json_t *waiting; /* an array, or NULL */
@@ -18,14 +16,8 @@ struct audit_queue {
 	int64_t copy_ms;  /* no sooner */
 };
 
-/* Returns a call that records its reply as that of `request`, and hands it on to `call`. NULL: no
- * memory. */
-struct control_call *audit_call(struct syncd *d, struct control_call *call, const char *operation,
-				const json_t *request);
-/* Records that a request was refused. */
-void audit_refusal(struct syncd *d, const char *operation, const json_t *request, const char *why);
-/* Takes dfwd's notice "audited". */
-void audit_on_changes(struct syncd *d, const struct link_packet *packet);
+/* Implements `audit` of struct rpc_service. */
+void audit_write(void *daemon, json_t *entry, const json_t *reply);
 /* Once in each turn of the loop. */
 void audit_turn(struct syncd *d);
 

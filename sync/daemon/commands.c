@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Dispatches operations to their handlers in dfwsyncd, and audits those that write. */
+/* Dispatches operations to their handlers in dfwsyncd, and serves its control socket. */
 #include <errno.h>
 #include <string.h>
 
@@ -14,7 +14,6 @@
 #include "sync/daemon/counters.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/forward.h"
-#include "sync/daemon/policy_relay.h"
 #include "sync/daemon/status.h"
 #include "sync/daemon/tokens.h"
 
@@ -77,29 +76,28 @@ static int syncd_leave_now(struct syncd *d, struct control_call *call, const jso
 	return cluster_leave(d, call);
 }
 
-/* ---- vport-list ------------------------------------------------------------------------------ */
+/* ---- registry-list --------------------------------------------------------------------------- */
 
-static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
-				  const json_t *arguments)
+/* remote_list() makes JSON, which is passed on without being decoded. */
+static int list_registry(struct syncd *d, struct control_call *call, struct arena *arena,
+			 const struct registry_query *query)
 {
-	_cleanup_arena_ struct arena arena = {};
-	struct registry_query query;
 	json_t *vports;
 	int r = cluster_ready(d);
 
-	if (r == 0)
-		r = record_decode(registry_query, arguments, &arena, &query);
+	(void)arena;
 	if (r < 0)
 		return r;
-	if (query.host && !cluster_host_find(d, query.host))
-		return fail(-EINVAL, "there is no host \"%s\" in the cluster", query.host);
-	vports = remote_list(d, &query);
+	if (query->host && !cluster_host_find(d, query->host))
+		return fail(-EINVAL, "there is no host \"%s\" in the cluster", query->host);
+	vports = remote_list(d, query);
 	if (!vports)
 		return fail_errno(-ENOMEM, "vport-list");
 	control_done(call,
 		     json_pack("{s:s, s:o}", "host", d->cluster.config.name, "vports", vports));
 	return 0;
 }
+SYNCD_SERVES(registry_list, list_registry);
 
 /* ---- ask ------------------------------------------------------------------------------------- */
 
@@ -108,7 +106,7 @@ static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
 
 static void on_answers(void *call, json_t *answers)
 {
-	control_done(call, json_pack("{s:o}", "answers", answers));
+	control_done(call, answers);
 }
 
 /* Returns how long another host may take for the operation, which may be NULL. */
@@ -121,45 +119,60 @@ static int64_t ask_timeout_ms(const struct operation *operation)
 	return operation->timeout_ms ? operation->timeout_ms : ASK_MS;
 }
 
-/* The arguments are a request (queries.h), plus the name of the "host" to ask. Without it, all
- * other hosts are asked. Replies {"answers"}, as in query_gather(). */
-static int run_ask(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int ask_hosts(struct syncd *d, struct control_call *call, struct arena *arena,
+		     const struct ask_arguments *asked)
 {
-	const char *host = json_text(arguments, "host");
-	const struct operation *operation = operation_for_hosts(json_text(arguments, "command"));
+	const struct rpc_request request = {
+		.command = asked->command, .arguments = asked->arguments, .by = call->request->by};
+	const struct operation *operation = operation_find(asked->command);
+	const char *host = asked->host;
 	int64_t id = QUERY_OTHERS;
 	int r = cluster_ready(d);
 
+	(void)arena;
 	if (r < 0)
 		return r;
 	if (host)
 		id = cluster_host_find(d, host);
 	if (host && !id)
 		return fail(-EINVAL, "there is no host \"%s\" in the cluster", host);
-	r = query_gather(d, id, json_deep_copy(arguments), ask_timeout_ms(operation), on_answers,
+	r = query_gather(d, id, rpc_request_encode(&request), ask_timeout_ms(operation), on_answers,
 			 call);
 	if (r < 0)
 		return fail_errno(r, "cannot ask the hosts");
 	return 0;
 }
+SYNCD_SERVES(ask, ask_hosts);
 
-/* Replies {"host", "lost"}: the owner of "vport"; null for this host, or if there is none. */
-static int run_locate(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int locate_vport(struct syncd *d, struct control_call *call, struct arena *arena,
+			const struct locate_arguments *arguments)
 {
-	const uint32_t host = forward_owner(d, arguments);
+	const uint32_t host = forward_owner(d, arguments->vport);
+	struct vport_location location = {};
 	char name[WIRE_TEXT_LEN];
 	int r = cluster_ready(d);
 
-	if (r == 0)
-		control_done(call, json_pack("{s:s?, s:b}", "host",
-					     host ? cluster_host_name(d, host, name) : NULL, "lost",
-					     host && remote_host_lost(d, host)));
-	return r;
+	(void)arena;
+	if (r < 0)
+		return r;
+	if (host) {
+		location.host = cluster_host_name(d, host, name);
+		location.lost = remote_host_lost(d, host);
+	}
+	control_result(locate, call, &location);
+	return 0;
 }
+SYNCD_SERVES(locate, locate_vport);
 
 /* ---- The table ------------------------------------------------------------------------------- */
 
 typedef int syncd_function(struct syncd *d, struct control_call *call, const json_t *arguments);
+
+#define CALLER(name)
+#define DFWD	       CALLER
+#define DFWSYNCD(name) syncd_function syncd_##name;
+#define EITHER	       DFWSYNCD
+#include "api/ops/list.h"
 
 /* The function for each of `operations`; NULL: dfwsyncd does not run it. */
 static syncd_function *const functions[] = {
@@ -170,70 +183,67 @@ static syncd_function *const functions[] = {
 #include "api/ops/list.h"
 };
 
-/* Runs the n-th of `operations`, which writes, and records it in the audit log. */
-static int run_writing(struct syncd *d, struct control_call *call, size_t n, const json_t *request)
+int syncd_run_here(struct control_call *call)
 {
-	struct control_call *audited =
-		audit_call(d, call, operation_audit_name(operations[n]), request);
+	return functions[call->row](call->daemon, call, call->request->arguments);
+}
+
+static int admit_notice(const struct control_call *call)
+{
+	if (functions[call->row] && call->operation->link_only)
+		return 0;
+	return rpc_not_offered(call);
+}
+
+const struct rpc_service syncd_link_service = {admit_notice, syncd_run_here, audit_write};
+
+/* ---- The control socket ---------------------------------------------------------------------- */
+
+#define SERVE_AT_ONCE 16 /* requests, before other things have their turn */
+
+static int admit_root(const struct control_call *call)
+{
+	if (functions[call->row] && !call->operation->link_only)
+		return 0;
+	return rpc_not_offered(call);
+}
+
+/* Runs the operation here, or at the vport's owner if its row says so. */
+static int run_or_forward(struct control_call *call)
+{
+	const char *vport = json_text(call->request->arguments, "vport");
+	struct syncd *d = call->daemon;
+	uint32_t owner = 0;
+
+	/* The destination of a migration has a status of its own. */
+	if (call->operation == OPERATION(migrate_status) && vports_find_name(d, vport))
+		return syncd_run_here(call);
+	if (call->operation->route == ROUTE_OWNER)
+		owner = forward_owner(d, vport);
+	if (owner)
+		return forward_command(d, owner, call);
+	return syncd_run_here(call);
+}
+
+static void on_request(void *socket, uint32_t events)
+{
+	(void)events;
+	for (int i = 0; i < SERVE_AT_ONCE; i++)
+		if (!rpc_socket_serve(socket))
+			return;
+}
+
+int syncd_control_open(struct syncd *d)
+{
+	static const struct rpc_service service = {admit_root, run_or_forward, audit_write};
 	int r;
 
-	if (!audited)
-		return -ENOMEM;
-	r = functions[n](d, audited, json_object_get(request, "arguments"));
+	d->control = (struct rpc_socket){.service = &service, .daemon = d};
+	r = rpc_socket_open(&d->control, d->run_dir, "sync-control.sock");
 	if (r < 0)
-		control_failed_errno(audited, r);
+		return r;
+	r = loop_add(&d->loop, d->control.fd, EPOLLIN, on_request, &d->control);
+	if (r < 0)
+		return fail_errno(r, "cannot watch the control socket");
 	return 0;
-}
-
-/* Runs the operation of this request. `may_forward`: at the vport's owner, if its row says so. */
-static int run_listed(struct syncd *d, struct control_call *call, const json_t *request,
-		      bool may_forward)
-{
-	const char *name = json_text_or(request, "command", "");
-	const json_t *arguments = json_object_get(request, "arguments");
-
-	for (size_t i = 0; i < nr_operations; i++) {
-		const struct operation *operation = operations[i];
-		uint32_t owner = 0;
-
-		if (!functions[i] || strcmp(operation->name, name) != 0)
-			continue;
-		if (operation_check(operation, arguments) < 0)
-			return -EINVAL;
-		/* The destination of a migration has a status of its own. */
-		if (may_forward && operation->route == ROUTE_OWNER &&
-		    !(operation == OPERATION(migrate_status) &&
-		      vports_find_name(d, json_text(arguments, "vport"))))
-			owner = forward_owner(d, arguments);
-		if (owner)
-			return forward_command(d, owner, call, request);
-		if (operation->writes)
-			return run_writing(d, call, i, request);
-		return functions[i](d, call, arguments);
-	}
-	return fail(-EINVAL, "there is no command \"%s\"", name);
-}
-
-int syncd_command_run(struct syncd *d, struct control_call *call, const json_t *request)
-{
-	/* These serve libdfw's routing, and are no operations. */
-	static const struct {
-		const char *name;
-		syncd_function *run;
-	} own[] = {
-		{"ask", run_ask}, {"locate", run_locate}, {"vport-list", run_cluster_vport_list}};
-
-	/* A request to other hosts names its user. */
-	if (strcmp(json_text_or(request, "command", ""), "ask") == 0)
-		json_object_set(json_object_get(request, "arguments"), "by",
-				json_object_get(request, "by"));
-	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
-		if (strcmp(own[i].name, json_text_or(request, "command", "")) == 0)
-			return own[i].run(d, call, json_object_get(request, "arguments"));
-	return run_listed(d, call, request, true);
-}
-
-int command_run_here(struct syncd *d, struct control_call *call, const json_t *request)
-{
-	return run_listed(d, call, request, false);
 }

@@ -4,11 +4,13 @@
 
 #include "sync/daemon/control.h"
 
-/* Runs a request of the control protocol. Returns 0 if the call is or will be answered. Otherwise
- * logs and returns a negative errno, and the caller must answer. */
-int syncd_command_run(struct syncd *d, struct control_call *call, const json_t *request);
-/* Like syncd_command_run(), for another host whose role has been checked. It never
- * passes the request on. */
-int command_run_here(struct syncd *d, struct control_call *call, const json_t *request);
+/* The notices that dfwd may send on the link. */
+extern const struct rpc_service syncd_link_service;
+
+/* Opens sync-control.sock in the run directory, before privileges are dropped. It is never closed,
+ * since its file stays root's. Returns 0 or fail(). */
+int syncd_control_open(struct syncd *d);
+/* Runs dfwsyncd's handler of an admitted call. Returns as `run` of struct rpc_service. */
+int syncd_run_here(struct control_call *call);
 
 #endif

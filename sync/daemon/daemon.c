@@ -8,7 +8,7 @@
 #include "json.h"
 #include "log.h"
 #include "notify.h"
-#include "sync/daemon/control.h"
+#include "sync/daemon/commands.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/privileges.h"
 #include "sync/daemon/query_answers.h"
@@ -40,25 +40,19 @@ static int open_syncd_signals(struct syncd *d)
 	return loop_add(&d->loop, d->signals, EPOLLIN, on_signal, d);
 }
 
-static void on_dfwd_hello(struct syncd *d, const struct link_packet *packet)
+static int on_dfwd_hello(struct syncd *d, struct control_call *call, struct arena *arena,
+			 const struct dfwd_hello *hello)
 {
-	const char *version = json_text(packet->json, "version");
-
-	d->recovery.pending = json_is_true(json_object_get(packet->json, "restored"));
-	datapath_on_hello(d, packet);
-	generations_on_hello(d, packet);
+	(void)arena;
+	d->recovery.pending = hello->restored;
+	datapath_on_hello(d, call->sender);
+	generations_on_hello(d, hello);
 	remote_resend(d);
-	log_info("dfwd %s is here, policy generation %" JSON_INTEGER_FORMAT,
-		 version ? version : "?", json_number(packet->json, "generation"));
+	log_info("dfwd %s is here, policy generation %u", hello->version, hello->generation);
+	control_done(call, NULL);
+	return 0;
 }
-
-static const struct dfwd_notice notices[] = {
-	{"hello", on_dfwd_hello},
-	{"vports", vports_on_list},
-	{"vport-changes", vports_on_changes},
-	{"audited", audit_on_changes},
-	{},
-};
+SYNCD_SERVES(link_hello, on_dfwd_hello);
 
 int syncd_start(struct syncd *d)
 {
@@ -76,7 +70,7 @@ int syncd_start(struct syncd *d)
 	if (r == 0)
 		r = privileges_bound();
 	if (r == 0)
-		r = dfwd_link_open(d, notices, datapath_on_link_lost);
+		r = dfwd_link_open(d, &syncd_link_service, datapath_on_link_lost);
 	if (r == 0)
 		r = syncd_control_open(d);
 	if (r == 0)
@@ -136,6 +130,5 @@ void syncd_stop(struct syncd *d)
 	json_decref(d->audit.waiting);
 	json_decref(d->audit.uncopied);
 	json_decref(d->audit.copying);
-	syncd_control_close(d);
 	loop_close(&d->loop);
 }

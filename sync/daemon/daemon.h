@@ -28,8 +28,6 @@
 #include "sync/daemon/vport_records.h"
 #include "sync/daemon/vports.h"
 
-struct syncd_control;
-
 /* The state of one instance's dfwsyncd, around the core of sync/. One thread runs it all. */
 struct syncd {
 	const char *instance;
@@ -39,7 +37,7 @@ struct syncd {
 	gid_t gid;
 	struct loop loop;
 	struct dfwd_link dfwd;
-	struct syncd_control *control;
+	struct rpc_socket control;
 	struct disk disk;
 	struct cluster cluster;
 	struct local_vports vports;

@@ -154,25 +154,27 @@ struct asked {
 	struct uuid id;
 };
 
-static int ask_about_vport(struct syncd *d, const struct datapath_vport *vport, json_t *request,
-			   dfwd_answer *answer)
+static int ask_row_about(struct syncd *d, const struct datapath_vport *vport,
+			 const struct operation *operation, const void *arguments,
+			 dfwd_answer *answer)
 {
-	struct asked *asked = malloc(sizeof(*asked));
-	char uuid[UUID_TEXT_LEN];
+	struct asked *asked = must_have(malloc(sizeof(*asked)));
 	int r;
 
-	if (!asked || !request) {
-		free(asked);
-		json_decref(request);
-		return -ENOMEM;
-	}
 	*asked = (struct asked){d, vport->id};
-	json_object_set_new(request, "uuid", json_string(uuid_format(vport->id.bytes, uuid)));
-	r = dfwd_request(d, request, NULL, 0, answer, asked);
+	r = dfwd_call_row(d, operation, arguments, answer, asked);
 	if (r < 0)
 		free(asked);
 	return r;
 }
+
+/* Asks for the operation `name`, with the vport's uuid and any further arguments. */
+#define ask_about_vport(d, subject, name, answer, ...)                                           \
+	ask_row_about(d, subject, &operation_##name,                                             \
+		      &(arguments_of_##name){                                                    \
+			      .uuid = uuid_format((subject)->id.bytes, (char[UUID_TEXT_LEN]){}), \
+			      __VA_ARGS__},                                                      \
+		      answer)
 
 /* Returns the vport that the answer is for, or NULL if it has gone. Frees `data`. */
 static struct datapath_vport *answered(void *data, struct syncd **d)
@@ -185,9 +187,9 @@ static struct datapath_vport *answered(void *data, struct syncd **d)
 }
 
 static void tell_failure(const struct syncd *d, const struct datapath_vport *vport,
-			 const char *what, int status, const struct link_packet *packet)
+			 const char *what, int status, const struct dfwd_reply *reply)
 {
-	const char *text = packet ? json_text(packet->json, "error") : NULL;
+	const char *text = reply ? reply->envelope.error : NULL;
 
 	log_error("vport %s: dfwd cannot %s: %s", name_of_vport(d, vport->id), what,
 		  text ? text : strerror(-status));
@@ -195,7 +197,7 @@ static void tell_failure(const struct syncd *d, const struct datapath_vport *vpo
 
 /* Delays the next request after a refusal, and logs each new reason once. */
 static void note_answer(const struct syncd *d, struct datapath_vport *vport,
-			enum retried_request request, int status, const struct link_packet *packet)
+			enum retried_request request, int status, const struct dfwd_reply *reply)
 {
 	static const char *const texts[RETRIES] = {
 		[RETRY_MAPS] = "hand over its maps",
@@ -210,7 +212,7 @@ static void note_answer(const struct syncd *d, struct datapath_vport *vport,
 		return;
 	}
 	if (status != retry->status)
-		tell_failure(d, vport, texts[request], status, packet);
+		tell_failure(d, vport, texts[request], status, reply);
 	retry->status = status;
 	retry->wait_ms = retry->wait_ms ? 2 * retry->wait_ms : RETRY_FIRST_MS;
 	if (retry->wait_ms > RETRY_MAX_MS)
@@ -232,7 +234,7 @@ static bool request_is_due(struct syncd *d, const struct datapath_vport *vport,
 
 /* ---- Watching -------------------------------------------------------------------------------- */
 
-static void on_maps(void *data, int status, const struct link_packet *packet)
+static void on_maps(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d;
 	struct datapath_vport *vport = answered(data, &d);
@@ -240,17 +242,17 @@ static void on_maps(void *data, int status, const struct link_packet *packet)
 	if (!vport)
 		return;
 	vport->maps_asked = false;
-	if (status == 0 && packet->nr_fds < 4)
+	if (status == 0 && reply->nr_fds < 4)
 		status = -EBADMSG;
-	note_answer(d, vport, RETRY_MAPS, status, packet);
+	note_answer(d, vport, RETRY_MAPS, status, reply);
 	if (status < 0)
 		return;
 	close_maps(vport);
-	take_slot(d, vport, json_number(packet->json, "slot"));
-	vport->flows_map = dup(packet->fds[0]);
-	vport->more_flows_map = dup(packet->fds[1]);
-	vport->half_open_map = dup(packet->fds[2]);
-	vport->state_map = dup(packet->fds[3]);
+	take_slot(d, vport, dfwd_result(link_vport_maps, reply)->slot);
+	vport->flows_map = dup(reply->fds[0]);
+	vport->more_flows_map = dup(reply->fds[1]);
+	vport->half_open_map = dup(reply->fds[2]);
+	vport->state_map = dup(reply->fds[3]);
 	vport->scan_wanted = true;
 }
 
@@ -259,20 +261,18 @@ static void want_maps(struct syncd *d, struct datapath_vport *vport)
 	if (vport->flows_map >= 0 || vport->maps_asked || !vport->here ||
 	    !request_is_due(d, vport, RETRY_MAPS))
 		return;
-	vport->maps_asked = ask_about_vport(d, vport,
-					    json_pack("{s:s, s:i}", "request", "vport-maps",
-						      "layout", DFW_FLOWS_SINCE),
-					    on_maps) == 0;
+	vport->maps_asked =
+		ask_about_vport(d, vport, link_vport_maps, on_maps, .layout = DFW_FLOWS_SINCE) == 0;
 }
 
-static void on_watched(void *data, int status, const struct link_packet *packet)
+static void on_watched(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d;
 	struct datapath_vport *vport = answered(data, &d);
 
 	if (!vport || vport->watch != WATCH_ASKED)
 		return;
-	note_answer(d, vport, RETRY_WATCH, status, packet);
+	note_answer(d, vport, RETRY_WATCH, status, reply);
 	vport->watch = status < 0 ? WATCH_OFF : WATCH_ON;
 	vport->scan_wanted = status == 0;
 	/* Kills from before the watch are not in the ring. */
@@ -280,10 +280,10 @@ static void on_watched(void *data, int status, const struct link_packet *packet)
 		d->datapath.tombstones_wanted = true;
 }
 
-static void ignore_answer(void *data, int status, const struct link_packet *packet)
+static void ignore_answer(void *data, int status, const struct dfwd_reply *reply)
 {
 	(void)status;
-	(void)packet;
+	(void)reply;
 	free(data);
 }
 
@@ -301,13 +301,10 @@ static void follow_watch(struct syncd *d, struct datapath_vport *vport)
 	if (wanted)
 		want_maps(d, vport);
 	if (wanted && vport->watch == WATCH_OFF && request_is_due(d, vport, RETRY_WATCH) &&
-	    ask_about_vport(d, vport, json_pack("{s:s, s:b}", "request", "vport-watch", "on", 1),
-			    on_watched) == 0)
+	    ask_about_vport(d, vport, link_vport_watch, on_watched, .on = true) == 0)
 		vport->watch = WATCH_ASKED;
 	if (!wanted && vport->watch == WATCH_ON) {
-		ask_about_vport(d, vport,
-				json_pack("{s:s, s:b}", "request", "vport-watch", "on", 0),
-				ignore_answer);
+		ask_about_vport(d, vport, link_vport_watch, ignore_answer, .on = false);
 		vport->watch = WATCH_OFF;
 		collect_forget(vport);
 	}
@@ -325,7 +322,7 @@ static void pause_fails(struct syncd *d, struct datapath_vport *vport, int statu
 		sync_vport_paused(d->cluster.sync, d->loop.now_ms, vport->id, status);
 }
 
-static void on_held(void *data, int status, const struct link_packet *packet)
+static void on_held(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d;
 	struct datapath_vport *vport = answered(data, &d);
@@ -333,7 +330,7 @@ static void on_held(void *data, int status, const struct link_packet *packet)
 	if (!vport || vport->pause != PAUSE_ASKED)
 		return;
 	if (status < 0) {
-		note_answer(d, vport, RETRY_HOLD, status, packet);
+		note_answer(d, vport, RETRY_HOLD, status, reply);
 		pause_fails(d, vport, status);
 		return;
 	}
@@ -344,14 +341,14 @@ static void on_held(void *data, int status, const struct link_packet *packet)
 	collect_due(d, vport, true);
 }
 
-static void on_quiet(void *data, int status, const struct link_packet *packet)
+static void on_quiet(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d;
 	struct datapath_vport *vport = answered(data, &d);
 
 	if (!vport || vport->pause != PAUSE_HELD)
 		return;
-	note_answer(d, vport, RETRY_HOLD, status, packet);
+	note_answer(d, vport, RETRY_HOLD, status, reply);
 	if (status < 0)
 		pause_fails(d, vport, status);
 	else
@@ -362,10 +359,10 @@ static void begin_pause(struct syncd *d, struct datapath_vport *vport)
 {
 	if (!dfwd_connected(d) || !vport->here)
 		return;
-	if (ask_about_vport(d, vport, json_pack("{s:s}", "request", "vport-hold"), on_held) < 0)
+	if (ask_about_vport(d, vport, link_vport_hold, on_held) < 0)
 		return;
 	vport->pause = PAUSE_ASKED;
-	if (ask_about_vport(d, vport, json_pack("{s:s}", "request", "vport-quiet"), on_quiet) < 0)
+	if (ask_about_vport(d, vport, link_vport_quiet, on_quiet) < 0)
 		vport->pause = PAUSE_WANTED;
 }
 
@@ -444,7 +441,7 @@ int datapath_pause(void *data, struct uuid id)
 
 /* ---- Activating and releasing ---------------------------------------------------------------- */
 
-static void on_activated(void *data, int status, const struct link_packet *packet)
+static void on_activated(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d;
 	struct datapath_vport *vport = answered(data, &d);
@@ -452,7 +449,7 @@ static void on_activated(void *data, int status, const struct link_packet *packe
 	if (!vport)
 		return;
 	vport->activate_asked = false;
-	note_answer(d, vport, RETRY_ACTIVATE, status, packet);
+	note_answer(d, vport, RETRY_ACTIVATE, status, reply);
 	if (status < 0)
 		return;
 	vport->was_active = vport->epoch;
@@ -475,11 +472,8 @@ static void follow_activate(struct syncd *d, struct datapath_vport *vport)
 	/* A held vport is already watched. A followed one must be, before its flows change. */
 	if (followed && vport->watch == WATCH_OFF)
 		follow_watch(d, vport);
-	vport->activate_asked =
-		ask_about_vport(d, vport,
-				json_pack("{s:s, s:I, s:O*}", "request", "vport-activate", "epoch",
-					  (json_int_t)vport->epoch, "vport", vport->final),
-				on_activated) == 0;
+	vport->activate_asked = ask_about_vport(d, vport, link_vport_activate, on_activated,
+						.epoch = vport->epoch, .vport = vport->final) == 0;
 }
 
 void datapath_final(void *data, struct uuid id, struct slice description)
@@ -524,7 +518,7 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 	return -EINPROGRESS;
 }
 
-static void on_released(void *data, int status, const struct link_packet *packet)
+static void on_released(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d;
 	struct datapath_vport *vport = answered(data, &d);
@@ -536,30 +530,30 @@ static void on_released(void *data, int status, const struct link_packet *packet
 		return;
 	vport->release_wanted = false;
 	if (status < 0 && status != -ENOENT)
-		tell_failure(d, vport, "release it", status, packet);
+		tell_failure(d, vport, "release it", status, reply);
 	else
 		vport->here = false; /* dfwd's notice follows this answer */
 }
 
-/* If another host owns the vport now, the request names that host, so that the vport stays in its
- * groups meanwhile. */
-static json_t *release_request(const struct syncd *d, struct uuid id)
+/* Returns the other host that owns the vport now, or NULL. dfwd gets that name with the release, so
+ * that the vport stays in its groups meanwhile. */
+static const char *new_owner(const struct syncd *d, struct uuid id, char name[WIRE_TEXT_LEN])
 {
 	const struct sync *sync = d->cluster.sync;
-	char name[WIRE_TEXT_LEN];
 	struct sync_vport vport;
 
 	if (!sync || sync_vport_find(sync, id, &vport) < 0 || vport.host == d->cluster.host)
-		return json_pack("{s:s}", "request", "vport-release");
-	return json_pack("{s:s, s:s}", "request", "vport-release", "host",
-			 cluster_host_name(d, vport.host, name));
+		return NULL;
+	return cluster_host_name(d, vport.host, name);
 }
 
 static void follow_release(struct syncd *d, struct datapath_vport *vport)
 {
+	char name[WIRE_TEXT_LEN];
+
 	if (vport->release_wanted && !vport->release_asked && dfwd_connected(d))
-		vport->release_asked =
-			ask_about_vport(d, vport, release_request(d, vport->id), on_released) == 0;
+		vport->release_asked = ask_about_vport(d, vport, link_vport_release, on_released,
+						       .host = new_owner(d, vport->id, name)) == 0;
 }
 
 void datapath_release(void *data, struct uuid id)
@@ -583,7 +577,7 @@ void datapath_release(void *data, struct uuid id)
 
 /* ---- Preparing ------------------------------------------------------------------------------- */
 
-static void on_prepared(void *data, int status, const struct link_packet *packet)
+static void on_prepared(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d;
 	struct datapath_vport *vport = answered(data, &d);
@@ -591,9 +585,9 @@ static void on_prepared(void *data, int status, const struct link_packet *packet
 	if (!vport || vport->prepare != PREPARE_ASKED)
 		return;
 	if (status < 0)
-		tell_failure(d, vport, "prepare it", status, packet);
+		tell_failure(d, vport, "prepare it", status, reply);
 	else
-		take_slot(d, vport, json_number(packet->json, "slot"));
+		take_slot(d, vport, dfwd_result(link_vport_prepare, reply)->slot);
 	vport->prepare = PREPARE_DONE;
 	vport->prepared = status;
 	vport->prepared_ms = d->loop.now_ms;
@@ -602,14 +596,12 @@ static void on_prepared(void *data, int status, const struct link_packet *packet
 static int ask_prepare(struct syncd *d, struct datapath_vport *vport, struct slice description,
 		       uint64_t flows)
 {
-	json_t *spec = NULL;
+	_cleanup_json_ json_t *spec = NULL;
 	int r = vport_to_json(vport->id, 1, description, &spec);
 
 	if (r == 0)
-		r = ask_about_vport(d, vport,
-				    json_pack("{s:s, s:I, s:o}", "request", "vport-prepare",
-					      "flows", (json_int_t)flows, "vport", spec),
-				    on_prepared);
+		r = ask_row_about(d, vport, &operation_link_vport_prepare,
+				  &(struct vport_arrival){spec, flows}, on_prepared);
 	if (r < 0)
 		return fail_errno(r, "cannot ask dfwd to prepare a vport");
 	vport->prepare = PREPARE_ASKED;
@@ -631,9 +623,7 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 		vport->left_over_ms = 0;
 		/* Hold it until its owner is known. After a reboot it starts out active. */
 		if (vport->asks || !vport->held)
-			ask_about_vport(d, vport,
-					json_pack("{s:s, s:b}", "request", "vport-hold", "pull", 1),
-					ignore_answer);
+			ask_about_vport(d, vport, link_vport_hold, ignore_answer, .pull = true);
 		return 0;
 	}
 	if (d->recovery.pending)
@@ -682,8 +672,7 @@ static void follow_copy(struct syncd *d, struct datapath_vport *vport)
 	    sync_move_status(d->cluster.sync, vport->id, &move) < 0 || !move.copied)
 		return;
 	datapath_flush(d);
-	vport->copied = ask_about_vport(d, vport, json_pack("{s:s}", "request", "vport-copied"),
-					ignore_answer) == 0;
+	vport->copied = ask_about_vport(d, vport, link_vport_copied, ignore_answer) == 0;
 }
 
 /* Must the vport stay out of the core for now? If a move created it, only traffic shows that its VM
@@ -1024,24 +1013,29 @@ void datapath_on_gone(struct syncd *d, struct uuid id)
 
 struct member_addresses {
 	const struct syncd *d;
-	json_t *by_name;
+	struct arena *arena;
+	struct string_map *by_name;
 };
 
 static void add_member_address(void *data, const struct member_record *member)
 {
 	const struct member_addresses *all = data;
+	struct string_entry *entry;
 	char name[WIRE_TEXT_LEN];
 
-	if (member->state != MEMBER_LEFT && !cluster_bans(all->d, member->host))
-		json_object_set_new(all->by_name, cluster_host_name(all->d, member->host, name),
-				    json_string(member->address));
+	if (member->state == MEMBER_LEFT || cluster_bans(all->d, member->host))
+		return;
+	entry = list_push(all->arena, all->by_name);
+	entry->key = arena_strdup(all->arena, cluster_host_name(all->d, member->host, name));
+	entry->value = arena_strdup(all->arena, member->address);
 }
 
 /* Tells dfwd where the members and etcd listen, for its lockout check. */
 static void tell_endpoints(struct syncd *d)
 {
 	const struct cluster_config *config = &d->cluster.config;
-	_cleanup_json_ json_t *report = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct peer_addresses report = {};
 
 	if (!dfwd_connected(d) || !d->datapath.endpoints_changed)
 		return;
@@ -1051,15 +1045,13 @@ static void tell_endpoints(struct syncd *d)
 	}
 	d->datapath.endpoints_ms = d->loop.now_ms + ENDPOINTS_MS;
 	if (d->cluster.sync) {
-		report = json_pack("{s:{s:s}, s:O*}", "members", config->name, config->address,
-				   "etcd", config->etcd);
+		*list_push(&arena, &report.members) =
+			(struct string_entry){config->name, config->address};
 		sync_each_member(d->cluster.sync, add_member_address,
-				 &(struct member_addresses){d, json_object_get(report, "members")});
-	} else {
-		report = json_object();
+				 &(struct member_addresses){d, &arena, &report.members});
+		record_decode(string_list, config->etcd, &arena, &report.etcd);
 	}
-	if (report && dfwd_request_text(d, json_pack("{s:s}", "request", "endpoints"), report, NULL,
-					NULL) == 0)
+	if (dfwd_call(d, link_endpoints, &report, NULL, NULL) == 0)
 		d->datapath.endpoints_changed = false;
 }
 
@@ -1070,8 +1062,7 @@ static void tell_membership(struct syncd *d)
 
 	if (!dfwd_connected(d) || d->datapath.member_reported == member)
 		return;
-	r = dfwd_request(d, json_pack("{s:s, s:b}", "request", "member", "member", member), NULL, 0,
-			 NULL, NULL);
+	r = dfwd_call(d, link_member, &(struct host_membership){member}, NULL, NULL);
 	if (r < 0)
 		return;
 	d->datapath.member_reported = member;

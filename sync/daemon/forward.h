@@ -11,11 +11,10 @@
  * the other host of a move (moves.h).
  */
 
-/* The owner of the vport that the arguments name, by the registry; 0: none, or this host. */
-uint32_t forward_owner(const struct syncd *d, const json_t *arguments);
+/* The owner of the vport of this name, by the registry; 0: none, or this host. */
+uint32_t forward_owner(const struct syncd *d, const char *name);
 /* Runs the request on `host`; the call gets its reply. An error is logged and returned, and leaves
  * the call unanswered. */
-int forward_command(struct syncd *d, uint32_t host, struct control_call *call,
-		    const json_t *request);
+int forward_command(struct syncd *d, uint32_t host, struct control_call *call);
 
 #endif

@@ -29,18 +29,11 @@ static void forget_error(struct generations *generations)
 	generations->failed = 0;
 }
 
-static void remember_error(struct syncd *d, uint32_t generation, const struct link_packet *packet)
+static void remember_error(struct syncd *d, uint32_t generation, const struct dfwd_reply *reply)
 {
 	struct generations *generations = &d->generations;
-	const json_t *lines = packet ? json_object_get(packet->json, "errors") : NULL;
-	json_t *error = json_incref(json_array_get(lines, 0));
+	json_t *error = json_string(reply ? rpc_reason(&reply->envelope) : "dfwd has gone");
 
-	if (!error) {
-		if (packet)
-			error = json_incref(json_object_get(packet->json, "error"));
-		else
-			error = json_string("dfwd has gone");
-	}
 	/* The step is retried each second, so log only a new error. */
 	if (generations->failed != generation || !json_equal(generations->error, error))
 		log_error("policy generation %u: %s", generation,
@@ -63,13 +56,13 @@ static void step_end(struct syncd *d, struct policy_step *step, int status)
 		sync_policy_continue(d->cluster.sync, d->loop.now_ms);
 }
 
-static void on_generation_prepared(void *data, int status, const struct link_packet *packet)
+static void on_generation_prepared(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d = data;
 	struct policy_step *step = &d->generations.prepare;
 
 	if (status < 0)
-		remember_error(d, step->generation, packet);
+		remember_error(d, step->generation, reply);
 	else
 		forget_error(&d->generations);
 	/* An earlier flip of this number may have had another object. */
@@ -90,16 +83,16 @@ static void report_stray_flip(struct syncd *d, const struct policy_step *flip)
 				     &(struct generation){flip->generation, 1, {flip->object}});
 }
 
-static void on_flipped(void *data, int status, const struct link_packet *packet)
+static void on_flipped(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d = data;
 	struct generations *generations = &d->generations;
 
 	if (status < 0) {
-		remember_error(d, generations->flip.generation, packet);
+		remember_error(d, generations->flip.generation, reply);
 	} else {
 		generations->flipped = generations->dfwd_generation = generations->flip.generation;
-		generations->flipped_us = now_us() - json_number(packet->json, "ago_us");
+		generations->flipped_us = now_us() - dfwd_result(link_policy_flip, reply)->ago_us;
 		digest_format(&generations->flip.object, generations->dfwd_object);
 		log_info("policy generation %u is active", generations->flipped);
 		d->group_changes.recount = true;
@@ -138,6 +131,7 @@ int generations_prepare(struct syncd *d, const struct generation *generation)
 {
 	struct policy_step *step = &d->generations.prepare;
 	_cleanup_json_ json_t *bundle = NULL;
+	struct numbered_policy policy = {.generation = generation->number};
 	char object[DIGEST_TEXT_LEN];
 	int r = step_result(step, generation->number, &generation->objects[0]);
 
@@ -148,10 +142,8 @@ int generations_prepare(struct syncd *d, const struct generation *generation)
 		return -EBADMSG;
 	digest_format(&generation->objects[0], object);
 	json_object_set_new(bundle, "object", json_string(object));
-	r = dfwd_request_text(d,
-			      json_pack("{s:s, s:I}", "request", "policy-stage", "generation",
-					(json_int_t)generation->number),
-			      bundle, on_generation_prepared, d);
+	policy.bundle = bundle;
+	r = dfwd_call(d, link_policy_prepare, &policy, on_generation_prepared, d);
 	return step_begin(step, generation->number, generation->objects[0], r);
 }
 
@@ -163,10 +155,8 @@ int generations_flip(struct syncd *d, uint32_t generation)
 
 	if (r != -EBADR)
 		return r;
-	r = dfwd_request(d,
-			 json_pack("{s:s, s:I}", "request", "policy-flip", "generation",
-				   (json_int_t)generation),
-			 NULL, 0, on_flipped, d);
+	r = dfwd_call(d, link_policy_flip, &(struct numbered_policy){.generation = generation},
+		      on_flipped, d);
 	/* A flip that failed begins again with preparing. */
 	d->generations.prepare.state = STEP_NONE;
 	return step_begin(step, generation, object, r);
@@ -200,15 +190,13 @@ void generations_start(struct syncd *d)
 	d->group_changes.repeat = true;
 }
 
-void generations_on_hello(struct syncd *d, const struct link_packet *packet)
+void generations_on_hello(struct syncd *d, const struct dfwd_hello *hello)
 {
 	struct generations *generations = &d->generations;
-	const char *object = json_text(packet->json, "object");
 
-	generations->dfwd_generation = (uint32_t)json_number(packet->json, "generation");
-	generations->dfwd_last = (uint32_t)json_number(packet->json, "last");
-	snprintf(generations->dfwd_object, sizeof(generations->dfwd_object), "%s",
-		 object ? object : "");
+	generations->dfwd_generation = hello->generation;
+	generations->dfwd_last = hello->last;
+	snprintf(generations->dfwd_object, sizeof(generations->dfwd_object), "%s", hello->object);
 	generations_start(d);
 }
 
@@ -394,7 +382,7 @@ static bool wait_look(struct syncd *d, struct wait *wait)
 	struct policy_rollout rollout;
 
 	if (!d->cluster.sync) {
-		control_failed(wait->call, DFW_FAILED, "this host has left the cluster", NULL);
+		control_failed(wait->call, "this host has left the cluster");
 		json_decref(wait->result);
 		return true;
 	}
@@ -711,28 +699,22 @@ static void commit(struct apply *apply)
 	apply_end(apply, apply->next.number, WRITE_DONE);
 }
 
-static void on_policy_checked(void *data, int status, const struct link_packet *packet)
+static void on_policy_checked(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct apply *apply = data;
-	json_t *lines = packet ? json_object_get(packet->json, "errors") : NULL;
-	const char *error = packet ? json_text(packet->json, "error") : NULL;
 
 	if (status == 0) {
-		_cleanup_json_ json_t *result = NULL;
+		const struct checked_policy *checked = dfwd_result(link_policy_check, reply);
 
-		if (link_packet_text(packet, &result) == 0)
-			json_object_set(apply->object, "started",
-					json_object_get(result, "started"));
-		apply->checked = (uint32_t)json_number(result, "generation");
+		json_object_set(apply->object, "started", checked->started);
+		apply->checked = checked->generation;
 		apply->state = APPLY_READY;
 		return;
 	}
-	if (lines)
-		error = "the policy has errors; nothing was changed";
-	control_failed(apply->call,
-		       lines || status == -EINVAL || status == -ENOLINK ? DFW_WRONG_INPUT
-									: DFW_FAILED,
-		       string_or(error, "dfwd of this host has gone"), json_incref(lines));
+	if (reply)
+		control_reply(apply->call, &reply->envelope);
+	else
+		control_failed(apply->call, "dfwd of this host has gone");
 	apply->state = APPLY_ENDED;
 }
 
@@ -776,8 +758,8 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 	for (size_t i = 0; i < ARRAY_SIZE(check_options); i++)
 		json_object_set(object, check_options[i],
 				json_object_get(arguments, check_options[i]));
-	r = dfwd_request_text(d, json_pack("{s:s}", "request", "policy-check"), object,
-			      on_policy_checked, apply);
+	r = dfwd_call(d, link_policy_check, &(struct numbered_policy){.bundle = object},
+		      on_policy_checked, apply);
 	for (size_t i = 0; i < ARRAY_SIZE(check_options); i++)
 		json_object_del(object, check_options[i]);
 	if (r == -ENOTCONN)

@@ -8,7 +8,7 @@
 #include "sync/daemon/disk.h"
 
 struct control_call;
-struct link_packet;
+struct dfwd_hello;
 struct syncd;
 
 /* Prepares and flips the cluster's policy generations in dfwd, as the core asks. Also applies new
@@ -39,12 +39,11 @@ struct generations {
 	struct generation written; /* the last one that this host has put into the store */
 	struct apply *applies;
 	struct wait *waits;
-	struct offer *relays; /* see policy_relay.h */
 };
 
 /* Called when the core or dfwd has started. */
 void generations_start(struct syncd *d);
-void generations_on_hello(struct syncd *d, const struct link_packet *packet);
+void generations_on_hello(struct syncd *d, const struct dfwd_hello *hello);
 /* Once in each turn of the loop. */
 void generations_turn(struct syncd *d);
 void generations_free(struct syncd *d);

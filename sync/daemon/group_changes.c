@@ -171,19 +171,18 @@ static void follow_groups(struct syncd *d, json_t *counts)
 	}
 }
 
-static void on_members_changed(void *data, int status, const struct link_packet *packet)
+static void on_members_changed(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d = data;
 	struct group_changes *changes = &d->group_changes;
 	_cleanup_json_ json_t *sent = TAKE_PTR(changes->sent);
-	const char *error = packet ? json_text(packet->json, "error") : NULL, *group;
-	_cleanup_json_ json_t *counts = NULL;
+	const char *error = reply ? reply->envelope.error : NULL, *group;
 	json_t *members;
 
 	if (!sent || !d->cluster.sync)
 		return;
-	if (status == 0 && link_packet_text(packet, &counts) == 0)
-		follow_groups(d, counts);
+	if (status == 0)
+		follow_groups(d, dfwd_result(link_members, reply)->groups);
 	if (error && !changes->error[0])
 		log_error("the cluster's blocks and members of groups: %s", error);
 	snprintf(changes->error, sizeof(changes->error), "%s", error ?: "");
@@ -192,7 +191,7 @@ static void on_members_changed(void *data, int status, const struct link_packet 
 	json_object_foreach (sent, group, members)
 		json_object_update(json_branch(d->log.set.changed, group), members);
 	changes->recount |= changes->recounting;
-	changes->again_ms = d->loop.now_ms + (packet ? RETRY_MS : 0);
+	changes->again_ms = d->loop.now_ms + (reply ? RETRY_MS : 0);
 }
 
 /* Returns the time of the entry by its author's clock, in seconds since 1970; 0: unknown. */
@@ -281,8 +280,7 @@ void group_changes_turn(struct syncd *d)
 		cluster_log_mark_applied(d);
 		return;
 	}
-	r = dfwd_request_text(d, json_pack("{s:s}", "request", "members"), request,
-			      on_members_changed, d);
+	r = dfwd_call(d, link_members, &(struct member_updates){request}, on_members_changed, d);
 	if (r < 0)
 		on_members_changed(d, r, NULL);
 }

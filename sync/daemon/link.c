@@ -16,6 +16,7 @@
 
 struct dfwd_request {
 	uint64_t id;
+	const struct value_type *result; /* NULL: the result is only passed on */
 	dfwd_answer *answer;
 	void *data;
 	struct dfwd_request *next;
@@ -38,7 +39,7 @@ static void ping_dfwd(struct syncd *d)
 {
 	if (!d->cluster.sync || d->dfwd.pinged_ms || d->loop.now_ms - d->dfwd.heard_ms < PING_MS)
 		return;
-	if (dfwd_request(d, json_pack("{s:s}", "request", "ping"), NULL, 0, NULL, NULL) == 0)
+	if (dfwd_call(d, link_ping, NULL, NULL, NULL) == 0)
 		d->dfwd.pinged_ms = (int64_t)(monotonic_ns() / 1000000);
 }
 
@@ -84,7 +85,7 @@ static void on_connection(void *data, uint32_t events)
 	}
 }
 
-int dfwd_link_open(struct syncd *d, const struct dfwd_notice *notices,
+int dfwd_link_open(struct syncd *d, const struct rpc_service *notices,
 		   void (*lost)(struct syncd *d))
 {
 	int r;
@@ -124,90 +125,114 @@ void dfwd_link_turn(struct syncd *d)
 
 /* ---- Requests -------------------------------------------------------------------------------- */
 
-static int remember_request(struct syncd *d, uint64_t id, dfwd_answer *answer, void *data)
+static int send_request(struct syncd *d, struct rpc_request request, struct dfwd_request pending)
 {
-	struct dfwd_request *request = malloc(sizeof(*request));
+	struct dfwd_request *kept;
+	int r;
 
-	if (!request)
-		return -ENOMEM;
-	*request = (struct dfwd_request){.id = id, .answer = answer, .data = data};
+	request.id = pending.id = ++d->dfwd.last_id;
+	r = sync_link_send(&d->dfwd.link, rpc_request_encode(&request), NULL, 0);
+	if (r < 0)
+		return r;
+	kept = must_have(malloc(sizeof(*kept)));
+	*kept = pending;
 	if (d->dfwd.last)
-		d->dfwd.last->next = request;
+		d->dfwd.last->next = kept;
 	else
-		d->dfwd.first = request;
-	d->dfwd.last = request;
+		d->dfwd.first = kept;
+	d->dfwd.last = kept;
 	return 0;
 }
 
-int dfwd_request(struct syncd *d, json_t *request, const int *fds, size_t nr_fds,
-		 dfwd_answer *answer, void *data)
+int dfwd_call_row(struct syncd *d, const struct operation *operation, const void *arguments,
+		  dfwd_answer *answer, void *data)
 {
-	uint64_t id = d->dfwd.last_id + 1;
-	int r;
+	_cleanup_json_ json_t *encoded = operation_encode_arguments(operation, arguments);
+	const struct rpc_request request = {.command = operation->name, .arguments = encoded};
+	const struct dfwd_request pending = {
+		.result = operation->signature().result, .answer = answer, .data = data};
 
-	json_object_set_new(request, "id", json_integer((json_int_t)id));
-	r = sync_link_send(&d->dfwd.link, request, fds, nr_fds);
-	if (r < 0)
-		return r;
-	d->dfwd.last_id = id;
-	return remember_request(d, id, answer, data);
+	return send_request(d, request, pending);
 }
 
-int dfwd_request_text(struct syncd *d, json_t *request, const json_t *text, dfwd_answer *answer,
-		      void *data)
+int dfwd_forward(struct syncd *d, const struct rpc_request *request, dfwd_answer *answer,
+		 void *data)
 {
-	_cleanup_json_ json_t *owned = request;
-	_cleanup_close_ int fd = -1;
-	int r = json_memfd(text, &fd);
-
-	if (r < 0)
-		return r;
-	return dfwd_request(d, json_incref(owned), &fd, 1, answer, data);
+	return send_request(d, *request, (struct dfwd_request){.answer = answer, .data = data});
 }
 
-/* Answers come in the order of the requests, except for those about the flow log. The
- * answer to an unrecorded request is ignored. */
-static void on_dfwd_answer(struct syncd *d, uint64_t id, const struct link_packet *packet)
+/* Takes the request with this id out of the list, or returns NULL. It is mostly the first. */
+static struct dfwd_request *take_request(struct dfwd_link *dfwd, uint64_t id)
 {
-	struct dfwd_request *request = d->dfwd.first, *before = NULL;
-	json_int_t status = json_number(packet->json, "status");
+	struct dfwd_request *request = dfwd->first, *before = NULL;
 
 	for (; request && request->id != id; request = request->next)
 		before = request;
 	if (!request)
-		return;
-	*(before ? &before->next : &d->dfwd.first) = request->next;
+		return NULL;
+	if (before)
+		before->next = request->next;
+	else
+		dfwd->first = request->next;
 	if (!request->next)
-		d->dfwd.last = before;
-	if (request->answer)
-		request->answer(request->data,
-				status > 0 || status < -4095 ? -EBADMSG : (int)status, packet);
-	free(request);
+		dfwd->last = before;
+	return request;
+}
+
+static int on_reply(struct syncd *d, const struct link_packet *packet)
+{
+	struct dfwd_reply reply = {.fds = packet->fds, .nr_fds = packet->nr_fds};
+	_cleanup_free_ struct dfwd_request *request = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	const int r = rpc_reply_decode(packet->json, &arena, &reply.envelope);
+
+	if (r < 0)
+		return r;
+	request = take_request(&d->dfwd, reply.envelope.id);
+	if (!request || !request->answer)
+		return 0;
+	if (reply.envelope.result && request->result) {
+		void *result = arena_alloc(&arena, request->result->size);
+
+		reply.result = result;
+		if (value_decode(request->result, reply.envelope.result, NULL, &arena, result) < 0)
+			reply.envelope = rpc_rejection(-EBADMSG, "the result of dfwd is malformed");
+	}
+	request->answer(request->data, -(int)reply.envelope.error_number, &reply);
+	return 0;
 }
 
 /* ---- Notices --------------------------------------------------------------------------------- */
 
-static void on_notice(struct syncd *d, const char *name, const struct link_packet *packet)
+/* Later notices would not repeat what a failed one has said, but a new link begins with all of it.
+ * An unknown notice is from a later version, and is skipped. */
+static void after_notice(const struct control_call *call, const struct rpc_reply *reply)
 {
-	for (const struct dfwd_notice *notice = d->dfwd.notices; notice->name; notice++) {
-		if (strcmp(notice->name, name) != 0)
-			continue;
-		notice->run(d, packet);
-		return;
-	}
-	log_debug("dfwd sent the notice \"%s\", which this dfwsyncd does not know", name);
+	if (reply->status != DFW_DONE && !reply->rejected)
+		dfwd_link_break(call->daemon);
 }
 
-static void on_packet(struct syncd *d, const struct link_packet *packet)
+static int on_notice(struct syncd *d, struct link_packet *packet)
 {
-	const char *notice = json_text(packet->json, "notice");
+	const struct control_call origin = {
+		.service = d->dfwd.notices, .daemon = d, .respond = after_notice, .sender = packet};
+	_cleanup_arena_ struct arena arena = {};
+	struct rpc_request request;
+	const int r = rpc_request_decode(packet->json, &arena, &request);
 
+	if (r == 0)
+		rpc_serve(&origin, &request);
+	return r;
+}
+
+/* Returns 0 or -EBADMSG. */
+static int on_packet(struct syncd *d, struct link_packet *packet)
+{
 	d->dfwd.heard_ms = d->loop.now_ms;
 	d->dfwd.pinged_ms = 0;
-	if (notice)
-		on_notice(d, notice, packet);
-	else
-		on_dfwd_answer(d, (uint64_t)json_number(packet->json, "id"), packet);
+	if (json_object_get(packet->json, "command"))
+		return on_notice(d, packet);
+	return on_reply(d, packet);
 }
 
 static void on_link_ready(void *data, uint32_t events)
@@ -222,7 +247,7 @@ static void on_link_ready(void *data, uint32_t events)
 		r = sync_link_receive(&d->dfwd.link, &packet);
 		if (r < 0)
 			break;
-		on_packet(d, &packet);
+		r = on_packet(d, &packet);
 		link_packet_clear(&packet);
 	}
 	if (r == -ECONNRESET)

@@ -3,25 +3,30 @@
 #define SYNC_DAEMON_LINK_H
 
 #include "api/control/sync_link.h"
+#include "api/ops/link.h"
+#include "api/ops/server.h"
 
 struct syncd;
 
 /* dfwsyncd's end of the link to dfwd: <sync_link.h> has the protocol. dfwd may be away at any time;
  * requests under way then end with -ECONNRESET. */
 
-/* The result of a request. `status` is 0 or a negative errno. `packet` is dfwd's answer, or NULL if
- * the link broke. */
-typedef void dfwd_answer(void *data, int status, const struct link_packet *packet);
-
-/* An unsolicited message from dfwd, and its handler. */
-struct dfwd_notice {
-	const char *name; /* NULL: the end of the list */
-	void (*run)(struct syncd *d, const struct link_packet *packet);
+struct dfwd_reply {
+	struct rpc_reply envelope;
+	const void *result; /* after a success of dfwd_call(): the operation's record */
+	const int *fds;
+	size_t nr_fds;
 };
+
+/* Gets the outcome of a request. `status` is 0 or dfwd's negative errno. `reply` is borrowed, and
+ * NULL if the link broke. */
+typedef void dfwd_answer(void *data, int status, const struct dfwd_reply *reply);
+/* Returns the result in a successful reply to the operation `name`. */
+#define dfwd_result(name, reply) ((const result_of_##name *)(reply)->result)
 
 struct dfwd_link {
 	int listener;
-	const struct dfwd_notice *notices;
+	const struct rpc_service *notices;
 	void (*lost)(struct syncd *d);
 	struct sync_link link;
 	bool watches_capacity;
@@ -31,8 +36,9 @@ struct dfwd_link {
 	struct dfwd_request *first, *last; /* unanswered, in order */
 };
 
-/* Call it before privileges are dropped. `lost` is called when dfwd has gone. */
-int dfwd_link_open(struct syncd *d, const struct dfwd_notice *notices,
+/* Call it before privileges are dropped. `lost` is called when dfwd has gone. The `sender` of a
+ * notice's call is its struct link_packet. */
+int dfwd_link_open(struct syncd *d, const struct rpc_service *notices,
 		   void (*lost)(struct syncd *d));
 void dfwd_link_close(struct syncd *d);
 /* Ends the connection. dfwd makes a new one. */
@@ -44,13 +50,14 @@ bool dfwd_connected(const struct syncd *d);
 /* Whether dfwd is connected, but has answered nothing for about five seconds. */
 bool dfwd_is_silent(const struct syncd *d);
 
-/* Sends `request`, {"request": NAME, ...}, and takes its reference. The caller keeps the
- * descriptors. Unless this returns an error, `answer` (may be NULL) is called once, later.
- * -ENOTCONN: dfwd is not connected. */
-int dfwd_request(struct syncd *d, json_t *request, const int *fds, size_t nr_fds,
-		 dfwd_answer *answer, void *data);
-/* Like dfwd_request, with `text` attached as a memfd. */
-int dfwd_request_text(struct syncd *d, json_t *request, const json_t *text, dfwd_answer *answer,
-		      void *data);
+/* Asks for an operation of api/ops/link.h. Unless this returns an error, `answer` (may be NULL) is
+ * called once, later. -ENOTCONN: dfwd is not connected. */
+#define dfwd_call(d, name, arguments, answer, data) \
+	dfwd_call_row(d, &operation_##name, (const arguments_of_##name *){arguments}, answer, data)
+int dfwd_call_row(struct syncd *d, const struct operation *operation, const void *arguments,
+		  dfwd_answer *answer, void *data);
+/* Likewise, for the request of another host, whose role has been checked. */
+int dfwd_forward(struct syncd *d, const struct rpc_request *request, dfwd_answer *answer,
+		 void *data);
 
 #endif

@@ -262,7 +262,7 @@ static void give_up_call(const struct move_call *call, bool late)
 	snprintf(text, sizeof(text), "vport %s %s: %s%s", call->name, wanted[call->wait], why,
 		 call->wait == WAIT_HANDED_OVER ? "; `migrate rollback` activates it here again"
 						: "");
-	control_failed(call->call, DFW_FAILED, text, NULL);
+	control_failed(call->call, text);
 }
 
 void moves_turn(struct syncd *d)
@@ -295,7 +295,7 @@ void moves_stop(struct syncd *d)
 		struct move_call *call = d->moves.waiting;
 
 		d->moves.waiting = call->next;
-		control_failed(call->call, DFW_FAILED, "dfwsyncd leaves the cluster", NULL);
+		control_failed(call->call, "dfwsyncd leaves the cluster");
 		free(call);
 	}
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Sends requests to other hosts, and reassembles their replies. */
+/* Carries requests and replies of any size between hosts. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +8,7 @@
 
 #include <dfw/api.h>
 
+#include "api/ops/cluster_records.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
@@ -19,25 +20,112 @@
 #define SERVED_MAX  256
 #define SERVED_EACH 128 /* per host, so that no host locks out the others */
 /* bounds the kept answers, since a requester may stop reading */
-#define KEPT_BYTES  (64U << 20)
-#define CHUNK_BYTES 32768
+#define KEPT_BYTES	    (64U << 20)
+#define CHUNK_BYTES	    QUERY_BYTES
+#define SENDING_MS	    25000 /* sending extends a timeout up to this; see CLIENT_REPLY_MS */
+#define PARSED_BYTES_PER_MS 4096  /* what even a busy host can parse and pass on */
+/* Bounds on the large requests that are pending. Members cannot displace operators. */
+#define OPERATORS_BYTES	     (2 * QUERY_OPERATOR_BYTES)
+#define MEMBERS_BYTES	     (4 * QUERY_MEMBER_BYTES)
+#define MEMBERS_BYTES_PER_MS 1024
+
+/* ---- Messages in chunks ---------------------------------------------------------------------- */
+
+/* A message that is being sent. Its text is a JSON string, so that many hosts can share it. */
+struct outgoing {
+	json_t *text;
+	uint32_t total;
+	uint32_t sent;
+};
+
+/* A message that is being received. */
+struct incoming {
+	char *text;
+	uint32_t total;
+	uint32_t nr;
+};
+
+/* Returns the message's text as a string, and takes the reference of `message`. */
+static json_t *serialise(json_t *message)
+{
+	_cleanup_json_ json_t *owned = message;
+	size_t bytes;
+	_cleanup_free_ char *text = must_have(json_compact(owned, &bytes));
+
+	return must_have(json_stringn_nocheck(text, bytes));
+}
+
+static struct outgoing outgoing_of(json_t *text)
+{
+	return (struct outgoing){.text = json_incref(text),
+				 .total = (uint32_t)json_string_length(text)};
+}
+
+static struct slice chunk_at(const struct outgoing *message, uint32_t offset)
+{
+	const uint8_t *text = (const uint8_t *)json_string_value(message->text);
+
+	return (struct slice){text + offset, (uint16_t)MIN(message->total - offset, CHUNK_BYTES)};
+}
+
+/* Appends the chunk if it is the next one, and returns whether it was. The caller has checked that
+ * `total` is within its limit. */
+static bool take_chunk(struct incoming *message, uint32_t offset, uint32_t total,
+		       struct slice chunk)
+{
+	if (offset != message->nr || offset >= total ||
+	    chunk.nr != MIN(total - offset, CHUNK_BYTES))
+		return false;
+	if (message->text && total != message->total)
+		return false;
+	if (!message->text)
+		message->text = malloc(total);
+	if (!message->text)
+		return false;
+	message->total = total;
+	memcpy(message->text + offset, chunk.bytes, chunk.nr);
+	message->nr += chunk.nr;
+	return true;
+}
+
+/* Hands over a message that this host sends to itself. */
+static struct incoming loop_back(const struct outgoing *message)
+{
+	return (struct incoming){must_have(strdup(json_string_value(message->text))),
+				 message->total, message->total};
+}
+
+/* Sends the packet with the chunk at `offset`. As a datagram, a short last chunk would overtake the
+ * others. Returns as xport_bulk(). */
+static int send_packet(struct syncd *d, uint32_t to, const struct writer *packet, uint32_t offset)
+{
+	size_t nr = writer_used(packet);
+
+	/* dfwd may answer another host's request after this host has left the cluster. */
+	if (!d->cluster.xport)
+		return -EHOSTUNREACH;
+	if (nr > WIRE_DATAGRAM || offset > 0)
+		return xport_bulk(d->cluster.xport, to, packet->begin, nr);
+	xport_send(d->cluster.xport, to, packet->begin, nr);
+	return 0;
+}
 
 /* ---- Asking ---------------------------------------------------------------------------------- */
 
 struct query {
 	uint64_t id;
 	uint32_t host;
-	char *request;
+	struct outgoing request;
+	uint32_t most_sent; /* the furthest that `request` has got */
+	struct incoming answer;
 	query_done *done;
 	void *data;
 	int64_t asked_us;
 	int64_t took_us;
 	int64_t again_ms;
+	int64_t timeout_ms;
 	int64_t deadline_ms;
-	char *text; /* the answer, as far as it is here */
-	uint32_t nr;
-	uint32_t total;
-	json_t *reply; /* parsed from `text` */
+	struct rpc_reply *reply; /* decoded from `answer`, while `done` runs */
 	bool ended;
 	int status;
 	struct query *next;
@@ -48,21 +136,40 @@ int query_status(const struct query *query)
 	return query->status;
 }
 
-json_t *query_reply(const struct query *query)
+uint32_t query_host(const struct query *query)
 {
+	return query->host;
+}
+
+const struct rpc_reply *query_reply(const struct query *query)
+{
+	if (!query->reply || query->reply->rejected)
+		return NULL;
 	return query->reply;
+}
+
+const char *query_error(const struct query *query)
+{
+	if (query->reply)
+		return rpc_reason(query->reply);
+	if (query->status == -EHOSTDOWN)
+		return "is down";
+	if (query->status == -ETIMEDOUT)
+		return "does not answer";
+	return strerror(-query->status);
 }
 
 json_t *query_request(const char *operation, json_t *arguments)
 {
-	return json_pack("{s:s, s:o}", "command", operation, "arguments", arguments);
+	_cleanup_json_ json_t *owned = arguments;
+
+	return rpc_request_encode(&(struct rpc_request){.command = operation, .arguments = owned});
 }
 
 static void query_free(struct query *query)
 {
-	json_decref(query->reply);
-	free(query->request);
-	free(query->text);
+	json_decref(query->request.text);
+	free(query->answer.text);
 	free(query);
 }
 
@@ -83,61 +190,73 @@ static void query_end(struct syncd *d, struct query *query, int status)
 	loop_wake(&d->loop, d->loop.now_ms);
 }
 
-static int send_query_packet(struct syncd *d, uint32_t to, const struct writer *packet)
+static int send_request_chunk(struct syncd *d, struct query *query, uint32_t offset, bool repeated)
 {
-	size_t nr = writer_used(packet);
-
-	/* dfwd may answer another host's request after this host has left the cluster. */
-	if (!d->cluster.xport)
-		return -EHOSTUNREACH;
-	if (nr > WIRE_DATAGRAM)
-		return xport_bulk(d->cluster.xport, to, packet->begin, nr);
-	xport_send(d->cluster.xport, to, packet->begin, nr);
-	return 0;
-}
-
-static void send_host_request(struct syncd *d, struct query *query)
-{
-	uint8_t bytes[QUERY_BYTES + 256];
+	const struct query_message message = {
+		.id = query->id,
+		.repeated = repeated,
+		.received = query->answer.nr,
+		.offset = offset,
+		.total = query->request.total,
+		.text = chunk_at(&query->request, offset),
+	};
+	uint8_t bytes[CHUNK_BYTES + 256];
 	struct writer packet;
 	int r;
 
 	packet_begin(&packet, bytes, sizeof(bytes));
-	put_query_message(&packet,
-			  &(struct query_message){.id = query->id,
-						  .offset = query->nr,
-						  .text = {(const uint8_t *)query->request,
-							   (uint16_t)strlen(query->request)}});
-	r = send_query_packet(d, query->host, &packet);
+	put_query_message(&packet, &message);
+	r = send_packet(d, query->host, &packet, offset);
 	query->again_ms = d->loop.now_ms + AGAIN_MS;
 	if (r == -EHOSTUNREACH)
 		query_end(d, query, r);
+	return r;
+}
+
+/* The timeout starts anew whenever a request gets further than before. */
+static void extend_deadline(const struct syncd *d, struct query *query)
+{
+	const int64_t parsed_ms = d->loop.now_ms + query->request.sent / PARSED_BYTES_PER_MS;
+	const int64_t latest_ms = query->asked_us / 1000 + SENDING_MS;
+	const int64_t deadline_ms = MIN(parsed_ms + query->timeout_ms, latest_ms);
+
+	if (query->request.sent <= query->most_sent)
+		return;
+	query->most_sent = query->request.sent;
+	query->deadline_ms = MAX(query->deadline_ms, deadline_ms);
+}
+
+/* Sends as much of the request as the bulk plane takes. */
+static void send_request(struct syncd *d, struct query *query)
+{
+	struct outgoing *request = &query->request;
+
+	while (request->sent < request->total &&
+	       send_request_chunk(d, query, request->sent, false) == 0)
+		request->sent += chunk_at(request, request->sent).nr;
+	extend_deadline(d, query);
 }
 
 static void ask_here(struct syncd *d, struct query *query);
 
-int query_ask(struct syncd *d, uint32_t host, json_t *request, int64_t timeout_ms, query_done *done,
-	      void *data)
+/* Like query_ask(), and borrows the result of serialise(). */
+static int ask_host(struct syncd *d, uint32_t host, json_t *text, int64_t timeout_ms,
+		    query_done *done, void *data)
 {
-	_cleanup_json_ json_t *owned = request;
-	_cleanup_free_ char *text = owned ? json_dumps(owned, JSON_COMPACT) : NULL;
 	struct query *query;
 
 	if (!d->cluster.sync)
 		return -ENOTCONN;
 	if (d->queries.nr_asked == ASKED_MAX)
 		return -EBUSY;
-	query = text ? calloc(1, sizeof(*query)) : NULL;
-	if (!query)
-		return -ENOMEM;
-	if (strlen(text) > QUERY_BYTES) {
-		free(query);
+	if (json_string_length(text) > QUERY_OPERATOR_BYTES)
 		return -EMSGSIZE;
-	}
+	query = must_have(malloc(sizeof(*query)));
 	*query = (struct query){.host = host,
-				.request = TAKE_PTR(text),
+				.request = outgoing_of(text),
 				.done = done,
 				.data = data,
+				.timeout_ms = timeout_ms,
 				.deadline_ms = d->loop.now_ms + timeout_ms,
 				.next = d->queries.asked};
 	randombytes_buf(&query->id, sizeof(query->id));
@@ -147,75 +266,67 @@ int query_ask(struct syncd *d, uint32_t host, json_t *request, int64_t timeout_m
 	if (host == d->cluster.host)
 		ask_here(d, query);
 	else
-		send_host_request(d, query);
+		send_request(d, query);
 	return 0;
 }
 
-static int take_chunk(struct query *query, const struct answer_message *message)
+int query_ask(struct syncd *d, uint32_t host, json_t *request, int64_t timeout_ms, query_done *done,
+	      void *data)
 {
-	if (message->offset != query->nr || message->total > QUERY_LARGEST ||
-	    message->text.nr > message->total - message->offset ||
-	    (query->text && message->total != query->total))
-		return -EBADMSG;
-	if (!query->text) {
-		query->text = malloc(message->total + 1U);
-		if (!query->text)
-			return -ENOMEM;
-		query->total = message->total;
-	}
-	if (message->text.nr)
-		memcpy(query->text + query->nr, message->text.bytes, message->text.nr);
-	query->nr += message->text.nr;
-	return query->nr == query->total;
+	_cleanup_json_ json_t *text = serialise(request);
+
+	return ask_host(d, host, text, timeout_ms, done, data);
+}
+
+static void on_query_resume(struct syncd *d, uint32_t from, const struct query_resume *message)
+{
+	struct query *query = find_sent_query(d, from, message->id);
+
+	if (!query || query->ended || message->offset > query->request.total)
+		return;
+	query->request.sent = message->offset;
+	send_request(d, query);
 }
 
 static void on_query_answer(struct syncd *d, uint32_t from, const struct answer_message *message)
 {
 	struct query *query = find_sent_query(d, from, message->id);
-	int r;
 
-	if (!query || query->ended)
+	if (!query || query->ended || message->total > QUERY_LARGEST)
 		return;
-	r = take_chunk(query, message);
-	if (r == -EBADMSG)
+	if (!take_chunk(&query->answer, message->offset, message->total, message->text))
 		return;
 	query->again_ms = d->loop.now_ms + AGAIN_MS;
-	if (r != 0)
-		query_end(d, query, r < 0 ? r : -(int)(message->status & 0xfff));
+	if (query->answer.nr == query->answer.total)
+		query_end(d, query, 0);
 }
 
-/* Sets the query's status from a host's reply. Returns the result, or else the first error text or
- * NULL; all are borrowed from the reply. */
-static json_t *take_reply(struct query *query, json_t *reply)
+static int status_of_reply(const struct rpc_reply *reply)
 {
-	const json_t *status = json_object_get(reply, "status");
-	const bool done = json_integer_value(status) == DFW_DONE;
-	json_t *result = json_object_get(reply, "result");
-	json_t *first_error = json_array_get(json_object_get(reply, "errors"), 0);
-
-	if (!json_is_integer(status) || (done && !result)) {
-		query->status = -EBADMSG;
-		return NULL;
-	}
-	query->reply = json_incref(reply);
-	if (done)
-		return result;
-	query->status = json_integer_value(status) == DFW_WRONG_INPUT ? -EINVAL : -EIO;
-	if (json_is_string(first_error))
-		return first_error;
-	return json_object_get(reply, "error");
+	if (reply->status == DFW_DONE)
+		return 0;
+	if (reply->rejected)
+		return -(int)reply->error_number;
+	if (reply->status == DFW_WRONG_INPUT)
+		return -EINVAL;
+	return -EIO;
 }
 
 static void deliver(struct query *query)
 {
-	_cleanup_json_ json_t *answer = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct rpc_reply *reply = arena_new(&arena, struct rpc_reply, 1);
 
-	if (query->text && query->nr == query->total)
-		answer = json_loadb(query->text, query->nr, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
-	if (query->status == 0)
-		query->done(query->data, query, take_reply(query, answer));
-	else
-		query->done(query->data, query, answer);
+	if (query->status == 0) {
+		const json_t *json = rpc_parse(&arena, query->answer.text, query->answer.nr);
+
+		query->status = rpc_reply_decode(json, &arena, reply);
+	}
+	if (query->status == 0) {
+		query->reply = reply;
+		query->status = status_of_reply(reply);
+	}
+	query->done(query->data, query, reply->result);
 }
 
 static void turn_asked(struct syncd *d)
@@ -231,7 +342,7 @@ static void turn_asked(struct syncd *d)
 		}
 		if (!query->ended) {
 			if (query->host != d->cluster.host && d->loop.now_ms >= query->again_ms)
-				send_host_request(d, query);
+				send_request_chunk(d, query, 0, true);
 			loop_wake(&d->loop, query->again_ms);
 			loop_wake(&d->loop, query->deadline_ms);
 			at = &query->next;
@@ -248,17 +359,20 @@ static void turn_asked(struct syncd *d)
 
 /* ---- Answering ------------------------------------------------------------------------------- */
 
+enum request_state {
+	REQUEST_ARRIVING,
+	REQUEST_RUNNING,
+	REQUEST_ANSWERED,
+};
+
 struct peer_request {
 	struct syncd *d;
 	uint64_t id;
 	uint32_t requester;
-	json_t *text;
-	bool answered;
-	int status;
-	char *answer;
-	uint32_t nr;
-	uint32_t sent;
-	uint32_t kept; /* its share of kept_bytes */
+	bool by_operator;
+	enum request_state state;
+	struct incoming message; /* its text is freed once it is parsed */
+	struct outgoing answer;
 	int64_t forget_ms;
 	struct peer_request *next;
 };
@@ -277,102 +391,81 @@ uint32_t peer_request_sender(const struct peer_request *request)
 	return request->requester;
 }
 
-const json_t *peer_request_text(const struct peer_request *request)
+size_t peer_request_bytes(const struct peer_request *request)
 {
-	return request->text;
+	return request->message.total;
 }
 
-static int send_chunk(struct peer_request *request)
+/* Sends as much of the answer as the bulk plane takes. */
+static void send_answer(struct peer_request *request)
 {
+	struct outgoing *answer = &request->answer;
 	uint8_t bytes[CHUNK_BYTES + 256];
-	uint32_t left = request->nr - request->sent;
-	uint16_t nr = (uint16_t)(left < CHUNK_BYTES ? left : CHUNK_BYTES);
-	struct writer packet;
-	int r;
 
-	packet_begin(&packet, bytes, sizeof(bytes));
-	put_answer_message(&packet,
-			   &(struct answer_message){
-				   .id = request->id,
-				   .status = (uint32_t)-request->status,
-				   .offset = request->sent,
-				   .total = request->nr,
-				   .text = {(const uint8_t *)request->answer + request->sent, nr}});
-	r = send_query_packet(request->d, request->requester, &packet);
-	if (r == 0)
-		request->sent += nr;
-	return r;
-}
+	while (answer->sent < answer->total) {
+		const struct answer_message message = {
+			.id = request->id,
+			.offset = answer->sent,
+			.total = answer->total,
+			.text = chunk_at(answer, answer->sent),
+		};
+		struct writer packet;
 
-static void send_query_answer(struct peer_request *request)
-{
-	do {
-		if (send_chunk(request) < 0)
-			return; /* goes on when there is space, or when it is asked again */
-	} while (request->sent < request->nr);
-}
-
-static void forget_answer(struct syncd *d, struct peer_request *request)
-{
-	d->queries.kept_bytes -= request->kept;
-	request->kept = 0;
-	free(TAKE_PTR(request->answer));
-	request->nr = 0;
-}
-
-/* Keeps the answer until the requester has had time to ask for all of it again. */
-static void keep_response(struct syncd *d, struct peer_request *request)
-{
-	if (request->nr > KEPT_BYTES - d->queries.kept_bytes) {
-		forget_answer(d, request);
-		request->status = -EBUSY;
-		d->queries.refused++;
-		return;
+		packet_begin(&packet, bytes, sizeof(bytes));
+		put_answer_message(&packet, &message);
+		if (send_packet(request->d, request->requester, &packet, answer->sent) < 0)
+			return;
+		answer->sent += message.text.nr;
 	}
-	request->kept = request->nr;
-	d->queries.kept_bytes += request->kept;
 }
 
-static void finish_peer_request(struct peer_request *request, int status, json_t *answer)
+static void answer_own_query(struct syncd *d, struct peer_request *request)
 {
-	_cleanup_json_ json_t *owned = answer;
-	struct syncd *d = request->d;
-
-	if (request->answered)
-		return;
-	request->answer = owned ? json_dumps(owned, JSON_COMPACT | JSON_ENCODE_ANY) : NULL;
-	request->nr = request->answer ? (uint32_t)strlen(request->answer) : 0;
-	request->status = request->answer ? status : -ENOMEM;
-	if (request->nr > QUERY_LARGEST) {
-		request->status = -EFBIG;
-		request->nr = 0;
-	}
-	request->answered = true;
-	request->forget_ms = d->loop.now_ms + REMEMBER_MS;
-	if (request->requester != d->cluster.host) {
-		keep_response(d, request);
-		send_query_answer(request);
-		return;
-	}
-	/* Asked by this host itself. */
 	struct query *query = find_sent_query(d, request->requester, request->id);
 
 	if (query) {
-		query->text = TAKE_PTR(request->answer);
-		query->nr = query->total = request->nr;
-		query_end(d, query, request->status);
+		query->answer = loop_back(&request->answer);
+		query_end(d, query, 0);
 	}
+	request->answer.sent = request->answer.total;
 	request->forget_ms = d->loop.now_ms;
 }
 
-void peer_request_answer(struct peer_request *request, json_t *answer)
+/* Sends the answer, and keeps it until the requester has had time to ask for all of it again. */
+static void finish_request(struct peer_request *request, json_t *text)
 {
-	finish_peer_request(request, 0, answer);
+	struct syncd *d = request->d;
+
+	request->state = REQUEST_ANSWERED;
+	request->answer = outgoing_of(text);
+	request->forget_ms = d->loop.now_ms + REMEMBER_MS;
+	d->queries.kept_bytes += request->answer.total;
+	if (request->requester == d->cluster.host)
+		answer_own_query(d, request);
+	else
+		send_answer(request);
 }
 
-void peer_request_refuse(struct peer_request *request, int status, const char *text)
+static void reject_request(struct peer_request *request, int r, const char *why)
 {
-	finish_peer_request(request, status, json_string(text));
+	const struct rpc_reply reply = rpc_rejection(r, why);
+	_cleanup_json_ json_t *text = serialise(rpc_reply_encode(&reply));
+
+	request->d->queries.refused++;
+	finish_request(request, text);
+}
+
+void peer_request_answer(struct peer_request *request, const struct rpc_reply *reply)
+{
+	_cleanup_json_ json_t *text = serialise(rpc_reply_encode(reply));
+	const size_t bytes = json_string_length(text);
+
+	if (bytes > QUERY_LARGEST)
+		reject_request(request, -EFBIG, "its answer is too large");
+	else if (bytes > CHUNK_BYTES && request->d->queries.kept_bytes + bytes > KEPT_BYTES)
+		reject_request(request, -ENOBUFS, "too many of its answers have not been read");
+	else
+		finish_request(request, text);
 }
 
 /* Takes the request out of its list, and frees it. */
@@ -382,8 +475,9 @@ static void forget_served(struct syncd *d, struct peer_request **at)
 
 	*at = request->next;
 	d->queries.nr_served--;
-	forget_answer(d, request);
-	json_decref(request->text);
+	d->queries.kept_bytes -= request->answer.total;
+	json_decref(request->answer.text);
+	free(request->message.text);
 	free(request);
 }
 
@@ -397,7 +491,7 @@ static bool make_way(struct syncd *d, uint32_t requester)
 	for (struct peer_request **at = &d->queries.served; *at; at = &(*at)->next) {
 		if ((*at)->requester == requester)
 			nr++;
-		if (!(*at)->answered || (*at)->sent < (*at)->nr)
+		if ((*at)->state != REQUEST_ANSWERED || (*at)->answer.sent < (*at)->answer.total)
 			continue;
 		oldest = at;
 		if ((*at)->requester == requester)
@@ -428,6 +522,7 @@ static struct peer_request *serve_peer_request(struct syncd *d, uint32_t request
 	*request = (struct peer_request){.d = d,
 					 .id = id,
 					 .requester = requester,
+					 .by_operator = signatures_operator(d, requester),
 					 .forget_ms = d->loop.now_ms + REMEMBER_MS,
 					 .next = d->queries.served};
 	d->queries.served = request;
@@ -435,22 +530,99 @@ static struct peer_request *serve_peer_request(struct syncd *d, uint32_t request
 	return request;
 }
 
-static void on_peer_request(struct syncd *d, uint32_t from, const struct query_message *message)
+/* Whether the pending large requests, including this new one, are within their bounds. */
+static bool has_room_for(const struct syncd *d, const struct peer_request *request)
 {
-	struct peer_request *request = find_served(d, from, message->id);
+	const int64_t ahead_ms = d->queries.members_paid_ms - d->loop.now_ms;
+	uint64_t of_role = 0, of_host = 0;
 
-	if (request) {
-		if (!request->answered || message->offset > request->nr)
-			return;
-		request->sent = message->offset;
-		send_query_answer(request);
-		return;
+	for (const struct peer_request *other = d->queries.served; other; other = other->next) {
+		if (other->state == REQUEST_ANSWERED || other->message.total <= QUERY_BYTES)
+			continue;
+		if (other->by_operator == request->by_operator)
+			of_role += other->message.total;
+		if (other->requester == request->requester)
+			of_host += other->message.total;
 	}
-	request = serve_peer_request(d, from, message->id);
+	if (request->by_operator)
+		return of_role <= OPERATORS_BYTES;
+	return of_host <= QUERY_MEMBER_BYTES && of_role <= MEMBERS_BYTES &&
+	       ahead_ms * MEMBERS_BYTES_PER_MS <= MEMBERS_BYTES;
+}
+
+/* Rejects a request by the size that its first chunk announces, before any of it is kept. */
+static void limit_size(struct syncd *d, struct peer_request *request, uint32_t total)
+{
+	request->message.total = total;
+	if (total > QUERY_OPERATOR_BYTES)
+		reject_request(request, -EMSGSIZE, "the request is too large");
+	else if (!request->by_operator && total > QUERY_MEMBER_BYTES)
+		reject_request(request, -EACCES, "only operators' hosts may send more than 4 MiB");
+	else if (total > QUERY_BYTES && !has_room_for(d, request))
+		reject_request(request, -EBUSY, "it gets too many large requests: try again");
+}
+
+static void run_request(struct syncd *d, struct peer_request *request)
+{
+	const uint32_t bytes = request->message.total;
+	_cleanup_arena_ struct arena arena = {};
+	const json_t *json = rpc_parse(&arena, request->message.text, bytes);
+	struct rpc_request decoded;
+	const int r = rpc_request_decode(json, &arena, &decoded);
+
+	free(TAKE_PTR(request->message.text));
+	if (!request->by_operator && bytes > QUERY_BYTES)
+		d->queries.members_paid_ms = MAX(d->queries.members_paid_ms, d->loop.now_ms) +
+					     bytes / MEMBERS_BYTES_PER_MS;
+	request->state = REQUEST_RUNNING;
+	if (r < 0)
+		reject_request(request, r, "it cannot read the request");
+	else
+		d->queries.answer(d, request, &decoded);
+}
+
+static void ask_to_resume(struct syncd *d, const struct peer_request *request)
+{
+	uint8_t bytes[WIRE_DATAGRAM];
+	struct writer packet;
+
+	packet_begin(&packet, bytes, sizeof(bytes));
+	put_query_resume(&packet, &(struct query_resume){request->id, request->message.nr});
+	send_packet(d, request->requester, &packet, 0);
+}
+
+static void take_request_chunk(struct syncd *d, struct peer_request *request,
+			       const struct query_message *chunk)
+{
+	struct incoming *message = &request->message;
+
+	if (chunk->total != message->total)
+		return;
+	if (take_chunk(message, chunk->offset, chunk->total, chunk->text))
+		request->forget_ms = d->loop.now_ms + REMEMBER_MS;
+	if (message->nr == message->total)
+		run_request(d, request);
+	else if (chunk->repeated)
+		ask_to_resume(d, request);
+}
+
+static void on_peer_request(struct syncd *d, uint32_t from, const struct query_message *chunk)
+{
+	struct peer_request *request = find_served(d, from, chunk->id);
+
+	if (!request && chunk->offset == 0) {
+		request = serve_peer_request(d, from, chunk->id);
+		if (request)
+			limit_size(d, request, chunk->total);
+	}
 	if (!request)
 		return;
-	request->text = json_loadb((const char *)message->text.bytes, message->text.nr, 0, NULL);
-	d->queries.answer(d, request);
+	if (request->state == REQUEST_ARRIVING) {
+		take_request_chunk(d, request, chunk);
+	} else if (chunk->repeated && chunk->received < request->answer.total) {
+		request->answer.sent = chunk->received;
+		send_answer(request);
+	}
 }
 
 static void ask_here(struct syncd *d, struct query *query)
@@ -461,17 +633,18 @@ static void ask_here(struct syncd *d, struct query *query)
 		query_end(d, query, -EBUSY);
 		return;
 	}
-	request->text = json_loads(query->request, 0, NULL);
-	d->queries.answer(d, request);
+	query->again_ms = query->deadline_ms;
+	request->message = loop_back(&query->request);
+	run_request(d, request);
 }
 
-/* An unanswered request stays, since its handler still points to it. */
+/* A running request stays, since its handler still points to it. */
 static void turn_served(struct syncd *d)
 {
 	struct peer_request **at = &d->queries.served;
 
 	while (*at)
-		if ((*at)->answered && d->loop.now_ms >= (*at)->forget_ms)
+		if ((*at)->state != REQUEST_RUNNING && d->loop.now_ms >= (*at)->forget_ms)
 			forget_served(d, at);
 		else
 			at = &(*at)->next;
@@ -481,7 +654,7 @@ static void turn_served(struct syncd *d)
 
 struct gathering {
 	struct syncd *d;
-	json_t *request;
+	json_t *request; /* from serialise() */
 	json_t *answers;
 	int64_t timeout_ms;
 	int64_t host; /* as query_gather() takes it */
@@ -497,53 +670,48 @@ static void gathering_end(struct gathering *gathering)
 	free(gathering);
 }
 
-static const char *status_text(int status, const json_t *answer)
-{
-	if (json_is_string(answer))
-		return json_string_value(answer);
-	if (status == -EHOSTDOWN)
-		return "is down";
-	return status == -ETIMEDOUT ? "does not answer" : strerror(-status);
-}
-
-static json_t *add_answer(struct gathering *gathering, uint32_t host, int status, json_t *answer)
+static void add_outcome(struct gathering *gathering, const struct query *query, json_t *answer)
 {
 	char name[WIRE_TEXT_LEN];
-	json_t *entry = json_pack("{s:s, s:I}", "host", cluster_host_name(gathering->d, host, name),
-				  "id", (json_int_t)host);
+	struct query_outcome outcome = {
+		.host = cluster_host_name(gathering->d, query->host, name),
+		.id = query->host,
+		.answer = answer,
+		.status = query->status,
+		.took_us = query->took_us,
+		.at_us = query->asked_us + query->took_us,
+	};
 
-	if (status == 0)
-		json_object_set(entry, "answer", answer);
-	else
-		json_object_update_new(entry,
-				       json_pack("{s:s, s:i}", "error", status_text(status, answer),
-						 "status", status));
-	json_array_append_new(gathering->answers, entry);
-	return entry;
+	if (query->status < 0)
+		outcome.error = query_error(query);
+	if (query->status < 0 && query_reply(query))
+		outcome.reply = query->reply;
+	json_array_append_new(gathering->answers, record_encode(query_outcome, &outcome));
+}
+
+static void add_unasked(struct gathering *gathering, uint32_t host, int status)
+{
+	add_outcome(gathering, &(struct query){.host = host, .status = status}, NULL);
 }
 
 static void on_gathered(void *data, const struct query *query, json_t *answer)
 {
 	struct gathering *gathering = data;
-	json_t *entry = add_answer(gathering, query->host, query->status, answer);
 
-	if (query->status < 0 && query->reply)
-		json_object_set(entry, "reply", query->reply);
-	json_object_set_new(entry, "at_us", json_integer(query->asked_us + query->took_us));
-	json_object_set_new(entry, "took_us", json_integer(query->took_us));
+	add_outcome(gathering, query, answer);
 	if (--gathering->waiting == 0)
 		gathering_end(gathering);
 }
 
 static void gather_from(struct gathering *gathering, uint32_t host)
 {
-	int r = query_ask(gathering->d, host, json_incref(gathering->request),
-			  gathering->timeout_ms, on_gathered, gathering);
+	int r = ask_host(gathering->d, host, gathering->request, gathering->timeout_ms, on_gathered,
+			 gathering);
 
 	if (r == 0)
 		gathering->waiting++;
 	else
-		add_answer(gathering, host, r, NULL);
+		add_unasked(gathering, host, r);
 }
 
 /* A dead host is not asked, but the result shows that its answer is missing. */
@@ -555,7 +723,7 @@ static void gather_member(void *data, const struct member_record *member)
 	    cluster_bans(gathering->d, member->host))
 		return;
 	if (member->state == MEMBER_DEAD)
-		add_answer(gathering, member->host, -EHOSTDOWN, NULL);
+		add_unasked(gathering, member->host, -EHOSTDOWN);
 	else if (member->state == MEMBER_ALIVE || member->state == MEMBER_SUSPECT)
 		gather_from(gathering, member->host);
 }
@@ -573,7 +741,7 @@ int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout
 		return -ENOTCONN;
 	}
 	*gathering = (struct gathering){.d = d,
-					.request = json_incref(owned),
+					.request = serialise(TAKE_PTR(owned)),
 					.answers = json_array(),
 					.timeout_ms = timeout_ms,
 					.host = host,
@@ -593,6 +761,7 @@ bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr)
 {
 	struct query_message request;
 	struct answer_message answer;
+	struct query_resume resume;
 	struct reader reader, value;
 	uint16_t type;
 
@@ -602,6 +771,8 @@ bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr)
 		on_peer_request(d, from, &request);
 	else if (type == MESSAGE_ANSWER && get_answer_message(value, &answer) == 0)
 		on_query_answer(d, from, &answer);
+	else if (type == MESSAGE_QUERY_RESUME && get_query_resume(value, &resume) == 0)
+		on_query_resume(d, from, &resume);
 	else
 		return false;
 	return true;
@@ -610,8 +781,11 @@ bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr)
 void queries_bulk_ready(struct syncd *d, uint32_t to)
 {
 	for (struct peer_request *request = d->queries.served; request; request = request->next)
-		if (request->requester == to && request->answered && request->sent < request->nr)
-			send_query_answer(request);
+		if (request->requester == to)
+			send_answer(request);
+	for (struct query *query = d->queries.asked; query; query = query->next)
+		if (query->host == to && !query->ended)
+			send_request(d, query);
 }
 
 void queries_turn(struct syncd *d)

@@ -1,114 +1,115 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The requests that hosts may ask each other. */
-#include <errno.h>
-#include <string.h>
-
-#include "api/ops/operation.h"
-#include "json.h"
-#include "log.h"
+/* Serves the requests of other hosts: checks their roles, and passes dfwd's operations on to it. */
 #include "sync/daemon/commands.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/query_answers.h"
 
-/* Answers with a reply as in control.h. Takes the reference. */
-static void on_operation_reply(void *peer, json_t *reply)
+/* ---- Who may ask for what -------------------------------------------------------------------- */
+
+/* Returns why the sender's role does not allow the call, or NULL. */
+static const char *missing_right(const struct control_call *call)
 {
-	peer_request_answer(peer, reply);
+	const uint32_t sender = peer_request_sender(call->sender);
+	const struct operation *operation = call->operation;
+
+	if (signatures_operator(call->daemon, sender))
+		return NULL;
+	if (operation->allowed_hosts == OPERATOR_HOST)
+		return "only hosts that are operators may ask for this";
+	if (operation->allowed_hosts == MOVE_PEER &&
+	    !moves_concern(call->daemon, sender, operation->name, call->request->arguments))
+		return "only the other host of the move, and operators' hosts, may ask for this";
+	if (!operation->large_request && peer_request_bytes(call->sender) > QUERY_BYTES)
+		return "only operators' hosts may send such a large request";
+	return NULL;
 }
 
-static void on_dfwd_operation(void *peer, int status, const struct link_packet *packet)
+static int admit_host(const struct control_call *call)
 {
-	json_t *reply;
+	struct syncd *d = call->daemon;
+	const char *why;
 
-	if (status == 0)
-		status = link_packet_text(packet, &reply);
-	if (status == 0)
-		on_operation_reply(peer, reply);
+	if (call->operation->allowed_hosts == NO_OTHER_HOST)
+		return rpc_not_offered(call);
+	why = missing_right(call);
+	if (!why)
+		return 0;
+	d->queries.refused++;
+	return fail(-EACCES, "%s", why);
+}
+
+/* ---- Running --------------------------------------------------------------------------------- */
+
+/* Logs nothing, since monitoring asks again and again while dfwd is away. */
+static void reject_for_dfwd(struct control_call *call, int r, const char *why)
+{
+	const struct rpc_reply reply = rpc_rejection(r, why);
+
+	control_reply(call, &reply);
+}
+
+static void on_dfwd_reply(void *call, int status, const struct dfwd_reply *reply)
+{
+	if (reply)
+		control_reply(call, &reply->envelope);
 	else
-		peer_request_refuse(
-			peer, status,
-			json_text_or(packet ? packet->json : NULL, "error", "its dfwd has gone"));
+		reject_for_dfwd(call, status, "its dfwd has gone");
 }
 
-static bool may_ask(struct syncd *d, uint32_t requester, const struct operation *operation,
-		    const json_t *arguments)
+static void pass_to_dfwd(struct syncd *d, struct control_call *call)
 {
-	return operation->allowed_hosts == ANY_HOST || signatures_operator(d, requester) ||
-	       (operation->allowed_hosts == MOVE_PEER &&
-		moves_concern(d, requester, operation->name, arguments));
-}
-
-/* Only the row's arguments reach the daemon that runs it. */
-static void answer_operation(struct syncd *d, struct peer_request *peer,
-			     const struct operation *operation, const json_t *members)
-{
-	_cleanup_json_ json_t *request =
-		json_pack("{s:s, s:o}", "command", operation->name, "arguments",
-			  operation_arguments(operation, members));
-	const json_t *arguments = json_object_get(request, "arguments");
-	const uint32_t requester = peer_request_sender(peer);
-	struct control_call *call;
-	char name[WIRE_TEXT_LEN];
+	const bool is_monitoring =
+		call->operation == OPERATION(host_problems) ||
+		(call->operation == OPERATION(host_health) && !call->request->from);
 	int r;
 
-	json_object_set_new(
-		request, "operator",
-		json_boolean(requester == d->cluster.host || signatures_operator(d, requester)));
-	json_object_set(request, "by", json_object_get(peer_request_text(peer), "by"));
-	if (requester != d->cluster.host)
-		json_object_set_new(request, "from",
-				    json_string(cluster_host_name(d, requester, name)));
-	if (!may_ask(d, requester, operation, arguments)) {
-		const char *why =
-			operation->allowed_hosts == MOVE_PEER
-				? "only the other host of the move, and operators' hosts, "
-				  "may ask for this"
-				: "only hosts that are operators may ask for this";
-
-		d->queries.refused++;
-		if (operation->writes)
-			audit_refusal(d, operation_audit_name(operation), request, why);
-		peer_request_refuse(peer, -EACCES, why);
+	control_passed_on(call);
+	/* Behind a hung dfwd, these would soon use up the requests that a host may have pending. */
+	if (is_monitoring && dfwd_is_silent(d)) {
+		reject_for_dfwd(call, -ETIMEDOUT, "its dfwd does not answer");
 		return;
 	}
-	if (operation == OPERATION(members_add) || operation == OPERATION(members_del))
-		cluster_log_expect(d, requester);
-	/* Monitoring repeats these. Behind a hung dfwd they would use up the requester's
-	 * requests. */
-	if (dfwd_is_silent(d) &&
-	    (operation == OPERATION(host_problems) ||
-	     (operation == OPERATION(host_health) && requester == d->cluster.host))) {
-		peer_request_refuse(peer, -ETIMEDOUT, "its dfwd does not answer");
-		return;
-	}
-	if (operation->runner == IN_CALLER || operation->runner == IN_DFWD) {
-		r = dfwd_request_text(d, json_pack("{s:s}", "request", "operation"), request,
-				      on_dfwd_operation, peer);
-		if (r < 0)
-			peer_request_refuse(peer, r, "its dfwd does not run");
-		return;
-	}
-	call = control_call_new(on_operation_reply, peer);
-	if (!call) {
-		peer_request_refuse(peer, -ENOMEM, "no memory");
-		return;
-	}
-	failure_forget();
-	r = command_run_here(d, call, request);
+	r = dfwd_forward(d, call->request, on_dfwd_reply, call);
 	if (r < 0)
-		control_failed_errno(call, r);
+		reject_for_dfwd(call, r, "its dfwd does not run");
 }
 
-/* ---- The table ------------------------------------------------------------------------------- */
-
-void query_run(struct syncd *d, struct peer_request *peer)
+static int run_for_host(struct control_call *call)
 {
-	const json_t *text = peer_request_text(peer);
-	const struct operation *operation = operation_for_hosts(json_text(text, "command"));
+	const struct operation *operation = call->operation;
+	struct syncd *d = call->daemon;
 
+	if (operation == OPERATION(members_add) || operation == OPERATION(members_del))
+		cluster_log_expect(d, peer_request_sender(call->sender));
+	if (operation->runner == IN_DFWSYNCD || operation->runner == IN_EITHER)
+		return syncd_run_here(call);
+	pass_to_dfwd(d, call);
+	return 0;
+}
+
+static void respond_to_host(const struct control_call *call, const struct rpc_reply *reply)
+{
+	peer_request_answer(call->sender, reply);
+}
+
+void query_run(struct syncd *d, struct peer_request *peer, const struct rpc_request *sent)
+{
+	static const struct rpc_service service = {admit_host, run_for_host, audit_write};
+	const struct control_call origin = {
+		.service = &service, .daemon = d, .respond = respond_to_host, .sender = peer};
+	const struct operation *operation = operation_find(sent->command);
+	struct rpc_request request = {.command = sent->command, .by = sent->by};
+	const uint32_t sender = peer_request_sender(peer);
+	char name[WIRE_TEXT_LEN];
+
+	/* The sender is known by its certificate, whatever its request says. */
+	if (sender != d->cluster.host) {
+		request.from = cluster_host_name(d, sender, name);
+		request.untrusted = !signatures_operator(d, sender);
+	}
+	/* Only the row's arguments reach the daemon that runs it. */
 	if (operation)
-		answer_operation(d, peer, operation, json_object_get(text, "arguments"));
-	else
-		peer_request_refuse(peer, -ENOSYS,
-				    "its dfw " DFW_VERSION " cannot do this for another host");
+		request.arguments = operation_arguments(operation, sent->arguments);
+	rpc_serve(&origin, &request);
+	json_decref(request.arguments);
 }

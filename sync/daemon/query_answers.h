@@ -5,6 +5,6 @@
 #include "sync/daemon/queries.h"
 
 /* Answers a request of another host, or of this one, now or later. */
-void query_run(struct syncd *d, struct peer_request *peer);
+void query_run(struct syncd *d, struct peer_request *peer, const struct rpc_request *sent);
 
 #endif

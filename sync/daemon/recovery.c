@@ -155,49 +155,48 @@ static void begin_publishing(struct syncd *d)
 	d->recovery.merged_version = own_entries(d).version;
 }
 
-static void on_merged(void *data, int status, const struct link_packet *packet)
+static void on_merged(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d = data;
 	struct recovery *recovery = &d->recovery;
-	_cleanup_json_ json_t *answer = NULL;
+	struct recovery_progress progress = {};
 	const char *failure;
-	json_t *failures;
 
 	recovery->asking = false;
 	if (recovery->step != RECOVERY_MERGE || d->cluster.leave_ms)
 		return;
 	if (status == 0)
-		status = link_packet_text(packet, &answer);
-	failures = json_object_get(answer, "failures");
-	failure = status < 0 ? strerror(-status) : json_string_value(json_array_get(failures, 0));
+		progress = *dfwd_result(link_recovery_vports, reply);
+	failure = status < 0 ? strerror(-status)
+			     : json_string_value(json_array_get(progress.failures, 0));
 	if (status < 0 || (failure && !recovery->forced)) {
 		wait_for(d, "", failure);
 		recovery->next_ms = d->loop.now_ms + RETRY_MS;
 		return;
 	}
 	/* dfwd reports changed vports after its answer, so one more pass is needed then. */
-	if (!json_is_true(json_object_get(answer, "reported")))
+	if (!progress.reported)
 		return;
-	json_array_extend(recovery->report, failures);
+	json_array_extend(recovery->report, progress.failures);
 	begin_publishing(d);
 }
 
 static int ask_dfwd_to_merge(struct syncd *d)
 {
 	_cleanup_json_ json_t *epochs = json_object(), *listed = json_object();
-	_cleanup_json_ json_t *message = json_pack("{s:[], s:[]}", "vports", "unknown");
-	struct merge merge = {d, epochs, json_object_get(message, "vports"), listed, 0};
+	_cleanup_json_ json_t *vports = json_array(), *unknown = json_array();
+	const struct recovered_vports recovered = {vports, unknown};
+	struct merge merge = {d, epochs, vports, listed, 0};
 	int r;
 
 	ledger_each(d->disk.db, note_epoch, &merge);
 	sync_each_vport_of(d->cluster.sync, d->cluster.host, on_own_entry, &merge);
 	if (merge.error < 0)
 		return merge.error;
-	r = find_lost_vports(&merge, json_object_get(message, "unknown"));
+	r = find_lost_vports(&merge, unknown);
 	if (r < 0)
 		return r;
-	return dfwd_request_text(d, json_pack("{s:s}", "request", "recovery-vports"), message,
-				 on_merged, d);
+	return dfwd_call(d, link_recovery_vports, &recovered, on_merged, d);
 }
 
 /* ---- The end --------------------------------------------------------------------------------- */
@@ -218,11 +217,11 @@ static const char *missing_in_dfwd(const struct syncd *d)
 	return NULL;
 }
 
-static void on_ended(void *data, int status, const struct link_packet *packet)
+static void on_ended(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d = data;
 
-	(void)packet;
+	(void)reply;
 	d->recovery.asking = false;
 	if (status < 0) {
 		wait_for(d, "dfwd cannot end the recovery: ", strerror(-status));
@@ -250,8 +249,7 @@ static int ask_dfwd_to_end(struct syncd *d)
 	if (recovery->forced)
 		json_array_append_new(report, json_string("--force has ended the wait for other "
 							  "hosts: later changes may be lost"));
-	return dfwd_request_text(d, json_pack("{s:s}", "request", "recovery-end"), report, on_ended,
-				 d);
+	return dfwd_call(d, link_recovery_end, &(struct recovery_summary){report}, on_ended, d);
 }
 
 /* ---- Comparing with the other hosts ---------------------------------------------------------- */

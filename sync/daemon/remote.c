@@ -531,13 +531,17 @@ static uint64_t hash_of_found(const struct found_vport *found)
 	return sync_hash_bytes(entry->description.bytes, entry->description.nr, hash);
 }
 
-static int append_gone(json_t *gone, struct uuid id)
-{
-	char text[UUID_TEXT_LEN];
+/* The next request to dfwd. */
+struct message {
+	struct arena *arena;
+	struct remote_news news;
+};
 
-	if (json_array_append_new(gone, json_string(uuid_format(id.bytes, text))) < 0)
-		return -ENOMEM;
-	return 0;
+static void append_gone(struct message *message, struct uuid id)
+{
+	char *text = arena_alloc(message->arena, UUID_TEXT_LEN);
+
+	*list_push(message->arena, &message->news.changes.gone) = uuid_format(id.bytes, text);
 }
 
 /* Returns the index of the vport in `sent`, or of its place there. */
@@ -569,15 +573,14 @@ static void leave_share(struct sent_vport *sent)
 
 /* Lists the vport, or names it as gone if dfwd must not know it. Returns 0 or -ENOMEM. */
 static int tell_found(struct syncd *d, const struct found_vport *found, struct sent_vport *sent,
-		      json_t *message)
+		      struct message *message)
 {
 	leave_share(sent);
 	sent->hash = hash_of_found(found);
 	sent->share = share_of_host(&d->remote.shares, found->entry.host);
 	if (found->entry.host != d->cluster.host || found->duplicate_claim ||
 	    found->host->over_quota)
-		sent->bytes =
-			append_found(d, json_object_get(message, "vports"), found, sent->share);
+		sent->bytes = append_found(d, message->news.changes.vports, found, sent->share);
 	if (sent->bytes > 0 || sent->bytes == -ENOMEM) {
 		if (sent->bytes > 0)
 			return 0;
@@ -591,7 +594,8 @@ static int tell_found(struct syncd *d, const struct found_vport *found, struct s
 		sent->share->logged = true;
 		sent->share->left_out++;
 	}
-	return append_gone(json_object_get(message, "gone"), sent->id);
+	append_gone(message, sent->id);
+	return 0;
 }
 
 static bool share_has_room(const struct host_share *share)
@@ -601,7 +605,7 @@ static bool share_has_room(const struct host_share *share)
 
 /* Lists the vport if dfwd was told otherwise, or with `always`. Returns 0 or -ENOMEM. */
 static int list_change(struct syncd *d, struct collection *one, struct uuid id, bool always,
-		       json_t *message)
+		       struct message *message)
 {
 	struct remote *remote = &d->remote;
 	struct sent_vport *sent;
@@ -623,7 +627,8 @@ static int list_change(struct syncd *d, struct collection *one, struct uuid id, 
 	if (!one->nr) {
 		leave_share(sent);
 		memmove(sent, sent + 1, (--remote->nr_sent - at) * sizeof(*sent));
-		return append_gone(json_object_get(message, "gone"), id);
+		append_gone(message, id);
+		return 0;
 	}
 	if (!known) {
 		memmove(sent + 1, sent, (remote->nr_sent++ - at) * sizeof(*sent));
@@ -670,7 +675,7 @@ static int make_all_due(struct syncd *d)
 
 /* Lists the differences between the registry and dfwd's list, and notes them as sent.
  * With `all` every vport counts as changed. Returns 0 or -ENOMEM. */
-static int list_changes(struct syncd *d, bool all, json_t *message)
+static int list_changes(struct syncd *d, bool all, struct message *message)
 {
 	_cleanup_(collection_free) struct collection one = {.d = d};
 	struct remote *remote = &d->remote;
@@ -717,32 +722,27 @@ static void compare_hosts(struct syncd *d)
 	d->remote.hosts_changed = false;
 }
 
-static void on_remote_answer(void *data, int status, const struct link_packet *packet)
+static void on_remote_answer(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d = data;
 	struct remote *remote = &d->remote;
-	const char *error = packet ? json_text(packet->json, "error") : NULL;
 
 	remote->under_way = false;
 	if (status == 0) {
-		record_duplicates(d, json_object_get(packet->json, "duplicate_claims"));
+		record_duplicates(d, dfwd_result(link_remote_vports, reply)->hosts);
 		return;
 	}
 	remote->retry_ms = d->loop.now_ms + RETRY_MS;
 	remote_resend(d);
-	if (packet)
+	if (reply)
 		log_error("dfwd does not accept the vports of other hosts: %s",
-			  error ? error : "?");
+			  reply->envelope.error);
 }
 
-static json_t *new_message(bool whole)
+static bool is_empty(const struct remote_news *news)
 {
-	return json_pack("{s:[], s:[], s:[], s:b}", "vports", "gone", "vm_stopped", "whole", whole);
-}
-
-static bool is_empty(const json_t *message, const char *key)
-{
-	return json_array_size(json_object_get(message, key)) == 0;
+	return !news->changes.whole && !json_array_size(news->changes.vports) &&
+	       !news->changes.gone.nr && !news->vm_stopped.nr;
 }
 
 static void send_remote_vports(struct syncd *d)
@@ -750,27 +750,27 @@ static void send_remote_vports(struct syncd *d)
 	struct remote *remote = &d->remote;
 	const bool whole = remote->left || (remote->resend && d->saved_registry.whole);
 	const bool all = whole || (remote->resend && sync_in_step(d->cluster.sync));
-	_cleanup_json_ json_t *json = new_message(whole);
+	_cleanup_json_ json_t *vports = must_have(json_array());
+	_cleanup_arena_ struct arena arena = {};
+	struct message message = {&arena, {.changes = {.vports = vports, .whole = whole}}};
 	int r;
 
 	if (remote->hosts_changed && !remote->left)
 		compare_hosts(d);
-	r = json ? list_changes(d, all, json) : -ENOMEM;
+	r = list_changes(d, all, &message);
 	if (d->loop.now_ms >= remote->vm_stopped_ms) {
 		if (remote->left)
 			remote->vm_stopped_ms = INT64_MAX;
 		else
 			remote->vm_stopped_ms =
-				vports_vm_stopped(d, json_object_get(json, "vm_stopped"));
+				vports_vm_stopped(d, &arena, &message.news.vm_stopped);
 	}
 	remote->changed = remote->all_changed;
 	remote->resend = false;
-	if (r == 0 && !whole && is_empty(json, "vports") && is_empty(json, "gone") &&
-	    is_empty(json, "vm_stopped"))
+	if (r == 0 && is_empty(&message.news))
 		return;
 	if (r == 0)
-		r = dfwd_request_text(d, json_pack("{s:s}", "request", "remote-vports"), json,
-				      on_remote_answer, d);
+		r = dfwd_call(d, link_remote_vports, &message.news, on_remote_answer, d);
 	remote->under_way = r == 0;
 	if (r == 0)
 		return;
@@ -808,14 +808,16 @@ void remote_resend(struct syncd *d)
 
 void remote_start(struct syncd *d)
 {
-	_cleanup_json_ json_t *unsent = new_message(false);
+	_cleanup_json_ json_t *vports = must_have(json_array());
+	_cleanup_arena_ struct arena arena = {};
+	struct message unsent = {&arena, {.changes.vports = vports}};
 
 	d->remote.left = false;
 	d->remote.vm_stopped_ms = d->loop.now_ms;
 	remote_all_changed(d);
 	/* The rest of a damaged registry may be older than dfwd's list. */
 	if (!d->saved_registry.whole)
-		list_changes(d, false, unsent);
+		list_changes(d, false, &unsent);
 	remote_resend(d);
 }
 

@@ -270,7 +270,7 @@ static void count_arrival(struct status_call *status)
 	if (status->d->cluster.sync)
 		send_status(status);
 	else
-		control_failed(status->call, DFW_FAILED, "this host has left the cluster", NULL);
+		control_failed(status->call, "this host has left the cluster");
 	status_call_free(status);
 }
 

@@ -154,7 +154,7 @@ void vport_await_device(struct syncd *d, struct local_vport *vport, const struct
 	d->remote.vm_stopped_ms = earlier(d->remote.vm_stopped_ms, vport->vm_stopped_ms);
 }
 
-int64_t vports_vm_stopped(struct syncd *d, json_t *uuids)
+int64_t vports_vm_stopped(struct syncd *d, struct arena *arena, struct string_list *uuids)
 {
 	int64_t next = INT64_MAX;
 
@@ -169,7 +169,7 @@ int64_t vports_vm_stopped(struct syncd *d, json_t *uuids)
 			vport->vm_stopped_ms = d->loop.now_ms + VPORT_LINGER_MS;
 		/* dfwd refuses while the vport is held, so ask again until it agrees. */
 		if (vport->vm_stopped_ms <= d->loop.now_ms) {
-			json_array_append(uuids, json_object_get(vport->json, "uuid"));
+			*list_push(arena, uuids) = json_text(vport->json, "uuid");
 			vport->vm_stopped_ms = d->loop.now_ms + VPORT_LINGER_MS;
 		}
 		next = earlier(next, vport->vm_stopped_ms);

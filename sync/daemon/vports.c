@@ -93,43 +93,28 @@ static int drop_unreported(struct syncd *d, const json_t *list)
 	return 0;
 }
 
-/* Later notices would not repeat the lost changes, but a new link begins with the list. */
-static void check_notice(struct syncd *d, int r)
+static int on_vport_news(struct syncd *d, struct control_call *call, struct arena *arena,
+			 const struct vport_news *news)
 {
-	if (r == 0)
-		return;
-	log_errno(r, "cannot read dfwd's vports");
-	dfwd_link_break(d);
-}
-
-void vports_on_list(struct syncd *d, const struct link_packet *packet)
-{
-	_cleanup_json_ json_t *json = NULL;
-	int r = link_packet_text(packet, &json);
-
-	if (r == 0)
-		r = json_is_array(json) ? drop_unreported(d, json) : -EBADMSG;
-	if (r == 0)
-		r = put_vports(d, json);
-	d->vports.known |= r == 0;
-	check_notice(d, r);
-}
-
-void vports_on_changes(struct syncd *d, const struct link_packet *packet)
-{
-	_cleanup_json_ json_t *json = NULL;
-	int r = link_packet_text(packet, &json);
-	const json_t *uuid;
 	struct uuid id;
-	size_t i;
+	int r = 0;
 
-	json_array_foreach (json_object_get(json, "gone"), i, uuid)
-		if (uuid_parse(json_string_value(uuid), id.bytes) == 0 && find_local_vport(d, id))
+	(void)arena;
+	list_for_each (uuid, &news->gone)
+		if (uuid_parse(*uuid, id.bytes) == 0 && find_local_vport(d, id))
 			drop_vport(d, id);
+	if (news->whole)
+		r = drop_unreported(d, news->vports);
 	if (r == 0)
-		r = put_vports(d, json_object_get(json, "vports"));
-	check_notice(d, r);
+		r = put_vports(d, news->vports);
+	if (r < 0)
+		return fail_errno(r, "cannot read dfwd's vports");
+	if (news->whole)
+		d->vports.known = true;
+	control_done(call, NULL);
+	return 0;
 }
+SYNCD_SERVES(link_vports, on_vport_news);
 
 /* Removes the ledger record of a vport that was deleted while dfwsyncd was down. */
 static void drop_missing(void *data, const struct ledger *record)

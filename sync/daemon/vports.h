@@ -6,7 +6,8 @@
 
 #include "sync/messages.h"
 
-struct link_packet;
+struct arena;
+struct string_list;
 struct syncd;
 
 /* The vports of this host. dfwd reports them, and the changes are passed on to the core. */
@@ -29,9 +30,6 @@ struct local_vports {
 	bool known; /* dfwd has sent the list since this start */
 };
 
-/* Handle dfwd's notices "vports" and "vport-changes". */
-void vports_on_list(struct syncd *d, const struct link_packet *packet);
-void vports_on_changes(struct syncd *d, const struct link_packet *packet);
 /* Gives a new core the ledger and all vports. */
 void vports_start(struct syncd *d);
 
@@ -54,6 +52,6 @@ const struct local_vport *vports_find_name(const struct syncd *d, const char *na
 void vport_await_device(struct syncd *d, struct local_vport *vport, const struct local_vport *old);
 /* Appends to `uuids` the vports whose VM counts as ended by now. Returns when to look again, or
  * INT64_MAX. */
-int64_t vports_vm_stopped(struct syncd *d, json_t *uuids);
+int64_t vports_vm_stopped(struct syncd *d, struct arena *arena, struct string_list *uuids);
 
 #endif

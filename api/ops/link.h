@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OPS_LINK_H
+#define DFW_OPS_LINK_H
+
+/*
+ * The operations on the link between dfwd and dfwsyncd. No control socket offers them, and no other
+ * host may ask for them. dfwd runs them in the order in which they were sent.
+ *
+ * A vport's description has the keys of spec_to_json() (api/model/vport.h), and its state: "slot",
+ * "attached", "ready", "held", "open" and these:
+ *   maps      changes when the vport's maps are replaced
+ *   seen      it is held and its VM sends, so the VM runs here
+ *   late      its VM had sent before the device was enforced
+ *   asks      it is new, and held until link-vport-activate says that no other host has it
+ *   arriving  link-vport-prepare has made it, or it is released
+ *   released  see link-vport-release
+ *   returned  it had migrated away, and its device is here again
+ */
+
+#include "operation.h"
+
+/* ---- Notices of dfwd, which get no reply ----------------------------------------------------- */
+
+#define DFWD_HELLO_FIELDS(F)                                                                \
+	F(string, version, OPERATOR, "the version of dfwd")                                 \
+	F(u32, generation, OPERATOR, "the active generation of the policy")                 \
+	F(u32, last, OPERATOR, "the highest generation ever")                               \
+	F(string, object, OPERATOR, "the hash that names the active policy in the cluster") \
+	F(boolean, restored, OPERATOR, "dfwd holds the vports of a backup until link-recovery-end")
+RECORD_DECLARE(dfwd_hello, DFWD_HELLO_FIELDS);
+
+#define VPORT_NEWS_FIELDS(F)                                                                \
+	F(json, vports, OPERATOR, "descriptions of those that are new or may have changed") \
+	F(string_list, gone, OPERATOR, "uuids; they went before the others came")           \
+	F(boolean, whole, OPERATOR, "there are no other vports")
+RECORD_DECLARE(vport_news, VPORT_NEWS_FIELDS);
+
+#define AUDIT_BATCH_FIELDS(F) \
+	F(json, entries, OPERATOR, "an array of entries of the audit log", .required = true)
+RECORD_DECLARE(audit_batch, AUDIT_BATCH_FIELDS);
+
+/* The first message. Its descriptors are the maps changes and change_losses, the program
+ * exchange, and the maps exchange and tombstones. */
+OPERATION_DECLARE(link_hello, dfwd_hello, empty);
+/* This host's vports: all after the hello, and then their changes. */
+OPERATION_DECLARE(link_vports, vport_news, empty);
+/* New changes in the audit log, of which another host shall keep a copy. */
+OPERATION_DECLARE(link_audited, audit_batch, empty);
+
+/* ---- The policy ------------------------------------------------------------------------------ */
+
+#define NUMBERED_POLICY_FIELDS(F)                  \
+	F(u32, generation, OPERATOR, "its number") \
+	F(json, bundle, OPERATOR, "the policy as the cluster stores it, see api/model/bundle.h")
+RECORD_DECLARE(numbered_policy, NUMBERED_POLICY_FIELDS);
+
+#define CHECKED_POLICY_FIELDS(F)                                      \
+	F(json, started, OPERATOR, "when each rule with `for` began") \
+	F(u32, generation, OPERATOR, "the generation that was active during the check")
+RECORD_DECLARE(checked_policy, CHECKED_POLICY_FIELDS);
+
+#define FLIPPED_POLICY_FIELDS(F) F(i64, ago_us, OPERATOR, "the time since it became active")
+RECORD_DECLARE(flipped_policy, FLIPPED_POLICY_FIELDS);
+
+/* The times are seconds since 1970. An `until` of 0 is for good. `previous` is the cluster's
+ * earlier `until`, or true for good, or false if the prefix was no member. */
+#define MEMBER_UPDATES_FIELDS(F)  \
+	F(json, groups, OPERATOR, \
+	  "{GROUP: {PREFIX: null to remove it, or [until, previous, decided]}}")
+RECORD_DECLARE(member_updates, MEMBER_UPDATES_FIELDS);
+
+#define MEMBER_COUNTS_FIELDS(F)   \
+	F(json, groups, OPERATOR, \
+	  "{GROUP: the number of its members, or null if the policy lacks it}")
+RECORD_DECLARE(member_counts, MEMBER_COUNTS_FIELDS);
+
+/* Compiles a bundle that has no number yet, and checks it for a lockout. */
+OPERATION_DECLARE(link_policy_check, numbered_policy, checked_policy);
+/* Builds the tables of a generation beside the active ones. */
+OPERATION_DECLARE(link_policy_prepare, numbered_policy, empty);
+/* Activates the prepared generation. It needs no bundle. */
+OPERATION_DECLARE(link_policy_flip, numbered_policy, flipped_policy);
+/* Saves a generation that is not active, for `policy history`. */
+OPERATION_DECLARE(link_policy_save, numbered_policy, empty);
+/* Changes the members that were added to groups at run time. */
+OPERATION_DECLARE(link_members, member_updates, member_counts);
+
+/* ---- Vports ---------------------------------------------------------------------------------- */
+
+#define REMOTE_NEWS_FIELDS(F)                                  \
+	F(vport_news, changes, OPERATOR, "", .embedded = true) \
+	F(string_list, vm_stopped, OPERATOR, "uuids of this host's vports whose VM has ended")
+RECORD_DECLARE(remote_news, REMOTE_NEWS_FIELDS);
+
+#define DUPLICATE_CLAIMS_FIELDS(F) F(json, hosts, OPERATOR, "the result of claims_duplicates()")
+RECORD_DECLARE(duplicate_claims, DUPLICATE_CLAIMS_FIELDS);
+
+#define VPORT_UUID_FIELDS(F) F(string, uuid, OPERATOR, "the vport", .required = true)
+RECORD_DECLARE(vport_uuid, VPORT_UUID_FIELDS);
+
+#define VPORT_WATCH_FIELDS(F)                                    \
+	F(string, uuid, OPERATOR, "the vport", .required = true) \
+	F(boolean, on, OPERATOR, "false ends the watch")
+RECORD_DECLARE(vport_watch, VPORT_WATCH_FIELDS);
+
+#define VPORT_LAYOUT_FIELDS(F)                                   \
+	F(string, uuid, OPERATOR, "the vport", .required = true) \
+	F(u32, layout, OPERATOR, "DFW_FLOWS_SINCE, as dfwsyncd knows it")
+RECORD_DECLARE(vport_layout, VPORT_LAYOUT_FIELDS);
+
+#define VPORT_SLOT_FIELDS(F) F(u32, slot, OPERATOR, "the index of the vport in the maps")
+RECORD_DECLARE(vport_slot, VPORT_SLOT_FIELDS);
+
+#define VPORT_ARRIVAL_FIELDS(F)                                       \
+	F(json, vport, OPERATOR, "its description", .required = true) \
+	F(u64, flows, OPERATOR, "the number of its flows")
+RECORD_DECLARE(vport_arrival, VPORT_ARRIVAL_FIELDS);
+
+#define VPORT_HOLD_FIELDS(F)                                     \
+	F(string, uuid, OPERATOR, "the vport", .required = true) \
+	F(boolean, pull, OPERATOR, "until the previous owner has given the vport up")
+RECORD_DECLARE(vport_hold, VPORT_HOLD_FIELDS);
+
+#define VPORT_ACTIVATION_FIELDS(F)                                 \
+	F(string, uuid, OPERATOR, "the vport", .required = true)   \
+	F(u64, epoch, OPERATOR, "its new epoch", .required = true) \
+	F(json, vport, OPERATOR, "the last description by its previous owner, after a handover")
+RECORD_DECLARE(vport_activation, VPORT_ACTIVATION_FIELDS);
+
+#define VPORT_RELEASE_FIELDS(F)                                  \
+	F(string, uuid, OPERATOR, "the vport", .required = true) \
+	F(optional_string, host, OPERATOR, "its new owner, as whose vport it stays in its groups")
+RECORD_DECLARE(vport_release, VPORT_RELEASE_FIELDS);
+
+/* The vports of other hosts, whose descriptions also have "host", "ended" and "lost". A vport
+ * of this host is listed only if it is "duplicate_claim" or "over_quota". */
+OPERATION_DECLARE(link_remote_vports, remote_news, duplicate_claims);
+/* Reports the changes of the vport's flows in the ring buffer, until the link closes. */
+OPERATION_DECLARE(link_vport_watch, vport_watch, empty);
+/* The reply has read-only descriptors of the maps flows, more_flows, half_open and state. */
+OPERATION_DECLARE(link_vport_maps, vport_layout, vport_slot);
+/* Makes the vport if necessary, and holds it. -ENOSPC: its profile allows fewer flows. */
+OPERATION_DECLARE(link_vport_prepare, vport_arrival, vport_slot);
+/* Denies everything from now on. Packets that are under way may still pass. */
+OPERATION_DECLARE(link_vport_hold, vport_hold, empty);
+/* Replies when no such packet is under way any more. */
+OPERATION_DECLARE(link_vport_quiet, vport_uuid, empty);
+/* All flows of a prepared vport are here. It passes packets once its VM sends, so that the VM
+ * need not wait until the old host has noticed the move. */
+OPERATION_DECLARE(link_vport_copied, vport_uuid, empty);
+/* Activates the vport, and ends its hold. */
+OPERATION_DECLARE(link_vport_activate, vport_activation, empty);
+/* Removes the vport. While its device exists, it is only held, emptied and marked "released". */
+OPERATION_DECLARE(link_vport_release, vport_release, empty);
+
+/* ---- The host -------------------------------------------------------------------------------- */
+
+#define HOST_MEMBERSHIP_FIELDS(F) F(boolean, member, OPERATOR, "the host is in a cluster")
+RECORD_DECLARE(host_membership, HOST_MEMBERSHIP_FIELDS);
+
+#define PEER_ADDRESSES_FIELDS(F)                                                  \
+	F(string_map, members, OPERATOR, "the address of each host, by its name") \
+	F(string_list, etcd, OPERATOR, "the URLs of etcd")
+RECORD_DECLARE(peer_addresses, PEER_ADDRESSES_FIELDS);
+
+#define RECOVERED_VPORTS_FIELDS(F)                                                              \
+	F(json, vports, OPERATOR, "descriptions of this host's, as published after its backup") \
+	F(json, unknown, OPERATOR, "an array with the uuids of vports that no host has")
+RECORD_DECLARE(recovered_vports, RECOVERED_VPORTS_FIELDS);
+
+#define RECOVERY_PROGRESS_FIELDS(F)                          \
+	F(json, failures, OPERATOR, "an array of sentences") \
+	F(boolean, reported, OPERATOR, "dfwd has sent all changes of vports")
+RECORD_DECLARE(recovery_progress, RECOVERY_PROGRESS_FIELDS);
+
+#define RECOVERY_SUMMARY_FIELDS(F) F(json, sentences, OPERATOR, "an array, for the report")
+RECORD_DECLARE(recovery_summary, RECOVERY_SUMMARY_FIELDS);
+
+/* In a cluster a new vport is held until it is activated, or for 3 s if no request names it. */
+OPERATION_DECLARE(link_member, host_membership, empty);
+/* Where the cluster's hosts and etcd listen, for the lockout check. */
+OPERATION_DECLARE(link_endpoints, peer_addresses, empty);
+/* Brings the vports of a restored backup up to date. */
+OPERATION_DECLARE(link_recovery_vports, recovered_vports, recovery_progress);
+/* The restored vports may be activated from now on. */
+OPERATION_DECLARE(link_recovery_end, recovery_summary, empty);
+/* Appends dfwsyncd's entries to the audit log, which only root can write. */
+OPERATION_DECLARE(link_audit, audit_batch, empty);
+/* Does nothing. Its reply shows that dfwd does not hang. */
+OPERATION_DECLARE(link_ping, empty, empty);
+
+#endif

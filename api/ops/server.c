@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Takes a request from any transport to its operation, and the reply back. */
+#include "api/control/audit_log.h"
+#include "server.h"
+
+/* ---- Ending a call --------------------------------------------------------------------------- */
+
+void control_reply(struct control_call *call, const struct rpc_reply *reply)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct rpc_reply copy;
+
+	/* The reply may point to the latest failure, which a failing audit log would replace. */
+	record_copy(rpc_reply, &arena, &copy, reply);
+	copy.id = 0;
+	if (call->audit_entry) {
+		_cleanup_json_ json_t *json = rpc_reply_encode(&copy);
+
+		call->service->audit(call->daemon, call->audit_entry, json);
+		json_decref(call->audit_entry);
+	}
+	call->respond(call, &copy);
+	for (size_t i = 0; i < call->nr_fds; i++)
+		close(call->fds[i]);
+	free(call);
+}
+
+void control_done(struct control_call *call, json_t *result)
+{
+	_cleanup_json_ json_t *owned = result ? result : json_object();
+
+	control_reply(call, &(struct rpc_reply){.status = DFW_DONE, .result = owned});
+}
+
+void control_failed(struct control_call *call, const char *error)
+{
+	control_reply(call, &(struct rpc_reply){.status = DFW_FAILED, .error = error});
+}
+
+void control_failed_errno(struct control_call *call, int r)
+{
+	struct rpc_reply reply = rpc_failure(r);
+
+	if (r == -EPERM)
+		reply.status = DFW_WRONG_INPUT;
+	control_reply(call, &reply);
+}
+
+void control_passed_on(struct control_call *call)
+{
+	json_decref(TAKE_PTR(call->audit_entry));
+}
+
+/* ---- Serving --------------------------------------------------------------------------------- */
+
+int rpc_not_offered(const struct control_call *call)
+{
+	return fail(-ENOSYS, "there is no command \"%.64s\" here, in dfw " DFW_VERSION,
+		    call->request->command);
+}
+
+static int admit_call(struct control_call *call)
+{
+	for (size_t i = 0; i < nr_operations; i++) {
+		if (!streq(operations[i]->name, call->request->command))
+			continue;
+		call->row = i;
+		call->operation = operations[i];
+		return call->service->admit(call);
+	}
+	return rpc_not_offered(call);
+}
+
+static void begin_audit(struct control_call *call)
+{
+	_cleanup_json_ json_t *request = NULL;
+
+	if (!call->operation->writes)
+		return;
+	request = rpc_request_encode(call->request);
+	call->audit_entry = audit_begin(operation_audit_name(call->operation), request);
+}
+
+void rpc_serve(const struct control_call *origin, const struct rpc_request *request)
+{
+	struct control_call *call = must_have(malloc(sizeof(*call)));
+	int r;
+
+	*call = *origin;
+	call->request = request;
+	failure_forget();
+	r = admit_call(call);
+	if (r == 0 || r == -EACCES)
+		begin_audit(call);
+	if (r < 0) {
+		const struct rpc_reply reply = rpc_rejection(r, failure_text(r));
+
+		control_reply(call, &reply);
+		return;
+	}
+	r = operation_check(call->operation, request->arguments);
+	if (r == 0)
+		r = call->service->run(call);
+	if (r < 0)
+		control_failed_errno(call, r);
+}
