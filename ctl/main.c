@@ -6,6 +6,7 @@
 #include <sodium.h>
 
 #include "api/control/audit_log.h"
+#include "api/ops/audit.h"
 #include "api/ops/instance.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/command.h"
@@ -28,15 +29,14 @@ static enum exit_status flush_output(enum exit_status status)
 /* Records the command with its words. Secrets are in files, never among those. */
 static void audit_command_line(const struct invocation *call, enum exit_status status)
 {
-	json_t *words = json_object();
-	_cleanup_json_ json_t *request =
-		json_pack("{s:o, s:s}", "arguments", words, "by", audit_user());
-	_cleanup_json_ json_t *reply =
-		status == EXIT_DONE ? json_pack("{s:{}}", "result") : complaints_json(status);
-	_cleanup_json_ json_t *entry = NULL;
+	_cleanup_json_ json_t *words = json_object(), *complaints = complaints_json(status);
+	const struct rpc_request request = {.arguments = words, .by = audit_user()};
+	const struct rpc_reply reply = {.status = (enum dfw_status)status,
+					.error = json_text(complaints, "error")};
+	_cleanup_audit_ struct audited_request audited = {};
 	char name[32], path[PATH_MAX];
 
-	if (!request || access(state_path(call->instance, NULL, path), W_OK) < 0)
+	if (access(state_path(call->instance, NULL, path), W_OK) < 0)
 		return;
 	json_object_set_new(words, "argument", json_string(given_argument(call)));
 	for (size_t i = 0; i < call->nr_options; i++)
@@ -46,9 +46,9 @@ static void audit_command_line(const struct invocation *call, enum exit_status s
 	snprintf(name, sizeof(name), "%s", call->command->name);
 	if (strchr(name, ' '))
 		*strchr(name, ' ') = '-';
-	entry = audit_begin(name, request);
-	if (audit_end(entry, reply))
-		audit_append(call->instance, entry);
+	audited = audit_begin(name, &request);
+	if (audit_end(&audited, &reply))
+		audit_submit(call->instance, &audited.entry);
 }
 
 static enum exit_status run_invocation(const struct invocation *call)

@@ -430,10 +430,9 @@ int daemon_revert(struct dfwd *d, struct watchdog *watchdog)
 	snapshot_close(&watchdog->snapshot);
 	r = state_db_open(state_dir, &instance->db);
 	if (r == 0)
-		r = store_open(&d->policies.store, state_dir);
+		r = store_open(&d->policies.store, instance, watchdog->generation);
 	if (r < 0)
 		return r;
-	d->policies.store.active = watchdog->generation;
 	policies_record_revert(&d->policies);
 	return 0;
 }
@@ -657,7 +656,7 @@ void daemon_stop(struct dfwd *d)
 	list_file_forget(&d->vports.file);
 	json_decref(d->vports.news.gone);
 	json_decref(d->vports.restored);
-	members_sync(&d->realised.members);
+	groups_sync(&d->realised);
 	listed_close(&d->realised.lists);
 	members_close(&d->realised.members);
 	live_forget(&d->realised.live);

@@ -2,6 +2,7 @@
 /* Runs an operation for a user: checks the role and the arguments, and filters the result. */
 #include "access.h"
 #include "api/control/audit_log.h"
+#include "api/ops/audit.h"
 #include "api/ops/policy_records.h"
 #include "api/ops/revisions.h"
 #include "api/pins/view.h"
@@ -260,13 +261,14 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 static void audit_forbidden(const char *instance, const char *name, json_t *arguments,
 			    const json_t *reply)
 {
-	_cleanup_json_ json_t *request =
-		json_pack("{s:O?, s:s}", "arguments", arguments, "by", audit_user());
-	_cleanup_json_ json_t *entry = audit_begin(name, request);
+	const struct rpc_request request = {.arguments = arguments, .by = audit_user()};
+	_cleanup_audit_ struct audited_request audited = audit_begin(name, &request);
+	struct rpc_reply refusal;
 
-	if (audit_end(entry, reply)) {
-		audit_tell(entry);
-		audit_append(instance, entry);
+	if (record_decode(rpc_reply, reply, &audited.arena, &refusal) == 0 &&
+	    audit_end(&audited, &refusal)) {
+		audit_tell(&audited.entry);
+		audit_submit(instance, &audited.entry);
 	}
 }
 

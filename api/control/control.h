@@ -14,21 +14,14 @@
  *                                 holds the pid); of dfwsyncd: sync.sock, sync-control.sock,
  *                                 sync.lock
  *   /var/lib/dfw/INSTANCE/        0711 vports.json, remote-vports.json, remote-vports.journal,
- *                                 uplinks.json (0600), policy/ (0700), cluster/ and sync/ (0700,
+ *                                 uplinks.json (0600), cluster/ and sync/ (0700,
  *                                 dfwsyncd's)
  *   format-N                      empty; see api/model/state_format.h
- *   policy/GENERATION.json        {"generation","applied_at","cause","main",
- *                                 "files":[{"name","text"}],"object","who","comment","confirm",
- *                                 "started"}
- *   policy/active                 the number of the active generation
- *   policy/reverted               while it is unconfirmed: its file for the time after that
  *   uplinks.json                  {"uplinks":[{"name","mode","fast_path","configured",
  *                                 "strips_tags","number"}]}
  *   bridges.json                  {"br0":["eth0"]}: guards and their trusted devices;
  *                                 guard.nft, see loader/change/bridge_guard.h
- *   audit.log, audit-failed.log   see audit_log.h
- *   tokens.json                   outside a cluster: see api/model/tokens.h
- *   groups.journal                members of groups at run time, see group_members.h
+ *   state.db                      see api/store/schema.c
  *   vports.json                   {"vports":[..]}: each has the keys of VPORT_FIELDS and those
  *                                 that spec_to_json() adds, see api/model/vport.h
  */

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Parses and compares bundles, which hold all files of a policy, and reads the state of a saved
  * generation's commit-confirm. */
-#include <dirent.h>
 #include <time.h>
 
 #include "bundle.h"
@@ -219,43 +218,6 @@ json_t *policy_errors_json(const struct policy_errors *errors)
 		json_array_append_new(list,
 				      json_sprintf("and %zu more errors", errors->nr_unreported));
 	return list;
-}
-
-/* Orders numbers downwards. */
-static int newest_first(const void *a, const void *b)
-{
-	const uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
-
-	return COMPARE(right, left);
-}
-
-int saved_generations(const char *folder, uint32_t **numbers)
-{
-	DIR *dir = opendir(folder);
-	const struct dirent *entry;
-	int nr = 0;
-
-	if (!dir)
-		return fail_errno(-errno, "%s", folder);
-	while ((entry = readdir(dir))) {
-		uint32_t number, *more;
-		int end = 0;
-
-		if (sscanf(entry->d_name, "%9u.json%n", &number, &end) != 1 || !end ||
-		    entry->d_name[end] || !number)
-			continue;
-		more = reallocarray(*numbers, (size_t)nr + 1, sizeof(*more));
-		if (!more) {
-			nr = -ENOMEM;
-			break;
-		}
-		*numbers = more;
-		more[nr++] = number;
-	}
-	closedir(dir);
-	if (nr > 0)
-		qsort(*numbers, (size_t)nr, sizeof(**numbers), newest_first);
-	return nr;
 }
 
 const char *time_text(time_t time, char text[32])

@@ -71,10 +71,6 @@ unsigned int bundle_went_back_to(const json_t *saved);
  * 0: it is no rollback. */
 unsigned int bundle_rolled_back_to(const json_t *saved);
 
-/* Lists the generations that are saved in `folder`, the newest first. *numbers starts as NULL, and
- * the caller frees it. Returns their count, or a negative errno. */
-int saved_generations(const char *folder, uint32_t **numbers);
-
 /* Writes a time as a bundle has it, "2026-12-21T08:00:00Z", and returns `text`. */
 const char *time_text(time_t time, char text[32]);
 

@@ -292,14 +292,14 @@ int inventory_name_conflicts(const json_t *vports, const struct policy *policy)
 
 /* ---- Outside dfwd ---------------------------------------------------------------------------- */
 
-int inventory_read(struct inventory *inventory, const json_t *answer, const char *members_path)
+int inventory_read(struct inventory *inventory, const json_t *answer)
 {
 	const json_t *specs = json_object_get(answer, "vports");
 	_cleanup_(listing_free) struct listing listing = {};
 	int r = 0;
 
 	*inventory = (struct inventory){
-		.members = {.journal = -1},
+
 		.management = json_incref(json_object_get(answer, "management")),
 		.specs = calloc(json_array_size(specs) + 1, sizeof(struct vport_spec *)),
 	};
@@ -328,7 +328,7 @@ int inventory_read(struct inventory *inventory, const json_t *answer, const char
 	}
 	if (r < 0)
 		return r;
-	return members_read(&inventory->members, members_path);
+	return 0;
 }
 
 void inventory_free(struct inventory *inventory)

@@ -57,9 +57,9 @@ struct inventory {
 	struct remote_vports remote;
 };
 
-/* Reads dfwd's answer to the request "inventory", and the file of members at `members_path`.
+/* Reads dfwd's answer to the request "inventory". The caller adds the `members`.
  * Returns 0 or a negative errno. Call inventory_free() in both cases. */
-int inventory_read(struct inventory *inventory, const json_t *answer, const char *members_path);
+int inventory_read(struct inventory *inventory, const json_t *answer);
 /* Frees the contents. They may be all zero. */
 void inventory_free(struct inventory *inventory);
 #define _cleanup_inventory_ _cleanup_(inventory_free)

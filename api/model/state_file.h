@@ -10,10 +10,6 @@
 #define CONTROL_CONFIG_DIR "/etc/dfw"
 /* In the run directory while there are guards: "guard_drops" of status, renewed each second. */
 #define CONTROL_GUARD_DROPS_FILE "guard-drops.json"
-/* In the state directory: since when each rule exists, and the packets, bytes and flows that the
- * kernel has forgotten ("gone"). Times are milliseconds since 1970; 0: never.
- * {"rules":[{"id","direction","since","gone":{"packets","bytes","flows","last_hit"},"now"}]} */
-#define CONTROL_RULE_HITS_FILE "rule-hits.json"
 /* In the run directory while dfwd cannot start: {"why": text, "blocked": whether devices are
  * blocked}. */
 #define CONTROL_REFUSAL_FILE "refusal.json"

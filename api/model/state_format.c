@@ -43,7 +43,8 @@ int state_format_of(const char *directory)
 {
 	/* Each daemon of every release makes one of these. They are looked for before the mark,
 	 * because the other daemon may be making the mark and its own directory right now. */
-	const bool used = has_entry(directory, "policy") || has_entry(directory, "sync");
+	const bool used = has_entry(directory, "policy") || has_entry(directory, "state.db") ||
+			  has_entry(directory, "sync");
 	DIR *entries = opendir(directory);
 	int highest = 0;
 

@@ -1,13 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Makes and hashes the secrets of API tokens, and keeps a lone host's tokens in a file. */
+/* Makes and hashes the secrets of API tokens, and decides whether a token is valid. */
 #include <time.h>
 
 #include <sodium.h>
 
-#include "file.h"
-#include "json.h"
 #include "log.h"
-#include "state_file.h"
 #include "tokens.h"
 
 ENUM_DEFINE(user_role, [USER_PROXY] = "proxy", [USER_VIEWER] = "viewer", [USER_EDITOR] = "editor",
@@ -58,47 +55,4 @@ const struct stored_token *token_find(const struct stored_token_map *tokens, con
 		if (id && streq(entry->key, id))
 			return &entry->value;
 	return NULL;
-}
-
-int tokens_file_read(const char *path, struct arena *arena, struct stored_token_map *tokens)
-{
-	_cleanup_json_ json_t *json = NULL;
-	int r = state_file_read(path, &json);
-
-	*tokens = (struct stored_token_map){};
-	if (r == -ENOENT)
-		return 0;
-	if (r < 0 && r != -EBADMSG)
-		return fail(r == -EACCES ? -EPERM : -EIO, "cannot read %s: %s", path, strerror(-r));
-	if (r < 0 || record_decode(stored_token_map, json, arena, tokens) < 0)
-		return fail(-EIO, "cannot read %s: it is damaged", path);
-	return 0;
-}
-
-int tokens_file_change(const char *path, const char *id, const struct stored_token *token)
-{
-	_cleanup_arena_ struct arena arena = {};
-	struct stored_token_map old, kept = {};
-	_cleanup_json_ json_t *json = NULL;
-	_cleanup_free_ char *text = NULL;
-	int r = tokens_file_read(path, &arena, &old);
-	size_t bytes;
-
-	if (r < 0)
-		return r;
-	list_for_each (entry, &old) {
-		if (streq(entry->key, id) || (token && token_expired(&entry->value)))
-			continue;
-		*list_push(&arena, &kept) = *entry;
-	}
-	if (token && kept.nr >= TOKENS_MAX)
-		return fail(-EINVAL, TOKENS_FULL_TEXT);
-	if (token)
-		*list_push(&arena, &kept) = (struct stored_token_entry){id, *token};
-	json = record_encode(stored_token_map, &kept);
-	text = must_have(json_compact(json, &bytes));
-	r = file_replace(path, text, bytes);
-	if (r < 0)
-		return fail_errno(r, "cannot write %s", path);
-	return 0;
 }

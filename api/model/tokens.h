@@ -4,12 +4,11 @@
 
 /*
  * A token gives a user of the API a role for some time. It is stored under a random id that is
- * never used again: in the cluster log, or on a lone host in TOKENS_FILE.
+ * never used again: in the cluster log, or on a lone host in state.db.
  */
 
 #include "record.h"
 
-#define TOKENS_FILE	 "tokens.json" /* in the state directory; a stored_token_map, by id */
 #define TOKENS_MAX	 1024
 #define TOKENS_FULL_TEXT "there are 1024 tokens already: revoke some"
 #define TOKEN_KIND	 "token" /* in the cluster log */
@@ -56,11 +55,5 @@ bool token_expired(const struct stored_token *token);
 enum token_state token_state(const struct stored_token *token);
 /* Returns the token with this id, or NULL. `id` may be NULL. */
 const struct stored_token *token_find(const struct stored_token_map *tokens, const char *id);
-
-/* Reads the tokens of the file, which may be missing. Returns 0 or fail(). */
-int tokens_file_read(const char *path, struct arena *arena, struct stored_token_map *tokens);
-/* Stores a token in the file, and drops the expired ones. If `token` is NULL, only removes the one
- * with this id. Returns 0 or fail(). */
-int tokens_file_change(const char *path, const char *id, const struct stored_token *token);
 
 #endif

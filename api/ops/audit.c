@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Searches the audit log of each host, and joins what they find into one log. */
-#include <dirent.h>
 #include <limits.h>
 
 #include "api/control/audit_log.h"
+#include "api/control/request.h"
+#include "api/model/state_format.h"
 #include "api/pins/event_text.h"
 #include "api/pins/view_pins.h"
 #include "audit.h"
@@ -12,12 +13,8 @@
 
 #define REMOTE_BYTES (3 << 20) /* the limit for each log, in an answer to another host */
 
-ENUM_DEFINE(audit_outcome, [AUDIT_DONE] = "done", [AUDIT_REFUSED] = "refused",
-	    [AUDIT_FAILED] = "failed");
 RECORD_DEFINE(audit_arguments, AUDIT_ARGUMENTS_FIELDS);
-RECORD_DEFINE(audit_entry, AUDIT_ENTRY_FIELDS);
 RECORD_DEFINE(host_audit, HOST_AUDIT_FIELDS);
-RECORD_DEFINE(audit_copy, AUDIT_COPY_FIELDS);
 
 /* ---- One host's logs ------------------------------------------------------------------------- */
 
@@ -47,33 +44,25 @@ static bool begins_with(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-/* Adds a line of a log to the search if it matches. Returns 1 if the search has enough. */
-static int consider_line(json_t *line, void *data)
+/* Adds an entry to the search if it matches. Returns false if the search has enough. */
+static bool consider_entry(const struct audit_entry *entry, const char *text, void *data)
 {
 	struct audit_search *search = data;
 	const struct audit_arguments *arguments = search->arguments;
-	_cleanup_arena_ struct arena scratch = {};
-	_cleanup_free_ char *text = NULL;
-	struct audit_entry entry;
-	size_t bytes;
+	const size_t bytes = strlen(text);
 
-	if (record_decode(audit_entry, line, &scratch, &entry) < 0)
-		return 0;
 	/* An entry that is too old does not end the search: the clock may have jumped. */
-	if (strcmp(entry.time, search->since) < 0 ||
-	    !begins_with(string_or(entry.who, ""), arguments->who) ||
-	    !begins_with(entry.operation, arguments->operation))
-		return 0;
-	text = json_compact(line, &bytes);
-	if (!text || !strstr(text, arguments->match))
-		return 0;
+	if (strcmp(entry->time, search->since) < 0 ||
+	    !begins_with(string_or(entry->who, ""), arguments->who) ||
+	    !begins_with(entry->operation, arguments->operation) || !strstr(text, arguments->match))
+		return true;
 	if (bytes > search->bytes_left) {
 		search->more = true;
-		return 1;
+		return false;
 	}
 	search->bytes_left -= bytes;
-	record_copy(audit_entry, search->arena, list_push(search->arena, &search->found), &entry);
-	return search->found.nr == arguments->last;
+	record_copy(audit_entry, search->arena, list_push(search->arena, &search->found), entry);
+	return search->found.nr != arguments->last;
 }
 
 static int compare_times(const void *a, const void *b)
@@ -83,45 +72,21 @@ static int compare_times(const void *a, const void *b)
 	return strcmp(left->time, right->time);
 }
 
-/* Returns the names of the logs that this host keeps for other hosts. */
-static struct string_list list_copied_logs(const char *instance, struct arena *arena)
-{
-	char path[PATH_MAX];
-	DIR *folder = opendir(state_path(instance, NULL, path));
-	struct string_list logs = {};
-
-	if (!folder)
-		return logs;
-	for (struct dirent *file; (file = readdir(folder));) {
-		/* A log has one or two files: NAME.log and NAME.log.1. */
-		const char *extension = strrchr(file->d_name, 'l');
-		const char *log;
-
-		if (!begins_with(file->d_name, AUDIT_COPY) || !extension || extension[-1] != '.')
-			continue;
-		log = arena_copy(arena, file->d_name, (size_t)(extension - 1 - file->d_name));
-		if (!string_list_has(&logs, log))
-			*list_push(arena, &logs) = log;
-	}
-	closedir(folder);
-	return logs;
-}
-
 /* Returns the matching entries that this host keeps for other hosts, each with its `host`. */
-static struct audit_entry_list search_copies(const char *instance, struct arena *arena,
+static struct audit_entry_list search_copies(struct db *db, struct arena *arena,
 					     const struct audit_arguments *arguments)
 {
-	const struct string_list logs = list_copied_logs(instance, arena);
+	const struct string_list hosts = saved_audit_hosts(db, arena);
 	struct audit_entry_list copies = {};
 	size_t bytes_left = REMOTE_BYTES / 2;
 
-	list_for_each (log, &logs) {
+	list_for_each (host, &hosts) {
 		struct audit_search search = begin_search(arena, arguments, bytes_left);
 
-		audit_each(instance, *log, consider_line, &search);
+		saved_audit_each(db, (struct audit_log){.host = *host}, consider_entry, &search);
 		bytes_left = search.bytes_left;
 		list_for_each (entry, &search.found) {
-			entry->host = *log + strlen(AUDIT_COPY);
+			entry->host = *host;
 			*list_push(arena, &copies) = *entry;
 		}
 	}
@@ -130,15 +95,13 @@ static struct audit_entry_list search_copies(const char *instance, struct arena 
 
 /* Adds the matching entries of one of this host's own logs to the result. Returns 0 or fail(). */
 static int search_log(const struct dfw_context *context, struct arena *arena,
-		      const struct audit_arguments *arguments, const char *log,
+		      const struct audit_arguments *arguments, struct db *db, struct audit_log log,
 		      struct host_audit *result)
 {
 	struct audit_search search =
 		begin_search(arena, arguments, context->remote ? REMOTE_BYTES : SIZE_MAX);
-	int r = audit_each(context->instance, log, consider_line, &search);
+	int r = saved_audit_each(db, log, consider_entry, &search);
 
-	if (r == -EACCES)
-		return fail(-EPERM, "not allowed to read the audit log: run this as root");
 	if (r < 0)
 		return fail_errno(r, "cannot read the audit log");
 	for (size_t i = search.found.nr; i > 0; i--)
@@ -152,16 +115,23 @@ static int search_log(const struct dfw_context *context, struct arena *arena,
 static int search_host(const struct dfw_context *context, struct arena *arena,
 		       const struct audit_arguments *arguments, struct host_audit *result)
 {
+	const struct audit_log changes = {.host = ""}, failures = {.host = "", .failures = true};
+	_cleanup_db_ struct db *db = NULL;
 	char path[PATH_MAX];
 	int r;
 
 	if (access(state_path(context->instance, NULL, path), F_OK) < 0 && errno == ENOENT)
 		return fail(-EIO, "there is no instance '%s'", context->instance);
-	r = search_log(context, arena, arguments, AUDIT_FAILURES, result);
+	r = state_db_read(context->instance, &db);
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
+		return r;
+	r = search_log(context, arena, arguments, db, failures, result);
 	if (r < 0 || arguments->failed)
 		return r;
-	result->copies = search_copies(context->instance, arena, arguments);
-	return search_log(context, arena, arguments, AUDIT_CHANGES, result);
+	result->copies = search_copies(db, arena, arguments);
+	return search_log(context, arena, arguments, db, changes, result);
 }
 OPERATION_RUNS(host_audit, search_host);
 
@@ -209,13 +179,15 @@ static void add_absent_decisions(const char *instance, struct arena *arena,
 	for (size_t i = json_array_size(decisions); i > 0; i--) {
 		const struct audit_entry entry =
 			entry_of_decision(arena, json_array_get(decisions, i - 1));
-		_cleanup_json_ json_t *line = NULL;
+		_cleanup_json_ json_t *json = NULL;
+		_cleanup_free_ char *text = NULL;
 
 		/* Entries that only tidy the cluster log up have no author. */
 		if (has_answered(answers, entry.host) || !entry.who)
 			continue;
-		line = record_encode(audit_entry, &entry);
-		if (consider_line(line, &search))
+		json = record_encode(audit_entry, &entry);
+		text = must_have(json_dumps(json, JSON_COMPACT));
+		if (!consider_entry(&entry, text, &search))
 			break;
 	}
 	list_for_each (entry, &search.found)
@@ -327,3 +299,29 @@ const struct operation operation_audit_keep = {
 	.allowed_hosts = ANY_HOST,
 	.runner = IN_DFWD,
 };
+
+/* ---- Entries of other programs --------------------------------------------------------------- */
+
+const struct operation operation_audit_add = {
+	.name = "audit-add",
+	.signature = signature_of_audit_add,
+	.runner = IN_DFWD,
+};
+
+void audit_submit(const char *instance, struct audit_entry *entry)
+{
+	const struct audit_batch batch = {.entries = {.items = entry, .nr = 1}};
+	_cleanup_json_ json_t *reply = NULL;
+	_cleanup_db_ struct db *db = NULL;
+	char path[PATH_MAX];
+
+	if (daemon_request(instance, DFWD, operation_audit_add.name,
+			   record_encode(audit_batch, &batch), &reply) == 0)
+		return;
+	/* A restore, for one, is recorded although dfwd does not run. */
+	state_path(instance, NULL, path);
+	if (state_format_claim(path) == 0 && state_db_open(path, &db) == 0)
+		audit_append(db, entry);
+	else
+		log_error("an entry of the audit log is lost");
+}

@@ -10,6 +10,7 @@
 #include "api/model/claims.h"
 #include "api/model/remote_file.h"
 #include "api/pins/view.h"
+#include "api/store/members.h"
 #include "group_records.h"
 #include "groups.h"
 #include "revisions.h"
@@ -22,7 +23,6 @@
 int inventory_of_host(const char *instance, struct inventory *inventory)
 {
 	_cleanup_json_ json_t *stored = NULL, *answer = NULL;
-	char path[PATH_MAX];
 	int r = state_json(instance, "vports.json", &stored);
 
 	/* dfwd adds a vport to the file in place, and may have done so just now. */
@@ -30,7 +30,9 @@ int inventory_of_host(const char *instance, struct inventory *inventory)
 	    (r = state_json_or_fail(instance, "vports.json", "", &stored)) < 0)
 		return r;
 	answer = json_pack("{s:O?}", "vports", json_object_get(stored, "vports"));
-	r = inventory_read(inventory, answer, state_path(instance, GROUP_MEMBERS_FILE, path));
+	r = inventory_read(inventory, answer);
+	if (r == 0)
+		r = saved_members_of(instance, &inventory->members);
 	if (r < 0)
 		return fail_errno(r, "cannot read vports and groups");
 	return 0;

@@ -9,6 +9,7 @@
 #include "api/model/bundle.h"
 #include "api/model/state_file.h"
 #include "api/pins/view_pins.h"
+#include "api/store/policies.h"
 #include "instance.h"
 #include "json.h"
 #include "log.h"
@@ -241,12 +242,12 @@ struct policy *policy_enforced(const char *instance, unsigned int generation)
 	struct dfw_revision revision = {.generation = generation};
 	struct policy *policy = NULL;
 	struct dfw_layout layout;
-	char file[32];
+	_cleanup_db_ struct db *db = NULL;
 
 	if (!generation && view_active(instance, &layout, &revision) < 0)
 		return NULL;
-	snprintf(file, sizeof(file), "policy/%u.json", revision.generation);
-	if (state_json(instance, file, &bundle) == 0)
+	if (state_db_read(instance, &db) == 0 &&
+	    saved_policy_read(db, revision.generation, &bundle) == 0)
 		bundle_parse(bundle_meant(bundle), &policy, &errors);
 	return policy;
 }

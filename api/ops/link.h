@@ -17,6 +17,7 @@
  *   returned  it had migrated away, and its device is here again
  */
 
+#include "api/store/audit.h"
 #include "operation.h"
 
 /* ---- Notices of dfwd, which get no reply ----------------------------------------------------- */
@@ -34,10 +35,6 @@ RECORD_DECLARE(dfwd_hello, DFWD_HELLO_FIELDS);
 	F(string_list, gone, OPERATOR, "uuids; they went before the others came")           \
 	F(boolean, whole, OPERATOR, "there are no other vports")
 RECORD_DECLARE(vport_news, VPORT_NEWS_FIELDS);
-
-#define AUDIT_BATCH_FIELDS(F) \
-	F(json, entries, OPERATOR, "an array of entries of the audit log", .required = true)
-RECORD_DECLARE(audit_batch, AUDIT_BATCH_FIELDS);
 
 /* The first message. Its descriptors are the maps changes and change_losses, the program
  * exchange, and the maps exchange and tombstones. */

@@ -17,6 +17,7 @@ DFWD(host_problems)
 CALLER(doctor)
 CALLER(audit)
 CALLER(host_audit)
+DFWD(audit_add)
 DFWD(audit_keep)
 
 /* Flows, drops and rules */

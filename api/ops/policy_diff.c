@@ -10,6 +10,7 @@
 #include "api/model/policy_members.h"
 #include "api/model/zones.h"
 #include "api/pins/view.h"
+#include "api/store/members.h"
 #include "flow_log.h"
 #include "revisions.h"
 #include "hash_table.h"
@@ -45,13 +46,13 @@ static void side_free(struct side *side)
 static int ask_inventory(const struct dfw_context *context, struct inventory *inventory)
 {
 	_cleanup_json_ json_t *answer = NULL;
-	char path[PATH_MAX];
 	int r = dfw_run(context, OPERATION(inventory), NULL, &answer);
 
 	if (r < 0)
 		return r;
-	r = inventory_read(inventory, answer,
-			   state_path(context->instance, GROUP_MEMBERS_FILE, path));
+	r = inventory_read(inventory, answer);
+	if (r == 0)
+		r = saved_members_of(context->instance, &inventory->members);
 	if (r < 0)
 		return fail(-EIO, "cannot read vports and groups: %s", strerror(-r));
 	return 0;

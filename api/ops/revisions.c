@@ -2,26 +2,23 @@
 /* Reads the policy revisions that dfwd has saved, for `policy history`, `policy show` and the
  * operations that change the policy. */
 #include <limits.h>
-#include <sys/stat.h>
 #include <time.h>
 
+#include "api/store/policies.h"
 #include "cluster_records.h"
-#include "api/control/control.h"
 #include "api/model/followed_files.h"
 #include "api/pins/view.h"
-#include "file.h"
 #include "revisions.h"
 #include "instance.h"
 #include "policy/language/text_write.h"
 #include "policy_model.h"
 
-#define STAGED_FILE "policy/staged.json"
-
 /* ---- Reading --------------------------------------------------------------------------------- */
 
 int revisions_active(const char *instance, unsigned int *generation)
 {
-	_cleanup_json_ json_t *stored = NULL;
+	_cleanup_db_ struct db *db = NULL;
+	struct saved_generations saved = {};
 	struct dfw_revision revision;
 	struct dfw_layout layout;
 	int r;
@@ -30,18 +27,22 @@ int revisions_active(const char *instance, unsigned int *generation)
 		*generation = revision.generation;
 		return 0;
 	}
-	r = state_json(instance, "policy/active", &stored);
-	if (r < 0 && (r != -ENOENT || !instance_exists(instance)))
-		return state_json_or_fail(instance, "policy/active", "", &stored);
-	*generation = (unsigned int)json_integer_value(stored);
+	r = state_db_read(instance, &db);
+	if (r == 0)
+		r = saved_generations_read(db, &saved);
+	if (r == -ENOENT && !instance_exists(instance))
+		return fail(r, "there is no instance '%s'", instance);
+	if (r < 0 && r != -ENOENT)
+		return r;
+	*generation = saved.active;
 	return 0;
 }
 
 int revisions_read(const char *instance, unsigned int generation, json_t **bundle)
 {
 	_cleanup_json_ json_t *saved = NULL;
+	_cleanup_db_ struct db *db = NULL;
 	unsigned int number = generation;
-	char file[32];
 	int r = 0;
 
 	if (!number)
@@ -50,21 +51,39 @@ int revisions_read(const char *instance, unsigned int generation, json_t **bundl
 		return r;
 	if (!number)
 		return fail(-ENOENT, "instance '%s': no policy has been applied yet", instance);
-	snprintf(file, sizeof(file), "policy/%u.json", number);
-	r = state_json(instance, file, &saved);
+	r = state_db_read(instance, &db);
+	if (r == 0)
+		r = saved_policy_read(db, number, &saved);
 	if (r == -ENOENT)
 		return fail(generation ? -EINVAL : -EIO,
 			    "generation %u cannot be read: this host does not have it (any more)",
 			    number);
 	if (r < 0)
-		return state_json_or_fail(instance, file, "", bundle);
+		return r;
 	*bundle = json_incref(generation ? saved : (json_t *)bundle_meant(saved));
 	return 0;
 }
 
+static int read_staged(const char *instance, json_t **bundle, int64_t *staged_at)
+{
+	_cleanup_db_ struct db *db = NULL;
+	int r = state_db_read(instance, &db);
+
+	if (r < 0)
+		return r;
+	return saved_stage_read(db, bundle, staged_at);
+}
+
 int revisions_staged(const char *instance, json_t **bundle)
 {
-	return state_json_or_fail(instance, STAGED_FILE, "no policy is staged", bundle);
+	int64_t staged_at;
+	int r = read_staged(instance, bundle, &staged_at);
+
+	if (r != -ENOENT)
+		return r;
+	if (!instance_exists(instance))
+		return fail(r, "there is no instance '%s'", instance);
+	return fail(r, "instance '%s': no policy is staged", instance);
 }
 
 const struct policy_view *policy_view;
@@ -101,16 +120,12 @@ int revisions_whole_base(const char *instance, json_t **base)
 
 bool revisions_may_be_followed(const char *instance)
 {
-	_cleanup_free_ char *text = NULL;
-	char file[32], path[PATH_MAX];
+	_cleanup_db_ struct db *db = NULL;
 	unsigned int active = 0;
-	size_t bytes;
 
-	if (revisions_active(instance, &active) < 0)
+	if (revisions_active(instance, &active) < 0 || state_db_read(instance, &db) < 0)
 		return true;
-	snprintf(file, sizeof(file), "policy/%u.json", active);
-	return file_read(state_path(instance, file, path), CONTROL_MAX_BYTES, &text, &bytes) < 0 ||
-	       memmem(text, bytes, FOLLOWED_FOLDER, strlen(FOLLOWED_FOLDER));
+	return saved_policy_may_contain(db, active, FOLLOWED_FOLDER);
 }
 
 json_t *revisions_with_followed(const char *instance, const json_t *bundle)
@@ -133,14 +148,11 @@ static bool same_own_texts(const json_t *bundle, const json_t *active)
 /* Returns the newest generation on disk that is below `above`, or 0. */
 static unsigned int saved_below(const char *instance, unsigned int above)
 {
-	char path[PATH_MAX];
-	_cleanup_free_ uint32_t *saved = NULL;
-	const int nr = saved_generations(state_path(instance, "policy", path), &saved);
+	_cleanup_db_ struct db *db = NULL;
 
-	for (int i = 0; i < nr; i++)
-		if (saved[i] < above)
-			return saved[i];
-	return 0;
+	if (state_db_read(instance, &db) < 0)
+		return 0;
+	return saved_generation_below(db, above);
 }
 
 /* Whether the saved generation is the losing side of a fork. */
@@ -195,17 +207,15 @@ int64_t saved_policies_read(const char *instance, struct arena *arena,
 			    struct saved_policies *policies)
 {
 	_cleanup_json_ json_t *base = NULL, *staged = NULL;
-	char path[PATH_MAX], at[32];
-	struct stat file;
-	int64_t left_s;
+	int64_t left_s, staged_at;
+	char at[32];
 
 	*policies = (struct saved_policies){};
-	if (stat(state_path(instance, STAGED_FILE, path), &file) == 0 &&
-	    revisions_staged(instance, &staged) == 0) {
+	if (read_staged(instance, &staged, &staged_at) == 0) {
 		struct staged_policy_info *info = arena_new(arena, struct staged_policy_info, 1);
 
 		info->main = arena_strdup(arena, json_text_or(staged, "main", "?"));
-		info->staged_at = arena_strdup(arena, time_text(file.st_mtime, at));
+		info->staged_at = arena_strdup(arena, time_text(staged_at, at));
 		policies->staged_policy = info;
 	}
 	revisions_base(instance, &base);
@@ -245,7 +255,7 @@ static struct optional_i64 optional_generation(uint32_t generation)
 	return (struct optional_i64){generation != 0, generation};
 }
 
-/* Fills in what the revision's file says. `revision->active` must be set. */
+/* Fills in what the saved bundle says. `revision->active` must be set. */
 static int describe_saved(struct arena *arena, const json_t *saved,
 			  struct policy_revision *revision)
 {
@@ -261,7 +271,7 @@ static int describe_saved(struct arena *arena, const json_t *saved,
 	return record_decode(revision_origin, saved, arena, &revision->origin);
 }
 
-/* Appends a generation to the list. If its file cannot be read, it is listed with the error, which
+/* Appends a generation to the list. If it cannot be read, it is listed with the error, which
  * is returned as well. */
 static int add_revision(const char *instance, struct arena *arena, uint32_t generation,
 			uint32_t active, struct policy_revision_list *list)

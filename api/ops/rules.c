@@ -256,12 +256,11 @@ static int read_rules_of_vport(const char *instance, const char *vport, void *da
 static void add_stored_hits(const char *instance, struct arena *arena,
 			    struct rule_section_list *result)
 {
-	_cleanup_json_ json_t *json = NULL;
-	struct rule_hits_file file;
+	_cleanup_db_ struct db *db = NULL;
+	struct stored_hits_list saved;
 
-	if (state_json(instance, CONTROL_RULE_HITS_FILE, &json) == 0 &&
-	    record_decode(rule_hits_file, json, arena, &file) == 0)
-		list_push(arena, result)->stored = file.rules;
+	if (state_db_read(instance, &db) == 0 && saved_hits_read(db, arena, &saved) == 0)
+		list_push(arena, result)->stored = saved;
 }
 
 /* Reads the rules of this host's vports. Other hosts ask for their sum, which is much smaller. */

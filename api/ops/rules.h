@@ -4,7 +4,7 @@
 
 /* The records of the operation `rules`: the rules in the kernel, with their hits. */
 
-#include "api/model/rule_hits.h"
+#include "api/store/rule_hits.h"
 #include "operation.h"
 
 ENUM_DECLARE(dfw_on_change);

@@ -13,12 +13,9 @@ void control_reply(struct control_call *call, const struct rpc_reply *reply)
 	/* The reply may point to the latest failure, which a failing audit log would replace. */
 	record_copy(rpc_reply, &arena, &copy, reply);
 	copy.id = 0;
-	if (call->audit_entry) {
-		_cleanup_json_ json_t *json = rpc_reply_encode(&copy);
-
-		call->service->audit(call->daemon, call->audit_entry, json);
-		json_decref(call->audit_entry);
-	}
+	if (call->audited.entry.time && audit_end(&call->audited, &copy))
+		call->service->audit(call->daemon, &call->audited.entry);
+	audit_free(&call->audited);
 	call->respond(call, &copy);
 	for (size_t i = 0; i < call->nr_fds; i++)
 		close(call->fds[i]);
@@ -48,7 +45,7 @@ void control_failed_errno(struct control_call *call, int r)
 
 void control_passed_on(struct control_call *call)
 {
-	json_decref(TAKE_PTR(call->audit_entry));
+	audit_free(&call->audited);
 }
 
 /* ---- Serving --------------------------------------------------------------------------------- */
@@ -73,12 +70,8 @@ static int admit_call(struct control_call *call)
 
 static void begin_audit(struct control_call *call)
 {
-	_cleanup_json_ json_t *request = NULL;
-
-	if (!call->operation->writes)
-		return;
-	request = rpc_request_encode(call->request);
-	call->audit_entry = audit_begin(operation_audit_name(call->operation), request);
+	if (call->operation->writes)
+		call->audited = audit_begin(operation_audit_name(call->operation), call->request);
 }
 
 void rpc_serve(const struct control_call *origin, const struct rpc_request *request)

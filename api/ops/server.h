@@ -10,6 +10,7 @@
  * To offer some operations on a further socket, open it with a service that has another `admit`.
  */
 
+#include "api/control/audit_log.h"
 #include "api/control/envelope.h"
 #include "operation.h"
 
@@ -23,8 +24,8 @@ struct rpc_service {
 	int (*admit)(const struct control_call *call);
 	/* Returns fail(), or else ends the call, now or later. */
 	int (*run)(struct control_call *call);
-	/* Gets the entry of audit_begin() and the reply of each write, and borrows both. */
-	void (*audit)(void *daemon, json_t *entry, const json_t *reply);
+	/* Gets the entry of each write that has failed or changed something. */
+	void (*audit)(void *daemon, const struct audit_entry *entry);
 };
 
 /* Takes a reply back to the sender of the call. */
@@ -40,8 +41,8 @@ struct control_call {
 
 	const struct rpc_request *request; /* valid only until `run` returns */
 	const struct operation *operation;
-	size_t row; /* its index in `operations` */
-	json_t *audit_entry;
+	size_t row;			/* its index in `operations` */
+	struct audited_request audited; /* zeroed unless this daemon audits the call */
 	/* Descriptors for the reply, which only the link can carry. The call closes them. */
 	int fds[CALL_FDS_MAX];
 	size_t nr_fds;

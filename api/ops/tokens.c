@@ -7,6 +7,7 @@
 #include "api/control/audit_log.h"
 #include "api/control/request.h"
 #include "api/model/bundle.h"
+#include "api/store/tokens.h"
 #include "clock.h"
 #include "instance.h"
 #include "policy/language/model.h"
@@ -57,7 +58,7 @@ int tokens_read(const char *instance, const char *id, struct arena *arena,
 		return ask_dfwsyncd(instance, id, arena, known);
 	if (access(state_path(instance, NULL, path), F_OK) < 0 && errno == ENOENT)
 		return fail(-EIO, "there is no instance '%s'", instance);
-	r = tokens_file_read(state_path(instance, TOKENS_FILE, path), arena, &known->tokens);
+	r = saved_tokens_of(instance, id, arena, &known->tokens);
 	if (r < 0)
 		return r;
 	known->is_operator = true;

@@ -5,7 +5,31 @@
 
 static const char schema[] =
 	/* Single values; see state_get(). */
-	"CREATE TABLE settings (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;";
+	"CREATE TABLE settings (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;"
+
+	/* policies.c. `description` is the bundle without its files; `texts` and `previous_texts`
+	 * are their ids. `state` is an enum revision_state. */
+	"CREATE TABLE revisions (serial INTEGER PRIMARY KEY AUTOINCREMENT, generation INTEGER,"
+	" state INTEGER, object TEXT, lost INTEGER, texts INTEGER, previous_texts INTEGER,"
+	" description TEXT, UNIQUE (generation, state));"
+	"CREATE TABLE policy_texts (id INTEGER PRIMARY KEY, hash INTEGER, files TEXT NOT NULL);"
+	"CREATE TABLE staged_policy (id INTEGER PRIMARY KEY, staged_at INTEGER, bundle TEXT);"
+
+	/* members.c */
+	"CREATE TABLE members (name TEXT, last BLOB, chunk BLOB, PRIMARY KEY (name, last));"
+
+	/* tokens.c */
+	"CREATE TABLE tokens (id TEXT PRIMARY KEY, expires INTEGER, token TEXT);"
+
+	/* rule_hits.c */
+	"CREATE TABLE rule_hits (rule INTEGER, direction INTEGER, action INTEGER, since INTEGER,"
+	" gone_packets INTEGER, gone_bytes INTEGER, gone_flows INTEGER, gone_last_hit INTEGER,"
+	" packets INTEGER, bytes INTEGER, flows INTEGER, last_hit INTEGER,"
+	" PRIMARY KEY (rule, direction)) WITHOUT ROWID;"
+
+	/* audit.c */
+	"CREATE TABLE audit (host TEXT, failures INTEGER, position INTEGER, entry TEXT,"
+	" PRIMARY KEY (host, failures, position));";
 
 const struct db_format state_db_format = {
 	.name = "state database",

@@ -25,6 +25,9 @@
 #include "api/model/vport.h"
 #include "api/ops/instance.h"
 #include "api/store/sync_db.h"
+#include "api/store/members.h"
+#include "api/store/policies.h"
+#include "api/store/tokens.h"
 #include "cluster_folder.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
@@ -191,7 +194,7 @@ static const char *state_fault(const char *state, bool ca_only)
 	char path[PATH_MAX];
 
 	if (!has_entry(state, "vports.json") && !has_entry(state, "policy") &&
-	    !has_entry(state, "cluster"))
+	    !has_entry(state, STATE_DB_FILE) && !has_entry(state, "cluster"))
 		return "it has no state of dfw";
 	if (format == STATE_FORMAT_UNMARKED)
 		return "it is of a release before 0.4.0, and only that release can restore it";
@@ -335,6 +338,39 @@ static int keep_present_folder(const char *live, const char *state, const char *
 	return r;
 }
 
+/* keep_present() for a table of state.db. */
+static int keep_present_table(const char *live, const char *state, const char *table)
+{
+	_cleanup_db_ struct db *from = NULL, *to = NULL;
+	int r = state_db_read_at(live, &from);
+
+	if (r == 0)
+		r = state_db_open(state, &to);
+	if (r < 0)
+		return r;
+	return db_copy_table(to, from, table);
+}
+
+/* Whether the state has this generation intact. 0 means its active one. */
+static bool has_policy(const char *folder, uint32_t generation)
+{
+	_cleanup_json_ json_t *bundle = NULL;
+	_cleanup_db_ struct db *db = NULL;
+	struct saved_generations saved;
+
+	if (state_db_read_at(folder, &db) < 0 || saved_generations_read(db, &saved) < 0)
+		return false;
+	return saved_policy_read(db, generation ? generation : saved.active, &bundle) == 0;
+}
+
+static bool may_have_revoked_tokens(const char *live)
+{
+	_cleanup_db_ struct db *db = NULL;
+
+	return state_db_read_at(live, &db) == 0 &&
+	       (saved_tokens_ever(db) || has_entry(live, CONTROL_CLUSTER_FILE));
+}
+
 static bool is_same_member(const char *live, const char *state)
 {
 	_cleanup_identity_ struct identity *present = NULL, *saved = NULL;
@@ -350,8 +386,8 @@ static bool is_same_member(const char *live, const char *state)
 static int keep_present_tokens(const char *live, const char *state)
 {
 	if (!is_same_member(live, state)) {
-		if (has_entry(live, TOKENS_FILE) || has_entry(live, CONTROL_CLUSTER_FILE))
-			return keep_present(live, state, TOKENS_FILE);
+		if (may_have_revoked_tokens(live))
+			return keep_present_table(live, state, "tokens");
 		return 0;
 	}
 	return keep_present_sync(live, state, copy_token_entries);
@@ -360,34 +396,39 @@ static int keep_present_tokens(const char *live, const char *state)
 /* The same member's files of dfwsyncd stay too, or it would go back to its old policy. */
 static int keep_present_policies(const char *live, const char *state)
 {
-	int r = keep_present_folder(live, state, "policy");
+	int r = keep_present_table(live, state, "revisions");
 
+	if (r == 0)
+		r = keep_present_table(live, state, "policy_texts");
+	if (r == 0)
+		r = keep_present_table(live, state, "staged_policy");
 	if (r < 0 || !is_same_member(live, state))
 		return r;
 	return keep_present_sync(live, state, db_restore);
 }
 
 /* dfwd takes the kernel's generation for the active one, if the disk has that number. */
-static void outrank_kernel(const char *state, const char *policy, uint32_t generation)
+static void outrank_kernel(const char *state, uint32_t generation)
 {
-	char path[PATH_MAX];
-	_cleanup_json_ json_t *active =
-		json_load_file(path_in(state, "policy/active", path), JSON_DECODE_ANY, NULL);
+	_cleanup_db_ struct db *db = NULL;
+	struct saved_generations saved;
 
-	if (generation < json_integer_value(active))
-		unlink(path_in(state, policy, path));
+	if (state_db_open(state, &db) == 0 && saved_generations_read(db, &saved) == 0 &&
+	    generation < saved.active)
+		saved_policy_delete(db, generation, REVISION_INACTIVE);
 }
 
 /* A restore does not take the audit log back. A host that has none gets that of the backup. */
 static int keep_audit_log(const char *live, const char *state)
 {
-	static const char *const files[] = {"audit.log", "audit.log.1", "audit-failed.log",
-					    "audit-failed.log.1"};
-	int r = 0;
+	_cleanup_db_ struct db *db = NULL;
+	int64_t nr = 0;
 
-	for (size_t i = 0; i < ARRAY_SIZE(files) && r == 0 && has_entry(live, files[0]); i++)
-		r = keep_present(live, state, files[i]);
-	return r;
+	if (state_db_read_at(live, &db) == 0)
+		db_get_int(db, &nr, "SELECT count(entry) FROM audit WHERE NOT failures");
+	if (nr == 0)
+		return 0;
+	return keep_present_table(live, state, "audit");
 }
 
 /* dfwd does not start from a state that lacks a vport or the policy of the kernel. So those parts
@@ -396,20 +437,19 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 {
 	struct dfw_revision revision;
 	struct dfw_layout layout;
-	char **names = NULL, policy[32] = "";
+	char **names = NULL;
 	size_t nr = 0;
 	const char *vport =
 		view_vports(instance, &names, &nr) < 0 ? NULL : vport_lacking(state, names, nr);
 	int r = keep_present_tokens(live, state);
-	bool newer_policy, lost;
+	bool newer_policy = false, lost;
 
-	if (view_active(instance, &layout, &revision) == 0 && revision.generation)
-		snprintf(policy, sizeof(policy), "policy/%u.json", revision.generation);
-	newer_policy = !has_entry(state, policy);
-	if (policy[0])
-		outrank_kernel(state, policy, revision.generation);
+	if (view_active(instance, &layout, &revision) == 0 && revision.generation) {
+		newer_policy = !has_policy(state, revision.generation);
+		outrank_kernel(state, revision.generation);
+	}
 	lost = (vport && vport_lacking(live, names, nr)) ||
-	       (newer_policy && !has_entry(live, policy));
+	       (newer_policy && !has_policy(live, revision.generation));
 	if (lost)
 		complain("the kernel enforces vports or a policy that neither the backup nor the "
 			 "disk "
@@ -494,15 +534,17 @@ static bool continues_backup(const char *live, const char *state)
 {
 	_cleanup_json_ json_t *present = load_vports(live), *saved = index_vports(state);
 	struct group_members members = {};
+	_cleanup_db_ struct db *db = NULL;
 	const json_t *vport;
-	char path[PATH_MAX];
 	size_t i;
 	int r;
 
 	if (!present || has_entry(live, RECOVERY_PENDING_FILE) ||
 	    vports_changed_at(live) < vports_changed_at(state))
 		return false;
-	r = members_read(&members, path_in(live, GROUP_MEMBERS_FILE, path));
+	r = state_db_read_at(live, &db);
+	if (r == 0)
+		r = saved_members_read(db, &members);
 	members_close(&members);
 	if (r < 0)
 		return false;
@@ -517,27 +559,15 @@ static bool continues_backup(const char *live, const char *state)
 /* Keeps the vports, the blocks, and all that a member has heard from its cluster. */
 static int keep_later_state(const char *live, const char *state)
 {
-	static const char *const files[] = {"vports.json", GROUP_MEMBERS_FILE, REMOTE_VPORTS_FILE,
+	static const char *const files[] = {"vports.json", REMOTE_VPORTS_FILE,
 					    REMOTE_VPORTS_JOURNAL, RECOVERY_PENDING_FILE};
-	int r = 0;
+	int r = keep_present_table(live, state, "members");
 
 	for (size_t i = 0; i < ARRAY_SIZE(files) && r == 0; i++)
 		r = keep_present(live, state, files[i]);
 	if (r < 0 || !is_same_member(live, state))
 		return r;
 	return keep_present_sync(live, state, db_restore);
-}
-
-static bool has_intact_policy(const char *folder)
-{
-	char path[PATH_MAX], file[48];
-	_cleanup_json_ json_t *active =
-		json_load_file(path_in(folder, "policy/active", path), JSON_DECODE_ANY, NULL);
-	_cleanup_json_ json_t *policy = NULL;
-
-	snprintf(file, sizeof(file), "policy/%lld.json", json_integer_value(active));
-	policy = json_load_file(path_in(folder, file, path), 0, NULL);
-	return policy != NULL;
 }
 
 /* Makes dfwd hold the restored vports until the host has caught up with its cluster. */
@@ -568,7 +598,7 @@ static enum exit_status keep_newer(const char *instance, const char *live, const
 			json_string("blocks and members of groups stay as they are on this disk"));
 	}
 	/* The vports may need profiles of the present policy. */
-	if (r == 0 && continues && !is_current && has_intact_policy(live))
+	if (r == 0 && continues && !is_current && has_policy(live, 0))
 		r = keep_present_policies(live, state);
 	if (r == 0 && has_entry(state, CONTROL_CLUSTER_FILE) && !is_current)
 		r = require_recovery(state);

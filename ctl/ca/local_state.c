@@ -9,6 +9,8 @@
 #include "api/model/tokens.h"
 #include "api/ops/revisions.h"
 #include "api/ops/instance.h"
+#include "api/store/policies.h"
+#include "api/store/tokens.h"
 #include "cluster_folder.h"
 #include "ctl/cli/client.h"
 #include "json.h"
@@ -18,7 +20,9 @@
 enum exit_status local_state_check(const struct invocation *call, json_t **policy)
 {
 	unsigned int active = 0;
-	_cleanup_json_ json_t *base = NULL, *tokens = NULL;
+	_cleanup_json_ json_t *base = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct stored_token_map tokens;
 	int r = 0;
 
 	log_set_level(LOG_CRIT); /* fail() would print */
@@ -33,14 +37,13 @@ enum exit_status local_state_check(const struct invocation *call, json_t **polic
 		r = fail(-EINVAL, "it waits for `dfwctl policy confirm`");
 	if (r == 0 && active && daemon_running(call->instance, DFWD) <= 0)
 		r = fail(-ENOTCONN, "dfwd does not run");
-	state_json(call->instance, TOKENS_FILE, &tokens);
-	if (r == 0 && (active || json_object_size(tokens)) &&
-	    daemon_running(call->instance, DFWSYNCD) <= 0)
+	saved_tokens_of(call->instance, NULL, &arena, &tokens);
+	if (r == 0 && (active || tokens.nr) && daemon_running(call->instance, DFWSYNCD) <= 0)
 		r = fail(-ENOTCONN, "dfwsyncd does not run: " START_SYNCD);
 	log_set_level(LOG_INFO);
 	if (r < 0) {
 		complain("the cluster cannot take this host's %s along: %s; nothing was changed",
-			 !active && tokens ? "tokens" : "policy", failure_text(r));
+			 !active && tokens.nr ? "tokens" : "policy", failure_text(r));
 		return EXIT_FAILED;
 	}
 	return EXIT_DONE;
@@ -72,14 +75,15 @@ static enum exit_status call_for_effect(const struct invocation *call, const cha
 static enum exit_status bring_generations(const struct invocation *call, json_int_t first)
 {
 	enum exit_status status = EXIT_DONE;
+	_cleanup_db_ struct db *db = NULL;
 
+	if (state_db_read(call->instance, &db) < 0)
+		return EXIT_FAILED;
 	for (json_int_t at = first - 1;
 	     status == EXIT_DONE && at > 0 && at > first - POLICY_REVISIONS_KEPT; at--) {
 		_cleanup_json_ json_t *bundle = NULL;
-		char file[48];
 
-		snprintf(file, sizeof(file), "policy/%lld.json", at);
-		if (state_json(call->instance, file, &bundle) == 0)
+		if (saved_policy_read(db, (uint32_t)at, &bundle) == 0)
 			status = call_for_effect(
 				call, "policy-inherit",
 				json_pack("{s:I, s:O}", "generation", at, "bundle", bundle));
@@ -151,10 +155,14 @@ void local_state_end_tokens(const struct invocation *call, bool keep)
 {
 	_cleanup_json_ json_t *records = NULL;
 	char path[PATH_MAX];
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_db_ struct db *db = NULL;
+	struct stored_token_map tokens;
 	json_t *record;
 	const char *id;
 
-	state_json(call->instance, TOKENS_FILE, &records);
+	saved_tokens_of(call->instance, NULL, &arena, &tokens);
+	records = record_encode(stored_token_map, &tokens);
 	if (keep && json_object_size(records))
 		await_cluster(call);
 	json_object_foreach (records, id, record)
@@ -164,7 +172,10 @@ void local_state_end_tokens(const struct invocation *call, bool keep)
 							 record)) == EXIT_DONE;
 	if (json_object_size(records) && !keep)
 		complain("note: this host's tokens have ended; only those of the cluster hold");
-	unlink(state_path(call->instance, TOKENS_FILE, path));
+	if (!tokens.nr || state_db_open(state_path(call->instance, NULL, path), &db) < 0)
+		return;
+	list_for_each (entry, &tokens)
+		saved_token_delete(db, entry->key);
 }
 
 enum exit_status local_state_import(const struct invocation *call, json_t *policy,

@@ -120,7 +120,7 @@ struct vports_state {
 };
 
 struct round_state {
-	struct timespec policy_time; /* when these files of dfwd have last changed */
+	int64_t policy_serial; /* of the active policy, when it was last looked at */
 	struct timespec vports_time;
 	uint64_t next_check_ns;
 	uint64_t reported_ns;

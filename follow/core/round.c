@@ -8,6 +8,7 @@
 #include "api/ops/followers.h"
 #include "api/ops/revisions.h"
 #include "api/ops/instance.h"
+#include "api/store/policies.h"
 #include "clock.h"
 #include "file.h"
 #include "loop.h"
@@ -132,7 +133,14 @@ static bool file_has_changed(const struct follow *follow, const char *file, stru
 
 static bool policy_has_changed(struct follow *follow)
 {
-	return file_has_changed(follow, "policy/active", &follow->round.policy_time);
+	const int64_t before = follow->round.policy_serial;
+	_cleanup_db_ struct db *db = NULL;
+	struct saved_generations saved = {};
+
+	if (state_db_read(follow->instance, &db) == 0)
+		saved_generations_read(db, &saved);
+	follow->round.policy_serial = saved.serial;
+	return saved.serial != before;
 }
 
 static bool vports_have_changed(struct follow *follow)
@@ -148,7 +156,7 @@ static void skip_own_generation(struct follow *follow)
 	if (!policy_has_changed(follow))
 		return;
 	if (revisions_active(follow->instance, &active) < 0 || active != follow->tiers.generation)
-		follow->round.policy_time = (struct timespec){};
+		follow->round.policy_serial = 0;
 }
 
 /* Updates the tiers and the members. Returns NULL, or the first failure as a malloc'd text. */

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Adds, removes and expires the run-time members of groups. */
 #include <errno.h>
-#include <limits.h>
 #include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +8,7 @@
 
 #include "addr.h"
 #include "api/model/policy_members.h"
+#include "api/store/members.h"
 #include "groups.h"
 #include "json.h"
 #include "loader/realise/live.h"
@@ -54,7 +54,7 @@ static int enforce_prefixes(struct realised *realised, const struct group *group
 	return 0;
 }
 
-/* Makes the kernel follow a change that the journal has. Returns 0 once the change is active. */
+/* Makes the kernel follow a change that is recorded. Returns 0 once the change is active. */
 static int enforce_members(struct realised *realised, const char *name,
 			   const struct prefix_list *list, bool in)
 {
@@ -103,21 +103,54 @@ static int defer_members(struct realised *realised, const char *name,
 	return 0;
 }
 
-/* Writes a change to the journal. A block and an expiry go ahead even if the disk fails. */
+/* Whether the change is a block or an expiry. */
+static bool is_urgent(const char *group, const struct prefix_list *list, bool in)
+{
+	const time_t now = time(NULL);
+
+	if (in)
+		return members_are_blocks(group);
+	list_for_each (member, list)
+		if (!member->until || member->until > now)
+			return false;
+	return true;
+}
+
+/* Saves a change, and makes it in memory. On a full disk, only blocks and removals are saved. A
+ * block and an expiry go ahead even if that fails. */
 static int record_members(struct realised *realised, const char *group,
 			  const struct prefix_list *list, bool in)
 {
-	bool urgent = !in || members_are_blocks(group);
-	int r = members_change(&realised->members, group, list, in);
+	unsigned int mode = DB_NO_SYNC;
+	int r;
 
-	if (r == 0)
+	if (list->nr == 0)
 		return 0;
-	fail_errno(r, "cannot write %s", realised->members.path);
-	for (size_t i = 0; !in && urgent && i < list->nr; i++)
-		urgent = list->items[i].until && list->items[i].until <= time(NULL);
-	if (!urgent)
+	if (!in || members_are_blocks(group))
+		mode |= DB_URGENT;
+	r = saved_members_change(realised->instance->db, mode, group, list, in);
+	if (r < 0 && !is_urgent(group, list, in))
 		return r;
-	return members_change_unsaved(&realised->members, group, list, in);
+	if (r < 0)
+		realised->members_unsaved = true;
+	realised->members_unsynced = true;
+	members_change(&realised->members, group, list, in);
+	return 0;
+}
+
+int groups_sync(struct realised *realised)
+{
+	int r = 0;
+
+	if (realised->members_unsaved)
+		r = saved_members_replace(realised->instance->db, &realised->members);
+	else if (realised->members_unsynced)
+		r = db_sync(realised->instance->db);
+	if (r < 0)
+		return r;
+	realised->members_unsaved = false;
+	realised->members_unsynced = false;
+	return 0;
 }
 
 /* Makes a change in which each prefix joins or leaves the group. If the tables cannot follow, a
@@ -171,7 +204,7 @@ static void forget_groups(struct realised *realised, bool enforced)
 			if (enforced)
 				r = change_members_now(realised, group->name, &all, false, true);
 			else
-				r = members_change(&realised->members, group->name, &all, false);
+				r = record_members(realised, group->name, &all, false);
 		}
 		if (r < 0)
 			log_errno(r, "group %s: cannot forget its members", group->name);
@@ -187,11 +220,8 @@ void groups_prune(struct realised *realised)
 int groups_restore(struct realised *realised)
 {
 	struct address_list *list = &realised->lists.list;
-	char path[PATH_MAX];
-	int r;
+	int r = saved_members_read(realised->instance->db, &realised->members);
 
-	snprintf(path, sizeof(path), "%s/" GROUP_MEMBERS_FILE, realised->instance->state_dir);
-	r = members_open(&realised->members, path);
 	groups_time(realised);
 	if (r < 0)
 		return r;
@@ -201,7 +231,7 @@ int groups_restore(struct realised *realised)
 
 		if (!strchr(group->name, MEMBERS_ZONE) &&
 		    address_list_plan(list, group->name, &group->list, true) < 0)
-			return fail_errno(-ENOMEM, "%s", path);
+			return fail_errno(-ENOMEM, "group %s", group->name);
 		address_list_commit(list);
 	}
 	realised->lists.stale = realised->trim = true;
@@ -220,6 +250,8 @@ int64_t groups_time(struct realised *realised)
 	if (jump) {
 		log_warning("the clock has jumped by %+lld s", (long long)jump);
 		members_shift(&realised->members, jump);
+		if (realised->members.next_end)
+			realised->members_unsaved = true;
 	}
 	return now;
 }
@@ -248,7 +280,7 @@ static void end_members(struct realised *realised)
 void groups_tick(struct realised *realised)
 {
 	end_members(realised);
-	members_sync(&realised->members);
+	groups_sync(realised);
 	if (!realised_lags(realised))
 		listed_tidy(&realised->lists, realised->object);
 	/* malloc keeps the memory that a long list has needed, unless it is told not to. */
@@ -455,5 +487,5 @@ int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
 	}
 	if (r != 0)
 		return r;
-	return members_sync(&realised->members);
+	return groups_sync(realised);
 }

@@ -12,11 +12,14 @@ struct realised;
 
 /* Members of groups that come and go at run time: `dfwctl group add`, `group del`. */
 
-/* Reads the journal; groups that the active policy does not know lose their members. */
+/* Reads the saved members; groups that the active policy does not know lose their members. */
 int groups_restore(struct realised *realised);
 /* After a change of policy: forgets the members of groups that are gone. */
 void groups_prune(struct realised *realised);
-/* Once a second. */
+/* A change survives dfwd at once. This call makes it survive a power failure, and saves what could
+ * not be written before. Returns 0 or fail(). */
+int groups_sync(struct realised *realised);
+/* Once a second. Removes expired members, and calls groups_sync(). */
 void groups_tick(struct realised *realised);
 /* Returns the time for `until`, in seconds since 1970. If the clock has jumped, the members' times
  * follow it first, so that each member stays as long as it was meant to. */

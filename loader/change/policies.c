@@ -56,30 +56,30 @@ static void report_policy(struct policies *policies, const char *cause,
 					     .cause = cause});
 }
 
-/* Writes to disk, flips the kernel, commits on disk. <policy_store.h> explains the order. */
-static int activate_generation(struct policies *policies, struct new_generation *new,
-			       struct revision *revision, struct applied *applied)
+/* Switches the kernel to the prepared generation, and then marks that as active on disk. */
+static int activate_generation(struct policies *policies, struct revision *revision,
+			       struct applied *applied)
 {
-	int r = store_place(new);
+	struct policy_store *store = &policies->store;
+	const bool needs_confirmation = store->prepared_confirm_ms != 0;
+	int r;
 
-	if (r == 0 && new->confirm_ms)
-		watchdog_start(policies->instance, new->number, new->confirm_ms);
-	if (r == 0)
-		r = revision_commit(revision);
+	if (needs_confirmation)
+		watchdog_start(policies->instance, store->prepared, store->prepared_confirm_ms);
+	r = revision_commit(revision);
 	if (r < 0) {
-		if (new->confirm_ms)
-			watchdog_cancel(policies->instance, new->number);
-		store_abort(&policies->store, new);
+		if (needs_confirmation)
+			watchdog_cancel(policies->instance, store->prepared);
+		store_abort(store);
 		return r;
 	}
 	/* A cluster's generation may have the number of the one that it replaces. */
-	if (policies->store.confirm_ms &&
-	    (!new->confirm_ms || new->number != policies->store.active))
-		watchdog_cancel(policies->instance, policies->store.active);
-	applied->generation = new->number;
+	if (store->confirm_ms && (!needs_confirmation || store->prepared != store->active))
+		watchdog_cancel(policies->instance, store->active);
+	applied->generation = store->prepared;
 	applied->vports = policies->realised->vports->nr;
 	applied->took = *revision_took(revision);
-	return store_commit(&policies->store, new);
+	return store_commit(store);
 }
 
 /* Takes the policy once the kernel has it, even if the last step on disk has failed. */
@@ -97,8 +97,6 @@ static void take_policy(struct policies *policies, struct policy **policy, const
 	groups_prune(policies->realised);
 	policies->looked = time(NULL);
 	report_policy(policies, cause, applied);
-	if (policies->store.confirm_ms)
-		store_prepare_end(&policies->store);
 }
 
 static int begin_confirm(const json_t *given, json_t **bundle)
@@ -212,7 +210,6 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	_cleanup_json_ json_t *bundle = NULL;
 	struct policy *policy = NULL;
 	const uint32_t number = policies->store.last + 1;
-	struct new_generation new = {};
 	uint64_t begin = monotonic_ns();
 	int r = begin_confirm(given, &bundle);
 
@@ -229,11 +226,9 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 		r = prepare_generation(policies->realised, policy, number, cause, &revision,
 				       errors);
 	if (r == 0)
-		r = store_prepare(&policies->store, number, bundle, cause, &new);
+		r = store_prepare(&policies->store, number, bundle, cause);
 	if (r == 0)
-		r = activate_generation(policies, &new, revision, applied);
-	else
-		store_abort(&policies->store, &new);
+		r = activate_generation(policies, revision, applied);
 	if (applied->generation)
 		policies->store.texts = texts_hash(bundle);
 	take_policy(policies, &policy, cause, "", applied);
@@ -310,7 +305,7 @@ int policies_check(struct policies *policies, json_t *bundle, struct policy_erro
 
 void policies_unstage(struct policies *policies)
 {
-	store_abort(&policies->store, &policies->prepared.new);
+	store_abort(&policies->store);
 	policy_free(policies->prepared.policy);
 	policies->prepared.policy = NULL;
 }
@@ -331,8 +326,7 @@ int policies_prepare(struct policies *policies, uint32_t generation, const json_
 		 cause ? cause : "cluster");
 	snprintf(policies->prepared.object, sizeof(policies->prepared.object), "%s",
 		 object ? object : "");
-	r = store_prepare(&policies->store, generation, bundle, policies->prepared.cause,
-			  &policies->prepared.new);
+	r = store_prepare(&policies->store, generation, bundle, policies->prepared.cause);
 	if (r == 0)
 		r = parse_bundle(bundle, &policies->prepared.policy, errors);
 	if (r < 0)
@@ -347,13 +341,13 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 	int r;
 
 	*applied = (struct applied){};
-	if (!generation || policies->prepared.new.number != generation)
+	if (!generation || policies->store.prepared != generation)
 		return fail(-ESTALE, "policy generation %u is not prepared here", generation);
 	durations_select(&policies->durations, policies->instance, policies->prepared.policy);
 	r = prepare_generation(policies->realised, policies->prepared.policy, generation,
 			       policies->prepared.cause, &revision, errors);
 	if (r == 0)
-		r = activate_generation(policies, &policies->prepared.new, revision, applied);
+		r = activate_generation(policies, revision, applied);
 	policies->store.texts = 0;
 	take_policy(policies, &policies->prepared.policy, policies->prepared.cause,
 		    policies->prepared.object, applied);
@@ -365,12 +359,12 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 
 static void audit_revert(const struct policies *policies)
 {
-	_cleanup_json_ json_t *entry = audit_begin("policy-revert", NULL);
-	_cleanup_json_ json_t *reply =
-		json_pack("{s:{s:I}}", "result", "generation", (json_int_t)policies->store.active);
+	_cleanup_audit_ struct audited_request audited =
+		audit_begin("policy-revert", &(struct rpc_request){});
 
-	if (audit_end(entry, reply))
-		audit_append(policies->instance->name, entry);
+	audited.entry.outcome = AUDIT_DONE;
+	audited.entry.generation = policies->store.active;
+	audit_append(policies->instance->db, &audited.entry);
 }
 
 void policies_record_revert(struct policies *policies)
@@ -381,10 +375,10 @@ void policies_record_revert(struct policies *policies)
 	watchdog_cancel(policies->instance, policies->store.active);
 	log_notice("nobody has confirmed policy generation %u: the previous policy is active again",
 		   policies->store.active);
-	policies->store.end_unsaved = true;
-	if (store_save_end(&policies->store) < 0)
-		log_error("cannot record in %s that generation %u was not confirmed",
-			  policies->store.dir, policies->store.active);
+	policies->store.revert_unsaved = true;
+	if (store_flush(&policies->store) < 0)
+		log_error("cannot record that generation %u was not confirmed",
+			  policies->store.active);
 	audit_revert(policies);
 }
 
@@ -452,7 +446,7 @@ void policies_follow_time(struct policies *policies)
 	const bool set_back = now < policies->looked;
 
 	policies->looked = now;
-	store_save_end(&policies->store);
+	store_flush(&policies->store);
 	if (!realised->policy ||
 	    !(durations_watch(&policies->durations, policies->instance, realised->policy) ||
 	      set_back || now >= policy_next_time(realised->policy)) ||
@@ -548,24 +542,6 @@ static int read_active_policy(struct policies *policies)
 	struct policy_errors errors = {};
 	int r;
 
-	if (policies->realised->revision.generation &&
-	    policies->realised->revision.generation != policies->store.active) {
-		r = store_follow_kernel(&policies->store, policies->realised->revision.generation);
-		if (r == -ENOENT &&
-		    policies->realised->revision.generation < policies->store.active)
-			r = 0;
-		else if (r == -ENOENT)
-			fail(r,
-			     "the kernel enforces policy generation %u, but %s has no such "
-			     "generation",
-			     policies->realised->revision.generation, policies->store.dir);
-		if (r < 0)
-			return r;
-		log_notice("policy generation %u is active in the kernel: the disk was out of date "
-			   "after a crash",
-			   policies->store.active);
-	}
-	store_end_interrupted(&policies->store);
 	if (!policies->store.active)
 		return 0;
 	r = store_load(&policies->store, policies->store.active, &bundle);
@@ -589,9 +565,8 @@ void policies_restore(struct policies *policies)
 	int r;
 
 	failure_forget();
-	r = store_open(&policies->store, policies->instance->state_dir);
-	/* A kernel that enforces a policy knows its number, even if the disk has lost it. */
-	if (r == 0 || (r == -EBADMSG && realised->revision.generation))
+	r = store_open(&policies->store, policies->instance, realised->revision.generation);
+	if (r == 0)
 		r = read_active_policy(policies);
 	realised->unreadable = r < 0;
 	if (r < 0)

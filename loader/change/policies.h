@@ -23,7 +23,6 @@ struct policies {
 	} retry;
 	/* The cluster's next generation, ready to be flipped to. */
 	struct {
-		struct new_generation new; /* number 0: none */
 		struct policy *policy;
 		char cause[64];
 		char object[POLICY_OBJECT_LEN];

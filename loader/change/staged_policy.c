@@ -2,18 +2,16 @@
 /* Runs a staged policy beside the active one, and reports where their verdicts differ. Also finds
  * the active flows that another policy would end. */
 #include <errno.h>
-#include <limits.h>
 #include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "api/model/bundle.h"
+#include "api/store/policies.h"
 #include "staged_policy.h"
 #include "addr.h"
-#include "file.h"
 #include "hash_table.h"
 #include "json.h"
 #include "loader/realise/staged_tables.h"
@@ -476,19 +474,13 @@ static int load_staged(struct realised *realised, const json_t *bundle, time_t s
 static int staged_policy_set(struct realised *realised, const json_t *bundle,
 			     struct policy_errors *errors)
 {
-	_cleanup_free_ char *text = NULL;
-	char path[PATH_MAX];
-	int r = load_staged(realised, bundle, time(NULL), errors);
+	const time_t now = time(NULL);
+	int r = load_staged(realised, bundle, now, errors);
 
 	if (r < 0)
 		return r;
 	staged_tables_forget(realised->object, NULL);
-	text = json_dumps(bundle, JSON_INDENT(1));
-	state_dir_path(realised->instance, STAGED_POLICY_FILE, path);
-	r = text ? file_replace(path, text, strlen(text)) : -ENOMEM;
-	if (r < 0)
-		return fail_errno(r, "%s", path);
-	return 0;
+	return saved_stage_write(realised->instance->db, bundle, now);
 }
 
 /* ---- Staging on all hosts -------------------------------------------------------------------- */
@@ -530,7 +522,6 @@ int staged_policy_finish(struct realised *realised, const struct stage_decision 
 
 int staged_policy_discard(struct realised *realised)
 {
-	char path[PATH_MAX];
 	int r;
 
 	if (!staged.policy)
@@ -540,9 +531,9 @@ int staged_policy_discard(struct realised *realised)
 		return r;
 	staged_tables_forget(realised->object, NULL);
 	forget_staged_policy();
-	if (unlink(state_dir_path(realised->instance, STAGED_POLICY_FILE, path)) < 0 &&
-	    errno != ENOENT)
-		return fail_errno(-errno, "%s", path);
+	r = saved_stage_delete(realised->instance->db);
+	if (r < 0)
+		return r;
 	return 1;
 }
 
@@ -550,13 +541,10 @@ int staged_policy_discard(struct realised *realised)
 static int resume_staged(struct realised *realised, struct policy_errors *errors)
 {
 	_cleanup_json_ json_t *bundle = NULL;
-	struct stat stat_of_file;
-	char path[PATH_MAX];
+	int64_t staged_at;
 
-	if (state_file_read(state_dir_path(realised->instance, STAGED_POLICY_FILE, path),
-			    &bundle) == 0 &&
-	    stat(path, &stat_of_file) == 0)
-		return load_staged(realised, bundle, stat_of_file.st_mtime, errors);
+	if (saved_stage_read(realised->instance->db, &bundle, &staged_at) == 0)
+		return load_staged(realised, bundle, staged_at, errors);
 	return staged_tables_end(realised);
 }
 

@@ -12,11 +12,10 @@ struct realised;
  * A staged policy runs beside the active one and decides nothing. The datapath checks each
  * packet that may begin a flow against both, and counts disagreements by peer and service; see
  * <dfw/staged_policy.h>. This module keeps the rules' names and some sample packets. The staged
- * policy is saved in policy/staged.json and survives a restart.
+ * policy is saved in state.db and survives a restart.
  */
 
 /* in the state directory: a bundle, see bundle.h */
-#define STAGED_POLICY_FILE "policy/staged.json"
 
 extern const struct listener listener_staged_policy; /* its part is a struct realised */
 

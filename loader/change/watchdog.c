@@ -203,7 +203,7 @@ static bool fence_dfwd(struct watchdog *watchdog)
 static int become_ready(struct watchdog *watchdog)
 {
 	char path[PATH_MAX];
-	int r = snapshot_update(&watchdog->snapshot, watchdog->instance, watchdog->generation);
+	int r = snapshot_update(&watchdog->snapshot, watchdog->instance);
 
 	if (r < 0)
 		return r;
@@ -234,11 +234,11 @@ bool watchdog_wait(struct watchdog *watchdog)
 		sleep_ms(POLL_MS);
 		if (!is_needed(watchdog))
 			return false;
-		snapshot_update(&watchdog->snapshot, watchdog->instance, watchdog->generation);
+		snapshot_update(&watchdog->snapshot, watchdog->instance);
 	}
 	wait_for_dfwd(watchdog);
 	if (!is_needed(watchdog) || !fence_dfwd(watchdog))
 		return false;
-	snapshot_update(&watchdog->snapshot, watchdog->instance, watchdog->generation);
+	snapshot_update(&watchdog->snapshot, watchdog->instance);
 	return true;
 }

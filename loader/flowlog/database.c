@@ -6,6 +6,7 @@
  * its host name or network prefix, then into one for all peers, then into one for all ports. So no
  * traffic can displace another day's.
  */
+#include "clock.h"
 #include "database.h"
 #include "db.h"
 #include "file.h"
@@ -21,6 +22,8 @@ static const char flow_db_schema[] =
 	"CREATE TABLE vports (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT, mac TEXT, tags TEXT,"
 	" last INTEGER, uuid BLOB, UNIQUE (name, mac, uuid));"
 	"CREATE TABLE recorded (id INTEGER PRIMARY KEY, since INTEGER, until INTEGER);"
+	"CREATE TABLE scan (id INTEGER PRIMARY KEY, until_ns INTEGER, events_lost INTEGER);"
+	"CREATE TABLE scanned_vports (slot INTEGER PRIMARY KEY, uuid BLOB, begun INTEGER);"
 	"CREATE TABLE periods (span INTEGER, start INTEGER, unanswered INTEGER, outside INTEGER,"
 	" inside INTEGER, PRIMARY KEY (span, start));"
 	"CREATE TABLE losses (span INTEGER, start INTEGER, reason INTEGER, count INTEGER,"
@@ -328,8 +331,22 @@ static int remove_old_periods(struct flow_db *database, bool expires)
 }
 
 /* All of a batch goes into the periods of the present, although its flows are a little older. */
+static void write_marks(struct db *db, const struct scan_marks *marks)
+{
+	db_run(db, "REPLACE INTO scan VALUES (1, ?, ?)", DB_INT(marks->until_ns),
+	       DB_INT(marks->events_lost));
+	db_run(db, "DELETE FROM scanned_vports");
+	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++) {
+		const struct scan_mark *mark = &marks->slots[slot];
+
+		if (mark->begun)
+			db_run(db, "INSERT INTO scanned_vports VALUES (?, ?, ?)", DB_INT(slot),
+			       DB_BLOB(mark->uuid, sizeof(mark->uuid)), DB_INT(mark->begun));
+	}
+}
+
 int flow_db_write(struct flow_db *database, struct batch *batch,
-		  const struct loss losses[NR_LOSSES], bool expires)
+		  const struct loss losses[NR_LOSSES], const struct scan_marks *marks, bool expires)
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};
 	bool any = batch->first;
@@ -346,6 +363,8 @@ int flow_db_write(struct flow_db *database, struct batch *batch,
 	if (r < 0)
 		return note_error(database, r);
 	write_recorded_range(database, database->now);
+	if (marks)
+		write_marks(database->db, marks);
 	for (size_t n = 0; any && n < ARRAY_SIZE(spans); n++) {
 		struct period period;
 
@@ -364,6 +383,43 @@ int flow_db_write(struct flow_db *database, struct batch *batch,
 }
 
 /* ---- Reading --------------------------------------------------------------------------------- */
+
+static struct scan_marks *read_marks(struct db *db)
+{
+	_cleanup_query_ struct db_query scan =
+		db_query(db, "SELECT until_ns, events_lost FROM scan");
+	_cleanup_query_ struct db_query vports =
+		db_query(db, "SELECT slot, uuid, begun FROM scanned_vports");
+	_cleanup_free_ struct scan_marks *marks = must_have(calloc(1, sizeof(*marks)));
+
+	if (!db_next(&scan))
+		return NULL;
+	marks->until_ns = (uint64_t)db_int(&scan, 0);
+	marks->events_lost = (uint64_t)db_int(&scan, 1);
+	while (db_next(&vports)) {
+		const uint64_t slot = (uint64_t)db_int(&vports, 0);
+
+		if (slot >= DFW_MAX_VPORTS)
+			return NULL;
+		db_copy_blob(&vports, 1, marks->slots[slot].uuid, sizeof(marks->slots[slot].uuid));
+		marks->slots[slot].begun = (uint64_t)db_int(&vports, 2);
+	}
+	if (vports.error < 0 || marks->until_ns > monotonic_ns())
+		return NULL;
+	return TAKE_PTR(marks);
+}
+
+struct scan_marks *flow_db_resume(const char *path, bool new_datapath)
+{
+	_cleanup_db_ struct db *db = NULL;
+
+	if (db_open(path, &flow_db_format, &db) < 0)
+		return NULL;
+	if (!new_datapath)
+		return read_marks(db);
+	db_run(db, "DELETE FROM scan");
+	return NULL;
+}
 
 struct logged_vport *flow_db_vport(struct flow_db *database, struct arena *arena, int64_t id)
 {

@@ -2,10 +2,10 @@
 #ifndef DFW_LOADER_DATABASE_H
 #define DFW_LOADER_DATABASE_H
 
-/* The flow log on disk, in SQLite. Only the helper thread calls these functions, so they do
+/* The flow log on disk, in SQLite. The helper thread calls these functions, so they do
  * not log. They return 0, or a negative errno of <db.h>, which they also leave in `error`. */
 
-#include "batch.h"
+#include "scan.h"
 
 #define FLOW_DB_FILE "flows.db" /* in the state directory */
 
@@ -40,10 +40,14 @@ int flow_db_open(struct flow_db *database);
 bool flow_db_is_damaged(const struct flow_db *database);
 /* Closes the file. A damaged one is put aside, so that the next one begins empty. */
 void flow_db_close(struct flow_db *database);
-/* Stores all of the batch and the losses, or nothing. With `expires` it also removes a period that
- * is too old. */
+/* Stores all of the batch, the losses and the marks, or nothing. Without `marks`, the previous ones
+ * stay. With `expires` it also removes a period that is too old. */
 int flow_db_write(struct flow_db *database, struct batch *batch,
-		  const struct loss losses[NR_LOSSES], bool expires);
+		  const struct loss losses[NR_LOSSES], const struct scan_marks *marks,
+		  bool expires);
+/* Returns the malloc'd marks in the existing file at `path`, or NULL. They refer to the datapath's
+ * counters, so they are deleted instead if that is new. */
+struct scan_marks *flow_db_resume(const char *path, bool new_datapath);
 /* Calls `lost` for the losses in the range of seconds. Then calls `each` for the aggregates with
  * flows in that range, until it returns false. */
 int flow_db_read(struct flow_db *database, int64_t since, int64_t until,

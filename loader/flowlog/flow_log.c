@@ -28,8 +28,6 @@
 #define EARLY_AGGREGATES 32768		  /* so many aggregates are written before their time */
 #define CLOSE_MS	 3000
 #define MAX_UNTRUSTED	 4
-/* In the run directory: the scan_marks up to which the flows are on disk. */
-#define STORED_FILE "flows.stored"
 
 struct flow_log_query {
 	struct flow_log_request request;
@@ -57,7 +55,6 @@ struct flow_log_job {
 	int64_t fresh[NR_LOSSES];      /* the counts that the job itself has added */
 	int64_t batch_began;
 	char trouble[256];
-	char stored_path[PATH_MAX];
 	struct scan_marks *marks; /* NULL: the batch ends within a scan */
 	struct cluster_copy cluster;
 	struct flow_log_query *queries[MAX_QUERIES];
@@ -139,11 +136,13 @@ static void *run_job(void *data)
 {
 	struct flow_log_job *job = data;
 	struct flow_db *database = &job->database;
-	const bool idle = job_is_empty(job) && (!job->expires || access(database->path, F_OK));
+	const bool needs_upkeep = (job->expires || job->marks) && access(database->path, F_OK) == 0;
+	const bool idle = job_is_empty(job) && !needs_upkeep;
 
 	setpriority(PRIO_PROCESS, 0, 10); /* Linux sets it for this thread alone. */
-	job->wrote = !idle && open_job_database(job) == 0 &&
-		     flow_db_write(database, job->batch, job->losses, job->expires) == 0;
+	job->wrote =
+		!idle && open_job_database(job) == 0 &&
+		flow_db_write(database, job->batch, job->losses, job->marks, job->expires) == 0;
 	job->stored = idle || job->wrote;
 	if (job->stored) {
 		memset(job->losses, 0, sizeof(job->losses));
@@ -153,8 +152,6 @@ static void *run_job(void *data)
 		give_database_up(job, job->trouble);
 		count_unwritten(job);
 	}
-	if (job->stored && job->marks)
-		file_replace(job->stored_path, job->marks, SCAN_MARKS_BYTES(job->marks->nr));
 	for (size_t i = 0; i < job->nr_queries; i++) {
 		struct flow_log_query *query = job->queries[i];
 
@@ -244,7 +241,6 @@ static void begin_job(struct flow_log *log)
 		job->marks = scan_mark(&log->scan);
 	if (job->marks)
 		job->marks->events_lost = log->events_lost;
-	run_dir_path(instance, STORED_FILE, job->stored_path);
 	state_dir_path(instance, FLOW_DB_FILE, job->database.path);
 	job->database.days = instance->config.history_days;
 	job->database.max_bytes = (int64_t)instance->config.history_size << 20;
@@ -458,24 +454,6 @@ void flow_log_send_replies(struct flow_log *log)
 
 /* ---- The listener ---------------------------------------------------------------------------- */
 
-/* Returns the malloc'd marks of the previous dfwd, or NULL. */
-static struct scan_marks *read_marks(const struct instance *instance)
-{
-	const struct scan_marks *marks;
-	char path[PATH_MAX], *data;
-	size_t bytes;
-
-	if (file_read(run_dir_path(instance, STORED_FILE, path), SCAN_MARKS_BYTES(DFW_MAX_VPORTS),
-		      &data, &bytes) < 0)
-		return NULL;
-	marks = (void *)data;
-	if (bytes >= sizeof(*marks) && marks->nr <= DFW_MAX_VPORTS &&
-	    bytes == SCAN_MARKS_BYTES(marks->nr) && marks->until_ns <= monotonic_ns())
-		return (void *)data;
-	free(data);
-	return NULL;
-}
-
 /* Continues where the previous dfwd has stopped. The datapath's counters tell how many flows were
  * missed meanwhile. After a long pause, or with new counters, the whole time is a gap. */
 static void resume_flow_log(struct flow_log *log, const struct scan_marks *marks, int64_t wall)
@@ -497,17 +475,20 @@ static int open_flow_log(void *part)
 	const struct instance *instance = instance_of(log);
 	const uint64_t now = monotonic_ns();
 	const int64_t wall = time(NULL);
+	const struct object *object = log->scan.realised->object;
 	char path[PATH_MAX];
+	const bool exists = access(state_dir_path(instance, FLOW_DB_FILE, path), F_OK) == 0;
 
 	log->scan.batch = calloc(1, sizeof(*log->scan.batch));
 	if (!log->scan.batch)
 		return fail(-ENOMEM, "no memory for the flow log");
 	log->batch_began = log->written = wall;
 	log->events_lost = log->scan.realised->events->losses;
-	log->scan.marks = read_marks(instance);
+	if (exists)
+		log->scan.marks = flow_db_resume(path, !object->reopened && !object->joins);
 	if (log->scan.marks)
 		resume_flow_log(log, log->scan.marks, wall);
-	else if (access(state_dir_path(instance, FLOW_DB_FILE, path), F_OK) == 0)
+	else if (exists)
 		count_loss(log, LOSS_AWAY, (struct loss){1, 0, wall});
 	log->scan.batch->salt = hash_mix(now);
 	log->scan.slot = DFW_MAX_VPORTS;

@@ -7,6 +7,7 @@
 #include "api/model/policy_members.h"
 #include "api/ops/instance.h"
 #include "api/pins/view.h"
+#include "api/store/policies.h"
 #include "json.h"
 #include "query.h"
 
@@ -485,6 +486,20 @@ static int compare_answer_lines(const void *a, const void *b)
 	return COMPARE(y->flows, x->flows);
 }
 
+static int read_bundle(const struct cluster_copy *cluster, json_t **bundle)
+{
+	struct db_format format = state_db_format;
+	_cleanup_db_ struct db *db = NULL;
+	char path[PATH_MAX];
+	int r;
+
+	format.bulk = true; /* this thread must not log */
+	r = db_open_readonly(state_path(cluster->instance, STATE_DB_FILE, path), &format, &db);
+	if (r < 0)
+		return r;
+	return saved_policy_read(db, cluster->generation, bundle);
+}
+
 /* Reads the active policy for its groups. The rules' times are not resolved: that would switch the
  * time zone of the process while dfwd's main thread uses it. */
 static void read_policy_of_groups(struct answering *a)
@@ -492,10 +507,8 @@ static void read_policy_of_groups(struct answering *a)
 	struct cluster_copy *cluster = a->cluster;
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_json_ json_t *bundle = NULL;
-	char file[32];
 
-	snprintf(file, sizeof(file), "policy/%u.json", cluster->generation);
-	if (!cluster->policy && state_json(cluster->instance, file, &bundle) == 0)
+	if (!cluster->policy && read_bundle(cluster, &bundle) == 0)
 		bundle_parse_texts(bundle_meant(bundle), &cluster->policy, &errors);
 	for (size_t i = 0; i < cluster->members.nr; i++) {
 		struct policy_member member = cluster->members.items[i].member;

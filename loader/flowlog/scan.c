@@ -268,7 +268,7 @@ static struct scanned_vport *scanned_of(struct scan *scan, uint32_t slot)
 					  .made_ns = vport->made_ns,
 					  .since_ns = scan->since_ns,
 					  .has_counters = vport->made_ns > scan->since_ns || marks};
-	if (marks && !vport->made_ns && slot < marks->nr &&
+	if (marks && !vport->made_ns &&
 	    memcmp(marks->slots[slot].uuid, vport->spec->uuid, sizeof(vport->spec->uuid)) == 0)
 		scanned->begun = marks->slots[slot].begun;
 	return scanned;
@@ -546,17 +546,12 @@ void scan_leave_batch(struct scan *scan)
 
 struct scan_marks *scan_mark(const struct scan *scan)
 {
-	struct scan_marks *marks;
-	uint32_t nr = DFW_MAX_VPORTS;
+	struct scan_marks *marks = calloc(1, sizeof(*marks));
 
-	while (nr && !(scan->vports[nr - 1] && scan->vports[nr - 1]->begun))
-		nr--;
-	marks = calloc(1, SCAN_MARKS_BYTES(nr));
 	if (!marks)
 		return NULL;
 	marks->until_ns = scan->until_ns;
-	marks->nr = nr;
-	for (uint32_t slot = 0; slot < nr; slot++) {
+	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++) {
 		const struct vport *vport = scan->realised->vports->slots[slot];
 		const struct scanned_vport *scanned = scan->vports[slot];
 

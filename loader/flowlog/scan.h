@@ -13,18 +13,17 @@
 #include "api/pins/flow_table.h"
 #include "batch.h"
 
-/* Where a scan has ended. It is saved in this layout, so that the next dfwd can continue there. */
+struct event_view;
+
+/* Where a scan has ended. It is saved with the flows, so that the next dfwd can continue there. */
 struct scan_marks {
 	uint64_t until_ns;
 	uint64_t events_lost; /* the datapath's count */
-	uint64_t nr;
 	struct scan_mark {
 		uint8_t uuid[16];
 		uint64_t begun; /* the datapath's count of the flows before `until_ns` */
-	} slots[];		/* all other vports have had no flow */
+	} slots[DFW_MAX_VPORTS];
 };
-
-#define SCAN_MARKS_BYTES(nr) (sizeof(struct scan_marks) + (nr) * sizeof(struct scan_mark))
 
 struct scan {
 	const struct realised *realised;

@@ -43,6 +43,8 @@ struct realised {
 	} changes;
 	int64_t booted; /* the time of boot by the clock, as groups_time() saw it last */
 	struct group_members members;	       /* added to groups at run time */
+	bool members_unsynced;		       /* a power failure would undo their last changes */
+	bool members_unsaved;		       /* the database lacks a change of them */
 	struct listed lists;		       /* the whole addresses among them */
 	bool trim;			       /* a long list has used memory */
 	char policy_object[POLICY_OBJECT_LEN]; /* the policy's name in the cluster, or "" */

@@ -172,9 +172,8 @@ static void save_lists(struct dfwd *d)
 
 static void tell_audited(struct dfwd *d)
 {
-	_cleanup_json_ json_t *entries = TAKE_PTR(d->cluster.audited);
-
-	send_notice(d, &operation_link_audited, &(struct audit_batch){entries}, NULL, 0);
+	send_notice(d, &operation_link_audited, &d->cluster.audited.batch, NULL, 0);
+	audit_backlog_drop(&d->cluster.audited, SIZE_MAX);
 }
 
 void cluster_link_turn(struct dfwd *d)
@@ -189,7 +188,7 @@ void cluster_link_turn(struct dfwd *d)
 	if (d->cluster.link.fd >= 0 &&
 	    (vports->news.all || vports->news.untold.nr || vports->news.gone))
 		tell_vports(d);
-	if (d->cluster.link.fd >= 0 && d->cluster.audited)
+	if (d->cluster.link.fd >= 0 && d->cluster.audited.batch.entries.nr)
 		tell_audited(d);
 	slot_set_foreach (&vports->news.untold, slot)
 		slot_set_put(&d->cluster.held, slot, true);
@@ -216,7 +215,7 @@ void cluster_link_close(struct dfwd *d)
 	if (!d->instance.detached && d->cluster.remote_file.changes)
 		remote_file_save(&d->cluster.remote_file, &d->realised.remote,
 				 d->instance.state_dir, true);
-	json_decref(TAKE_PTR(d->cluster.audited));
+	audit_backlog_drop(&d->cluster.audited, SIZE_MAX);
 	sync_link_close(&d->cluster.link);
 }
 

@@ -4,6 +4,7 @@
 
 #include <stdint.h>
 
+#include "api/control/audit_log.h"
 #include "api/control/sync_link.h"
 #include "api/model/remote_file.h"
 #include "loader/state/slot_set.h"
@@ -20,9 +21,9 @@ struct cluster_link {
 	uint64_t save_ns;
 	struct slot_set held; /* the vports that may be held */
 	struct remote_file remote_file;
-	json_t *audited;       /* changes that dfwsyncd has not got yet: an array, or NULL */
-	bool watches_capacity; /* packets wait until the socket takes more */
-	bool refused;	       /* a failure to connect has been logged */
+	struct audit_backlog audited; /* changes that dfwsyncd has not got yet */
+	bool watches_capacity;	      /* packets wait until the socket takes more */
+	bool refused;		      /* a failure to connect has been logged */
 };
 
 void cluster_link_close(struct dfwd *d);

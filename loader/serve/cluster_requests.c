@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the operations that dfwsyncd asks of dfwd on their link; see api/ops/link.h. */
-#include "api/control/audit_log.h"
 #include "api/ops/link.h"
 #include "clock.h"
 #include "dfwd.h"
@@ -62,7 +61,7 @@ static int save_policy(const struct dfwd_request *request, struct arena *arena,
 
 	(void)arena, (void)result;
 	if (!generation || generation == d->policies.store.active ||
-	    generation == d->policies.prepared.new.number)
+	    generation == d->policies.store.prepared)
 		return fail(-EBUSY, "generation %u is in use", generation);
 	return store_save(&d->policies.store, generation, arguments->bundle);
 }
@@ -205,20 +204,6 @@ static int end_recovery(const struct dfwd_request *request, struct arena *arena,
 	return run_recovery_end(&request->d->editor, arguments);
 }
 DFWD_SERVES(link_recovery_end, end_recovery);
-
-static int append_audit(const struct dfwd_request *request, struct arena *arena,
-			const struct audit_batch *arguments, struct empty *result)
-{
-	struct dfwd *d = request->d;
-	json_t *entry;
-	size_t i;
-
-	(void)arena, (void)result;
-	json_array_foreach (arguments->entries, i, entry)
-		audit_record(d->instance.name, entry, &d->cluster.audited);
-	return 0;
-}
-DFWD_SERVES(link_audit, append_audit);
 
 static int answer_ping(const struct dfwd_request *request, struct arena *arena,
 		       const struct empty *arguments, struct empty *result)

@@ -6,11 +6,13 @@
 #include <time.h>
 
 #include "api/control/error_code.h"
+#include "api/ops/link.h"
 #include "api/ops/membership_check.h"
 #include "api/ops/audit.h"
 #include "api/ops/tokens.h"
 #include "api/ops/status_records.h"
 #include "api/ops/operation.h"
+#include "api/store/tokens.h"
 #include "cluster_link.h"
 #include "commands.h"
 #include "api/control/audit_log.h"
@@ -48,25 +50,28 @@
 #define LEAVE_MS      200 /* how long a last reply has to get out */
 #define SERVE_AT_ONCE 16  /* requests, before other things have their turn */
 
-/* ---- audit-keep ------------------------------------------------------------------------------ */
+/* ---- audit-add, audit-keep ------------------------------------------------------------------- */
+
+static int add_audit_entries(const struct dfwd_request *request, struct arena *arena,
+			     const struct audit_batch *batch, struct empty *result)
+{
+	(void)arena, (void)result;
+	list_for_each (entry, &batch->entries)
+		audit_record(request->d->instance.db, entry, &request->d->cluster.audited);
+	return 0;
+}
+DFWD_SERVES(audit_add, add_audit_entries);
+DFWD_SERVES(link_audit, add_audit_entries);
 
 static int keep_audit_copy(const struct dfwd_request *request, struct arena *arena,
-			   const struct audit_copy *copy, struct empty *result)
+			   const struct audit_batch *batch, struct empty *result)
 {
 	const char *sender = request->reply->from;
-	const char *log;
 
-	(void)result;
-	if (!sender || strchr(sender, '/'))
+	(void)arena, (void)result;
+	if (!sender || !sender[0])
 		return fail(-EINVAL, "only another host leaves a copy of its audit log");
-	log = arena_printf(arena, AUDIT_COPY "%s", sender);
-	list_for_each (entry, &copy->entries) {
-		_cleanup_json_ json_t *line = record_encode(audit_entry, entry);
-
-		if (audit_append_to(request->d->instance.name, log, line) < 0)
-			return fail(-EIO, "cannot write the copy of the audit log");
-	}
-	return 0;
+	return saved_audit_append_copies(request->d->instance.db, sender, &batch->entries);
 }
 DFWD_SERVES(audit_keep, keep_audit_copy);
 
@@ -75,12 +80,13 @@ DFWD_SERVES(audit_keep, keep_audit_copy);
 /* Stores a lone host's token, or removes it if `token` is NULL. */
 static int change_token(struct dfwd *d, const char *id, const struct stored_token *token)
 {
-	char path[PATH_MAX];
 	int r = refuse_in_cluster(d);
 
 	if (r < 0)
 		return r;
-	return tokens_file_change(state_dir_path(&d->instance, TOKENS_FILE, path), id, token);
+	if (token)
+		return saved_token_add(d->instance.db, id, token);
+	return saved_token_delete(d->instance.db, id);
 }
 
 static int store_token(const struct dfwd_request *request, struct arena *arena,
@@ -240,12 +246,11 @@ static int run_call(struct control_call *call)
 	return 0;
 }
 
-static void audit_write(void *daemon, json_t *entry, const json_t *reply)
+static void audit_write(void *daemon, const struct audit_entry *entry)
 {
 	struct dfwd *d = daemon;
 
-	if (audit_end(entry, reply))
-		audit_record(d->instance.name, entry, &d->cluster.audited);
+	audit_record(d->instance.db, entry, &d->cluster.audited);
 }
 
 /* ---- Who may ask for what -------------------------------------------------------------------- */

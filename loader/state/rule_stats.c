@@ -1,21 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the hits of rules beyond the removal of a vport, and beyond a reboot. */
 #include <errno.h>
-#include <inttypes.h>
-#include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include "file.h"
-#include "api/model/rule_hits.h"
+#include "api/store/rule_hits.h"
 #include "hash_table.h"
 #include "loader/kernel/maps.h"
 #include "log.h"
 #include "vports.h"
 #include "rule_stats.h"
-#include "api/model/state_file.h"
 #include "api/pins/view.h"
 #include "api/pins/view_pins.h"
 
@@ -30,6 +25,7 @@ struct stats_entry {
 	struct hit_counts now;	  /* the kernel's counts in the last round; a reboot clears them */
 	struct hit_counts coming; /* sum of the current round */
 	bool wanted;		  /* see forget_previous() */
+	bool saved;		  /* the database has these values */
 };
 
 static struct {
@@ -41,7 +37,8 @@ static struct {
 	size_t capacity;
 	size_t next;	    /* index of the next vport to read */
 	unsigned int pause; /* seconds until the next round */
-	bool unsaved;
+	bool unsaved;	    /* the next tick must save */
+	bool pruned;	    /* the database has rules that were forgotten */
 } stats;
 
 static int64_t now_ms(void)
@@ -78,50 +75,44 @@ static void subtract_count(uint64_t *from, uint64_t number)
 	*from -= MIN(number, *from);
 }
 
-/* ---- The file -------------------------------------------------------------------------------- */
-
-/* Writes nothing if nothing has been counted. */
-static void write_counts(FILE *file, const char *name, const struct hit_counts *counts)
+/* Writes the entries that have changed. */
+static int write_changes(struct db *db)
 {
-	if (counts->packets || counts->last_hit)
-		fprintf(file,
-			",\"%s\":{\"packets\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"flows\":%" PRIu64
-			",\"last_hit\":%" PRId64 "}",
-			name, counts->packets, counts->bytes, counts->flows, counts->last_hit);
-}
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int r = db_begin(db, DB_NO_SYNC, &transaction);
 
-static void write_stats(FILE *file)
-{
-	fputs("{\"rules\":[", file);
-	for (size_t i = 0; i < stats.nr; i++) {
-		const struct stats_entry *entry = &stats.items[i];
+	if (r < 0)
+		return r;
+	if (stats.pruned)
+		saved_hits_clear(db);
+	list_for_each (entry, &stats) {
+		const struct stored_hits hits = {
+			.id = entry->rule.rule,
+			.direction = entry->rule.direction,
+			.action = entry->action,
+			.since = entry->since,
+			.gone = entry->gone,
+			.now = entry->now,
+		};
 
-		fprintf(file, "%s{\"id\":%u,\"direction\":\"%s\",\"action\":%u,\"since\":%" PRId64,
-			i ? "," : "", entry->rule.rule, direction_name(entry->rule.direction),
-			entry->action, entry->since);
-		write_counts(file, "gone", &entry->gone);
-		write_counts(file, "now", &entry->now);
-		fputc('}', file);
+		if (!entry->saved || stats.pruned)
+			saved_hits_write(db, &hits);
 	}
-	fputs("]}", file);
+	return db_commit(&transaction);
 }
 
-/* Each removal of a vport saves the file. jansson would take ten times as long to write it. */
 static void save(const struct instance *instance)
 {
-	_cleanup_free_ char *text = NULL;
-	char path[PATH_MAX];
-	size_t bytes;
-	FILE *file = open_memstream(&text, &bytes);
-	int r;
+	int r = write_changes(instance->db);
 
-	if (file)
-		write_stats(file);
-	state_dir_path(instance, CONTROL_RULE_HITS_FILE, path);
-	r = file && fclose(file) == 0 ? file_replace(path, text, bytes) : -ENOMEM;
-	if (r < 0)
-		log_errno(r, "%s: the hits of rules are not kept", path);
 	stats.unsaved = false;
+	if (r < 0) {
+		log_errno(r, "the hits of rules are not kept");
+		return;
+	}
+	stats.pruned = false;
+	list_for_each (entry, &stats)
+		entry->saved = true;
 }
 
 /* ---- The vports ------------------------------------------------------------------------------ */
@@ -181,6 +172,8 @@ static void take_in_round(struct stats_entry *entry, const struct hit_counts *co
 
 static void take_for_good(struct stats_entry *entry, const struct hit_counts *counts)
 {
+	if (counts->packets || counts->flows || counts->last_hit)
+		entry->saved = false;
 	add_counts(&entry->gone, counts);
 	subtract_count(&entry->now.packets, counts->packets);
 	subtract_count(&entry->now.bytes, counts->bytes);
@@ -226,6 +219,7 @@ static void forget_previous(void)
 		stats.items[number] = *entry;
 	}
 	stats.nr = stats.index.nr;
+	stats.pruned = true;
 }
 
 static void end_round(const struct instance *instance, const struct policy *policy)
@@ -237,8 +231,11 @@ static void end_round(const struct instance *instance, const struct policy *poli
 		forget_previous();
 		want_rules(policy);
 	}
-	for (size_t i = 0; i < stats.nr; i++)
-		stats.items[i].now = stats.items[i].coming;
+	list_for_each (entry, &stats) {
+		if (entry->now.packets != entry->coming.packets)
+			entry->saved = false;
+		entry->now = entry->coming;
+	}
 	save(instance);
 	begin_round();
 }
@@ -265,6 +262,7 @@ void rule_stats_follow(const struct vports *vports, const struct policy *policy)
 			*entry = (struct stats_entry){.rule = entry->rule, .since = now_ms()};
 		}
 		entry->action = action;
+		entry->saved = false;
 		stats.unsaved = true;
 	}
 	for (size_t i = 0; nr && i < vports->nr; i++) {
@@ -312,16 +310,12 @@ void rule_stats_tick(const struct vports *vports, const struct policy *policy)
 
 void rule_stats_open(const struct vports *vports)
 {
-	_cleanup_json_ json_t *json = NULL;
-	char path[PATH_MAX];
 	_cleanup_arena_ struct arena arena = {};
-	struct rule_hits_file file;
+	struct stored_hits_list saved;
 
 	stats.open = true;
-	state_file_read(state_dir_path(vports->instance, CONTROL_RULE_HITS_FILE, path), &json);
-	if (record_decode(rule_hits_file, json, &arena, &file) < 0)
-		log_warning("%s is damaged: the hits of rules begin anew", path);
-	list_for_each (stored, &file.rules) {
+	saved_hits_read(vports->instance->db, &arena, &saved);
+	list_for_each (stored, &saved) {
 		const struct dfw_rule_total_key key = {
 			.rule = stored->id,
 			.direction = stored->direction,
@@ -334,10 +328,12 @@ void rule_stats_open(const struct vports *vports)
 		entry->since = stored->since;
 		entry->gone = stored->gone;
 		entry->now = stored->now;
+		entry->saved = true;
 		/* The kernel's counts have restarted from zero. */
 		if (!vports->object->reopened && !vports->object->took_over) {
 			add_counts(&entry->gone, &entry->now);
 			entry->now = (struct hit_counts){};
+			entry->saved = false;
 			stats.unsaved = true;
 		}
 	}

@@ -5,21 +5,19 @@
 #include <string.h>
 
 #include "api/store/state_db.h"
-#include "api/model/group_members.h"
 #include "api/model/remote_file.h"
 #include "api/model/state_file.h"
 #include "file.h"
 #include "snapshot.h"
 #include "vports.h"
 
-/* Every file but the policy whose content decides verdicts. */
+/* Every file whose content decides verdicts. */
 static const char *const state_files[] = {
 	VPORTS_FILE,
 	REMOTE_VPORTS_FILE,
 	REMOTE_VPORTS_JOURNAL,
-	GROUP_MEMBERS_FILE,
 };
-_Static_assert(ARRAY_SIZE(state_files) < SNAPSHOT_FILES_MAX, "the policy needs a slot, too");
+_Static_assert(ARRAY_SIZE(state_files) < SNAPSHOT_FILES_MAX, "each file needs a slot");
 
 static bool is_unchanged(const struct stat *before, const struct stat *now)
 {
@@ -130,11 +128,10 @@ void snapshot_close(struct snapshot *snapshot)
 	db_close(&snapshot->db);
 }
 
-int snapshot_update(struct snapshot *snapshot, const struct instance *instance, uint32_t generation)
+int snapshot_update(struct snapshot *snapshot, const struct instance *instance)
 {
 	const bool first = !snapshot->files[0].name[0];
-	char policy[32];
-	int result;
+	int result = 0;
 
 	update_config(snapshot, instance, first);
 	if (first) {
@@ -144,10 +141,8 @@ int snapshot_update(struct snapshot *snapshot, const struct instance *instance, 
 	} else {
 		update_copy(snapshot);
 	}
-	snprintf(policy, sizeof(policy), "policy/%u.json", generation);
-	result = update_file(&snapshot->files[0], instance, policy);
 	for (size_t i = 0; i < ARRAY_SIZE(state_files); i++) {
-		const int r = update_file(&snapshot->files[i + 1], instance, state_files[i]);
+		const int r = update_file(&snapshot->files[i], instance, state_files[i]);
 
 		if (r < 0)
 			result = r;
@@ -160,9 +155,8 @@ int snapshot_write(const struct snapshot *snapshot, const char *directory)
 	char path[PATH_MAX];
 	int r = directory_remove(directory);
 
-	snprintf(path, sizeof(path), "%s/policy", directory);
 	if (r == 0)
-		r = directory_make(path, 0700);
+		r = directory_make(directory, 0700);
 	for (size_t i = 0; i < SNAPSHOT_FILES_MAX && r == 0; i++) {
 		const struct snapshot_file *file = &snapshot->files[i];
 

@@ -40,8 +40,7 @@ struct snapshot {
 /* Reads the files that have changed since the last call. If it is called every second, it does not
  * wait for a stalled disk: the inodes stay cached, and a file that was just written is in the page
  * cache. A file that cannot be read keeps its previous copy. Returns 0 or a negative errno. */
-int snapshot_update(struct snapshot *snapshot, const struct instance *instance,
-		    uint32_t generation);
+int snapshot_update(struct snapshot *snapshot, const struct instance *instance);
 
 /* Writes the files as a new state directory. Returns 0 or a negative errno. */
 int snapshot_write(const struct snapshot *snapshot, const char *directory);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Fuzzes the readers of the audit log. The input is a file of the log. Each of its entries is also
- * a request and a reply, whose record must be one line that reads back. The entries are then joined
+ * Fuzzes the readers of the audit log. The input has an entry on each line. Each entry is also
+ * a request and a reply, whose record must read back. The entries are then joined
  * as the answers of two hosts, and each is tried as a whole answer too.
  */
 #include <stdint.h>
@@ -13,21 +13,32 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static int collect_entry(json_t *entry, void *entries)
+static void collect_entries(const char *text, size_t size, json_t *entries)
 {
-	return json_array_append(entries, entry);
+	for (size_t at = 0, length; at < size; at += length + 1) {
+		const char *end = memchr(text + at, '\n', size - at);
+
+		length = end ? (size_t)(end - text) - at : size - at;
+		json_array_append_new(entries, json_loadb(text + at, length, JSON_ALLOW_NUL, NULL));
+	}
 }
 
-static void record_again(const json_t *request)
+static void record_again(const json_t *message)
 {
-	_cleanup_json_ json_t *entry = audit_begin("fuzz", request), *again = json_array();
-	_cleanup_free_ char *line = NULL;
+	_cleanup_audit_ struct audited_request audited = {};
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *json = NULL;
+	struct rpc_request request;
+	struct audit_entry again;
+	struct rpc_reply reply;
 
-	if (!audit_end(entry, request))
-		return;
-	line = json_dumps(entry, JSON_COMPACT);
-	if (!line || audit_lines(line, strlen(line), collect_entry, again) ||
-	    json_array_size(again) != 1)
+	record_decode(rpc_request, message, &arena, &request);
+	record_decode(rpc_reply, message, &arena, &reply);
+	request.arguments = json_object_get(message, "arguments");
+	audited = audit_begin("fuzz", &request);
+	audit_end(&audited, &reply);
+	json = record_encode(audit_entry, &audited.entry);
+	if (record_decode(audit_entry, json, &arena, &again) < 0)
 		abort();
 }
 
@@ -53,7 +64,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	size_t i;
 
 	log_set_level(LOG_CRIT);
-	audit_lines((const char *)data, size, collect_entry, entries);
+	collect_entries((const char *)data, size, entries);
 	answers.items = arena_new(&arena, struct host_audit_answer, json_array_size(entries) + 2);
 	answers.items[answers.nr++] = answer_of(&arena, "a", all);
 	answers.items[answers.nr++] = answer_of(&arena, "b", all);

@@ -37,10 +37,10 @@ static int run(struct control_call *call)
 	return 0;
 }
 
-static void audit(void *daemon, json_t *entry, const json_t *reply)
+static void audit(void *daemon, const struct audit_entry *entry)
 {
 	(void)daemon;
-	audit_end(entry, reply);
+	audit_tell(entry);
 }
 
 static void check_reply(const struct rpc_reply *reply)

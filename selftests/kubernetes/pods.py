@@ -17,6 +17,7 @@ import socket
 import ssl
 import statistics
 import struct
+import sqlite3
 import subprocess
 import sys
 import time
@@ -728,19 +729,23 @@ def a_label_costs_no_new_policy_in_a_cluster_of_any_size():
         for name, (change, on_sides) in changes.items():
             generation, before = ctl("status")["generation"], work()
             for n in range(8):
-                written = os.lstat(active).st_mtime_ns
+                written = active()
                 change(n)
                 time.sleep(0.5)
                 # A slow follower would take two changes as one.
-                until(lambda: side not in on_sides or os.lstat(active).st_mtime_ns != written,
+                until(lambda: side not in on_sides or active() != written,
                       name)
             spent.setdefault(name, {}).setdefault(side, []).append(
                 [(now - then) / 8 for then, now in zip(before, work())])
             holds(verdicts())
             assert (ctl("status")["generation"] > generation) == (side in on_sides), (name, side)
 
+    def active():
+        return saved.execute("SELECT serial FROM revisions ORDER BY state DESC LIMIT 1").fetchall()
+
     rule = {"from": [{"podSelector": {"matchLabels": {"app": "a"}}}]}
-    ports, spent, active = iter(range(1000, 2000)), {}, "/var/lib/dfw/default/policy/active"
+    ports, spent = iter(range(1000, 2000)), {}
+    saved = sqlite3.connect("file:/var/lib/dfw/default/state.db?mode=ro", uri=True)
     alone, far, here = "alone", "beside 1,000 pods and policies of other nodes", "with these here"
     # Each change has the sides on which it costs a generation.
     changes = {"nothing": (lambda n: None, []),

@@ -148,8 +148,9 @@ it "while the policy's writer is away the rules wait, and then follow" writer_aw
 
 takes_over() {
     BEFORE=$(($(generation_of a) - 4))
-    WRITER=$(ctl_on a -j policy history | jq -r 'map(select(.active))[0].generation' |
-        xargs -I N sed -n 's/.*this file, on host \([ab]\).*/\1/p' "${HOST_STATE[a]}/policy/N.json")
+    WRITER=$(sqlite3 -readonly "${HOST_STATE[a]}/state.db" \
+        'SELECT files FROM revisions, policy_texts ON id = texts ORDER BY serial DESC LIMIT 1' |
+        sed -n 's/.*this file, on host \([ab]\).*/\1/p')
     OTHER=$(tr ab ba <<<"$WRITER")
     cp -r "$PVE" "$TMP/old" && pid_end "${FOLLOWERS[$WRITER]}" KILL && rules 7005 &&
         has_port a 7005 && generations $((BEFORE + 5)) &&

@@ -26,7 +26,7 @@ new_disk() {
         knows a "ann kept" && runs a token revoke ann
 }
 it "on a new disk it has the tokens of the backup" new_disk
-founds() { cluster_init a && knows a kept && [[ ! -e ${HOST_STATE[a]}/tokens.json ]]; }
+founds() { cluster_init a && knows a kept; }
 must "it takes the token into its new cluster" founds
 it "a member's restore keeps the present tokens, without another host's help" goes_back bob
 

@@ -11,6 +11,7 @@ import os
 import re
 import signal
 import socket
+import sqlite3
 import ssl
 import subprocess
 import sys
@@ -657,11 +658,9 @@ if os.environ.get("DFW_API_SLOW"):
             monitors = children(PID)
             with open("/proc/locks", encoding="ascii") as file:
                 return sum("->" in line and line.split()[5] in monitors for line in file)
-        tokens = f"/var/lib/dfw/{INSTANCE}/tokens.json"
-        os.link(tokens, f"{tokens}.valid")
-        ctl("token", "revoke", "tu")
-        os.rename(tokens, f"{tokens}.revoked")
-        os.rename(f"{tokens}.valid", tokens)
+        # While this holds the write lock, dfwd cannot be stopped within a transaction.
+        state = sqlite3.connect(f"/var/lib/dfw/{INSTANCE}/state.db", timeout=60)
+        state.execute("DELETE FROM tokens WHERE id = ?", (token.split("_")[1],))
         os.kill(dfwd, signal.SIGSTOP)
         try:
             for n, link in enumerate(links):
@@ -669,8 +668,9 @@ if os.environ.get("DFW_API_SLOW"):
                              json.dumps({"rule": f"drop service tcp {n + 1}", "tier": "rest"}),
                              {"Authorization": f"Bearer {token}"})
             eventually(lambda: same(waiting(), 4))
-            os.rename(f"{tokens}.revoked", tokens)
+            state.commit()
         finally:
+            state.close()
             os.kill(dfwd, signal.SIGCONT)
         same(sorted(link.getresponse().status for link in links), [200] + [401] * 4)
 

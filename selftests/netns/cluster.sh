@@ -306,7 +306,8 @@ staged_twice() {
     ctl_on a policy stage "$TMP/other.dfw" >/dev/null 2>&1
     wait "$first"
     for host in a b c; do
-        sha256sum <"${HOST_STATE[$host]}/policy/staged.json" 2>/dev/null || echo none
+        sqlite3 -readonly "${HOST_STATE[$host]}/state.db" 'SELECT bundle FROM staged_policy' |
+            sha256sum
     done | uniq >"$TMP/same"
     (($(wc -l <"$TMP/same") == 1)) || because "$(cat "$TMP/same")"
 }

@@ -92,34 +92,34 @@ vports_shut() {
 }
 it "uplinks.json at boot: only the devices of vports and patterns are blocked" \
     vports_shut junk uplinks.json
-# policy_damaged FILE
+damage_policy() { sqlite3 "$STATE/state.db" "UPDATE policy_texts SET files = '?' || files"; }
 policy_damaged() {
-    reboot && junk "$STATE/$1" && dfwd_start -c "$CONFIG" && not ctl status >"$TMP/out" 2>&1 &&
-        grep -q "$1" "$TMP/out" && closed "$WIRE" "${VM_IP[1]}" 7000 && are_shut 1 3 && is_open 2 &&
-        cp "$TMP/good/$1" "$STATE/$1" && until_true 30 ctl status >/dev/null && works
+    reboot && damage_policy && dfwd_start -c "$CONFIG" && not ctl status >"$TMP/out" 2>&1 &&
+        grep -q state.db "$TMP/out" && closed "$WIRE" "${VM_IP[1]}" 7000 && are_shut 1 3 &&
+        is_open 2 && sqlite3 -cmd '.timeout 30000' "$STATE/state.db" \
+        'UPDATE policy_texts SET files = substr(files, 2)' &&
+        until_true 30 ctl status >/dev/null && works
 }
-for file in policy/active policy/1.json; do
-    it "$file at boot: dfwd starts and names it; vports deny until it is restored" \
-        policy_damaged $file
-done
+it "a damaged policy at boot: dfwd starts and says so; vports deny until it is repaired" \
+    policy_damaged
 # shuts COMMAND ARGUMENT: the command closes VM 1, and its opposite opens it again.
 shuts() {
     ctl "$1" "$2" >/dev/null && closed "$WIRE" "${VM_IP[1]}" 7000 &&
         ctl "un$1" "$2" >/dev/null && works
 }
 overridden() {
-    dfwd_end TERM && junk "$STATE/policy/1.json" && dfwd_start -c "$CONFIG" && works &&
+    dfwd_end TERM && damage_policy && dfwd_start -c "$CONFIG" && works &&
         shuts block "$WIRE_IP" && shuts quarantine vm1
 }
 it "a damaged policy at a restart: its rules stay, and block and quarantine work" overridden
 read_only() {
     local status
     reboot && mount -o remount,ro "$STATE" || return 1
-    start_fails "Read-only" "all others are blocked" && are_shut 1 3 && come_shut 1 3
+    dfwd_start -c "$CONFIG" && works && are_shut 1 3 && come_shut 1 3
     status=$?
     mount -o remount,rw "$STATE" && return $status
 }
-it "a disk that has turned read-only: the same" read_only
+it "a disk that has turned read-only: dfwd enforces what is saved" read_only
 
 restarted() {
     reboot && dfwd_start -c "$CONFIG" && dfwd_end TERM && junk "$STATE/$1" &&
@@ -168,20 +168,20 @@ it "dfwd --detach opens them, and later ones" eval 'detach && is_open 1 && replu
 # A FIFO in place of a file holds dfwd in open(2) for as long as the test wants.
 held() { grep -qs 'fifo_open\|wait_for_partner' /proc/"$DFWD_PID"/task/*/wchan; }
 starting() {
-    reboot && rm "$STATE/policy/active" && mkfifo "$STATE/policy/active" || return 1
+    reboot && mkdir -p "$RUN" && mkfifo "$RUN/durations.json" || return 1
     background dfwd nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" -c "$CONFIG"
     DFWD_PID=$LAST
     until_true 60 held || because "dfwd does not come to the policy" || return 1
-    come_shut 1 3 && dfwd_end KILL
+    come_shut 1 3 && dfwd_end KILL && rm "$RUN/durations.json"
 }
 it "a device that appears during a slow start is blocked" starting
 busy() {
-    reboot && dfwd_start -c "$CONFIG" && mkfifo "$STATE/policy/active.new" || return 1
-    echo "r: allow in service tcp 7000, tcp 7002" >"$TMP/slow.dfw"
+    reboot && dfwd_start -c "$CONFIG" && mkfifo "$RUN/durations.json.new" || return 1
+    echo "r: allow in service tcp 7000, tcp 7002 for 1h" >"$TMP/slow.dfw"
     background slow ctl policy apply "$TMP/slow.dfw"
     until_true 60 held || because "dfwd does not come to the policy" || return 1
     come_shut 1 3 && replug 2 && is_open 2
 }
 it "a device that appears during a slow apply is blocked, unless it has no vport" busy
-goes_on() { timeout 60 cat "$STATE/policy/active.new" >/dev/null && until_true 30 works; }
+goes_on() { timeout 60 cat "$RUN/durations.json.new" >/dev/null && until_true 30 works; }
 it "after the apply it has its policy" goes_on

@@ -103,24 +103,30 @@ damaged() { # damaged FILE TEXT PATTERN [VPORT]
     mv "$TMP/whole" "$STATE/$1"
     return $r
 }
+refuses_members() {
+    sqlite3 "$STATE/state.db" "INSERT INTO members VALUES ('bad', x'00', 'garbage')" &&
+        dfwd_refuses "members of group bad" &&
+        sqlite3 "$STATE/state.db" "DELETE FROM members WHERE name = 'bad'"
+}
 all_damaged() {
     vm_up 3 && listen "${VM[3]}" 7000 &&
         echo "group test { 10.0.0.1 }" | cat - "$TMP/policy.dfw" >"$TMP/more.dfw" &&
         ctl policy apply "$TMP/more.dfw" >/dev/null &&
         ctl group add test 10.0.0.2 >/dev/null && ctl uplink add later0 >/dev/null &&
         dfwd_end KILL || return 1
-    damaged groups.journal $'garbage\n' "groups.journal" tap3 &&
+    rm -rf "$PINS"
+    opens "$WIRE" "${VM_IP[1]}" 7000 && opens "$WIRE" "${VM_IP[3]}" 7000 && refuses_members &&
+        closed "$WIRE" "${VM_IP[1]}" 7000 && closed "$WIRE" "${VM_IP[3]}" 7000 &&
         damaged uplinks.json '{"uplinks": [' "uplinks.json:1:[0-9]+:"
 }
-it "a boot with a damaged journal or list of uplinks: dfwd names it and ends, vports deny" \
+it "a boot with damaged members or uplinks: dfwd names it and ends, vports deny" \
     all_damaged
 replugged() {
     rm -rf "$PINS"
     dfwd_start && dfwd_end KILL && listen "${VM[2]}" 7000 && ip -n "$HOST" link del tap2 &&
         plug_2 && opens "$WIRE" "${VM_IP[2]}" 7000 || return 1
-    mv "$STATE/groups.journal" "$TMP/whole" && echo garbage >"$STATE/groups.journal" &&
-        dfwd_refuses groups.journal && closed "$WIRE" "${VM_IP[2]}" 7000 || return 1
-    mv "$TMP/whole" "$STATE/groups.journal" && dfwd_start && attached vm1 && attached vm2
+    refuses_members && closed "$WIRE" "${VM_IP[2]}" 7000 || return 1
+    dfwd_start && attached vm1 && attached vm2
 }
 it "...and a device that appeared without dfwd is enforced as before, until dfwd can start" \
     replugged

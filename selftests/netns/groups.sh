@@ -225,19 +225,11 @@ dead() {
 it "with dfwd dead the members are enforced, and can be listed" dead
 refused_dead() { refuses 3 "not running|no dfwd|dfwd" ctl group add guests 10.1.1.1; }
 it "...but not changed" refused_dead
-torn() {
-    printf '+ 10.77.0.20' >>"$STATE/groups.journal"
+restarted() {
     dfwd_start && pings_from 10.77.0.201 && no_ping_from 10.77.0.203 &&
         group del guests --file "$TMP/list" && no_ping_from 10.77.0.204 && talks guest2
 }
-it "a new dfwd knows them, and passes over a line that a crash has cut" torn
-short() {
-    group add guests 10.1.2.3 && until_true 30 is_short ||
-        because "$(wc -l <"$STATE/groups.journal") lines for $(ctl -j group show guests |
-            jq length) members"
-}
-is_short() { (($(wc -l <"$STATE/groups.journal") < 100)); }
-it "a mostly obsolete journal is rewritten" short
+it "a new dfwd knows them" restarted
 gone() {
     apply <<<"group nets { 10.99.0.0/16 }
 web: allow in from nets" && policy "" && [[ $(ctl -j group show guests | jq length) == 0 ]] &&

@@ -127,9 +127,13 @@ back() {
 }
 it "rollback brings back the policy before, or one by its number, as a new generation in history" \
     back
+# dfwd looks for the watchdog's ticket after it has saved the policy, and before it activates it.
 never() {
     local good
-    apply_open 7000 && good=$(generation) && killed_at fsync "$STATE/policy" apply_open 7001 &&
+    apply_open 7000 && good=$(generation) &&
+        echo "r: allow in service tcp 7001" >"$TMP/never.dfw" &&
+        killed_at %file "/run/dfw/$ID/unconfirmed.$((good + 1))" \
+            ctl policy apply --confirm 1h "$TMP/never.dfw" &&
         count_as "$good" && opens "$WIRE" "${VM_IP[1]}" 7000 &&
         apply_open 7002 && closed "$WIRE" "${VM_IP[1]}" 7000 && ctl policy rollback >/dev/null &&
         opens "$WIRE" "${VM_IP[1]}" 7000

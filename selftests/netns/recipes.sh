@@ -80,7 +80,10 @@ repair() {
 must "a host is in repair: the old one leaves all lists, and answers are whole" repair
 
 # The audit log records a refused restore.
-files_of() { find "${HOST_STATE[$1]}" ! -name 'audit*' -printf '%p %i %s\n'; }
+files_of() {
+    find "${HOST_STATE[$1]}" ! -name 'state.db*' -printf '%p %i %s\n'
+    sqlite3 -readonly "${HOST_STATE[$1]}/state.db" .dump | grep -v '^INSERT INTO audit '
+}
 bad_backups() {
     local file before
     head -c "$(($(stat -c %s a.backup) - 9))" a.backup >short && mkdir -p linked/state/policy &&

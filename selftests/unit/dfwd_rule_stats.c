@@ -21,11 +21,9 @@ static char *many_rules(char letter)
 
 static size_t remembered(void)
 {
-	_cleanup_free_ char *name = host_text("/var/lib/dfw/%s/rule-hits.json", host->instance);
-	char path[PATH_MAX];
-	_cleanup_json_ json_t *json = json_load_file(kernel_path(name, path), 0, NULL);
+	_cleanup_free_ char *name = host_text("/var/lib/dfw/%s/state.db", host->instance);
 
-	return json_array_size(json_object_get(json, "rules"));
+	return strtoul(string_or(host_sql(name, "SELECT count(*) FROM rule_hits"), ""), NULL, 10);
 }
 
 int main(void)

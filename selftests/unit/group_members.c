@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Tests group members at run time: the table against a plain list, and the journal. */
+/* Tests group members at run time: the lists in memory and in state.db against a plain twin. */
 #include <arpa/inet.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <limits.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "addr.h"
 #include "check.h"
 #include "file.h"
-#include "api/model/group_members.h"
+#include "api/store/members.h"
 #include "json.h"
 #include "log.h"
 #include "random.h"
@@ -19,7 +16,7 @@
 enum { MAX_MEMBERS = 3000, GROUPS = 3 };
 
 static const char *const names[GROUPS] = {"web", "a group with spaces", "db"};
-static char path[PATH_MAX];
+static struct db *db;
 
 static struct group_prefix prefix(const char *text)
 {
@@ -41,17 +38,10 @@ static struct group_prefix nth_prefix(uint32_t n)
 	return prefix(text);
 }
 
-static void write_file(const char *text)
+static int change_one(const char *group, struct group_prefix member, bool in)
 {
-	FILE *file = fopen(path, "w");
-
-	if (!file || fputs(text, file) < 0 || fclose(file) != 0)
-		abort();
-}
-
-static int change_one(struct group_members *members, struct group_prefix member, bool in)
-{
-	return members_change(members, "web", &(struct prefix_list){&member, 1, 0}, in);
+	return saved_members_change(db, DB_NO_SYNC, group, &(struct prefix_list){&member, 1, 0},
+				    in);
 }
 
 /* Sends the list through JSON, in which a long one is packed. */
@@ -87,19 +77,23 @@ static bool same(const struct group_members *members, bool list[GROUPS][MAX_MEMB
 	return members->nr == total;
 }
 
+static bool is_saved(bool list[GROUPS][MAX_MEMBERS])
+{
+	_cleanup_(members_close) struct group_members saved = {};
+
+	return saved_members_read(db, &saved) == 0 && same(&saved, list);
+}
+
 static void test_random(void)
 {
 	static bool list[GROUPS][MAX_MEMBERS];
-	struct group_members members, again;
+	_cleanup_(members_close) struct group_members members = {};
 
-	TEST("the table agrees with a list, and the journal restores it")
+	TEST("the members in memory and those in the database agree with a plain list")
 	{
-		unlink(path);
-		if (!CHECK(members_open(&members, path) == 0))
-			continue;
 		for (int round = 0; round < 400; round++) {
 			_cleanup_prefixes_ struct prefix_list some = {};
-			uint32_t group = below(GROUPS), nr = 1 + below(40);
+			uint32_t group = below(GROUPS), nr = 1 + below(round % 10 ? 40 : 9000);
 			bool in = below(100) < (round < 200 ? 65 : 40);
 
 			for (uint32_t i = 0; i < nr; i++) {
@@ -109,94 +103,72 @@ static void test_random(void)
 				CHECK(prefix_list_push(&some, &member) == 0);
 				list[group][n] = in;
 			}
-			CHECK(prefix_list_sort(&some) == 0 &&
-			      members_change(&members, names[group], &some, in) == 0);
-			if (round % 50)
-				continue;
-			CHECK(same(&members, list));
-			CHECK(members_sync(&members) == 0);
+			CHECK(prefix_list_sort(&some) == 0);
+			members_change(&members, names[group], &some, in);
+			CHECK(saved_members_change(db, DB_NO_SYNC, names[group], &some, in) == 0);
+			if (round % 25 == 24)
+				CHECK(same(&members, list) && is_saved(list));
 		}
-		CHECK(same(&members, list));
-		CHECK(members_read(&again, path) == 0 && same(&again, list));
+		CHECK(change_one("stale", nth_prefix(1), true) == 0 && !is_saved(list));
+		CHECK(saved_members_replace(db, &members) == 0 && is_saved(list));
 		memset(list[1], 0, sizeof(list[1]));
-		CHECK(members_change(&members, names[1], members_of(&again, names[1]), false) ==
-			      0 &&
-		      same(&members, list));
-		members_close(&again);
-		members_close(&members);
-		CHECK(members_open(&members, path) == 0 && same(&members, list));
-		members_close(&members);
+		CHECK(saved_members_change(db, DB_NO_SYNC, names[1], members_of(&members, names[1]),
+					   false) == 0);
+		CHECK(is_saved(list));
 	}
 }
 
-static void test_journal(void)
+static int64_t number_from(const char *sql)
 {
-	const struct group_prefix one = prefix("10.0.0.1"), two = prefix("10.0.0.2");
-	struct group_members members;
-	struct stat stat_before, stat_after;
+	int64_t number;
 
-	TEST("a member is found with its time")
+	CHECK(db_get_int(db, &number, sql) == 0);
+	return number;
+}
+
+static void test_database(void)
+{
+	TEST("a member is read back with its time")
 	{
 		const struct group_prefix timed = {.bits = 128, .until = 2000000000};
+		_cleanup_(members_close) struct group_members members = {};
 		const struct group_prefix *found;
 
-		unlink(path);
-		CHECK(members_open(&members, path) == 0);
-		CHECK(change_one(&members, timed, true) == 0);
+		CHECK(change_one("web", timed, true) == 0 && saved_members_read(db, &members) == 0);
 		found = members_lookup(&members, "web", &(struct group_prefix){.bits = 128});
-		CHECK(found && found->until == timed.until);
+		CHECK(found && found->until == timed.until && members.next_end == timed.until);
 		CHECK(!members_lookup(&members, "db", &timed));
-		members_close(&members);
 	}
-	TEST("a line that a crash has cut does not count, and the next one does not mend it")
+	TEST("one change to a long list rewrites one page of it")
 	{
-		write_file("# a remark\n+ 10.0.0.1 web\n+ 10.0.0.2 we");
-		CHECK(members_open(&members, path) == 0 && members.nr == 1);
-		CHECK(change_one(&members, two, true) == 0);
-		members_close(&members);
-		CHECK(members_read(&members, path) == 0 && members.nr == 2);
-		CHECK(members_lookup(&members, "web", &one) &&
-		      members_lookup(&members, "web", &two));
-		members_close(&members);
-	}
-	TEST("a line that cannot be understood is an error")
-	{
-		static const char *const wrong[] = {"* 10.0.0.1 web\n",	  "+ 10.0.0.1\n",
-						    "+ 10.0.0.1 \n",	  "+ 10.0.0.300 web\n",
-						    "+ 10.0.0.1/8 web\n", "10.0.0.1 web\n"};
+		_cleanup_prefixes_ struct prefix_list list = {};
+		int64_t before;
 
-		for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
-			write_file(wrong[i]);
-			CHECK(members_read(&members, path) == -EBADMSG);
-			members_close(&members);
+		for (uint32_t n = 0; n < 50000; n++) {
+			const struct group_prefix member = nth_prefix(n);
+
+			CHECK(prefix_list_push(&list, &member) == 0);
 		}
+		CHECK(prefix_list_sort(&list) == 0);
+		CHECK(saved_members_change(db, DB_NO_SYNC, "long", &list, true) == 0);
+		before = number_from("SELECT total_changes()");
+		CHECK(change_one("long", nth_prefix(25000), false) == 0);
+		CHECK(number_from("SELECT total_changes()") == before + 2);
+		CHECK(number_from("SELECT max(length(chunk)) FROM members") < 4000);
 	}
-	TEST("a mostly obsolete journal is rewritten with the same members")
+	TEST("a chunk that is cut, out of order, or has an impossible length is refused")
 	{
-		unlink(path);
-		CHECK(members_open(&members, path) == 0);
-		CHECK(change_one(&members, one, true) == 0);
-		for (int i = 0; i < 3000; i++) {
-			change_one(&members, two, true);
-			change_one(&members, two, false);
+		static const uint8_t chunks[][42] = {{}, {[0] = 9, [21] = 8}, {[21] = 129}};
+
+		log_set_level(LOG_CRIT);
+		for (size_t i = 0; i < ARRAY_SIZE(chunks); i++) {
+			_cleanup_(members_close) struct group_members members = {};
+
+			CHECK(db_run(db, "REPLACE INTO members VALUES ('bad', x'00', ?)",
+				     DB_BLOB(chunks[i], i ? 42 : 41)) == 0);
+			CHECK(change_one("bad", nth_prefix(1), true) == -EBADMSG);
+			CHECK(saved_members_read(db, &members) == -EBADMSG);
 		}
-		stat(path, &stat_before);
-		CHECK(members_sync(&members) == 0);
-		stat(path, &stat_after);
-		CHECK(stat_after.st_size < 100 && stat_before.st_size > 60000);
-		CHECK(change_one(&members, two, true) == 0);
-		members_close(&members);
-		CHECK(members_read(&members, path) == 0 && members.nr == 2);
-		members_close(&members);
-	}
-	TEST("where the disk is full nothing changes")
-	{
-		CHECK(members_open(&members, path) == 0);
-		close(members.journal);
-		members.journal = open("/dev/full", O_WRONLY | O_CLOEXEC);
-		CHECK(change_one(&members, one, false) == -ENOSPC);
-		CHECK(members_lookup(&members, "web", &one) && members.nr == 2);
-		members_close(&members);
 	}
 }
 
@@ -274,10 +246,14 @@ static void test_numbers(void)
 
 int main(void)
 {
-	snprintf(path, sizeof(path), "/tmp/dfw-group-members-%d", getpid());
+	char directory[] = "/tmp/dfw-group-members-XXXXXX";
+
+	if (!mkdtemp(directory) || state_db_open(directory, &db) < 0)
+		return EXIT_FAILURE;
 	test_random();
-	test_journal();
+	test_database();
 	test_numbers();
-	unlink(path);
+	db_close(&db);
+	directory_remove(directory);
 	return check_done();
 }

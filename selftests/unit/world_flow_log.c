@@ -583,7 +583,7 @@ static void test_gaps(void)
 		on(1);
 		CHECK(is_called(20, 2, 9200) && has_gaps("--since 1h", ""));
 		dfwd_end(SIGKILL);
-		CHECK(unlink("/run/dfw/t/flows.stored") == 0 && dfwd_start());
+		CHECK(host_sql("/var/lib/dfw/t/flows.db", "DELETE FROM scan") && dfwd_start());
 		CHECK(has_gaps("--since 1h", "{'reason':'away'}"));
 	}
 	TEST("a short pause of dfwd is a gap only if a flow was lost in it")

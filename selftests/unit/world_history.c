@@ -76,15 +76,6 @@ static bool copies_sync_files(const char *from, const char *to)
 	return true;
 }
 
-static bool halves(const char *name)
-{
-	_cleanup_free_ char *path = state_file(name), *text = NULL;
-	size_t bytes;
-
-	return file_read(path, 1 << 24, &text, &bytes) == 0 &&
-	       file_replace(path, text, bytes / 2) == 0;
-}
-
 static void test_setup(void)
 {
 	TEST("each host has a VM, and h1 becomes an operator")
@@ -246,14 +237,16 @@ static void test_members(void)
 
 static void test_damage(void)
 {
-	static const char *const files[] = {"groups.journal", "policy/16.json"};
+	static const char *const damages[] = {
+		"DELETE FROM members",
+		"UPDATE revisions SET description = '{' WHERE generation = 16"};
 
-	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
-		printf("# %s\n", files[i]);
-		TEST("a file that is cut short is repaired from other hosts")
+	for (size_t i = 0; i < ARRAY_SIZE(damages); i++) {
+		printf("# %s\n", damages[i]);
+		TEST("lost members and a damaged policy are repaired from other hosts")
 		{
 			stop_on(2);
-			CHECK(halves(files[i]));
+			CHECK(host_sql("/var/lib/dfw/t/state.db", "%s", damages[i]));
 			start_on(2);
 			CHECK(soon_shows("-j cluster status", "{'host':'h2'}") && dfwd_restarts());
 			CHECK(in_step() && passes_on(2, 20, 7013, true));

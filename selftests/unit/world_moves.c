@@ -57,14 +57,11 @@ static bool is_safe(void)
 
 static void test_lagging_host(void)
 {
-	/* A folder with this name keeps dfwd from saving the second generation. */
-	static const char obstacle[] = "/var/lib/dfw/t/policy/2.json";
-
 	TEST("a move to a host that cannot get the policy fails, and changes nothing")
 	{
 		on(1);
-		mkdir("/var/lib/dfw/t/policy", 0700);
-		CHECK(mkdir(obstacle, 0700) == 0);
+		/* The extra column keeps dfwd from saving the second generation. */
+		CHECK(host_sql("/var/lib/dfw/t/state.db", "ALTER TABLE revisions ADD obstacle"));
 		CHECK(say(apply_policy()) && until(has_policy));
 		/* The hook for libvirt looks for these words. */
 		CHECK(say(!ready_to_leave() &&
@@ -78,7 +75,7 @@ static void test_lagging_host(void)
 		on(0);
 		CHECK(say(ctl("migrate prepare vm1 --to h1 --wait 0")));
 		on(1);
-		CHECK(rmdir(obstacle) == 0);
+		CHECK(host_sql("/var/lib/dfw/t/state.db", "ALTER TABLE revisions DROP obstacle"));
 		CHECK(say(until(is_safe) && finish_move()));
 		CHECK(holds_at_home());
 	}

@@ -199,16 +199,17 @@ static void test_revert_at_start(void)
 
 static bool damages_policy(const char *text)
 {
-	_cleanup_free_ char *path =
-		host_text("/var/lib/dfw/t/policy/%lld.json", number_of("-j status", "generation"));
-
-	return writes(path, text) && dfwd_restarts();
+	return host_sql("/var/lib/dfw/t/state.db",
+			"UPDATE policy_texts SET files = %Q WHERE id IN"
+			" (SELECT texts FROM revisions WHERE generation = %lld)",
+			text, number_of("-j status", "generation")) &&
+	       dfwd_restarts();
 }
 
 static void test_unreadable(void)
 {
-	static const char *const damages[] = {
-		"{", "{\"main\":\"p\",\"files\":[{\"name\":\"p\",\"text\":\"nonsense\"}]}"};
+	static const char *const damages[] = {"{", "[{\"name\":\"" POLICY_FILE
+						   "\",\"text\":\"nonsense\"}]"};
 
 	TEST("dfwd starts with a policy that does not parse, and the kernel keeps its rules")
 	{
@@ -255,12 +256,42 @@ static void test_resources(void)
 		world->disk_full = true;
 		CHECK(does("block 10.77.0.60 10.77.0.61") && !reaches(60, 1, 80));
 		dfwctl("quarantine vm2");
-		CHECK(!reaches(20, 2, 80) && soon_reaches(30, 1, 23, false));
+		CHECK(!reaches(20, 2, 80));
+		CHECK(soon_reaches(30, 1, 23, false));
 		world->disk_full = false;
 		wait_seconds(3);
 		CHECK(dfwd_restarts() && !reaches(60, 1, 80) && !reaches(20, 2, 80));
 		CHECK(does("unblock 10.77.0.60 10.77.0.61") && does("unquarantine vm2") &&
 		      does("vport del vm2"));
+	}
+	TEST("a full disk saves a block, a revocation, and a rollback to a policy of any size")
+	{
+		_cleanup_free_ char *large = host_text("%s#%3000000s\n", BASE, "");
+
+		CHECK(enforces(large) && does("token add vera --role viewer"));
+		CHECK(enforces(BASE "tier more { new: allow in service tcp 26 }\n"));
+		CHECK(dfwd_restarts() && reaches(20, 1, 26));
+		world->disk_full = true;
+		CHECK(fails("group add vendors 10.77.0.31", 1, "No space") && !reaches(31, 1, 23));
+		CHECK(does("policy rollback") && does("block 10.77.0.62") &&
+		      does("token revoke vera"));
+		dfwd_end(SIGKILL);
+		CHECK(dfwd_start() && reaches(20, 1, 80) && !reaches(20, 1, 26) &&
+		      !reaches(62, 1, 80));
+		CHECK(does("token list") && !strstr(printed, "vera"));
+		CHECK(does("audit --match 10.77.0.62") && strstr(printed, "group-add"));
+		world->disk_full = false;
+		CHECK(enforces(BASE));
+	}
+	TEST("on a read-only disk a block holds, and is saved later; an unblock is refused")
+	{
+		world->disk_stuck = true;
+		CHECK(does("block 10.77.0.63") && fails("unblock 10.77.0.62", 1, "state.db"));
+		CHECK(!reaches(62, 1, 80) && !reaches(63, 1, 80));
+		world->disk_stuck = false;
+		wait_seconds(3);
+		CHECK(dfwd_restarts() && !reaches(63, 1, 80));
+		CHECK(does("unblock 10.77.0.62 10.77.0.63") && reaches(63, 1, 80));
 	}
 }
 

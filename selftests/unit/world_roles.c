@@ -161,11 +161,13 @@ static void test_lone_host(void)
 
 	TEST("a lone host knows a token by its hash, and no other")
 	{
+		const char *saved;
+
 		CHECK(makes_token("vera --role viewer", tokens[VIEWER]));
 		CHECK(logs_in(tokens[VIEWER], "vera") == 0);
-		read_printed("/var/lib/dfw/t/" TOKENS_FILE);
-		CHECK(strstr(printed, "vera") &&
-		      !strstr(printed, strrchr(tokens[VIEWER], '_') + 1));
+		saved = host_sql("/var/lib/dfw/t/state.db", "SELECT token FROM tokens");
+		CHECK(saved && strstr(saved, "vera") &&
+		      !strstr(saved, strrchr(tokens[VIEWER], '_') + 1));
 		for (size_t i = 0; tokens[VIEWER][i]; i++) {
 			strcpy(token, tokens[VIEWER]);
 			token[i] = token[i] == '0' ? '1' : '0';

@@ -263,11 +263,13 @@ static void test_audit(void)
 		CHECK(ends_with("-j audit --operation vport-set", 4, copied));
 		on(1);
 		syncd_start(1);
-		CHECK(rename("/var/lib/dfw/t/audit.log", "/var/lib/dfw/t/wiped") == 0);
+		CHECK(host_sql("/var/lib/dfw/t/state.db",
+			       "CREATE TABLE wiped AS SELECT * FROM audit; DELETE FROM audit"));
 		on(0);
 		CHECK(until(sees_all) && shows("-j audit --operation vport-set", copied));
 		on(1);
-		CHECK(rename("/var/lib/dfw/t/wiped", "/var/lib/dfw/t/audit.log") == 0);
+		CHECK(host_sql("/var/lib/dfw/t/state.db",
+			       "REPLACE INTO audit SELECT * FROM wiped; DROP TABLE wiped"));
 		CHECK(does("-j audit") && !strstr(printed, "copy_on"));
 	}
 	TEST("so is a refused one")
@@ -278,16 +280,14 @@ static void test_audit(void)
 				 "[{'host':'h1','from':'h2','outcome':'refused'},"
 				 "{'host':'h2','from':null,'arguments':{'name':'none'}}]"));
 	}
-	TEST("failures displace no change, a cut line spoils no other, and the files are bounded")
+	TEST("failures displace no change, a damaged entry spoils no other, and logs are bounded")
 	{
-		_cleanup_free_ char *junk = calloc(1, AUDIT_FILE_BYTES + 1);
-
 		on(1);
-		memset(junk, 'x', AUDIT_FILE_BYTES);
-		for (int i = 0; i < 2; i++)
-			CHECK(writes("/var/lib/dfw/t/audit-failed.log", junk) &&
-			      fails("vport del gone", 2, ""));
-		CHECK(access("/var/lib/dfw/t/audit-failed.log", F_OK) < 0);
+		CHECK(host_sql("/var/lib/dfw/t/state.db",
+			       "INSERT INTO audit VALUES ('', 1, %d, 'junk')",
+			       2 * AUDIT_LOG_BYTES));
+		CHECK(fails("vport del gone", 2, ""));
+		CHECK(does("-j audit --local --failed") && !strstr(printed, "vm2"));
 		CHECK(shows("-j audit --local --failed", "[{'arguments':{'name':'gone'}}]"));
 		CHECK(shows("-j audit --local --operation vport-set", "[{'outcome':'done'}]"));
 	}

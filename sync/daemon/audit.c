@@ -7,28 +7,27 @@
 #include "log.h"
 #include "sync/daemon/daemon.h"
 
-#define MOST_WAITING 1024 /* failures may take half of the places */
 #define COPY_MS	     1000 /* between two requests */
 #define COPY_WAIT_MS 5000
 #define COPY_BYTES   (QUERY_BYTES - 1024)
 
-void audit_write(void *daemon, json_t *entry, const json_t *reply)
+void audit_write(void *daemon, const struct audit_entry *entry)
 {
 	struct syncd *d = daemon;
-	const size_t most =
-		json_number(reply, "status") == DFW_DONE ? MOST_WAITING : MOST_WAITING / 2;
-	const bool full = json_array_size(d->audit.waiting) >= most;
+	size_t limit = AUDIT_BACKLOG_MAX;
+	bool full;
 
-	if (!audit_end(entry, reply))
-		return;
+	/* Failures must leave room for changes. */
+	if (entry->outcome != AUDIT_DONE)
+		limit /= 2;
+	full = d->audit.waiting.batch.entries.nr >= limit;
 	if (full || !dfwd_connected(d))
 		audit_tell(entry);
 	if (full) {
 		log_error("dfwd does not take the entries of the audit log: one is lost");
 		return;
 	}
-	d->audit.waiting = d->audit.waiting ?: json_array();
-	json_array_append(d->audit.waiting, entry);
+	audit_backlog_push(&d->audit.waiting, entry);
 	audit_turn(d);
 }
 
@@ -37,11 +36,10 @@ static void on_audit_taken(void *data, int status, const struct dfwd_reply *repl
 {
 	struct audit_queue *queue = &((struct syncd *)data)->audit;
 
-	for (; reply && queue->nr_sent; queue->nr_sent--) {
-		if (status < 0)
-			audit_tell(json_array_get(queue->waiting, 0));
-		json_array_remove(queue->waiting, 0);
-	}
+	for (size_t i = 0; reply && status < 0 && i < queue->nr_sent; i++)
+		audit_tell(&queue->waiting.batch.entries.items[i]);
+	if (reply)
+		audit_backlog_drop(&queue->waiting, queue->nr_sent);
 	queue->nr_sent = 0;
 }
 
@@ -50,12 +48,9 @@ static void on_audit_taken(void *data, int status, const struct dfwd_reply *repl
 static int queue_for_copy(struct syncd *d, struct control_call *call, struct arena *arena,
 			  const struct audit_batch *batch)
 {
-	json_t *entry;
-	size_t i;
-
 	(void)arena;
-	json_array_foreach (batch->entries, i, entry)
-		audit_enqueue(&d->audit.uncopied, entry);
+	list_for_each (entry, &batch->entries)
+		audit_backlog_push(&d->audit.uncopied, entry);
 	control_done(call, NULL);
 	return 0;
 }
@@ -78,27 +73,32 @@ static void on_copied(void *data, const struct query *query, json_t *answer)
 
 	(void)answer;
 	if (query_status(query) == 0)
-		json_decref(TAKE_PTR(queue->copying));
+		audit_backlog_drop(&queue->copying, SIZE_MAX);
 	queue->skipped = query_status(query) == 0 ? 0 : queue->keeper;
 	queue->keeper = 0;
 }
 
-/* Moves the entries for one request out of `uncopied`. An oversized one loses its arguments. */
-static json_t *take_uncopied(json_t *uncopied)
+static size_t encoded_bytes(const struct audit_entry *entry)
 {
-	json_t *taken = json_array(), *entry;
+	_cleanup_json_ json_t *json = record_encode(audit_entry, entry);
+
+	return json_dumpb(json, NULL, 0, JSON_COMPACT);
+}
+
+/* Moves the entries for one request to `copying`. An oversized one loses its arguments. */
+static void take_uncopied(struct audit_queue *queue)
+{
 	size_t bytes = 0;
 
-	while (taken && (entry = json_array_get(uncopied, 0))) {
-		if (json_dumpb(entry, NULL, 0, JSON_COMPACT) >= COPY_BYTES)
-			json_object_set_new(entry, "arguments", json_object());
-		bytes += json_dumpb(entry, NULL, 0, JSON_COMPACT) + 1;
+	list_for_each (entry, &queue->uncopied.batch.entries) {
+		if (encoded_bytes(entry) >= COPY_BYTES)
+			entry->arguments = NULL;
+		bytes += encoded_bytes(entry) + 1;
 		if (bytes > COPY_BYTES)
 			break;
-		json_array_append(taken, entry);
-		json_array_remove(uncopied, 0);
+		audit_backlog_push(&queue->copying, entry);
 	}
-	return taken;
+	audit_backlog_drop(&queue->uncopied, queue->copying.batch.entries.nr);
 }
 
 static void copy_changes(struct syncd *d)
@@ -106,16 +106,17 @@ static void copy_changes(struct syncd *d)
 	struct audit_queue *queue = &d->audit;
 
 	if (!d->cluster.sync || queue->keeper ||
-	    !(queue->copying || json_array_size(queue->uncopied)))
+	    !(queue->copying.batch.entries.nr || queue->uncopied.batch.entries.nr))
 		return;
 	if (d->loop.now_ms >= queue->copy_ms) {
 		queue->copy_ms = d->loop.now_ms + (queue->skipped ? COPY_WAIT_MS : COPY_MS);
-		queue->copying = queue->copying ?: take_uncopied(queue->uncopied);
+		if (!queue->copying.batch.entries.nr)
+			take_uncopied(queue);
 		sync_each_member(d->cluster.sync, consider_keeper, d);
 		if (queue->keeper &&
 		    query_ask(d, queue->keeper,
 			      query_request("audit-keep",
-					    json_pack("{s:O}", "entries", queue->copying)),
+					    record_encode(audit_batch, &queue->copying.batch)),
 			      COPY_WAIT_MS, on_copied, d) < 0)
 			queue->keeper = 0;
 	}
@@ -125,9 +126,8 @@ static void copy_changes(struct syncd *d)
 void audit_turn(struct syncd *d)
 {
 	copy_changes(d);
-	if (d->audit.nr_sent || !json_array_size(d->audit.waiting) || !dfwd_connected(d))
+	if (d->audit.nr_sent || !d->audit.waiting.batch.entries.nr || !dfwd_connected(d))
 		return;
-	if (dfwd_call(d, link_audit, &(struct audit_batch){d->audit.waiting}, on_audit_taken, d) ==
-	    0)
-		d->audit.nr_sent = json_array_size(d->audit.waiting);
+	if (dfwd_call(d, link_audit, &d->audit.waiting.batch, on_audit_taken, d) == 0)
+		d->audit.nr_sent = d->audit.waiting.batch.entries.nr;
 }

@@ -2,22 +2,23 @@
 #ifndef SYNC_DAEMON_AUDIT_H
 #define SYNC_DAEMON_AUDIT_H
 
+#include "api/control/audit_log.h"
 #include "sync/daemon/control.h"
 
 /* dfwsyncd's entries for the audit log. dfwd writes them, so they wait here while it is away. */
 struct audit_queue {
-	json_t *waiting; /* an array, or NULL */
-	size_t nr_sent;	 /* the first so many are with dfwd */
+	struct audit_backlog waiting;
+	size_t nr_sent; /* the first so many are with dfwd */
 
-	/* This host's changes, on their way to the host that keeps a copy: arrays, or NULL. */
-	json_t *uncopied, *copying;
+	/* This host's changes, on their way to the host that keeps a copy. */
+	struct audit_backlog uncopied, copying;
 	uint32_t keeper;  /* the host that is being asked; 0: none */
 	uint32_t skipped; /* the host that has failed last; 0: none */
 	int64_t copy_ms;  /* no sooner */
 };
 
 /* Implements `audit` of struct rpc_service. */
-void audit_write(void *daemon, json_t *entry, const json_t *reply);
+void audit_write(void *daemon, const struct audit_entry *entry);
 /* Once in each turn of the loop. */
 void audit_turn(struct syncd *d);
 

@@ -127,8 +127,8 @@ void syncd_stop(struct syncd *d)
 	peers_free(&d->peers);
 	vports_free(&d->vports);
 	disk_close(d);
-	json_decref(d->audit.waiting);
-	json_decref(d->audit.uncopied);
-	json_decref(d->audit.copying);
+	audit_backlog_drop(&d->audit.waiting, SIZE_MAX);
+	audit_backlog_drop(&d->audit.uncopied, SIZE_MAX);
+	audit_backlog_drop(&d->audit.copying, SIZE_MAX);
 	loop_close(&d->loop);
 }

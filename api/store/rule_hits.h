@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_MODEL_RULE_HITS_H
-#define DFW_MODEL_RULE_HITS_H
+#ifndef DFW_STORE_RULE_HITS_H
+#define DFW_STORE_RULE_HITS_H
 
-/* The file of rule statistics, in which dfwd keeps the hits that outlive vports and reboots. */
+/* The rule statistics in state.db: the hits that outlive vports and reboots. */
 
-#include "field_types.h"
+#include "api/model/field_types.h"
+#include "state_db.h"
 
 #define HIT_COUNTS_FIELDS(F)                                         \
 	F(u64, packets, VIEWER, "packets that the rule has decided") \
@@ -25,8 +26,11 @@ RECORD_DECLARE(hit_counts, HIT_COUNTS_FIELDS);
 	  .omit_empty = true)
 RECORD_DECLARE(stored_hits, STORED_HITS_FIELDS);
 
-#define RULE_HITS_FILE_FIELDS(F) \
-	F(stored_hits_list, rules, VIEWER, "an entry for each rule and direction")
-RECORD_DECLARE(rule_hits_file, RULE_HITS_FILE_FIELDS);
+/* Reads an entry for each rule and direction. All three functions return as those of <db.h>. */
+int saved_hits_read(struct db *db, struct arena *arena, struct stored_hits_list *list);
+/* Adds or replaces one entry. */
+int saved_hits_write(struct db *db, const struct stored_hits *hits);
+/* Deletes all entries. */
+int saved_hits_clear(struct db *db);
 
 #endif

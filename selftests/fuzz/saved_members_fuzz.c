@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Fuzzes the journal of the members of groups. It must either be refused, or give sorted lists. A
- * change that is appended to it must be read back, beside the same other members. */
+/* Fuzzes a chunk of a group's members in state.db. It must either be refused, or give a sorted
+ * list. A change to it must be read back, beside the same other members. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 
 #include "addr.h"
-#include "api/model/group_members.h"
+#include "api/store/members.h"
 #include "file.h"
 #include "log.h"
 #include "util.h"
@@ -35,24 +34,40 @@ static void check_same(const struct group_members *one, const struct group_membe
 		abort();
 }
 
+/* Returns an empty database in memory. */
+static struct db *make_database(void)
+{
+	char directory[] = "/tmp/dfw-fuzz-XXXXXX";
+	struct db *file, *copy;
+
+	if (!mkdtemp(directory) || state_db_open(directory, &file) < 0 ||
+	    db_backup(file, &copy) < 0)
+		abort();
+	db_close(&file);
+	directory_remove(directory);
+	return copy;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 {
-	_cleanup_close_ int file = memfd_create("journal", MFD_CLOEXEC);
+	static struct db *db;
 	_cleanup_(members_close) struct group_members members = {}, again = {};
 	struct group_prefix member = {.until = (uint32_t)bytes / 2 % 3};
 	const struct prefix_list change = {.items = &member, .nr = 1};
-	char path[64];
 
 	log_set_level(LOG_CRIT);
-	snprintf(path, sizeof(path), "/proc/self/fd/%d", file);
-	if (file < 0 || write_all(file, (const char *)data, bytes) < 0 ||
+	if (!db)
+		db = make_database();
+	if (db_run(db, "DELETE FROM members") < 0 ||
+	    db_run(db, "INSERT INTO members VALUES ('web', x'00', ?)", DB_BLOB(data, bytes)) < 0 ||
 	    prefix_parse("10.0.0.1", &member.address, &member.bits) < 0)
 		abort();
-	if (members_open(&members, path) < 0)
+	if (saved_members_read(db, &members) < 0)
 		return 0;
-	if (members_change(&members, "web", &change, bytes % 2) < 0 ||
-	    members_read(&again, path) < 0)
+	members_change(&members, "web", &change, bytes % 2);
+	if (saved_members_change(db, DB_WRITE, "web", &change, bytes % 2) < 0 ||
+	    saved_members_read(db, &again) < 0)
 		abort();
 	check_same(&members, &again);
 	check_same(&again, &members);

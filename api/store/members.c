@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Stores the run-time members of groups in state.db. A group may have a million members, and a row
+ * for each would make loading such a list slow. So a row holds a chunk of consecutive members,
+ * which fits one page, under the key of the last one. A change rewrites only the chunks that it
+ * touches.
+ */
+#include <arpa/inet.h>
+
+#include "log.h"
+#include "members.h"
+
+#define CHUNK_MEMBERS 180
+
+/* Keys compare by memcmp() in the order of a prefix_list. */
+struct member_key {
+	uint8_t bits;
+	uint8_t address[16];
+};
+
+struct packed_member {
+	struct member_key key;
+	uint32_t until; /* in network byte order */
+} __attribute__((packed));
+
+static struct member_key key_of(const struct group_prefix *prefix)
+{
+	struct member_key key = {.bits = (uint8_t)prefix->bits};
+
+	memcpy(key.address, prefix->address.bytes, sizeof(key.address));
+	return key;
+}
+
+static bool is_before(struct member_key a, struct member_key b)
+{
+	return memcmp(&a, &b, sizeof(a)) < 0;
+}
+
+/* ---- Reading --------------------------------------------------------------------------------- */
+
+static int fail_damaged(const char *group)
+{
+	return fail(-EBADMSG, STATE_DB_FILE ": the members of group %s are damaged", group);
+}
+
+/* Appends the chunk in the first column of the current row to a sorted list. */
+static int unpack_chunk(struct db_query *query, const char *group, struct prefix_list *list)
+{
+	size_t bytes;
+	const struct packed_member *chunk = db_blob(query, 0, &bytes);
+
+	if (bytes == 0 || bytes % sizeof(*chunk) != 0)
+		return fail_damaged(group);
+	for (size_t i = 0; i < bytes / sizeof(*chunk); i++) {
+		const struct member_key key = chunk[i].key;
+		struct group_prefix prefix = {.bits = key.bits, .until = ntohl(chunk[i].until)};
+		const bool in_order =
+			!list->nr || is_before(key_of(&list->items[list->nr - 1]), key);
+
+		if (key.bits > DFW_ADDR_BITS || !in_order)
+			return fail_damaged(group);
+		memcpy(prefix.address.bytes, key.address, sizeof(key.address));
+		if (prefix_list_push(list, &prefix) < 0)
+			out_of_memory();
+	}
+	return 0;
+}
+
+int saved_members_read(struct db *db, struct group_members *members)
+{
+	_cleanup_query_ struct db_query query =
+		db_query(db, "SELECT chunk, name FROM members ORDER BY name, last");
+
+	while (db_next(&query)) {
+		struct member_group *group = members_group(members, db_text(&query, 1));
+		const int r = unpack_chunk(&query, group->name, &group->list);
+
+		if (r < 0)
+			return r;
+	}
+	members_recount(members);
+	return query.error;
+}
+
+int saved_members_of(const char *instance, struct group_members *members)
+{
+	_cleanup_db_ struct db *db = NULL;
+	int r = state_db_read(instance, &db);
+
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
+		return r;
+	return saved_members_read(db, members);
+}
+
+/* ---- Writing --------------------------------------------------------------------------------- */
+
+/* Inserts a sorted list as chunks of equal size, so that an overfull chunk splits into halves. */
+static void insert_chunks(struct db *db, const char *group, const struct prefix_list *list)
+{
+	size_t chunks_left = (list->nr + CHUNK_MEMBERS - 1) / CHUNK_MEMBERS;
+
+	for (size_t at = 0; chunks_left > 0; chunks_left--) {
+		const size_t nr = (list->nr - at) / chunks_left;
+		struct packed_member chunk[CHUNK_MEMBERS];
+
+		for (size_t i = 0; i < nr; i++, at++) {
+			chunk[i].key = key_of(&list->items[at]);
+			chunk[i].until = htonl(list->items[at].until);
+		}
+		db_run(db, "INSERT INTO members VALUES (?, ?, ?)", DB_TEXT(group),
+		       DB_BLOB(&chunk[nr - 1].key, sizeof(struct member_key)),
+		       DB_BLOB(chunk, nr * sizeof(*chunk)));
+	}
+}
+
+/* Moves the chunk to which a key belongs out of the table: the first one that does not end before
+ * the key, or else the group's last one. */
+static int take_chunk(struct db *db, const char *group, struct member_key key,
+		      struct prefix_list *chunk)
+{
+	_cleanup_query_ struct db_query query =
+		db_query(db,
+			 "DELETE FROM members WHERE name = ?1 AND last = coalesce("
+			 " (SELECT min(last) FROM members WHERE name = ?1 AND last >= ?2),"
+			 " (SELECT max(last) FROM members WHERE name = ?1)) RETURNING chunk",
+			 DB_TEXT(group), DB_BLOB(&key, sizeof(key)));
+
+	if (!db_next(&query))
+		return query.error;
+	return unpack_chunk(&query, group, chunk);
+}
+
+/* Returns how many of the changes belong to the chunk that was taken for the first of them. */
+static size_t count_belonging(const struct prefix_list *chunk, const struct prefix_list *changes)
+{
+	size_t nr = 0;
+
+	if (chunk->nr && prefix_list_seek(changes, &nr, &chunk->items[chunk->nr - 1]))
+		nr++;
+	if (nr == 0) /* all of them come after the group's last member */
+		return changes->nr;
+	return nr;
+}
+
+int saved_members_change(struct db *db, unsigned int mode, const char *group,
+			 const struct prefix_list *list, bool in)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int r = db_begin(db, mode, &transaction);
+
+	if (r < 0)
+		return r;
+	for (size_t at = 0; at < list->nr;) {
+		struct prefix_list changes = {.items = &list->items[at], .nr = list->nr - at};
+		_cleanup_prefixes_ struct prefix_list chunk = {};
+
+		r = take_chunk(db, group, key_of(&changes.items[0]), &chunk);
+		if (r < 0)
+			return r;
+		changes.nr = count_belonging(&chunk, &changes);
+		members_list_change(&chunk, &changes, in);
+		insert_chunks(db, group, &chunk);
+		at += changes.nr;
+	}
+	return db_commit(&transaction);
+}
+
+int saved_members_replace(struct db *db, const struct group_members *members)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int r = db_begin(db, DB_WRITE, &transaction);
+
+	if (r < 0)
+		return r;
+	db_run(db, "DELETE FROM members");
+	for (size_t i = 0; i < members->nr_groups; i++)
+		insert_chunks(db, members->groups[i].name, &members->groups[i].list);
+	return db_commit(&transaction);
+}
