@@ -9,11 +9,6 @@
 
 static const char *const sync_files[] = {"sync.db", "sync.db-wal"};
 
-static char *state_file(const char *name)
-{
-	return host_text("/var/lib/dfw/t/%s", name);
-}
-
 static void stop_on(int number)
 {
 	on(number);
