@@ -16,14 +16,13 @@
 #include "ctl/cli/client.h"
 #include "file.h"
 #include "api/ops/instance.h"
-#include "json.h"
+#include "record_file.h"
 #include "ctl/cli/output.h"
 
 #define KEY_FILE   "ca.key"
 #define HOSTS_FILE "hosts.json"
 
-#define HOSTS_MAX (16 << 20)
-#define BASE64	  sodium_base64_VARIANT_ORIGINAL
+#define BASE64 sodium_base64_VARIANT_ORIGINAL
 
 /* I1: the ids that a copy skips. The random part keeps two copies apart. */
 #define SKIP_LEAST  4096
@@ -99,13 +98,14 @@ static int64_t key_ctime_us(const struct authority *authority)
 
 static enum exit_status keep_hosts(struct authority *authority)
 {
-	_cleanup_json_ json_t *json = NULL;
-	_cleanup_free_ char *text = NULL;
+	char path[PATH_MAX];
+	int r;
 
 	authority->index.key_ctime_us = key_ctime_us(authority);
-	json = record_encode(ca_index, &authority->index);
-	text = must_have(json_dumps(json, JSON_INDENT(2)));
-	return keep_file(authority, HOSTS_FILE, text, strlen(text));
+	r = record_save(ca_index, authority_file(authority, HOSTS_FILE, path), &authority->index);
+	if (r < 0)
+		return complain_file(authority, HOSTS_FILE, r);
+	return EXIT_DONE;
 }
 
 static enum exit_status keep_keys(const struct authority *authority)
@@ -140,20 +140,12 @@ static int read_keys(struct authority *authority)
 
 static int read_hosts(struct authority *authority)
 {
-	_cleanup_json_ json_t *json = NULL;
-	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
-	size_t nr;
-	int r = file_read(authority_file(authority, HOSTS_FILE, path), HOSTS_MAX, &text, &nr);
+	const int r = record_load(ca_index, authority_file(authority, HOSTS_FILE, path),
+				  &authority->arena, &authority->index);
 
-	if (r < 0) {
-		if (r == -EFBIG)
-			return -EBADMSG;
+	if (r < 0)
 		return r;
-	}
-	json = json_loadb(text, nr, 0, NULL);
-	if (!json || record_decode(ca_index, json, &authority->arena, &authority->index) < 0)
-		return -EBADMSG;
 	if (authority->index.next == 0 || authority->index.serial == 0)
 		return -EBADMSG;
 	return 0;

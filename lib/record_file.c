@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Reads and writes a file that holds one typed record. */
+#include "record_file.h"
+#include "file.h"
+
+#define FILE_BYTES_MAX (16 << 20)
+
+int value_load(const struct value_type *type, const char *path, struct arena *arena, void *value)
+{
+	_cleanup_json_ json_t *json = NULL;
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	const int r = file_read(path, FILE_BYTES_MAX, &text, &bytes);
+
+	value_clear(type, value);
+	if (r < 0)
+		return r;
+	json = json_loadb(text, bytes, 0, NULL);
+	if (!json || value_decode(type, json, NULL, arena, value) < 0)
+		return -EBADMSG;
+	return 0;
+}
+
+int value_save(const struct value_type *type, const char *path, const void *value)
+{
+	_cleanup_json_ json_t *json = value_encode(type, value, NULL);
+	_cleanup_free_ char *text = must_have(json_dumps(json, JSON_INDENT(2)));
+
+	return file_replace(path, text, strlen(text));
+}
