@@ -2,6 +2,7 @@
 /* Reads and writes a file that holds one typed record. */
 #include "record_file.h"
 #include "file.h"
+#include "log.h"
 
 #define FILE_BYTES_MAX (16 << 20)
 
@@ -9,15 +10,19 @@ int value_load(const struct value_type *type, const char *path, struct arena *ar
 {
 	_cleanup_json_ json_t *json = NULL;
 	_cleanup_free_ char *text = NULL;
+	json_error_t error;
 	size_t bytes;
-	const int r = file_read(path, FILE_BYTES_MAX, &text, &bytes);
+	int r = file_read(path, FILE_BYTES_MAX, &text, &bytes);
 
 	value_clear(type, value);
 	if (r < 0)
 		return r;
-	json = json_loadb(text, bytes, 0, NULL);
-	if (!json || value_decode(type, json, NULL, arena, value) < 0)
-		return -EBADMSG;
+	json = json_loadb(text, bytes, 0, &error);
+	if (!json)
+		return fail(-EBADMSG, "%s:%d:%d: %s", path, error.line, error.column, error.text);
+	r = value_decode(type, json, NULL, arena, value);
+	if (r < 0)
+		return fail(-EBADMSG, "%s: %s", path, failure_text(r));
 	return 0;
 }
 

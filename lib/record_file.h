@@ -7,7 +7,7 @@
 
 #include "record.h"
 
-/* Returns 0, -EBADMSG if the file is no such record, or an error of file_read(). */
+/* Returns 0; -EBADMSG by fail() if the file is no such record; or an error of file_read(). */
 #define record_load(name, path, arena, value) \
 	value_load(&type_##name, path, arena, (ctype_##name *){value})
 /* Replaces the file atomically. Returns as file_replace(). */

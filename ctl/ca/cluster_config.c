@@ -17,8 +17,6 @@
 #include "sync/secure/address.h"
 #include "results.h"
 
-#define CONFIG_FILE "cluster.json"
-
 /* The port may be left out. */
 static int own_address(const char *value, char canonical[WIRE_TEXT_LEN])
 {
@@ -57,33 +55,24 @@ const char *check_replicas(const char *value)
 	return "is not 0, 1 or 2";
 }
 
-static json_t *config_seeds_json(const struct invitation *invitation, const char *self)
-{
-	json_t *seeds = json_array();
-
-	for (size_t i = 0; invitation && i < invitation->nr_seeds; i++)
-		if (strcmp(invitation->seeds[i], self) != 0)
-			json_array_append_new(seeds, json_string(invitation->seeds[i]));
-	return seeds;
-}
-
-/* Returns the store of --store, or else of the invitation. NULL: invalid, or no memory. */
-static json_t *own_store(const struct invocation *call, const struct invitation *invitation)
+/* Returns the store of --store, or else of the invitation. */
+static const char *own_store(const struct invocation *call, const struct invitation *invitation)
 {
 	const char *value = given_value(call, "--store");
 
 	if (!value && invitation && invitation->store[0])
 		value = invitation->store;
-	return store_json(value ? value : "local");
+	return string_or(value, "local");
 }
 
 enum exit_status cluster_config_check(const struct invocation *call, const char *directory,
 				      const struct invitation *invitation)
 {
-	_cleanup_json_ json_t *store = own_store(call, invitation);
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list urls;
 
-	if (store)
-		return store_check(call, store, directory);
+	if (store_parse(own_store(call, invitation), &arena, &urls))
+		return store_check(call, &urls, directory);
 	complain("the store of the invitation %s", check_store(invitation->store));
 	return EXIT_INPUT;
 }
@@ -92,31 +81,27 @@ enum exit_status cluster_config_write(const struct invocation *call, const char 
 				      const char *name, const struct invitation *invitation,
 				      bool writer)
 {
-	const char *replicas = given_value(call, "--replicas");
-	_cleanup_json_ json_t *config = NULL, *store = own_store(call, invitation);
-	_cleanup_free_ char *text = NULL;
+	const char *replicas = string_or(given_value(call, "--replicas"), "1");
+	_cleanup_arena_ struct arena arena = {};
 	char address[WIRE_TEXT_LEN];
+	struct cluster_settings settings = {
+		.name = name,
+		.address = address,
+		.replicas = SOME_I64(replicas[0] - '0'),
+		.writer = writer,
+	};
 	enum exit_status status;
-	int r = own_address(given_value(call, "--address"), address);
 
-	if (!store)
-		return no_memory();
-	status = store_files_copy(call, store, directory);
+	if (own_address(given_value(call, "--address"), address) < 0 ||
+	    !store_parse(own_store(call, invitation), &arena, &settings.store))
+		return cluster_folder_failed(directory, -EINVAL);
+	for (size_t i = 0; invitation && i < invitation->nr_seeds; i++)
+		if (!streq(invitation->seeds[i], address))
+			*list_push(&arena, &settings.seeds) = invitation->seeds[i];
+	status = store_files_copy(call, &settings.store, directory);
 	if (status != EXIT_DONE)
 		return status;
-	if (r == 0) {
-		config = json_pack("{s:s, s:s, s:o, s:i, s:b, s:O}", "name", name, "address",
-				   address, "seeds", config_seeds_json(invitation, address),
-				   "replicas", replicas ? replicas[0] - '0' : 1, "writer", writer,
-				   "store", store);
-		text = config ? json_dumps(config, JSON_INDENT(2)) : NULL;
-		if (!text)
-			return no_memory();
-		r = cluster_file_write(directory, CONFIG_FILE, text, strlen(text));
-	}
-	if (r < 0)
-		return cluster_folder_failed(directory, r);
-	return EXIT_DONE;
+	return cluster_config_save(directory, &settings);
 }
 
 void cluster_config_add_seed(struct invitation *invitation, const char *address)
@@ -134,25 +119,19 @@ void cluster_config_add_seed(struct invitation *invitation, const char *address)
 
 enum exit_status cluster_config_seeds(const struct invocation *call, struct invitation *invitation)
 {
-	_cleanup_json_ json_t *config = NULL;
-	enum exit_status status = cluster_folder_config(call, &config);
-	const char *address = json_text(config, "address");
-	_cleanup_free_ char *store = NULL;
-	const json_t *seed;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	struct cluster_settings settings;
+	enum exit_status status = cluster_folder_config(call, &arena, &settings);
+	const char *store;
 
 	if (status != EXIT_DONE)
 		return status;
-	if (address)
-		cluster_config_add_seed(invitation, address);
-	store = store_text(json_object_get(config, "store"));
-	if (!store)
-		return no_memory();
-	if (strlen(store) < sizeof(invitation->store) && strcmp(store, "local") != 0)
+	store = store_text(&arena, &settings.store);
+	if (settings.store.nr && strlen(store) < sizeof(invitation->store))
 		strcpy(invitation->store, store);
-	json_array_foreach (json_object_get(config, "seeds"), i, seed)
-		if (json_is_string(seed))
-			cluster_config_add_seed(invitation, json_string_value(seed));
+	cluster_config_add_seed(invitation, settings.address);
+	list_for_each (seed, &settings.seeds)
+		cluster_config_add_seed(invitation, *seed);
 	return EXIT_DONE;
 }
 
@@ -191,14 +170,15 @@ static bool address_risks_lockout(const struct invocation *call, const char *nam
 
 static enum exit_status run_cluster_address(const struct invocation *call)
 {
-	_cleanup_json_ json_t *config = NULL;
-	enum exit_status status = cluster_folder_config(call, &config);
+	_cleanup_arena_ struct arena arena = {};
+	struct cluster_settings settings;
+	enum exit_status status = cluster_folder_config(call, &arena, &settings);
 	char address[WIRE_TEXT_LEN], directory[PATH_MAX];
 	int r = own_address(given_argument(call), address);
 
 	if (status != EXIT_DONE)
 		return status;
-	if (r == 0 && (address[0] == '[') != (json_text_or(config, "address", "")[0] == '[')) {
+	if (r == 0 && (address[0] == '[') != (settings.address[0] == '[')) {
 		complain("%s: all addresses of a cluster are of one family, IPv4 or IPv6", address);
 		return EXIT_INPUT;
 	}
@@ -209,10 +189,10 @@ static enum exit_status run_cluster_address(const struct invocation *call)
 			 strerror(-r));
 		return EXIT_INPUT;
 	}
-	if (address_risks_lockout(call, json_text(config, "name"), address))
+	if (address_risks_lockout(call, settings.name, address))
 		return EXIT_INPUT;
-	status = cluster_config_set(cluster_folder(call->instance, directory), config, "address",
-				    json_string(address));
+	settings.address = address;
+	status = cluster_config_save(cluster_folder(call->instance, directory), &settings);
 	if (status != EXIT_DONE)
 		return status;
 	cluster_folder_changed(call);

@@ -6,7 +6,7 @@
 #include "ctl/cli/command.h"
 #include "sync/secure/invitation.h"
 
-/* cluster.json: this host's name and address, and its seeds. See sync/daemon/config.h. */
+/* cluster.json: this host's name and address, and its seeds. See struct cluster_settings. */
 
 /* "10.0.0.1" or "10.0.0.1:7472"; see sync/secure/address.h. */
 const char *check_cluster_address(const char *value);

@@ -11,6 +11,7 @@
 #include "api/control/request.h"
 #include "api/ops/instance.h"
 #include "json.h"
+#include "record_file.h"
 #include "log.h"
 #include "ctl/cli/output.h"
 
@@ -116,19 +117,23 @@ enum exit_status cluster_folder_certify(const char *directory,
 	return EXIT_DONE;
 }
 
-enum exit_status cluster_folder_config(const struct invocation *call, json_t **config)
+enum exit_status cluster_folder_config(const struct invocation *call, struct arena *arena,
+				       struct cluster_settings *settings)
 {
-	int r;
+	char path[PATH_MAX];
+	const int r = record_load(cluster_settings,
+				  state_path(call->instance, CONTROL_CLUSTER_FILE, path), arena,
+				  settings);
 
-	log_set_level(LOG_CRIT); /* fail() would print */
-	r = state_json_or_fail(call->instance, CONTROL_CLUSTER_FILE, "this host is in no cluster",
-			       config);
-	log_set_level(LOG_INFO);
-	if (r < 0) {
-		complain("%s", failure_text(r));
-		return EXIT_FAILED;
-	}
-	return EXIT_DONE;
+	if (r == 0)
+		return EXIT_DONE;
+	if (r == -ENOENT)
+		complain("this host is in no cluster");
+	else if (r == -EACCES)
+		complain("not allowed to read %s: run this as root", path);
+	else if (r != -EBADMSG) /* that one has been printed */
+		complain("%s: %s", path, strerror(-r));
+	return EXIT_FAILED;
 }
 
 void cluster_folder_changed(const struct invocation *call)

@@ -2,6 +2,7 @@
 #ifndef DFWCTL_CLUSTER_FOLDER_H
 #define DFWCTL_CLUSTER_FOLDER_H
 
+#include "api/model/cluster_settings.h"
 #include "ctl/cli/command.h"
 #include "sync/secure/identity.h"
 
@@ -37,6 +38,7 @@ void cluster_folder_check_daemon(const struct invocation *call);
 /* Explains a negative errno on stderr. */
 enum exit_status cluster_folder_failed(const char *directory, int r);
 /* Reads cluster.json. Complains. */
-enum exit_status cluster_folder_config(const struct invocation *call, struct json_t **config);
+enum exit_status cluster_folder_config(const struct invocation *call, struct arena *arena,
+				       struct cluster_settings *settings);
 
 #endif

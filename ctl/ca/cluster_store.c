@@ -7,49 +7,37 @@
 #include "cluster_folder.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
-#include "json.h"
 #include "store.h"
 #include "results.h"
 
-static enum exit_status print_store(const struct invocation *call, const json_t *store)
+static enum exit_status change_store(const struct invocation *call, struct arena *arena,
+				     struct cluster_settings *settings)
 {
-	_cleanup_free_ char *text = NULL;
+	char directory[PATH_MAX];
+	enum exit_status status;
 
-	if (call->json)
-		return print_record(store_setting, .store = (json_t *)store);
-	text = store_text(store);
-	if (!text)
-		return no_memory();
-	puts(text);
-	return EXIT_DONE;
+	store_parse(given_argument(call), arena, &settings->store); /* check_store() has passed */
+	status =
+		store_files_copy(call, &settings->store, cluster_folder(call->instance, directory));
+	if (status != EXIT_DONE)
+		return status;
+	return cluster_config_save(directory, settings);
 }
 
 static enum exit_status run_cluster_store(const struct invocation *call)
 {
-	const char *value = given_argument(call);
-	_cleanup_json_ json_t *config = NULL, *store = NULL;
-	char directory[PATH_MAX];
-	enum exit_status status;
+	_cleanup_arena_ struct arena arena = {};
+	struct cluster_settings settings;
+	enum exit_status status = cluster_folder_config(call, &arena, &settings);
 
-	status = cluster_folder_config(call, &config);
+	if (status == EXIT_DONE && given_argument(call))
+		status = change_store(call, &arena, &settings);
 	if (status != EXIT_DONE)
 		return status;
-	state_path(call->instance, "cluster", directory);
-	if (!value) {
-		store = json_incref(json_object_get(config, "store"));
-		if (!store)
-			store = json_string("local");
-		return print_store(call, store);
-	}
-	store = store_json(value);
-	if (!store)
-		return no_memory();
-	status = store_files_copy(call, store, directory);
-	if (status == EXIT_DONE)
-		status = cluster_config_set(directory, config, "store", json_incref(store));
-	if (status != EXIT_DONE)
-		return status;
-	return print_store(call, store);
+	if (call->json)
+		return print_record(store_setting, .store = settings.store);
+	puts(store_text(&arena, &settings.store));
+	return EXIT_DONE;
 }
 
 static const struct option_spec cluster_store_options[] = {

@@ -4,6 +4,7 @@
 
 /* What the commands that handle keys and backups print with -j. They run in dfwctl, as root. */
 
+#include "api/model/cluster_settings.h"
 #include "ctl/cli/command.h"
 
 #define API_STARTED_FIELDS(F)                            \
@@ -57,7 +58,7 @@ COMMAND_RESULT_DECLARE(new_address, NEW_ADDRESS_FIELDS);
 COMMAND_RESULT_DECLARE(renewal_result, RENEWAL_RESULT_FIELDS);
 
 #define STORE_SETTING_FIELDS(F) \
-	F(json, store, OPERATOR, "\"local\", or an object with the array `etcd` of URLs")
+	F(store_urls, store, OPERATOR, "\"local\", or an object with the array `etcd` of URLs")
 COMMAND_RESULT_DECLARE(store_setting, STORE_SETTING_FIELDS);
 
 #endif

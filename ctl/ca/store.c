@@ -13,7 +13,6 @@
 #include "ctl/cli/output.h"
 #include "store.h"
 
-#define URLS_MAX 8
 #define FILE_MAX (256 << 10)
 
 /* ---- The value ------------------------------------------------------------------------------- */
@@ -59,55 +58,42 @@ static bool url_valid(char *url)
 	return rest && authority_valid(rest);
 }
 
-static json_t *etcd_json(const char *list)
+bool store_parse(const char *value, struct arena *arena, struct string_list *urls)
 {
-	json_t *store = json_pack("{s:[]}", "etcd"), *urls = json_object_get(store, "etcd");
-	_cleanup_free_ char *copy = strdup(list);
-	char *rest = copy, *url;
+	char *rest, *url;
 
-	while (copy && (url = strsep(&rest, ","))) {
-		if (!url_valid(url) || json_array_append_new(urls, json_string(url)) < 0 ||
-		    json_array_size(urls) > URLS_MAX) {
-			json_decref(store);
-			return NULL;
-		}
-	}
-	return store;
-}
-
-json_t *store_json(const char *value)
-{
-	if (strcmp(value, "local") == 0)
-		return json_string(value);
+	*urls = (struct string_list){};
+	if (streq(value, "local"))
+		return true;
 	if (strncmp(value, "etcd=", 5) != 0)
-		return NULL;
-	return etcd_json(value + 5);
+		return false;
+	rest = arena_strdup(arena, value + 5);
+	while ((url = strsep(&rest, ","))) {
+		if (!url_valid(url) || urls->nr == CLUSTER_ETCD_URLS_MAX)
+			return false;
+		*list_push(arena, urls) = url;
+	}
+	return true;
 }
 
-char *store_text(const json_t *store)
+const char *store_text(struct arena *arena, const struct string_list *urls)
 {
-	char *text = NULL;
-	size_t nr = 0, i;
-	FILE *file = open_memstream(&text, &nr);
-	const json_t *url;
+	const char *text;
 
-	if (!file)
-		return NULL;
-	if (json_is_string(store))
-		fputs(json_string_value(store), file);
-	json_array_foreach (json_object_get(store, "etcd"), i, url)
-		fprintf(file, "%s%s", i ? "," : "etcd=", json_string_value(url));
-	if (fclose(file) == 0)
-		return text;
-	free(text);
-	return NULL;
+	if (urls->nr == 0)
+		return "local";
+	text = arena_printf(arena, "etcd=%s", urls->items[0]);
+	for (size_t i = 1; i < urls->nr; i++)
+		text = arena_printf(arena, "%s,%s", text, urls->items[i]);
+	return text;
 }
 
 const char *check_store(const char *value)
 {
-	_cleanup_json_ json_t *store = store_json(value);
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list urls;
 
-	if (store)
+	if (store_parse(value, &arena, &urls))
 		return NULL;
 	return "is neither local nor etcd=URL[,URL].., with 1 to 8 URLs such as "
 	       "http://10.0.0.7:2379";
@@ -157,27 +143,24 @@ static bool has_file(const struct invocation *call, const char *directory, size_
 	return given(call, store_files[file].option) || is_here(directory, &store_files[file]);
 }
 
-static bool wants_tls(const json_t *store)
+static bool wants_tls(const struct string_list *urls)
 {
-	const json_t *url;
-	size_t i;
-
-	json_array_foreach (json_object_get(store, "etcd"), i, url)
-		if (strncmp(json_string_value(url), "https:", 6) == 0)
+	list_for_each (url, urls)
+		if (strncmp(*url, "https:", 6) == 0)
 			return true;
 	return false;
 }
 
-enum exit_status store_check(const struct invocation *call, const json_t *store,
+enum exit_status store_check(const struct invocation *call, const struct string_list *urls,
 			     const char *directory)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(store_files); i++) {
-		if (json_is_string(store) && given(call, store_files[i].option)) {
+		if (urls->nr == 0 && given(call, store_files[i].option)) {
 			complain("%s: the local store has no etcd", store_files[i].option);
 			return EXIT_INPUT;
 		}
 	}
-	if (wants_tls(store) && !has_file(call, directory, CA)) {
+	if (wants_tls(urls) && !has_file(call, directory, CA)) {
 		complain("https needs --etcd-ca: the CA that certifies etcd's endpoints");
 		return EXIT_INPUT;
 	}
@@ -240,11 +223,11 @@ static void remove_files(const char *directory)
 }
 
 /* All are read before the first one is written. */
-enum exit_status store_files_copy(const struct invocation *call, const json_t *store,
+enum exit_status store_files_copy(const struct invocation *call, const struct string_list *urls,
 				  const char *directory)
 {
 	_cleanup_(contents_free) struct content contents[ARRAY_SIZE(store_files)] = {};
-	enum exit_status status = store_check(call, store, directory);
+	enum exit_status status = store_check(call, urls, directory);
 
 	for (size_t i = 0; status == EXIT_DONE && i < ARRAY_SIZE(store_files); i++)
 		if (given(call, store_files[i].option))
@@ -253,21 +236,17 @@ enum exit_status store_files_copy(const struct invocation *call, const json_t *s
 	for (size_t i = 0; status == EXIT_DONE && i < ARRAY_SIZE(store_files); i++)
 		if (contents[i].bytes)
 			status = write_store_file(directory, i, &contents[i]);
-	if (status == EXIT_DONE && json_is_string(store))
+	if (status == EXIT_DONE && urls->nr == 0)
 		remove_files(directory);
 	return status;
 }
 
-enum exit_status cluster_config_set(const char *directory, json_t *config, const char *key,
-				    json_t *value)
+enum exit_status cluster_config_save(const char *directory, const struct cluster_settings *settings)
 {
-	_cleanup_free_ char *text = NULL;
-	int r;
+	_cleanup_json_ json_t *json = record_encode(cluster_settings, settings);
+	_cleanup_free_ char *text = must_have(json_dumps(json, JSON_INDENT(2)));
+	const int r = cluster_file_write(directory, "cluster.json", text, strlen(text));
 
-	if (json_object_set_new(config, key, value) < 0 ||
-	    !(text = json_dumps(config, JSON_INDENT(2))))
-		return no_memory();
-	r = cluster_file_write(directory, "cluster.json", text, strlen(text));
 	if (r < 0) {
 		complain("%s/cluster.json: %s", directory, strerror(-r));
 		return EXIT_FAILED;

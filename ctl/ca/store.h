@@ -2,8 +2,7 @@
 #ifndef DFWCTL_STORE_H
 #define DFWCTL_STORE_H
 
-#include <jansson.h>
-
+#include "api/model/cluster_settings.h"
 #include "ctl/cli/command.h"
 
 /* Where a cluster keeps its policy: "local", or "etcd=URL[,URL]..." as people type it, and as
@@ -34,24 +33,23 @@
 
 const char *check_store(const char *value);
 
-/* Converts a value that passed check_store() to "store" of cluster.json. NULL: no memory. */
-json_t *store_json(const char *value);
-
-/* The inverse of store_json(); malloc'd. NULL: no memory. */
-char *store_text(const json_t *store);
+/* Sets *urls to those of etcd, or to none for "local". Returns whether `value` is valid. */
+bool store_parse(const char *value, struct arena *arena, struct string_list *urls);
+/* The inverse of store_parse(). */
+const char *store_text(struct arena *arena, const struct string_list *urls);
 
 /* Complains and returns EXIT_INPUT if options are missing or do not fit this store. */
-enum exit_status store_check(const struct invocation *call, const json_t *store,
+enum exit_status store_check(const struct invocation *call, const struct string_list *urls,
 			     const char *directory);
 /* Runs store_check(), then copies the files of the options into the cluster folder. For the local
  * store, removes those files. Complains. */
-enum exit_status store_files_copy(const struct invocation *call, const json_t *store,
+enum exit_status store_files_copy(const struct invocation *call, const struct string_list *urls,
 				  const char *directory);
 
 /* Replaces a file of the cluster folder; it gets the folder's owner. 0 or a negative errno. */
 int cluster_file_write(const char *directory, const char *name, const void *bytes, size_t nr);
-/* Changes a member of `config`, and writes that as cluster.json. Takes `value`. Complains. */
-enum exit_status cluster_config_set(const char *directory, json_t *config, const char *key,
-				    json_t *value);
+/* Writes cluster.json. Complains. */
+enum exit_status cluster_config_save(const char *directory,
+				     const struct cluster_settings *settings);
 
 #endif

@@ -153,31 +153,18 @@ static const char *file_of(const struct syncd *d, const char *name, char path[PA
 	return path;
 }
 
-static int read_urls(const json_t *list, const char *urls[HTTP_URLS_MAX], size_t *nr)
-{
-	const json_t *url;
-	size_t i;
-
-	*nr = 0;
-	json_array_foreach (list, i, url) {
-		if (i == HTTP_URLS_MAX || !json_is_string(url)) {
-			return fail(-EINVAL, "cluster.json: store: etcd: must have 1 to %d URLs",
-				    HTTP_URLS_MAX);
-		}
-		urls[(*nr)++] = json_string_value(url);
-	}
-	return 0;
-}
-
 int election_start(struct syncd *d)
 {
 	char ca[PATH_MAX], certificate[PATH_MAX], private_key[PATH_MAX], password[PATH_MAX];
 	char key[ETCD_KEY_MAX], cluster[UUID_TEXT_LEN];
-	const char *urls[HTTP_URLS_MAX];
-	struct etcd_config config = {.http.urls = urls, .key = key, .poll_ms = MEMBER_POLL_MS};
+	const struct string_list *urls = &d->cluster.config.etcd;
+	struct etcd_config config = {.http.urls = urls->items,
+				     .http.nr_urls = urls->nr,
+				     .key = key,
+				     .poll_ms = MEMBER_POLL_MS};
 	int r;
 
-	if (!d->cluster.config.etcd)
+	if (urls->nr == 0)
 		return 0;
 	config.http.ca_file = file_of(d, "etcd-ca.pem", ca);
 	config.http.certificate_file = file_of(d, "etcd-cert.pem", certificate);
@@ -187,9 +174,7 @@ int election_start(struct syncd *d)
 		config.poll_ms = OPERATOR_POLL_MS;
 	snprintf(key, sizeof(key), "/dfw/%s/writer",
 		 uuid_format(d->cluster.identity->certificate.cluster.bytes, cluster));
-	r = read_urls(d->cluster.config.etcd, urls, &config.http.nr_urls);
-	if (r == 0)
-		r = etcd_open(&config, d->loop.now_ms, &d->election.etcd);
+	r = etcd_open(&config, d->loop.now_ms, &d->election.etcd);
 	if (r == 0)
 		r = loop_add(&d->loop, etcd_fd(d->election.etcd), EPOLLIN, on_etcd_ready, d);
 	if (r < 0)

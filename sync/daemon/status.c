@@ -228,7 +228,7 @@ static void send_status(struct status_call *status)
 	struct cluster_status result = {
 		.instance = d->instance,
 		.host = d->cluster.config.name,
-		.store = d->cluster.config.etcd ? CLUSTER_STORE_ETCD : CLUSTER_STORE_LOCAL,
+		.store = d->cluster.config.etcd.nr ? CLUSTER_STORE_ETCD : CLUSTER_STORE_LOCAL,
 		.etcd = election_status(d, arena),
 		.term = status->manifest.term,
 		.generation = status->manifest.active.number,
