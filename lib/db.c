@@ -32,7 +32,7 @@ struct db {
 	char *path;
 	DICT_OF(struct cached_statement) statements;
 	bool writes_wal;
-	bool has_reserve;
+	int64_t reserved_bytes; /* of the write-ahead log, from its start */
 	bool skips_sync;
 	int wal_pages;	    /* after the last commit */
 	unsigned int depth; /* of nested transactions */
@@ -126,17 +126,25 @@ static bool disk_is_full(const struct db *db)
  */
 static void reserve_space(struct db *db)
 {
-	const off_t bytes = (off_t)CHECKPOINT_PAGES * PAGE_BYTES + (off_t)db->format->reserve_bytes;
+	const int64_t used = (int64_t)db->wal_pages * PAGE_BYTES;
+	int64_t bytes = MAX(used, (int64_t)CHECKPOINT_PAGES * PAGE_BYTES) +
+			(int64_t)db->format->reserve_bytes;
 	_cleanup_close_ int fd = -1;
 	char path[PATH_MAX];
+	int64_t limit;
 
+	if (!db->format->reserve_bytes || bytes <= db->reserved_bytes)
+		return;
 	/* On a disk that is nearly full, the reserve must not take all the rest. */
-	if (!db->format->reserve_bytes || file_system_free(db->path) < 2 * bytes)
+	limit = used + file_system_free(db->path) / 4;
+	bytes = MIN(bytes, limit);
+	if (bytes <= db->reserved_bytes)
 		return;
 	fd = open(with_suffix(db->path, "-wal", path), O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
 	if (fd < 0)
 		return;
-	db->has_reserve = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, bytes) == 0 || errno == EOPNOTSUPP;
+	if (fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, bytes) == 0 || errno == EOPNOTSUPP)
+		db->reserved_bytes = bytes;
 }
 
 /* Applies the mode of a write transaction that is about to begin. */
@@ -154,8 +162,7 @@ static int prepare_to_write(struct db *db, unsigned int mode)
 			return report(db, -EIO, "the file was removed; restart the daemon");
 		return report_errno(db, -ENOSPC);
 	}
-	if (!db->has_reserve)
-		reserve_space(db);
+	reserve_space(db);
 	if (skips_sync == db->skips_sync)
 		return 0;
 	r = execute(db, skips_sync ? "PRAGMA synchronous = NORMAL" : "PRAGMA synchronous = FULL");
@@ -561,10 +568,14 @@ static int check_format(struct db *db)
 	return 0;
 }
 
-static int check_integrity(struct db *db)
+int db_check(struct db *db, const char *table)
 {
-	_cleanup_query_ struct db_query query = db_query(db, "PRAGMA integrity_check(1)");
+	_cleanup_query_ struct db_query query = {};
+	char sql[100];
 
+	/* The argument is a table, or else the number of errors to report. */
+	snprintf(sql, sizeof(sql), "PRAGMA integrity_check(%s)", string_or(table, "1"));
+	query = db_query(db, sql);
 	if (db_next(&query) && !streq(db_text(&query, 0), "ok"))
 		return refuse_row(&query, "it fails SQLite's integrity check");
 	return query.error;
@@ -618,7 +629,7 @@ static int create_file(const char *path, const struct db_format *format)
 
 static int enable_wal(struct db *db)
 {
-	int r = check_integrity(db);
+	int r = db_check(db, NULL);
 
 	if (r < 0)
 		return r;
@@ -700,6 +711,8 @@ void db_close(struct db **handle)
 	if (db->writes_wal && !disk_is_full(db)) {
 		sqlite3_busy_timeout(db->sqlite, 0);
 		sqlite3_wal_checkpoint_v2(db->sqlite, NULL, SQLITE_CHECKPOINT_TRUNCATE, NULL, NULL);
+		db->wal_pages = 0;
+		db->reserved_bytes = 0;
 		reserve_space(db);
 	}
 	sqlite3_close(db->sqlite);
@@ -817,7 +830,7 @@ int db_backup(struct db *db, struct db **result)
 	r = db_restore(copy, db);
 	if (r < 0)
 		return r;
-	r = check_integrity(copy);
+	r = db_check(copy, NULL);
 	if (r < 0)
 		return r;
 	*result = TAKE_PTR(copy);
@@ -865,7 +878,7 @@ int db_from_image(const char *name, const struct db_format *format, const void *
 	r = check_format(db);
 	if (r < 0)
 		return r;
-	r = check_integrity(db);
+	r = db_check(db, NULL);
 	if (r < 0)
 		return r;
 	*opened = TAKE_PTR(db);

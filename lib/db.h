@@ -56,6 +56,8 @@ struct db_format {
 int db_open(const char *path, const struct db_format *format, struct db **db);
 /* Opens a database for reading. Returns -ENOENT, and logs nothing, if the file is missing. */
 int db_open_readonly(const char *path, const struct db_format *format, struct db **db);
+/* Checks the integrity of a table, or with NULL of the whole database. */
+int db_check(struct db *db, const char *table);
 /* Closes *db unless it is NULL, and sets it to NULL. Its queries and transactions must be over. */
 void db_close(struct db **db);
 /* Removes a closed database together with its journal files. It may be missing. */

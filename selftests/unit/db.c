@@ -26,7 +26,7 @@ static struct db *db;
 
 /* ---- A disk that fails, fills up, and remembers what was synced ------------------------------ */
 
-static bool disk_fails, disk_is_full;
+static bool disk_fails, disk_is_full, disk_is_small;
 static int nr_syncs;
 
 /* Copies a file of live/ to synced/, which therefore has what a power failure would leave. */
@@ -72,6 +72,8 @@ int statfs(const char *path, struct statfs *fs)
 {
 	const int r = (int)syscall(SYS_statfs, path, fs);
 
+	if (disk_is_small)
+		fs->f_bavail = (fsblkcnt_t)((1 << 20) / fs->f_bsize);
 	if (disk_is_full)
 		fs->f_bavail = 0;
 	return r;
@@ -176,12 +178,23 @@ static void test_transactions(struct twin *twin)
 		}
 		CHECK(stat(PATH "-wal", &wal) == 0 && wal.st_size < 600 << 10);
 	}
+	TEST("a disk that is nearly full gets a smaller reserve, which grows when there is space")
+	{
+		disk_is_small = true;
+		db_close(&db);
+		CHECK(db_open(PATH, &format, &db) == 0);
+		disk_is_full = true;
+		CHECK(put_blob(DB_URGENT, 100 << 10) == 0);
+		CHECK(put_blob(DB_URGENT, 900 << 10) == -ENOSPC);
+		disk_is_small = disk_is_full = false;
+		CHECK(put_blob(DB_WRITE, 8) == 0);
+	}
 	TEST("a full disk admits urgent transactions, as far as the reserve goes")
 	{
 		disk_is_full = true;
 		CHECK(put(0, -1) == -ENOSPC && put_blob(DB_WRITE, 8) == -ENOSPC);
 		CHECK(put_blob(DB_URGENT, 900 << 10) == 0);
-		CHECK(put_blob(DB_URGENT, 2 << 20) == -ENOSPC && has(PATH, twin));
+		CHECK(put_blob(DB_URGENT, 4 << 20) == -ENOSPC && has(PATH, twin));
 		disk_is_full = false;
 		CHECK(put_blob(DB_WRITE, 8) == 0);
 	}
