@@ -1049,7 +1049,7 @@ static void tell_endpoints(struct syncd *d)
 			(struct string_entry){config->name, config->address};
 		sync_each_member(d->cluster.sync, add_member_address,
 				 &(struct member_addresses){d, &arena, &report.members});
-		record_decode(string_list, config->etcd, &arena, &report.etcd);
+		report.etcd = config->etcd;
 	}
 	if (dfwd_call(d, link_endpoints, &report, NULL, NULL) == 0)
 		d->datapath.endpoints_changed = false;
