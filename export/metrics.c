@@ -107,19 +107,14 @@ static void sample_reasons(struct samples *samples, enum family family, const ch
 }
 
 /* A trunk may have a network on several VLANs, so the VLAN is a label, too. */
-static void sample_networks(struct samples *samples, const json_t *stored)
+static void sample_networks(struct samples *samples, const struct vport_spec *spec)
 {
-	struct policy_network network;
-	const json_t *text;
-	size_t i;
-
-	json_array_foreach (json_object_get(stored, "networks"), i, text)
-		if (network_parse(json_string_value(text) ?: "", &network) == 0)
-			json_array_append_new(
-				samples->lines[NETWORK],
-				json_sprintf("%s{vport=\"%s\",network=\"%s\",vlan=\"%u\"} 1\n",
-					     families[NETWORK].name, samples->vport, network.name,
-					     network.vlan));
+	for (size_t i = 0; spec && i < spec->nr_networks; i++)
+		json_array_append_new(
+			samples->lines[NETWORK],
+			json_sprintf("%s{vport=\"%s\",network=\"%s\",vlan=\"%u\"} 1\n",
+				     families[NETWORK].name, samples->vport, spec->networks[i].name,
+				     spec->networks[i].vlan));
 }
 
 static int sample_vport(const struct shown_vport *vport, void *data)
@@ -146,7 +141,7 @@ static int sample_vport(const struct shown_vport *vport, void *data)
 		   filtered && flags == DFW_VPORT_READY && !monitoring);
 	add_sample(samples, MONITORING, NULL, NULL, monitoring);
 	add_sample(samples, OPEN, NULL, open_reason_name(vport->device.open), !!vport->device.open);
-	sample_networks(samples, vport->stored);
+	sample_networks(samples, vport->spec);
 	add_sample(samples, FLOWS, NULL, NULL, (int64_t)(state->flows - state->over));
 	add_sample(samples, FLOWS_LIMIT, NULL, NULL, vport->view.config.profile.max_flows);
 	add_sample(samples, UNREPORTED, NULL, NULL, (int64_t)state->flows_unreported);
@@ -289,16 +284,16 @@ static void print_instance(FILE *out, const char *instance, const struct dfw_rev
 static int print_vport_metrics(FILE *out, const char *instance)
 {
 	struct samples samples = {.instance = instance};
-	_cleanup_json_ json_t *stored = NULL;
 	const json_t *line;
 	size_t k;
 	int r;
 
 	for (size_t i = 0; i < FAMILIES; i++)
 		samples.lines[i] = json_array();
-	/* The kernel's vports can be examined even if the file is damaged. */
-	vports_stored(instance, &stored);
-	r = vports_each_shown(instance, stored, 0, sample_vport, &samples);
+	r = vports_each_shown(instance, 0, sample_vport, &samples);
+	/* The kernel's vports have been sampled even if the database is damaged. */
+	if (r == -EBADMSG)
+		r = 0;
 	for (size_t i = 0; i < FAMILIES; i++) {
 		print_head(out, families[i].name, families[i].type, families[i].help);
 		json_array_foreach (samples.lines[i], k, line)

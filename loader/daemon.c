@@ -210,7 +210,7 @@ static int start_kernel(struct dfwd *d)
 /* Enforces every known device before the policy is read; new vports deny. */
 static int start_vports(struct dfwd *d)
 {
-	int r = migrated_read(&d->vports.migrated, &d->instance);
+	int r = migrated_read(&d->vports.migrated, d->instance.db);
 
 	if (r == 0)
 		r = vports_restore(&d->realised);
@@ -400,20 +400,12 @@ static int realise_saved_state(struct dfwd *d, const struct watchdog *watchdog)
 int daemon_revert(struct dfwd *d, struct watchdog *watchdog)
 {
 	struct instance *instance = &d->instance;
-	char state_dir[sizeof(instance->state_dir)];
 	int r;
 
-	strcpy(state_dir, instance->state_dir);
-	if (snprintf(instance->state_dir, sizeof(state_dir), "%s/" SNAPSHOT_DIRECTORY,
-		     instance->run_dir) >= (int)sizeof(state_dir))
-		return fail_errno(-ENAMETOOLONG, "%s", instance->run_dir);
 	instance->config = watchdog->snapshot.config;
 	instance->db = watchdog->snapshot.db;
 	log_set_level(LOG_CRIT); /* the journal may wait for the disk, too */
-	r = snapshot_write(&watchdog->snapshot, instance->state_dir);
-	if (r == 0)
-		r = realise_saved_state(d, watchdog);
-	directory_remove(instance->state_dir);
+	r = realise_saved_state(d, watchdog);
 	log_set_level(LOG_INFO);
 	if (r < 0)
 		return fail(r,
@@ -428,7 +420,7 @@ int daemon_revert(struct dfwd *d, struct watchdog *watchdog)
 	/* A dfwd that starts when this process exits must find the lock of the pins free. */
 	object_close(&d->object);
 	snapshot_close(&watchdog->snapshot);
-	r = state_db_open(state_dir, &instance->db);
+	r = state_db_open(instance->state_dir, &instance->db);
 	if (r == 0)
 		r = store_open(&d->policies.store, instance, watchdog->generation);
 	if (r < 0)
@@ -534,8 +526,6 @@ static void handle_tick(struct dfwd *d)
 	groups_tick(&d->realised);
 	policies_follow_time(&d->policies);
 	policies_retry(&d->policies);
-	if (d->vports.unsaved)
-		vports_save(&d->vports);
 	link_macs_update(&d->enforcer.link_macs);
 	devices_retry(&d->devices);
 	uplinks_retry(&d->uplinks);
@@ -653,7 +643,6 @@ void daemon_stop(struct dfwd *d)
 		vport_free(d->vports.list[i]);
 	free(d->vports.list);
 	migrated_free(&d->vports.migrated);
-	list_file_forget(&d->vports.file);
 	json_decref(d->vports.news.gone);
 	json_decref(d->vports.restored);
 	groups_sync(&d->realised);
@@ -665,6 +654,7 @@ void daemon_stop(struct dfwd *d)
 	policies_unstage(&d->policies);
 	json_decref(d->policies.durations.deadlines);
 	remote_vports_free(&d->realised.remote);
+	conflicts_free(&d->realised.conflicts);
 	object_close(&d->object);
 	takeover_end(&d->takeover);
 	config_free(&d->instance.config);

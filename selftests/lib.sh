@@ -311,7 +311,8 @@ killed_at() {
     shift 2
     # shellcheck disable=SC2016
     {
-        printf '#!/bin/bash\nexec strace -D -f -o /dev/null -P %q -e trace=%s ' "$path" "$call"
+        printf '#!/bin/bash\nexec strace -D -f -o /dev/null -P %q -e trace=%s ' "$path" \
+            "${call%:*}"
         printf -- '-e inject=%s:signal=KILL %q "$@"\n' "$call" "$dfwd"
     } >"$TMP/dfwd"
     chmod +x "$TMP/dfwd"

@@ -13,17 +13,10 @@
  *   /run/dfw/INSTANCE/            0700 control.sock, events.sock, dfwd.lock (flock'd while it runs;
  *                                 holds the pid); of dfwsyncd: sync.sock, sync-control.sock,
  *                                 sync.lock
- *   /var/lib/dfw/INSTANCE/        0711 vports.json, remote-vports.json, remote-vports.journal,
- *                                 uplinks.json (0600), cluster/ and sync/ (0700,
- *                                 dfwsyncd's)
+ *   /var/lib/dfw/INSTANCE/        0711 cluster/ and sync/ (0700, dfwsyncd's), and:
  *   format-N                      empty; see api/model/state_format.h
- *   uplinks.json                  {"uplinks":[{"name","mode","fast_path","configured",
- *                                 "strips_tags","number"}]}
- *   bridges.json                  {"br0":["eth0"]}: guards and their trusted devices;
- *                                 guard.nft, see loader/change/bridge_guard.h
- *   state.db                      see api/store/schema.c
- *   vports.json                   {"vports":[..]}: each has the keys of VPORT_FIELDS and those
- *                                 that spec_to_json() adds, see api/model/vport.h
+ *   guard.nft                     see loader/change/bridge_guard.h
+ *   state.db                      0600, see api/store/state_db.h
  */
 
 #include "api/model/state_file.h"

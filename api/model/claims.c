@@ -19,9 +19,13 @@
 
 _Static_assert(DFW_VPORT_ADDRESSES <= 32, "`lost_addresses` has a bit for each address");
 
+ENUM_DEFINE(claim_loss, [LOSS_ADDRESS] = "address", [LOSS_AMBIGUOUS] = "ambiguous",
+	    [LOSS_DUPLICATE] = "duplicate", [LOSS_NAME] = "name", [LOSS_RESERVED] = "reserved");
+RECORD_DEFINE(vport_conflict, VPORT_CONFLICT_FIELDS);
+
 /* Records a loss, unless the vport has a worse one. */
-static void note_loss(struct candidate *loser, enum loss loss, const struct candidate *conflicting,
-		      const struct dfw_addr *address)
+static void note_loss(struct candidate *loser, enum claim_loss loss,
+		      const struct candidate *conflicting, const struct dfw_addr *address)
 {
 	if (loss <= loser->loss)
 		return;
@@ -453,54 +457,80 @@ int claims_resolve(struct candidate *candidates, size_t nr, struct space_address
 		end = end_of_key(first, last);
 		for (const struct address_claim *at = first; at < end; at++)
 			kept |= is_claim_kept(at);
-		if (!kept)
-			ambiguous[(*nr_ambiguous)++] = first->key;
+		if (kept)
+			continue;
+		ambiguous[(*nr_ambiguous)++] = first->key;
+		for (const struct address_claim *at = first; at < end; at++)
+			if (!at->shared)
+				at->candidate->disputed_addresses |= 1U << at->index;
 	}
 	return conflicts;
 }
 
-/* ---- In words -------------------------------------------------------------------------------- */
+/* ---- The outcome ----------------------------------------------------------------------------- */
 
-const char *candidate_loss_text(const struct candidate *candidate, struct arena *arena)
+struct vport_conflict candidate_conflict(const struct candidate *candidate)
 {
-	const struct remote_vport *conflicting =
-		candidate->loss ? candidate->conflicting->remote : NULL;
+	const struct candidate *other = candidate->conflicting;
+	struct vport_conflict conflict = {
+		.loss = candidate->loss,
+		.learned_stale = candidate->remote && candidate->remote->learned_stale,
+		.ambiguous = candidate->vport->ambiguous,
+		.lost_addresses = candidate->vport->lost_addresses,
+		.disputed_addresses = candidate->disputed_addresses,
+		.lost_prefixes = candidate->lost_prefixes,
+	};
+
+	if (candidate->address)
+		conflict.address = *candidate->address;
+	if (other && other->remote) {
+		conflict.vport = other->remote->vport.name;
+		conflict.host = other->remote->host;
+	} else if (other) {
+		conflict.vport = other->vport->name;
+	}
+	return conflict;
+}
+
+const char *conflict_text(const struct vport_conflict *conflict, const char *host,
+			  struct arena *arena)
+{
 	char text[ADDR_TEXT_LEN];
 
-	if (!conflicting)
+	if (conflict->loss == LOSS_NONE)
 		return NULL;
-	if (candidate->loss == LOSS_RESERVED)
+	if (conflict->loss == LOSS_RESERVED)
 		return arena_printf(
 			arena,
 			"it has a name, a tag or an address of the group " POLICY_RESERVED
 			" that no operator has granted, so its addresses get " AMBIGUOUS_TEXT
 			"; check it, and give `dfwctl vport grant %s` on an operator's host",
-			conflicting->vport.name);
-	if (candidate->loss == LOSS_NAME)
+			conflict->vport);
+	if (conflict->loss == LOSS_NAME)
 		return arena_printf(
 			arena,
 			"a vport of host %s has this name, so the addresses of this one "
 			"get " AMBIGUOUS_TEXT "; remove one of the two",
-			conflicting->host);
-	addr_format(candidate->address, text);
-	if (candidate->loss == LOSS_DUPLICATE)
+			host);
+	addr_format(&conflict->address, text);
+	if (conflict->loss == LOSS_DUPLICATE)
 		return arena_printf(
 			arena,
 			"the VM of vport %s on host %s had %s first and keeps it, so this "
 			"VM is in quarantine; change or remove one of the two",
-			conflicting->vport.name, conflicting->host, text);
-	if (candidate->loss == LOSS_AMBIGUOUS)
+			conflict->vport, host, text);
+	if (conflict->loss == LOSS_AMBIGUOUS)
 		return arena_printf(
 			arena,
 			"vport %s of host %s has %s too, so the address gets " AMBIGUOUS_TEXT
 			"; change or remove one of the two",
-			conflicting->vport.name, conflicting->host, text);
-	if (candidate->remote && candidate->remote->learned_stale)
+			conflict->vport, host, text);
+	if (conflict->learned_stale)
 		return arena_printf(arena,
 				    "its host is down, and %s counts for vport %s of host %s now",
-				    text, conflicting->vport.name, conflicting->host);
+				    text, conflict->vport, host);
 	return arena_printf(arena,
 			    "%s counts for vport %s of host %s, and not for this one; change or "
 			    "remove this vport",
-			    text, conflicting->vport.name, conflicting->host);
+			    text, conflict->vport, host);
 }

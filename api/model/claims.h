@@ -15,7 +15,7 @@
 #define AMBIGUOUS_TEXT "no group's allowance and every group's denial"
 
 /* A vport's loss against another one. */
-enum loss {
+enum claim_loss {
 	LOSS_NONE,
 	LOSS_ADDRESS,	/* the address counts for the conflicting vport */
 	LOSS_AMBIGUOUS, /* the address counts for neither */
@@ -25,6 +25,21 @@ enum loss {
 	LOSS_NAME,
 	LOSS_RESERVED, /* no operator has granted its claims; `conflicting` is the vport itself */
 };
+ENUM_DECLARE(claim_loss);
+
+/* How the other vports restrict what counts for one vport. dfwd stores it for all readers. Bit i of
+ * a mask stands for address or prefix i of struct policy_vport. */
+#define VPORT_CONFLICT_FIELDS(F)                                                      \
+	F(claim_loss, loss, OPERATOR, "its worst loss")                               \
+	F(string, vport, OPERATOR, "the conflicting vport")                           \
+	F(optional_string, host, OPERATOR, "the host of that vport; null: this host") \
+	F(ip_address, address, OPERATOR, "the address that both have")                \
+	F(boolean, learned_stale, OPERATOR, "nobody confirms its learned addresses")  \
+	F(boolean, ambiguous, OPERATOR, "all its addresses are ambiguous")            \
+	F(u32, lost_addresses, OPERATOR, "the addresses that do not count for it")    \
+	F(u32, disputed_addresses, OPERATOR, "those of them that count for no vport") \
+	F(u32, lost_prefixes, OPERATOR, "the prefixes that do not count for it")
+RECORD_DECLARE(vport_conflict, VPORT_CONFLICT_FIELDS);
 
 struct candidate {
 	/* claims_resolve() sets `ambiguous` and `lost_addresses`. */
@@ -37,10 +52,11 @@ struct candidate {
 	size_t nr_learned;
 	enum liveness liveness;
 
-	bool blocked;		/* it has LOSS_DUPLICATE, perhaps beside a worse loss */
-	uint32_t lost_prefixes; /* like vport->lost_addresses, for shared addresses */
+	bool blocked;		     /* it has LOSS_DUPLICATE, perhaps beside a worse loss */
+	uint32_t lost_prefixes;	     /* like vport->lost_addresses, for prefixes */
+	uint32_t disputed_addresses; /* the lost addresses that count for no vport */
 	/* The worst loss. `address` is not set for LOSS_NAME. */
-	enum loss loss;
+	enum claim_loss loss;
 	const struct candidate *conflicting;
 	const struct dfw_addr *address;
 };
@@ -75,8 +91,12 @@ json_t *claims_duplicates(struct remote_vports *remote);
 /* Whether a VM that has learned an address must give it up, if this vport was given it (A5). */
 bool remote_overrules(const struct remote_vport *remote, const struct policy *policy);
 
-/* Returns a sentence that names the vport's loss and its consequence; NULL: nothing. Its
- * conflicting vport must be remote. */
-const char *candidate_loss_text(const struct candidate *candidate, struct arena *arena);
+/* Returns the outcome for a resolved candidate. It points into the vports. */
+struct vport_conflict candidate_conflict(const struct candidate *candidate);
+
+/* Returns a sentence that names the loss and its consequence, or NULL without a loss. `host` is
+ * that of the conflicting vport. */
+const char *conflict_text(const struct vport_conflict *conflict, const char *host,
+			  struct arena *arena);
 
 #endif

@@ -174,8 +174,6 @@ static void remove_effective_vport(struct effective_vports *installed,
 {
 	claim_index_remove(&installed->index, effective->keys, effective->nr_keys);
 	installed->nr--;
-	if (effective->lost)
-		installed->nr_lost--;
 	free(effective);
 }
 
@@ -191,8 +189,6 @@ int effective_vports_take(struct effective_vports *installed, struct resolution 
 			return -ENOMEM;
 		}
 		installed->nr++;
-		if (new->lost)
-			installed->nr_lost++;
 	}
 	installed->nr_reserved = resolution->nr_reserved;
 	return 0;

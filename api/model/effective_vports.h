@@ -19,7 +19,6 @@ struct effective_vport;
 struct effective_vports {
 	struct claim_index index; /* by all claims, also the lost ones */
 	size_t nr;
-	size_t nr_lost;	    /* those that have lost a claim */
 	size_t nr_reserved; /* those with vport_has_reserved() */
 };
 

@@ -91,7 +91,7 @@ static bool resolve_prefix(struct listing *listing, const struct candidate *owne
 /* Removes the prefixes that do not count. `kept` must have space for all prefixes. */
 static int resolve_prefixes(struct listing *listing, struct policy_prefix *kept)
 {
-	const struct candidate *all = listing->candidates;
+	struct candidate *all = listing->candidates;
 	const size_t nr = listing->nr_candidates;
 	_cleanup_free_ size_t *counts = calloc(nr + 1, sizeof(*counts));
 	struct policy_prefix *next = kept;
@@ -103,6 +103,8 @@ static int resolve_prefixes(struct listing *listing, struct policy_prefix *kept)
 			if (resolve_prefix(listing, &all[i], k)) {
 				*next++ = all[i].vport->prefixes[k];
 				counts[i]++;
+			} else {
+				all[i].lost_prefixes |= 1U << k;
 			}
 	for (size_t i = 0; i < nr; kept += counts[i++]) {
 		all[i].vport->prefixes = kept;
@@ -263,33 +265,6 @@ int inventory_list(struct listing *listing, const struct policy *policy,
 	return listing_make(listing, policy, specs, nr_specs, remote, LIVENESS_NO_DEVICE);
 }
 
-/* Sets "conflict" and "conflict_text" in `json`, if the candidate has lost anything. */
-static int name_conflict(const struct candidate *candidate, json_t *json)
-{
-	_cleanup_arena_ struct arena arena = {};
-
-	if (!candidate->loss || !candidate->conflicting->remote)
-		return 0;
-	return json_object_update_new(
-		json, json_pack("{s:s, s:s}", "conflict", candidate->conflicting->remote->host,
-				"conflict_text", candidate_loss_text(candidate, &arena)));
-}
-
-int inventory_name_conflicts(const json_t *vports, const struct policy *policy)
-{
-	_cleanup_(remote_vports_free) struct remote_vports all = {};
-	_cleanup_(listing_free) struct listing listing = {};
-	int r = remote_vports_put(&all, vports);
-
-	if (r >= 0)
-		r = listing_make(&listing, policy, NULL, 0, &all, LIVENESS_NO_DEVICE);
-	for (size_t i = 0; r >= 0 && i < listing.nr_candidates; i++)
-		r = name_conflict(&listing.candidates[i], listing.candidates[i].remote->json);
-	if (r < 0)
-		return -ENOMEM;
-	return 0;
-}
-
 /* ---- Outside dfwd ---------------------------------------------------------------------------- */
 
 int inventory_read(struct inventory *inventory, const json_t *answer)
@@ -309,11 +284,6 @@ int inventory_read(struct inventory *inventory, const json_t *answer)
 		const json_t *json = json_array_get(specs, i);
 
 		r = spec_from_json(json, &inventory->specs[inventory->nr_specs++]);
-		/* dfwd's file does not say "attached". */
-		if (r == 0)
-			inventory->specs[i]->attached =
-				!inventory->specs[i]->vm_stopped &&
-				!json_is_false(json_object_get(json, "attached"));
 	}
 	if (r == 0)
 		r = remote_vports_put(&inventory->remote, json_object_get(answer, "remote"));
@@ -358,29 +328,4 @@ int inventory_for(const struct inventory *inventory, const struct policy *policy
 	*vports = TAKE_PTR(listing.vports);
 	*nr = listing.nr;
 	return r;
-}
-
-int inventory_find_conflicts(struct inventory *inventory, const struct policy *policy,
-			     struct arena *arena, struct hash_table *by_uuid)
-{
-	_cleanup_(listing_free) struct listing listing = {};
-	int r = listing_make(&listing, policy, (const struct vport_spec *const *)inventory->specs,
-			     inventory->nr_specs, &inventory->remote, LIVENESS_NO_DEVICE);
-
-	if (r < 0)
-		return r;
-	for (size_t i = 0; i < listing.nr_candidates; i++) {
-		const struct candidate *candidate = &listing.candidates[i];
-		const char *text = candidate_loss_text(candidate, arena);
-		struct vport_conflict *conflict;
-
-		if (!text)
-			continue;
-		conflict = arena_new(arena, struct vport_conflict, 1);
-		uuid_format(candidate->uuid, conflict->uuid);
-		conflict->host = arena_strdup(arena, candidate->conflicting->remote->host);
-		conflict->text = text;
-		table_add_name(arena, by_uuid, conflict->uuid, conflict);
-	}
-	return 0;
 }

@@ -39,11 +39,6 @@ int inventory_list(struct listing *listing, const struct policy *policy,
 		   const struct vport_spec *const *specs, size_t nr_specs,
 		   struct remote_vports *remote);
 
-/* Sets "conflict" (the conflicting vport's host) and "conflict_text" in each vport that has lost a
- * name or an address. `vports` is an array of all vports of a cluster. `policy` may be NULL.
- * Returns 0 or -ENOMEM. */
-int inventory_name_conflicts(const json_t *vports, const struct policy *policy);
-
 /* It takes a stopped VM as running, since a policy is judged for the time to come. */
 struct inventory {
 	struct policy_vport *vports; /* each is `here`, so that it gets rule sets */
@@ -69,17 +64,5 @@ void inventory_free(struct inventory *inventory);
  * frees *vports. Returns 0 or -ENOMEM. */
 int inventory_for(const struct inventory *inventory, const struct policy *policy,
 		  struct policy_vport **vports, size_t *nr);
-
-/* A vport that has lost its name or an address to a vport of another host. */
-struct vport_conflict {
-	char uuid[UUID_TEXT_LEN];
-	const char *host; /* of the other vport */
-	const char *text; /* the consequence, for the operator */
-};
-
-/* Adds a struct vport_conflict to `by_uuid` for each such vport. `policy` may be NULL. Returns 0 or
- * -ENOMEM. */
-int inventory_find_conflicts(struct inventory *inventory, const struct policy *policy,
-			     struct arena *arena, struct hash_table *by_uuid);
 
 #endif

@@ -23,8 +23,7 @@ static void remote_vport_free(struct remote_vports *remote, struct remote_vport 
 	free(vport);
 }
 
-/* Reads the liveness from a vport's JSON. */
-static enum liveness liveness_of(const json_t *json)
+enum liveness liveness_of(const json_t *json)
 {
 	if (json_is_true(json_object_get(json, "ended")))
 		return LIVENESS_ENDED;
@@ -178,8 +177,10 @@ void remote_vport_note(const struct remote_vport *vport, json_t **changes)
 /* Notes that the kernel and the disk lack a change of the vport. */
 static void note_change(struct remote_vports *remote, const struct remote_vport *vport)
 {
+	char uuid[UUID_TEXT_LEN];
+
 	remote_vport_note(vport, &remote->unresolved);
-	remote_vport_note(vport, &remote->unsaved);
+	string_set_add(&remote->unsaved, uuid_format(vport->uuid, uuid));
 }
 
 bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16])
@@ -221,7 +222,7 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 	r = spec_from_json(json, &spec);
 	if (r == -ENOMEM)
 		return r;
-	if (r < 0 || !json_text(json, "host")) {
+	if (r < 0 || !json_text_or(json, "host", "")[0]) {
 		++*left_out;
 		return vport && remote_vports_drop(remote, uuid);
 	}
@@ -274,7 +275,7 @@ void remote_vports_free(struct remote_vports *remote)
 	for (size_t i = 0; i < remote->nr; i++)
 		remote_vport_free(remote, remote->list[i]);
 	json_decref(remote->unresolved);
-	json_decref(remote->unsaved);
+	dict_clear(&remote->unsaved);
 	free(remote->list);
 	*remote = (struct remote_vports){};
 }

@@ -11,6 +11,7 @@
 #include <dfw/vport.h>
 
 #include "claim_index.h"
+#include "dict.h"
 #include "policy/policy.h"
 #include "uuid.h"
 
@@ -28,6 +29,9 @@ enum liveness {
 	LIVENESS_NO_DEVICE,  /* its device has just gone */
 	LIVENESS_DEVICE,
 };
+
+/* Reads the liveness from a vport's JSON. */
+enum liveness liveness_of(const json_t *json);
 
 /* Another host's vport, with the fields that the policy's groups need. */
 struct remote_vport {
@@ -57,7 +61,7 @@ struct remote_vport {
 	struct claim_key keys[];			/* nr_claims() */
 };
 
-/* The vports that dfwsyncd has reported. remote_file.h saves them. */
+/* The vports that dfwsyncd has reported. dfwd saves them in state.db. */
 struct remote_vports {
 	struct remote_vport **list; /* sorted by uuid */
 	size_t nr;
@@ -66,14 +70,15 @@ struct remote_vports {
 	uint64_t fresh_ns;  /* the time for a vport that is put with new claims */
 	bool any_duplicate; /* a vport may have `seems_duplicate` */
 	struct claim_index index;
-	bool unknown; /* the file was damaged: any address may be a vport's */
-	/* The changes that the kernel and the disk lack, as objects whose keys are uuids.
+	bool unknown; /* a stored vport was damaged: any address may be a vport's */
+	/* The changes that the kernel lacks, as an object whose keys are uuids.
 	 * NULL: they are not tracked, so any vport may have changed. */
 	json_t *unresolved;
-	json_t *unsaved;
+	struct string_set unsaved; /* the uuids whose changes the database lacks */
+	bool all_unsaved;	   /* the database needs the whole list */
 };
 
-/* Frees the list's contents. The file stays. */
+/* Frees the list's contents. */
 void remote_vports_free(struct remote_vports *remote);
 /* Returns the array of all vports. NULL: no memory. */
 json_t *remote_vports_json(const struct remote_vports *remote);

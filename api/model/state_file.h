@@ -17,11 +17,5 @@
 #define CONTROL_CLUSTER_FILE  "cluster/cluster.json"
 #define CONTROL_MAX_BYTES     (64 << 20) /* the size of a request or reply */
 #define POLICY_REVISIONS_KEPT 100	 /* generations kept on disk */
-#define UPLINKS_FILE	      "uplinks.json"
-#define BRIDGES_FILE	      "bridges.json"
-
-/* Reads a JSON state file. -ENOENT: it is missing; -EBADMSG: it is not JSON. All errors but -ENOENT
- * are logged. */
-int state_file_read(const char *path, json_t **json);
 
 #endif

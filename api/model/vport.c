@@ -34,7 +34,8 @@ void spec_free(struct vport_spec *spec)
 	free(spec);
 }
 
-struct vport_spec *spec_new(void)
+/* Returns a spec with the defaults, but without a uuid. NULL: no memory. */
+static struct vport_spec *spec_alloc(void)
 {
 	struct vport_spec *spec = calloc(1, sizeof(*spec));
 
@@ -43,6 +44,15 @@ struct vport_spec *spec_new(void)
 	strcpy(spec->profile, DEFAULT_PROFILE);
 	spec->epoch = 1;
 	spec->adopt_seconds = ADOPT_IF_BUSY;
+	return spec;
+}
+
+struct vport_spec *spec_new(void)
+{
+	struct vport_spec *spec = spec_alloc();
+
+	if (!spec)
+		return NULL;
 	/* RFC 9562 5.4. Short reads do not happen for so few bytes. */
 	if (getrandom(spec->uuid, sizeof(spec->uuid), 0) != sizeof(spec->uuid)) {
 		free(spec);
@@ -1026,7 +1036,7 @@ bool spec_equal(const struct vport_spec *a, const struct vport_spec *b)
 
 int spec_from_json(const json_t *json, struct vport_spec **spec)
 {
-	_cleanup_spec_ struct vport_spec *read = spec_new();
+	_cleanup_spec_ struct vport_spec *read = spec_alloc();
 	const char *pattern = json_text(json, "pattern");
 	const json_t *learned = json_object_get(json, "learned");
 	int r;

@@ -20,7 +20,7 @@
 /*
  * A vport's configuration, called its spec, and the table of the fields that an operator sets.
  *
- * One row of VPORT_FIELDS gives the member of struct vport_spec, its place in vports.json, its form
+ * One row of VPORT_FIELDS gives the member of struct vport_spec, its place in state.db, its form
  * on the wire (sync/daemon/vport_text.c), the argument of vport-add and vport-set, the member of
  * their results with its visibility (api/ops/vport_records.h), and dfwctl's option and output.
  */
@@ -168,8 +168,8 @@ struct vport_spec *spec_new(void);
 /* Returns a deep copy. NULL: no memory. */
 struct vport_spec *spec_copy(const struct vport_spec *spec);
 
-/* Copies the VPORT_FIELDS present in `json`: the arguments of vport-add or vport-set, or an entry
- * of vports.json. A list is replaced whole, unless its entries are "+VALUE" and "-VALUE", which add
+/* Copies the VPORT_FIELDS present in `json`: the arguments of vport-add or vport-set, or a stored
+ * vport. A list is replaced whole, unless its entries are "+VALUE" and "-VALUE", which add
  * and remove single values. "tag_changes" sets and removes single tags. -EINVAL is logged with the
  * member's name and value. */
 int spec_read(struct vport_spec *spec, const json_t *json);
@@ -272,7 +272,7 @@ union vport_element {
 extern const struct vport_field vport_fields[];
 extern const size_t nr_vport_fields;
 
-/* Convert to and from vports.json, with "name", "uuid", "epoch" and "pattern". NULL: no memory. */
+/* Returns the stored form, with "name", "uuid", "epoch" and "pattern". NULL: no memory. */
 json_t *spec_to_json(const struct vport_spec *spec);
 /* Copies the fields of `now` that differ in `before`, or all if that is NULL. Both describe the
  * vport on another host, in the form of spec_to_json(). The device stays. A quarantine begins and

@@ -114,11 +114,17 @@ static int add_meant_vport(const struct vport_spec *spec, void *data)
 	return 0;
 }
 
-/* Fills the set with the vports that the search means. `word` is as for naming_each_with(). */
+/* Fills the set with the vports that the search means. `word` is the name, or one of the tags. */
 static int find_vports(const char *instance, struct end_search search, const char *word)
 {
-	int r = naming_each_with(instance, word, add_meant_vport, &search);
+	_cleanup_selection_ struct vport_selection selection = {};
+	int r;
 
+	if (search.tags)
+		select_by_tag(&selection, word);
+	else
+		select_by_name(&selection, word);
+	r = naming_each_selected(instance, &selection, add_meant_vport, &search);
 	if (r < 0)
 		return fail_errno(r, "cannot read the vports of instance '%s'", instance);
 	list_sort(&search.set->members, compare_end_members);
@@ -151,7 +157,7 @@ static int read_end(const char *instance, struct arena *arena, const char *key, 
 static int read_tags(const char *instance, struct arena *arena, const char *tags,
 		     struct end_set *set)
 {
-	const char *last = tags, *value;
+	const char *last = tags;
 	int r;
 
 	if (!tags)
@@ -162,11 +168,7 @@ static int read_tags(const char *instance, struct arena *arena, const char *tags
 			return fail(-EINVAL, "tag: a vport has at most %d tags", SPEC_TAGS);
 		last = strchr(last, ',') + 1;
 	}
-	/* Only the vports that have the last tag's value need to be parsed. */
-	value = strchr(last, '=');
-	if (value)
-		value++;
-	r = find_vports(instance, (struct end_search){arena, set, tags, true}, value);
+	r = find_vports(instance, (struct end_search){arena, set, tags, true}, last);
 	if (r == 0 && !set->vports.nr)
 		return fail(-EINVAL, "tag: no vport has \"%s\"", tags);
 	return r;

@@ -8,35 +8,18 @@
 #include "api/model/policy_members.h"
 #include "api/model/bundle.h"
 #include "api/model/claims.h"
-#include "api/model/remote_file.h"
+#include "api/store/vports.h"
 #include "api/pins/view.h"
 #include "api/store/members.h"
 #include "group_records.h"
-#include "groups.h"
+#include "hash_table.h"
 #include "revisions.h"
 #include "instance.h"
 #include "operation.h"
+#include "policy/language/model.h"
 #include "util.h"
 
 #define MAX_REMOTE_ROWS 20000 /* in an answer to another host */
-
-int inventory_of_host(const char *instance, struct inventory *inventory)
-{
-	_cleanup_json_ json_t *stored = NULL, *answer = NULL;
-	int r = state_json(instance, "vports.json", &stored);
-
-	/* dfwd adds a vport to the file in place, and may have done so just now. */
-	if (r < 0 && r != -ENOENT &&
-	    (r = state_json_or_fail(instance, "vports.json", "", &stored)) < 0)
-		return r;
-	answer = json_pack("{s:O?}", "vports", json_object_get(stored, "vports"));
-	r = inventory_read(inventory, answer);
-	if (r == 0)
-		r = saved_members_of(instance, &inventory->members);
-	if (r < 0)
-		return fail_errno(r, "cannot read vports and groups");
-	return 0;
-}
 
 /* A vport of this host, with the addresses that its VM has resolved. */
 struct learner {
@@ -49,10 +32,10 @@ struct group_reading {
 	const struct dfw_context *context;
 	struct arena *arena; /* of the result */
 	struct policy *policy;
-	struct inventory inventory;
-	struct policy_vport *vports; /* from inventory_for() */
-	size_t nr_vports;
-	size_t nr_listed; /* the others stand for ambiguous addresses */
+	struct db *db;
+	struct group_members added;
+	LIST_OF(struct policy_vport) vports;  /* those that the group may have */
+	struct vport_conflict_list conflicts; /* parallel to `vports` */
 	struct learner *learners;
 	bool learners_read;
 	struct group_address_list *contents; /* the rows of the current member */
@@ -65,8 +48,8 @@ struct group_reading {
 static void group_reading_free(struct group_reading *reading)
 {
 	policy_free(reading->policy);
-	inventory_free(&reading->inventory);
-	free(reading->vports);
+	db_close(&reading->db);
+	members_close(&reading->added);
 	for (struct learner *one = reading->learners, *next; one; one = next) {
 		next = one->next;
 		free(one->resolved.items);
@@ -74,7 +57,7 @@ static void group_reading_free(struct group_reading *reading)
 	}
 }
 
-/* Reads the active policy and the inventory. Returns 0 or fail(). */
+/* Reads the active policy and the added members. Returns 0 or fail(). */
 static int group_reading_begin(struct group_reading *reading)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
@@ -85,7 +68,10 @@ static int group_reading_begin(struct group_reading *reading)
 		return r;
 	if (bundle_parse(bundle, &reading->policy, &errors) < 0)
 		return fail(-EIO, "the active policy cannot be read: is dfwd of another version?");
-	return inventory_of_host(reading->context->instance, &reading->inventory);
+	r = state_db_read(reading->context->instance, &reading->db);
+	if (r < 0)
+		return r;
+	return saved_members_read(reading->db, &reading->added);
 }
 
 /* ---- group-list ------------------------------------------------------------------------------ */
@@ -95,7 +81,7 @@ static int list_groups(const struct dfw_context *context, struct arena *arena,
 		       const struct empty *arguments, struct group_summary_list *result)
 {
 	_cleanup_(group_reading_free) struct group_reading reading = {.context = context};
-	const struct group_members *members = &reading.inventory.members;
+	const struct group_members *members = &reading.added;
 	const struct group *group;
 	int r = group_reading_begin(&reading);
 
@@ -225,26 +211,13 @@ static int add_learned_rows(struct group_reading *reading, const struct member_p
 	return r;
 }
 
-/* Whether two VMs of the same rank have the vport's address. */
-static bool is_disputed(const struct group_reading *reading, const struct policy_vport *vport,
-			const struct dfw_addr *address)
-{
-	for (size_t i = reading->nr_listed; i < reading->nr_vports; i++)
-		if (reading->vports[i].nr_addresses && vports_meet(&reading->vports[i], vport) &&
-		    memcmp(reading->vports[i].addresses, address, sizeof(*address)) == 0)
-			return true;
-	return false;
-}
-
 /* Adds a row for a prefix of the vport. `address` may be NULL. */
 static int add_vport_row(struct group_reading *reading, const struct policy_vport *vport,
 			 const struct dfw_addr *address, uint32_t bits, bool ambiguous)
 {
 	struct group_address row = row_of_prefix(reading->arena, address, bits);
-	/* If two vports have one name, the compiler knows them with a suffix. */
-	const char *suffix = strchrnul(vport->name, POLICY_ALIAS);
 
-	row.owner.vport = arena_copy(reading->arena, vport->name, (size_t)(suffix - vport->name));
+	row.owner.vport = vport->name;
 	row.ambiguous = ambiguous;
 	return add_address_row(reading, row);
 }
@@ -253,16 +226,23 @@ static int add_vport_row(struct group_reading *reading, const struct policy_vpor
  * it has none. */
 static int add_vport_rows(struct group_reading *reading, const struct policy_vport *vport)
 {
+	const struct vport_conflict *conflict =
+		&reading->conflicts.items[vport - reading->vports.items];
 	const size_t before = reading->nr_rows;
 	int r = 0;
 
-	for (size_t i = 0; i < vport->nr_addresses && r == 0; i++)
-		if (vport_keeps(vport, i) || is_disputed(reading, vport, &vport->addresses[i]))
+	for (size_t i = 0; i < vport->nr_addresses && r == 0; i++) {
+		const bool lost = conflict->lost_addresses & 1U << i;
+		const bool disputed = conflict->disputed_addresses & 1U << i;
+
+		if (!lost || disputed)
 			r = add_vport_row(reading, vport, &vport->addresses[i], DFW_ADDR_BITS,
-					  vport->ambiguous || !vport_keeps(vport, i));
+					  conflict->ambiguous || lost);
+	}
 	for (size_t i = 0; i < vport->nr_prefixes && r == 0; i++)
-		r = add_vport_row(reading, vport, &vport->prefixes[i].address,
-				  vport->prefixes[i].bits, vport->ambiguous);
+		if (!(conflict->lost_prefixes & 1U << i))
+			r = add_vport_row(reading, vport, &vport->prefixes[i].address,
+					  vport->prefixes[i].bits, conflict->ambiguous);
 	if (r < 0 || reading->nr_rows > before)
 		return r;
 	return add_vport_row(reading, vport, NULL, 0, false);
@@ -321,7 +301,7 @@ static int add_member_rows(struct group_reading *reading, const struct member_gr
 static int add_added_rows(struct group_reading *reading, const struct group *group,
 			  struct listed_member_list *members)
 {
-	const struct group_members *all = &reading->inventory.members;
+	const struct group_members *all = &reading->added;
 	int r = 0;
 
 	for (size_t i = 0; i < all->nr_groups && r == 0; i++)
@@ -350,30 +330,59 @@ static int add_part_rows(const struct member_part *part, void *data)
 			       row_of_prefix(reading->arena, part->address, part->prefix_bits));
 }
 
-/* Lists the vports that `walk` looks at. A host that asks knows the other hosts' vports itself. */
-static int list_walked_vports(struct group_reading *reading, struct member_walk *walk)
+static void release_spec(void *spec)
+{
+	spec_free(spec);
+}
+
+/* Whether this host has the vport, too. During a migration, this host's version counts. */
+static bool is_moving(struct db *db, const struct vport_spec *remote)
+{
+	_cleanup_spec_ struct vport_spec *own = NULL;
+
+	store_get_vport(db, remote->name, &own);
+	return own && memcmp(own->uuid, remote->uuid, sizeof(own->uuid)) == 0;
+}
+
+/* Takes the vport at the cursor, with the outcome of its conflicts. */
+static int keep_vport(struct group_reading *reading, struct vport_cursor *cursor)
+{
+	struct vport_conflict *outcome = list_push(reading->arena, &reading->conflicts), *stored;
+	struct vport_spec *spec = TAKE_PTR(cursor->spec);
+	char uuid[UUID_TEXT_LEN];
+	int r;
+
+	arena_on_free(reading->arena, release_spec, spec);
+	*list_push(reading->arena, &reading->vports) = vport_of_spec(spec);
+	r = store_get_conflict(reading->db, uuid_format(spec->uuid, uuid), reading->arena, &stored);
+	if (stored)
+		*outcome = *stored;
+	else
+		outcome->ambiguous = cursor->liveness < LIVENESS_NO_DEVICE;
+	return r;
+}
+
+/* Reads the vports that the group may have. A host that asks knows the other hosts' vports. */
+static int read_group_vports(struct group_reading *reading, const struct group *group)
 {
 	const struct dfw_context *context = reading->context;
-	struct inventory *inventory = &reading->inventory;
-	char path[PATH_MAX];
-	int r = 0;
+	_cleanup_selection_ struct vport_selection selection = {
+		.only_own = context->remote || context->local || context->host};
+	_cleanup_cursor_ struct vport_cursor cursor = {};
 
-	if (!context->remote)
-		r = remote_file_restore(&inventory->remote,
-					state_path(context->instance, "", path));
-	if (r < 0)
-		return r;
-	inventory->as_is = true;
-	r = inventory_for(inventory, reading->policy, &reading->vports, &reading->nr_vports);
-	while (reading->nr_listed < reading->nr_vports &&
-	       strcmp(reading->vports[reading->nr_listed].name, POLICY_AMBIGUOUS_NAME) != 0)
-		reading->nr_listed++;
-	walk->vports = reading->vports;
-	if (context->local || context->host)
-		walk->nr_vports = inventory->nr_specs;
-	else
-		walk->nr_vports = reading->nr_listed;
-	return r;
+	select_by_operands(&selection, reading->policy, &group->members);
+	select_by_operands(&selection, reading->policy, &group->exceptions);
+	cursor = store_select_vports(reading->db, &selection);
+	while (vport_cursor_next(&cursor)) {
+		int r;
+
+		if (cursor.host && is_moving(reading->db, cursor.spec))
+			continue;
+		r = keep_vport(reading, &cursor);
+		if (r < 0)
+			return r;
+	}
+	return cursor.query.error;
 }
 
 /* Lists the policy's members in its order, and then the added ones. */
@@ -393,8 +402,9 @@ static int show_group(const struct dfw_context *context, struct arena *arena,
 	if (!group)
 		return fail(-EINVAL, "there is no group '%s' in the active policy",
 			    arguments->name);
-	if (group_size(group))
-		r = list_walked_vports(&reading, &walk);
+	r = read_group_vports(&reading, group);
+	walk.vports = reading.vports.items;
+	walk.nr_vports = reading.vports.nr;
 	for (size_t i = 0; i < group_size(group) && r == 0; i++) {
 		struct listed_member *member = list_push(arena, result);
 		_cleanup_free_ char *text = NULL;

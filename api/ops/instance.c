@@ -4,7 +4,7 @@
 #include <linux/magic.h>
 #include <sys/vfs.h>
 
-#include "api/model/remote_file.h"
+#include "api/store/vports.h"
 #include "api/control/request.h"
 #include "api/model/bundle.h"
 #include "api/model/state_file.h"
@@ -62,36 +62,9 @@ int state_json(const char *instance, const char *file, json_t **json)
 		return -errno;
 	}
 	*json = json_loadf(in, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
-	/* dfwd changes a vport in its file in place, and may have done so just now. */
-	if (!*json && fseek(in, 0, SEEK_SET) == 0)
-		*json = json_loadf(in, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
 	if (*json)
 		return 0;
 	return -EBADMSG;
-}
-
-int state_vports(const char *instance, bool remote, json_t **json)
-{
-	char path[PATH_MAX];
-	int r;
-
-	if (!remote)
-		return state_json(instance, "vports.json", json);
-	r = remote_file_read(state_path(instance, NULL, path), json);
-	if (r == -EACCES)
-		return -EPERM;
-	return r;
-}
-
-int state_vports_index(const char *instance, struct json_index *index)
-{
-	char path[PATH_MAX];
-	int r = json_index_read(index, state_path(instance, "vports.json", path));
-
-	/* See state_json(). */
-	if (r == -EBADMSG)
-		return json_index_read(index, path);
-	return r;
 }
 
 int state_json_or_fail(const char *instance, const char *file, const char *missing, json_t **json)
@@ -131,18 +104,15 @@ char *own_host_name(const char *instance)
 
 bool vport_is_here(const char *instance, const char *vport)
 {
-	_cleanup_json_ json_t *stored = NULL;
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	_cleanup_db_ struct db *db = NULL;
 	char path[PATH_MAX];
-	const json_t *entry;
-	size_t i;
 
 	if (!vport_name_valid(vport) || path_exists(pin_vport_path(instance, vport, NULL, path)))
 		return true;
-	state_json(instance, "vports.json", &stored);
-	json_array_foreach (json_object_get(stored, "vports"), i, entry)
-		if (strcmp(json_text_or(entry, "name", ""), vport) == 0)
-			return true;
-	return false;
+	store_open_vports(instance, &db);
+	store_get_vport(db, vport, &spec);
+	return spec != NULL;
 }
 
 /* A missing vport is wrong input. Anything else that is missing is a failure. */

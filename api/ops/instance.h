@@ -9,7 +9,6 @@
 
 #include <dfw/api.h>
 
-#include "json_index.h"
 #include "policy/policy.h"
 
 /* Writes "/var/lib/dfw/INSTANCE/FILE" to `path`, which has PATH_MAX bytes, and returns it. */
@@ -31,10 +30,6 @@ bool vport_is_here(const char *instance, const char *vport);
 /* Reads a JSON file of the state folder. Returns 0; -ENOENT; -EPERM; -EBADMSG: it is damaged; or
  * another negative errno. */
 int state_json(const char *instance, const char *file, json_t **json);
-/* Like state_json(), for {"vports"} of this host, or with `remote` of the other hosts. */
-int state_vports(const char *instance, bool remote, json_t **json);
-/* Indexes the file of this host's vports. Returns as json_index_read(). */
-int state_vports_index(const char *instance, struct json_index *index);
 /* Like state_json(), and explains an error by fail(). `missing` is the text for -ENOENT. */
 int state_json_or_fail(const char *instance, const char *file, const char *missing, json_t **json);
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the names of vports and services for addresses and ports, in the state directory. */
+#include "api/model/valid_names.h"
 #include "naming.h"
 
 #include <limits.h>
 
 #include "addr.h"
 #include "api/model/bundle.h"
-#include "api/model/remote_file.h"
 #include "instance.h"
 #include "json.h"
 #include "log.h"
@@ -15,97 +15,46 @@
 
 #define PORT_KEY_LEN (MODEL_MAX_NAME + 2)
 
-/* Frees the contents. */
-static void vport_files_free(struct vport_files *files)
-{
-	json_index_free(&files->own);
-	json_index_free(&files->remote);
-	json_decref(files->changes);
-}
-
 void naming_close(struct naming *naming)
 {
-	vport_files_free(&naming->files);
+	db_close(&naming->db);
 	arena_free(&naming->arena);
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-struct vport_search {
-	int (*each)(const struct vport_spec *spec, void *data);
-	void *data;
-	bool remote;
-	const json_t *replaced; /* has the uuids of the entries to skip; or NULL */
-};
-
-/* Gives the vport of a file's entry to the search. */
-static int take_stored_vport(json_t *entry, void *data)
+static int each_selected(struct db *db, const struct vport_selection *selection,
+			 int (*each)(const struct vport_spec *spec, void *data), void *data)
 {
-	const struct vport_search *search = data;
-	_cleanup_spec_ struct vport_spec *spec = NULL;
+	_cleanup_cursor_ struct vport_cursor cursor = store_select_vports(db, selection);
 
-	if (json_is_null(entry) || json_is_true(json_object_get(entry, "ended")) ||
-	    json_object_get(search->replaced, json_text_or(entry, "uuid", "")) ||
-	    spec_from_json(entry, &spec) < 0)
-		return 0;
-	spec_place(spec, search->remote ? json_text(entry, "host") : NULL);
-	return search->each(spec, search->data);
-}
+	while (vport_cursor_next(&cursor)) {
+		int r;
 
-/* Returns the result of reading a file as naming_each_vport() does. A missing file is empty. */
-static int vport_file_error(int r)
-{
-	if (r == -ENOENT)
-		return 0;
-	if (r == -EACCES)
-		return -EPERM;
-	return r;
-}
-
-/* Searches as json_index_each() does, and returns as naming_each_vport(). The first search reads
- * the files, and gets all vports of the journal. */
-static int search_vport_files(struct vport_files *files, const char *instance, const char *word,
-			      struct vport_search search)
-{
-	const bool first = !files->changes;
-	char path[PATH_MAX];
-	const char *uuid;
-	json_t *entry;
-	int r = 0;
-
-	if (first) {
-		files->changes = must_have(json_object());
-		r = vport_file_error(state_vports_index(instance, &files->own));
+		if (cursor.liveness == LIVENESS_ENDED)
+			continue;
+		r = each(cursor.spec, data);
+		if (r != 0)
+			return r;
 	}
-	if (r == 0)
-		r = json_index_each(&files->own, word, take_stored_vport, &search);
-	if (first && r == 0)
-		r = vport_file_error(remote_file_index(state_path(instance, NULL, path),
-						       &files->remote, files->changes));
-	search.remote = true;
-	search.replaced = files->changes;
-	if (r == 0)
-		r = json_index_each(&files->remote, word, take_stored_vport, &search);
-	search.replaced = NULL;
-	json_object_foreach (first ? files->changes : NULL, uuid, entry)
-		if (r == 0)
-			r = take_stored_vport(entry, &search);
-	return r;
+	return cursor.query.error;
 }
 
-int naming_each_with(const char *instance, const char *word,
-		     int (*each)(const struct vport_spec *spec, void *data), void *data)
+int naming_each_selected(const char *instance, const struct vport_selection *selection,
+			 int (*each)(const struct vport_spec *spec, void *data), void *data)
 {
-	_cleanup_(vport_files_free) struct vport_files files = {};
+	_cleanup_db_ struct db *db = NULL;
+	const int r = store_open_vports(instance, &db);
 
-	return search_vport_files(&files, instance, word,
-				  (struct vport_search){.each = each, .data = data});
+	if (r < 0)
+		return r;
+	return each_selected(db, selection, each, data);
 }
 
 int naming_each_vport(const char *instance, int (*each)(const struct vport_spec *spec, void *data),
 		      void *data)
 {
-	return naming_each_with(instance, NULL, each, data);
+	return naming_each_selected(instance, &(struct vport_selection){.all = true}, each, data);
 }
 
 #define NAMING_KEY_LEN (DFW_VPORT_NAME_LEN + 24)
@@ -173,12 +122,22 @@ static int name_addresses(const struct vport_spec *spec, void *data)
 	return 0;
 }
 
-/* Reads the vports that have this name, address or MAC, unless that is done. */
+/* Reads the vports that have this name or address, unless that is done. */
 static void naming_read_vports(struct naming *naming, const char *word)
 {
-	if (word && *word)
-		search_vport_files(&naming->files, naming->instance, word,
-				   (struct vport_search){.each = name_addresses, .data = naming});
+	_cleanup_selection_ struct vport_selection selection = {};
+	struct dfw_addr address;
+
+	if (!word || !*word || table_find_name(&naming->searched, word))
+		return;
+	if (!naming->searched.nr)
+		store_open_vports(naming->instance, &naming->db);
+	add_entry(naming, &naming->searched, word, 1);
+	if (vport_name_valid(word))
+		select_by_name(&selection, word);
+	if (addr_parse(word, &address) == 0)
+		select_by_address(&selection, &address);
+	each_selected(naming->db, &selection, name_addresses, naming);
 }
 
 const char *naming_network(struct naming *naming, const char *vport, json_int_t vlan)
@@ -203,16 +162,8 @@ const char *naming_address(struct naming *naming, const char *address)
 {
 	char key[NAMING_KEY_LEN];
 	const struct address_owner *owner;
-	struct dfw_addr parsed;
 
 	naming_read_vports(naming, address);
-	/* The files have the MAC in place of the link-local address that is derived from it. */
-	if (address && strncmp(address, "fe80:", 5) == 0 && addr_parse(address, &parsed) == 0) {
-		const uint8_t *id = parsed.bytes + 8;
-		const uint8_t mac[] = {id[0] ^ 0x02, id[1], id[2], id[5], id[6], id[7]};
-
-		naming_read_vports(naming, mac_format(mac, key));
-	}
 	naming_key(naming->space ?: DFW_SPACE_DEFAULT, address, key);
 	owner = table_find_name(&naming->owners, key);
 	if (!owner)

@@ -7,17 +7,10 @@
 
 #include <jansson.h>
 
-#include "api/model/vport.h"
+#include "api/store/vports.h"
 #include "api/pins/flow_records.h"
 #include "hash_table.h"
-#include "json_index.h"
 #include "operation.h"
-
-/* The files of all hosts' vports. A vport is parsed only when a search needs it. */
-struct vport_files {
-	struct json_index own, remote;
-	json_t *changes; /* see remote_file_index(); NULL: the files are not read yet */
-};
 
 /* Set `instance` and zero the rest. Each name is read at its first use. */
 struct naming {
@@ -27,7 +20,8 @@ struct naming {
 	struct hash_table owners;   /* by space and address */
 	struct hash_table networks; /* by VLAN and vport */
 	struct hash_table services; /* by "tcp 443" */
-	struct vport_files files;
+	struct hash_table searched; /* the names and addresses whose vports have been read */
+	struct db *db;
 };
 
 /* Frees the names that were read. */
@@ -50,14 +44,13 @@ struct flow_names naming_tuple(struct naming *naming, const char *vport, uint16_
 			       const struct flow_tuple *tuple);
 
 /* Calls `each` for the vports of all hosts, this host's first. Stops at a nonzero result and
- * returns it. Returns the errors of state_json(), too. */
+ * returns it. Returns the errors of <db.h>, too. */
 int naming_each_vport(const char *instance, int (*each)(const struct vport_spec *spec, void *data),
 		      void *data);
 
-/* Like naming_each_vport(), but may skip the vports that lack `word` as their name or as a tag's
- * value. With NULL it skips none. */
-int naming_each_with(const char *instance, const char *word,
-		     int (*each)(const struct vport_spec *spec, void *data), void *data);
+/* Like naming_each_vport(), for the selected vports. */
+int naming_each_selected(const char *instance, const struct vport_selection *selection,
+			 int (*each)(const struct vport_spec *spec, void *data), void *data);
 
 /* Parses a service as a rule has it: "https", "tcp 5432", or a name of the active policy. A number
  * alone is a TCP port. *service is a policy whose rule SERVICE_RULE has that service. Returns 0,

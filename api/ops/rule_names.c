@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the name of the rule that has allowed a flow, which keeps only the rule's id. */
 #include "rule_names.h"
+#include "util.h"
 
 #include "api/pins/view.h"
 #include "instance.h"

@@ -3,13 +3,14 @@
  * wherever it is realised, since its id is stable. */
 #include <time.h>
 
+#include "api/store/members.h"
 #include "addr.h"
 #include "api/control/control.h"
 #include "api/model/policy_members.h"
 #include "api/pins/event_text.h"
 #include "api/pins/flow_records.h"
 #include "api/pins/view_pins.h"
-#include "groups.h"
+#include "api/store/vports.h"
 #include "hash_table.h"
 #include "instance.h"
 #include "rules.h"
@@ -97,16 +98,17 @@ struct rule_reading {
 	struct rule_sums *sums;	     /* NULL: each vport is listed */
 	struct arena *arena;
 	struct rule_section_list *result;
-	struct inventory inventory;
+	struct db *db;
+	struct group_members added;
 	struct policy_member *members; /* NULL: no rule is left out */
 	size_t nr_members;
 	bool skips_idle;
 };
 
-/* Frees the inventory and the members. */
 static void rule_reading_free(struct rule_reading *reading)
 {
-	inventory_free(&reading->inventory);
+	db_close(&reading->db);
+	members_close(&reading->added);
 	free(reading->members);
 }
 
@@ -185,23 +187,21 @@ static size_t list_local_prefixes(const struct dfw_vport_config *config, int dir
 /* The kernel gives every vport the rules that name addresses at the local end. Clears the ids of
  * those that name none of this vport's and have no hits. Only dfwd knows the management
  * addresses. */
-static void clear_foreign_rules(const struct rule_reading *reading, const char *vport,
+static void clear_foreign_rules(const struct rule_reading *reading, const struct vport_spec *spec,
 				int direction, struct view_rule *rules, size_t nr)
 {
 	const uint32_t management = policy_rule_id(POLICY_FIRST_TIER, "management");
 	const uint32_t of_host = policy_rule_id(POLICY_FIRST_TIER, "management-host");
 	struct policy_prefix prefixes[MAX_LOCAL_PREFIXES];
-	struct group_query query = {.prefixes = prefixes,
+	const struct policy_vport vport = vport_of_spec(spec);
+	struct group_query query = {.vport = &vport,
+				    .prefixes = prefixes,
 				    .members = reading->members,
 				    .nr_members = reading->nr_members};
 	_cleanup_free_ bool *groups = NULL;
 	struct view_vport view;
 
-	/* This host's vports come first. */
-	for (size_t i = 0; reading->members && !query.vport && i < reading->inventory.nr; i++)
-		if (strcmp(reading->inventory.vports[i].name, vport) == 0)
-			query.vport = &reading->inventory.vports[i];
-	if (!query.vport || view_vport(reading->context->instance, vport, &view) < 0)
+	if (view_vport(reading->context->instance, spec->name, &view) < 0)
 		return;
 	query.nr_prefixes = list_local_prefixes(&view.config, direction, prefixes);
 	groups = policy_groups_of(reading->policy, &query);
@@ -218,11 +218,14 @@ static int read_rules_of_vport(const char *instance, const char *vport, void *da
 {
 	const struct rule_reading *reading = data;
 	_cleanup_arena_ struct arena scratch = {};
+	_cleanup_spec_ struct vport_spec *spec = NULL;
 	struct rule_section section = {.vport = vport};
 
 	/* One vport is always read: only the kernel has the defaults. */
 	if (reading->skips_idle && reading->sums->list.nr && vport_has_no_hits(instance, vport))
 		return 0;
+	if (reading->members)
+		store_get_vport(reading->db, vport, &spec);
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		_cleanup_free_ struct view_rule *rules = NULL;
 		struct dfw_ruleset header;
@@ -231,7 +234,8 @@ static int read_rules_of_vport(const char *instance, const char *vport, void *da
 
 		if (r < 0)
 			return r;
-		clear_foreign_rules(reading, vport, direction, rules, nr);
+		if (spec)
+			clear_foreign_rules(reading, spec, direction, rules, nr);
 		for (size_t i = 0; i < nr; i++) {
 			struct active_rule rule;
 
@@ -286,10 +290,9 @@ static int read_host_rules(const struct dfw_context *context, struct arena *aren
 		/* Each host is asked for a vport's sums, so it is no error if this one lacks it. */
 		lenient.remote |= in_cluster(context->instance);
 	}
-	if (policy && !reading.skips_idle &&
-	    inventory_of_host(context->instance, &reading.inventory) == 0)
-		reading.members = policy_members(&reading.inventory.members, NULL, policy,
-						 &reading.nr_members);
+	if (policy && !reading.skips_idle && state_db_read(context->instance, &reading.db) == 0 &&
+	    saved_members_read(reading.db, &reading.added) == 0)
+		reading.members = policy_members(&reading.added, NULL, policy, &reading.nr_members);
 	r = each_asked_vport(&lenient, arguments->vport, read_rules_of_vport, &reading);
 	if (arguments->sum) {
 		struct rule_section *section = list_push(arena, result);

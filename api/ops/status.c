@@ -65,17 +65,15 @@ static int count_device(const struct shown_vport *vport, void *data)
 	struct host_status *status = reader->status;
 	struct arena *arena = reader->arena;
 	const char *name = arena_strdup(arena, vport->name);
-	const char *dev = json_text(vport->stored, "dev");
+	const char *dev = vport->spec ? arena_strdup(arena, vport->spec->dev) : NULL;
 	const bool is_filtered = device->state == DEVICE_FILTERED;
-	const bool is_of_host = json_text_or(vport->stored, "type", "")[0];
+	const bool is_of_host = vport->spec && spec_is_host(vport->spec);
 
-	if (dev)
-		dev = arena_strdup(arena, dev);
 	if (vport->realised)
 		find_rule_gaps(name, &vport->view.config, arena, &status->rule_gaps);
 	if (vport->realised && lacks_resolver(&vport->view.config))
 		*list_push(arena, &status->without_resolver) = name;
-	if (vport_json_quarantined(vport->stored))
+	if (vport->spec && spec_is_quarantined(vport->spec))
 		*list_push(arena, &status->quarantined) = name;
 	if (vport_is_monitoring(vport))
 		*list_push(arena, &status->monitoring) = name;
@@ -110,17 +108,15 @@ static void read_api_expiry(const char *instance, struct host_status *status)
 int status_read_back(const char *instance, struct arena *arena, struct host_status *status)
 {
 	struct status_reader reader = {arena, status};
-	_cleanup_json_ json_t *stored = NULL;
 	int r;
 
-	/* The kernel's vports can be examined even if the file is damaged. */
-	vports_stored(instance, &stored);
 	status->followers = followers_read(instance, arena);
 	read_api_expiry(instance, status);
 	/* The devices themselves decide, and not dfwd's count. */
 	status->dfwd.attached = 0;
-	r = vports_each_device(instance, stored, count_device, &reader);
-	if (r == -ENOENT)
+	r = vports_each_device(instance, count_device, &reader);
+	/* The kernel's vports have been examined even if the database is damaged. */
+	if (r == -ENOENT || r == -EBADMSG)
 		return 0;
 	return r;
 }

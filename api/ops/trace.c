@@ -55,15 +55,22 @@ static int find_end_vport(const struct vport_spec *spec, void *data)
 /* Finds the vport of an end, if `key` gives one. Returns 0 or fail(). */
 static int find_end(const char *instance, const char *key, struct end *end)
 {
+	_cleanup_selection_ struct vport_selection selection = {};
 	int r;
 
 	if (!end->given)
 		return 0;
-	r = naming_each_with(instance, end->is_address ? NULL : end->given, find_end_vport, end);
-	if (r >= 0 && !instance_exists(instance))
-		r = -ENOENT;
+	if (end->is_address) {
+		select_by_address(&selection, &end->address);
+		select_with_prefixes(&selection);
+	} else {
+		select_by_name(&selection, end->given);
+	}
+	r = naming_each_selected(instance, &selection, find_end_vport, end);
 	if (r < 0)
-		return pins_fail(instance, NULL, r);
+		return r;
+	if (!instance_exists(instance))
+		return pins_fail(instance, NULL, -ENOENT);
 	if (end->vport.name[0] || end->is_address)
 		return 0;
 	/* A vport's name has no dot, and a mistyped address ends in a digit. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Operations that change vports. */
 #include "api/control/request.h"
-#include "api/model/vport.h"
+#include "api/store/vports.h"
 #include "api/pins/view_pins.h"
 #include "hash_table.h"
 #include "instance.h"
@@ -11,16 +11,14 @@
 
 /* ---- vport-add, vport-set, vport-del --------------------------------------------------------- */
 
-/* Reads a vport from the kernel. Another host's copy of the stored entry is not trusted. */
+/* Reads a vport from the kernel. */
 static int read_back_vport(const struct dfw_context *context, struct arena *arena,
-			   const struct vport_read_back_arguments *arguments,
+			   const struct vport_name_arguments *arguments,
 			   struct vport_reading *result)
 {
-	const json_t *entry = context->remote ? NULL : arguments->stored;
-
 	if (!vport_name_valid(arguments->name))
 		return fail(-EINVAL, "\"%s\" is not the name of a vport", arguments->name);
-	return vport_read_status(context->instance, arguments->name, entry, arena, result);
+	return vport_read_status(context->instance, arguments->name, arena, result);
 }
 OPERATION_RUNS(vport_read_back, read_back_vport);
 
@@ -38,7 +36,7 @@ static int read_changed_vport(const struct dfw_context *host, struct arena *aren
 			      const struct vport_edit_answer *answer,
 			      struct vport_edit_result *result)
 {
-	const struct vport_read_back_arguments request = {.name = name, .stored = answer->stored};
+	const struct vport_name_arguments request = {.name = name};
 	const uint64_t end_ns = monotonic_ns() + CONFIRMED_MS * 1000000ULL;
 
 	result->opened = answer->opened;
@@ -165,26 +163,6 @@ struct distribution {
 	size_t nr_applied; /* hosts that have made their changes */
 };
 
-/* Maps the name of each vport in one of dfwd's files to its host. Names that `owners` has already
- * keep their host, and within the file the last entry of a name counts. */
-static void add_owners(const struct distribution *plan, bool remote, struct hash_table *owners)
-{
-	_cleanup_json_ json_t *stored = NULL;
-	const json_t *vports;
-
-	state_vports(plan->context->instance, remote, &stored);
-	vports = json_object_get(stored, "vports");
-	for (size_t i = json_array_size(vports); i > 0; i--) {
-		const json_t *vport = json_array_get(vports, i - 1);
-		const char *name = json_text(vport, "name");
-		const char *host = json_text_or(vport, "host", plan->own);
-
-		if (name)
-			table_add_name(plan->arena, owners, arena_strdup(plan->arena, name),
-				       arena_strdup(plan->arena, host));
-	}
-}
-
 /* Returns the entries for a host, which begin empty. */
 static struct host_entries *entries_for(struct distribution *plan, const char *host)
 {
@@ -204,19 +182,20 @@ static void distribute(struct distribution *plan, const struct vport_document_li
 {
 	const char *target = string_or(plan->context->host, plan->own);
 	struct host_entries *entries = entries_for(plan, target);
-	struct hash_table owners = {};
+	_cleanup_db_ struct db *db = NULL;
 
 	if (!plan->own[0]) {
 		entries->vports = *vports;
 		return;
 	}
-	add_owners(plan, false, &owners);
-	add_owners(plan, true, &owners);
+	store_open_vports(plan->context->instance, &db);
 	list_for_each (vport, vports) {
-		const char *host = table_find_name(&owners, string_or(vport->name, ""));
+		const char *host = store_vport_host(db, plan->arena, string_or(vport->name, ""));
 
 		if (!host)
 			host = string_or(vport->host, target);
+		else if (!host[0])
+			host = plan->own;
 		entries = entries_for(plan, host);
 		*list_push(plan->arena, &entries->vports) = *vport;
 	}

@@ -20,7 +20,7 @@ TYPE_DECLARE(vlan_item, struct vlan_item);
 LIST_DECLARE(vlan_item);
 OPTIONAL_DECLARE(vlan_item_list);
 
-/* The values of VPORT_FIELDS. A text is NULL if vports.json does not know the vport. */
+/* The values of VPORT_FIELDS. A text is NULL if state.db does not know the vport. */
 #define SETTING_TEXT(F, ...) F(optional_string, __VA_ARGS__)
 #define SETTING_LIST(F, ...) F(string_list, __VA_ARGS__)
 #define SETTING_SET(F, ...)  F(vlan_item_list, __VA_ARGS__)
@@ -185,8 +185,7 @@ OPERATION_DECLARE(vport_list, vport_list_arguments, vport_info_list);
 #define REGISTRY_QUERY_FIELDS(F)                                                    \
 	F(vport_list_arguments, selection, OPERATOR, "", .embedded = true)          \
 	F(optional_string, host, OPERATOR, "fail unless the cluster has this host") \
-	F(boolean, open, OPERATOR, "only the open vports")                          \
-	F(boolean, no_conflicts, OPERATOR, "the caller knows that no vport is in conflict")
+	F(boolean, open, OPERATOR, "only the open vports")
 RECORD_DECLARE(registry_query, REGISTRY_QUERY_FIELDS);
 
 #define REGISTRY_LISTING_FIELDS(F)                         \
@@ -270,13 +269,12 @@ TYPE_DECLARE(tag_changes, struct string_map);
 RECORD_DECLARE(vport_edit_arguments, VPORT_EDIT_ARGUMENTS_FIELDS);
 
 /* dfwd's answer to vport-add and vport-set. The caller then reads the vport from the kernel. */
-#define VPORT_EDIT_ANSWER_FIELDS(F)                                                \
-	F(boolean, changed, OPERATOR, "false: the vport was like this already")    \
-	F(json, stored, OPERATOR, "its entry of vports.json, for vport-read-back") \
-	F(boolean, attached, OPERATOR, "true: it has its device")                  \
-	F(boolean, awaits_cluster, OPERATOR,                                       \
-	  "true: it is held until no other host is known to own it")               \
-	F(optional_string, opened, OPERATOR,                                       \
+#define VPORT_EDIT_ANSWER_FIELDS(F)                                             \
+	F(boolean, changed, OPERATOR, "false: the vport was like this already") \
+	F(boolean, attached, OPERATOR, "true: it has its device")               \
+	F(boolean, awaits_cluster, OPERATOR,                                    \
+	  "true: it is held until no other host is known to own it")            \
+	F(optional_string, opened, OPERATOR,                                    \
 	  "its previous device, if nothing filters that any more")
 RECORD_DECLARE(vport_edit_answer, VPORT_EDIT_ANSWER_FIELDS);
 
@@ -286,11 +284,7 @@ RECORD_DECLARE(vport_edit_answer, VPORT_EDIT_ANSWER_FIELDS);
 	  "seconds for which it still picks up existing connections", .omit_empty = true)
 RECORD_DECLARE(vport_reading, VPORT_READING_FIELDS);
 
-#define VPORT_READ_BACK_ARGUMENTS_FIELDS(F)                              \
-	F(string, name, OPERATOR, "name of the vport", .required = true) \
-	F(json, stored, OPERATOR, "its entry of vports.json, which spares reading that file")
-RECORD_DECLARE(vport_read_back_arguments, VPORT_READ_BACK_ARGUMENTS_FIELDS);
-OPERATION_DECLARE(vport_read_back, vport_read_back_arguments, vport_reading);
+OPERATION_DECLARE(vport_read_back, vport_name_arguments, vport_reading);
 
 #define VPORT_EDIT_RESULT_FIELDS(F)                                                    \
 	F(vport_reading, now, TENANT, "", .embedded = true)                            \
@@ -365,11 +359,11 @@ OPERATION_DECLARE(registry_list, registry_query, registry_listing);
 
 /* ---- The inventory --------------------------------------------------------------------------- */
 
-/* All vports of the cluster, for the analysis of a policy. They are in the forms of dfwd's files,
+/* All vports of the cluster, for the analysis of a policy. They are in their stored forms,
  * which inventory_read() takes. */
 #define INVENTORY_RESULT_FIELDS(F)                                                        \
 	F(json, vports, OPERATOR,                                                         \
-	  "those of this host, as in vports.json, and whether each is attached")          \
+	  "those of this host, as they are stored, and whether each is attached")         \
 	F(json, remote, OPERATOR, "those of the other hosts")                             \
 	F(json, management, OPERATOR, "the management addresses of dfwd's configuration", \
 	  .omit_empty = true)

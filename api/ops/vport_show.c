@@ -3,12 +3,10 @@
 #include <limits.h>
 #include <net/if.h>
 
-#include "api/model/remote_file.h"
+#include "api/store/vports.h"
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
-#include "groups.h"
 #include "instance.h"
-#include "preflight.h"
 #include "status_records.h"
 #include "vport_view.h"
 
@@ -21,7 +19,6 @@ struct own_listing {
 	struct vport_page page;
 	const char *host; /* NULL: it is not named */
 	struct vport_info_list *result;
-	int error; /* of vport_describe() */
 };
 
 /* Offers the vport to the page. Returns 1 if no more vports are wanted, else 0. */
@@ -30,46 +27,37 @@ static int offer_own_vport(const struct shown_vport *vport, void *data)
 	struct own_listing *listing = data;
 	struct vport_info info;
 
-	listing->error = vport_describe(vport, listing->arena, &info);
-	if (listing->error < 0)
-		return 1;
+	vport_describe(vport, listing->arena, &info);
 	info.status.host = listing->host;
 	if (vport_page_takes(&listing->page, &info))
 		*list_push(listing->arena, listing->result) = info;
 	return listing->page.left == 0;
 }
 
-/* Marks the vports that have lost a name or an address to another host. This reads dfwd's files, so
- * it works while both daemons are down. Returns 0 or -ENOMEM. */
-static int add_conflicts(const char *instance, struct arena *arena, struct vport_info *vports,
-			 size_t nr)
+/* Marks the vports that have lost a name or an address, as this host's dfwd has resolved that. The
+ * vports are listed even if its database is damaged. */
+static void add_conflicts(const char *instance, struct arena *arena, struct vport_info *vports,
+			  size_t nr, enum vport_status_source source)
 {
-	_cleanup_inventory_ struct inventory inventory = {};
-	_cleanup_policy_ struct policy *policy = NULL;
-	struct hash_table conflicts = {};
-	char path[PATH_MAX];
-	int r;
+	_cleanup_free_ char *own = own_host_name(instance);
+	_cleanup_db_ struct db *db = NULL;
+	int64_t nr_losses;
 
-	/* The vports are listed even if a file is damaged. */
-	if (!in_cluster(instance) || inventory_of_host(instance, &inventory) < 0 ||
-	    remote_file_restore(&inventory.remote, state_path(instance, "", path)) < 0)
-		return 0;
-	policy = policy_enforced(instance, 0);
-	r = inventory_find_conflicts(&inventory, policy, arena, &conflicts);
-	if (r < 0)
-		return r;
-	for (size_t i = 0; i < nr; i++) {
+	if (!own || store_open_vports(instance, &db) < 0)
+		return;
+	store_count_losses(db, &nr_losses);
+	for (size_t i = 0; nr_losses && i < nr; i++) {
 		struct vport_status *status = &vports[i].status;
-		const struct vport_conflict *conflict =
-			table_find_name(&conflicts, string_or(status->uuid, ""));
+		struct vport_conflict *conflict;
 
-		if (!conflict)
+		store_get_conflict(db, status->uuid, arena, &conflict);
+		if (!conflict || conflict->loss == LOSS_NONE)
 			continue;
-		status->cluster.conflict = conflict->host;
-		status->cluster.conflict_text = conflict->text;
-		vport_update_state(status, STATUS_FROM_HOST);
+		status->cluster.conflict = arena_strdup(arena, string_or(conflict->host, own));
+		status->cluster.conflict_text =
+			conflict_text(conflict, status->cluster.conflict, arena);
+		vport_update_state(status, source);
 	}
-	return 0;
 }
 
 /* Lists the vports of this host, whose name is `host` or NULL. Returns 0 or fail(). */
@@ -79,25 +67,16 @@ static int list_own_vports(const char *instance, const char *host, struct arena 
 {
 	struct own_listing listing = {
 		.arena = arena, .page = vport_page_begin(arguments), .result = result};
-	_cleanup_json_ json_t *stored = NULL;
-	int r = vports_stored(instance, &stored);
+	int r;
 
-	if (r < 0)
-		return r;
 	if (host)
 		listing.host = arena_strdup(arena, host);
-	r = vports_each_shown(instance, stored, listing.page.first, offer_own_vport, &listing);
+	r = vports_each_shown(instance, listing.page.first, offer_own_vport, &listing);
+	if (r == -EBADMSG)
+		return r;
 	if (r < 0)
 		return pins_fail(instance, NULL, r);
-	if (listing.error < 0)
-		return listing.error;
-	return add_conflicts(instance, arena, result->items, result->nr);
-}
-
-/* Adds an entry of vports.json to the object `stored`, by its name. */
-static int keep_stored_vport(json_t *entry, void *stored)
-{
-	json_object_set(stored, json_text(entry, "name"), entry);
+	add_conflicts(instance, arena, result->items, result->nr, STATUS_FROM_HOST);
 	return 0;
 }
 
@@ -107,35 +86,23 @@ static void inspect_own_devices(const char *instance, const char *own,
 				struct vport_info_list *vports)
 {
 	_cleanup_probe_ struct device_probe probe = {};
-	_cleanup_json_index_ struct json_index file = {};
-	_cleanup_json_ json_t *stored = must_have(json_object());
+	_cleanup_db_ struct db *db = NULL;
 
-	state_vports_index(instance, &file);
+	store_open_vports(instance, &db);
 	device_probe_open(&probe, instance);
 	list_for_each (info, vports) {
+		_cleanup_spec_ struct vport_spec *spec = NULL;
 		struct shown_vport vport;
 
 		if (!streq(info->status.host, own))
 			continue;
-		json_index_each(&file, info->name, keep_stored_vport, stored);
-		if (vport_read(&probe, info->name, stored, &vport) < 0)
+		store_get_vport(db, info->name, &spec);
+		if (vport_read(&probe, info->name, spec, &vport) < 0)
 			continue;
 		if (vport_is_monitoring(&vport))
 			info->status.monitoring = true;
 		vport_describe_device(&vport.device, &info->status);
 	}
-}
-
-/* Whether this host's dfwd has resolved the claims of all vports, and none has lost any. */
-static bool has_no_conflicts(const char *instance)
-{
-	_cleanup_json_ json_t *reply = NULL;
-	_cleanup_arena_ struct arena arena = {};
-	struct host_health health;
-
-	daemon_request(instance, DFWD, "host-health", NULL, &reply);
-	record_decode(host_health, json_object_get(reply, "result"), &arena, &health);
-	return health.conflicts.set && health.conflicts.value == 0;
 }
 
 const struct operation operation_registry_list = {
@@ -164,8 +131,6 @@ static int list_vports(const struct dfw_context *context, struct arena *arena,
 
 	if (context->host)
 		query.selection.on = context->host;
-	/* To find conflicts, dfwsyncd would have to read all vports, and not only the first. */
-	query.no_conflicts = arguments->most > 0 && has_no_conflicts(context->instance);
 	r = operation_invoke(registry_list, context, arena, &query, &registry);
 	if (r == -EPERM || (r == -EINVAL && context->host))
 		return r;
@@ -178,6 +143,7 @@ static int list_vports(const struct dfw_context *context, struct arena *arena,
 	inspect_own_devices(context->instance, own, result);
 	list_for_each (vport, result)
 		vport_update_state(&vport->status, STATUS_FROM_REGISTRY);
+	add_conflicts(context->instance, arena, result->items, result->nr, STATUS_FROM_REGISTRY);
 	return 0;
 }
 OPERATION_RUNS(vport_list, list_vports);
@@ -238,7 +204,7 @@ static int read_host_vport(const struct dfw_context *context, struct arena *aren
 			   const struct vport_show_arguments *arguments, struct vport_info *result)
 {
 	struct vport_reading reading;
-	int r = vport_read_status(context->instance, arguments->vport, NULL, arena, &reading);
+	int r = vport_read_status(context->instance, arguments->vport, arena, &reading);
 
 	if (r == 0)
 		*result = reading.vport;
@@ -285,7 +251,8 @@ static int show_vport(const struct dfw_context *context, struct arena *arena,
 	result->vport.status.host = answers.items[0].origin.host;
 	if (result->vport.status.held)
 		explain_hold(context, arena, result);
-	return add_conflicts(context->instance, arena, &result->vport, 1);
+	add_conflicts(context->instance, arena, &result->vport, 1, STATUS_FROM_HOST);
+	return 0;
 }
 OPERATION_RUNS(vport_show, show_vport);
 

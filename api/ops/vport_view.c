@@ -1,34 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads the vports of this host from the kernel, their devices and vports.json, without dfwd. */
+/* Reads the vports of this host from the kernel, their devices and state.db, without dfwd. */
 #include "addr.h"
-#include "api/model/vport.h"
+#include "api/store/vports.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
 #include "operation.h"
 #include "uuid.h"
 #include "policy/policy.h"
 #include "vport_view.h"
-
-int vports_stored(const char *instance, json_t **stored)
-{
-	_cleanup_json_ json_t *file = NULL;
-	int r = state_json(instance, "vports.json", &file);
-	json_t *entry;
-	size_t i;
-
-	if (r < 0 && r != -ENOENT)
-		return state_json_or_fail(instance, "vports.json", "", &file);
-	if (r == 0 && !json_is_array(json_object_get(file, "vports")))
-		return fail(-EIO,
-			    "vports.json of instance '%s' is damaged: it has no list of vports",
-			    instance);
-	*stored = json_object();
-	json_array_foreach (json_object_get(file, "vports"), i, entry)
-		json_object_set(*stored, json_text(entry, "name"), entry);
-	if (*stored)
-		return 0;
-	return -ENOMEM;
-}
 
 struct attached_search {
 	const char *instance;
@@ -77,58 +56,81 @@ static int read_pinned_config(const char *instance, const char *name, struct vie
 }
 
 /* Implements vport_read(). `read` fills in the view. */
-static int read_shown_vport(struct device_probe *probe, const char *name, const json_t *stored,
-			    struct shown_vport *vport,
+static int read_shown_vport(struct device_probe *probe, const char *name,
+			    const struct vport_spec *spec, struct shown_vport *vport,
 			    int (*read)(const char *, const char *, struct view_vport *))
 {
 	int r;
 
-	*vport = (struct shown_vport){.name = name, .stored = json_object_get(stored, name)};
+	*vport = (struct shown_vport){.name = name, .spec = spec};
 	r = read(probe->instance, name, &vport->view);
 	vport->realised = r == 0;
-	if (r < 0 && (r != -ENOENT || !vport->stored || !bpffs_mounted()))
+	if (r < 0 && (r != -ENOENT || !spec || !bpffs_mounted()))
 		return r;
 	vport->device = device_probe_vport(
-		probe, vport->realised ? vport->view.config.slot : DFW_MAX_VPORTS, vport->stored);
+		probe, vport->realised ? vport->view.config.slot : DFW_MAX_VPORTS, spec);
 	return 0;
 }
 
-int vport_read(struct device_probe *probe, const char *name, const json_t *stored,
+int vport_read(struct device_probe *probe, const char *name, const struct vport_spec *spec,
 	       struct shown_vport *vport)
 {
-	return read_shown_vport(probe, name, stored, vport, view_vport);
+	return read_shown_vport(probe, name, spec, vport, view_vport);
 }
 
-/* Implements vports_each_shown(). With `whole`, only the vports that it names are read whole. */
-static int walk_shown_vports(const char *instance, const json_t *stored, const json_t *whole,
-			     size_t skip, int (*each)(const struct shown_vport *vport, void *data),
-			     void *data)
+/* Merges the names of the kernel's vports into the sorted list. Returns 0 or an error of view.h. */
+static int add_kernel_names(const char *instance, struct arena *arena, struct string_list *names)
 {
-	_cleanup_probe_ struct device_probe probe = {};
-	_cleanup_json_ json_t *names = json_array();
-	struct shown_vport vport;
+	const struct string_list stored = *names;
+	size_t nr = 0, next = 0;
 	char **kernel = NULL;
-	const json_t *entry;
-	const char *name;
-	size_t i, nr = 0;
-	int r = view_vports(instance, &kernel, &nr);
+	const int r = view_vports(instance, &kernel, &nr);
 
 	/* After boot and before dfwd, a vport is on disk only. */
 	if (r < 0 && (r != -ENOENT || !bpffs_mounted() || !instance_exists(instance)))
 		return r;
-	for (i = 0; i < nr; i++)
-		if (!json_object_get(stored, kernel[i]))
-			json_array_append_new(names, json_pack("{s:s}", "name", kernel[i]));
+	*names = (struct string_list){};
+	list_for_each (name, &stored) {
+		for (; next < nr && strcmp(kernel[next], *name) <= 0; next++)
+			if (!streq(kernel[next], *name))
+				*list_push(arena, names) = arena_strdup(arena, kernel[next]);
+		*list_push(arena, names) = *name;
+	}
+	for (; next < nr; next++)
+		*list_push(arena, names) = arena_strdup(arena, kernel[next]);
 	names_free(kernel, nr);
-	json_object_foreach ((json_t *)stored, name, entry)
-		json_array_append(names, (json_t *)entry);
-	r = json_sort_by(names, "name");
+	return 0;
+}
+
+/* Implements vports_each_shown(). With `whole`, only the vports that it names are read whole. */
+static int walk_shown_vports(const char *instance, const json_t *whole, size_t skip,
+			     int (*each)(const struct shown_vport *vport, void *data), void *data)
+{
+	_cleanup_probe_ struct device_probe probe = {};
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_db_ struct db *db = NULL;
+	_cleanup_transaction_ struct db_transaction snapshot = {};
+	struct string_list names = {};
+	int r, store_error = store_open_vports(instance, &db);
+
+	if (db)
+		store_error = db_begin(db, DB_READ, &snapshot);
+	if (store_error == 0)
+		store_error = store_vport_names(db, &arena, &names);
+	r = add_kernel_names(instance, &arena, &names);
+	if (r < 0)
+		return r;
 	device_probe_open(&probe, instance);
-	for (i = skip; r == 0 && (entry = json_array_get(names, i)); i++) {
-		name = json_text(entry, "name");
-		r = read_shown_vport(&probe, name, stored, &vport,
-				     !whole || json_object_get(whole, name) ? view_vport
-									    : read_pinned_config);
+	for (size_t i = skip; r == 0 && i < names.nr; i++) {
+		const char *name = names.items[i];
+		const bool reads_whole = !whole || json_object_get(whole, name);
+		_cleanup_spec_ struct vport_spec *spec = NULL;
+		struct shown_vport vport;
+
+		if (store_error == 0)
+			store_error = store_get_vport(db, name, &spec);
+		r = read_shown_vport(&probe, name, spec, &vport,
+				     reads_whole ? view_vport : read_pinned_config);
 		if (r == 0)
 			r = each(&vport, data);
 		else if (r == -ENOENT) /* it was deleted meanwhile */
@@ -136,26 +138,25 @@ static int walk_shown_vports(const char *instance, const json_t *stored, const j
 	}
 	if (r < 0)
 		return r;
+	if (store_error == -EPERM)
+		return store_error;
+	if (store_error < 0)
+		return fail(-EBADMSG, "%s", failure_text(store_error));
 	return 0;
 }
 
-int vports_each_shown(const char *instance, const json_t *stored, size_t skip,
+int vports_each_shown(const char *instance, size_t skip,
 		      int (*each)(const struct shown_vport *vport, void *data), void *data)
 {
-	return walk_shown_vports(instance, stored, NULL, skip, each, data);
+	return walk_shown_vports(instance, NULL, skip, each, data);
 }
 
-int vports_each_device(const char *instance, const json_t *stored,
+int vports_each_device(const char *instance,
 		       int (*each)(const struct shown_vport *vport, void *data), void *data)
 {
 	_cleanup_json_ json_t *attached = vports_with_devices(instance);
 
-	return walk_shown_vports(instance, stored, attached, 0, each, data);
-}
-
-bool vport_json_quarantined(const json_t *vport)
-{
-	return json_object_get(json_object_get(vport, "tags"), POLICY_QUARANTINE);
+	return walk_shown_vports(instance, attached, 0, each, data);
 }
 
 bool vport_is_monitoring(const struct shown_vport *vport)
@@ -184,18 +185,6 @@ static json_int_t vport_adopts_seconds(const struct shown_vport *vport)
 
 /* ---- A vport's status ------------------------------------------------------------------------ */
 
-/* The members of an entry of vports.json that the status shows. */
-#define STORED_VPORT_FIELDS(F)                                                        \
-	F(vport_settings, settings, OPERATOR, "", .embedded = true)                   \
-	F(string_list, learned, OPERATOR, "its learned addresses")                    \
-	F(optional_string, uuid, OPERATOR, "its id on all hosts")                     \
-	F(i64, epoch, OPERATOR, "grows with each move")                               \
-	F(optional_string, pattern, OPERATOR, "the device name pattern that made it") \
-	F(boolean, found, OPERATOR, "its device was found by the VM's MAC address")   \
-	F(boolean, vm_stopped, OPERATOR, "its VM has ended")
-RECORD_DECLARE(stored_vport, STORED_VPORT_FIELDS);
-RECORD_DEFINE(stored_vport, STORED_VPORT_FIELDS);
-
 /* Whether the address is the link-local one of a MAC of the vport (RFC 4291 appendix A). */
 static bool is_derived_from_mac(const struct dfw_vport_config *config,
 				const struct dfw_addr *address)
@@ -210,11 +199,12 @@ static bool is_derived_from_mac(const struct dfw_vport_config *config,
 }
 
 /* Lists the addresses that the kernel enforces. It keeps them all in one list, so their origin is
- * looked up in the stored entry. */
-static void describe_addresses(const struct dfw_vport_config *config,
-			       const struct stored_vport *stored, struct arena *arena,
+ * looked up in the stored values of `status`. */
+static void describe_addresses(const struct dfw_vport_config *config, struct arena *arena,
 			       struct vport_status *status)
 {
+	const struct vport_status stored = *status;
+
 	status->settings.ips = (struct string_list){};
 	status->settings.shared_ips = (struct string_list){};
 	status->local.learned_ips = (struct string_list){};
@@ -227,10 +217,10 @@ static void describe_addresses(const struct dfw_vport_config *config,
 		if (!bits)
 			bits = DFW_ADDR_BITS;
 		prefix_format(address, bits, text);
-		if (!string_list_has(&stored->settings.ips, text)) {
-			if (string_list_has(&stored->settings.shared_ips, text))
+		if (!string_list_has(&stored.settings.ips, text)) {
+			if (string_list_has(&stored.settings.shared_ips, text))
 				list = &status->settings.shared_ips;
-			else if (string_list_has(&stored->learned, text))
+			else if (string_list_has(&stored.local.learned_ips, text))
 				list = &status->local.learned_ips;
 			else if (is_derived_from_mac(config, address))
 				list = &status->local.derived_ips;
@@ -240,8 +230,8 @@ static void describe_addresses(const struct dfw_vport_config *config,
 }
 
 /* Adds the counters, and replaces the stored values by those that the kernel enforces. */
-static int describe_kernel(const struct view_vport *view, const struct stored_vport *stored,
-			   struct arena *arena, struct vport_status *status)
+static void describe_kernel(const struct view_vport *view, struct arena *arena,
+			    struct vport_status *status)
 {
 	const struct dfw_vport_config *config = &view->config;
 	_cleanup_json_ json_t *vlans = must_have(vlans_to_json(&config->vlans));
@@ -264,8 +254,8 @@ static int describe_kernel(const struct view_vport *view, const struct stored_vp
 		mac_format(config->macs[i].bytes, mac);
 		*list_push(arena, &status->settings.macs) = arena_strdup(arena, mac);
 	}
-	describe_addresses(config, stored, arena, status);
-	return record_decode(vlan_item_list, vlans, arena, &status->settings.vlans);
+	describe_addresses(config, arena, status);
+	record_decode(vlan_item_list, vlans, arena, &status->settings.vlans);
 }
 
 void vport_describe_device(const struct view_device *device, struct vport_status *status)
@@ -275,54 +265,59 @@ void vport_describe_device(const struct view_device *device, struct vport_status
 	status->open = device->open;
 }
 
-int vport_describe(const struct shown_vport *vport, struct arena *arena, struct vport_info *info)
+static void describe_spec(const struct vport_spec *spec, struct arena *arena,
+			  struct vport_status *status)
 {
-	struct stored_vport stored;
-	int r = record_decode(stored_vport, vport->stored, arena, &stored);
+	_cleanup_json_ json_t *json = must_have(spec_to_json(spec));
+	char uuid[UUID_TEXT_LEN], address[ADDR_TEXT_LEN];
 
-	if (r < 0)
-		return fail(-EIO, "vports.json is damaged: vport %s: %s", vport->name,
-			    failure_text(r));
+	record_decode(vport_settings, json, arena, &status->settings);
+	status->uuid = arena_strdup(arena, uuid_format(spec->uuid, uuid));
+	status->epoch = (int64_t)spec->epoch;
+	status->vm_stopped = spec->vm_stopped;
+	status->local.found = spec->found;
+	status->local.pattern = arena_strdup(arena, spec->pattern);
+	for (size_t i = 0; i < spec->nr_learned; i++)
+		*list_push(arena, &status->local.learned_ips) =
+			arena_strdup(arena, addr_format(&spec->learned[i], address));
+}
+
+void vport_describe(const struct shown_vport *vport, struct arena *arena, struct vport_info *info)
+{
 	info->name = arena_strdup(arena, vport->name);
 	info->status = (struct vport_status){
-		.settings = stored.settings,
-		.uuid = stored.uuid,
-		.epoch = stored.epoch,
 		.monitoring = vport_is_monitoring(vport),
-		.vm_stopped = stored.vm_stopped,
-		.local.found = stored.found,
-		.local.pattern = stored.pattern,
-		.local.learned_ips = stored.learned,
 		.local.confirm_left_s = vport_confirm_left_s(vport),
 		.local.adopts = vport_adopts_seconds(vport) > 0,
 	};
+	if (vport->spec)
+		describe_spec(vport->spec, arena, &info->status);
 	vport_describe_device(&vport->device, &info->status);
 	if (vport->realised)
-		r = describe_kernel(&vport->view, &stored, arena, &info->status);
+		describe_kernel(&vport->view, arena, &info->status);
 	vport_update_state(&info->status, STATUS_FROM_HOST);
-	return r;
 }
 
-int vport_read_status(const char *instance, const char *name, const json_t *entry,
-		      struct arena *arena, struct vport_reading *reading)
+int vport_read_status(const char *instance, const char *name, struct arena *arena,
+		      struct vport_reading *reading)
 {
 	_cleanup_probe_ struct device_probe probe = {};
-	_cleanup_json_ json_t *stored = NULL;
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	_cleanup_db_ struct db *db = NULL;
 	struct shown_vport vport;
-	int r = 0;
+	int r = store_open_vports(instance, &db);
 
-	if (entry)
-		stored = json_pack("{s:O}", name, entry);
-	else
-		r = vports_stored(instance, &stored);
+	if (r == 0)
+		r = store_get_vport(db, name, &spec);
 	if (r < 0)
 		return r;
 	device_probe_open(&probe, instance);
-	r = vport_read(&probe, name, stored, &vport);
+	r = vport_read(&probe, name, spec, &vport);
 	if (r < 0)
 		return pins_fail(instance, name, r);
 	reading->adopts_s = SOME_I64(vport_adopts_seconds(&vport));
-	return vport_describe(&vport, arena, &reading->vport);
+	vport_describe(&vport, arena, &reading->vport);
+	return 0;
 }
 
 /* ---- Pages of a listing ---------------------------------------------------------------------- */

@@ -204,21 +204,19 @@ static bool is_unclaimed(const struct device_probe *probe, uint32_t slot,
 }
 
 /* Finds the device that dfwd would give to the vport. */
-static int find_wanted_device(struct device_probe *probe, uint32_t slot, const json_t *stored,
-			      struct link_event *link)
+static int find_wanted_device(struct device_probe *probe, uint32_t slot,
+			      const struct vport_spec *spec, struct link_event *link)
 {
-	_cleanup_spec_ struct vport_spec *spec = NULL;
 	int r;
 
-	if (!stored || spec_from_json(stored, &spec) < 0)
+	if (!spec)
 		return -ENODEV;
 	r = find_named(probe, spec->dev, link);
 	if (r == 0 && spec_is_named(spec, link) && is_unclaimed(probe, slot, link))
 		return 0;
 	if (r < 0 && r != -ENODEV)
 		return r;
-	/* In the answer to a change, dfwd has just searched by the MACs, and found no device. */
-	if (!spec->nr_macs || json_is_false(json_object_get(stored, "attached")))
+	if (!spec->nr_macs)
 		return -ENODEV;
 	read_all_devices(probe);
 	for (size_t i = 0; i < probe->table.nr; i++) {
@@ -243,20 +241,20 @@ struct view_device device_probe_host(struct device_probe *probe, const struct li
 }
 
 struct view_device device_probe_vport(struct device_probe *probe, uint32_t slot,
-				      const json_t *stored)
+				      const struct vport_spec *spec)
 {
 	struct link_event link;
 	int r = probe->error;
 
 	if (r == 0)
-		r = find_attached(probe, slot, json_text(stored, "dev"), &link);
+		r = find_attached(probe, slot, spec ? spec->dev : NULL, &link);
 	if (r == -ENODEV)
-		r = find_wanted_device(probe, slot, stored, &link);
+		r = find_wanted_device(probe, slot, spec, &link);
 	if (r == -ENODEV)
 		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
 	if (r < 0)
 		return open_because(OPEN_UNKNOWN);
-	if (json_text_or(stored, "type", "")[0])
+	if (spec && spec_is_host(spec))
 		return device_probe_host(probe, &link);
 	return device_probe_link(probe, &link);
 }

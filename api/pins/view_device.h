@@ -2,11 +2,10 @@
 #ifndef DFW_VIEW_DEVICE_H
 #define DFW_VIEW_DEVICE_H
 
-#include <jansson.h>
-
 #include "hook_state.h"
 #include "api/model/link_table.h"
 #include "api/model/open_reason.h"
+#include "api/model/vport.h"
 
 /* Reads from a vport's device whether dfw decides its frames. This needs no daemon. */
 
@@ -47,8 +46,8 @@ struct view_device device_probe_link(struct device_probe *probe, const struct li
 struct view_device device_probe_host(struct device_probe *probe, const struct link_event *link);
 
 /* Finds a vport's device, also one that dfwd has not seen, and examines it. `slot` is
- * DFW_MAX_VPORTS if the kernel lacks the vport. `stored` is its entry of vports.json, or NULL. */
+ * DFW_MAX_VPORTS if the kernel lacks the vport. `spec` is NULL if state.db lacks it. */
 struct view_device device_probe_vport(struct device_probe *probe, uint32_t slot,
-				      const json_t *stored);
+				      const struct vport_spec *spec);
 
 #endif

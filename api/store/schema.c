@@ -4,6 +4,17 @@
 #include "state_db.h"
 
 static const char schema[] =
+	/* `handle` is the name of a vport of this host, whose `host` is empty, and the uuid of a
+	 * remote one. The three tables after this one also belong to vports.h. */
+	"CREATE TABLE vports (id INTEGER PRIMARY KEY, remote INTEGER NOT NULL,"
+	" handle TEXT NOT NULL, host TEXT NOT NULL, entry TEXT NOT NULL, UNIQUE (remote, handle));"
+	"CREATE TABLE vport_keys (key TEXT, vport INTEGER REFERENCES vports ON DELETE CASCADE,"
+	" PRIMARY KEY (key, vport)) WITHOUT ROWID;"
+	"CREATE INDEX keys_of_vport ON vport_keys (vport);"
+	"CREATE TABLE vport_conflicts (uuid TEXT PRIMARY KEY, has_lost INTEGER NOT NULL,"
+	" conflict TEXT NOT NULL) WITHOUT ROWID;"
+	"CREATE TABLE migrated_vports (id INTEGER PRIMARY KEY, entry TEXT NOT NULL);"
+
 	/* Single values; see state_get(). */
 	"CREATE TABLE settings (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;"
 

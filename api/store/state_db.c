@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Opens state.db, for dfwd and for the programs that read it. */
+#include <fcntl.h>
+#include <inttypes.h>
+
 #include "api/model/state_file.h"
 #include "file.h"
 #include "log.h"
@@ -18,15 +21,73 @@ static bool is_missing(const char *directory, const char *file)
 	return access(path_in(directory, file, path), F_OK) < 0 && errno == ENOENT;
 }
 
+/* The releases before 0.4.0 kept their state in these files. */
+static int check_no_old_files(const char *directory)
+{
+	static const char *const files[] = {"vports.json", "vports.saved", "remote-vports.json",
+					    "uplinks.json", "bridges.json"};
+	char path[PATH_MAX];
+
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		if (access(path_in(directory, files[i], path), F_OK) == 0)
+			return fail(-EPROTO,
+				    "%s is a state file of a release before 0.4.0, which this one "
+				    "cannot read. Go back to that release; or stop the VMs, run "
+				    "`dfwd --detach`, move the directory aside, and apply the "
+				    "policy and the vports again",
+				    path);
+	return 0;
+}
+
 /* An empty database in place of a lost one would leave the devices of all VMs unfiltered. */
 static int check_not_lost(const char *directory)
 {
-	if (is_missing(directory, STATE_DB_MARK) || !is_missing(directory, STATE_DB_FILE))
+	if (!is_missing(directory, STATE_DB_FILE))
 		return 0;
+	if (is_missing(directory, STATE_DB_MARK))
+		return check_no_old_files(directory);
 	return fail(-ESTALE,
 		    "%s/" STATE_DB_FILE
 		    " is missing. Restore it with `dfwctl restore`, or remove " STATE_DB_MARK
 		    " beside it to start without vports and policy",
+		    directory);
+}
+
+static int64_t read_vport_changes(struct db *db)
+{
+	_cleanup_arena_ struct arena arena = {};
+	int64_t changes;
+
+	state_get(db, SETTING_VPORT_CHANGES, i64, &arena, &changes);
+	return changes;
+}
+
+/* The mark needs no sync: an older value is harmless, and it is written after the commit. */
+void state_db_mark(const char *directory, struct db *db)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int fd =
+		open(path_in(directory, STATE_DB_MARK, path), O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
+
+	if (fd >= 0)
+		dprintf(fd, "%20" PRId64 "\n", read_vport_changes(db));
+}
+
+int state_db_check_mark(const char *directory, struct db *db)
+{
+	_cleanup_free_ char *text = NULL;
+	char path[PATH_MAX];
+	size_t bytes;
+
+	if (file_read(path_in(directory, STATE_DB_MARK, path), 32, &text, &bytes) < 0)
+		return 0;
+	if (strtoll(text, NULL, 10) <= read_vport_changes(db))
+		return 0;
+	return fail(-ESTALE,
+		    "%s/" STATE_DB_FILE
+		    " lacks the latest changes of vports: it is an old copy, or " STATE_DB_FILE
+		    "-wal is damaged. Run `dfwctl restore`, or remove " STATE_DB_MARK
+		    " beside it to go on without those changes",
 		    directory);
 }
 
@@ -36,11 +97,15 @@ int state_db_open(const char *directory, struct db **opened)
 	char path[PATH_MAX];
 	int r = check_not_lost(directory);
 
+	if (r == 0)
+		r = check_no_old_files(directory);
 	if (r < 0)
 		return r;
 	r = db_open(path_in(directory, STATE_DB_FILE, path), &state_db_format, &db);
 	if (r == -EBADMSG)
-		return fail(r, "%s. Move it aside, and run `dfwctl restore`", failure_text(r));
+		return fail(r, "%s. Restore it with `dfwctl restore`", failure_text(r));
+	if (r == 0)
+		r = state_db_check_mark(directory, db);
 	if (r < 0)
 		return r;
 	if (is_missing(directory, STATE_DB_MARK)) {

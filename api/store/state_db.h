@@ -14,8 +14,11 @@
 #include "db.h"
 
 #define STATE_DB_FILE "state.db"
-/* This empty file tells a lost database from one that was never made. */
+/* This file tells a lost database from one that was never made. It also holds a recent value of
+ * SETTING_VPORT_CHANGES, because SQLite silently ignores the damaged end of a write-ahead log. */
 #define STATE_DB_MARK "state.created"
+/* Counts the transactions that have changed the vports of this host. */
+#define SETTING_VPORT_CHANGES "vport_changes"
 
 extern const struct db_format state_db_format;
 
@@ -28,6 +31,11 @@ int state_db_open(const char *directory, struct db **db);
 int state_db_read_at(const char *directory, struct db **db);
 /* Like state_db_read_at(), for the state directory of an instance. */
 int state_db_read(const char *instance, struct db **db);
+
+/* Updates STATE_DB_MARK. Call it outside of any transaction. */
+void state_db_mark(const char *directory, struct db *db);
+/* Returns -ESTALE by fail() if the database is older than STATE_DB_MARK, and so may lack vports. */
+int state_db_check_mark(const char *directory, struct db *db);
 
 /* The table `settings` holds single values by key, each of a type of <record.h>. Reading a missing
  * one clears *value, and returns -ENOENT without a message. */

@@ -18,8 +18,8 @@
 #include "api/control/control.h"
 #include "api/control/request.h"
 #include "api/model/group_members.h"
-#include "api/model/recovery_files.h"
-#include "api/model/remote_file.h"
+#include "api/store/recovery.h"
+#include "api/store/vports.h"
 #include "api/model/state_format.h"
 #include "api/model/tokens.h"
 #include "api/model/vport.h"
@@ -126,7 +126,7 @@ static int write_archive(const char *instance, const char *state, const char *sc
 			      "--absolute-names", "--hard-dereference", "--warning=no-file-changed",
 			      "--warning=no-file-removed", ("--exclude=./" PREVIOUS),
 			      ("--exclude=./" FLOWS "*"), "--exclude=./sync",
-			      ("--exclude=./" RECOVERY_REPORT_FILE),
+
 			      "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory", scratch,
 			      "state", "--directory", state, ".", real),
 			-1, fd);
@@ -193,8 +193,8 @@ static const char *state_fault(const char *state, bool ca_only)
 	const int format = state_format_of(state);
 	char path[PATH_MAX];
 
-	if (!has_entry(state, "vports.json") && !has_entry(state, "policy") &&
-	    !has_entry(state, STATE_DB_FILE) && !has_entry(state, "cluster"))
+	if (!has_entry(state, STATE_DB_FILE) && !has_entry(state, "policy") &&
+	    !has_entry(state, "cluster"))
 		return "it has no state of dfw";
 	if (format == STATE_FORMAT_UNMARKED)
 		return "it is of a release before 0.4.0, and only that release can restore it";
@@ -287,21 +287,48 @@ static int keep_present_sync(const char *live, const char *state,
 	return copy(restored, present);
 }
 
+/* Opens the database in `folder` for reading. Returns NULL if it is missing or damaged. */
+static struct db *open_intact(const char *folder)
+{
+	struct db *db = NULL;
+
+	if (state_db_read_at(folder, &db) < 0)
+		return NULL;
+	if (state_db_check_mark(folder, db) < 0 || store_check_vports(db) < 0)
+		db_close(&db);
+	return db;
+}
+
 /* Returns the first of `names` that the state in `folder` lacks, or NULL. */
 static const char *vport_lacking(const char *folder, char *const *names, size_t nr)
 {
-	char path[PATH_MAX];
-	_cleanup_json_ json_t *file = json_load_file(path_in(folder, "vports.json", path), 0, NULL);
-	_cleanup_json_ json_t *saved = json_object();
-	const json_t *vport;
-	size_t i;
+	_cleanup_db_ struct db *db = open_intact(folder);
 
-	json_array_foreach (json_object_get(file, "vports"), i, vport)
-		json_object_set_new(saved, json_text_or(vport, "name", ""), json_true());
-	for (i = 0; i < nr; i++)
-		if (!json_object_get(saved, names[i]))
+	for (size_t i = 0; i < nr; i++) {
+		_cleanup_spec_ struct vport_spec *spec = NULL;
+
+		store_get_vport(db, names[i], &spec);
+		if (!spec)
 			return names[i];
+	}
 	return NULL;
+}
+
+/* Lets the restored `state` have the present migrated vports, and with `all` the other vports. */
+static int keep_present_vports(const char *live, const char *state, bool all)
+{
+	_cleanup_db_ struct db *present = open_intact(live), *restored = NULL;
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int r = state_db_open(state, &restored);
+
+	if (r == 0)
+		r = db_begin(restored, DB_WRITE, &transaction);
+	if (r < 0 || !present)
+		return r;
+	store_merge_migrated(restored, present);
+	if (all)
+		store_copy_vports(restored, present);
+	return db_commit(&transaction);
 }
 
 /* Lets the restored `state` have the present version of a file. Returns 0 or a negative errno. */
@@ -313,29 +340,6 @@ static int keep_present(const char *live, const char *state, const char *file)
 	if (link(path_in(live, file, from), to) < 0 && errno != ENOENT)
 		return -errno;
 	return 0;
-}
-
-/* keep_present() for the files of a folder, without its subfolders. */
-static int keep_present_folder(const char *live, const char *state, const char *name)
-{
-	char path[PATH_MAX], file[2 * NAME_MAX];
-	int r = directory_make(path_in(state, name, path), 0700);
-	DIR *folder = r < 0 ? NULL : opendir(path_in(live, name, path));
-
-	if (!folder) {
-		if (r != 0)
-			return r;
-		if (errno != ENOENT)
-			return -errno;
-		return 0;
-	}
-	for (const struct dirent *entry; r == 0 && (entry = readdir(folder));) {
-		snprintf(file, sizeof(file), "%s/%s", name, entry->d_name);
-		if (entry->d_type != DT_DIR)
-			r = keep_present(live, state, file);
-	}
-	closedir(folder);
-	return r;
 }
 
 /* keep_present() for a table of state.db. */
@@ -458,7 +462,7 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 	if (!lost && vport && r == 0) {
 		complain("note: vport %s is newer than the backup, so the present vports stay",
 			 vport);
-		r = keep_present(live, state, "vports.json");
+		r = keep_present_vports(live, state, true);
 		if (r == 0)
 			r = keep_present_sync(live, state, copy_ledger);
 	}
@@ -469,7 +473,7 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 	}
 	names_free(names, nr);
 	if (r == 0)
-		r = keep_present_folder(live, state, "migrated");
+		r = keep_present_vports(live, state, false);
 	if (r == 0)
 		r = keep_audit_log(live, state);
 	if (r == 0)
@@ -483,64 +487,49 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 
 /* ---- What is newer than the backup ----------------------------------------------------------- */
 
-/* Returns the content of vports.json in `folder`, or NULL if it is missing or damaged. */
-static json_t *load_vports(const char *folder)
-{
-	char path[PATH_MAX];
-	_cleanup_json_ json_t *file = json_load_file(path_in(folder, "vports.json", path), 0, NULL);
-	const json_t *list = json_object_get(file, "vports"), *vport;
-	size_t i;
-
-	json_array_foreach (list, i, vport) {
-		_cleanup_spec_ struct vport_spec *spec = NULL;
-
-		if (spec_from_json(vport, &spec) < 0)
-			return NULL;
-	}
-	if (!json_is_array(list))
-		return NULL;
-	return json_incref(file);
-}
-
-/* Returns {uuid: vport} for the state in `folder`. NULL: no memory. */
+/* Returns {uuid: vport} for the state in `folder`, or NULL if that is missing or damaged. */
 static json_t *index_vports(const char *folder)
 {
-	_cleanup_json_ json_t *file = load_vports(folder);
+	_cleanup_db_ struct db *db = open_intact(folder);
+	_cleanup_cursor_ struct vport_cursor cursor = store_own_vports(db);
+	_cleanup_json_ json_t *vports = must_have(json_object());
 
-	return vports_by_uuid(json_object_get(file, "vports"));
+	while (vport_cursor_next(&cursor))
+		recovery_add_vport(vports, cursor.spec);
+	if (!db || cursor.query.error < 0)
+		return NULL;
+	return TAKE_PTR(vports);
 }
 
-static int save_json(const char *folder, const char *file, const json_t *json)
+static int64_t vport_changes(const char *folder)
 {
-	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
-	char path[PATH_MAX];
+	_cleanup_db_ struct db *db = open_intact(folder);
 
-	if (!text)
-		return -ENOMEM;
-	return file_replace(path_in(folder, file, path), text, strlen(text));
+	return store_vport_changes(db);
 }
 
-static time_t vports_changed_at(const char *folder)
+static bool is_recovering(const char *folder)
 {
-	char path[PATH_MAX];
-	struct stat file;
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_db_ struct db *db = NULL;
+	json_t *vports;
 
-	return stat(path_in(folder, "vports.json", path), &file) == 0 ? file.st_mtime : 0;
+	return state_db_read_at(folder, &db) == 0 &&
+	       state_get(db, SETTING_RECOVERY_PENDING, json, &arena, &vports) != -ENOENT;
 }
 
 /* Whether `live` is an intact, later state of the host that has made the backup in `state`. A host
  * outside a cluster has no identity, so it is known by the uuids of its vports. */
 static bool continues_backup(const char *live, const char *state)
 {
-	_cleanup_json_ json_t *present = load_vports(live), *saved = index_vports(state);
+	_cleanup_json_ json_t *present = index_vports(live), *saved = index_vports(state);
 	struct group_members members = {};
 	_cleanup_db_ struct db *db = NULL;
 	const json_t *vport;
-	size_t i;
+	const char *uuid;
 	int r;
 
-	if (!present || has_entry(live, RECOVERY_PENDING_FILE) ||
-	    vports_changed_at(live) < vports_changed_at(state))
+	if (!present || is_recovering(live) || vport_changes(live) < MAX(vport_changes(state), 1))
 		return false;
 	r = state_db_read_at(live, &db);
 	if (r == 0)
@@ -550,8 +539,8 @@ static bool continues_backup(const char *live, const char *state)
 		return false;
 	if (has_entry(state, CONTROL_CLUSTER_FILE))
 		return is_same_member(live, state);
-	json_array_foreach (json_object_get(present, "vports"), i, vport)
-		if (json_object_get(saved, json_text(vport, "uuid")))
+	json_object_foreach (present, uuid, vport)
+		if (json_object_get(saved, uuid))
 			return true;
 	return false;
 }
@@ -559,23 +548,34 @@ static bool continues_backup(const char *live, const char *state)
 /* Keeps the vports, the blocks, and all that a member has heard from its cluster. */
 static int keep_later_state(const char *live, const char *state)
 {
-	static const char *const files[] = {"vports.json", REMOTE_VPORTS_FILE,
-					    REMOTE_VPORTS_JOURNAL, RECOVERY_PENDING_FILE};
-	int r = keep_present_table(live, state, "members");
+	int r = keep_present_vports(live, state, true);
 
-	for (size_t i = 0; i < ARRAY_SIZE(files) && r == 0; i++)
-		r = keep_present(live, state, files[i]);
+	if (r == 0)
+		r = keep_present_table(live, state, "members");
 	if (r < 0 || !is_same_member(live, state))
 		return r;
 	return keep_present_sync(live, state, db_restore);
 }
 
-/* Makes dfwd hold the restored vports until the host has caught up with its cluster. */
-static int require_recovery(const char *state)
+/* Writes the report. dfwd holds the vports in `held`, unless that is NULL, until the host has
+ * caught up with its cluster. */
+static int begin_recovery(const char *state, json_t *held, const json_t *report)
 {
-	_cleanup_json_ json_t *vports = load_vports(state) ?: json_object();
+	_cleanup_db_ struct db *db = NULL;
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int r = state_db_open(state, &db);
 
-	return save_json(state, RECOVERY_PENDING_FILE, vports);
+	if (r == 0)
+		r = db_begin(db, DB_WRITE, &transaction);
+	if (r < 0)
+		return r;
+	if (held)
+		state_set(db, SETTING_RECOVERY_PENDING, json, &held);
+	else
+		state_unset(db, SETTING_RECOVERY_PENDING);
+	state_unset(db, SETTING_RECOVERY_REPORT);
+	recovery_report_save(db, report);
+	return db_commit(&transaction);
 }
 
 /* Lets the restored `state` have all that is newer on this disk, and writes the report. */
@@ -587,6 +587,7 @@ static enum exit_status keep_newer(const char *instance, const char *live, const
 	struct dfw_layout layout;
 	/* Such a host is as up to date as after any restart of its daemons. */
 	const bool is_current = continues && view_active(instance, &layout, &revision) == 0;
+	const bool must_catch_up = has_entry(state, CONTROL_CLUSTER_FILE) && !is_current;
 	int r = 0;
 
 	if (keep_enforced(instance, live, state) != EXIT_DONE)
@@ -600,12 +601,12 @@ static enum exit_status keep_newer(const char *instance, const char *live, const
 	/* The vports may need profiles of the present policy. */
 	if (r == 0 && continues && !is_current && has_policy(live, 0))
 		r = keep_present_policies(live, state);
-	if (r == 0 && has_entry(state, CONTROL_CLUSTER_FILE) && !is_current)
-		r = require_recovery(state);
 	kept = index_vports(state);
+	if (r == 0 && !kept)
+		r = -EBADMSG;
 	recovery_report_vports(report, saved, kept);
 	if (r == 0)
-		r = recovery_report_save(state, report);
+		r = begin_recovery(state, must_catch_up ? kept : NULL, report);
 	if (r < 0)
 		return failed_at(live, r);
 	return EXIT_DONE;
@@ -615,21 +616,19 @@ static enum exit_status keep_newer(const char *instance, const char *live, const
 static enum exit_status print_report(const struct invocation *call, const char *live,
 				     const char *text)
 {
-	char path[PATH_MAX];
-	_cleanup_json_ json_t *report =
-		json_load_file(path_in(live, RECOVERY_REPORT_FILE, path), 0, NULL);
+	_cleanup_db_ struct db *db = NULL;
 	const char *file = given_argument(call);
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list newer;
 
-	if (!report || record_decode(string_list, report, &arena, &newer) < 0) {
-		complain("%s cannot be read: was this host restored?", path);
+	if (state_db_read_at(live, &db) < 0 ||
+	    state_get(db, SETTING_RECOVERY_REPORT, string_list, &arena, &newer) < 0) {
+		complain("%s has no report: was this host restored?", live);
 		return EXIT_FAILED;
 	}
 	if (call->json)
 		return print_record(restore_result, .backup = {file, has_entry(live, "ca/ca.key")},
-				    .newer = newer,
-				    .pending = has_entry(live, RECOVERY_PENDING_FILE));
+				    .newer = newer, .pending = is_recovering(live));
 	list_for_each (sentence, &newer)
 		puts(*sentence);
 	if (file)
@@ -649,7 +648,7 @@ static enum exit_status await_recovery(const struct invocation *call)
 	    call_operation(call, "recovery-force", NULL, &result) != EXIT_DONE)
 		return EXIT_FAILED;
 	for (int ms = 0; ms < REPORT_WAIT_MS; ms += REPORT_POLL_MS) {
-		if (!has_entry(live, RECOVERY_PENDING_FILE))
+		if (!is_recovering(live))
 			return print_report(call, live, "the restore is complete");
 		poll(NULL, 0, REPORT_POLL_MS);
 	}
@@ -716,6 +715,8 @@ static enum exit_status restore_state(const struct invocation *call, const char 
 	char live[PATH_MAX], previous[PATH_MAX];
 	int r;
 
+	/* The mark may have been archived later than the database. */
+	unlink(path_in(state, STATE_DB_MARK, previous));
 	if (keep_newer(call->instance, path_in(CONTROL_STATE_DIR, call->instance, live), state) !=
 	    EXIT_DONE)
 		return EXIT_FAILED;
@@ -726,7 +727,7 @@ static enum exit_status restore_state(const struct invocation *call, const char 
 		return failed_at(live, r);
 	if (restore_config(call, folder) != EXIT_DONE)
 		return EXIT_FAILED;
-	if (!has_entry(live, RECOVERY_PENDING_FILE))
+	if (!is_recovering(live))
 		return print_report(call, live, "restored; start the daemons");
 	return print_report(
 		call, live,

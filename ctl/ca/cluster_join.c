@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "api/store/vports.h"
 #include "api/model/bundle.h"
 #include "api/model/vport.h"
 #include "api/ops/instance.h"
@@ -178,32 +179,42 @@ static enum exit_status check_member(const char *directory, const struct invitat
 	return EXIT_DONE;
 }
 
+/* Collects the names of the vports that enforce the policy on the host's own packets. */
+static int find_confirmed_vports(const char *instance, struct string_set *names)
+{
+	_cleanup_db_ struct db *db = NULL;
+	const int r = store_open_vports(instance, &db);
+	_cleanup_cursor_ struct vport_cursor cursor = store_own_vports(db);
+
+	if (r < 0)
+		return r;
+	while (vport_cursor_next(&cursor))
+		if (cursor.spec->host.confirmed)
+			string_set_add(names, cursor.spec->name);
+	return cursor.query.error;
+}
+
 /* The cluster's policy and blocks are unknown until the host has joined, so they cannot be checked
  * for a lockout. Each confirmed vport of the host begins a commit-confirm instead. */
 static enum exit_status begin_commit_confirms(const struct invocation *call)
 {
-	_cleanup_json_ json_t *stored = NULL;
+	_cleanup_dict_ struct string_set confirmed = {};
 	json_int_t seconds = HOST_CONFIRM_SECONDS;
-	const json_t *vport;
-	size_t i;
 	int r;
 
 	if (given(call, "--confirm"))
 		seconds = (duration_value_ms(given_value(call, "--confirm")) + 999) / 1000;
 	if (!seconds || given(call, "--force"))
 		return EXIT_DONE;
-	r = state_vports(call->instance, false, &stored);
-	if (r < 0 && r != -ENOENT) {
+	r = find_confirmed_vports(call->instance, &confirmed);
+	if (r < 0) {
 		complain("cannot read this host's vports: %s; --force joins anyway", strerror(-r));
 		return EXIT_FAILED;
 	}
-	json_array_foreach (json_object_get(stored, "vports"), i, vport) {
-		const char *name = json_text_or(vport, "name", "");
+	dict_for_each_key (name, &confirmed) {
 		_cleanup_json_ json_t *result = NULL;
 		enum exit_status status;
 
-		if (!json_is_true(json_object_get(vport, "confirmed")))
-			continue;
 		status = call_operation(call, "vport-set",
 					json_pack("{s:s, s:I}", "name", name, "confirm", seconds),
 					&result);

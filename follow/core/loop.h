@@ -121,7 +121,7 @@ struct vports_state {
 
 struct round_state {
 	int64_t policy_serial; /* of the active policy, when it was last looked at */
-	struct timespec vports_time;
+	int64_t vport_changes; /* from store_vport_changes() */
 	uint64_t next_check_ns;
 	uint64_t reported_ns;
 	time_t behind_since;	      /* 0: dfw equals the platform */

@@ -4,6 +4,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
+#include "api/store/vports.h"
 #include "api/control/request.h"
 #include "api/ops/followers.h"
 #include "api/ops/revisions.h"
@@ -119,18 +120,6 @@ void follow_report(struct follow *follow, const char *why, bool away, bool saves
 
 /* ---- Reconciling ----------------------------------------------------------------------------- */
 
-/* Whether a file of dfwd has another time than *last, which is updated. */
-static bool file_has_changed(const struct follow *follow, const char *file, struct timespec *last)
-{
-	const struct timespec before = *last;
-	struct stat now = {};
-	char path[PATH_MAX];
-
-	stat(state_path(follow->instance, file, path), &now);
-	*last = now.st_mtim;
-	return last->tv_sec != before.tv_sec || last->tv_nsec != before.tv_nsec;
-}
-
 static bool policy_has_changed(struct follow *follow)
 {
 	const int64_t before = follow->round.policy_serial;
@@ -145,7 +134,12 @@ static bool policy_has_changed(struct follow *follow)
 
 static bool vports_have_changed(struct follow *follow)
 {
-	return file_has_changed(follow, "vports.json", &follow->round.vports_time);
+	const int64_t before = follow->round.vport_changes;
+	_cleanup_db_ struct db *db = NULL;
+
+	store_open_vports(follow->instance, &db);
+	follow->round.vport_changes = store_vport_changes(db);
+	return follow->round.vport_changes != before;
 }
 
 /* The next round need not read the policy again if the active one is still the follower's own. */

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <poll.h>
 
+#include "loader/state/guest_devices.h"
+#include "api/store/devices.h"
 #include "api/pins/hook_state.h"
 #include "bridge_guard.h"
 #include "bridges.h"
@@ -505,26 +507,11 @@ static int add_all_switches(struct bridge_guard *guard, const char *instance)
 	return add_switches(guard, instance, &table, NULL);
 }
 
-static int read_guarded(struct bridge_guard *guard)
-{
-	char path[PATH_MAX];
-	int r = state_file_read(state_dir_path(guard->instance, BRIDGES_FILE, path),
-				&guard->guarded);
-
-	if (r == -ENOENT)
-		guard->guarded = json_object();
-	if (r == -ENOENT)
-		return 0;
-	return r;
-}
-
 /* Returns 1 if a guarded bridge of Open vSwitch has no rules, else 0, or a negative errno. */
 static int bridge_guard_lacks_rules(struct bridge_guard *guard)
 {
-	int r = guard->guarded ? 0 : read_guarded(guard);
+	int r = scan_with_switches(guard, guard->guarded, &guard->scan);
 
-	if (r == 0)
-		r = scan_with_switches(guard, guard->guarded, &guard->scan);
 	for (size_t i = 0; i < guard->nr_switches && r == 0; i++)
 		r = !guard->switches[i]->ports.drops;
 	return r;
@@ -543,7 +530,7 @@ static int bridge_guard_restore(struct bridge_guard *guard)
 
 int bridge_guard_open(struct bridge_guard *guard)
 {
-	int r = read_guarded(guard);
+	int r = store_get_guards(guard->instance->db, &guard->guarded);
 
 	if (r < 0)
 		return r;
@@ -740,19 +727,16 @@ bool device_is_open(struct bridge_guard *guard, const char *device)
 static int change_guarded(struct bridge_guard *guard, json_t *guarded)
 {
 	_cleanup_json_ json_t *previous = guard->guarded;
-	_cleanup_free_ char *text = json_dumps(guarded, JSON_INDENT(1));
-	char path[PATH_MAX];
 	int r;
 
 	guard->guarded = json_incref(guarded);
-	r = text ? settle_guards(guard, ANSWER_NS) : -ENOMEM;
-	if (r == 0) {
-		r = file_replace(state_dir_path(guard->instance, BRIDGES_FILE, path), text,
-				 strlen(text));
-		r = r < 0 ? fail_errno(r, "%s", path) : 0;
-	}
+	r = settle_guards(guard, ANSWER_NS);
 	if (r == 0)
+		r = store_set_guards(guard->instance->db, guarded);
+	if (r == 0) {
+		guest_devices_save_trusted(guard->instance);
 		return 0;
+	}
 	json_decref(guard->guarded);
 	guard->guarded = TAKE_PTR(previous);
 	settle_guards(guard, LOOK_NS);
@@ -858,20 +842,17 @@ static void stand_in_vport(const struct link_event *link, void *data)
 	all->vports.list[all->vports.nr++] = vport;
 }
 
-static int find_stand_ins(const struct instance *instance, struct stand_ins *all)
+static int find_stand_ins(const struct instance *instance, struct db *db, struct stand_ins *all)
 {
-	_cleanup_json_ json_t *file = NULL;
-	char path[PATH_MAX];
-	int r = state_file_read(state_dir_path(instance, UPLINKS_FILE, path), &file);
+	_cleanup_arena_ struct arena arena = {};
+	struct stored_uplink_list uplinks;
+	int r = store_get_uplinks(db, &arena, &uplinks);
 
-	if (r < 0 && r != -ENOENT)
+	if (r < 0)
 		return r;
-	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++) {
-		const char *name =
-			json_text(json_array_get(json_object_get(file, "uplinks"), i), "name");
-
-		snprintf(all->named[i].name, DEVICE_NAME_LEN, "%s", name ?: "");
-		all->uplinks[i] = name ? &all->named[i] : NULL;
+	for (size_t i = 0; i < uplinks.nr && i < DFW_MAX_UPLINKS; i++) {
+		snprintf(all->named[i].name, DEVICE_NAME_LEN, "%s", uplinks.items[i].name);
+		all->uplinks[i] = &all->named[i];
 	}
 	all->vports.uplinks = all->uplinks;
 	r = hook_probe_init(&all->probe, instance->name);
@@ -888,8 +869,13 @@ int guard_once(const struct instance *instance)
 	_cleanup_(bridge_guard_close) struct bridge_guard guard = {.instance = instance,
 								   .vports = &all.vports};
 	_cleanup_close_ int lock = -1;
-	int r = find_stand_ins(instance, &all);
+	_cleanup_db_ struct db *db = NULL;
+	int r = state_db_read_at(instance->state_dir, &db);
 
+	if (r == 0 || r == -ENOENT)
+		r = find_stand_ins(instance, db, &all);
+	if (r == 0)
+		r = store_get_guards(db, &guard.guarded);
 	for (int i = 0; r == 0 && lock < 0; i++) {
 		r = bridge_guard_lacks_rules(&guard);
 		if (r <= 0)

@@ -43,7 +43,7 @@ struct bridge_guard {
 	json_t *published_drops;
 };
 
-/* Reads bridges.json and activates the guards. 0 or a negative errno, logged. */
+/* Activates the stored and the configured guards. 0 or a negative errno, logged. */
 int bridge_guard_open(struct bridge_guard *guard);
 void bridge_guard_close(struct bridge_guard *guard);
 /* Many times a second: tells the kernel which devices are open, if that has changed. */

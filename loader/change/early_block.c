@@ -13,6 +13,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "api/store/state_db.h"
+#include "loader/realise/save.h"
 #include "enforce.h"
 #include "early_block.h"
 #include "api/model/links.h"
@@ -284,19 +286,22 @@ void early_block_update(struct early_block *early_block)
 	const struct vports *vports = early_block->vports;
 	struct guest_devices next;
 	struct device_names names;
+	bool has_other_names;
 
 	guest_devices_names(&names, &early_block->instance->config, vports->uplinks);
-	if ((early_block->vports_seen != vports->changes + 1 ||
-	     memcmp(&names, &early_block->devices.names, sizeof(names)) != 0) &&
+	has_other_names = memcmp(&names, &early_block->devices.names, sizeof(names)) != 0;
+	if ((early_block->vports_seen != vports->changes + 1 || has_other_names) &&
 	    guest_devices_collect(&next, vports) == 0) {
 		const bool changed = !early_block->vports_seen ||
 				     !guest_devices_equal(&next, &early_block->devices);
 
+		if (!early_block->vports_seen || has_other_names)
+			guest_devices_save_trusted(early_block->instance);
 		replace_devices(early_block, &next);
 		early_block->vports_seen = vports->changes + 1;
 		if (changed) {
 			guest_devices_save(&next, early_block->instance);
-			vports_note_saved(early_block->instance);
+			state_db_mark(early_block->instance->state_dir, early_block->instance->db);
 		}
 	}
 	early_block_lift(early_block);
@@ -353,5 +358,5 @@ void early_block_matching(struct early_block *early_block)
 		log_errno(r, "cannot list the devices");
 	/* Save the vports, or a restart would remove them as leftovers of a crash. */
 	if (early_block->vports->nr != before)
-		vports_save(early_block->vports);
+		vports_save_urgently(early_block->editor->realised);
 }

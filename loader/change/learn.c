@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "loader/realise/save.h"
 #include "addr.h"
 #include "api/model/claims.h"
 #include "file.h"
@@ -637,16 +638,18 @@ static void report_claim(struct events *events, const struct claim *claim,
 static int realise_learned(struct realised *realised, struct wanted *wanted)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_vports_write_ struct vports_write file = {};
+	_cleanup_transaction_ struct db_transaction transaction = {};
 	struct policy_errors errors = {};
-	int r = revision_prepare_vports(realised, wanted, &file, &revision, &errors);
+	int r = vports_begin(realised, &transaction);
 
+	if (r == 0)
+		r = revision_prepare_vports(realised, wanted, &revision, &errors);
 	log_policy_errors(&errors);
 	if (r == 0)
 		r = revision_commit(revision);
 	if (r < 0)
 		return r;
-	return vports_commit_file(realised->vports, &file);
+	return vports_commit(realised, &transaction, NULL);
 }
 
 static void wait_after(struct learn *learn, int r)

@@ -614,7 +614,6 @@ void moves_tick(struct vports *vports)
 {
 	uint64_t now = monotonic_ns();
 
-	migrated_save(&vports->migrated);
 	for (size_t i = 0; i < vports->nr; i++)
 		if (vports->list[i]->answer_ns && vports->list[i]->answer_ns <= now)
 			give_up_vport(vports, vports->list[i]);

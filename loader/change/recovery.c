@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "api/model/recovery_files.h"
+#include "api/store/recovery.h"
 #include "api/model/state_file.h"
 #include "enforce.h"
 #include "json.h"
@@ -18,33 +18,26 @@
 #include "recovery.h"
 #include "uuid.h"
 
-/* Returns {uuid: vport} for this host's vports. NULL: no memory. */
+/* Returns {uuid: vport} for this host's vports. */
 static json_t *present_vports(const struct vports *vports)
 {
-	_cleanup_json_ json_t *list = json_array();
+	json_t *present = must_have(json_object());
 
 	for (size_t i = 0; i < vports->nr; i++)
-		if (json_array_append_new(list, spec_to_json(vports->list[i]->spec)) < 0)
-			return NULL;
-	return vports_by_uuid(list);
+		recovery_add_vport(present, vports->list[i]->spec);
+	return present;
 }
 
 int recovery_hold_vports(struct vports *vports)
 {
-	_cleanup_json_ json_t *file = NULL;
-	char path[PATH_MAX];
-	int r = state_file_read(state_dir_path(vports->instance, RECOVERY_PENDING_FILE, path),
-				&file);
+	_cleanup_arena_ struct arena arena = {};
+	json_t *restored;
+	int r = state_get(vports->instance->db, SETTING_RECOVERY_PENDING, json, &arena, &restored);
 
 	if (r == -ENOENT)
 		return 0;
-	/* A damaged file still shows that the host was restored. */
-	if (r < 0)
-		vports->restored = present_vports(vports);
-	else
-		vports->restored = vports_by_uuid(json_object_get(file, "vports"));
-	if (!vports->restored)
-		return fail_errno(-ENOMEM, "%s", path);
+	/* A damaged value still shows that the host was restored. */
+	vports->restored = restored ? json_incref(restored) : present_vports(vports);
 	log_notice("this host was restored: its VMs are blocked until it has caught up");
 	for (size_t i = 0; i < vports->nr; i++) {
 		r = switches_hold_restored(vports, vports->list[i]);
@@ -252,21 +245,21 @@ int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
 static int end_recovery(struct vports *vports, json_t *sentences)
 {
 	_cleanup_json_ json_t *report = json_array(), *now = present_vports(vports);
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	struct db *db = vports->instance->db;
 	const json_t *sentence;
-	char path[PATH_MAX];
 	size_t i;
-	int r;
+	int r = db_begin(db, DB_URGENT, &transaction);
 
-	if (!now)
-		return fail_errno(-ENOMEM, "cannot list the vports");
+	if (r < 0)
+		return r;
 	recovery_report_vports(report, vports->restored, now);
 	json_array_extend(report, sentences);
-	r = recovery_report_save(vports->instance->state_dir, report);
+	recovery_report_save(db, report);
+	state_unset(db, SETTING_RECOVERY_PENDING);
+	r = db_commit(&transaction);
 	if (r < 0)
-		log_errno(r, "cannot write " RECOVERY_REPORT_FILE);
-	state_dir_path(vports->instance, RECOVERY_PENDING_FILE, path);
-	if (unlink(path) < 0 && errno != ENOENT)
-		return fail_errno(-errno, "%s", path);
+		return r;
 	json_array_foreach (report, i, sentence)
 		log_notice("restore: %s", json_string_value(sentence) ?: "?");
 	json_decref(TAKE_PTR(vports->restored));

@@ -8,9 +8,8 @@
 #include "api/ops/link.h"
 #include "api/control/control.h"
 #include "api/model/claims.h"
-#include "api/model/remote_file.h"
+#include "api/store/vports.h"
 #include "api/model/state_file.h"
-#include "file.h"
 #include "json.h"
 #include "log.h"
 #include "remote_vports.h"
@@ -63,7 +62,7 @@ static int take_remote_changes(struct remote_vports *remote, const struct vport_
 		log_notice("the vports of other hosts are known again");
 		remote->unknown = false;
 		json_decref(TAKE_PTR(remote->unresolved));
-		json_decref(TAKE_PTR(remote->unsaved));
+		remote->all_unsaved = true;
 		changes++;
 	}
 	return changes || dropped;
@@ -100,7 +99,6 @@ int remote_vports_set(struct vport_editor *editor, const struct remote_news *new
 
 	realised->remote.fresh_ns = monotonic_ns() + FRESH_NS;
 	r = take_remote_changes(&realised->remote, &news->changes);
-	editor->vports->news.save_remote |= r != 0;
 	if (r < 0)
 		return fail_errno(r, "cannot keep the vports of other hosts");
 	take_vm_stopped(editor->vports, &news->vm_stopped);
@@ -173,33 +171,21 @@ void remote_vports_tick(struct vport_editor *editor)
 
 int remote_vports_open(struct realised *realised)
 {
-	const char *state_dir = realised->instance->state_dir;
-	_cleanup_free_ char *bytes = NULL;
-	char path[PATH_MAX], aside[PATH_MAX];
-	size_t nr;
-	int r = remote_file_restore(&realised->remote, state_dir);
+	struct remote_vports *remote = &realised->remote;
+	char path[PATH_MAX];
+	const int r = store_get_remote_vports(realised->instance->db, remote);
 
-	/* A journal is left by a crash. The next save merges it into the list. */
-	snprintf(path, sizeof(path), "%s/" REMOTE_VPORTS_JOURNAL, state_dir);
-	realised->vports->news.save_remote = access(path, F_OK) == 0;
-	if (r != -EBADMSG)
+	if (r < 0 || !remote->unknown)
 		return r;
-	snprintf(path, sizeof(path), "%s/" CONTROL_CLUSTER_FILE, state_dir);
-	realised->remote.unknown = access(path, F_OK) == 0;
-	snprintf(path, sizeof(path), "%s/" REMOTE_VPORTS_FILE, state_dir);
-	snprintf(aside, sizeof(aside), "%s/" REMOTE_VPORTS_FILE ".damaged", state_dir);
-	/* A copy, since a start without the file would take the list for empty. */
-	r = file_read(path, CONTROL_MAX_BYTES, &bytes, &nr);
-	if (r == 0)
-		r = file_replace(aside, bytes, nr);
-	if (r < 0)
-		log_errno(r, "cannot keep %s", aside);
-	log_error("%s is damaged and set aside%s", path,
-		  realised->remote.unknown
-			  ? "; until dfwsyncd has sent the list again, every address gets the "
-			    "denials of every group"
-			  : "");
-	realised->vports->news.save_remote = true;
+	/* Outside a cluster, no dfwsyncd would send the list. */
+	if (access(state_dir_path(realised->instance, CONTROL_CLUSTER_FILE, path), F_OK) < 0) {
+		remote->unknown = false;
+		remote->all_unsaved = true;
+		return 0;
+	}
+	log_error("a vport of another host is damaged in " STATE_DB_FILE
+		  "; until dfwsyncd has sent "
+		  "the list again, every address gets the denials of every group");
 	return 0;
 }
 
@@ -217,7 +203,6 @@ int remote_vports_give(struct vport_editor *editor, struct vport *vport, const c
 		    remote_vports_put(remote, list) < 0)
 			return fail_errno(-ENOMEM,
 					  "cannot save a vport that moves to another host");
-		editor->vports->news.save_remote = true;
 	}
 	return vport_del(editor, vport, errors);
 }
@@ -226,8 +211,7 @@ int remote_vports_end(struct vport_editor *editor, struct vport *vport,
 		      struct policy_errors *errors)
 {
 	/* A held vport still belongs to another host. */
-	if (!(vport->config.flags & DFW_VPORT_HELD) &&
-	    remote_vports_drop(&editor->realised->remote, vport->spec->uuid))
-		editor->vports->news.save_remote = true;
+	if (!(vport->config.flags & DFW_VPORT_HELD))
+		remote_vports_drop(&editor->realised->remote, vport->spec->uuid);
 	return vport_del(editor, vport, errors);
 }

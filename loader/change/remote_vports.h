@@ -18,7 +18,7 @@ struct vport_editor;
 struct vport_spec;
 struct vports;
 
-/* Reads the saved list. A damaged one is set aside, and all addresses are ambiguous until dfwsyncd
+/* Reads the saved list. If a vport in it is damaged, all addresses are ambiguous until dfwsyncd
  * has sent the whole list. Returns 0 or fail(). */
 int remote_vports_open(struct realised *realised);
 

@@ -5,125 +5,70 @@
 
 #include "bridges.h"
 #include "file.h"
-#include "json.h"
 #include "loader/kernel/maps.h"
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
-#include "api/model/state_file.h"
+#include "api/store/devices.h"
 #include "log.h"
 #include "uplinks.h"
 #include "api/pins/view.h"
 
-/* ---- uplinks.json ---------------------------------------------------------------------------- */
+/* ---- The database ---------------------------------------------------------------------------- */
 
-/* Returns the list with `changed` replaced by `as`, or omitted if `as` is NULL. */
-static json_t *uplink_list_json(const struct uplinks *uplinks, const struct uplink *changed,
-				const struct uplink *as)
+static int save_uplinks(const struct uplinks *uplinks)
 {
-	_cleanup_json_ json_t *list = json_array();
+	struct stored_uplink items[DFW_MAX_UPLINKS];
+	struct stored_uplink_list stored = {.items = items};
 
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++) {
 		const struct uplink *uplink = uplinks->list[i];
 
-		if (uplink && uplink == changed)
-			uplink = as;
 		if (uplink)
-			json_array_append_new(list, json_pack("{s:s, s:s, s:b, s:b, s:b, s:i}",
-							      "name", uplink->name, "mode",
-							      uplink_mode_name(uplink->mode),
-							      "fast_path", uplink->fast,
-							      "configured", uplink->configured,
-							      "strips_tags", uplink->strips,
-							      "number", (int)uplink->number));
+			items[stored.nr++] = (struct stored_uplink){
+				.name = uplink->name,
+				.number = uplink->number,
+				.mode = uplink->mode,
+				.fast_path = uplink->fast,
+				.configured = uplink->configured,
+				.strips_tags = uplink->strips,
+			};
 	}
-	return json_pack("{s:O}", "uplinks", list);
+	return store_set_uplinks(uplinks->instance->db, &stored);
 }
 
-/* Writes a temporary file, which commit_file() renames. */
-static int prepare_uplinks_file(const struct uplinks *uplinks, const struct uplink *changed,
-				const struct uplink *as, struct prepared_file *file)
+static int restore_uplink(struct uplinks *uplinks, const struct stored_uplink *stored)
 {
-	_cleanup_json_ json_t *json = uplink_list_json(uplinks, changed, as);
-	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
-	char path[PATH_MAX];
+	_cleanup_free_ struct uplink *uplink = must_have(calloc(1, sizeof(*uplink)));
 	int r;
 
-	state_dir_path(uplinks->instance, UPLINKS_FILE, path);
-	r = text ? file_prepare(path, text, strlen(text), file) : -ENOMEM;
-	if (r < 0)
-		return fail_errno(r, "cannot write %s", path);
-	return 0;
-}
-
-static int commit_file(struct prepared_file *file)
-{
-	int r = file_commit(file);
-
-	if (r < 0)
-		return fail_errno(r, "cannot rename %s into its place", file->temporary);
-	return 0;
-}
-
-static int write_uplinks_file(const struct uplinks *uplinks)
-{
-	_cleanup_prepared_ struct prepared_file file = {};
-	int r = prepare_uplinks_file(uplinks, NULL, NULL, &file);
-
-	if (r < 0)
-		return r;
-	return commit_file(&file);
-}
-
-static int read_uplink(const json_t *json, struct uplink *uplink)
-{
-	const char *name = json_text(json, "name"), *mode = json_text(json, "mode");
-	json_int_t number = json_number(json, "number");
-
-	if (!device_name_valid(name) || !mode || uplink_mode_parse(mode, &uplink->mode) < 0 ||
-	    number < 0 || number >= DFW_MAX_UPLINKS)
+	if (!device_name_valid(stored->name) || stored->number >= DFW_MAX_UPLINKS)
 		return -EBADMSG;
-	strcpy(uplink->name, name);
-	uplink->number = (uint32_t)number;
-	uplink->fast = json_is_true(json_object_get(json, "fast_path"));
-	uplink->configured = json_is_true(json_object_get(json, "configured"));
-	uplink->strips = json_is_true(json_object_get(json, "strips_tags"));
-	return 0;
-}
-
-static int restore_uplink(struct uplinks *uplinks, const json_t *json)
-{
-	_cleanup_free_ struct uplink *uplink = calloc(1, sizeof(*uplink));
-	int r = uplink ? read_uplink(json, uplink) : -ENOMEM;
-
-	if (r == 0 && (uplinks->list[uplink->number] || uplinks_find(uplinks->list, uplink->name)))
-		r = -EBADMSG;
+	if (uplinks->list[stored->number] || uplinks_find(uplinks->list, stored->name))
+		return -EBADMSG;
+	strcpy(uplink->name, stored->name);
+	uplink->number = stored->number;
+	uplink->mode = stored->mode;
+	uplink->fast = stored->fast_path;
+	uplink->configured = stored->configured;
+	uplink->strips = stored->strips_tags;
+	r = uplink_find(uplinks->hooks, uplink);
 	if (r == 0)
-		r = uplink_find(uplinks->hooks, uplink);
-	if (r == 0)
-		uplinks->list[json_number(json, "number")] = TAKE_PTR(uplink);
+		uplinks->list[stored->number] = TAKE_PTR(uplink);
 	return r;
 }
 
 int uplinks_restore(struct uplinks *uplinks)
 {
-	_cleanup_json_ json_t *json = NULL;
-	const json_t *list, *entry;
-	char path[PATH_MAX];
-	size_t i;
-	int r = state_file_read(state_dir_path(uplinks->instance, UPLINKS_FILE, path), &json);
+	_cleanup_arena_ struct arena arena = {};
+	struct stored_uplink_list stored;
+	int r = store_get_uplinks(uplinks->instance->db, &arena, &stored);
 
-	if (r < 0) {
-		if (r == -ENOENT)
-			return 0;
+	if (r < 0)
 		return r;
-	}
-	list = json_object_get(json, "uplinks");
-	if (!json_is_array(list))
-		return fail(-EBADMSG, "%s: has no list \"uplinks\"", path);
-	json_array_foreach (list, i, entry) {
-		r = restore_uplink(uplinks, entry);
+	list_for_each (uplink, &stored) {
+		r = restore_uplink(uplinks, uplink);
 		if (r < 0)
-			return fail_errno(r, "%s: uplink %zu of the list", path, i + 1);
+			return fail_errno(r, STATE_DB_FILE ": uplink %s", uplink->name);
 	}
 	return 0;
 }
@@ -174,7 +119,7 @@ static void attach_and_note(struct uplinks *uplinks, struct uplink *uplink, uint
 	bool strips = uplink->strips;
 
 	if (attach_uplink(uplinks, uplink, ifindex) == 0 && strips != uplink->strips)
-		write_uplinks_file(uplinks);
+		save_uplinks(uplinks);
 }
 
 bool uplinks_seen(struct uplinks *uplinks, uint32_t ifindex, const char *name)
@@ -301,7 +246,7 @@ static void refresh_bridges(struct bridges *bridges)
 /* Writes the list first, so that a start after a crash finds the attached uplink. */
 static int list_and_attach(struct uplinks *uplinks, struct uplink *uplink, uint32_t ifindex)
 {
-	int r = write_uplinks_file(uplinks), attached;
+	int r = save_uplinks(uplinks), attached;
 
 	if (r < 0)
 		return r;
@@ -310,7 +255,7 @@ static int list_and_attach(struct uplinks *uplinks, struct uplink *uplink, uint3
 	else
 		attached = uplink_publish(uplinks->object, uplink);
 	if (uplink->strips)
-		r = write_uplinks_file(uplinks);
+		r = save_uplinks(uplinks);
 	/* A configured uplink stays in the list even if it cannot be attached yet. */
 	if (attached < 0 && !uplink->configured)
 		return attached;
@@ -341,7 +286,7 @@ int uplink_add(struct uplinks *uplinks, const struct uplink_spec *requested, boo
 	r = list_and_attach(uplinks, uplink, ifindex);
 	if (r < 0) {
 		remove_uplink(uplinks, uplink);
-		write_uplinks_file(uplinks);
+		save_uplinks(uplinks);
 	}
 	refresh_bridges(uplinks->bridges);
 	return r;
@@ -369,38 +314,31 @@ static int change_mode(struct uplinks *uplinks, struct uplink *uplink, enum upli
 	return r;
 }
 
-/* Applies the change and commits the prepared file, which only a broken disk prevents. */
+/* Applies the change and commits the transaction, which only a broken disk prevents. */
 static int enforce_uplink(struct uplinks *uplinks, struct uplink *uplink,
-			  const struct uplink_spec *requested, struct prepared_file *file)
+			  const struct uplink_spec *requested, struct db_transaction *transaction)
 {
-	bool strips = uplink->strips;
 	int r = change_mode(uplinks, uplink, requested->mode);
 
 	if (r < 0)
 		return r;
 	uplink->fast = requested->fast;
 	r = uplink_publish(uplinks->object, uplink);
-	/* Only now do we know whether the device strips tags. */
-	if (r == 0 && strips != uplink->strips)
-		r = prepare_uplinks_file(uplinks, NULL, NULL, file);
 	if (r < 0)
 		return r;
-	return commit_file(file);
+	save_uplinks(uplinks);
+	return db_commit(transaction);
 }
 
 int uplink_set(struct uplinks *uplinks, struct uplink *uplink, const struct uplink_spec *requested)
 {
-	_cleanup_prepared_ struct prepared_file file = {};
+	_cleanup_transaction_ struct db_transaction transaction = {};
 	const struct uplink previous = *uplink;
-	struct uplink next = previous;
-	int r;
+	int r = db_begin(uplinks->instance->db, DB_WRITE, &transaction);
 
-	next.mode = requested->mode;
-	next.fast = requested->fast;
-	r = prepare_uplinks_file(uplinks, uplink, &next, &file);
 	if (r < 0)
 		return r;
-	r = enforce_uplink(uplinks, uplink, requested, &file);
+	r = enforce_uplink(uplinks, uplink, requested, &transaction);
 	if (r < 0) {
 		change_mode(uplinks, uplink, previous.mode);
 		uplink->fast = previous.fast;
@@ -412,8 +350,8 @@ int uplink_set(struct uplinks *uplinks, struct uplink *uplink, const struct upli
 
 int uplink_del(struct uplinks *uplinks, struct uplink *uplink)
 {
-	_cleanup_prepared_ struct prepared_file file = {};
-	int r = prepare_uplinks_file(uplinks, uplink, NULL, &file);
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int r = db_begin(uplinks->instance->db, DB_WRITE, &transaction);
 
 	if (r == 0 && uplink->ifindex)
 		r = uplink_detach(uplinks->hooks, uplink);
@@ -422,7 +360,8 @@ int uplink_del(struct uplinks *uplinks, struct uplink *uplink)
 	report_uplink(uplinks->events, uplink, "removed");
 	remove_uplink(uplinks, uplink);
 	refresh_bridges(uplinks->bridges);
-	return commit_file(&file);
+	save_uplinks(uplinks);
+	return db_commit(&transaction);
 }
 
 /* ---- The configuration ----------------------------------------------------------------------- */

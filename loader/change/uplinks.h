@@ -5,7 +5,7 @@
 #include "loader/kernel/uplink.h"
 #include "loader/state/vports.h"
 
-/* The uplinks of an instance: the list, its file uplinks.json, their devices. */
+/* The uplinks of an instance: the list, its file state.db, their devices. */
 
 struct uplinks {
 	const struct instance *instance;
@@ -27,7 +27,7 @@ int uplink_del(struct uplinks *uplinks, struct uplink *uplink);
 /* Returns -EINVAL (logged) if the uplink comes from the configuration and must be changed there. */
 int uplink_must_be_ours(const struct uplinks *uplinks, const struct uplink *uplink);
 
-/* Reads uplinks.json and finds out which uplinks are attached. */
+/* Reads state.db and finds out which uplinks are attached. */
 int uplinks_restore(struct uplinks *uplinks);
 /* Replaces the previous programs with ours. Any error restores the previous ones. */
 int uplinks_upgrade(struct uplinks *uplinks);

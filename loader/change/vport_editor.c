@@ -12,6 +12,7 @@
 #include "loader/kernel/attach.h"
 #include "loader/realise/overrides.h"
 #include "loader/realise/realise.h"
+#include "loader/realise/save.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "policy/language/model.h"
@@ -48,7 +49,7 @@ static int unlearn(const struct vports *vports, struct wanted *wanted,
 /* Gives the vport another spec, or with NULL removes it. */
 static int prepare_change(struct realised *realised, struct vport *changed,
 			  const struct vport_spec *spec, struct revision **revision,
-			  struct vports_write *file, struct policy_errors *errors)
+			  struct db_transaction *transaction, struct policy_errors *errors)
 {
 	_cleanup_wanted_ struct wanted wanted = {calloc(1, sizeof(*wanted.list)),
 						 .gone = spec ? NULL : changed};
@@ -58,9 +59,11 @@ static int prepare_change(struct realised *realised, struct vport *changed,
 		wanted.list[wanted.nr++] = (struct wanted_vport){.vport = changed, .spec = spec};
 		r = unlearn(realised->vports, &wanted, spec);
 	}
+	if (r == 0)
+		r = vports_begin(realised, transaction);
 	if (r < 0)
 		return r;
-	return revision_prepare_vports(realised, &wanted, file, revision, errors);
+	return revision_prepare_vports(realised, &wanted, revision, errors);
 }
 
 static int prepare_all(struct realised *realised, struct revision **revision,
@@ -125,7 +128,7 @@ struct new_vport {
 };
 
 static int prepare_new(struct realised *realised, struct new_vport *new, size_t nr,
-		       struct revision **revision, struct vports_write *file,
+		       struct revision **revision, struct db_transaction *transaction,
 		       struct policy_errors *errors)
 {
 	_cleanup_wanted_ struct wanted wanted = {.list = calloc(nr, sizeof(*wanted.list))};
@@ -138,9 +141,11 @@ static int prepare_new(struct realised *realised, struct new_vport *new, size_t 
 	wanted_sort(&wanted);
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = unlearn(realised->vports, &wanted, *new[i].spec);
+	if (r == 0)
+		r = vports_begin(realised, transaction);
 	if (r < 0)
 		return r;
-	return revision_prepare_vports(realised, &wanted, file, revision, errors);
+	return revision_prepare_vports(realised, &wanted, revision, errors);
 }
 
 static int create_vport(const struct realised *realised, struct new_vport *new,
@@ -206,8 +211,9 @@ static int add_new_vports(struct vport_editor *editor, struct new_vport *new, si
 			  struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_vports_write_ struct vports_write file = {};
-	int r = prepare_new(editor->realised, new, nr, &revision, &file, errors);
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	_cleanup_free_ char *why = NULL;
+	int r = prepare_new(editor->realised, new, nr, &revision, &transaction, errors);
 
 	if (r < 0)
 		return r;
@@ -218,16 +224,15 @@ static int add_new_vports(struct vport_editor *editor, struct new_vport *new, si
 		switches_hold_new(editor->object, editor->cluster_member, new[i].vport);
 	r = revision_commit(revision);
 	if (r == 0)
-		r = vports_commit_file(editor->vports, &file);
+		r = vports_commit(editor->realised, &transaction, NULL);
 	if (r == 0)
 		return 0;
-	/* The tables and the file may have the vports already. */
+	why = must_have(strdup(failure_text(r)));
+	/* The tables may have the vports already. */
+	db_rollback(&transaction);
 	unmake_vports(editor->vports, new, nr);
 	vports_realise(editor->realised);
-	vports_write_discard(&file);
-	if (editor->vports->unsaved)
-		vports_save(editor->vports);
-	return r;
+	return fail(r, "%s", why);
 }
 
 bool vport_forget_migrated(struct vport_editor *editor, const char *name,
@@ -275,7 +280,6 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 		return r;
 	r = add_new_vports(editor, new, nr, errors);
 	for (size_t i = 0; i < nr && r == 0; i++) {
-		vport_set_listed(editor->object, new[i].vport, true);
 		if (!new[i].vport->spec->arriving)
 			vport_forget_migrated(editor, NULL, new[i].vport->spec);
 		tell_of_vport(editor, "added", new[i].vport);
@@ -307,7 +311,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	      struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_vports_write_ struct vports_write file = {};
+	_cleanup_transaction_ struct db_transaction transaction = {};
 	_cleanup_attaching_ struct attaching attaching = {};
 	bool moves = strcmp(vport->spec->dev, (*spec)->dev) != 0;
 	const uint32_t ifindex = vport->ifindex;
@@ -320,7 +324,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	if (r == 0)
 		r = check_spec_profile(editor->realised, *spec);
 	if (r == 0)
-		r = prepare_change(editor->realised, vport, *spec, &revision, &file, errors);
+		r = prepare_change(editor->realised, vport, *spec, &revision, &transaction, errors);
 	/* Both devices deny or decide by the old rules until the new ones are active. */
 	if (r == 0 && moves)
 		r = device_begin(editor->vports, vport, (*spec)->dev, &attaching);
@@ -333,7 +337,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	}
 	spec_free(vport->spec);
 	vport->spec = TAKE_PTR(*spec);
-	r = vports_commit_file(editor->vports, &file);
+	r = vports_commit(editor->realised, &transaction, NULL);
 	if (switches_share(editor->object, vport) < 0 && r == 0)
 		r = -EIO;
 	if (moves) {
@@ -379,9 +383,9 @@ int vport_try(const struct vport_editor *editor, const struct vport *vport,
 int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_vports_write_ struct vports_write file = {};
+	_cleanup_transaction_ struct db_transaction transaction = {};
 	const uint32_t ifindex = vport->ifindex;
-	int r = prepare_change(editor->realised, vport, NULL, &revision, &file, errors);
+	int r = prepare_change(editor->realised, vport, NULL, &revision, &transaction, errors);
 
 	if (r == 0)
 		r = vport_set_listed(editor->object, vport, false);
@@ -389,7 +393,7 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 		return r;
 	r = revision_commit(revision);
 	if (r == 0)
-		r = vports_commit_file(editor->vports, &file);
+		r = vports_commit(editor->realised, &transaction, vport);
 	if (r < 0) {
 		vport_set_listed(editor->object, vport, true);
 		vports_touch(editor->vports, vport, false);
@@ -416,7 +420,8 @@ static int add_left_out(struct vport_editor *editor, struct vport_spec **spec)
 		return r;
 	new.vport->left_out = true;
 	/* Save the vport, or a restart would remove it as the leftover of a crash. */
-	vports_save(editor->vports);
+	vports_touch(editor->vports, new.vport, true);
+	vports_save_urgently(editor->realised);
 	log_warning("vport %s: %s; it denies everything", new.vport->spec->name,
 		    editor->realised->policy ? "the policy does not accept it"
 					     : "there is no policy yet");
@@ -485,9 +490,12 @@ int vport_add_by_pattern(struct vport_editor *editor, const char *device)
 void vport_guard_by_pattern(struct vport_editor *editor, const char *device)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
+	struct new_vport new = {.spec = &spec};
 
-	if (spec_by_pattern(editor->vports, device, &spec) == 0 && spec)
-		make_vports(editor, &(struct new_vport){.spec = &spec}, 1, NULL);
+	if (spec_by_pattern(editor->vports, device, &spec) < 0 || !spec)
+		return;
+	if (make_vports(editor, &new, 1, NULL) == 0)
+		vports_touch(editor->vports, new.vport, true);
 }
 
 /* Gives the vport a spec that differs only in its quarantine. Needs neither new tables nor the
@@ -505,7 +513,7 @@ static int force_quarantine(struct vport_editor *editor, struct vport *vport,
 	vports_realise_pending(realised);
 	if (realised_lags(realised))
 		r = overrides_update(realised);
-	vports_save_touched(editor->vports);
+	vports_save_urgently(realised);
 	tell_of_vport(editor, "changed", vport);
 	return r;
 }
@@ -656,8 +664,7 @@ void vports_realise_pending(struct realised *realised)
 	    !realised->vports->news.unresolved.nr)
 		return;
 	if (!realised_lags(realised)) {
-		int r = revision_prepare_vports(realised, &(struct wanted){}, NULL, &revision,
-						&errors);
+		int r = revision_prepare_vports(realised, &(struct wanted){}, &revision, &errors);
 
 		policy_errors_free(&errors);
 		if (r == 0)

@@ -66,10 +66,8 @@ void watchdog_wait_for_revert(const struct instance *instance)
 	_cleanup_close_ int lock =
 		open(run_dir_path(instance, REVERT_LOCK, path), O_RDONLY | O_CLOEXEC);
 
-	if (lock < 0 || flock(lock, LOCK_EX) < 0)
-		return;
-	/* A watchdog that was killed has left this behind. */
-	directory_remove(run_dir_path(instance, SNAPSHOT_DIRECTORY, path));
+	if (lock >= 0)
+		flock(lock, LOCK_EX);
 }
 
 static int spawn(char **argv, pid_t *pid)

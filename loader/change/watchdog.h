@@ -13,7 +13,7 @@
  *
  * Invariants:
  *   - The watchdog runs before the kernel gets the policy, which may cut off the host's storage.
- *   - It does not wait for the disk before the revert: it works from a snapshot of dfwd's files.
+ *   - It does not wait for the disk before the revert: it works from a snapshot of dfwd's state.
  *   - dfwd and the watchdog never change the kernel at the same time. A process that is stuck in a
  *     write cannot be killed, and keeps its locks. So the watchdog fences dfwd with a signal
  *     instead. Its handler is the next code that dfwd's main thread runs, and restarts dfwd. A

@@ -96,7 +96,7 @@ int vport_open_pins(const struct object *object, struct vport_spec **spec,
  * build made them all. */
 bool vports_fit(const struct object *object);
 
-/* While a vport is added or removed, the kernel may have it although vports.json does not. Its pin
+/* While a vport is added or removed, the kernel may have it although state.db does not. Its pin
  * folder is marked as unlisted for that time. At a start, only unlisted vports may be missing from
  * the file. */
 int vport_set_listed(const struct object *object, struct vport *vport, bool listed);

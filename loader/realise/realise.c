@@ -343,16 +343,11 @@ int revision_prepare_check(struct realised *realised, struct revision **revision
 }
 
 int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
-			    struct vports_write *file, struct revision **revision,
-			    struct policy_errors *errors)
+			    struct revision **revision, struct policy_errors *errors)
 {
 	struct revision *new;
-	int r;
 
 	wanted_reduce(wanted);
-	r = file ? vports_prepare_file(realised->vports, wanted, file) : 0;
-	if (r < 0)
-		return r;
 	new = revision_new(realised, realised->policy, realised->revision.generation);
 	if (new) {
 		/* After a boot, a kernel that lags has no generation yet. */
@@ -441,12 +436,57 @@ static void resolve(struct revision *revision)
 		rule_stats_follow(realised->vports, revision->policy);
 }
 
+/* Without a policy nothing is compiled, but an operator still has to see the conflicts. */
+static void note_conflicts_without_policy(const struct revision *revision)
+{
+	struct realised *realised = revision->realised;
+	const struct vports *vports = realised->vports;
+	_cleanup_(listing_free) struct listing listing = {};
+	_cleanup_arena_ struct arena arena = {};
+	LIST_OF(const struct vport_spec *) specs = {};
+
+	conflicts_restart(&realised->conflicts, realised->instance->db);
+	if (!realised->remote.nr)
+		return;
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport_spec *spec = find_local(revision, vports->list[i]->spec->name);
+
+		if (spec)
+			*list_push(&arena, &specs) = spec;
+	}
+	if (inventory_list(&listing, NULL, specs.items, specs.nr, &realised->remote) == 0)
+		conflicts_note(&realised->conflicts, &listing, specs.items);
+}
+
+static void note_conflicts(const struct revision *revision)
+{
+	struct conflicts *conflicts = &revision->realised->conflicts;
+	const struct vport *gone = revision->wanted.gone;
+	char text[UUID_TEXT_LEN];
+	const char *uuid;
+	json_t *value;
+
+	if (!revision->policy) {
+		note_conflicts_without_policy(revision);
+		return;
+	}
+	if (!revision->in_place)
+		conflicts_restart(conflicts, revision->realised->instance->db);
+	/* The resolution lacks the vports that are gone. */
+	if (gone)
+		conflicts_remove(conflicts, uuid_format(gone->spec->uuid, text));
+	json_object_foreach (revision->realised->remote.unresolved, uuid, value)
+		conflicts_remove(conflicts, uuid);
+	conflicts_note(conflicts, &revision->resolution.now, revision->resolution.specs.items);
+}
+
 /* The kernel has all changes now. */
 static void take_specs(struct revision *revision)
 {
 	struct vports *vports = revision->realised->vports;
 	struct remote_vports *remote = &revision->realised->remote;
 
+	note_conflicts(revision);
 	vports->news.unresolved = (struct slot_set){};
 	json_decref(remote->unresolved);
 	remote->unresolved = json_object();
@@ -455,6 +495,8 @@ static void take_specs(struct revision *revision)
 
 		if (revision->changed || wanted->spec != wanted->vport->spec)
 			slot_set_put(&vports->news.untold, wanted->vport->slot, true);
+		if (!wanted->vport->listed || wanted->spec != wanted->vport->spec)
+			slot_set_put(&vports->news.unsaved, wanted->vport->slot, true);
 		if (!wanted->next)
 			continue;
 		spec_free(wanted->vport->spec);

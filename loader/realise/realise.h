@@ -54,10 +54,9 @@ int revision_prepare_rollback(struct realised *realised, const struct policy *po
 			      uint32_t generation, struct revision **revision,
 			      struct policy_errors *errors);
 /* Prepares the active policy for a change of vports, and for all changes that were noted since the
- * last revision. Takes `wanted`. Prepares vports.json too, unless `file` is NULL. */
+ * last revision. Takes `wanted`. */
 int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
-			    struct vports_write *file, struct revision **revision,
-			    struct policy_errors *errors);
+			    struct revision **revision, struct policy_errors *errors);
 /* Finds each vport's rules under the active policy. Do not commit the revision. */
 int revision_prepare_check(struct realised *realised, struct revision **revision,
 			   struct policy_errors *errors);

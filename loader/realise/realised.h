@@ -3,6 +3,7 @@
 #define DFW_LOADER_REALISED_H
 
 #include "api/model/group_members.h"
+#include "conflicts.h"
 #include "listed.h"
 #include "live.h"
 #include "loader/state/events.h"
@@ -49,6 +50,7 @@ struct realised {
 	bool trim;			       /* a long list has used memory */
 	char policy_object[POLICY_OBJECT_LEN]; /* the policy's name in the cluster, or "" */
 	struct remote_vports remote;
+	struct conflicts conflicts;
 };
 
 /* Whether the kernel lacks the wanted state, because a realisation has failed. */

@@ -13,7 +13,7 @@
 #include "loader/kernel/maps.h"
 #include "loader/kernel/tables.h"
 #include "loader/state/vports.h"
-#include "api/model/state_file.h"
+#include "api/store/vports.h"
 #include "log.h"
 #include "realised.h"
 #include "api/pins/view.h"
@@ -238,7 +238,7 @@ static int restore_existing(struct realised *realised, struct found *found,
 {
 	int r;
 
-	/* The kernel is authoritative for the outcome of a move; the file is written later. */
+	/* The kernel is authoritative for the outcome of a move; state.db is written later. */
 	(*spec)->epoch = config->epoch;
 	(*spec)->arriving &= (config->flags & DFW_VPORT_HELD) != 0;
 	(*spec)->released &= (*spec)->arriving;
@@ -258,16 +258,16 @@ static int restore_existing(struct realised *realised, struct found *found,
 	return r;
 }
 
-static int restore_one(struct realised *realised, const json_t *entry, struct found *found)
+/* Takes ownership of `stored`. */
+static int restore_one(struct realised *realised, struct vport_spec *stored, struct found *found)
 {
-	_cleanup_spec_ struct vport_spec *spec = NULL;
+	_cleanup_spec_ struct vport_spec *spec = stored;
 	_cleanup_vport_ struct vport *vport = NULL;
+	const bool was_arriving = spec->arriving;
 	const struct dfw_vport_config *config;
 	uint32_t slot = 0;
-	int r = spec_from_json(entry, &spec);
+	int r = vports_conflict(realised->vports, spec, NULL);
 
-	if (r == 0)
-		r = vports_conflict(realised->vports, spec, NULL);
 	if (r < 0)
 		return r;
 	config = realised->object->joins ? NULL : find_config(found, spec->name);
@@ -298,89 +298,61 @@ static int restore_one(struct realised *realised, const json_t *entry, struct fo
 	if (r < 0)
 		return r;
 	slot_set_put(&realised->vports->uneven, vport->slot, true);
-	/* A move has ended, and the file does not know yet. */
-	if (json_is_true(json_object_get(entry, "arriving")) && !vport->spec->arriving)
+	/* A move has ended, and the database does not know yet. */
+	if (was_arriving && !vport->spec->arriving)
 		vports_touch(realised->vports, vport, true);
 	TAKE_PTR(vport);
 	return 0;
 }
 
-static int restore_all(struct realised *realised, const json_t *list, struct found *found)
+static int restore_all(struct realised *realised, struct found *found)
 {
-	const json_t *entry;
-	size_t i;
+	_cleanup_cursor_ struct vport_cursor cursor = store_own_vports(realised->instance->db);
 
-	json_array_foreach (list, i, entry) {
-		int r = restore_one(realised, entry, found);
+	while (vport_cursor_next(&cursor)) {
+		const int r = restore_one(realised, TAKE_PTR(cursor.spec), found);
 
 		if (r < 0)
 			return r;
 	}
+	if (cursor.query.error < 0)
+		return cursor.query.error;
 	return vports_install(realised->object, realised->vports->list, realised->vports->nr);
 }
 
-/* Counts the vports that the kernel has and `list` (may be NULL) lacks, except those whose addition
- * or removal was interrupted. *name gets one of them. */
-static size_t count_missing(const char *instance, const json_t *list, const struct found *found,
-			    const char **name)
+/* Fails if the kernel has a vport that the database lacks, unless its addition or removal was
+ * interrupted. */
+static int check_all_stored(const struct vports *vports, const struct found *found)
 {
-	_cleanup_json_ json_t *listed = json_object();
-	const json_t *entry;
-	size_t nr = 0, i;
+	const struct instance *instance = vports->instance;
+	const char *pins = vports->object->joins ? vports->previous->instance : instance->name;
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_dict_ struct string_set stored = {};
+	struct string_list names, missing = {};
+	const int r = store_vport_names(instance->db, &arena, &names);
 
-	json_array_foreach (list, i, entry)
-		if (json_text(entry, "name"))
-			json_object_set_new(listed, json_text(entry, "name"), json_true());
+	if (r < 0)
+		return r;
+	list_for_each (name, &names)
+		string_set_add(&stored, *name);
 	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++) {
-		if (!found->taken[slot] || json_object_get(listed, found->configs[slot].name) ||
-		    !vport_is_listed(instance, found->configs[slot].name))
-			continue;
-		*name = found->configs[slot].name;
-		nr++;
+		const char *name = found->configs[slot].name;
+
+		if (found->taken[slot] && !dict_has(&stored, name) && vport_is_listed(pins, name))
+			*list_push(&arena, &missing) = name;
 	}
-	return nr;
-}
-
-#define WHAT_TO_DO "Restore the file, or end enforcement by `dfwd -i %s --detach`"
-
-/* `json` is the parsed file, or NULL if the file is missing. */
-static int check_list(const struct vports *vports, const json_t *json, const struct found *found)
-{
-	const json_t *list = json_object_get(json, "vports");
-	char path[PATH_MAX];
-	const char *name = NULL;
-	size_t missing;
-
-	state_dir_path(vports->instance, VPORTS_FILE, path);
-	if (json && !json_is_array(list))
-		return fail(-EBADMSG, "%s: has no list \"vports\"", path);
-	missing = count_missing(vports->object->joins ? vports->previous->instance
-						      : vports->instance->name,
-				list, found, &name);
-	if (missing && !json)
-		fail(-ESTALE,
-		     "%s is missing, but the kernel enforces %zu vports. They stay "
-		     "enforced. " WHAT_TO_DO,
-		     path, missing, vports->instance->name);
-	else if (missing)
-		fail(-ESTALE,
-		     "%s lacks %zu of the vports that the kernel enforces: %s is one. They stay "
-		     "enforced. " WHAT_TO_DO,
-		     path, missing, name, vports->instance->name);
-	else if (!json && vports_were_saved(vports->instance))
-		return fail(-ESTALE,
-			    "%s is missing. Restore the file, or remove " VPORTS_SAVED_FILE
-			    " beside it to start without vports",
-			    path);
-	if (missing)
-		return -ESTALE;
-	return 0;
+	if (!missing.nr)
+		return 0;
+	return fail(-ESTALE,
+		    "%s/" STATE_DB_FILE " lacks %zu of the vports that the kernel enforces: %s is "
+		    "one. They stay enforced. Restore the file, or end enforcement by "
+		    "`dfwd -i %s --detach`",
+		    instance->state_dir, missing.nr, missing.items[0], instance->name);
 }
 
 int vports_restore(struct realised *realised)
 {
 	_cleanup_found_ struct found *found = NULL;
-	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
 	int r = read_kernel_state(realised, &found);
 
@@ -389,15 +361,13 @@ int vports_restore(struct realised *realised)
 		r = note_config(found, realised->vports->previous->vports[n]->slot,
 				&realised->vports->previous->vports[n]->config);
 	if (r == 0)
-		r = state_file_read(state_dir_path(realised->instance, VPORTS_FILE, path), &json);
-	if (r == 0 || r == -ENOENT)
-		r = check_list(realised->vports, json, found);
+		r = check_all_stored(realised->vports, found);
 	if (r < 0)
 		return r;
-	r = restore_all(realised, json_object_get(json, "vports"), found);
+	r = restore_all(realised, found);
 	if (r < 0)
 		log_error("cannot restore the vports of %s",
-			  state_dir_path(realised->instance, VPORTS_FILE, path));
+			  state_dir_path(realised->instance, STATE_DB_FILE, path));
 	return r;
 }
 

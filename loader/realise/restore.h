@@ -3,18 +3,18 @@
 #define DFW_LOADER_RESTORE_H
 
 /* At a start, reopens the previous dfwd's revision, and the vports of the kernel and
- * vports.json. */
+ * state.db. */
 
 struct realised;
 
 /* Reads the active revision from the kernel into realised->revision. */
 int realised_read(struct realised *realised);
 
-/* Reads vports.json. Reopens the vports that the kernel has, and creates the others, which deny
+/* Reads state.db. Reopens the vports that the kernel has, and creates the others, which deny
  * everything. -ESTALE (logged): the file lacks vports that the kernel has. */
 int vports_restore(struct realised *realised);
 
-/* Removes from the kernel the vports that vports.json lacks: the previous dfwd ended while adding
+/* Removes from the kernel the vports that state.db lacks: the previous dfwd ended while adding
  * or removing them. Call it before adding a vport, which could get one of their slots. */
 void vports_remove_unknown(struct realised *realised);
 

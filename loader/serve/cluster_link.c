@@ -9,6 +9,7 @@
 #include "loader/change/devices.h"
 #include "loader/change/moves.h"
 #include "loader/change/remote_vports.h"
+#include "loader/realise/save.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "api/model/open_reason.h"
@@ -150,23 +151,24 @@ static bool any_is_held(struct dfwd *d)
 }
 
 /* Saving waits while a vport is held: the disk can be slow, and that VM may stall until the next
- * request is answered. The delay is safe, since a start trusts the kernel over vports.json, and
+ * request is answered. The delay is safe, since a start trusts the kernel over state.db, and
  * dfwsyncd resends the remote vports. */
 static void save_lists(struct dfwd *d)
 {
 	struct cluster_link *cluster = &d->cluster;
 
-	if (!d->vports.news.unsaved.nr && !d->vports.news.save_remote)
+	if (!vports_need_saving(&d->realised)) {
+		cluster->save_ns = 0;
 		return;
+	}
 	if (!cluster->save_ns)
 		cluster->save_ns = monotonic_ns() + SAVE_NS;
 	if (any_is_held(d) && monotonic_ns() < cluster->save_ns)
 		return;
-	vports_save_touched(&d->vports);
-	if (d->vports.news.save_remote)
-		remote_file_save(&cluster->remote_file, &d->realised.remote, d->instance.state_dir,
-				 false);
-	d->vports.news.save_remote = false;
+	if (monotonic_ns() < cluster->save_retry_ns)
+		return;
+	if (vports_save(&d->realised) < 0)
+		cluster->save_retry_ns = monotonic_ns() + RETRY_NS;
 	cluster->save_ns = 0;
 }
 
@@ -208,13 +210,8 @@ void cluster_link_turn(struct dfwd *d)
 
 void cluster_link_close(struct dfwd *d)
 {
-	d->cluster.save_ns = 1;
-	if (!d->instance.detached)
-		save_lists(d);
-	/* Compact the journal, so that the next start has none to replay. */
-	if (!d->instance.detached && d->cluster.remote_file.changes)
-		remote_file_save(&d->cluster.remote_file, &d->realised.remote,
-				 d->instance.state_dir, true);
+	if (d->instance.ready && !d->instance.detached)
+		vports_save(&d->realised);
 	audit_backlog_drop(&d->cluster.audited, SIZE_MAX);
 	sync_link_close(&d->cluster.link);
 }

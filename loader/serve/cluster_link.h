@@ -6,7 +6,6 @@
 
 #include "api/control/audit_log.h"
 #include "api/control/sync_link.h"
-#include "api/model/remote_file.h"
 #include "loader/state/slot_set.h"
 
 struct dfwd;
@@ -19,8 +18,8 @@ struct cluster_link {
 	uint64_t retry_ns;    /* when to try to connect again */
 	/* when the lists are written at the latest; 0: nothing is to be written */
 	uint64_t save_ns;
-	struct slot_set held; /* the vports that may be held */
-	struct remote_file remote_file;
+	uint64_t save_retry_ns;	      /* when to write them again after a failure */
+	struct slot_set held;	      /* the vports that may be held */
 	struct audit_backlog audited; /* changes that dfwsyncd has not got yet */
 	bool watches_capacity;	      /* packets wait until the socket takes more */
 	bool refused;		      /* a failure to connect has been logged */

@@ -155,8 +155,8 @@ static int report_health(const struct dfwd_request *request, struct arena *arena
 		.generation = d->policies.store.active,
 		.unconfirmed = d->policies.store.confirm_ms != 0,
 	};
-	if (d->realised.live.resolved)
-		result->conflicts = SOME_I64(d->realised.live.effective_vports.nr_lost);
+	if (d->realised.conflicts.resolved)
+		result->conflicts = SOME_I64(conflicts_count_losses(&d->realised.conflicts));
 	return 0;
 }
 DFWD_SERVES(host_health, report_health);

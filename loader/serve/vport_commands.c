@@ -51,7 +51,6 @@ struct edit {
 
 static void answer_with_vport(struct edit *edit, const struct vport *vport)
 {
-	edit->answer.stored = arena_take_json(edit->arena, must_have(spec_to_json(vport->spec)));
 	edit->answer.attached = vport->ifindex != 0;
 	edit->answer.awaits_cluster = vport->answer_ns != 0;
 }

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "api/store/devices.h"
+#include "api/store/vports.h"
 #include "guest_devices.h"
 #include "json.h"
 #include "log.h"
@@ -115,39 +117,34 @@ static bool read_copy(struct guest_devices *list, const struct instance *instanc
 
 /* ---- The state directory --------------------------------------------------------------------- */
 
-/* Adds the keys of vports.json. False: the file is damaged or lost. */
-static bool read_device_keys(struct guest_devices *list, const struct instance *instance)
+/* Adds the keys of the stored vports, also of the migrated ones. Returns 0 or fail(). */
+static int read_device_keys(struct guest_devices *list, struct db *db)
 {
-	_cleanup_json_ json_t *file = NULL;
-	const json_t *vports, *entry;
-	struct device_key *keys;
-	char path[PATH_MAX];
-	size_t i;
+	_cleanup_cursor_ struct vport_cursor cursor = store_own_vports(db);
+	_cleanup_(migrated_free) struct migrated migrated = {};
+	size_t capacity = list->nr_keys;
+	int r;
 
-	if (state_file_read(state_dir_path(instance, VPORTS_FILE, path), &file) == -ENOENT)
-		return !vports_were_saved(instance);
-	vports = json_object_get(file, "vports");
-	keys = reallocarray(list->keys, list->nr_keys + json_array_size(vports) + 1, sizeof(*keys));
-	if (!keys)
-		return false;
-	list->keys = keys;
-	json_array_foreach (vports, i, entry) {
-		_cleanup_spec_ struct vport_spec *spec = NULL;
-
-		if (spec_from_json(entry, &spec) < 0)
-			return false;
-		if (!spec_is_host(spec))
-			device_key_set(&keys[list->nr_keys++], spec);
+	while (vport_cursor_next(&cursor)) {
+		if (ARRAY_GROW(&list->keys, list->nr_keys, &capacity, 64) < 0)
+			return -ENOMEM;
+		if (!spec_is_host(cursor.spec))
+			device_key_set(&list->keys[list->nr_keys++], cursor.spec);
 	}
-	return json_is_array(vports);
+	if (cursor.query.error < 0)
+		return cursor.query.error;
+	r = migrated_read(&migrated, db);
+	if (r < 0)
+		return r;
+	return add_migrated_keys(list, &migrated);
 }
 
-/* NULL: the file is missing or damaged. */
-static json_t *read_optional_state(const struct instance *instance, const char *name)
+/* A damaged database may answer a query with fewer rows, and without an error. */
+static bool has_all_vports(const struct instance *instance, struct db *db)
 {
-	char path[PATH_MAX];
-
-	return json_load_file(state_dir_path(instance, name, path), 0, NULL);
+	if (!db)
+		return true;
+	return state_db_check_mark(instance->state_dir, db) == 0 && store_check_vports(db) == 0;
 }
 
 static void gather_trusted(json_t *trusted, const json_t *bridges)
@@ -163,27 +160,68 @@ static void gather_trusted(json_t *trusted, const json_t *bridges)
 				json_object_set_new(trusted, json_string_value(name), json_true());
 }
 
+#define TRUSTED_FILE "trusted-devices.json"
+
+/* Returns an object whose keys are the names in TRUSTED_FILE. It is empty if that is unreadable. */
+static json_t *read_trusted(const struct instance *instance)
+{
+	char path[PATH_MAX];
+	json_t *trusted = json_load_file(state_dir_path(instance, TRUSTED_FILE, path), 0, NULL);
+
+	if (json_is_object(trusted))
+		return trusted;
+	json_decref(trusted);
+	return json_object();
+}
+
+void guest_devices_save_trusted(const struct instance *instance)
+{
+	_cleanup_json_ json_t *saved = read_trusted(instance), *trusted = json_object();
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *guards = NULL;
+	_cleanup_free_ char *text = NULL;
+	struct stored_uplink_list uplinks;
+	char path[PATH_MAX];
+	int r;
+
+	if (store_get_uplinks(instance->db, &arena, &uplinks) < 0 ||
+	    store_get_guards(instance->db, &guards) < 0)
+		return;
+	list_for_each (uplink, &uplinks)
+		json_object_set_new(trusted, uplink->name, json_true());
+	gather_trusted(trusted, guards);
+	if (json_equal(trusted, saved))
+		return;
+	text = must_have(json_dumps(trusted, 0));
+	r = file_replace(state_dir_path(instance, TRUSTED_FILE, path), text, strlen(text));
+	if (r == 0)
+		return;
+	log_errno(r, "cannot write %s", path);
+	unlink(path); /* it may trust too much */
+}
+
 void guest_devices_read(struct guest_devices *list, const struct instance *instance,
 			bool configured)
 {
-	_cleanup_json_ json_t *uplinks = read_optional_state(instance, UPLINKS_FILE),
-			      *bridges = read_optional_state(instance, BRIDGES_FILE);
-	_cleanup_(migrated_free) struct migrated migrated = {};
-	const json_t *entry;
-	bool copied, listed;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *bridges = NULL;
+	_cleanup_db_ struct db *db = NULL;
+	struct stored_uplink_list uplinks;
+	int r = state_db_read_at(instance->state_dir, &db);
+	bool copied;
 
-	*list = (struct guest_devices){.trusted = json_object()};
+	*list = (struct guest_devices){.trusted = read_trusted(instance)};
 	copied = read_copy(list, instance);
-	listed = read_device_keys(list, instance);
-	listed &=
-		migrated_read(&migrated, instance) == 0 && add_migrated_keys(list, &migrated) == 0;
-	list->unknown = !copied && !(listed && configured);
+	if (r == 0 || r == -ENOENT)
+		r = read_device_keys(list, db);
+	if (!copied)
+		list->unknown = r < 0 || !configured || !has_all_vports(instance, db);
 	if (configured)
 		guest_devices_names(&list->names, &instance->config, NULL);
-	json_array_foreach (json_object_get(uplinks, "uplinks"), i, entry)
-		if (json_text(entry, "name"))
-			add_uplink_name(&list->names, json_text(entry, "name"));
+	store_get_uplinks(db, &arena, &uplinks);
+	list_for_each (uplink, &uplinks)
+		add_uplink_name(&list->names, uplink->name);
+	store_get_guards(db, &bridges);
 	gather_trusted(list->trusted, bridges);
 	gather_trusted(list->trusted, instance->config.bridges);
 }

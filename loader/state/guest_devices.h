@@ -7,7 +7,7 @@
 /*
  * Says which devices must never be open: those of vports, also of migrated ones, and those that
  * match a pattern. The list has no pointer into dfwd's other data, so another thread can use it. A
- * copy in the run directory serves the next start if a file of the state directory is damaged.
+ * copy in the run directory serves the next start if state.db is damaged.
  */
 
 /* How the device of one vport is known; see vports_find_owner(). */
@@ -51,6 +51,9 @@ void guest_devices_names(struct device_names *names, const struct config *config
 			 struct uplink *const *uplinks);
 /* Writes the copy for the next start. Errors are logged. */
 void guest_devices_save(const struct guest_devices *list, const struct instance *instance);
+/* Copies the names of the uplinks and the trusted devices from state.db into a file of their own,
+ * so that a damaged database does not cut the host off. Errors are logged. */
+void guest_devices_save_trusted(const struct instance *instance);
 void guest_devices_free(struct guest_devices *list);
 
 bool guest_devices_equal(const struct guest_devices *a, const struct guest_devices *b);

@@ -1,20 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Remembers the vports that have migrated away, so that a VM that starts here again is filtered. */
-#include <dirent.h>
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "api/store/vports.h"
 #include "migrated.h"
 #include "guest_devices.h"
 #include "json.h"
 #include "log.h"
 #include "util.h"
 
-#define MIGRATED_FOLDER "migrated"
-
 struct migrated_vport {
-	unsigned long long number; /* the name of its file; a newer vport has a higher one */
+	int64_t number; /* a newer vport has a higher one */
 	char name[DFW_VPORT_NAME_LEN];
 	uint8_t uuid[16];
 	struct device_key key;
@@ -22,19 +20,9 @@ struct migrated_vport {
 	char text[];
 };
 
-static const char *migrated_path(const struct migrated *migrated, unsigned long long number,
-				 char *path)
-{
-	char file[64];
-
-	snprintf(file, sizeof(file), MIGRATED_FOLDER "/%llu", number);
-	return state_dir_path(migrated->instance, file, path);
-}
-
 /* Returns the new end of the list. NULL: no memory. */
 static struct migrated_vport *append_migrated(struct migrated *migrated,
-					      const struct vport_spec *spec,
-					      unsigned long long number)
+					      const struct vport_spec *spec, int64_t number)
 {
 	_cleanup_json_ json_t *json = spec_to_json(spec);
 	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
@@ -55,90 +43,39 @@ static struct migrated_vport *append_migrated(struct migrated *migrated,
 
 static void drop_migrated(struct migrated *migrated, size_t i)
 {
-	char path[PATH_MAX];
-
-	if (unlink(migrated_path(migrated, migrated->list[i]->number, path)) < 0 && errno != ENOENT)
-		log_errno(-errno, "cannot remove %s", path);
+	*list_push(NULL, &migrated->forgotten) = migrated->list[i]->number;
+	migrated->unsaved = true;
 	free(migrated->list[i]);
 	memmove(migrated->list + i, migrated->list + i + 1,
 		(--migrated->nr - i) * sizeof(struct migrated_vport *));
 }
 
-/* ---- The files ------------------------------------------------------------------------------- */
+/* ---- The database ---------------------------------------------------------------------------- */
 
-/* Returns 0 or -ENOMEM. */
-static int read_migrated_file(struct migrated *migrated, const char *file)
+int migrated_read(struct migrated *migrated, struct db *db)
 {
-	_cleanup_spec_ struct vport_spec *spec = NULL;
-	_cleanup_json_ json_t *json = NULL;
-	char path[PATH_MAX], *end;
-	const unsigned long long number = strtoull(file, &end, 10);
-	int r;
+	_cleanup_cursor_ struct vport_cursor cursor = store_migrated_vports(db);
 
-	if (*end)
-		return 0;
-	json = json_load_file(migrated_path(migrated, number, path), 0, NULL);
-	r = json ? spec_from_json(json, &spec) : -EBADMSG;
-	if (r == 0) {
-		if (!append_migrated(migrated, spec, number))
-			return -ENOMEM;
-		return 0;
-	}
-	log_error("%s is damaged, so a VM that has left this host needs a hook or a guard here",
-		  path);
-	if (r == -ENOMEM)
-		return r;
-	return 0;
+	*migrated = (struct migrated){};
+	while (vport_cursor_next(&cursor))
+		must_have(append_migrated(migrated, cursor.spec, vport_cursor_number(&cursor)));
+	return cursor.query.error;
 }
 
-static int by_departure(const void *a, const void *b)
+void migrated_write(const struct migrated *migrated, struct db *db)
 {
-	const struct migrated_vport *left = *(struct migrated_vport *const *)a;
-	const struct migrated_vport *right = *(struct migrated_vport *const *)b;
-
-	return COMPARE(left->number, right->number);
+	list_for_each (number, &migrated->forgotten)
+		store_remove_migrated(db, *number);
+	for (size_t i = migrated->nr; i > 0 && migrated->list[i - 1]->unsaved; i--)
+		store_put_migrated(db, migrated->list[i - 1]->number, migrated->list[i - 1]->text);
 }
 
-int migrated_read(struct migrated *migrated, const struct instance *instance)
+void migrated_saved(struct migrated *migrated)
 {
-	char path[PATH_MAX];
-	DIR *folder = opendir(state_dir_path(instance, MIGRATED_FOLDER, path));
-	const struct dirent *entry;
-	int r = 0;
-
-	*migrated = (struct migrated){.instance = instance};
-	if (!folder) {
-		if (errno != ENOENT)
-			return fail_errno(-errno, "cannot read %s", path);
-		return 0;
-	}
-	while (r == 0 && (entry = readdir(folder)))
-		r = read_migrated_file(migrated, entry->d_name);
-	closedir(folder);
-	if (migrated->nr)
-		qsort(migrated->list, migrated->nr, sizeof(struct migrated_vport *), by_departure);
-	if (r < 0)
-		return fail_errno(r, "cannot read %s", path);
-	return 0;
-}
-
-void migrated_save(struct migrated *migrated)
-{
-	char path[PATH_MAX];
-	int r;
-
-	if (!migrated->unsaved)
-		return;
-	r = directory_make(state_dir_path(migrated->instance, MIGRATED_FOLDER, path), 0700);
-	for (size_t i = 0; i < migrated->nr && r == 0; i++) {
-		struct migrated_vport *one = migrated->list[i];
-
-		if (one->unsaved)
-			r = file_replace(migrated_path(migrated, one->number, path), one->text,
-					 strlen(one->text));
-		one->unsaved = r < 0;
-	}
-	migrated->unsaved = r < 0;
+	for (size_t i = migrated->nr; i > 0 && migrated->list[i - 1]->unsaved; i--)
+		migrated->list[i - 1]->unsaved = false;
+	migrated->forgotten.nr = 0;
+	migrated->unsaved = false;
 }
 
 void migrated_free(struct migrated *migrated)
@@ -146,6 +83,7 @@ void migrated_free(struct migrated *migrated)
 	while (migrated->nr)
 		free(migrated->list[--migrated->nr]);
 	free(migrated->list);
+	free(migrated->forgotten.items);
 	*migrated = (struct migrated){};
 }
 
@@ -164,7 +102,7 @@ void migrated_back(struct migrated *migrated, const struct vport_spec *spec)
 
 int migrated_add(struct migrated *migrated, const struct vport_spec *spec)
 {
-	const unsigned long long last = migrated->nr ? migrated->list[migrated->nr - 1]->number : 0;
+	const int64_t last = migrated->nr ? migrated->list[migrated->nr - 1]->number : 0;
 	struct migrated_vport *new;
 
 	migrated_back(migrated, spec);
@@ -172,10 +110,6 @@ int migrated_add(struct migrated *migrated, const struct vport_spec *spec)
 	if (!new)
 		return fail_errno(-ENOMEM, "vport %s", spec->name);
 	new->unsaved = migrated->unsaved = true;
-	migrated_save(migrated);
-	if (migrated->unsaved)
-		log_error("vport %s: cannot record on disk that it has left; trying again",
-			  spec->name);
 	if (migrated->nr > DFW_MAX_VPORTS) {
 		log_notice("vport %s: has left this host long ago, and is forgotten",
 			   migrated->list[0]->name);

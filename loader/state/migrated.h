@@ -4,11 +4,11 @@
 
 #include "api/model/links.h"
 #include "api/model/vport.h"
-#include "instance.h"
+#include "db.h"
 
 /*
  * The vports that this host has lost to another one. Their VMs may start here again, so their
- * devices must not be open (O6 in docs/sync-design.md). Each has a file in the folder `migrated`.
+ * devices must not be open (O6 in docs/sync-design.md). They are kept in state.db.
  */
 
 struct migrated_vport;
@@ -16,20 +16,21 @@ struct device_key;
 
 /* Zeroed if there are none. */
 struct migrated {
-	const struct instance *instance;
 	struct migrated_vport **list; /* the oldest first */
 	size_t nr, capacity;
-	bool unsaved; /* a file could not be written */
+	bool unsaved;		   /* the database lacks a change */
+	struct i64_list forgotten; /* the numbers that it still has; malloc'd */
 };
 
-/* Reads the files. A damaged one is logged and left out. Returns 0 or a negative errno. */
-int migrated_read(struct migrated *migrated, const struct instance *instance);
+/* Returns 0 or fail(). Call migrated_free() in both cases. */
+int migrated_read(struct migrated *migrated, struct db *db);
 void migrated_free(struct migrated *migrated);
 
 /* Remembers the vport. Beyond DFW_MAX_VPORTS the oldest is forgotten. Returns 0 or -ENOMEM. */
 int migrated_add(struct migrated *migrated, const struct vport_spec *spec);
-/* Writes the files that a full disk has refused. */
-void migrated_save(struct migrated *migrated);
+/* Writes the changes within a transaction. Call migrated_saved() after its commit. */
+void migrated_write(const struct migrated *migrated, struct db *db);
+void migrated_saved(struct migrated *migrated);
 
 /* The vport is this host's again: forgets its records that name no other device. */
 void migrated_back(struct migrated *migrated, const struct vport_spec *spec);

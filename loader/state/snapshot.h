@@ -8,16 +8,6 @@
 
 #include "instance.h"
 
-#define SNAPSHOT_FILES_MAX 16
-#define SNAPSHOT_DIRECTORY "snapshot" /* in the run directory, during a revert */
-
-struct snapshot_file {
-	char name[64]; /* relative to the state directory; empty: unused */
-	struct stat stat;
-	char *data; /* NULL: the file does not exist */
-	size_t bytes;
-};
-
 /* A thread copies the database, because any read of it may wait for a stalled disk. */
 struct snapshot_copier {
 	pthread_t thread;
@@ -32,18 +22,14 @@ struct snapshot_copier {
 struct snapshot {
 	struct db *db; /* a writable copy of state.db */
 	struct snapshot_copier copier;
-	struct snapshot_file files[SNAPSHOT_FILES_MAX];
 	struct stat config_stat;
 	struct config config; /* the last valid configuration */
 };
 
-/* Reads the files that have changed since the last call. If it is called every second, it does not
- * wait for a stalled disk: the inodes stay cached, and a file that was just written is in the page
- * cache. A file that cannot be read keeps its previous copy. Returns 0 or a negative errno. */
+/* Copies what has changed since the last call. Only the first call can fail, with a negative errno.
+ * Later ones keep the previous copy if the disk stalls or fails. Call it every second, so that the
+ * configuration's inode stays cached. */
 int snapshot_update(struct snapshot *snapshot, const struct instance *instance);
-
-/* Writes the files as a new state directory. Returns 0 or a negative errno. */
-int snapshot_write(const struct snapshot *snapshot, const char *directory);
 
 /* Closes the databases. This may wait for the disk. */
 void snapshot_close(struct snapshot *snapshot);

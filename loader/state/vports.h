@@ -11,7 +11,6 @@
 #include "migrated.h"
 #include "file.h"
 #include "instance.h"
-#include "list_file.h"
 #include "loader/kernel/previous.h"
 #include "loader/kernel/hooks.h"
 #include "api/model/links.h"
@@ -19,7 +18,7 @@
 #include "slot_set.h"
 #include "vport_index.h"
 
-/* The vports of an instance: the list, its file vports.json, and their state in the kernel. */
+/* The vports of an instance: the list, and their state in the kernel. */
 
 struct vports {
 	const struct instance *instance;
@@ -33,8 +32,8 @@ struct vports {
 	struct vport *slots[DFW_MAX_VPORTS];
 	struct vport_index index; /* the index of `slots`: see vports_reindex() */
 	uint64_t changes;	  /* counts the changes of `index` */
-	struct list_file file;	  /* vports.json */
-	bool unsaved;		  /* its last write has failed */
+	/* A commit whose sync has failed may count after a crash, until another one replaces it. */
+	bool commit_failed;
 	struct migrated migrated; /* after a change of it, count one in `changes` */
 	/* {uuid: vport} of the backup, until a restored host has caught up; otherwise NULL. */
 	json_t *restored;
@@ -45,15 +44,14 @@ struct vports {
 	struct {
 		struct slot_set untold;	    /* to dfwsyncd, for the other hosts */
 		struct slot_set unresolved; /* the active tables may lack a change */
-		struct slot_set unsaved;    /* vports.json lacks a change */
+		struct slot_set unsaved;    /* state.db lacks a change */
 		json_t *gone;		    /* the uuids of removed vports, or NULL */
 		bool all;		    /* dfwsyncd needs the whole list */
-		bool save_remote;
 	} news;
 };
 
 /* Must follow each change of a listed vport outside a revision, if dfwsyncd or the policy can see
- * it. With `save`, vports.json has to get the change, too. */
+ * it. With `save`, state.db has to get the change, too. */
 void vports_touch(struct vports *vports, const struct vport *vport, bool save);
 
 struct vport *vports_find(const struct vports *vports, const char *name);
@@ -94,41 +92,12 @@ void vports_take(struct vports *vports, struct vport *vport);
  * searches above miss the new value. A value that is only taken away needs no call. */
 void vports_reindex(struct vports *vports, const struct vport *vport);
 
-#define VPORTS_FILE "vports.json"
-/* An empty file beside vports.json tells a lost list from one that was never written.
- * vports_note_saved() makes it, if there is a list. */
-#define VPORTS_SAVED_FILE "vports.saved"
-void vports_note_saved(const struct instance *instance);
-bool vports_were_saved(const struct instance *instance);
-struct wanted;
-
-/* A write of vports.json that is ready: one sector if one vport changes, or else a whole file. */
-struct vports_write {
-	char name[DFW_VPORT_NAME_LEN]; /* the vport's; "": there is no sector */
-	struct list_write sector;
-	struct prepared_file file;
-};
-
-void vports_write_discard(struct vports_write *write);
-#define _cleanup_vports_write_ _cleanup_(vports_write_discard)
-
-/* Prepares the file for a change. `write` starts as zeros. Errors are logged. */
-int vports_prepare_file(struct vports *vports, const struct wanted *wanted,
-			struct vports_write *write);
-/* Makes the prepared change. An error (logged) means a broken disk, not a full one. */
-int vports_commit_file(struct vports *vports, struct vports_write *write);
-
-/* These write vports.json after a change in the kernel: all of the list, or the vports that were
- * touched for it. Errors are only logged. */
-void vports_save(struct vports *vports);
-void vports_save_touched(struct vports *vports);
-
 /* Detaches the vport, removes it from the kernel and frees it. It must be in neither the list nor
  * the active revision. */
 void vport_remove(const struct vports *vports, struct vport *vport);
 
 /* Some vports as they will be after a change; the others stay as they are. This is the input of a
- * revision and of vports.json. */
+ * revision. */
 
 struct wanted_vport {
 	struct vport *vport; /* for a new vport, may be NULL until the commit */

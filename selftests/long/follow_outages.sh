@@ -123,13 +123,14 @@ inspected() {
     return $status
 }
 it "a guest with ips is denied once Proxmox VE's firewall is off" inspected
-# dfwd changes the kernel and its file one after the other. The first round makes all changes,
-# so dfwd does not write that file meanwhile.
+# dfwd changes the kernel and its database one after the other. The first round makes all changes,
+# so dfwd does not write meanwhile.
 half_made() {
-    follow --once 2>/dev/null && cp "$STATE/vports.json" "$TMP/whole" &&
-        jq 'del(.vports[] | select(.name == "g3"))' "$TMP/whole" >"$STATE/vports.json" &&
+    local where="WHERE handle = 'g3'"
+    follow --once 2>/dev/null && sqlite3 "$STATE/state.db" "UPDATE vports SET remote = 2 $where" &&
         follow --once 2>"$TMP/out"
-    cp "$TMP/whole" "$STATE/vports.json" && grep -q "adding or removing vport g3" "$TMP/out" ||
+    sqlite3 "$STATE/state.db" "UPDATE vports SET remote = 0 $where" &&
+        grep -q "adding or removing vport g3" "$TMP/out" ||
         because "$(cat "$TMP/out")"
 }
 it "a vport that dfwd is removing is not taken for an operator's" half_made

@@ -230,32 +230,25 @@ room() {
         apply_open 7000
 }
 it "...with free space they are accepted" room
+# refused_after SQL PATTERN: dfwd does not start after this change of its database, which is undone.
+refused_after() {
+    cp "$STATE/state.db" "$TMP/state.db" && sqlite3 "$STATE/state.db" "$1" &&
+        refuses 1 "$2" nsenter --net="/run/netns/$HOST" timeout 60 "$DFWD" -i "$ID" && still &&
+        cp "$TMP/state.db" "$STATE/state.db"
+}
 damaged() {
-    dfwd_end TERM && cp "$STATE/vports.json" "$TMP/vports.json" &&
-        echo '{"vports": [{' >"$STATE/vports.json" || return 1
-    refuses 1 "vports.json" nsenter --net="/run/netns/$HOST" timeout 60 "$DFWD" -i "$ID" && still ||
-        return 1
-    jq '.vports[0].tags = {"app=web": "x"}' "$TMP/vports.json" >"$STATE/vports.json" &&
-        refuses 1 "tag .app=web" nsenter --net="/run/netns/$HOST" timeout 60 "$DFWD" -i "$ID" &&
-        still || return 1
-    cp "$TMP/vports.json" "$STATE/vports.json" && dfwd_start && still
+    dfwd_end TERM && refused_after "UPDATE vports SET entry = '{'" "state.db.*damaged" &&
+        refused_after "UPDATE vports SET entry = json_set(entry, '$.tags.app=web', 'x')" \
+            "tag .app=web" && dfwd_start && still
 }
-it "a damaged vports.json, or a tag that reads as another: dfwd says so and does not start" \
-    damaged
+it "a damaged vport, or a tag that reads as another: dfwd says so and does not start" damaged
 incomplete() {
-    vport_add 2 && dfwd_end TERM && cp "$STATE/vports.json" "$TMP/vports.json" &&
-        echo '{"vports": []}' >"$STATE/vports.json" || return 1
-    refuses 1 "vports.json lacks 2 of the vports" nsenter --net="/run/netns/$HOST" timeout 60 \
-            "$DFWD" -i "$ID" &&
-        still || return 1
-    jq '.vports |= map(select(.name == "vm2"))' "$TMP/vports.json" >"$STATE/vports.json"
-    refuses 1 "vports.json lacks 1 of .* vm1 " nsenter --net="/run/netns/$HOST" timeout 60 "$DFWD" \
-            -i "$ID" &&
-        still || return 1
-    cp "$TMP/vports.json" "$STATE/vports.json" && dfwd_start && still &&
-        ctl vport del vm2 >/dev/null
+    vport_add 2 && dfwd_end TERM &&
+        refused_after "DELETE FROM vports" "state.db lacks 2 of the vports" &&
+        refused_after "DELETE FROM vports WHERE handle = 'vm1'" "state.db lacks 1 of .* vm1 " &&
+        dfwd_start && still && ctl vport del vm2 >/dev/null
 }
-it "dfwd also refuses a vports.json that lacks vports" incomplete
+it "dfwd also refuses a database that lacks vports" incomplete
 socket_junk() {
     local url=/run/dfw/$ID/control.sock
     [[ -S $url ]] || because "no $url" || return 1

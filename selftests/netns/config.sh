@@ -90,7 +90,7 @@ shut_first() {
             shut=1
     }
     DFWD=$TMP/configured
-    killed_at fstatfs "$STATE/vports.json" plug_and_try && until_true 30 attached tap2
+    killed_at mkdir,mkdirat "$PINS/vports/tap2%new" plug_and_try && until_true 30 attached tap2
     [[ $shut ]] && attached tap2 || because "${FAIL_REASON:-it is open} $(ctl vport list)"
     DFWD=$dfwd
     [[ ! $FAIL_REASON ]] &&

@@ -41,6 +41,9 @@ begin() {
 works() { opens "$WIRE" "${VM_IP[1]}" 7000 && is_open 2 && are_shut 1 3; }
 must "a vport, a pattern, a policy" begin
 it "the probe sees an open VM" not are_shut 2
+# The first copy has the vports only in the write-ahead log, as after a power failure.
+cp -a "$STATE" "$TMP/crashed"
+must "dfwd ends" dfwd_end TERM
 cp -a "$STATE" "$TMP/good"
 
 replug() { for n; do ip -n "$HOST" link del "tap$n" && vm_plug "$n" || return 1; done; }
@@ -62,8 +65,10 @@ start_fails() {
         refuses 3 "cannot start: .*$1.*$2" ctl status
 }
 halve() { truncate -s $(($(stat -c %s "$1") / 2)) "$1"; }
-no_list() { echo '{}' >"$1"; }
-wrong_entry() { sed -i 's/02:00:00:00:77:01/02:00:00:00:77/' "$1"; }
+no_list() { sqlite3 "$1" 'DROP TABLE vports'; }
+wrong_entry() { sqlite3 "$1" "UPDATE vports SET entry = replace(entry, '77:01', '77')"; }
+wrong_uplinks() { sqlite3 "$1" "UPDATE settings SET value = '[' WHERE key = 'uplinks'"; }
+junk_in_log() { cp -a "$TMP/crashed/." "$STATE" && junk "$1-wal"; }
 junk() { printf '[\377\n' >"$1"; }
 
 # all_shut DAMAGE FILE
@@ -71,9 +76,9 @@ all_shut() {
     reboot && "$1" "$STATE/$2" && start_fails "" "devices of all guests are blocked" &&
         are_shut 1 2 3 && host_lives && come_shut 1
 }
-for damage in halve rm no_list wrong_entry; do
-    it "vports.json at boot, $damage: all guests are blocked, also later ones; the host is not" \
-        all_shut $damage vports.json
+for damage in halve rm no_list wrong_entry junk_in_log; do
+    it "state.db at boot, $damage: all guests are blocked, also later ones; the host is not" \
+        all_shut $damage state.db
 done
 it "the same with a damaged configuration, which may have had patterns" all_shut junk dfwd.conf
 recovers() {
@@ -90,8 +95,8 @@ vports_shut() {
     reboot && "$1" "$STATE/$2" && start_fails "$2" "all others are blocked" && are_shut 1 3 &&
         come_shut 1 3 && is_open 2
 }
-it "uplinks.json at boot: only the devices of vports and patterns are blocked" \
-    vports_shut junk uplinks.json
+it "damaged uplinks at boot: only the devices of vports and patterns are blocked" \
+    vports_shut wrong_uplinks state.db
 damage_policy() { sqlite3 "$STATE/state.db" "UPDATE policy_texts SET files = '?' || files"; }
 policy_damaged() {
     reboot && damage_policy && dfwd_start -c "$CONFIG" && not ctl status >"$TMP/out" 2>&1 &&
@@ -125,7 +130,7 @@ restarted() {
     reboot && dfwd_start -c "$CONFIG" && dfwd_end TERM && junk "$STATE/$1" &&
         start_fails "$1" "enforced stay so" && works && come_shut 1 3
 }
-for file in vports.json dfwd.conf; do
+for file in state.db dfwd.conf; do
     it "$file at a restart: dfwd remembers the vports' devices, and blocks only new ones" \
         restarted $file
 done
@@ -146,6 +151,12 @@ old_backup() {
         refuses 1 "before 0.4.0" ctl restore "$TMP/new.tar"
 }
 it "its backup is not restored, and no backup is mixed into it" old_backup
+old_file() {
+    reboot && rm "$STATE"/state.* && echo '{"vports": []}' >"$STATE/vports.json" &&
+        start_fails "vports.json is a state file of a release before 0.4.0" "all guests" &&
+        are_shut 1 2 3 && [[ ! -e $STATE/state.db ]]
+}
+it "an old state file is refused by its name, and is not taken for an empty state" old_file
 later_state() {
     reboot && mv "$STATE"/format-* "$STATE/format-99" &&
         start_fails "state format 99" "all others are blocked" && are_shut 1 3

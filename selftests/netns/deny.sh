@@ -93,16 +93,6 @@ printf '[vports "tap3"]\n' >"$TMP/dfwd.conf"
 dfwd_refuses() {
     refuses 1 "$1" nsenter --net="/run/netns/$HOST" timeout 60 "$DFWD" -i "$ID" -c "$TMP/dfwd.conf"
 }
-damaged() { # damaged FILE TEXT PATTERN [VPORT]
-    rm -rf "$PINS"
-    opens "$WIRE" "${VM_IP[1]}" 7000 && opens "$WIRE" "${VM_IP[3]}" 7000 &&
-        mv "$STATE/$1" "$TMP/whole" && printf %s "$2" >"$STATE/$1" || return 1
-    dfwd_refuses "$3" && closed "$WIRE" "${VM_IP[1]}" 7000 &&
-        { (($# < 4)) || closed "$WIRE" "${VM_IP[3]}" 7000; }
-    local r=$?
-    mv "$TMP/whole" "$STATE/$1"
-    return $r
-}
 refuses_members() {
     sqlite3 "$STATE/state.db" "INSERT INTO members VALUES ('bad', x'00', 'garbage')" &&
         dfwd_refuses "members of group bad" &&
@@ -116,10 +106,9 @@ all_damaged() {
         dfwd_end KILL || return 1
     rm -rf "$PINS"
     opens "$WIRE" "${VM_IP[1]}" 7000 && opens "$WIRE" "${VM_IP[3]}" 7000 && refuses_members &&
-        closed "$WIRE" "${VM_IP[1]}" 7000 && closed "$WIRE" "${VM_IP[3]}" 7000 &&
-        damaged uplinks.json '{"uplinks": [' "uplinks.json:1:[0-9]+:"
+        closed "$WIRE" "${VM_IP[1]}" 7000 && closed "$WIRE" "${VM_IP[3]}" 7000
 }
-it "a boot with damaged members or uplinks: dfwd names it and ends, vports deny" \
+it "a boot with damaged members: dfwd names it and ends, vports deny" \
     all_damaged
 replugged() {
     rm -rf "$PINS"

@@ -94,9 +94,8 @@ give() {
         because "$(cat "$TMP/out")"
 }
 known() {
-    jq -e --arg ip "$1" \
-        '.vports[] | select(.name == "vm1") | .ips | index($ip)' \
-        "${HOST_STATE[b]}/remote-vports.json"
+    sqlite3 -readonly "${HOST_STATE[b]}/state.db" 'SELECT entry FROM vports WHERE remote' |
+        jq -se --arg ip "$1" 'any(.name == "vm1" and (.ips | index($ip)))'
 }
 given_elsewhere() {
     ctl_on b vport set vm3 --profile learns >/dev/null && give 10.77.0.201 &&

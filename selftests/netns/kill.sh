@@ -55,12 +55,14 @@ lists() {
         because "listed: $(names); pinned: $(cd "$PINS/vports" && echo *)"
 }
 interrupted_add() {
-    killed_at pwrite64 "$STATE/vports.json" vport_add 3 && lists "vm1 vm2" && vport_add 3 &&
+    killed_at pwrite64 "$STATE/state.db-wal" vport_add 3 && lists "vm1 vm2" && vport_add 3 &&
         lists "vm1 vm2 vm3" && decided
 }
+# The first sync after a start is that of the write-ahead log's header.
 interrupted_del() {
-    killed_at pwrite64 "$STATE/vports.json" ctl vport del vm3 && lists "vm1 vm2 vm3" &&
-        killed_at fdatasync "$STATE/vports.json" ctl vport del vm3 && lists "vm1 vm2" && decided
+    killed_at pwrite64 "$STATE/state.db-wal" ctl vport del vm3 && lists "vm1 vm2 vm3" &&
+        killed_at fdatasync:when=2 "$STATE/state.db-wal" ctl vport del vm3 &&
+        lists "vm1 vm2" && decided
 }
 if command -v strace >/dev/null; then
     it "killed between kernel and disk: a vport that was being added is removed, and can be added" \

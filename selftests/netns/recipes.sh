@@ -87,7 +87,7 @@ files_of() {
 bad_backups() {
     local file before
     head -c "$(($(stat -c %s a.backup) - 9))" a.backup >short && mkdir -p linked/state/policy &&
-        ln -s /etc/shadow linked/state/vports.json && tar czf link -C linked state &&
+        ln -s /etc/shadow linked/state/state.db && tar czf link -C linked state &&
         tar czf other site.dfw && refuses 1 "stop the daemons" ctl_on d restore a.backup &&
         host_die d || return 1
     before=$(files_of d)

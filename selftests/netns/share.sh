@@ -114,10 +114,9 @@ known() {
 }
 # listed HOST N: dfwd of HOST has taken VM n's vport over from the other host
 listed() {
-    jq -e --arg v "vm$2" --arg a "$CLIENT_IP" \
-        'any(.vports[]; .name == $v and .share == "edge" and (.ips | index($a)))' \
-        "${HOST_STATE[$1]}/remote-vports.json" \
-        >/dev/null
+    sqlite3 -readonly "${HOST_STATE[$1]}/state.db" 'SELECT entry FROM vports WHERE remote' |
+        jq -se --arg v "vm$2" --arg a "$CLIENT_IP" \
+            'any(.name == $v and .share == "edge" and (.ips | index($a)))' >/dev/null
 }
 it "each host's dfwd takes the other member over, with the address that is its own vport's too" \
     known

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * dfwd adds, changes and removes most vports in place, in the kernel and in vports.json. A start
+ * dfwd adds, changes and removes most vports in place, in the kernel and in state.db. A start
  * compiles all vports from that file. So a restart must change no config and no verdict.
  */
-#include <sys/stat.h>
-
 #include <dfw/vport.h>
 
 #include "dfwd_host.h"
@@ -28,7 +26,7 @@
 #define LONG_TEXT TEN(TEN("xy"))
 
 /* A change's work for all vports. */
-enum way { SHORT = 0, COMPILES = 1, REWRITES = 2 };
+enum way { SHORT, COMPILES };
 
 /* VM 2 and the following ones. Each has these fields instead of those of host_vport(). */
 static const struct {
@@ -45,8 +43,7 @@ static const struct {
 	{"an address in that prefix, whose vport then has none", COMPILES, "{}"},
 	{"the first reserved address", COMPILES, "{\"ips\": [\"240.0.0.8\"]}"},
 	{"a vport beside a reserved address", SHORT, "{}"},
-	{"an entry that is longer than a sector", REWRITES,
-	 "{\"tags\": {\"a\": \"" LONG_TEXT "\", \"b\": \"" LONG_TEXT "\"}}"},
+	{"long tags", SHORT, "{\"tags\": {\"a\": \"" LONG_TEXT "\", \"b\": \"" LONG_TEXT "\"}}"},
 };
 
 static uint8_t nr_vms;
@@ -112,23 +109,16 @@ static json_int_t compilations(void)
 /* Takes `arguments`, and adds `fields` to them. */
 static unsigned int change(const char *command, json_t *arguments, const char *fields)
 {
-	_cleanup_free_ char *path = host_text("/var/lib/dfw/%s/vports.json", host->instance);
+	_cleanup_free_ char *path = host_text("/var/lib/dfw/%s/state.db", host->instance);
 	const json_int_t compiled = compilations();
-	_cleanup_json_ json_t *file = NULL;
-	struct stat before = {}, after = {};
 
-	stat(path, &before);
 	CHECK(json_object_update_new(arguments, json_loads(fields, 0, NULL)) == 0);
 	*host->calls_left = INT32_MAX;
 	if (!CHECK(host_asks(command, arguments)))
 		printf("# %s\n", host->said);
 	calls = INT32_MAX - __atomic_exchange_n(host->calls_left, 0, __ATOMIC_SEQ_CST);
-	stat(path, &after);
-	/* Previous versions read the file in this way. */
-	file = json_load_file(path, 0, NULL);
-	CHECK(json_array_size(json_object_get(file, "vports")) == nr_vms);
-	return (before.st_ino == after.st_ino ? 0 : REWRITES) |
-	       (compilations() == compiled ? 0 : COMPILES);
+	CHECK(atoi(host_sql(path, "SELECT count(*) FROM vports")) == nr_vms);
+	return compilations() == compiled ? SHORT : COMPILES;
 }
 
 static unsigned int add(const char *fields)
@@ -195,8 +185,8 @@ int main(void)
 	TEST("a list that has become empty takes a vport in place")
 	{
 		CHECK(dfwd_start() && applies(POLICY));
-		CHECK(add("{}") == (COMPILES | REWRITES));
-		CHECK(del_last() == REWRITES);
+		CHECK(add("{}") == COMPILES);
+		CHECK(del_last() == SHORT);
 		CHECK(add("{}") == SHORT);
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
@@ -224,13 +214,10 @@ int main(void)
 		CHECK(add("{}") == SHORT);
 		few = calls_of_changes();
 	}
-	TEST("a file without blank sectors is rewritten, and that is rare")
+	TEST("many vports are added in place")
 	{
-		int rewritten = 0;
-
 		while (nr_vms < MAX_VMS)
-			rewritten += add("{\"tags\": {\"role\": \"web\"}}") == REWRITES;
-		CHECK(rewritten >= 1 && rewritten <= 3);
+			CHECK(add("{\"tags\": {\"role\": \"web\"}}") == SHORT);
 		CHECK(reaches(MAX_VMS, 2, 7000) && !reaches(MAX_VMS, 2, 7001));
 		check_against_restart();
 	}

@@ -41,20 +41,20 @@ struct scenario {
 	enum state (*by_files)(void);
 };
 
+/* Returns the JSON that a query of state.db yields, or NULL. */
+static json_t *stored(const char *query)
+{
+	_cleanup_free_ char *path = host_text("/var/lib/dfw/%s/state.db", host->instance);
+
+	return json_loads(string_or(host_sql(path, "%s", query), ""), 0, NULL);
+}
+
 static json_t *listed(int vm)
 {
-	char path[PATH_MAX], name[16];
-	_cleanup_json_ json_t *list = NULL;
-	json_t *vport, *found = NULL;
-	size_t i;
+	_cleanup_free_ char *query =
+		host_text("SELECT entry FROM vports WHERE handle = 'vm%d'", vm);
 
-	snprintf(path, sizeof(path), "/var/lib/dfw/%s/vports.json", host->instance);
-	snprintf(name, sizeof(name), "vm%d", vm);
-	list = json_load_file(path, 0, NULL);
-	json_array_foreach (json_object_get(list, "vports"), i, vport)
-		if (strcmp(json_text(vport, "name"), name) == 0)
-			found = json_incref(vport);
-	return found;
+	return stored(query);
 }
 
 static bool add(void)
@@ -237,12 +237,9 @@ static enum state uplink_by_packets(void)
 
 static enum state uplink_by_files(void)
 {
-	char path[PATH_MAX];
-	_cleanup_json_ json_t *list = NULL;
+	_cleanup_json_ json_t *list = stored("SELECT value FROM settings WHERE key = 'uplinks'");
 
-	snprintf(path, sizeof(path), "/var/lib/dfw/%s/uplinks.json", host->instance);
-	list = json_load_file(path, 0, NULL);
-	return json_array_size(json_object_get(list, "uplinks")) ? AFTER : BEFORE;
+	return json_array_size(list) ? AFTER : BEFORE;
 }
 
 static enum state no_uplink_by_packets(void)
@@ -285,11 +282,8 @@ static enum state guarded_by_packets(void)
 
 static enum state guarded_by_files(void)
 {
-	char path[PATH_MAX];
-	_cleanup_json_ json_t *list = NULL;
+	_cleanup_json_ json_t *list = stored("SELECT value FROM settings WHERE key = 'guards'");
 
-	snprintf(path, sizeof(path), "/var/lib/dfw/%s/bridges.json", host->instance);
-	list = json_load_file(path, 0, NULL);
 	return json_object_size(list) ? AFTER : BEFORE;
 }
 

@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * dfwd resolves a change of vports among the few that it concerns, changes the tables in place, and
- * appends to a journal. The slow twin resolves all vports, compiles them, and keeps them in memory.
+ * stores only those. The slow twin resolves all vports, compiles them, and keeps them in memory.
  */
-#include <sys/stat.h>
-
 #include "addr.h"
 #include "api/model/claims.h"
 #include "api/model/effective_vports.h"
-#include "api/model/remote_file.h"
+#include "api/store/vports.h"
 #include "check.h"
 #include "file.h"
 #include "json.h"
@@ -225,6 +223,7 @@ static void begin(void)
 	for (size_t i = 0; i < LOCALS; i++)
 		spec_free(TAKE_PTR(locals[i]));
 	CHECK(spec_from_json(first, &locals[0]) == 0);
+	remote.all_unsaved = true;
 	start_over();
 }
 
@@ -277,12 +276,22 @@ static void test_twin(void)
 
 static char folder[] = "/dev/shm/dfw-changes.XXXXXX";
 
-static const char *path_of(const char *file)
-{
-	static char path[PATH_MAX];
+static struct db *db;
 
-	snprintf(path, sizeof(path), "%s/%s", folder, file);
-	return path;
+/* Returns the number of rows that were written. */
+static int64_t save(void)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int64_t before, after;
+
+	CHECK(db_begin(db, DB_WRITE, &transaction) == 0);
+	db_get_int(db, &before, "SELECT total_changes()");
+	store_put_remote_vports(db, &remote);
+	db_get_int(db, &after, "SELECT total_changes()");
+	CHECK(db_commit(&transaction) == 0);
+	dict_clear(&remote.unsaved);
+	remote.all_unsaved = false;
+	return after - before;
 }
 
 static json_t *plain_vport(unsigned int id, unsigned int address, const char *role)
@@ -297,14 +306,12 @@ static json_t *plain_vport(unsigned int id, unsigned int address, const char *ro
 
 struct cost {
 	struct work works[KINDS];
-	off_t bytes;
+	int64_t rows;
 };
 
 static void measure(unsigned int nr, struct cost *cost)
 {
 	json_t *router = vport_json(1, 1, "db");
-	struct stat before = {}, after = {};
-	struct remote_file file = {};
 
 	begin();
 	give(router, "ips", json_string("10.0.0.0/8"));
@@ -312,8 +319,8 @@ static void measure(unsigned int nr, struct cost *cost)
 	for (unsigned int i = 2; i < nr; i++)
 		put(plain_vport(i, i, "web"));
 	start_over();
-	remote_file_save(&file, &remote, folder, false);
-	stat(path_of(REMOTE_VPORTS_FILE), &before);
+	save();
+	cost->rows = 0;
 	for (int kind = 0; kind < KINDS; kind++) {
 		/* A tag changes, a vport comes, takes a used address, and goes; one more goes. */
 		if (kind < 3)
@@ -324,12 +331,9 @@ static void measure(unsigned int nr, struct cost *cost)
 					   remote.list[kind == 3 ? remote.nr - 1 : 9]->uuid);
 		resolve(NULL);
 		cost->works[kind] = work;
-		remote_file_save(&file, &remote, folder, false);
+		cost->rows += save();
 	}
 	CHECK(equals_twin());
-	CHECK(stat(path_of(REMOTE_VPORTS_FILE), &after) == 0 && after.st_ino == before.st_ino);
-	CHECK(stat(path_of(REMOTE_VPORTS_JOURNAL), &after) == 0);
-	cost->bytes = after.st_size;
 }
 
 static void test_sizes(void)
@@ -346,8 +350,7 @@ static void test_sizes(void)
 			CHECK(many.works[i].written &&
 			      many.works[i].written == few.works[i].written);
 		}
-		/* The journal's number has a random length. */
-		CHECK(many.bytes < few.bytes + 16);
+		CHECK(few.rows > 0 && many.rows == few.rows);
 	}
 }
 
@@ -411,7 +414,7 @@ static void put_learner(unsigned int id, json_t *stale)
 	put(vport);
 }
 
-static enum loss loss_of(size_t index)
+static enum claim_loss loss_of(size_t index)
 {
 	_cleanup_(resolution_free) struct resolution all = {};
 
@@ -436,95 +439,88 @@ static void test_stale_addresses(void)
 	}
 }
 
-/* ---- The journal ----------------------------------------------------------------------------- */
+/* ---- The database ---------------------------------------------------------------------------- */
 
-static bool disk_has(const json_t *wanted)
+static bool database_is_current(void)
 {
 	_cleanup_(remote_vports_free) struct remote_vports read = {};
-	_cleanup_json_ json_t *list =
-		remote_file_restore(&read, folder) == 0 ? remote_vports_json(&read) : NULL;
+	const int r = store_get_remote_vports(db, &read);
+	_cleanup_json_ json_t *stored = remote_vports_json(&read),
+			      *list = remote_vports_json(&remote);
 
-	return json_equal(list, wanted);
+	return r == 0 && !read.unknown && json_equal(stored, list);
 }
 
-static bool disk_is_current(void)
-{
-	_cleanup_json_ json_t *list = remote_vports_json(&remote);
+/* The index finds just the members of the groups whose names begin with "exact". */
+#define GROUPS                                                                                 \
+	"group exact-tag { tag role=web }\ngroup exact-key { tag role }\n"                     \
+	"group exact-value { tag role=\"w*\" }\ngroup exact-or { tag role=db or role=root }\n" \
+	"group exact-name { vport \"v1\" }\ngroup exact-names { vport \"v1*\" }\n"             \
+	"group exact-nested { exact-tag, exact-name }\ngroup exact-net { network default }\n"  \
+	"group negation { tag not role=db }\ngroup both { tag not role=db and role }\n"        \
+	"group suffix { vport \"*1\" }\n"
 
-	return disk_has(list);
+static void check_selected(const struct policy *groups, const struct group *group)
+{
+	const bool is_exact = strncmp(group->name, "exact", 5) == 0;
+	_cleanup_selection_ struct vport_selection selection = {};
+	_cleanup_cursor_ struct vport_cursor cursor = {};
+	_cleanup_dict_ struct string_set selected = {};
+	char uuid[UUID_TEXT_LEN];
+
+	select_by_operands(&selection, groups, &group->members);
+	cursor = store_select_vports(db, &selection);
+	while (vport_cursor_next(&cursor))
+		CHECK(string_set_add(&selected, uuid_format(cursor.spec->uuid, uuid)));
+	for (size_t i = 0; i < remote.nr; i++) {
+		const struct group_query query = {.vport = &remote.list[i]->vport};
+		const bool is_member = policy_group_holds(groups, group, &query) > 0;
+
+		if (is_member || is_exact)
+			CHECK(dict_has(&selected, uuid_format(remote.list[i]->uuid, uuid)) ==
+			      is_member);
+	}
 }
 
-static void test_journal(void)
+static void test_database(void)
 {
-	_cleanup_json_ json_t *before = NULL;
-	_cleanup_free_ char *text = NULL;
-	struct remote_file file = {};
-	size_t bytes = 0;
+	_cleanup_policy_ struct policy *groups = must_parse(GROUPS);
 
 	begin();
-	TEST("the list and its journal give the vports after each change")
+	TEST("after each change the database has the vports, and its index finds those of a group")
 	{
 		for (int i = 0; i < 150; i++) {
-			change_remote(60);
-			remote_file_save(&file, &remote, folder, false);
-			CHECK(disk_is_current());
+			change_remote(30);
+			save();
+			CHECK(database_is_current());
+			check_selected(groups, groups->groups.items[i % groups->groups.nr]);
 		}
 	}
-	TEST("a change whose write was interrupted does not count")
+	TEST("a vport that cannot be decoded makes the list unknown, and fails a reader")
 	{
-		remote_file_save(&file, &remote, folder, true);
-		before = remote_vports_json(&remote);
-		put(plain_vport(99, 99, "db"));
-		remote_file_save(&file, &remote, folder, false);
-		CHECK(!disk_has(before));
-		if (!CHECK(file_read(path_of(REMOTE_VPORTS_JOURNAL), 4096, &text, &bytes) == 0))
-			exit(EXIT_FAILURE);
-		for (size_t i = 1; i < bytes; i += 20)
-			CHECK(truncate(path_of(REMOTE_VPORTS_JOURNAL), (off_t)(bytes - i)) == 0 &&
-			      disk_has(before));
-	}
-	TEST("the journal of a previous list does not count")
-	{
-		put(plain_vport(99, 99, "web"));
-		remote_file_save(&file, &remote, folder, true);
-		CHECK(file_replace(path_of(REMOTE_VPORTS_JOURNAL), text, bytes) == 0);
-		CHECK(disk_is_current());
-	}
-	TEST("a damaged line is reported, and no bytes make the reader fail in another way")
-	{
-		size_t damaged = 0;
+		_cleanup_(remote_vports_free) struct remote_vports read = {};
+		_cleanup_cursor_ struct vport_cursor cursor = {};
 
-		put(plain_vport(99, 99, "db"));
-		remote_file_save(&file, &remote, folder, false);
-		free(TAKE_PTR(text));
-		if (!CHECK(file_read(path_of(REMOTE_VPORTS_JOURNAL), 4096, &text, &bytes) == 0))
-			exit(EXIT_FAILURE);
-		for (size_t at = 0; at < bytes; at += 3) {
-			_cleanup_json_ json_t *json = NULL;
-			const char kept = text[at];
-			int r;
-
-			text[at] = (char)below(256);
-			CHECK(file_replace(path_of(REMOTE_VPORTS_JOURNAL), text, bytes) == 0);
-			r = remote_file_read(folder, &json);
-			CHECK(r == 0 || r == -EBADMSG);
-			damaged += r < 0;
-			text[at] = kept;
-		}
-		CHECK(damaged > 0);
+		db_run(db, "UPDATE vports SET entry = '{' WHERE id = (SELECT max(id) FROM vports)");
+		CHECK(store_get_remote_vports(db, &read) == 0 && read.unknown);
+		cursor = store_select_vports(db, &(struct vport_selection){.all = true});
+		while (vport_cursor_next(&cursor))
+			continue;
+		CHECK(cursor.query.error == -EBADMSG);
 	}
 }
 
 int main(void)
 {
 	policy = must_parse(POLICY);
-	if (!policy || !mkdtemp(folder))
+	if (!policy || !mkdtemp(folder) || state_db_open(folder, &db) < 0)
 		return EXIT_FAILURE;
 	test_twin();
 	test_sizes();
-	test_journal();
+	test_database();
 	test_over_quota();
 	test_stale_addresses();
+	db_close(&db);
 	directory_remove(folder);
 	return check_done();
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Tests a vport's two forms: an entry of vports.json, and the value that hosts exchange. The
+ * Tests a vport's two forms: an entry of state.db, and the value that hosts exchange. The
  * samples fix both formats: a change that breaks one needs a new protocol or state format number.
  */
 #include <errno.h>
@@ -98,7 +98,7 @@ static void add_default_states(json_t *told)
 	json_object_set_new(told, "open", json_null());
 }
 
-/* Also adds the members that exist only in vports.json. */
+/* Also adds the members that exist only in state.db. */
 static void add_default_members(json_t *vport)
 {
 	add_default_fields(vport);
@@ -353,7 +353,7 @@ int main(void)
 		      VPORT_DEVICE_ABSENT);
 		CHECK(vport_device_of((struct slice){}) == VPORT_DEVICE_UNKNOWN);
 	}
-	TEST("an entry of vports.json is read, and written as it was")
+	TEST("an entry of state.db is read, and written as it was")
 	{
 		_cleanup_json_ json_t *previous = json_loads(file_entry, 0, NULL), *again = NULL;
 		_cleanup_spec_ struct vport_spec *spec = NULL;

@@ -347,7 +347,7 @@ static size_t work_among(unsigned int nr)
 }
 
 /* Returns the loss of `second`, on the host "far", beside a vport of "h" with its address. */
-static enum loss loss_beside(const char *first, json_t *second, const struct policy *rules)
+static enum claim_loss loss_beside(const char *first, json_t *second, const struct policy *rules)
 {
 	_cleanup_(remote_vports_free) struct remote_vports both = {};
 	_cleanup_(listing_free) struct listing listing = {};

@@ -93,15 +93,22 @@ static bool file_has(const char *file, const char *text)
 	return strstr(printed, text);
 }
 
+static bool has_heard(const char *text)
+{
+	return streq(host_sql("/var/lib/dfw/t/state.db",
+			      "SELECT 1 FROM vports WHERE remote AND instr(entry, '%s')", text),
+		     "1");
+}
+
 /* Waits until the other hosts have heard this text about the VM. */
 static bool all_hear(int vm, const char *text)
 {
 	for (int other = 1; other < HOSTS; other++) {
 		on((vm - 1 + other) % HOSTS);
 		PATIENTLY ()
-			if (file_has("/var/lib/dfw/t/remote-vports.json", text))
+			if (has_heard(text))
 				break;
-		if (!strstr(printed, text))
+		if (!has_heard(text))
 			return false;
 	}
 	return true;

@@ -280,7 +280,9 @@ static void test_running_vm(void)
 		/* The thief's dfwd forgets the other hosts' addresses. */
 		syncd(THIEF, false);
 		dfwd_end(SIGKILL);
-		CHECK(unlink("/var/lib/dfw/t/remote-vports.json") == 0 && dfwd_start());
+		CHECK(host_sql("/var/lib/dfw/t/state.db",
+			       "PRAGMA foreign_keys = ON; DELETE FROM vports WHERE remote") &&
+		      dfwd_start());
 		CHECK(does("vport set vm2 --local --ip 10.77.0.1"));
 		syncd(THIEF, true);
 		on(0);

@@ -104,7 +104,9 @@ static bool forgets(int number)
 {
 	syncd(number, false);
 	dfwd_end(SIGKILL);
-	return unlink(STATE "remote-vports.json") == 0 && dfwd_start();
+	return host_sql(STATE "state.db",
+			"PRAGMA foreign_keys = ON; DELETE FROM vports WHERE remote") &&
+	       dfwd_start();
 }
 
 /* Returns the malloc'd command that makes vm2 a guest with `nr` more tags, `step` apart. */
@@ -439,7 +441,8 @@ static void test_restarts(void)
 	{
 		syncd(0, false);
 		dfwd_end(SIGKILL);
-		CHECK(cut_short(STATE "remote-vports.json") && dfwd_start() && is_ambiguous());
+		CHECK(host_sql(STATE "state.db", "UPDATE vports SET entry = '{' WHERE remote"));
+		CHECK(dfwd_start() && is_ambiguous());
 		CHECK(dfwd_restarts() && is_ambiguous());
 		syncd(0, true);
 		CHECK(soon(is_web) && reaches(20, VM, GUEST_DENIED));

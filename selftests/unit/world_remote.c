@@ -18,7 +18,7 @@ static bool reaches_on(int number, int peer, int vm, uint16_t port)
 	return reaches(peer, vm, port);
 }
 
-/* Gives h2 so many vports that one change does not rewrite the other hosts' lists, or none. */
+/* Gives h2 this many vports without a device. */
 static bool fills_h2(int nr)
 {
 	char list[1024] = "";
@@ -30,9 +30,11 @@ static bool fills_h2(int nr)
 	       does("vport apply --prune --force /etc/dfw/vports");
 }
 
-static bool has_journal(void)
+static bool has_saved_change(void)
 {
-	return access("/var/lib/dfw/t/remote-vports.journal", F_OK) == 0;
+	return streq(host_sql("/var/lib/dfw/t/state.db",
+			      "SELECT 1 FROM vports WHERE entry ->> '$.tags.app' = 'none'"),
+		     "1");
 }
 
 static void test_vports(void)
@@ -61,7 +63,7 @@ static void test_vports(void)
 		syncd_start(0);
 		CHECK(until(sees_all));
 	}
-	TEST("...also a change that is only in the journal, and that compiled nothing")
+	TEST("...also a change that compiled nothing")
 	{
 		json_int_t compiled;
 
@@ -72,11 +74,11 @@ static void test_vports(void)
 		on(1);
 		CHECK(does("vport set vm2 --tag app=none"));
 		on(0);
-		CHECK(soon_reaches(2, VM, 5432, false) && until(has_journal));
+		CHECK(soon_reaches(2, VM, 5432, false) && until(has_saved_change));
 		CHECK(number_of("-j status", "changes_staged") == compiled);
 		syncd_end(0, SIGKILL);
 		dfwd_end(SIGKILL);
-		CHECK(dfwd_start() && !reaches(2, VM, 5432) && !has_journal());
+		CHECK(dfwd_start() && !reaches(2, VM, 5432));
 		syncd_start(0);
 		CHECK(until(sees_all) && fills_h2(0));
 		on(1);

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "api/model/claims.h"
-#include "api/model/inventory.h"
 #include "api/model/state_file.h"
 #include "api/ops/operation.h"
 #include "api/ops/vport_view.h"
@@ -129,6 +128,7 @@ struct found_vport {
 	bool removed; /* by an operator, but its VM runs */
 	bool duplicate_claim;
 	bool previous_start; /* its host has restarted, and will replace the entry */
+	const char *name;    /* only in remote_list() */
 };
 
 /* The registry's vports. It points into the core, so it lasts only until the core runs again. */
@@ -233,7 +233,8 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 				      NULL,
 				      removed,
 				      vport_is_duplicate_claim(collection->d, entry),
-				      is_of_previous_start(collection->d, entry)};
+				      is_of_previous_start(collection->d, entry),
+				      NULL};
 	found->entry.ended |= removed;
 	if (host->plain && grant_counts_on(collection->d, entry->vport, entry->host))
 		found->grant = vport_granted(collection->d, entry->vport);
@@ -243,17 +244,6 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 static int by_vport_id(const void *a, const void *b)
 {
 	return memcmp(a, b, sizeof(struct uuid));
-}
-
-/* Collects the vports, sorted by id. Returns 0 or -ENOMEM. */
-static int collect_vports(struct collection *collection)
-{
-	sync_each_vport(collection->d->cluster.sync, collect_remote, collection);
-	if (collection->nr)
-		qsort(collection->list, collection->nr, sizeof(*collection->list), by_vport_id);
-	if (collection->failed)
-		return -ENOMEM;
-	return 0;
 }
 
 /* Marks the learned addresses of a dead host, which nobody confirms any more (A10). While a daemon
@@ -310,42 +300,40 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 	return (int)bytes;
 }
 
-/* Gives each vport the member "conflict". A removed vport is in conflict with its own host. */
-static void mark_removed(json_t *list)
+/* Whether the vport of this JSON has anything reserved without a grant. */
+static bool lacks_grant(const struct syncd *d, json_t *vport)
 {
-	json_t *vport;
-	size_t i;
+	const struct policy *policy = d->vport_records.policy;
+	_cleanup_(remote_vports_free) struct remote_vports one = {};
+	_cleanup_json_ json_t *list = NULL;
 
-	json_array_foreach (list, i, vport) {
-		json_object_set_new(vport, "conflict", json_null());
-		if (json_object_get(vport, "removed"))
-			json_object_update_new(
-				vport,
-				json_pack("{s:O, s:s}", "conflict", json_object_get(vport, "host"),
-					  "conflict_text",
-					  "an operator has removed it while its host was away, but "
-					  "its VM runs, so its "
-					  "addresses get " AMBIGUOUS_TEXT
-					  "; stop the VM, or remove the vport and add it again"));
-	}
+	if (!policy || !policy_group(policy, POLICY_RESERVED))
+		return false;
+	list = json_pack("[O]", vport);
+	return remote_vports_put(&one, list) > 0 && remote_lacks_grant(one.list[0], policy) > 0;
 }
 
-static json_t *list_vports_of_cluster(const struct syncd *d, bool only_open)
+/* dfwd resolves the conflicts between vports. This adds those with an operator's decision that dfwd
+ * does not know: a removal, and a missing grant for a vport of this host. */
+static void mark_operators_decision(const struct syncd *d, const struct found_vport *found,
+				    json_t *vport)
 {
-	_cleanup_(collection_free) struct collection collection = {.d = d};
-	_cleanup_(free_with_things) struct hostmap shares = {};
-	_cleanup_json_ json_t *list = json_array();
-	int r = collect_vports(&collection);
+	const struct vport_conflict reserved = {.loss = LOSS_RESERVED, .vport = found->name};
+	_cleanup_arena_ struct arena arena = {};
+	const char *text;
 
-	for (size_t i = 0; i < collection.nr && r != -ENOMEM; i++)
-		if (!only_open || vport_value_is_open(collection.list[i].entry.description))
-			r = append_found(d, list, &collection.list[i],
-					 share_of_host(&shares, collection.list[i].entry.host));
-	mark_removed(list);
-	if (r == -ENOMEM || inventory_name_conflicts(list, d->vport_records.policy) < 0 ||
-	    json_sort_by(list, "host") < 0 || json_sort_by(list, "name") < 0)
-		return NULL;
-	return json_incref(list);
+	if (found->removed)
+		text = "an operator has removed it while its host was away, but its VM runs, so "
+		       "its "
+		       "addresses get " AMBIGUOUS_TEXT
+		       "; stop the VM, or remove the vport and add it again";
+	else if (found->entry.host == d->cluster.host && found->host->plain &&
+		 lacks_grant(d, vport))
+		text = conflict_text(&reserved, found->host->name, &arena);
+	else
+		return;
+	json_object_set_new(vport, "conflict", json_string(found->host->name));
+	json_object_set_new(vport, "conflict_text", json_string(text));
 }
 
 /* Appends a vport of append_found() to `list`, if the page takes it. */
@@ -360,63 +348,58 @@ static void offer_vport(struct vport_page *page, json_t *vport, json_t *list)
 		out_of_memory();
 }
 
-struct named_vport {
-	char name[WIRE_TEXT_LEN];
-	const struct found_vport *found;
-};
-
 static int by_name_and_host(const void *a, const void *b)
 {
-	const struct named_vport *x = a, *y = b;
+	const struct found_vport *left = a, *right = b;
+	int order = strcmp(left->name, right->name);
 
-	return strcmp(x->name, y->name) ?: strcmp(x->found->host->name, y->found->host->name);
+	if (!order)
+		order = strcmp(left->host->name, right->host->name);
+	if (!order)
+		order = by_vport_id(left, right);
+	return order;
 }
 
-/* Lists a page of vports without looking for conflicts, and so decodes no vport behind it. */
-static json_t *list_first_vports(const struct syncd *d, struct vport_page *page)
+static void collect_if_open(void *collection, const struct sync_vport *entry)
 {
-	_cleanup_(collection_free) struct collection all = {.d = d};
-	_cleanup_(free_with_things) struct hostmap shares = {};
-	_cleanup_json_ json_t *list = json_array();
-	int r = collect_vports(&all);
-	_cleanup_free_ struct named_vport *order = calloc(all.nr + 1, sizeof(*order));
-
-	if (r < 0 || !order)
-		return NULL;
-	for (size_t i = 0; i < all.nr; i++) {
-		order[i].found = &all.list[i];
-		vport_text(all.list[i].entry.description, VPORT_NAME, order[i].name);
-	}
-	qsort(order, all.nr, sizeof(*order), by_name_and_host);
-	for (size_t i = page->first; i < all.nr && page->left; i++) {
-		const struct found_vport *found = order[i].found;
-		_cleanup_json_ json_t *one = json_array();
-
-		r = append_found(d, one, found, share_of_host(&shares, found->entry.host));
-		if (r >= 0)
-			offer_vport(page, json_array_get(one, 0), list);
-		if (r == -ENOMEM)
-			return NULL;
-	}
-	mark_removed(list);
-	return json_incref(list);
+	if (vport_value_is_open(entry->description))
+		collect_remote(collection, entry);
 }
 
+/* Only the names of the vports before and behind the page are decoded. */
 json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 {
 	struct vport_page page = vport_page_begin(&query->selection);
-	_cleanup_json_ json_t *all = NULL;
-	json_t *list;
+	_cleanup_(collection_free) struct collection all = {.d = d};
+	_cleanup_(free_with_things) struct hostmap shares = {};
+	_cleanup_json_ json_t *list = json_array();
+	_cleanup_arena_ struct arena arena = {};
 
-	if (query->no_conflicts)
-		return list_first_vports(d, &page);
-	all = list_vports_of_cluster(d, query->open);
-	if (!all)
+	sync_each_vport(d->cluster.sync, query->open ? collect_if_open : collect_remote, &all);
+	if (all.failed)
 		return NULL;
-	list = json_array();
-	for (size_t i = page.first; i < json_array_size(all) && page.left; i++)
-		offer_vport(&page, json_array_get(all, i), list);
-	return list;
+	for (size_t i = 0; i < all.nr; i++) {
+		char name[WIRE_TEXT_LEN] = "";
+
+		vport_text(all.list[i].entry.description, VPORT_NAME, name);
+		all.list[i].name = arena_strdup(&arena, name);
+	}
+	if (all.nr)
+		qsort(all.list, all.nr, sizeof(*all.list), by_name_and_host);
+	for (size_t i = page.first; i < all.nr && page.left; i++) {
+		const struct found_vport *found = &all.list[i];
+		_cleanup_json_ json_t *one = json_array();
+		const int r =
+			append_found(d, one, found, share_of_host(&shares, found->entry.host));
+
+		if (r == -ENOMEM)
+			return NULL;
+		if (r < 0)
+			continue;
+		mark_operators_decision(d, found, json_array_get(one, 0));
+		offer_vport(&page, json_array_get(one, 0), list);
+	}
+	return json_incref(list);
 }
 
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport)
@@ -454,19 +437,6 @@ bool remote_host_lost(const struct syncd *d, uint32_t host)
 	       knows_liveness(d);
 }
 
-static json_int_t count_listed_conflicts(const struct syncd *d)
-{
-	_cleanup_json_ json_t *all = list_vports_of_cluster(d, false);
-	json_int_t conflicts = 0;
-	const json_t *vport;
-	size_t i;
-
-	json_array_foreach (all, i, vport)
-		if (json_text(vport, "conflict") != NULL)
-			conflicts++;
-	return conflicts;
-}
-
 /* Counts this host's vports that another host knows only in part, or not at all. Adds the vports
  * of other hosts that exceed their share. */
 static json_int_t count_oversized(const struct syncd *d)
@@ -492,9 +462,6 @@ void remote_count(const struct syncd *d, struct optional_i64 resolved,
 		conflicts += all.list[i].removed;
 		lost += all.list[i].host->dead;
 	}
-	/* dfwd has resolved the claims already, unless it is down or has no policy. */
-	if (!resolved.set)
-		conflicts = count_listed_conflicts(d);
 	status->conflicts = conflicts;
 	status->lost_vports = lost;
 	status->oversized_vports = count_oversized(d);

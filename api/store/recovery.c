@@ -3,21 +3,15 @@
 #include <errno.h>
 #include <string.h>
 
-#include "file.h"
-#include "json.h"
-#include "recovery_files.h"
-#include "vport.h"
+#include "recovery.h"
+#include "vports.h"
 
-json_t *vports_by_uuid(const json_t *vports)
+void recovery_add_vport(json_t *vports, const struct vport_spec *spec)
 {
-	_cleanup_json_ json_t *index = json_object();
-	json_t *vport;
-	size_t i;
+	char uuid[UUID_TEXT_LEN];
 
-	json_array_foreach (vports, i, vport)
-		if (json_object_set(index, json_text_or(vport, "uuid", ""), vport) < 0)
-			return NULL;
-	return json_incref(index);
+	if (json_object_set_new(vports, uuid_format(spec->uuid, uuid), spec_to_json(spec)) < 0)
+		out_of_memory();
 }
 
 static void report_fields(json_t *report, const json_t *backup, const json_t *now)
@@ -62,23 +56,18 @@ void recovery_report_vports(json_t *report, json_t *backup, json_t *now)
 			report_vport(report, vport, "added after the backup");
 }
 
-int recovery_report_save(const char *state_dir, const json_t *sentences)
+int recovery_report_save(struct db *db, const json_t *sentences)
 {
-	_cleanup_json_ json_t *report = NULL, *known = json_object();
-	_cleanup_free_ char *text = NULL;
-	char path[PATH_MAX];
-	json_t *sentence;
-	size_t i;
+	_cleanup_dict_ struct string_set known = {};
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list report, more;
 
-	snprintf(path, sizeof(path), "%s/" RECOVERY_REPORT_FILE, state_dir);
-	report = json_load_file(path, 0, NULL) ?: json_array();
-	json_array_foreach (report, i, sentence)
-		json_object_set_new(known, json_string_value(sentence), json_true());
-	json_array_foreach (sentences, i, sentence)
-		if (!json_object_get(known, json_string_value(sentence)))
-			json_array_append(report, sentence);
-	text = json_dumps(report, JSON_INDENT(1));
-	if (!text)
-		return -ENOMEM;
-	return file_replace(path, text, strlen(text));
+	state_get(db, SETTING_RECOVERY_REPORT, string_list, &arena, &report);
+	list_for_each (sentence, &report)
+		string_set_add(&known, *sentence);
+	record_decode(string_list, sentences, &arena, &more);
+	list_for_each (sentence, &more)
+		if (!dict_has(&known, *sentence))
+			*list_push(&arena, &report) = *sentence;
+	return state_set(db, SETTING_RECOVERY_REPORT, string_list, &report);
 }

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Writes and reads the host's uplinks and guards in state.db. */
+#include "devices.h"
+#include "log.h"
+
+RECORD_DEFINE(stored_uplink, STORED_UPLINK_FIELDS);
+
+int store_get_uplinks(struct db *db, struct arena *arena, struct stored_uplink_list *uplinks)
+{
+	int r = 0;
+
+	*uplinks = (struct stored_uplink_list){};
+	if (db)
+		r = state_get(db, "uplinks", stored_uplink_list, arena, uplinks);
+	if (r == -ENOENT)
+		return 0;
+	return r;
+}
+
+int store_set_uplinks(struct db *db, const struct stored_uplink_list *uplinks)
+{
+	return state_set(db, "uplinks", stored_uplink_list, uplinks);
+}
+
+int store_get_guards(struct db *db, json_t **guards)
+{
+	_cleanup_arena_ struct arena arena = {};
+	json_t *stored = NULL;
+	int r = -ENOENT;
+
+	if (db)
+		r = state_get(db, "guards", json, &arena, &stored);
+	if (r == -ENOENT) {
+		*guards = must_have(json_object());
+		return 0;
+	}
+	if (r < 0)
+		return r;
+	if (!json_is_object(stored))
+		return fail(-EBADMSG, STATE_DB_FILE " is damaged: the guards cannot be read");
+	*guards = json_incref(stored);
+	return 0;
+}
+
+int store_set_guards(struct db *db, json_t *guards)
+{
+	return state_set(db, "guards", json, &guards);
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_STORE_RECOVERY_H
+#define DFW_STORE_RECOVERY_H
+
+/* The settings of state.db that `dfwctl restore` and dfwd share. See "Recovery" in
+ * docs/sync-design.md. */
+
+#include "state_db.h"
+
+/* The restored vports, as {uuid: vport}. While this setting exists, the host has not caught up with
+ * its cluster, and the vports of its VMs deny everything. */
+#define SETTING_RECOVERY_PENDING "recovery_pending"
+/* A list of sentences, which name what was newer than the backup. */
+#define SETTING_RECOVERY_REPORT "recovery_report"
+
+struct vport_spec;
+/* Adds the vport to an object {uuid: vport}, in the form of spec_to_json(). */
+void recovery_add_vport(json_t *vports, const struct vport_spec *spec);
+
+/* Appends to the array `report` a sentence for each difference between two such objects. */
+void recovery_report_vports(json_t *report, json_t *backup, json_t *now);
+
+/* Appends `sentences` to the stored report, except those that it has already. Returns 0 or an error
+ * of <db.h>. */
+int recovery_report_save(struct db *db, const json_t *sentences);
+
+#endif

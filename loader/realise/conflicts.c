@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps the outcome of conflicts between vports, so that no reader has to resolve them again. */
+#include "conflicts.h"
+#include "api/store/vports.h"
+
+struct kept_conflict {
+	struct arena arena;
+	struct vport_conflict conflict;
+};
+
+static void free_kept(void *data)
+{
+	struct kept_conflict *kept = data;
+
+	arena_free(&kept->arena);
+	free(kept);
+}
+
+void conflicts_remove(struct conflicts *conflicts, const char *uuid)
+{
+	if (!dict_has(&conflicts->by_uuid, uuid))
+		return;
+	string_set_add(&conflicts->unsaved, uuid);
+	dict_remove(&conflicts->by_uuid, uuid);
+}
+
+void conflicts_restart(struct conflicts *conflicts, struct db *db)
+{
+	dict_for_each_key (uuid, &conflicts->by_uuid)
+		conflicts_remove(conflicts, uuid);
+	if (!conflicts->resolved)
+		store_conflict_uuids(db, &conflicts->unsaved);
+	conflicts->resolved = true;
+}
+
+void conflicts_note(struct conflicts *conflicts, const struct listing *listing,
+		    const struct vport_spec *const *specs)
+{
+	for (size_t i = 0; i < listing->nr_candidates; i++) {
+		const struct candidate *candidate = &listing->candidates[i];
+		const struct vport_conflict conflict = candidate_conflict(candidate);
+		/* During a migration, the VM of this host's vport may run on the other host. */
+		const bool follows_other_host =
+			!candidate->remote && conflict.ambiguous != specs[i]->vm_stopped;
+		const bool is_restricted = conflict.loss || conflict.lost_addresses ||
+					   conflict.lost_prefixes || follows_other_host;
+		struct kept_conflict *kept;
+		char uuid[UUID_TEXT_LEN];
+
+		if (!is_restricted && !dict_size(&conflicts->by_uuid))
+			continue;
+		conflicts_remove(conflicts, uuid_format(candidate->uuid, uuid));
+		if (!is_restricted)
+			continue;
+		kept = dict_ensure(&conflicts->by_uuid, uuid, free_kept);
+		record_copy(vport_conflict, &kept->arena, &kept->conflict, &conflict);
+		string_set_add(&conflicts->unsaved, uuid);
+	}
+}
+
+size_t conflicts_count_losses(const struct conflicts *conflicts)
+{
+	size_t nr = 0;
+
+	dict_for_each (kept, &conflicts->by_uuid)
+		if (kept->conflict.loss != LOSS_NONE)
+			nr++;
+	return nr;
+}
+
+void conflicts_write(const struct conflicts *conflicts, struct db *db)
+{
+	dict_for_each_key (uuid, &conflicts->unsaved) {
+		const struct kept_conflict *kept = dict_get(&conflicts->by_uuid, uuid);
+
+		store_put_conflict(db, uuid, kept ? &kept->conflict : NULL);
+	}
+}
+
+void conflicts_saved(struct conflicts *conflicts)
+{
+	dict_clear(&conflicts->unsaved);
+}
+
+void conflicts_free(struct conflicts *conflicts)
+{
+	dict_clear(&conflicts->unsaved);
+	dict_clear(&conflicts->by_uuid);
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Writes the changes of vports to state.db, with one transaction for each change. */
+#include "save.h"
+#include "api/store/vports.h"
+
+static bool has_own_changes(const struct vports *vports)
+{
+	return vports->news.unsaved.nr || vports->migrated.unsaved || vports->commit_failed;
+}
+
+bool vports_need_saving(const struct realised *realised)
+{
+	const struct remote_vports *remote = &realised->remote;
+	const struct conflicts *conflicts = &realised->conflicts;
+
+	return has_own_changes(realised->vports) || remote->all_unsaved ||
+	       dict_size(&remote->unsaved) || dict_size(&conflicts->unsaved);
+}
+
+/* Writes the changes of this host's vports, and commits. */
+static int commit_own(struct vports *vports, struct db_transaction *transaction,
+		      const struct vport *gone)
+{
+	struct db *db = vports->instance->db;
+	int r;
+
+	if (gone || has_own_changes(vports))
+		store_count_vport_change(db);
+	slot_set_foreach (&vports->news.unsaved, slot)
+		store_put_vport(db, vports->slots[slot]->spec);
+	if (gone)
+		store_remove_vport(db, gone->spec->name);
+	migrated_write(&vports->migrated, db);
+	r = db_commit(transaction);
+	vports->commit_failed = r < 0;
+	if (r < 0)
+		return r;
+
+	migrated_saved(&vports->migrated);
+	slot_set_foreach (&vports->news.unsaved, slot) {
+		struct vport *vport = vports->slots[slot];
+
+		slot_set_put(&vports->news.unsaved, slot, false);
+		if (vport != gone && !vport->listed)
+			vport_set_listed(vports->object, vport, true);
+	}
+	return 0;
+}
+
+int vports_begin(const struct realised *realised, struct db_transaction *transaction)
+{
+	return db_begin(realised->instance->db, DB_WRITE, transaction);
+}
+
+int vports_commit(struct realised *realised, struct db_transaction *transaction,
+		  const struct vport *gone)
+{
+	int r;
+
+	store_put_remote_vports(realised->instance->db, &realised->remote);
+	conflicts_write(&realised->conflicts, realised->instance->db);
+	r = commit_own(realised->vports, transaction, gone);
+	if (r < 0)
+		return r;
+	dict_clear(&realised->remote.unsaved);
+	realised->remote.all_unsaved = false;
+	conflicts_saved(&realised->conflicts);
+	return 0;
+}
+
+int vports_save(struct realised *realised)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int r;
+
+	if (!vports_need_saving(realised))
+		return 0;
+	r = vports_begin(realised, &transaction);
+	if (r < 0)
+		return r;
+	return vports_commit(realised, &transaction, NULL);
+}
+
+int vports_save_urgently(struct realised *realised)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	const int r = db_begin(realised->instance->db, DB_URGENT, &transaction);
+
+	if (r < 0)
+		return r;
+	return commit_own(realised->vports, &transaction, NULL);
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_SAVE_H
+#define DFW_LOADER_SAVE_H
+
+/*
+ * Brings the changes of vports into state.db. One transaction takes all that the database lacks:
+ * this host's vports, those that have migrated away, those of other hosts, and their conflicts.
+ * So the database always has a state that dfwd once had.
+ *
+ * A command calls vports_begin() before it changes the kernel, so that a full disk refuses the
+ * change, and vports_commit() before it answers. Changes that no command waits for are saved by
+ * vports_save() at the end of a turn of the event loop.
+ */
+
+#include "db.h"
+#include "realised.h"
+
+/* These return 0 or an error of <db.h>. After an error, the changes stay noted for the next try. */
+int vports_begin(const struct realised *realised, struct db_transaction *transaction);
+/* `gone` is a listed vport that the change removes, or NULL. */
+int vports_commit(struct realised *realised, struct db_transaction *transaction,
+		  const struct vport *gone);
+int vports_save(struct realised *realised);
+/* Like vports_save(), but only for this host's vports, and also on a full disk. */
+int vports_save_urgently(struct realised *realised);
+
+/* Whether the database lacks any change. */
+bool vports_need_saving(const struct realised *realised);
+
+#endif
