@@ -53,6 +53,8 @@ static int read_known_tokens(struct login *login, const char *id)
 	if (r == 0 && !login->known.informed)
 		return fail(-EAGAIN, "this host has just started, and still learns the cluster's "
 				     "tokens: try again in some seconds");
+	if (r == 0 && id && login->known.incomplete)
+		return fail(-EAGAIN, "this host's dfwd has not saved the token yet: try again");
 	return r;
 }
 

@@ -15,6 +15,7 @@ ENUM_DEFINE(
 	token_state, [TOKEN_VALID] = "valid", [TOKEN_EXPIRED] = "expired", [TOKEN_VOID] = "void");
 RECORD_DEFINE(stored_token, STORED_TOKEN_FIELDS);
 MAP_DEFINE(stored_token);
+RECORD_DEFINE(token_update, TOKEN_UPDATE_FIELDS);
 
 const char *token_hash(const void *data, size_t bytes, char text[TOKEN_HASH_LEN + 1])
 {

@@ -4,7 +4,7 @@
 
 /*
  * A token gives a user of the API a role for some time. It is stored under a random id that is
- * never used again: in the cluster log, or on a lone host in state.db.
+ * never used again. Each host keeps all tokens in state.db.
  */
 
 #include "record.h"
@@ -36,10 +36,18 @@ ENUM_DECLARE(login_method);
 	F(string, hash, OPERATOR, "the SHA-256 of the secret or of the client certificate")  \
 	F(i64, expires, OPERATOR, "its end, in seconds since 1970")                          \
 	F(string, added_by, OPERATOR, "the user that has added it")                          \
+	F(boolean, of_cluster, OPERATOR, "it is valid only while the cluster log has it",    \
+	  .omit_empty = true)                                                                \
 	F(boolean, is_void, OPERATOR, "the host that has added it is revoked; never stored", \
 	  .key = "void", .omit_empty = true)
 RECORD_DECLARE(stored_token, STORED_TOKEN_FIELDS);
 MAP_DECLARE(stored_token);
+
+#define TOKEN_UPDATE_FIELDS(F)                                          \
+	F(stored_token_map, added, OPERATOR, "new tokens, by id")       \
+	F(string_list, revoked, OPERATOR, "the ids of tokens that end") \
+	F(boolean, replaces, OPERATOR, "all tokens but the added ones end")
+RECORD_DECLARE(token_update, TOKEN_UPDATE_FIELDS);
 
 enum token_state { TOKEN_VALID, TOKEN_EXPIRED, TOKEN_VOID };
 ENUM_DECLARE(token_state);

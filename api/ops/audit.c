@@ -8,6 +8,7 @@
 #include "api/pins/event_text.h"
 #include "api/pins/view_pins.h"
 #include "audit.h"
+#include "cluster_log_records.h"
 #include "hash_table.h"
 #include "instance.h"
 
@@ -146,20 +147,22 @@ static bool has_answered(const struct host_audit_answers *answers, const char *h
 }
 
 /* Returns an entry of the cluster log in the form of the audit log. */
-static struct audit_entry entry_of_decision(struct arena *arena, const json_t *decision)
+static struct audit_entry entry_of_decision(struct arena *arena,
+					    const struct listed_decision *decision)
 {
 	json_t *details = arena_take_json(arena, must_have(json_object()));
 
-	json_object_update(details, json_object_get(decision, "content"));
+	json_object_update(details, decision->content);
 	json_object_del(details, "certificate");
-	json_object_set(details, "key", json_object_get(decision, "key"));
+	if (decision->key && decision->key[0])
+		json_object_set_new(details, "key", json_string(decision->key));
 	return (struct audit_entry){
-		.time = arena_printf(arena, "%.19s.000000Z", json_text_or(decision, "at", "")),
-		.who = json_text(decision, "who"),
-		.operation = arena_printf(arena, "history-%s", json_text_or(decision, "kind", "?")),
+		.time = arena_printf(arena, "%.19s.000000Z", decision->at),
+		.who = decision->who,
+		.operation = arena_printf(arena, "history-%s", decision->kind),
 		.arguments = details,
 		.outcome = AUDIT_DONE,
-		.host = json_text_or(decision, "where", "?"),
+		.host = decision->where,
 	};
 }
 
@@ -172,13 +175,12 @@ static void add_absent_decisions(const char *instance, struct arena *arena,
 	const struct dfw_context own = {.instance = instance,
 					.reply = arena_take_json(arena, json_object())};
 	struct audit_search search = begin_search(arena, arguments, SIZE_MAX);
-	_cleanup_json_ json_t *decisions = NULL;
+	struct listed_decision_list decisions;
 
-	if (dfw_run(&own, OPERATION(cluster_log_list), NULL, &decisions) < 0)
+	if (operation_invoke(cluster_log_list, &own, arena, NULL, &decisions) < 0)
 		return;
-	for (size_t i = json_array_size(decisions); i > 0; i--) {
-		const struct audit_entry entry =
-			entry_of_decision(arena, json_array_get(decisions, i - 1));
+	for (size_t i = decisions.nr; i > 0; i--) {
+		const struct audit_entry entry = entry_of_decision(arena, &decisions.items[i - 1]);
 		_cleanup_json_ json_t *json = NULL;
 		_cleanup_free_ char *text = NULL;
 
@@ -252,7 +254,7 @@ struct audit_entry_list audit_merge(const struct dfw_context *context, struct ar
 	}
 	if (asks_all_hosts)
 		add_absent_changes(arena, answers, &all);
-	if (asks_all_hosts && !arguments->failed && in_cluster(context->instance))
+	if (asks_all_hosts && !arguments->failed)
 		add_absent_decisions(context->instance, arena, arguments, answers, &all);
 	list_sort(&all, compare_times);
 	if (arguments->last && all.nr > arguments->last) {

@@ -5,14 +5,12 @@
 #define CALLER(name) extern const struct operation operation_##name;
 #define DFWD	     CALLER
 #define DFWSYNCD     CALLER
-#define EITHER	     CALLER
 #include "list.h"
 
 const struct operation *const operations[] = {
 #define CALLER(name) &operation_##name,
 #define DFWD	     CALLER
 #define DFWSYNCD     CALLER
-#define EITHER	     CALLER
 #include "list.h"
 };
 const size_t nr_operations = ARRAY_SIZE(operations);

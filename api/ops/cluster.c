@@ -60,6 +60,7 @@ const struct operation operation_cluster_log_list = {
 	.name = "cluster-log-list",
 	.signature = signature_of_cluster_log_list,
 	.runner = IN_DFWSYNCD,
+	.cluster_only = true,
 };
 
 const struct operation operation_cluster_log_fetch = {

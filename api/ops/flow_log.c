@@ -241,7 +241,7 @@ int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 	if (selection->ago_ms)
 		least_s = removed_s = (int64_t)(selection->ago_ms / 1000);
 	describe_coverage(context, arena, log, least_s);
-	if (!context->local && !context->host && in_cluster(context->instance))
+	if (!context->local && !context->host)
 		describe_removed_hosts(context->instance, arena, &log->coverage, removed_s);
 	return 0;
 }

@@ -2,6 +2,7 @@
 /* Works out which times and hosts an answer from the flow logs lacks, and says so in sentences. */
 #include "api/control/request.h"
 #include "api/model/bundle.h"
+#include "cluster_log_records.h"
 #include "duration.h"
 #include "flow_log.h"
 #include "hash_table.h"
@@ -97,24 +98,24 @@ void describe_removed_hosts(const char *instance, struct arena *arena,
 			    struct flow_log_coverage *coverage, int64_t wanted_s)
 {
 	struct flow_log_gap gap = {.reason = LOSS_REMOVED, .since = time(NULL) - wanted_s};
-	_cleanup_json_ json_t *reply = NULL;
+	const struct dfw_context here = {.instance = instance,
+					 .reply = arena_take_json(arena, json_object())};
+	const struct log_list_arguments query = {.kind = "host"};
+	struct listed_decision_list entries;
 	struct hash_table seen = {};
-	json_t *entry;
-	size_t i;
 
 	/* Without dfwsyncd, all other hosts are named as missing anyway. */
-	if (daemon_request(instance, DFWSYNCD, "cluster-log-list",
-			   json_pack("{s:s}", "kind", "host"), &reply) < 0)
+	if (operation_invoke(cluster_log_list, &here, arena, &query, &entries) < 0)
 		return;
-	json_array_foreach (json_object_get(reply, "result"), i, entry) {
-		const json_t *host = json_object_get(entry, "content");
-		const char *id = json_text_or(entry, "key", "");
+	list_for_each (entry, &entries) {
+		const json_t *host = entry->content;
+		const char *id = string_or(entry->key, "");
 
 		if (!host || streq(json_text(host, "state"), "admitted") ||
 		    table_find_name(&seen, id))
 			continue;
 		table_add_name(arena, &seen, id, entry);
-		gap.until = time_parse_us(json_text(entry, "at")) / 1000000;
+		gap.until = time_parse_us(entry->at) / 1000000;
 		if (gap.until < gap.since)
 			continue;
 		add_host(arena, coverage, arena_strdup(arena, json_text_or(host, "name", "?")), 0);

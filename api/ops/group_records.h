@@ -104,25 +104,14 @@ RECORD_DECLARE(members_result, MEMBERS_RESULT_FIELDS);
 OPERATION_DECLARE(group_add, group_add_arguments, members_result);
 OPERATION_DECLARE(group_del, group_change_arguments, members_result);
 
-/* The steps of those two: the change on each host, and its entry in the cluster log. */
-#define HOST_MEMBERS_ARGUMENTS_FIELDS(F)                          \
-	F(members_change, change, OPERATOR, "", .embedded = true) \
-	F(boolean, recorded, OPERATOR, "true: the cluster log may have removed the members already")
+/* The first step of those two: the change in one host's dfwd. */
+#define HOST_MEMBERS_ARGUMENTS_FIELDS(F)                                                        \
+	F(members_change, change, OPERATOR, "", .embedded = true)                               \
+	F(boolean, if_present, OPERATOR, "it is no error to remove a prefix that is no member") \
+	F(boolean, dry_run, OPERATOR, "only check and count")
 RECORD_DECLARE(host_members_arguments, HOST_MEMBERS_ARGUMENTS_FIELDS);
 OPERATION_DECLARE(members_add, host_members_arguments, members_result);
 OPERATION_DECLARE(members_del, host_members_arguments, members_result);
-
-#define MEMBERS_RECORD_ARGUMENTS_FIELDS(F)                                     \
-	F(members_change, change, OPERATOR, "", .embedded = true)              \
-	F(boolean, in, OPERATOR, "true: they are added")                       \
-	F(boolean, applied, OPERATOR, "true: this host's dfwd has the change") \
-	F(optional_string, who, OPERATOR, "the author, for the cluster log")
-RECORD_DECLARE(members_record_arguments, MEMBERS_RECORD_ARGUMENTS_FIELDS);
-
-#define MEMBERS_RECORD_RESULT_FIELDS(F) \
-	F(boolean, local, OPERATOR, "true: nothing is recorded, since this host is no operator")
-RECORD_DECLARE(members_record_result, MEMBERS_RECORD_RESULT_FIELDS);
-OPERATION_DECLARE(members_record, members_record_arguments, members_record_result);
 
 #define MEMBERS_COMPARE_ARGUMENTS_FIELDS(F)                                                        \
 	F(members_change, change, OPERATOR, "", .embedded = true)                                  \

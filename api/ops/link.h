@@ -18,6 +18,7 @@
  */
 
 #include "api/store/audit.h"
+#include "changes.h"
 #include "operation.h"
 
 /* ---- Notices of dfwd, which get no reply ----------------------------------------------------- */
@@ -59,18 +60,6 @@ RECORD_DECLARE(checked_policy, CHECKED_POLICY_FIELDS);
 #define FLIPPED_POLICY_FIELDS(F) F(i64, ago_us, OPERATOR, "the time since it became active")
 RECORD_DECLARE(flipped_policy, FLIPPED_POLICY_FIELDS);
 
-/* The times are seconds since 1970. An `until` of 0 is for good. `previous` is the cluster's
- * earlier `until`, or true for good, or false if the prefix was no member. */
-#define MEMBER_UPDATES_FIELDS(F)  \
-	F(json, groups, OPERATOR, \
-	  "{GROUP: {PREFIX: null to remove it, or [until, previous, decided]}}")
-RECORD_DECLARE(member_updates, MEMBER_UPDATES_FIELDS);
-
-#define MEMBER_COUNTS_FIELDS(F)   \
-	F(json, groups, OPERATOR, \
-	  "{GROUP: the number of its members, or null if the policy lacks it}")
-RECORD_DECLARE(member_counts, MEMBER_COUNTS_FIELDS);
-
 /* Compiles a bundle that has no number yet, and checks it for a lockout. */
 OPERATION_DECLARE(link_policy_check, numbered_policy, checked_policy);
 /* Builds the tables of a generation beside the active ones. */
@@ -79,8 +68,8 @@ OPERATION_DECLARE(link_policy_prepare, numbered_policy, empty);
 OPERATION_DECLARE(link_policy_flip, numbered_policy, flipped_policy);
 /* Saves a generation that is not active, for `policy history`. */
 OPERATION_DECLARE(link_policy_save, numbered_policy, empty);
-/* Changes the members that were added to groups at run time. */
-OPERATION_DECLARE(link_members, member_updates, member_counts);
+/* Applies changes of members and tokens from the cluster log. */
+OPERATION_DECLARE(link_change, state_change, change_outcome);
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 

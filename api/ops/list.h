@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0 */
 /*
- * All operations, by the process that runs them: see enum runner. A file defines CALLER, DFWD,
- * DFWSYNCD and EITHER, and includes this list to make its table.
+ * All operations, by the process that runs them: see enum runner. A file defines CALLER, DFWD
+ * and DFWSYNCD, and includes this list to make its table.
  */
 /* clang-format off */
 
@@ -66,7 +66,6 @@ CALLER(group_del)
 DFWD(members_add)
 DFWD(members_del)
 DFWD(members_compare)
-DFWSYNCD(members_record)
 DFWSYNCD(record_compare)
 
 /* Policy */
@@ -82,7 +81,8 @@ CALLER(policy_text)
 CALLER(policy_suggest)
 CALLER(rule_add)
 CALLER(rule_del)
-EITHER(policy_write)
+DFWD(policy_write)
+DFWSYNCD(policy_publish)
 DFWSYNCD(policy_wait)
 DFWD(policy_notes)
 DFWD(policy_probe)
@@ -128,13 +128,15 @@ DFWSYNCD(sync_status)
 CALLER(token_add)
 CALLER(token_list)
 CALLER(token_revoke)
-EITHER(token_store)
-EITHER(token_drop)
-DFWSYNCD(token_records)
+DFWD(token_store)
+DFWD(token_drop)
+DFWSYNCD(token_check)
 
 /* Cluster */
 DFWSYNCD(cluster_status)
 DFWSYNCD(host)
+DFWSYNCD(change_publish)
+DFWSYNCD(change_await)
 DFWSYNCD(cluster_log_append)
 DFWSYNCD(cluster_log_seal)
 DFWSYNCD(cluster_log_list)
@@ -165,7 +167,7 @@ DFWD(link_policy_check)
 DFWD(link_policy_prepare)
 DFWD(link_policy_flip)
 DFWD(link_policy_save)
-DFWD(link_members)
+DFWD(link_change)
 DFWD(link_remote_vports)
 DFWD(link_vport_watch)
 DFWD(link_vport_maps)
@@ -185,4 +187,3 @@ DFWD(link_ping)
 #undef CALLER
 #undef DFWD
 #undef DFWSYNCD
-#undef EITHER

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Changes the members that groups get at run time, on this host, in the cluster log and on the
- * other hosts. Blocks are members of a built-in group. */
+/* Changes the members that groups get at run time: on this host, and through the cluster log on all
+ * others. Blocks are members of a built-in group. */
+#include <time.h>
+
 #include "api/control/audit_log.h"
 #include "api/model/group_members.h"
-#include "group_records.h"
-#include "instance.h"
+#include "changes.h"
 
-#define MEMBERS_AT_ONCE PREFIX_LIST_SHORT /* a request to other hosts holds 32 KiB */
+/* The wait for other hosts, which is longer for a long list. */
+#define AWAIT_MS       10000
+#define MEMBERS_PER_MS 10
 
 /* ---- The steps ------------------------------------------------------------------------------- */
 
@@ -30,14 +33,6 @@ const struct operation operation_members_del = {
 	.runner = IN_DFWD,
 };
 
-/* Puts a change into the cluster log, for hosts that are away or join later. */
-const struct operation operation_members_record = {
-	.name = "members-record",
-	.signature = signature_of_members_record,
-	.writes = true,
-	.runner = IN_DFWSYNCD,
-};
-
 /* Compares a list with the group in this host's dfwd. */
 const struct operation operation_members_compare = {
 	.name = "members-compare",
@@ -50,6 +45,7 @@ const struct operation operation_record_compare = {
 	.name = "record-compare",
 	.signature = signature_of_record_compare,
 	.runner = IN_DFWSYNCD,
+	.cluster_only = true,
 };
 
 /* ---- Adding and removing --------------------------------------------------------------------- */
@@ -68,14 +64,8 @@ static void raise_count(struct optional_i64 *count, struct optional_i64 other)
 		*count = other;
 }
 
-/* Adds without a sign, since another host may send any number. */
-static void add_count(struct optional_i64 *count, struct optional_i64 more)
-{
-	if (more.set)
-		*count = SOME_I64((uint64_t)count->value + (uint64_t)more.value);
-}
-
-/* An address counts once, however many hosts have it: each number is the highest of any host. */
+/* An address counts once, however many hosts have it: the numbers are those of the host that checks
+ * the change. */
 static void keep_highest(struct members_result *result, const struct members_result *other)
 {
 	raise_count(&result->added, other->added);
@@ -106,103 +96,74 @@ static int send_update(const struct dfw_context *context, const struct update *u
 	return r;
 }
 
-/* Sends the update at once if only this host is asked, and else in chunks that fit a request. */
-static int send_in_chunks(const struct dfw_context *context, const struct update *update,
-			  struct members_result *result)
+/* Signs the update into the cluster log, and waits for the hosts. A failure makes the reply
+ * incomplete. `began` is the time of the command, in seconds since 1970. */
+static void publish_update(const struct dfw_context *context, const struct update *update,
+			   int64_t began, struct members_result *result)
 {
-	_cleanup_prefixes_ struct prefix_list all = {};
+	const struct members_change *wanted = &update->arguments.change;
+	struct member_addition addition = {.members = wanted->members, .keeps = KEEP_PERMANENT};
+	struct group_update group = {.group = wanted->name};
+	const struct state_change change = {.groups = {.items = &group, .nr = 1},
+					    .who = audit_user()};
+	const uint64_t nr = result->members + (uint64_t)result->removed.value;
+	struct awaited_change awaited = {.group = wanted->name};
 	int r;
 
-	if (context->local || !in_cluster(context->instance))
-		return send_update(context, update, result);
-	r = prefix_list_read(&all, update->arguments.change.members, GROUP_MEMBERS_MAX);
+	if (wanted->seconds > 0)
+		addition.until = (uint32_t)(began + MIN(wanted->seconds, UINT32_MAX - began));
+	if (update->adds)
+		*list_push(update->arena, &group.added) = addition;
+	else
+		group.removed = wanted->members;
+	r = operation_invoke(change_publish, context, update->arena, &change, &awaited.published);
 	if (r < 0)
-		return r;
-	/* dfwd explains why it refuses an empty list. */
-	if (all.nr == 0)
-		return send_update(context, update, result);
-
-	*result = (struct members_result){.group = update->arguments.change.name};
-	for (size_t at = 0; at < all.nr; at += MEMBERS_AT_ONCE) {
-		const struct prefix_list members = {.items = &all.items[at],
-						    .nr = MIN(all.nr - at, MEMBERS_AT_ONCE)};
-		_cleanup_arena_ struct arena arena = {};
-		struct update chunk = *update;
-		struct members_result done;
-
-		chunk.arena = &arena;
-		chunk.arguments.change.members = encode_prefixes(&arena, &members);
-		r = send_update(context, &chunk, &done);
-		if (r < 0 && at)
-			return fail(-EIO, "%s; the first %zu members, by address, are changed",
-				    failure_text(r), at);
-		if (r < 0)
-			return r;
-		add_count(&result->added, done.added);
-		add_count(&result->removed, done.removed);
-		result->permanent += done.permanent;
-		result->members = done.members;
-	}
-	return 0;
+		reply_lacks(context, NULL, failure_text(r));
+	else if (awaited.published.local && !update->everywhere)
+		result->local = true;
+	else
+		wait_for_change(context, awaited,
+				AWAIT_MS + MIN(nr, GROUP_MEMBERS_MAX) / MEMBERS_PER_MS);
 }
 
-/* Puts the update into the cluster log. `applied` says that this host's dfwd has it. A failure
- * makes the reply incomplete. Returns false if this host is no operator. */
-static bool record_update(const struct dfw_context *context, const struct update *update,
-			  bool applied)
+/* Lets the other hosts check an update that has failed here with `r`. Returns 0 if one of them
+ * would make it, or else that failure. */
+static int check_elsewhere(const struct dfw_context *context, const struct update *update, int r,
+			   struct members_result *result)
 {
-	const struct members_record_arguments request = {
-		.change = update->arguments.change,
-		.in = update->adds,
-		.applied = applied,
-		.who = audit_user(),
-	};
-	struct members_record_result result;
+	const char *reason = arena_strdup(update->arena, failure_text(r));
+	_cleanup_json_ json_t *reply = json_object();
+	const struct dfw_context others = {
+		.instance = context->instance, .others = true, .reply = reply};
+	struct update trial = *update;
 
-	if (operation_invoke(members_record, context, update->arena, &request, &result) < 0)
-		reply_lacks(context, NULL, failure_text(-EIO));
-	return !result.local;
+	trial.arguments.dry_run = true;
+	send_update(&others, &trial, result);
+	if (result->added.set || result->removed.set)
+		return 0;
+	return fail(r, "%s", reason);
 }
 
-/* This host checks the update, the cluster log keeps it, and then the other hosts get it at
- * once. */
+/* This host's dfwd checks the update and makes it at once. The others get it from the log. */
 static int change_members(const struct dfw_context *context, const struct update *update,
 			  struct members_result *result)
 {
-	struct dfw_context here = *context, others = *context;
-	struct update checked = *update;
-	struct members_result theirs;
-	bool is_operator;
+	const int64_t began = time(NULL);
+	struct dfw_context here = *context;
+	bool others_may_have_member;
 	int r;
 
-	if (context->local || context->host || !in_cluster(context->instance))
-		return send_in_chunks(context, update, result);
+	if (context->local || context->host)
+		return send_update(context, update, result);
 	here.local = true;
-	r = send_in_chunks(&here, update, result);
-	if (r == -ENOLINK) /* it would lock the operators out */
+	r = send_update(&here, update, result);
+	others_may_have_member = r == -EINVAL && !update->adds;
+	if (status_of(r) == DFW_UNREACHABLE || others_may_have_member)
+		r = check_elsewhere(context, update, r, result);
+	if (r < 0)
 		return r;
-	/* Hosts differ in the members of groups, so the change may be valid for the others. */
-	if (r < 0) {
-		r = send_in_chunks(context, update, result);
-		if (r == 0)
-			record_update(context, update, false);
-		return r;
-	}
-
-	is_operator = record_update(context, update, true);
-	if (!is_operator && !update->everywhere) {
-		result->local = true;
-		return 0;
-	}
-
-	others.others = true;
-	checked.arguments.recorded = true;
-	/* This host has made the lockout check for all. */
-	checked.arguments.change.force = true;
-	r = send_in_chunks(&others, &checked, &theirs);
-	if (r == 0)
-		keep_highest(result, &theirs);
-	return r;
+	publish_update(context, update, began, result);
+	return 0;
 }
 
 /* ---- Replacing ------------------------------------------------------------------------------- */
@@ -225,8 +186,11 @@ static void replacement_free(struct replacement *replacement)
 static int unite_prefixes(struct prefix_list *list, const json_t *json)
 {
 	_cleanup_prefixes_ struct prefix_list more = {};
-	int r = prefix_list_read(&more, json, SIZE_MAX);
+	int r;
 
+	if (!json)
+		return 0;
+	r = prefix_list_read(&more, json, SIZE_MAX);
 	if (r == 0)
 		r = prefix_list_reserve(list, more.nr);
 	if (r == 0)
@@ -278,7 +242,7 @@ static int replace_members(const struct dfw_context *context, struct arena *aren
 	const struct members_compare_arguments comparison = {.change = *wanted, .replace = true};
 	struct update addition = {.arena = arena, .adds = true, .arguments.change = *wanted};
 	struct update removal = {.arena = arena,
-				 .arguments = {.change.name = wanted->name, .recorded = true}};
+				 .arguments = {.change.name = wanted->name, .if_present = true}};
 	_cleanup_(replacement_free) struct replacement replacement = {};
 	int r;
 
@@ -293,7 +257,7 @@ static int replace_members(const struct dfw_context *context, struct arena *aren
 		.removed = SOME_I64(0),
 		.members = replacement.nr,
 	};
-	if (!context->local && in_cluster(context->instance) &&
+	if (!context->local &&
 	    find_replacement(context, &operation_record_compare, &comparison, &replacement) < 0)
 		reply_lacks(context, NULL, failure_text(-EIO));
 
@@ -372,7 +336,7 @@ const struct operation operation_group_add = {
 	.name = "group-add",
 	.help = "add addresses to a group, or block them",
 	.signature = signature_of_group_add,
-	.returns = "An object; each number is the highest of any host:",
+	.returns = "An object; the numbers are those of the host that checks the change:",
 	.writes = true,
 	.run = stub_group_add,
 };

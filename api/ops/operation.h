@@ -34,7 +34,6 @@ enum runner {
 	IN_CALLER,   /* `run`, on pins and files; for another host, dfwd calls it */
 	IN_DFWD,     /* serve_NAME() in loader/serve/ */
 	IN_DFWSYNCD, /* syncd_NAME() in sync/daemon/ */
-	IN_EITHER,   /* dfwsyncd in a cluster, else dfwd */
 };
 
 /* Computes one host's answer; or the whole result, from other operations. `arguments` is a checked
@@ -86,7 +85,8 @@ struct operation {
 	const char *vport; /* the argument that names the vport, for ROUTE_OWNER and ROUTE_ALL */
 	enum allowed_hosts allowed_hosts;
 	enum runner runner;
-	int timeout_ms; /* how long another host may take; 0: some seconds */
+	bool cluster_only; /* on a lone host it does nothing, and has an empty result */
+	int timeout_ms;	   /* how long another host may take; 0: some seconds */
 	operation_run *run;
 	operation_merge *merge; /* NULL: the only answer; for ROUTE_ALL, each host's answer */
 	const struct value_type *answer; /* the type that `merge` gets, if it is not the result's */

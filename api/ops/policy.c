@@ -152,7 +152,10 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 	r = preflight_policy(context, arena, change->bundle, !request.force.value, &obstacles);
 	if (r < 0)
 		return r;
-	r = operation_invoke(policy_write, context, arena, &request, &reply);
+	r = operation_invoke(policy_publish, context, arena, &request, &reply);
+	/* Without a cluster, dfwd numbers the generation by itself. */
+	if (r == 0 && !reply.stale && !reply.written.generation)
+		r = operation_invoke(policy_write, context, arena, &request, &reply);
 	if (r < 0)
 		return r;
 	if (reply.stale)
@@ -419,9 +422,18 @@ const struct operation operation_policy_write = {
 	.signature = signature_of_policy_write,
 	.audited_as = "policy-apply",
 	.writes = true,
+	.runner = IN_DFWD,
+};
+
+const struct operation operation_policy_publish = {
+	.name = "policy-publish",
+	.signature = signature_of_policy_publish,
+	.audited_as = "policy-apply",
+	.writes = true,
 	.route = ROUTE_WRITER,
 	.allowed_hosts = OPERATOR_HOST,
-	.runner = IN_EITHER,
+	.runner = IN_DFWSYNCD,
+	.cluster_only = true,
 };
 
 const struct operation operation_policy_wait = {

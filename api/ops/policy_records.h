@@ -294,6 +294,7 @@ RECORD_DECLARE(policy_write_result, POLICY_WRITE_RESULT_FIELDS);
 RECORD_DECLARE(policy_wait_arguments, POLICY_WAIT_ARGUMENTS_FIELDS);
 
 OPERATION_DECLARE(policy_write, policy_write_arguments, policy_write_result);
+OPERATION_DECLARE(policy_publish, policy_write_arguments, policy_write_result);
 OPERATION_DECLARE(policy_wait, policy_wait_arguments, policy_rollout);
 OPERATION_DECLARE(policy_notes, empty, policy_summary);
 

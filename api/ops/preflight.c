@@ -98,9 +98,11 @@ int preflight_policy(const struct dfw_context *context, struct arena *arena, con
 	struct policy_probe_answers answers;
 	size_t bytes;
 
-	if (!texts || !in_cluster(context->instance))
+	if (!texts)
 		return 0;
 	answers = probe_hosts(context->instance, arena, texts);
+	if (answers.nr == 0)
+		return 0;
 	bytes = json_dumpb(texts, NULL, 0, JSON_COMPACT);
 	list_for_each (answer, &answers)
 		if (answer->result->error)

@@ -162,14 +162,16 @@ static int run_in_caller(const struct routing *call, json_t **answer)
 
 static int run_here(const struct routing *call, const struct operation *operation, json_t **answer)
 {
-	const bool in_syncd =
-		operation->runner == IN_DFWSYNCD ||
-		(operation->runner == IN_EITHER && in_cluster(call->context->instance));
+	const enum daemon_id daemon = operation->runner == IN_DFWSYNCD ? DFWSYNCD : DFWD;
 
+	if (operation->cluster_only && !call->name) {
+		*answer = operation_returns_array(operation) ? json_array() : json_object();
+		return 0;
+	}
 	if (operation->runner == IN_CALLER)
 		return run_in_caller(call, answer);
-	return daemon_call(call->context, in_syncd ? DFWSYNCD : DFWD, operation->name,
-			   json_incref(call->arguments), answer);
+	return daemon_call(call->context, daemon, operation->name, json_incref(call->arguments),
+			   answer);
 }
 
 /* Runs `operation` on this host with the call's arguments, and adds its answer. */
@@ -352,6 +354,8 @@ static int collect_answers(struct routing *call)
 		operation->route == ROUTE_WRITER ||
 		(operation->route == ROUTE_OWNER && operation->runner == IN_DFWSYNCD);
 
+	if (context->others && !context->host && !call->name)
+		return 0;
 	if (context->local && call->name && passed_on &&
 	    !(vport && vport_is_here(context->instance, vport)))
 		return fail(-EINVAL, "--local: %s concerns other hosts", vport ?: "the policy");

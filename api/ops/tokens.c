@@ -5,10 +5,9 @@
 #include <time.h>
 
 #include "api/control/audit_log.h"
-#include "api/control/request.h"
 #include "api/model/bundle.h"
 #include "api/store/tokens.h"
-#include "clock.h"
+#include "changes.h"
 #include "instance.h"
 #include "policy/language/model.h"
 #include "tokens.h"
@@ -17,8 +16,7 @@
 #define SECONDS_MAX	(3650 * 86400)
 #define SCOPE_NAMES_MAX 64 /* an editor's tiers, and also its networks */
 #define USER_NAME_MAX	64
-#define POLL_MS		50
-#define SPREAD_NS	3000000000ULL /* the wait for the other hosts */
+#define SPREAD_MS	3000 /* the wait for the other hosts */
 #define LETTERS		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
 RECORD_DEFINE(token_info, TOKEN_INFO_FIELDS);
@@ -29,41 +27,58 @@ RECORD_DEFINE(revoked_tokens, REVOKED_TOKENS_FIELDS);
 RECORD_DEFINE(token_store_arguments, TOKEN_STORE_ARGUMENTS_FIELDS);
 RECORD_DEFINE(token_drop_arguments, TOKEN_DROP_ARGUMENTS_FIELDS);
 RECORD_DEFINE(token_query, TOKEN_QUERY_FIELDS);
-RECORD_DEFINE(host_tokens, HOST_TOKENS_FIELDS);
+RECORD_DEFINE(logged_tokens, LOGGED_TOKENS_FIELDS);
 
-static int ask_dfwsyncd(const char *instance, const char *id, struct arena *arena,
-			struct host_tokens *known)
+/* A host's own tokens end when it joins a cluster, and those of the cluster when it leaves. */
+static bool token_holds(const struct logged_tokens *logged, const struct stored_token_entry *entry)
 {
-	const struct dfw_context here = {.instance = instance,
-					 .local = true,
-					 .reply = arena_take_json(arena, json_object())};
-	const struct token_query query = {id};
-	struct token_records_answers answers;
-	int r = operation_gather(token_records, &here, arena, &query, &answers);
-
-	if (r < 0)
-		return r;
-	*known = *answers.items[0].result;
-	return 0;
+	if (logged->ids)
+		return string_list_has(logged->ids, entry->key);
+	return !entry->value.of_cluster;
 }
 
 int tokens_read(const char *instance, const char *id, struct arena *arena,
 		struct host_tokens *known)
 {
-	char path[PATH_MAX];
+	const struct dfw_context here = {.instance = instance,
+					 .reply = arena_take_json(arena, json_object())};
+	const struct token_query query = {id};
+	struct stored_token_map saved;
+	struct logged_tokens logged;
 	int r;
 
 	*known = (struct host_tokens){};
-	if (in_cluster(instance))
-		return ask_dfwsyncd(instance, id, arena, known);
-	if (access(state_path(instance, NULL, path), F_OK) < 0 && errno == ENOENT)
+	if (!instance_exists(instance))
 		return fail(-EIO, "there is no instance '%s'", instance);
-	r = saved_tokens_of(instance, id, arena, &known->tokens);
+	r = operation_invoke(token_check, &here, arena, &query, &logged);
 	if (r < 0)
 		return r;
-	known->is_operator = true;
-	known->informed = true;
+	r = saved_tokens_of(instance, id, arena, &saved);
+	if (r < 0)
+		return r;
+	list_for_each (entry, &saved) {
+		entry->value.is_void = string_list_has(&logged.void_ids, entry->key);
+		if (token_holds(&logged, entry))
+			*list_push(arena, &known->tokens) = *entry;
+	}
+	known->is_operator = !logged.plain_host;
+	known->informed = !logged.uninformed;
+	known->incomplete = logged.ids && logged.ids->nr > known->tokens.nr;
 	return 0;
+}
+
+/* Reads all tokens for a command. Its reply is incomplete if this host's dfwd lacks some. */
+static int read_all_tokens(const struct dfw_context *context, struct arena *arena,
+			   struct host_tokens *known)
+{
+	const struct dfw_context here = {
+		.instance = context->instance, .local = true, .reply = context->reply};
+	int r = tokens_read(context->instance, NULL, arena, known);
+
+	if (r < 0 || !known->incomplete)
+		return r;
+	wait_for_change(&here, (struct awaited_change){.tokens = true}, SPREAD_MS);
+	return tokens_read(context->instance, NULL, arena, known);
 }
 
 /* Returns a token as the operations show it, which is without the hash of its secret. */
@@ -88,62 +103,62 @@ static struct token_info describe_token(struct arena *arena, const char *id,
 	return info;
 }
 
-/* What the hosts of the cluster have said about one token. */
-struct token_poll {
-	struct string_list having;
-	struct string_list lacking;
-	const json_t *missing; /* the hosts that have not answered, as in a reply */
-	const char *error;     /* why no host could be asked, or NULL */
-};
+/* ---- Changes --------------------------------------------------------------------------------- */
 
-static struct token_poll poll_hosts(const char *instance, struct arena *arena, const char *id)
+/* The cluster log decides first, since it refuses a host that is no operator. Once it has the
+ * change, dfwd gets that from there at the latest. */
+static int publish_tokens(const struct dfw_context *context, struct arena *arena,
+			  struct token_update *update, struct published_change *published)
 {
-	const struct dfw_context all = {.instance = instance,
+	const struct state_change change = {.tokens = update, .who = audit_user()};
+
+	return operation_invoke(change_publish, context, arena, &change, published);
+}
+
+static int store_token(const struct dfw_context *context, struct arena *arena,
+		       struct token_store_arguments *store)
+{
+	const struct dfw_context all = {.instance = context->instance,
 					.reply = arena_take_json(arena, json_object())};
-	const struct token_query query = {id};
-	struct token_records_answers answers;
-	int r = operation_gather(token_records, &all, arena, &query, &answers);
-	struct token_poll poll = {.missing = json_object_get(all.reply, "missing")};
+	struct awaited_change awaited = {.tokens = true};
+	struct token_update update = {};
+	struct empty stored;
+	int r;
 
+	*list_push(arena, &update.added) = (struct stored_token_entry){store->id, store->token};
+	r = publish_tokens(context, arena, &update, &awaited.published);
 	if (r < 0)
-		poll.error = arena_strdup(arena, failure_text(r));
-	list_for_each (answer, &answers) {
-		if (token_find(&answer->result->tokens, id))
-			*list_push(arena, &poll.having) = answer->origin.host;
-		else
-			*list_push(arena, &poll.lacking) = answer->origin.host;
-	}
-	return poll;
+		return r;
+	store->token.of_cluster = awaited.published.entry != NULL;
+	r = operation_invoke(token_store, context, arena, store, &stored);
+	if (r < 0 && !awaited.published.entry)
+		return r;
+	/* A host that is away is no failure: it learns the token when it returns. */
+	wait_for_change(&all, awaited, SPREAD_MS);
+	return 0;
 }
 
-/* Waits a few seconds at most until all hosts that answer know the new token. */
-static void await_addition(const char *instance, struct arena *arena, const char *id)
+/* Ends the tokens. The reply names the hosts that may still accept them. */
+static int drop_tokens(const struct dfw_context *context, struct arena *arena,
+		       const struct token_drop_arguments_list *drops, struct token_update *update)
 {
-	const uint64_t end_ns = monotonic_ns() + SPREAD_NS;
-
-	while (poll_hosts(instance, arena, id).lacking.nr && monotonic_ns() < end_ns)
-		sleep_ms(POLL_MS);
-}
-
-/* Waits a few seconds at most until all hosts refuse the token. The reply names the others. */
-static void await_revocation(const struct dfw_context *context, struct arena *arena, const char *id)
-{
-	const uint64_t end_ns = monotonic_ns() + SPREAD_NS;
-	struct token_poll poll = poll_hosts(context->instance, arena, id);
+	const struct dfw_context all = {.instance = context->instance,
+					.reply = arena_take_json(arena, json_object())};
+	struct awaited_change awaited = {};
 	const json_t *absent;
 	size_t i;
+	int r = publish_tokens(context, arena, update, &awaited.published);
 
-	while (poll.having.nr && monotonic_ns() < end_ns) {
-		sleep_ms(POLL_MS);
-		poll = poll_hosts(context->instance, arena, id);
-	}
-	if (poll.error)
-		reply_lacks(context, NULL, poll.error);
-	list_for_each (host, &poll.having)
-		reply_lacks(context, *host, "still accepts the token");
-	json_array_foreach (poll.missing, i, absent)
+	list_for_each (drop, drops)
+		if (r == 0)
+			r = operation_invoke(token_drop, context, arena, drop, &(struct empty){});
+	if (r < 0 && !awaited.published.entry)
+		return r;
+	wait_for_change(&all, awaited, SPREAD_MS);
+	json_array_foreach (json_object_get(all.reply, "missing"), i, absent)
 		reply_lacks(context, json_text(absent, "host"),
 			    "accepts the token until it reaches another host");
+	return 0;
 }
 
 /* ---- token-add ------------------------------------------------------------------------------- */
@@ -206,11 +221,11 @@ static bool has_same_login(const struct stored_token *a, const struct stored_tok
 }
 
 /* A certificate, or a name from a proxy, must stand for one token. Returns 0 or fail(). */
-static int check_login_unique(const char *instance, struct arena *arena,
+static int check_login_unique(const struct dfw_context *context, struct arena *arena,
 			      const struct stored_token *token)
 {
 	struct host_tokens known;
-	int r = tokens_read(instance, NULL, arena, &known);
+	int r = read_all_tokens(context, arena, &known);
 
 	if (r < 0)
 		return r;
@@ -306,7 +321,6 @@ static int add_token(const struct dfw_context *context, struct arena *arena,
 	char *id = arena_alloc(arena, TOKEN_ID_LEN + 1);
 	struct token_store_arguments store = {.id = id, .name = arguments->name};
 	char secret[TOKEN_HASH_LEN + 1] = "";
-	struct empty stored;
 	int r;
 
 	r = make_token(arena, arguments, &store.token, secret);
@@ -315,14 +329,12 @@ static int add_token(const struct dfw_context *context, struct arena *arena,
 	r = token_random(id, TOKEN_ID_LEN);
 	if (r < 0)
 		return r;
-	r = check_login_unique(context->instance, arena, &store.token);
+	r = check_login_unique(context, arena, &store.token);
 	if (r < 0)
 		return r;
-	r = operation_invoke(token_store, context, arena, &store, &stored);
+	r = store_token(context, arena, &store);
 	if (r < 0)
 		return r;
-	if (in_cluster(context->instance))
-		await_addition(context->instance, arena, id);
 	result->info = describe_token(arena, id, &store.token);
 	if (arguments->tiers.nr)
 		result->notes = tier_notes(context->instance, arena, &arguments->tiers);
@@ -345,7 +357,7 @@ static int list_tokens(const struct dfw_context *context, struct arena *arena,
 		       const struct empty *arguments, struct token_info_list *result)
 {
 	struct host_tokens known;
-	int r = tokens_read(context->instance, NULL, arena, &known);
+	int r = read_all_tokens(context, arena, &known);
 
 	(void)arguments;
 	if (r < 0)
@@ -362,31 +374,27 @@ static int revoke_tokens(const struct dfw_context *context, struct arena *arena,
 			 const struct token_revoke_arguments *arguments,
 			 struct revoked_tokens *result)
 {
-	struct string_list *revoked = &result->revoked;
+	struct token_drop_arguments_list drops = {};
+	struct token_update update = {};
 	struct host_tokens known;
-	int r = tokens_read(context->instance, NULL, arena, &known);
+	int r = read_all_tokens(context, arena, &known);
 
 	if (r < 0)
 		return r;
 	list_for_each (entry, &known.tokens) {
-		const struct token_drop_arguments drop = {
-			.id = entry->key, .name = entry->value.name, .who = audit_user()};
-		struct empty dropped;
+		const struct token_drop_arguments drop = {.id = entry->key,
+							  .name = entry->value.name};
 
 		if (!streq(drop.id, arguments->name) && !streq(drop.name, arguments->name))
 			continue;
-		r = operation_invoke(token_drop, context, arena, &drop, &dropped);
-		if (r < 0)
-			return r;
-		*list_push(arena, revoked) = drop.id;
+		*list_push(arena, &drops) = drop;
+		*list_push(arena, &update.revoked) = drop.id;
 	}
-	if (!revoked->nr)
+	if (!drops.nr)
 		return fail(-EINVAL, "there is no token with the name or id \"%s\"",
 			    arguments->name);
-	/* A host applies the revocations in their order, so the last one stands for all. */
-	if (in_cluster(context->instance))
-		await_revocation(context, arena, revoked->items[revoked->nr - 1]);
-	return 0;
+	result->revoked = update.revoked;
+	return drop_tokens(context, arena, &drops, &update);
 }
 OPERATION_RUNS(token_revoke, revoke_tokens);
 
@@ -397,7 +405,7 @@ const struct operation operation_token_store = {
 	.signature = signature_of_token_store,
 	.audited_as = "token-add",
 	.writes = true,
-	.runner = IN_EITHER,
+	.runner = IN_DFWD,
 };
 
 const struct operation operation_token_drop = {
@@ -405,16 +413,14 @@ const struct operation operation_token_drop = {
 	.signature = signature_of_token_drop,
 	.audited_as = "token-revoke",
 	.writes = true,
-	.runner = IN_EITHER,
+	.runner = IN_DFWD,
 };
 
-/* Any host may ask, since each has the same tokens in its copy of the cluster log. */
-const struct operation operation_token_records = {
-	.name = "token-records",
-	.signature = signature_of_token_records,
-	.route = ROUTE_ALL,
-	.allowed_hosts = ANY_HOST,
+const struct operation operation_token_check = {
+	.name = "token-check",
+	.signature = signature_of_token_check,
 	.runner = IN_DFWSYNCD,
+	.cluster_only = true,
 };
 
 const struct operation operation_token_add = {

@@ -63,20 +63,29 @@ OPERATION_DECLARE(token_store, token_store_arguments, empty);
 
 #define TOKEN_DROP_ARGUMENTS_FIELDS(F)                              \
 	F(string, id, OPERATOR, "the token's id", .required = true) \
-	F(string, name, OPERATOR, "its user, for the audit log")    \
-	F(optional_string, who, OPERATOR, "who revokes it, for the cluster log")
+	F(string, name, OPERATOR, "its user, for the audit log")
 RECORD_DECLARE(token_drop_arguments, TOKEN_DROP_ARGUMENTS_FIELDS);
 OPERATION_DECLARE(token_drop, token_drop_arguments, empty);
 
 #define TOKEN_QUERY_FIELDS(F) F(optional_string, id, OPERATOR, "only this token")
 RECORD_DECLARE(token_query, TOKEN_QUERY_FIELDS);
 
-#define HOST_TOKENS_FIELDS(F)                                                                   \
-	F(stored_token_map, tokens, OPERATOR, "the tokens that the host knows, by id")          \
-	F(boolean, is_operator, OPERATOR, "the host may change the cluster", .key = "operator") \
-	F(boolean, informed, OPERATOR, "since its start, it has had time to hear of revocations")
-RECORD_DECLARE(host_tokens, HOST_TOKENS_FIELDS);
-OPERATION_DECLARE(token_records, token_query, host_tokens);
+#define LOGGED_TOKENS_FIELDS(F)                                                           \
+	F(optional_string_list, ids, OPERATOR,                                            \
+	  "the tokens in the cluster log; null: there is no log")                         \
+	F(string_list, void_ids, OPERATOR, "those of them that a revoked host has added") \
+	F(boolean, plain_host, OPERATOR, "the host may not change the cluster")           \
+	F(boolean, uninformed, OPERATOR, "since its start, it may not have heard of revocations")
+RECORD_DECLARE(logged_tokens, LOGGED_TOKENS_FIELDS);
+/* Asks the cluster log which tokens hold, so that a revocation takes effect even without dfwd. */
+OPERATION_DECLARE(token_check, token_query, logged_tokens);
+
+struct host_tokens {
+	struct stored_token_map tokens;
+	bool is_operator; /* the host may change the cluster */
+	bool informed;	  /* since its start, it has had time to hear of revocations */
+	bool incomplete;  /* the cluster log has tokens that dfwd has not saved yet */
+};
 
 /* Reads this host's tokens. With an `id`, the others may be left out. Returns 0, or as dfw_run()
  * with an empty *known. */

@@ -43,31 +43,29 @@ bool saved_tokens_ever(struct db *db)
 	return state_get(db, HAD_TOKENS, boolean, NULL, &had_tokens) != -ENOENT;
 }
 
-int saved_token_add(struct db *db, const char *id, const struct stored_token *token)
+int saved_tokens_update(struct db *db, const struct token_update *update)
 {
+	const bool only_adds = !update->revoked.nr && !update->replaces;
 	_cleanup_transaction_ struct db_transaction transaction = {};
-	int r = db_begin(db, DB_WRITE, &transaction);
+	int r = db_begin(db, only_adds ? DB_WRITE : DB_URGENT, &transaction);
 	int64_t nr;
 
 	if (r < 0)
 		return r;
-	db_run(db, "DELETE FROM tokens WHERE expires <= ?", DB_INT(time(NULL)));
-	db_run(db, "REPLACE INTO tokens VALUES (?, ?, ?)", DB_TEXT(id), DB_INT(token->expires),
-	       DB_RECORD(stored_token, token));
-	state_set(db, HAD_TOKENS, boolean, &(bool){true});
+	/* With a condition, SQLite writes nothing if the table is empty. */
+	if (update->replaces)
+		db_run(db, "DELETE FROM tokens WHERE id IS NOT NULL");
+	list_for_each (id, &update->revoked)
+		db_run(db, "DELETE FROM tokens WHERE id = ?", DB_TEXT(*id));
+	if (update->added.nr) {
+		db_run(db, "DELETE FROM tokens WHERE expires <= ?", DB_INT(time(NULL)));
+		state_set(db, HAD_TOKENS, boolean, &(bool){true});
+	}
+	list_for_each (entry, &update->added)
+		db_run(db, "REPLACE INTO tokens VALUES (?, ?, ?)", DB_TEXT(entry->key),
+		       DB_INT(entry->value.expires), DB_RECORD(stored_token, &entry->value));
 	db_get_int(db, &nr, "SELECT count(*) FROM tokens");
-	if (nr > TOKENS_MAX)
+	if (only_adds && nr > TOKENS_MAX)
 		return fail(-EINVAL, TOKENS_FULL_TEXT);
-	return db_commit(&transaction);
-}
-
-int saved_token_delete(struct db *db, const char *id)
-{
-	_cleanup_transaction_ struct db_transaction transaction = {};
-	int r = db_begin(db, DB_URGENT, &transaction);
-
-	if (r < 0)
-		return r;
-	db_run(db, "DELETE FROM tokens WHERE id = ?", DB_TEXT(id));
 	return db_commit(&transaction);
 }

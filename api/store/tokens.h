@@ -12,9 +12,8 @@ int saved_tokens_of(const char *instance, const char *id, struct arena *arena,
 		    struct stored_token_map *tokens);
 /* Whether there has ever been a token. If so, a backup may have some that were revoked since. */
 bool saved_tokens_ever(struct db *db);
-/* Saves a token, and deletes the expired ones. -EINVAL: there are too many. */
-int saved_token_add(struct db *db, const char *id, const struct stored_token *token);
-/* Deletes a token if it exists, even if the disk is full. */
-int saved_token_delete(struct db *db, const char *id);
+/* Applies an update in one transaction. Tokens can end even if the disk is full. Returns -EINVAL if
+ * there would be too many. */
+int saved_tokens_update(struct db *db, const struct token_update *update);
 
 #endif

@@ -23,7 +23,7 @@
 #include "ctl/cli/options.h"
 #include "private_file.h"
 #include "store.h"
-#include "local_state.h"
+#include "founding.h"
 #include "results.h"
 
 #define INVITATION_LIFETIME "24h"
@@ -83,7 +83,8 @@ static enum exit_status refuse_member(const char *directory)
 static enum exit_status run_cluster_init(const struct invocation *call)
 {
 	_cleanup_authority_ struct authority *authority = NULL;
-	_cleanup_json_ json_t *policy = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct founding_records records = {};
 	char directory[PATH_MAX], name[WIRE_TEXT_LEN];
 	json_int_t generation = 0;
 	enum exit_status status = own_name(call, name);
@@ -97,7 +98,7 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	if (status == EXIT_DONE)
 		status = cluster_config_check(call, directory, NULL);
 	if (status == EXIT_DONE)
-		status = local_state_check(call, &policy);
+		status = founding_read(call, &arena, &records);
 	if (status == EXIT_DONE)
 		status = cluster_folder_make(directory);
 	if (status == EXIT_DONE)
@@ -109,8 +110,7 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	cluster_folder_changed(call);
-	status = local_state_import(call, policy, &generation);
-	local_state_end_tokens(call, true);
+	status = founding_sign(call, &records, &generation);
 	cluster_folder_check_daemon(call);
 	if (call->json) {
 		if (print_record(new_cluster, .member = {name, 1},
@@ -124,7 +124,7 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	       name, authority->directory);
 	if (generation)
 		printf("the active policy is the cluster's, as generation %lld\n", generation);
-	else if (!policy)
+	else if (!records.policy)
 		puts("it has no policy yet: all vports are blocked until `dfwctl policy apply`");
 	puts("invite a second host with --operator: only such a host can take over from this one");
 	return status;

@@ -11,10 +11,10 @@
 #include "api/model/bundle.h"
 #include "api/model/vport.h"
 #include "api/ops/instance.h"
+#include "api/store/tokens.h"
 #include "ctl/cli/client.h"
 #include "cluster_config.h"
 #include "cluster_folder.h"
-#include "local_state.h"
 #include "file.h"
 #include "ctl/cli/input.h"
 #include "json.h"
@@ -231,6 +231,15 @@ static enum exit_status begin_commit_confirms(const struct invocation *call)
 	return EXIT_DONE;
 }
 
+static void note_ended_tokens(const struct invocation *call)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct stored_token_map tokens;
+
+	if (saved_tokens_of(call->instance, NULL, &arena, &tokens) == 0 && tokens.nr)
+		complain("note: this host's tokens have ended; only those of the cluster hold");
+}
+
 static enum exit_status run_cluster_join(const struct invocation *call)
 {
 	_cleanup_invitation_ struct invitation *invitation = calloc(1, sizeof(*invitation));
@@ -265,8 +274,9 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 			cluster_config_write(call, directory, certificate->name, invitation, false);
 	if (status != EXIT_DONE)
 		return status;
+	if (!member)
+		note_ended_tokens(call);
 	cluster_folder_changed(call);
-	local_state_end_tokens(call, false);
 	cluster_folder_check_daemon(call);
 	if (call->json)
 		return print_record(new_member, .host = certificate->name, .id = certificate->host);

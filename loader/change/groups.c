@@ -10,7 +10,6 @@
 #include "api/model/policy_members.h"
 #include "api/store/members.h"
 #include "groups.h"
-#include "json.h"
 #include "loader/realise/live.h"
 #include "loader/realise/overrides.h"
 #include "loader/realise/realise.h"
@@ -260,17 +259,15 @@ int64_t groups_time(struct realised *realised)
 static void end_members(struct realised *realised)
 {
 	for (;;) {
-		_cleanup_prefixes_ struct prefix_list ended = {};
-		const char *group;
-		size_t changed;
-		int r = members_ended(&realised->members, (uint32_t)groups_time(realised), &group,
-				      &ended);
+		_cleanup_(group_plan_free) struct group_plan plan = {};
+		int r = members_ended(&realised->members, (uint32_t)groups_time(realised),
+				      &plan.group, &plan.removed);
 
-		if (r < 0 || ended.nr == 0)
+		if (r < 0 || plan.removed.nr == 0)
 			return;
-		if (groups_change(realised, group, &ended, false, &changed) < 0) {
-			log_error("group %s: cannot remove %zu members that have expired", group,
-				  ended.nr);
+		if (groups_apply(realised, &plan, PLAN_DECIDED) < 0) {
+			log_error("group %s: cannot remove %zu members that have expired",
+				  plan.group, plan.removed.nr);
 			realised->members.next_end = (uint32_t)time(NULL) + 1;
 			return;
 		}
@@ -367,21 +364,24 @@ static bool group_exists(const struct realised *realised, const char *group)
 	       (members_are_blocks(group) || members_of(&realised->members, group)->nr);
 }
 
-/* Like groups_change(). `binding` is as in change_members_now(). */
-static int change_members(struct realised *realised, const char *group, struct prefix_list *list,
-			  bool in, bool binding, size_t *changed)
+enum group_presence groups_presence(const struct realised *realised, const char *group)
 {
+	if (group_exists(realised, group))
+		return GROUP_PRESENT;
+	return realised->store->confirm_ms ? GROUP_MAY_RETURN : GROUP_ABSENT;
+}
+
+/* Makes the additions (`in`) or the removals of a plan. */
+static int change_members(struct realised *realised, const char *group, struct prefix_list *list,
+			  bool in, enum plan_mode mode)
+{
+	const bool binding = mode == PLAN_DECIDED || !in || members_are_blocks(group);
 	_cleanup_prefixes_ struct prefix_list renewed = {};
 	int r;
 
-	*changed = 0;
-	if (!group_exists(realised, group))
-		return fail(-EINVAL, "there is no group \"%s\" in the active policy", group);
 	/* This also holds for a member that dfwd knows already: the kernel may lack it. */
 	if (realised_lags(realised) && !binding)
-		return fail(-EIO,
-			    "group %s cannot grow while the kernel lacks the wanted state: %s",
-			    group, realised->failure);
+		return fail(-EIO, GROUP_LAGS_FORMAT, group, realised->failure);
 	r = select_prefixes(realised, group, list, in, &renewed);
 	if (r < 0)
 		return r;
@@ -390,6 +390,8 @@ static int change_members(struct realised *realised, const char *group, struct p
 			-ENOSPC,
 			"all groups together have at most %u members that were added at run time",
 			GROUP_MEMBERS_MAX);
+	if (mode == PLAN_DRY_RUN)
+		return 0;
 	r = record_members(realised, group, &renewed, true);
 	if (r < 0)
 		return r;
@@ -398,94 +400,103 @@ static int change_members(struct realised *realised, const char *group, struct p
 	r = change_members_now(realised, group, list, in, binding);
 	if (r < 0)
 		return r;
-	*changed = list->nr;
 	report_group(realised->events, group, list->nr, in);
 	return 0;
 }
 
-int groups_change(struct realised *realised, const char *group, struct prefix_list *list, bool in,
-		  size_t *changed)
+/* Additions come first, so that a block that is replaced leaves no gap. */
+int groups_apply(struct realised *realised, struct group_plan *plan, enum plan_mode mode)
 {
-	return change_members(realised, group, list, in, !in || members_are_blocks(group), changed);
-}
-
-/* ---- The cluster's members ------------------------------------------------------------------- */
-
-/* Does the cluster's `change` add the member or change its time? Sets prefix->until. A member that
- * was given a longer time on this host keeps that, unless the cluster has shortened its own. */
-static bool change_adds(const struct group_prefix *there, const json_t *change,
-			struct group_prefix *prefix)
-{
-	const int64_t ahead = json_integer_value(json_array_get(change, 2)) - time(NULL);
-	const json_int_t until = json_integer_value(json_array_get(change, 0));
-	const json_t *former = json_array_get(change, 1);
-
-	prefix->until = (uint32_t)until;
-	/* A clock that is behind that of the decision does not prolong the member's time. */
-	if (ahead > 0 && prefix->until > ahead)
-		prefix->until -= (uint32_t)ahead;
-	if (!there)
-		return !prefix->until || prefix->until > time(NULL);
-	if (!there->until)
-		return prefix->until && json_is_true(former);
-	return !prefix->until || prefix->until > there->until || json_is_true(former) ||
-	       json_integer_value(former) > until;
-}
-
-/* Makes the additions (`in`) or the removals among one group's changes. */
-static int follow_group(struct realised *realised, const char *group, json_t *changes, bool in)
-{
-	_cleanup_prefixes_ struct prefix_list list = {};
-	const char *member;
-	size_t changed;
-	json_t *change;
-
-	json_object_foreach (changes, member, change) {
-		struct group_prefix prefix = {};
-		const struct group_prefix *there;
-
-		if (json_is_array(change) != in ||
-		    prefix_parse(member, &prefix.address, &prefix.bits) < 0)
-			continue;
-		there = members_lookup(&realised->members, group, &prefix);
-		if ((in ? change_adds(there, change, &prefix) : there != NULL) &&
-		    prefix_list_push(&list, &prefix) < 0)
-			return fail_errno(-ENOMEM, "group %s", group);
-	}
-	if (prefix_list_sort(&list) < 0)
-		return fail_errno(-ENOMEM, "group %s", group);
-	return list.nr ? change_members(realised, group, &list, in, true, &changed) : 0;
-}
-
-/* Returns the number of the group's members, null if the group is gone, or false if it may return
- * at the end of a commit-confirm. */
-static json_t *count_json(const struct realised *realised, const char *group)
-{
-	if (group_exists(realised, group))
-		return json_integer((json_int_t)members_of(&realised->members, group)->nr);
-	return realised->store->confirm_ms ? json_false() : json_null();
-}
-
-int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
-{
-	const char *group;
-	json_t *members;
+	const char *group = plan->group;
 	int r = 0;
 
-	groups_time(realised);
-	json_object_foreach (changes, group, members) {
-		const bool known = group_exists(realised, group);
-
-		/* Additions come first, so that a block that is replaced leaves no gap. */
-		if (known) {
-			if (r == 0)
-				r = follow_group(realised, group, members, true);
-			if (r == 0)
-				r = follow_group(realised, group, members, false);
-		}
-		json_object_set_new(counts, group, count_json(realised, group));
-	}
-	if (r != 0)
+	if (!group_exists(realised, group))
+		return fail(-EINVAL, "there is no group \"%s\" in the active policy", group);
+	if (plan->adds)
+		r = change_members(realised, group, &plan->added, true, mode);
+	if (r < 0)
 		return r;
-	return groups_sync(realised);
+	return change_members(realised, group, &plan->removed, false, mode);
+}
+
+/* ---- Resolving an update --------------------------------------------------------------------- */
+
+/* Whether a member that expires at `old` gets the expiry `new` instead. 0 means never. */
+static bool replaces_expiry(uint32_t old, uint32_t new, enum expiry_kept keeps)
+{
+	if (old == new)
+		return false;
+	if (old == 0)
+		return keeps == KEEP_NONE;
+	return new == 0 || new > old || keeps != KEEP_LATER;
+}
+
+static int plan_addition(const struct prefix_list *members, const struct member_addition *addition,
+			 int64_t now, struct group_plan *plan)
+{
+	_cleanup_prefixes_ struct prefix_list list = {};
+	uint32_t until = addition->until;
+	size_t at = 0;
+	int r = prefix_list_read(&list, addition->members, GROUP_MEMBERS_MAX);
+
+	if (r < 0)
+		return r;
+	if (list.nr)
+		plan->adds = true;
+	/* A clock that is behind the author's must not prolong the membership. */
+	if (addition->decided_at > now && until > addition->decided_at - now)
+		until -= (uint32_t)(addition->decided_at - now);
+	list_for_each (prefix, &list) {
+		const struct group_prefix *member = prefix_list_seek(members, &at, prefix);
+		bool changes = until == 0 || until > now;
+
+		if (member)
+			changes = replaces_expiry(member->until, until, addition->keeps);
+		if (member && !changes && until && !member->until)
+			plan->permanent++;
+		prefix->until = until;
+		if (changes && prefix_list_push(&plan->added, prefix) < 0)
+			out_of_memory();
+	}
+	return 0;
+}
+
+/* Leaves only those items in `list` that are among the `members`. */
+static void keep_present(struct prefix_list *list, const struct prefix_list *members)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0, at = 0; i < list->nr; i++)
+		if (prefix_list_seek(members, &at, &list->items[i]))
+			list->items[kept++] = list->items[i];
+	list->nr = kept;
+}
+
+int groups_plan(struct realised *realised, const struct group_update *update, bool if_present,
+		struct group_plan *plan)
+{
+	const struct prefix_list *members = members_of(&realised->members, update->group);
+	const int64_t now = groups_time(realised);
+	int r;
+
+	plan->group = update->group;
+	list_for_each (addition, &update->added) {
+		r = plan_addition(members, addition, now, plan);
+		if (r < 0)
+			return r;
+	}
+	if (update->added.nr > 1 && prefix_list_sort(&plan->added) < 0)
+		out_of_memory();
+	if (!update->removed)
+		return 0;
+	r = prefix_list_read(&plan->removed, update->removed, GROUP_MEMBERS_MAX);
+	if (r == 0 && if_present)
+		keep_present(&plan->removed, members);
+	return r;
+}
+
+void group_plan_free(struct group_plan *plan)
+{
+	prefix_list_free(&plan->added);
+	prefix_list_free(&plan->removed);
 }

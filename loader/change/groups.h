@@ -2,10 +2,10 @@
 #ifndef DFW_LOADER_GROUPS_H
 #define DFW_LOADER_GROUPS_H
 
-#include <jansson.h>
 #include <stddef.h>
 
 #include "api/model/group_members.h"
+#include "api/ops/changes.h"
 #include "policy/policy.h"
 
 struct realised;
@@ -25,14 +25,34 @@ void groups_tick(struct realised *realised);
  * follow it first, so that each member stays as long as it was meant to. */
 int64_t groups_time(struct realised *realised);
 
-/* Adds prefixes to the group (`in`) or removes them, all or nothing. *changed counts those really
- * added or removed. -EINVAL: no such group, or no such member to remove. Errors are logged. The
- * items of `list` are overwritten. Blocks and removals need no successful compile. */
-int groups_change(struct realised *realised, const char *group, struct prefix_list *list, bool in,
-		  size_t *changed);
+/* An update of a group, resolved against this host's members and clock. */
+struct group_plan {
+	const char *group;
+	bool adds; /* the update has additions, even if none of them changes anything */
+	struct prefix_list added; /* new members, and those that get another expiry */
+	struct prefix_list removed;
+	size_t permanent; /* members that stay for good, although the update gives them a time */
+};
 
-/* Makes the changes of the cluster log; "members" in <sync_link.h> has their form and that of
- * `counts`. A group that the policy lacks is left out. Returns 0 or fail(). */
-int groups_follow(struct realised *realised, json_t *changes, json_t *counts);
+/* Fills the empty *plan, which the caller frees in any case. With `if_present`, prefixes that are
+ * no members are left out of the removals. Returns 0 or fail(). */
+int groups_plan(struct realised *realised, const struct group_update *update, bool if_present,
+		struct group_plan *plan);
+void group_plan_free(struct group_plan *plan);
+
+#define GROUP_LAGS_FORMAT "group %s cannot grow while the kernel lacks the wanted state: %s"
+
+enum plan_mode {
+	PLAN_DRY_RUN,
+	PLAN_REQUESTED, /* additions, except blocks, are refused if they cannot be compiled */
+	PLAN_DECIDED,	/* the cluster or the clock has decided, so no compile needs to succeed */
+};
+
+/* Makes the additions, all or none, and then likewise the removals. The plan's lists then have only
+ * the prefixes that joined or left. Returns 0 or fail(); -EINVAL: no such group, or no such member
+ * to remove. */
+int groups_apply(struct realised *realised, struct group_plan *plan, enum plan_mode mode);
+/* Whether the group's members can be changed. */
+enum group_presence groups_presence(const struct realised *realised, const char *group);
 
 #endif

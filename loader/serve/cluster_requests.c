@@ -4,7 +4,6 @@
 #include "clock.h"
 #include "dfwd.h"
 #include "flows.h"
-#include "loader/change/groups.h"
 #include "loader/change/lockout.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
@@ -66,14 +65,6 @@ static int save_policy(const struct dfwd_request *request, struct arena *arena,
 	return store_save(&d->policies.store, generation, arguments->bundle);
 }
 DFWD_SERVES(link_policy_save, save_policy);
-
-static int follow_members(const struct dfwd_request *request, struct arena *arena,
-			  const struct member_updates *arguments, struct member_counts *result)
-{
-	result->groups = arena_take_json(arena, json_object());
-	return groups_follow(&request->d->realised, arguments->groups, result->groups);
-}
-DFWD_SERVES(link_members, follow_members);
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 

@@ -22,7 +22,6 @@
 #include "api/pins/event_text.h"
 #include "file.h"
 #include "json.h"
-#include "policy.h"
 #include "loader/change/bridge_guard.h"
 #include "loader/change/staged_policy.h"
 #include "loader/change/devices.h"
@@ -77,31 +76,26 @@ DFWD_SERVES(audit_keep, keep_audit_copy);
 
 /* ---- token-add, token-revoke ----------------------------------------------------------------- */
 
-/* Stores a lone host's token, or removes it if `token` is NULL. */
-static int change_token(struct dfwd *d, const char *id, const struct stored_token *token)
-{
-	int r = refuse_in_cluster(d);
-
-	if (r < 0)
-		return r;
-	if (token)
-		return saved_token_add(d->instance.db, id, token);
-	return saved_token_delete(d->instance.db, id);
-}
-
 static int store_token(const struct dfwd_request *request, struct arena *arena,
 		       const struct token_store_arguments *arguments, struct empty *result)
 {
-	(void)arena, (void)result;
-	return change_token(request->d, arguments->id, &arguments->token);
+	struct token_update update = {};
+
+	(void)result;
+	*list_push(arena, &update.added) =
+		(struct stored_token_entry){arguments->id, arguments->token};
+	return saved_tokens_update(request->d->instance.db, &update);
 }
 DFWD_SERVES(token_store, store_token);
 
 static int drop_token(const struct dfwd_request *request, struct arena *arena,
 		      const struct token_drop_arguments *arguments, struct empty *result)
 {
-	(void)arena, (void)result;
-	return change_token(request->d, arguments->id, NULL);
+	struct token_update update = {};
+
+	(void)result;
+	*list_push(arena, &update.revoked) = arguments->id;
+	return saved_tokens_update(request->d->instance.db, &update);
 }
 DFWD_SERVES(token_drop, drop_token);
 
@@ -182,7 +176,6 @@ DFWD_SERVES(dfwd_exit, begin_exit);
 #define CALLER(name)
 #define DFWD(name) int serve_##name(struct dfwd *d, const json_t *arguments, struct reply *reply);
 #define DFWSYNCD   CALLER
-#define EITHER	   DFWD
 #include "api/ops/list.h"
 
 /* The function for each of `operations`; NULL: dfwd does not run it. */
@@ -190,7 +183,6 @@ static int (*const served[])(struct dfwd *d, const json_t *arguments, struct rep
 #define CALLER(name) NULL,
 #define DFWD(name)   serve_##name,
 #define DFWSYNCD     CALLER
-#define EITHER	     DFWD
 #include "api/ops/list.h"
 };
 

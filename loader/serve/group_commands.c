@@ -2,6 +2,8 @@
 /* Serves the operations that change the members which groups get at run time, blocks among them. */
 #include "api/model/policy_members.h"
 #include "api/ops/group_records.h"
+#include "api/ops/link.h"
+#include "api/store/tokens.h"
 #include "commands.h"
 #include "loader/change/groups.h"
 #include "loader/change/lockout.h"
@@ -19,57 +21,36 @@ static int check_lockout(const struct dfwd *d, const struct members_change *chan
 	return lockout_check(&d->editor, &proposed);
 }
 
-/* Checks the request, and unpacks its members. `now` is in seconds since 1970. */
-static int read_members(const struct members_change *change, int64_t now, struct prefix_list *list)
+/* Applies the update of a command, which either adds or removes. */
+static int apply_requested(struct dfwd *d, const struct host_members_arguments *arguments,
+			   const struct group_update *update, struct members_result *result)
 {
-	int r = prefix_list_read(list, change->members, GROUP_MEMBERS_MAX);
+	_cleanup_(group_plan_free) struct group_plan plan = {};
+	int r = groups_plan(&d->realised, update, arguments->if_present, &plan);
 
 	if (r < 0)
 		return r;
-	if (list->nr == 0)
+	if (!plan.adds && !plan.removed.nr && !arguments->if_present)
 		return fail(-EINVAL, "must name a group and have a list \"members\"");
-	if (change->seconds > UINT32_MAX - now)
-		return fail(-EINVAL, "seconds: the time is too long");
-	return 0;
-}
-
-static int change_group(struct dfwd *d, const struct members_change *change,
-			struct prefix_list *list, enum members_action action,
-			struct members_result *result)
-{
-	size_t changed = 0;
-	int r = check_lockout(d, change, list, action);
-
-	if (r == 0)
-		r = groups_change(&d->realised, change->name, list, action == MEMBERS_ADD,
-				  &changed);
+	if (plan.adds)
+		r = check_lockout(d, &arguments->change, &plan.added, MEMBERS_ADD);
+	else
+		r = check_lockout(d, &arguments->change, &plan.removed, MEMBERS_REMOVE);
 	if (r < 0)
 		return r;
-	result->group = change->name;
-	result->members = members_of(&d->realised.members, change->name)->nr;
-	if (action == MEMBERS_ADD)
-		result->added = SOME_I64(changed);
+	r = groups_apply(&d->realised, &plan, arguments->dry_run ? PLAN_DRY_RUN : PLAN_REQUESTED);
+	if (r < 0)
+		return r;
+	result->group = update->group;
+	result->members = members_of(&d->realised.members, update->group)->nr;
+	if (arguments->dry_run)
+		result->members += plan.added.nr - plan.removed.nr;
+	result->permanent = plan.permanent;
+	if (plan.adds)
+		result->added = SOME_I64(plan.added.nr);
 	else
-		result->removed = SOME_I64(changed);
+		result->removed = SOME_I64(plan.removed.nr);
 	return 0;
-}
-
-/* Lets the items of `list` expire at `until`, but not those that are permanent `members` already.
- * Returns the number of those. */
-static size_t set_expiry(struct prefix_list *list, const struct prefix_list *members,
-			 uint32_t until)
-{
-	size_t permanent = 0;
-
-	for (size_t i = 0, at = 0; i < list->nr; i++) {
-		const struct group_prefix *there = prefix_list_seek(members, &at, &list->items[i]);
-
-		if (there && !there->until)
-			permanent++;
-		else
-			list->items[i].until = until;
-	}
-	return permanent;
 }
 
 static int add_members(const struct dfwd_request *request, struct arena *arena,
@@ -77,50 +58,70 @@ static int add_members(const struct dfwd_request *request, struct arena *arena,
 		       struct members_result *result)
 {
 	const struct members_change *change = &arguments->change;
-	struct realised *realised = &request->d->realised;
-	const int64_t now = groups_time(realised);
-	_cleanup_prefixes_ struct prefix_list list = {};
-	int r = read_members(change, now, &list);
+	const int64_t now = groups_time(&request->d->realised);
+	struct member_addition addition = {.members = change->members, .keeps = KEEP_PERMANENT};
+	struct group_update update = {.group = change->name};
 
-	(void)arena;
-	if (r < 0)
-		return r;
+	if (change->seconds > UINT32_MAX - now)
+		return fail(-EINVAL, "seconds: the time is too long");
 	if (change->seconds > 0)
-		result->permanent = set_expiry(&list, members_of(&realised->members, change->name),
-					       (uint32_t)(now + change->seconds));
-	return change_group(request->d, change, &list, MEMBERS_ADD, result);
+		addition.until = (uint32_t)(now + change->seconds);
+	*list_push(arena, &update.added) = addition;
+	return apply_requested(request->d, arguments, &update, result);
 }
 DFWD_SERVES(members_add, add_members);
-
-/* Leaves only those items in `list` that are among the `members`. */
-static void keep_present(struct prefix_list *list, const struct prefix_list *members)
-{
-	size_t kept = 0;
-
-	for (size_t i = 0, at = 0; i < list->nr; i++)
-		if (prefix_list_seek(members, &at, &list->items[i]))
-			list->items[kept++] = list->items[i];
-	list->nr = kept;
-}
 
 static int remove_members(const struct dfwd_request *request, struct arena *arena,
 			  const struct host_members_arguments *arguments,
 			  struct members_result *result)
 {
-	const struct members_change *change = &arguments->change;
-	struct realised *realised = &request->d->realised;
-	_cleanup_prefixes_ struct prefix_list list = {};
-	int r = read_members(change, groups_time(realised), &list);
+	const struct group_update update = {.group = arguments->change.name,
+					    .removed = arguments->change.members};
 
 	(void)arena;
-	if (r < 0)
-		return r;
-	/* The cluster log may have brought this removal here before the request did. */
-	if (arguments->recorded)
-		keep_present(&list, members_of(&realised->members, change->name));
-	return change_group(request->d, change, &list, MEMBERS_REMOVE, result);
+	return apply_requested(request->d, arguments, &update, result);
 }
 DFWD_SERVES(members_del, remove_members);
+
+static struct group_outcome apply_decided(struct realised *realised, struct arena *arena,
+					  const struct group_update *update)
+{
+	struct group_outcome outcome = {.group = update->group,
+					.presence = groups_presence(realised, update->group)};
+	_cleanup_(group_plan_free) struct group_plan plan = {};
+	int r;
+
+	if (outcome.presence != GROUP_PRESENT)
+		return outcome;
+	r = groups_plan(realised, update, true, &plan);
+	if (r == 0)
+		r = groups_apply(realised, &plan, PLAN_DECIDED);
+	if (r < 0)
+		outcome.error = arena_strdup(arena, failure_text(r));
+	else if (plan.adds && realised_lags(realised) && !members_are_blocks(update->group))
+		outcome.deferred =
+			arena_printf(arena, GROUP_LAGS_FORMAT, update->group, realised->failure);
+	outcome.members = members_of(&realised->members, update->group)->nr;
+	return outcome;
+}
+
+/* Applies a change from the cluster log. A group that fails does not hold up the others. */
+static int follow_log(const struct dfwd_request *request, struct arena *arena,
+		      const struct state_change *change, struct change_outcome *result)
+{
+	struct dfwd *d = request->d;
+	int r;
+
+	list_for_each (update, &change->groups)
+		*list_push(arena, &result->groups) = apply_decided(&d->realised, arena, update);
+	r = groups_sync(&d->realised);
+	if (r < 0)
+		result->unsaved = arena_strdup(arena, failure_text(r));
+	if (change->tokens)
+		return saved_tokens_update(d->instance.db, change->tokens);
+	return 0;
+}
+DFWD_SERVES(link_change, follow_log);
 
 /* Compares a list with a group, and makes the lockout check for the change that is planned. */
 static int compare_members(const struct dfwd_request *request, struct arena *arena,

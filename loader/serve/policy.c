@@ -2,7 +2,6 @@
 /* Serves dfwd's part of the operations that apply, try or stage a policy. */
 #include <limits.h>
 
-#include "policy.h"
 #include "api/control/control.h"
 #include "api/model/bundle.h"
 #include "api/ops/preflight.h"
@@ -18,7 +17,7 @@
 /* ---- Applying -------------------------------------------------------------------------------- */
 
 /* A host in a cluster gets its policy only from the cluster. */
-int refuse_in_cluster(const struct dfwd *d)
+static int refuse_in_cluster(const struct dfwd *d)
 {
 	char path[PATH_MAX];
 

@@ -7,7 +7,6 @@ static const enum runner listed[] = {
 #define CALLER(name)   IN_CALLER,
 #define DFWD(name)     IN_DFWD,
 #define DFWSYNCD(name) IN_DFWSYNCD,
-#define EITHER(name)   IN_EITHER,
 #include "api/ops/list.h"
 };
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that hosts catch up on the cluster's decisions after an absence, a restore, a fork or a
  * damaged file. h0 and h1 are operators. */
+#define PER_PROCESS _Thread_local
 #include "api/store/sync_db.h"
 #include "dfwd_forge.h"
 
@@ -227,6 +228,58 @@ static void test_members(void)
 		stop_on(2);
 		start_on(2);
 		CHECK(in_step() && all_decide(25, 80, false));
+	}
+}
+
+/* Unlike passes_on(), this does not wait. */
+static bool blocks_now(int number, int peer)
+{
+	on(number);
+	return !reaches(peer, number + 1, 7000) && reaches(20, number + 1, 7000);
+}
+
+static void test_blocks(void)
+{
+	TEST("a block holds on the other hosts when the command returns, whichever host is away")
+	{
+		for (int away = 0; away < 2; away++) {
+			stop_on(away);
+			on(1 - away);
+			CHECK(fails("block 10.77.0.40", 4, away ? "h1" : "h0") &&
+			      blocks_now(2, 40));
+			start_on(away);
+			CHECK(in_step() && all_decide(40, 7000, false));
+			on(0);
+			CHECK(in_step() && does("unblock 10.77.0.40") && !blocks_now(2, 40));
+		}
+	}
+	TEST("without this host's dfwd, another host checks a change, and all get it")
+	{
+		on(0);
+		dfwd_end(SIGKILL);
+		CHECK(fails("group add nobody 10.77.0.41", 3, "dfwd"));
+		CHECK(fails("block 10.77.0.41", 4, "h0") && blocks_now(2, 41) &&
+		      !blocks_now(0, 41));
+		CHECK(dfwd_start() && all_decide(41, 7000, false) && in_step());
+	}
+	TEST("a host whose clock is far ahead keeps a timed block for its time")
+	{
+		on(2);
+		world->clock_offset_s = 600;
+		on(0);
+		CHECK(does("block 10.77.0.42 --for 10s") && blocks_now(2, 42));
+		CHECK(all_decide(42, 7000, true));
+		world->clock_offset_s = 0;
+	}
+	TEST("a group that a host cannot change is named, holds up no block, and follows later")
+	{
+		on(2);
+		world->disk_full = true;
+		on(0);
+		CHECK(fails("group add guests 10.77.0.43", 4, "h2*No space"));
+		CHECK(does("block 10.77.0.44") && blocks_now(2, 44) && !reaches(43, 3, 80));
+		world->disk_full = false;
+		CHECK(all_decide(43, 80, true) && in_step());
 	}
 }
 
@@ -483,6 +536,7 @@ int main(void)
 	test_policies();
 	test_forks();
 	test_members();
+	test_blocks();
 	test_damage();
 	test_damaged_sync_db();
 	test_theft();

@@ -106,9 +106,9 @@ static const struct example {
 
 static const char *const without_examples[] = {
 	/* Steps of operations that have examples. */
-	"members-add", "members-del", "members-record", "policy-write", "stage-prepare",
-	"stage-finish", "apply-here", "vport-remove", "migrate-begin", "cluster-log-append",
-	"host-flow-kill",
+	"members-add", "members-del", "change-publish", "policy-publish", "policy-write",
+	"stage-prepare", "stage-finish", "apply-here", "vport-remove", "migrate-begin",
+	"cluster-log-append", "host-flow-kill",
 	/* These deny no packet. */
 	"token-add", "token-revoke", "token-store", "token-drop", "shutdown", "dfwd-exit",
 	/* See test_membership(). */

@@ -857,8 +857,8 @@ static void test_audit(void)
 {
 	TEST("each write has its user in the audit log, on the host that ran it")
 	{
-		CHECK(shows("audit --user ed@ --host h1", "ed@*/* h0 group-add done*vport-set done*"
-							  "quarantine done"));
+		CHECK(shows("audit --user ed@ --host h1", "ed@*/* h0 vport-set done*quarantine done"));
+		CHECK(shows("audit --user ed@ --host h0", "group-add done"));
 		CHECK(shows("audit --user ed@ --host h0", "policy-apply done*flow-kill done"));
 		CHECK(shows("audit --user ed@ --failed --last 999",
 			    "vport-del refused*role editor"));
@@ -921,6 +921,22 @@ static void test_cluster(void)
 		on(2);
 		syncd_start(2);
 		CHECK(settles_on(token, "tim", -EACCES) && logs_in(tokens[VIEWER], "vera") == 0);
+	}
+	TEST("each host saves the tokens, and a revocation holds there even without dfwd")
+	{
+		static const char count[] =
+			"SELECT count(*) FROM tokens WHERE instr(token, 'ulla')";
+
+		on(0);
+		CHECK(until(sees_all) && makes_token("ulla --role viewer", token));
+		on(2);
+		dfwd_end(SIGKILL);
+		CHECK(streq(host_sql("/var/lib/dfw/t/state.db", count), "1"));
+		CHECK(logs_in(token, "ulla") == 0);
+		on(0);
+		CHECK(does("token revoke ulla"));
+		on(2);
+		CHECK(logs_in(token, "ulla") == -EACCES && dfwd_start());
 	}
 	TEST("the tokens that an operator's host has added end with its revocation")
 	{

@@ -255,7 +255,7 @@ static void stop(struct syncd *d)
 	if (cluster->sync) {
 		recovery_stop(d);
 		queries_stop(d);
-		group_changes_stop(d);
+		changes_stop(d);
 		ancestry_stop(d);
 		cluster_log_stop(d);
 		moves_stop(d);

@@ -529,7 +529,6 @@ static void end_pull(struct syncd *d, bool whole)
 	}
 	forget_pull(log);
 	log->pulling = 0;
-	log->awaits = false;
 	log->look_ms = d->loop.now_ms + (whole || again ? 0 : LOOK_MS / 10);
 	loop_wake(&d->loop, log->look_ms);
 }
@@ -672,7 +671,6 @@ static void compare_heads(struct syncd *d)
 	if (log->pulling || !(log->expected || scan.chosen))
 		return;
 	log->pulling = log->expected ?: scan.chosen;
-	log->awaits = log->expected;
 	log->expected = 0;
 	log->named = json_object();
 	sync_host_info(d->cluster.sync, log->pulling, &info);

@@ -34,7 +34,6 @@ struct cluster_log {
 	json_t *named;
 	size_t good_bytes, bad_bytes; /* the size of its lines */
 	uint32_t expected;	      /* the host to ask next, see cluster_log_expect() */
-	bool awaits;		      /* the pull under way is from an expected host */
 	int64_t record_ms, pause_ms;  /* see cluster_log_may_record() */
 	/* Trust */
 	uint64_t trust;	  /* the trust bundle and certificate by which the entries were checked */

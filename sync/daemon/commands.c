@@ -28,6 +28,8 @@ static const char *decisions_error(const struct syncd *d)
 		return generations_error(d);
 	if (d->group_changes.error[0])
 		return d->group_changes.error;
+	if (d->tokens.error[0])
+		return d->tokens.error;
 	if (d->log.error[0])
 		return d->log.error;
 	return NULL;
@@ -171,7 +173,6 @@ typedef int syncd_function(struct syncd *d, struct control_call *call, const jso
 #define CALLER(name)
 #define DFWD	       CALLER
 #define DFWSYNCD(name) syncd_function syncd_##name;
-#define EITHER	       DFWSYNCD
 #include "api/ops/list.h"
 
 /* The function for each of `operations`; NULL: dfwsyncd does not run it. */
@@ -179,7 +180,6 @@ static syncd_function *const functions[] = {
 #define CALLER(name)   NULL,
 #define DFWD	       CALLER
 #define DFWSYNCD(name) syncd_##name,
-#define EITHER	       DFWSYNCD
 #include "api/ops/list.h"
 };
 

@@ -98,7 +98,7 @@ static void turn(void *data)
 	cluster_log_turn(d);
 	ancestry_turn(d);
 	generations_turn(d);
-	group_changes_turn(d);
+	changes_turn(d);
 	saved_registry_turn(d);
 	vport_records_turn(d);
 	remote_turn(d);

@@ -8,6 +8,7 @@
 #include <sys/types.h>
 
 #include "sync/daemon/audit.h"
+#include "sync/daemon/changes.h"
 #include "sync/daemon/cluster.h"
 #include "sync/daemon/datapath.h"
 #include "sync/daemon/disk.h"
@@ -25,6 +26,7 @@
 #include "sync/daemon/saved_registry.h"
 #include "sync/daemon/remote.h"
 #include "sync/daemon/signatures.h"
+#include "sync/daemon/tokens.h"
 #include "sync/daemon/vport_records.h"
 #include "sync/daemon/vports.h"
 
@@ -51,6 +53,8 @@ struct syncd {
 	struct cluster_log log;
 	struct ancestry ancestry;
 	struct group_changes group_changes;
+	struct token_delivery tokens;
+	struct change_waiter *change_waiters;
 	struct queries queries;
 	struct audit_queue audit;
 	struct signatures signatures;

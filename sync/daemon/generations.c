@@ -188,6 +188,7 @@ void generations_start(struct syncd *d)
 			     generation_activated(d, &manifest.active) ? &manifest.active
 								       : &(struct generation){});
 	d->group_changes.repeat = true;
+	d->tokens.saved = 0;
 }
 
 void generations_on_hello(struct syncd *d, const struct dfwd_hello *hello)
@@ -459,7 +460,7 @@ struct apply {
 	struct syncd *d;
 	struct control_call *call;
 	json_t *object;
-	json_t *request;  /* the arguments of policy-write */
+	json_t *request;  /* the arguments of policy-publish */
 	uint32_t checked; /* the generation that dfwd had at its check */
 	enum apply_state {
 		APPLY_CHECKING, /* dfwd of this host looks at it */

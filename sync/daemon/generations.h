@@ -61,10 +61,10 @@ int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const jso
 uint32_t generations_writer(const struct syncd *d);
 /* The operation policy-inherit: a generation from before the cluster enters its cluster log. */
 int syncd_policy_inherit(struct syncd *d, struct control_call *call, const json_t *arguments);
-/* The operation policy-write: its texts become a generation of all hosts. The call is answered when
- * that is active here. An error is logged and returned, and leaves the call unanswered. */
-int syncd_policy_write(struct syncd *d, struct control_call *call, const json_t *arguments);
-/* Like syncd_policy_write(), and fails unless this host is the writer. */
+/* The operation policy-publish: its texts become a generation of all hosts. The call is answered
+ * when that is active here. An error is logged and returned, and leaves the call unanswered. */
+int syncd_policy_publish(struct syncd *d, struct control_call *call, const json_t *arguments);
+/* Like syncd_policy_publish(), and fails unless this host is the writer. */
 int generations_apply(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* The command policy-wait: {"generation", "ms"}; answered when all live hosts have realised it,
  * or the time is over. */

@@ -4,8 +4,11 @@
 #include <time.h>
 
 #include "addr.h"
+#include "api/model/policy_members.h"
 #include "api/ops/group_records.h"
 #include "api/model/group_members.h"
+#include "api/ops/link.h"
+#include "duration.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
@@ -13,161 +16,198 @@
 
 #define ADDED_MEMBERS_MAX 20000 /* in one entry, and in one request to dfwd */
 #define RETRY_MS	  5000
-#define EXPECT_MS	  1000
+#define SKEW_MIN_S	  3 /* a smaller difference of clocks may be the time that a request took */
+
+RECORD_DEFINE(members_entry, MEMBERS_ENTRY_FIELDS);
+
+/* Returns {member: its newest entry} for a group, or NULL. */
+static json_t *logged_members(const struct syncd *d, const char *group)
+{
+	return json_object_get(d->log.set.members, group);
+}
+
+/* Fills the empty list with the members that hold now. `until` is 0 for a permanent one, else 1. */
+static void list_members(const struct syncd *d, const char *group, struct prefix_list *list)
+{
+	json_t *members = logged_members(d, group), *entry;
+	const int64_t now = time(NULL);
+	const char *member;
+
+	json_object_foreach (members, member, entry) {
+		struct group_prefix prefix = {.until = !members_entry_holds(entry, INT64_MAX)};
+
+		if (!members_entry_holds(entry, now) ||
+		    prefix_parse(member, &prefix.address, &prefix.bits) < 0)
+			continue;
+		if (prefix_list_push(list, &prefix) < 0)
+			out_of_memory();
+	}
+	if (prefix_list_sort(list) < 0)
+		out_of_memory();
+}
 
 /* ---- Recording ------------------------------------------------------------------------------- */
 
-/* Appends entries for the keys of `members`. `until` is in seconds since 1970; 0: for good. */
-static int record_members(struct syncd *d, const char *group, json_t *members, bool in,
-			  int64_t until, const char *who)
+/* Appends as many entries as the list needs. A permanent member gets no expiry. */
+static int append_list(struct syncd *d, struct members_entry entry, const struct prefix_list *list,
+		       const char *who)
 {
-	_cleanup_free_ char *text = malloc((size_t)ADDED_MEMBERS_MAX * (PREFIX_TEXT_LEN + 1) + 1);
-	size_t nr = 0, used = 0;
-	const char *member;
-	json_t *value;
+	_cleanup_free_ char *text =
+		must_have(malloc(MIN(list->nr, ADDED_MEMBERS_MAX) * PREFIX_TEXT_LEN + 1));
 	int r = 0;
 
-	if (!text)
-		return fail_errno(-ENOMEM, "group %s", group);
-	json_object_foreach (members, member, value) {
-		used += (size_t)sprintf(text + used, " %.*s", PREFIX_TEXT_LEN, member);
-		nr++;
-		if (nr % ADDED_MEMBERS_MAX && nr < json_object_size(members))
-			continue;
-		if (r == 0)
+	entry.members = text + 1;
+	for (size_t at = 0; at < list->nr && r == 0;) {
+		const json_t *known = logged_members(d, entry.group);
+		const size_t end = MIN(at + ADDED_MEMBERS_MAX, list->nr);
+		size_t used = 0;
+
+		for (; at < end; at++) {
+			char member[PREFIX_TEXT_LEN];
+
+			prefix_format(&list->items[at].address, list->items[at].bits, member);
+			if (!entry.until ||
+			    !members_entry_holds(json_object_get(known, member), INT64_MAX))
+				used += (size_t)sprintf(text + used, " %s", member);
+		}
+		if (used)
 			r = cluster_log_append(d, "members", NULL, who,
-					       json_pack("{s:s, s:b, s:I, s:s}", "group", group,
-							 "in", in, "until", (json_int_t)until,
-							 "members", text + 1));
-		used = 0;
+					       record_encode(members_entry, &entry));
 	}
 	return r;
 }
 
-static int record_members_change(struct syncd *d, struct control_call *call, struct arena *arena,
-				 const struct members_record_arguments *arguments)
+static int append_encoded(struct syncd *d, struct members_entry entry, const json_t *members,
+			  const char *who)
 {
-	const char *group = arguments->change.name, *member;
-	const bool in = arguments->in;
-	const json_int_t seconds = in ? arguments->change.seconds : 0;
-	const json_t *known = json_object_get(d->log.set.members, group);
-	_cleanup_json_ json_t *members = json_object();
 	_cleanup_prefixes_ struct prefix_list list = {};
-	json_t *value;
-	int r = cluster_ready(d);
+	int r = prefix_list_read(&list, members, GROUP_MEMBERS_MAX);
 
-	(void)arena;
 	if (r < 0)
 		return r;
-	/* Such a host changes only its own groups. */
-	if (!signatures_operator(d, d->cluster.host)) {
-		control_result(members_record, call,
-			       &(struct members_record_result){.local = true});
-		return 0;
-	}
-	if (seconds > UINT32_MAX - time(NULL))
-		return fail(-EINVAL, "seconds: the time is too long");
-	r = prefix_list_read(&list, arguments->change.members, GROUP_MEMBERS_MAX);
-	if (r < 0)
-		return r;
-	for (size_t i = 0; i < list.nr; i++) {
-		char text[PREFIX_TEXT_LEN];
-
-		prefix_format(&list.items[i].address, list.items[i].bits, text);
-		/* A permanent member stays permanent. */
-		if (seconds <= 0 || !members_entry_holds(json_object_get(known, text), INT64_MAX))
-			json_object_set_new(members, text, json_true());
-	}
-	r = record_members(d, group, members, in, seconds > 0 ? time(NULL) + seconds : 0,
-			   arguments->who);
-	if (r < 0)
-		return r;
-	if (arguments->applied)
-		json_object_foreach (members, member, value)
-			json_object_del(json_object_get(d->log.set.changed, group), member);
-	control_done(call, NULL);
-	return 0;
+	return append_list(d, entry, &list, who);
 }
-SYNCD_SERVES(members_record, record_members_change);
+
+int group_changes_append(struct syncd *d, const struct group_update *update, const char *who)
+{
+	list_for_each (addition, &update->added) {
+		const struct members_entry entry = {
+			.group = update->group, .in = true, .until = addition->until};
+		const int r = append_encoded(d, entry, addition->members, who);
+
+		if (r < 0)
+			return r;
+	}
+	if (!update->removed)
+		return 0;
+	return append_encoded(d, (struct members_entry){.group = update->group}, update->removed,
+			      who);
+}
 
 static int compare_with_log(struct syncd *d, struct control_call *call, struct arena *arena,
 			    const struct members_compare_arguments *arguments)
 {
-	json_t *known = json_object_get(d->log.set.members, arguments->change.name);
 	_cleanup_prefixes_ struct prefix_list members = {};
-	const int64_t now = time(NULL);
 	struct members_difference result;
-	json_t *entry;
-	const char *member;
 	int r = cluster_ready(d);
 
-	json_object_foreach (known, member, entry) {
-		struct group_prefix prefix = {.until = !members_entry_holds(entry, INT64_MAX)};
-
-		if (r == 0 && members_entry_holds(entry, now) &&
-		    prefix_parse(member, &prefix.address, &prefix.bits) == 0)
-			r = prefix_list_push(&members, &prefix);
-	}
-	if (r == 0)
-		r = prefix_list_sort(&members);
-	if (r == 0)
-		r = members_compare(&members, &arguments->change, arena, &result);
+	if (r < 0)
+		return r;
+	list_members(d, arguments->change.name, &members);
+	r = members_compare(&members, &arguments->change, arena, &result);
 	if (r == 0)
 		control_result(record_compare, call, &result);
 	return r;
 }
 SYNCD_SERVES(record_compare, compare_with_log);
 
-/* ---- Telling dfwd ---------------------------------------------------------------------------- */
+/* ---- dfwd's answers -------------------------------------------------------------------------- */
 
-/* Adds the members of the group that hold to the keys of `into`, and returns that. */
-static json_t *holding_members(const struct syncd *d, const char *group, json_t *into)
+/* Marks the members that hold at `now` as changed, so that dfwd gets them again. */
+static void repeat_group(struct syncd *d, const char *group, int64_t now, bool only_timed)
 {
-	json_t *members = json_object_get(d->log.set.members, group), *entry;
-	const int64_t now = time(NULL);
+	json_t *changed = json_branch(d->log.set.changed, group);
+	json_t *members = logged_members(d, group), *entry;
 	const char *member;
 
-	json_object_foreach (members, member, entry)
-		if (members_entry_holds(entry, now) && !json_object_get(into, member))
-			json_object_set_new(into, member, json_false());
-	return into;
+	json_object_foreach (members, member, entry) {
+		if (only_timed && members_entry_holds(entry, INT64_MAX))
+			continue;
+		if (members_entry_holds(entry, now) && !json_object_get(changed, member))
+			json_object_set_new(changed, member, json_false());
+	}
 }
 
-static void repeat_group(struct syncd *d, const char *group)
+/* Whether this host is the writer, and dfwd has just listed the groups of the cluster's policy. */
+static bool may_remove_groups(struct syncd *d)
 {
-	holding_members(d, group, json_branch(d->log.set.changed, group));
+	struct manifest manifest;
+	uint32_t writer;
+
+	if (!d->group_changes.recounting || d->group_changes.recount)
+		return false;
+	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
+	return writer == d->cluster.host && cluster_log_caught_up(d) &&
+	       digest_equal(&d->generations.flip.object, &manifest.active.objects[0]);
 }
 
-/* Invariant G3. `counts` has the number of members of each group, or null if the policy lacks it,
- * or false if that policy still waits for its confirmation. */
-static void follow_groups(struct syncd *d, json_t *counts)
+/* dfwd gets a group's members once its policy has the group. If the cluster's policy has dropped
+ * the group, the writer removes them from the log (G3). */
+static void follow_group(struct syncd *d, const struct group_outcome *outcome)
 {
 	struct group_changes *changes = &d->group_changes;
-	struct manifest manifest;
+	struct group_delivery *delivery = dict_ensure(&changes->groups, outcome->group, free);
+	const char *error = string_or(outcome->error, outcome->deferred);
+	const bool has_lost_members = changes->recounting && outcome->members == 0;
+	_cleanup_prefixes_ struct prefix_list gone = {};
+
+	if (outcome->presence == GROUP_PRESENT && (delivery->skipped || has_lost_members))
+		repeat_group(d, outcome->group, time(NULL), false);
+	delivery->skipped = outcome->presence != GROUP_PRESENT;
+	snprintf(delivery->error, sizeof(delivery->error), "%s", string_or(error, ""));
+	if (outcome->presence != GROUP_ABSENT || !may_remove_groups(d))
+		return;
+	list_members(d, outcome->group, &gone);
+	append_list(d, (struct members_entry){.group = outcome->group}, &gone, NULL);
+}
+
+/* Returns changes to those that dfwd lacks. */
+static void put_back(struct syncd *d, json_t *taken)
+{
+	json_object_update_recursive(d->log.set.changed, taken);
+}
+
+static void retry_later(struct syncd *d, const char *group, json_t *members, const char *error)
+{
+	struct group_changes *changes = &d->group_changes;
+
+	if (!changes->error[0])
+		log_error("the cluster's blocks and members of groups: %s", error);
+	snprintf(changes->error, sizeof(changes->error), "%s", error);
+	if (!changes->retries) {
+		changes->retries = json_object();
+		changes->retry_ms = d->loop.now_ms + RETRY_MS;
+	}
+	json_object_update(json_branch(changes->retries, group), members);
+}
+
+/* The whole request has failed. `error` is NULL if the link to dfwd has broken. */
+static void request_failed(struct syncd *d, json_t *sent, const char *error)
+{
 	const char *group;
-	uint32_t writer;
-	json_t *count;
+	json_t *members;
 
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	json_object_foreach (counts, group, count) {
-		_cleanup_json_ json_t *gone = NULL;
+	if (!error) {
+		put_back(d, sent);
+		d->group_changes.recount |= d->group_changes.recounting;
+		return;
+	}
+	json_object_foreach (sent, group, members) {
+		struct group_delivery *delivery =
+			dict_ensure(&d->group_changes.groups, group, free);
 
-		if (json_is_integer(count)) {
-			if (json_object_del(changes->left_out, group) == 0 ||
-			    (changes->recounting && json_integer_value(count) == 0))
-				repeat_group(d, group);
-			continue;
-		}
-		changes->left_out = changes->left_out ?: json_object();
-		json_object_set_new(changes->left_out, group, json_true());
-		if (json_is_false(count))
-			continue;
-		if (!changes->recounting || changes->recount || writer != d->cluster.host ||
-		    !cluster_log_caught_up(d) ||
-		    !digest_equal(&d->generations.flip.object, &manifest.active.objects[0]))
-			continue;
-		gone = holding_members(d, group, json_object());
-		record_members(d, group, gone, false, 0, NULL);
+		snprintf(delivery->error, sizeof(delivery->error), "%s", error);
+		retry_later(d, group, members, error);
 	}
 }
 
@@ -176,118 +216,211 @@ static void on_members_changed(void *data, int status, const struct dfwd_reply *
 	struct syncd *d = data;
 	struct group_changes *changes = &d->group_changes;
 	_cleanup_json_ json_t *sent = TAKE_PTR(changes->sent);
-	const char *error = reply ? reply->envelope.error : NULL, *group;
-	json_t *members;
+	const struct change_outcome *result;
 
 	if (!sent || !d->cluster.sync)
 		return;
-	if (status == 0)
-		follow_groups(d, dfwd_result(link_members, reply)->groups);
-	if (error && !changes->error[0])
-		log_error("the cluster's blocks and members of groups: %s", error);
-	snprintf(changes->error, sizeof(changes->error), "%s", error ?: "");
-	if (status == 0)
+	if (status < 0) {
+		request_failed(d, sent, reply ? reply->envelope.error : NULL);
 		return;
-	json_object_foreach (sent, group, members)
-		json_object_update(json_branch(d->log.set.changed, group), members);
-	changes->recount |= changes->recounting;
-	changes->again_ms = d->loop.now_ms + (reply ? RETRY_MS : 0);
+	}
+	result = dfwd_result(link_change, reply);
+	list_for_each (outcome, &result->groups) {
+		const char *error = string_or(outcome->error, result->unsaved);
+
+		follow_group(d, outcome);
+		if (error)
+			retry_later(d, outcome->group, json_object_get(sent, outcome->group),
+				    error);
+	}
+	if (!changes->retries)
+		changes->error[0] = '\0';
 }
 
-/* Returns the time of the entry by its author's clock, in seconds since 1970; 0: unknown. */
-static int64_t decided_at(const json_t *entry)
+int group_changes_progress(const struct syncd *d, const char *group)
 {
-	struct tm tm = {};
+	const struct group_changes *changes = &d->group_changes;
+	const struct group_delivery *delivery = dict_get(&changes->groups, group);
 
-	return strptime(json_text_or(entry, "at", ""), "%Y-%m-%dT%H:%M:%SZ", &tm) ? timegm(&tm) : 0;
+	if (json_object_size(json_object_get(d->log.set.changed, group)) ||
+	    json_object_get(changes->sent, group))
+		return -EINPROGRESS;
+	if (delivery && delivery->skipped)
+		return fail(-EIO, "there is no group \"%s\" in the active policy", group);
+	if (delivery && delivery->error[0])
+		return fail(-EIO, "%s", delivery->error);
+	return 0;
 }
 
-/* Moves up to ADDED_MEMBERS_MAX changes into `sent`, and returns them as dfwd reads them. */
-static json_t *take_changes(struct entries *set, json_t *sent)
+/* ---- Telling dfwd ---------------------------------------------------------------------------- */
+
+void group_changes_correct_skew(struct syncd *d, const struct awaited_change *awaited,
+				int64_t seconds)
 {
-	json_t *request = json_object(), *members, *former;
+	const struct published_change *published = &awaited->published;
+	struct clock_skew *skew = &d->group_changes.skew;
+
+	if (seconds < SKEW_MIN_S || published->author == d->cluster.host)
+		return;
+	if (skew->author != published->author || published->signed_at < skew->since)
+		*skew = (struct clock_skew){published->author, published->signed_at, seconds};
+	repeat_group(d, awaited->group, awaited->now, true);
+}
+
+/* A member that has a later expiry on this host keeps that, unless the cluster has shortened its
+ * own. `previous` is the member's value in entries.changed. */
+static enum expiry_kept expiry_to_keep(const json_t *previous, uint32_t until)
+{
+	if (json_is_true(previous))
+		return KEEP_NONE;
+	return json_integer_value(previous) > until ? KEEP_PERMANENT : KEEP_LATER;
+}
+
+/* Consecutive additions to one group that come from the same entry. */
+struct run {
+	const json_t *entry;
+	const json_t *previous;
+	struct prefix_list members;
+};
+
+/* Moves the members of a run into the update. */
+static void end_run(const struct clock_skew *skew, struct arena *arena, struct run *run,
+		    struct group_update *update)
+{
+	struct member_addition addition = {
+		.until = (uint32_t)json_number(json_object_get(run->entry, "content"), "until"),
+		.decided_at = time_parse_us(json_text(run->entry, "at")) / 1000000,
+	};
+	const bool is_skewed = json_number(run->entry, "host") == skew->author &&
+			       addition.decided_at >= skew->since;
+
+	if (run->members.nr == 0)
+		return;
+	if (prefix_list_sort(&run->members) < 0)
+		out_of_memory();
+	addition.members = encode_prefixes(arena, &run->members);
+	addition.keeps = expiry_to_keep(run->previous, addition.until);
+	if (addition.until && is_skewed)
+		addition.until = (uint32_t)MIN(addition.until + skew->seconds, UINT32_MAX);
+	*list_push(arena, &update->added) = addition;
+	prefix_list_free(&run->members);
+}
+
+/* Returns the update that makes dfwd agree with the log about the `changed` members. */
+static struct group_update make_update(const struct syncd *d, struct arena *arena,
+				       const char *group, json_t *changed)
+{
+	_cleanup_prefixes_ struct prefix_list removed = {};
+	const json_t *logged = logged_members(d, group);
+	struct group_update update = {.group = group};
+	struct run run = {};
+	const char *member;
+	json_t *previous;
+
+	json_object_foreach (changed, member, previous) {
+		const json_t *entry = json_object_get(logged, member);
+		const bool is_added = members_entry_holds(entry, 0);
+		struct group_prefix prefix = {};
+
+		if (prefix_parse(member, &prefix.address, &prefix.bits) < 0)
+			continue;
+		if (is_added && (entry != run.entry || !json_equal(previous, run.previous))) {
+			end_run(&d->group_changes.skew, arena, &run, &update);
+			run.entry = entry;
+			run.previous = previous;
+		}
+		if (prefix_list_push(is_added ? &run.members : &removed, &prefix) < 0)
+			out_of_memory();
+	}
+	end_run(&d->group_changes.skew, arena, &run, &update);
+	if (prefix_list_sort(&removed) < 0)
+		out_of_memory();
+	update.removed = encode_prefixes(arena, &removed);
+	return update;
+}
+
+/* Moves changes of blocks, or those of other groups, into `sent`, and counts them in *nr. */
+static void take_changes(json_t *changed, bool blocks, json_t *sent, size_t *nr)
+{
+	json_t *members, *previous;
 	const char *group, *member;
 	void *next_group, *next;
-	size_t nr = 0;
 
-	json_object_foreach_safe (set->changed, next_group, group, members) {
-		json_object_foreach_safe (members, next, member, former) {
-			const json_t *entry =
-				json_object_get(json_object_get(set->members, group), member);
-			const json_t *content = json_object_get(entry, "content");
+	json_object_foreach_safe (changed, next_group, group, members) {
+		json_t *taken;
 
-			if (nr++ == ADDED_MEMBERS_MAX)
-				return request;
-			json_object_set_new(
-				json_branch(request, group), member,
-				json_is_true(json_object_get(content, "in"))
-					? json_pack("[I, O, I]", json_number(content, "until"),
-						    former, (json_int_t)decided_at(entry))
-					: json_null());
-			json_object_set(json_branch(sent, group), member, former);
+		if (members_are_blocks(group) != blocks)
+			continue;
+		taken = json_branch(sent, group);
+		json_object_foreach_safe (members, next, member, previous) {
+			if (*nr == ADDED_MEMBERS_MAX)
+				return;
+			(*nr)++;
+			json_object_set(taken, member, previous);
 			json_object_del(members, member);
 		}
-		json_object_del(set->changed, group);
+		json_object_del(changed, group);
 	}
-	return request;
 }
 
-/* Invariant G2: a command of another host has changed dfwd, and the cluster log is behind that. */
-static bool awaits_entry(struct syncd *d)
+/* Blocks go first, so that they do not wait behind a long list. */
+static void send_changes(struct syncd *d)
 {
 	struct group_changes *changes = &d->group_changes;
+	_cleanup_json_ json_t *sent = must_have(json_object());
+	_cleanup_arena_ struct arena arena = {};
+	struct state_change change = {};
+	const char *group;
+	json_t *members;
+	size_t nr = 0;
 
-	if (d->log.expected || d->log.awaits) {
-		changes->waited_ms = changes->waited_ms ?: d->loop.now_ms;
-		if (d->loop.now_ms < changes->waited_ms + EXPECT_MS)
-			return true;
-	}
-	changes->waited_ms = 0;
-	return false;
+	take_changes(d->log.set.changed, true, sent, &nr);
+	take_changes(d->log.set.changed, false, sent, &nr);
+	changes->recounting = changes->recount;
+	changes->recount = false;
+	if (changes->recounting)
+		json_object_foreach (d->log.set.members, group, members)
+			json_branch(sent, group);
+	json_object_foreach (sent, group, members)
+		*list_push(&arena, &change.groups) = make_update(d, &arena, group, members);
+	if (dfwd_call(d, link_change, &change, on_members_changed, d) == 0)
+		changes->sent = TAKE_PTR(sent);
+	else
+		request_failed(d, sent, NULL);
 }
 
 void group_changes_turn(struct syncd *d)
 {
 	struct group_changes *changes = &d->group_changes;
 	struct entries *set = &d->log.set;
-	_cleanup_json_ json_t *request = NULL;
 	const char *group;
 	json_t *members;
-	int r;
 
-	if (!d->cluster.sync || changes->sent || !dfwd_connected(d))
+	if (changes->sent || !dfwd_connected(d))
 		return;
 	if (changes->repeat)
 		json_object_foreach (set->members, group, members)
-			repeat_group(d, group);
+			repeat_group(d, group, time(NULL), false);
 	changes->repeat = false;
-	changes->recount &= json_object_size(set->members) > 0;
-	if (!json_object_size(set->changed) && !changes->recount) {
-		cluster_log_mark_applied(d);
+	if (changes->retries && d->loop.now_ms >= changes->retry_ms) {
+		put_back(d, changes->retries);
+		json_decref(TAKE_PTR(changes->retries));
+	}
+	if (!json_object_size(set->members))
+		changes->recount = false;
+	if (json_object_size(set->changed) || changes->recount) {
+		send_changes(d);
 		return;
 	}
-	if (d->loop.now_ms < changes->again_ms || awaits_entry(d))
-		return;
-	changes->sent = json_object();
-	request = take_changes(set, changes->sent);
-	changes->recounting = changes->recount;
-	changes->recount = false;
-	if (changes->recounting)
-		json_object_foreach (set->members, group, members)
-			json_branch(request, group);
-	if (!json_object_size(request)) {
-		json_decref(TAKE_PTR(changes->sent));
+	changes->skew = (struct clock_skew){};
+	if (!changes->retries)
 		cluster_log_mark_applied(d);
-		return;
-	}
-	r = dfwd_call(d, link_members, &(struct member_updates){request}, on_members_changed, d);
-	if (r < 0)
-		on_members_changed(d, r, NULL);
 }
 
 void group_changes_stop(struct syncd *d)
 {
 	json_decref(d->group_changes.sent);
-	json_decref(d->group_changes.left_out);
+	json_decref(d->group_changes.retries);
+	dict_clear(&d->group_changes.groups);
 	d->group_changes = (struct group_changes){};
 }

@@ -79,9 +79,7 @@ static int run_for_host(struct control_call *call)
 	const struct operation *operation = call->operation;
 	struct syncd *d = call->daemon;
 
-	if (operation == OPERATION(members_add) || operation == OPERATION(members_del))
-		cluster_log_expect(d, peer_request_sender(call->sender));
-	if (operation->runner == IN_DFWSYNCD || operation->runner == IN_EITHER)
+	if (operation->runner == IN_DFWSYNCD)
 		return syncd_run_here(call);
 	pass_to_dfwd(d, call);
 	return 0;

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the API's tokens in the cluster log, and answers which of them this host knows. */
+/* Keeps the API's tokens in the cluster log, hands them to dfwd, and answers which hold. */
 #include <errno.h>
 
+#include "api/ops/link.h"
 #include "api/ops/tokens.h"
+#include "hash.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
@@ -12,6 +14,7 @@
 /* After its start, a host accepts no login until it has caught up with another host, or for this
  * time (T2). It is longer than other hosts take to find a host that was dead. */
 #define INFORMED_MS 20000
+#define RETRY_MS    5000
 
 /* Returns all tokens, or only the one with the id `only`. */
 static struct stored_token_map recorded_tokens(const struct syncd *d, struct arena *arena,
@@ -48,44 +51,111 @@ size_t tokens_count_void(const struct syncd *d)
 	return nr;
 }
 
-/* Adds a token, and removes those that are expired or void. */
-static int store_token(struct syncd *d, struct control_call *call, struct arena *arena,
-		       const struct token_store_arguments *arguments)
+/* ---- Appending ------------------------------------------------------------------------------- */
+
+/* Removes the tokens that are expired or void, and checks that `nr` new ones fit. */
+static int make_room(struct syncd *d, size_t nr)
 {
-	const struct stored_token_map tokens = recorded_tokens(d, arena, NULL);
-	size_t kept = 0;
-	int r;
+	_cleanup_arena_ struct arena arena = {};
+	const struct stored_token_map tokens = recorded_tokens(d, &arena, NULL);
 
 	list_for_each (entry, &tokens) {
+		int r;
+
 		if (token_state(&entry->value) == TOKEN_VALID) {
-			kept++;
+			nr++;
 			continue;
 		}
 		r = cluster_log_append(d, TOKEN_KIND, entry->key, NULL, NULL);
 		if (r < 0)
 			return r;
 	}
-	if (kept >= TOKENS_MAX)
+	if (nr > TOKENS_MAX)
 		return fail(-EINVAL, TOKENS_FULL_TEXT);
-	r = cluster_log_append(d, TOKEN_KIND, arguments->id, arguments->token.added_by,
-			       record_encode(stored_token, &arguments->token));
-	if (r == 0)
-		control_done(call, NULL);
-	return r;
+	return 0;
 }
-SYNCD_SERVES(token_store, store_token);
 
-static int drop_token(struct syncd *d, struct control_call *call, struct arena *arena,
-		      const struct token_drop_arguments *arguments)
+int tokens_append(struct syncd *d, const struct token_update *update, const char *who)
 {
-	int r = cluster_log_append(d, TOKEN_KIND, arguments->id, arguments->who, NULL);
+	int r = 0;
 
-	(void)arena;
-	if (r == 0)
-		control_done(call, NULL);
-	return r;
+	list_for_each (id, &update->revoked) {
+		r = cluster_log_append(d, TOKEN_KIND, *id, who, NULL);
+		if (r < 0)
+			return r;
+	}
+	if (update->added.nr)
+		r = make_room(d, update->added.nr);
+	if (r < 0)
+		return r;
+	list_for_each (entry, &update->added) {
+		r = cluster_log_append(d, TOKEN_KIND, entry->key, entry->value.added_by,
+				       record_encode(stored_token, &entry->value));
+		if (r < 0)
+			return r;
+	}
+	return 0;
 }
-SYNCD_SERVES(token_drop, drop_token);
+
+/* ---- Telling dfwd ---------------------------------------------------------------------------- */
+
+static uint64_t hash_tokens(const struct syncd *d)
+{
+	const json_t *entry;
+	uint64_t hash = 0;
+	const char *id;
+
+	json_object_foreach ((json_t *)cluster_log_records(d, TOKEN_KIND), id, entry)
+		hash = hash_bytes(hash, json_text(entry, "name"), ENTRY_NAME_LEN);
+	return hash | 1;
+}
+
+static void on_tokens_saved(void *data, int status, const struct dfwd_reply *reply)
+{
+	struct syncd *d = data;
+	struct token_delivery *delivery = &d->tokens;
+
+	delivery->saved = status == 0 ? delivery->sent : 0;
+	delivery->sent = 0;
+	snprintf(delivery->error, sizeof(delivery->error), "%s",
+		 status < 0 && reply ? reply->envelope.error : "");
+	if (delivery->error[0])
+		delivery->retry_ms = d->loop.now_ms + RETRY_MS;
+}
+
+void tokens_turn(struct syncd *d)
+{
+	struct token_delivery *delivery = &d->tokens;
+	struct token_update update = {.replaces = true};
+	const struct state_change change = {.tokens = &update};
+	_cleanup_arena_ struct arena arena = {};
+
+	if (!delivery->logged || delivery->hashed_at != d->log.set.record_changes)
+		delivery->logged = hash_tokens(d);
+	delivery->hashed_at = d->log.set.record_changes;
+	if (delivery->saved == delivery->logged || delivery->sent)
+		return;
+	if (!dfwd_connected(d) || d->loop.now_ms < delivery->retry_ms)
+		return;
+	update.added = recorded_tokens(d, &arena, NULL);
+	list_for_each (entry, &update.added) {
+		entry->value.of_cluster = true;
+		entry->value.is_void = false;
+	}
+	if (dfwd_call(d, link_change, &change, on_tokens_saved, d) == 0)
+		delivery->sent = delivery->logged;
+}
+
+int tokens_progress(const struct syncd *d)
+{
+	if (d->tokens.saved == d->tokens.logged)
+		return 0;
+	if (d->tokens.error[0] && !d->tokens.sent)
+		return fail(-EIO, "%s", d->tokens.error);
+	return -EINPROGRESS;
+}
+
+/* ---- token-check ----------------------------------------------------------------------------- */
 
 /* A backup may have tokens that were revoked long ago, so a restored host has no timeout. */
 static bool knows_revocations(const struct syncd *d)
@@ -98,15 +168,22 @@ static bool knows_revocations(const struct syncd *d)
 static int report_tokens(struct syncd *d, struct control_call *call, struct arena *arena,
 			 const struct token_query *query)
 {
-	struct host_tokens known;
+	struct string_list ids = {};
+	struct logged_tokens logged = {.ids = &ids};
+	struct stored_token_map tokens;
 	int r = cluster_ready(d);
 
 	if (r < 0)
 		return r;
-	known.tokens = recorded_tokens(d, arena, query->id);
-	known.is_operator = signatures_operator(d, d->cluster.host);
-	known.informed = knows_revocations(d);
-	control_result(token_records, call, &known);
+	tokens = recorded_tokens(d, arena, query->id);
+	list_for_each (entry, &tokens) {
+		*list_push(arena, &ids) = entry->key;
+		if (entry->value.is_void)
+			*list_push(arena, &logged.void_ids) = entry->key;
+	}
+	logged.plain_host = !signatures_operator(d, d->cluster.host);
+	logged.uninformed = !knows_revocations(d);
+	control_result(token_check, call, &logged);
 	return 0;
 }
-SYNCD_SERVES(token_records, report_tokens);
+SYNCD_SERVES(token_check, report_tokens);

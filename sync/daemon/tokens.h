@@ -2,17 +2,28 @@
 #ifndef SYNC_DAEMON_TOKENS_H
 #define SYNC_DAEMON_TOKENS_H
 
-#include <jansson.h>
+/* The API's tokens in the cluster log. See "Tokens" in docs/sync-design.md. */
 
-struct control_call;
+#include "api/model/tokens.h"
+
 struct syncd;
 
-/* The operations of these names: users' tokens in the cluster log. See T1-T3 in
- * docs/sync-design.md. */
-int syncd_token_store(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_token_drop(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_token_records(struct syncd *d, struct control_call *call, const json_t *arguments);
+/* dfwd gets all tokens whenever one changes. A set of tokens is known by a hash, which is not 0. */
+struct token_delivery {
+	uint64_t logged;    /* the set in the log ... */
+	uint64_t hashed_at; /* ... when the log's count of record changes had this value */
+	uint64_t sent;	    /* the set that dfwd has not answered yet, or 0 */
+	uint64_t saved;	    /* the set that dfwd has; 0: unknown */
+	int64_t retry_ms;
+	char error[160]; /* why dfwd has not saved them; "": it has */
+};
 
+/* Appends the update to the log. `who` may be NULL. Returns 0 or fail(). */
+int tokens_append(struct syncd *d, const struct token_update *update, const char *who);
+/* Once in each turn of the loop. */
+void tokens_turn(struct syncd *d);
+/* Returns 0 if dfwd has the log's tokens, -EINPROGRESS, or fail(). */
+int tokens_progress(const struct syncd *d);
 /* Counts the tokens that would still be valid if their host had not been revoked. */
 size_t tokens_count_void(const struct syncd *d);
 

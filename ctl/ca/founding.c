@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Signs a lone host's policies, group members and tokens into the cluster that it founds. */
+#include <errno.h>
+#include <unistd.h>
+
+#include "api/control/audit_log.h"
+#include "api/control/request.h"
+#include "api/ops/revisions.h"
+#include "api/ops/instance.h"
+#include "api/ops/tokens.h"
+#include "api/store/members.h"
+#include "api/store/policies.h"
+#include "cluster_folder.h"
+#include "ctl/cli/client.h"
+#include "json.h"
+#include "log.h"
+#include "founding.h"
+
+/* ---- Reading --------------------------------------------------------------------------------- */
+
+static int read_policy(const char *instance, struct arena *arena, json_t **policy)
+{
+	_cleanup_json_ json_t *base = NULL;
+	int r = revisions_base(instance, &base);
+
+	if (r < 0 || !bundle_generation(base))
+		return r;
+	if (bundle_unconfirmed(base))
+		return fail(-EINVAL, "it waits for `dfwctl policy confirm`");
+	if (daemon_running(instance, DFWD) <= 0)
+		return fail(-ENOTCONN, "dfwd does not run");
+	*policy = (json_t *)bundle_meant(arena_take_json(arena, TAKE_PTR(base)));
+	return 0;
+}
+
+static int compare_expiry(const void *a, const void *b)
+{
+	const struct group_prefix *left = a, *right = b;
+
+	return COMPARE(left->until, right->until);
+}
+
+/* Returns the update that adds all members of a group, whose list it reorders. */
+static struct group_update adding_all(struct arena *arena, struct member_group *group)
+{
+	struct group_update update = {.group = arena_strdup(arena, group->name)};
+	struct prefix_list *list = &group->list;
+
+	list_sort(list, compare_expiry);
+	for (size_t at = 0; at < list->nr;) {
+		struct prefix_list same = {.items = &list->items[at]};
+		struct member_addition *addition = list_push(arena, &update.added);
+
+		addition->until = same.items[0].until;
+		for (; at < list->nr && list->items[at].until == addition->until; at++)
+			same.nr++;
+		addition->members = encode_prefixes(arena, &same);
+	}
+	return update;
+}
+
+static int read_records(const char *instance, struct arena *arena, struct founding_records *records)
+{
+	_cleanup_(members_close) struct group_members members = {};
+	struct state_change *change = &records->change;
+	struct host_tokens known;
+	int r = read_policy(instance, arena, &records->policy);
+
+	if (r == 0)
+		r = saved_members_of(instance, &members);
+	if (r == 0)
+		r = tokens_read(instance, NULL, arena, &known);
+	if (r < 0)
+		return r;
+	for (size_t i = 0; i < members.nr_groups; i++)
+		*list_push(arena, &change->groups) = adding_all(arena, &members.groups[i]);
+	if (known.tokens.nr) {
+		change->tokens = arena_new(arena, struct token_update, 1);
+		change->tokens->added = known.tokens;
+	}
+	if ((records->policy || change->tokens) && daemon_running(instance, DFWSYNCD) <= 0)
+		return fail(-ENOTCONN, "dfwsyncd does not run: " START_SYNCD);
+	return 0;
+}
+
+enum exit_status founding_read(const struct invocation *call, struct arena *arena,
+			       struct founding_records *records)
+{
+	int r = 0;
+
+	*records = (struct founding_records){.change.who = audit_user()};
+	log_set_level(LOG_CRIT); /* fail() would print */
+	if (instance_exists(call->instance))
+		r = read_records(call->instance, arena, records);
+	log_set_level(LOG_INFO);
+	if (r == 0)
+		return EXIT_DONE;
+	return complain_failure(
+		"the cluster cannot take this host's %s along: %s; nothing was changed",
+		!records->policy && records->change.tokens ? "tokens" : "policy", failure_text(r));
+}
+
+/* ---- Signing --------------------------------------------------------------------------------- */
+
+/* dfwsyncd joins only after dfwd has reported to it. */
+static void await_cluster(const struct invocation *call)
+{
+	for (int tries = 0; tries < 50; tries++) {
+		_cleanup_json_ json_t *reply = NULL;
+
+		dfw_call(&(struct dfw_context){.instance = call->instance}, "cluster-certificates",
+			 NULL, &reply);
+		if (json_object_get(reply, "result"))
+			return;
+		usleep(100000);
+	}
+}
+
+/* Runs an operation whose result is of no use. */
+static enum exit_status call_for_effect(const struct invocation *call, const char *name,
+					json_t *arguments)
+{
+	_cleanup_json_ json_t *result = NULL;
+
+	return call_operation(call, name, arguments, &result);
+}
+
+static enum exit_status sign_earlier_generations(const struct invocation *call, json_int_t first)
+{
+	enum exit_status status = EXIT_DONE;
+	_cleanup_db_ struct db *db = NULL;
+
+	if (state_db_read(call->instance, &db) < 0)
+		return EXIT_FAILED;
+	for (json_int_t at = first - 1;
+	     status == EXIT_DONE && at > 0 && at > first - POLICY_REVISIONS_KEPT; at--) {
+		_cleanup_json_ json_t *bundle = NULL;
+
+		if (saved_policy_read(db, (uint32_t)at, &bundle) == 0)
+			status = call_for_effect(
+				call, "policy-inherit",
+				json_pack("{s:I, s:O}", "generation", at, "bundle", bundle));
+	}
+	return status;
+}
+
+static enum exit_status sign_policy(const struct invocation *call, const json_t *policy,
+				    json_int_t *generation)
+{
+	_cleanup_json_ json_t *result = NULL;
+	enum exit_status status;
+
+	status = call_operation(call, "policy-apply",
+				json_pack("{s:O, s:O, s:b, s:s}", "main",
+					  json_object_get(policy, "main"), "files",
+					  json_object_get(policy, "files"), "force", true,
+					  "comment", "taken into the cluster"),
+				&result);
+	if (status != EXIT_DONE) {
+		complain("the cluster is made, but has no policy: run `dfwctl policy apply`");
+		return status;
+	}
+	*generation = json_number(result, "generation");
+	if (sign_earlier_generations(call, *generation) == EXIT_DONE)
+		return status;
+	complain("other hosts may lack this host's earlier generations");
+	return EXIT_FAILED;
+}
+
+enum exit_status founding_sign(const struct invocation *call,
+			       const struct founding_records *records, json_int_t *generation)
+{
+	const struct state_change *change = &records->change;
+	const bool has_change = change->groups.nr || change->tokens;
+	enum exit_status status = EXIT_DONE;
+
+	if (!records->policy && !change->tokens)
+		return EXIT_DONE;
+	await_cluster(call);
+	if (has_change)
+		status = call_for_effect(call, "change-publish",
+					 record_encode(state_change, change));
+	if (status != EXIT_DONE)
+		complain(
+			"the cluster lacks this host's blocks, members and tokens: add them again");
+	if (change->tokens)
+		call_for_effect(
+			call, "change-await",
+			record_encode(awaited_change, &(struct awaited_change){.tokens = true}));
+	if (records->policy && sign_policy(call, records->policy, generation) != EXIT_DONE)
+		return EXIT_FAILED;
+	return status;
+}
