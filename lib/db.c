@@ -680,6 +680,37 @@ static const char *name_for_reader(struct arena *arena, const char *path)
 	return path;
 }
 
+static int open_existing_first(const char *path, int flags, int mode)
+{
+	if ((flags & O_CREAT) && !(flags & O_EXCL)) {
+		const int fd = open64(path, flags & ~O_CREAT, 0);
+
+		if (fd >= 0 || errno != ENOENT)
+			return fd;
+	}
+	return open64(path, flags, mode);
+}
+
+static int chown_if_different(int fd, uid_t user, gid_t group)
+{
+	struct stat64 file;
+
+	if (fstat64(fd, &file) == 0 && file.st_uid == user && file.st_gid == group)
+		return 0;
+	return fchown(fd, user, group);
+}
+
+/* Even for a reader, SQLite opens the write-ahead log with O_CREAT, and as root sets its owner.
+ * Both wait for a frozen or stalled file system, so they are skipped where they would change
+ * nothing. */
+static void avoid_needless_writes(void)
+{
+	sqlite3_vfs *vfs = must_have(sqlite3_vfs_find("unix"));
+
+	vfs->xSetSystemCall(vfs, "open", (sqlite3_syscall_ptr)open_existing_first);
+	vfs->xSetSystemCall(vfs, "fchown", (sqlite3_syscall_ptr)chown_if_different);
+}
+
 int db_open_readonly(const char *path, const struct db_format *format, struct db **opened)
 {
 	_cleanup_db_ struct db *db = new_handle(path, format);
@@ -688,6 +719,7 @@ int db_open_readonly(const char *path, const struct db_format *format, struct db
 
 	if (r < 0)
 		return r;
+	avoid_needless_writes();
 	r = connect_to(db, name_for_reader(&arena, path), SQLITE_OPEN_READONLY | SQLITE_OPEN_URI);
 	if (r < 0)
 		return r;

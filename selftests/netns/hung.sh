@@ -45,6 +45,9 @@ recovers() { until_true 60 is_recorded && until_true 60 ctl status --drift && re
 
 stalled() { try && freeze && reverts && thaw && recovers; }
 it "dfwd reverts on a stalled disk, and records that later" stalled
+has_read() { grep -q "tcp 7000" "$TMP/reader"; }
+readable() { freeze && background reader ctl policy show && until_true 60 has_read && thaw; }
+it "the saved policy can be read from a stalled disk" readable
 stopped() { try && kill -STOP "$DFWD_PID" && reverts && recovers; }
 it "a dfwd that was stopped by a signal reverts" stopped
 get_stuck() { freeze && background writer ctl vport set vm1 --tag "stuck=$SECONDS"; }
