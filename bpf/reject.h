@@ -136,8 +136,41 @@ DFW_STEP int reject_tunnel_checksum(context_t *ctx, const struct packet *p)
 				   sizeof(field), 0);
 }
 
-/* Like reject_write, for a frame with has_inner_checksum. The kernel can neither resize such a
- * frame nor cancel its offloads, so the ICMP error keeps the frame's length. It quotes the IP
+/* BPF_F_ADJ_ROOM_DECAP_*, which the headers of older kernels lack. */
+enum decap_flag {
+	DECAP_GRE = 1 << 9,
+	DECAP_UDP = 1 << 10,
+	DECAP_IP_IN_IP4 = 1 << 11,
+	DECAP_IP_IN_IP6 = 1 << 12,
+};
+
+/* Cuts a tunnel's GSO frame down to one short packet with the same headers. The kernel resizes it
+ * only after a decapsulation, so room for outer headers is added and removed again. Returns
+ * 0, or a negative number on failure, as on a kernel without enum decap_flag. */
+DFW_STEP int cancel_tunnel_gso(context_t *ctx, const struct packet *p)
+{
+	__u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO;
+	const __s32 header_bytes = sizeof(struct ip6) + sizeof(struct udp);
+
+	if (!p)
+		return -1;
+	if (p->key.protocol == PROTOCOL_UDP)
+		flags |= DECAP_UDP;
+	else if (p->key.protocol == PROTOCOL_GRE)
+		flags |= DECAP_GRE;
+	else if (p->flags & PACKET_V6)
+		flags |= DECAP_IP_IN_IP6;
+	else
+		flags |= DECAP_IP_IN_IP4;
+	if (bpf_skb_adjust_room(ctx, header_bytes, BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO) <
+		    0 ||
+	    bpf_skb_adjust_room(ctx, -header_bytes, BPF_ADJ_ROOM_MAC, flags) < 0)
+		return -1;
+	return bpf_skb_change_tail(ctx, REJECT_QUOTE_BYTES, 0);
+}
+
+/* Like reject_write, for a frame with has_inner_checksum and no GSO. The kernel can neither resize
+ * it nor cancel its offload, so the ICMP error keeps the frame's length. It quotes the IP
  * header and 8 bytes, and the rest of the frame stays as it is. reject_tunnel_checksum follows. */
 DFW_STEP int reject_tunnel_write(context_t *ctx, struct packet *p)
 {
@@ -150,7 +183,7 @@ DFW_STEP int reject_tunnel_write(context_t *ctx, struct packet *p)
 	__u32 ip_bytes = sizeof(struct ip4), error_bytes;
 	__u8 protocol = PROTOCOL_ICMP;
 
-	if (!p || context_is_gso(ctx))
+	if (!p)
 		return -1;
 	if (p->flags & PACKET_V6) {
 		error.icmp = (struct icmp){.type = 1, .code = 1};
@@ -257,8 +290,11 @@ static __always_inline bool reject_answer(context_t *ctx, struct packet *p)
 {
 	if (packets_nest() && reject_allocate(ctx, p) != 0)
 		return false;
-	if (has_inner_checksum(ctx, p))
+	if (has_inner_checksum(ctx, p)) {
+		if (context_is_gso(ctx) && cancel_tunnel_gso(ctx, p) != 0)
+			return false;
 		return reject_tunnel_write(ctx, p) == 0 && reject_tunnel_checksum(ctx, p) == 0;
+	}
 	return (p->key.protocol == PROTOCOL_UDP && p->named_port ? refusal_write(ctx, p)
 								 : reject_write(ctx, p)) == 0;
 }

@@ -222,6 +222,9 @@ static inline long bpf_skb_change_tail(context_t *ctx, __u32 bytes, __u64 flags)
 	return 0;
 }
 
+/* As on a kernel that cannot cancel the segmentation of a tunnel. */
+#define bpf_skb_adjust_room(ctx, bytes, mode, flags) ((void)(bytes), (void)(flags), -22)
+
 static inline bool context_for_others(context_t *ctx __attribute__((unused)))
 {
 	return false;

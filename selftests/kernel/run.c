@@ -154,6 +154,7 @@ static uint64_t call(int32_t helper, const uint64_t r[5])
 		return (uint64_t)frame_move_head((int32_t)r[1]);
 	case BPF_FUNC_xdp_get_buff_len:
 		return current->bytes;
+	case BPF_FUNC_skb_adjust_room:
 	case BPF_FUNC_skb_vlan_push:
 	case BPF_FUNC_skb_vlan_pop:
 		return (uint64_t)-EOPNOTSUPP;

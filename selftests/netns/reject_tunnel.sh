@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# `reject` answers a VXLAN packet whose inner checksum is offloaded.
+# `reject` answers a VXLAN packet whose inner checksum or segmentation is offloaded.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -29,9 +29,23 @@ is_answered() {
     knocks_at "${VM[1]}" "10.78.$1.2" 7000
     (($(counter "$2") > before)) || because "no ICMP error: $(ctl stats vm1)"
 }
+# gso_is_answered N COUNTER: the tunnel sends one GSO frame, and nothing else
+gso_is_answered() {
+    local before
+    before=$(counter "$2")
+    has_grown() { (($(counter "$1") > before)); }
+    in_vm 1 "$BUILD/selftests/offloads" "10.78.$1.2" && until_true 30 has_grown "$2" ||
+        because "no ICMP error: $(ctl stats vm1)"
+}
 for offload in on off; do
     in_host ethtool -K tap1 tx $offload >/dev/null
     in_vm 1 ethtool -K eth0 rx $offload >/dev/null
     it "IPv4, with offload $offload on the way back" is_answered 4 IcmpInDestUnreachs
     it "IPv6, with offload $offload on the way back" is_answered 6 Icmp6InDestUnreachs
+    if grep -qs BPF_F_ADJ_ROOM_DECAP_L4_UDP /sys/kernel/btf/vmlinux; then
+        it "...a GSO frame in IPv4" gso_is_answered 4 IcmpInDestUnreachs
+        it "...a GSO frame in IPv6" gso_is_answered 6 Icmp6InDestUnreachs
+    else
+        skip "...a GSO frame" "this kernel cannot cancel a tunnel's segmentation"
+    fi
 done
