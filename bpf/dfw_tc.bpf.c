@@ -462,7 +462,7 @@ DFW_STEP int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_v
 	    association_join(p))
 		return decide_step(DECIDE_AGAIN, result);
 	if ((result > STEP_PASS || p->flags & PACKET_QUIET) && packet_answers_syn(p) &&
-	    !(p->flags & PACKET_HALF_OPEN) && flow_give_way(p))
+	    !(p->flags & PACKET_HALF_OPEN) && !repeats_handshake(p) && flow_give_way(p))
 		return decide_step(DECIDE_AGAIN, result);
 	if (unlikely(result == TRACK_FULL))
 		return decide_step(reclaim(p) ? DECIDE_AGAIN : DECIDE_OVER, DFW_REASON_FLOW_LIMIT);
@@ -493,15 +493,17 @@ DFW_STEP int decide_after_flow(context_t *ctx, struct packet *p,
 		if (p->tcp_flags & TCP_RST && challenge_answered(p, config))
 			return DFW_REASON_SYN_PROVEN;
 		result = begin_new(ctx, p, config);
-		if (unlikely(result == DFW_REASON_TCP_NO_FLOW))
-			p->resets = lost_flow_needs_reset(p, config);
 	} else if (p->flags & PACKET_QUIET && packet_is_syn(p) && !(p->flags & PACKET_HALF_OPEN)) {
 		begin_upgrading(ctx, p, config);
 	}
 	if (result < 0)
 		return DFW_REASON_FLOW_BUSY;
-	if (likely(result != STEP_PASS || needs_only_tracking(p)))
+	if (result != STEP_PASS) {
+		p->resets = lost_flow_needs_reset(p, config, result);
 		return result;
+	}
+	if (likely(needs_only_tracking(p)))
+		return STEP_PASS;
 	if (p->key.protocol == PROTOCOL_SCTP && association_reported(p)) {
 		association_note(p, p->sctp.tag, p->direction);
 		association_note(p, p->sctp.init_tag, !p->direction);

@@ -6,14 +6,15 @@
 #include "track.h"
 
 /*
- * A TCP connection can outlive its flow: the flow times out or is killed, or the address fails over
- * to another VM. Its segments then drop, and their sender would retransmit for many minutes. A RST
- * ends that wait (RFC 9293 3.10.7.1).
+ * A TCP connection can outlive its flow: the flow times out or is killed, a delayed SYN replaces
+ * it, or the address fails over to another VM. Its segments then drop, and their sender would
+ * retransmit for many minutes. A RST ends that wait (RFC 9293 3.10.7.1).
  *
  * Invariants:
  *   - The segment itself never passes, and creates no flow.
  *   - Only a retransmission is answered. A single probe of an ACK scan or a stray late segment gets
  *     no answer, and a flow that is on its way from another host has time to arrive.
+ *   - A segment on the ports of an open connection gets no answer, whatever its numbers.
  *   - A connection that the rules would drop gets no answer.
  *   - A vport records at most `reject-per-second` segments a second, so a flood at one vport does
  *     not displace the records of the others. The RSTs count towards that limit of `reject`.
@@ -76,14 +77,35 @@ DFW_STEP bool segment_is_retransmitted(const struct packet *p,
 	return false;
 }
 
-/* Does the sender of a segment that drops for lack of a flow get a RST? The initiator is unknown.
- * It may be the sender, or else the receiver if that has the higher port, as clients do. */
+/* Has the connection of a segment that drops for `reason` no flow? A flow on the same ports that
+ * has not opened yet, or has ended, belongs to another connection if the segment does not fit
+ * it. */
+DFW_STEP bool flow_is_lost(struct packet *p, int reason)
+{
+	const struct dfw_flow_entry *entry;
+
+	if (reason == DFW_REASON_TCP_NO_FLOW)
+		return true;
+	if (!p || (reason != DFW_REASON_TCP_WINDOW && reason != DFW_REASON_TCP_ACK &&
+		   reason != DFW_REASON_TCP_STATE))
+		return false;
+	entry = flow_search(p->slot, &p->key, p->hash, p->flags & PACKET_HALF_OPEN);
+	if (!entry)
+		return false;
+	return entry->flow.state == DFW_FLOW_TCP_SYN_SENT ||
+	       entry->flow.state == DFW_FLOW_TCP_SYN_RECEIVED || flow_is_over(&entry->flow);
+}
+
+/* Does the sender of a segment that drops for `reason` get a RST? The initiator is unknown. It may
+ * be the sender, or else the receiver if that has the higher port, as clients do. */
 static __always_inline bool lost_flow_needs_reset(struct packet *p,
-						  const struct dfw_vport_config *config)
+						  const struct dfw_vport_config *config, int reason)
 {
 	bool answered;
 
-	if (p->tcp_flags & (TCP_SYN | TCP_RST) || dfw_vport_monitors(config, p->now_ns))
+	if (p->key.protocol != PROTOCOL_TCP || p->tcp_flags & (TCP_SYN | TCP_RST))
+		return false;
+	if (!flow_is_lost(p, reason) || dfw_vport_monitors(config, p->now_ns))
 		return false;
 	answered = rules_answer_syn(p, config, p->direction);
 	if (!answered && p->destination_port > p->source_port)

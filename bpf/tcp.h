@@ -185,13 +185,25 @@ static __always_inline bool tcp_answers_syn_again(const struct dfw_flow *flow,
 	       segment->ack == flow->legs[DFW_REPLY].ack;
 }
 
-/* Is the RST in its receiver's window, as far as the firewall can see? */
+/* Has the connection ended, or may the end `from` have tried to open a new one in its place? */
+static __always_inline bool tcp_is_abandoned(const struct dfw_flow *flow, __u32 from)
+{
+	if (flow->state == DFW_FLOW_TCP_CLOSED || flow->state == DFW_FLOW_TCP_TIME_WAIT)
+		return true;
+	return from == DFW_ORIG && flow->leg_flags[DFW_ORIG] & DFW_LEG_SYN_REPEATED;
+}
+
+/* Is the RST in its receiver's window, as far as the firewall can see? The window of an abandoned
+ * connection may have moved back: a delayed copy of the handshake's ACK creates the server's socket
+ * anew from its SYN cookie, and only a RST with that old number removes it. */
 static __always_inline bool tcp_reset_in_window(const struct dfw_flow *flow,
 						const struct tcp_segment *segment, __u32 from)
 {
 	const struct dfw_leg *s = &flow->legs[from & 1], *r = &flow->legs[!from];
 	__u32 lowest = r->ack + !(flow->leg_flags[from & 1] & DFW_LEG_SYN_ACKED);
 
+	if (tcp_is_abandoned(flow, from))
+		lowest -= TCP_MIN_ACK_LAG;
 	return !seq_before(segment->seq, lowest) &&
 	       seq_before(segment->seq, s->max_end + tcp_ahead(segment));
 }
@@ -292,6 +304,9 @@ static __always_inline int tcp_syn(struct dfw_flow *flow, const struct tcp_segme
 		if (from == DFW_ORIG)
 			flow->leg_flags[DFW_ORIG] |= DFW_LEG_SYN_REPEATED;
 		return TCP_PASS;
+	default:
+		if (from == DFW_ORIG)
+			flow->leg_flags[DFW_ORIG] |= DFW_LEG_SYN_REPEATED;
 	}
 	/* The initiator may have lost its state. It gets a challenge ACK, answers with an exact
 	 * RST, and its next SYN restarts the flow (RFC 5961 4). If both ends have lost their state,
@@ -530,6 +545,7 @@ static __always_inline int tcp_after_reset(struct dfw_flow *flow, const struct t
 	if (verdict != TCP_PASS) {
 		r->end = frozen_end;
 	} else if (r->end != frozen_end) {
+		flow->leg_flags[DFW_ORIG] &= ~DFW_LEG_OUTLIVED_RST;
 		tcp_advance(flow, segment, from, end);
 		flow->state = tcp_state(flow);
 	} else if (seq_after(end, s->end)) {
@@ -539,7 +555,7 @@ static __always_inline int tcp_after_reset(struct dfw_flow *flow, const struct t
 }
 
 /* Tracks a segment with valid flags from the end `from` (enum dfw_leg_index). Returns enum
- * tcp_verdict. Changes the flow only for TCP_PASS, or to note a challenge ACK. */
+ * tcp_verdict. Changes the flow only for TCP_PASS, or to note a SYN or a challenge ACK. */
 static __always_inline int tcp_track(struct dfw_flow *flow, const struct tcp_segment *segment,
 				     __u32 from)
 {

@@ -518,8 +518,30 @@ DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config)
  * come from the SYN's receiver and repeat the SYN's number, so blind SYNs cannot end a flow.
  */
 
-/* Handles such an answer that does not fit the live flow of p->key. If it fits the half-open flow,
- * the live flow ends. Returns true if the caller must look the key up again. */
+#define TCP_MSL_CS 12000 /* the maximum segment lifetime, RFC 9293 3.4.2 */
+
+/* Is the packet a delayed copy of the live flow's own SYN,ACK? Together with a copy of the SYN it
+ * looks like a new handshake. A flow does not keep its initial sequence numbers, but they lie no
+ * further back than the bytes that it has counted, and a window of data that were lost before
+ * it. */
+DFW_STEP bool repeats_handshake(struct packet *p)
+{
+	const struct dfw_flow_entry *entry;
+	const struct dfw_leg *orig, *reply;
+
+	if (!p || !(p->tcp_flags & TCP_SYN))
+		return false;
+	entry = flow_search(p->slot, &p->key, p->hash, false);
+	if (!entry || (__s32)flow_age_cs(&entry->flow, p->now_ns) > TCP_MSL_CS)
+		return false;
+	orig = &entry->flow.legs[DFW_ORIG];
+	reply = &entry->flow.legs[DFW_REPLY];
+	return reply->end - p->tcp_seq <= reply->bytes + orig->max_window &&
+	       orig->end - p->tcp_ack <= orig->bytes + reply->max_window;
+}
+
+/* Handles an answer to a SYN that does not fit the live flow of p->key. If it fits the half-open
+ * flow, the live flow ends. Returns true if the caller must look the key up again. */
 DFW_STEP bool flow_give_way(struct packet *p)
 {
 	struct dfw_vport_config *config;

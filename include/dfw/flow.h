@@ -132,7 +132,7 @@ enum dfw_leg_flag {
 	DFW_LEG_RESYNC = 1 << 5,
 	/* has answered a SYN by a challenge ACK (RFC 5961 4) */
 	DFW_LEG_CHALLENGED = 1 << 6,
-	/* Two other states reuse that bit. SYN_RECEIVED: the initiator has repeated its SYN since
+	/* Later states reuse that bit. From SYN_RECEIVED on: the initiator has sent a SYN since
 	 * the answer. CLOSED: this end has sent new data since the RST. */
 	DFW_LEG_SYN_REPEATED = 1 << 6,
 	DFW_LEG_OUTLIVED_RST = 1 << 6,

@@ -813,6 +813,68 @@ static void test_unconfirmed_segments(void)
 	}
 }
 
+/* Opens a connection, in which each end sends 10 bytes. */
+static void bgp_open(uint16_t port)
+{
+	bgp_half_open(port);
+	CHECK_TEXT(bgp(DFW_IN, port, TH_ACK | TH_PSH, 101, 501), "passed");
+	CHECK_TEXT(bgp(DFW_OUT, port, TH_ACK | TH_PSH, 501, 111), "passed");
+	CHECK_TEXT(bgp(DFW_IN, port, TH_ACK, 111, 511), "passed");
+}
+
+/* The peer sends a segment that drops, and retransmits it. Does it get a RST? */
+static bool misfit_is_reset(uint16_t port, uint32_t seq)
+{
+	CHECK(strcmp(bgp(DFW_IN, port, TH_ACK | TH_PSH, seq, 511), "passed") != 0);
+	CHECK(!answered);
+	host_now_ns += NS_PER_SECOND / 5;
+	CHECK(strcmp(bgp(DFW_IN, port, TH_ACK | TH_PSH, seq, 511), "passed") != 0);
+	return answered;
+}
+
+static void test_delayed_copies(void)
+{
+	enforce("default in drop\ndefault out drop\nbgp: allow in service bgp\n");
+	TEST("a connection survives delayed copies of its SYN and its SYN,ACK")
+	{
+		bgp_open(11);
+		CHECK_TEXT(bgp(DFW_OUT, 11, TH_ACK | TH_PSH, 1200, 111),
+			   "passed"); /* after a loss */
+		bgp_half_open(11);
+		CHECK_TEXT(bgp(DFW_IN, 11, TH_ACK | TH_PSH, 111, 511), "passed");
+	}
+	TEST("a client is reset if a restarted server has accepted a copy of its SYN")
+	{
+		bgp_open(12);
+		CHECK_TEXT(bgp(DFW_IN, 12, TH_SYN, 100, 0), "passed");
+		CHECK_TEXT(bgp(DFW_OUT, 12, TH_SYN | TH_ACK, 900000, 101), "passed");
+		CHECK(misfit_is_reset(12, 111));
+	}
+	TEST("a segment outside the window is answered only after the connection has ended")
+	{
+		bgp_open(13);
+		CHECK(!misfit_is_reset(13, 5000000));
+		CHECK_TEXT(bgp(DFW_IN, 13, TH_RST, 111, 0), "passed");
+		CHECK(misfit_is_reset(13, 5000000));
+	}
+	TEST("a RST with an old number passes only after the connection has ended")
+	{
+		bgp_open(14);
+		CHECK_TEXT(bgp(DFW_IN, 14, TH_RST, 101, 0), "tcp-rst");
+		CHECK_TEXT(bgp(DFW_IN, 14, TH_RST, 111, 0), "passed");
+		CHECK_TEXT(bgp(DFW_IN, 14, TH_RST, 101, 0), "passed");
+		CHECK_TEXT(bgp(DFW_IN, 14, TH_RST, 101U - 100000, 0), "tcp-rst");
+	}
+	TEST("...or after a new SYN, and then it does not end the flow")
+	{
+		bgp_open(15);
+		CHECK_TEXT(bgp(DFW_IN, 15, TH_SYN, 7000000, 0), "passed");
+		CHECK_TEXT(bgp(DFW_OUT, 15, TH_RST, 501, 0), "tcp-rst");
+		CHECK_TEXT(bgp(DFW_IN, 15, TH_RST, 101, 0), "passed");
+		CHECK(!misfit_is_reset(15, 5000000));
+	}
+}
+
 /* Sends 100 SYNs at once with a TCP option of this kind. Returns how many pass. */
 static int syns_passed(uint8_t kind)
 {
@@ -897,6 +959,7 @@ int main(void)
 	test_edges();
 	test_lost_flows();
 	test_bfd_echoes();
+	test_delayed_copies();
 	test_signed_syns();
 	test_unconfirmed_segments();
 	compiled_free(current.compiled);

@@ -51,7 +51,7 @@ struct fact {
 	bool syn, syn_acked, fin, fin_acked;
 	bool unheard;	  /* picked up in the middle, and this end has not spoken yet */
 	bool challenged;  /* its next empty ACK is a challenge ACK (RFC 5961) */
-	bool asked_again; /* has repeated its SYN since the last new answer */
+	bool asked_again; /* has sent a SYN since the last new answer */
 	bool went_on;	  /* has sent new data since the RST */
 	int scale;	  /* offered in its SYN; -1: none */
 	int64_t isn, syn_end, high, edge, window, got;
@@ -240,10 +240,16 @@ static void advance(struct twin *t, struct fact *s, struct fact *r,
 }
 
 /* RFC 9293 3.10.7.4: a segment that begins outside of the window is dropped. An end expects at
- * least the byte after the other's SYN. */
-static bool reset_in_window(const struct fact *s, const struct fact *r, int64_t seq)
+ * least the byte after the other's SYN. After the end, a SYN cookie may take it back to old
+ * numbers. */
+static bool reset_in_window(const struct twin *t, const struct fact *s, const struct fact *r,
+			    int64_t seq)
 {
-	return seq >= (s->syn_acked ? r->got : s->isn + 1) && seq < s->edge;
+	int64_t lowest = s->syn_acked ? r->got : s->isn + 1;
+
+	if (phase_of(t) == RESET || phase_of(t) == TIME_WAIT || s->asked_again)
+		lowest -= MAX_ACK_LAG;
+	return seq >= lowest && seq < s->edge;
 }
 
 static enum verdict twin_reset(struct twin *t, struct fact *s, struct fact *r, int64_t seq)
@@ -255,8 +261,9 @@ static enum verdict twin_reset(struct twin *t, struct fact *s, struct fact *r, i
 	 * number in the window is enough. */
 	if (!acknowledged && seq != s->high &&
 	    !((s->fin || r->fin) && seq >= r->got && seq <= s->edge))
-		return reset_in_window(s, r, seq) ? QUIET : DROP;
+		return reset_in_window(t, s, r, seq) ? QUIET : DROP;
 	t->reset = true;
+	t->ends[0].asked_again = false;
 	return PASS;
 }
 
@@ -323,6 +330,7 @@ static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment
 	case NEVER:
 		return DROP;
 	case ALWAYS_QUIET:
+		a->asked_again = true;
 		return QUIET;
 	case ANEW:
 		return RESTART;
@@ -394,7 +402,7 @@ static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment
 		return twin_reset(t, s, r, answers_again ? s->high : seq);
 	case AGAIN:
 		return s->syn && ((s->syn_acked && seq == r->got) || seq == s->high ||
-				  reset_in_window(s, r, seq))
+				  reset_in_window(t, s, r, seq))
 			       ? QUIET
 			       : DROP;
 	}
