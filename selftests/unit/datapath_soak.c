@@ -8,8 +8,8 @@
  * crash and fall silent, with losses, reordering and duplicates, and reuse their ports. Questions
  * and answers, tunnels and streams run beside them.
  *
- * The tracker drops some rare valid segments by design, see outlives_flow(). The comparison
- * of a talk ends where the run without the datapath has one.
+ * The datapath drops three rare kinds of valid segments by design; outlives_flow() gives the
+ * reasons. The run without the datapath loses those too, and every result is compared exactly.
  *
  * Usage: datapath_soak [HOURS [SEED [TALK]]]; default 24 hours; DFW_SOAK_HOURS in the environment
  * does the same. Prints each packet of that TALK.
@@ -138,6 +138,7 @@ struct end {
 
 /* Two ends that talk by one pair of ports, one conversation after the other. ends[0] begins. */
 struct talk {
+	bool flow_lost; /* see outlives_flow(); until a segment passes again */
 	struct end ends[2];
 	uint32_t number;  /* the conversation's number */
 	uint32_t sent[2]; /* packets, so that each has its own fate */
@@ -153,8 +154,7 @@ struct report {
 };
 
 static struct talk *talks;
-static struct report *reports;	    /* [talk][conversation][end] */
-static uint64_t *compared_until_us; /* [talk]; 0: until the end */
+static struct report *reports; /* [talk][conversation][end] */
 static uint32_t nr_talks, max_conversations;
 static bool guarded; /* this run uses the datapath */
 static uint64_t nr_frames, nr_refused;
@@ -169,8 +169,6 @@ static void tell(const struct talk *t, int end, enum outcome outcome)
 {
 	struct report *report = report_of(t, t->number, end);
 
-	if (compared_until_us[t - talks] && now_us > compared_until_us[t - talks])
-		return;
 	if (report->outcome < outcome)
 		*report = (struct report){now_us, outcome};
 }
@@ -226,8 +224,63 @@ static bool datapath_passes(const struct talk *t, int from, const struct segment
 	action = host_run(0, (from == 0) == t->by_vm ? DFW_OUT : DFW_IN, &skb);
 	host_skb_drop(&skb);
 	nr_frames++;
-	nr_refused += action == TC_ACT_SHOT;
-	return action != TC_ACT_SHOT;
+	if (action != TC_ACT_UNSPEC)
+		nr_refused++;
+	return action == TC_ACT_UNSPEC;
+}
+
+/* Does the end send after its flow has ended by design? docs/limits.md names these cases. */
+static bool outlives_flow(const struct talk *t, int from, const struct segment *s)
+{
+	const struct end *e = &t->ends[from], *other = &t->ends[!from];
+	const bool keep_alive = s->seq + 1 == e->una;
+
+	if (t->protocol != 6 || e->phase != OPEN)
+		return false;
+	/* The peer's new SYN has replaced the flow. No window is left to check old data against,
+	 * and unchecked data must not pass. */
+	if (s->bytes || s->flags & TH_FIN)
+		return other->phase == SYN_SENT;
+	/* A half-closed flow times out before the first keep-alive. Otherwise each peer that
+	 * vanishes after a FIN would hold one of the vport's flows for hours. */
+	if (e->fin_sent || e->fin_heard)
+		return keep_alive;
+	/* A reset flow waits for one keep-alive, in case its RST was lost. If that is lost too, the
+	 * next one comes two hours later here; no timeout covers any number of losses. */
+	return keep_alive && other->phase != OPEN && e->tries > 1;
+}
+
+enum { MAX_EXCUSED = 1024 };
+
+/* The segments of connections without a flow that the datapath has dropped. */
+static struct {
+	const struct talk *talk;
+	int from;
+	uint32_t number;
+} excused[MAX_EXCUSED];
+static uint32_t nr_excused, nr_outlived;
+
+/* Does the end's packet of that number get past the vport? */
+static bool vport_passes(struct talk *t, int from, const struct segment *s, uint32_t number)
+{
+	if (!guarded) {
+		for (uint32_t i = 0; i < nr_excused; i++)
+			if (excused[i].talk == t && excused[i].from == from &&
+			    excused[i].number == number)
+				return false;
+		return true;
+	}
+	if (datapath_passes(t, from, s)) {
+		t->flow_lost = false;
+		return true;
+	}
+	if (!t->flow_lost && outlives_flow(t, from, s)) {
+		t->flow_lost = true;
+		nr_outlived++;
+	}
+	if (t->flow_lost && !(s->flags & TH_SYN) && nr_excused < MAX_EXCUSED)
+		excused[nr_excused++] = (typeof(*excused)){t, from, number};
+	return false;
 }
 
 static void print_packet(const struct talk *t, int from, const struct segment *s, bool passed)
@@ -247,7 +300,7 @@ static void transmit(struct talk *t, int from, struct segment s)
 	struct event arrival = {.kind = ARRIVE, .talk = talk, .to = !from, .segment = s};
 	bool passed = fate % 100 != 0; /* or it is lost before the vport */
 
-	passed = passed && (!guarded || datapath_passes(t, from, &s));
+	passed = passed && vport_passes(t, from, &s, sent);
 	if (talk == loud)
 		print_packet(t, from, &s, passed);
 	if (!passed)
@@ -270,26 +323,8 @@ static bool later(uint32_t a, uint32_t b)
 	return (int32_t)(a - b) > 0;
 }
 
-/* Whether the end sends after its flow has ended: data of the connection before the new SYN, a
- * keep-alive hours after a FIN, or the second one after a lost RST. */
-static bool outlives_flow(const struct talk *t, int me, uint32_t seq, bool carries)
-{
-	const struct end *e = &t->ends[me], *other = &t->ends[!me];
-
-	if (e->phase != OPEN)
-		return false;
-	if (carries)
-		return other->phase == SYN_SENT;
-	if (seq + 1 != e->una)
-		return false;
-	return e->fin_sent || e->fin_heard || (other->phase != OPEN && e->tries > 1);
-}
-
 static void say(struct talk *t, int me, uint32_t seq, uint32_t bytes, uint8_t flags)
 {
-	if (!guarded && !compared_until_us[t - talks] &&
-	    outlives_flow(t, me, seq, bytes || flags & TH_FIN))
-		compared_until_us[t - talks] = now_us;
 	transmit(t, me,
 		 (struct segment){.seq = seq,
 				  .ack = flags & TH_ACK ? t->ends[me].expected : 0,
@@ -711,7 +746,7 @@ int main(int argc, char **argv)
 	struct report *with, *without;
 	struct compiled *compiled;
 	struct policy *policy;
-	size_t nr, compared = 0, ended = 0;
+	size_t nr, compared = 0;
 
 	if (argc > 2)
 		seed = strtoull(argv[2], NULL, 0);
@@ -732,29 +767,27 @@ int main(int argc, char **argv)
 	talks = calloc(nr_talks, sizeof(*talks));
 	with = calloc(nr, sizeof(*with));
 	without = calloc(nr, sizeof(*without));
-	compared_until_us = calloc(nr_talks, sizeof(*compared_until_us));
-	if (!talks || !with || !without || !compared_until_us)
+	if (!talks || !with || !without)
 		return EXIT_FAILURE;
 	TEST("each end of each connection, question and tunnel fares as it does without the "
 	     "datapath")
 	{
-		run_day(hours, without);
 		guarded = true;
 		run_day(hours, with);
+		guarded = false;
+		run_day(hours, without);
 		CHECK(compare(with, without, &compared) == 0);
 		CHECK(compared > 1000 * hours && nr_frames > 10000 * hours);
-		for (uint32_t talk = 0; talk < nr_talks; talk++)
-			ended += compared_until_us[talk] > 0;
-		CHECK(ended <= 4 + hours / 3);
+		/* A day has about one such case, so many of them point to another cause. */
+		CHECK(nr_outlived <= 2 + hours / 4);
 	}
 	printf("# %u hours, seed %" PRIu64 ": %zu ends of conversations, %" PRIu64
-	       " frames, %" PRIu64 " refused, %zu talks cut short\n",
-	       hours, seed, compared, nr_frames, nr_refused, ended);
+	       " frames, %" PRIu64 " refused, %u connections outlived their flow\n",
+	       hours, seed, compared, nr_frames, nr_refused, nr_outlived);
 	print_refused();
 	free(with);
 	free(without);
 	free(talks);
-	free(compared_until_us);
 	free(heap);
 	compiled_free(compiled);
 	policy_free(policy);
