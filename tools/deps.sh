@@ -35,7 +35,10 @@ declare -A PACKAGES=(
         ipset iptables openssl ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
     [long]="ansible-core firefox-esr gnutls-bin ipxe mmdebstrap ovmf qemu-system-arm rpm
-        systemd-container"
+        systemd-container
+        corosync frr libcharon-extra-plugins libnfs-utils libstrongswan-standard-plugins
+        nfs-ganesha nfs-ganesha-vfs ngtcp2-client ngtcp2-server qemu-block-extra qemu-utils rpcbind
+        samba smbclient strongswan-charon strongswan-swanctl tgt"
     [lint]="clang-format-19 clang-tidy-19 lintian mandoc shellcheck sparse"
 )
 
@@ -108,7 +111,7 @@ without_service() {
     "$@"
     # A package has an init script, a unit, or both.
     local service
-    for service in etcd fail2ban kres-cache-gc prometheus unbound vsftpd "${shop[@]}"; do
+    for service in etcd fail2ban kres-cache-gc prometheus unbound vsftpd "${new_servers[@]}"; do
         [[ ! -e /etc/init.d/$service ]] || update-rc.d "$service" disable
         ! command -v systemctl >/dev/null ||
             systemctl --quiet disable "$service.service" 2>/dev/null || :
@@ -119,10 +122,17 @@ if ((${#missing[@]})); then
     echo "installing ${missing[*]}"
     command=(install "${missing[@]}")
     services='etcd-server|fail2ban|knot-resolver|nginx|postgresql|prometheus|unbound|vsftpd'
-    # The machine's own web server or database stays enabled.
-    shop=()
-    [[ " ${missing[*]} " != *" nginx "* ]] || shop+=(nginx)
-    [[ " ${missing[*]} " != *" postgresql "* || -d /etc/postgresql ]] || shop+=(postgresql)
+    services+='|corosync|frr|nfs-ganesha|rpcbind|samba|strongswan-charon|tgt'
+    # A server that the machine had before stays enabled.
+    new_servers=()
+    for package in "${missing[@]}"; do
+        case $package in
+        corosync | frr | nfs-ganesha | nginx | rpcbind | tgt) new_servers+=("$package") ;;
+        samba) new_servers+=(nmbd samba-ad-dc smbd) ;;
+        strongswan-charon) new_servers+=(ipsec strongswan-starter) ;;
+        esac
+    done
+    [[ " ${missing[*]} " != *" postgresql "* || -d /etc/postgresql ]] || new_servers+=(postgresql)
     [[ " ${missing[*]} " != *" "@($services)" "* ]] || command=(without_service "${command[@]}")
     # apt's lists may name versions that have been replaced since.
     "${command[@]}" >/dev/null 2>&1 || { apt-get update -qq && "${command[@]}" >/dev/null; } ||
