@@ -124,8 +124,9 @@ $(call tests,seed_replay): | $(S)/unit/world_hosts
 $(S)/handshakes $(S)/liar: $(S)/%: $(B)/san/selftests/secure/%.o
 $(S)/handshakes $(S)/liar: $(B)/san/sync.a $(B)/san/libdfw.a
 # For other kernels in qemu: without sanitizers, which slow an emulated machine.
-$(S)/frame $(S)/offloads $(S)/senders: $(S)/%: $(B)/obj/selftests/qemu/%.o
+$(S)/frame $(S)/offloads $(S)/senders $(S)/signed_tcp: $(S)/%: $(B)/obj/selftests/qemu/%.o
 $(S)/verifier: $(call obj,selftests/bpf/verifier_stats.c)
+$(S)/connections: $(call obj,selftests/long/connections.c)
 $(B)/sim: $(call obj,$(wildcard selftests/sim/*.c sync/*.c))
 
 # The test world_year on real namespaces, for selftests/long/year.sh.
@@ -152,7 +153,7 @@ $(S)/bench/inject: | $(S)/bench/inject.bpf.o
 $(S)/bench/inject.bpf.o: BPF_CFLAGS += -Wno-unused-parameter
 
 TOOLS := $(addprefix $(S)/,handshakes liar frame offloads senders verifier year \
-	later/dfwd later/dfwctl later/dfwsyncd)
+	connections signed_tcp later/dfwd later/dfwctl later/dfwsyncd)
 
 # ---- Fuzzers -------------------------------------------------------------------------------------
 
