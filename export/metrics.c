@@ -290,7 +290,7 @@ static int print_vport_metrics(FILE *out, const char *instance)
 
 	for (size_t i = 0; i < FAMILIES; i++)
 		samples.lines[i] = json_array();
-	r = vports_each_shown(instance, 0, sample_vport, &samples);
+	r = vports_each_shown(instance, NULL, sample_vport, &samples);
 	/* The kernel's vports have been sampled even if the database is damaged. */
 	if (r == -EBADMSG)
 		r = 0;

@@ -253,7 +253,9 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 	r = scope_read_active(&call->scope, context->instance);
 	if (r < 0)
 		return r;
-	call->window = take_window(arguments);
+	/* confine_arguments() gives vport-list the editor's names, so it finds the page itself. */
+	if (call->row != OPERATION(vport_list))
+		call->window = take_window(arguments);
 	return confine_arguments(context, &call->scope, call->row, arguments);
 }
 

@@ -40,8 +40,10 @@ static bool may_name_end(const struct scope *scope, const struct operation *row,
 	struct dfw_addr address;
 	uint32_t bits;
 
-	if (scope_find_vport(scope, text))
-		return scope_has_vport(scope, text);
+	if (scope_has_vport(scope, text))
+		return true;
+	if (scope_hides_vport(scope, text))
+		return false;
 	if (prefix_parse(text, &address, &bits) == 0)
 		return true;
 	return row == OPERATION(trace_packet) && strchr(text, '.') && policy_name_valid(text);
@@ -177,6 +179,24 @@ static int confine_tags(const struct dfw_context *context, const struct scope *s
 	return 0;
 }
 
+static struct string_list own_vport_names(const struct scope *scope, struct arena *arena)
+{
+	struct string_list names = {};
+
+	list_for_each (vport, &scope->vports)
+		if ((*vport)->own)
+			*list_push(arena, &names) = (*vport)->name;
+	return names;
+}
+
+/* Lists only the editor's vports, so that `skip` and `most` count no others. */
+static void confine_listing(const struct scope *scope, struct arena *arena,
+			    struct vport_list_arguments *arguments)
+{
+	arguments->names = arena_new(arena, struct string_list, 1);
+	*arguments->names = own_vport_names(scope, arena);
+}
+
 /* Asks the flow log for the editor's vports, each alone. Sums would include other vports. */
 static void confine_ends(const struct scope *scope, struct arena *arena,
 			 struct flow_log_arguments *arguments)
@@ -188,9 +208,7 @@ static void confine_ends(const struct scope *scope, struct arena *arena,
 		if (scope_has_vport(scope, *name))
 			*list_push(arena, &ends) = *name;
 	if (!ends.nr)
-		list_for_each (vport, &scope->vports)
-			if ((*vport)->own)
-				*list_push(arena, &ends) = (*vport)->name;
+		ends = own_vport_names(scope, arena);
 	/* The result is filtered anyway, so a list that is too long for other hosts is left out. */
 	list_for_each (name, &ends)
 		bytes += strlen(*name) + strlen("\"\",");
@@ -255,6 +273,8 @@ static int narrow_arguments(const struct dfw_context *context, const struct scop
 		confine_author(scope, &arena, arguments);
 	else if (type == &type_flow_log_arguments)
 		confine_ends(scope, &arena, arguments);
+	else if (type == &type_vport_list_arguments)
+		confine_listing(scope, &arena, arguments);
 	else if (type == &type_vport_edit_arguments)
 		r = confine_tags(context, scope, &arena, arguments);
 	else

@@ -259,7 +259,7 @@ static bool is_hidden_name(const struct scope *scope, const char *request, const
 	snprintf(name, sizeof(name), "%.*s", (int)length, at);
 	snprintf(file, sizeof(file), "%.*s", (int)strcspn(at, ":"), at);
 	tier = scope_declaration(scope, SCOPE_TIER, name);
-	return ((scope_find_vport(scope, name) && !scope_has_vport(scope, name)) ||
+	return (scope_hides_vport(scope, name) ||
 		(scope_declaration(scope, SCOPE_GROUP, name) &&
 		 !scope_sees(scope, SCOPE_GROUP, name)) ||
 		(scope_declaration(scope, SCOPE_SERVICE, name) &&

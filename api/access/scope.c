@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the tiers, groups, services, tags and vports of an editor. */
 #include "api/ops/revisions.h"
-#include "api/ops/naming.h"
+#include "api/store/vports.h"
 #include "scope.h"
 #include "policy/compile/vport_bitmaps.h"
 #include "policy/followed.h"
@@ -32,6 +32,7 @@ void scope_free(struct scope *scope)
 {
 	json_decref(scope->saved);
 	draft_free(&scope->draft);
+	db_close(&scope->db);
 	arena_free(&scope->arena);
 	*scope = (struct scope){.user = scope->user};
 }
@@ -328,10 +329,9 @@ static void remember_vport(struct scope *scope, const struct vport_spec *spec, b
 }
 
 /* Adds a vport to the scope. A trunk is the editor's only if it is so in each of its networks. */
-static int scope_add_vport(const struct vport_spec *spec, void *data)
+static void scope_add_vport(const struct vport_sorting *sorting, const struct vport_spec *spec)
 {
 	const struct policy_vport vport = vport_of_spec(spec);
-	const struct vport_sorting *sorting = data;
 	struct scope *scope = sorting->scope;
 	const bool is_host = spec->type[0];
 	bool own = true, untagged = false, is_trunk = false, may_overlap;
@@ -354,7 +354,53 @@ static int scope_add_vport(const struct vport_spec *spec, void *data)
 	if (may_overlap && !scope->overlapping_tier)
 		scope->overlapping_tier = editors_tier_at(sorting, &vport);
 	remember_vport(scope, spec, own && !is_host);
-	return 0;
+}
+
+static int add_selected(const struct vport_sorting *sorting,
+			const struct vport_selection *selection)
+{
+	_cleanup_cursor_ struct vport_cursor cursor =
+		store_select_vports(sorting->scope->db, selection);
+
+	while (vport_cursor_next(&cursor))
+		if (cursor.liveness != LIVENESS_ENDED)
+			scope_add_vport(sorting, cursor.spec);
+	return cursor.query.error;
+}
+
+/* A tier that names only exceptions applies to all other vports. */
+static bool names_only_exceptions(const struct tier *tier)
+{
+	list_for_each (operand, &tier->applied_to)
+		if (!operand->negated)
+			return false;
+	return true;
+}
+
+/* Adds the vports that may be the editor's, and all others that have the name of one of them. */
+static int add_candidates(const struct vport_sorting *sorting)
+{
+	_cleanup_selection_ struct vport_selection candidates = {}, namesakes = {};
+	_cleanup_transaction_ struct db_transaction snapshot = {};
+	struct scope *scope = sorting->scope;
+	int r = db_begin(scope->db, DB_READ, &snapshot);
+
+	if (r < 0)
+		return r;
+	list_for_each (network, &scope->user->networks)
+		select_by_network(&candidates, *network);
+	for (const struct tier **tier = sorting->tiers; *tier; tier++) {
+		select_by_operands(&candidates, scope->draft.policy, &(*tier)->applied_to);
+		if (names_only_exceptions(*tier))
+			candidates.all = true;
+	}
+	r = add_selected(sorting, &candidates);
+	if (r < 0)
+		return r;
+	list_for_each (vport, &scope->vports)
+		if (store_count_named(scope->db, (*vport)->name) != 1)
+			select_by_name(&namesakes, (*vport)->name);
+	return add_selected(sorting, &namesakes);
 }
 
 /* Fills scope->vports. Returns 0 or a negative errno. */
@@ -364,15 +410,17 @@ static int sort_vports(struct scope *scope, const char *instance)
 	_cleanup_free_ const struct tier **tiers =
 		calloc(policy->tiers.nr + 1, sizeof(struct tier *));
 	_cleanup_free_ unsigned char *known = malloc(policy->groups.nr + 1);
+	const int r = store_open_vports(instance, &scope->db);
 
+	if (!scope->db)
+		return r;
 	if (!tiers || !known)
 		return -ENOMEM;
 	for (size_t i = 0, nr = 0; i < policy->tiers.nr; i++)
 		if (policy->tiers.items[i]->applied_to.nr &&
 		    scope_owns(scope, SCOPE_TIER, policy->tiers.items[i]->name))
 			tiers[nr++] = policy->tiers.items[i];
-	return naming_each_vport(instance, scope_add_vport,
-				 &(struct vport_sorting){scope, tiers, known});
+	return add_candidates(&(struct vport_sorting){scope, tiers, known});
 }
 
 struct scope_vport *scope_find_vport(const struct scope *scope, const char *name)
@@ -387,6 +435,11 @@ bool scope_has_vport(const struct scope *scope, const char *name)
 	const struct scope_vport *vport = scope_find_vport(scope, name);
 
 	return vport && vport->own;
+}
+
+bool scope_hides_vport(const struct scope *scope, const char *name)
+{
+	return !scope_has_vport(scope, name) && store_count_named(scope->db, name) != 0;
 }
 
 int scope_read_active(struct scope *scope, const char *instance)

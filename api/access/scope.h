@@ -45,7 +45,8 @@ struct scope {
 	struct policy_draft draft;
 	LIST_OF(struct scope_object *) objects;
 	struct hash_table objects_by_name[SCOPE_KINDS];
-	LIST_OF(struct scope_vport *) vports; /* of the whole cluster */
+	LIST_OF(struct scope_vport *) vports; /* those that the editor's tiers or networks name */
+	struct db *db;			      /* knows the names of the others */
 	struct hash_table vports_by_name;
 	/* One of the editor's tiers whose network has another's trunk, or a host; or NULL. */
 	const struct tier *overlapping_tier;
@@ -62,12 +63,14 @@ void scope_free(struct scope *scope);
 /* Finds the scope in a saved generation, or in a bundle. Replaces the earlier contents. Returns 0,
  * or as bundle_open_draft() with the draft's errors. */
 int scope_read(struct scope *scope, json_t *saved);
-/* Like scope_read(), for the active policy and with all vports. Returns 0 or fail(). */
+/* Like scope_read(), for the active policy and with its vports. Returns 0 or fail(). */
 int scope_read_active(struct scope *scope, const char *instance);
 
 /* Returns the object, or NULL if there is none. `name` may be NULL. */
 struct scope_object *scope_find(const struct scope *scope, enum scope_kind kind, const char *name);
-/* Returns the vport, or NULL if there is none. `name` may be NULL. */
+/* Whether a vport that is not the editor's has this name. An error counts as yes. */
+bool scope_hides_vport(const struct scope *scope, const char *name);
+/* Returns the entry of scope->vports, or NULL if there is none. `name` may be NULL. */
 struct scope_vport *scope_find_vport(const struct scope *scope, const char *name);
 /* Returns the object if the policy declares it, or else NULL. */
 const struct scope_object *scope_declaration(const struct scope *scope, enum scope_kind kind,

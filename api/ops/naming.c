@@ -51,12 +51,6 @@ int naming_each_selected(const char *instance, const struct vport_selection *sel
 	return each_selected(db, selection, each, data);
 }
 
-int naming_each_vport(const char *instance, int (*each)(const struct vport_spec *spec, void *data),
-		      void *data)
-{
-	return naming_each_selected(instance, &(struct vport_selection){.all = true}, each, data);
-}
-
 #define NAMING_KEY_LEN (DFW_VPORT_NAME_LEN + 24)
 
 /* Writes the key of an address in a space, or of a vport's VLAN, and returns it. */

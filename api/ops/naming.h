@@ -43,12 +43,8 @@ const char *naming_port(struct naming *naming, const char *protocol, json_int_t 
 struct flow_names naming_tuple(struct naming *naming, const char *vport, uint16_t vlan,
 			       const struct flow_tuple *tuple);
 
-/* Calls `each` for the vports of all hosts, this host's first. Stops at a nonzero result and
+/* Calls `each` for the selected vports, this host's first. Stops at a nonzero result and
  * returns it. Returns the errors of <db.h>, too. */
-int naming_each_vport(const char *instance, int (*each)(const struct vport_spec *spec, void *data),
-		      void *data);
-
-/* Like naming_each_vport(), for the selected vports. */
 int naming_each_selected(const char *instance, const struct vport_selection *selection,
 			 int (*each)(const struct vport_spec *spec, void *data), void *data);
 

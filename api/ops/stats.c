@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads the vports' packet counters from the pinned maps. */
+#include <bpf/bpf.h>
+
 #include "stats.h"
-#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 #include "instance.h"
 
 RECORD_DEFINE(stats_arguments, STATS_ARGUMENTS_FIELDS);
@@ -50,23 +52,41 @@ static struct direction_stats summarise_direction(struct arena *arena,
 struct stats_reader {
 	struct arena *arena;
 	struct vport_stats_list *vports;
+	bool any_would_drop;
+	struct config_reader configs;
 };
+
+/* The map of these counters is empty until monitor mode has let a denied packet pass. */
+static bool has_would_drops(const char *instance)
+{
+	_cleanup_close_ int fd =
+		instance_map_open(instance, "would_drops", sizeof(struct dfw_direction_counters));
+	uint32_t first;
+
+	return fd < 0 || bpf_map_get_next_key(fd, NULL, &first) != -ENOENT;
+}
+
+static int read_would_drops(struct config_reader *configs, const char *vport,
+			    struct dfw_direction_counters would_drop[DFW_DIRECTIONS])
+{
+	struct dfw_vport_config config;
+	const int r = config_reader_get(configs, vport, &config);
+
+	if (r < 0)
+		return r;
+	return view_would_drops(configs->instance, config.slot, would_drop);
+}
 
 /* Appends one vport's counters to the list of a struct stats_reader. */
 static int add_vport_stats(const char *instance, const char *vport, void *data)
 {
-	struct dfw_direction_counters counters[DFW_DIRECTIONS], would_drop[DFW_DIRECTIONS];
-	const struct stats_reader *reader = data;
-	struct view_vport view;
+	struct dfw_direction_counters counters[DFW_DIRECTIONS], would_drop[DFW_DIRECTIONS] = {};
+	struct stats_reader *reader = data;
 	int r;
 
 	r = view_counters(instance, vport, counters);
-	if (r < 0)
-		return r;
-	r = view_vport(instance, vport, &view);
-	if (r < 0)
-		return r;
-	r = view_would_drops(instance, view.config.slot, would_drop);
+	if (r == 0 && reader->any_would_drop)
+		r = read_would_drops(&reader->configs, vport, would_drop);
 	if (r < 0)
 		return r;
 	*list_push(reader->arena, reader->vports) = (struct vport_stats){
@@ -81,9 +101,17 @@ static int add_vport_stats(const char *instance, const char *vport, void *data)
 static int read_stats(const struct dfw_context *context, struct arena *arena,
 		      const struct stats_arguments *arguments, struct vport_stats_list *result)
 {
-	struct stats_reader reader = {arena, result};
+	struct stats_reader reader = {
+		.arena = arena,
+		.vports = result,
+		.any_would_drop = has_would_drops(context->instance),
+		.configs.instance = context->instance,
+	};
+	const int r =
+		each_pinned_vport(context->instance, arguments->vport, add_vport_stats, &reader);
 
-	return each_pinned_vport(context->instance, arguments->vport, add_vport_stats, &reader);
+	config_reader_close(&reader.configs);
+	return r;
 }
 OPERATION_RUNS(stats, read_stats);
 
@@ -118,8 +146,8 @@ static int add_vport_totals(const char *instance, const char *vport, void *data)
 	const struct totals_reader *reader = data;
 	struct arena *arena = reader->arena;
 	struct vport_totals *totals;
-	struct view_vport view;
-	int r = view_vport(instance, vport, &view);
+	struct dfw_vport_state state;
+	int r = vport_read_state(instance, vport, &state);
 
 	if (r < 0)
 		return r;
@@ -128,7 +156,7 @@ static int add_vport_totals(const char *instance, const char *vport, void *data)
 		return r;
 	totals = list_push(arena, reader->vports);
 	totals->vport = arena_strdup(arena, vport);
-	totals->flows = (uint64_t)MAX(view.state.flows, 0);
+	totals->flows = (uint64_t)MAX(state.flows, 0);
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		const struct reason_count_list drops = list_reasons(arena, &counters[direction]);
 

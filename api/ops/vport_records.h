@@ -172,11 +172,12 @@ RECORD_DECLARE(vport_info, VPORT_INFO_FIELDS);
 
 /* ---- Reading vports -------------------------------------------------------------------------- */
 
-#define VPORT_LIST_ARGUMENTS_FIELDS(F)                                             \
-	F(optional_string, match, TENANT,                                          \
-	  "only with this tag K=V, or this text in the name, an address or a tag") \
-	F(optional_string, on, TENANT, "only those on this host")                  \
-	F(i64, skip, TENANT, "leave out the first so many")                        \
+#define VPORT_LIST_ARGUMENTS_FIELDS(F)                                               \
+	F(optional_string, match, TENANT,                                            \
+	  "only with this tag K=V, or this text in the name, an address or a tag")   \
+	F(optional_string, on, TENANT, "only those on this host")                    \
+	F(optional_string_list, names, VIEWER, "only those with one of these names") \
+	F(i64, skip, TENANT, "leave out the first so many")                          \
 	F(i64, most, TENANT, "only the first so many")
 RECORD_DECLARE(vport_list_arguments, VPORT_LIST_ARGUMENTS_FIELDS);
 OPERATION_DECLARE(vport_list, vport_list_arguments, vport_info_list);

@@ -17,7 +17,6 @@
 struct own_listing {
 	struct arena *arena;
 	struct vport_page page;
-	const char *host; /* NULL: it is not named */
 	struct vport_info_list *result;
 };
 
@@ -28,7 +27,7 @@ static int offer_own_vport(const struct shown_vport *vport, void *data)
 	struct vport_info info;
 
 	vport_describe(vport, listing->arena, &info);
-	info.status.host = listing->host;
+	info.status.host = listing->page.own_host;
 	if (vport_page_takes(&listing->page, &info))
 		*list_push(listing->arena, listing->result) = info;
 	return listing->page.left == 0;
@@ -70,8 +69,9 @@ static int list_own_vports(const char *instance, const char *host, struct arena 
 	int r;
 
 	if (host)
-		listing.host = arena_strdup(arena, host);
-	r = vports_each_shown(instance, listing.page.first, offer_own_vport, &listing);
+		listing.page.own_host = arena_strdup(arena, host);
+	r = vports_each_shown(instance, &listing.page, offer_own_vport, &listing);
+	vport_page_end(&listing.page);
 	if (r == -EBADMSG)
 		return r;
 	if (r < 0)
@@ -85,11 +85,11 @@ static int list_own_vports(const char *instance, const char *host, struct arena 
 static void inspect_own_devices(const char *instance, const char *own,
 				struct vport_info_list *vports)
 {
-	_cleanup_probe_ struct device_probe probe = {};
+	_cleanup_reader_ struct vport_reader reader = {};
 	_cleanup_db_ struct db *db = NULL;
 
 	store_open_vports(instance, &db);
-	device_probe_open(&probe, instance);
+	vport_reader_open(&reader, instance, false);
 	list_for_each (info, vports) {
 		_cleanup_spec_ struct vport_spec *spec = NULL;
 		struct shown_vport vport;
@@ -97,7 +97,7 @@ static void inspect_own_devices(const char *instance, const char *own,
 		if (!streq(info->status.host, own))
 			continue;
 		store_get_vport(db, info->name, &spec);
-		if (vport_read(&probe, info->name, spec, &vport) < 0)
+		if (vport_read(&reader, info->name, spec, &vport) < 0)
 			continue;
 		if (vport_is_monitoring(&vport))
 			info->status.monitoring = true;

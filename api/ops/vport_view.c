@@ -43,39 +43,33 @@ json_t *vports_with_devices(const char *instance)
 	return TAKE_PTR(names);
 }
 
-/* Reads only the pin of the vport's config. */
-static int read_pinned_config(const char *instance, const char *name, struct view_vport *view)
+void vport_reader_open(struct vport_reader *reader, const char *instance, bool reads_state)
 {
-	_cleanup_close_ int fd = vport_name_valid(name) ? vport_map_open(instance, name, "config",
-									 sizeof(view->config))
-							: -ENOENT;
-
-	if (fd < 0)
-		return fd;
-	return array_read(fd, 0, &view->config);
+	*reader = (struct vport_reader){.configs.instance = instance, .reads_state = reads_state};
+	device_probe_open(&reader->probe, instance);
 }
 
-/* Implements vport_read(). `read` fills in the view. */
-static int read_shown_vport(struct device_probe *probe, const char *name,
-			    const struct vport_spec *spec, struct shown_vport *vport,
-			    int (*read)(const char *, const char *, struct view_vport *))
+void vport_reader_close(struct vport_reader *reader)
+{
+	config_reader_close(&reader->configs);
+	device_probe_close(&reader->probe);
+}
+
+int vport_read(struct vport_reader *reader, const char *name, const struct vport_spec *spec,
+	       struct shown_vport *vport)
 {
 	int r;
 
 	*vport = (struct shown_vport){.name = name, .spec = spec};
-	r = read(probe->instance, name, &vport->view);
+	r = config_reader_get(&reader->configs, name, &vport->view.config);
+	if (r == 0 && reader->reads_state)
+		r = vport_read_state(reader->configs.instance, name, &vport->view.state);
 	vport->realised = r == 0;
 	if (r < 0 && (r != -ENOENT || !spec || !bpffs_mounted()))
 		return r;
 	vport->device = device_probe_vport(
-		probe, vport->realised ? vport->view.config.slot : DFW_MAX_VPORTS, spec);
+		&reader->probe, vport->realised ? vport->view.config.slot : DFW_MAX_VPORTS, spec);
 	return 0;
-}
-
-int vport_read(struct device_probe *probe, const char *name, const struct vport_spec *spec,
-	       struct shown_vport *vport)
-{
-	return read_shown_vport(probe, name, spec, vport, view_vport);
 }
 
 /* Merges the names of the kernel's vports into the sorted list. Returns 0 or an error of view.h. */
@@ -102,11 +96,11 @@ static int add_kernel_names(const char *instance, struct arena *arena, struct st
 	return 0;
 }
 
-/* Implements vports_each_shown(). With `whole`, only the vports that it names are read whole. */
-static int walk_shown_vports(const char *instance, const json_t *whole, size_t skip,
+/* Implements vports_each_shown(), and without `reads_state` vports_each_device(). */
+static int walk_shown_vports(const char *instance, struct vport_page *page, bool reads_state,
 			     int (*each)(const struct shown_vport *vport, void *data), void *data)
 {
-	_cleanup_probe_ struct device_probe probe = {};
+	_cleanup_reader_ struct vport_reader reader = {};
 	_cleanup_arena_ struct arena arena = {};
 	_cleanup_db_ struct db *db = NULL;
 	_cleanup_transaction_ struct db_transaction snapshot = {};
@@ -120,17 +114,19 @@ static int walk_shown_vports(const char *instance, const json_t *whole, size_t s
 	r = add_kernel_names(instance, &arena, &names);
 	if (r < 0)
 		return r;
-	device_probe_open(&probe, instance);
-	for (size_t i = skip; r == 0 && i < names.nr; i++) {
+	vport_reader_open(&reader, instance, reads_state);
+	if (!reads_state)
+		reader.configs.devices = device_probe_slots(&reader.probe);
+	for (size_t i = 0; r == 0 && i < names.nr; i++) {
 		const char *name = names.items[i];
-		const bool reads_whole = !whole || json_object_get(whole, name);
 		_cleanup_spec_ struct vport_spec *spec = NULL;
 		struct shown_vport vport;
 
+		if (page && !vport_page_wants(page, name, page->own_host))
+			continue;
 		if (store_error == 0)
 			store_error = store_get_vport(db, name, &spec);
-		r = read_shown_vport(&probe, name, spec, &vport,
-				     reads_whole ? view_vport : read_pinned_config);
+		r = vport_read(&reader, name, spec, &vport);
 		if (r == 0)
 			r = each(&vport, data);
 		else if (r == -ENOENT) /* it was deleted meanwhile */
@@ -145,18 +141,16 @@ static int walk_shown_vports(const char *instance, const json_t *whole, size_t s
 	return 0;
 }
 
-int vports_each_shown(const char *instance, size_t skip,
+int vports_each_shown(const char *instance, struct vport_page *page,
 		      int (*each)(const struct shown_vport *vport, void *data), void *data)
 {
-	return walk_shown_vports(instance, NULL, skip, each, data);
+	return walk_shown_vports(instance, page, true, each, data);
 }
 
 int vports_each_device(const char *instance,
 		       int (*each)(const struct shown_vport *vport, void *data), void *data)
 {
-	_cleanup_json_ json_t *attached = vports_with_devices(instance);
-
-	return walk_shown_vports(instance, attached, 0, each, data);
+	return walk_shown_vports(instance, NULL, false, each, data);
 }
 
 bool vport_is_monitoring(const struct shown_vport *vport)
@@ -301,7 +295,7 @@ void vport_describe(const struct shown_vport *vport, struct arena *arena, struct
 int vport_read_status(const char *instance, const char *name, struct arena *arena,
 		      struct vport_reading *reading)
 {
-	_cleanup_probe_ struct device_probe probe = {};
+	_cleanup_reader_ struct vport_reader reader = {};
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	_cleanup_db_ struct db *db = NULL;
 	struct shown_vport vport;
@@ -311,8 +305,8 @@ int vport_read_status(const char *instance, const char *name, struct arena *aren
 		r = store_get_vport(db, name, &spec);
 	if (r < 0)
 		return r;
-	device_probe_open(&probe, instance);
-	r = vport_read(&probe, name, spec, &vport);
+	vport_reader_open(&reader, instance, true);
+	r = vport_read(&reader, name, spec, &vport);
 	if (r < 0)
 		return pins_fail(instance, name, r);
 	reading->adopts_s = SOME_I64(vport_adopts_seconds(&vport));
@@ -356,32 +350,47 @@ static bool vport_matches(const struct vport_info *vport, const char *text)
 struct vport_page vport_page_begin(const struct vport_list_arguments *arguments)
 {
 	struct vport_page page = {
-		.arguments = arguments,
-		.filters = arguments->match || arguments->on,
-		.left = SIZE_MAX,
-	};
+		.arguments = arguments, .skip = (size_t)arguments->skip, .left = SIZE_MAX};
 
 	if (arguments->most)
 		page.left = (size_t)arguments->most;
-	if (page.filters)
-		page.skip = (size_t)arguments->skip;
-	else
-		page.first = (size_t)arguments->skip;
+	if (arguments->names)
+		list_for_each (name, arguments->names)
+			string_set_add(&page.names, *name);
 	return page;
+}
+
+void vport_page_end(struct vport_page *page)
+{
+	dict_clear(&page->names);
+}
+
+/* Counts a matching vport, and returns whether it comes before the page. */
+static bool is_skipped(struct vport_page *page)
+{
+	if (!page->skip)
+		return false;
+	page->skip--;
+	return true;
+}
+
+bool vport_page_wants(struct vport_page *page, const char *name, const char *host)
+{
+	const struct vport_list_arguments *arguments = page->arguments;
+
+	if (arguments->names && !dict_has(&page->names, name))
+		return false;
+	if (arguments->on && !streq(string_or(host, ""), arguments->on))
+		return false;
+	return arguments->match || !is_skipped(page);
 }
 
 bool vport_page_takes(struct vport_page *page, const struct vport_info *vport)
 {
-	const struct vport_list_arguments *arguments = page->arguments;
+	const char *match = page->arguments->match;
 
-	if (arguments->match && !vport_matches(vport, arguments->match))
+	if (match && (!vport_matches(vport, match) || is_skipped(page)))
 		return false;
-	if (arguments->on && !streq(string_or(vport->status.host, ""), arguments->on))
-		return false;
-	if (page->skip) {
-		page->skip--;
-		return false;
-	}
 	page->left--;
 	return true;
 }

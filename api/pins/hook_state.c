@@ -451,15 +451,19 @@ static int walk_detour(struct side_walk *walk, uint32_t ifindex)
 	return HOOK_NO_FORWARDING;
 }
 
-/* Returns the enum hook_fault of one side, or a negative errno. */
-static int check_hook_side(struct side_walk *walk, uint32_t ifindex)
+enum detour { DETOUR_UNKNOWN, DETOUR_ABSENT, DETOUR_PRESENT };
+
+/* Returns the enum hook_fault of one side, or a negative errno. Both sides share *detour. */
+static int check_hook_side(struct side_walk *walk, uint32_t ifindex, enum detour *detour)
 {
 	struct tc_filters filters;
 	int r = walk_tcx(walk, ifindex);
 
 	if (r != HOOK_MISSING)
 		return r;
-	if (detour_exists(ifindex))
+	if (*detour == DETOUR_UNKNOWN)
+		*detour = detour_exists(ifindex) ? DETOUR_PRESENT : DETOUR_ABSENT;
+	if (*detour == DETOUR_PRESENT)
 		return walk_detour(walk, ifindex);
 	r = walk_filters(walk, ifindex, &filters);
 	if (r > HOOK_OK && r != HOOK_BLOCKER && ingress_qdisc_of(ifindex) == QDISC_INGRESS)
@@ -471,11 +475,12 @@ int hook_check(struct hook_probe *probe, uint32_t ifindex, enum hook_layout layo
 {
 	struct side_walk egress = {probe, layout, .egress = true};
 	struct side_walk ingress = {probe, layout, .egress = false};
-	int r = check_hook_side(&egress, ifindex), other;
+	enum detour detour = DETOUR_UNKNOWN;
+	int r = check_hook_side(&egress, ifindex, &detour), other;
 
 	if (r != HOOK_OK && r != HOOK_BLOCKER)
 		return r;
-	other = check_hook_side(&ingress, ifindex);
+	other = check_hook_side(&ingress, ifindex, &detour);
 	if (other == HOOK_OK)
 		return r;
 	return other;

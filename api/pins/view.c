@@ -63,15 +63,12 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 
 int view_vport(const char *instance, const char *name, struct view_vport *vport)
 {
-	_cleanup_close_ int fd = -1;
 	uint32_t bank;
 	int r = vport_read_config(instance, name, &vport->config, &bank);
 
-	if (r == 0)
-		r = fd = vport_map_open(instance, name, "state", sizeof(vport->state));
 	if (r < 0)
 		return r;
-	return array_read(fd, 0, &vport->state);
+	return vport_read_state(instance, name, &vport->state);
 }
 
 int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN])

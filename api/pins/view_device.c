@@ -7,6 +7,7 @@
 
 #include <bpf/bpf.h>
 
+#include "arena.h"
 #include "json.h"
 #include "view_device.h"
 #include "view_pins.h"
@@ -170,6 +171,17 @@ static int note_slot_device(const void *key, const void *value, void *data)
 	return 0;
 }
 
+const uint32_t *device_probe_slots(struct device_probe *probe)
+{
+	if (!probe->devices && !probe->error && probe->port_slots >= 0) {
+		probe->devices = must_have(calloc(DFW_MAX_VPORTS, sizeof(*probe->devices)));
+		probe->error = map_each(probe->port_slots, note_slot_device, probe->devices);
+	}
+	if (probe->error)
+		return NULL;
+	return probe->devices;
+}
+
 /* Finds the device that the datapath has for the slot. Its name mostly spares a walk of the map. */
 static int find_attached(struct device_probe *probe, uint32_t slot, const char *name,
 			 struct link_event *link)
@@ -179,15 +191,7 @@ static int find_attached(struct device_probe *probe, uint32_t slot, const char *
 	if (name && find_named(probe, name, link) == 0 &&
 	    device_probe_slot(probe, link->ifindex) == slot)
 		return 0;
-	if (!probe->devices) {
-		probe->devices = calloc(DFW_MAX_VPORTS, sizeof(*probe->devices));
-		if (probe->devices)
-			probe->error =
-				map_each(probe->port_slots, note_slot_device, probe->devices);
-		else
-			probe->error = -ENOMEM;
-	}
-	if (probe->error)
+	if (!device_probe_slots(probe))
 		return probe->error;
 	if (!probe->devices[slot])
 		return -ENODEV;

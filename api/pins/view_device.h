@@ -40,6 +40,9 @@ void device_probe_open(struct device_probe *probe, const char *instance);
 void device_probe_close(struct device_probe *probe);
 #define _cleanup_probe_ _cleanup_(device_probe_close)
 
+/* Returns the index of each slot's device, or NULL if they cannot be read. */
+const uint32_t *device_probe_slots(struct device_probe *probe);
+
 /* Examines one device. */
 struct view_device device_probe_link(struct device_probe *probe, const struct link_event *link);
 /* Like device_probe_link(), for the device of a host's vport. */

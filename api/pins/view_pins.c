@@ -146,28 +146,102 @@ int config_active(const char *instance, uint32_t slot, uint32_t bank,
 	return fd < 0 ? fd : array_read(fd, 0, config);
 }
 
+/* Returns the id of the map that packets read as the slot's configuration, or a negative errno. */
+static int64_t active_config_id(struct config_reader *reader, uint32_t slot)
+{
+	struct dfw_revision revision;
+	uint32_t id;
+	int r;
+
+	if (!reader->is_open) {
+		reader->active = instance_map_open(reader->instance, "active", sizeof(revision));
+		reader->configs = instance_map_open(reader->instance, "configs", sizeof(id));
+		reader->is_open = true;
+	}
+	if (reader->active < 0)
+		return reader->active;
+	r = array_read(reader->active, 0, &revision);
+	if (r < 0)
+		return r;
+	if (revision.bank >= DFW_BANKS)
+		return -ESTALE;
+	reader->bank = revision.bank;
+	if (reader->configs < 0)
+		return reader->configs;
+	r = array_read(reader->configs, slot * DFW_BANKS + revision.bank, &id);
+	if (r < 0)
+		return r;
+	return id;
+}
+
+/* Replaces the configuration from the vport's pin by the active one, if that is another map. */
+static int follow_flip(struct config_reader *reader, const char *vport, int pinned,
+		       struct dfw_vport_config *config)
+{
+	const int64_t id = active_config_id(reader, config->slot);
+	struct dfw_vport_config active;
+	struct bpf_map_info info = {};
+	uint32_t bytes = sizeof(info);
+	int r;
+
+	if (id < 0)
+		return (int)id;
+	if (bpf_obj_get_info_by_fd(pinned, &info, &bytes) == 0 && info.id == id)
+		return 0;
+	r = config_active(reader->instance, config->slot, reader->bank, &active);
+	if (r == 0 && strncmp(active.name, vport, sizeof(active.name)) == 0)
+		*config = active;
+	return r;
+}
+
+int config_reader_get(struct config_reader *reader, const char *vport,
+		      struct dfw_vport_config *config)
+{
+	_cleanup_close_ int pinned = -ENOENT;
+	int r;
+
+	if (vport_name_valid(vport))
+		pinned = vport_map_open(reader->instance, vport, "config", sizeof(*config));
+	if (pinned < 0)
+		return pinned;
+	r = array_read(pinned, 0, config);
+	if (r < 0)
+		return r;
+	if (reader->devices && config->slot < DFW_MAX_VPORTS && !reader->devices[config->slot])
+		return 0;
+	r = follow_flip(reader, vport, pinned, config);
+	/* The vport is being added or removed, and its pin is the latest. */
+	if (r == -ENOENT && reader->active >= 0)
+		return 0;
+	return r;
+}
+
+void config_reader_close(struct config_reader *reader)
+{
+	if (!reader->is_open)
+		return;
+	cleanup_close(&reader->active);
+	cleanup_close(&reader->configs);
+	reader->is_open = false;
+}
+
 int vport_read_config(const char *instance, const char *vport, struct dfw_vport_config *config,
 		      uint32_t *bank)
 {
-	_cleanup_close_ int fd = -1;
-	struct dfw_vport_config active;
-	struct dfw_revision revision;
-	int r = vport_name_valid(vport) ? revision_active(instance, &revision) : -ENOENT;
+	_cleanup_(config_reader_close) struct config_reader reader = {.instance = instance};
+	const int r = config_reader_get(&reader, vport, config);
 
-	if (r < 0)
-		return r;
-	*bank = revision.bank;
-	fd = vport_map_open(instance, vport, "config", sizeof(*config));
-	r = fd < 0 ? fd : array_read(fd, 0, config);
-	if (r < 0)
-		return r;
-	r = config_active(instance, config->slot, *bank, &active);
-	if (r == 0 && strncmp(active.name, vport, sizeof(active.name)) == 0)
-		*config = active;
-	/* -ENOENT: the vport is being added or removed, and its pin is the latest. */
-	if (r == -ENOENT)
-		return 0;
+	*bank = reader.bank;
 	return r;
+}
+
+int vport_read_state(const char *instance, const char *vport, struct dfw_vport_state *state)
+{
+	_cleanup_close_ int fd = vport_map_open(instance, vport, "state", sizeof(*state));
+
+	if (fd < 0)
+		return fd;
+	return array_read(fd, 0, state);
 }
 
 int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revision *revision)

@@ -44,6 +44,26 @@ bool vport_has_no_flows(const char *instance, const char *vport, bool or_half_op
 /* Reads the configuration that the datapath uses. A vport's own pin may lag behind a flip. */
 int config_active(const char *instance, uint32_t slot, uint32_t bank,
 		  struct dfw_vport_config *config);
+
+/* Reads the configurations of many vports. Set `instance`, and zero the rest. */
+struct config_reader {
+	const char *instance;
+	/* Optional: the vports' devices by slot. For a vport without one, only its pin is read.
+	 * Before Linux 6.8, each lookup in a map of maps waits for an RCU grace period. */
+	const uint32_t *devices;
+	bool is_open;
+	int active, configs; /* the instance's maps */
+	uint32_t bank;	     /* the active one, at the last lookup */
+};
+
+/* Reads the vport's active configuration. Returns 0, or an error as map_open() does. */
+int config_reader_get(struct config_reader *reader, const char *vport,
+		      struct dfw_vport_config *config);
+/* Closes the maps, if they are open. */
+void config_reader_close(struct config_reader *reader);
+
+/* Reads the vport's counters of flows. Returns 0, or an error as map_open() does. */
+int vport_read_state(const char *instance, const char *vport, struct dfw_vport_state *state);
 /* Reads the vport's active configuration and the number of its bank. */
 int vport_read_config(const char *instance, const char *vport, struct dfw_vport_config *config,
 		      uint32_t *bank);

@@ -379,6 +379,20 @@ const char *store_vport_host(struct db *db, struct arena *arena, const char *nam
 	return arena_strdup(arena, db_text(&query, 0));
 }
 
+int store_count_named(struct db *db, const char *name)
+{
+	_cleanup_arena_ struct arena arena = {};
+	int64_t nr = 0;
+	int r = 0;
+
+	if (db)
+		r = db_get_int(db, &nr, "SELECT count(*) FROM vport_keys WHERE key = ?",
+			       DB_TEXT(arena_printf(&arena, KEY_NAME "%s" KEY_END, name)));
+	if (r < 0)
+		return r;
+	return (int)nr;
+}
+
 int64_t store_vport_changes(struct db *db)
 {
 	_cleanup_arena_ struct arena arena = {};

@@ -29,6 +29,8 @@ struct drift {
 	struct arena *arena;
 	struct vport_drift_list *drifted;
 	uint64_t found, wanted; /* hashes */
+	/* The kernel is compared with dfwd's tables, but these not with the other hosts' vports. */
+	bool only_own;
 	bool tables_differ;
 	struct ruleset_hashes *rules, *rows; /* by the index in the kernel */
 };
@@ -135,7 +137,7 @@ static int compare_tables(struct drift *drift)
 
 	/* A change that waits for the end of this turn of the loop is no drift. */
 	drift->tables_differ =
-		!drift->realised->vports->news.unresolved.nr &&
+		!drift->only_own && !drift->realised->vports->news.unresolved.nr &&
 		!effective_vports_match(&live->effective_vports, &drift->revision->resolution);
 	r = compare_hashes(drift, r, found, compiled_tables_hash(live->compiled, live->services),
 			   &drift->tables_differ);
@@ -206,7 +208,7 @@ static int compare_kernel(struct drift *drift, size_t *next, uint64_t budget_ns)
 	int r = -ENOMEM;
 
 	if (rules && rows)
-		r = revision_prepare_check(drift->realised, &revision, &errors);
+		r = revision_prepare_check(drift->realised, drift->only_own, &revision, &errors);
 	policy_errors_free(&errors);
 	drift->revision = revision;
 	drift->rules = rules;
@@ -248,7 +250,11 @@ int drift_check(struct realised *realised, struct arena *arena, struct host_drif
 void drift_scan_step(struct drift_scan *scan, struct realised *realised, uint64_t budget_ns)
 {
 	struct drift drift = {
-		.realised = realised, .arena = &scan->found.arena, .drifted = &scan->found.list};
+		.realised = realised,
+		.arena = &scan->found.arena,
+		.drifted = &scan->found.list,
+		.only_own = realised->remote.nr > 0,
+	};
 	int r = 0;
 
 	/* Without its copy of the active tables, dfwd would have to compile the policy. A kernel

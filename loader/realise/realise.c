@@ -237,6 +237,7 @@ static int compile_revision(struct revision *revision, struct policy_errors *err
 /* How many vports a revision looks at. */
 enum scope {
 	SCOPE_CHANGE,  /* those that have changed, and their conflicting vports */
+	SCOPE_OWN,     /* this host's, and their conflicting vports */
 	SCOPE_ALL,     /* all, with the active tables */
 	SCOPE_COMPILE, /* all, with new tables */
 };
@@ -249,11 +250,13 @@ static int fit(struct revision *revision, enum scope scope)
 	const struct live *live = &realised->live;
 	int r;
 
-	if (scope == SCOPE_COMPILE || (scope == SCOPE_ALL && !live->compiled))
+	if (scope == SCOPE_COMPILE || (scope != SCOPE_CHANGE && !live->compiled))
 		return -ENOTSUP;
 	if (revision->policy ? !live->resolved || !realised->remote.unresolved
 			     : revision->generation)
 		return -ENOTSUP;
+	if (scope == SCOPE_OWN && wanted_extend(&revision->wanted, realised->vports, NULL) < 0)
+		return -ENOMEM;
 	r = list_revision_vports(revision, scope == SCOPE_ALL);
 	if (r < 0)
 		return r;
@@ -334,12 +337,12 @@ int revision_prepare_rollback(struct realised *realised, const struct policy *po
 	return 0;
 }
 
-int revision_prepare_check(struct realised *realised, struct revision **revision,
+int revision_prepare_check(struct realised *realised, bool only_own, struct revision **revision,
 			   struct policy_errors *errors)
 {
 	return prepare_revision(
-		revision_new(realised, realised->policy, realised->revision.generation), SCOPE_ALL,
-		revision, errors);
+		revision_new(realised, realised->policy, realised->revision.generation),
+		only_own ? SCOPE_OWN : SCOPE_ALL, revision, errors);
 }
 
 int revision_prepare_vports(struct realised *realised, struct wanted *wanted,

@@ -57,8 +57,9 @@ int revision_prepare_rollback(struct realised *realised, const struct policy *po
  * last revision. Takes `wanted`. */
 int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
 			    struct revision **revision, struct policy_errors *errors);
-/* Finds each vport's rules under the active policy. Do not commit the revision. */
-int revision_prepare_check(struct realised *realised, struct revision **revision,
+/* Finds each vport's rules under the active policy. Do not commit the revision. With
+ * `only_own`, the vports of other hosts are resolved only if they conflict with this host's. */
+int revision_prepare_check(struct realised *realised, bool only_own, struct revision **revision,
 			   struct policy_errors *errors);
 
 /* Like vport_create(), for a new vport of the revision. The vport denies until the commit. */

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks dfwd's database of vports on a full and on a failing disk, and its readers. */
 #define PER_PROCESS _Thread_local
+#include <sqlite3.h>
+
+#include "api/access/access.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 
@@ -74,10 +77,132 @@ static void test_conflicts(void)
 	}
 }
 
+/* ---- The work of readers --------------------------------------------------------------------- */
+
+#define FEW  4
+#define MANY 44
+#define RULES                                   \
+	"default in allow\ndefault out allow\n" \
+	"group db { tag app=db }\ntier acme applied-to db { }\n"
+
+static int64_t nr_steps; /* of SQLite's virtual machine; it takes several for each row */
+
+static int count_step(void *data)
+{
+	(void)data;
+	nr_steps++;
+	return 0;
+}
+
+static int watch_reader(sqlite3 *db, const char **error, const sqlite3_api_routines *api)
+{
+	(void)error, (void)api;
+	if (sqlite3_db_readonly(db, "main") == 1)
+		sqlite3_progress_handler(db, 1, count_step, NULL);
+	return SQLITE_OK;
+}
+
+static bool editor_gets_page(void)
+{
+	const struct api_user editor = {.name = "ed",
+					.id = "0",
+					.role = USER_EDITOR,
+					.tiers = {(const char *[]){"acme"}, 1, 1}};
+	_cleanup_json_ json_t *reply = NULL;
+
+	access_call(&(struct dfw_context){.instance = "t"}, &editor, "vport-list",
+		    json_pack("{s:i}", "most", 1), &reply);
+	return streq(json_text(json_array_get(json_object_get(reply, "result"), 0), "name"), "vm2");
+}
+
+/* They run on h0, and all but two vports are on h1. The limits are for each further vport there. */
+static const struct {
+	const char *command; /* NULL: an editor's page of vports */
+	int steps;
+	int bpf_calls; /* of h1's dfwd */
+} readers[] = {
+	{"vport show vm2", 0, 0},
+	{"rules vm2", 0, 0},
+	{"group show db", 0, 0},
+	{"trace --from vm2 --to vm1 7000", 0, 0},
+	{"trace --from 10.77.0.2 --to vm1 7000", 0, 0},
+	{"flow list --vport vm1", 0, 0},
+	{NULL, 0, 0},
+	/* These read each vport of a host back from its kernel. */
+	{"stats", 0, 4},
+	{"flow list", 0, 10},
+	{"status", 30, 7},
+};
+
+struct work {
+	int64_t steps, bpf_calls;
+};
+
+/* Returns the least of three rounds, since dfwd's periodic work adds calls. */
+static struct work work_of(const char *command)
+{
+	struct work least = {INT64_MAX, INT64_MAX};
+
+	for (int round = 0; round < 3; round++) {
+		on(1);
+		world->fail_at = INT32_MAX;
+		nr_steps = 0;
+		on(0);
+		CHECK(command ? does(command) : editor_gets_page());
+		on(1);
+		least.steps = MIN(least.steps, nr_steps);
+		least.bpf_calls = MIN(least.bpf_calls, INT32_MAX - world->fail_at);
+		world->fail_at = 0;
+	}
+	return least;
+}
+
+static void fill_h1(int nr)
+{
+	char list[MANY * 80] = "";
+
+	for (int i = 1; i <= nr; i++)
+		sprintf(list + strlen(list),
+			"p%1$d --mac 02:00:00:00:79:%1$02x --ip 10.79.0.%1$d --tag app=web\n", i);
+	on(1);
+	CHECK(writes("/etc/dfw/vports", list) && does("vport apply /etc/dfw/vports"));
+	poll(NULL, 0, 12000);
+	on(0);
+	CHECK(atoi(host_sql("/var/lib/dfw/t/state.db", "SELECT count(*) FROM vports")) > nr);
+}
+
+static void test_work(void)
+{
+	struct work few[ARRAY_SIZE(readers)];
+
+	TEST("a command reads only the vports that it shows")
+	{
+		on(0);
+		CHECK(writes(POLICY_FILE, RULES) && does("policy apply --wait 30 " POLICY_FILE));
+		sqlite3_auto_extension((void (*)(void))watch_reader);
+		fill_h1(FEW);
+		for (size_t i = 0; i < ARRAY_SIZE(readers); i++)
+			few[i] = work_of(readers[i].command);
+		CHECK(few[0].steps > 0 && few[0].bpf_calls > 0);
+		fill_h1(MANY);
+		for (size_t i = 0; i < ARRAY_SIZE(readers); i++) {
+			const struct work many = work_of(readers[i].command);
+			const int steps = (int)(many.steps - few[i].steps) / (MANY - FEW);
+			const int calls = (int)(many.bpf_calls - few[i].bpf_calls) / (MANY - FEW);
+
+			printf("# %s: %d steps and %d calls for each vport\n",
+			       string_or(readers[i].command, "an editor's page"), steps, calls);
+			CHECK(steps <= readers[i].steps && calls <= readers[i].bpf_calls);
+		}
+		sqlite3_reset_auto_extension();
+	}
+}
+
 int main(void)
 {
 	cluster_begin();
 	test_disk();
 	test_conflicts();
+	test_work();
 	return cluster_end();
 }

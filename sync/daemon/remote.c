@@ -138,6 +138,7 @@ struct collection {
 	struct found_vport *list;
 	size_t nr;
 	size_t capacity;
+	const char *name; /* for collect_if_named() */
 	bool failed;
 };
 
@@ -342,7 +343,7 @@ static void offer_vport(struct vport_page *page, json_t *vport, json_t *list)
 	_cleanup_arena_ struct arena arena = {};
 	struct vport_info info = {};
 
-	if (page->filters && record_decode(vport_info, vport, &arena, &info) < 0)
+	if (page->arguments->match && record_decode(vport_info, vport, &arena, &info) < 0)
 		return;
 	if (vport_page_takes(page, &info) && json_array_append(list, vport) < 0)
 		out_of_memory();
@@ -369,7 +370,7 @@ static void collect_if_open(void *collection, const struct sync_vport *entry)
 /* Only the names of the vports before and behind the page are decoded. */
 json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 {
-	struct vport_page page = vport_page_begin(&query->selection);
+	_cleanup_(vport_page_end) struct vport_page page = vport_page_begin(&query->selection);
 	_cleanup_(collection_free) struct collection all = {.d = d};
 	_cleanup_(free_with_things) struct hostmap shares = {};
 	_cleanup_json_ json_t *list = json_array();
@@ -386,12 +387,15 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 	}
 	if (all.nr)
 		qsort(all.list, all.nr, sizeof(*all.list), by_name_and_host);
-	for (size_t i = page.first; i < all.nr && page.left; i++) {
+	for (size_t i = 0; i < all.nr && page.left; i++) {
 		const struct found_vport *found = &all.list[i];
-		_cleanup_json_ json_t *one = json_array();
-		const int r =
-			append_found(d, one, found, share_of_host(&shares, found->entry.host));
+		_cleanup_json_ json_t *one = NULL;
+		int r;
 
+		if (!vport_page_wants(&page, found->name, found->host->name))
+			continue;
+		one = json_array();
+		r = append_found(d, one, found, share_of_host(&shares, found->entry.host));
 		if (r == -ENOMEM)
 			return NULL;
 		if (r < 0)
@@ -402,20 +406,26 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 	return json_incref(list);
 }
 
+static void collect_if_named(void *data, const struct sync_vport *entry)
+{
+	const struct collection *collection = data;
+	char name[WIRE_TEXT_LEN];
+
+	if (vport_text(entry->description, VPORT_NAME, name) == 0 && streq(name, collection->name))
+		collect_remote(data, entry);
+}
+
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport)
 {
-	_cleanup_(collection_free) struct collection all = {.d = d};
+	_cleanup_(collection_free) struct collection named = {.d = d, .name = name};
 	const struct sync_vport *best = NULL;
-	char text[WIRE_TEXT_LEN];
 
-	sync_each_vport(d->cluster.sync, collect_remote, &all);
-	for (size_t i = 0; i < all.nr; i++) {
-		const struct sync_vport *entry = &all.list[i].entry;
+	sync_each_vport(d->cluster.sync, collect_if_named, &named);
+	for (size_t i = 0; i < named.nr; i++) {
+		const struct sync_vport *entry = &named.list[i].entry;
 
-		if (vport_text(entry->description, VPORT_NAME, text) == 0 &&
-		    strcmp(text, name) == 0 &&
-		    (!best ||
-		     (best->ended == entry->ended ? entry->epoch >= best->epoch : best->ended)))
+		if (!best ||
+		    (best->ended == entry->ended ? entry->epoch >= best->epoch : best->ended))
 			best = entry;
 	}
 	if (best)
