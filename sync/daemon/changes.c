@@ -144,7 +144,7 @@ void changes_turn(struct syncd *d)
 void changes_stop(struct syncd *d)
 {
 	while (d->change_waiters)
-		end_waiter(&d->change_waiters, fail(-EIO, "its dfwsyncd is leaving the cluster"));
+		end_waiter(&d->change_waiters, fail(-EIO, "its dfwsyncd is stopping"));
 	group_changes_stop(d);
 	d->tokens = (struct token_delivery){};
 }
