@@ -4,6 +4,7 @@
 #include <dfw/maps.h>
 #include <dfw/migrate.h>
 
+#include "api/model/errors.h"
 #include "api/control/request.h"
 #include "json.h"
 
@@ -31,6 +32,8 @@ static int request_move(const char *instance, const char *command, json_t *argum
 				      wrong ? "wrong input" : "dfwsyncd gave no reason"));
 		if (wrong)
 			return -EINVAL;
+		if (reply_code(reply) == ERROR_POLICY_LAGS)
+			return -ESTALE;
 		return -EIO;
 	}
 	snprintf(move->role, sizeof(move->role), "%s", json_text_or(result, "role", ""));

@@ -19,6 +19,7 @@ static int log_level = LOG_INFO;
 static bool log_journal;
 static struct {
 	int r;
+	unsigned long serial;
 	char text[LOG_LINE_BYTES];
 } failure;
 
@@ -44,6 +45,11 @@ void log_set_level(int level)
 const char *failure_text(int r)
 {
 	return failure.r == r ? failure.text : strerror(-r);
+}
+
+unsigned long failure_serial(int r)
+{
+	return r && failure.r == r ? failure.serial : 0;
 }
 
 void failure_forget(void)
@@ -172,6 +178,7 @@ int fail(int r, const char *format, ...)
 	if (may_log(format))
 		log_unlimited(LOG_ERR, line);
 	failure.r = r;
+	failure.serial++;
 	strcpy(failure.text, line);
 	return r;
 }
@@ -184,8 +191,10 @@ int fail_errno(int r, const char *format, ...)
 	va_start(arguments, format);
 	log_with_errno(r, format, arguments, line);
 	va_end(arguments);
-	if (failure.r != r)
+	if (failure.r != r) {
+		failure.serial++;
 		strcpy(failure.text, line);
+	}
 	failure.r = r;
 	return r;
 }

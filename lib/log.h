@@ -50,6 +50,8 @@ int fail(int r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 int fail_errno(int r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Returns the text of the latest failure, or else the errno's. Valid until the next failure. */
 const char *failure_text(int r);
+/* Returns a number that differs for each text that was set; 0 if `r` has none. */
+unsigned long failure_serial(int r);
 /* Clears the text. Call it before a new task begins. */
 void failure_forget(void);
 

@@ -32,6 +32,8 @@ struct policy_error {
 	unsigned int line;   /* from 1; 0: no place */
 	unsigned int column; /* from 1, in bytes */
 	char *text;	     /* the problem, and how to fix it */
+	/* If a limit is exceeded, the text names no object. For a vport's, `file` is its name. */
+	enum policy_limit { POLICY_NO_LIMIT, POLICY_LIMIT_OF_VPORT, POLICY_LIMIT_OF_ALL } limit;
 };
 
 struct policy_errors {

@@ -62,6 +62,7 @@ bool answer_failed_reply(struct http_exchange *http, unsigned int status, const 
 	};
 	struct string_list lines;
 
+	record_decode(coded_error, reply, &arena, &problem.coded);
 	record_decode(api_missing_host_list, json_object_get(reply, "missing"), &arena,
 		      &problem.missing);
 	record_decode(string_list, json_object_get(reply, "errors"), &arena, &lines);

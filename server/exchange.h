@@ -5,7 +5,7 @@
 /* The worker's means to read a request, to ask the monitor, and to answer. A function that returns
  * false or NULL has answered with a problem. */
 
-#include "api/control/error_code.h"
+#include "api/model/errors.h"
 #include "api/model/etag.h"
 #include "api/ops/operation.h"
 #include "http.h"

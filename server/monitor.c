@@ -4,7 +4,7 @@
 #include <sodium.h>
 
 #include "api/access/access.h"
-#include "api/control/error_code.h"
+#include "api/model/errors.h"
 #include "clock.h"
 #include "http.h"
 #include "monitor.h"
@@ -101,6 +101,8 @@ static int http_status_of(enum dfw_status status, const json_t *reply)
 		return 403;
 	if (reply_code(reply) == ERROR_PRECONDITION)
 		return 412;
+	if (error_is_transient(reply_code(reply)))
+		return 409;
 	switch (status) {
 	case DFW_WRONG_INPUT:
 		return 422;

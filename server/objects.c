@@ -59,8 +59,9 @@ static unsigned int http_status_of_errno(int r)
 /* Answers for a negative errno with its text, see fail(). `errors` may be NULL. Returns false. */
 static bool answer_errno(struct http_exchange *http, int r, const struct policy_errors *errors)
 {
-	_cleanup_json_ json_t *reply = json_pack("{s:o*}", "error", json_string(failure_text(r)));
+	_cleanup_json_ json_t *reply = json_object();
 
+	reply_set_failure(reply, r);
 	if (errors)
 		json_object_set_new(reply, "errors", policy_errors_json(errors));
 	return answer_failed_reply(http, http_status_of_errno(r), reply);

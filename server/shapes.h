@@ -8,7 +8,7 @@
  * privileged process checks the user's rights against the rows of those.
  */
 
-#include "api/control/error_code.h"
+#include "api/model/errors.h"
 #include "api/ops/policy_records.h"
 #include "api/ops/vport_records.h"
 
@@ -133,7 +133,7 @@ RECORD_DECLARE(api_login, API_LOGIN_FIELDS);
 #define API_MISSING_HOST_FIELDS(F)                                          \
 	F(optional_string, host, TENANT, "its name; null: all other hosts") \
 	F(string, error, TENANT, "why its answer is missing")               \
-	F(error_code, code, TENANT, "the same for programs, if it has a code", .omit_empty = true)
+	F(coded_error, coded, TENANT, "", .embedded = true)
 RECORD_DECLARE(api_missing_host, API_MISSING_HOST_FIELDS);
 
 #define API_REPLY_FIELDS(F)                                                          \
@@ -159,6 +159,7 @@ RECORD_DECLARE(api_text_error, API_TEXT_ERROR_FIELDS);
 	F(string, title, TENANT, "the phrase of the status")                          \
 	F(u32, status, TENANT, "the HTTP status")                                     \
 	F(string, detail, TENANT, "the reason")                                       \
+	F(coded_error, coded, TENANT, "", .embedded = true)                           \
 	F(api_text_error_list, errors, TENANT, "the places, if a text has errors",    \
 	  .omit_empty = true)                                                         \
 	F(api_missing_host_list, missing, TENANT, "the hosts that have not answered", \

@@ -28,8 +28,7 @@ struct user_call {
 	const struct api_user *user;
 	bool editor;
 	struct scope scope;
-	uint64_t read_ns;    /* when the scope was read, by CLOCK_MONOTONIC */
-	const char *request; /* an editor's arguments, as JSON */
+	uint64_t read_ns; /* when the scope was read, by CLOCK_MONOTONIC */
 	struct list_window window;
 };
 
@@ -111,22 +110,11 @@ static json_t *cut_window(const struct list_window *window, const json_t *all)
 	return kept;
 }
 
-/* Returns what the user sees of a result or an element, as a new reference; or NULL. */
-static json_t *visible_part(const struct user_call *call, const struct value_type *type,
-			    json_t *json)
-{
-	json_t *visible = redact_json(&call->scope, type, json);
-
-	if (call->editor)
-		redact_messages(&call->scope, call->request, visible);
-	return visible;
-}
-
 /* Replaces the result under `key` by its visible part. */
 static void redact_member(const struct user_call *call, json_t *object, const char *key)
 {
-	json_t *visible =
-		visible_part(call, call->row->signature().result, json_object_get(object, key));
+	json_t *visible = redact_json(&call->scope, call->row->signature().result,
+				      json_object_get(object, key));
 
 	if (json_object_set_new(object, key, visible) < 0)
 		json_object_del(object, key);
@@ -156,9 +144,9 @@ static void finish_editors_reply(const struct user_call *call, json_t *reply)
 	void *next;
 
 	json_object_foreach_safe (reply, next, key, member)
-		if (!among_words("status result code error errors daemon missing", key))
+		if (!among_words("status result code about error errors daemon missing", key))
 			json_object_del(reply, key);
-	redact_messages(&call->scope, call->request, reply);
+	redact_errors(&call->scope, reply);
 	if (json_is_array(result))
 		json_object_set_new(reply, "result", cut_window(&call->window, result));
 }
@@ -189,7 +177,7 @@ static int pass_element(json_t *element, void *data)
 	}
 	if (!element)
 		return caller->each(element, caller->data);
-	visible = visible_part(call, streamed_type(call->row), element);
+	visible = redact_json(&call->scope, streamed_type(call->row), element);
 	if (!visible)
 		return 0;
 	r = caller->each(visible, caller->data);
@@ -232,22 +220,22 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 	int r;
 
 	if (!call->row)
-		return fail(-EINVAL, "there is no operation \"%.64s\"", name ?: "");
+		return fail_invalid("there is no operation \"%.64s\"", name ?: "");
 	if (!right_find(name))
-		return forbid(context, "%s is closed to the API", name);
+		return forbid("%s is closed to the API", name);
 	if (!role_may_call(call->user, call->row))
-		return forbid(context, "the role %s cannot call %s",
+		return forbid("the role %s cannot call %s",
 			      enum_name(&type_user_role, call->user->role), name);
 	if (is_read_only_here(call->user, call->row))
-		return forbid(context, "this host is no operator of its cluster, so its API only "
-				       "reads: use the API of an operator's host");
+		return forbid("this host is no operator of its cluster, so its API only "
+			      "reads: use the API of an operator's host");
 	if (!arguments)
 		return -ENOMEM;
 	call->read_ns = monotonic_ns();
 	r = operation_check(call->row, given);
 	/* It would gather events without a bound, and go on after the token's end. */
 	if (r == 0 && call->row == OPERATION(watch) && !context->each)
-		return fail(-EINVAL, "watch needs a stream: GET /api/v1/events");
+		return fail_invalid("watch needs a stream: GET /api/v1/events");
 	if (r < 0 || !call->editor)
 		return r;
 	r = scope_read_active(&call->scope, context->instance);
@@ -287,12 +275,9 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 	const struct policy_view view = {&call, make_editors_view, merge_editors_view};
 	_cleanup_json_ json_t *given = arguments;
 	_cleanup_json_ json_t *checked = call.row ? operation_arguments(call.row, given) : NULL;
-	_cleanup_free_ char *request =
-		call.editor && given ? json_dumps(given, JSON_COMPACT) : NULL;
 	enum dfw_status status;
 	int r;
 
-	call.request = request;
 	caller.instance = caller.instance ?: DFW_DEFAULT_INSTANCE;
 	own = caller;
 	own.each = caller.each ? pass_element : NULL;
@@ -306,16 +291,16 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 	status = status_of(r);
 	if (r < 0) {
 		json_object_set_new(*reply, "status", json_integer(status));
-		json_object_set_new(*reply, "error", json_string_nocheck(failure_text(r)));
+		reply_set_failure(*reply, r);
 	} else {
 		json_decref(*reply);
 		policy_view = call.editor ? &view : NULL;
 		status = operation_call(&own, call.row, json_incref(checked), reply);
 		policy_view = NULL;
 		redact_result(&call, *reply);
-		if (call.editor)
-			finish_editors_reply(&call, *reply);
 	}
+	if (call.editor)
+		finish_editors_reply(&call, *reply);
 	if (call.row && call.row->writes && reply_code(*reply) == ERROR_FORBIDDEN)
 		audit_forbidden(own.instance, name, given, *reply);
 	audit_act_as(NULL, NULL);

@@ -94,8 +94,8 @@ static const char *argument_noun(const struct record_field *field)
 }
 
 /* Checks each argument by itself. Returns 0 or fail(). */
-static int check_each_argument(const struct dfw_context *context, const struct scope *scope,
-			       const struct operation *row, json_t *arguments)
+static int check_each_argument(const struct scope *scope, const struct operation *row,
+			       json_t *arguments)
 {
 	const char *key;
 	json_t *value;
@@ -111,13 +111,13 @@ static int check_each_argument(const struct dfw_context *context, const struct s
 			continue;
 		}
 		if (!field)
-			return forbid(context, "%s: an editor cannot give the argument \"%s\"",
-				      row->name, key);
+			return forbid("%s: an editor cannot give the argument \"%s\"", row->name,
+				      key);
 		if (!is_within_scope(scope, row, field, value))
-			return forbid(context, "%s: there is no such object in your scope",
+			return forbid("%s: there is no such object in your scope",
 				      argument_noun(field));
 		if (among_words("service port", key) && json_is_string(value)) {
-			int r = check_editors_service(scope, json_string_value(value));
+			int r = as_invalid(check_editors_service(scope, json_string_value(value)));
 
 			if (r < 0)
 				return r;
@@ -156,8 +156,8 @@ static struct string_map changes_of_tags(struct arena *arena, const struct strin
 
 /* Turns "tags" into "tag_changes", so that other tags stay even if they change meanwhile. Refuses
  * keys that are not the editor's: the rest of the policy may give rights by them. */
-static int confine_tags(const struct dfw_context *context, const struct scope *scope,
-			struct arena *arena, struct vport_edit_arguments *arguments)
+static int confine_tags(const struct scope *scope, struct arena *arena,
+			struct vport_edit_arguments *arguments)
 {
 	const struct scope_vport *vport = scope_find_vport(scope, arguments->target.name);
 	struct string_map changes = {};
@@ -171,8 +171,7 @@ static int confine_tags(const struct dfw_context *context, const struct scope *s
 		*list_push(arena, &changes) = *change;
 	list_for_each (change, &changes)
 		if (!scope_owns(scope, SCOPE_TAG_KEY, change->key))
-			return forbid(context,
-				      "the tag %.64s is not yours: an editor sets only tags "
+			return forbid("the tag %.64s is not yours: an editor sets only tags "
 				      "\"TIER-...\" that the rest of the policy does not use%s",
 				      change->key, advice);
 	arguments->tag_changes = changes;
@@ -237,7 +236,7 @@ static int check_member_quota(const struct dfw_context *context, const struct sc
 	uint64_t nr;
 	int r;
 
-	r = prefix_list_read(&given, change->members, EDITOR_MEMBERS_MAX);
+	r = as_invalid(prefix_list_read(&given, change->members, EDITOR_MEMBERS_MAX));
 	if (r < 0)
 		return r;
 	r = operation_invoke(group_list, context, &arena, NULL, &groups);
@@ -251,7 +250,7 @@ static int check_member_quota(const struct dfw_context *context, const struct sc
 			nr += group->added;
 	}
 	if (nr > EDITOR_MEMBERS_MAX)
-		return forbid(context, "an editor's groups have at most %d added members",
+		return forbid("an editor's groups have at most %d added members",
 			      EDITOR_MEMBERS_MAX);
 	return 0;
 }
@@ -276,7 +275,7 @@ static int narrow_arguments(const struct dfw_context *context, const struct scop
 	else if (type == &type_vport_list_arguments)
 		confine_listing(scope, &arena, arguments);
 	else if (type == &type_vport_edit_arguments)
-		r = confine_tags(context, scope, &arena, arguments);
+		r = confine_tags(scope, &arena, arguments);
 	else
 		return 0;
 	json_object_clear(request);
@@ -292,17 +291,18 @@ int confine_arguments(const struct dfw_context *context, const struct scope *sco
 	int r;
 
 	if (json_string_length(json_object_get(arguments, "comment")) > COMMENT_BYTES)
-		return forbid(context, "an editor's comment has at most %d bytes", COMMENT_BYTES);
+		return forbid("an editor's comment has at most %d bytes", COMMENT_BYTES);
 	if (scope->overlapping_tier && right->changes_tiers)
-		return forbid(context,
-			      "tier %s also decides at a host, or at a trunk with other networks: "
+		return forbid("tier %s also decides at a host, or at a trunk with other networks: "
 			      "an operator must except that vport from the tier",
 			      scope->overlapping_tier->name);
-	r = check_each_argument(context, scope, row, arguments);
+	r = check_each_argument(scope, row, arguments);
 	if (r < 0)
 		return r;
 	if (right->needed && !names_own_vport(scope, right->needed, arguments))
-		return forbid(context, "%s: an editor must name an own vport, by \"%s\"", row->name,
+		return forbid("%s: an editor must name an own vport, by \"%s\"", row->name,
 			      right->needed);
+	if (operation_argument(row, "tenant_etag") && json_text(arguments, "if_match"))
+		json_object_set_new(arguments, "tenant_etag", json_true());
 	return narrow_arguments(context, scope, row, arguments);
 }

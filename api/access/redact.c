@@ -2,16 +2,12 @@
 /*
  * Removes from a result all that the user must not see. The rows of the result's records decide
  * that, see lib/record.h. This file adds the few rules for tenants that a row cannot express, and
- * searches the texts of errors for hidden names.
+ * writes their errors anew.
  */
-#include <ctype.h>
-#include <limits.h>
-
 #include "api/ops/audit.h"
 #include "api/ops/policy_records.h"
 #include "api/ops/trace.h"
 #include "api/pins/event_records.h"
-#include "policy/language/model.h"
 #include "redact.h"
 
 static json_t *encode_for_tenant(const struct scope *scope, const struct value_type *type,
@@ -20,6 +16,14 @@ static json_t *encode_for_tenant(const struct scope *scope, const struct value_t
 	const struct audience tenant = {VISIBLE_TO_TENANT, scope_may_see, scope};
 
 	return value_encode(type, value, &tenant);
+}
+
+static const char *error_for_tenant(const struct scope *scope, struct arena *arena,
+				    struct coded_error *error)
+{
+	const struct audience tenant = {VISIBLE_TO_TENANT, scope_may_see, scope};
+
+	return error_redact(arena, error, &tenant);
 }
 
 /* ---- Records that a tenant gets only under a condition --------------------------------------- */
@@ -129,6 +133,36 @@ static void hide_main_file(struct audit_entry *entry)
 	json_object_del(entry->arguments, "main");
 }
 
+/* Replaces a daemon's text, if there is one, since it may name anything. */
+static void replace_error(const struct scope *scope, struct arena *arena, const char **text,
+			  struct coded_error *error)
+{
+	if (*text && **text)
+		*text = error_for_tenant(scope, arena, error);
+}
+
+static void rewrite_errors(const struct scope *scope, const struct value_type *type,
+			   struct arena *arena, void *value)
+{
+	if (type == &type_audit_entry) {
+		struct audit_entry *entry = value;
+
+		replace_error(scope, arena, &entry->error, &entry->coded);
+	} else if (type == &type_policy_diff_result) {
+		struct policy_diff_result *diff = value;
+
+		replace_error(scope, arena, &diff->lockout, CODED(LOCKOUT));
+	} else if (type == &type_host_generation) {
+		struct host_generation *host = value;
+
+		replace_error(scope, arena, &host->error, CODED(OTHER));
+	} else if (type == &type_host_obstacle) {
+		struct host_obstacle *obstacle = value;
+
+		obstacle->text = "it may not enforce the change in time: ask an operator";
+	}
+}
+
 static void rewrite_for_tenant(const struct scope *scope, const struct value_type *type,
 			       struct arena *arena, void *value)
 {
@@ -192,6 +226,7 @@ static bool adapt_value(const struct scope *scope, const struct value_type *type
 			if (!adapt_value(scope, field->type, arena, (char *)value + field->offset))
 				return false;
 		rewrite_for_tenant(scope, type, arena, value);
+		rewrite_errors(scope, type, arena, value);
 		return true;
 	}
 	return false;
@@ -224,100 +259,30 @@ json_t *redact_json(const struct scope *scope, const struct value_type *type, js
 	return redact_value(scope, type, &arena, value);
 }
 
-/* ---- Messages -------------------------------------------------------------------------------- */
+/* ---- Failed replies -------------------------------------------------------------------------- */
 
-#define ELSEWHERE "the reason lies outside your scope: ask an operator"
-
-/* Whether the byte can be a part of a name. */
-static bool is_name_byte(char byte)
+static void redact_error(const struct scope *scope, json_t *failure)
 {
-	return isalnum((unsigned char)byte) || (byte && strchr("_-.:", byte));
+	_cleanup_arena_ struct arena arena = {};
+	struct coded_error error;
+	const char *text;
+
+	if (!json_text(failure, "error"))
+		return;
+	record_decode(coded_error, failure, &arena, &error);
+	text = error_for_tenant(scope, &arena, &error);
+	reply_set_error(failure, &error, text);
 }
 
-/* Whether the editor's own `request` has the name, as a word of its own. */
-static bool is_named_in(const char *request, const char *name)
+void redact_errors(const struct scope *scope, json_t *reply)
 {
-	for (const char *at = request; at && (at = strstr(at, name)); at++) {
-		const char *after = at + strlen(name);
-
-		if (*after == ':')
-			after++;
-		if ((at == request || !is_name_byte(at[-1])) && !is_name_byte(*after))
-			return true;
-	}
-	return false;
-}
-
-/* Whether these bytes are the name of a hidden vport, group, service or tenant's tier, and not the
- * beginning of the name of an editor's file. */
-static bool is_hidden_name(const struct scope *scope, const char *request, const char *at,
-			   size_t length)
-{
-	char name[MODEL_MAX_NAME + DFW_VPORT_NAME_LEN], file[NAME_MAX];
-	const struct scope_object *tier;
-
-	snprintf(name, sizeof(name), "%.*s", (int)length, at);
-	snprintf(file, sizeof(file), "%.*s", (int)strcspn(at, ":"), at);
-	tier = scope_declaration(scope, SCOPE_TIER, name);
-	return (scope_hides_vport(scope, name) ||
-		(scope_declaration(scope, SCOPE_GROUP, name) &&
-		 !scope_sees(scope, SCOPE_GROUP, name)) ||
-		(scope_declaration(scope, SCOPE_SERVICE, name) &&
-		 !scope_sees(scope, SCOPE_SERVICE, name)) ||
-		(tier && tier->tier->applied_to.nr && !scope_owns(scope, SCOPE_TIER, name))) &&
-	       !is_named_in(request, name) && !is_named_in(request, file);
-}
-
-/* Whether a message has a hidden name. A vport may be called "policy", so a word of small letters
- * counts only in the place of a name: after its kind, in quotes or a path, or as a heading.
- * The names of hosts are no secret. */
-static bool tells_hidden_name(const struct scope *scope, const char *request, const char *text)
-{
-	char before[sizeof("service ")] = "";
-
-	for (const char *at = text, *end; at && *at; at = *end ? end + 1 : end) {
-		size_t length;
-
-		for (end = at; is_name_byte(*end);)
-			end++;
-		for (length = (size_t)(end - at); length && strchr(".:", at[length - 1]);)
-			length--;
-		if (strcmp(before, "host") != 0 &&
-		    (among_words("vport group service tier", before) ||
-		     strspn(at, "abcdefghijklmnopqrstuvwxyz") < length || at[length] == ':' ||
-		     *end == '/' || (at > text && strchr("'\"/", at[-1]))) &&
-		    (is_hidden_name(scope, request, at, length) ||
-		     is_hidden_name(scope, request, at, strcspn(at, ".: "))))
-			return true;
-		snprintf(before, sizeof(before), "%.*s", (int)(end - at), at);
-	}
-	return false;
-}
-
-/* Whether the object's member `key` is a free text that may quote names. */
-static bool is_message(const json_t *object, const char *key)
-{
-	if (streq(key, "text"))
-		return json_text(object, "host");
-	return among_words("error note lockout", key);
-}
-
-void redact_messages(const struct scope *scope, const char *request, json_t *value)
-{
-	const char *key;
-	json_t *inner;
+	json_t *missing;
 	size_t i;
 
-	json_array_foreach (json_object_get(value, "errors"), i, inner)
-		if (tells_hidden_name(scope, request, json_string_value(inner)))
-			json_array_set_new(json_object_get(value, "errors"), i,
-					   json_string(ELSEWHERE));
-	json_array_foreach (value, i, inner)
-		redact_messages(scope, request, inner);
-	json_object_foreach (value, key, inner)
-		if (among_words("missing hosts obstacles diff", key))
-			redact_messages(scope, request, inner);
-		else if (is_message(value, key) &&
-			 tells_hidden_name(scope, request, json_string_value(inner)))
-			json_object_set_new(value, key, json_string(ELSEWHERE));
+	/* With any other code, the lines are about the whole policy, not the editor's own text. */
+	if (reply_code(reply) != ERROR_POLICY_ERRORS)
+		json_object_del(reply, "errors");
+	redact_error(scope, reply);
+	json_array_foreach (json_object_get(reply, "missing"), i, missing)
+		redact_error(scope, missing);
 }

@@ -13,8 +13,8 @@ json_t *redact_value(const struct scope *scope, const struct value_type *type, s
 /* Like redact_value(), for JSON. Only an operator sees JSON that is not of this type. */
 json_t *redact_json(const struct scope *scope, const struct value_type *type, json_t *json);
 
-/* Replaces the messages of a reply, a result or an element that name something outside the scope.
- * A name in `request`, the JSON of the editor's arguments, is no secret. That may be NULL. */
-void redact_messages(const struct scope *scope, const char *request, json_t *value);
+/* Writes the error of an editor's reply, and those of its missing hosts, anew from their codes and
+ * the arguments that the editor may see. */
+void redact_errors(const struct scope *scope, json_t *reply);
 
 #endif

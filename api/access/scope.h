@@ -6,7 +6,7 @@
  * in SECURITY.md gives the rules. */
 
 #include "access.h"
-#include "api/control/error_code.h"
+#include "api/model/errors.h"
 #include "api/model/bundle_draft.h"
 #include "hash_table.h"
 
@@ -91,12 +91,11 @@ int scope_view_text(const struct scope *scope, struct arena *arena, const char *
 /* Sets *view to a bundle of that text, with the "generation". Returns 0 or fail(). */
 int scope_view(const struct scope *scope, json_t **view);
 /* Sets *whole to the policy's texts with the changes of an edited view. Returns 0, or -EINVAL by
- * fail(). Errors of the text, and "forbidden", go into the context's reply. */
+ * fail(). Errors of the text go into the context's reply. */
 int scope_merge(const struct dfw_context *context, const struct scope *scope, const json_t *view,
 		json_t **whole);
 
-/* Marks the context's reply as "forbidden", and returns -EINVAL by fail(). */
-#define forbid(context, ...) \
-	(reply_set_code((context)->reply, ERROR_FORBIDDEN), fail(-EINVAL, __VA_ARGS__))
+/* Refuses what the role does not allow, with -EINVAL. The user reads the text. */
+#define forbid(...) fail_detail(ERROR_FORBIDDEN, __VA_ARGS__)
 
 #endif

@@ -12,10 +12,10 @@ static int check_blocks(const struct scope *scope)
 {
 	list_for_each (object, &scope->objects)
 		if ((*object)->is_own_tier && !(*object)->node)
-			return fail(-EINVAL,
-				    "tier %s is not written as a block; an editor cannot work on "
-				    "rules outside of tiers",
-				    (*object)->name);
+			return fail_invalid(
+				"tier %s is not written as a block; an editor cannot work on "
+				"rules outside of tiers",
+				(*object)->name);
 	return 0;
 }
 
@@ -127,8 +127,7 @@ static const char *text_of_rest(struct arena *arena, const struct scope *scope)
 
 /* Refuses an object of an edited view that the editor may not use or define in this way. No message
  * tells whether a hidden object exists. */
-static int check_edited_object(const struct dfw_context *context, const struct scope *scope,
-			       const struct scope_object *edited)
+static int check_edited_object(const struct scope *scope, const struct scope_object *edited)
 {
 	const struct scope_object *old = scope_find(scope, edited->kind, edited->name);
 	const bool is_declared = edited->node || edited->tier;
@@ -139,25 +138,22 @@ static int check_edited_object(const struct dfw_context *context, const struct s
 				       strncmp(edited->name, OWN_PREFIX, strlen(OWN_PREFIX)) == 0;
 
 	if (is_declared && !is_unchanged && !scope_owns(scope, edited->kind, edited->name))
-		return forbid(context,
-			      "%s %s is not yours: an editor changes the rules of the own tiers, "
+		return forbid("%s %s is not yours: an editor changes the rules of the own tiers, "
 			      "and the groups and services \"TIER-...\" that only they use",
 			      kind, edited->name);
 	if (edited->tier && !is_unchanged)
-		return forbid(context, "%s %s: only an operator changes its applied-to", kind,
-			      edited->name);
+		return forbid("%s %s: only an operator changes its applied-to", kind, edited->name);
 	/* dfw's own groups need no declaration, and a group around one would show its members. */
 	if (is_reserved_group && edited->visible && !was_visible)
-		return forbid(context, "only an operator uses the group %s", edited->name);
+		return forbid("only an operator uses the group %s", edited->name);
 	return 0;
 }
 
 /* Refuses an edited view that changes more than the editor's scope. */
-static int check_edited_view(const struct dfw_context *context, const struct scope *scope,
-			     const struct scope *edited)
+static int check_edited_view(const struct scope *scope, const struct scope *edited)
 {
 	list_for_each (object, &edited->objects) {
-		int r = check_edited_object(context, scope, *object);
+		int r = check_edited_object(scope, *object);
 
 		if (r < 0)
 			return r;
@@ -165,7 +161,7 @@ static int check_edited_view(const struct dfw_context *context, const struct sco
 	list_for_each (object, &scope->objects)
 		if ((*object)->is_own_tier &&
 		    !scope_declaration(edited, SCOPE_TIER, (*object)->name))
-			return forbid(context, "tier %s is missing: only an operator removes it",
+			return forbid("tier %s is missing: only an operator removes it",
 				      (*object)->name);
 	for (int i = 0; i < DFW_DIRECTIONS; i++) {
 		const struct default_rule *old = &scope->draft.policy->defaults[i];
@@ -173,10 +169,10 @@ static int check_edited_view(const struct dfw_context *context, const struct sco
 
 		if (new->given &&
 		    (!old->given || new->action != old->action || new->log != old->log))
-			return forbid(context, "only an operator changes the defaults");
+			return forbid("only an operator changes the defaults");
 	}
 	if (edited->draft.policy->profiles.nr)
-		return forbid(context, "only an operator defines profiles");
+		return forbid("only an operator defines profiles");
 	return 0;
 }
 
@@ -230,19 +226,19 @@ static int read_edited_view(const struct dfw_context *context, const struct scop
 	int r;
 
 	if (record_decode(policy_bundle, view, &arena, &bundle) < 0)
-		return fail(-EINVAL, BUNDLE_FORM_TEXT);
+		return fail_invalid(BUNDLE_FORM_TEXT);
 	texts = record_encode(policy_bundle, &bundle);
 	if (json_dumpb(texts, NULL, 0, JSON_COMPACT) > SCOPE_TEXT_MAX)
-		return forbid(context, "an editor's policy has at most %d bytes", SCOPE_TEXT_MAX);
+		return forbid("an editor's policy has at most %d bytes", SCOPE_TEXT_MAX);
 	r = scope_read(edited, texts);
 	/* `dfwctl policy show` prints comments as they are, so one could hide a rule. JSON has
 	 * become text by now, so its escapes are covered. */
 	list_for_each (file, &edited->draft.bundle.files)
 		if (steers_terminal(file->text))
-			return forbid(context, "an editor's policy cannot have control characters");
+			return forbid("an editor's policy cannot have control characters");
 	if (r < 0)
 		return policy_errors_fail(context, r, &edited->draft.errors);
-	r = check_edited_view(context, scope, edited);
+	r = check_edited_view(scope, edited);
 	if (r < 0)
 		return r;
 	return check_blocks(edited);
@@ -268,8 +264,8 @@ int scope_merge(const struct dfw_context *context, const struct scope *scope, co
 	/* This check alone must keep the editor in the scope, with any text. */
 	if (scope_read(&after, spliced) < 0 ||
 	    !streq(text_of_rest(&splices.arena, scope), text_of_rest(&splices.arena, &after)))
-		return forbid(context, "the change collides with the rest of the policy; try other "
-				       "names, or ask an operator");
+		return forbid("the change collides with the rest of the policy; try other "
+			      "names, or ask an operator");
 	*whole = TAKE_PTR(spliced);
 	return 0;
 }

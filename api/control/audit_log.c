@@ -137,6 +137,9 @@ bool audit_end(struct audited_request *audited, const struct rpc_reply *reply)
 		return !audited->idle && !json_is_false(json_object_get(result, "changed"));
 	}
 	entry->outcome = reply->status == DFW_WRONG_INPUT ? AUDIT_REFUSED : AUDIT_FAILED;
+	record_copy(coded_error, &audited->arena, &entry->coded, &reply->coded);
+	entry->coded.about.detail =
+		clipped_text(&audited->arena, entry->coded.about.detail, ARGUMENT_BYTES);
 	entry->error = clipped_text(&audited->arena, reply->error, ARGUMENT_BYTES);
 	return true;
 }

@@ -69,7 +69,7 @@ struct rpc_reply rpc_failure(int r)
 	return (struct rpc_reply){
 		.status = is_wrong_input ? DFW_WRONG_INPUT : DFW_FAILED,
 		.error_number = (uint32_t)-r,
-		.code = error_code_of(r),
+		.coded = failure_error(r),
 		.error = failure_text(r),
 	};
 }

@@ -13,7 +13,7 @@
 
 #include <dfw/api.h>
 
-#include "error_code.h"
+#include "api/model/errors.h"
 
 /* dfwsyncd sets `from` and `untrusted` by the sender's certificate. dfwd believes them only on the
  * link; everywhere else they are overwritten. */
@@ -30,7 +30,7 @@ RECORD_DECLARE(rpc_request, RPC_REQUEST_FIELDS);
 	F(u32, status, OPERATOR, "an enum dfw_status", .required = true)                      \
 	F(json, result, OPERATOR, "the record of the result, if the status is 0")             \
 	F(u32, error_number, OPERATOR, "the failure as a positive errno", .key = "errno")     \
-	F(error_code, code, OPERATOR, "the kind of the failure")                              \
+	F(coded_error, coded, OPERATOR, "", .embedded = true)                                 \
 	F(optional_string, error, OPERATOR, "the failure, for people")                        \
 	F(string_list, errors, OPERATOR, "the errors in a policy, as FILE:LINE:COLUMN: text") \
 	F(boolean, rejected, OPERATOR,                                                        \

@@ -227,3 +227,14 @@ const char *time_text(time_t time, char text[32])
 	strftime(text, 32, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&time, &tm));
 	return text;
 }
+
+struct coded_error policy_errors_code(const struct policy_errors *errors)
+{
+	const struct policy_error *first = &errors->list[0];
+
+	if (first->limit == POLICY_LIMIT_OF_VPORT)
+		return *CODED(VPORT_LIMIT, .vport = first->file, .detail = first->text);
+	if (first->limit == POLICY_LIMIT_OF_ALL)
+		return *CODED(LIMIT, .detail = first->text);
+	return *CODED(POLICY_REFUSED);
+}

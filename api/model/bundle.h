@@ -9,6 +9,7 @@
 
 #include <jansson.h>
 
+#include "errors.h"
 #include "policy/edit/texts.h"
 #include "policy/policy.h"
 
@@ -41,6 +42,8 @@ int bundle_set_time(const json_t *bundle, struct policy **policy, struct policy_
 
 /* Returns an array with a line for each error, "file:line:column: text". */
 json_t *policy_errors_json(const struct policy_errors *errors);
+/* Returns the code for one or more errors of a whole policy. It points into `errors`. */
+struct coded_error policy_errors_code(const struct policy_errors *errors);
 
 /* Whether both have the same texts, and the same name of the main file. */
 bool bundle_equal(const json_t *a, const json_t *b);

@@ -4,12 +4,11 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "errors.h"
 #include "etag.h"
 #include "hash.h"
 #include "log.h"
 #include "vport.h"
-
-#define ETAG_FAILED "the condition does not hold"
 
 const char *etag_of(const json_t *object, char tag[ETAG_LEN])
 {
@@ -30,12 +29,12 @@ int etag_check(const char *match, const json_t *present)
 		return 0;
 	if (strcmp(match, ETAG_ABSENT) == 0) {
 		if (present)
-			return fail(-ECANCELED, ETAG_FAILED ": it exists; nothing was changed");
+			return fail_detail(ERROR_PRECONDITION, "it exists");
 		return 0;
 	}
 	if (*etag_of(present, tag) && (strcmp(match, "*") == 0 || strstr(match, tag)))
 		return 0;
-	return fail(-ECANCELED, ETAG_FAILED ": it has changed meanwhile; nothing was changed");
+	return fail_detail(ERROR_PRECONDITION, "it has changed meanwhile");
 }
 
 /* Moves the prefixes of a list behind its addresses, which is their order in the kernel. */
@@ -74,6 +73,13 @@ json_t *vport_object(const json_t *vport)
 	    (spec && spec_read(spec, object) == 0 && !spec_names_device(spec)))
 		json_object_del(object, "dev");
 	return object;
+}
+
+void etag_narrow_to_tenant(json_t *object, const struct value_type *record)
+{
+	for_each_field (field, record)
+		if (field->visibility != VISIBLE_TO_TENANT)
+			json_object_del(object, field_key(field));
 }
 
 json_t *policy_object(const json_t *bundle)

@@ -5,7 +5,7 @@
 /* Conditional writes, as with If-Match of RFC 9110. The process that changes a vport or the policy
  * checks the condition, so no other write comes between. */
 
-#include "json.h"
+#include "record.h"
 
 #define ETAG_LEN    20
 #define ETAG_ABSENT "none" /* as a condition: the object does not exist */
@@ -19,6 +19,9 @@ int etag_check(const char *match, const json_t *present);
 /* Returns the members that an operator has set, of a vport as from spec_to_json() or vport-show.
  * NULL: no memory. */
 json_t *vport_object(const json_t *vport);
+/* Removes the members whose rows in `record` hide them from tenants. A tenant's ETag must not
+ * depend on them: it could not be met, and trying ETags would reveal their values. */
+void etag_narrow_to_tenant(json_t *object, const struct value_type *record);
 /* Returns {"main", "files"} of a bundle. NULL: it lacks them, or no memory. */
 json_t *policy_object(const json_t *bundle);
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the files that dfw-follow writes in a policy when an operator replaces the other files. */
+#include "errors.h"
 #include "followed_files.h"
 #include "json.h"
 #include "log.h"
@@ -31,8 +32,8 @@ int bundle_check_followed(const json_t *edited, const json_t *active)
 					     : NULL;
 
 		if (text && !json_equal(text, json_object_get(file, "text")))
-			return fail(-EINVAL, "dfw-follow writes %s: change it on its platform",
-				    name);
+			return fail_invalid("dfw-follow writes %s: change it on its platform",
+					    name);
 	}
 	return 0;
 }

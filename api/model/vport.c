@@ -4,6 +4,7 @@
 
 #include <dfw/mac.h>
 
+#include "errors.h"
 #include "addr.h"
 #include "json.h"
 #include "links.h"
@@ -14,8 +15,6 @@
 #include "vport.h"
 
 /* Fails with a message for the operator about wrong input. */
-#define wrong(...) fail(-EINVAL, __VA_ARGS__)
-
 /* Removes all tags. */
 static void free_tags(struct vport_spec *spec)
 {
@@ -81,9 +80,10 @@ struct vport_spec *spec_copy(const struct vport_spec *spec)
 int spec_set_name(struct vport_spec *spec, const char *name)
 {
 	if (!name || !vport_name_valid(name))
-		return wrong("name \"%s\": 1 to %d letters, digits, '_', '-' and ':' make the name "
-			     "of a vport",
-			     string_or(name, ""), DFW_VPORT_NAME_LEN - 1);
+		return fail_invalid(
+			"name \"%s\": 1 to %d letters, digits, '_', '-' and ':' make the name "
+			"of a vport",
+			string_or(name, ""), DFW_VPORT_NAME_LEN - 1);
 	strcpy(spec->name, name);
 	return 0;
 }
@@ -107,7 +107,7 @@ static int read_short_text(const json_t *json, void *cell)
 	const char *text = json_string_value(json);
 
 	if (!is_printable_text(text, SPEC_TEXT_LEN))
-		return wrong(
+		return fail_invalid(
 			"\"%.80s\": must be a text of at most %d bytes, without control characters",
 			string_or(text, ""), SPEC_TEXT_LEN - 1);
 	strcpy(cell, text);
@@ -124,11 +124,11 @@ static int read_device(const json_t *json, void *cell)
 		return 0;
 	}
 	if (!device_name_valid(dev))
-		return wrong("dev \"%s\": not the name of a device (1 to %d characters, no "
-			     "blanks, no '/' or ':')",
-			     string_or(dev, ""), IF_NAMESIZE - 1);
+		return fail_invalid("dev \"%s\": not the name of a device (1 to %d characters, no "
+				    "blanks, no '/' or ':')",
+				    string_or(dev, ""), IF_NAMESIZE - 1);
 	if (strcmp(dev, "lo") == 0)
-		return wrong("dev \"lo\": the loopback device belongs to no VM");
+		return fail_invalid("dev \"lo\": the loopback device belongs to no VM");
 	strcpy(cell, dev);
 	return 0;
 }
@@ -139,8 +139,8 @@ static int read_spec_profile(const json_t *json, void *cell)
 	const char *profile = json_string_value(json);
 
 	if (!profile || !profile[0] || strlen(profile) >= SPEC_PROFILE_LEN)
-		return wrong("profile \"%s\": a name of 1 to %d characters", string_or(profile, ""),
-			     SPEC_PROFILE_LEN - 1);
+		return fail_invalid("profile \"%s\": a name of 1 to %d characters",
+				    string_or(profile, ""), SPEC_PROFILE_LEN - 1);
 	strcpy(cell, profile);
 	return 0;
 }
@@ -151,7 +151,7 @@ static int read_share(const json_t *json, void *cell)
 	const char *share = json_string_value(json);
 
 	if (!share || (share[0] && !vport_name_valid(share)))
-		return wrong(
+		return fail_invalid(
 			"share \"%s\": 1 to %d letters, digits, '_', '-' and ':' make the name "
 			"of a share group",
 			string_or(share, ""), DFW_VPORT_NAME_LEN - 1);
@@ -166,8 +166,8 @@ static int read_spec_mode(const json_t *json, void *cell)
 
 	if (!mode ||
 	    (mode[0] && strcmp(mode, MODE_MONITOR) != 0 && strcmp(mode, MODE_ENFORCE) != 0))
-		return wrong("mode \"%s\": must be " MODE_MONITOR " or " MODE_ENFORCE,
-			     string_or(mode, ""));
+		return fail_invalid("mode \"%s\": must be " MODE_MONITOR " or " MODE_ENFORCE,
+				    string_or(mode, ""));
 	strcpy(cell, mode);
 	return 0;
 }
@@ -178,7 +178,8 @@ static int read_spec_type(const json_t *json, void *cell)
 	const char *type = json_string_value(json);
 
 	if (!type || (type[0] && strcmp(type, TYPE_HOST) != 0))
-		return wrong("type \"%s\": must be " TYPE_HOST ", or empty", string_or(type, ""));
+		return fail_invalid("type \"%s\": must be " TYPE_HOST ", or empty",
+				    string_or(type, ""));
 	strcpy(cell, type);
 	return 0;
 }
@@ -197,12 +198,13 @@ static int read_mac(const json_t *json, void *cell)
 	struct dfw_vport_mac *mac = cell;
 
 	if (!text || mac_parse(text, mac->bytes) < 0)
-		return wrong("mac \"%s\": not a MAC address, which would be like 52:54:00:12:34:56",
-			     string_or(text, ""));
+		return fail_invalid(
+			"mac \"%s\": not a MAC address, which would be like 52:54:00:12:34:56",
+			string_or(text, ""));
 	if (!mac_of_station(mac->bytes))
-		return wrong("mac \"%s\": a VM cannot have this multicast address", text);
+		return fail_invalid("mac \"%s\": a VM cannot have this multicast address", text);
 	if (memcmp(mac->bytes, none, sizeof(none)) == 0)
-		return wrong("mac \"%s\": no station has the address zero", text);
+		return fail_invalid("mac \"%s\": no station has the address zero", text);
 	return 0;
 }
 
@@ -236,12 +238,12 @@ static int read_spec_address(const json_t *json, void *cell)
 	int r = text ? prefix_parse(text, &address.address, &bits) : -EINVAL;
 
 	if (r == -EDOM)
-		return wrong("ip \"%s\": the prefix has host bits set", text);
+		return fail_invalid("ip \"%s\": the prefix has host bits set", text);
 	if (r < 0)
-		return wrong("ip \"%s\": not an IPv4 or IPv6 address, or prefix",
-			     string_or(text, ""));
+		return fail_invalid("ip \"%s\": not an IPv4 or IPv6 address, or prefix",
+				    string_or(text, ""));
 	if (!addr_is_unicast(&address.address) || bits == 0 || bits == DFW_V4_PREFIX_BITS)
-		return wrong("ip \"%s\": not an address that a VM can have", text);
+		return fail_invalid("ip \"%s\": not an address that a VM can have", text);
 	address.bits = bits == DFW_ADDR_BITS ? 0 : (uint8_t)bits;
 	*(struct vport_address *)cell = address;
 	return 0;
@@ -267,7 +269,7 @@ static int read_learned_address(const json_t *json, void *cell)
 	int r = read_spec_address(json, &address);
 
 	if (r == 0 && address.bits)
-		return wrong("learned \"%s\": a prefix", json_string_value(json));
+		return fail_invalid("learned \"%s\": a prefix", json_string_value(json));
 	if (r == 0)
 		*(struct dfw_addr *)cell = address.address;
 	return r;
@@ -299,7 +301,7 @@ static int read_spec_network(const json_t *json, void *cell)
 	const char *text = string_or(json_string_value(json), "");
 
 	if (network_parse(text, cell) < 0)
-		return wrong("network \"%s\": " NETWORK_TEXT, text);
+		return fail_invalid("network \"%s\": " NETWORK_TEXT, text);
 	return 0;
 }
 
@@ -619,16 +621,18 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 
 	/* Written as KEY=VALUE, the tag would be read back with a shorter key. */
 	if (key && strchr(key, '='))
-		return wrong("tag \"%s\": a key has no '=' in it", key);
+		return fail_invalid("tag \"%s\": a key has no '=' in it", key);
 	if (!is_printable_text(key, SPEC_TAG_BYTES) || !key[0] ||
 	    !is_printable_text(value, SPEC_TAG_BYTES))
-		return wrong("tag \"%.80s\": key and value are texts of at most %d bytes, and only "
-			     "the value may be empty",
-			     string_or(key, ""), SPEC_TAG_BYTES - 1);
+		return fail_invalid(
+			"tag \"%.80s\": key and value are texts of at most %d bytes, and only "
+			"the value may be empty",
+			string_or(key, ""), SPEC_TAG_BYTES - 1);
 	if (!has_space_for_tag(spec, key, value))
-		return wrong("tag \"%.80s\": a vport has at most %d tags beside " POLICY_QUARANTINE
-			     " and " POLICY_HOST ", of %d bytes together",
-			     key, SPEC_TAGS - 2, SPEC_TAGS_BYTES);
+		return fail_invalid(
+			"tag \"%.80s\": a vport has at most %d tags beside " POLICY_QUARANTINE
+			" and " POLICY_HOST ", of %d bytes together",
+			key, SPEC_TAGS - 2, SPEC_TAGS_BYTES);
 	tags = reallocarray(spec->tags, spec->nr_tags + 1, sizeof(*tags));
 	if (!tags)
 		return -ENOMEM;
@@ -708,8 +712,9 @@ static int read_spec_tags(struct vport_spec *spec, json_t *tags, bool changes)
 	int r = 0;
 
 	if (!json_is_object(tags))
-		return wrong("%s", changes ? "tag_changes: must be an object of texts and nulls"
-					   : "tags: must be an object of texts");
+		return fail_invalid("%s",
+				    changes ? "tag_changes: must be an object of texts and nulls"
+					    : "tags: must be an object of texts");
 	for (size_t i = 0; i < spec->nr_tags; i++)
 		followed |= strcmp(spec->tags[i].key, FOLLOW_TAG) == 0;
 	/* Other tags must not take a vport out of its follower's tiers. */
@@ -758,9 +763,10 @@ static int change_list(const struct vport_field *field, const json_t *entry, jso
 	size_t at = 0;
 
 	if (!text)
-		return wrong("%s: +VALUE and -VALUE change single entries, plain values replace "
-			     "the list: use one of the two",
-			     field->key);
+		return fail_invalid(
+			"%s: +VALUE and -VALUE change single entries, plain values replace "
+			"the list: use one of the two",
+			field->key);
 	value = json_string(text + 1);
 	if (field->kind->read(value, &element) < 0)
 		return -EINVAL;
@@ -784,7 +790,7 @@ static int read_spec_list(struct vport_spec *spec, const struct vport_field *fie
 	const json_t *entry;
 
 	if (!json_is_array(list))
-		return wrong("%s: must be a list", field->key);
+		return fail_invalid("%s: must be a list", field->key);
 	memset(elements, 0, field->max * kind->bytes);
 	*nr = 0;
 	json_array_foreach (list, i, entry) {
@@ -792,14 +798,15 @@ static int read_spec_list(struct vport_spec *spec, const struct vport_field *fie
 		int r;
 
 		if (i == field->max)
-			return wrong("%s: a vport has at most %u %s", field->key, field->max,
-				     kind->plural);
+			return fail_invalid("%s: a vport has at most %u %s", field->key, field->max,
+					    kind->plural);
 		r = kind->read(entry, element);
 		if (r < 0)
 			return r;
 		for (size_t k = 0; k < i; k++)
 			if (memcmp(elements + k * kind->bytes, element, kind->bytes) == 0)
-				return wrong("%s: one %s is given twice", field->key, kind->noun);
+				return fail_invalid("%s: one %s is given twice", field->key,
+						    kind->noun);
 		(*nr)++;
 	}
 	return 0;
@@ -820,7 +827,7 @@ static int read_changes(struct vport_spec *spec, const struct vport_field *field
 			return r;
 	}
 	if (field->at == offsetof(struct vport_spec, macs) && !json_array_size(list))
-		return wrong("macs: this is the last MAC of the VM");
+		return fail_invalid("macs: this is the last MAC of the VM");
 	return read_spec_list(spec, field, list);
 }
 
@@ -854,11 +861,11 @@ static int take_networks(struct vport_spec *spec)
 		const struct policy_network *network = &spec->networks[i];
 
 		if (network->vlan && vlans_next(&spec->vlans, network->vlan - 1) != network->vlan)
-			return wrong("network \"%u=%s\": the vport does not have VLAN %u",
-				     network->vlan, network->name, network->vlan);
+			return fail_invalid("network \"%u=%s\": the vport does not have VLAN %u",
+					    network->vlan, network->name, network->vlan);
 		for (size_t k = 0; k < i; k++)
 			if (spec->networks[k].vlan == network->vlan)
-				return wrong(
+				return fail_invalid(
 					"networks: \"%s\" and \"%s\" are for the same packets; a "
 					"trunk takes VLAN=NAME for each VLAN",
 					spec->networks[k].name, network->name);
@@ -892,9 +899,10 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 		r = spec_add_tag(spec, POLICY_QUARANTINE, faulty ? FOLLOW_FAULT : "yes");
 	}
 	if (r == 0 && spec->nr_macs && !has_own_mac(spec))
-		r = wrong("macs: a cluster's multicast MAC needs the VM's own MAC beside it");
+		r = fail_invalid(
+			"macs: a cluster's multicast MAC needs the VM's own MAC beside it");
 	if (r == 0 && spec->nr_ips + spec->nr_shared_ips > DFW_VPORT_ADDRESSES)
-		r = wrong("ips: a vport has at most %d addresses", DFW_VPORT_ADDRESSES);
+		r = fail_invalid("ips: a vport has at most %d addresses", DFW_VPORT_ADDRESSES);
 	if (r == 0)
 		r = take_networks(spec);
 	if (r == 0)
@@ -1052,11 +1060,11 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 		return r;
 	spec_derive_addresses(read);
 	if (!read->dev[0] && !read->nr_macs)
-		return wrong("vport %s: has neither \"dev\" nor \"macs\"", read->name);
+		return fail_invalid("vport %s: has neither \"dev\" nor \"macs\"", read->name);
 	if (uuid_parse(json_text(json, "uuid"), read->uuid) < 0)
-		return wrong("vport %s: \"uuid\" is missing or invalid", read->name);
+		return fail_invalid("vport %s: \"uuid\" is missing or invalid", read->name);
 	if (json_number(json, "epoch") < 1)
-		return wrong("vport %s: \"epoch\" is missing or below 1", read->name);
+		return fail_invalid("vport %s: \"epoch\" is missing or below 1", read->name);
 	read->epoch = (uint64_t)json_number(json, "epoch");
 	read->arriving = json_is_true(json_object_get(json, "arriving"));
 	read->released = json_is_true(json_object_get(json, "released"));

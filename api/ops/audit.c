@@ -249,8 +249,8 @@ struct audit_entry_list audit_merge(const struct dfw_context *context, struct ar
 			*list_push(arena, &all) = *entry;
 		}
 		if (answer->result->more)
-			reply_lacks(context, answer->origin.host,
-				    "sent only its newest entries: narrow the search");
+			reply_lacks_coded(context, answer->origin.host, CODED(TRUNCATED),
+					  "sent only its newest entries: narrow the search");
 	}
 	if (asks_all_hosts)
 		add_absent_changes(arena, answers, &all);

@@ -65,5 +65,6 @@ void wait_for_change(const struct dfw_context *context, struct awaited_change aw
 		awaited.now = 0;
 	} while (pending.nr && monotonic_ns() < end_ns);
 	list_for_each (host, &pending)
-		reply_lacks(context, *host, "has not applied the change yet");
+		reply_lacks_coded(context, *host, CODED(HOST_LAGS),
+				  "has not applied the change yet");
 }

@@ -82,8 +82,8 @@ static struct event_merge merge_drops(const struct dfw_context *context, struct 
 		unlisted.left_out = add_saturating(unlisted.left_out, batch->unlisted.left_out);
 		unlisted.hidden = add_saturating(unlisted.hidden, batch->unlisted.hidden);
 		if (batch->more)
-			reply_lacks(context, answer->origin.host,
-				    "sent only its newest drops: narrow the search");
+			reply_lacks_coded(context, answer->origin.host, CODED(TRUNCATED),
+					  "sent only its newest drops: narrow the search");
 		list_for_each (drop, &batch->drops) {
 			drop->host = answer->origin.host;
 			event_merge_add(arena, &merge, drop->host, drop->head.time, drop);

@@ -148,8 +148,10 @@ static int read_end(const char *instance, struct arena *arena, const char *key, 
 	}
 	r = find_vports(instance, (struct end_search){arena, set, text, false}, text);
 	if (r == 0 && !set->vports.nr)
-		return fail(-EINVAL, "%s: there is no vport \"%s\", and it is not an address", key,
-			    text);
+		return with_code(CODED(NO_VPORT, .vport = text),
+				 fail(-EINVAL,
+				      "%s: there is no vport \"%s\", and it is not an address", key,
+				      text));
 	return r;
 }
 
@@ -165,7 +167,7 @@ static int read_tags(const char *instance, struct arena *arena, const char *tags
 	set->given = true;
 	for (int nr = 1; strchr(last, ','); nr++) {
 		if (nr == SPEC_TAGS)
-			return fail(-EINVAL, "tag: a vport has at most %d tags", SPEC_TAGS);
+			return fail_invalid("tag: a vport has at most %d tags", SPEC_TAGS);
 		last = strchr(last, ',') + 1;
 	}
 	r = find_vports(instance, (struct end_search){arena, set, tags, true}, last);
@@ -239,7 +241,7 @@ static bool filter_selects(const struct flow_filter *flow, const char *vport,
 static int filter_read_network(const char *instance, const char *network, struct filter *filter)
 {
 	if (network && !policy_network_valid(network))
-		return fail(-EINVAL, "network: \"%s\" is not the name of a network", network);
+		return fail_invalid("network: \"%s\" is not the name of a network", network);
 	if (network)
 		filter->network = arena_strdup(&filter->arena, network);
 	/* A vport's addresses count only in its own address space, which the networks tell. */
@@ -257,7 +259,7 @@ static int read_port(const char *instance, const struct port_or_service *port,
 	if (port->service)
 		return naming_service(instance, port->service, &filter->port);
 	if (port->number < 1 || port->number > UINT16_MAX)
-		return fail(-EINVAL, "port: must be a service, or a number from 1 to 65535");
+		return fail_invalid("port: must be a service, or a number from 1 to 65535");
 	filter->flow.port = (uint16_t)port->number;
 	return 0;
 }
@@ -272,7 +274,7 @@ int filter_read(const char *instance, const struct filter_arguments *arguments,
 	if (arguments->proto) {
 		r = protocol_parse(arguments->proto);
 		if (r < 0)
-			return fail(-EINVAL, "proto: \"%s\" is not a protocol", arguments->proto);
+			return fail_invalid("proto: \"%s\" is not a protocol", arguments->proto);
 		filter->flow.protocol = (uint8_t)r;
 	}
 	r = read_end(instance, arena, "addr", arguments->addr, &filter->addr);

@@ -211,11 +211,11 @@ static int check_query(const struct flow_log_arguments *query)
 
 	if (!streq(sum_by, "vport") && !streq(sum_by, "tag") && !streq(sum_by, "group") &&
 	    !sums_by_tag_key(sum_by))
-		return fail(-EINVAL, "\"%s\" is not one of vport, tag, tag:KEY and group", sum_by);
+		return fail_invalid("\"%s\" is not one of vport, tag, tag:KEY and group", sum_by);
 	if (query->addr && prefix_parse(query->addr, &address, &bits) < 0)
-		return fail(-EINVAL, "\"%s\" is not an address or a prefix", query->addr);
+		return fail_invalid("\"%s\" is not an address or a prefix", query->addr);
 	if (query->proto && protocol_parse(query->proto) < 0)
-		return fail(-EINVAL, "\"%s\" is not a protocol", query->proto);
+		return fail_invalid("\"%s\" is not a protocol", query->proto);
 	return 0;
 }
 

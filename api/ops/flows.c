@@ -305,7 +305,8 @@ static int gather_flows(const struct dfw_context *context, struct arena *arena,
 			*list_push(arena, &merge->others) = *flow;
 		}
 		if (answer->result->more && answer->result->flows.nr != request->most)
-			reply_lacks(context, answer->origin.host, TRUNCATED);
+			reply_lacks_coded(context, answer->origin.host, CODED(TRUNCATED),
+					  TRUNCATED);
 	}
 	list_sort(&merge->others, compare_vports);
 	merge->own.take = take_own_flow;
@@ -463,7 +464,8 @@ static int find_flows(const struct dfw_context *context, struct arena *arena,
 	int r = gather_flows(context, arena, &request, &merge);
 
 	if (merge.own.more && !arguments->most)
-		reply_lacks(context, string_or(merge.host, "localhost"), TRUNCATED);
+		reply_lacks_coded(context, string_or(merge.host, "localhost"), CODED(TRUNCATED),
+				  TRUNCATED);
 	if (r < 0 || arguments->numeric)
 		return r;
 	list_for_each (pair, result) {
@@ -486,9 +488,9 @@ static int kill_flows(const struct dfw_context *context, struct arena *arena,
 	int r;
 
 	if (kills_all && !arguments->force && daemon_running(context->instance, DFWD) > 0)
-		return fail(-EINVAL, "flow kill: this would end every connection of every VM; "
-				     "choose some by --vport, --addr, --port or another filter, or "
-				     "add --force");
+		return fail_invalid("flow kill: this would end every connection of every VM; "
+				    "choose some by --vport, --addr, --port or another filter, or "
+				    "add --force");
 	r = filter_check(context->instance, &arguments->filter);
 	if (r < 0)
 		return r;

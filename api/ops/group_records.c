@@ -52,7 +52,7 @@ int members_compare(const struct prefix_list *members, const struct members_chan
 		    struct arena *arena, struct members_difference *difference)
 {
 	_cleanup_prefixes_ struct prefix_list list = {}, extra = {};
-	int r = prefix_list_read(&list, wanted->members, GROUP_MEMBERS_MAX);
+	int r = as_invalid(prefix_list_read(&list, wanted->members, GROUP_MEMBERS_MAX));
 	size_t nr = 0, passed = 0;
 
 	if (r < 0)

@@ -400,8 +400,9 @@ static int show_group(const struct dfw_context *context, struct arena *arena,
 		return r;
 	group = policy_group(reading.policy, arguments->name);
 	if (!group)
-		return fail(-EINVAL, "there is no group '%s' in the active policy",
-			    arguments->name);
+		return with_code(CODED(NO_GROUP, .group = arguments->name),
+				 fail(-EINVAL, "there is no group '%s' in the active policy",
+				      arguments->name));
 	r = read_group_vports(&reading, group);
 	walk.vports = reading.vports.items;
 	walk.nr_vports = reading.vports.nr;

@@ -129,7 +129,9 @@ static int missing_pins_fail(const char *instance, const char *vport)
 			    "boot, or was shut down with --detach",
 			    instance);
 	if (vport)
-		return fail(-EINVAL, "there is no vport '%s' in instance '%s'", vport, instance);
+		return with_code(
+			CODED(NO_VPORT, .vport = vport),
+			fail(-EINVAL, "there is no vport '%s' in instance '%s'", vport, instance));
 	return fail(-EIO, "instance '%s' is incomplete in the kernel: some of its pins are missing",
 		    instance);
 }
@@ -185,7 +187,7 @@ int each_pinned_vport(const char *instance, const char *only,
 	int r;
 
 	if (only && !vport_name_valid(only))
-		return fail(-EINVAL, "\"%s\" is not the name of a vport", only);
+		return fail_invalid("\"%s\" is not the name of a vport", only);
 	r = only ? each(instance, only, data) : view_vports(instance, &names, &nr);
 	if (r < 0)
 		return pins_fail(instance, only, r);

@@ -131,7 +131,7 @@ static void publish_update(const struct dfw_context *context, const struct updat
 static int check_elsewhere(const struct dfw_context *context, const struct update *update, int r,
 			   struct members_result *result)
 {
-	const char *reason = arena_strdup(update->arena, failure_text(r));
+	const struct saved_failure own = failure_save(update->arena, r);
 	_cleanup_json_ json_t *reply = json_object();
 	const struct dfw_context others = {
 		.instance = context->instance, .others = true, .reply = reply};
@@ -141,7 +141,7 @@ static int check_elsewhere(const struct dfw_context *context, const struct updat
 	send_update(&others, &trial, result);
 	if (result->added.set || result->removed.set)
 		return 0;
-	return fail(r, "%s", reason);
+	return failure_restore(&own);
 }
 
 /* This host's dfwd checks the update and makes it at once. The others get it from the log. */
@@ -247,7 +247,7 @@ static int replace_members(const struct dfw_context *context, struct arena *aren
 	int r;
 
 	if (context->host)
-		return fail(-EINVAL, "to replace the list of one host, do it there with --local");
+		return fail_invalid("to replace the list of one host, do it there with --local");
 	r = find_replacement(context, &operation_members_compare, &comparison, &replacement);
 	if (r < 0)
 		return r;

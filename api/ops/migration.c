@@ -35,9 +35,12 @@ static int prepare_migration(const struct dfw_context *context, struct arena *ar
 		wait_ms = (unsigned int)arguments->wait_ms.value;
 	r = dfw_move_prepare(context->instance, arguments->vport, arguments->to,
 			     arguments->strict ? DFW_MOVE_STRICT : 0, wait_ms, &move);
-	if (r == -EINVAL || r == -EIO || r == -EAGAIN) {
+	if (r == -EINVAL || r == -EIO || r == -EAGAIN || r == -ESTALE) {
 		json_object_set_new(context->reply, "daemon", json_string("dfwsyncd"));
-		return fail(r, "%s", move.error);
+		fail(r, "%s", move.error);
+		if (r == -ESTALE)
+			return with_code(CODED(POLICY_LAGS, .vport = arguments->vport), r);
+		return r;
 	}
 	if (r < 0)
 		return daemon_fail(context, DFWSYNCD, r);

@@ -66,16 +66,16 @@ int operation_check(const struct operation *operation, const json_t *arguments)
 	json_t *value;
 
 	if (arguments && !json_is_object(arguments))
-		return fail(-EINVAL, "the arguments must be an object");
+		return fail_invalid("the arguments must be an object");
 	json_object_foreach ((json_t *)arguments, name, value) {
 		const unsigned int types = operation_argument(operation, name);
 
 		if (!types)
-			return fail(-EINVAL, "%s has no argument \"%s\"", operation->name, name);
+			return fail_invalid("%s has no argument \"%s\"", operation->name, name);
 		if (!(types & types_of(value)))
-			return fail(-EINVAL, "%s: the value has the wrong type", name);
+			return fail_invalid("%s: the value has the wrong type", name);
 	}
-	return check_record(operation, arguments);
+	return as_invalid(check_record(operation, arguments));
 }
 
 json_t *operation_arguments(const struct operation *operation, const json_t *members)

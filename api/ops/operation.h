@@ -10,7 +10,7 @@
 
 #include <dfw/api.h>
 
-#include "api/model/field_types.h"
+#include "api/model/errors.h"
 #include "log.h"
 
 /* The hosts that an operation goes to, unless the context names one. */
@@ -233,6 +233,9 @@ int gather_row(const struct dfw_context *context, const struct operation *operat
 int daemon_fail(const struct dfw_context *context, int daemon, int r);
 /* Notes that the result lacks `host`, or all other hosts if it is NULL. */
 void reply_lacks(const struct dfw_context *context, const char *host, const char *why);
+/* Likewise, with a code, from which a tenant's text is made. */
+void reply_lacks_coded(const struct dfw_context *context, const char *host,
+		       const struct coded_error *error, const char *why);
 /* Returns the status that belongs to a result of dfw_run(). */
 enum dfw_status status_of(int r);
 /* Returns a copy of the context that asks only the host of an answer. */

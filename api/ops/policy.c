@@ -2,7 +2,7 @@
 /* The operations that check a policy or make a new generation. Each is composed of
  * policy_write(). */
 #include "api/control/audit_log.h"
-#include "api/control/error_code.h"
+#include "api/model/errors.h"
 #include "api/control/request.h"
 #include "api/model/followed_files.h"
 #include "api/pins/view_pins.h"
@@ -54,7 +54,7 @@ static int check_policy(const struct dfw_context *context, struct arena *arena,
 	if (r < 0 && r != -EINVAL)
 		return policy_errors_fail(context, r, &errors);
 	if (r == 0 && policy_is_void(policy) && !arguments->force)
-		return fail(-EINVAL, "%s: " POLICY_VOID_TEXT, arguments->bundle.main);
+		return fail_invalid("%s: " POLICY_VOID_TEXT, arguments->bundle.main);
 	*result = describe_policy_errors(arena, &errors);
 	if (r == 0 && policy_notes(policy, NULL, 0, &errors) == 0) {
 		result->notes = arena_new(arena, struct policy_message_list, 1);
@@ -159,9 +159,11 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	if (reply.stale)
-		return fail(-ESTALE,
-			    "the policy is at generation %u by now, not at %u; nothing was changed",
-			    reply.written.generation, bundle_generation(change->base));
+		return with_code(CODED(STALE, .generation = reply.written.generation),
+				 fail(-ESTALE,
+				      "the policy is at generation %u by now, not at %u; nothing "
+				      "was changed",
+				      reply.written.generation, bundle_generation(change->base)));
 	*written = reply.written;
 	written->obstacles = obstacles;
 
@@ -318,9 +320,10 @@ static int apply_edited(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	if (bundle_generation(base) != arguments->base) {
-		reply_set_code(context->reply, ERROR_STALE);
-		return fail(-ESTALE, "%s has made generation %u meanwhile; nothing was changed",
-			    json_text_or(base, "who", "somebody"), bundle_generation(base));
+		return with_code(
+			CODED(STALE, .generation = bundle_generation(base)),
+			fail(-ESTALE, "%s has made generation %u meanwhile; nothing was changed",
+			     json_text_or(base, "who", "somebody"), bundle_generation(base)));
 	}
 	if (!arguments->options.confirm_s.set) {
 		r = policy_check_confirmed(base);
@@ -331,10 +334,7 @@ static int apply_edited(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	change.base = base;
-	r = policy_write_or_diff(context, arena, &change, result);
-	if (r == -ESTALE)
-		reply_set_code(context->reply, ERROR_STALE);
-	return r;
+	return policy_write_or_diff(context, arena, &change, result);
 }
 OPERATION_RUNS(policy_edit, apply_edited);
 

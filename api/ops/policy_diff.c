@@ -90,6 +90,7 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 		     struct side *side)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	struct coded_error coded;
 	int r = find_texts(context, choice, &side->bundle);
 
 	if (r < 0)
@@ -112,7 +113,8 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 	if (!errors.nr)
 		return r;
 	json_object_set_new(context->reply, "errors", policy_errors_json(&errors));
-	return fail(-EINVAL, "the policy has errors");
+	coded = policy_errors_code(&errors);
+	return with_code(&coded, fail(-EINVAL, "the policy has errors"));
 }
 
 /* ---- Flows that would end -------------------------------------------------------------------- */

@@ -215,7 +215,7 @@ RECORD_DECLARE(revision_origin, REVISION_ORIGIN_FIELDS);
 	  "time when it was rolled back for lack of confirmation; null: it was not")            \
 	F(optional_i64, went_back_to, TENANT, "the generation whose policy became active then") \
 	F(optional_i64, previous, TENANT, "the generation whose policy was active before it")   \
-	F(optional_string, error, TENANT, "only if its file cannot be read: why",               \
+	F(optional_string, error, VIEWER, "only if its file cannot be read: why",               \
 	  .omit_empty = true)
 RECORD_DECLARE(policy_revision, POLICY_REVISION_FIELDS);
 

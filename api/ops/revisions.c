@@ -230,21 +230,23 @@ int64_t saved_policies_read(const char *instance, struct arena *arena,
 int policy_errors_fail(const struct dfw_context *context, int r, const struct policy_errors *errors)
 {
 	if (r == -EBADMSG)
-		return fail(-EINVAL, BUNDLE_FORM_TEXT);
+		return fail_invalid(BUNDLE_FORM_TEXT);
 	if (!errors->nr)
 		return fail_errno(r, "the policy");
 	json_object_set_new(context->reply, "errors", policy_errors_json(errors));
-	return fail(-EINVAL, "the policy has errors; nothing was changed");
+	return fail_with(CODED(POLICY_ERRORS));
 }
 
 int policy_check_confirmed(const json_t *base)
 {
 	if (!bundle_unconfirmed(base))
 		return 0;
-	return fail(-EINVAL,
-		    "generation %u waits for its confirmation: run `dfwctl policy confirm` or "
-		    "`dfwctl policy rollback` first, or add --confirm",
-		    bundle_generation(base));
+	return with_code(
+		CODED(UNCONFIRMED, .generation = bundle_generation(base)),
+		fail(-EINVAL,
+		     "generation %u waits for its confirmation: run `dfwctl policy confirm` or "
+		     "`dfwctl policy rollback` first, or add --confirm",
+		     bundle_generation(base)));
 }
 
 /* ---- policy-history -------------------------------------------------------------------------- */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Takes an operation to the hosts that its row names, and merges their answers. */
 #include "api/control/control.h"
-#include "api/control/error_code.h"
+#include "api/model/errors.h"
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
 #include "cluster_records.h"
@@ -30,10 +30,10 @@ enum dfw_status status_of(int r)
 	}
 }
 
-static void add_missing(const struct dfw_context *context, const char *host, enum error_code code,
-			const char *why)
+void reply_lacks_coded(const struct dfw_context *context, const char *host,
+		       const struct coded_error *error, const char *why)
 {
-	_cleanup_json_ json_t *entry = json_pack("{s:s?, s:s}", "host", host, "error", why);
+	_cleanup_json_ json_t *entry = json_pack("{s:s?}", "host", host);
 	const json_t *known;
 	size_t i;
 
@@ -42,13 +42,13 @@ static void add_missing(const struct dfw_context *context, const char *host, enu
 	json_array_foreach (json_object_get(context->reply, "missing"), i, known)
 		if (json_equal(json_object_get(known, "host"), json_object_get(entry, "host")))
 			return;
-	reply_set_code(entry, code);
+	reply_set_error(entry, error, why);
 	json_array_append(json_object_get(context->reply, "missing"), entry);
 }
 
 void reply_lacks(const struct dfw_context *context, const char *host, const char *why)
 {
-	add_missing(context, host, ERROR_OTHER, why);
+	reply_lacks_coded(context, host, CODED(OTHER), why);
 }
 
 struct dfw_context context_at(const struct dfw_context *context, const struct answer_origin *origin)
@@ -96,16 +96,26 @@ int daemon_fail(const struct dfw_context *context, int daemon, int r)
 	}
 }
 
+/* Returns the errno by which this process reports a daemon's failure. */
+static int errno_of_reply(const struct rpc_reply *reply)
+{
+	if (reply->coded.code == ERROR_LOCKOUT)
+		return -ENOLINK;
+	if (reply->coded.code == ERROR_PRECONDITION)
+		return -ECANCELED;
+	if (reply->status == DFW_WRONG_INPUT)
+		return -EINVAL;
+	return -EIO;
+}
+
 /* Repeats the failure in a daemon's reply, by fail(). */
 static int reply_fail(const struct dfw_context *context, int daemon, const struct rpc_reply *reply)
 {
-	const int r = reply->status == DFW_WRONG_INPUT ? -EINVAL : -EIO;
-
 	json_object_set_new(context->reply, "daemon", json_string(daemon_name(daemon)));
 	if (reply->errors.nr)
 		json_object_set_new(context->reply, "errors",
 				    record_encode(string_list, &reply->errors));
-	return fail(error_code_errno(reply->code, r), "%s", reply->error);
+	return with_code(&reply->coded, fail(errno_of_reply(reply), "%s", reply->error));
 }
 
 /* Sends one request to a daemon of this host, and takes the reference of `arguments`. Returns as
@@ -233,13 +243,25 @@ static const char *outcome_error(const struct query_outcome *outcome)
 	return string_or(outcome->error, "gave no reason");
 }
 
+static struct coded_error outcome_code(const struct query_outcome *outcome)
+{
+	if (outcome->reply)
+		return outcome->reply->coded;
+	if (outcome->status == -EHOSTDOWN)
+		return *CODED(HOST_DOWN);
+	if (outcome->status == -EBUSY)
+		return *CODED(BUSY);
+	if (outcome->status == -EACCES)
+		return *CODED(OTHER);
+	return *CODED(HOST_SILENT);
+}
+
 /* Notes in the reply that a host has no answer. */
 static void add_unanswered(const struct routing *call, const struct query_outcome *outcome)
 {
-	const bool is_down = outcome->status == -EHOSTDOWN;
+	const struct coded_error error = outcome_code(outcome);
 
-	add_missing(call->context, outcome->host, is_down ? ERROR_HOST_DOWN : ERROR_OTHER,
-		    outcome_error(outcome));
+	reply_lacks_coded(call->context, outcome->host, &error, outcome_error(outcome));
 }
 
 static int compare_hosts(const void *a, const void *b)
@@ -253,7 +275,7 @@ static int compare_hosts(const void *a, const void *b)
 static int answer_everywhere(struct routing *call)
 {
 	const int here = call->context->others ? 0 : answer_here(call);
-	const char *why = arena_strdup(call->arena, failure_text(here));
+	const struct saved_failure own = failure_save(call->arena, here);
 	struct query_outcome_list outcomes;
 	int r;
 
@@ -262,17 +284,17 @@ static int answer_everywhere(struct routing *call)
 		return here;
 	r = ask_through_dfwsyncd(call, NULL, &outcomes);
 	if (r < 0)
-		reply_lacks(call->context, NULL, failure_text(r));
+		reply_lacks_coded(call->context, NULL, CODED(DAEMON_DOWN), failure_text(r));
 	list_for_each (outcome, &outcomes)
 		if (outcome->answer)
 			*list_push(call->arena, &call->answers) = *outcome;
 	if (here < 0 && !call->answers.nr)
-		return fail(here, "%s", why);
+		return failure_restore(&own);
 	list_for_each (outcome, &outcomes)
 		if (!outcome->answer)
 			add_unanswered(call, outcome);
 	if (here < 0)
-		reply_lacks(call->context, call->name, why);
+		reply_lacks_coded(call->context, call->name, &own.error, own.text);
 	list_sort(&call->answers, compare_hosts);
 	return 0;
 }
@@ -280,15 +302,15 @@ static int answer_everywhere(struct routing *call)
 /* Explains why the only host that was asked has no answer. */
 static int host_fail(const struct routing *call, const struct query_outcome *outcome)
 {
-	const enum error_code code = outcome->reply ? outcome->reply->code : ERROR_OTHER;
+	const struct coded_error error = outcome_code(outcome);
 	const int64_t status = outcome->status;
 
 	if (status == -EINVAL || status == -EACCES || status == -EIO) {
 		json_object_set_new(call->context->reply, "daemon", json_string("dfwsyncd"));
 		if (status == -EINVAL)
-			return fail(-EINVAL, "%s", outcome_error(outcome));
-		return fail(error_code_errno(code, -EIO), "host %s: %s", outcome->host,
-			    outcome_error(outcome));
+			return with_code(&error, fail(-EINVAL, "%s", outcome_error(outcome)));
+		return with_code(&error,
+				 fail(-EIO, "host %s: %s", outcome->host, outcome_error(outcome)));
 	}
 	add_unanswered(call, outcome);
 	if (call->operation->writes && status == -ETIMEDOUT)
@@ -358,7 +380,7 @@ static int collect_answers(struct routing *call)
 		return 0;
 	if (context->local && call->name && passed_on &&
 	    !(vport && vport_is_here(context->instance, vport)))
-		return fail(-EINVAL, "--local: %s concerns other hosts", vport ?: "the policy");
+		return fail_invalid("--local: %s concerns other hosts", vport ?: "the policy");
 	if (operation->allowed_hosts == NO_OTHER_HOST || operation->route == ROUTE_WRITER ||
 	    context->local)
 		return answer_here(call);
@@ -534,18 +556,17 @@ enum dfw_status operation_call(const struct dfw_context *context, const struct o
 	if (!own.reply)
 		r = -ENOMEM;
 	else if (own.local && own.host)
-		r = fail(-EINVAL, "--local and --host exclude each other");
+		r = fail_invalid("--local and --host exclude each other");
 	else if (operation->runner == IN_CALLER && !operation->run)
-		r = fail(-EINVAL, "there is no operation \"%s\"", operation->name);
+		r = fail_invalid("there is no operation \"%s\"", operation->name);
 	else
 		r = dfw_run(&own, operation, json_incref(given), &result);
 	log_set_level(LOG_INFO);
 	status = r == 0 && json_object_get(own.reply, "missing") ? DFW_INCOMPLETE : status_of(r);
 	json_object_set_new(own.reply, "status", json_integer(status));
-	reply_set_code(own.reply, error_code_of(r));
 	if (r == 0)
 		json_object_set_new(own.reply, "result", result ? TAKE_PTR(result) : json_object());
 	else
-		json_object_set_new(own.reply, "error", json_string_nocheck(failure_text(r)));
+		reply_set_failure(own.reply, r);
 	return status;
 }

@@ -33,7 +33,7 @@ static int edit_bundle(const struct dfw_context *context, struct arena *arena,
 	if (r < 0 && draft.errors.nr)
 		return policy_errors_fail(context, r, &draft.errors);
 	if (r < 0)
-		return fail(r, "%s", draft.refusal);
+		return as_invalid(fail(r, "%s", draft.refusal));
 	*bundle = record_encode(policy_bundle, &draft.bundle);
 	*edited = (struct edited_rule){edit.name, edit.text, RULE_OUTCOME_EXISTS};
 	if (edit.changed)

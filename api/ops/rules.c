@@ -415,14 +415,16 @@ static int list_active_rules(const struct dfw_context *context, struct arena *ar
 
 	whole.each = NULL;
 	if (arguments->vport && arguments->unused_ms.set)
-		return fail(-EINVAL, "rules: --unused applies to the whole policy: omit the vport");
+		return fail_invalid("rules: --unused applies to the whole policy: omit the vport");
 	if (!arguments->vport || arguments->hits)
 		return list_rule_sums(&whole, arena, arguments, result);
 	r = operation_invoke(vport_rules, &whole, arena, &request, &sections);
 	if (r < 0)
 		return r;
 	if (!sections.nr)
-		return fail(-EINVAL, "there is no vport '%s' in the cluster", arguments->vport);
+		return with_code(
+			CODED(NO_VPORT, .vport = arguments->vport),
+			fail(-EINVAL, "there is no vport '%s' in the cluster", arguments->vport));
 	*result = sections.items[0].rules;
 	return 0;
 }

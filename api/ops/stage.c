@@ -2,7 +2,7 @@
 /* The staged policy: it runs beside the active one on all hosts, and decides nothing. */
 #include <sys/random.h>
 
-#include "api/control/error_code.h"
+#include "api/model/errors.h"
 #include "stage.h"
 #include "naming.h"
 #include "policy.h"
@@ -61,13 +61,14 @@ static int stage_everywhere(const struct dfw_context *context, struct arena *are
 /* Lets the hosts forget the policy after the failure `r`, which stays the one that is reported. */
 static int abandon_staging(const struct dfw_context *context, int64_t sender, int r)
 {
-	_cleanup_free_ char *why = must_have(strdup(failure_text(r)));
+	_cleanup_arena_ struct arena arena = {};
+	const struct saved_failure failure = failure_save(&arena, r);
 	_cleanup_json_ json_t *ignored = json_object();
 	struct dfw_context quiet = *context;
 
 	quiet.reply = ignored;
 	finish_staging(&quiet, sender, false);
-	return fail(r, "%s", why);
+	return failure_restore(&failure);
 }
 
 static int stage_policy(const struct dfw_context *context, struct arena *arena,

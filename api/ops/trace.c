@@ -79,8 +79,7 @@ static int find_end(const char *instance, const char *key, struct end *end)
 		end->name = end->given;
 		return 0;
 	}
-	return fail(
-		-EINVAL,
+	return fail_invalid(
 		"trace: --%s: there is no vport \"%s\", and it is not an address or a host name",
 		key, end->given);
 }
@@ -133,7 +132,7 @@ static int find_ends(const char *instance, const char *network, struct end *from
 	int r = 0;
 
 	if (network && !policy_network_valid(network))
-		return fail(-EINVAL, "trace: \"%s\" is not the name of a network", network);
+		return fail_invalid("trace: \"%s\" is not the name of a network", network);
 	from->is_address = from->given && addr_parse(from->given, &from->address) == 0;
 	to->is_address = to->given && addr_parse(to->given, &to->address) == 0;
 	if (!from->is_address)
@@ -145,12 +144,11 @@ static int find_ends(const char *instance, const char *network, struct end *from
 
 	from->space = to->space = choose_space(from, to, network);
 	if (from->space == DFW_SPACE_ALL && network)
-		return fail(-EINVAL, "trace: a vport is not in the address space of %s", network);
+		return fail_invalid("trace: a vport is not in the address space of %s", network);
 	if (from->space == DFW_SPACE_ALL)
-		return fail(-EINVAL,
-			    "trace: %s and %s are in different address spaces, so no "
-			    "packet of one reaches the other",
-			    from->given, to->given);
+		return fail_invalid("trace: %s and %s are in different address spaces, so no "
+				    "packet of one reaches the other",
+				    from->given, to->given);
 	if (from->is_address)
 		r = find_end(instance, "from", from);
 	if (r == 0 && to->is_address)
@@ -208,8 +206,8 @@ static int craft_frame(const char *instance, struct arena *arena,
 	int r;
 
 	if (!from->given || !to->given || !text)
-		return fail(-EINVAL, "trace: --from, --to and a service are needed: "
-				     "dfwctl trace --from web1 --to db1 tcp 5432");
+		return fail_invalid("trace: --from, --to and a service are needed: "
+				    "dfwctl trace --from web1 --to db1 tcp 5432");
 	for (int bit = 0; bit < 8; bit++)
 		if (strchr(flags, TCP_FLAG_LETTERS[bit]))
 			spec.tcp_flags |= 1U << bit;
@@ -217,18 +215,18 @@ static int craft_frame(const char *instance, struct arena *arena,
 	if (r < 0)
 		return fail(r, "trace: %s", failure_text(r));
 	if (!policy_rule_example(service, SERVICE_RULE, &spec.service) || !spec.service.protocol)
-		return fail(-EINVAL, "trace: \"%s\" means every service; name one", text);
+		return fail_invalid("trace: \"%s\" means every service; name one", text);
 	spec.query = arguments->query;
 	if (spec.query && (!policy_name_valid(spec.query) || spec.service.protocol != IPPROTO_UDP))
-		return fail(-EINVAL,
-			    "trace: --query needs a host name, and a service such as \"udp 53\"");
+		return fail_invalid(
+			"trace: --query needs a host name, and a service such as \"udp 53\"");
 	v4 = spec.service.protocol != IPPROTO_ICMPV6 && choose_address(from, true) &&
 	     choose_address(to, true);
 	if (!v4 && !(choose_address(from, false) && choose_address(to, false)))
-		return fail(-EINVAL,
-			    "trace: %s and %s have no IP version in common; name one in place of "
-			    "the vport",
-			    from->given, to->given);
+		return fail_invalid(
+			"trace: %s and %s have no IP version in common; name one in place of "
+			"the vport",
+			from->given, to->given);
 	if (spec.service.protocol == IPPROTO_ICMP && !v4) {
 		spec.service.protocol = IPPROTO_ICMPV6;
 		spec.service.icmp_type = 128;
@@ -237,14 +235,14 @@ static int craft_frame(const char *instance, struct arena *arena,
 	from->names_vlan = spec.service.names_vlan && vlans_next(&from->vport.vlans, 0);
 	to->names_vlan = spec.service.names_vlan && vlans_next(&to->vport.vlans, 0);
 	if (spec.service.vlan && !from->names_vlan && !to->names_vlan)
-		return fail(-EINVAL,
-			    "trace: neither end is a trunk, so the packet has no VLAN there");
+		return fail_invalid(
+			"trace: neither end is a trunk, so the packet has no VLAN there");
 	spec.source = from->address;
 	spec.destination = to->address;
 	bytes = frame_write(&spec, frame);
 	if (!bytes)
-		return fail(-EINVAL, "trace: --size: packets of at most %d bytes can be traced",
-			    FRAME_MAX - 14);
+		return fail_invalid("trace: --size: packets of at most %d bytes can be traced",
+				    FRAME_MAX - 14);
 	*list_push(arena, frames) = frame_hex(arena, frame, bytes);
 	return 0;
 }
@@ -283,8 +281,10 @@ static int ask_owner(const struct dfw_context *context, struct arena *arena,
 			continue;
 		}
 		if (!answers.nr || !answers.items[0].result->hop.vport[0])
-			return fail(-EIO, "trace: none of the hosts that answer has vport %s",
-				    request->vport);
+			return with_code(CODED(VPORT_UNREACHABLE, .vport = request->vport),
+					 fail(-EIO,
+					      "trace: none of the hosts that answer has vport %s",
+					      request->vport));
 		*hop = answers.items[0].result->hop;
 		hop->host = answers.items[0].origin.host;
 		return 0;
@@ -406,7 +406,7 @@ static int follow_frame(const struct dfw_context *context, struct arena *arena,
 		return 0;
 	if (r < 0)
 		return r;
-	return fail(-EINVAL, "trace: neither end is on this host");
+	return fail_invalid("trace: neither end is on this host");
 }
 
 /* Adds to each frame its steps, and the service of its destination. */
@@ -442,11 +442,11 @@ static int trace_packet(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	if (!is_vport(&from) && !is_vport(&to))
-		return fail(-EINVAL,
-			    "trace: neither end is a vport, so no packet between them passes here");
+		return fail_invalid(
+			"trace: neither end is a vport, so no packet between them passes here");
 	if (arguments->frames && ((from.given && to.given) || arguments->service))
-		return fail(-EINVAL, "trace: --pcap brings its own packets: give only --from or "
-				     "--to, the vport that they pass");
+		return fail_invalid("trace: --pcap brings its own packets: give only --from or "
+				    "--to, the vport that they pass");
 	r = resolve_end(context, arena, &from);
 	if (r == 0)
 		r = resolve_end(context, arena, &to);

@@ -249,6 +249,7 @@ RECORD_DECLARE(vport_name_arguments, VPORT_NAME_ARGUMENTS_FIELDS);
 	F(boolean, dry_run, TENANT, "only check the change")                                   \
 	F(optional_string, if_match, TENANT,                                                   \
 	  "change nothing unless this is the ETag of the vport")                               \
+	F(boolean, tenant_etag, OPERATOR, "that ETag covers only the fields that tenants see") \
 	F(boolean, force, OPERATOR, "risk a lockout, or take a device with the host's own traffic")
 RECORD_DECLARE(vport_target, VPORT_TARGET_FIELDS);
 

@@ -124,8 +124,8 @@ static int list_vports(const struct dfw_context *context, struct arena *arena,
 	if (!context->local)
 		own = own_host_name(context->instance);
 	if (context->host && !own)
-		return fail(-EINVAL, "there is no host \"%s\": this host is in no cluster",
-			    context->host);
+		return fail_invalid("there is no host \"%s\": this host is in no cluster",
+				    context->host);
 	if (!own)
 		return list_own_vports(context->instance, NULL, arena, arguments, result);
 

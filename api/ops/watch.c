@@ -50,7 +50,7 @@ static void deliver(struct watching *watching, const struct event_record *event)
 					      watching->result, event);
 }
 
-/* Tells the caller that events are missing. */
+/* Tells the caller that events are missing. Every tenant reads these notes. */
 __attribute__((format(printf, 2, 3))) static void add_note(struct watching *watching,
 							   const char *format, ...)
 {
@@ -233,7 +233,8 @@ static void poll_other_hosts(struct watching *watching)
 		if (i >= known_missing)
 			add_note(watching, "no events from %s: %s",
 				 json_text_or(missing, "host", "other hosts"),
-				 json_text(missing, "error"));
+				 reply_code(missing) == ERROR_HOST_DOWN ? "is down"
+									: "does not answer");
 	event_merge_sort(&merge);
 	list_for_each (merged, &merge.list)
 		add_event(watching, merged->host, merged->record);
@@ -298,7 +299,7 @@ static int watch_hosts(const struct dfw_context *context, struct arena *arena,
 	if (arguments->drops || arguments->verdicts)
 		strcat(watching.topics, "v");
 	if (r == 0 && !context->each && !arguments->count)
-		r = fail(-EINVAL, "watch needs \"count\", or a function for each event");
+		r = fail_invalid("watch needs \"count\", or a function for each event");
 	if (r == 0 && own)
 		r = subscribe_to_topics(&watching);
 	if (arguments->ms.set)

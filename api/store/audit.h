@@ -11,6 +11,7 @@
  * return as those of <db.h>.
  */
 
+#include "api/model/errors.h"
 #include "state_db.h"
 
 #define AUDIT_LOG_BYTES (8 << 20)
@@ -33,6 +34,7 @@ ENUM_DECLARE(audit_outcome);
 	  "its arguments, each cut to 1 KiB, without the texts of a policy")                     \
 	F(audit_outcome, outcome, TENANT, "how the request has ended")                           \
 	F(string, error, TENANT, "unless it was done: the reason", .omit_empty = true)           \
+	F(coded_error, coded, TENANT, "", .embedded = true)                                      \
 	F(u64, generation, TENANT, "the policy generation that it made", .omit_empty = true)     \
 	F(string, host, TENANT, "the host that carried it out or refused it, in a cluster",      \
 	  .omit_empty = true)                                                                    \

@@ -40,6 +40,19 @@ NAME_LENGTH = 63
 class Refused(Exception):
     """The machine must not run; the text says why."""
 
+    def __init__(self, text, status=None, code=None):
+        super().__init__(text)
+        self.status = status  # the exit status of dfwctl
+        self.code = code  # the code of its error, if it ran with -j
+
+
+def error_code(output):
+    """Returns the code in the output of a failed `dfwctl -j`, or None."""
+    try:
+        return json.loads(output)["code"]
+    except (ValueError, KeyError, TypeError):
+        return None
+
 
 def read_settings():
     found = {
@@ -99,7 +112,9 @@ def dfwctl(*arguments, program="", given=""):
     if done.returncode:
         raise Refused(
             done.stderr.strip().removeprefix(f"{program or 'dfwctl'}: ")
-            or f"{' '.join(command)} fails with {done.returncode}"
+            or f"{' '.join(command)} fails with {done.returncode}",
+            done.returncode,
+            error_code(done.stdout),
         )
     return done.stdout
 

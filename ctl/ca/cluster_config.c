@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "addr.h"
-#include "api/control/error_code.h"
+#include "api/model/errors.h"
 #include "cluster_config.h"
 #include "cluster_folder.h"
 #include "api/ops/instance.h"

@@ -180,6 +180,7 @@ enum exit_status take_call_reply(const struct invocation *call, const json_t *re
 	*result = json_incref(json_object_get(reply, "result"));
 	if (*result)
 		return EXIT_DONE;
+	remember_code(reply);
 	json_array_foreach (json_object_get(reply, "errors"), i, line)
 		complain_line(json_string_value(line) ?: "?");
 	complain_lines(json_object_get(reply, "daemon") ? call->command->name : NULL,

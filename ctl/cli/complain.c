@@ -2,6 +2,7 @@
 /* Prints dfwctl's error messages, and remembers them for the output of -j. */
 #include <stdarg.h>
 
+#include "api/model/errors.h"
 #include "command.h"
 #include "complain.h"
 #include "util.h"
@@ -10,6 +11,7 @@
 
 /* All complaints of this call, one a line: `-j` prints them when nothing else was printed. */
 static char *complaints;
+static json_t *coded; /* the code and arguments of the latest failed reply */
 static bool quiet;
 
 void remember_complaint(const char *text)
@@ -46,6 +48,16 @@ void complain_line(const char *text)
 	remember_complaint(text);
 }
 
+void remember_code(const json_t *reply)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct coded_error error;
+
+	record_decode(coded_error, reply, &arena, &error);
+	json_decref(coded);
+	coded = record_encode(coded_error, &error);
+}
+
 void complain_quietly(bool yes)
 {
 	quiet = yes;
@@ -53,13 +65,18 @@ void complain_quietly(bool yes)
 
 char *complaints_take(void)
 {
+	json_decref(TAKE_PTR(coded));
 	return TAKE_PTR(complaints);
 }
 
 json_t *complaints_json(int status)
 {
-	return json_pack("{s:o, s:i}", "error", json_string(complaints) ?: json_string("failed"),
-			 "status", status);
+	json_t *json =
+		json_pack("{s:o, s:i}", "error", json_string(complaints) ?: json_string("failed"),
+			  "status", status);
+
+	json_object_update(json, coded);
+	return json;
 }
 
 void complaints_free(void)

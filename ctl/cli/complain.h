@@ -10,6 +10,8 @@
 void complain_line(const char *text);
 /* Records an error that is on stderr already, so that -j reports it too. */
 void remember_complaint(const char *text);
+/* Keeps the code of a failed reply for complaints_json(). */
+void remember_code(const json_t *reply);
 
 /* Keeps complaints off stderr while a full-screen view is on the terminal. */
 void complain_quietly(bool yes);

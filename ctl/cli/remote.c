@@ -4,6 +4,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "api/model/errors.h"
 #include "clock.h"
 #include "http_client.h"
 #include "input.h"
@@ -53,7 +54,7 @@ static void take_stream_line(void *data, const char *line, size_t bytes)
 
 static enum dfw_status status_of_problem(long http, const json_t *problem)
 {
-	if (http == 422 || http == 403)
+	if (http == 422 || http == 403 || reply_code(problem) == ERROR_UNCONFIRMED)
 		return DFW_WRONG_INPUT;
 	if (http == 502 && json_is_object(problem))
 		return DFW_INCOMPLETE;
@@ -78,14 +79,16 @@ static json_t *reply_of_problem(long http, const json_t *problem)
 								    json_number(place, "column"),
 								    json_text_or(place, "text", ""))
 						     : json_string(json_text(place, "text")));
-	return json_pack("{s:i, s:o, s:o*, s:O*, s:O*}", "status", status_of_problem(http, problem),
-			 "error",
+	return json_pack("{s:i, s:o, s:o*, s:O*, s:O*, s:O*, s:O*}", "status",
+			 status_of_problem(http, problem), "error",
 			 json_text(problem, "detail")
 				 ? json_sprintf("%s%s", json_text(problem, "detail"), advice)
 				 : json_sprintf("%s: unexpected answer, with the status %ld",
 						server.url, http),
 			 "errors", lines, "missing", json_object_get(problem, "missing"), "daemon",
-			 json_object_get(problem, "daemon"));
+			 json_object_get(problem, "daemon"), "code",
+			 json_object_get(problem, "code"), "about",
+			 json_object_get(problem, "about"));
 }
 
 static json_t *reply_unreachable(const char *why, bool untrusted)

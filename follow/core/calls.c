@@ -40,7 +40,7 @@ static int fail_by_reply(enum dfw_status status, const json_t *reply)
 
 	if (status == DFW_UNREACHABLE)
 		return fail(-ECONNREFUSED, "%s", text);
-	if (in_policy || strstr(text, "different rule sets") || strstr(text, strerror(ENOMEM)))
+	if (in_policy || reply_code(reply) == ERROR_LIMIT || reply_code(reply) == ERROR_NO_MEMORY)
 		return fail(-E2BIG, "%s", text);
 	return fail(-EINVAL, "%s", text);
 }

@@ -44,6 +44,7 @@ struct dfw_context {
  *   "result"   with DFW_DONE; with DFW_INCOMPLETE unless no host has answered
  *   "error"    without a result: the reason
  *   "code"     with some errors: a fixed word, such as "stale" or "lockout", for programs to test
+ *   "about"    the arguments of that code, such as "vport" or "generation"
  *   "errors"   lines "FILE:LINE:COLUMN: text", if a text has errors
  *   "daemon"   the daemon that has reported the error, if any
  *   "missing"  [{"host", "error"}]: the hosts that the result lacks. "host" is null for all others.

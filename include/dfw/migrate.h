@@ -21,7 +21,8 @@
  *	dfw_move_status		reports the state of the move.
  *
  * The calls return 0 or a negative errno. -EINVAL: a wrong name, or the move's state forbids the
- * call; -EAGAIN: the wait timed out and the move continues; -EIO: the move failed; -ECONNREFUSED,
+ * call; -EAGAIN: the wait timed out and the move continues; -EIO: the move failed;
+ * -ESTALE: it failed because the destination lacks the cluster's policy; -ECONNREFUSED,
  * -ENOTCONN, -ECONNRESET, -ETIMEDOUT: dfwsyncd did not answer; -EPERM. `move` (may be NULL) gets
  * all known fields, and its `error` describes the failure.
  */

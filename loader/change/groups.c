@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "api/model/errors.h"
 #include "addr.h"
 #include "api/model/policy_members.h"
 #include "api/store/members.h"
@@ -292,10 +293,10 @@ static int no_member(const char *group, const struct group_prefix *prefix)
 {
 	char text[PREFIX_TEXT_LEN];
 
-	return fail(-EINVAL,
-		    "group %s has no member %s that was added at run time; a member that the "
-		    "policy names leaves with a new policy",
-		    group, prefix_format(&prefix->address, prefix->bits, text));
+	return fail_invalid(
+		"group %s has no member %s that was added at run time; a member that the "
+		"policy names leaves with a new policy",
+		group, prefix_format(&prefix->address, prefix->bits, text));
 }
 
 /* The removal of a part of a member would succeed, and change nothing. */
@@ -309,10 +310,10 @@ static int check_not_within(const struct realised *realised, const char *group,
 	while (wider.bits > least) {
 		addr_mask(&wider.address, --wider.bits);
 		if (members_lookup(&realised->members, group, &wider))
-			return fail(-EINVAL,
-				    "%s is part of %s, which stays in group %s: remove that",
-				    prefix_format(&prefix->address, prefix->bits, text),
-				    prefix_format(&wider.address, wider.bits, wider_text), group);
+			return fail_invalid(
+				"%s is part of %s, which stays in group %s: remove that",
+				prefix_format(&prefix->address, prefix->bits, text),
+				prefix_format(&wider.address, wider.bits, wider_text), group);
 	}
 	return 0;
 }
@@ -386,8 +387,8 @@ static int change_members(struct realised *realised, const char *group, struct p
 	if (r < 0)
 		return r;
 	if (in && realised->members.nr + list->nr > GROUP_MEMBERS_MAX)
-		return fail(
-			-ENOSPC,
+		return fail_detail(
+			ERROR_LIMIT,
 			"all groups together have at most %u members that were added at run time",
 			GROUP_MEMBERS_MAX);
 	if (mode == PLAN_DRY_RUN)
@@ -411,7 +412,7 @@ int groups_apply(struct realised *realised, struct group_plan *plan, enum plan_m
 	int r = 0;
 
 	if (!group_exists(realised, group))
-		return fail(-EINVAL, "there is no group \"%s\" in the active policy", group);
+		return fail_with(CODED(NO_GROUP, .group = group));
 	if (plan->adds)
 		r = change_members(realised, group, &plan->added, true, mode);
 	if (r < 0)
@@ -437,7 +438,7 @@ static int plan_addition(const struct prefix_list *members, const struct member_
 	_cleanup_prefixes_ struct prefix_list list = {};
 	uint32_t until = addition->until;
 	size_t at = 0;
-	int r = prefix_list_read(&list, addition->members, GROUP_MEMBERS_MAX);
+	int r = as_invalid(prefix_list_read(&list, addition->members, GROUP_MEMBERS_MAX));
 
 	if (r < 0)
 		return r;
@@ -489,7 +490,7 @@ int groups_plan(struct realised *realised, const struct group_update *update, bo
 		out_of_memory();
 	if (!update->removed)
 		return 0;
-	r = prefix_list_read(&plan->removed, update->removed, GROUP_MEMBERS_MAX);
+	r = as_invalid(prefix_list_read(&plan->removed, update->removed, GROUP_MEMBERS_MAX));
 	if (r == 0 && if_present)
 		keep_present(&plan->removed, members);
 	return r;

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "api/model/errors.h"
 #include "bridge_guard.h"
 #include "bridges.h"
 #include "enforce.h"
@@ -92,10 +93,12 @@ static int check_fallback_profile(const struct realised *realised, const struct 
 	fallback = store_fallback_policy(realised->store);
 	if (!fallback || defines_profile(fallback, spec->profile))
 		return 0;
-	return fail(-EINVAL,
-		    "profile \"%s\": only the unconfirmed policy defines it; run `dfwctl policy "
-		    "confirm` first",
-		    spec->profile);
+	return with_code(
+		CODED(BUSY),
+		fail(-EINVAL,
+		     "profile \"%s\": only the unconfirmed policy defines it; run `dfwctl policy "
+		     "confirm` first",
+		     spec->profile));
 }
 
 /* Without a policy, only the default profile is defined. */
@@ -566,10 +569,12 @@ int vport_may_change(const struct vport *vport, const struct vport_spec *spec)
 	rest->found = vport->spec->found;
 	if (spec_equal(rest, vport->spec))
 		return 0;
-	return fail(-EBUSY,
-		    "vport %s is handed over to another host, so the change would be lost: make it "
-		    "on the vport's new host, or after `migrate rollback`",
-		    spec->name);
+	return with_code(CODED(VPORT_MOVING, .vport = spec->name),
+			 fail(-EBUSY,
+			      "vport %s is handed over to another host, so the change would be "
+			      "lost: make it "
+			      "on the vport's new host, or after `migrate rollback`",
+			      spec->name));
 }
 
 int vport_must_be_ours(const struct instance *instance, const struct vport *vport)
@@ -579,11 +584,13 @@ int vport_must_be_ours(const struct instance *instance, const struct vport *vpor
 
 	if (!spec->pattern[0] || !vport->ifindex || !pattern)
 		return 0;
-	return fail(
-		-EINVAL,
-		"vport %s is made by [vports \"%s\"] of %s while there is a device %s: change it "
-		"there, and reload dfwd",
-		spec->name, pattern->pattern, instance->config_path, spec->dev);
+	return with_code(CODED(INVALID, .vport = spec->name,
+			       .detail = "the host's configuration makes this vport"),
+			 fail(-EINVAL,
+			      "vport %s is made by [vports \"%s\"] of %s while there is a device "
+			      "%s: change it "
+			      "there, and reload dfwd",
+			      spec->name, pattern->pattern, instance->config_path, spec->dev));
 }
 
 /* ---- All ------------------------------------------------------------------------------------- */

@@ -6,6 +6,7 @@
 
 #include <dfw/staged_policy.h>
 
+#include "api/model/errors.h"
 #include "live.h"
 #include "loader/kernel/maps.h"
 #include "log.h"
@@ -83,10 +84,10 @@ int install_new_ruleset(struct realised *realised, const struct compiled_ruleset
 			uint32_t *index, struct row_maps *maps)
 {
 	if (!take_index(use->rulesets, DFW_MAX_RULESETS, index))
-		return fail_errno(-ENOSPC,
-				  "the vports have more than %d different rule sets, the active "
-				  "ones included",
-				  DFW_MAX_RULESETS);
+		return fail_detail(ERROR_LIMIT,
+				   "the vports have more than %d different rule sets, the active "
+				   "ones included",
+				   DFW_MAX_RULESETS);
 	return ruleset_make(realised->object, ruleset,
 			    &(struct ruleset_index){*index, tables, next_serial(realised)}, batch,
 			    maps);

@@ -5,7 +5,6 @@
 #include <string.h>
 #include <time.h>
 
-#include "api/control/error_code.h"
 #include "api/ops/link.h"
 #include "api/ops/membership_check.h"
 #include "api/ops/audit.h"
@@ -195,6 +194,7 @@ static void reply_with_failure(int r, const struct reply *reply)
 		_cleanup_json_ json_t *lines = policy_errors_json(&reply->errors);
 
 		failure.error = "the policy has errors; nothing was changed";
+		failure.coded = policy_errors_code(&reply->errors);
 		record_decode(string_list, lines, &arena, &failure.errors);
 	}
 	control_reply(reply->call, &failure);

@@ -84,7 +84,7 @@ int flows_kill_matching(const struct vports *vports, const struct filter_argumen
 	int r = filter_read(vports->object->instance, arguments, &filter);
 
 	if (r == 0 && vport && !vports_find(vports, vport))
-		r = fail(-EINVAL, "there is no vport \"%s\"", vport);
+		r = fail_with(CODED(NO_VPORT, .vport = vport));
 	for (size_t i = 0; i < vports->nr && r == 0; i++)
 		if (!vport || strcmp(vports->list[i]->spec->name, vport) == 0)
 			r = flows_kill(vports->object, vports->list[i], &filter.flow, kills);

@@ -31,7 +31,7 @@ static int apply_requested(struct dfwd *d, const struct host_members_arguments *
 	if (r < 0)
 		return r;
 	if (!plan.adds && !plan.removed.nr && !arguments->if_present)
-		return fail(-EINVAL, "must name a group and have a list \"members\"");
+		return fail_invalid("must name a group and have a list \"members\"");
 	if (plan.adds)
 		r = check_lockout(d, &arguments->change, &plan.added, MEMBERS_ADD);
 	else
@@ -63,7 +63,7 @@ static int add_members(const struct dfwd_request *request, struct arena *arena,
 	struct group_update update = {.group = change->name};
 
 	if (change->seconds > UINT32_MAX - now)
-		return fail(-EINVAL, "seconds: the time is too long");
+		return fail_invalid("seconds: the time is too long");
 	if (change->seconds > 0)
 		addition.until = (uint32_t)(now + change->seconds);
 	*list_push(arena, &update.added) = addition;
@@ -135,14 +135,14 @@ static int compare_members(const struct dfwd_request *request, struct arena *are
 	int r = 0;
 
 	if (!members_target(d->realised.policy, change->name, NULL))
-		return fail(-EINVAL, "there is no group \"%s\" in the active policy", change->name);
+		return fail_with(CODED(NO_GROUP, .group = change->name));
 	d->realised.trim = true;
 	if (arguments->replace)
 		action = MEMBERS_REPLACE;
 	else if (arguments->remove)
 		action = MEMBERS_REMOVE;
 	if (lockout_possible(&d->editor))
-		r = prefix_list_read(&list, change->members, GROUP_MEMBERS_MAX);
+		r = as_invalid(prefix_list_read(&list, change->members, GROUP_MEMBERS_MAX));
 	if (r == 0)
 		r = check_lockout(d, change, &list, action);
 	if (r < 0)

@@ -49,13 +49,13 @@ static int read_traced_frame(const char *text, uint8_t frame[DFW_DRY_FRAME_BYTES
 	const size_t length = strlen(text);
 
 	if (length < 28 || length % 2)
-		return fail(-EINVAL, "frames: each must be an Ethernet frame in hex");
+		return fail_invalid("frames: each must be an Ethernet frame in hex");
 	if (length / 2 > DFW_DRY_FRAME_BYTES)
-		return fail(-EINVAL, "a frame of %zu bytes is too long: at most %d can be traced",
-			    length / 2, DFW_DRY_FRAME_BYTES);
+		return fail_invalid("a frame of %zu bytes is too long: at most %d can be traced",
+				    length / 2, DFW_DRY_FRAME_BYTES);
 	for (*bytes = 0; *bytes < length / 2; ++*bytes)
 		if (sscanf(text + 2 * *bytes, "%2hhx", &frame[*bytes]) != 1)
-			return fail(-EINVAL, "frames: \"%.20s...\" is not hex", text);
+			return fail_invalid("frames: \"%.20s...\" is not hex", text);
 	return 0;
 }
 
@@ -316,7 +316,7 @@ static int resolve_traced_name(struct arena *arena, const struct vport *vport, c
 	static const char *const examples[] = {"192.0.2.1", "2001:db8::1"};
 
 	if (!policy_name_valid(name))
-		return fail(-EINVAL, "name: \"%.80s\" is not a host name", name);
+		return fail_invalid("name: \"%.80s\" is not a host name", name);
 	result->name = name;
 	result->resolver = vport->config.flags & DFW_VPORT_HAS_RESOLVER;
 	for (size_t i = 0; i < ARRAY_SIZE(examples); i++) {
@@ -427,7 +427,7 @@ static int trace_here(const struct dfwd_request *request, struct arena *arena,
 	if (!vport)
 		return 0;
 	if (arguments->frames.nr > MAX_FRAMES)
-		return fail(-EINVAL, "frames: at most %d are allowed in one request", MAX_FRAMES);
+		return fail_invalid("frames: at most %d are allowed in one request", MAX_FRAMES);
 	asked_ns = monotonic_ns();
 	if (!arguments->goes_on || !dry_run_go_on(dry, vport))
 		r = dry_run_begin(realised->object, vport, &dry);

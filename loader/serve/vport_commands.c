@@ -21,20 +21,22 @@
 
 static int no_such_vport(const char *name)
 {
-	return fail(-EINVAL, "there is no vport \"%s\"", name);
+	return fail_with(CODED(NO_VPORT, .vport = name));
 }
 
 /* Checks the condition of a write (If-Match, RFC 9110 13.1.1), which may be NULL. */
-static int check_etag(const struct dfwd *d, const char *name, const char *if_match)
+static int check_etag(const struct dfwd *d, const struct vport_target *target)
 {
 	_cleanup_json_ json_t *stored = NULL, *present = NULL;
-	const struct vport *vport = vports_find(&d->vports, name);
+	const struct vport *vport = vports_find(&d->vports, target->name);
 
-	if (if_match && vport) {
+	if (target->if_match && vport) {
 		stored = must_have(spec_to_json(vport->spec));
 		present = must_have(vport_object(stored));
+		if (target->tenant_etag)
+			etag_narrow_to_tenant(present, &type_vport_settings);
 	}
-	return etag_check(if_match, present);
+	return etag_check(target->if_match, present);
 }
 
 /* ---- vport-add and vport-set ----------------------------------------------------------------- */
@@ -289,7 +291,7 @@ static int serve_edit(struct dfwd *d, const json_t *json, struct reply *reply,
 	int r = record_decode(vport_edit_arguments, json, &arena, &arguments);
 
 	if (r == 0)
-		r = check_etag(d, arguments.target.name, arguments.target.if_match);
+		r = check_etag(d, &arguments.target);
 	if (r == 0)
 		r = handler(&edit);
 	if (r >= 0)
@@ -328,17 +330,19 @@ static int set_quarantine(const struct dfwd_request *request, const struct vport
 {
 	struct dfwd *d = request->d;
 	struct vport *vport = vports_find(&d->vports, target->name);
-	int r = check_etag(d, target->name, target->if_match);
+	int r = check_etag(d, target);
 
 	if (r < 0)
 		return r;
 	if (!vport)
 		return no_such_vport(target->name);
 	if (vport->config.flags & DFW_VPORT_HELD && (!d->vports.restored || vport->spec->arriving))
-		return fail(-EBUSY,
-			    "vport %s is held here, as in a live migration: name its owner with "
-			    "--host, or try again",
-			    target->name);
+		return with_code(
+			CODED(VPORT_MOVING, .vport = target->name),
+			fail(-EBUSY,
+			     "vport %s is held here, as in a live migration: name its owner with "
+			     "--host, or try again",
+			     target->name));
 
 	result->name = target->name;
 	result->quarantined = on;
@@ -404,7 +408,7 @@ static int delete_vport(const struct dfwd_request *request, struct arena *arena,
 {
 	struct dfwd *d = request->d;
 	struct vport *vport = vports_find(&d->vports, target->name);
-	int r = check_etag(d, target->name, target->if_match);
+	int r = check_etag(d, target);
 
 	if (r < 0)
 		return r;
@@ -457,7 +461,9 @@ static int apply_list(const struct dfwd_request *request, struct arena *arena,
 		if (vports->nr != 1 || !vports->items[0].name)
 			return fail(-EINVAL,
 				    "an ETag belongs to one vport, so the list must have just one");
-		r = check_etag(request->d, vports->items[0].name, list->request->if_match);
+		r = check_etag(request->d,
+			       &(struct vport_target){.name = vports->items[0].name,
+						      .if_match = list->request->if_match});
 		if (r < 0)
 			return r;
 	}

@@ -24,6 +24,24 @@
 #define vport_error(compiler, vport, ...) \
 	errors_add((compiler)->errors, &(struct place){.file = (vport)}, __VA_ARGS__)
 
+/* Reports that a vport, or all of them if it is NULL, exceeds a limit. Tenants read the text. */
+__attribute__((format(printf, 3, 4))) static void limit_error(const struct compiler *compiler,
+							      const char *vport, const char *format,
+							      ...)
+{
+	struct policy_errors *errors = compiler->errors;
+	const size_t index = errors->nr;
+	va_list arguments;
+	char text[256];
+
+	va_start(arguments, format);
+	vsnprintf(text, sizeof(text), format, arguments);
+	va_end(arguments);
+	vport_error(compiler, vport ? vport : "policy", "%s", text);
+	if (errors->nr > index)
+		errors->list[index].limit = vport ? POLICY_LIMIT_OF_VPORT : POLICY_LIMIT_OF_ALL;
+}
+
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 static void check_space_addresses(struct compiler *compiler, struct hash_table *by_address,
@@ -247,14 +265,14 @@ static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 	struct rule_list *list;
 
 	if (nr > DFW_MAX_RULES) {
-		vport_error(compiler, compiler->vports[vport->vport].name,
+		limit_error(compiler, compiler->vports[vport->vport].name,
 			    "%zu rules apply to this vport %s, a vport has at most %d a direction",
 			    nr, direction == DFW_IN ? "in" : "out", DFW_MAX_RULES);
 		return;
 	}
 	if (compiler->policy->tiers.nr > DFW_MAX_TIERS &&
 	    count_passing_tiers(compiler, entries) > DFW_MAX_TIERS) {
-		vport_error(compiler, query.vport->name,
+		limit_error(compiler, query.vport->name,
 			    "more than %d tiers with a `pass` rule apply to this vport",
 			    DFW_MAX_TIERS);
 		return;
@@ -979,7 +997,7 @@ static int compile_policy(void *data)
 	build_sets(compiler);
 	build_classes(compiler);
 	if (compiler->classes.values[VALUES_FIELDS].nr > DFW_MAX_FIELD_CLASSES) {
-		vport_error(compiler, "policy",
+		limit_error(compiler, NULL,
 			    "the rules tell more than %d combinations of vlan and dscp apart",
 			    DFW_MAX_FIELD_CLASSES);
 		return -EINVAL;

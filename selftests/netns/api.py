@@ -336,6 +336,18 @@ def round_trip():
 
 
 @test
+def retry():
+    "a write during a commit-confirm gets 409 with a code, and succeeds afterwards"
+    reset()
+    later = {"name": "later", "members": ["10.9.0.2"]}
+    ask("POST", "groups?confirm_s=600", {"name": "tried", "members": ["10.9.0.1"]}, 201)
+    problem = ask("POST", "groups", later, 409).json
+    same((problem["code"], problem["about"]), ("unconfirmed", {"generation": generation()}))
+    ask("POST", "operations/policy-confirm", {})
+    ask("POST", "groups", later, 201)
+
+
+@test
 def comments():
     "a change leaves the comments of all that stays"
     reset()

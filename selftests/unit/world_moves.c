@@ -63,7 +63,6 @@ static void test_lagging_host(void)
 		/* The extra column keeps dfwd from saving the second generation. */
 		CHECK(host_sql("/var/lib/dfw/t/state.db", "ALTER TABLE revisions ADD obstacle"));
 		CHECK(say(apply_policy()) && until(has_policy));
-		/* The hook for libvirt looks for these words. */
 		CHECK(say(!ready_to_leave() &&
 			  strstr(said, "the destination lacks the cluster's policy")));
 		CHECK(holds_at_home());

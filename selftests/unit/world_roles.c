@@ -2,6 +2,8 @@
 /* Checks users' logins and roles, on a lone host and then in a cluster whose only operator is h0.
  * The test calls api/access/ as dfw-api does. */
 #define PER_PROCESS _Thread_local
+#include "api/ops/audit.h"
+#include "api/ops/policy_records.h"
 #include "api/access/access.h"
 #include "api/access/redact.h"
 #include "api/access/rights.h"
@@ -554,18 +556,30 @@ static void test_editor_reads(void)
 	}
 }
 
-/* Whether an editor whose request has named "globex-sql" and "blue.dfw" gets this line. */
-static bool editor_reads_error(const struct scope *scope, const char *line)
+/* Whether an editor reads these words of an error, whose own text names another tenant. */
+static bool editor_reads(const struct scope *scope, const struct coded_error *error,
+			 const char *words)
 {
-	_cleanup_json_ json_t *failed = json_pack("{s:[s], s:[{s:s, s:s}]}", "errors", line,
-						  "obstacles", "host", "h1", "text", line);
-	_cleanup_json_ json_t *before = json_deep_copy(failed);
+	_cleanup_json_ json_t *failed =
+		json_pack("{s:[s], s:[{}]}", "errors", "vm2: wrong", "missing");
 
-	redact_messages(scope, "[\"globex-sql\",\"blue.dfw\"]", failed);
-	CHECK(json_equal(
-		json_array_get(json_object_get(failed, "errors"), 0),
-		json_object_get(json_array_get(json_object_get(failed, "obstacles"), 0), "text")));
-	return json_equal(failed, before);
+	reply_set_error(failed, error, "globex");
+	reply_set_error(json_array_get(json_object_get(failed, "missing"), 0), error, "globex");
+	redact_errors(scope, failed);
+	free(printed);
+	printed = json_dumps(failed, JSON_COMPACT);
+	return or_show(!tells_of_others() && strstr(printed, words), words);
+}
+
+/* Whether a record has no name of another tenant once it is redacted. */
+static bool is_redacted(const struct scope *scope, const struct value_type *type, void *value)
+{
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *shown = redact_value(scope, type, &arena, value);
+
+	free(printed);
+	printed = json_dumps(shown, JSON_COMPACT);
+	return printed && or_show(!tells_of_others(), "a result");
 }
 
 static void test_editor_messages(void)
@@ -580,21 +594,27 @@ static void test_editor_messages(void)
 	CHECK(scope_read_active(&scope, "t") == 0);
 	TEST("no error of the compiler or of a host names another tenant's objects to an editor")
 	{
-		CHECK(!editor_reads_error(&scope, "vm2: unknown profile 'p'"));
-		CHECK(!editor_reads_error(&scope, "vm1: address belongs to vport 'vm2' already"));
-		CHECK(!editor_reads_error(&scope, "more.dfw:2:3: unknown group 'globex-db'."));
-		CHECK(!editor_reads_error(&scope, "rule globex/sql has ended"));
-		CHECK(!editor_reads_error(&scope, "tier blue decides nothing"));
-		CHECK(editor_reads_error(&scope, "vm1: the blue rule acme/web or infra/admin"));
-		CHECK(editor_reads_error(&scope, "blue.dfw:1:2: unknown service 'globex-sql'"));
+		CHECK(editor_reads(&scope, CODED(OTHER), "ask an operator"));
+		CHECK(editor_reads(&scope, CODED(POLICY_REFUSED), "would have errors"));
+		CHECK(editor_reads(&scope, CODED(NO_GROUP, .group = "globex-db"), "no-group"));
+		CHECK(editor_reads(&scope, CODED(VPORT_LIMIT, .vport = "vm2", .detail = "globex"),
+				   "outside your scope"));
+		CHECK(editor_reads(&scope, CODED(VPORT_LIMIT, .vport = "vm1", .detail = "too many"),
+				   "vport vm1: too many"));
 	}
-	TEST("nor does a dry run's warning of a lockout")
+	TEST("nor does an error within a result")
 	{
-		_cleanup_json_ json_t *result =
-			json_pack("{s:{s:s}}", "diff", "lockout", "rule globex/sql would deny");
+		struct audit_entry entry = {.who = arena_printf(&arena, "e@h/%s", user.id),
+					    .error = "globex"};
 
-		redact_messages(&scope, NULL, result);
-		CHECK(!strstr(json_text(json_object_get(result, "diff"), "lockout"), "globex"));
+		entry.coded = *CODED(VPORT_MOVING, .vport = "vm2");
+		CHECK(is_redacted(&scope, &type_audit_entry, &entry));
+		CHECK(is_redacted(&scope, &type_policy_diff_result,
+				  &(struct policy_diff_result){.lockout = "rule globex/sql"}));
+		CHECK(is_redacted(&scope, &type_host_obstacle,
+				  &(struct host_obstacle){"h1", "vm2"}));
+		CHECK(is_redacted(&scope, &type_host_generation,
+				  &(struct host_generation){.error = "vm2"}));
 	}
 	TEST("the event of an address does not name its previous owner to an editor")
 	{
@@ -833,6 +853,31 @@ static bool fails_with(enum error_code code, int role, const char *name, const c
 
 static void test_error_codes(void)
 {
+	TEST("an editor reads what is wrong with its own request, also from another host")
+	{
+		CHECK(fails_with(ERROR_INVALID, EDITOR, "vport-set",
+				 "{'name':'vm3','tag_changes':{'acme-a':'\\n'}}") &&
+		      strstr(printed, "acme-a"));
+		CHECK(fails_with(ERROR_INVALID, EDITOR, "group-del",
+				 "{'name':'acme-new','members':['10.1.2.300']}") &&
+		      strstr(printed, "10.1.2.300"));
+		CHECK(fails_with(ERROR_INVALID, EDITOR, "flow-list", "{'proto':'tpc'}") &&
+		      strstr(printed, "tpc"));
+		CHECK(fails_with(ERROR_POLICY_ERRORS, EDITOR, "rule-add",
+				 "{'tier':'acme','rule':'allow from acme-typo'}") &&
+		      strstr(printed, "acme-typo"));
+	}
+	TEST("a write during a commit-confirm may be retried")
+	{
+		const char *rule = "{'tier':'acme','rule':'later: allow service tcp 7011'}";
+
+		CHECK(calls(tokens[OPERATOR], "rule-add",
+			    "{'tier':'acme','rule':'tried: allow service tcp "
+			    "7010','confirm_s':600}") == DFW_DONE);
+		CHECK(fails_with(ERROR_UNCONFIRMED, EDITOR, "rule-add", rule));
+		CHECK(error_is_transient(reply_code(reply)) && !strstr(printed, "--confirm"));
+		CHECK(calls(tokens[OPERATOR], "policy-rollback", "{}") == DFW_DONE);
+	}
 	TEST("a failed condition and a lost race have their codes, also from another host")
 	{
 		for (int role = EDITOR; role <= OPERATOR; role++) {
@@ -844,7 +889,7 @@ static void test_error_codes(void)
 					 "{'rule':'web','if_match':'x'}"));
 			CHECK(fails_with(ERROR_STALE, role, "policy-edit",
 					 "{'main':'m','files':[],'base':1}"));
-			CHECK(fails_with(ERROR_OTHER, role, "rule-del",
+			CHECK(fails_with(ERROR_POLICY_ERRORS, role, "rule-del",
 					 "{'rule':'the condition does not hold'}"));
 		}
 		CHECK(fails_with(ERROR_PRECONDITION, OPERATOR, "vport-apply",
@@ -857,7 +902,8 @@ static void test_audit(void)
 {
 	TEST("each write has its user in the audit log, on the host that ran it")
 	{
-		CHECK(shows("audit --user ed@ --host h1", "ed@*/* h0 vport-set done*quarantine done"));
+		CHECK(shows("audit --user ed@ --host h1",
+			    "ed@*/* h0 vport-set done*quarantine done"));
 		CHECK(shows("audit --user ed@ --host h0", "group-add done"));
 		CHECK(shows("audit --user ed@ --host h0", "policy-apply done*flow-kill done"));
 		CHECK(shows("audit --user ed@ --failed --last 999",

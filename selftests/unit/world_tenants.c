@@ -613,24 +613,17 @@ static void edit_views(int t, const struct scope *scopes)
 	}
 }
 
-/* A message that quotes a name stays just if the editor sees that name, or has sent it. */
-static void redact_message(const struct scope *scope, const char *name, bool visible)
+/* An error keeps the name in its argument just if the editor sees that object. */
+static void redact_message(const struct scope *scope, const struct coded_error *error,
+			   const char *name, bool visible)
 {
-	const char *const messages[] = {TEXT("there is no group %s.", name),
-					TEXT("%s: wrong", name), TEXT("see '%s/web'", name),
-					TEXT("not %s.1", name)};
-	const char *const requests[] = {name, TEXT("\"%s: drop\"", name),
-					TEXT("x%s %sx", name, name), NULL};
-	const char *message = messages[below(ARRAY_SIZE(messages))];
-	const size_t request = below(ARRAY_SIZE(requests));
-	_cleanup_json_ json_t *reply =
-		json_pack("{s:s, s:[s], s:[{s:s, s:s}]}", "error", message, "errors", message,
-			  "obstacles", "host", "h1", "text", message);
+	_cleanup_json_ json_t *reply = json_pack("{s:[s]}", "errors", name);
 	_cleanup_free_ char *shown = NULL;
 
-	redact_messages(scope, requests[request], reply);
+	reply_set_error(reply, error, name);
+	redact_errors(scope, reply);
 	shown = json_dumps(reply, 0);
-	CHECK(or_show((strstr(shown, name) != NULL) == (visible || request < 2), message));
+	CHECK(or_show((strstr(shown, name) != NULL) == visible, shown));
 }
 
 static void use_scopes(void)
@@ -645,13 +638,13 @@ static void use_scopes(void)
 	for (int t = 0; t < TENANTS; t++) {
 		edit_views(t, scopes);
 		for (int g = 0; g < GROUPS; g++)
-			redact_message(&scopes[t], groups[g].name, sees_group(t, g));
+			redact_message(&scopes[t], CODED(NO_GROUP, .group = groups[g].name),
+				       groups[g].name, sees_group(t, g));
 		for (int v = 0; v < VPORTS; v++)
-			redact_message(&scopes[t], vports[v].name, owns_vport(t, v));
-		for (int other = 0; other < TENANTS; other++) {
-			redact_message(&scopes[t], tenants[other].tier, other == t);
-			redact_message(&scopes[t], tenants[other].service, other == t);
-		}
+			redact_message(&scopes[t], CODED(VPORT_MOVING, .vport = vports[v].name),
+				       vports[v].name, owns_vport(t, v));
+		for (int other = 0; other < TENANTS; other++)
+			redact_message(&scopes[t], CODED(OTHER), tenants[other].tier, false);
 	}
 	log_set_level(LOG_INFO);
 	for (int t = 0; t < TENANTS; t++)

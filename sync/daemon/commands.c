@@ -91,7 +91,7 @@ static int list_registry(struct syncd *d, struct control_call *call, struct aren
 	if (r < 0)
 		return r;
 	if (query->host && !cluster_host_find(d, query->host))
-		return fail(-EINVAL, "there is no host \"%s\" in the cluster", query->host);
+		return fail_invalid("there is no host \"%s\" in the cluster", query->host);
 	vports = remote_list(d, query);
 	if (!vports)
 		return fail_errno(-ENOMEM, "vport-list");
@@ -137,7 +137,7 @@ static int ask_hosts(struct syncd *d, struct control_call *call, struct arena *a
 	if (host)
 		id = cluster_host_find(d, host);
 	if (host && !id)
-		return fail(-EINVAL, "there is no host \"%s\" in the cluster", host);
+		return fail_invalid("there is no host \"%s\" in the cluster", host);
 	r = query_gather(d, id, rpc_request_encode(&request), ask_timeout_ms(operation), on_answers,
 			 call);
 	if (r < 0)

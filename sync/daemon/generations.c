@@ -525,8 +525,10 @@ static int keep_object(struct syncd *d, const json_t *object, struct digest *nam
 	if (!text)
 		return fail_errno(-ENOMEM, "the policy");
 	if (nr > OBJECT_MAX) {
-		return fail(-EINVAL, "the policy is longer than the %d MiB that a cluster accepts",
-			    OBJECT_MAX >> 20);
+		return with_code(CODED(INVALID, .detail = "the whole policy would be too long"),
+				 fail(-EINVAL,
+				      "the policy is longer than the %d MiB that a cluster accepts",
+				      OBJECT_MAX >> 20));
 	}
 	*name = object_digest(text, nr);
 	return disk_object_put(&d->disk, name, (const uint8_t *)text, (uint32_t)nr);

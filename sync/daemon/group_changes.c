@@ -246,7 +246,9 @@ int group_changes_progress(const struct syncd *d, const char *group)
 	    json_object_get(changes->sent, group))
 		return -EINPROGRESS;
 	if (delivery && delivery->skipped)
-		return fail(-EIO, "there is no group \"%s\" in the active policy", group);
+		return with_code(
+			CODED(NO_GROUP, .group = group),
+			fail(-EIO, "there is no group \"%s\" in the active policy", group));
 	if (delivery && delivery->error[0])
 		return fail(-EIO, "%s", delivery->error);
 	return 0;

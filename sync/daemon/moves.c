@@ -254,6 +254,7 @@ static void give_up_call(const struct move_call *call, bool late)
 	};
 	const char *why = "the move has ended";
 	char text[256];
+	struct rpc_reply reply = {.status = DFW_FAILED, .error = text};
 
 	if (call->result >= 0)
 		why = result_texts[call->result];
@@ -262,7 +263,9 @@ static void give_up_call(const struct move_call *call, bool late)
 	snprintf(text, sizeof(text), "vport %s %s: %s%s", call->name, wanted[call->wait], why,
 		 call->wait == WAIT_HANDED_OVER ? "; `migrate rollback` activates it here again"
 						: "");
-	control_failed(call->call, text);
+	if (call->result == MOVE_NO_POLICY)
+		reply.coded = *CODED(POLICY_LAGS, .vport = call->name);
+	control_reply(call->call, &reply);
 }
 
 void moves_turn(struct syncd *d)
