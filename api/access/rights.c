@@ -6,6 +6,7 @@
  */
 #include <string.h>
 
+#include "api/ops/operation.h"
 #include "rights.h"
 #include "util.h"
 
@@ -13,7 +14,6 @@
 static const struct right rights[] = {
 	/* Status and counters */
 	{.operation = "service-list", .editor = true},
-	{.operation = "stats", .editor = true},
 	{.operation = "audit", .editor = true},
 	{.operation = "status"},
 	{.operation = "drift"},
@@ -43,8 +43,6 @@ static const struct right rights[] = {
 	{.operation = "vport-grant"},
 
 	/* Groups */
-	{.operation = "group-list", .editor = true},
-	{.operation = "group-show", .editor = true},
 	{.operation = "group-add", .editor = true, .changes_tiers = true},
 	{.operation = "group-del", .editor = true, .changes_tiers = true},
 
@@ -63,16 +61,12 @@ static const struct right rights[] = {
 	{.operation = "policy-confirm"},
 	{.operation = "policy-rollback"},
 	{.operation = "policy-stage"},
-	{.operation = "stage-report"},
 	{.operation = "stage-promote"},
-	{.operation = "stage-discard"},
 
 	/* Hosts */
 	{.operation = "uplink-add"},
 	{.operation = "uplink-set"},
 	{.operation = "uplink-del"},
-	{.operation = "uplink-list"},
-	{.operation = "uplink-stats"},
 	{.operation = "bridge-guard"},
 	{.operation = "bridge-open"},
 	{.operation = "routed-guard"},
@@ -103,10 +97,35 @@ static const struct right rights[] = {
 };
 /* clang-format on */
 
+/* The commands that ask all hosts have their roles in the list of operations. */
+static const struct right *right_in_list(const char *operation)
+{
+	static const struct right of_role[] = {
+		[VISIBLE_TO_OPERATOR] = {.secret = true},
+		[VISIBLE_TO_VIEWER] = {},
+		[VISIBLE_TO_TENANT] = {.editor = true},
+	};
+	const struct {
+		const struct operation *row;
+		enum visibility role;
+	} listed[] = {
+#define CLUSTER(process, name, role) {OPERATION(name), VISIBLE_TO_##role},
+#define CALLER(name)
+#define DFWD(name)
+#define DFWSYNCD(name)
+#include "api/ops/list.h"
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(listed); i++)
+		if (streq(listed[i].row->name, operation))
+			return &of_role[listed[i].role];
+	return NULL;
+}
+
 const struct right *right_find(const char *operation)
 {
 	for (size_t i = 0; operation && i < ARRAY_SIZE(rights); i++)
 		if (strcmp(rights[i].operation, operation) == 0)
 			return &rights[i];
-	return NULL;
+	return right_in_list(operation);
 }

@@ -3,6 +3,7 @@
 #include <limits.h>
 #include <time.h>
 
+#include "cluster_operation.h"
 #include "api/pins/resolved.h"
 #include "addr.h"
 #include "api/model/policy_members.h"
@@ -127,16 +128,8 @@ static int merge_groups(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_MERGES(group_list, merge_groups);
 
-const struct operation operation_group_list = {
-	.name = "group-list",
-	.help = "the groups of the active policy",
-	.signature = signature_of_group_list,
-	.returns = "An array of objects, in the order of the policy:",
-	.route = ROUTE_ALL,
-	.allowed_hosts = ANY_HOST,
-	.run = stub_group_list,
-	.merge = merge_of_group_list,
-};
+CLUSTER_OPERATION(CALLER, group_list, READS, "group-list", "the groups of the active policy",
+		  .returns = "An array of objects, in the order of the policy:");
 
 /* ---- group-show on one host ------------------------------------------------------------------ */
 
@@ -491,12 +484,4 @@ static int merge_group(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_MERGES(group_show, merge_group);
 
-const struct operation operation_group_show = {
-	.name = "group-show",
-	.help = "the members of a group",
-	.signature = signature_of_group_show,
-	.route = ROUTE_ALL,
-	.allowed_hosts = ANY_HOST,
-	.run = stub_group_show,
-	.merge = merge_of_group_show,
-};
+CLUSTER_OPERATION(CALLER, group_show, READS, "group-show", "the members of a group");

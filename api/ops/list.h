@@ -2,12 +2,18 @@
 /*
  * All operations, by the process that runs them: see enum runner. A file defines CALLER, DFWD
  * and DFWSYNCD, and includes this list to make its table.
+ *
+ * CLUSTER(process, name, role) is a command that asks all hosts: see CLUSTER_OPERATION(). The role
+ * is the least privileged one that may call it in the API: OPERATOR, VIEWER or TENANT.
  */
 /* clang-format off */
+#ifndef CLUSTER
+#define CLUSTER(process, name, role) process(name)
+#endif
 
 /* Status and counters */
 CALLER(service_list)
-CALLER(stats)
+CLUSTER(CALLER, stats, TENANT)
 CALLER(host_counters)
 CALLER(host_status)
 DFWD(status)
@@ -59,8 +65,8 @@ CALLER(open_vports)
 /* Groups and quarantine */
 DFWD(quarantine)
 DFWD(unquarantine)
-CALLER(group_list)
-CALLER(group_show)
+CLUSTER(CALLER, group_list, TENANT)
+CLUSTER(CALLER, group_show, TENANT)
 CALLER(group_add)
 CALLER(group_del)
 DFWD(members_add)
@@ -92,14 +98,14 @@ CALLER(policy_stage)
 CALLER(stage_promote)
 DFWD(stage_prepare)
 DFWD(stage_finish)
-DFWD(stage_discard)
+CLUSTER(DFWD, stage_discard, OPERATOR)
 
 /* Diff, lint and trace */
 CALLER(trace_packet)
 DFWD(trace)
 CALLER(policy_diff)
 CALLER(policy_lint)
-DFWD(stage_report)
+CLUSTER(DFWD, stage_report, VIEWER)
 DFWD(inventory)
 DFWD(policy_flows)
 
@@ -107,8 +113,8 @@ DFWD(policy_flows)
 DFWD(uplink_add)
 DFWD(uplink_set)
 DFWD(uplink_del)
-CALLER(uplink_list)
-CALLER(uplink_stats)
+CLUSTER(CALLER, uplink_list, VIEWER)
+CLUSTER(CALLER, uplink_stats, VIEWER)
 DFWD(bridge_guard)
 DFWD(bridge_open)
 DFWD(routed_guard)
@@ -184,6 +190,7 @@ DFWD(link_recovery_end)
 DFWD(link_audit)
 DFWD(link_ping)
 
+#undef CLUSTER
 #undef CALLER
 #undef DFWD
 #undef DFWSYNCD

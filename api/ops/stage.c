@@ -2,6 +2,7 @@
 /* The staged policy: it runs beside the active one on all hosts, and decides nothing. */
 #include <sys/random.h>
 
+#include "cluster_operation.h"
 #include "api/model/errors.h"
 #include "stage.h"
 #include "naming.h"
@@ -227,24 +228,8 @@ const struct operation operation_stage_promote = {
 
 OPERATION_JOINS(stage_discard);
 
-const struct operation operation_stage_discard = {
-	.name = "stage-discard",
-	.help = "forget the staged policy",
-	.signature = signature_of_stage_discard,
-	.writes = true,
-	.route = ROUTE_ALL,
-	.allowed_hosts = OPERATOR_HOST,
-	.runner = IN_DFWD,
-	.merge = merge_of_stage_discard,
-};
+CLUSTER_OPERATION(DFWD, stage_discard, WRITES, "stage-discard", "forget the staged policy");
 
-const struct operation operation_stage_report = {
-	.name = "stage-report",
-	.help = "the packets and active flows that the staged policy decides differently",
-	.signature = signature_of_stage_report,
-	.costly = true,
-	.route = ROUTE_ALL,
-	.allowed_hosts = ANY_HOST,
-	.runner = IN_DFWD,
-	.merge = merge_of_stage_report,
-};
+CLUSTER_OPERATION(DFWD, stage_report, READS, "stage-report",
+		  "the packets and active flows that the staged policy decides differently",
+		  .costly = true);

@@ -2,6 +2,7 @@
 /* Reads the vports' packet counters from the pinned maps. */
 #include <bpf/bpf.h>
 
+#include "cluster_operation.h"
 #include "stats.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
@@ -179,17 +180,8 @@ static int read_host_counters(const struct dfw_context *context, struct arena *a
 }
 OPERATION_RUNS(host_counters, read_host_counters);
 
-const struct operation operation_stats = {
-	.name = "stats",
-	.help = "packets passed, and dropped by reason",
-	.signature = signature_of_stats,
-	.returns = "An array of objects, even for one vport:",
-	.route = ROUTE_ALL,
-	.vport = "vport",
-	.allowed_hosts = ANY_HOST,
-	.run = stub_stats,
-	.merge = merge_of_stats,
-};
+CLUSTER_OPERATION(CALLER, stats, READS, "stats", "packets passed, and dropped by reason",
+		  .returns = "An array of objects, even for one vport:", .vport = "vport");
 
 const struct operation operation_host_counters = {
 	.name = "host-counters",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations on uplinks. Their state and counters are read from the pinned maps. */
+#include "cluster_operation.h"
 #include "api/pins/view.h"
 #include "device_name.h"
 #include "instance.h"
@@ -155,15 +156,7 @@ OPERATION_RUNS(uplink_list, list_uplinks);
 
 OPERATION_JOINS(uplink_list);
 
-const struct operation operation_uplink_list = {
-	.name = "uplink-list",
-	.help = "the uplinks of all hosts",
-	.signature = signature_of_uplink_list,
-	.route = ROUTE_ALL,
-	.allowed_hosts = ANY_HOST,
-	.run = stub_uplink_list,
-	.merge = merge_of_uplink_list,
-};
+CLUSTER_OPERATION(CALLER, uplink_list, READS, "uplink-list", "the uplinks of all hosts");
 
 /* ---- uplink-stats ---------------------------------------------------------------------------- */
 
@@ -228,12 +221,4 @@ static int merge_ways(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_MERGES(uplink_stats, merge_ways);
 
-const struct operation operation_uplink_stats = {
-	.name = "uplink-stats",
-	.help = "frames by the path that they took",
-	.signature = signature_of_uplink_stats,
-	.route = ROUTE_ALL,
-	.allowed_hosts = ANY_HOST,
-	.run = stub_uplink_stats,
-	.merge = merge_of_uplink_stats,
-};
+CLUSTER_OPERATION(CALLER, uplink_stats, READS, "uplink-stats", "frames by the path that they took");

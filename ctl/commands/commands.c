@@ -97,6 +97,13 @@
 #define DECLARE(name) extern const struct command name##_command;
 COMMANDS(DECLARE)
 
+/* Each command that asks all hosts must be in COMMANDS. */
+#define CLUSTER(process, name, role) _Static_assert(sizeof(name##_command), "see COMMANDS");
+#define CALLER(name)
+#define DFWD(name)
+#define DFWSYNCD(name)
+#include "api/ops/list.h"
+
 const struct command version_command = {
 	.name = "version",
 	.help = "the version of dfwctl",
