@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <time.h>
 
+#include "api/ops/status_records.h"
 #include "api/ops/operation.h"
 #include "check.h"
 #include "json.h"
@@ -117,14 +118,14 @@ static size_t sealed(const struct entries *set, int revoked, int64_t at_ms)
 /* Returns the drift of a host with this object, beside a host that has "aa". */
 static size_t drifted_with(const char *object)
 {
-	_cleanup_json_ json_t *result = NULL, *answers = json_array();
+	struct host_drift hosts[] = {{.generation = 2, .object = "aa"},
+				     {.generation = 2, .object = object}};
+	struct host_drift_list lists[] = {{&hosts[0], 1, 1}, {&hosts[1], 1, 1}}, result = {};
+	struct any_answer answers[] = {{{.host = "a"}, &lists[0]}, {{.host = "b"}, &lists[1]}};
+	_cleanup_arena_ struct arena arena = {};
 
-	for (int i = 0; i < 2; i++)
-		json_array_append_new(answers, json_pack("{s:s, s:{s:i, s:s, s:[]}}", "host",
-							 i ? "b" : "a", "answer", "generation", 2,
-							 "object", i ? object : "aa", "drifted"));
-	OPERATION(drift)->merge(NULL, NULL, answers, &result);
-	return json_array_size(json_object_get(json_array_get(result, 1), "drifted"));
+	OPERATION(drift)->merge(NULL, &arena, NULL, &(struct any_answers){answers, 2}, &result);
+	return result.items[1].drifted.nr;
 }
 
 int main(void)
