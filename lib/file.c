@@ -13,8 +13,7 @@
 
 #include "file.h"
 
-#define PROC_BYTES    4096
-#define RESERVE_BYTES (128 << 10)
+#define PROC_BYTES 4096
 
 int write_all(int fd, const char *data, size_t bytes)
 {
@@ -159,11 +158,6 @@ int64_t file_system_free(const char *path)
 		return 0;
 	/* A file system without a limit has no blocks. */
 	return fs.f_blocks ? (int64_t)fs.f_bavail * fs.f_bsize : INT64_MAX;
-}
-
-void file_reserve(int fd, size_t bytes)
-{
-	fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)bytes, RESERVE_BYTES);
 }
 
 int directory_make(const char *path, mode_t mode)

@@ -45,9 +45,6 @@ int file_read_flags(const char *path, int flags, size_t longest, char **data, si
 /* Returns the bytes that any user may still write to the file system of `path`. 0: it is full,
  * read-only or out of inodes, or it cannot be examined. */
 int64_t file_system_free(const char *path);
-/* Sets space aside behind the first `bytes` of a file, so that the next appends succeed on a full
- * disk. The file's size stays. Some file systems cannot do that. */
-void file_reserve(int fd, size_t bytes);
 
 /* Makes a directory and its missing parents. The directory gets `mode`, even if it existed. */
 int directory_make(const char *path, mode_t mode);

@@ -67,25 +67,6 @@ int state_json(const char *instance, const char *file, json_t **json)
 	return -EBADMSG;
 }
 
-int state_json_or_fail(const char *instance, const char *file, const char *missing, json_t **json)
-{
-	char path[PATH_MAX];
-	int r = state_json(instance, file, json);
-
-	if (r == 0)
-		return 0;
-	state_path(instance, file, path);
-	if (r == -ENOENT && !instance_exists(instance))
-		return fail(r, "there is no instance '%s'", instance);
-	if (r == -ENOENT)
-		return fail(r, "instance '%s': %s", instance, missing);
-	if (r == -EPERM)
-		return fail(r, "not allowed to read %s: run this as root", path);
-	if (r == -EBADMSG)
-		return fail(r, "%s is damaged: it is not JSON", path);
-	return fail(-EIO, "cannot read %s: %s", path, strerror(-r));
-}
-
 bool in_cluster(const char *instance)
 {
 	char path[PATH_MAX];

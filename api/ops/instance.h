@@ -30,8 +30,6 @@ bool vport_is_here(const char *instance, const char *vport);
 /* Reads a JSON file of the state folder. Returns 0; -ENOENT; -EPERM; -EBADMSG: it is damaged; or
  * another negative errno. */
 int state_json(const char *instance, const char *file, json_t **json);
-/* Like state_json(), and explains an error by fail(). `missing` is the text for -ENOENT. */
-int state_json_or_fail(const char *instance, const char *file, const char *missing, json_t **json);
 
 /* Explains a negative errno of view.h by fail(). `vport` may be NULL. Returns -EINVAL if there is
  * no such vport, -EPERM, or -EIO. */

@@ -151,15 +151,15 @@ RECORD_DECLARE(peer_addresses, PEER_ADDRESSES_FIELDS);
 
 #define RECOVERED_VPORTS_FIELDS(F)                                                              \
 	F(json, vports, OPERATOR, "descriptions of this host's, as published after its backup") \
-	F(json, unknown, OPERATOR, "an array with the uuids of vports that no host has")
+	F(string_list, unknown, OPERATOR, "the uuids of vports that no host has")
 RECORD_DECLARE(recovered_vports, RECOVERED_VPORTS_FIELDS);
 
-#define RECOVERY_PROGRESS_FIELDS(F)                          \
-	F(json, failures, OPERATOR, "an array of sentences") \
+#define RECOVERY_PROGRESS_FIELDS(F)                               \
+	F(string_list, failures, OPERATOR, "a sentence for each") \
 	F(boolean, reported, OPERATOR, "dfwd has sent all changes of vports")
 RECORD_DECLARE(recovery_progress, RECOVERY_PROGRESS_FIELDS);
 
-#define RECOVERY_SUMMARY_FIELDS(F) F(json, sentences, OPERATOR, "an array, for the report")
+#define RECOVERY_SUMMARY_FIELDS(F) F(string_list, sentences, OPERATOR, "for the report")
 RECORD_DECLARE(recovery_summary, RECOVERY_SUMMARY_FIELDS);
 
 /* In a cluster a new vport is held until it is activated, or for 3 s if no request names it. */

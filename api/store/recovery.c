@@ -6,6 +6,14 @@
 #include "recovery.h"
 #include "vports.h"
 
+bool recovery_is_pending(struct db *db)
+{
+	_cleanup_arena_ struct arena arena = {};
+	json_t *vports;
+
+	return state_get(db, SETTING_RECOVERY_PENDING, json, &arena, &vports) != -ENOENT;
+}
+
 void recovery_add_vport(json_t *vports, const struct vport_spec *spec)
 {
 	char uuid[UUID_TEXT_LEN];
@@ -14,7 +22,8 @@ void recovery_add_vport(json_t *vports, const struct vport_spec *spec)
 		out_of_memory();
 }
 
-static void report_fields(json_t *report, const json_t *backup, const json_t *now)
+static void report_fields(struct arena *arena, struct string_list *report, const json_t *backup,
+			  const json_t *now)
 {
 	for (size_t i = 0; i < nr_vport_fields; i++) {
 		const char *key = vport_fields[i].key;
@@ -25,20 +34,21 @@ static void report_fields(json_t *report, const json_t *backup, const json_t *no
 			continue;
 		old_text = json_dumps(old, JSON_ENCODE_ANY);
 		new_text = json_dumps(new, JSON_ENCODE_ANY);
-		json_array_append_new(report, json_sprintf("vport %s: %s %s; the backup had %s",
-							   json_text_or(now, "name", "?"), key,
-							   string_or(new_text, "none"),
-							   string_or(old_text, "none")));
+		*list_push(arena, report) = arena_printf(
+			arena, "vport %s: %s %s; the backup had %s", json_text_or(now, "name", "?"),
+			key, string_or(new_text, "none"), string_or(old_text, "none"));
 	}
 }
 
-static void report_vport(json_t *report, const json_t *vport, const char *text)
+static void report_vport(struct arena *arena, struct string_list *report, const json_t *vport,
+			 const char *text)
 {
-	json_array_append_new(report,
-			      json_sprintf("vport %s: %s", json_text_or(vport, "name", "?"), text));
+	*list_push(arena, report) =
+		arena_printf(arena, "vport %s: %s", json_text_or(vport, "name", "?"), text);
 }
 
-void recovery_report_vports(json_t *report, json_t *backup, json_t *now)
+void recovery_report_vports(struct arena *arena, struct string_list *report, json_t *backup,
+			    json_t *now)
 {
 	const json_t *vport;
 	const char *uuid;
@@ -47,26 +57,26 @@ void recovery_report_vports(json_t *report, json_t *backup, json_t *now)
 		const json_t *present = json_object_get(now, uuid);
 
 		if (!present || json_is_true(json_object_get(present, "released")))
-			report_vport(report, vport, "deleted or migrated away after the backup");
+			report_vport(arena, report, vport,
+				     "deleted or migrated away after the backup");
 		else
-			report_fields(report, vport, present);
+			report_fields(arena, report, vport, present);
 	}
 	json_object_foreach (now, uuid, vport)
 		if (!json_object_get(backup, uuid))
-			report_vport(report, vport, "added after the backup");
+			report_vport(arena, report, vport, "added after the backup");
 }
 
-int recovery_report_save(struct db *db, const json_t *sentences)
+int recovery_report_save(struct db *db, const struct string_list *sentences)
 {
 	_cleanup_dict_ struct string_set known = {};
 	_cleanup_arena_ struct arena arena = {};
-	struct string_list report, more;
+	struct string_list report;
 
 	state_get(db, SETTING_RECOVERY_REPORT, string_list, &arena, &report);
 	list_for_each (sentence, &report)
 		string_set_add(&known, *sentence);
-	record_decode(string_list, sentences, &arena, &more);
-	list_for_each (sentence, &more)
+	list_for_each (sentence, sentences)
 		if (!dict_has(&known, *sentence))
 			*list_push(&arena, &report) = *sentence;
 	return state_set(db, SETTING_RECOVERY_REPORT, string_list, &report);

@@ -13,15 +13,19 @@
 /* A list of sentences, which name what was newer than the backup. */
 #define SETTING_RECOVERY_REPORT "recovery_report"
 
+/* Whether SETTING_RECOVERY_PENDING exists, even if it is damaged. */
+bool recovery_is_pending(struct db *db);
+
 struct vport_spec;
 /* Adds the vport to an object {uuid: vport}, in the form of spec_to_json(). */
 void recovery_add_vport(json_t *vports, const struct vport_spec *spec);
 
-/* Appends to the array `report` a sentence for each difference between two such objects. */
-void recovery_report_vports(json_t *report, json_t *backup, json_t *now);
+/* Appends to `report` a sentence for each difference between two such objects. */
+void recovery_report_vports(struct arena *arena, struct string_list *report, json_t *backup,
+			    json_t *now);
 
 /* Appends `sentences` to the stored report, except those that it has already. Returns 0 or an error
  * of <db.h>. */
-int recovery_report_save(struct db *db, const json_t *sentences);
+int recovery_report_save(struct db *db, const struct string_list *sentences);
 
 #endif

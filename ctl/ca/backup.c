@@ -2,32 +2,21 @@
 /*
  * backup, restore. A backup is a tar archive, compressed by gzip, whose checksum shows damage:
  *
- *	state/		the instance's state folder, without the flow log
+ *	state/		the instance's state folder, without the flow log. Its databases are
+ *			consistent copies from SQLite's online backup.
  *	dfwd.conf	dfwd's configuration, if there is one
  */
-#include <dirent.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
 #include <poll.h>
-#include <sodium.h>
-#include <stdio.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #include "api/control/control.h"
 #include "api/control/request.h"
-#include "api/model/group_members.h"
-#include "api/store/recovery.h"
-#include "api/store/vports.h"
 #include "api/model/state_format.h"
-#include "api/model/tokens.h"
-#include "api/model/vport.h"
 #include "api/ops/instance.h"
+#include "api/store/recovery.h"
 #include "api/store/sync_db.h"
-#include "api/store/members.h"
-#include "api/store/policies.h"
-#include "api/store/tokens.h"
 #include "cluster_folder.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
@@ -35,6 +24,7 @@
 #include "json.h"
 #include "private_file.h"
 #include "program.h"
+#include "restore_merge.h"
 #include "results.h"
 
 #define PREVIOUS       "before-restore" /* in the state folder: the state before the last restore */
@@ -43,7 +33,6 @@
 #define TRIES	       10
 #define CONFIG_BYTES   (1 << 20)
 #define FLOWS	       "flows.db" /* the flow log: large, and always changing */
-#define STARTS_AHEAD   1000	  /* the host may have started this often since the backup */
 
 static const char *path_in(const char *folder, const char *file, char path[PATH_MAX])
 {
@@ -80,37 +69,46 @@ static enum exit_status print_backup(const struct invocation *call, bool ca, con
 
 /* ---- backup ---------------------------------------------------------------------------------- */
 
-/* Writes a consistent copy of a database of `state` into the folder `copies`. It may be missing. */
-static int copy_database(const char *state, const char *copies, const char *file,
-			 const struct db_format *format)
+/* Writes a consistent copy of an open database to a file. */
+static int copy_database(struct db *db, const char *path)
 {
-	_cleanup_db_ struct db *db = NULL, *copy = NULL;
+	_cleanup_db_ struct db *copy = NULL;
 	_cleanup_free_ char *image = NULL;
-	char path[PATH_MAX];
 	size_t bytes;
-	int r = db_open_readonly(path_in(state, file, path), format, &db);
+	int r = db_backup(db, &copy);
 
-	if (r == -ENOENT)
-		return 0;
-	if (r == 0)
-		r = db_backup(db, &copy);
-	if (r == 0)
-		r = db_to_image(copy, &image, &bytes);
-	if (r == 0)
-		r = file_replace(path_in(copies, file, path), image, bytes);
-	return r;
+	if (r < 0)
+		return r;
+	r = db_to_image(copy, &image, &bytes);
+	if (r < 0)
+		return r;
+	r = file_replace(path, image, bytes);
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return 0;
 }
 
-/* sync.db comes first, so that the vports are at least as new as its SYNC_PUBLISHED says. */
+/* Copies the databases that exist into the folder `scratch`. sync.db comes first, so the vports
+ * are at least as new as its SYNC_PUBLISHED says. Returns 0 or fail(). */
 static int copy_databases(const char *state, const char *scratch)
 {
-	char copies[PATH_MAX], path[PATH_MAX];
+	_cleanup_db_ struct db *sync_db = NULL, *state_db = NULL;
+	char path[PATH_MAX];
 	int r = directory_make(path_in(scratch, "state/sync", path), 0700);
 
-	path_in(scratch, "state", copies);
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	r = db_open_readonly(path_in(state, SYNC_DB_FILE, path), &sync_db_format, &sync_db);
 	if (r == 0)
-		r = copy_database(state, copies, SYNC_DB_FILE, &sync_db_format);
-	return r;
+		r = copy_database(sync_db, path_in(scratch, "state/" SYNC_DB_FILE, path));
+	if (r < 0 && r != -ENOENT)
+		return r;
+	r = state_db_read_at(state, &state_db);
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
+		return r;
+	return copy_database(state_db, path_in(scratch, "state/" STATE_DB_FILE, path));
 }
 
 /* Returns the exit status of tar, which is 1 if a file has changed meanwhile. */
@@ -125,8 +123,8 @@ static int write_archive(const char *instance, const char *state, const char *sc
 	return tool_run(WORDS("tar", "--create", "--sort=name", "--gzip", "--file=-",
 			      "--absolute-names", "--hard-dereference", "--warning=no-file-changed",
 			      "--warning=no-file-removed", ("--exclude=./" PREVIOUS),
-			      ("--exclude=./" FLOWS "*"), "--exclude=./sync",
-
+			      ("--exclude=./" FLOWS "*"), ("--exclude=./" STATE_DB_FILE "*"),
+			      ("--exclude=./" STATE_DB_MARK), "--exclude=./sync",
 			      "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory", scratch,
 			      "state", "--directory", state, ".", real),
 			-1, fd);
@@ -208,6 +206,12 @@ static const char *state_fault(const char *state, bool ca_only)
 	return NULL;
 }
 
+static enum exit_status refuse_backup(const struct invocation *call, const char *reason)
+{
+	complain("%s: is no usable backup: %s; nothing was changed", given_argument(call), reason);
+	return EXIT_INPUT;
+}
+
 static enum exit_status unpack(const struct invocation *call, const char *folder, const char *state)
 {
 	const char *name = given_argument(call), *fault;
@@ -229,387 +233,18 @@ static enum exit_status unpack(const struct invocation *call, const char *folder
 		fault = "it has links or devices";
 	else
 		fault = state_fault(state, given(call, "--ca"));
-	if (fault) {
-		complain("%s: is no usable backup: %s; nothing was changed", name, fault);
-		return EXIT_INPUT;
-	}
+	if (fault)
+		return refuse_backup(call, fault);
 	return EXIT_DONE;
 }
 
-/* A start with the number of an earlier one could go unnoticed (I4). Two restores differ, too. */
-static int skip_starts(const char *state)
-{
-	_cleanup_db_ struct db *db = NULL;
-	char path[PATH_MAX];
-	uint64_t starts;
-	int r = db_open(path_in(state, SYNC_DB_FILE, path), &sync_db_format, &db);
-
-	if (r < 0)
-		return r;
-	starts = sync_db_number(db, SYNC_INCARNATION) + STARTS_AHEAD +
-		 randombytes_uniform(STARTS_AHEAD);
-	return sync_db_set(db, DB_WRITE, SYNC_INCARNATION, DB_INT(starts));
-}
-
-static int copy_ledger(struct db *db, struct db *from)
-{
-	return db_copy_table(db, from, "ledger");
-}
-
-static int copy_token_entries(struct db *db, struct db *from)
-{
-	_cleanup_query_ struct db_query query =
-		db_query(from, "SELECT line FROM log WHERE instr(line, ?) ORDER BY id",
-			 DB_TEXT("\"kind\":\"" TOKEN_KIND "\""));
-	int r = 0;
-
-	while (r == 0 && db_next(&query))
-		r = db_run(db, "INSERT INTO log (line) VALUES (?)", DB_TEXT(db_text(&query, 0)));
-	if (r < 0)
-		return r;
-	return query.error;
-}
-
-/* Copies from the present sync.db, if it is intact, into the restored one. */
-static int keep_present_sync(const char *live, const char *state,
-			     int (*copy)(struct db *db, struct db *from))
-{
-	_cleanup_db_ struct db *file = NULL, *present = NULL, *restored = NULL;
-	char path[PATH_MAX];
-	int r;
-
-	if (db_open_readonly(path_in(live, SYNC_DB_FILE, path), &sync_db_format, &file) < 0 ||
-	    db_backup(file, &present) < 0)
-		return 0;
-	r = db_open(path_in(state, SYNC_DB_FILE, path), &sync_db_format, &restored);
-	if (r < 0)
-		return r;
-	return copy(restored, present);
-}
-
-/* Opens the database in `folder` for reading. Returns NULL if it is missing or damaged. */
-static struct db *open_intact(const char *folder)
-{
-	struct db *db = NULL;
-
-	if (state_db_read_at(folder, &db) < 0)
-		return NULL;
-	if (state_db_check_mark(folder, db) < 0 || store_check_vports(db) < 0)
-		db_close(&db);
-	return db;
-}
-
-/* Returns the first of `names` that the state in `folder` lacks, or NULL. */
-static const char *vport_lacking(const char *folder, char *const *names, size_t nr)
-{
-	_cleanup_db_ struct db *db = open_intact(folder);
-
-	for (size_t i = 0; i < nr; i++) {
-		_cleanup_spec_ struct vport_spec *spec = NULL;
-
-		store_get_vport(db, names[i], &spec);
-		if (!spec)
-			return names[i];
-	}
-	return NULL;
-}
-
-/* Lets the restored `state` have the present migrated vports, and with `all` the other vports. */
-static int keep_present_vports(const char *live, const char *state, bool all)
-{
-	_cleanup_db_ struct db *present = open_intact(live), *restored = NULL;
-	_cleanup_transaction_ struct db_transaction transaction = {};
-	int r = state_db_open(state, &restored);
-
-	if (r == 0)
-		r = db_begin(restored, DB_WRITE, &transaction);
-	if (r < 0 || !present)
-		return r;
-	store_merge_migrated(restored, present);
-	if (all)
-		store_copy_vports(restored, present);
-	return db_commit(&transaction);
-}
-
-/* Lets the restored `state` have the present version of a file. Returns 0 or a negative errno. */
-static int keep_present(const char *live, const char *state, const char *file)
-{
-	char from[PATH_MAX], to[PATH_MAX];
-
-	unlink(path_in(state, file, to));
-	if (link(path_in(live, file, from), to) < 0 && errno != ENOENT)
-		return -errno;
-	return 0;
-}
-
-/* keep_present() for a table of state.db. */
-static int keep_present_table(const char *live, const char *state, const char *table)
-{
-	_cleanup_db_ struct db *from = NULL, *to = NULL;
-	int r = state_db_read_at(live, &from);
-
-	if (r == 0)
-		r = state_db_open(state, &to);
-	if (r < 0)
-		return r;
-	return db_copy_table(to, from, table);
-}
-
-/* Whether the state has this generation intact. 0 means its active one. */
-static bool has_policy(const char *folder, uint32_t generation)
-{
-	_cleanup_json_ json_t *bundle = NULL;
-	_cleanup_db_ struct db *db = NULL;
-	struct saved_generations saved;
-
-	if (state_db_read_at(folder, &db) < 0 || saved_generations_read(db, &saved) < 0)
-		return false;
-	return saved_policy_read(db, generation ? generation : saved.active, &bundle) == 0;
-}
-
-static bool may_have_revoked_tokens(const char *live)
-{
-	_cleanup_db_ struct db *db = NULL;
-
-	return state_db_read_at(live, &db) == 0 &&
-	       (saved_tokens_ever(db) || has_entry(live, CONTROL_CLUSTER_FILE));
-}
-
-static bool is_same_member(const char *live, const char *state)
-{
-	_cleanup_identity_ struct identity *present = NULL, *saved = NULL;
-	char path[PATH_MAX];
-
-	return identity_load(path_in(live, "cluster", path), &present) == 0 &&
-	       identity_load(path_in(state, "cluster", path), &saved) == 0 &&
-	       present->certificate.host == saved->certificate.host &&
-	       trust_bundle_follows(&saved->trust_bundle, &present->trust_bundle) != -EXDEV;
-}
-
-/* A restore brings no revoked token back, even if no other host knows of the revocation. */
-static int keep_present_tokens(const char *live, const char *state)
-{
-	if (!is_same_member(live, state)) {
-		if (may_have_revoked_tokens(live))
-			return keep_present_table(live, state, "tokens");
-		return 0;
-	}
-	return keep_present_sync(live, state, copy_token_entries);
-}
-
-/* The same member's files of dfwsyncd stay too, or it would go back to its old policy. */
-static int keep_present_policies(const char *live, const char *state)
-{
-	int r = keep_present_table(live, state, "revisions");
-
-	if (r == 0)
-		r = keep_present_table(live, state, "policy_texts");
-	if (r == 0)
-		r = keep_present_table(live, state, "staged_policy");
-	if (r < 0 || !is_same_member(live, state))
-		return r;
-	return keep_present_sync(live, state, db_restore);
-}
-
-/* dfwd takes the kernel's generation for the active one, if the disk has that number. */
-static void outrank_kernel(const char *state, uint32_t generation)
-{
-	_cleanup_db_ struct db *db = NULL;
-	struct saved_generations saved;
-
-	if (state_db_open(state, &db) == 0 && saved_generations_read(db, &saved) == 0 &&
-	    generation < saved.active)
-		saved_policy_delete(db, generation, REVISION_INACTIVE);
-}
-
-/* A restore does not take the audit log back. A host that has none gets that of the backup. */
-static int keep_audit_log(const char *live, const char *state)
-{
-	_cleanup_db_ struct db *db = NULL;
-	int64_t nr = 0;
-
-	if (state_db_read_at(live, &db) == 0)
-		db_get_int(db, &nr, "SELECT count(entry) FROM audit WHERE NOT failures");
-	if (nr == 0)
-		return 0;
-	return keep_present_table(live, state, "audit");
-}
-
-/* dfwd does not start from a state that lacks a vport or the policy of the kernel. So those parts
- * of the present state stay. */
-static enum exit_status keep_enforced(const char *instance, const char *live, const char *state)
-{
-	struct dfw_revision revision;
-	struct dfw_layout layout;
-	char **names = NULL;
-	size_t nr = 0;
-	const char *vport =
-		view_vports(instance, &names, &nr) < 0 ? NULL : vport_lacking(state, names, nr);
-	int r = keep_present_tokens(live, state);
-	bool newer_policy = false, lost;
-
-	if (view_active(instance, &layout, &revision) == 0 && revision.generation) {
-		newer_policy = !has_policy(state, revision.generation);
-		outrank_kernel(state, revision.generation);
-	}
-	lost = (vport && vport_lacking(live, names, nr)) ||
-	       (newer_policy && !has_policy(live, revision.generation));
-	if (lost)
-		complain("the kernel enforces vports or a policy that neither the backup nor the "
-			 "disk "
-			 "has: stop the VMs and run `dfwd --detach`, or reboot; nothing was "
-			 "changed");
-	if (!lost && vport && r == 0) {
-		complain("note: vport %s is newer than the backup, so the present vports stay",
-			 vport);
-		r = keep_present_vports(live, state, true);
-		if (r == 0)
-			r = keep_present_sync(live, state, copy_ledger);
-	}
-	if (!lost && newer_policy && r == 0) {
-		complain("note: the active policy is newer than the backup, and stays; `policy "
-			 "rollback` returns to an earlier one");
-		r = keep_present_policies(live, state);
-	}
-	names_free(names, nr);
-	if (r == 0)
-		r = keep_present_vports(live, state, false);
-	if (r == 0)
-		r = keep_audit_log(live, state);
-	if (r == 0)
-		r = keep_present(live, state, FLOWS);
-	if (lost)
-		return EXIT_FAILED;
-	if (r < 0)
-		return failed_at(live, r);
-	return EXIT_DONE;
-}
-
-/* ---- What is newer than the backup ----------------------------------------------------------- */
-
-/* Returns {uuid: vport} for the state in `folder`, or NULL if that is missing or damaged. */
-static json_t *index_vports(const char *folder)
-{
-	_cleanup_db_ struct db *db = open_intact(folder);
-	_cleanup_cursor_ struct vport_cursor cursor = store_own_vports(db);
-	_cleanup_json_ json_t *vports = must_have(json_object());
-
-	while (vport_cursor_next(&cursor))
-		recovery_add_vport(vports, cursor.spec);
-	if (!db || cursor.query.error < 0)
-		return NULL;
-	return TAKE_PTR(vports);
-}
-
-static int64_t vport_changes(const char *folder)
-{
-	_cleanup_db_ struct db *db = open_intact(folder);
-
-	return store_vport_changes(db);
-}
+/* ---- The report ------------------------------------------------------------------------------ */
 
 static bool is_recovering(const char *folder)
 {
-	_cleanup_arena_ struct arena arena = {};
 	_cleanup_db_ struct db *db = NULL;
-	json_t *vports;
 
-	return state_db_read_at(folder, &db) == 0 &&
-	       state_get(db, SETTING_RECOVERY_PENDING, json, &arena, &vports) != -ENOENT;
-}
-
-/* Whether `live` is an intact, later state of the host that has made the backup in `state`. A host
- * outside a cluster has no identity, so it is known by the uuids of its vports. */
-static bool continues_backup(const char *live, const char *state)
-{
-	_cleanup_json_ json_t *present = index_vports(live), *saved = index_vports(state);
-	struct group_members members = {};
-	_cleanup_db_ struct db *db = NULL;
-	const json_t *vport;
-	const char *uuid;
-	int r;
-
-	if (!present || is_recovering(live) || vport_changes(live) < MAX(vport_changes(state), 1))
-		return false;
-	r = state_db_read_at(live, &db);
-	if (r == 0)
-		r = saved_members_read(db, &members);
-	members_close(&members);
-	if (r < 0)
-		return false;
-	if (has_entry(state, CONTROL_CLUSTER_FILE))
-		return is_same_member(live, state);
-	json_object_foreach (present, uuid, vport)
-		if (json_object_get(saved, uuid))
-			return true;
-	return false;
-}
-
-/* Keeps the vports, the blocks, and all that a member has heard from its cluster. */
-static int keep_later_state(const char *live, const char *state)
-{
-	int r = keep_present_vports(live, state, true);
-
-	if (r == 0)
-		r = keep_present_table(live, state, "members");
-	if (r < 0 || !is_same_member(live, state))
-		return r;
-	return keep_present_sync(live, state, db_restore);
-}
-
-/* Writes the report. dfwd holds the vports in `held`, unless that is NULL, until the host has
- * caught up with its cluster. */
-static int begin_recovery(const char *state, json_t *held, const json_t *report)
-{
-	_cleanup_db_ struct db *db = NULL;
-	_cleanup_transaction_ struct db_transaction transaction = {};
-	int r = state_db_open(state, &db);
-
-	if (r == 0)
-		r = db_begin(db, DB_WRITE, &transaction);
-	if (r < 0)
-		return r;
-	if (held)
-		state_set(db, SETTING_RECOVERY_PENDING, json, &held);
-	else
-		state_unset(db, SETTING_RECOVERY_PENDING);
-	state_unset(db, SETTING_RECOVERY_REPORT);
-	recovery_report_save(db, report);
-	return db_commit(&transaction);
-}
-
-/* Lets the restored `state` have all that is newer on this disk, and writes the report. */
-static enum exit_status keep_newer(const char *instance, const char *live, const char *state)
-{
-	_cleanup_json_ json_t *saved = index_vports(state), *kept = NULL, *report = json_array();
-	const bool continues = continues_backup(live, state);
-	struct dfw_revision revision;
-	struct dfw_layout layout;
-	/* Such a host is as up to date as after any restart of its daemons. */
-	const bool is_current = continues && view_active(instance, &layout, &revision) == 0;
-	const bool must_catch_up = has_entry(state, CONTROL_CLUSTER_FILE) && !is_current;
-	int r = 0;
-
-	if (keep_enforced(instance, live, state) != EXIT_DONE)
-		return EXIT_FAILED;
-	if (continues) {
-		r = keep_later_state(live, state);
-		json_array_append_new(
-			report,
-			json_string("blocks and members of groups stay as they are on this disk"));
-	}
-	/* The vports may need profiles of the present policy. */
-	if (r == 0 && continues && !is_current && has_policy(live, 0))
-		r = keep_present_policies(live, state);
-	kept = index_vports(state);
-	if (r == 0 && !kept)
-		r = -EBADMSG;
-	recovery_report_vports(report, saved, kept);
-	if (r == 0)
-		r = begin_recovery(state, must_catch_up ? kept : NULL, report);
-	if (r < 0)
-		return failed_at(live, r);
-	return EXIT_DONE;
+	return state_db_read_at(folder, &db) == 0 && recovery_is_pending(db);
 }
 
 /* Prints the report of the state in `live`. `text` is the last line. */
@@ -709,18 +344,51 @@ static enum exit_status restore_config(const struct invocation *call, const char
 	return EXIT_DONE;
 }
 
+static enum exit_status merge_with_present(const struct invocation *call, const char *live,
+					   const char *state)
+{
+	int r;
+
+	log_set_level(LOG_CRIT); /* fail() would print */
+	r = restore_merge(call->instance, live, state, given(call, "--force"));
+	log_set_level(LOG_INFO);
+	if (r == 0)
+		return EXIT_DONE;
+	if (r == -EBADMSG || r == -EPROTO)
+		return refuse_backup(call, failure_text(r));
+	complain("%s; nothing was changed", failure_text(r));
+	if (r == -ENOLINK)
+		return EXIT_INPUT;
+	return EXIT_FAILED;
+}
+
+/* Links the present flow log, with the journal of an interrupted write, into the restored state. */
+static int keep_flow_log(const char *live, const char *state)
+{
+	static const char *const files[] = {FLOWS, FLOWS "-journal"};
+	char from[PATH_MAX], to[PATH_MAX];
+
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
+		unlink(path_in(state, files[i], to));
+		if (link(path_in(live, files[i], from), to) < 0 && errno != ENOENT)
+			return -errno;
+	}
+	return 0;
+}
+
 static enum exit_status restore_state(const struct invocation *call, const char *folder,
 				      const char *state)
 {
 	char live[PATH_MAX], previous[PATH_MAX];
+	const enum exit_status status =
+		merge_with_present(call, path_in(CONTROL_STATE_DIR, call->instance, live), state);
 	int r;
 
-	/* The mark may have been archived later than the database. */
-	unlink(path_in(state, STATE_DB_MARK, previous));
-	if (keep_newer(call->instance, path_in(CONTROL_STATE_DIR, call->instance, live), state) !=
-	    EXIT_DONE)
-		return EXIT_FAILED;
-	r = chmod(state, 0711) < 0 ? -errno : skip_starts(state);
+	if (status != EXIT_DONE)
+		return status;
+	if (chmod(state, 0711) < 0)
+		return failed_at(state, -errno);
+	r = keep_flow_log(live, state);
 	if (r == 0)
 		r = replace_folder(state, live, path_in(live, PREVIOUS, previous));
 	if (r < 0)
@@ -770,7 +438,7 @@ static enum exit_status run_restore(const struct invocation *call)
 
 	if (afterwards && !given_argument(call) && !given(call, "--ca"))
 		return await_recovery(call);
-	if (afterwards || !given_argument(call)) {
+	if (given(call, "--report") || !given_argument(call)) {
 		complain("restore takes either FILE, or later --report or --force");
 		return EXIT_INPUT;
 	}
@@ -808,7 +476,8 @@ static const struct option_spec restore_options[] = {
 	{.name = "--report",
 	 .help = "wait until the restored host has caught up, and list what was newer"},
 	{.name = "--force",
-	 .help = "stop waiting for lost hosts; later changes of vports may be lost"},
+	 .help = "with FILE: go on despite the risk of a lockout; without: stop waiting for lost "
+		 "hosts, although later changes of vports may be lost"},
 };
 
 const struct command backup_command = {
@@ -830,16 +499,19 @@ const struct command restore_command = {
 	.argument = {BACKUP_ARGUMENT, .optional = true},
 	OPTIONS(restore_options),
 	.help = "put a backup in the place of this host's state",
-	.details = "The daemons must be stopped, except with --ca. A damaged file changes nothing. "
-		   "The previous state stays in the folder " PREVIOUS " of the state folder, until "
-		   "the next restore. An existing configuration stays.\n"
-		   "What is newer than the backup wins, and is listed. If the disk still has an "
-		   "intact later state of this host, its vports, policy, blocks and tokens stay. "
-		   "Otherwise a member of a cluster gets them from the other hosts when its "
-		   "daemons start. Until then its VMs are blocked, and it accepts no login.\n"
-		   "The host waits for one host that was not restored, or else for all hosts. "
-		   "--report waits up to 30 seconds for that. --force ends the wait: the vports "
-		   "then replace what the absent hosts know of them, even a quarantine.",
+	.details =
+		"The daemons must be stopped, except with --ca. A damaged file changes nothing. "
+		"The previous state stays in the folder " PREVIOUS " of the state folder, until "
+		"the next restore. An existing configuration stays.\n"
+		"What is newer than the backup wins, and is listed. If the disk still has an "
+		"intact later state of this host, its vports, policy, blocks and tokens stay. "
+		"Otherwise a member of a cluster gets them from the other hosts when its "
+		"daemons start. Until then its VMs are blocked, and it accepts no login.\n"
+		"If the host's own vport would then enforce the backup's policy and blocks, the "
+		"restore needs --force: they may no longer admit you.\n"
+		"The host waits for one host that was not restored, or else for all hosts. "
+		"--report waits up to 30 seconds for that. --force alone ends the wait: the vports "
+		"then replace what the absent hosts know of them, even a quarantine.",
 	.signature = signature_of_restore_result,
 	.run = run_restore,
 };

@@ -52,15 +52,16 @@ int recovery_hold_vports(struct vports *vports)
 /* One pass over the changes. A vport that fails does not stop the others. */
 struct merge {
 	struct vport_editor *editor;
-	json_t *missing;  /* the vports to add at the end of the pass */
-	json_t *failures; /* sentences */
+	json_t *missing; /* the vports to add at the end of the pass */
+	struct arena *arena;
+	struct string_list failures; /* sentences */
 	struct policy_errors errors;
 };
 
 static void note_failure(struct merge *merge, const char *name, const char *why)
 {
-	json_array_append_new(merge->failures,
-			      json_sprintf("vport %s: cannot take its later state: %s", name, why));
+	*list_push(merge->arena, &merge->failures) =
+		arena_printf(merge->arena, "vport %s: cannot take its later state: %s", name, why);
 }
 
 static void note_result(struct merge *merge, const json_t *vport, int r)
@@ -214,17 +215,15 @@ int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
 			const struct recovered_vports *request, struct recovery_progress *result)
 {
 	_cleanup_json_ json_t *missing = json_array();
-	json_t *failures = arena_take_json(arena, json_array());
-	struct merge merge = {.editor = editor, .missing = missing, .failures = failures};
+	struct merge merge = {.editor = editor, .missing = missing, .arena = arena};
 	struct vports *vports = editor->vports;
 	json_t *element;
 	size_t i;
 
 	if (!vports->restored)
 		return fail(-EINVAL, "this host was not restored");
-	json_array_foreach (request->unknown, i, element) {
-		const json_t *backup =
-			json_object_get(vports->restored, json_string_value(element));
+	list_for_each (uuid, &request->unknown) {
+		const json_t *backup = json_object_get(vports->restored, *uuid);
 		struct vport *vport = find_by_uuid(vports, backup);
 
 		if (vport && !vport->spec->pattern[0])
@@ -235,33 +234,34 @@ int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
 	json_array_foreach (missing, i, element)
 		note_result(&merge, element, add_missing_vport(&merge, element));
 	result->reported = !vports->news.untold.nr && !vports->news.gone;
-	result->failures = failures;
+	result->failures = merge.failures;
 	return 0;
 }
 
 /* ---- The end --------------------------------------------------------------------------------- */
 
-/* Writes the report, with the further `sentences` (may be NULL). Returns 0 or fail(). */
-static int end_recovery(struct vports *vports, json_t *sentences)
+/* Writes the report, with the further `sentences`. Returns 0 or fail(). */
+static int end_recovery(struct vports *vports, const struct string_list *sentences)
 {
-	_cleanup_json_ json_t *report = json_array(), *now = present_vports(vports);
+	_cleanup_json_ json_t *now = present_vports(vports);
 	_cleanup_transaction_ struct db_transaction transaction = {};
 	struct db *db = vports->instance->db;
-	const json_t *sentence;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list report = {};
 	int r = db_begin(db, DB_URGENT, &transaction);
 
 	if (r < 0)
 		return r;
-	recovery_report_vports(report, vports->restored, now);
-	json_array_extend(report, sentences);
-	recovery_report_save(db, report);
+	recovery_report_vports(&arena, &report, vports->restored, now);
+	list_for_each (sentence, sentences)
+		*list_push(&arena, &report) = *sentence;
+	recovery_report_save(db, &report);
 	state_unset(db, SETTING_RECOVERY_PENDING);
 	r = db_commit(&transaction);
 	if (r < 0)
 		return r;
-	json_array_foreach (report, i, sentence)
-		log_notice("restore: %s", json_string_value(sentence) ?: "?");
+	list_for_each (sentence, &report)
+		log_notice("restore: %s", *sentence);
 	json_decref(TAKE_PTR(vports->restored));
 	return 0;
 }
@@ -270,7 +270,7 @@ int run_recovery_end(struct vport_editor *editor, const struct recovery_summary 
 {
 	if (!editor->vports->restored)
 		return 0;
-	return end_recovery(editor->vports, request->sentences);
+	return end_recovery(editor->vports, &request->sentences);
 }
 
 void recovery_tick(struct vports *vports)
@@ -292,5 +292,5 @@ void recovery_tick(struct vports *vports)
 			return;
 		vports_touch(vports, vport, false);
 	}
-	end_recovery(vports, NULL);
+	end_recovery(vports, &(struct string_list){});
 }

@@ -44,7 +44,7 @@ restore_on_new_disk() {
     host_die "$1" && ip -n "${HOST_SPACE[$1]}" link set br0 down &&
         on "$1" "$DFWD" -i "${HOST_INSTANCE[$1]}" --detach >/dev/null 2>&1 &&
         rm -rf "${HOST_STATE[$1]}" "/run/dfw/${HOST_INSTANCE[$1]}" &&
-        runs "$1" restore "$TMP/$1.backup"
+        runs "$1" restore --force "$TMP/$1.backup"
 }
 boot() { dfwd_on "$1" && ip -n "${HOST_SPACE[$1]}" link set br0 up && syncd_on "$1"; }
 waits_for() { { ctl_on "$1" status 2>&1 || :; } | grep -q "restored.*waits for host $2"; }

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "api/ops/cluster_log_records.h"
-#include "json.h"
+#include "dict.h"
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
@@ -55,20 +55,33 @@ static void write_published(struct syncd *d)
 
 struct merge {
 	struct syncd *d;
-	json_t *epochs; /* {uuid: epoch} of the ledger */
-	json_t *newer;	/* the descriptions that were published after the backup */
-	json_t *listed; /* {uuid: true} for all of this host's entries */
+	struct arena arena;
+	DICT_OF(uint64_t) epochs; /* of the ledger, by uuid */
+	struct string_set listed; /* the uuids of all of this host's entries */
+	struct recovered_vports result;
 	int error;
 };
+
+static void merge_free(struct merge *merge)
+{
+	dict_clear(&merge->epochs);
+	dict_clear(&merge->listed);
+	arena_free(&merge->arena);
+}
 
 static void note_epoch(void *data, const struct ledger *record)
 {
 	struct merge *merge = data;
 	char uuid[UUID_TEXT_LEN];
 
-	if (json_object_set_new(merge->epochs, uuid_format(record->vport.bytes, uuid),
-				json_integer((json_int_t)record->epoch)) < 0)
-		merge->error = -ENOMEM;
+	*dict_ensure(&merge->epochs, uuid_format(record->vport.bytes, uuid), free) = record->epoch;
+}
+
+static uint64_t epoch_in_ledger(const struct merge *merge, const char *uuid)
+{
+	const uint64_t *epoch = dict_get(&merge->epochs, uuid);
+
+	return epoch ? *epoch : 0;
 }
 
 /* Whether another host has claimed the vport in `epoch` or later. */
@@ -90,12 +103,11 @@ static int take_entry(struct merge *merge, const struct sync_vport *entry)
 	int r;
 
 	uuid_format(entry->vport.bytes, uuid);
-	if (json_object_set_new(merge->listed, uuid, json_true()) < 0)
-		return -ENOMEM;
+	string_set_add(&merge->listed, uuid);
 	if (entry->version <= d->recovery.saved_version || !entry->description.nr ||
 	    has_moved_away(d, entry->vport, entry->epoch))
 		return 0;
-	if ((uint64_t)json_number(merge->epochs, uuid) < entry->epoch) {
+	if (epoch_in_ledger(merge, uuid) < entry->epoch) {
 		r = ledger_write(d->disk.db, &record);
 		if (r < 0)
 			return r;
@@ -103,7 +115,7 @@ static int take_entry(struct merge *merge, const struct sync_vport *entry)
 	r = vport_to_json(entry->vport, entry->epoch, entry->description, &description);
 	if (r < 0)
 		return r;
-	if (json_array_append_new(merge->newer, description) < 0)
+	if (json_array_append_new(merge->result.vports, description) < 0)
 		return -ENOMEM;
 	return 0;
 }
@@ -116,9 +128,8 @@ static void on_own_entry(void *data, const struct sync_vport *entry)
 		merge->error = take_entry(merge, entry);
 }
 
-/* Gives up the vports that other hosts have now. Appends to `unknown` those that no host has.
- * Returns 0 or a negative errno. */
-static int find_lost_vports(const struct merge *merge, json_t *unknown)
+/* Gives up the vports that other hosts have now. Lists those that no host has. */
+static void find_lost_vports(struct merge *merge)
 {
 	struct syncd *d = merge->d;
 	const bool cluster_is_newer = own_entries(d).version > d->recovery.saved_version;
@@ -127,16 +138,15 @@ static int find_lost_vports(const struct merge *merge, json_t *unknown)
 		const struct local_vport *vport = d->vports.list[i];
 		const char *uuid = json_text(vport->json, "uuid");
 
-		if (has_moved_away(d, vport->id, (uint64_t)json_number(merge->epochs, uuid))) {
+		if (has_moved_away(d, vport->id, epoch_in_ledger(merge, uuid))) {
 			d->cluster.env.ledger_drop(d, vport->id);
 			if (!json_is_true(json_object_get(vport->json, "released")))
 				datapath_release(d, vport->id);
-		} else if (cluster_is_newer && !json_object_get(merge->listed, uuid) &&
-			   json_array_append_new(unknown, json_string(uuid)) < 0) {
-			return -ENOMEM;
+		} else if (cluster_is_newer && !dict_has(&merge->listed, uuid)) {
+			*list_push(&merge->arena, &merge->result.unknown) =
+				arena_strdup(&merge->arena, uuid);
 		}
 	}
-	return 0;
 }
 
 static void begin_publishing(struct syncd *d)
@@ -160,16 +170,18 @@ static void on_merged(void *data, int status, const struct dfwd_reply *reply)
 	struct syncd *d = data;
 	struct recovery *recovery = &d->recovery;
 	struct recovery_progress progress = {};
-	const char *failure;
+	const char *failure = NULL;
 
 	recovery->asking = false;
 	if (recovery->step != RECOVERY_MERGE || d->cluster.leave_ms)
 		return;
 	if (status == 0)
 		progress = *dfwd_result(link_recovery_vports, reply);
-	failure = status < 0 ? strerror(-status)
-			     : json_string_value(json_array_get(progress.failures, 0));
-	if (status < 0 || (failure && !recovery->forced)) {
+	if (status < 0)
+		failure = strerror(-status);
+	else if (progress.failures.nr && !recovery->forced)
+		failure = progress.failures.items[0];
+	if (failure) {
 		wait_for(d, "", failure);
 		recovery->next_ms = d->loop.now_ms + RETRY_MS;
 		return;
@@ -177,26 +189,21 @@ static void on_merged(void *data, int status, const struct dfwd_reply *reply)
 	/* dfwd reports changed vports after its answer, so one more pass is needed then. */
 	if (!progress.reported)
 		return;
-	json_array_extend(recovery->report, progress.failures);
+	record_copy(string_list, &recovery->arena, &recovery->failures, &progress.failures);
 	begin_publishing(d);
 }
 
 static int ask_dfwd_to_merge(struct syncd *d)
 {
-	_cleanup_json_ json_t *epochs = json_object(), *listed = json_object();
-	_cleanup_json_ json_t *vports = json_array(), *unknown = json_array();
-	const struct recovered_vports recovered = {vports, unknown};
-	struct merge merge = {d, epochs, vports, listed, 0};
-	int r;
+	_cleanup_(merge_free) struct merge merge = {.d = d};
 
-	ledger_each(d->disk.db, note_epoch, &merge);
+	merge.result.vports = arena_take_json(&merge.arena, must_have(json_array()));
+	merge.error = ledger_each(d->disk.db, note_epoch, &merge);
 	sync_each_vport_of(d->cluster.sync, d->cluster.host, on_own_entry, &merge);
 	if (merge.error < 0)
 		return merge.error;
-	r = find_lost_vports(&merge, unknown);
-	if (r < 0)
-		return r;
-	return dfwd_call(d, link_recovery_vports, &recovered, on_merged, d);
+	find_lost_vports(&merge);
+	return dfwd_call(d, link_recovery_vports, &merge.result, on_merged, d);
 }
 
 /* ---- The end --------------------------------------------------------------------------------- */
@@ -234,21 +241,23 @@ static int ask_dfwd_to_end(struct syncd *d)
 {
 	const struct recovery *recovery = &d->recovery;
 	const uint32_t generation = sync_policy_active(d->cluster.sync);
-	_cleanup_json_ json_t *report = json_copy(recovery->report);
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list report;
 
+	record_copy(string_list, &arena, &report, &recovery->failures);
 	if (generation != recovery->backup_generation)
-		json_array_append_new(report,
-				      json_sprintf("policy: generation %u; the backup had %u",
-						   generation, recovery->backup_generation));
+		*list_push(&arena, &report) =
+			arena_printf(&arena, "policy: generation %u; the backup had %u", generation,
+				     recovery->backup_generation);
 	if (d->log.set.nr > recovery->backup_entries)
-		json_array_append_new(
-			report,
-			json_sprintf("later decisions, such as blocks and tokens: %zu; see `dfwctl "
+		*list_push(&arena, &report) =
+			arena_printf(&arena,
+				     "later decisions, such as blocks and tokens: %zu; see `dfwctl "
 				     "audit`",
-				     d->log.set.nr - recovery->backup_entries));
+				     d->log.set.nr - recovery->backup_entries);
 	if (recovery->forced)
-		json_array_append_new(report, json_string("--force has ended the wait for other "
-							  "hosts: later changes may be lost"));
+		*list_push(&arena, &report) = "--force has ended the wait for other "
+					      "hosts: later changes may be lost";
 	return dfwd_call(d, link_recovery_end, &(struct recovery_summary){report}, on_ended, d);
 }
 
@@ -443,12 +452,12 @@ void recovery_start(struct syncd *d)
 	recovery->saved_version = sync_db_number(d->disk.db, SYNC_PUBLISHED);
 	recovery->search_ms = d->loop.now_ms + SEARCH_MS;
 	recovery->backup_generation = d->generations.dfwd_generation;
-	recovery->report = json_array();
 	wait_for(d, "it looks for the other hosts", "");
 }
 
 void recovery_stop(struct syncd *d)
 {
 	d->recovery.step = RECOVERY_NONE;
-	json_decref(TAKE_PTR(d->recovery.report));
+	d->recovery.failures = (struct string_list){};
+	arena_free(&d->recovery.arena);
 }

@@ -2,9 +2,10 @@
 #ifndef SYNC_DAEMON_RECOVERY_H
 #define SYNC_DAEMON_RECOVERY_H
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
+
+#include "record.h"
 
 struct control_call;
 struct syncd;
@@ -29,8 +30,9 @@ struct recovery {
 	uint64_t merged_version; /* this host's registry version after RECOVERY_MERGE */
 	uint32_t backup_generation; /* the policy at dfwd's start */
 	size_t backup_entries;	    /* the length of the cluster log at the start */
-	json_t *report;		    /* sentences for the operator, or NULL */
-	char waits_for[384];	    /* for `status` */
+	struct arena arena;
+	struct string_list failures; /* of a forced merge, for the report */
+	char waits_for[384];	     /* for `status` */
 };
 
 /* Whether the core must stay without this host's vports, since they may be out of date. */

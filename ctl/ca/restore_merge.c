@@ -1,0 +1,444 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Merges a backup with the state that is still on the host, so that a restore does not undo a later
+ * quarantine, block or revocation. See "Recovery" in docs/sync-design.md.
+ */
+#include <sodium.h>
+
+#include "api/control/control.h"
+#include "api/ops/instance.h"
+#include "api/store/members.h"
+#include "api/store/policies.h"
+#include "api/store/recovery.h"
+#include "api/store/sync_db.h"
+#include "api/store/tokens.h"
+#include "api/store/vports.h"
+#include "ctl/cli/output.h"
+#include "file.h"
+#include "log.h"
+#include "restore_merge.h"
+#include "sync/secure/identity.h"
+
+#define STARTS_AHEAD 1000 /* the host may have started this often since the backup */
+
+struct host_state {
+	const char *folder;
+	struct db *db;	 /* state.db, in which single tables may be damaged; NULL: unreadable */
+	struct db *sync; /* sync.db; NULL: missing or damaged */
+	json_t *vports;	 /* the host's own as {uuid: vport}, before the merge; NULL: damaged */
+};
+
+struct merge {
+	struct arena arena;
+	struct host_state present, restored;
+	bool same_member; /* both states are of one member of one cluster */
+	bool continues;	  /* the present state is an intact, later one of the same host */
+	bool kernel_enforces;
+	uint32_t kernel_generation;
+	bool keeps_vports, keeps_policies;
+	struct string_list report;
+};
+
+static void merge_free(struct merge *merge)
+{
+	db_close(&merge->present.db);
+	db_close(&merge->present.sync);
+	db_close(&merge->restored.db);
+	db_close(&merge->restored.sync);
+	arena_free(&merge->arena);
+}
+
+/* ---- Reading both states --------------------------------------------------------------------- */
+
+static const char *path_in(const struct host_state *state, const char *file, char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s/%s", state->folder, file);
+	return path;
+}
+
+static bool is_in_cluster(const struct host_state *state)
+{
+	char path[PATH_MAX];
+
+	return access(path_in(state, CONTROL_CLUSTER_FILE, path), F_OK) == 0;
+}
+
+static bool has_intact_table(const struct host_state *state, const char *table)
+{
+	return state->db && db_check(state->db, table) == 0;
+}
+
+static json_t *read_vports(struct arena *arena, struct db *db)
+{
+	_cleanup_cursor_ struct vport_cursor cursor = store_own_vports(db);
+	json_t *vports = arena_take_json(arena, must_have(json_object()));
+
+	while (vport_cursor_next(&cursor))
+		recovery_add_vport(vports, cursor.spec);
+	if (cursor.query.error < 0)
+		return NULL;
+	return vports;
+}
+
+/* Damage is a common reason for a restore, so it is no error here. */
+static void open_present(struct arena *arena, struct host_state *state)
+{
+	char path[PATH_MAX];
+
+	db_open_readonly(path_in(state, SYNC_DB_FILE, path), &sync_db_format, &state->sync);
+	if (state->sync && db_check(state->sync, NULL) < 0)
+		db_close(&state->sync);
+	if (state_db_read_at(state->folder, &state->db) < 0)
+		return;
+	if (state_db_check_mark(state->folder, state->db) < 0 || store_check_vports(state->db) < 0)
+		return;
+	if (has_intact_table(state, "vport_keys") && has_intact_table(state, "vport_conflicts"))
+		state->vports = read_vports(arena, state->db);
+}
+
+static int open_restored(struct arena *arena, struct host_state *state)
+{
+	char path[PATH_MAX];
+	int r = state_db_open(state->folder, &state->db);
+
+	if (r < 0)
+		return r;
+	state->vports = read_vports(arena, state->db);
+	if (!state->vports)
+		return fail(-EBADMSG, "its vports are damaged");
+	r = directory_make(path_in(state, "sync", path), 0700);
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return db_open(path_in(state, SYNC_DB_FILE, path), &sync_db_format, &state->sync);
+}
+
+static uint32_t active_generation(const struct host_state *state)
+{
+	struct saved_generations generations;
+
+	if (!state->db || saved_generations_read(state->db, &generations) < 0)
+		return 0;
+	return generations.active;
+}
+
+/* Returns the bundle of a generation, or NULL if it is missing or its tables are damaged. */
+static json_t *read_policy(struct arena *arena, const struct host_state *state, uint32_t generation)
+{
+	json_t *bundle;
+
+	if (!has_intact_table(state, "revisions") || !has_intact_table(state, "policy_texts"))
+		return NULL;
+	if (saved_policy_read(state->db, generation, &bundle) < 0)
+		return NULL;
+	return arena_take_json(arena, bundle);
+}
+
+static json_t *active_policy(struct arena *arena, const struct host_state *state)
+{
+	return read_policy(arena, state, active_generation(state));
+}
+
+static bool has_intact_members(const struct host_state *state)
+{
+	struct group_members members = {};
+	const int r = saved_members_read(state->db, &members);
+
+	members_close(&members);
+	return r == 0 && has_intact_table(state, "members");
+}
+
+/* Returns the first of `names` that is no vport of the state, or NULL. */
+static const char *first_missing_vport(const struct host_state *state, char *const *names,
+				       size_t nr)
+{
+	for (size_t i = 0; i < nr; i++) {
+		_cleanup_spec_ struct vport_spec *spec = NULL;
+
+		if (state->vports)
+			store_get_vport(state->db, names[i], &spec);
+		if (!spec)
+			return names[i];
+	}
+	return NULL;
+}
+
+/* ---- Deciding what stays --------------------------------------------------------------------- */
+
+static bool is_same_member(const struct merge *merge)
+{
+	_cleanup_identity_ struct identity *present = NULL, *saved = NULL;
+	char path[PATH_MAX];
+
+	return identity_load(path_in(&merge->present, "cluster", path), &present) == 0 &&
+	       identity_load(path_in(&merge->restored, "cluster", path), &saved) == 0 &&
+	       present->certificate.host == saved->certificate.host &&
+	       trust_bundle_follows(&saved->trust_bundle, &present->trust_bundle) != -EXDEV;
+}
+
+static bool continues_backup(const struct merge *merge)
+{
+	const struct host_state *present = &merge->present, *restored = &merge->restored;
+	const int64_t saved_changes = store_vport_changes(restored->db);
+	const json_t *vport;
+	const char *uuid;
+
+	if (!present->vports || recovery_is_pending(present->db) || !has_intact_members(present))
+		return false;
+	if (store_vport_changes(present->db) < MAX(saved_changes, 1))
+		return false;
+	if (is_in_cluster(restored))
+		return merge->same_member;
+	/* A host outside a cluster has no identity, so it is known by the uuids of its vports. */
+	json_object_foreach (present->vports, uuid, vport)
+		if (json_object_get(restored->vports, uuid))
+			return true;
+	return false;
+}
+
+static int refuse_lost_state(void)
+{
+	return fail(-ESTALE, "the kernel enforces vports or a policy that neither the backup nor "
+			     "the disk has: stop the VMs and run `dfwd --detach`, or reboot");
+}
+
+/* dfwd does not start from a state that lacks a vport of the kernel. */
+static int choose_vports(struct merge *merge, const char *instance)
+{
+	const char *newer = NULL;
+	char **names = NULL;
+	size_t nr = 0;
+	int r = 0;
+
+	if (view_vports(instance, &names, &nr) >= 0)
+		newer = first_missing_vport(&merge->restored, names, nr);
+	merge->keeps_vports = merge->continues || newer;
+	if (newer && first_missing_vport(&merge->present, names, nr))
+		r = refuse_lost_state();
+	else if (newer)
+		complain("note: vport %s is newer than the backup, so the present vports stay",
+			 newer);
+	names_free(names, nr);
+	return r;
+}
+
+/* dfwd does not start from a state that lacks the kernel's policy. */
+static int choose_policies(struct merge *merge)
+{
+	const uint32_t generation = merge->kernel_generation;
+
+	if (!merge->kernel_enforces) {
+		/* The present vports may need profiles of the present policy. */
+		merge->keeps_policies =
+			merge->continues && active_policy(&merge->arena, &merge->present);
+		return 0;
+	}
+	if (!generation || read_policy(&merge->arena, &merge->restored, generation))
+		return 0;
+	if (!read_policy(&merge->arena, &merge->present, generation))
+		return refuse_lost_state();
+	complain("note: the active policy is newer than the backup, and stays; `policy rollback` "
+		 "returns to an earlier one");
+	merge->keeps_policies = true;
+	return 0;
+}
+
+/* ---- state.db. The commit reports any error. ------------------------------------------------- */
+
+static void keep_table(struct merge *merge, const char *table)
+{
+	if (has_intact_table(&merge->present, table))
+		db_copy_table(merge->restored.db, merge->present.db, table);
+}
+
+static void add_to_report(struct merge *merge, const char *sentence)
+{
+	*list_push(&merge->arena, &merge->report) = sentence;
+}
+
+static void merge_policies(struct merge *merge)
+{
+	if (merge->keeps_policies) {
+		keep_table(merge, "revisions");
+		keep_table(merge, "policy_texts");
+		keep_table(merge, "staged_policy");
+	} else if (merge->kernel_generation < active_generation(&merge->restored)) {
+		/* dfwd would take the kernel's generation for the active one, if it found it. */
+		saved_policy_delete(merge->restored.db, merge->kernel_generation,
+				    REVISION_INACTIVE);
+	}
+}
+
+/* A restore brings no revoked token back, except onto a new disk. A member's tokens are in the
+ * cluster log. */
+static void merge_tokens(struct merge *merge)
+{
+	const struct host_state *present = &merge->present;
+	char path[PATH_MAX];
+
+	if (has_intact_table(present, "tokens")) {
+		if (saved_tokens_ever(present->db) || is_in_cluster(present))
+			keep_table(merge, "tokens");
+		return;
+	}
+	if (is_in_cluster(&merge->restored) ||
+	    access(path_in(present, STATE_DB_MARK, path), F_OK) < 0)
+		return;
+	db_run(merge->restored.db, "DELETE FROM tokens");
+	if (db_changes(merge->restored.db) > 0)
+		add_to_report(merge, "the backup's tokens are dropped, since the record of later "
+				     "revocations is lost; `dfwctl token add` makes new ones");
+}
+
+/* A restore does not take the audit log back. A host that has none gets that of the backup. */
+static void merge_audit_log(struct merge *merge)
+{
+	struct db *db = merge->present.db;
+	int64_t found;
+
+	if (db && db_get_int(db, &found, "SELECT 1 FROM audit WHERE NOT failures") == 0)
+		keep_table(merge, "audit");
+}
+
+/* Saves the report, and makes dfwd block a member's VMs until it has caught up with its cluster. */
+static void begin_recovery(struct merge *merge)
+{
+	/* Such a host is as up to date as after any restart of its daemons. */
+	const bool is_current = merge->continues && merge->kernel_enforces;
+	struct db *db = merge->restored.db;
+	json_t *vports = merge->restored.vports;
+
+	if (merge->keeps_vports)
+		vports = merge->present.vports;
+	if (is_in_cluster(&merge->restored) && !is_current)
+		state_set(db, SETTING_RECOVERY_PENDING, json, &vports);
+	else
+		state_unset(db, SETTING_RECOVERY_PENDING);
+	recovery_report_vports(&merge->arena, &merge->report, merge->restored.vports, vports);
+	state_set(db, SETTING_RECOVERY_REPORT, string_list, &merge->report);
+}
+
+static int merge_state_db(struct merge *merge)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	struct db *db = merge->restored.db;
+	int r = db_begin(db, DB_WRITE, &transaction);
+
+	if (r < 0)
+		return r;
+	if (merge->keeps_vports)
+		store_copy_vports(db, merge->present.db);
+	if (has_intact_table(&merge->present, "migrated_vports"))
+		store_merge_migrated(db, merge->present.db);
+	if (merge->continues) {
+		keep_table(merge, "members");
+		add_to_report(merge, "blocks and members of groups stay as they are on this disk");
+	}
+	merge_policies(merge);
+	merge_tokens(merge);
+	merge_audit_log(merge);
+	begin_recovery(merge);
+	return db_commit(&transaction);
+}
+
+/* ---- sync.db --------------------------------------------------------------------------------- */
+
+/* The cluster log is a set, so dfwsyncd ignores the entries that it then has twice. */
+static int append_log(struct db *db, struct db *from)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	_cleanup_query_ struct db_query query = db_query(from, "SELECT line FROM log ORDER BY id");
+	int r = db_begin(db, DB_WRITE, &transaction);
+
+	if (r < 0)
+		return r;
+	while (db_next(&query))
+		db_run(db, "INSERT INTO log (line) VALUES (?)", DB_TEXT(db_text(&query, 0)));
+	if (query.error < 0)
+		return query.error;
+	return db_commit(&transaction);
+}
+
+static int merge_sync_db(struct merge *merge)
+{
+	struct db *db = merge->restored.sync, *present = merge->present.sync;
+	int r = 0;
+
+	if (!present)
+		return 0;
+	/* With the backup's, the member would go back to its old policy. */
+	if (merge->same_member && (merge->continues || merge->keeps_policies))
+		return db_restore(db, present);
+	if (merge->same_member)
+		r = append_log(db, present);
+	if (r == 0 && merge->keeps_vports)
+		r = db_copy_table(db, present, "ledger");
+	return r;
+}
+
+/* Other hosts could overlook a start that has the number of an earlier one (I4). The random part
+ * keeps two restores of one backup apart. */
+static int skip_starts(struct db *sync)
+{
+	const uint64_t starts = sync_db_number(sync, SYNC_INCARNATION) + STARTS_AHEAD +
+				randombytes_uniform(STARTS_AHEAD);
+
+	return sync_db_set(sync, DB_WRITE, SYNC_INCARNATION, DB_INT(starts));
+}
+
+/* ---- The result ------------------------------------------------------------------------------ */
+
+/* Whether the merged state has the present vports, members of groups, and policy. */
+static bool keeps_all_verdicts(struct merge *merge)
+{
+	return merge->continues && json_equal(active_policy(&merge->arena, &merge->present),
+					      active_policy(&merge->arena, &merge->restored));
+}
+
+/* dfwd is stopped, so its lockout check cannot judge the change. A restore is therefore refused if
+ * the host's own vport would enforce anything but what it enforces now. */
+static int check_lockout(struct merge *merge)
+{
+	_cleanup_cursor_ struct vport_cursor cursor = store_own_vports(merge->restored.db);
+
+	if (keeps_all_verdicts(merge))
+		return 0;
+	while (vport_cursor_next(&cursor))
+		if (spec_is_host(cursor.spec) && cursor.spec->host.confirmed)
+			return fail(-ENOLINK,
+				    "risk of a lockout: vport %s would filter this host's own "
+				    "traffic by the backup's policy and blocks; give --force if "
+				    "they admit you, or if you have a console",
+				    cursor.spec->name);
+	return cursor.query.error;
+}
+
+int restore_merge(const char *instance, const char *present, const char *restored, bool force)
+{
+	_cleanup_(merge_free) struct merge merge = {.present.folder = present,
+						    .restored.folder = restored};
+	struct dfw_revision revision;
+	struct dfw_layout layout;
+	int r = open_restored(&merge.arena, &merge.restored);
+
+	if (r < 0)
+		return r;
+	open_present(&merge.arena, &merge.present);
+	merge.same_member = is_same_member(&merge);
+	merge.continues = continues_backup(&merge);
+	merge.kernel_enforces = view_active(instance, &layout, &revision) == 0;
+	if (merge.kernel_enforces)
+		merge.kernel_generation = revision.generation;
+
+	r = choose_vports(&merge, instance);
+	if (r == 0)
+		r = choose_policies(&merge);
+	if (r == 0)
+		r = merge_state_db(&merge);
+	if (r == 0)
+		r = merge_sync_db(&merge);
+	if (r == 0)
+		r = skip_starts(merge.restored.sync);
+	if (r == 0 && !force)
+		r = check_lockout(&merge);
+	return r;
+}

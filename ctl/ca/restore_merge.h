@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFWCTL_RESTORE_MERGE_H
+#define DFWCTL_RESTORE_MERGE_H
+
+#include <stdbool.h>
+
+/*
+ * Prepares the backup that was unpacked into the folder `restored` to replace the instance's state
+ * in the folder `present`, which is only read. Whatever is intact and newer there is copied into
+ * the backup, and is listed in its recovery report. Returns 0 or fail():
+ *
+ *	-EBADMSG, -EPROTO	a database of the backup cannot be used
+ *	-ENOLINK		the result could lock the operator out, and `force` is false
+ *	-ESTALE			the kernel enforces something that neither folder has
+ */
+int restore_merge(const char *instance, const char *present, const char *restored, bool force);
+
+#endif
