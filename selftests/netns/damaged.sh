@@ -120,7 +120,7 @@ it "a damaged policy at a restart: its rules stay, and block and quarantine work
 read_only() {
     local status
     reboot && mount -o remount,ro "$STATE" || return 1
-    dfwd_start -c "$CONFIG" && works && are_shut 1 3 && come_shut 1 3
+    dfwd_start -c "$CONFIG" && works && replug 1 3 && until_true 60 works
     status=$?
     mount -o remount,rw "$STATE" && return $status
 }
