@@ -447,12 +447,9 @@ DFW_STEP int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_v
 	}
 	if (unlikely(p->key.protocol == PROTOCOL_TCP &&
 		     (entry->flow.leg_flags[DFW_ORIG] | entry->flow.leg_flags[DFW_REPLY]) &
-			     DFW_LEG_LINE)) {
-		if (flow_helper(&entry->flow) == DFW_HELPER_DNS)
-			dns_begins(ctx, p, entry);
-		else if (flow_helper(&entry->flow))
-			text_look(ctx, p, entry);
-	}
+			     DFW_LEG_LINE) &&
+	    flow_helper(&entry->flow))
+		text_look(ctx, p, entry);
 	result = track(p, entry);
 	if (result == TRACK_CONFIRM)
 		result = flow_confirm(p, entry);
@@ -694,6 +691,19 @@ static __always_inline bool decide_parsed(context_t *ctx, struct packet *p,
 	return unlikely(p->hello) && p->parsed == STEP_PASS;
 }
 
+/* When a running VM gets its vport, dfwd needs a moment to look up the names that the VM may have
+ * cached. Meanwhile a RST could end an allowed connection, so only a retransmission gets one. */
+DFW_STEP bool reject_awaits_names(const struct packet *p, const struct dfw_vport_config *config)
+{
+	const struct dfw_vport_state *state;
+
+	if (!p || !config || !(config->flags & DFW_VPORT_NAMES) || p->key.protocol != PROTOCOL_TCP)
+		return false;
+	state = vport_state(p->slot);
+	return state && p->now_ns < state->awaits_names_until_ns &&
+	       !segment_is_retransmitted(p, config);
+}
+
 /* The end of the slow path: counts, reports and answers the decided packet. */
 static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 					const struct dfw_vport_config *config)
@@ -716,13 +726,15 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 	if (unlikely(p->would_drop))
 		reason = DFW_REASON_PASSED;
 	action = reason == DFW_REASON_PASSED ? TC_ACT_UNSPEC : TC_ACT_SHOT;
-	if (unlikely(reason == DFW_REASON_REJECTED || p->resets ||
-		     (reason_is_of_dns(reason) && p->named_port))) {
+	if (unlikely(reason == DFW_REASON_REJECTED) && reject_awaits_names(p, config)) {
+		reason = DFW_REASON_REJECT_SILENT;
+	} else if (unlikely(reason == DFW_REASON_REJECTED || p->resets)) {
 		action = reject(ctx, p, config, &reason);
 		if (p->resets)
 			reason = p->parsed;
-	} else if (unlikely(reason == DFW_REASON_SYN_CHALLENGE)) {
-		action = challenge(ctx, p, config);
+	} else if (unlikely(reason == DFW_REASON_SYN_CHALLENGE ||
+			    (reason_is_of_dns(reason) && p->named_port))) {
+		action = answer_always(ctx, p, config);
 	}
 	count_reason(p, reason);
 	return action;
@@ -880,6 +892,7 @@ int dfw_dns(struct __sk_buff *skb)
 	if (!config)
 		return TC_ACT_SHOT;
 	dns_look_all(skb, p, config);
+	dns_restore_answers(skb, p, config);
 	p->has_dns = false;
 	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
 }

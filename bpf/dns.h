@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_DNS_H
 #define DFW_BPF_DNS_H
 
-#include "helpers.h"
+#include "dns_stream.h"
 #include "names.h"
 #include "resolver.h"
 
@@ -21,17 +21,12 @@
  *     also counts for each name that refers to it, and its own referrals end no later than that
  *     one. An answer for a service, _http._tcp.NAME, also counts for NAME.
  *   - The addresses are stored before the answer passes.
- *   - Over TCP (RFC 7766 8), a message is parsed only if it starts a segment or follows another
- *     message in it, at a true message boundary of the stream (like lines in helpers.h). The part
- *     of an answer in later segments is not parsed.
+ *   - An answer that exceeds one of the bounds below is counted in `dns_unread`.
  */
 
 #define DNS_HEADER_BYTES 12
 #define DNS_QUESTION_END 5   /* after the last label: a zero, type and class */
-#define DNS_PART	 128 /* a power of two */
-#define DNS_PARTS	 32
-#define DNS_ADDRESSES	 64  /* per answer; a power of two */
-#define DNS_MESSAGES	 4   /* per segment: a client asks for both families at once */
+#define DNS_ADDRESSES	 256 /* per answer; a power of two */
 #define DNS_TARGETS	 16  /* per answer; a power of two */
 #define DNS_POINTERS	 256 /* labels and compression pointers of one name */
 #define DNS_NAMES	 128 /* that one packet may store questions or addresses for */
@@ -90,7 +85,6 @@ struct dns {
 	__u32 ttl;			/* the longest */
 	__u32 answers;			/* records still to come in the answer section */
 	__u32 authorities, additionals; /* and in the next two */
-	__u32 start, size;		/* the message's offset in the frame, and its length */
 	__u32 at;			/* the position of the next byte in the message */
 	__u32 owner;			/* that of the current record */
 	__u32 nr_targets;
@@ -99,12 +93,14 @@ struct dns {
 	__u8 has_service;	/* a target is a server, and not an alias */
 	__u8 next_name;		/* enum dns_next_name */
 	__u16 id, type;
-	__u8 state; /* enum dns_state */
-	__u8 bytes[DNS_PART];
+	__u8 state;	  /* enum dns_state */
+	__u8 has_pointer; /* dns_expand_label has met a compression pointer */
+	__u8 overflows;	  /* it has more addresses or targets than fit */
 	struct dfw_addr addresses[DNS_ADDRESSES]; /* zero: it does not count */
 	struct dfw_addr targets[DNS_TARGETS];	  /* pseudo-addresses; zero: no valid name */
 	__u16 owners[DNS_ADDRESSES]; /* where an additional address's name is; else 0 */
 	__u16 target_positions[DNS_TARGETS];
+	struct dns_stream stream;
 };
 
 struct {
@@ -123,6 +119,13 @@ static __always_inline struct dns *dns_message(void)
 	__u32 zero = 0;
 
 	return bpf_map_lookup_elem(&dns_messages, &zero);
+}
+
+/* Returns the place of a byte of the message. */
+static __always_inline const __u8 *dns_at(const struct dns *dns, __u32 position)
+{
+	barrier_var(position);
+	return dns->stream.message + (position & (DNS_MESSAGE_BYTES - 1));
 }
 
 /* ---- The question ---------------------------------------------------------------------------- */
@@ -162,25 +165,6 @@ static long dns_each_letter(__u64 at, void *data)
 	return over & 1;
 }
 
-/* Parses the question's name into `text` and `bytes`. Returns false if it is invalid or empty. */
-DFW_STEP bool dns_read_name(context_t *ctx, struct host_name *name, __u32 offset, __u32 bytes)
-{
-	struct name_walk walk = {.name = name};
-	__u32 last = (bytes < NAME_CAPACITY ? bytes : NAME_CAPACITY) - 1;
-
-	if (!name)
-		return false;
-	name->pass.at = name->bytes = 0;
-	barrier_var(last); /* as in options_walk */
-	if (last >= NAME_CAPACITY)
-		return false;
-	bytes = last + 1;
-	if (context_load_bytes(ctx, offset, name->text, bytes) < 0)
-		return false;
-	bpf_loop(bytes, dns_each_letter, &walk, 0);
-	return name->bytes != 0;
-}
-
 /* ---- Answers --------------------------------------------------------------------------------- */
 
 static __always_inline void dns_take_address(struct dns *dns)
@@ -189,8 +173,10 @@ static __always_inline void dns_take_address(struct dns *dns)
 	struct dfw_addr *address;
 
 	dns->got = 0;
-	if (index >= DNS_ADDRESSES)
+	if (index >= DNS_ADDRESSES) {
+		dns->overflows = true;
 		return;
+	}
 	dns->nr_addresses++;
 	barrier_var(index);
 	address = &dns->addresses[index & (DNS_ADDRESSES - 1)];
@@ -226,8 +212,12 @@ DFW_STEP int dns_take_target(struct dns *dns, __u32 ttl)
 		return 0;
 	}
 	index = dns->nr_targets;
-	if (dns->left <= before_name || index >= DNS_TARGETS)
+	if (dns->left <= before_name)
 		return 0;
+	if (index >= DNS_TARGETS) {
+		dns->overflows = true;
+		return 0;
+	}
 	dns->nr_targets++;
 	barrier_var(index);
 	dns->target_positions[index & (DNS_TARGETS - 1)] = dns->at + before_name;
@@ -292,9 +282,11 @@ static __always_inline void dns_binding(struct dns *dns, __u32 byte)
 			break;
 		dns->got = 0;
 		dns->value = dns->low & 0xffff;
-		dns->want = (dns->low >> 16 & 0xffff) == DNS_HINT_IP4	? 4
-			    : (dns->low >> 16 & 0xffff) == DNS_HINT_IP6 ? 16
-									: 0;
+		dns->want = 0;
+		if ((__u16)(dns->low >> 16) == DNS_HINT_IP4)
+			dns->want = 4;
+		else if ((__u16)(dns->low >> 16) == DNS_HINT_IP6)
+			dns->want = 16;
 		dns->state = dns->value ? DNS_VALUE : DNS_PARAMETER;
 		break;
 	case DNS_VALUE:
@@ -309,13 +301,13 @@ static __always_inline void dns_binding(struct dns *dns, __u32 byte)
 }
 
 /* Parses one byte of the answers. Returns 1 at their end. */
-DFW_STEP int dns_byte(struct dns *dns, __u32 at)
+DFW_STEP int dns_byte(struct dns *dns)
 {
 	__u32 byte;
 
-	if (!dns)
+	if (!dns || dns->at >= dns->stream.size)
 		return 1;
-	byte = dns->bytes[at & (DNS_PART - 1)];
+	byte = *dns_at(dns, dns->at);
 	dns->at++;
 	dns->high = dns->high << 8 | dns->low >> 56;
 	dns->low = dns->low << 8 | byte;
@@ -362,28 +354,25 @@ DFW_STEP int dns_byte(struct dns *dns, __u32 at)
 	return !dns_has_more(dns);
 }
 
-static long dns_each(__u64 at, void *data)
+static long dns_each(__u64 index __attribute__((unused)), void *data)
 {
 	const struct dns_walk *walk = data;
-	int over = dns_byte(walk->dns, at);
+	int over = dns_byte(walk->dns);
 
 	barrier_var(over); /* the verifier wants to see 0 or 1 */
 	return over & 1;
 }
 
-/* Reads DNS_PART bytes at `offset` of the frame, or `bytes` if that is less. */
-DFW_STEP int dns_part(context_t *ctx, __u32 offset, __u32 bytes)
+/* Reads the records from dns->at on. */
+DFW_STEP int dns_read_records(const struct packet *p, struct dns *dns)
 {
-	struct dns_walk walk = {.dns = dns_message()};
-	__u32 last = (bytes < DNS_PART ? bytes : DNS_PART) - 1;
+	struct dns_walk walk = {.dns = dns};
 
-	barrier_var(last);
-	if (!walk.dns || last >= DNS_PART)
+	if (!dns || !dns_has_more(dns))
 		return 0;
-	bytes = last + 1;
-	if (context_load_bytes(ctx, offset, walk.dns->bytes, bytes) < 0)
-		return 0;
-	bpf_loop(bytes, dns_each, &walk, 0);
+	bpf_loop(DNS_MESSAGE_BYTES, dns_each, &walk, 0);
+	if (dns_has_more(dns) || dns->overflows)
+		dns_count_unread(p);
 	return 0;
 }
 
@@ -391,56 +380,50 @@ DFW_STEP int dns_part(context_t *ctx, __u32 offset, __u32 bytes)
 
 /* Copies the label at dns->at to the name's text, or follows a compression pointer (RFC 1035
  * 4.1.4). Returns 1 to stop. The text then ends with an empty label only if it is complete. */
-DFW_STEP int dns_expand_label(context_t *ctx, struct host_name *name)
+DFW_STEP int dns_expand_label(struct host_name *name)
 {
 	struct dns *dns = dns_message();
+	const __u8 *label;
 	__u32 length, used;
-	__be16 pointer;
-	__u8 first;
+	__u8 *text;
 
-	if (!dns || !name || dns->at >= dns->size ||
-	    !context_load(ctx, dns->start + dns->at, &first, sizeof(first)))
+	if (!dns || !name || dns->at >= dns->stream.size)
 		return 1;
-	if (first >= 0xc0) {
-		if (dns->at + sizeof(pointer) > dns->size ||
-		    !context_load(ctx, dns->start + dns->at, &pointer, sizeof(pointer)))
+	label = dns_at(dns, dns->at);
+	length = label[0];
+	if (length >= 0xc0) {
+		if (dns->at + 2 > dns->stream.size)
 			return 1;
-		dns->at = bpf_ntohs(pointer) & 0x3fff;
+		dns->has_pointer = true;
+		dns->at = (length << 8 | label[1]) & 0x3fff;
 		return 0;
 	}
-	length = first;
 	used = name->bytes;
-	if (length > 63 || used + length >= NAME_CAPACITY || dns->at + length >= dns->size)
+	if (length > 63 || used + length >= NAME_CAPACITY || dns->at + length >= dns->stream.size)
 		return 1;
-	barrier_var(length); /* the verifier must see both bounds */
-	barrier_var(used);
-	if (context_load_bytes(ctx, dns->start + dns->at, name->text + (used & (NAME_CAPACITY - 1)),
-			       (length & 63) + 1) < 0)
-		return 1;
+	barrier_var(used); /* the verifier must see the bound */
+	text = name->text + (used & (NAME_CAPACITY - 1));
+	for (__u32 i = 0; i < NAME_SLACK && i <= label[0]; i++)
+		text[i] = label[i];
 	name->bytes += length + 1;
 	dns->at += length + 1;
 	return length == 0;
 }
 
-struct expand_walk {
-	context_t *ctx;
-	struct host_name *name;
-};
-
 static long dns_each_label(__u64 index __attribute__((unused)), void *data)
 {
-	const struct expand_walk *walk = data;
-	int over = dns_expand_label(walk->ctx, walk->name);
+	const struct name_walk *walk = data;
+	int over = dns_expand_label(walk->name);
 
 	barrier_var(over); /* the verifier wants to see 0 or 1 */
 	return over & 1;
 }
 
-/* Like dns_read_name, for a name at this position of the message, which may be compressed. */
-DFW_STEP bool dns_expand_name(context_t *ctx, struct host_name *name, __u32 position)
+/* Parses the name at this position of the message into `text` and `bytes`. Returns false if it is
+ * invalid or empty. */
+DFW_STEP bool dns_expand_name(struct host_name *name, __u32 position)
 {
-	struct expand_walk labels = {ctx, name};
-	struct name_walk letters = {name};
+	struct name_walk walk = {name};
 	struct dns *dns = dns_message();
 	__u32 bytes;
 
@@ -448,17 +431,17 @@ DFW_STEP bool dns_expand_name(context_t *ctx, struct host_name *name, __u32 posi
 		return false;
 	dns->at = position;
 	name->bytes = 0;
-	bpf_loop(DNS_POINTERS, dns_each_label, &labels, 0);
+	bpf_loop(DNS_POINTERS, dns_each_label, &walk, 0);
 	bytes = name->bytes;
 	name->pass.at = name->bytes = 0;
-	bpf_loop(bytes, dns_each_letter, &letters, 0);
+	bpf_loop(bytes, dns_each_letter, &walk, 0);
 	return name->bytes != 0;
 }
 
 /* Sets name->whole to the pseudo-address of the name at this position, or to zero. */
-DFW_STEP int dns_hash_name(context_t *ctx, struct host_name *name, __u32 position)
+DFW_STEP int dns_hash_name(struct host_name *name, __u32 position)
 {
-	if (dns_expand_name(ctx, name, position))
+	if (dns_expand_name(name, position))
 		name_match(name, NO_TABLES);
 	else if (name)
 		name->whole = (struct dfw_addr){};
@@ -477,37 +460,36 @@ DFW_STEP bool dns_has_target(const struct dns *dns, const struct dfw_addr *hash)
 
 /* Hashes the answer's targets, and discards the additional addresses of other names. This
  * overwrites `name`. It is no step, since calls may nest only 8 deep. */
-static __always_inline void dns_read_targets(context_t *ctx, struct dns *dns,
-					     struct host_name *name)
+static __always_inline void dns_read_targets(struct dns *dns, struct host_name *name)
 {
 	for (__u32 i = 0; i < DNS_TARGETS && i < dns->nr_targets; i++) {
-		dns_hash_name(ctx, name, dns->target_positions[i]);
+		dns_hash_name(name, dns->target_positions[i]);
 		dns->targets[i] = name->whole;
 	}
 	for (__u32 i = 0; i < DNS_ADDRESSES && i < dns->nr_addresses; i++) {
 		if (!dns->owners[i])
 			continue;
-		dns_hash_name(ctx, name, dns->owners[i]);
+		dns_hash_name(name, dns->owners[i]);
 		if (!dns_has_target(dns, &name->whole))
 			dns->addresses[i] = (struct dfw_addr){};
 	}
 }
 
 /* If the question is for _service._protocol.DOMAIN (RFC 2782, RFC 9460 2.3), reads DOMAIN. */
-DFW_STEP bool dns_read_domain(context_t *ctx, const struct dns *dns, struct host_name *name)
+DFW_STEP bool dns_read_domain(const struct dns *dns, struct host_name *name)
 {
 	__u32 position = DNS_HEADER_BYTES;
-	__u8 label[2]; /* its length and its first letter */
 
 	if (!dns || !dns->has_service)
 		return false;
 	for (int i = 0; i < 2; i++) {
-		if (!context_load(ctx, dns->start + position, label, sizeof(label)) || !label[0] ||
-		    label[1] != '_')
+		const __u8 *label = dns_at(dns, position);
+
+		if (!label[0] || label[1] != '_')
 			return false;
 		position += 1 + label[0];
 	}
-	return dns_expand_name(ctx, name, position);
+	return dns_expand_name(name, position);
 }
 
 /* ---- Messages -------------------------------------------------------------------------------- */
@@ -524,8 +506,34 @@ DFW_STEP bool dns_is_address(const struct dfw_addr *address)
 	       !dfw_address_is_name(address);
 }
 
+/* Makes name->entry the note with the route of this answer, by which dfwd can ask for the name
+ * again. Returns false if that note exists already. */
+DFW_STEP bool dns_note_route(context_t *ctx, const struct packet *p, struct host_name *name)
+{
+	struct dfw_resolver_route *route;
+	__u64 macs[2] = {};
+	bool known;
+
+	if (!p || !name || context_load_bytes(ctx, 0, &macs[0], 6) < 0 ||
+	    context_load_bytes(ctx, 6, &macs[1], 6) < 0)
+		return false;
+	known = known_load(p, name, name->wanted ? &name->whole : &name->none, 0, DFW_NAME_ROUTE);
+	route = dfw_resolver_route(&name->entry.flow);
+	if (known && addr_equal(&route->local, &p->key.local) &&
+	    addr_equal(&route->resolver, &p->key.remote) && route->local_mac == macs[0] &&
+	    route->next_hop_mac == macs[1] && route->vlan == p->key.vlan)
+		return false;
+	route->local = p->key.local;
+	route->resolver = p->key.remote;
+	route->local_mac = macs[0];
+	route->next_hop_mac = macs[1];
+	route->vlan = p->key.vlan;
+	name->changed = true;
+	return true;
+}
+
 /* Stores the question, or the answer's addresses and referrals for the name in `name`. */
-DFW_STEP int dns_keep(const struct packet *p, const struct dfw_vport_config *config)
+DFW_STEP int dns_keep(context_t *ctx, const struct packet *p, const struct dfw_vport_config *config)
 {
 	struct host_name *name = p ? host_name_of(p) : NULL;
 	const struct dns *dns = dns_message();
@@ -538,6 +546,8 @@ DFW_STEP int dns_keep(const struct packet *p, const struct dfw_vport_config *con
 		return 0;
 	name->until_ns = dns_until(p, dns->ttl > dns->target_ttl ? dns->ttl : dns->target_ttl);
 	name_text_write(p, name);
+	if (dns_note_route(ctx, p, name))
+		known_put(p, name);
 	name->until_ns = dns_until(p, dns->ttl);
 	for (__u32 i = 0; i < DNS_ADDRESSES && i < dns->nr_addresses; i++)
 		if (dns_is_address(&dns->addresses[i]))
@@ -550,8 +560,7 @@ DFW_STEP int dns_keep(const struct packet *p, const struct dfw_vport_config *con
 }
 
 /* Reads the next name that the current answer counts for. Returns false if there is none. */
-DFW_STEP bool dns_next_name(context_t *ctx, const struct packet *p,
-			    const struct dfw_vport_config *config)
+DFW_STEP bool dns_next_name(const struct packet *p, const struct dfw_vport_config *config)
 {
 	struct host_name *name = p ? host_name_of(p) : NULL;
 	struct dns *dns = dns_message();
@@ -559,7 +568,7 @@ DFW_STEP bool dns_next_name(context_t *ctx, const struct packet *p,
 
 	if (!name || !dns || dns->next_name == DNS_NEXT_MESSAGE)
 		return false;
-	is_domain = dns->next_name == DNS_NEXT_DOMAIN && dns_read_domain(ctx, dns, name);
+	is_domain = dns->next_name == DNS_NEXT_DOMAIN && dns_read_domain(dns, name);
 	dns->next_name = DNS_NEXT_REFERRER;
 	if (!is_domain) {
 		if (!referrer_next(p, name)) {
@@ -574,67 +583,16 @@ DFW_STEP bool dns_next_name(context_t *ctx, const struct packet *p,
 	return true;
 }
 
-/* Sets p->named_port to 1 if the segment begins with a message. Call it before the tracker. */
-DFW_STEP int dns_begins(context_t *ctx, struct packet *p, struct dfw_flow_entry *entry)
-{
-	__u32 offset, bytes, end = 0;
-	__be16 length;
-
-	if (!p || !entry || p->l4_bytes <= p->tcp_header_bytes ||
-	    p->flags & (PACKET_FRAGMENT_FIRST | PACKET_HALF_OPEN))
-		return 0;
-	offset = p->l4_offset + p->tcp_header_bytes;
-	bytes = p->l4_bytes - p->tcp_header_bytes;
-	for (int i = 0; i < DNS_MESSAGES && end < bytes; i++) {
-		if (!context_load(ctx, offset + end, &length, sizeof(length)))
-			break;
-		end += sizeof(length) + bpf_ntohs(length);
-	}
-	p->named_port = stream_begins(p, entry, end == bytes);
-	return 0;
-}
-
-/* Returns the frame offset of the segment's next message and its length in `bytes`, or 0 if there
- * is none. p->named_port - 1 bytes of the segment are parsed already. */
-static __always_inline __u32 dns_next(context_t *ctx, struct packet *p, __u32 *bytes)
-{
-	__u32 at = p->named_port, offset = p->l4_offset + p->tcp_header_bytes + at - 1;
-	__u32 left = p->l4_bytes - p->tcp_header_bytes - at + 1;
-	__be16 length;
-
-	p->named_port = 0;
-	if (!at || (__s32)left <= (__s32)sizeof(length) ||
-	    !context_load(ctx, offset, &length, sizeof(length)))
-		return 0;
-	left -= sizeof(length);
-	*bytes = bpf_ntohs(length);
-	if (*bytes < left)
-		p->named_port = at + sizeof(length) + *bytes;
-	else
-		*bytes = left;
-	return offset + sizeof(length);
-}
-
-/* Reads the header and the question of the packet's next message. Returns false if it is neither a
- * standard query of the VM nor a successful answer. */
-DFW_STEP bool dns_read_question(context_t *ctx, struct packet *p, struct dns *dns,
-				struct host_name *name)
+/* Reads the message's header and question. Returns false if it is neither a standard query of the
+ * VM nor a successful answer. */
+DFW_STEP bool dns_read_question(const struct packet *p, struct dns *dns, struct host_name *name)
 {
 	struct dns_header header;
 
-	if (!p || !dns)
+	if (!p || !dns || !name || dns->stream.size <= sizeof(header))
 		return false;
-	__builtin_memset(dns, 0, offsetof(struct dns, bytes));
-	if (p->key.protocol == PROTOCOL_TCP) {
-		dns->start = dns_next(ctx, p, &dns->size);
-	} else {
-		dns->start = p->l4_offset + sizeof(struct udp);
-		dns->size = p->l4_bytes - sizeof(struct udp);
-		p->named_port = 0;
-	}
-	if (!dns->start || (__s32)dns->size <= (__s32)sizeof(header) ||
-	    !context_load(ctx, dns->start, &header, sizeof(header)))
-		return false;
+	__builtin_memset(dns, 0, offsetof(struct dns, addresses));
+	__builtin_memcpy(&header, dns->stream.message, sizeof(header));
 	if (header.queries != bpf_htons(1) || header.flags[0] >> 7 != (p->direction == DFW_IN) ||
 	    header.flags[0] & DNS_OPCODE_MASK || header.flags[1] & DNS_RCODE_MASK)
 		return false;
@@ -642,7 +600,8 @@ DFW_STEP bool dns_read_question(context_t *ctx, struct packet *p, struct dns *dn
 	dns->answers = bpf_ntohs(header.answers);
 	dns->authorities = bpf_ntohs(header.authorities);
 	dns->additionals = bpf_ntohs(header.additionals);
-	return dns_read_name(ctx, name, dns->start + sizeof(header), dns->size - sizeof(header));
+	/* The first name of a message has no earlier one to point to. */
+	return dns_expand_name(name, sizeof(header)) && !dns->has_pointer;
 }
 
 /* Makes the entry of the VM's question. Returns false if no answer to it would be stored. */
@@ -665,14 +624,6 @@ DFW_STEP bool dns_note_question(const struct packet *p, const struct dfw_vport_c
 	return true;
 }
 
-/* Reads the records from dns->at on. */
-DFW_STEP int dns_read_records(context_t *ctx, const struct dns *dns)
-{
-	for (int i = 0; dns && i < DNS_PARTS && dns->at < dns->size && dns_has_more(dns); i++)
-		dns_part(ctx, dns->start + dns->at, dns->size - dns->at);
-	return 0;
-}
-
 /* Looks at the next message that passes between the VM and a resolver. Returns true if it has
  * something for dns_keep. */
 DFW_STEP bool dns_look(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
@@ -680,7 +631,8 @@ DFW_STEP bool dns_look(context_t *ctx, struct packet *p, const struct dfw_vport_
 	struct host_name *name = p ? host_name_of(p) : NULL;
 	struct dns *dns = dns_message();
 
-	if (!name || !dns || !dns_read_question(ctx, p, dns, name) || !p->key.local_port)
+	if (!name || !dns || !dns_stream_next(ctx, p, &dns->stream) ||
+	    !dns_read_question(p, dns, name) || !p->key.local_port)
 		return false;
 	name_weigh(p, config, name);
 	if (p->direction == DFW_OUT)
@@ -689,50 +641,51 @@ DFW_STEP bool dns_look(context_t *ctx, struct packet *p, const struct dfw_vport_
 	if (!known_load(p, name, &name->whole, p->key.local_port, dns->id))
 		return false;
 	dns->at = DNS_HEADER_BYTES + name->bytes + DNS_QUESTION_END;
-	dns_read_records(ctx, dns);
+	dns_read_records(p, dns);
 	if (!dns->nr_addresses && !dns->nr_targets)
 		return false;
 	referrers_begin(name, &name->whole);
 	dns->next_name = DNS_NEXT_DOMAIN;
 	dns->targets_until_ns = dns_until(p, dns->target_ttl);
 	if (dns->nr_targets) {
-		dns_read_targets(ctx, dns, name);
-		dns_expand_name(ctx, name, DNS_HEADER_BYTES);
+		dns_read_targets(dns, name);
+		dns_expand_name(name, DNS_HEADER_BYTES);
 		name_weigh(p, config, name);
 	}
 	return true;
 }
 
 /* Prepares dns_look_all. Returns false if the packet is not to be read. */
-DFW_STEP bool dns_look_begin(struct packet *p)
+static __always_inline bool dns_look_begin(struct packet *p, const struct dfw_vport_config *config,
+					   struct dns *dns)
 {
-	struct dns *dns = dns_message();
-
-	if (!p || !dns || p->flags & PACKET_FRAGMENT_FIRST)
+	if (p->rule_direction != DFW_OUT || p->flags & PACKET_QUIET || !resolver_trusted(p, config))
 		return false;
 	dns->next_name = DNS_NEXT_MESSAGE;
-	if (p->key.protocol == PROTOCOL_UDP)
-		p->named_port = 1;
-	return true;
+	return dns_stream_begin(p, config, &dns->stream);
 }
 
-/* Stores the questions or answers of a packet that passes. p->named_port is set while a message
- * remains. */
+/* Stores the questions or answers of a packet that has passed. Sets p->parsed if the packet must
+ * drop after all. */
 static __always_inline void dns_look_all(context_t *ctx, struct packet *p,
 					 const struct dfw_vport_config *config)
 {
-	if (p->rule_direction != DFW_OUT || p->flags & PACKET_QUIET ||
-	    !resolver_trusted(p, config) || !dns_look_begin(p))
+	struct dns *dns = dns_message();
+
+	if (!dns || !dns_look_begin(p, config, dns))
 		return;
 	for (int i = 0; i < DNS_NAMES; i++) {
-		if (!dns_next_name(ctx, p, config)) {
-			if (!p->named_port)
-				return;
+		if (!dns_next_name(p, config)) {
+			if (!dns->stream.left)
+				break;
 			if (!dns_look(ctx, p, config))
 				continue;
 		}
-		dns_keep(p, config);
+		dns_keep(ctx, p, config);
 	}
+	if (dns->next_name != DNS_NEXT_MESSAGE)
+		dns_count_unread(p);
+	dns_stream_end(p, config, &dns->stream);
 }
 
 #endif

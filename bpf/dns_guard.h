@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_DNS_GUARD_H
 #define DFW_BPF_DNS_GUARD_H
 
-#include "dns.h"
+#include "dns_mask.h"
 #include "reject.h"
 #include "staged_policy.h"
 
@@ -14,18 +14,29 @@
  *
  * Invariants:
  *   - A packet passes only if each byte of its payload belongs to a plain query: one question, and
- *     at most an OPT record with a cookie.
+ *     at most an OPT record with the options that resolvers send by themselves.
  *   - Over TCP the resolver reads the same messages as the guard. A segment holds whole messages,
- *     and begins where the resolver has acknowledged. So no overlap can shift their boundaries.
+ *     and follows the previous one, or repeats the only unacknowledged one. So no overlap can shift
+ *     their boundaries.
+ *   - Over TCP a refused name is masked (dns_mask.h), so that the connection goes on.
  *   - A refused segment is not tracked, except in monitor mode.
  */
 
-#define DNS_OPT		 41 /* RFC 6891 6.1.2 */
-#define DNS_COOKIE	 10 /* RFC 7873 4 */
-#define DNS_COOKIE_MAX	 40
-#define DNS_PTR		 12
-#define DNS_CLASS_IN	 1
-#define DNS_SEARCH_DEPTH 6 /* labels of a search domain */
+#define DNS_OPT	     41 /* RFC 6891 6.1.2 */
+#define DNS_OPTIONS  6
+#define DNS_CLASS_IN 1
+
+enum dns_option_code {
+	DNS_OPTION_DAU = 5, /* the DNSSEC algorithms that the client knows (RFC 6975 3) */
+	DNS_OPTION_DHU = 6,
+	DNS_OPTION_N3U = 7,
+	DNS_OPTION_SUBNET = 8,	   /* RFC 7871 6 */
+	DNS_OPTION_COOKIE = 10,	   /* RFC 7873 4 */
+	DNS_OPTION_KEEPALIVE = 11, /* RFC 7828 3.1 */
+};
+
+#define DNS_OPTION_BYTES  40 /* the data of one option; a cookie is the longest */
+#define DNS_OPTIONS_BYTES 96 /* all options, with their headers */
 
 struct dns_question_end {
 	__be16 type, class;
@@ -144,32 +155,52 @@ DFW_STEP bool name_allowed(const struct packet *p, const struct dfw_vport_config
 	return name->wanted;
 }
 
-/* Removes the name's last byte. Returns 1 once a whole label is gone. */
-static long name_each_cut(__u64 index __attribute__((unused)), void *data)
-{
-	struct host_name *name = ((const struct name_walk *)data)->name;
+/* ---- Queries --------------------------------------------------------------------------------- */
 
-	return name_byte(name, --name->bytes) == '.' ? 1 : 0;
-}
-
-/* Removes the name's last label. Returns false if nothing is left. */
-DFW_STEP bool name_shorten(struct host_name *name)
+/* Parses the question's name into `text` and `bytes`. Returns false if it is invalid or empty. */
+DFW_STEP bool dns_read_name(context_t *ctx, struct host_name *name, __u32 offset, __u32 bytes)
 {
 	struct name_walk walk = {.name = name};
+	__u32 last = (bytes < NAME_CAPACITY ? bytes : NAME_CAPACITY) - 1;
 
 	if (!name)
 		return false;
-	bpf_loop(name->bytes, name_each_cut, &walk, 0);
+	name->pass.at = name->bytes = 0;
+	barrier_var(last); /* as in options_walk */
+	if (last >= NAME_CAPACITY)
+		return false;
+	bytes = last + 1;
+	if (context_load_bytes(ctx, offset, name->text, bytes) < 0)
+		return false;
+	bpf_loop(bytes, dns_each_letter, &walk, 0);
 	return name->bytes != 0;
 }
 
-/* ---- Queries --------------------------------------------------------------------------------- */
-
-/* Are the `bytes` after the question nothing, or an OPT record that carries at most a cookie? */
-DFW_STEP bool dns_rest_plain(context_t *ctx, __u32 offset, __u32 bytes, __u32 additionals)
+/* Returns the whole length of the EDNS option at `offset`, or 0 if it is not allowed. */
+DFW_STEP __u32 dns_plain_option(context_t *ctx, __u32 offset)
 {
 	struct dns_option option;
+
+	if (!context_load(ctx, offset, &option, sizeof(option)) ||
+	    bpf_ntohs(option.bytes) > DNS_OPTION_BYTES)
+		return 0;
+	switch (bpf_ntohs(option.code)) {
+	case DNS_OPTION_DAU:
+	case DNS_OPTION_DHU:
+	case DNS_OPTION_N3U:
+	case DNS_OPTION_SUBNET:
+	case DNS_OPTION_COOKIE:
+	case DNS_OPTION_KEEPALIVE:
+		return sizeof(option) + bpf_ntohs(option.bytes);
+	}
+	return 0;
+}
+
+/* Are the `bytes` after the question nothing, or an OPT record with allowed options? */
+DFW_STEP bool dns_rest_plain(context_t *ctx, __u32 offset, __u32 bytes, __u32 additionals)
+{
 	struct dns_opt opt;
+	__u32 used = 0;
 
 	if (!additionals)
 		return !bytes;
@@ -180,10 +211,9 @@ DFW_STEP bool dns_rest_plain(context_t *ctx, __u32 offset, __u32 bytes, __u32 ad
 	if (opt.root | opt.rcode | opt.version || opt.flags & bpf_htons(0x7fff) ||
 	    opt.type != bpf_htons(DNS_OPT) || bpf_ntohs(opt.bytes) != bytes)
 		return false;
-	return !bytes || (bytes >= sizeof(option) && bytes <= sizeof(option) + DNS_COOKIE_MAX &&
-			  context_load(ctx, offset + sizeof(opt), &option, sizeof(option)) &&
-			  option.code == bpf_htons(DNS_COOKIE) &&
-			  bpf_ntohs(option.bytes) == bytes - sizeof(option));
+	for (int i = 0; i < DNS_OPTIONS && used < bytes; i++)
+		used += dns_plain_option(ctx, offset + sizeof(opt) + used);
+	return used == bytes && bytes <= DNS_OPTIONS_BYTES;
 }
 
 /* Reads a message of the VM into `name`. Returns true if it is a plain query. Sets p->named_port to
@@ -208,7 +238,7 @@ DFW_STEP bool dns_read_query(context_t *ctx, struct packet *p, struct host_name 
 	used = sizeof(header) + name->bytes + DNS_QUESTION_END;
 	if (used > bytes || !context_load(ctx, offset + used - sizeof(end), &end, sizeof(end)))
 		return false;
-	p->named_port = used | (end.type == bpf_htons(DNS_PTR) ? REFUSAL_NO_SUCH_NAME : 0);
+	p->named_port = used;
 	/* A query may have the flags RD, AD and CD (RFC 6840 5.7). */
 	if (header.flags[0] & ~0x01 || header.flags[1] & ~0x30 || header.answers ||
 	    header.authorities || header.queries != bpf_htons(1) ||
@@ -257,9 +287,9 @@ DFW_STEP int event_query(context_t *ctx, struct packet *p, __u32 reason)
 	return event_frame(ctx, p, DFW_EVENT_DROP, reason, suppressed, &name->refused);
 }
 
-/* May the resolver get this segment? With data, it must be the only one that is not acknowledged.
+/* May the resolver get this segment? With data, it must keep the boundaries of the messages.
  * Without, it must not move the end of the VM's data. */
-DFW_STEP bool dns_segment_in_place(const struct packet *p)
+DFW_STEP bool dns_segment_in_place(struct packet *p)
 {
 	const struct dfw_flow_entry *entry;
 	__u32 from, bytes;
@@ -274,11 +304,14 @@ DFW_STEP bool dns_segment_in_place(const struct packet *p)
 		entry = flow_search(p->slot, &p->key, flow_hash(&p->key), true);
 	if (!entry)
 		return !bytes;
-	if (bytes)
-		return queries_in_place(p, &entry->flow);
 	from = entry->flow.initiator == DFW_OUT ? DFW_ORIG : DFW_REPLY;
 	barrier_var(from);
-	return !seq_after(p->tcp_seq, entry->flow.legs[from & 1].end);
+	if (!bytes)
+		return !seq_after(p->tcp_seq, entry->flow.legs[from & 1].end);
+	/* If one of several segments is lost, only a new connection helps: ask for a RST. */
+	if (queries_pipelined(&entry->flow) && p->tcp_seq == entry->flow.legs[DFW_REPLY].ack)
+		p->named_port = 1;
+	return queries_in_place(p, &entry->flow);
 }
 
 /* Reads the next message of a segment, of which name->read bytes are done. */
@@ -303,7 +336,7 @@ DFW_STEP bool dns_read_next(context_t *ctx, struct packet *p, struct host_name *
 }
 
 /* Returns STEP_GO_ON if the packet's queries can be read, or a reason to drop. */
-DFW_STEP int dns_guard_begin(const struct packet *p, struct host_name *name)
+DFW_STEP int dns_guard_begin(struct packet *p, struct host_name *name)
 {
 	if (!p || !name)
 		return DFW_REASON_INTERNAL;
@@ -347,11 +380,27 @@ DFW_STEP int dns_guard_next(context_t *ctx, struct packet *p, struct host_name *
 	return DFW_REASON_DNS_UNREADABLE;
 }
 
+/* Reports and counts a refused query whose name is about to be masked. Returns false if the packet
+ * must drop instead. */
+DFW_STEP bool dns_report_masked(context_t *ctx, struct packet *p,
+				const struct dfw_vport_config *config, struct host_name *name)
+{
+	if (!p || !config || !name || !dns_masks(p, config) ||
+	    dfw_vport_monitors(config, p->now_ns))
+		return false;
+	name->masked = true;
+	dns_report(name, DFW_REASON_DNS_NAME);
+	event_query(ctx, p, DFW_REASON_DNS_NAME);
+	count_packets(vport_counters(p->slot, DFW_OUT), DFW_REASON_DNS_NAME, 1,
+		      name->read - name->query_at);
+	return true;
+}
+
 /* Returns STEP_GO_ON, or the reason to refuse the packet. It is no step, since calls may nest only
  * 8 deep. */
 static __always_inline int dns_guard_messages(context_t *ctx, struct packet *p,
 					      const struct dfw_vport_config *config,
-					      struct host_name *name)
+					      struct host_name *name, const bool may_mask)
 {
 	int result = dns_guard_begin(p, name);
 	bool allowed = true;
@@ -362,6 +411,13 @@ static __always_inline int dns_guard_messages(context_t *ctx, struct packet *p,
 		result = dns_guard_next(ctx, p, name, allowed);
 		if (result == STEP_PASS)
 			return STEP_GO_ON;
+		if (may_mask && result == DFW_REASON_DNS_NAME &&
+		    dns_report_masked(ctx, p, config, name)) {
+			allowed = dns_mask_query(ctx, p, config, p->l4_offset + name->query_at,
+						 name->bytes);
+			if (allowed)
+				continue;
+		}
 		if (result != STEP_GO_ON)
 			return result;
 		allowed = name_allowed(p, config, name);
@@ -379,12 +435,14 @@ static __always_inline int dns_guard(context_t *ctx, struct packet *p,
 	if (!name)
 		return DFW_REASON_INTERNAL;
 	name->staged_result = STEP_GO_ON;
+	name->masked = false;
 	if (dns_select(p, config, name, true))
-		name->staged_result = dns_report(name, dns_guard_messages(ctx, p, config, name));
+		name->staged_result =
+			dns_report(name, dns_guard_messages(ctx, p, config, name, false));
 	if (dns_select(p, config, name, false))
-		result = dns_report(name, dns_guard_messages(ctx, p, config, name));
+		result = dns_report(name, dns_guard_messages(ctx, p, config, name, true));
 	if (config->flags & DFW_VPORT_STAGED_POLICY)
-		dns_compare(ctx, p, name, result);
+		dns_compare(ctx, p, name, name->masked ? DFW_REASON_DNS_NAME : result);
 	if (result == STEP_GO_ON) {
 		p->named_port = 0;
 		p->has_queries = config->flags & DFW_VPORT_GUARDS_DNS &&
@@ -397,12 +455,10 @@ static __always_inline int dns_guard(context_t *ctx, struct packet *p,
 		p->would_drop = result;
 		return STEP_GO_ON;
 	}
-	/* A stub resolver gives up at a refusal. It tries the next name of its search list only if
+	/* A stub resolver gives up at REFUSED. It tries the next name of its search list only if
 	 * this one does not exist. */
-	for (int i = 0; i < DNS_SEARCH_DEPTH && result == DFW_REASON_DNS_NAME && name_shorten(name);
-	     i++)
-		if (name_allowed(p, config, name))
-			p->named_port |= REFUSAL_NO_SUCH_NAME;
+	if (result == DFW_REASON_DNS_NAME && p->key.protocol == PROTOCOL_UDP)
+		p->named_port = (p->l4_bytes - sizeof(struct udp)) | REFUSAL_NO_SUCH_NAME;
 	return result;
 }
 

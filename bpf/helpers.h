@@ -207,7 +207,7 @@ DFW_STEP int text_part(context_t *ctx, __u32 offset, __u32 bytes)
 	return 0;
 }
 
-/* Does the segment begin a line or message? `ends`: it ends one, which is recorded for the next
+/* Does the segment begin a line? `ends`: it ends one, which is recorded for the next
  * segment. Call this before the tracker. */
 static __always_inline bool stream_begins(const struct packet *p, struct dfw_flow_entry *entry,
 					  bool ends)
@@ -222,8 +222,7 @@ static __always_inline bool stream_begins(const struct packet *p, struct dfw_flo
 	end = flow->legs[from & 1].end;
 	begins = p->tcp_seq == end && flow->leg_flags[from & 1] & DFW_LEG_LINE;
 	if (!seq_before(p->tcp_seq, end)) {
-		/* Lines resynchronize. A DNS message's end is known only from its start. */
-		if (ends && (begins || flow_helper(flow) != DFW_HELPER_DNS))
+		if (ends)
 			flow->leg_flags[from & 1] |= DFW_LEG_LINE;
 		else
 			flow->leg_flags[from & 1] &= ~DFW_LEG_LINE;
@@ -240,7 +239,8 @@ DFW_STEP int text_look(context_t *ctx, struct packet *p, struct dfw_flow_entry *
 	__u32 offset, bytes;
 	__u8 last;
 
-	if (!p || !entry || p->l4_bytes <= p->tcp_header_bytes ||
+	if (!p || !entry || flow_helper(&entry->flow) == DFW_HELPER_DNS ||
+	    p->l4_bytes <= p->tcp_header_bytes ||
 	    p->flags & (PACKET_FRAGMENT_FIRST | PACKET_HALF_OPEN) ||
 	    !context_load(ctx, p->l4_offset + p->l4_bytes - 1, &last, sizeof(last)) ||
 	    !stream_begins(p, entry, last == '\n'))

@@ -6,6 +6,7 @@
 #include <dfw/server_name.h>
 
 #include "classify.h"
+#include "dns_stream.h"
 #include "track.h"
 
 /*
@@ -22,6 +23,7 @@
  *     sweep that found a live flow to it.
  *   - A packet is decided by the first rule that accepts its address or one of its names. Only a
  *     rule with names accepts a name.
+ *   - A public name opens a private address only under a rule with `private-addresses`.
  */
 
 #define NAME_CAPACITY 256
@@ -51,9 +53,11 @@ struct host_name {
 	__u32 wildcards, wildcard_steps;
 	struct name_pass pass, outer[DFW_NAME_WILDCARDS];
 
+	struct dfw_addr none; /* always zero */
 	__u8 wanted;
 	__u8 changed;	/* `entry` differs from what other hosts know */
 	__u8 own;	/* dns_guard.h: the VM asks from an address of its own */
+	__u8 masked;	/* dns_guard.h: a query of the packet has been masked */
 	__u32 read;	/* dns_guard.h: so many bytes after the IP header are read */
 	__u32 query_at; /* dns_guard.h: `read` before the current query */
 	__u32 rulesets[DFW_DIRECTIONS]; /* dns_guard.h: those of the policy that is asked */
@@ -63,6 +67,7 @@ struct host_name {
 	__u64 referral_until_ns; /* the end of the last referral's time to live */
 	__u32 referral_way;
 
+	__u32 labels; /* server_name.h: those of a short name */
 	__u32 bytes;
 	__u32 way, way_rank;	     /* the best way that name_try_way has seen */
 	__u64 until_ns;		     /* last_seen_ns of the entries to store */
@@ -506,8 +511,8 @@ DFW_STEP bool name_sweep_copy(const struct packet *p, const struct dfw_vport_con
 	       !flow_expired(config, &name->swept.flow, p->now_ns);
 }
 
-/* Keeps the text of an address's entry alive, and matches it anew after a change of the policy.
- * Counts the entry in p->swept. */
+/* Keeps the text and the route of an address's entry alive, and matches it anew after a change of
+ * the policy. Counts the entry in p->swept. */
 DFW_STEP int name_sweep_entry(struct packet *p, const struct dfw_vport_config *config,
 			      struct dfw_flow_page *page, __u32 index)
 {
@@ -525,6 +530,8 @@ DFW_STEP int name_sweep_entry(struct packet *p, const struct dfw_vport_config *c
 	was_wanted = entry->key.remote_port < DFW_NAME_WAYS;
 	dfw_name_asked_get(&entry->flow, &name->whole);
 	name->until_ns = p->now_ns;
+	if (!known_load(p, name, &name->whole, 0, DFW_NAME_ROUTE))
+		known_load(p, name, &name->none, 0, DFW_NAME_ROUTE);
 	if (!name_text_read(p, name) ||
 	    !(config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY)) ||
 	    (known_matched(p, &entry->flow, tables_of(config->ruleset[DFW_OUT])) &&
@@ -574,6 +581,7 @@ DFW_STEP int name_sweep_flow(const struct packet *p, struct dfw_flow_page *page,
 	if (!name || !entry || entry->flow.state == DFW_FLOW_DEAD)
 		return 0;
 	server_name_live(p, entry);
+	dns_stream_prolong(p, entry);
 	name->until_ns = entry->flow.flags & DFW_FLOW_OVER ? entry->flow.last_seen_ns : p->now_ns;
 	return name_use_ways(p, name, &entry->key.remote);
 }
@@ -717,6 +725,37 @@ DFW_STEP bool names_put_on(struct packet *p, __u32 i)
 	return true;
 }
 
+/* The rule at `slot` has the name in p->key.remote in its row. Does it accept that name's address,
+ * p->named? Whoever controls a public name must not open internal networks (DNS rebinding). */
+DFW_STEP bool rule_accepts_name(const struct packet *p, __u32 ruleset, __u32 slot)
+{
+	const struct dfw_rule_info *info = rule_info(ruleset, slot);
+	const __u32 tables = tables_of(ruleset);
+	struct dfw_addr mark;
+	void *exact;
+
+	if (!p || !info || !(info->flags & DFW_RULE_NAMES))
+		return false;
+	if (!info->public_only || !dfw_address_is_private(&p->named))
+		return true;
+	exact = bpf_map_lookup_elem(&addr_exact, &tables);
+	dfw_name_internal_mark(&p->key.remote, &mark);
+	return exact && bpf_map_lookup_elem(exact, &mark);
+}
+
+/* Notes the first rule that has the name in p->key.remote in its row. */
+DFW_STEP int names_note_rule(const struct packet *p, __u32 ruleset, __u32 slot)
+{
+	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
+
+	if (!query || slot > query->named_slot)
+		return 0;
+	query->named_slot = slot;
+	if (rule_accepts_name(p, ruleset, slot))
+		query->accepting_slot = slot;
+	return 0;
+}
+
 /* Beyond the tiers, a step is a rule with `not` that excludes the address. */
 #define NAMES_STEPS 128
 
@@ -725,16 +764,16 @@ DFW_STEP bool names_put_on(struct packet *p, __u32 i)
 DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 {
 	const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
-	const struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
+	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
 	const struct dfw_rule_info *info;
 	__u32 slot, by_address;
 
 	if (!p || !header || !query)
 		return -1;
-	slot = header->nr_rules;
+	query->named_slot = query->accepting_slot = header->nr_rules;
 	for (__u32 i = 0; i < QUERY_NAMES && names_put_on(p, i); i++) {
 		if (find_classes(p, ruleset, own) == STEP_GO_ON && collect_rows(ruleset))
-			slot = first_match(ruleset, first, slot);
+			names_note_rule(p, ruleset, first_match(ruleset, first, header->nr_rules));
 		p->key.remote = p->named;
 	}
 	by_address = find_classes(p, ruleset, own);
@@ -743,11 +782,11 @@ DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 	by_address = (int)by_address == STEP_GO_ON && collect_rows(ruleset)
 			     ? first_match(ruleset, first, header->nr_rules)
 			     : header->nr_rules;
-	slot = by_address < slot ? by_address : slot;
+	slot = by_address < query->named_slot ? by_address : query->named_slot;
 	info = rule_info(ruleset, slot);
 	if (!info)
 		return -1;
-	if (slot != by_address && !(info->flags & DFW_RULE_NAMES))
+	if (slot != by_address && slot != query->accepting_slot)
 		return -3 - slot;
 	return rule_passes(info, query) ? -2 - info->next_tier : (int)slot;
 }
@@ -767,7 +806,7 @@ DFW_STEP int names_walk(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 
 /* Returns the slot that decides the packet by its remote address and that address's names. `slot`
  * is the result for the address alone. The lowest of the separate results holds, unless `pass`
- * skips rules, or a name is in the row of a rule only because it is not among the rule's `not`. */
+ * skips rules, or a name is in the row of a rule that does not accept it. */
 static __always_inline int classify_names(struct packet *p, __u32 ruleset, __u32 own, int slot)
 {
 	if (unlikely(slot == NO_RULE_SLOT))
@@ -777,11 +816,10 @@ static __always_inline int classify_names(struct packet *p, __u32 ruleset, __u32
 	for (__u32 i = 0; i < CACHED_NAMES && names_put_on(p, i); i++) {
 		const int named = classify(p, ruleset, own);
 		const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
-		const struct dfw_rule_info *info = rule_info(ruleset, named);
+		const bool accepted = rule_accepts_name(p, ruleset, named);
 
 		p->key.remote = p->named;
-		if (!header || !info || header->nr_passes ||
-		    (named < slot && !(info->flags & DFW_RULE_NAMES)))
+		if (!header || header->nr_passes || (named < slot && !accepted))
 			return names_walk(p, ruleset, own, 0);
 		if (named < slot)
 			slot = named;

@@ -204,8 +204,9 @@ DFW_STEP int reject_tunnel_write(context_t *ctx, struct packet *p)
 	return bpf_skb_store_bytes(ctx, p->l4_offset, &error, error_bytes, 0);
 }
 
-/* A DNS query by UDP gets a refusal (dns_guard.h). p->named_port has the length of its header
- * and question, and this flag. */
+/* A DNS query by UDP gets a refusal (dns_guard.h). p->named_port has the number of bytes that the
+ * refusal repeats. With this flag, they are the whole query, and the code is NXDOMAIN. Its EDNS
+ * record must return, or clients conclude that the resolver lacks EDNS or cookies. */
 #define REFUSAL_NO_SUCH_NAME 0x8000
 #define REFUSAL_HEADER_BYTES 12
 #define REFUSAL_NXDOMAIN     3 /* RFC 1035 4.1.1 */
@@ -236,10 +237,13 @@ DFW_STEP int refusal_write(context_t *ctx, struct packet *p)
 	    context_load_bytes(ctx, l4_offset + sizeof(*udp), message, bytes) < 0)
 		return -1;
 	message[2] = 0x80 | (message[2] & 0x79); /* a response, with the query's opcode and RD */
-	message[3] =
-		0x80 | (p->named_port & REFUSAL_NO_SUCH_NAME ? REFUSAL_NXDOMAIN : REFUSAL_REFUSED);
-	*(__u32 *)(message + 4) = bytes > REFUSAL_HEADER_BYTES ? bpf_htonl(1 << 16) : 0;
-	*(__u32 *)(message + 8) = 0;
+	if (p->named_port & REFUSAL_NO_SUCH_NAME) {
+		message[3] = 0x80 | REFUSAL_NXDOMAIN;
+	} else {
+		message[3] = 0x80 | REFUSAL_REFUSED;
+		*(__u32 *)(message + 4) = bytes > REFUSAL_HEADER_BYTES ? bpf_htonl(1 << 16) : 0;
+		*(__u32 *)(message + 8) = 0;
+	}
 	bytes = (p->named_port & (SCRATCH_BYTES - 1)) + sizeof(*udp);
 	*udp = (struct udp){bpf_htons(p->destination_port), bpf_htons(p->source_port),
 			    bpf_htons(bytes), 0};
@@ -309,10 +313,11 @@ static __always_inline int send_back(context_t *ctx, const struct dfw_vport_conf
 	return bpf_redirect(ctx->ifindex, direction == at_egress ? BPF_F_INGRESS : 0);
 }
 
-/* Challenges the sender of a SYN. There is no rate limit: each SYN gets one short answer, whereas
- * the VM would send and repeat a SYN,ACK. */
-static __always_inline int challenge(context_t *ctx, struct packet *p,
-				     const struct dfw_vport_config *config)
+/* Challenges the sender of a SYN, or refuses a DNS query. Neither has a rate limit. A SYN gets one
+ * short answer, whereas the VM would send and repeat a SYN,ACK. A refusal goes only to the VM, is
+ * no longer than its query, and is a normal step through a search list. */
+static __always_inline int answer_always(context_t *ctx, struct packet *p,
+					 const struct dfw_vport_config *config)
 {
 	__u8 direction = p->direction;
 

@@ -171,10 +171,83 @@ DFW_STEP bool server_name_in_rule(struct packet *p, __u32 ruleset, __u32 own, __
 	for (__u32 i = 0; i < DFW_NAME_MATCHES && i < name->nr_matches && !accepts; i++) {
 		p->key.remote = name->matches[i];
 		accepts = find_classes(p, ruleset, own) == STEP_GO_ON && collect_rows(ruleset) &&
-			  first_match(ruleset, slot, slot + 1) == slot;
+			  first_match(ruleset, slot, slot + 1) == slot &&
+			  rule_accepts_name(p, ruleset, slot);
 	}
 	p->key.remote = p->named;
 	return accepts;
+}
+
+/* Returns the number of labels that the hello's name has, if `name` begins with them and has more.
+ * Otherwise returns 0. */
+DFW_STEP __u32 server_name_leading_labels(const struct hello *hello, struct host_name *name)
+{
+	if (!hello || !name || hello->name.bytes >= name->bytes ||
+	    name_byte(name, hello->name.bytes) != '.')
+		return 0;
+	name->labels = 0;
+	for (__u32 i = 0; i < DFW_NAME_MAX && i < hello->name.bytes; i++) {
+		if (name->text[i] != hello->name.text[i])
+			return 0;
+		if (name->text[i] == '.')
+			name->labels++;
+		barrier(); /* the verifier would follow each count in a register */
+	}
+	return name->labels;
+}
+
+/* Returns the position of the dot before the name's last label. */
+DFW_STEP __u32 name_last_label(const struct host_name *name)
+{
+	for (__u32 i = 1; name && i <= NAME_SLACK; i++)
+		if (name_byte(name, name->bytes - i) == '.')
+			return name->bytes - i;
+	return 0;
+}
+
+/* Is the name below `local`, as those of Kubernetes are? */
+DFW_STEP bool name_is_local(const struct host_name *name)
+{
+	const __u32 bytes = sizeof(".local") - 1;
+	__u64 suffix = 0;
+
+	if (!name || name->bytes < bytes)
+		return false;
+	for (__u32 i = 0; i < bytes; i++)
+		suffix = suffix << 8 | name_byte(name, name->bytes - bytes + i);
+	return suffix == 0x2e6c6f63616cULL; /* ".local" */
+}
+
+/* Can the hello's name be `name` without its search domain? If so, looks `name` up in the policy.
+ * A short name with dots might be another public site, as in other.org.example.com. So no wildcard
+ * covers it, except below `local`, and a top-level domain is not taken for a search domain. */
+DFW_STEP bool server_name_abbreviates(struct host_name *name, __u32 ruleset)
+{
+	const struct hello *hello = hello_scratch();
+	const __u32 labels = server_name_leading_labels(hello, name);
+
+	if (!name || !hello || !labels || !name_match(name, tables_of(ruleset)))
+		return false;
+	if (labels == 1 || name_is_local(name))
+		return true;
+	name->matches[0] = name->whole;
+	name->nr_matches = 1;
+	return name_last_label(name) > hello->name.bytes;
+}
+
+/* Does the rule at `slot` accept a name of the remote address that the hello abbreviates? */
+DFW_STEP bool short_name_in_rule(struct packet *p, __u32 ruleset, __u32 own, __u32 slot)
+{
+	struct host_name *name = p ? host_name_of(p) : NULL;
+
+	if (!name)
+		return false;
+	referrers_begin(name, &p->key.remote);
+	for (int i = 0; i < DFW_NAME_ALL_WAYS && referrer_next(p, name); i++)
+		if (server_name_abbreviates(name, ruleset) &&
+		    server_name_in_rule(p, ruleset, own, slot))
+			return true;
+	return false;
 }
 
 #define SERVER_NAME_RULES 32 /* that one hello may fail; more drop the packet */
@@ -188,7 +261,8 @@ DFW_STEP int hello_rule(struct packet *p, __u32 ruleset, __u32 own, int slot)
 
 		if (!info || !dfw_rule_has_server_name(info) ||
 		    (server_name_resolved(p, ruleset) &&
-		     server_name_in_rule(p, ruleset, own, slot)))
+		     server_name_in_rule(p, ruleset, own, slot)) ||
+		    short_name_in_rule(p, ruleset, own, slot))
 			return slot;
 		names_gather(p, ruleset);
 		slot = names_walk(p, ruleset, own, slot + 1);

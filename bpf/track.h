@@ -172,8 +172,15 @@ DFW_STEP int track_hello(struct packet *p, const struct dfw_flow *flow)
 	return 0;
 }
 
-/* Are the VM's data the only ones that the resolver has not acknowledged (dns_guard.h)? The answer
- * is no in the states that do not record the end of the data. */
+/* May more than one segment of the VM's queries be unacknowledged? The flag is set at first, also
+ * on the VM's next host. The other leg's flag keeps a DNS flow off the fast path. */
+static __always_inline bool queries_pipelined(const struct dfw_flow *flow)
+{
+	return flow_helper(flow) == DFW_HELPER_DNS && flow->leg_flags[DFW_ORIG] & DFW_LEG_LINE;
+}
+
+/* Do the VM's queries follow its earlier ones, or repeat the only unacknowledged segment
+ * (dns_guard.h)? The answer is no in the states that do not record the end of the data. */
 static __always_inline bool queries_in_place(const struct packet *p, const struct dfw_flow *flow)
 {
 	const bool by_vm = flow->initiator == DFW_OUT;
@@ -183,9 +190,27 @@ static __always_inline bool queries_in_place(const struct packet *p, const struc
 	const __u32 end = vm->end - !!(flags & DFW_LEG_FIN);
 
 	if (flow->state == DFW_FLOW_TCP_SYN_SENT || flow->state == DFW_FLOW_TCP_CLOSED ||
-	    p->tcp_flags & TCP_URG || p->tcp_seq != resolver->ack)
+	    p->tcp_flags & TCP_URG)
 		return false;
-	return p->tcp_seq == end || p->tcp_seq + p->l4_bytes - p->tcp_header_bytes == end;
+	if (p->tcp_seq == end)
+		return end == resolver->ack ||
+		       (flow_helper(flow) == DFW_HELPER_DNS && !(p->flags & PACKET_SHARED));
+	return p->tcp_seq == resolver->ack && !queries_pipelined(flow) &&
+	       p->tcp_seq + p->l4_bytes - p->tcp_header_bytes == end;
+}
+
+/* Like queries_in_place, for a locked flow. Records whether the queries are pipelined. */
+DFW_STEP bool track_queries(const struct packet *p, struct dfw_flow *flow)
+{
+	if (!p || !flow || !queries_in_place(p, flow))
+		return false;
+	if (flow_helper(flow) != DFW_HELPER_DNS)
+		return true;
+	if (p->tcp_seq == flow->legs[DFW_REPLY].ack)
+		flow->leg_flags[DFW_ORIG] &= ~DFW_LEG_LINE;
+	else
+		flow->leg_flags[DFW_ORIG] |= DFW_LEG_LINE;
+	return true;
 }
 
 /* Checks a segment before the tracker does, if the data of its locked flow are read. Returns PASSED
@@ -197,7 +222,7 @@ DFW_STEP int track_stream(const struct packet *p, struct dfw_flow *flow)
 	if (!p || !flow)
 		return DFW_REASON_INTERNAL;
 	/* The guard has checked this without the lock. */
-	if (p->has_queries && !queries_in_place(p, flow))
+	if (p->has_queries && !track_queries(p, flow))
 		return DFW_REASON_FLOW_BUSY;
 	if (!dfw_flow_hello(flow) || !(flow->leg_flags[DFW_ORIG] & DFW_LEG_SYN_ACKED) ||
 	    p->direction == flow->initiator || !(p->tcp_flags & TCP_ACK))

@@ -38,6 +38,7 @@ enum family {
 	FLOWS_LIMIT,
 	UNREPORTED,
 	NAMES_EVICTED,
+	DNS_UNREAD,
 	PACKETS,
 	BYTES,
 	DROPS,
@@ -69,6 +70,8 @@ static const struct {
 	[NAMES_EVICTED] =
 		{"dfw_vport_names_evicted_total", "counter",
 		 "Host names and addresses from DNS that were forgotten for lack of space."},
+	[DNS_UNREAD] = {"dfw_vport_dns_unread_total", "counter",
+			"DNS messages and segments that passed without being read in full."},
 	[PACKETS] = {"dfw_vport_passed_packets_total", "counter", "Packets that passed."},
 	[BYTES] = {"dfw_vport_passed_bytes_total", "counter", "Bytes of IP packets that passed."},
 	[DROPS] = {"dfw_vport_dropped_packets_total", "counter",
@@ -146,6 +149,7 @@ static int sample_vport(const struct shown_vport *vport, void *data)
 	add_sample(samples, FLOWS_LIMIT, NULL, NULL, vport->view.config.profile.max_flows);
 	add_sample(samples, UNREPORTED, NULL, NULL, (int64_t)state->flows_unreported);
 	add_sample(samples, NAMES_EVICTED, NULL, NULL, (int64_t)state->names_evicted);
+	add_sample(samples, DNS_UNREAD, NULL, NULL, (int64_t)state->dns_unread);
 	for (unsigned int i = 0; i < DFW_DIRECTIONS; i++) {
 		const char *direction = direction_name(i);
 

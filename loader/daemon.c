@@ -85,6 +85,7 @@ static const struct listening *listeners_of(struct dfwd *d)
 		{&listener_drop_log, &drop_recorder},
 		{&listener_flow_log, &d->flow_log},
 		{&learning, &d->learn},
+		{&listener_name_lookups, &d->name_lookups},
 		{&moves, &d->vports},
 		{&listener_staged_policy, &d->realised},
 		{&listener_subscribers, &d->instance},
@@ -144,6 +145,7 @@ static void connect_parts(struct dfwd *d)
 	d->learn.object = &d->object;
 	d->learn.vports = &d->vports;
 	d->learn.realised = &d->realised;
+	d->name_lookups.realised = &d->realised;
 	d->editor.instance = &d->instance;
 	d->editor.object = &d->object;
 	d->editor.vports = &d->vports;
@@ -581,6 +583,8 @@ static void dfwd_turn(void *data)
 			handle_tick(d);
 		early_block_update(&d->early_block);
 		cluster_link_turn(d);
+		if (name_lookups_turn(&d->name_lookups))
+			events_consume(&d->events);
 		loop_wake(&d->loop, flow_log_hurry(&d->flow_log) ? d->loop.now_ms : d->tick_ms);
 	}
 	if (d->stop) {

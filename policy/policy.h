@@ -328,6 +328,10 @@ static inline bool vport_keeps(const struct policy_vport *vport, size_t i)
 bool policy_name_valid(const char *name);
 /* The address that stands for a host name, or for all names `below` it: see <dfw/name.h>. */
 struct dfw_addr policy_name_address(const char *name, bool below);
+/* Whether a name or pattern can be in the public DNS, unlike db.internal or a single label. */
+bool policy_name_is_public(const char *name);
+/* Whether a rule for the name needs `private-addresses` to allow this address. */
+bool policy_name_needs_private(const char *name, const struct dfw_addr *address);
 /* Whether `fqdn PATTERN` covers the name. An asterisk in the name counts as a letter. */
 bool policy_name_covers(const char *pattern, const char *name);
 
@@ -382,6 +386,11 @@ struct member_walk {
  * twice. Returns 0, -ENOMEM or the first error of `each`. */
 int group_walk_member(const struct policy *policy, const struct group *group, size_t n,
 		      const struct member_walk *walk);
+
+struct rule;
+/* Likewise for the rule's remote end, as a vport sees it in this direction. */
+int rule_walk_peers(const struct policy *policy, const struct rule *rule,
+		    enum dfw_direction direction, const struct member_walk *walk);
 
 /* The rule set of one direction, in the layout of <dfw/ruleset.h>. */
 struct compiled_ruleset {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Builds the Ethernet frames that `trace` runs through the datapath, with valid checksums. */
+/* Builds the Ethernet frames of `trace` and of dfwd's DNS queries, with valid checksums. */
 #include <string.h>
 
 #include <linux/if_ether.h>
@@ -135,11 +135,16 @@ static void write_match_fields(uint8_t *ip, bool v6, uint16_t word)
 	}
 }
 
-/* Writes a query for the name's IPv4 address into zeros (RFC 1035 4.1). Returns its length. */
-static size_t write_query(uint8_t *message, const char *name)
+/* Writes a query for the name's addresses into zeros (RFC 1035 4.1). Returns its length. */
+static size_t write_query(uint8_t *message, const struct frame_spec *spec)
 {
+	/* An OPT record that allows answers of 1,232 bytes (RFC 6891 6.1.2). */
+	static const uint8_t edns[11] = {0, 0, 41, 1232 >> 8, 1232 & 0xff};
+	const char *name = spec->query;
 	uint8_t *at = message + 12;
 
+	put16(message, spec->query_id);
+	message[11] = 1;	     /* one additional record */
 	message[2] = message[5] = 1; /* recursion desired; one question */
 	while (*name) {
 		const size_t label = strcspn(name, ".");
@@ -150,8 +155,10 @@ static size_t write_query(uint8_t *message, const char *name)
 		if (*name == '.')
 			name++;
 	}
-	at[2] = at[4] = 1; /* A, IN */
-	return (size_t)(at + 5 - message);
+	put16(at + 1, spec->query_ip6 ? 28 : 1); /* AAAA or A */
+	put16(at + 3, 1);			 /* IN */
+	at = mempcpy(at + 5, edns, sizeof(edns));
+	return (size_t)(at - message);
 }
 
 size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MAX])
@@ -166,7 +173,7 @@ size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MAX])
 	put16(frame + 12, v6 ? ETH_P_IPV6 : ETH_P_IP);
 	bytes = write_transport(l4, spec);
 	if (spec->query)
-		bytes += write_query(l4 + bytes, spec->query);
+		bytes += write_query(l4 + bytes, spec);
 	if (spec->bytes > (size_t)(l4 - ip) + bytes)
 		bytes = spec->bytes - (size_t)(l4 - ip);
 	if ((size_t)(l4 - frame) + bytes > FRAME_MAX)

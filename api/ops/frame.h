@@ -24,6 +24,8 @@ struct frame_spec {
 	uint8_t tcp_step;  /* packets of the connection before this one; its numbers follow them */
 	size_t bytes;	   /* length of the IP packet; raised to fit the headers */
 	const char *query; /* UDP: a valid host name, for a DNS query as the payload; or NULL */
+	uint16_t query_id;
+	bool query_ip6; /* it asks for AAAA records, and not for A */
 };
 
 /* Writes the frame with correct checksums and dummy MACs. Returns its length, or 0 if it would

@@ -60,6 +60,7 @@ static const struct dfw_rule_info *replay_by(const struct replayed_policy *by, s
 {
 	const struct compiled_ruleset *ruleset =
 		&by->compiled->rulesets[by->compiled->vports[one->vport].ruleset[one->direction]];
+	const bool needs_private = policy_name_needs_private(one->name, &one->packet.remote);
 
 	one->policy = by->policy;
 	one->nr_names = 0;
@@ -75,7 +76,7 @@ static const struct dfw_rule_info *replay_by(const struct replayed_policy *by, s
 		}
 	}
 	return &ruleset->rules[lookup_with_names(by->compiled, ruleset, &one->packet, one->names,
-						 one->nr_names, held_then, one)];
+						 one->nr_names, needs_private, held_then, one)];
 }
 
 /* Replaces an address that the vport no longer has by its first one of that family. */

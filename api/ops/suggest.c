@@ -63,6 +63,7 @@ struct suggested_rule {
 	struct name_set to;
 	const char *service;
 	bool answered;
+	bool private_addresses;
 	const char *sole_reporter; /* see unconfirmed_reporter() */
 	struct evidence evidence;
 };
@@ -460,12 +461,23 @@ static const char *direction_of(const struct traffic_path *path)
 	return "";
 }
 
+/* Has the path a public name at a private address? */
+static bool needs_private_addresses(const struct traffic_path *path)
+{
+	const struct traffic_end *peer = path->to.inside ? &path->from : &path->to;
+	struct dfw_addr address;
+
+	return peer->kind == END_KIND_NAME && path->address &&
+	       addr_parse(path->address, &address) == 0 &&
+	       policy_name_needs_private(peer->name, &address);
+}
+
 /* Rules with the same key can be joined. `ends` stands for the side that they must share. */
 static const char *rule_key(struct arena *arena, const struct suggested_rule *rule,
 			    const char *ends)
 {
-	return arena_printf(arena, "%d,%s,%s,%s,%s", rule->answered, rule->sole_reporter,
-			    rule->direction, rule->service, ends);
+	return arena_printf(arena, "%d,%d,%s,%s,%s,%s", rule->answered, rule->private_addresses,
+			    rule->sole_reporter, rule->direction, rule->service, ends);
 }
 
 /* Makes a rule for each service of a destination, with all its sources. If the destination is
@@ -478,6 +490,7 @@ static void suggest_for_row(struct draft *made, const struct flow_log_row *row, 
 		.direction = direction_of(&row->path),
 		.service = suggested_service(made, row, many_high),
 		.answered = row->answered,
+		.private_addresses = needs_private_addresses(&row->path),
 		.sole_reporter = unconfirmed_reporter(made, row),
 		.evidence.first = UINT32_MAX,
 	};
@@ -681,6 +694,8 @@ static void write_suggested_rule(FILE *out, struct draft *made, const struct sug
 		fputs(service, out);
 	else
 		write_suggested_name(out, service);
+	if (rule->private_addresses)
+		fputs(" private-addresses", out);
 	if (made->plan->joins_tier)
 		fputs(made->selection, out);
 	fputc('\n', out);

@@ -2,9 +2,11 @@
 /* Explains the datapath's decision about a traced frame in words, step by step. */
 #include <dfw/reason.h>
 
+#include "addr.h"
 #include "advice.h"
 #include "api/model/reasons.h"
 #include "duration.h"
+#include "policy/policy.h"
 #include "trace.h"
 
 /* The steps of the datapath. Steps after the deciding one have not run. */
@@ -56,6 +58,7 @@ static enum datapath_step step_of_reason(uint32_t reason)
 	case DFW_REASON_TCP_RST:
 	case DFW_REASON_TCP_STATE:
 	case DFW_REASON_HELLO_SEGMENT:
+	case DFW_REASON_DNS_SEGMENT:
 	case DFW_REASON_SCTP_CHUNK:
 	case DFW_REASON_SCTP_NO_FLOW:
 	case DFW_REASON_SCTP_TAG:
@@ -211,6 +214,28 @@ static void add_check(struct explanation *out, enum datapath_step step, const ch
 		add_step(out, name, reason_texts[out->frame->reason].help);
 }
 
+/* Tells why a rule for one of the peer's names may not have matched. */
+static void add_private_step(struct explanation *out)
+{
+	const struct traced_frame *frame = out->frame;
+	const struct traced_end *peer =
+		frame->direction == DFW_OUT ? frame->destination : frame->source;
+	struct dfw_addr address;
+
+	if (frame->reason == DFW_REASON_PASSED || !peer || addr_parse(peer->address, &address) < 0)
+		return;
+	list_for_each (name, &peer->names) {
+		if (!policy_name_needs_private(*name, &address))
+			continue;
+		add_step(out, "address",
+			 arena_printf(out->arena,
+				      "it is private, so a rule for the public name %s allows it "
+				      "only with private-addresses",
+				      *name));
+		return;
+	}
+}
+
 static void add_policy_steps(struct explanation *out, const struct trace_hop *hop)
 {
 	const struct traced_frame *frame = out->frame;
@@ -224,6 +249,7 @@ static void add_policy_steps(struct explanation *out, const struct trace_hop *ho
 			 arena_printf(arena, "from %s to %s", describe_end(arena, frame->source),
 				      describe_end(arena, frame->destination)));
 	add_step(out, "rule", describe_rule(arena, frame));
+	add_private_step(out);
 	if (frame->server_name && frame->reason == DFW_REASON_PASSED)
 		add_step(out, "server name",
 			 "the connection lasts only if its hello shows a "

@@ -98,7 +98,9 @@ RECORD_DECLARE(vport_grant, VPORT_GRANT_FIELDS);
 	  "number of unanswered flows and unfinished handshakes that newer ones evicted while an " \
 	  "exporter listened; they have no record")                                                \
 	F(optional_i64, names_evicted, TENANT,                                                     \
-	  "number of host names and addresses from DNS that were forgotten for lack of space")
+	  "number of host names and addresses from DNS that were forgotten for lack of space")     \
+	F(optional_i64, dns_unread, TENANT,                                                        \
+	  "number of DNS messages and segments that passed without being read in full")
 RECORD_DECLARE(vport_local_status, VPORT_LOCAL_STATUS_FIELDS);
 
 /* What the cluster's registry of vports adds. */

@@ -154,7 +154,7 @@ const struct operation operation_vport_list = {
 	.signature = signature_of_vport_list,
 	.proxied = true,
 	.returns = "An array of objects, sorted by name. A cluster's list lacks the fields from "
-		   "found to names_evicted, which only a vport's own host knows:",
+		   "found to dns_unread, which only a vport's own host knows:",
 	.run = stub_vport_list,
 };
 

@@ -242,6 +242,7 @@ static void describe_kernel(const struct view_vport *view, struct arena *arena,
 	status->local.tombstones_lost = SOME_I64(view->state.tombstones_lost);
 	status->local.flows_unreported = SOME_I64(view->state.flows_unreported);
 	status->local.names_evicted = SOME_I64(view->state.names_evicted);
+	status->local.dns_unread = SOME_I64(view->state.dns_unread);
 
 	status->settings.macs = (struct string_list){};
 	for (uint32_t i = 0; i < config->nr_macs && i < DFW_VPORT_MACS; i++) {

@@ -51,6 +51,25 @@ static void join_name(const struct dfw_flow_entry **sorted, size_t nr, struct df
 		resolved->name[i - 1] = (char)(text[i] > ' ' && text[i] < 0x7f ? text[i] : '?');
 }
 
+/* Finds the route to the name's resolver, or else the route that unwanted names share. */
+static void find_route(const struct dfw_flow_entry **sorted, size_t nr, struct dfw_flow_key key,
+		       struct resolved *resolved)
+{
+	const struct dfw_flow_entry **found;
+	const void *wanted = &key;
+
+	key.remote = resolved->known[0];
+	key.remote_port = DFW_NAME_ROUTE;
+	found = bsearch(&wanted, sorted, nr, sizeof(*sorted), compare_name_entries);
+	if (!found) {
+		key.remote = (struct dfw_addr){};
+		found = bsearch(&wanted, sorted, nr, sizeof(*sorted), compare_name_entries);
+	}
+	resolved->has_route = found != NULL;
+	if (found)
+		resolved->route = *dfw_resolver_route(&(*found)->flow);
+}
+
 static bool is_address(const struct dfw_flow_key *key)
 {
 	return dfw_key_is_resolved(key) && !dfw_address_is_name(&key->remote);
@@ -92,6 +111,7 @@ int resolved_collect(const struct dfw_flow_entry *entries, size_t nr, uint64_t t
 		for (int leg = 0; leg < DFW_LEGS; leg++)
 			one->known[1 + leg] = *dfw_leg_address(&flow->legs[leg]);
 		join_name(sorted, nr_live, sorted[i]->key, one);
+		find_route(sorted, nr_live, sorted[i]->key, one);
 	}
 	/* A name that has become wanted has two entries. */
 	qsort(list->items, nr_addresses, sizeof(*list->items), compare_resolved);

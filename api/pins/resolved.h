@@ -15,6 +15,8 @@ struct resolved {
 	char name[DFW_NAME_MAX]; /* the name that was asked for; "": its text is not kept */
 	struct dfw_addr known[1 + DFW_LEGS]; /* the hashes of that name and of the policy's, or 0 */
 	int64_t left_ms;		     /* until it expires */
+	bool has_route;
+	struct dfw_resolver_route route;
 };
 
 struct resolved_list {

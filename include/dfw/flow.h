@@ -72,8 +72,8 @@ DFW_INLINE _Bool dfw_key_is_auxiliary(const struct dfw_flow_key *key)
 	return key->vlan & DFW_KEY_EXPECTED;
 }
 
-/* A note holds data in place of a flow's legs: a resolved name, a part of a TLS or HTTP hello, or
- * the addresses of an SCTP association. Expectations are always for TCP or UDP. */
+/* A note holds data in place of a flow's legs: a resolved name, a part of a hello or of a DNS
+ * stream, or the addresses of an SCTP association. Expectations are always for TCP or UDP. */
 DFW_INLINE _Bool dfw_key_is_note(const struct dfw_flow_key *key)
 {
 	return dfw_key_is_auxiliary(key) && key->protocol != 6 && key->protocol != 17;

@@ -68,7 +68,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 18
+#define DFW_LAYOUT_VERSION 19
 #endif
 /* The oldest layout whose flows this build takes over. dfwd refuses pins with another number. */
 #define DFW_FLOWS_SINCE 18

@@ -103,6 +103,7 @@ DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name
  *	a text        the name     0           DFW_NAME_TEXT + the part's number
  *	an address    the address  0           its way
  *	a referral    the target   0           its way
+ *	a route       the name     0           DFW_NAME_ROUTE
  *
  * A referral says that a name leads to a target, as by CNAME or SRV. It is stored like an address
  * of that name, with the target's pseudo-address.
@@ -114,8 +115,64 @@ DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name
 #define DFW_NAME_WAYS	  16 /* a power of two */
 #define DFW_NAME_ALL_WAYS (2 * DFW_NAME_WAYS)
 #define DFW_NAME_TEXT	  0x100
+#define DFW_NAME_ROUTE	  0x200
 #define DFW_NAME_PART	  48 /* bytes: the legs, apart from their first words */
 #define DFW_NAME_PARTS	  6
+
+/* How the VM reaches the resolver that last answered for a name. The names that no policy wants
+ * share one route, whose key has a zero address. The struct takes the place of the entry's legs. */
+struct dfw_resolver_route {
+	__u64 zero; /* replication carries the time to live here */
+	struct dfw_addr local;
+	struct dfw_addr resolver;
+	__u64 local_mac; /* the first six bytes in memory */
+	__u64 next_hop_mac;
+	__u64 vlan; /* 0: untagged */
+} __attribute__((may_alias));
+DFW_ASSERT_SIZE(struct dfw_resolver_route, DFW_LEGS * sizeof(struct dfw_leg));
+
+DFW_NAME_INLINE struct dfw_resolver_route *dfw_resolver_route(const struct dfw_flow *flow)
+{
+	return (struct dfw_resolver_route *)flow->legs;
+}
+
+/* Computes the mark that the tables have beside a name that is not public, such as db.internal. */
+DFW_NAME_INLINE void dfw_name_internal_mark(const struct dfw_addr *name, struct dfw_addr *mark)
+{
+	*mark = *name;
+	mark->bytes[2] ^= 0xff;
+}
+
+DFW_NAME_INLINE int dfw_ip4_is_private(const __u8 bytes[4])
+{
+	switch (bytes[0]) {
+	case 0:
+	case 10:
+	case 127:
+		return 1;
+	case 100:
+		return (bytes[1] & 0xc0) == 64;
+	case 169:
+		return bytes[1] == 254;
+	case 172:
+		return (bytes[1] & 0xf0) == 16;
+	case 192:
+		return bytes[1] == 168;
+	}
+	return 0;
+}
+
+/* Whether the address is private (RFC 1918, RFC 4193), shared (RFC 6598), site-local, link-local or
+ * the host's own. An IPv4 address also counts behind the prefixes of NAT64 (RFC 6052, RFC 8215). */
+DFW_NAME_INLINE int dfw_address_is_private(const struct dfw_addr *address)
+{
+	const __u8 *bytes = address->bytes;
+
+	/* ::/8 has these prefixes, the IPv4-mapped addresses, and ::1. */
+	if (bytes[0] == 0)
+		return dfw_ip4_is_private(bytes + 12);
+	return (bytes[0] & 0xfe) == 0xfc || (bytes[0] == 0xfe && bytes[1] >= 0x80);
+}
 
 /* Whether this is the pseudo-address of a name. */
 DFW_NAME_INLINE int dfw_address_is_name(const struct dfw_addr *address)

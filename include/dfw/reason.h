@@ -28,7 +28,8 @@
 	  "no action is needed: the policy refuses the packet; only the answer to the sender was " \
 	  "left out")                                                                              \
 	X(REJECT_SILENT, reject_silent, "reject-silent",                                           \
-	  "refused, without an answer: RFCs forbid one",                                           \
+	  "refused, without an answer: RFCs forbid one, or a new vport's names are being looked "  \
+	  "up",                                                                                    \
 	  "no action is needed: the policy refuses the packet; only the answer to the sender was " \
 	  "left out")                                                                              \
 	X(TRUNCATED, truncated, "truncated", "the frame ends within a header",                     \
@@ -186,7 +187,11 @@
 	X(OFFLOAD, offload, "offload",                                                             \
 	  "checksum or segmentation offload that does not match the packet's headers",             \
 	  "look at the sender: its driver is broken, or it tries to have the packet changed "      \
-	  "behind the firewall; `ethtool -K DEVICE tx off` in the guest avoids a driver's fault")
+	  "behind the firewall; `ethtool -K DEVICE tx off` in the guest avoids a driver's fault")  \
+	X(DNS_SEGMENT, dns_segment, "dns-segment",                                                 \
+	  "a segment of DNS over TCP that cannot be read: it is out of order, or dfw has missed "  \
+	  "a part of its connection",                                                              \
+	  "no action is needed if this is rare: the sender repeats it, or connects again")
 
 enum dfw_reason {
 #define DFW_REASON_ENUM(symbol, field, name, help, advice) DFW_REASON_##symbol,

@@ -193,8 +193,10 @@ struct dfw_rule_info {
 	char name[DFW_RULE_NAME_LEN]; /* "tier/name", "default in"; NUL-terminated, cut if longer */
 	__u32 limit_seconds;	      /* at least 1 if there is a limit */
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS];
+	__u8 public_only; /* its public names do not stand for private addresses */
+	__u8 reserved[7];
 };
-DFW_ASSERT_SIZE(struct dfw_rule_info, 112);
+DFW_ASSERT_SIZE(struct dfw_rule_info, 120);
 
 DFW_INLINE _Bool dfw_rule_has_server_name(const struct dfw_rule_info *info)
 {

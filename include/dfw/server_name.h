@@ -49,7 +49,9 @@ DFW_INLINE __u16 dfw_hello_tag(__u16 hello)
 #define DFW_NOTE_PARTS	    8
 #define DFW_NOTE_TRANSCRIPT 253 /* in place of the protocol; for experiments (RFC 3692) */
 #define DFW_NOTE_NAME	    254
-#define DFW_NOTE_PART_SHIFT 12 /* in the key's `vlan` */
+#define DFW_NOTE_DNS	    252 /* see bpf/dns_stream.h */
+#define DFW_NOTE_DNS_MASK   251 /* see bpf/dns_mask.h */
+#define DFW_NOTE_PART_SHIFT 12	/* in the key's `vlan` */
 
 /* Turns a flow's key into that of a part of the name `tag`, or of the transcript for the tag 0. */
 DFW_INLINE void dfw_note_key(struct dfw_flow_key *key, __u32 tag, __u32 part)

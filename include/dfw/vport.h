@@ -221,7 +221,9 @@ struct dfw_vport_state {
 	__u64 bucket_signed_ns; /* token bucket of signed SYNs during a flood */
 	__u64 reserved[1];
 	__u64 names_evicted; /* entries about resolved names that were lost for lack of space */
+	__u64 dns_unread;    /* DNS messages and segments that passed without being read in full */
+	__u64 awaits_names_until_ns; /* until then, dfwd looks up a running VM's names */
 };
-DFW_ASSERT_SIZE(struct dfw_vport_state, 128);
+DFW_ASSERT_SIZE(struct dfw_vport_state, 144);
 
 #endif

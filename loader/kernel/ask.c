@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Sends ARP and neighbour discovery probes to find the owner of an address. */
+/* Sends ARP and neighbour discovery probes, and other packets on a VM's behalf. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <linux/if_packet.h>
@@ -13,6 +13,7 @@
 #include "ask.h"
 #include "util.h"
 
+#define ETHERTYPE_IP4	   0x0800
 #define ETHERTYPE_ARP	   0x0806
 #define ETHERTYPE_VLAN	   0x8100
 #define ETHERTYPE_IP6	   0x86dd
@@ -24,7 +25,7 @@
 #define OPTION_TARGET_LINK 2
 
 struct probe_frame {
-	uint8_t bytes[128];
+	uint8_t bytes[384]; /* the longest is a DNS query */
 	size_t nr;
 };
 
@@ -196,20 +197,31 @@ int ask_station(const struct address_probe *probe, const uint8_t station[6])
 	return send_marked(probe, &frame, mark_from_vm(probe));
 }
 
+/* Finds the MAC from which dfwd speaks to the VM. */
+static int find_host_mac(const struct address_probe *probe, uint8_t mac[6])
+{
+	struct link_event link;
+	int r = links_get(probe->ifindex, &link);
+
+	if (r < 0)
+		return r;
+	memcpy(mac, link.mac, 6);
+	/* A macvtap has the VM's own MAC, so ask from the MAC that its tap would have. */
+	if (probe->reversed)
+		mac[0] = mac[0] == 0xfe ? 0xfa : 0xfe;
+	return 0;
+}
+
 int ask_vm(const struct address_probe *probe)
 {
 	const struct dfw_addr group = solicited_group(&probe->address);
 	struct probe_frame frame = {};
 	struct dfw_addr from;
-	struct link_event link;
-	uint8_t *mac = link.mac;
-	int r = links_get(probe->ifindex, &link);
+	uint8_t mac[6];
+	int r = find_host_mac(probe, mac);
 
 	if (r < 0)
 		return r;
-	/* A macvtap has the VM's own MAC, so ask from the MAC that its tap would have. */
-	if (probe->reversed)
-		mac[0] = mac[0] == 0xfe ? 0xfa : 0xfe;
 	if (addr_is_v4(&probe->address))
 		return ask_arp(probe, mac, mark_to_vm(probe));
 	from = addr_of_mac(mac);
@@ -230,4 +242,33 @@ int ask_announce(const struct address_probe *probe)
 		put_nd(&frame, probe, probe->mac, ICMP6_ADVERT, &probe->address, &all_nodes,
 		       probe->mac);
 	return send_marked(probe, &frame, mark_from_vm(probe));
+}
+
+static int send_packet(const struct address_probe *probe, const uint8_t to[6],
+		       const uint8_t from[6], const uint8_t *packet, size_t bytes, uint32_t mark)
+{
+	const uint16_t ethertype = packet[0] >> 4 == 4 ? ETHERTYPE_IP4 : ETHERTYPE_IP6;
+	struct probe_frame frame = {};
+
+	put_ethernet(&frame, to, from, probe->vlan, ethertype);
+	if (bytes > sizeof(frame.bytes) - frame.nr)
+		return -EMSGSIZE;
+	frame_append(&frame, packet, bytes);
+	return send_marked(probe, &frame, mark);
+}
+
+int ask_send_from_vm(const struct address_probe *probe, const uint8_t next_hop[6],
+		     const uint8_t *packet, size_t bytes)
+{
+	return send_packet(probe, next_hop, probe->mac, packet, bytes, mark_from_vm(probe));
+}
+
+int ask_send_to_vm(const struct address_probe *probe, const uint8_t *packet, size_t bytes)
+{
+	uint8_t mac[6];
+	int r = find_host_mac(probe, mac);
+
+	if (r < 0)
+		return r;
+	return send_packet(probe, probe->mac, mac, packet, bytes, mark_to_vm(probe));
 }

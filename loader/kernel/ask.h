@@ -3,6 +3,7 @@
 #define DFW_LOADER_ASK_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include <dfw/types.h>
@@ -37,5 +38,10 @@ int ask_station(const struct address_probe *probe, const uint8_t station[6]);
 int ask_vm(const struct address_probe *probe);
 /* Announces the address on the VM's behalf. */
 int ask_announce(const struct address_probe *probe);
+/* Sends an IP packet on the VM's behalf. The vport's rules judge it like the VM's own. */
+int ask_send_from_vm(const struct address_probe *probe, const uint8_t next_hop[6],
+		     const uint8_t *packet, size_t bytes);
+/* Sends an IP packet to the VM, regardless of the rules. */
+int ask_send_to_vm(const struct address_probe *probe, const uint8_t *packet, size_t bytes);
 
 #endif

@@ -86,7 +86,9 @@ static bool is_in_use(const char *device)
 	return r < 0 ? r != -ENODEV : link.received > 0;
 }
 
-int attach_adopts(const struct vport *vport)
+#define AWAIT_NAMES_NS (2 * SECOND_NS) /* for dfwd to look up the names in the VM's rules */
+
+int attach_adopts(struct vport *vport)
 {
 	const struct vport_spec *spec = vport->spec;
 	uint32_t seconds = spec->adopt_seconds;
@@ -100,6 +102,8 @@ int attach_adopts(const struct vport *vport)
 		   "if the policy allows them",
 		   spec->name, spec->dev, seconds);
 	state.adopts_until_ns = monotonic_ns() + seconds * 1000000000ULL;
+	state.awaits_names_until_ns = monotonic_ns() + AWAIT_NAMES_NS;
+	vport->lookups = (struct vport_lookups){.adopts_until_ns = state.adopts_until_ns};
 	return map_put(vport->state, ONLY_KEY, &state);
 }
 

@@ -57,7 +57,7 @@ bool attach_is_late(uint32_t ifindex);
 
 /* Lets a new vport adopt a running VM's connections if the policy allows them, for the time in its
  * spec. Call it before the device is enforced. */
-int attach_adopts(const struct vport *vport);
+int attach_adopts(struct vport *vport);
 
 /* Replaces the previous programs with ours on every device. Any error restores the previous
  * ones. */

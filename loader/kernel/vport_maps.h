@@ -27,6 +27,20 @@ struct kept_address {
 	bool overruled;	   /* another host's vport was given it */
 };
 
+#define LOOKUP_RESOLVERS 4
+#define LOOKUP_ROUTES	 8
+
+/* The state of dfwd's DNS queries on a VM's behalf, see loader/change/name_lookups.h. */
+struct vport_lookups {
+	uint64_t refreshed_ns;	  /* when its resolved names were last checked */
+	uint64_t adopts_until_ns; /* the VM is older than its vport; 0: not, or it needs no names */
+	bool probed;		  /* `resolvers` is filled, and the VM was asked for its routes */
+	bool answered;		  /* it has shown one of them */
+	uint8_t nr_resolvers, nr_routes;
+	struct dfw_addr resolvers[LOOKUP_RESOLVERS];
+	uint64_t routes[LOOKUP_ROUTES]; /* hashes of the routes that were tried */
+};
+
 /* A vport in the kernel: a slot, and a folder of pinned maps. */
 struct vport {
 	struct vport_spec *spec;
@@ -61,6 +75,7 @@ struct vport {
 	uint32_t refused_untold; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
 	bool discoveries, discovered; /* in progress, done; see loader/change/discover.c */
+	struct vport_lookups lookups;
 };
 
 #define _cleanup_vport_ _cleanup_(vport_cleanup)

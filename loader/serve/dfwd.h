@@ -11,6 +11,7 @@
 #include "loader/change/enforce.h"
 #include "loader/change/early_block.h"
 #include "loader/change/learn.h"
+#include "loader/change/name_lookups.h"
 #include "loader/change/own_host.h"
 #include "loader/change/policies.h"
 #include "loader/change/repair.h"
@@ -41,6 +42,7 @@ struct dfwd {
 	struct time_budget budget;
 	struct policies policies;
 	struct learn learn;
+	struct name_lookups name_lookups;
 	struct vport_editor editor;
 	struct early_block early_block;
 	struct devices devices;

@@ -811,7 +811,7 @@ static void lint_server_name(struct linter *linter, const struct rule *rule, con
 	static const struct word ports[] = {
 		{"FTP", 21},	 {"SSH", 22},	 {"SMTP", 25},	       {"POP3", 110},
 		{"IMAP", 143},	 {"LDAP", 389},	 {"SMTP", 587},	       {"SQL Server", 1433},
-		{"MySQL", 3306}, {"XMPP", 5222}, {"PostgreSQL", 5432},
+		{"MySQL", 3306}, {"XMPP", 5222}, {"PostgreSQL", 5432}, {"an HTTP proxy", 3128},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(ports); i++)

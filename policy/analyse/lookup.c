@@ -187,7 +187,8 @@ uint32_t compiled_lookup(const struct compiled *compiled, const struct compiled_
 /* The steps of names_walk() in bpf/names.h. */
 uint32_t lookup_with_names(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
 			   const struct policy_packet *packet, const struct dfw_addr *names,
-			   size_t nr_names, bool (*holds)(uint32_t id, void *data), void *data)
+			   size_t nr_names, bool needs_private,
+			   bool (*holds)(uint32_t id, void *data), void *data)
 {
 	const uint32_t local = address_class(compiled, packet->space, &packet->local);
 	const uint32_t remote = address_class(compiled, packet->space, &packet->remote);
@@ -198,6 +199,7 @@ uint32_t lookup_with_names(const struct compiled *compiled, const struct compile
 			match_classes(compiled, ruleset, packet, remote, local, first);
 		uint32_t by_name = end, slot;
 		const struct dfw_rule_info *rule;
+		bool accepts_name;
 
 		for (size_t i = 0; i < nr_names; i++) {
 			slot = match_classes(compiled, ruleset, packet,
@@ -208,8 +210,10 @@ uint32_t lookup_with_names(const struct compiled *compiled, const struct compile
 		}
 		slot = by_name < by_address ? by_name : by_address;
 		rule = &ruleset->rules[slot];
-		if (slot == end || (slot != by_address && !(rule->flags & DFW_RULE_NAMES)) ||
-		    (slot != by_name && dfw_rule_has_server_name(rule)) || !holds(rule->id, data))
+		accepts_name = slot == by_name && rule->flags & DFW_RULE_NAMES &&
+			       !(needs_private && rule->public_only);
+		if (slot == end || (slot != by_address && !accepts_name) ||
+		    (!accepts_name && dfw_rule_has_server_name(rule)) || !holds(rule->id, data))
 			first = slot + 1;
 		else if (passes_on(rule, packet))
 			first = rule->next_tier;

@@ -14,9 +14,10 @@ uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_r
 
 /* Like compiled_lookup(), for a remote end that also has host names of the policy: see
  * policy_name_address(). They count as its server name, too. Rules for which `holds` returns false
- * are skipped. */
+ * are skipped. `needs_private`: see policy_name_needs_private(). */
 uint32_t lookup_with_names(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
 			   const struct policy_packet *packet, const struct dfw_addr *names,
-			   size_t nr_names, bool (*holds)(uint32_t id, void *data), void *data);
+			   size_t nr_names, bool needs_private,
+			   bool (*holds)(uint32_t id, void *data), void *data);
 
 #endif

@@ -21,9 +21,9 @@ struct time_zone {
 	struct tm local;
 };
 
-/* A schedule, the time before an end, or the server name. */
+/* A schedule, the time before an end, or a property of the connection. */
 struct time_condition {
-	const struct rule_times *times; /* NULL: the server name */
+	const struct rule_times *times; /* NULL: a property of the connection */
 	struct time_zone *zone;		/* NULL: it is the end of `times` */
 	bool holds;			/* at the moment that the walk has reached */
 	uint64_t rows[TIMELINE_MAX_WORDS];
@@ -64,13 +64,21 @@ static void add_condition(struct timeline *timeline, const struct rule_times *ti
 	table_add_name(arena, &timeline->schedules, times->schedule_text, new);
 }
 
+static struct time_condition *add_property(struct timeline *timeline)
+{
+	struct time_condition *new = arena_alloc(&timeline->arena, sizeof(*new));
+
+	*list_push(&timeline->arena, &timeline->conditions) = new;
+	return new;
+}
+
 static void add_conditions(struct timeline *timeline, const struct policy *policy)
 {
-	for (size_t i = 0; policy && !timeline->named && i < policy->nr_rules; i++) {
-		if (!policy->rules[i]->server_name)
-			continue;
-		timeline->named = arena_alloc(&timeline->arena, sizeof(*timeline->named));
-		*list_push(&timeline->arena, &timeline->conditions) = timeline->named;
+	for (size_t i = 0; policy && i < policy->nr_rules; i++) {
+		if (policy->rules[i]->server_name && !timeline->named)
+			timeline->named = add_property(timeline);
+		if (policy->rules[i]->private_addresses && !timeline->public_address)
+			timeline->public_address = add_property(timeline);
 	}
 	for (size_t i = 0; policy && policy->zones && i < policy->nr_rules; i++) {
 		const struct rule_times *times = policy->rules_by_id[i]->times;
@@ -164,6 +172,21 @@ static void visit_moment(struct timeline *timeline, const struct policy_zones *z
 	timeline->nr_rows++;
 }
 
+/* Steps to the next combination of the connection's properties. Returns false after the last. */
+static bool next_properties(struct timeline *timeline)
+{
+	struct time_condition *properties[] = {timeline->named, timeline->public_address};
+
+	for (size_t i = 0; i < ARRAY_SIZE(properties); i++) {
+		if (!properties[i])
+			continue;
+		properties[i]->holds = !properties[i]->holds;
+		if (properties[i]->holds)
+			return true;
+	}
+	return false;
+}
+
 /* Schedules repeat each week until clocks change, and clocks change alike each year. So the walk
  * covers a week after each change of clocks, and a year after each end. */
 void timeline_init(struct timeline *timeline, const struct policy *first,
@@ -181,11 +204,9 @@ void timeline_init(struct timeline *timeline, const struct policy *first,
 		timeline->cut = timeline->nr_rows == TIMELINE_MAX_ROWS || looks > MAX_LOOKS;
 		if (timeline->cut)
 			break;
-		visit_moment(timeline, dated->zones, moment, &known, &next);
-		if (timeline->named) {
-			timeline->named->holds = !timeline->named->holds;
+		do
 			visit_moment(timeline, dated->zones, moment, &known, &next);
-		}
+		while (next_properties(timeline));
 		if (next.clock - year > YEAR + WEEK)
 			next.clock = INT64_MAX;
 		if (next.schedule - week > WEEK)
@@ -206,16 +227,19 @@ static void fill_all_rows(const struct timeline *timeline, uint64_t *rows)
 	rows[timeline->nr_rows / 64] = (1ULL << timeline->nr_rows % 64) - 1;
 }
 
-void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id, bool hello,
-		   uint64_t *rows)
+void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id,
+		   bool of_connection, uint64_t *rows)
 {
 	const struct rule *rule = timeline->conditions.nr
 					  ? policy_rule_by_id(timeline->policies[side], rule_id)
 					  : NULL;
 
 	fill_all_rows(timeline, rows);
-	if (rule && rule->server_name && hello)
+	if (rule && rule->server_name && of_connection)
 		memcpy(rows, timeline->named->rows, timeline_words(timeline) * sizeof(*rows));
+	if (rule && rule->public_only && timeline->public_address && of_connection)
+		for (size_t word = 0; word < timeline_words(timeline); word++)
+			rows[word] &= timeline->public_address->rows[word];
 	for (int schedule = 0; rule && rule->times && schedule < 2; schedule++) {
 		const struct time_condition *condition =
 			find_condition(timeline, rule->times, schedule);
@@ -233,6 +257,8 @@ static const char *condition_text(const struct timeline *timeline,
 	const struct policy *last = timeline->policies[1] ?: timeline->policies[0];
 	char end[UTC_TEXT_LEN];
 
+	if (condition == timeline->public_address)
+		return holds ? "at a public address" : "at a private address";
 	if (!times)
 		return holds ? "with that server name" : "with another server name or none";
 	if (condition->zone)

@@ -6,7 +6,8 @@
  * Divides all time from now on into rows. Two moments are in the same row if the same schedules
  * hold and the same ends have passed, in one or two policies. Only rows that really occur exist.
  * With a rule that has `server-name`, each row exists twice: for connections that show the name
- * which their address has, and for all others.
+ * which their address has, and for all others. Likewise with `private-addresses`: for names that
+ * resolve to public addresses, and to private ones.
  */
 
 #include "arena.h"
@@ -21,6 +22,7 @@ struct timeline {
 	struct arena arena;
 	LIST_OF(struct time_condition *) conditions; /* the distinct schedules and ends */
 	struct time_condition *named;		     /* one of them, or NULL */
+	struct time_condition *public_address;	     /* likewise */
 	struct hash_table schedules, ends, zones;
 	uint32_t nr_rows; /* at least 1 */
 	bool cut;	  /* there are too many rows, and the later ones are missing */
@@ -38,9 +40,9 @@ static inline size_t timeline_words(const struct timeline *timeline)
 }
 
 /* Fills the bitmap `rows` with the rows in which a rule of policies[side] holds. A default or id 0
- * has all rows. Without `hello`, the rule's `server-name` is no condition. */
-void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id, bool hello,
-		   uint64_t *rows);
+ * has all rows. The server name and the kind of address are conditions only `of_connection`. */
+void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id,
+		   bool of_connection, uint64_t *rows);
 
 /* Describes a bitmap of rows, as in "on sat 02:00-04:00, until 2026-12-24 18:00:00 UTC"; "" means
  * all rows. Subtracts its steps from *work. Returns a text in `arena`. */

@@ -654,6 +654,11 @@ static void add_prefixes(struct compiler *compiler, const struct operand *operan
 		for (size_t n = fqdn_marks(operands[i].fqdn, marks); n--;)
 			address_space_add(&compiler->addresses, DFW_SPACE_ALL, &marks[n],
 					  DFW_ADDR_BITS, set);
+		if (operands[i].fqdn && !policy_name_is_public(operands[i].fqdn)) {
+			dfw_name_internal_mark(&operands[i].address, &marks[0]);
+			address_space_add(&compiler->addresses, DFW_SPACE_ALL, &marks[0],
+					  DFW_ADDR_BITS, set);
+		}
 	}
 }
 

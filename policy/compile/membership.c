@@ -221,3 +221,17 @@ int group_walk_member(const struct policy *policy, const struct group *group, si
 		return -ENOMEM;
 	return walk_member(member, walk, false, seen);
 }
+
+int rule_walk_peers(const struct policy *policy, const struct rule *rule,
+		    enum dfw_direction direction, const struct member_walk *walk)
+{
+	const struct operand_list *peers = direction == DFW_IN ? &rule->from : &rule->to;
+	_cleanup_free_ bool *seen = calloc(2 * policy->groups.nr + 1, sizeof(*seen));
+	int r = 0;
+
+	if (!seen)
+		return -ENOMEM;
+	for (size_t i = 0; r == 0 && i < peers->nr; i++)
+		r = walk_member(&peers->items[i], walk, peers->items[i].negated, seen);
+	return r;
+}

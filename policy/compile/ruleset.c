@@ -496,6 +496,7 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 		memcpy(info->helpers, rule->traffic->helpers, sizeof(info->helpers));
 		if (rule->server_name)
 			info->helpers[0].kind = DFW_HELPER_HELLO;
+		info->public_only = rule->public_only;
 		info->tier = (uint8_t)rule->tier->index;
 		info->next_tier = rule->action == DFW_ACTION_PASS ? (uint16_t)next : 0;
 		info->next_resolver = infos[i + 1].next_resolver;

@@ -184,6 +184,27 @@ bool policy_name_valid(const char *name)
 	return label && bytes < DFW_NAME_MAX;
 }
 
+bool policy_name_is_public(const char *name)
+{
+	/* Special-use domains (RFC 6761, 6762, 8375, 9476), and undelegated ones in common use
+	 * (RFC 6762 appendix G). */
+	static const char *const internal_domains[] = {
+		"*.alt",       "*.consul",   "*.corp",	  "*.example", "*.home",  "*.home.arpa",
+		"*.internal",  "*.intranet", "*.invalid", "*.lan",     "*.local", "*.localdomain",
+		"*.localhost", "*.private",  "*.svc",	  "*.test",
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(internal_domains); i++)
+		if (policy_name_covers(internal_domains[i], name))
+			return false;
+	return strchr(name, '.') != NULL;
+}
+
+bool policy_name_needs_private(const char *name, const struct dfw_addr *address)
+{
+	return dfw_address_is_private(address) && policy_name_is_public(name);
+}
+
 /* Hashes `text`, with a dot before it if it begins a label. */
 static struct dfw_addr hash_name(const char *text, bool dot, enum dfw_name_kind kind)
 {

@@ -98,6 +98,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 %token AND "and" OR "or"
 %token TCP "tcp" UDP "udp" SCTP "sctp" ICMP "icmp" ICMP6 "icmp6" PROTOCOL "protocol"
 %token FROM_PORT "from-port" HELPER "helper" SERVER_NAME "server-name"
+%token PRIVATE_ADDRESSES "private-addresses"
 %token TIMEOUT "timeout" UNTIL "until" FOR "for" SCHEDULE "schedule" COMMENT "comment"
 
 %type <text> name reference value value_or_range setting_value helper
@@ -581,6 +582,11 @@ clause:
 	{
 		once(source, &@1, CLAUSE_SERVER_NAME, "'server-name'");
 		source->rule->server_name = true;
+	}
+| PRIVATE_ADDRESSES
+	{
+		once(source, &@1, CLAUSE_PRIVATE_ADDRESSES, "'private-addresses'");
+		source->rule->private_addresses = true;
 	}
 | ON_CHANGE WORD
 	{

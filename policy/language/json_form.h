@@ -78,6 +78,8 @@ TYPE_DECLARE(form_matches, struct form_matches);
 	  .omit_empty = true)                                                                  \
 	F(boolean, server_name, TENANT, "it checks the TLS or HTTP server name",               \
 	  .omit_empty = true)                                                                  \
+	F(boolean, private_addresses, TENANT, "its public names may have private addresses",   \
+	  .omit_empty = true)                                                                  \
 	F(boolean, log, TENANT, "it logs its verdicts", .omit_empty = true)                    \
 	F(boolean, stateless, TENANT, "it tracks no flows", .omit_empty = true)                \
 	F(form_on_change, on_change, TENANT, "what a new policy does to its flows",            \

@@ -456,8 +456,8 @@ static void read_rule(struct value object, struct tier *tier)
 	if (!is_a(object, JSON_OBJECT))
 		return;
 	CHECK_KEYS(object, "name", "action", "direction", "from", "to", "service", "applied_to",
-		   "log", "stateless", "server_name", "on_change", "limit", "max_flows", "until",
-		   "for", "schedule", DFW_MATCH_FIELDS(FIELD_KEY) "comment");
+		   "log", "stateless", "server_name", "private_addresses", "on_change", "limit",
+		   "max_flows", "until", "for", "schedule", DFW_MATCH_FIELDS(FIELD_KEY) "comment");
 	rule->place = object.place;
 	rule->name = required_string(object, "name");
 	if (required_string(object, "action"))
@@ -474,6 +474,7 @@ static void read_rule(struct value object, struct tier *tier)
 	rule->log = true_at(object, "log");
 	rule->stateless = true_at(object, "stateless");
 	rule->server_name = true_at(object, "server_name");
+	rule->private_addresses = true_at(object, "private_addresses");
 	number_at(object, "max_flows", &rule->max_flows);
 	read_limit(member(object, "limit"), rule);
 	rule->comment = string_of(member(object, "comment"));

@@ -139,6 +139,7 @@ static struct form_rule rule_form(struct arena *arena, const struct rule *rule)
 		.direction = rule->direction,
 		.service = items_form(arena, &rule->services),
 		.server_name = rule->server_name,
+		.private_addresses = rule->private_addresses,
 		.log = rule->log,
 		.stateless = rule->stateless,
 		.on_change = rule->on_change,

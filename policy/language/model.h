@@ -155,6 +155,7 @@ struct group {
 	bool has_addresses; /* members of members too */
 	bool has_vports;
 	bool has_names;
+	bool has_public_names;
 	bool is_unspecific;	/* a member stands for all vports or much of the internet */
 	bool excepts_addresses; /* in its exceptions, or in those of a group in it */
 	bool excepts_vports;
@@ -274,6 +275,7 @@ struct rule {
 	bool log;
 	bool stateless;
 	bool server_name;
+	bool private_addresses;
 	bool limit_per_source;
 	uint32_t limit; /* new flows in `limit_seconds`, 0: none */
 	uint32_t limit_seconds;
@@ -290,6 +292,7 @@ struct rule {
 	struct rule *implies; /* it follows this rule, and is not written; or NULL */
 	bool off;	      /* not active now, see policy_set_time() */
 	bool names;	      /* it uses host names */
+	bool public_only;     /* it has public names, which do not stand for private addresses */
 	bool resolver;	      /* its destinations are trusted DNS resolvers */
 };
 

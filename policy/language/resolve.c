@@ -291,7 +291,9 @@ static void walk_operand(struct resolver *resolver, struct group *group, struct 
 {
 	const struct group direct = {.has_addresses = operand->kind == OPERAND_PREFIX,
 				     .has_vports = operand->kind != OPERAND_PREFIX,
-				     .has_names = operand->fqdn != NULL};
+				     .has_names = operand->fqdn != NULL,
+				     .has_public_names =
+					     operand->fqdn && policy_name_is_public(operand->fqdn)};
 	const struct group *inner = &direct;
 
 	if (operand->kind == OPERAND_GROUP) {
@@ -306,6 +308,7 @@ static void walk_operand(struct resolver *resolver, struct group *group, struct 
 	group->excepts_addresses |= inner->excepts_addresses;
 	group->excepts_vports |= inner->excepts_vports;
 	group->has_names |= inner->has_names;
+	group->has_public_names |= inner->has_public_names;
 	if (!operand->negated && operand_is_unspecific(operand))
 		group->is_unspecific = true;
 	if (group->nesting < inner->nesting)
@@ -402,6 +405,13 @@ static bool operand_has_names(const struct operand *operand)
 	return operand->kind == OPERAND_PREFIX && operand->fqdn;
 }
 
+static bool operand_has_public_names(const struct operand *operand)
+{
+	if (operand->kind == OPERAND_GROUP)
+		return operand->group && operand->group->has_public_names;
+	return operand_has_names(operand) && policy_name_is_public(operand->fqdn);
+}
+
 /* The datapath looks up an address and each of its names separately, and takes the first rule that
  * matches any of them. That would be wrong for a negated name and for a `pass` rule. */
 static void check_names(struct resolver *resolver, struct rule *rule,
@@ -412,6 +422,8 @@ static void check_names(struct resolver *resolver, struct rule *rule,
 		const bool names = operand_has_names(operand);
 
 		rule->names |= names;
+		if (rule->action == DFW_ACTION_ALLOW && !rule->private_addresses)
+			rule->public_only |= operand_has_public_names(operand);
 		if (names && (operand->negated || rule->action == DFW_ACTION_PASS))
 			parser_error(
 				resolver->parser, &operand->place,
@@ -523,6 +535,7 @@ static void add_quic_rule(struct resolver *resolver, struct rule *rule)
 	quic->action = DFW_ACTION_REJECT;
 	quic->on_change = DFW_ON_CHANGE_REVALIDATE;
 	quic->server_name = quic->limit_per_source = false;
+	quic->private_addresses = false;
 	quic->limit = quic->limit_seconds = quic->burst = quic->max_flows = 0;
 	quic->services = (struct item_list){};
 	item = list_push(arena, &quic->services);
@@ -571,6 +584,10 @@ static void resolve_rule(struct resolver *resolver, struct rule *rule)
 	rule->resolver = names_resolver(rule);
 	if (rule->server_name)
 		check_server_name(resolver, rule);
+	if (rule->private_addresses && (!rule->names || rule->action != DFW_ACTION_ALLOW))
+		parser_error(parser, &rule->place,
+			     "rule '%s': private-addresses needs 'allow' and names of hosts",
+			     rule->name);
 	if (rule->action != DFW_ACTION_ALLOW && (rule->limit || rule->max_flows))
 		parser_error(parser, &rule->place,
 			     "rule '%s': %s counts flows, so it goes with 'allow' only", rule->name,

@@ -221,6 +221,8 @@ static void write_rule(FILE *out, const struct rule *rule)
 		write_ports(out, &rule->fields[i]);
 	}
 	write_operands(out, "applied-to", &rule->applied_to);
+	if (rule->private_addresses)
+		fputs(" private-addresses", out);
 	if (rule->server_name)
 		fputs(" server-name", out);
 	if (rule->log)

@@ -67,7 +67,7 @@ static const char policy_text[] =
 static const char policy_with_names[] =
 	"profile tight {}\nprofile flooded {}\ndefault out drop\n"
 	"ask: allow out to 10.1.0.1 service dns\n"
-	"named: allow out to fqdn a.b service tcp 8443 server-name\n";
+	"named: allow out to fqdn a.b service tcp 8443 server-name private-addresses\n";
 
 static const char *const names[] = {
 #define REASON_NAME(symbol, field, name, help, advice) name,
@@ -1098,7 +1098,7 @@ static void test_dns_guard(void)
 		memcpy(f.bytes + f.len - 20, query, 20);
 		frame_done(&f);
 		expect(DFW_OUT, &f, "dns-name");
-		CHECK(answer[f.len - 17] == 0x85);
+		CHECK(answer[f.len - 17] == 0x83);
 		f = udp(&vm, &peer, 4000, 53);
 		f.bytes[f.len - 18] = 0x80;
 		frame_done(&f);
@@ -1146,6 +1146,20 @@ static void test_server_names(void)
 		expect_request(4101, "GET / HTTP/1.1\r\nHost: c.b\r\n\r\n", "other-server-name");
 		expect_request(4102, "SSH-2.0-OpenSSH\r\n", "no-server-name");
 		expect(DFW_OUT, &syn, "hello-segment");
+	}
+	TEST("dns-segment: a part of an answer overtakes its start")
+	{
+		struct frame f = tcp(true, 4104, 53, TH_SYN, 99, 0, 0);
+
+		expect(DFW_OUT, &f, "passed");
+		f = tcp(false, 4104, 53, TH_SYN | TH_ACK, 499, 100, 0);
+		expect(DFW_IN, &f, "passed");
+		f = tcp(true, 4104, 53, TH_ACK, 100, 500, 0);
+		expect(DFW_OUT, &f, "passed");
+		f = tcp(false, 4104, 53, TH_ACK, 510, 100, 10);
+		expect(DFW_IN, &f, "dns-segment");
+		f = tcp(false, 4104, 53, TH_ACK, 500, 100, 20);
+		expect(DFW_IN, &f, "passed");
 	}
 }
 

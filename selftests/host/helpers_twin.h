@@ -332,8 +332,23 @@ static void read_answers(const uint8_t *data, size_t bytes)
 	}
 }
 
-/* Is it a query with one question, and at most an OPT record with a cookie? `name` is the length of
- * its name. */
+/* Are these at most six EDNS options of the allowed kinds? */
+static bool are_plain_options(const uint8_t *data, size_t bytes)
+{
+	size_t at = 0;
+
+	for (int nr = 0; nr < 6 && at + 4 <= bytes; nr++) {
+		const uint32_t code = get16(data + at), length = get16(data + at + 2);
+
+		if (code < 5 || code == 9 || code > 11 || length > 40)
+			return false;
+		at += 4 + length;
+	}
+	return at == bytes && bytes <= 96;
+}
+
+/* Is it a query with one question, and at most an OPT record with plain options? `name` is the
+ * length of its name. */
 static bool is_plain_query(const uint8_t *data, size_t bytes, size_t name)
 {
 	ns_msg message;
@@ -348,9 +363,20 @@ static bool is_plain_query(const uint8_t *data, size_t bytes, size_t name)
 	if (data[12 + name + 5] || ns_parserr(&message, ns_s_ar, 0, &record) < 0 ||
 	    ns_rr_type(record) != ns_t_opt || ns_rr_ttl(record) & ~0x8000U)
 		return false;
-	return !ns_rr_rdlen(record) || (ns_rr_rdlen(record) >= 4 && ns_rr_rdlen(record) <= 44 &&
-					get16(ns_rr_rdata(record)) == 10 &&
-					get16(ns_rr_rdata(record) + 2) + 4U == ns_rr_rdlen(record));
+	return are_plain_options(ns_rr_rdata(record), ns_rr_rdlen(record));
+}
+
+/* Overwrites a name of so many bytes with x.x.invalid, or as much of that as fits. */
+static void mask_name(uint8_t *name, size_t bytes)
+{
+	memset(name, 'x', bytes);
+	if (bytes >= 10) {
+		bytes -= 8;
+		memcpy(name + bytes, "\7invalid", 8);
+	}
+	for (; bytes > 3; bytes -= 2)
+		name[bytes - 2] = 1;
+	name[0] = (uint8_t)(bytes - 1);
 }
 
 /* Sends a message under `guard-dns`, by UDP and by TCP. Describes a wrong verdict, or returns
@@ -359,21 +385,27 @@ static const char *query_wrong(const uint8_t *data, size_t bytes)
 {
 	static uint8_t stream[2 + NAMED_TCP_BYTES];
 	struct connection c = call(&vm, 4001, &peer, 53, false);
+	const size_t name = asks_for_host(data, bytes);
+	const bool plain = is_plain_query(data, bytes, name);
 	const char *wrong = NULL;
 	struct dfw_revision now;
 	struct dfw_vport_config *config = read_active(&now) ? vport_config(0, now.bank) : NULL;
 
 	if (!config)
 		abort();
-	named.passed = is_plain_query(data, bytes, asks_for_host(data, bytes)) && host_is_wanted();
+	named.passed = plain && host_is_wanted();
 	config->flags |= DFW_VPORT_GUARDS_DNS;
 	if (sends_bytes(&vm, 4001, &peer, 53, false, data, bytes) != named.passed)
 		wrong = "the guard errs about a datagram";
 	if (bytes <= NAMED_TCP_BYTES) {
 		put16(stream, (uint32_t)bytes);
 		memcpy(stream + 2, data, bytes);
-		if (!opens(&c) || says_bytes(&c, 0, stream, 2 + bytes) != named.passed)
+		if (!opens(&c) || says_bytes(&c, 0, stream, 2 + bytes) != plain)
 			wrong = "the guard errs about a segment";
+		if (plain && !named.passed)
+			mask_name(stream + 14, name);
+		if (plain && !passed_as(stream, 2 + bytes))
+			wrong = "the guard masks a segment wrongly";
 	}
 	config->flags &= ~(uint32_t)DFW_VPORT_GUARDS_DNS;
 	host_forget(0);

@@ -28,6 +28,8 @@ static inline void enforce(const char *text)
 	enforce_for(vports, text);
 }
 
+static struct frame last_passed; /* as it has left the datapath */
+
 /* Copies the payload into the space at the frame's end. Returns whether the frame passes. */
 static inline bool frame_passes(struct frame *f, const struct side *from, const void *payload,
 				size_t bytes)
@@ -39,8 +41,25 @@ static inline bool frame_passes(struct frame *f, const struct side *from, const 
 	frame_done(f);
 	host_skb_put(&skb, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
 	action = host_run(0, from == &vm ? DFW_OUT : DFW_IN, &skb);
+	if (action == TC_ACT_UNSPEC) {
+		last_passed = *f;
+		memcpy(last_passed.bytes, skb.bytes, f->len);
+	}
 	host_skb_drop(&skb);
 	return action == TC_ACT_UNSPEC;
+}
+
+/* Has the last TCP segment that passed this payload, and the right checksum? */
+static inline bool passed_as(const void *payload, size_t bytes)
+{
+	const size_t l4 = last_passed.len - bytes - 20;
+	const bool v6 = last_passed.bytes[14] >> 4 == 6;
+	const size_t addresses = v6 ? 32 : 8;
+	const uint32_t sum =
+		internet_sum((uint32_t)(6 + 20 + bytes), last_passed.bytes + l4 - addresses,
+			     addresses + 20 + bytes);
+
+	return sum == 0xffff && memcmp(last_passed.bytes + l4 + 20, payload, bytes) == 0;
 }
 
 /* A TCP connection. */

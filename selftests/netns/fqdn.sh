@@ -143,7 +143,7 @@ every_way() {
 recorded() {
     ctl -j drops | jq -e 'any(.reason == "dns-name" and .name == "evil.test")' >/dev/null
 }
-refused() { every_way "status: REFUSED" "connection reset" EVIL.test && until_true 30 recorded; }
+refused() { every_way "status: NXDOMAIN" "status: NXDOMAIN" EVIL.test && until_true 30 recorded; }
 traced() {
     ctl -j trace --from vm1 --to "$WIRE_IP" --query "$1" udp 53 >"$TMP/said"
     jq -e ".[0].frames[0].reason == \"$2\"" "$TMP/said" >/dev/null || because "$(cat "$TMP/said")"

@@ -3,6 +3,8 @@
  * Tests protocols whose payload names the ports or addresses of later flows: how the datapath reads
  * the payload, and which flows it then allows.
  */
+#include <arpa/inet.h>
+
 #include "check.h"
 #include "selftests/host/host_datapath.h"
 #include "selftests/host/talks.h"
@@ -426,7 +428,7 @@ static void test_others_elsewhere(void)
 
 /* A message of DNS. */
 struct message {
-	uint8_t bytes[600];
+	uint8_t bytes[5000];
 	size_t nr;
 };
 
@@ -1067,8 +1069,8 @@ static void test_guard(void)
 		begin_names(GUARDED(ASKS));
 		CHECK(asks("www.example.org") == PASSED && asks("WWW.eXample.ORG") == PASSED);
 		CHECK(asks("back.net") == PASSED);
-		CHECK(asks("example.org") == ns_r_refused && asks("EVIL.COM") == ns_r_refused);
-		CHECK(asks("bad.net") == ns_r_refused && asks("others.net") == ns_r_refused);
+		CHECK(asks("example.org") == ns_r_nxdomain && asks("EVIL.COM") == ns_r_nxdomain);
+		CHECK(asks("bad.net") == ns_r_nxdomain && asks("others.net") == ns_r_nxdomain);
 		CHECK(host_counters(0, DFW_OUT)->dns_name.packets == 8);
 		resolve("www.example.org", "www.example.org", 5);
 		CHECK(reaches(false));
@@ -1080,6 +1082,11 @@ static void test_guard(void)
 		reverse.bytes[reverse.nr - 3] = ns_t_ptr;
 		CHECK(asks("www.example.org.ns.svc.cluster.local") == ns_r_nxdomain);
 		CHECK(code_of(&reverse, false, 0) == ns_r_nxdomain);
+	}
+	TEST("refusals are not rationed like rejects")
+	{
+		for (int i = 0; i < 2 * DFW_DEFAULT_REJECT_PER_SECOND; i++)
+			CHECK(asks("db.prod.shop.svc.cluster.local") == ns_r_nxdomain);
 	}
 	TEST("no more than one plain question passes")
 	{
@@ -1115,23 +1122,21 @@ static void test_guard(void)
 				CHECK(tells(&peer, 53, &vm, 4000, &good) == (i || k));
 				CHECK(code_of(&good, false, 0) == PASSED);
 			}
-			CHECK(code_of(&bad, false, 0) == ns_r_refused);
+			CHECK(code_of(&bad, false, 0) == ns_r_nxdomain);
 		}
 	}
 	TEST("over TCP, whole queries pass, and no overlap shifts their boundaries")
 	{
 		struct connection c = call(&vm, 4000, &peer, 53, false);
 		const uint8_t data = TH_ACK | TH_PSH;
-		uint8_t two[200], mixed[200];
+		uint8_t two[200];
 		const size_t one = put_stream(two, 0, &good), both = put_stream(two, one, &good);
 		uint32_t seq;
 
-		put_stream(mixed, put_stream(mixed, 0, &good), &bad);
 		begin_names(GUARDED(ASKS));
 		CHECK(!passes_bytes(&c, 0, 1, TH_SYN, two, one));
 		CHECK(opens(&c));
 		seq = c.seq[0];
-		CHECK(!passes_bytes(&c, 0, seq, data, mixed, both));
 		CHECK(!passes_bytes(&c, 0, seq, data, two, one - 1));
 		CHECK(!passes_bytes(&c, 0, seq, data, two, one + 1));
 		CHECK(!passes_bytes(&c, 0, seq, data | TCP_URG, two, one));
@@ -1141,17 +1146,41 @@ static void test_guard(void)
 		CHECK(!passes_bytes(&c, 0, seq + (uint32_t)both, TH_ACK, "", 0));
 		CHECK(!passes_bytes(&c, 0, seq, data, two, both));
 		CHECK(!passes_bytes(&c, 0, seq + 1, data, two, one));
-		CHECK(!passes_bytes(&c, 0, c.seq[0], data, two, one));
-		/* An answer in two parts takes the flow back to the fast path. */
+		/* The resolver might take only the end of a repetition of two segments. */
+		CHECK(says_bytes(&c, 0, two, one) && !passes_bytes(&c, 0, seq, data, two, both));
 		CHECK(says(&c, 1, "\1\1 a part"));
 		CHECK(says_bytes(&c, 0, two, both) && says(&c, 1, ""));
-		CHECK(!passes_bytes(&c, 0, c.seq[0], data, mixed + one, one));
+		CHECK(!passes_bytes(&c, 0, c.seq[0], data, two, one - 1));
 		CHECK(passes(&c, 0, c.seq[0], TH_ACK | TH_FIN, ""));
 
 		/* The resolver may never get a RST. */
 		c.ports[0]++;
 		CHECK(opens(&c) && says_bytes(&c, 0, two, one) && says(&c, 1, ""));
 		CHECK(passes(&c, 0, c.seq[0], TH_RST, "") && !says_bytes(&c, 0, two, one));
+	}
+	TEST("over TCP, the resolver never sees a refused name, and the VM gets NXDOMAIN for it")
+	{
+		static const char *const names[] = {"a", "db", "Evil.com", "www.Example.com",
+						    LONGEST};
+
+		for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+			const struct message refused = dns(6, names[i], 0);
+			struct connection c = call(&vm, 4000, &peer, 53, i & 1);
+			uint8_t inside[400], outside[400];
+			const size_t at = put_stream(inside, 0, &good);
+			const size_t nr = put_stream(inside, at, &refused);
+
+			memcpy(outside, inside, nr);
+			mask_name(outside + at + 14, strlen(names[i]) + 1);
+			begin_names(GUARDED(ASKS));
+			CHECK(opens(&c) && says_bytes(&c, 0, inside, nr) && passed_as(outside, nr));
+			CHECK(host_counters(0, DFW_OUT)->dns_name.packets == 1);
+			put16(outside + at + 4, 0x8180 | ns_r_refused);
+			put16(inside + at + 4, 0x8180 | ns_r_nxdomain);
+			for (int copy = 0; copy < 2; copy++)
+				CHECK(passes_bytes(&c, 1, c.seq[1], TH_ACK, outside, nr) &&
+				      passed_as(inside, nr));
+		}
 	}
 	TEST("in monitor mode the answer to a refused query has a flow")
 	{
@@ -1274,6 +1303,209 @@ static struct message any_query(void)
 	return m;
 }
 
+/* Returns an answer with the addresses 198.18.ID.0 and following. */
+static struct message long_answer(uint8_t id, uint16_t nr)
+{
+	struct message m = dns(id, "www.example.org", nr);
+
+	for (uint16_t i = 0; i < nr; i++)
+		put_record(&m, NULL, ns_t_a, (uint8_t[]){198, 18, id, (uint8_t)i}, 4);
+	return m;
+}
+
+static bool reaches_number(uint8_t id, uint32_t i)
+{
+	const struct side host = {GW_MAC, {198, 18, id, (uint8_t)i}, {}};
+
+	return connects(&vm, 2000, &host, 443, false);
+}
+
+/* Sends the bytes in random segments, some of which come too early or overlap the one before. */
+static void says_in_pieces(struct connection *c, int from, const uint8_t *stream, size_t nr)
+{
+	for (size_t at = 0, bytes; at < nr; at += bytes) {
+		const uint32_t again = at < 20 ? 0 : any(20);
+
+		bytes = 1 + any(any(2) ? 3 : 900);
+		if (bytes > nr - at)
+			bytes = nr - at;
+		if (bytes > 1 && !any(4))
+			CHECK(!passes_bytes(c, from, c->seq[from] + 1, TH_ACK, stream + at + 1,
+					    bytes - 1));
+		c->seq[from] -= again;
+		CHECK(says_bytes(c, from, stream + at - again, again + bytes) &&
+		      says(c, !from, ""));
+	}
+}
+
+static void test_dns_streams(void)
+{
+	const struct message question = dns(0, "www.example.org", 0);
+	struct connection c = call(&vm, 4000, &peer, 53, false);
+	static uint8_t asked[1000], answers[20000];
+
+	TEST("each address of a TCP connection's answers counts, however the stream is cut")
+	{
+		random_state = 1;
+		for (int round = 0; round < 40; round++) {
+			size_t nr_queries = 0, nr_answers = 0;
+			uint16_t sizes[8];
+
+			c.v6 = round & 1;
+			begin_names(ONLY("*.example.org"));
+			vport_state(0)->dns_unread = 0;
+			for (uint8_t id = 0; id < 8; id++) {
+				struct message m = dns(id, "www.example.org", 0);
+
+				sizes[id] = (uint16_t)(1 + any(id == 2 ? 250 : 4));
+				nr_queries = put_stream(asked, nr_queries, &m);
+				m = long_answer(id, sizes[id]);
+				nr_answers = put_stream(answers, nr_answers, &m);
+			}
+			CHECK(opens(&c));
+			says_in_pieces(&c, 0, asked, nr_queries);
+			says_in_pieces(&c, 1, answers, nr_answers);
+			for (uint8_t id = 0; id < 8; id++)
+				for (uint32_t i = 0; i <= sizes[id]; i++)
+					CHECK(reaches_number(id, i) == (i < sizes[id]));
+			CHECK(vport_state(0)->dns_unread == 0);
+		}
+	}
+	TEST("an idle connection stays readable, and an answer with too many addresses is counted")
+	{
+		const struct message answer = long_answer(0, DNS_ADDRESSES + 1);
+
+		for (int i = 0; i < 10; i++) {
+			host_now_ns += 30 * NS_PER_SECOND;
+			host_sweep(0, DFW_SWEEP_EXPIRED, NULL);
+		}
+		says_in_pieces(&c, 0, asked, put_stream(asked, 0, &question));
+		says_in_pieces(&c, 1, answers, put_stream(answers, 0, &answer));
+		CHECK(reaches_number(0, 255) && vport_state(0)->dns_unread == 1);
+	}
+	TEST("no boundary is guessed on an unread connection, which ends only if rules have names")
+	{
+		const struct message answer = long_answer(0, 1);
+		const size_t bytes = put_stream(asked, 0, &question);
+
+		c.v6 = false;
+		begin_names("all: allow out\n");
+		vport_state(0)->dns_unread = 0;
+		CHECK(opens(&c));
+		enforce(OPEN);
+		CHECK(says_bytes(&c, 0, asked, bytes) && tells(&vm, 4000, &peer, 53, &question));
+		enforce(ONLY("*.example.org"));
+		CHECK(says_bytes(&c, 1, answers, put_stream(answers, 0, &answer)));
+		CHECK(!reaches_number(0, 0) && vport_state(0)->dns_unread == 2);
+		CHECK(!says_bytes(&c, 0, asked, bytes) && packet_handed_over()->resets);
+	}
+}
+
+/* ---- Private addresses and short names ------------------------------------------------------- */
+
+/* Resolves the name to this address, and returns a connection to it that is not open yet. */
+static struct connection resolve_to(const char *name, const char *address, uint16_t port)
+{
+	static struct side host = {GW_MAC, {}, {}};
+	static uint16_t source = 20000;
+	struct message question = dns(5, name, 0), answer = dns(5, name, 1);
+	const bool v6 = inet_pton(AF_INET6, address, host.ip6) == 1;
+
+	if (v6) {
+		put_record(&answer, NULL, ns_t_aaaa, host.ip6, 16);
+	} else {
+		inet_pton(AF_INET, address, host.ip4);
+		put_record(&answer, NULL, ns_t_a, host.ip4, 4);
+	}
+	CHECK(tells(&vm, 4000, &peer, 53, &question) && tells(&peer, 53, &vm, 4000, &answer));
+	return call(&vm, source++, &host, port, v6);
+}
+
+static bool name_opens(const char *name, const char *address, uint16_t port)
+{
+	struct connection c = resolve_to(name, address, port);
+
+	return opens(&c);
+}
+
+/* Does a request with this Host pass to the name's address? */
+static bool host_passes(const char *name, const char *address, const char *host)
+{
+	struct connection c = resolve_to(name, address, 80);
+	char request[200];
+
+	snprintf(request, sizeof(request), "GET / HTTP/1.1\r\nHost: %s\r\n\r\n", host);
+	CHECK(opens(&c));
+	return says(&c, 0, request);
+}
+
+static void test_private_addresses(void)
+{
+	static const char *const inner[] = {"10.9.9.9",		"172.31.0.1",  "192.168.0.1",
+					    "169.254.169.254",	"100.127.0.1", "fd00::9",
+					    "64:ff9b::10.9.9.9"};
+	static const char *const outer[] = {"11.0.0.1", "172.32.0.1", "100.128.0.1",
+					    "2001:db8::a09:909", "64:ff9b::192.0.2.1"};
+
+	TEST("a public name opens a private address only if the rule says so, but denies it always")
+	{
+		begin_names(ASKS
+			    "plain: allow out to fqdn a.org, fqdn \"*.internal\" service tcp 2, 3\n"
+			    "said: allow out to fqdn a.org service tcp 3 private-addresses\n"
+			    "no: drop out to fqdn a.org service tcp 4\n"
+			    "rest: allow out service tcp 4\n"
+			    "web: allow out to fqdn a.org, fqdn db.internal service http "
+			    "server-name\n");
+		for (size_t i = 0; i < sizeof(inner) / sizeof(*inner); i++) {
+			CHECK(name_opens("b.org", inner[i], 4) &&
+			      !name_opens("a.org", inner[i], 4));
+			CHECK(!name_opens("a.org", inner[i], 2) &&
+			      name_opens("a.org", inner[i], 3));
+			CHECK(name_opens("db.internal", inner[i], 2));
+		}
+		for (size_t i = 0; i < sizeof(outer) / sizeof(*outer); i++)
+			CHECK(name_opens("a.org", outer[i], 2));
+	}
+	TEST("...also as a server name, and as an alias of an internal name")
+	{
+		CHECK(host_passes("db.internal", "10.9.9.9", "db.internal"));
+		CHECK(!host_passes("a.org", "10.9.9.9", "a.org"));
+		refer("a.org", ns_t_cname, "db.lan");
+		CHECK(!name_opens("db.lan", "10.8.8.8", 2) && name_opens("db.lan", "10.8.8.8", 3));
+	}
+}
+
+static void test_short_names(void)
+{
+	TEST("a server name may lack its search domain, unless it could be another public site")
+	{
+		static const struct {
+			const char *name, *host;
+			bool passes;
+		} cases[] = {
+			{"web.example.org", "web", true},
+			{"web.example.org", "we", false},
+			{"web.example.org", "www", false},
+			{"web.example.org", "unlisted", false},
+			{"db.prod.svc.cluster.local", "db.prod", true},
+			{"db.prod.example.net", "db.prod", true},
+			{"db.prod.example.net", "db.prod.example", false},
+			{"other.com.example.org", "other.com", false},
+		};
+
+		for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+			begin_names(ASKS
+				    "web: allow out to fqdn \"*.example.org\", fqdn \"*.local\", "
+				    "fqdn db.prod.example.net service http server-name\n"
+				    "else: allow out to fqdn other.com.example.org, fqdn "
+				    "unlisted.net service ssh\n");
+			resolve_to("unlisted.net", "192.0.2.1", 80);
+			CHECK(host_passes(cases[i].name, "192.0.2.1", cases[i].host) ==
+			      cases[i].passes);
+		}
+	}
+}
+
 static void test_queries_slowly(void)
 {
 	TEST("`guard-dns` and the wildcards within names decide random queries as a slow reader "
@@ -1356,6 +1588,9 @@ int main(void)
 	test_names_before_rules();
 	test_guard();
 	test_referrals();
+	test_dns_streams();
+	test_private_addresses();
+	test_short_names();
 	test_slowly();
 	test_queries_slowly();
 	regfree(&named_hosts);

@@ -29,7 +29,7 @@ static const char everything[] =
 	"icmp echo\n"
 	"  a: allow stateless on-change keep limit 10/second burst 3 per source\n"
 	"  m: allow limit 90/minute\n"
-	"  n: allow out to fqdn a.test service https server-name\n"
+	"  n: allow out to fqdn a.test service https private-addresses server-name\n"
 	"  h: allow limit 5/hour burst 2\n"
 	"  b: allow from tag (a=1 or b) and c applied-to tag x, vport y, not vport z on-change "
 	"kill max-flows 7\n"

@@ -269,7 +269,7 @@ static bool dry_run_shows(const char *policy, const char *option, const char *wa
 	return writes(OTHER, policy) && shows(command, wanted);
 }
 
-#define PAYS "pay: allow out to fqdn \"*.example.org\" service tcp 443, 8443\n"
+#define PAYS "pay: allow out to fqdn \"*.example.org\" service tcp 443, 8443 private-addresses\n"
 
 /* Returns the malloc'd text of a suggestion. */
 static char *suggested_text(const char *options)
@@ -312,12 +312,14 @@ static void test_users(void)
 
 		CHECK(shows("policy suggest", "group web { tag app=web }"));
 		text = suggested_text("");
-		CHECK(or_show(has_words(text, "# 3 flows*allow from web to db service postgres") &&
-				      has_words(text, "allow in from office to db service rsync") &&
-				      has_words(text, "group office { 10.77.0.16/28 }") &&
-				      has_words(text, "to api.example.org service https") &&
-				      !strstr(text, "service telnet"),
-			      "policy suggest"));
+		CHECK(or_show(
+			has_words(text, "# 3 flows*allow from web to db service postgres") &&
+				has_words(text, "allow in from office to db service rsync") &&
+				has_words(text, "group office { 10.77.0.16/28 }") &&
+				has_words(text,
+					  "to api.example.org service https private-addresses") &&
+				!strstr(text, "service telnet"),
+			"policy suggest"));
 		CHECK(dry_run_shows(text, "-j", "{'past':[]}"));
 		CHECK(shows("policy suggest --since 1d", "Made of 0 "));
 	}
@@ -713,8 +715,8 @@ static bool requests_host(const char *name, uint16_t port)
 	return device_verdict(host->taps[3], false, &f) == PASSES_ON;
 }
 
-#define BY_NAME(name)                                                            \
-	"w: allow out to fqdn \"" name "\" service tcp 9400, 9403 server-name\n" \
+#define BY_NAME(name)                                                                              \
+	"w: allow out to fqdn \"" name "\" service tcp 9400, 9403 server-name private-addresses\n" \
 	"x: drop out service tcp 9400\n" OPEN
 
 static void test_features(void)

@@ -48,11 +48,10 @@ static bool sends_to(int peer, uint16_t port)
 	return datagram(&c, false, 8);
 }
 
-/* Sends a segment with the text. If it does not pass, the next call retransmits it. */
-static bool says(struct conversation *c, bool to_vm, const char *text)
+/* Sends a segment with the bytes. If it does not pass, the next call retransmits it. */
+static bool says_bytes(struct conversation *c, bool to_vm, const void *text, uint16_t bytes)
 {
 	struct frame f = conversation_frame(c, to_vm, IPPROTO_TCP);
-	const uint16_t bytes = (uint16_t)strlen(text);
 
 	frame_tcp(&f, &(struct tcp_fields){.source = to_vm ? c->peer_port : c->vm_port,
 					   .destination = to_vm ? c->vm_port : c->peer_port,
@@ -67,6 +66,23 @@ static bool says(struct conversation *c, bool to_vm, const char *text)
 		return false;
 	c->sent[to_vm] += bytes;
 	return true;
+}
+
+static bool says(struct conversation *c, bool to_vm, const char *text)
+{
+	return says_bytes(c, to_vm, text, (uint16_t)strlen(text));
+}
+
+/* Asks for b.test by TCP. The answer lacks the last byte of its address, 10.77.0.X. */
+static bool begins_answer(struct conversation *c)
+{
+	static const char query[] = "\0\30\0\5\1\0\0\1\0\0\0\0\0\0\1b\4test\0\0\1\0\1";
+	static const char answer[] = "\0\50\0\5\201\0\0\1\0\1\0\0\0\0\1b\4test\0\0\1\0\1"
+				     "\300\14\0\1\0\1\0\0\0\1\0\4\12\115\0";
+
+	*c = to(SERVER, 53);
+	return dials(c) && says_bytes(c, false, query, sizeof(query) - 1) &&
+	       says_bytes(c, true, answer, sizeof(answer) - 1);
 }
 
 static bool learns(const char *name, int peer)
@@ -96,7 +112,7 @@ static bool sip_announces(uint16_t port)
 static struct {
 	int peer;
 	uint16_t ftp_port, used_port, sip_port;
-	struct conversation plain, decided, cut, cut_other;
+	struct conversation plain, decided, cut, cut_other, dns;
 } left;
 
 static void leave_state(int peer)
@@ -116,6 +132,7 @@ static void leave_state(int peer)
 	CHECK(says(&left.cut_other, false, "GET / HTTP/1.1\r\nHost: b.t"));
 	CHECK(ftp_announces(left.ftp_port) && ftp_announces(left.used_port));
 	CHECK(sip_announces(left.sip_port));
+	CHECK(begins_answer(&left.dns));
 	wait_seconds(1);
 	CHECK(connects_to(SERVER, left.used_port));
 	wait_seconds(3);
@@ -123,6 +140,10 @@ static void leave_state(int peer)
 
 static void find_state(void)
 {
+	const uint8_t answered = (uint8_t)(left.peer + 100);
+
+	CHECK(!connects_to(answered, 7001));
+	CHECK(says_bytes(&left.dns, true, &answered, 1) && connects_to(answered, 7001));
 	CHECK(sends_to(UNNAMED, 7003) && !sends_to(left.peer, 7003));
 	CHECK(connects_to(left.peer, 7000) && !connects_to(UNNAMED, 7000));
 	CHECK(goes_on(&left.plain));

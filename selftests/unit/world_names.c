@@ -277,9 +277,10 @@ static void test_server_name(void)
 	}
 }
 
-#define IMAGES "\"images-*.s3.*.example.org\""
-#define A21    "aaaaaaaaaaaaaaaaaaaaa"
-#define A63    A21 A21 A21
+#define IMAGES	"\"images-*.s3.*.example.org\""
+#define PRIVATE " private-addresses"
+#define A21	"aaaaaaaaaaaaaaaaaaaaa"
+#define A63	A21 A21 A21
 
 /* Applies so many patterns that all fit a name of a's. */
 static bool applies_overlapping(int nr)
@@ -309,7 +310,7 @@ static void test_wildcards(void)
 {
 	TEST("two wildcards within a name: each stays in its label, for queries and answers")
 	{
-		CHECK(applies_all(GUARD GET("images", IMAGES)));
+		CHECK(applies_all(GUARD GET("images", IMAGES PRIVATE)));
 		on(home);
 		CHECK(resolves(VM, "images-7.s3.eu.example.org", "10.77.0.90") && gets(90));
 		CHECK(asks(VM, "images-.s3.x.example.org") && !asks(VM, "images-7.s3.example.org"));
@@ -319,6 +320,18 @@ static void test_wildcards(void)
 		      !asks(VM, "image-7.s3.eu.example.org"));
 		on(0);
 		CHECK(shows("trace --from vm1 --to 10.77.0.90 tcp 443", "default/images"));
+	}
+	TEST("diff, lint and trace know that a private address needs `private-addresses`")
+	{
+		CHECK(differs(GUARD GET("images", IMAGES),
+			      "{'changes':[{'when':'at a private address'}]}"));
+		CHECK(lints(ASK GET("all", "\"*.example.org\"") GET("images", IMAGES PRIVATE),
+			    "nothing found"));
+		CHECK(!applies_all(ASK "all: allow out" PRIVATE "\n"));
+		CHECK(applies_all(GUARD GET("images", IMAGES)) && !gets(90));
+		dfwctl("trace --from vm1 --to 10.77.0.90 tcp 443");
+		CHECK(has_words(printed, "default out*only with private-addresses"));
+		on(0);
 	}
 	TEST("the diff names the overlap of two patterns")
 	{
@@ -340,7 +353,7 @@ static void test_wildcards(void)
 	}
 	TEST("...and for server names")
 	{
-		CHECK(applies_all(ASK GET("images", IMAGES " server-name")));
+		CHECK(applies_all(ASK GET("images", IMAGES PRIVATE " server-name")));
 		on(home);
 		CHECK(resolves(VM, "images-7.s3.eu.example.org", "10.77.0.80"));
 		CHECK(resolves(VM, "images-7.s4.eu.example.org", "10.77.0.80"));

@@ -1,0 +1,447 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Sends DNS queries on a VM's behalf, so that the addresses that it has cached stay allowed. */
+#include <errno.h>
+#include <linux/if_ether.h>
+#include <netinet/in.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include <dfw/reason.h>
+
+#include "addr.h"
+#include "api/model/inventory.h"
+#include "api/ops/frame.h"
+#include "api/pins/resolved.h"
+#include "clock.h"
+#include "hash.h"
+#include "loader/kernel/ask.h"
+#include "loader/realise/realise.h"
+#include "loader/realise/realised.h"
+#include "log.h"
+#include "name_lookups.h"
+#include "policy/language/model.h"
+
+#define SCAN_NS	     (SECOND_NS / 5)
+#define TURN_NS	     (SECOND_NS / 100) /* of work; the other vports wait for the next turn */
+#define HOLD_WAIT_NS (5 * SECOND_NS)   /* a new vport in a cluster is held for a moment */
+
+/* A vport is checked this often within `timeout other-replied`. An address is refreshed in the
+ * second half of that time, so there are four tries. */
+#define CHECKS_PER_TIMEOUT 8
+#define QUERIES_PER_CHECK  64
+#define ADOPTED_NAMES	   256
+
+#define DNS_PORT   53
+#define FIRST_PORT 61000 /* above the ephemeral ports of Linux */
+
+#define ICMP_ECHO_REQUEST  8
+#define ICMP6_ECHO_REQUEST 128
+
+/* ---- A vport's rules ------------------------------------------------------------------------- */
+
+/* The names that a vport's rules allow, and the resolvers that they name. */
+struct rule_peers {
+	struct arena arena;
+	struct hash_table known;     /* all names and patterns */
+	LIST_OF(const char *) exact; /* those without a wildcard */
+	LIST_OF(const char *) patterns;
+	LIST_OF(const struct rule *) resolver_rules;
+};
+
+static void rule_peers_free(struct rule_peers *peers)
+{
+	arena_free(&peers->arena);
+}
+
+static int note_name(const struct member_part *part, void *data)
+{
+	struct rule_peers *peers = data;
+
+	if (!part->fqdn || table_find(&peers->known, part->address, sizeof(*part->address)))
+		return 0;
+	table_add(&peers->arena, &peers->known,
+		  arena_copy(&peers->arena, part->address, sizeof(*part->address)),
+		  sizeof(*part->address), peers);
+	if (strchr(part->fqdn, '*'))
+		*list_push(&peers->arena, &peers->patterns) = part->fqdn;
+	else
+		*list_push(&peers->arena, &peers->exact) = part->fqdn;
+	return 0;
+}
+
+static void find_rule_peers(const struct policy *policy, const struct vport *vport,
+			    struct rule_peers *peers)
+{
+	const struct policy_vport model = vport_of_spec(vport->spec);
+	struct policy_prefix addresses[DFW_VPORT_ADDRESSES] = {};
+	const struct group_query query = {
+		.vport = &model,
+		.prefixes = addresses,
+		.nr_prefixes = vport->config.nr_addresses,
+		.space = DFW_SPACE_ALL,
+	};
+	const struct member_walk walk = {.each = note_name, .data = peers};
+	_cleanup_free_ bool *groups = NULL;
+
+	for (uint32_t i = 0; i < vport->config.nr_addresses; i++) {
+		addresses[i].address = vport->config.addresses[i];
+		addresses[i].bits = vport->config.address_bits[i];
+		if (!addresses[i].bits)
+			addresses[i].bits = DFW_ADDR_BITS;
+	}
+	groups = must_have(policy_groups_of(policy, &query));
+	for (uint32_t i = 0; vport->rules && i < vport->config.hits_count; i++) {
+		const enum dfw_direction direction = vport->rules[i].direction;
+		const struct rule *rule = policy_rule_by_id(policy, vport->rules[i].rule);
+
+		if (!rule || !(rule->names || rule->resolver) || rule->action != DFW_ACTION_ALLOW ||
+		    !policy_rule_concerns(policy, rule->id, direction, &query, groups))
+			continue;
+		if (rule->names)
+			rule_walk_peers(policy, rule, direction, &walk);
+		else if (direction == DFW_OUT)
+			*list_push(&peers->arena, &peers->resolver_rules) = rule;
+	}
+}
+
+/* ---- Packets --------------------------------------------------------------------------------- */
+
+static struct address_probe probe_at(const struct vport *vport, const void *mac, uint16_t vlan)
+{
+	struct address_probe probe = {
+		.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+		.ifindex = vport->ifindex,
+		.vlan = vlan,
+	};
+
+	memcpy(probe.mac, mac, sizeof(probe.mac));
+	return probe;
+}
+
+static void send_query(const struct vport *vport, const struct dfw_resolver_route *route,
+		       const char *name, bool ip6)
+{
+	const struct address_probe probe =
+		probe_at(vport, &route->local_mac, (uint16_t)route->vlan);
+	struct frame_spec spec = {
+		.source = route->local,
+		.destination = route->resolver,
+		.service = {.protocol = IPPROTO_UDP, .destination_port = DNS_PORT},
+		.query = name,
+		.query_ip6 = ip6,
+	};
+	uint8_t frame[FRAME_MAX];
+	uint16_t random[2];
+	size_t bytes;
+	int r;
+
+	if (getrandom(random, sizeof(random), 0) != sizeof(random)) {
+		log_errno(-errno, "vport %s: no random id for a DNS query", vport->spec->name);
+		return;
+	}
+	spec.query_id = random[0];
+	spec.service.source_port = FIRST_PORT + random[1] % (UINT16_MAX - FIRST_PORT);
+	bytes = frame_write(&spec, frame);
+	r = ask_send_from_vm(&probe, (const uint8_t *)&route->next_hop_mac, frame + ETH_HLEN,
+			     bytes - ETH_HLEN);
+	if (r < 0)
+		log_debug("vport %s: cannot ask for %s: %s", vport->spec->name, name, strerror(-r));
+}
+
+/* Only the VM knows its next hop to a resolver. It shows it in its reply to an echo request from
+ * that address. The reply has no flow, so it is dropped and reported. */
+static void send_echo(const struct vport *vport, const struct dfw_addr *resolver,
+		      const struct dfw_addr *local)
+{
+	const struct address_probe probe = probe_at(vport, vport->config.macs[0].bytes, 0);
+	struct frame_spec spec = {
+		.source = *resolver,
+		.destination = *local,
+		.service = {.protocol = IPPROTO_ICMP, .icmp_type = ICMP_ECHO_REQUEST},
+	};
+	uint8_t frame[FRAME_MAX];
+	size_t bytes;
+	int r;
+
+	if (!addr_is_v4(resolver)) {
+		spec.service.protocol = IPPROTO_ICMPV6;
+		spec.service.icmp_type = ICMP6_ECHO_REQUEST;
+	}
+	bytes = frame_write(&spec, frame);
+	r = ask_send_to_vm(&probe, frame + ETH_HLEN, bytes - ETH_HLEN);
+	if (r < 0)
+		log_debug("vport %s: cannot probe its routes: %s", vport->spec->name, strerror(-r));
+}
+
+static bool uses_names(const struct realised *realised, const struct vport *vport)
+{
+	const uint32_t needed = DFW_VPORT_READY | DFW_VPORT_NAMES | DFW_VPORT_HAS_RESOLVER;
+
+	return realised->policy && (vport->config.flags & needed) == needed;
+}
+
+/* ---- Addresses that are about to expire ------------------------------------------------------ */
+
+/* The queries of one check. */
+struct sent_queries {
+	const struct resolved *items[QUERIES_PER_CHECK];
+	size_t nr;
+};
+
+static void refresh_address(const struct vport *vport, const struct resolved *entry,
+			    struct sent_queries *sent)
+{
+	const bool ip4 = addr_is_v4(&entry->address);
+
+	if (sent->nr == ARRAY_SIZE(sent->items))
+		return;
+	for (size_t i = 0; i < sent->nr; i++)
+		if (addr_is_v4(&sent->items[i]->address) == ip4 &&
+		    streq(sent->items[i]->name, entry->name))
+			return;
+	sent->items[sent->nr++] = entry;
+	send_query(vport, &entry->route, entry->name, !ip4);
+}
+
+/* Removes all entries but those that expire within `within_ms`, and that dfwd can ask for. */
+static void keep_expiring(struct resolved_list *list, int64_t within_ms)
+{
+	size_t nr = 0;
+
+	list_for_each (entry, list) {
+		const bool in_policy = dfw_address_is_name(&entry->known[1]);
+
+		if (entry->left_ms <= within_ms && in_policy && entry->has_route &&
+		    policy_name_valid(entry->name))
+			memmove(&list->items[nr++], entry, sizeof(*entry));
+	}
+	list->nr = nr;
+}
+
+static bool pattern_covers(const struct rule_peers *peers, const char *name)
+{
+	list_for_each (pattern, &peers->patterns)
+		if (policy_name_covers(*pattern, name))
+			return true;
+	return false;
+}
+
+static void refresh_vport(const struct realised *realised, const struct vport *vport,
+			  uint64_t timeout_ns)
+{
+	_cleanup_(rule_peers_free) struct rule_peers peers = {};
+	struct sent_queries sent = {};
+	struct resolved_list list;
+	int r = view_resolved(realised->instance->name, vport->spec->name, &list);
+
+	if (r < 0) {
+		log_errno(r, "vport %s: cannot read its resolved names", vport->spec->name);
+		return;
+	}
+	keep_expiring(&list, (int64_t)(timeout_ns / 2 / 1000000));
+	if (list.nr)
+		find_rule_peers(realised->policy, vport, &peers);
+	/* A VM can resolve any number of names below a wildcard, so the exact names come first. */
+	list_for_each (entry, &list)
+		if (table_find(&peers.known, &entry->known[0], sizeof(entry->known[0])))
+			refresh_address(vport, entry, &sent);
+	list_for_each (entry, &list)
+		if (sent.nr < QUERIES_PER_CHECK && pattern_covers(&peers, entry->name))
+			refresh_address(vport, entry, &sent);
+	free(list.items);
+}
+
+/* ---- A VM that is older than its vport ------------------------------------------------------- */
+
+static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
+{
+	return memcmp(a, b, sizeof(*a)) == 0;
+}
+
+static bool same_scope(const struct dfw_addr *a, const struct dfw_addr *b)
+{
+	return addr_is_v4(a) == addr_is_v4(b) && addr_is_link_local6(a) == addr_is_link_local6(b);
+}
+
+static void add_resolver(struct vport_lookups *state, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < state->nr_resolvers; i++)
+		if (same_address(&state->resolvers[i], address))
+			return;
+	if (state->nr_resolvers < LOOKUP_RESOLVERS)
+		state->resolvers[state->nr_resolvers++] = *address;
+}
+
+static int note_resolver(const struct member_part *part, void *state)
+{
+	if (part->excepted)
+		return 0;
+	if (part->address && part->prefix_bits == DFW_ADDR_BITS)
+		add_resolver(state, part->address);
+	for (size_t i = 0; part->vport && i < part->vport->nr_addresses; i++)
+		if (!addr_is_link_local6(&part->vport->addresses[i]))
+			add_resolver(state, &part->vport->addresses[i]);
+	return 0;
+}
+
+static void find_resolvers(struct realised *realised, const struct rule_peers *peers,
+			   struct vport_lookups *state)
+{
+	struct member_walk walk = {.each = note_resolver, .data = state};
+	_cleanup_free_ struct policy_vport *vports = NULL;
+
+	list_for_each (rule, &peers->resolver_rules)
+		rule_walk_peers(realised->policy, *rule, DFW_OUT, &walk);
+	/* Listing the cluster's vports takes time, so it is left for rules without an address. */
+	if (state->nr_resolvers ||
+	    realised_vports(realised, realised->policy, &vports, &walk.nr_vports) < 0)
+		return;
+	walk.vports = vports;
+	list_for_each (rule, &peers->resolver_rules)
+		rule_walk_peers(realised->policy, *rule, DFW_OUT, &walk);
+}
+
+/* Returns an address of the vport from which it can reach `peer`, or NULL. */
+static const struct dfw_addr *source_for(const struct vport *vport, const struct dfw_addr *peer)
+{
+	for (uint32_t i = 0; i < vport->config.nr_addresses; i++)
+		if (!vport->config.address_bits[i] && same_scope(&vport->config.addresses[i], peer))
+			return &vport->config.addresses[i];
+	return NULL;
+}
+
+static void probe_routes(struct realised *realised, struct vport *vport)
+{
+	_cleanup_(rule_peers_free) struct rule_peers peers = {};
+	struct vport_lookups *state = &vport->lookups;
+
+	state->probed = true;
+	find_rule_peers(realised->policy, vport, &peers);
+	if (peers.exact.nr)
+		find_resolvers(realised, &peers, state);
+	if (peers.patterns.nr || peers.exact.nr > ADOPTED_NAMES ||
+	    (peers.exact.nr && !state->nr_resolvers))
+		log_notice("vport %s: not all names of its rules can be looked up: flush the VM's "
+			   "DNS caches",
+			   vport->spec->name);
+	for (size_t i = 0; i < state->nr_resolvers; i++) {
+		const struct dfw_addr *local = source_for(vport, &state->resolvers[i]);
+
+		if (local)
+			send_echo(vport, &state->resolvers[i], local);
+	}
+}
+
+/* Asks for the vport's exact names by this route, unless it was tried before. */
+static void try_route(const struct realised *realised, struct vport *vport,
+		      const struct dfw_resolver_route *route)
+{
+	_cleanup_(rule_peers_free) struct rule_peers peers = {};
+	const uint64_t hash = hash_bytes(0, route, sizeof(*route));
+	struct vport_lookups *state = &vport->lookups;
+
+	if (state->nr_routes == LOOKUP_ROUTES)
+		return;
+	for (size_t i = 0; i < state->nr_routes; i++)
+		if (state->routes[i] == hash)
+			return;
+	state->routes[state->nr_routes++] = hash;
+	find_rule_peers(realised->policy, vport, &peers);
+	for (size_t i = 0; i < peers.exact.nr && i < ADOPTED_NAMES; i++) {
+		send_query(vport, route, peers.exact.items[i], false);
+		send_query(vport, route, peers.exact.items[i], true);
+	}
+}
+
+static bool is_denial(const struct dfw_event *event)
+{
+	return event->reason == DFW_REASON_RULE || event->reason == DFW_REASON_DEFAULT ||
+	       event->reason == DFW_REASON_REJECTED;
+}
+
+/* If the VM ignores echo requests, the next hop of a denied packet is probably its router. */
+static void take_dropped_packet(void *part, const struct event_view *view)
+{
+	const struct realised *realised = ((const struct name_lookups *)part)->realised;
+	const struct dfw_event *event = view->event;
+	struct vport *vport = realised->vports->slots[event->slot];
+	const bool is_icmp =
+		event->key.protocol == IPPROTO_ICMP || event->key.protocol == IPPROTO_ICMPV6;
+	struct dfw_resolver_route route = {.vlan = event->key.vlan};
+
+	if (!vport || event->time_ns >= vport->lookups.adopts_until_ns ||
+	    !uses_names(realised, vport))
+		return;
+	if (event->direction != DFW_OUT || !view->packet || view->packet->captured < ETH_HLEN ||
+	    view->packet->frame[0] & 1)
+		return;
+	memcpy(&route.next_hop_mac, view->packet->frame, ETH_ALEN);
+	memcpy(&route.local_mac, view->packet->frame + ETH_ALEN, ETH_ALEN);
+	for (size_t i = 0; i < vport->lookups.nr_resolvers; i++) {
+		const struct dfw_addr *local = &event->key.local;
+
+		route.resolver = vport->lookups.resolvers[i];
+		if (is_icmp && same_address(&route.resolver, &event->key.remote))
+			vport->lookups.answered = true;
+		else if (vport->lookups.answered || !is_denial(event))
+			continue;
+		if (!same_scope(local, &route.resolver))
+			local = source_for(vport, &route.resolver);
+		if (!local)
+			continue;
+		route.local = *local;
+		try_route(realised, vport, &route);
+	}
+}
+
+const struct listener listener_name_lookups = {
+	.types = HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT),
+	.take = take_dropped_packet,
+};
+
+/* ---- All vports ------------------------------------------------------------------------------ */
+
+bool name_lookups_turn(struct name_lookups *lookups)
+{
+	struct realised *realised = lookups->realised;
+	const struct vports *vports = realised->vports;
+	const uint64_t now = monotonic_ns();
+	bool probed = false;
+
+	if (now < lookups->due_ns && lookups->changes == vports->changes)
+		return false;
+	lookups->due_ns = now + SCAN_NS;
+	lookups->changes = vports->changes;
+	for (size_t i = 0; i < vports->nr; i++) {
+		struct vport *vport = vports->list[lookups->next++ % vports->nr];
+		struct vport_lookups *state = &vport->lookups;
+		const bool needs_probe = !state->probed && now < state->adopts_until_ns;
+		const uint64_t timeout_ns =
+			vport->config.profile.timeouts_ns[DFW_FLOW_OTHER_REPLIED];
+
+		if (!uses_names(realised, vport)) {
+			state->adopts_until_ns = 0;
+			continue;
+		}
+		if (!vport->ifindex || vport->config.flags & DFW_VPORT_HELD) {
+			if (needs_probe && now - vport->made_ns < HOLD_WAIT_NS)
+				lookups->due_ns = now;
+			continue;
+		}
+		if (needs_probe) {
+			probe_routes(realised, vport);
+			probed = true;
+		} else if (now - state->refreshed_ns >= timeout_ns / CHECKS_PER_TIMEOUT) {
+			state->refreshed_ns = now;
+			refresh_vport(realised, vport, timeout_ns);
+		} else {
+			continue;
+		}
+		if (monotonic_ns() - now > TURN_NS) {
+			lookups->due_ns = now;
+			break;
+		}
+	}
+	return probed;
+}

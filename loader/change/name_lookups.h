@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_NAME_LOOKUPS_H
+#define DFW_LOADER_NAME_LOOKUPS_H
+
+#include "loader/state/listener.h"
+
+/*
+ * Sends DNS queries on a VM's behalf, for addresses that the VM knows and does not ask for again:
+ *
+ *   - Before an address of an allowed name expires, dfwd repeats the query.
+ *   - When a running VM gets its vport, dfwd asks for the exact names in its `allow` rules.
+ *
+ * Invariants:
+ *   - dfwd reads no answer and stores no address. A query enters at the VM's device, so the rules,
+ *     `guard-dns` and the trust in resolvers apply to it as to the VM's own.
+ *   - It asks only for names of that VM's rules, since the VM gets the answers.
+ *   - The number of queries is bounded for each vport, whatever its VM sends.
+ */
+
+struct realised;
+
+struct name_lookups {
+	struct realised *realised;
+
+	uint64_t due_ns;  /* when to look through the vports again */
+	uint64_t changes; /* the vports' count of changes at the last look */
+	size_t next;	  /* the index of the vport to go on with */
+};
+
+/* Sends what is due; call it in each turn of the loop. Returns true if it has probed a VM, whose
+ * reply may already be among the events. */
+bool name_lookups_turn(struct name_lookups *lookups);
+
+/* Learns a running VM's routes from its dropped packets. Its part is a struct name_lookups. */
+extern const struct listener listener_name_lookups;
+
+#endif

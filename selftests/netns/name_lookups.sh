@@ -1,0 +1,77 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+#
+# Tests the DNS queries that dfwd sends on a VM's behalf: for a VM that is older than its vport, and
+# for addresses that are about to expire.
+# shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../lib.sh"
+need_root
+DNSMASQ=$(command -v dnsmasq || echo /usr/sbin/dnsmasq)
+[[ -x $DNSMASQ ]] || skip_all "no dnsmasq"
+
+# rules RESOLVER [SETTING]
+rules() {
+    apply <<<"default out reject
+        profile default { ${2:-} }
+        group api { fqdn api.test }
+        dns: allow out to $1 service dns
+        api: allow out to api service tcp 8000
+        theirs: allow out from 10.77.0.9 to fqdn theirs.test"
+}
+
+begin() {
+    local address
+    host_up && vm_up 1 && dfwd_start && listen "$WIRE" 8000 || return 1
+    for address in 10.77.0.{201,202}/24 fd77::201/64; do
+        ip -n "$WIRE" addr add "$address" dev w0 nodad 2>/dev/null || return 1
+    done
+    printf '%s api.test\n' 10.77.0.201 fd77::201 >"$TMP/hosts"
+    background dns in_wire "$DNSMASQ" -k -u root -C /dev/null --no-resolv --no-hosts \
+        --log-facility=- --log-queries --pid-file= --addn-hosts="$TMP/hosts"
+    DNS=$LAST
+    until_true 30 grep -q "read $TMP/hosts" "$TMP/dns" && pings "${VM[1]}" "$WIRE_IP" &&
+        pings "${VM[1]}" "$WIRE_IP6"
+}
+must "a running VM without a vport" begin
+
+reaches() { until_true 30 opens "${VM[1]}" "$1" 8000 || because "$1: $(ctl stats vm1)"; }
+knows() { ctl group show api | grep -q "$1"; }
+replace_vport() { ctl vport del vm1 >/dev/null && vport_add 1 "$@"; }
+
+adopts() {
+    rules "$WIRE_IP" && vport_add 1 && until_true 30 knows 10.77.0.201 && reaches 10.77.0.201 &&
+        reaches fd77::201 && refused "${VM[1]}" 10.77.0.202 8000
+}
+it "its new vport allows the addresses of its rules' names, and no other" adopts
+it "another VM's names are not asked for" not grep -q theirs.test "$TMP/dns"
+
+by_ip6() { rules "$WIRE_IP6" 'guard-dns on' && replace_vport && until_true 30 knows fd77::201; }
+it "...by IPv6 and under guard-dns" by_ip6
+
+not_adopted() {
+    rules "$WIRE_IP" && replace_vport --adopt 0 && refused "${VM[1]}" 10.77.0.201 8000
+}
+it "a vport that does not adopt asks for nothing" not_adopted
+
+ignores_pings() {
+    in_vm 1 sysctl -qw net.ipv4.icmp_echo_ignore_all=1 && replace_vport && reaches 10.77.0.201
+}
+it "a VM that ignores pings shows its next hop by a denied packet" ignores_pings
+
+# The VM never asks, so only dfwd can have learned the new address. If the machine stalls for longer
+# than the timeout, the name is forgotten, and the test begins again.
+follows() {
+    local seconds
+    in_vm 1 sysctl -qw net.ipv4.icmp_echo_ignore_all=0 || return 1
+    for seconds in 2 20; do
+        echo "10.77.0.201 api.test" >"$TMP/hosts" && kill -HUP "$DNS" && rules "$WIRE_IP" &&
+            replace_vport && until_true 30 knows 10.77.0.201 &&
+            echo "10.77.0.202 api.test" >"$TMP/hosts" && kill -HUP "$DNS" &&
+            rules "$WIRE_IP" "timeout other-replied ${seconds}s" &&
+            until_true 60 not knows 10.77.0.201 || return 1
+        ! opens "${VM[1]}" 10.77.0.202 8000 || return 0
+    done
+    return 1
+}
+it "the name is asked for again before its address expires" follows
+it "an address that the name has lost is closed" refused "${VM[1]}" 10.77.0.201 8000
