@@ -34,7 +34,8 @@ declare -A PACKAGES=(
         bc dpkg-dev libssl-dev pahole sqlite3
         ipset iptables openssl ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
-    [long]="ansible-core firefox-esr gnutls-bin ipxe mmdebstrap ovmf qemu-system-arm rpm
+    [long]="default-jdk-headless git
+        ansible-core firefox-esr gnutls-bin ipxe mmdebstrap ovmf qemu-system-arm rpm
         systemd-container
         corosync frr libcharon-extra-plugins libnfs-utils libstrongswan-standard-plugins
         nfs-ganesha nfs-ganesha-vfs ngtcp2-client ngtcp2-server qemu-block-extra qemu-utils rpcbind
