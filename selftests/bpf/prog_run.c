@@ -685,6 +685,17 @@ static void test_put(struct dfw_exchange *cells)
 		expect(DFW_IN, &f, "default");
 	}
 	set_switches(VPORT_VM, DFW_VPORT_HELD);
+	TEST("a held vport accepts the flow of a neighbour's BFD echoes")
+	{
+		struct dfw_exchange echo = put;
+
+		echo.key.local = echo.key.remote;
+		echo.key.local_port = echo.key.remote_port = 3785;
+		cells[0] = echo;
+		CHECK(run_exchange(VPORT_VM, 1) == 1);
+		cells[0] = (struct dfw_exchange){.key = echo.key, .op = DFW_EXCHANGE_REMOVE};
+		CHECK(run_exchange(VPORT_VM, 1) == 1);
+	}
 	TEST("a held vport accepts only flows that contain one of its addresses")
 	{
 		cells[0] = cells[1] = cells[2] = put;

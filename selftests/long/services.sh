@@ -316,7 +316,6 @@ policy() {
     {
         printf 'default %s drop\n' in out
         printf 'group %s { vport "%s" }\n' servers vm1 clients vm2 peers 'vm*'
-        [[ $SERVICE != bgp ]] || echo 'profile default { guard-address off }'
         sed -n '/^## Rules for common services/,/^|/s/^    //p' "$ROOT/docs/operating.md" |
             grep "$@" "^$SERVICE:"
     } | apply_on a --wait 60
