@@ -91,14 +91,6 @@ static bool does_on(int number, const char *command)
 	return does(command);
 }
 
-static bool cut_short(const char *file)
-{
-	_cleanup_free_ char *bytes = NULL;
-	size_t nr;
-
-	return file_read(file, 1 << 20, &bytes, &nr) == 0 && file_replace(file, bytes, nr / 2) == 0;
-}
-
 /* Ends dfwsyncd, and makes dfwd forget the other hosts' vports, as a thief can. */
 static bool forgets(int number)
 {
