@@ -34,7 +34,7 @@ declare -A PACKAGES=(
         bc dpkg-dev libssl-dev pahole sqlite3
         ipset iptables openssl ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
-    [long]="default-jdk-headless git
+    [long]="default-jdk-headless git npm
         ansible-core firefox-esr gnutls-bin ipxe mmdebstrap ovmf qemu-system-arm rpm
         systemd-container
         corosync frr libcharon-extra-plugins libnfs-utils libstrongswan-standard-plugins
