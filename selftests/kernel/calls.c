@@ -160,6 +160,23 @@ static long put_batch(struct handle *map, union bpf_attr *attr)
 	return r;
 }
 
+/* dfwd often reads large arrays back, so this looks up only the first element. */
+static void get_array_range(struct handle *map, uint32_t first, uint32_t nr, uint8_t *keys,
+			    uint8_t *values)
+{
+	const size_t stride = map_value_stride(map->object), bytes = user_bytes(map);
+	const uint8_t *from = map_find(map, &(uint32_t){first});
+
+	for (uint32_t i = 0; i < nr; i++)
+		memcpy(keys + i * sizeof(i), &(uint32_t){first + i}, sizeof(i));
+	if (bytes == stride) {
+		memcpy(values, from, nr * bytes);
+		return;
+	}
+	for (uint32_t i = 0; i < nr; i++)
+		memcpy(values + i * bytes, from + i * stride, bytes);
+}
+
 /* The place is the number of the last slot or index that was handed out, plus 1 for an index. */
 static long get_batch(struct handle *map, union bpf_attr *attr)
 {
@@ -167,14 +184,10 @@ static long get_batch(struct handle *map, union bpf_attr *attr)
 	const uint32_t wanted = attr->batch.count, *from = user(attr->batch.in_batch);
 	uint32_t index = from ? *from : 0, got = 0;
 
-	/* dfwd often reads large arrays back, so a dense one is copied as a whole. */
-	if (!has_slots(map) && index < map->max_entries &&
-	    user_bytes(map) == map_value_stride(map->object)) {
-		const uint32_t nr = MIN(wanted, map->max_entries - index);
-
-		memcpy(values, map_find(map, &index), nr * user_bytes(map));
-		for (; got < nr; got++, index++)
-			memcpy(keys + got * sizeof(index), &index, sizeof(index));
+	if (!has_slots(map) && index < map->max_entries) {
+		got = MIN(wanted, map->max_entries - index);
+		get_array_range(map, index, got, keys, values);
+		index += got;
 	}
 	for (; got < wanted; got++) {
 		void *key = &index, *value = NULL;
