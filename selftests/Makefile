@@ -25,7 +25,7 @@ KERNEL := $(wildcard selftests/kernel/*.c)
 XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/limiter.c)
 # The parts of dfwctl and dfwsyncd that unit tests and fuzzers call.
 CTL_PARTS := $(call sources,ctl/cli import)
-SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c sync/daemon/entries.c
+SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c
 KUBERNETES := $(filter-out %/reader.c %/watch.c,$(wildcard follow/kubernetes/*.c)) \
 	follow/core/records.c follow/core/values.c
 ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a) $(B)/obj/loader.a
@@ -53,7 +53,7 @@ $(PLAIN_TESTS): $(S)/unit/%: $(B)/san/selftests/unit/%.o
 $(LONG_TESTS): $(S)/unit/dfwd_%: $(B)/san/selftests/unit/world_%.o
 $(BPF_TESTS): $(S)/unit/bpf_%: $(B)/san/selftests/bpf/%.o | $(BPF_OBJECTS) $(S)/bench/classify.bpf.o
 $(filter-out $(call tests,sync_% world_%),$(UNIT_TESTS)): $(B)/san/libdfw.a $(B)/san/tests.a
-$(call tests,sync_%): $(call san,$(wildcard sync/*.c))
+$(call tests,sync_%): $(call san,$(wildcard sync/*.c)) $(B)/san/libdfw.a
 $(call tests,etcd_% history_% secure_% xport_% vport_forms): $(B)/san/sync.a
 $(call tests,ctl_% import_%): $(B)/san/ctl.a
 $(call tests,kubernetes): $(call san,$(KUBERNETES))
@@ -127,7 +127,7 @@ $(S)/handshakes $(S)/liar: $(B)/san/sync.a $(B)/san/libdfw.a
 $(S)/frame $(S)/offloads $(S)/senders $(S)/signed_tcp: $(S)/%: $(B)/obj/selftests/qemu/%.o
 $(S)/verifier: $(call obj,selftests/bpf/verifier_stats.c)
 $(S)/connections: $(call obj,selftests/long/connections.c)
-$(B)/sim: $(call obj,$(wildcard selftests/sim/*.c sync/*.c))
+$(B)/sim: $(call obj,$(wildcard selftests/sim/*.c sync/*.c)) $(B)/libdfw.a
 
 # The test world_year on real namespaces, for selftests/long/year.sh.
 $(S)/year: $(call obj,selftests/unit/world_year.c selftests/spaces/ground.c) $(B)/libdfw.a \

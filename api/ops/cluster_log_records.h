@@ -44,13 +44,9 @@ RECORD_DECLARE(log_list_arguments, LOG_LIST_ARGUMENTS_FIELDS);
 	  .omit_empty = true)
 RECORD_DECLARE(listed_decision, LISTED_DECISION_FIELDS);
 
-#define LOG_MARK_FIELDS(F)                                              \
-	F(u64, nr, OPERATOR, "a number of entries, from the oldest on") \
-	F(string, hash, OPERATOR, "the hash of their names")
-RECORD_DECLARE(log_mark, LOG_MARK_FIELDS);
-
-#define LOG_FETCH_ARGUMENTS_FIELDS(F)                                           \
-	F(log_mark_list, marks, OPERATOR, "the entries that the requester has") \
+#define LOG_FETCH_ARGUMENTS_FIELDS(F)                                                      \
+	F(string, marks, OPERATOR, "hashes of the entries that the requester has, in hex", \
+	  .required = true)                                                                \
 	F(optional_string, after, OPERATOR, "the last entry of the previous answer")
 RECORD_DECLARE(log_fetch_arguments, LOG_FETCH_ARGUMENTS_FIELDS);
 

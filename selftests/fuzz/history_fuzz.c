@@ -7,31 +7,29 @@
 #include <stdlib.h>
 
 #include "json.h"
-#include "sync/daemon/entries.h"
+#include "sync/entries.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	_cleanup_free_ char *text = strndup(size ? (const char *)data : "", size);
-	_cleanup_json_ json_t *parents = NULL, *content = NULL;
+	_cleanup_dict_ struct string_set parents = {};
 	struct entries set = {};
 	char *rest = text;
 
 	for (const char *line; (line = strsep(&rest, "\n"));) {
-		struct log_mark mark = {strtoull(line, NULL, 10), line};
-		const struct log_mark_list marks = {.items = &mark, .nr = 1};
-		struct log_entry entry;
+		struct log_entry *entry = log_entry_read(line, strlen(line));
 
-		if (log_entry_read(line, strlen(line), &entry) == 0 ||
-		    log_entry_make("signature", line, &entry) == 0)
-			entries_add(&set, &entry);
-		if (entries_shared(&set, &marks) > set.nr)
-			abort();
+		if (!entry)
+			entry = log_entry_make("signature", line);
+		if (entry)
+			entries_add(&set, entry, 0);
 	}
-	content = entries_checkpoint(&set, 0, &parents);
-	if (json_array_size(parents) + json_array_size(set.checkpoints) < set.nr &&
-	    set.nr < ENTRIES_RECENT)
+	if (entries_shared(&set, (struct slice){data, (uint16_t)size}) > set.nr)
+		abort();
+	json_decref(entries_checkpoint(&set, 0, &parents));
+	if (dict_size(&parents) + set.checkpoints.nr < set.nr && set.nr < LOG_RECENT)
 		abort();
 	entries_free(&set);
 	return 0;

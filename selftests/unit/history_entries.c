@@ -8,7 +8,7 @@
 #include "api/ops/operation.h"
 #include "check.h"
 #include "json.h"
-#include "sync/daemon/entries.h"
+#include "sync/entries.h"
 
 #define MEMBERS 3000
 
@@ -17,17 +17,25 @@ static struct entries sets[2];
 static bool twin[MEMBERS];	  /* by the last entry of all */
 static bool enforced[2][MEMBERS]; /* by the changes that each set has reported */
 
+static json_t *names_of(const struct string_set *set)
+{
+	json_t *names = json_array();
+
+	dict_for_each_key (name, set)
+		json_array_append_new(names, json_string(name));
+	return names;
+}
+
 static int append(struct entries *set, int host, const char *kind, const char *key, json_t *content,
 		  json_t *parents)
 {
 	_cleanup_json_ json_t *json = json_pack(
-		"{s:o, s:I, s:i, s:s, s:s*, s:o*}", "parents", parents ?: entries_next_parents(set),
+		"{s:o, s:I, s:i, s:s, s:s*, s:o*}", "parents", parents ?: names_of(&set->heads),
 		"clock", (json_int_t)entries_next_clock(set, now_ms += 10), "host", host, "kind",
 		kind, "key", key, "content", content);
 	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
-	struct log_entry entry;
 
-	return log_entry_make("signature", text, &entry) ?: entries_add(set, &entry);
+	return entries_add(set, must_have(log_entry_make("signature", text)), 0);
 }
 
 static bool change(int host, int first, int second, bool in)
@@ -41,24 +49,24 @@ static bool change(int host, int first, int second, bool in)
 
 static bool checkpoint(int host)
 {
-	json_t *parents, *content = entries_checkpoint(&sets[host], time(NULL), &parents);
+	_cleanup_dict_ struct string_set parents = {};
+	json_t *content = entries_checkpoint(&sets[host], time(NULL), &parents);
 
-	return append(&sets[host], host + 1, "checkpoint", NULL, content, parents) == 1;
+	return append(&sets[host], host + 1, "checkpoint", NULL, content, names_of(&parents)) == 1;
 }
 
 /* Returns the number of entries that were sent. */
 static size_t pull(int host)
 {
 	const struct entries *from = &sets[!host];
-	_cleanup_arena_ struct arena arena = {};
-	const struct log_mark_list marks = entries_marks(&sets[host], &arena);
-	const size_t shared = entries_shared(from, &marks);
+	uint8_t marks[LOG_MARKS_BYTES];
+	const size_t shared = entries_shared(from, entries_marks(&sets[host], marks));
 
 	for (size_t i = shared; i < from->nr; i++) {
-		struct log_entry entry;
+		struct log_entry *entry =
+			log_entry_read(from->items[i]->line, from->items[i]->bytes);
 
-		if (log_entry_read(from->list[i].line, strlen(from->list[i].line), &entry) < 0 ||
-		    entries_add(&sets[host], &entry) < 0)
+		if (!entry || entries_add(&sets[host], entry, 0) < 0)
 			abort();
 	}
 	return from->nr - shared;
@@ -66,14 +74,12 @@ static size_t pull(int host)
 
 static bool agrees_with_twin(int host)
 {
-	json_t *changed = json_object_get(sets[host].changed, "g"), *value;
-	const json_t *members = json_object_get(sets[host].members, "g");
-	const char *member;
+	const struct entry_dict *members = dict_get(&sets[host].members, "g");
 
-	json_object_foreach (changed, member, value)
+	dict_for_each_key (member, dict_get(&sets[host].changed, "g"))
 		enforced[host][strtol(member, NULL, 10)] =
-			members_entry_holds(json_object_get(members, member), 0);
-	json_object_clear(changed);
+			members_entry_holds(dict_get(members, member), 0);
+	dict_clear(&sets[host].changed);
 	return memcmp(enforced[host], twin, sizeof(twin)) == 0;
 }
 
@@ -102,17 +108,18 @@ static bool churn(int host, int nr, int members)
 	return all;
 }
 
-static const json_t *record(int host, const char *key)
+static const struct log_entry *record(int host, const char *key)
 {
-	return json_object_get(json_object_get(sets[host].records, "host"), key);
+	return dict_get_inner(&sets[host].records, "host", key);
 }
 
 /* Returns the number of entries that a seal names. */
 static size_t sealed(const struct entries *set, int revoked, int64_t at_ms)
 {
-	_cleanup_json_ json_t *parents = entries_seal(set, revoked, at_ms);
+	_cleanup_dict_ struct string_set parents = {};
 
-	return json_array_size(parents);
+	entries_seal(set, revoked, at_ms, &parents);
+	return dict_size(&parents);
 }
 
 /* Returns the drift of a host with this object, beside a host that has "aa". */
@@ -151,8 +158,7 @@ int main(void)
 		CHECK(append(&sets[0], 1, "host", "gone", json_object(), NULL) == 1 && converge());
 		CHECK(append(&sets[0], 1, "host", "gone", NULL, NULL) == 1);
 		CHECK(!entries_want_checkpoint(&sets[0]));
-		CHECK(churn(0, 2000, MEMBERS / 2) && churn(0, ENTRIES_RECENT, 5) &&
-		      churn(1, 50, 50));
+		CHECK(churn(0, 2000, MEMBERS / 2) && churn(0, LOG_RECENT, 5) && churn(1, 50, 50));
 		CHECK(entries_want_checkpoint(&sets[0]) && checkpoint(0));
 		CHECK(sets[0].nr < 4500 && !entries_want_checkpoint(&sets[0]) && converge());
 		CHECK(record(1, "kept") && !record(1, "gone"));
@@ -160,7 +166,7 @@ int main(void)
 	TEST("two checkpoints at once lose nothing")
 	{
 		for (int host = 0; host < 2; host++)
-			CHECK(churn(host, 500, MEMBERS / 2) && churn(host, ENTRIES_RECENT, 5) &&
+			CHECK(churn(host, 500, MEMBERS / 2) && churn(host, LOG_RECENT, 5) &&
 			      checkpoint(host));
 		CHECK(converge() && checkpoint(1) && converge());
 	}
@@ -181,18 +187,17 @@ int main(void)
 	}
 	TEST("a line with any byte changed or cut is refused")
 	{
-		_cleanup_free_ char *line = strdup(sets[0].list[0].line);
+		_cleanup_free_ char *line = strdup(sets[0].items[0]->line);
 		const size_t bytes = strlen(line);
-		struct log_entry entry;
+		_cleanup_entry_ struct log_entry *entry = log_entry_read(line, bytes);
 
 		for (size_t i = 0; i < bytes; i++) {
-			CHECK(log_entry_read(line, i, &entry) == -EBADMSG);
+			CHECK(!log_entry_read(line, i));
 			line[i] ^= 1;
-			CHECK(log_entry_read(line, bytes, &entry) == -EBADMSG);
+			CHECK(!log_entry_read(line, bytes));
 			line[i] ^= 1;
 		}
-		CHECK(log_entry_read(line, bytes, &entry) == 0);
-		log_entry_free(&entry);
+		CHECK(entry);
 	}
 	TEST("two policies of one number are drift")
 	{

@@ -120,11 +120,11 @@ static uint64_t highest_takeover(const struct entries *set)
 	uint64_t highest = 0;
 
 	for (size_t i = 0; i < set->nr; i++) {
-		const struct log_entry *entry = &set->list[i];
+		const struct log_entry *entry = set->items[i];
 		const uint64_t rank = (uint64_t)entry_number(entry, "term") << 32 |
 				      (uint64_t)entry_number(entry, "writer");
 
-		if (streq(entry->kind, "takeover") && rank > highest)
+		if (entry->type == LOG_TAKEOVER && rank > highest)
 			highest = rank;
 	}
 	return highest;
@@ -167,8 +167,8 @@ static void trace_ancestry(struct ancestry *ancestry, const struct entries *set)
 	ancestry->highest = 0;
 	ancestry->takeover = highest_takeover(set);
 	for (size_t i = 0; i < set->nr; i++)
-		if (streq(set->list[i].kind, "policy"))
-			add_policy(ancestry, &set->list[i]);
+		if (set->items[i]->type == LOG_POLICY)
+			add_policy(ancestry, set->items[i]);
 	list_sort(&ancestry->policies, by_rank);
 	list_for_each (entry, &ancestry->policies) {
 		ancestry->highest = MAX(ancestry->highest, entry->generation.number);
@@ -255,7 +255,7 @@ static bool is_overruled(const struct ancestry *ancestry, const struct manifest 
 /* Invariant P10: may the manifest come from a host after its revocation? */
 static bool is_doubted(const struct syncd *d, uint32_t writer)
 {
-	return d->log.voided_ms || (d->log.sealed && cluster_bans(d, writer));
+	return d->log.voided_ms || (d->log.has_seal && cluster_bans(d, writer));
 }
 
 static void follow_ancestry(struct syncd *d)
@@ -400,7 +400,7 @@ void ancestry_saved(struct syncd *d, uint32_t generation, const struct digest *o
 {
 	char key[SAVED_KEY_LEN];
 
-	if (!d->ancestry.saved || json_object_size(d->ancestry.saved) > ENTRIES_POLICIES) {
+	if (!d->ancestry.saved || json_object_size(d->ancestry.saved) > LOG_POLICIES) {
 		json_decref(d->ancestry.saved);
 		d->ancestry.saved = json_object();
 	}

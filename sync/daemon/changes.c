@@ -28,19 +28,20 @@ static int publish_change(struct syncd *d, struct control_call *call, struct are
 			  const struct state_change *change)
 {
 	struct published_change published = {.author = d->cluster.host, .signed_at = time(NULL)};
-	const struct entries *set = &d->log.set;
+	const struct entries *set;
 	int r = cluster_ready(d);
 
 	(void)arena;
 	if (r < 0)
 		return r;
+	set = &d->log.set;
 	published.local = !change->tokens && !signatures_operator(d, d->cluster.host);
 	if (!published.local) {
 		r = append_entries(d, change);
 		if (r < 0)
 			return r;
 		if (set->nr)
-			published.entry = set->list[set->nr - 1].hex_name;
+			published.entry = set->items[set->nr - 1]->hex_name;
 	}
 	control_result(change_publish, call, &published);
 	return 0;
@@ -60,7 +61,7 @@ struct change_waiter {
 
 static bool has_entry(const struct syncd *d, const struct published_change *published)
 {
-	return !published->entry || json_object_get(d->log.set.names, published->entry);
+	return !published->entry || dict_has(&d->log.set.names, published->entry);
 }
 
 static int await_change(struct syncd *d, struct control_call *call, struct arena *arena,

@@ -39,12 +39,12 @@ static void note_log_error(struct cluster_log *log, int r, const char *what)
 static void load_line(void *data, const char *line, bool applied)
 {
 	struct cluster_log *log = data;
-	struct log_entry entry;
+	struct log_entry *entry = log_entry_read(line, strlen(line));
 
-	if (log_entry_read(line, strlen(line), &entry) < 0 || entries_add(&log->set, &entry) < 0)
+	if (!entry || entries_add(&log->set, entry, time(NULL)) < 0)
 		log->rewrite = true;
-	if (applied && json_object_size(log->set.changed))
-		json_object_clear(log->set.changed);
+	if (applied)
+		dict_clear(&log->set.changed);
 }
 
 static void read_log(struct syncd *d)
@@ -53,7 +53,7 @@ static void read_log(struct syncd *d)
 
 	if (disk_log_each(&d->disk, load_line, log) < 0)
 		log->rewrite = true;
-	log->unmarked = json_object_size(log->set.changed);
+	log->unmarked = dict_size(&log->set.changed);
 	if (log->rewrite)
 		log_error("the cluster log is damaged; lost entries are fetched from other hosts");
 }
@@ -74,7 +74,7 @@ static int rewrite_log(struct syncd *d)
 	struct string_list lines = {};
 
 	for (size_t i = 0; i < set->nr; i++)
-		*list_push(&arena, &lines) = set->list[i].line;
+		*list_push(&arena, &lines) = set->items[i]->line;
 	return disk_log_replace(&d->disk, &lines);
 }
 
@@ -98,9 +98,9 @@ void cluster_log_mark_applied(struct syncd *d)
 		log->error[0] = '\0';
 }
 
-/* Adds the entries, the last one first, and takes their contents. Returns 0, or the last error of
+/* Adds the entries, the last one first, and sets them to NULL. Returns 0, or the last error of
  * entries_add(). */
-static int keep_entries(struct syncd *d, struct log_entry *entries, size_t nr)
+static int keep_entries(struct syncd *d, struct log_entry **entries, size_t nr)
 {
 	struct cluster_log *log = &d->log;
 	_cleanup_arena_ struct arena arena = {};
@@ -108,9 +108,9 @@ static int keep_entries(struct syncd *d, struct log_entry *entries, size_t nr)
 	int r = 0;
 
 	for (size_t i = nr; i-- > 0;) {
-		const char *line = arena_strdup(&arena, entries[i].line);
+		const char *line = arena_strdup(&arena, entries[i]->line);
 		const size_t before = log->set.nr;
-		const int added = entries_add(&log->set, &entries[i]);
+		const int added = entries_add(&log->set, TAKE_PTR(entries[i]), time(NULL));
 
 		if (added < 0)
 			r = added;
@@ -122,9 +122,9 @@ static int keep_entries(struct syncd *d, struct log_entry *entries, size_t nr)
 		check_written(log, disk_log_append(&d->disk, &lines));
 		loop_wake(&d->loop, d->loop.now_ms);
 	}
-	log->unmarked |= json_object_size(log->set.changed) > 0;
+	log->unmarked |= dict_size(&log->set.changed) > 0;
 	if (r < 0)
-		note_log_error(log, r == -ENOSPC ? -E2BIG : r, "the cluster log takes no entry");
+		note_log_error(log, r, "the cluster log takes no entry");
 	return r;
 }
 
@@ -133,8 +133,8 @@ static int keep_entries(struct syncd *d, struct log_entry *entries, size_t nr)
 /* Has a host signed the entry that is an operator now? */
 static bool is_signed_entry(const struct syncd *d, const struct log_entry *entry)
 {
-	const char *signature = entry->line + ENTRY_NAME_LEN + 1;
-	const char *text = strchr(signature, ' ') + 1;
+	const char *signature = entry->signature;
+	const char *text = entry->text;
 	const json_int_t serial = entry->serial;
 	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
 	size_t nr;
@@ -165,7 +165,7 @@ static bool is_below_ceiling(const struct syncd *d, const struct log_entry *entr
 
 static bool is_the_seal(const struct cluster_log *log, const struct log_entry *entry)
 {
-	return entry->line && strcmp(entry->hex_name, log->set.seal) == 0;
+	return entry && digest_equal(&entry->name, &log->set.seal);
 }
 
 /* Returns a number that grows with each revocation, or 0 until the seal has voided entries. */
@@ -174,7 +174,7 @@ static json_int_t sealed_revocations(const struct syncd *d)
 	const struct trust_bundle *bundle = &d->cluster.identity->trust_bundle;
 	json_int_t sum = 0;
 
-	for (size_t i = 0; d->log.sealed && i < bundle->nr_revoked; i++)
+	for (size_t i = 0; d->log.has_seal && i < bundle->nr_revoked; i++)
 		sum += bundle->revoked[i].below < UINT32_MAX ? (json_int_t)bundle->revoked[i].below
 							     : UINT32_MAX;
 	return sum;
@@ -188,17 +188,17 @@ static bool entry_counts(const struct syncd *d, const struct log_entry *entry, b
 	const json_t *content = entry->content;
 	const json_int_t writer = json_number(content, "writer");
 
-	if (is_the_seal(log, entry) || json_object_get(log->sealed, entry->hex_name))
+	if (is_the_seal(log, entry) || dict_has(&log->sealed, entry->hex_name))
 		return true;
 	if (!is_below_ceiling(d, entry))
 		return false;
-	if (!log->sealed)
+	if (!log->has_seal)
 		return is_parent || is_signed_entry(d, entry);
 	/* Its author may have dropped entries that only a thief has overruled. */
-	if (streq(entry->kind, "checkpoint") &&
+	if (entry->type == LOG_CHECKPOINT &&
 	    json_number(content, "revocations") != sealed_revocations(d))
 		return false;
-	return !streq(entry->kind, "seal") && !cluster_bans(d, (uint32_t)writer) &&
+	return entry->type != LOG_SEAL && !cluster_bans(d, (uint32_t)writer) &&
 	       is_signed_entry(d, entry);
 }
 
@@ -210,19 +210,21 @@ static int64_t wall_clock_ms(void)
 	return now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-/* Takes the references of `content` and `parents`. */
+/* Takes the reference of `content`. */
 static int sign_entry(struct syncd *d, const char *kind, const char *key, const char *who,
-		      json_t *content, json_t *parents, struct log_entry *entry)
+		      json_t *content, const struct string_set *parents, struct log_entry **entry)
 {
 	char at[32], signature[sodium_base64_ENCODED_LEN(OPERATOR_SIGNATURE_MAX, BASE64)];
 	const int64_t now_ms = wall_clock_ms();
 	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
 	_cleanup_json_ json_t *json = NULL;
 	_cleanup_free_ char *text = NULL;
-	int r;
+	json_t *names = json_array();
 
+	dict_for_each_key (name, parents)
+		json_array_append_new(names, json_string(name));
 	json = json_pack("{s:o*, s:o, s:I, s:I, s:I, s:s, s:s?, s:s, s:s, s:s*}", "content",
-			 content, "parents", parents, "clock",
+			 content, "parents", names, "clock",
 			 (json_int_t)entries_next_clock(&d->log.set, now_ms), "host",
 			 (json_int_t)d->cluster.host, "serial",
 			 (json_int_t)d->cluster.identity->certificate.serial, "where",
@@ -233,17 +235,17 @@ static int sign_entry(struct syncd *d, const char *kind, const char *key, const 
 		return fail_errno(-ENOMEM, "the cluster log");
 	sodium_bin2base64(signature, sizeof(signature), bytes,
 			  operator_sign(d, SIGNED_HISTORY, text, strlen(text), bytes), BASE64);
-	r = log_entry_make(signature, text, entry);
-	if (r < 0)
-		return fail_errno(r, "an entry of the kind \"%s\"", kind);
+	*entry = log_entry_make(signature, text);
+	if (!*entry)
+		return fail_errno(-EBADMSG, "an entry of the kind \"%s\"", kind);
 	return 0;
 }
 
-/* Takes the references of `content` and `parents`. */
+/* Takes the reference of `content`. */
 static int append_entry(struct syncd *d, const char *kind, const char *key, const char *who,
-			json_t *content, json_t *parents)
+			json_t *content, const struct string_set *parents)
 {
-	_cleanup_(log_entry_free) struct log_entry entry = {};
+	_cleanup_entry_ struct log_entry *entry = NULL;
 	struct cluster_log *log = &d->log;
 	int r = sign_entry(d, kind, key, who, content, parents, &entry);
 
@@ -251,7 +253,7 @@ static int append_entry(struct syncd *d, const char *kind, const char *key, cons
 		return r;
 	if (!signatures_operator(d, d->cluster.host))
 		return fail(-EPERM, "only a host that is an operator may decide for the cluster");
-	r = is_below_ceiling(d, &entry) ? keep_entries(d, &entry, 1) : -ERANGE;
+	r = is_below_ceiling(d, entry) ? keep_entries(d, &entry, 1) : -ERANGE;
 	log->pause_ms = r < 0 ? sooner_of(2 * log->pause_ms + LOOK_MS, PAUSE_MAX_MS) : 0;
 	log->record_ms = d->loop.now_ms + log->pause_ms;
 	if (r == -ERANGE)
@@ -272,14 +274,14 @@ int cluster_log_append(struct syncd *d, const char *kind, const char *key, const
 	int r = cluster_ready(d);
 
 	if (r == 0)
-		return append_entry(d, kind, key, who, content, entries_next_parents(&d->log.set));
+		return append_entry(d, kind, key, who, content, &d->log.set.heads);
 	json_decref(content);
 	return r;
 }
 
-const json_t *cluster_log_records(const struct syncd *d, const char *kind)
+const struct entry_dict *cluster_log_records(const struct syncd *d, const char *kind)
 {
-	return json_object_get(d->log.set.records, kind);
+	return dict_get(&d->log.set.records, kind);
 }
 
 /* Invariant L2: without a seal, the entries of a revoked certificate need a valid child. */
@@ -287,14 +289,13 @@ static void vouch_for_heads(struct syncd *d)
 {
 	struct cluster_log *log = &d->log;
 
-	if (log->sealed || d->loop.now_ms < log->vouch_ms)
+	if (log->has_seal || d->loop.now_ms < log->vouch_ms)
 		return;
 	log->vouch_ms = INT64_MAX;
 	for (size_t i = 0; i < log->set.nr; i++) {
-		const struct log_entry *entry = &log->set.list[i];
+		const struct log_entry *entry = log->set.items[i];
 
-		if (json_object_get(log->set.heads, entry->hex_name) &&
-		    !is_signed_entry(d, entry)) {
+		if (dict_has(&log->set.heads, entry->hex_name) && !is_signed_entry(d, entry)) {
 			cluster_log_append(d, "merge", NULL, NULL, NULL);
 			return;
 		}
@@ -303,10 +304,11 @@ static void vouch_for_heads(struct syncd *d)
 
 static void make_checkpoint(struct syncd *d)
 {
-	json_t *parents, *content = entries_checkpoint(&d->log.set, time(NULL), &parents);
+	_cleanup_dict_ struct string_set parents = {};
+	json_t *content = entries_checkpoint(&d->log.set, time(NULL), &parents);
 
 	json_object_set_new(content, "revocations", json_integer(sealed_revocations(d)));
-	append_entry(d, "checkpoint", NULL, NULL, content, parents);
+	append_entry(d, "checkpoint", NULL, NULL, content, &parents);
 }
 
 /* ---- The seal (L8) --------------------------------------------------------------------------- */
@@ -317,10 +319,10 @@ static bool is_void_entry(void *data, const struct log_entry *entry)
 
 	if (entry_counts(d, entry, true))
 		return false;
-	if (streq(entry->kind, "policy") || streq(entry->kind, "takeover"))
+	if (is_policy_entry(entry))
 		d->log.voided_ms = d->loop.now_ms;
-	if (!streq(entry->kind, "seal") &&
-	    !(streq(entry->kind, "checkpoint") && is_signed_entry(d, entry)))
+	if (entry->type != LOG_SEAL &&
+	    !(entry->type == LOG_CHECKPOINT && is_signed_entry(d, entry)))
 		log_warning(
 			"a decision of host %s (%s, at %s) is void: it came after its revocation",
 			entry->where, entry->kind, entry->at);
@@ -331,23 +333,28 @@ static bool is_void_entry(void *data, const struct log_entry *entry)
 static void apply_seal(struct syncd *d)
 {
 	struct cluster_log *log = &d->log;
-	const json_t *seal = json_object_get(log->set.names, log->set.seal);
 	const size_t before = log->set.nr;
+	char name[DIGEST_TEXT_LEN];
+	const struct log_entry *seal =
+		dict_get(&log->set.names, digest_format(&log->set.seal, name));
 
-	json_decref(log->sealed);
-	log->sealed = seal ? names_as_keys(json_object(), json_object_get(seal, "parents")) : NULL;
-	entries_drop(&log->set, seal ? is_void_entry : NULL, d);
+	log->has_seal = seal != NULL;
+	dict_clear(&log->sealed);
+	if (seal)
+		list_for_each (parent, &seal->parents)
+			string_set_add(&log->sealed, *parent);
+	entries_drop(&log->set, seal ? is_void_entry : NULL, d, time(NULL));
 	log->rewrite |= log->set.nr < before;
 	log->caught_up = false;
 	log->look_ms = d->loop.now_ms;
-	json_object_clear(log->pulled);
-	json_decref(TAKE_PTR(log->named));
+	dict_clear(&log->pulled);
+	log->pull_is_void = true;
 }
 
 /* The CA may sign a trust bundle with this seal while dfwsyncd does not run. */
 static void save_next_seal(struct syncd *d)
 {
-	int r = sync_db_set(d->disk.db, DB_URGENT, SYNC_NEXT_SEAL, DB_TEXT(d->log.next_seal.line));
+	int r = sync_db_set(d->disk.db, DB_URGENT, SYNC_NEXT_SEAL, DB_TEXT(d->log.next_seal->line));
 
 	if (r < 0)
 		log_errno(r, "cannot save the seal");
@@ -358,22 +365,20 @@ static void read_next_seal(struct syncd *d)
 {
 	_cleanup_query_ struct db_query query = sync_db_get(d->disk.db, SYNC_NEXT_SEAL);
 	const char *line;
-	int r;
 
 	if (!db_next(&query))
 		return;
 	line = db_text(&query, 0);
-	r = log_entry_read(line, strlen(line), &d->log.next_seal);
-	if (r < 0)
-		log_errno(r, "cannot read the saved seal");
+	d->log.next_seal = log_entry_read(line, strlen(line));
+	if (!d->log.next_seal)
+		log_errno(-EBADMSG, "cannot read the saved seal");
 }
 
 static void name_seal(struct syncd *d)
 {
 	const struct trust_bundle *bundle = &d->cluster.identity->trust_bundle;
 
-	sodium_bin2hex(d->log.set.seal, sizeof(d->log.set.seal), bundle->seal,
-		       sizeof(bundle->seal));
+	memcpy(d->log.set.seal.bytes, bundle->seal, sizeof(bundle->seal));
 }
 
 static void follow_trust(struct syncd *d)
@@ -388,47 +393,44 @@ static void follow_trust(struct syncd *d)
 	log->record_ms = log->pause_ms = 0;
 	log->vouch_ms = d->loop.now_ms + SEAL_MS;
 	name_seal(d);
-	if (is_the_seal(log, &log->next_seal))
+	if (is_the_seal(log, log->next_seal))
 		keep_entries(d, &log->next_seal, 1);
 	apply_seal(d);
 }
 
-/* Returns the names that the seal has, that this host lacks, and that no later checkpoint has
- * ended. */
-static json_t *missing_sealed(const struct cluster_log *log)
+/* Does this host lack an entry that the seal names, although no later checkpoint has ended it? */
+static bool is_missing(const struct cluster_log *log, const char *name)
 {
-	json_t *missing = json_array(), *value;
-	const json_t *checkpoint;
-	const char *name;
-	size_t i;
+	if (dict_has(&log->set.names, name))
+		return false;
+	list_for_each (checkpoint, &log->set.checkpoints) {
+		const bool is_later = !dict_has(&log->sealed, checkpoint->entry->hex_name);
 
-	json_object_foreach (log->sealed, name, value) {
-		bool lacks = !json_object_get(log->set.names, name);
-
-		json_array_foreach (log->set.checkpoints, i, checkpoint)
-			lacks &= json_object_get(log->sealed, json_text(checkpoint, "name")) ||
-				 json_object_get(json_object_get(checkpoint, "keeps"), name);
-		if (lacks)
-			json_array_append_new(missing, json_string(name));
+		if (is_later && !dict_has(&checkpoint->keeps, name))
+			return false;
 	}
-	return missing;
+	return true;
 }
 
 bool cluster_log_lacks_sealed(const struct syncd *d)
 {
-	_cleanup_json_ json_t *missing = missing_sealed(&d->log);
-
-	return json_array_size(missing);
+	dict_for_each_key (name, &d->log.sealed)
+		if (is_missing(&d->log, name))
+			return true;
+	return false;
 }
 
-/* Other hosts may have entries that this one has lost, and that only a seal keeps. */
-static json_t *seal_parents(const struct cluster_log *log, json_int_t revoked)
+static int sign_seal(struct syncd *d, uint32_t revoked)
 {
-	json_t *parents = entries_seal(&log->set, revoked, wall_clock_ms());
-	_cleanup_json_ json_t *missing = missing_sealed(log);
+	_cleanup_dict_ struct string_set parents = {};
+	struct cluster_log *log = &d->log;
 
-	json_array_extend(parents, missing);
-	return parents;
+	entries_seal(&log->set, revoked, wall_clock_ms(), &parents);
+	/* Other hosts may have entries that this one has lost, and that only a seal keeps valid. */
+	dict_for_each_key (name, &log->sealed)
+		if (is_missing(log, name))
+			string_set_add(&parents, name);
+	return sign_entry(d, "seal", NULL, NULL, NULL, &parents, &log->next_seal);
 }
 
 /* Answers without a "name" if this host has not caught up, or lacks the last seal. In the second
@@ -437,7 +439,6 @@ static int make_seal(struct syncd *d, struct control_call *call, struct arena *a
 		     const struct log_seal_arguments *arguments)
 {
 	struct cluster_log *log = &d->log;
-	const json_int_t revoked = arguments->revoked;
 	int r = cluster_ready(d);
 	struct log_seal seal;
 	bool learns;
@@ -446,15 +447,16 @@ static int make_seal(struct syncd *d, struct control_call *call, struct arena *a
 	if (r < 0)
 		return r;
 	learns = !log->caught_up && (!arguments->force || d->loop.now_ms < log->alone_ms + SEAL_MS);
-	log_entry_free(&log->next_seal);
-	if (!learns && (log->sealed || strspn(log->set.seal, "0") == ENTRY_NAME_LEN))
-		r = sign_entry(d, "seal", NULL, NULL, NULL, seal_parents(log, revoked),
-			       &log->next_seal);
+	log_entry_free(TAKE_PTR(log->next_seal));
+	if (!learns && (log->has_seal || digest_equal(&log->set.seal, &(struct digest){})))
+		r = sign_seal(d, arguments->revoked);
 	if (r < 0)
 		return r;
-	if (log->next_seal.line)
+	seal = (struct log_seal){.learns = learns};
+	if (log->next_seal) {
 		save_next_seal(d);
-	seal = (struct log_seal){log->next_seal.hex_name, learns};
+		seal.name = log->next_seal->hex_name;
+	}
 	control_result(cluster_log_seal, call, &seal);
 	return 0;
 }
@@ -466,45 +468,40 @@ SYNCD_SERVES(cluster_log_seal, make_seal);
  * Children come first, since they may vouch for their parents (L2). */
 static bool stage_line(struct syncd *d, const json_t *line)
 {
-	_cleanup_(log_entry_free) struct log_entry entry = {};
+	_cleanup_entry_ struct log_entry *entry =
+		log_entry_read(json_string_value(line), json_string_length(line));
 	struct cluster_log *log = &d->log;
-	const json_t *parent, *named;
-	const char *name;
-	size_t i;
+	bool is_parent;
 
-	if (log_entry_read(json_string_value(line), json_string_length(line), &entry) < 0)
+	if (!entry || dict_has(&log->received, entry->hex_name))
 		return false;
-	name = entry.hex_name;
-	named = json_object_get(log->named, name);
-	if (json_is_true(named) ||
-	    (!json_object_get(log->set.names, name) &&
-	     !entry_counts(d, &entry, named || json_object_get(log->set.parents, name))))
+	is_parent = dict_has(&log->parents, entry->hex_name) ||
+		    dict_has(&log->set.parents, entry->hex_name);
+	if (!dict_has(&log->set.names, entry->hex_name) && !entry_counts(d, entry, is_parent))
 		return false;
-	json_object_set_new(log->named, name, json_true());
-	if (!entries_lack(&log->set, entry.json))
+	string_set_add(&log->received, entry->hex_name);
+	if (!entries_lack(&log->set, entry))
 		return true;
-	json_array_foreach (json_object_get(entry.json, "parents"), i, parent)
-		if (!json_object_get(log->named, json_string_value(parent)))
-			json_object_set_new(log->named, json_string_value(parent), json_false());
-	if (is_the_seal(log, &entry)) {
+	if (is_the_seal(log, entry)) {
 		keep_entries(d, &entry, 1);
 		apply_seal(d);
 		return true;
 	}
-	if (ARRAY_GROW(&log->staged, log->nr_staged, &log->staged_capacity, 64) < 0)
-		return false;
-	log->staged[log->nr_staged++] = entry;
-	entry = (struct log_entry){};
+	list_for_each (parent, &entry->parents)
+		string_set_add(&log->parents, *parent);
+	*list_push(NULL, &log->staged) = TAKE_PTR(entry);
 	return true;
 }
 
 static void forget_pull(struct cluster_log *log)
 {
-	while (log->nr_staged)
-		log_entry_free(&log->staged[--log->nr_staged]);
-	free(TAKE_PTR(log->staged));
-	json_decref(TAKE_PTR(log->named));
-	log->staged_capacity = log->good_bytes = log->bad_bytes = 0;
+	list_for_each (entry, &log->staged)
+		log_entry_free(*entry);
+	free(log->staged.items);
+	memset(&log->staged, 0, sizeof(log->staged));
+	dict_clear(&log->received);
+	dict_clear(&log->parents);
+	log->good_bytes = log->bad_bytes = 0;
 }
 
 static const char *host_key(uint32_t host, char key[16])
@@ -516,16 +513,14 @@ static const char *host_key(uint32_t host, char key[16])
 static void end_pull(struct syncd *d, bool whole)
 {
 	struct cluster_log *log = &d->log;
-	const bool again = !log->named;
-	char key[16], head[DIGEST_TEXT_LEN];
+	const bool again = log->pull_is_void;
+	char key[16];
 
 	if (whole && !again) {
-		if (keep_entries(d, log->staged, log->nr_staged) < 0)
+		if (keep_entries(d, log->staged.items, log->staged.nr) < 0)
 			log->refused++;
-		json_object_set_new(log->pulled, host_key(log->pulling, key),
-				    json_pack("{s:s, s:I}", "head",
-					      digest_format(&log->pulling_head, head), "again_ms",
-					      (json_int_t)d->loop.now_ms + REPULL_MS));
+		*dict_ensure(&log->pulled, host_key(log->pulling, key), free) =
+			(struct pulled){log->pulling_head, d->loop.now_ms + REPULL_MS};
 	}
 	forget_pull(log);
 	log->pulling = 0;
@@ -538,8 +533,11 @@ static query_done on_page;
 /* `after` is the name of the last entry of the previous page, or NULL. */
 static void ask_page(struct syncd *d, const char *after)
 {
-	_cleanup_arena_ struct arena arena = {};
-	const struct log_fetch_arguments arguments = {entries_marks(&d->log.set, &arena), after};
+	uint8_t bytes[LOG_MARKS_BYTES];
+	char hex[2 * LOG_MARKS_BYTES + 1];
+	const struct slice marks = entries_marks(&d->log.set, bytes);
+	const struct log_fetch_arguments arguments = {
+		sodium_bin2hex(hex, sizeof(hex), marks.bytes, marks.nr), after};
 	json_t *request =
 		query_request("cluster-log-fetch", record_encode(log_fetch_arguments, &arguments));
 
@@ -560,7 +558,7 @@ static void on_page(void *data, const struct query *query, json_t *answer)
 	size_t i;
 
 	json_array_foreach (lines, i, line) {
-		if (!log->named || log->bad_bytes >= BAD_BYTES)
+		if (log->pull_is_void || log->bad_bytes >= BAD_BYTES)
 			break;
 		if (stage_line(d, line)) {
 			log->good_bytes += json_string_length(line);
@@ -569,8 +567,9 @@ static void on_page(void *data, const struct query *query, json_t *answer)
 			log->refused++;
 		}
 	}
-	if (query_status(query) < 0 || !json_is_array(lines) || !log->named ||
-	    log->nr_staged > (size_t)2 * ENTRIES_MAX || log->good_bytes > (size_t)2 * ENTRIES_BYTES)
+	if (query_status(query) < 0 || !json_is_array(lines) || log->pull_is_void ||
+	    log->staged.nr > (size_t)2 * LOG_ENTRIES_MAX ||
+	    log->good_bytes > (size_t)2 * LOG_BYTES_MAX)
 		end_pull(d, false);
 	else if (!after || log->bad_bytes >= BAD_BYTES)
 		end_pull(d, true);
@@ -580,27 +579,38 @@ static void on_page(void *data, const struct query *query, json_t *answer)
 		ask_page(d, after);
 }
 
+/* Returns how many of the first entries the requester has, by its marks in hex. */
+static size_t shared_with(const struct entries *set, const char *hex)
+{
+	uint8_t marks[LOG_MARKS_BYTES];
+	size_t nr;
+
+	if (sodium_hex2bin(marks, sizeof(marks), hex, strlen(hex), NULL, &nr, NULL) != 0)
+		return 0;
+	return entries_shared(set, (struct slice){marks, (uint16_t)nr});
+}
+
 /* Answers with the newest entries first. */
 static int send_page(struct syncd *d, struct control_call *call, struct arena *arena,
 		     const struct log_fetch_arguments *arguments)
 {
 	const struct entries *set = &d->log.set;
 	const char *after = arguments->after;
-	const size_t shared = entries_shared(set, &arguments->marks);
+	const size_t shared = shared_with(set, arguments->marks);
 	size_t at = set->nr, bytes = 0;
 	struct log_page page = {};
 
-	if (after && !json_object_get(set->names, after))
+	if (after && !dict_has(&set->names, after))
 		return fail(-EAGAIN, "a checkpoint has ended that entry");
 	for (size_t i = 0; after && i < set->nr; i++)
-		if (strncmp(set->list[i].line, after, ENTRY_NAME_LEN) == 0)
+		if (strncmp(set->items[i]->line, after, ENTRY_NAME_LEN) == 0)
 			at = i;
 	while (at > shared && bytes < PAGE_BYTES) {
-		*list_push(arena, &page.lines) = set->list[--at].line;
-		bytes += strlen(set->list[at].line);
+		*list_push(arena, &page.lines) = set->items[--at]->line;
+		bytes += strlen(set->items[at]->line);
 	}
 	if (at > shared)
-		page.more_after = set->list[at].hex_name;
+		page.more_after = set->items[at]->hex_name;
 	control_result(cluster_log_fetch, call, &page);
 	return 0;
 }
@@ -628,9 +638,9 @@ static void scan_head(void *data, const struct member_record *member)
 {
 	struct head_scan *scan = data;
 	const struct cluster_log *log = &scan->d->log;
-	char key[16], head[DIGEST_TEXT_LEN];
+	char key[16];
 	struct host_info info;
-	const json_t *pulled;
+	const struct pulled *pulled;
 
 	if ((member->state != MEMBER_ALIVE && member->state != MEMBER_SUSPECT) ||
 	    !signatures_proven(scan->d, member->host) || signatures_revoked(scan->d, member->host))
@@ -643,10 +653,10 @@ static void scan_head(void *data, const struct member_record *member)
 	for (size_t i = 0; i < CLUSTER_LOG_PREVIOUS_HEADS; i++)
 		if (!names_head(&info) || digest_equal(&info.head, &log->heads[i]))
 			return;
-	pulled = json_object_get(log->pulled, host_key(member->host, key));
-	if (strcmp(json_text_or(pulled, "head", ""), digest_format(&info.head, head)) != 0)
+	pulled = dict_get(&log->pulled, host_key(member->host, key));
+	if (!pulled || !digest_equal(&pulled->head, &info.head))
 		scan->unheard++;
-	else if (scan->d->loop.now_ms < json_number(pulled, "again_ms"))
+	else if (scan->d->loop.now_ms < pulled->again_ms)
 		return;
 	/* By chance, so that a host that never answers cannot keep this one from the others. */
 	if (randombytes_uniform(++scan->differing) == 0)
@@ -666,13 +676,13 @@ static void compare_heads(struct syncd *d)
 	if (d->loop.now_ms < log->alone_ms)
 		log->look_ms = sooner_of(log->look_ms, log->alone_ms);
 	log->caught_up = !scan.unheard && d->loop.now_ms >= log->alone_ms;
-	log->informed |= log->caught_up &&
-			 (scan.living || json_object_size(cluster_log_records(d, "host")) <= 1);
+	log->informed |=
+		log->caught_up && (scan.living || dict_size(cluster_log_records(d, "host")) <= 1);
 	if (log->pulling || !(log->expected || scan.chosen))
 		return;
 	log->pulling = log->expected ?: scan.chosen;
 	log->expected = 0;
-	log->named = json_object();
+	log->pull_is_void = false;
 	sync_host_info(d->cluster.sync, log->pulling, &info);
 	log->pulling_head = info.head;
 	ask_page(d, NULL);
@@ -738,7 +748,7 @@ void cluster_log_turn(struct syncd *d)
 	vouch_for_heads(d);
 	/* Only the author of the newest entry, so that one host makes it. */
 	if (log->caught_up && entries_want_checkpoint(&log->set) &&
-	    log->set.list[log->set.nr - 1].host == d->cluster.host)
+	    log->set.items[log->set.nr - 1]->host == d->cluster.host)
 		make_checkpoint(d);
 }
 
@@ -746,7 +756,6 @@ void cluster_log_start(struct syncd *d)
 {
 	struct cluster_log *log = &d->log;
 
-	log->pulled = json_object();
 	log->alone_ms = d->cluster.config.nr_seeds ? d->loop.now_ms + ALONE_MS : 0;
 	name_seal(d);
 	read_log(d);
@@ -762,11 +771,11 @@ void cluster_log_stop(struct syncd *d)
 	struct cluster_log *log = &d->log;
 
 	entries_free(&log->set);
-	json_decref(log->pulled);
-	json_decref(log->sealed);
-	log_entry_free(&log->next_seal);
+	dict_clear(&log->pulled);
+	dict_clear(&log->sealed);
+	log_entry_free(log->next_seal);
 	forget_pull(log);
-	*log = (struct cluster_log){.set = log->set};
+	*log = (struct cluster_log){};
 }
 
 /* ---- Commands -------------------------------------------------------------------------------- */
@@ -774,14 +783,12 @@ void cluster_log_stop(struct syncd *d)
 static int append_decision(struct syncd *d, struct control_call *call, struct arena *arena,
 			   const struct log_append_arguments *arguments)
 {
-	static const char *const own[] = {"checkpoint", "members", "policy", "seal", "takeover"};
 	const char *kind = arguments->kind;
 	int r;
 
 	(void)arena;
-	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
-		if (strcmp(kind, own[i]) == 0)
-			return fail(-EINVAL, "kind: only dfwsyncd makes \"%s\" entries", kind);
+	if (log_type_of(kind) != LOG_OTHER)
+		return fail(-EINVAL, "kind: only dfwsyncd makes \"%s\" entries", kind);
 	if (arguments->content && !json_is_object(arguments->content))
 		return fail(-EINVAL, "content: the value has the wrong type");
 	r = cluster_log_append(d, kind, arguments->key, arguments->who,
@@ -825,7 +832,7 @@ static struct listed_decision describe_entry(struct arena *arena, const struct l
 		.content = (json_t *)entry->content,
 	};
 
-	if (streq(entry->kind, "members"))
+	if (entry->type == LOG_MEMBERS)
 		decision.content = arena_take_json(arena, shorten_members(entry->content));
 	return decision;
 }
@@ -841,8 +848,8 @@ static int list_decisions(struct syncd *d, struct control_call *call, struct are
 	if (r < 0)
 		return r;
 	for (size_t i = 0; i < set->nr; i++)
-		if (!kind || strcmp(set->list[i].kind, kind) == 0)
-			*list_push(arena, &list) = describe_entry(arena, &set->list[i]);
+		if (!kind || strcmp(set->items[i]->kind, kind) == 0)
+			*list_push(arena, &list) = describe_entry(arena, set->items[i]);
 	control_result(cluster_log_list, call, &list);
 	return 0;
 }

@@ -2,7 +2,8 @@
 #ifndef SYNC_DAEMON_CLUSTER_LOG_H
 #define SYNC_DAEMON_CLUSTER_LOG_H
 
-#include "sync/daemon/entries.h"
+#include "api/ops/cluster_log_records.h"
+#include "sync/entries.h"
 
 struct control_call;
 struct syncd;
@@ -15,6 +16,12 @@ struct syncd;
 
 #define CLUSTER_LOG_PREVIOUS_HEADS 32
 
+/* The last complete pull from a host. */
+struct pulled {
+	struct digest head;
+	int64_t again_ms;
+};
+
 struct cluster_log {
 	struct entries set;
 	/* The head, and before it the earlier ones: a host that names one has nothing new. */
@@ -24,22 +31,23 @@ struct cluster_log {
 	int64_t look_ms;     /* when to compare the heads of other hosts */
 	int64_t alone_ms;    /* a host that has met no other waits for one until then */
 	bool caught_up;
-	bool informed;	  /* it has once caught up with another host, or there is none (T2) */
-	json_t *pulled;	  /* {host id: {"head", "again_ms"}}: the last pull that ended well */
-	uint32_t pulling; /* the host that is asked now; 0: none */
+	bool informed; /* it has once caught up with another host, or there is none (T2) */
+	DICT_OF(struct pulled) pulled; /* by host id */
+	uint32_t pulling;	       /* the host that is asked now; 0: none */
 	struct digest pulling_head;
-	struct log_entry *staged; /* its new entries so far, the newest first */
-	size_t nr_staged, staged_capacity;
-	/* {name: whether it has come}: its entries and their parents. NULL: the pull is void. */
-	json_t *named;
+	LIST_OF(struct log_entry *) staged; /* its new entries so far, the newest first */
+	struct string_set received;	    /* the names of its valid entries */
+	struct string_set parents;	    /* of the staged entries */
+	bool pull_is_void;	      /* the trust bundle or its seal has come since it began */
 	size_t good_bytes, bad_bytes; /* the size of its lines */
 	uint32_t expected;	      /* the host to ask next, see cluster_log_expect() */
 	int64_t record_ms, pause_ms;  /* see cluster_log_may_record() */
 	/* Trust */
 	uint64_t trust;	  /* the trust bundle and certificate by which the entries were checked */
 	int64_t vouch_ms; /* when to vouch for the heads, if there is no seal */
-	json_t *sealed;	  /* {name: true}: the parents of the trust bundle's seal; NULL: not here */
-	struct log_entry next_seal; /* made for the CA; no trust bundle names it yet */
+	bool has_seal;	  /* the one that the trust bundle names */
+	struct string_set sealed;    /* the names that it lists */
+	struct log_entry *next_seal; /* made for the CA; no trust bundle names it yet */
 	int64_t voided_ms; /* when a policy or takeover became void, until ancestry.c resets it */
 	/* The table `log` */
 	bool rewrite;  /* it lacks entries, or has some that a checkpoint has ended */
@@ -66,9 +74,9 @@ int cluster_log_append(struct syncd *d, const char *kind, const char *key, const
 /* May dfwsyncd append entries of its own accord? Only on an operator's host, and with growing
  * pauses after a refusal, since each is logged. */
 bool cluster_log_may_record(struct syncd *d);
-/* Returns {key: the newest entry} for a kind of record, or NULL. A deleted record has no "content".
+/* Returns the newest entry for each key of a kind, or NULL. A deleted record has no content.
  * The result is valid until the next entry. */
-const json_t *cluster_log_records(const struct syncd *d, const char *kind);
+const struct entry_dict *cluster_log_records(const struct syncd *d, const char *kind);
 
 /* Returns the highest term and generation that may be used (L9). */
 uint32_t cluster_log_ceiling(const struct syncd *d);

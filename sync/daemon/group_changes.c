@@ -9,7 +9,6 @@
 #include "api/model/group_members.h"
 #include "api/ops/link.h"
 #include "duration.h"
-#include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
@@ -20,24 +19,22 @@
 
 RECORD_DEFINE(members_entry, MEMBERS_ENTRY_FIELDS);
 
-/* Returns {member: its newest entry} for a group, or NULL. */
-static json_t *logged_members(const struct syncd *d, const char *group)
+/* Returns the newest entry for each member of the group, or NULL. */
+static const struct entry_dict *logged_members(const struct syncd *d, const char *group)
 {
-	return json_object_get(d->log.set.members, group);
+	return dict_get(&d->log.set.members, group);
 }
 
 /* Fills the empty list with the members that hold now. `until` is 0 for a permanent one, else 1. */
 static void list_members(const struct syncd *d, const char *group, struct prefix_list *list)
 {
-	json_t *members = logged_members(d, group), *entry;
 	const int64_t now = time(NULL);
-	const char *member;
 
-	json_object_foreach (members, member, entry) {
+	dict_for_each (entry, logged_members(d, group)) {
 		struct group_prefix prefix = {.until = !members_entry_holds(entry, INT64_MAX)};
 
 		if (!members_entry_holds(entry, now) ||
-		    prefix_parse(member, &prefix.address, &prefix.bits) < 0)
+		    prefix_parse(dict_key(entry), &prefix.address, &prefix.bits) < 0)
 			continue;
 		if (prefix_list_push(list, &prefix) < 0)
 			out_of_memory();
@@ -58,7 +55,7 @@ static int append_list(struct syncd *d, struct members_entry entry, const struct
 
 	entry.members = text + 1;
 	for (size_t at = 0; at < list->nr && r == 0;) {
-		const json_t *known = logged_members(d, entry.group);
+		const struct entry_dict *known = logged_members(d, entry.group);
 		const size_t end = MIN(at + ADDED_MEMBERS_MAX, list->nr);
 		size_t used = 0;
 
@@ -67,7 +64,7 @@ static int append_list(struct syncd *d, struct members_entry entry, const struct
 
 			prefix_format(&list->items[at].address, list->items[at].bits, member);
 			if (!entry.until ||
-			    !members_entry_holds(json_object_get(known, member), INT64_MAX))
+			    !members_entry_holds(dict_get(known, member), INT64_MAX))
 				used += (size_t)sprintf(text + used, " %s", member);
 		}
 		if (used)
@@ -126,15 +123,14 @@ SYNCD_SERVES(record_compare, compare_with_log);
 /* Marks the members that hold at `now` as changed, so that dfwd gets them again. */
 static void repeat_group(struct syncd *d, const char *group, int64_t now, bool only_timed)
 {
-	json_t *changed = json_branch(d->log.set.changed, group);
-	json_t *members = logged_members(d, group), *entry;
-	const char *member;
+	struct changed_groups *changed = &d->log.set.changed;
 
-	json_object_foreach (members, member, entry) {
+	changed_group(changed, group);
+	dict_for_each (entry, logged_members(d, group)) {
 		if (only_timed && members_entry_holds(entry, INT64_MAX))
 			continue;
-		if (members_entry_holds(entry, now) && !json_object_get(changed, member))
-			json_object_set_new(changed, member, json_false());
+		if (members_entry_holds(entry, now))
+			changed_groups_add(changed, group, dict_key(entry), 0);
 	}
 }
 
@@ -171,38 +167,44 @@ static void follow_group(struct syncd *d, const struct group_outcome *outcome)
 	append_list(d, (struct members_entry){.group = outcome->group}, &gone, NULL);
 }
 
-/* Returns changes to those that dfwd lacks. */
-static void put_back(struct syncd *d, json_t *taken)
+static void copy_changes(struct changed_groups *to, const char *group,
+			 const struct changed_members *members)
 {
-	json_object_update_recursive(d->log.set.changed, taken);
+	changed_group(to, group);
+	dict_for_each (until, members)
+		changed_groups_add(to, group, dict_key(until), *until);
 }
 
-static void retry_later(struct syncd *d, const char *group, json_t *members, const char *error)
+/* Returns changes to those that dfwd lacks. */
+static void put_back(struct syncd *d, const struct changed_groups *taken)
+{
+	dict_for_each (members, taken)
+		copy_changes(&d->log.set.changed, dict_key(members), members);
+}
+
+static void retry_later(struct syncd *d, const char *group, const struct changed_members *members,
+			const char *error)
 {
 	struct group_changes *changes = &d->group_changes;
 
 	if (!changes->error[0])
 		log_error("the cluster's blocks and members of groups: %s", error);
 	snprintf(changes->error, sizeof(changes->error), "%s", error);
-	if (!changes->retries) {
-		changes->retries = json_object();
+	if (!dict_size(&changes->retries))
 		changes->retry_ms = d->loop.now_ms + RETRY_MS;
-	}
-	json_object_update(json_branch(changes->retries, group), members);
+	copy_changes(&changes->retries, group, members);
 }
 
 /* The whole request has failed. `error` is NULL if the link to dfwd has broken. */
-static void request_failed(struct syncd *d, json_t *sent, const char *error)
+static void request_failed(struct syncd *d, const struct changed_groups *sent, const char *error)
 {
-	const char *group;
-	json_t *members;
-
 	if (!error) {
 		put_back(d, sent);
 		d->group_changes.recount |= d->group_changes.recounting;
 		return;
 	}
-	json_object_foreach (sent, group, members) {
+	dict_for_each (members, sent) {
+		const char *group = dict_key(members);
 		struct group_delivery *delivery =
 			dict_ensure(&d->group_changes.groups, group, free);
 
@@ -215,13 +217,14 @@ static void on_members_changed(void *data, int status, const struct dfwd_reply *
 {
 	struct syncd *d = data;
 	struct group_changes *changes = &d->group_changes;
-	_cleanup_json_ json_t *sent = TAKE_PTR(changes->sent);
+	_cleanup_dict_ struct changed_groups sent = changes->sent;
 	const struct change_outcome *result;
 
-	if (!sent || !d->cluster.sync)
+	changes->sent = (struct changed_groups){};
+	if (!dict_size(&sent) || !d->cluster.sync)
 		return;
 	if (status < 0) {
-		request_failed(d, sent, reply ? reply->envelope.error : NULL);
+		request_failed(d, &sent, reply ? reply->envelope.error : NULL);
 		return;
 	}
 	result = dfwd_result(link_change, reply);
@@ -230,10 +233,9 @@ static void on_members_changed(void *data, int status, const struct dfwd_reply *
 
 		follow_group(d, outcome);
 		if (error)
-			retry_later(d, outcome->group, json_object_get(sent, outcome->group),
-				    error);
+			retry_later(d, outcome->group, dict_get(&sent, outcome->group), error);
 	}
-	if (!changes->retries)
+	if (!dict_size(&changes->retries))
 		changes->error[0] = '\0';
 }
 
@@ -242,8 +244,7 @@ int group_changes_progress(const struct syncd *d, const char *group)
 	const struct group_changes *changes = &d->group_changes;
 	const struct group_delivery *delivery = dict_get(&changes->groups, group);
 
-	if (json_object_size(json_object_get(d->log.set.changed, group)) ||
-	    json_object_get(changes->sent, group))
+	if (dict_size(dict_get(&d->log.set.changed, group)) || dict_has(&changes->sent, group))
 		return -EINPROGRESS;
 	if (delivery && delivery->skipped)
 		return with_code(
@@ -271,17 +272,17 @@ void group_changes_correct_skew(struct syncd *d, const struct awaited_change *aw
 
 /* A member that has a later expiry on this host keeps that, unless the cluster has shortened its
  * own. `previous` is the member's value in entries.changed. */
-static enum expiry_kept expiry_to_keep(const json_t *previous, uint32_t until)
+static enum expiry_kept expiry_to_keep(int64_t previous, uint32_t until)
 {
-	if (json_is_true(previous))
+	if (previous == INT64_MAX)
 		return KEEP_NONE;
-	return json_integer_value(previous) > until ? KEEP_PERMANENT : KEEP_LATER;
+	return previous > until ? KEEP_PERMANENT : KEEP_LATER;
 }
 
 /* Consecutive additions to one group that come from the same entry. */
 struct run {
-	const json_t *entry;
-	const json_t *previous;
+	const struct log_entry *entry;
+	int64_t previous;
 	struct prefix_list members;
 };
 
@@ -289,15 +290,14 @@ struct run {
 static void end_run(const struct clock_skew *skew, struct arena *arena, struct run *run,
 		    struct group_update *update)
 {
-	struct member_addition addition = {
-		.until = (uint32_t)json_number(json_object_get(run->entry, "content"), "until"),
-		.decided_at = time_parse_us(json_text(run->entry, "at")) / 1000000,
-	};
-	const bool is_skewed = json_number(run->entry, "host") == skew->author &&
-			       addition.decided_at >= skew->since;
+	struct member_addition addition = {};
+	bool is_skewed;
 
 	if (run->members.nr == 0)
 		return;
+	addition.until = (uint32_t)run->entry->members.until;
+	addition.decided_at = time_parse_us(run->entry->at) / 1000000;
+	is_skewed = run->entry->host == skew->author && addition.decided_at >= skew->since;
 	if (prefix_list_sort(&run->members) < 0)
 		out_of_memory();
 	addition.members = encode_prefixes(arena, &run->members);
@@ -310,26 +310,25 @@ static void end_run(const struct clock_skew *skew, struct arena *arena, struct r
 
 /* Returns the update that makes dfwd agree with the log about the `changed` members. */
 static struct group_update make_update(const struct syncd *d, struct arena *arena,
-				       const char *group, json_t *changed)
+				       const char *group, const struct changed_members *changed)
 {
 	_cleanup_prefixes_ struct prefix_list removed = {};
-	const json_t *logged = logged_members(d, group);
+	const struct entry_dict *logged = logged_members(d, group);
 	struct group_update update = {.group = group};
 	struct run run = {};
-	const char *member;
-	json_t *previous;
 
-	json_object_foreach (changed, member, previous) {
-		const json_t *entry = json_object_get(logged, member);
+	dict_for_each (previous, changed) {
+		const char *member = dict_key(previous);
+		const struct log_entry *entry = dict_get(logged, member);
 		const bool is_added = members_entry_holds(entry, 0);
 		struct group_prefix prefix = {};
 
 		if (prefix_parse(member, &prefix.address, &prefix.bits) < 0)
 			continue;
-		if (is_added && (entry != run.entry || !json_equal(previous, run.previous))) {
+		if (is_added && (entry != run.entry || *previous != run.previous)) {
 			end_run(&d->group_changes.skew, arena, &run, &update);
 			run.entry = entry;
-			run.previous = previous;
+			run.previous = *previous;
 		}
 		if (prefix_list_push(is_added ? &run.members : &removed, &prefix) < 0)
 			out_of_memory();
@@ -342,26 +341,23 @@ static struct group_update make_update(const struct syncd *d, struct arena *aren
 }
 
 /* Moves changes of blocks, or those of other groups, into `sent`, and counts them in *nr. */
-static void take_changes(json_t *changed, bool blocks, json_t *sent, size_t *nr)
+static void take_changes(struct changed_groups *changed, bool blocks, struct changed_groups *sent,
+			 size_t *nr)
 {
-	json_t *members, *previous;
-	const char *group, *member;
-	void *next_group, *next;
-
-	json_object_foreach_safe (changed, next_group, group, members) {
-		json_t *taken;
+	dict_for_each (members, changed) {
+		const char *group = dict_key(members);
 
 		if (members_are_blocks(group) != blocks)
 			continue;
-		taken = json_branch(sent, group);
-		json_object_foreach_safe (members, next, member, previous) {
+		changed_group(sent, group);
+		dict_for_each (until, members) {
 			if (*nr == ADDED_MEMBERS_MAX)
 				return;
 			(*nr)++;
-			json_object_set(taken, member, previous);
-			json_object_del(members, member);
+			changed_groups_add(sent, group, dict_key(until), *until);
+			dict_remove(members, dict_key(until));
 		}
-		json_object_del(changed, group);
+		dict_remove(changed, group);
 	}
 }
 
@@ -369,60 +365,57 @@ static void take_changes(json_t *changed, bool blocks, json_t *sent, size_t *nr)
 static void send_changes(struct syncd *d)
 {
 	struct group_changes *changes = &d->group_changes;
-	_cleanup_json_ json_t *sent = must_have(json_object());
+	struct changed_groups *sent = &changes->sent;
 	_cleanup_arena_ struct arena arena = {};
 	struct state_change change = {};
-	const char *group;
-	json_t *members;
 	size_t nr = 0;
 
-	take_changes(d->log.set.changed, true, sent, &nr);
-	take_changes(d->log.set.changed, false, sent, &nr);
+	take_changes(&d->log.set.changed, true, sent, &nr);
+	take_changes(&d->log.set.changed, false, sent, &nr);
 	changes->recounting = changes->recount;
 	changes->recount = false;
 	if (changes->recounting)
-		json_object_foreach (d->log.set.members, group, members)
-			json_branch(sent, group);
-	json_object_foreach (sent, group, members)
-		*list_push(&arena, &change.groups) = make_update(d, &arena, group, members);
+		dict_for_each_key (group, &d->log.set.members)
+			changed_group(sent, group);
+	dict_for_each (members, sent)
+		*list_push(&arena, &change.groups) =
+			make_update(d, &arena, dict_key(members), members);
 	if (dfwd_call(d, link_change, &change, on_members_changed, d) == 0)
-		changes->sent = TAKE_PTR(sent);
-	else
-		request_failed(d, sent, NULL);
+		return;
+	request_failed(d, sent, NULL);
+	dict_clear(sent);
 }
 
 void group_changes_turn(struct syncd *d)
 {
 	struct group_changes *changes = &d->group_changes;
 	struct entries *set = &d->log.set;
-	const char *group;
-	json_t *members;
 
-	if (changes->sent || !dfwd_connected(d))
+	if (dict_size(&changes->sent) || !dfwd_connected(d))
 		return;
 	if (changes->repeat)
-		json_object_foreach (set->members, group, members)
+		dict_for_each_key (group, &set->members)
 			repeat_group(d, group, time(NULL), false);
 	changes->repeat = false;
-	if (changes->retries && d->loop.now_ms >= changes->retry_ms) {
-		put_back(d, changes->retries);
-		json_decref(TAKE_PTR(changes->retries));
+	if (dict_size(&changes->retries) && d->loop.now_ms >= changes->retry_ms) {
+		put_back(d, &changes->retries);
+		dict_clear(&changes->retries);
 	}
-	if (!json_object_size(set->members))
+	if (!dict_size(&set->members))
 		changes->recount = false;
-	if (json_object_size(set->changed) || changes->recount) {
+	if (dict_size(&set->changed) || changes->recount) {
 		send_changes(d);
 		return;
 	}
 	changes->skew = (struct clock_skew){};
-	if (!changes->retries)
+	if (!dict_size(&changes->retries))
 		cluster_log_mark_applied(d);
 }
 
 void group_changes_stop(struct syncd *d)
 {
-	json_decref(d->group_changes.sent);
-	json_decref(d->group_changes.retries);
+	dict_clear(&d->group_changes.sent);
+	dict_clear(&d->group_changes.retries);
 	dict_clear(&d->group_changes.groups);
 	d->group_changes = (struct group_changes){};
 }

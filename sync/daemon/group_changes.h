@@ -6,7 +6,7 @@
  * dfwd. See "Blocks and members of groups" in docs/sync-design.md. */
 
 #include "api/ops/changes.h"
-#include "dict.h"
+#include "sync/entries.h"
 
 struct syncd;
 
@@ -25,9 +25,9 @@ struct group_delivery {
 };
 
 struct group_changes {
-	/* Parts of entries.changed, or NULL. */
-	json_t *sent;	 /* dfwd has not answered yet */
-	json_t *retries; /* dfwd has failed; they wait until `retry_ms`, while new ones go ahead */
+	/* Parts of entries.changed. */
+	struct changed_groups sent;    /* dfwd has not answered yet */
+	struct changed_groups retries; /* dfwd has failed; they wait, while new ones go ahead */
 	int64_t retry_ms;
 	DICT_OF(struct group_delivery) groups;
 	bool repeat;	 /* dfwd may lack any member */

@@ -215,8 +215,8 @@ static const char *missing_in_dfwd(const struct syncd *d)
 		return "the cluster's decisions";
 	if (generations_behind(d, sync_own_info(d->cluster.sync)))
 		return "the cluster's policy";
-	if (d->group_changes.sent || d->group_changes.retries || d->group_changes.recount ||
-	    d->group_changes.repeat || json_object_size(d->log.set.changed))
+	if (dict_size(&d->group_changes.sent) || dict_size(&d->group_changes.retries) ||
+	    d->group_changes.recount || d->group_changes.repeat || dict_size(&d->log.set.changed))
 		return "the blocks and the members of groups";
 	if (d->remote.changed || d->remote.under_way ||
 	    (!d->saved_registry.whole && sync_alive(d->cluster.sync) > 1))

@@ -22,18 +22,18 @@
 
 /* ---- Operators' records ---------------------------------------------------------------------- */
 
-static json_t *record_content(const json_t *records, const char *key)
+static json_t *record_content(const struct entry_dict *records, const char *key)
 {
-	json_t *content = json_object_get(json_object_get(records, key), "content");
+	const struct log_entry *entry = dict_get(records, key);
 
-	if (!json_is_object(content))
+	if (!entry || !json_is_object(entry->content))
 		return NULL;
-	return content;
+	return (json_t *)entry->content;
 }
 
 static json_t *record_of_vport(const struct syncd *d, const char *kind, struct uuid vport)
 {
-	const json_t *records = cluster_log_records(d, kind);
+	const struct entry_dict *records = cluster_log_records(d, kind);
 	char text[UUID_TEXT_LEN];
 
 	if (!records)
@@ -93,20 +93,19 @@ static void record_duplicate(struct syncd *d, const char *key, const char *host)
  * host's other records of that kind. NULL changes nothing. */
 static void record_duplicates(struct syncd *d, json_t *duplicates)
 {
-	_cleanup_json_ json_t *records = NULL;
+	const struct entry_dict *records = cluster_log_records(d, RECORD_DUPLICATE);
 	const json_t *record;
 	const char *key;
 
 	if (!duplicates || !d->cluster.sync || !cluster_log_may_record(d))
 		return;
-	records = json_copy((json_t *)cluster_log_records(d, RECORD_DUPLICATE));
 	json_object_foreach (duplicates, key, record)
 		if (!record_content(records, key))
 			record_duplicate(d, key, json_string_value(record));
-	json_object_foreach (records, key, record)
-		if (json_number(record, "host") == d->cluster.host &&
-		    !json_object_get(duplicates, key) && record_content(records, key))
-			cluster_log_append(d, RECORD_DUPLICATE, key, NULL, NULL);
+	dict_for_each (entry, records)
+		if (entry->host == d->cluster.host && entry->content &&
+		    !json_object_get(duplicates, entry->key))
+			cluster_log_append(d, RECORD_DUPLICATE, entry->key, NULL, NULL);
 }
 
 /* ---- All vports of the cluster --------------------------------------------------------------- */

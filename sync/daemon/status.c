@@ -362,9 +362,10 @@ static int report_certificates(struct syncd *d, struct control_call *call, struc
 		add_member_certificate(&list, &self);
 	sync_each_member(d->cluster.sync, add_member_certificate, &list);
 	result.writer = generations_writer(d);
-	result.sealed = d->log.sealed != NULL;
+	result.sealed = d->log.has_seal;
 	result.records = arena_take_json(arena, json_object());
-	json_object_update(result.records, (json_t *)cluster_log_records(d, "host"));
+	dict_for_each (entry, cluster_log_records(d, "host"))
+		json_object_set(result.records, entry->key, entry->json);
 	control_result(cluster_certificates, call, &result);
 	return 0;
 }

@@ -21,18 +21,17 @@ static struct stored_token_map recorded_tokens(const struct syncd *d, struct are
 					       const char *only)
 {
 	struct stored_token_map tokens = {};
-	const json_t *entry;
-	const char *id;
 
-	json_object_foreach ((json_t *)cluster_log_records(d, TOKEN_KIND), id, entry) {
-		const json_t *content = json_object_get(entry, "content");
+	dict_for_each (entry, cluster_log_records(d, TOKEN_KIND)) {
+		const json_t *content = entry->content;
+		const char *id = entry->key;
 		struct stored_token token;
 
 		if (!content || (only && !streq(id, only)))
 			continue;
 		if (record_decode(stored_token, content, arena, &token) < 0)
 			continue;
-		token.is_void = cluster_bans(d, (uint32_t)json_number(entry, "host"));
+		token.is_void = cluster_bans(d, entry->host);
 		*list_push(arena, &tokens) =
 			(struct stored_token_entry){arena_strdup(arena, id), token};
 	}
@@ -101,12 +100,10 @@ int tokens_append(struct syncd *d, const struct token_update *update, const char
 
 static uint64_t hash_tokens(const struct syncd *d)
 {
-	const json_t *entry;
 	uint64_t hash = 0;
-	const char *id;
 
-	json_object_foreach ((json_t *)cluster_log_records(d, TOKEN_KIND), id, entry)
-		hash = hash_bytes(hash, json_text(entry, "name"), ENTRY_NAME_LEN);
+	dict_for_each (entry, cluster_log_records(d, TOKEN_KIND))
+		hash = hash_bytes(hash, &entry->name, sizeof(entry->name));
 	return hash | 1;
 }
 

@@ -120,9 +120,8 @@ SYNCD_SERVES(vport_grant, grant_named_vport);
 /* ---- Stopped VMs (A9) ------------------------------------------------------------------------ */
 
 /* One host records a stop: the grant's author. While that host cannot, all operators' hosts do. */
-static bool records_stops(struct syncd *d, const json_t *grant)
+static bool records_stops(struct syncd *d, uint32_t author)
 {
-	const uint32_t author = (uint32_t)json_number(grant, "host");
 	struct member_record member;
 
 	return author == d->cluster.host || !signatures_operator(d, author) ||
@@ -137,10 +136,10 @@ static void follow_stop(struct syncd *d, struct uuid id)
 	_cleanup_json_ json_t *json = NULL;
 	struct sync_vport vport;
 	char uuid[UUID_TEXT_LEN];
-	const json_t *grant =
-		json_object_get(cluster_log_records(d, RECORD_GRANT), uuid_format(id.bytes, uuid));
+	const struct log_entry *grant =
+		dict_get(cluster_log_records(d, RECORD_GRANT), uuid_format(id.bytes, uuid));
 
-	if (!grant || !records_stops(d, grant))
+	if (!grant || !records_stops(d, grant->host))
 		return;
 	if (!vport_granted(d, id)) {
 		record_stop(d, id, 0);
@@ -177,16 +176,13 @@ static void grant_own(struct syncd *d, const struct local_vport *local)
  * of stopped VMs. */
 static void follow_grants(struct syncd *d)
 {
-	_cleanup_json_ json_t *grants = json_copy((json_t *)cluster_log_records(d, RECORD_GRANT));
 	struct sync_vport vport;
-	const json_t *record;
-	const char *key;
 	struct uuid id;
 
-	json_object_foreach (grants, key, record) {
-		if (uuid_parse(key, id.bytes) < 0)
+	dict_for_each (grant, cluster_log_records(d, RECORD_GRANT)) {
+		if (uuid_parse(grant->key, id.bytes) < 0)
 			continue;
-		if (json_number(record, "host") == d->cluster.host && !find_local_vport(d, id) &&
+		if (grant->host == d->cluster.host && !find_local_vport(d, id) &&
 		    sync_vport_find(d->cluster.sync, id, &vport) == -ENOENT)
 			record_grant(d, id, NULL);
 		follow_stop(d, id);
@@ -253,9 +249,9 @@ static bool follow_policy(struct syncd *d)
 	struct vport_records *records = &d->vport_records;
 	_cleanup_json_ json_t *bundle = NULL;
 	struct manifest manifest;
+	uint32_t writer;
 	const json_t *file;
 	bool reserves = false;
-	uint32_t writer;
 	size_t i;
 
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);

@@ -1,0 +1,436 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps the cluster log's entries in order, and derives records and group members from them. */
+#include <errno.h>
+
+#include <sodium.h>
+
+#include "json.h"
+#include "sync/entries.h"
+
+#define EXPIRED_FOR_S 86400 /* a checkpoint drops an expired member after this: clocks differ */
+#define BYTES_RECENT  (8U << 20)
+#define MEMBER_LEN    128
+#define HOST_KEY_LEN  16
+
+/* The highest (clock, name) wins, whatever the order of arrival. Any entry is later than NULL. */
+static bool is_later(const struct log_entry *entry, const struct log_entry *other)
+{
+	if (!other)
+		return true;
+	if (entry->clock != other->clock)
+		return entry->clock > other->clock;
+	return strcmp(entry->hex_name, other->hex_name) > 0;
+}
+
+/* Copies the next word of *at, and advances. Returns false at the end. */
+static bool next_member(const char **at, char member[MEMBER_LEN])
+{
+	const char *word = *at + strspn(*at, " ");
+	const size_t bytes = strcspn(word, " ");
+	const size_t copied = MIN(bytes, MEMBER_LEN - 1);
+
+	memcpy(member, word, copied);
+	member[copied] = '\0';
+	*at = word + bytes;
+	return bytes > 0;
+}
+
+/* ---- The state ------------------------------------------------------------------------------- */
+
+struct changed_members *changed_group(struct changed_groups *changed, const char *group)
+{
+	return dict_inner(changed, group);
+}
+
+void changed_groups_add(struct changed_groups *changed, const char *group, const char *member,
+			int64_t until)
+{
+	struct changed_members *members = changed_group(changed, group);
+	int64_t *noted = dict_ensure(members, member, free);
+
+	*noted = MAX(*noted, until);
+}
+
+/* Returns until when the entry keeps its members, as in struct changed_members. */
+static int64_t holds_until(const struct log_entry *entry, int64_t now)
+{
+	if (!members_entry_holds(entry, now))
+		return 0;
+	if (!entry->members.until)
+		return INT64_MAX;
+	return entry->members.until;
+}
+
+static void fold_members(struct entries *set, const struct log_entry *entry,
+			 struct changed_groups *changed, int64_t now)
+{
+	struct entry_dict *members = dict_inner(&set->members, entry->members.group);
+	char member[MEMBER_LEN];
+
+	for (const char *at = entry->members.members; next_member(&at, member);) {
+		const struct log_entry *previous = dict_get(members, member);
+
+		if (!is_later(entry, previous))
+			continue;
+		if (changed)
+			changed_groups_add(changed, entry->members.group, member,
+					   holds_until(previous, now));
+		dict_put(members, member, entry);
+	}
+}
+
+static void fold_record(struct entries *set, const struct log_entry *entry)
+{
+	struct entry_dict *records = dict_inner(&set->records, entry->kind);
+
+	if (!is_later(entry, dict_get(records, entry->key)))
+		return;
+	dict_put(records, entry->key, entry);
+	set->record_changes++;
+}
+
+/* Applies an entry to the state. The members that it changes go into `changed`, unless NULL. */
+static void fold_entry(struct entries *set, const struct log_entry *entry,
+		       struct changed_groups *changed, int64_t now)
+{
+	dict_put(&set->names, entry->hex_name, entry);
+	list_for_each (parent, &entry->parents) {
+		string_set_add(&set->parents, *parent);
+		dict_remove(&set->heads, *parent);
+	}
+	if (!dict_has(&set->parents, entry->hex_name))
+		string_set_add(&set->heads, entry->hex_name);
+	if (entry->key)
+		fold_record(set, entry);
+	if (entry->type == LOG_MEMBERS)
+		fold_members(set, entry, changed, now);
+	if (entry->type == LOG_CHECKPOINT) {
+		struct checkpoint *checkpoint = list_push(NULL, &set->checkpoints);
+
+		checkpoint->entry = entry;
+		list_for_each (parent, &entry->parents)
+			string_set_add(&checkpoint->keeps, *parent);
+	}
+}
+
+static void forget_state(struct entries *set)
+{
+	dict_clear(&set->names);
+	dict_clear(&set->parents);
+	dict_clear(&set->heads);
+	dict_clear(&set->records);
+	dict_clear(&set->members);
+	list_for_each (checkpoint, &set->checkpoints)
+		dict_clear(&checkpoint->keeps);
+	free(set->checkpoints.items);
+	memset(&set->checkpoints, 0, sizeof(set->checkpoints));
+}
+
+/* Computes the state again after entries were removed, and notes the members that differ. A host
+ * that was away may have members whose removal a checkpoint has dropped. */
+static void fold_anew(struct entries *set, int64_t now)
+{
+	_cleanup_dict_ struct entry_dicts before = set->members;
+
+	set->members = (struct entry_dicts){};
+	forget_state(set);
+	list_for_each (entry, set)
+		fold_entry(set, *entry, NULL, now);
+	dict_for_each (group, &before) {
+		const struct entry_dict *after = dict_get(&set->members, dict_key(group));
+
+		dict_for_each (previous, group) {
+			const struct log_entry *entry = dict_get(after, dict_key(previous));
+			const int64_t until = holds_until(previous, now);
+
+			if (entry != previous && (entry || until))
+				changed_groups_add(&set->changed, dict_key(group),
+						   dict_key(previous), until);
+		}
+	}
+}
+
+/* ---- Adding and removing --------------------------------------------------------------------- */
+
+static const char *author_key(const struct log_entry *entry, char key[HOST_KEY_LEN])
+{
+	snprintf(key, HOST_KEY_LEN, "%u", entry->host);
+	return key;
+}
+
+/* Returns {host id: clock}: up to which clock the checkpoint covers each author's entries. */
+static json_t *covers_of(const struct checkpoint *checkpoint)
+{
+	return json_object_get(checkpoint->entry->content, "covers");
+}
+
+/* A checkpoint covers no clock from its own on, even if it names one. */
+static int64_t covered_clock(const struct checkpoint *checkpoint, const char *author)
+{
+	return sooner_of(json_number(covers_of(checkpoint), author), checkpoint->entry->clock - 1);
+}
+
+/* Does a checkpoint cover the entry without keeping it? */
+static bool is_ended(const struct entries *set, const struct log_entry *entry)
+{
+	char key[HOST_KEY_LEN];
+
+	if (digest_equal(&entry->name, &set->seal))
+		return false;
+	list_for_each (checkpoint, &set->checkpoints)
+		if (entry->clock <= covered_clock(checkpoint, author_key(entry, key)) &&
+		    !dict_has(&checkpoint->keeps, entry->hex_name))
+			return true;
+	return false;
+}
+
+bool entries_lack(const struct entries *set, const struct log_entry *entry)
+{
+	return !dict_has(&set->names, entry->hex_name) && !is_ended(set, entry);
+}
+
+static bool entries_have_space(const struct entries *set, const struct log_entry *entry)
+{
+	if (entry->type == LOG_CHECKPOINT || digest_equal(&entry->name, &set->seal))
+		return true;
+	return set->nr < LOG_ENTRIES_MAX && set->bytes < LOG_BYTES_MAX;
+}
+
+void entries_drop(struct entries *set, bool (*is_void)(void *data, const struct log_entry *entry),
+		  void *data, int64_t now)
+{
+	_cleanup_arena_ struct arena arena = {};
+	LIST_OF(struct log_entry *) dropped = {};
+	size_t nr = 0;
+
+	list_for_each (entry, set) {
+		if (is_ended(set, *entry) || (is_void && is_void(data, *entry)))
+			*list_push(&arena, &dropped) = *entry;
+		else
+			set->items[nr++] = *entry;
+	}
+	if (!dropped.nr)
+		return;
+	set->nr = nr;
+	set->changes++;
+	set->record_changes++;
+	set->policy_changes++;
+	fold_anew(set, now);
+	list_for_each (entry, &dropped) {
+		set->bytes -= (*entry)->bytes;
+		log_entry_free(*entry);
+	}
+}
+
+int entries_add(struct entries *set, struct log_entry *entry, int64_t now)
+{
+	_cleanup_entry_ struct log_entry *own = entry;
+	size_t at = set->nr;
+
+	if (!entries_lack(set, entry))
+		return 0;
+	if (!entries_have_space(set, entry))
+		return -E2BIG;
+	*list_push(NULL, set) = TAKE_PTR(own);
+	for (; at && is_later(set->items[at - 1], entry); at--)
+		set->items[at] = set->items[at - 1];
+	set->items[at] = entry;
+	set->bytes += entry->bytes;
+	set->changes++;
+	if (is_policy_entry(entry))
+		set->policy_changes++;
+	fold_entry(set, entry, &set->changed, now);
+	if (entry->type == LOG_CHECKPOINT) {
+		entries_drop(set, NULL, NULL, now);
+		set->kept = set->nr;
+		set->kept_bytes = set->bytes;
+	}
+	return 1;
+}
+
+void entries_free(struct entries *set)
+{
+	forget_state(set);
+	dict_clear(&set->changed);
+	list_for_each (entry, set)
+		log_entry_free(*entry);
+	free(set->items);
+	*set = (struct entries){};
+}
+
+int64_t entries_next_clock(const struct entries *set, int64_t now_ms)
+{
+	int64_t last = 0;
+
+	if (set->nr)
+		last = set->items[set->nr - 1]->clock;
+	return MAX(now_ms, last + 1);
+}
+
+/* ---- Comparing ------------------------------------------------------------------------------- */
+
+/* Hashes the names of the first `nr` entries. */
+static struct digest hash_first(const struct entries *set, size_t nr)
+{
+	crypto_generichash_state state;
+	struct digest hash;
+
+	crypto_generichash_init(&state, NULL, 0, sizeof(hash.bytes));
+	for (size_t i = 0; i < nr; i++)
+		crypto_generichash_update(&state, set->items[i]->name.bytes, sizeof(hash.bytes));
+	crypto_generichash_final(&state, hash.bytes, sizeof(hash.bytes));
+	return hash;
+}
+
+struct digest entries_head(const struct entries *set)
+{
+	return hash_first(set, set->nr);
+}
+
+/* Hosts mostly differ in their newest entries, so the marks are densest there. */
+struct slice entries_marks(const struct entries *set, uint8_t bytes[LOG_MARKS_BYTES])
+{
+	struct writer writer;
+
+	writer_init(&writer, bytes, LOG_MARKS_BYTES);
+	for (size_t back = 0; back < set->nr; back = MAX(8 * back, 2)) {
+		const struct digest hash = hash_first(set, set->nr - back);
+
+		put_u32(&writer, (uint32_t)(set->nr - back));
+		put_bytes(&writer, &hash, sizeof(hash));
+	}
+	return (struct slice){bytes, (uint16_t)writer_used(&writer)};
+}
+
+size_t entries_shared(const struct entries *set, struct slice marks)
+{
+	struct reader reader;
+
+	reader_init(&reader, marks.bytes, MIN(marks.nr, LOG_MARKS_BYTES));
+	while (reader_left(&reader)) {
+		struct digest theirs, ours;
+		uint32_t nr;
+
+		get_u32(&reader, &nr);
+		get_bytes(&reader, &theirs, sizeof(theirs));
+		if (nr > set->nr)
+			continue;
+		ours = hash_first(set, nr);
+		if (digest_equal(&theirs, &ours))
+			return nr;
+	}
+	return 0;
+}
+
+/* ---- Checkpoints and seals ------------------------------------------------------------------- */
+
+bool entries_want_checkpoint(const struct entries *set)
+{
+	if (set->nr <= set->kept)
+		return false;
+	if (set->nr >= set->kept + (size_t)2 * LOG_RECENT ||
+	    set->bytes > 2 * set->kept_bytes + (size_t)2 * BYTES_RECENT)
+		return true;
+	/* A set near its limit gets one when half of the remaining space is used. */
+	if (set->nr > set->kept + 16 && set->nr > (set->kept + LOG_ENTRIES_MAX) / 2)
+		return true;
+	return set->bytes > (set->kept_bytes + LOG_BYTES_MAX) / 2;
+}
+
+/* Keeps the entry if one of its members holds. An entry that stays needs the later ones that
+ * overrule its members. */
+static void keep_members(const struct entries *set, struct string_set *keeps,
+			 const struct log_entry *entry, int64_t now)
+{
+	const struct entry_dict *members = dict_get(&set->members, entry->members.group);
+	const bool adds = members_entry_holds(entry, now - EXPIRED_FOR_S);
+	bool stays = dict_has(keeps, entry->hex_name);
+	const char *at = entry->members.members;
+	char member[MEMBER_LEN];
+
+	while (adds && !stays && next_member(&at, member))
+		stays = dict_get(members, member) == entry;
+	if (!stays)
+		return;
+	string_set_add(keeps, entry->hex_name);
+	for (at = entry->members.members; next_member(&at, member);)
+		string_set_add(keeps, dict_get(members, member)->hex_name);
+}
+
+/* Keeps a record that holds, and a deletion that overrules an entry that stays. */
+static void keep_record(const struct entries *set, struct string_set *keeps,
+			const struct log_entry *entry)
+{
+	const struct log_entry *newest = dict_get_inner(&set->records, entry->kind, entry->key);
+
+	if (newest->content || dict_has(keeps, entry->hex_name))
+		string_set_add(keeps, newest->hex_name);
+}
+
+static void keep_recent(const struct entries *set, struct string_set *keeps)
+{
+	size_t policies = 0, bytes = 0;
+
+	for (size_t back = 0; back < set->nr; back++) {
+		const struct log_entry *entry = set->items[set->nr - 1 - back];
+		const bool is_revision = entry->type == LOG_POLICY;
+
+		if (entry->type == LOG_CHECKPOINT)
+			continue;
+		if ((back < LOG_RECENT && bytes < BYTES_RECENT) ||
+		    (is_revision && policies++ < LOG_POLICIES))
+			string_set_add(keeps, entry->hex_name);
+		bytes += entry->bytes;
+	}
+}
+
+static void cover(json_t *covers, const char *host, int64_t clock)
+{
+	if (clock > json_number(covers, host))
+		json_object_set_new(covers, host, json_integer(clock));
+}
+
+json_t *entries_checkpoint(const struct entries *set, int64_t now, struct string_set *parents)
+{
+	json_t *covers = json_object(), *clock;
+	char author[HOST_KEY_LEN];
+	const char *host;
+
+	list_for_each (checkpoint, &set->checkpoints)
+		json_object_foreach (covers_of(checkpoint), host, clock)
+			cover(covers, host, covered_clock(checkpoint, host));
+	keep_recent(set, parents);
+	for (size_t i = 0; i < set->nr; i++) {
+		const struct log_entry *entry = set->items[i];
+
+		cover(covers, author_key(entry, author), entry->clock);
+		if (entry->key)
+			keep_record(set, parents, entry);
+		if (entry->type == LOG_MEMBERS)
+			keep_members(set, parents, entry, now);
+	}
+	return json_pack("{s:o}", "covers", covers);
+}
+
+void entries_seal(const struct entries *set, uint32_t revoked, int64_t now_ms,
+		  struct string_set *parents)
+{
+	size_t nr = 0, bytes = 0;
+
+	for (size_t i = 0; i < set->nr; i++) {
+		const struct log_entry *entry = set->items[i];
+
+		/* A stolen host leaves neither a full log, nor a checkpoint of the future. */
+		if (entry->host == revoked) {
+			nr++;
+			bytes += entry->bytes;
+			if (nr > (size_t)LOG_ENTRIES_MAX / 4 * 3 ||
+			    bytes > (size_t)LOG_BYTES_MAX / 4 * 3)
+				continue;
+			if (entry->type == LOG_CHECKPOINT && entry->clock > now_ms)
+				continue;
+		}
+		if (entry->type != LOG_SEAL)
+			string_set_add(parents, entry->hex_name);
+	}
+}

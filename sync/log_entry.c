@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Decodes the untrusted lines of the cluster log into typed entries. */
+#include <sodium.h>
+
+#include "json.h"
+#include "sync/log_entry.h"
+
+#define CLOCK_MAX (INT64_MAX / 2)
+
+static const char *const kinds[] = {
+	[LOG_MEMBERS] = "members",   [LOG_CHECKPOINT] = "checkpoint", [LOG_SEAL] = "seal",
+	[LOG_TAKEOVER] = "takeover", [LOG_POLICY] = "policy",
+};
+
+enum log_type log_type_of(const char *kind)
+{
+	for (size_t type = LOG_OTHER + 1; type < ARRAY_SIZE(kinds); type++)
+		if (streq(kind, kinds[type]))
+			return (enum log_type)type;
+	return LOG_OTHER;
+}
+
+/* ---- Contents -------------------------------------------------------------------------------- */
+
+/* Returns 0 if the number is missing or out of range. */
+static uint32_t number_in(const json_t *object, const char *key)
+{
+	const json_int_t number = json_number(object, key);
+
+	if (number < 0 || number > UINT32_MAX)
+		return 0;
+	return (uint32_t)number;
+}
+
+static bool decode_members(struct log_entry *entry)
+{
+	entry->members = (struct members_content){
+		.group = json_text(entry->content, "group"),
+		.members = json_text(entry->content, "members"),
+		.in = json_is_true(json_object_get(entry->content, "in")),
+		.until = json_number(entry->content, "until"),
+	};
+	return entry->members.group && entry->members.members;
+}
+
+bool members_entry_holds(const struct log_entry *entry, int64_t now)
+{
+	return entry && entry->members.in && (!entry->members.until || entry->members.until > now);
+}
+
+/* ---- Lines ----------------------------------------------------------------------------------- */
+
+static bool decode_text(struct log_entry *entry)
+{
+	const json_t *json = entry->json, *parents = json_object_get(json, "parents"), *parent;
+	size_t i;
+
+	json_array_foreach (parents, i, parent) {
+		if (json_string_length(parent) != ENTRY_NAME_LEN)
+			return false;
+		*list_push(NULL, &entry->parents) = json_string_value(parent);
+	}
+	entry->clock = json_number(json, "clock");
+	entry->host = number_in(json, "host");
+	entry->serial = json_number(json, "serial");
+	entry->where = json_text_or(json, "where", "?");
+	entry->at = json_text_or(json, "at", "?");
+	entry->who = json_text(json, "who");
+	entry->kind = json_text(json, "kind");
+	entry->key = json_text(json, "key");
+	entry->content = json_object_get(json, "content");
+	if (!json_is_array(parents) || !entry->kind || !entry->host)
+		return false;
+	if (entry->clock < 1 || entry->clock > CLOCK_MAX)
+		return false;
+	entry->type = log_type_of(entry->kind);
+	if (entry->type == LOG_MEMBERS)
+		return decode_members(entry);
+	return true;
+}
+
+/* Hashes all of the line that follows its name. */
+static struct digest name_line(const char *line, size_t bytes, char hex[ENTRY_NAME_LEN + 1])
+{
+	struct digest name;
+
+	crypto_generichash(name.bytes, sizeof(name), (const uint8_t *)line + ENTRY_NAME_LEN + 1,
+			   bytes - ENTRY_NAME_LEN - 1, NULL, 0);
+	sodium_bin2hex(hex, ENTRY_NAME_LEN + 1, name.bytes, sizeof(name));
+	return name;
+}
+
+struct log_entry *log_entry_read(const char *line, size_t bytes)
+{
+	_cleanup_entry_ struct log_entry *entry = NULL;
+	const char *space;
+
+	if (bytes <= ENTRY_NAME_LEN || bytes > ENTRY_LINE_MAX || line[ENTRY_NAME_LEN] != ' ' ||
+	    memchr(line, '\n', bytes) || memchr(line, '\0', bytes))
+		return NULL;
+	entry = must_have(calloc(1, sizeof(*entry)));
+	entry->name = name_line(line, bytes, entry->hex_name);
+	entry->line = must_have(strndup(line, bytes));
+	entry->bytes = bytes;
+	entry->signature = entry->line + ENTRY_NAME_LEN + 1;
+	space = strchr(entry->signature, ' ');
+	if (!space || memcmp(line, entry->hex_name, ENTRY_NAME_LEN) != 0)
+		return NULL;
+	entry->text = space + 1;
+	entry->json = json_loads(entry->text, 0, NULL);
+	if (!decode_text(entry))
+		return NULL;
+	return TAKE_PTR(entry);
+}
+
+struct log_entry *log_entry_make(const char *signature, const char *text)
+{
+	const size_t bytes = ENTRY_NAME_LEN + strlen(signature) + strlen(text) + 2;
+	_cleanup_free_ char *line = must_have(malloc(bytes + 1));
+
+	sprintf(line + ENTRY_NAME_LEN + 1, "%s %s", signature, text);
+	name_line(line, bytes, line);
+	line[ENTRY_NAME_LEN] = ' ';
+	return log_entry_read(line, bytes);
+}
+
+void log_entry_free(struct log_entry *entry)
+{
+	if (!entry)
+		return;
+	free(entry->line);
+	free(entry->parents.items);
+	json_decref(entry->json);
+	free(entry);
+}
+
+void log_entry_cleanup(struct log_entry **entry)
+{
+	log_entry_free(*entry);
+}

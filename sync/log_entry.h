@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef SYNC_LOG_ENTRY_H
+#define SYNC_LOG_ENTRY_H
+
+#include <jansson.h>
+
+#include "record.h"
+#include "sync/messages.h"
+
+/*
+ * One entry of the cluster log. On disk and between hosts it is a line, "NAME SIGNATURE TEXT". NAME
+ * is the hash of the rest. TEXT is JSON: {"parents", "clock", "host", "serial", "where", "who",
+ * "at", "kind", "key", "content"}.
+ */
+
+#define ENTRY_LINE_MAX (5U << 20)
+#define ENTRY_NAME_LEN 64 /* hexadecimal digits */
+
+/* The kinds of entry that the log itself understands. */
+enum log_type {
+	LOG_OTHER,	/* a record or a note, whose content only its user knows */
+	LOG_MEMBERS,	/* adds members to a group, or removes them */
+	LOG_CHECKPOINT, /* ends the older entries that are not its parents */
+	LOG_SEAL,	/* its parents stay valid when their authors are revoked */
+	LOG_TAKEOVER,	/* a new writer of the policy begins its term */
+	LOG_POLICY,	/* a generation has become active, or gets a new number after a fork */
+};
+
+struct members_content {
+	const char *group;
+	const char *members; /* separated by spaces */
+	bool in;
+	int64_t until; /* seconds since 1970; 0: for good */
+};
+
+struct log_entry {
+	struct digest name;
+	char hex_name[ENTRY_NAME_LEN + 1];
+	char *line;
+	size_t bytes;		      /* the length of the line */
+	const char *signature, *text; /* within the line; a space ends the signature */
+	json_t *json;		      /* TEXT. It owns the strings and the content below. */
+
+	struct string_list parents; /* their names, in hex */
+	int64_t clock;
+	uint32_t host;		/* its author */
+	int64_t serial;		/* the serial number of the author's certificate */
+	const char *where, *at; /* the author's name and time; "?": unknown */
+	const char *who;	/* "USER@HOST"; NULL: dfwsyncd has made it by itself */
+	const char *kind;
+	const char *key;       /* the record that it sets; NULL: none */
+	const json_t *content; /* NULL: none; with a key, the record is deleted */
+
+	enum log_type type; /* follows from `kind` */
+	struct members_content members;
+};
+
+#define _cleanup_entry_ __attribute__((cleanup(log_entry_cleanup)))
+
+/* Reads a line without its newline. It checks the name and the form, but not the signature. Returns
+ * NULL if the line is malformed. */
+struct log_entry *log_entry_read(const char *line, size_t bytes);
+/* Makes an entry of its two parts. Returns NULL if it is malformed or too long. */
+struct log_entry *log_entry_make(const char *signature, const char *text);
+void log_entry_free(struct log_entry *entry);
+void log_entry_cleanup(struct log_entry **entry);
+
+enum log_type log_type_of(const char *kind);
+
+static inline bool is_policy_entry(const struct log_entry *entry)
+{
+	return entry->type >= LOG_TAKEOVER;
+}
+
+/* Does the entry add its members, for a time beyond `now` (seconds since 1970)? False for NULL. */
+bool members_entry_holds(const struct log_entry *entry, int64_t now);
+
+#endif
