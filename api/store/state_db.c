@@ -2,11 +2,14 @@
 /* Opens state.db, for dfwd and for the programs that read it. */
 #include <fcntl.h>
 #include <inttypes.h>
+#include <sys/file.h>
 
 #include "api/model/state_file.h"
 #include "file.h"
 #include "log.h"
 #include "state_db.h"
+
+#define CREATION_WAIT_MS 30000
 
 static const char *path_in(const char *directory, const char *file, char path[PATH_MAX])
 {
@@ -91,12 +94,31 @@ int state_db_check_mark(const char *directory, struct db *db)
 		    directory);
 }
 
+/* Of several processes that find no database, only one may create it. The others wait here. */
+static int lock_for_creation(const char *directory, int *lock)
+{
+	*lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (*lock < 0)
+		return fail_errno(-errno, "%s", directory);
+	for (int waited_ms = 0; flock(*lock, LOCK_EX | LOCK_NB) < 0; waited_ms++) {
+		if (errno != EWOULDBLOCK || waited_ms == CREATION_WAIT_MS)
+			return fail_errno(-errno, "cannot lock %s", directory);
+		usleep(1000);
+	}
+	return 0;
+}
+
 int state_db_open(const char *directory, struct db **opened)
 {
 	_cleanup_db_ struct db *db = NULL;
+	_cleanup_close_ int lock = -1;
 	char path[PATH_MAX];
-	int r = check_not_lost(directory);
+	int r = 0;
 
+	if (is_missing(directory, STATE_DB_MARK))
+		r = lock_for_creation(directory, &lock);
+	if (r == 0)
+		r = check_not_lost(directory);
 	if (r == 0)
 		r = check_no_old_files(directory);
 	if (r < 0)
