@@ -118,11 +118,11 @@ static int search_host(const struct dfw_context *context, struct arena *arena,
 {
 	const struct audit_log changes = {.host = ""}, failures = {.host = "", .failures = true};
 	_cleanup_db_ struct db *db = NULL;
-	char path[PATH_MAX];
 	int r;
 
-	if (access(state_path(context->instance, NULL, path), F_OK) < 0 && errno == ENOENT)
-		return fail(-EIO, "there is no instance '%s'", context->instance);
+	r = instance_check_state(context->instance);
+	if (r < 0)
+		return r;
 	r = state_db_read(context->instance, &db);
 	if (r == -ENOENT)
 		return 0;

@@ -42,6 +42,15 @@ bool instance_exists(const char *instance)
 	return has_pins(instance) || path_exists(state_path(instance, NULL, path));
 }
 
+int instance_check_state(const char *instance)
+{
+	char path[PATH_MAX];
+
+	if (!path_exists(state_path(instance, NULL, path)))
+		return fail(-EIO, "there is no instance '%s'", instance);
+	return 0;
+}
+
 bool bpffs_mounted(void)
 {
 	struct statfs fs;

@@ -16,6 +16,8 @@ const char *state_path(const char *instance, const char *file, char *path);
 
 /* Whether there is a state folder or a folder of pins. */
 bool instance_exists(const char *instance);
+/* Returns 0 if the instance has a state directory, or else -EIO by fail(). */
+int instance_check_state(const char *instance);
 
 /* Whether a bpffs is mounted. Without one, missing pins say nothing about the kernel. */
 bool bpffs_mounted(void);

@@ -48,8 +48,9 @@ int tokens_read(const char *instance, const char *id, struct arena *arena,
 	int r;
 
 	*known = (struct host_tokens){};
-	if (!instance_exists(instance))
-		return fail(-EIO, "there is no instance '%s'", instance);
+	r = instance_check_state(instance);
+	if (r < 0)
+		return r;
 	r = operation_invoke(token_check, &here, arena, &query, &logged);
 	if (r < 0)
 		return r;
