@@ -41,7 +41,7 @@ static int lock_follower(struct follow *follow)
 
 	snprintf(name, sizeof(name), FOLLOWER_LOCK, follow->reader->name);
 	run_path(follow->instance, "", folder);
-	/* `dfwctl status` holds the lock for a moment. */
+	/* Retry, since `dfwctl status` may hold the lock for a moment. */
 	for (int tries = 1;; tries++) {
 		r = daemon_lock(folder, name, follow->instance, &follow->lock);
 		if (r != -EBUSY || tries == LOCK_TRIES)
@@ -179,7 +179,7 @@ static int check_guest(const struct follow *follow)
 	return 0;
 }
 
-/* With a `guest`, it also reads the object of that one. */
+/* Opens the platform's reader. With a `guest`, also reads that guest's configuration. */
 static int open_reader(struct follow *follow, const char *guest)
 {
 	const struct follow_reader *reader = follow->reader;
@@ -197,7 +197,7 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 {
 	int r = 0;
 
-	/* A hook must make a vport as the daemon would. */
+	/* A hook uses the daemon's settings, so that both create the same vport. */
 	if (guest && task != PRINT)
 		follow->hook_only = !follow_restore_settings(follow);
 	follow->once = task != FOLLOW;
@@ -324,7 +324,7 @@ static int read_platform_words(struct follow *follow, char **words)
 	return instance_name_check(follow->instance);
 }
 
-/* JSON that lacks a part for want of memory could be a policy that allows more. */
+/* Abort when out of memory, since silently incomplete JSON could be a more permissive policy. */
 static void *allocate_or_abort(size_t bytes)
 {
 	void *memory = malloc(bytes);

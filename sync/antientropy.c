@@ -10,13 +10,18 @@
  * alone, so any of them may be lost.
  */
 
-#define COMPARE_MIN_MS	 10000
-#define COMPARE_MAX_MS	 30000
-#define COMPARE_AGAIN_MS 1000 /* until a host says "equal"; longer in large clusters */
-#define AGREE_NEWS	 2    /* "equal" answers after news: two hosts may both lack it */
-#define ANSWER_FRAMES	 16   /* per digest chunk; the rest comes next time */
-#define JOIN_TIMEOUT_MS	 3000 /* then a host that meets no other assumes it is the first */
-#define LEARN_MS	 1000 /* from the first digest until its entries have arrived */
+#define COMPARE_MIN_MS 10000
+#define COMPARE_MAX_MS 30000
+/* retry interval until a peer's state matches; longer in large clusters */
+#define COMPARE_AGAIN_MS 1000
+/* Matching comparisons needed after an update. One is too few, since both hosts may have missed
+ * it. */
+#define AGREE_NEWS 2
+/* frames sent per digest chunk; the rest waits for the next exchange */
+#define ANSWER_FRAMES 16
+/* a host that finds no peer in this time assumes that it is the first */
+#define JOIN_TIMEOUT_MS 3000
+#define LEARN_MS	1000 /* time allowed after the first digest for its entries to arrive */
 
 /* Packs the records for one host into few packets. A small packet is sent as a datagram. */
 struct packer {
@@ -76,7 +81,8 @@ static void pack_entries(struct packer *packer, const struct origin *origin, uin
 				break;
 			packer_flush(packer);
 		}
-	/* An early entry has replaced one of the delta. A lost origin never fills the gap. */
+	/* Also send the entries that arrived out of order. One of them may have replaced an entry
+	 * of the delta, and a dead origin will never fill that gap. */
 	for (size_t i = origin->nr;
 	     i > 0 && origin->entries[i - 1]->version > origin->known && packer_open(packer); i--)
 		if (!registry_put_single(&packer->writer, origin->entries[i - 1], false)) {
@@ -131,7 +137,7 @@ static void put_compare_packet(struct sync *sync, struct writer *packet, const s
 	struct member_record self = member_to_record(&sync->members.self);
 
 	put_member_record(packet, &self);
-	/* A host that is wrongly thought dead can then refute at once. */
+	/* Tell the peer if we consider it suspect or dead, so that it can refute that at once. */
 	if (about && about->state != MEMBER_ALIVE) {
 		struct member_record record = member_to_record(about);
 
@@ -168,7 +174,7 @@ static uint32_t next_host(const struct sync *sync)
 
 void antientropy_tick(struct sync *sync)
 {
-	/* A rumour may have missed a host. */
+	/* After an update or lost messages, gossip may have missed a host, so compare sooner. */
 	if (sync->registry.news || sync->members.cut_off) {
 		sync->compare_ms = earlier(sync->compare_ms, again_ms(sync));
 		sync->agree = AGREE_NEWS;
@@ -230,7 +236,7 @@ void antientropy_on_compare(struct sync *sync, uint32_t from, const struct compa
 	gossip_send(&sync->gossip, from, &packet);
 }
 
-/* Invariant M1, without suspicions: the higher incarnation wins, and then the worse state. */
+/* Compares two membership records: the higher incarnation wins, and then the worse state (M1). */
 static bool line_is_newer(const struct digest_line *a, const struct digest_line *b)
 {
 	if (a->incarnation != b->incarnation)

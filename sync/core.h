@@ -36,19 +36,19 @@ static inline int64_t higher_ms(int64_t a, int64_t b)
 #define FRAMES_IN_WAY 32
 #define RELEASED_MS   120000 /* how long the state of a released vport is kept */
 
-/* A host that reads this host's log of a vport. */
+/* A host to which this host replicates a vport's flow changes. */
 struct peer {
 	uint32_t host;
 	bool answered; /* has acknowledged something of this stream */
-	bool pinned;   /* destination of a move or a pull: kept when the replica hosts change */
-	bool shares;   /* has a member of the vport's share group: gets changes at once */
+	bool pinned;   /* destination of a migration: kept when the replica hosts change */
+	bool shares;   /* it has a vport of the same share group, and gets changes without delay */
 	uint8_t status;
 	uint32_t stream;
 	uint32_t start; /* its host's incarnation when the stream began */
 	uint32_t credit;
 	uint64_t sent;
 	uint64_t acked;
-	uint64_t in_way[FRAMES_IN_WAY]; /* `to` of the frames sent and not acknowledged */
+	uint64_t in_way[FRAMES_IN_WAY]; /* last sequence number of each unacknowledged frame */
 	uint32_t nr_in_way;
 	int64_t progress_ms; /* last acknowledgement, or last send with no frame in flight */
 	int64_t timeout_ms;
@@ -57,33 +57,33 @@ struct peer {
 	int64_t gap_ms;
 };
 
-/* This host's progress in reading another host's log. */
+/* This host's progress in receiving a vport's flow changes from another host. */
 struct stream_reading {
-	uint32_t source; /* 0: nothing */
+	uint32_t source; /* the sending host; 0: none */
 	uint32_t incarnation;
 	uint32_t stream;
-	uint32_t pass; /* the stream's mark; entries that it has named carry it */
+	uint32_t pass; /* mark for the flows that this stream has mentioned */
 	uint64_t position;
 	bool complete; /* has caught up once in this stream */
 	bool ever;     /* has caught up in any stream */
-	uint64_t kept; /* a replica host's records that were ignored as outdated */
+	uint64_t kept; /* records from a replica host that were ignored as outdated */
 	bool closed;   /* its flows were discarded: late frames must not reopen the stream */
 	int64_t heard_ms;
 };
 
 enum move_state {
 	MOVE_IDLE = 0,
-	/* source */
+	/* source: asks the destination to prepare */
 	MOVE_PREPARING,
 	MOVE_PRECOPY,
 	MOVE_PAUSING, /* the datapath is about to deny, and to report the last changes */
-	/* FINAL is on its way; role HANDOVER, or a replica host that answers a pull */
+	/* FINAL, the offer of the vport, has been sent by its owner or by a replica host */
 	MOVE_OFFERED,
-	MOVE_ROLLING, /* takes the offer back, for itself or for a third host that has the VM */
+	MOVE_ROLLING, /* withdraws the offer, to keep the vport or to give it to a third host */
 	/* destination: role PREPARED, COMPLETE or PULLING */
 	MOVE_ARRIVING,
 	MOVE_CLAIMING,	 /* role ACTIVE, not yet confirmed by the datapath or announced (V2) */
-	MOVE_ANNOUNCING, /* has claimed, tells the source */
+	MOVE_ANNOUNCING, /* has claimed the vport, and is notifying the source */
 };
 
 enum move_step {
@@ -102,17 +102,18 @@ struct move {
 	bool strict;
 	bool wanted; /* destination: the VM is here */
 	bool unannounced;
-	bool ready; /* source: FINAL was confirmed */
+	bool ready; /* source: the destination has confirmed that it has all flows */
 	bool have_final;
-	bool refused; /* a pull: the owner says that the VM is still there */
-	bool pulled;  /* source: the destination asked for it, without a PREPARE */
+	bool refused; /* unannounced move: the owner says that the VM is still there */
+	bool pulled;  /* source: the destination has requested the vport without a prior PREPARE */
 	/* source: PREPARE waits until the destination has the policy */
 	bool awaits_policy;
 	uint32_t peer;
 	uint32_t attempts;
 	uint64_t id;
-	uint64_t claimed; /* epoch */
-	uint32_t heir;	  /* ROLLING: the host that gets the offer next; 0: a rollback */
+	uint64_t claimed; /* the epoch that was claimed */
+	/* MOVE_ROLLING: the host that is offered the vport next; 0: this host keeps it */
+	uint32_t heir;
 	uint64_t heir_move;
 	struct move_final final;
 	int64_t send_ms;
@@ -126,8 +127,8 @@ struct core_vport {
 	struct uuid id;
 	uint8_t role;	/* enum vport_role */
 	bool attached;	/* the datapath knows it: vport_prepare or vport_activate */
-	uint64_t epoch; /* the epoch of the flows that are here */
-	uint64_t fence; /* highest seen; never below epoch */
+	uint64_t epoch; /* ownership epoch of the locally stored flows */
+	uint64_t fence; /* highest epoch seen; never below `epoch` */
 	uint8_t *description;
 	uint16_t description_nr;
 	/* its share group, from the registry if another host owns the vport; "": none */
@@ -136,7 +137,7 @@ struct core_vport {
 	struct flow_table tombstones; /* share group: flows that were killed, for TOMBSTONE_MS */
 	/* share group: highest version that was reported, or assigned to an imported flow */
 	uint64_t version;
-	uint64_t fed;	/* share group: identifies the local member that was fed these flows */
+	uint64_t fed;	/* share group: the local vport that has been given these flows */
 	uint32_t renew; /* share group: the stream that must be restarted; 0: none */
 	int64_t prune_ms;
 	struct peer peers[PEERS_MAX];
@@ -145,21 +146,24 @@ struct core_vport {
 	struct stream_reading reading;
 	struct move move;
 	struct ledger disk;  /* its record in the ledger */
-	bool owes;	     /* the record must be rewritten once no VM is paused */
-	int64_t owes_ms;     /* since when */
+	bool owes;	     /* the ledger record must be rewritten once no VM is paused */
+	int64_t owes_ms;     /* when that write became pending */
 	int64_t still_ms;    /* when the VM was paused, if it is */
-	bool doubtful;	     /* HANDOVER after a restart: FINAL may never have left (V1a) */
+	bool doubtful;	     /* restarted during a handover: the offer may never have been sent */
 	uint64_t aborted;    /* id of a move that was aborted and must not begin again */
 	uint64_t competitor; /* ACTIVE: the last epoch of another host that claimed it (O3) */
-	int64_t yields_ms;   /* ACTIVE: no competing host is outbid before this time */
-	int64_t repeats_ms;  /* ACTIVE: when an outbid owner says again that its VM runs (O4) */
-	uint32_t marks;	     /* counts streams read and scans together: an entry has one mark */
-	uint32_t scan;	     /* the last scan's mark; entries that it has seen carry it */
+	/* ACTIVE: do not reclaim the vport from a competing host before this time */
+	int64_t yields_ms;
+	/* ACTIVE: when to announce again that the VM runs here, after another host has claimed the
+	 * vport */
+	int64_t repeats_ms;
+	uint32_t marks; /* source of unique marks for both streams and scans */
+	uint32_t scan;	/* the last scan's mark; entries that it has seen carry it */
 	bool scanning;
-	int64_t expires_ms;  /* RELEASED and NONE: when to forget the vport */
+	int64_t expires_ms;  /* when to forget the vport, once this host has no role for it */
 	int64_t withdraw_ms; /* when to delete our registry entry (R8); 0: never */
 	int64_t next_ms;     /* when its next tick is due */
-	uint64_t ticked;     /* the number of the host's tick in which it had its last one */
+	uint64_t ticked;     /* the host tick in which the vport was last processed */
 	size_t timer;	     /* its index in the host's `timers` */
 };
 
@@ -201,20 +205,21 @@ struct policy_state {
 struct sync {
 	struct sync_config config;
 	const struct sync_env *env;
-	int64_t now;	/* this host's own time, see "Time" in the design */
+	int64_t now;	/* the core's clock in ms, which never jumps or runs backwards */
 	int64_t wall;	/* the caller's clock, last seen */
-	int64_t next;	/* in own time */
-	int64_t ticked; /* by the caller's clock */
+	int64_t next;	/* when the next tick is due, by the core's clock */
+	int64_t ticked; /* time of the last tick, by the caller's clock */
 	bool started;
 	struct gossip gossip;
 	struct members members;
 	struct registry registry;
 	int64_t compare_ms;
 	uint32_t compared; /* the host of the last comparison */
-	bool in_step;	   /* another host has had the same registry since this start */
+	bool in_step;	   /* the registry has matched a peer's at least once since the start */
 	bool unsaved;	   /* sync_save() may have something to write */
-	uint32_t agree;	   /* "equal" answers still needed before the long interval */
-	/* From this time on, a vport without an owner in the registry counts as new. */
+	uint32_t agree;	   /* matching comparisons still needed before anti-entropy slows down */
+	/* From this time on the registry is assumed complete, so a vport without an owner is
+	 * new. */
 	int64_t ready_ms;
 	struct core_vport **vports; /* by id */
 	size_t nr_vports;
@@ -244,8 +249,8 @@ struct core_vport *vport_get(struct sync *sync, struct uuid id); /* NULL: no mem
 void vport_forget(struct sync *sync, struct core_vport *vport);	 /* frees it */
 /* The vport gets a tick at that time, or sooner. */
 void vport_wake(struct sync *sync, struct core_vport *vport, int64_t at);
-/* Returns a vport that is due and has had no tick in this one of the host, or NULL. It is not due
- * again until it is woken. */
+/* Returns a vport whose timer has expired and that was not yet processed in this tick, or NULL. Its
+ * timer stays off until vport_wake(). */
 struct core_vport *vport_take_due(struct sync *sync);
 int core_vport_describe(struct core_vport *vport, struct slice description);
 void vport_clear_flows(struct sync *sync, struct core_vport *vport);
@@ -272,7 +277,7 @@ struct peer *peer_find(struct core_vport *vport, uint32_t host);
 struct peer *peer_add(struct sync *sync, struct core_vport *vport, uint32_t host, bool pinned);
 void peer_drop(struct sync *sync, struct core_vport *vport, struct peer *peer);
 void peer_restart(struct sync *sync, struct core_vport *vport, struct peer *peer);
-/* Has the peer caught up far enough for a move to pause now? */
+/* Whether the peer's replication lag is small enough to pause the VM for a migration. */
 bool peer_is_close(const struct sync *sync, const struct core_vport *vport,
 		   const struct peer *peer);
 int64_t peer_lag_ms(const struct sync *sync, const struct core_vport *vport,
@@ -309,7 +314,7 @@ struct core_vport *share_mate(const struct sync *sync, const struct core_vport *
 void share_take(struct sync *sync, struct core_vport *vport, const struct flow_record *record);
 /* Gives local members the flows of other members that they have not received yet. */
 void share_feed(struct sync *sync);
-/* Puts all tombstones into the log, for a member that begins to listen. */
+/* Logs all tombstones of killed flows again, for a new member of the share group. */
 void share_resend_tombstones(struct sync *sync, struct core_vport *vport);
 /* Adapts a report of the local datapath for the share group. False: do not log it. */
 bool share_report(struct sync *sync, struct core_vport *vport, const struct flow_entry *old,
@@ -319,11 +324,13 @@ void share_tick(struct sync *sync, struct core_vport *vport);
 /* move.c */
 void become_owner(struct sync *sync, struct core_vport *vport, uint64_t epoch, bool resync);
 void move_tick(struct sync *sync, struct core_vport *vport);
-/* Finds the outcome of an intent that was written before this start (V1a). */
+/* After a restart, works out how a migration ended that the ledger records as begun. */
 void move_restore(struct sync *sync, struct core_vport *vport);
-void move_resume(struct sync *sync, struct core_vport *vport); /* an offer from before this start */
+/* Resumes a handover that a restart has interrupted. */
+void move_resume(struct sync *sync, struct core_vport *vport);
 void move_pull(struct sync *sync, struct core_vport *vport, bool strict);
-void move_progress(struct sync *sync, struct core_vport *vport); /* frames were applied */
+/* Called after received flow changes have been applied. */
+void move_progress(struct sync *sync, struct core_vport *vport);
 void move_higher_epoch(struct sync *sync, struct core_vport *vport, uint64_t epoch, uint32_t host);
 void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare *message);
 void move_on_answer(struct sync *sync, uint32_t from, const struct move_answer *message);

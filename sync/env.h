@@ -22,7 +22,8 @@ static inline uint64_t epoch_next(uint64_t epoch, uint32_t steps, uint32_t host)
 	return ((epoch >> EPOCH_HOST_BITS) + steps) << EPOCH_HOST_BITS | host;
 }
 
-/* The high bits of the counter say how often an owner has defended its running VM (O3). */
+/* The counter's high bits count how often an owner has reclaimed the vport of its running VM from
+ * another host. */
 #define EPOCH_ROUND_BIT 40
 
 static inline uint64_t epoch_round(uint64_t epoch)
@@ -30,24 +31,27 @@ static inline uint64_t epoch_round(uint64_t epoch)
 	return epoch >> EPOCH_ROUND_BIT;
 }
 
-/* Versions of flows count a host's reports below this bit, and its starts above. */
+/* A flow's version has the host's incarnation above this bit, and a report counter below it. */
 #define VERSION_INCARNATION_BIT 33
 
 /* This host's role for a vport. Values are on disk: append, never renumber. */
 enum vport_role {
 	VPORT_NONE = 0,
-	VPORT_ACTIVE = 1,   /* owner; its datapath decides */
-	VPORT_HANDOVER = 2, /* has offered it to `peer`: denies until a claim or a rollback */
+	VPORT_ACTIVE = 1, /* owner; its datapath decides */
+	/* has offered the vport to `peer`; drops all until a claim or a rollback */
+	VPORT_HANDOVER = 2,
 	VPORT_RELEASED = 3, /* another host owns it: epochs below `epoch` are refused */
 	VPORT_REPLICA = 4,  /* a replica host's copy of the flows, not in the datapath */
 	VPORT_PREPARED = 5, /* destination of a move: attached, denies */
-	VPORT_COMPLETE = 6, /* destination, holds exactly the flows that FINAL described */
+	/* destination: has exactly the flows that the source's offer described */
+	VPORT_COMPLETE = 6,
 	VPORT_PULLING = 7,  /* destination of an unannounced move */
 	VPORT_OFFERING = 8, /* in the ledger only: owner, may have offered it to `peer` */
 };
 
-/* A vport's record on disk. The role is a state (ACTIVE, HANDOVER, RELEASED) or an intent (V1):
- * OFFERING on the source, PREPARED on the destination. An intent has the source's epoch. */
+/* A vport's ownership record on disk. The role is either a state (ACTIVE, HANDOVER, RELEASED), or
+ * an intent that is written before a migration: OFFERING on the source, PREPARED on the
+ * destination. An intent has the source's epoch. */
 struct ledger {
 	struct uuid vport;
 	uint64_t epoch;
@@ -71,7 +75,7 @@ enum move_result {
 	MOVE_PEER_DEAD = 10,
 	MOVE_NO_STATE = 11, /* no host has the flows */
 	MOVE_ABORTED = 12,  /* by command */
-	/* The source finds this itself, and never sends it. */
+	/* The destination lacks the policy. The source detects this itself, so it is never sent. */
 	MOVE_NO_POLICY = 13,
 	MOVE_RESULTS
 };
@@ -110,15 +114,15 @@ struct sync_env {
 	 * 0 or a negative errno. -ENOSPC: no space. -EINPROGRESS: the core must ask again. */
 	int (*vport_prepare)(void *data, struct uuid vport, struct slice description,
 			     uint64_t flows);
-	/* Destination, optional: the owner's description at FINAL, which vport_activate must apply
-	 * (O5). An empty one takes that back. */
+	/* Destination, optional: passes the vport's configuration as of the handover, which
+	 * vport_activate must apply. An empty description cancels it. */
 	void (*vport_final)(void *data, struct uuid vport, struct slice description);
 	/* Source: holds the vport, then reports all pending changes (after a restart, all flows).
 	 * Returns 0 or a negative errno. -EINPROGRESS: sync_vport_paused follows. */
 	int (*vport_pause)(void *data, struct uuid vport);
-	/* Activates the vport with the flows from flow_apply. `resync`: the legs may lag
-	 * behind the endpoints. Returns 0 if it is active, or -EINPROGRESS if
-	 * sync_vport_activated follows. After any other error the vport denies. */
+	/* Activates the vport with the flows from flow_apply. With `resync`, their TCP windows may
+	 * be out of date. Returns 0 if it is active, or -EINPROGRESS if sync_vport_activated
+	 * follows. After any other error the vport drops all packets. */
 	int (*vport_activate)(void *data, struct uuid vport, uint64_t epoch, bool resync);
 	/* Another host has the vport, or the move failed. Denies, discards the flows, and removes
 	 * the vport as soon as it has no device. */
@@ -127,7 +131,8 @@ struct sync_env {
 	uint64_t (*vport_flows)(void *data, struct uuid vport);
 	/* Destination: may the VM have exchanged packets here that the datapath has not seen? */
 	bool (*vport_late)(void *data, struct uuid vport);
-	/* Is the vport held, and has its VM sent unseen packets? Then the ledger may be stale. */
+	/* Whether the vport is held although its VM has already sent unfiltered packets here. The
+	 * ownership record on disk may then be stale. */
 	bool (*vport_stranded)(void *data, struct uuid vport);
 	/* Returns the last epoch in which the vport was active since it was created here. If
 	 * there is none, the value matches no epoch. */

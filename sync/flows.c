@@ -52,7 +52,8 @@ struct flow_record flow_record_at(const struct flow_entry *entry, int64_t now)
 	return record;
 }
 
-/* A sum, not an exclusive or: a flow that is there twice must show. */
+/* Updates the table's counts and hash. The hash is a sum, because with XOR a duplicate flow would
+ * cancel out. */
 static void account(struct flow_table *table, const struct flow_entry *entry, int sign)
 {
 	if (entry->record.flags & FLOW_GONE) {
@@ -87,7 +88,7 @@ static int grow_flow_buckets(struct flow_table *table)
 	struct flow_entry **buckets = calloc(nr, sizeof(struct flow_entry *));
 
 	if (!buckets)
-		return nr_old ? 0 : -ENOMEM; /* the chains only get longer */
+		return nr_old ? 0 : -ENOMEM; /* a failed resize only makes the hash chains longer */
 	table->buckets = buckets;
 	table->nr_buckets = nr;
 	for (size_t i = 0; i < nr_old; i++) {
@@ -251,7 +252,7 @@ static int log_reserve(struct flow_table *table)
 	return 0;
 }
 
-/* Clears the entry's old place in the log, since another flow may soon reuse the entry. */
+/* Clears the entry's old log slot, since another flow may soon reuse the entry. */
 static void log_leave(struct flow_table *table, struct flow_entry *entry)
 {
 	table->log[entry->index].entry = NULL;
@@ -415,7 +416,7 @@ int flows_put_found(struct flow_table *table, int64_t now, const struct flow_rec
 			young_enter(table, entry);
 	} else {
 		account(table, entry, -1);
-		/* Once in the log, always in the log. */
+		/* A flow that is already in the log stays there, however young it is. */
 		if (entry->sequence) {
 			log_leave(table, entry);
 			young = false;

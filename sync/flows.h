@@ -13,21 +13,23 @@
 struct flow_entry {
 	/* in its bucket; placed near the key, since a lookup reads both */
 	struct flow_entry *next;
-	uint32_t spread;	   /* low bits of the key's hash: they select the bucket */
-	uint32_t stream;	   /* last stream (replicas) or scan (owner) that saw it */
+	uint32_t spread; /* low bits of the key's hash: they select the bucket */
+	/* mark of the last stream (on a replica) or scan (on the owner) that saw it */
+	uint32_t stream;
 	struct flow_record record; /* idle_ms and age_ms as of changed_ms */
 	uint64_t hash;		   /* the hash of a live record */
-	uint64_t sequence;	   /* in the log, 0: too young to be there */
-	size_t index;		   /* index in the log */
+	/* its sequence number in the log; 0: too young to be replicated */
+	uint64_t sequence;
+	size_t index; /* index in the log */
 	int64_t changed_ms;
-	int64_t logged_ms;	  /* when it got that place */
-	struct flow_entry *older; /* list of young flows, by birth */
+	int64_t logged_ms;	  /* when it was last appended to the log */
+	struct flow_entry *older; /* list of the flows too young to be replicated, by age */
 	struct flow_entry *younger;
 };
 
 struct flow_log_item {
 	uint64_t sequence;
-	struct flow_entry *entry; /* NULL: the flow is gone, or has a later place */
+	struct flow_entry *entry; /* NULL: the flow is gone, or has a later log item */
 };
 
 struct flow_table {
@@ -45,10 +47,13 @@ struct flow_table {
 	uint64_t floor; /* tombstones up to here are gone: a peer below must restart at 0 */
 	uint64_t count; /* live flows, the young ones too */
 	uint64_t young;
-	uint64_t half_open; /* with the auxiliary entries */
-	uint64_t notes;	    /* those of `half_open` that are notes, see <dfw/flow.h> */
-	uint64_t dead;	    /* tombstones */
-	/* The newest dropped tombstone. A missing flow that is no newer may have been deleted. */
+	/* half-open flows, including auxiliary entries such as resolved names */
+	uint64_t half_open;
+	/* those of `half_open` that only store data such as names, see <dfw/flow.h> */
+	uint64_t notes;
+	uint64_t dead; /* tombstones */
+	/* Epoch and version of the newest discarded tombstone. An unknown flow that is no newer may
+	 * already have been deleted. */
 	uint64_t purged_epoch, purged_version;
 	uint64_t hash; /* the hash of the live flows, independent of their order */
 };
@@ -87,7 +92,7 @@ int flows_put(struct flow_table *table, int64_t now, const struct flow_record *r
 /* Like flows_put, but the caller passes the result of flows_find in *entry. */
 int flows_put_found(struct flow_table *table, int64_t now, const struct flow_record *record,
 		    uint64_t key_hash, bool young, struct flow_entry **entry);
-/* Replaces an entry's record. The entry keeps its place in the log. */
+/* Replaces an entry's record without moving it in the log. */
 void flows_rewrite(struct flow_table *table, struct flow_entry *entry,
 		   const struct flow_record *record);
 void flows_remove(struct flow_table *table, struct flow_entry *entry);

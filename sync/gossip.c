@@ -94,7 +94,8 @@ static void fill_packet(struct gossip *gossip, struct writer *packet)
 	for (size_t i = 0; i < nr; i++) {
 		uint8_t level = (uint8_t)(sent[i]->sent + 1);
 
-		/* A new entry that rides on a probe is still owed to the next host of the ring. */
+		/* A new entry that was piggybacked on a probe must still be sent to the next host
+		 * in the ring. */
 		if (gossip->fresh && sent[i]->kind == RUMOUR_ENTRY && sent[i]->sent == 0)
 			continue;
 		unlink_rumour(sent[i]);

@@ -26,9 +26,9 @@ struct rumour {
 
 struct gossip {
 	const struct sync_env *env;
-	struct rumour heads[GOSSIP_SENT_MAX]; /* by how often it was told */
+	struct rumour heads[GOSSIP_SENT_MAX]; /* one queue per number of transmissions */
 	size_t nr;
-	uint32_t limit; /* a rumour is told this often */
+	uint32_t limit; /* transmissions per rumour */
 	bool fresh;	/* an entry has never been sent: do not wait for the round */
 	/* Writes a rumour as one TLV; false: no space. */
 	bool (*put[RUMOUR_KINDS])(struct writer *writer, const struct rumour *rumour);

@@ -7,7 +7,7 @@
 
 /* Queries about other hosts: members, host entries, and the owners of vports. */
 
-#define OVERLAP_MS 2000 /* two hosts that run one VM for a shorter time may be in a move */
+#define OVERLAP_MS 2000 /* two hosts may both report a VM for this long during a migration */
 
 int host_info_publish(struct sync *sync)
 {
@@ -75,7 +75,8 @@ static bool vm_runs(const struct sync *sync, const struct entry *entry)
 	return entry->runs_ms && !entry->deleted && entry_has_vm(sync, entry);
 }
 
-/* Has the entry's host said that the VM runs, and not only before a death or a partition? */
+/* Whether the entry says that the VM runs, and is newer than its host's last failure or
+ * partition. */
 static bool vm_surely_runs(const struct sync *sync, const struct entry *entry)
 {
 	return vm_runs(sync, entry) && entry->version > entry->origin->outdated;
@@ -87,7 +88,8 @@ static bool is_competitor_entry(const struct entry *entry, const struct entry *o
 	       epoch_host(entry->epoch) == entry->origin->host;
 }
 
-/* O4: any member can publish a higher epoch. So the VM that has run first keeps the vport. */
+/* Returns the entry of the host on which the VM ran first. That host keeps the vport, since any
+ * member could publish a higher epoch (O4). */
 static const struct entry *first_running(const struct sync *sync, const struct entry *owner)
 {
 	const struct entry *first = owner;
@@ -100,8 +102,9 @@ static const struct entry *first_running(const struct sync *sync, const struct e
 	return first;
 }
 
-/* The news of a move's destination may overtake that of its source. A host whose VM does go on
- * running begins the next round at once, if it can. */
+/* Whether two hosts that report the same VM may simply be migrating it: the destination's update
+ * can overtake the source's. A host whose VM really keeps running reclaims the vport at once, if it
+ * can. */
 static bool may_be_move(const struct sync *sync, const struct entry *a, const struct entry *b)
 {
 	const int64_t since_ms = higher_ms(a->runs_ms, b->runs_ms);
@@ -109,7 +112,7 @@ static bool may_be_move(const struct sync *sync, const struct entry *a, const st
 	return epoch_round(a->epoch) == epoch_round(b->epoch) && sync->now < since_ms + OVERLAP_MS;
 }
 
-/* O3: returns a host other than the owner on which the VM runs too, or 0. */
+/* Returns a host other than the owner on which the VM also runs, or 0. */
 static uint32_t find_duplicate(const struct sync *sync, const struct entry *owner)
 {
 	for (const struct entry *entry = registry_bucket(&sync->registry, owner->id); entry;
@@ -139,7 +142,7 @@ int sync_vport_find(const struct sync *sync, struct uuid id, struct sync_vport *
 	for (const struct entry *entry = registry_bucket(&sync->registry, id); entry;
 	     entry = entry->next_in_bucket)
 		found->contested |= is_competitor_entry(entry, owner);
-	/* R8: we gave the vport away, and the new owner's entry has not arrived yet. */
+	/* We have handed the vport over, and the new owner's entry has not arrived yet. */
 	if (owner->origin == sync->registry.own && vport && vport->withdraw_ms) {
 		found->host = epoch_host(vport->fence);
 		found->epoch = vport->fence;
@@ -228,7 +231,8 @@ int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *inf
 
 /* ---- Across restarts (R9) -------------------------------------------------------------------- */
 
-/* Returns false if the packet is full. An invented host has no entries, and is left out. */
+/* Writes the unsaved member records, and returns false if the packet is full. A host without
+ * registry entries may be forged, and is skipped. */
 static bool save_members(struct sync *sync, struct writer *packet)
 {
 	for (size_t i = 0; i < sync->members.map.nr; i++) {

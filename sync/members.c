@@ -205,7 +205,7 @@ static struct member *add_new_member(struct members *members, int64_t now, uint3
 	}
 	members->order = order;
 	member->host = host;
-	member->state = MEMBER_LEFT; /* until set_state counts it */
+	member->state = MEMBER_LEFT; /* a placeholder, so that set_state() counts the new member */
 	member->since_ms = now;
 	member->rumour.kind = RUMOUR_MEMBER;
 	if (hostmap_insert(&members->map, host, member)) {
@@ -213,7 +213,8 @@ static struct member *add_new_member(struct members *members, int64_t now, uint3
 		return NULL;
 	}
 
-	/* At a random place: probes of a new member begin at different times on different hosts. */
+	/* Insert at a random position, so that hosts do not all probe a new member at the same
+	 * time. */
 	at = random_below(env_of_members(members), nr + 1);
 	order[nr] = order[at];
 	order[at] = member;
@@ -259,7 +260,7 @@ static void learn_self(struct members *members, const struct member_record *reco
 		refute(members, record->incarnation);
 }
 
-/* Invariant M1: later incarnation, or the same and worse. */
+/* A record wins with a higher incarnation, or with the same incarnation and a worse state (M1). */
 static bool supersedes(const struct member_record *record, const struct member *member)
 {
 	if (record->incarnation != member->incarnation)
@@ -315,7 +316,8 @@ static int apply_member_record(struct members *members, int64_t now,
 	return 0;
 }
 
-/* M7: the report of a live host's end only makes it a suspect, until it fails to answer. */
+/* A report that a live host has died or left only makes it a suspect, until it fails to answer us
+ * (M7). */
 int members_learn(struct members *members, int64_t now, const struct member_record *record)
 {
 	struct member *member = hostmap_find(&members->map, record->host);
@@ -424,7 +426,7 @@ void members_on_ack(struct members *members, int64_t now, uint32_t from, const s
 		sender->nr_checks = 0;
 		members->suspects_ms = 0;
 	}
-	/* Helpers answer for the target. */
+	/* In an indirect probe, the ACK comes from a relaying host instead of the target. */
 	if (probe->target && ack->sequence == probe->sequence &&
 	    (from == probe->target || probe->indirect))
 		probe->acked = true;
@@ -524,7 +526,8 @@ static void probe_end(struct members *members, int64_t now)
 		if (members->health > 0)
 			members->health--;
 	} else if (target && living(target)) {
-		/* If a helper sends neither ACK nor NACK, this host may be the deaf one. */
+		/* If a relaying host sends neither ACK nor NACK, the fault may be in our own
+		 * connectivity. */
 		if (!probe->helpers)
 			worse_health(members, 1);
 		else if (probe->nacks < probe->helpers)

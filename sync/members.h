@@ -17,18 +17,19 @@
 #define PROBE_INDIRECT	    3
 #define GOSSIP_INTERVAL_MS  200
 #define GOSSIP_FANOUT	    3
-#define GOSSIP_RING_PACKETS 8 /* to the next host in one round, if there is so much news */
+#define GOSSIP_RING_PACKETS 8 /* maximum packets per round to the next host in the ring */
 #define GOSSIP_TO_DEAD_MS   30000
 #define SUSPICION_MULTIPLE  4
-#define SUSPICION_MAX	    6 /* times the minimum, if no other host suspects */
+#define SUSPICION_MAX	    6 /* factor on the suspicion timeout while no other host confirms it */
 #define SUSPICION_ACCUSERS  (SUSPICION_MULTIPLE - 2)
 #define SUSPECT_CHECKS	    3 /* pings to a suspect, PROBE_TIMEOUT_MS apart */
 #define LOCAL_HEALTH_MAX    8
 #define HEAL_INTERVAL_MS    1000
 #define MEMBERS_MAX	    16384 /* including members that have left */
-/* members without a known certificate: newcomers, or inventions of a stolen host */
-#define UNPROVEN_MAX	16
-#define GOSSIP_EARLY_MS 20 /* registry changes do not wait for the round */
+/* limit on members without a known certificate, which are new or forged by a compromised host */
+#define UNPROVEN_MAX 16
+/* registry changes are gossiped after this, without waiting for a round */
+#define GOSSIP_EARLY_MS 20
 
 enum member_state {
 	MEMBER_ALIVE = 0,
@@ -46,7 +47,7 @@ struct member {
 	bool saved;	   /* sync_save() has written this record */
 	uint8_t reported;  /* MEMBER_DEAD or MEMBER_LEFT, if a host has said so (M7) */
 	uint8_t nr_checks; /* pings to a suspect since `since_ms` */
-	int64_t since_ms;  /* in this state; a suspect's answer renews it */
+	int64_t since_ms;  /* when it entered this state; reset when a suspect answers */
 	struct rumour rumour;
 	char address[WIRE_TEXT_LEN];
 };

@@ -229,7 +229,7 @@ static void get_key(struct reader *reader, struct dfw_flow_key *key, bool v4)
 	get_u8(reader, &key->protocol);
 }
 
-/* The four words of a leg are the same bytes for TCP and SCTP. */
+/* Encodes one direction of a flow. Its four words have the same layout for TCP and SCTP. */
 static void put_leg(struct writer *writer, enum flow_attribute type, const struct dfw_leg *leg)
 {
 	put_attribute(writer, type, 32);

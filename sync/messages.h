@@ -25,8 +25,9 @@ static inline bool digest_equal(const struct digest *a, const struct digest *b)
 #define FIELDS_PING(F)   \
 	F(u32, sequence) \
 	F(u32, target) /* so that a misdirected probe is not answered */
-#define FIELDS_ACK(F)  F(u32, sequence)
-#define FIELDS_NACK(F) F(u32, sequence) /* "I asked, it did not answer in time" */
+#define FIELDS_ACK(F) F(u32, sequence)
+/* Reports that the target of an indirect probe has not answered in time. */
+#define FIELDS_NACK(F) F(u32, sequence)
 #define FIELDS_PING_REQUEST(F) \
 	F(u32, sequence)       \
 	F(u32, target)
@@ -48,8 +49,8 @@ static inline bool digest_equal(const struct digest *a, const struct digest *b)
 	F(u64, position)     /* all changes up to here are applied */ \
 	F(u32, credit)	     /* frames that may be under way */       \
 	F(u8, status)	     /* enum flows_status */
-#define FIELDS_FLOWS_DROP(F) /* you are no longer a peer of this log */ \
-	F(uuid, vport)                                                  \
+#define FIELDS_FLOWS_DROP(F) /* Tells a host that it no longer replicates this vport. */ \
+	F(uuid, vport)                                                                   \
 	F(u64, epoch)
 
 #define FIELDS_MOVE_PREPARE(F) \
@@ -79,7 +80,7 @@ static inline bool digest_equal(const struct digest *a, const struct digest *b)
 #define FIELDS_MOVE_CLAIMED(F) \
 	F(uuid, vport)         \
 	F(u64, move)           \
-	F(u64, epoch) /* the new one */
+	F(u64, epoch) /* the new epoch */
 #define FIELDS_MOVE_ABORT(F) \
 	F(uuid, vport)       \
 	F(u64, move)         \
@@ -192,7 +193,8 @@ int get_digest_message(struct reader reader, struct digest_message *message);
 /* ---- Registry entries ------------------------------------------------------------------------ */
 
 enum entry_kind {
-	ENTRY_HOST = 1,	       /* one per host; `epoch` holds the floor of a rebase */
+	/* one per host; `epoch` is the version up to which its entries are void */
+	ENTRY_HOST = 1,
 	ENTRY_VPORT = 2,       /* `id` and `epoch` are the vport's */
 	ENTRY_POLICY = 3,      /* the writer's manifest */
 	ENTRY_CERTIFICATE = 4, /* verifies the signatures of the origin's entries */
@@ -214,8 +216,10 @@ struct entry_record {
 
 struct entries_head {
 	uint32_t origin;
-	uint64_t from;	/* "all live entries of the origin in (from, version of the last]" */
-	uint8_t rumour; /* news to pass on, not the answer to a digest */
+	/* the message has all of the origin's live entries after this version, up to its last
+	 * one */
+	uint64_t from;
+	uint8_t rumour; /* gossip to pass on, as opposed to an anti-entropy reply */
 };
 
 /* A TLV is: head, then records until its end. */
@@ -234,7 +238,7 @@ bool get_entry_record(struct reader *reader,
 
 enum flow_record_flag {
 	FLOW_GONE = 1 << 0,	 /* a tombstone: key, order, and nothing else */
-	FLOW_RESYNC = 1 << 1,	 /* the legs may lag behind the endpoints */
+	FLOW_RESYNC = 1 << 1,	 /* the tracked TCP windows may lag behind the endpoints */
 	FLOW_HALF_OPEN = 1 << 2, /* no reply was seen yet */
 	FLOW_KILLED = 1 << 3,	 /* with FLOW_GONE: by command, so the whole share group ends it */
 	FLOW_HELPER = DFW_FLOW_HELPER, /* the same bits as in dfw_flow.flags */
@@ -264,9 +268,9 @@ struct flow_record {
 struct flows_head {
 	struct uuid vport;
 	uint64_t epoch;
-	uint32_t incarnation; /* the starts of the host that sends the log */
+	uint32_t incarnation; /* the sending daemon's restart count */
 	uint32_t stream;      /* counts the streams since that start */
-	uint64_t from;	      /* "all changes in (from, to]" */
+	uint64_t from;	      /* the frame has all changes in the range (from, to] */
 	uint64_t to;
 	uint64_t head; /* the log's current head */
 };
@@ -280,8 +284,8 @@ enum flows_status {
 
 void put_flows_head(struct writer *writer, const struct flows_head *head);
 void get_flows_head(struct reader *reader, struct flows_head *head);
-/* `sequence` is the record's place in the log. put: false when there is no space, then nothing is
- * written. */
+/* Encode and decode a flow record with its log sequence number. If the record does not fit, the
+ * encoder writes nothing and returns false. */
 bool put_flow_record(struct writer *writer, const struct flow_record *record, uint64_t sequence);
 bool get_flow_record(struct reader *reader, struct flow_record *record, uint64_t *sequence);
 
@@ -305,16 +309,17 @@ enum vport_number {
 	VPORT_STATE = 6,       /* one byte, enum vport_state_bit */
 	VPORT_SHARE = 10,      /* as in <vport.h>: members of a share group find each other by it */
 	VPORT_MONITORING = 14, /* no bytes: the vport is in monitor mode */
-	VPORT_VM_STOPPED = 20, /* no bytes: the VM has ended, so the addresses are ambiguous (A2) */
-	VPORT_MANAGED = 29,    /* no bytes: a host's vport, whose dfwd has management addresses */
-	VPORT_SUCCESSOR = 40,  /* u32: the host that the vport was handed over to (O4) */
+	/* a flag: the VM has stopped, so its addresses no longer identify it */
+	VPORT_VM_STOPPED = 20,
+	VPORT_MANAGED = 29,   /* no bytes: a host's vport, whose dfwd has management addresses */
+	VPORT_SUCCESSOR = 40, /* u32: the host that the vport was handed over to (O4) */
 };
 
 enum vport_state_bit {
 	VPORT_ATTACHED = 1 << 0,   /* its device is there and filtered */
-	VPORT_READY = 1 << 1,	   /* a policy is realised */
+	VPORT_READY = 1 << 1,	   /* a policy is loaded for it */
 	VPORT_HELD = 1 << 2,	   /* denies: in the middle of a move */
-	VPORT_BY_PATTERN = 1 << 3, /* a [vports] section made it: it ends with its device */
+	VPORT_BY_PATTERN = 1 << 3, /* created by a [vports] pattern; deleted with its device */
 };
 /* The upper bits are an enum open_reason. An open vport is not VPORT_ATTACHED. */
 #define VPORT_OPEN_SHIFT 4

@@ -7,7 +7,7 @@
 /* A move is the promotion of a replica; see "Move" and "Ownership" in docs/sync-design.md. */
 
 #define SEND_MS		   100	/* retransmits an unanswered message */
-#define SEND_SLOW_MS	   1000 /* repeats an answered FINAL, as a keepalive */
+#define SEND_SLOW_MS	   1000 /* keepalive interval for an offer that was acknowledged */
 #define PREPARE_TIMEOUT_MS 5000
 #define POLICY_TIMEOUT_MS  10000
 #define POLICY_ASK_MS	   200
@@ -15,14 +15,15 @@
 #define ROLLBACK_ASK_MS	   1000
 /* A prepared vport is given up after this long without messages, or without its VM's device. */
 #define SILENCE_MS   120000
-#define CANDIDATE_MS 1500 /* a pull waits this long for a candidate to respond */
-#define CYCLE_MS     1000 /* before all candidates are asked again */
+#define CANDIDATE_MS 1500 /* how long to wait for a host that may have the flows */
+#define CYCLE_MS     1000 /* pause before asking all possible sources of the flows again */
 #define ANNOUNCE_MS  30000
 #define MISMATCHES   3
-#define OWED_MS	     1000 /* delays writing an intent's outcome until the VM runs again */
+#define OWED_MS	     1000 /* delays the ledger write after a migration until the VM runs again */
 #define OWED_MAX_MS  5000
 #define STILL_MS     2000 /* longest time that a paused VM delays ledger writes */
-#define YIELD_MS     3000 /* a competing host's VM must be gone this long; it may be in a move */
+/* a competing host's VM must be gone this long, since it may be migrating */
+#define YIELD_MS 3000
 
 static const struct sync_env *env_of(const struct sync *sync)
 {
@@ -63,8 +64,8 @@ static int write_ledger(struct sync *sync, struct core_vport *vport, enum vport_
 					     .role = role});
 }
 
-/* Schedules writing the vport's real state over the intent in the ledger. The write is retried
- * while the disk is full. */
+/* Schedules a ledger write that replaces the record of a begun migration by its outcome. The write
+ * is retried while the disk is full. */
 static void owe_ledger(struct sync *sync, struct core_vport *vport)
 {
 	vport->owes = true;
@@ -103,7 +104,8 @@ static void pay_ledger(struct sync *sync, struct core_vport *vport)
 		vport_wake(sync, vport, higher_ms(vport->owes_ms + OWED_MS, sync->now + SEND_MS));
 }
 
-/* V1: records that the source may offer the vport. -EINPROGRESS: another VM is paused. */
+/* Records on disk that this host may hand the vport over, before it does (V1). Returns -EINPROGRESS
+ * while another VM is paused. */
 static int intend_offer(struct sync *sync, struct core_vport *vport)
 {
 	if (vport->disk.role == VPORT_OFFERING && vport->disk.move == vport->move.id)
@@ -119,7 +121,8 @@ static bool offer_is_intended(const struct core_vport *vport)
 	       vport->disk.peer == vport->move.peer && vport->disk.epoch == vport->epoch;
 }
 
-/* Like intend_offer: records that the destination may claim the epoch after the source's. */
+/* Records on disk that this destination may take the vport over, in the epoch after the source's.
+ * Returns as intend_offer(). */
 static int intend_claim(struct sync *sync, struct core_vport *vport, uint32_t from,
 			const struct move_prepare *message)
 {
@@ -322,7 +325,8 @@ static void stop_move(struct sync *sync, struct core_vport *vport, enum move_res
 	sync->members_changed = true;
 }
 
-/* V12. A comparison delivers the manifest or the destination's report, if a rumour was lost. */
+/* Delays the migration until the destination has the current policy (V12). An anti-entropy exchange
+ * makes up for any lost gossip about it. */
 static void await_policy(struct sync *sync, struct move *move)
 {
 	if (policy_lags_on(sync, move->peer)) {
@@ -334,7 +338,8 @@ static void await_policy(struct sync *sync, struct move *move)
 	move->deadline_ms = sync->now + PREPARE_TIMEOUT_MS;
 }
 
-/* Returns 0 or the ledger's error. */
+/* Records the planned migration in the ledger, and asks the destination to prepare. Returns 0 or
+ * the ledger's error. */
 static int prepare_move(struct sync *sync, struct core_vport *vport)
 {
 	int r;
@@ -389,7 +394,8 @@ static void unpause(struct sync *sync, struct core_vport *vport)
 		vport->move.state = MOVE_PRECOPY;
 }
 
-/* The datapath has paused and reported all changes. FINAL is the commit point (V1). */
+/* The datapath has paused and reported all changes. Sends FINAL, which offers the vport to the
+ * destination and is the migration's commit point. */
 static int paused(struct sync *sync, struct core_vport *vport)
 {
 	int r = flows_admit(&vport->flows, sync->now, INT32_MIN);
@@ -503,16 +509,19 @@ static void repeat_entry(struct sync *sync, struct core_vport *vport, uint32_t s
 /* Another host owns the vport now. Its state is kept here for a while. */
 static void release_vport(struct sync *sync, struct core_vport *vport, uint64_t epoch)
 {
-	/* The entry stays (R8), and the claim may have overtaken dfwd's notice of the pause. */
+	/* Our registry entry stays for a while, so refresh it: the new owner's claim may have
+	 * arrived before dfwd reported the pause. */
 	if (vport->description)
 		vport_mark_held(vport->description, vport->description_nr);
 	repeat_entry(sync, vport, vport->role == VPORT_HANDOVER ? vport->move.peer : 0);
 	vport->fence = higher(vport->fence, epoch);
-	/* A stale offer in the ledger is harmless for a while. A stale ACTIVE is not. */
+	/* The ledger write can wait if the ledger already records a possible handover, but not if
+	 * it still names this host as the owner. */
 	if (vport->role == VPORT_HANDOVER ||
 	    write_ledger(sync, vport, VPORT_RELEASED, vport->fence) < 0)
 		owe_ledger(sync, vport);
-	/* A copy has no young flows. All must be in the log, where a new stream finds them. */
+	/* A replica keeps all flows in the log, where a new stream finds them, so add those that
+	 * were too young. */
 	if (flows_admit(&vport->flows, sync->now, INT32_MIN))
 		vport_clear_flows(sync, vport);
 	vport->role = VPORT_RELEASED;
@@ -524,12 +533,13 @@ static void release_vport(struct sync *sync, struct core_vport *vport, uint64_t 
 	vport_wake(sync, vport, vport->expires_ms);
 }
 
-/* V4. If the disk fails, the vport stays passive and the rollback is retried. */
+/* Takes an offered vport back. If the ledger write fails, the vport stays passive and the rollback
+ * is retried. */
 static void roll_back(struct sync *sync, struct core_vport *vport)
 {
 	uint64_t epoch = epoch_next(vport->epoch, 2, sync->config.host);
-	/* V10: another host may have owned the vport, and a full disk failed to record that. Then
-	 * the datapath has only the flows that this other host had sent so far. */
+	/* Another host may have owned the vport while a full disk kept us from recording that. The
+	 * datapath then has only the flows which that host had sent so far. */
 	bool behind = env_of(sync)->vport_stranded(env_of(sync)->data, vport->id) ||
 		      env_of(sync)->vport_epoch(env_of(sync)->data, vport->id) != vport->epoch;
 
@@ -546,7 +556,8 @@ static void roll_back(struct sync *sync, struct core_vport *vport)
 	become_owner(sync, vport, epoch, behind);
 }
 
-/* Asks the destination first. With a deadline of INT64_MAX only an answer ends the wait. */
+/* Begins a rollback by asking the destination to give up the vport. With a deadline of INT64_MAX,
+ * only its answer ends the wait. */
 static void begin_rollback(struct sync *sync, struct core_vport *vport, int64_t deadline_ms)
 {
 	vport->move.state = MOVE_ROLLING;
@@ -580,7 +591,8 @@ int sync_move_rollback(struct sync *sync, struct uuid id)
 	case MOVE_ROLLING:
 		if (!vport->move.heir && vport->move.deadline_ms != INT64_MAX)
 			return -EALREADY;
-		/* The heir will ask again, and hear that the VM is here. */
+		/* The third host that wanted the vport will ask again, and learn that the VM is
+		 * here. */
 		vport->move.heir = 0;
 		vport->move.deadline_ms = sync->now + ROLLBACK_ASK_MS;
 		return 0;
@@ -642,7 +654,7 @@ static void on_prepare_answer(struct sync *sync, struct core_vport *vport, enum 
 		stop_move(sync, vport, result);
 		return;
 	}
-	/* The destination gets all flows, the young ones too (F6). */
+	/* The destination gets all flows, even those too young for ordinary replication. */
 	if (!peer_add(sync, vport, vport->move.peer, true)) {
 		stop_move(sync, vport, MOVE_REFUSED);
 		return;
@@ -661,13 +673,14 @@ static void on_final_answer(struct sync *sync, struct core_vport *vport, enum mo
 	if (result == MOVE_MISMATCH && ++vport->move.attempts < MISMATCHES) {
 		peer_restart(sync, vport, peer);
 	} else if (vport->role == VPORT_REPLICA) {
-		/* The pull that this replica host answered has ended, one way or the other. */
+		/* This replica host has served its copy to the VM's new host, and that transfer is
+		 * over. */
 		vport_move_end(vport);
 		vport->nr_peers = 0;
 	} else if (result != MOVE_OK) {
 		report_move(sync, vport, result);
-		/* The destination does not know the move. If the VM has left, its host will
-		 * pull. */
+		/* The destination does not know this migration. If the VM has left, its new host
+		 * will request the vport. */
 		if (result == MOVE_UNKNOWN && vport->doubtful &&
 		    !env_of(sync)->vport_gone(env_of(sync)->data, vport->id))
 			begin_rollback(sync, vport, INT64_MAX);
@@ -730,7 +743,8 @@ static void tick_source(struct sync *sync, struct core_vport *vport)
 			stop_move(sync, vport, MOVE_PEER_DEAD);
 			return;
 		}
-		/* Shows that the move is still wanted. A restarted destination prepares again. */
+		/* Repeat PREPARE as a keepalive. It also lets a restarted destination prepare
+		 * again. */
 		if (due) {
 			send_prepare(sync, vport);
 			move->send_ms = sync->now + SEND_SLOW_MS;
@@ -746,7 +760,7 @@ static void tick_source(struct sync *sync, struct core_vport *vport)
 		vport_wake(sync, vport, move->deadline_ms);
 		return;
 	case MOVE_OFFERED:
-		/* A replica host that serves a pull stops when nobody listens. */
+		/* A replica host stops serving its copy once the requesting host falls silent. */
 		if (vport->role == VPORT_REPLICA && sync->now >= move->deadline_ms) {
 			vport_move_end(vport);
 			vport->nr_peers = 0;
@@ -791,7 +805,8 @@ static void send_claimed(struct sync *sync, struct core_vport *vport)
 
 static enum move_result check_final(const struct core_vport *vport);
 
-/* Has the owner itself handed over these flows? Then a pull continues like any other move. */
+/* Whether the flows came from the owner itself, not from a replica host. An unannounced migration
+ * then continues like a prepared one. */
 static bool has_owners_word(const struct core_vport *vport)
 {
 	return vport->move.have_final && !vport->reading.kept &&
@@ -799,7 +814,7 @@ static bool has_owners_word(const struct core_vport *vport)
 	       check_final(vport) == MOVE_OK;
 }
 
-/* V10: may the endpoints be ahead of the flows that are here? */
+/* Whether packets may have passed unseen, so that the tracked TCP windows are out of date. */
 static bool is_behind(const struct sync *sync, const struct core_vport *vport)
 {
 	if (!vport->move.peer)
@@ -954,7 +969,7 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 static void begin_cycle(struct sync *sync, struct core_vport *vport);
 static void next_candidate(struct sync *sync, struct core_vport *vport);
 
-/* V2: checks that the flows are exactly those that FINAL describes. */
+/* Checks that the received flows match the count and hash in the source's FINAL message. */
 static enum move_result check_final(const struct core_vport *vport)
 {
 	const struct move_final *final = &vport->move.final;
@@ -964,8 +979,8 @@ static enum move_result check_final(const struct core_vport *vport)
 	    reading->incarnation != final->incarnation || reading->stream != final->stream ||
 	    reading->position < final->sequence || !reading->complete)
 		return MOVE_NOT_YET;
-	/* The replica host lags behind the owner's last records, so the sets differ. Accept its set
-	 * plus the newer flows; all are marked RESYNC. */
+	/* The replica host lags behind the owner's last updates, so the sets differ. Accept its
+	 * flows plus the newer ones; all of them resynchronise their TCP windows. */
 	if (reading->kept)
 		return MOVE_OK;
 	if (vport->flows.count != final->count || vport->flows.hash != final->hash)
@@ -1015,7 +1030,8 @@ static void tell_final(struct sync *sync, const struct core_vport *vport, struct
 		env_of(sync)->vport_final(env_of(sync)->data, vport->id, description);
 }
 
-/* O5. The claim of a prepared vport publishes this description. A pulled one has its own. */
+/* Applies the vport's configuration as of the handover, so that no change is lost (O5). A prepared
+ * vport publishes it with its claim; a pulled one has its own. */
 static void take_description(struct sync *sync, struct core_vport *vport, struct slice description)
 {
 	if (vport->role != VPORT_PULLING && description.nr &&
@@ -1048,7 +1064,8 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 			next_candidate(sync, vport);
 		return;
 	}
-	/* Once ready, ready: the source is passive, its flows cannot have changed. */
+	/* A repeated FINAL needs no new check: the source is passive, so its flows cannot have
+	 * changed. */
 	if (vport->role == VPORT_COMPLETE && vport->move.have_final) {
 		vport->move.deadline_ms = sync->now + SILENCE_MS;
 		send_move_answer(sync, from, vport->id, message->move, STEP_FINAL, MOVE_OK, vport);
@@ -1064,7 +1081,7 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 	on_move_checked(sync, vport);
 }
 
-/* Has the owner's whole set arrived while a replica host is being asked? */
+/* Whether all flows have arrived from the owner while a replica host is being asked for them. */
 static bool owner_is_back(const struct core_vport *vport)
 {
 	return vport->role == VPORT_PULLING && vport->move.candidate > 0 &&
@@ -1121,8 +1138,8 @@ static void ask_candidate(struct sync *sync, struct core_vport *vport)
 	vport_wake(sync, vport, move->send_ms);
 }
 
-/* Asks the owner first, then its likely replica hosts unless the move is strict. A vport without an
- * owner is new. */
+/* Starts fetching the flows of a VM that arrived unannounced: from the owner, and then, unless the
+ * move is strict, from its likely replica hosts. A vport without an owner is new. */
 static void begin_cycle(struct sync *sync, struct core_vport *vport)
 {
 	const struct entry *entry = registry_owner(&sync->registry, vport->id);
@@ -1168,8 +1185,8 @@ void move_pull(struct sync *sync, struct core_vport *vport, bool strict)
 	begin_cycle(sync, vport);
 }
 
-/* No candidate gave the flows. Waits while the owner says that the VM is still there. A strict move
- * waits for ever. */
+/* No host has supplied the flows. Keeps waiting while the owner says that the VM is still there,
+ * and indefinitely in a strict move. */
 static void end_cycle(struct sync *sync, struct core_vport *vport)
 {
 	struct move *move = &vport->move;
@@ -1195,7 +1212,7 @@ static void next_candidate(struct sync *sync, struct core_vport *vport)
 	const struct entry *owner = registry_owner(&sync->registry, vport->id);
 	bool owner_was_asked = move->candidate == 0;
 
-	/* O4: only this host may be cut off from the owner. */
+	/* The owner may be alive, and unreachable only from this host. */
 	move->refused |= owner && owner->origin != sync->registry.own && entry_has_vm(sync, owner);
 	/* This host's own complete copy is as good as another replica host's. */
 	if (!move->strict && owner_was_asked && !move->refused && vport->reading.complete) {
@@ -1252,7 +1269,8 @@ static void tick_destination(struct sync *sync, struct core_vport *vport)
 		if (move->wanted && due)
 			send_pull(sync, vport);
 		if (!move->wanted && late) {
-			/* Otherwise the source would prepare the vport again. */
+			/* Remember the aborted move, or a repeated PREPARE would create the vport
+			 * again. */
 			vport->aborted = move->id;
 			report_move(sync, vport, MOVE_TIMEOUT);
 			vport_leave(sync, vport);
@@ -1261,7 +1279,8 @@ static void tick_destination(struct sync *sync, struct core_vport *vport)
 		vport_wake(sync, vport, move->wanted ? move->send_ms : move->deadline_ms);
 		return;
 	case VPORT_COMPLETE:
-		/* The vport is wanted but still ready, so the ledger write failed. Retry. */
+		/* The VM is here and all flows have arrived, yet the vport is not active, so the
+		 * ledger write has failed. Retry. */
 		if (move->wanted && due) {
 			claim_vport(sync, vport);
 			return;
@@ -1310,9 +1329,10 @@ static enum move_result offer_to(struct sync *sync, struct core_vport *vport, ui
 	return MOVE_NOT_YET;
 }
 
-/* Handles a pull of a vport that is already offered. If the destination has forgotten the offer or
- * died, the puller gets it. An active destination may claim at any time. It is asked first, as for
- * a rollback, but only after the VM has left this host. */
+/* Handles a host's request for a vport that is already offered to a destination. If that
+ * destination has forgotten the offer or died, the requester gets the vport. A live destination may
+ * claim it at any time, so it is asked first, as for a rollback, but only once the VM has left this
+ * host. */
 static enum move_result pull_offered(struct sync *sync, struct core_vport *vport, uint32_t from,
 				     uint64_t id)
 {
@@ -1452,10 +1472,12 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 	struct core_vport *vport = vport_find(sync, message->vport);
 	enum move_result result = MOVE_OK;
 
-	/* The claim will complete, or die unannounced with the daemon. The source asks again. */
+	/* Do not answer during a claim: it will either complete, or vanish unannounced if the
+	 * daemon dies. The source will ask again. */
 	if (vport && vport->move.state == MOVE_CLAIMING)
 		return;
-	/* An epoch above the source's was taken. This test also works after a restart. */
+	/* Too late if an epoch above the source's has been claimed. This test also works after a
+	 * restart. */
 	if (vport && vport->fence > message->epoch &&
 	    (vport->role != VPORT_NONE || vport->disk.epoch > message->epoch)) {
 		result = MOVE_CLAIMED;
@@ -1466,7 +1488,8 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 		report_move(sync, vport, MOVE_ABORTED);
 		vport_leave(sync, vport);
 	} else {
-		/* The source took the vport back before the claim. Pull again in a new move. */
+		/* The source took the vport back before we claimed it. Request it again in a new
+		 * move. */
 		if (vport->role == VPORT_PULLING) {
 			vport->move.refused = true;
 			end_cycle(sync, vport);
@@ -1494,8 +1517,8 @@ int sync_move_insist(struct sync *sync, struct uuid id)
 	return 0;
 }
 
-/* O3: must the vport be left to the host of this entry for now? A new competing host may look dead
- * just after a partition. */
+/* Whether to leave the vport to the competing host of this entry for now. Just after a partition,
+ * that host may wrongly look dead. */
 static bool yields_to(const struct sync *sync, struct core_vport *vport, const struct entry *owner)
 {
 	bool is_new = owner->epoch != vport->competitor;
@@ -1507,7 +1530,8 @@ static bool yields_to(const struct sync *sync, struct core_vport *vport, const s
 	       (is_new && vport_device_of(entry_value(owner)) == VPORT_DEVICE_PRESENT);
 }
 
-/* O2: claims an epoch above the fence. The vport stays active throughout, also if that fails. */
+/* Reclaims the vport with an epoch above all known ones. The vport stays active throughout, even if
+ * that fails. */
 static void outbid(struct sync *sync, struct core_vport *vport)
 {
 	const uint64_t round = epoch_round(vport->fence);
@@ -1539,8 +1563,8 @@ static void stand_down(struct sync *sync, struct core_vport *vport)
 	vport_move_end(vport);
 }
 
-/* Keeps or releases a vport of this host, if another host has a higher epoch. It reads the
- * registry each time, since the answer changes with the devices and the lives of both hosts. */
+/* Keeps or releases a local vport that another host claims with a higher epoch. It reads the
+ * registry each time, since the answer depends on both hosts' devices and liveness. */
 static void contest(struct sync *sync, struct core_vport *vport)
 {
 	const struct entry *owner;
@@ -1610,7 +1634,7 @@ void move_tick(struct sync *sync, struct core_vport *vport)
 		tick_destination(sync, vport);
 		break;
 	case MOVE_ANNOUNCING:
-		/* The registry tells the source, if nothing else does. */
+		/* Stop announcing the claim: the source will also learn of it from the registry. */
 		if (sync->now >= vport->move.deadline_ms)
 			vport_move_end(vport);
 		else if (sync->now >= vport->move.send_ms)

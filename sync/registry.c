@@ -7,7 +7,8 @@
 #include "sync/hash.h"
 #include "sync/registry.h"
 
-/* A rebase costs one message per live entry and host, so a few tombstones do not trigger it. */
+/* Republishing all entries costs one message per entry and host, so a few tombstones do not trigger
+ * it. */
 #define REBASE_SLACK 16
 #define OVERTAKE_BY  (1U << 20)
 
@@ -54,7 +55,7 @@ static void grow_buckets(struct registry *registry)
 	struct entry **buckets = calloc(2 * nr_old, sizeof(struct entry *));
 
 	if (!buckets)
-		return; /* the chains only get longer */
+		return; /* a failed resize only makes the hash chains longer */
 	registry->buckets = buckets;
 	registry->nr_buckets = 2 * nr_old;
 	for (size_t i = 0; i < nr_old; i++) {
@@ -238,7 +239,7 @@ static struct entry *entry_insert(struct registry *registry, struct origin *orig
 	return entry;
 }
 
-/* O4: a VM that was handed over has run since its start on the source. */
+/* A migrated VM counts as running since its start on the source host. */
 static void pass_on_running(struct entry *source, struct entry *successor)
 {
 	if (source->ran_ms && successor->runs_ms &&
@@ -256,7 +257,7 @@ static void note_running(const struct registry *registry, struct entry *entry,
 
 	if (entry->kind != ENTRY_VPORT || entry->deleted)
 		return;
-	/* The source of a move keeps its entry for a while (R8), but there the vport is held. */
+	/* After a migration the source keeps its entry for a while, but marks the vport as held. */
 	if (vport_device_of(value) == VPORT_DEVICE_PRESENT && !vport_is_held(value))
 		entry->runs_ms = old && old->runs_ms ? old->runs_ms : registry->now_ms ?: 1;
 	else if (old)
@@ -275,7 +276,7 @@ void registry_outdate(struct origin *origin)
 		origin->outdated = origin->entries[origin->nr - 1]->version;
 }
 
-/* Invariant R3: drops the entries up to the floor, which the origin has not rewritten. */
+/* After the origin has republished its entries, drops the older ones up to `floor` (R3). */
 static void drop_below(struct registry *registry, struct origin *origin, uint64_t floor)
 {
 	size_t nr = upper(origin, floor);
@@ -295,8 +296,8 @@ static void drop_below(struct registry *registry, struct origin *origin, uint64_
 	origin->nr -= nr;
 }
 
-/* Raises `known` over entries that came early. A host entry takes effect here: in order, or
- * never. */
+/* Advances `known` over entries that arrived out of order. A host entry takes effect only here,
+ * once all earlier versions have arrived. */
 static void advance_known(struct registry *registry, struct origin *origin)
 {
 	for (size_t at = upper(origin, origin->known); at < origin->nr; at++) {
@@ -326,7 +327,8 @@ static int verify_record(const struct registry *registry, const struct origin *o
 				 entry_signed(origin->host, record, bytes));
 }
 
-/* R1: a version names one entry, and entry_remove() finds the entry by it. */
+/* Whether a version is in use. Versions must be unique, since entry_remove() finds entries by
+ * them. */
 static bool has_version(const struct origin *origin, uint64_t version)
 {
 	const size_t at = upper(origin, version);
@@ -373,7 +375,7 @@ int registry_overtake(struct registry *registry, uint64_t version)
 {
 	if (registry->withheld)
 		return 0;
-	/* Another start with our incarnation has written it. */
+	/* An earlier run of the daemon, with the same incarnation, has written this version. */
 	if (version <= registry->base_version && version >> 32 == registry->base_version >> 32)
 		registry->overtaken = true;
 	if (version <= registry->last_version)
@@ -413,7 +415,8 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 			r = registry_overtake(registry, record.version);
 		else
 			r = apply_entry(registry, origin, &record, previous, head.rumour);
-		/* The record covers its range even if we already have a newer version of it. */
+		/* The record closes the gap in versions before it, even if we already have a newer
+		 * version of its entry. */
 		if (!r && origin != registry->own && previous <= origin->known &&
 		    origin->known < record.version) {
 			origin->known = record.version;
@@ -459,7 +462,8 @@ bool registry_put_delta(const struct origin *origin, uint64_t *known, struct wri
 	return tlv_end(writer, begin);
 }
 
-/* Entries that came early are used, so they are saved too. False: the packet is full. */
+/* Writes the origin's unsaved entries, including those that arrived out of order. Returns false if
+ * the packet is full. */
 static bool put_unsaved(struct origin *origin, struct writer *packet)
 {
 	while (upper(origin, origin->saved) < upper(origin, origin->known))
@@ -596,7 +600,7 @@ int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id
 
 	if (value.nr > ENTRY_VALUE_MAX)
 		return -EMSGSIZE;
-	/* The floor of the last rebase stays active. */
+	/* Keep the version floor of the last full republication, which the host entry carries. */
 	if (kind == ENTRY_HOST && old)
 		epoch = old->epoch;
 	return write_own(registry,

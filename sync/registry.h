@@ -21,13 +21,13 @@ struct entry {
 	uint64_t version;
 	uint64_t previous; /* no live entry lies between this and `version` */
 	uint64_t epoch;
-	int64_t runs_ms; /* since when its versions here say that the VM runs; 0: it does not */
-	int64_t ran_ms;	 /* its last `runs_ms`, until a successor has taken that over */
+	int64_t runs_ms; /* since when this entry has reported the VM as running; 0: not running */
+	int64_t ran_ms;	 /* its last `runs_ms`, kept for the destination of a migration */
 	struct uuid id;
 	uint8_t kind;
 	bool deleted;
 	bool has_signature;
-	bool saved_early; /* registry_put_unsaved() has written it before it was in order */
+	bool saved_early; /* already saved, although earlier versions were still missing */
 	uint16_t nr;
 	uint8_t value[]; /* followed by the signature */
 };
@@ -36,7 +36,7 @@ struct origin {
 	uint32_t host;
 	uint64_t known;
 	uint64_t saved; /* the version up to which registry_put_unsaved() has written the entries */
-	uint64_t outdated; /* its last version when its host counted as dead */
+	uint64_t outdated; /* its latest version at the time when its host was declared dead */
 	size_t nr_deleted;
 	struct entry *others;	/* the chain of its few entries that are no vports */
 	struct entry **entries; /* by version */
@@ -53,8 +53,8 @@ struct registry {
 	struct gossip *gossip;
 	struct hostmap origins;
 	struct origin *own;
-	/* `own` is neither in `origins` nor told to other hosts. In its place are the entries that
-	 * this host has published before, as other hosts relay them. */
+	/* Set while a restored host catches up: `own` is neither in `origins` nor published.
+	 * `origins` instead has this host's earlier entries, as relayed by other hosts. */
 	bool withheld;
 	bool overtaken; /* other hosts had versions of ours that this start has not written */
 	uint64_t base_version; /* this start's versions are above it */
@@ -77,7 +77,7 @@ void registry_free(struct registry *registry);
 
 /* Sets `withheld`, before any entry is written. Returns 0 or -ENOMEM. */
 int registry_withhold(struct registry *registry);
-/* Drops the earlier entries, and puts `own` in their place. A rebase must follow. */
+/* Replaces this host's relayed earlier entries by `own`. registry_rebase() must follow. */
 void registry_reclaim(struct registry *registry);
 
 /* Write or delete an entry of this host. They return 0, -EMSGSIZE or -ENOMEM. Deleting a missing
@@ -94,8 +94,8 @@ int registry_rebase(struct registry *registry);
 /* Removes all vports of this host from the registry in one step. */
 int registry_retire(struct registry *registry);
 
-/* Another host has entries of ours up to `version`. If we never wrote them, our number of starts
- * was used twice: continues above that version. */
+/* A peer has entries of ours up to `version`. If this run never wrote them, an incarnation was used
+ * twice, so our versions continue above that one. */
 int registry_overtake(struct registry *registry, uint64_t version);
 
 /* Applies a TLV of entries, up to the first one that is refused. Returns 0, -EBADMSG, -ENOMEM,

@@ -8,12 +8,13 @@
 
 /* Each vport's log goes to its peers in frames; see F1-F8 in docs/sync-design.md. */
 
-#define COALESCE_MS	20   /* changes wait this long to be batched */
-#define TIMEOUT_MS	300  /* retransmission timeout; it doubles ... */
-#define TIMEOUT_MAX_MS	5000 /* ... up to this */
-#define HEARTBEAT_MS	10000
-#define NO_SPACE_MS	10000 /* until a peer without space is asked again */
-#define PULL_TOMBSTONES 8192  /* a pulled vport keeps this many more than it has flows */
+#define COALESCE_MS    20   /* changes wait this long to be batched */
+#define TIMEOUT_MS     300  /* retransmission timeout; it doubles ... */
+#define TIMEOUT_MAX_MS 5000 /* ... up to this */
+#define HEARTBEAT_MS   10000
+#define NO_SPACE_MS    10000 /* until a peer without space is asked again */
+/* tombstones that a pulled vport may keep beyond its number of flows */
+#define PULL_TOMBSTONES 8192
 #define SAFE_LAG_MS	50
 #define REPLICA_KEPT_MS 120000 /* how long a copy is kept without frames */
 #define REPLICA_LOOK_MS 30000
@@ -152,7 +153,7 @@ static bool send_flow_frame(struct sync *sync, struct core_vport *vport, struct 
 	return true;
 }
 
-/* F9: the replica host of a vport without flows needs no heartbeats. */
+/* The replica host of a vport without flows needs no heartbeats (F9). */
 static bool peer_rests(const struct core_vport *vport, const struct peer *peer)
 {
 	return !vport->flows.count && peer->acked == vport->flows.head && peer->answered &&
@@ -214,18 +215,16 @@ static void trim_tombstones(struct core_vport *vport)
 	for (size_t i = 0; i < vport->nr_peers; i++)
 		if (vport->peers[i].acked < least)
 			least = vport->peers[i].acked;
-	/* A slow peer may not hold back more tombstones than flows. It gets the whole set later. */
+	/* Do not keep more tombstones than flows for a slow peer. It gets a full resync instead. */
 	if (flows->dead > flows->count + 1024)
 		least = flows->head;
 	flows_trim(flows, least);
 }
 
-/*
- * A pulling host keeps tombstones, since it may yet ask a replica host that has missed a delete. A
- * pull can wait indefinitely, so the tombstones are bounded like a writer's. The oldest are
- * dropped, and the table remembers the highest dropped (epoch, version). That shows which of a
- * replica host's flows may have been deleted.
- */
+/* A host that fetches a vport's flows keeps tombstones, since it may yet ask a replica host that
+ * has missed a deletion. That can last indefinitely, so the tombstones are bounded. The oldest are
+ * dropped, and the table remembers the highest dropped (epoch, version), which shows which of a
+ * replica host's flows may have been deleted. */
 static void trim_reader(struct sync *sync, struct core_vport *vport)
 {
 	struct flow_table *flows = &vport->flows;
@@ -413,7 +412,8 @@ void vport_feed(struct sync *sync, struct core_vport *vport)
 {
 	for (struct flow_entry *entry = flows_after(&vport->flows, 0); entry;
 	     entry = flows_next(&vport->flows, entry)) {
-		/* A confirmed flow lives until its owner reports the end. The others age here. */
+		/* A confirmed flow lasts until its owner reports its end, but half-open flows age
+		 * on this host. */
 		const struct flow_record record = entry->record.flags & FLOW_HALF_OPEN
 							  ? flow_record_at(entry, sync->now)
 							  : entry->record;
@@ -433,9 +433,9 @@ static void apply_gone(struct sync *sync, const struct core_vport *vport,
 		sync->env->flow_apply(sync->env->data, vport->id, &gone);
 }
 
-/* Prepares a record that replaces a live entry in the datapath. A record reaches only one of the
- * two tables. A tombstone describes the flow that it ends, since a VM that already runs may have
- * begun another with that key (V11). */
+/* Prepares a record that replaces a live flow in the datapath, where a record reaches only the
+ * confirmed or only the half-open table. A tombstone describes the flow that it ends, since a VM
+ * that already runs here may have begun another with the same key. */
 static void supersede(struct sync *sync, const struct core_vport *vport,
 		      const struct flow_entry *entry, struct flow_record *record)
 {
@@ -571,7 +571,7 @@ static bool may_write_flows(struct sync *sync, struct core_vport *vport, uint32_
 	}
 	if (owner)
 		vport->fence = higher(vport->fence, owner->epoch);
-	/* This also stops a pull from a host that has missed the last claim. */
+	/* This also rejects flows fetched from a host that has missed the last change of owner. */
 	if (head->epoch < vport->fence) {
 		sync->counters.fenced++;
 		send_flow_ack(sync, vport, from, head, FLOWS_FENCED);
@@ -587,7 +587,7 @@ static bool may_write_flows(struct sync *sync, struct core_vport *vport, uint32_
 	case VPORT_COMPLETE:
 		if (head->epoch > vport->epoch)
 			vport_leave(sync, vport);
-		/* A set that matched FINAL must not change. The passive source has no news. */
+		/* Once the flows match the source's final offer, they must not change any more. */
 		return vport->role != VPORT_COMPLETE;
 	}
 	return true;
@@ -750,8 +750,9 @@ static bool is_replica_host(const struct sync *sync, struct uuid vport, uint32_t
 	       (nr && weight_of(vport, sync->config.host) > weight_of(vport, hosts[nr - 1]));
 }
 
-/* A copy is kept while its owner is dead: it may be the only one left. An empty copy gets no
- * heartbeats, and says that no flow is lost if the owner dies. */
+/* Whether a replica can be discarded. It is kept while its owner is dead, since it may be the last
+ * copy. An empty replica gets no heartbeats, but still proves that no flow is lost if the owner
+ * dies. */
 static bool replica_is_useless(const struct sync *sync, const struct core_vport *vport)
 {
 	const struct entry *owner = registry_owner(&sync->registry, vport->id);

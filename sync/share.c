@@ -16,11 +16,12 @@
 #define TOMBSTONE_MS   (DFW_TOMBSTONE_SECONDS * 1000)
 #define TOMBSTONES_MAX 65536
 
-#define HALF_OPEN_MAX  8192 /* bounds the cost of a flood of first packets */
-#define HALF_OPEN_MS   60000
-#define EXPECTATION_MS 3600000 /* longer than a call rings */
+#define HALF_OPEN_MAX 8192 /* bounds the cost of a flood of first packets */
+#define HALF_OPEN_MS  60000
+/* lifetime of a helper's expectation; longer than a SIP call rings */
+#define EXPECTATION_MS 3600000
 #define PRUNE_MS       30000
-#define REBORN_MS      1000 /* clocks of kernel and core differ by less */
+#define REBORN_MS      1000 /* upper bound on the skew between the kernel's clock and the core's */
 
 /* ---- Members --------------------------------------------------------------------------------- */
 
@@ -119,7 +120,7 @@ static bool has_tombstone(const struct flow_entry *tombstone, const struct flow_
 	return tombstone && record->incarnation <= tombstone->record.incarnation;
 }
 
-/* False: it is tombstoned already. */
+/* Adds a tombstone for a killed flow. Returns false if it already has one. */
 static bool add_shared_tombstone(struct sync *sync, struct core_vport *vport,
 				 const struct flow_record *record)
 {
@@ -188,7 +189,7 @@ static void merge_records(struct flow_record *record, const struct flow_record *
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
 
-/* Stamps the record like a report of the datapath, above all versions of earlier starts. */
+/* Gives the record a new version, above all versions from earlier runs of the daemon. */
 static void take_version(const struct sync *sync, struct core_vport *vport,
 			 struct flow_record *record)
 {
@@ -245,7 +246,8 @@ static bool is_reborn(const struct sync *sync, const struct flow_entry *old,
 	return before.age_ms > record->age_ms + REBORN_MS;
 }
 
-/* The datapath raises the incarnation after a kill. The core raises it after a natural end. */
+/* Returns the flow's incarnation, which counts the reuses of its key. The datapath increments it
+ * after a flow is killed, and the core after a normal end. */
 static uint64_t incarnation_of(const struct sync *sync, const struct flow_entry *old,
 			       const struct flow_record *record)
 {
@@ -357,7 +359,7 @@ static void remind(struct sync *sync, struct core_vport *vport, const struct flo
 
 void share_resend_tombstones(struct sync *sync, struct core_vport *vport)
 {
-	/* A set that was offered to another host must not change. */
+	/* Once the vport has been offered to another host, its flows must not change. */
 	if (vport->role != VPORT_ACTIVE)
 		return;
 	for (struct flow_entry *tombstone = flows_after(&vport->tombstones, 0); tombstone;
@@ -382,7 +384,8 @@ void share_take(struct sync *sync, struct core_vport *vport, const struct flow_r
 			take_shared_end(sync, vport, record, here);
 		return;
 	}
-	/* The datapath merges notes, and reports those that are new to it (H9). */
+	/* The datapath itself merges auxiliary notes, such as resolved names, and reports the new
+	 * ones. */
 	if (dfw_key_is_note(&record->key)) {
 		tell_datapath_shared(sync, vport, &next);
 		return;
@@ -436,8 +439,8 @@ void share_feed(struct sync *sync)
 		if (fed == vport->fed)
 			continue;
 		vport->fed = fed;
-		/* Feed the local copy now, since its owner may be dead. Ask for a new stream too,
-		 * since only the owner knows which flows have ended. */
+		/* Apply the stored replica now, since its owner may be dead. Also ask for a full
+		 * resync, since only the owner knows which flows have ended. */
 		vport->renew = mate ? vport->reading.stream : 0;
 		vport_wake(sync, vport, sync->now);
 		for (struct flow_entry *entry = flows_after(&vport->flows, 0); mate && entry;

@@ -34,8 +34,9 @@ int sync_restore(struct sync *sync, const struct ledger *ledger)
 	return 0;
 }
 
-/* Can the ledger's ACTIVE be trusted? A full disk may have failed to record that the vport left. If
- * the VM has returned since, its vport is not active, as a really active one would be. */
+/* Whether to trust a ledger that names this host as the owner. A full disk may have kept us from
+ * recording that the vport left. If the VM has returned since, its vport is not active in the
+ * datapath, which reveals that. */
 static bool ledger_stands(const struct sync *sync, const struct core_vport *vport)
 {
 	return vport->attached || !sync->env->vport_stranded(sync->env->data, vport->id);
@@ -158,7 +159,7 @@ static bool takes_reports(const struct core_vport *vport)
 
 static bool known_as_it_is(const struct flow_entry *old, const struct flow_record *record)
 {
-	/* An auxiliary entry's life may have been prolonged without any other change. */
+	/* An auxiliary entry's lifetime may have been extended without any other change. */
 	if (dfw_key_is_auxiliary(&record->key))
 		return false;
 	return old && !((old->record.flags | record->flags) & FLOW_GONE) &&
@@ -169,8 +170,9 @@ static bool known_as_it_is(const struct flow_entry *old, const struct flow_recor
 static int put_report(struct sync *sync, struct core_vport *vport, const struct flow_record *record,
 		      uint64_t key_hash, struct flow_entry **entry)
 {
-	/* No flow waits in a share group: another member may see its next packet. No auxiliary
-	 * entry waits either: an older flow may depend on it. */
+	/* New flows are normally replicated only after a minimum age. Not so in a share group,
+	 * where another member may see the next packet, nor for auxiliary entries, on which an
+	 * older flow may depend. */
 	bool young = !vport->share[0] && vport->move.state == MOVE_IDLE &&
 		     record->age_ms < sync->config.min_age_ms &&
 		     !dfw_key_is_auxiliary(&record->key);
@@ -215,7 +217,8 @@ int sync_flow_update(struct sync *sync, struct uuid id, const struct flow_record
 
 	if (!takes_reports(vport))
 		return -ENOENT;
-	/* F8. Any confirmed flow with this key has ended. */
+	/* Half-open flows are not replicated here, but this one shows that any confirmed flow with
+	 * its key has ended. */
 	if (is_half_open_flow(record) && !vport->share[0] && vport->move.state != MOVE_PAUSING)
 		return sync_flow_remove(sync, id, &record->key, record->version);
 	mine.epoch = vport->epoch;
@@ -345,8 +348,8 @@ size_t sync_lag(const struct sync *sync, struct uuid id, struct sync_lag *lag, s
 	return vport ? vport->nr_peers : 0;
 }
 
-/* RELEASED and NONE hold a fence, and perhaps flows, until the registry can be relied on to hold
- * it. */
+/* Whether a vport that this host no longer owns can be forgotten. Its highest epoch is kept to
+ * fence off earlier owners, until the registry is sure to have it. */
 static bool vport_expired(struct sync *sync, struct core_vport *vport)
 {
 	const struct entry *owner = registry_owner(&sync->registry, vport->id);
@@ -364,7 +367,7 @@ static bool vport_expired(struct sync *sync, struct core_vport *vport)
 	return false;
 }
 
-/* R8: deletes our registry entry of a vport that we gave away. */
+/* Deletes our registry entry for a vport that we have handed over. */
 static void withdraw(struct sync *sync, struct core_vport *vport)
 {
 	vport->withdraw_ms = 0;

@@ -17,9 +17,10 @@
 struct sync;
 
 struct sync_config {
-	uint32_t host;	       /* 1 .. 2^24 - 1, from the certificate */
-	uint32_t incarnation;  /* counts the starts of this host's dfwsyncd */
-	uint32_t base_version; /* below 2^30; two starts with one incarnation must differ (I4) */
+	uint32_t host;	      /* 1 .. 2^24 - 1, from the certificate */
+	uint32_t incarnation; /* counts the starts of this host's dfwsyncd */
+	/* below 2^30; must differ between two runs with the same incarnation */
+	uint32_t base_version;
 	const char *name;
 	const char *address;
 	const char *const *seeds; /* addresses; must outlive sync */
@@ -81,14 +82,15 @@ void sync_reclaim_entries(struct sync *sync);
 
 void sync_tick(struct sync *sync, int64_t now_ms);
 int64_t sync_next(const struct sync *sync);
-/* A datagram or a bulk frame. `from` is authenticated. */
+/* Handles a received datagram or bulk frame. The transport has authenticated `from`. */
 void sync_on_message(struct sync *sync, int64_t now_ms, uint32_t from, const void *bytes,
 		     size_t nr);
 
 /* Leaves the cluster and removes this host's vports from the registry. Tick for a second more. */
 void sync_leave(struct sync *sync);
-/* Returns the incarnation of an earlier start that other hosts know, if this start's is not above
- * it. Else 0. Start again above it (I4), or other hosts refuse this host's streams. */
+/* If peers know an incarnation of this host that is not below the current one, returns it; else 0.
+ * The caller must then restart the core with a higher one, or peers will refuse its replication
+ * streams. */
 uint32_t sync_previous_incarnation(const struct sync *sync);
 
 const struct sync_counters *sync_counters(const struct sync *sync);
@@ -108,7 +110,7 @@ struct sync_vport {
 	struct uuid vport;
 	uint32_t host;
 	uint64_t epoch;
-	uint64_t version; /* the entry's; its high half counts the starts of its host */
+	uint64_t version; /* of the registry entry; the high 32 bits are its host's incarnation */
 	struct slice description;
 	uint32_t duplicate; /* another host on which the VM runs too (O3); 0: none */
 	bool contested;	    /* another host has an entry for it, or a tombstone */
@@ -135,7 +137,7 @@ struct sync_origin {
 struct sync_origin sync_origin(const struct sync *sync, uint32_t host);
 /* Has another host had the same members and registry since this start? */
 bool sync_in_step(const struct sync *sync);
-/* -ENOENT: the host's entry has not arrived. */
+/* Reads a host's registry entry. Returns -ENOENT if it has not arrived. */
 int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *info);
 /* Returns this host's own entry. */
 const struct host_info *sync_own_info(const struct sync *sync);
@@ -158,7 +160,7 @@ int sync_load(struct sync *sync, const void *bytes, size_t nr);
  *   - If a move has prepared the vport, this call activates it.
  * Passes on the errors of vport_prepare, such as -ENOSPC. */
 int sync_vport_add(struct sync *sync, struct uuid vport, struct slice description, bool strict);
-/* The VM is gone for good. */
+/* Removes a local vport whose VM is gone for good. */
 int sync_vport_remove(struct sync *sync, struct uuid vport);
 
 enum vport_role sync_vport_role(const struct sync *sync, struct uuid vport, uint64_t *epoch);
@@ -221,7 +223,7 @@ struct sync_lag {
 	uint32_t peer;
 	uint64_t changes;
 	int64_t ms;	/* age of the oldest change it has not acknowledged */
-	bool safe;	/* a move to it could pause now: caught up, and at most 50 ms behind */
+	bool safe;	/* a migration to it could pause the VM now: at most 50 ms behind */
 	bool shares;	/* has a member of the vport's share group */
 	uint8_t status; /* enum flows_status of its last answer */
 };
@@ -249,22 +251,24 @@ int sync_move_rollback(struct sync *sync, struct uuid vport);
 /* Destination: the VM runs here, as a command or its first RARP, GARP or NA shows. The vport
  * becomes active as soon as its flows are here. -ENOENT: neither prepared nor known. */
 int sync_move_activate(struct sync *sync, struct uuid vport);
-/* Claims a vport that is being pulled, without its owner's consent (O6). -ENOENT: it is not being
- * pulled; -EPERM: the move is strict, or the owner would open its own device; -EIO: the ledger. */
+/* Takes over a vport whose VM runs here, without its owner's consent. Errors: -ENOENT, the vport is
+ * not being requested; -EPERM, the move is strict, or the owner's device would become unfiltered;
+ * -EIO, the ledger write failed. */
 int sync_move_insist(struct sync *sync, struct uuid vport);
 
 /* Where a move stands. M(enumerator, name) */
-#define MOVE_PHASES(M)                                                                            \
-	M(NONE, "none")                                                                           \
-	M(PREPARING, "preparing")	/* source: the destination is asked */                    \
-	M(PRECOPY, "precopy")		/* source: flows are copied; "safe" says when to go on */ \
-	M(PAUSING, "pausing")		/* source: denies; the last changes are collected */      \
-	M(OFFERED, "offered")		/* source: passive; the destination lacks flows */        \
-	M(HANDED_OVER, "handed-over")	/* source: passive; the destination has all flows */      \
-	M(ROLLING_BACK, "rolling-back") /* source */                                              \
-	M(ARRIVING, "arriving")		/* destination: attached, denies */                       \
-	M(READY, "staged")		/* destination: has all flows, may be activated */        \
-	M(PULLING, "pulling")		/* destination: the VM is here, its flows are not */
+#define MOVE_PHASES(M)                                                                     \
+	M(NONE, "none")                                                                    \
+	M(PREPARING, "preparing")     /* source: the destination is asked */               \
+	M(PRECOPY, "precopy")	      /* source: copies the flows while the VM runs */     \
+	M(PAUSING, "pausing")	      /* source: denies; the last changes are collected */ \
+	M(OFFERED, "offered")	      /* source: passive; the destination lacks flows */   \
+	M(HANDED_OVER, "handed-over") /* source: passive; the destination has all flows */ \
+	/* source: takes the vport back */                                                 \
+	M(ROLLING_BACK, "rolling-back")                                                    \
+	M(ARRIVING, "arriving") /* destination: attached, denies */                        \
+	M(READY, "staged")	/* destination: has all flows, may be activated */         \
+	M(PULLING, "pulling")	/* destination: the VM is here, its flows are not */
 
 enum move_phase {
 #define MOVE_PHASE_ENUM(symbol, name) PHASE_##symbol,
@@ -280,7 +284,7 @@ struct sync_move {
 	bool copied;   /* destination: has all flows of the source, as they were a moment ago */
 	bool doubtful; /* source: has restarted, and may never have offered the vport */
 };
-/* -ENOENT: the vport is not known here. */
+/* Reads the progress of a vport's migration. Returns -ENOENT for an unknown vport. */
 int sync_move_status(const struct sync *sync, struct uuid vport, struct sync_move *status);
 
 /* ---- Policy ---------------------------------------------------------------------------------- */

@@ -8,7 +8,7 @@
 
 /* The vports that this host knows, and the core's clock. */
 
-#define STEP_MAX_MS 1000 /* own time advances by at most this in one call */
+#define STEP_MAX_MS 1000 /* the core's clock advances by at most this much per call */
 
 /* The core's clock never runs backwards and never leaps (see "Time" in the design). */
 void advance(struct sync *sync, int64_t wall)
@@ -36,7 +36,7 @@ static void timer_put(struct sync *sync, struct core_vport *vport, size_t at)
 	vport->timer = at;
 }
 
-/* Moves the vport from the index `at` to its place in the heap. */
+/* Restores the heap order by sifting the vport from index `at`. */
 static void timer_sift(struct sync *sync, struct core_vport *vport, size_t at)
 {
 	struct core_vport **timers = sync->timers;
@@ -55,7 +55,8 @@ static void timer_sift(struct sync *sync, struct core_vport *vport, size_t at)
 
 void vport_wake(struct sync *sync, struct core_vport *vport, int64_t at)
 {
-	/* With an earlier time, a vport that has had its tick would block the heap's top. */
+	/* With a time in the past, an already processed vport would stay on top of the heap and
+	 * block the others. */
 	at = higher_ms(at, sync->now);
 	if (at < vport->next_ms) {
 		vport->next_ms = at;

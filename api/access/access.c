@@ -21,9 +21,10 @@ struct list_window {
 	bool at_end;
 };
 
-/* One call on its way. */
+/* The state of one API call while it is checked, run and redacted. */
 struct user_call {
-	const struct dfw_context *given; /* with the caller's `each` */
+	/* the caller's original context, with its `each` callback */
+	const struct dfw_context *given;
 	const struct operation *row;
 	const struct api_user *user;
 	bool editor;
@@ -32,7 +33,7 @@ struct user_call {
 	struct list_window window;
 };
 
-/* Whether the role may call the row at all. */
+/* Whether the user's role may call the operation at all. */
 static bool role_may_call(const struct api_user *user, const struct operation *row)
 {
 	const struct right *right = right_find(row->name);
@@ -51,7 +52,7 @@ static bool role_may_call(const struct api_user *user, const struct operation *r
 	}
 }
 
-/* Whether the row writes, and the user cannot do that on this host. */
+/* Whether the operation writes, and the user may only read on this host. */
 static bool is_read_only_here(const struct api_user *user, const struct operation *row)
 {
 	return row->writes && user->read_only;
@@ -79,7 +80,8 @@ static size_t take_number(json_t *arguments, const char *key)
 	return number;
 }
 
-/* Takes the arguments that choose a part of the result away from the operation. */
+/* Removes the pagination arguments from the request, so that they can be applied after
+ * redaction. */
 static struct list_window take_window(json_t *arguments)
 {
 	static const char *const limits[] = {"most", "last", "count"};
@@ -135,7 +137,7 @@ static void redact_result(const struct user_call *call, json_t *reply)
 		redact_member(call, json_array_get(result, i), "answer");
 }
 
-/* Redacts what stands beside an editor's result, and cuts the result down to the window. */
+/* Redacts the reply's members other than the result, and paginates the result. */
 static void finish_editors_reply(const struct user_call *call, json_t *reply)
 {
 	const json_t *result = json_object_get(reply, "result");
@@ -233,7 +235,8 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 		return -ENOMEM;
 	call->read_ns = monotonic_ns();
 	r = operation_check(call->row, given);
-	/* It would gather events without a bound, and go on after the token's end. */
+	/* Without streaming, `watch` would buffer events without limit, and outlive the user's
+	 * token. */
 	if (r == 0 && call->row == OPERATION(watch) && !context->each)
 		return fail_invalid("watch needs a stream: GET /api/v1/events");
 	if (r < 0 || !call->editor)
@@ -241,13 +244,13 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 	r = scope_read_active(&call->scope, context->instance);
 	if (r < 0)
 		return r;
-	/* confine_arguments() gives vport-list the editor's names, so it finds the page itself. */
+	/* vport-list is already restricted to the editor's vports, so it can paginate by itself. */
 	if (call->row != OPERATION(vport_list))
 		call->window = take_window(arguments);
 	return confine_arguments(context, &call->scope, call->row, arguments);
 }
 
-/* No daemon hears of a write that the role forbids, so this process records it. */
+/* A write that the role forbids never reaches a daemon, so this process audits it. */
 static void audit_forbidden(const char *instance, const char *name, json_t *arguments,
 			    const json_t *reply)
 {
@@ -284,7 +287,7 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 	own.data = &call;
 	own.reply = *reply = json_object();
 	audit_act_as(user->name, user->id);
-	log_set_level(LOG_CRIT); /* fail() would print */
+	log_set_level(LOG_CRIT); /* keep fail() from logging */
 	failure_forget();
 	r = admit_call(&own, &call, name, given, checked);
 	log_set_level(LOG_INFO);

@@ -14,7 +14,7 @@
 #define SESSION_TEXT_LEN 96 /* with the NUL; letters, digits and '_' */
 #define SESSION_SECONDS	 (12 * 3600)
 
-/* The proofs of one request. Absent ones are NULL. The first one that is present decides. */
+/* The credentials of one request. Absent ones are NULL, and the first one present is used. */
 struct credentials {
 	const char *token;	 /* from "Authorization: Bearer" */
 	const char *session;	 /* from session_begin() */

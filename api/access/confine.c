@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Keeps the arguments of an editor's call within the editor's scope. The rows of the arguments say
- * which of them a tenant may give, and which are names. This file adds what a row cannot express.
- */
+/* Keeps the arguments of an editor's call within the editor's scope. The field tables declare which
+ * arguments a tenant may give, and which of them name objects. This file adds the checks that a
+ * table cannot express. */
 #include "confine.h"
 #include "addr.h"
 #include "api/ops/audit.h"
@@ -14,11 +13,14 @@
 #include "prefix_list.h"
 #include "rights.h"
 
-#define COMMENT_BYTES	   1024	 /* every host keeps it with the policy's revision */
-#define ENDS_BYTES	   16384 /* half of a request between hosts */
-#define EDITOR_MEMBERS_MAX 32768 /* added to an editor's groups; all groups share a limit */
+/* limit for a policy revision's comment, which every host stores */
+#define COMMENT_BYTES 1024
+/* limit for a list of vport names: half of a request between hosts */
+#define ENDS_BYTES 16384
+/* quota of run-time members in an editor's groups, since all groups share one limit */
+#define EDITOR_MEMBERS_MAX 32768
 
-/* Returns the field with this key, if its row and those that embed it say TENANT; or else NULL. */
+/* Returns the field with this key if it and all enclosing fields are open to tenants; else NULL. */
 static const struct record_field *find_tenant_field(const struct value_type *record,
 						    const char *key)
 {
@@ -33,8 +35,8 @@ static const struct record_field *find_tenant_field(const struct value_type *rec
 	return NULL;
 }
 
-/* Whether the editor may name this end of a packet. Other vports' names would tell their
- * addresses. A trace may also have a host name, unless a vport has that name. */
+/* Whether the editor may use this name as a source or destination. Naming another tenant's vport
+ * would reveal its addresses. A trace may also use a host name, unless a vport has that name. */
 static bool may_name_end(const struct scope *scope, const struct operation *row, const char *text)
 {
 	struct dfw_addr address;
@@ -61,7 +63,8 @@ static bool is_within_scope(const struct scope *scope, const struct operation *r
 		return text && scope_may_see(scope, field->refers_to, text);
 	if (among_words("addr from to", key))
 		return text && may_name_end(scope, row, text);
-	/* An editor compares own texts with the active policy. An earlier one has all tiers. */
+	/* An editor may only compare its own text with the active policy. An earlier generation
+	 * would show all tiers. */
 	if (row == OPERATION(policy_diff) && streq(key, "after"))
 		return json_is_object(value);
 	if (row == OPERATION(policy_diff))
@@ -77,7 +80,8 @@ static int check_editors_service(const struct scope *scope, const char *text)
 	_cleanup_arena_ struct arena arena = {};
 	const char *view = NULL;
 
-	/* Rules outside of tiers have no view. That leaves the built-in services. */
+	/* If the editor has no view of the policy, as with rules outside any tier, only built-in
+	 * services are known. */
 	if (scope_view_text(scope, &arena, &view) < 0)
 		failure_forget();
 	return naming_service_in(view, text, &service);
@@ -105,7 +109,8 @@ static int check_each_argument(const struct scope *scope, const struct operation
 		const struct record_field *field =
 			find_tenant_field(row->signature().arguments, key);
 
-		/* Clients also send the switches that are off. */
+		/* Tolerate a restricted flag that is false, since clients also send flags that are
+		 * off. */
 		if (!field && json_is_false(value)) {
 			json_object_del(arguments, key);
 			continue;

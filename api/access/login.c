@@ -36,7 +36,7 @@ struct login {
 	struct api_user *user; /* the result */
 };
 
-/* Does not tell which proof was wrong. */
+/* Refuses a login without revealing which credential was wrong. */
 static int refuse_login(void)
 {
 	return fail(-EACCES,
@@ -58,7 +58,7 @@ static int read_known_tokens(struct login *login, const char *id)
 	return r;
 }
 
-/* Logs the user of a token in, whose proof the caller has checked. `id` may be NULL. */
+/* Logs in the user of a token whose credential the caller has verified. `id` may be NULL. */
 static int accept_token(const struct login *login, const char *id)
 {
 	const struct stored_token *token = token_find(&login->known.tokens, id);
@@ -272,7 +272,7 @@ int access_identify(const char *instance, const struct credentials *credentials,
 	int r;
 
 	*user = (struct api_user){};
-	log_set_level(LOG_CRIT); /* fail() would print */
+	log_set_level(LOG_CRIT); /* keep fail() from logging */
 	failure_forget();
 	if (credentials->token)
 		r = log_in_by_token(&login, credentials->token);

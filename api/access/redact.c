@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Removes from a result all that the user must not see. The rows of the result's records decide
- * that, see lib/record.h. This file adds the few rules for tenants that a row cannot express, and
- * writes their errors anew.
- */
+/* Removes from a result all that the user must not see, as declared in the field tables
+ * (lib/record.h). This file adds the few rules for tenants that a table cannot express, and
+ * rewrites their error messages. */
 #include "api/ops/audit.h"
 #include "api/ops/policy_records.h"
 #include "api/ops/trace.h"
@@ -39,7 +37,8 @@ static bool has_own_end(const struct scope *scope, const struct flow_log_row *ro
 	return is_own_end(scope, &row->path.from) || is_own_end(scope, &row->path.to);
 }
 
-/* The times of the other gaps in a flow log are those of somebody's traffic. */
+/* Whether a tenant may see this gap in the flow log. The times of other gaps would reveal other
+ * tenants' traffic. */
 static bool is_independent_of_traffic(const struct flow_log_gap *gap)
 {
 	switch (gap->reason) {
@@ -55,7 +54,7 @@ static bool is_independent_of_traffic(const struct flow_log_gap *gap)
 	}
 }
 
-/* An event is about a vport, or is nothing but a note about the stream. */
+/* A tenant sees the events of its own vports, and notes about the stream itself. */
 static bool is_own_event(const struct scope *scope, const struct event_record *event)
 {
 	const struct event_record only_note = {.note = event->note};
@@ -279,7 +278,8 @@ void redact_errors(const struct scope *scope, json_t *reply)
 	json_t *missing;
 	size_t i;
 
-	/* With any other code, the lines are about the whole policy, not the editor's own text. */
+	/* With any other error code, the error lines refer to the whole policy, so the editor must
+	 * not see them. */
 	if (reply_code(reply) != ERROR_POLICY_ERRORS)
 		json_object_del(reply, "errors");
 	redact_error(scope, reply);

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * The operations that users may call. Before you add one, see to it that it takes no path, and
- * gives out no file of the host. Before you open one to editors, review each row of its records
- * that says TENANT, and add a call to selftests/unit/world_tenants.c.
- */
+/* The operations that API users may call. Before you add one, make sure that it takes no path and
+ * returns no file of the host. Before you open one to editors, review each of its fields that is
+ * marked TENANT, and add a call to selftests/unit/world_tenants.c. */
 #include <string.h>
 
 #include "api/ops/operation.h"
@@ -46,7 +44,8 @@ static const struct right rights[] = {
 	{.operation = "group-add", .editor = true, .changes_tiers = true},
 	{.operation = "group-del", .editor = true, .changes_tiers = true},
 
-	/* Policy. A confirmation, a rollback and the stage concern all of it. */
+	/* Policy. Confirming, rolling back and staging affect all tiers, so editors cannot do
+	 * them. */
 	{.operation = "policy-text", .editor = true},
 	{.operation = "policy-show", .editor = true},
 	{.operation = "policy-check", .editor = true},

@@ -4,20 +4,19 @@
 
 #include <stdbool.h>
 
-/*
- * The decision about one operation. Without one, nobody may call it. With one, an operator may.
- * A viewer may if the row does not write, unless it is `secret`.
- */
+/* The access rights for one operation. An operation without an entry cannot be called through the
+ * API. With one, operators may call it, and so may viewers unless it writes or is `secret`. */
 struct right {
 	const char *operation;
-	bool editor; /* an editor may call it; its records say with what, and what comes back */
+	bool editor;	    /* editors may call it, limited to the fields marked TENANT */
 	bool changes_tiers; /* it can change the verdicts of an editor's tiers */
-	/* Names of arguments, with spaces between them. An editor must name an own vport by one. */
+	/* Space-separated argument names. One of these arguments must name a vport of the
+	 * editor. */
 	const char *needed;
 	bool secret;
 };
 
-/* Returns the decision about the operation, or NULL. */
+/* Returns the access rights for the operation, or NULL. */
 const struct right *right_find(const char *operation);
 
 #endif

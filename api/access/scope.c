@@ -100,7 +100,8 @@ bool scope_owns(const struct scope *scope, enum scope_kind kind, const char *nam
 		return object && object->is_own_tier;
 	if (!is_named_for_editor(scope, name))
 		return false;
-	/* A definition would hide the built-in service from everybody, the tier dfw included. */
+	/* An editor must not redefine a built-in service: that would shadow it in all tiers,
+	 * including dfw's own. */
 	if (kind == SCOPE_SERVICE && is_built_in_service(name))
 		return false;
 	return !object || !object->foreign;
@@ -205,7 +206,8 @@ static void mark_declaration(struct scope *scope, struct scope_object *object)
 
 	if (object->is_own_tier || (!is_tier && is_named_for_editor(scope, object->name))) {
 		mark_object(scope, MARK_VISIBLE, object);
-		/* Otherwise the editor could extend the tier to other vports. */
+		/* Groups and tags in a tier's applied-to are read-only, or the editor could extend
+		 * the tier to other vports. */
 		if (is_tier)
 			mark_operands(scope, MARK_FOREIGN, &object->tier->applied_to);
 		return;
@@ -281,7 +283,7 @@ static bool is_confined_to(const struct tier *tier, const struct vport_query *qu
 
 struct vport_sorting {
 	struct scope *scope;
-	const struct tier **tiers; /* the editor's confined ones, up to a NULL */
+	const struct tier **tiers; /* the editor's tiers that have applied-to; NULL-terminated */
 	unsigned char *known;	   /* for struct vport_query */
 };
 
@@ -346,7 +348,8 @@ static void scope_add_vport(const struct vport_sorting *sorting, const struct vp
 	if (own && !untagged)
 		own = is_editors_in(sorting, vport,
 				    (struct policy_network){.name = POLICY_DEFAULT_NETWORK});
-	/* A host's vport is never the editor's. A tier has to name it, and not just its network. */
+	/* A host's vport never belongs to an editor. A tier applies to it only if it selects it
+	 * explicitly, not merely by network. */
 	if (is_host)
 		may_overlap = !is_editors_in(sorting, vport, (struct policy_network){.name = "?"});
 	else
@@ -474,7 +477,8 @@ static bool is_own_rule(const struct scope *scope, const char *rule)
 	return strchr(rule, '/') && scope_owns(scope, SCOPE_TIER, tier_of_rule(rule, tier));
 }
 
-/* Whether the rule decides at all vports, as a default does, or is the editor's. */
+/* Whether the editor may see the rule's name: it is the editor's own, or applies to all vports,
+ * like a default. */
 static bool is_known_rule(const struct scope *scope, const char *rule)
 {
 	char name[MODEL_MAX_NAME + 1];

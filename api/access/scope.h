@@ -46,9 +46,10 @@ struct scope {
 	LIST_OF(struct scope_object *) objects;
 	struct hash_table objects_by_name[SCOPE_KINDS];
 	LIST_OF(struct scope_vport *) vports; /* those that the editor's tiers or networks name */
-	struct db *db;			      /* knows the names of the others */
+	struct db *db;			      /* for looking up the names of all other vports */
 	struct hash_table vports_by_name;
-	/* One of the editor's tiers whose network has another's trunk, or a host; or NULL. */
+	/* One of the editor's tiers whose network also has another tenant's trunk, or a host; or
+	 * NULL. */
 	const struct tier *overlapping_tier;
 };
 

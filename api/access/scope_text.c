@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* An editor's view of the policy, and its way back into the policy's texts. */
+/* Extracts an editor's view of the policy, and merges an edited view back into the policy's
+ * files. */
 #include "api/ops/revisions.h"
 #include "policy/language/text_write.h"
 #include "scope.h"
@@ -143,7 +144,8 @@ static int check_edited_object(const struct scope *scope, const struct scope_obj
 			      kind, edited->name);
 	if (edited->tier && !is_unchanged)
 		return forbid("%s %s: only an operator changes its applied-to", kind, edited->name);
-	/* dfw's own groups need no declaration, and a group around one would show its members. */
+	/* Built-in groups need no declaration, and nesting one in the editor's own group would
+	 * reveal its members. */
 	if (is_reserved_group && edited->visible && !was_visible)
 		return forbid("only an operator uses the group %s", edited->name);
 	return 0;
@@ -261,7 +263,8 @@ int scope_merge(const struct dfw_context *context, const struct scope *scope, co
 	splice_blocks(&splices, scope, &edited);
 	bundle = draft_spliced(&scope->draft, &splices);
 	spliced = record_encode(policy_bundle, &bundle);
-	/* This check alone must keep the editor in the scope, with any text. */
+	/* As a last line of defence, verify that the merged policy is unchanged outside the
+	 * editor's scope. */
 	if (scope_read(&after, spliced) < 0 ||
 	    !streq(text_of_rest(&splices.arena, scope), text_of_rest(&splices.arena, &after)))
 		return forbid("the change collides with the rest of the policy; try other "

@@ -37,7 +37,7 @@ const char *audit_user(void)
 	_cleanup_free_ char *text = NULL;
 	const struct passwd *entry;
 	char host[65] = "?";
-	uid_t login = (uid_t)-1; /* also the kernel's value without a login */
+	uid_t login = (uid_t)-1; /* also the kernel's loginuid when it is unset */
 	size_t bytes;
 
 	if (acting_user[0] || name[0])
@@ -45,7 +45,7 @@ const char *audit_user(void)
 	gethostname(host, sizeof(host) - 1);
 	if (file_read(LOGIN_UID, 32, &text, &bytes) == 0 && bytes)
 		login = (uid_t)strtoul(text, NULL, 10);
-	/* After a login as root, sudo knows the user better. */
+	/* If the login user is root or unknown, prefer the user that sudo reports. */
 	if ((login != (uid_t)-1 && login != 0) || !user || !user[0]) {
 		if (login == (uid_t)-1)
 			login = getuid();
@@ -87,7 +87,7 @@ static json_t *logged_value(struct arena *arena, const char *key, json_t *value)
 		return json_string(clipped_text(arena, string, ARGUMENT_BYTES));
 	if (json_dumpb(value, NULL, 0, JSON_COMPACT | JSON_ENCODE_ANY) <= ARGUMENT_BYTES)
 		return json_incref(value);
-	/* This writes only whole tokens. */
+	/* On overflow, jansson stops after the last whole token. */
 	json_dumpb(value, text, ARGUMENT_BYTES, JSON_COMPACT);
 	return json_sprintf("%s... (%zu in all)", text,
 			    json_array_size(value) + json_object_size(value));
@@ -95,7 +95,8 @@ static json_t *logged_value(struct arena *arena, const char *key, json_t *value)
 
 static json_t *logged_arguments(struct arena *arena, const json_t *given)
 {
-	/* Whole policies are among the revisions. The others are the protocol's own. */
+	/* Arguments that are not logged: policy texts, which the revisions keep, and protocol
+	 * fields. */
 	static const char left_out[] = ",files,who,base,base_object,sender,";
 	json_t *arguments = arena_take_json(arena, must_have(json_object())), *value;
 	const char *key;
@@ -187,7 +188,7 @@ void audit_backlog_drop(struct audit_backlog *backlog, size_t nr)
 
 void audit_backlog_push(struct audit_backlog *backlog, const struct audit_entry *entry)
 {
-	/* Dropping copies the other entries, so it is done for many at once. */
+	/* Removing entries copies the remaining ones, so remove many at once. */
 	if (backlog->batch.entries.nr >= AUDIT_BACKLOG_MAX)
 		audit_backlog_drop(backlog, AUDIT_BACKLOG_MAX / 4);
 	push_copy(backlog, entry);

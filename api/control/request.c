@@ -247,7 +247,8 @@ static int transfer(const struct connection *to, short way, void *data, size_t b
 	return 0;
 }
 
-/* Both ends name their protocols. A daemon that is stopped does not, and so gets no request. */
+/* Exchanges nanomsg's protocol headers. A stopped daemon sends none, so no request is left queued
+ * for it. */
 static int greet(const struct connection *to)
 {
 	static const uint8_t expected[8] = {0, 'S', 'P', 0, 0, NN_REP};
@@ -261,7 +262,7 @@ static int greet(const struct connection *to)
 	return r;
 }
 
-/* Returns the socket. */
+/* Makes one attempt to connect. Returns the socket or a negative errno. */
 static int connect_once(const char *instance, enum daemon_id daemon)
 {
 	_cleanup_close_ int fd = dial_daemon(instance, daemon);

@@ -26,14 +26,14 @@
 #define SYNC_LINK_WAITING     (8 * (size_t)DFW_MAX_VPORTS)
 #define SYNC_LINK_WAITING_FDS 4096
 
-/* A packet that came; owns its descriptors. */
+/* A received packet, which owns its descriptors. */
 struct link_packet {
 	json_t *json;
 	int fds[SYNC_LINK_FDS];
 	size_t nr_fds;
 };
 
-/* One end. */
+/* One end of the link between dfwd and dfwsyncd. */
 struct sync_link {
 	int fd; /* -1: not connected */
 	struct queued_packet *first, *last;
@@ -60,8 +60,8 @@ static inline bool sync_link_waits(const struct sync_link *link)
 	return link->first != NULL;
 }
 
-/* 0: *packet is to be cleared by the caller; -EAGAIN: nothing there; -ECONNRESET: the other end is
- * gone; -EBADMSG. */
+/* Receives a packet, which the caller must clear. Returns 0, -EAGAIN if none is waiting,
+ * -ECONNRESET if the peer is gone, or -EBADMSG. */
 int sync_link_receive(const struct sync_link *link, struct link_packet *packet);
 /* Frees the packet's JSON, and closes its descriptors. */
 void link_packet_clear(struct link_packet *packet);

@@ -81,7 +81,7 @@ int64_t bundle_applied_at(const json_t *bundle)
 
 #define START_KEY_LEN 160
 
-/* The key of a rule in "started". */
+/* Returns a timed rule's key in the bundle's "started" object. */
 static const char *start_key(const struct policy_rule *rule, char key[START_KEY_LEN])
 {
 	snprintf(key, START_KEY_LEN, "%s/%s for %llds", rule->tier, rule->name,
@@ -102,7 +102,7 @@ json_t *bundle_starts(const struct policy *policy)
 	return TAKE_PTR(starts);
 }
 
-/* Lets each `for` of the policy count from its entry in a bundle's "started". */
+/* Sets the start time of each `for DURATION` rule from the bundle's "started" object. */
 static void read_starts(const json_t *starts, struct policy *policy)
 {
 	char key[START_KEY_LEN];

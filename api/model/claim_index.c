@@ -61,7 +61,8 @@ size_t claims_of_vport(const struct policy_vport *vport, const uint8_t uuid[16],
 
 /* ---- The tree -------------------------------------------------------------------------------- */
 
-/* A prefix comes right before all that lies in it. A key without an owner precedes its equals. */
+/* Sorts a prefix directly before everything that it contains. A search key, which has no owner,
+ * precedes equal keys. */
 static int by_claim(const void *a, const void *b)
 {
 	const struct claim_key *left = a, *right = b;

@@ -15,10 +15,10 @@ enum claim_kind { CLAIM_UUID, CLAIM_NAME, CLAIM_ADDRESS };
 
 struct claim_key {
 	struct dfw_addr value;
-	uint64_t space; /* that of an address */
+	uint64_t space; /* the address space, if the key is an address */
 	uint8_t kind;
 	uint8_t bits;	     /* the prefix length, out of 128 */
-	const uint8_t *uuid; /* the owner's; it orders equal keys */
+	const uint8_t *uuid; /* of the claiming vport; breaks ties between equal keys */
 	void *owner;
 };
 
@@ -47,8 +47,8 @@ static inline size_t nr_claims(const struct policy_vport *vport)
 size_t claims_of_vport(const struct policy_vport *vport, const uint8_t uuid[16], void *owner,
 		       struct claim_key *keys);
 
-/* Adds all the keys, or none. They must stay in their place until they are removed.
- * Returns 0 or -ENOMEM. */
+/* Adds all keys or none. They must not move in memory until they are removed. Returns 0 or
+ * -ENOMEM. */
 int claim_index_add(struct claim_index *index, const struct claim_key *keys, size_t nr);
 /* Removes keys that were added. */
 void claim_index_remove(struct claim_index *index, const struct claim_key *keys, size_t nr);

@@ -12,7 +12,7 @@
 #include "util.h"
 #include "vport.h"
 
-#define EPOCH_HOST_MASK 0xffffff /* an epoch ends with its owner's id */
+#define EPOCH_HOST_MASK 0xffffff /* the low bits of an epoch are the owning host's id */
 /* The most duplicates that one host records, so that no member can fill the cluster log. */
 #define DUPLICATES_MAX	    256
 #define DUPLICATES_PER_HOST 128 /* for one host's vports */
@@ -23,7 +23,7 @@ ENUM_DEFINE(claim_loss, [LOSS_ADDRESS] = "address", [LOSS_AMBIGUOUS] = "ambiguou
 	    [LOSS_DUPLICATE] = "duplicate", [LOSS_NAME] = "name", [LOSS_RESERVED] = "reserved");
 RECORD_DEFINE(vport_conflict, VPORT_CONFLICT_FIELDS);
 
-/* Records a loss, unless the vport has a worse one. */
+/* Records that the vport has lost a conflict, unless it has already lost a more serious one. */
 static void note_loss(struct candidate *loser, enum claim_loss loss,
 		      const struct candidate *conflicting, const struct dfw_addr *address)
 {
@@ -43,9 +43,11 @@ enum rank {
 	RANK_DUPLICATE, /* the cluster log says that another VM had it first */
 	RANK_STALE,	/* learned on a host that has died since */
 	RANK_NO_DEVICE,
-	RANK_FRESH,	 /* a VM on a host that is no operator has only just begun to use it */
-	RANK_OVER_QUOTA, /* its host has too many duplicates for the cluster log to name each */
-	/* Any member can push a host over its quota, or fake a learned address. So neither wins. */
+	RANK_FRESH, /* only just claimed, by a VM on a non-operator host */
+	/* its host has more duplicate claims than the cluster log records individually */
+	RANK_OVER_QUOTA,
+	/* These rank equally, since any member can push a host over its quota or fake a learned
+	 * address. */
 	RANK_LEARNED = RANK_OVER_QUOTA,
 	RANK_ESTABLISHED,
 };
@@ -179,7 +181,8 @@ static int exceeds_grant(const struct remote_vport *remote, const struct policy 
 	struct policy_vport rest = {
 		.name = "", .tags = more, .networks = &(struct policy_network){}, .nr_networks = 1};
 
-	/* A vport that drops its network is in another one. */
+	/* Name and networks must match exactly: dropping a network would move the vport into
+	 * another one. */
 	if (strcmp(json_text_or(grant, "name", ""), remote->vport.name) != 0 ||
 	    !is_subset(networks, json_object_get(grant, "networks")) ||
 	    !is_subset(json_object_get(grant, "networks"), networks))
@@ -245,7 +248,7 @@ static int by_name_and_right(const void *a, const void *b)
 	return order;
 }
 
-/* The compiler needs unique names. */
+/* Gives an alias to a vport whose name is taken, since the compiler needs unique names. */
 static void give_alias(struct candidate *candidate)
 {
 	struct remote_vport *remote = candidate->remote;
@@ -283,7 +286,7 @@ static int resolve_names(struct candidate **sorted, size_t nr)
 struct address_claim {
 	struct space_address key;
 	struct candidate *candidate;
-	uint32_t order; /* the candidate's, by name */
+	uint32_t order; /* the vport's position when sorted by name */
 	uint8_t rank;
 	uint8_t index; /* among the vport's addresses, or among its prefixes if `shared` */
 	bool shared;
@@ -449,8 +452,8 @@ int claims_resolve(struct candidate *candidates, size_t nr, struct space_address
 		conflicts += (int)(end - first);
 		resolve_address(first, end);
 	}
-	/* A trunk loses an address in all its spaces, also where it has no conflicting vport
-	 * (N4). */
+	/* A trunk that loses an address in one address space loses it in all, even where there is
+	 * no conflict. */
 	for (const struct address_claim *first = claims, *end; first < last; first = end) {
 		bool kept = false;
 

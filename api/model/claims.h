@@ -14,7 +14,7 @@
 
 #define AMBIGUOUS_TEXT "no group's allowance and every group's denial"
 
-/* A vport's loss against another one. */
+/* What a vport loses in a conflict over a name or an address. */
 enum claim_loss {
 	LOSS_NONE,
 	LOSS_ADDRESS,	/* the address counts for the conflicting vport */
@@ -23,7 +23,7 @@ enum claim_loss {
 	LOSS_DUPLICATE,
 	/* the conflicting vport has the name, and all addresses of this vport are ambiguous */
 	LOSS_NAME,
-	LOSS_RESERVED, /* no operator has granted its claims; `conflicting` is the vport itself */
+	LOSS_RESERVED, /* it uses a reserved name, tag or address without an operator's grant */
 };
 ENUM_DECLARE(claim_loss);
 
@@ -52,10 +52,10 @@ struct candidate {
 	size_t nr_learned;
 	enum liveness liveness;
 
-	bool blocked;		     /* it has LOSS_DUPLICATE, perhaps beside a worse loss */
+	bool blocked;		     /* the VM is blocked as a duplicate, whatever `loss` says */
 	uint32_t lost_prefixes;	     /* like vport->lost_addresses, for prefixes */
 	uint32_t disputed_addresses; /* the lost addresses that count for no vport */
-	/* The worst loss. `address` is not set for LOSS_NAME. */
+	/* The most serious conflict that it has lost. `address` is not set for LOSS_NAME. */
 	enum claim_loss loss;
 	const struct candidate *conflicting;
 	const struct dfw_addr *address;
@@ -88,7 +88,7 @@ int claims_resolve(struct candidate *candidates, size_t nr, struct space_address
  * with too many of them. Its value names that host. NULL: no memory. */
 json_t *claims_duplicates(struct remote_vports *remote);
 
-/* Whether a VM that has learned an address must give it up, if this vport was given it (A5). */
+/* Whether this remote vport's configured address overrides a local VM that has only learned it. */
 bool remote_overrules(const struct remote_vport *remote, const struct policy *policy);
 
 /* Returns the outcome for a resolved candidate. It points into the vports. */

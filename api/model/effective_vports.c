@@ -11,14 +11,14 @@ enum holder { HOLDER_HERE, HOLDER_REMOTE, HOLDER_NONE /* an ambiguous address or
 /* How closely a change concerns a vport. */
 enum reach {
 	REACH_NOT,
-	REACH_FAR, /* it overlaps another vport that the change concerns */
-	/* It claims the very name or address of a changed vport. It may win or lose by the change,
-	 * and so begin or cease to overlap the prefixes of others. */
+	REACH_FAR, /* affected indirectly: it overlaps an affected vport */
+	/* It claims the same name or address as a changed vport. The change may make it win or lose
+	 * that claim, and so alter which prefixes of others it overlaps. */
 	REACH_CONFLICTING,
 	REACH_CHANGED,
 };
 
-/* One block, with the keys and all that `vport` points to. */
+/* Allocated as one block, together with its keys and all that `vport` points to. */
 struct effective_vport {
 	struct policy_vport vport;
 	const char *name; /* without an alias */
@@ -113,7 +113,8 @@ static bool same_effective_vport(const struct policy_vport *a, const struct poli
 
 /* ---- The effective vports of a listing ------------------------------------------------------- */
 
-/* Counts the listing's vports, but not a last one that makes every address ambiguous. */
+/* Counts the listing's vports, without the final catch-all entry that is added if remote vports are
+ * unknown. */
 static size_t nr_effective_vports(const struct listing *listing)
 {
 	if (listing->nr > listing->nr_candidates &&
@@ -234,8 +235,9 @@ struct walk {
 	const struct vport_change *change;
 };
 
-/* A prefix counts only if no other vport reaches into it. One such vport proves that, so the others
- * within the prefix stay out of the change. The change must not affect the witness itself. */
+/* A prefix counts for a vport only if no other vport overlaps it. One overlapping vport that the
+ * change does not affect, the witness, proves this, so the others in the prefix need not be
+ * examined. */
 static bool is_witness(const struct effective_vport *other, const struct claim_search *search)
 {
 	const struct claim_key *key = &search->key, *found = search->found;
@@ -247,8 +249,8 @@ static bool is_witness(const struct effective_vport *other, const struct claim_s
 		 prefix_has(&found->value, found->bits, &key->value)));
 }
 
-/* Adds the effective vports that overlap one of the keys. Those with an equal key get `reach`.
- * Unless `all`, the search within a prefix ends at a witness. */
+/* Adds the vports that overlap one of the keys; exact matches are marked with `reach`. Unless `all`
+ * is set, the search within a prefix stops at the first unaffected vport. */
 static void reach_keys(const struct walk *walk, const struct claim_key *keys, size_t nr,
 		       enum reach reach, bool all)
 {
@@ -330,7 +332,8 @@ static int walk_change(void *data)
 	json_object_foreach (walk->change->remote->unresolved, text, value)
 		if (uuid_parse(text, uuid) == 0)
 			reach_from_uuid(walk, uuid);
-	/* All conflicting vports of the changed vports are known before any witness is chosen. */
+	/* Only now are all directly conflicting vports known, so none of them is mistaken for
+	 * unaffected. */
 	for (size_t i = 0; i < resolution->was.nr; i++) {
 		const struct effective_vport *effective = resolution->was.items[i];
 

@@ -17,9 +17,10 @@ struct effective_vport;
 
 /* Zeroed if there are none. */
 struct effective_vports {
-	struct claim_index index; /* by all claims, also the lost ones */
+	/* by every uuid, name and address claimed, even if lost in a conflict */
+	struct claim_index index;
 	size_t nr;
-	size_t nr_reserved; /* those with vport_has_reserved() */
+	size_t nr_reserved; /* vports with an address in 240.0.0.0/4 */
 };
 
 /* Frees all effective vports, and leaves none. */
@@ -30,7 +31,7 @@ struct vport_change {
 	const struct policy *policy;
 	/* Those of other hosts. The ones in remote->unresolved have changed. */
 	struct remote_vports *remote;
-	/* Returns the spec of this host's vport, or NULL if the policy is not for such a one. */
+	/* Returns the spec of a local vport, or NULL if the policy is not compiled for it. */
 	const struct vport_spec *(*find_local)(const void *data, const char *name);
 	const void *data;
 	/* This host's vports that are new, changed or gone. */
@@ -46,16 +47,16 @@ struct resolution {
 	LIST_OF(const struct vport_spec *) specs;
 	struct remote_vports remote;
 	struct listing now;
-	size_t nr_reserved; /* in the whole cluster, after the change */
+	size_t nr_reserved; /* vports with an address in 240.0.0.0/4, after the change */
 };
 
 /* Frees the contents, and leaves an empty resolution. */
 void resolution_free(struct resolution *resolution);
 
-/* These fill an empty resolution, and return 0 or -ENOMEM. It points into the specs, the remote
- * vports and the effective vports, and changes none of the effective vports. */
+/* The next two functions fill an empty struct resolution, and return 0 or -ENOMEM. The result
+ * points into their inputs. They leave the installed effective vports unchanged. */
 
-/* Resolves a change. */
+/* Resolves the name and address conflicts among the vports that a change affects. */
 int resolve_change(struct resolution *resolution, struct effective_vports *installed,
 		   const struct vport_change *change);
 /* Resolves all vports anew. `changed` lists all of this host, and find_local is not called. */

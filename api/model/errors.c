@@ -22,7 +22,7 @@ static const struct {
 #define ERROR_KIND(symbol, name, number, transient, text) {-(number), transient, text},
 	ERRORS(ERROR_KIND)};
 
-/* The latest failure that has a code. It holds while no other text has replaced its own. */
+/* The latest failure that has a code. It is valid until another failure replaces its text. */
 static struct {
 	unsigned long serial;
 	struct coded_error error;
@@ -63,7 +63,7 @@ const char *error_redact(struct arena *arena, struct coded_error *error,
 	const struct error_arguments all = error->about;
 
 	record_decode(error_arguments, visible, arena, &error->about);
-	/* The detail may describe an object that is hidden. */
+	/* If any argument was hidden, drop the detail too, since it may describe that object. */
 	if (!record_equal(error_arguments, &all, &error->about))
 		error->about.detail = NULL;
 	return render(arena, error);

@@ -89,7 +89,8 @@ int fail_detail(enum error_code code, const char *format, ...)
 
 /* Gives a code to the latest failure `r`, whose text stays for operators. Returns r. */
 int with_code(const struct coded_error *error, int r);
-/* Declares that the text of a callee's failure is fit for fail_invalid(). Returns r, also if 0. */
+/* Marks a callee's failure as invalid input whose text tenants may read. Returns r, even if it is
+ * 0. */
 int as_invalid(int r);
 /* Returns the code of the latest failure, or else one that fits its errno. The strings are valid
  * until the next failure that has a code. */

@@ -7,7 +7,7 @@
 #include "policy/edit/draft.h"
 #include "util.h"
 
-#define ADDED_MARK "# placed by dfw" /* ends the line of an include that is not the operator's */
+#define ADDED_MARK "# placed by dfw" /* marks the include lines that dfw itself has added */
 
 size_t bundle_nr_followed(const json_t *bundle)
 {
@@ -56,7 +56,7 @@ void pin_followed_includes(struct splices *splices, const struct syntax_file *ma
 	}
 }
 
-/* The operator's files, on their way to the bundle `result`. */
+/* The state for merging the operator's files and dfw-follow's into the bundle `result`. */
 struct joining {
 	struct arena *arena;
 	struct hash_table own;	 /* the operator's files, see bundle_index() */

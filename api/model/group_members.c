@@ -41,7 +41,7 @@ const struct group_prefix *members_lookup(const struct group_members *members, c
 	return prefix_list_seek(members_of(members, group), &(size_t){0}, prefix);
 }
 
-/* Keeps `next_end` at or before a member's time. */
+/* Lowers `next_end` to a member's expiry, if that is earlier. */
 static void note_end(struct group_members *members, uint32_t until)
 {
 	if (until && (!members->next_end || until < members->next_end))

@@ -10,7 +10,8 @@
 
 #include "prefix_list.h"
 
-/* Members of all groups together. A list of a million has space beside the one that it replaces. */
+/* Limit on the members of all groups together. It lets a list of a million be replaced by
+ * another. */
 #define GROUP_MEMBERS_MAX (1U << 21)
 
 struct group_members {
@@ -20,7 +21,7 @@ struct group_members {
 	} *groups;
 	size_t nr_groups;
 	size_t nr;
-	uint32_t next_end; /* the earliest `until`, or before it; 0: all stay */
+	uint32_t next_end; /* lower bound on the earliest expiry; 0: no member expires */
 };
 
 /* Frees the members. They are empty afterwards, like a zeroed struct. */

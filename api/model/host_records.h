@@ -9,9 +9,9 @@
 /* ---- Uplinks --------------------------------------------------------------------------------- */
 
 enum uplink_mode {
-	UPLINK_AUTO,	/* in XDP where that costs nothing, else in tc alone */
-	UPLINK_NATIVE,	/* in XDP, at the driver */
-	UPLINK_GENERIC, /* in XDP, on skbs */
+	UPLINK_AUTO,	/* XDP if the device supports it without a penalty, else tc only */
+	UPLINK_NATIVE,	/* native XDP, in the driver */
+	UPLINK_GENERIC, /* generic XDP */
 };
 ENUM_DECLARE(uplink_mode);
 OPTIONAL_DECLARE(uplink_mode);

@@ -25,8 +25,8 @@ bool vport_has_reserved(const struct policy_vport *vport)
 	return reserved;
 }
 
-/* Whether an address or a prefix of `other` overlaps this prefix. The prefixes of an ended VM yield
- * to those of a `living` one. */
+/* Whether an address or prefix of `other` overlaps this prefix. If the owner is `living`, the
+ * prefixes of stopped VMs are ignored. */
 static bool reaches_into(const struct candidate *other, const struct policy_prefix *prefix,
 			 bool living)
 {
@@ -219,7 +219,7 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 			i < nr_specs ? vport_of_spec(specs[i]) : remote->list[i - nr_specs]->vport;
 
 		nr_prefixes += vport.nr_prefixes;
-		/* An ambiguity takes two claims, or one of a trunk. */
+		/* Upper bound: an ambiguous address needs two claims, or one claim of a trunk. */
 		most_ambiguous += (nr_claims(&vport) - 2) * (vport_nr_spaces(&vport) > 1 ? 2 : 1);
 	}
 	most_ambiguous = most_ambiguous / 2 + 1;

@@ -20,10 +20,10 @@ bool vport_has_reserved(const struct policy_vport *vport);
 
 /* Vports with their claims resolved. */
 struct listing {
-	struct policy_vport
-		*vports; /* one block, with their prefixes and the ambiguous addresses */
-	struct candidate
-		*candidates; /* parallel to `vports`, but without the last, ambiguous ones */
+	/* one block, with their prefixes and the ambiguous addresses */
+	struct policy_vport *vports;
+	/* parallel to `vports`, without its trailing entries for ambiguous addresses */
+	struct candidate *candidates;
 	size_t nr_candidates;
 	size_t nr;
 };
@@ -39,12 +39,13 @@ int inventory_list(struct listing *listing, const struct policy *policy,
 		   const struct vport_spec *const *specs, size_t nr_specs,
 		   struct remote_vports *remote);
 
-/* It takes a stopped VM as running, since a policy is judged for the time to come. */
+/* The vports and members for analysing a policy. Stopped VMs count as running, since the policy
+ * must also be right once they start. */
 struct inventory {
-	struct policy_vport *vports; /* each is `here`, so that it gets rule sets */
+	struct policy_vport *vports; /* all marked as local, so that each gets rule sets */
 	size_t nr;
 	bool any_stopped;
-	bool as_is; /* inventory_for() has the addresses of stopped VMs ambiguous, as dfwd does */
+	bool as_is; /* treat the addresses of stopped VMs as ambiguous, as dfwd does */
 	struct group_members members;
 	json_t *management; /* the addresses of POLICY_MANAGEMENT: an array of strings, or NULL */
 	struct vport_spec **specs;

@@ -29,7 +29,7 @@ static void note_table_error(struct link_table *table, int r)
 		table->error = r;
 }
 
-/* The place of the index in the set, or the place where it belongs. */
+/* Returns the position of the ifindex in the set, or the position at which to insert it. */
 static size_t ifindex_index(const struct ifindex_set *set, uint32_t ifindex)
 {
 	size_t low = 0, high = set->nr;
@@ -139,7 +139,7 @@ const struct ifindex_set *devices_with_sockets(struct link_table *table)
 static void note_next_hop(struct link_table *table, const struct rtmsg *route, uint32_t ifindex)
 {
 	ifindex_add(table, &table->routed, ifindex);
-	/* Any guest that nobody filters can advertise itself as a router. */
+	/* Ignore default routes from router advertisements, which any unfiltered guest can send. */
 	if (route->rtm_dst_len == 0 && route->rtm_protocol != RTPROT_RA)
 		ifindex_add(table, &table->gateways, ifindex);
 }

@@ -78,7 +78,7 @@ static const char *why_host(struct attributes link, const char *kind)
 	return NULL;
 }
 
-/* Sets the device's master and lower device, and the things that may take its frames. */
+/* Reads the device's master, its lower device, and the features that may divert its frames. */
 static void read_wiring(struct attributes link, struct link_event *event)
 {
 	const char *kind = netlink_text(netlink_nest(link, IFLA_LINKINFO), IFLA_INFO_SLAVE_KIND);

@@ -26,11 +26,11 @@ struct link_event {
 	bool ethernet;
 	bool tap;	   /* a program such as QEMU is behind it */
 	bool reversed;	   /* ingress goes to the guest and egress comes from it: a macvtap */
-	bool promiscuous;  /* by its flag, which a capture does not set */
+	bool promiscuous;  /* IFF_PROMISC, which a packet capture does not set */
 	bool xdp;	   /* it has an XDP program */
 	bool switchdev;	   /* a port of a switch in hardware */
 	bool guest;	   /* a VM or a container may be behind it */
-	const char *unfit; /* why it cannot be a vport's; NULL: it can */
+	const char *unfit; /* why the device cannot have a vport; NULL: it can */
 	const char *host;  /* why it carries the host's own frames, or NULL */
 	uint64_t received; /* packets from the guest; links_list() may leave them out */
 	enum link_master on;
@@ -40,8 +40,8 @@ struct link_event {
 	bool gone;
 };
 
-/* Whether the device's MAC tells its guest. A macvtap has the guest's MAC. libvirt gives a tap that
- * MAC with 0xfe as the first byte. */
+/* Whether the guest's MAC can be derived from the device's. A macvtap has the guest's MAC, and
+ * libvirt gives a tap that MAC with 0xfe as its first byte. */
 static inline bool link_shows_guest(const struct link_event *link)
 {
 	return link->reversed ? !link->host : link->tap && link->mac[0] == 0xfe;
@@ -79,12 +79,12 @@ uint32_t links_index(const char *name);
 /* Writes the name of the device of this index. False: there is none. */
 bool links_name(uint32_t ifindex, char name[DEVICE_NAME_LEN]);
 
-/* -EINVAL, logged: the name is an altname. */
+/* Logs and returns -EINVAL if the name is only an altname of a device. */
 int links_check_name(const char *name);
 
 /* The device as it is now. 0 or a negative errno. */
 int links_get(uint32_t ifindex, struct link_event *link);
-/* The same by the name. -ENODEV also if that is only an alternative name. */
+/* Like links_get(), by name. Returns -ENODEV for an altname, too. */
 int links_find(const char *name, struct link_event *link);
 
 #endif

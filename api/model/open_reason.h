@@ -28,10 +28,10 @@ enum open_reason {
 };
 ENUM_DECLARE(open_reason);
 
-/* A word for JSON, and a clause for people. NULL for OPEN_NOT. A number of a newer release counts
- * as OPEN_UNKNOWN. */
+/* Returns the reason's name in JSON, or NULL for OPEN_NOT. An unknown number counts as
+ * OPEN_UNKNOWN. */
 const char *open_reason_name(unsigned int reason);
-/* The reason as a clause for people. */
+/* Returns a human-readable description of the reason. */
 const char *open_reason_text(unsigned int reason);
 /* The reverse of open_reason_name(). */
 enum open_reason open_reason_parse(const char *name);

@@ -38,7 +38,8 @@ const struct group *members_target(const struct policy *policy, const char *name
 	return policy_group(policy, group);
 }
 
-/* Returns the group's prefixes, and with `whole` or in one space its whole addresses, too. */
+/* Returns the group's prefixes. Single addresses are included with `whole`, or if the members are
+ * limited to one address space. */
 static struct prefix_list wanted_members(const struct group_members *members, size_t group,
 					 bool whole)
 {
@@ -49,7 +50,7 @@ static struct prefix_list wanted_members(const struct group_members *members, si
 	return prefix_list_part(all, false);
 }
 
-/* `whole`: with the whole addresses. */
+/* Lists the run-time members. Single addresses are included only with `whole`. */
 static struct policy_member *list_members(const struct group_members *members,
 					  const json_t *management, const struct policy *policy,
 					  bool whole, size_t *nr)

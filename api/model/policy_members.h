@@ -7,8 +7,8 @@
 #include "group_members.h"
 #include "policy/policy.h"
 
-/* Members that hold in one address space are kept under the name GROUP%NETWORK, as in RFC 4007 11.
- * They are part of the tables, and never of the address list. */
+/* Members that are limited to one address space are stored under the name GROUP%NETWORK, as in RFC
+ * 4007 11. They are compiled into the tables, and never put into the run-time address list. */
 #define MEMBERS_ZONE '%'
 
 /* Returns the group that members of this name belong to, or NULL. `policy` may be NULL. Sets *space

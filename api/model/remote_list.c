@@ -129,7 +129,8 @@ static bool claims_more(const struct remote_vport *new, const struct remote_vpor
 	return more;
 }
 
-/* Notes whether a plain host's VM has just begun to use its claims. `old` may be NULL. */
+/* Notes whether a VM on a non-operator host has only just begun to use its name and addresses.
+ * `old` may be NULL. */
 static void note_fresh(struct remote_vport *new, const struct remote_vport *old, uint64_t fresh_ns)
 {
 	const bool goes_on = old && old->ran && !claims_more(new, old);

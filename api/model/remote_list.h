@@ -17,14 +17,15 @@
 
 struct vport_spec;
 
-/* How long a vport keeps its rights without a device (A2). A VM that moves unannounced has none for
- * a moment, and a new vport's VM may be about to start. */
+/* How long a vport without a device keeps its addresses in the policy's groups. A VM that migrates
+ * unannounced briefly has none, and a new vport's VM may be about to start. */
 #define VPORT_LINGER_MS 4000
 #define VPORT_AWAIT_MS	1000
 
 /* Whether a vport's VM runs. A higher value has the better claim to an address. */
 enum liveness {
-	LIVENESS_ENDED,	     /* it was removed, and its host does not know or still runs the VM */
+	/* removed by an operator, though its host may be unaware or still run the VM */
+	LIVENESS_ENDED,
 	LIVENESS_VM_STOPPED, /* its device has been missing for seconds, outside a migration */
 	LIVENESS_NO_DEVICE,  /* its device has just gone */
 	LIVENESS_DEVICE,
@@ -42,23 +43,24 @@ struct remote_vport {
 	uint64_t epoch;
 	enum liveness liveness;
 	bool lost;	    /* its host is dead */
-	bool learned_stale; /* so its learned addresses lose to any live claim (A10) */
+	bool learned_stale; /* its host is dead, so its learned addresses lose to any live claim */
 	bool is_host;	    /* it filters its host's own packets */
-	bool plain;	    /* its host is no operator */
+	bool plain;	    /* its host lacks the operator role */
 
 	/* Of two VMs with one address, the one that ran first keeps it (A7 in
 	 * docs/sync-design.md). */
 	bool ran;	      /* its VM has run since it was last stopped */
 	bool duplicate_claim; /* the cluster log says that another VM came first */
-	bool over_quota;      /* its host has more duplicates than the log records */
-	bool seems_duplicate; /* claims_resolve() finds that the log should say so */
-	uint64_t fresh_ns;    /* when its claims count as established; 0: they do */
+	bool over_quota;      /* its host has more duplicate claims than the cluster log records */
+	bool seems_duplicate; /* claims_resolve() found that it should be recorded as a duplicate */
+	uint64_t fresh_ns;    /* when its claims stop counting as new; 0: they already have */
 
 	/* The learned addresses come last. */
 	struct policy_vport vport;
 	size_t nr_learned;
-	char alias[DFW_VPORT_NAME_LEN + UUID_TEXT_LEN]; /* its name for the compiler, if taken */
-	struct claim_key keys[];			/* nr_claims() */
+	/* its name for the compiler, if another vport has its real name */
+	char alias[DFW_VPORT_NAME_LEN + UUID_TEXT_LEN];
+	struct claim_key keys[]; /* has nr_claims() elements */
 };
 
 /* The vports that dfwsyncd has reported. dfwd saves them in state.db. */
@@ -67,7 +69,7 @@ struct remote_vports {
 	size_t nr;
 	size_t capacity;
 	size_t nr_hosts;    /* the vports with `is_host` */
-	uint64_t fresh_ns;  /* the time for a vport that is put with new claims */
+	uint64_t fresh_ns;  /* the `fresh_ns` to give to vports that arrive with new claims */
 	bool any_duplicate; /* a vport may have `seems_duplicate` */
 	struct claim_index index;
 	bool unknown; /* a stored vport was damaged: any address may be a vport's */
@@ -91,7 +93,7 @@ bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16]);
 /* Adds the vport to the changes, as an object whose keys are uuids. Without memory, *changes
  * becomes NULL. */
 void remote_vport_note(const struct remote_vport *vport, json_t **changes);
-/* Returns the place of the first vport that does not sort before the uuid. */
+/* Returns the index of the first vport that does not sort before the uuid. */
 size_t remote_vports_place(const struct remote_vports *remote, const uint8_t uuid[16]);
 /* Returns the vport with this uuid, or NULL. */
 struct remote_vport *remote_vports_find(const struct remote_vports *remote, const uint8_t uuid[16]);

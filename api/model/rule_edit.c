@@ -210,7 +210,7 @@ int rule_edit_remove(struct arena *arena, struct policy_draft *draft, struct rul
 {
 	const char *argument = edit->rule + strspn(edit->rule, BLANKS);
 	struct rule_query query = {.tier = edit->tier, .name = argument};
-	/* An action alone is a whole rule, unless a rule has that name. */
+	/* A bare action such as "drop" is read as a complete rule, unless a rule has that name. */
 	const bool is_action =
 		word_value(action_words, argument) >= 0 && !has_rule_named(draft, NULL, argument);
 	const struct rule *rule;

@@ -41,8 +41,8 @@ static int format_of_name(const char *name)
 
 int state_format_of(const char *directory)
 {
-	/* Each daemon of every release makes one of these. They are looked for before the mark,
-	 * because the other daemon may be making the mark and its own directory right now. */
+	/* Every release creates one of these directories. Check them before the format file,
+	 * because the other daemon may be creating both right now. */
 	const bool used = has_entry(directory, "policy") || has_entry(directory, "state.db") ||
 			  has_entry(directory, "sync");
 	DIR *entries = opendir(directory);

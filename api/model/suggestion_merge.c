@@ -199,7 +199,8 @@ bool merge_keeps_tier(const struct merge_plan *plan, size_t index)
 	for (size_t i = 0; i < tier->rules.nr; i++)
 		if (tier->rules.items[i]->resolver)
 			return true;
-	/* A tier for some vports stays even without rules: it may be the scope of an editor. */
+	/* A tier with applied-to stays even if it is empty, since it may define an editor's
+	 * scope. */
 	for (size_t i = 0; i < tier->applied_to.nr; i++)
 		if (tier->applied_to.items[i].kind != OPERAND_ANY_VPORT)
 			return true;

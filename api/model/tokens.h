@@ -17,7 +17,8 @@
 #define TOKEN_HASH_LEN	 64	 /* likewise; a secret has as many */
 
 enum user_role {
-	USER_PROXY, /* only vouches for other users; as the value 0, it grants nothing by mistake */
+	/* a reverse proxy that authenticates users; has no rights, so 0 is a safe default */
+	USER_PROXY,
 	USER_VIEWER,
 	USER_EDITOR,
 	USER_OPERATOR,

@@ -14,7 +14,6 @@
 #include "valid_names.h"
 #include "vport.h"
 
-/* Fails with a message for the operator about wrong input. */
 /* Removes all tags. */
 static void free_tags(struct vport_spec *spec)
 {
@@ -255,7 +254,8 @@ static json_t *address_json(const void *cell)
 	const struct vport_address *address = cell;
 	char text[PREFIX_TEXT_LEN];
 
-	/* Only another host can send such a length. Its text would name another prefix. */
+	/* Reject an invalid IPv4 prefix length, which only another host can send. Formatted, it
+	 * would name a different prefix. */
 	if (address->bits && address->bits < DFW_V4_PREFIX_BITS && addr_is_v4(&address->address))
 		return NULL;
 	return json_string(prefix_format(&address->address,
@@ -283,13 +283,13 @@ static json_t *learned_json(const void *address)
 	return json_string(addr_format(address, text));
 }
 
-/* Is vlans_read(), with the type that struct vport_kind needs. */
+/* Adapts vlans_read() to struct vport_kind. */
 static int read_spec_vlans(const json_t *json, void *cell)
 {
 	return vlans_read(json, cell);
 }
 
-/* Is vlans_to_json(), with the type that struct vport_kind needs. */
+/* Adapts vlans_to_json() to struct vport_kind. */
 static json_t *spec_vlans_json(const void *vlans)
 {
 	return vlans_to_json(vlans);
@@ -305,7 +305,7 @@ static int read_spec_network(const json_t *json, void *cell)
 	return 0;
 }
 
-/* Is network_json(), with the type that struct vport_kind needs. */
+/* Adapts network_json() to struct vport_kind. */
 static json_t *spec_network_json(const void *network)
 {
 	return network_json(network);
@@ -469,13 +469,13 @@ bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr)
 	return false;
 }
 
-/* `addresses` ends with the learned ones. */
+/* Returns the number of addresses that were not learned. They come first in `addresses`. */
 static size_t nr_claimed(const struct vport_spec *spec)
 {
 	return spec->nr_addresses - spec->nr_learned;
 }
 
-/* False: it is there already, or no space is left. */
+/* Adds an address. Returns false if it is already present, or if the list is full. */
 static bool add_spec_address(struct vport_spec *spec, const struct dfw_addr *addr)
 {
 	if (spec->nr_addresses + spec->nr_prefixes == DFW_VPORT_ADDRESSES || spec_has(spec, addr))
@@ -717,7 +717,8 @@ static int read_spec_tags(struct vport_spec *spec, json_t *tags, bool changes)
 					    : "tags: must be an object of texts");
 	for (size_t i = 0; i < spec->nr_tags; i++)
 		followed |= strcmp(spec->tags[i].key, FOLLOW_TAG) == 0;
-	/* Other tags must not take a vport out of its follower's tiers. */
+	/* Replacing the tags must keep dfw-follow's own, or the vport would drop out of its
+	 * tiers. */
 	followed &= !json_object_get(tags, FOLLOW_TAG);
 	for (size_t i = spec->nr_tags; !changes && followed && i > 0; i--)
 		if (strncmp(spec->tags[i - 1].key, "dfw-", 4) != 0)
@@ -893,7 +894,7 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 	}
 	if (r == 0 && changes)
 		r = read_spec_tags(spec, changes, true);
-	/* A script that sets the tags must neither end a quarantine nor change its owner. */
+	/* Replacing the tags must neither end a quarantine nor change who has imposed it. */
 	if (r == 0 && quarantined) {
 		remove_tag(spec, POLICY_QUARANTINE);
 		r = spec_add_tag(spec, POLICY_QUARANTINE, faulty ? FOLLOW_FAULT : "yes");
@@ -929,7 +930,8 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 		config->flags |= DFW_VPORT_MONITOR;
 	if (!spec_is_host(spec))
 		return;
-	/* A host may be a router or a DHCP server, and the kernel knows its addresses. */
+	/* Relax anti-spoofing and learning for a host's vport: the host may be a router or a DHCP
+	 * server, and the kernel knows its addresses. */
 	config->profile.flags &=
 		~(uint32_t)(DFW_PROFILE_GUARD_MAC | DFW_PROFILE_GUARD_ADDRESS |
 			    DFW_PROFILE_GUARD_DHCP | DFW_PROFILE_GUARD_RA | DFW_PROFILE_LEARN);

@@ -118,7 +118,7 @@ struct vport_spec {
 	/* The addresses that others may share: the prefixes of `ips`, and `shared_ips`. */
 	struct policy_prefix prefixes[DFW_VPORT_ADDRESSES];
 	size_t nr_prefixes;
-	/* Its address spaces, from spec_place(). The list is that of struct policy_vport. */
+	/* Its address spaces, derived from its networks. The list is as in struct policy_vport. */
 	struct dfw_vport_spaces by_vlan;
 	uint64_t spaces[VPORT_SPACES];
 	size_t nr_spaces;
@@ -139,8 +139,9 @@ struct vport_spec {
 	} host;
 	uint8_t uuid[16];
 	uint64_t epoch;
-	bool arriving;	 /* made for an unfinished move; denies until the move ends */
-	bool released;	 /* `arriving`, but no move is under way: it ends with its device */
+	bool arriving; /* made for an unfinished move; denies until the move ends */
+	/* still `arriving`, but with no migration under way: deleted with its device */
+	bool released;
 	bool found;	 /* `dev` is the last name of the guest's tap, not configured */
 	bool vm_stopped; /* its VM has ended, so its addresses are ambiguous */
 	bool attached;	 /* its device exists, as far as the policy knows. Not in JSON. */
@@ -173,7 +174,7 @@ struct vport_spec *spec_copy(const struct vport_spec *spec);
  * and remove single values. "tag_changes" sets and removes single tags. -EINVAL is logged with the
  * member's name and value. */
 int spec_read(struct vport_spec *spec, const json_t *json);
-/* -EINVAL, by fail(): no vport can have that name. */
+/* Sets the name. Returns -EINVAL by fail() if it is invalid. */
 int spec_set_name(struct vport_spec *spec, const char *name);
 /* Adds a copy of the tag. -EINVAL, by fail(): it is invalid, or the list is full; -ENOMEM. */
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
@@ -181,7 +182,8 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
 size_t spec_tag_bytes(const struct vport_spec *spec);
 /* Whether the vport has the tag POLICY_QUARANTINE. */
 bool spec_is_quarantined(const struct vport_spec *spec);
-/* Adds or removes that tag. spec_read() never removes it. Returns as spec_add_tag(). */
+/* Adds or removes the quarantine tag, which spec_read() never removes. Returns as
+ * spec_add_tag(). */
 int spec_quarantine(struct vport_spec *spec, bool on);
 /* Whether dfw-follow maintains the vport. */
 bool spec_is_followed(const struct vport_spec *spec);
@@ -189,12 +191,12 @@ bool spec_is_followed(const struct vport_spec *spec);
 bool spec_is_host(const struct vport_spec *spec);
 /* Returns the value of the tag POLICY_HOST, or NULL. */
 const char *spec_host_tag(const struct vport_spec *spec);
-/* Sets that tag. Returns as spec_add_tag(). */
+/* Sets the tag POLICY_HOST. Returns as spec_add_tag(). */
 int spec_tag_host(struct vport_spec *spec, const char *value);
 /* Gives the config the profile, and the flags that depend on both the profile and the spec. */
 void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *profile,
 		       struct dfw_vport_config *config);
-/* -EINVAL, by fail(): no profile can have that name. */
+/* Sets the profile's name. Returns -EINVAL by fail() if it is invalid. */
 int spec_set_profile(struct vport_spec *spec, const char *profile);
 
 struct link_event;

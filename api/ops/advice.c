@@ -10,7 +10,8 @@
 #define HEAD_BYTES		80 /* tagged Ethernet, IPv6 and a neighbour discovery message */
 #define NEIGHBOUR_ADVERTISEMENT 136
 
-/* The values of the placeholders that an advice has within `..`. NULL or "": it is unknown. */
+/* Values for the placeholders in the commands that a drop's advice suggests. NULL or "":
+ * unknown. */
 struct placeholders {
 	const char *vport, *mac, *address, *vlan, *ethertype, *rule;
 };

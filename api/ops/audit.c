@@ -184,7 +184,7 @@ static void add_absent_decisions(const char *instance, struct arena *arena,
 		_cleanup_json_ json_t *json = NULL;
 		_cleanup_free_ char *text = NULL;
 
-		/* Entries that only tidy the cluster log up have no author. */
+		/* Skip the cluster log's housekeeping entries, which have no author. */
 		if (has_answered(answers, entry.host) || !entry.who)
 			continue;
 		json = record_encode(audit_entry, &entry);
@@ -206,7 +206,7 @@ static bool remember_entry(struct arena *arena, struct hash_table *seen,
 	return table_add_name(arena, seen, key, key) == key;
 }
 
-/* Adds the copied changes that their own hosts have not sent. */
+/* Adds audit entries that are known only from other hosts' copies. */
 static void add_absent_changes(struct arena *arena, const struct host_audit_answers *answers,
 			       struct audit_entry_list *all)
 {
@@ -320,7 +320,7 @@ void audit_submit(const char *instance, struct audit_entry *entry)
 	if (daemon_request(instance, DFWD, operation_audit_add.name,
 			   record_encode(audit_batch, &batch), &reply) == 0)
 		return;
-	/* A restore, for one, is recorded although dfwd does not run. */
+	/* If dfwd is not running, as during a restore, write to the database directly. */
 	state_path(instance, NULL, path);
 	if (state_format_claim(path) == 0 && state_db_open(path, &db) == 0)
 		audit_append(db, entry);

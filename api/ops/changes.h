@@ -40,7 +40,7 @@ RECORD_DECLARE(state_change, STATE_CHANGE_FIELDS);
 enum group_presence {
 	GROUP_PRESENT,
 	GROUP_ABSENT,
-	GROUP_MAY_RETURN, /* the policy lacks it, but still waits for its confirmation */
+	GROUP_MAY_RETURN, /* missing from the active policy, which may still be rolled back */
 };
 ENUM_DECLARE(group_presence);
 

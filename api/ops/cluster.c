@@ -134,7 +134,7 @@ const struct operation operation_cluster_certificates = {
 	.runner = IN_DFWSYNCD,
 };
 
-/* For `cluster init`. It changes no policy. */
+/* Lets a new cluster take over this host's policy unchanged, for `cluster init`. */
 const struct operation operation_policy_inherit = {
 	.name = "policy-inherit",
 	.signature = signature_of_policy_inherit,

@@ -2,7 +2,7 @@
 #ifndef DFW_OPS_CLUSTER_OPERATION_H
 #define DFW_OPS_CLUSTER_OPERATION_H
 
-/* Defines the row of a command that runs on all hosts, so that the compiler checks its parts. */
+/* Defines operations that run on all hosts, in a way that the compiler can check. */
 
 #include "operation.h"
 
@@ -20,10 +20,9 @@ enum {
 #define CLUSTER_IN_DFWD(symbol)	    .runner = IN_DFWD
 #define CLUSTER_IN_DFWSYNCD(symbol) .runner = IN_DFWSYNCD
 
-/*
- * `process` is as in list.h, and `effect` is READS or WRITES. `text` is the name with hyphens.
- * Further members of struct operation may follow. It needs OPERATION_JOINS() or OPERATION_MERGES().
- */
+/* Defines an operation that runs on all hosts. `process` is as in list.h, `effect` is READS or
+ * WRITES, and `text` is the name with hyphens. Further members of struct operation may follow. It
+ * needs OPERATION_JOINS() or OPERATION_MERGES(). */
 #define CLUSTER_OPERATION(process, symbol, effect, text, summary, ...)                      \
 	_Static_assert(list_h_has_CLUSTER_##process##_##symbol >= 0, "see api/ops/list.h"); \
 	const struct operation operation_##symbol = {.name = text,                          \

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* doctor: gathers from all hosts the facts that problems.c judges. */
+/* The operation `doctor`: gathers the state of all hosts, for problems.c to diagnose. */
 #include "instance.h"
 #include "problems.h"
 

@@ -10,7 +10,7 @@
 #include "drops.h"
 #include "instance.h"
 
-#define MAX_DROPS 5000 /* in an answer to another host */
+#define MAX_DROPS 5000 /* maximum number of drops in a reply to another host */
 
 RECORD_DEFINE(drops_arguments, DROPS_ARGUMENTS_FIELDS);
 RECORD_DEFINE(drop_counts, DROP_COUNTS_FIELDS);

@@ -91,7 +91,7 @@ struct end_search {
 	bool tags; /* `text` has tags, not a vport's name */
 };
 
-/* Adds the vport and its addresses if the search means it. */
+/* Adds the vport and its addresses if they match the search. */
 static int add_meant_vport(const struct vport_spec *spec, void *data)
 {
 	const struct end_search *search = data;
@@ -114,7 +114,7 @@ static int add_meant_vport(const struct vport_spec *spec, void *data)
 	return 0;
 }
 
-/* Fills the set with the vports that the search means. `word` is the name, or one of the tags. */
+/* Fills the set with the vports that match the search. `word` is the name, or one of the tags. */
 static int find_vports(const char *instance, struct end_search search, const char *word)
 {
 	_cleanup_selection_ struct vport_selection selection = {};
@@ -244,7 +244,7 @@ static int filter_read_network(const char *instance, const char *network, struct
 		return fail_invalid("network: \"%s\" is not the name of a network", network);
 	if (network)
 		filter->network = arena_strdup(&filter->arena, network);
-	/* A vport's addresses count only in its own address space, which the networks tell. */
+	/* A vport's addresses match only within its address space, so the networks are needed. */
 	if (network || filter->addr.vports.nr || filter->tag.vports.nr || filter->from.vports.nr ||
 	    filter->to.vports.nr) {
 		filter->naming = arena_new(&filter->arena, struct naming, 1);

@@ -20,7 +20,7 @@ OPERATION_DECLARE(first_hosts, vport_origin_arguments, vport_origin_list);
 struct host_report {
 	const char *host; /* NULL outside a cluster */
 	struct flow_log_report report;
-	uint64_t refused; /* its rows that cannot be true */
+	uint64_t refused; /* rows that were rejected as implausible */
 };
 
 struct gathered_row {

@@ -25,9 +25,9 @@ enum flow_log_loss {
 	LOSS_SILENT,		/* a host has not answered */
 };
 
-/* In a cluster an epoch counts the vport's owners above the 24 bits of a host (sync/env.h). */
+/* Whether the vport has ever migrated. An epoch counts its owners above a 24-bit host id. */
 #define EPOCH_HAS_MOVED(epoch) ((uint64_t)(epoch) >> 24 > 1)
 
-#define MAX_GAPS 3 /* that a host lists for one reason; the last takes in all later ones */
+#define MAX_GAPS 3 /* gaps listed per host and reason; the last one absorbs all later ones */
 
 #endif

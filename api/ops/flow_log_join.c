@@ -4,7 +4,7 @@
 #include "hash_table.h"
 #include "naming.h"
 
-#define MAX_NAMES 8 /* of rules, and of hosts, in a row */
+#define MAX_NAMES 8 /* maximum number of rule names, and of host names, in a row */
 
 struct joint_row {
 	const char *key;
@@ -120,8 +120,8 @@ static void join_side(struct join *join, const struct gathered_rows *rows, enum 
 		if (row->side != side)
 			continue;
 		path = key_of_path(join->scratch, &row->path);
-		/* An unanswered packet may have been denied at its destination, so it counts
-		 * there. */
+		/* An unanswered packet may have been denied at its destination, so use the
+		 * destination's row if there is one. */
 		if (side == DFW_OUT && unanswered && table_find_name(&join->arrived, path))
 			continue;
 		if (side == DFW_IN)

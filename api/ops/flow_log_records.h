@@ -20,7 +20,7 @@ OPTIONAL_DECLARE(traffic_verdict);
 
 /* ---- Queries --------------------------------------------------------------------------------- */
 
-/* How the ends that are no vports are summed. */
+/* How peers that are not vports are aggregated. */
 enum outside_sum { OUTSIDE_BY_ADDRESS, OUTSIDE_BY_NAME, OUTSIDE_BY_GROUP };
 ENUM_DECLARE(outside_sum);
 
@@ -125,7 +125,7 @@ RECORD_DECLARE(flow_log_row, FLOW_LOG_ROW_FIELDS);
 
 /* ---- Coverage -------------------------------------------------------------------------------- */
 
-/* The times of most gaps are those of somebody's traffic. api/access/ hides these from tenants. */
+/* The times of most gaps reveal when there was traffic, so api/access/ hides them from tenants. */
 #define FLOW_LOG_GAP_FIELDS(F)                                                                \
 	F(flow_log_loss, reason, TENANT, "why traffic is missing")                            \
 	F(flow_log_time, since, TENANT, "the gap's start, if it has one", .omit_empty = true) \
@@ -199,7 +199,8 @@ RECORD_DECLARE(flow_log_status, FLOW_LOG_STATUS_FIELDS);
 	F(boolean, own, VIEWER, "`local` belonged to the vport")
 RECORD_DECLARE(sample_packet, SAMPLE_PACKET_FIELDS);
 
-/* The traffic between two ends, as one host has seen it. In an end, it calls itself "". */
+/* The traffic between two endpoints, as one host has seen it. That host's own name is given as
+ * "". */
 #define REPORTED_ROW_FIELDS(F)                                                                     \
 	F(traffic_path, path, VIEWER, "", .embedded = true)                                        \
 	F(dfw_direction, side, VIEWER, "\"in\": seen at the destination, \"out\": at the source",  \

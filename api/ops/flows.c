@@ -12,7 +12,7 @@
 #include "stream.h"
 #include "vport_view.h"
 
-#define MAX_FLOWS 5000 /* in a host's answer; a narrower filter finds the others */
+#define MAX_FLOWS 5000 /* maximum number of flows in one host's reply */
 #define TRUNCATED "sent only some of its flows: narrow the search"
 
 ENUM_DEFINE(flow_order, [FLOWS_BY_RATE] = "rate", [FLOWS_BY_BYTES] = "bytes",
@@ -29,11 +29,11 @@ RECORD_DEFINE(killed_flows, KILLED_FLOWS_FIELDS);
 
 /* ---- Sorting --------------------------------------------------------------------------------- */
 
-/* Finds the first `wanted` flows of an order, and keeps at most twice as many in memory. */
+/* Selects the top `wanted` flows by a sort order, with at most twice as many in memory. */
 struct ranking {
 	enum flow_order order;
 	size_t wanted;
-	int64_t least_rate;	       /* a slower flow can no longer be among them */
+	int64_t least_rate;	       /* flows below this rate cannot make the top any more */
 	struct active_flow_list flows; /* malloc'd */
 	struct arena strings;
 };
@@ -132,7 +132,7 @@ struct flow_search {
 	void *data;
 	size_t left;		       /* number of flows that are still wanted */
 	const struct ranking *ranking; /* if set, flows that are too slow for it are skipped */
-	bool more;		       /* the walk has ended at a flow that was not wanted */
+	bool more;		       /* further flows exist beyond the limit */
 	struct filter filter;
 	struct rule_names names;
 	const char *vport;
@@ -182,7 +182,8 @@ static int search_host(const struct dfw_context *context,
 	_cleanup_json_ json_t *attached = NULL;
 	int r = filter_read(context->instance, &request->filter, &search->filter);
 
-	/* A vport without a device and without a confirmed flow has none of the busiest. */
+	/* Skip vports without a device and without confirmed flows: they cannot have any of the
+	 * busiest. */
 	if (request->busiest && !request->filter.vport && !search->more)
 		attached = vports_with_devices(context->instance);
 	search->attached = attached;
@@ -247,7 +248,7 @@ struct flow_merge {
 	flow_taker *take;
 	void *data;
 	struct flow_search own;
-	const char *host; /* the name of this one */
+	const char *host; /* the name of this host */
 	struct active_flow_list others;
 	size_t next; /* the first of `others` that is not taken yet */
 	int stopped; /* the nonzero result of `take` */

@@ -6,7 +6,7 @@
 
 #include "filter.h"
 
-/* Texts are sorted upwards, and numbers downwards. */
+/* Sort orders for flows: text fields ascending, numbers descending. */
 enum flow_order {
 	FLOWS_UNSORTED,
 	FLOWS_BY_RATE,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The followers of platforms: their state. */
+/* Reads the status of this host's dfw-follow processes. */
 #include <fcntl.h>
 #include <glob.h>
 #include <limits.h>
@@ -13,7 +13,7 @@
 
 #define HANGS_AFTER_S 60
 
-/* Whether the follower runs. Sets *beat to its last sign of life, if there is one since boot. */
+/* Whether the follower runs. Sets *beat to its last heartbeat, if there was one since boot. */
 static bool follower_runs(const char *instance, const char *name, time_t *beat)
 {
 	char file[NAME_MAX + 32], path[PATH_MAX];

@@ -21,7 +21,7 @@ struct frame_spec {
 	struct dfw_addr destination;
 	struct policy_packet service; /* its addresses are not used */
 	uint8_t tcp_flags; /* as in the header: 1 FIN, 2 SYN, 4 RST, 8 PSH, 16 ACK, 32 URG */
-	uint8_t tcp_step;  /* packets of the connection before this one; its numbers follow them */
+	uint8_t tcp_step;  /* earlier packets of the connection; sets the sequence numbers */
 	size_t bytes;	   /* length of the IP packet; raised to fit the headers */
 	const char *query; /* UDP: a valid host name, for a DNS query as the payload; or NULL */
 	uint16_t query_id;

@@ -22,8 +22,8 @@ OPERATION_DECLARE(group_list, empty, group_summary_list);
 	F(string, name, TENANT, "name of the group", .required = true, .refers_to = REF_GROUP)
 RECORD_DECLARE(group_show_arguments, GROUP_SHOW_ARGUMENTS_FIELDS);
 
-/* This is a record of its own so that it can be absent. A tenant then sees the addresses that
- * belong to no vport, but not those of other tenants' vports. */
+/* The vport that owns an address. This is a separate, optional record, so that a tenant sees
+ * addresses without an owner, but not those of other tenants' vports. */
 #define GROUP_ADDRESS_OWNER_FIELDS(F)                                        \
 	F(optional_string, vport, TENANT,                                    \
 	  "the vport that has it; with name, the vport that has learned it", \
@@ -63,7 +63,7 @@ OPERATION_DECLARE(group_show, group_show_arguments, listed_member_list);
 /* A list of prefixes in the form of prefix_list_json(). It may have a million items, so only the
  * process that needs them unpacks it, by prefix_list_read(). */
 TYPE_DECLARE(encoded_prefixes, json_t *);
-/* Returns the list in that form. The arena owns it. */
+/* Encodes the list like prefix_list_json(). The arena owns the result. */
 json_t *encode_prefixes(struct arena *arena, const struct prefix_list *list);
 
 #define MEMBERS_CHANGE_FIELDS(F)                                                             \
@@ -104,7 +104,7 @@ RECORD_DECLARE(members_result, MEMBERS_RESULT_FIELDS);
 OPERATION_DECLARE(group_add, group_add_arguments, members_result);
 OPERATION_DECLARE(group_del, group_change_arguments, members_result);
 
-/* The first step of those two: the change in one host's dfwd. */
+/* The first step of adding or removing members: the change in one host's dfwd. */
 #define HOST_MEMBERS_ARGUMENTS_FIELDS(F)                                                        \
 	F(members_change, change, OPERATOR, "", .embedded = true)                               \
 	F(boolean, if_present, OPERATOR, "it is no error to remove a prefix that is no member") \

@@ -20,7 +20,7 @@
 #include "policy/language/model.h"
 #include "util.h"
 
-#define MAX_REMOTE_ROWS 20000 /* in an answer to another host */
+#define MAX_REMOTE_ROWS 20000 /* maximum number of rows in a reply to another host */
 
 /* A vport of this host, with the addresses that its VM has resolved. */
 struct learner {
@@ -35,7 +35,7 @@ struct group_reading {
 	struct policy *policy;
 	struct db *db;
 	struct group_members added;
-	LIST_OF(struct policy_vport) vports;  /* those that the group may have */
+	LIST_OF(struct policy_vport) vports;  /* the vports that may be in the group */
 	struct vport_conflict_list conflicts; /* parallel to `vports` */
 	struct learner *learners;
 	bool learners_read;
@@ -425,7 +425,7 @@ OPERATION_RUNS(group_show, show_group);
 struct group_union {
 	struct arena *arena;
 	struct listed_member_list members;
-	struct hash_table positions; /* of the members in that list */
+	struct hash_table positions; /* each member's index in the merged list */
 	struct hash_table rows;	     /* the contents of all members so far */
 };
 

@@ -125,11 +125,12 @@ OPERATION_DECLARE(link_remote_vports, remote_news, duplicate_claims);
 OPERATION_DECLARE(link_vport_watch, vport_watch, empty);
 /* The reply has read-only descriptors of the maps flows, more_flows, half_open and state. */
 OPERATION_DECLARE(link_vport_maps, vport_layout, vport_slot);
-/* Makes the vport if necessary, and holds it. -ENOSPC: its profile allows fewer flows. */
+/* Creates the vport of an incoming VM if necessary, and makes it drop all packets for now. -ENOSPC:
+ * the VM has more flows than the profile allows. */
 OPERATION_DECLARE(link_vport_prepare, vport_arrival, vport_slot);
 /* Denies everything from now on. Packets that are under way may still pass. */
 OPERATION_DECLARE(link_vport_hold, vport_hold, empty);
-/* Replies when no such packet is under way any more. */
+/* Replies once all packets that were in flight when the vport was held have drained. */
 OPERATION_DECLARE(link_vport_quiet, vport_uuid, empty);
 /* All flows of a prepared vport are here. It passes packets once its VM sends, so that the VM
  * need not wait until the old host has noticed the move. */

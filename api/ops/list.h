@@ -130,7 +130,7 @@ DFWSYNCD(migrate_rollback)
 DFWSYNCD(migrate_status)
 DFWSYNCD(sync_status)
 
-/* People */
+/* Users */
 CALLER(token_add)
 CALLER(token_list)
 CALLER(token_revoke)

@@ -50,11 +50,11 @@ const struct operation operation_record_compare = {
 
 /* ---- Adding and removing --------------------------------------------------------------------- */
 
-/* An addition or a removal on its way to the hosts. */
+/* An addition or removal of group members that is being distributed to the hosts. */
 struct update {
 	struct arena *arena;
 	bool adds;
-	bool everywhere; /* ask the other hosts even if this one is no operator */
+	bool everywhere; /* ask the other hosts even if this one lacks the operator role */
 	struct host_members_arguments arguments;
 };
 
@@ -64,8 +64,8 @@ static void raise_count(struct optional_i64 *count, struct optional_i64 other)
 		*count = other;
 }
 
-/* An address counts once, however many hosts have it: the numbers are those of the host that checks
- * the change. */
+/* Merges the hosts' counts by taking the maximum, so that an address counts once however many hosts
+ * have it. */
 static void keep_highest(struct members_result *result, const struct members_result *other)
 {
 	raise_count(&result->added, other->added);
@@ -262,7 +262,7 @@ static int replace_members(const struct dfw_context *context, struct arena *aren
 		reply_lacks(context, NULL, failure_text(-EIO));
 
 	if (wanted->seconds > 0) {
-		/* The members that stay get the new time, too. */
+		/* Members that remain in the group also get the new expiry. */
 		r = replace_half(context, &addition, result);
 	} else if (replacement.missing.nr) {
 		addition.arguments.change.members = encode_prefixes(arena, &replacement.missing);

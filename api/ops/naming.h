@@ -34,8 +34,8 @@ const char *naming_network(struct naming *naming, const char *vport, json_int_t 
 /* Returns the vport, of any host, that alone has the address. NULL: there is none. */
 const char *naming_address(struct naming *naming, const char *address);
 
-/* Returns the service whose only port of the protocol ("tcp") is `port`, so that the name hides
- * nothing. The policy's services come before the built-in ones. NULL: there is none. */
+/* Returns the name of a service that has exactly this one port for the protocol ("tcp"), or NULL.
+ * The policy's services take precedence over built-in ones. */
 const char *naming_port(struct naming *naming, const char *protocol, json_int_t port);
 
 /* Returns the names for the tuple of a packet at `vport`, on a VLAN. Without a vport (NULL), the

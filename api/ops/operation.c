@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Describes an operation by its row, and checks its arguments. */
+/* Describes operations, and validates their arguments. */
 #include "operation.h"
 
 const char *operation_audit_name(const struct operation *operation)

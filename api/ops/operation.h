@@ -18,7 +18,7 @@ enum route {
 	ROUTE_HERE,
 	ROUTE_OWNER,  /* this host if it has the vport, else the vport's owner */
 	ROUTE_WRITER, /* this host's dfwsyncd, which passes it on to the policy's writer */
-	ROUTE_ALL,    /* all hosts; like ROUTE_OWNER if the row's `vport` argument is given */
+	ROUTE_ALL,    /* all hosts; like ROUTE_OWNER if the request names a vport */
 };
 
 /* The other hosts that may ask for an operation. The host that runs it checks this. */
@@ -75,8 +75,8 @@ struct operation {
 	bool writes; /* the daemon that runs it records it in the audit log */
 	/* For a step of another operation: that operation's name, which the audit log shows. */
 	const char *audited_as;
-	bool costly; /* hosts that are no operators get a tenth of dfwd's time for such rows */
-	bool large_request; /* those hosts may send it 4 MiB instead of 32 KiB */
+	bool costly; /* requests from non-operator hosts get at most a tenth of dfwd's time */
+	bool large_request; /* non-operator hosts may send 4 MiB instead of 32 KiB */
 	bool link_only;	    /* only the other daemon of this host may ask for it, see link.h */
 	/* dfwd runs it for a local caller that cannot read the pins. That takes CAP_SYS_ADMIN,
 	 * which a follower in a container does without. */
@@ -92,7 +92,7 @@ struct operation {
 	const struct value_type *answer; /* the type that `merge` gets, if it is not the result's */
 };
 
-/* The row operation_NAME. */
+/* A pointer to the definition operation_NAME. */
 #define OPERATION(name)                                         \
 	({                                                      \
 		extern const struct operation operation_##name; \
@@ -190,7 +190,7 @@ struct operation {
 			*list_push(arena, list) = *joined_item;                 \
 		}
 
-/* Defines a merge_of_NAME that does only that. */
+/* Defines a merge_of_NAME that only concatenates the hosts' lists. */
 #define OPERATION_JOINS(name)                                                                  \
 	static int join_##name(const struct dfw_context *context, struct arena *arena,         \
 			       const arguments_of_##name *arguments,                           \
@@ -206,14 +206,15 @@ struct operation {
 
 extern const struct operation *const operations[];
 extern const size_t nr_operations;
-/* Returns the row of this name, or NULL. */
+/* Returns the operation with this name, or NULL. */
 const struct operation *operation_find(const char *name);
-/* Adds a row that is not in the table to a result of dfw_schema(). */
+/* Adds an operation that is not in list.h to a result of dfw_schema(). */
 void schema_add(json_t *schema, const struct operation *row);
 
 /* ---- route.c --------------------------------------------------------------------------------- */
 
-/* Like dfw_call(), for a row. A program that calls only this links only the rows that it names. */
+/* Like dfw_call(), but takes the operation itself instead of its name. A program that uses only
+ * this links only the operations that it refers to. */
 enum dfw_status operation_call(const struct dfw_context *context, const struct operation *operation,
 			       json_t *arguments, json_t **reply);
 /* Runs an operation as a part of another: like dfw_call(), and takes the reference of `arguments`.
@@ -256,7 +257,7 @@ json_t *operation_encode_arguments(const struct operation *operation, const void
 unsigned int operation_argument(const struct operation *operation, const char *name);
 /* Returns 0, or -EINVAL by fail() if an argument is unknown, missing or of a wrong type. */
 int operation_check(const struct operation *operation, const json_t *arguments);
-/* Returns a new object with only those `members` that are arguments of the row and not null. */
+/* Returns a new object with those `members` that are arguments of the operation and not null. */
 json_t *operation_arguments(const struct operation *operation, const json_t *members);
 
 /* Sorts an array of objects by the string `key`; equal ones keep their order. 0 or -ENOMEM. */

@@ -11,7 +11,7 @@
 #include "preflight.h"
 
 #define SLICE_MS 5000 /* a wait asks dfwsyncd again after this time */
-#define RACES	 20   /* so often a write may lose against a follower's */
+#define RACES	 20   /* retries of a write that races with dfw-follow's */
 #define RACE_MS	 100
 
 /* ---- Checking -------------------------------------------------------------------------------- */
@@ -71,8 +71,8 @@ bool rollout_is_incomplete(const struct policy_rollout *rollout)
 	return rollout->realised.set && !rollout->realised.value;
 }
 
-/* Finds the policy that returns if a change of `base` is not confirmed. That is never a policy that
- * waits for its own confirmation. */
+/* Finds the policy to roll back to if a change of `base` is not confirmed. It is never one that is
+ * itself unconfirmed. */
 static int find_fallback(struct arena *arena, const json_t *base, struct fallback_policy *fallback)
 {
 	const json_t *previous = json_object_get(json_object_get(base, "confirm"), "previous");
@@ -106,7 +106,8 @@ static int make_request(struct arena *arena, const struct policy_change *change,
 	}
 	if (change->origin == POLICY_FROM_CONFIRMATION) {
 		request->confirms = bundle_generation(change->base);
-		/* A confirmation shows that the operator still has access. */
+		/* No lockout check is needed: the confirmation shows that the operator still has
+		 * access. */
 		request->allow_lockout = true;
 	}
 	r = record_decode(policy_bundle, change->bundle, arena, &request->bundle);

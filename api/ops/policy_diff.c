@@ -29,7 +29,7 @@ struct side {
 	json_t *bundle;
 	struct policy *policy;
 	struct compiled *compiled;
-	struct policy_member *members; /* those that the texts do not name */
+	struct policy_member *members; /* group members that were added at run time */
 	size_t nr_members;
 };
 
@@ -428,7 +428,7 @@ static int run_diff(const struct dfw_context *context, struct arena *arena,
 					      &result->changes);
 	if (r < 0)
 		return r;
-	/* Only the active policy has flows that another can end. */
+	/* Flows that would be ended can be found only if the diff starts from the active policy. */
 	if (arguments->before.bundle || arguments->before.generation)
 		return 0;
 	r = add_ending_flows(context, arena, pair.after.bundle, result);

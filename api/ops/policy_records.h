@@ -139,7 +139,8 @@ OPERATION_DECLARE(policy_rollback, policy_rollback_arguments, policy_rollback_re
 
 /* ---- rule-add, rule-del ---------------------------------------------------------------------- */
 
-/* A tenant's names are looked up in its own view of the policy, so they need no `.refers_to`. */
+/* A tenant's names are resolved in its own view of the policy, so these fields need no access check
+ * by `.refers_to`. */
 #define RULE_ADD_ARGUMENTS_FIELDS(F)                                                     \
 	F(string, rule, TENANT, "a rule in the policy language; its name is optional",   \
 	  .required = true)                                                              \

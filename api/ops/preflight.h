@@ -2,7 +2,8 @@
 #ifndef DFW_PREFLIGHT_H
 #define DFW_PREFLIGHT_H
 
-/* Asks the other hosts before a policy is written, and reads back that they try it. */
+/* Checks that the other hosts can take a policy before it is written, and that they activate an
+ * unconfirmed one. */
 
 #include "policy_records.h"
 

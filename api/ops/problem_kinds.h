@@ -2,8 +2,8 @@
 #ifndef DFW_PROBLEM_KINDS_H
 #define DFW_PROBLEM_KINDS_H
 
-/* The one list of problems, for `status`, `doctor`, the metrics and dfwctl(8). The daemons tell
- * facts, and problems.c judges them. */
+/* The list of problems for `status`, `doctor`, the metrics and dfwctl(8). The daemons only report
+ * their state, and problems.c derives the problems from it. */
 
 #include <stdbool.h>
 

@@ -13,9 +13,10 @@
 #include "preflight.h"
 #include "problems.h"
 
-#define DAY_S		   86400
-#define EXPIRES_SOON_S	   (60 * DAY_S)
-#define API_EXPIRES_SOON_S (14 * DAY_S) /* later than ACME clients renew */
+#define DAY_S	       86400
+#define EXPIRES_SOON_S (60 * DAY_S)
+/* an ACME client would have renewed the certificate by then */
+#define API_EXPIRES_SOON_S (14 * DAY_S)
 #define LAGS_AFTER_MS	   15000
 #define REPORTED_MAX	   100 /* problems of one kind in the report for another host */
 
@@ -73,14 +74,14 @@ void problems_sort(struct found_problem_list *problems)
 	list_sort(problems, compare_kinds);
 }
 
-/* Directs the next problems to a vport, device or guard of the same host. */
+/* Returns a copy of `at` whose problems are attributed to a vport, device or guard. */
 static struct findings about(struct findings at, const char *subject)
 {
 	at.subject = subject;
 	return at;
 }
 
-/* Directs the next problems to a host, or with NULL to the whole cluster. */
+/* Returns a copy of `at` whose problems are attributed to a host, or with NULL to the cluster. */
 static struct findings on_host(struct findings at, const char *host)
 {
 	return (struct findings){at.arena, at.list, host, NULL};
@@ -103,7 +104,7 @@ struct string_list secrets_readable(const char *instance, struct arena *arena)
 	return list;
 }
 
-/* Judges the process that keeps dfw equal to a platform such as Kubernetes. */
+/* Reports problems of the process that syncs dfw with a platform such as Kubernetes. */
 static void judge_follower(struct findings at, const struct followed_platform *platform)
 {
 	const long long lag_s = platform->lag_ms / 1000;
@@ -287,7 +288,8 @@ static void judge_operators(struct findings at, const struct member_status_list 
 			"only one host is an operator: without it nobody can change the policy");
 }
 
-/* A host is not told why others refuse it, and the CA may have declared its certificate expired. */
+/* Peers do not say why they refuse a host, so an isolated host suggests that its certificate may
+ * have expired. */
 static void judge_isolation(struct findings here, const struct member_status_list *hosts)
 {
 	size_t down = 0;

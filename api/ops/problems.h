@@ -7,7 +7,7 @@
 #include "status_records.h"
 #include "uplink_records.h"
 
-/* The list, and the place of the next problems. */
+/* A list of problems, and the host and subject to which new ones are attributed. */
 struct findings {
 	struct arena *arena;
 	struct found_problem_list *list;
@@ -50,8 +50,8 @@ struct found_problem_list problems_find(const char *instance, struct arena *aren
 					enum problem_scope scope);
 /* Sorts by severity, errors first, and then by name. Problems of one kind keep their order. */
 void problems_sort(struct found_problem_list *problems);
-/* Selects for another host the errors in `problems`, and perhaps the warnings. Beyond 100 of a
- * kind, one more counts the rest. */
+/* Selects the errors in `problems`, and optionally the warnings, for another host. Beyond 100 of
+ * one kind, a summary entry counts the rest. */
 struct reported_problem_list problems_report(struct arena *arena,
 					     const struct found_problem_list *problems,
 					     bool warnings);

@@ -28,7 +28,7 @@ struct replayed {
 	int64_t time;
 };
 
-/* Notes a name of the policy that covers the flow's. */
+/* Notes an fqdn pattern of the policy that matches the flow's host name. */
 static void match_replayed_name(const char *fqdn, const struct dfw_addr *address, void *data)
 {
 	struct replayed *one = data;
@@ -40,7 +40,8 @@ static void match_replayed_name(const char *fqdn, const struct dfw_addr *address
 		one->names[one->nr_names++] = *address;
 }
 
-/* A schedule counts as it would have then. A rule that has ended is gone. */
+/* Whether a timed rule applies to the logged packet. Schedules are evaluated at the packet's time,
+ * but an expired rule never applies. */
 static bool held_then(uint32_t id, void *data)
 {
 	const struct replayed *one = data;
@@ -100,8 +101,8 @@ static void follow_renumbering(const struct policy_vport *vport, struct dfw_addr
 		*address = *first;
 }
 
-/* Makes a packet of today from a host's row. `vports` has those of the inventory, by name. Returns
- * false if a vport of the row no longer exists. */
+/* Builds a packet from a flow log row, with the vports' current addresses. `vports` indexes the
+ * inventory by name. Returns false if one of the row's vports no longer exists. */
 static bool read_replayed(const struct inventory *inventory, const struct hash_table *vports,
 			  struct naming *naming, const struct reported_row *row,
 			  struct replayed *one)

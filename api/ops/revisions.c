@@ -293,8 +293,8 @@ static int add_revision(const char *instance, struct arena *arena, uint32_t gene
 	return r;
 }
 
-/* Returns the next generation to list below `above`. One above the active one has never been
- * active, unless a fork has lost it. */
+/* Returns the next generation to list below `above`. Generations above the active one were never
+ * active, unless they are the losing side of a fork. */
 static unsigned int listed_below(const char *instance, unsigned int above, unsigned int active)
 {
 	unsigned int at = saved_below(instance, above);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Takes an operation to the hosts that its row names, and merges their answers. */
+/* Routes an operation to the hosts that must run it, and merges their answers. */
 #include "api/control/control.h"
 #include "api/model/errors.h"
 #include "api/control/request.h"
@@ -138,13 +138,13 @@ static int daemon_call(const struct dfw_context *context, int daemon, const char
 	return 0;
 }
 
-/* One call on its way. */
+/* The state of one call while it is routed. */
 struct routing {
 	const struct dfw_context *context;
 	const struct operation *operation;
 	struct arena *arena; /* for the next members, until the call ends */
 	json_t *arguments;
-	const char *name;		   /* this host's, or NULL outside a cluster */
+	const char *name;		   /* this host's name, or NULL outside a cluster */
 	struct query_outcome_list answers; /* only those that have a result, which is still JSON */
 };
 
@@ -357,7 +357,7 @@ static int answer_at_owner(struct routing *call, const char *vport)
 		return fail(r, "vport %s is not on this host, and %s", vport, failure_text(r));
 	if (r < 0)
 		return r;
-	/* A lost host cannot delete its vport, so this host does that for all. */
+	/* A dead host cannot delete its vport, so this host removes it from the cluster. */
 	if (location.lost && streq(call->operation->name, "vport-del"))
 		return answer_here_by(call, &removal);
 	if (location.host)
@@ -365,7 +365,7 @@ static int answer_at_owner(struct routing *call, const char *vport)
 	return answer_here(call);
 }
 
-/* Adds the answers of the hosts that the context and the row choose. */
+/* Collects the answers of the hosts that the context and the operation's route select. */
 static int collect_answers(struct routing *call)
 {
 	const struct dfw_context *context = call->context;
@@ -551,7 +551,7 @@ enum dfw_status operation_call(const struct dfw_context *context, const struct o
 	enum dfw_status status;
 	int r;
 
-	log_set_level(LOG_CRIT); /* fail() would print */
+	log_set_level(LOG_CRIT); /* keep fail() from logging */
 	failure_forget();
 	if (!own.reply)
 		r = -ENOMEM;

@@ -6,7 +6,7 @@
 #include "revisions.h"
 #include "policy.h"
 
-#define MAX_TRIES 50 /* each lost race is another writer's success */
+#define MAX_TRIES 50 /* retries when other writers change the policy at the same time */
 
 struct rule_request {
 	int (*edit_texts)(struct arena *arena, struct policy_draft *draft, struct rule_edit *edit);

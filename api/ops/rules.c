@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* rules: the active rules with their hits, of one vport or summed over all. A rule is one rule
- * wherever it is realised, since its id is stable. */
+/* The operation `rules`: the active rules with their hits, for one vport or summed over all. Hits
+ * can be summed because a rule has the same id on every vport. */
 #include <time.h>
 
 #include "api/store/members.h"
@@ -100,7 +100,7 @@ struct rule_reading {
 	struct rule_section_list *result;
 	struct db *db;
 	struct group_members added;
-	struct policy_member *members; /* NULL: no rule is left out */
+	struct policy_member *members; /* for hiding rules that cannot match; NULL: show all */
 	size_t nr_members;
 	bool skips_idle;
 };
@@ -184,8 +184,8 @@ static size_t list_local_prefixes(const struct dfw_vport_config *config, int dir
 	return nr;
 }
 
-/* The kernel gives every vport the rules that name addresses at the local end. Clears the ids of
- * those that name none of this vport's and have no hits. Only dfwd knows the management
+/* Rules with literal local addresses are loaded for every vport. Hides those that match none of
+ * this vport's addresses and have no hits, by clearing their ids. Only dfwd knows the management
  * addresses. */
 static void clear_foreign_rules(const struct rule_reading *reading, const struct vport_spec *spec,
 				int direction, struct view_rule *rules, size_t nr)
@@ -221,7 +221,8 @@ static int read_rules_of_vport(const char *instance, const char *vport, void *da
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	struct rule_section section = {.vport = vport};
 
-	/* One vport is always read: only the kernel has the defaults. */
+	/* Read at least one vport, even an idle one, since only the kernel has the default
+	 * rules. */
 	if (reading->skips_idle && reading->sums->list.nr && vport_has_no_hits(instance, vport))
 		return 0;
 	if (reading->members)

@@ -184,7 +184,7 @@ static int merge_reports(const struct dfw_context *context, struct arena *arena,
 	}
 	list_sort(&all.differences, compare_differences);
 	ending_flows_finish(context->instance, arena, &all.ending);
-	/* The names end with `naming`. */
+	/* Copy the result, since its names are freed with `naming`. */
 	record_copy(stage_report, arena, result, &all);
 	return 0;
 }

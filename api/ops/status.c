@@ -14,14 +14,14 @@
 #define POLL_MS	  100
 #define NAMED_MAX 5
 
-/* Adds the packets that the rules cannot tell apart at this vport to `gaps`. */
+/* Adds to `gaps` the kinds of packets at this vport that the rules cannot distinguish. */
 static void find_rule_gaps(const char *name, const struct dfw_vport_config *config,
 			   struct arena *arena, struct rule_gap_list *gaps)
 {
 	char prefix[PREFIX_TEXT_LEN];
 	bool several_spaces = false;
 
-	/* With the guard, the VM uses only the addresses that it has learned, and those count. */
+	/* With SpoofGuard, the VM can use only its learned addresses, and the rules know those. */
 	for (uint32_t i = 0; i < config->nr_addresses && i < DFW_VPORT_ADDRESSES; i++)
 		if (config->address_flags[i] & DFW_ADDRESS_ONCE_USED &&
 		    config->address_bits[i] != DFW_ADDR_BITS &&
@@ -112,7 +112,8 @@ int status_read_back(const char *instance, struct arena *arena, struct host_stat
 
 	status->followers = followers_read(instance, arena);
 	read_api_expiry(instance, status);
-	/* The devices themselves decide, and not dfwd's count. */
+	/* Count the attached vports from the devices themselves, instead of trusting dfwd's
+	 * count. */
 	status->dfwd.attached = 0;
 	r = vports_each_device(instance, count_device, &reader);
 	/* The kernel's vports have been examined even if the database is damaged. */
@@ -229,7 +230,7 @@ const struct operation operation_status = {
 	.runner = IN_DFWD,
 };
 
-/* Answers with problems_report(). dfwd limits its cost for all askers alike. */
+/* Answers with problems_report(). dfwd rate-limits it for all requesters alike. */
 const struct operation operation_host_problems = {
 	.name = "host-problems",
 	.signature = signature_of_host_problems,
@@ -250,7 +251,7 @@ const struct operation operation_host_status = {
 	.run = stub_host_status,
 };
 
-/* A host that enforces its own policy well has drifted too, if that is not the newest. */
+/* A host also counts as drifted if it correctly enforces an outdated policy. */
 static void mark_outdated(struct arena *arena, struct host_drift_list *hosts)
 {
 	struct host_drift newest = {};

@@ -19,8 +19,8 @@
 #include "revisions.h"
 #include "vport_records.h"
 
-#define MAX_ADDRESSES 8	 /* named in a rule; more become prefixes */
-#define MAX_PREFIXES  16 /* more become any */
+#define MAX_ADDRESSES 8	 /* addresses listed in one rule; more are summarised as prefixes */
+#define MAX_PREFIXES  16 /* prefixes listed in one rule; more become `any` */
 #define MAX_PORTS     8	 /* high ports between two ends; more become a range */
 #define FIRST_HIGH    1024
 #define NAME_LEN      (MODEL_MAX_NAME + 1)
@@ -418,7 +418,8 @@ static const char *suggested_service(struct draft *made, const struct flow_log_r
 		return arena_printf(made->arena, "protocol %s", protocol);
 	if (!port || (many_high && port >= FIRST_HIGH && !name))
 		return arena_printf(made->arena, "%s %d-65535", protocol, FIRST_HIGH);
-	/* A helper's data connections bypass all rules, also the denials before ours. */
+	/* Avoid services with a helper: their data connections would bypass the denials that
+	 * precede the suggested rules. */
 	if (!name || (made->plan->nr_rules_before && has_helper(made->active, name)))
 		return arena_printf(made->arena, "%s %d", protocol, port);
 	return name;
@@ -443,7 +444,7 @@ static size_t *high_ports_of(struct draft *made, struct hash_table *counts,
 	return table_add_name(made->arena, counts, key, arena_new(made->arena, size_t, 1));
 }
 
-/* Whether a row is worth a rule. A VM's datagrams without an answer get one in a comment. */
+/* Whether a flow log row warrants a rule. A VM's unanswered datagrams get a commented-out one. */
 static bool deserves_rule(const struct flow_log_row *row)
 {
 	const bool datagram_of_vm =

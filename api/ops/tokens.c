@@ -29,7 +29,8 @@ RECORD_DEFINE(token_drop_arguments, TOKEN_DROP_ARGUMENTS_FIELDS);
 RECORD_DEFINE(token_query, TOKEN_QUERY_FIELDS);
 RECORD_DEFINE(logged_tokens, LOGGED_TOKENS_FIELDS);
 
-/* A host's own tokens end when it joins a cluster, and those of the cluster when it leaves. */
+/* Whether a token is still valid. A host's local tokens end when it joins a cluster, and the
+ * cluster's when it leaves. */
 static bool token_holds(const struct logged_tokens *logged, const struct stored_token_entry *entry)
 {
 	if (logged->ids)
@@ -106,8 +107,8 @@ static struct token_info describe_token(struct arena *arena, const char *id,
 
 /* ---- Changes --------------------------------------------------------------------------------- */
 
-/* The cluster log decides first, since it refuses a host that is no operator. Once it has the
- * change, dfwd gets that from there at the latest. */
+/* Writes token changes to the cluster log first, since that refuses a non-operator host. From then
+ * on dfwd is sure to get them, if only from the log. */
 static int publish_tokens(const struct dfw_context *context, struct arena *arena,
 			  struct token_update *update, struct published_change *published)
 {

@@ -77,7 +77,8 @@ RECORD_DECLARE(token_query, TOKEN_QUERY_FIELDS);
 	F(boolean, plain_host, OPERATOR, "the host may not change the cluster")           \
 	F(boolean, uninformed, OPERATOR, "since its start, it may not have heard of revocations")
 RECORD_DECLARE(logged_tokens, LOGGED_TOKENS_FIELDS);
-/* Asks the cluster log which tokens hold, so that a revocation takes effect even without dfwd. */
+/* Asks the cluster log which tokens are valid, so that a revocation takes effect even without
+ * dfwd. */
 OPERATION_DECLARE(token_check, token_query, logged_tokens);
 
 struct host_tokens {

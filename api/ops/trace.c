@@ -32,8 +32,8 @@ struct end {
 
 /* ---- The two ends ---------------------------------------------------------------------------- */
 
-/* Takes the vport if the end means it, and returns 1 if no other can fit better. An address that
- * vports may share belongs to the first of them, but not to the other end. */
+/* Takes the vport if it matches the endpoint, and returns 1 if no other can match better. A shared
+ * address goes to the first vport that has it, except the packet's other endpoint. */
 static int find_end_vport(const struct vport_spec *spec, void *data)
 {
 	struct end *end = data;
@@ -321,8 +321,8 @@ static int resolve_end(const struct dfw_context *context, struct arena *arena, s
 	return 0;
 }
 
-/* Appends the verdicts of one vport to `hops`. Without a direction the frames are a capture's, and
- * their MACs tell it. Returns as dfw_run() does. */
+/* Appends the verdicts of one vport to `hops`. Captured frames have no given direction, so it is
+ * derived from their MACs. Returns as dfw_run(). */
 static int trace_at(const struct dfw_context *context, struct arena *arena, const struct end *end,
 		    enum dfw_direction *direction, const struct string_list *frames,
 		    struct trace_hop_list *hops)

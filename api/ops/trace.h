@@ -8,7 +8,7 @@
 #include "api/pins/flow_records.h"
 #include "operation.h"
 
-/* An end or a service may be a name or a number, so api/access/ checks a tenant's itself. */
+/* Endpoints and services may be names or numbers, so api/access/ has its own checks for tenants. */
 #define TRACE_ARGUMENTS_FIELDS(F)                                                                  \
 	F(optional_string, from, TENANT, "the sender: a vport, an address or a host name")         \
 	F(optional_string, to, TENANT, "the receiver, likewise")                                   \
@@ -52,7 +52,8 @@ RECORD_DECLARE(traced_end, TRACED_END_FIELDS);
 	F(string, said, TENANT, "its result, in words")
 RECORD_DECLARE(trace_step, TRACE_STEP_FIELDS);
 
-/* The steps quote the other fields. So api/access/ writes them anew from what a tenant sees. */
+/* The steps' texts quote the other fields, so api/access/ regenerates them from what a tenant may
+ * see. */
 #define TRACED_FRAME_FIELDS(F)                                                                  \
 	F(traced_verdict, verdict, TENANT, "\"pass\", \"drop\" or \"reject\"")                  \
 	F(dfw_reason, reason, TENANT, "the reason, see REASONS")                                \

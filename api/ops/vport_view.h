@@ -29,9 +29,9 @@ struct vport_reader {
 };
 
 #define _cleanup_reader_ _cleanup_(vport_reader_close)
-/* Errors show when a vport is read. */
+/* Opens the reader. Any error is reported later, by vport_read(). */
 void vport_reader_open(struct vport_reader *reader, const char *instance, bool reads_state);
-/* The reader may be all zero. */
+/* Closes the reader, which may be all zero. */
 void vport_reader_close(struct vport_reader *reader);
 
 /* Looks up a vport. `spec` may be NULL, and must outlive *vport. -ENOENT: it is NULL and the kernel
@@ -73,7 +73,7 @@ json_t *vports_with_devices(const char *instance);
 /* Selects the vports that the arguments of vport-list ask for, from a sorted sequence. */
 struct vport_page {
 	const struct vport_list_arguments *arguments;
-	struct string_set names; /* those of the arguments */
+	struct string_set names; /* the names given in the arguments */
 	const char *own_host;	 /* for vports_each_shown() */
 	size_t skip;		 /* matching vports that are still to be left out */
 	size_t left;		 /* vports that are still wanted */

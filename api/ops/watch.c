@@ -11,7 +11,7 @@
 #include "stream.h"
 #include "watch.h"
 
-#define POLL_NS	 1000000000ULL	/* a host keeps each answer for a while, so do not ask more often */
+#define POLL_NS	 1000000000ULL	/* polling interval; not shorter, since hosts cache each reply */
 #define NAMES_NS (10 * POLL_NS) /* names are read again after this time */
 
 RECORD_DEFINE(watch_arguments, WATCH_ARGUMENTS_FIELDS);
@@ -19,7 +19,7 @@ RECORD_DEFINE(watch_arguments, WATCH_ARGUMENTS_FIELDS);
 /* How far another host's backlog has been read. */
 struct host_cursor {
 	const char *host;
-	char id[16]; /* of the backlog; "": it has not answered before */
+	char id[16]; /* identifies the host's event backlog; "": no reply yet */
 	uint64_t last;
 };
 
@@ -32,8 +32,8 @@ struct watching {
 	struct filter filter;
 	struct naming naming;
 	uint64_t named_ns;
-	char topics[4];	   /* their first letters; empty: all */
-	const char *host;  /* the name of this one */
+	char topics[4];	   /* first letters of the subscribed topics; empty: all */
+	const char *host;  /* the name of this host */
 	int nn;		   /* the subscription; negative: this host is not watched */
 	uint64_t sequence; /* this host's last event; 0: none yet */
 	bool running;	   /* dfwd was running at the last check */
@@ -87,7 +87,7 @@ static void add_event(struct watching *watching, const char *host, struct event_
 	if (!is_wanted(watching, event))
 		return;
 	event->host = host;
-	event->note = NULL; /* with a note, every tenant would get the event */
+	event->note = NULL; /* notes are visible to all tenants, so an event must not pose as one */
 	if (!watching->arguments->numeric) {
 		packet->names = naming_tuple(&watching->naming, event->head.vport, packet->vlan,
 					     &packet->tuple);

@@ -310,7 +310,8 @@ int drop_describe(struct arena *arena, const struct drop_record *record, struct 
 	const size_t bytes = event_json(&view, text) - EVENT_TOPIC_BYTES;
 	_cleanup_json_ json_t *event = json_loadb(text + EVENT_TOPIC_BYTES, bytes, 0, NULL);
 
-	/* Going through the published text keeps a logged drop equal to its event. */
+	/* Decode the published event text, so that a logged drop has exactly the fields of its
+	 * event. */
 	if (!event || record_decode(logged_drop, event, arena, drop) < 0)
 		return -EBADMSG;
 	drop->frame_bytes = packet->frame_bytes;

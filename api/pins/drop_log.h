@@ -25,8 +25,9 @@ struct drop_record {
 	uint64_t sequence; /* from 1 on; 0: none, or it is being written */
 	int64_t time_us;   /* since 1970, UTC */
 	char vport[DFW_VPORT_NAME_LEN];
-	char rule[DFW_RULE_NAME_LEN]; /* "": none was asked */
-	char name[DROP_NAME_LEN];     /* as in struct event_view; "..." begins a longer one */
+	char rule[DFW_RULE_NAME_LEN]; /* "": the packet was dropped before any rule */
+	/* the requested host name; a truncated one begins with "..." */
+	char name[DROP_NAME_LEN];
 	struct dfw_packet_event packet;
 };
 
@@ -38,8 +39,9 @@ int drop_log_create(const char *path, struct drop_log **log);
 /* Closes the log. The file stays. */
 void drop_log_close(struct drop_log *log);
 
-/* Writes over the oldest record of the vport that has most, so a flood displaces only its own.
- * `rule` may be "", and `name` NULL. `harmless`: it is IPv6's ordinary start-up. */
+/* Records a drop. A full log overwrites the oldest record of the vport that has the most, so a
+ * flood evicts only its own records. `rule` may be "", and `name` NULL. `harmless` marks the normal
+ * traffic of IPv6 autoconfiguration. */
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
 		  const char *name, const struct dfw_packet_event *packet, bool harmless);
 

@@ -102,7 +102,7 @@ static bool is_icmp(uint8_t protocol)
 	return protocol == IPPROTO_ICMP || protocol == IPPROTO_ICMPV6;
 }
 
-/* The high byte of remote_port names the asking end; see struct dfw_flow_key. */
+/* Returns the ICMP type from remote_port, whose high byte says which end sent the request. */
 static unsigned int icmp_type(const struct dfw_flow_key *key)
 {
 	return key->remote_port & 0xff;

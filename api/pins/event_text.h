@@ -9,7 +9,7 @@
 
 #define EVENT_TEXT_LEN	  1536
 #define EVENT_TIME_LEN	  40
-#define EVENT_TOPIC_BYTES 2 /* "d " */
+#define EVENT_TOPIC_BYTES 2 /* a letter and a space, such as "d " for drops */
 
 /* An event with the names that go with its numbers. */
 struct event_view {

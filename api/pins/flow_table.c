@@ -21,9 +21,9 @@ static uint32_t divide_up(uint32_t number, uint32_t by)
 	return number > by ? (number + by - 1) / by : 1;
 }
 
-/* An array that gets as many flows as it has entries holds five sixths of them, also while flows
- * come and go (Erlang's loss formula for 24 places). One that is an eighth larger holds nine
- * tenths. */
+/* Sizes the table of confirmed flows. An array with as many slots as flows holds five sixths of
+ * them, even under churn (Erlang's loss formula for 24 slots). One that is an eighth larger holds
+ * nine tenths. */
 static struct flow_table_size confirmed_size(const struct dfw_profile *profile)
 {
 	uint32_t sure = profile->flow_table / 6 * 5;
@@ -35,8 +35,8 @@ static struct flow_table_size confirmed_size(const struct dfw_profile *profile)
 					{DFW_OVERFLOW_CONFIRMED, DFW_OVERFLOW_DEPTH + more}};
 }
 
-/* A flood turns over the overflow pages alone, so they have all the space. A small table is only an
- * array. */
+/* Sizes the table of half-open flows. A flood evicts only from the overflow pages, so these get the
+ * full capacity. A small table is only an array. */
 static struct flow_table_size half_open_size(const struct dfw_profile *profile)
 {
 	uint32_t all = divide_up(profile->max_half_open, FLOW_PAGE_ENTRIES);
@@ -292,7 +292,8 @@ void flow_filler_end(struct flow_filler *filler)
 	*filler = (struct flow_filler){};
 }
 
-/* Returns an overflow page, or NULL without memory. `owner`, if any, counts a new one. */
+/* Finds or allocates an overflow page; NULL if out of memory. A new one is counted in `owner`, if
+ * given. */
 static struct dfw_flow_page *filler_page(struct flow_filler *filler, uint32_t number,
 					 struct dfw_flow_page *owner)
 {
@@ -309,7 +310,8 @@ static struct dfw_flow_page *filler_page(struct flow_filler *filler, uint32_t nu
 	return *page;
 }
 
-/* Puts the entry into the bucket, at home if that is free. Returns its place, or -1. */
+/* Puts the entry into the bucket, in its preferred slot if that is free. Returns the slot, or
+ * -1. */
 static int fill_bucket(struct dfw_flow_page *page, uint32_t bucket, uint64_t hash,
 		       const struct dfw_flow_entry *entry)
 {
@@ -346,7 +348,7 @@ static int fill_confirmed(struct flow_filler *filler, struct dfw_flow_page *page
 	return -ENOMEM;
 }
 
-/* Tries the flow's bucket in the array, and then its one in the overflow pages. */
+/* Tries the flow's bucket in the array, and then its bucket in the overflow pages. */
 static int fill_half_open(struct flow_filler *filler, struct dfw_flow_page *page, uint32_t bucket,
 			  uint64_t hash, const struct dfw_flow_entry *entry)
 {

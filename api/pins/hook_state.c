@@ -77,7 +77,7 @@ static bool has_action(struct attributes options, const char *kind)
 	       memmem(options.start, (size_t)(options.end - options.start), kind, strlen(kind) + 1);
 }
 
-/* Returns false if frames do not meet the filter, unless another one sends them there. */
+/* Parses a tc filter. Returns false if frames reach it only by a jump from another filter. */
 static bool read_tc_filter(const struct nlmsghdr *message, struct tc_filter *filter)
 {
 	const struct tcmsg *tc = mnl_nlmsg_get_payload(message);
@@ -92,7 +92,7 @@ static bool read_tc_filter(const struct nlmsghdr *message, struct tc_filter *fil
 		.shares = bpf && TC_H_MIN(tc->tcm_info) == htons(ETH_P_ALL),
 	};
 	if (bpf && !tc->tcm_handle)
-		return false; /* the heading of a priority */
+		return false; /* only the header entry of a priority, not a filter */
 	if (filter->shares && !chain)
 		filter->role = role_of_filter(filter->handle);
 	if (filter->shares && netlink_number(options, TCA_BPF_FLAGS) & TCA_BPF_FLAG_ACT_DIRECT)
@@ -222,7 +222,7 @@ static int detour_is_up(uint32_t ifindex)
 	return up;
 }
 
-/* Counts the parts of a table that are as they shall be. */
+/* Counts the parts of an nftables table that are as expected. */
 struct table_parts {
 	char device[IF_NAMESIZE];
 	unsigned int nr;
@@ -314,7 +314,7 @@ int hook_probe_init(struct hook_probe *probe, const char *instance)
 
 struct program_facts {
 	char name[BPF_OBJ_NAME_LEN];
-	uint32_t maps[64]; /* MAX_USED_MAPS */
+	uint32_t maps[64]; /* the kernel's MAX_USED_MAPS */
 };
 
 /* A program that has gone meanwhile has no name. */
@@ -351,15 +351,16 @@ static bool uses_instance(const struct hook_probe *probe, const struct program_f
 	return false;
 }
 
-/* Follows a frame through the programs of one side. */
+/* Walks a device's ingress or egress programs in the order in which a frame passes them. */
 struct side_walk {
 	struct hook_probe *probe;
 	enum hook_layout layout;
 	bool egress;
-	bool behind; /* the frame has met other software */
+	bool behind; /* a program or filter of other software came first */
 };
 
-/* Returns HOOK_MISSING if the walk goes on. */
+/* Examines the next attached program. Returns an enum hook_fault; HOOK_MISSING means keep
+ * looking. */
 static int meet_program(struct side_walk *walk, uint32_t id)
 {
 	static const char *const names[HOOK_LAYOUTS][2] = {
@@ -384,7 +385,7 @@ static int meet_program(struct side_walk *walk, uint32_t id)
 	return HOOK_MISSING;
 }
 
-/* Meets the side's tcx programs. Returns as meet_program(). */
+/* Examines the tcx programs of one direction. Returns as meet_program(). */
 static int walk_tcx(struct side_walk *walk, uint32_t ifindex)
 {
 	struct tcx_programs programs;
@@ -397,7 +398,8 @@ static int walk_tcx(struct side_walk *walk, uint32_t ifindex)
 	return fault;
 }
 
-/* Meets the side's filters, and leaves them in *filters. Returns as meet_program(). */
+/* Examines the tc filters of one direction, and lists them in *filters. Returns as
+ * meet_program(). */
 static int walk_filters(struct side_walk *walk, uint32_t ifindex, struct tc_filters *filters)
 {
 	int r = filters_list(ifindex, walk->egress, filters), fault = HOOK_MISSING;

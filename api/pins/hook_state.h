@@ -24,9 +24,9 @@ enum hook_fault {
 	HOOK_BLOCKER,
 };
 
-/* A word for JSON, and a clause for people. */
+/* Returns the fault's name in JSON. */
 const char *hook_fault_name(enum hook_fault fault);
-/* The fault as a clause for people. */
+/* Returns a human-readable description of the fault. */
 const char *hook_fault_text(enum hook_fault fault);
 
 /* The programs that a device shall have. */
@@ -53,7 +53,7 @@ int hook_check(struct hook_probe *probe, uint32_t ifindex, enum hook_layout layo
 #define BLOCKER_PROGRAM "dfw_blocker"
 /* Whether the name of the program with this id begins with `prefix`. */
 bool program_is_named(uint32_t id, const char *prefix);
-/* The prefix of all our programs. They hand on each frame that they pass. */
+/* The name prefix of all our BPF programs. They hand each allowed frame to the next program. */
 #define OWN_PROGRAMS "dfw_"
 
 /* ---- tcx ------------------------------------------------------------------------------------- */
@@ -63,7 +63,7 @@ bool program_is_named(uint32_t id, const char *prefix);
 
 struct tcx_programs {
 	uint32_t nr;
-	uint32_t ids[64]; /* BPF_MPROG_MAX */
+	uint32_t ids[64]; /* the kernel's BPF_MPROG_MAX */
 };
 
 /* Lists the programs of one side in their order. A kernel without tcx has none. */
@@ -78,7 +78,7 @@ enum filter_role {
 	FILTER_MAIN,
 	FILTER_BEHIND,	   /* after another build's filter */
 	FILTER_BLOCKER,	   /* while no datapath is attached */
-	FILTER_MAIN_AGAIN, /* only a handle: FILTER_MAIN needs a second one to change its place */
+	FILTER_MAIN_AGAIN, /* an alternate handle, which FILTER_MAIN needs to change its position */
 	FILTER_RETURN,	   /* this and the rest: see detour.h */
 	FILTER_ENTER,
 	FILTER_SHORTCUT,
@@ -90,7 +90,7 @@ struct tc_filter {
 	uint32_t priority;
 	uint32_t handle;
 	uint32_t program; /* its id; 0: the filter has no program that gives verdicts */
-	bool shares;	  /* a filter of ours can have the same priority */
+	bool shares;	  /* one of our filters can share its priority */
 	bool redirects;	  /* it is foreign, and may send frames to another device */
 };
 
@@ -98,7 +98,7 @@ struct tc_filter {
 struct tc_filters {
 	size_t nr;
 	struct tc_filter list[64];
-	bool redirects; /* any of them, also in other chains */
+	bool redirects; /* some foreign filter, in any chain, may redirect frames */
 };
 
 /* Lists the filters of one side of a clsact qdisc in their order. An ingress qdisc gives its only
@@ -111,7 +111,7 @@ struct nlmsghdr;
 /* Whether a message RTM_NEWTFILTER describes a foreign filter that may redirect frames. */
 bool filter_redirects(const struct nlmsghdr *message);
 
-/* A device has one place for these two qdiscs. */
+/* A device can have a clsact or an ingress qdisc, but not both. */
 enum ingress_qdisc {
 	QDISC_NONE,
 	QDISC_CLSACT,

@@ -16,7 +16,7 @@ static int compare_name_entries(const void *a, const void *b)
 		      sizeof(struct dfw_flow_key));
 }
 
-/* Orders by address and name, and then the longest life first. */
+/* Orders by address and name, and then by remaining lifetime, the longest first. */
 static int compare_resolved(const void *a, const void *b)
 {
 	const struct resolved *x = a, *y = b;
@@ -113,7 +113,8 @@ int resolved_collect(const struct dfw_flow_entry *entries, size_t nr, uint64_t t
 		join_name(sorted, nr_live, sorted[i]->key, one);
 		find_route(sorted, nr_live, sorted[i]->key, one);
 	}
-	/* A name that has become wanted has two entries. */
+	/* Sort to remove duplicates: a name has two entries if the policy began to use it after it
+	 * was resolved. */
 	qsort(list->items, nr_addresses, sizeof(*list->items), compare_resolved);
 	for (const struct resolved *one = list->items; one < list->items + nr_addresses; one++) {
 		const struct resolved *last = list->nr ? &list->items[list->nr - 1] : NULL;

@@ -53,7 +53,7 @@ const char *server_names_get(struct server_names *names, const char *instance, c
 		stamp = note.flow.rule;
 		memcpy((uint8_t *)&name + part * DFW_NOTE_BYTES, note.flow.legs, DFW_NOTE_BYTES);
 	}
-	/* Another host may have written the note. */
+	/* Sanitise the name, since it may have been replicated from another host. */
 	memset(names->text, 0, sizeof(names->text));
 	for (size_t i = 1; i < name.bytes; i++)
 		names->text[i - 1] = isalnum(name.text[i]) || memchr(".-_", name.text[i], 3)

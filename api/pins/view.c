@@ -15,7 +15,7 @@ void names_free(char **names, size_t nr)
 	free(names);
 }
 
-/* For qsort(). */
+/* Compares two pointers to strings, for qsort(). */
 static int compare_names(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);

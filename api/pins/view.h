@@ -45,7 +45,7 @@ int view_vport(const char *instance, const char *name, struct view_vport *vport)
  * enforced there. -ENOENT: it has none, and *name is empty. */
 int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN]);
 
-/* Sums over CPUs. */
+/* Reads a vport's packet counters, summed over all CPUs. */
 int view_counters(const char *instance, const char *vport,
 		  struct dfw_direction_counters counters[DFW_DIRECTIONS]);
 /* Reads the packets that monitor mode has passed at the vport of that slot, by their reasons. */
@@ -92,7 +92,7 @@ struct view_flow {
 	struct dfw_flow_key key;
 	struct dfw_flow flow;
 	bool half_open;	  /* stored in `half_open` */
-	const char *name; /* the server name that it has shown, or NULL */
+	const char *name; /* the flow's TLS or HTTP server name, or NULL */
 	int64_t age_ms;
 	int64_t idle_ms;
 	int64_t expires_ms; /* below 0: expired, never matches again */

@@ -101,7 +101,7 @@ static uint32_t device_probe_slot(const struct device_probe *probe, uint32_t ifi
 	return DFW_MAX_VPORTS;
 }
 
-/* These take a frame before it reaches the hooks of tc. */
+/* Looks for features that take a frame before it reaches the tc hooks. */
 static enum open_reason find_bypass(struct device_probe *probe, const struct link_event *link)
 {
 	if (link->xdp)
@@ -182,7 +182,8 @@ const uint32_t *device_probe_slots(struct device_probe *probe)
 	return probe->devices;
 }
 
-/* Finds the device that the datapath has for the slot. Its name mostly spares a walk of the map. */
+/* Finds the device that the datapath has for the slot. Trying its name first usually avoids a walk
+ * of the map. */
 static int find_attached(struct device_probe *probe, uint32_t slot, const char *name,
 			 struct link_event *link)
 {
@@ -237,7 +238,8 @@ struct view_device device_probe_host(struct device_probe *probe, const struct li
 {
 	struct link_event reversed = *link;
 
-	/* The host's packets now come by the bridge or the bond, past this device. */
+	/* The device is now enslaved, so the host's packets use the bridge or bond and bypass this
+	 * vport. */
 	if (link->on != LINK_ALONE)
 		return open_because(OPEN_UNFIT);
 	reversed.reversed = true;

@@ -21,7 +21,7 @@ struct view_device {
 	enum open_reason open; /* OPEN_NOT unless the state is DEVICE_OPEN */
 };
 
-/* Serves many questions, but keeps parts of the answers: open it anew for each round. */
+/* Inspects many devices. It caches what it reads, so open a new one for each pass. */
 struct device_probe {
 	const char *instance; /* NULL: closed */
 	int error;	      /* the devices cannot be examined */

@@ -104,7 +104,7 @@ static bool has_no_half_open(const char *instance, const char *vport)
 bool vport_has_no_flows(const char *instance, const char *vport, bool or_half_open)
 {
 	struct dfw_vport_state state;
-	/* Half-open flows come first, since they become confirmed ones. */
+	/* Walk the half-open flows first, so that one that is confirmed meanwhile is not missed. */
 	_cleanup_close_ int counts =
 		!or_half_open || has_no_half_open(instance, vport)
 			? vport_map_open(instance, vport, "state", sizeof(state))

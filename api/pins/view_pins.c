@@ -25,7 +25,8 @@ const char *pin_vport_path(const char *instance, const char *vport, const char *
 	return path;
 }
 
-/* Returns the descriptor, or closes it. */
+/* Returns the map's descriptor if its value size matches. Otherwise closes it and returns an
+ * error. */
 static int with_value_size(int opened, size_t value_size)
 {
 	_cleanup_close_ int fd = opened;

@@ -41,7 +41,8 @@ bool vport_has_no_hits(const char *instance, const char *vport);
 /* Whether the vport's table of confirmed flows is empty. With `or_half_open`, the other one too. */
 bool vport_has_no_flows(const char *instance, const char *vport, bool or_half_open);
 
-/* Reads the configuration that the datapath uses. A vport's own pin may lag behind a flip. */
+/* Reads the configuration that the datapath uses. A vport's own pin may lag behind a policy
+ * switch. */
 int config_active(const char *instance, uint32_t slot, uint32_t bank,
 		  struct dfw_vport_config *config);
 
@@ -53,7 +54,8 @@ struct config_reader {
 	const uint32_t *devices;
 	bool is_open;
 	int active, configs; /* the instance's maps */
-	uint32_t bank;	     /* the active one, at the last lookup */
+	/* which of the two configuration copies was active at the last lookup */
+	uint32_t bank;
 };
 
 /* Reads the vport's active configuration. Returns 0, or an error as map_open() does. */

@@ -24,7 +24,7 @@ struct rules_reader {
 	uint32_t hits_count;
 };
 
-/* Takes an element of the map of a rule set's descriptions. */
+/* Callback for map_each(): stores the description of one rule. */
 static int take_info(const void *key, const void *value, void *data)
 {
 	const uint32_t index = *(const uint32_t *)key;
@@ -86,7 +86,8 @@ bool vport_has_no_hits(const char *instance, const char *vport)
 	struct dfw_rule_total_key first;
 	_cleanup_close_ int totals = -1;
 
-	/* Each hit is a packet with a verdict. An upgrade may keep only the totals. */
+	/* A vport that has judged no packet has no hits, except for totals kept across an
+	 * upgrade. */
 	if (view_counters(instance, vport, counters) < 0 ||
 	    memcmp(counters, none, sizeof(none)) != 0)
 		return false;
@@ -94,7 +95,7 @@ bool vport_has_no_hits(const char *instance, const char *vport)
 	return totals >= 0 && bpf_map_get_next_key(totals, NULL, &first) == -ENOENT;
 }
 
-/* Reads once for view_rules(). A flip meanwhile makes the result worthless. */
+/* One attempt of view_rules(). The result is invalid if another policy is activated meanwhile. */
 static int read_vport_rules(const char *instance, const char *vport, enum dfw_direction direction,
 			    struct view_rule **rules, size_t *nr, struct dfw_ruleset *header)
 {
@@ -109,7 +110,7 @@ static int read_vport_rules(const char *instance, const char *vport, enum dfw_di
 	*rules = NULL;
 	*nr = 0;
 	memset(header, 0, sizeof(*header));
-	/* No policy yet: everything drops, and no rule did it. */
+	/* Without a policy all packets are dropped, but there is no rule to list. */
 	if (!(config.flags & DFW_VPORT_READY))
 		return 0;
 	r = instance_map_read(instance, "rulesets", config.ruleset[direction], header,

@@ -7,7 +7,8 @@ ENUM_DEFINE(audit_outcome, [AUDIT_DONE] = "done", [AUDIT_REFUSED] = "refused",
 RECORD_DEFINE(audit_entry, AUDIT_ENTRY_FIELDS);
 RECORD_DEFINE(audit_batch, AUDIT_BATCH_FIELDS);
 
-/* An entry's position is the number of bytes that its log has taken up to the entry's end. */
+/* Appends an entry. Its position is the total number of bytes ever written to its log, including
+ * this entry. */
 static void append_entry(struct db *db, struct audit_log log, const struct audit_entry *entry)
 {
 	int64_t position;

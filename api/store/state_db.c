@@ -65,7 +65,8 @@ static int64_t read_vport_changes(struct db *db)
 	return changes;
 }
 
-/* The mark needs no sync: an older value is harmless, and it is written after the commit. */
+/* The marker file needs no fsync: it is written after the commit, and an older value is
+ * harmless. */
 void state_db_mark(const char *directory, struct db *db)
 {
 	char path[PATH_MAX];

@@ -13,10 +13,11 @@ extern const struct db_format sync_db_format;
 
 /* The rows of the table `settings`. */
 enum sync_setting {
-	SYNC_INCARNATION,   /* the number of starts */
-	SYNC_PUBLISHED,	    /* the version of this host's latest registry entry */
-	SYNC_LOG_APPLIED,   /* the last row of `log` whose changes of groups dfwd has made */
-	SYNC_NEXT_SEAL,	    /* text: the log entry that the CA is about to sign */
+	SYNC_INCARNATION, /* the number of starts */
+	SYNC_PUBLISHED,	  /* the version of this host's latest registry entry */
+	SYNC_LOG_APPLIED, /* the last row of `log` whose changes of groups dfwd has made */
+	/* text: the cluster log entry that the next trust bundle will refer to */
+	SYNC_NEXT_SEAL,
 	SYNC_PEERS,	    /* string_list: addresses of other hosts, as seeds for the next start */
 	SYNC_REGISTRY_HOST, /* the id of the host that has written the table `registry` */
 	SYNC_REGISTRY_WHOLE, /* 1 if that table lacks no host that this one has ever known */

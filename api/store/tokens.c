@@ -52,7 +52,7 @@ int saved_tokens_update(struct db *db, const struct token_update *update)
 
 	if (r < 0)
 		return r;
-	/* With a condition, SQLite writes nothing if the table is empty. */
+	/* The DELETE has a WHERE clause, so that SQLite writes nothing if the table is empty. */
 	if (update->replaces)
 		db_run(db, "DELETE FROM tokens WHERE id IS NOT NULL");
 	list_for_each (id, &update->revoked)

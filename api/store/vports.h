@@ -26,7 +26,7 @@ void store_remove_vport(struct db *db, const char *name);
 void store_count_vport_change(struct db *db);
 /* Writes the changes that remote->unsaved lists. */
 void store_put_remote_vports(struct db *db, const struct remote_vports *remote);
-/* With NULL, the vport has no conflict any more. */
+/* Stores the outcome of a vport's conflict. NULL deletes it. */
 void store_put_conflict(struct db *db, const char *uuid, const struct vport_conflict *conflict);
 
 /* ---- Selecting vports ------------------------------------------------------------------------ */
@@ -45,9 +45,9 @@ void vport_selection_free(struct vport_selection *selection);
 
 /* Adds the vports of this name; several hosts may have one. */
 void select_by_name(struct vport_selection *selection, const char *name);
-/* `tag` is "KEY=VALUE". */
+/* Adds the vports with a tag, given as "KEY=VALUE". */
 void select_by_tag(struct vport_selection *selection, const char *tag);
-/* `network` may also be the name of an address space. */
+/* Adds the vports of a network, or of an address space. */
 void select_by_network(struct vport_selection *selection, const char *network);
 /* Adds the vports that have this address for themselves alone. */
 void select_by_address(struct vport_selection *selection, const struct dfw_addr *address);
@@ -120,7 +120,7 @@ int store_count_losses(struct db *db, int64_t *nr);
 void store_put_migrated(struct db *db, int64_t number, const char *json);
 /* Within a transaction: forgets a vport. */
 void store_remove_migrated(struct db *db, int64_t number);
-/* Selects them all, the oldest first. */
+/* Selects the vports that have migrated away, the oldest first. */
 struct vport_cursor store_migrated_vports(struct db *db);
 /* Returns the number of the migrated vport at the cursor. */
 int64_t vport_cursor_number(struct vport_cursor *cursor);

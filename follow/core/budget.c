@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Shares dfw's limits among the objects. The smallest objects come first, and one that does not fit
- * gets its fallback, which denies its guests. So the objects that cause a shortage bear it. The
- * result depends only on the objects, so all hosts decide alike.
- */
+/* Divides dfw's capacity limits among the platform's objects, smallest first. An object that does
+ * not fit gets its fallback policy, which denies its guests, so a shortage hits only those that
+ * cause it. The result depends only on the objects, so all hosts decide alike. */
 #include <inttypes.h>
 
 #include "addr.h"
@@ -24,7 +22,8 @@ static const struct {
 	[RESOURCE_MEMBERS] = {BUDGET(GROUP_MEMBERS_MAX), "members of groups"},
 };
 
-#define WHOLE	   (1 << 20)	  /* the weight of an object that takes a whole budget */
+/* fixed-point 1.0: the weight of an object that uses a whole budget */
+#define WHOLE	   (1 << 20)
 #define NEGLIGIBLE (WHOLE / 1024) /* a lighter object is never blamed if dfwd refuses the policy */
 
 /* ---- Costs ----------------------------------------------------------------------------------- */
@@ -89,8 +88,8 @@ void follow_count_costs(struct arena *arena, const json_t *policy, struct policy
 struct account {
 	struct cost left;
 	struct member_lists members;
-	DICT_OF(int64_t) nr_users; /* by definition: the objects that have it */
-	struct string_set paid;	   /* definitions */
+	DICT_OF(int64_t) nr_users; /* how many objects use each group, service or profile */
+	struct string_set paid;	   /* shared definitions that are already charged */
 };
 
 enum pricing { FULL_PRICE, SPLIT_AMONG_USERS };
@@ -127,7 +126,8 @@ static void pay(struct account *account, const struct policy_fragment *fragment)
 		string_set_add(&account->paid, definition->key);
 }
 
-/* Pays for what the object needs in any case: its fallback, or its policy if it has none. */
+/* Charges the object's minimum to the budget: its fallback policy, or its own if it has no
+ * fallback. */
 static void reserve(struct account *account, const struct tracked_object *object)
 {
 	list_for_each (definition, &object->policy->definition_costs)
@@ -140,7 +140,7 @@ static void reserve(struct account *account, const struct tracked_object *object
 
 /* ---- Admission ------------------------------------------------------------------------------- */
 
-/* An object that has a fallback, and so can be denied. */
+/* An object that has a fallback policy, and so can be denied if capacity runs out. */
 struct applicant {
 	const char *name;
 	struct tracked_object *object;

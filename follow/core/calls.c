@@ -13,8 +13,8 @@ static enum dfw_status call(const struct follow *follow, bool local, const char 
 	const struct dfw_context context = {.instance = follow->instance, .local = local};
 	const enum dfw_status status = dfw_call(&context, operation, arguments, reply);
 
-	/* dfw_call() resets the level of the log. It may also take long, and the time of the lock
-	 * tells `dfwctl status` that the follower does not hang. */
+	/* dfw_call() resets the log level, so restore it. The call may also be slow, so touch the
+	 * lock file, whose mtime is the heartbeat that `dfwctl status` checks. */
 	log_set_level(follow->log_level);
 	if (follow->lock >= 0)
 		futimens(follow->lock, NULL);

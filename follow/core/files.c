@@ -10,7 +10,8 @@
 #include "files.h"
 
 #define MAX_SCANS 20
-#define FRESH_S	  5 /* a file's time may count in seconds, so a fresh one is read again */
+/* mtime may have a resolution of seconds, so files this recent are always reread */
+#define FRESH_S 5
 
 /* Whether a file that has changed or gone keeps its old text for now. */
 static bool holds_back(struct platform_files *files, struct platform_file *file)

@@ -8,12 +8,13 @@
 
 #define PLATFORM_FILE_BYTES (4U << 20)
 
-/* It has a reference count. */
+/* The cached content of a configuration file. Reference counted. */
 struct platform_file {
-	char *text;		/* it need not be UTF-8; NULL: it is too long */
-	unsigned long version;	/* changes with the text; never 0 */
-	char stamp[80];		/* its size, inode and time; "": it must be read at the next scan */
-	uint64_t held_until_ns; /* it has changed or gone, but keeps its text until then; or 0 */
+	char *text;	       /* it need not be UTF-8; NULL: it is too long */
+	unsigned long version; /* changes with the text; never 0 */
+	char stamp[80];	       /* its size, inode and time; "": it must be read at the next scan */
+	/* debounce: a changed or deleted file keeps its old text until then; or 0 */
+	uint64_t held_until_ns;
 };
 
 struct platform_file_dict {
@@ -27,7 +28,7 @@ struct platform_files {
 	 * if it is still there after this time. The reader sets it. */
 	uint64_t debounce_ns;
 	bool has_held_files;
-	bool changed; /* the reader clears it */
+	bool changed; /* set by a scan that finds a change; cleared by the caller */
 };
 
 /* Reads the files that match the shell patterns, which end with NULL, as far as they have changed.

@@ -83,8 +83,8 @@ struct follow;
 struct follow_reader {
 	const char *name;
 	const char *settings; /* the KEYs that it takes as KEY=VALUE, separated by blanks */
-	/* Its vports come and go with their devices. The core then need not list all vports for a
-	 * change of one. */
+	/* Set if the platform's vports exist exactly as long as their devices. The core then need
+	 * not list all vports when one changes. */
 	bool knows_devices;
 	/* Sets *state. Returns 0, or fail() for wrong settings; the platform may be away. */
 	int (*open)(struct follow *follow, void **state);
@@ -110,8 +110,8 @@ void follow_wake_on(struct follow *follow, int fd);
 /* Asks for the next call of `read` within so many milliseconds. */
 void follow_wake_in(struct follow *follow, long ms);
 
-/* For a reader whose NICs have rules of their own, by their ids: at most so many of this host get
- * them. Its tiers must leave out the vports in quarantine. */
+/* Limits how many NICs of this host get rules, for a platform with per-NIC rules. The reader's
+ * tiers must exclude quarantined vports. */
 void follow_limit_nics(struct follow *follow, size_t max);
 
 /* Adds or replaces an object by a copy. NULL means that it cannot be read: the previous object then

@@ -28,7 +28,7 @@ struct definition_cost {
 /* A valid policy of one object. */
 struct policy_fragment {
 	struct policy *model; /* its names are not resolved */
-	int64_t *orders;      /* of each of its tiers */
+	int64_t *orders;      /* the sort order of each of its tiers */
 	struct cost tiers_cost;
 	LIST_OF(struct definition_cost) definition_costs;
 };
@@ -46,8 +46,8 @@ struct tracked_object {
 	char *version;		     /* see follow_unchanged() */
 	uint64_t vports_serial;	     /* changes whenever its vports do */
 	bool kept;		     /* it survives the next follow_sweep() */
-	bool was_read;		     /* at least once */
-	bool unreadable;	     /* now */
+	bool was_read;		     /* it has been read successfully at least once */
+	bool unreadable;	     /* the latest read has failed */
 
 	struct arena policy_arena;
 	const struct policy_fragment *policy;	/* NULL: none; the fallback if its own is invalid */
@@ -72,15 +72,17 @@ struct tier_files {
 struct tiers_state {
 	bool stale; /* an object's policy has changed since `wanted` was made */
 	struct tier_files wanted;
-	struct string_set definitions; /* "KIND NAME" of those in `wanted` */
-	bool redefined;		       /* the last follow_tiers() has added or removed one */
-	bool pending;		       /* `wanted` has changed since it was last active */
+	/* "KIND NAME" of each group, service and profile in `wanted` */
+	struct string_set definitions;
+	/* the last follow_tiers() has added or removed a definition */
+	bool redefined;
+	bool pending;		/* `wanted` has changed since it was last active */
 	bool present;		/* the active policy has files of this follower, or needs none */
-	bool equal;		/* it has the wanted ones */
+	bool equal;		/* the active policy's files equal `wanted` */
 	struct tier_files seen; /* the active files, while they differ */
 	uint64_t seen_since_ns;
 	int64_t generation; /* of the policy that was last read or written */
-	bool lacks_members; /* an object is denied for the members of its groups */
+	bool lacks_members; /* an object is denied because its groups have too many members */
 	/* If dfwd refuses the policy, more and more of the largest objects are denied. */
 	size_t nr_suspects;
 	size_t nr_denied_suspects;
@@ -89,8 +91,8 @@ struct tiers_state {
 
 struct members_state {
 	bool stale;
-	struct string_set checked; /* the groups of which it is known whether the policy has them */
-	struct string_set missing; /* those that it lacks */
+	struct string_set checked;  /* groups that have been looked up in the active policy */
+	struct string_set missing;  /* those of them that it does not define */
 	struct member_lists active; /* the lists that dfwd is known to have */
 };
 
@@ -100,7 +102,7 @@ struct vport_outcome {
 	bool usable;		       /* this host has the vport, perhaps without its addresses */
 	bool enforces;
 	const char *open;	/* why its device is not filtered, or NULL */
-	uint64_t vports_serial; /* of its object */
+	uint64_t vports_serial; /* the object's `vports_serial` at that time */
 };
 
 struct vport_outcomes {
@@ -109,10 +111,10 @@ struct vport_outcomes {
 
 struct vports_state {
 	bool stale;
-	size_t nr; /* the follower's, on this host */
+	size_t nr; /* number of this follower's vports on this host */
 	uint64_t last_serial;
 	struct vport_outcomes outcomes; /* by id */
-	struct string_set with_device; /* the names of those whose device the last round has seen */
+	struct string_set with_device; /* names of the vports that had a device in the last round */
 	size_t max_nics;	       /* see follow_limit_nics(); 0: any number */
 	DICT_OF(char)
 	ruled_macs; /* by id: the MAC of the NIC that the active rules were made for */
@@ -124,8 +126,8 @@ struct round_state {
 	int64_t vport_changes; /* from store_vport_changes() */
 	uint64_t next_check_ns;
 	uint64_t reported_ns;
-	time_t behind_since;	      /* 0: dfw equals the platform */
-	struct follow_report *report; /* the last one; it has a reference count */
+	time_t behind_since;	      /* since when dfw lags behind the platform; 0: in sync */
+	struct follow_report *report; /* the latest report; reference counted */
 	bool report_is_unsaved;
 };
 
@@ -133,17 +135,18 @@ struct follow {
 	struct arena arena;
 	const char *instance;
 	const struct follow_reader *reader;
-	void *state;		    /* the reader's */
+	void *state;		    /* private data of the platform reader */
 	struct string_map settings; /* sorted */
-	bool once;		    /* there is no later round */
-	bool take_over;		    /* vports with a guest's MAC become the follower's */
+	bool once;		    /* run one round and exit */
+	bool take_over;		    /* adopt existing vports that have a guest's MAC */
 	bool one_guest; /* a hook calls: the objects are those of one guest, which starts here */
-	bool hook_only; /* no service is set up, so fields that the platform leaves empty stay */
-	bool leaves;	/* all vports go */
-	bool differs_from_service; /* in its instance or its settings */
+	/* run only by hooks, without the service: settings that the platform omits are kept */
+	bool hook_only;
+	bool leaves;		   /* remove all of the follower's vports */
+	bool differs_from_service; /* this run has another instance or settings than the service */
 	int log_level;
 	int lock;     /* -1: this process is not the daemon */
-	int wake_fd;  /* the reader's */
+	int wake_fd;  /* the reader's descriptor, which triggers a round */
 	long wake_ms; /* until the next round */
 	char *host;   /* this host's name; NULL: it is in no cluster */
 
@@ -167,7 +170,7 @@ int follow_round(struct follow *follow);
  * reason of a lag, or NULL. `away`: that reason is an outage of the platform. */
 void follow_report(struct follow *follow, const char *why, bool away, bool saves);
 const char *follow_report_path(const struct follow *follow, char path[PATH_MAX]);
-/* Takes the settings from that file. Returns false if there is none. */
+/* Loads the settings from the follower's status file. Returns false if there is none. */
 bool follow_restore_settings(struct follow *follow);
 void follow_free(struct follow *follow);
 
@@ -189,7 +192,8 @@ void follow_count_costs(struct arena *arena, const json_t *policy,
 /* Gives a `denial` to each object that does not fit, and to the tiers.nr_denied_suspects largest of
  * the others. Sets tiers.nr_suspects. */
 void follow_share_limits(struct follow *follow);
-/* Whether a change of the groups' members can change the denials. */
+/* Whether group members are so near their limit that a change may alter which objects are
+ * denied. */
 bool follow_members_are_scarce(const struct follow *follow);
 
 /* ---- tiers.c, members.c and vports.c --------------------------------------------------------- */

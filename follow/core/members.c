@@ -63,7 +63,8 @@ static int replace_members(struct follow *follow, const char *name, const struct
 
 enum trend { SHRINKING, GROWING };
 
-/* Sends the changed lists of one trend. A refusal of one does not hold up the others. */
+/* Sends either the shrinking or the growing member lists. If dfwd refuses one, the others are still
+ * sent. */
 static int update_lists(struct follow *follow, const struct member_lists *wanted, enum trend trend)
 {
 	int last_error = 0;

@@ -144,7 +144,8 @@ static bool evict_stopped_nic(struct vport_pass *pass)
 	return false;
 }
 
-/* Whether the host has rule sets for the NIC. One that runs takes those of a stopped one. */
+/* Whether the host has rule sets left for the NIC. A running guest may evict a stopped one to get
+ * them. */
 static bool reserve_rule_sets(const struct vport_task *task)
 {
 	const struct vport_dict *with_rules = &task->pass->here->with_rules;
@@ -167,7 +168,8 @@ static const char *rules_fault(const struct vport_task *task)
 	const struct wanted_vport *wanted = &task->nic->wanted;
 	const char *ruled_mac = dict_get(&state->ruled_macs, wanted->id);
 
-	/* A new guest may get the number, and so the ids, of a destroyed one. */
+	/* A new guest may reuse the VM id, and so the NIC ids, of a destroyed one, but must not get
+	 * its rules. */
 	if (ruled_mac && !streq(ruled_mac, string_or(first_mac(&wanted->settings), "")))
 		return "the active rules are those of an earlier NIC";
 	if (!reserve_rule_sets(task))
@@ -217,7 +219,8 @@ void note_device_absent(struct follow *follow, const struct vport_info *vport)
 	}
 }
 
-/* If a guest migrates back, dfwd itself makes a vport that waits, but does not fetch its flows. */
+/* Notes that the vport's device is here. If a guest migrates back, dfwd creates a held vport by
+ * itself, but does not fetch its flows. */
 static void note_device_present(const struct vport_task *task)
 {
 	struct follow *follow = task->pass->follow;
@@ -251,8 +254,8 @@ static int fetch_vport(struct vport_task *task, const struct vport_info *remote)
 	task->base.moved = true;
 	if (!belongs_to_operator(task->pass, remote))
 		return check_and_write(task, remote);
-	/* An operator's vport keeps all settings but its device, whose name is valid on one
-	 * host. */
+	/* An operator's vport keeps all settings except its device name, which is specific to the
+	 * old host. */
 	if (!device_is_found_by_mac(dev))
 		task->base.update.dev = dev;
 	return follow_command(task->pass->follow, vport_add, &task->base);
@@ -275,7 +278,8 @@ static int provide_vport(struct vport_task *task)
 	if (remote && !task->runs)
 		return VPORT_NOT_NEEDED;
 
-	/* A full host must not take the vport of a guest that still runs on its source. */
+	/* A host without capacity must not take the vport of a guest that still runs on the source
+	 * host. */
 	migrates_live = remote && remote->status.attached && wanted->place == GUEST_ELSEWHERE;
 	if ((!task->runs || migrates_live) && !reserve_rule_sets(task))
 		return fail(-ENOSPC, "it has no vport yet: " HOST_IS_FULL, follow->vports.max_nics);
@@ -318,7 +322,8 @@ static bool is_obsolete(const struct vport_task *task)
 
 	if (existing_quarantine(vport) == OPERATORS_QUARANTINE)
 		return false;
-	/* It has only the name of a tap that is gone, and another guest may get that name. */
+	/* The vport is identified only by the name of a deleted tap, which another guest may
+	 * get. */
 	if (!existing_mac(vport) && !has_text(task->nic->wanted.settings.dev))
 		return true;
 	if (vport->status.cluster.conflict)
@@ -347,7 +352,7 @@ static int update_vport(struct vport_task *task)
 	struct vport_pass *pass = task->pass;
 	struct follow *follow = pass->follow;
 
-	/* The profile and the tags come from dfwd's file, which changes before or after the
+	/* Profile and tags are read from dfwd's database, which may briefly disagree with the
 	 * kernel. */
 	if (!has_text(vport->status.settings.profile) && !follow->one_guest) {
 		pass->must_repeat = true;

@@ -4,7 +4,8 @@
 #include "loop.h"
 #include "policy/language/syntax.h"
 
-#define MAX_OBJECT_WARNINGS 10 /* more would hide those of other objects */
+/* per object, so that one object cannot crowd out the others' warnings */
+#define MAX_OBJECT_WARNINGS 10
 
 RECORD_DEFINE(object_warning, OBJECT_WARNING_FIELDS);
 

@@ -14,8 +14,9 @@
 #include "file.h"
 #include "loop.h"
 
-#define TICK_MS	     1000
-#define CHECK_NS     (10 * SECOND_NS) /* no event tells of changes on other hosts */
+#define TICK_MS 1000
+/* polling interval, since changes on other hosts raise no event */
+#define CHECK_NS     (10 * SECOND_NS)
 #define REPORT_NS    (SECOND_NS / 2)
 #define MAX_WARNINGS 100
 
@@ -62,7 +63,7 @@ static bool has_warning(const struct follow_report *report, const struct object_
 	return false;
 }
 
-/* `previous` may be NULL. */
+/* Logs what has changed since the previous report, which may be NULL. */
 static void log_changes(const struct follow_report *report, const struct follow_report *previous)
 {
 	if (report->why && !(previous && streq(report->why, previous->why)))

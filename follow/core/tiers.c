@@ -21,7 +21,7 @@
 
 #define WRITER_TIMEOUT_NS (5 * SECOND_NS)
 #define HEAD		  "# dfw-follow has written this file, on host "
-#define RULE_STEM_BYTES	  54 /* of a rule's name that gets a suffix */
+#define RULE_STEM_BYTES	  54 /* bytes kept of a rule's name when a suffix is added */
 
 void tier_files_free(struct tier_files *files)
 {

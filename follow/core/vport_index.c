@@ -136,7 +136,7 @@ bool follow_is_last_host(const struct follow *follow)
 
 /* ---- Calls about one vport ------------------------------------------------------------------- */
 
-/* Returns false if it is not known. Only the role and the phase are set. */
+/* Reads the role and phase of the vport's migration. Returns false if they are unknown. */
 static bool read_migration(const struct follow *follow, const struct vport_info *vport,
 			   struct migration_state *state)
 {

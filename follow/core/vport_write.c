@@ -63,7 +63,8 @@ static const char *changed_text(const char *wanted, const char *current)
 	return wanted;
 }
 
-/* dfwd reports the last name of a device that it has found by its MAC. That is no difference. */
+/* Returns the wanted device name if it differs. For a device found by its MAC, dfwd reports the
+ * last known name, which does not count as a difference. */
 static const char *changed_device(const char *wanted, const char *current)
 {
 	if (!has_text(wanted) && device_is_found_by_mac(current))
@@ -71,7 +72,7 @@ static const char *changed_device(const char *wanted, const char *current)
 	return changed_text(wanted, current);
 }
 
-/* The order does not count. */
+/* Returns `wanted` if it differs from the current list, ignoring order; otherwise NULL. */
 static struct string_list *changed_list(struct string_list *wanted,
 					const struct string_list *current)
 {
@@ -88,7 +89,7 @@ static struct string_map *changed_tags(struct string_map *wanted, const struct s
 	size_t nr_equal = 0;
 
 	list_for_each (tag, current) {
-		/* dfwd keeps these two, whatever tags are set. */
+		/* dfwd preserves the host and quarantine tags, whatever tags are set. */
 		if (streq(tag->key, POLICY_HOST) || streq(tag->key, POLICY_QUARANTINE))
 			continue;
 		if (!streq(string_map_get(wanted, tag->key), tag->value))
@@ -242,7 +243,8 @@ static int write_and_release(const struct vport_task *task, const struct vport_u
 	return 0;
 }
 
-/* Writes only what dfwd needs to find the device. The MACs themselves may be what it refuses. */
+/* Quarantines the vport with only the settings that identify its device. Even the MACs may be what
+ * dfwd has refused. */
 static bool write_quarantine(const struct vport_task *task, const struct vport_update *given)
 {
 	const struct vport_update with_macs = {.dev = given->dev, .macs = given->macs};

@@ -11,7 +11,8 @@
 
 /* ---- The NICs of all objects ----------------------------------------------------------------- */
 
-/* Links the NIC with the first one of the same MAC, which prefers a duplicate that has a device. */
+/* Links NICs that have the same MAC. The first one points to a duplicate that has a device, if
+ * there is one. */
 static void note_mac(struct nic_dict *by_mac, struct nic *nic)
 {
 	const char *mac = first_mac(&nic->wanted.settings);
@@ -116,7 +117,8 @@ static bool may_delete(const struct vport_pass *pass, const struct vport_info *v
 {
 	char guest[SPEC_TAG_BYTES];
 
-	/* It stays as long as its guest, whose next NIC must begin in quarantine, too. */
+	/* A quarantined vport is kept as long as its guest exists, so that the guest's next NIC
+	 * inherits the quarantine. */
 	if (existing_quarantine(vport) == OPERATORS_QUARANTINE &&
 	    dict_has(&pass->guests, guest_of_id(id, guest)))
 		return false;
@@ -140,7 +142,7 @@ static int delete_unwanted(struct vport_pass *pass)
 	return r;
 }
 
-/* `r` is 0 or fail(), as from vport_task_write(). */
+/* Records the outcome for a NIC. `r` is 0 or fail(), as from vport_task_write(). */
 static void record_outcome(struct vport_pass *pass, const struct nic *nic, int r)
 {
 	const struct vport_info *vport = dict_get(&pass->here->by_id, nic->wanted.id);
@@ -188,8 +190,8 @@ static int reconcile_one(struct vport_pass *pass, const struct nic *nic)
 	return 0;
 }
 
-/* A running guest has the first claim to a MAC, an address and a name. But a vport that gives up an
- * address must do so before that. */
+/* A NIC in processing order. Running guests come first, so that they win conflicts over MACs,
+ * addresses and names, but vports that release an address precede even those. */
 struct queued_nic {
 	enum { GIVES_UP_ADDRESS, RUNNING, STOPPED } rank;
 	const struct nic *nic;
@@ -231,7 +233,7 @@ void follow_forget_vports(struct follow *follow)
 	follow->vports.stale = true;
 }
 
-/* The last pass's list holds as long as all its vports enforce and are still wanted. */
+/* The last pass's vport list stays valid while all its vports are filtering and still wanted. */
 static bool may_use_cache(const struct vport_pass *pass)
 {
 	dict_for_each (outcome, &pass->follow->vports.outcomes)

@@ -21,12 +21,12 @@ struct vport_dict {
 /* The vports of this host, or those of all other hosts. */
 struct vport_index {
 	struct arena arena;
-	const char *follower; /* its name */
+	const char *follower; /* the follower's name */
 	struct vport_dict by_name;
 	struct vport_dict by_mac;
 	/* These have only the follower's own vports. */
 	struct vport_dict by_id;
-	struct vport_dict with_rules;  /* by id: the guests' vports that are in no quarantine */
+	struct vport_dict with_rules;  /* by id: the guests' vports that are not quarantined */
 	struct vport_dict quarantined; /* by guest: a vport in an operator's quarantine */
 };
 
@@ -52,7 +52,7 @@ struct vport_pass {
 	struct vport_index *elsewhere; /* NULL until vports_elsewhere() is called */
 	struct nic_dict nics;	       /* by id */
 	struct string_set guests;
-	struct vport_outcomes previous; /* those of the last pass, as far as they still hold */
+	struct vport_outcomes previous; /* outcomes of the last pass that are still valid */
 	bool must_repeat;		/* the list has caught a vport in the middle of a change */
 };
 

@@ -106,7 +106,8 @@ static void read_container(struct arena *arena, const json_t *container, struct 
 			struct kube_named_port *named = dict_ensure(named_ports, name, free);
 			uint16_t *number = kube_named_port_slot(named, port.protocol);
 
-			/* The first port of a name counts, as for a Service. */
+			/* If several ports have the same name, the first one wins, as for a
+			 * Service. */
 			named->name = name;
 			if (*number == 0)
 				*number = port.target;

@@ -36,8 +36,9 @@ static inline json_t *json_follow(const json_t *object, const char *const *keys)
 
 /* ---- syntax.c -------------------------------------------------------------------------------- */
 
-/* Parses JSON that a tenant has had a hand in. It first overwrites the parts of `text` that jansson
- * would refuse, since one such object would hide a whole list. NULL: it is no JSON. */
+/* Parses JSON that tenants can influence. It first overwrites the parts of `text` that jansson
+ * would reject, since one bad object would otherwise hide a whole list. Returns NULL for invalid
+ * JSON. */
 json_t *kube_parse(char *text, size_t bytes);
 /* Empties the record, and fills its rows that have FROM(). */
 void kube_read_rows(struct arena *arena, const struct value_type *type, const json_t *object,
@@ -76,7 +77,7 @@ kube_decoder kube_decode_network_policy, kube_decode_multi_policy, kube_decode_c
 /* The bytes that one namespace's records of a kind may take as JSON. */
 #define KUBE_POLICY_QUOTA (4L << 20)
 #define KUBE_SLICE_QUOTA  (1L << 20)
-/* These replace a record beyond the quota by a small one that stands for a denial. */
+/* These replace an object that exceeds its namespace's quota by a stub that fails closed. */
 void kube_shrink_slice(struct arena *arena, void *record);
 void kube_shrink_policy(struct arena *arena, void *record);
 

@@ -1,23 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Enforces the sender's policies on calls to Services and host ports.
- *
- * Such a frontend gets a rule wherever the policies would give its address another verdict than its
+/* Enforces egress policies on connections to Services and host ports, together called frontends. A
+ * frontend gets a rule wherever the policies would give its own address another verdict than its
  * endpoints. It is allowed only if all endpoints are.
  *
- * Local pods with the same rules for egress form a class. Their namespace owns the class, or the
- * cluster if only ClusterNetworkPolicies select them. Each pair of an owner and a namespace with
- * frontends has a budget of its own, so an excess closes only the calls of that pair.
+ * Local pods with the same egress rules form a class. The class's owner is their namespace, or the
+ * cluster if only ClusterNetworkPolicies select them. Each pair of an owner and a destination
+ * namespace has its own budget, so exceeding it blocks only that pair's connections.
  *
- * A new NIC has its pod's class as a tag, so the pod needs no new policy. That tag never changes,
- * since the policy and a vport cannot change at once. The policy names the pods that have left or
- * joined a class since.
- */
+ * A new NIC is tagged with its pod's class, so the pod needs no policy update. The tag never
+ * changes, since the policy and a vport cannot change atomically. Instead, the policy lists the
+ * pods that have left or joined a class since. */
 #include <limits.h>
 
 #include "services.h"
 
-#define CLUSTER	   "Cluster" /* an owner; no namespace has a capital letter */
+/* the owner of cluster-wide classes; no namespace has a capital letter */
+#define CLUSTER	   "Cluster"
 #define PAIR_WORK  (1L << 20)
 #define PAIR_BYTES (512L << 10)
 
@@ -25,7 +23,7 @@
 struct sender {
 	const char *class;
 	const struct rule_chain *chain;
-	bool lacks_tag; /* its NIC has no class, or another one */
+	bool lacks_tag; /* its NIC is not tagged with its current egress class */
 };
 
 struct sender_dict {
@@ -34,15 +32,16 @@ struct sender_dict {
 
 struct pod_class {
 	struct rule_chain *chain;
-	struct string_set joined; /* the keys of its pods that lack its tag */
-	struct string_set left;	  /* those of other pods that have it */
+	struct string_set joined; /* pods in this class whose NICs lack its tag */
+	struct string_set left;	  /* pods that have left the class, but still have its tag */
 };
 
 struct class_dict {
 	DICT_OF(struct pod_class);
 };
 
-/* The rules for one owner's calls to one namespace. */
+/* The egress rules from one namespace's pods, or from cluster-wide classes, to the Services of one
+ * namespace. */
 struct pair {
 	struct policy_items rules; /* by rule_key() */
 	bool exceeds_budget;
@@ -54,7 +53,8 @@ struct pair_dict {
 
 /* ---- Classes --------------------------------------------------------------------------------- */
 
-/* Returns a new reference. `outdated` gets the other classes that the pod's NICs have as tags. */
+/* Returns a pod's egress rules and class, as a new reference. `outdated` gets any other class tags
+ * on its NICs. */
 static struct sender *make_sender(struct translation *t, const struct kube_pod *pod,
 				  struct string_set *outdated)
 {
@@ -83,7 +83,7 @@ static bool has_namespaced_rule(const struct rule_chain *chain)
 	return false;
 }
 
-/* NULL removes the pod from the owner's senders. */
+/* Registers a pod with egress rules under its class owner. NULL removes it. */
 static void set_sender(struct translation *t, const char *owner, const char *key,
 		       const struct sender *sender)
 {
@@ -157,7 +157,8 @@ static void free_class(void *data)
 	free(class);
 }
 
-/* `outdated` has the outdated tags of one namespace's pods. */
+/* Notes the pods of one namespace that still carry the tag of an egress class which they have
+ * left. */
 static void note_former_members(struct class_dict *classes, const struct string_sets *outdated)
 {
 	dict_for_each (names, outdated)
@@ -194,7 +195,8 @@ void kube_find_classes(struct translation *t, const char *owner)
 	dict_for_each (outdated, &t->outdated_tags)
 		note_former_members(&classes, outdated);
 
-	/* A class is named by its rules, so the verdicts stay as long as the names do. */
+	/* A class's name is a hash of its rules, so the verdicts change only if the set of names
+	 * does. */
 	if (!dict_same_keys(&classes, before)) {
 		dict_remove(&t->pairs, owner);
 		dict_for_each_key (namespace, &t->frontends)
@@ -234,7 +236,7 @@ static bool may_call_all_endpoints(struct translation *t, const struct pod_class
 	return true;
 }
 
-/* Whether the policies' own rules would let a call to one of the frontend's addresses pass. */
+/* Whether the policies, as written, allow a connection to any of the Service's own addresses. */
 static bool may_call_any(struct translation *t, const struct pod_class *class,
 			 const struct frontend_port *at, const struct string_list *addresses)
 {
@@ -290,7 +292,8 @@ static void add_verdict(struct translation *t, struct pair *pair, const struct f
 		merge_rule(&pair->rules, rule_key(&t->scratch, action, label, digest), rule);
 }
 
-/* Anybody can give a Service external IPs, so these are never allowed for its endpoints' sake. */
+/* Decides egress to one port of a Service. Anyone can give a Service external IPs, so these are
+ * never allowed merely because its endpoints are. */
 static void judge_port(struct translation *t, struct pair *pair, const struct frontend_port *at,
 		       const struct class_dict *classes, const struct string_list *names)
 {
@@ -329,7 +332,7 @@ static bool has_endpoints(const struct frontend_port *at)
 	return false;
 }
 
-/* Returns false if the pair exceeds its budget. */
+/* Decides egress to all Services of a namespace. Returns false if that exceeds the budget. */
 static bool judge_frontends(struct translation *t, struct pair *pair, const struct frontends *all,
 			    const struct class_dict *classes)
 {
@@ -370,7 +373,7 @@ static void deny_pair(struct translation *t, struct pair *pair, const char *name
 	}
 }
 
-/* A NULL `before` has no rules. */
+/* Whether both have the same rules. A NULL `before` has none. */
 static bool same_rules(const struct pair *pair, const struct pair *before)
 {
 	if (!before)

@@ -4,8 +4,9 @@
 #include "addr.h"
 #include "steps.h"
 
-#define MEMBER_BYTES	 16 /* the price of a member, in bytes of rules */
-#define MAX_PORT_NUMBERS 64 /* that one namespace's pods can add to a rule of others */
+#define MEMBER_BYTES 16 /* what a group member costs against the size budget for rules */
+/* distinct numbers for a named port that one namespace can add to another's rule */
+#define MAX_PORT_NUMBERS 64
 
 RECORD_DEFINE(kube_query, KUBE_QUERY_FIELDS);
 
@@ -100,7 +101,7 @@ uint16_t kube_named_number(const struct kube_port *port, const struct kube_pod *
 struct pod_match {
 	struct arena arena;
 	struct string_list addresses;
-	DICT_OF(struct kube_port) groups; /* that get these addresses, by their suffixes */
+	DICT_OF(struct kube_port) groups; /* the groups that get these addresses, by name suffix */
 };
 
 static void match_addresses(const struct translation *t, const struct kube_query *query,
@@ -250,7 +251,8 @@ static void write_port_groups(struct member_writer *writer, struct search *searc
 	const struct string_list suffixes = dict_sorted_keys(&writer->arena, &search->groups);
 
 	list_for_each (suffix, &suffixes) {
-		/* A namespace pays for its own rules anyway. */
+		/* The limit is needless within one namespace, whose rules count against its own
+		 * budget. */
 		if (!search->query.only &&
 		    !admit_port_number(writer, dict_get(&search->groups, *suffix)))
 			continue;

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Enforces the receiver's policies on calls that the node masquerades.
+/* Enforces ingress policies on connections that the node masquerades. They arrive with the node's
+ * address, which may reach every pod, so the sender's vport must give the verdict.
  *
- * Such a call arrives with the node's address, and the node may call every pod. So the sender's
- * vport must give the verdict. This concerns a pod's calls to itself through a Service, and calls
- * to a node port, an external IP or a host port that masquerades. Calls from outside the cluster
- * cannot be told from the node's own, and give a warning.
- */
+ * This concerns hairpin connections through a Service, and connections to a node port, external IP
+ * or host port that masquerades. Those from outside the cluster look like the node's own, and cause
+ * a warning. */
 #include "services.h"
 
 #define CALLERS_WORK  (1L << 22)
@@ -29,9 +27,9 @@ struct port_check {
 	struct translation *t;
 	struct frontend_port at;
 	struct chain_dict *chains;	  /* a cache of the endpoints' rules for ingress, by key */
-	struct endpoint last;		  /* for which all senders were checked */
-	struct string_set denied_to_self; /* the keys of local pods that must not call themselves */
-	struct string_set denied;	  /* those that must not call some endpoint */
+	struct endpoint last;		  /* the last endpoint for which all senders were checked */
+	struct string_set denied_to_self; /* local pods whose hairpin connections are denied */
+	struct string_set denied;	  /* local pods that some endpoint denies */
 	const char *exposed; /* the key of an isolated pod that the outside can reach, or NULL */
 };
 
@@ -44,7 +42,8 @@ static const struct kube_rule *denial_at(const struct port_check *check,
 	return kube_find_denial(check->t, endpoint->ingress, &connection);
 }
 
-/* The rule must be ready before the sender has an address. Until then, the endpoint's stands in. */
+/* The rule must exist before the sending pod has an address. Until then, the endpoint's address is
+ * used in its place. */
 static const char *source_address(const struct translation *t, const struct kube_pod *sender,
 				  const struct endpoint *endpoint)
 {
@@ -65,7 +64,8 @@ static bool denies_pod(const struct port_check *check, const struct endpoint *en
 
 	if (!denial)
 		return false;
-	/* A NetworkPolicy cannot deny a pod's call to itself, but a ClusterNetworkPolicy can. */
+	/* A NetworkPolicy cannot deny a pod's connection to itself, but a ClusterNetworkPolicy
+	 * can. */
 	return denial->tier != KUBE_NAMESPACES || !streq(sender->key, endpoint->pod->key);
 }
 
@@ -147,7 +147,8 @@ static void check_endpoint(struct port_check *check, const char *address, uint16
 	check_senders(check, &endpoint);
 }
 
-/* Names these pods, or all but the others. The shorter list is less likely to change. */
+/* Selects these pods' vports, either by listing them or by excluding all others. The shorter list
+ * is used, since it is less likely to change. */
 static json_t *vports_of_local_pods(struct translation *t, const struct string_set *keys)
 {
 	_cleanup_dict_ struct string_set others = {};
@@ -245,7 +246,8 @@ static void write_frontends(struct translation *t, const struct frontends *all)
 		kube_finish_policy(t, KUBE_SERVICES, kube_deny_frontends(all));
 }
 
-/* These objects sort before the "calls of" in the same tier, whose rules may allow. */
+/* Writes the denials for masqueraded connections. Their objects sort before the egress objects
+ * ("calls of") in the same tier, whose rules may allow. */
 void kube_write_callers(struct translation *t, const char *namespace)
 {
 	const struct frontends *all = dict_get(&t->frontends, namespace);

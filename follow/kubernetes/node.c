@@ -6,7 +6,7 @@
 #define LEARNING_PROFILE "k8s-learns" /* for a NIC without IPAM */
 #define NODE_GROUP	 "k8s-node"
 
-/* Returns a name that tells the pod. The core makes it unique. */
+/* Returns a vport name that is derived from the pod's name. The core makes it unique. */
 static const char *name_of_nic(struct arena *arena, const struct kube_nic *nic)
 {
 	char *name = arena_printf(arena, "%.16s:%.30s", nic->namespace, nic->pod);
@@ -74,8 +74,9 @@ static void add_vport(struct translation *t, const char *id, const struct kube_n
 		/* Each secondary network is an address space: tenants may use the same
 		 * addresses. */
 		strings_add(arena, vport.settings.networks, kube_name_of(t, string, &nic->network));
-		/* Any pod can say that it migrates, and an adopted connection may have begun at
-		 * either end. In the pod network that would lead around ClusterNetworkPolicy. */
+		/* Adopt existing connections only in secondary networks. Any pod can claim to be
+		 * migrating, and adoption ignores a connection's direction, so in the pod network
+		 * it could bypass ClusterNetworkPolicy. */
 		if (pod && pod->migration)
 			vport.adopt = SOME_I64(ADOPT_SECONDS);
 	}

@@ -194,7 +194,7 @@ RECORD_DECLARE(kube_policy, KUBE_POLICY_FIELDS);
 
 /* ---- Functions ------------------------------------------------------------------------------- */
 
-/* Writes and returns a hash of the value, which no tenant can match on purpose. */
+/* Writes and returns a cryptographic hash of the value, so that tenants cannot craft collisions. */
 #define kube_digest(name, value, text) \
 	kube_digest_value(&type_##name, (const ctype_##name *){value}, text)
 const char *kube_digest_value(const struct value_type *type, const void *value,

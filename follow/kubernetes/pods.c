@@ -93,8 +93,8 @@ static bool update_pod_dicts(struct pod_dicts *dicts, const char *outer, const c
 	return true;
 }
 
-/* Enters the pod's claims, or removes them if `pod` is NULL. Other pods with the same address may
- * lose or regain it. */
+/* Registers the addresses that a pod claims, or removes them if `pod` is NULL. Other pods with the
+ * same address may lose or regain it. */
 static void register_claims(struct translation *t, const char *key, const struct kube_pod *pod)
 {
 	const struct pod_addresses *addresses = addresses_of(t, key);

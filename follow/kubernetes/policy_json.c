@@ -12,7 +12,7 @@ static const char *const tier_names[] = {
 
 /* ---- Vports, by their tags ------------------------------------------------------------------- */
 
-/* A NULL value matches any. */
+/* Returns an expression that tests a tag. A NULL value matches any. */
 static json_t *tag_is(const char *key, const char *value)
 {
 	return json_pack("{s:s, s:s*}", "key", key, "value", value);

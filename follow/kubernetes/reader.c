@@ -19,7 +19,7 @@
 #define ACCOUNT	   "/var/run/secrets/kubernetes.io/serviceaccount/"
 #define NICS_FILE  "cni-nics.json"
 #define CALLERS	   64
-#define REQUEST_MS 100 /* dfw-cni sends its request at once, and tries again if that is late */
+#define REQUEST_MS 100 /* timeout for reading a request; dfw-cni retries if it expires */
 
 #define CNI_ANSWER_FIELDS(F) \
 	F(optional_string, error, VIEWER, "why the vport does not enforce", .omit_empty = true)
@@ -38,7 +38,7 @@ struct kubernetes {
 	struct translation *translation;
 	char node[256];
 	bool pod_network;
-	bool whole; /* the core has the objects as they are */
+	bool whole; /* the core has the current version of all objects */
 	int epoll;
 	int listener;
 	struct sockaddr_un address;
@@ -50,7 +50,8 @@ struct kubernetes {
 
 /* ---- NICs ------------------------------------------------------------------------------------ */
 
-/* Leaves the socket to a follower that has it, as with --print beside the service. */
+/* Opens the socket for dfw-cni, unless another follower has it, as when --print runs beside the
+ * service. */
 static void listen_for_cni(struct kubernetes *kube)
 {
 	const struct sockaddr *address = (const struct sockaddr *)&kube->address;
@@ -70,7 +71,7 @@ static void listen_for_cni(struct kubernetes *kube)
 		kube->listener = TAKE_FD(fd);
 }
 
-/* `error` is NULL if the vport enforces. Closes the connection. */
+/* Replies to dfw-cni and closes the connection. `error` is NULL if the vport is filtering. */
 static void answer_cni(int fd, const char *error)
 {
 	const struct cni_answer answer = {.error = error};
@@ -111,14 +112,15 @@ static int check_nic(const struct kubernetes *kube, struct kube_nic *nic)
 	if (!streq(pod->node, kube->node))
 		return fail(-EINVAL, "the pod is on the node %s, but dfw-follow has node=%s",
 			    pod->node, kube->node);
-	/* The UID keeps a later pod of the same name from getting this NIC. A given one stays,
-	 * since a static pod may get a new mirror. */
+	/* The UID keeps a later pod of the same name from getting this NIC. A UID from the runtime
+	 * is kept, since a static pod may get a new mirror pod. */
 	if (!*nic->uid)
 		nic->uid = pod->uid;
 	return 0;
 }
 
-/* `away` is NULL, or the reason why no pod can start now. Returns 0 or fail(). */
+/* Handles a request of dfw-cni. `away` is NULL, or the reason why no pod can start now. Returns 0
+ * or fail(). */
 static int take_request(struct follow *follow, struct kubernetes *kube, struct cni_caller *caller,
 			const char *away)
 {
@@ -136,7 +138,8 @@ static int take_request(struct follow *follow, struct kubernetes *kube, struct c
 	snprintf(caller->id, sizeof(caller->id), "%.64s/%.16s", nic.container, nic.interface);
 	known = dict_get(&kube->watch.store.nics, caller->id);
 	nic.class = known ? known->class : kube_class_of(kube->translation, &nic);
-	/* A CHECK or a second try changes nothing, and needs the vport's present state. */
+	/* A CNI CHECK or a retry changes nothing, but must be answered from the vport's current
+	 * state. */
 	if (kube_store_nic(&kube->watch.store, caller->id, &nic))
 		kube->unsaved = true;
 	else
@@ -176,7 +179,7 @@ static void forget_unplugged_nics(struct kubernetes *kube)
 	}
 }
 
-/* The file lets a restarted follower go on with the NICs. */
+/* Saves the NICs that dfw-cni has reported, so that they survive a restart. */
 static int save_nics(struct kubernetes *kube)
 {
 	_cleanup_json_ json_t *json = NULL;

@@ -2,10 +2,11 @@
 /* Turns NetworkPolicies, MultiNetworkPolicies and ClusterNetworkPolicies into dfw's rules. */
 #include "steps.h"
 
-/* The work on an object ends at so many bytes of JSON. The core enforces dfw's own limits. */
+/* Size budgets in bytes of JSON, at which translating an object stops. The core enforces dfw's own
+ * limits. */
 #define NAMESPACE_BYTES (4L << 20)
 #define CLUSTER_BYTES	(16L << 20)
-#define MIN_RULE_BYTES	64 /* the price of a rule even if it matches nothing */
+#define MIN_RULE_BYTES	64 /* minimum that a rule costs against the budget */
 
 /* One rule of a policy, in one of the policy's networks. */
 struct source {
@@ -84,7 +85,8 @@ static json_t *operands_of_end(struct translation *t, const struct source *sourc
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
-/* Takes the references of `from`, `to` and `service`. The last may be NULL: all protocols. */
+/* Adds a rule, and takes the references of `from`, `to` and `service`. A NULL service means all
+ * protocols. */
 static void add_rule(struct translation *t, const struct source *source, const char *suffix,
 		     json_t *from, json_t *to, json_t *service)
 {
@@ -188,7 +190,7 @@ static int by_precedence(const void *left, const void *right)
 	return strcmp(a->title, b->title);
 }
 
-/* Appends shallow copies. */
+/* Appends shallow copies of the policies to the list. */
 static void list_policies(struct translation *t, struct kube_policy_list *list,
 			  const struct kube_policy_dict *policies)
 {

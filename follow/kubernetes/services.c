@@ -2,8 +2,9 @@
 /* Finds the endpoints of Services and host ports, and evaluates network policies for them. */
 #include "services.h"
 
-#define MAX_DENIED_EXTERNAL \
-	1024 /* ports and external IPs in the denial of a namespace's frontends */
+/* Limit on the ports and external IPs in the rules that deny all of a namespace's
+ * Services. */
+#define MAX_DENIED_EXTERNAL 1024
 
 /* ---- Verdicts -------------------------------------------------------------------------------- */
 
@@ -149,15 +150,15 @@ static void add_family(struct frontends *all, const struct frontend *both, bool 
 		*list_push(arena, &all->list) = frontend;
 }
 
-/* Adds the frontend once for each family, since no call changes its family. */
+/* Adds the frontend once per address family, since Service NAT never changes the family. */
 static void add_frontend(struct frontends *all, const struct frontend *both)
 {
 	add_family(all, both, false);
 	add_family(all, both, true);
 }
 
-/* A slice still lists a pod that has just ended. That must not close its Service, so the address
- * stays that pod's, as in `before`, until another pod has it. */
+/* An EndpointSlice may still list a pod that has just ended. That must not block the Service, so
+ * the address stays attributed to that pod, as in `before`, until another pod gets it. */
 static void find_endpoint_pods(struct translation *t, struct frontends *all,
 			       const struct frontends *before, const struct kube_slice *slice)
 {
@@ -196,8 +197,8 @@ static void add_services(struct translation *t, struct frontends *all, const cha
 	}
 }
 
-/* A host port is like a Service at the addresses of its pod's node. The plugin `portmap` gives the
- * node's address to the calls of that node's pods. */
+/* Treats a host port as a Service on the node's addresses. The `portmap` plugin masquerades
+ * connections from that node's pods. */
 static void add_host_port(struct translation *t, struct frontends *all, const struct kube_pod *pod,
 			  const struct kube_host_port *port,
 			  const struct string_list *node_addresses)
@@ -299,7 +300,8 @@ json_t *kube_frontend_rule(const struct frontend_port *at, enum frontend_address
 			 kube_operands("group", groups));
 }
 
-/* Takes the references of `to` and `service`. The latter may be NULL: all protocols. */
+/* Appends a drop rule, and takes the references of `to` and `service`. A NULL service means all
+ * protocols. */
 static void append_denial(json_t *rules, json_t *to, json_t *service)
 {
 	json_array_append_new(rules, json_pack("{s:o, s:s, s:s, s:o, s:o*}", "name",

@@ -18,7 +18,7 @@ struct frontend {
 	struct kube_slice_list slices;
 };
 
-/* Those of one namespace. It has a reference count. */
+/* The Services and host ports of one namespace. Reference counted. */
 struct frontends {
 	LIST_OF(struct frontend) list;
 	struct kube_pod_dict pods; /* by the addresses of the endpoints */
@@ -36,28 +36,32 @@ enum frontend_address { AT_CLUSTER_IPS, AT_EXTERNAL_IPS, AT_NODE_PORT };
 /* The rules that apply to a pod in one direction, in their order. It has a reference count. */
 struct rule_chain {
 	LIST_OF(const struct kube_rule *) rules;
-	struct string_list digests; /* for egress: those of its policies, sorted */
+	struct string_list digests; /* for egress: the sorted hashes of its policies */
 };
 
 struct kube_connection {
-	struct kube_end peer;		    /* the other end than the pod whose rules decide */
-	const struct kube_pod *destination; /* it resolves named ports; may be NULL */
+	/* the remote end, as seen from the pod whose rules apply */
+	struct kube_end peer;
+	const struct kube_pod *destination; /* the pod that resolves named ports; may be NULL */
 	enum kube_protocol protocol;
 	uint16_t port;
 };
 
-/* Returns a new reference. The step depends on the policies. */
+/* Returns the rules that apply to a pod in one direction, as a new reference. The current step
+ * reruns if the policies change. */
 struct rule_chain *kube_chain_of(struct translation *t, const struct kube_pod *pod,
 				 enum kube_direction direction);
-/* Returns the rule that denies a connection. NULL: none does, or the step has no work left. */
+/* Returns the rule that denies a connection. Returns NULL if none does, or if the step's work
+ * budget is used up. */
 const struct kube_rule *kube_find_denial(struct translation *t, const struct rule_chain *chain,
 					 const struct kube_connection *connection);
 
-/* Sets *number to the port of a slice's endpoints. Returns false if they do not serve this port of
- * the frontend, or if the step has no work left. */
+/* Sets *number to the target port of a slice's endpoints. Returns false if they do not serve this
+ * Service port, or if the work budget is used up. */
 bool kube_target_port(struct translation *t, const struct frontend_port *at,
 		      const struct kube_slice *slice, uint16_t *number);
-/* Returns a rule for calls from the vports in `groups`. NULL: there is no such address or group. */
+/* Returns a rule for connections from the vports in `groups` to a Service's port, or NULL if there
+ * is no such address or group. */
 json_t *kube_frontend_rule(const struct frontend_port *at, enum frontend_address address,
 			   enum kube_action action, const struct string_list *groups);
 /* Returns rules that deny all these frontends, but no other ports of nodes and external IPs. */

@@ -20,25 +20,27 @@
 #define ALL_NODES_6 "k8s-nodes6"
 
 enum kube_stage {
-	STAGE_POD,	 /* by key: a pod's place in the groups */
-	STAGE_LOCAL,	 /* by key: the vports and the class of a local pod */
-	STAGE_MEMBERS,	 /* by search: the members of its groups */
+	STAGE_POD,	 /* per pod: its group memberships */
+	STAGE_LOCAL,	 /* per local pod: its vports and its egress class */
+	STAGE_MEMBERS,	 /* per selector query: the members of its groups */
 	STAGE_CLUSTER,	 /* by ClusterNetworkPolicy: its rules */
 	STAGE_NAMESPACE, /* by namespace: the rules of its policies */
 	STAGE_FRONTENDS, /* by namespace: its Services and host ports, with their endpoints */
-	STAGE_CALLERS,	 /* by namespace: the rules for calls that reach these as the node's */
-	STAGE_CLASSES,	 /* by owner, which is a namespace or the cluster: its classes of pods */
-	STAGE_PAIR,  /* by "OWNER/NAMESPACE": the verdicts of these classes for those frontends */
-	STAGE_CALLS, /* by owner: the rules for all of its pairs */
+	STAGE_CALLERS,	 /* per namespace: the rules for masqueraded connections to its Services */
+	/* per owner (a namespace or the cluster): its pods, grouped by egress rules */
+	STAGE_CLASSES,
+	/* per "OWNER/NAMESPACE": the owner's egress verdicts for the namespace's Services */
+	STAGE_PAIR,
+	STAGE_CALLS, /* per owner: the combined egress rules for all Services */
 	STAGE_NODE,  /* the objects that every node has */
 	KUBE_STAGES
 };
 
 enum kube_topic {
-	TOPIC_SEARCH,	/* by its name: which groups it has, and their size */
+	TOPIC_SEARCH,	/* per selector query: its groups and their size */
 	TOPIC_ADDRESS,	/* by address: the pod that has it in the pod network */
 	TOPIC_POLICIES, /* by namespace */
-	/* These have the name "". */
+	/* The remaining topics are global, and use the name "". */
 	TOPIC_CLUSTER_POLICIES,
 	TOPIC_NODES,
 	TOPIC_LOCAL_PODS,
@@ -47,9 +49,9 @@ enum kube_topic {
 
 /* A pod's addresses, by network. It has a reference count. */
 struct pod_addresses {
-	struct followed_addresses_map attached; /* those of its NICs, if it is local */
-	struct followed_addresses_map
-		claimed; /* from the best source; some may be another's by now */
+	struct followed_addresses_map attached; /* for a local pod: the addresses of its NICs */
+	/* from the most reliable source; some may have been reassigned since */
+	struct followed_addresses_map claimed;
 };
 
 struct pod_dicts {
@@ -80,22 +82,24 @@ struct translation {
 
 	struct string_set due[KUBE_STAGES];
 	struct string_sets inputs[KUBE_STAGES]
-				 [KUBE_TOPICS]; /* from a step's name to topics' names */
-	struct string_sets dependents[KUBE_STAGES][KUBE_TOPICS]; /* the reverse */
-	struct string_set maybe_unused; /* searches that have lost a dependent */
+				 [KUBE_TOPICS]; /* the inputs that each step depends on */
+	/* the steps that depend on each input */
+	struct string_sets dependents[KUBE_STAGES][KUBE_TOPICS];
+	struct string_set maybe_unused; /* selector queries that may no longer have a user */
 
 	/* The step that runs. If a budget falls below 0, its rules are replaced by a denial. */
 	enum kube_stage stage;
 	const char *step;
 	struct arena scratch;
 	struct draft draft;
-	long bytes_left; /* of rules in JSON */
+	long bytes_left; /* size budget, in bytes of rules as JSON */
 	long work_left;	 /* comparisons of an endpoint with a rule, a peer or a port */
 
 	/* pods.c */
-	struct nic_dicts nics_of;		       /* by key and id */
-	struct string_set node_ips;		       /* from which the node calls its pods */
-	DICT_OF(const struct pod_addresses) addresses; /* by key */
+	struct nic_dicts nics_of; /* by "NAMESPACE/POD", then by vport id */
+	/* source addresses of the node's connections to its pods */
+	struct string_set node_ips;
+	DICT_OF(const struct pod_addresses) addresses; /* by "NAMESPACE/POD" */
 	struct pod_dicts holders;	  /* by "NETWORK ADDRESS" and key: the pods that claim it */
 	struct string_sets attached;	  /* likewise, those that have it on a local NIC */
 	struct pod_dicts local_pods;	  /* by namespace and key */
@@ -103,15 +107,18 @@ struct translation {
 
 	/* groups.c and rules.c */
 	DICT_OF(struct search) searches;
-	struct string_sets searches_in;		  /* by their only namespace, or "" */
+	/* selector queries by the namespace that they are limited to, or "" */
+	struct string_sets searches_in;
 	struct kube_policy_dict cluster_policies; /* in the order of their precedence */
 	DICT_OF(char) cluster_objects; /* by ClusterNetworkPolicy: the name of its object */
 
 	/* services.c and egress.c */
 	DICT_OF(const struct frontends) frontends; /* by namespace */
-	DICT_OF(struct sender_dict) senders;	   /* by owner and key */
+	/* pods with egress rules, by class owner and pod */
+	DICT_OF(struct sender_dict) senders;
 	DICT_OF(struct string_sets)
-	outdated_tags;			    /* by namespace and key: classes that it has left */
+	/* by namespace and pod: tags of egress classes that the pod has left */
+	outdated_tags;
 	DICT_OF(struct class_dict) classes; /* by owner and name */
 	DICT_OF(struct pair_dict) pairs;    /* by owner and namespace */
 };
@@ -119,29 +126,30 @@ struct translation {
 /* ---- steps.c --------------------------------------------------------------------------------- */
 
 void kube_schedule(struct translation *t, enum kube_stage stage, const char *name);
-/* Notes that the running step depends on a topic. Returns false if that was known. */
+/* Makes the current step rerun whenever this input changes. Returns false if it already depends on
+ * it. */
 bool kube_depend(struct translation *t, enum kube_topic topic, const char *name);
 /* Schedules the steps that depend on a topic. */
 void kube_invalidate(struct translation *t, enum kube_topic topic, const char *name);
 bool kube_has_dependents(const struct translation *t, enum kube_topic topic, const char *name);
 void kube_run_stage(struct translation *t, enum kube_stage stage,
 		    void (*run)(struct translation *t, const char *name));
-/* Hands over the object "KIND NAME". NULL: it is gone. */
+/* Passes the object "KIND NAME" to the follower's core. NULL deletes it. */
 void kube_put(struct translation *t, const char *kind, const char *name,
 	      const struct follow_object *object);
-/* Hands over the draft's object, which is gone if it is empty. */
+/* Passes the draft's object to the follower's core. An empty draft deletes the object. */
 void kube_put_draft(struct translation *t, const char *kind, const char *name);
 void kube_warn(struct translation *t, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 /* Returns the list for a group's run-time members, which is valid until the next call. */
 struct string_list *kube_add_members(struct translation *t, const char *group);
-/* Returns a name for the policy that stands for this value. It lasts as long as the step. */
+/* Returns a policy identifier derived from this value. It is valid until the current step ends. */
 #define kube_name_of(t, type, value) \
 	arena_printf(&(t)->scratch, "k8s-%s", kube_digest(type, value, (char[DIGEST_LEN]){}))
 
 /* ---- pods.c ---------------------------------------------------------------------------------- */
 
-/* Returns the namespace in a key, for as long as the step lasts. */
+/* Returns the namespace of "NAMESPACE/NAME". It is valid until the current step ends. */
 const char *kube_namespace_in(struct translation *t, const char *key);
 /* Returns NULL if there is no such pod. */
 const struct kube_pod *kube_pod_at(struct translation *t, const char *key);
@@ -151,10 +159,11 @@ bool kube_is_attached(const struct translation *t, const struct kube_pod *pod, c
 /* Returns the addresses that the pod claims in a network; never NULL. */
 const struct string_list *kube_claims(const struct translation *t, const struct kube_pod *pod,
 				      const char *network);
-/* Whether one of those is another pod's by now. */
+/* Whether an address that the pod claims now belongs to another pod. */
 bool kube_claim_is_stale(const struct translation *t, const struct kube_pod *pod,
 			 const char *network, const char *address);
-/* Returns the pod that has an address of the pod network, or NULL. The step depends on that. */
+/* Returns the pod that has an address in the pod network, or NULL. The current step reruns if that
+ * changes. */
 const struct kube_pod *kube_holder(struct translation *t, const char *address);
 /* Takes in the store's NICs, and adds the keys of the pods whose NICs have changed. */
 void kube_index_nics(struct translation *t, struct string_set *keys);
@@ -166,11 +175,11 @@ void kube_index_pod(struct translation *t, const char *key);
 /* One end of a connection. */
 struct kube_end {
 	const char *address;
-	const struct kube_pod *pod; /* NULL: none has the address */
+	const struct kube_pod *pod; /* NULL: no pod has the address */
 };
 
-/* With `peer`, it asks for the addresses of the selected pods that have no vport here. With
- * `ports`, it asks for those of the pods that have one of these named ports. */
+/* A query for pod addresses. `peer` selects the matching pods that have no vport on this node, and
+ * `ports` those that have one of these named ports. */
 #define KUBE_QUERY_FIELDS(F)                                                                 \
 	F(string, network, VIEWER, "the network of the addresses")                           \
 	F(optional_string, only, VIEWER, "the one namespace to search", .omit_empty = true)  \
@@ -182,7 +191,7 @@ RECORD_DECLARE(kube_query, KUBE_QUERY_FIELDS);
 
 /* A port's name stands for another number at each pod, so each number has a group of its own. */
 struct search_group {
-	DICT_OF(struct string_list); /* the addresses, by key */
+	DICT_OF(struct string_list); /* the addresses of each pod */
 	struct kube_port port;
 };
 
@@ -194,12 +203,13 @@ struct search {
 	/* By the suffix that the group's name has behind the search's: "-tcp80", or "" for a
 	 * peer. */
 	DICT_OF(struct search_group) groups;
-	struct string_set suffixes; /* of the ports that get rules, sorted */
-	long weight;		    /* the number of members, rounded up to a power of 2 */
+	/* sorted group suffixes, such as "-tcp80", of the ports that get rules */
+	struct string_set suffixes;
+	long weight; /* the number of members, rounded up to a power of 2 */
 };
 
 bool kube_selects(const struct kube_requirement_list *selector, const struct string_map *tags);
-/* `peer` must be one that selects pods. */
+/* Whether a pod selector matches the pod. `peer` must be one that selects pods. */
 bool kube_selects_pod(const struct translation *t, const struct kube_peer *peer,
 		      const struct kube_pod *pod);
 /* Whether one of a rule's peers matches, or `peers` is NULL. */
@@ -208,7 +218,8 @@ bool kube_peers_match(const struct translation *t, const struct kube_peer_list *
 /* Returns the number that a rule's port names at a pod, which may be NULL; or 0. */
 uint16_t kube_named_number(const struct kube_port *port, const struct kube_pod *pod,
 			   enum kube_protocol protocol);
-/* Returns the search for a query. The step depends on it, and pays for its members. */
+/* Returns the result of a selector query. The current step reruns when it changes, and its members
+ * count against the step's budget. */
 const struct search *kube_search(struct translation *t, const struct kube_query *query);
 void kube_end_unused_searches(struct translation *t);
 
@@ -226,11 +237,11 @@ json_t *kube_tagged_vports(const char *key, const char *value, const struct stri
 json_t *kube_all_addresses(void);
 /* A list of items {KIND: name}, where KIND is "address" or "group". */
 json_t *kube_operands(const char *kind, const struct string_list *names);
-/* A `first` of 0 means all ports. */
+/* Returns a service item for a port range. A `first` of 0 means all ports. */
 json_t *kube_service_item(enum kube_protocol protocol, uint16_t first, uint16_t last);
 /* A rule for each direction. `vports` may be NULL: all of the tier. */
 json_t *kube_rules_for_all(const char *name, enum kube_action action, json_t *vports);
-/* The result lasts as long as the step. */
+/* Builds a policy with one tier. The result is valid until the current step ends. */
 json_t *kube_tier_policy(struct translation *t, enum kube_tier tier, json_t *groups, json_t *rules);
 
 long kube_json_bytes(const json_t *value);
@@ -249,8 +260,8 @@ bool kube_define_group(struct translation *t, const char *name, json_t *members)
  * `label`, and a hash of those and `salt`. */
 void kube_add_rule(struct translation *t, struct rule_origin origin, const char *label,
 		   const char *salt, json_t *rule);
-/* Makes the draft's policy. The rules `denial`, whose reference it takes, replace its own if those
- * are too many or not valid. */
+/* Builds the draft's policy. If its rules are too many or invalid, they are replaced by `denial`.
+ * Takes the reference of `denial`. */
 void kube_finish_policy(struct translation *t, enum kube_tier tier, json_t *denial);
 
 /* ---- rules.c and egress.c -------------------------------------------------------------------- */
@@ -268,7 +279,7 @@ static inline bool kube_filter_takes(enum kube_rule_filter filter, const struct 
 }
 
 void kube_sort_cluster_policies(struct translation *t);
-/* Puts a local pod into its class. NULL: it is gone. */
+/* Assigns a local pod to the class of pods with the same egress rules. A NULL pod is removed. */
 void kube_classify(struct translation *t, const char *key, const struct kube_pod *pod);
 
 /* ---- The stages ------------------------------------------------------------------------------ */

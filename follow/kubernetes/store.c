@@ -99,7 +99,7 @@ void kube_table_put(struct kube_table *table, const struct kube_resource *resour
 	void *record = arena_alloc(&arena, resource->type->size);
 	_cleanup_counted_ void *copy = NULL;
 
-	/* The API server gives no other names. */
+	/* Skip invalid names, which a real API server never sends. */
 	if (!kube_name_valid(name, KUBE_NAME_BYTES) ||
 	    (*namespace && !kube_name_valid(namespace, KUBE_LABEL_BYTES)))
 		return;
@@ -158,7 +158,7 @@ const struct kube_pod *kube_pod_of(const struct kube_store *store, const struct 
 
 	if (!pod || !dict_has(kube_namespaces(store, ""), nic->namespace))
 		return NULL;
-	/* The runtime knows a static pod by the UID that its mirror names. */
+	/* The runtime identifies a static pod by the UID in its mirror pod's annotation. */
 	if (*nic->uid && !streq(pod->uid, nic->uid) && !streq(pod->mirror, nic->uid))
 		return NULL;
 	return pod;

@@ -27,9 +27,10 @@ struct kube_resource {
 	const char *name; /* in the URL */
 	const char *kind;
 	const char *group; /* the start of the URL's path */
-	/* The newest comes first. A last "" asks whether the group has other versions. */
+	/* API versions, newest first. A final "" probes whether the API group has any other
+	 * version. */
 	const char *versions[4];
-	bool custom;	/* a cluster may lack it */
+	bool custom;	/* a custom resource, which may not be installed */
 	bool secondary; /* secondary networks need it */
 	const struct value_type *type;
 	kube_decoder *decode;
@@ -74,7 +75,8 @@ struct kube_store {
 	struct kube_table tables[KUBE_KINDS];
 	struct kube_nic_dict nics; /* by the ids of their vports */
 	bool nics_changed;
-	bool has_pod_network; /* false: another program guards that, so its kinds are not read */
+	/* false: another program filters the pod network, so its resources are not watched */
+	bool has_pod_network;
 };
 
 /* Defines a function that returns the records of a namespace, or NULL if it has none. */

@@ -15,7 +15,7 @@
 #define LABEL_LETTERS	 LOWER_AND_DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZ-_."
 #define LABEL_KEY_BYTES	 (KUBE_NAME_BYTES + 1 + KUBE_LABEL_BYTES)
 #define MAX_DEPTH	 64 /* no field that dfw reads lies deeper */
-#define MAX_DIGITS	 18 /* so many fit into json_int_t */
+#define MAX_DIGITS	 18 /* any number with this many digits fits json_int_t */
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
@@ -164,7 +164,8 @@ const char *kube_tag_key(struct arena *arena, const char *prefix, const char *la
 
 /* ---- Addresses and ports --------------------------------------------------------------------- */
 
-/* Returns false if the result does not fit. */
+/* Removes leading zeros from the numbers in an address. Returns false if the result does not
+ * fit. */
 static bool strip_leading_zeros(const char *text, char *out, size_t capacity)
 {
 	size_t nr = 0;

@@ -8,13 +8,14 @@
 #include "log.h"
 #include "watch.h"
 
-#define LONGEST_BYTES (64U << 20) /* one object always fits */
-#define PAGE_BYTES    (8U << 20)  /* a parsed page takes many times as much */
-#define PAGE_OBJECTS  500
-#define LIST_MS	      90000
-#define WATCH_S	      300
-#define ABSENT_MS     3000 /* until a missing custom resource is looked for again */
-#define SERVE_MS      20   /* events that come without a pause are taken for so long */
+#define LONGEST_BYTES (64U << 20) /* maximum size of a response; enough for any single object */
+/* limit for a page of a list, which takes far more memory once parsed */
+#define PAGE_BYTES   (8U << 20)
+#define PAGE_OBJECTS 500
+#define LIST_MS	     90000
+#define WATCH_S	     300
+#define ABSENT_MS    3000 /* until a missing custom resource is looked for again */
+#define SERVE_MS     20	  /* maximum time spent on one burst of events */
 
 static int64_t watch_now_ms(void)
 {
@@ -34,7 +35,8 @@ static void set_cursor(struct kube_stream *stream, const char *text)
 	stream->cursor = text && text[0] ? strdup(text) : NULL;
 }
 
-/* Begins again with a list. The nodes spread their tries, to spare a server that returns. */
+/* Restarts with a full list. The retry is jittered, so that the nodes do not overload a recovering
+ * server. */
 static void stream_failed(struct kube_stream *stream, const char *why)
 {
 	const uint32_t pause_ms = 250U << sooner_of(stream->failures++, 3);
@@ -56,8 +58,9 @@ static void end_list(struct kube_stream *stream)
 	stream->why[0] = '\0';
 }
 
-/* Asks for the next version. After the last one the resource is absent. If its group exists, the
- * objects may live on in a version that dfw does not know, so they stay as they were. */
+/* Tries the resource's next API version. If none is left, the resource counts as absent. But if its
+ * API group exists, the objects may live on in a version unknown to dfw, so the stored ones are
+ * kept. */
 static void miss_version(struct kube_stream *stream, bool exists)
 {
 	const char *const *versions = stream->resource->versions;
@@ -153,7 +156,7 @@ static void on_watch_end(void *data, const struct http_result *result)
 		stream_failed(stream, result->error ? result->text : "the watch is refused");
 }
 
-/* The token changes while a pod runs. */
+/* Reads the service account's token again, since Kubernetes rotates it. */
 static int read_bearer_token(const struct kube_watch *watch)
 {
 	_cleanup_free_ char *token = NULL, *header = NULL;

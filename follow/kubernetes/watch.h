@@ -13,16 +13,16 @@ struct kube_stream {
 	struct http_call *call;
 	struct kube_table *table; /* in the store */
 	struct kube_table listed; /* the pages of a list so far */
-	unsigned int version;	  /* the index of the one that it asks for */
-	unsigned int misses;	  /* the versions that the server has lacked, in a row */
+	unsigned int version;	  /* index of the API version being requested */
+	unsigned int misses;	  /* consecutive API versions that the server did not have */
 	bool foreign; /* the server has the resource's group, but in none of the versions */
 	char *cursor; /* the list's next page, or else the version that the watch has reached */
-	bool whole;   /* the store has the resource as the server has it */
+	bool whole;   /* the store is in sync with the server for this resource */
 	bool watches;
-	unsigned int page; /* objects */
+	unsigned int page; /* page size, in objects */
 	unsigned int failures;
 	int64_t due_ms;
-	char why[256]; /* it is not whole; "": its first list is on its way */
+	char why[256]; /* why the store is out of date; "" during the first list */
 };
 
 struct kube_watch {

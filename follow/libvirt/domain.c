@@ -139,9 +139,9 @@ struct domain_reader {
 	const struct libvirt_host *host;
 	struct follow_object *object;
 	enum guest_place place;
-	struct string_set ids; /* of the NICs so far */
+	struct string_set ids; /* ids of the NICs read so far */
 
-	/* Of the XML that is being read. */
+	/* The following describe the XML document that is being read. */
 	const char *name;
 	const char *uuid;
 	const struct xml_element *metadata;

@@ -17,7 +17,7 @@ struct xml_element {
 const struct xml_element *xml_parse(struct arena *arena, const char *text);
 /* Returns the first child of that name, or of any name for NULL. NULL: there is none. */
 const struct xml_element *xml_child(const struct xml_element *element, const char *name);
-/* NULL: it is missing. */
+/* Returns the value of an attribute, or NULL if it is missing. */
 const char *xml_attribute(const struct xml_element *element, const char *name);
 /* Returns the text of a child, of which a long one lacks its end. NULL: there is no such child. */
 const char *xml_child_text(struct arena *arena, const struct xml_element *element,

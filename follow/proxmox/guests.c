@@ -5,7 +5,7 @@
 #include "addr.h"
 #include "pve.h"
 
-#define GUARDED_ENTRIES 256 /* each costs a pass over its set */
+#define GUARDED_ENTRIES 256 /* limit on ipfilter entries, since each costs a pass over the set */
 
 struct guest_reader {
 	struct arena *arena;
@@ -44,7 +44,8 @@ static struct string_map *read_tags(const struct guest_reader *reader)
 	_cleanup_dict_ DICT_OF(const char) values = {};
 
 	while ((tag = strsep(&rest, ";, "))) {
-		/* These have a meaning for dfw, which a guest's owner must not choose. */
+		/* Skip tags that begin with "dfw-": they are reserved, and a guest's owner must not
+		 * set them. */
 		if (!*tag || strncmp(tag, "dfw-", 4) == 0)
 			continue;
 		if (!dict_has(&values, tag))
@@ -60,7 +61,8 @@ static struct string_map *read_tags(const struct guest_reader *reader)
 	return tags;
 }
 
-/* A NIC without a tag gets all VLANs of its bridge. Only an unfiltered one keeps that. */
+/* In Proxmox VE a NIC without a VLAN tag is a trunk for all VLANs of its bridge. dfw allows that
+ * only for unfiltered NICs. */
 static struct string_list *read_vlans(const struct guest_reader *reader, const char *net,
 				      bool unfiltered)
 {
@@ -215,7 +217,7 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 	const struct pve_cluster *cluster = reader->cluster;
 	const struct pve_guest *guest = reader->guest;
 	_cleanup_(firewall_free) struct firewall firewall = {};
-	/* The file is read once for each NIC, and the other guests wait meanwhile. */
+	/* Limit the work: the rules are parsed once per NIC, while all other guests wait. */
 	const bool readable =
 		guest->rules && strlen(guest->rules) <= PLATFORM_FILE_BYTES / reader->nr_nics;
 	const struct proxmox_files files = {.cluster = cluster->rules,
@@ -230,7 +232,8 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 
 	if (!readable)
 		options.filtered = true;
-	/* An ipfilter lets the NIC use its addresses, but forbids them to no other sender. */
+	/* An ipfilter limits this NIC to its addresses, but does not reserve them: other NICs may
+	 * use them too. */
 	if (options.ipfilter)
 		settings->shared_ips = guarded_addresses(reader, &firewall, options.ipfilter, nic);
 	settings->profile = pve_profile_name(reader->arena, &options, settings->shared_ips != NULL);
@@ -271,7 +274,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		.id = arena_printf(arena, "%s.net%u", guest->id, nic),
 		.name = nic_vport_name(arena, name, nic),
 		.limited = strtod(option(reader, net, "rate"), NULL) > 0,
-		.ips_optional = true, /* Proxmox VE lets two guests have one address */
+		.ips_optional = true, /* Proxmox VE allows two guests to have the same address. */
 		.settings.dev = arena_printf(arena, "%s%si%u", guest->container ? "veth" : "tap",
 					     guest->id, nic),
 		.settings.macs = strings_of(arena, mac),

@@ -10,12 +10,12 @@
 #include "file.h"
 #include "pve.h"
 
-#define PROC_BYTES     4096 /* the default route is the first */
+#define PROC_BYTES     4096 /* enough to read the default route, which is listed first */
 #define COROSYNC_PORTS "-p udp -dport 5404:5405"
 
 RECORD_DEFINE(pve_address, PVE_ADDRESS_FIELDS);
 
-/* With nftables these come before the rules of the files. */
+/* Implicit rules that Proxmox VE's nftables firewall puts before the configured ones. */
 static const char implied_by_nftables[] =
 	"[RULES]\n"
 	"IN ACCEPT -source +dc/management -p tcp -dport 22,3128,5900:5999,8006\n"
@@ -211,7 +211,8 @@ static struct corosync read_corosync(struct arena *arena, const char *text)
 	return corosync;
 }
 
-/* A name other than a node's cannot be resolved alike on all nodes, and stands for any address. */
+/* Writes a corosync ring address. A name that is not a node's might resolve differently on each
+ * node, so it matches any address. */
 static void write_ring_option(FILE *out, const struct pve_cluster *cluster, const char *option,
 			      const char *ring)
 {
@@ -268,7 +269,7 @@ static const char *implied_by_iptables(struct arena *arena, const struct pve_clu
 	char tidy[PREFIX_TEXT_LEN] = "";
 	uint32_t bits;
 
-	/* A rule can have no host bits. */
+	/* Clear the host bits, which a prefix in a rule must not have. */
 	if (prefix_parse(network, &address, &bits) != -EINVAL)
 		prefix_format(&address, bits, tidy);
 	fprintf(out,

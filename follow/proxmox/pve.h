@@ -11,7 +11,7 @@
 #include "import/proxmox.h"
 #include "follow/core/files.h"
 
-#define PVE_MAX_RULES  (DFW_MAX_RULES / 2) /* one object can have no more */
+#define PVE_MAX_RULES  (DFW_MAX_RULES / 2) /* limit for one guest or node */
 #define PVE_NODE_TAG   "dfw-node"
 #define PVE_DEVICE_TAG "dfw-device"
 #define PVE_ROUTER_TAG "dfw-router" /* this node routes the NIC's packets */
@@ -19,8 +19,8 @@
 /* How Proxmox VE treats the packets that a list of rules allows. */
 enum pve_list {
 	PVE_TRACKED,
-	PVE_OPEN,    /* it tracks nothing there */
-	PVE_FORWARD, /* the NIC's own rules decide, too */
+	PVE_OPEN,    /* unfiltered, without connection tracking */
+	PVE_FORWARD, /* forwarded traffic, which the NIC's own rules must also allow */
 };
 
 /* An address of this host. */
@@ -37,7 +37,7 @@ struct pve_sdn {
 	DICT_OF(const char) networks;  /* by VNet: its name in dfw */
 	struct string_lists subnets;   /* by VNet */
 	struct string_lists addresses; /* by MAC: those that the IPAM has assigned */
-	const char *sets;	       /* in the form of cluster.fw */
+	const char *sets;	       /* the SDN's IP sets, in the syntax of cluster.fw */
 };
 
 /* The file .members, in which pmxcfs describes the cluster. */
@@ -49,14 +49,14 @@ struct pve_members {
 
 /* The files that concern all guests and nodes. */
 struct pve_cluster {
-	const char *node;    /* this one's name */
+	const char *node;    /* the name of this node */
 	const char *rules;   /* cluster.fw; NULL: rules are not followed */
-	const char *profile; /* the profile of all vports then */
+	const char *profile; /* the profile of all vports if rules are not followed */
 	bool filters_node;   /* this node gets vports; all nodes have rules in any case */
 	const struct pve_sdn *sdn;
 	struct pve_members members;
 	const char *corosync;
-	struct pve_address_list addresses; /* this host's */
+	struct pve_address_list addresses; /* the addresses of this host */
 	bool nftables;			   /* some node has the firewall for nftables */
 	bool masked;			   /* this node's firewall for iptables is switched off */
 };
@@ -67,8 +67,8 @@ struct pve_guest {
 	bool container;
 	const char *configuration;
 	const char *rules;   /* NULL: its file cannot be read */
-	const char *network; /* its node's: see pve_node_network() */
-	bool nftables;	     /* its node has that firewall */
+	const char *network; /* the management network of the guest's node */
+	bool nftables;	     /* the guest's node uses the nftables firewall */
 };
 
 /* All results are allocated from `arena`. */
@@ -90,21 +90,22 @@ struct pve_members pve_read_members(struct arena *arena, const char *text);
 /* Returns the network of a node's address, which Proxmox VE trusts for management. */
 const char *pve_node_network(struct firewall *scratch, const struct pve_cluster *cluster,
 			     const char *node);
-/* `rules` is the node's host.fw. */
+/* Returns the object with a node's own firewall. `rules` is the text of its host.fw. */
 struct follow_object *pve_node_object(struct arena *arena, const struct pve_cluster *cluster,
 				      const char *node, const char *rules);
 
 /* ---- rules.c --------------------------------------------------------------------------------- */
 
-/* `rules` is the VNet's file; NULL: that is too long. */
+/* Returns the object with a VNet's firewall. `rules` is its file's text, or NULL if that is too
+ * long. */
 struct follow_object *pve_vnet_object(struct arena *arena, const struct pve_cluster *cluster,
 				      const char *vnet, const char *rules);
 /* Returns the object for the packets that a node routes. `rules` is its host.fw, and `network` its
  * pve_node_network(). */
 struct follow_object *pve_router_object(struct arena *arena, const struct pve_cluster *cluster,
 					const char *node, const char *rules, const char *network);
-/* Returns the object that exempts the packets within a VNet from those rules. Its name must sort
- * before the routers'. */
+/* Returns the object that exempts traffic within a VNet from the rules for routed packets. Its name
+ * must sort before those of the router objects. */
 struct follow_object *pve_link_object(struct arena *arena, const char *network,
 				      const struct string_list *subnets);
 /* Returns the object that has the profiles, and denies the vports without rules. */

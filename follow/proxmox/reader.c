@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Watches /etc/pve. That file system tells no changes, so its files are examined each second. */
+/* Watches /etc/pve. That file system does not support inotify, so it is polled every second. */
 #include <limits.h>
 #include <net/if.h>
 
@@ -12,7 +12,7 @@
 #include "pve.h"
 
 #define ADDRESSES_NS (5 * SECOND_NS)
-#define EDITOR_MS    200 /* see debounce_ns */
+#define EDITOR_MS    200 /* debounce time for files that an editor is rewriting */
 /* A masked unit is an empty file, or a link to /dev/null. */
 #define PVE_UNIT "/etc/systemd/system/pve-firewall.service"
 /* A NIC takes two rule sets, and two more during a change. An eighth is left for the operator. */
@@ -49,7 +49,7 @@ struct pass {
 	struct pve *pve;
 	struct firewall scratch;
 	struct pve_cluster cluster;
-	const char *version; /* of the inputs that all objects have */
+	const char *version; /* changes with the files that all objects depend on */
 	DICT_OF(struct node_facts) nodes;
 };
 
@@ -97,7 +97,7 @@ static const struct platform_file *find_file(struct pass *pass, const char *name
 			import_text(&pass->scratch, "%s/%s", pass->pve->folder, name));
 }
 
-/* A missing file is empty. NULL: it is too long. */
+/* Returns a file's text: "" if it is missing, and NULL if it is too long. */
 static const char *whole_text(struct pass *pass, const char *name)
 {
 	const struct platform_file *file = find_file(pass, name);
@@ -207,7 +207,8 @@ static const char *host_rules_file(struct pass *pass, const char *node)
 	return import_text(&pass->scratch, "nodes/%s/host.fw", node);
 }
 
-/* They are empty if rules are not followed. */
+/* Returns the node's settings that its guests' rules depend on. They are empty if rules are not
+ * followed. */
 static const struct node_facts *facts_of(struct pass *pass, const char *node)
 {
 	struct node_facts *facts = dict_ensure(&pass->nodes, node, free);

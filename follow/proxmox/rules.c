@@ -32,7 +32,7 @@ json_t *pve_tag_is(const char *key, const char *value)
 	return json_pack("{s:s, s:s}", "key", key, "value", value);
 }
 
-/* Takes the references of the policies, which may be NULL. */
+/* Returns an object with this policy and fallback, and takes their references. Both may be NULL. */
 static struct follow_object *object_with(struct arena *arena, json_t *policy, json_t *fallback)
 {
 	struct follow_object *object = arena_new(arena, struct follow_object, 1);
@@ -116,7 +116,8 @@ static bool is_icmp_answer(const json_t *item, const json_t *type)
 	return value == 129;
 }
 
-/* Returns the items for answers, which begin no flow: all, or those that `items` name. */
+/* Returns service items for the ICMP replies among `items`, or for all ICMP replies. These never
+ * create a flow. */
 static json_t *icmp_answers(const json_t *items)
 {
 	json_t *answers, *item, *type;
@@ -456,7 +457,7 @@ struct follow_object *pve_common_object(struct arena *arena)
 	json_t *policy = json_pack("{s:o, s:[o]}", "profiles", profiles, "tiers",
 				   pve_tier("proxmox-unknown", FOLLOW_LAST + 1));
 
-	/* All exist at all times, so a vport never waits for its profile. */
+	/* Define every combination of options, so that a vport never waits for its profile. */
 	for (int bits = 0; bits < PVE_PROFILES; bits++) {
 		const struct proxmox_nic nic = {.filtered = true,
 						.macfilter = bits & MACFILTER,

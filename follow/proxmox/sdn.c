@@ -22,7 +22,7 @@ struct sdn_reader {
 	struct pve_sdn *sdn;
 	struct section_dict vnets;
 	struct section_dict subnets;
-	struct string_lists sets; /* their lines, by name */
+	struct string_lists sets; /* the lines of each IP set, by its name */
 };
 
 /* Reads sections such as "vnet: v1\n\tzone z1". */

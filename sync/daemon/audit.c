@@ -17,7 +17,7 @@ void audit_write(void *daemon, const struct audit_entry *entry)
 	size_t limit = AUDIT_BACKLOG_MAX;
 	bool full;
 
-	/* Failures must leave room for changes. */
+	/* Keep a flood of failed requests from crowding successful changes out of the queue. */
 	if (entry->outcome != AUDIT_DONE)
 		limit /= 2;
 	full = d->audit.waiting.batch.entries.nr >= limit;
@@ -56,7 +56,8 @@ static int queue_for_copy(struct syncd *d, struct control_call *call, struct are
 }
 SYNCD_SERVES(link_audited, queue_for_copy);
 
-/* Finds the live host whose id comes next, in a ring. */
+/* Chooses the host that keeps a copy of our audit log: the live one with the next id, wrapping
+ * around. */
 static void consider_keeper(void *data, const struct member_record *member)
 {
 	struct syncd *d = data;

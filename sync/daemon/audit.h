@@ -8,18 +8,18 @@
 /* dfwsyncd's entries for the audit log. dfwd writes them, so they wait here while it is away. */
 struct audit_queue {
 	struct audit_backlog waiting;
-	size_t nr_sent; /* the first so many are with dfwd */
+	size_t nr_sent; /* entries at the head of the queue that were sent to dfwd */
 
 	/* This host's changes, on their way to the host that keeps a copy. */
 	struct audit_backlog uncopied, copying;
 	uint32_t keeper;  /* the host that is being asked; 0: none */
 	uint32_t skipped; /* the host that has failed last; 0: none */
-	int64_t copy_ms;  /* no sooner */
+	int64_t copy_ms;  /* earliest time of the next copy request */
 };
 
 /* Implements `audit` of struct rpc_service. */
 void audit_write(void *daemon, const struct audit_entry *entry);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void audit_turn(struct syncd *d);
 
 #endif

@@ -5,8 +5,8 @@
 struct syncd;
 struct change_waiter;
 
-/* Once in each turn of the loop: answers the commands that wait for a change, and hands the cluster
- * log's changes of members and tokens to dfwd. */
+/* Called once per event loop iteration. Answers the commands that wait for a change, and passes the
+ * cluster log's changes of members and tokens to dfwd. */
 void changes_turn(struct syncd *d);
 /* Fails the commands that wait, and forgets what dfwd was given. */
 void changes_stop(struct syncd *d);

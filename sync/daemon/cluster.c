@@ -16,11 +16,12 @@
 
 #define LOOK_MS		 1000
 #define ADDRESS_MS	 200
-#define LEAVE_MS	 1200 /* how long others are told that we leave */
+#define LEAVE_MS	 1200 /* how long this host keeps announcing its departure */
 #define MIN_AGE_MS	 2000
 #define REPLICA_CAPACITY 4000000 /* flows kept for other hosts */
 #define OVERTAKES_MAX	 3
-#define INCARNATION_MAX	 (1U << 30) /* a higher claim would use up this host's numbers */
+/* a peer's claim of a higher one could exhaust this host's incarnations */
+#define INCARNATION_MAX (1U << 30)
 
 static const char *folder_file(const struct cluster *cluster, const char *file, char *path)
 {
@@ -176,7 +177,8 @@ static int restore_manifest(struct syncd *d)
 	return sync_policy_restore(d->cluster.sync, &manifest, writer);
 }
 
-/* I4. The number falls with the time, so a recent start with the same incarnation is ahead. */
+/* Chooses the first registry version of this run. It decreases with wall-clock time, so a recent
+ * run with the same incarnation has higher versions and is detected. */
 static uint32_t choose_base_version(void)
 {
 	struct timespec now;
@@ -209,7 +211,7 @@ static int start_core(struct syncd *d)
 	cluster->sync = sync_new(&config, &cluster->env, d->loop.now_ms);
 	if (!cluster->sync)
 		return fail_errno(-ENOMEM, "cannot start the cluster's state machine");
-	/* The datapath comes first, since it resolves the intents in the ledger. */
+	/* Start the datapath first: its state tells how the migrations in the ledger have ended. */
 	datapath_start(d);
 	r = signatures_publish(d);
 	if (r < 0)
@@ -377,8 +379,9 @@ static void follow_identity(struct syncd *d)
 	identity_free(identity);
 }
 
-/* I4: this host was restored from a backup, its count of starts was damaged, or it has taken the
- * place of another machine with its id. */
+/* Whether the core must restart with a higher incarnation. That happens after a restore from a
+ * backup, if the restart counter was damaged, or if this machine has replaced another with the same
+ * id. */
 static bool must_overtake(struct cluster *cluster)
 {
 	uint32_t former = sync_previous_incarnation(cluster->sync);

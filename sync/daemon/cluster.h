@@ -21,10 +21,11 @@ struct cluster {
 	struct identity *identity; /* a copy, for signing */
 	uint32_t host;
 	uint32_t incarnation;
-	unsigned int overtakes; /* times that the core has started again above an earlier start */
-	bool was_refused;	/* as a clone, since it last did so */
+	unsigned int overtakes; /* restarts of the core to get above an earlier incarnation */
+	/* peers have refused this host as a clone since the last such restart */
+	bool was_refused;
 	char dir[PATH_MAX / 2];
-	char waits_for[128]; /* why there is no core; "" when there is, or no cluster */
+	char waits_for[128]; /* why the core has not started; "" if it runs, or without a cluster */
 	uint64_t config_stamp, identity_stamp;
 	int64_t address_ms; /* when to check that the machine still has its address; 0: never */
 	int64_t look_ms;    /* when to look at the files again */
@@ -34,7 +35,7 @@ struct cluster {
 
 void cluster_init(struct syncd *d);
 void cluster_close(struct syncd *d);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void cluster_turn(struct syncd *d);
 
 /* Checks the files of the cluster folder now, instead of within the next second. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* From the kernel to the core: the ring of changes, and scans of whole vports. */
+/* Collects flow changes from the kernel for replication, from the ring buffer and by full scans. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,15 +12,16 @@
 #include "util.h"
 
 #define RING_MS		10   /* changes wait this long to be batched */
-#define RING_AT_ONCE	8192 /* records, before other things have their turn */
+#define RING_AT_ONCE	8192 /* records per iteration of the event loop */
 #define COLLECT_AT_ONCE 4096
-#define SCAN_AT_ONCE	4    /* parts of FLOW_WALK_PART */
+#define SCAN_AT_ONCE	4    /* batches of FLOW_WALK_PART flows per iteration */
 #define TOUCHED_MS	1000 /* delay for reporting traffic that changes no state */
-/* The delay in a share group, whose windows allow only for a little unreported traffic. */
+/* The reporting delay in a share group, whose TCP window checks tolerate little unreported
+ * traffic. */
 #define SHARED_MS	10
-#define SHARED_MANY_MS	100 /* with more than SHARED_MANY busy flows */
+#define SHARED_MANY_MS	100 /* the same delay, if more than SHARED_MANY flows are busy */
 #define SHARED_MANY	256
-#define TOUCHED_AT_ONCE 1024 /* flows per turn */
+#define TOUCHED_AT_ONCE 1024 /* flows per iteration of the event loop */
 
 struct queued_key {
 	struct dfw_flow_key key;
@@ -111,7 +112,7 @@ static void keep_unended(struct syncd *d, struct datapath_vport *vport)
 	}
 }
 
-/* Charges the failures of the last exchange to its vport. */
+/* Attributes the failures of the last batch of kernel flow operations to its vport. */
 static void charge_failures(struct syncd *d)
 {
 	struct flow_exchange *exchange = &d->datapath.exchange;
@@ -156,8 +157,9 @@ struct report {
 	struct syncd *d;
 	struct datapath_vport *vport;
 	uint64_t now_ns;
-	bool half_open; /* the walk reads that table */
-	bool auxiliary; /* it reports the auxiliary entries, and not the flows */
+	bool half_open; /* the walk reads the half-open table */
+	/* the walk reports auxiliary entries, such as resolved names, instead of flows */
+	bool auxiliary;
 };
 
 static struct report report_begin(struct syncd *d, struct datapath_vport *vport)
@@ -191,8 +193,8 @@ static void report_index(const struct report *report, const struct dfw_exchange 
 		report->vport->scan_wanted = true;
 }
 
-/* A kill is reported even if a new flow has the key by now. The core may reuse the exchange's
- * places during a report, so this works on a copy. */
+/* A kill is reported even if a new flow has the key by now. The core may reuse the exchange
+ * buffer's slots during a report, so this works on a copy. */
 static void report_indices(const struct report *report, const struct queued_key *queued, size_t nr)
 {
 	struct dfw_exchange *cells = report->d->datapath.collected;
@@ -335,7 +337,8 @@ static bool is_ending(const struct datapath_vport *vport)
 	return vport->unended.begin < vport->unended.end;
 }
 
-/* A move needs every change at once. A replica host needs mere traffic only now and then. */
+/* Whether to report changes without delay. A migration needs that, while a replica host needs
+ * traffic updates only occasionally. */
 static bool in_a_hurry(const struct syncd *d, const struct datapath_vport *vport)
 {
 	struct sync_move move;
@@ -390,7 +393,8 @@ int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport)
 
 /* ---- Scans ----------------------------------------------------------------------------------- */
 
-/* The ring may have lost the record of a marked flow. Collecting the flow clears the mark. */
+/* Reports a flow found by a scan. If it is marked as changed, the ring may have lost its record;
+ * collecting it clears the mark. */
 static void report_walked(const struct report *report, const struct dfw_flow_entry *entry)
 {
 	if (entry->flow.state == DFW_FLOW_DEAD ||

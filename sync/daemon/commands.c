@@ -71,7 +71,7 @@ static int syncd_cluster_reload(struct syncd *d, struct control_call *call, cons
 	return 0;
 }
 
-/* Answered when it is done: cluster_leave keeps the call. */
+/* Leaves the cluster. The reply is deferred until cluster_leave() has finished. */
 static int syncd_leave_now(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	(void)arguments;
@@ -199,7 +199,7 @@ const struct rpc_service syncd_link_service = {admit_notice, syncd_run_here, aud
 
 /* ---- The control socket ---------------------------------------------------------------------- */
 
-#define SERVE_AT_ONCE 16 /* requests, before other things have their turn */
+#define SERVE_AT_ONCE 16 /* requests per iteration of the event loop */
 
 static int admit_root(const struct control_call *call)
 {
@@ -208,7 +208,7 @@ static int admit_root(const struct control_call *call)
 	return rpc_not_offered(call);
 }
 
-/* Runs the operation here, or at the vport's owner if its row says so. */
+/* Runs the operation here, or at the vport's owner if it is routed there. */
 static int run_or_forward(struct control_call *call)
 {
 	const char *vport = json_text(call->request->arguments, "vport");

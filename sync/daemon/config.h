@@ -22,7 +22,7 @@ struct cluster_config {
 	size_t nr_seeds;
 	uint32_t replicas;
 	bool writer;
-	struct string_list etcd; /* its URLs; none: the local store */
+	struct string_list etcd; /* etcd's URLs; empty if the cluster has no etcd */
 };
 
 /* Errors are logged, except -ENOENT for a missing file. */

@@ -14,11 +14,13 @@
 #include "api/pins/view_pins.h"
 #include "uuid.h"
 
-#define RING_MS	     10	    /* changes wait this long to be batched */
-#define PREPARED_MS  10000  /* until a prepared vport that the core has not taken is removed */
-#define SETTLE_MS    1000   /* between activating and comparing */
-#define INSIST_MS    10000  /* a returned VM waits this long for its owner's consent */
-#define LEFT_OVER_MS 120000 /* until an unwanted prepared vport of an earlier start is removed */
+#define RING_MS	    10	  /* changes wait this long to be batched */
+#define PREPARED_MS 10000 /* timeout for a prepared vport whose migration never began */
+#define SETTLE_MS   1000  /* delay from activation to the scan that verifies the flows */
+/* how long a VM that has come back waits for the vport's owner to hand it over */
+#define INSIST_MS 10000
+/* timeout for a prepared vport that is left over from before a restart */
+#define LEFT_OVER_MS 120000
 
 /* The first and the longest wait after dfwd has refused a request. */
 #define RETRY_FIRST_MS 10
@@ -148,7 +150,8 @@ static void forget_vport(struct syncd *d, struct datapath_vport *vport)
 
 /* ---- Asking dfwd ----------------------------------------------------------------------------- */
 
-/* Names the vport by id, since it may be gone when dfwd answers. The core may be gone, too. */
+/* The context of a pending request to dfwd. It has only the vport's id, since the vport or the core
+ * may be gone when the reply comes. */
 struct asked {
 	struct syncd *d;
 	struct uuid id;
@@ -168,7 +171,7 @@ static int ask_row_about(struct syncd *d, const struct datapath_vport *vport,
 	return r;
 }
 
-/* Asks for the operation `name`, with the vport's uuid and any further arguments. */
+/* Asks dfwd for the operation `name`, with the vport's uuid and any further arguments. */
 #define ask_about_vport(d, subject, name, answer, ...)                                           \
 	ask_row_about(d, subject, &operation_##name,                                             \
 		      &(arguments_of_##name){                                                    \
@@ -275,7 +278,8 @@ static void on_watched(void *data, int status, const struct dfwd_reply *reply)
 	note_answer(d, vport, RETRY_WATCH, status, reply);
 	vport->watch = status < 0 ? WATCH_OFF : WATCH_ON;
 	vport->scan_wanted = status == 0;
-	/* Kills from before the watch are not in the ring. */
+	/* Flows that were killed before change reporting began are not in the ring, so read their
+	 * tombstones. */
 	if (status == 0 && d->cluster.sync && sync_vport_share(d->cluster.sync, vport->id)[0])
 		d->datapath.tombstones_wanted = true;
 }
@@ -314,7 +318,8 @@ static void follow_watch(struct syncd *d, struct datapath_vport *vport)
 
 static void pause_fails(struct syncd *d, struct datapath_vport *vport, int status)
 {
-	/* A vport that was offered before this start stays passive. Retry when dfwd is back. */
+	/* A vport whose handover began before the restart stays passive. Retry when dfwd is
+	 * back. */
 	bool again = sync_vport_role(d->cluster.sync, vport->id, NULL) == VPORT_HANDOVER;
 
 	vport->pause = again ? PAUSE_WANTED : PAUSE_NONE;
@@ -366,8 +371,8 @@ static void begin_pause(struct syncd *d, struct datapath_vport *vport)
 		vport->pause = PAUSE_WANTED;
 }
 
-/* FINAL describes the core's flows, so their number must match the kernel's. Returns false if a
- * scan must run first. */
+/* Before a handover, checks that the core has as many flows as the kernel. Returns false if a scan
+ * must run first. */
 static bool compare_with_kernel(struct syncd *d, struct datapath_vport *vport)
 {
 	uint64_t kernel = datapath_flows(d, vport->id);
@@ -386,7 +391,8 @@ static bool compare_with_kernel(struct syncd *d, struct datapath_vport *vport)
 	return true;
 }
 
-/* The vport is quiet. Finishes the scan, then collects the last changes and the half-open flows. */
+/* No packet is in flight any more. Finishes the scan, then collects the last changes and the
+ * half-open flows. */
 static void end_pause(struct syncd *d, struct datapath_vport *vport)
 {
 	int r;
@@ -430,7 +436,8 @@ int datapath_pause(void *data, struct uuid id)
 	if (sync_vport_role(d->cluster.sync, id, NULL) == VPORT_ACTIVE &&
 	    (!dfwd_connected(d) || !vport->here))
 		return -ENOTCONN;
-	/* Scan all flows if the vport was not watched, or is offered again after a restart. */
+	/* Scan all flows if their changes were not being reported, or if a handover resumes after a
+	 * restart. */
 	if (vport->watch != WATCH_ON || sync_vport_role(d->cluster.sync, id, NULL) != VPORT_ACTIVE)
 		vport->scan_wanted = true;
 	vport->pause = PAUSE_WANTED;
@@ -469,7 +476,8 @@ static void follow_activate(struct syncd *d, struct datapath_vport *vport)
 	if (!vport->epoch || vport->activate_asked || !dfwd_connected(d) || !vport->here ||
 	    !request_is_due(d, vport, RETRY_ACTIVATE))
 		return;
-	/* A held vport is already watched. A followed one must be, before its flows change. */
+	/* A replicated vport must report its flow changes before it is activated. A held one
+	 * already does. */
 	if (followed && vport->watch == WATCH_OFF)
 		follow_watch(d, vport);
 	vport->activate_asked = ask_about_vport(d, vport, link_vport_activate, on_activated,
@@ -502,7 +510,7 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 	vport->left_over_ms = 0;
 	vport->epoch = epoch;
 	datapath_flush(d);
-	/* Compare the core's flows with the kernel's once, after a moved VM has settled. */
+	/* Compare the core's flows with the kernel's once, shortly after the migration. */
 	vport->scan_wanted = true;
 	vport->scan_ms = d->loop.now_ms + SETTLE_MS;
 	follow_activate(d, vport);
@@ -532,7 +540,7 @@ static void on_released(void *data, int status, const struct dfwd_reply *reply)
 	if (status < 0 && status != -ENOENT)
 		tell_failure(d, vport, "release it", status, reply);
 	else
-		vport->here = false; /* dfwd's notice follows this answer */
+		vport->here = false; /* dfwd will report the vport's state after this reply */
 }
 
 /* Returns the other host that owns the vport now, or NULL. dfwd gets that name with the release, so
@@ -616,12 +624,14 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 
 	if (!vport)
 		return -ENOMEM;
-	/* The vport is new to the cluster, but not to dfwd, which holds it if it was just added. */
+	/* The vport is new to the cluster, but dfwd already has it, and blocks its traffic if it
+	 * was just added. */
 	if (vport->here && !vport->release_wanted && vport->prepare == PREPARE_NONE &&
 	    (!vport->arriving || d->datapath.adding)) {
 		vport->full = vport->refused = vport->failed = 0;
 		vport->left_over_ms = 0;
-		/* Hold it until its owner is known. After a reboot it starts out active. */
+		/* Block the vport's traffic until its owner is known. After a reboot it starts out
+		 * active. */
 		if (vport->asks || !vport->held)
 			ask_about_vport(d, vport, link_vport_hold, ignore_answer, .pull = true);
 		return 0;
@@ -675,8 +685,8 @@ static void follow_copy(struct syncd *d, struct datapath_vport *vport)
 	vport->copied = ask_about_vport(d, vport, link_vport_copied, ignore_answer) == 0;
 }
 
-/* Must the vport stay out of the core for now? If a move created it, only traffic shows that its VM
- * runs here. */
+/* Whether to delay telling the core that the VM is here. If a migration created the vport, only
+ * traffic proves that. */
 static bool keeps_off(struct syncd *d, struct datapath_vport *vport, enum vport_role role)
 {
 	if (!vport->held || vport->seen || vport->asks)
@@ -935,7 +945,7 @@ void datapath_on_hello(struct syncd *d, const struct link_packet *packet)
 {
 	int r = packet->nr_fds == 5 ? 0 : -EBADMSG;
 
-	/* Flows that arrived in this turn still wait in the exchange. */
+	/* Write the flows that were received in this iteration to the kernel. */
 	datapath_flush(d);
 	close_kernel(d);
 	if (r == 0)
@@ -1084,7 +1094,8 @@ static void read_ring(struct syncd *d)
 	loop_change(&d->loop, datapath->ring.fd, EPOLLIN);
 }
 
-/* Takes the vport back if its VM runs here and the offer may never have left (V1a). */
+/* After a restart during a handover: takes the vport back if its VM runs here and the offer may
+ * never have been sent. */
 static void follow_doubt(struct syncd *d, const struct datapath_vport *vport)
 {
 	struct sync_move move;
@@ -1110,7 +1121,8 @@ static void follow_return(struct syncd *d, struct datapath_vport *vport)
 	vport->went = offered && !vport->attached;
 }
 
-/* O6: no member keeps a VM blocked on the host that it has taken the vport from. */
+/* If the VM is back on this host but the vport's owner refuses to return it, takes it anyway after
+ * a timeout. So no member can keep a VM blocked (O6). */
 static void follow_refusal(struct syncd *d, struct datapath_vport *vport)
 {
 	if (!vport->returned || !vport->seen || !vport->attached ||
@@ -1148,7 +1160,7 @@ static void vport_turn(struct syncd *d, struct datapath_vport *vport)
 		loop_wake(&d->loop, collect_next(d, vport));
 }
 
-/* Would a turn do nothing, until the kernel, dfwd or the core has news of the vport? */
+/* Whether the vport has no work until the kernel, dfwd or the core reports a change. */
 static bool has_no_work(const struct syncd *d, const struct datapath_vport *vport)
 {
 	if ((vport->here && vport->held) || vport->epoch || vport->release_wanted || vport->went ||

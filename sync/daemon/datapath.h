@@ -31,10 +31,10 @@ enum watch_state {
 
 enum pause_state {
 	PAUSE_NONE = 0,
-	PAUSE_WANTED = 1, /* dfwd is to be asked */
+	PAUSE_WANTED = 1, /* the hold request must still be sent to dfwd */
 	PAUSE_ASKED = 2,
-	PAUSE_HELD = 3,	 /* denies; packets may be under way */
-	PAUSE_QUIET = 4, /* nothing changes any more */
+	PAUSE_HELD = 3,	 /* the vport drops new packets, but some may still be in flight */
+	PAUSE_QUIET = 4, /* no packet is in flight, so the flows are final */
 };
 
 enum prepare_state {
@@ -43,7 +43,7 @@ enum prepare_state {
 	PREPARE_DONE = 2, /* `prepared` has the answer */
 };
 
-/* Keys to be collected, in the order in which they came. */
+/* A FIFO of the keys of flows whose changes must be read from the kernel. */
 struct key_queue {
 	struct queued_key *keys;
 	size_t begin, end, capacity;
@@ -68,11 +68,11 @@ struct datapath_vport {
 	bool went; /* handed over, and its device has gone since */
 	bool held;
 	bool late;     /* its VM had sent before the device was enforced */
-	bool seen;     /* held, and its VM sends: it runs here */
-	bool asks;     /* was added just now */
+	bool seen;     /* the vport is held, but its VM has sent packets, so it runs here */
+	bool asks;     /* newly added, and held until the cluster confirms its ownership */
 	bool arriving; /* made by vport-prepare */
 	bool released; /* vport-release left it held, since its device exists */
-	bool returned; /* this host had lost it, and has its VM again */
+	bool returned; /* the vport had migrated away, and its VM is back */
 	bool copied;   /* dfwd was told that all its flows are here */
 
 	uint64_t was_active; /* last active epoch, according to dfwd; 1: none */
@@ -88,21 +88,23 @@ struct datapath_vport {
 	int64_t prepared_ms;
 	int64_t left_over_ms; /* when to release it as left over from a move; 0: never */
 
-	int64_t insist_ms; /* when a returned VM stops waiting for its owner; 0: never */
+	/* when to take a returned VM's vport without its owner's consent; 0: never */
+	int64_t insist_ms;
 
 	uint8_t pause; /* enum pause_state */
 	uint8_t watch; /* enum watch_state */
 	bool compared; /* the kernel's flow count differed, and a scan was requested */
 	bool maps_asked;
-	int flows_map, more_flows_map, half_open_map, state_map; /* to read; -1: not here */
+	/* read-only descriptors; -1: not open */
+	int flows_map, more_flows_map, half_open_map, state_map;
 
-	uint64_t version; /* highest that was given to a change, or came with a flow */
+	uint64_t version; /* highest flow version assigned or received */
 	bool scan_wanted, scanning;
 	int64_t scan_ms; /* earliest start of the scan */
 	struct flow_walk walk;
 	bool walks_auxiliary;	 /* the scan is at the auxiliary entries, which precede the flows */
-	struct key_queue urgent; /* state changes */
-	struct key_queue touched; /* packets have passed */
+	struct key_queue urgent; /* flows whose state has changed */
+	struct key_queue touched; /* flows that have only seen traffic */
 	/* Flows that could not be ended because another CPU held them. Collecting waits. */
 	struct key_queue unended;
 
@@ -120,24 +122,24 @@ struct datapath_vport {
 struct datapath {
 	struct datapath_vport **vports; /* by id */
 	size_t nr_vports;
-	/* The vports that may have work to do. A turn looks at no others. */
+	/* The vports that may have work to do. The event loop skips all others. */
 	LIST_HEAD(, datapath_vport) busy;
 	struct datapath_vport *by_slot[DFW_MAX_VPORTS];
 	struct flow_exchange exchange;
 	struct dfw_exchange collected[DFW_EXCHANGE_MAX];
 	struct change_ring ring;
-	int tombstones;		  /* the map */
-	bool open;		  /* exchange, ring and tombstones */
-	bool tombstones_wanted;	  /* the ring may have missed a kill */
+	int tombstones;		  /* descriptor of the map of killed flows */
+	bool open;		  /* the exchange buffer, ring and tombstone map are open */
+	bool tombstones_wanted;	  /* read that map, since the ring may have missed a killed flow */
 	bool adding;		  /* the core is adding a vport that dfwd already has */
 	bool endpoints_changed;	  /* dfwd lacks the members' present names and addresses */
-	int64_t endpoints_ms;	  /* it is not told before this time */
+	int64_t endpoints_ms;	  /* earliest time to send them to dfwd */
 	bool member_reported;	  /* dfwd knows that this host is a member */
 	uint64_t losses;	  /* the ring's count of losses, as last read */
 	uint64_t losses_reported; /* rescans that they led to */
 	int64_t ring_ms;	  /* when to read the ring next; 0: when it is readable */
-	uint64_t reports;	  /* versions given */
-	uint64_t turns;		  /* counts the turns of single vports */
+	uint64_t reports;	  /* number of flow versions assigned */
+	uint64_t turns;		  /* how often a vport has been processed */
 	/* retries to end a flow that another CPU held */
 	uint64_t ended_late;
 	/* flows from other members of share groups that the kernel did not take */
@@ -146,7 +148,7 @@ struct datapath {
 
 void datapath_init(struct syncd *d);
 void datapath_close(struct syncd *d);
-/* Once in each turn of the loop, before the core's. */
+/* Called once per event loop iteration, before the core's tick. */
 void datapath_turn(struct syncd *d);
 
 /* Called when the core starts and stops. */
@@ -169,7 +171,7 @@ struct datapath_vport *datapath_find(const struct syncd *d, struct uuid id);
 
 /* ---- collect.c: from the kernel to the core -------------------------------------------------- */
 
-/* Gives the vport turns until it has nothing left to do. */
+/* Marks the vport as busy, so that the event loop processes it until it has no work left. */
 void datapath_wake(struct syncd *d, struct datapath_vport *vport);
 /* Writes all pending flow changes from the core into the kernel. */
 void datapath_flush(struct syncd *d);
@@ -188,7 +190,7 @@ void collect_due(struct syncd *d, struct datapath_vport *vport, bool all);
 bool collect_scans(const struct syncd *d, const struct datapath_vport *vport);
 /* Runs the next part of the vport's scan. */
 void collect_scan(struct syncd *d, struct datapath_vport *vport);
-/* Reports the half-open flows of a quiet vport. */
+/* Reports the half-open flows of a vport that is paused for a migration. */
 int collect_half_open(struct syncd *d, struct datapath_vport *vport);
 static inline size_t collect_queued(const struct datapath_vport *vport)
 {
@@ -196,7 +198,7 @@ static inline size_t collect_queued(const struct datapath_vport *vport)
 	       vport->unended.end - vport->unended.begin;
 }
 void collect_forget(struct datapath_vport *vport); /* empties the queues, ends the scan */
-/* When the next keys are due. */
+/* Returns when the next queued flow changes must be collected. */
 int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport);
 
 /* ---- The core's callbacks, see <sync/env.h>; `data` is the daemon ---------------------------- */

@@ -357,8 +357,8 @@ const uint8_t *disk_object_get(struct disk *disk, const struct digest *name, uin
 	return found.bytes;
 }
 
-/* As many as dfwd keeps generations, and some that never became active. A host that fetches missed
- * ones stores them after the active one, which must still be among these. */
+/* Policy objects kept on disk: one per generation that dfwd keeps, plus spares. A host that catches
+ * up stores missed objects after the active one, which must not be evicted by them. */
 #define OBJECTS_KEPT (POLICY_REVISIONS_KEPT + DISK_OBJECTS)
 
 int disk_object_put(struct disk *disk, const struct digest *name, const uint8_t *bytes, uint32_t nr)

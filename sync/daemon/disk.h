@@ -13,7 +13,7 @@ struct syncd;
 /* dfwsyncd's access to sync.db. Unless noted, a write is durable when its function returns, and
  * errors are those of <db.h>. */
 
-#define DISK_OBJECTS 16 /* in memory */
+#define DISK_OBJECTS 16 /* policy objects cached in memory */
 
 struct disk_object {
 	struct digest name;
@@ -25,7 +25,7 @@ struct disk {
 	char dir[PATH_MAX / 2];
 	struct db *db;
 	int64_t checkpoint_ms; /* when to consider the next checkpoint of the database */
-	struct disk_object objects[DISK_OBJECTS]; /* read so far, the newest first */
+	struct disk_object objects[DISK_OBJECTS]; /* the cache, most recently used first */
 	size_t nr_objects;
 };
 
@@ -34,7 +34,7 @@ struct disk {
 int disk_make(struct syncd *d);
 /* As the daemon's user. A damaged database is set aside, and its readable tables are kept. */
 int disk_open(struct syncd *d);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void disk_turn(struct syncd *d);
 void disk_close(struct syncd *d);
 
@@ -61,9 +61,10 @@ int disk_manifest_read(const struct disk *disk, struct manifest *manifest, uint3
 int disk_manifest_write(const struct disk *disk, const struct manifest *manifest, uint32_t writer);
 
 struct digest object_digest(const void *bytes, size_t nr);
-/* NULL: not here. The bytes stay until DISK_OBJECTS others were asked for. */
+/* Returns a policy object, or NULL if this host lacks it. The bytes stay valid until DISK_OBJECTS
+ * other objects have been requested. */
 const uint8_t *disk_object_get(struct disk *disk, const struct digest *name, uint32_t *nr);
-/* -EBADMSG: the hash is not `name`. */
+/* Stores a policy object. Returns -EBADMSG if its hash is not `name`. */
 int disk_object_put(struct disk *disk, const struct digest *name, const uint8_t *bytes,
 		    uint32_t nr);
 

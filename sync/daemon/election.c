@@ -15,7 +15,8 @@
 
 /* ---- The rules ------------------------------------------------------------------------------- */
 
-/* Does the key keep this host from campaigning? `term` and `writer` are the cluster's. */
+/* Whether etcd's leader key is current, so that this host must not campaign. `term` and `writer`
+ * are the cluster's. */
 static bool key_is_valid(struct syncd *d, const struct etcd_key *key, uint32_t term,
 			 uint32_t writer)
 {

@@ -22,12 +22,12 @@ struct election {
 /* Connects to etcd, if it is configured. Returns 0 or fail(). */
 int election_start(struct syncd *d);
 void election_stop(struct syncd *d);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void election_turn(struct syncd *d);
 
 /* May the writer begin a new generation? With etcd only while it holds the lease. */
 bool election_permits_writing(const struct syncd *d);
-/* Explains by fail() why it may not. Returns a negative errno. */
+/* Explains by fail() why this host may not write the policy. Returns a negative errno. */
 int election_refuse_writing(const struct syncd *d);
 /* Describes the connection to etcd. Returns NULL if the cluster has none. */
 struct etcd_connection *election_status(const struct syncd *d, struct arena *arena);

@@ -110,8 +110,8 @@ static bool state_fits(uint8_t state, uint8_t protocol)
 	return false;
 }
 
-/* Returns the edge of the sender's window, without the allowance of an earlier mark_resync.
- * Allowances must not add up: 128 of them would wrap, and put the edge behind the sender. */
+/* Returns the right edge of the sender's window, without the slack from an earlier mark_resync().
+ * Slack must not accumulate: after 128 times it would wrap, and put the edge behind the sender. */
 static uint32_t offered_end(const struct dfw_leg *sender, const struct dfw_leg *receiver)
 {
 	uint32_t max = merge_sequence(sender->end, receiver->ack + receiver->max_window);
@@ -193,7 +193,7 @@ static int run_exchange(const struct flow_exchange *exchange)
 {
 	const struct dfw_exchange_request request = {.slot = exchange->slot,
 						     .nr = (uint32_t)exchange->nr};
-	uint8_t packet[64] = {}; /* an Ethernet frame at least */
+	uint8_t packet[64] = {}; /* dummy input: the kernel requires at least an Ethernet header */
 	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = packet, .data_size_in = sizeof(packet),
 		    .repeat = 1);
 	int r, try = 0;

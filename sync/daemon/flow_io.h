@@ -20,17 +20,17 @@
 void flow_to_record(const struct dfw_flow_key *key, const struct dfw_flow *flow, bool half_open,
 		    uint64_t now_ns, struct flow_record *record);
 /* Converts a record to a flow. Returns -EBADMSG if no datapath could have written the record. With
- * FLOW_RESYNC the legs may be out of date. The flow's age then restarts, so that it may anchor its
- * windows again, within bounds, for the profile's `resync` time. */
+ * FLOW_RESYNC the TCP windows may be out of date. The flow's age then restarts, so that it may
+ * relearn them, within bounds, for the profile's `resync` time. */
 int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct dfw_flow *flow);
 
 /* ---- The program `exchange` ------------------------------------------------------------------ */
 
 struct flow_exchange {
-	int program; /* owned */
+	int program; /* descriptor of the BPF program; closed with the exchange */
 	struct dfw_exchange *cells;
 	size_t nr;   /* in use, waiting for flow_exchange_flush */
-	size_t left; /* after a flush: the first `left` places failed every retry */
+	size_t left; /* after a flush: the first `left` slots have failed every retry */
 	uint32_t slot;
 	/* Failed requests since the caller last cleared these counters. */
 	uint64_t refused;
@@ -69,7 +69,7 @@ int tombstones_read(int map, uint64_t now_ns,
 
 /* A ring reader that can stop early. libbpf's reader runs until the ring is empty. */
 struct change_ring {
-	int fd; /* owned: readable when there is news */
+	int fd; /* readable when the ring has records; closed with the ring */
 	size_t bytes;
 	unsigned long *consumer;
 	const unsigned long *producer;

@@ -16,8 +16,8 @@
 
 #include "sync/daemon/limiter.h"
 
-#define HOSTS_MAX 8192 /* further addresses count as unauthenticated peers' */
-#define CHUNK	  1024 /* descriptors that are looked at together */
+#define HOSTS_MAX 8192 /* addresses beyond this limit are treated as unknown peers */
+#define CHUNK	  1024 /* descriptors per call of poll() */
 
 /* TCP keepalive finds a vanished peer after IDLE_S + NR * INTERVAL_S. The receiving side of the
  * bulk plane never sends, so it has no other way to notice. */
@@ -46,16 +46,17 @@ struct visit {
 struct limiter {
 	unsigned int port;
 	unsigned int files;
-	unsigned int max[LIMITER_PLANES]; /* unauthenticated peers */
+	unsigned int max[LIMITER_PLANES]; /* limit on unauthenticated connections */
 	unsigned int unauthenticated[LIMITER_PLANES];
 	struct limiter_counters counters;
-	int nothing,
-		hand; /* `hand` is reserved for locks_out(); it duplicates `nothing` when idle */
-	int listeners[LIMITER_PLANES]; /* nanomsg's; -1: not found yet */
+	/* `hand` is a spare descriptor for locks_out(). When idle, it is a duplicate of the
+	 * placeholder `nothing`. */
+	int nothing, hand;
+	int listeners[LIMITER_PLANES]; /* nanomsg's listening sockets; -1: not found yet */
 	int signals;		       /* -1: see limiter_listen() */
 	uint64_t signals_seen;
 	struct visit *visits; /* by descriptor */
-	int *guests;	      /* descriptors of connections, for one look */
+	int *guests;	      /* descriptors of the connections found by the current scan */
 	size_t nr_guests;
 	struct in6_addr *hosts;
 	size_t nr_hosts;
@@ -225,7 +226,8 @@ int limiter_listen(struct limiter *limiter, int64_t now)
 
 bool limiter_signalled(struct limiter *limiter)
 {
-	static uint64_t signals; /* one limiter may read the signal for another one's port */
+	/* shared, since one limiter may consume the signal for another's port */
+	static uint64_t signals;
 	const uint64_t seen = limiter->signals_seen;
 	struct signalfd_siginfo info;
 

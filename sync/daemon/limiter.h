@@ -65,7 +65,8 @@ void limiter_host(struct limiter *limiter, const struct in6_addr *address);
 
 /* Checks all connections. Returns when to check again if no new one arrives, or INT64_MAX. */
 int64_t limiter_run(struct limiter *limiter, int64_t now_ms);
-/* Are unauthenticated peers about to be too many? Then look again soon. */
+/* Whether unauthenticated connections are near their limit, so that the next scan should come
+ * soon. */
 bool limiter_crowded(const struct limiter *limiter);
 
 const struct limiter_counters *limiter_counters(const struct limiter *limiter);

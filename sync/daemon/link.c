@@ -10,9 +10,9 @@
 #include "log.h"
 #include "sync/daemon/daemon.h"
 
-#define SERVE_AT_ONCE 64   /* packets, before other things have their turn */
+#define SERVE_AT_ONCE 64   /* packets per iteration of the event loop */
 #define PING_MS	      2000 /* the silence after which dfwd gets a ping */
-#define ANSWER_MS     3000 /* its time to answer */
+#define ANSWER_MS     3000 /* how long dfwd may take to answer the ping */
 
 struct dfwd_request {
 	uint64_t id;
@@ -204,8 +204,8 @@ static int on_reply(struct syncd *d, const struct link_packet *packet)
 
 /* ---- Notices --------------------------------------------------------------------------------- */
 
-/* Later notices would not repeat what a failed one has said, but a new link begins with all of it.
- * An unknown notice is from a later version, and is skipped. */
+/* If a notice from dfwd could not be applied, resets the link, since dfwd then sends its whole
+ * state again. Unknown notices are skipped. */
 static void after_notice(const struct control_call *call, const struct rpc_reply *reply)
 {
 	if (reply->status != DFW_DONE && !reply->rejected)
@@ -225,7 +225,7 @@ static int on_notice(struct syncd *d, struct link_packet *packet)
 	return r;
 }
 
-/* Returns 0 or -EBADMSG. */
+/* Handles a reply or a notice from dfwd. Returns 0 or -EBADMSG. */
 static int on_packet(struct syncd *d, struct link_packet *packet)
 {
 	d->dfwd.heard_ms = d->loop.now_ms;

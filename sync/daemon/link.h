@@ -43,7 +43,7 @@ int dfwd_link_open(struct syncd *d, const struct rpc_service *notices,
 void dfwd_link_close(struct syncd *d);
 /* Ends the connection. dfwd makes a new one. */
 void dfwd_link_break(struct syncd *d);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void dfwd_link_turn(struct syncd *d);
 
 bool dfwd_connected(const struct syncd *d);

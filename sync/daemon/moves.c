@@ -153,7 +153,7 @@ struct move_call {
 	enum wait_for wait;
 	uint64_t began_ns;
 	int64_t deadline_ms;
-	int result; /* the result of an event that ends it, -1: none */
+	int result; /* enum move_result that ends the wait; -1: none yet */
 };
 
 static int wait_for_move(struct syncd *d, struct control_call *call,
@@ -385,7 +385,8 @@ static int await_migration(struct syncd *d, struct control_call *call, struct ar
 		r = wait_for_move(d, call, vport, WAIT_SAFE, limit_wait(arguments->wait_ms));
 	if (r < 0)
 		return r;
-	/* The caller needs the reason also if the move has ended between two of its waits. */
+	/* Report why the migration ended, even if that happened between two of the caller's
+	 * polls. */
 	known = datapath_find(d, vport->id);
 	if (known && known->result > MOVE_OK)
 		d->moves.waiting->result = (uint8_t)known->result;

@@ -27,7 +27,7 @@ int syncd_sync_status(struct syncd *d, struct control_call *call, const json_t *
 bool moves_concern(const struct syncd *d, uint32_t host, const char *command,
 		   const json_t *arguments);
 
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void moves_turn(struct syncd *d);
 /* Fails all waiting calls, since the core stops. */
 void moves_stop(struct syncd *d);

@@ -27,7 +27,7 @@ struct peers {
  * are valid until the next read. */
 void peers_read(struct syncd *d, const char **seeds, size_t *nr, size_t capacity);
 void peers_changed(struct syncd *d);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void peers_turn(struct syncd *d);
 void peers_free(struct peers *peers);
 

@@ -20,10 +20,11 @@
 #define SERVED_MAX  256
 #define SERVED_EACH 128 /* per host, so that no host locks out the others */
 /* bounds the kept answers, since a requester may stop reading */
-#define KEPT_BYTES	    (64U << 20)
-#define CHUNK_BYTES	    QUERY_BYTES
-#define SENDING_MS	    25000 /* sending extends a timeout up to this; see CLIENT_REPLY_MS */
-#define PARSED_BYTES_PER_MS 4096  /* what even a busy host can parse and pass on */
+#define KEPT_BYTES  (64U << 20)
+#define CHUNK_BYTES QUERY_BYTES
+/* a slow upload extends the timeout up to this; below CLIENT_REPLY_MS */
+#define SENDING_MS	    25000
+#define PARSED_BYTES_PER_MS 4096 /* what even a busy host can parse and pass on */
 /* Bounds on the large requests that are pending. Members cannot displace operators. */
 #define OPERATORS_BYTES	     (2 * QUERY_OPERATOR_BYTES)
 #define MEMBERS_BYTES	     (4 * QUERY_MEMBER_BYTES)
@@ -116,7 +117,7 @@ struct query {
 	uint64_t id;
 	uint32_t host;
 	struct outgoing request;
-	uint32_t most_sent; /* the furthest that `request` has got */
+	uint32_t most_sent; /* highest offset of `request` sent so far */
 	struct incoming answer;
 	query_done *done;
 	void *data;
@@ -481,8 +482,8 @@ static void forget_served(struct syncd *d, struct peer_request **at)
 	free(request);
 }
 
-/* Returns whether another request of `requester` may be served. At a limit the oldest answer that
- * has been sent completely makes way, so that only pending requests can lock a requester out. */
+/* Returns whether another request of `requester` may be served. At a limit, the oldest fully sent
+ * reply is evicted, so that only pending requests can lock a requester out. */
 static bool make_way(struct syncd *d, uint32_t requester)
 {
 	struct peer_request **oldest = NULL, **own = NULL, **gone;

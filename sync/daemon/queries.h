@@ -28,7 +28,7 @@ struct queries {
 	struct peer_request *served; /* from other hosts: pending or recently answered */
 	size_t nr_asked, nr_served;
 	size_t kept_bytes;	 /* the size of answers that are remembered */
-	int64_t members_paid_ms; /* when the large requests of members are within their rate */
+	int64_t members_paid_ms; /* rate limiter state for large requests from non-operator hosts */
 	/* requests that were too many, or that the requester's certificate does not allow */
 	uint64_t refused;
 	uint64_t timeouts; /* unanswered queries */
@@ -71,7 +71,7 @@ size_t peer_request_bytes(const struct peer_request *request);
 /* Handles a request or an answer. Returns false for any other message. */
 bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr);
 void queries_bulk_ready(struct syncd *d, uint32_t to);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void queries_turn(struct syncd *d);
 /* Cancels all of this host's requests, since the network stops. */
 void queries_stop(struct syncd *d);

@@ -105,7 +105,7 @@ void query_run(struct syncd *d, struct peer_request *peer, const struct rpc_requ
 		request.from = cluster_host_name(d, sender, name);
 		request.untrusted = !signatures_operator(d, sender);
 	}
-	/* Only the row's arguments reach the daemon that runs it. */
+	/* Pass on only the arguments that the operation declares. */
 	if (operation)
 		request.arguments = operation_arguments(operation, sent->arguments);
 	rpc_serve(&origin, &request);

@@ -19,9 +19,9 @@
 #define POLL_MS	  250
 #define RETRY_MS  2000
 #define ANSWER_MS 3000
-#define SEARCH_MS 10000 /* the other hosts have found one that was dead by then (M4) */
+#define SEARCH_MS 10000 /* time within which peers rediscover a host that they considered dead */
 
-/* `detail` may be "". */
+/* Records what the recovery is waiting for, for `status`. `detail` may be "". */
 static void wait_for(struct syncd *d, const char *what, const char *detail)
 {
 	snprintf(d->recovery.waits_for, sizeof(d->recovery.waits_for),
@@ -37,7 +37,8 @@ static struct sync_origin own_entries(const struct syncd *d)
 	return sync_origin(d->cluster.sync, d->cluster.host);
 }
 
-/* The write is not synced. If it is lost, the cluster's entries merely win more often. */
+/* Saves the last published registry version, without fsync. If the write is lost, a recovery merely
+ * prefers the cluster's entries more often. */
 static void write_published(struct syncd *d)
 {
 	const uint64_t version = sync_version(d->cluster.sync, d->cluster.host);
@@ -294,7 +295,8 @@ static bool is_in_step_with(const struct syncd *d, uint32_t host,
 	const uint64_t version = (uint64_t)answer->version;
 	const uint64_t theirs = (uint64_t)answer->own_version;
 
-	/* A host that relays entries cannot forge one, but it could leave one out. */
+	/* Compare with each host: one that relays our entries cannot forge any, but could omit
+	 * some. */
 	if (d->recovery.step == RECOVERY_FETCH)
 		return version == own.version && (uint64_t)answer->checksum == own.checksum;
 	return version >= d->recovery.merged_version &&
@@ -390,7 +392,8 @@ static int ask_next(struct syncd *d)
 	if (recovery->step == RECOVERY_FETCH && agreed) {
 		recovery->step = RECOVERY_MERGE;
 		recovery->agreed = false;
-		/* All live hosts have been heard, so R10 need not wait for them. */
+		/* All live hosts have answered, so the registry counts as complete without the
+		 * usual wait. */
 		d->saved_registry.whole_ms = d->loop.now_ms;
 	}
 	if (recovery->step == RECOVERY_MERGE)
@@ -405,7 +408,8 @@ static int ask_next(struct syncd *d)
 	if (!missing || recovery->forced)
 		return ask_dfwd_to_end(d);
 	wait_for(d, "it lacks ", missing);
-	/* The hosts may be gone when it has come, and the cluster log then counts as caught up. */
+	/* Compare with the other hosts again afterwards: if they vanish meanwhile, the cluster log
+	 * would wrongly count as up to date. */
 	recovery->agreed = false;
 	return -EAGAIN;
 }

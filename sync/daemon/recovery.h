@@ -15,7 +15,7 @@ enum recovery_step {
 	RECOVERY_NONE,
 	RECOVERY_FETCH,	  /* it publishes nothing, and fetches its own registry entries */
 	RECOVERY_MERGE,	  /* dfwd takes those that are newer than the backup */
-	RECOVERY_PUBLISH, /* the other hosts get the result, and dfwd their decisions */
+	RECOVERY_PUBLISH, /* it publishes the merged entries, and applies the cluster log to dfwd */
 };
 
 struct recovery {
@@ -45,7 +45,7 @@ static inline bool recovery_withholds(const struct recovery *recovery)
 void recovery_start(struct syncd *d);
 /* Called before the core's queries are cancelled. */
 void recovery_stop(struct syncd *d);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void recovery_turn(struct syncd *d);
 
 /* The operations recovery-compare and recovery-force. */

@@ -72,8 +72,8 @@ static bool vport_is_duplicate_claim(const struct syncd *d, const struct sync_vp
 	return record && (json_number(record, "owner") ?: vport->host) == vport->host;
 }
 
-/* Records a key of claims_duplicates(). The host's claim to a contested vport may be false, so that
- * record holds on this host alone. */
+/* Records a duplicate from claims_duplicates() in the cluster log. A host's claim to a contested
+ * vport may be false, so such a record applies only while that host has the vport. */
 static void record_duplicate(struct syncd *d, const char *key, const char *host)
 {
 	struct sync_vport vport = {};
@@ -113,7 +113,7 @@ static void record_duplicates(struct syncd *d, json_t *duplicates)
 struct host_view {
 	char name[WIRE_TEXT_LEN];
 	bool revoked;
-	bool plain;	 /* no operator */
+	bool plain;	 /* the host lacks the operator role */
 	bool over_quota; /* it has too many duplicate vports */
 	bool dead;
 	bool unheard; /* `dead` only because this daemon has just started */
@@ -124,7 +124,7 @@ struct found_vport {
 	struct sync_vport entry;
 	const struct host_view *host;
 	json_t *grant;
-	bool removed; /* by an operator, but its VM runs */
+	bool removed; /* removed by an operator, although its VM still runs */
 	bool duplicate_claim;
 	bool previous_start; /* its host has restarted, and will replace the entry */
 	const char *name;    /* only in remote_list() */
@@ -154,14 +154,14 @@ static void collection_free(struct collection *collection)
 	free(collection->list);
 }
 
-/* A host's part of a list of vports. */
+/* How much of its size quota a host has used in a list of vports. */
 struct host_share {
 	size_t bytes;
-	size_t left_out; /* vports */
+	size_t left_out; /* vports that exceeded the quota */
 	bool logged;
 };
 
-/* NULL: no memory. */
+/* Finds or adds the host's quota record. Returns NULL if out of memory. */
 static struct host_share *share_of_host(struct hostmap *shares, uint32_t host)
 {
 	struct host_share *share = hostmap_find(shares, host);
@@ -189,7 +189,7 @@ static void look_at_host(const struct syncd *d, uint32_t host, struct host_view 
 	view->left = member.state == MEMBER_LEFT;
 }
 
-/* NULL: no memory. */
+/* Returns the cached state of a host, or NULL if out of memory. */
 static const struct host_view *view_of_host(struct collection *collection, uint32_t host)
 {
 	struct host_view *view = hostmap_find(&collection->hosts, host);
@@ -300,7 +300,7 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 	return (int)bytes;
 }
 
-/* Whether the vport of this JSON has anything reserved without a grant. */
+/* Whether the vport uses a reserved name, tag or address that no operator has granted to it. */
 static bool lacks_grant(const struct syncd *d, json_t *vport)
 {
 	const struct policy *policy = d->vport_records.policy;
@@ -313,8 +313,8 @@ static bool lacks_grant(const struct syncd *d, json_t *vport)
 	return remote_vports_put(&one, list) > 0 && remote_lacks_grant(one.list[0], policy) > 0;
 }
 
-/* dfwd resolves the conflicts between vports. This adds those with an operator's decision that dfwd
- * does not know: a removal, and a missing grant for a vport of this host. */
+/* dfwd resolves conflicts between vports, but does not know all decisions of operators. Marks a
+ * vport that was removed, and a local one that lacks a grant for something reserved. */
 static void mark_operators_decision(const struct syncd *d, const struct found_vport *found,
 				    json_t *vport)
 {
@@ -483,7 +483,7 @@ struct sent_vport {
 	struct uuid id;
 	uint64_t hash;
 	struct host_share *share;
-	int bytes; /* in that share; or an error of append_found() */
+	int bytes; /* charged to its host's quota; or an error of append_found() */
 };
 
 static int hash_text(const char *text, size_t nr, void *hash)
@@ -520,7 +520,7 @@ static void append_gone(struct message *message, struct uuid id)
 	*list_push(message->arena, &message->news.changes.gone) = uuid_format(id.bytes, text);
 }
 
-/* Returns the index of the vport in `sent`, or of its place there. */
+/* Returns the vport's index in `sent`, or the index at which to insert it. */
 static size_t index_of_sent(const struct remote *remote, struct uuid id, bool *found)
 {
 	size_t low = 0, high = remote->nr_sent;
@@ -537,7 +537,7 @@ static size_t index_of_sent(const struct remote *remote, struct uuid id, bool *f
 	return low;
 }
 
-/* Takes the vport out of its host's share. */
+/* Refunds the vport's bytes to its host's quota. */
 static void leave_share(struct sent_vport *sent)
 {
 	if (sent->bytes > 0)
@@ -616,7 +616,7 @@ static int list_change(struct syncd *d, struct collection *one, struct uuid id, 
 	return tell_found(d, one->list, sent, message);
 }
 
-/* Returns 0 or -ENOMEM. */
+/* Queues the vport for comparison with what dfwd has. Returns 0 or -ENOMEM. */
 static int make_due(struct remote *remote, struct uuid id)
 {
 	if (ARRAY_GROW(&remote->due, remote->nr_due, &remote->due_capacity, 64) < 0)
@@ -632,7 +632,7 @@ static void make_entry_due(void *data, const struct sync_vport *entry)
 	remote->all_changed |= make_due(remote, entry->vport) < 0;
 }
 
-/* Returns 0 or -ENOMEM. */
+/* Queues all vports for comparison with what dfwd has. Returns 0 or -ENOMEM. */
 static int make_all_due(struct syncd *d)
 {
 	struct remote *remote = &d->remote;

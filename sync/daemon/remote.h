@@ -17,13 +17,13 @@ struct remote {
 	bool changed;	       /* there may be something to tell dfwd */
 	bool hosts_changed;    /* `hosts` must be compared */
 	bool all_changed;      /* every vport must be compared with `sent` */
-	bool resend;	       /* dfwd's list is not known */
+	bool resend;	       /* dfwd's list is unknown, so send all vports */
 	bool under_way;	       /* dfwd has not answered yet */
 	bool left;	       /* the cluster was left: there are no remote vports */
-	bool knew_liveness;    /* dead hosts could be told from those not heard yet */
+	bool knew_liveness;    /* the daemon had run long enough to know which hosts are dead */
 	int64_t retry_ms;      /* earliest next send after a failure */
 	int64_t vm_stopped_ms; /* when a vport of this host may become stopped, or INT64_MAX */
-	uint64_t hosts;	       /* a hash of all that the hosts add to their vports */
+	uint64_t hosts;	       /* hash of the host states that affect their vports */
 	struct uuid *due;      /* the vports that must be compared with `sent` */
 	size_t nr_due, due_capacity;
 	struct sent_vport *sent; /* the registry as dfwd was told, sorted by id */
@@ -40,10 +40,10 @@ void remote_hosts_changed(struct syncd *d);
 void remote_all_changed(struct syncd *d);
 /* The core has started, and has loaded its registry. */
 void remote_start(struct syncd *d);
-/* dfwd has started, or the registry has become whole: dfwd gets all vports. */
+/* Sends all vports to dfwd, after it has started or the registry has become complete. */
 void remote_resend(struct syncd *d);
 void remote_left(struct syncd *d);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void remote_turn(struct syncd *d);
 void remote_free(struct remote *remote);
 
@@ -55,7 +55,7 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query);
 bool vport_is_removed(const struct syncd *d, const struct sync_vport *vport);
 /* Returns the vport's grant as in vport_grant(), or NULL. */
 json_t *vport_granted(const struct syncd *d, struct uuid vport);
-/* Returns the id of the host that the vport's grant is bound to (A9), or 0. */
+/* Returns the host to which a stopped VM's grant of reserved names and addresses is bound, or 0. */
 uint32_t vport_stopped_on(const struct syncd *d, struct uuid vport);
 /* Finds the listed vport of that name with the highest epoch. Returns whether there is one. */
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport);

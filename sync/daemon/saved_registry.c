@@ -4,7 +4,7 @@
 #include "sync/daemon/daemon.h"
 
 #define SLACK_BYTES (256U << 10)
-#define REFILL_MS   10000 /* every live host has been heard by then */
+#define REFILL_MS   10000 /* time after the start by which every live host has been heard */
 #define RETRY_MS    10000 /* after a failed write */
 
 void saved_registry_open(struct syncd *d)

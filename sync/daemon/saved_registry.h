@@ -14,17 +14,19 @@ struct syncd;
  */
 struct saved_registry {
 	bool open;
-	bool whole;	     /* the registry lacks no host that this one has ever known (R10) */
+	/* the registry is complete: it has every host that this one has ever known */
+	bool whole;
 	uint64_t bytes;	     /* of all frames in the table */
 	uint64_t compact_at; /* the size at which the table is written anew; 0: at once */
-	int64_t whole_ms;    /* earliest time at which a refilled registry is whole */
-	int64_t retry_ms;    /* earliest next write after a failure */
+	/* earliest time at which a registry rebuilt from peers counts as complete */
+	int64_t whole_ms;
+	int64_t retry_ms; /* earliest next write after a failure */
 	uint64_t errors;
 };
 
 /* Loads the table into a core that has just started. */
 void saved_registry_open(struct syncd *d);
-/* Once in each turn of the loop, before dfwd is told of changes. */
+/* Called once per event loop iteration, before dfwd is told of changes. */
 void saved_registry_turn(struct syncd *d);
 void saved_registry_close(struct syncd *d);
 

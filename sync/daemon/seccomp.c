@@ -136,7 +136,7 @@ static const struct sock_filter filter[] = {
 	ALLOW(exit),
 	ALLOW(exit_group),
 #ifdef __x86_64__
-	/* The C library still uses these here. */
+	/* Legacy calls that the C library still uses on this architecture. */
 	ALLOW(open),
 	ALLOW(stat),
 	ALLOW(lstat),
@@ -203,7 +203,7 @@ int seccomp_install(void)
 		.len = (unsigned short)ARRAY_SIZE(filter),
 		.filter = (struct sock_filter *)filter,
 	};
-	/* Threads of nanomsg run already. */
+	/* Apply the filter to all threads, since nanomsg's are already running. */
 	long r = syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_TSYNC, &program);
 
 	if (r < 0)

@@ -158,7 +158,8 @@ int operator_verify(const struct syncd *d, enum signed_thing thing, uint32_t aut
 	reader_init(&reader, signature.bytes, signature.nr);
 	get_slice(&reader, &text);
 	get_bytes(&reader, made, sizeof(made));
-	/* With bytes after it, any host could give a signed entry ever new names. */
+	/* Reject trailing bytes, with which any host could give a signed entry any number of new
+	 * hashes. */
 	if (reader.bad || reader_left(&reader) ||
 	    certificate_open(&certificate, text.bytes, text.nr) < 0 || certificate.host != author)
 		return -EKEYREJECTED;

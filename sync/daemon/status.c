@@ -29,7 +29,7 @@ struct status_call {
 	struct manifest manifest;
 	uint32_t writer;
 
-	int pending; /* how many of the next two have not arrived */
+	int pending; /* how many of the two replies below are outstanding */
 	struct query_outcome_list reports;
 	struct host_health dfwd;
 };

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the API's tokens in the cluster log, hands them to dfwd, and answers which hold. */
+/* Keeps the API's tokens in the cluster log, passes them to dfwd, and reports which are valid. */
 #include <errno.h>
 
 #include "api/ops/link.h"

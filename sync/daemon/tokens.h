@@ -20,7 +20,7 @@ struct token_delivery {
 
 /* Appends the update to the log. `who` may be NULL. Returns 0 or fail(). */
 int tokens_append(struct syncd *d, const struct token_update *update, const char *who);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void tokens_turn(struct syncd *d);
 /* Returns 0 if dfwd has the log's tokens, -EINPROGRESS, or fail(). */
 int tokens_progress(const struct syncd *d);

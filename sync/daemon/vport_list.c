@@ -11,7 +11,7 @@
 #include "sync/daemon/vport_text.h"
 #include "uuid.h"
 
-/* Returns the index of the vport, or of its place in the list. */
+/* Returns the vport's index in the list, or the index at which to insert it. */
 static size_t index_of_local(const struct local_vports *vports, struct uuid id, bool *found)
 {
 	size_t low = 0, high = vports->nr;
@@ -139,7 +139,8 @@ int local_vport_read(json_t *json, struct local_vport *vport)
 
 void vport_await_device(struct syncd *d, struct local_vport *vport, const struct local_vport *old)
 {
-	/* The VM has run here, or has come from another host, or nothing is known. */
+	/* Assume that the VM has run if it was running here, has come from another host, or has an
+	 * unknown past. */
 	const bool ran = (old && !old->vm_stopped_ms) || !d->vports.known ||
 			 json_number(vport->json, "epoch") >> EPOCH_HOST_BITS > 1;
 
@@ -167,7 +168,8 @@ int64_t vports_vm_stopped(struct syncd *d, struct arena *arena, struct string_li
 		if (sync_move_status(d->cluster.sync, vport->id, &move) == 0 &&
 		    move.phase != PHASE_NONE)
 			vport->vm_stopped_ms = d->loop.now_ms + VPORT_LINGER_MS;
-		/* dfwd refuses while the vport is held, so ask again until it agrees. */
+		/* dfwd refuses to mark a held vport as stopped, so repeat the request until it
+		 * succeeds. */
 		if (vport->vm_stopped_ms <= d->loop.now_ms) {
 			*list_push(arena, uuids) = json_text(vport->json, "uuid");
 			vport->vm_stopped_ms = d->loop.now_ms + VPORT_LINGER_MS;

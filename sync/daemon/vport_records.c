@@ -60,7 +60,8 @@ static int remove_lost_vport(struct syncd *d, struct control_call *call, struct 
 }
 SYNCD_SERVES(vport_remove, remove_lost_vport);
 
-/* Binds the vport's grant to the host (A9). 0 ends that. Returns 0 or fail(). */
+/* Records that the VM has stopped on `host`, so that its grant is valid only there. Host 0 lifts
+ * the restriction. Returns 0 or fail(). */
 static int record_stop(struct syncd *d, struct uuid id, uint32_t host)
 {
 	char uuid[UUID_TEXT_LEN];
@@ -128,8 +129,8 @@ static bool records_stops(struct syncd *d, uint32_t author)
 	       sync_member(d->cluster.sync, author, &member) < 0 || member.state >= MEMBER_DEAD;
 }
 
-/* Only the entries of the bound host and of operators' hosts change a binding. A host's death does
- * not, since a partition looks the same. */
+/* Binds a stopped VM's grant to its host, or releases it. Only entries of that host and of operator
+ * hosts count. A host's death does not, since a partition looks the same. */
 static void follow_stop(struct syncd *d, struct uuid id)
 {
 	const uint32_t bound = vport_stopped_on(d, id);
@@ -157,7 +158,8 @@ static void follow_stop(struct syncd *d, struct uuid id)
 
 /* ---- This host's vports ---------------------------------------------------------------------- */
 
-/* An operator's host grants its own vports, so that the VM may move to any host. */
+/* An operator host grants its own vports their reserved names and addresses, so that their VMs may
+ * migrate to any host. */
 static void grant_own(struct syncd *d, const struct local_vport *local)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
@@ -172,8 +174,8 @@ static void grant_own(struct syncd *d, const struct local_vport *local)
 		record_grant(d, local->id, r ? local->json : NULL);
 }
 
-/* Ends this host's grants of vports that are gone, so that no host can revive one. Binds the grants
- * of stopped VMs. */
+/* Revokes this host's grants for deleted vports, so that no host can reuse one. Restricts the grant
+ * of each stopped VM to its host. */
 static void follow_grants(struct syncd *d)
 {
 	struct sync_vport vport;
@@ -189,7 +191,8 @@ static void follow_grants(struct syncd *d)
 	}
 }
 
-/* A removed vport stays while its VM runs, since the VM would be open without it. */
+/* Applies an operator's removal to a local vport. The vport stays while its VM runs, which would
+ * otherwise be unfiltered. */
 static void follow_record(struct syncd *d, const struct local_vport *local, bool decides)
 {
 	struct sync_vport vport;

@@ -17,22 +17,23 @@ struct syncd;
 
 #define RECORDS_CHANGED_MAX 64
 
-/* Operators' decisions about vports, as records of the cluster log: removals (R12), grants (A6),
- * duplicate claims (A7) and stops (A9). */
+/* Operators' decisions about vports, as records of the cluster log: removals, grants of reserved
+ * names and addresses, duplicate address claims, and the hosts of stopped VMs. */
 struct vport_records {
 	uint64_t changes;      /* the cluster log's counter when remote.c was last told */
-	struct digest object;  /* the active generation's */
-	struct policy *policy; /* that generation; NULL: it reserves nothing */
-	bool knew_all;	       /* the registry was in step in the last turn */
+	struct digest object;  /* hash of the active policy */
+	struct policy *policy; /* the active policy; NULL if it reserves no names or addresses */
+	bool knew_all;	       /* the registry was in sync in the last iteration */
 	bool might_record;     /* cluster_log_may_record() in the last turn */
 	bool due;	       /* all vports of this host must be compared with the records */
-	struct uuid changed[RECORDS_CHANGED_MAX]; /* or only these */
+	/* unless `due` is set, only these need comparing */
+	struct uuid changed[RECORDS_CHANGED_MAX];
 	size_t nr_changed;
 };
 
 /* The vport is new, changed or gone. */
 void vport_records_changed(struct syncd *d, struct uuid id);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void vport_records_turn(struct syncd *d);
 void vport_records_free(struct vport_records *records);
 

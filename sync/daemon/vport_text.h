@@ -9,7 +9,7 @@
 /* Converts a vport between the registry's form and dfwd's JSON: "name", the fields of <vport.h>,
  * "attached", "ready", "held", "open". */
 
-/* -EINVAL: malformed. -EMSGSIZE: too large for the registry. */
+/* Encodes a vport for the registry. Returns 0, -EINVAL if it is malformed, or -EMSGSIZE. */
 int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);
 /* Adds "uuid" and "epoch", so that dfwd can create the vport. Errors: -EBADMSG, -ENOMEM. */
 int vport_to_json(struct uuid vport, uint64_t epoch, struct slice value, json_t **json);

@@ -19,7 +19,8 @@ static void drop_vport(struct syncd *d, struct uuid id)
 	datapath_on_gone(d, id);
 	remote_vport_changed(d, id);
 	vport_records_changed(d, id);
-	/* A vport that was released to another host stays until its fence and flows expire. */
+	/* A vport that was handed to another host stays in the core until its epoch and flows
+	 * expire. */
 	role = sync_vport_role(d->cluster.sync, id, NULL);
 	if (role != VPORT_NONE && role != VPORT_RELEASED && role != VPORT_REPLICA)
 		sync_vport_remove(d->cluster.sync, id);

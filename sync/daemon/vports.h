@@ -16,9 +16,9 @@ struct local_vport {
 	struct uuid id;
 	char name[DFW_VPORT_NAME_LEN];
 	json_t *json;	       /* as dfwd reported it */
-	bool seen;	       /* held, and its VM sends */
+	bool seen;	       /* the vport is held, but its VM has sent packets */
 	int64_t vm_stopped_ms; /* when its VM counts as ended; 0: it has a device, or is stopped */
-	bool oversized;	       /* `value` lacks learned addresses, or all */
+	bool oversized;	       /* `value` was too large, and omits learned addresses or is empty */
 	uint8_t value[ENTRY_VALUE_MAX];
 	uint16_t nr; /* 0: it does not fit into the registry */
 };
@@ -35,7 +35,7 @@ void vports_start(struct syncd *d);
 
 /* ---- vport_list.c ---- */
 
-/* Has dfwd sent the list? */
+/* Whether dfwd has sent its list of vports since this daemon started. */
 bool vports_known(const struct syncd *d);
 /* Parses a vport of dfwd's notice. On success *vport has a reference to `json`. -EBADMSG. */
 int local_vport_read(json_t *json, struct local_vport *vport);
@@ -44,11 +44,12 @@ struct local_vport *vports_get(struct local_vports *vports, struct uuid id);
 void vports_remove(struct local_vports *vports, struct uuid id);
 void vports_free(struct local_vports *vports);
 
-/* NULL: there is none. */
+/* Looks up a vport of this host. Returns NULL if there is none. */
 const struct local_vport *find_local_vport(const struct syncd *d, struct uuid id);
 const struct local_vport *vports_find_name(const struct syncd *d, const char *name);
 
-/* Starts the vport's clock if it is now without a device. `old` is its previous state, or NULL. */
+/* If the vport has no device, starts the timer after which its VM counts as stopped. `old` is its
+ * previous state, or NULL. */
 void vport_await_device(struct syncd *d, struct local_vport *vport, const struct local_vport *old);
 /* Appends to `uuids` the vports whose VM counts as ended by now. Returns when to look again, or
  * INT64_MAX. */

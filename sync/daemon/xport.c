@@ -33,14 +33,14 @@
 #define PUSHERS_MAX  128
 #define SOCKET_BYTES (1 << 20)	/* socket buffers; the kernel may allow less */
 #define PUSHER_BYTES (64 << 20) /* queued for all pushers together */
-#define RECONNECT_MS \
-	1000 /* also the limit: nanomsg doubles its pause, and no success shortens it */
+/* A fixed interval: nanomsg's exponential backoff is never reset by a success. */
+#define RECONNECT_MS  1000
 #define DATAGRAM_SIZE 8192 /* longer ones are not even read: the connection is closed */
 #define FRAME_SIZE    (128 << 10)
-#define LOOK_MS	      50     /* interval of checks for new connections, */
-#define EAGER_MS      1000   /* for so long after one; then also the interval */
-#define CROWDED_MS    10     /* the interval while the connection limiter is crowded */
-#define HELLO_MS      10000  /* hello to all, if nothing happens */
+#define LOOK_MS	      50     /* polling interval for new connections during a burst */
+#define EAGER_MS      1000   /* length of such a burst, and the polling interval outside one */
+#define CROWDED_MS    10     /* polling interval while the connection limit is nearly reached */
+#define HELLO_MS      10000  /* interval of hello broadcasts when idle */
 #define IDLE_MS	      600000 /* an unused connection is closed after this time */
 #define STUCK_MS      10000
 #define SWEEP_MS      5000
@@ -116,7 +116,7 @@ struct xport {
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-/* Where to listen. */
+/* Builds the nanomsg URL on which to listen. */
 static int own_url(const struct xport *xport, unsigned int plane, char url[URL_LEN])
 {
 	char host[ADDRESS_LEN];
@@ -267,7 +267,7 @@ static int receive_raw(int nn, void **message, struct pipe_key *key)
 
 	if (nr < 0)
 		return -nn_errno();
-	/* A longer header has passed nanomsg devices, and we use none. */
+	/* A longer header means that the message was relayed by nn_device(), which we never use. */
 	if (header.head.cmsg_level != PROTO_SP || header.nr != sizeof(key->bytes)) {
 		nn_freemsg(*message);
 		return -EBADMSG;
@@ -316,7 +316,7 @@ static void way_close(struct xport *xport, size_t at)
 		(xport->nr_ways - at) * sizeof(*xport->ways));
 }
 
-/* Dials. */
+/* Opens a datagram-plane connection to the address. */
 static void way_make(struct xport *xport, const char *address)
 {
 	char url[URL_LEN], canonical[ADDRESS_LEN];
@@ -524,7 +524,7 @@ static void look_for_connections(struct xport *xport)
 		run_limiter(xport);
 	if (came) {
 		xport->hellos = 0;
-		/* A storm of connections is answered together. */
+		/* One burst of hellos answers a whole storm of connections. */
 		if (xport->hello_ms > xport->now + LOOK_MS)
 			xport->hello_ms = xport->now;
 	}
@@ -584,7 +584,7 @@ static void pusher_pop(struct xport *xport, struct pusher *pusher)
 	free(frame);
 }
 
-/* The last pusher moves into the freed place. */
+/* Closes a PUSH socket, and moves the last one into its slot. */
 static void pusher_close(struct xport *xport, struct pusher *pusher)
 {
 	pusher_unwatch(xport, pusher);
@@ -594,7 +594,7 @@ static void pusher_close(struct xport *xport, struct pusher *pusher)
 		xport->counters.frames_unsent++;
 	}
 	nn_close(pusher->nn);
-	xport->dialled = 0; /* its share of the sum is gone */
+	xport->dialled = 0; /* the total of connection attempts included this socket's */
 	*pusher = xport->pushers[--xport->nr_pushers];
 }
 
@@ -1051,7 +1051,7 @@ static int open_planes(struct xport *xport)
 		r = bind_plane(xport, &xport->pull, AF_SP, NN_PULL, FRAME_SIZE, 1);
 	if (r < 0)
 		return r;
-	/* Without the signals, the look for connections comes every LOOK_MS. */
+	/* If SIGIO is unavailable, new connections are polled every LOOK_MS. */
 	r = limiter_listen(xport->limiter, xport->now);
 	if (r >= 0 && (r = watch_fd(xport, r)) < 0)
 		return r;

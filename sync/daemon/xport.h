@@ -23,7 +23,7 @@ struct xport_config {
 	/* Announced to other hosts, as "10.0.0.1:7472". That port and the next are bound. */
 	const char *address;
 
-	unsigned int files; /* how many this process may have open; 0: 1024 */
+	unsigned int files; /* the process's limit of open files; 0: 1024 */
 	int64_t rekey_ms;   /* these two are for tests; 0: the default */
 	uint64_t rekey_messages;
 
@@ -67,8 +67,9 @@ void xport_serve(struct xport *xport, int64_t now_ms);
 void xport_send(struct xport *xport, uint32_t to, const void *bytes, size_t nr);
 /* Like xport_send, to the host that listens at `address`. */
 void xport_send_seed(struct xport *xport, const char *address, const void *bytes, size_t nr);
-/* 0: accepted, goes in order. -EAGAIN: the window is full, or there is no session yet:
- * on_bulk_ready will come. -EHOSTUNREACH: its address is not known. */
+/* Sends a frame on the ordered bulk plane. Returns 0; -EAGAIN if the window is full or there is no
+ * session yet, in which case on_bulk_ready follows; or -EHOSTUNREACH if the host's address is
+ * unknown. */
 int xport_bulk(struct xport *xport, uint32_t to, const void *bytes, size_t nr);
 
 /* Sets a host's address from the membership. The address from the host's own handshake takes
@@ -76,7 +77,7 @@ int xport_bulk(struct xport *xport, uint32_t to, const void *bytes, size_t nr);
 int xport_peer(struct xport *xport, uint32_t host, const char *address);
 /* The host left or is forgotten: session and connections go. */
 void xport_forget(struct xport *xport, uint32_t host);
-/* As channels_leave. */
+/* Starts telling all peers that this machine is leaving the cluster. */
 void xport_leave(struct xport *xport);
 
 /* Takes ownership of this host's new key, certificate or trust bundle. Sessions continue and are
@@ -98,7 +99,8 @@ struct xport_session {
 };
 bool xport_session(const struct xport *xport, uint32_t host, struct xport_session *session);
 const struct certificate *xport_certificate(const struct xport *xport, uint32_t host);
-/* As channels_clone. */
+/* Returns the address of a second machine that uses the id `host`, or NULL. See
+ * channels_clone(). */
 const char *xport_clone(const struct xport *xport, uint32_t host);
 
 #endif

@@ -9,7 +9,7 @@
 
 #include "sync/secure/address.h"
 
-#define PORT_MAX 65534 /* the bulk plane is on the next one */
+#define PORT_MAX 65534 /* the bulk plane listens on the next port */
 
 static int parse_port(const char *text, unsigned int *port)
 {

@@ -12,7 +12,8 @@
  * valid too.
  */
 
-/* `host` keeps the brackets. Both outputs need space for WIRE_TEXT_LEN. Error: -EINVAL. */
+/* Splits "HOST:PORT". An IPv6 `host` keeps its brackets. Text buffers need WIRE_TEXT_LEN bytes.
+ * Returns 0 or -EINVAL. */
 int address_split(const char *text, char *host, unsigned int *port);
 int address_canonical(const char *text, char *canonical);
 /* Returns 0 if this machine has the address, else -EADDRNOTAVAIL or another negative errno. */

@@ -51,15 +51,15 @@ struct certificate {
 void secret_key_make(struct secret_key *secret);
 void secret_key_wipe(struct secret_key *secret);
 struct public_key secret_key_public(const struct secret_key *secret);
-/* Do both halves belong together? */
+/* Whether the public half of the key pair matches its secret half. */
 bool secret_key_whole(const struct secret_key *secret);
 bool public_key_equal(const struct public_key *a, const struct public_key *b);
 
 /* Letters, digits, "-", "_" and "."; at most WIRE_TEXT_LEN - 1 of them. */
 bool host_name_valid(const char *name);
 
-/* Fills issuer, bytes and nr; everything else is given. -EINVAL: a field that no host would
- * accept. */
+/* Signs the certificate, which sets `issuer`, `bytes` and `nr`. The caller sets all other fields.
+ * Returns -EINVAL if one of them is invalid. */
 int certificate_sign(struct certificate *certificate, const struct secret_key *ca);
 /* Parses a certificate without verifying it. -EBADMSG: malformed. */
 int certificate_read(struct certificate *certificate, const void *bytes, size_t nr);

@@ -14,15 +14,16 @@
 #define SLOTS	  (1U << SLOT_BITS)
 #define SEEDS_MAX 64
 
-#define QUEUE_MAX     8 /* datagrams that wait for a session, per host */
-#define QUEUE_MS      2000
-#define RETRY_MS      300 /* a handshake's retry, doubled from the third time on */
-#define RETRY_MAX_MS  3000
-#define WANTED_MS     10000 /* a handshake is retried this long after the last attempt to send */
-#define ACK_MS	      500   /* longest delay of an acknowledgement */
-#define SILENT_MS     2500  /* not acknowledged: the peer is gone, or has forgotten the session */
+#define QUEUE_MAX    8 /* datagrams that wait for a session, per host */
+#define QUEUE_MS     2000
+#define RETRY_MS     300 /* a handshake's retry, doubled from the third time on */
+#define RETRY_MAX_MS 3000
+#define WANTED_MS    10000 /* a handshake is retried this long after the last attempt to send */
+#define ACK_MS	     500   /* longest delay of an acknowledgement */
+/* without an ACK for this long, the peer is down or has lost the session */
+#define SILENT_MS     2500
 #define FRAME_ACK_MS  20
-#define FRAME_ACK_NR  8 /* frames after which they are acknowledged at once */
+#define FRAME_ACK_NR  8 /* received frames that trigger an immediate ACK */
 #define FRAME_POLL_MS 1000
 #define FRAME_LOST_MS 5000
 #define GAP_MS	      50 /* least interval between reports of a gap */
@@ -30,17 +31,18 @@
 #define SWEEP_MS      10000
 #define SPREAD_MS     200 /* a trust bundle is sent to SPREAD_NR hosts this often */
 #define SPREAD_NR     8
-#define TELL_AGAIN_MS 2000 /* to one host */
+#define TELL_AGAIN_MS 2000 /* minimum interval between repeats to the same host */
 
-#define CONTENDERS_MAX 4     /* other addresses that claim one host's id */
-#define CHALLENGE_MS   5000  /* the known address has this long to answer */
-#define CONTENDER_MS   15000 /* a silent contender is forgotten at the next sweep */
-#define LEAVING_MS     3000  /* a machine that has left may still answer this long */
-#define FAREWELL_MS    250   /* a machine that leaves says so this often */
+#define CONTENDERS_MAX 4    /* other addresses that claim one host's id */
+#define CHALLENGE_MS   5000 /* the known address has this long to answer */
+/* a second machine with a host's id is forgotten after this much silence */
+#define CONTENDER_MS 15000
+#define LEAVING_MS   3000 /* a machine that has left may still answer this long */
+#define FAREWELL_MS  250  /* a machine that leaves says so this often */
 
 /* Rate limits for handshakes that need signature checks. Each known host has its own bucket; all
  * unauthenticated peers share one. */
-#define UNAUTHENTICATED_RATE  100 /* a second */
+#define UNAUTHENTICATED_RATE  100 /* handshakes per second */
 #define UNAUTHENTICATED_BURST 1000
 #define HOST_RATE	      2
 #define HOST_BURST	      8
@@ -79,7 +81,7 @@ _Static_assert(TRUST_BUNDLE_MAX <= WIRE_FRAME, "a trust bundle fits a frame");
 
 struct token_bucket {
 	int64_t filled_ms;
-	uint32_t tokens; /* thousandths */
+	uint32_t tokens; /* in thousandths of a token */
 };
 
 struct waiting {
@@ -90,18 +92,19 @@ struct waiting {
 };
 
 struct channel {
-	uint32_t host; /* 0: a seed */
+	uint32_t host; /* 0: a seed address, whose host id is not known yet */
 	char address[WIRE_TEXT_LEN];
-	bool address_announced; /* by the host itself, in a handshake */
+	bool address_announced; /* the address came from the host's own handshake */
 	uint32_t incarnation;
-	uint64_t stamp;			 /* the stamp of its last handshake */
-	uint64_t trust_bundle;		 /* version that it has */
+	uint64_t stamp;			 /* anti-replay counter of the peer's last handshake */
+	uint64_t trust_bundle;		 /* the version that the peer has */
 	int64_t trust_bundle_sent_ms;	 /* when we last sent it our trust bundle */
-	struct certificate *certificate; /* NULL: never met */
-	struct certificate *renewed;	 /* to be handed to it */
+	struct certificate *certificate; /* NULL before the first handshake */
+	struct certificate *renewed;	 /* a renewed certificate to deliver to the peer */
 	struct token_bucket bucket;
 
-	/* We have answered the handshake of `next`, but send in it only after the peer has. */
+	/* `next` is a session whose handshake we have answered. We use it only once the peer
+	 * has. */
 	struct session *current, *previous, *next;
 	uint32_t next_incarnation;
 	/* from its handshake; used once the peer sends in `next` */
@@ -119,7 +122,7 @@ struct channel {
 	struct waiting *queue;
 	size_t nr_queue;
 
-	uint32_t to_answer;    /* low bits of the last counter in `current` that wants an answer */
+	uint32_t to_answer;    /* low bits of our last message counter that awaits an ACK */
 	uint32_t acked;	       /* low bits of the last counter that the peer acknowledged */
 	int64_t unanswered_ms; /* since when we await an acknowledgement, or INT64_MAX */
 	int64_t ask_ms;
@@ -141,13 +144,18 @@ struct channel {
 	int64_t frames_ack_ms;
 	int64_t gap_ms;
 
-	/* I3. A contender is a channel to another address with the same id. It carries no data. */
+	/* Clone detection: a contender is a channel to another address that claims the same host
+	 * id. It carries no data. */
 	struct channel *contenders[CONTENDERS_MAX];
-	struct channel *incumbent; /* set in a contender */
-	int64_t challenged_ms;	   /* when the contender proved its key, or NEVER */
+	struct channel *incumbent; /* in a contender: the established channel for that host id */
+	int64_t challenged_ms;	   /* when this second machine proved its key, or NEVER */
 	bool clone;
-	int64_t gone_ms; /* it has left the cluster: no answer before then refuses a contender */
-	int64_t talks_until_ms; /* it has sent data, so it takes this host for no clone */
+	/* The peer has left the cluster. Until this time, its answers do not cause a contender to
+	 * be refused. */
+	int64_t gone_ms;
+	/* The peer has sent data, so until this time we assume that it does not regard us as a
+	 * clone. */
+	int64_t talks_until_ms;
 
 	int64_t next_ms;
 };
@@ -178,8 +186,9 @@ struct channels {
 	size_t spread; /* index of the next host to get the trust bundle */
 	int64_t spread_ms;
 	int64_t sweep_ms;
-	int64_t farewell_ms;	      /* when to send KIND_LEAVING, or NEVER */
-	char original[WIRE_TEXT_LEN]; /* a peer says that this host is a clone of that one */
+	int64_t farewell_ms; /* when to send KIND_LEAVING, or NEVER */
+	/* If a peer reports this host as a clone: the address of the original machine. */
+	char original[WIRE_TEXT_LEN];
 	int64_t original_ms;
 	int64_t now;
 	int64_t next_ms;
@@ -304,7 +313,8 @@ static void drop_answer(struct channel *channel)
 	channel->answer = NULL;
 }
 
-/* Drops all keys and queues. The peer's stamp and certificate stay, to detect replays. */
+/* Drops all keys and queues. The peer's handshake counter and certificate stay, to detect
+ * replays. */
 static void close_channel(struct channels *channels, struct channel *channel)
 {
 	drop_session(channels, &channel->current);
@@ -351,7 +361,7 @@ static struct channel *new_channel(struct channels *channels, uint32_t host, con
 	return channel;
 }
 
-/* NULL: no space or memory, counted. */
+/* Finds or creates a host's channel. On failure, counts the error and returns NULL. */
 static struct channel *get_channel(struct channels *channels, uint32_t host)
 {
 	struct channel *channel = hostmap_find(&channels->map, host);
@@ -907,7 +917,8 @@ static void offer_trust_bundle(struct channels *channels, const char *address)
 		channels->env.transmit(channels->env.data, address, packet, nr);
 }
 
-/* The gate does not authenticate the sender, so the signature checks are rate limited. */
+/* Anyone who knows the cluster's id can send these packets, so their signature checks are rate
+ * limited. */
 static bool serves_unauthenticated(struct channels *channels)
 {
 	bool serves = bucket_take(&channels->unauthenticated, channels->now, UNAUTHENTICATED_RATE,
@@ -918,8 +929,8 @@ static bool serves_unauthenticated(struct channels *channels)
 	return serves;
 }
 
-/* I4: a host that was restored or away may hold an outdated certificate of a key that is still
- * certified. It gets no session, so the newer certificate goes to it without one. */
+/* A host that was restored or offline may present an outdated certificate for a key that is still
+ * valid. It cannot get a session, so send it the newer certificate without one. */
 static void offer_renewal(struct channels *channels, const struct channel *channel,
 			  const struct handshake_offer *offer)
 {
@@ -966,7 +977,8 @@ static struct channel *find_contender(const struct channel *channel, const char 
 	return NULL;
 }
 
-/* Returns the channel for `host` at `address`: the host's own, or a contender. NULL: counted. */
+/* Returns the channel for `host` at `address`: the established one, or a contender if the address
+ * differs. On failure, counts the error and returns NULL. */
 static struct channel *get_channel_at(struct channels *channels, uint32_t host, const char *address)
 {
 	struct channel *channel = get_channel(channels, host),
@@ -1008,7 +1020,8 @@ static bool is_superseded(const struct channels *channels, const struct channel 
 	       check_certificate(channels, contender->incumbent, contender->certificate) < 0;
 }
 
-/* The contender has sent in its session, so it has the key and is alive now. */
+/* A second machine with a known host's id has used its session, which proves that it has the key
+ * and is alive. */
 static void on_contender_message(struct channels *channels, struct channel *contender)
 {
 	struct channel *incumbent = contender->incumbent;
@@ -1031,8 +1044,8 @@ static void on_contender_message(struct channels *channels, struct channel *cont
 			contender->clone ? strlen(incumbent->address) : 0);
 }
 
-/* Lets a contender take the host's place if the challenge has stayed unanswered. Returns when to
- * look again. */
+/* Hands a host id to a second machine that claims it, if the known address has not answered the
+ * challenge. Returns the time of the next check. */
 static int64_t tick_contenders(struct channels *channels, struct channel *channel)
 {
 	int64_t next = NEVER;
@@ -1053,7 +1066,8 @@ static int64_t tick_contenders(struct channels *channels, struct channel *channe
 		channel->wanted_ms = channels->now;
 		drop_channel(channels, &channel->contenders[i]);
 		begin_handshake(channels, channel);
-		/* The other contenders must challenge the new address. */
+		/* Any further machines that claim this host id must now challenge the new
+		 * address. */
 		for (size_t j = 0; j < CONTENDERS_MAX; j++)
 			if (channel->contenders[j])
 				channel->contenders[j]->challenged_ms = NEVER;
@@ -1061,8 +1075,8 @@ static int64_t tick_contenders(struct channels *channels, struct channel *channe
 	return next;
 }
 
-/* The gossip is about ids, so a contender that other hosts accept refutes the leave of this
- * machine. Only the machine's own word tells that its place is free. */
+/* Handles a peer's notice that it leaves. Gossip cannot be used for this: it tracks host ids, so a
+ * clone that other hosts accept would refute the departure. */
 static void on_leaving(struct channels *channels, struct channel *channel)
 {
 	channel->gone_ms = channels->now + LEAVING_MS;
@@ -1090,7 +1104,8 @@ void channels_leave(struct channels *channels)
 	channels->farewell_ms = channels->next_ms = channels->now;
 }
 
-/* Invariant I3: a member's word counts only while no third host talks to this one. */
+/* Whether to believe a peer that calls this host a clone. An ordinary member is believed only while
+ * no third host is talking to us (I3). */
 static bool is_credible(const struct channels *channels, const struct channel *teller)
 {
 	if (teller->certificate && teller->certificate->roles & ROLE_OPERATOR)
@@ -1249,7 +1264,8 @@ static void use_session(struct channels *channels, struct channel *channel, stru
 	channel->heard_ms = channels->now;
 	flush_queue(channels, channel);
 	catch_up(channels, channel);
-	/* A contender that answers now is alive at the same time. */
+	/* The established host is alive, so any other machine that answers for its id now is a
+	 * clone. */
 	for (size_t i = 0; i < CONTENDERS_MAX; i++)
 		if (channel->contenders[i] && channel->contenders[i]->current)
 			send_in(channels, channel->contenders[i], channel->contenders[i]->current,
@@ -1300,7 +1316,7 @@ static bool worth_verifying(struct channels *channels, struct channel *channel,
 		channels->counters.misdirected++;
 		return false;
 	}
-	/* A host that lost its disk restarts its stamps, with a new certificate. */
+	/* A host that lost its disk restarts its anti-replay counter, with a new certificate. */
 	if (channel && offer->stamp <= channel->stamp &&
 	    !(channel->certificate && offer->certificate.serial > channel->certificate->serial)) {
 		channels->counters.stale_handshakes++;
@@ -1388,7 +1404,8 @@ static void on_offer(struct channels *channels, struct reader *plain)
 	memcpy(channel->next_address, offer.address, sizeof(offer.address));
 	if (!channel->address[0])
 		learn_address(channel, offer.address);
-	/* The last answer has not arrived. It may have gone to an earlier machine there. */
+	/* Our last handshake reply has not arrived. It may have gone to a previous machine at that
+	 * address. */
 	if (channel->next)
 		channels->env.silent(channels->env.data, offer.address);
 	answer_offer(channels, channel, &offer);
@@ -1476,7 +1493,7 @@ static void on_handshake_answer(struct channels *channels, struct reader *plain)
 	if (!channel->incumbent)
 		hand_over_queue(asked, channel);
 	use_session(channels, channel, session, said.incarnation);
-	/* The peer waits for a sign that we are here. */
+	/* The peer uses the new session only after our first message in it. */
 	send_in(channels, channel, session, KIND_ASK, NULL, 0);
 }
 
@@ -1816,7 +1833,7 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 	channel = get_channel(channels, host);
 	if (!channel)
 		return -ENOSPC;
-	/* The challenge decides about a contender, not the gossip. */
+	/* If two machines claim one host id, our own challenge decides between them, not gossip. */
 	contender = find_contender(channel, address);
 	if (strcmp(channel->address, address) == 0 ||
 	    (contender && contender->challenged_ms != NEVER))
@@ -1834,12 +1851,13 @@ void channels_forget(struct channels *channels, uint32_t host)
 {
 	struct channel *channel = hostmap_find(&channels->map, host);
 
-	/* The channel stays for its stamp, so that the host's handshakes cannot be replayed. */
+	/* Keep the channel for its anti-replay counter, so that old handshakes stay invalid. */
 	if (!channel)
 		return;
 	close_channel(channels, channel);
 	channel->gone_ms = channels->now + LEAVING_MS;
-	/* A clone that came first has left, so the original may challenge it again. */
+	/* The machine that has left may have been the clone, so let the refused machines try
+	 * again. */
 	for (size_t i = 0; i < CONTENDERS_MAX; i++)
 		drop_channel(channels, &channel->contenders[i]);
 }

@@ -122,7 +122,8 @@ void channels_way_open(struct channels *channels, const char *address, uint32_t 
 void channels_send(struct channels *channels, uint32_t to, const void *bytes, size_t nr);
 void channels_send_seed(struct channels *channels, const char *address, const void *bytes,
 			size_t nr);
-/* As xport_bulk. */
+/* Sends a frame on the ordered bulk plane. Returns 0, -EAGAIN or -EHOSTUNREACH, like
+ * xport_bulk(). */
 int channels_bulk(struct channels *channels, uint32_t to, const void *bytes, size_t nr);
 
 int channels_peer(struct channels *channels, uint32_t host, const char *address);
@@ -136,13 +137,14 @@ int channels_renew(struct channels *channels, const struct certificate *certific
 
 struct channel_counters *channels_counters(struct channels *channels);
 const struct gate *channels_gate(const struct channels *channels);
-/* gate_seal with the channels' random numbers. */
+/* Encrypts a packet with the cluster-wide key like gate_seal(), using the channels' random
+ * source. */
 size_t channels_gate_seal(const struct channels *channels, enum secure_type type, uint8_t *packet,
 			  size_t nr);
 uint32_t channels_host(const struct channels *channels);
 
 struct channel_info {
-	const struct certificate *certificate; /* NULL: it was never met */
+	const struct certificate *certificate; /* NULL before the first handshake */
 	const char *address;		       /* "": unknown */
 	bool open;			       /* there is a session */
 	int64_t age_ms;

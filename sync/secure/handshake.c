@@ -8,7 +8,7 @@
 
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 #define HASH_BYTES  64
-#define GATE_HEAD   4 /* type, version, tag */
+#define GATE_HEAD   4 /* type, version, cluster tag */
 
 _Static_assert(GATE_BYTES == GATE_HEAD + NONCE_BYTES + SESSION_MAC, "the gate's overhead");
 
@@ -89,7 +89,7 @@ static int root_of(const uint8_t secret[32], const uint8_t theirs[32],
 	uint8_t shared[crypto_scalarmult_BYTES];
 	crypto_generichash_state state;
 
-	/* Fails for the few points whose product is known to everybody. */
+	/* Fails for low-order points, which would give a predictable shared secret. */
 	if (crypto_scalarmult(shared, secret, theirs))
 		return -EBADMSG;
 	hash_init(&state, "dfw session 1", NULL, 0, 64);
@@ -258,7 +258,8 @@ int handshake_verify(const struct handshake_offer *offer, const struct certifica
 
 /* ---- ANSWER ---------------------------------------------------------------------------------- */
 
-static const uint8_t no_nonce[NONCE_BYTES]; /* each key seals one answer */
+/* a zero nonce is safe: each key encrypts one message */
+static const uint8_t no_nonce[NONCE_BYTES];
 
 int handshake_reply(const struct handshake_offer *offer, const struct gate *gate,
 		    const struct randomness *random, const struct handshake_self *self,

@@ -24,7 +24,7 @@
  */
 
 #define HANDSHAKE_MAX 700
-#define GATE_BYTES    44 /* the gate's overhead: head, nonce, MAC */
+#define GATE_BYTES    44 /* overhead of the outer encryption: header, nonce, MAC */
 
 struct gate {
 	struct uuid cluster;
@@ -40,8 +40,9 @@ struct randomness {
 };
 
 void gate_init(struct gate *gate, const struct uuid *cluster);
-/* `packet` has GATE_BYTES - SESSION_MAC of space, `nr` bytes, and space for SESSION_MAC. Returns
- * its length. */
+/* Encrypts a handshake message in place with the cluster-wide key. `packet` has GATE_BYTES -
+ * SESSION_MAC bytes of headroom, `nr` bytes of payload, and space for SESSION_MAC. Returns the
+ * packet's length. */
 size_t gate_seal(const struct gate *gate, enum secure_type type, const struct randomness *random,
 		 uint8_t *packet, size_t nr);
 /* Decrypts in place and sets *plain. -EMSGSIZE: too short. -EPROTO: another version. -EXDEV:
@@ -66,7 +67,7 @@ struct handshake_self {
 struct handshake_offer {
 	uint32_t index;
 	uint32_t target; /* 0: any host at that address */
-	uint64_t stamp;	 /* grows with each handshake of that host: starts, then a count */
+	uint64_t stamp;	 /* anti-replay: the host's incarnation, then a handshake counter */
 	uint64_t trust_bundle;
 	uint8_t ephemeral[32];
 	uint8_t hash[64];
@@ -99,7 +100,7 @@ int handshake_reply(const struct handshake_offer *offer, const struct gate *gate
 		    const struct randomness *random, const struct handshake_self *self,
 		    struct session *session, uint8_t packet[HANDSHAKE_MAX]);
 
-/* The index that an answer is for. */
+/* Extracts the index of the handshake that an ANSWER belongs to. */
 int handshake_answer_index(const struct reader *plain, uint32_t *index);
 /* Fills the session and `answer`. -EBADMSG: forged or malformed; -EKEYREJECTED: the certificate's
  * signature; -EBADE: the answer's. */

@@ -207,7 +207,8 @@ int identity_keep_renewals(const char *directory, const void *certificates, size
 	size_t nr_kept = 0;
 	int r = read_identity_file(directory, RENEWALS_FILE, RENEWALS_MAX, &kept, &nr_kept);
 
-	/* A new file makes dfwsyncd sign all its entries again. */
+	/* Skip the write if nothing has changed: a new file makes dfwsyncd sign all its entries
+	 * again. */
 	if (r == 0 ? nr == nr_kept && memcmp(kept, certificates, nr) == 0 : r == -ENOENT && !nr)
 		return 0;
 	return keep_identity_file(directory, RENEWALS_FILE, certificates, nr);

@@ -23,8 +23,9 @@ struct identity {
 	struct trust_bundle trust_bundle;
 };
 
-/* -ENOENT. -EBADMSG: a file is damaged. -EKEYREJECTED: the files do not belong together, or the
- * issuer is no longer trusted. -EKEYREVOKED: this host is revoked. */
+/* Loads the key, certificate and trust bundle. Errors: -ENOENT, a file is missing; -EBADMSG, a file
+ * is damaged; -EKEYREJECTED, the files do not match or the issuer is no longer trusted;
+ * -EKEYREVOKED, this host is revoked. */
 int identity_load(const char *directory, struct identity **identity);
 void identity_free(struct identity *identity); /* wipes the key */
 

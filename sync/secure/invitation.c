@@ -12,7 +12,7 @@
 
 #define BASE64 sodium_base64_VARIANT_ORIGINAL
 
-/* NULL: no memory, which json_pack passes on. */
+/* Returns the bytes as a base64 string, or NULL if out of memory. */
 static json_t *bytes_json(const void *bytes, size_t nr)
 {
 	size_t capacity = sodium_base64_encoded_len(nr, BASE64);
@@ -39,7 +39,7 @@ static ssize_t json_bytes(const json_t *object, const char *key, void *bytes, si
 	return (ssize_t)nr;
 }
 
-/* Takes the reference. */
+/* Serialises `json` into the malloc'd *text, and releases `json`. */
 static int write_text(json_t *json, char **text)
 {
 	*text = json ? json_dumps(json, JSON_INDENT(2) | JSON_PRESERVE_ORDER) : NULL;

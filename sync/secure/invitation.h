@@ -29,16 +29,16 @@ struct request {
 
 struct invitation {
 	struct certificate certificate;
-	struct trust_bundle trust_bundle; /* admits the certificate */
+	struct trust_bundle trust_bundle; /* the certificate is valid under this bundle */
 	struct secret_key secret;
-	bool has_secret; /* fits the certificate */
+	bool has_secret; /* the certificate's secret key is included */
 	int64_t expires; /* the last time to join, in seconds since 1970; 0: none */
 	size_t nr_seeds;
 	char seeds[INVITATION_SEEDS][WIRE_TEXT_LEN];
-	char store[INVITATION_STORE]; /* "": the local one */
+	char store[INVITATION_STORE]; /* "": the cluster uses no etcd */
 };
 
-/* *text is malloc'd. -ENOMEM. */
+/* Writes a signed certificate request into the malloc'd *text. Returns 0 or -ENOMEM. */
 int request_write(const char *name, const struct secret_key *secret, char **text);
 /* -EBADMSG: no request; -EKEYREJECTED: not signed by the key. */
 int request_read(struct request *request, const char *text, size_t nr);

@@ -49,8 +49,8 @@ struct session {
 	int64_t made_ms;
 };
 
-/* `packet` has SESSION_HEAD bytes of space, then `nr` bytes to seal, then space for SESSION_MAC.
- * Returns its length. */
+/* Encrypts in place. `packet` has SESSION_HEAD bytes of headroom, `nr` bytes of payload, and space
+ * for SESSION_MAC. Returns the packet's length. */
 size_t session_seal(struct session *session, enum plane plane, uint8_t *packet, size_t nr);
 /* Decrypts in place. Returns the length of the plain text after the head. -EBADMSG: forged.
  * -EALREADY: replayed, or too old. On the bulk plane counters must rise. */

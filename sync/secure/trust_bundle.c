@@ -27,7 +27,7 @@ static bool trust_bundle_well_formed(const struct trust_bundle *trust_bundle)
 	return true;
 }
 
-/* The time, a bit for each revocation that says whether its host is forgotten, and the seal. */
+/* Writes the bundle's time, one bit per revocation for `forgotten`, and the hash `seal`. */
 static void put_trailer(struct writer *writer, const struct trust_bundle *trust_bundle)
 {
 	uint8_t bits[TRUST_BUNDLE_REVOKED / 8] = {};

@@ -18,7 +18,7 @@
 /* Certificates of `host` with a serial below `below` are revoked. */
 struct revocation {
 	uint32_t host;
-	bool forgotten; /* the host is in no list; only with REVOKED_FOR_GOOD */
+	bool forgotten; /* hide the host from all listings; only with REVOKED_FOR_GOOD */
 	uint64_t below;
 };
 
@@ -27,8 +27,11 @@ struct revocation {
 struct trust_bundle {
 	struct uuid cluster;
 	uint64_t version;
-	uint64_t time;	  /* certificates that end before it have expired; seconds since 1970 */
-	uint8_t seal[32]; /* the name of an entry of the history, see L8; zeros: none */
+	/* the CA's clock, against which certificates expire; seconds since 1970 */
+	uint64_t time;
+	/* Hash of the cluster log entry that marks the last valid decisions of revoked hosts;
+	 * zeros: none. */
+	uint8_t seal[32];
 	uint16_t nr_keys;
 	uint16_t nr_revoked;
 	uint16_t nr_signers;
@@ -49,8 +52,8 @@ int trust_bundle_open(struct trust_bundle *trust_bundle, const void *bytes, size
 int trust_bundle_follows(const struct trust_bundle *trust_bundle, const struct trust_bundle *next);
 
 bool trust_bundle_trusts(const struct trust_bundle *trust_bundle, const struct public_key *key);
-/* 0; -EXDEV: of another cluster; -EKEYREJECTED: issued by a key that is not trusted;
- * -EKEYREVOKED. */
+/* Checks a certificate against the bundle. Returns 0, -EXDEV for another cluster, -EKEYREJECTED for
+ * an untrusted issuer, or -EKEYREVOKED. */
 int trust_bundle_admits(const struct trust_bundle *trust_bundle,
 			const struct certificate *certificate);
 
@@ -67,7 +70,8 @@ bool trust_bundle_expires(const struct trust_bundle *trust_bundle,
 int trust_bundle_trust(struct trust_bundle *trust_bundle, const struct public_key *key);
 /* Removes a CA key. -ENOENT: it was not trusted. */
 int trust_bundle_distrust(struct trust_bundle *trust_bundle, const struct public_key *key);
-/* Adds an entry or raises the one that is there. -ENOSPC. */
+/* Adds a revocation for the host, or raises the serial of its existing one. Returns 0 or
+ * -ENOSPC. */
 int trust_bundle_revoke(struct trust_bundle *trust_bundle, uint32_t host, uint64_t below);
 /* Revokes the host for good, and marks it as forgotten. -ENOSPC. */
 int trust_bundle_forget(struct trust_bundle *trust_bundle, uint32_t host);
