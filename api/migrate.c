@@ -16,8 +16,8 @@ static int request_move(const char *instance, const char *command, json_t *argum
 			struct dfw_move *move)
 {
 	_cleanup_json_ json_t *reply = NULL;
-	int r = daemon_request(instance ?: DFW_DEFAULT_INSTANCE, DFWSYNCD, command, arguments,
-			       &reply);
+	int r = daemon_request(string_or(instance, DFW_DEFAULT_INSTANCE), DFWSYNCD, command,
+			       arguments, &reply);
 	const json_t *result = json_object_get(reply, "result");
 	const bool wrong = json_number(reply, "status") == DFW_WRONG_INPUT;
 
@@ -53,19 +53,20 @@ int dfw_move_prepare(const char *instance, const char *vport, const char *to, un
 	struct dfw_move unwanted;
 	int r;
 
-	move = move ? move : &unwanted;
+	if (!move)
+		move = &unwanted;
 	*move = (struct dfw_move){};
 	r = request_move(instance, "migrate-begin",
 			 json_pack("{s:s, s:s, s:b, s:i}", "vport", vport, "to", to, "strict",
 				   (flags & DFW_MOVE_STRICT) != 0, "wait_ms",
-				   (int)(wait_ms < WAIT_SLICE_MS ? wait_ms : WAIT_SLICE_MS)),
+				   (int)MIN(wait_ms, WAIT_SLICE_MS)),
 			 move);
 	while (r == 0 && !move->safe && move->took_us / 1000 < wait_ms) {
 		unsigned int left = wait_ms - (unsigned int)(move->took_us / 1000);
 
 		r = request_move(instance, "migrate-wait",
 				 json_pack("{s:s, s:i}", "vport", vport, "wait_ms",
-					   (int)(left < WAIT_SLICE_MS ? left : WAIT_SLICE_MS)),
+					   (int)MIN(left, WAIT_SLICE_MS)),
 				 move);
 	}
 	if (r < 0 || !wait_ms || move->safe)
@@ -87,7 +88,8 @@ static int simple(const char *instance, const char *command, const char *vport,
 {
 	struct dfw_move unwanted;
 
-	move = move ? move : &unwanted;
+	if (!move)
+		move = &unwanted;
 	*move = (struct dfw_move){};
 	return request_move(instance, command, json_pack("{s:s}", "vport", vport), move);
 }

@@ -109,7 +109,7 @@ uint64_t sync_hash(const struct sync *sync)
 	uint64_t hash = 0;
 
 	for (size_t i = 0; i < sync->registry.origins.nr; i++) {
-		struct digest_line line = line_of(sync, sync->registry.origins.things[i]);
+		struct digest_line line = line_of(sync, sync->registry.origins.values[i]);
 
 		/* Leave out the incarnation. Under packet loss it changes all the time, and rumours
 		 * carry it. */
@@ -197,7 +197,7 @@ static void send_digest(struct sync *sync, uint32_t to)
 
 	packer_begin(&packer, sync, to);
 	for (size_t i = 0; i < origins->nr; i++) {
-		message.lines[message.nr++] = line_of(sync, origins->things[i]);
+		message.lines[message.nr++] = line_of(sync, origins->values[i]);
 		if (message.nr < DIGEST_LINES && i + 1 < origins->nr)
 			continue;
 		message.last = i + 1 < origins->nr ? origins->hosts[i] : UINT32_MAX - 1;

@@ -145,13 +145,13 @@ struct core_vport {
 	bool chooses; /* its replica hosts are chosen at its next tick */
 	struct stream_reading reading;
 	struct move move;
-	struct ledger disk;  /* its record in the ledger */
-	bool owes;	     /* the ledger record must be rewritten once no VM is paused */
-	int64_t owes_ms;     /* when that write became pending */
-	int64_t still_ms;    /* when the VM was paused, if it is */
-	bool doubtful;	     /* restarted during a handover: the offer may never have been sent */
-	uint64_t aborted;    /* id of a move that was aborted and must not begin again */
-	uint64_t competitor; /* ACTIVE: the last epoch of another host that claimed it (O3) */
+	struct ledger disk;   /* its record in the ledger */
+	bool owes;	      /* the ledger record must be rewritten once no VM is paused */
+	int64_t owes_ms;      /* when that write became pending */
+	int64_t still_ms;     /* when the VM was paused, if it is */
+	bool offer_uncertain; /* restarted during a handover: the offer may never have been sent */
+	uint64_t aborted;     /* id of a move that was aborted and must not begin again */
+	uint64_t competitor;  /* ACTIVE: the last epoch of another host that claimed it (O3) */
 	/* ACTIVE: do not reclaim the vport from a competing host before this time */
 	int64_t yields_ms;
 	/* ACTIVE: when to announce again that the VM runs here, after another host has claimed the

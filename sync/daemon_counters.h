@@ -25,7 +25,8 @@
 #define SYNCD_COUNTERS(X)                                                                          \
 	X(changes_lost, datapath.losses,                                                           \
 	  "changes of flows that the kernel's ring had no space for")                              \
-	X(ended_late, datapath.ended_late, "retries to end a flow that another CPU held")          \
+	X(flow_end_retries, datapath.flow_end_retries,                                             \
+	  "retries to end a flow that another CPU held")                                           \
 	X(not_shared, datapath.not_shared,                                                         \
 	  "flows from other members of share groups that the kernel did not take")                 \
 	X(vport_turns, datapath.turns, "times that the daemon has worked on a vport of this host") \

@@ -130,7 +130,7 @@ struct sync_env {
 	/* How many flows the datapath has. */
 	uint64_t (*vport_flows)(void *data, struct uuid vport);
 	/* Destination: may the VM have exchanged packets here that the datapath has not seen? */
-	bool (*vport_late)(void *data, struct uuid vport);
+	bool (*vport_missed_packets)(void *data, struct uuid vport);
 	/* Whether the vport is held although its VM has already sent unfiltered packets here. The
 	 * ownership record on disk may then be stale. */
 	bool (*vport_stranded)(void *data, struct uuid vport);

@@ -11,7 +11,7 @@
  * among a thousand hosts touches few cache lines. */
 struct hostmap {
 	uint32_t *hosts;
-	void **things;
+	void **values;
 	size_t nr;
 	size_t capacity;
 };
@@ -36,32 +36,32 @@ static inline void *hostmap_find(const struct hostmap *map, uint32_t host)
 {
 	size_t at = hostmap_lower(map, host);
 
-	return at < map->nr && map->hosts[at] == host ? map->things[at] : NULL;
+	return at < map->nr && map->hosts[at] == host ? map->values[at] : NULL;
 }
 
 /* The host must not be there yet. 0 or -ENOMEM. */
-static inline int hostmap_insert(struct hostmap *map, uint32_t host, void *thing)
+static inline int hostmap_insert(struct hostmap *map, uint32_t host, void *value)
 {
 	size_t at = hostmap_lower(map, host);
 
 	if (map->nr == map->capacity) {
 		size_t capacity = map->capacity ? 2 * map->capacity : 8;
 		uint32_t *hosts = realloc(map->hosts, capacity * sizeof(*hosts));
-		void **things;
+		void **values;
 
 		if (!hosts)
 			return -ENOMEM;
 		map->hosts = hosts;
-		things = realloc(map->things, capacity * sizeof(*things));
-		if (!things)
+		values = realloc(map->values, capacity * sizeof(*values));
+		if (!values)
 			return -ENOMEM;
-		map->things = things;
+		map->values = values;
 		map->capacity = capacity;
 	}
 	memmove(map->hosts + at + 1, map->hosts + at, (map->nr - at) * sizeof(*map->hosts));
-	memmove(map->things + at + 1, map->things + at, (map->nr - at) * sizeof(*map->things));
+	memmove(map->values + at + 1, map->values + at, (map->nr - at) * sizeof(*map->values));
 	map->hosts[at] = host;
-	map->things[at] = thing;
+	map->values[at] = value;
 	map->nr++;
 	return 0;
 }
@@ -69,7 +69,7 @@ static inline int hostmap_insert(struct hostmap *map, uint32_t host, void *thing
 static inline void hostmap_free(struct hostmap *map)
 {
 	free(map->hosts);
-	free(map->things);
+	free(map->values);
 	*map = (struct hostmap){0};
 }
 

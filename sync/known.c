@@ -42,7 +42,7 @@ void sync_each_member(const struct sync *sync,
 		      void (*each)(void *data, const struct member_record *member), void *data)
 {
 	for (size_t i = 0; i < sync->members.map.nr; i++) {
-		struct member_record record = member_to_record(sync->members.map.things[i]);
+		struct member_record record = member_to_record(sync->members.map.values[i]);
 
 		each(data, &record);
 	}
@@ -236,7 +236,7 @@ int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *inf
 static bool save_members(struct sync *sync, struct writer *packet)
 {
 	for (size_t i = 0; i < sync->members.map.nr; i++) {
-		struct member *member = sync->members.map.things[i];
+		struct member *member = sync->members.map.values[i];
 		const struct origin *origin = registry_origin(&sync->registry, member->host);
 		const struct member_record record = member_to_record(member);
 
@@ -256,7 +256,7 @@ size_t sync_save(struct sync *sync, bool anew, uint8_t bytes[WIRE_FRAME])
 	if (!anew && !sync->unsaved)
 		return 0;
 	for (size_t i = 0; anew && i < sync->members.map.nr; i++)
-		((struct member *)sync->members.map.things[i])->saved = false;
+		((struct member *)sync->members.map.values[i])->saved = false;
 	packet_begin(&packet, bytes, WIRE_FRAME);
 	sync->unsaved = !registry_put_unsaved(&sync->registry, anew, &packet) ||
 			!save_members(sync, &packet);
@@ -284,7 +284,7 @@ int sync_load(struct sync *sync, const void *bytes, size_t nr)
 			first = r;
 	}
 	for (size_t i = 0; i < sync->registry.origins.nr; i++)
-		registry_outdate(sync->registry.origins.things[i]);
+		registry_outdate(sync->registry.origins.values[i]);
 	if (reader.bad)
 		return -EBADMSG;
 	return first;

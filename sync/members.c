@@ -61,7 +61,7 @@ void members_init(struct members *members, struct gossip *gossip, uint32_t host,
 void members_free(struct members *members)
 {
 	for (size_t i = 0; i < members->map.nr; i++)
-		free(members->map.things[i]);
+		free(members->map.values[i]);
 	hostmap_free(&members->map);
 	free(members->order);
 }
@@ -623,7 +623,7 @@ static int64_t tick_suspects(struct members *members, int64_t now)
 		return members->suspects_ms;
 	members->suspects_ms = INT64_MAX;
 	for (size_t i = 0; i < members->map.nr; i++) {
-		struct member *member = members->map.things[i];
+		struct member *member = members->map.values[i];
 
 		if (member->state == MEMBER_SUSPECT)
 			members->suspects_ms =
@@ -648,7 +648,7 @@ static const struct member *successor(const struct members *members)
 	const size_t first = hostmap_lower(map, members->self.host);
 
 	for (size_t i = 0; i < map->nr; i++) {
-		const struct member *member = map->things[(first + i) % map->nr];
+		const struct member *member = map->values[(first + i) % map->nr];
 
 		if (member->state == MEMBER_ALIVE && is_worth_a_message(members, member->host))
 			return member;
@@ -690,12 +690,12 @@ static void tick_gossip(struct members *members, int64_t now)
 	}
 }
 
-static bool address_lives(const struct members *members, const char *address)
+static bool has_live_member_at(const struct members *members, const char *address)
 {
 	if (!strcmp(members->self.address, address))
 		return true;
 	for (size_t i = 0; i < members->map.nr; i++) {
-		const struct member *member = members->map.things[i];
+		const struct member *member = members->map.values[i];
 
 		if (living(member) && !strcmp(member->address, address))
 			return true;
@@ -713,7 +713,7 @@ static int64_t tick_heal(struct members *members, int64_t now)
 	if (members->leaving)
 		return members->heal_ms;
 	for (size_t i = 0; i < members->nr_seeds; i++)
-		if (!address_lives(members, members->seeds[i]))
+		if (!has_live_member_at(members, members->seeds[i]))
 			members->contact(members->data, 0, members->seeds[i]);
 	dead = pick(members, now, is_dead);
 	if (dead)

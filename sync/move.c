@@ -92,11 +92,13 @@ static bool others_stand_still(const struct sync *sync, const struct core_vport 
 
 static void pay_ledger(struct sync *sync, struct core_vport *vport)
 {
-	bool late = sync->now >= vport->owes_ms + OWED_MAX_MS, active = vport->role == VPORT_ACTIVE;
+	bool overdue = sync->now >= vport->owes_ms + OWED_MAX_MS,
+	     active = vport->role == VPORT_ACTIVE;
 
 	if (!vport->owes || vport->role == VPORT_HANDOVER)
 		return;
-	if (sync->now >= vport->owes_ms + OWED_MS && (late || !others_stand_still(sync, vport)) &&
+	if (sync->now >= vport->owes_ms + OWED_MS &&
+	    (overdue || !others_stand_still(sync, vport)) &&
 	    write_ledger(sync, vport, active ? VPORT_ACTIVE : VPORT_RELEASED,
 			 active ? vport->epoch : vport->fence) < 0)
 		vport->owes_ms = sync->now;
@@ -160,7 +162,7 @@ void move_restore(struct sync *sync, struct core_vport *vport)
 		owe_ledger(sync, vport);
 	} else if (vport->role == VPORT_OFFERING) {
 		vport->role = VPORT_HANDOVER;
-		vport->doubtful = true;
+		vport->offer_uncertain = true;
 	} else if (vport->role == VPORT_PREPARED && epoch_active(sync, vport, claimed)) {
 		vport->role = VPORT_ACTIVE;
 		vport->epoch = vport->fence = claimed;
@@ -641,7 +643,7 @@ int sync_move_status(const struct sync *sync, struct uuid id, struct sync_move *
 		.wanted = vport->move.wanted,
 		.copied = (vport->role == VPORT_PREPARED || vport->role == VPORT_COMPLETE) &&
 			  vport->reading.complete && vport->reading.source == vport->move.peer,
-		.doubtful = vport->doubtful && vport->role == VPORT_HANDOVER,
+		.offer_uncertain = vport->offer_uncertain && vport->role == VPORT_HANDOVER,
 	};
 	return 0;
 }
@@ -681,7 +683,7 @@ static void on_final_answer(struct sync *sync, struct core_vport *vport, enum mo
 		report_move(sync, vport, result);
 		/* The destination does not know this migration. If the VM has left, its new host
 		 * will request the vport. */
-		if (result == MOVE_UNKNOWN && vport->doubtful &&
+		if (result == MOVE_UNKNOWN && vport->offer_uncertain &&
 		    !env_of(sync)->vport_gone(env_of(sync)->data, vport->id))
 			begin_rollback(sync, vport, INT64_MAX);
 	}
@@ -820,7 +822,7 @@ static bool is_behind(const struct sync *sync, const struct core_vport *vport)
 	if (!vport->move.peer)
 		return false; /* new in the cluster: it has no flows */
 	return (vport->move.unannounced && !has_owners_word(vport)) ||
-	       env_of(sync)->vport_late(env_of(sync)->data, vport->id);
+	       env_of(sync)->vport_missed_packets(env_of(sync)->data, vport->id);
 }
 
 static void announce(struct sync *sync, struct core_vport *vport)
@@ -1258,17 +1260,17 @@ int sync_move_activate(struct sync *sync, struct uuid id)
 static void tick_destination(struct sync *sync, struct core_vport *vport)
 {
 	struct move *move = &vport->move;
-	bool due = sync->now >= move->send_ms, late = sync->now >= move->deadline_ms;
+	bool due = sync->now >= move->send_ms, overdue = sync->now >= move->deadline_ms;
 
 	switch (vport->role) {
 	case VPORT_PREPARED:
-		if (move->wanted && late) {
+		if (move->wanted && overdue) {
 			move_pull(sync, vport, move->strict);
 			return;
 		}
 		if (move->wanted && due)
 			send_pull(sync, vport);
-		if (!move->wanted && late) {
+		if (!move->wanted && overdue) {
 			/* Remember the aborted move, or a repeated PREPARE would create the vport
 			 * again. */
 			vport->aborted = move->id;
@@ -1285,7 +1287,7 @@ static void tick_destination(struct sync *sync, struct core_vport *vport)
 			claim_vport(sync, vport);
 			return;
 		}
-		if (late) {
+		if (overdue) {
 			report_move(sync, vport, MOVE_TIMEOUT);
 			vport_leave(sync, vport);
 			return;
@@ -1293,11 +1295,11 @@ static void tick_destination(struct sync *sync, struct core_vport *vport)
 		vport_wake(sync, vport, move->wanted ? move->send_ms : move->deadline_ms);
 		return;
 	case VPORT_PULLING:
-		if (late && move->candidate < move->nr_candidates)
+		if (overdue && move->candidate < move->nr_candidates)
 			next_candidate(sync, vport);
-		else if (late && move->peer)
+		else if (overdue && move->peer)
 			end_cycle(sync, vport);
-		else if (late)
+		else if (overdue)
 			begin_cycle(sync, vport);
 		else if (due && move->peer && !move->have_final)
 			send_pull(sync, vport);
@@ -1323,7 +1325,7 @@ static enum move_result offer_to(struct sync *sync, struct core_vport *vport, ui
 		vport->move.heir = 0;
 		return MOVE_DISK;
 	}
-	vport->doubtful = false;
+	vport->offer_uncertain = false;
 	vport->nr_peers = 0;
 	peer_add(sync, vport, to, true);
 	return MOVE_NOT_YET;

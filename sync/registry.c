@@ -259,7 +259,7 @@ static void note_running(const struct registry *registry, struct entry *entry,
 		return;
 	/* After a migration the source keeps its entry for a while, but marks the vport as held. */
 	if (vport_device_of(value) == VPORT_DEVICE_PRESENT && !vport_is_held(value))
-		entry->runs_ms = old && old->runs_ms ? old->runs_ms : registry->now_ms ?: 1;
+		entry->runs_ms = old && old->runs_ms ? old->runs_ms : MAX(registry->now_ms, 1);
 	else if (old)
 		entry->ran_ms = old->runs_ms ?: old->ran_ms;
 	for (struct entry *competitor = *bucket_of(registry, entry->id); competitor;
@@ -482,15 +482,15 @@ static bool put_unsaved(struct origin *origin, struct writer *packet)
 bool registry_put_unsaved(struct registry *registry, bool anew, struct writer *packet)
 {
 	for (size_t i = 0; anew && i < registry->origins.nr; i++) {
-		struct origin *origin = registry->origins.things[i];
+		struct origin *origin = registry->origins.values[i];
 
 		origin->saved = 0;
 		for (size_t at = 0; at < origin->nr; at++)
 			origin->entries[at]->saved_early = false;
 	}
 	for (size_t i = 0; i < registry->origins.nr; i++)
-		if (registry->origins.things[i] != registry->own &&
-		    !put_unsaved(registry->origins.things[i], packet))
+		if (registry->origins.values[i] != registry->own &&
+		    !put_unsaved(registry->origins.values[i], packet))
 			return false;
 	return true;
 }
@@ -673,19 +673,19 @@ int registry_withhold(struct registry *registry)
 void registry_reclaim(struct registry *registry)
 {
 	const size_t at = hostmap_lower(&registry->origins, registry->own->host);
-	struct origin *previous = registry->origins.things[at];
+	struct origin *previous = registry->origins.values[at];
 
 	while (previous->nr)
 		entry_remove(registry, previous->entries[previous->nr - 1]);
 	origin_free(previous);
-	registry->origins.things[at] = registry->own;
+	registry->origins.values[at] = registry->own;
 	registry->withheld = false;
 }
 
 void registry_free(struct registry *registry)
 {
 	for (size_t i = 0; i < registry->origins.nr; i++)
-		origin_free(registry->origins.things[i]);
+		origin_free(registry->origins.values[i]);
 	if (registry->withheld)
 		origin_free(registry->own);
 	hostmap_free(&registry->origins);

@@ -340,7 +340,7 @@ uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without
 	if (capacity > PULL_CANDIDATES)
 		capacity = PULL_CANDIDATES;
 	for (size_t i = 0; capacity && i < map->nr; i++) {
-		const struct member *member = map->things[i];
+		const struct member *member = map->values[i];
 
 		if (member->host != without &&
 		    (member->state == MEMBER_ALIVE || member->state == MEMBER_SUSPECT))
@@ -500,7 +500,7 @@ static int apply_flow_record(struct sync *sync, struct core_vport *vport, struct
 	if (!entry && vport->reading.source != epoch_host(vport->epoch) &&
 	    flows_purged(&vport->flows, record)) {
 		if (!(record->flags & FLOW_GONE)) {
-			sync->counters.flows_doubted++;
+			sync->counters.flows_maybe_ended++;
 			vport->reading.kept++;
 		}
 		return 0;

@@ -594,8 +594,9 @@ static bool env_is_complete(const struct sync_env *env)
 	const bool ledger = env->ledger_write && env->ledger_drop;
 	const bool moves = env->vport_prepare && env->vport_pause && env->vport_activate &&
 			   env->vport_release && env->move_event;
-	const bool vport_state = env->vport_flows && env->vport_late && env->vport_stranded &&
-				 env->vport_epoch && env->vport_active && env->vport_gone;
+	const bool vport_state = env->vport_flows && env->vport_missed_packets &&
+				 env->vport_stranded && env->vport_epoch && env->vport_active &&
+				 env->vport_gone;
 	const bool flows = env->flow_apply && env->flow_share && env->flows_held;
 	const bool policy = env->object_get && env->object_put && env->policy_prepare &&
 			    env->policy_flip && env->policy_keep;

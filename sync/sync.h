@@ -47,7 +47,7 @@ struct sync_config {
 	X(stale_flows, "outdated changes of flows, refused")                                     \
 	X(shared, "flows made or changed by another member of a share group")                    \
 	X(tombstones_dropped, "tombstones dropped for lack of space during a pull")              \
-	X(flows_doubted, "flows from a replica host that may have ended already, not taken")     \
+	X(flows_maybe_ended, "flows from a replica host that may have ended already, not taken") \
 	X(buried, "killed flows that a member of a share group still reported, refused")         \
 	X(share_full, "members of a share group, or half-open flows, beyond the limits")         \
 	X(ledger_errors, "records that could not be written to disk")                            \
@@ -280,9 +280,9 @@ struct sync_move {
 	enum move_phase phase;
 	uint32_t peer; /* the other host, 0: none, or not known */
 	bool strict;
-	bool wanted;   /* destination: the VM is here already */
-	bool copied;   /* destination: has all flows of the source, as they were a moment ago */
-	bool doubtful; /* source: has restarted, and may never have offered the vport */
+	bool wanted; /* destination: the VM is here already */
+	bool copied; /* destination: has all flows of the source, as they were a moment ago */
+	bool offer_uncertain; /* source: has restarted, and may never have offered the vport */
 };
 /* Reads the progress of a vport's migration. Returns -ENOENT for an unknown vport. */
 int sync_move_status(const struct sync *sync, struct uuid vport, struct sync_move *status);

@@ -35,7 +35,9 @@ static pid_t owner(int lock_fd)
 {
 	char text[32] = "";
 
-	return pread(lock_fd, text, sizeof(text) - 1, 0) <= 0 ? 0 : (pid_t)strtol(text, NULL, 10);
+	if (pread(lock_fd, text, sizeof(text) - 1, 0) <= 0)
+		return 0;
+	return (pid_t)strtol(text, NULL, 10);
 }
 
 static const struct daemon {
@@ -103,7 +105,9 @@ pid_t daemon_pid(const char *instance, enum daemon_id daemon)
 	_cleanup_close_ int fd =
 		open(run_path(instance, daemons[daemon].lock, path), O_RDONLY | O_CLOEXEC);
 
-	return fd < 0 ? 0 : owner(fd);
+	if (fd < 0)
+		return 0;
+	return owner(fd);
 }
 
 int64_t process_cpu_us(pid_t pid)
@@ -171,7 +175,10 @@ int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, con
 		r = nn_setsockopt(nn, NN_SOL_SOCKET, options[i].name, &options[i].value,
 				  sizeof(int));
 	snprintf(url, sizeof(url), "ipc://%s", run_path(instance, file, path));
-	r = r < 0 || nn_connect(nn, url) < 0 ? -nn_errno() : wait_connected(nn, instance, daemon);
+	if (r < 0 || nn_connect(nn, url) < 0)
+		r = -nn_errno();
+	else
+		r = wait_connected(nn, instance, daemon);
 	if (r < 0 && nn >= 0)
 		nn_close(nn);
 	if (r < 0)

@@ -145,7 +145,7 @@ static ssize_t list_candidates(const struct vport_spec *const *specs, size_t nr_
 		struct remote_vport *twin = remote_vports_find(remote, specs[nr]->uuid);
 
 		if (twin)
-			moves[remote_vports_place(remote, twin->uuid)] = true;
+			moves[remote_vports_lower_bound(remote, twin->uuid)] = true;
 		vports[nr] = vport_of_spec(specs[nr]);
 		candidates[nr] = local_candidate(specs[nr], twin);
 	}

@@ -143,7 +143,7 @@ static void note_fresh(struct remote_vport *new, const struct remote_vport *old,
 
 /* ---- The list -------------------------------------------------------------------------------- */
 
-size_t remote_vports_place(const struct remote_vports *remote, const uint8_t uuid[16])
+size_t remote_vports_lower_bound(const struct remote_vports *remote, const uint8_t uuid[16])
 {
 	size_t low = 0, high = remote->nr;
 
@@ -160,7 +160,7 @@ size_t remote_vports_place(const struct remote_vports *remote, const uint8_t uui
 
 struct remote_vport *remote_vports_find(const struct remote_vports *remote, const uint8_t uuid[16])
 {
-	const size_t at = remote_vports_place(remote, uuid);
+	const size_t at = remote_vports_lower_bound(remote, uuid);
 
 	if (at == remote->nr || memcmp(remote->list[at]->uuid, uuid, 16) != 0)
 		return NULL;
@@ -187,7 +187,7 @@ static void note_change(struct remote_vports *remote, const struct remote_vport 
 bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16])
 {
 	struct remote_vport *vport = remote_vports_find(remote, uuid);
-	const size_t at = remote_vports_place(remote, uuid);
+	const size_t at = remote_vports_lower_bound(remote, uuid);
 
 	if (!vport)
 		return false;
@@ -229,7 +229,7 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 	}
 	if (ARRAY_GROW(&remote->list, remote->nr, &remote->capacity, 64) < 0)
 		return -ENOMEM;
-	spec_place(spec, json_text(json, "host"));
+	spec_derive_spaces(spec, json_text(json, "host"));
 	vport = remote_vport_new(json, spec);
 	if (!vport)
 		return -ENOMEM;
@@ -240,7 +240,7 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 		return -ENOMEM;
 	}
 	note_change(remote, vport);
-	at = remote_vports_place(remote, uuid);
+	at = remote_vports_lower_bound(remote, uuid);
 	if (remote_vports_find(remote, uuid))
 		remote_vport_free(remote, remote->list[at]);
 	else

@@ -94,7 +94,7 @@ bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16]);
  * becomes NULL. */
 void remote_vport_note(const struct remote_vport *vport, json_t **changes);
 /* Returns the index of the first vport that does not sort before the uuid. */
-size_t remote_vports_place(const struct remote_vports *remote, const uint8_t uuid[16]);
+size_t remote_vports_lower_bound(const struct remote_vports *remote, const uint8_t uuid[16]);
 /* Returns the vport with this uuid, or NULL. */
 struct remote_vport *remote_vports_find(const struct remote_vports *remote, const uint8_t uuid[16]);
 

@@ -430,7 +430,7 @@ static struct policy_vport spaces_of_spec(const struct vport_spec *spec)
 	return (struct policy_vport){.spaces = spec->spaces, .nr_spaces = spec->nr_spaces};
 }
 
-void spec_place(struct vport_spec *spec, const char *host)
+void spec_derive_spaces(struct vport_spec *spec, const char *host)
 {
 	struct policy_vport listed = {.spaces = spec->spaces, .nr_spaces = spec->nr_networks > 0};
 
@@ -511,7 +511,7 @@ void spec_derive_addresses(struct vport_spec *spec)
 {
 	size_t kept = 0;
 
-	spec_place(spec, NULL);
+	spec_derive_spaces(spec, NULL);
 	spec->nr_addresses = 0;
 	spec->nr_prefixes = 0;
 	for (size_t i = 0; i < spec->nr_ips; i++)
@@ -871,7 +871,7 @@ static int take_networks(struct vport_spec *spec)
 					"trunk takes VLAN=NAME for each VLAN",
 					spec->networks[k].name, network->name);
 	}
-	spec_place(spec, NULL);
+	spec_derive_spaces(spec, NULL);
 	if (spec_enters_space(spec, &before))
 		spec->nr_learned = 0;
 	return 0;

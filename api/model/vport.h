@@ -216,7 +216,7 @@ bool spec_names_device(const struct vport_spec *spec);
 void spec_derive_addresses(struct vport_spec *spec);
 /* Derives the address spaces for a vport of that other host. spec_derive_addresses() does so for
  * this host, which is NULL. */
-void spec_place(struct vport_spec *spec, const char *host);
+void spec_derive_spaces(struct vport_spec *spec, const char *host);
 /* Whether `spec` is in a space that `before` is not in. It then loses its learned addresses. */
 bool spec_enters_space(const struct vport_spec *spec, const struct vport_spec *before);
 /* May the VM choose link-local addresses (RFC 7217, RFC 8981)? Not if the operator has listed

@@ -99,7 +99,7 @@ static size_t write_transport(uint8_t *l4, const struct frame_spec *spec)
 /* Writes the checksum of the `bytes` behind the IP header. */
 static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, bool v6)
 {
-	uint8_t protocol = spec->service.protocol, place = checksum_offsets[protocol];
+	uint8_t protocol = spec->service.protocol, sum_offset = checksum_offsets[protocol];
 	const size_t address_bytes = v6 ? 16 : 4;
 	uint32_t sum = (uint32_t)bytes + protocol;
 
@@ -109,7 +109,7 @@ static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, 
 		for (int i = 0; i < 4; i++)
 			l4[8 + i] = (uint8_t)(crc >> 8 * i);
 	}
-	if (!place)
+	if (!sum_offset)
 		return;
 	sum = sum_words(sum, spec->source.bytes + 16 - address_bytes, address_bytes);
 	sum = sum_words(sum, spec->destination.bytes + 16 - address_bytes, address_bytes);
@@ -118,7 +118,7 @@ static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, 
 	sum = ~sum_words(sum, l4, bytes) & 0xffff;
 	if (protocol == IPPROTO_UDP && sum == 0) /* 0 would mean no checksum (RFC 768) */
 		sum = 0xffff;
-	put16(l4 + place, sum);
+	put16(l4 + sum_offset, sum);
 }
 
 /* Puts the match fields that are packed into `word` into the IP header. */
@@ -205,7 +205,7 @@ size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MAX])
 
 void frame_finish_sum(uint8_t *frame, size_t bytes)
 {
-	uint8_t *ip = frame + ETH_HLEN, *l4, *end, protocol, place;
+	uint8_t *ip = frame + ETH_HLEN, *l4, *end, protocol, sum_offset;
 	uint32_t sum;
 	bool v6;
 
@@ -227,14 +227,14 @@ void frame_finish_sum(uint8_t *frame, size_t bytes)
 	}
 	if (protocol != IPPROTO_TCP && protocol != IPPROTO_UDP)
 		return;
-	place = checksum_offsets[protocol];
-	if (end > frame + bytes || end < l4 + place + 2)
+	sum_offset = checksum_offsets[protocol];
+	if (end > frame + bytes || end < l4 + sum_offset + 2)
 		return;
 	sum = sum_words(sum + (uint32_t)(end - l4), NULL, 0);
-	if (sum != ((uint32_t)l4[place] << 8 | l4[place + 1]))
+	if (sum != ((uint32_t)l4[sum_offset] << 8 | l4[sum_offset + 1]))
 		return;
 	/* The field holds the sum of the pseudo-header already. */
-	put16(l4 + place, ~sum_words(0, l4, (size_t)(end - l4)) & 0xffff);
+	put16(l4 + sum_offset, ~sum_words(0, l4, (size_t)(end - l4)) & 0xffff);
 }
 
 const char *frame_hex(struct arena *arena, const uint8_t *frame, size_t bytes)

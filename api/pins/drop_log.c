@@ -26,7 +26,7 @@ struct drop_file {
 	struct drop_record records[DROP_LOG_RECORDS];
 };
 
-/* The records of one vport, the oldest first. Both ends are places in `records`. */
+/* The records of one vport, the oldest first. Both ends are positions in `records`. */
 struct drop_queue {
 	uint16_t first, last, nr;
 };
@@ -37,35 +37,34 @@ struct drop_log {
 	struct drop_file *file;
 	struct drop_queue unused, queues[DFW_MAX_VPORTS]; /* by the vport's slot */
 	struct drop_queue *longest;
-	uint16_t next[DROP_LOG_RECORDS]; /* the following place in the same queue */
+	uint16_t next[DROP_LOG_RECORDS]; /* the following position in the same queue */
 };
 
-struct drop_place {
+struct drop_position {
 	uint64_t sequence; /* 0: unused */
-	uint16_t place;
+	uint16_t position;
 };
 
-/* Orders by sequence, then by place. */
-static int compare_places(const void *a, const void *b)
+/* Orders by sequence, then by position. */
+static int compare_positions(const void *a, const void *b)
 {
-	const struct drop_place *left = a, *right = b;
+	const struct drop_position *left = a, *right = b;
 
 	if (left->sequence != right->sequence)
 		return COMPARE(left->sequence, right->sequence);
-	return left->place - right->place;
+	return left->position - right->position;
 }
 
-/* Returns all DROP_LOG_RECORDS places, the oldest first, malloc'd. NULL: no memory. */
-static struct drop_place *sorted_places(const struct drop_file *file)
+/* Returns all DROP_LOG_RECORDS positions, the oldest first, malloc'd. */
+static struct drop_position *sorted_positions(const struct drop_file *file)
 {
-	struct drop_place *places = calloc(DROP_LOG_RECORDS, sizeof(*places));
+	struct drop_position *positions = must_have(calloc(DROP_LOG_RECORDS, sizeof(*positions)));
 
-	for (uint16_t i = 0; places && i < DROP_LOG_RECORDS; i++)
-		places[i] = (struct drop_place){
+	for (uint16_t i = 0; i < DROP_LOG_RECORDS; i++)
+		positions[i] = (struct drop_position){
 			__atomic_load_n(&file->records[i].sequence, __ATOMIC_ACQUIRE), i};
-	if (places)
-		qsort(places, DROP_LOG_RECORDS, sizeof(*places), compare_places);
-	return places;
+	qsort(positions, DROP_LOG_RECORDS, sizeof(*positions), compare_positions);
+	return positions;
 }
 
 static const struct drop_log_head our_head = {MAGIC, sizeof(struct drop_record), DROP_LOG_RECORDS};
@@ -114,39 +113,44 @@ static int map_file(const char *path, int flags, int protection, struct drop_fil
 	return 0;
 }
 
-/* Appends the place to the queue of its record's vport, or to the unused places. */
-static void queue_record(struct drop_log *log, uint16_t place, bool used)
+/* Appends the position to the queue of its record's vport, or to the unused positions. */
+static void queue_record(struct drop_log *log, uint16_t position, bool used)
 {
 	struct drop_queue *queue =
-		used ? &log->queues[log->file->records[place].packet.event.slot % DFW_MAX_VPORTS]
+		used ? &log->queues[log->file->records[position].packet.event.slot % DFW_MAX_VPORTS]
 		     : &log->unused;
 
-	*(queue->nr++ ? &log->next[queue->last] : &queue->first) = place;
-	queue->last = place;
+	if (queue->nr == 0)
+		queue->first = position;
+	else
+		log->next[queue->last] = position;
+	queue->nr++;
+	queue->last = position;
 	if (used && queue->nr > log->longest->nr)
 		log->longest = queue;
 }
 
-/* Returns an unused place, or else the oldest of the vport that has most. */
-static uint16_t take_place(struct drop_log *log, uint64_t sequence)
+/* Returns an unused position, or else the oldest of the vport that has most. */
+static uint16_t take_position(struct drop_log *log, uint64_t sequence)
 {
 	struct drop_queue *queue = &log->unused;
-	uint16_t place;
+	uint16_t position;
 
 	if (!queue->nr && (!log->longest->nr || sequence % LOOK_EVERY == 0))
 		for (size_t i = 0; i < DFW_MAX_VPORTS; i++)
 			if (log->queues[i].nr > log->longest->nr)
 				log->longest = &log->queues[i];
-	queue = queue->nr ? queue : log->longest;
-	place = queue->first;
-	queue->first = log->next[place];
+	if (queue->nr == 0)
+		queue = log->longest;
+	position = queue->first;
+	queue->first = log->next[position];
 	queue->nr--;
-	return place;
+	return position;
 }
 
 int drop_log_create(const char *path, struct drop_log **log)
 {
-	_cleanup_free_ struct drop_place *places = NULL;
+	_cleanup_free_ struct drop_position *positions = NULL;
 	struct drop_file *file;
 	int r = map_file(path, O_RDWR, PROT_READ | PROT_WRITE, &file);
 
@@ -157,8 +161,8 @@ int drop_log_create(const char *path, struct drop_log **log)
 	}
 	if (!file)
 		return r;
-	places = sorted_places(file);
-	*log = places ? calloc(1, sizeof(**log)) : NULL;
+	positions = sorted_positions(file);
+	*log = calloc(1, sizeof(**log));
 	if (!*log) {
 		munmap(file, sizeof(*file));
 		return -ENOMEM;
@@ -166,7 +170,7 @@ int drop_log_create(const char *path, struct drop_log **log)
 	(*log)->file = file;
 	(*log)->longest = (*log)->queues;
 	for (size_t i = 0; i < DROP_LOG_RECORDS; i++)
-		queue_record(*log, places[i].place, places[i].sequence);
+		queue_record(*log, positions[i].position, positions[i].sequence);
 	return 0;
 }
 
@@ -183,10 +187,10 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 		  const char *name, const struct dfw_packet_event *packet, bool harmless)
 {
 	uint64_t sequence = atomic_load_explicit(&log->file->last, memory_order_relaxed) + 1;
-	const uint16_t place = take_place(log, sequence);
-	struct drop_record *record = &log->file->records[place];
-	const size_t bytes = name ? strlen(name) : 0,
-		     kept = bytes < DROP_NAME_LEN ? bytes : DROP_NAME_LEN - 1;
+	const uint16_t position = take_position(log, sequence);
+	struct drop_record *record = &log->file->records[position];
+	const size_t bytes = name ? strlen(name) : 0;
+	const size_t kept = MIN(bytes, (size_t)DROP_NAME_LEN - 1);
 
 	__atomic_store_n(&record->sequence, 0, __ATOMIC_RELAXED);
 	atomic_thread_fence(memory_order_release);
@@ -200,16 +204,16 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 	record->packet.event.harmless = harmless;
 	__atomic_store_n(&record->sequence, sequence, __ATOMIC_RELEASE);
 	atomic_store_explicit(&log->file->last, sequence, memory_order_release);
-	queue_record(log, place, true);
+	queue_record(log, position, true);
 }
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
-/* Returns false if the place is unused, or its record was overwritten. */
-static bool copy_record(const struct drop_file *file, const struct drop_place *at,
+/* Returns false if the position is unused, or its record was overwritten. */
+static bool copy_record(const struct drop_file *file, const struct drop_position *at,
 			struct drop_record *copy)
 {
-	const struct drop_record *record = &file->records[at->place];
+	const struct drop_record *record = &file->records[at->position];
 	uint64_t before = __atomic_load_n(&record->sequence, __ATOMIC_ACQUIRE);
 
 	*copy = *record;
@@ -242,18 +246,18 @@ static bool record_matches(const struct drop_record *record, const struct drop_f
 	       view_flow_matches(record->vport, &event->key, event->direction, filter->flow);
 }
 
-/* Returns the index in `places` of the oldest wanted record. It searches backwards. */
+/* Returns the index in `positions` of the oldest wanted record. It searches backwards. */
 static size_t find_first(const struct drop_file *file, const struct drop_filter *filter,
-			 const struct drop_place *places, struct unlisted_drops *unlisted)
+			 const struct drop_position *positions, struct unlisted_drops *unlisted)
 {
 	size_t first = DROP_LOG_RECORDS;
 	struct drop_record record;
 	size_t nr = 0;
 
 	for (size_t i = DROP_LOG_RECORDS; i-- > 0;) {
-		if (!places[i].sequence || (filter->last && nr >= filter->last))
+		if (!positions[i].sequence || (filter->last && nr >= filter->last))
 			break;
-		if (!copy_record(file, &places[i], &record))
+		if (!copy_record(file, &positions[i], &record))
 			continue;
 		if (record.time_us < filter->since_us)
 			break;
@@ -274,18 +278,17 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 		  int (*each)(const struct drop_record *record, void *data), void *data,
 		  struct unlisted_drops *unlisted)
 {
-	_cleanup_free_ struct drop_place *places = NULL;
+	_cleanup_free_ struct drop_position *positions = NULL;
 	struct drop_record record;
 	struct drop_file *file;
 	int r = map_file(path, O_RDONLY, PROT_READ, &file);
 
 	if (!file)
 		return r;
-	places = sorted_places(file);
-	r = places ? 0 : -ENOMEM;
-	for (size_t i = places ? find_first(file, filter, places, unlisted) : 0;
+	positions = sorted_positions(file);
+	for (size_t i = find_first(file, filter, positions, unlisted);
 	     i < DROP_LOG_RECORDS && r == 0; i++)
-		if (copy_record(file, &places[i], &record) && record_matches(&record, filter) &&
+		if (copy_record(file, &positions[i], &record) && record_matches(&record, filter) &&
 		    !(filter->hides && record.packet.event.harmless))
 			r = each(&record, data);
 	munmap(file, sizeof(*file));

@@ -47,7 +47,7 @@ __attribute__((format(printf, 2, 3))) static void append_text(struct text_buffer
 	length = vsnprintf(text->bytes + text->used, capacity, format, arguments);
 	va_end(arguments);
 	if (length > 0)
-		text->used += (size_t)length < capacity ? (size_t)length : capacity - 1;
+		text->used += MIN((size_t)length, capacity - 1);
 }
 
 int64_t event_time_us(uint64_t time_ns)

@@ -18,7 +18,9 @@
 /* Divides and rounds up. The result is at least 1. */
 static uint32_t divide_up(uint32_t number, uint32_t by)
 {
-	return number > by ? (number + by - 1) / by : 1;
+	if (number > by)
+		return (number + by - 1) / by;
+	return 1;
 }
 
 /* Sizes the table of confirmed flows. An array with as many slots as flows holds five sixths of
@@ -29,7 +31,7 @@ static struct flow_table_size confirmed_size(const struct dfw_profile *profile)
 	uint32_t sure = profile->flow_table / 6 * 5;
 	uint32_t rest = profile->max_flows > sure ? profile->max_flows - sure : 0;
 	uint32_t chance = profile->max_flows / 10;
-	uint32_t more = divide_up(rest > chance ? rest : chance, DFW_OVERFLOW_FILL);
+	uint32_t more = divide_up(MAX(rest, chance), DFW_OVERFLOW_FILL);
 
 	return (struct flow_table_size){divide_up(profile->flow_table, FLOW_PAGE_ENTRIES),
 					{DFW_OVERFLOW_CONFIRMED, DFW_OVERFLOW_DEPTH + more}};
@@ -52,7 +54,9 @@ static struct flow_table_size half_open_size(const struct dfw_profile *profile)
 
 struct flow_table_size flow_table_size(const struct dfw_profile *profile, bool half_open)
 {
-	return half_open ? half_open_size(profile) : confirmed_size(profile);
+	if (half_open)
+		return half_open_size(profile);
+	return confirmed_size(profile);
 }
 
 uint32_t flow_table_more(const struct dfw_profile *profile)

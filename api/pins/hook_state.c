@@ -261,8 +261,9 @@ static int count_table_parts(uint32_t ifindex, uint16_t type, const char *chain,
 	mnl_attr_put_strz(request, NFTA_TABLE_NAME, detour_table(ifindex, table));
 	if (chain)
 		mnl_attr_put_strz(request, NFTA_CHAIN_NAME, chain);
-	return (type == NFT_MSG_GETRULE ? netlink_dump : netlink_ask)(NETLINK_NETFILTER, request,
-								      count_table_part, parts);
+	if (type == NFT_MSG_GETRULE)
+		return netlink_dump(NETLINK_NETFILTER, request, count_table_part, parts);
+	return netlink_ask(NETLINK_NETFILTER, request, count_table_part, parts);
 }
 
 int detour_forwards(uint32_t ifindex)
@@ -428,7 +429,9 @@ static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
 	leave = filters_find(&filters, FILTER_LEAVE);
 	if (!leave || !filters_find(&filters, FILTER_ENTER))
 		return HOOK_OK;
-	return leave == filters.list ? HOOK_MISSING : meet_program(walk, leave[-1].program);
+	if (leave == filters.list)
+		return HOOK_MISSING;
+	return meet_program(walk, leave[-1].program);
 }
 
 /* Meets the filters of the device's detour, and checks the way there and back. */

@@ -13,7 +13,9 @@
 /* Returns "unknown" for a value outside the table, such as one from a newer datapath. */
 static const char *name_at(const char *const *names, size_t nr, uint8_t value)
 {
-	return value < nr && names[value] ? names[value] : "unknown";
+	if (value < nr && names[value])
+		return names[value];
+	return "unknown";
 }
 
 const char *direction_name(unsigned int direction)

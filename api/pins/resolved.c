@@ -20,10 +20,13 @@ static int compare_name_entries(const void *a, const void *b)
 static int compare_resolved(const void *a, const void *b)
 {
 	const struct resolved *x = a, *y = b;
+	int order = memcmp(&x->address, &y->address, sizeof(x->address));
 
-	return memcmp(&x->address, &y->address, sizeof(x->address))
-		       ?: memcmp(x->known, y->known, sizeof(x->known[0]))
-		       ?: COMPARE(y->left_ms, x->left_ms);
+	if (order == 0)
+		order = memcmp(x->known, y->known, sizeof(x->known[0]));
+	if (order == 0)
+		order = COMPARE(y->left_ms, x->left_ms);
+	return order;
 }
 
 /* Joins the parts of the name's text. `key` is that of the address. A VM may ask for any bytes, so

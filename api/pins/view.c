@@ -94,7 +94,7 @@ int view_counters(const char *instance, const char *vport,
 		vport_name_valid(vport)
 			? vport_map_open(instance, vport, "counters", sizeof(*counters))
 			: -ENOENT;
-	int r = fd < 0 ? fd : 0;
+	int r = MIN(fd, 0);
 
 	for (uint32_t direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++)
 		r = percpu_sum(fd, direction, &counters[direction], sizeof(*counters));
@@ -105,7 +105,7 @@ int view_would_drops(const char *instance, uint32_t slot,
 		     struct dfw_direction_counters counters[DFW_DIRECTIONS])
 {
 	_cleanup_close_ int fd = instance_map_open(instance, "would_drops", sizeof(*counters));
-	int r = fd < 0 ? fd : 0;
+	int r = MIN(fd, 0);
 
 	memset(counters, 0, DFW_DIRECTIONS * sizeof(*counters));
 	for (uint32_t i = 0; fd >= 0 && i < DFW_DIRECTIONS && (r == 0 || r == -ENOENT); i++)

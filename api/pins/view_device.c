@@ -66,7 +66,10 @@ void device_probe_open(struct device_probe *probe, const char *instance)
 	*probe = (struct device_probe){.instance = instance, .home = -1};
 	probe->port_slots = instance_map_open(instance, "port_slots", sizeof(uint32_t));
 	r = hook_probe_init(&probe->hooks, instance);
-	probe->error = r < 0 && r != -ENOENT ? r : enter_namespace(probe);
+	if (r < 0 && r != -ENOENT)
+		probe->error = r;
+	else
+		probe->error = enter_namespace(probe);
 }
 
 void device_probe_close(struct device_probe *probe)
@@ -110,22 +113,27 @@ static enum open_reason find_bypass(struct device_probe *probe, const struct lin
 		return OPEN_OFFLOAD;
 	if (link_on_socket(&probe->table, link))
 		return OPEN_SOCKET;
-	return probe->table.error ? OPEN_UNKNOWN : OPEN_NOT;
+	if (probe->table.error)
+		return OPEN_UNKNOWN;
+	return OPEN_NOT;
 }
 
 /* Returns the reason for a result of hook_check(). Both have the same names. */
 static enum open_reason reason_of_fault(int fault)
 {
-	return fault < 0 ? OPEN_UNKNOWN : open_reason_parse(hook_fault_name(fault));
+	if (fault < 0)
+		return OPEN_UNKNOWN;
+	return open_reason_parse(hook_fault_name(fault));
 }
 
 struct view_device device_probe_link(struct device_probe *probe, const struct link_event *link)
 {
-	const int fault = probe->error
-				  ?: hook_check(&probe->hooks, link->ifindex,
-						link->reversed ? HOOKS_REVERSED : HOOKS_VPORT);
+	const enum hook_layout layout = link->reversed ? HOOKS_REVERSED : HOOKS_VPORT;
+	int fault = probe->error;
 	enum open_reason bypass;
 
+	if (fault == 0)
+		fault = hook_check(&probe->hooks, link->ifindex, layout);
 	if (fault == -ENODEV)
 		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
 	if (fault != HOOK_OK && fault != HOOK_BLOCKER)
@@ -231,7 +239,9 @@ static int find_wanted_device(struct device_probe *probe, uint32_t slot,
 			return 0;
 		}
 	}
-	return probe->table.error ?: -ENODEV;
+	if (probe->table.error)
+		return probe->table.error;
+	return -ENODEV;
 }
 
 struct view_device device_probe_host(struct device_probe *probe, const struct link_event *link)

@@ -82,8 +82,10 @@ static int walk_table(const char *instance, const char *vport, const char *pin,
 	_cleanup_close_ int table = vport_map_open(instance, vport, pin, bytes);
 	_cleanup_close_ int more = vport_map_open(instance, vport, "more_flows", bytes);
 
-	if (table < 0 || more < 0)
-		return table < 0 ? table : more;
+	if (table < 0)
+		return table;
+	if (more < 0)
+		return more;
 	return flow_table_each(table, more, each, data);
 }
 

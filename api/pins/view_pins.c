@@ -14,14 +14,14 @@
 const char *pin_path(const char *instance, const char *part, char *path)
 {
 	snprintf(path, PATH_MAX, DFW_PIN_ROOT "/%s%s%s", instance, part ? "/" : "",
-		 part ? part : "");
+		 string_or(part, ""));
 	return path;
 }
 
 const char *pin_vport_path(const char *instance, const char *vport, const char *part, char *path)
 {
 	snprintf(path, PATH_MAX, DFW_PIN_ROOT "/%s/vports/%s%s%s", instance, vport, part ? "/" : "",
-		 part ? part : "");
+		 string_or(part, ""));
 	return path;
 }
 
@@ -32,8 +32,10 @@ static int with_value_size(int opened, size_t value_size)
 	_cleanup_close_ int fd = opened;
 	struct bpf_map_info info = {};
 	uint32_t len = sizeof(info);
-	int r = fd < 0 ? fd : bpf_obj_get_info_by_fd(fd, &info, &len);
+	int r = fd;
 
+	if (fd >= 0)
+		r = bpf_obj_get_info_by_fd(fd, &info, &len);
 	if (r < 0)
 		return r;
 	/* An object that is not a map fills in another struct, so its size differs, too. */
@@ -74,10 +76,16 @@ int percpu_sum(int fd, uint32_t index, void *sum, size_t bytes)
 {
 	const int cpus = libbpf_num_possible_cpus();
 	const size_t words = bytes / sizeof(uint64_t);
-	_cleanup_free_ uint64_t *parts = cpus > 0 ? calloc((size_t)cpus, bytes) : NULL;
-	int r = parts ? array_read(fd, index, parts) : cpus < 0 ? cpus : -ENOMEM;
+	_cleanup_free_ uint64_t *parts = NULL;
+	int r;
 
 	memset(sum, 0, bytes);
+	if (cpus < 0)
+		return cpus;
+	parts = calloc((size_t)cpus, bytes);
+	if (!parts)
+		return -ENOMEM;
+	r = array_read(fd, index, parts);
 	for (size_t i = 0; r == 0 && i < (size_t)cpus * words; i++)
 		((uint64_t *)sum)[i % words] += parts[i];
 	return r;
@@ -88,7 +96,9 @@ int instance_map_read(const char *instance, const char *part, uint32_t key, void
 {
 	_cleanup_close_ int fd = instance_map_open(instance, part, value_size);
 
-	return fd < 0 ? fd : array_read(fd, key, value);
+	if (fd < 0)
+		return fd;
+	return array_read(fd, key, value);
 }
 
 int inner_map_open(const char *instance, const char *part, uint32_t index, size_t value_size)
@@ -144,7 +154,9 @@ int config_active(const char *instance, uint32_t slot, uint32_t bank,
 	_cleanup_close_ int fd =
 		inner_map_open(instance, "configs", slot * DFW_BANKS + bank, sizeof(*config));
 
-	return fd < 0 ? fd : array_read(fd, 0, config);
+	if (fd < 0)
+		return fd;
+	return array_read(fd, 0, config);
 }
 
 /* Returns the id of the map that packets read as the slot's configuration, or a negative errno. */
@@ -247,10 +259,10 @@ int vport_read_state(const char *instance, const char *vport, struct dfw_vport_s
 
 int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revision *revision)
 {
-	int r = instance_name_valid(instance)
-			? instance_map_read(instance, "layout", 0, layout, sizeof(*layout))
-			: -ENOENT;
+	int r = -ENOENT;
 
+	if (instance_name_valid(instance))
+		r = instance_map_read(instance, "layout", 0, layout, sizeof(*layout));
 	if (r < 0)
 		return r;
 	if (layout->version != DFW_LAYOUT_VERSION)

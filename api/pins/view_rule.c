@@ -53,7 +53,9 @@ static int read_inner_map(const char *instance, const char *part, uint32_t index
 {
 	_cleanup_close_ int fd = inner_map_open(instance, part, index, value_size);
 
-	return fd < 0 ? fd : map_each(fd, take, reader);
+	if (fd < 0)
+		return fd;
+	return map_each(fd, take, reader);
 }
 
 /* Adds the hits that rules with the same id and direction had in earlier revisions. */

@@ -110,5 +110,7 @@ int view_ways(const char *instance, uint32_t index, struct dfw_way_counters *cou
 {
 	_cleanup_close_ int fd = instance_map_open(instance, "path_ways", sizeof(*counters));
 
-	return fd < 0 ? fd : percpu_sum(fd, index, counters, sizeof(*counters));
+	if (fd < 0)
+		return fd;
+	return percpu_sum(fd, index, counters, sizeof(*counters));
 }

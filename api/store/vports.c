@@ -329,7 +329,7 @@ bool vport_cursor_next(struct vport_cursor *cursor)
 	cursor->liveness = liveness_of(entry);
 	cursor->host = db_text(query, COLUMN_HOST);
 	if (cursor->host[0])
-		spec_place(cursor->spec, cursor->host);
+		spec_derive_spaces(cursor->spec, cursor->host);
 	else
 		cursor->host = NULL;
 	return true;

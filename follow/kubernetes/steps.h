@@ -116,9 +116,8 @@ struct translation {
 	DICT_OF(const struct frontends) frontends; /* by namespace */
 	/* pods with egress rules, by class owner and pod */
 	DICT_OF(struct sender_dict) senders;
-	DICT_OF(struct string_sets)
 	/* by namespace and pod: tags of egress classes that the pod has left */
-	outdated_tags;
+	DICT_OF(struct string_sets) outdated_tags;
 	DICT_OF(struct class_dict) classes; /* by owner and name */
 	DICT_OF(struct pair_dict) pairs;    /* by owner and namespace */
 };

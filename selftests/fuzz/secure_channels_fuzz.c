@@ -13,18 +13,18 @@
 #define HEAD	 (GATE_BYTES - SESSION_MAC)
 #define NEWCOMER 23
 
-bool __wrap_signature_right(enum signed_thing thing, const void *bytes, size_t nr,
+bool __wrap_signature_right(enum signature_purpose purpose, const void *bytes, size_t nr,
 			    const struct public_key *key, const uint8_t signature[SIGNATURE_BYTES]);
-bool __real_signature_right(enum signed_thing thing, const void *bytes, size_t nr,
+bool __real_signature_right(enum signature_purpose purpose, const void *bytes, size_t nr,
 			    const struct public_key *key, const uint8_t signature[SIGNATURE_BYTES]);
 
 static bool fuzzing;
 
-bool __wrap_signature_right(enum signed_thing thing, const void *bytes, size_t nr,
+bool __wrap_signature_right(enum signature_purpose purpose, const void *bytes, size_t nr,
 			    const struct public_key *key, const uint8_t signature[SIGNATURE_BYTES])
 {
 	return fuzzing ? signature[0] % 2 == 0
-		       : __real_signature_right(thing, bytes, nr, key, signature);
+		       : __real_signature_right(purpose, bytes, nr, key, signature);
 }
 
 /* How a step's bytes are used. */

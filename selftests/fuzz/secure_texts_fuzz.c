@@ -12,13 +12,13 @@
 #include "sync/secure/invitation.h"
 #include "sync/secure/signature.h"
 
-bool __wrap_signature_right(enum signed_thing thing, const void *bytes, size_t nr,
+bool __wrap_signature_right(enum signature_purpose purpose, const void *bytes, size_t nr,
 			    const struct public_key *key, const uint8_t signature[SIGNATURE_BYTES]);
 
-bool __wrap_signature_right(enum signed_thing thing, const void *bytes, size_t nr,
+bool __wrap_signature_right(enum signature_purpose purpose, const void *bytes, size_t nr,
 			    const struct public_key *key, const uint8_t signature[SIGNATURE_BYTES])
 {
-	(void)thing;
+	(void)purpose;
 	(void)bytes;
 	(void)nr;
 	(void)key;

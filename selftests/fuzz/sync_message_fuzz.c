@@ -74,7 +74,7 @@ static int flows_held(void *data, struct uuid vport)
 	return 0;
 }
 
-static bool vport_late(void *data, struct uuid vport)
+static bool vport_missed_packets(void *data, struct uuid vport)
 {
 	(void)data;
 	return vport.bytes[1] & 2;
@@ -137,9 +137,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 		.vport_prepare = vport_prepare,
 		.vport_pause = vport_pause,
 		.vport_activate = vport_activate,
-		.vport_late = vport_late,
-		.vport_stranded = vport_late,
-		.vport_active = vport_late,
+		.vport_missed_packets = vport_missed_packets,
+		.vport_stranded = vport_missed_packets,
+		.vport_active = vport_missed_packets,
 		.vport_gone = vport_gone,
 		.flow_apply = flow_apply,
 		.flow_share = flow_share,

@@ -173,7 +173,7 @@ IDLE const struct sync_env *with_idle_callbacks(struct sync_env *env)
 	env->vport_activate = env->vport_activate ?: idle_vport_activate;
 	env->vport_release = env->vport_release ?: idle_on_vport;
 	env->vport_flows = env->vport_flows ?: idle_none;
-	env->vport_late = env->vport_late ?: idle_no;
+	env->vport_missed_packets = env->vport_missed_packets ?: idle_no;
 	env->vport_stranded = env->vport_stranded ?: idle_no;
 	env->vport_epoch = env->vport_epoch ?: idle_none;
 	env->vport_active = env->vport_active ?: idle_no;

@@ -202,7 +202,7 @@ killed_late() {
     has_flow b "tcp tcp-established" || because "b has ended a flow that another CPU holds" ||
         return 1
     lock_flows "$pins" 0x00 && until_true 5 not has_flow b tcp &&
-        (($(ctl_on b -j sync status | jq .counters.ended_late) > 0)) ||
+        (($(ctl_on b -j sync status | jq .counters.flow_end_retries) > 0)) ||
         because "b: $(flows_of b), $(ctl_on b -j sync status | jq -c .counters)" || return 1
     kill -CONT "$talker" && silent late &&
         [[ -z $(flows_of a --proto tcp)$(flows_of b --proto tcp) ]] ||

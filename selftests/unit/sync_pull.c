@@ -425,7 +425,7 @@ int main(void)
 		tell(REPLICA_HOST, 1, 2, newer, 1, 3);
 		CHECK(!is_here(1) && !is_here(50));
 		CHECK(is_here(KEYS * WAVES + 2000));
-		CHECK(sync_counters(sync)->flows_doubted == 2);
+		CHECK(sync_counters(sync)->flows_maybe_ended == 2);
 	}
 	sync_free(sync);
 

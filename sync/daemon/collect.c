@@ -107,7 +107,7 @@ static void keep_unended(struct syncd *d, struct datapath_vport *vport)
 		    key_queue_end(&vport->unended, &cell->key, cell->flow.incarnation) < 0)
 			continue;
 		exchange->failed--;
-		d->datapath.ended_late++;
+		d->datapath.flow_end_retries++;
 		datapath_wake(d, vport);
 	}
 }

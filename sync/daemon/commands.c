@@ -14,7 +14,6 @@
 #include "sync/daemon/counters.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/forward.h"
-#include "sync/daemon/status.h"
 #include "sync/daemon/tokens.h"
 
 /* ---- status ---------------------------------------------------------------------------------- */

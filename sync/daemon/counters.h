@@ -4,12 +4,9 @@
 
 #include "record.h"
 
-struct control_call;
 struct syncd;
 
 /* Returns the counters of members, vports, flows and policy, by name. */
 struct u64_map counters_core(const struct syncd *d, struct arena *arena);
-/* The command sync-counters. */
-int syncd_sync_counters(struct syncd *d, struct control_call *call, const json_t *arguments);
 
 #endif

@@ -16,7 +16,7 @@
 
 #define RING_MS	    10	  /* changes wait this long to be batched */
 #define PREPARED_MS 10000 /* timeout for a prepared vport whose migration never began */
-#define SETTLE_MS   1000  /* delay from activation to the scan that verifies the flows */
+#define RECHECK_MS  1000  /* delay from activation to the scan that verifies the flows */
 /* how long a VM that has come back waits for the vport's owner to hand it over */
 #define INSIST_MS 10000
 /* timeout for a prepared vport that is left over from before a restart */
@@ -512,7 +512,7 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 	datapath_flush(d);
 	/* Compare the core's flows with the kernel's once, shortly after the migration. */
 	vport->scan_wanted = true;
-	vport->scan_ms = d->loop.now_ms + SETTLE_MS;
+	vport->scan_ms = d->loop.now_ms + RECHECK_MS;
 	follow_activate(d, vport);
 	if (vport->held)
 		log_notice("vport %s: active here, epoch %llu%s", name_of_vport(d, id),
@@ -857,12 +857,12 @@ uint64_t datapath_flows(void *data, struct uuid id)
 	return (uint64_t)state.flows;
 }
 
-bool datapath_late(void *data, struct uuid id)
+bool datapath_missed_packets(void *data, struct uuid id)
 {
 	const struct syncd *d = data;
 	const struct datapath_vport *vport = datapath_find(d, id);
 
-	return !vport || !vport->attached || vport->late;
+	return !vport || !vport->attached || vport->missed_packets;
 }
 
 bool datapath_stranded(void *data, struct uuid id)
@@ -870,7 +870,7 @@ bool datapath_stranded(void *data, struct uuid id)
 	const struct syncd *d = data;
 	const struct datapath_vport *vport = datapath_find(d, id);
 
-	return vport && vport->held && vport->attached && vport->late;
+	return vport && vport->held && vport->attached && vport->missed_packets;
 }
 
 uint64_t datapath_epoch(void *data, struct uuid id)
@@ -993,7 +993,7 @@ void datapath_on_vport(struct syncd *d, const struct local_vport *local)
 	vport->attached = json_is_true(json_object_get(local->json, "attached"));
 	vport->held = json_is_true(json_object_get(local->json, "held"));
 	vport->seen = local->seen;
-	vport->late = json_is_true(json_object_get(local->json, "late"));
+	vport->missed_packets = json_is_true(json_object_get(local->json, "late"));
 	vport->asks = json_is_true(json_object_get(local->json, "asks"));
 	vport->arriving = json_is_true(json_object_get(local->json, "arriving"));
 	vport->released = json_is_true(json_object_get(local->json, "released"));
@@ -1096,12 +1096,12 @@ static void read_ring(struct syncd *d)
 
 /* After a restart during a handover: takes the vport back if its VM runs here and the offer may
  * never have been sent. */
-static void follow_doubt(struct syncd *d, const struct datapath_vport *vport)
+static void recover_uncertain_offer(struct syncd *d, const struct datapath_vport *vport)
 {
 	struct sync_move move;
 
 	if (vport->held && vport->seen &&
-	    sync_move_status(d->cluster.sync, vport->id, &move) == 0 && move.doubtful &&
+	    sync_move_status(d->cluster.sync, vport->id, &move) == 0 && move.offer_uncertain &&
 	    sync_move_rollback(d->cluster.sync, vport->id) == 0)
 		log_notice("vport %s: its VM is sending on this host, so this host takes the vport "
 			   "back",
@@ -1143,7 +1143,7 @@ static void vport_turn(struct syncd *d, struct datapath_vport *vport)
 {
 	follow_refusal(d, vport);
 	follow_return(d, vport);
-	follow_doubt(d, vport);
+	recover_uncertain_offer(d, vport);
 	follow_prepare(d, vport);
 	follow_release(d, vport);
 	follow_watch(d, vport);

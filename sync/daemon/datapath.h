@@ -67,13 +67,13 @@ struct datapath_vport {
 	bool attached;
 	bool went; /* handed over, and its device has gone since */
 	bool held;
-	bool late;     /* its VM had sent before the device was enforced */
-	bool seen;     /* the vport is held, but its VM has sent packets, so it runs here */
-	bool asks;     /* newly added, and held until the cluster confirms its ownership */
-	bool arriving; /* made by vport-prepare */
-	bool released; /* vport-release left it held, since its device exists */
-	bool returned; /* the vport had migrated away, and its VM is back */
-	bool copied;   /* dfwd was told that all its flows are here */
+	bool missed_packets; /* its VM had sent before the device was enforced */
+	bool seen;	     /* the vport is held, but its VM has sent packets, so it runs here */
+	bool asks;	     /* newly added, and held until the cluster confirms its ownership */
+	bool arriving;	     /* made by vport-prepare */
+	bool released;	     /* vport-release left it held, since its device exists */
+	bool returned;	     /* the vport had migrated away, and its VM is back */
+	bool copied;	     /* dfwd was told that all its flows are here */
 
 	uint64_t was_active; /* last active epoch, according to dfwd; 1: none */
 
@@ -141,7 +141,7 @@ struct datapath {
 	uint64_t reports;	  /* number of flow versions assigned */
 	uint64_t turns;		  /* how often a vport has been processed */
 	/* retries to end a flow that another CPU held */
-	uint64_t ended_late;
+	uint64_t flow_end_retries;
 	/* flows from other members of share groups that the kernel did not take */
 	uint64_t not_shared;
 };
@@ -210,7 +210,7 @@ void datapath_final(void *data, struct uuid vport, struct slice description);
 int datapath_activate(void *data, struct uuid vport, uint64_t epoch, bool resync);
 void datapath_release(void *data, struct uuid vport);
 uint64_t datapath_flows(void *data, struct uuid vport);
-bool datapath_late(void *data, struct uuid vport);
+bool datapath_missed_packets(void *data, struct uuid vport);
 bool datapath_stranded(void *data, struct uuid vport);
 uint64_t datapath_epoch(void *data, struct uuid vport);
 bool datapath_active(void *data, struct uuid vport);

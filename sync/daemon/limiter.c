@@ -35,7 +35,7 @@
 static const unsigned int unauthenticated_max[LIMITER_PLANES] = {256, 64};
 static const unsigned int unauthenticated_share[LIMITER_PLANES] = {4, 16};
 
-struct visit {
+struct tcp_connection {
 	struct in6_addr address;
 	uint16_t port; /* the other end's; 0: the descriptor is not a connection to our ports */
 	uint8_t plane;
@@ -55,9 +55,9 @@ struct limiter {
 	int listeners[LIMITER_PLANES]; /* nanomsg's listening sockets; -1: not found yet */
 	int signals;		       /* -1: see limiter_listen() */
 	uint64_t signals_seen;
-	struct visit *visits; /* by descriptor */
-	int *guests;	      /* descriptors of the connections found by the current scan */
-	size_t nr_guests;
+	struct tcp_connection *connections; /* by descriptor */
+	int *accepted; /* descriptors of the connections found by the current scan */
+	size_t nr_accepted;
 	struct in6_addr *hosts;
 	size_t nr_hosts;
 	bool sorted;
@@ -72,7 +72,7 @@ static uint16_t port_of(const struct sockaddr_storage *address)
 			     : ((const struct sockaddr_in6 *)address)->sin6_port);
 }
 
-static struct in6_addr address_of_guest(const struct sockaddr_storage *address)
+static struct in6_addr address_of_peer(const struct sockaddr_storage *address)
 {
 	struct in6_addr mapped = {.s6_addr = {[10] = 0xff, [11] = 0xff}};
 
@@ -97,7 +97,7 @@ static bool is_listening(int fd)
 
 /* Is it a connection to one of our ports? Any other TCP socket is one that we have dialled, and
  * gets its time limit here. The sockets that listen at the ports are noted. */
-static bool identify(struct limiter *limiter, int fd, struct visit *visit)
+static bool identify(struct limiter *limiter, int fd, struct tcp_connection *connection)
 {
 	struct sockaddr_storage ours, theirs;
 	socklen_t nr_ours = sizeof(ours), nr_theirs = sizeof(theirs);
@@ -115,13 +115,13 @@ static bool identify(struct limiter *limiter, int fd, struct visit *visit)
 	if (plane >= LIMITER_PLANES ||
 	    getpeername(fd, (struct sockaddr *)&theirs, &nr_theirs) < 0 || !is_internet(&theirs))
 		return false;
-	*visit = (struct visit){.address = address_of_guest(&theirs),
-				.port = port_of(&theirs),
-				.plane = (uint8_t)plane};
+	*connection = (struct tcp_connection){.address = address_of_peer(&theirs),
+					      .port = port_of(&theirs),
+					      .plane = (uint8_t)plane};
 	return true;
 }
 
-static bool same_visit(const struct visit *a, const struct visit *b)
+static bool same_connection(const struct tcp_connection *a, const struct tcp_connection *b)
 {
 	return a->port == b->port && a->plane == b->plane &&
 	       memcmp(&a->address, &b->address, sizeof(a->address)) == 0;
@@ -143,11 +143,12 @@ static bool locks_out(struct limiter *limiter, int fd)
 {
 	static const struct linger at_once = {.l_onoff = 1};
 	bool done = false;
-	struct visit visit;
+	struct tcp_connection connection;
 
 	if (dup3(fd, limiter->hand, O_CLOEXEC) < 0)
 		return false;
-	if (identify(limiter, limiter->hand, &visit) && same_visit(&visit, &limiter->visits[fd])) {
+	if (identify(limiter, limiter->hand, &connection) &&
+	    same_connection(&connection, &limiter->connections[fd])) {
 		/* Leave no state of the connection in the kernel. */
 		setsockopt(limiter->hand, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
 		done = shutdown(limiter->hand, SHUT_RDWR) == 0;
@@ -159,22 +160,22 @@ static bool locks_out(struct limiter *limiter, int fd)
 static void send_away(struct limiter *limiter, int fd, uint64_t *counter)
 {
 	*counter += locks_out(limiter, fd);
-	limiter->visits[fd].closing = true;
+	limiter->connections[fd].closing = true;
 }
 
-static void look_at_guest(struct limiter *limiter, int fd, int64_t now)
+static void inspect_descriptor(struct limiter *limiter, int fd, int64_t now)
 {
-	struct visit *visit = &limiter->visits[fd], found = {};
+	struct tcp_connection *connection = &limiter->connections[fd], found = {};
 
-	if (identify(limiter, fd, &found) && !same_visit(&found, visit)) {
+	if (identify(limiter, fd, &found) && !same_connection(&found, connection)) {
 		found.since_ms = now;
-		*visit = found;
+		*connection = found;
 		keep_alive(fd);
 	} else if (!found.port) {
-		*visit = found;
+		*connection = found;
 	}
-	if (visit->port && !visit->closing)
-		limiter->guests[limiter->nr_guests++] = fd;
+	if (connection->port && !connection->closing)
+		limiter->accepted[limiter->nr_accepted++] = fd;
 }
 
 /* Finds all open descriptors by poll. Reading /proc would need privileges that we have dropped. */
@@ -182,7 +183,7 @@ static void look_at_all(struct limiter *limiter, int64_t now)
 {
 	struct pollfd fds[CHUNK];
 
-	limiter->nr_guests = 0;
+	limiter->nr_accepted = 0;
 	for (unsigned int first = 0; first < limiter->files; first += CHUNK) {
 		unsigned int nr = limiter->files - first < CHUNK ? limiter->files - first : CHUNK;
 
@@ -192,9 +193,9 @@ static void look_at_all(struct limiter *limiter, int64_t now)
 			return;
 		for (unsigned int i = 0; i < nr; i++) {
 			if (!(fds[i].revents & POLLNVAL))
-				look_at_guest(limiter, fds[i].fd, now);
+				inspect_descriptor(limiter, fds[i].fd, now);
 			else
-				limiter->visits[fds[i].fd].port = 0;
+				limiter->connections[fds[i].fd].port = 0;
 		}
 	}
 }
@@ -284,8 +285,8 @@ static unsigned int hosts_at(const struct limiter *limiter, const struct in6_add
 static int by_address(const void *left, const void *right, void *data)
 {
 	const struct limiter *limiter = data;
-	const struct visit *a = &limiter->visits[*(const int *)left];
-	const struct visit *b = &limiter->visits[*(const int *)right];
+	const struct tcp_connection *a = &limiter->connections[*(const int *)left];
+	const struct tcp_connection *b = &limiter->connections[*(const int *)right];
 	int order = a->plane - b->plane;
 
 	if (order == 0)
@@ -298,17 +299,17 @@ static int by_address(const void *left, const void *right, void *data)
 
 /* Judges the connections from one address to one port, oldest first. Copies the unauthenticated
  * peers that may stay to `unauthenticated`, and returns their number. */
-static size_t judge_guests(struct limiter *limiter, const int *guests, size_t nr, int64_t now,
-			   int *unauthenticated)
+static size_t limit_connections(struct limiter *limiter, const int *accepted, size_t nr,
+				int64_t now, int *unauthenticated)
 {
-	unsigned int hosts = hosts_at(limiter, &limiter->visits[guests[0]].address);
+	unsigned int hosts = hosts_at(limiter, &limiter->connections[accepted[0]].address);
 	size_t capacity = hosts ? (size_t)hosts * LIMITER_HOST : LIMITER_UNKNOWN,
 	       nr_unauthenticated = 0;
 
 	for (size_t i = 0; i < nr; i++) {
-		int fd = guests[i];
+		int fd = accepted[i];
 
-		if (!hosts && now - limiter->visits[fd].since_ms >= LIMITER_UNKNOWN_MS)
+		if (!hosts && now - limiter->connections[fd].since_ms >= LIMITER_UNKNOWN_MS)
 			send_away(limiter, fd, &limiter->counters.unauthenticated_expired);
 		else if (i >= capacity)
 			send_away(limiter, fd,
@@ -333,8 +334,8 @@ static size_t draw_lots(struct limiter *limiter, int *unauthenticated, size_t nr
 
 static bool same_group(const struct limiter *limiter, int a, int b)
 {
-	return limiter->visits[a].plane == limiter->visits[b].plane &&
-	       by_bytes(&limiter->visits[a].address, &limiter->visits[b].address) == 0;
+	return limiter->connections[a].plane == limiter->connections[b].plane &&
+	       by_bytes(&limiter->connections[a].address, &limiter->connections[b].address) == 0;
 }
 
 int64_t limiter_run(struct limiter *limiter, int64_t now)
@@ -346,31 +347,32 @@ int64_t limiter_run(struct limiter *limiter, int64_t now)
 		qsort(limiter->hosts, limiter->nr_hosts, sizeof(*limiter->hosts), by_bytes);
 	limiter->sorted = true;
 	look_at_all(limiter, now);
-	if (limiter->nr_guests)
-		qsort_r(limiter->guests, limiter->nr_guests, sizeof(*limiter->guests), by_address,
-			limiter);
+	if (limiter->nr_accepted)
+		qsort_r(limiter->accepted, limiter->nr_accepted, sizeof(*limiter->accepted),
+			by_address, limiter);
 	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++) {
 		int *unauthenticated =
-			limiter->guests + at; /* in place: writes never overtake reads */
+			limiter->accepted + at; /* in place: writes never overtake reads */
 		size_t nr_unauthenticated = 0;
 
-		for (;
-		     at < limiter->nr_guests && limiter->visits[limiter->guests[at]].plane == plane;
+		for (; at < limiter->nr_accepted &&
+		       limiter->connections[limiter->accepted[at]].plane == plane;
 		     at += nr) {
-			for (nr = 1;
-			     at + nr < limiter->nr_guests &&
-			     same_group(limiter, limiter->guests[at], limiter->guests[at + nr]);)
+			for (nr = 1; at + nr < limiter->nr_accepted &&
+				     same_group(limiter, limiter->accepted[at],
+						limiter->accepted[at + nr]);)
 				nr++;
-			nr_unauthenticated += judge_guests(limiter, limiter->guests + at, nr, now,
-							   unauthenticated + nr_unauthenticated);
+			nr_unauthenticated +=
+				limit_connections(limiter, limiter->accepted + at, nr, now,
+						  unauthenticated + nr_unauthenticated);
 		}
 		nr_unauthenticated = draw_lots(limiter, unauthenticated, nr_unauthenticated,
 					       limiter->max[plane]);
 		limiter->unauthenticated[plane] = (unsigned int)nr_unauthenticated;
 		for (size_t i = 0; i < nr_unauthenticated; i++)
-			if (limiter->visits[unauthenticated[i]].since_ms + LIMITER_UNKNOWN_MS <
+			if (limiter->connections[unauthenticated[i]].since_ms + LIMITER_UNKNOWN_MS <
 			    next)
-				next = limiter->visits[unauthenticated[i]].since_ms +
+				next = limiter->connections[unauthenticated[i]].since_ms +
 				       LIMITER_UNKNOWN_MS;
 	}
 	return next;
@@ -408,11 +410,11 @@ struct limiter *limiter_new(unsigned int port, unsigned int files)
 	}
 	limiter->nothing = eventfd(0, EFD_CLOEXEC);
 	limiter->hand = eventfd(0, EFD_CLOEXEC);
-	limiter->visits = calloc(files, sizeof(*limiter->visits));
-	limiter->guests = calloc(files, sizeof(*limiter->guests));
+	limiter->connections = calloc(files, sizeof(*limiter->connections));
+	limiter->accepted = calloc(files, sizeof(*limiter->accepted));
 	limiter->hosts = calloc(HOSTS_MAX, sizeof(*limiter->hosts));
-	if (limiter->nothing < 0 || limiter->hand < 0 || !limiter->visits || !limiter->guests ||
-	    !limiter->hosts) {
+	if (limiter->nothing < 0 || limiter->hand < 0 || !limiter->connections ||
+	    !limiter->accepted || !limiter->hosts) {
 		limiter_free(limiter);
 		return NULL;
 	}
@@ -426,8 +428,8 @@ void limiter_free(struct limiter *limiter)
 	cleanup_close(&limiter->nothing);
 	cleanup_close(&limiter->hand);
 	cleanup_close(&limiter->signals);
-	free(limiter->visits);
-	free(limiter->guests);
+	free(limiter->connections);
+	free(limiter->accepted);
 	free(limiter->hosts);
 	free(limiter);
 }

@@ -244,7 +244,7 @@ static void complete(struct syncd *d, const struct move_call *call)
 	control_done(call->call, record_encode(migration_step, &step));
 }
 
-static void give_up_call(const struct move_call *call, bool late)
+static void give_up_call(const struct move_call *call, bool overdue)
 {
 	static const char *const wanted[] = {
 		[WAIT_SAFE] = "is not ready to be moved",
@@ -258,7 +258,7 @@ static void give_up_call(const struct move_call *call, bool late)
 
 	if (call->result >= 0)
 		why = result_texts[call->result];
-	else if (late)
+	else if (overdue)
 		why = "it is taking too long, but continues";
 	snprintf(text, sizeof(text), "vport %s %s: %s%s", call->name, wanted[call->wait], why,
 		 call->wait == WAIT_HANDED_OVER ? "; `migrate rollback` activates it here again"
@@ -274,10 +274,10 @@ void moves_turn(struct syncd *d)
 
 	while (*at) {
 		struct move_call *call = *at;
-		bool late = d->loop.now_ms >= call->deadline_ms;
+		bool overdue = d->loop.now_ms >= call->deadline_ms;
 		int r = arrived(d, call);
 
-		if (r == 0 && !late) {
+		if (r == 0 && !overdue) {
 			loop_wake(&d->loop, d->loop.now_ms + POLL_MS);
 			at = &call->next;
 			continue;
@@ -287,7 +287,7 @@ void moves_turn(struct syncd *d)
 		if (r > 0 || (r == 0 && call->wait == WAIT_SAFE))
 			complete(d, call);
 		else
-			give_up_call(call, late);
+			give_up_call(call, overdue);
 		free(call);
 	}
 }

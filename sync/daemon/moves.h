@@ -15,14 +15,6 @@ struct moves {
 	struct move_call *waiting;
 };
 
-int syncd_migrate_begin(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_migrate_wait(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_migrate_start(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_migrate_activate(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_migrate_rollback(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_migrate_status(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_sync_status(struct syncd *d, struct control_call *call, const json_t *arguments);
-
 /* May `host` run the command here, even if it is not an operator's host? */
 bool moves_concern(const struct syncd *d, uint32_t host, const char *command,
 		   const json_t *arguments);

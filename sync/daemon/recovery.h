@@ -7,7 +7,6 @@
 
 #include "record.h"
 
-struct control_call;
 struct syncd;
 
 /* The steps by which a restored host catches up. See "Recovery" in docs/sync-design.md. */
@@ -47,9 +46,5 @@ void recovery_start(struct syncd *d);
 void recovery_stop(struct syncd *d);
 /* Called once per event loop iteration. */
 void recovery_turn(struct syncd *d);
-
-/* The operations recovery-compare and recovery-force. */
-int syncd_recovery_compare(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_recovery_force(struct syncd *d, struct control_call *call, const json_t *arguments);
 
 #endif

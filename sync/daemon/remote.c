@@ -141,16 +141,16 @@ struct collection {
 	bool failed;
 };
 
-static void free_with_things(struct hostmap *map)
+static void free_with_values(struct hostmap *map)
 {
 	for (size_t i = 0; i < map->nr; i++)
-		free(map->things[i]);
+		free(map->values[i]);
 	hostmap_free(map);
 }
 
 static void collection_free(struct collection *collection)
 {
-	free_with_things(&collection->hosts);
+	free_with_values(&collection->hosts);
 	free(collection->list);
 }
 
@@ -371,7 +371,7 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 {
 	_cleanup_(vport_page_end) struct vport_page page = vport_page_begin(&query->selection);
 	_cleanup_(collection_free) struct collection all = {.d = d};
-	_cleanup_(free_with_things) struct hostmap shares = {};
+	_cleanup_(free_with_values) struct hostmap shares = {};
 	_cleanup_json_ json_t *list = json_array();
 	_cleanup_arena_ struct arena arena = {};
 
@@ -456,7 +456,7 @@ static json_int_t count_oversized(const struct syncd *d)
 		if (d->vports.list[i]->oversized)
 			nr++;
 	for (size_t i = 0; i < d->remote.shares.nr; i++)
-		nr += (json_int_t)((const struct host_share *)d->remote.shares.things[i])->left_out;
+		nr += (json_int_t)((const struct host_share *)d->remote.shares.values[i])->left_out;
 	return nr;
 }
 
@@ -665,7 +665,7 @@ static int list_changes(struct syncd *d, bool all, struct message *message)
 	remote->nr_due = 0;
 	/* Vports that were left out get the room that others have freed. */
 	for (size_t i = 0; i < remote->shares.nr; i++)
-		remote->all_changed |= share_has_room(remote->shares.things[i]);
+		remote->all_changed |= share_has_room(remote->shares.values[i]);
 	return r;
 }
 
@@ -822,7 +822,7 @@ void remote_turn(struct syncd *d)
 
 void remote_free(struct remote *remote)
 {
-	free_with_things(&remote->shares);
+	free_with_values(&remote->shares);
 	free(remote->sent);
 	free(remote->due);
 	*remote = (struct remote){};

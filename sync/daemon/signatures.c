@@ -132,21 +132,21 @@ int signatures_verify(void *data, uint32_t origin, const struct entry_record *re
 
 /* ---- Decisions ------------------------------------------------------------------------------- */
 
-uint16_t operator_sign(const struct syncd *d, enum signed_thing thing, const void *bytes, size_t nr,
-		       uint8_t signature[OPERATOR_SIGNATURE_MAX])
+uint16_t operator_sign(const struct syncd *d, enum signature_purpose purpose, const void *bytes,
+		       size_t nr, uint8_t signature[OPERATOR_SIGNATURE_MAX])
 {
 	const struct identity *identity = identity_of(d);
 	uint8_t made[SIGNATURE_BYTES];
 	struct writer writer;
 
-	signature_make(thing, bytes, nr, &identity->secret, made);
+	signature_make(purpose, bytes, nr, &identity->secret, made);
 	writer_init(&writer, signature, OPERATOR_SIGNATURE_MAX);
 	put_slice(&writer, (struct slice){identity->certificate.bytes, identity->certificate.nr});
 	put_bytes(&writer, made, sizeof(made));
 	return (uint16_t)writer_used(&writer);
 }
 
-int operator_verify(const struct syncd *d, enum signed_thing thing, uint32_t author,
+int operator_verify(const struct syncd *d, enum signature_purpose purpose, uint32_t author,
 		    uint64_t serial, const void *bytes, size_t nr, struct slice signature)
 {
 	uint8_t made[SIGNATURE_BYTES];
@@ -171,7 +171,7 @@ int operator_verify(const struct syncd *d, enum signed_thing thing, uint32_t aut
 	    (serial && serial != certificate.serial) ||
 	    trust_bundle_expires(&identity_of(d)->trust_bundle, &certificate))
 		return -EKEYREJECTED;
-	if (!signature_right(thing, bytes, nr, &certificate.key, made))
+	if (!signature_right(purpose, bytes, nr, &certificate.key, made))
 		return -EKEYREJECTED;
 	return 0;
 }
@@ -189,6 +189,6 @@ int signatures_publish(struct syncd *d)
 void signatures_free(struct signatures *signatures)
 {
 	for (size_t i = 0; i < signatures->certificates.nr; i++)
-		free(signatures->certificates.things[i]);
+		free(signatures->certificates.values[i]);
 	hostmap_free(&signatures->certificates);
 }

@@ -12,7 +12,6 @@
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
-#include "sync/daemon/status.h"
 #include "sync/daemon/tokens.h"
 #include "sync/daemon/vport_text.h"
 

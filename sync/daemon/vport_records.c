@@ -120,7 +120,8 @@ SYNCD_SERVES(vport_grant, grant_named_vport);
 
 /* ---- Stopped VMs (A9) ------------------------------------------------------------------------ */
 
-/* One host records a stop: the grant's author. While that host cannot, all operators' hosts do. */
+/* Whether this host records that a granted VM has stopped. The host that issued the grant does so;
+ * while it cannot, all operator hosts do. */
 static bool records_stops(struct syncd *d, uint32_t author)
 {
 	struct member_record member;

@@ -6,7 +6,6 @@
 
 #include "sync/sync.h"
 
-struct control_call;
 struct policy;
 struct syncd;
 
@@ -36,9 +35,5 @@ void vport_records_changed(struct syncd *d, struct uuid id);
 /* Called once per event loop iteration. */
 void vport_records_turn(struct syncd *d);
 void vport_records_free(struct vport_records *records);
-
-/* The operations of these names. */
-int syncd_vport_remove(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_vport_grant(struct syncd *d, struct control_call *call, const json_t *arguments);
 
 #endif

@@ -60,8 +60,8 @@ struct pipe_key {
 struct peer_route {
 	char address[ADDRESS_LEN];
 	int endpoint;
-	bool open;    /* key is known */
-	bool doubted; /* it brings no answers: another connection may replace it */
+	bool open;	   /* key is known */
+	bool unresponsive; /* it brings no answers: another connection may replace it */
 	bool has_spare;
 	struct pipe_key key;
 	struct pipe_key spare;	/* another connection whose hello names the same address */
@@ -354,7 +354,7 @@ static void way_use(struct xport *xport, struct peer_route *way, const struct pi
 {
 	way->key = *key;
 	way->open = true;
-	way->doubted = way->has_spare = false;
+	way->unresponsive = way->has_spare = false;
 	xport->counters.hellos_taken++;
 	channels_way_open(xport->channels, way->address, way->host, way->incarnation);
 }
@@ -372,7 +372,7 @@ static void way_learn(struct xport *xport, struct peer_route *way, const struct 
 		return;
 	if (!restarted && same_key(&way->banned, key))
 		return;
-	if (way->open && !way->doubted && !restarted) {
+	if (way->open && !way->unresponsive && !restarted) {
 		way->spare = *key;
 		way->has_spare = true;
 		return;
@@ -707,13 +707,13 @@ static void env_silent(void *data, const char *address)
 
 	if (!way || !way->open)
 		return;
-	way->doubted = true;
+	way->unresponsive = true;
 	if (!way->has_spare)
 		return;
 	channels_counters(xport->channels)->silent_ways++;
 	way->banned = way->key;
 	way->key = way->spare;
-	way->doubted = way->has_spare = false;
+	way->unresponsive = way->has_spare = false;
 }
 
 static void *env_frame_new(void *data, size_t nr)

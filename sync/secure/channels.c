@@ -396,12 +396,12 @@ static bool outlived(const struct channels *channels, const struct session *sess
 /* The initiator of a session rekeys it. The responder does so only if the initiator is late. */
 static bool wants_new_keys(const struct channels *channels, const struct session *session)
 {
-	int64_t late_ms = session->begun_here ? 0 : channels->rekey_ms / 10;
-	uint64_t late_nr = session->begun_here ? 0 : channels->rekey_messages / 10;
+	int64_t grace_ms = session->begun_here ? 0 : channels->rekey_ms / 10;
+	uint64_t grace_messages = session->begun_here ? 0 : channels->rekey_messages / 10;
 
-	return channels->now - session->made_ms > channels->rekey_ms + late_ms ||
-	       session->sent[PLANE_DATAGRAM] > channels->rekey_messages + late_nr ||
-	       session->sent[PLANE_BULK] > channels->rekey_messages + late_nr;
+	return channels->now - session->made_ms > channels->rekey_ms + grace_ms ||
+	       session->sent[PLANE_DATAGRAM] > channels->rekey_messages + grace_messages ||
+	       session->sent[PLANE_BULK] > channels->rekey_messages + grace_messages;
 }
 
 static void begin_handshake(struct channels *channels, struct channel *channel);
@@ -772,7 +772,7 @@ static bool admitted(const struct channels *channels, const struct channel *chan
 static void follow_trust_bundle(struct channels *channels)
 {
 	for (size_t i = 0; i < channels->map.nr; i++) {
-		struct channel *channel = channels->map.things[i];
+		struct channel *channel = channels->map.values[i];
 
 		if (channel->certificate && !admitted(channels, channel))
 			close_channel(channels, channel);
@@ -845,7 +845,7 @@ static void spread_trust_bundle(struct channels *channels)
 
 	for (size_t i = 0; i < channels->map.nr; i++) {
 		struct channel *channel =
-			channels->map.things[(channels->spread + i) % channels->map.nr];
+			channels->map.values[(channels->spread + i) % channels->map.nr];
 
 		if (!channel->current || channel->trust_bundle >= version)
 			continue;
@@ -866,7 +866,7 @@ static void spread_trust_bundle(struct channels *channels)
 static void renew_sessions(struct channels *channels)
 {
 	for (size_t i = 0; i < channels->map.nr; i++) {
-		struct channel *channel = channels->map.things[i];
+		struct channel *channel = channels->map.values[i];
 
 		if (!channel->current)
 			continue;
@@ -1092,7 +1092,7 @@ static void say_farewell(struct channels *channels)
 {
 	channels->farewell_ms = channels->now + FAREWELL_MS;
 	for (size_t i = 0; i < channels->map.nr; i++) {
-		struct channel *channel = channels->map.things[i];
+		struct channel *channel = channels->map.values[i];
 
 		if (channel->current)
 			send_in(channels, channel, channel->current, KIND_LEAVING, NULL, 0);
@@ -1111,7 +1111,7 @@ static bool is_credible(const struct channels *channels, const struct channel *t
 	if (teller->certificate && teller->certificate->roles & ROLE_OPERATOR)
 		return true;
 	for (size_t i = 0; i < channels->map.nr; i++) {
-		const struct channel *other = channels->map.things[i];
+		const struct channel *other = channels->map.values[i];
 
 		if (other != teller && other->talks_until_ms > channels->now)
 			return false;
@@ -2002,7 +2002,7 @@ void channels_tick(struct channels *channels, int64_t now)
 	channels->next_ms = sooner_of(channels->next_ms, channels->farewell_ms);
 	for (size_t i = 0; i < channels->map.nr + channels->nr_seeds; i++) {
 		struct channel *channel = i < channels->map.nr
-						  ? channels->map.things[i]
+						  ? channels->map.values[i]
 						  : channels->seeds[i - channels->map.nr];
 
 		if (sweep)
@@ -2053,7 +2053,7 @@ void channels_free(struct channels *channels)
 	if (!channels)
 		return;
 	for (size_t i = 0; i < channels->map.nr; i++)
-		free_channel(channels, channels->map.things[i]);
+		free_channel(channels, channels->map.values[i]);
 	for (size_t i = 0; i < channels->nr_seeds; i++)
 		free_channel(channels, channels->seeds[i]);
 	hostmap_free(&channels->map);
@@ -2118,7 +2118,7 @@ void channels_each_address(const struct channels *channels,
 			   void (*each)(void *data, const char *address), void *data)
 {
 	for (size_t i = 0; i < channels->map.nr; i++)
-		tell_addresses(channels, channels->map.things[i], each, data);
+		tell_addresses(channels, channels->map.values[i], each, data);
 	for (size_t i = 0; i < channels->nr_seeds; i++)
 		tell_addresses(channels, channels->seeds[i], each, data);
 }

@@ -11,11 +11,11 @@ _Static_assert(SIGNATURE_BYTES == crypto_sign_BYTES, "a signature is Ed25519's")
 #define DIGEST_BYTES 64
 
 /* Signing a digest puts the purpose before the bytes without copying them. */
-static void digest_of(enum signed_thing thing, const void *bytes, size_t nr,
+static void digest_of(enum signature_purpose purpose, const void *bytes, size_t nr,
 		      uint8_t digest[DIGEST_BYTES])
 {
 	static const char context[] = "dfw signature 1";
-	uint8_t about = (uint8_t)thing;
+	uint8_t about = (uint8_t)purpose;
 	crypto_generichash_state state;
 
 	crypto_generichash_init(&state, NULL, 0, DIGEST_BYTES);
@@ -25,20 +25,20 @@ static void digest_of(enum signed_thing thing, const void *bytes, size_t nr,
 	crypto_generichash_final(&state, digest, DIGEST_BYTES);
 }
 
-void signature_make(enum signed_thing thing, const void *bytes, size_t nr,
+void signature_make(enum signature_purpose purpose, const void *bytes, size_t nr,
 		    const struct secret_key *secret, uint8_t signature[SIGNATURE_BYTES])
 {
 	uint8_t digest[DIGEST_BYTES];
 
-	digest_of(thing, bytes, nr, digest);
+	digest_of(purpose, bytes, nr, digest);
 	crypto_sign_detached(signature, NULL, digest, sizeof(digest), secret->bytes);
 }
 
-bool signature_right(enum signed_thing thing, const void *bytes, size_t nr,
+bool signature_right(enum signature_purpose purpose, const void *bytes, size_t nr,
 		     const struct public_key *key, const uint8_t signature[SIGNATURE_BYTES])
 {
 	uint8_t digest[DIGEST_BYTES];
 
-	digest_of(thing, bytes, nr, digest);
+	digest_of(purpose, bytes, nr, digest);
 	return crypto_sign_verify_detached(signature, digest, sizeof(digest), key->bytes) == 0;
 }

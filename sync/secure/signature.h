@@ -6,7 +6,7 @@
 
 /* The purpose of a signature, so that it cannot be reused for another. The values are signed: never
  * renumber. */
-enum signed_thing {
+enum signature_purpose {
 	SIGNED_CERTIFICATE = 1,
 	SIGNED_TRUST_BUNDLE = 2,
 	SIGNED_REQUEST = 3,
@@ -16,9 +16,9 @@ enum signed_thing {
 	SIGNED_HISTORY = 8,
 };
 
-void signature_make(enum signed_thing thing, const void *bytes, size_t nr,
+void signature_make(enum signature_purpose purpose, const void *bytes, size_t nr,
 		    const struct secret_key *secret, uint8_t signature[SIGNATURE_BYTES]);
-bool signature_right(enum signed_thing thing, const void *bytes, size_t nr,
+bool signature_right(enum signature_purpose purpose, const void *bytes, size_t nr,
 		     const struct public_key *key, const uint8_t signature[SIGNATURE_BYTES]);
 
 #endif
