@@ -1163,7 +1163,7 @@ int read_nft(struct firewall *firewall, const char *file)
 	if (json)
 		root = json_loads(text, 0, NULL);
 	else
-		root = sandbox_json(firewall, list_in_sandbox, (void *)file);
+		root = sandbox_json(firewall, list_in_sandbox, (void *)file, NULL);
 	*list_push(&firewall->arena, &firewall->loads) =
 		json ? (struct load_step){"nft -j -f /dev/stdin", NULL,
 					  chains_first(firewall, root)}

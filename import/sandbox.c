@@ -7,14 +7,18 @@
 #include <linux/if_tun.h>
 #include <net/if.h>
 #include <sched.h>
+#include <stdarg.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 
 #include "file.h"
 #include "log.h"
 #include "util.h"
+
+#define MAX_ERROR_BYTES 600
 
 struct sandbox_work {
 	int (*work)(struct firewall *firewall, FILE *out, void *data);
@@ -31,6 +35,31 @@ static bool child_succeeds(pid_t pid)
 	       WEXITSTATUS(status) == 0;
 }
 
+int sandbox_fail(const char *format, ...)
+{
+	va_list values;
+
+	va_start(values, format);
+	vfprintf(stderr, format, values);
+	va_end(values);
+	fputc('\n', stderr);
+	return -EIO;
+}
+
+/* Returns the end of the text in the file `fd`, as one line. */
+static const char *last_errors(struct firewall *firewall, int fd)
+{
+	char text[MAX_ERROR_BYTES + 1] = "";
+	const off_t size = lseek(fd, 0, SEEK_END);
+	const ssize_t bytes = pread(fd, text, MAX_ERROR_BYTES, MAX(0, size - MAX_ERROR_BYTES));
+
+	if (bytes <= 0)
+		return "the sandbox ended without a message";
+	if (text[bytes - 1] == '\n')
+		text[bytes - 1] = '\0';
+	return printable_text(firewall, text);
+}
+
 static int enter_sandbox(void *data)
 {
 	const struct sandbox_work *call = data;
@@ -41,8 +70,8 @@ static int enter_sandbox(void *data)
 		_cleanup_fclose_ FILE *map = NULL;
 
 		if (unshare(CLONE_NEWUSER | CLONE_NEWNET) < 0)
-			return fail(-EPERM, "no network namespace can be made: %s",
-				    strerror(errno));
+			return sandbox_fail("no network namespace can be made: %s",
+					    strerror(errno));
 		map = fopen("/proc/self/uid_map", "we");
 		if (map)
 			fprintf(map, "0 %u 1", user);
@@ -54,20 +83,29 @@ static int enter_sandbox(void *data)
 }
 
 json_t *sandbox_json(struct firewall *firewall,
-		     int (*work)(struct firewall *firewall, FILE *out, void *data), void *data)
+		     int (*work)(struct firewall *firewall, FILE *out, void *data), void *data,
+		     const char **errors)
 {
+	_cleanup_close_ int error_fd = memfd_create("errors", MFD_CLOEXEC);
 	_cleanup_close_ int fd = memfd_create("sandbox", MFD_CLOEXEC);
 	_cleanup_fclose_ FILE *file = fd < 0 ? NULL : fdopen(fd, "w+");
 	struct sandbox_work call = {work, firewall, file, data};
+	bool succeeded;
 	pid_t pid;
 
 	if (!file)
 		return NULL;
 	fd = -1;
 	pid = fork();
-	if (pid == 0)
+	if (pid == 0) {
+		if (errors)
+			dup2(error_fd, STDERR_FILENO);
 		_exit(arena_try(enter_sandbox, &call) != 0);
-	if (!child_succeeds(pid) || fseek(file, 0, SEEK_SET) < 0)
+	}
+	succeeded = child_succeeds(pid);
+	if (errors)
+		*errors = last_errors(firewall, error_fd);
+	if (!succeeded || fseek(file, 0, SEEK_SET) < 0)
 		return NULL;
 	return json_loadf(file, 0, NULL);
 }

@@ -9,11 +9,16 @@
 
 #include "firewall.h"
 
-/* Runs `work` in a sandbox, and returns the JSON that it writes to `out`. NULL: it has failed. */
+/* Runs `work` in a sandbox, and returns the JSON that it writes to `out`, or NULL if it fails. What
+ * it writes to standard error is stored in *errors, or printed if `errors` is NULL. */
 json_t *sandbox_json(struct firewall *firewall,
-		     int (*work)(struct firewall *firewall, FILE *out, void *data), void *data);
+		     int (*work)(struct firewall *firewall, FILE *out, void *data), void *data,
+		     const char **errors);
 
-/* These are for `work`. */
+/* The next three functions are called inside a sandbox. */
+
+/* Writes the reason for a failure to standard error, and returns -EIO. */
+int sandbox_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* Makes a tun or a tap that lasts as long as the sandbox. Returns its descriptor, or -errno. */
 int sandbox_device(const char *name, bool tap);

@@ -311,8 +311,9 @@ static int add_sandbox_device(struct verifier *verifier, FILE *out, const char *
 
 	*list_push(&verifier->firewall->arena, &verifier->devices) = fd;
 	if (fd < 0)
-		return fail(-EIO, "--verify: the tun device %s cannot be made: %s", name,
-			    fd == -EACCES ? "this user may not open /dev/net/tun" : strerror(-fd));
+		return sandbox_fail("the tun device %s cannot be made: %s", name,
+				    fd == -EACCES ? "this user may not open /dev/net/tun"
+						  : strerror(-fd));
 	fprintf(out, "link set dev %s up\n", name);
 	/* Masquerading needs an address. */
 	if (!verifier->firewall->vport)
@@ -382,11 +383,13 @@ static int load_original(struct verifier *verifier)
 	if (r == 0)
 		r = sandbox_run(&(struct load_step){"ip -batch -", NULL, network}, STDERR_FILENO);
 	for (size_t i = 0; i < firewall->loads.nr && r == 0; i++)
-		r = sandbox_run(&firewall->loads.items[i], STDERR_FILENO);
+		if (sandbox_run(&firewall->loads.items[i], STDERR_FILENO) < 0)
+			return sandbox_fail("(the original rules do not load)");
 	for (size_t v6 = 0; v6 < 2 && r == 0; v6++) {
 		verifier->senders[v6] =
 			socket(v6 ? AF_INET6 : AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW);
-		r = verifier->senders[v6] < 0 ? -errno : 0;
+		if (verifier->senders[v6] < 0)
+			return sandbox_fail("cannot open a raw socket: %s", strerror(errno));
 	}
 	if (r == 0)
 		r = sandbox_run(&quiet, STDERR_FILENO);
@@ -593,7 +596,7 @@ static int start_datapath(struct verifier *verifier)
 	    mount("proc", "/proc", "proc", 0, NULL) < 0 ||
 	    mount("run", "/run", "tmpfs", 0, NULL) < 0 ||
 	    mount("bpf", DFW_BPFFS, "bpf", 0, NULL) < 0)
-		return fail(-EIO, "--verify: no folders for dfwd: %s", strerror(errno));
+		return sandbox_fail("no folders for dfwd: %s", strerror(errno));
 	return sandbox_run(
 		&(struct load_step){import_text(firewall, "%s%s", script, more), dirname(own),
 				    import_text(firewall, "%s\n%s\n", verifier->policy, profile)},
@@ -630,7 +633,7 @@ static int try_datapath(struct firewall *firewall, FILE *out, void *data)
 	json_t *passed = json_array();
 
 	if (taps[0] < 0 || taps[1] < 0 || start_datapath(verifier) < 0)
-		return -EIO;
+		return sandbox_fail("(dfwd, from the folder of dfwctl, cannot enforce the policy)");
 	for (size_t i = 0; i < verifier->probes.nr; i++) {
 		const struct probe *probe = &verifier->probes.items[i];
 		const bool first = firewall->vport && !probe->out;
@@ -741,8 +744,8 @@ static int verify_in_sandbox(struct firewall *firewall, FILE *out, void *data)
 	if (result.datapath) {
 		/* Once the new PID namespace has ended, this process cannot fork again. */
 		if (unshare(CLONE_NEWPID) < 0)
-			return -EIO;
-		sent = sandbox_json(firewall, try_datapath, &verifier);
+			return sandbox_fail("cannot create a PID namespace: %s", strerror(errno));
+		sent = sandbox_json(firewall, try_datapath, &verifier, NULL);
 		if (!sent)
 			return -EIO;
 	}
@@ -756,13 +759,14 @@ static int verify_in_sandbox(struct firewall *firewall, FILE *out, void *data)
 
 struct verification *verify_import(struct firewall *firewall, const char *policy)
 {
-	_cleanup_json_ json_t *json = sandbox_json(firewall, verify_in_sandbox, (void *)policy);
+	const char *errors = "cannot create a sandbox";
+	_cleanup_json_ json_t *json =
+		sandbox_json(firewall, verify_in_sandbox, (void *)policy, &errors);
 	struct verification *result = arena_new(&firewall->arena, struct verification, 1);
 	size_t wider = 0, narrower = 0;
 
 	if (!json || record_decode(verification, json, &firewall->arena, result) < 0) {
-		fail(-EIO, "--verify: no packets could be sent; that needs ip, nft, /dev/net/tun, "
-			   "the original's own programs, and dfwd in the folder of dfwctl");
+		fail(-EIO, "--verify: %s", errors);
 		return NULL;
 	}
 	list_for_each (difference, &result->differences)
