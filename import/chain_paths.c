@@ -492,6 +492,68 @@ static void judge_losses(struct firewall *firewall, const struct chain_path *pat
 			 loss.causes.items[i]->text);
 }
 
+/* Whether `drop` leaves no client of `allowed` a way to some service. A drop of all traffic to a
+ * few addresses does not count. */
+static bool covers_all_clients(const struct import_match *drop, const struct import_match *allowed)
+{
+	struct import_match clients = *drop;
+
+	clients.families = FAMILIES;
+	if (drop->fields[MATCH_DESTINATION_PORT]) {
+		clients.fields[MATCH_DESTINATION4] = clients.fields[MATCH_DESTINATION6] = NULL;
+		clients.groups[1] = (struct side_groups){};
+	}
+	clients.fields[MATCH_PROTOCOL] = clients.fields[MATCH_DESTINATION_PORT] = NULL;
+	clients.fields[MATCH_ICMP] = clients.fields[MATCH_ICMP6] = NULL;
+	return match_within(allowed, &clients);
+}
+
+/* Whether a drop, once its unsupported condition is removed, closes a service of `allowed`. */
+static bool closes_service(struct firewall *firewall, const struct chain_path *path,
+			   const struct import_match *drop, const struct import_match *allowed)
+{
+	struct import_match service;
+	struct loss loss = {};
+
+	if (!covers_all_clients(drop, allowed) || !match_both(firewall, drop, allowed, &service) ||
+	    match_is_neighbour(&service))
+		return false;
+	for (size_t v6 = 0; v6 < 2; v6++)
+		if (service.families & ~firewall->unplaced & family_bit(v6))
+			try_packet(firewall, path, &service, v6, &loss);
+	list_for_each (cause, &loss.causes)
+		if (*cause == drop->unsupported)
+			return true;
+	return false;
+}
+
+/* Reports each drop in `list` that would be widened to a whole service that the original allows. */
+static void diagnose_closed_services(struct firewall *firewall, const struct chain_path *path,
+				     const struct decisions *list)
+{
+	size_t tried = 0;
+
+	list_for_each (drop, list) {
+		const struct caveat *caveat = drop->match.unsupported;
+		bool closes;
+
+		if (!caveat || drop->verdict == VERDICT_ACCEPT)
+			continue;
+		if (++tried > MAX_WIDENED)
+			return;
+		closes = closes_service(firewall, path, &drop->match, &MATCH_ALL);
+		list_for_each (first, &path->first)
+			for (size_t i = 0; i < first->nr && i < MAX_SAMPLES && !closes; i++)
+				if (first->items[i].verdict == VERDICT_ACCEPT)
+					closes = closes_service(firewall, path, &drop->match,
+								&first->items[i].match);
+		if (closes)
+			diagnose(firewall, RANK_BLOCKING, caveat->place,
+				 "drops a whole service: a policy cannot express: %s",
+				 caveat->text);
+	}
+}
+
 /* The original changes some sets by its own rules, or with time. A group of dfw stays as it is. */
 static void diagnose_group(struct firewall *firewall, const struct import_group *group, bool allows,
 			   const char *place)
@@ -783,6 +845,9 @@ static void finish_path(struct firewall *firewall, struct chain_path *path, uint
 	diagnose_exempt(firewall, &path->later, PACKET_LATER);
 	judge_losses(firewall, path, false);
 	judge_losses(firewall, path, true);
+	for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+		list_for_each (list, all[i])
+			diagnose_closed_services(firewall, path, list);
 	for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
 		for (size_t j = 0; j < all[i]->nr; j++)
 			resolve_caveats(firewall, &all[i]->items[j], i == 0);

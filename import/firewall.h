@@ -31,6 +31,11 @@ enum {
 	FAMILIES = 3,
 };
 
+static inline uint8_t family_bit(bool v6)
+{
+	return v6 ? FAMILY_V6 : FAMILY_V4;
+}
+
 /* Packet fields that a rule can match. A field of one family does not restrict the other. A match
  * with ports or ICMP types has only protocols that carry them. */
 enum match_field {

@@ -1020,6 +1020,9 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 	    !json_array_size(apart))
 		diagnose(firewall, RANK_BLOCKING, place, "drops all traffic, in place of: %s",
 			 unsupported);
+	else if (unsupported && !json_object_get(rule, "from"))
+		diagnose(firewall, RANK_BLOCKING, place,
+			 "drops a whole service: a policy cannot express: %s", unsupported);
 	/* `any` at the VM's end is for its own addresses alone, and NSX's is also for multicast. */
 	for (size_t side = *action == 'a'; side < 2; side++)
 		if (!json_object_get(rule, side ? "to" : "from"))

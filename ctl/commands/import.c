@@ -300,9 +300,9 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 			 "--accept wider writes it all the same",
 			 refused->place);
 	else if (refused)
-		complain("no policy is written, since it would drop most of the allowed traffic "
-			 "(%s); --accept blocking writes it all the same, and --lenient leaves out "
-			 "the drops that cannot be expressed",
+		complain("no policy is written, since it would drop a whole service or most of "
+			 "the allowed traffic (%s); --accept blocking writes it all the same, and "
+			 "--lenient leaves out the drops that cannot be expressed",
 			 refused->place);
 	if (refused)
 		return EXIT_FAILED;
@@ -431,7 +431,8 @@ const struct command import_command = {
 		"the kind of a reject's answer. A set that is too long for a policy gets a file "
 		"beside that of --output, for `dfwctl group add`.\n"
 		"Each diagnostic has a rank. wider: the policy may allow packets that the original "
-		"drops. blocking: it drops most kinds of traffic that the original allows in one "
+		"drops. blocking: a drop is widened to a whole service, or the policy "
+		"drops most kinds of traffic that the original allows in one "
 		"direction. narrower: it drops some. approximate: limits, logs or unusual forms of "
 		"packets differ, but nobody gains a service. note: no verdict differs. A "
 		"diagnostic of "
