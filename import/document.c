@@ -180,6 +180,11 @@ json_t *everywhere_json(struct document *document)
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
+const char *document_tier_name(struct document *document, const char *wanted)
+{
+	return unique_name(document, "tiers", wanted);
+}
+
 static json_t *tier_rules(struct document *document, const char *name, bool early)
 {
 	json_t *tiers = json_object_get(document->root, "tiers"), *tier;
@@ -249,6 +254,42 @@ void document_rules(struct document *document, const char *tier, json_t *rules, 
 		next = at + 1;
 	}
 	json_decref(rules);
+}
+
+/* Moves applied-to from the rules to their tier, if all rules have the same. */
+static void hoist_applied_to(json_t *tier)
+{
+	json_t *rules = json_object_get(tier, "rules"), *rule;
+	json_t *common = json_object_get(json_array_get(rules, 0), "applied_to");
+	size_t i;
+
+	/* dfw-follow imports for the vport "*", and assigns the rules to vports itself. */
+	if (!common || streq(json_text_or(json_array_get(common, 0), "vport", ""), "*"))
+		return;
+	json_array_foreach (rules, i, rule)
+		if (!json_equal(json_object_get(rule, "applied_to"), common))
+			return;
+	json_object_set(tier, "applied_to", common);
+	json_array_foreach (rules, i, rule)
+		json_object_del(rule, "applied_to");
+}
+
+/* Moves applied-to from a tier to its rules, so that rules for other vports can be added. Returns
+ * false if a rule has an applied-to of its own as well. */
+static bool distribute_applied_to(json_t *tier)
+{
+	json_t *common = json_object_get(tier, "applied_to"), *rule;
+	size_t i;
+
+	if (!common)
+		return true;
+	json_array_foreach (json_object_get(tier, "rules"), i, rule) {
+		if (json_object_get(rule, "applied_to"))
+			return false;
+		json_object_set_new(rule, "applied_to", json_deep_copy(common));
+	}
+	json_object_del(tier, "applied_to");
+	return true;
 }
 
 void document_default(struct document *document, const char *direction, const char *action,
@@ -355,9 +396,13 @@ static void take_earlier(struct document *document)
 				refuse_document(document, "--add-to",
 						"it redefines a built-in service");
 		}
-	json_array_foreach (json_object_get(root, "tiers"), i, item)
+	json_array_foreach (json_object_get(root, "tiers"), i, item) {
+		if (!distribute_applied_to(item))
+			refuse_document(document, "--add-to",
+					"both a tier and one of its rules have applied-to");
 		json_array_foreach (json_object_get(item, "rules"), j, rule)
 			take_earlier_rule(document, json_text(item, "name"), rule);
+	}
 	json_object_foreach (json_object_get(root, "defaults"), direction, item)
 		if (strcmp(json_text_or(item, "action", "drop"), "drop") != 0)
 			refuse_document(document, "--add-to", "its defaults must drop");
@@ -425,20 +470,26 @@ static void write_long_groups(struct document *document, size_t room, FILE *out)
 
 char *document_text(struct document *document, char **error)
 {
-	_cleanup_free_ char *json = must_have(json_dumps(document->root, JSON_COMPACT));
-	_cleanup_free_ char *head = NULL;
-	const size_t room = POLICY_MAX_BYTES - HEAD_BYTES, used = strlen(json);
-	size_t bytes, rules = 0, i;
+	_cleanup_free_ char *json = NULL, *head = NULL;
+	const size_t room = POLICY_MAX_BYTES - HEAD_BYTES;
+	size_t bytes, used, rules = 0, global_tiers = 0, i;
 	FILE *out = must_have(open_memstream(&head, &bytes));
 	json_t *tier;
+
+	json_array_foreach (json_object_get(document->root, "tiers"), i, tier) {
+		hoist_applied_to(tier);
+		rules += json_array_size(json_object_get(tier, "rules"));
+		if (!json_object_get(tier, "applied_to"))
+			global_tiers++;
+	}
+	json = must_have(json_dumps(document->root, JSON_COMPACT));
+	used = strlen(json);
 
 	fputs("include \"rules\"\n", out);
 	write_long_groups(document, used < room ? room - used : 0, out);
 	if (fclose(out) != 0)
 		out_of_memory();
-	json_array_foreach (json_object_get(document->root, "tiers"), i, tier)
-		rules += json_array_size(json_object_get(tier, "rules"));
-	if (i > DFW_MAX_TIERS)
+	if (global_tiers > DFW_MAX_TIERS)
 		refuse_document(document, "the policy",
 				"it would need more tiers than a policy has");
 	if (used > room)

@@ -38,6 +38,8 @@ json_t *operand_json(const char *kind, const char *text, bool negated);
 /* Returns the operand for all addresses. At the VM's end, `any` means only its own. */
 json_t *everywhere_json(struct document *document);
 
+/* Returns a valid name for a new tier that resembles `wanted`. */
+const char *document_tier_name(struct document *document, const char *wanted);
 /* Adds rules to the tier of that name. A new tier comes last, or with `early` before the tiers that
  * allow. If the rules are for one vport, equal rules of other vports serve it, too. */
 void document_rules(struct document *document, const char *tier, json_t *rules, bool early);

@@ -201,7 +201,7 @@ struct import_rule {
 	struct import_matches counted; /* the first packets that come to such a limit */
 	const char *comment;	       /* NULL: none */
 	const char *place;	       /* "rules.v4:12"; NULL: the rule is in no file */
-	const char *name;	       /* "input-12": for the policy, if there is no comment */
+	const char *name;	       /* used if there is no comment; NULL: derive a name */
 	const char *words;	       /* the rule as its file has it, for a line that deletes it */
 	/* The account: */
 	bool reached;			  /* packets of a VM come to the rule */

@@ -433,14 +433,8 @@ static const char *remaining_words(struct iptables_reader *reader)
 
 static void insert_rule(struct iptables_reader *reader, struct import_chain *chain, size_t at)
 {
-	const bool ufw =
-		strncmp(chain->name, "ufw-", 4) == 0 || strncmp(chain->name, "ufw6-", 5) == 0;
-	char *name = arena_printf(&reader->firewall->arena, "%.31s-%u",
-				  ufw ? strchr(chain->name, '-') + 1 : chain->name, reader->line);
-	struct import_rule *rule = rule_new(reader->firewall, chain, reader_place(reader), name);
+	struct import_rule *rule = rule_new(reader->firewall, chain, reader_place(reader), NULL);
 
-	for (; *name; name++)
-		*name = (char)(*name >= 'A' && *name <= 'Z' ? *name | 0x20 : *name);
 	rule->comment = reader->comment;
 	rule->words = remaining_words(reader);
 	read_iptables_options(reader->firewall, rule, reader->family, &reader->words);

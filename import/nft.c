@@ -1015,7 +1015,7 @@ static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 	reader->rule = rule = rule_new(firewall, NULL,
 				       import_text(firewall, "%s, %s %lld", chain->policy->place,
 						   reader->text ? "rule" : "handle", *nr),
-				       import_text(firewall, "%s-%lld", chain->name, *nr));
+				       NULL);
 	rule->comment = comment && *comment ? import_text(firewall, "%s", comment) : NULL;
 	if (!json_is_array(json_object_get(object, "expr")))
 		rule_unknown(firewall, rule, "a rule without statements");

@@ -271,7 +271,7 @@ static void read_openstack_rule(struct openstack_reader *reader, const json_t *j
 		return;
 	}
 	rule = rule_new(firewall, chain_of(reader, group, out), import_text(firewall, "%s", id),
-			import_text(firewall, "%s-%.8s", direction, id));
+			NULL);
 	rule->verdict = VERDICT_ACCEPT;
 	rule->comment = comment ? import_text(firewall, "%s", comment) : NULL;
 	if (word_listed("IPv4 IPv6", family))

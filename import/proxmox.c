@@ -567,13 +567,16 @@ static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char
 	const char *group = strchr(reader->line->section, ' '), **options = reader->options;
 	struct firewall *firewall = reader->firewall;
 	const char *owner = *reader->file->machine ? reader->file->machine : "cluster";
-	struct import_rule *rule = rule_new(
-		firewall, reader->chains[out], reader->line->place,
-		import_text(firewall, "%s-%u", group ? group + 1 : owner, reader->line->nr));
+	struct import_rule *rule =
+		rule_new(firewall, reader->chains[out], reader->line->place, NULL);
 
 	reader->rule = rule;
-	/* A rule with a comment is written even if it only repeats the default. */
-	rule->comment = reader->follows ? rule->name : reader->line->comment;
+	rule->comment = reader->line->comment;
+	if (group)
+		owner = group + 1;
+	/* dfw-follow needs a rule for each line. A comment keeps a rule from being merged or omitted. */
+	if (reader->follows)
+		rule->comment = import_text(firewall, "%s-%u", owner, reader->line->nr);
 	rule->log = options[LOG_LEVEL] && strcmp(options[LOG_LEVEL], "nolog") != 0;
 	if (word_value(actions, action) >= 0)
 		rule->verdict = (enum verdict)word_value(actions, action);

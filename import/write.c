@@ -22,7 +22,11 @@ struct import_writer {
 	bool others_allowed; /* some rule allows packets for addresses that are not the VM's own */
 };
 
-#define ITEMS_IN_RULE 6 /* more become a group or a service */
+#define MAX_MERGED_ITEMS   256	/* service items of a rule that is merged from several */
+#define MAX_MERGE_DISTANCE 32	/* rules that are searched for one to merge with */
+#define MAX_OWN_TIERS	   1000 /* beyond this many chains, the guests share their tiers */
+#define ITEMS_IN_NAME	   3
+#define ITEMS_IN_RULE	   6 /* more become a group or a service */
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
@@ -285,10 +289,82 @@ static const char *single_port_text(struct firewall *firewall, const json_t *ite
 			   (long long)json_integer_value(json_array_get(ports, 0)));
 }
 
-/* Gives names to a rule's pairs of TCP and UDP, such as dns, and to a long list of items. */
-static void name_services(struct import_writer *writer, json_t *rule)
+/* Returns a word for a service item, such as "ssh", "tcp-8080" or "gre". */
+static const char *item_word(struct firewall *firewall, const json_t *item)
 {
-	json_t *items = json_object_get(rule, "service");
+	const json_t *port = json_array_get(json_object_get(item, "ports"), 0);
+	const char *protocol = json_text(item, "protocol");
+
+	if (json_text(item, "service"))
+		return json_text(item, "service");
+	if (!protocol)
+		return import_text(firewall, "protocol-%d", (int)json_number(item, "protocol"));
+	if (json_array_size(json_object_get(item, "ports")) > 1)
+		return import_text(firewall, "%s-ports", protocol);
+	if (json_is_string(port))
+		return import_text(firewall, "%s-%s", protocol, json_string_value(port));
+	if (port)
+		return import_text(firewall, "%s-%d", protocol, (int)json_integer_value(port));
+	return protocol;
+}
+
+/* Describes a list of service items for use in a name, as in "ssh-http-https-etc". */
+static const char *services_word(struct firewall *firewall, const json_t *items)
+{
+	const char *text;
+
+	if (!items)
+		return "all";
+	text = item_word(firewall, json_array_get(items, 0));
+	for (size_t i = 1; i < json_array_size(items); i++) {
+		if (i == ITEMS_IN_NAME)
+			return import_text(firewall, "%s-etc", text);
+		text = import_text(firewall, "%s-%s", text,
+				   item_word(firewall, json_array_get(items, i)));
+	}
+	return text;
+}
+
+/* Describes the side "from" or "to" of a rule, as in "-from-office". Returns "" for any address. */
+static const char *side_word(struct firewall *firewall, const json_t *rule, const char *side)
+{
+	json_t *operand;
+	size_t i;
+
+	json_array_foreach (json_object_get(rule, side), i, operand) {
+		const char *text = json_text_or(operand, "group", json_text(operand, "address"));
+
+		if (!text || word_listed("everywhere 0.0.0.0/0 ::/0", text))
+			continue;
+		if (json_object_get(operand, "not"))
+			return import_text(firewall, "-not-%s-%s", side, text);
+		return import_text(firewall, "-%s-%s", side, text);
+	}
+	return "";
+}
+
+/* Turns "tcp 81, tcp 82" into one item with both ports. */
+static void merge_port_items(json_t *items)
+{
+	for (size_t i = 1; i < json_array_size(items);) {
+		const json_t *previous = json_array_get(items, i - 1),
+			     *item = json_array_get(items, i);
+		json_t *ports = json_object_get(previous, "ports"),
+		       *more = json_object_get(item, "ports");
+
+		if (ports && more && !json_object_get(item, "source_ports") &&
+		    streq(json_text(previous, "protocol"), json_text(item, "protocol"))) {
+			json_array_extend(ports, more);
+			json_array_remove(items, i);
+		} else {
+			i++;
+		}
+	}
+}
+
+/* Replaces pairs of TCP and UDP items by built-in services, such as dns. */
+static void name_service_pairs(struct import_writer *writer, json_t *items)
+{
 
 	for (size_t i = 0; i < json_array_size(items) && json_array_size(items) <= ITEMS_IN_RULE;
 	     i++)
@@ -306,12 +382,30 @@ static void name_services(struct import_writer *writer, json_t *rule)
 			json_array_remove(items, j);
 			break;
 		}
+}
+
+/* Shortens the list of a rule's services. A rule without a name is named after what it does, as in
+ * "allow-ssh-from-office". */
+static void name_imported_rule(struct import_writer *writer, json_t *rule)
+{
+	json_t *items = json_object_get(rule, "service");
+	struct firewall *firewall = writer->firewall;
+	const char *name = json_text(rule, "name");
+
+	name_service_pairs(writer, items);
+	if (!name) {
+		merge_port_items(items);
+		name = services_word(firewall, items);
+		json_object_set_new(rule, "name",
+				    json_sprintf("%s-%s%s%s", json_text(rule, "action"), name,
+						 side_word(firewall, rule, "from"),
+						 side_word(firewall, rule, "to")));
+	}
 	if (json_array_size(items) > ITEMS_IN_RULE)
 		json_object_set_new(
 			rule, "service",
 			json_pack("[{s:s}]", "service",
-				  document_service(&writer->document, json_text(rule, "name"),
-						   json_incref(items))));
+				  document_service(&writer->document, name, json_incref(items))));
 }
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
@@ -405,12 +499,12 @@ static void set_sides(struct import_writer *writer, const struct decision *decis
 	const bool all = allows ? writer->datagrams : writer->others_allowed;
 	bool family = match->families == FAMILIES || protocol_says_family(match);
 	json_t *sides[2] = {json_array(), json_array()}, *far = sides[direction == PATH_OUT];
-	const char *name = json_text(json, "name");
+	const char *name = json_text_or(json, "name", allows ? "allowed" : "blocked");
 
 	family |= side_operands(writer, match, false, all && !allows && direction != PATH_IN,
-				import_text(writer->firewall, "%s-from", name), sides[0]);
+				import_text(writer->firewall, "%s-sources", name), sides[0]);
 	family |= side_operands(writer, match, true, all && direction != PATH_OUT,
-				import_text(writer->firewall, "%s-to", name), sides[1]);
+				import_text(writer->firewall, "%s-destinations", name), sides[1]);
 	if (!family && json_array_size(far))
 		add_families(writer, far, FAMILIES & ~match->families, true);
 	else if (!family)
@@ -430,16 +524,17 @@ static json_t *imported_rule(struct import_writer *writer, const struct decision
 	_cleanup_json_ json_t *service = services_json(writer->firewall, &decision->match);
 	const struct import_rule *rule = decision->rule;
 	const struct subject *subject = writer->subject;
+	const char *name = string_or(rule->comment, rule->name);
 	const bool allows = last && decision->verdict == VERDICT_ACCEPT;
 	json_t *json;
 
 	if (service && !json_array_size(service))
 		return NULL;
-	json = must_have(json_pack(
-		"{s:s, s:s, s:s*, s:O*}", "name",
-		printable_text(writer->firewall, rule->comment ? rule->comment : rule->name),
-		"action", action(decision, last), "direction", words[writer->path->direction],
-		"service", service));
+	if (name)
+		name = printable_text(writer->firewall, name);
+	json = must_have(json_pack("{s:s*, s:s, s:s*, s:O*}", "name", name, "action",
+				   action(decision, last), "direction",
+				   words[writer->path->direction], "service", service));
 	set_sides(writer, decision, json);
 	if (subject)
 		json_object_set_new(
@@ -462,12 +557,22 @@ static json_t *imported_rule(struct import_writer *writer, const struct decision
 	return json;
 }
 
+static bool has_source_ports(const json_t *rule)
+{
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (json_object_get(rule, "service"), i, item)
+		if (json_object_get(item, "source_ports"))
+			return true;
+	return false;
+}
+
 /* Lets `previous` have the services of `rule`, too, if the rules are alike otherwise. */
 static bool join_rule_services(json_t *previous, const json_t *rule)
 {
 	const char *key;
 	json_t *value;
-	size_t i;
 
 	if (json_object_size(previous) != json_object_size(rule) ||
 	    !json_object_get(rule, "service") || !json_object_get(previous, "service"))
@@ -475,12 +580,40 @@ static bool join_rule_services(json_t *previous, const json_t *rule)
 	json_object_foreach (previous, key, value)
 		if (strcmp(key, "service") != 0 && !json_equal(value, json_object_get(rule, key)))
 			return false;
-	for (size_t j = 0; j < 2; j++)
-		json_array_foreach (json_object_get(j ? rule : previous, "service"), i, value)
-			if (json_object_get(value, "source_ports"))
-				return false;
+	if (has_source_ports(previous) || has_source_ports(rule))
+		return false;
 	json_array_extend(json_object_get(previous, "service"), json_object_get(rule, "service"));
 	return true;
+}
+
+static bool is_limited(const json_t *rule)
+{
+	return json_object_get(rule, "limit") || json_object_get(rule, "max_flows");
+}
+
+/* Adds the services of `rule` to an earlier rule that is otherwise equal, and returns whether there
+ * is one. The rules in between must have the same effect, so that their order does not matter.
+ * Rules with limits are merged only if they come from the `same_line`: they would share the limit. */
+static bool merge_with_earlier(json_t *rules, const json_t *rule, bool same_line)
+{
+	const size_t nr = json_array_size(rules);
+
+	if (is_limited(rule) && !same_line)
+		return false;
+	if (is_limited(rule) || json_text(rule, "name"))
+		return join_rule_services(json_array_get(rules, nr - 1), rule);
+	for (size_t distance = 1; distance <= nr && distance <= MAX_MERGE_DISTANCE; distance++) {
+		json_t *earlier = json_array_get(rules, nr - distance);
+
+		if (!streq(json_text(earlier, "action"), json_text(rule, "action")) ||
+		    json_object_get(earlier, "log") != json_object_get(rule, "log") ||
+		    is_limited(earlier))
+			return false;
+		if (json_array_size(json_object_get(earlier, "service")) < MAX_MERGED_ITEMS &&
+		    join_rule_services(earlier, rule))
+			return true;
+	}
+	return false;
 }
 
 /* An inbound TCP connection is for one of the VM's own addresses, so a rule need not say that. A
@@ -582,13 +715,29 @@ static bool *find_omitted(struct firewall *firewall, const struct decisions *lis
 	return omitted;
 }
 
+/* Returns the name of a tier. If the files describe several guests or security groups, each gets
+ * its own tiers, as in "input-web1". */
+static const char *subject_tier(struct import_writer *writer, const char *name)
+{
+	const struct subject *subject = writer->subject;
+	struct firewall *firewall = writer->firewall;
+	const size_t chains = firewall->chains.nr;
+	const char *owner;
+
+	if (!subject || firewall->vport || chains <= 2 || chains > MAX_OWN_TIERS)
+		return name;
+	owner = subject->group ? subject->group->name : subject->vport;
+	return document_tier_name(&writer->document, import_text(firewall, "%s-%s", name, owner));
+}
+
 static void write_tier(struct import_writer *writer, const char *name,
 		       const struct decisions *given, bool last)
 {
 	const struct decisions simple = simplified(writer, given), *list = &simple;
 	const struct decision *rest = last ? common_rest(writer, list) : NULL;
 	const bool *omitted = find_omitted(writer->firewall, list, rest, last);
-	json_t *rules = json_array(), *previous = NULL, *rule;
+	json_t *rules = json_array(), *rule;
+	const char *previous_place = NULL;
 	size_t i;
 
 	for (i = 0; i < list->nr; i++) {
@@ -604,17 +753,19 @@ static void write_tier(struct import_writer *writer, const char *name,
 				!only_connections(&list->items[j].match);
 		decision = decisions_join(writer->firewall, list, &i);
 		rule = imported_rule(writer, &decision, last);
-		if (rule && !join_rule_services(previous, rule))
-			json_array_append(rules, previous = rule);
+		if (rule &&
+		    !merge_with_earlier(rules, rule, decision.rule->place == previous_place))
+			json_array_append(rules, rule);
+		previous_place = decision.rule->place;
 		json_decref(rule);
 	}
 	json_array_foreach (rules, i, rule)
-		name_services(writer, rule);
+		name_imported_rule(writer, rule);
 	for (enum direction path = PATH_IN; path <= PATH_OUT && rest; path++)
 		if (writer->path->direction == BOTH_DIRECTIONS || writer->path->direction == path)
 			document_default(&writer->document, path == PATH_IN ? "in" : "out",
 					 action(rest, true), rest->log);
-	document_rules(&writer->document, name, rules, !last);
+	document_rules(&writer->document, subject_tier(writer, name), rules, !last);
 }
 
 static void write_path(struct import_writer *writer, const struct chain_path *path)

@@ -20,10 +20,7 @@ static bool gives(const char *text)
 	bool right = policy && strstr(policy, text);
 
 	if (!right)
-		printf("# is:\n%s\n# wanted:\n%s\n",
-		       policy  ? policy
-		       : error ? error
-			       : "nothing",
+		printf("# is:\n%s\n# wanted:\n%s\n", string_or(policy, string_or(error, "nothing")),
 		       text);
 	firewall_free(&firewall);
 	return right;
@@ -284,8 +281,8 @@ static void test_clouds(void)
 			  "\"port_range_min\": 80, \"port_range_max\": 81, "
 			  "\"remote_group_id\": \"77\"}]}]}",
 			  read_openstack_json);
-		CHECK(gives("from sg-web-servers, not 0.0.0.0/0 service tcp 80-81 applied-to "
-			    "sg-web-servers"));
+		CHECK(gives("applied-to sg-web-servers {\n\tallow-tcp-80-81-from-sg-web-servers: "
+			    "allow in from sg-web-servers, not 0.0.0.0/0 service tcp 80-81\n"));
 	}
 	TEST("each network card of Proxmox VE is a vport, and a rule may be for one")
 	{
@@ -293,7 +290,7 @@ static void test_clouds(void)
 		read_proxmox_machine(&firewall, "",
 				     "[OPTIONS]\nenable: 1\n[RULES]\nIN SSH(ACCEPT) -i net1\n",
 				     "name: a\nnet0: x,firewall=1\nnet1: x,firewall=1\n", "100");
-		CHECK(gives("tier input {\n\t100-4: allow in service ssh applied-to vport a:1\n}"));
+		CHECK(gives("applied-to vport a:1 {\n\tallow-ssh: allow in service ssh\n}"));
 	}
 }
 
@@ -414,7 +411,20 @@ static void test_tidy(void)
 		read_v4(CLOSED FOLLOWS "-A INPUT -s 10.0.0.1,10.0.0.3,10.0.0.5,10.0.0.7 -j DROP\n"
 				       "-A INPUT -s 10.0.1.1 -j DROP\n-A INPUT -s 10.0.2.1 -j "
 				       "DROP\n-A INPUT -s 10.0.3.1 -j DROP\n" WEB);
-		CHECK(gives("input-6: drop in from input-6-from\n\tinput-10: allow"));
+		CHECK(gives("drop in from blocked-sources\n\tallow-https: allow"));
+	}
+	TEST("ten ports are one rule with a telling name, and applied-to stands once")
+	{
+		const char *text = CLOSED FOLLOWS;
+
+		begin("vm1");
+		for (int port = 7000; port < 7020; port += 2)
+			text = import_text(&firewall, "%s-A INPUT -p tcp --dport %d -j ACCEPT\n",
+					   text, port);
+		read_iptables_text(&firewall, "v4", FAMILY_V4, text, false);
+		CHECK(gives("tier input applied-to vport vm1 {\n\tallow-tcp-ports: allow in from "
+			    "0.0.0.0/0 service tcp 7000, 7002, 7004, 7006, 7008, 7010, 7012, 7014, "
+			    "7016, 7018\n}"));
 	}
 	TEST("the imports of twenty VMs make one policy, and share their equal rules and groups")
 	{
@@ -443,8 +453,8 @@ static void test_tidy(void)
 		}
 		CHECK(policy && strstr(policy, "service udp 7019 applied-to vport vm19\n"));
 		CHECK(policy && strstr(policy, "service https applied-to vport vm0, vport vm1, "));
-		CHECK(policy && strstr(policy, "from input-8-from service tcp 8119 applied-to"));
-		CHECK(policy && !strstr(policy, "input-8-from-2"));
+		CHECK(policy && strstr(policy, "from allowed-sources service tcp 8119 applied-to"));
+		CHECK(policy && !strstr(policy, "allowed-sources-2"));
 		read_v4(CLOSED FOLLOWS WEB);
 		firewall.vport = "vm7";
 		firewall.earlier = policy;
@@ -482,7 +492,7 @@ static bool proxmox_gives(const char *cluster, const char *machine, const char *
 static void test_scopes(void)
 {
 	TEST("a guest of Proxmox VE without rules is open")
-	CHECK(proxmox_gives(PVE_ON, "", "rest: allow in to everywhere applied-to vport a"));
+	CHECK(proxmox_gives(PVE_ON, "", "vport a {\n\trest: allow in to everywhere\n"));
 	TEST("a set of the cluster is not the guest's set of that name, and may be empty")
 	{
 		CHECK(proxmox_gives(PVE_ON "[IPSET s]\n10.0.0.1\n",
@@ -491,7 +501,7 @@ static void test_scopes(void)
 				    "group s {\n\t10.0.0.1\n}"));
 		CHECK(proxmox_gives(PVE_ON "[IPSET s]\n",
 				    PVE_ON "[RULES]\nIN DROP -source +dc/s\nIN DNS(ACCEPT)\n",
-				    "drop in from s to everywhere applied-to vport a\n\t100-5: "
+				    "drop in from s to everywhere\n\tallow-dns: "
 				    "allow in to everywhere service dns"));
 	}
 	TEST("a line that Proxmox VE ignores neither drops nor allows")
@@ -531,8 +541,8 @@ static void test_scopes(void)
 					    "[ALIASES]\nwide  10.0.0.4\n[group all]\nIN DROP\n"
 					    "[group guest]\nIN DROP -source own\n",
 					    text,
-					    i < ARRAY_SIZE(lines) ? "tier input {\n\t100-7: allow"
-								  : "tier input {\n\t100-6: drop"));
+					    i < ARRAY_SIZE(lines) ? "{\n\tallow-tcp: allow in"
+								  : ": drop in from 10.0.0.2"));
 		}
 	}
 	TEST("the set ipfilter-net0 limits the sources of a guest")
@@ -546,7 +556,8 @@ static void test_scopes(void)
 				"'remote_group_id': 'b2'}]}, "
 				"{'id': 'b2', 'name': 'default'}]}",
 				read_openstack_json);
-		CHECK(gives("from sg-default-b2 to 0.0.0.0/0 applied-to sg-default-a1"));
+		CHECK(gives("applied-to sg-default-a1 {\n\tallow-all-from-sg-default-b2: "
+			    "allow in from sg-default-b2 to 0.0.0.0/0\n"));
 	}
 	TEST("ICMP without a type in the client's list may be the type 0")
 	{
@@ -607,8 +618,8 @@ static void test_nsx(void)
 		read_nsx_rule(jump);
 		CHECK(gives("tier environment {\n\tr: pass from everywhere, not db to "
 			    "10.1.0.0/16\n}\n\n"
-			    "tier application {\n\tweb: allow in to everywhere service Web "
-			    "applied-to db\n}\n\n"
+			    "tier application applied-to db {\n"
+			    "\tweb: allow in to everywhere service Web\n}\n\n"
 			    "default in reject log"));
 	}
 	TEST("NSX: groups have their tags and addresses")
