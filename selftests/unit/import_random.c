@@ -8,6 +8,7 @@
  * values, so that rules overlap and the probes meet their edges.
  */
 #include <netinet/in.h>
+#include <sys/stat.h>
 
 #include "addr.h"
 #include "check.h"
@@ -27,6 +28,8 @@ enum dimension { SOURCE, DESTINATION, SOURCE_PORT, DESTINATION_PORT, DIMENSIONS 
 enum target { ACCEPT, DROP, REJECT, RETURN, LOG, JUMP, GOTO, TARGETS };
 enum base_chain { INPUT, OUTPUT, FORWARD };
 
+enum state { ANY_STATE, NEW, ESTABLISHED };
+
 struct span {
 	uint32_t first, last;
 };
@@ -40,6 +43,7 @@ struct test_condition {
 struct test_rule {
 	uint8_t protocol; /* 0: any */
 	bool other_protocols;
+	enum state state;
 	struct test_condition conditions[DIMENSIONS];
 	bool needs_mark; /* no policy can express this condition */
 	enum target target;
@@ -50,6 +54,7 @@ struct probe {
 	uint8_t protocol;
 	uint32_t values[DIMENSIONS];
 	bool marked;
+	enum state state;
 };
 
 /* What a format can express. */
@@ -57,6 +62,7 @@ struct features {
 	enum target targets; /* those below this one */
 	size_t spans;
 	bool chains, negation, all_dimensions, marks;
+	bool states; /* rules also judge established flows, and a second table filters too */
 };
 
 static struct {
@@ -64,7 +70,8 @@ static struct {
 	size_t nr_chains;
 	enum base_chain base;
 	enum target policy;
-	bool v6;
+	bool v6, states;
+	struct test_rule second_table[2];
 } model;
 
 static struct firewall firewall;
@@ -122,6 +129,10 @@ static struct test_rule draw_rule(const struct features *features, size_t chain)
 		if (is_common ? !one_in(3) : features->all_dimensions && one_in(3))
 			rule.conditions[dimension] = draw_condition(features, dimension);
 	}
+	if (features->states)
+		rule.state = below(ESTABLISHED + 1);
+	else if (features->chains && one_in(4))
+		rule.state = NEW;
 	rule.needs_mark = features->marks && one_in(4);
 	if (rule.target >= JUMP && chain + 1 == model.nr_chains)
 		rule.target = ACCEPT;
@@ -136,6 +147,13 @@ static void draw_model(const struct features *features)
 	model.base = below(features->chains ? FORWARD + 1 : FORWARD);
 	model.policy = features->targets > DROP && one_in(3) ? ACCEPT : DROP;
 	model.v6 = one_in(3);
+	model.states = features->states;
+	if (model.states && one_in(2))
+		model.policy = ACCEPT;
+	for (size_t i = 0; i < ARRAY_SIZE(model.second_table); i++) {
+		model.second_table[i] = draw_rule(features, model.nr_chains - 1);
+		model.second_table[i].target = below(DROP + 1);
+	}
 	for (size_t chain = 0; chain < model.nr_chains; chain++)
 		for (size_t i = 0; i < CHAIN_RULES; i++)
 			model.rules[chain][i] = draw_rule(features, chain);
@@ -156,6 +174,8 @@ static bool rule_matches(const struct test_rule *rule, const struct probe *probe
 	for (enum dimension dimension = 0; dimension < DIMENSIONS; dimension++)
 		if (!condition_holds(&rule->conditions[dimension], probe->values[dimension]))
 			return false;
+	if (rule->state != ANY_STATE && rule->state != probe->state)
+		return false;
 	return probe->marked || !rule->needs_mark;
 }
 
@@ -175,6 +195,47 @@ static enum target walk(size_t chain, const struct probe *probe)
 			return verdict;
 	}
 	return RETURN;
+}
+
+static enum target original_verdict(struct probe packet, enum state state)
+{
+	enum target verdict;
+
+	packet.state = state;
+	verdict = walk(0, &packet);
+	if (verdict == RETURN)
+		verdict = model.policy;
+	if (verdict != ACCEPT || !model.states)
+		return verdict;
+	for (size_t i = 0; i < ARRAY_SIZE(model.second_table); i++)
+		if (rule_matches(&model.second_table[i], &packet))
+			return model.second_table[i].target;
+	return ACCEPT;
+}
+
+static struct probe reply_to(const struct probe *probe)
+{
+	struct probe reply = *probe;
+
+	reply.values[SOURCE] = probe->values[DESTINATION];
+	reply.values[DESTINATION] = probe->values[SOURCE];
+	reply.values[SOURCE_PORT] = probe->values[DESTINATION_PORT];
+	reply.values[DESTINATION_PORT] = probe->values[SOURCE_PORT];
+	return reply;
+}
+
+/* Returns ACCEPT if the model passes all packets of a flow, in both directions, and else DROP. */
+static enum target original_flow(const struct probe *probe, bool inbound)
+{
+	const bool sees_requests = model.base == FORWARD || inbound == (model.base == INPUT);
+	const bool sees_replies = model.base == FORWARD || !sees_requests;
+
+	if (sees_requests && (original_verdict(*probe, NEW) != ACCEPT ||
+			      original_verdict(*probe, ESTABLISHED) != ACCEPT))
+		return DROP;
+	if (sees_replies && original_verdict(reply_to(probe), ESTABLISHED) != ACCEPT)
+		return DROP;
+	return ACCEPT;
 }
 
 /* ---- Writing the model ----------------------------------------------------------------------- */
@@ -288,8 +349,8 @@ static void write_iptables_rule(const char *chain, const struct test_rule *rule)
 	write_iptables_ports(rule, DESTINATION_PORT, "--dport");
 	if (rule->needs_mark)
 		APPEND(" -m mark --mark 0x1");
-	if (one_in(4))
-		APPEND(" -m conntrack --ctstate NEW");
+	if (rule->state != ANY_STATE)
+		APPEND(" -m conntrack%s --ctstate NEW", rule->state == NEW ? "" : " !");
 	if (one_in(4))
 		APPEND(" -m comment --comment \"not -j ACCEPT\"");
 	if (rule->target >= JUMP)
@@ -298,25 +359,81 @@ static void write_iptables_rule(const char *chain, const struct test_rule *rule)
 		APPEND(" -j %s\n", target_names[rule->target]);
 }
 
-static void import_iptables(void)
-{
-	static const char *const bases[] = {"INPUT", "OUTPUT", "FORWARD"};
+static const char *const bases[] = {"INPUT", "OUTPUT", "FORWARD"};
+static const char *const hooks[] = {"input", "output", "forward"};
 
-	APPEND("*filter\n");
-	for (enum base_chain base = INPUT; base <= FORWARD; base++)
-		APPEND(":%s %s [0:0]\n", bases[base],
-		       target_names[base == model.base ? model.policy : ACCEPT]);
+static void write_iptables_chains(const char *base)
+{
 	for (size_t chain = 1; chain < CHAINS; chain++)
 		APPEND(":c%zu - [0:0]\n", chain);
-	APPEND("-A %s -m state --state RELATED,ESTABLISHED -j ACCEPT\n", bases[model.base]);
+	if (!model.states)
+		APPEND("-A %s -m state --state RELATED,ESTABLISHED -j ACCEPT\n", base);
 	for (size_t chain = 0; chain < CHAINS; chain++)
 		for (size_t i = 0; i < CHAIN_RULES; i++)
-			write_iptables_rule(chain ? TEXT("c%zu", chain) : bases[model.base],
+			write_iptables_rule(chain ? TEXT("c%zu", chain) : base,
 					    &model.rules[chain][i]);
 	APPEND("COMMIT\n");
+}
+
+static const char *policy_of(enum base_chain base)
+{
+	return target_names[base == model.base ? model.policy : ACCEPT];
+}
+
+static void import_iptables(void)
+{
+	APPEND("*filter\n");
+	for (enum base_chain base = INPUT; base <= FORWARD; base++)
+		APPEND(":%s %s [0:0]\n", bases[base], policy_of(base));
+	write_iptables_chains(bases[model.base]);
+	if (model.states) {
+		APPEND("*%s\n", one_in(2) ? "mangle" : "security");
+		for (size_t i = 0; i < ARRAY_SIZE(model.second_table); i++)
+			write_iptables_rule(bases[model.base], &model.second_table[i]);
+		APPEND("COMMIT\n");
+	}
 	firewall.vport = model.base == FORWARD ? NULL : "*";
 	read_ipset_text(&firewall, "rules", input);
 	read_iptables_text(&firewall, "rules", model.v6 ? FAMILY_V6 : FAMILY_V4, input, false);
+}
+
+/* ---- ufw ------------------------------------------------------------------------------------- */
+
+static void put_file(const char *path, const char *text)
+{
+	FILE *file = must_have(fopen(path, "we"));
+
+	fputs(text, file);
+	CHECK(fclose(file) == 0);
+}
+
+static void import_ufw(void)
+{
+	static const char *const files[] = {"before",  "user",	"after",
+					    "before6", "user6", "after6"};
+	const size_t part = below(3), chosen = model.v6 ? part + 3 : part;
+	char root[] = "/tmp/dfw-ufw-XXXXXX";
+	const char *folder = TEXT("%s/default", (char *)must_have(mkdtemp(root))), *settings = "";
+
+	if (model.policy == DROP && one_in(2))
+		model.policy = REJECT;
+	for (enum base_chain base = INPUT; base <= FORWARD; base++)
+		settings = TEXT("%sDEFAULT_%s_POLICY=\"%s\"\n", settings, bases[base],
+				policy_of(base));
+	APPEND("*filter\n");
+	write_iptables_chains(
+		TEXT("ufw%s-%s-%s", model.v6 ? "6" : "", files[part], hooks[model.base]));
+	/* The settings are in ../default/ufw, so one folder of that name can hold all files. */
+	CHECK(mkdir(folder, 0700) == 0);
+	put_file(TEXT("%s/ufw", folder), settings);
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		put_file(TEXT("%s/%s.rules", folder, files[i]), i == chosen ? input : "");
+	firewall.vport = model.base == FORWARD ? NULL : "*";
+	read_ipset_text(&firewall, "sets", input);
+	CHECK(read_ufw(&firewall, folder) == 0);
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		unlink(TEXT("%s/%s.rules", folder, files[i]));
+	CHECK(unlink(TEXT("%s/ufw", folder)) == 0 && rmdir(folder) == 0 && rmdir(root) == 0);
 }
 
 /* ---- nftables, in the JSON of libnftables-json(5) -------------------------------------------- */
@@ -404,6 +521,9 @@ static void write_nft_rule(size_t chain, const struct test_rule *rule)
 		     rule->target >= JUMP ? TEXT("{'target':'c%zu'}", rule->chain) : "null");
 
 	begin_nft_rule(chain);
+	if (rule->state != ANY_STATE)
+		write_nft_match("{'ct':{'key':'state'}}", "in",
+				rule->state == NEW ? "'new'" : "'established'");
 	if (rule->protocol)
 		write_nft_match("{'meta':{'key':'l4proto'}}",
 				rule->other_protocols ? "!=" : "==", TEXT("%u", rule->protocol));
@@ -423,16 +543,23 @@ static void write_nft_rule(size_t chain, const struct test_rule *rule)
 
 static void import_nft(void)
 {
-	static const char *const hooks[] = {"input", "output", "forward"};
 
 	APPEND(",\n{'chain':{'family':'inet','table':'t','name':'c0','type':'filter','hook':'%s',"
 	       "'prio':0,'policy':'%s'}}",
 	       hooks[model.base], model.policy == ACCEPT ? "accept" : "drop");
 	for (size_t chain = 1; chain < CHAINS; chain++)
 		APPEND(",\n{'chain':{'family':'inet','table':'t','name':'c%zu'}}", chain);
-	begin_nft_rule(0);
-	write_nft_match("{'ct':{'key':'state'}}", "in", "['established','related']");
-	APPEND("{'accept':null}]}}");
+	if (model.states) {
+		APPEND(",\n{'chain':{'family':'inet','table':'t','name':'c%d','hook':'%s','prio':9}"
+		       "}",
+		       CHAINS, hooks[model.base]);
+		for (size_t i = 0; i < ARRAY_SIZE(model.second_table); i++)
+			write_nft_rule(CHAINS, &model.second_table[i]);
+	} else {
+		begin_nft_rule(0);
+		write_nft_match("{'ct':{'key':'state'}}", "in", "['established','related']");
+		APPEND("{'accept':null}]}}");
+	}
 	for (size_t chain = 0; chain < CHAINS; chain++)
 		for (size_t i = 0; i < CHAIN_RULES; i++)
 			write_nft_rule(chain, &model.rules[chain][i]);
@@ -618,8 +745,10 @@ static struct compiled *compile(const struct policy *policy, const struct dfw_ad
 	return compiled;
 }
 
-static enum target decide(const struct compiled *compiled, const struct dfw_addr *addresses,
-			  enum dfw_direction direction, const struct probe *probe)
+static const struct dfw_rule_info *deciding_rule(const struct compiled *compiled,
+						 const struct dfw_addr *addresses,
+						 enum dfw_direction direction,
+						 const struct probe *probe)
 {
 	const struct compiled_ruleset *rules =
 		&compiled->rulesets[compiled->vports[0].ruleset[direction]];
@@ -631,12 +760,30 @@ static enum target decide(const struct compiled *compiled, const struct dfw_addr
 		.source_port = FIRST_PORT + probe->values[SOURCE_PORT],
 		.destination_port = FIRST_PORT + probe->values[DESTINATION_PORT],
 	};
-	const enum dfw_action action =
-		rules->rules[compiled_lookup(compiled, rules, &packet)].action;
 
-	if (action == DFW_ACTION_ALLOW)
+	return &rules->rules[compiled_lookup(compiled, rules, &packet)];
+}
+
+static enum target decide(const struct compiled *compiled, const struct dfw_addr *addresses,
+			  enum dfw_direction direction, const struct probe *probe)
+{
+	const struct dfw_rule_info *rule = deciding_rule(compiled, addresses, direction, probe);
+	const struct probe reply = reply_to(probe);
+
+	if (rule->flags & DFW_RULE_STATELESS)
+		rule = deciding_rule(compiled, addresses, direction == DFW_IN ? DFW_OUT : DFW_IN,
+				     &reply);
+	if (rule->action == DFW_ACTION_ALLOW)
 		return ACCEPT;
-	return action == DFW_ACTION_REJECT ? REJECT : DROP;
+	return rule->action == DFW_ACTION_REJECT && !model.states ? REJECT : DROP;
+}
+
+static bool is_diagnosed(enum rank rank, const char *text)
+{
+	list_for_each (diagnostic, &firewall.diagnostics)
+		if (diagnostic->rank == rank && strstr(diagnostic->text, text))
+			return true;
+	return false;
 }
 
 static size_t nr_accepted, nr_denied;
@@ -651,18 +798,20 @@ static bool probe_agrees(const struct compiled *compiled, const struct dfw_addr 
 	probe.marked = one_in(2);
 	for (enum dimension dimension = 0; dimension < DIMENSIONS; dimension++)
 		probe.values[dimension] = below(VALUES + 1);
-	original = walk(0, &probe);
-	if (original == RETURN)
-		original = model.policy;
 	/* A forwarded packet may have a VM at only one of its ends. */
-	if (model.base == FORWARD)
+	if (model.base == FORWARD || model.states)
 		inbound = one_in(2);
+	original = model.states ? original_flow(&probe, inbound) : original_verdict(probe, NEW);
 	imported = decide(compiled, addresses, inbound ? DFW_IN : DFW_OUT, &probe);
 	if (imported == ACCEPT)
 		nr_accepted++;
 	else
 		nr_denied++;
-	if (imported == original || (may_narrow && imported != ACCEPT))
+	if (imported == original)
+		return true;
+	/* The policy may deny more than the original only if a diagnostic says so. */
+	if (may_narrow && imported != ACCEPT &&
+	    (original != ACCEPT || is_diagnosed(RANK_NARROWER, "mark")))
 		return true;
 	printf("# protocol %u from %s port %u to %s port %u: %s in the original, but now %s\n",
 	       probe.protocol, address_text(probe.values[SOURCE]),
@@ -689,7 +838,8 @@ static bool import_agrees(bool may_narrow)
 		text = strdup("default in allow\ndefault out allow\n");
 	if (text && document_parse((const char *[2]){text}, &policy, &errors) == 0)
 		compiled = compile(policy, addresses);
-	agrees = compiled;
+	agrees = compiled && CHECK(!is_diagnosed(RANK_WIDER, "")) &&
+		 CHECK(may_narrow || !is_diagnosed(RANK_NARROWER, "cannot express"));
 	for (int i = 0; agrees && i < PROBES; i++)
 		agrees = probe_agrees(compiled, addresses, may_narrow);
 	if (!agrees)
@@ -701,7 +851,7 @@ static bool import_agrees(bool may_narrow)
 
 static void try_format(void (*import)(void), struct features features)
 {
-	const int rounds = check_quickly() ? 50 : 1000;
+	const int rounds = check_quickly() ? 20 : 1000;
 	bool agrees = true;
 
 	nr_accepted = nr_denied = 0;
@@ -738,6 +888,18 @@ int main(int argc, char **argv)
 	{
 		try_format(import_nft, netfilter);
 	}
+	TEST("generated rules of ufw keep their verdicts")
+	{
+		try_format(import_ufw, netfilter);
+	}
+	TEST("a flow works if all its packets and replies pass both tables of the original")
+	{
+		struct features stateful = netfilter;
+
+		stateful.states = true;
+		try_format(import_iptables, stateful);
+		try_format(import_nft, stateful);
+	}
 	TEST("generated rules of Proxmox VE keep their verdicts")
 	{
 		try_format(import_proxmox, flat);
@@ -750,7 +912,7 @@ int main(int argc, char **argv)
 	{
 		try_format(import_nsx, flat);
 	}
-	TEST("a condition that no policy can express never lets more packets pass")
+	TEST("a condition that no policy can express is reported, and never allows more")
 	{
 		netfilter.marks = true;
 		try_format(import_iptables, netfilter);
