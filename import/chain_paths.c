@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The lists that a flow must pass: of its first packet, its later packets and its answers, at each
- * hook. This file also judges how far the lists are from the original. */
+/* Collects the flattened chains that a flow must pass at each netfilter hook: for its first packet,
+ * its later packets and its replies. Also reports where the result differs from the original
+ * firewall. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <string.h>
@@ -8,23 +9,25 @@
 #include "firewall.h"
 #include "util.h"
 
-#define MAX_SAMPLES  2000     /* allowing rules that are tried on the lists */
+#define MAX_SAMPLES  2000     /* allow rules that are sampled in one chain */
 #define MAX_PAIRS    10000000 /* comparisons in the search for needless drops */
 #define MAX_DIVERTED 2000
-#define MAX_WIDENED  100 /* so many drops block much, even if each has only one address */
+#define MAX_WIDENED  100 /* this many widened drop rules stop the import */
 
 struct collector {
 	struct firewall *firewall;
-	LIST_OF(const struct import_chain *) chains; /* the subject's base chains, in order */
-	struct decisions untracked; /* those of the flow's previous packets that are not tracked */
-	struct decisions redirects; /* they change the destination of inbound flows */
+	LIST_OF(const struct import_chain *) chains; /* the base chains, by hook and priority */
+	struct decisions untracked; /* packets in the other direction that bypassed conntrack */
+	struct decisions redirects; /* the DNAT and REDIRECT rules for inbound flows */
 };
 
 /* ---- Chains ---------------------------------------------------------------------------------- */
 
 static bool comes_after(const struct import_chain *a, const struct import_chain *b)
 {
-	return a->hook != b->hook ? a->hook > b->hook : a->priority > b->priority;
+	if (a->hook != b->hook)
+		return a->hook > b->hook;
+	return a->priority > b->priority;
 }
 
 static void find_chains(struct collector *collector, const struct subject *subject)
@@ -63,10 +66,12 @@ static bool sees_translated(const struct import_chain *chain)
 /* Whether this kind of packet of an inbound flow comes to the chain only if the VM forwards it. */
 static bool only_forwarded(const struct import_chain *chain, uint32_t packet)
 {
-	return chain->hook & (HOOK_FORWARD | (packet & PACKETS_REPLY ? HOOKS_BEFORE : HOOKS_AFTER));
+	if (packet & PACKETS_REPLY)
+		return chain->hook & (HOOK_FORWARD | HOOKS_BEFORE);
+	return chain->hook & (HOOK_FORWARD | HOOKS_AFTER);
 }
 
-/* Adds entry `at` of a list to `diverted`, without the packets that earlier entries decide. */
+/* Appends entry `at` of `list` to `diverted`, minus the packets that earlier entries decide. */
 static void divert(struct firewall *firewall, const struct decisions *list, size_t at,
 		   struct decisions *diverted)
 {
@@ -81,7 +86,16 @@ static void divert(struct firewall *firewall, const struct decisions *list, size
 			(struct decision){.match = pieces.items[i], .rule = list->items[at].rule};
 }
 
-/* Turns the translations of a list into accepts or drops. The vport of a VM sees an inbound packet
+/* Whether the new destination of translated packets is known. */
+static bool can_follow_translation(const struct decision *decision)
+{
+	if (!decision->rule->port)
+		return decision->rule->behind;
+	return decision->match.fields[MATCH_DESTINATION_PORT] ||
+	       decision->match.fields[MATCH_SOURCE_PORT];
+}
+
+/* Turns the NAT rules of a list into accepts or drops. The vport of a VM sees an inbound packet
  * before the VM translates it. */
 static void take_translations(struct collector *collector, const struct import_chain *chain,
 			      struct decisions *list)
@@ -108,9 +122,7 @@ static void take_translations(struct collector *collector, const struct import_c
 				 "device: "
 				 "%s",
 				 rule->target);
-		} else if (rule->port ? decision->match.fields[MATCH_DESTINATION_PORT] ||
-						decision->match.fields[MATCH_SOURCE_PORT]
-				      : rule->behind != NULL) {
+		} else if (can_follow_translation(decision)) {
 			divert(firewall, list, i, &collector->redirects);
 			diagnose(
 				firewall, RANK_NOTE, rule->place,
@@ -150,8 +162,9 @@ static void undo_redirect(struct firewall *firewall, struct decision *decision,
 	match->groups[!answer] = old->groups[1];
 }
 
-/* Appends the chain's decisions for redirected flows. Their new address is one of the VM's, or lies
- * behind it. The latter flows count as forwarded at each hook, and pass by input and output. */
+/* Appends the chain's decisions for flows that DNAT has redirected, either to the VM itself or to a
+ * network behind it, such as that of its containers. The latter are treated as forwarded at every
+ * hook, and skip the input and output chains. */
 static int flatten_redirected(struct collector *collector, const struct import_chain *chain,
 			      uint32_t now, struct decisions *list)
 {
@@ -209,30 +222,46 @@ static const char *protocols_for_invalid(unsigned int packet)
 	return "1,58";
 }
 
-/* Appends the chain's decisions for packets that follow untracked ones of the other side. For
- * connection tracking the flow stays new; the rest of a handshake or an ICMP reply is invalid. */
+/* Appends the chain's decisions for those of these protocols that go the other way than `sent`. */
+static int flatten_reversed(struct firewall *firewall, const struct import_chain *chain,
+			    uint32_t now, struct import_match sent, const struct ranges *protocols,
+			    struct decisions *list)
+{
+	const struct import_match kind = {.families = chain->families,
+					  .fields[MATCH_PROTOCOL] = protocols};
+
+	if (!match_back(firewall, &sent, now & PACKETS_REPLY) ||
+	    !match_both(firewall, &sent, &kind, &sent))
+		return 0;
+	return flatten(firewall, chain, now, &sent, list);
+}
+
+/* Appends the chain's decisions for packets that answer untracked ones. Conntrack has no entry for
+ * them, so they are NEW, or INVALID if they continue a TCP handshake or are ICMP replies. */
 static int flatten_unexpected(struct collector *collector, const struct import_chain *chain,
 			      uint32_t now, struct decisions *list)
 {
 	struct firewall *firewall = collector->firewall;
 	const struct ranges *invalid = ports_parse(&firewall->arena, protocols_for_invalid(now));
+	const struct ranges *others = ranges_others(&firewall->arena, invalid, UINT8_MAX);
 
-	for (size_t i = 0; i < 2 * collector->untracked.nr; i++) {
-		struct import_match under = collector->untracked.items[i / 2].match;
-		struct import_match kind = {.families = chain->families};
-
-		if (i % 2)
-			kind.fields[MATCH_PROTOCOL] = invalid;
-		else
-			kind.fields[MATCH_PROTOCOL] =
-				ranges_others(&firewall->arena, invalid, UINT8_MAX);
-		if (match_back(firewall, &under, now & PACKETS_REPLY) &&
-		    match_both(firewall, &under, &kind, &under) &&
-		    flatten(firewall, chain, now | (i % 2 ? STATE_INVALID : STATE_NEW), &under,
-			    list) < 0)
+	list_for_each (sent, &collector->untracked)
+		if (flatten_reversed(firewall, chain, now | STATE_NEW, sent->match, others, list) <
+			    0 ||
+		    flatten_reversed(firewall, chain, now | STATE_INVALID, sent->match, invalid,
+				     list) < 0)
 			return -E2BIG;
-	}
 	return 0;
+}
+
+/* Returns the conntrack state in which a chain sees this kind of packet of a tracked flow. */
+static uint16_t state_in_chain(const struct import_chain *chain, uint16_t packet)
+{
+	if (before_tracking(chain))
+		return STATE_INVALID;
+	if (packet == PACKET_FIRST)
+		return STATE_NEW;
+	return STATE_ESTABLISHED;
 }
 
 /* Lists a chain's decisions for one kind of packet. *untracked has the packets that earlier chains
@@ -241,8 +270,7 @@ static int flatten_base(struct collector *collector, const struct import_chain *
 			uint16_t packet, bool inbound, struct decisions *untracked,
 			struct decisions *list)
 {
-	const uint16_t tracked_state = packet == PACKET_FIRST ? STATE_NEW : STATE_ESTABLISHED;
-	const uint16_t state = before_tracking(chain) ? STATE_INVALID : tracked_state;
+	const uint16_t state = state_in_chain(chain, packet);
 	const struct import_match all = {.families = chain->families};
 	const uint32_t now = packet | chain->hook | NAT_NONE;
 	struct firewall *firewall = collector->firewall;
@@ -324,7 +352,8 @@ static bool lists_within(const struct lists *inner, const struct lists *outer)
 	return true;
 }
 
-/* Adds a list for each chain at `hooks` that does more than accept. */
+/* Flattens the base chains at `hooks` for one kind of packet, and adds those that drop, log or
+ * limit something to `lists`. */
 static int gather(struct collector *collector, uint16_t hooks, uint16_t packet, bool inbound,
 		  struct lists *lists)
 {
@@ -346,12 +375,13 @@ static int gather(struct collector *collector, uint16_t hooks, uint16_t packet, 
 			*list_push(&firewall->arena, &firewall->samples) = list.items[j].match;
 			firewall->samples.items[firewall->samples.nr - 1].barred = HOOKS & ~hooks;
 		}
-		decisions_settle(firewall, &list, packet == PACKET_FIRST);
+		decisions_resolve(firewall, &list, packet == PACKET_FIRST);
 		if (!list_matters(&list, packet == PACKET_FIRST) ||
 		    (packet != PACKET_FIRST && lists_have(lists, &list)))
 			continue;
 		*list_push(&firewall->arena, lists) = list;
-		/* The VM's own rules stay the last list, which allows. */
+		/* Put forwarding chains first, so that the VM's input chain becomes the last
+		 * tier. */
 		if (forwarded) {
 			memmove(&lists->items[1], lists->items, (lists->nr - 1) * sizeof(list));
 			lists->items[0] = list;
@@ -405,12 +435,14 @@ static bool may_pass(const struct decisions *list, const struct import_match *pa
 		if (!match_within(packet, &decision->match))
 			continue;
 		if (decision->match.unsupported && accepts) {
-			lost = lost ? lost : decision;
+			if (!lost)
+				lost = decision;
 		} else if (decision->match.unsupported) {
 			if (!*culprit)
 				*culprit = lost ? lost : decision;
 		} else {
-			*culprit = *culprit || accepts ? *culprit : lost;
+			if (!*culprit && !accepts)
+				*culprit = lost;
 			return accepts || lost;
 		}
 	}
@@ -420,7 +452,7 @@ static bool may_pass(const struct decisions *list, const struct import_match *pa
 struct loss {
 	size_t tried; /* packets that the original may pass */
 	size_t lost;
-	bool refused; /* more is lost than single services with a condition of their own */
+	bool refused; /* the loss goes beyond single services whose own rule is unsupported */
 	LIST_OF(const struct caveat *) causes;
 };
 
@@ -429,7 +461,7 @@ static void try_packet(struct firewall *firewall, const struct chain_path *path,
 {
 	const struct lists *all[] = {&path->first, &path->later, &path->answers};
 	const struct sample sample = match_sample(allowed, v6);
-	struct import_match packet = {.families = v6 ? FAMILY_V6 : FAMILY_V4};
+	struct import_match packet = {.families = family_bit(v6)};
 	struct number_range values[MATCH_FIELDS];
 	struct ranges sets[MATCH_FIELDS];
 	const struct decision *culprit = NULL;
@@ -463,8 +495,8 @@ static const char *direction_word(const struct chain_path *path)
 	return "forwarded";
 }
 
-/* Tries a packet of each allowing rule. A diagnostic says if unsupported conditions stop most of
- * them. */
+/* Tests one sample packet for each allow rule, and reports the import as blocking if unsupported
+ * conditions make the policy drop most of them. */
 static void judge_losses(struct firewall *firewall, const struct chain_path *path, bool v6)
 {
 	const struct import_match all = MATCH_ALL;
@@ -475,15 +507,15 @@ static void judge_losses(struct firewall *firewall, const struct chain_path *pat
 
 		for (size_t j = 0; j < list->nr; j += 1 + list->nr / MAX_SAMPLES)
 			if (list->items[j].verdict == VERDICT_ACCEPT &&
-			    (list->items[j].match.families & (v6 ? FAMILY_V6 : FAMILY_V4)) &&
+			    (list->items[j].match.families & family_bit(v6)) &&
 			    !match_is_neighbour(&list->items[j].match))
 				try_packet(firewall, path, &list->items[j].match, v6, &loss);
 	}
-	if (!path->first.nr && (firewall->families & (v6 ? FAMILY_V6 : FAMILY_V4)))
+	if (!path->first.nr && (firewall->families & family_bit(v6)))
 		try_packet(firewall, path, &all, v6, &loss);
 	/* A network without addresses of a family has no traffic of it to lose. */
 	if (2 * loss.lost <= loss.tried || (!loss.refused && loss.lost < 3) ||
-	    (firewall->unplaced & (v6 ? FAMILY_V6 : FAMILY_V4)))
+	    (firewall->unplaced & family_bit(v6)))
 		return;
 	for (size_t i = 0; i < loss.causes.nr; i++)
 		diagnose(firewall, RANK_BLOCKING, loss.causes.items[i]->place,
@@ -554,7 +586,8 @@ static void diagnose_closed_services(struct firewall *firewall, const struct cha
 	}
 }
 
-/* The original changes some sets by its own rules, or with time. A group of dfw stays as it is. */
+/* Warns if the original firewall changes a set by its own rules or by timeouts. The imported group
+ * does neither. */
 static void diagnose_group(struct firewall *firewall, const struct import_group *group, bool allows,
 			   const char *place)
 {
@@ -568,8 +601,8 @@ static void diagnose_group(struct firewall *firewall, const struct import_group 
 			 group->name);
 }
 
-/* Returns a later decision that has all packets of decision `at`, if they pass or fail alike
- * without the latter. */
+/* Returns a later decision that makes decision `at` redundant, because it covers the same packets
+ * and also allows them, or also denies them. Returns NULL if there is none. */
 static const struct decision *stand_in(const struct decisions *list, size_t at, size_t *pairs)
 {
 	const struct decision *own = &list->items[at];
@@ -588,7 +621,8 @@ static const struct decision *stand_in(const struct decisions *list, size_t at, 
 	return NULL;
 }
 
-/* Removes the decisions that a policy cannot have, and names them. */
+/* Deals with the decisions that have unsupported conditions: an accept is removed, a drop loses the
+ * condition, and each gets a diagnostic. */
 static void resolve_caveats(struct firewall *firewall, struct decisions *list, bool first)
 {
 	size_t nr = 0, end = list->nr, pairs = 0, widened = 0;
@@ -609,12 +643,14 @@ static void resolve_caveats(struct firewall *firewall, struct decisions *list, b
 				 "profile, see arp-nd and guard-ra in dfw-policy(5)");
 			continue;
 		}
-		if (later && first)
-			diagnose(firewall,
-				 later->verdict == decision.verdict ? RANK_NOTE : RANK_APPROXIMATE,
-				 caveat->place,
+		if (later && first) {
+			const enum rank rank =
+				later->verdict == decision.verdict ? RANK_NOTE : RANK_APPROXIMATE;
+
+			diagnose(firewall, rank, caveat->place,
 				 "left out where later rules %s, too: a policy cannot express: %s",
 				 allows ? "allow" : "deny", caveat->text);
+		}
 		if (later || (caveat && !diagnose_unsupported(firewall, caveat, allows)))
 			continue;
 		if (caveat && caveat != last && first && ++widened == MAX_WIDENED)
@@ -642,7 +678,8 @@ static void resolve_caveats(struct firewall *firewall, struct decisions *list, b
 
 /* ---- Fewer lists ----------------------------------------------------------------------------- */
 
-/* Whether one of the first `nr` decisions takes all these packets, with that kind of verdict. */
+/* Whether one of the first `nr` decisions covers `match` and accepts it, or denies it if `accepted`
+ * is false. */
 static bool taken_before(const struct decisions *list, size_t nr, const struct import_match *match,
 			 bool accepted, size_t *pairs)
 {
@@ -653,7 +690,7 @@ static bool taken_before(const struct decisions *list, size_t nr, const struct i
 	return false;
 }
 
-/* Names the drops that are aimed at packets which dfw passes without a rule. */
+/* Warns of drop rules for packets that dfw passes without a rule, such as DHCP and ND. */
 static void diagnose_exempt(struct firewall *firewall, const struct lists *lists, uint32_t now)
 {
 	size_t pairs = 0;
@@ -663,17 +700,17 @@ static void diagnose_exempt(struct firewall *firewall, const struct lists *lists
 		for (size_t i = 0; i < list->nr; i++) {
 			const struct decision *drop = &list->items[i];
 			struct import_match exempt;
-			const char *text =
-				drop->verdict == VERDICT_ACCEPT
-					? NULL
-					: match_exempt(firewall, &drop->match, now, &exempt);
+			const char *text;
 
+			if (drop->verdict == VERDICT_ACCEPT)
+				continue;
+			text = match_exempt(firewall, &drop->match, now, &exempt);
 			if (text && !taken_before(list, i, &exempt, true, &pairs))
 				diagnose(firewall, RANK_WIDER, drop->rule->place, "%s", text);
 		}
 }
 
-/* Whether the drop `at` of a list stops no flow that `first` lets begin. */
+/* Whether drop `at` of `list` only matches flows whose first packet `first` already denies. */
 static bool is_needless(struct firewall *firewall, const struct decisions *list, size_t at,
 			const struct decisions *first, size_t *pairs)
 {
@@ -735,7 +772,7 @@ static bool same_limit(const struct import_rule *a, const struct import_rule *b)
 		a->limit.key == b->limit.key);
 }
 
-/* A rule that IPv4 and IPv6 have alike. */
+/* Whether an IPv4 and an IPv6 decision are equal apart from their family. */
 static bool twins(const struct decision *a, const struct decision *b)
 {
 	struct import_match x = a->match, y = b->match;
@@ -800,7 +837,17 @@ static void join_families(struct firewall *firewall, struct lists *lists)
 		}
 }
 
-/* Makes the last list of first packets decide each family, with the limits of all lists. */
+static void add_catch_all(struct firewall *firewall, struct decisions *list, uint8_t families,
+			  enum verdict verdict)
+{
+	*list_push(&firewall->arena, list) =
+		(struct decision){.match.families = families,
+				  .verdict = verdict,
+				  .rule = rule_new(firewall, NULL, NULL, "rest")};
+}
+
+/* Prepares the last list, which becomes the tier that allows: it gets the limits of all earlier
+ * lists, and a catch-all rule for each address family that it lacks. */
 static void complete_last(struct firewall *firewall, struct lists *lists)
 {
 	struct decisions whole = {}, *last;
@@ -822,17 +869,14 @@ static void complete_last(struct firewall *firewall, struct lists *lists)
 	missing = FAMILIES & ~families_of_list(last);
 	for (size_t i = 0; i < last->nr; i++)
 		*list_push(&firewall->arena, &whole) = last->items[i];
-	for (size_t known = 0; known < 2; known++)
-		*list_push(&firewall->arena, &whole) = (struct decision){
-			.match = {.families = missing &
-					      (known ? firewall->families : ~firewall->families)},
-			.verdict = known ? VERDICT_ACCEPT : VERDICT_DROP,
-			.rule = rule_new(firewall, NULL, NULL, "rest")};
-	decisions_settle(firewall, &whole, true);
+	add_catch_all(firewall, &whole, missing & ~firewall->families, VERDICT_DROP);
+	add_catch_all(firewall, &whole, missing & firewall->families, VERDICT_ACCEPT);
+	decisions_resolve(firewall, &whole, true);
 	*last = whole;
 }
 
-/* `hooks` are those whose drops of DHCP count. */
+/* Reports what a path loses in translation, and simplifies its lists. Rules that drop DHCP are
+ * reported only at `hooks`. */
 static void finish_path(struct firewall *firewall, struct chain_path *path, uint32_t hooks)
 {
 	struct lists *all[] = {&path->first, &path->later, &path->answers};
@@ -887,12 +931,17 @@ static void diagnose_families(struct collector *collector)
 int paths_collect(struct firewall *firewall, const struct subject *subject,
 		  struct chain_path paths[2])
 {
-	const int nr = subject || firewall->vport ? 2 : 1;
-	const uint16_t through = HOOKS_BEFORE | HOOK_FORWARD | HOOKS_AFTER;
-	const uint16_t hooks[2] = {nr == 1 ? through : HOOKS_IN, nr == 1 ? through : HOOKS_OUT};
+	enum direction directions[2] = {PATH_IN, PATH_OUT};
+	uint16_t hooks[2] = {HOOKS_IN, HOOKS_OUT};
+	int nr = 2;
 	struct collector collector = {.firewall = firewall};
 	bool filters = false, closed = false, tracks = false;
 
+	if (!subject && !firewall->vport) {
+		nr = 1;
+		directions[0] = BOTH_DIRECTIONS;
+		hooks[0] = hooks[1] = HOOKS_BEFORE | HOOK_FORWARD | HOOKS_AFTER;
+	}
 	find_chains(&collector, subject);
 	for (size_t i = 0; i < collector.chains.nr; i++)
 		filters |= (collector.chains.items[i]->hook & (hooks[0] | hooks[1])) &&
@@ -902,9 +951,7 @@ int paths_collect(struct firewall *firewall, const struct subject *subject,
 	for (int i = 0; i < nr; i++) {
 		struct chain_path *path = &paths[i];
 
-		*path = (struct chain_path){.direction = BOTH_DIRECTIONS};
-		if (nr != 1)
-			path->direction = i ? PATH_OUT : PATH_IN;
+		*path = (struct chain_path){.direction = directions[i]};
 		if (gather(&collector, hooks[i], PACKET_FIRST, !i, &path->first) < 0 ||
 		    gather(&collector, hooks[!i], PACKET_ANSWER, !i, &path->answers) < 0 ||
 		    gather(&collector, hooks[i], PACKET_LATER, !i, &path->later) < 0 ||
@@ -924,7 +971,7 @@ int paths_collect(struct firewall *firewall, const struct subject *subject,
 	/* If no chain tracks connections and some packets are dropped, replies need own rules. */
 	for (int i = 0; i < nr; i++) {
 		paths[i].stateless = closed && !tracks;
-		/* The platforms accept DHCP before they ask their rules. */
+		/* Proxmox VE and OpenStack accept DHCP before they evaluate a guest's rules. */
 		finish_path(firewall, &paths[i], subject ? 0 : hooks[i]);
 	}
 	diagnose_families(&collector);
@@ -933,8 +980,8 @@ int paths_collect(struct firewall *firewall, const struct subject *subject,
 
 /* ---- The account ----------------------------------------------------------------------------- */
 
-/* Whether each flow that comes to a limit of `-m recent` is also recorded in its list, by its
- * fields from `first` on. */
+/* Whether some `-m recent --set` rule records every flow that reaches this rule's --hitcount. Only
+ * the match fields from `first` on are compared. */
 static bool counts_own_flows(const struct import_rule *rule, enum match_field first)
 {
 	size_t pairs = 0;
@@ -960,9 +1007,11 @@ static bool counts_own_flows(const struct import_rule *rule, enum match_field fi
 static bool serves_dhcp(struct firewall *firewall, const struct import_rule *rule)
 {
 	const struct import_match *match = rule->matches.items;
-	const struct ranges *ports =
-		rule->matches.nr ? match->fields[MATCH_DESTINATION_PORT] : NULL;
+	const struct ranges *ports;
 
+	if (!rule->matches.nr)
+		return false;
+	ports = match->fields[MATCH_DESTINATION_PORT];
 	return rule->verdict == VERDICT_ACCEPT && (rule->matched & (HOOK_INPUT | HOOK_FORWARD)) &&
 	       ports && ranges_have(match->fields[MATCH_PROTOCOL], IPPROTO_UDP) &&
 	       ranges_within(ports, ports_parse(&firewall->arena, "67:68,546:547")) &&
@@ -1007,7 +1056,7 @@ static void account_rule(struct firewall *firewall, const struct import_chain *c
 	if (rule->excess && (rule->limits_kept || rule->verdict != VERDICT_ACCEPT))
 		diagnose(firewall, RANK_NARROWER, rule->place,
 			 "drops all flows above its limit, though %s accepts some of them",
-			 rule->excess->place ?: "the chain");
+			 string_or(rule->excess->place, "the chain"));
 	if (rule->limits_kept > 1)
 		diagnose(firewall, RANK_APPROXIMATE, rule->place,
 			 "%zu rules of the policy have this limit, and each counts by itself",
@@ -1042,18 +1091,13 @@ void rules_account(struct firewall *firewall)
 				"the firewall of a VM itself, name the VM by --vport",
 				chain->name);
 	}
-	/* Several rules may come from one line. It counts if one of them does. */
-	for (size_t pass = 0; pass < 2; pass++)
-		for (size_t i = 0; i < firewall->chains.nr; i++)
-			for (size_t j = 0; j < firewall->chains.items[i]->rules.nr; j++) {
-				const struct import_rule *rule =
-					firewall->chains.items[i]->rules.items[j];
-
-				if (pass)
-					account_rule(firewall, firewall->chains.items[i], rule);
-				else if (rule->counts && rule->place)
-					table_add_name(&firewall->arena,
-						       &firewall->diagnosed_places, rule->place,
-						       firewall);
-			}
+	/* One line may produce several rules. It is unused only if all of them are. */
+	list_for_each (chain, &firewall->chains)
+		list_for_each (rule, &(*chain)->rules)
+			if ((*rule)->counts && (*rule)->place)
+				table_add_name(&firewall->arena, &firewall->diagnosed_places,
+					       (*rule)->place, firewall);
+	list_for_each (chain, &firewall->chains)
+		list_for_each (rule, &(*chain)->rules)
+			account_rule(firewall, *chain, *rule);
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The conditions of a rule, as the readers of all formats need them. */
+/* Adds match conditions to an imported rule. The readers of all formats share these functions. */
 #include <netinet/in.h>
 #include <string.h>
 
@@ -7,12 +7,12 @@
 #include "policy/language/words.h"
 #include "util.h"
 
-#define MAX_CHOICES 200000 /* matches of one rule */
+#define MAX_CHOICES 200000 /* alternative matches in one rule */
 
 void rule_one_of(struct firewall *firewall, struct import_rule *rule,
 		 const struct import_match *choices, size_t nr, bool negated)
 {
-	struct import_matches made = nr == 1 ? rule->matches : (struct import_matches){};
+	struct import_matches made = {};
 	struct import_match both;
 
 	if (nr > 1 && rule->matches.nr > MAX_CHOICES / nr) {
@@ -27,6 +27,9 @@ void rule_one_of(struct firewall *firewall, struct import_rule *rule,
 			rule_unsupported(firewall, rule, "so many combinations");
 		return;
 	}
+	/* With a single choice the list cannot grow, so it is rewritten in place. */
+	if (nr == 1)
+		made = rule->matches;
 	made.nr = 0;
 	for (size_t i = 0; i < rule->matches.nr; i++)
 		for (size_t j = 0; j < nr; j++)
@@ -77,7 +80,7 @@ void rule_states(struct firewall *firewall, struct import_rule *rule, uint32_t s
 {
 	const struct caveat *caveat =
 		caveat_new(firewall, rule->place, "whether nat has changed the flow");
-	/* Only a VM's inbound flows are followed through nat, and only to the hooks that filter. */
+	/* The NAT state is known only for a VM's inbound flows, and only at the filter hooks. */
 	struct import_match choices[] = {
 		{.families = FAMILIES, .barred = STATES & ~states},
 		{.families = FAMILIES, .barred = NAT_NONE},
@@ -87,9 +90,11 @@ void rule_states(struct firewall *firewall, struct import_rule *rule, uint32_t s
 		{.families = FAMILIES,
 		 .barred = NAT_DESTINATION | PACKETS_ORIGINAL | HOOK_OUTPUT | HOOK_FORWARD,
 		 .unsupported = caveat}};
-	size_t nr = states & NAT_DESTINATION ? ARRAY_SIZE(choices) : 1;
+	size_t nr = 1;
 
-	if (states & (firewall->vport ? NAT_SOURCE : NAT_SOURCE | NAT_DESTINATION)) {
+	if (states & NAT_DESTINATION)
+		nr = ARRAY_SIZE(choices);
+	if ((states & NAT_SOURCE) || ((states & NAT_DESTINATION) && !firewall->vport)) {
 		choices[1] = (struct import_match){.families = FAMILIES, .unsupported = caveat};
 		nr = 2;
 	}
@@ -152,7 +157,7 @@ void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_
 void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const bool holds[256])
 {
 	enum { FIN = 1, SYN = 2, RST = 4, ACK = 16, FREE = 0xe8 /* PSH, URG, ECE, CWR */ };
-	/* dfw drops the other combinations itself, except for resets. */
+	/* The valid combinations of TCP flags. dfw drops all others itself, except for resets. */
 	static const struct {
 		uint8_t plain, free;
 		uint16_t packets;
@@ -165,7 +170,7 @@ void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const b
 
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
 		const bool plain = holds[kinds[i].plain];
-		/* The rule is aimed at resets if that flag alone makes the difference. */
+		/* The rule singles out resets if the RST flag alone changes whether it matches. */
 		const bool resets =
 			kinds[i].plain == ACK && (holds[RST | ACK] != plain ||
 						  (holds[RST] != plain && holds[RST] != holds[0]));
@@ -175,12 +180,16 @@ void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const b
 			mixed |=
 				(flags & ~kinds[i].free) == kinds[i].plain && holds[flags] != plain;
 		if (mixed || resets) {
+			const char *text = "segments with FIN, PSH, URG, ECE or CWR";
+
+			if (resets)
+				text = "the valid resets of allowed connections";
 			choices[nr] = (struct import_match){.families = FAMILIES,
 							    .barred = PACKETS & ~kinds[i].packets};
-			*(plain ? &choices[nr].lacks : &choices[nr].only) =
-				caveat_new(firewall, rule->place,
-					   resets ? "the valid resets of allowed connections"
-						  : "segments with FIN, PSH, URG, ECE or CWR");
+			if (plain)
+				choices[nr].lacks = caveat_new(firewall, rule->place, text);
+			else
+				choices[nr].only = caveat_new(firewall, rule->place, text);
 			nr++;
 		} else if (plain) {
 			choices[0].barred &= ~kinds[i].packets;
@@ -204,14 +213,14 @@ static bool name_fits(const char *pattern, const char *name)
 	return strcmp(pattern, name) == 0;
 }
 
-/* Whether a declared interface leads to all other addresses of the family. */
+/* Whether some --interface was declared with the /0 prefix of this family. */
 static bool has_default_route(const struct firewall *firewall, bool v6)
 {
 	for (size_t i = 0; i < firewall->interfaces.nr; i++) {
 		const struct import_group *group = firewall->interfaces.items[i].addresses;
 
 		for (size_t j = 0; j < group->entries.nr; j++)
-			if (group->entries.items[j].family == (v6 ? FAMILY_V6 : FAMILY_V4) &&
+			if (group->entries.items[j].family == family_bit(v6) &&
 			    !group->entries.items[j].range.low &&
 			    group->entries.items[j].range.high ==
 				    field_highest(address_field(0, v6)))
@@ -229,7 +238,8 @@ static size_t own_interfaces(const struct firewall *firewall)
 	return nr;
 }
 
-/* Adds the matches for the packets of an interface that leads to addresses. */
+/* Adds matches for an interface that was declared with networks: their addresses stand in for
+ * it. */
 static void add_networks(struct firewall *firewall, const struct import_rule *rule,
 			 const struct import_group *networks, bool out, struct import_match match,
 			 struct import_matches *choices)
@@ -240,7 +250,7 @@ static void add_networks(struct firewall *firewall, const struct import_rule *ru
 		if (networks->addresses[v6].nr || has_default_route(firewall, v6) ||
 		    own_interfaces(firewall))
 			continue;
-		unknown.families = v6 ? FAMILY_V6 : FAMILY_V4;
+		unknown.families = family_bit(v6);
 		unknown.unsupported =
 			caveat_new(firewall, "--interface",
 				   import_text(firewall, "%s in IPv%d, since it has no such prefix",
@@ -255,19 +265,30 @@ static void add_networks(struct firewall *firewall, const struct import_rule *ru
 	*list_push(&firewall->arena, choices) = match;
 }
 
+/* Returns the hooks at which a packet has no outgoing interface, or no incoming one. */
+static uint32_t hooks_without_interface(const struct firewall *firewall, bool out)
+{
+	if (out)
+		return HOOKS_IN;
+	if (firewall->vport)
+		return HOOKS_OUT;
+	return 0;
+}
+
 void rule_interface(struct firewall *firewall, struct import_rule *rule, bool out, const char *name,
 		    bool negated)
 {
-	/* A packet has no outgoing interface before it is routed, and a VM's own has no other. */
-	const uint16_t without_input = firewall->vport ? HOOKS_OUT : 0;
-	struct import_match one = {.families = FAMILIES, .barred = out ? HOOKS_IN : without_input};
+	struct import_match one = {.families = FAMILIES,
+				   .barred = hooks_without_interface(firewall, out)};
 	/* If a VM forwards an inbound flow, these packets use the interface behind it. */
 	const uint32_t inner = out ? PACKETS_ORIGINAL : PACKETS_REPLY;
 	const struct import_match behind = {.families = FAMILIES,
 					    .barred = (HOOKS & ~HOOK_FORWARD) | (PACKETS & ~inner)};
 	const size_t own = own_interfaces(firewall);
 	struct import_matches choices = {};
+	const bool loopback = streq(name, "lo");
 	size_t own_fit = 0;
+	bool known;
 	struct caveat *caveat;
 
 	if (strcmp(name, "+") == 0) {
@@ -292,8 +313,12 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 	}
 	/* A VM's packets never use the loopback device. If the VM's own interface is known, they
 	 * use no other. */
-	if (own ? !own_fit || own_fit == own : choices.nr || strcmp(name, "lo") == 0) {
-		if (!choices.nr && strcmp(name, "lo") != 0)
+	if (own)
+		known = !own_fit || own_fit == own;
+	else
+		known = choices.nr || loopback;
+	if (known) {
+		if (!choices.nr && !loopback)
 			diagnose(firewall, RANK_NOTE, "--interface",
 				 "%s is not declared, so no packet of the vport uses it", name);
 		else if (choices.nr && !own)
@@ -302,14 +327,18 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 				"an interface stands for its addresses: no rule tells a forged "
 				"source "
 				"from a true one, and flows within one network get the rules, too");
-		rule_one_of(firewall, rule, choices.items, strcmp(name, "lo") ? choices.nr : 0,
-			    negated);
+		if (loopback)
+			choices.nr = 0;
+		rule_one_of(firewall, rule, choices.items, choices.nr, negated);
 	} else {
-		one.unsupported = caveat = caveat_new(
-			firewall, rule->place,
-			import_text(firewall, "the interface %s%s%s", negated ? "is not " : "",
-				    name, own ? ", one of the vport's several" : ""));
-		caveat->interface = own ? NULL : import_text(firewall, "%s", name);
+		one.unsupported = caveat = caveat_new(firewall, rule->place,
+						      import_text(firewall, "the interface %s%s",
+								  negated ? "is not " : "", name));
+		if (own)
+			caveat->text = import_text(firewall, "%s, one of the vport's several",
+						   caveat->text);
+		else
+			caveat->interface = import_text(firewall, "%s", name);
 		rule_one_of(firewall, rule, &one, 1, negated);
 	}
 }
@@ -329,7 +358,8 @@ static struct import_match cast_match(struct firewall *firewall, bool side, enum
 	for (size_t i = 0; i < ARRAY_SIZE(texts[0]) && texts[cast][i]; i++)
 		match.families |= addresses_add(&firewall->arena, sets, texts[cast][i]);
 	for (size_t v6 = 0; v6 < 2; v6++)
-		match.fields[address_field(side, v6)] = sets[v6].nr ? &sets[v6] : NULL;
+		if (sets[v6].nr)
+			match.fields[address_field(side, v6)] = &sets[v6];
 	return match;
 }
 
@@ -351,7 +381,8 @@ static bool add_kind(struct firewall *firewall, struct import_matches *choices, 
 	} else if (strcasecmp(kind, "multicast") == 0) {
 		match = cast_match(firewall, destination, MULTICAST);
 	} else if (strcasecmp(kind, "broadcast") == 0) {
-		/* A VM takes in no other address than its own and broadcast addresses. */
+		/* A packet that a VM receives for an address other than its own is a directed
+		 * broadcast. */
 		*list_push(arena, choices) = cast_match(firewall, destination, BROADCAST);
 		match.families = FAMILY_V4;
 		match.groups[destination].out[0] = &firewall->own;
@@ -385,7 +416,8 @@ void rule_frame_kind(struct firewall *firewall, struct import_rule *rule, const 
 		rule_address_kinds(firewall, rule, true, "broadcast,multicast", !negated);
 	else if (word_listed("broadcast multicast", kind))
 		rule_address_kinds(firewall, rule, true, kind, negated);
-	else if (word_listed("other otherhost", kind)) /* only ingress sees those */
+	/* only the ingress hook sees frames for other hosts */
+	else if (word_listed("other otherhost", kind))
 		rule_one_of(firewall, rule, NULL, 0, negated);
 	else
 		rule_unsupported(firewall, rule, import_text(firewall, "the packet type %s", kind));
@@ -393,7 +425,7 @@ void rule_frame_kind(struct firewall *firewall, struct import_rule *rule, const 
 
 void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool negated)
 {
-	/* At later hooks, connection tracking has put the datagram together. */
+	/* After the ingress hook, conntrack has already reassembled the fragments. */
 	const struct import_match early = {.families = FAMILIES,
 					   .barred = HOOKS & ~HOOK_INGRESS,
 					   .only = caveat_new(firewall, rule->place, "fragments")};

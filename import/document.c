@@ -4,18 +4,21 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "addr.h"
 #include "json.h"
 #include "policy/language/words.h"
+#include "util.h"
 
-#define LONG_GROUP 10000 /* ranges */
+#define LONG_GROUP 10000 /* a group with this many ranges is written as text, not as JSON */
 #define NAME_BYTES 48
 #define HEAD_BYTES (256U << 10) /* kept free for the diagnostics at the head of a policy */
 
 /* ---- Names ----------------------------------------------------------------------------------- */
 
-/* Reserves a name. Rules are known by a hash, so two rules must not share that, either. */
+/* Reserves a name, and returns false if it is taken. A rule's ID is a hash of its name, so the hash
+ * must be unique too. */
 static bool take_name(struct document *document, const char *scope, const char *name)
 {
 	char key[160], id[16];
@@ -35,7 +38,7 @@ static const char *unique_name(struct document *document, const char *scope, con
 	char plain[NAME_BYTES + 1], *end = plain;
 	const char *name;
 
-	/* Names with this prefix have a meaning for dfw. */
+	/* Names that begin with "dfw" are reserved. */
 	if (strncmp(wanted, "dfw", 3) == 0)
 		*end++ = '_';
 	for (; *wanted && end < plain + NAME_BYTES; wanted++) {
@@ -43,8 +46,10 @@ static const char *unique_name(struct document *document, const char *scope, con
 			      (*wanted >= 'A' && *wanted <= 'Z') ||
 			      (*wanted >= '0' && *wanted <= '9') || *wanted == '_';
 
-		if (letter || (end > plain && end[-1] != '-'))
-			*end++ = letter ? *wanted : '-';
+		if (letter)
+			*end++ = *wanted;
+		else if (end > plain && end[-1] != '-')
+			*end++ = '-';
 	}
 	while (end > plain && end[-1] == '-')
 		end--;
@@ -97,14 +102,19 @@ const char *document_service(struct document *document, const char *name, json_t
 	return add_definition(document, "services", name, "items", items, true);
 }
 
+json_t *optional_flag(bool set)
+{
+	return set ? json_true() : NULL;
+}
+
 json_t *operand_json(const char *kind, const char *text, bool negated)
 {
-	return json_pack("{s:s, s:o*}", kind, text, "not", negated ? json_true() : NULL);
+	return json_pack("{s:s, s:o*}", kind, text, "not", optional_flag(negated));
 }
 
 struct address_writer {
 	json_t *operands;
-	FILE *out; /* in place of `operands` */
+	FILE *out; /* if set, addresses are printed here instead */
 	bool negated;
 };
 
@@ -228,12 +238,14 @@ static bool same_but_vports(const json_t *a, const json_t *b)
 	return true;
 }
 
-/* The rules of different vports never meet, so only the order for each vport matters. */
+/* A packet never matches the rules of two vports, so only the order within each vport matters. */
 void document_rules(struct document *document, const char *tier, json_t *rules, bool early)
 {
-	json_t *list = json_array_size(rules) ? tier_rules(document, tier, early) : NULL, *rule;
+	json_t *list = NULL, *rule;
 	size_t i, next = 0;
 
+	if (json_array_size(rules))
+		list = tier_rules(document, tier, early);
 	json_array_foreach (rules, i, rule) {
 		json_t *vports = vports_of_rule(rule);
 		size_t at = vports ? next : json_array_size(list);
@@ -295,9 +307,8 @@ static bool distribute_applied_to(json_t *tier)
 void document_default(struct document *document, const char *direction, const char *action,
 		      bool log)
 {
-	json_object_set_new(
-		json_object_get(document->root, "defaults"), direction,
-		json_pack("{s:s, s:o*}", "action", action, "log", log ? json_true() : NULL));
+	json_object_set_new(json_object_get(document->root, "defaults"), direction,
+			    json_pack("{s:s, s:o*}", "action", action, "log", optional_flag(log)));
 }
 
 /* ---- Text ------------------------------------------------------------------------------------ */
@@ -309,12 +320,10 @@ static int read_written_text(void *data, const char *from, const char *name, cha
 
 	if (!source)
 		return -ENOENT;
-	*text = strdup(source);
-	*resolved = strdup(name);
+	*text = must_have(strdup(source));
+	*resolved = must_have(strdup(name));
 	*bytes = strlen(source);
-	if (*text && *resolved)
-		return 0;
-	return -ENOMEM;
+	return 0;
 }
 
 int document_parse(const char *texts[2], struct policy **policy, struct policy_errors *errors)
@@ -375,12 +384,12 @@ static void take_earlier(struct document *document)
 	const char *texts[2] = {document->firewall->earlier}, *direction;
 	_cleanup_free_ char *error = NULL;
 	_cleanup_free_ char *text = convert_policy(texts, policy_to_json, &error);
-	_cleanup_json_ json_t *root = text ? json_loads(text, 0, NULL) : NULL;
+	_cleanup_json_ json_t *root = json_loads(string_or(text, ""), 0, NULL);
 	json_t *item, *rule;
 	size_t i, j;
 
 	if (!root) {
-		refuse_document(document, "--add-to", error ? error : "it cannot be read");
+		refuse_document(document, "--add-to", string_or(error, "it cannot be read"));
 		return;
 	}
 	json_object_update(document->root, root);
@@ -440,8 +449,8 @@ static void write_long_groups(struct document *document, size_t room, FILE *out)
 
 	for (size_t i = 0; i < document->long_groups.nr; i++) {
 		const struct long_group *group = &document->long_groups.items[i];
-		const char *file =
-			import_text(firewall, "%s.%s", firewall->output ?: "", group->name);
+		const char *file = import_text(firewall, "%s.%s", string_or(firewall->output, ""),
+					       group->name);
 		_cleanup_free_ char *text = NULL;
 		size_t bytes;
 		struct address_writer writer = {.out = must_have(open_memstream(&text, &bytes))};
@@ -486,7 +495,7 @@ char *document_text(struct document *document, char **error)
 	used = strlen(json);
 
 	fputs("include \"rules\"\n", out);
-	write_long_groups(document, used < room ? room - used : 0, out);
+	write_long_groups(document, room - MIN(used, room), out);
 	if (fclose(out) != 0)
 		out_of_memory();
 	if (global_tiers > DFW_MAX_TIERS)

@@ -11,7 +11,7 @@
 struct document {
 	struct firewall *firewall;
 	json_t *root;
-	json_t *names;	/* those in use, as "SCOPE NAME" */
+	json_t *names;	/* the names in use, as "SCOPE NAME" */
 	json_t *shared; /* the names of groups and services, by their members */
 	/* Groups that are too long for JSON. */
 	LIST_OF(struct long_group {
@@ -21,11 +21,12 @@ struct document {
 	long_groups;
 };
 
-/* Begins with firewall->earlier, if there is one. */
+/* Starts an empty policy, or loads the policy that --add-to names. */
 void document_begin(struct document *document, struct firewall *firewall);
 void document_free(struct document *document);
 
-/* Return the name of a new group or service. If it is `shared`, an equal one serves instead. */
+/* These two add a group or a service and return its name. An existing service with the same content
+ * is reused, and so is a group if `shared` is set. */
 const char *document_group(struct document *document, const char *name, json_t *members,
 			   bool shared);
 const char *document_service(struct document *document, const char *name, json_t *items);
@@ -34,14 +35,16 @@ const char *document_addresses(struct document *document, const char *name,
 			       const struct ranges sets[2], bool shared);
 /* Returns the addresses as operands. */
 json_t *address_operands(const struct ranges sets[2], bool negated);
+/* Returns JSON's true, or NULL so that json_pack() omits a member of the format "o*". */
+json_t *optional_flag(bool set);
 json_t *operand_json(const char *kind, const char *text, bool negated);
 /* Returns the operand for all addresses. At the VM's end, `any` means only its own. */
 json_t *everywhere_json(struct document *document);
 
 /* Returns a valid name for a new tier that resembles `wanted`. */
 const char *document_tier_name(struct document *document, const char *wanted);
-/* Adds rules to the tier of that name. A new tier comes last, or with `early` before the tiers that
- * allow. If the rules are for one vport, equal rules of other vports serve it, too. */
+/* Adds rules to the named tier. A new tier comes last, or with `early` before the tiers that allow.
+ * A rule that another vport already has is not repeated: that rule's applied-to is extended. */
 void document_rules(struct document *document, const char *tier, json_t *rules, bool early);
 /* `direction` is "in" or "out". */
 void document_default(struct document *document, const char *direction, const char *action,
@@ -49,7 +52,8 @@ void document_default(struct document *document, const char *direction, const ch
 
 /* Like policy_parse(), for a main text and the text that it includes, which may be NULL. */
 int document_parse(const char *texts[2], struct policy **policy, struct policy_errors *errors);
-/* Returns the checked policy as malloc'd text, or NULL as write_policy() does. */
+/* Validates the policy and returns it as malloc'd text. On failure it returns NULL, and sets *error
+ * or firewall->refusal. */
 char *document_text(struct document *document, char **error);
 
 #endif

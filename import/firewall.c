@@ -34,9 +34,13 @@ static char *make_one_line(char *text)
 	for (size_t at = 0, nr = strlen(text); at < nr;) {
 		size_t length = character_length((unsigned char *)text + at, nr - at);
 
-		if (!length || (unsigned char)text[at] < ' ' || text[at] == 0x7f)
-			text[at] = length ? ' ' : '?';
-		at += length ? length : 1;
+		if (!length) {
+			text[at++] = '?';
+			continue;
+		}
+		if ((unsigned char)text[at] < ' ' || text[at] == 0x7f)
+			text[at] = ' ';
+		at += length;
 	}
 	return text;
 }
@@ -100,7 +104,7 @@ bool diagnose_unsupported(struct firewall *firewall, const struct caveat *caveat
 
 bool word_listed(const char *list, const char *word)
 {
-	size_t nr = word ? strlen(word) : 0;
+	size_t nr = strlen(string_or(word, ""));
 
 	for (const char *at = list; nr && at; at = strchr(at, ' ')) {
 		if (*at == ' ')
@@ -175,25 +179,31 @@ struct import_chain *chain_add(struct firewall *firewall, const char *table, con
 	return chain;
 }
 
+static struct import_chain *add_subject_chain(struct firewall *firewall, const char *key,
+					      const char *name, uint16_t hook, bool stateful)
+{
+	struct import_chain *chain = chain_add(firewall, key, name, FAMILIES);
+
+	chain->hook = hook;
+	chain->policy->verdict = VERDICT_DROP;
+	if (stateful) {
+		struct import_rule *rule = rule_new(firewall, chain, NULL, "established");
+
+		rule->verdict = VERDICT_ACCEPT;
+		rule->matches.items[0].barred = STATE_NEW;
+	}
+	return chain;
+}
+
 void subject_add(struct firewall *firewall, const char *key, struct subject subject, bool stateful,
 		 struct import_chain *chains[2])
 {
 	const struct subject *shared = arena_copy(&firewall->arena, &subject, sizeof(subject));
 
 	firewall->families = FAMILIES;
-	for (size_t i = 0; i < 2; i++) {
-		struct import_rule *rule;
-
-		chains[i] = chain_add(firewall, key, i ? "out" : "in", FAMILIES);
-		chains[i]->subject = shared;
-		chains[i]->hook = i ? HOOK_OUTPUT : HOOK_INPUT;
-		chains[i]->policy->verdict = VERDICT_DROP;
-		if (!stateful)
-			continue;
-		rule = rule_new(firewall, chains[i], NULL, "established");
-		rule->verdict = VERDICT_ACCEPT;
-		rule->matches.items[0].barred = STATE_NEW;
-	}
+	chains[0] = add_subject_chain(firewall, key, "in", HOOK_INPUT, stateful);
+	chains[1] = add_subject_chain(firewall, key, "out", HOOK_OUTPUT, stateful);
+	chains[0]->subject = chains[1]->subject = shared;
 }
 
 /* ---- Groups ---------------------------------------------------------------------------------- */
@@ -233,7 +243,9 @@ static int widest_first(const void *left, const void *right)
 	const struct set_entry *a = left, *b = right;
 	number x = a->range.high - a->range.low, y = b->range.high - b->range.low;
 
-	return x == y ? a->excluded - b->excluded : COMPARE(y, x);
+	if (x == y)
+		return COMPARE(a->excluded, b->excluded);
+	return COMPARE(y, x);
 }
 
 /* Removes `holes` from `set`, and empties `holes`. */

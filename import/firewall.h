@@ -18,6 +18,7 @@
  */
 
 #include <jansson.h>
+#include <netinet/in.h>
 
 #include <dfw/types.h>
 
@@ -34,6 +35,18 @@ enum {
 static inline uint8_t family_bit(bool v6)
 {
 	return v6 ? FAMILY_V6 : FAMILY_V4;
+}
+
+/* Returns the IP protocol number of ICMP or ICMPv6. */
+static inline uint8_t icmp_protocol(bool v6)
+{
+	return v6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP;
+}
+
+/* Returns the ICMP or ICMPv6 type of an echo request. */
+static inline uint8_t echo_request_type(bool v6)
+{
+	return v6 ? 128 : 8;
 }
 
 /* Packet fields that a rule can match. A field of one family does not restrict the other. A match
@@ -57,7 +70,8 @@ static inline enum match_field address_field(bool destination, bool v6)
 	return (destination ? MATCH_DESTINATION4 : MATCH_SOURCE4) + v6;
 }
 
-/* The circumstances in which a rule sees a packet: one bit of each of four kinds. */
+/* The context in which a rule sees a packet. It has one bit each for the conntrack state, the
+ * packet's position in its flow, the netfilter hook, and the NAT state. */
 enum {
 	STATE_NEW = 1 << 0,
 	STATE_ESTABLISHED = 1 << 1,
@@ -120,12 +134,13 @@ struct import_matches {
 /* A named set of addresses. Its members are listed, chosen by a tag, or added at run time. */
 struct import_group {
 	const char *name;
-	struct ranges addresses[2];	   /* IPv4, IPv6 */
-	const char *tag;		   /* the vports with this tag are the members */
-	bool changes;			   /* members come at run time */
-	const char *filled_at;		   /* the place of a rule that adds members */
-	const char *expires_at;		   /* the place that lets listed members expire */
-	bool times_out;			   /* so do those without a timeout of their own */
+	struct ranges addresses[2]; /* IPv4, IPv6 */
+	const char *tag;	    /* the vports with this tag are the members */
+	bool changes;		    /* members are added at run time */
+	const char *filled_at;	    /* source location of a rule that adds members */
+	/* source location of a timeout or rule that removes members */
+	const char *expires_at;
+	bool times_out;			   /* the set has a default timeout for its entries */
 	const char *unsupported;	   /* a part of the set that no group can express */
 	const char *written;		   /* its name in the policy, once it is there */
 	struct import_matches recorded;	   /* the first packets that `-m recent --set` records */
@@ -141,10 +156,11 @@ struct caveat {
 
 #define SIDE_EXCLUSIONS 4
 
-/* The conditions on one address by groups whose members are unknown now. */
+/* The groups that an address must be in, or not be in. Only for groups whose members are not known
+ * at import time. */
 struct side_groups {
 	struct import_group *in;
-	struct import_group *out[SIDE_EXCLUSIONS]; /* those in use come first */
+	struct import_group *out[SIDE_EXCLUSIONS]; /* unused slots are NULL, at the end */
 };
 
 /* A set of packets: each combination of these values. */
@@ -152,11 +168,13 @@ struct import_match {
 	const struct ranges *fields[MATCH_FIELDS]; /* NULL: any */
 	struct side_groups groups[2];		   /* source, destination */
 	uint8_t families;
-	uint32_t barred; /* the circumstances in which it does not hold */
+	uint32_t barred; /* STATE_*, PACKET_*, HOOK_* and NAT_* bits that rule out a match */
 	const struct caveat *unsupported;
-	/* No policy tells some unusual packets from ordinary ones, such as a SYN with URG. */
-	const struct caveat *only;  /* the match has only such packets */
-	const struct caveat *lacks; /* it has the ordinary packets, but not all of these */
+	/* A policy cannot distinguish certain unusual packets, such as a SYN with URG, from
+	 * ordinary ones. */
+	const struct caveat *only; /* set if only unusual packets match */
+	/* set if ordinary packets match, but some unusual ones do not */
+	const struct caveat *lacks;
 };
 
 enum verdict {
@@ -187,30 +205,30 @@ struct limit {
 };
 
 struct import_rule {
-	struct import_matches matches; /* one of them must hold */
+	struct import_matches matches; /* alternatives: the rule applies if any matches */
 	enum verdict verdict;
-	const char *target; /* the chain of a jump; the words of a translation */
-	uint16_t port;	    /* a translation changes the destination port to this one */
-	const struct import_match *behind; /* and the destination to this one behind the VM */
+	const char *target;		   /* the chain to jump to, or the text of a NAT target */
+	uint16_t port;			   /* the destination port after DNAT; 0: unchanged */
+	const struct import_match *behind; /* the address after DNAT, if the VM forwards to it */
 	bool log;
-	const char *action; /* it does this besides its verdict, such as setting a mark */
+	const char *action; /* a side effect, such as setting a mark */
 	struct limit limit;
 	/* `-m recent` records packets in a list, and its limit counts those in the list. */
 	struct import_group *records_in;
 	struct import_group *counts_in;
-	struct import_matches counted; /* the first packets that come to such a limit */
+	struct import_matches counted; /* the new flows that reach this rule's --hitcount */
 	const char *comment;	       /* NULL: none */
 	const char *place;	       /* "rules.v4:12"; NULL: the rule is in no file */
 	const char *name;	       /* used if there is no comment; NULL: derive a name */
-	const char *words;	       /* the rule as its file has it, for a line that deletes it */
-	/* The account: */
-	bool reached;			  /* packets of a VM come to the rule */
-	uint32_t matched;		  /* the circumstances in which some of them match */
-	bool counts;			  /* the policy rests on it */
-	bool limits_first;		  /* its limit meets first packets that pass */
-	bool limits_later;		  /* and later ones */
-	size_t limits_kept;		  /* the rules of the policy that have its limit */
-	const struct import_rule *excess; /* it accepts some packets above the limit */
+	const char *words;	       /* the rule's text, by which `iptables -D` finds it */
+	/* Filled in while chains are flattened, for the diagnostics: */
+	bool reached;			  /* some packets of a VM reach the rule */
+	uint32_t matched;		  /* the states and hooks in which the rule matched */
+	bool counts;			  /* the rule affects the imported policy */
+	bool limits_first;		  /* the limit applies to first packets of allowed flows */
+	bool limits_later;		  /* the limit applies to later packets of allowed flows */
+	size_t limits_kept;		  /* number of rules in the policy that got this limit */
+	const struct import_rule *excess; /* a later rule that accepts packets above the limit */
 };
 
 /* The vports that a chain applies to, by name or by group, if a file covers several. */
@@ -221,7 +239,7 @@ struct subject {
 
 struct import_chain {
 	const struct subject
-		*subject;  /* shared by the subject's chains; NULL: as the command line says */
+		*subject;  /* the guest or group that the chain filters; NULL: see --vport */
 	const char *table; /* includes the family if names are per family */
 	const char *name;
 	uint8_t families;
@@ -229,7 +247,7 @@ struct import_chain {
 	int priority;
 	bool translates; /* a chain for NAT, which sees only first packets */
 	LIST_OF(struct import_rule *) rules;
-	struct import_rule *policy; /* its place is that of the chain */
+	struct import_rule *policy; /* the default verdict, with the chain's source location */
 };
 
 /* An interface of the file, as --interface declares it. */
@@ -252,21 +270,21 @@ struct firewall {
 	struct arena arena;
 	/* the file is the firewall inside this VM; NULL: a firewall between VMs */
 	const char *vport;
-	uint8_t family;	  /* for files that do not tell theirs; 0: not known */
+	uint8_t family;	  /* from --family, for files that do not state theirs; 0: not given */
 	bool lenient;	  /* drops and limits that cannot be expressed are left out */
-	uint8_t families; /* those whose rules are known, even if there are none */
-	uint8_t unplaced; /* those in which the networks behind some interface are not known */
+	uint8_t families; /* the address families that the files cover */
+	uint8_t unplaced; /* address families in which some --interface has no prefix */
 	LIST_OF(struct import_chain *) chains;
 	struct hash_table chains_by_name;
 	struct hash_table groups_by_name;
 	struct import_group own; /* the addresses of the VM, at its own end of a flow */
 	LIST_OF(struct import_interface) interfaces;
-	LIST_OF(const char *) devices; /* they must exist before the original can be loaded */
+	LIST_OF(const char *) devices; /* interfaces that must exist to load the original rules */
 	LIST_OF(struct load_step) loads;
 	LIST_OF(struct diagnostic) diagnostics;
 	struct hash_table diagnostics_by_text;
 	struct hash_table diagnosed_places;
-	struct import_matches samples; /* matches whose edges are worth a packet */
+	struct import_matches samples; /* the matches from which --verify derives test packets */
 	json_t *nsx;		       /* the objects of NSX, by kind */
 	const char *refusal;	       /* the reason why there can be no policy */
 	const char *earlier;	       /* the text of a policy that the result is added to */
@@ -285,13 +303,14 @@ const char *import_text(struct firewall *firewall, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 /* Returns a copy of the text that is one line of valid UTF-8. */
 const char *printable_text(struct firewall *firewall, const char *text);
-/* Returns the name that the hooks give the vport of a machine. */
+/* Returns the vport name that dfw's hypervisor hooks derive from a VM's name. */
 const char *vport_name_of(struct firewall *firewall, const char *machine);
-/* Adds a diagnostic, unless the same diagnostic exists already. Without a place it adds none. */
+/* Adds a diagnostic for the source location `place`. Does nothing for a duplicate, or if `place` is
+ * NULL. */
 void diagnose(struct firewall *firewall, enum rank rank, const char *place, const char *format, ...)
 	__attribute__((format(printf, 4, 5)));
-/* Names an unsupported condition of a rule that allows, or else drops. Returns whether to write the
- * rule without the condition. */
+/* Reports an unsupported condition of an allow or drop rule. Returns true if the rule is to be
+ * written without the condition, and false if it is to be left out. */
 bool diagnose_unsupported(struct firewall *firewall, const struct caveat *caveat, bool allows);
 /* Whether `word` is among the words of `list`, which single blanks separate. */
 bool word_listed(const char *list, const char *word);
@@ -305,17 +324,19 @@ struct import_chain *chain_find(const struct firewall *firewall, const char *tab
 /* Returns a rule that matches every packet, and appends it to `chain` if there is one. */
 struct import_rule *rule_new(struct firewall *firewall, struct import_chain *chain,
 			     const char *place, const char *name);
-/* Adds the two chains of a subject: in and out. They drop, and may accept established flows. */
+/* Adds the inbound and the outbound chain of a guest or security group. They drop by default, and
+ * accept established flows if `stateful` is set. */
 void subject_add(struct firewall *firewall, const char *key, struct subject subject, bool stateful,
 		 struct import_chain *chains[2]);
 
-/* `key` tells groups of one name apart. */
+/* Returns the group with the unique `key`, and creates it if necessary. Names need not be
+ * unique. */
 struct import_group *group_add(struct firewall *firewall, const char *key, const char *name);
 struct import_group *group_find(const struct firewall *firewall, const char *key);
 /* Adds an entry of an ipset. The narrowest entry decides whether an address is a member. */
 void group_enter(struct firewall *firewall, struct import_group *group, const char *addresses,
 		 bool excluded);
-/* Call it after the last entry. */
+/* Computes a group's address ranges from its entries. Call it after the last group_enter(). */
 void group_settle(struct arena *arena, struct import_group *group);
 /* Takes the values of --interface. Returns 0, or -EINVAL by fail(). */
 int interfaces_declare(struct firewall *firewall, const char *const *values, size_t nr);
@@ -338,14 +359,16 @@ bool match_both(struct firewall *firewall, const struct import_match *a,
  * and get that condition. Returns about the memory that this took, in kB. */
 size_t matches_cut(struct firewall *firewall, struct import_matches *matches,
 		   const struct import_match *hole);
-/* Turns a match of answers into that of the packets that they answer, or with `to_answers` the
- * reverse. False: there are none. */
+/* Reverses a match: from replies to their requests, or with `to_answers` from requests to their
+ * replies. Returns false if the result is empty. */
 bool match_back(struct firewall *firewall, struct import_match *match, bool to_answers);
 
-/* Whether it has only neighbour discovery, MLD and the like, which the profile decides. */
+/* Whether the match covers only neighbour discovery, MLD and similar ICMPv6 types. A vport's
+ * profile handles these, not its rules. */
 bool match_is_neighbour(const struct import_match *match);
-/* If a drop in one of the circumstances `now` is aimed at packets that dfw passes without a rule,
- * sets *exempt to these and returns the text for a diagnostic. Returns NULL otherwise. */
+/* Checks whether a drop rule targets packets that dfw passes without a rule, such as DHCP. If so,
+ * it sets *exempt to these packets and returns a text for the diagnostic, else NULL. `now` has the
+ * PACKET_* and HOOK_* bits at which the rule applies. */
 const char *match_exempt(struct firewall *firewall, const struct import_match *drop, uint32_t now,
 			 struct import_match *exempt);
 /* Returns the match for packets to an address of the VM. */
@@ -362,7 +385,8 @@ struct sample match_sample(const struct import_match *match, bool v6);
 
 /* ---- Conditions ------------------------------------------------------------------------------ */
 
-/* All these narrow a rule. Sets are tidy and in the arena. */
+/* Each rule_*() function adds a condition to a rule. Sets must be sorted by ranges_tidy(), and live
+ * in the firewall's arena. */
 void rule_one_of(struct firewall *firewall, struct import_rule *rule,
 		 const struct import_match *choices, size_t nr, bool negated);
 void rule_field(struct firewall *firewall, struct import_rule *rule, enum match_field field,
@@ -377,21 +401,21 @@ void rule_range(struct firewall *firewall, struct import_rule *rule, enum match_
 void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		const char *text, bool negated);
 void rule_family(struct firewall *firewall, struct import_rule *rule, uint8_t families);
-/* Rules out these circumstances. */
+/* Keeps the rule from matching under these STATE_*, PACKET_*, HOOK_* or NAT_* bits. */
 void rule_bar(struct firewall *firewall, struct import_rule *rule, uint32_t barred);
 /* Matches one of these states of connection tracking, or kinds of NAT. */
 void rule_states(struct firewall *firewall, struct import_rule *rule, uint32_t states,
 		 bool negated);
-/* Matches the packets that go the way of a flow's first one, or else the answers. */
+/* Matches conntrack's original direction, or else the reply direction. */
 void rule_direction(struct firewall *firewall, struct import_rule *rule, bool original);
 void rule_group(struct firewall *firewall, struct import_rule *rule, bool destination,
 		struct import_group *group, bool negated);
 void rule_unsupported(struct firewall *firewall, struct import_rule *rule, const char *condition);
 /* Gives the rule a verdict that no policy can express. It may drop, so it counts as a drop. */
 void rule_unknown(struct firewall *firewall, struct import_rule *rule, const char *verdict);
-/* Matches TCP segments whose eight flags, as a number, select true in `holds`. */
+/* Matches TCP flags. `holds` says for each value of the flags byte whether it matches. */
 void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const bool holds[256]);
-/* A '+' at the end of `name` stands for any letters. */
+/* Matches the incoming or outgoing interface. A '+' at the end of `name` is a wildcard. */
 void rule_interface(struct firewall *firewall, struct import_rule *rule, bool out, const char *name,
 		    bool negated);
 /* Matches the kind of an address. `kinds` is a list such as "local,broadcast". */
@@ -404,30 +428,33 @@ void rule_frame_kind(struct firewall *firewall, struct import_rule *rule, const 
 void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool negated);
 /* Matches packets with an IPv6 routing header of type 0. */
 void rule_source_route(struct firewall *firewall, struct import_rule *rule);
-/* Matches packets that came in where the route to their source goes out. */
+/* Matches packets that pass the reverse path filter. */
 void rule_reverse_path(struct firewall *firewall, struct import_rule *rule, bool negated);
-/* Adds a rate or a number of connections. A rate may be for any number of seconds. */
+/* Adds a rate limit or a connection limit. A rate is converted to a unit that a policy has. */
 void rule_limit(struct firewall *firewall, struct import_rule *rule, struct limit limit);
-/* Takes the new destination of a translation, if it can be followed. NULL: that part stays. */
+/* Records the target of a DNAT rule, if it is a single address and port. NULL leaves the address or
+ * the port unchanged. */
 void rule_redirect(struct firewall *firewall, struct import_rule *rule, const char *address,
 		   const char *port);
 /* Makes the rule match no packet. */
 void rule_never(struct import_rule *rule);
-/* Call it after the last condition. */
+/* Completes a rule after its last condition: removes loopback matches, and marks ports of protocols
+ * other than TCP, UDP and SCTP as unsupported. */
 void rule_finish(struct firewall *firewall, struct import_rule *rule);
 
 /* ---- Values ---------------------------------------------------------------------------------- */
 
-/* "10.0.0.1", "10.0.0.0/8", "10.0.0.1-10.0.0.9"; *family is FAMILY_V4 or FAMILY_V6. 0 or
- * -EINVAL. */
+/* Parses "10.0.0.1", "10.0.0.0/8" or "10.0.0.1-10.0.0.9", and sets *family to FAMILY_V4 or
+ * FAMILY_V6. Returns 0 or a negative errno. */
 int addresses_parse(const char *text, uint8_t *family, struct number_range *range);
-/* Adds such a text to the set of its family: sets[0] is for IPv4. Returns the family, or 0. */
+/* Parses an address, prefix or range into sets[0] (IPv4) or sets[1] (IPv6). Returns the family, or
+ * 0 if the text is invalid. */
 uint8_t addresses_add(struct arena *arena, struct ranges sets[2], const char *text);
 struct dfw_addr address_of_number(number value, bool v6);
 /* A decimal number. A leading zero is refused, since some programs then read octal digits. */
 int plain_number(const char *text, uint64_t highest, uint64_t *value);
-/* A name or number of an IP protocol, an ICMP type (type * 256 + code, as a range). 0 or
- * -EINVAL. */
+/* These parse the name or number of an IP protocol, an ICMP type (as a range of type * 256 + code)
+ * and a port. They return 0 or -EINVAL. */
 int protocol_number(const char *text, unsigned int *protocol);
 int icmp_parse(const char *text, bool v6, struct number_range *range);
 int port_number(const char *text, unsigned int *port);
@@ -438,29 +465,30 @@ const struct ranges *ports_parse(struct arena *arena, const char *text);
 
 struct decision {
 	struct import_match match;
-	/* Accept, drop, reject or translate. Until decisions_settle() there is also untrack, and
+	/* Accept, drop, reject or translate. Until decisions_resolve() there is also untrack, and
 	 * none: the entry adds its log or limit to later ones. */
 	enum verdict verdict;
 	bool log;
-	struct import_rule *rate;  /* the rule whose rate holds here, or NULL */
-	struct import_rule *flows; /* likewise for a number of connections */
+	struct import_rule *rate;  /* the rule whose rate limit applies, or NULL */
+	struct import_rule *flows; /* the rule whose connection limit applies, or NULL */
 	struct import_rule *rule;
 };
 
-/* The first that matches decides. */
+/* A flattened chain: a list without jumps, in which the first match decides. */
 struct decisions {
 	struct decision *items;
 	size_t nr;
 	size_t capacity;
 };
 
-/* Appends a chain's decisions for the packets of `under` in the circumstances `now`. Returns 0, or
- * -E2BIG with a refusal if jumps and returns produce too many. */
+/* Appends a chain's decisions for the packets that `under` matches. `now` gives their conntrack
+ * state, position in the flow, hook and NAT state. Returns 0, or -E2BIG and sets firewall->refusal
+ * if jumps and returns produce too many. */
 int flatten(struct firewall *firewall, const struct import_chain *chain, uint32_t now,
 	    const struct import_match *under, struct decisions *list);
 /* Moves logs and limits to the decisions that they concern, and removes the decisions that no
  * packet reaches. `first` says that the list is for first packets. */
-void decisions_settle(struct firewall *firewall, struct decisions *list, bool first);
+void decisions_resolve(struct firewall *firewall, struct decisions *list, bool first);
 /* Returns decision *at, joined with the next ones as far as they differ only in one address, as the
  * lines of a block list do. Moves *at to the last one that it has taken. */
 struct decision decisions_join(struct firewall *firewall, const struct decisions *list, size_t *at);
@@ -479,11 +507,12 @@ enum direction {
 	PATH_OUT,
 };
 
-/* A flow works only if it passes all these lists. They are in terms of its first packet, and have
- * no unsupported conditions. */
+/* The flattened chains that a flow must pass in one direction. All matches are expressed in terms
+ * of the flow's first packet, and have no unsupported conditions. */
 struct chain_path {
 	enum direction direction;
-	struct lists first; /* there is at least one; only the last has limits */
+	/* for the first packet; never empty, and only the last list has limits */
+	struct lists first;
 	struct lists later;
 	struct lists answers;
 	bool stateless; /* the original tracks no connections: `first` is for all packets */
@@ -493,7 +522,7 @@ struct chain_path {
  * chain filters them, or -E2BIG. */
 int paths_collect(struct firewall *firewall, const struct subject *subject,
 		  struct chain_path paths[2]);
-/* Names each rule that neither counts nor has a diagnostic, and each limit that was not kept. */
+/* Reports each rule that has no effect on the policy, and each limit that was not kept. */
 void rules_account(struct firewall *firewall);
 
 /* Returns the policy as malloc'd text, or NULL if it is empty or there is a refusal. If
@@ -522,11 +551,12 @@ const char *proxmox_macro(const char *name);
 int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool from_text);
 /* Reads the lines of ipset, and skips the others. */
 void read_ipset_text(struct firewall *firewall, const char *file, const char *text);
-/* Reads the other lines. A `family` of 0 is taken from the file. With `keeps`, a table keeps its
- * earlier rules, as with iptables-restore --noflush. */
+/* Reads the lines of iptables, and skips those of ipset. A `family` of 0 is taken from the file.
+ * With `keeps`, a table keeps its earlier rules, as with iptables-restore --noflush. */
 void read_iptables_text(struct firewall *firewall, const char *file, uint8_t family,
 			const char *text, bool keeps);
-/* Texts of cluster.fw, of the VM's file, and of its configuration (NULL: not known). */
+/* Reads one guest from the texts of cluster.fw, its own .fw file, and its configuration, which may
+ * be NULL. */
 void read_proxmox_machine(struct firewall *firewall, const char *cluster, const char *machine,
 			  const char *configuration, const char *id);
 int read_openstack_json(struct firewall *firewall, const char *file, const json_t *root);

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Chains that jump and return, as one list in which the first match decides. */
+/* Flattens chains that jump and return into one list in which the first match decides. */
 #include <errno.h>
 #include <string.h>
 
 #include "firewall.h"
+#include "util.h"
 
 #define MAX_DECISIONS 200000
 #define MAX_STEPS     20000000
 #define MAX_CUTS      200000
 #define MAX_JUMPS     32
-#define RUN_OF_RULES  4	       /* so many rules that differ in one address become one */
+#define RUN_OF_RULES  4	       /* this many rules that differ in one address are merged */
 #define MAX_PAIRS     10000000 /* comparisons in the search for hidden decisions */
 
 struct chain_walk {
@@ -21,19 +22,19 @@ struct chain_walk {
 	bool too_much;
 };
 
-/* One visit of a chain. */
+/* The state of one call of a chain, like a stack frame. */
 struct chain_frame {
 	const struct import_chain *chain;
-	struct decisions gone; /* the packets that have returned */
-	size_t joined;	       /* the first entries of `gone`, which are as few as they can be */
-	struct import_rule *limited; /* a jump that leads here only within its limit */
+	struct decisions gone;	     /* the packets that have left by RETURN or goto */
+	size_t joined;		     /* number of entries of `gone` that are already merged */
+	struct import_rule *limited; /* the rate-limited jump that led here, or NULL */
 	unsigned int depth;
 };
 
 static bool differ_in_side(const struct decision *a, const struct decision *b, bool side)
 {
 	struct import_match x = a->match, y = b->match;
-	const char *first = a->rule->comment ? a->rule->comment : "";
+	const char *first = string_or(a->rule->comment, "");
 
 	for (size_t v6 = 0; v6 < 2; v6++) {
 		const enum match_field field = address_field(side, v6);
@@ -44,8 +45,7 @@ static bool differ_in_side(const struct decision *a, const struct decision *b, b
 		x.fields[field] = y.fields[field] = NULL;
 	}
 	return a->verdict == b->verdict && a->log == b->log && a->rate == b->rate &&
-	       a->flows == b->flows &&
-	       strcmp(first, b->rule->comment ? b->rule->comment : "") == 0 &&
+	       a->flows == b->flows && strcmp(first, string_or(b->rule->comment, "")) == 0 &&
 	       !decision_for_all(a) && !decision_for_all(b) && match_equal(&x, &y);
 }
 
@@ -69,7 +69,8 @@ static size_t join_addresses(struct firewall *firewall, struct decision *decisio
 			for (size_t j = 0; set && j < set->nr; j++)
 				ranges_add(&firewall->arena, all, set->items[j].low,
 					   set->items[j].high);
-			all = set ? all : NULL;
+			if (!set)
+				all = NULL;
 		}
 		if (all)
 			ranges_tidy(all);
@@ -96,12 +97,14 @@ static bool has_limit(const struct import_rule *rule)
 /* A decision has one limit of each kind. It keeps the stricter one. */
 static void limit_by(struct decision *decision, struct import_rule *rule)
 {
-	const struct limit *limit = rule ? &rule->limit : NULL;
+	const struct limit *limit;
 
-	if (limit && limit->flows &&
-	    (!decision->flows || limit->flows < decision->flows->limit.flows))
+	if (!rule)
+		return;
+	limit = &rule->limit;
+	if (limit->flows && (!decision->flows || limit->flows < decision->flows->limit.flows))
 		decision->flows = rule;
-	if (limit && limit->rate &&
+	if (limit->rate &&
 	    (!decision->rate || (uint64_t)limit->rate * decision->rate->limit.seconds <
 					(uint64_t)decision->rate->limit.rate * limit->seconds))
 		decision->rate = rule;
@@ -150,6 +153,17 @@ static bool may_drop_after(const struct import_chain *chain, size_t at)
 	return chain->policy->verdict != VERDICT_ACCEPT;
 }
 
+/* Whether the packets above the limit of rule `at` are dropped, by that rule or by later ones. */
+static bool drops_excess(const struct chain_walk *walk, const struct chain_frame *frame, size_t at)
+{
+	const struct import_rule *rule = frame->chain->rules.items[at];
+
+	if (rule->limit.over)
+		return drops_all(walk, frame, rule);
+	return (rule->verdict == VERDICT_RETURN || rule->verdict == VERDICT_GOTO) &&
+	       may_drop_after(frame->chain, at);
+}
+
 /* Returns a later rule of the chain that may accept some packets of the match, or NULL. */
 static const struct import_rule *accepts_after(struct chain_walk *walk,
 					       const struct import_chain *chain, size_t at,
@@ -174,14 +188,17 @@ static const struct import_rule *accepts_after(struct chain_walk *walk,
 	return NULL;
 }
 
-/* The policy treats unusual packets like ordinary ones. `wider` says that it may then pass some
- * that the original drops. */
+/* Reports that the policy cannot single out unusual packets, such as a SYN with URG. `wider` says
+ * that it may pass some that the original drops. */
 static void diagnose_unusual(struct firewall *firewall, const struct caveat *caveat, bool wider)
 {
-	diagnose(firewall, wider ? RANK_WIDER : RANK_APPROXIMATE, caveat->place,
-		 "%s: a policy cannot tell apart %s",
-		 wider ? "may allow more than before" : "is judged for ordinary IP packets",
-		 caveat->text);
+	if (wider)
+		diagnose(firewall, RANK_WIDER, caveat->place,
+			 "may allow more than before: a policy cannot tell apart %s", caveat->text);
+	else
+		diagnose(firewall, RANK_APPROXIMATE, caveat->place,
+			 "is judged for ordinary IP packets: a policy cannot tell apart %s",
+			 caveat->text);
 }
 
 static void walk_chain(struct chain_walk *walk, struct chain_frame *frame,
@@ -192,9 +209,11 @@ static void jump(struct chain_walk *walk, const struct chain_frame *frame, struc
 {
 	struct chain_frame inner = {
 		.chain = chain_find(walk->firewall, frame->chain->table, rule->target),
-		.limited = has_limit(rule) && !rule->limit.over ? rule : frame->limited,
+		.limited = frame->limited,
 		.depth = frame->depth + 1};
 
+	if (has_limit(rule) && !rule->limit.over)
+		inner.limited = rule;
 	if (rule->log)
 		add_decision(walk, rule, &match, VERDICT_NONE);
 	if (inner.chain && inner.depth <= MAX_JUMPS) {
@@ -234,8 +253,7 @@ static void walk_rule(struct chain_walk *walk, const struct chain_frame *frame, 
 		diagnose_unusual(walk->firewall, match->lacks,
 				 (leaves || rule->verdict == VERDICT_ACCEPT) &&
 					 (frame->depth || may_drop_after(frame->chain, at)));
-	if (has_limit(rule) && (rule->limit.over ? drops_all(walk, frame, rule)
-						 : leaves && may_drop_after(frame->chain, at))) {
+	if (has_limit(rule) && drops_excess(walk, frame, at)) {
 		decision = add_decision(walk, rule, match, VERDICT_NONE);
 		decision->log = false;
 		limit_by(decision, rule);
@@ -281,7 +299,8 @@ static void cut_returned(struct chain_walk *walk, struct chain_frame *frame,
 	}
 }
 
-/* Returns whether no packet of `under` comes to the next rule. */
+/* Applies `own`, one of the alternative matches of rule `at`, to the packets of `under`. Returns
+ * true if none of them reaches the next rule. */
 static bool walk_match(struct chain_walk *walk, struct chain_frame *frame, size_t at,
 		       const struct import_match *under, struct import_match own)
 {
@@ -297,11 +316,12 @@ static bool walk_match(struct chain_walk *walk, struct chain_frame *frame, size_
 		return false;
 	pieces.items = arena_copy(&firewall->arena, &match, sizeof(match));
 	pieces.nr = pieces.capacity = 1;
-	/* It does no harm if a packet returns twice. */
+	/* A plain RETURN need not exclude the packets that have already returned. */
 	if (rule->verdict != VERDICT_RETURN || has_limit(rule) || own.only)
 		cut_returned(walk, frame, &pieces);
 	if (own.only) {
-		rule->matched |= pieces.nr ? walk->now : 0;
+		if (pieces.nr)
+			rule->matched |= walk->now;
 		if (pieces.nr && rule->verdict != VERDICT_NONE)
 			diagnose_unusual(firewall, own.only, rule->verdict != VERDICT_ACCEPT);
 		return false;
@@ -338,10 +358,10 @@ static void walk_chain(struct chain_walk *walk, struct chain_frame *frame,
 			walk->steps++;
 			if (match->barred & walk->now)
 				continue;
-			if (over)
-				rule->matched |= match_meets(under, match) ? walk->now : 0;
-			else
+			if (!over)
 				over = walk_match(walk, frame, i, under, *match);
+			else if (match_meets(under, match))
+				rule->matched |= walk->now;
 		}
 	}
 }
@@ -385,15 +405,14 @@ int flatten(struct firewall *firewall, const struct import_chain *chain, uint32_
 		if (list->items[i].verdict == VERDICT_ACCEPT &&
 		    (list->items[i].rate || list->items[i].flows))
 			follow_excess(&walk, &list->items[i]);
-	if (walk.too_much)
-		firewall->refusal = import_text(
-			firewall, "the jumps and returns of %s make too many rules", chain->name);
-	if (walk.too_much)
-		return -E2BIG;
-	return 0;
+	if (!walk.too_much)
+		return 0;
+	firewall->refusal = import_text(firewall, "the jumps and returns of %s make too many rules",
+					chain->name);
+	return -E2BIG;
 }
 
-/* ---- Settling -------------------------------------------------------------------------------- */
+/* ---- Resolving ------------------------------------------------------------------------------- */
 
 bool decision_for_all(const struct decision *decision)
 {
@@ -413,8 +432,12 @@ static bool is_hidden(const struct decisions *list, const struct decision *decis
 
 static void note_limit(struct import_rule *rule, bool first)
 {
-	if (rule)
-		*(first ? &rule->limits_first : &rule->limits_later) = true;
+	if (!rule)
+		return;
+	if (first)
+		rule->limits_first = true;
+	else
+		rule->limits_later = true;
 }
 
 static void take_limits(struct decision *decision, const struct decision *from, bool first)
@@ -422,14 +445,16 @@ static void take_limits(struct decision *decision, const struct decision *from, 
 	limit_by(decision, from->rate);
 	limit_by(decision, from->flows);
 	note_limit(from->rate, first);
-	/* Both firewalls count a connection once. */
-	note_limit(first ? from->flows : NULL, first);
+	/* A connection limit concerns only first packets, in netfilter as in dfw. */
+	if (first)
+		note_limit(from->flows, true);
 }
 
 /* Appends a decision with the logs and limits of `pending` from `next` on. A limit for some of its
  * packets makes a further decision for these. */
-static void settle_one(struct firewall *firewall, struct decisions *list, struct decision decision,
-		       const struct decisions *pending, size_t next, bool first)
+static void resolve_decision(struct firewall *firewall, struct decisions *list,
+			     struct decision decision, const struct decisions *pending, size_t next,
+			     bool first)
 {
 	for (; next < pending->nr && list->nr < MAX_DECISIONS; next++) {
 		const struct decision *entry = &pending->items[next];
@@ -450,7 +475,7 @@ static void settle_one(struct firewall *firewall, struct decisions *list, struct
 			take_limits(&decision, entry, first);
 		} else if (match_both(firewall, &decision.match, &packets, &part.match)) {
 			take_limits(&part, entry, first);
-			settle_one(firewall, list, part, pending, next + 1, first);
+			resolve_decision(firewall, list, part, pending, next + 1, first);
 		}
 	}
 	/* If the list is full, the decision would lack a limit. */
@@ -460,9 +485,9 @@ static void settle_one(struct firewall *firewall, struct decisions *list, struct
 	*list_push(&firewall->arena, list) = decision;
 }
 
-void decisions_settle(struct firewall *firewall, struct decisions *list, bool first)
+void decisions_resolve(struct firewall *firewall, struct decisions *list, bool first)
 {
-	struct decisions settled = {}, pending = {};
+	struct decisions resolved = {}, pending = {};
 	uint8_t open = FAMILIES; /* the families that have undecided packets */
 	size_t pairs = 0;
 
@@ -472,7 +497,7 @@ void decisions_settle(struct firewall *firewall, struct decisions *list, bool fi
 		if (decision.verdict == VERDICT_UNTRACK ||
 		    !match_both(firewall, &decision.match, &(struct import_match){.families = open},
 				&decision.match) ||
-		    is_hidden(&settled, &decision, &pairs))
+		    is_hidden(&resolved, &decision, &pairs))
 			continue;
 		if (decision.verdict == VERDICT_NONE) {
 			if (first || !decision.log)
@@ -482,9 +507,9 @@ void decisions_settle(struct firewall *firewall, struct decisions *list, bool fi
 		decision.rule->counts = true;
 		if (!decision.match.unsupported)
 			take_limits(&decision, &list->items[i], first);
-		settle_one(firewall, &settled, decision, &pending, 0, first);
+		resolve_decision(firewall, &resolved, decision, &pending, 0, first);
 		if (!decision.match.unsupported && decision_for_all(&decision))
 			open &= ~decision.match.families;
 	}
-	*list = settled;
+	*list = resolved;
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The options of a rule of iptables. See iptables(8) and iptables-extensions(8). */
+#include <ctype.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "iptables.h"
 #include "policy/language/words.h"
@@ -12,8 +14,8 @@
 struct module {
 	const char *name;
 	struct limit limit;
-	bool counts;	   /* it has a rate or a number of connections */
-	bool coarse;	   /* it counts by networks or ports, which dfw cannot */
+	bool counts;	   /* the match is a rate limit or a connection limit */
+	bool coarse;	   /* the limit counts per network, which dfw cannot */
 	const char *list;  /* the name of a list of `recent` */
 	const char *check; /* its --set, --rcheck, --update or --remove */
 	bool negated;
@@ -26,7 +28,7 @@ struct option_reader {
 	struct import_rule *rule;
 	bool v6;
 	struct module module;
-	const char *modules; /* those that the rule has loaded so far */
+	const char *modules; /* the match modules that the rule has loaded so far */
 	const char *target;
 	/* The current option: */
 	const char *option;
@@ -36,11 +38,14 @@ struct option_reader {
 
 static void unsupported_option(struct option_reader *reader)
 {
-	rule_unsupported(reader->firewall, reader->rule,
-			 import_text(reader->firewall, "%s%s%s%s%s%s", reader->negated ? "! " : "",
-				     reader->option, *reader->values[0] ? " " : "",
-				     reader->values[0], *reader->values[1] ? " " : "",
-				     reader->values[1]));
+	const char *text = reader->option;
+
+	if (reader->negated)
+		text = import_text(reader->firewall, "! %s", text);
+	for (size_t i = 0; i < ARRAY_SIZE(reader->values); i++)
+		if (*reader->values[i])
+			text = import_text(reader->firewall, "%s %s", text, reader->values[i]);
+	rule_unsupported(reader->firewall, reader->rule, text);
 }
 
 static bool option_has(const struct option_reader *reader, const char *part)
@@ -83,7 +88,7 @@ static const char *spelled_out(struct option_reader *reader, const char *word)
 	const size_t bytes = strspn(word, "0123456789.");
 	int missing = 3;
 
-	if (strcmp(strchr(word, '/') ?: "", "/0") == 0)
+	if (strcmp(string_or(strchr(word, '/'), ""), "/0") == 0)
 		return reader->v6 ? "::/0" : "0.0.0.0/0";
 	for (size_t i = 0; i < bytes; i++)
 		if (word[i] == '.')
@@ -101,7 +106,7 @@ static void take_addresses(struct option_reader *reader)
 
 	while ((word = strsep(&rest, ",")))
 		if (addresses_add(&reader->firewall->arena, sets, spelled_out(reader, word)) !=
-		    (reader->v6 ? FAMILY_V6 : FAMILY_V4)) {
+		    family_bit(reader->v6)) {
 			unsupported_option(reader);
 			return;
 		}
@@ -122,7 +127,7 @@ static void take_protocol(struct option_reader *reader)
 	unsigned int protocol;
 
 	for (char *letter = word; *letter; letter++)
-		*letter = (char)(*letter >= 'A' && *letter <= 'Z' ? *letter | 0x20 : *letter);
+		*letter = (char)tolower((unsigned char)*letter);
 	if (word_listed("all 0 ip", word) && !reader->negated)
 		return;
 	/* In IPv6, AH is an extension header. */
@@ -133,7 +138,7 @@ static void take_protocol(struct option_reader *reader)
 	rule_range(reader->firewall, reader->rule, MATCH_PROTOCOL, protocol, protocol,
 		   reader->negated);
 	if (!reader->negated)
-		load_module(reader, word_name(protocol_words, (int)protocol) ?: word);
+		load_module(reader, string_or(word_name(protocol_words, (int)protocol), word));
 }
 
 static void take_ports(struct option_reader *reader)
@@ -158,7 +163,7 @@ static void take_either_port(struct option_reader *reader)
 static void take_icmp(struct option_reader *reader)
 {
 	struct number_range range = {0, UINT16_MAX};
-	const unsigned int protocol = reader->v6 ? 58 : 1;
+	const unsigned int protocol = icmp_protocol(reader->v6);
 
 	if ((reader->v6 || !word_listed("any 255", reader->values[0])) &&
 	    icmp_parse(reader->values[0], reader->v6, &range) < 0) {
@@ -176,7 +181,7 @@ static void take_interface(struct option_reader *reader)
 		       reader->negated);
 }
 
-/* A port of a bridge counts as an interface only between VMs. */
+/* -m physdev is treated like -i or -o, but only in a firewall between VMs. */
 static void take_bridge_port(struct option_reader *reader)
 {
 	if (reader->firewall->vport)
@@ -216,9 +221,8 @@ static void take_flags(struct option_reader *reader)
 	static const struct word flags[] = {{"FIN", 1},	 {"SYN", 2},  {"RST", 4},
 					    {"PSH", 8},	 {"ACK", 16}, {"URG", 32},
 					    {"ALL", 63}, {"NONE", 0}, {NULL, 0}};
-	const bool syn = option_has(reader, "--syn");
-	const int mask = mask_of_list(reader, syn ? "FIN,SYN,RST,ACK" : reader->values[0], flags);
-	const int value = mask_of_list(reader, syn ? "SYN" : reader->values[1], flags);
+	const int mask = mask_of_list(reader, reader->values[0], flags);
+	const int value = mask_of_list(reader, reader->values[1], flags);
 	bool holds[256];
 
 	for (int set = 0; set < 256; set++)
@@ -229,7 +233,15 @@ static void take_flags(struct option_reader *reader)
 		rule_tcp_flags(reader->firewall, reader->rule, holds);
 }
 
-/* A set of single addresses looks only at the first of several sides. */
+static void take_syn(struct option_reader *reader)
+{
+	reader->values[0] = "FIN,SYN,RST,ACK";
+	reader->values[1] = "SYN";
+	take_flags(reader);
+}
+
+/* Reads --match-set. A set of plain addresses uses only the first flag of a list such as
+ * "src,dst". */
 static void take_set(struct option_reader *reader)
 {
 	struct import_group *group = group_find(
@@ -265,8 +277,7 @@ static void take_fragments(struct option_reader *reader)
 
 static void take_family_flag(struct option_reader *reader)
 {
-	rule_family(reader->firewall, reader->rule,
-		    option_has(reader, "6") ? FAMILY_V6 : FAMILY_V4);
+	rule_family(reader->firewall, reader->rule, family_bit(option_has(reader, "6")));
 }
 
 static void take_route(struct option_reader *reader)
@@ -320,8 +331,10 @@ static void take_mode(struct option_reader *reader)
 
 	if (mode < 0)
 		unsupported_option(reader);
+	else if (mode & PER_SOURCE)
+		reader->module.limit.key = PER_SOURCE;
 	else
-		reader->module.limit.key = mode & PER_SOURCE ? PER_SOURCE : mode & PER_DESTINATION;
+		reader->module.limit.key = mode & PER_DESTINATION;
 	if (mode > PER_DESTINATION)
 		diagnose(reader->firewall, RANK_APPROXIMATE, reader->rule->place,
 			 "counts by one address at most, not by %s", reader->values[0]);
@@ -383,10 +396,9 @@ static void take_inversion(struct option_reader *reader)
 static void finish_recent(struct option_reader *reader, struct module *module)
 {
 	struct firewall *firewall = reader->firewall;
-	const char *name =
-		import_text(firewall, "recent-%s", module->list ? module->list : "DEFAULT");
+	const char *name = import_text(firewall, "recent-%s", string_or(module->list, "DEFAULT"));
 	struct import_group *group = group_add(firewall, name, name);
-	const uint32_t max = module->hits ? module->hits - 1 : 0;
+	const uint32_t max = MAX(module->hits, 1) - 1;
 
 	group->changes = true;
 	if (word_listed("--set", module->check)) {
@@ -396,7 +408,7 @@ static void finish_recent(struct option_reader *reader, struct module *module)
 	} else if (module->check && !max && !module->coarse) {
 		rule_group(firewall, reader->rule, module->destination, group, module->negated);
 	} else if (module->check && max && module->limit.seconds) {
-		module->limit.burst = max / 2 ?: 1;
+		module->limit.burst = MAX(max / 2, 1);
 		module->limit.rate = max - max / 2;
 		module->limit.over = !module->negated;
 		module->counts = true;
@@ -449,7 +461,7 @@ static void take_module(struct option_reader *reader)
 
 /* ---- Targets --------------------------------------------------------------------------------- */
 
-/* These go on with the next rule, and change nothing that a translated condition asks for. */
+/* Non-terminating targets that change no field which an imported rule can match. */
 static const char harmless_targets[] =
 	"LOG NFLOG ULOG MARK CONNMARK CLASSIFY TCPMSS SET CT DSCP TOS "
 	"CHECKSUM SECMARK CONNSECMARK TRACE TTL HL AUDIT ECN HMARK "
@@ -497,7 +509,7 @@ static const char *cut_address(char **text, bool v6)
 	return strsep(text, ":");
 }
 
-/* "10.0.0.1", "10.0.0.1:80", "[fd00::1]:80", ":80" */
+/* Reads a DNAT target: "10.0.0.1", "10.0.0.1:80", "[fd00::1]:80" or ":80". */
 static void take_destination(struct option_reader *reader)
 {
 	char *port = arena_strdup(&reader->firewall->arena, reader->values[0]);
@@ -510,7 +522,7 @@ static void take_destination(struct option_reader *reader)
 	rule_redirect(reader->firewall, reader->rule, *address ? address : NULL, port);
 }
 
-/* Takes an option that no match knows. Returns false if it is not one of the target. */
+/* Reads an option of the rule's target. Returns false if the target has no such option. */
 static bool take_target_option(struct option_reader *reader)
 {
 	struct import_rule *rule = reader->rule;
@@ -533,7 +545,8 @@ static bool take_target_option(struct option_reader *reader)
 	if (word_listed("CT", reader->target) && option_has(reader, "--helper"))
 		diagnose(reader->firewall, RANK_NARROWER, rule->place,
 			 "the helper %s is left out: see `helper` in dfw-policy(5)", value);
-	/* The option may be a short form of a condition, and this target decides. */
+	/* CT can change verdicts, so an unknown option, which may be an abbreviated match, is not
+	 * ignored. */
 	if (word_listed("CT", reader->target))
 		return word_listed("--notrack --helper --ctevents --expevents --timeout --zone "
 				   "--zone-orig --zone-reply",
@@ -567,7 +580,7 @@ static const struct iptables_option {
 	 NEGATES},
 	{"multiport", "--ports --port", 1, take_either_port, NEGATES},
 	{"tcp", "--tcp-flags", 2, take_flags, NEGATES},
-	{"tcp", "--syn", 0, take_flags, NEGATES},
+	{"tcp", "--syn", 0, take_syn, NEGATES},
 	{"icmp", "--icmp-type", 1, take_icmp, NEGATES},
 	{"icmp6", "--icmpv6-type", 1, take_icmp, NEGATES},
 	{"iprange", "--src-range --dst-range", 1, take_addresses, NEGATES},
@@ -613,7 +626,7 @@ static const struct iptables_option *find_iptables_option(struct option_reader *
 			continue;
 		if (!option->modules)
 			return option;
-		/* These options fill in the current match. */
+		/* Options of these modules are valid only for the most recent -m. */
 		if (word_listed("limit hashlimit connlimit recent rpfilter", option->modules)) {
 			if (!word_listed(option->modules, reader->module.name))
 				return NULL;

@@ -12,14 +12,20 @@ static uint8_t family_of_field(enum match_field field)
 {
 	if (field == MATCH_SOURCE4 || field == MATCH_DESTINATION4)
 		return FAMILY_V4;
-	return field == MATCH_SOURCE6 || field == MATCH_DESTINATION6 ? FAMILY_V6 : 0;
+	if (field == MATCH_SOURCE6 || field == MATCH_DESTINATION6)
+		return FAMILY_V6;
+	return 0;
 }
 
 number field_highest(enum match_field field)
 {
-	if (family_of_field(field))
-		return family_of_field(field) == FAMILY_V4 ? UINT32_MAX : ~(number)0;
-	return field == MATCH_PROTOCOL ? UINT8_MAX : UINT16_MAX;
+	if (family_of_field(field) == FAMILY_V4)
+		return UINT32_MAX;
+	if (family_of_field(field) == FAMILY_V6)
+		return ~(number)0;
+	if (field == MATCH_PROTOCOL)
+		return UINT8_MAX;
+	return UINT16_MAX;
 }
 
 static bool is_all(enum match_field field, const struct ranges *set)
@@ -44,8 +50,11 @@ static uint8_t common_families(const struct import_match *a, const struct import
 	for (enum match_field field = 0; field < MATCH_FIELDS && families; field++) {
 		const struct ranges *x = a->fields[field], *y = b->fields[field];
 
-		if ((x && !x->nr) || (y && !y->nr) || (x && y && !ranges_meet(x, y)))
-			families &= family_of_field(field) ? ~family_of_field(field) : 0;
+		if ((x && !x->nr) || (y && !y->nr) || (x && y && !ranges_meet(x, y))) {
+			if (!family_of_field(field))
+				return 0;
+			families &= ~family_of_field(field);
+		}
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(circumstances) && families; i++)
 		if (((a->barred | b->barred) & circumstances[i]) == circumstances[i])
@@ -71,7 +80,7 @@ bool match_within(const struct import_match *inner, const struct import_match *o
 
 		if (!y || (family_of_field(field) & ~inner->families))
 			continue;
-		if (x ? !ranges_within(x, y) : !is_all(field, y))
+		if (!is_all(field, y) && (!x || !ranges_within(x, y)))
 			return false;
 	}
 	for (size_t side = 0; side < 2; side++) {
@@ -104,10 +113,13 @@ struct caveat *caveat_new(struct firewall *firewall, const char *place, const ch
 static const struct import_group *side_narrow(struct side_groups *side,
 					      const struct side_groups *more)
 {
-	const struct import_group *lost = side->in && side->in != more->in ? more->in : NULL;
+	const struct import_group *lost = NULL;
 	size_t nr = 0;
 
-	side->in = side->in ? side->in : more->in;
+	if (!side->in)
+		side->in = more->in;
+	else if (side->in != more->in)
+		lost = more->in;
 	for (size_t i = 0; i < SIDE_EXCLUSIONS && more->out[i]; i++) {
 		if (side_excludes(side, more->out[i]))
 			continue;
@@ -120,14 +132,19 @@ static const struct import_group *side_narrow(struct side_groups *side,
 	return lost;
 }
 
+static const struct caveat *either_caveat(const struct caveat *a, const struct caveat *b)
+{
+	return a ? a : b;
+}
+
 bool match_both(struct firewall *firewall, const struct import_match *a,
 		const struct import_match *b, struct import_match *both)
 {
 	struct import_match made = {.families = common_families(a, b),
 				    .barred = a->barred | b->barred,
-				    .unsupported = a->unsupported ?: b->unsupported,
-				    .only = a->only ?: b->only,
-				    .lacks = a->lacks ?: b->lacks};
+				    .unsupported = either_caveat(a->unsupported, b->unsupported),
+				    .only = either_caveat(a->only, b->only),
+				    .lacks = either_caveat(a->lacks, b->lacks)};
 
 	if (!made.families)
 		return false;
@@ -140,7 +157,8 @@ bool match_both(struct firewall *firewall, const struct import_match *a,
 			x = ranges_both(&firewall->arena, x, y);
 		else if (!x)
 			x = y;
-		made.fields[field] = is_all(field, x) ? NULL : x;
+		if (!is_all(field, x))
+			made.fields[field] = x;
 	}
 	for (size_t side = 0; side < 2; side++) {
 		const struct import_group *lost;
@@ -149,7 +167,7 @@ bool match_both(struct firewall *firewall, const struct import_match *a,
 		lost = side_narrow(&made.groups[side], &b->groups[side]);
 		if (lost && !made.unsupported)
 			made.unsupported =
-				caveat_new(firewall, lost->name ? lost->name : "local addresses",
+				caveat_new(firewall, string_or(lost->name, "local addresses"),
 					   "this set together with others that change");
 	}
 	*both = made;
@@ -332,12 +350,30 @@ static const struct exemption {
 static const struct ranges *exempt_values(struct arena *arena, enum match_field field,
 					  const char *text)
 {
-	const struct ranges *set = text ? ports_parse(arena, text) : NULL;
+	const struct ranges *set;
 
-	for (size_t i = 0; set && field >= MATCH_ICMP && i < set->nr; i++)
+	if (!text)
+		return NULL;
+	set = ports_parse(arena, text);
+	for (size_t i = 0; field >= MATCH_ICMP && i < set->nr; i++)
 		set->items[i] = (struct number_range){set->items[i].low << 8,
 						      set->items[i].high << 8 | UINT8_MAX};
 	return set;
+}
+
+/* Whether the drop names the exempt packets specifically, as opposed to a general drop. */
+static bool is_aimed_at(struct arena *arena, const struct import_match *drop,
+			const struct exemption *exemption, enum match_field field)
+{
+	const struct ranges *protocols = drop->fields[MATCH_PROTOCOL], *named = drop->fields[field];
+
+	if (!ranges_have(protocols, exemption->protocol))
+		return false;
+	if (!exemption->aim)
+		return protocols->nr == 1 && protocols->items[0].low == protocols->items[0].high;
+	if (!named)
+		named = drop->fields[MATCH_SOURCE_PORT];
+	return named && ranges_within(named, exempt_values(arena, field, exemption->aim));
 }
 
 const char *match_exempt(struct firewall *firewall, const struct import_match *drop, uint32_t now,
@@ -350,15 +386,10 @@ const char *match_exempt(struct firewall *firewall, const struct import_match *d
 	     protocols && one < exemptions + ARRAY_SIZE(exemptions); one++) {
 		const enum match_field icmp = one->families == FAMILY_V6 ? MATCH_ICMP6 : MATCH_ICMP;
 		const enum match_field field = one->source_port ? MATCH_DESTINATION_PORT : icmp;
-		const struct ranges *named = drop->fields[field] ?: drop->fields[MATCH_SOURCE_PORT];
 		struct import_match packets = {.families = one->families};
 
 		if (!(now & one->packet) || (one->hook && !(now & (one->hook | HOOK_FORWARD))) ||
-		    !ranges_have(protocols, one->protocol) ||
-		    !(one->aim
-			      ? named && ranges_within(named, exempt_values(arena, field, one->aim))
-			      : protocols->nr == 1 &&
-					protocols->items[0].low == protocols->items[0].high))
+		    !is_aimed_at(arena, drop, one, field))
 			continue;
 		packets.fields[MATCH_PROTOCOL] = ranges_of(arena, one->protocol, one->protocol);
 		packets.fields[field] = exempt_values(arena, field, one->values);

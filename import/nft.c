@@ -17,7 +17,7 @@ struct nft_reader {
 	const char *file;
 	bool text;		   /* nft made up the handles, so rules are numbered instead */
 	struct hash_table objects; /* tables, sets, maps and limits: "KIND FAMILY TABLE NAME" */
-	struct hash_table counts;  /* the rules of each chain so far */
+	struct hash_table counts;  /* number of rules read so far, by chain */
 	const char *table;
 	struct import_rule *rule;
 };
@@ -37,12 +37,44 @@ static const char *first_key(const json_t *object)
 	return json_object_iter_key(json_object_iter((json_t *)object));
 }
 
+/* Returns the member `key` of an object, or `fallback` if there is none. */
+static const json_t *member_or(const json_t *object, const char *key, const json_t *fallback)
+{
+	const json_t *member = json_object_get(object, key);
+
+	return member ? member : fallback;
+}
+
+/* nft often writes a list of one item as that item. These two functions read both forms. */
+static size_t count_items(const json_t *json)
+{
+	if (!json || json_is_null(json) || json_is_array(json))
+		return json_array_size(json);
+	return 1;
+}
+
+static const json_t *item_at(const json_t *json, size_t index)
+{
+	if (json_is_array(json))
+		return json_array_get(json, index);
+	return json;
+}
+
+static const char *append_word(struct nft_reader *reader, const char *text, const char *word)
+{
+	if (!*text)
+		return word;
+	if (!*word)
+		return text;
+	return import_text(reader->firewall, "%s %s", text, word);
+}
+
 /* Returns the JSON as short text for a diagnostic, about as nft writes it: "ip ttl", "meta
  * mark". */
 static const char *short_text(struct nft_reader *reader, const json_t *json)
 {
 	const char *name = first_key(json), *text = "", *key;
-	const json_t *inner = name ? json_object_get(json, name) : json;
+	const json_t *inner = member_or(json, name, json);
 	const bool infix = name && *name < 'a' && json_is_array(inner);
 	json_t *part;
 	size_t i;
@@ -56,15 +88,16 @@ static const char *short_text(struct nft_reader *reader, const json_t *json)
 	if (name && !infix && !word_listed("payload key name", name))
 		text = name;
 	if (name && !infix)
-		return import_text(reader->firewall, "%.20s%s%.100s", text, *text ? " " : "",
-				   short_text(reader, inner));
-	for (i = 0; i < json_array_size(inner) && strlen(text) < 120; i++)
-		text = import_text(reader->firewall, "%s%s%s%s%s", text, i ? " " : "",
-				   i && infix ? name : "", i && infix ? " " : "",
-				   short_text(reader, json_array_get(inner, i)));
+		return import_text(reader->firewall, "%.120s",
+				   append_word(reader, text, short_text(reader, inner)));
+	for (i = 0; i < json_array_size(inner) && strlen(text) < 120; i++) {
+		if (i && infix)
+			text = append_word(reader, text, name);
+		text = append_word(reader, text, short_text(reader, json_array_get(inner, i)));
+	}
 	json_object_foreach ((json_t *)inner, key, part)
 		if (strlen(text) < 120)
-			text = import_text(reader->firewall, "%s%s%s", text, *text ? " " : "",
+			text = append_word(reader, text,
 					   json_is_true(part) ? key : short_text(reader, part));
 	return import_text(reader->firewall, "%.120s", text);
 }
@@ -112,19 +145,25 @@ static int one_value(const json_t *json, enum value kind, struct number_range *r
 	}
 	if (kind == VALUE_ICMP || kind == VALUE_ICMP6)
 		return icmp_parse(text, kind == VALUE_ICMP6, range);
-	r = kind == VALUE_PORT ? port_number(text, &value) : protocol_number(text, &value);
+	if (kind == VALUE_PORT)
+		r = port_number(text, &value);
+	else
+		r = protocol_number(text, &value);
 	*range = (struct number_range){value, value};
 	return r;
 }
 
-/* Returns the value of an element, or NULL if it matches only within a limit or the like. */
+/* Returns the value of a set element, or NULL if it has a limit or another unsupported
+ * attribute. */
 static const json_t *unwrapped(const json_t *json)
 {
 	const json_t *inner = json_object_get(json, "elem");
 
 	if (unknown_key(inner, "val timeout expires comment counter last"))
 		return NULL;
-	return inner ? json_object_get(inner, "val") : json;
+	if (inner)
+		return json_object_get(inner, "val");
+	return json;
 }
 
 static int add_value(struct nft_reader *reader, const json_t *json, enum value kind,
@@ -132,30 +171,28 @@ static int add_value(struct nft_reader *reader, const json_t *json, enum value k
 {
 	const json_t *value = unwrapped(json), *prefix = json_object_get(value, "prefix");
 	const json_t *range = json_object_get(value, "range"),
-		     *many = json_object_get(value, "set");
+		     *many = member_or(value, "set", value);
 	struct number_range first, last;
 	size_t i;
 	json_t *item;
 
-	if (many || json_is_array(value)) {
-		json_array_foreach (many ? many : value, i, item)
+	if (json_is_array(many)) {
+		json_array_foreach (many, i, item)
 			if (add_value(reader, item, kind, set) < 0)
 				return -EINVAL;
-		if (!json_is_array(many ? many : value))
-			return -EINVAL;
 		return 0;
 	}
 	if (json_is_integer(json_object_get(prefix, "len")) && kind <= VALUE_ADDRESS6) {
 		const char *addr = json_text(prefix, "addr");
 		_cleanup_json_ json_t *text =
-			json_sprintf("%s/%d", addr ? addr : "", (int)json_number(prefix, "len"));
+			json_sprintf("%s/%d", string_or(addr, ""), (int)json_number(prefix, "len"));
 
 		return add_value(reader, text, kind, set);
 	}
 	if (range && kind <= VALUE_ADDRESS6) {
-		_cleanup_json_ json_t *text =
-			json_sprintf("%s-%s", json_string_value(json_array_get(range, 0)) ?: "?",
-				     json_string_value(json_array_get(range, 1)) ?: "?");
+		_cleanup_json_ json_t *text = json_sprintf(
+			"%s-%s", string_or(json_string_value(json_array_get(range, 0)), "?"),
+			string_or(json_string_value(json_array_get(range, 1)), "?"));
 
 		return add_value(reader, text, kind, set);
 	}
@@ -173,7 +210,7 @@ static int add_value(struct nft_reader *reader, const json_t *json, enum value k
 
 static const char *object_key(struct nft_reader *reader, const char *kind, const char *name)
 {
-	return import_text(reader->firewall, "%s %s %s", kind, reader->table, name ? name : "");
+	return import_text(reader->firewall, "%s %s %s", kind, reader->table, string_or(name, ""));
 }
 
 /* Returns the set or map that a value such as "@name" means, or NULL. */
@@ -227,6 +264,7 @@ static void apply_values(struct nft_reader *reader, const json_t *left, const ch
 	struct ranges *set = arena_alloc(&reader->firewall->arena, sizeof(*set));
 	const json_t *value = set_elements(reader, right) ?: right;
 	const bool below = *op == '<', above = *op == '>';
+	bool negated = *op == '!';
 
 	if (!word_listed("== != < <= > >=", op) || add_value(reader, value, kind, set) < 0 ||
 	    ((below || above) && set->nr != 1)) {
@@ -236,13 +274,13 @@ static void apply_values(struct nft_reader *reader, const json_t *left, const ch
 	ranges_tidy(set);
 	if (below || above) {
 		/* "< n" is the negation of ">= n", and "> n" that of "<= n". */
+		negated = op[1] != '=';
 		if (below == (op[1] == '='))
 			set->items[0].low = 0;
 		else
 			set->items[0].high = field_highest(field);
 	}
-	rule_field(reader->firewall, reader->rule, field, set,
-		   below || above ? !op[1] : *op == '!');
+	rule_field(reader->firewall, reader->rule, field, set, negated);
 }
 
 static void apply_protocol(struct nft_reader *reader, unsigned int protocol)
@@ -257,8 +295,7 @@ static void apply_header(struct nft_reader *reader, const char *name)
 	unsigned int value;
 
 	if (word_listed("ip ip6 icmp icmpv6", name))
-		rule_family(reader->firewall, reader->rule,
-			    strchr(name, '6') ? FAMILY_V6 : FAMILY_V4);
+		rule_family(reader->firewall, reader->rule, family_bit(strchr(name, '6')));
 	if (word_listed("tcp udp sctp dccp udplite icmp icmpv6 igmp esp", name) &&
 	    protocol_number(name, &value) == 0)
 		apply_protocol(reader, value);
@@ -271,11 +308,16 @@ static void apply_header(struct nft_reader *reader, const char *name)
 			    1, false);
 }
 
+/* Returns the left operand of "expression & mask", or else the expression itself. */
+static const json_t *without_mask(const json_t *json)
+{
+	return item_at(member_or(json, "&", json), 0);
+}
+
 /* Returns the header that an expression reads, or NULL. One inside a tunnel does not count. */
 static const char *header_of(const json_t *json)
 {
-	const json_t *payload =
-		json_object_get(json_array_get(json_object_get(json, "&"), 0) ?: json, "payload");
+	const json_t *payload = json_object_get(without_mask(json), "payload");
 
 	if (unknown_key(payload, "protocol field"))
 		return NULL;
@@ -288,14 +330,15 @@ static bool is_payload(const json_t *json, const char *protocol, const char *fie
 	       is(json_text(json_object_get(json, "payload"), "field"), field);
 }
 
-/* `ip6 nexthdr` sees the first extension header, and dfw the protocol behind the last. A rule that
- * only misses such packets keeps nobody out, since their sender may leave the header out. */
+/* `ip6 nexthdr` sees the first extension header, while dfw sees the protocol after the last one. If
+ * a rule merely fails to match packets with extension headers, the difference gives no access: a
+ * sender could as well omit the header. */
 static void apply_next_header(struct nft_reader *reader, const json_t *left, const char *op,
 			      const json_t *right)
 {
 	struct firewall *firewall = reader->firewall;
 	struct import_rule *rule = reader->rule, *own = rule_new(firewall, NULL, rule->place, NULL);
-	const struct ranges *headers = ports_parse(&firewall->arena, "0,43,44,60"), *set;
+	const struct ranges *headers = ports_parse(&firewall->arena, "0,43,44,60"), *set = NULL;
 	const struct caveat *caveat = caveat_new(
 		firewall, rule->place,
 		"packets with extension headers, as ip6 nexthdr does (meta l4proto does not)");
@@ -303,7 +346,8 @@ static void apply_next_header(struct nft_reader *reader, const json_t *left, con
 	reader->rule = own;
 	apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
 	reader->rule = rule;
-	set = own->matches.nr ? own->matches.items[0].fields[MATCH_PROTOCOL] : NULL;
+	if (own->matches.nr)
+		set = own->matches.items[0].fields[MATCH_PROTOCOL];
 	if (set && !ranges_within(headers, set))
 		diagnose(firewall, RANK_APPROXIMATE, rule->place,
 			 "also holds behind extension headers, unlike ip6 nexthdr");
@@ -345,10 +389,11 @@ static void apply_payload(struct nft_reader *reader, const json_t *left, const c
 	}
 }
 
-/* "new", ["established", "related"]; {"|": [...]} from nft 1.1 on. Returns the mask, or -1. */
+/* Parses flags: "new", ["established", "related"], or {"|": [...]} since nft 1.1. Returns their
+ * mask, or -1. */
 static int flags_of_json(const json_t *json, const struct word *words)
 {
-	const json_t *list = json_object_get(json, "|") ?: json;
+	const json_t *list = member_or(json, "|", json);
 	int mask = 0;
 	size_t i;
 	json_t *item;
@@ -372,8 +417,8 @@ static int flags_of_json(const json_t *json, const struct word *words)
 	return mask;
 }
 
-/* Returns whether a word of flags fulfils the comparison, or -1. A list of flags is one value, and
- * only a set has several. */
+/* Evaluates a comparison for the bits in `flags`. Returns 1 or 0, or -1 if it is unsupported. A
+ * list of flags is a single value; only a set has alternatives. */
 static int flags_hold(struct nft_reader *reader, int flags, const json_t *left, const char *op,
 		      const json_t *right, const struct word *words)
 {
@@ -382,9 +427,12 @@ static int flags_hold(struct nft_reader *reader, int flags, const json_t *left, 
 	bool equal = false;
 	int value = 0;
 
-	for (size_t i = 0; i < (elements ? json_array_size(elements) : 1) && value >= 0; i++) {
-		value = flags_of_json(elements ? unwrapped(json_array_get(elements, i)) : right,
-				      words);
+	if (!elements) {
+		value = flags_of_json(right, words);
+		equal = (flags & mask) == value;
+	}
+	for (size_t i = 0; i < json_array_size(elements) && value >= 0; i++) {
+		value = flags_of_json(unwrapped(json_array_get(elements, i)), words);
 		equal |= (flags & mask) == value;
 	}
 	if (mask < 0 || value < 0 || !word_listed(elements ? "== !=" : "== != in !", op))
@@ -446,7 +494,7 @@ static struct import_rule *rule_branch(struct nft_reader *reader, struct import_
 	return copy;
 }
 
-/* Each element by itself, as an alternative to the others. */
+/* Matches any element of a set, or with "!=" none of them. */
 static void apply_any_of(struct nft_reader *reader, const json_t *left, const char *op,
 			 const json_t *elements)
 {
@@ -505,7 +553,7 @@ static bool apply_word(struct nft_reader *reader, const json_t *left, bool negat
 		   word_listed("ip ipv4 ip6 ipv6 arp", word)) {
 		if (!is(word, "arp"))
 			rule_family(firewall, reader->rule,
-				    !strchr(word, '6') != negated ? FAMILY_V4 : FAMILY_V6);
+				    family_bit(word_listed("ip6 ipv6", word) != negated));
 		else if (!negated)
 			apply_header(reader, word);
 	} else {
@@ -538,7 +586,7 @@ static void apply_match(struct nft_reader *reader, const json_t *left, const cha
 			const json_t *right)
 {
 	const json_t *masked = json_object_get(left, "&"), *fib = json_object_get(left, "fib");
-	const json_t *base = masked ? json_array_get(masked, 0) : left;
+	const json_t *base = without_mask(left);
 	const char *word = json_string_value(right);
 	const char *header = short_text(reader, json_object_get(left, "exthdr"));
 	const json_int_t mask = json_integer_value(json_array_get(masked, 1));
@@ -584,15 +632,20 @@ static void apply_match(struct nft_reader *reader, const json_t *left, const cha
 
 /* ---- Statements ------------------------------------------------------------------------------ */
 
+/* Returns the limit that a statement contains, or refers to by name. */
+static const json_t *find_limit(struct nft_reader *reader, const json_t *value)
+{
+	if (!json_is_string(value))
+		return value;
+	return table_find_name(&reader->objects,
+			       object_key(reader, "limit", json_string_value(value)));
+}
+
 static void take_limit(struct nft_reader *reader, const json_t *value, enum limit_key key)
 {
 	static const struct word units[] = {{"second", 1},  {"minute", 60},   {"hour", 3600},
 					    {"day", 86400}, {"week", 604800}, {NULL, 0}};
-	const json_t *limit =
-		json_is_string(value)
-			? table_find_name(&reader->objects,
-					  object_key(reader, "limit", json_string_value(value)))
-			: value;
+	const json_t *limit = find_limit(reader, value);
 	const int seconds = word_value(units, json_text_or(limit, "per", "second"));
 	const json_int_t rate = json_number(limit, "rate"), burst = json_number(limit, "burst");
 
@@ -618,14 +671,15 @@ static void take_count(struct nft_reader *reader, const json_t *value, enum limi
 				  .over = json_is_true(json_object_get(value, "inv"))});
 }
 
-/* Returns the address that the key of a meter has whole, and matches the key's family. */
+/* Returns whether a meter counts per source, per destination or per rule. Also narrows the rule to
+ * packets that have the headers in the meter's key. */
 static enum limit_key take_meter_key(struct nft_reader *reader, const json_t *key)
 {
-	const json_t *parts = json_object_get(key, "concat");
+	const json_t *parts = member_or(key, "concat", key);
 	enum limit_key found = PER_RULE;
 
-	for (size_t i = 0; i < (parts ? json_array_size(parts) : 1); i++) {
-		const json_t *part = parts ? json_array_get(parts, i) : key;
+	for (size_t i = 0; i < count_items(parts); i++) {
+		const json_t *part = item_at(parts, i);
 
 		apply_header(reader, header_of(part));
 		if (is_payload(part, "ip", "saddr") || is_payload(part, "ip6", "saddr"))
@@ -637,21 +691,21 @@ static enum limit_key take_meter_key(struct nft_reader *reader, const json_t *ke
 	return found;
 }
 
-/* `add @set { ip saddr }`, also with `limit` or `ct count`; `meter` */
+/* Reads `meter` or `add @set { ip saddr }`, with an optional `limit` or `ct count`. */
 static void take_meter(struct nft_reader *reader, const json_t *value)
 {
 	const json_t *inner = json_object_get(value, "stmt"), *set = json_object_get(value, "set");
-	const json_t *element =
-		unwrapped(json_object_get(value, "elem") ?: json_object_get(value, "key"));
+	const json_t *element = unwrapped(member_or(value, "elem", json_object_get(value, "key")));
 	const enum limit_key key = take_meter_key(reader, element);
 
 	if (set_group(reader, set) && is(json_text(value, "op"), "delete"))
 		set_group(reader, set)->expires_at = reader->rule->place;
 	else if (set_group(reader, set))
 		set_group(reader, set)->filled_at = reader->rule->place;
-	inner = inner ? inner : json_object_get(set_find(reader, set), "stmt");
-	for (size_t i = 0; i < (json_is_object(inner) ? 1 : json_array_size(inner)); i++) {
-		const json_t *statement = json_is_object(inner) ? inner : json_array_get(inner, i);
+	if (!inner)
+		inner = json_object_get(set_find(reader, set), "stmt");
+	for (size_t i = 0; i < count_items(inner); i++) {
+		const json_t *statement = item_at(inner, i);
 		const char *name = first_key(statement);
 
 		if (is(name, "limit"))
@@ -661,30 +715,36 @@ static void take_meter(struct nft_reader *reader, const json_t *value)
 		else if (!is(name, "counter"))
 			rule_unsupported(reader->firewall, reader->rule,
 					 short_text(reader, statement));
-		if (!is(name, "counter") && (!key || json_object_get(element, "concat")))
-			diagnose(reader->firewall, key ? RANK_APPROXIMATE : RANK_NARROWER,
-				 reader->rule->place, "counts %s, not by %s",
-				 key ? "by one address" : "all sources together",
+		if (is(name, "counter"))
+			continue;
+		if (key == PER_RULE)
+			diagnose(reader->firewall, RANK_NARROWER, reader->rule->place,
+				 "counts all sources together, not by %s",
 				 short_text(reader, element));
+		else if (json_object_get(element, "concat"))
+			diagnose(reader->firewall, RANK_APPROXIMATE, reader->rule->place,
+				 "counts by one address, not by %s", short_text(reader, element));
 	}
 }
 
 static void take_translation(struct nft_reader *reader, const char *name, const json_t *value)
 {
-	const json_t *address = json_object_get(value, "addr"),
-		     *port = json_object_get(value, "port");
+	const char *address = NULL, *port = NULL;
+
+	if (json_object_get(value, "addr"))
+		address = json_text_or(value, "addr", "?");
+	if (json_object_get(value, "port"))
+		port = short_text(reader, json_object_get(value, "port"));
 
 	apply_header(reader, json_text(value, "family"));
 	reader->rule->verdict = VERDICT_TRANSLATE;
 	reader->rule->target =
 		import_text(reader->firewall, "nat: %s %s", name, short_text(reader, value));
 	if (word_listed("dnat redirect", name))
-		rule_redirect(reader->firewall, reader->rule,
-			      address ? string_or(json_string_value(address), "?") : NULL,
-			      port ? short_text(reader, port) : NULL);
+		rule_redirect(reader->firewall, reader->rule, address, port);
 }
 
-/* Whether `KEY set VALUE` leaves alone all that a translated condition can ask for. */
+/* Whether `KEY set VALUE` changes only fields that no imported rule can match. */
 static bool sets_harmless(const json_t *key)
 {
 	return word_listed("mark priority nftrace secmark",
@@ -703,7 +763,7 @@ static void take_action(struct nft_reader *reader, const json_t *statement)
 	const char *name = first_key(statement);
 	const json_t *value = json_object_get(statement, name),
 		     *key = json_object_get(value, "key");
-	const json_t *operand = json_object_get(value, "value") ?: json_object_get(value, "addr");
+	const json_t *operand = member_or(value, "value", json_object_get(value, "addr"));
 
 	apply_header(reader, json_object_get(key, "tcp option") ? "tcp" : header_of(key));
 	if (json_is_object(operand) || json_object_get(value, "map") || is(name, "flow"))
@@ -736,7 +796,7 @@ static void take_statement(struct nft_reader *reader, const json_t *statement)
 					       {"jump", VERDICT_JUMP},
 					       {"goto", VERDICT_GOTO},
 					       {NULL, 0}};
-	const char *name = first_key(statement) ?: "?";
+	const char *name = string_or(first_key(statement), "?");
 	const json_t *value = json_object_get(statement, name);
 	const char *answer = json_text(value, "type");
 	const int verdict = word_value(verdicts, name);
@@ -746,7 +806,8 @@ static void take_statement(struct nft_reader *reader, const json_t *statement)
 		rule->verdict = (enum verdict)verdict;
 		rule->target =
 			import_text(reader->firewall, "%s", json_text_or(value, "target", "?"));
-		/* A reject is only for the packets that its kind of answer fits. */
+		/* `reject with tcp reset` matches only TCP, and an ICMP reject only its own
+		 * family. */
 		apply_header(reader, header_for_reject(answer));
 	} else if (is(name, "match")) {
 		apply_match(reader, json_object_get(value, "left"), json_text_or(value, "op", "?"),
@@ -857,7 +918,8 @@ static struct import_chain *nft_chain(struct nft_reader *reader, const json_t *o
 	return chain;
 }
 
-/* A chain at a device lets the packets of other devices pass. */
+/* An ingress or egress chain is bound to devices. Adds a first rule that accepts the packets of all
+ * others. */
 static void limit_to_devices(struct nft_reader *reader, struct import_chain *chain,
 			     const json_t *devices)
 {
@@ -869,8 +931,8 @@ static void limit_to_devices(struct nft_reader *reader, struct import_chain *cha
 	if (!devices)
 		rule_unsupported(reader->firewall, rule,
 				 "a chain at ingress or egress whose device is not listed");
-	for (size_t i = 0; i < (json_is_string(devices) ? 1 : json_array_size(devices)); i++) {
-		const char *name = json_string_value(json_array_get(devices, i) ?: devices) ?: "?";
+	for (size_t i = 0; i < count_items(devices); i++) {
+		const char *name = string_or(json_string_value(item_at(devices, i)), "?");
 
 		if (reader->firewall->devices.nr < MAX_DEVICES)
 			*list_push(&reader->firewall->arena, &reader->firewall->devices) =
@@ -974,8 +1036,8 @@ static void find_dynamic_sets(struct nft_reader *reader, const json_t *rule)
 
 	json_array_foreach (json_object_get(rule, "expr"), i, statement) {
 		const json_t *name =
-			json_object_get(json_object_get(statement, "set"), "set")
-				?: json_object_get(json_object_get(statement, "map"), "map");
+			member_or(json_object_get(statement, "set"), "set",
+				  json_object_get(json_object_get(statement, "map"), "map"));
 
 		if (set_find(reader, name))
 			json_object_set_new((json_t *)set_find(reader, name), "flags",
@@ -985,7 +1047,8 @@ static void find_dynamic_sets(struct nft_reader *reader, const json_t *rule)
 	}
 }
 
-/* A statement acts on the packets that the conditions before it have let through. */
+/* Splits off a statement such as `log` in the middle of a rule as a rule of its own, since only the
+ * conditions before it apply to it. */
 static void branch_early(struct nft_reader *reader, struct import_chain *chain)
 {
 	struct import_rule *rule = reader->rule;
@@ -1016,7 +1079,8 @@ static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 				       import_text(firewall, "%s, %s %lld", chain->policy->place,
 						   reader->text ? "rule" : "handle", *nr),
 				       NULL);
-	rule->comment = comment && *comment ? import_text(firewall, "%s", comment) : NULL;
+	if (comment && *comment)
+		rule->comment = import_text(firewall, "%s", comment);
 	if (!json_is_array(json_object_get(object, "expr")))
 		rule_unknown(firewall, rule, "a rule without statements");
 	json_array_foreach (json_object_get(object, "expr"), i, statement) {
@@ -1034,7 +1098,8 @@ static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 			rule->verdict = VERDICT_UNTRACK;
 		else
 			take_statement(reader, statement);
-		/* No later verdict undoes an unknown statement, such as a new port. */
+		/* An unknown statement, such as a port rewrite, is treated as a drop, whatever
+		 * verdict follows. */
 		if (is(name, "notrack") ||
 		    (rule->verdict == VERDICT_DROP && !word_listed("drop xt", name)))
 			branch_early(reader, chain);
@@ -1077,7 +1142,7 @@ int read_nft_json(struct firewall *firewall, const char *file, const json_t *roo
 		if (!word_listed("table limit chain set map rule metainfo counter quota flowtable "
 				 "secmark synproxy",
 				 first_key(item)) &&
-		    strncmp(first_key(item) ?: "", "ct ", 3) != 0)
+		    strncmp(string_or(first_key(item), ""), "ct ", 3) != 0)
 			diagnose(firewall, RANK_WIDER, file,
 				 "left out, though it may drop: this is not understood: %s",
 				 short_text(&reader, item));
@@ -1134,12 +1199,13 @@ static const char *chains_first(struct firewall *firewall, const json_t *root)
 	_cleanup_json_ json_t *sorted = json_pack("{s:[]}", "nftables");
 	_cleanup_free_ char *text = NULL;
 	json_t *item;
-	size_t i;
+	size_t i, nr_early = 0;
 
-	for (size_t early = 2; early--;)
-		json_array_foreach (json_object_get(root, "nftables"), i, item)
-			if (word_listed("metainfo table chain", first_key(item)) == early)
-				json_array_append(json_object_get(sorted, "nftables"), item);
+	json_array_foreach (json_object_get(root, "nftables"), i, item)
+		if (word_listed("metainfo table chain", first_key(item)))
+			json_array_insert(json_object_get(sorted, "nftables"), nr_early++, item);
+		else
+			json_array_append(json_object_get(sorted, "nftables"), item);
 	text = must_have(json_dumps(sorted, JSON_COMPACT));
 	return arena_strdup(&firewall->arena, text);
 }
@@ -1158,27 +1224,26 @@ int read_nft(struct firewall *firewall, const char *file)
 		return fail(
 			-EINVAL,
 			"the standard input can be JSON only, as `nft -j list ruleset` writes it");
-	if (!json)
-		find_devices(firewall, text);
-	if (json)
+	if (json) {
 		root = json_loads(text, 0, NULL);
-	else
-		root = sandbox_json(firewall, list_in_sandbox, (void *)file, NULL);
+		if (!root)
+			return fail(-EINVAL, "%s: this is not valid JSON", file);
+		*list_push(&firewall->arena, &firewall->loads) = (struct load_step){
+			"nft -j -f /dev/stdin", NULL, chains_first(firewall, root)};
+		return read_nft_json(firewall, file, root, false);
+	}
+	find_devices(firewall, text);
+	root = sandbox_json(firewall, list_in_sandbox, (void *)file, NULL);
+	if (!root)
+		return fail(-EINVAL,
+			    "%s: nft (which reads texts for dfwctl) did not accept it; the output "
+			    "of `nft -j list ruleset` can be imported without nft",
+			    file);
 	*list_push(&firewall->arena, &firewall->loads) =
-		json ? (struct load_step){"nft -j -f /dev/stdin", NULL,
-					  chains_first(firewall, root)}
-		     : (struct load_step){"nft -f \"$1\"", file, NULL};
-	if (root && !json && strstr(text, "dormant") &&
-	    !strstr(chains_first(firewall, root), "\"dormant\""))
+		(struct load_step){"nft -f \"$1\"", file, NULL};
+	if (strstr(text, "dormant") && !strstr(chains_first(firewall, root), "\"dormant\""))
 		diagnose(firewall, RANK_NARROWER, file,
 			 "if a table is dormant, it counts all the same: this nft does not list "
-			 "that "
-			 "flag");
-	if (root)
-		return read_nft_json(firewall, file, root, !json);
-	return fail(
-		-EINVAL, "%s: %s", file,
-		json ? "this is not valid JSON"
-		     : "nft (which reads texts for dfwctl) did not accept it; the output of `nft "
-		       "-j list ruleset` can be imported without nft");
+			 "that flag");
+	return read_nft_json(firewall, file, root, true);
 }

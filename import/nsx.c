@@ -7,6 +7,7 @@
  * flatten. A category becomes a tier, and groups, services and rules keep their shape.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "document.h"
 #include "json.h"
@@ -45,21 +46,21 @@ enum { HAS_FEWER = 1, HAS_MORE = 2 };
 /* A group or a service, once it is translated. */
 struct nsx_object {
 	const json_t *json;
-	const char *name;	 /* in the policy */
-	const char *unsupported; /* the reason why it has none */
-	const char *exempt; /* a service has packets that pass without a rule: the diagnostic */
-	bool open;	    /* it is being translated */
-	bool machines;	    /* a group can have VMs */
+	const char *name;	 /* its name in the imported policy */
+	const char *unsupported; /* why it cannot be translated, or NULL */
+	const char *exempt;	 /* the warning for dropping a service that needs no rule in dfw */
+	bool open;		 /* translation has begun; detects cycles */
+	bool machines;		 /* a group can have VMs */
 	uint8_t differs;
 };
 
 struct nsx_writer {
 	struct firewall *firewall;
 	struct document *document;
-	struct hash_table objects; /* by path */
-	struct hash_table crowded; /* the scopes that one key of a vport cannot hold */
+	struct hash_table objects;     /* groups and services, by their NSX path */
+	struct hash_table multivalued; /* tag scopes that need a separate vport key for each tag */
 	unsigned int depth;
-	uint8_t differs; /* the current group or rule differs so */
+	uint8_t differs; /* HAS_FEWER and HAS_MORE, for the current group or rule */
 	bool names;	 /* some group has VMs by name */
 };
 
@@ -81,7 +82,9 @@ static json_int_t sequence_of(const json_t *object)
 {
 	const char *text = json_text(object, "sequence_number");
 
-	return text ? strtoll(text, NULL, 10) : json_number(object, "sequence_number");
+	if (text)
+		return strtoll(text, NULL, 10);
+	return json_number(object, "sequence_number");
 }
 
 static const char *nsx_name(const json_t *object)
@@ -103,7 +106,7 @@ static const char *folder_of_kind(const char *kind)
 	return "segments";
 }
 
-/* A document that creates objects has only their ids. */
+/* Derives an object's path from its ID. A request that creates objects has no paths. */
 static void complete_path(json_t *object, const char *kind)
 {
 	const char *folder = folder_of_kind(kind);
@@ -118,9 +121,8 @@ static void complete_path(json_t *object, const char *kind)
 static void collect_nsx(struct firewall *firewall, const char *file, json_t *json,
 			const char *listed)
 {
-	const char *kind = json_text(json, "resource_type") ?: listed, *key;
-	json_t *list = json_is_object(json) && kind ? json_object_get(firewall->nsx, kind) : NULL,
-	       *value;
+	const char *kind = string_or(json_text(json, "resource_type"), listed), *key;
+	json_t *list = json_object_get(firewall->nsx, string_or(kind, "")), *value;
 	size_t i;
 
 	json_array_foreach (json, i, value)
@@ -132,7 +134,7 @@ static void collect_nsx(struct firewall *firewall, const char *file, json_t *jso
 			 "has one page of a longer list: see that all are given");
 	if (nsx_flag(json, "marked_for_delete", true))
 		return;
-	if (list) {
+	if (list && json_is_object(json)) {
 		complete_path(json, kind);
 		json_array_append(list, json);
 		return;
@@ -175,7 +177,7 @@ static json_t *parts_of(const json_t *object, const char *key, const char *kind)
 
 /* ---- Tags ------------------------------------------------------------------------------------ */
 
-/* Returns a scope or a tag as a vport can have it. Different texts stay different. */
+/* Turns an NSX scope or tag into a valid vport tag. A hash keeps altered texts distinct. */
 static const char *tag_word(struct nsx_writer *writer, const char *text)
 {
 	char word[TAG_BYTES + 1];
@@ -195,11 +197,11 @@ static const char *tag_word(struct nsx_writer *writer, const char *text)
 	return import_text(writer->firewall, "%s-%08x", word, policy_rule_id("", text));
 }
 
-/* A tag with a scope becomes SCOPE=TAG, and one without becomes TAG=yes. In a crowded scope each
- * tag gets a key of its own. */
+/* A tag with a scope becomes SCOPE=TAG, and one without becomes TAG=yes. If a VM has several tags
+ * in one scope, each tag of that scope gets a key of its own. */
 static json_t *tag_json(struct nsx_writer *writer, const char *scope, const char *tag)
 {
-	if (*scope && table_find_name(&writer->crowded, scope))
+	if (*scope && table_find_name(&writer->multivalued, scope))
 		return tag_json(writer, "", import_text(writer->firewall, "%s|%s", scope, tag));
 	if (!*scope)
 		return json_pack("{s:s, s:s}", "key", tag_word(writer, tag), "value", "yes");
@@ -209,9 +211,9 @@ static json_t *tag_json(struct nsx_writer *writer, const char *scope, const char
 			 tag_word(writer, tag));
 }
 
-/* A vport has one value for each key. So a scope is crowded if a VM has several tags in it, or if a
- * tag without a scope has its name. */
-static void find_crowded_scopes(struct nsx_writer *writer)
+/* Finds the scopes that cannot be a vport's tag key, which has only one value: those in which a VM
+ * has several tags, and those with the name of an unscoped tag. */
+static void find_multivalued_scopes(struct nsx_writer *writer)
 {
 	struct arena *arena = &writer->firewall->arena;
 	json_t *machine, *tag;
@@ -224,7 +226,7 @@ static void find_crowded_scopes(struct nsx_writer *writer)
 			const char *scope = json_text_or(tag, "scope", "");
 
 			if (!*scope || table_find_name(&own, scope))
-				table_add_name(arena, &writer->crowded,
+				table_add_name(arena, &writer->multivalued,
 					       *scope ? scope : json_text_or(tag, "tag", ""), tag);
 			table_add_name(arena, &own, scope, tag);
 		}
@@ -237,27 +239,28 @@ static bool machines_known(const struct nsx_writer *writer)
 	       json_object_get(writer->firewall->nsx, "virtual_machines");
 }
 
-/* Takes the reference of `parts`. */
+/* Joins tag expressions by `word`, "and" or "or". Takes over the reference to `parts`. */
 static json_t *joined_tags(const char *word, json_t *parts)
 {
-	json_t *only = json_array_size(parts) == 1 ? json_incref(json_array_get(parts, 0)) : NULL;
+	json_t *only;
 
-	if (!only)
+	if (json_array_size(parts) != 1)
 		return json_pack("{s:o}", word, parts);
+	only = json_incref(json_array_get(parts, 0));
 	json_decref(parts);
 	return only;
 }
 
-static bool nsx_text_fits(const char *operator, const char * text, const char *wanted)
+static bool nsx_text_fits(const char *comparison, const char *text, const char *wanted)
 {
 	const size_t nr = strlen(wanted), length = strlen(text);
 
-	if (word_listed("CONTAINS", operator))
+	if (word_listed("CONTAINS", comparison))
 		return strcasestr(text, wanted);
-	if (word_listed("ENDSWITH", operator))
+	if (word_listed("ENDSWITH", comparison))
 		return length >= nr && strcasecmp(text + length - nr, wanted) == 0;
 	return strncasecmp(text, wanted, nr) == 0 &&
-	       (length == nr || word_listed("STARTSWITH", operator));
+	       (length == nr || word_listed("STARTSWITH", comparison));
 }
 
 static void add_once(json_t *list, json_t *item)
@@ -275,18 +278,20 @@ static void add_once(json_t *list, json_t *item)
  * letters, and a missing scope. So the expression also has each tag of a known VM that fits. */
 static json_t *tag_condition(struct nsx_writer *writer, const json_t *condition, const char *place)
 {
-	const char *operator= json_text_or(condition, "operator", "?");
+	const char *comparison = json_text_or(condition, "operator", "?");
 	const char *value = json_text_or(condition, "value", ""), *bar = strchr(value, '|');
-	const char *scope =
-		import_text(writer->firewall, "%.*s", bar ? (int)(bar - value) : 0, value);
-	const char *tag = bar ? bar + 1 : value;
-	const bool whole = word_listed("EQUALS NOTEQUALS", operator);
+	const char *scope = "", *tag = value;
+	const bool whole = word_listed("EQUALS NOTEQUALS", comparison);
 	json_t *choices, *machine, *known;
 	size_t i, j;
 
+	if (bar) {
+		scope = import_text(writer->firewall, "%.*s", (int)(bar - value), value);
+		tag = bar + 1;
+	}
 	if (!text_is(condition, "key", "Tag") ||
 	    !text_is(condition, "member_type", "VirtualMachine") ||
-	    !word_listed("EQUALS NOTEQUALS CONTAINS STARTSWITH ENDSWITH", operator) ||
+	    !word_listed("EQUALS NOTEQUALS CONTAINS STARTSWITH ENDSWITH", comparison) ||
 	    (!*scope && !*tag) ||
 	    !word_listed("EQUALS", json_text_or(condition, "scope_operator", "EQUALS")) ||
 	    unknown_key(condition, COMMON_FIELDS "key member_type operator scope_operator value") ||
@@ -294,23 +299,27 @@ static json_t *tag_condition(struct nsx_writer *writer, const json_t *condition,
 		return NULL;
 	choices = json_pack("[o]", tag_json(writer, scope, tag));
 	json_array_foreach (json_object_get(writer->firewall->nsx, "VirtualMachine"), i, machine)
-		json_array_foreach (json_object_get(machine, "tags"), j, known)
-			if ((!*scope || text_is(known, "scope", scope)) &&
-			    (!*tag || nsx_text_fits(operator, json_text_or(known, "tag", ""), tag)))
-				add_once(choices,
-					 tag_json(writer, json_text_or(known, "scope", ""),
-						  *tag || table_find_name(
-								  &writer->crowded,
-								  json_text_or(known, "scope", ""))
-							  ? json_text_or(known, "tag", "")
-							  : ""));
+		json_array_foreach (json_object_get(machine, "tags"), j, known) {
+			const char *known_scope = json_text_or(known, "scope", "");
+			const char *known_tag = json_text_or(known, "tag", "");
+
+			if (*scope && strcasecmp(known_scope, scope) != 0)
+				continue;
+			if (*tag && !nsx_text_fits(comparison, known_tag, tag))
+				continue;
+			if (!*tag && !table_find_name(&writer->multivalued, known_scope))
+				known_tag = "";
+			add_once(choices, tag_json(writer, known_scope, known_tag));
+		}
 	if (!*scope && !machines_known(writer))
-		writer->differs |= word_listed("NOTEQUALS", operator) ? HAS_MORE : HAS_FEWER;
+		writer->differs |= word_listed("NOTEQUALS", comparison) ? HAS_MORE : HAS_FEWER;
 	if (!whole)
 		diagnose(writer->firewall, RANK_APPROXIMATE, place,
-			 "has the tags of today's VMs in place of: %s %s", operator, value);
+			 "has the tags of today's VMs in place of: %s %s", comparison, value);
 	choices = joined_tags("or", choices);
-	return word_listed("NOTEQUALS", operator) ? json_pack("{s:o}", "not", choices) : choices;
+	if (word_listed("NOTEQUALS", comparison))
+		return json_pack("{s:o}", "not", choices);
+	return choices;
 }
 
 /* Returns the tag expression for entries `from` to `end` of a list, or NULL. AND binds more tightly
@@ -415,33 +424,36 @@ static bool add_nsx_path(struct nsx_writer *writer, struct nsx_object *group, co
 			 json_t *members)
 {
 	const json_t *segment = find_nsx(writer, "Segment", "path", path);
-	const struct nsx_object *inner = segment || !path ? NULL : nsx_group(writer, path);
 	bool known = true;
 	const char *name;
 	json_t *subnet;
 	size_t i;
 
 	if (!segment) {
-		group->machines |= inner && inner->machines;
-		writer->differs |= inner ? inner->differs : 0;
-		return inner && inner->name &&
+		const struct nsx_object *inner = nsx_group(writer, string_or(path, "?"));
+
+		if (!inner)
+			return false;
+		group->machines |= inner->machines;
+		writer->differs |= inner->differs;
+		return inner->name &&
 		       json_array_append_new(members, operand_json("group", inner->name, false)) ==
 			       0;
 	}
 	group->machines = true;
-	name = tag_word(writer,
-			find_nsx(writer, "Segment", "display_name", nsx_name(segment)) == segment
-				? nsx_name(segment)
-				: path);
+	name = nsx_name(segment);
+	if (find_nsx(writer, "Segment", "display_name", name) != segment)
+		name = path;
+	name = tag_word(writer, name);
 	json_array_append_new(members,
 			      json_pack("{s:{s:s, s:s}}", "tag", "key", "segment", "value", name));
 	diagnose(writer->firewall, RANK_NOTE, nsx_name(segment),
 		 "its vports need the tag segment=%s", name);
 	json_array_foreach (json_object_get(segment, "subnets"), i, subnet)
-		known &= add_nsx_addresses(writer,
-					   json_text(subnet, "network")
-						   ?: json_text(subnet, "gateway_address"),
-					   false, members);
+		known &= add_nsx_addresses(
+			writer,
+			json_text_or(subnet, "network", json_text(subnet, "gateway_address")),
+			false, members);
 	return known;
 }
 
@@ -457,15 +469,16 @@ static void add_machine(struct nsx_writer *writer, struct nsx_object *group, con
 
 /* NSX ignores the case of letters in names, and a pattern does not. */
 static void add_named_machines(struct nsx_writer *writer, struct nsx_object *group,
-			       const char *operator, const char * value, json_t *members)
+			       const char *comparison, const char *value, json_t *members)
 {
+	const char *before = word_listed("CONTAINS ENDSWITH", comparison) ? "*" : "";
+	const char *after = word_listed("CONTAINS STARTSWITH", comparison) ? "*" : "";
 	json_t *machine;
 	size_t i;
 
-	add_machine(writer, group, word_listed("CONTAINS ENDSWITH", operator) ? "*" : "", value,
-		    word_listed("CONTAINS STARTSWITH", operator) ? "*" : "", members);
+	add_machine(writer, group, before, value, after, members);
 	json_array_foreach (json_object_get(writer->firewall->nsx, "VirtualMachine"), i, machine)
-		if (nsx_text_fits(operator, nsx_name(machine), value) &&
+		if (nsx_text_fits(comparison, nsx_name(machine), value) &&
 		    !strstr(nsx_name(machine), value))
 			add_machine(writer, group, "", nsx_name(machine), "", members);
 }
@@ -475,7 +488,7 @@ static bool add_nsx_criterion(struct nsx_writer *writer, struct nsx_object *grou
 			      const json_t *item, json_t *members)
 {
 	const bool machines = text_is(item, "member_type", "VirtualMachine");
-	const char *operator= json_text(item, "operator");
+	const char *comparison = json_text(item, "operator");
 	bool known = true;
 	json_t *value;
 	size_t i;
@@ -497,8 +510,8 @@ static bool add_nsx_criterion(struct nsx_writer *writer, struct nsx_object *grou
 			add_machine(writer, group, "", nsx_name(machine), "", members);
 		}
 	} else if (machines && text_is(item, "key", "Name") && json_text(item, "value") &&
-		   word_listed("EQUALS CONTAINS STARTSWITH ENDSWITH", operator)) {
-		add_named_machines(writer, group, operator, json_text(item, "value"), members);
+		   word_listed("EQUALS CONTAINS STARTSWITH ENDSWITH", comparison)) {
+		add_named_machines(writer, group, comparison, json_text(item, "value"), members);
 	} else {
 		return false;
 	}
@@ -535,13 +548,15 @@ static const json_t *add_nsx_expression(struct nsx_writer *writer, struct nsx_ob
 static bool add_listed_members(struct nsx_writer *writer, struct nsx_object *group, bool all,
 			       json_t *members)
 {
-	const json_t *machines = json_object_get(group->json, "vm_members")
-					 ?: json_object_get(group->json, "members");
+	const json_t *machines = json_object_get(group->json, "vm_members");
 	const json_t *addresses = json_object_get(group->json, "ips_members");
-	bool known = json_is_array(machines) || json_is_array(addresses);
 	json_t *member;
+	bool known;
 	size_t i;
 
+	if (!machines)
+		machines = json_object_get(group->json, "members");
+	known = json_is_array(machines) || json_is_array(addresses);
 	json_array_foreach (machines, i, member) {
 		const json_t *machine =
 			find_nsx(writer, "VirtualMachine", "display_name", nsx_name(member));
@@ -549,7 +564,9 @@ static bool add_listed_members(struct nsx_writer *writer, struct nsx_object *gro
 		if (all || !json_array_size(json_object_get(machine, "tags")))
 			add_machine(writer, group, "", nsx_name(member), "", members);
 	}
-	json_array_foreach (all ? addresses : NULL, i, member)
+	if (!all)
+		return known;
+	json_array_foreach (addresses, i, member)
 		known &= add_nsx_addresses(writer, json_string_value(member), false, members);
 	return known;
 }
@@ -608,14 +625,15 @@ static bool set_nsx_ports(struct nsx_writer *writer, const json_t *ports, json_t
 		return !ports || json_is_null(ports) || json_is_array(ports);
 	json_object_set_new(item, key, json_array());
 	json_array_foreach (ports, i, port) {
-		char *text = arena_strdup(&writer->firewall->arena, json_string_value(port) ?: "?");
+		char *text = arena_strdup(&writer->firewall->arena,
+					  string_or(json_string_value(port), "?"));
 		const bool plain = !text[strspn(text, "0123456789-")] && *text != '-';
 		const struct ranges *set;
 
 		if (strchr(text, '-'))
 			*strchr(text, '-') = ':';
-		set = plain ? ports_parse(&writer->firewall->arena, text) : NULL;
-		if (!set)
+		set = ports_parse(&writer->firewall->arena, text);
+		if (!plain || !set)
 			return false;
 		json_array_append_new(json_object_get(item, key),
 				      json_sprintf("%u-%u", (unsigned int)set->items[0].low,
@@ -629,31 +647,42 @@ static bool is_byte(const json_t *value)
 	return json_is_integer(value) && !(json_integer_value(value) & ~(json_int_t)UINT8_MAX);
 }
 
+/* Fills in the service item for an ICMP entry. Returns false if the entry is malformed. */
+static bool set_nsx_icmp(const json_t *entry, json_t *item)
+{
+	const char *protocol = json_text_or(entry, "protocol", "ICMPv4"); /* the API's default */
+	json_t *type = json_object_get(entry, "icmp_type");
+	const json_t *code = json_object_get(entry, "icmp_code");
+
+	if (!word_listed("ICMPv4 ICMPv6", protocol))
+		return false;
+	json_object_set_new(item, "protocol",
+			    json_string(streq(protocol, "ICMPv6") ? "icmp6" : "icmp"));
+	if (!type)
+		return !code;
+	if (!is_byte(type) || (code && !is_byte(code)))
+		return false;
+	if (code)
+		type = json_sprintf("%d/%d", (int)json_integer_value(type),
+				    (int)json_integer_value(code));
+	else
+		json_incref(type);
+	json_object_set_new(item, "types", json_pack("[o]", type));
+	return true;
+}
+
 /* Fills in the item for an entry of a service. Returns false if no item can express it. */
 static bool set_nsx_item(struct nsx_writer *writer, const json_t *entry, const char *place,
 			 json_t *item)
 {
-	const json_t *type = json_object_get(entry, "icmp_type"),
-		     *code = json_object_get(entry, "icmp_code");
-	const char *alg = text_is(entry, "resource_type", "ALGTypeServiceEntry")
-				  ? json_text(entry, "alg")
-				  : NULL;
+	const json_t *ports = json_object_get(entry, "destination_ports");
+	bool udp = text_is(entry, "l4_protocol", "UDP");
+	const char *alg = NULL, *only_port = "";
 
-	if (text_is(entry, "resource_type", "ICMPTypeServiceEntry")) {
-		json_object_set_new(
-			item, "protocol",
-			json_string(text_is(entry, "protocol", "ICMPv6") ? "icmp6" : "icmp"));
-		if (type)
-			json_object_set_new(
-				item, "types",
-				json_pack("[o]", code ? json_sprintf("%d/%d",
-								     (int)json_integer_value(type),
-								     (int)json_integer_value(code))
-						      : json_incref((json_t *)type)));
-		/* An entry without a protocol is for IPv4, the API's default. */
-		return (type ? is_byte(type) && (!code || is_byte(code)) : !code) &&
-		       word_listed("ICMPv4 ICMPv6", json_text_or(entry, "protocol", "ICMPv4"));
-	}
+	if (text_is(entry, "resource_type", "ALGTypeServiceEntry"))
+		alg = json_text(entry, "alg");
+	if (text_is(entry, "resource_type", "ICMPTypeServiceEntry"))
+		return set_nsx_icmp(entry, item);
 	if (text_is(entry, "resource_type", "IGMPTypeServiceEntry"))
 		return json_object_set_new(item, "protocol", json_string("igmp")) == 0;
 	if (text_is(entry, "resource_type", "IPProtocolServiceEntry"))
@@ -663,22 +692,18 @@ static bool set_nsx_item(struct nsx_writer *writer, const json_t *entry, const c
 	if (!alg && !(text_is(entry, "resource_type", "L4PortSetServiceEntry") &&
 		      word_listed("TCP UDP", json_text(entry, "l4_protocol"))))
 		return false;
-	json_object_set_new(
-		item, "protocol",
-		json_string((alg ? strstr(alg, "UDP") ||
-					     word_listed("TFTP NBNS_BROADCAST NBDG_BROADCAST", alg)
-				 : text_is(entry, "l4_protocol", "UDP"))
-				    ? "udp"
-				    : "tcp"));
-	if (!set_nsx_ports(writer, json_object_get(entry, "destination_ports"), item, "ports") ||
+	if (alg)
+		udp = strstr(alg, "UDP") || word_listed("TFTP NBNS_BROADCAST NBDG_BROADCAST", alg);
+	json_object_set_new(item, "protocol", json_string(udp ? "udp" : "tcp"));
+	if (!set_nsx_ports(writer, ports, item, "ports") ||
 	    !set_nsx_ports(writer, json_object_get(entry, "source_ports"), item, "source_ports"))
 		return false;
-	if (word_listed("FTP TFTP", alg) &&
-	    json_array_size(json_object_get(entry, "destination_ports")) == 1 &&
-	    strcmp(json_string_value(
-			   json_array_get(json_object_get(entry, "destination_ports"), 0)),
-		   *alg == 'F' ? "21" : "69") == 0)
-		json_object_set_new(item, "helper", json_string(*alg == 'F' ? "ftp" : "tftp"));
+	if (json_array_size(ports) == 1)
+		only_port = json_string_value(json_array_get(ports, 0));
+	if (word_listed("FTP", alg) && streq(only_port, "21"))
+		json_object_set_new(item, "helper", json_string("ftp"));
+	else if (word_listed("TFTP", alg) && streq(only_port, "69"))
+		json_object_set_new(item, "helper", json_string("tftp"));
 	else if (alg)
 		diagnose(writer->firewall, RANK_NARROWER, place,
 			 "the further ports of %s do not open by themselves", alg);
@@ -713,9 +738,10 @@ static const char *exempt_item(struct firewall *firewall, const json_t *item)
 		ranges_add(&firewall->arena, values, low, strtoul(end + 1, NULL, 10));
 	}
 	if (type) {
-		const number low = json_is_string(type) ? strtoul(json_string_value(type), NULL, 10)
-							: (number)json_integer_value(type);
+		number low = (number)json_integer_value(type);
 
+		if (json_is_string(type))
+			low = strtoul(json_string_value(type), NULL, 10);
 		ranges_add(&firewall->arena, values, low << 8, low << 8 | UINT8_MAX);
 	}
 	ranges_tidy(values);
@@ -745,7 +771,8 @@ static void add_nsx_entries(struct nsx_writer *writer, const json_t *owner, cons
 			add_once(json_object_get(item, "source_ports") ? traffic->apart
 								       : traffic->items,
 				 json_incref(item));
-			traffic->exempt = traffic->exempt ?: exempt_item(writer->firewall, item);
+			if (!traffic->exempt)
+				traffic->exempt = exempt_item(writer->firewall, item);
 		} else {
 			traffic->unsupported =
 				import_text(writer->firewall, "an entry of %s: %s", place,
@@ -763,11 +790,14 @@ static void add_nsx_service(struct nsx_writer *writer, const char *path,
 	struct nsx_traffic own = {.apart = traffic->apart};
 	const size_t apart = json_array_size(traffic->apart);
 
-	if (!service || service->open || writer->depth >= MAX_NESTING) {
+	if (!service) {
+		traffic->unsupported = import_text(
+			firewall, "the service %s (give /infra/services as a file, too)", path);
+		return;
+	}
+	if (service->open || writer->depth >= MAX_NESTING) {
 		traffic->unsupported =
-			import_text(firewall, "the service %s%s", path,
-				    service ? ", which nests too deeply"
-					    : " (give /infra/services as a file, too)");
+			import_text(firewall, "the service %s, which nests too deeply", path);
 		return;
 	}
 	if (!service->name) {
@@ -779,7 +809,7 @@ static void add_nsx_service(struct nsx_writer *writer, const char *path,
 		writer->depth--;
 		service->open = false;
 		service->exempt = own.exempt;
-		if (!json_array_size(own.items) && !json_array_size(own.apart))
+		if (!own.unsupported && !json_array_size(own.items) && !json_array_size(own.apart))
 			own.unsupported =
 				import_text(firewall, "the service %s, which has no entries", path);
 		if (own.unsupported)
@@ -792,7 +822,8 @@ static void add_nsx_service(struct nsx_writer *writer, const char *path,
 			json_array_extend(traffic->items, own.items);
 		json_decref(own.items);
 	}
-	traffic->exempt = traffic->exempt ?: service->exempt;
+	if (!traffic->exempt)
+		traffic->exempt = service->exempt;
 	if (service->name)
 		add_once(traffic->items, json_pack("{s:s}", "service", service->name));
 }
@@ -802,7 +833,8 @@ static void add_nsx_service(struct nsx_writer *writer, const char *path,
 static bool is_any(const json_t *list)
 {
 	for (size_t i = 0; i < json_array_size(list); i++)
-		if (strcasecmp(json_string_value(json_array_get(list, i)) ?: "", "ANY") == 0)
+		if (strcasecmp(string_or(json_string_value(json_array_get(list, i)), ""), "ANY") ==
+		    0)
 			return true;
 	return !list || json_is_null(list) || (json_is_array(list) && !json_array_size(list));
 }
@@ -824,7 +856,7 @@ static const char *set_nsx_side(struct nsx_writer *writer, const json_t *list, b
 	if (negated)
 		json_array_append_new(operands, everywhere_json(writer->document));
 	json_array_foreach (list, i, item) {
-		const char *path = json_string_value(item) ?: "?";
+		const char *path = string_or(json_string_value(item), "?");
 		const struct nsx_object *group = nsx_group(writer, path);
 
 		if (group && group->unsupported)
@@ -844,32 +876,43 @@ static const char *set_nsx_side(struct nsx_writer *writer, const json_t *list, b
 	return NULL;
 }
 
+/* The scope of a policy replaces those of its rules. */
+static const json_t *effective_scope(const json_t *policy, const json_t *rule)
+{
+	if (is_any(json_object_get(policy, "scope")))
+		return json_object_get(rule, "scope");
+	return json_object_get(policy, "scope");
+}
+
+/* Limits a rule to one IP version. `own` and `other` are the /0 prefixes of the two versions. */
+static void limit_to_family(json_t *rule, const char *own, const char *other)
+{
+	json_t *list = json_object_get(rule, "to");
+
+	if (list)
+		json_array_append_new(list, operand_json("address", other, true));
+	else
+		json_object_set_new(rule, "to",
+				    json_pack("[o]", operand_json("address", own, false)));
+}
+
 /* Sets the rule's sides and scope. Returns an unsupported condition, or NULL. */
 static const char *set_nsx_sides(struct nsx_writer *writer, const json_t *policy,
 				 const json_t *json, json_t *rule)
 {
-	/* The scope of a policy replaces those of its rules. */
-	const json_t *scope =
-		json_object_get(is_any(json_object_get(policy, "scope")) ? json : policy, "scope");
+	const json_t *scope = effective_scope(policy, json);
 	const char *family = json_text_or(json, "ip_protocol", "IPV4_IPV6");
 	const char *from = set_nsx_side(writer, json_object_get(json, "source_groups"),
 					nsx_flag(json, "sources_excluded", true), rule, "from");
 	const char *to = set_nsx_side(writer, json_object_get(json, "destination_groups"),
 				      nsx_flag(json, "destinations_excluded", true), rule, "to");
 	const char *unsupported = set_nsx_side(writer, scope, false, rule, "applied_to");
-	json_t *list = json_object_get(rule, "to");
 
-	if (word_listed("IPV4 IPV6", family) && list)
-		json_array_append_new(
-			list,
-			operand_json("address", family[3] == '4' ? "::/0" : "0.0.0.0/0", true));
-	else if (word_listed("IPV4 IPV6", family))
-		json_object_set_new(
-			rule, "to",
-			json_pack("[o]",
-				  operand_json("address", family[3] == '4' ? "0.0.0.0/0" : "::/0",
-					       false)));
-	if (!word_listed("IPV4 IPV6 IPV4_IPV6", family))
+	if (streq(family, "IPV4"))
+		limit_to_family(rule, "0.0.0.0/0", "::/0");
+	else if (streq(family, "IPV6"))
+		limit_to_family(rule, "::/0", "0.0.0.0/0");
+	else if (!streq(family, "IPV4_IPV6"))
 		return family;
 	if (from)
 		return from;
@@ -881,6 +924,8 @@ static const char *set_nsx_sides(struct nsx_writer *writer, const json_t *policy
 /* Returns a field of the rule or its policy that narrows the rule in an unknown way, or NULL. */
 static const char *unknown_nsx_field(const json_t *policy, const json_t *json)
 {
+	const char *key;
+
 	if (!is_any(json_object_get(json, "profiles")))
 		return "context profiles";
 	if (strstr(json_text_or(policy, "path", ""), "/projects/") &&
@@ -893,19 +938,20 @@ static const char *unknown_nsx_field(const json_t *policy, const json_t *json)
 		return "an excluded ANY";
 	if (!word_listed("IN OUT IN_OUT", json_text_or(json, "direction", "IN_OUT")))
 		return "its direction";
-	return unknown_key(json, COMMON_FIELDS
-			   "action rule_id sequence_number source_groups destination_groups "
-			   "sources_excluded destinations_excluded services service_entries "
-			   "profiles scope "
-			   "direction ip_protocol logged disabled notes tag firewall_rule")
-		       ?: unknown_key(policy,
-				      COMMON_FIELDS "category rules scope sequence_number "
-						    "internal_sequence_number stateful tcp_strict "
-						    "locked lock_modified_by "
-						    "lock_modified_time comments rule_count "
-						    "default_rule default_rule_id "
-						    "connectivity_preference connectivity_strategy "
-						    "logging_enabled target_type");
+	key = unknown_key(json, COMMON_FIELDS
+			  "action rule_id sequence_number source_groups destination_groups "
+			  "sources_excluded destinations_excluded services service_entries "
+			  "profiles scope "
+			  "direction ip_protocol logged disabled notes tag firewall_rule");
+	if (key)
+		return key;
+	return unknown_key(policy, COMMON_FIELDS "category rules scope sequence_number "
+						 "internal_sequence_number stateful tcp_strict "
+						 "locked lock_modified_by "
+						 "lock_modified_time comments rule_count "
+						 "default_rule default_rule_id "
+						 "connectivity_preference connectivity_strategy "
+						 "logging_enabled target_type");
 }
 
 /* Adds the rule once for its services, and once for each item with source ports. */
@@ -958,7 +1004,9 @@ static enum rank rank_of_difference(const char *action, unsigned int differs)
 		widening = HAS_MORE;
 	else if (streq(action, "pass"))
 		widening = HAS_MORE | HAS_FEWER;
-	return differs & widening ? RANK_WIDER : RANK_NARROWER;
+	if (differs & widening)
+		return RANK_WIDER;
+	return RANK_NARROWER;
 }
 
 static bool matches_all_endpoints(const json_t *rule)
@@ -989,8 +1037,9 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 		diagnose(firewall, RANK_UNUSED, place, "its scope has no VMs");
 		return;
 	}
-	for (size_t i = 0; !is_any(services) && i < (json_array_size(services) ?: 1); i++)
-		add_nsx_service(writer, json_string_value(json_array_get(services, i)) ?: "?",
+	for (size_t i = 0; !is_any(services) && i < MAX(json_array_size(services), 1); i++)
+		add_nsx_service(writer,
+				string_or(json_string_value(json_array_get(services, i)), "?"),
 				&traffic);
 	add_nsx_entries(writer, json, place, &traffic);
 	if (!unsupported)
@@ -1009,7 +1058,8 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 			 "not known: give the list of VMs as a file, too");
 	if (traffic.exempt && word_listed("drop reject", action))
 		diagnose(firewall, RANK_WIDER, place, "%s", traffic.exempt);
-	/* A jump may lead to a drop, or past one. */
+	/* A jump with an unknown condition could skip a drop or lead to one, so it becomes a
+	 * drop. */
 	if (unsupported && *action == 'p')
 		action = "drop";
 	if (traffic.unsupported) {
@@ -1024,23 +1074,24 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 		diagnose(firewall, RANK_BLOCKING, place,
 			 "drops a whole service: a policy cannot express: %s", unsupported);
 	/* `any` at the VM's end is for its own addresses alone, and NSX's is also for multicast. */
-	for (size_t side = *action == 'a'; side < 2; side++)
-		if (!json_object_get(rule, side ? "to" : "from"))
-			json_object_set_new(rule, side ? "to" : "from",
-					    json_pack("[o]", everywhere_json(writer->document)));
-	comment = *comment ? comment : json_text_or(json, "notes", "");
+	if (*action != 'a' && !json_object_get(rule, "from"))
+		json_object_set_new(rule, "from",
+				    json_pack("[o]", everywhere_json(writer->document)));
+	if (!json_object_get(rule, "to"))
+		json_object_set_new(rule, "to",
+				    json_pack("[o]", everywhere_json(writer->document)));
+	if (!*comment)
+		comment = json_text_or(json, "notes", "");
+	comment = printable_text(firewall, import_text(firewall, "%.250s", comment));
+	if (*comment)
+		json_object_set_new(rule, "comment", json_string(comment));
 	json_object_update_new(
 		rule,
-		json_pack(
-			"{s:s, s:s, s:s*, s:o*, s:o*, s:s*}", "name", nsx_name(json), "action",
-			action, "direction", direction_of(json), "log",
-			nsx_flag(json, "logged", true) && *action != 'p' ? json_true() : NULL,
-			"stateless",
-			nsx_flag(policy, "stateful", false) && *action == 'a' ? json_true() : NULL,
-			"comment",
-			*comment
-				? printable_text(firewall, import_text(firewall, "%.250s", comment))
-				: NULL));
+		json_pack("{s:s, s:s, s:s*, s:o*, s:o*}", "name", nsx_name(json), "action", action,
+			  "direction", direction_of(json), "log",
+			  optional_flag(nsx_flag(json, "logged", true) && *action != 'p'),
+			  "stateless",
+			  optional_flag(nsx_flag(policy, "stateful", false) && *action == 'a')));
 	add_nsx_variants(rule, &traffic, rules);
 }
 
@@ -1071,17 +1122,16 @@ static const char *default_action(const char *strategy)
 /* Returns the policy's rules in their order. Its connectivity preference makes a last one. */
 static json_t *rules_of_policy(struct nsx_writer *writer, const json_t *policy)
 {
-	const char *rest = json_text(policy, "connectivity_preference")
-				   ?: json_text_or(policy, "connectivity_strategy", "NONE");
+	const char *rest = json_text_or(policy, "connectivity_preference",
+					json_text_or(policy, "connectivity_strategy", "NONE"));
 	json_t *rules = parts_of(policy, "rules", "Rule"), *rule;
 	size_t i;
 
-	json_array_foreach (json_array_size(rules) ? NULL
-						   : json_object_get(writer->firewall->nsx, "Rule"),
-			    i, rule)
-		if (strcmp(json_text_or(rule, "parent_path", "?"),
-			   json_text_or(policy, "path", "")) == 0)
-			json_array_append(rules, rule);
+	if (!json_array_size(rules))
+		json_array_foreach (json_object_get(writer->firewall->nsx, "Rule"), i, rule)
+			if (strcmp(json_text_or(rule, "parent_path", "?"),
+				   json_text_or(policy, "path", "")) == 0)
+				json_array_append(rules, rule);
 	if ((json_int_t)json_array_size(rules) < json_number(policy, "rule_count"))
 		diagnose(writer->firewall, RANK_WIDER, nsx_name(policy),
 			 "the files have only %zu of its %lld rules, and the others may drop",
@@ -1175,9 +1225,10 @@ static void take_nsx_default(struct nsx_writer *writer, json_t *rules)
 			 "for all");
 		return;
 	}
-	for (size_t out = 0; out < 2; out++)
-		document_default(writer->document, out ? "out" : "in", json_text(last, "action"),
-				 json_object_get(last, "log"));
+	document_default(writer->document, "in", json_text(last, "action"),
+			 json_object_get(last, "log"));
+	document_default(writer->document, "out", json_text(last, "action"),
+			 json_object_get(last, "log"));
 	json_array_remove(rules, json_array_size(rules) - 1);
 }
 
@@ -1220,8 +1271,8 @@ bool write_nsx(struct firewall *firewall, struct document *document)
 
 	index_nsx(&writer, "Group", "expression");
 	index_nsx(&writer, "Service", "service_entries");
-	table_add_name(&firewall->arena, &writer.crowded, "segment", firewall);
-	find_crowded_scopes(&writer);
+	table_add_name(&firewall->arena, &writer.multivalued, "segment", firewall);
+	find_multivalued_scopes(&writer);
 	sort_nsx(policies);
 	for (i = 0; i < ARRAY_SIZE(tiers); i++)
 		tiers[i] = json_array();

@@ -23,13 +23,15 @@ struct openstack_reader {
 	const json_t *groups; /* the API's groups; NULL: their names are not known */
 };
 
-/* Both forms have the same fields, under other names. */
+/* Returns a field by its `name` in the API or its column `title` in the client's list. NULL: it is
+ * empty. */
 static const json_t *field(const json_t *rule, const char *name, const char *title)
 {
 	const json_t *value = json_object_get(rule, name);
 	const char *text;
 
-	value = value ? value : json_object_get(rule, title);
+	if (!value)
+		value = json_object_get(rule, title);
 	text = json_string_value(value);
 	if (json_is_null(value) || (text && (!*text || strcmp(text, "None") == 0)))
 		return NULL;
@@ -57,8 +59,8 @@ static const char *group_tag(struct firewall *firewall, const char *name)
 	char *tag = arena_printf(&firewall->arena, "sg-%.45s", name);
 
 	for (char *letter = tag; *letter; letter++)
-		*letter = isalnum((unsigned char)*letter) && (unsigned char)*letter < 128 ? *letter
-											  : '-';
+		if (!isascii(*letter) || !isalnum((unsigned char)*letter))
+			*letter = '-';
 	return tag;
 }
 
@@ -130,17 +132,32 @@ static bool read_port_range(const json_t *rule, json_int_t *low, json_int_t *hig
 	return !text[used];
 }
 
-/* The client lists the ICMP type 0 as it lists no type. */
+/* In the output of the openstack client, ICMP type 0 looks the same as any type. */
 static void take_listed_icmp(struct openstack_reader *reader, struct import_rule *rule, bool v6)
 {
+	static const char reason[] = "the client lists any ICMP and the type 0 alike; import the "
+				     "answer of the network API instead";
 	struct firewall *firewall = reader->firewall;
 
-	if (!firewall->lenient)
-		rule_range(firewall, rule, MATCH_ICMP + v6, 0, UINT8_MAX, false);
-	diagnose(firewall, firewall->lenient ? RANK_WIDER : RANK_NARROWER, rule->place,
-		 "allows %s: the client lists any ICMP and the type 0 alike; import the answer of "
-		 "the network API instead",
-		 firewall->lenient ? "any ICMP" : "only the ICMP type 0, so no ping");
+	if (firewall->lenient) {
+		diagnose(firewall, RANK_WIDER, rule->place, "allows any ICMP: %s", reason);
+		return;
+	}
+	rule_range(firewall, rule, MATCH_ICMP + v6, 0, UINT8_MAX, false);
+	diagnose(firewall, RANK_NARROWER, rule->place,
+		 "allows only the ICMP type 0, so no ping: %s", reason);
+}
+
+/* Narrows a rule to one ICMP type. A negative `code` means any code. */
+static void match_icmp_type(struct firewall *firewall, struct import_rule *rule, bool v6,
+			    json_int_t type, json_int_t code)
+{
+	const number first = (number)type << 8;
+
+	if (code < 0)
+		rule_range(firewall, rule, MATCH_ICMP + v6, first, first + UINT8_MAX, false);
+	else
+		rule_range(firewall, rule, MATCH_ICMP + v6, first + code, first + code, false);
 }
 
 static void take_openstack_traffic(struct openstack_reader *reader, struct import_rule *rule,
@@ -155,8 +172,10 @@ static void take_openstack_traffic(struct openstack_reader *reader, struct impor
 
 	if ((!given || word_listed("any", text)) && known && low < 0)
 		return;
-	known &= text ? protocol_number(text, &protocol) == 0
-		      : json_integer_value(given) == (uint8_t)protocol;
+	if (text)
+		known &= protocol_number(text, &protocol) == 0;
+	else
+		known &= json_integer_value(given) == (uint8_t)protocol;
 	if (v6 && protocol == 1)
 		protocol = 58;
 	if (protocol == 1 || protocol == 58)
@@ -169,18 +188,23 @@ static void take_openstack_traffic(struct openstack_reader *reader, struct impor
 		return;
 	}
 	rule_range(firewall, rule, MATCH_PROTOCOL, protocol, protocol, false);
-	/* The client lists the code 0 as it lists no code. An echo has no other. */
+	/* In the client's output, ICMP code 0 looks the same as any code. Echo requests have only
+	 * code 0. */
 	if (protocol_has_types((uint8_t)protocol) && json_object_get(json, "Port Range") &&
-	    low >= 0 && high < 0 && low != (protocol == 1 ? 8 : 128)) {
-		high = firewall->lenient ? -1 : 0;
-		diagnose(firewall, firewall->lenient ? RANK_WIDER : RANK_NARROWER, rule->place,
-			 "allows %s: the client lists any code and the code 0 alike",
-			 firewall->lenient ? "any ICMP code" : "only the ICMP code 0");
+	    low >= 0 && high < 0 && low != echo_request_type(protocol == IPPROTO_ICMPV6)) {
+		static const char reason[] = "the client lists any code and the code 0 alike";
+
+		if (firewall->lenient) {
+			diagnose(firewall, RANK_WIDER, rule->place, "allows any ICMP code: %s",
+				 reason);
+		} else {
+			high = 0;
+			diagnose(firewall, RANK_NARROWER, rule->place,
+				 "allows only the ICMP code 0: %s", reason);
+		}
 	}
-	if (low >= 0 && (protocol == 1 || protocol == 58))
-		rule_range(firewall, rule, protocol == 58 ? MATCH_ICMP6 : MATCH_ICMP,
-			   (number)(low << 8 | (high < 0 ? 0 : high)),
-			   (number)(low << 8 | (high < 0 ? UINT8_MAX : high)), false);
+	if (low >= 0 && protocol_has_types((uint8_t)protocol))
+		match_icmp_type(firewall, rule, protocol == IPPROTO_ICMPV6, low, high);
 	else if (low >= 0)
 		rule_range(firewall, rule, MATCH_DESTINATION_PORT, (number)low, (number)high,
 			   false);
@@ -208,7 +232,7 @@ static void take_remote(struct openstack_reader *reader, struct import_rule *rul
 		return;
 	if (!prefix || addresses_parse(prefix, &family, &range) < 0) {
 		rule_unsupported(firewall, rule,
-				 import_text(firewall, "the addresses %s", prefix ?: "?"));
+				 import_text(firewall, "the addresses %s", string_or(prefix, "?")));
 		return;
 	}
 	rule_family(firewall, rule, family);
@@ -257,25 +281,29 @@ static void read_openstack_rule(struct openstack_reader *reader, const json_t *j
 		   *direction = rule_text_field(json, "direction", "Direction");
 	const char *family = rule_text_field(json, "ethertype", "Ethertype");
 	const char *comment = rule_text_field(json, "description", "Description");
-	const char *unknown = json_object_get(json, "id") ? unknown_key(json, fields) : NULL;
-	/* The rules within a group are always whole. */
-	const char *missing = group ? NULL : missing_field(reader, json);
+	const char *unknown = NULL, *missing = NULL;
 	struct firewall *firewall = reader->firewall;
 	const bool out = word_listed("egress", direction), v6 = word_listed("IPv6", family);
 	struct import_rule *rule;
 
-	group = rule_text_field(json, "security_group_id", "Security Group") ?: group;
+	if (json_object_get(json, "id"))
+		unknown = unknown_key(json, fields);
+	/* Rules that are listed inside their group always have all fields. */
+	if (!group)
+		missing = missing_field(reader, json);
+	group = string_or(rule_text_field(json, "security_group_id", "Security Group"), group);
 	if (!id || !group || !word_listed("ingress egress", direction)) {
-		diagnose(firewall, RANK_NARROWER, id ? id : reader->file,
+		diagnose(firewall, RANK_NARROWER, string_or(id, reader->file),
 			 "left out: a rule needs its ID, its direction and its security group");
 		return;
 	}
 	rule = rule_new(firewall, chain_of(reader, group, out), import_text(firewall, "%s", id),
 			NULL);
 	rule->verdict = VERDICT_ACCEPT;
-	rule->comment = comment ? import_text(firewall, "%s", comment) : NULL;
+	if (comment)
+		rule->comment = import_text(firewall, "%s", comment);
 	if (word_listed("IPv4 IPv6", family))
-		rule_family(firewall, rule, v6 ? FAMILY_V6 : FAMILY_V4);
+		rule_family(firewall, rule, family_bit(v6));
 	else if (family || !field(json, "remote_ip_prefix", "IP Range"))
 		unknown = "a rule without its ethertype";
 	if (missing)

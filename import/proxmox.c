@@ -16,8 +16,8 @@
 #include "util.h"
 
 #define MAX_BYTES      (16U << 20)
-#define MAX_PORTS      15   /* in a list; a range counts as two */
-#define STEPS_PER_RULE 2048 /* lines that searches for names may read, on average */
+#define MAX_PORTS      15   /* ports in one list; a range counts as two */
+#define STEPS_PER_RULE 2048 /* average number of lines that name lookups may scan per rule */
 #define MAX_GROUP_NAME 18
 #define MAX_SET_NAME   64
 
@@ -34,7 +34,7 @@ struct line {
 
 struct file {
 	const char *machine; /* "100"; "" for cluster.fw */
-	bool nftables;	     /* that firewall reads it, which takes more forms */
+	bool nftables;	     /* parse as the nftables backend does, which accepts more syntax */
 	LIST_OF(struct line) lines;
 };
 
@@ -54,10 +54,10 @@ struct proxmox_reader {
 	struct firewall *firewall;
 	struct file *cluster;
 	struct file *machine;
-	struct file *sdn; /* NULL: its sets are not known */
+	struct file *sdn; /* the IP sets of Proxmox SDN; NULL: not known */
 	const char *nic;  /* "net0", or a node's device */
-	bool follows;	  /* see proxmox.h */
-	bool forwards;	  /* the rules FORWARD are for both chains, and no others count */
+	bool follows;	  /* reading for dfw-follow, not for `dfwctl import` */
+	bool forwards;	  /* read only FORWARD rules, into both chains */
 	struct proxmox_files given;
 	size_t steps;
 	struct import_chain *chains[2];
@@ -66,7 +66,7 @@ struct proxmox_reader {
 	struct line *line;
 	const char *options[RULE_OPTIONS];
 	const char *unknown; /* a word that is no option */
-	bool only_v6;	     /* by its macro */
+	bool only_v6;	     /* the rule's macro is only for IPv6 */
 	struct import_rule *rule;
 };
 
@@ -89,8 +89,9 @@ static bool is_proxmox_name(const char *name, size_t max)
 	       strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_") == nr;
 }
 
-/* Returns the section that the line begins, or NULL. Proxmox VE takes a heading that the file
- * cannot have for a wrong line of the current section. A wrong name begins no section: "". */
+/* Returns the section that the line begins, or NULL if it is not a heading. Proxmox VE treats a
+ * heading that is not allowed in this file as a bad line of the current section. Returns "" for an
+ * invalid name; the lines below it are ignored. */
 static const char *heading_of(struct firewall *firewall, const struct file *file, const char *line,
 			      bool commented)
 {
@@ -108,13 +109,14 @@ static const char *heading_of(struct firewall *firewall, const struct file *file
 	kind = strsep(&name, " \t");
 	if (!name) {
 		if (!commented &&
-		    word_listed(has_sets ? "options rules aliases" : "options rules", kind))
+		    (word_listed("options rules", kind) || (has_sets && streq(kind, "aliases"))))
 			return kind;
 		return NULL;
 	}
 	name += strspn(name, " \t");
-	if (!*name || strpbrk(name, " \t") ||
-	    !word_listed(cluster ? "ipset group" : "ipset", kind) || !has_sets)
+	if (!*name || strpbrk(name, " \t") || !has_sets)
+		return NULL;
+	if (!streq(kind, "ipset") && !(cluster && streq(kind, "group")))
 		return NULL;
 	if (is_proxmox_name(name, *kind == 'g' ? MAX_GROUP_NAME : MAX_SET_NAME))
 		return import_text(firewall, "%s %s", kind, name);
@@ -147,19 +149,20 @@ static struct file *read_proxmox_lines(struct firewall *firewall, const char *na
 	for (unsigned int nr = 1; (comment = strsep(&rest, "\n")); nr++) {
 		const char *line = trimmed(strsep(&comment, "#"));
 		const char *heading = heading_of(firewall, file, line, comment);
+		struct line entry = {.text = line, .nr = nr, .commented = comment != NULL};
 
 		if (!*line)
 			continue;
-		section = heading ?: section;
-		comment = comment ? trimmed(comment) : NULL;
-		*list_push(&firewall->arena, &file->lines) =
-			(struct line){section,
-				      heading && *heading ? "" : line,
-				      comment && *comment ? comment : NULL,
-				      import_text(firewall, "%s:%u", name, nr),
-				      nr,
-				      heading && *heading,
-				      comment != NULL};
+		section = string_or(heading, section);
+		entry.section = section;
+		entry.place = import_text(firewall, "%s:%u", name, nr);
+		if (heading && *heading) {
+			entry.text = "";
+			entry.used = true;
+		}
+		if (comment && *trimmed(comment))
+			entry.comment = trimmed(comment);
+		*list_push(&firewall->arena, &file->lines) = entry;
 	}
 	drop_replaced_sections(firewall, file);
 	return file;
@@ -188,7 +191,9 @@ static bool is_option_value(const struct file *file, const char *name, const cha
 		       (!strcasecmp(value, "reject") && strcmp(name, "policy_forward") != 0);
 	if (strncmp(name, "log", 3) == 0 || strcmp(name, "layer2_protocols") == 0)
 		return true;
-	return *file->machine ? word_listed("0 1", value) : is_proxmox_number(value);
+	if (*file->machine)
+		return word_listed("0 1", value);
+	return is_proxmox_number(value);
 }
 
 /* Returns the last value of an option such as "enable: 1", or `initial`. Proxmox VE ignores a line
@@ -220,7 +225,8 @@ static bool option_is(struct file *file, const char *name, const char *value)
 	return strcasecmp(option(file, name, ""), value) == 0;
 }
 
-/* A file that names a group on each line has far more rules than lines. */
+/* Enforces the limit on rules. The file's size is no bound, since each line can include a whole
+ * security group. */
 static bool has_too_many_rules(struct proxmox_reader *reader)
 {
 	const size_t max = reader->given.max_rules;
@@ -248,7 +254,8 @@ static struct file *scope_of(struct proxmox_reader *reader, const char *name, si
 	return NULL;
 }
 
-/* Whether the current rule can refer to a line. With iptables each rule is checked at once. */
+/* Whether the current rule can refer to an alias or set. The iptables backend requires it to be
+ * defined earlier in the file. */
 static bool is_known_by_now(const struct proxmox_reader *reader, const struct file *file,
 			    const struct line *line)
 {
@@ -258,7 +265,9 @@ static bool is_known_by_now(const struct proxmox_reader *reader, const struct fi
 
 static const char *local_name(const char *name)
 {
-	return strchr(name, '/') ? strchr(name, '/') + 1 : name;
+	if (strchr(name, '/'))
+		return strchr(name, '/') + 1;
+	return name;
 }
 
 /* Whether the text is an address, or a prefix with its length. It may have host bits. */
@@ -278,7 +287,7 @@ static const char *without_alias(struct proxmox_reader *reader, const char *name
 	const char *wanted = local_name(name), *found = NULL;
 	const size_t nr = strlen(wanted);
 
-	/* No alias has such a name, and a set may have many addresses. */
+	/* Skip the search for literal addresses, of which a set may have many. */
 	if (strpbrk(name, ".:"))
 		return name;
 	for (size_t n = 0; n < 2 && !found && nr; n++) {
@@ -293,15 +302,16 @@ static const char *without_alias(struct proxmox_reader *reader, const char *name
 			    strncasecmp(line->text, wanted, nr) != 0 ||
 			    !isblank((unsigned char)line->text[nr]))
 				continue;
-			address = line->text + nr +
-				  (file->nftables ? strspn(line->text + nr, " \t") : 1);
+			address = line->text + nr + 1;
+			if (file->nftables)
+				address += strspn(address, " \t");
 			if (is_proxmox_prefix(address)) {
 				found = address;
 				line->used = true;
 			}
 		}
 	}
-	return found ? found : name;
+	return string_or(found, name);
 }
 
 /* Proxmox VE ignores an entry that is wrong, one for all addresses, and a repeated one. */
@@ -314,23 +324,29 @@ static void enter_set_line(struct proxmox_reader *scope, struct line *line,
 	struct number_range range;
 	const char *text;
 	uint8_t family;
+	bool valid;
 
 	scope->line = line;
 	text = without_alias(scope, entry);
-	if ((ranges ? addresses_parse(text, &family, &range) < 0
-		    : !is_proxmox_prefix(text) ||
-			      table_add_name(&scope->firewall->arena, seen, entry, line) != line) ||
-	    strcmp(strchr(line->text, '/') ?: "", "/0") == 0)
+	if (ranges)
+		valid = addresses_parse(text, &family, &range) == 0;
+	else
+		valid = is_proxmox_prefix(text) &&
+			table_add_name(&scope->firewall->arena, seen, entry, line) == line;
+	if (!valid || strcmp(string_or(strchr(line->text, '/'), ""), "/0") == 0)
 		diagnose(scope->firewall, RANK_NOTE, line->place,
 			 "has no effect: Proxmox VE ignores it, since a set cannot have %s", text);
 	else
 		group_enter(scope->firewall, group, text, negated);
 }
 
-/* With iptables a heading's capitals are lost, so a rule that has them finds nothing. */
+/* The iptables backend stores section names in lower case, so a reference with capitals finds
+ * nothing. */
 static bool is_in_section(const struct file *file, const struct line *line, const char *section)
 {
-	return (file->nftables ? strcasecmp : strcmp)(line->section, section) == 0;
+	if (file->nftables)
+		return strcasecmp(line->section, section) == 0;
+	return streq(line->section, section);
 }
 
 /* Enters the lines of "[IPSET name]" into the group. Returns false if the file has no such set. */
@@ -371,7 +387,8 @@ static struct import_group *find_set(struct proxmox_reader *reader, const char *
 		struct import_group *group;
 		const char *key;
 
-		/* Only the implied rules know "management" unless cluster.fw has it. */
+		/* Unless cluster.fw defines the set "management", only built-in rules can use
+		 * it. */
 		if (!file || !(enter_set(reader, file, local_name(name), NULL) ||
 			       (manages && strcmp(reader->file->machine, "implied") == 0)))
 			continue;
@@ -426,10 +443,12 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 {
 	struct firewall *firewall = reader->firewall;
 	struct ranges *sets = arena_new(&firewall->arena, struct ranges, 2);
-	struct import_group *group = *value == '+' ? find_set(reader, value + 1) : NULL;
+	struct import_group *group = NULL;
 	char *rest = arena_strdup(&firewall->arena, value);
 	const char *word;
 
+	if (*value == '+')
+		group = find_set(reader, value + 1);
 	if (group) {
 		rule_group(firewall, reader->rule, destination, group, false);
 		return;
@@ -467,16 +486,16 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
-/* Proxmox VE knows only the first names in /etc/services, and none in a range. */
+/* Proxmox VE accepts names from /etc/services, but neither their aliases nor names in a range. */
 static bool is_proxmox_port(char *item)
 {
 	const char *first = strsep(&item, ":");
-	const struct servent *service =
-		is_proxmox_number(first) ? NULL : getservbyname(first, NULL);
+	const struct servent *service;
 
-	if (service)
-		return !item && strcmp(service->s_name, first) == 0;
-	return is_proxmox_number(first) && (!item || is_proxmox_number(item));
+	if (is_proxmox_number(first))
+		return !item || is_proxmox_number(item);
+	service = getservbyname(first, NULL);
+	return service && !item && streq(service->s_name, first);
 }
 
 static void take_proxmox_ports(struct proxmox_reader *reader, enum match_field field,
@@ -488,7 +507,8 @@ static void take_proxmox_ports(struct proxmox_reader *reader, enum match_field f
 
 	while (set && (item = strsep(&rest, ","))) {
 		numbers += strchr(item, ':') ? 2 : 1;
-		set = is_proxmox_port(item) ? set : NULL;
+		if (!is_proxmox_port(item))
+			set = NULL;
 	}
 	if (!set || (numbers > MAX_PORTS && !reader->given.nftables))
 		ignore_rule(reader, "these are no ports, or too many: ", text);
@@ -496,7 +516,7 @@ static void take_proxmox_ports(struct proxmox_reader *reader, enum match_field f
 		rule_field(reader->firewall, reader->rule, field, set, false);
 }
 
-/* Proxmox VE knows only the numbers and the first names in /etc/protocols. */
+/* Proxmox VE accepts only the numbers and lower-case names in /etc/protocols. */
 static bool is_proxmox_protocol(const char *text, unsigned int value)
 {
 	const struct protoent *known = getprotobynumber((int)value);
@@ -510,14 +530,14 @@ static bool is_proxmox_protocol(const char *text, unsigned int value)
 static void take_proxmox_icmp(struct proxmox_reader *reader, const char *type, bool numbers,
 			      bool v6)
 {
-	const char *text = numbers && is_proxmox_number(type)
-				   ? type
-				   : proxmox_icmp_type(reader->firewall, type, v6);
+	const char *text = type;
 	struct number_range range;
 
+	if (!numbers || !is_proxmox_number(type))
+		text = proxmox_icmp_type(reader->firewall, type, v6);
 	if (!text || icmp_parse(text, v6, &range) < 0)
 		ignore_rule(reader, "there is no type of ICMP ", type);
-	else if (v6 || strcmp(text, "255") != 0) /* that is any */
+	else if (v6 || strcmp(text, "255") != 0) /* type 255 means any */
 		rule_range(reader->firewall, reader->rule, MATCH_ICMP + v6, range.low, range.high,
 			   false);
 }
@@ -538,13 +558,15 @@ static void take_proxmox_traffic(struct proxmox_reader *reader, const char *prot
 	if (value)
 		rule_range(firewall, rule, MATCH_PROTOCOL, value, value, false);
 	if (protocol_has_types((uint8_t)value))
-		rule_family(firewall, rule, value == 1 ? FAMILY_V4 : FAMILY_V6);
-	sources = sources && strcmp(sources, "0") != 0 ? sources : NULL;
+		rule_family(firewall, rule, family_bit(value == IPPROTO_ICMPV6));
+	if (sources && streq(sources, "0"))
+		sources = NULL;
 	if (ports && !sources && word_listed("icmp icmpv6", protocol)) {
 		take_proxmox_icmp(reader, ports, true, value == 58);
 		return;
 	}
-	ports = ports && strcmp(ports, "0") != 0 ? ports : NULL;
+	if (ports && streq(ports, "0"))
+		ports = NULL;
 	if ((ports || sources) && !protocol_has_ports((uint8_t)value) && value != 33 &&
 	    value != 136) {
 		ignore_rule(reader, "its ports lack a protocol that has ports", "");
@@ -556,7 +578,8 @@ static void take_proxmox_traffic(struct proxmox_reader *reader, const char *prot
 		take_proxmox_ports(reader, MATCH_SOURCE_PORT, sources);
 }
 
-/* `item` is one of a macro, such as "udp 67:68 <67:68", or NULL. */
+/* Adds the current line as a rule. `item` is an entry of its macro, such as "udp 67:68 <67:68", or
+ * NULL. */
 static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char *action,
 			     char *item)
 {
@@ -615,7 +638,8 @@ static bool contradicts_macro(const struct proxmox_reader *reader, const char *i
 		for (enum rule_option i = PROTOCOL; i <= SOURCE_PORTS && item; i++) {
 			const char *word = strsep(&item, " ");
 
-			/* A protocol ICMP chooses the macro's items of its family. */
+			/* With -p icmp or -p icmpv6, a rule selects the macro's entries of that
+			 * family. */
 			if (word_listed("icmp icmpv6", word) &&
 			    word_listed("icmp icmpv6", reader->options[PROTOCOL]))
 				break;
@@ -626,7 +650,7 @@ static bool contradicts_macro(const struct proxmox_reader *reader, const char *i
 	return false;
 }
 
-/* "SSH(ACCEPT)" */
+/* Adds a rule for each entry of a macro. `action` is a text such as "SSH(ACCEPT)". */
 static void add_macro(struct proxmox_reader *reader, bool out, char *action)
 {
 	const char *name = strsep(&action, "("), *items = proxmox_macro(name);
@@ -636,7 +660,6 @@ static void add_macro(struct proxmox_reader *reader, bool out, char *action)
 	reader->only_v6 = items && strncmp(items, "6;", 2) == 0;
 	if (reader->only_v6)
 		items = items + 2;
-	rest = items ? arena_strdup(&reader->firewall->arena, items) : NULL;
 	if (strcmp(action + bytes, ")") != 0)
 		reader->unknown = "a macro without its parenthesis";
 	action[bytes] = '\0';
@@ -646,8 +669,17 @@ static void add_macro(struct proxmox_reader *reader, bool out, char *action)
 		add_proxmox_rule(reader, out, action, NULL);
 		return;
 	}
+	rest = arena_strdup(&reader->firewall->arena, items);
 	while ((item = strsep(&rest, ";")))
 		add_proxmox_rule(reader, out, action, item);
+}
+
+static void add_rule_or_macro(struct proxmox_reader *reader, bool out, const char *action)
+{
+	if (strchr(action, '('))
+		add_macro(reader, out, arena_strdup(&reader->firewall->arena, action));
+	else
+		add_proxmox_rule(reader, out, action, NULL);
 }
 
 static char *next_proxmox_word(char **rest)
@@ -677,7 +709,7 @@ static void read_rule_options(struct proxmox_reader *reader, char *rest)
 
 		while (i < RULE_OPTIONS && !word_listed(names[i], word))
 			i++;
-		/* With iptables a single blank stands before the value. */
+		/* The iptables backend allows only a single space before the value. */
 		if (i == RULE_OPTIONS || !rest ||
 		    (isblank((unsigned char)*rest) && !reader->given.nftables) ||
 		    !(reader->options[i] = next_proxmox_word(&rest)) ||
@@ -685,7 +717,7 @@ static void read_rule_options(struct proxmox_reader *reader, char *rest)
 		     !word_listed("emerg alert crit err warning notice info debug "
 				  "nolog",
 				  reader->options[i])))
-			reader->unknown = reader->unknown ? reader->unknown : word;
+			reader->unknown = string_or(reader->unknown, word);
 	}
 }
 
@@ -728,14 +760,10 @@ static void read_proxmox_rule(struct proxmox_reader *reader, struct file *file, 
 			 "has no effect: it is not a rule for a guest");
 		return;
 	}
-	for (size_t out = 0; out < 2; out++) {
-		if (!reader->forwards && out != (strcasecmp(kind, "OUT") == 0))
-			continue;
-		if (strchr(action, '('))
-			add_macro(reader, out, arena_strdup(&firewall->arena, action));
-		else
-			add_proxmox_rule(reader, out, action, NULL);
-	}
+	if (reader->forwards || strcasecmp(kind, "OUT") != 0)
+		add_rule_or_macro(reader, false, action);
+	if (reader->forwards || strcasecmp(kind, "OUT") == 0)
+		add_rule_or_macro(reader, true, action);
 }
 
 /* Returns whether the file has the section. */
@@ -787,7 +815,9 @@ const char *nic_setting(struct firewall *firewall, const char *net, const char *
 	const char *found =
 		strstr(import_text(firewall, ",%s", net), import_text(firewall, ",%s=", name));
 
-	found = found ? strchr(found, '=') + 1 : "";
+	if (!found)
+		return "";
+	found = strchr(found, '=') + 1;
 	return import_text(firewall, "%.*s", (int)strcspn(found, ",/"), found);
 }
 
@@ -810,7 +840,8 @@ static void drop_by_set(struct proxmox_reader *reader, bool out, struct import_g
 
 	rule->verdict = VERDICT_DROP;
 	rule->counts = true;
-	rule->comment = reader->follows ? name : NULL;
+	if (reader->follows)
+		rule->comment = name;
 	rule_group(reader->firewall, rule, false, set, out);
 }
 
@@ -848,7 +879,7 @@ static struct import_group *add_ipfilter(struct proxmox_reader *reader, const ch
 	return set;
 }
 
-/* Adds a rule that Proxmox VE has in no file. */
+/* Adds one of Proxmox VE's built-in rules. */
 static struct import_rule *add_implied_rule(struct proxmox_reader *reader, bool out,
 					    const char *name, enum verdict verdict)
 {
@@ -878,15 +909,18 @@ static void add_policy_exceptions(struct proxmox_reader *reader, bool out, enum 
 		add_implied_rule(reader, out, exceptions[i].name, exceptions[i].verdict);
 		take_proxmox_traffic(reader, exceptions[i].protocol, exceptions[i].ports,
 				     exceptions[i].sources);
-		rule_family(reader->firewall, reader->rule,
-			    policy == VERDICT_DROP ? FAMILY_V6 : FAMILIES);
+		if (policy == VERDICT_DROP)
+			rule_family(reader->firewall, reader->rule, FAMILY_V6);
 	}
 }
 
 static void set_nic_policy(struct proxmox_reader *reader, struct file *file, bool out)
 {
-	const char *policy =
-		option(file, out ? "policy_out" : "policy_in", out ? "ACCEPT" : "DROP");
+	static const struct {
+		const char *policy, *initial, *log_level;
+	} names[] = {{"policy_in", "DROP", "log_level_in"},
+		     {"policy_out", "ACCEPT", "log_level_out"}};
+	const char *policy = option(file, names[out].policy, names[out].initial);
 	struct import_rule *rest = reader->chains[out]->policy;
 
 	if (strcasecmp(policy, "ACCEPT") == 0)
@@ -896,14 +930,13 @@ static void set_nic_policy(struct proxmox_reader *reader, struct file *file, boo
 	else
 		rest->verdict = VERDICT_DROP;
 	rest->log =
-		strcasecmp(option(reader->machine, out ? "log_level_out" : "log_level_in", "nolog"),
-			   "nolog") != 0 &&
+		strcasecmp(option(reader->machine, names[out].log_level, "nolog"), "nolog") != 0 &&
 		rest->verdict != VERDICT_ACCEPT;
 	if (reader->follows && !reader->given.nftables)
 		add_policy_exceptions(reader, out, rest->verdict);
 }
 
-/* Whether some neighbour may get this message of ND through the chain. */
+/* Whether the chain accepts this type of neighbour discovery message from some address. */
 static bool passes_nd(struct firewall *firewall, const struct import_chain *chain, number type)
 {
 	struct import_match nd = {.families = FAMILY_V6};
@@ -913,30 +946,36 @@ static bool passes_nd(struct firewall *firewall, const struct import_chain *chai
 	for (size_t i = 0; i < chain->rules.nr; i++) {
 		const struct import_rule *rule = chain->rules.items[i];
 
-		for (size_t k = 0; rule->place && k < rule->matches.nr; k++)
-			if (rule->verdict == VERDICT_ACCEPT
-				    ? match_meets(&rule->matches.items[k], &nd)
-				    : match_within(&nd, &rule->matches.items[k]))
-				return rule->verdict == VERDICT_ACCEPT;
+		for (size_t k = 0; rule->place && k < rule->matches.nr; k++) {
+			const struct import_match *match = &rule->matches.items[k];
+
+			if (rule->verdict == VERDICT_ACCEPT && match_meets(match, &nd))
+				return true;
+			if (rule->verdict != VERDICT_ACCEPT && match_within(&nd, match))
+				return false;
+		}
 	}
 	return chain->policy->verdict == VERDICT_ACCEPT;
 }
 
-/* dfw cannot drop ND alone, and no rule drops ARP. If Proxmox VE drops one of them, no neighbour
- * is found in that family. So a first rule drops the family. Call it after the last rule. */
+/* If Proxmox VE drops ARP or neighbour discovery, that address family cannot work. No rule of dfw
+ * can drop these, so a first rule drops the whole family instead. Call this after adding all other
+ * rules. */
 static void drop_unresolvable(struct proxmox_reader *reader)
 {
 	struct firewall *firewall = reader->firewall;
 	struct import_chain **chains = reader->chains;
 	const char *protocols = option(reader->machine, "layer2_protocols", "arp");
-	uint8_t families = strcasestr(protocols, "arp") || strstr(protocols, "806") ? 0 : FAMILY_V4;
+	uint8_t families = 0;
 
+	if (!strcasestr(protocols, "arp") && !strstr(protocols, "806"))
+		families |= FAMILY_V4;
 	if (option_is(reader->machine, "ndp", "0") &&
 	    (reader->given.nftables ||
 	     (!(passes_nd(firewall, chains[0], 135) && passes_nd(firewall, chains[1], 136)) &&
 	      !(passes_nd(firewall, chains[1], 135) && passes_nd(firewall, chains[0], 136)))))
 		families |= FAMILY_V6;
-	/* These options stay among the diagnostics. */
+	/* Mark these options as unused, so that they are still reported. */
 	for (size_t i = 0; i < reader->machine->lines.nr; i++) {
 		struct line *line = &reader->machine->lines.items[i];
 
@@ -962,7 +1001,8 @@ static void begin_proxmox_chains(struct proxmox_reader *reader, const char *vpor
 		    reader->chains);
 	for (size_t out = 0; out < 2; out++) {
 		reader->chains[out]->policy->verdict = VERDICT_ACCEPT;
-		reader->chains[out]->policy->comment = reader->follows ? PROXMOX_POLICY : NULL;
+		if (reader->follows)
+			reader->chains[out]->policy->comment = PROXMOX_POLICY;
 	}
 	reader->file = NULL;
 	reader->line = NULL;
@@ -981,7 +1021,7 @@ static bool nic_has_firewall(struct firewall *firewall, const char *net)
 	return strcmp(proxmox_boolean(nic_setting(firewall, net, "firewall")), "1") == 0;
 }
 
-/* `text` has a section [RULES] that Proxmox VE has in no file. */
+/* Reads built-in rules of Proxmox VE, which `text` gives as a [RULES] section. */
 static void read_implied_rules(struct proxmox_reader *reader, const char *name, const char *text)
 {
 	read_section_rules(reader, read_proxmox_lines(reader->firewall, "implied", name, text),
@@ -990,13 +1030,11 @@ static void read_implied_rules(struct proxmox_reader *reader, const char *name, 
 
 static void drop_in_place_of_rejecting(struct import_chain *chain)
 {
-	for (size_t i = 0; i <= chain->rules.nr; i++) {
-		struct import_rule *rule =
-			i < chain->rules.nr ? chain->rules.items[i] : chain->policy;
-
-		if (rule->verdict == VERDICT_REJECT)
-			rule->verdict = VERDICT_DROP;
-	}
+	list_for_each (rule, &chain->rules)
+		if ((*rule)->verdict == VERDICT_REJECT)
+			(*rule)->verdict = VERDICT_DROP;
+	if (chain->policy->verdict == VERDICT_REJECT)
+		chain->policy->verdict = VERDICT_DROP;
 }
 
 static struct proxmox_nic read_nic_rules(struct proxmox_reader *reader, unsigned int nic,
@@ -1028,7 +1066,7 @@ static struct proxmox_nic read_nic_rules(struct proxmox_reader *reader, unsigned
 	return options;
 }
 
-/* The vport's name is that of the hook for Proxmox VE. */
+/* Reads the rules of one NIC. Its vport is named as dfw's hook script for Proxmox VE names it. */
 static void read_nic(struct proxmox_reader *reader, const char *name, unsigned int nic,
 		     const char *net)
 {
@@ -1048,7 +1086,8 @@ static void read_nic(struct proxmox_reader *reader, const char *name, unsigned i
 							 : "its NIC lacks firewall=1");
 }
 
-/* Names an option of a guest that a profile would have to express. */
+/* Reports a guest's option that needs a setting in the vport's profile. Returns whether the line is
+ * such an option. */
 static bool diagnose_guest_option(struct firewall *firewall, const struct line *line)
 {
 	static const struct {
@@ -1078,16 +1117,15 @@ static bool diagnose_guest_option(struct firewall *firewall, const struct line *
 	return false;
 }
 
-/* Names the lines that no NIC has used. `active` says whether a NIC has the file's rules. */
+/* Reports the lines that no NIC has used. `active` says whether the file applies to any NIC. */
 static void account_lines(struct firewall *firewall, const struct file *file, bool active)
 {
 	for (size_t i = 0; i < file->lines.nr; i++) {
 		const struct line *line = &file->lines.items[i];
 		const bool options = strcmp(line->section, "options") == 0,
 			   rules = strcmp(line->section, "rules") == 0;
-		const bool forwards =
-			strncasecmp(line->text, options ? "policy_forward" : "FORWARD",
-				    options ? 14 : 7) == 0;
+		const char *keyword = options ? "policy_forward" : "FORWARD";
+		const bool forwards = strncasecmp(line->text, keyword, strlen(keyword)) == 0;
 
 		if (line->used ||
 		    (options && active && *file->machine && diagnose_guest_option(firewall, line)))
@@ -1103,10 +1141,10 @@ static void account_lines(struct firewall *firewall, const struct file *file, bo
 			 strncmp(line->section, "group ", 6) != 0)
 			diagnose(firewall, RANK_APPROXIMATE, line->place,
 				 "left out: this line is not known: %.80s", line->text);
+		else if (*line->text == '|')
+			diagnose(firewall, RANK_UNUSED, line->place, "it is switched off");
 		else
-			diagnose(firewall, RANK_UNUSED, line->place,
-				 *line->text == '|' ? "it is switched off"
-						    : "no filtered NIC uses it");
+			diagnose(firewall, RANK_UNUSED, line->place, "no filtered NIC uses it");
 	}
 }
 
@@ -1115,8 +1153,8 @@ static void read_guest(struct firewall *firewall, struct file *cluster, const ch
 {
 	struct proxmox_reader reader = {
 		.firewall = firewall, .cluster = cluster, .given.nftables = nftables};
-	const char *given = proxmox_setting(firewall, configuration, "name")
-				    ?: proxmox_setting(firewall, configuration, "hostname");
+	const char *given = string_or(proxmox_setting(firewall, configuration, "name"),
+				      proxmox_setting(firewall, configuration, "hostname"));
 	const char *name = vport_name_of(firewall, given && *given ? given : id);
 
 	reader.machine =
@@ -1129,7 +1167,7 @@ static void read_guest(struct firewall *firewall, struct file *cluster, const ch
 						  import_text(firewall, "net%u", nic));
 
 		if (net || (!configuration && !nic))
-			read_nic(&reader, name, nic, net ? net : "firewall=1");
+			read_nic(&reader, name, nic, string_or(net, "firewall=1"));
 	}
 	account_lines(firewall, reader.machine, option_is(reader.machine, "enable", "1"));
 }
@@ -1266,14 +1304,16 @@ const char *proxmox_alias(struct firewall *firewall, const char *cluster, const 
 
 /* ---- Folders --------------------------------------------------------------------------------- */
 
-/* Reads a file into *text, or "" if there is none. Returns 0, or -EINVAL after a complaint. */
+/* Reads a file into *text, or "" if it does not exist. Returns 0, or -EINVAL by fail(). */
 static int read_proxmox_text(struct firewall *firewall, const char *path, const char **text)
 {
 	_cleanup_free_ char *data = NULL;
 	size_t nr;
 	const int r = file_read(path, MAX_BYTES, &data, &nr);
 
-	*text = arena_strdup(&firewall->arena, r < 0 ? "" : data);
+	*text = "";
+	if (r >= 0)
+		*text = arena_strdup(&firewall->arena, data);
 	if (r < 0 && r != -ENOENT)
 		return fail(-EINVAL, "%s: %s", path, strerror(-r));
 	return 0;

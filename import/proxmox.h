@@ -8,20 +8,20 @@
 #include "firewall.h"
 
 #define PROXMOX_NICS   32
-#define PROXMOX_POLICY "_policy" /* the name of a rule for policy_in or policy_out begins so */
+#define PROXMOX_POLICY "_policy" /* prefix of the rule names for policy_in and policy_out */
 
 /* The texts of the files. */
 struct proxmox_files {
 	const char *cluster;
 	const char *sdn;     /* the sets of SDN, in the form of cluster.fw */
-	const char *own;     /* the guest's or the node's */
+	const char *own;     /* the .fw file of the guest, node or VNet */
 	const char *id;	     /* "100", "host", or a VNet's name */
 	const char *network; /* the nodes' network, which is in the set "management" */
-	bool nftables;	     /* Proxmox VE's firewall is that for nftables */
-	size_t max_rules;    /* more give a refusal */
+	bool nftables;	     /* the node uses the nftables backend */
+	size_t max_rules;    /* the import is refused above this number; 0: no limit */
 };
 
-/* The options of a NIC that are no rules. */
+/* A NIC's firewall options that are not expressed as rules. */
 struct proxmox_nic {
 	bool filtered;
 	bool macfilter;
@@ -31,7 +31,7 @@ struct proxmox_nic {
 	struct import_group *ipfilter; /* NULL: none */
 };
 
-/* `net` is the line of that NIC in the guest's configuration. */
+/* Reads the rules of NIC number `nic`. `net` is its line in the guest's configuration. */
 struct proxmox_nic read_proxmox_nic(struct firewall *firewall, const struct proxmox_files *files,
 				    unsigned int nic, const char *net);
 /* Reads the node's rules for packets on a device; "" is a device that no rule names. `implied` has

@@ -133,8 +133,8 @@ const char *proxmox_icmp_type(struct firewall *firewall, const char *name, bool 
 {
 	const char *found = strstr(icmp_type_names[v6], import_text(firewall, " %s=", name));
 
-	found = found ? strchr(found, '=') + 1 : NULL;
 	if (!found)
 		return NULL;
+	found = strchr(found, '=') + 1;
 	return import_text(firewall, "%.*s", (int)strcspn(found, " "), found);
 }

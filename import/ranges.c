@@ -3,6 +3,7 @@
 #include "ranges.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 #include "util.h"
 
 void ranges_add(struct arena *arena, struct ranges *set, number low, number high)
@@ -29,7 +30,7 @@ void ranges_tidy(struct ranges *set)
 
 		/* The second test subtracts, because last->high + 1 could overflow. */
 		if (last && (next.low <= last->high || next.low - 1 == last->high))
-			last->high = next.high > last->high ? next.high : last->high;
+			last->high = MAX(next.high, last->high);
 		else
 			set->items[nr++] = next;
 	}
@@ -98,8 +99,8 @@ const struct ranges *ranges_both(struct arena *arena, const struct ranges *a,
 	both = arena_alloc(arena, sizeof(*both));
 	for (size_t i = 0, j = 0; i < a->nr && j < b->nr;) {
 		const struct number_range *x = &a->items[i], *y = &b->items[j];
-		number low = x->low > y->low ? x->low : y->low;
-		number high = x->high < y->high ? x->high : y->high;
+		number low = MAX(x->low, y->low);
+		number high = MIN(x->high, y->high);
 
 		if (low <= high)
 			ranges_add(arena, both, low, high);
@@ -156,14 +157,15 @@ void ranges_prefixes(const struct ranges *set, unsigned int bits,
 		do {
 			unsigned int free = 0; /* host bits */
 
+			last = low;
 			while (free < bits) {
 				number mask = ((((number)1 << free) - 1) << 1) | 1;
 
 				if (low & mask || (low | mask) > high)
 					break;
+				last = low | mask;
 				free++;
 			}
-			last = free ? low | (((((number)1 << (free - 1)) - 1) << 1) | 1) : low;
 			each(data, low, bits - free);
 			low = last + 1;
 		} while (last < high);

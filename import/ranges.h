@@ -18,14 +18,14 @@ typedef unsigned __int128 number;
 
 struct number_range {
 	number low;
-	number high; /* included */
+	number high; /* inclusive */
 };
 
 struct ranges {
 	struct number_range *items;
 	size_t nr;
 	size_t capacity;
-	/* Only in a set that a file has named, and in that set's complement: */
+	/* These two are set only for a named address set and for its complement. */
 	struct import_group *group;
 	const struct ranges *complement;
 };

@@ -114,7 +114,8 @@ int sandbox_device(const char *name, bool tap)
 {
 	_cleanup_close_ int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
 	struct ifreq request = {.ifr_flags = (tap ? IFF_TAP : IFF_TUN) | IFF_NO_PI};
-	/* nft would list `iif 2` with the name of the device that has this index here. */
+	/* Use high interface indexes, or nft would list a rule's `iif 2` with the name of one of
+	 * our devices. */
 	static int index = 1 << 20;
 
 	if (fd < 0)
@@ -131,7 +132,7 @@ int sandbox_device(const char *name, bool tap)
 int sandbox_run(const struct load_step *step, int out)
 {
 	_cleanup_close_ int in = memfd_create("input", MFD_CLOEXEC);
-	const char *input = step->input ? step->input : "";
+	const char *input = string_or(step->input, "");
 	pid_t pid;
 
 	if (in < 0 || write_all(in, input, strlen(input)) < 0 || lseek(in, 0, SEEK_SET) < 0)

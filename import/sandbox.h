@@ -25,9 +25,9 @@ int sandbox_device(const char *name, bool tap);
 /* Runs a step with its output going to the descriptor `out`. Returns 0 if it succeeds. */
 int sandbox_run(const struct load_step *step, int out);
 
-/* Sends packets at the edges of the original's rules through it and through the policy, each in a
- * sandbox. Diagnostics count the differences. Returns the outcome, in the firewall's arena, or NULL
- * after fail(-EIO). */
+/* Sends packets at the boundaries of the original's rules through the original and through the
+ * policy, each in a sandbox, and adds diagnostics for the differences. Returns the outcome, in the
+ * firewall's arena, or NULL after fail(-EIO). */
 struct verification *verify_import(struct firewall *firewall, const char *policy);
 
 #endif

@@ -92,11 +92,15 @@ static int read_family(struct firewall *firewall, const char *folder, const char
 	for (size_t i = 0; i < ARRAY_SIZE(hooks); i++) {
 		const char *policy =
 			ufw_setting(firewall, settings, hooks[i].setting, hooks[i].initial);
-		bool rejects = strcmp(policy, "REJECT") == 0;
+		const char *chain_policy = policy, *comment_mark = "#";
 
+		if (streq(policy, "REJECT")) {
+			chain_policy = "DROP";
+			comment_mark = "";
+		}
 		read_ufw_part(firewall, "ufw", family,
 			      import_text(firewall, chains, suffix, hooks[i].name, hooks[i].small,
-					  policy, rejects ? "DROP" : policy, rejects ? "" : "#"));
+					  policy, chain_policy, comment_mark));
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
 		if (read_ufw_file(firewall, folder, files[i], family) < 0)
@@ -106,6 +110,14 @@ static int read_family(struct firewall *firewall, const char *folder, const char
 			      import_text(firewall, "-A ufw%s-before-%s -j ufw%s-user-%s\n", suffix,
 					  hooks[i].small, suffix, hooks[i].small));
 	return 0;
+}
+
+/* ufw runs this script if it is executable, and the script may add any rules. */
+static void diagnose_init_script(struct firewall *firewall, const char *path)
+{
+	if (access(path, X_OK) == 0)
+		diagnose(firewall, RANK_WIDER, path,
+			 "left out, though it may drop: import the output of iptables-save");
 }
 
 int read_ufw(struct firewall *firewall, const char *folder)
@@ -124,13 +136,8 @@ int read_ufw(struct firewall *firewall, const char *folder)
 	    strcasecmp(ufw_setting(firewall, switches, "ENABLED=", "no"), "yes") != 0)
 		diagnose(firewall, RANK_NARROWER, path,
 			 "ufw is not enabled and passes everything, but the policy has its rules");
-	for (size_t i = 0; i < 2; i++) {
-		path = import_text(firewall, "%s/%s.init", folder, i ? "after" : "before");
-		if (access(path, X_OK) == 0)
-			diagnose(
-				firewall, RANK_WIDER, path,
-				"left out, though it may drop: import the output of iptables-save");
-	}
+	diagnose_init_script(firewall, import_text(firewall, "%s/before.init", folder));
+	diagnose_init_script(firewall, import_text(firewall, "%s/after.init", folder));
 	if (read_family(firewall, folder, settings, FAMILY_V4) < 0)
 		return -EINVAL;
 	if (strcasecmp(ufw_setting(firewall, settings, "IPV6=", "yes"), "yes") != 0)

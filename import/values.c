@@ -50,13 +50,14 @@ static int prefix_range(const char *text, uint8_t *family, struct number_range *
 	int r = prefix_parse(text, &address, &bits);
 	number free;
 
-	/* dfw takes no IPv4-mapped address from a wire. Such a prefix is as empty as ::1. */
+	/* dfw drops packets with IPv4-mapped addresses, so such a prefix matches nothing, like
+	 * ::1. */
 	if (r < 0 && strncasecmp(text, "::ffff:", 7) == 0 && is_mapped_prefix(text))
 		return prefix_range("::1", family, range);
 	/* Other firewalls ignore host bits: 192.168.1.10/24 is 192.168.1.0/24. */
 	if (r < 0 && r != -EDOM)
 		return r;
-	*family = strchr(text, ':') ? FAMILY_V6 : FAMILY_V4;
+	*family = family_bit(strchr(text, ':'));
 	/* A single shift by 128 bits would be undefined. */
 	free = bits == DFW_ADDR_BITS ? 0 : (((number)1 << (DFW_ADDR_BITS - 1 - bits)) - 1) << 1 | 1;
 	range->low = address_number(&address, *family == FAMILY_V4);
@@ -64,7 +65,7 @@ static int prefix_range(const char *text, uint8_t *family, struct number_range *
 	return 0;
 }
 
-/* "10.0.0.0/255.0.0.0" as "10.0.0.0/8". Returns `plain`, or the text itself. */
+/* Rewrites "10.0.0.0/255.0.0.0" as "10.0.0.0/8" in `plain`. Returns any other text unchanged. */
 static const char *without_netmask(const char *text, char *plain, size_t capacity)
 {
 	const char *slash = strchr(text, '/');
@@ -76,7 +77,8 @@ static const char *without_netmask(const char *text, char *plain, size_t capacit
 	    addr_is_v4(&mask) != (strchr(text, ':') == NULL))
 		return text;
 	bits = addr_is_v4(&mask) ? 32 : 128;
-	hosts = ~address_number(&mask, bits == 32) & (bits == 32 ? UINT32_MAX : ~(number)0);
+	hosts = ~address_number(&mask, bits == 32) &
+		field_highest(address_field(false, bits == 128));
 	if (hosts & (hosts + 1))
 		return text;
 	for (; hosts; hosts >>= 1)
@@ -96,7 +98,7 @@ int addresses_parse(const char *text, uint8_t *family, struct number_range *rang
 
 	if (!dash)
 		return prefix_range(without_netmask(text, plain, sizeof(plain)), family, range);
-	/* An IPv4-mapped address has no place among the others, see prefix_range(). */
+	/* A range cannot begin or end at an IPv4-mapped address. */
 	if ((size_t)(dash - text) >= sizeof(first) || is_mapped_prefix(dash + 1))
 		return -EINVAL;
 	snprintf(first, sizeof(first), "%.*s", (int)(dash - text), text);
@@ -131,9 +133,12 @@ int protocol_number(const char *text, unsigned int *protocol)
 					     {"ipv4", 4},    {"mh", 135},	{"ipv6-mh", 135},
 					     {NULL, 0}};
 	const struct protoent *known = getprotobyname(text);
-	/* /etc/protocols comes first, as for the other firewalls: its "ipip" is not dfw's. */
-	int value = known && known->p_proto <= UINT8_MAX ? known->p_proto : -1;
 	uint64_t digits;
+	int value = -1;
+
+	/* /etc/protocols comes first, as in the other firewalls: its "ipip" is not dfw's. */
+	if (known && known->p_proto <= UINT8_MAX)
+		value = known->p_proto;
 
 	if (value < 0)
 		value = word_value(protocol_words, text);
@@ -157,9 +162,9 @@ int port_number(const char *text, unsigned int *port)
 		return 0;
 	}
 	service = getservbyname(text, NULL);
-	*port = service ? ntohs((uint16_t)service->s_port) : 0;
 	if (!service)
 		return -EINVAL;
+	*port = ntohs((uint16_t)service->s_port);
 	return 0;
 }
 
@@ -174,11 +179,17 @@ const struct ranges *ports_parse(struct arena *arena, const char *text)
 
 		if (colon)
 			*colon++ = '\0';
-		if ((*word && port_number(word, &low) < 0) ||
-		    (colon ? *colon && port_number(colon, &high) < 0 : !*word) ||
-		    (colon && high < low))
+		else if (!*word)
 			return NULL;
-		ranges_add(arena, set, low, colon ? high : low);
+		if (*word && port_number(word, &low) < 0)
+			return NULL;
+		if (!colon)
+			high = low;
+		else if (*colon && port_number(colon, &high) < 0)
+			return NULL;
+		if (high < low)
+			return NULL;
+		ranges_add(arena, set, low, high);
 	}
 	ranges_tidy(set);
 	return set;
@@ -257,13 +268,11 @@ static const struct word icmp6_codes[] = {
 
 int icmp_parse(const char *text, bool v6, struct number_range *range)
 {
-	_cleanup_free_ char *type = strndup(text, strcspn(text, "/"));
+	_cleanup_free_ char *type = must_have(strndup(text, strcspn(text, "/")));
 	const char *slash = strchr(text, '/');
 	uint64_t code = 0, digits;
 	int value;
 
-	if (!type)
-		return -ENOMEM;
 	value = word_value(v6 ? icmp6_codes : icmp_codes, text);
 	if (value >= 0) {
 		*range = (struct number_range){(number)value, (number)value};
@@ -277,6 +286,8 @@ int icmp_parse(const char *text, bool v6, struct number_range *range)
 	if (value < 0 || (slash && plain_number(slash + 1, UINT8_MAX, &code) < 0))
 		return -EINVAL;
 	range->low = (number)value << 8 | code;
-	range->high = slash ? range->low : range->low | UINT8_MAX;
+	range->high = range->low;
+	if (!slash)
+		range->high |= UINT8_MAX;
 	return 0;
 }

@@ -34,7 +34,7 @@
 
 #define MAX_FLOWS  30000
 #define MAX_OWN	   15	/* addresses of the VM in each family */
-#define MAX_EDGES  8	/* ranges of one field of a rule */
+#define MAX_EDGES  8	/* ranges that are probed in each field of a rule */
 #define FLOW_STEPS 4	/* the first packet, its answer, and a later packet each way */
 #define HOST	   (-1) /* in place of a device: the VM's own stack */
 
@@ -53,7 +53,7 @@ struct verifier {
 	struct hash_table tuples; /* each flow needs its own entry of connection tracking */
 	LIST_OF(int) devices;	  /* one for each declared network, and a last one for the rest */
 	LIST_OF(const struct import_group *) networks;
-	const char *own_device; /* if it is known, the networks lie behind the VM */
+	const char *own_device; /* the VM's interface; if set, `networks` lie behind the VM */
 	bool translates;	/* the original has rules of nat */
 	int senders[2];
 	int receivers[2][UINT8_MAX + 1]; /* by protocol; 0: not open yet */
@@ -100,15 +100,17 @@ static bool is_broadcast_probe(const struct sample *packet)
 	return !packet->v6 && packet->values[MATCH_DESTINATION4] == UINT32_MAX;
 }
 
-/* dfw decides the other packets without a rule, or they are no packets of their own. */
+/* Whether the packet opens a flow that rules decide. That excludes DHCP, IGMP, extension headers
+ * and ICMP other than echo requests. */
 static bool begins_flow(const struct sample *packet)
 {
 	const unsigned int protocol = (unsigned int)packet->values[MATCH_PROTOCOL];
 	static const uint8_t special[] = {0, 2, 33, 43, 44, 51, 59, 60, 135, 136, 255};
 
 	if (protocol_has_types((uint8_t)protocol))
-		return protocol == (packet->v6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP) &&
-		       packet->values[MATCH_ICMP + packet->v6] == (packet->v6 ? 128 << 8 : 8 << 8);
+		return protocol == icmp_protocol(packet->v6) &&
+		       packet->values[MATCH_ICMP + packet->v6] ==
+			       echo_request_type(packet->v6) * 256U;
 	for (const number *port = &packet->values[MATCH_DESTINATION_PORT];
 	     port <= &packet->values[MATCH_SOURCE_PORT]; port++)
 		if (protocol == IPPROTO_UDP &&
@@ -131,23 +133,29 @@ static void add_probe(struct verifier *verifier, struct sample packet, bool out)
 	number tuple[5] = {ends[swap], ends[!swap], packet.values[MATCH_PROTOCOL] << 1 | v6};
 	struct arena *arena = &verifier->firewall->arena;
 
-	tuple[3 + swap] = ported ? packet.values[MATCH_SOURCE_PORT] : 0;
-	tuple[4 - swap] = ported ? packet.values[MATCH_DESTINATION_PORT] : 0;
+	if (ported) {
+		tuple[3 + swap] = packet.values[MATCH_SOURCE_PORT];
+		tuple[4 - swap] = packet.values[MATCH_DESTINATION_PORT];
+	}
 	/* Masquerading cannot tell apart two flows without ports to one address. */
 	if (verifier->translates && !ported &&
 	    !protocol_has_types((uint8_t)packet.values[MATCH_PROTOCOL])) {
-		tuple[0] = verifier->firewall->vport ? ends[out] : 0;
-		tuple[1] = 0;
+		tuple[0] = tuple[1] = 0;
+		if (verifier->firewall->vport)
+			tuple[0] = ends[out];
 	}
 	if (verifier->probes.nr >= MAX_FLOWS || !begins_flow(&packet) || ends[0] == ends[1] ||
 	    !is_routable(ends[0], v6) || table_find(&verifier->tuples, tuple, sizeof(tuple)))
 		return;
-	if (verifier->firewall->vport
-		    ? is_own(verifier, ends[out], v6) || !is_routable(ends[out], v6) ||
-			      lies_behind(verifier, ends[out], v6) ||
-			      !(is_own(verifier, ends[!out], v6) || (broadcast && !out))
-		    : !is_routable(ends[1], v6))
+	if (verifier->firewall->vport) {
+		if (is_own(verifier, ends[out], v6) || !is_routable(ends[out], v6) ||
+		    lies_behind(verifier, ends[out], v6))
+			return;
+		if (!is_own(verifier, ends[!out], v6) && !(broadcast && !out))
+			return;
+	} else if (!is_routable(ends[1], v6)) {
 		return;
+	}
 	table_add(arena, &verifier->tuples, arena_copy(arena, tuple, sizeof(tuple)), sizeof(tuple),
 		  verifier);
 	*list_push(arena, &verifier->probes) = (struct probe){packet, out};
@@ -166,7 +174,7 @@ static struct sample probe_sample(struct verifier *verifier, const struct import
 		return packet;
 	while (i < verifier->nr_own[v6] && set && !ranges_have(set, verifier->own[v6][i]))
 		i++;
-	/* The middle of a range may also be the far end of another packet. */
+	/* Avoid the middle of the range, which other probes may use as their remote address. */
 	if (set && ranges_have(set, packet.values[near] + 1))
 		packet.values[near]++;
 	if (i < verifier->nr_own[v6])
@@ -225,19 +233,30 @@ static void add_edges(struct verifier *verifier, const struct import_match *matc
 	}
 }
 
-static void each_way(struct verifier *verifier, const struct import_match *match,
-		     void (*take)(struct verifier *, const struct import_match *, bool, bool))
+typedef void probe_maker(struct verifier *verifier, const struct import_match *match, bool v6,
+			 bool out);
+
+static void each_family(struct verifier *verifier, const struct import_match *match, bool out,
+			probe_maker *make)
 {
-	for (size_t out = 0; out < (verifier->firewall->vport ? 2 : 1); out++)
-		for (size_t v6 = 0; v6 < 2; v6++)
-			if ((match->families & (v6 ? FAMILY_V6 : FAMILY_V4)) &&
-			    (!verifier->firewall->vport ||
-			     !(match->barred & (out ? HOOK_OUTPUT : HOOK_INPUT))))
-				take(verifier, match, v6, out);
+	for (size_t v6 = 0; v6 < 2; v6++)
+		if (match->families & family_bit(v6))
+			make(verifier, match, v6, out);
 }
 
-/* Takes the decisions for first packets, and each rule by itself, also as a rule for answers. The
- * order of two rules shows only in a packet that both match. */
+static void each_direction(struct verifier *verifier, const struct import_match *match,
+			   probe_maker *make)
+{
+	const bool inside_vm = verifier->firewall->vport;
+
+	if (!inside_vm || !(match->barred & HOOK_INPUT))
+		each_family(verifier, match, false, make);
+	if (inside_vm && !(match->barred & HOOK_OUTPUT))
+		each_family(verifier, match, true, make);
+}
+
+/* Chooses the test packets: at the boundaries of each rule, in both directions, and in the overlap
+ * of each pair of rules, where their order matters. */
 static void choose_probes(struct verifier *verifier)
 {
 	struct firewall *firewall = verifier->firewall;
@@ -258,7 +277,7 @@ static void choose_probes(struct verifier *verifier)
 	verifier->own[1][0] = (number)0x2a0f1234 << 96 | 0x13;
 	verifier->nr_own[0] = verifier->nr_own[1] = firewall->vport != NULL;
 	for (size_t i = 0; i < all->nr && firewall->vport; i++)
-		each_way(verifier, &all->items[i], choose_own);
+		each_direction(verifier, &all->items[i], choose_own);
 	*list_push(&firewall->arena, all) = match;
 	for (size_t i = 0; i < firewall->chains.nr; i++)
 		for (size_t j = 0; j < firewall->chains.items[i]->rules.nr; j++) {
@@ -275,7 +294,7 @@ static void choose_probes(struct verifier *verifier)
 		}
 	/* These steps are primes, so they visit all entries in a scattered order. */
 	for (uint64_t i = 0; i < all->nr && verifier->probes.nr < MAX_FLOWS * 2 / 3; i++)
-		each_way(verifier, &all->items[i * 15485863 % all->nr], add_edges);
+		each_direction(verifier, &all->items[i * 15485863 % all->nr], add_edges);
 	pairs = (uint64_t)all->nr * all->nr;
 	for (uint64_t i = 0; i < pairs && i < 10 * MAX_FLOWS && verifier->probes.nr < MAX_FLOWS;
 	     i++) {
@@ -283,7 +302,7 @@ static void choose_probes(struct verifier *verifier)
 
 		if (match_both(firewall, &all->items[pair / all->nr], &all->items[pair % all->nr],
 			       &match))
-			each_way(verifier, &match, add_inner);
+			each_direction(verifier, &match, add_inner);
 	}
 }
 
@@ -327,7 +346,7 @@ static int add_sandbox_device(struct verifier *verifier, FILE *out, const char *
 static int write_network(struct verifier *verifier, FILE *out)
 {
 	const struct firewall *firewall = verifier->firewall;
-	const char *rest = verifier->own_device ?: "dfw-rest";
+	const char *rest = string_or(verifier->own_device, "dfw-rest");
 	char text[ADDR_TEXT_LEN];
 
 	for (size_t i = 0; i < verifier->networks.nr; i++) {
@@ -379,7 +398,7 @@ static int load_original(struct verifier *verifier)
 	if (r == 0)
 		r = write_network(verifier, out);
 	if (fclose(out) != 0)
-		r = -ENOMEM;
+		out_of_memory();
 	if (r == 0)
 		r = sandbox_run(&(struct load_step){"ip -batch -", NULL, network}, STDERR_FILENO);
 	for (size_t i = 0; i < firewall->loads.nr && r == 0; i++)
@@ -393,7 +412,7 @@ static int load_original(struct verifier *verifier)
 	}
 	if (r == 0)
 		r = sandbox_run(&quiet, STDERR_FILENO);
-	/* Until now the kernel could send packets of its own. */
+	/* Discard the packets that the kernel itself has sent during the setup. */
 	for (size_t i = 0; i < verifier->devices.nr && r == 0; i++)
 		while (read(verifier->devices.items[i], &bytes, sizeof(bytes)) > 0)
 			continue;
@@ -403,20 +422,23 @@ static int load_original(struct verifier *verifier)
 /* Updates *spec from a packet that has arrived, since NAT may have changed it. */
 static void take_arrived(struct frame_spec *spec, const uint8_t *data, bool v6, bool whole)
 {
-	const size_t bytes = v6 ? 16 : 4;
-	const size_t ip_header_bytes = v6 ? 40 : 20;
-	const uint8_t *ports = whole ? data + ip_header_bytes : data;
+	const uint8_t *ports = data;
 
-	if (whole) {
-		memcpy(spec->source.bytes + 16 - bytes, data + (v6 ? 8 : 12), bytes);
-		memcpy(spec->destination.bytes + 16 - bytes, data + (v6 ? 24 : 16), bytes);
+	if (whole && v6) {
+		memcpy(spec->source.bytes, data + 8, 16);
+		memcpy(spec->destination.bytes, data + 24, 16);
+		ports += 40;
+	} else if (whole) {
+		memcpy(spec->source.bytes + 12, data + 12, 4);
+		memcpy(spec->destination.bytes + 12, data + 16, 4);
+		ports += 20;
 	}
 	spec->service.source_port = (uint16_t)(ports[0] << 8 | ports[1]);
 	spec->service.destination_port = (uint16_t)(ports[2] << 8 | ports[3]);
 }
 
-/* Sends a packet from a device or from the VM's stack. Returns whether it arrives, and then sets
- * *end to the place. */
+/* Sends a packet from the device *end, or from the VM's stack. Returns whether it arrives, and then
+ * sets *end to the receiving device or HOST. */
 static bool passes_original(struct verifier *verifier, struct frame_spec *spec, int *end)
 {
 	const size_t host = verifier->devices.nr, rest = host - 1;
@@ -475,16 +497,17 @@ static void turn_around(struct frame_spec *spec, int step)
 
 static struct frame_spec first_packet(const struct sample *packet)
 {
+	const bool v6 = packet->v6;
+
 	return (struct frame_spec){
-		.source =
-			address_of_number(packet->values[address_field(0, packet->v6)], packet->v6),
-		.destination =
-			address_of_number(packet->values[address_field(1, packet->v6)], packet->v6),
+		.source = address_of_number(packet->values[address_field(false, v6)], v6),
+		.destination = address_of_number(packet->values[address_field(true, v6)], v6),
 		.service = {.protocol = (uint8_t)packet->values[MATCH_PROTOCOL],
 			    .source_port = (uint16_t)packet->values[MATCH_SOURCE_PORT],
 			    .destination_port = (uint16_t)packet->values[MATCH_DESTINATION_PORT],
-			    .icmp_type = packet->v6 ? 128 : 8},
-		.tcp_flags = 0x02};
+			    .icmp_type = echo_request_type(v6)},
+		.tcp_flags = 0x02,
+	};
 }
 
 static int steps_of_flow(const struct sample *packet)
@@ -504,8 +527,13 @@ static const struct dfw_rule_info *deciding_rule(const struct verifier *verifier
 		&compiled->rulesets[compiled->vports[0].ruleset[out ? DFW_OUT : DFW_IN]];
 	struct policy_packet packet = spec->service;
 
-	packet.local = out ? spec->source : spec->destination;
-	packet.remote = out ? spec->destination : spec->source;
+	if (out) {
+		packet.local = spec->source;
+		packet.remote = spec->destination;
+	} else {
+		packet.local = spec->destination;
+		packet.remote = spec->source;
+	}
 	packet.local_is_own = own;
 	return &ruleset->rules[compiled_lookup(compiled, ruleset, &packet)];
 }
@@ -541,8 +569,9 @@ static int compile_verified(struct verifier *verifier)
 	struct policy *policy;
 	int r;
 
-	*vport = (struct policy_vport){
-		.name = verifier->firewall->vport ?: "vm", .addresses = addresses, .here = true};
+	*vport = (struct policy_vport){.name = string_or(verifier->firewall->vport, "vm"),
+				       .addresses = addresses,
+				       .here = true};
 	for (size_t v6 = 0; v6 < 2; v6++)
 		for (size_t i = 0; i < verifier->nr_own[v6]; i++)
 			addresses[vport->nr_addresses++] =
@@ -563,7 +592,8 @@ static int start_datapath(struct verifier *verifier)
 		"ctl() { env -i \"$programs/dfwctl\" -i import-verify \"$@\"; }\n"
 		"ip link add wire up type bridge && ip link set end0 up master wire && "
 		"ip link set end1 up master wire || exit\n"
-		"ip link show end0 && ip link show end1 || exit\n" /* now the ports forward */
+		/* this makes the bridge ports forward at once */
+		"ip link show end0 && ip link show end1 || exit\n"
 		"printf '[daemon]\\nhistory-days = 0\\nlog-limit = 0\\n' >/run/conf\n"
 		"env -i PATH=\"$PATH\" \"$programs/dfwd\" -i import-verify -c /run/conf "
 		"--state-dir /run/state &\n"
@@ -572,14 +602,16 @@ static int start_datapath(struct verifier *verifier)
 		"add() { ctl vport add \"$@\" --profile import-verify --adopt 0; }\n"
 		"ctl policy apply --force - <&3 && add \"$VPORT\" --dev end0 --mac "
 		"02:00:00:00:00:00";
-	/* The probes are no flood. */
+	/* The burst of probes must not trigger the SYN flood protection. */
 	static const char profile[] = "profile import-verify { syn-challenge off }";
 	struct firewall *firewall = verifier->firewall;
-	char *name = arena_strdup(&firewall->arena, firewall->vport ?: "vm"), own[PATH_MAX] = "";
-	const char *more =
-		firewall->vport ? "" : " && add other --dev end1 --mac 02:00:00:00:00:01";
+	char *name = arena_strdup(&firewall->arena, string_or(firewall->vport, "vm")),
+	     own[PATH_MAX] = "";
+	const char *more = "";
 	char text[ADDR_TEXT_LEN];
 
+	if (!firewall->vport)
+		more = " && add other --dev end1 --mac 02:00:00:00:00:01";
 	while (strpbrk(name, "*?"))
 		*strpbrk(name, "*?") = 'x';
 	for (size_t v6 = 0; v6 < 2; v6++)
@@ -619,7 +651,7 @@ static bool passes_datapath(const int taps[2], bool from, const struct frame_spe
 		return false;
 	while (read(taps[!from], data, sizeof(data)) > 0)
 		arrived |= memcmp(data, frame, bytes) == 0;
-	/* A reject has an answer. */
+	/* Discard the reset or ICMP error of a reject rule. */
 	while (read(taps[from], data, sizeof(data)) > 0)
 		continue;
 	return arrived;
@@ -699,16 +731,16 @@ static bool compare_probe(struct verifier *verifier, const struct probe *probe, 
 {
 	const struct sample *packet = &probe->packet;
 	const int steps = steps_of_flow(packet);
-	int end = probe->out ? HOST
-			     : verifier->devices.items[device_towards(
-				       verifier, packet->values[address_field(0, packet->v6)],
-				       packet->v6)];
+	const number source = packet->values[address_field(false, packet->v6)];
+	int end = HOST;
 	struct frame_spec spec = first_packet(packet);
 	const struct dfw_rule_info *rule = NULL;
 	const int compiled = steps_of_policy(verifier, probe, steps, &rule);
 	const int policy = sent ? (int)json_integer_value(sent) : compiled;
 	int original = 0;
 
+	if (!probe->out)
+		end = verifier->devices.items[device_towards(verifier, source, packet->v6)];
 	while (original < steps && passes_original(verifier, &spec, &end) &&
 	       (original % 2 == 0 || probe->out || comes_back(packet, &spec)))
 		turn_around(&spec, original++);
@@ -716,7 +748,7 @@ static bool compare_probe(struct verifier *verifier, const struct probe *probe, 
 	if (original == 1 && steps > 1 && protocol_has_ports(spec.service.protocol) &&
 	    spec.service.destination_port != packet->values[MATCH_SOURCE_PORT])
 		return false;
-	/* The probes are a flood, which a limit may stop. */
+	/* Skip rules with limits, which the burst of probes may exceed. */
 	if (rule && !rule->new_flows && !rule->max_flows &&
 	    (policy > original || (original == steps && policy < steps)))
 		*list_push(&verifier->firewall->arena, differences) = (struct verdict_mismatch){

@@ -12,13 +12,14 @@
 #include "json.h"
 #include "policy/language/build.h"
 #include "policy/policy.h"
+#include "util.h"
 
 struct import_writer {
 	struct firewall *firewall;
 	struct document document;
 	const struct subject *subject; /* NULL: all vports */
 	const struct chain_path *path;
-	bool datagrams;	     /* the current line allows more than TCP and SCTP */
+	bool datagrams;	     /* the current rule covers protocols other than TCP and SCTP */
 	bool others_allowed; /* some rule allows packets for addresses that are not the VM's own */
 };
 
@@ -26,7 +27,7 @@ struct import_writer {
 #define MAX_MERGE_DISTANCE 32	/* rules that are searched for one to merge with */
 #define MAX_OWN_TIERS	   1000 /* beyond this many chains, the guests share their tiers */
 #define ITEMS_IN_NAME	   3
-#define ITEMS_IN_RULE	   6 /* more become a group or a service */
+#define ITEMS_IN_RULE	   6 /* longer lists become a named group or service */
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
@@ -55,16 +56,15 @@ static json_t *imported_group(struct import_writer *writer, struct import_group 
 static void add_sets(struct import_writer *writer, json_t *list, const struct ranges sets[2],
 		     bool negated, const char *name)
 {
-	_cleanup_json_ json_t *few =
-		sets[0].nr + sets[1].nr <= ITEMS_IN_RULE ? address_operands(sets, negated) : NULL;
+	_cleanup_json_ json_t *few = NULL;
 
-	if (few)
-		json_array_extend(list, few);
-	else
-		json_array_append_new(
-			list, operand_json("group",
-					   document_addresses(&writer->document, name, sets, true),
-					   negated));
+	if (sets[0].nr + sets[1].nr > ITEMS_IN_RULE) {
+		name = document_addresses(&writer->document, name, sets, true);
+		json_array_append_new(list, operand_json("group", name, negated));
+		return;
+	}
+	few = address_operands(sets, negated);
+	json_array_extend(list, few);
 }
 
 static void add_families(struct import_writer *writer, json_t *list, uint8_t families, bool negated)
@@ -77,11 +77,11 @@ static void add_families(struct import_writer *writer, json_t *list, uint8_t fam
 					   negated));
 }
 
-/* The addresses of one side in the match's families, and all others of these families. */
+/* The source or destination addresses that a match includes and excludes, by family. */
 struct side_sets {
 	struct ranges in[2];
 	struct ranges out[2];
-	struct import_group *named; /* `in` is this group, or else `out` is */
+	struct import_group *named; /* the named set that equals `in`, or `out` if `named_out` */
 	bool named_out;
 };
 
@@ -94,9 +94,10 @@ static struct side_sets sets_of_side(struct firewall *firewall, const struct imp
 		const enum match_field field = address_field(side, v6);
 		const struct ranges *set = match->fields[field];
 
-		if (!(match->families & (v6 ? FAMILY_V6 : FAMILY_V4)))
+		if (!(match->families & family_bit(v6)))
 			continue;
-		set = set ? set : ranges_of(&firewall->arena, 0, field_highest(field));
+		if (!set)
+			set = ranges_of(&firewall->arena, 0, field_highest(field));
 		sets.in[v6] = *set;
 		sets.out[v6] = *ranges_others(&firewall->arena, set, field_highest(field));
 		if (set->group) {
@@ -105,14 +106,14 @@ static struct side_sets sets_of_side(struct firewall *firewall, const struct imp
 		}
 	}
 	for (size_t v6 = 0; v6 < 2; v6++)
-		if (sets.named && (match->families & (v6 ? FAMILY_V6 : FAMILY_V4)) &&
+		if (sets.named && (match->families & family_bit(v6)) &&
 		    !ranges_equal(sets.named_out ? &sets.out[v6] : &sets.in[v6],
 				  &sets.named->addresses[v6]))
 			sets.named = NULL;
 	return sets;
 }
 
-/* Whether the sets lack only addresses that no VM has. */
+/* Whether only multicast and broadcast addresses are excluded. */
 static bool all_unicast(const struct side_sets *sets)
 {
 	return (!sets->out[0].nr || sets->out[0].items[0].low >= 0xe0000000) &&
@@ -127,11 +128,14 @@ static bool side_operands(struct import_writer *writer, const struct import_matc
 	const struct side_groups *groups = &match->groups[side];
 	const struct side_sets sets = sets_of_side(writer->firewall, match, side);
 	const bool own = groups->in == &writer->firewall->own;
-	const bool any = own ? all_unicast(&sets) : !sets.out[0].nr && !sets.out[1].nr;
-	const bool negative =
-		sets.named ? sets.named_out
-			   : sets.out[0].nr + sets.out[1].nr < sets.in[0].nr + sets.in[1].nr;
+	bool any = !sets.out[0].nr && !sets.out[1].nr;
+	bool negative = sets.out[0].nr + sets.out[1].nr < sets.in[0].nr + sets.in[1].nr;
 	bool family = false;
+
+	if (own)
+		any = all_unicast(&sets);
+	if (sets.named)
+		negative = sets.named_out;
 
 	if (groups->in && !(own && any && !groups->out[0])) {
 		json_array_append_new(list, imported_group(writer, groups->in, false));
@@ -167,8 +171,10 @@ static json_t *ports_json(const struct ranges *set)
 		unsigned int low = (unsigned int)set->items[i].low;
 		unsigned int high = (unsigned int)set->items[i].high;
 
-		json_array_append_new(ports, low == high ? json_integer(low)
-							 : json_sprintf("%u-%u", low, high));
+		if (low == high)
+			json_array_append_new(ports, json_integer(low));
+		else
+			json_array_append_new(ports, json_sprintf("%u-%u", low, high));
 	}
 	return ports;
 }
@@ -219,7 +225,7 @@ static const struct ranges *take_named(struct firewall *firewall, const struct r
 
 		if (protocol_has_ports((uint8_t)protocol) && low == high)
 			snprintf(text, sizeof(text), "%s %u", name, low);
-		else if (low == (protocol == IPPROTO_ICMP ? 8 << 8 : 128 << 8) &&
+		else if (low == echo_request_type(protocol == IPPROTO_ICMPV6) * 256U &&
 			 high == low + UINT8_MAX)
 			snprintf(text, sizeof(text), "%s echo", name);
 		named = service_by_text(text);
@@ -245,32 +251,38 @@ static void add_service_items(struct firewall *firewall, const struct import_mat
 			      unsigned int protocol, json_t *items)
 {
 	const bool ported = protocol_has_ports((uint8_t)protocol);
-	const struct ranges *sources = ported ? match->fields[MATCH_SOURCE_PORT] : NULL;
-	const struct ranges *values =
-		ported ? match->fields[MATCH_DESTINATION_PORT] : icmp_values(match, protocol);
+	const struct ranges *sources = NULL, *values = icmp_values(match, protocol);
 	const char *name = word_name(protocol_words, (int)protocol);
 	json_t *item;
 
+	if (ported) {
+		sources = match->fields[MATCH_SOURCE_PORT];
+		values = match->fields[MATCH_DESTINATION_PORT];
+	}
 	if (values && !sources)
 		values = take_named(firewall, values, protocol, items);
 	if (values && !values->nr)
 		return;
 	item = json_pack("{s:o}", "protocol", name ? json_string(name) : json_integer(protocol));
-	if (values)
-		json_object_set_new(item, ported ? "ports" : "types",
-				    ported ? ports_json(values) : types_json(values));
+	if (values && ported)
+		json_object_set_new(item, "ports", ports_json(values));
+	else if (values)
+		json_object_set_new(item, "types", types_json(values));
 	if (sources)
 		json_object_set_new(item, "source_ports", ports_json(sources));
 	json_array_append_new(items, item);
 }
 
-/* An empty array: no packet. NULL: all. */
+/* Returns the service items of a match. An empty array matches no packet, and NULL matches all. */
 static json_t *services_json(struct firewall *firewall, const struct import_match *match)
 {
 	const struct ranges *protocols = match->fields[MATCH_PROTOCOL];
-	json_t *items = protocols ? json_array() : NULL;
+	json_t *items;
 
-	for (unsigned int protocol = 0; protocols && protocol <= UINT8_MAX; protocol++)
+	if (!protocols)
+		return NULL;
+	items = json_array();
+	for (unsigned int protocol = 0; protocol <= UINT8_MAX; protocol++)
 		if (ranges_have(protocols, protocol) &&
 		    !(protocol == IPPROTO_ICMP && match->families == FAMILY_V6) &&
 		    !(protocol == IPPROTO_ICMPV6 && match->families == FAMILY_V4))
@@ -410,7 +422,7 @@ static void name_imported_rule(struct import_writer *writer, json_t *rule)
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
-/* TCP and SCTP go only to a host's own addresses. Other protocols may be multicast. */
+/* Whether the match has only TCP and SCTP, which never go to multicast or broadcast addresses. */
 static bool only_connections(const struct import_match *match)
 {
 	const struct ranges *protocols = match->fields[MATCH_PROTOCOL];
@@ -436,7 +448,7 @@ static bool allows_others(const struct decision *decision, enum direction direct
 static bool protocol_says_family(const struct import_match *match)
 {
 	const struct ranges *protocols = match->fields[MATCH_PROTOCOL];
-	number wanted = match->families == FAMILY_V4 ? 1 : 58;
+	number wanted = icmp_protocol(match->families != FAMILY_V4);
 
 	return protocols && protocols->nr == 1 && protocols->items[0].low == wanted &&
 	       protocols->items[0].high == wanted;
@@ -498,22 +510,22 @@ static void set_sides(struct import_writer *writer, const struct decision *decis
 	/* `any` at the VM's end is for its own addresses alone. */
 	const bool all = allows ? writer->datagrams : writer->others_allowed;
 	bool family = match->families == FAMILIES || protocol_says_family(match);
-	json_t *sides[2] = {json_array(), json_array()}, *far = sides[direction == PATH_OUT];
+	_cleanup_json_ json_t *from = json_array(), *to = json_array();
+	json_t *far = direction == PATH_OUT ? to : from;
 	const char *name = json_text_or(json, "name", allows ? "allowed" : "blocked");
 
 	family |= side_operands(writer, match, false, all && !allows && direction != PATH_IN,
-				import_text(writer->firewall, "%s-sources", name), sides[0]);
+				import_text(writer->firewall, "%s-sources", name), from);
 	family |= side_operands(writer, match, true, all && direction != PATH_OUT,
-				import_text(writer->firewall, "%s-destinations", name), sides[1]);
+				import_text(writer->firewall, "%s-destinations", name), to);
 	if (!family && json_array_size(far))
 		add_families(writer, far, FAMILIES & ~match->families, true);
 	else if (!family)
 		add_families(writer, far, match->families, false);
-	for (size_t side = 0; side < 2; side++) {
-		if (json_array_size(sides[side]))
-			json_object_set(json, side ? "to" : "from", sides[side]);
-		json_decref(sides[side]);
-	}
+	if (json_array_size(from))
+		json_object_set(json, "from", from);
+	if (json_array_size(to))
+		json_object_set(json, "to", to);
 }
 
 /* Returns the decision as a rule, or NULL if it has no packets. */
@@ -568,7 +580,7 @@ static bool has_source_ports(const json_t *rule)
 	return false;
 }
 
-/* Lets `previous` have the services of `rule`, too, if the rules are alike otherwise. */
+/* Adds the services of `rule` to `previous` and returns true, if the rules are otherwise equal. */
 static bool join_rule_services(json_t *previous, const json_t *rule)
 {
 	const char *key;
@@ -616,8 +628,8 @@ static bool merge_with_earlier(json_t *rules, const json_t *rule, bool same_line
 	return false;
 }
 
-/* An inbound TCP connection is for one of the VM's own addresses, so a rule need not say that. A
- * decision for other addresses gets no families. */
+/* An inbound TCP connection always goes to one of the VM's own addresses, so this removes that
+ * condition. An accept for other addresses is emptied by clearing its families. */
 static void assume_own(struct firewall *firewall, struct decision *decision)
 {
 	struct import_match *match = &decision->match, own;
@@ -637,25 +649,30 @@ static void assume_own(struct firewall *firewall, struct decision *decision)
 	groups->in = NULL;
 }
 
+/* Whether two decisions come from one rule, and differ at most in their address families. */
+static bool differ_only_in_family(const struct decision *a, const struct decision *b)
+{
+	struct import_match match = a->match;
+
+	match.families = b->match.families;
+	return a->rule == b->rule && a->log == b->log && a->rate == b->rate &&
+	       a->flows == b->flows && a->verdict == b->verdict &&
+	       !memcmp(match.fields, b->match.fields, MATCH_PROTOCOL * sizeof(void *)) &&
+	       match_equal(&match, &b->match);
+}
+
 /* Returns a copy of the list in which each decision is as simple as it can be. */
 static struct decisions simplified(struct import_writer *writer, const struct decisions *list)
 {
 	struct decisions simple = {};
 
 	for (size_t i = 0; i < list->nr; i++) {
-		struct decision decision = list->items[i],
-				*last = simple.nr ? &simple.items[simple.nr - 1] : NULL;
-		struct import_match other = last ? last->match : MATCH_ALL;
+		struct decision decision = list->items[i];
 
 		if (writer->path->direction == PATH_IN)
 			assume_own(writer->firewall, &decision);
-		other.families = decision.match.families;
-		if (last && last->rule == decision.rule && last->log == decision.log &&
-		    last->rate == decision.rate && last->flows == decision.flows &&
-		    last->verdict == decision.verdict &&
-		    !memcmp(other.fields, decision.match.fields, MATCH_PROTOCOL * sizeof(void *)) &&
-		    match_equal(&other, &decision.match))
-			last->match.families |= decision.match.families;
+		if (simple.nr && differ_only_in_family(&simple.items[simple.nr - 1], &decision))
+			simple.items[simple.nr - 1].match.families |= decision.match.families;
 		else if (decision.match.families)
 			*list_push(&writer->firewall->arena, &simple) = decision;
 	}
@@ -685,13 +702,14 @@ static const struct decision *common_rest(const struct import_writer *writer,
 			continue;
 		if (!is_plain_rest(decision) || (rest && rest->verdict != decision->verdict))
 			return NULL;
-		rest = rest && rest->log ? rest : decision;
+		if (!rest || !rest->log)
+			rest = decision;
 	}
 	return rest;
 }
 
-/* Returns the packets that no rule of the tier needs to name: at its end they go on to the next
- * tier, or to the default. */
+/* Flags the decisions that need no rule, because falling through to the next tier or to the default
+ * has the same effect. */
 static bool *find_omitted(struct firewall *firewall, const struct decisions *list,
 			  const struct decision *rest, bool last)
 {
@@ -761,10 +779,10 @@ static void write_tier(struct import_writer *writer, const char *name,
 	}
 	json_array_foreach (rules, i, rule)
 		name_imported_rule(writer, rule);
-	for (enum direction path = PATH_IN; path <= PATH_OUT && rest; path++)
-		if (writer->path->direction == BOTH_DIRECTIONS || writer->path->direction == path)
-			document_default(&writer->document, path == PATH_IN ? "in" : "out",
-					 action(rest, true), rest->log);
+	if (rest && writer->path->direction != PATH_OUT)
+		document_default(&writer->document, "in", action(rest, true), rest->log);
+	if (rest && writer->path->direction != PATH_IN)
+		document_default(&writer->document, "out", action(rest, true), rest->log);
 	document_rules(&writer->document, subject_tier(writer, name), rules, !last);
 }
 
@@ -812,7 +830,9 @@ static bool write_imported_tiers(struct import_writer *writer)
 		if (writer->subject && firewall->chains.items[i]->hook == HOOK_INPUT)
 			some |= write_paths(writer, writer->subject);
 	}
-	writer->subject = firewall->vport && strcmp(firewall->vport, "*") != 0 ? &vport : NULL;
+	writer->subject = NULL;
+	if (firewall->vport && !streq(firewall->vport, "*"))
+		writer->subject = &vport;
 	some = some || write_paths(writer, NULL);
 	writer->subject = NULL;
 	if (!firewall->refusal)
