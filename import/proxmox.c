@@ -597,7 +597,7 @@ static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char
 	rule->comment = reader->line->comment;
 	if (group)
 		owner = group + 1;
-	/* dfw-follow needs a rule for each line. A comment keeps a rule from being merged or omitted. */
+	/* dfw-follow needs a rule for each line. A comment prevents merging. */
 	if (reader->follows)
 		rule->comment = import_text(firewall, "%s-%u", owner, reader->line->nr);
 	rule->log = options[LOG_LEVEL] && strcmp(options[LOG_LEVEL], "nolog") != 0;

@@ -605,7 +605,7 @@ static bool is_limited(const json_t *rule)
 
 /* Adds the services of `rule` to an earlier rule that is otherwise equal, and returns whether there
  * is one. The rules in between must have the same effect, so that their order does not matter.
- * Rules with limits are merged only if they come from the `same_line`: they would share the limit. */
+ * Rules with limits are merged only if they come from the `same_line`, as they share one. */
 static bool merge_with_earlier(json_t *rules, const json_t *rule, bool same_line)
 {
 	const size_t nr = json_array_size(rules);

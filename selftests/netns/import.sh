@@ -411,7 +411,7 @@ inexact() {
     in_original nft 'delete table inet input; delete table inet output'
     in_original iptables-restore "$TMP/rules.v4" &&
         in_original ip6tables -P INPUT DROP &&
-        cp "$TMP/rules.v4" "$RULES" && import iptables --vport '*' "$RULES"
+        cp "$TMP/rules.v4" "$RULES" && import iptables --accept blocking --vport '*' "$RULES"
 }
 it "a policy is made of rules that no policy can say exactly" inexact
 no_wider() { same "$ORIGINAL" "${VM[1]}" || not grep -q '^>' "$TMP/differ"; }
@@ -426,6 +426,7 @@ named() {
         grep -q "^$RULES:$line: " "$TMP/diagnostics" ||
             because "not line $line: $(cat "$TMP/diagnostics")" || return 1
     done
-    [[ $(grep -c "^$RULES:" "$TMP/diagnostics") == 3 ]] || because "$(cat "$TMP/diagnostics")"
+    [[ $(grep -c "^$RULES:[0-9]*: narrower: " "$TMP/diagnostics") == 3 ]] ||
+        because "$(cat "$TMP/diagnostics")"
 }
 it "and names each line that is not exact" named

@@ -100,7 +100,8 @@ ipt exact 'later rules allow, too' '-A INPUT -p tcp --dport 443 -m mark --mark 1
 nft narrower 'express: ip ttl < 2' 'ip saddr 10.0.0.1 ip ttl < 2 drop'
 nft approximate 'whole packets' 'ip frag-off & 0x3fff != 0 drop'
 nft exact 'type 0' 'rt type 0 drop'
-nft narrower 'allow in from 0.0.0.0/0 service https' 'udp dport 53 accept; exthdr hbh exists drop'
+nft blocking 'whole service' 'udp dport 53 accept; exthdr hbh exists drop'
+nft narrower 'drop in from ::/0 service tcp from-port 9' 'tcp sport 9 exthdr hbh exists drop'
 nft approximate 'whole packets' 'exthdr frag exists drop'
 nft exact https 'meta pkttype other drop; ether daddr ff:ff:ff:ff:ff:ff drop'
 nft exact https 'fib daddr . iif type != { local, broadcast, multicast } drop'
@@ -130,12 +131,12 @@ RECENT='-m recent --rcheck --seconds 60 --hitcount 4 -j DROP'
 ipt wider 'no rule records' '-A INPUT -p tcp --dport 23 -m recent --set' "-A INPUT $RECENT"
 ipt narrower 'no rule records' '-A INPUT -s 10.0.0.0/8 -m recent --set' "-A INPUT $RECENT"
 ipt approximate 'limit 1/minute' '-A INPUT -m recent --set' "-A INPUT ${RECENT/4/2}"
-ipt approximate 'https .* limit 2/minute' \
+ipt approximate 'https limit 2/minute' \
     '-A INPUT -p tcp --dport 443 -m recent --set -j c' "-A c $RECENT"
 ipt narrower 'above its limit, though r.v4:6' '-A INPUT -p tcp --syn -m limit --limit 1/s -j ACCEPT'
 ipt narrower 'limit, though r.v4:7' '-A INPUT -j c' '-A c -m limit --limit 1/s -j RETURN' \
     '-A c -s 10.0.0.1 -j ACCEPT' '-A c -j DROP'
-ipt exact 'https applied-to vport vm\\n' \
+ipt exact 'service https\\n' \
     '-A INPUT -p tcp --dport 443 -m limit --limit 1/s -j ACCEPT'
 
 # ---- Sets, maps and jumps ----
@@ -257,7 +258,7 @@ whole narrower 'input-answers.*drop in [^:]*udp 81 ' nft 'table ip t {
     chain p { type filter hook prerouting priority raw; udp sport 81 notrack; }
     chain n { type nat hook prerouting priority -100; udp dport 81 dnat to 172.17.0.2; }
     chain f { type filter hook forward priority 0; ct state untracked drop; }; }'
-whole approximate 'drop in [^:]*tcp 82 ' nft 'table ip t {
+whole approximate 'drop in [^:]*tcp 82\\n' nft 'table ip t {
     chain p { type filter hook prerouting priority raw; tcp dport 81 notrack; }
     chain n { type nat hook prerouting priority -100; tcp dport 81-82 dnat to 172.17.0.2; }
     chain f { type filter hook forward priority 0; policy drop; ct state established accept; }; }'
