@@ -17,7 +17,7 @@ enum dfw_status {
 	DFW_FAILED = 1,
 	DFW_WRONG_INPUT = 2, /* nothing was changed */
 	DFW_UNREACHABLE = 3, /* a daemon of this host does not run, or does not answer */
-	DFW_INCOMPLETE = 4,  /* the result lacks a host */
+	DFW_INCOMPLETE = 4,  /* at least one host did not answer */
 };
 
 struct dfw_context {
@@ -30,8 +30,8 @@ struct dfw_context {
 	int (*each)(json_t *element, void *data);
 	void *data;
 
-	/* libdfw sets these. */
-	bool others;   /* leave out this host, where all hosts are asked */
+	/* The remaining members are internal to libdfw. */
+	bool others;   /* skip this host when querying all hosts */
 	bool remote;   /* another host has asked, so the answer must be small */
 	json_t *reply; /* the reply so far; copies of the context share it */
 };

@@ -31,7 +31,8 @@ struct dfw_change {
 	__u32 slot; /* the vport's slot */
 	__u32 kind; /* enum dfw_change_kind */
 	struct dfw_flow_key key;
-	__u32 incarnation; /* the flow's, when it was ended */
+	/* for a killed flow: its sequence number among the flows with this key */
+	__u32 incarnation;
 	__u32 zero;
 };
 DFW_ASSERT_SIZE(struct dfw_change, 56);

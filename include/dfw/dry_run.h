@@ -9,7 +9,7 @@
 
 struct dfw_dry_frame {
 	__u32 bytes;
-	__u32 direction; /* enum dfw_direction: which program gets it */
+	__u32 direction; /* enum dfw_direction: selects the inbound or outbound program */
 	__u8 frame[DFW_DRY_FRAME_BYTES];
 };
 DFW_ASSERT_SIZE(struct dfw_dry_frame, 8 + DFW_DRY_FRAME_BYTES);

@@ -12,13 +12,15 @@ enum dfw_event_type {
 	DFW_EVENT_FLOW_CLOSED = 3,    /* closed, expired or killed: `reason`, counters are valid */
 	DFW_EVENT_VERDICT = 4,	      /* a rule with `log` decided */
 	DFW_EVENT_DROP = 5,	      /* any other drop; rate limited */
-	DFW_EVENT_ADDRESS = 6,	      /* a claim to key.local; `reason` is an enum dfw_claim */
-	DFW_EVENT_SEEN = 7,	      /* the VM of a held vport sends; at most ten a second */
-	DFW_EVENT_FLOW_ACTIVE = 8,    /* still alive; sent periodically by dfwd */
-	DFW_EVENT_DIFFERS = 9,	      /* a staged policy would decide otherwise; rate-limited */
+	/* evidence of who owns the address key.local; `reason` is an enum dfw_claim */
+	DFW_EVENT_ADDRESS = 6,
+	/* the VM sends while its vport is closed for a migration; at most ten events a second */
+	DFW_EVENT_SEEN = 7,
+	DFW_EVENT_FLOW_ACTIVE = 8, /* still alive; sent periodically by dfwd */
+	DFW_EVENT_DIFFERS = 9,	   /* a staged policy would decide otherwise; rate-limited */
 };
 
-/* The `reason` of DFW_EVENT_ADDRESS. */
+/* Evidence of who owns an IP address, for address learning: the `reason` of DFW_EVENT_ADDRESS. */
 enum dfw_claim {
 	DFW_CLAIM_ASKED = 1,	/* the VM asks others whether the address is free */
 	DFW_CLAIM_TAKEN = 2,	/* the station `mac` has shown that it has the address */
@@ -26,7 +28,7 @@ enum dfw_claim {
 	DFW_CLAIM_USED = 4,	/* the VM announces an unprobed address by ARP or ND; dropped */
 	DFW_CLAIM_SENT = 5,	/* an IP packet from or to the address, perhaps only routed */
 	DFW_CLAIM_GIVEN = 6,	/* a DHCP server has leased it to `mac`, the VM */
-	DFW_CLAIM_KEPT = 7,	/* the VM answers dfwd: it has the address */
+	DFW_CLAIM_KEPT = 7,	/* the VM answers dfwd's probe, so it still has the address */
 	DFW_CLAIM_ANSWERED = 8, /* an answer says that the station `mac` has the address */
 };
 
@@ -36,7 +38,7 @@ struct dfw_event {
 	__u32 slot;    /* the vport's slot */
 	__u32 rule;    /* stable id, 0 when no rule was asked */
 	__u32 generation;
-	__u32 suppressed; /* rate limited events before this one that were left out */
+	__u32 suppressed; /* events before this one that the rate limit suppressed */
 	__u16 ethertype;  /* host byte order; key is valid when it is IPv4 or IPv6 */
 	__u8 type;	  /* enum dfw_event_type */
 	__u8 direction;	  /* enum dfw_direction of the packet */
@@ -46,15 +48,16 @@ struct dfw_event {
 	__u8 initiator;	  /* enum dfw_direction of the flow's first packet */
 	__u8 mac[6];	  /* source MAC of the packet */
 	__u8 tcp_flags;
-	__u8 harmless : 1;   /* set by dfwd in its history of drops; 0 in the ring */
+	__u8 harmless : 1;   /* set by dfwd in its drop log; 0 in the ring buffer */
 	__u8 would_drop : 1; /* only monitor mode has let the packet or the flow pass */
 	struct dfw_flow_key key;
 	__u64 packets[DFW_LEGS];
 	__u64 bytes[DFW_LEGS];
-	__u32 created_cs;	  /* a flow's start, as in struct dfw_flow */
+	__u32 created_cs;	  /* the flow's start, in centiseconds of CLOCK_MONOTONIC */
 	__u32 last_seen_cs;	  /* the flow's last packet, by the same clock; 0: unknown */
 	__u32 staged_policy_rule; /* DFW_EVENT_DIFFERS: stable id of the staged policy's rule */
-	__u16 server_name;	  /* enum dfw_hello of the flow */
+	/* enum dfw_hello: the state of the flow's TLS or HTTP server name check */
+	__u16 server_name;
 	__u16 reserved;
 };
 DFW_ASSERT_SIZE(struct dfw_event, 128);
@@ -65,7 +68,7 @@ DFW_ASSERT_SIZE(struct dfw_event, 128);
 /* The record of DFW_EVENT_VERDICT, _DROP and _DIFFERS, which includes the frame's start. */
 struct dfw_packet_event {
 	struct dfw_event event;
-	__u32 frame_bytes; /* the whole frame's length; GSO: before it is cut */
+	__u32 frame_bytes; /* length of the whole frame, before any segmentation */
 	__u32 captured;	   /* valid bytes of `frame` */
 	__u8 frame[DFW_EVENT_FRAME_BYTES];
 };
@@ -74,7 +77,7 @@ DFW_ASSERT_SIZE(struct dfw_packet_event, 256);
 struct dfw_asked_name {
 	__u64 bytes;	      /* 0: the message has no name that can be read */
 	__u8 text[256];	      /* with a dot before each label; a label may have any other byte */
-	struct dfw_addr hash; /* see <dfw/name.h>; only with DFW_REASON_DNS_NAME */
+	struct dfw_addr hash; /* hash of the queried name; only with DFW_REASON_DNS_NAME */
 };
 
 /* The record of a DNS query that `guard-dns` refuses, in the active or in the staged policy. */

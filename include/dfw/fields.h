@@ -39,7 +39,8 @@
 #define DFW_FIELD_WIDTH(key, keyword, bits, ...) +(bits)
 #define DFW_FIELDS				 (0 DFW_MATCH_FIELDS(DFW_FIELD_ONE))
 #define DFW_FIELD_BITS				 (0 DFW_HEADER_FIELDS(DFW_FIELD_WIDTH))
-#define DFW_FIELD_VLAN				 (DFW_FIELDS - 1) /* its row */
+/* the VLAN's index among the match fields */
+#define DFW_FIELD_VLAN (DFW_FIELDS - 1)
 
 /*
  * The fields of the IP header are one word of 16 bits: the rows from the highest bit down, then a

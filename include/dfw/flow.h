@@ -15,7 +15,8 @@
 	X(TCP_FIN_WAIT, "tcp-fin-wait", 900) /* one side has closed; the other may send on */     \
 	X(TCP_CLOSING, "tcp-closing", 60)    /* both have sent FIN, not both acknowledged */      \
 	X(TCP_TIME_WAIT, "tcp-time-wait", 120)                                                    \
-	X(TCP_CLOSED, "tcp-closed", 7500) /* by RST, which may be lost; RFC 1122 4.2.3.6: 2 h */  \
+	/* reset; outlasts a 2 h keep-alive, as the RST may be lost */                            \
+	X(TCP_CLOSED, "tcp-closed", 7500)                                                         \
 	X(UDP_NEW, "udp-new", 30)                                                                 \
 	X(UDP_REPLIED, "udp-replied", 120)                                                        \
 	X(UDP_STREAM, "udp-stream", 300) /* replied and older than 2 s; RFC 4787 REQ-5 */         \
@@ -25,7 +26,7 @@
 	X(SCTP_COOKIE, "sctp-cookie", 30) /* INIT_ACK seen */                                     \
 	X(SCTP_ESTABLISHED, "sctp-established", 432000)                                           \
 	X(SCTP_SHUTDOWN, "sctp-shutdown", 60)                                                     \
-	X(SCTP_CLOSED, "sctp-closed", 240) /* by an ABORT, which may be lost, too */              \
+	X(SCTP_CLOSED, "sctp-closed", 240) /* aborted; the ABORT may be lost */                   \
 	X(OTHER_NEW, "other-new", 60)                                                             \
 	X(OTHER_REPLIED, "other-replied", 600)
 
@@ -85,7 +86,9 @@ DFW_INLINE _Bool dfw_key_is_note(const struct dfw_flow_key *key)
 struct dfw_leg {
 #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
 	__u64 packets : 48;
-	__u16 saved; /* for revalidation, see dfw_asked_port, dfw_flow_fields, dfw_flow_hello */
+	/* facts about the flow's start that a later policy needs to decide it again: the helper's
+	 * port, the IP header's match fields, or the state of the server name check */
+	__u16 saved;
 #else
 	__u16 saved;
 	__u64 packets : 48;
@@ -108,13 +111,15 @@ DFW_INLINE struct dfw_sctp_tags *dfw_leg_tags(const struct dfw_leg *leg)
 	return (struct dfw_sctp_tags *)&leg->end;
 }
 
-/* Returns the address that an entry of bpf/association.h or <dfw/name.h> keeps in a leg. */
+/* Returns the address that an auxiliary entry (an SCTP association's address, or a resolved name)
+ * stores in place of a leg's sequence numbers. */
 DFW_INLINE struct dfw_addr *dfw_leg_address(const struct dfw_leg *leg)
 {
 	return (struct dfw_addr *)((const __u64 *)leg + 2);
 }
 
-/* Counts packets, or takes them back. `packets` never overflows, so the whole word is added to. */
+/* Adds to the leg's counters; negative values undo an earlier count. `packets` never overflows, so
+ * the addition can go to the whole 64-bit word that contains it. */
 DFW_INLINE void dfw_leg_count(struct dfw_leg *leg, __s64 packets, __s64 bytes)
 {
 	*(__u64 __attribute__((may_alias)) *)leg += packets;
@@ -122,7 +127,7 @@ DFW_INLINE void dfw_leg_count(struct dfw_leg *leg, __s64 packets, __s64 bytes)
 }
 
 enum dfw_leg_flag {
-	DFW_LEG_SYN = 1 << 0,	    /* has sent its SYN: end and friends are valid */
+	DFW_LEG_SYN = 1 << 0,	    /* has sent its SYN, so the sequence numbers are valid */
 	DFW_LEG_SYN_ACKED = 1 << 1, /* its SYN was acknowledged */
 	DFW_LEG_FIN = 1 << 2,	    /* has sent its FIN: `end` includes it */
 	DFW_LEG_FIN_ACKED = 1 << 3, /* its FIN was acknowledged */
@@ -145,10 +150,12 @@ enum dfw_leg_flag {
 
 enum dfw_flow_flag {
 	DFW_FLOW_COUNTED = 1 << 0, /* counts towards its rule's limit on live flows */
-	/* On a watched vport (<dfw/change.h>), reported since the flow was last collected: */
+	/* If the vport's flows are replicated: the changes that were reported to user space since
+	 * it last read the flow. */
 	DFW_FLOW_TOUCHED = 1 << 1, /* packets have passed */
 	DFW_FLOW_CHANGED = 1 << 2, /* the state has changed */
-	DFW_FLOW_OVER = 1 << 3,	   /* counts towards no limit, may be evicted: flow_is_over */
+	/* the connection has ended: it counts towards no limit, and may be evicted */
+	DFW_FLOW_OVER = 1 << 3,
 };
 
 /* Helpers for protocols whose answers use another flow. The highest bits of a flow's `flags` hold
@@ -184,12 +191,12 @@ struct dfw_flow {
 	__u32 lock;
 	__u32 generation; /* the policy generation that decided it */
 	__u64 last_seen_ns;
-	/* in a share group: counts the flows of its key, see <dfw/tombstone.h> */
+	/* tells successive flows with one key apart, among vports that share their flows */
 	__u32 incarnation;
 	__u32 rule; /* stable id of the rule that decided it */
 	enum dfw_flow_state state;
 	enum dfw_direction initiator; /* DFW_OUT when the VM began */
-	enum dfw_on_change on_change; /* as its rule says */
+	enum dfw_on_change on_change; /* what a change of the policy does to the flow */
 	__u8 orig_scale;	      /* window scale, 0..14 */
 	__u8 reply_scale;
 	__u8 leg_flags[DFW_LEGS]; /* enum dfw_leg_flag */
@@ -245,10 +252,11 @@ struct dfw_overflow {
 #define DFW_OVERFLOW_CONFIRMED 1
 /* Just below a power of two, so that the low bits of the busiest keys differ. */
 #define DFW_OVERFLOW_HALF_OPEN ((1U << 25) - 192)
-/* A confirmed flow tries this many overflow pages. A table has at least as many. */
+/* An insertion of a confirmed flow probes this many overflow pages. A table has at least as
+ * many. */
 #define DFW_OVERFLOW_DEPTH 8
-/* An overflow page holds this many flows on average at max-flows, so few pages are full. Flows that
- * are over may fill the pages up to the second number. */
+/* At max-flows an overflow page holds this many live flows on average, so few pages are full. Ended
+ * connections may fill the pages up to the second number. */
 #define DFW_OVERFLOW_FILL     17
 #define DFW_OVERFLOW_FILL_MAX 19
 
@@ -259,14 +267,17 @@ struct dfw_flow_page {
 	 * counts evictions. */
 	__u64 tags[DFW_PAGE_BUCKETS];
 	union {
-		__u32 strays[DFW_PAGE_BUCKETS]; /* confirmed: the bucket's flows outside of it */
-		__u32 kinds[DFW_PAGE_BUCKETS];	/* half-open: enum dfw_flow_kind, 4 bits an entry */
+		/* for confirmed flows: how many hash to the bucket, but are stored elsewhere */
+		__u32 strays[DFW_PAGE_BUCKETS];
+		__u32 kinds[DFW_PAGE_BUCKETS]; /* half-open: enum dfw_flow_kind, 4 bits an entry */
 	};
-	__u32 lock; /* held while an entry is taken */
-	/* Confirmed: flows that found the page full. Half-open: the page's overflow pages. */
+	__u32 lock; /* held while an entry is allocated */
+	/* For confirmed flows: how many hash to this page but found it full. For half-open flows:
+	 * the overflow pages that belong to this page. */
 	__u32 elsewhere;
 	union {
-		struct dfw_overflow overflow; /* in a page of the array; never changes */
+		/* in a preallocated page: the table's range of overflow pages; constant */
+		struct dfw_overflow overflow;
 		struct {
 			__u32 number;	  /* in an overflow page: its key */
 			__u32 idle_since; /* when the sweep found it empty, in 2^30 ns; or 0 */

@@ -33,7 +33,7 @@ static inline __attribute__((always_inline)) __u32 dfw_flow_bucket_index(__u64 h
 	return (__u32)((hash >> 32) * (DFW_PAGE_BUCKETS * (__u64)pages) >> 32);
 }
 
-/* The place in its bucket that a confirmed flow takes if it is free. */
+/* Returns the entry of its bucket that a confirmed flow prefers. */
 static inline __attribute__((always_inline)) __u32 dfw_flow_home(__u64 hash)
 {
 	return (__u32)((hash & 0xffffff) * DFW_BUCKET_ENTRIES >> 24);
@@ -108,8 +108,8 @@ enum dfw_flow_kind {
 	DFW_KIND_GRE,
 	DFW_KIND_IPSEC,
 	DFW_KIND_OTHER,
-	DFW_KIND_NAME,	    /* see <dfw/name.h>; with DFW_KIND_BY_VM: a wanted one */
-	DFW_KIND_BY_VM = 8, /* added to each: the VM began */
+	DFW_KIND_NAME,	    /* a resolved DNS name; with DFW_KIND_BY_VM, one that a rule uses */
+	DFW_KIND_BY_VM = 8, /* added to a kind if the VM is the initiator */
 };
 
 #define DFW_KIND_BITS 4

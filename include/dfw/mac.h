@@ -14,7 +14,7 @@ DFW_OF_MAC _Bool mac_of_station(const __u8 *mac)
 	if (!(mac[0] & 1))
 		return 1;
 	if (mac[0] == 0x01 && mac[1] == 0x00 && mac[2] == 0x5e)
-		return mac[3] == 0x7f; /* NLB with IGMP */
+		return mac[3] == 0x7f; /* Microsoft NLB in IGMP multicast mode */
 	return !(mac[0] == 0x33 && mac[1] == 0x33) && !(mac[0] == 0xff && mac[1] == 0xff) &&
 	       !(mac[0] == 0x01 && mac[1] == 0x80 && mac[2] == 0xc2);
 }

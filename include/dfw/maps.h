@@ -78,13 +78,14 @@
 #define DFW_BANKS	 2
 #define DFW_MAX_RULESETS 10000
 #define DFW_MAX_TABLES	 4
-#define DFW_LISTED	 DFW_MAX_TABLES /* the index of the address list in addr_exact */
+/* index in addr_exact of the hash with the groups' run-time members */
+#define DFW_LISTED	 DFW_MAX_TABLES
 #define DFW_EVENTS_BYTES (2U << 20)
 
 /* The programs of the slow path, by their index in the map of this name. */
 #define DFW_FULL_PATH	    "full_path"
 #define DFW_FULL_PATH_NAMES {"dfw_parse", "dfw_decide", "dfw_hello", "dfw_dns"}
-/* With DFW_PREEMPTION_NESTED, this program takes all places. */
+/* The only slow-path program on real-time kernels where packets can preempt each other. */
 #define DFW_FULL_PATH_NESTED "dfw_full"
 enum dfw_full_path {
 	DFW_FULL_PATH_PARSE,
@@ -98,14 +99,15 @@ struct dfw_layout {
 	__u32 version;	/* DFW_LAYOUT_VERSION */
 	__u32 maps;	/* number of instance-wide pins: another build may have more */
 	char build[44]; /* version of dfwd that loaded the programs */
-	__u32 flows;	/* DFW_FLOWS_SINCE, which allows a downgrade */
-	__u64 netns;	/* SO_NETNS_COOKIE of the devices' namespace; 0: unknown */
+	/* the writer's DFW_FLOWS_SINCE, so that an older build can take the flows over */
+	__u32 flows;
+	__u64 netns; /* SO_NETNS_COOKIE of the devices' namespace; 0: unknown */
 };
 DFW_ASSERT_SIZE(struct dfw_layout, 64);
 
-/* The active configuration. `revision` grows with each flip. A flow with another (generation,
- * revision) is decided again. The struct is read and written as one word, so that no packet mixes
- * two configurations. */
+/* The active configuration. `revision` grows each time new rule sets are activated. A flow with
+ * another (generation, revision) is decided again. The struct is read and written as one word, so
+ * that no packet mixes two configurations. */
 struct dfw_revision {
 	__u32 generation; /* the policy's generation */
 	__u16 revision;
@@ -115,12 +117,13 @@ DFW_ASSERT_SIZE(struct dfw_revision, 8);
 
 /* Requests to the `sweep` program. BPF_PROG_RUN passes the struct as the packet's first bytes. */
 enum dfw_sweep_op {
-	DFW_SWEEP_EXPIRED = 0,	/* remove expired flows and send their events */
-	DFW_SWEEP_STALE = 1,	/* forget every flow's generation: when the revision wraps */
-	DFW_SWEEP_KILL = 2,	/* end the flow named by `key`; -EBUSY: ask again */
-	DFW_SWEEP_OVER = 3,	/* also remove flows that are over and idle for a second */
-	DFW_SWEEP_CROWDED = 4,	/* like OVER, after 4 min; replaces EXPIRED if many are over */
-	DFW_SWEEP_ALL_OVER = 5, /* like EXPIRED, and remove all flows that are over */
+	DFW_SWEEP_EXPIRED = 0, /* remove expired flows and send their events */
+	DFW_SWEEP_STALE = 1,   /* mark all flows for revalidation, when the revision wraps */
+	DFW_SWEEP_KILL = 2,    /* end the flow named by `key`; -EBUSY: ask again */
+	DFW_SWEEP_OVER = 3,    /* also remove ended connections that were idle for a second */
+	/* likewise after 4 minutes; used when many connections have ended */
+	DFW_SWEEP_CROWDED = 4,
+	DFW_SWEEP_ALL_OVER = 5, /* remove expired flows and all ended connections */
 };
 
 struct dfw_sweep_request {
@@ -174,15 +177,17 @@ struct dfw_limit {
 
 DFW_ASSERT_SIZE(struct dfw_limit, 8);
 
-/* The same map holds probes about addresses, see bpf/claim.h. `source` is the address, and
- * `rule` is one of two numbers that no rule has. bucket_ns holds the state of the probe. */
-#define DFW_PROBE_OF_VM	   0U /* the VM asks others whether the address is free */
-#define DFW_PROBE_TO_VM	   1U /* dfwd asks the VM whether it has the address */
-#define DFW_PROBE_OPEN	   1ULL
-#define DFW_PROBE_TAKEN	   2ULL /* another station has the address */
-#define DFW_PROBE_FREE	   3ULL /* set by dfwd: no answer, and no other vport has the address */
-#define DFW_PROBE_ANSWERED 4ULL /* dfwd was told of each answer; they may be a proxy's */
-#define DFW_PROBE_CHECKING 5ULL /* set by dfwd: it asks the stations that the answers name */
+/* The same map tracks the ARP and ND probes of address learning (bpf/claim.h). `source` is the
+ * probed address, `rule` is one of two numbers that no rule has, and bucket_ns holds the probe's
+ * state. */
+#define DFW_PROBE_OF_VM 0U /* the VM asks others whether the address is free */
+#define DFW_PROBE_TO_VM 1U /* dfwd asks the VM whether it has the address */
+#define DFW_PROBE_OPEN	1ULL
+#define DFW_PROBE_TAKEN 2ULL /* another station has the address */
+#define DFW_PROBE_FREE	3ULL /* set by dfwd: no answer, and no other vport has the address */
+/* the answers were reported to dfwd; they may come from proxy ARP */
+#define DFW_PROBE_ANSWERED 4ULL
+#define DFW_PROBE_CHECKING 5ULL /* set by dfwd while it verifies the stations that answered */
 
 /* Counts a vport's live confirmed flows for a rule that limits them. It is not in the LRU map of
  * the token buckets, where a flood could evict it. */
@@ -196,13 +201,14 @@ DFW_ASSERT_SIZE(struct dfw_rule_flows_key, 8);
 
 /* Random numbers of this instance. They never leave the host. */
 struct dfw_secrets {
-	__u64 syn[2];		     /* key of the numbers that challenge SYNs, bpf/challenge.h */
+	__u64 syn[2];		     /* key for the cookies of the SYN flood protection */
 	__u64 flows[DFW_HASH_WORDS]; /* key of the flow hash; also loaded into the programs */
 };
 DFW_ASSERT_SIZE(struct dfw_secrets, 56);
 
-/* A sender that has answered a challenge. The index is part of the hash of its address and the
- * vport's slot. A collision evicts the sender, which is then challenged again. */
+/* A sender that has proven its address by answering a SYN challenge during a flood. The index is
+ * part of the hash of its address and the vport's slot. A collision evicts the sender, which is
+ * then challenged again. */
 struct dfw_proven {
 	__u32 sender; /* the rest of that hash */
 	__u32 until;  /* expiry: CLOCK_MONOTONIC in units of 2^30 ns */

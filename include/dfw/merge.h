@@ -66,7 +66,7 @@ DFW_INLINE void merge_tcp_leg(struct dfw_leg *leg, __u8 flags, __u8 other,
 
 DFW_INLINE __u8 merge_leg_flags(__u8 a, __u8 b)
 {
-	/* A window is anchored as soon as one member has anchored it. */
+	/* The window needs resynchronisation only if it does in both copies. */
 	return ((a | b) & (__u8)~DFW_LEG_RESYNC) | (a & b & DFW_LEG_RESYNC);
 }
 
@@ -137,7 +137,8 @@ DFW_INLINE void dfw_flow_merge(struct dfw_flow *flow, const struct dfw_flow *wit
 	}
 	if (more > 0)
 		flow->state = with->state;
-	/* Members that each saw a first packet agree on one. Known fields beat unknown ones. */
+	/* Each copy may have recorded the IP header fields of a different first packet. Taking the
+	 * maximum makes all copies agree, and prefers known fields to unknown ones (0). */
 	if (dfw_flow_fields(with) > dfw_flow_fields(flow))
 		flow->legs[DFW_REPLY].saved = dfw_flow_fields(with);
 	merge_counts(&flow->legs[DFW_ORIG], &with->legs[DFW_ORIG]);

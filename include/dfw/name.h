@@ -25,14 +25,16 @@
 #define DFW_NAME_BITS  16
 #define DFW_NAME_MAX   254 /* bytes, with the dot before the first label (RFC 1035 2.3.4) */
 
-#define DFW_NAME_MATCHES   8 /* a name counts for so many of a policy's, the longest */
-#define DFW_NAME_WILDCARDS 4 /* within one name, each in a label of its own; a power of two */
+/* a resolved name matches at most this many of the policy's patterns, longest first */
+#define DFW_NAME_MATCHES   8
+#define DFW_NAME_WILDCARDS 4 /* maximum in one pattern, one to a label; a power of two */
 
 enum dfw_name_kind {
-	DFW_NAME_WHOLE = 1,	/* the name itself */
-	DFW_NAME_BELOW = 2,	/* any subdomain of the name */
-	DFW_NAME_MARK = 3,	/* a part of a name with a wildcard within */
-	DFW_NAME_UNMATCHED = 4, /* a VM's name that took too many steps; no table has it */
+	DFW_NAME_WHOLE = 1, /* the name itself */
+	DFW_NAME_BELOW = 2, /* any subdomain of the name */
+	DFW_NAME_MARK = 3,  /* a part of a name with a wildcard within */
+	/* a name whose matching exceeded the step limit; it matches no pattern */
+	DFW_NAME_UNMATCHED = 4,
 };
 
 struct dfw_name {
@@ -189,7 +191,7 @@ DFW_NAME_INLINE int dfw_key_is_resolved(const struct dfw_flow_key *key)
 
 typedef __u64 __attribute__((may_alias)) dfw_name_word;
 
-/* These three write, read and compare the name that an address was asked for by. */
+/* These three write, read and compare the hash of the query name that resolved to an address. */
 DFW_NAME_INLINE void dfw_name_asked_put(struct dfw_flow *flow, const struct dfw_addr *name)
 {
 	for (int leg = 0; leg < DFW_LEGS; leg++)

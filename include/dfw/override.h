@@ -17,7 +17,8 @@ enum dfw_override_kind {
 	/* These drop packets, like the rules of the built-in tier. */
 	DFW_OVERRIDE_QUARANTINE, /* the subject is a vport's slot */
 	DFW_OVERRIDE_BLOCK,	 /* a blocked prefix; the subject is 0 */
-	DFW_OVERRIDE_EXPIRED,	 /* a prefix that a group no longer exempts; the subject is 0 */
+	/* a prefix whose exemption by a group has expired; the subject is 0 */
+	DFW_OVERRIDE_EXPIRED,
 	/* These make the classifier skip a rule. The subject is the rule's id. */
 	DFW_OVERRIDE_ENDED,	/* the rule does not hold at this time */
 	DFW_OVERRIDE_WITHDRAWN, /* it was rolled back, or the prefix has left one of its groups */
@@ -36,7 +37,7 @@ struct dfw_override_key {
 DFW_ASSERT_SIZE(struct dfw_override_key, 40);
 
 #define DFW_OVERRIDE_SUBJECT_BITS 64  /* the prefix length up to and including `subject` */
-#define DFW_OVERRIDE_SPACE_BITS	  160 /* likewise, `space` */
+#define DFW_OVERRIDE_SPACE_BITS	  160 /* the prefix length up to and including `space` */
 
 struct dfw_override {
 	__u32 prefix_bits;	    /* as in the key, which a lookup does not return */

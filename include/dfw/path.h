@@ -15,7 +15,8 @@
 #define DFW_MAX_STATIONS 16384
 #define DFW_MAX_UPLINKS	 16
 
-/* The key has both MACs, so that the bridge hears each station once a second and keeps it. */
+/* The key includes the source MAC, so that each sender passes the bridge once a second and its FDB
+ * entry does not age out. */
 struct dfw_path_key {
 	__u8 destination[6];
 	__u16 vlan; /* VLAN id at ingress, 0 for untagged */
@@ -27,7 +28,7 @@ struct dfw_path_key {
 DFW_ASSERT_SIZE(struct dfw_path_key, 24);
 
 enum dfw_path_flag {
-	DFW_PATH_XMIT = 1 << 1, /* the device at its end takes frames from XDP */
+	DFW_PATH_XMIT = 1 << 1, /* the egress device accepts frames redirected by XDP */
 };
 
 /* An element of `paths`, a set-associative cache. An array lookup costs a third of a hash lookup,
@@ -42,9 +43,9 @@ struct dfw_path {
 	__u32 mtu;	 /* that device's MTU */
 	__u16 vlan;	 /* VLAN id of the frame's tag there, 0 for untagged */
 	__u8 flags;	 /* enum dfw_path_flag */
-	__u8 index;	 /* index in `path_ways` for frames from key.ifindex */
+	__u8 index;	 /* index of the ingress device's counters in `path_ways` */
 	__u32 zero;
-	__u64 check; /* sum of all words before */
+	__u64 check; /* checksum of the preceding members */
 };
 DFW_ASSERT_SIZE(struct dfw_path, 64);
 
@@ -77,21 +78,23 @@ static inline __u64 dfw_path_sum(const struct dfw_path *path)
  * only. */
 struct dfw_path_state {
 	__u32 epoch;	       /* incremented to invalidate all paths */
-	__u32 stations_epoch;  /* incremented to forget all stations */
-	__u64 moves_bucket_ns; /* token bucket of the datapath's own steps of `epoch` */
-	__u32 on;	       /* 0: nothing is learnt, and nothing looked up */
-	__u32 until_s;	       /* paths are learnt before this second of CLOCK_MONOTONIC; 0: dfwd is
-				* about to look for obstacles */
+	__u32 stations_epoch;  /* incremented to flush the copy of the bridges' FDB entries */
+	__u64 moves_bucket_ns; /* token bucket: limits how often moving MACs increment `epoch` */
+	__u32 on;	       /* 0: the bridge bypass is off */
+	/* paths are learnt until this second of CLOCK_MONOTONIC; 0: dfwd is about to check whether
+	 * bypassing the bridge is still safe */
+	__u32 until_s;
 };
 DFW_ASSERT_SIZE(struct dfw_path_state, 24);
 
-/* Only dfwd sees a new obstacle. So it grants the bridge bypass for a few seconds at a time. */
+/* Only dfwd can notice a new filter that the bridge bypass would skip, so it enables the bypass for
+ * a few seconds at a time. */
 static inline int dfw_path_granted(const struct dfw_path_state *state, __u64 now_ns)
 {
 	return now_ns < state->until_s * 1000000000ULL;
 }
 
-/* Why a device has no paths: its frames would miss something. X(enumerator, name, meaning) */
+/* Why a device's frames must not bypass the bridge. X(enumerator, name, meaning) */
 #define DFW_OBSTACLES(X)                                                                           \
 	X(NONE, "", "")                                                                            \
 	X(OFF, "off", "it is switched off")                                                        \
@@ -122,7 +125,7 @@ enum dfw_obstacle {
 enum dfw_device_flag {
 	DFW_DEVICE_FORWARDS = 1 << 0,	/* it is up, and its bridge forwards and learns there */
 	DFW_DEVICE_VLAN_AWARE = 1 << 1, /* its bridge filters VLANs */
-	DFW_DEVICE_FAST = 1 << 2,	/* it has no obstacle: paths may begin and end there */
+	DFW_DEVICE_FAST = 1 << 2,	/* its frames may bypass the bridge, in both directions */
 };
 
 /* How an uplink's frames meet dfw before the bridge sees them. */
@@ -133,7 +136,7 @@ enum dfw_uplink_hook {
 	DFW_UPLINK_GENERIC = 3, /* in XDP on skbs, and in tc */
 };
 
-/* Why `auto` did without XDP. X(enumerator, name, meaning) */
+/* Why the hook setting `auto` chose tc rather than XDP. X(enumerator, name, meaning) */
 #define DFW_UPLINK_CAUSES(X)                                                                   \
 	X(NONE, "", "")                                                                        \
 	X(VETH, "veth", "XDP on a veth pair disables its peer's segmentation offload")         \
@@ -163,7 +166,7 @@ struct dfw_uplink {
 	__u8 cause;			/* enum dfw_uplink_cause */
 	__u8 shared;			/* other XDP programs run there, too */
 	__u8 fast;			/* the bridge bypass is switched on */
-	char table[DFW_TABLE_NAME_LEN]; /* the obstacle's table of nftables, or "" */
+	char table[DFW_TABLE_NAME_LEN]; /* the nftables table that prevents the bypass, or "" */
 	__u8 obstacle;			/* enum dfw_obstacle */
 	__u8 reserved[7];
 };
@@ -176,14 +179,15 @@ struct dfw_device {
 	__u32 bridge;	     /* ifindex of its bridge, 0: none */
 	__u16 pvid;	     /* VLAN id that untagged frames belong to there, 0: none */
 	__u8 flags;	     /* enum dfw_device_flag */
-	__u8 index;	     /* index in `path_ways`: 0 for vports, 1 + n for uplink n */
-	__u8 obstacle;	     /* enum dfw_obstacle */
+	/* index of its counters in `path_ways`: 0 for vports, 1 + n for uplink n */
+	__u8 index;
+	__u8 obstacle; /* enum dfw_obstacle */
 	__u8 reserved[15];
 };
 DFW_ASSERT_SIZE(struct dfw_device, 40);
 
-/* A station records where its bridge last heard a MAC. The bridge floods frames to unknown MACs, so
- * those get no path. */
+/* The key of dfw's copy of an FDB entry: where a bridge last saw a MAC. The bridge floods frames to
+ * unknown MACs, so those never bypass it. */
 struct dfw_station_key {
 	__u32 bridge;
 	__u16 vlan; /* in the bridge; 0 if the bridge does not filter VLANs */
@@ -194,18 +198,18 @@ DFW_ASSERT_SIZE(struct dfw_station_key, 12);
 struct dfw_station {
 	__u64 heard_ns; /* CLOCK_MONOTONIC */
 	__u32 ifindex;
-	__u32 epoch; /* stations_epoch of struct dfw_path_state when it was heard */
+	__u32 epoch; /* the entry is valid while this equals the epoch in struct dfw_path_state */
 };
 DFW_ASSERT_SIZE(struct dfw_station, 16);
 
 enum dfw_way_kind {
-	DFW_WAY_KIND_TAKEN,  /* the packet did not need the bridge */
-	DFW_WAY_KIND_NORMAL, /* it took the normal way, and this is why */
+	DFW_WAY_KIND_TAKEN,  /* the packet bypassed the bridge */
+	DFW_WAY_KIND_NORMAL, /* the reason why the packet went through the bridge */
 	DFW_WAY_KIND_LEARNT, /* the result of learning at the egress device */
 };
 
-/* The ways that a device's incoming frames can take. X(enumerator, field, name, kind, meaning).
- * Append only: the order is the layout of the counters. */
+/* The outcomes of the bridge bypass for a device's incoming frames. X(enumerator, field, name,
+ * kind, meaning). Append only: the order is the layout of the counters. */
 #define DFW_WAYS(X)                                                                                \
 	X(DIRECT, direct, "direct", TAKEN,                                                         \
 	  "sent straight to the device that the bridge would choose")                              \
@@ -248,7 +252,7 @@ enum dfw_way {
 #define DFW_WAY_CAPACITY 32
 DFW_ASSERT_FITS(DFW_WAY_COUNT, DFW_WAY_CAPACITY);
 
-/* Element of `path_ways`. Frames; merged ones count once. */
+/* Frames by outcome of the bridge bypass. A GRO or GSO frame counts once. */
 struct dfw_way_counters {
 #define DFW_WAY_FIELD(symbol, field, name, kind, help) __u64 field;
 	DFW_WAYS(DFW_WAY_FIELD)

@@ -11,7 +11,8 @@ enum dfw_preemption {
 	 * kernel keeps them from handling packets on its CPU. */
 	DFW_PREEMPTION_SERIAL = 1,
 	/* Later PREEMPT_RT kernels. They may lack that lock (PREEMPT_RT_NEEDS_BH_LOCK, Linux 6.18),
-	 * so packets nest on a CPU. But a program may disable preemption while it calls steps. */
+	 * so one packet can preempt another on the same CPU. But a program may disable preemption
+	 * while it calls global functions. */
 	DFW_PREEMPTION_NESTED = 2,
 };
 

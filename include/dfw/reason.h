@@ -216,7 +216,7 @@ struct dfw_direction_counters {
 	struct dfw_reason_counter reserved[DFW_REASON_CAPACITY - DFW_REASON_COUNT - 1];
 	/* It is a struct like the others, so that a reader of the pin can treat all alike. */
 	struct {
-		__u64 flows; /* that a packet of this direction has begun */
+		__u64 flows; /* flows initiated in this direction */
 		__u64 zero;
 	} begun;
 };

@@ -94,8 +94,8 @@ enum dfw_dimension {
 	DFW_DIM_LOCAL_FOREIGN = 2,
 	DFW_DIM_L4 = 3,
 	DFW_DIM_SOURCE_PORT = 4,
-	/* All of <dfw/fields.h>. With an unknown word, a rule that asks for a field of the header
-	 * matches unless it allows. */
+	/* The VLAN and the match fields of the IP header, such as DSCP. If a flow's header fields
+	 * are unknown, a rule that tests one matches unless it is an allow rule. */
 	DFW_DIM_FIELDS = 5,
 	DFW_DIMENSIONS = 6,
 };
@@ -111,21 +111,22 @@ struct dfw_ruleset {
 	__u32 tables; /* index of the generation's tables */
 	__u32 base[DFW_DIMENSIONS];
 	__u32 nr_classes[DFW_DIMENSIONS]; /* a class beyond it has an empty row */
-	__u32 overridden;		  /* 1: the overrides apply, see <dfw/override.h> */
+	/* 1: dfwd could not rebuild the rule set, and corrects it through the map `overrides` */
+	__u32 overridden;
 	__u32 serial;	 /* unique among all rule sets ever made; 0: cache no decisions */
 	__u8 hash[16];	 /* the rules' hash: equal rule sets are shared; also for drift checks */
 	__u32 nr_passes; /* rules with the action `pass` */
 	__u32 span_shift;
 	__u32 unfiled; /* the spans with a rule that is filed nowhere */
-	__u32 spaces;  /* 1: the tables know addresses by their spaces, see <dfw/space.h> */
+	__u32 spaces;  /* 1: address lookups distinguish overlapping networks, see <dfw/space.h> */
 };
 DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
 
-/* A cached decision for a combination of classes. Each CPU keeps the last two that hash to a place.
+/* A cached decision for a combination of classes, in a two-way set-associative cache for each CPU.
  * A class keeps its meaning while the rule set keeps its serial, so no entry goes stale. */
 struct dfw_decision {
 	__u32 serial; /* the rule set's serial; 0: free */
-	__u32 remote; /* classes */
+	__u32 remote; /* this and the following members are the packet's classes */
 	__u32 local;
 	__u32 l4;
 	__u32 source_port;
@@ -134,7 +135,7 @@ struct dfw_decision {
 };
 DFW_ASSERT_SIZE(struct dfw_decision, 24);
 
-#define DFW_DECISION_OWN      1 /* the local address is an own one */
+#define DFW_DECISION_OWN      1 /* the local address is one of the vport's own */
 #define DFW_DECISION_UNKNOWN  2 /* the fields of the IP header are unknown */
 #define DFW_DECISION_CLASS    4
 #define DFW_MAX_FIELD_CLASSES (65536 / DFW_DECISION_CLASS)
@@ -154,8 +155,8 @@ enum dfw_rule_flag {
 	DFW_RULE_LIMIT_SOURCE = 1 << 3, /* new_flows applies per remote address */
 	DFW_RULE_HELPERS = 1 << 4,	/* its flows to some ports have a helper: `helpers` */
 	DFW_RULE_BUILT_IN = 1 << 5,	/* its drop also ends flows of `on-change keep` */
-	DFW_RULE_FIELDS = 1 << 6,	/* it asks for match fields of the IP header */
-	DFW_RULE_NAMES = 1 << 7,	/* it asks for names of hosts, see <dfw/name.h> */
+	DFW_RULE_FIELDS = 1 << 6,	/* it tests a field of the IP header, such as DSCP */
+	DFW_RULE_NAMES = 1 << 7,	/* it matches by DNS name */
 };
 
 #define DFW_RULE_NAME_LEN 64
@@ -234,7 +235,8 @@ struct dfw_rule_total_key {
 };
 DFW_ASSERT_SIZE(struct dfw_rule_total_key, 8);
 
-/* The first 8 bytes of a pair's key. They are in the unassigned range of <dfw/name.h>. */
+/* The first 8 bytes of the pseudo-address that stands for a class and a list class together. They
+ * lie in 1::/16, which no packet uses. */
 #define DFW_PAIR_BYTES "\0\1pairs"
 
 /* Makes the key of the pair of a class and a list class. */

@@ -19,11 +19,12 @@
 
 /* The value only grows while the rule stays, so copies of a flow merge by their maximum. */
 enum dfw_hello {
-	DFW_HELLO_UNREAD = 0,  /* no rule has asked for the name */
+	DFW_HELLO_UNREAD = 0,  /* no rule requires a server name */
 	DFW_HELLO_AWAITED = 1, /* undecided, and no byte has passed */
-	DFW_HELLO_PARTLY = 2,  /* undecided, with a transcript */
+	DFW_HELLO_PARTLY = 2,  /* undecided; part of the hello has passed and is recorded */
 	DFW_HELLO_NAMELESS = 3,
-	DFW_HELLO_TAG = 0x3fff,	    /* with one of the next two: selects the name's note; 0: none */
+	/* mask of the tag under which the server name is stored; 0: there is no name */
+	DFW_HELLO_TAG = 0x3fff,
 	DFW_HELLO_UNACKED = 0x4000, /* the name is known, and the VM may still repeat the hello */
 	DFW_HELLO_ACKED = 0x8000,
 };
@@ -39,7 +40,7 @@ DFW_INLINE _Bool dfw_hello_undecided(__u16 hello)
 	return hello == DFW_HELLO_AWAITED || hello == DFW_HELLO_PARTLY;
 }
 
-/* Returns the tag of the name's note, or 0. */
+/* Returns the tag under which the flow's server name is stored, or 0. */
 DFW_INLINE __u16 dfw_hello_tag(__u16 hello)
 {
 	return hello > DFW_HELLO_TAG ? hello & DFW_HELLO_TAG : 0;
@@ -53,7 +54,8 @@ DFW_INLINE __u16 dfw_hello_tag(__u16 hello)
 #define DFW_NOTE_DNS_MASK   251 /* see bpf/dns_mask.h */
 #define DFW_NOTE_PART_SHIFT 12	/* in the key's `vlan` */
 
-/* Turns a flow's key into that of a part of the name `tag`, or of the transcript for the tag 0. */
+/* Turns a flow's key into the key of one part of a note: of the stored server name with this tag,
+ * or of the recorded hello if the tag is 0. */
 DFW_INLINE void dfw_note_key(struct dfw_flow_key *key, __u32 tag, __u32 part)
 {
 	key->vlan |= (__u16)(DFW_KEY_EXPECTED | part % DFW_NOTE_PARTS << DFW_NOTE_PART_SHIFT);
@@ -64,7 +66,7 @@ DFW_INLINE void dfw_note_key(struct dfw_flow_key *key, __u32 tag, __u32 part)
 	}
 }
 
-/* The note with a name. */
+/* A server name, as it is stored in a note. */
 struct dfw_server_name {
 	__u8 bytes;	/* 0: there is none */
 	__u8 text[255]; /* lower case, with a dot before each label; not terminated */

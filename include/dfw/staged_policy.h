@@ -73,29 +73,33 @@ DFW_ASSERT_SIZE(struct dfw_difference, 16);
 #define DFW_MAX_DIFFERENCES   8192
 #define DFW_DIFFERENCE_TOTALS 64
 #define DFW_ROWS_OF_PAIR      256
-#define DFW_SAMPLE_SECONDS    10 /* between the samples of a row */
+#define DFW_SAMPLE_SECONDS    10 /* minimum interval between a row's sample packets */
 
-/* The packet of the program dfw_judge. */
+/* The input of the program dfw_judge, which tells a dry run what another policy would do to a live
+ * flow. */
 struct dfw_judge_query {
 	struct dfw_flow_entry entry;
-	__u16 answer_fields; /* assumed for the answers, since no flow keeps them: <dfw/fields.h> */
+	/* IP header fields (DSCP) to assume for replies, which flows do not record */
+	__u16 answer_fields;
 };
 
 /* The only value of the map `living` of the program dfw_judge. */
 struct dfw_judge_request {
 	struct dfw_vport_config config; /* as the other policy would make it */
-	struct dfw_judge_query query;	/* the program's copy of its packet */
+	struct dfw_judge_query query;	/* the program's copy of its input */
 };
 
 /* The return value of dfw_judge. Its reason is DFW_REASON_PASSED if the flow would stay. */
 union dfw_judge_verdict {
 	__u32 word;
 	struct {
-		__u16 slot;	     /* the rule that would decide the flow */
-		__u8 direction : 1;  /* that rule's direction */
-		__u8 of_answers : 1; /* the rule decides the answers to stateless packets */
-		__u8 uncertain : 1;  /* set by dfwd: the flow would stay with other answer_fields */
-		__u8 reason;	     /* enum dfw_reason: why the flow would end */
+		__u16 slot;	    /* the rule that would decide the flow */
+		__u8 direction : 1; /* that rule's direction */
+		/* the rule is the one for the replies to a stateless rule's packets */
+		__u8 of_answers : 1;
+		/* set by dfwd: the flow would stay if its replies had other IP header fields */
+		__u8 uncertain : 1;
+		__u8 reason; /* enum dfw_reason: why the flow would end */
 	};
 };
 

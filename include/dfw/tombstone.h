@@ -5,14 +5,13 @@
 #include <dfw/flow.h>
 #include <dfw/types.h>
 
-/*
- * a tombstone remembers a flow that a command killed in a share group, even if no process was
- * listening. Otherwise another member's late report would bring the flow back (law H4 in
- * docs/sync-design.md). The map `tombstones` outlives every process. It holds the highest
- * tombstoned incarnation of a key. A new flow with that key gets the next incarnation, and a flow
- * from outside must have a higher one. dfwd removes old tombstones. A full map takes no new ones,
- * and `tombstones_lost` counts them.
- */
+/* A tombstone records that a command killed a flow that several vports share. Without it, a late
+ * update from another of these vports would bring the flow back.
+ *
+ * The map `tombstones` outlives every process. It holds the highest killed incarnation (sequence
+ * number) of a flow key. A new flow with that key gets the next incarnation, and a replicated flow
+ * must have a higher one. dfwd removes old tombstones. A full map takes no new ones, and
+ * `tombstones_lost` counts them. */
 struct dfw_tombstone_key {
 	__u8 vport[16]; /* the vport's uuid */
 	__u64 epoch;	/* the vport's epoch at that time */
@@ -29,7 +28,7 @@ DFW_ASSERT_SIZE(struct dfw_tombstone, 16);
 
 #define DFW_MAX_TOMBSTONES 65536 /* as many as a vport of the default profile has flows */
 
-/* After this time no member reports the flow any more. */
+/* After this time no other host still sends updates for the killed flow. */
 #define DFW_TOMBSTONE_SECONDS 600
 
 #endif

@@ -60,7 +60,7 @@ struct dfw_profile {
 	__u32 max_half_open;
 	__u32 flow_table;	 /* the part of max_flows that is preallocated */
 	__u32 new_per_second;	 /* new flows of the vport, 0: no limit */
-	__u32 reject_per_second; /* answers of `reject` */
+	__u32 reject_per_second; /* limit on the resets and ICMP errors that `reject` sends */
 	__u32 max_fragments;	 /* fragmented datagrams tracked at once */
 	__u32 max_learned;
 	__u32 resync_seconds; /* how long a flow without its SYN may anchor its window */
@@ -82,22 +82,25 @@ DFW_ASSERT_SIZE(struct dfw_profile, 64 + 8 * DFW_FLOW_STATE_CAPACITY);
 #define DFW_DEFAULT_RESYNC_SECONDS    30
 
 enum dfw_vport_flag {
-	DFW_VPORT_READY = 1 << 0,   /* a policy is realised; without it everything drops */
-	DFW_VPORT_HELD = 1 << 1,    /* another host may own the vport: all drops, but see COPIED */
-	DFW_VPORT_WATCHED = 1 << 2, /* flow changes have a reader, see <dfw/change.h> */
+	DFW_VPORT_READY = 1 << 0, /* a policy is realised; without it everything drops */
+	/* closed, since another host may own the vport; DFW_VPORT_COPIED is the exception */
+	DFW_VPORT_HELD = 1 << 1,
+	DFW_VPORT_WATCHED = 1 << 2, /* changes of its flows are reported for replication */
 	DFW_VPORT_SHARED = 1 << 3,  /* in a share group: its flows also pass other members */
-	DFW_VPORT_EXPECTS = 1 << 4, /* a rule has a helper: flows may be expected */
+	/* a rule has a helper (FTP, SIP), so related flows may be expected */
+	DFW_VPORT_EXPECTS = 1 << 4,
 	/* Held, with a recent copy of all the owner's flows. Packets pass once the VM sends
 	 * here. */
 	DFW_VPORT_COPIED = 1 << 5,
 	DFW_VPORT_NAMES = 1 << 6, /* a rule uses host names */
-	/* a staged policy is asked, too, see <dfw/staged_policy.h> */
+	/* new flows are also evaluated against a staged policy */
 	DFW_VPORT_STAGED_POLICY = 1 << 7,
 
-	/* While another build's datapath is attached behind this one (loader/kernel/previous.h): */
+	/* During an upgrade, while the previous build's programs are still attached behind
+	 * these: */
 	DFW_VPORT_JOINING = 1 << 8,	/* the other decides; this one tracks the flows */
 	DFW_VPORT_LEADING = 1 << 9,	/* this one decides; the other passes marked packets */
-	DFW_VPORT_LINK_LOCAL = 1 << 16, /* the VM may claim IPv6 link-local addresses (claim.h) */
+	DFW_VPORT_LINK_LOCAL = 1 << 16, /* IPv6 link-local addresses of the VM are learnt */
 	DFW_VPORT_RESERVED = 1 << 17,	/* 240.0.0.0/4 counts as ordinary addresses */
 	DFW_VPORT_MONITOR = 1 << 18,	/* nothing is dropped, see dfw_vport_monitors */
 	/* It filters the host's own packets, see bpf/own_host.h. macs[0] is its device's MAC,
@@ -114,9 +117,10 @@ enum dfw_vport_flag {
 /* skb->mark of frames that dfw itself has made. The hook of a vport's device clears it. The two
  * values differ in the last bit. */
 #define DFW_MARK_PASS 0xdf3e7ec7 /* passes regardless of the vport's rules */
-#define DFW_MARK_TURN 0xdf3e7ec6 /* sent to the device, but meant for its ingress */
+#define DFW_MARK_TURN 0xdf3e7ec6 /* transmitted on the device, to be redirected to its ingress */
 
-/* This bit turns the index of a vport's device into that of its detour: loader/kernel/detour.h. */
+/* Added to the ifindex of a vport's device, this bit gives the ifindex of the veth through which
+ * its frames are redirected for rate limiting on Linux 6.1. */
 #define DFW_DETOUR_INDEX 0x40000000U
 
 /* 192.0.0.8, the dummy address (RFC 7600 4.8): an ARP request from it claims nothing. */
@@ -210,15 +214,16 @@ struct dfw_vport_state {
 	__u64 reclaimed_ns;	/* when a full table was last searched for expired flows */
 	__s64 flows;		/* confirmed flows in the table */
 	__u64 bucket_syn_ns;	/* token bucket of SYNs from unproven senders */
-	__u64 seen_ns;		/* last report that the VM of a held vport sends; 0: never */
+	/* when the VM was last reported as sending on a held vport; 0: never */
+	__u64 seen_ns;
 	__u64 bucket_claims_ns; /* token bucket of events about addresses that the VM claims */
-	__s64 over;		/* how many of `flows` are over; they count towards no limit */
+	__s64 over;		/* ended connections among `flows`, which count towards no limit */
 	__u64 adopts_until_ns;	/* until then, connections older than the vport are adopted */
 	__u64 overflows;	/* 1: the vport may have overflow pages, which a sweep can free */
-	__u64 tombstones_lost;	/* tombstones that found no space, see <dfw/tombstone.h> */
+	__u64 tombstones_lost;	/* killed shared flows that could not be recorded in `tombstones` */
 	__u64 flows_unreported; /* half-open flows that were evicted without their event */
-	__u64 bucket_lost_ns;	/* token bucket of the records of bpf/lost_flow.h */
-	__u64 bucket_signed_ns; /* token bucket of signed SYNs during a flood */
+	__u64 bucket_lost_ns;	/* token bucket for handling TCP segments whose flow was lost */
+	__u64 bucket_signed_ns; /* token bucket of SYNs with TCP-MD5 or TCP-AO during a flood */
 	__u64 reserved[1];
 	__u64 names_evicted; /* entries about resolved names that were lost for lack of space */
 	__u64 dns_unread;    /* DNS messages and segments that passed without being read in full */
