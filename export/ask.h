@@ -12,7 +12,7 @@
  */
 
 #define ASK_REQUEST_LEN	 512	    /* with the NUL */
-#define ASK_ANSWER_BYTES (64 << 20) /* at most */
+#define ASK_ANSWER_BYTES (64 << 20) /* the largest answer */
 
 struct monitor_request {
 	const char *name; /* the first word of the line */

@@ -9,7 +9,7 @@
 #include "lib/json.h"
 #include "lib/log.h"
 
-#define AT_ONCE	      4096	 /* events in an answer */
+#define AT_ONCE	      4096	 /* the most events in one answer to the worker */
 #define QUEUE_BYTES   (16 << 20) /* for events that wait for the next answer */
 #define LOOK_AGAIN_MS 500	 /* retry interval while dfwd is down */
 
@@ -35,7 +35,7 @@ static int subscribe_to_events(const char *instance)
 	return nn;
 }
 
-/* Lines of JSON, without the topic. */
+/* Writes the queued events as lines of JSON, without their nanomsg topic. */
 static void write_events(FILE *out)
 {
 	for (int i = 0; i < AT_ONCE; i++) {

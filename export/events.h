@@ -8,7 +8,7 @@
 
 /* The events of exports.sock, see dfwd(8): flows that live on or have ended, verdicts and drops. */
 
-/* The monitor's table for an exporter that calls events_take(). */
+/* The requests that the privileged process must answer if an exporter calls events_take(). */
 extern const struct monitor_request events_requests[];
 
 /* For the worker: calls `take` for each queued event. Returns after a short wait if there is none.

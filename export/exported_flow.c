@@ -89,7 +89,7 @@ static gboolean is_old(gpointer key, gpointer value, gpointer now_ms)
 	return *(const int64_t *)now_ms - reported->end_ms > FORGET_MS;
 }
 
-/* The key of a flow is its ends, which are the same in each report. */
+/* Returns a flow's key. It is made from the endpoints, which are the same in each report. */
 static char *key_of_flow(const struct exported_flow *flow)
 {
 	char source[ADDR_TEXT_LEN], destination[ADDR_TEXT_LEN];

@@ -13,7 +13,7 @@
 struct exported_flow {
 	const char *vport;
 	const char *network; /* NULL: none */
-	const char *rule;    /* "": none was asked */
+	const char *rule;    /* "": no rule was evaluated */
 	const char *reason;
 	const char *name; /* the host name that the VM has asked for; "": none */
 	bool denied;

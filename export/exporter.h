@@ -6,7 +6,7 @@
 
 /* To add an exporter, define this struct in a new file and add it to the table in main.c. */
 struct exporter {
-	const char *name; /* the argument */
+	const char *name; /* selects the exporter on the command line */
 	const char *help;
 	/* the default; NULL: an address is required */
 	const char *address;
@@ -15,7 +15,8 @@ struct exporter {
 	int (*open)(const char *address);
 	/* The worker. Returns only on error. `monitor` leads to the other process, see ask(). */
 	int (*speak)(const char *address, int fd, int monitor);
-	const struct monitor_request *requests; /* the monitor's table */
+	/* the requests that the privileged process answers for this exporter */
+	const struct monitor_request *requests;
 };
 
 extern const struct exporter exporter_metrics;

@@ -64,7 +64,7 @@ enum shape {
 	IPV6 = 1 << 1,
 	PORTS = 1 << 2,
 	ICMP = 1 << 3,
-	WHOLE = 1 << 4, /* the record in memory */
+	WHOLE = 1 << 4, /* the template that describes all of struct ipfix_record */
 	NAMED = 1 << 5,
 	NETWORK = 1 << 6,
 };
@@ -99,7 +99,8 @@ static fbInfoElementSpec_t elements[] = {
 
 static const enum shape shapes[] = {IPV4 | PORTS, IPV4 | ICMP,		IPV6 | PORTS,
 				    IPV6 | ICMP,  IPV4 | PORTS | NAMED, IPV6 | PORTS | NAMED};
-/* Templates are numbered from here, in that order. Then the same follow with NETWORK. */
+/* The first template id. A second series of templates, with the network's name, follows the
+ * first. */
 #define FIRST_TEMPLATE 256
 #define WHOLE_TEMPLATE 999
 
@@ -213,7 +214,7 @@ static void fill_record(struct ipfix_record *record, const struct exported_flow 
 	const bool dropped = flow->denied && !flow->would_drop;
 	const struct dfw_addr *source = reply ? &flow->destination : &flow->source;
 	const struct dfw_addr *destination = reply ? &flow->source : &flow->destination;
-	/* A reply's type follows that of its request, but for IPv4's echo. */
+	/* An ICMP reply has the type of its request plus 1, except for the echo reply of IPv4. */
 	const bool echo4 = flow->protocol != IPPROTO_ICMPV6 && flow->icmp_type == 8;
 	const uint8_t icmp = reply && echo4 ? 0 : (uint8_t)(flow->icmp_type + reply);
 

@@ -27,7 +27,7 @@
 
 /* ---- The monitor ----------------------------------------------------------------------------- */
 
-/* The lines of one metric stand together, so they are collected by metric. */
+/* Prometheus requires the lines of one metric to be adjacent, so they are collected by metric. */
 enum family {
 	ATTACHED,
 	ENFORCED,

@@ -28,7 +28,7 @@ int mac_parse(const char *text, uint8_t mac[6]);
 struct addr_range {
 	struct dfw_addr first;
 	struct dfw_addr last;
-	bool used_up; /* by addr_range_next() */
+	bool used_up; /* addr_range_next() has returned the last prefix */
 };
 
 /* Parses "10.0.0.5-10.0.0.20". Returns NULL, or a phrase that says why the text is wrong. */
@@ -39,11 +39,11 @@ bool addr_range_next(struct addr_range *range, struct dfw_addr *addr, uint32_t *
 
 bool addr_is_v4(const struct dfw_addr *addr);
 bool addr_is_link_local6(const struct dfw_addr *addr);
-/* The link-local address that a card makes of its MAC: fe80::/64 and the modified EUI-64 (RFC 4291,
- * appendix A). */
+/* Returns the link-local address that a NIC derives from its MAC: fe80::/64 and the modified EUI-64
+ * (RFC 4291, appendix A). */
 struct dfw_addr addr_of_mac(const uint8_t mac[6]);
 
-/* Clears the bits behind the first `bits` of 128. */
+/* Keeps the first `bits` of the address's 128 bits, and clears the rest. */
 void addr_mask(struct dfw_addr *addr, uint32_t bits);
 /* An IPv6 prefix has no IPv4 address, even if it covers the v4-mapped range as ::/0 does. */
 bool prefix_has(const struct dfw_addr *prefix, uint32_t bits, const struct dfw_addr *addr);

@@ -33,10 +33,10 @@ void arena_free(struct arena *arena);
 /* Lets arena_free() call release(object), in the reverse order of these calls. */
 void arena_on_free(struct arena *arena, void (*release)(void *object), void *object);
 
-/* Zeroed and aligned for anything. */
+/* Returns zeroed memory that is aligned for any type. */
 void *arena_alloc(struct arena *arena, size_t bytes) __attribute__((returns_nonnull));
 #define arena_new(arena, type, nr) ((type *)arena_alloc((arena), (nr) * sizeof(type)))
-/* A copy of the bytes, with a NUL behind them. */
+/* Returns a NUL-terminated copy of the bytes. */
 void *arena_copy(struct arena *arena, const void *data, size_t bytes);
 char *arena_strdup(struct arena *arena, const char *text);
 char *arena_printf(struct arena *arena, const char *format, ...)

@@ -257,7 +257,8 @@ void db_query_end(struct db_query *query)
 	if (query->error == 0)
 		query->error = check(query->db, code);
 	sqlite3_clear_bindings(query->statement);
-	sqlite3_finalize(query->cache->idle); /* that of a nested query with the same text */
+	/* a nested query with the same text may have cached its statement */
+	sqlite3_finalize(query->cache->idle);
 	query->cache->idle = TAKE_PTR(query->statement);
 }
 

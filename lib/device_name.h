@@ -12,8 +12,8 @@
  */
 #define DEVICE_NAME_LEN (3 * (IF_NAMESIZE - 1) + 1)
 
-/* Both take a name or a pattern in either form. One that is too long for a device stays as it is
- * in the first, and becomes "" in the second. */
+/* These convert a name or pattern to the escaped and to the raw form, and accept either form. If
+ * the name is too long for a device, the first returns it unchanged and the second returns "". */
 const char *device_name_text(const char *name, char text[DEVICE_NAME_LEN]);
 const char *device_name_bytes(const char *name, char bytes[IF_NAMESIZE]);
 
@@ -24,9 +24,11 @@ bool device_name_matches(const char *pattern, const char *name);
 bool device_name_valid(const char *name);
 
 #define UPLINK_FOLDER_LEN (sizeof("uplinks/") + IF_NAMESIZE)
-/* The folder of an uplink's pins in that of the instance. `name` has either spelling. */
+/* Returns the directory of an uplink's pins, relative to the instance's. `name` may be raw or
+ * escaped. */
 const char *uplink_folder(const char *name, char folder[UPLINK_FOLDER_LEN]);
-/* The uplink's name as text, from the last part of its folder, which is overwritten. */
+/* Returns an uplink's escaped name, given the last component of its pin directory. Overwrites
+ * `folder`. */
 const char *uplink_of_folder(char *folder, char text[DEVICE_NAME_LEN]);
 
 #endif

@@ -26,7 +26,7 @@ int endpoint_split(const char *text, char host[ENDPOINT_HOST_LEN], const char **
 	return 0;
 }
 
-/* Returns a socket that listens there by TCP, or that sends there by UDP. */
+/* Returns a TCP socket that listens on the endpoint, or a UDP socket that is connected to it. */
 static int endpoint_open(const char *text, bool listens)
 {
 	const struct addrinfo hints = {.ai_socktype = listens ? SOCK_STREAM : SOCK_DGRAM,

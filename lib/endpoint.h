@@ -10,10 +10,10 @@
 /* `host` gets no brackets; *port points into `text`. Returns 0, or -EINVAL by fail(). */
 int endpoint_split(const char *text, char host[ENDPOINT_HOST_LEN], const char **port);
 
-/* A TCP socket that listens there, or a negative errno, by fail(). */
+/* Returns a TCP socket that listens on the endpoint, or a negative errno by fail(). */
 int endpoint_listen(const char *text);
 
-/* A UDP socket that sends there, likewise. */
+/* Returns a UDP socket that is connected to the endpoint, or a negative errno by fail(). */
 int endpoint_connect_udp(const char *text);
 
 #endif

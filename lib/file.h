@@ -29,7 +29,7 @@ void file_discard(struct prepared_file *prepared);
 /* Writes all bytes, also if that takes several calls. */
 int write_all(int fd, const char *data, size_t bytes);
 
-/* file_prepare and file_commit. */
+/* Replaces a file atomically, by file_prepare() and file_commit(). */
 int file_replace(const char *path, const void *data, size_t bytes);
 
 /* Reads a whole file; *data is malloc'd and NUL-terminated. -EFBIG: longer than `longest`.

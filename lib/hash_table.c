@@ -11,7 +11,7 @@ struct table_slot {
 	void *thing; /* NULL: the slot is free */
 };
 
-/* The slot of the key, or the free one where it would go. */
+/* Returns the slot that holds the key, or else the free slot where it would be inserted. */
 static struct table_slot *find_table_slot(const struct hash_table *table, const void *key,
 					  size_t bytes, uint64_t hash)
 {

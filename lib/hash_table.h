@@ -22,8 +22,8 @@ void *table_find(const struct hash_table *table, const void *key, size_t bytes);
 /* Adds `thing` unless the key exists. Returns the key's value. */
 void *table_add(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
 		void *thing);
-/* Numbers keys from 0, in the order in which they first come, and returns whether this one is new.
- * It copies a new key. The table serves nothing else. */
+/* Assigns consecutive numbers from 0 to distinct keys, and returns whether this key is new. New
+ * keys are copied. Do not mix this with table_add() on one table. */
 bool table_number(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
 		  uint32_t *number);
 

@@ -160,7 +160,7 @@ static enum MHD_Result queue_answer(struct http_exchange *http)
 		if (theirs && strstr(theirs, tag))
 			http->status = MHD_HTTP_NOT_MODIFIED;
 	}
-	/* The exchange outlives the response. */
+	/* The text need not be copied, since struct http_exchange outlives the response. */
 	if (http->more)
 		response = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, PIECE_BYTES,
 							     read_stream, http, NULL);
@@ -192,7 +192,7 @@ static bool admit_exchange(struct http_exchange *http)
 	http->too_long = announced > http->max_body;
 	if (!http->status && !http->too_long && http->max_body > DRAINED_BYTES)
 		return true;
-	/* Only a client that may send much gets the longer time. */
+	/* Only a client that is allowed a large body gets the longer timeout. */
 	allow_seconds(http->site, HTTP_HEAD_S);
 	return announced <= DRAINED_BYTES;
 }
@@ -244,7 +244,7 @@ static void end_exchange(void *site, struct MHD_Connection *connection, void **s
 	json_decref(http->state);
 }
 
-/* The library would ask for a certificate only in the name of a CA. */
+/* Requests a client certificate. libmicrohttpd would do so only if it were given a CA. */
 static void ask_for_certificate(void *data, struct MHD_Connection *connection, void **state,
 				enum MHD_ConnectionNotificationCode event)
 {
@@ -286,7 +286,8 @@ int http_prepare(struct http_site *site)
 				       {MHD_OPTION_HTTPS_PRIORITIES, 0, TLS_VERSIONS},
 				       {MHD_OPTION_END, 0, NULL}};
 
-	/* With select() the library has no descriptor of its own, which children would share. */
+	/* Use select(): an epoll descriptor inside libmicrohttpd would be shared by all forked
+	 * children. */
 	start_http(site, MHD_USE_NO_LISTEN_SOCKET | (site->key ? MHD_USE_TLS : 0),
 		   site->key ? tls : &tls[ARRAY_SIZE(tls) - 1]);
 	if (!site->daemon)

@@ -8,9 +8,10 @@
 
 /* A bounded HTTP server on libmicrohttpd, without threads. */
 
-#define HTTP_HEAD_S   20  /* for the handshake and a request's headers, or for an idle connection */
-#define HTTP_BODY_S   120 /* for a request's body, and for the client to take an answer */
-#define HTTP_HANDLE_S 3700 /* for a handler */
+/* timeout for the TLS handshake and the headers, and for an idle connection */
+#define HTTP_HEAD_S   20
+#define HTTP_BODY_S   120 /* timeout for reading a body, and for sending the response */
+#define HTTP_HANDLE_S 3700 /* timeout for a request handler */
 #define HTTP_TAG_LEN  20
 
 struct http_exchange;
@@ -35,14 +36,15 @@ struct http_exchange {
 	char *body;
 	size_t body_bytes, max_body;
 	bool too_long;
-	json_t *state; /* the handler's; http.c releases it */
+	json_t *state; /* for the handler's own use; http.c releases it */
 
 	unsigned int status; /* 0: not answered yet */
 	json_t *headers;
 	char *text;
 	size_t bytes, sent;
-	/* Makes the answer a stream, which begins with `text`. It sets the next `text`, which is
-	 * not empty, and `bytes`. It clears `more` with the last piece. False breaks it off. */
+	/* If set, the response is streamed, and `text` is its first chunk. Each call stores the
+	 * next, non-empty chunk in `text` and `bytes`, and the last call clears `more`. Returning
+	 * false aborts the response. */
 	bool (*more)(struct http_exchange *http);
 };
 

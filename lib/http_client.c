@@ -27,7 +27,7 @@ struct http {
 	CURLM *multi;
 	int epoll;
 	int64_t now_ms;
-	int64_t timer_ms; /* curl's; INT64_MAX: none */
+	int64_t timer_ms; /* libcurl's next timeout; INT64_MAX: none */
 	char *urls[HTTP_URLS_MAX];
 	size_t nr_urls;
 	struct pem ca, certificate, key;
@@ -215,7 +215,7 @@ static int error_of(const struct http_call *call, CURLcode code)
 	}
 }
 
-/* There may be a password or a token in it. */
+/* Erases a string that may contain a password or a token. */
 static void wipe(char *text)
 {
 	if (text)

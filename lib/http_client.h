@@ -25,10 +25,12 @@ struct http_config {
 	const char *key_file; /* NULL: the key is in the certificate's file */
 	bool system_cas;      /* without `ca_file`, trust the CAs of this machine */
 	bool use_proxy;	      /* obey https_proxy and its like in the environment */
-	/* libcurl repeats a request that a kept connection has lost. This prevents that. */
+	/* Use a new connection each time, since libcurl resends a request if a reused connection
+	 * breaks. */
 	bool no_reuse;
 	const char *stream_accept; /* a stream's "Accept: ..." header, not copied; NULL: none */
-	long connect_ms;	   /* to connect, with TLS; 0: as suits a choice of endpoints */
+	/* connect timeout, including TLS; 0: a default that suits failover */
+	long connect_ms;
 	size_t longest;		   /* bytes in an answer or a line; 0: the limits above */
 };
 

@@ -15,8 +15,8 @@ struct loop {
 	int epoll;
 	struct loop_source *sources; /* by descriptor */
 	int nr_sources;
-	int64_t now_ms;	 /* the time of this turn */
-	int64_t next_ms; /* deadline of the next turn */
+	int64_t now_ms;	 /* when this iteration of the loop began */
+	int64_t next_ms; /* deadline of the next iteration */
 	bool stop;
 };
 
@@ -29,7 +29,7 @@ int loop_change(struct loop *loop, int fd, uint32_t events);
 /* Call it before closing the descriptor. */
 void loop_remove(struct loop *loop, int fd);
 
-/* Requests a turn no later than `at_ms`. */
+/* Makes the loop run its next iteration no later than `at_ms`. */
 static inline void loop_wake(struct loop *loop, int64_t at_ms)
 {
 	if (at_ms < loop->next_ms)

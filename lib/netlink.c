@@ -59,8 +59,9 @@ int netlink_read(struct mnl_socket *socket, mnl_cb_t callback, void *data)
 	}
 }
 
-/* Most requests go to rtnetlink, so one socket stays open for them. A request takes it away, since
- * its callback may ask, too. An error closes the socket, since answers may be left in it. */
+/* A cached socket for rtnetlink requests. A request removes it from the cache while it runs,
+ * because its callback may send a request, too. After an error the socket is closed, since it may
+ * hold unread replies. */
 static _Thread_local struct mnl_socket *idle_socket;
 
 static int request_all(int bus, struct nlmsghdr *request, mnl_cb_t callback, void *data)

@@ -16,8 +16,8 @@
 #define DIGIT_BITS  5
 #define DIGITS	    (1 << DIGIT_BITS)
 #define MOST_DIGITS 26
-#define MORE_DIGIT  '<' /* for 0, if more digits follow */
-#define LAST_DIGIT  '_' /* for 0, at the end of a number */
+#define MORE_DIGIT  '<' /* the digit 0, if more digits follow */
+#define LAST_DIGIT  '_' /* the digit 0, as the last digit of a number */
 #define NEW_LENGTH  '/'
 
 /* ---- Order ----------------------------------------------------------------------------------- */
@@ -123,7 +123,7 @@ int prefix_list_sort(struct prefix_list *list)
 
 /* ---- Searching ------------------------------------------------------------------------------- */
 
-/* Returns the first place from `low` to `high` whose item is not before the prefix. */
+/* Returns the first index from `low` to `high` whose item does not sort before the prefix. */
 static size_t bisect(const struct prefix_list *list, size_t low, size_t high,
 		     const struct group_prefix *prefix)
 {

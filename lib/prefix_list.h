@@ -19,7 +19,7 @@
 struct group_prefix {
 	struct dfw_addr address;
 	uint32_t bits;		/* the prefix length, out of 128 */
-	union {			/* a note of the list's owner */
+	union {			/* a value that the list's owner attaches to the prefix */
 		uint32_t until; /* expiry in seconds since 1970; 0: never */
 		uint32_t class;
 	};
@@ -59,7 +59,7 @@ const struct group_prefix *prefix_list_covering(const struct prefix_list *list,
  * the list, and must not be freed. */
 struct prefix_list prefix_list_within(const struct prefix_list *list,
 				      const struct dfw_addr *address, uint32_t bits);
-/* Likewise, returns all whole addresses, or else all shorter prefixes. */
+/* Like prefix_list_within(), for either all single addresses or all shorter prefixes. */
 struct prefix_list prefix_list_part(const struct prefix_list *list, bool whole);
 
 /* Adds or replaces the items of `more`. The caller has reserved space for all of them. */
@@ -79,7 +79,7 @@ void prefix_list_remove(struct prefix_list *list, const struct prefix_list *gone
 
 /* Returns the list as JSON, or NULL without memory. */
 json_t *prefix_list_json(const struct prefix_list *list);
-/* Counts the items of a list that is a string. */
+/* Counts the items of a list in the packed string form. */
 size_t prefix_list_packed(const json_t *json);
 /* Fills an empty list from either form, in any order, with at most `max` items. Returns 0 or
  * fail(); the caller frees the list in both cases. */

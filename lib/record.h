@@ -245,7 +245,7 @@ TYPE_DECLARE(i64, int64_t);
 TYPE_DECLARE(real, double);
 /* NULL is encoded as "", and the decoder never leaves NULL. Bytes that are not UTF-8 become '?'. */
 TYPE_DECLARE(string, const char *);
-TYPE_DECLARE(optional_string, const char *); /* NULL is null */
+TYPE_DECLARE(optional_string, const char *); /* NULL is encoded as JSON's null */
 TYPE_DECLARE(optional_i64, struct optional_i64);
 TYPE_DECLARE(optional_boolean, struct optional_boolean);
 TYPE_DECLARE(ip_address, struct dfw_addr);

@@ -47,8 +47,8 @@ static inline bool has_control(const char *text)
 	return *text;
 }
 
-/* Replaces control characters by '?': a name from another host or person must not forge a line or
- * drive a terminal. `text` may be NULL. */
+/* Replaces control characters by '?', so that a name from another host or user cannot forge a log
+ * line or control a terminal. `text` may be NULL. */
 static inline void hide_controls(char *text)
 {
 	for (; text && *text; text++)

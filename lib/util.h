@@ -12,11 +12,9 @@
 #include <sys/param.h> /* MIN and MAX */
 #include <unistd.h>
 
-/*
- * Ownership in the type. `_cleanup_(f)` calls f(&variable) when the variable leaves its scope;
- * TAKE_PTR and TAKE_FD hand the thing on and leave the variable empty. A function that owns things
- * so has one exit and no goto.
- */
+/* Automatic cleanup, as in systemd. `_cleanup_(f)` calls f(&variable) when the variable goes out of
+ * scope, so error paths need no goto. TAKE_PTR and TAKE_FD transfer ownership and leave the
+ * variable empty. */
 #define _cleanup_(f)	 __attribute__((cleanup(f)))
 #define _cleanup_free_	 _cleanup_(cleanup_free)
 #define _cleanup_close_	 _cleanup_(cleanup_close)

@@ -12,7 +12,7 @@
 
 /* ---- Classes --------------------------------------------------------------------------------- */
 
-/* Returns the place of the first class whose id is not lower. */
+/* Returns the index of the first class whose id is at least the given one. */
 static size_t place_of_class(const struct address_list *list, uint32_t id)
 {
 	size_t low = 0, high = list->nr_classes;
@@ -67,7 +67,7 @@ static int intern_class(struct address_list *list, struct list_class **class, ui
 	return 0;
 }
 
-/* Sets *to to the class `from` with the group (`in`) or without it. */
+/* Sets *to to the class that results if class `from` joins (`in`) or leaves the group. */
 static int step_class(struct address_list *list, uint32_t from, const char *group, bool in,
 		      uint32_t *to)
 {
@@ -115,7 +115,7 @@ int address_list_plan(struct address_list *list, const char *group,
 			from = there ? there->class : 0;
 			r = step_class(list, from, group, in, &to);
 		}
-		/* An address that stands for a host name is in no group. */
+		/* The pseudo-addresses that represent host names cannot join a group. */
 		if (r < 0 || to == from || (bytes[0] << 8 | bytes[1]) == DFW_NAME_FIRST)
 			continue;
 		list->next.items[list->next.nr] = whole.items[i];

@@ -22,7 +22,8 @@ struct list_class {
 
 /* A zeroed list is empty. */
 struct address_list {
-	struct prefix_list now;	     /* class 0: a tombstone, which is in no group any more */
+	/* the current addresses; class 0 marks one that has left all groups */
+	struct prefix_list now;
 	struct prefix_list next;     /* the addresses that the planned change gives another class */
 	size_t nr_tombstones;	     /* in `now` */
 	struct list_class **classes; /* sorted by id */
@@ -42,7 +43,7 @@ int address_list_plan(struct address_list *list, const char *group,
 void address_list_commit(struct address_list *list);
 void address_list_cancel(struct address_list *list);
 
-/* Removes the tombstones. */
+/* Removes the addresses that are no longer in any group. */
 void address_list_purge(struct address_list *list);
 
 #endif

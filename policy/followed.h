@@ -7,8 +7,8 @@
 
 #include "policy.h"
 
-/* The tiers of dfw-follow(8) are two files of the policy, which are on no disk: FOLLOWED_FOLDER
- * "NAME", and the same with FOLLOWED_LAST behind it. */
+/* dfw-follow(8) keeps its tiers in two virtual files of the policy: FOLLOWED_FOLDER "NAME", and the
+ * same name with the suffix FOLLOWED_LAST. */
 #define FOLLOWED_FOLDER "/dfw-follow/"
 #define FOLLOWED_LAST	".last"
 

@@ -161,7 +161,8 @@ struct policy_rule {
 	bool asked[DFW_DIRECTIONS]; /* the directions that it applies to */
 	int64_t duration;	    /* its `for` in seconds; 0: it has none */
 	int64_t start;		    /* when that duration began, in seconds since 1970 */
-	int64_t end;		    /* by `for` or `until`, likewise; INT64_MAX: never */
+	/* when `for` or `until` ends it, in seconds since 1970; INT64_MAX: never */
+	int64_t end;
 };
 
 /* Gets the n-th rule (from 0) in the order of evaluation. Returns false after the last rule. */
@@ -238,14 +239,15 @@ struct space_address {
 /* Patterns ignore a name from this character on, so it can tell two vports of one name apart. */
 #define POLICY_ALIAS '@'
 
-/* The name of the vports that stand for ambiguous addresses. It alone may repeat. */
+/* The name of the placeholder vports for addresses whose owner is uncertain. No other name may
+ * occur twice. */
 #define POLICY_AMBIGUOUS_NAME "(ambiguous)"
 
-#define POLICY_DEFAULT_NETWORK "default" /* has the vports without a network */
+#define POLICY_DEFAULT_NETWORK "default" /* the network of vports that name none */
 
 /* A network of a vport. */
 struct policy_network {
-	uint16_t vlan; /* 0: that of untagged packets, and of the VLANs that have none */
+	uint16_t vlan; /* 0: untagged packets, and VLANs without a network of their own */
 	char name[78];
 };
 
@@ -271,10 +273,11 @@ struct policy_vport {
 	size_t nr_prefixes;
 	const char *profile; /* NULL: "default" */
 	bool here;	     /* on this host: rule sets are wanted for it */
-	/* These two concern only the rules of other vports. An ambiguous address is in no group. It
-	 * matches every denial that names vports, and no allowance that excludes vports. */
+	/* These two affect only the rules of other vports. An ambiguous address, whose owner is
+	 * uncertain, is in no group. It matches every denying rule that names vports, and no
+	 * allowing rule that excludes vports. */
 	bool ambiguous;
-	uint32_t lost_addresses; /* bit i: addresses[i] is another vport's after all */
+	uint32_t lost_addresses; /* bit i: another vport has won the conflict over addresses[i] */
 	const struct policy_network *networks;
 	size_t nr_networks;
 	const uint64_t *spaces; /* the address spaces in which its addresses count */
@@ -318,7 +321,7 @@ static inline bool vport_enters_space(const struct policy_vport *now,
 	return false;
 }
 
-/* Whether vport->addresses[i] counts for the vport. */
+/* Whether the vport has not lost addresses[i] to another vport. */
 static inline bool vport_keeps(const struct policy_vport *vport, size_t i)
 {
 	return i >= 32 || !(vport->lost_addresses >> i & 1);
@@ -350,7 +353,8 @@ struct group_query {
 	size_t nr_prefixes;
 	const struct policy_member *members; /* the members at run time */
 	size_t nr_members;
-	size_t nr_sharers; /* so many more vports follow `vport`, and have the prefixes, too */
+	/* the number of further vports, after `vport` in its array, that share the prefixes */
+	size_t nr_sharers;
 	uint64_t space;	   /* the prefixes' address space; DFW_SPACE_ALL: any */
 };
 
@@ -372,7 +376,7 @@ struct member_part {
 	const struct dfw_addr *address;
 	uint32_t prefix_bits; /* the prefix length, out of 128 */
 	const char *fqdn;     /* the host name that the address stands for, or NULL */
-	bool excepted;	      /* a group within the member takes this part out again */
+	bool excepted;	      /* it is an exception of a nested group */
 };
 
 struct member_walk {
@@ -486,7 +490,7 @@ void compiled_free(struct compiled *compiled);
 
 /* ---- Changes of membership ------------------------------------------------------------------- */
 
-/* An addition to a rule set: a reference, and its chunks if they are new. */
+/* A new rule bitmap in a rule set: its reference, and its chunks unless they are shared. */
 struct row_change {
 	size_t ruleset;
 	uint32_t ref;
@@ -503,7 +507,7 @@ struct row_changes {
 
 /* An element (an address or an IPv6 prefix) to write, or to delete if it is not `listed`. */
 struct address_change {
-	struct dfw_addr address; /* a whole address within a space has become its key */
+	struct dfw_addr address; /* for a single address within an address space, its lookup key */
 	uint64_t space;
 	uint32_t prefix_bits; /* the prefix length, out of 128 */
 	uint32_t class;
@@ -565,7 +569,7 @@ int compiled_follow_list(struct compiled *compiled, struct compiled_changes *cha
 int compiled_fit_vport(const struct compiled *compiled, const struct policy_vport *vport,
 		       struct compiled_vport *fit);
 
-/* Some vports as the tables have them, and those that take their place. */
+/* The old and the new version of some vports. */
 struct vports_change {
 	const struct policy_vport *before;
 	size_t nr_before;
@@ -601,7 +605,7 @@ struct policy_packet {
 	uint16_t destination_port; /* host byte order */
 	uint8_t icmp_type;
 	uint8_t icmp_code;
-	uint16_t fields; /* the word of <dfw/fields.h> */
+	uint16_t fields; /* the packed match fields, see <dfw/fields.h> */
 	uint16_t vlan;
 	bool names_vlan; /* policy_rule_example(): the rule asks for the VLAN */
 	uint64_t space;	 /* 0: DFW_SPACE_DEFAULT */

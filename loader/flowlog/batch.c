@@ -6,8 +6,9 @@
 #include "batch.h"
 #include "json.h"
 
-#define MAX_PEERS      512 /* for a vport's service, unless they are vports that have answered */
-#define MAX_SERVICES   256 /* for a vport, in each direction and for each verdict */
+/* peers per vport and service; answered flows with other vports are exempt */
+#define MAX_PEERS      512
+#define MAX_SERVICES   256 /* services per vport, direction and verdict */
 #define MAX_AGGREGATES (1 << 17)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */

@@ -13,9 +13,11 @@
 
 #define DAY	     86400
 #define SPARED_BYTES (32 << 20) /* left free for the state that enforcement needs */
-#define ROW_BYTES    160	/* with its part of the tree, without its texts */
+/* estimated size of a row with B-tree overhead, without its strings */
+#define ROW_BYTES    160
 
-/* "side" is an enum dfw_direction. "peer" is 0 outside, and "port" -1 for many. */
+/* "side" is an enum dfw_direction. "peer" is 0 if the peer is not a vport, and "port" is -1 in a
+ * row that sums many ports. */
 /* clang-format off */
 static const char flow_db_schema[] =
 	"PRAGMA auto_vacuum = FULL;"
@@ -61,7 +63,7 @@ static const char count_services[] =
 
 static const int64_t spans[] = {300, 3600, DAY};
 
-/* Returns how many whole periods of the n-th span are kept, beside the current one. */
+/* Returns how many past periods are kept at the n-th resolution (five minutes, hour or day). */
 static int64_t kept_periods(const struct flow_db *database, size_t n)
 {
 	if (spans[n] == DAY)
@@ -195,13 +197,13 @@ enum sum_column { PORT = 6, PEER, ADDRESS, NAME, SUM_COLUMNS = 18 };
 /* How much detail an aggregate gives up when its period lacks space. */
 enum fold { FOLD_NOTHING, FOLD_ADDRESS, FOLD_PEER, FOLD_PORT };
 
-/* Whether a period has space for a new aggregate that is folded so far. */
+/* Whether a period has space for a new aggregate at this level of detail. */
 static bool period_has_space(struct flow_db *database, const struct period *period,
 			     enum aggregate_class class, enum fold fold, const struct db_value *sum)
 {
 	static const int eighths[AGGREGATE_CLASSES] = {1, 2, 5};
-	/* The limits before each step: aggregates of a vport's service, and eighths of the
-	 * share. */
+	/* The thresholds at which detail is reduced: the aggregates per vport and service, and the
+	 * used eighths of the class's quota. */
 	static const int peers[AGGREGATE_CLASSES][2] = {{32, 64}, {64, 256}, {INT_MAX, INT_MAX}};
 	static const int filled[] = {5, 6, 7, 8};
 	const int64_t periods = kept_periods(database, 0) + kept_periods(database, 1) +
@@ -310,7 +312,8 @@ static bool remove_oldest_period(struct flow_db *database, size_t n, bool by_tim
 	return db_changes(db) > 0;
 }
 
-/* Removes the periods that are too many. A clock may be wrong, so time alone removes only one. */
+/* Removes the periods beyond the retention count. Expiry by age removes only one at a time, because
+ * the clock may be wrong. */
 static int remove_old_periods(struct flow_db *database, bool expires)
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};
@@ -330,7 +333,7 @@ static int remove_old_periods(struct flow_db *database, bool expires)
 	return db_commit(&transaction);
 }
 
-/* All of a batch goes into the periods of the present, although its flows are a little older. */
+/* Saves the position of the last scan, so that a restarted dfwd can continue there. */
 static void write_marks(struct db *db, const struct scan_marks *marks)
 {
 	db_run(db, "REPLACE INTO scan VALUES (1, ?, ?)", DB_INT(marks->until_ns),

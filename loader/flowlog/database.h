@@ -14,18 +14,18 @@ struct flow_db {
 	unsigned int days;
 	int64_t max_bytes;
 	int64_t now;	      /* seconds since 1970, like the next three */
-	int64_t begun;	      /* a new file remembers from this time on */
-	int64_t since, until; /* the open file's: its start, and its last write */
+	int64_t begun;	      /* the start time to record if the database must be created */
+	int64_t since, until; /* when the open database began, and when it was last written */
 	int64_t overflows
-		[NR_LOSSES]; /* the flows that the last write had no space for in the day */
+		[NR_LOSSES]; /* flows of the last write that did not fit into the day's quota */
 	int error;
 	struct db *db; /* NULL: closed */
 };
 
-/* A stored aggregate. Its texts last until the next one. */
+/* An aggregate as read from the database. Its strings are valid until the next row is read. */
 struct stored_aggregate {
-	int64_t vport, peer; /* see flow_db_vport(); the peer is 0 outside */
-	const char *address; /* the peer's, or a prefix; "": many */
+	int64_t vport, peer; /* ids for flow_db_vport(); `peer` is 0 if it is not a vport */
+	const char *address; /* the peer's address or prefix; "": many peers */
 	const char *name, *network, *rule;
 	uint8_t direction, protocol, verdict;
 	bool answered;
@@ -36,24 +36,24 @@ struct stored_aggregate {
 
 /* Opens the file, or makes it. */
 int flow_db_open(struct flow_db *database);
-/* Whether `error` means that the file is of no more use. */
+/* Whether `error` means that the database is damaged and must be replaced. */
 bool flow_db_is_damaged(const struct flow_db *database);
 /* Closes the file. A damaged one is put aside, so that the next one begins empty. */
 void flow_db_close(struct flow_db *database);
-/* Stores all of the batch, the losses and the marks, or nothing. Without `marks`, the previous ones
- * stay. With `expires` it also removes a period that is too old. */
+/* Stores the batch, the losses and the scan position `marks` in one transaction. If `marks` is
+ * NULL, the saved position stays. With `expires`, it also removes a period that is too old. */
 int flow_db_write(struct flow_db *database, struct batch *batch,
 		  const struct loss losses[NR_LOSSES], const struct scan_marks *marks,
 		  bool expires);
-/* Returns the malloc'd marks in the existing file at `path`, or NULL. They refer to the datapath's
- * counters, so they are deleted instead if that is new. */
+/* Returns the scan position that is saved in the database at `path` (malloc'd), or NULL. The
+ * position refers to the datapath's counters, so it is deleted instead if the datapath is new. */
 struct scan_marks *flow_db_resume(const char *path, bool new_datapath);
 /* Calls `lost` for the losses in the range of seconds. Then calls `each` for the aggregates with
  * flows in that range, until it returns false. */
 int flow_db_read(struct flow_db *database, int64_t since, int64_t until,
 		 void (*lost)(enum flow_log_loss reason, struct loss loss, void *data),
 		 bool (*each)(const struct stored_aggregate *sum, void *data), void *data);
-/* Returns the time from which the open file remembers. */
+/* Returns the earliest time that the open database covers. */
 int64_t flow_db_start(const struct flow_db *database);
 /* Returns the vport as it was stored last, in the arena. */
 struct logged_vport *flow_db_vport(struct flow_db *database, struct arena *arena, int64_t id);

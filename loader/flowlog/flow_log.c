@@ -16,16 +16,17 @@
 #include "query.h"
 
 #define SCAN_NS		 (2 * SECOND_NS)
-#define LONGEST_PAUSE	 (10 * SECOND_NS) /* after a long scan */
-#define STEP_NS		 3000000LL	  /* the work in one tick, on average */
+#define LONGEST_PAUSE	 (10 * SECOND_NS) /* the longest pause between two scans */
+#define STEP_NS		 3000000LL	  /* average scanning time per tick of dfwd's loop */
 #define CREDIT_MAX	 (50 * STEP_NS)
 #define WRITE_NS	 (60 * SECOND_NS)
 #define RETRY_NS	 (10 * SECOND_NS) /* after a write that has failed */
 #define EXPIRE_NS	 (3600 * SECOND_NS)
-#define FRESH_NS	 (2 * SECOND_NS) /* a query waits so long for a scan */
+#define FRESH_NS	 (2 * SECOND_NS) /* how long a query waits for a fresh scan */
 #define TIMEOUT_NS	 (12 * SECOND_NS)
-#define AWAY_NS		 (30 * SECOND_NS) /* a shorter pause counts only by its lost flows */
-#define EARLY_AGGREGATES 32768		  /* so many aggregates are written before their time */
+/* a downtime of dfwd from this length on is reported as a gap */
+#define AWAY_NS		 (30 * SECOND_NS)
+#define EARLY_AGGREGATES 32768		  /* a batch of this size is written early */
 #define CLOSE_MS	 3000
 #define MAX_UNTRUSTED	 4
 
@@ -42,7 +43,7 @@ struct flow_log_query {
 	char error[256];
 };
 
-/* Until `done`, all of it belongs to the helper thread. */
+/* A unit of work for the helper thread, which owns all members until it sets `done`. */
 struct flow_log_job {
 	pthread_t thread;
 	bool done;
@@ -51,7 +52,7 @@ struct flow_log_job {
 	bool expires;
 	bool stored, wrote;
 	uint64_t began_ns;
-	struct loss losses[NR_LOSSES]; /* that are not on disk */
+	struct loss losses[NR_LOSSES]; /* losses that are not in the database yet */
 	int64_t fresh[NR_LOSSES];      /* the counts that the job itself has added */
 	int64_t batch_began;
 	char trouble[256];
@@ -74,7 +75,7 @@ static void job_loses(struct flow_log_job *job, enum flow_log_loss reason, int64
 	job->fresh[reason] += count;
 }
 
-/* After a boot, only the file knows when dfwd ran last. */
+/* Opens the database. After a reboot, its last write is the only record of when dfwd last ran. */
 static int open_job_database(struct flow_log_job *job)
 {
 	struct loss *away = &job->losses[LOSS_AWAY];
@@ -139,7 +140,8 @@ static void *run_job(void *data)
 	const bool needs_upkeep = (job->expires || job->marks) && access(database->path, F_OK) == 0;
 	const bool idle = job_is_empty(job) && !needs_upkeep;
 
-	setpriority(PRIO_PROCESS, 0, 10); /* Linux sets it for this thread alone. */
+	/* On Linux, this lowers the priority of the calling thread only. */
+	setpriority(PRIO_PROCESS, 0, 10);
 	job->wrote =
 		!idle && open_job_database(job) == 0 &&
 		flow_db_write(database, job->batch, job->losses, job->marks, job->expires) == 0;
@@ -285,7 +287,7 @@ static bool is_enabled(const struct flow_log *log)
 	return log->scan.batch && instance_of(log)->config.history_days;
 }
 
-/* While the flow log is switched off, no flow is due. */
+/* Stops the scans. Flows that begin while the flow log is off are not counted as missed. */
 static void stop_scanning(struct flow_log *log)
 {
 	if (log->scan.until_ns || log->scan.marks)

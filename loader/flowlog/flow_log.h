@@ -22,14 +22,15 @@ struct flow_log {
 	uint64_t scan_ns;  /* when the next scan is due; while `scanning`, when it began */
 	uint64_t write_ns; /* when the next write is due */
 	uint64_t expire_ns;
-	int64_t credit_ns; /* the time that scans have not used lately */
+	int64_t credit_ns; /* unused scanning time that later ticks may spend */
 	/* Seconds since 1970. */
 	int64_t batch_began;
 	int64_t written; /* the last write, or else the start */
 	int64_t off_at;	 /* the last tick while the flow log is switched off, else 0 */
 	uint64_t events_lost;
 	struct loss unstored[NR_LOSSES];
-	int64_t totals[NR_LOSSES]; /* since the start, without those of the batch */
+	/* losses since dfwd started, without those of the current batch */
+	int64_t totals[NR_LOSSES];
 	struct flow_log_job *job;  /* the helper thread's work, or NULL */
 	struct flow_log_query *queries[MAX_QUERIES];
 	char trouble[256]; /* why the last write has failed, or "" */
@@ -40,7 +41,8 @@ extern const struct listener listener_flow_log;
 
 /* Advances the scan, and starts or reaps the helper thread. Call it in each tick of dfwd's loop. */
 void flow_log_tick(struct flow_log *log);
-/* Called between ticks. Goes on with a scan that a query waits for. Returns whether it has. */
+/* Continues the scan between two ticks if a query is waiting for it. Returns whether it did any
+ * work. */
 bool flow_log_hurry(struct flow_log *log);
 /* Returns the flow log's part of dfwd's status, in the arena. */
 struct flow_log_status flow_log_status(const struct flow_log *log, struct arena *arena);

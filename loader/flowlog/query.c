@@ -13,7 +13,7 @@
 
 #define MAX_MEMBERS	1024 /* a group with more added members is not used to name peers */
 #define MAX_LINES	200000
-#define MAX_RULES	4	  /* that a line names */
+#define MAX_RULES	4	  /* the most rules that one row of the answer lists */
 #define MAX_ANSWER	(6 << 20) /* bytes; hosts exchange at most 8 MiB */
 #define MAX_KEYS	64
 #define MAX_NAME_GROUPS 16
@@ -33,7 +33,8 @@ static void index_copy(struct logged_vport *vport, void *data)
 	if (table_add_name(to->arena, &to->copy->by_name, vport->vport.name, vport) == vport)
 		*list_push(to->arena, &to->copy->vports) = &vport->vport;
 	first = table_add_name(to->arena, &to->copy->by_mac, vport->mac, vport);
-	/* The copies have no id, so it can mark a MAC that finds no single vport. */
+	/* The copies do not use `id`, so it serves as a flag: this MAC does not identify a single
+	 * vport. */
 	first->id |= !vport->mac[0] || strcmp(first->vport.name, vport->vport.name) != 0;
 }
 
@@ -57,10 +58,10 @@ void cluster_copy_take(struct cluster_copy *copy, struct arena *arena,
 
 /* ---- Ends ------------------------------------------------------------------------------------ */
 
-/* An end of a row. Each exists once, so ends are compared by their pointers. */
+/* The source or destination of a row. Labels are interned, so they are compared by pointer. */
 struct end_label {
 	struct traffic_end end;
-	bool chosen; /* the argument "ends" has its name */
+	bool chosen; /* it is listed in the query's argument "ends" */
 };
 
 /* A stored vport, by its present name and tags if it still exists. */
@@ -75,7 +76,8 @@ struct answer_line {
 	struct line_key {
 		const struct end_label *vport, *peer;
 		const char *network, *name;
-		struct dfw_addr remote; /* for a replay, like `name` and `vlan` */
+		/* for replaying the traffic in a dry run, like `name` and `vlan` */
+		struct dfw_addr remote;
 		int32_t port;
 		uint16_t vlan;
 		uint8_t direction, protocol, verdict;
@@ -83,7 +85,7 @@ struct answer_line {
 		uint8_t zero[6];
 	} key;
 	const char *rules[MAX_RULES];
-	bool recreated; /* the vport of one of its aggregates is */
+	bool recreated; /* it includes a deleted vport whose MAC was reused */
 	int64_t first, last, flows, bytes;
 	struct aggregate_sample sample;
 };
@@ -114,7 +116,7 @@ struct answering {
 	struct loss gaps[NR_LOSSES][MAX_GAPS];
 };
 
-/* Returns the one copy of the text. */
+/* Interns a string: equal strings give the same pointer. */
 static const char *one_text(struct answering *a, const char *text)
 {
 	char *copy = table_find_name(&a->texts, text);
@@ -186,7 +188,7 @@ static int compare_tag_uses(const void *a, const void *b)
 	return strcmp(x->key, y->key);
 }
 
-/* Lists the keys of tags, the most useful first. All hosts find the same. */
+/* Lists the tag keys, those most useful for grouping first. Every host computes the same order. */
 static void choose_tag_key(struct answering *a)
 {
 	struct hash_table uses = {};
@@ -232,7 +234,7 @@ static void count_tagged_vports(struct answering *a, const char *key)
 	}
 }
 
-/* Returns the vport of today that a stored one has become, or NULL if it was deleted. */
+/* Returns the current vport that corresponds to a stored one, or NULL if it was deleted. */
 static const struct logged_vport *successor_of(const struct answering *a,
 					       const struct logged_vport *stored)
 {
@@ -301,7 +303,8 @@ static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 			 known);
 }
 
-/* An address, and the addresses that stand for the policy's patterns of its name. */
+/* A peer's address, and the pseudo-addresses of the policy's `fqdn` patterns that cover its host
+ * name. */
 struct outside_query {
 	const char *name;
 	struct policy_prefix prefixes[1 + MAX_NAME_GROUPS];
@@ -324,7 +327,8 @@ static const char *group_of_outsider(const struct answering *a, const struct sto
 
 	if (sum->name[0] && a->cluster->policy)
 		policy_each_name(a->cluster->policy, add_covering_name, &query);
-	/* A group of names says more than one of addresses. */
+	/* Prefer a group that matches by host name: it is a more telling label than one that
+	 * matches by address. */
 	groups.prefixes = query.prefixes + 1;
 	groups.nr_prefixes = query.nr - 1;
 	if (query.nr > 1)
@@ -374,7 +378,7 @@ static bool has_many_addresses(const struct stored_aggregate *sum)
 	return sum->name[0];
 }
 
-/* Applies the arguments that need no address and no vport. */
+/* Applies those filters of the query that concern neither addresses nor vports. */
 static bool is_asked_traffic(const struct answering *a, const struct stored_aggregate *sum)
 {
 	const struct flow_log_arguments *query = a->query;

@@ -15,8 +15,9 @@
 #include "scan.h"
 
 #define CLOCK_LAG_NS   30000000ULL /* the datapath's clock is coarse */
-#define LAST_PARTS     128	   /* that a last scan reads; the other flows count as unseen */
-#define MAX_COUNTED    (1U << 18)  /* places for the bytes of a vport's open flows */
+/* table parts read when a vport leaves; further flows count as unseen */
+#define LAST_PARTS     128
+#define MAX_COUNTED    (1U << 18)  /* the most slots for the byte counts of a vport's open flows */
 #define MAX_NAME_PARTS 8192
 
 /* The bytes that open flows had at a scan, by a hash of key and start. */
@@ -33,10 +34,10 @@ struct byte_counts {
 struct scanned_vport {
 	const struct vport *vport;
 	uint64_t made_ns;
-	uint64_t since_ns; /* earlier flows are counted */
+	uint64_t since_ns; /* flows that began before this time are logged already */
 	bool has_counters;
 	bool rests;		/* it had no device at the last scan, and no new packets */
-	uint32_t devices;	/* the vport's, at that scan */
+	uint32_t devices;	/* the vport's `devices` counter at the last scan */
 	uint64_t passed, begun; /* the datapath's counts of packets and flows */
 	int64_t early;		/* flows that were seen, and count in the next scan */
 	int64_t refused; /* flows that were removed for their server name; they count as drops */
@@ -49,7 +50,7 @@ struct vport_scan {
 	struct scanned_vport *scanned;
 	uint64_t until_ns, now_ns;
 	int64_t now_s;
-	bool confirmed; /* the walk has come to the second table */
+	bool confirmed; /* the scan has moved from the half-open to the confirmed flows */
 	struct flow_walk walk;
 	int64_t due; /* new flows that the scan should find */
 	int64_t counted, early;
@@ -59,7 +60,7 @@ struct vport_scan {
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
 
-/* Returns the place of the id, or the free one for it. NULL: there is no table. */
+/* Returns the slot that holds the id, or the free slot for it. NULL: there is no table. */
 static struct byte_count *find_byte_count(const struct byte_counts *counts, uint64_t id)
 {
 	uint32_t at = (uint32_t)(id >> 32);
@@ -118,9 +119,9 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 	const uint64_t created_ns =
 		(now_cs - (uint64_t)(int32_t)((uint32_t)now_cs - flow->created_cs)) * DFW_NS_PER_CS;
 	const int64_t since_ns = (int64_t)vport_scan->scanned->since_ns;
-	/* The previous host has counted the flows that a migration has brought. Their age may
-	 * restart just before the arrival, so then DFW_LEG_RESYNC and the datapath's count
-	 * decide. */
+	/* Flows that arrived with a migrating VM were logged by its previous host. Their age may
+	 * have restarted just before the arrival; DFW_LEG_RESYNC and the datapath's count then tell
+	 * them from new flows. */
 	const uint64_t here_ns = vport->arrived_ns ?: vport->made_ns;
 	const bool brought = vport->arrived_ns && created_ns <= vport->arrived_ns &&
 			     (flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC ||
@@ -473,7 +474,8 @@ void scan_leaving_vport(struct scan *scan, const struct vport *vport)
 
 /* ---- Drops ----------------------------------------------------------------------------------- */
 
-/* Whether the rules have denied the start of a flow. Monitor mode makes a flow instead. */
+/* Whether the event reports a flow's first packet that the rules have denied. In monitor mode such
+ * a packet creates a flow, which the scan finds. */
 static bool denies_start(const struct dfw_event *event)
 {
 	if (event->would_drop)

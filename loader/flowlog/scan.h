@@ -18,7 +18,7 @@ struct event_view;
 /* Where a scan has ended. It is saved with the flows, so that the next dfwd can continue there. */
 struct scan_marks {
 	uint64_t until_ns;
-	uint64_t events_lost; /* the datapath's count */
+	uint64_t events_lost; /* the datapath's count of lost events */
 	struct scan_mark {
 		uint8_t uuid[16];
 		uint64_t begun; /* the datapath's count of the flows before `until_ns` */
@@ -32,12 +32,12 @@ struct scan {
 	uint64_t until_ns; /* this scan counts the flows that began before this time */
 	struct vport_scan *vport_scan;
 	uint32_t slot;		  /* DFW_MAX_VPORTS: the scan is over */
-	struct scan_marks *marks; /* the previous dfwd's, or NULL */
+	struct scan_marks *marks; /* where the previous dfwd stopped scanning, or NULL */
 	struct scanned_vport *vports[DFW_MAX_VPORTS];
 };
 
 void scan_begin(struct scan *scan);
-/* Goes on until that time of CLOCK_MONOTONIC. Returns whether the scan is over. */
+/* Continues the scan until `end_ns` (CLOCK_MONOTONIC). Returns whether the scan is complete. */
 bool scan_step(struct scan *scan, uint64_t end_ns);
 /* Reads the last flows of a vport that is deleted or has moved away. */
 void scan_leaving_vport(struct scan *scan, const struct vport *vport);
@@ -45,7 +45,7 @@ void scan_leaving_vport(struct scan *scan, const struct vport *vport);
 void scan_take_drop(struct scan *scan, const struct event_view *view);
 /* Must be called before the batch is replaced. */
 void scan_leave_batch(struct scan *scan);
-/* Returns the malloc'd marks of the scan that has ended, without `events_lost`. NULL: no memory. */
+/* Returns the position of the completed scan (malloc'd), without `events_lost`. NULL: no memory. */
 struct scan_marks *scan_mark(const struct scan *scan);
 void scan_close(struct scan *scan);
 

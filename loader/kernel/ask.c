@@ -56,7 +56,7 @@ static void put_ethernet(struct probe_frame *frame, const uint8_t to[6], const u
 
 /* ---- ARP ------------------------------------------------------------------------------------- */
 
-/* A request for the address from `sender`, in network byte order. */
+/* Builds an ARP request for the probed address. `sender` is in network byte order. */
 static void put_arp(struct probe_frame *frame, const struct address_probe *probe,
 		    const uint8_t mac[6], uint32_t sender)
 {
@@ -83,7 +83,8 @@ static uint16_t internet_checksum(const uint8_t *data, size_t bytes, uint32_t su
 	return (uint16_t)~sum;
 }
 
-/* `link`: the MAC that an option names; NULL: there is none. */
+/* Builds a neighbour discovery message. `link` is the MAC for its link-layer address option, or
+ * NULL for none. */
 static void put_nd(struct probe_frame *frame, const struct address_probe *probe,
 		   const uint8_t mac[6], uint8_t type, const struct dfw_addr *from,
 		   const struct dfw_addr *to, const uint8_t *link)

@@ -21,9 +21,9 @@ struct address_probe {
 	bool reversed;	  /* the device is a macvtap */
 	uint32_t ifindex; /* the vport's device */
 	uint16_t vlan;	  /* 0: untagged */
-	uint8_t mac[6];	  /* the VM's */
+	uint8_t mac[6];	  /* the VM's MAC */
 	struct dfw_addr address;
-	bool probes; /* send a probe, too */
+	bool probes; /* also send a probe from the unspecified address */
 };
 
 /* All return 0 or a negative errno. 0 means that the frame was sent, not that it arrived. */

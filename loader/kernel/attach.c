@@ -47,7 +47,8 @@ struct hook_owner attach_owner(const struct vport *vport)
 	return owner;
 }
 
-/* The datapath looks into near_slots first: it is written last and cleared first. */
+/* Maps a device to its vport's slot. The datapath consults near_slots first, so that map is written
+ * last and cleared first. */
 static int slot_put(const struct object *object, uint32_t ifindex, uint32_t slot)
 {
 	uint32_t near = slot + 1;
@@ -74,7 +75,7 @@ bool attach_is_late(uint32_t ifindex)
 {
 	struct link_event link;
 
-	/* If the count is unreadable, assume that the VM has sent. */
+	/* If the device's counters are unreadable, assume that the VM has sent packets. */
 	return links_get(ifindex, &link) < 0 || link.received;
 }
 
@@ -129,7 +130,8 @@ int attach_begin(const struct hooks *hooks, const struct vport *vport, uint32_t 
 	r = slot_put(hooks->object, ifindex, vport->slot);
 	if (r == 0)
 		r = hooks_begin(hooks, &owner, ifindex, &attaching->hooked);
-	/* No vport has the device, so a dfwd has died while it passed the links on. */
+	/* The device has our tcx links but no vport: a dfwd crashed while it moved them between
+	 * vports. */
 	if (r == -EEXIST && attaching->previous) {
 		hooks_gather(hooks, &owner, ifindex);
 		r = hooks_begin(hooks, &owner, ifindex, &attaching->hooked);
@@ -183,9 +185,9 @@ int attach_keep(struct attaching *attaching, struct vport *vport)
 	return 0;
 }
 
-/* Gives the links of a blocked device the datapath's programs. To add links and to remove the
- * blocker's would wait for two to four grace periods a device. False: the device needs new
- * links. */
+/* Replaces the drop-all program in a blocked device's tcx links by the datapath. Adding new links
+ * and removing the old ones would take two to four RCU grace periods per device. Returns false if
+ * the device needs new links. */
 static bool take_blocker_links(const struct hooks *hooks, struct vport *vport, uint32_t ifindex)
 {
 	const struct hook_owner owner = attach_owner(vport),
@@ -196,7 +198,8 @@ static bool take_blocker_links(const struct hooks *hooks, struct vport *vport, u
 	    hooks_find(hooks, &blocked, 0, &found) < 0 || found != ifindex ||
 	    slot_of(hooks->object, ifindex))
 		return false;
-	/* The pins move first, or a crash would leave the datapath among the blocker's links. */
+	/* Move the pins first, or a crash would leave the datapath's links pinned as those of a
+	 * blocked device. */
 	if (slot_put(hooks->object, ifindex, vport->slot) < 0 ||
 	    hooks_pass(hooks, &blocked, &owner) < 0 ||
 	    hooks_update(hooks, &owner, ifindex, &hooks->object->programs) < 0)

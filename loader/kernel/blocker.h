@@ -14,16 +14,16 @@
  * packet counter `drops`.
  */
 
-/* Loads the program; its descriptor, or a negative errno. */
+/* Loads the drop-all program. Returns its descriptor, or a negative errno. */
 int blocker_program(const char *instance);
-/* `hooks`: its object is not used. */
+/* Attaches the drop-all program to both directions of a device. hooks->object is not used. */
 int blocker_attach(const struct hooks *hooks, const char *instance, uint32_t ifindex, int program);
 
 /* The owner of a blocked device's links. */
 struct hook_owner blocker_owner(const struct hooks *hooks, uint32_t ifindex);
 
-/* Opens the devices for which `stays` says false; NULL: all. Returns how many stay blocked, or a
- * negative errno, logged. */
+/* Unblocks the devices for which `stays` returns false, or all if it is NULL. Returns how many stay
+ * blocked, or a negative errno, which is logged. */
 int blocker_end(const char *instance, const char *run_dir,
 		bool (*stays)(uint32_t ifindex, void *data), void *data);
 

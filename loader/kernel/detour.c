@@ -31,7 +31,8 @@
 
 /* ---- The veth -------------------------------------------------------------------------------- */
 
-/* The MTU is too small for IPv6, so the host sends nothing. No forwarded frame is held to it. */
+/* Describes one end of the veth. Its MTU is too small for IPv6, so the host sends nothing on it.
+ * Forwarded frames are not checked against that MTU. */
 static void put_veth_end(struct nlmsghdr *request, uint32_t ifindex, bool peer)
 {
 	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
@@ -314,8 +315,10 @@ int detour_remove(uint32_t ifindex)
 	return delete_detour_veth(ifindex);
 }
 
-/* The owner of the qdisc may replace it at any time, so any first part of the filters may be lost.
- * FILTER_LEAVE comes first, and passes only frames that have met FILTER_ENTER, which comes last. */
+/* Runs dfw_out in the device's own ingress qdisc, so that a frame meets the policer only once.
+ * Other software may replace that qdisc at any time, which loses the filters added so far.
+ * FILTER_LEAVE is therefore added first, and passes only frames that have met FILTER_ENTER, which
+ * is added last. */
 static int add_shortcut(uint32_t ifindex, int program)
 {
 	const struct bpf_insn enter[] = {
@@ -334,7 +337,7 @@ static int add_shortcut(uint32_t ifindex, int program)
 		INSN_STORE_FIELD(mark, BPF_REG_2),
 		INSN_SET(BPF_REG_2, 0),
 		INSN_STORE_FIELD(tc_index,
-				 BPF_REG_2), /* a bridge bypass would bypass the policer */
+				 BPF_REG_2), /* the bridge bypass would skip the policer */
 		INSN_SET(BPF_REG_0, TC_ACT_UNSPEC),
 		INSN_EXIT,
 	};

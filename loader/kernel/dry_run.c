@@ -34,7 +34,7 @@ enum dry_part { FLOWS, HALF_OPEN, MORE_FLOWS, FRAGMENTS, COUNTERS, STATE, HITS, 
 static const struct {
 	const char *pin;
 	const char *outer;
-	size_t offset; /* the outer map's, in struct object */
+	size_t offset; /* offset of the outer map in struct object */
 } parts[PARTS] = {
 #define PART(pin, outer) {pin, #outer, offsetof(struct object, outer)}
 	[FLOWS] = PART("flows", flows),
@@ -55,11 +55,11 @@ struct snapshot {
 struct dry_run {
 	const struct object *object;
 	pthread_t loader;
-	bool loading; /* `loader` is to be joined */
+	bool loading; /* the thread `loader` has not been joined yet */
 	atomic_bool loaded;
 	int error; /* the loader's result */
 	struct bpf_object *twin;
-	struct dfw_dry *shaper; /* gives the twin's programs their frames */
+	struct dfw_dry *shaper; /* the program that feeds frames to the copy of the datapath */
 	int packets;		/* the per-CPU map of struct packet */
 	uint32_t packet_bytes;
 	uint32_t key_offset;
@@ -68,7 +68,7 @@ struct dry_run {
 	int cpus;
 
 	const struct vport *vport; /* the vport given to dry_run_begin() */
-	uint32_t vport_maps;	   /* its `maps` then */
+	uint32_t vport_maps;	   /* the serial number of its maps at that time */
 	uint32_t slot;		   /* the vport that the copies are for; DFW_MAX_VPORTS: none */
 	int maps[PARTS];
 	uint32_t entries[PARTS];
@@ -82,7 +82,8 @@ static int twin_map(const struct dry_run *dry, const char *name)
 
 /* ---- The programs a second time -------------------------------------------------------------- */
 
-/* The twin shares with the instance the maps that packets only read. */
+/* Whether packets only read this map, so that the copy of the datapath can share it with the live
+ * one. */
 static bool is_only_read(const char *name)
 {
 	static const char *const names[] = {
@@ -171,7 +172,7 @@ static int check_program(int ours, int current)
 	return r;
 }
 
-/* Puts one of the twin's programs where the shaper finds it. */
+/* Registers a program of the copied datapath as a tail call target of bpf/dfw_dry.bpf.c. */
 static int enter_program(const struct dry_run *dry, const char *name, uint32_t direction,
 			 int current)
 {
@@ -220,7 +221,7 @@ static void drop_maps(struct dry_run *dry)
 	dry->slot = DFW_MAX_VPORTS;
 }
 
-/* Puts the map into the twin's outer map. dry->maps keeps its own descriptor. */
+/* Puts the map into an outer map of the copied datapath. dry->maps keeps its own descriptor. */
 static int install(struct dry_run *dry, struct outer_batch *batch, const struct vport *vport,
 		   size_t part)
 {
@@ -586,7 +587,7 @@ int dry_run_resolved(const struct dry_run *dry, struct resolved_list *list)
 				list);
 }
 
-/* Makes an entry of <dfw/name.h>. */
+/* Makes a flow table entry that stores DNS data, see <dfw/name.h>. */
 static struct dfw_flow_entry name_entry(const struct dfw_addr *about, uint32_t number)
 {
 	return (struct dfw_flow_entry){

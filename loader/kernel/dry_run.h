@@ -36,7 +36,7 @@ struct dry_flow {
 struct dry_result {
 	uint32_t reason;		/* enum dfw_reason */
 	bool would_drop;		/* it passes despite the reason, because of monitor mode */
-	struct dfw_rule_total_key rule; /* decided the frame or its flow; 0: no rule was asked */
+	struct dfw_rule_total_key rule; /* the rule that decided the frame or its flow; 0: none */
 	struct dfw_flow_key key;	/* protocol 0: the frame has none */
 	struct dry_flow before;
 	struct dry_flow after;

@@ -118,7 +118,8 @@ static uint32_t priority_of_role(const struct tc_filters *filters, enum filter_r
 	case FILTER_ENTER:
 	case FILTER_SHORTCUT:
 	case FILTER_LEAVE:
-		return PRIORITY_FIRST + 1; /* Open vSwitch needs the first for its policer */
+		/* Open vSwitch needs the first priority for its policer */
+		return PRIORITY_FIRST + 1;
 	default:
 		return PRIORITY_FIRST;
 	}
@@ -229,7 +230,7 @@ int filters_redirect_anywhere(void)
 
 /* ---- Foreign filters that change their qdisc ------------------------------------------------- */
 
-#define PRIORITIES_KEPT 2	    /* for FILTER_MAIN and FILTER_BEHIND */
+#define PRIORITIES_KEPT 2	    /* tc priorities reserved for FILTER_MAIN and FILTER_BEHIND */
 #define U32_ROOT_TABLES 0x80000000U /* the kernel numbers its own tables from 800: on */
 
 /* A request must leave out the listed filter's table, state and counters. */
@@ -280,7 +281,8 @@ static int copy_tc_filter(const struct nlmsghdr *message, void *data)
 	const bool u32 = strcmp(kind, "u32") == 0;
 	struct filter_copies *copies = data;
 
-	/* Headings of priorities, tables of u32 and our shortcut are not copied. */
+	/* Skip the dump's header entry for each priority, the hash tables of u32, and our own
+	 * filters. */
 	if (!options || (u32 && !TC_U32_NODE(tc->tcm_handle)) ||
 	    (strcmp(kind, "bpf") == 0 && tc->tcm_handle >= FILTER_ENTER &&
 	     tc->tcm_handle <= FILTER_LEAVE))

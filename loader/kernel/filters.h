@@ -8,8 +8,8 @@
 
 /* Changes our filters and their qdisc. Functions return 0 or a negative errno, and log nothing. */
 
-/* The kernel answers -ENOENT or -EOPNOTSUPP if it lacks a module. These errors tell which one,
- * or which place other software holds. */
+/* The kernel returns only -ENOENT or -EOPNOTSUPP if it lacks a module. These codes say which module
+ * is missing, or what other software occupies. */
 #define NO_SCH_INGRESS (-ENOPKG)
 #define NO_CLS_BPF     (-ELIBACC)
 #define NO_VETH	       (-ELIBBAD)
@@ -24,7 +24,8 @@ int clsact_create(uint32_t ifindex);
 /* Deletes the clsact or the ingress qdisc, with all filters. */
 int ingress_qdisc_delete(uint32_t ifindex);
 
-/* Gives the filter of that role the program. A new filter goes to the place of its role. */
+/* Sets the program of our filter with this role. A missing filter is added at the role's
+ * position. */
 int filter_set(uint32_t ifindex, bool egress, enum filter_role role, int program);
 /* Like filter_set for FILTER_MAIN, but moves the filter before foreign ones, without a gap. It
  * cannot precede a filter of another classifier that has priority 1. */
@@ -46,7 +47,8 @@ struct filter_copies {
 /* Reads the filters of the device's ingress qdisc. Returns true if one of them redirects or mirrors
  * frames, and all can be copied: they are in chain 0, and are matchall or u32 without links. */
 bool filters_copy_shaper(uint32_t ifindex, struct filter_copies *copies);
-/* Adds them to the device's clsact qdisc, in their order and behind ours, up to the first error. */
+/* Adds the copied filters to the device's clsact qdisc, in order and after ours. Stops at the first
+ * error. */
 int filters_add_copies(struct filter_copies *copies);
 
 #endif

@@ -229,7 +229,7 @@ static bool tcx_is_there(uint32_t ifindex, const struct hook_side *side, uint32_
 	return false;
 }
 
-/* The device of a pinned link; 0: it has gone, or there is no link. */
+/* Finds the device of a pinned link; 0 if the device or the link does not exist. */
 static int tcx_find_side(const struct hooks *hooks, const struct hook_owner *owner,
 			 const struct hook_side *side, uint32_t *ifindex)
 {
@@ -265,8 +265,9 @@ static int load_stand_in(int programs)
 	return LOAD_INSTRUCTIONS("dfw_stand_in", stand_in);
 }
 
-/* A link cannot change its place, and a program cannot be attached twice. So the new link has a
- * stand-in until the old link is detached. Meanwhile the program sees frames twice. */
+/* Moves our program to the front of a tcx hook. Links cannot be reordered, and a program cannot be
+ * attached twice, so the new link runs a trampoline until the old one is detached. Meanwhile the
+ * program sees frames twice. */
 static int tcx_move_first(const struct hooks *hooks, const struct hook_owner *owner,
 			  const struct hook_side *side, uint32_t ifindex)
 {
@@ -341,12 +342,13 @@ bool hooks_expect_rate_limits(const struct hooks *hooks)
 
 	if (hooks->rate_limits != RATE_LIMITS_AUTO)
 		return hooks->rate_limits == RATE_LIMITS_ON;
-	/* Open vSwitch sets a limit without notice, and does not report that it has failed. */
+	/* Expect rate limits if Open vSwitch runs: it adds them at any time, and does not report a
+	 * failure. */
 	return (hooks->state_dir && access(rate_limits_mark(hooks, path), F_OK) == 0) ||
 	       links_find("ovs-system", &open_vswitch) == 0;
 }
 
-/* -EEXIST: other software was quicker, with an ingress qdisc. */
+/* Creates the clsact qdisc. -EEXIST: other software has just added an ingress qdisc. */
 static int clsact_make(const struct hooks *hooks, uint32_t ifindex)
 {
 	char path[PATH_MAX];
@@ -404,7 +406,8 @@ static enum filter_role role_of_owner(const struct hook_owner *owner)
 	return owner->front ? FILTER_FRONT : FILTER_MAIN;
 }
 
-/* The device that has our filters for `ifindex`. */
+/* Returns the device that carries our filters for `ifindex`: that device itself, or its redirect
+ * veth. */
 static uint32_t filtering_device(uint32_t ifindex)
 {
 	return detour_exists(ifindex) ? ifindex | DFW_DETOUR_INDEX : ifindex;
@@ -455,7 +458,8 @@ static int set_filter_pair(uint32_t device, const struct filter_pair *pair)
 	return r;
 }
 
-/* The shortcut ends, since it would bypass the new filters. */
+/* Attaches the filters to the redirect veth. Our filters in the device's own ingress qdisc are
+ * removed, since they would bypass the new ones. */
 static int attach_by_detour(uint32_t ifindex, const struct filter_pair *pair)
 {
 	const bool existed = detour_exists(ifindex);
@@ -472,8 +476,9 @@ static int attach_by_detour(uint32_t ifindex, const struct filter_pair *pair)
 	return r;
 }
 
-/* A shaper on an ifb moves to the clsact qdisc. Any other rate limit gives way, since the firewall
- * cannot work beside it. `why` names the obstacle. */
+/* Replaces a foreign ingress qdisc by clsact. Filters that feed a shaper on an ifb are carried
+ * over. Any other rate limit is removed, since the firewall cannot work beside it. `why` is the
+ * reason to log. */
 static int replace_ingress_qdisc(const struct hooks *hooks, uint32_t ifindex,
 				 const struct filter_pair *pair, const char *why)
 {
@@ -520,7 +525,7 @@ static int attach_by_qdisc(const struct hooks *hooks, uint32_t ifindex,
 static bool takes_detour(const struct hooks *hooks, uint32_t ifindex,
 			 const struct filter_pair *pair, int qdisc)
 {
-	/* The datapath would take a reversed device's forwarded frames for dfwd's questions. */
+	/* On a macvtap, the datapath would mistake redirected frames for dfwd's address probes. */
 	if (pair->layout != HOOKS_VPORT)
 		return false;
 	if (detour_exists(ifindex))
@@ -540,7 +545,8 @@ static int attach_filters_once(const struct hooks *hooks, uint32_t ifindex,
 		return qdisc;
 	if (qdisc == QDISC_INGRESS && pair->layout == HOOKS_UPLINK)
 		return QDISC_TAKEN;
-	/* Without the mark, only devices that get their limit before we attach can have one. */
+	/* Record that this host uses rate limits. Otherwise a limit would work only if it is set
+	 * before we attach. */
 	if (qdisc == QDISC_INGRESS && hooks->state_dir && hooks->rate_limits == RATE_LIMITS_AUTO)
 		create_mark(rate_limits_mark(hooks, path));
 	if (takes_detour(hooks, ifindex, pair, qdisc)) {
@@ -563,7 +569,8 @@ static int attach_filters(const struct hooks *hooks, uint32_t ifindex,
 	return r;
 }
 
-/* Removes the filters of a role. The qdisc and the detour go with the last of ours. */
+/* Removes our filters of one role. The qdisc and the redirect veth are deleted with our last
+ * filter. */
 static int clsact_end(const char *run_dir, uint32_t ifindex, enum filter_role role)
 {
 	const uint32_t veth = ifindex | DFW_DETOUR_INDEX;
@@ -815,7 +822,8 @@ static int update_side(const struct hooks *hooks, const struct hook_owner *owner
 
 	if (r != -ENOENT)
 		return r;
-	/* A missing filter is left to hooks_repair. During a change to the detour there are two. */
+	/* A missing filter is left to hooks_repair(). While a device changes to a redirect veth,
+	 * both have filters. */
 	r = detour_shortcut_end(ifindex);
 	if (r == 0 && filter_exists(ifindex, side->egress, role_of_owner(owner)))
 		r = filter_set(ifindex, side->egress, role_of_owner(owner), program);
@@ -848,7 +856,8 @@ static const char *unmark_path(const struct hooks *hooks, const struct hook_owne
 	return path;
 }
 
-/* A start that continues an upgrade may be configured for another hook than the upgrade uses. */
+/* Returns the kind of hook that is really attached. If dfwd restarts during an upgrade, it may
+ * differ from the configured kind. */
 static enum hook hook_in_use(const struct hooks *hooks, const struct hook_owner *owner)
 {
 	char path[PATH_MAX];
@@ -901,7 +910,8 @@ int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 	const uint32_t device = filtering_device(ifindex);
 	int r = 0;
 
-	/* Our program takes over their filter. A link keeps its position. */
+	/* With clsact, our program replaces the previous build's in its filter. A tcx link keeps
+	 * its position. */
 	for (size_t i = 0; hook == HOOK_CLSACT && i < HOOK_SIDES && r == 0; i++)
 		r = filter_set(device, owner->sides[i].egress, FILTER_MAIN,
 			       side_program(&hooks->object->programs, &owner->sides[i]));

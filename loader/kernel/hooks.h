@@ -17,11 +17,11 @@ enum hook {
 	HOOK_CLSACT,
 };
 
-/* Whether the vports' devices shall have space for an ingress qdisc; see detour.h. */
+/* Whether to keep the ingress qdisc of vport devices free for rate limits; see detour.h. */
 enum rate_limits {
 	RATE_LIMITS_AUTO, /* once this host is known to use rate limits */
 	RATE_LIMITS_ON,
-	RATE_LIMITS_OFF, /* only those that have the qdisc before we attach */
+	RATE_LIMITS_OFF, /* only on devices that have an ingress qdisc before we attach */
 };
 
 struct hooks {
@@ -33,7 +33,7 @@ struct hooks {
 	const char *no_detour; /* the reason why detours cannot be used, or NULL */
 };
 
-/* The reason in `no_detour` while foreign filters redirect. */
+/* The value of `no_detour` while tc filters of other software redirect frames. */
 extern const char hooks_redirected[];
 
 #define HOOK_SIDES 2
@@ -70,7 +70,7 @@ int hooks_keep(const struct hooks *hooks, const struct hook_owner *owner, struct
 void hooks_drop(const struct hooks *hooks, const struct hook_owner *owner, struct hooked *hooked);
 
 int hooks_attach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
-/* The device may have gone. */
+/* Detaches both directions. A device that no longer exists is not an error. */
 int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 
 /* The programs that hook_check() shall find on the owner's device. */

@@ -25,7 +25,8 @@ struct link_macs {
 int link_macs_update(struct link_macs *macs);
 void link_macs_close(struct link_macs *macs);
 
-/* Hands on each device that has this MAC, apart from the first byte. 0 or a negative errno. */
+/* Calls back for each device that has this MAC, ignoring the first byte. Returns 0 or a negative
+ * errno. */
 int link_macs_find(struct link_macs *macs, const uint8_t mac[6], link_handler handler, void *data);
 
 #endif

@@ -154,7 +154,7 @@ int map_open_inner(int outer, uint32_t index)
 
 int program_run(int program, const void *data, size_t bytes, uint32_t *result)
 {
-	uint8_t padded[64] = {}; /* an Ethernet frame at least */
+	uint8_t padded[64] = {}; /* the kernel refuses data shorter than an Ethernet header */
 	const bool pads = bytes < sizeof(padded);
 	LIBBPF_OPTS(bpf_test_run_opts, options,
 		    .data_in = pads ? memcpy(padded, data, bytes) : data,

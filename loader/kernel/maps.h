@@ -40,7 +40,7 @@ uint32_t map_id(int map); /* 0 on an error */
 int map_open_inner(int outer, uint32_t index);
 uint32_t map_inner_id(int outer, uint32_t index); /* 0: none */
 
-/* Runs a tc program once, with `data` as its frame. *result gets the program's. */
+/* Runs a tc program once, with `data` as its frame. *result receives its return value. */
 int program_run(int program, const void *data, size_t bytes, uint32_t *result);
 
 /* Finds a member of the struct with this type id. NULL: the id is negative, or it has none. */

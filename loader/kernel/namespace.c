@@ -30,7 +30,7 @@ int namespace_cookie(uint64_t *cookie)
 	return 0;
 }
 
-/* 0: there are no pins, or they have no cookie. */
+/* Returns the network namespace cookie that the pinned maps record, or 0 if there is none. */
 static uint64_t pinned_cookie(const char *instance)
 {
 	struct dfw_layout layout;
@@ -43,7 +43,7 @@ static uint64_t pinned_cookie(const char *instance)
 
 enum attached {
 	ATTACHED_NOTHING,
-	ATTACHED_FILTER, /* possibly: no pin shows whether a filter still exists */
+	ATTACHED_FILTER, /* a clsact filter may be attached; filters have no pin that would tell */
 	ATTACHED_LINK,
 };
 

@@ -45,7 +45,8 @@ int netfilter_listen(struct netfilter *netfilter, bool on)
 	return 0;
 }
 
-/* The elements of sets change often, and never bring a chain into use. */
+/* Handles an nftables notification. Set elements are ignored: they change often, and never bring a
+ * chain into use. */
 static int take_nftables_news(const struct nlmsghdr *header, void *data)
 {
 	const int type = NFNL_MSG_TYPE(header->nlmsg_type);
@@ -78,7 +79,8 @@ static int first_letter(const char *path)
 	return read(fd, &letter, 1) < 0 ? '1' : letter;
 }
 
-/* Only an IP socket could ask ebtables-legacy for its rules, and dfwd may open none. */
+/* Whether ebtables-legacy has a table. Reading its rules would take an IP socket, which dfwd may
+ * not open. */
 static bool has_ebtables(void)
 {
 	return access("/sys/module/ebtable_filter", F_OK) == 0 ||

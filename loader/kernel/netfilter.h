@@ -20,7 +20,7 @@ enum netfilter_family {
 struct netfilter_switches {
 	bool br_netfilter; /* the module is loaded */
 	bool ebtables;	   /* a table of ebtables-legacy is loaded */
-	uint8_t called;	   /* enum netfilter_family: all bridges call these */
+	uint8_t called;	   /* enum netfilter_family: bridge-nf-call-* is on for these */
 	uint8_t legacy;	   /* enum netfilter_family: these have a table of iptables-legacy */
 };
 
@@ -28,14 +28,15 @@ struct netfilter_switches {
 struct netfilter_chain {
 	char table[DFW_TABLE_NAME_LEN]; /* with its family: "inet filter" */
 	char device[IF_NAMESIZE];	/* the device of its hook */
-	bool prefix;			/* `device` is the beginning of names */
+	bool prefix;			/* `device` is a name prefix */
 };
 
 struct netfilter {
 	struct mnl_socket *socket; /* changes of nftables; NULL: the kernel has no nfnetlink */
 	bool listens;
 	struct netfilter_switches switches;
-	struct netfilter_chain bridge, ip4, ip6; /* the first chain of each; table "": none */
+	/* the first chain of each family; an empty `table` means none */
+	struct netfilter_chain bridge, ip4, ip6;
 	struct netfilter_chain *on_devices;
 	size_t nr_on_devices;
 	size_t capacity;
@@ -45,7 +46,8 @@ struct netfilter {
 int netfilter_open(struct netfilter *netfilter);
 void netfilter_close(struct netfilter *netfilter);
 
-/* Begins or ends the messages on `socket`. nftables changes faster without a listener. */
+/* Subscribes to nftables notifications, or unsubscribes. nftables commits faster without a
+ * listener. */
 int netfilter_listen(struct netfilter *netfilter, bool on);
 /* Reads the pending messages. Returns true if a chain or a rule may have changed. */
 bool netfilter_news(struct netfilter *netfilter);
@@ -56,8 +58,9 @@ bool netfilter_read_switches(struct netfilter *netfilter);
  * changed meanwhile. */
 int netfilter_read_chains(struct netfilter *netfilter, const char *instance);
 
-/* Both return the part that sees the frames, and set *table if nftables has one for it. `called`:
- * the bridge's own switches, as enum netfilter_family. */
+/* These return which part of netfilter sees the frames of a bridge or device, and set *table if
+ * that is an nftables table. `called` has the bridge's own nf_call_* options, as enum
+ * netfilter_family. */
 enum dfw_obstacle netfilter_on_bridge(const struct netfilter *netfilter, uint8_t called,
 				      const char **table);
 enum dfw_obstacle netfilter_on_device(const struct netfilter *netfilter, const char *device,

@@ -77,7 +77,7 @@ bool nft_can_match(const char *pattern)
 
 struct nft_answer {
 	bool found;
-	uint64_t packets; /* a counter's */
+	uint64_t packets; /* the value of a named counter */
 };
 
 static int read_nft_answer(const struct nlmsghdr *header, void *data)

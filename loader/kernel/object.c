@@ -29,7 +29,8 @@
 #include "util.h"
 #include "api/pins/view_pins.h"
 
-/* The other maps belong to one load of the programs. */
+/* Whether the map is pinned and outlives dfwd. Other maps are created anew with each load of the
+ * programs. */
 static bool is_instance_map(const struct bpf_map *map)
 {
 	return !bpf_map__is_internal(map) && strcmp(bpf_map__name(map), DFW_FULL_PATH) != 0;
@@ -47,7 +48,8 @@ int object_check_bpffs(void)
 	return 0;
 }
 
-/* INSTANCE and INSTANCE%previous share this path. */
+/* Returns the path to which pins are renamed for deletion. INSTANCE and INSTANCE%previous share
+ * it. */
 static const char *gone_path(const char *instance, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/%.*s%%gone", DFW_PIN_ROOT, (int)strcspn(instance, "%"),
@@ -175,7 +177,7 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 	return pins_lock_unfinished(object->instance, &object->lock);
 }
 
-/* choose_maps() has checked the map's shape. */
+/* Makes libbpf use the pinned map. choose_maps() has checked that it is compatible. */
 static int reuse_map(struct bpf_map *map, const char *instance)
 {
 	char path[PATH_MAX];
@@ -310,7 +312,8 @@ static int print_libbpf(enum libbpf_print_level level, const char *format, va_li
 	return log_from_library("", format, arguments);
 }
 
-/* libbpf forgets the templates when it loads. */
+/* Saves the definition of an inner map, because libbpf discards these templates when it loads the
+ * object. */
 static int read_shape(struct outer_map *outer, const struct bpf_map *map)
 {
 	struct bpf_map *inner = map ? bpf_map__inner_map((struct bpf_map *)map) : NULL;

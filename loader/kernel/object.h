@@ -61,7 +61,7 @@
 	X(addr_spaces)       \
 	X(l4_classes)
 
-/* The shape of an inner map, from its template in bpf/maps.h. */
+/* The parameters for creating an inner map, from its template in bpf/maps.h. */
 struct map_shape {
 	uint32_t type;
 	uint32_t key_bytes;
@@ -83,7 +83,8 @@ struct object {
 	bool reopened; /* the pins existed, with the flows and rules of a previous dfwd */
 	int lock;      /* see <pins_lock.h> */
 	bool joins;    /* another build's datapath decides until ours has its flows: <previous.h> */
-	bool took_over;	   /* this start has replaced such a datapath, and has its hits of rules */
+	/* this start has replaced another build's datapath, and imported its rule hits */
+	bool took_over;
 	int previous_lock; /* the lock on that build's pins */
 	bool unfinished;   /* a first start has not pinned everything yet */
 	uint64_t netns;	   /* cookie of our network namespace */
@@ -100,9 +101,9 @@ struct object {
 #undef OBJECT_OUTER_MAP
 	__u64 *current;			 /* the mapped value of `active`, a struct dfw_revision */
 	struct map_shape rule_totals;	 /* one map per vport; no program reads it */
-	struct map_shape rule_texts;	 /* likewise, one for the instance */
+	struct map_shape rule_texts;	 /* one map for the instance; no program reads it */
 	struct dfw_secrets secret_words; /* the contents of the map `secrets` */
-	struct programs programs;	 /* ours */
+	struct programs programs;	 /* the programs of this build */
 	char build[17];			 /* a hash of our object file, in hex */
 	struct programs previous;	 /* the programs found pinned at the start, or -1 */
 	int grace;			 /* see object_grace_period */
@@ -151,7 +152,8 @@ int object_share_maps(const struct object *object, struct bpf_object *opened,
 /* The kind of kernel that the programs are loaded for. */
 enum dfw_preemption object_preemption(const struct object *object);
 
-/* The number of parts of a vport's `hits` on this host; see DFW_HITS_PARTS. */
+/* Returns how many copies of each rule counter a vport has, to spread the CPUs; see
+ * DFW_HITS_PARTS. */
 uint32_t hits_parts(void);
 /* The value of `shared_parts` (bpf/verdict.h) in the programs. */
 uint32_t object_shared_parts(const struct object *object);
@@ -160,14 +162,15 @@ uint32_t object_shared_parts(const struct object *object);
  * caller closes *twin, also after an error. 0 or a negative errno. */
 int object_open_twin(const struct object *object, struct bpf_object **twin);
 
-/* Pins our programs as the active ones, removes other builds' and signs the layout. Call it when
- * all hooks have ours. */
+/* Pins our programs as the active ones, removes those of other builds, and records the map layout
+ * as ours. Call it when all hooks run our programs. */
 int object_pin_programs(struct object *object);
 
 /* Restores deleted pins of the maps and the programs. Returns their number. */
 int object_restore_pins(const struct object *object);
 
-/* Activates a revision. Its bank must be complete. */
+/* Switches the datapath to a revision. Its half (bank) of the double-buffered vport maps must be
+ * complete. */
 void object_activate(const struct object *object, struct dfw_revision revision);
 
 /* Creates an inner map. `entries` 0: the template's size. `name` is cut to the kernel's limit. */
@@ -182,7 +185,7 @@ int object_grace_period(const struct object *object);
  * but does not wait for programs that user space runs. */
 int object_packets_end(const struct object *object);
 
-/* Sweeps a vport. Returns the number of flows removed. */
+/* Runs the garbage collection of a vport's flow table. Returns the number of flows removed. */
 int object_sweep(const struct object *object, uint32_t slot, enum dfw_sweep_op op);
 /* Kills one flow of a vport. Returns 1, or 0 if no flow has that key. -EBUSY: another CPU holds the
  * flow; retry. */

@@ -11,12 +11,12 @@
  * ms. All updates of a batch share one grace period, even in different outer maps.
  */
 
-#define OUTER_BATCH_OUTERS 12  /* enough for a revision or a vport, or it would wait twice */
+#define OUTER_BATCH_OUTERS 12  /* enough to install a revision or a vport in one grace period */
 #define OUTER_BATCH_MAPS   128 /* for each outer map: a bound on open fds */
 
 struct outer_queue {
 	int outer;
-	bool removes; /* instead of putting maps */
+	bool removes; /* this queue removes an inner map instead of adding some */
 	size_t nr;
 	uint32_t keys[OUTER_BATCH_MAPS];
 	int maps[OUTER_BATCH_MAPS];

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The formats are those of the OpenFlow Switch Specification 1.3, section 7, and of Open vSwitch's
+/* A minimal OpenFlow client that blocks the unprotected ports of an Open vSwitch bridge.
+ *
+ * The formats are those of the OpenFlow Switch Specification 1.3, section 7, and of Open vSwitch's
  * extensions in ovs-fields(7) and ovs-actions(7). */
 #include <errno.h>
 #include <sys/socket.h>
@@ -36,7 +38,7 @@ enum { OFPIT_APPLY_ACTIONS = 4, NXAST_REG_LOAD = 7, NXAST_RESUBMIT_TABLE = 14 };
 #define MULTIPART_BYTES	 16
 #define PORT_BYTES	 64
 #define RULE_BYTES	 48  /* without its match and instructions */
-#define CHANGES_AT_ONCE	 128 /* the socket's buffer holds these */
+#define CHANGES_AT_ONCE	 128 /* this many flow changes fit into the socket's buffer */
 #define FLOW_MOD_LONGEST 128
 
 /* ---- Requests -------------------------------------------------------------------------------- */
@@ -142,7 +144,7 @@ static void put_multipart(struct requests *out, uint16_t type)
 	put_big(out, 0, 6);
 }
 
-/* The barrier's reply ends the answers. */
+/* Requests the ports and our rules. A barrier follows, whose reply marks the end of the answers. */
 static void put_requests(struct requests *out, uint64_t cookie)
 {
 	put_multipart(out, OFPMP_PORT_DESC);

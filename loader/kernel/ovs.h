@@ -20,7 +20,7 @@
 
 struct ovs_port {
 	uint32_t number;
-	char name[DEVICE_NAME_LEN]; /* "": only a rule has this number */
+	char name[DEVICE_NAME_LEN]; /* "": the port is gone, but one of our rules still names it */
 	bool has_rule;
 	bool open; /* the caller sets it before ovs_write() */
 };
@@ -37,7 +37,7 @@ struct ovs {
 	uint32_t owner; /* the upper half of our rules' cookies; the lower half is the port */
 	int fd;		/* -1: not connected */
 	int error;	/* the negative errno of the latest round, or 0 */
-	bool asking;	/* a round has begun */
+	bool asking;	/* replies from the switch are outstanding */
 	bool fresh;	/* `ports` awaits ovs_write() */
 	bool answered;	/* `ports` is from the switch, perhaps from before an error */
 	struct ovs_ports ports, coming;

@@ -32,7 +32,7 @@ const char *pins_previous(const char *instance, char name[PREVIOUS_NAME_LEN])
 	return name;
 }
 
-/* -ENOENT: it is not there, or not any more. */
+/* Locks a directory. -ENOENT: it does not exist, or has just been removed. */
 static int lock_folder(const char *path, int *lock)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);

@@ -14,7 +14,8 @@ const char *pins_unfinished_path(const char *instance, const char *part, char *p
  * <previous.h>. */
 #define PREVIOUS_NAME_LEN 80
 const char *pins_previous(const char *instance, char name[PREVIOUS_NAME_LEN]);
-#define PINS_JOINING "joining" /* a folder among our pins until our datapath leads */
+/* this directory exists while the previous build still decides packets */
+#define PINS_JOINING "joining"
 
 /* Renames the pins of instance `from` to `to`, which must have none. Errors are logged. */
 int pins_move(const char *from, const char *to);

@@ -82,7 +82,7 @@ static int visit_cpus(const cpu_set_t *cpus)
 			continue;
 		CPU_ZERO(&one);
 		CPU_SET(cpu, &one);
-		/* The call returns on that CPU. */
+		/* When the call returns, this thread runs on the chosen CPU. */
 		if (sched_setaffinity(0, sizeof(one), &one) < 0)
 			return -errno;
 	}
@@ -108,7 +108,7 @@ int cpus_visit(void)
 	if (policy < 0 || sched_getparam(0, &usual) < 0 ||
 	    sched_getaffinity(0, sizeof(allowed), &allowed) < 0)
 		return -errno;
-	/* Avoids waiting in each CPU's run queue. A failure only makes the visit slower. */
+	/* Real-time priority avoids waiting in each CPU's run queue. A failure only costs time. */
 	sched_setscheduler(0, SCHED_FIFO, &first);
 	r = visit_cpus(&cpus);
 	sched_setaffinity(0, sizeof(allowed), &allowed);

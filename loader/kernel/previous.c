@@ -37,7 +37,8 @@ int previous_mark_led(const char *instance)
 	return 0;
 }
 
-/* Removes the joining datapath. The previous one has never stopped deciding. */
+/* Rolls an upgrade back by removing the new datapath. The previous one has never stopped
+ * enforcing. */
 static int undo_joining(const char *instance, const char *run_dir)
 {
 	int r = attach_end_all(instance, run_dir, true);
@@ -62,7 +63,7 @@ int previous_recover(const char *instance, const char *run_dir)
 		return 0;
 	r = pins_lock(instance, &lock);
 	if (r == 0 && access(pin_path(instance, PINS_JOINING, path), F_OK) < 0)
-		return 0; /* ours leads already */
+		return 0; /* the new datapath decides already */
 	if (r == 0) {
 		log_notice("an upgrade was interrupted: the previous datapath goes on");
 		r = undo_joining(instance, run_dir);
@@ -406,7 +407,8 @@ int previous_retire(const struct object *object, struct previous *previous,
 
 /* ---- Another build's interrupted upgrade ----------------------------------------------------- */
 
-/* With `lead`, a joining vport starts to lead. Without it, the vport is marked as running alone. */
+/* Advances a vport's upgrade. With `lead`, the new datapath starts to decide its packets. Otherwise
+ * the vport is marked as fully upgraded. */
 static int switch_vport(struct previous *led, struct vport *vport, bool lead)
 {
 	_cleanup_element_ struct element element = {.map = -1};

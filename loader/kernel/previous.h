@@ -46,7 +46,8 @@ struct previous {
  * Errors are logged. */
 int previous_recover(const char *instance, const char *run_dir);
 
-/* Like previous_recover, but also removes the previous datapath if ours leads. */
+/* Like previous_recover(), but also removes the previous datapath if the new one decides
+ * already. */
 int previous_end(const char *instance, const char *run_dir);
 
 /* Reads the vports of the previous datapath. -ENOENT: there is no previous datapath. */
@@ -64,7 +65,7 @@ int previous_end_bypass(struct previous *previous);
 struct vport *previous_find(const struct previous *previous, const char *name);
 struct vport *previous_find_device(const struct previous *previous, uint32_t ifindex);
 
-/* Records that our datapath leads. The upgrade cannot be rolled back after this. */
+/* Records that the new datapath decides packets. The upgrade cannot be rolled back after this. */
 int previous_mark_led(const char *instance);
 /* The last steps, once the vports lead: detaches the previous programs, has `alone` clear
  * DFW_VPORT_UPGRADING in each vport, and removes the previous pins. `hooks` are the vports'. */

@@ -99,7 +99,8 @@ int programs_keep(const struct bpf_object *loaded, const char *pins, const char 
 
 	if (map < 0)
 		return fail_errno(map, "cannot link the programs");
-	/* A hook may have the programs of a folder that is not whole. So it is set aside. */
+	/* A hook may still run the programs of an incomplete directory, so rename it instead of
+	 * deleting it. */
 	snprintf(name, sizeof(name), "broken-%llu", (unsigned long long)monotonic_ns());
 	r = rename(program_path(pins, build, "", path), program_path(pins, name, "", aside));
 	r = r < 0 && errno != ENOENT ? -errno : 0;

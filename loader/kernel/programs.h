@@ -27,7 +27,8 @@ struct programs {
 	int wire_in; /* an uplink's ingress */
 	int wire_out;
 	int reclass;
-	int full_path; /* the map, so that it outlives a deleted pin; only for a build */
+	/* the tail call map, held open in case its pin is deleted; only for a build */
+	int full_path;
 };
 #define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1, -1}
 
@@ -35,8 +36,8 @@ void programs_close(struct programs *programs);
 
 /* Chooses the programs of the slow path that an opened object shall load. */
 void programs_choose(struct bpf_object *opened, enum dfw_preemption preemption);
-/* Enters the programs of a loaded object's slow path into its map. Returns the map's descriptor,
- * which the object owns. */
+/* Fills a loaded object's tail call map with the programs of the slow path. Returns the map's
+ * descriptor, which the object owns. */
 int programs_link(const struct bpf_object *loaded);
 /* Links a loaded object, pins it as `build`, and opens its programs. */
 int programs_keep(const struct bpf_object *loaded, const char *pins, const char *build,

@@ -384,7 +384,7 @@ static int sum_prefix(const void *key, const void *value, void *sum)
 	return sum_address(sum, &address, prefix->prefix_bits, *(const uint32_t *)value);
 }
 
-/* As compiled_each_address() tells such a prefix. */
+/* Hashes a prefix of an address space in the form in which compiled_each_address() reports it. */
 static int sum_space_prefix(const void *key, const void *value, void *sum)
 {
 	struct dfw_space_key prefix;
@@ -404,7 +404,7 @@ static int sum_map(const struct outer_map *outer, uint32_t index,
 	return map < 0 ? map : map_each(map, sum_one, sum);
 }
 
-/* IPv4 prefixes are stored as nodes, not as elements. */
+/* Hashes a compiled address entry. IPv4 prefixes are skipped: the kernel has them as trie nodes. */
 static int sum_element(void *sum, const struct dfw_addr *address, uint32_t prefix_bits,
 		       uint32_t class)
 {

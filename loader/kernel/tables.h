@@ -43,8 +43,8 @@ int ruleset_equal(const struct object *object, uint32_t index,
 int ruleset_hash(const struct object *object, uint32_t index, uint64_t *hash);
 uint64_t compiled_ruleset_hash(const struct compiled_ruleset *ruleset);
 
-/* Hash the rows. Their layout depends on past changes, so `like` must be our copy of that rule
- * set. */
+/* These hash a rule set's bitmaps. Their layout depends on past changes, so `like` must be our copy
+ * of that rule set. */
 int rows_hash(const struct object *object, uint32_t index, const struct compiled_ruleset *like,
 	      uint64_t *hash);
 uint64_t compiled_rows_hash(const struct compiled_ruleset *ruleset, uint32_t tables);
@@ -58,7 +58,7 @@ uint64_t services_hash(const struct dfw_l4_block *blocks);
 struct ruleset_index {
 	uint32_t index;
 	uint32_t tables;
-	uint32_t serial; /* never used before */
+	uint32_t serial; /* tags cached decisions, so it must never have been used before */
 };
 
 /* Creates the rule set, adds it to the batch, and opens *maps. */
@@ -78,7 +78,8 @@ uint64_t ruleset_actions(const struct dfw_rule_info *rules, uint32_t nr);
 
 /* Opens the maps at an index, for changes in place, unless they are open. */
 int row_maps_open(const struct object *object, uint32_t index, struct row_maps *maps);
-/* Writes chunks, then the reference to them. */
+/* Writes the rule bitmap of a class: first its chunks, then the reference that makes them
+ * visible. */
 int row_write(const struct row_maps *maps, const struct compiled_ruleset *ruleset,
 	      const struct row_change *change);
 

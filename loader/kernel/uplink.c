@@ -80,7 +80,7 @@ static const char *pin_of(const struct hooks *hooks, const struct uplink *uplink
 /* -EOPNOTSUPP: the driver lacks the command. */
 static int ethtool_ioctl(const char *device, void *command)
 {
-	/* Any family will do, and the unit file allows this one. */
+	/* The ioctl works on any socket, and dfwd's systemd unit allows AF_UNIX. */
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	struct ifreq request = {.ifr_data = command};
 

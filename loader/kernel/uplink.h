@@ -25,10 +25,10 @@ struct uplink_spec {
 struct uplink {
 	char name[DEVICE_NAME_LEN];
 	enum uplink_mode mode;
-	bool fast;	 /* the bridge bypass, from here and to here */
-	bool configured; /* by dfwd's configuration, not by a command */
+	bool fast;	 /* frames from and to this uplink may bypass the bridge */
+	bool configured; /* it was added by dfwd's configuration, not by a command */
 	bool strips;	 /* we turned VLAN tag stripping off, and restore it when we detach */
-	uint32_t number; /* index in `uplink_list`, and place of its counters */
+	uint32_t number; /* index in `uplink_list`; also selects its counters */
 
 	uint32_t ifindex;   /* 0: the device is not there */
 	bool attach_failed; /* the device exists, but attaching failed; retried each second */
@@ -36,7 +36,8 @@ struct uplink {
 	enum dfw_uplink_cause cause;
 	uint32_t dispatcher; /* see struct xdp_state */
 	enum dfw_obstacle obstacle;
-	char table[DFW_TABLE_NAME_LEN]; /* the obstacle's table of nftables, or "" */
+	/* the nftables table that prevents the bridge bypass, or "" */
+	char table[DFW_TABLE_NAME_LEN];
 };
 
 /* The name of a mode; NULL: there is none of this number. */
@@ -61,7 +62,7 @@ void uplink_forget(const struct hooks *hooks, struct uplink *uplink);
 
 /* Sets `ifindex` and `hook` if the previous dfwd left the uplink attached. */
 int uplink_find(const struct hooks *hooks, struct uplink *uplink);
-/* Puts our programs in the place of those that were found. Errors are logged. */
+/* Replaces the previous dfwd's programs on the uplink by ours. Errors are logged. */
 int uplink_upgrade(const struct hooks *hooks, struct uplink *uplink);
 void uplink_go_back(const struct hooks *hooks, const struct uplink *uplink);
 

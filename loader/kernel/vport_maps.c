@@ -19,14 +19,14 @@
 #include "vport_maps.h"
 #include "api/pins/view_pins.h"
 
-#define RULE_TOTALS 16	       /* at first; the map is replaced by a larger one when it is full */
+#define RULE_TOTALS 16	       /* the initial size; a full map is replaced by a larger one */
 #define UNLISTED    "unlisted" /* a subfolder of a vport, see vport_set_listed */
 
 /* The maps of a vport, by the names of their pins. */
 struct part {
 	const char *pin;
 	size_t outer; /* offset of the outer map in struct object */
-	bool banked;  /* at slot * DFW_BANKS + bank, else at slot */
+	bool banked;  /* double-buffered: its key is slot * DFW_BANKS + bank instead of the slot */
 	uint32_t (*entries)(const struct dfw_profile *profile); /* NULL: the template's size */
 };
 
@@ -219,7 +219,7 @@ struct dfw_vport_config vport_deny_config(const struct vport_spec *spec, uint32_
 	return config;
 }
 
-/* Takes the spec. NULL: no memory; that is logged. */
+/* Allocates a vport, which takes ownership of the spec. Without memory, logs and returns NULL. */
 static struct vport *vport_new(struct vport_spec **spec, const struct dfw_vport_config *config)
 {
 	struct vport *new = malloc(sizeof(*new));
@@ -352,8 +352,8 @@ int vports_install(const struct object *object, struct vport *const *vports, siz
 	return 0;
 }
 
-/* The three maps of flows fit only together. New ones are first pinned as NAME%next, in this order.
- * If the last of those pins exists, the change is finished, also after a crash. */
+/* The three flow maps must be replaced together. New ones are first pinned as NAME%next, in this
+ * order. Once the last of those pins exists, the replacement is completed even after a crash. */
 static const char *const table_pins[] = {"flows", "half_open", "more_flows"};
 #define MORE_FLOWS 2
 
@@ -538,7 +538,8 @@ static int copy_one_flow(const struct dfw_flow_entry *entry, void *data)
 	struct flow_filler *filler = data;
 	int r = entry->flow.state == DFW_FLOW_DEAD ? 0 : flow_filler_put(filler, entry);
 
-	/* A half-open flow gives way in a full bucket, as it does to packets. */
+	/* A half-open flow that finds its bucket full is discarded; the datapath evicts such flows,
+	 * too. */
 	if (r == -E2BIG && filler->size.overflow.first == DFW_OVERFLOW_HALF_OPEN)
 		return 0;
 	return r;

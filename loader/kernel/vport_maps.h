@@ -21,10 +21,10 @@ struct kept_address {
 	uint64_t unconfirmed_ns;
 	uint64_t given_ns; /* when a DHCP server assigned it; 0 once the VM has used it */
 	uint16_t vlan;	   /* where the VM has it; during a search: the VLAN that was asked last */
-	uint8_t searches;  /* finished rounds of search_vlans; all if `vlan` is known */
+	uint8_t searches;  /* completed rounds of search_vlans(); the maximum if `vlan` is known */
 	bool ended;	   /* the VM has not answered for too long */
 	bool contested;	   /* another host's vport has it, too */
-	bool overruled;	   /* another host's vport was given it */
+	bool overruled;	   /* the address is assigned to a vport of another host */
 };
 
 #define LOOKUP_RESOLVERS 4
@@ -49,28 +49,33 @@ struct vport {
 	uint32_t ifindex;   /* the attached device; 0: the device does not exist */
 	uint32_t devices;   /* counts the devices that this dfwd has attached it to */
 	bool attach_failed; /* the device exists but is not enforced; retried each second */
-	bool inspected;	    /* false: the next inspect_vports() takes it */
-	uint8_t open;	    /* enum open_reason; 0: it is not open */
-	bool seen;	    /* held, but its VM has sent a packet, so the VM runs here */
-	bool late;	    /* its VM sent before the device was enforced; not active since */
+	bool inspected;	    /* false: the next inspect_vports() checks its hooks */
+	uint8_t open;	    /* enum open_reason: why its traffic is unfiltered; 0: it is filtered */
+	/* it is held for a migration, and its VM has sent a packet on this host */
+	bool seen;
+	/* its VM sent packets before dfw attached, and it has not been active since */
+	bool late;
 	bool returned;	    /* it had migrated away, and its VM is on this host again (O6) */
-	bool left_out;	/* made by a pattern, refused by the policy: denies until the next one */
+	/* created by a pattern but refused by the policy: drops until the next policy */
+	bool left_out;
 	bool listed;	/* see vport_set_listed */
 	bool installed; /* its maps are in the outer maps */
 	bool sized;	/* its maps have the sizes that its profile gives them */
-	struct dfw_vport_config config;	  /* the active bank's */
+	struct dfw_vport_config config;	  /* the configuration that the datapath uses now */
 	struct dfw_rule_total_key *rules; /* config.hits_count, ordered as the `hits` map */
 	uint64_t actions[DFW_DIRECTIONS]; /* see ruleset_actions() */
 	int state;			  /* fd of its `state` map */
 	/* Creation time, CLOCK_MONOTONIC; 0: reopened. Earlier, the slot was another vport's. */
 	uint64_t made_ns;
 	uint64_t arrived_ns;	/* when a migration has brought it here; or 0 */
-	uint64_t vm_stopped_ns; /* when its VM counts as ended without a device; 0: it is new */
+	/* without a device, its VM counts as stopped from this time; 0: the vport is new */
+	uint64_t vm_stopped_ns;
 	/* Held until dfwsyncd names the owner, at most until this CLOCK_MONOTONIC time; or 0. */
 	uint64_t answer_ns;
 	uint64_t held_ns;    /* held since, CLOCK_MONOTONIC; 0: not held, or reopened while held */
 	bool pulled;	     /* held while the previous host is asked to give it up */
-	json_t *followed;    /* held for another host: its last description there (O5), or NULL */
+	/* while it is held for another host: that host's last description of it, or NULL */
+	json_t *followed;
 	uint64_t refused_ns; /* when a refused address was last logged */
 	uint32_t refused_untold; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
@@ -98,8 +103,8 @@ struct dfw_vport_config vport_deny_config(const struct vport_spec *spec, uint32_
 int vport_create_with(const struct object *object, struct vport_spec **spec,
 		      const struct dfw_vport_config *config, struct vport **vport);
 
-/* Puts the maps of those vports into the outer maps that are not `installed`. Uses one batch, since
- * each update of a map of maps waits for a grace period. */
+/* Inserts the maps of each vport that is not `installed` yet into the outer maps. Uses one batch,
+ * since each update of a map of maps waits for an RCU grace period. */
 int vports_install(const struct object *object, struct vport *const *vports, size_t nr);
 
 /* Reopens a vport that the kernel has; `config` is its active config. -ESTALE: its maps do not have

@@ -18,7 +18,7 @@
 
 #define PROGRAM_NAME "dfw_xdp"
 #define PROGRAM_MAPS 64
-#define RUN_PRIORITY 90 /* libxdp's default is 50: the lower run first */
+#define RUN_PRIORITY 90 /* lower priorities run first, and libxdp's default is 50 */
 
 static void cleanup_programs(struct xdp_multiprog **programs)
 {
@@ -249,8 +249,8 @@ int xdp_end(int paths, uint32_t ifindex)
 	return detach_program(programs, ours, ifindex);
 }
 
-/* libxdp_clean_references would do it, but also for devices of that index in other network
- * namespaces. */
+/* libxdp_clean_references() is not used, because it would also remove the pins of devices with the
+ * same index in other network namespaces. */
 void xdp_forget(uint32_t ifindex, uint32_t dispatcher, const char *pin)
 {
 	char path[PATH_MAX];

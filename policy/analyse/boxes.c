@@ -11,16 +11,17 @@
 
 /* ---- Rows ------------------------------------------------------------------------------------ */
 
-/* The input for building one dimension: its joint classes, and which of them are wanted. */
+/* The input for building one dimension: its equivalence classes, and which of them to include. */
 struct box_source {
 	const struct joint_classes *classes;
-	const bool *wanted; /* by joint class */
+	const bool *wanted; /* indexed by equivalence class */
 	enum dfw_dimension dimension;
 };
 
 /* Identifies a row by its references in both rule sets. Equal rows of a set share a reference. */
 struct row_key {
-	struct dfw_row_ref refs[2][1 + REGION_NAMES]; /* a rule accepts the row if one has it */
+	/* a rule matches if any of these bitmaps has its bit */
+	struct dfw_row_ref refs[2][1 + REGION_NAMES];
 };
 
 static const struct dfw_row_ref every_rule = {.rest = {UINT32_MAX, UINT32_MAX}};
@@ -70,7 +71,8 @@ void ruleset_add_row(const struct compiled_ruleset *ruleset, enum dfw_dimension 
 	read_row(ruleset, &ref, bits);
 }
 
-/* Reads the row of a class and those of its names. Only a rule with names accepts a name. */
+/* Reads the rule bitmap of an address class and those of its host names. Only a rule with `fqdn`
+ * can match by name. */
 static void read_rows(const struct boxes *boxes, size_t which, const struct dfw_row_ref *refs,
 		      uint64_t *bits)
 {
@@ -88,7 +90,7 @@ struct row_keys {
 	size_t capacity;
 };
 
-/* Gives each wanted class its row. */
+/* Merges the classes that have equal rule bitmaps into one row of the dimension. */
 static void find_rows(struct boxes *boxes, const struct box_source *source,
 		      struct box_dimension *dimension, struct row_keys *keys)
 {
@@ -133,7 +135,7 @@ static void transpose(uint64_t *square)
 		}
 }
 
-/* The columns of all rules, as bitmaps over the rows. */
+/* Returns for each rule its column: the bitmap of the rows that it matches. */
 static uint64_t *read_columns(struct boxes *boxes, const struct row_keys *keys)
 {
 	const size_t words = boxes->nr_rules / 64, column_words = keys->nr / 64 + 1;
@@ -336,7 +338,8 @@ static void build_remote(struct boxes *boxes)
 
 struct box_shade {
 	uint32_t round;
-	uint32_t until[2]; /* the two furthest ends of a hidden range, the larger first */
+	/* rules before these numbers are shadowed at least once, and at least twice */
+	uint32_t until[2];
 };
 
 void box_list_key(const struct box_list *list, uint64_t key[2])
@@ -442,13 +445,13 @@ void boxes_narrow(struct boxes *boxes, enum box_protocol protocol, enum box_leve
 /* ---- Parts ----------------------------------------------------------------------------------- */
 
 struct box_splits {
-	uint32_t *size;	     /* by part */
+	uint32_t *size;	     /* the number of rows in each part of the partition */
 	uint32_t *column_by; /* by part: the column that split it last, plus 1 */
 	uint32_t *new_part;  /* by part: the part that this split created */
 	uint32_t *free;	     /* numbers of parts that are empty again */
 	uint32_t *number;    /* by part: its final number */
 	uint64_t *named;     /* bitmap of rows */
-	uint32_t *seen;	     /* by column: the round */
+	uint32_t *seen;	     /* for each column, the last round that has processed it */
 	uint32_t round;
 };
 

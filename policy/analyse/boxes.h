@@ -2,19 +2,16 @@
 #ifndef POLICY_BOXES_H
 #define POLICY_BOXES_H
 
-/*
- * Represents the rules of one or two rule sets as boxes in the space of packets, for queries about
- * all packets at once.
+/* Represents the rules of one or two rule sets as boxes in the space of all packets, so that diff
+ * and lint can reason about all packets at once. A search takes one dimension (level) after the
+ * other: service, source port, remote address, local address, match fields, time.
  *
- * A walk goes through the space level by level: service, source port, remote address, local
- * address, match fields, time. A level has rows and columns. A row holds joint classes that no rule
- * of the two sets tells apart. A column lists the rows that a rule accepts; equal columns are
- * shared.
+ * Each level is a matrix. A row stands for values that no rule of the two sets tells apart. A
+ * column lists the rows that a rule matches; equal columns are shared.
  *
- * The walk carries a list of live rules. Choosing a row keeps the rules that accept it. A rule is
- * left out if an earlier rule hides it on all remaining levels. So lists stay short, and equal
- * lists recur.
- */
+ * The search carries a list of the rules that can still match (live rules). Choosing a row keeps
+ * the rules that match it. A rule is left out if an earlier rule shadows it on all remaining
+ * levels, so lists stay short and equal lists recur. */
 
 #include "arena.h"
 #include "policy/policy.h"
@@ -50,9 +47,9 @@ struct box_column {
 struct box_dimension {
 	uint32_t nr_rows;
 	uint32_t nr_columns;
-	uint32_t *row_of; /* by joint class, REGION_NONE: no packet is in it */
+	uint32_t *row_of; /* the row of each class; REGION_NONE: no packet has that class */
 	struct box_column *columns;
-	uint32_t *column_of; /* by rule */
+	uint32_t *column_of; /* the column of each rule */
 	/* By row: a bit for each column. An extra last row stands for all rows that no live column
 	 * names. */
 	uint64_t *accepts;
@@ -74,14 +71,14 @@ struct boxes {
 	struct box_dimension local;
 	struct box_dimension fields;
 	struct box_dimension time; /* its rows are those of the timeline */
-	uint32_t max_rows;	   /* the most in any dimension */
+	uint32_t max_rows;	   /* the largest number of rows in any dimension */
 	uint32_t max_columns;
 	uint32_t max_rests;
 	enum box_level last; /* a walk ends here: the levels from here on tell no rules apart */
 	struct arena arena;
 	struct arena scratch; /* freed after each dimension */
-	/* Scratch for boxes_narrow(), by rest: up to which rule the rules with that rest are
-	 * hidden. */
+	/* Scratch for boxes_narrow(). For each value of `rest`: up to which rule number the rules
+	 * with those remaining conditions are shadowed. */
 	struct box_shade *shades;
 	uint32_t round;
 	uint32_t passed; /* the end of the tier that a live `pass` rule skips */
@@ -143,7 +140,8 @@ static inline bool box_accepts(const struct box_dimension *dimension, uint32_t r
 	return dimension->accepts[row * dimension->accept_words + column / 64] >> (column % 64) & 1;
 }
 
-/* The live rules, in order. A walk also uses the list as its cache key. */
+/* The rules that can still match at this point of a search, in order. The list is also the key of
+ * the search's cache. */
 struct box_list {
 	uint32_t level; /* includes the protocol where that matters */
 	uint32_t nr;
@@ -180,10 +178,10 @@ struct box_parts {
 	uint32_t nr;		/* parts, including part 0, which may be empty */
 	uint32_t rows_of_first; /* rows in part 0 */
 	uint32_t *row;		/* by part: one of its rows, as boxes_narrow() takes it */
-	uint32_t *part_of;	/* by row */
+	uint32_t *part_of;	/* the part of each row */
 	uint32_t *named;	/* sorted */
 	uint32_t nr_named;
-	uint32_t *child;	   /* by part: for the caller's use */
+	uint32_t *child;	   /* one value per part, for the caller's use */
 	struct box_splits *splits; /* scratch */
 };
 

@@ -33,8 +33,9 @@ struct differ {
 	struct arena scratch; /* freed after each box */
 	struct hash_table pair_by_rulesets;
 	LIST_OF(struct pair) pairs;
-	bool *locals;	    /* by joint class: the local addresses of the current pair */
-	struct boxes boxes; /* the current pair's */
+	/* for each address class: whether it is local to the vports being compared */
+	bool *locals;
+	struct boxes boxes; /* the two rule sets being compared */
 	struct diff_boxes found;
 	struct hash_table change_by_text;
 	char *text; /* malloc'd; the latest key of that table */
@@ -42,12 +43,13 @@ struct differ {
 	struct hash_table vports_of_queries;
 	struct hash_table vports_of_resolvers;
 	size_t work;
-	size_t named_left; /* so many names at addresses may still be listed */
+	size_t named_left; /* how many more "fqdn NAME at PREFIX" items may be listed */
 };
 
 /* ---- Sets in words --------------------------------------------------------------------------- */
 
-/* The name of an overlap of two patterns ends with the regions, so the result needs a copy. */
+/* Returns a region's host name for the result. The name for an overlap of two patterns is freed
+ * with the regions, so it must be copied. */
 static const char *lasting_name(struct differ *differ, const struct region *region)
 {
 	if (!region->fqdn)
@@ -55,7 +57,7 @@ static const char *lasting_name(struct differ *differ, const struct region *regi
 	return arena_printf(&differ->out->arena, "%s", region->fqdn);
 }
 
-/* Lists those of the regions whose rows are in the set. *whole: all of them are. */
+/* Lists the address regions whose rows are in the set. *whole is set if all of them are. */
 static void list_regions(struct differ *differ, const struct region *regions, size_t nr,
 			 const struct box_dimension *dimension, const bool *rows,
 			 struct diff_prefixes *prefixes, bool *whole)
@@ -86,7 +88,7 @@ static void list_regions(struct differ *differ, const struct region *regions, si
 	}
 }
 
-/* Lists the names of a class at the addresses of another. */
+/* Lists the "fqdn NAME at PREFIX" items of a class that combines host names with addresses. */
 static void list_named(struct differ *differ, const struct joint_class *named,
 		       struct diff_prefixes *prefixes)
 {
@@ -122,7 +124,8 @@ static void list_prefixes(struct differ *differ, const struct box_dimension *dim
 	list_regions(differ, differ->regions.addresses.items, differ->regions.addresses.nr,
 		     dimension, rows, prefixes, &whole);
 	any = prefixes->nr && !prefixes->items[0].bits;
-	/* A name at an address is listed if neither the name nor the address is. */
+	/* "fqdn NAME at PREFIX" is listed only if neither the name nor the prefix is listed by
+	 * itself. */
 	for (size_t i = differ->regions.first_named; i < classes->nr; i++) {
 		const struct joint_class *named = &classes->items[i];
 
@@ -215,7 +218,7 @@ static unsigned __int128 count_own(const struct own_regions *own, const struct b
 	return nr;
 }
 
-/* Whether the vport is a trunk that the change has from another space. */
+/* Whether the vport is a trunk that the change already lists because of another address space. */
 static bool lists_trunk(const struct differ *differ, const struct diff_change *change,
 			uint32_t vport)
 {
@@ -263,8 +266,8 @@ static void keep_change(struct differ *differ, const struct diff_change *change)
 				change->vports.items[i];
 }
 
-/* Assigns the box to the vports whose local addresses it holds. A vport with only some of its own
- * addresses in the box gets a separate change. */
+/* Records a set of packets whose verdict changes, for the vports whose local addresses it covers. A
+ * vport with only some of its addresses in the set gets a separate change. */
 static void share_out(struct differ *differ, const struct boxes *boxes, const struct pair *pair,
 		      const struct diff_box *box, struct diff_change *change)
 {
@@ -374,7 +377,8 @@ static void compare_pair(struct differ *differ, const struct pair *pair)
 	compare_locals(differ, pair, pair->key.any_address);
 }
 
-/* Adds a vport, by its index in compiled.vports, to its pair. */
+/* Adds a vport, by its index in compiled.vports, to the vports with the same old and new rule
+ * sets. */
 static void add_to_pair(struct differ *differ, uint32_t vport, enum dfw_direction direction)
 {
 	struct pair pair = {.key.any_address = true, .direction = direction};
@@ -395,7 +399,7 @@ static void add_to_pair(struct differ *differ, uint32_t vport, enum dfw_directio
 
 /* ---- Queries --------------------------------------------------------------------------------- */
 
-/* Stores a change for the requester's vports. Changes that differ only in their vports are
+/* Stores a change of the allowed DNS queries. Changes that differ only in their vports are
  * merged. */
 static void keep_queries(struct differ *differ, const struct requester *requester,
 			 const struct diff_queries *change)
@@ -450,8 +454,8 @@ static void list_queries(struct differ *differ, const struct requesters *all, co
 	}
 }
 
-/* Finds the names that only the policy `side` lets be asked. Those with the same times are of one
- * kind, and make one change. */
+/* Finds the DNS names that only the policy `side` lets these vports query. Names that are allowed
+ * at the same times are reported as one change. */
 static void compare_requester(struct differ *differ, const struct requesters *all,
 			      const struct requester *requester, size_t side)
 {
@@ -459,7 +463,7 @@ static void compare_requester(struct differ *differ, const struct requesters *al
 	const size_t words = timeline_words(timeline);
 	uint32_t *kinds = arena_new(&differ->scratch, uint32_t, all->nr_names + 1);
 	uint64_t rows[2][TIMELINE_MAX_WORDS];
-	LIST_OF(const char *) whens = {}; /* by kind; NULL: never */
+	LIST_OF(const char *) whens = {}; /* the times of each group of names; NULL: never */
 	struct hash_table known = {};
 
 	for (size_t i = 0; i <= all->nr_names; i++) {

@@ -13,13 +13,14 @@
 #include "arena.h"
 #include "policy/policy.h"
 
-/* The innermost prefix of the same family that holds an address decides about it. */
+/* An entry of an address set. The longest matching prefix decides whether an address is in the
+ * set. */
 struct diff_prefix {
 	struct dfw_addr address;
 	uint32_t bits;	  /* the prefix length, out of 128 */
 	bool out;	  /* its addresses are excluded */
 	const char *fqdn; /* the addresses of this host name; NULL: plain addresses */
-	bool at;	  /* only those of the name that are in the prefix */
+	bool at;	  /* only those addresses of the name that lie within the prefix */
 };
 
 struct diff_prefixes {
@@ -61,10 +62,10 @@ struct diff_change {
 /* Names that `guard-dns` lets these vports ask for in only one of the policies. */
 struct diff_queries {
 	LIST_OF(uint32_t) vports;
-	LIST_OF(const char *) names;  /* as after `fqdn`; "*": all */
-	LIST_OF(const char *) except; /* those among them that are not meant */
+	LIST_OF(const char *) names;  /* patterns in the syntax of `fqdn`; "*": all names */
+	LIST_OF(const char *) except; /* exceptions to `names` */
 	const char *when;
-	bool refused; /* by the second policy; false: by the first */
+	bool refused; /* true: the second policy refuses them; false: the first does */
 };
 
 struct policy_diff {
@@ -83,7 +84,7 @@ int policy_diff(const struct compiled *before, const struct compiled *after,
 		const struct policy_vport *vports, struct policy_diff **diff);
 void policy_diff_free(struct policy_diff *diff);
 
-/* Shortens a text for people. */
+/* Options that make the text of a diff shorter and easier to read. */
 struct diff_words {
 	size_t max; /* after so many items of a set, the rest is only counted */
 	void *data;

@@ -13,7 +13,7 @@
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-/* All of IPv6 or of IPv4. */
+/* Whether the prefix covers all of IPv4 or all of IPv6. */
 static bool is_family(const struct diff_prefix *prefix)
 {
 	return !prefix->out && !prefix->fqdn &&
@@ -168,7 +168,8 @@ void diff_ranges_write(const struct diff_ranges *ranges, const struct diff_words
 
 /* ---- A whole change -------------------------------------------------------------------------- */
 
-/* A set that reaches the last protocol comes from a rule for any service. Its gaps say more. */
+/* A set that includes the last protocol comes from a rule for any service, so it is written as "any
+ * except ...". */
 static void write_diff_services(const struct diff_ranges *services, const struct diff_words *words,
 				FILE *out)
 {
@@ -258,7 +259,8 @@ static void write_chosen(struct fields_writer *writer)
 	}
 }
 
-/* `in` has `size` values. Those of field `row` go together if the later fields agree. */
+/* Writes the match fields from number `row` on. `in` has `size` values. Values of this field are
+ * listed together if they agree in all later fields. */
 static void write_fields_from(struct fields_writer *writer, int row, const bool *in, size_t size)
 {
 	bool done[FIELD_VALUES_MAX] = {};

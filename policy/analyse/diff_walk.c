@@ -38,7 +38,7 @@ struct diagram {
 	struct box_list *news[BOX_LEVELS]; /* the changed rules of each list */
 	struct box_parts parts[BOX_LEVELS];
 	struct row_set *set; /* scratch, with space for all rows */
-	struct node *node;   /* scratch, likewise */
+	struct node *node;   /* scratch for the node being built */
 	size_t *work;
 	size_t bytes;
 	enum box_protocol protocol;
@@ -88,7 +88,8 @@ static void find_changed(struct diagram *diagram)
 {
 	struct arena *arena = diagram->arena;
 	const struct boxes *boxes = diagram->boxes;
-	/* By likeness: the second set's first unpaired rule. By rule: the next one like it. */
+	/* Chains of equal rules in the second set: the first unpaired rule of each chain, and each
+	 * rule's successor. */
 	uint32_t *unpaired = arena_new(arena, uint32_t, boxes->nr_rules);
 	uint32_t *next = arena_new(arena, uint32_t, boxes->nr_rules);
 	uint32_t *twin = arena_new(arena, uint32_t, boxes->nr_rules);
@@ -107,8 +108,8 @@ static void find_changed(struct diagram *diagram)
 		next[rule] = unpaired[id];
 		unpaired[id] = rule;
 	}
-	/* ends[n]: among the rules that end a sequence of n + 1 pairs, the one with the earliest
-	 * twin. */
+	/* Longest increasing subsequence: of the rules that end a sequence of n + 1 pairs, ends[n]
+	 * is the one whose counterpart comes first. */
 	for (uint32_t rule = boxes->first[0]; rule < boxes->end[0]; rule++) {
 		const struct likeness like = likeness(boxes, rule, tiers);
 		uint32_t low = 0, high = longest;
@@ -153,7 +154,7 @@ static uint32_t intern_set(struct diagram *diagram)
 	return id;
 }
 
-/* The rows whose parts lead to `node`, in whichever form is shorter. */
+/* Collects the rows that lead to `node`, as a list or as its complement, whichever is shorter. */
 static void collect_rows(const struct box_parts *parts, uint32_t nr_rows, uint32_t node,
 			 struct row_set *set)
 {
@@ -165,7 +166,7 @@ static void collect_rows(const struct box_parts *parts, uint32_t nr_rows, uint32
 			size++;
 	set->inverted = size > nr_rows / 2;
 	set->nr = 0;
-	/* The unnamed rows are either all in the set or all outside it. */
+	/* The rows that no rule mentions are either all in the set or all outside it. */
 	for (uint32_t i = 0; i < (set->inverted == unnamed ? parts->nr_named : nr_rows); i++) {
 		uint32_t row = set->inverted == unnamed ? parts->named[i] : i;
 
@@ -296,7 +297,8 @@ static void visit_parts(struct diagram *diagram, enum box_level level, const str
 	diagram_spend(diagram, work);
 }
 
-/* Returns the node of the list. */
+/* Builds the part of the decision diagram for the rules that can still match, and returns its
+ * node. */
 static uint32_t visit_level(struct diagram *diagram, enum box_level level, struct box_list *list)
 {
 	uint64_t key[2];

@@ -23,9 +23,10 @@ struct diff_box {
 	const struct row_set *remote;
 	const struct row_set *local;
 	const struct row_set *fields; /* NULL: all */
-	const struct row_set *time;   /* likewise */
+	const struct row_set *time;   /* NULL: always */
 	uint32_t rules[2];	      /* the deciding rules, as indices for boxes_rule() */
-	enum box_protocol protocol;   /* that of `sources`, if they are restricted */
+	/* the protocol of the source ports, if those are restricted */
+	enum box_protocol protocol;
 	const struct row_set *services[BOX_PROTOCOLS]; /* NULL: none */
 };
 

@@ -32,7 +32,8 @@ struct rule_record {
 	bool used;		 /* it decides some packet */
 	bool needed;		 /* some packet would be decided differently without it */
 	bool wide;
-	bool asks;		   /* it is the first that lets a name be asked under `guard-dns` */
+	/* it is the first rule that allows some DNS query under `guard-dns` */
+	bool asks;
 	const struct word *evades; /* a vport with `guard-dns` may use this port at any address */
 	bool unsure;		   /* the search for `used` or `needed` gave up */
 	const struct dfw_rule_info *hidden_by; /* a single rule that hides all of it */
@@ -43,9 +44,10 @@ struct rule_record {
 /* The vports that use a rule set. */
 struct users {
 	enum dfw_direction direction;
-	bool any_address; /* every local address counts as the own of one of them */
+	bool any_address; /* one of these vports treats every local address as its own */
 	bool foreign;	  /* packets to other addresses may reach one of them */
-	bool *own;	  /* by joint class */
+	/* for each address class: whether one of these vports owns an address in it */
+	bool *own;
 };
 
 struct linter {
@@ -58,14 +60,15 @@ struct linter {
 	struct rule_record *records; /* one for each rule, in order, and one for the defaults */
 	struct hash_table record_by_id;
 	struct users *users; /* by rule set */
-	bool *every_class;   /* by joint class: it has addresses */
+	bool *every_class;   /* for each address class: whether it contains any address */
 	size_t nr_vports;
 	const struct policy_member *members;
 	size_t nr_members;
-	struct boxes boxes; /* the current rule set's; their arena holds its search, too */
+	struct boxes boxes; /* the rule set being checked; the search uses its arena, too */
 	size_t work, dns_work;
 	bool has_names;	   /* a rule of the policy has host names */
-	const char **mute; /* by profile: one of its vports that may ask for no name, or NULL */
+	/* for each profile: a vport whose DNS queries are all refused, or NULL */
+	const char **mute;
 };
 
 /* ---- Searches -------------------------------------------------------------------------------- */
@@ -77,7 +80,7 @@ enum lint_query {
 	QUERY_NEEDED,
 };
 
-/* How two columns of a level meet; see meet(). */
+/* How the values that two rules match in one dimension overlap. */
 struct meeting {
 	bool meet;
 	bool first_more;
@@ -97,13 +100,14 @@ struct known_meeting {
 struct seeker {
 	struct linter *linter;
 	struct boxes *boxes;
-	struct rule_record **records; /* by rule of the boxes */
+	struct rule_record **records; /* indexed by the rule's number in `boxes` */
 	enum lint_query query;
 	enum box_protocol protocol;
 	uint32_t rule;
 	struct hash_table seen; /* lists that were searched in vain; in boxes->scratch */
 	struct box_list *all[BOX_PROTOCOLS];
-	struct box_list **of_service[BOX_PROTOCOLS]; /* by row; NULL: not computed yet */
+	/* the rules that match each service; NULL: not computed yet */
+	struct box_list **of_service[BOX_PROTOCOLS];
 	struct box_list *lists[BOX_LEVELS + 1];
 	struct box_list *filtered[BOX_LEVELS + 1];
 	struct box_parts parts[BOX_LEVELS];
@@ -364,7 +368,8 @@ static bool seek_rows(struct seeker *seeker, enum box_level level, const struct 
 	return shown;
 }
 
-/* Returns whether a packet proves the query. The first one that does ends the search. */
+/* Searches for a packet which proves that the rule is used, or needed. Returns true at the first
+ * one. */
 static bool seek(struct seeker *seeker, enum box_level level, const struct box_list *all)
 {
 	struct box_list *list = seeker->filtered[level];
@@ -491,7 +496,7 @@ static void look_back(struct seeker *seeker, uint32_t rule)
 	}
 }
 
-/* Answers the query for one rule, unless another rule set has answered it. */
+/* Finds out whether one rule is used, or needed, unless another rule set has shown that already. */
 static void ask_rule(struct seeker *seeker, uint32_t rule)
 {
 	struct rule_record *record = seeker->records[rule];
@@ -671,7 +676,7 @@ static void lint_resolvers(struct linter *linter)
 	}
 }
 
-/* A rule names its resolver even if an earlier rule allows the queries. */
+/* A shadowed rule still has an effect if it makes its destination a trusted resolver. */
 static bool only_names_resolver(const struct linter *linter, const struct rule_record *record)
 {
 	const bool denied = record->hidden_by && record->hidden_by->action != DFW_ACTION_ALLOW;
@@ -771,7 +776,8 @@ __attribute__((format(printf, 5, 6))) static void add_finding(struct linter *lin
 	struct arena *arena = &linter->out->arena;
 	va_list arguments;
 
-	/* The operator cannot edit a follower's rules, but can name a resolver for them. */
+	/* The operator cannot edit the rules that dfw-follow writes, but can add a trusted resolver
+	 * for them. */
 	if (place && file_is_followed(place->file) && kind != LINT_RESOLVER)
 		return;
 	va_start(arguments, format);
@@ -780,7 +786,8 @@ __attribute__((format(printf, 5, 6))) static void add_finding(struct linter *lin
 	va_end(arguments);
 }
 
-/* Whether the end only excludes vports. It then has all addresses that are no vport's. */
+/* Whether a `from` or `to` list only excludes vports. It then matches all external addresses,
+ * too. */
 static bool excludes_only_vports(const struct operand_list *list)
 {
 	for (size_t i = 0; i < list->nr; i++) {
@@ -805,7 +812,8 @@ static void report_unknown_peers(struct linter *linter, const struct rule *rule,
 				in ? "from" : "to", in ? "from" : "to");
 }
 
-/* In these protocols the server speaks first, or other bytes come before the hello. */
+/* Warns of `server-name` on a protocol in which the server speaks first, or other data precede the
+ * TLS ClientHello. */
 static void lint_server_name(struct linter *linter, const struct rule *rule, const char *name)
 {
 	static const struct word ports[] = {

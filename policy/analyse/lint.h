@@ -18,7 +18,8 @@ enum lint_kind {
 	LINT_SHADOWED,	/* earlier rules decide all its packets */
 	LINT_REDUNDANT, /* later rules would decide the same without it */
 	LINT_CONFLICT,	/* it overlaps a rule of another action; neither contains the other */
-	LINT_WIDE,	/* it lets every address in to every service, or strangers by `not` */
+	/* it admits any address to any service, or external addresses through `not` */
+	LINT_WIDE,
 	LINT_EMPTY,	/* a group without members */
 	LINT_NAMELESS,	/* it has `server-name` for a protocol that shows no name */
 	LINT_DNS,	/* `guard-dns` refuses every query, or can be evaded */
@@ -39,7 +40,7 @@ struct lint_finding {
 struct policy_lint {
 	struct arena arena;
 	LIST_OF(struct lint_finding) findings; /* in the order of the policy */
-	size_t nr_unsure; /* rules that others cut into too many pieces to be judged */
+	size_t nr_unsure; /* rules whose analysis exceeded the work limit */
 };
 
 /* `compiled` must be built from these vports and members, with every vport `here`. Returns 0 or

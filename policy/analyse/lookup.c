@@ -51,8 +51,8 @@ static uint32_t source_class(const struct compiled *compiled, const struct polic
 struct lookup_rows {
 	const struct dfw_row_ref *refs[DFW_DIMENSIONS];
 	size_t nr;
-	uint32_t spans; /* those that all rows have */
-	uint32_t filed; /* those that must be searched */
+	uint32_t spans; /* bitmap of the spans (blocks of rules) that are non-empty in all rows */
+	uint32_t filed; /* bitmap of the spans that must be searched */
 };
 
 static uint64_t row_word(const struct compiled_ruleset *ruleset, const struct dfw_row_ref *ref,

@@ -6,7 +6,8 @@
 #include "queries.h"
 
 #define RULE_WORDS	(DFW_MAX_RULES / 64 + 1)
-#define REQUESTER_STEPS 2048 /* a requester takes memory, so it counts for more than its time */
+/* the cost of one requester in the work budget, which also covers its memory */
+#define REQUESTER_STEPS 2048
 
 static void add_requester(struct requesters *all, struct hash_table *known,
 			  const struct requester *like, uint32_t vport)

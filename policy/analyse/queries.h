@@ -6,12 +6,13 @@
 
 #include "regions.h"
 
-/* The vports that have the guard in a policy, the same rules, and an address of the same class. */
+/* A group of vports whose DNS queries are treated alike: they have `guard-dns` in one of the
+ * policies, the same rules, and a source address of the same class. */
 struct requester {
 	struct {
 		size_t rulesets[2][DFW_DIRECTIONS]; /* by policy */
 		uint32_t guarded;		    /* a bit for each policy */
-		uint32_t local;			    /* a joint class */
+		uint32_t local;			    /* the class of their source address */
 	} key;
 	LIST_OF(uint32_t) vports; /* index in the list of vports given */
 };
@@ -20,7 +21,8 @@ struct requester {
 struct requesters {
 	struct regions *regions;
 	size_t *work; /* the steps that are left; at 0 the list may be incomplete */
-	/* NULL, or hears of each rule that adds a time in queries_times(). */
+	/* Optional. queries_times() calls it for each rule that allows the query at a further
+	 * time. */
 	void (*granted)(void *data, uint32_t rule_id);
 	void *data;
 	LIST_OF(struct requester) list;
@@ -31,8 +33,9 @@ struct requesters {
 /* Lists the requesters and the names of the regions' address space. */
 void queries_find_requesters(struct requesters *all);
 
-/* Fills `rows` with the rows of the timeline in which the policy `side` lets the requester ask for
- * all->names[name]. The index all->nr_names stands for all other names. Returns false for none. */
+/* Fills the bitmap `rows` with the periods in which the policy `side` lets the requester query
+ * all->names[name]. The index all->nr_names stands for all other names. Returns false if there is
+ * no such period. */
 bool queries_times(const struct requesters *all, const struct requester *requester, size_t side,
 		   size_t name, uint64_t *rows);
 

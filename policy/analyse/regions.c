@@ -61,7 +61,8 @@ static int family_of(const struct dfw_addr *address, uint32_t bits)
 	return 0;
 }
 
-/* The order of address_space_each(). */
+/* Orders prefixes like address_space_each(): IPv6 first, by address, and outer before inner
+ * ones. */
 static int compare_prefixes(const void *left, const void *right)
 {
 	const struct compiled_address *a = left, *b = right;
@@ -87,8 +88,9 @@ static unsigned __int128 prefix_size(uint32_t bits)
 	return bits ? (unsigned __int128)1 << (DFW_ADDR_BITS - bits) : 0;
 }
 
-/* The roots are regions also when no policy names them, so that each address is in one. So are the
- * vports' prefixes: packets are the vport's own inside them only. */
+/* Lists the prefixes that are regions even if no policy names them: each whole address family, so
+ * that every address is in a region, and the vports' prefixes, which separate own from foreign
+ * addresses. */
 static void take_borders(const struct regions *regions, struct region_elements *borders)
 {
 	const struct compiled *compiled = regions->compiled[0];
@@ -107,7 +109,8 @@ static void take_borders(const struct regions *regions, struct region_elements *
 	qsort(borders->items, borders->nr, sizeof(*borders->items), compare_prefixes);
 }
 
-/* `said` has the element of each policy, or NULL: the class of the region around it holds. */
+/* Adds a region. `said` has each policy's table entry for the prefix; for NULL, the class of the
+ * enclosing region applies. */
 static void add_region(struct regions *regions, const struct compiled_address *prefix,
 		       const struct compiled_address *const *said)
 {
@@ -159,8 +162,8 @@ static void leave_out_v4(struct regions *regions)
 
 #define SORTED_LISTS 5
 
-/* Merges sorted lists: the elements of both policies in every space, those in this space, and the
- * borders. */
+/* Builds the address regions by merging sorted lists: both policies' entries for all address
+ * spaces, their entries for this space, and the result of take_borders(). */
 static void build_region_addresses(struct regions *regions)
 {
 	struct region_elements lists[SORTED_LISTS];
@@ -213,7 +216,8 @@ struct host_names {
 	size_t nr;
 	size_t capacity;
 	LIST_OF(const struct operand *) wild;	    /* those with any wildcard */
-	LIST_OF(const struct operand *) wildcarded; /* those with a wildcard within */
+	/* those with a wildcard other than a leading "*." */
+	LIST_OF(const struct operand *) wildcarded;
 };
 
 /* Returns the length of the name's key, which it writes into `key`. */
@@ -519,7 +523,7 @@ static uint32_t find_region(const struct regions *regions, const struct dfw_addr
 	return low;
 }
 
-/* Whether one of the vport's prefixes holds this prefix and more. */
+/* Whether this prefix lies strictly inside one of the vport's prefixes. */
 static bool is_inner(const struct policy_vport *vport, const struct dfw_addr *address,
 		     uint32_t bits)
 {

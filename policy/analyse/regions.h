@@ -58,8 +58,8 @@ struct value_region {
 };
 
 struct regions {
-	struct arena arena;	  /* all about addresses; freed by regions_next_space() */
-	struct arena value_arena; /* all about values */
+	struct arena arena;	  /* holds the address regions; freed by regions_next_space() */
+	struct arena value_arena; /* holds the regions of ports and protocols */
 	struct arena scratch;
 	const struct compiled *compiled[2];
 	const struct policy_vport *vports;
@@ -73,8 +73,8 @@ struct regions {
 	struct timeline timeline;
 };
 
-/* Both were compiled for `vports`. There are no regions of addresses yet. Call regions_free()
- * afterwards. */
+/* Both policies must have been compiled for `vports`. regions_next_space() then builds the address
+ * regions. Call regions_free() afterwards. */
 void regions_init(struct regions *regions, const struct compiled *first,
 		  const struct compiled *second, const struct policy_vport *vports);
 /* Makes the regions of addresses for the next space that a vport with rule sets is in. After the
@@ -103,9 +103,9 @@ static inline bool owns_every_address(const struct policy_vport *vport,
 	       (direction == DFW_OUT && !(compiled->profile.flags & DFW_PROFILE_GUARD_ADDRESS));
 }
 
-/* The protocols that have values of their own, as ranges of l4_classes. */
+/* The range of indices that a protocol's ports or types occupy in the table l4_classes. */
 struct value_protocol {
-	const char *name; /* in the language */
+	const char *name; /* its keyword in a policy */
 	uint32_t low;	  /* destination ports, ICMP types or protocols */
 	uint32_t high;
 	uint32_t source_low; /* source ports; 0: it has none */

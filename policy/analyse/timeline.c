@@ -10,7 +10,7 @@
 #define DAY  86400
 #define WEEK (7 * DAY)
 #define YEAR (366 * DAY)
-/* The budget of looks at a condition: about a second. */
+/* The limit on evaluations of time conditions, which take about a second in all. */
 #define MAX_LOOKS 100000000
 
 struct time_zone {

@@ -26,7 +26,7 @@ struct own_set {
 
 struct address_node {
 	struct prefix prefix;
-	bool listed; /* has an element */
+	bool listed; /* the datapath's tables have an entry for this prefix */
 	uint32_t nr_own;
 	uint32_t nr_added;     /* references to sets, without the copies from DFW_SPACE_ALL */
 	uint32_t capacity_own; /* capacity of `many`; 0: `one` is in use */
@@ -107,7 +107,7 @@ static struct prefix cut_prefix(const struct prefix *prefix, uint32_t bits)
 	return shorter;
 }
 
-/* Addresses that stand for names, see <dfw/name.h>, are in no prefix. */
+/* The pseudo-addresses of host names (<dfw/name.h>) must not match any IP prefix. */
 static const struct prefix names = {.high = (uint64_t)DFW_NAME_FIRST << (64 - DFW_NAME_BITS),
 				    .bits = DFW_NAME_BITS};
 
@@ -127,7 +127,7 @@ static size_t family_of_prefix(const struct prefix *prefix)
 
 /* ---- Layers ---------------------------------------------------------------------------------- */
 
-/* Returns the layer, or an empty one. */
+/* Returns the tries (layer) of one address space, or an empty layer. */
 static const struct address_layer *layer_find(const struct address_space *space, uint64_t id)
 {
 	static const struct address_layer empty;
@@ -223,7 +223,7 @@ static struct address_node *node_make(struct address_layer *layer, const struct 
 	return fork->children[bit_behind(prefix, shared.bits)] = node_new(prefix);
 }
 
-/* Removes the node, and the fork above it if that is no longer needed. */
+/* Removes a trie node, and the branch node above it if that is no longer needed. */
 static void node_remove(struct address_layer *layer, const struct prefix *prefix)
 {
 	struct address_node **above = NULL, **place = &layer->families[family_of_prefix(prefix)],
@@ -240,7 +240,7 @@ static void node_remove(struct address_layer *layer, const struct prefix *prefix
 			continue;
 		}
 		if (node->children[0] && node->children[1])
-			return; /* the node stays as a fork */
+			return; /* the node is still needed as a branch */
 		*place = child;
 		node_free(node);
 		break;
@@ -252,7 +252,7 @@ static void node_remove(struct address_layer *layer, const struct prefix *prefix
 	node_free(gone);
 }
 
-/* The innermost listed node of the layer that holds the prefix. */
+/* Longest prefix match among the nodes that have an entry in the datapath's tables. */
 static const struct address_node *innermost(const struct address_layer *layer,
 					    const struct prefix *prefix)
 {
@@ -268,7 +268,7 @@ static const struct address_node *innermost(const struct address_layer *layer,
 	return found;
 }
 
-/* The top of the layer's nodes at or inside the prefix, or NULL. */
+/* Returns the root of the subtree that lies within the prefix, or NULL. */
 static const struct address_node *subtree(const struct address_layer *layer,
 					  const struct prefix *prefix)
 {
@@ -338,7 +338,8 @@ struct set_list address_space_sets(const struct address_space *space, uint32_t c
 	struct set_list sets = {.items = space->expanded};
 	bool *lost_below = space->holds;
 
-	/* Each loss cancels the nearest gain above it, so all marks are cleared in the end. */
+	/* A set that a class loses cancels the nearest ancestor's gain of it, so all marks are
+	 * cleared in the end. */
 	for (const struct address_class *at = space->classes.items[class]; at; at = at->parent) {
 		for (uint32_t i = 0; i < at->nr_gained; i++) {
 			if (lost_below[at->sets[i]])
@@ -449,7 +450,8 @@ static const struct address_class *no_class(const struct address_space *space)
 
 /* ---- Elements -------------------------------------------------------------------------------- */
 
-/* Lists the node with `class`, or unlists it if `class` is NULL. `changes` may be NULL. */
+/* Gives the node a table entry with `class`, or removes its entry if `class` is NULL. `changes` may
+ * be NULL. */
 static int node_list(struct address_space *space, uint64_t layer, struct address_node *node,
 		     const struct address_class *class, struct address_changes *changes)
 {
@@ -481,7 +483,7 @@ static int node_list(struct address_space *space, uint64_t layer, struct address
 	return 0;
 }
 
-/* Updates the elements of the node and its subtree for the enclosing class `outer`. */
+/* Updates the table entries of the node and its subtree for the enclosing class `outer`. */
 static int relist(struct address_space *space, uint64_t layer, struct address_node *node,
 		  const struct address_class *outer, struct address_changes *changes)
 {
@@ -507,7 +509,7 @@ static int compare_sets(const void *a, const void *b)
 	return COMPARE(*(const uint32_t *)a, *(const uint32_t *)b);
 }
 
-/* Lets the node gain or lose the sets that its prefix has in every space. */
+/* Adds to the node, or removes from it, the sets that contain its prefix in all address spaces. */
 static void copy_sets(const struct address_space *space, struct address_node *node, bool more)
 {
 	const struct address_node *all = innermost(space->layers.items[0], &node->prefix);
@@ -520,7 +522,7 @@ static void copy_sets(const struct address_space *space, struct address_node *no
 		memcpy(&sets[nr], class->sets, class->nr_direct * sizeof(*sets));
 		nr += class->nr_direct;
 	}
-	/* A node takes sets fastest in ascending order. */
+	/* Inserting sets into a node is fastest in ascending order. */
 	qsort(sets, nr, sizeof(*sets), compare_sets);
 	for (size_t i = 0; i < nr; i++)
 		node_count(node, sets[i], more);
@@ -540,7 +542,8 @@ static void copy_subtree(const struct address_space *space, struct address_layer
 	copy_subtree(space, layer, all->children[1], top);
 }
 
-/* Makes the copies for a subtree of the layer. They add nodes only below the current one. */
+/* Copies the memberships that hold in all address spaces into a subtree of one space. This adds
+ * nodes only below the current one. */
 static void copy_into(const struct address_space *space, struct address_layer *layer,
 		      struct address_node *node)
 {
@@ -554,7 +557,7 @@ static void copy_into(const struct address_space *space, struct address_layer *l
 	copy_subtree(space, layer, subtree(space->layers.items[0], &node->prefix), &node->prefix);
 }
 
-/* Whether a layer has a copy that depends on this prefix of DFW_SPACE_ALL. */
+/* Whether some address space has copied memberships that depend on this prefix of DFW_SPACE_ALL. */
 static bool is_copied(const struct address_space *space, const struct prefix *prefix)
 {
 	for (size_t i = 1; i < space->layers.nr; i++)
@@ -564,7 +567,8 @@ static bool is_copied(const struct address_space *space, const struct prefix *pr
 	return false;
 }
 
-/* Counts the node's references. With the first or last one, the node gains or loses its copy. */
+/* Counts the node's references. With the first one it inherits the sets of DFW_SPACE_ALL, and with
+ * the last one it loses them. */
 static int follow_copies(const struct address_space *space, struct address_node *node,
 			 const struct set_changes *sets)
 {
@@ -665,7 +669,8 @@ int address_space_change(struct address_space *space, uint64_t layer,
 		changed |= node_count(node, sets->join[i], true);
 	for (size_t i = 0; i < sets->nr_leave; i++)
 		changed |= node_count(node, sets->leave[i], false);
-	changed |= layer != DFW_SPACE_ALL; /* a copy may have had those sets already */
+	/* the node may have inherited those sets from DFW_SPACE_ALL already */
+	changed |= layer != DFW_SPACE_ALL;
 	if (changed)
 		r = relist(space, layer, node, around ? around->class : no_class(space), changes);
 	if (r < 0 || node->nr_own)
@@ -685,7 +690,8 @@ int address_space_pair(struct address_space *space, const struct dfw_addr *key, 
 	struct address_node *node = node_make(space->layers.items[0], &prefix, &around);
 	const struct address_class *both;
 
-	node->nr_own = 0; /* another list class may have had this id */
+	/* the id may have belonged to another combination of run-time groups before */
+	node->nr_own = 0;
 	for (size_t i = 0; i < nr; i++)
 		node_count(node, sets[i], true);
 	both = class_within(space, space->classes.items[class], node);

@@ -37,8 +37,9 @@
 struct address_class {
 	uint32_t id;			    /* higher than the parent's */
 	const struct address_class *parent; /* NULL for class 0 */
-	struct combination combination;	    /* of all its sets that are not derived */
-	uint32_t nr_direct;		    /* the first so many gained sets are not derived */
+	struct combination combination;	    /* a hash of all its sets that are not derived */
+	/* this many gained sets, at the start, are not derived */
+	uint32_t nr_direct;
 	uint32_t nr_gained;
 	uint32_t nr_lost; /* only derived sets can be lost */
 	uint32_t sets[];  /* the gained sets, then the lost ones */
@@ -83,8 +84,8 @@ struct address_space {
 	size_t max_classes;
 	LIST_OF(struct address_layer *) layers; /* the first is DFW_SPACE_ALL */
 	struct hash_table layer_by_id;
-	size_t nr_exact;    /* elements for whole addresses */
-	size_t nr_prefixes; /* elements for shorter prefixes */
+	size_t nr_exact;    /* table entries for single addresses */
+	size_t nr_prefixes; /* table entries for shorter prefixes */
 	size_t max_exact;
 	size_t max_prefixes;
 	/* Addresses that have left their last set. Their elements stay until address_space_purge().
@@ -124,8 +125,9 @@ int address_space_change(struct address_space *space, uint64_t layer,
 			 const struct dfw_addr *address, uint32_t bits,
 			 const struct set_changes *sets, struct address_changes *changes);
 
-/* Gives the key of a pair, see <dfw/ruleset.h>, an element with the sets of `class` and these `nr`
- * sets. Call it after address_space_classify(). `changes` may be NULL. */
+/* Adds the table entry for addresses that have the policy's `class` and are in these `nr` further
+ * sets at run time. Its key is a pair of classes, see <dfw/ruleset.h>. Call it after
+ * address_space_classify(). `changes` may be NULL. */
 int address_space_pair(struct address_space *space, const struct dfw_addr *key, uint32_t class,
 		       const uint32_t *sets, size_t nr, struct address_changes *changes);
 
@@ -157,8 +159,9 @@ int address_space_within(const struct address_space *space, uint64_t layer,
 			 const struct dfw_addr *address, uint32_t bits, address_space_visit *each,
 			 void *data, uint32_t *class);
 
-/* Returns whether the address lies in 1::/16, where the tables keep host names and pairs. Such an
- * address of a vport is in no group: it would give a name or a pair the vport's rights. */
+/* Returns whether the address lies in 1::/16, which the tables use for internal keys such as host
+ * names. A vport's address in that range is put in no group, or such a key would get the vport's
+ * rights. */
 static inline bool stands_for_name(const struct dfw_addr *address)
 {
 	return (address->bytes[0] << 8 | address->bytes[1]) == DFW_NAME_FIRST;

@@ -25,7 +25,7 @@ void compiled_changes_free(struct compiled_changes *changes)
 
 /* ---- Classes and sets ------------------------------------------------------------------------ */
 
-/* Builds the rows of the new classes, from class `first` on. */
+/* Builds the rule bitmaps of the new address classes, from class `first` on. */
 static int add_classes(struct compiled *compiled, size_t first, struct row_changes *changes)
 {
 	const struct address_space *space = &compiled->compiler->addresses;
@@ -149,7 +149,7 @@ int compiled_each_address(const struct compiled *compiled,
 
 /* ---- Vports: their rules --------------------------------------------------------------------- */
 
-/* As match_vports() in compile.c, for one vport. */
+/* Whether a list of operands selects or excludes one vport; compare match_vports() in compile.c. */
 struct vport_match {
 	bool in;
 	bool out;
@@ -256,7 +256,8 @@ struct memberships {
 	size_t capacity;
 };
 
-/* As add_vports() in compile.c, for one vport in one layer, and all sets. */
+/* Lists the set memberships of one vport's addresses in one address space; compare add_vports() in
+ * compile.c. */
 static void list_in_layer(struct compiler *compiler, const struct policy_vport *vport,
 			  uint64_t layer, int times, struct memberships *list)
 {
@@ -289,7 +290,7 @@ static void list_memberships(struct compiler *compiler, const struct policy_vpor
 			list_in_layer(compiler, vport, layer, times, list);
 }
 
-/* A prefix comes right before all that lies in it. */
+/* Sorts a prefix directly before the prefixes that it contains. */
 static int by_prefix(const struct membership *a, const struct membership *b)
 {
 	const int by_address =

@@ -20,7 +20,7 @@
  *   - Build the rows of each list (ruleset.c).
  */
 
-/* An error of a vport has its name in place of a file. */
+/* Reports an error about a vport. Its name takes the place of the file name. */
 #define vport_error(compiler, vport, ...) \
 	errors_add((compiler)->errors, &(struct place){.file = (vport)}, __VA_ARGS__)
 
@@ -123,7 +123,8 @@ bool end_is_mixed(const struct compiler *compiler, const struct operand_list *li
 	return false;
 }
 
-/* Collects the operands on which the meaning of a mixed end for own addresses depends. */
+/* Collects the vport selectors of a group that mixes addresses, vports and exceptions. They decide
+ * which of a vport's own addresses the group matches. */
 static void note_telling(struct compiler *compiler, const struct operand_list *list, bool *seen)
 {
 	for (size_t i = 0; i < list->nr; i++) {
@@ -178,7 +179,7 @@ struct lists_builder {
 	struct set_list *lists; /* compiled vport p has p * DFW_DIRECTIONS + direction */
 	struct vports_match local;
 	struct vports_match applied;
-	struct vports_match confined; /* by the rule's tier */
+	struct vports_match confined; /* the vports to which the rule's tier is confined */
 	bool *seen;		      /* by group, for note_telling() */
 };
 
@@ -256,7 +257,7 @@ static size_t count_passing_tiers(const struct compiler *compiler, const struct 
 	return nr;
 }
 
-/* Gives a vport its list: a new one, or one that another vport has already. */
+/* Gives a vport its list of rules. Vports with equal lists share one. */
 static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 			enum dfw_direction direction, struct set_list *entries)
 {
@@ -335,8 +336,8 @@ static void build_lists(struct compiler *compiler)
 
 /* ---- Sets ------------------------------------------------------------------------------------ */
 
-/* The identity of an address set that is not a pattern or a tag expression. It has no padding. No
- * text equals it, since it holds zeros. */
+/* The hash key of an address set that is neither a pattern nor a tag expression. It has no padding,
+ * and its zero bytes keep it distinct from all string keys. */
 struct address_set_key {
 	const struct group *group;
 	struct dfw_addr address;
@@ -395,14 +396,18 @@ static bool address_set(struct compiler *compiler, const struct operand *operand
 	return true;
 }
 
-/* How a rule asks for an address. It is part of a key, so it has no padding. */
+/* The role in which a rule tests an address. It is part of a hash key, so it has no padding. */
 struct set_role {
-	const struct rule_list *own; /* it is an own address of this list's vports; else NULL */
-	uint32_t remote;	     /* the addresses of vports count */
-	uint32_t ambiguous;	     /* an ambiguous address counts as that of every vport */
+	/* set if the address belongs to the vports of this rule list */
+	const struct rule_list *own;
+	/* the address is the remote one, so vport selectors match by address */
+	uint32_t remote;
+	/* an address with an uncertain owner matches every vport selector */
+	uint32_t ambiguous;
 };
 
-/* Finds the set of this key, or adds `set`. Notes the end that asks for it. */
+/* Finds the set with this key, or adds `set`. Records whether it is used for local or remote
+ * addresses. */
 static uint32_t keyed_set(struct compiler *compiler, const void *key, size_t bytes,
 			  const struct address_set *set)
 {
@@ -421,7 +426,8 @@ static uint32_t derived_set(struct compiler *compiler, struct derived_set formul
 	const size_t nr = compiler->address_sets.nr;
 	struct set_list key = {};
 
-	/* No text and no pointer begins like this key. */
+	/* This first word keeps the key distinct from those that begin with a string or a
+	 * pointer. */
 	*list_push(&compiler->scratch, &key) = UINT32_MAX;
 	*list_push(&compiler->scratch, &key) = formula.any ? ANY_SET : (uint32_t)formula.in.nr;
 	for (size_t i = 0; i < formula.in.nr + formula.out.nr; i++)
@@ -489,8 +495,8 @@ static void list_sets(struct compiler *compiler, const struct group *group,
 		*list_push(&compiler->scratch, sets) = keyed_set(compiler, "?", 1, &ambiguous);
 }
 
-/* Returns the set of a group with exceptions. It is derived, so members of run time, listed
- * addresses and changing vports obey the exceptions without more ado. */
+/* Returns the set of a group with exceptions. It is a formula over other sets, so the exceptions
+ * also apply to members and vports that are added at run time. */
 static uint32_t excepting_set(struct compiler *compiler, const struct group *group,
 			      struct set_role role)
 {
@@ -532,8 +538,9 @@ static void match_addresses(struct compiler *compiler, const struct operand_list
 	list_sets(compiler, NULL, list, true, role, &match->out);
 }
 
-/* Builds the sets of a rule's remote end. An ambiguous address may be any vport's, so it takes the
- * side of each group that is worse for it. `pass` exempts from later rules, as `allow` does. */
+/* Builds the sets of a rule's remote end. An address with an uncertain owner may belong to any
+ * vport, so it counts as inside or outside each group, whichever denies more. `pass` is treated
+ * like `allow`, since it exempts from later rules. */
 static void match_remote(struct compiler *compiler, const struct rule *rule, enum rule_end end,
 			 struct address_match *match)
 {

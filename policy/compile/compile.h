@@ -28,7 +28,7 @@ enum value_dimension {
 /* One end of a rule, `from` or `to`, in one role: the address matches when it is in a set of `in`
  * (or `any`), and in none of `out`. */
 struct address_match {
-	bool known; /* the sets below are made */
+	bool known; /* the sets below have been built */
 	bool any;
 	struct set_list in;
 	struct set_list out;
@@ -57,13 +57,15 @@ struct rule_match {
 
 struct rule_list {
 	enum dfw_direction direction;
-	bool no_addresses;	 /* the vport has none: then each local address counts as its own */
+	/* the vport has no known address, so every local address counts as its own */
+	bool no_addresses;
 	const uint32_t *entries; /* index of the rule << ENTRY_SHIFT | ENTRY_* */
 	size_t nr;
 	size_t index; /* in compiled.rulesets */
-	/* These two serve the compile only, and entries whose local end is mixed. */
+	/* These two are used only while compiling, for rules for which end_is_mixed() is true. */
 	const struct policy_vport *vport; /* one of the list's vports */
-	struct address_match *own;	  /* by entry: it replaces ENTRY_* for own addresses */
+	/* for each entry: matches the vport's own addresses instead of the ENTRY_* flags */
+	struct address_match *own;
 };
 
 /* "This rule uses this set", or "this class is in this set". */
@@ -76,7 +78,7 @@ struct set_uses {
 	struct set_use *items;
 	size_t nr;
 	size_t capacity;
-	uint32_t *begin; /* by set, and one more: where its uses begin; NULL: unknown */
+	uint32_t *begin; /* the index of each set's first use, and an end marker; NULL: not built */
 };
 
 /* Sorts the uses by set into `arena`, and indexes them in `scratch`. Users keep their order. */
@@ -86,17 +88,18 @@ void set_uses_sort(struct set_uses *uses, uint32_t nr_sets, struct arena *arena,
 struct classes {
 	const struct address_space *addresses;
 	struct set_uses
-		gained_by; /* by address set: the classes that have it, unlike their parent */
+		/* for each address set: the classes that are in it while their parent is not */
+		gained_by;
 	struct set_uses children;    /* by address class: the classes whose parent it is */
 	uint32_t *nr_in_set;	     /* by address set: how many classes it has */
 	uint32_t capacity_addresses; /* the maximum number of address classes */
 	uint32_t nr_address_sets;
-	bool spaces; /* as in struct compiled */
+	bool spaces; /* the tables distinguish address spaces */
 	struct value_classes values[VALUE_DIMENSIONS];
 	uint32_t nr_value_sets[VALUE_DIMENSIONS];
 };
 
-/* The data needed to build the row of a new class in an address dimension. */
+/* The data needed to build the rule bitmap (row) of a new address class. */
 struct address_rows {
 	bool kept; /* rows depend on the class */
 	struct set_uses in;
@@ -107,7 +110,8 @@ struct address_rows {
 struct ruleset_rows {
 	struct arena arena;
 	struct rows rows;
-	uint64_t *filed[DFW_DIMENSIONS]; /* the rules that are filed under each dimension */
+	/* for each dimension, the rules that use it as their search index */
+	uint64_t *filed[DFW_DIMENSIONS];
 	struct address_rows dimensions[DFW_DIM_L4];
 };
 
@@ -125,21 +129,22 @@ int ruleset_add_class(struct compiled_ruleset *ruleset, uint32_t class, const st
 
 /* The set of addresses that one operand selects. */
 struct address_set {
-	const struct operand *operand; /* NULL: a derived set, or the next member */
-	/* Only the addresses that this list of the group names itself. Those of run time belong to
-	 * the group's members. */
+	const struct operand *operand; /* NULL for a derived set, or if `direct` is set */
+	/* The set has only the addresses that this list of a group names literally. Addresses added
+	 * at run time count as part of the group's member list. */
 	const struct operand_list *direct;
 	const struct group *group;
 	bool with_vports; /* the addresses of its vports count too */
-	bool ambiguous;	  /* it has the ambiguous vports, which no other set has */
+	bool ambiguous;	  /* it includes the addresses whose owner is uncertain */
 	bool remote;	  /* some rule tests the remote address against it */
 	bool local;	  /* some rule tests the local address against it */
 };
 
 /* The addresses of a group. */
 struct compiled_group {
-	bool has_addresses;	 /* its own or its exceptions', from the policy or run time */
-	bool listed;		 /* the address list has some */
+	/* it or its exceptions name addresses, in the policy or at run time */
+	bool has_addresses;
+	bool listed;		 /* it has single addresses that were added at run time */
 	struct set_list sets;	 /* the sets that contain all its addresses */
 	struct set_list present; /* its members at run time, by index in compiler.members */
 };
@@ -157,7 +162,8 @@ struct compiler {
 	const struct policy_member *members;
 	size_t nr_members;
 	const struct address_list *list;
-	bool built_in_groups; /* they have members; otherwise their rules are left out */
+	/* the built-in groups have members; otherwise their rules are left out */
+	bool built_in_groups;
 	struct policy_errors *errors;
 	struct arena arena;	      /* lasts as long as the tables */
 	struct arena scratch;	      /* freed after the compile, and after each change */
@@ -172,7 +178,8 @@ struct compiler {
 	struct hash_table address_set_by_key;
 	struct derived_sets derived;
 	struct hash_table derived_by_role;
-	/* Vports share a list only if each of these means all or none, see end_is_mixed(). */
+	/* Vports share a rule list only if each of these operands selects all of them or none, see
+	 * end_is_mixed(). */
 	LIST_OF(const struct operand *) telling;
 	unsigned char *known;	       /* for query_vport() */
 	struct compiled_group *groups; /* by index */
@@ -200,11 +207,12 @@ static inline bool vport_needs_spaces(const struct policy_vport *vport)
 const struct operand_list *operands_of(const struct rule *rule, enum rule_end end);
 /* Whether the operand names addresses directly, rather than through vports. */
 bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand);
-/* Whether an end of a rule has a group with exceptions, in which both addresses and vports have a
- * part. As a local end it may match some of a vport's own addresses, which ENTRY_* cannot say. So
- * every vport gets such a rule, and each list has sets of its own for it. */
+/* Whether a rule's `from` or `to` has a group with exceptions that involves both addresses and
+ * vports. As the local end it may match only some of a vport's own addresses, which the ENTRY_*
+ * flags cannot express. So every vport gets such a rule, and each rule list has its own sets for
+ * it. */
 bool end_is_mixed(const struct compiler *compiler, const struct operand_list *list);
-/* The words that find_list() needs behind the entries. */
+/* Returns how many spare words find_list() needs after the entries, to build its hash key. */
 static inline size_t list_key_words(const struct compiler *compiler)
 {
 	return 1 + (compiler->telling.nr + 31) / 32;
@@ -214,11 +222,12 @@ struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, 
 			    enum dfw_direction direction, const struct vport_query *query);
 /* Marks the groups that have addresses in the address list. */
 void groups_note_list(struct compiler *compiler);
-/* Whether the group can get members in place. Its first address changes which vports its rules
- * apply to, and the rules of built-in groups are left out while these are empty. */
+/* Whether the group can gain members without a full compile. Its first address changes which vports
+ * its rules apply to, and the rules of built-in groups are left out while these are empty. */
 bool group_is_tracked(const struct compiler *compiler, const struct group *group);
-/* These make the pairs that the address list needs: all of them; those within a prefix whose
- * elements have changed; those of the list's planned change. Errors as of change.c. */
+/* These add the table entries that combine a class of the policy with a class of the run-time
+ * address list: for all addresses, for those in a changed prefix, and for those of the list's
+ * planned change. Errors are those of compiled_change_members(). */
 void pair_all(struct compiler *compiler);
 int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr *address,
 		uint32_t bits, struct address_changes *changes);

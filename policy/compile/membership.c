@@ -14,9 +14,10 @@
 
 /* ---- The groups of a vport or an address ----------------------------------------------------- */
 
-/* One prefix of a query is asked in two ways: for a part of it, and for the whole of it. */
+/* A group's answers for one prefix: whether it contains a part of the prefix, and whether all of
+ * it. */
 struct group_answers {
-	bool added[2]; /* by the members at run time */
+	bool added[2]; /* the answers from the members that were added at run time */
 	bool settled[2];
 	bool holds[2];
 };
@@ -135,7 +136,7 @@ static bool operand_has(const struct group_query *query, const struct operand *o
 	return operand_holds(&(struct prefix_query){.query = query}, operand, false);
 }
 
-/* Returns the end of the rule at which the vport stands, or NULL without a rule. */
+/* Returns the rule's `from` or `to`, whichever is the vport's side, or NULL without a rule. */
 static const struct operand_list *local_operands(const struct rule *rule, unsigned int direction)
 {
 	if (!rule)

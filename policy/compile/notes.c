@@ -180,7 +180,7 @@ static int look_at_policy(void *data)
 	if (vport_bitmaps_init(&notes->vports, &notes->arena, policy, notes->given,
 			       notes->nr_given))
 		return -EEXIST;
-	/* A follower also writes rules for VMs that have no vport yet. */
+	/* Skip the files of dfw-follow, which also writes rules for VMs that have no vport yet. */
 	for (size_t i = 0; i < policy->groups.nr; i++)
 		if (!file_is_followed(policy->groups.items[i]->place.file))
 			look_at_members(notes, &policy->groups.items[i]->members);

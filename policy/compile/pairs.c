@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Joins the tables with the address list, see <dfw/ruleset.h>. Each pair of a class and a list
- * class that some address has gets an element. The class of that element has the sets of both. The
- * work grows with the pairs, not with the list.
- */
+/* Combines the compiled tables with the list of addresses that groups get at run time.
+ *
+ * An address has one class in each. Every pair of the two classes that occurs gets a table entry,
+ * whose class has the sets of both (see <dfw/ruleset.h>). The work grows with the number of pairs,
+ * not with the length of the list. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -12,8 +12,8 @@
 #include "compile.h"
 #include "util.h"
 
-/* A part of the list with more addresses than this for each list class is not read. It is taken to
- * have all list classes. A needless pair does no harm. */
+/* A range of the address list with more than this many addresses per class is not scanned, but
+ * assumed to contain all classes. A needless pair does no harm. */
 #define READ_PER_CLASS 8
 
 struct pairing {
@@ -81,7 +81,8 @@ static int pair_part(struct pairing *pairing, uint32_t class, const struct prefi
 	return r;
 }
 
-/* Pairs an element's class for the addresses inside it: as they are, and as they are planned. */
+/* Pairs the class of a prefix with the current and the planned classes of the run-time addresses
+ * inside it. */
 static int pair_element(void *data, const struct dfw_addr *address, uint32_t bits, uint32_t class)
 {
 	struct pairing *pairing = data;
@@ -110,7 +111,7 @@ int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr
 	return pair_element(&pairing, address, bits, class);
 }
 
-/* Makes the pairs of all elements in the layers of single spaces. */
+/* Makes the pairs for the table entries that belong to a single address space. */
 static int pair_layers(struct pairing *pairing)
 {
 	const struct address_space *space = &pairing->compiler->addresses;
@@ -163,7 +164,8 @@ int pair_planned(struct compiler *compiler, struct address_changes *changes)
 	const struct address_space *space = &compiler->addresses;
 	int r = pair_next(&pairing, DFW_SPACE_ALL);
 
-	/* Either look up the addresses in each layer, or the elements in the list. */
+	/* Choose the cheaper join: look up each planned address in each address space, or each
+	 * table entry in the list. */
 	if (compiler->list->next.nr * space->layers.nr > space->nr_exact + space->nr_prefixes) {
 		if (r != 0)
 			return r;

@@ -9,7 +9,7 @@
 #include "rows.h"
 
 #define COARSE_CAPACITY 1024
-#define SPARE_ROWS	32 /* for classes to come: each may need both parts, with every chunk */
+#define SPARE_ROWS	32 /* spare capacity, in full-size bitmaps, for classes added at run time */
 
 void rows_open(struct rows *rows, size_t nr_rules, struct arena *arena)
 {
@@ -46,7 +46,7 @@ void rows_close(struct rows *rows)
 	rows->closed = true;
 }
 
-/* A part that is being made. Its spans lie end to end. */
+/* A compressed bitmap that is being built. Its non-empty blocks (spans) are contiguous. */
 struct new_part {
 	uint32_t spans;
 	size_t nr_words;
@@ -77,7 +77,7 @@ static void grow_rows(struct rows *rows)
 		*find_part_slot(rows, rows->known.items[i].hash, NULL) = i + 1;
 }
 
-/* The caller has made space. */
+/* Appends a bitmap's chunks. The caller has reserved the capacity. */
 static struct dfw_row_part store_part(struct rows *rows, const struct new_part *new)
 {
 	uint64_t hash = 0, other = 0;
@@ -129,7 +129,7 @@ static void split_row(const struct rows *rows, const uint64_t *bits, const uint6
 			of_filed->nr_words += words;
 		}
 	}
-	/* No packet would read it. */
+	/* This part has no span that the other part lacks, so no lookup would read it. */
 	if (!(rest->spans & ~of_filed->spans))
 		rest->spans = rest->nr_words = 0;
 }

@@ -2,7 +2,8 @@
 #ifndef POLICY_ROWS_H
 #define POLICY_ROWS_H
 
-/* The rows of one rule set, as stored in its row_chunks. Parts with equal bits are stored once. */
+/* Stores the rows of one rule set in its row_chunks. A row is the bitmap of the rules that match
+ * one class of addresses or ports. Equal parts of rows are stored once. */
 
 #include <stdbool.h>
 
@@ -29,7 +30,7 @@ struct rows {
 	struct arena *arena;
 };
 
-/* Begins the rows of so many rules. */
+/* Initializes the storage for bitmaps of `nr_rules` rules. */
 void rows_open(struct rows *rows, size_t nr_rules, struct arena *arena);
 
 /* Fixes the capacity, with zeroed chunks to spare for the rows of classes to come. */
@@ -40,8 +41,9 @@ static inline size_t rows_span_words(const struct rows *rows)
 	return (size_t)DFW_CHUNK_WORDS << rows->span_shift;
 }
 
-/* Stores the row `bits`. `filed` has the rules that are filed under its dimension. Both hold
- * nr_spans whole spans, rule 0 first. Returns 0, or -ENOSPC if closed rows have no space. */
+/* Stores the bitmap `bits`. `filed` marks the rules that use its dimension as their search index.
+ * Both have nr_spans whole spans, rule 0 first. Returns 0, or -ENOSPC if the capacity that
+ * rows_close() fixed is used up. */
 int rows_add(struct rows *rows, const uint64_t *bits, const uint64_t *filed,
 	     struct dfw_row_ref *ref);
 

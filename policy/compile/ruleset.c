@@ -18,7 +18,7 @@ struct builder {
 	struct ruleset_rows *rows; /* kept after the build */
 	uint64_t *base;		   /* the rules that accept every class of the dimension */
 	uint64_t *bits;		   /* the row being made */
-	const uint64_t *filed;	   /* the rules that are filed under the dimension */
+	const uint64_t *filed;	   /* the rules that use the dimension as their search index */
 	struct compiled_ruleset *out;
 };
 
@@ -77,7 +77,7 @@ static const struct set_use *first_use(const struct set_uses *uses, uint32_t set
 
 /* ---- Dimensions ------------------------------------------------------------------------------ */
 
-/* The rows are not closed yet, so there is space. */
+/* Stores a rule bitmap. This cannot fail, since the storage grows until rows_close(). */
 static struct dfw_row_ref add_row(struct builder *builder, const uint64_t *bits)
 {
 	struct dfw_row_ref ref = {};
@@ -226,7 +226,7 @@ static void collect_classes(struct class_list *list, const struct set_uses *inde
 	}
 }
 
-/* Adds the classes that gain one of the used sets. */
+/* Adds the classes that are in one of the used sets while their parent class is not. */
 static void collect_gainers(struct class_list *list, const struct classes *classes,
 			    const struct set_uses *uses)
 {
@@ -257,7 +257,8 @@ static void address_rows(struct builder *builder, struct address_rows *dimension
 		/* Children inherit the sets. */
 		collect_classes(&affected, &classes->children, class);
 	}
-	dimension->in.begin = dimension->out.begin = NULL; /* they were in the scratch memory */
+	/* these indices were in the scratch arena */
+	dimension->in.begin = dimension->out.begin = NULL;
 }
 
 static void build_addresses(struct builder *builder, enum dfw_dimension dimension)
@@ -391,9 +392,11 @@ static void build_values(struct builder *builder, enum dfw_dimension dimension)
 
 /* ---- Filing ---------------------------------------------------------------------------------- */
 
-/* A rule is filed where it accepts few classes: then few packets search its span, and the other
- * spans of those classes' rows are shared. Any other choice would give the same verdicts. */
-#define FILED_SHARE 0.75 /* from here on, filing would cost memory and save little */
+/* Each rule is indexed ("filed") under a dimension in which it matches few classes. Few packets
+ * then search its block of the bitmap, and the other blocks can be shared. The choice never affects
+ * a verdict. */
+/* indexing a rule that matches a larger share of the classes saves little */
+#define FILED_SHARE 0.75
 
 /* Returns the share of the dimension's classes that the rule accepts. It ignores exclusions, and
  * counts a class once for each of the rule's sets that has it. */

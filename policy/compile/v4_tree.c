@@ -10,9 +10,9 @@
 #include "v4_tree.h"
 
 #define V4_BITS	    32
-#define SPARE_NODES 1024 /* for changes of membership, besides half as many as there are */
+#define SPARE_NODES 1024 /* spare nodes for membership changes, on top of 50% of those in use */
 
-/* A prefix that has an element. */
+/* An IPv4 prefix and its class. */
 struct item {
 	uint32_t address;
 	uint32_t bits; /* the prefix length, out of 32 */
@@ -29,7 +29,7 @@ struct items {
 /* Writes entries into the tree, and records the changes to existing nodes. */
 struct painter {
 	struct v4_tree *tree;
-	struct v4_changes *changes; /* NULL: nothing is noted */
+	struct v4_changes *changes; /* NULL: changes are not recorded */
 };
 
 /* ---- Entries --------------------------------------------------------------------------------- */
@@ -158,7 +158,8 @@ static size_t in_root(const struct items *items, size_t from, uint32_t root)
 	return to - from;
 }
 
-/* Paints a prefix of at most DFW_V4_ROOT_BITS. Some `items` may span several roots. */
+/* Writes a prefix of at most DFW_V4_ROOT_BITS into the tree. Some `items` may span several
+ * roots. */
 static int paint_roots(struct painter *painter, uint32_t address, uint32_t bits,
 		       const struct items *items, uint32_t class)
 {
@@ -195,7 +196,7 @@ static int paint_roots(struct painter *painter, uint32_t address, uint32_t bits,
 	return r;
 }
 
-/* Paints a longer prefix: descends to the node that holds its entries. */
+/* Writes a longer prefix into the tree, by descending to the node that holds its entries. */
 static int paint_prefix(struct painter *painter, uint32_t address, uint32_t prefix_bits,
 			const struct items *items, uint32_t class)
 {

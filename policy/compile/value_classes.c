@@ -67,7 +67,8 @@ void value_classes_build(struct arena *arena, const struct value_sets *sets,
 			const uint32_t set = classes->events[i + nr].set;
 
 			combination_toggle(&combination, &key, set);
-			/* A range's begin and end together add the classes that are new in it. */
+			/* This runs at both ends of a range, and so adds the number of classes that
+			 * were created in between. */
 			classes->nr_in_set[set] = classes->nr - classes->nr_in_set[set];
 		}
 		step->nr_events = nr;

@@ -16,15 +16,15 @@ struct value_sets {
 	struct range_list *items; /* sorted, neither overlapping nor touching */
 	size_t nr;
 	size_t capacity;
-	struct hash_table by_ranges; /* numbers them */
+	struct hash_table by_ranges; /* maps a list of ranges to its set's number */
 };
 
 struct value_event {
 	uint32_t value;
-	uint32_t set; /* it begins or ends here */
+	uint32_t set; /* a range of this set begins or ends here */
 };
 
-/* From this value to the next step's all values are of one class. */
+/* All values from this step's up to the next step's have the same class. */
 struct value_step {
 	uint32_t value;
 	uint32_t class;

@@ -35,7 +35,8 @@ static const char *nth_network(const struct policy_vport *vport, size_t n)
 	return POLICY_DEFAULT_NETWORK;
 }
 
-/* Enters the vport under its networks and their spaces. No tag's key begins with '='. */
+/* Indexes the vport by its networks and their address spaces. These keys begin with '=', which no
+ * tag does. */
 static void index_networks(struct vport_bitmaps *vports, size_t vport)
 {
 	struct arena *arena = vports->arena;
@@ -86,7 +87,7 @@ static uint64_t *new_bitmap(struct vport_bitmaps *vports)
 	return arena_alloc(vports->arena, vports->words * sizeof(uint64_t));
 }
 
-/* Matches the name without its alias. */
+/* Matches a vport's name, ignoring a suffix that begins with POLICY_ALIAS. */
 static bool name_matches(const char *pattern, const char *name)
 {
 	const char *alias = strchr(name, POLICY_ALIAS);
@@ -117,7 +118,7 @@ static uint64_t *vports_of_pattern(struct vport_bitmaps *vports, const char *pat
 	return table_add_name(vports->arena, &vports->patterns, pattern, bits);
 }
 
-/* Whether the vport has a tag that fits the expression, which is no operator. */
+/* Whether one of the vport's tags matches a leaf of a tag expression. */
 static bool has_tag(const struct policy_vport *vport, const struct tag_expr *expr)
 {
 	for (size_t i = 0; i < vport->nr_tags; i++) {

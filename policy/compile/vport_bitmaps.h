@@ -26,11 +26,11 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 					      const struct policy *policy,
 					      const struct policy_vport *items, size_t nr);
 
-/* The vports that an operand means. A prefix means none. */
+/* Returns the bitmap of the vports that an operand selects. An IP prefix selects none. */
 const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct operand *operand);
-/* Whether that is at least one vport. */
+/* Whether the operand selects at least one vport. */
 bool vport_bitmaps_any(struct vport_bitmaps *vports, const struct operand *operand);
-/* Adds them to `bits`. */
+/* Adds the vports that the operand selects to `bits`. */
 void vport_bitmaps_add(struct vport_bitmaps *vports, const struct operand *operand, uint64_t *bits);
 
 /* Asks whether an operand of kind any-vport, vport, tag or group selects one vport, without a list

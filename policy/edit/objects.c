@@ -173,7 +173,7 @@ static void relocate_error(struct policy_error *error, const struct policy_draft
 	}
 }
 
-/* Makes the changes if the policy stays valid, and has `object` afterwards. That may be NULL. */
+/* Applies the changes if the policy stays valid and then contains `object`, which may be NULL. */
 static int commit(struct policy_draft *draft, struct splices *splices,
 		  const struct draft_object *object)
 {
@@ -245,7 +245,7 @@ static const struct draft_entry *first_own_tier(const struct policy_draft *draft
 	return NULL;
 }
 
-/* Returns the object next to which the position is, or NULL. */
+/* Returns the object that the position's `before` or `after` names, or NULL. */
 static const struct draft_entry *find_neighbour(const struct policy_draft *draft,
 						enum syntax_kind kind, const char *tier,
 						struct draft_position position)

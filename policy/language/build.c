@@ -141,7 +141,8 @@ static void build_address_range(struct parser *parser, const struct place *place
 				   addr_format(&rest.last, last));
 	if (before > MODEL_MAX_RANGE_PREFIXES)
 		return;
-	/* A prefix within the addresses that stand for names would take in names. */
+	/* Refuse the range of pseudo-addresses that represent host names, or the prefix would match
+	 * names. */
 	while (addr_range_next(&rest, &prefix.address, &prefix.bits))
 		if ((prefix.address.bytes[0] << 8 | prefix.address.bytes[1]) != DFW_NAME_FIRST)
 			*list_push(arena, &range->prefixes) = prefix;

@@ -41,7 +41,7 @@ struct tag_expr *build_tag_join(struct parser *parser, const struct place *place
 				enum tag_operator kind, struct tag_expr *left,
 				struct tag_expr *right);
 
-/* "80", "80-90" */
+/* Parses a port or a range, such as "80" or "80-90". */
 void build_ports(struct parser *parser, const struct place *place, const char *text,
 		 struct range_list *ports);
 /* "46", "0-7" or a name, as a value of a match field. */
@@ -50,7 +50,7 @@ void build_field(struct parser *parser, const struct place *place, const struct 
 /* A type and, unless it is NULL, a code: names or numbers. */
 void build_icmp(struct parser *parser, const struct place *place, uint8_t protocol,
 		const char *type, const char *code, struct range_list *values);
-/* A name or a number. */
+/* Parses an IP protocol, given by name or number. */
 bool build_protocol(struct parser *parser, const struct place *place, const char *text,
 		    uint8_t *protocol);
 /* The helper that follows the item's control connections to find their data connections. */
@@ -79,12 +79,12 @@ void build_rule(struct parser *parser, struct tier *tier, struct rule *rule);
 bool build_default(struct parser *parser, const struct place *place, enum dfw_direction direction,
 		   int action, bool log);
 
-/* A line of a profile. */
+/* Sets an on/off option of a profile. */
 void build_flag(struct parser *parser, const struct place *place, struct profile *profile,
 		const char *name, bool on);
 void build_limit(struct parser *parser, const struct place *place, struct profile *profile,
 		 enum profile_limit limit, const char *text);
-/* An EtherType that passes, by name or number; "none": none does. */
+/* Adds an EtherType, by name or number, to those that a profile allows. "none" allows none. */
 void build_ethertype(struct parser *parser, const struct place *place, struct profile *profile,
 		     const char *text);
 void build_resync(struct parser *parser, const struct place *place, struct profile *profile,

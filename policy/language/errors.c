@@ -94,7 +94,8 @@ void parser_error(struct parser *parser, const struct place *place, const char *
 	_cleanup_free_ char *text = NULL;
 	va_list arguments;
 
-	/* A file that is wrong everywhere should not cost more than one that is right. */
+	/* Beyond the limit, errors are only counted, so that a file full of errors stays cheap to
+	 * parse. */
 	if (parser_errors_full(parser)) {
 		parser->errors->nr_unreported++;
 		return;

@@ -294,7 +294,7 @@ static void read_operand(struct value object, bool in_group, struct operand *ope
 
 static void read_operands(struct value array, bool in_group, struct operand_list *list)
 {
-	/* In a rule an empty list would read as any. */
+	/* A rule must not have an empty list, which would mean `any`. */
 	for (size_t i = 0, nr = in_group ? array_size(array) : list_size(array); i < nr; i++)
 		read_operand(element(array, i), in_group, list_push(arena_of(array), list));
 }

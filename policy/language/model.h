@@ -101,10 +101,11 @@ struct address_range {
 struct operand {
 	enum operand_kind kind;
 	bool negated;
-	uint32_t prefix_bits; /* OPERAND_PREFIX: of 128 */
+	uint32_t prefix_bits; /* OPERAND_PREFIX: the prefix length, out of 128 */
 	/* OPERAND_PREFIX: the name that this address stands for, see <dfw/name.h> */
 	const char *fqdn;
-	const struct address_range *range; /* OPERAND_PREFIX: it stands in place of `address` */
+	/* OPERAND_PREFIX: if set, it is used instead of `address` */
+	const struct address_range *range;
 	union {
 		struct dfw_addr address;    /* OPERAND_PREFIX */
 		const char *pattern;	    /* OPERAND_VPORT, OPERAND_NETWORK */
@@ -135,10 +136,10 @@ struct operand_list {
 	size_t capacity;
 };
 
-/* How far a walk over nested definitions has come. */
+/* The state of a definition in the depth-first search for cycles. */
 enum walk {
 	WALK_NEW,
-	WALK_OPEN, /* on the path: to meet it again is a cycle */
+	WALK_OPEN, /* being visited; reaching it again means a cycle */
 	WALK_DONE,
 };
 
@@ -152,12 +153,12 @@ struct group {
 	bool built_in;
 	enum walk walk;
 	unsigned int nesting;
-	bool has_addresses; /* members of members too */
+	bool has_addresses; /* directly or through nested groups */
 	bool has_vports;
 	bool has_names;
 	bool has_public_names;
 	bool is_unspecific;	/* a member stands for all vports or much of the internet */
-	bool excepts_addresses; /* in its exceptions, or in those of a group in it */
+	bool excepts_addresses; /* its exceptions, or those of a nested group, name addresses */
 	bool excepts_vports;
 };
 
@@ -267,7 +268,7 @@ struct rule {
 	struct place place;
 	const struct syntax_node *node;
 	struct tier *tier;
-	size_t order; /* among all rules */
+	size_t order; /* its position among all rules */
 	uint32_t id;
 	enum dfw_action action;
 	enum rule_direction direction;
@@ -289,7 +290,7 @@ struct rule {
 	struct range_list fields[DFW_FIELDS]; /* by row of DFW_MATCH_FIELDS; empty: any */
 	struct rule_times *times;	      /* NULL: it always holds */
 	const char *comment;
-	struct rule *implies; /* it follows this rule, and is not written; or NULL */
+	struct rule *implies; /* a generated rule that directly follows this one, or NULL */
 	bool off;	      /* not active now, see policy_set_time() */
 	bool names;	      /* it uses host names */
 	bool public_only;     /* it has public names, which do not stand for private addresses */
@@ -309,7 +310,7 @@ struct tier {
 	LIST_OF(struct rule *) rules;
 };
 
-#define MODEL_MAX_TIERS 4096 /* with the confined ones */
+#define MODEL_MAX_TIERS 4096 /* including the tiers that have `applied-to` */
 
 struct default_rule {
 	bool given;
@@ -363,7 +364,8 @@ struct policy {
 	struct rule **rules;	   /* in the order of evaluation, without the built-in ones */
 	struct rule **rules_by_id; /* the same, sorted */
 	size_t nr_rules;
-	LIST_OF(struct rule *) implied;	  /* in neither of these, and in no tier's list */
+	/* generated rules, which are in neither array and in no tier's list */
+	LIST_OF(struct rule *) implied;
 	struct tier *first;		  /* built in; comes before all others */
 	bool timed;			  /* some rules hold only at times, see policy_set_time() */
 	const struct policy_zones *zones; /* as given to policy_set_time(); NULL: not called */
@@ -394,8 +396,8 @@ const char *fqdn_inner_wildcard(const char *fqdn);
 
 #define FQDN_MARKS (3 * DFW_NAME_WILDCARDS)
 
-/* Makes the marks that the tables need for a name with such wildcards, see <dfw/name.h>. `fqdn` may
- * be NULL. Returns their number. */
+/* Makes the table keys that tell the datapath where a pattern has inner wildcards, see
+ * <dfw/name.h>. `fqdn` may be NULL. Returns their number. */
 size_t fqdn_marks(const char *fqdn, struct dfw_addr marks[FQDN_MARKS]);
 
 #endif

@@ -18,7 +18,7 @@ struct parser_file {
 /* A host name or a pattern of the policy. */
 struct name_pattern {
 	const char *text; /* without a leading "*." */
-	bool below;	  /* it had that */
+	bool below;	  /* the pattern began with "*." */
 	struct place place;
 };
 
@@ -28,10 +28,11 @@ struct parser {
 	const struct policy_reader *reader;
 	struct syntax_files *syntax; /* NULL: no syntax tree is recorded */
 	bool is_fragment;	     /* includes and names are not resolved */
-	const char *name;	     /* the main file's */
+	const char *name;	     /* the name of the main file */
 	size_t bytes;		     /* the size of all texts so far */
 	size_t range_prefixes;	     /* the prefixes of all address ranges so far */
-	bool incomplete; /* an error lost a definition, so unknown names may be defined */
+	/* a definition was skipped after an error, so an unknown name may be no mistake */
+	bool incomplete;
 	struct tier *implicit_tier; /* the tier for rules outside of tiers */
 	LIST_OF(struct parser_file) files;
 	LIST_OF(struct name_pattern) names;

@@ -313,7 +313,8 @@ static void walk_operand(struct resolver *resolver, struct group *group, struct 
 		group->is_unspecific = true;
 	if (group->nesting < inner->nesting)
 		group->nesting = inner->nesting;
-	/* A name would bring back an excepted address, see check_names(). */
+	/* A host name could resolve to an excepted address and so override the exception, see
+	 * check_names(). */
 	if (inner->has_names && group->exceptions.nr)
 		parser_error(resolver->parser, &operand->place,
 			     "group '%s': names of hosts do not go with 'not'", group->name);
@@ -465,7 +466,7 @@ static void resolve_services(struct resolver *resolver, struct rule *rule)
 
 		if (item->kind != ITEM_SERVICE)
 			continue;
-		/* A built-in service is new at its first use. */
+		/* A built-in service is parsed at its first use, and must be resolved then. */
 		if (find_service(resolver, item))
 			walk_service(resolver, item->service, &item->place);
 		else

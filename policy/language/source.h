@@ -23,12 +23,12 @@ struct source {
 	struct token token; /* the lexer's last token */
 	struct token ahead; /* read but not given to the grammar yet */
 	bool has_ahead;
-	int given;		/* the kind the grammar got last, */
-	const char *token_text; /* and its text, NULL: none */
+	int given;		/* the kind of the last token passed to the grammar */
+	const char *token_text; /* that token's text, or NULL */
 	unsigned int line;	/* the lexer's line */
 	unsigned int column;
 	uint32_t offset;
-	unsigned int braces; /* open ones */
+	unsigned int braces; /* the number of open braces */
 	unsigned int brace_line;
 	unsigned int parentheses;
 	unsigned int rule_column; /* the column of the current rule's name, 0: none */

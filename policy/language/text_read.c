@@ -4,7 +4,8 @@
 #include <string.h>
 
 #include "policy/language/grammar.tab.h"
-/* Its declarations need struct source, its macros would get in our way. */
+/* The lexer's header is included late: it needs struct source, and its macros would conflict with
+ * ours. */
 #define YY_EXTRA_TYPE struct source *
 #include "policy/language/lexer.lex.h"
 #include "source.h"
@@ -341,7 +342,8 @@ static int parse_source(void *data)
 {
 	struct source *source = data;
 
-	/* Bison also says so of a full stack, but reports that first. */
+	/* 2 means out of memory. Bison also returns it for a stack overflow, but reports an error
+	 * first. */
 	if (policy_yyparse(source) == 2 && source->parser->errors->nr == 0)
 		return -ENOMEM;
 	return 0;

@@ -471,7 +471,7 @@ bool policy_nth_rule(const struct policy *policy, size_t n, struct policy_rule *
 	return n < policy->nr_rules;
 }
 
-/* The parts of the values of l4_classes. */
+/* The ranges that each protocol occupies in the table l4_classes. */
 static const struct {
 	uint32_t base;
 	uint8_t protocol;

@@ -66,8 +66,9 @@ static bool equal(struct range_list *a, bool *unsorted, const struct range_list 
 	return a->nr == b->nr && memcmp(a->items, b->items, a->nr * sizeof(*a->items)) == 0;
 }
 
-/* Two rectangles make one when they share a side. The side that is sorted already is compared
- * first, so that a long list of items costs one sort and not one for each of them. */
+/* Adds destination and source ports. The union is still a product of two lists only if one of the
+ * lists is equal in both. A list that is sorted already is compared first, so that many items cost
+ * one sort in all. */
 static int add_ports(struct arena *arena, struct port_pairs *pairs,
 		     const struct range_list *destinations, const struct range_list *sources)
 {
@@ -234,8 +235,8 @@ void traffic_finish(struct arena *arena, struct traffic *traffic)
 	traffic->any_source = traffic->any || !constrained;
 }
 
-/* Adds the accepted values among the `size` from `base` on. These agree in the fields before `row`.
- * The rule asks for no field from `end` on. */
+/* Adds the combinations of match fields that the rule accepts among the `size` values from `base`
+ * on. Those values agree in the fields before `row`. The rule tests no field from `end` on. */
 static void add_fields(struct arena *arena, const struct rule *rule, int row, int end,
 		       uint32_t base, uint32_t size, struct range_list *values)
 {

@@ -17,21 +17,24 @@
 #include "parser.h"
 #include "util.h"
 
-#define MOST_STEPS   (1 << 16) /* NAME_WILDCARD_STEPS */
-#define LABEL	     64	       /* bytes, with the dot */
+#define MOST_STEPS   (1 << 16) /* must equal NAME_WILDCARD_STEPS in bpf/names.h */
+#define LABEL	     64	       /* the longest DNS label in bytes, with its dot */
 #define ONE_WILDCARD (LABEL * (LABEL + 5) / 2)
 
 struct suffix {
 	const char *text;
 	struct suffix *parent; /* without the first label; NULL: that is the last one */
 	const struct name_pattern *pattern;
-	/* About the labels with a wildcard before it: the most of their heads and tails that fit
-	 * one name, and their number. A head is the text before the wildcard, and a tail the text
-	 * after it. */
+	/* These describe the children whose first label has a wildcard: how many of their heads and
+	 * tails can match one name, and how many such children exist. The head is the text before
+	 * the wildcard, and the tail the text after it. */
 	size_t nr_heads, nr_tails, nr_wildcarded;
-	size_t wildcarded_steps, plain_steps; /* the most that such a child takes */
-	size_t wildcarded_names, plain_names; /* the most that cover a name under such a child */
-	bool whole, below;		      /* the policy has the suffix; it has "*." before it */
+	/* the worst-case steps of a child with and without a wildcard */
+	size_t wildcarded_steps, plain_steps;
+	/* the most patterns that match one name below such a child */
+	size_t wildcarded_names, plain_names;
+	/* the policy has the pattern SUFFIX; the pattern *.SUFFIX */
+	bool whole, below;
 };
 
 struct suffix_tree {
@@ -40,7 +43,7 @@ struct suffix_tree {
 	LIST_OF(struct suffix *) all; /* parents first */
 };
 
-/* Whether a label before the suffix has this head or tail. With `adds` it has from now on. */
+/* Whether a wildcard label before the suffix has this head or tail. With `adds`, it is recorded. */
 static bool has_wildcard_part(struct suffix_tree *tree, const struct suffix *suffix, bool is_tail,
 			      const char *text, size_t length, bool adds)
 {
@@ -55,7 +58,7 @@ static bool has_wildcard_part(struct suffix_tree *tree, const struct suffix *suf
 	return table_find(&tree->parts, key, sizeof(owner) + length);
 }
 
-/* Returns the node of the text, which must last. */
+/* Finds or adds the node of a suffix. The text is not copied. */
 static struct suffix *suffix_of(struct suffix_tree *tree, const char *text,
 				const struct name_pattern *pattern)
 {
@@ -90,13 +93,14 @@ static size_t nr_fitting(const struct suffix *suffix)
 				 (int64_t)suffix->nr_wildcarded);
 }
 
-/* Returns the most steps from this suffix on, and tells them to its parent. */
+/* Returns the worst-case number of matching steps from this suffix on, and updates its parent's
+ * maximum. */
 static size_t weigh_suffix(struct suffix_tree *tree, const struct suffix *suffix)
 {
 	const char *text = suffix->text;
 	const size_t length = strcspn(text, "."), head = strcspn(text, ".*");
-	/* A label with a wildcard is a mark itself, and each mark has a try without a text after
-	 * it. */
+	/* The datapath also tries a wildcard with an empty tail at every label boundary that is
+	 * marked for wildcards. */
 	const bool tries_empty_tail = (head < length || suffix->nr_wildcarded) &&
 				      !has_wildcard_part(tree, suffix, true, text, 0, false);
 	const size_t tries = tries_empty_tail ? suffix->nr_tails + 1U : suffix->nr_tails;
@@ -120,8 +124,8 @@ static size_t weigh_suffix(struct suffix_tree *tree, const struct suffix *suffix
 	return steps;
 }
 
-/* Returns the most patterns that cover one name which ends in this suffix, and tells them to its
- * parent. */
+/* Returns the most patterns that can match one name with this suffix, and updates its parent's
+ * maximum. */
 static size_t count_covering(const struct suffix *suffix)
 {
 	const bool has_wildcard = suffix->text[strcspn(suffix->text, ".*")] == '*';

@@ -54,12 +54,13 @@ extern const struct header_field match_fields[]; /* a NULL key ends it */
 const struct header_field *match_field_named(const char *keyword);
 /* Reads a name or a number. Returns the value, or -1 if the field has no such value. */
 int match_field_parse(const struct header_field *field, const char *text);
-/* Returns the value of a field of the IP header in a known word of <dfw/fields.h>. */
+/* Extracts an IP header field from packed match fields (<dfw/fields.h>), which must not be
+ * "unknown". */
 uint32_t match_field_value(const struct header_field *field, uint16_t word);
 
 struct built_in_service {
 	const char *name;
-	const char *text; /* its items in the language */
+	const char *text; /* its definition in the policy language */
 };
 extern const struct built_in_service built_in_services[];
 
