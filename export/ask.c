@@ -26,7 +26,9 @@ static int answer_worker(int fd, const char *instance, const struct monitor_requ
 		status = request->answer(instance, string_or(rest, ""), &text, &bytes);
 	if (status == 0 && bytes > ASK_ANSWER_BYTES)
 		status = -EFBIG;
-	return privsep_send(fd, status, text, status == 0 ? bytes : 0);
+	if (status != 0)
+		bytes = 0;
+	return privsep_send(fd, status, text, bytes);
 }
 
 int ask_serve(int fd, const char *instance, const struct monitor_request *requests)

@@ -208,15 +208,23 @@ static uint8_t firewall_event_of(const struct exported_flow *flow, bool dropped)
 	return EVENT_DELETED;
 }
 
+/* An ICMP reply has the type of its request plus 1, except for the echo reply of IPv4. */
+static uint8_t icmp_type_of(const struct exported_flow *flow, int leg)
+{
+	if (leg != DFW_REPLY)
+		return flow->icmp_type;
+	if (flow->protocol != IPPROTO_ICMPV6 && flow->icmp_type == 8)
+		return 0;
+	return (uint8_t)(flow->icmp_type + 1);
+}
+
 static void fill_record(struct ipfix_record *record, const struct exported_flow *flow, int leg)
 {
 	const bool reply = leg == DFW_REPLY;
 	const bool dropped = flow->denied && !flow->would_drop;
 	const struct dfw_addr *source = reply ? &flow->destination : &flow->source;
 	const struct dfw_addr *destination = reply ? &flow->source : &flow->destination;
-	/* An ICMP reply has the type of its request plus 1, except for the echo reply of IPv4. */
-	const bool echo4 = flow->protocol != IPPROTO_ICMPV6 && flow->icmp_type == 8;
-	const uint8_t icmp = reply && echo4 ? 0 : (uint8_t)(flow->icmp_type + reply);
+	const uint8_t icmp = icmp_type_of(flow, leg);
 
 	*record = (struct ipfix_record){
 		.start_ms = (uint64_t)flow->start_ms,
@@ -239,7 +247,7 @@ static void fill_record(struct ipfix_record *record, const struct exported_flow 
 		.rule = ipfix_text_field(flow->rule),
 		.reason = ipfix_text_field(flow->reason),
 		.name = ipfix_text_field(flow->name),
-		.network = ipfix_text_field(flow->network ?: ""),
+		.network = ipfix_text_field(string_or(flow->network, "")),
 	};
 	memcpy(record->source6, source->bytes, sizeof(record->source6));
 	memcpy(record->destination6, destination->bytes, sizeof(record->destination6));
@@ -248,8 +256,10 @@ static void fill_record(struct ipfix_record *record, const struct exported_flow 
 static uint16_t template_of(const struct exported_flow *flow)
 {
 	const bool icmp = flow->protocol == IPPROTO_ICMP || flow->protocol == IPPROTO_ICMPV6;
-	const uint16_t first = FIRST_TEMPLATE + (flow->network ? ARRAY_SIZE(shapes) : 0);
+	uint16_t first = FIRST_TEMPLATE;
 
+	if (flow->network)
+		first += ARRAY_SIZE(shapes);
 	if (flow->name[0] && !icmp)
 		return first + (addr_is_v4(&flow->source) ? 4 : 5);
 	return first + (addr_is_v4(&flow->source) ? 0 : 2) + icmp;

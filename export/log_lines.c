@@ -39,8 +39,11 @@ static void write_line(const struct exported_flow *flow, FILE *out)
 	protocol_name(flow->protocol, protocol);
 	for (char *letter = protocol; *letter; letter++)
 		*letter = (char)toupper(*letter);
-	fprintf(out, "IN=%s OUT=%s SRC=%s DST=%s LEN=%llu PROTO=%s", flow->to_vm ? "" : flow->vport,
-		flow->to_vm ? flow->vport : "", source, destination,
+	if (flow->to_vm)
+		fprintf(out, "IN= OUT=%s", flow->vport);
+	else
+		fprintf(out, "IN=%s OUT=", flow->vport);
+	fprintf(out, " SRC=%s DST=%s LEN=%llu PROTO=%s", source, destination,
 		(unsigned long long)flow->bytes[DFW_ORIG], protocol);
 	if (tcp || udp)
 		fprintf(out, " SPT=%u DPT=%u", flow->source_port, flow->destination_port);

@@ -20,11 +20,12 @@ static void print_export_usage(void)
 	puts("usage: dfw-export [-i INSTANCE] EXPORTER [ADDRESS]\n\n"
 	     "Reports the activity of this host's firewall to other systems.\n"
 	     "Changes nothing and delays no packet. Runs in the foreground.\n");
-	for (size_t i = 0; i < ARRAY_SIZE(exporters); i++)
-		printf("  %-20s  %s%s%s%s\n", exporters[i]->name, exporters[i]->help,
-		       exporters[i]->address ? " (default: " : "",
-		       exporters[i]->address ? exporters[i]->address : "",
-		       exporters[i]->address ? ")" : "");
+	for (size_t i = 0; i < ARRAY_SIZE(exporters); i++) {
+		printf("  %-20s  %s", exporters[i]->name, exporters[i]->help);
+		if (exporters[i]->address)
+			printf(" (default: %s)", exporters[i]->address);
+		putchar('\n');
+	}
 	puts("\n"
 	     "  -i, --instance NAME   which firewall, if there are several (default: default)\n"
 	     "  -V, --version\n"
@@ -65,8 +66,11 @@ static const struct exporter *find_exporter(const char *name)
 	for (size_t i = 0; i < ARRAY_SIZE(exporters); i++)
 		if (name && strcmp(exporters[i]->name, name) == 0)
 			return exporters[i];
-	fail(-EINVAL, "%s%s; dfw-export --help lists the exporters", name ? name : "",
-	     name ? ": there is no such exporter" : "no exporter is given");
+	if (name)
+		fail(-EINVAL,
+		     "%s: there is no such exporter; dfw-export --help lists the exporters", name);
+	else
+		fail(-EINVAL, "no exporter is given; dfw-export --help lists the exporters");
 	return NULL;
 }
 
@@ -104,7 +108,9 @@ int main(int argc, char **argv)
 
 	log_init("dfw-export");
 	log_limit();
-	exporter = parse_options(argc, argv, &instance) < 0 ? NULL : find_exporter(argv[optind]);
+	if (parse_options(argc, argv, &instance) < 0)
+		return EXIT_USAGE;
+	exporter = find_exporter(argv[optind]);
 	if (!exporter)
 		return EXIT_USAGE;
 	if (argc - optind > 2) {

@@ -93,8 +93,9 @@ static void add_sample(struct samples *samples, enum family family, const char *
 	json_array_append_new(samples->lines[family],
 			      json_sprintf("%s{vport=\"%s%s%s%s%s\"} %" PRId64 "\n",
 					   families[family].name, samples->vport,
-					   direction ? "\",direction=\"" : "", direction ?: "",
-					   reason ? "\",reason=\"" : "", reason ?: "", value));
+					   direction ? "\",direction=\"" : "",
+					   string_or(direction, ""), reason ? "\",reason=\"" : "",
+					   string_or(reason, ""), value));
 }
 
 /* Adds only the reasons that have occurred. */

@@ -123,7 +123,9 @@ void *arena_copy(struct arena *arena, const void *data, size_t bytes)
 {
 	void *copy = arena_alloc(arena, bytes + 1);
 
-	return bytes ? memcpy(copy, data, bytes) : copy;
+	if (bytes)
+		return memcpy(copy, data, bytes);
+	return copy;
 }
 
 char *arena_strdup(struct arena *arena, const char *text)

@@ -157,7 +157,9 @@ int64_t file_system_free(const char *path)
 	if (statfs(path, &fs) < 0 || fs.f_flags & ST_RDONLY || (fs.f_files && !fs.f_ffree))
 		return 0;
 	/* A file system without a size limit reports 0 blocks. */
-	return fs.f_blocks ? (int64_t)fs.f_bavail * fs.f_bsize : INT64_MAX;
+	if (fs.f_blocks)
+		return (int64_t)fs.f_bavail * fs.f_bsize;
+	return INT64_MAX;
 }
 
 int directory_make(const char *path, mode_t mode)

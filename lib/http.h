@@ -10,7 +10,7 @@
 
 /* timeout for the TLS handshake and the headers, and for an idle connection */
 #define HTTP_HEAD_S   20
-#define HTTP_BODY_S   120 /* timeout for reading a body, and for sending the response */
+#define HTTP_BODY_S   120  /* timeout for reading a body, and for sending the response */
 #define HTTP_HANDLE_S 3700 /* timeout for a request handler */
 #define HTTP_TAG_LEN  20
 

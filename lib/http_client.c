@@ -186,7 +186,9 @@ static size_t on_bytes(char *bytes, size_t size, size_t nr, void *data)
 	bool taken = call->line ? append_lines(call, bytes, size * nr)
 				: append_to_call(call, bytes, size * nr);
 
-	return taken ? size * nr : CURL_WRITEFUNC_ERROR;
+	if (taken)
+		return size * nr;
+	return CURL_WRITEFUNC_ERROR;
 }
 
 static int error_of(const struct http_call *call, CURLcode code)

@@ -31,7 +31,7 @@ struct http_config {
 	const char *stream_accept; /* a stream's "Accept: ..." header, not copied; NULL: none */
 	/* connect timeout, including TLS; 0: a default that suits failover */
 	long connect_ms;
-	size_t longest;		   /* bytes in an answer or a line; 0: the limits above */
+	size_t longest; /* bytes in an answer or a line; 0: the limits above */
 };
 
 struct http;

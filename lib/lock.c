@@ -14,7 +14,9 @@ static int read_holder(int fd)
 {
 	char text[16] = {};
 
-	return pread(fd, text, sizeof(text) - 1, 0) > 0 ? atoi(text) : 0;
+	if (pread(fd, text, sizeof(text) - 1, 0) > 0)
+		return atoi(text);
+	return 0;
 }
 
 int daemon_lock(const char *run_dir, const char *daemon, const char *instance, int *lock)

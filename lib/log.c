@@ -44,12 +44,16 @@ void log_set_level(int level)
 
 const char *failure_text(int r)
 {
-	return failure.r == r ? failure.text : strerror(-r);
+	if (failure.r == r)
+		return failure.text;
+	return strerror(-r);
 }
 
 unsigned long failure_serial(int r)
 {
-	return r && failure.r == r ? failure.serial : 0;
+	if (r && failure.r == r)
+		return failure.serial;
+	return 0;
 }
 
 void failure_forget(void)

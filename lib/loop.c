@@ -86,7 +86,9 @@ static int loop_wait_ms(const struct loop *loop)
 {
 	int64_t now = (int64_t)(monotonic_ns() / MS_NS), wait = loop->next_ms - now;
 
-	return wait < 0 ? 0 : (int)wait;
+	if (wait < 0)
+		return 0;
+	return (int)wait;
 }
 
 int loop_run(struct loop *loop, void (*turn)(void *data), void *data)

@@ -159,7 +159,9 @@ const char *netlink_text(struct attributes attributes, uint16_t type)
 {
 	const struct nlattr *one = netlink_find(attributes, type);
 
-	return one ? mnl_attr_get_str(one) : "";
+	if (one)
+		return mnl_attr_get_str(one);
+	return "";
 }
 
 const void *netlink_value(struct attributes attributes, uint16_t type, size_t bytes)

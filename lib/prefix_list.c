@@ -41,7 +41,9 @@ static inline bool sorts_before(const struct group_prefix *a, const struct group
 
 static uint8_t key_byte(const struct group_prefix *prefix, size_t n)
 {
-	return n ? prefix->address.bytes[n - 1] : (uint8_t)prefix->bits;
+	if (n)
+		return prefix->address.bytes[n - 1];
+	return (uint8_t)prefix->bits;
 }
 
 /* Copies the items to `to`, ordered by byte n of their keys. Equal ones keep their order. */
@@ -204,7 +206,9 @@ struct prefix_list prefix_list_part(const struct prefix_list *list, bool whole)
 	const size_t first =
 		bisect(list, 0, list->nr, &(struct group_prefix){.bits = DFW_ADDR_BITS});
 
-	return whole ? slice_of(list, first, list->nr) : slice_of(list, 0, first);
+	if (whole)
+		return slice_of(list, first, list->nr);
+	return slice_of(list, 0, first);
 }
 
 /* ---- Changing -------------------------------------------------------------------------------- */

@@ -45,7 +45,9 @@ int privsep_fork(const char *name, bool *worker, int *fd)
 	*worker = child == 0;
 	*fd = ends[*worker];
 	close(ends[!*worker]);
-	return *worker ? drop_rights(user, monitor) : 0;
+	if (!*worker)
+		return 0;
+	return drop_rights(user, monitor);
 }
 
 static int send_all(int fd, const void *data, size_t bytes)

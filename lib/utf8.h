@@ -15,7 +15,12 @@ static inline size_t character_length(const unsigned char *text, size_t bytes)
 
 	if (*text < 0x80)
 		return 1;
-	length = *text >= 0xf0 ? 4 : *text >= 0xe0 ? 3 : 2;
+	if (*text >= 0xf0)
+		length = 4;
+	else if (*text >= 0xe0)
+		length = 3;
+	else
+		length = 2;
 	if (*text < 0xc2 || *text > 0xf4 || length > bytes)
 		return 0;
 	code = *text & (0xffU >> (length + 1));

@@ -355,7 +355,7 @@ struct group_query {
 	size_t nr_members;
 	/* the number of further vports, after `vport` in its array, that share the prefixes */
 	size_t nr_sharers;
-	uint64_t space;	   /* the prefixes' address space; DFW_SPACE_ALL: any */
+	uint64_t space; /* the prefixes' address space; DFW_SPACE_ALL: any */
 };
 
 /* Returns the answer for each group, in the order of policy_nth_group(). It is malloc'd; NULL: no

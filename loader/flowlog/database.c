@@ -14,7 +14,7 @@
 #define DAY	     86400
 #define SPARED_BYTES (32 << 20) /* left free for the state that enforcement needs */
 /* estimated size of a row with B-tree overhead, without its strings */
-#define ROW_BYTES    160
+#define ROW_BYTES 160
 
 /* "side" is an enum dfw_direction. "peer" is 0 if the peer is not a vport, and "port" is -1 in a
  * row that sums many ports. */

@@ -15,18 +15,18 @@
 #include "flow_log.h"
 #include "query.h"
 
-#define SCAN_NS		 (2 * SECOND_NS)
-#define LONGEST_PAUSE	 (10 * SECOND_NS) /* the longest pause between two scans */
-#define STEP_NS		 3000000LL	  /* average scanning time per tick of dfwd's loop */
-#define CREDIT_MAX	 (50 * STEP_NS)
-#define WRITE_NS	 (60 * SECOND_NS)
-#define RETRY_NS	 (10 * SECOND_NS) /* after a write that has failed */
-#define EXPIRE_NS	 (3600 * SECOND_NS)
-#define FRESH_NS	 (2 * SECOND_NS) /* how long a query waits for a fresh scan */
-#define TIMEOUT_NS	 (12 * SECOND_NS)
+#define SCAN_NS	      (2 * SECOND_NS)
+#define LONGEST_PAUSE (10 * SECOND_NS) /* the longest pause between two scans */
+#define STEP_NS	      3000000LL	       /* average scanning time per tick of dfwd's loop */
+#define CREDIT_MAX    (50 * STEP_NS)
+#define WRITE_NS      (60 * SECOND_NS)
+#define RETRY_NS      (10 * SECOND_NS) /* after a write that has failed */
+#define EXPIRE_NS     (3600 * SECOND_NS)
+#define FRESH_NS      (2 * SECOND_NS) /* how long a query waits for a fresh scan */
+#define TIMEOUT_NS    (12 * SECOND_NS)
 /* a downtime of dfwd from this length on is reported as a gap */
 #define AWAY_NS		 (30 * SECOND_NS)
-#define EARLY_AGGREGATES 32768		  /* a batch of this size is written early */
+#define EARLY_AGGREGATES 32768 /* a batch of this size is written early */
 #define CLOSE_MS	 3000
 #define MAX_UNTRUSTED	 4
 

@@ -14,10 +14,10 @@
 #include "log.h"
 #include "scan.h"
 
-#define CLOCK_LAG_NS   30000000ULL /* the datapath's clock is coarse */
+#define CLOCK_LAG_NS 30000000ULL /* the datapath's clock is coarse */
 /* table parts read when a vport leaves; further flows count as unseen */
 #define LAST_PARTS     128
-#define MAX_COUNTED    (1U << 18)  /* the most slots for the byte counts of a vport's open flows */
+#define MAX_COUNTED    (1U << 18) /* the most slots for the byte counts of a vport's open flows */
 #define MAX_NAME_PARTS 8192
 
 /* The bytes that open flows had at a scan, by a hash of key and start. */

@@ -134,12 +134,16 @@ static struct dfw_addr solicited_group(const struct dfw_addr *address)
 /* A packet socket sends to the device's egress. That leads to the VM, except on a macvtap. */
 static uint32_t mark_from_vm(const struct address_probe *probe)
 {
-	return probe->reversed ? 0 : DFW_MARK_TURN;
+	if (probe->reversed)
+		return 0;
+	return DFW_MARK_TURN;
 }
 
 static uint32_t mark_to_vm(const struct address_probe *probe)
 {
-	return probe->reversed ? DFW_MARK_TURN : DFW_MARK_PASS;
+	if (probe->reversed)
+		return DFW_MARK_TURN;
+	return DFW_MARK_PASS;
 }
 
 static int send_marked(const struct address_probe *probe, const struct probe_frame *frame,

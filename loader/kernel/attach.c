@@ -84,7 +84,9 @@ static bool is_in_use(const char *device)
 	struct link_event link;
 	int r = links_find(device, &link);
 
-	return r < 0 ? r != -ENODEV : link.received > 0;
+	if (r < 0)
+		return r != -ENODEV;
+	return link.received > 0;
 }
 
 #define AWAIT_NAMES_NS (2 * SECOND_NS) /* for dfwd to look up the names in the VM's rules */
@@ -112,7 +114,9 @@ static uint32_t slot_of(const struct object *object, uint32_t ifindex)
 {
 	uint32_t slot;
 
-	return map_get(object->port_slots, &ifindex, &slot) == 0 ? slot + 1 : 0;
+	if (map_get(object->port_slots, &ifindex, &slot) != 0)
+		return 0;
+	return slot + 1;
 }
 
 int attach_begin(const struct hooks *hooks, const struct vport *vport, uint32_t ifindex,
@@ -170,7 +174,9 @@ int attach_keep(struct attaching *attaching, struct vport *vport)
 
 	if (!attaching->ifindex) {
 		attaching->hooks = NULL;
-		return vport->ifindex ? detach_device(hooks, vport) : 0;
+		if (!vport->ifindex)
+			return 0;
+		return detach_device(hooks, vport);
 	}
 	r = hooks_keep(hooks, &owner, &attaching->hooked, vport->ifindex);
 	if (vport->ifindex && vport->ifindex != attaching->ifindex &&
@@ -249,7 +255,8 @@ int detach_device(const struct hooks *hooks, struct vport *vport)
 	int r = hooks_detach(hooks, &owner, ifindex);
 	int one = slot_remove(hooks->object, ifindex);
 
-	r = r < 0 ? r : one;
+	if (r >= 0)
+		r = one;
 	if (r < 0)
 		return fail_errno(r, "vport %s: cannot detach from device %s", vport->spec->name,
 				  vport->spec->dev);
@@ -311,7 +318,9 @@ static int update_vport(const struct hooks *hooks, const struct vport *vport,
 {
 	const struct hook_owner owner = attach_owner(vport);
 
-	return vport->ifindex ? hooks_update(hooks, &owner, vport->ifindex, programs) : 0;
+	if (!vport->ifindex)
+		return 0;
+	return hooks_update(hooks, &owner, vport->ifindex, programs);
 }
 
 void attach_go_back(const struct hooks *hooks, struct vport *const *vports, size_t nr)

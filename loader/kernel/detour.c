@@ -111,7 +111,9 @@ struct table_batch {
 
 static void *batch_tail(struct table_batch *batch)
 {
-	return batch->last ? mnl_nlmsg_get_payload_tail(batch->last) : batch->bytes;
+	if (batch->last)
+		return mnl_nlmsg_get_payload_tail(batch->last);
+	return batch->bytes;
 }
 
 static void put_batch_border(struct table_batch *batch, uint16_t type)
@@ -276,7 +278,9 @@ static int set_small_filter(uint32_t ifindex, bool egress, enum filter_role role
 {
 	_cleanup_close_ int program = loaded;
 
-	return program < 0 ? program : filter_set(ifindex, egress, role, program);
+	if (program < 0)
+		return program;
+	return filter_set(ifindex, egress, role, program);
 }
 
 int detour_connect(uint32_t ifindex)

@@ -110,7 +110,9 @@ static uint32_t priority_of_role(const struct tc_filters *filters, enum filter_r
 
 	switch (role) {
 	case FILTER_FRONT:
-		return theirs ? theirs->priority : PRIORITY_FIRST;
+		if (theirs)
+			return theirs->priority;
+		return PRIORITY_FIRST;
 	case FILTER_BEHIND:
 		return (theirs ? theirs->priority : PRIORITY_FIRST) + 1;
 	case FILTER_RETURN:

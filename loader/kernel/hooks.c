@@ -156,7 +156,9 @@ static int tcx_link(const struct hooks *hooks, const struct hook_owner *owner,
 	int link = tcx_attach(ifindex, side->egress, side_program(&hooks->object->programs, side),
 			      TCX_BEFORE, other);
 
-	return link == -EEXIST ? tcx_link_left(hooks, owner, side, ifindex) : link;
+	if (link == -EEXIST)
+		return tcx_link_left(hooks, owner, side, ifindex);
+	return link;
 }
 
 /* Creates both links before pinning either. Each link waits for the kernel's lock on devices, and
@@ -403,14 +405,18 @@ static int clsact_remove(const char *run_dir, uint32_t ifindex)
 
 static enum filter_role role_of_owner(const struct hook_owner *owner)
 {
-	return owner->front ? FILTER_FRONT : FILTER_MAIN;
+	if (owner->front)
+		return FILTER_FRONT;
+	return FILTER_MAIN;
 }
 
 /* Returns the device that carries our filters for `ifindex`: that device itself, or its redirect
  * veth. */
 static uint32_t filtering_device(uint32_t ifindex)
 {
-	return detour_exists(ifindex) ? ifindex | DFW_DETOUR_INDEX : ifindex;
+	if (detour_exists(ifindex))
+		return ifindex | DFW_DETOUR_INDEX;
+	return ifindex;
 }
 
 static bool has_filter(uint32_t ifindex, bool egress, enum filter_role role)
@@ -424,7 +430,9 @@ static int remove_filter_pair(uint32_t device, enum filter_role role)
 	int ingress = filter_remove(device, false, role),
 	    egress = filter_remove(device, true, role);
 
-	return ingress < 0 ? ingress : egress;
+	if (ingress < 0)
+		return ingress;
+	return egress;
 }
 
 /* A filter for each side of a device. */
@@ -538,7 +546,8 @@ static int attach_filters_once(const struct hooks *hooks, uint32_t ifindex,
 			       const struct filter_pair *pair)
 {
 	const int qdisc = ingress_qdisc_of(ifindex);
-	const char *why = hooks->no_detour ?: "a macvtap can have one only from Linux 6.6 on";
+	const char *why =
+		string_or(hooks->no_detour, "a macvtap can have one only from Linux 6.6 on");
 	char path[PATH_MAX];
 
 	if (qdisc < 0)
@@ -636,7 +645,9 @@ static enum hook hook_for_device(const struct hooks *hooks, const struct hook_ow
 		return hooks->hook;
 	tcx_list(ifindex, false, &ingress);
 	tcx_list(ifindex, true, &egress);
-	return ingress.nr || egress.nr ? HOOK_TCX : HOOK_CLSACT;
+	if (ingress.nr || egress.nr)
+		return HOOK_TCX;
+	return HOOK_CLSACT;
 }
 
 static bool is_first_taken(uint32_t device)
@@ -678,7 +689,8 @@ int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint
 
 	for (size_t i = 0; i < HOOK_SIDES; i++) {
 		one = tcx_detach_side(hooks, owner, &owner->sides[i]);
-		r = r < 0 ? r : one;
+		if (r >= 0)
+			r = one;
 	}
 	one = clsact_end(hooks->run_dir, ifindex, role_of_owner(owner));
 	if (r < 0)
@@ -880,7 +892,9 @@ static int unmark_side(const struct hooks *hooks, const struct hook_owner *owner
 	if (theirs >= 0 && tcx_link_info(theirs).xdp.ifindex != ifindex)
 		cleanup_close(&theirs);
 	link = tcx_attach(ifindex, side->egress, hooks->object->unmark, TCX_AFTER, theirs);
-	return link < 0 ? link : pin_replace(link, unmark_path(hooks, owner, side, path));
+	if (link < 0)
+		return link;
+	return pin_replace(link, unmark_path(hooks, owner, side, path));
 }
 
 int hooks_unmark(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
@@ -965,7 +979,9 @@ static int tcx_block_side(const char *folder, const struct hook_side *side, uint
 		return 0;
 	snprintf(path, sizeof(path), "%s/%s", folder, side->pin);
 	link = tcx_attach(ifindex, side->egress, program, TCX_BEFORE, -1);
-	return link < 0 ? link : pin_replace(link, path);
+	if (link < 0)
+		return link;
+	return pin_replace(link, path);
 }
 
 int hooks_block(const struct hooks *hooks, const char *folder, const struct hook_side *sides,

@@ -132,14 +132,18 @@ uint32_t map_id(int map)
 {
 	struct bpf_map_info info;
 
-	return map_info(map, &info) < 0 ? 0 : info.id;
+	if (map_info(map, &info) < 0)
+		return 0;
+	return info.id;
 }
 
 uint32_t map_inner_id(int outer, uint32_t index)
 {
 	uint32_t id;
 
-	return map_get(outer, &index, &id) < 0 ? 0 : id;
+	if (map_get(outer, &index, &id) < 0)
+		return 0;
+	return id;
 }
 
 int map_open_inner(int outer, uint32_t index)

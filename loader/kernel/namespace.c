@@ -36,7 +36,9 @@ static uint64_t pinned_cookie(const char *instance)
 	struct dfw_layout layout;
 	_cleanup_close_ int map = instance_map_open(instance, "layout", sizeof(layout));
 
-	return map_get(map, ONLY_KEY, &layout) < 0 ? 0 : layout.netns;
+	if (map_get(map, ONLY_KEY, &layout) < 0)
+		return 0;
+	return layout.netns;
 }
 
 /* ---- Finding attachments --------------------------------------------------------------------- */
@@ -76,7 +78,9 @@ static enum attached folder_attached(const char *instance, const char *folder, b
 
 	if (in || out)
 		return ATTACHED_LINK;
-	return known && !pinned ? ATTACHED_FILTER : ATTACHED_NOTHING;
+	if (known && !pinned)
+		return ATTACHED_FILTER;
+	return ATTACHED_NOTHING;
 }
 
 /* Whether port_slots has a device for the vport. If its slot is unreadable, any device counts. */

@@ -76,7 +76,9 @@ static int first_letter(const char *path)
 			return -1;
 		return '1';
 	}
-	return read(fd, &letter, 1) < 0 ? '1' : letter;
+	if (read(fd, &letter, 1) < 0)
+		return '1';
+	return letter;
 }
 
 /* Whether ebtables-legacy has a table. Reading its rules would take an IP socket, which dfwd may
@@ -191,7 +193,9 @@ static int take_base_chain(const struct nlmsghdr *header, void *data)
 	    strcmp(table, walk->host_table) == 0)
 		return MNL_CB_OK;
 	errno = -note_chain(walk->netfilter, message->nfgen_family, table, hook);
-	return errno ? MNL_CB_ERROR : MNL_CB_OK;
+	if (errno)
+		return MNL_CB_ERROR;
+	return MNL_CB_OK;
 }
 
 int netfilter_read_chains(struct netfilter *netfilter, const char *instance)
@@ -233,7 +237,9 @@ enum dfw_obstacle netfilter_on_bridge(const struct netfilter *netfilter, uint8_t
 		*table = netfilter->bridge.table;
 		return DFW_OBSTACLE_BRIDGE_CHAIN;
 	}
-	return switches->ebtables ? DFW_OBSTACLE_EBTABLES : DFW_OBSTACLE_NONE;
+	if (switches->ebtables)
+		return DFW_OBSTACLE_EBTABLES;
+	return DFW_OBSTACLE_NONE;
 }
 
 enum dfw_obstacle netfilter_on_device(const struct netfilter *netfilter, const char *device,

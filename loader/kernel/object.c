@@ -357,7 +357,9 @@ uint32_t hits_parts(void)
 {
 	const int cpus = libbpf_num_possible_cpus();
 
-	return cpus > 0 && cpus < DFW_HITS_PARTS ? (uint32_t)cpus : DFW_HITS_PARTS;
+	if (cpus > 0 && cpus < DFW_HITS_PARTS)
+		return (uint32_t)cpus;
+	return DFW_HITS_PARTS;
 }
 
 int object_read_shapes(struct object *object, const struct bpf_object *opened)
@@ -365,7 +367,8 @@ int object_read_shapes(struct object *object, const struct bpf_object *opened)
 	int r = 0;
 
 #define READ_SHAPE(name) \
-	r = r ?: read_shape(&object->name, bpf_object__find_map_by_name(opened, #name));
+	if (r == 0)      \
+		r = read_shape(&object->name, bpf_object__find_map_by_name(opened, #name));
 	OBJECT_OUTER_MAPS(READ_SHAPE)
 #undef READ_SHAPE
 	return r;
@@ -404,7 +407,9 @@ static int make_grace_maps(struct object *object)
 		return object->grace_inner;
 	options.inner_map_fd = (uint32_t)object->grace_inner;
 	object->grace = bpf_map_create(BPF_MAP_TYPE_ARRAY_OF_MAPS, "grace", 4, 4, 1, &options);
-	return object->grace < 0 ? object->grace : 0;
+	if (object->grace < 0)
+		return object->grace;
+	return 0;
 }
 
 static int load_object(struct object *object)
@@ -718,7 +723,9 @@ int object_grace_period(const struct object *object)
 
 int object_packets_end(const struct object *object)
 {
-	return cpus_visit() == 0 ? 0 : object_grace_period(object);
+	if (cpus_visit() == 0)
+		return 0;
+	return object_grace_period(object);
 }
 
 static int run_sweep(const struct object *object, const struct dfw_sweep_request *request)

@@ -188,7 +188,7 @@ const char *ovs_socket_path(const char *bridge, char *path, size_t bytes)
 {
 	const char *folder = getenv("OVS_RUNDIR");
 
-	snprintf(path, bytes, "%s/%s.mgmt", folder ? folder : "/run/openvswitch", bridge);
+	snprintf(path, bytes, "%s/%s.mgmt", string_or(folder, "/run/openvswitch"), bridge);
 	return path;
 }
 

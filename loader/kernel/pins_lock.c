@@ -22,7 +22,7 @@
 const char *pins_unfinished_path(const char *instance, const char *part, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/%s%%new%s%s", DFW_PIN_ROOT, instance, part ? "/" : "",
-		 part ? part : "");
+		 string_or(part, ""));
 	return path;
 }
 

@@ -145,7 +145,7 @@ static char *take_member(const struct element *element, int cpu, const char *nam
 	if (has <= 0)
 		return NULL;
 	from = element->values + (size_t)cpu * element->bytes + member->offset / 8;
-	memcpy(to, from, (size_t)has < bytes ? (size_t)has : bytes);
+	memcpy(to, from, MIN((size_t)has, bytes));
 	return from;
 }
 
@@ -222,7 +222,7 @@ int previous_rules(const struct previous *previous, const struct vport *vport,
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int rule_infos = pin_open(pin_path(previous->instance, "rule_infos", path));
-	int r = rule_infos < 0 ? rule_infos : 0;
+	int r = MIN(rule_infos, 0);
 
 	*rules = calloc((size_t)vport->config.hits_count + 1, sizeof(**rules));
 	if (!*rules)
@@ -345,7 +345,9 @@ int previous_flows(const struct previous *previous, const struct vport *vport, b
 	_cleanup_close_ int table =
 		more < 0 ? more : vport_map_open(previous->instance, name, pin, bytes);
 
-	return table < 0 ? table : flow_table_each(table, more, each, data);
+	if (table < 0)
+		return table;
+	return flow_table_each(table, more, each, data);
 }
 
 /* ---- The bridge bypass, and the end ---------------------------------------------------------- */

@@ -37,7 +37,7 @@ static int *program_fd(const struct programs *programs, size_t index)
 static const char *program_path(const char *pins, const char *build, const char *pin, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/%s%s/%s", pins, build ? "builds/" : "programs",
-		 build ? build : "", pin);
+		 string_or(build, ""), pin);
 	return path;
 }
 

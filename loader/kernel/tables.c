@@ -48,9 +48,12 @@ static int make_array(const struct object *object, const struct outer_map *outer
 		      const void *values, size_t nr, size_t capacity)
 {
 	_cleanup_close_ int map =
-		object_make_map(object, &outer->inner, name, capacity ? (uint32_t)capacity : 1);
-	int r = map < 0 ? map : fill_array(map, &outer->inner, values, nr);
+		object_make_map(object, &outer->inner, name, (uint32_t)MAX(capacity, 1));
+	int r;
 
+	if (map < 0)
+		return map;
+	r = fill_array(map, &outer->inner, values, nr);
 	if (r < 0)
 		return r;
 	return TAKE_FD(map);
@@ -71,7 +74,9 @@ static int fill_exact(int map, const struct compiled *compiled)
 		keys[i] = compiled->exact[i].address;
 		classes[i] = compiled->exact[i].class;
 	}
-	return count ? bpf_map_update_batch(map, keys, classes, &count, NULL) : 0;
+	if (!count)
+		return 0;
+	return bpf_map_update_batch(map, keys, classes, &count, NULL);
 }
 
 static int fill_table_prefixes(int map, const struct compiled *compiled)
@@ -113,8 +118,11 @@ static int make_filled(const struct object *object, const struct outer_map *oute
 		       int (*fill)(int map, const struct compiled *compiled))
 {
 	_cleanup_close_ int map = object_make_map(object, &outer->inner, name, (uint32_t)capacity);
-	int r = map < 0 ? map : fill(map, compiled);
+	int r;
 
+	if (map < 0)
+		return map;
+	r = fill(map, compiled);
 	if (r < 0)
 		return r;
 	return TAKE_FD(map);
@@ -320,8 +328,11 @@ static int hash_array(const struct outer_map *outer, uint32_t index, size_t nr, 
 	_cleanup_close_ int map = map_open_inner(outer->fd, index);
 	_cleanup_free_ void *read = NULL;
 	struct bpf_map_info info;
-	int r = map < 0 ? map : map_info(map, &info);
+	int r;
 
+	if (map < 0)
+		return map;
+	r = map_info(map, &info);
 	if (r < 0)
 		return r;
 	if (nr > info.max_entries)
@@ -401,7 +412,9 @@ static int sum_map(const struct outer_map *outer, uint32_t index,
 {
 	_cleanup_close_ int map = map_open_inner(outer->fd, index);
 
-	return map < 0 ? map : map_each(map, sum_one, sum);
+	if (map < 0)
+		return map;
+	return map_each(map, sum_one, sum);
 }
 
 /* Hashes a compiled address entry. IPv4 prefixes are skipped: the kernel has them as trie nodes. */

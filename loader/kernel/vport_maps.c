@@ -42,7 +42,7 @@ static uint32_t half_open_entries(const struct dfw_profile *profile)
 
 static uint32_t fragments_entries(const struct dfw_profile *profile)
 {
-	return profile->max_fragments ? profile->max_fragments : 1;
+	return MAX(profile->max_fragments, 1U);
 }
 
 #define PART(pin_name, outer_name) .pin = pin_name, .outer = offsetof(struct object, outer_name)
@@ -69,7 +69,9 @@ static const struct outer_map *part_outer(const struct object *object, const str
 /* The key of a vport's map in the outer map. */
 static uint32_t part_key(const struct part *part, uint32_t slot, uint32_t bank)
 {
-	return part->banked ? bank_index(slot, bank) : slot;
+	if (part->banked)
+		return bank_index(slot, bank);
+	return slot;
 }
 
 static const struct part *find_part(const char *pin)
@@ -83,7 +85,9 @@ static const struct part *find_part(const char *pin)
 
 static uint32_t part_entries(const struct part *part, const struct dfw_profile *profile)
 {
-	return part->entries ? part->entries(profile) : 0;
+	if (!part->entries)
+		return 0;
+	return part->entries(profile);
 }
 
 static bool part_is_table(const struct part *part)
@@ -141,8 +145,11 @@ static int vport_make_config(const struct object *object, const struct dfw_vport
 {
 	_cleanup_close_ int map =
 		object_make_map(object, &object->configs.inner, "vport_config", 1);
-	int r = map < 0 ? map : map_put(map, ONLY_KEY, config);
+	int r;
 
+	if (map < 0)
+		return map;
+	r = map_put(map, ONLY_KEY, config);
 	if (r < 0)
 		return r;
 	return TAKE_FD(map);
@@ -471,17 +478,20 @@ int vport_destroy(const struct object *object, const char *name, uint32_t slot)
 
 		for (uint32_t bank = 0; bank < (parts[i].banked ? DFW_BANKS : 1); bank++) {
 			one = outer_batch_remove(&batch, outer, part_key(&parts[i], slot, bank));
-			r = r < 0 ? r : one;
+			if (r >= 0)
+				r = one;
 		}
 	}
 	one = outer_batch_put(&batch);
-	r = r < 0 ? r : one;
+	if (r >= 0)
+		r = one;
 	for (uint32_t key = slot * DFW_DIRECTIONS; key < (slot + 1) * DFW_DIRECTIONS; key++) {
 		if (r == 0)
 			r = map_remove(object->would_drops, &key);
 	}
 	one = directory_remove(pin_vport_path(object->instance, name, NULL, path));
-	r = r < 0 ? r : one;
+	if (r >= 0)
+		r = one;
 	if (r < 0)
 		return fail_errno(r, "vport %s: cannot remove all of its maps", name);
 	return 0;
@@ -593,8 +603,11 @@ static int resize_fragments(const struct object *object, struct vport *vport,
 {
 	_cleanup_close_ int map = part_make_map(object, find_part("fragments"), profile);
 	char path[PATH_MAX];
-	int r = map < 0 ? map : map_put(object->fragments.fd, &vport->slot, &map);
+	int r;
 
+	if (map < 0)
+		return map;
+	r = map_put(object->fragments.fd, &vport->slot, &map);
 	if (r < 0)
 		return r;
 	vport->maps = ++last_maps;
@@ -602,10 +615,15 @@ static int resize_fragments(const struct object *object, struct vport *vport,
 			   pin_vport_path(object->instance, vport->spec->name, "fragments", path));
 }
 
-/* Compares the map's size with the profile. Returns 1: equal; 2: different, but it cannot be
- * resized now; 0: different, and it can be resized. */
-static int has_size(const struct object *object, const struct vport *vport, const char *pin,
-		    const struct dfw_profile *profile)
+enum map_size {
+	MAP_SIZE_FITS,
+	MAP_SIZE_RESIZABLE, /* it differs from the profile's, and can be changed now */
+	MAP_SIZE_IN_USE,    /* it differs, but packets are using the map */
+};
+
+/* Compares the map's size with the profile. Returns an enum map_size, or a negative errno. */
+static int check_size(const struct object *object, const struct vport *vport, const char *pin,
+		      const struct dfw_profile *profile)
 {
 	_cleanup_close_ int map = vport_open_map(object, vport, pin);
 	const struct part *part = find_part(pin);
@@ -621,14 +639,14 @@ static int has_size(const struct object *object, const struct vport *vport, cons
 	if (r < 0)
 		return fail_errno(r, "vport %s: %s", vport->spec->name, pin);
 	if (info.max_entries == wanted && size.overflow.pages == overflow)
-		return 1;
+		return MAP_SIZE_FITS;
 	if (!vport->ifindex || !(vport->config.flags & DFW_VPORT_READY))
-		return 0;
+		return MAP_SIZE_RESIZABLE;
 	log_notice(
 		"vport %s: its %s map keeps its %u entries (the profile says %u) while the device "
 		"is there: flows that change while they are copied would be lost",
 		vport->spec->name, pin, info.max_entries + size.overflow.pages, wanted + overflow);
-	return 2;
+	return MAP_SIZE_IN_USE;
 }
 
 static const struct {
@@ -653,11 +671,15 @@ int vport_resize(const struct object *object, struct vport *vport,
 	if (r < 0)
 		return r;
 	for (size_t i = 0; i < ARRAY_SIZE(sized); i++) {
-		r = 1;
-		for (size_t k = 0; k < ARRAY_SIZE(sized[i].pins) && sized[i].pins[k] && r == 1; k++)
-			r = has_size(object, vport, sized[i].pins[k], profile);
-		fits &= r == 1;
-		if (r == 0)
+		r = MAP_SIZE_FITS;
+		for (size_t k = 0; k < ARRAY_SIZE(sized[i].pins) && sized[i].pins[k]; k++) {
+			r = check_size(object, vport, sized[i].pins[k], profile);
+			if (r != MAP_SIZE_FITS) {
+				fits = false;
+				break;
+			}
+		}
+		if (r == MAP_SIZE_RESIZABLE)
 			r = sized[i].resize(object, vport, profile);
 		if (r == -E2BIG || r == -ENOSPC) {
 			log_notice("vport %s: its %s map keeps its size: more flows than the "

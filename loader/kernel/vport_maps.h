@@ -55,28 +55,28 @@ struct vport {
 	bool seen;
 	/* its VM sent packets before dfw attached, and it has not been active since */
 	bool late;
-	bool returned;	    /* it had migrated away, and its VM is on this host again (O6) */
+	bool returned; /* it had migrated away, and its VM is on this host again (O6) */
 	/* created by a pattern but refused by the policy: drops until the next policy */
 	bool left_out;
-	bool listed;	/* see vport_set_listed */
-	bool installed; /* its maps are in the outer maps */
-	bool sized;	/* its maps have the sizes that its profile gives them */
+	bool listed;			  /* see vport_set_listed */
+	bool installed;			  /* its maps are in the outer maps */
+	bool sized;			  /* its maps have the sizes that its profile gives them */
 	struct dfw_vport_config config;	  /* the configuration that the datapath uses now */
 	struct dfw_rule_total_key *rules; /* config.hits_count, ordered as the `hits` map */
 	uint64_t actions[DFW_DIRECTIONS]; /* see ruleset_actions() */
 	int state;			  /* fd of its `state` map */
 	/* Creation time, CLOCK_MONOTONIC; 0: reopened. Earlier, the slot was another vport's. */
 	uint64_t made_ns;
-	uint64_t arrived_ns;	/* when a migration has brought it here; or 0 */
+	uint64_t arrived_ns; /* when a migration has brought it here; or 0 */
 	/* without a device, its VM counts as stopped from this time; 0: the vport is new */
 	uint64_t vm_stopped_ns;
 	/* Held until dfwsyncd names the owner, at most until this CLOCK_MONOTONIC time; or 0. */
 	uint64_t answer_ns;
-	uint64_t held_ns;    /* held since, CLOCK_MONOTONIC; 0: not held, or reopened while held */
-	bool pulled;	     /* held while the previous host is asked to give it up */
+	uint64_t held_ns; /* held since, CLOCK_MONOTONIC; 0: not held, or reopened while held */
+	bool pulled;	  /* held while the previous host is asked to give it up */
 	/* while it is held for another host: that host's last description of it, or NULL */
 	json_t *followed;
-	uint64_t refused_ns; /* when a refused address was last logged */
+	uint64_t refused_ns;	 /* when a refused address was last logged */
 	uint32_t refused_untold; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
 	bool discoveries, discovered; /* in progress, done; see loader/change/discover.c */

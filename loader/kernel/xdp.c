@@ -52,7 +52,9 @@ static int programs_of(uint32_t ifindex, struct xdp_multiprog **programs)
 	found = xdp_multiprog__get_from_ifindex((int)ifindex);
 	r = libxdp_get_error(found);
 	*programs = r ? NULL : found;
-	return r == -ENOENT || r == -ENODEV ? 0 : (int)r;
+	if (r == -ENOENT || r == -ENODEV)
+		return 0;
+	return (int)r;
 }
 
 /* The next program of a device, whether it is alone or one of several. */
@@ -143,7 +145,9 @@ static int open_xdp_skeleton(const struct object *object, const struct xdp_hook 
 
 static enum xdp_attach_mode mode_of(const struct xdp_hook *hook)
 {
-	return hook->generic ? XDP_MODE_SKB : XDP_MODE_NATIVE;
+	if (hook->generic)
+		return XDP_MODE_SKB;
+	return XDP_MODE_NATIVE;
 }
 
 /* Without a dispatcher, one call replaces the old program. `previous` may be NULL. */

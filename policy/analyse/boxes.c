@@ -381,7 +381,7 @@ static uint32_t take_rule(struct boxes *boxes, const uint32_t *rests, uint32_t r
 {
 	const struct dfw_rule_info *info = boxes_rule(boxes, rule);
 	struct box_shade *shade = shade_of(boxes, rests ? rests[rule] : 0);
-	uint32_t until;
+	uint32_t until = UINT32_MAX;
 
 	if (shade->until[keep - 1] > rule)
 		return rule;
@@ -389,7 +389,8 @@ static uint32_t take_rule(struct boxes *boxes, const uint32_t *rests, uint32_t r
 	/* An earlier `pass` rule lets packets reach later tiers, so those are not hidden. */
 	if (info->action == DFW_ACTION_PASS)
 		boxes->passed = boxes_next_tier(boxes, rule);
-	until = boxes->passed > rule ? boxes->passed : UINT32_MAX;
+	if (boxes->passed > rule)
+		until = boxes->passed;
 	shade_add(shade, until);
 	return shade_of(boxes, 0)->until[keep - 1];
 }
@@ -402,44 +403,68 @@ static const uint32_t *rests_below(const struct boxes *boxes, enum box_protocol 
 	return NULL;
 }
 
+/* Appends the rules of one rule set that earlier rules do not shadow. */
+static void take_ruleset(struct boxes *boxes, const uint32_t *rests, size_t set, unsigned int keep,
+			 struct box_list *to)
+{
+	uint32_t next = 0;
+
+	boxes->round++;
+	boxes->passed = 0;
+	for (uint32_t rule = boxes->first[set]; rule < boxes->end[set]; rule++)
+		if (rule >= next)
+			next = take_rule(boxes, rests, rule, keep, to);
+}
+
 void boxes_all(struct boxes *boxes, enum box_protocol protocol, unsigned int keep,
 	       struct box_list *to)
 {
 	const uint32_t *rests = boxes->services[protocol].rest;
 
-	to->nr = to->nr_first = 0;
-	for (size_t set = 0; set < 2 && boxes->rulesets[set]; set++) {
-		uint32_t next = 0;
+	to->nr = 0;
+	take_ruleset(boxes, rests, 0, keep, to);
+	to->nr_first = to->nr;
+	if (boxes->rulesets[1])
+		take_ruleset(boxes, rests, 1, keep, to);
+}
 
-		boxes->round++;
-		boxes->passed = 0;
-		for (uint32_t rule = boxes->first[set]; rule < boxes->end[set]; rule++)
-			if (rule >= next)
-				next = take_rule(boxes, rests, rule, keep, to);
-		if (set == 0)
-			to->nr_first = to->nr;
-	}
+/* One row of a level, by which a list of rules is filtered. */
+struct row_filter {
+	const struct box_dimension *dimension;
+	const uint32_t *rests;
+	uint32_t row;
+	unsigned int keep;
+};
+
+/* Appends those of one rule set's `nr` rules that match the row and are not shadowed. */
+static void take_matching(struct boxes *boxes, struct row_filter filter, const uint32_t *rules,
+			  uint32_t nr, struct box_list *to)
+{
+	uint32_t next = 0;
+
+	boxes->round++;
+	boxes->passed = 0;
+	for (uint32_t i = 0; i < nr && next < UINT32_MAX; i++)
+		if (rules[i] >= next && box_accepts(filter.dimension, filter.row, rules[i]))
+			next = take_rule(boxes, filter.rests, rules[i], filter.keep, to);
 }
 
 void boxes_narrow(struct boxes *boxes, enum box_protocol protocol, enum box_level level,
 		  const struct box_list *from, uint32_t row, unsigned int keep, struct box_list *to)
 {
-	const struct box_dimension *dimension = boxes_dimension(boxes, protocol, level);
-	const uint32_t *rests = rests_below(boxes, protocol, level);
+	const struct row_filter filter = {
+		.dimension = boxes_dimension(boxes, protocol, level),
+		.rests = rests_below(boxes, protocol, level),
+		.row = row,
+		.keep = keep,
+	};
 
-	to->nr = to->nr_first = 0;
-	for (size_t set = 0; set < 2 && boxes->rulesets[set]; set++) {
-		uint32_t i = set ? from->nr_first : 0, next = 0;
-		uint32_t end = set ? from->nr : from->nr_first;
-
-		boxes->round++;
-		boxes->passed = 0;
-		for (; i < end && next < UINT32_MAX; i++)
-			if (from->rules[i] >= next && box_accepts(dimension, row, from->rules[i]))
-				next = take_rule(boxes, rests, from->rules[i], keep, to);
-		if (set == 0)
-			to->nr_first = to->nr;
-	}
+	to->nr = 0;
+	take_matching(boxes, filter, from->rules, from->nr_first, to);
+	to->nr_first = to->nr;
+	if (boxes->rulesets[1])
+		take_matching(boxes, filter, from->rules + from->nr_first,
+			      from->nr - from->nr_first, to);
 }
 
 /* ---- Parts ----------------------------------------------------------------------------------- */
@@ -495,7 +520,10 @@ size_t boxes_part(const struct box_dimension *dimension, const struct box_list *
 
 			splits->named[row / 64] |= 1ULL << row % 64;
 			if (splits->column_by[part] != number + 1) {
-				new = nr_free ? splits->free[--nr_free] : nr++;
+				if (nr_free)
+					new = splits->free[--nr_free];
+				else
+					new = nr++;
 				splits->size[new] = 0;
 				splits->column_by[new] = 0;
 				splits->column_by[part] = number + 1;

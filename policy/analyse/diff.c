@@ -73,7 +73,10 @@ static void list_regions(struct differ *differ, const struct region *regions, si
 		uint32_t row = dimension->row_of[region->class];
 
 		/* A region that no packet can be in is not listed. */
-		in[i] = region->size && row != REGION_NONE ? rows[row] : around;
+		if (region->size && row != REGION_NONE)
+			in[i] = rows[row];
+		else
+			in[i] = around;
 		*whole &= in[i] || !region->size;
 		if (in[i] && region->around == REGION_NONE && region->bits <= DFW_V4_PREFIX_BITS &&
 		    !region->fqdn)
@@ -622,7 +625,10 @@ int policy_diff(const struct compiled *before, const struct compiled *after,
 		.work = MAX_WORK,
 		.named_left = 10000,
 	};
-	int r = differ.out ? arena_try(compare_policies, &differ) : -ENOMEM;
+	int r = -ENOMEM;
+
+	if (differ.out)
+		r = arena_try(compare_policies, &differ);
 
 	free(differ.text);
 	diff_boxes_free(&differ.found);

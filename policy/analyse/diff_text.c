@@ -43,11 +43,16 @@ void diff_prefixes_write(const struct diff_prefixes *prefixes, const struct diff
 			fprintf(out, " and %zu more", prefixes->nr - i);
 			return;
 		}
-		fprintf(out, "%s%s", written++ ? ", " : "", prefix->out ? "not " : "");
+		if (written++)
+			fputs(", ", out);
+		if (prefix->out)
+			fputs("not ", out);
 		prefix_format(&prefix->address, prefix->bits, text);
 		name = words ? words->address(words->data, text) : NULL;
 		if (prefix->fqdn)
-			fprintf(out, "fqdn %s%s", prefix->fqdn, prefix->at ? " at " : "");
+			fprintf(out, "fqdn %s", prefix->fqdn);
+		if (prefix->fqdn && prefix->at)
+			fputs(" at ", out);
 		if (prefix->fqdn && !prefix->at)
 			continue;
 		if (name)
@@ -76,15 +81,17 @@ static void write_type_range(const struct diff_range *range, uint32_t low, FILE 
 	while (first <= last) {
 		uint32_t end = first | 255, type = first >> 8;
 
-		end = end < last ? end : last;
+		end = MIN(end, last);
+		if (more)
+			fputs(", ", out);
 		if ((first & 255) == 0 && (end & 255) == 255) {
 			while (end + 256 <= last)
 				end += 256;
-			fprintf(out, "%s%" PRIu32, more ? ", " : "", type);
+			fprintf(out, "%" PRIu32, type);
 			if (end >> 8 != type)
 				fprintf(out, "-%" PRIu32, end >> 8);
 		} else {
-			fprintf(out, "%s%" PRIu32 "/%" PRIu32, more ? ", " : "", type, first & 255);
+			fprintf(out, "%" PRIu32 "/%" PRIu32, type, first & 255);
 			if (end != first)
 				fprintf(out, "-%" PRIu32, end & 255);
 		}
@@ -137,7 +144,8 @@ void diff_ranges_write(const struct diff_ranges *ranges, const struct diff_words
 			fprintf(out, " and %zu more", ranges->nr - i);
 			return;
 		}
-		fputs(i ? ", " : "", out);
+		if (i)
+			fputs(", ", out);
 		if (index == VALUE_PROTOCOLS) { /* source ports */
 			write_numbers(range, range->low - (range->low - DFW_L4_SOURCE_TCP) % 65536,
 				      out);
@@ -149,7 +157,8 @@ void diff_ranges_write(const struct diff_ranges *ranges, const struct diff_words
 			last = index;
 			continue;
 		}
-		fputs(index != last ? " " : "", out);
+		if (index != last)
+			fputs(" ", out);
 		last = index;
 		if (protocol->source_low)
 			write_numbers(range, protocol->low, out);
@@ -191,7 +200,9 @@ static void write_diff_services(const struct diff_ranges *services, const struct
 			items[gaps.nr++] = (struct diff_range){next, high};
 			next = high + 1;
 		}
-	fputs(gaps.nr ? "any except " : "any", out);
+	fputs("any", out);
+	if (gaps.nr)
+		fputs(" except ", out);
 	diff_ranges_write(&gaps, words, out);
 }
 
@@ -199,7 +210,9 @@ void diff_change_write(const struct diff_change *change, const struct diff_words
 {
 	const bool in = change->direction == DFW_IN;
 
-	fprintf(out, "%s%s%s", change->when, change->when[0] ? ": " : "", in ? "from " : "to ");
+	if (change->when[0])
+		fprintf(out, "%s: ", change->when);
+	fputs(in ? "from " : "to ", out);
 	diff_prefixes_write(&change->remote, words, out);
 	if (!change->own)
 		fputs(", for multicast, broadcast or routing", out);

@@ -198,7 +198,7 @@ static int compare_edges(const void *a, const void *b)
 
 static void diagram_spend(struct diagram *diagram, size_t work)
 {
-	*diagram->work -= work < *diagram->work ? work : *diagram->work;
+	*diagram->work -= MIN(work, *diagram->work);
 }
 
 static uint32_t make_diagram_node(struct diagram *diagram, enum box_level level)
@@ -312,7 +312,9 @@ static uint32_t visit_level(struct diagram *diagram, enum box_level level, struc
 		diagram->found->cut = true;
 		return 0;
 	}
-	list->level = level < BOX_REMOTE ? level + (uint32_t)diagram->protocol * BOX_LEVELS : level;
+	list->level = level;
+	if (level < BOX_REMOTE)
+		list->level += (uint32_t)diagram->protocol * BOX_LEVELS;
 	box_list_key(list, key);
 	diagram->bytes += 2 * sizeof(key);
 	known = (size_t)table_find(&diagram->nodes_by_list, key, sizeof(key));

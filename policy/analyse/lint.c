@@ -66,7 +66,7 @@ struct linter {
 	size_t nr_members;
 	struct boxes boxes; /* the rule set being checked; the search uses its arena, too */
 	size_t work, dns_work;
-	bool has_names;	   /* a rule of the policy has host names */
+	bool has_names; /* a rule of the policy has host names */
 	/* for each profile: a vport whose DNS queries are all refused, or NULL */
 	const char **mute;
 };
@@ -120,7 +120,9 @@ struct seeker {
 
 static unsigned int seeker_keep(const struct seeker *seeker)
 {
-	return seeker->query == QUERY_NEEDED ? 2 : 1;
+	if (seeker->query == QUERY_NEEDED)
+		return 2;
+	return 1;
 }
 
 /* Charges `work` steps. Returns false if this rule's budget or the total is used up. */
@@ -128,8 +130,8 @@ static bool seeker_spend(struct seeker *seeker, size_t work)
 {
 	size_t *left = &seeker->linter->work;
 
-	*left -= work < *left ? work : *left;
-	seeker->left -= work < seeker->left ? work : seeker->left;
+	*left -= MIN(work, *left);
+	seeker->left -= MIN(work, seeker->left);
 	return *left > 0 && seeker->left > 0;
 }
 
@@ -306,7 +308,9 @@ static uint32_t place_of_rule(const struct box_list *list, uint32_t rule)
 		else
 			high = middle;
 	}
-	return low < list->nr && list->rules[low] == rule ? low : list->nr;
+	if (low < list->nr && list->rules[low] == rule)
+		return low;
+	return list->nr;
 }
 
 /* Whether the later rules would treat every packet as the examined rule does. */
@@ -724,9 +728,9 @@ static void find_evasions(struct linter *linter, const struct requester *request
 static void note_mute(struct linter *linter, const struct policy_vport *vport)
 {
 	for (size_t i = 0; i < linter->policy->profiles.nr; i++)
-		if (strcmp(linter->policy->profiles.items[i]->name, vport->profile ?: "default") ==
-		    0)
-			linter->mute[i] = linter->mute[i] ?: vport->name;
+		if (strcmp(linter->policy->profiles.items[i]->name,
+			   string_or(vport->profile, "default")) == 0)
+			linter->mute[i] = string_or(linter->mute[i], vport->name);
 }
 
 static void lint_queries(struct linter *linter)
@@ -1005,7 +1009,10 @@ int policy_lint(const struct policy *policy, const struct compiled *compiled,
 		.work = MAX_WORK,
 		.dns_work = MAX_WORK,
 	};
-	int r = linter.out ? arena_try(lint_policy, &linter) : -ENOMEM;
+	int r = -ENOMEM;
+
+	if (linter.out)
+		r = arena_try(lint_policy, &linter);
 
 	boxes_free(&linter.boxes);
 	regions_free(&linter.regions);

@@ -20,10 +20,10 @@ enum lint_kind {
 	LINT_CONFLICT,	/* it overlaps a rule of another action; neither contains the other */
 	/* it admits any address to any service, or external addresses through `not` */
 	LINT_WIDE,
-	LINT_EMPTY,	/* a group without members */
-	LINT_NAMELESS,	/* it has `server-name` for a protocol that shows no name */
-	LINT_DNS,	/* `guard-dns` refuses every query, or can be evaded */
-	LINT_RESOLVER,	/* a rule has host names, but a vport has no trusted resolver */
+	LINT_EMPTY,    /* a group without members */
+	LINT_NAMELESS, /* it has `server-name` for a protocol that shows no name */
+	LINT_DNS,      /* `guard-dns` refuses every query, or can be evaded */
+	LINT_RESOLVER, /* a rule has host names, but a vport has no trusted resolver */
 	LINT_KINDS,
 };
 
@@ -40,7 +40,7 @@ struct lint_finding {
 struct policy_lint {
 	struct arena arena;
 	LIST_OF(struct lint_finding) findings; /* in the order of the policy */
-	size_t nr_unsure; /* rules whose analysis exceeded the work limit */
+	size_t nr_unsure;		       /* rules whose analysis exceeded the work limit */
 };
 
 /* `compiled` must be built from these vports and members, with every vport `here`. Returns 0 or

@@ -6,6 +6,7 @@
 #include "addr.h"
 #include "lookup.h"
 #include "policy/compile/compile.h"
+#include "util.h"
 
 /* The steps of bpf/classify.h, in plain C. */
 
@@ -84,7 +85,7 @@ static uint32_t first_match(const struct compiled_ruleset *ruleset, const struct
 		if (!bits)
 			continue;
 		rule = word * 64 + (uint32_t)__builtin_ctzll(bits);
-		return rule < ruleset->header.nr_rules ? rule : ruleset->header.nr_rules;
+		return MIN(rule, ruleset->header.nr_rules);
 	}
 	return ruleset->header.nr_rules;
 }
@@ -208,7 +209,7 @@ uint32_t lookup_with_names(const struct compiled *compiled, const struct compile
 			if (slot < by_name)
 				by_name = slot;
 		}
-		slot = by_name < by_address ? by_name : by_address;
+		slot = MIN(by_name, by_address);
 		rule = &ruleset->rules[slot];
 		accepts_name = slot == by_name && rule->flags & DFW_RULE_NAMES &&
 			       !(needs_private && rule->public_only);

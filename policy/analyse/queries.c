@@ -5,7 +5,7 @@
 #include "boxes.h"
 #include "queries.h"
 
-#define RULE_WORDS	(DFW_MAX_RULES / 64 + 1)
+#define RULE_WORDS (DFW_MAX_RULES / 64 + 1)
 /* the cost of one requester in the work budget, which also covers its memory */
 #define REQUESTER_STEPS 2048
 
@@ -38,7 +38,8 @@ static void add_requesters(struct requesters *all, struct hash_table *known, siz
 		const struct compiled_vport *of = &regions->compiled[i]->vports[index];
 
 		memcpy(requester.key.rulesets[i], of->ruleset, sizeof(of->ruleset));
-		requester.key.guarded |= of->profile.flags & DFW_PROFILE_GUARD_DNS ? 1U << i : 0;
+		if (of->profile.flags & DFW_PROFILE_GUARD_DNS)
+			requester.key.guarded |= 1U << i;
 		any_address &= owns_every_address(vport, of, DFW_OUT);
 	}
 	if (!requester.key.guarded || !vport_in_space(vport, regions->space))

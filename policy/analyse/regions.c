@@ -85,7 +85,9 @@ static bool region_holds(const struct region *outer, const struct dfw_addr *addr
 /* Counts the addresses of a prefix. 2^128 wraps to 0, as does the sum of its parts. */
 static unsigned __int128 prefix_size(uint32_t bits)
 {
-	return bits ? (unsigned __int128)1 << (DFW_ADDR_BITS - bits) : 0;
+	if (!bits)
+		return 0;
+	return (unsigned __int128)1 << (DFW_ADDR_BITS - bits);
 }
 
 /* Lists the prefixes that are regions even if no policy names them: each whole address family, so
@@ -215,7 +217,7 @@ struct host_names {
 	const struct operand **items;
 	size_t nr;
 	size_t capacity;
-	LIST_OF(const struct operand *) wild;	    /* those with any wildcard */
+	LIST_OF(const struct operand *) wild; /* those with any wildcard */
 	/* those with a wildcard other than a leading "*." */
 	LIST_OF(const struct operand *) wildcarded;
 };
@@ -265,7 +267,8 @@ static const char *common_label(struct arena *arena, const char *a, const char *
 	const char *x = strchr(a, '*'), *y = strchr(b, '*'), *head = a, *both = b;
 
 	if (x && y) {
-		head = y - b > x - a ? b : a;
+		if (y - b > x - a)
+			head = b;
 		both = arena_printf(arena, "%.*s%s", (int)strcspn(head, "*"), head,
 				    strlen(y) > strlen(x) ? y : x);
 	} else if (y) {
@@ -422,7 +425,9 @@ static void build_region_names(struct regions *regions)
 
 static uint32_t value_class_of(const struct compiled *compiled, uint32_t value)
 {
-	return compiled ? compiled->l4[value / DFW_L4_BLOCK].classes[value % DFW_L4_BLOCK] : 0;
+	if (!compiled)
+		return 0;
+	return compiled->l4[value / DFW_L4_BLOCK].classes[value % DFW_L4_BLOCK];
 }
 
 static void build_range(struct regions *regions, uint32_t low, uint32_t high)
@@ -516,7 +521,10 @@ static uint32_t find_region(const struct regions *regions, const struct dfw_addr
 		uint32_t middle = low + (high - low) / 2;
 		const struct compiled_address at = {items[middle].address, items[middle].bits, 0};
 
-		*(compare_prefixes(&at, &wanted) <= 0 ? &low : &high) = middle;
+		if (compare_prefixes(&at, &wanted) <= 0)
+			low = middle;
+		else
+			high = middle;
 	}
 	while (items[low].around != REGION_NONE && !region_holds(&items[low], address, bits))
 		low = items[low].around;
@@ -560,11 +568,11 @@ void regions_own(const struct regions *regions, const struct policy_vport *vport
 		 struct arena *arena, struct own_regions *own)
 {
 	*own = (struct own_regions){};
-	for (size_t i = 0; i < vport->nr_addresses + vport->nr_prefixes; i++) {
-		const bool single = i < vport->nr_addresses;
-		const struct policy_prefix prefix =
-			single ? (struct policy_prefix){vport->addresses[i], DFW_ADDR_BITS, {}}
-			       : vport->prefixes[i - vport->nr_addresses];
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (!is_inner(vport, &vport->addresses[i], DFW_ADDR_BITS))
+			add_own(regions, &vport->addresses[i], DFW_ADDR_BITS, arena, own);
+	for (size_t i = 0; i < vport->nr_prefixes; i++) {
+		const struct policy_prefix prefix = vport->prefixes[i];
 
 		if (!is_inner(vport, &prefix.address, prefix.bits))
 			add_own(regions, &prefix.address, prefix.bits, arena, own);

@@ -48,8 +48,11 @@ static void add_condition(struct timeline *timeline, const struct rule_times *ti
 	struct time_condition *new;
 	struct time_zone *zone;
 
-	if ((schedule ? !times->schedule.nr : times->end == INT64_MAX) ||
-	    find_condition(timeline, times, schedule))
+	if (schedule && !times->schedule.nr)
+		return;
+	if (!schedule && times->end == INT64_MAX)
+		return;
+	if (find_condition(timeline, times, schedule))
 		return;
 	new = arena_alloc(arena, sizeof(*new));
 	new->times = times;
@@ -306,7 +309,7 @@ const char *timeline_text(const struct timeline *timeline, const uint64_t *rows,
 				best = i;
 			if (excluded > max)
 				max = excluded;
-			*work -= words < *work ? words : *work;
+			*work -= MIN(words, *work);
 		}
 		if (!max)
 			return arena_printf(arena, "%s%sat times", text, text[0] ? ", " : "");

@@ -85,7 +85,9 @@ static bool contains(const struct prefix *outer, const struct prefix *inner)
 
 static size_t bit_behind(const struct prefix *prefix, uint32_t bits)
 {
-	return bits < 64 ? prefix->high >> (63 - bits) & 1 : prefix->low >> (127 - bits) & 1;
+	if (bits < 64)
+		return prefix->high >> (63 - bits) & 1;
+	return prefix->low >> (127 - bits) & 1;
 }
 
 static struct prefix cut_prefix(const struct prefix *prefix, uint32_t bits)
@@ -157,7 +159,9 @@ static struct address_layer *layer_make(struct address_space *space, uint64_t id
 
 static struct own_set *own_sets(struct address_node *node)
 {
-	return node->capacity_own ? node->many : &node->one;
+	if (node->capacity_own)
+		return node->many;
+	return &node->one;
 }
 
 static void node_free(struct address_node *node)
@@ -292,7 +296,10 @@ static bool node_count(struct address_node *node, uint32_t set, bool more)
 	while (place > 0 && sets[place - 1].set >= set)
 		place--;
 	if (place < node->nr_own && sets[place].set == set) {
-		sets[place].times += more ? 1 : -1U;
+		if (more)
+			sets[place].times++;
+		else
+			sets[place].times--;
 		if (sets[place].times > 0)
 			return false;
 		node->nr_own--;
@@ -725,7 +732,9 @@ uint32_t address_space_class(const struct address_space *space, uint64_t layer,
 	const struct prefix prefix = prefix_of(address, DFW_ADDR_BITS);
 	const struct address_node *found = innermost(layer_find(space, layer), &prefix);
 
-	return found ? found->class->id : 0;
+	if (!found)
+		return 0;
+	return found->class->id;
 }
 
 bool address_space_exact(const struct address_space *space, const struct dfw_addr *address,

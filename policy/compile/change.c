@@ -197,7 +197,11 @@ static bool rule_entry(const struct compiler *compiler, const struct vport_query
 		return false;
 	match = end_is_mixed(compiler, local) ? (struct vport_match){.in = true}
 					      : match_vport(compiler, query, local);
-	*entry = (match.in ? ENTRY_OWN : 0) | (match.out ? ENTRY_NOT : 0);
+	*entry = 0;
+	if (match.in)
+		*entry |= ENTRY_OWN;
+	if (match.out)
+		*entry |= ENTRY_NOT;
 	return (match.in && !match.out) || (match.has_addresses && (has_addresses || !match.out));
 }
 

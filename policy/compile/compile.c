@@ -37,7 +37,7 @@ __attribute__((format(printf, 3, 4))) static void limit_error(const struct compi
 	va_start(arguments, format);
 	vsnprintf(text, sizeof(text), format, arguments);
 	va_end(arguments);
-	vport_error(compiler, vport ? vport : "policy", "%s", text);
+	vport_error(compiler, string_or(vport, "policy"), "%s", text);
 	if (errors->nr > index)
 		errors->list[index].limit = vport ? POLICY_LIMIT_OF_VPORT : POLICY_LIMIT_OF_ALL;
 }
@@ -99,7 +99,9 @@ static void list_vports(struct compiler *compiler)
 
 const struct operand_list *operands_of(const struct rule *rule, enum rule_end end)
 {
-	return end == END_FROM ? &rule->from : &rule->to;
+	if (end == END_FROM)
+		return &rule->from;
+	return &rule->to;
 }
 
 bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand)

@@ -141,7 +141,9 @@ static const struct operand_list *local_operands(const struct rule *rule, unsign
 {
 	if (!rule)
 		return NULL;
-	return direction == DFW_IN ? &rule->to : &rule->from;
+	if (direction == DFW_IN)
+		return &rule->to;
+	return &rule->from;
 }
 
 bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_direction direction,

@@ -76,8 +76,13 @@ static int pair_part(struct pairing *pairing, uint32_t class, const struct prefi
 	const bool all = part.nr > READ_PER_CLASS * list->nr_classes;
 	int r = 0;
 
-	for (size_t i = 0; i < (all ? list->nr_classes : part.nr) && r == 0; i++)
-		r = pair_classes(pairing, class, all ? list->classes[i]->id : part.items[i].class);
+	if (all) {
+		for (size_t i = 0; i < list->nr_classes && r == 0; i++)
+			r = pair_classes(pairing, class, list->classes[i]->id);
+	} else {
+		for (size_t i = 0; i < part.nr && r == 0; i++)
+			r = pair_classes(pairing, class, part.items[i].class);
+	}
 	return r;
 }
 

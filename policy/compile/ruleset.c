@@ -411,7 +411,9 @@ static double accepted_share(const struct builder *builder, size_t rule,
 		const struct value_classes *values = &classes->values[dimension - DFW_DIM_L4];
 		const uint32_t set = match_of(builder, rule)->values[dimension - DFW_DIM_L4];
 
-		return set == ANY_SET ? 1 : (double)values->nr_in_set[set] / values->nr;
+		if (set == ANY_SET)
+			return 1;
+		return (double)values->nr_in_set[set] / values->nr;
 	}
 	term = address_term(builder, rule, dimension);
 	if (term.all)
@@ -515,7 +517,9 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 	}
 	infos[nr].id = policy_rule_id("default", in_or_out);
 	infos[nr].action = fallback->given ? fallback->action : DFW_ACTION_DROP;
-	infos[nr].flags = (uint8_t)(DFW_RULE_DEFAULT | (fallback->log ? DFW_RULE_LOG : 0));
+	infos[nr].flags = DFW_RULE_DEFAULT;
+	if (fallback->log)
+		infos[nr].flags |= DFW_RULE_LOG;
 	infos[nr].tier = (uint8_t)policy->tiers.nr;
 	snprintf(infos[nr].name, sizeof(infos[nr].name), "default %s", in_or_out);
 }

@@ -84,7 +84,9 @@ static uint32_t entry_of_address(uint32_t address, uint32_t bits)
 /* Returns how many entries the prefix covers in a node at a depth of `bits`. */
 static uint32_t span_of(uint32_t prefix_bits, uint32_t bits)
 {
-	return prefix_bits <= bits ? DFW_V4_ENTRIES : 1U << (bits + DFW_V4_NODE_BITS - prefix_bits);
+	if (prefix_bits <= bits)
+		return DFW_V4_ENTRIES;
+	return 1U << (bits + DFW_V4_NODE_BITS - prefix_bits);
 }
 
 /* Plans a node. All `items` are inside it. Outer prefixes come first, so inner prefixes override

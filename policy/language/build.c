@@ -627,7 +627,8 @@ void build_flag(struct parser *parser, const struct place *place, struct profile
 	if (setting_twice(parser, place, name, profile->flags_given & flag))
 		return;
 	profile->flags_given |= flag;
-	profile->flags |= on ? flag : 0;
+	if (on)
+		profile->flags |= flag;
 }
 
 static const struct {

@@ -44,7 +44,7 @@ void errors_add(struct policy_errors *errors, const struct place *place, const c
 	if (errors->nr < POLICY_MAX_ERRORS && !errors->list)
 		errors->list = calloc(POLICY_MAX_ERRORS, sizeof(*errors->list));
 	if (errors->nr < POLICY_MAX_ERRORS && errors->list) {
-		copy = strdup(place->file ? place->file : "");
+		copy = strdup(string_or(place->file, ""));
 		va_start(arguments, format);
 		if (vasprintf(&text, format, arguments) < 0)
 			text = NULL;

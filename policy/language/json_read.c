@@ -150,13 +150,17 @@ static int word_at(struct value object, const char *key, const struct word *word
 	const char *text = string_of(value);
 	int word = text ? build_word(value.parser, &value.place, key, words, text) : -1;
 
-	return word < 0 ? otherwise : word;
+	if (word < 0)
+		return otherwise;
+	return word;
 }
 
 /* Returns the size of an array; 0 if it is missing or wrong. */
 static size_t array_size(struct value array)
 {
-	return is_a(array, JSON_ARRAY) ? json_array_size(array.json) : 0;
+	if (!is_a(array, JSON_ARRAY))
+		return 0;
+	return json_array_size(array.json);
 }
 
 /* Like array_size(), for an array that must not be empty. */
@@ -610,7 +614,7 @@ static int read_document(void *data)
  * while jansson's counts characters. */
 static void place_syntax_error(struct place *place, const char *text, const json_error_t *error)
 {
-	size_t end = error->position > 0 ? (size_t)error->position : 0, begin = end;
+	size_t end = (size_t)MAX(error->position, 0), begin = end;
 
 	/* Step back to just after the character's first byte. */
 	while (end && ((unsigned char)text[end - 1] & 0xc0) == 0x80)
@@ -618,7 +622,7 @@ static void place_syntax_error(struct place *place, const char *text, const json
 	while (begin && text[begin - 1] != '\n')
 		begin--;
 	place->path = NULL;
-	place->line = error->line > 0 ? (unsigned int)error->line : 1;
+	place->line = (unsigned int)MAX(error->line, 1);
 	place->column = end > begin ? (unsigned int)(end - begin) : 1;
 }
 

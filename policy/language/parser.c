@@ -41,7 +41,9 @@ static size_t mark_length(const char *text, size_t bytes)
 {
 	static const char mark[] = "\xef\xbb\xbf";
 
-	return bytes >= strlen(mark) && memcmp(text, mark, strlen(mark)) == 0 ? strlen(mark) : 0;
+	if (bytes >= strlen(mark) && memcmp(text, mark, strlen(mark)) == 0)
+		return strlen(mark);
+	return 0;
 }
 
 static bool is_json(const char *text, size_t bytes)

@@ -302,9 +302,13 @@ static void walk_operand(struct resolver *resolver, struct group *group, struct 
 		walk_group(resolver, operand->group, &operand->place);
 		inner = operand->group;
 	}
-	*(operand->negated ? &group->excepts_addresses : &group->has_addresses) |=
-		inner->has_addresses;
-	*(operand->negated ? &group->excepts_vports : &group->has_vports) |= inner->has_vports;
+	if (operand->negated) {
+		group->excepts_addresses |= inner->has_addresses;
+		group->excepts_vports |= inner->has_vports;
+	} else {
+		group->has_addresses |= inner->has_addresses;
+		group->has_vports |= inner->has_vports;
+	}
 	group->excepts_addresses |= inner->excepts_addresses;
 	group->excepts_vports |= inner->excepts_vports;
 	group->has_names |= inner->has_names;
@@ -389,7 +393,9 @@ uint32_t policy_rule_id(const char *tier, const char *name)
 		for (const char *c = parts[i]; *c; c++)
 			hash = (hash ^ (unsigned char)*c) * 16777619U;
 	/* 0 stands for "no rule" in the datapath. */
-	return hash ? hash : 1;
+	if (hash == 0)
+		return 1;
+	return hash;
 }
 
 static void resolve_operands(struct resolver *resolver, struct operand_list *list)

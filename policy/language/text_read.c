@@ -175,7 +175,9 @@ static int clause_or_name(const struct source *source, const struct token *token
 		if (source->given == before_names[i])
 			return token->kind;
 	kind = match_field_named(token->text) ? T_FIELD : word_value(clause_words, token->text);
-	return kind < 0 ? token->kind : kind;
+	if (kind < 0)
+		return token->kind;
+	return kind;
 }
 
 /* `network` may be a name, too. It is a keyword if a name follows, which begins no clause. */

@@ -76,9 +76,13 @@ static void write_tag(FILE *out, const struct tag_expr *expr)
 			const struct tag_expr *child = expr->children.items[i];
 			bool inner = child->kind == TAG_AND || child->kind == TAG_OR;
 
-			fprintf(out, "%s%s", i ? between : "", inner ? "(" : "");
+			if (i)
+				fputs(between, out);
+			if (inner)
+				fputs("(", out);
 			write_tag(out, child);
-			fputs(inner ? ")" : "", out);
+			if (inner)
+				fputs(")", out);
 		}
 		break;
 	}
@@ -596,8 +600,10 @@ int policy_rule_texts(const struct policy *policy, uint32_t generation,
 			}
 	}
 	for (int i = 0; i < DFW_DIRECTIONS && r == 0; i++, to++) {
-		snprintf(to->name, sizeof(to->name), "default %s", i == DFW_IN ? "in" : "out");
-		to->id = policy_rule_id("default", i == DFW_IN ? "in" : "out");
+		const char *direction = i == DFW_IN ? "in" : "out";
+
+		snprintf(to->name, sizeof(to->name), "default %s", direction);
+		to->id = policy_rule_id("default", direction);
 		write_default(out, (enum dfw_direction)i, &policy->defaults[i]);
 		r = take_rule_text(out, &line, to);
 	}

@@ -217,7 +217,9 @@ bool schedule_includes(const struct rule_times *times, const struct tm *local)
 
 int64_t rule_end(const struct rule *rule)
 {
-	return rule->times && rule->times->end ? rule->times->end : INT64_MAX;
+	if (rule->times && rule->times->end)
+		return rule->times->end;
+	return INT64_MAX;
 }
 
 const char *utc_text(int64_t time, char text[UTC_TEXT_LEN])
@@ -312,7 +314,9 @@ bool policy_selects_all(const struct policy *policy)
 
 int64_t policy_next_time(const struct policy *policy)
 {
-	return policy->timed ? policy->next : INT64_MAX;
+	if (policy->timed)
+		return policy->next;
+	return INT64_MAX;
 }
 
 static void check_zone(const struct rule *rule, const char *zone, const struct policy_zones *zones,

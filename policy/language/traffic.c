@@ -66,6 +66,29 @@ static bool equal(struct range_list *a, bool *unsorted, const struct range_list 
 	return a->nr == b->nr && memcmp(a->items, b->items, a->nr * sizeof(*a->items)) == 0;
 }
 
+/* Adds the destination ports if the source ports are the same, and returns whether they are. */
+static bool merge_destinations(struct arena *arena, struct port_pairs *pairs,
+			       const struct range_list *destinations,
+			       const struct range_list *sources)
+{
+	if (!equal(&pairs->sources, &pairs->unsorted_sources, sources))
+		return false;
+	pairs->unsorted_destinations = true;
+	append_list(arena, &pairs->destinations, destinations, 0);
+	return true;
+}
+
+/* Adds the source ports if the destination ports are the same, and returns whether they are. */
+static bool merge_sources(struct arena *arena, struct port_pairs *pairs,
+			  const struct range_list *destinations, const struct range_list *sources)
+{
+	if (!equal(&pairs->destinations, &pairs->unsorted_destinations, destinations))
+		return false;
+	pairs->unsorted_sources = true;
+	append_list(arena, &pairs->sources, sources, 0);
+	return true;
+}
+
 /* Adds destination and source ports. The union is still a product of two lists only if one of the
  * lists is equal in both. A list that is sorted already is compared first, so that many items cost
  * one sort in all. */
@@ -78,20 +101,13 @@ static int add_ports(struct arena *arena, struct port_pairs *pairs,
 		append_list(arena, &pairs->sources, sources, 0);
 		return 0;
 	}
-	for (int pass = 0; pass < 2; pass++) {
-		if ((pass || !pairs->unsorted_sources) &&
-		    equal(&pairs->sources, &pairs->unsorted_sources, sources)) {
-			pairs->unsorted_destinations = true;
-			append_list(arena, &pairs->destinations, destinations, 0);
-			return 0;
-		}
-		if ((pass || !pairs->unsorted_destinations) &&
-		    equal(&pairs->destinations, &pairs->unsorted_destinations, destinations)) {
-			pairs->unsorted_sources = true;
-			append_list(arena, &pairs->sources, sources, 0);
-			return 0;
-		}
-	}
+	if (!pairs->unsorted_sources && merge_destinations(arena, pairs, destinations, sources))
+		return 0;
+	if (!pairs->unsorted_destinations && merge_sources(arena, pairs, destinations, sources))
+		return 0;
+	if (merge_destinations(arena, pairs, destinations, sources) ||
+	    merge_sources(arena, pairs, destinations, sources))
+		return 0;
 	return -EDOM;
 }
 
@@ -130,10 +146,10 @@ static int add_helpers(struct traffic *traffic, const struct service_item *item,
 		for (uint32_t at = range->low; r == 0 && at <= range->high; at += 256) {
 			uint32_t more = range->high - at;
 
-			r = add_helper(traffic, (struct dfw_helper_ports){
-							.first = (uint16_t)at,
-							.more = (uint8_t)(more < 256 ? more : 255),
-							.kind = item->helper | protocol});
+			r = add_helper(traffic,
+				       (struct dfw_helper_ports){.first = (uint16_t)at,
+								 .more = (uint8_t)MIN(more, 255),
+								 .kind = item->helper | protocol});
 		}
 	}
 	return r;
@@ -162,7 +178,9 @@ static struct range_list sorted_copy(struct arena *arena, const struct range_lis
 
 	append_list(arena, &copy, list, 0);
 	range_list_normalise(&copy);
-	return list->nr ? copy : all;
+	if (list->nr)
+		return copy;
+	return all;
 }
 
 #define DNS_PORT 53

@@ -155,7 +155,10 @@ static void plant(struct suffix_tree *tree, const struct parser *parser, bool of
 		for (char *at = text; *at; at++)
 			*at = (char)tolower((unsigned char)*at);
 		suffix = suffix_of(tree, text, name);
-		*(name->below ? &suffix->below : &suffix->whole) = true;
+		if (name->below)
+			suffix->below = true;
+		else
+			suffix->whole = true;
 	}
 }
 
