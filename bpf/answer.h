@@ -4,10 +4,8 @@
 
 #include "parse.h"
 
-/*
- * Turns a packet's own frame into an answer. Rejections (reject.h) and challenges (challenge.h)
- * share this code, in tc and in XDP.
- */
+/* Rewrites a packet in place into the reply to it. Rejections (reject.h) and SYN flood challenges
+ * (challenge.h) share this code, in tc and in XDP. */
 
 #define ANSWER_HOP_LIMIT 64
 #define ANSWER_TOS	 0xc0 /* precedence 6, internetwork control: RFC 1812 4.3.2.5 */

@@ -56,11 +56,12 @@ DFW_STEP int association_note(struct packet *p, __u32 tag, __u32 direction)
 	return 0;
 }
 
-/* The caller runs the next three steps in turn. Nested, they exceed the stack of Linux 6.1. */
+/* The caller runs the next three functions one after the other. Nested calls would exceed the BPF
+ * stack limit on Linux 6.1. */
 
-/* Looks up the flow of the packet's tag and stores its key in p->association. Sets the packet's
- * view to that of the flow's initiator, with the packet's own addresses. Returns false if there is
- * no such flow besides the packet's own, or if the addresses are not allowed. */
+/* Looks up the flow of the packet's verification tag and stores its key in p->association. Makes
+ * the packet look as if the flow's initiator had sent it, with the packet's own addresses. Returns
+ * false if there is no such flow besides the packet's own, or if the addresses are not allowed. */
 DFW_STEP bool association_find(struct packet *p)
 {
 	const struct dfw_vport_config *config;
@@ -95,7 +96,7 @@ DFW_STEP bool association_find(struct packet *p)
 	return false;
 }
 
-/* Do the rules allow the packet in that view? */
+/* Do the rules allow the initiator to use the packet's addresses? */
 DFW_STEP bool association_allowed(struct packet *p)
 {
 	const struct dfw_vport_config *config;
@@ -111,7 +112,8 @@ DFW_STEP bool association_allowed(struct packet *p)
 	return info && info->action == DFW_ACTION_ALLOW && !(info->flags & DFW_RULE_STATELESS);
 }
 
-/* Restores the view. If `allowed`, the packet gets the association's key. */
+/* Undoes association_find's change of the packet. If `allowed`, the packet gets the association's
+ * key. */
 DFW_STEP bool association_take(struct packet *p, bool allowed)
 {
 	if (!p)

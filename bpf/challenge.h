@@ -29,7 +29,7 @@
 
 #define CHALLENGE_SECONDS    4 /* a flood needs this long to replace all half-open flows */
 #define CHALLENGE_BURST(max) ((max) / 2)
-#define CHALLENGE_SLOT_SHIFT 33 /* a number is good for 8.6 to 17.2 s */
+#define CHALLENGE_SLOT_SHIFT 33 /* a challenge is valid for 8.6 to 17.2 s */
 #define PROVEN_SECONDS	     60
 
 struct {
@@ -39,7 +39,8 @@ struct {
 	__type(value, struct dfw_secrets);
 } secrets SEC(".maps");
 
-/* Only proven senders are inserted, so a flood of forged sources evicts nobody. */
+/* The senders that have answered a challenge. Forged sources never get in, so a flood evicts
+ * nobody. */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, DFW_MAX_PROVEN);
@@ -156,7 +157,7 @@ DFW_STEP bool challenge_due(struct packet *p, const struct dfw_vport_config *con
 	return true;
 }
 
-/* Returns the token of an inbound handshake that has finished. */
+/* Refunds the SYN's rate limit token when an inbound handshake completes. */
 static __always_inline void challenge_finished(const struct packet *p)
 {
 	const struct dfw_vport_config *config = vport_config(p->slot, p->bank);

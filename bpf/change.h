@@ -4,7 +4,8 @@
 
 #include "packet.h"
 
-/* The log of changes, see <dfw/change.h>. A vport that is not watched pays one flag test. */
+/* Reports flow changes to dfwsyncd for replication, see <dfw/change.h>. A vport whose flows are not
+ * replicated pays only for one flag test. */
 
 static __always_inline int change_submit(const struct dfw_flow_key *key, __u32 slot, __u32 kind,
 					 __u32 incarnation)
@@ -38,7 +39,8 @@ DFW_STEP int change_tell(const struct dfw_flow_key *key, __u32 slot, __u32 kind,
 	return change_submit(key, slot, kind, incarnation);
 }
 
-/* Reports that an auxiliary entry was written or removed, if its vport is watched. */
+/* Reports that a table entry which is not a flow was written or removed, if its vport's flows are
+ * replicated. */
 DFW_STEP int change_tell_auxiliary(const struct dfw_flow_key *key, __u32 slot)
 {
 	const struct dfw_vport_config *config;

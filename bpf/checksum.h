@@ -120,8 +120,8 @@ static __always_inline __u32 crc32c_byte(__u32 crc, __u8 byte)
 
 #define CRC32C_PART 16
 
-/* Continues a CRC over min(`bytes`, CRC32C_PART) bytes at `at` in the scratch. It is a step, so
- * that the verifier checks it once and not for each part of a packet. */
+/* Continues a CRC over min(`bytes`, CRC32C_PART) bytes at `at` in the scratch buffer. As a global
+ * function it is verified once, and not for each part of a packet. */
 DFW_STEP __u32 crc32c_part(const struct scratch *scratch, __u32 at, __u32 bytes, __u32 crc)
 {
 	if (!scratch)
@@ -180,7 +180,8 @@ static __always_inline bool checksum_direct_ok(const void *at, const void *end, 
 
 		if (bytes < 16)
 			break;
-		/* One register is checked and read. With two, a verifier may need more passes. */
+		/* Advance the pointer itself: with a separate offset register, the verifier may
+		 * need more passes. */
 		at += 16;
 		barrier_var(at);
 		if (at > end)
@@ -218,7 +219,7 @@ static __always_inline bool checksum_direct_ok(const void *at, const void *end, 
 	return checksum_right(sum);
 }
 
-/* Checks at most CHECKSUM_LINEAR_BYTES at `offset`. It is a step, to be verified only once. */
+/* Verifies the checksum of at most CHECKSUM_LINEAR_BYTES contiguous bytes at `offset`. */
 DFW_STEP bool checksum_linear_ok(context_t *ctx, __u32 offset, __u32 bytes, __u64 sum)
 {
 	const void *at = context_data(ctx), *end = context_data_end(ctx);

@@ -66,7 +66,7 @@ DFW_STEP int probe_ask(struct packet *p, const struct dfw_addr *addr)
 	const struct dfw_limit open = {.bucket_ns = DFW_PROBE_OPEN};
 	struct dfw_limit_key key;
 
-	/* A probe to one station does not show that an address is free. */
+	/* A unicast probe does not show that an address is free. */
 	if (!p || !addr || !(p->flags & PACKET_LINK_CAST))
 		return 0;
 	key = probe_key(p, addr, DFW_PROBE_OF_VM);
@@ -75,7 +75,8 @@ DFW_STEP int probe_ask(struct packet *p, const struct dfw_addr *addr)
 	return 0;
 }
 
-/* p->source_mac is the station that the answer names. `proves`: it may answer dfwd's check. */
+/* Records that another station uses an address which the VM has probed. p->source_mac is the MAC
+ * that the answer names. `proves`: the frame may be the reply to dfwd's unicast check. */
 DFW_STEP int probe_hear(struct packet *p, const struct dfw_addr *addr, bool proves)
 {
 	struct dfw_limit_key key;

@@ -114,7 +114,7 @@ static __always_inline __u64 context_now_ns(void)
 /* Ends this program and runs another one. The caller goes on only if there is none. */
 #define context_tail_call	      bpf_tail_call_static
 
-/* Linux 6.10 has these, see preemption.h. */
+/* These kfuncs exist since Linux 6.10; see preemption.h. */
 void bpf_preempt_disable(void) __ksym __weak;
 void bpf_preempt_enable(void) __ksym __weak;
 
@@ -153,7 +153,7 @@ static __always_inline __u32 context_bytes(context_t *ctx)
 	return bpf_xdp_get_buff_len(ctx);
 }
 
-/* The card reports its checksum result only in an skb. */
+/* The NIC's checksum result is available only in an skb. */
 static __always_inline enum ip_summed context_ip_summed(context_t *ctx __attribute__((unused)))
 {
 	return CHECKSUM_NONE;
@@ -288,7 +288,7 @@ static __always_inline __u32 context_gso_segs(context_t *ctx)
 		value;                                                                       \
 	})
 
-/* For a frame with CHECKSUM_PARTIAL. */
+/* Returns where checksum offload will write. The frame must have CHECKSUM_PARTIAL. */
 static __always_inline struct checksum_request context_checksum_request(context_t *ctx)
 {
 	const __u32 headroom = SKB_FIELD(ctx, data) - SKB_FIELD(ctx, head);
@@ -299,7 +299,8 @@ static __always_inline struct checksum_request context_checksum_request(context_
 	};
 }
 
-/* For a frame with one of GSO_UDP_TUNNELS. */
+/* Returns the header offsets of a UDP tunnel. The frame's GSO type must have one of
+ * GSO_UDP_TUNNELS. */
 static __always_inline struct tunnel_offsets context_tunnel_offsets(context_t *ctx)
 {
 	const __u32 headroom = SKB_FIELD(ctx, data) - SKB_FIELD(ctx, head);
@@ -405,7 +406,8 @@ static __always_inline bool context_is_gso(context_t *ctx)
 	return context_gso_size(ctx) != 0;
 }
 
-/* A big step is a global function: the verifier checks it once, on its own. */
+/* Marks a global BPF function. The verifier checks it once and on its own, whereas it checks
+ * inlined code again for each state of each caller. */
 #define DFW_STEP __attribute__((noinline))
 
 enum protocol {

@@ -5,7 +5,7 @@
  * steps of revalidation (track.h), and changes no flow.
  *
  * A packet may interrupt the program, and both classify. So it is a separate object with its own
- * `packets`, `questions` and `decisions`. It shares all other maps.
+ * `packets`, `queries` and `decisions`. It shares all other maps.
  */
 #include "context.h"
 #include "maps.h"

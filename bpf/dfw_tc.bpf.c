@@ -154,7 +154,7 @@ static __always_inline int decide_icmp(context_t *ctx, struct packet *p)
 DFW_STEP int reclaim(struct packet *p)
 {
 	struct dfw_vport_config *config;
-	struct dfw_flow_entry *kept; /* the stack has no space for it */
+	struct dfw_flow_entry *kept; /* not on the stack, which is too small for it */
 	struct dfw_vport_state *state;
 	int removed = 0;
 
@@ -178,8 +178,8 @@ DFW_STEP int reclaim(struct packet *p)
 	return removed > 0;
 }
 
-/* Checks the first packet under a rule with `server-name`. A connection that is picked up has sent
- * its hello unseen. */
+/* Checks the first packet under a rule with `server-name`. A connection that is picked up in
+ * mid-stream has already sent its server name, unseen. */
 DFW_STEP int decide_new_hello(struct packet *p)
 {
 	if (!p)
@@ -393,15 +393,15 @@ static __always_inline int decide_step(enum decide_step step, int result)
 	return (int)step | (__u16)result;
 }
 
-/* Has decide_after_flow nothing to do for this packet, if its flow passes it? */
+/* Can decide_after_flow be skipped for this packet, if its flow passes it? */
 static __always_inline bool needs_only_tracking(const struct packet *p)
 {
 	return !(p->flags & (PACKET_QUIET | PACKET_FRAGMENT_FIRST)) && !p->helper &&
 	       !p->named_port && p->key.protocol != PROTOCOL_SCTP;
 }
 
-/* Decides the packet by its flow, if it has one. Returns a step with a result. It is a step, so
- * that the verifier checks it once and not for each retry. */
+/* Decides the packet by its flow, if it has one. Returns an enum decide_step combined with a
+ * result. As a global function it is verified once, and not for each retry. */
 DFW_STEP int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
 {
 	struct dfw_flow_entry *entry;
@@ -543,7 +543,8 @@ static __always_inline int decide_unready(context_t *ctx, struct packet *p)
 	return result == STEP_GO_ON ? DFW_REASON_NOT_READY : result;
 }
 
-/* May a held vport pass packets? Its VM may arrive before the old host's last changes do. */
+/* May a vport that is held for a migration pass packets? Its VM may arrive before the old host's
+ * last flow updates do. */
 static __always_inline bool vm_has_come(struct packet *p, const struct dfw_vport_config *config)
 {
 	if (p->direction == DFW_OUT)
@@ -587,7 +588,7 @@ DFW_STEP int parse_packet(context_t *ctx, struct packet *p)
 	default:
 		return held ? DFW_REASON_MOVING : decide_non_ip(ctx, p, config);
 	}
-	/* Only now, so that the report of the drop has the addresses. */
+	/* A held vport drops only after parsing, so that the drop's report has the addresses. */
 	if (held)
 		return DFW_REASON_MOVING;
 	if (result)
@@ -630,7 +631,7 @@ static __always_inline bool vport_is_behind(const struct dfw_vport_config *confi
 		return true;
 	if (likely(!config->led_since_cs))
 		return false;
-	barrier_var(now_ns); /* or the compiler divides for every packet */
+	barrier_var(now_ns); /* keeps the compiler from dividing for every packet */
 	return (__u32)(now_ns / DFW_NS_PER_CS) - config->led_since_cs <=
 	       config->profile.resync_seconds * 100;
 }
@@ -640,14 +641,15 @@ static __always_inline void packet_take_switches(struct packet *p,
 {
 	if (config->flags & DFW_VPORT_WATCHED)
 		p->flags |= PACKET_WATCHED;
-	/* The old host of a copied vport has passed packets, and may still receive some. */
+	/* During a migration the old host has passed packets of these flows, and may still receive
+	 * some. */
 	if (config->flags & (DFW_VPORT_SHARED | DFW_VPORT_COPIED))
 		p->flags |= PACKET_SHARED;
 	if (unlikely(vport_is_behind(config, p->now_ns)))
 		p->flags |= PACKET_BEHIND;
 }
 
-/* Parses the packet, and decides it if that needs no flow. STEP_GO_ON: it does. */
+/* Parses the packet, and decides it if that needs no flow lookup. Otherwise returns STEP_GO_ON. */
 static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 				       const struct dfw_vport_config *config)
 {
@@ -667,7 +669,8 @@ static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 	return result;
 }
 
-/* Sets p->parsed. False: the frame is none of the vport's business. */
+/* Parses the frame into p->parsed. Returns false if the frame only crosses the device and does not
+ * belong to the vport. */
 static __always_inline bool parse_own(context_t *ctx, struct packet *p,
 				      const struct dfw_vport_config *config)
 {
@@ -681,7 +684,8 @@ static __always_inline bool parse_own(context_t *ctx, struct packet *p,
 	return true;
 }
 
-/* Decides a parsed packet into p->parsed. Returns true if hello_decide has the last word. */
+/* Decides a parsed packet into p->parsed. Returns true if the server name check (hello_decide) must
+ * follow. */
 static __always_inline bool decide_parsed(context_t *ctx, struct packet *p,
 					  const struct dfw_vport_config *config)
 {
@@ -760,7 +764,8 @@ static __always_inline int go_on(context_t *ctx, const struct packet *p, __u32 d
 	return path_take(ctx, now_ns);
 }
 
-/* Runs the slow path, allowing for another build's datapath behind this one. Leaves the packet. */
+/* Runs the slow path, allowing for another build's datapath behind this one during an upgrade.
+ * Releases the per-CPU struct packet. */
 static __always_inline int handle_upgrading(context_t *ctx, struct packet *p,
 					    const struct dfw_vport_config *config)
 {
@@ -786,7 +791,7 @@ static __always_inline __u32 device_flags(context_t *ctx)
 	return config ? config->flags : 0;
 }
 
-/* Handles a frame made by dfw: an answer, or a question of dfwd. */
+/* Handles a frame that dfw itself has made: a reply such as a RST, or a probe from dfwd. */
 static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 {
 	const __u32 flags = device_flags(ctx);
@@ -797,7 +802,7 @@ static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 			ctx->mark = 0;
 		return TC_ACT_UNSPEC;
 	}
-	/* A macvtap's ingress leads to the VM. A question for the VM needs no rule. */
+	/* A macvtap's ingress leads to the VM. dfwd's probes to the VM need no rule. */
 	if (direction == DFW_OUT && flags & DFW_VPORT_REVERSED) {
 		ctx->mark = DFW_MARK_PASS;
 		return bpf_redirect(ctx->ifindex, BPF_F_INGRESS);
@@ -815,11 +820,12 @@ struct {
 	__type(value, __u32);
 } full_path SEC(".maps");
 
-/* Where packets nest, only these words of skb->cb survive a tail call. */
+/* On kernels that preempt BPF programs, per-CPU data do not survive a tail call. Only these words
+ * of skb->cb do. */
 enum handed_word { HANDED_SLOT, HANDED_DIRECTION };
 
-/* Leaves the packet, and goes on in another program. The packet drops if somebody has removed the
- * map's pin. */
+/* Releases the per-CPU struct packet, and tail-calls another program. The packet is dropped if
+ * somebody has removed the pin of the tail call map. */
 static __always_inline int hand_over(context_t *ctx, struct packet *p, const __u32 program)
 {
 	if (packets_nest()) {
@@ -838,7 +844,7 @@ static __always_inline int hand_over(context_t *ctx, struct packet *p, const __u
 	return packet_leave(TC_ACT_SHOT);
 }
 
-/* Drops and leaves a packet of a vport that has no configuration. */
+/* Drops a packet of a vport that has no configuration, and releases the per-CPU struct packet. */
 static __always_inline int drop_unready(context_t *ctx, struct packet *p)
 {
 	packet_clear(p);
@@ -869,7 +875,8 @@ int dfw_decide(struct __sk_buff *skb)
 	return handle_upgrading(skb, p, config);
 }
 
-/* dfw_decide runs again, and finds the packet decided. */
+/* Checks a connection's TLS or HTTP server name. Then dfw_decide runs again, and finds the packet
+ * decided. */
 SEC("tc")
 int dfw_hello(struct __sk_buff *skb)
 {
@@ -910,8 +917,9 @@ int dfw_parse(struct __sk_buff *skb)
 	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
 }
 
-/* Takes the place of these programs where packets nest. No tail call is allowed while preemption is
- * disabled, so this program begins the packet anew and decides it to the end. */
+/* The whole slow path in one program, for kernels that preempt BPF programs. Tail calls are not
+ * allowed while preemption is disabled, so this program parses the packet again and decides it to
+ * the end. */
 SEC("?tc")
 int dfw_full(struct __sk_buff *skb)
 {
@@ -1038,7 +1046,8 @@ static __always_inline int sweep_kill(struct packet *p)
 	int ended;
 
 	preemption_disable();
-	/* The other order could miss a flow that is being confirmed. */
+	/* Try the half-open table first, or a flow that is moving to the confirmed table could be
+	 * missed. */
 	ended = flow_remove(p, true, DFW_REASON_FLOW_KILLED);
 	if (ended >= 0)
 		ended |= flow_remove(p, false, DFW_REASON_FLOW_KILLED);

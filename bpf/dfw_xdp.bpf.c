@@ -22,8 +22,9 @@
 const volatile __u32 uplink_ifindex;
 const volatile __u32 uplink_index;
 
-/* A leg with packets this large on average is a bulk stream, which is left to GRO. One merged
- * packet through tc costs less than its segments would here, and segments would overtake it. */
+/* A direction of a flow with this average packet size is a bulk stream, which is left to GRO. One
+ * merged packet through tc costs less than its segments would here, and segments would overtake
+ * it. */
 #define BULK_BYTES   512
 #define BULK_PACKETS 16
 
@@ -35,8 +36,8 @@ static __always_inline bool is_bulk(const struct packet *p, const struct dfw_flo
 	       leg->bytes > leg->packets * BULK_BYTES;
 }
 
-/* Some kernels whose packets nest do not guard their per-CPU queue of redirected frames (seen on
- * 6.18). There XDP only drops, and leaves all other frames to tc. */
+/* Some real-time kernels do not protect their per-CPU queue of redirected frames from preemption
+ * (seen on 6.18). There XDP only drops, and leaves all other frames to tc. */
 static __always_inline bool may_redirect(void)
 {
 	return !packets_nest();
@@ -97,7 +98,8 @@ DFW_STEP enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p, bool whol
 	return asks && ask(ctx, p) ? DFW_WAY_ASKED : DFW_WAY_DROPPED;
 }
 
-/* Parses a frame, and decides it by its flow. Returns a way, or STEP_GO_ON if there is no flow. */
+/* Parses a frame, and decides it by its flow. Returns an enum dfw_way, or STEP_GO_ON if there is no
+ * flow. */
 DFW_STEP int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flags)
 {
 	const struct dfw_vport_config *config = ready_config(p);
@@ -162,7 +164,8 @@ static __always_inline enum dfw_way decide_untagged(struct xdp_md *ctx, struct p
 	return way;
 }
 
-/* The way of a frame; DIRECT, DROPPED and ASKED are verdicts. */
+/* Decides what happens to a frame. DIRECT, DROPPED and ASKED (challenged) are final; all other
+ * results leave it to the bridge. */
 static __always_inline enum dfw_way choose_way(struct xdp_md *ctx,
 					       const struct dfw_path_state *state,
 					       struct dfw_path *path)

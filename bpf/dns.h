@@ -29,11 +29,12 @@
 #define DNS_ADDRESSES	 256 /* per answer; a power of two */
 #define DNS_TARGETS	 16  /* per answer; a power of two */
 #define DNS_POINTERS	 256 /* labels and compression pointers of one name */
-#define DNS_NAMES	 128 /* that one packet may store questions or addresses for */
-#define DNS_TTL_MAX	 86400
+/* the most names for which one packet may store queries or addresses */
+#define DNS_NAMES   128
+#define DNS_TTL_MAX 86400
 
 #define DNS_OPCODE_MASK 0x78 /* in the first byte of the flags (RFC 1035 4.1.1) */
-#define DNS_RCODE_MASK	0x0f /* in the second */
+#define DNS_RCODE_MASK	0x0f /* in the second byte of the flags */
 
 enum dns_type {
 	DNS_A = 1,
@@ -82,21 +83,21 @@ struct dns {
 	__u32 value;			/* bytes left of a parameter's value */
 	__u32 got;			/* bytes of a field */
 	__u32 want;			/* bytes of an address, 0: there is none */
-	__u32 ttl;			/* the longest */
+	__u32 ttl;			/* the longest TTL of the addresses */
 	__u32 answers;			/* records still to come in the answer section */
-	__u32 authorities, additionals; /* and in the next two */
+	__u32 authorities, additionals; /* records still to come in those sections */
 	__u32 at;			/* the position of the next byte in the message */
-	__u32 owner;			/* that of the current record */
+	__u32 owner;			/* the position of the current record's name */
 	__u32 nr_targets;
-	__u32 target_ttl;	/* the longest of the referrals */
-	__u64 targets_until_ns; /* when they end, for the name that is being stored */
+	__u32 target_ttl;	/* the longest TTL of the records that have a target */
+	__u64 targets_until_ns; /* when the targets expire, for the name that is being stored */
 	__u8 has_service;	/* a target is a server, and not an alias */
 	__u8 next_name;		/* enum dns_next_name */
 	__u16 id, type;
 	__u8 state;	  /* enum dns_state */
 	__u8 has_pointer; /* dns_expand_label has met a compression pointer */
 	__u8 overflows;	  /* it has more addresses or targets than fit */
-	struct dfw_addr addresses[DNS_ADDRESSES]; /* zero: it does not count */
+	struct dfw_addr addresses[DNS_ADDRESSES]; /* an all-zero entry is ignored */
 	struct dfw_addr targets[DNS_TARGETS];	  /* pseudo-addresses; zero: no valid name */
 	__u16 owners[DNS_ADDRESSES]; /* where an additional address's name is; else 0 */
 	__u16 target_positions[DNS_TARGETS];
@@ -121,7 +122,7 @@ static __always_inline struct dns *dns_message(void)
 	return bpf_map_lookup_elem(&dns_messages, &zero);
 }
 
-/* Returns the place of a byte of the message. */
+/* Returns a pointer to a byte of the message. */
 static __always_inline const __u8 *dns_at(const struct dns *dns, __u32 position)
 {
 	barrier_var(position);
@@ -144,7 +145,7 @@ DFW_STEP int dns_letter(struct host_name *name, __u32 at)
 		if (byte >= 'A' && byte <= 'Z')
 			byte += 'a' - 'A';
 		if (byte == '.')
-			return 1; /* it would be taken for the end of a label */
+			return 1; /* a dot within a label would be mistaken for a separator */
 	} else if (byte == 0 || byte > 63) {
 		name->bytes = byte ? 0 : at;
 		return 1;
@@ -161,7 +162,7 @@ static long dns_each_letter(__u64 at, void *data)
 	const struct name_walk *walk = data;
 	int over = dns_letter(walk->name, at);
 
-	barrier_var(over); /* the verifier wants to see 0 or 1 */
+	barrier_var(over); /* the verifier requires a result of 0 or 1 */
 	return over & 1;
 }
 
@@ -189,7 +190,8 @@ static __always_inline void dns_take_address(struct dns *dns)
 	}
 }
 
-/* Notes where the current record has its target, if it is a referral. */
+/* Notes the position of the current record's target, if it refers to another name as CNAME and SRV
+ * do. */
 DFW_STEP int dns_take_target(struct dns *dns, __u32 ttl)
 {
 	__u32 index, before_name;
@@ -359,7 +361,7 @@ static long dns_each(__u64 index __attribute__((unused)), void *data)
 	const struct dns_walk *walk = data;
 	int over = dns_byte(walk->dns);
 
-	barrier_var(over); /* the verifier wants to see 0 or 1 */
+	barrier_var(over); /* the verifier requires a result of 0 or 1 */
 	return over & 1;
 }
 
@@ -415,7 +417,7 @@ static long dns_each_label(__u64 index __attribute__((unused)), void *data)
 	const struct name_walk *walk = data;
 	int over = dns_expand_label(walk->name);
 
-	barrier_var(over); /* the verifier wants to see 0 or 1 */
+	barrier_var(over); /* the verifier requires a result of 0 or 1 */
 	return over & 1;
 }
 
@@ -459,7 +461,7 @@ DFW_STEP bool dns_has_target(const struct dns *dns, const struct dfw_addr *hash)
 }
 
 /* Hashes the answer's targets, and discards the additional addresses of other names. This
- * overwrites `name`. It is no step, since calls may nest only 8 deep. */
+ * overwrites `name`. It is inlined, since BPF calls may nest only 8 deep. */
 static __always_inline void dns_read_targets(struct dns *dns, struct host_name *name)
 {
 	for (__u32 i = 0; i < DNS_TARGETS && i < dns->nr_targets; i++) {
@@ -499,15 +501,15 @@ static __always_inline __u64 dns_until(const struct packet *p, __u32 ttl)
 	return p->now_ns + (ttl < DNS_TTL_MAX ? ttl : DNS_TTL_MAX) * NS_PER_SECOND;
 }
 
-/* No AAAA record may pose as a referral. */
+/* Refuses an AAAA record within the range of pseudo-addresses that represent names. */
 DFW_STEP bool dns_is_address(const struct dfw_addr *address)
 {
 	return address && (addr_half(address, 0) || addr_half(address, 1)) &&
 	       !dfw_address_is_name(address);
 }
 
-/* Makes name->entry the note with the route of this answer, by which dfwd can ask for the name
- * again. Returns false if that note exists already. */
+/* Fills name->entry with the route by which this answer came, so that dfwd can query the name
+ * again. Returns false if that entry exists already. */
 DFW_STEP bool dns_note_route(context_t *ctx, const struct packet *p, struct host_name *name)
 {
 	struct dfw_resolver_route *route;
@@ -612,7 +614,7 @@ DFW_STEP bool dns_note_question(const struct packet *p, const struct dfw_vport_c
 
 	if (!p || !config || !name)
 		return false;
-	/* The question is wanted, too, if a wanted name refers to it. */
+	/* The query also matters if its name is the target of a name that the policy covers. */
 	name->until_ns = name_long_ago(p);
 	if (!name->wanted && config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY))
 		name->wanted = known_load(p, name, &name->whole, 0, 0);

@@ -55,7 +55,7 @@ struct dns_option {
 
 /* ---- The names of a vport's rules ------------------------------------------------------------ */
 
-/* A step, so that the verifier checks it once. */
+/* Returns the class of a name's pseudo-address. As a global function it is verified only once. */
 DFW_STEP __u32 name_class(__u32 tables, const struct dfw_addr *address, __u32 in_space)
 {
 	return address ? class_of_address(tables, address, in_space) : CLASS_UNKNOWN;
@@ -116,7 +116,7 @@ static long name_each_rule(__u64 index __attribute__((unused)), void *data)
 	const struct rule_walk *walk = data;
 	int over = name_rule_step(walk->packet, walk->name);
 
-	barrier_var(over); /* the verifier wants to see 0 or 1 */
+	barrier_var(over); /* the verifier requires a result of 0 or 1 */
 	return over & 1;
 }
 
@@ -141,7 +141,8 @@ DFW_STEP bool dns_select(const struct packet *p, const struct dfw_vport_config *
 	return other->flags & DFW_VPORT_GUARDS_DNS;
 }
 
-/* Has a selected `allow` rule the name, in either direction and for any service? */
+/* Does an `allow` rule of the selected policy cover the name, in either direction and for any
+ * service? */
 DFW_STEP bool name_allowed(const struct packet *p, const struct dfw_vport_config *config,
 			   struct host_name *name)
 {
@@ -166,7 +167,7 @@ DFW_STEP bool dns_read_name(context_t *ctx, struct host_name *name, __u32 offset
 	if (!name)
 		return false;
 	name->pass.at = name->bytes = 0;
-	barrier_var(last); /* as in options_walk */
+	barrier_var(last); /* the verifier must see the bound on this register */
 	if (last >= NAME_CAPACITY)
 		return false;
 	bytes = last + 1;
@@ -396,8 +397,8 @@ DFW_STEP bool dns_report_masked(context_t *ctx, struct packet *p,
 	return true;
 }
 
-/* Returns STEP_GO_ON, or the reason to refuse the packet. It is no step, since calls may nest only
- * 8 deep. */
+/* Checks each DNS query in the packet. Returns STEP_GO_ON, or the reason to refuse the packet. It
+ * is inlined, since BPF calls may nest only 8 deep. */
 static __always_inline int dns_guard_messages(context_t *ctx, struct packet *p,
 					      const struct dfw_vport_config *config,
 					      struct host_name *name, const bool may_mask)

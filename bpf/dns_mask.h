@@ -113,8 +113,9 @@ static __always_inline void dns_mask_key(const struct packet *p, struct dfw_flow
 	key->remote_port = id;
 }
 
-/* Stores a part of the name in the buffer. The note's `rule` has the name's length. Its initiator
- * differs from that of the streams' notes, so that many names do not evict those. */
+/* Saves a part of the buffered name in a flow table entry, whose `rule` holds the name's length.
+ * Its initiator differs from that of the entries for stream positions, so that many names do not
+ * evict those. */
 DFW_STEP bool dns_mask_keep(const struct packet *p, const struct dfw_vport_config *config,
 			    const struct dns_stream *buffer, __u32 id, __u32 part)
 {
@@ -131,7 +132,8 @@ DFW_STEP bool dns_mask_keep(const struct packet *p, const struct dfw_vport_confi
 	return auxiliary_put(p->slot, note);
 }
 
-/* Reads that part and the length back into the buffer. Returns false if there is no such note. */
+/* Reads a saved part of a name, and its length, back into the buffer. Returns false if the entry is
+ * gone. */
 DFW_STEP bool dns_mask_recall(const struct packet *p, struct dns_stream *buffer, __u32 id,
 			      __u32 part)
 {

@@ -29,7 +29,8 @@
 #define DNS_QUERY_BYTES	  512  /* the same for a query, of which only the question matters */
 #define DNS_LENGTH_BYTES  2
 #define DNS_PARTS	  (DNS_MESSAGE_BYTES / DFW_NOTE_BYTES)
-#define DNS_POSITION_PART DNS_PARTS /* the number of the note with a struct dns_position */
+/* the part number of the entry that holds a struct dns_position */
+#define DNS_POSITION_PART DNS_PARTS
 
 /* The reader's position in one direction of a connection. */
 struct dns_position {
@@ -48,8 +49,8 @@ struct dns_stream {
 	struct dns_position position;
 	__u32 offset,
 		left;	  /* the packet's unread payload: its place in the frame, and its length */
-	__u32 stored;	  /* the bytes of the current message that are in notes already */
-	__u32 incomplete; /* one of these notes is lost */
+	__u32 stored;	  /* the bytes of the current message that are saved in the flow table */
+	__u32 incomplete; /* a saved part of the message has been lost */
 	__u32 size;	  /* the valid bytes of `message`, once it is whole */
 	union {
 		/* The verifier wants room for the longest copy at the last position. */
@@ -70,7 +71,8 @@ DFW_STEP int dns_count_unread(const struct packet *p)
 
 /* ---- Notes ----------------------------------------------------------------------------------- */
 
-/* Turns a flow's key into that of a note about the data that travel in `direction`. */
+/* Turns a flow's key into the key of an auxiliary entry (note) about the data that travel in
+ * `direction`. */
 static __always_inline void dns_note_key(struct dfw_flow_key *key, __u32 direction, __u32 part)
 {
 	key->vlan |= DFW_KEY_EXPECTED;
@@ -287,7 +289,7 @@ DFW_STEP bool dns_stream_resume(struct packet *p, const struct dfw_vport_config 
 }
 
 /* Prepares dns_stream_next for a packet that the tracker has passed. Returns false if there is
- * nothing to read. It is no step, since calls may nest only 8 deep. */
+ * nothing to read. It is inlined, since BPF calls may nest only 8 deep. */
 static __always_inline bool dns_stream_begin(struct packet *p,
 					     const struct dfw_vport_config *config,
 					     struct dns_stream *stream)

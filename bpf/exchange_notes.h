@@ -8,8 +8,8 @@
 #include "flow.h"
 
 /*
- * Merges another host's note (<dfw/flow.h>) into a table that packets are using: that of a share
- * group's member, or of a VM that runs here before its move is complete.
+ * Merges another host's auxiliary entry (a note, such as a DNS name) into a table that packets are
+ * using: that of a share group's member, or of a VM that runs here before its move is complete.
  *
  * Invariants:
  *   - An address gets the names of both hosts. Each host numbers an address's entries by itself, so
@@ -22,7 +22,7 @@
 enum note_comparison {
 	NOTE_ABSENT, /* this host has none */
 	NOTE_SAME,
-	NOTE_EARLIER, /* or expired */
+	NOTE_EARLIER, /* older, or expired */
 	NOTE_LATER,
 };
 
@@ -32,7 +32,8 @@ static __always_inline bool note_same(const struct dfw_flow_entry *note,
 	const dfw_name_word *ours = (const dfw_name_word *)here->legs;
 	const dfw_name_word *theirs = (const dfw_name_word *)note->flow.legs;
 
-	/* The other words cache the result of a host's policy. */
+	/* Compare only the name. The entry's other words cache a match against its host's
+	 * policy. */
 	if (dfw_key_is_resolved(&note->key))
 		return note->flow.legs[0].bytes == here->legs[0].bytes &&
 		       note->flow.legs[1].bytes == here->legs[1].bytes;
@@ -45,7 +46,8 @@ static __always_inline bool note_same(const struct dfw_flow_entry *note,
 
 static __always_inline bool note_is_later(const struct dfw_flow *note, const struct dfw_flow *here)
 {
-	/* The transcript of a hello grows faster than two hosts' clocks can tell. */
+	/* The saved state of a ClientHello changes too fast to be ordered by two hosts' clocks, so
+	 * compare its progress. */
 	if (note->rule == here->rule && note->incarnation != here->incarnation)
 		return note->incarnation > here->incarnation;
 	return (__s32)(note->created_cs - here->created_cs) > 0;

@@ -63,7 +63,7 @@ static __always_inline bool fast_enter(struct fast_path *fast, const struct pack
 	return likely(fast->flows && fast->hits && fast->of_direction);
 }
 
-/* The MAC at this place of the frame, see mac_number. */
+/* Reads a MAC of the frame as an integer, see mac_number. */
 static __always_inline __u64 fast_mac(const __u8 *mac)
 {
 	__u64 number = 0;
@@ -165,7 +165,7 @@ static __always_inline bool fast_read_ip6(struct fast_path *fast, struct packet 
 static __always_inline bool fast_read(context_t *ctx, struct fast_path *fast, struct packet *p,
 				      const struct dfw_vport_config *config, const __u32 direction)
 {
-	const struct udp *ports; /* TCP has them in the same place */
+	const struct udp *ports; /* TCP has its ports at the same offsets */
 
 	if (!fast_read_link(ctx, fast, p, config, direction) ||
 	    !(unlikely(fast->v6) ? fast_read_ip6(fast, p, direction)
@@ -305,7 +305,8 @@ static __always_inline bool fast_track(const struct packet *p, struct dfw_flow *
 
 	if (unlikely(!flow_stamped(p, flow) || flow_expired(config, flow, p->now_ns)))
 		return false;
-	/* The first change of a watched flow must be reported. One test serves all flags. */
+	/* The first change of a replicated flow must be reported, by the slow path. One test serves
+	 * all flags. */
 	if (unlikely(config->flags & (DFW_VPORT_WATCHED | DNS_GUARD_FLAGS)) &&
 	    ((watched && !(flow->flags & DFW_FLOW_TOUCHED)) || dns_guarded(p, config)))
 		return false;
@@ -426,7 +427,7 @@ static __always_inline struct fast_ruling fast_judge(context_t *ctx, struct pack
 	if (config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY | DFW_VPORT_MONITOR))
 		return ruling;
 	own = local_is_own(p, config);
-	/* See claim_called. */
+	/* The slow path lets dfwd ask the VM whether the address is its own (claim_called). */
 	if (!own && vport_learns(config))
 		return ruling;
 	packet_read_fields(ctx, p);
@@ -446,7 +447,8 @@ static __always_inline bool fast_refuse(context_t *ctx, struct packet *p,
 					const struct dfw_vport_config *config,
 					const struct fast_ruling *ruling)
 {
-	/* The other order could miss a flow that is being confirmed. */
+	/* Search the half-open table first, or a flow that is moving to the confirmed table could
+	 * be missed. */
 	if (flow_search(p->slot, &p->key, p->hash, true) ||
 	    flow_search(p->slot, &p->key, p->hash, false) ||
 	    (config->flags & DFW_VPORT_EXPECTS && expected(p)) ||

@@ -168,8 +168,8 @@ enum fragment_fit {
 	FRAGMENT_OVERLAPS,
 };
 
-/* Compares a range with those that have passed. `last`: the datagram ends with it. It is a step,
- * so that the verifier does not check the caller again for each loop count. */
+/* Compares a fragment's range with those that have passed. `last`: the datagram ends with it. It is
+ * a global function, so that the verifier does not check the caller again for each loop count. */
 DFW_STEP int fragment_fit(const struct dfw_fragment *record, __u32 begin, __u32 end, bool last)
 {
 	__u32 max = last ? end : 65535;
@@ -249,7 +249,8 @@ static __always_inline void fragment_segment(const struct packet *p,
 	segment->shared = packet_has_unseen(p);
 }
 
-/* Does server_name.h still refuse the first fragments of this end? They are recorded before. */
+/* Are this end's fragments still refused because of the server name check? A first fragment is
+ * recorded before that check drops it, so later fragments must test this themselves. */
 static __always_inline bool fragment_hides_hello(const struct dfw_flow *flow, __u32 from)
 {
 	const __u16 hello = dfw_flow_hello(flow);

@@ -34,7 +34,7 @@ enum hello_result {
 
 enum hello_state {
 	HELLO_BEGINS = 0,
-	/* The numbers of a ClientHello. */
+	/* The numeric fields of a ClientHello. */
 	TLS_TYPE,
 	TLS_LENGTH,
 	TLS_SESSION,
@@ -45,7 +45,7 @@ enum hello_state {
 	TLS_NAME_LIST, /* its length, and the type of its first name */
 	TLS_NAME_LENGTH,
 	TLS_NAME,
-	/* The places in a request. */
+	/* Positions within an HTTP request. */
 	HTTP_METHOD,
 	HTTP_TARGET,
 	HTTP_TEXT, /* the rest of a line */
@@ -92,11 +92,11 @@ struct hello {
 	/* The segment. */
 	__s32 first; /* the position of its first byte in the stream */
 	__u32 bytes;
-	__u32 offset; /* that byte's place in the frame */
-	__u32 stamp;  /* the current note's stamp, see server_name.h */
+	__u32 offset; /* that byte's offset in the frame */
+	__u32 stamp;  /* ties together the saved parts of one name or transcript */
 
 	struct {
-		__u32 window_at; /* in the segment */
+		__u32 window_at; /* the offset of `window` in the segment */
 		__u32 window_bytes;
 		__u32 at;     /* the position of the next byte that matters */
 		__u32 symbol; /* the index of its symbol */
@@ -119,7 +119,8 @@ static __always_inline __u32 hello_lower(__u32 byte)
 	return byte - 'A' <= 'Z' - 'A' ? byte | 0x20 : byte;
 }
 
-/* Appends a byte to the name. Other bytes than those of host names make the hello nameless. */
+/* Appends a byte to the server name. A byte that is invalid in a host name makes the connection
+ * count as nameless. */
 static __always_inline int hello_letter(struct hello *hello, __u32 byte)
 {
 	__u32 at = hello->name.bytes ?: 1;
@@ -150,7 +151,7 @@ static __always_inline int hello_end(struct hello *hello)
 
 /* ---- TLS ------------------------------------------------------------------------------------- */
 
-/* Goes on with a number of `bytes`, after `skip` other bytes. */
+/* Makes the parser skip `skip` bytes, and then read a field of `bytes` bytes. */
 static __always_inline int tls_expect(struct hello *hello, __u32 skip, __u32 state, __u32 bytes)
 {
 	if (state == TLS_EXTENSION && skip == hello->reader.left)
@@ -165,7 +166,7 @@ static __always_inline int tls_expect(struct hello *hello, __u32 skip, __u32 sta
 	return HELLO_GO_ON;
 }
 
-/* Takes a whole number of the ClientHello. */
+/* Handles a complete numeric field of the ClientHello. */
 static __always_inline int tls_number(struct hello *hello, __u32 value)
 {
 	switch (hello->reader.state) {
@@ -238,8 +239,8 @@ static __always_inline int tls_byte(struct hello *hello, __u32 byte)
 	return result;
 }
 
-/* Records and takes all bytes of a number but its last, if the number is new, and lies within the
- * window and the record. That halves the steps. `at` is its place in the segment. */
+/* Consumes and records all bytes of a field but its last, if the field is new and lies within the
+ * window and the TLS record. That halves the loop iterations. `at` is its offset in the segment. */
 static __always_inline void tls_leading_bytes(struct hello *hello, __u32 at)
 {
 	const __u32 nr = hello->reader.want - 1;
@@ -339,7 +340,7 @@ DFW_STEP bool hello_load(context_t *ctx, struct hello *hello, __u32 at)
 		return false;
 	left = hello->bytes - at;
 	last = (left < HELLO_WINDOW ? left : HELLO_WINDOW) - 1;
-	barrier_var(last); /* as in options_walk */
+	barrier_var(last); /* the verifier must see the bound on this register */
 	if (last >= HELLO_WINDOW ||
 	    context_load_bytes(ctx, hello->offset + at, hello->window, last + 1) < 0)
 		return false;
@@ -431,7 +432,7 @@ static long hello_each(__u64 index __attribute__((unused)), void *data)
 	const struct hello_walk *walk = data;
 	int over = hello_step(walk->ctx, walk->hello);
 
-	barrier_var(over); /* the verifier wants to see 0 or 1 */
+	barrier_var(over); /* the verifier requires a result of 0 or 1 */
 	return over & 1;
 }
 

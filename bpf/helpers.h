@@ -43,7 +43,7 @@ struct text {
 	__u32 value;		  /* the current number */
 	__u32 before;		  /* the previous number */
 	__u16 ports[SIP_STREAMS]; /* the announced ports; FTP: only the last */
-	__u8 streams;		  /* how many */
+	__u8 streams;		  /* the number of `ports` */
 	__u8 sip;
 	__u8 client;	/* FTP: the client sent this text */
 	__u8 line;	/* enum text_line */
@@ -197,7 +197,7 @@ DFW_STEP int text_part(context_t *ctx, __u32 offset, __u32 bytes)
 	struct text_walk walk = {.text = text_index()};
 	__u32 last = (bytes < TEXT_PART ? bytes : TEXT_PART) - 1;
 
-	barrier_var(last); /* as in options_walk */
+	barrier_var(last); /* the verifier must see the bound on this register */
 	if (!walk.text || last >= TEXT_PART)
 		return 0;
 	bytes = last + 1;

@@ -31,13 +31,14 @@
 #define NAME_STEPS    (1 << 20) /* more than any name needs, see name_step */
 #define NO_TABLES     0xffffffffU
 
-#define NAME_WILDCARD_STEPS (1 << 16) /* for all wildcards; one in the longest label takes 2,200 */
+/* step limit for all wildcards; one in the longest label takes 2,200 */
+#define NAME_WILDCARD_STEPS (1 << 16)
 
-/* A pass over a name, from its end. The positions count the bytes that are left of the text. */
+/* The state of hashing a name from its end. Positions count the bytes of the text that are left. */
 struct name_pass {
 	struct dfw_name hash;
 	__u32 at;
-	__u32 skip; /* an outer pass: its wildcard stands for the bytes from here up to `at` */
+	__u32 skip; /* in a suspended pass: its wildcard covers the bytes from here up to `at` */
 	__u8 in_marked_label, in_wildcard_label;
 };
 
@@ -60,16 +61,16 @@ struct host_name {
 	__u8 masked;	/* dns_guard.h: a query of the packet has been masked */
 	__u32 read;	/* dns_guard.h: so many bytes after the IP header are read */
 	__u32 query_at; /* dns_guard.h: `read` before the current query */
-	__u32 rulesets[DFW_DIRECTIONS]; /* dns_guard.h: those of the policy that is asked */
+	__u32 rulesets[DFW_DIRECTIONS]; /* dns_guard.h: the rule sets of the policy being checked */
 	__s32 staged_result;		/* dns_guard.h: under the staged policy */
 	/* The state of referrer_next. */
 	struct dfw_addr target;
 	__u64 referral_until_ns; /* the end of the last referral's time to live */
 	__u32 referral_way;
 
-	__u32 labels; /* server_name.h: those of a short name */
+	__u32 labels; /* server_name.h: the number of labels in an unqualified name */
 	__u32 bytes;
-	__u32 way, way_rank;	     /* the best way that name_try_way has seen */
+	__u32 way, way_rank;	     /* the best slot to evict that name_try_way has seen */
 	__u64 until_ns;		     /* last_seen_ns of the entries to store */
 	struct dfw_flow_entry entry; /* the key of a lookup, or the entry to store */
 	struct dfw_flow_entry swept;
@@ -101,7 +102,7 @@ static __always_inline __u32 tables_of(__u32 ruleset)
 
 /* ---- From a text to the policy's names ------------------------------------------------------- */
 
-/* Do the tables have the bytes hashed so far? A match is recorded. */
+/* Looks up the suffix hashed so far among the policy's names, and records a match. */
 DFW_STEP bool name_look_up(struct host_name *name, const struct dfw_name *hash, __u32 kind)
 {
 	struct dfw_addr address;
@@ -110,7 +111,7 @@ DFW_STEP bool name_look_up(struct host_name *name, const struct dfw_name *hash, 
 
 	if (!name || !hash)
 		return false;
-	index = name->tables; /* Linux 6.1 takes no key from an argument's memory */
+	index = name->tables; /* Linux 6.1 needs the map key on the stack */
 	exact = bpf_map_lookup_elem(&addr_exact, &index);
 	if (!exact)
 		return false;
@@ -131,7 +132,7 @@ static __always_inline __u8 name_byte(const struct host_name *name, __u32 at)
 	return name->text[at & (NAME_CAPACITY - 1)];
 }
 
-/* Returns the pass that waits for the newest wildcard. */
+/* Returns the pass that was suspended to try the innermost wildcard. */
 static __always_inline struct name_pass *name_outer(struct host_name *name)
 {
 	__u32 index = name->wildcards - 1;
@@ -174,8 +175,8 @@ DFW_STEP int name_step(struct host_name *name)
 	if (!pass->at)
 		return 1;
 	byte = name_byte(name, --pass->at);
-	/* An asterisk in the text is a letter that no pattern has. Else patterns would match
-	 * twice. */
+	/* Hash a literal asterisk as a letter that no pattern contains, or wildcard patterns would
+	 * match twice. */
 	dfw_name_take(&pass->hash, byte == '*' ? 'X' : byte);
 	if (byte != '.' && !pass->in_marked_label)
 		return 0;
@@ -206,7 +207,7 @@ static long name_each_step(__u64 index __attribute__((unused)), void *data)
 	const struct name_walk *walk = data;
 	int over = name_step(walk->name);
 
-	barrier_var(over); /* the verifier wants to see 0 or 1 */
+	barrier_var(over); /* the verifier requires a result of 0 or 1 */
 	return over & 1;
 }
 
@@ -244,7 +245,8 @@ static __always_inline const struct dfw_addr *name_longest(const struct host_nam
 	return &name->matches[index & (DFW_NAME_MATCHES - 1)];
 }
 
-/* Like name_match with the vport's active policy. Also finds out whether the name is wanted. */
+/* Like name_match with the vport's active policy. Also sets `wanted` if the active or the staged
+ * policy covers the name. */
 DFW_STEP int name_weigh(const struct packet *p, const struct dfw_vport_config *config,
 			struct host_name *name)
 {
@@ -277,7 +279,7 @@ DFW_STEP bool known_load(const struct packet *p, struct host_name *name,
 	name->entry.key.local = (struct dfw_addr){};
 	name->entry.key.remote = *about;
 	key_end(&name->entry.key, port, number, DFW_KEY_EXPECTED, DFW_NAME_PROTOCOL);
-	barrier(); /* or the compiler keeps the key's words on the scarce stack */
+	barrier(); /* keeps the compiler from spilling the key to the stack */
 	entry = flow_search(p->slot, &name->entry.key, flow_hash(&name->entry.key), true);
 	if (entry && !flow_expired(config, &entry->flow, p->now_ns)) {
 		note_prolong(config, entry, name->until_ns);
@@ -295,7 +297,8 @@ DFW_STEP bool known_load(const struct packet *p, struct host_name *name,
 	return false;
 }
 
-/* Stores name->entry. It stays wanted if it was. A loss counts like an eviction. */
+/* Stores name->entry, which keeps its `wanted` mark if it had one. A failure is counted as an
+ * eviction. */
 DFW_STEP int known_put(const struct packet *p, struct host_name *name)
 {
 	if (!p || !name)
@@ -337,7 +340,7 @@ DFW_STEP bool name_text_fill(const struct packet *p, struct host_name *name, __u
 	if (!name || part * DFW_NAME_PART >= name->bytes)
 		return false;
 	known_load(p, name, &name->whole, 0, DFW_NAME_TEXT + part);
-	/* The rest of the last part may be of another VM's name. */
+	/* Clear the rest of the last part, which may hold bytes of another VM's name. */
 	at = name->bytes;
 	barrier_var(at);
 	__builtin_memset(name->text + (at & (NAME_CAPACITY - 1)), 0, DFW_NAME_PART);
@@ -347,15 +350,15 @@ DFW_STEP bool name_text_fill(const struct packet *p, struct host_name *name, __u
 	return true;
 }
 
-/* Calls may nest only 8 deep, so the functions that store are no steps. */
+/* Stores the name's text in the flow table. It is inlined, since BPF calls may nest only 8 deep. */
 static __always_inline void name_text_write(const struct packet *p, struct host_name *name)
 {
 	for (int part = 0; part < DFW_NAME_PARTS && name_text_fill(p, name, part); part++)
 		known_put(p, name);
 }
 
-/* Returns true if the way is free or has this name already. Otherwise ranks it as a victim: the
- * oldest entry, and first among those that have the same policy's name. */
+/* Returns true if this name slot of the address is free or has the name already. Otherwise ranks it
+ * for eviction: entries that match the same pattern of the policy go first, and then the oldest. */
 DFW_STEP bool name_try_way(const struct packet *p, struct host_name *name,
 			   const struct dfw_addr *address, __u32 way)
 {
@@ -407,14 +410,15 @@ static __always_inline void name_keep(const struct packet *p, struct host_name *
 	known_put(p, name);
 }
 
-/* Do the legs of an address's entry have all the matches in these tables? */
+/* Does an address's entry cache all of its name's matches in these tables? */
 static __always_inline bool known_matched(const struct packet *p, const struct dfw_flow *flow,
 					  __u32 tables)
 {
 	return flow_stamped(p, flow) && flow->rule_slot == tables;
 }
 
-/* Returns the way after `way`, or after a free one. The unwanted names follow the wanted ones. */
+/* Returns the next name slot to search. A free slot ends its half: the names that the policy
+ * covers, or the other names after them. */
 static __always_inline __u32 way_after(__u32 way, bool used)
 {
 	return used ? way + 1 : (way | (DFW_NAME_WAYS - 1)) + 1;
@@ -436,8 +440,8 @@ DFW_STEP int name_use_way(const struct packet *p, struct host_name *name,
 	return WAY_USED;
 }
 
-/* Refreshes all entries of the address. Returns true if one of them is of the name. name->way, not
- * a variable, has the position: the verifier would follow each sequence of ways. */
+/* Refreshes all name entries of the address. Returns true if one of them has this name. The loop's
+ * position is in map memory, or the verifier would follow each sequence of slots. */
 DFW_STEP bool name_use_ways(const struct packet *p, struct host_name *name,
 			    const struct dfw_addr *address)
 {
@@ -462,7 +466,7 @@ static __always_inline bool name_resolved(const struct packet *p, struct host_na
 
 /* ---- Referrals ------------------------------------------------------------------------------- */
 
-/* An until_ns with which a lookup prolongs no entry. */
+/* Returns a value for `until_ns` so far in the past that a lookup extends no entry's life. */
 static __always_inline __u64 name_long_ago(const struct packet *p)
 {
 	return p->now_ns - (1ULL << 62);
@@ -548,7 +552,7 @@ DFW_STEP int name_sweep_entry(struct packet *p, const struct dfw_vport_config *c
 	return 0;
 }
 
-/* Keeps the note with a flow's server name alive. A flow that is over needs it for its last
+/* Keeps the entry with a flow's server name alive. Even a finished flow needs it, for its last
  * event. */
 DFW_STEP int server_name_live(const struct packet *p, const struct dfw_flow_entry *flow)
 {
@@ -617,8 +621,8 @@ static long name_each_confirmed(void *map __attribute__((unused)), const void *k
 	return 0;
 }
 
-/* Sweeps the vport's addresses from DNS. If it has any, its flows keep them alive. It is no step,
- * since calls may nest only 8 deep. */
+/* Sweeps the addresses that the vport has learned from DNS. Live flows keep their addresses from
+ * expiring. It is inlined, since BPF calls may nest only 8 deep. */
 static __always_inline void names_sweep(struct packet *p, const struct dfw_vport_config *config)
 {
 	struct sweep_walk sweep = {.packet = p, .config = config};
@@ -725,7 +729,7 @@ DFW_STEP bool names_put_on(struct packet *p, __u32 i)
 	return true;
 }
 
-/* The rule at `slot` has the name in p->key.remote in its row. Does it accept that name's address,
+/* The rule at `slot` matches the name in p->key.remote. May it also match that name's address,
  * p->named? Whoever controls a public name must not open internal networks (DNS rebinding). */
 DFW_STEP bool rule_accepts_name(const struct packet *p, __u32 ruleset, __u32 slot)
 {
@@ -743,7 +747,7 @@ DFW_STEP bool rule_accepts_name(const struct packet *p, __u32 ruleset, __u32 slo
 	return exact && bpf_map_lookup_elem(exact, &mark);
 }
 
-/* Notes the first rule that has the name in p->key.remote in its row. */
+/* Records the first rule whose bit is set for the name in p->key.remote. */
 DFW_STEP int names_note_rule(const struct packet *p, __u32 ruleset, __u32 slot)
 {
 	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
@@ -756,7 +760,8 @@ DFW_STEP int names_note_rule(const struct packet *p, __u32 ruleset, __u32 slot)
 	return 0;
 }
 
-/* Beyond the tiers, a step is a rule with `not` that excludes the address. */
+/* The limit of names_walk: one step for each tier, and one for each rule that excludes the address
+ * by `not`. */
 #define NAMES_STEPS 128
 
 /* Looks at the first rule from `first` on that has the address or a name in its row. Returns its
@@ -802,7 +807,7 @@ DFW_STEP int names_walk(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 	return result < 0 ? -1 : result;
 }
 
-#define CACHED_NAMES 2 /* so many names are decided one by one, with the cache of decisions */
+#define CACHED_NAMES 2 /* up to this many names are looked up one by one in the decision cache */
 
 /* Returns the slot that decides the packet by its remote address and that address's names. `slot`
  * is the result for the address alone. The lowest of the separate results holds, unless `pass`

@@ -128,8 +128,8 @@ DFW_STEP int overflow_make(__u32 slot, __u32 number, struct dfw_flow_page *owner
 	return 0;
 }
 
-/* A step returns no pointer. It names an entry by its place: the number of its overflow page (0:
- * the page of the array) and its index there. */
+/* A global BPF function cannot return a pointer. It returns an entry's location instead: the number
+ * of its overflow page (0: the page of the array) and its index there. */
 #define INDEX_INDEX_BITS 5
 #define NO_INDEX	 TABLE_PAGE_ENTRIES
 
@@ -157,7 +157,7 @@ static __always_inline void chain_count(struct dfw_flow_page *page, __u32 home, 
 	__sync_fetch_and_add(&page->elsewhere, change);
 }
 
-/* Returns the place of the key's live entry, or NO_INDEX. */
+/* Returns the location of the key's live entry, or NO_INDEX. */
 DFW_STEP int chain_index(__u32 slot, struct dfw_flow_page *head, __u32 home,
 			 const struct dfw_flow_key *key, __u64 hash)
 {
@@ -183,7 +183,7 @@ DFW_STEP int chain_index(__u32 slot, struct dfw_flow_page *head, __u32 home,
 	return NO_INDEX;
 }
 
-/* While a page of the array has sent so many flows on, most flows that are missing in their bucket
+/* While the number of flows that have overflowed a page of the array is in this range, most of them
  * are in the same bucket of the first overflow page. */
 #define CHAIN_SHORT_LEAST 4
 #define CHAIN_SHORT_MAX	  80
@@ -197,8 +197,8 @@ static __always_inline bool chain_is_long(const struct dfw_flow_page *head, __u6
 	return head->elsewhere * heads > 2ULL * TABLE_PAGE_ENTRIES * before;
 }
 
-/* As bucket_guess, in the overflow page where most flows are: the first of a short chain, or the
- * last level's of a long one. Each page before that would be a wait for memory. */
+/* Like bucket_guess, in the overflow page that most likely has the flow: the first of a short
+ * chain, or the last level's of a long one. Each earlier page would cost a cache miss. */
 static __always_inline struct dfw_flow_entry *chain_guess_likely(__u32 slot, void *table,
 								 struct bucket head,
 								 const struct dfw_flow_key *key,
@@ -240,7 +240,8 @@ static __always_inline struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw
 		page = overflow_page(slot, dfw_overflow_page(&head->overflow, hash, depth));
 		if (!page)
 			break;
-		/* A page at the end of a chain is seldom full, so most of its flows are at home. */
+		/* A page at the end of a chain is seldom full, so most of its flows are in their
+		 * own bucket. */
 		if (!page_overflows(page))
 			bucket_touch(page_bucket(page, home), dfw_flow_home(hash));
 		entry = page_guess(page, key, hash);
@@ -302,7 +303,8 @@ static __always_inline bool chains_are_full(__u32 slot, const struct dfw_flow_pa
 				       (__s64)head->overflow.pages * DFW_OVERFLOW_FILL_MAX;
 }
 
-/* Puts a new flow behind its page of the array, which is full and locked. 0 or a negative errno. */
+/* Inserts a new flow into the overflow chain of a full, locked page of the array. Returns 0 or a
+ * negative errno. */
 DFW_STEP int chain_put(__u32 slot, struct dfw_flow_page *head, __u32 home,
 		       const struct dfw_flow_entry *entry, __u64 hash)
 {
@@ -340,7 +342,7 @@ static __always_inline void chain_forget(__u32 slot, struct dfw_flow_page *head,
 
 /* ---- Half-open flows ------------------------------------------------------------------------- */
 
-/* Returns the second bucket of a hash. `owner` is the page of the first. */
+/* Returns a half-open flow's bucket in the overflow page. `owner` is its page of the array. */
 static __always_inline struct bucket second_bucket(__u32 slot, const struct dfw_flow_page *owner,
 						   __u64 hash)
 {
@@ -350,7 +352,7 @@ static __always_inline struct bucket second_bucket(__u32 slot, const struct dfw_
 	return page ? page_bucket(page, index) : (struct bucket){};
 }
 
-/* Returns the place of the key's live entry in its second bucket, or NO_INDEX. After a miss a flow
+/* Returns the location of a half-open flow in its overflow bucket, or NO_INDEX. After a miss a flow
  * may begin there, so its entry is prefetched. */
 DFW_STEP int second_index(__u32 slot, const struct dfw_flow_page *owner,
 			  const struct dfw_flow_key *key, __u64 hash)
@@ -371,7 +373,7 @@ DFW_STEP int second_index(__u32 slot, const struct dfw_flow_page *owner,
 
 #define HALF_OPEN_TRIES 3
 
-/* Puts a half-open flow. Another one gives way if there is no space. `flags`: 0 or PUT_REPLACE.
+/* Inserts a half-open flow, and evicts another if there is no space. `flags`: 0 or PUT_REPLACE.
  * Returns 0, ERRNO_EXISTS or ERRNO_BUSY. */
 DFW_STEP int half_open_insert(__u32 slot, const struct dfw_flow_entry *new, __u64 hash, __u32 flags)
 {
@@ -406,7 +408,7 @@ DFW_STEP int half_open_insert(__u32 slot, const struct dfw_flow_entry *new, __u6
 		lock_free(&first.page->lock);
 		if (r != ERRNO_FULL)
 			return r;
-		/* Without memory for a page, a flow of the array gives way. */
+		/* If no overflow page can be allocated, evict a flow from the array. */
 		if (!(flags & PUT_EVICT) &&
 		    overflow_make(slot, index / DFW_PAGE_BUCKETS, first.page))
 			flags |= PUT_EVICT;

@@ -40,7 +40,7 @@ static __always_inline bool host_end(context_t *ctx, bool v6, bool out, struct d
 	return true;
 }
 
-/* A macvtap's guest sends through the card, with a MAC of its own. */
+/* A macvtap's guest sends through the host's NIC, with a MAC of its own. */
 static __always_inline bool is_guest_mac(const struct dfw_vport_config *config, const __u8 *mac)
 {
 	__u8 differs = 0, known = 0;

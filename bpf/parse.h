@@ -93,7 +93,7 @@ struct options {
 	__u8 malformed;
 	__u8 routes;	/* IPv4: source routes, record route */
 	__u8 alerts;	/* IPv4: Router Alert (RFC 2113) */
-	__u8 others;	/* none of those, nor padding */
+	__u8 others;	/* any other option, except padding */
 	__u8 scale;	/* TCP: the window scale, or TCP_NO_SCALE */
 	__u8 signature; /* TCP: MD5 or AO */
 };
@@ -141,7 +141,7 @@ malformed:
 	return 1;
 }
 
-/* Walks `bytes` of options at `offset`. False: they are not there. */
+/* Parses `bytes` of options at `offset`. Returns false if the frame is too short. */
 static __always_inline bool options_walk(context_t *ctx, __u32 offset, __u32 bytes,
 					 struct options *options)
 {

@@ -67,7 +67,7 @@ static __always_inline bool path_key_equal(const struct dfw_path_key *a,
 	return x[0] == y[0] && x[1] == y[1] && x[2] == y[2];
 }
 
-/* Copies the path; false: there is none. */
+/* Looks up a cached forwarding path and copies it. Returns false if there is none. */
 static __always_inline bool path_find(const struct dfw_path_key *key, struct dfw_path *path)
 {
 	__u32 first = dfw_path_set(key);
@@ -135,8 +135,9 @@ static __always_inline struct dfw_station_key station_key(const struct dfw_devic
 	return key;
 }
 
-/* Learns the sender's device, as the bridge does. If the sender has moved, all paths end. That is
- * rate-limited, because any station can fake a move. Beyond the limit, paths still end by age. */
+/* Learns the port of the source MAC, as the bridge does. If the MAC has moved, all cached paths are
+ * invalidated. That is rate-limited, because any sender can fake a move. Beyond the limit, paths
+ * still expire. */
 static __always_inline void station_heard(const struct __sk_buff *skb, struct dfw_path_state *state,
 					  const struct dfw_device *device, __u16 vlan,
 					  const struct ethernet *ethernet, __u64 now_ns)
@@ -220,8 +221,8 @@ static __always_inline enum dfw_way path_choose(struct __sk_buff *skb,
 	return skb->gso_size || path_fits(path, skb->len) ? DFW_WAY_DIRECT : DFW_WAY_MTU;
 }
 
-/* Sends a frame that has just come in straight on, or lets it go the normal way. Returns the tc
- * action. */
+/* Redirects an incoming frame straight to its egress device, or leaves it to the bridge. Returns
+ * the tc action. */
 DFW_STEP int path_take(struct __sk_buff *skb, __u64 now_ns)
 {
 	struct dfw_path_state *state = path_state_on();

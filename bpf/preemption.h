@@ -7,8 +7,8 @@
 #include "context.h"
 
 /*
- * The datapath takes per-CPU data for its own, and spins on locks. Both are right only if no other
- * packet begins on the CPU meanwhile. Where packets may nest, programs disable preemption.
+ * The datapath assumes exclusive use of per-CPU data, and spins on locks. Both are right only if no
+ * other packet begins on the CPU meanwhile. Where packets may nest, programs disable preemption.
  *
  * Invariants, with DFW_PREEMPTION_NESTED:
  *   - A program uses shared per-CPU data and holds locks only while preemption is disabled.
@@ -25,7 +25,7 @@ static __always_inline bool packets_nest(void)
 	return unlikely(preemption == DFW_PREEMPTION_NESTED);
 }
 
-/* Calls of these two may be nested. Each step must leave preemption as it found it. */
+/* Calls of these two may be nested. Each global function must leave preemption as it found it. */
 static __always_inline void preemption_disable(void)
 {
 	if (packets_nest())

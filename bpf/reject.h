@@ -275,8 +275,8 @@ DFW_STEP int refusal_write(context_t *ctx, struct packet *p)
 	(ETHERNET_BYTES + sizeof(struct ip6) + sizeof(struct icmp) + REJECT_QUOTE_BYTES)
 
 /* Makes the frame linear, private and long enough for any answer, so that reject_write allocates
- * nothing. This may sleep, and other packets may use `p` meanwhile. It is no step, because a step
- * cannot enable its caller's preemption. Returns 0 or a negative errno. */
+ * nothing. This may sleep, and other packets may use `p` meanwhile. It is static, because a global
+ * function cannot enable its caller's preemption. Returns 0 or a negative errno. */
 static __noinline long reject_allocate(context_t *ctx, struct packet *p)
 {
 	struct packet kept = *p;

@@ -64,7 +64,7 @@ static __always_inline __u32 sctp_auth_bytes(context_t *ctx, __u32 offset)
 }
 
 /* Parses the chunk at `at`, which must end by `end`. Returns the next chunk's offset, or 0 if this
- * one is invalid. It is a step, so that the verifier checks it once. */
+ * one is invalid. */
 DFW_STEP __u32 sctp_chunk(context_t *ctx, struct packet *p, __u32 at, __u32 end)
 {
 	struct sctp_chunk_header chunk;

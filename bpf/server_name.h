@@ -40,7 +40,8 @@ static __always_inline struct hello *hello_scratch(void)
 
 /* ---- Notes ----------------------------------------------------------------------------------- */
 
-/* Returns where a part of the name `tag`, or of the transcript for the tag 0, lies in `hello`. */
+/* Names and transcripts are saved in parts, each in one flow table entry. Returns where a part of
+ * the name `tag`, or of the transcript for tag 0, lies in `hello`. */
 static __always_inline struct note_part *note_part(struct hello *hello, __u32 tag, __u32 part)
 {
 	barrier_var(part);
@@ -55,7 +56,8 @@ static __always_inline __u32 note_parts(const struct hello *hello, __u32 tag)
 	       1;
 }
 
-/* Reads a part. The first sets the stamp, which the others must have. False: it is lost. */
+/* Loads one saved part. All parts must have the stamp of the first. Returns false if the part is
+ * lost. */
 DFW_STEP bool note_read_part(const struct packet *p, struct hello *hello, __u32 tag, __u32 part)
 {
 	const struct dfw_vport_config *config;
@@ -95,8 +97,8 @@ static __always_inline bool note_read(const struct packet *p, struct hello *hell
 	return true;
 }
 
-/* Writes a part with hello->stamp. Names and transcripts are two kinds of half-open flows, so that
- * many new flows evict no names. */
+/* Saves one part with hello->stamp. Names and transcripts are in different eviction classes, so
+ * that a flood of new flows evicts no names. */
 DFW_STEP bool note_write_part(const struct packet *p, struct hello *hello, __u32 tag, __u32 part)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
@@ -250,7 +252,8 @@ DFW_STEP bool short_name_in_rule(struct packet *p, __u32 ruleset, __u32 own, __u
 	return false;
 }
 
-#define SERVER_NAME_RULES 32 /* that one hello may fail; more drop the packet */
+/* the most rules that a server name may fail before the packet is dropped */
+#define SERVER_NAME_RULES 32
 
 /* Returns the slot that decides a flow with the name in `hellos`, or -1. `slot` has decided the
  * flow by its address. The packet must look like the flow's first one. */
@@ -281,8 +284,8 @@ DFW_STEP int server_name_recall(const struct packet *p, __u32 state)
 	return 0;
 }
 
-/* Returns the reason for a flow that the rules deny after a rule has failed the name in
- * `hellos`. */
+/* Returns the drop reason for a flow that is denied because its server name did not match a
+ * rule. */
 static __always_inline int server_name_reason(void)
 {
 	const struct hello *hello = hello_scratch();
@@ -310,7 +313,8 @@ DFW_STEP int server_name_hash(struct hello *hello, __u32 index)
 
 #define SERVER_NAME_TRIES 4
 
-/* Stores the name in `hellos`, and returns its tag. 0: other names have all tags that it tried. */
+/* Saves the server name that is in `hellos`, and returns its tag. Returns 0 if other names occupy
+ * all tags that were tried. */
 DFW_STEP int server_name_store(const struct packet *p)
 {
 	struct hello *hello = hello_scratch();
@@ -354,7 +358,7 @@ static __always_inline int hello_incomplete(const struct packet *p, const struct
 	return hello_may_lag(p, flow) ? HELLO_REFUSED : HELLO_NAMELESS;
 }
 
-/* Takes data of a locked flow that is undecided. Returns enum hello_result. */
+/* Handles data of a locked flow whose server name is not known yet. Returns enum hello_result. */
 DFW_STEP int hello_undecided(context_t *ctx, struct packet *p, struct dfw_flow *flow)
 {
 	struct hello *hello = hello_scratch();
@@ -383,7 +387,8 @@ DFW_STEP int hello_undecided(context_t *ctx, struct packet *p, struct dfw_flow *
 	return result;
 }
 
-/* Takes a packet of a locked flow whose hello may be repeated. Returns enum hello_result. */
+/* Handles a packet of a locked flow whose ClientHello or request is unacknowledged, and so may be
+ * retransmitted. Returns enum hello_result. */
 DFW_STEP int hello_unacked(context_t *ctx, struct packet *p, struct dfw_flow *flow)
 {
 	struct hello *hello = hello_scratch();
@@ -557,7 +562,8 @@ static __always_inline int hello_decide(context_t *ctx, struct packet *p,
 		flow->leg_flags[DFW_REPLY] &= ~DFW_LEG_LINE;
 		stays = true;
 	}
-	/* The hello's progress is reported as a change of state, to keep up with its notes. */
+	/* Report progress in the hello as a state change, so that other hosts get the flow together
+	 * with its saved transcript. */
 	track_done(p, entry, p->server_name == before ? flow->state : DFW_FLOW_DEAD);
 	if (stays)
 		return reason;

@@ -304,7 +304,8 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 	}
 	if (vport_learns(config)) {
 		__builtin_memcpy(p->source_mac, arp.sender_mac, sizeof(p->source_mac));
-		/* Proxy ARP answers the neutral address, and late. */
+		/* A reply to dfwd's neutral source address proves nothing: it may be a delayed
+		 * answer of proxy ARP. */
 		probe_hear(p, &sender, arp_ip(arp.target_ip) != bpf_htonl(DFW_NEUTRAL_IP4));
 	}
 	/* The VM must see conflicts over a learned address (RFC 5227 2.4). */

@@ -10,7 +10,7 @@
  * is tested together with another one.
  */
 
-/* Returns a row, which may be new, or NULL if the map is full. */
+/* Finds or adds the counters for a pair of rules. Returns NULL if the map is full. */
 static __always_inline struct dfw_difference *difference_of(const struct dfw_difference_key *key)
 {
 	struct dfw_difference *found = bpf_map_lookup_elem(&disagreements, key), none = {};
@@ -28,8 +28,8 @@ static __always_inline struct dfw_difference *difference_total(struct dfw_differ
 	return bpf_map_lookup_elem(&disagreements, key);
 }
 
-/* Counts the packet for the pair of rules in `key`. `peer` stands for the other end. Returns true
- * if the row wants a sample. */
+/* Counts the packet for the pair of rules in `key`. `peer` identifies the other end. Returns true
+ * if the packet should be reported as a sample. */
 static __always_inline bool difference_count(const struct packet *p, struct dfw_difference_key *key,
 					     const struct dfw_addr *peer,
 					     struct dfw_difference *total)

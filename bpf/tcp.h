@@ -82,7 +82,7 @@ static __always_inline __u8 tcp_scale_of(const struct dfw_flow *flow, __u32 leg)
 	return leg == DFW_ORIG ? flow->orig_scale : flow->reply_scale;
 }
 
-/* The scales hold when both SYNs had the option (RFC 7323 2.2). */
+/* Window scaling applies only if both SYNs had the option (RFC 7323 2.2). */
 static __always_inline void tcp_settle_scale(struct dfw_flow *flow)
 {
 	if (!(flow->leg_flags[DFW_ORIG] & DFW_LEG_SCALE) ||
@@ -440,7 +440,7 @@ static __always_inline void tcp_advance(struct dfw_flow *flow, const struct tcp_
 		*r_flags |= DFW_LEG_FIN_ACKED;
 }
 
-/* The state that the legs' flags amount to. */
+/* Derives the connection's state from the flags of its two directions. */
 static __always_inline __u8 tcp_state(const struct dfw_flow *flow)
 {
 	__u8 both = flow->leg_flags[DFW_ORIG] & flow->leg_flags[DFW_REPLY];

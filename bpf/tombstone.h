@@ -49,8 +49,8 @@ static __always_inline bool tombstone_is_old(const struct dfw_tombstone *tombsto
 	return now_ns >= tombstone->set_ns + DFW_TOMBSTONE_SECONDS * 1000000000ULL;
 }
 
-/* Counts a tombstone that found no space, and returns the vport's state. The tombstone's memory
- * serves as the keys of both lookups, because vport_state would need more stack. */
+/* Counts a tombstone that did not fit into the map, and returns the vport's state. The tombstone's
+ * memory holds the keys of both lookups, because vport_state would need more stack. */
 static __always_inline struct dfw_vport_state *tombstone_lost(const struct dfw_vport_config *config,
 							      struct dfw_tombstone *tombstone)
 {
@@ -102,7 +102,8 @@ DFW_STEP int tombstone_set_first(const struct dfw_vport_config *config,
 	return 0;
 }
 
-/* The incarnation of a flow that begins with that key. */
+/* Returns the incarnation number for a new flow with this key: one above that of its tombstone, or
+ * 0. */
 DFW_STEP int tombstone_next_incarnation(const struct dfw_vport_config *config,
 					const struct dfw_flow_key *key)
 {

@@ -67,7 +67,7 @@ static __always_inline void udp_track(struct dfw_flow *flow, __u32 from, __u64 n
 	track_answered(flow, from, DFW_FLOW_UDP_NEW, DFW_FLOW_UDP_REPLIED);
 	if (flow->state != DFW_FLOW_UDP_REPLIED)
 		return;
-	barrier_var(now_ns); /* or the compiler divides for every packet */
+	barrier_var(now_ns); /* keeps the compiler from dividing for every packet */
 	if (flow_age_cs(flow, now_ns) > UDP_STREAM_CS)
 		flow->state = DFW_FLOW_UDP_STREAM;
 }
@@ -96,8 +96,8 @@ static __always_inline bool flow_confirmed(const struct dfw_flow *flow, __u32 fr
 	return false;
 }
 
-/* A flow that was picked up without its SYNs may anchor the other end's window for as long as the
- * profile's `resync` says. */
+/* A flow that was picked up in mid-stream learns its TCP windows from the next packets. This ends
+ * that phase after the profile's `resync` time. */
 static __always_inline void bound_resync(const struct packet *p, struct dfw_flow *flow)
 {
 	const struct dfw_vport_config *config;
@@ -120,7 +120,8 @@ static __always_inline void track_count(struct packet *p, struct dfw_flow *flow,
 	p->rule_direction = flow->initiator;
 }
 
-/* Unlocks the flow and reports its change, if that is news. `before` is its previous state. */
+/* Unlocks the flow, and reports its change unless a report is pending. `before` is its previous
+ * state. */
 static __always_inline int track_done(struct packet *p, struct dfw_flow_entry *entry, __u32 before)
 {
 	__u32 kind = entry->flow.state == before ? DFW_CHANGE_TOUCHED : DFW_CHANGE_STATE;
@@ -152,15 +153,16 @@ static __always_inline void hello_set_nameless(struct dfw_flow *flow)
 	flow->leg_flags[DFW_REPLY] |= DFW_LEG_LINE;
 }
 
-/* May another host have read more of the flow's hello than it has told this one yet? A packet that
- * depends on that part is dropped, and its retransmission finds the news. */
+/* May another host have read more of the flow's ClientHello or request than it has replicated so
+ * far? A packet that depends on that part is dropped; the update arrives before its
+ * retransmission. */
 static __always_inline bool hello_may_lag(const struct packet *p, const struct dfw_flow *flow)
 {
 	return p->flags & PACKET_SHARED &&
 	       (__s32)flow_age_cs(flow, p->now_ns) <= DFW_HELLO_SECONDS * 100;
 }
 
-/* Sets p->hello if the packet of a locked flow with a hello needs server_name.h. */
+/* Sets p->hello if a packet of this locked flow must go through the server name check. */
 DFW_STEP int track_hello(struct packet *p, const struct dfw_flow *flow)
 {
 	if (!p || !flow || p->key.protocol != PROTOCOL_TCP)
@@ -221,7 +223,7 @@ DFW_STEP int track_stream(const struct packet *p, struct dfw_flow *flow)
 
 	if (!p || !flow)
 		return DFW_REASON_INTERNAL;
-	/* The guard has checked this without the lock. */
+	/* The DNS guard has checked this without the flow's lock, so check again. */
 	if (p->has_queries && !track_queries(p, flow))
 		return DFW_REASON_FLOW_BUSY;
 	if (!dfw_flow_hello(flow) || !(flow->leg_flags[DFW_ORIG] & DFW_LEG_SYN_ACKED) ||
@@ -442,8 +444,8 @@ static __always_inline bool half_open_put(struct packet *p, struct dfw_flow_entr
 	return half_open_insert(p->slot, scratch, p->hash, PUT_REPLACE) != ERRNO_BUSY;
 }
 
-/* Sets the state of the hello of a flow without a helper. `asked`: its rule has `server-name`. Such
- * a flow is not kept by `on-change keep` before its name is checked. */
+/* Sets the state of the server name check for a flow without a helper. `asked`: its rule has
+ * `server-name`. `on-change keep` does not apply to such a flow until its name is checked. */
 DFW_STEP int flow_set_hello(struct dfw_flow *flow, __u32 hello, bool asked)
 {
 	if (!flow)
@@ -817,8 +819,9 @@ static __always_inline void flow_set_rule(struct packet *p, struct dfw_flow *flo
 	flow->legs[DFW_REPLY].saved = p->fields;
 }
 
-/* Like flow_set_rule, and stamps the flow. Packets of both directions may race here. Only the first
- * to get the lock acts, or the flow would be counted twice. */
+/* Like flow_set_rule, and marks the flow as decided by the active policy. Packets of both
+ * directions may race here. Only the first to get the lock acts, or the flow would be counted
+ * twice. */
 static __always_inline int flow_take_rule(struct packet *p, struct dfw_flow_entry *entry,
 					  const struct dfw_rule_info *info, __u32 slot, __u8 helper,
 					  __u16 asked_port)

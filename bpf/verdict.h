@@ -143,7 +143,7 @@ static __always_inline void event_submit(struct dfw_event *event)
 {
 	__u64 waiting = bpf_ringbuf_query(&events, BPF_RB_AVAIL_DATA);
 	bool filling = waiting > DFW_EVENTS_BYTES / 4 && waiting < DFW_EVENTS_BYTES / 4 + 4096;
-	bool urgent = event->type == DFW_EVENT_SEEN; /* a VM waits */
+	bool urgent = event->type == DFW_EVENT_SEEN; /* a migrating VM is waiting for it */
 
 	bpf_ringbuf_submit(event, filling || urgent ? BPF_RB_FORCE_WAKEUP : BPF_RB_NO_WAKEUP);
 }
@@ -298,7 +298,7 @@ DFW_STEP int event_differs(context_t *ctx, struct packet *p, __u32 reason)
 	return p ? event_frame(ctx, p, DFW_EVENT_DIFFERS, reason, 0, NULL) : 0;
 }
 
-/* Reports a `wanted` packet, regardless of its verdict. */
+/* Reports a packet that a rule logs or that a staged policy samples, regardless of its verdict. */
 static __always_inline void event_wanted(context_t *ctx, struct packet *p, __u32 reason)
 {
 	if (p->differs)
@@ -309,7 +309,7 @@ static __always_inline void event_wanted(context_t *ctx, struct packet *p, __u32
 		event_decision(ctx, p, DFW_EVENT_DROP, reason);
 }
 
-/* Does a listener hear events of this type about flows? */
+/* Has anybody subscribed to flow events of this type? */
 static __always_inline bool event_heard(__u32 type)
 {
 	__u32 zero = 0, *heard = bpf_map_lookup_elem(&listeners, &zero);
@@ -326,9 +326,9 @@ static __always_inline void event_flow(struct packet *p, __u32 type, __u32 reaso
 		event_packet(p, type, reason, flow);
 }
 
-/* Reports the end of a locked half-open flow that has expired, or is `evicted`. A query and its
- * answer end so, since the asker confirms nothing. Other evicted flows are only counted: a flood
- * would fill the ring with them. */
+/* Reports the end of a locked half-open flow that has expired, or is `evicted`. A single request
+ * with its reply ends like this, since the client sends nothing that would confirm the flow. Other
+ * evicted flows are only counted: a flood would fill the ring with them. */
 DFW_STEP int event_half_open(__u32 slot, const struct dfw_flow_entry *entry, bool evicted)
 {
 	struct dfw_vport_state *state;
