@@ -348,6 +348,7 @@ static void write_marks(struct db *db, const struct scan_marks *marks)
 	}
 }
 
+/* A whole batch goes into the current periods, although its flows are a little older. */
 int flow_db_write(struct flow_db *database, struct batch *batch,
 		  const struct loss losses[NR_LOSSES], const struct scan_marks *marks, bool expires)
 {

@@ -55,7 +55,7 @@ struct vport {
 	bool seen;
 	/* its VM sent packets before dfw attached, and it has not been active since */
 	bool late;
-	bool returned; /* it had migrated away, and its VM is on this host again (O6) */
+	bool returned; /* it had migrated away, and its VM is on this host again */
 	/* created by a pattern but refused by the policy: drops until the next policy */
 	bool left_out;
 	bool listed;			  /* see vport_set_listed */
