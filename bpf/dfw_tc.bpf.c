@@ -617,7 +617,7 @@ static __always_inline __u32 vport_slot(__u32 ifindex)
 
 	if (likely(slot && *slot))
 		return *slot - 1;
-	ifindex &= ~DFW_DETOUR_INDEX;
+	ifindex &= ~DFW_REDIRECT_VETH_INDEX;
 	slot = bpf_map_lookup_elem(&port_slots, &ifindex);
 	return slot ? *slot : DFW_MAX_VPORTS;
 }
@@ -815,10 +815,10 @@ static __always_inline int handle_own(context_t *ctx, const __u32 direction)
  * CPUs. Each load has a map of its own, so a packet never meets two builds. */
 struct {
 	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
-	__uint(max_entries, DFW_FULL_PATH_PROGRAMS);
+	__uint(max_entries, DFW_SLOW_PATH_PROGRAMS);
 	__type(key, __u32);
 	__type(value, __u32);
-} full_path SEC(".maps");
+} slow_path SEC(".maps");
 
 /* On kernels that preempt BPF programs, per-CPU data do not survive a tail call. Only these words
  * of skb->cb do. */
@@ -833,7 +833,7 @@ static __always_inline int hand_over(context_t *ctx, struct packet *p, const __u
 		ctx->cb[HANDED_DIRECTION] = p->direction;
 		bpf_preempt_enable();
 	}
-	context_tail_call(ctx, &full_path, program);
+	context_tail_call(ctx, &slow_path, program);
 	if (packets_nest()) {
 		bpf_preempt_disable();
 		p->slot = ctx->cb[HANDED_SLOT];
@@ -869,9 +869,9 @@ int dfw_decide(struct __sk_buff *skb)
 	if (!config)
 		return TC_ACT_SHOT;
 	if (decide_parsed(skb, p, config))
-		return hand_over(skb, p, DFW_FULL_PATH_HELLO);
+		return hand_over(skb, p, DFW_SLOW_PATH_HELLO);
 	if (unlikely(p->has_dns))
-		return hand_over(skb, p, DFW_FULL_PATH_DNS);
+		return hand_over(skb, p, DFW_SLOW_PATH_DNS);
 	return handle_upgrading(skb, p, config);
 }
 
@@ -886,7 +886,7 @@ int dfw_hello(struct __sk_buff *skb)
 	if (!config)
 		return TC_ACT_SHOT;
 	p->parsed = hello_decide(skb, p, config);
-	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
+	return hand_over(skb, p, DFW_SLOW_PATH_DECIDE);
 }
 
 /* Reads the DNS messages of a packet that passes. Then dfw_decide runs again, as above. */
@@ -901,7 +901,7 @@ int dfw_dns(struct __sk_buff *skb)
 	dns_look_all(skb, p, config);
 	dns_restore_answers(skb, p, config);
 	p->has_dns = false;
-	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
+	return hand_over(skb, p, DFW_SLOW_PATH_DECIDE);
 }
 
 SEC("tc")
@@ -914,7 +914,7 @@ int dfw_parse(struct __sk_buff *skb)
 		return TC_ACT_SHOT;
 	if (!parse_own(skb, p, config))
 		return packet_leave(TC_ACT_UNSPEC);
-	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
+	return hand_over(skb, p, DFW_SLOW_PATH_DECIDE);
 }
 
 /* The whole slow path in one program, for kernels that preempt BPF programs. Tail calls are not
@@ -989,10 +989,10 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 			fast_leave(ctx, p);
 			packet_take_switches(p, config);
 			p->parsed = STEP_GO_ON;
-			return hand_over(ctx, p, DFW_FULL_PATH_DECIDE);
+			return hand_over(ctx, p, DFW_SLOW_PATH_DECIDE);
 		}
 	}
-	return hand_over(ctx, p, DFW_FULL_PATH_PARSE);
+	return hand_over(ctx, p, DFW_SLOW_PATH_PARSE);
 }
 
 SEC("tc")

@@ -82,24 +82,24 @@ static __always_inline const struct dfw_vport_config *ready_config(const struct 
 }
 
 /* Decides a frame without a flow. `whole`: no tag was stripped from the frame. */
-DFW_STEP enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p, bool whole)
+DFW_STEP enum dfw_outcome decide_new(struct xdp_md *ctx, struct packet *p, bool whole)
 {
 	const struct dfw_vport_config *config = ready_config(p);
 	struct fast_ruling ruling;
 	bool asks;
 
 	if (!config)
-		return DFW_WAY_NOT_READY;
+		return DFW_OUTCOME_NOT_READY;
 	ruling = fast_judge(ctx, p, config);
 	asks = ruling.reason == DFW_REASON_SYN_CHALLENGE;
 	if (ruling.reason == DFW_REASON_PASSED || (asks && !(whole && may_answer(p))) ||
 	    !fast_refuse(ctx, p, config, &ruling))
-		return DFW_WAY_UNDECIDED;
-	return asks && ask(ctx, p) ? DFW_WAY_ASKED : DFW_WAY_DROPPED;
+		return DFW_OUTCOME_UNDECIDED;
+	return asks && ask(ctx, p) ? DFW_OUTCOME_ASKED : DFW_OUTCOME_DROPPED;
 }
 
-/* Parses a frame, and decides it by its flow. Returns an enum dfw_way, or STEP_GO_ON if there is no
- * flow. */
+/* Parses a frame, and decides it by its flow. Returns an enum dfw_outcome, or STEP_GO_ON if there
+ * is no flow. */
 DFW_STEP int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flags)
 {
 	const struct dfw_vport_config *config = ready_config(p);
@@ -107,52 +107,53 @@ DFW_STEP int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flags
 	struct fast_path fast;
 
 	if (!config)
-		return DFW_WAY_NOT_READY;
+		return DFW_OUTCOME_NOT_READY;
 	if (!fast_parse(ctx, &fast, p, config, DFW_IN))
-		return DFW_WAY_NOT_PLAIN;
+		return DFW_OUTCOME_NOT_PLAIN;
 	entry = fast_find(&fast, p, DFW_IN);
 	if (!entry)
 		return fast_sum_ok(ctx, &fast, p, config, CHECKSUM_NONE) ? STEP_GO_ON
-									 : DFW_WAY_NOT_PLAIN;
+									 : DFW_OUTCOME_NOT_PLAIN;
 	if (!(path_flags & DFW_PATH_XMIT) || !may_redirect())
-		return DFW_WAY_NO_XMIT;
+		return DFW_OUTCOME_NO_XMIT;
 	if (is_bulk(p, &entry->flow))
-		return DFW_WAY_BULK;
+		return DFW_OUTCOME_BULK;
 	if (!fast_sum_ok(ctx, &fast, p, config, CHECKSUM_NONE))
-		return DFW_WAY_NOT_PLAIN;
-	return fast_pass(&fast, p, entry, config, DFW_IN) ? DFW_WAY_DIRECT : DFW_WAY_UNDECIDED;
+		return DFW_OUTCOME_NOT_PLAIN;
+	return fast_pass(&fast, p, entry, config, DFW_IN) ? DFW_OUTCOME_DIRECT
+							  : DFW_OUTCOME_UNDECIDED;
 }
 
 /* Decides a frame for the path's vport. DIRECT, DROPPED and ASKED are verdicts. Any other result
  * means that nothing has changed. The steps run one after the other, so they share the stack. */
-static __always_inline enum dfw_way decide(struct xdp_md *ctx, struct packet *p,
-					   const struct dfw_path *path, bool whole)
+static __always_inline enum dfw_outcome decide(struct xdp_md *ctx, struct packet *p,
+					       const struct dfw_path *path, bool whole)
 {
-	const int way = decide_known(ctx, p, path->flags);
+	const int outcome = decide_known(ctx, p, path->flags);
 
-	return way == STEP_GO_ON ? decide_new(ctx, p, whole) : (enum dfw_way)way;
+	return outcome == STEP_GO_ON ? decide_new(ctx, p, whole) : (enum dfw_outcome)outcome;
 }
 
 /* Like decide, for a frame whose tag the bridge would strip. Strips the tag first. */
-static __always_inline enum dfw_way decide_untagged(struct xdp_md *ctx, struct packet *p,
-						    const struct ethernet *ethernet,
-						    struct vlan_tag tag,
-						    const struct dfw_path *path)
+static __always_inline enum dfw_outcome decide_untagged(struct xdp_md *ctx, struct packet *p,
+							const struct ethernet *ethernet,
+							struct vlan_tag tag,
+							const struct dfw_path *path)
 {
 	struct ethernet plain = *ethernet;
 	void *data, *end;
-	enum dfw_way way;
+	enum dfw_outcome outcome;
 
 	plain.type = tag.type;
 	if (bpf_xdp_adjust_head(ctx, VLAN_BYTES))
-		return DFW_WAY_TAGS;
+		return DFW_OUTCOME_TAGS;
 	data = (void *)(long)ctx->data;
 	end = (void *)(long)ctx->data_end;
 	if (data + sizeof(plain) <= end)
 		__builtin_memcpy(data, &plain, sizeof(plain));
-	way = decide(ctx, p, path, false);
-	if (way == DFW_WAY_DIRECT || way == DFW_WAY_DROPPED)
-		return way;
+	outcome = decide(ctx, p, path, false);
+	if (outcome == DFW_OUTCOME_DIRECT || outcome == DFW_OUTCOME_DROPPED)
+		return outcome;
 	/* Restore the tag. The headroom exists, because the frame was there before. */
 	bpf_xdp_adjust_head(ctx, -VLAN_BYTES);
 	data = (void *)(long)ctx->data;
@@ -161,14 +162,14 @@ static __always_inline enum dfw_way decide_untagged(struct xdp_md *ctx, struct p
 		__builtin_memcpy(data, ethernet, sizeof(*ethernet));
 		__builtin_memcpy(data + sizeof(*ethernet), &tag, sizeof(tag));
 	}
-	return way;
+	return outcome;
 }
 
 /* Decides what happens to a frame. DIRECT, DROPPED and ASKED (challenged) are final; all other
  * results leave it to the bridge. */
-static __always_inline enum dfw_way choose_way(struct xdp_md *ctx,
-					       const struct dfw_path_state *state,
-					       struct dfw_path *path)
+static __always_inline enum dfw_outcome choose_outcome(struct xdp_md *ctx,
+						       const struct dfw_path_state *state,
+						       struct dfw_path *path)
 {
 	const void *data = context_data(ctx), *end = context_data_end(ctx);
 	__u32 bytes = context_bytes(ctx);
@@ -176,36 +177,36 @@ static __always_inline enum dfw_way choose_way(struct xdp_md *ctx,
 	struct ethernet ethernet;
 	struct dfw_path_key key;
 	struct packet *p;
-	enum dfw_way way;
+	enum dfw_outcome outcome;
 	__u16 vlan = 0;
 
 	if (data + sizeof(ethernet) + sizeof(tag) > end || data + bytes != end)
-		return DFW_WAY_PIECES;
+		return DFW_OUTCOME_PIECES;
 	context_copy(&ethernet, data, sizeof(ethernet));
 	if (ethernet.destination[0] & 1)
-		return DFW_WAY_GROUP;
+		return DFW_OUTCOME_GROUP;
 	if (ethernet.type == bpf_htons(ETH_P_8021Q)) {
 		context_copy(&tag, data + sizeof(ethernet), sizeof(tag));
 		vlan = bpf_ntohs(tag.tci) & VLAN_VID_MASK;
 		if (!vlan || (tag.type != bpf_htons(ETH_P_IP) && tag.type != bpf_htons(ETH_P_IPV6)))
-			return DFW_WAY_TAGS;
+			return DFW_OUTCOME_TAGS;
 	} else if (ethernet.type != bpf_htons(ETH_P_IP) && ethernet.type != bpf_htons(ETH_P_IPV6)) {
-		return DFW_WAY_ETHERTYPE;
+		return DFW_OUTCOME_ETHERTYPE;
 	}
 	key = path_key(uplink_ifindex, vlan, &ethernet);
 	if (!path_find(&key, path) || path->slot >= DFW_MAX_VPORTS)
-		return DFW_WAY_UNLEARNT;
+		return DFW_OUTCOME_UNLEARNT;
 	p = packet_enter(PACKET_INDEX_TRAFFIC, DFW_IN, path->slot);
 	if (!p)
-		return DFW_WAY_NOT_READY;
-	way = path_judge(path, state, p->now_ns);
-	if (way != DFW_WAY_DIRECT)
-		return way;
+		return DFW_OUTCOME_NOT_READY;
+	outcome = path_judge(path, state, p->now_ns);
+	if (outcome != DFW_OUTCOME_DIRECT)
+		return outcome;
 	if (!path_fits(path, bytes))
-		return DFW_WAY_MTU;
+		return DFW_OUTCOME_MTU;
 	if (vlan == path->vlan)
 		return decide(ctx, p, path, true);
-	return path->vlan ? DFW_WAY_TAGS : decide_untagged(ctx, p, &ethernet, tag, path);
+	return path->vlan ? DFW_OUTCOME_TAGS : decide_untagged(ctx, p, &ethernet, tag, path);
 }
 
 SEC("xdp")
@@ -213,21 +214,21 @@ int dfw_xdp(struct xdp_md *ctx)
 {
 	struct dfw_path_state *state = path_state_on();
 	struct dfw_path path = {};
-	enum dfw_way way;
+	enum dfw_outcome outcome;
 
 	if (!state)
 		return XDP_PASS;
 	preemption_disable();
-	way = choose_way(ctx, state, &path);
+	outcome = choose_outcome(ctx, state, &path);
 	preemption_enable();
-	count_way(uplink_index, way);
-	switch (way) {
-	case DFW_WAY_DIRECT:
+	count_outcome(uplink_index, outcome);
+	switch (outcome) {
+	case DFW_OUTCOME_DIRECT:
 		return bpf_redirect(path.ifindex, 0);
-	case DFW_WAY_ASKED:
+	case DFW_OUTCOME_ASKED:
 		/* Not XDP_TX: veth leaves such frames in its ring unless its peer has a program. */
 		return bpf_redirect(ctx->ingress_ifindex, 0);
-	case DFW_WAY_DROPPED:
+	case DFW_OUTCOME_DROPPED:
 		return XDP_DROP;
 	default:
 		return XDP_PASS;

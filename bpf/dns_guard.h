@@ -61,8 +61,8 @@ DFW_STEP __u32 name_class(__u32 tables, const struct dfw_addr *address, __u32 in
 	return address ? class_of_address(tables, address, in_space) : CLASS_UNKNOWN;
 }
 
-/* Looks at the next rule whose addresses are the VM's and a match of the name. name->way counts the
- * matches and directions, and name->way_rank the rules. Returns 1 at the end. */
+/* Looks at the next rule whose addresses are the VM's and a match of the name. name->slot counts
+ * the matches and directions, and name->slot_rank the rules. Returns 1 at the end. */
 DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 {
 	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
@@ -71,9 +71,9 @@ DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 	__u32 ruleset, index, local;
 	void *refs;
 
-	if (!p || !name || !query || name->way >= DFW_DIRECTIONS * name->nr_matches)
+	if (!p || !name || !query || name->slot >= DFW_DIRECTIONS * name->nr_matches)
 		return 1;
-	ruleset = name->rulesets[name->way & 1];
+	ruleset = name->rulesets[name->slot & 1];
 	header = bpf_map_lookup_elem(&rulesets, &ruleset);
 	refs = bpf_map_lookup_elem(&row_refs, &ruleset);
 	if (!header || !refs)
@@ -81,7 +81,7 @@ DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 	query->nr = 0;
 	query->span_shift = header->span_shift;
 	query->common = query->filed = ~0U;
-	index = name->way / DFW_DIRECTIONS;
+	index = name->slot / DFW_DIRECTIONS;
 	barrier_var(index);
 	index = name_class(header->tables, &name->matches[index & (DFW_NAME_MATCHES - 1)], 0);
 	if (unlikely(header->overridden))
@@ -93,13 +93,13 @@ DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 	if (take_row(refs, header, query, DFW_DIM_REMOTE, index) &&
 	    (name->own ? take_row(refs, header, query, DFW_DIM_LOCAL_OWN, local)
 		       : take_row(refs, header, query, DFW_DIM_LOCAL_FOREIGN, local))) {
-		name->way_rank = first_match(ruleset, name->way_rank, header->nr_rules);
-		if (name->way_rank < header->nr_rules)
-			info = rule_info(ruleset, name->way_rank++);
+		name->slot_rank = first_match(ruleset, name->slot_rank, header->nr_rules);
+		if (name->slot_rank < header->nr_rules)
+			info = rule_info(ruleset, name->slot_rank++);
 	}
 	if (!info) {
-		name->way++;
-		name->way_rank = 0;
+		name->slot++;
+		name->slot_rank = 0;
 		return 0;
 	}
 	name->wanted = info->flags & DFW_RULE_NAMES && info->action == DFW_ACTION_ALLOW;
@@ -150,7 +150,7 @@ DFW_STEP bool name_allowed(const struct packet *p, const struct dfw_vport_config
 
 	if (!p || !config || !name || !name_match(name, tables_of(name->rulesets[DFW_OUT])))
 		return false;
-	name->way = name->way_rank = name->wanted = 0;
+	name->slot = name->slot_rank = name->wanted = 0;
 	name->own = local_is_own(p, config);
 	bpf_loop(NAME_STEPS, name_each_rule, &walk, 0);
 	return name->wanted;
@@ -358,7 +358,7 @@ DFW_STEP int dns_guard_next(context_t *ctx, struct packet *p, struct host_name *
 	if (!p || !name)
 		return DFW_REASON_INTERNAL;
 	if (!allowed) {
-		if (name->referral_way == 0)
+		if (name->referral_slot == 0)
 			referrers_begin(name, &name->whole);
 		if (referrer_next(p, name))
 			return STEP_GO_ON;
@@ -371,7 +371,7 @@ DFW_STEP int dns_guard_next(context_t *ctx, struct packet *p, struct host_name *
 	if (name->read == p->l4_bytes)
 		return STEP_PASS;
 	name->query_at = name->read;
-	name->referral_way = 0;
+	name->referral_slot = 0;
 	/* After fragmentation or segmentation the resolver would get other messages than these. */
 	if (dns_read_next(ctx, p, name) && !(p->flags & PACKET_FRAGMENT_FIRST) &&
 	    !context_is_gso(ctx))

@@ -78,22 +78,22 @@ DFW_STEP int note_compare(const struct dfw_vport_config *config, const struct df
 DFW_STEP int note_locate(const struct dfw_vport_config *config, struct dfw_flow_entry *note,
 			 __u64 now_ns)
 {
-	__u32 sent_way;
+	__u32 sent_slot;
 
 	if (!config || !note || flow_expired(config, &note->flow, now_ns))
 		return NOTE_EARLIER;
 	if (!dfw_key_is_resolved(&note->key))
 		return note_compare(config, note, now_ns);
-	sent_way = note->key.remote_port;
-	note->key.remote_port -= sent_way % DFW_NAME_WAYS;
-	for (int i = 0; i < DFW_NAME_WAYS; i++) {
+	sent_slot = note->key.remote_port;
+	note->key.remote_port -= sent_slot % DFW_NAME_SLOTS;
+	for (int i = 0; i < DFW_NAME_SLOTS; i++) {
 		const int comparison = note_compare(config, note, now_ns);
 
 		if (comparison == NOTE_ABSENT || comparison == NOTE_SAME)
 			return comparison;
 		note->key.remote_port++;
 	}
-	note->key.remote_port = sent_way;
+	note->key.remote_port = sent_slot;
 	return note_compare(config, note, now_ns);
 }
 

@@ -301,10 +301,10 @@ struct {
 
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
-	__uint(max_entries, DFW_MAX_STATIONS);
-	__type(key, struct dfw_station_key);
-	__type(value, struct dfw_station);
-} stations SEC(".maps");
+	__uint(max_entries, DFW_MAX_FDB_ENTRIES);
+	__type(key, struct dfw_fdb_key);
+	__type(value, struct dfw_fdb_entry);
+} fdb SEC(".maps");
 
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -316,10 +316,10 @@ struct {
 
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
-	__uint(max_entries, DFW_WAY_INDICES);
+	__uint(max_entries, DFW_OUTCOME_INDICES);
 	__type(key, __u32);
-	__type(value, struct dfw_way_counters);
-} path_ways SEC(".maps");
+	__type(value, struct dfw_outcome_counters);
+} path_outcomes SEC(".maps");
 
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);

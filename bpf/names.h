@@ -18,7 +18,7 @@
  *     names follow from the name's text, so a later policy finds its own.
  *   - A name is wanted if the active or the staged policy covers it. An unwanted name never evicts
  *     a wanted one (table.h). The sweep stores a name anew when it has become wanted.
- *   - An entry expires no sooner than the entries of later ways. So a search ends at a free way.
+ *   - An entry expires no sooner than the entries of later slots. So a search ends at a free slot.
  *   - An address expires ten minutes (`other-replied`) after its time to live, or after the last
  *     sweep that found a live flow to it.
  *   - A packet is decided by the first rule that accepts its address or one of its names. Only a
@@ -66,11 +66,11 @@ struct host_name {
 	/* The state of referrer_next. */
 	struct dfw_addr target;
 	__u64 referral_until_ns; /* the end of the last referral's time to live */
-	__u32 referral_way;
+	__u32 referral_slot;
 
 	__u32 labels; /* server_name.h: the number of labels in an unqualified name */
 	__u32 bytes;
-	__u32 way, way_rank;	     /* the best slot to evict that name_try_way has seen */
+	__u32 slot, slot_rank;	     /* the best slot to evict that name_try_slot has seen */
 	__u64 until_ns;		     /* last_seen_ns of the entries to store */
 	struct dfw_flow_entry entry; /* the key of a lookup, or the entry to store */
 	struct dfw_flow_entry swept;
@@ -359,38 +359,38 @@ static __always_inline void name_text_write(const struct packet *p, struct host_
 
 /* Returns true if this name slot of the address is free or has the name already. Otherwise ranks it
  * for eviction: entries that match the same pattern of the policy go first, and then the oldest. */
-DFW_STEP bool name_try_way(const struct packet *p, struct host_name *name,
-			   const struct dfw_addr *address, __u32 way)
+DFW_STEP bool name_try_slot(const struct packet *p, struct host_name *name,
+			    const struct dfw_addr *address, __u32 slot)
 {
 	__u32 rank;
 
-	if (!p || !name || !known_load(p, name, address, 0, way) ||
+	if (!p || !name || !known_load(p, name, address, 0, slot) ||
 	    dfw_name_asked_is(&name->entry.flow, &name->whole))
 		return true;
 	rank = ((__u32)(p->now_ns / DFW_NS_PER_CS) - name->entry.flow.created_cs) >> 1;
 	if (addr_equal(dfw_leg_address(&name->entry.flow.legs[0]), name_longest(name, 0)))
 		rank |= 1U << 31;
-	if (rank >= name->way_rank) {
-		name->way_rank = rank;
-		name->way = way;
+	if (rank >= name->slot_rank) {
+		name->slot_rank = rank;
+		name->slot = slot;
 	}
 	return false;
 }
 
 /* Makes name->entry the address's entry for the name. Call name_weigh first. */
-DFW_STEP int name_way_fill(const struct packet *p, struct host_name *name,
-			   const struct dfw_addr *address)
+DFW_STEP int name_slot_fill(const struct packet *p, struct host_name *name,
+			    const struct dfw_addr *address)
 {
 	struct dfw_flow *flow;
 	int i = 0;
 
 	if (!p || !name)
 		return 0;
-	name->way_rank = 0;
-	while (i < DFW_NAME_WAYS &&
-	       !name_try_way(p, name, address, i + !name->wanted * DFW_NAME_WAYS))
+	name->slot_rank = 0;
+	while (i < DFW_NAME_SLOTS &&
+	       !name_try_slot(p, name, address, i + !name->wanted * DFW_NAME_SLOTS))
 		i++;
-	if (i == DFW_NAME_WAYS && known_load(p, name, address, 0, name->way)) {
+	if (i == DFW_NAME_SLOTS && known_load(p, name, address, 0, name->slot)) {
 		name_evicted(p->slot, &name->entry);
 		name->changed = true;
 	}
@@ -406,7 +406,7 @@ DFW_STEP int name_way_fill(const struct packet *p, struct host_name *name,
 static __always_inline void name_keep(const struct packet *p, struct host_name *name,
 				      const struct dfw_addr *address)
 {
-	name_way_fill(p, name, address);
+	name_slot_fill(p, name, address);
 	known_put(p, name);
 }
 
@@ -419,49 +419,49 @@ static __always_inline bool known_matched(const struct packet *p, const struct d
 
 /* Returns the next name slot to search. A free slot ends its half: the names that the policy
  * covers, or the other names after them. */
-static __always_inline __u32 way_after(__u32 way, bool used)
+static __always_inline __u32 slot_after(__u32 slot, bool used)
 {
-	return used ? way + 1 : (way | (DFW_NAME_WAYS - 1)) + 1;
+	return used ? slot + 1 : (slot | (DFW_NAME_SLOTS - 1)) + 1;
 }
 
-enum way_content { WAY_FREE, WAY_USED, WAY_OF_NAME };
+enum slot_content { SLOT_FREE, SLOT_USED, SLOT_OF_NAME };
 
-/* Refreshes an address's entry. Returns an enum way_content. */
-DFW_STEP int name_use_way(const struct packet *p, struct host_name *name,
-			  const struct dfw_addr *address, __u32 way)
+/* Refreshes an address's entry. Returns an enum slot_content. */
+DFW_STEP int name_use_slot(const struct packet *p, struct host_name *name,
+			   const struct dfw_addr *address, __u32 slot)
 {
 	const struct dfw_flow *flow;
 
-	if (!name || !known_load(p, name, address, 0, way))
-		return WAY_FREE;
+	if (!name || !known_load(p, name, address, 0, slot))
+		return SLOT_FREE;
 	flow = &name->entry.flow;
 	if (dfw_name_asked_is(flow, &name->whole))
-		return WAY_OF_NAME;
-	return WAY_USED;
+		return SLOT_OF_NAME;
+	return SLOT_USED;
 }
 
 /* Refreshes all name entries of the address. Returns true if one of them has this name. The loop's
  * position is in map memory, or the verifier would follow each sequence of slots. */
-DFW_STEP bool name_use_ways(const struct packet *p, struct host_name *name,
-			    const struct dfw_addr *address)
+DFW_STEP bool name_use_slots(const struct packet *p, struct host_name *name,
+			     const struct dfw_addr *address)
 {
 	if (!name)
 		return false;
-	name->way = name->way_rank = 0;
-	for (int i = 0; i < DFW_NAME_ALL_WAYS && name->way < DFW_NAME_ALL_WAYS; i++) {
-		const __u32 content = name_use_way(p, name, address, name->way);
+	name->slot = name->slot_rank = 0;
+	for (int i = 0; i < DFW_NAME_ALL_SLOTS && name->slot < DFW_NAME_ALL_SLOTS; i++) {
+		const __u32 content = name_use_slot(p, name, address, name->slot);
 
-		name->way_rank |= content;
-		name->way = way_after(name->way, content);
+		name->slot_rank |= content;
+		name->slot = slot_after(name->slot, content);
 	}
-	return name->way_rank & WAY_OF_NAME;
+	return name->slot_rank & SLOT_OF_NAME;
 }
 
 /* Has DNS given the VM the packet's remote address for this very name? Call name_match first. */
 static __always_inline bool name_resolved(const struct packet *p, struct host_name *name)
 {
 	name->until_ns = p->now_ns;
-	return name_use_ways(p, name, &p->key.remote);
+	return name_use_slots(p, name, &p->key.remote);
 }
 
 /* ---- Referrals ------------------------------------------------------------------------------- */
@@ -476,7 +476,7 @@ static __always_inline __u64 name_long_ago(const struct packet *p)
 static __always_inline void referrers_begin(struct host_name *name, const struct dfw_addr *target)
 {
 	name->target = *target;
-	name->referral_way = 0;
+	name->referral_slot = 0;
 }
 
 /* Sets `whole`, `text` and `bytes` to the walk's next name. Returns false at the end. A referral
@@ -486,10 +486,10 @@ DFW_STEP bool referrer_next(const struct packet *p, struct host_name *name)
 	if (!p || !name)
 		return false;
 	name->until_ns = name_long_ago(p);
-	for (int i = 0; i < DFW_NAME_ALL_WAYS && name->referral_way < DFW_NAME_ALL_WAYS; i++) {
-		const bool used = known_load(p, name, &name->target, 0, name->referral_way);
+	for (int i = 0; i < DFW_NAME_ALL_SLOTS && name->referral_slot < DFW_NAME_ALL_SLOTS; i++) {
+		const bool used = known_load(p, name, &name->target, 0, name->referral_slot);
 
-		name->referral_way = way_after(name->referral_way, used);
+		name->referral_slot = slot_after(name->referral_slot, used);
 		if (!used)
 			continue;
 		name->referral_until_ns = name->entry.flow.last_seen_ns;
@@ -531,7 +531,7 @@ DFW_STEP int name_sweep_entry(struct packet *p, const struct dfw_vport_config *c
 		return 0;
 	p->swept++;
 	entry = &name->swept;
-	was_wanted = entry->key.remote_port < DFW_NAME_WAYS;
+	was_wanted = entry->key.remote_port < DFW_NAME_SLOTS;
 	dfw_name_asked_get(&entry->flow, &name->whole);
 	name->until_ns = p->now_ns;
 	if (!known_load(p, name, &name->whole, 0, DFW_NAME_ROUTE))
@@ -587,7 +587,7 @@ DFW_STEP int name_sweep_flow(const struct packet *p, struct dfw_flow_page *page,
 	server_name_live(p, entry);
 	dns_stream_prolong(p, entry);
 	name->until_ns = entry->flow.flags & DFW_FLOW_OVER ? entry->flow.last_seen_ns : p->now_ns;
-	return name_use_ways(p, name, &entry->key.remote);
+	return name_use_slots(p, name, &entry->key.remote);
 }
 
 static long name_each_page(void *map __attribute__((unused)),
@@ -675,17 +675,17 @@ DFW_STEP int names_add_matches(const struct host_name *name)
 	return 0;
 }
 
-/* Adds the names in the entry of name->way, and goes on to the next way. Returns true if the text
+/* Adds the names in the entry of name->slot, and goes on to the next slot. Returns true if the text
  * of name->whole may have more. */
-DFW_STEP bool names_add_way(const struct packet *p, struct host_name *name, __u32 tables)
+DFW_STEP bool names_add_slot(const struct packet *p, struct host_name *name, __u32 tables)
 {
 	bool used;
 
 	if (!p || !name)
 		return false;
 	name->until_ns = p->now_ns;
-	used = known_load(p, name, &p->key.remote, 0, name->way);
-	name->way = way_after(name->way, used);
+	used = known_load(p, name, &p->key.remote, 0, name->slot);
+	name->slot = slot_after(name->slot, used);
 	if (!used)
 		return false;
 	names_add(dfw_leg_address(&name->entry.flow.legs[0]), tables);
@@ -707,9 +707,9 @@ DFW_STEP int names_gather(const struct packet *p, __u32 ruleset)
 
 	if (!name || !query)
 		return 0;
-	query->nr_names = name->way = 0;
-	for (int i = 0; i < DFW_NAME_ALL_WAYS && name->way < DFW_NAME_ALL_WAYS; i++)
-		if (names_add_way(p, name, tables) && name_text_read(p, name) &&
+	query->nr_names = name->slot = 0;
+	for (int i = 0; i < DFW_NAME_ALL_SLOTS && name->slot < DFW_NAME_ALL_SLOTS; i++)
+		if (names_add_slot(p, name, tables) && name_text_read(p, name) &&
 		    name_match(name, tables))
 			names_add_matches(name);
 	return query->nr_names;

@@ -7,7 +7,7 @@
 #include "verdict.h"
 
 /*
- * The bridge bypass bypasses the bridge if the bridge would only forward the frame to a known
+ * The bridge bypass skips the bridge if the bridge would only forward the frame to a known
  * device.
  * <dfw/path.h> has the tables.
  *
@@ -20,7 +20,7 @@
  *     one of its VLANs (a routed frame has the router's MACs).
  *   - A flooded frame makes no path: this bridge must have last heard the destination at that
  *     device.
- *   - Neither device has an obstacle, as dfwd has seen within the last seconds.
+ *   - Neither device has a blocker, as dfwd has seen within the last seconds.
  *   - A frame meets the same egress hook with or without a path, unless XDP has decided it.
  */
 
@@ -35,18 +35,18 @@ static __always_inline struct dfw_path_state *path_state_on(void)
 	return state && state->on ? state : NULL;
 }
 
-static __always_inline void count_way(__u32 index, __u32 way)
+static __always_inline void count_outcome(__u32 index, __u32 outcome)
 {
-	struct dfw_way_counters *of_index = bpf_map_lookup_elem(&path_ways, &index);
+	struct dfw_outcome_counters *of_index = bpf_map_lookup_elem(&path_outcomes, &index);
 
-	barrier_var(way); /* the verifier must see the bound on the register that is used */
-	if (!of_index || way >= DFW_WAY_COUNT)
+	barrier_var(outcome); /* the verifier must see the bound on the register that is used */
+	if (!of_index || outcome >= DFW_OUTCOME_COUNT)
 		return;
 	/* The bridge bypass runs with preemption enabled, because a new tag may need memory. */
 	if (packets_nest())
-		__sync_fetch_and_add((__u64 *)of_index + way, 1);
+		__sync_fetch_and_add((__u64 *)of_index + outcome, 1);
 	else
-		((__u64 *)of_index)[way]++;
+		((__u64 *)of_index)[outcome]++;
 }
 
 static __always_inline struct dfw_path_key path_key(__u32 ifindex, __u16 vlan,
@@ -86,15 +86,15 @@ static __always_inline bool path_find(const struct dfw_path_key *key, struct dfw
 }
 
 /* Returns DIRECT if the path is valid, or else the reason why not. */
-static __always_inline enum dfw_way path_judge(const struct dfw_path *path,
-					       const struct dfw_path_state *state, __u64 now_ns)
+static __always_inline enum dfw_outcome path_judge(const struct dfw_path *path,
+						   const struct dfw_path_state *state, __u64 now_ns)
 {
 	if (path->epoch != state->epoch)
-		return DFW_WAY_ENDED;
+		return DFW_OUTCOME_ENDED;
 	/* The clock is coarse: another CPU's timestamp may be ahead of now_ns. */
 	if ((__s64)(now_ns - path->learnt_ns) > (__s64)DFW_PATH_LIFETIME_NS)
-		return DFW_WAY_EXPIRED;
-	return DFW_WAY_DIRECT;
+		return DFW_OUTCOME_EXPIRED;
+	return DFW_OUTCOME_DIRECT;
 }
 
 /* Checks the egress MTU as the bridge does (is_skb_forwardable). */
@@ -126,10 +126,10 @@ static __always_inline __u16 device_vlan(const struct dfw_device *device, __u16 
 	return vlan ? vlan : device->pvid;
 }
 
-static __always_inline struct dfw_station_key station_key(const struct dfw_device *device,
-							  __u16 vlan, const __u8 *mac)
+static __always_inline struct dfw_fdb_key fdb_key(const struct dfw_device *device, __u16 vlan,
+						  const __u8 *mac)
 {
-	struct dfw_station_key key = {.bridge = device->bridge, .vlan = device_vlan(device, vlan)};
+	struct dfw_fdb_key key = {.bridge = device->bridge, .vlan = device_vlan(device, vlan)};
 
 	__builtin_memcpy(key.mac, mac, sizeof(key.mac));
 	return key;
@@ -138,58 +138,57 @@ static __always_inline struct dfw_station_key station_key(const struct dfw_devic
 /* Learns the port of the source MAC, as the bridge does. If the MAC has moved, all cached paths are
  * invalidated. That is rate-limited, because any sender can fake a move. Beyond the limit, paths
  * still expire. */
-static __always_inline void station_heard(const struct __sk_buff *skb, struct dfw_path_state *state,
-					  const struct dfw_device *device, __u16 vlan,
-					  const struct ethernet *ethernet, __u64 now_ns)
+static __always_inline void fdb_learn(const struct __sk_buff *skb, struct dfw_path_state *state,
+				      const struct dfw_device *device, __u16 vlan,
+				      const struct ethernet *ethernet, __u64 now_ns)
 {
-	struct dfw_station fresh = {
-		.heard_ns = now_ns, .ifindex = skb->ifindex, .epoch = state->stations_epoch};
-	struct dfw_station *station;
-	struct dfw_station_key key;
+	struct dfw_fdb_entry fresh = {
+		.heard_ns = now_ns, .ifindex = skb->ifindex, .epoch = state->fdb_epoch};
+	struct dfw_fdb_entry *entry;
+	struct dfw_fdb_key key;
 	bool moved;
 
 	if (!(device->flags & DFW_DEVICE_FORWARDS) || ethernet->source[0] & 1)
 		return;
-	key = station_key(device, vlan, ethernet->source);
-	station = bpf_map_lookup_elem(&stations, &key);
-	moved = station && station->ifindex != fresh.ifindex;
-	if (station && !moved && station->epoch == fresh.epoch &&
-	    (__s64)(now_ns - station->heard_ns) < RENEWED_NS)
+	key = fdb_key(device, vlan, ethernet->source);
+	entry = bpf_map_lookup_elem(&fdb, &key);
+	moved = entry && entry->ifindex != fresh.ifindex;
+	if (entry && !moved && entry->epoch == fresh.epoch &&
+	    (__s64)(now_ns - entry->heard_ns) < RENEWED_NS)
 		return;
-	bpf_map_update_elem(&stations, &key, &fresh, BPF_ANY);
+	bpf_map_update_elem(&fdb, &key, &fresh, BPF_ANY);
 	if (moved &&
 	    bucket_take(&state->moves_bucket_ns, now_ns, MOVES_PER_SECOND, MOVES_PER_SECOND))
 		__sync_fetch_and_add(&state->epoch, 1);
 }
 
-static __always_inline bool station_is_there(const struct __sk_buff *skb,
-					     const struct dfw_path_state *state,
-					     const struct dfw_device *device, __u16 vlan,
-					     const struct ethernet *ethernet, __u64 now_ns)
+static __always_inline bool fdb_has_destination(const struct __sk_buff *skb,
+						const struct dfw_path_state *state,
+						const struct dfw_device *device, __u16 vlan,
+						const struct ethernet *ethernet, __u64 now_ns)
 {
-	struct dfw_station_key key = station_key(device, vlan, ethernet->destination);
-	struct dfw_station *station = bpf_map_lookup_elem(&stations, &key);
+	struct dfw_fdb_key key = fdb_key(device, vlan, ethernet->destination);
+	struct dfw_fdb_entry *entry = bpf_map_lookup_elem(&fdb, &key);
 
-	return station && station->ifindex == skb->ifindex &&
-	       station->epoch == state->stations_epoch &&
-	       (__s64)(now_ns - station->heard_ns) < (__s64)device->heard_ns;
+	return entry && entry->ifindex == skb->ifindex && entry->epoch == state->fdb_epoch &&
+	       (__s64)(now_ns - entry->heard_ns) < (__s64)device->heard_ns;
 }
 
 /* Returns DIRECT unless a bridge may do more with the frame than forward it. */
-static __always_inline enum dfw_way path_suits(struct __sk_buff *skb,
-					       const struct ethernet *ethernet)
+static __always_inline enum dfw_outcome path_suits(struct __sk_buff *skb,
+						   const struct ethernet *ethernet)
 {
 	__u8 next = PROTOCOL_ICMP6;
 
 	if (ethernet->destination[0] & 1)
-		return DFW_WAY_GROUP;
+		return DFW_OUTCOME_GROUP;
 	if (skb->protocol == bpf_htons(ETH_P_IP))
-		return DFW_WAY_DIRECT;
+		return DFW_OUTCOME_DIRECT;
 	if (skb->protocol != bpf_htons(ETH_P_IPV6))
-		return DFW_WAY_ETHERTYPE;
+		return DFW_OUTCOME_ETHERTYPE;
 	context_load(skb, ETHERNET_BYTES + offsetof(struct ip6, next_header), &next, sizeof(next));
-	return next == PROTOCOL_ICMP6 || next == PROTOCOL_HOP_BY_HOP ? DFW_WAY_CONTROL
-								     : DFW_WAY_DIRECT;
+	return next == PROTOCOL_ICMP6 || next == PROTOCOL_HOP_BY_HOP ? DFW_OUTCOME_CONTROL
+								     : DFW_OUTCOME_DIRECT;
 }
 
 /* Gives the frame the tag that it has at the path's end. A bridge adds one or takes it away; it
@@ -203,22 +202,22 @@ static __always_inline bool path_retag(struct __sk_buff *skb, __u16 from, __u16 
 }
 
 /* Looks up the path of an incoming frame. DIRECT: *path is valid. */
-static __always_inline enum dfw_way path_choose(struct __sk_buff *skb,
-						const struct dfw_path_state *state, __u16 vlan,
-						const struct ethernet *ethernet, __u64 now_ns,
-						struct dfw_path *path)
+static __always_inline enum dfw_outcome path_choose(struct __sk_buff *skb,
+						    const struct dfw_path_state *state, __u16 vlan,
+						    const struct ethernet *ethernet, __u64 now_ns,
+						    struct dfw_path *path)
 {
 	struct dfw_path_key key = path_key(skb->ifindex, vlan, ethernet);
-	enum dfw_way way = path_suits(skb, ethernet);
+	enum dfw_outcome outcome = path_suits(skb, ethernet);
 
-	if (way != DFW_WAY_DIRECT)
-		return way;
+	if (outcome != DFW_OUTCOME_DIRECT)
+		return outcome;
 	if (!path_find(&key, path))
-		return DFW_WAY_UNLEARNT;
-	way = path_judge(path, state, now_ns);
-	if (way != DFW_WAY_DIRECT)
-		return way;
-	return skb->gso_size || path_fits(path, skb->len) ? DFW_WAY_DIRECT : DFW_WAY_MTU;
+		return DFW_OUTCOME_UNLEARNT;
+	outcome = path_judge(path, state, now_ns);
+	if (outcome != DFW_OUTCOME_DIRECT)
+		return outcome;
+	return skb->gso_size || path_fits(path, skb->len) ? DFW_OUTCOME_DIRECT : DFW_OUTCOME_MTU;
 }
 
 /* Redirects an incoming frame straight to its egress device, or leaves it to the bridge. Returns
@@ -227,7 +226,7 @@ DFW_STEP int path_take(struct __sk_buff *skb, __u64 now_ns)
 {
 	struct dfw_path_state *state = path_state_on();
 	__u32 ifindex = skb->ifindex;
-	enum dfw_way way = DFW_WAY_TAGS;
+	enum dfw_outcome outcome = DFW_OUTCOME_TAGS;
 	struct ethernet ethernet;
 	struct dfw_device *device;
 	struct dfw_path path = {};
@@ -236,9 +235,9 @@ DFW_STEP int path_take(struct __sk_buff *skb, __u64 now_ns)
 	if (!state || !context_load(skb, 0, &ethernet, sizeof(ethernet)))
 		return TC_ACT_UNSPEC;
 	if (path_tag(skb, &vlan))
-		way = path_choose(skb, state, vlan, &ethernet, now_ns, &path);
-	if (way == DFW_WAY_DIRECT && path_retag(skb, vlan, path.vlan)) {
-		count_way(path.index, way);
+		outcome = path_choose(skb, state, vlan, &ethernet, now_ns, &path);
+	if (outcome == DFW_OUTCOME_DIRECT && path_retag(skb, vlan, path.vlan)) {
+		count_outcome(path.index, outcome);
 		skb->tc_index = 0;
 		return bpf_redirect(path.ifindex, 0);
 	}
@@ -246,12 +245,12 @@ DFW_STEP int path_take(struct __sk_buff *skb, __u64 now_ns)
 	device = bpf_map_lookup_elem(&devices, &ifindex);
 	if (!device)
 		return TC_ACT_UNSPEC;
-	count_way(device->index, device->flags & DFW_DEVICE_FAST ? way : DFW_WAY_OFF);
-	if (way == DFW_WAY_TAGS)
+	count_outcome(device->index, device->flags & DFW_DEVICE_FAST ? outcome : DFW_OUTCOME_OFF);
+	if (outcome == DFW_OUTCOME_TAGS)
 		return TC_ACT_UNSPEC;
 	if (device->flags & DFW_DEVICE_FAST)
 		skb->tc_index = PATH_MARK | vlan;
-	station_heard(skb, state, device, vlan, &ethernet, now_ns);
+	fdb_learn(skb, state, device, vlan, &ethernet, now_ns);
 	return TC_ACT_UNSPEC;
 }
 
@@ -293,7 +292,7 @@ static __always_inline void path_keep(struct dfw_path *path, const struct dfw_pa
 			cell = found;
 			break;
 		}
-		if (!cell || path_judge(found, state, path->learnt_ns) != DFW_WAY_DIRECT ||
+		if (!cell || path_judge(found, state, path->learnt_ns) != DFW_OUTCOME_DIRECT ||
 		    found->learnt_ns < cell->learnt_ns)
 			cell = found;
 	}
@@ -324,16 +323,16 @@ DFW_STEP int path_learn(struct __sk_buff *skb, __u32 slot)
 	path.learnt_ns = context_now_ns();
 	path.index = in->index;
 	if (!path_bridged(in, vlan_in, out, vlan)) {
-		count_way(path.index, DFW_WAY_UNBRIDGED);
+		count_outcome(path.index, DFW_OUTCOME_UNBRIDGED);
 		return 0;
 	}
-	if (!station_is_there(skb, state, out, vlan, &ethernet, path.learnt_ns)) {
-		count_way(path.index, DFW_WAY_UNHEARD);
+	if (!fdb_has_destination(skb, state, out, vlan, &ethernet, path.learnt_ns)) {
+		count_outcome(path.index, DFW_OUTCOME_UNHEARD);
 		return 0;
 	}
 	if (!(in->flags & out->flags & DFW_DEVICE_FAST) ||
 	    !dfw_path_granted(state, path.learnt_ns)) {
-		count_way(path.index, DFW_WAY_REFUSED);
+		count_outcome(path.index, DFW_OUTCOME_REFUSED);
 		return 0;
 	}
 	if (out->xmit_until_ns > path.learnt_ns)
@@ -348,7 +347,7 @@ DFW_STEP int path_learn(struct __sk_buff *skb, __u32 slot)
 	path.vlan = vlan;
 	if (path_known(&path))
 		return 0;
-	count_way(path.index, DFW_WAY_LEARNT);
+	count_outcome(path.index, DFW_OUTCOME_LEARNT);
 	path_keep(&path, state);
 	return 0;
 }

@@ -245,7 +245,7 @@ DFW_STEP bool short_name_in_rule(struct packet *p, __u32 ruleset, __u32 own, __u
 	if (!name)
 		return false;
 	referrers_begin(name, &p->key.remote);
-	for (int i = 0; i < DFW_NAME_ALL_WAYS && referrer_next(p, name); i++)
+	for (int i = 0; i < DFW_NAME_ALL_SLOTS && referrer_next(p, name); i++)
 		if (server_name_abbreviates(name, ruleset) &&
 		    server_name_in_rule(p, ruleset, own, slot))
 			return true;

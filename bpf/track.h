@@ -693,7 +693,7 @@ static __always_inline void packet_view_from(struct packet *p, __u8 initiator)
 /* Like packet_view_from, with the values that the flow has saved. */
 static __always_inline void packet_view_flow(struct packet *p, const struct dfw_flow *flow)
 {
-	packet_view_from(p, flow_asker(flow));
+	packet_view_from(p, flow_requester(flow));
 	p->fields = dfw_flow_fields(flow);
 	/* An expected flow stays as long as the rules allow its control flow. */
 	if (flow_helper(flow)) {
@@ -728,14 +728,15 @@ static __always_inline int revalidate_verdict(const struct dfw_flow_key *key,
 					      const struct dfw_rule_info *info, __u8 *helper,
 					      __u16 *port)
 {
-	__u32 asker = flow_asker(flow);
+	__u32 requester = flow_requester(flow);
 	bool expected;
 
-	*port = asker == DFW_OUT ? key->remote_port : key->local_port;
-	expected = flow_helper(flow) && (asker != flow->initiator || *port != dfw_asked_port(flow));
+	*port = requester == DFW_OUT ? key->remote_port : key->local_port;
+	expected = flow_helper(flow) &&
+		   (requester != flow->initiator || *port != dfw_asked_port(flow));
 	if (expected)
 		*port = dfw_asked_port(flow);
-	*helper = rule_helper(info, config, dfw_asked_protocol(key, flow), *port, asker);
+	*helper = rule_helper(info, config, dfw_asked_protocol(key, flow), *port, requester);
 	if (info->action == DFW_ACTION_REJECT)
 		return DFW_REASON_REJECTED;
 	if (info->action != DFW_ACTION_ALLOW)
@@ -857,7 +858,7 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 	struct dfw_flow *flow;
 	struct dfw_vport_config *config;
 	struct dfw_rule_info *info;
-	__u32 asker;
+	__u32 requester;
 	__u8 helper;
 	__u16 port;
 	int reason;
@@ -869,8 +870,8 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 	config = vport_config(p->slot, p->bank);
 	if (!config || slot < 0)
 		return DFW_REASON_INTERNAL;
-	asker = flow_asker(flow);
-	info = rule_info(config->ruleset[asker & 1], slot);
+	requester = flow_requester(flow);
+	info = rule_info(config->ruleset[requester & 1], slot);
 	if (!info)
 		return DFW_REASON_INTERNAL;
 	if (flow_is_kept(flow, info)) {
@@ -894,13 +895,14 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 	}
 	if (reason == STEP_PASS)
 		return flow_take_rule(p, entry, info,
-				      asker == flow->initiator ? slot : NO_RULE_SLOT, helper, port);
+				      requester == flow->initiator ? slot : NO_RULE_SLOT, helper,
+				      port);
 	/* Until a move is complete, the name that allows the flow may still be on its way. */
 	if (reason > STEP_PASS && config->flags & DFW_VPORT_COPIED &&
 	    config->flags & DFW_VPORT_NAMES)
 		return DFW_REASON_MOVING;
 	p->rule_slot = slot;
-	p->rule_direction = asker;
+	p->rule_direction = requester;
 	flow_remove(p, p->flags & PACKET_HALF_OPEN, reason == TRACK_RETRY ? STEP_PASS : reason);
 	return reason;
 }

@@ -370,7 +370,7 @@ flows() {
 ways() {
     ctl -j uplink stats | jq --arg f "$1" --arg h "$2" --arg w "$3" \
         '[.[] | select((.uplink // "vports") == $f and .hook == $h) |
-            .ways[] | select(.way == $w) | .frames] | add // 0' | as_number
+            .outcomes[] | select(.outcome == $w) | .frames] | add // 0' | as_number
 }
 # grows FROM HOOK WAY command...: frames went that way meanwhile; stays: none did
 grows() {

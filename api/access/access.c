@@ -154,12 +154,12 @@ static void finish_editors_reply(const struct user_call *call, json_t *reply)
 }
 
 /* Returns the type of what an operation passes to the context's `each`: the elements of its list,
- * or else the hosts' obstacles to a change of the policy. */
+ * or else the hosts' blockers of a change of the policy. */
 static const struct value_type *streamed_type(const struct operation *row)
 {
 	if (operation_returns_array(row))
 		return row->signature().result->element;
-	return &type_host_obstacle;
+	return &type_host_blocker;
 }
 
 /* Implements the context's `each`. */

@@ -155,10 +155,10 @@ static void rewrite_errors(const struct scope *scope, const struct value_type *t
 		struct host_generation *host = value;
 
 		replace_error(scope, arena, &host->error, CODED(OTHER));
-	} else if (type == &type_host_obstacle) {
-		struct host_obstacle *obstacle = value;
+	} else if (type == &type_host_blocker) {
+		struct host_blocker *blocker = value;
 
-		obstacle->text = "it may not enforce the change in time: ask an operator";
+		blocker->text = "it may not enforce the change in time: ask an operator";
 	}
 }
 

@@ -125,8 +125,8 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	 * means that a device left the bridge. */
 	if (info->ifi_family != AF_UNSPEC || !name[0])
 		return false;
-	/* The veths of our detours belong to nobody else. */
-	if (info->ifi_index & DFW_DETOUR_INDEX && strncmp(name, "dfw", 3) == 0)
+	/* Our redirect veths belong to nobody else. */
+	if (info->ifi_index & DFW_REDIRECT_VETH_INDEX && strncmp(name, "dfw", 3) == 0)
 		return false;
 	*event = (struct link_event){
 		.ifindex = (uint32_t)info->ifi_index,

@@ -12,7 +12,7 @@
 	X(REPLACED, "replaced", "dfw's filter on its device has another program")             \
 	X(NOT_FIRST, "not-first", "a program or filter of other software runs before dfw's")  \
 	X(WRONG_QDISC, "wrong-qdisc", "an ingress qdisc has the place of dfw's clsact qdisc") \
-	X(NO_FORWARDING, "no-forwarding", "the detour to dfw's programs is interrupted")      \
+	X(NO_FORWARDING, "no-forwarding", "the redirection to dfw's programs is interrupted") \
 	X(SOCKET, "packet-socket",                                                            \
 	  "a switch in user space, such as Open vSwitch's netdev datapath, reads the VM's "   \
 	  "frames before dfw")                                                                \

@@ -143,14 +143,14 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 {
 	const struct write_options *options = change->options;
 	const uint64_t end_ns = monotonic_ns() + (uint64_t)options->confirm_s.value * 1000000000;
-	struct host_obstacle_list obstacles = {};
+	struct host_blocker_list blockers = {};
 	struct policy_write_arguments request;
 	struct policy_write_result reply;
 	int r = make_request(arena, change, &request);
 
 	if (r < 0)
 		return r;
-	r = preflight_policy(context, arena, change->bundle, !request.force.value, &obstacles);
+	r = preflight_policy(context, arena, change->bundle, !request.force.value, &blockers);
 	if (r < 0)
 		return r;
 	r = operation_invoke(policy_publish, context, arena, &request, &reply);
@@ -166,7 +166,7 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 				      "was changed",
 				      reply.written.generation, bundle_generation(change->base)));
 	*written = reply.written;
-	written->obstacles = obstacles;
+	written->blockers = blockers;
 
 	if (options->wait_ms.set && written->rollout.realised.value) {
 		r = wait_for_hosts(context, arena, MAX(options->wait_ms.value, 0), written);

@@ -64,10 +64,10 @@ RECORD_DECLARE(apply_times, APPLY_TIMES_FIELDS);
 	F(string_list, notes, VIEWER, "probable mistakes in the text; dfwctl prints them on stderr")
 RECORD_DECLARE(policy_summary, POLICY_SUMMARY_FIELDS);
 
-#define HOST_OBSTACLE_FIELDS(F)             \
+#define HOST_BLOCKER_FIELDS(F)              \
 	F(string, host, TENANT, "its name") \
 	F(string, text, TENANT, "the reason")
-RECORD_DECLARE(host_obstacle, HOST_OBSTACLE_FIELDS);
+RECORD_DECLARE(host_blocker, HOST_BLOCKER_FIELDS);
 
 #define HOST_GENERATION_FIELDS(F)                                                       \
 	F(string, host, TENANT, "its name")                                             \
@@ -92,7 +92,7 @@ RECORD_DECLARE(policy_rollout, POLICY_ROLLOUT_FIELDS);
 	F(policy_summary, summary, VIEWER, "", .embedded = true)                            \
 	F(optional_apply_times, took_us, TENANT,                                            \
 	  "outside a cluster: times that dfwd needed, in microseconds", .omit_empty = true) \
-	F(host_obstacle_list, obstacles, TENANT,                                            \
+	F(host_blocker_list, blockers, TENANT,                                              \
 	  "hosts that were found unable to follow; missing: none", .omit_empty = true)
 RECORD_DECLARE(written_policy, WRITTEN_POLICY_FIELDS);
 

@@ -76,23 +76,23 @@ static struct policy_probe_answers probe_hosts(const char *instance, struct aren
 	return answers;
 }
 
-static void add_obstacle(struct arena *arena, struct host_obstacle_list *obstacles,
-			 const char *host, const char *text)
+static void add_blocker(struct arena *arena, struct host_blocker_list *blockers, const char *host,
+			const char *text)
 {
-	*list_push(arena, obstacles) = (struct host_obstacle){string_or(host, "?"), text};
+	*list_push(arena, blockers) = (struct host_blocker){string_or(host, "?"), text};
 }
 
-static int refuse_policy(const struct host_obstacle_list *obstacles)
+static int refuse_policy(const struct host_blocker_list *blockers)
 {
 	fail(-EINVAL, "nothing was changed; --force lets the other hosts go ahead");
-	list_for_each (obstacle, obstacles)
-		fail(-EINVAL, "%s\nhost %s: %s", failure_text(-EINVAL), obstacle->host,
-		     obstacle->text);
+	list_for_each (blocker, blockers)
+		fail(-EINVAL, "%s\nhost %s: %s", failure_text(-EINVAL), blocker->host,
+		     blocker->text);
 	return -EINVAL;
 }
 
 int preflight_policy(const struct dfw_context *context, struct arena *arena, const json_t *bundle,
-		     bool strict, struct host_obstacle_list *obstacles)
+		     bool strict, struct host_blocker_list *blockers)
 {
 	_cleanup_json_ json_t *texts = policy_object(bundle);
 	struct policy_probe_answers answers;
@@ -106,24 +106,24 @@ int preflight_policy(const struct dfw_context *context, struct arena *arena, con
 	bytes = json_dumpb(texts, NULL, 0, JSON_COMPACT);
 	list_for_each (answer, &answers)
 		if (answer->result->error)
-			add_obstacle(arena, obstacles, answer->origin.host,
-				     arena_printf(arena, "it cannot read the policy: %s",
-						  answer->result->error));
-	if (obstacles->nr && is_faulty(texts)) {
-		obstacles->nr = 0;
+			add_blocker(arena, blockers, answer->origin.host,
+				    arena_printf(arena, "it cannot read the policy: %s",
+						 answer->result->error));
+	if (blockers->nr && is_faulty(texts)) {
+		blockers->nr = 0;
 		return 0;
 	}
-	if (obstacles->nr && strict)
-		return refuse_policy(obstacles);
+	if (blockers->nr && strict)
+		return refuse_policy(blockers);
 
 	list_for_each (answer, &answers) {
 		const char *delay = delay_text(arena, answer, bytes);
 
 		if (delay)
-			add_obstacle(arena, obstacles, answer->origin.host, delay);
+			add_blocker(arena, blockers, answer->origin.host, delay);
 	}
-	list_for_each (obstacle, obstacles) {
-		_cleanup_json_ json_t *json = record_encode(host_obstacle, obstacle);
+	list_for_each (blocker, blockers) {
+		_cleanup_json_ json_t *json = record_encode(host_blocker, blocker);
 
 		if (context->each)
 			context->each(json, context->data);

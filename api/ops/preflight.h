@@ -28,11 +28,11 @@ RECORD_DECLARE(policy_probe_result, POLICY_PROBE_RESULT_FIELDS);
 OPERATION_DECLARE(host_health, empty, host_health);
 OPERATION_DECLARE(policy_probe, tried_policy, policy_probe_result);
 
-/* Appends to `obstacles` each other host that cannot follow the bundle, and gives each to the
+/* Appends to `blockers` each other host that cannot follow the bundle, and gives each to the
  * context's `each`. Hosts that do not answer are left out. Returns 0; or, if `strict`, -EINVAL by
  * fail() for a host that can never read the bundle. */
 int preflight_policy(const struct dfw_context *context, struct arena *arena, const json_t *bundle,
-		     bool strict, struct host_obstacle_list *obstacles);
+		     bool strict, struct host_blocker_list *blockers);
 
 /* Marks the hosts that have skipped an unconfirmed generation because their clocks are ahead. The
  * time for the confirmation cannot have ended anywhere before `end_ns`, of CLOCK_MONOTONIC. */

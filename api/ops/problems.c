@@ -515,7 +515,7 @@ void judge_drift(struct findings at, const struct vport_drift_list *drifted)
 
 void judge_uplink(struct findings at, const struct uplink_status *uplink)
 {
-	if (uplink->refusal.why && uplink->refusal.obstacle != DFW_OBSTACLE_OFF)
+	if (uplink->refusal.why && uplink->refusal.blocker != DFW_BYPASS_BLOCKER_OFF)
 		add_problem(about(at, uplink->name), PROBLEM_FAST_PATH, "no bridge bypass: %s",
 			    uplink->refusal.why);
 	list_for_each (vport, &uplink->excluded)

@@ -6,14 +6,14 @@
 #include "instance.h"
 #include "uplink_records.h"
 
-static const struct way {
+static const struct outcome {
 	const char *name;
-	enum dfw_way_kind kind;
+	enum dfw_outcome_kind kind;
 	const char *help;
-} ways[] = {
-#define WAY(symbol, field, name, kind, help) {name, DFW_WAY_KIND_##kind, help},
-	DFW_WAYS(WAY)
-#undef WAY
+} outcomes[] = {
+#define OUTCOME(symbol, field, name, kind, help) {name, DFW_OUTCOME_KIND_##kind, help},
+	DFW_OUTCOMES(OUTCOME)
+#undef OUTCOME
 };
 
 static const char *const cause_texts[] = {
@@ -22,17 +22,17 @@ static const char *const cause_texts[] = {
 #undef CAUSE
 };
 
-struct bypass_refusal bypass_refusal_of(enum dfw_obstacle obstacle)
+struct bypass_refusal bypass_refusal_of(enum dfw_bypass_blocker blocker)
 {
-	if (obstacle == DFW_OBSTACLE_NONE)
+	if (blocker == DFW_BYPASS_BLOCKER_NONE)
 		return (struct bypass_refusal){};
-	return (struct bypass_refusal){obstacle, obstacle_text(obstacle)};
+	return (struct bypass_refusal){blocker, bypass_blocker_text(blocker)};
 }
 
-/* Returns the frames that took the way of this index. */
-static uint64_t count_of(const struct dfw_way_counters *counters, size_t way)
+/* Returns the frames that had the outcome of this index. */
+static uint64_t count_of(const struct dfw_outcome_counters *counters, size_t outcome)
 {
-	return ((const uint64_t *)counters)[way];
+	return ((const uint64_t *)counters)[outcome];
 }
 
 /* ---- Changing -------------------------------------------------------------------------------- */
@@ -72,31 +72,31 @@ struct excluded_vports {
 	struct bypass_refusal_map by_name;
 };
 
-static void add_excluded(const char *vport, enum dfw_obstacle obstacle, void *data)
+static void add_excluded(const char *vport, enum dfw_bypass_blocker blocker, void *data)
 {
 	struct excluded_vports *excluded = data;
 	struct bypass_refusal_entry *entry = list_push(excluded->arena, &excluded->by_name);
 
 	entry->key = arena_strdup(excluded->arena, vport);
-	entry->value = bypass_refusal_of(obstacle);
+	entry->value = bypass_refusal_of(blocker);
 }
 
 /* Sets the frame counters of the uplink of this number. Returns as in view.h. */
 static int count_frames(const char *instance, uint32_t number, struct uplink_status *status)
 {
-	struct dfw_way_counters tc, xdp;
-	int r = view_ways(instance, DFW_WAY_INDEX_UPLINK(number), &tc);
+	struct dfw_outcome_counters tc, xdp;
+	int r = view_outcomes(instance, DFW_OUTCOME_INDEX_UPLINK(number), &tc);
 
 	if (r < 0)
 		return r;
-	r = view_ways(instance, DFW_WAY_INDEX_XDP(number), &xdp);
+	r = view_outcomes(instance, DFW_OUTCOME_INDEX_XDP(number), &xdp);
 	if (r < 0)
 		return r;
 	status->direct = tc.direct + xdp.direct;
 	status->dropped = xdp.dropped;
 	/* Frames that XDP passes on are counted in tc. */
-	for (size_t i = 0; i < ARRAY_SIZE(ways); i++)
-		if (ways[i].kind == DFW_WAY_KIND_NORMAL)
+	for (size_t i = 0; i < ARRAY_SIZE(outcomes); i++)
+		if (outcomes[i].kind == DFW_OUTCOME_KIND_NORMAL)
 			status->normal += count_of(&tc, i);
 	return 0;
 }
@@ -107,33 +107,33 @@ static int read_uplink(const char *instance, struct arena *arena, const struct d
 {
 	struct excluded_vports excluded = {.arena = arena};
 	char name[DEVICE_NAME_LEN];
-	int obstacle;
+	int blocker;
 	int r = view_excluded(instance, uplink, add_excluded, &excluded);
 
 	if (r < 0)
 		return r;
-	obstacle = view_obstacle(instance, uplink);
-	if (obstacle < 0)
-		return obstacle;
+	blocker = view_blocker(instance, uplink);
+	if (blocker < 0)
+		return blocker;
 	*status = (struct uplink_status){
 		.name = arena_strdup(arena, device_name_text(uplink->name, name)),
 		.attached = uplink->ifindex != 0,
 		.hook = uplink->hook,
 		.shared = uplink->shared,
-		.fast_path = obstacle == DFW_OBSTACLE_NONE,
-		.refusal = bypass_refusal_of(obstacle),
+		.fast_path = blocker == DFW_BYPASS_BLOCKER_NONE,
+		.refusal = bypass_refusal_of(blocker),
 		.excluded = excluded.by_name,
 	};
 	if (uplink->cause && uplink->cause < ARRAY_SIZE(cause_texts)) {
 		status->cause = uplink->cause;
 		status->cause_text = cause_texts[uplink->cause];
 	}
-	if (obstacle == uplink->obstacle && uplink->table[0])
+	if (blocker == uplink->blocker && uplink->table[0])
 		status->table = arena_copy(arena, uplink->table, sizeof(uplink->table));
 	return count_frames(instance, number, status);
 }
 
-/* Lists this host's uplinks. dfwd cannot wait for its own search for obstacles. */
+/* Lists this host's uplinks. dfwd cannot wait for its own search for blockers. */
 static int list_uplinks(const struct dfw_context *context, struct arena *arena,
 			const struct empty *arguments, struct uplink_status_list *result)
 {
@@ -142,7 +142,7 @@ static int list_uplinks(const struct dfw_context *context, struct arena *arena,
 
 	(void)arguments;
 	if (!context->remote)
-		view_await_obstacles(context->instance);
+		view_await_blockers(context->instance);
 	r = view_uplinks(context->instance, uplinks);
 	for (uint32_t i = 0; i < DFW_MAX_UPLINKS && r == 0; i++)
 		if (uplinks[i].name[0])
@@ -160,30 +160,31 @@ CLUSTER_OPERATION(CALLER, uplink_list, READS, "uplink-list", "the uplinks of all
 
 /* ---- uplink-stats ---------------------------------------------------------------------------- */
 
-/* Appends the ways of one hook to `list`. `uplink` is NULL for the frames from vports. */
-static int add_ways(const char *instance, struct arena *arena, uint32_t index, const char *uplink,
-		    enum counting_hook hook, struct hook_stats_list *list)
+/* Appends the outcomes of one hook to `list`. `uplink` is NULL for the frames from vports. */
+static int add_outcomes(const char *instance, struct arena *arena, uint32_t index,
+			const char *uplink, enum counting_hook hook, struct hook_stats_list *list)
 {
 	struct hook_stats stats = {.uplink = uplink, .hook = hook};
-	struct dfw_way_counters counters;
-	int r = view_ways(instance, index, &counters);
+	struct dfw_outcome_counters counters;
+	int r = view_outcomes(instance, index, &counters);
 
 	if (r < 0)
 		return r;
-	for (size_t i = 0; i < ARRAY_SIZE(ways); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(outcomes); i++) {
 		const uint64_t frames = count_of(&counters, i);
 
 		if (frames)
-			*list_push(arena, &stats.ways) = (struct path_count){
-				ways[i].name, ways[i].kind, frames, ways[i].help};
+			*list_push(arena, &stats.outcomes) = (struct path_count){
+				outcomes[i].name, outcomes[i].kind, frames, outcomes[i].help};
 	}
 	*list_push(arena, list) = stats;
 	return 0;
 }
 
-/* Reads this host's frames by their ways. */
-static int read_ways(const struct dfw_context *context, struct arena *arena,
-		     const struct uplink_stats_arguments *arguments, struct hook_stats_list *result)
+/* Reads this host's frames by their outcomes. */
+static int read_outcomes(const struct dfw_context *context, struct arena *arena,
+			 const struct uplink_stats_arguments *arguments,
+			 struct hook_stats_list *result)
 {
 	const char *instance = context->instance;
 	struct dfw_uplink uplinks[DFW_MAX_UPLINKS];
@@ -195,23 +196,26 @@ static int read_ways(const struct dfw_context *context, struct arena *arena,
 
 		if (!name[0] || (arguments->name && !streq(name, arguments->name)))
 			continue;
-		r = add_ways(instance, arena, DFW_WAY_INDEX_XDP(i), name, COUNTED_IN_XDP, result);
+		r = add_outcomes(instance, arena, DFW_OUTCOME_INDEX_XDP(i), name, COUNTED_IN_XDP,
+				 result);
 		if (r == 0)
-			r = add_ways(instance, arena, DFW_WAY_INDEX_UPLINK(i), name, COUNTED_IN_TC,
-				     result);
+			r = add_outcomes(instance, arena, DFW_OUTCOME_INDEX_UPLINK(i), name,
+					 COUNTED_IN_TC, result);
 	}
 	if (r == 0 && !arguments->name)
-		r = add_ways(instance, arena, DFW_WAY_INDEX_VPORTS, NULL, COUNTED_IN_TC, result);
+		r = add_outcomes(instance, arena, DFW_OUTCOME_INDEX_VPORTS, NULL, COUNTED_IN_TC,
+				 result);
 	if (r < 0)
 		return pins_fail(instance, NULL, r);
 	return 0;
 }
-OPERATION_RUNS(uplink_stats, read_ways);
+OPERATION_RUNS(uplink_stats, read_outcomes);
 
-/* Joins the hosts' ways. It is wrong input if no host has the uplink. */
-static int merge_ways(const struct dfw_context *context, struct arena *arena,
-		      const struct uplink_stats_arguments *arguments,
-		      const struct uplink_stats_answers *answers, struct hook_stats_list *result)
+/* Joins the hosts' outcomes. It is wrong input if no host has the uplink. */
+static int merge_outcomes(const struct dfw_context *context, struct arena *arena,
+			  const struct uplink_stats_arguments *arguments,
+			  const struct uplink_stats_answers *answers,
+			  struct hook_stats_list *result)
 {
 	join_by_host(arena, answers, result);
 	if (!result->nr)
@@ -219,6 +223,6 @@ static int merge_ways(const struct dfw_context *context, struct arena *arena,
 			    string_or(arguments->name, ""), context->instance);
 	return 0;
 }
-OPERATION_MERGES(uplink_stats, merge_ways);
+OPERATION_MERGES(uplink_stats, merge_outcomes);
 
 CLUSTER_OPERATION(CALLER, uplink_stats, READS, "uplink-stats", "frames by the path that they took");

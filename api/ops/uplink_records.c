@@ -4,12 +4,12 @@
 
 /* Both lists begin with NONE, whose empty name is no value in JSON. */
 #define NAME_OR_NULL(symbol, name, help) sizeof(name) > 1 ? name : NULL,
-ENUM_DEFINE(dfw_obstacle, DFW_OBSTACLES(NAME_OR_NULL));
+ENUM_DEFINE(dfw_bypass_blocker, DFW_BYPASS_BLOCKERS(NAME_OR_NULL));
 ENUM_DEFINE(dfw_uplink_cause, DFW_UPLINK_CAUSES(NAME_OR_NULL));
 ENUM_DEFINE(dfw_uplink_hook, [DFW_UPLINK_NONE] = "none", [DFW_UPLINK_TC] = "tc",
 	    [DFW_UPLINK_NATIVE] = "native", [DFW_UPLINK_GENERIC] = "generic");
-ENUM_DEFINE(dfw_way_kind, [DFW_WAY_KIND_TAKEN] = "taken", [DFW_WAY_KIND_NORMAL] = "normal",
-	    [DFW_WAY_KIND_LEARNT] = "learnt");
+ENUM_DEFINE(dfw_outcome_kind, [DFW_OUTCOME_KIND_TAKEN] = "taken",
+	    [DFW_OUTCOME_KIND_NORMAL] = "normal", [DFW_OUTCOME_KIND_LEARNT] = "learnt");
 MAP_DEFINE(bypass_refusal);
 RECORD_DEFINE(uplink_arguments, UPLINK_ARGUMENTS_FIELDS);
 RECORD_DEFINE(bypass_refusal, BYPASS_REFUSAL_FIELDS);

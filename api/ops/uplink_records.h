@@ -9,10 +9,10 @@
 #include "api/model/host_records.h"
 #include "operation.h"
 
-ENUM_DECLARE(dfw_obstacle);
+ENUM_DECLARE(dfw_bypass_blocker);
 ENUM_DECLARE(dfw_uplink_cause);
 ENUM_DECLARE(dfw_uplink_hook);
-ENUM_DECLARE(dfw_way_kind);
+ENUM_DECLARE(dfw_outcome_kind);
 
 /* ---- Changing uplinks ------------------------------------------------------------------------ */
 
@@ -22,9 +22,9 @@ ENUM_DECLARE(dfw_way_kind);
 	F(optional_boolean, fast_path, OPERATOR, "packets may bypass the bridge")
 RECORD_DECLARE(uplink_arguments, UPLINK_ARGUMENTS_FIELDS);
 
-#define BYPASS_REFUSAL_FIELDS(F)                                                                \
-	F(dfw_obstacle, obstacle, VIEWER, "why packets may not bypass the bridge, see UPLINKS", \
-	  .omit_empty = true)                                                                   \
+#define BYPASS_REFUSAL_FIELDS(F)                                                    \
+	F(dfw_bypass_blocker, blocker, VIEWER,                                      \
+	  "why packets may not bypass the bridge, see UPLINKS", .omit_empty = true) \
 	F(optional_string, why, VIEWER, "that reason in words", .omit_empty = true)
 RECORD_DECLARE(bypass_refusal, BYPASS_REFUSAL_FIELDS);
 
@@ -65,11 +65,11 @@ OPERATION_DECLARE(uplink_del, uplink_del_arguments, uplink_deletion);
 	F(boolean, fast_path, VIEWER, "true: packets may bypass the bridge")                     \
 	F(bypass_refusal, refusal, VIEWER, "", .embedded = true)                                 \
 	F(bypass_refusal_map, excluded, VIEWER,                                                  \
-	  "obstacle and why, by the name of each vport on its bridge that has one")              \
+	  "blocker and why, by the name of each vport on its bridge that has one")               \
 	F(u64, direct, VIEWER, "frames that came in here and went straight to a vport's device") \
 	F(u64, dropped, VIEWER, "frames that XDP dropped for their vport")                       \
 	F(u64, normal, VIEWER, "frames that came in here and took the bridge")                   \
-	F(optional_string, table, VIEWER, "the table of nftables that is the obstacle",          \
+	F(optional_string, table, VIEWER, "the table of nftables that is the blocker",           \
 	  .omit_empty = true)                                                                    \
 	F(optional_string, host, VIEWER, "the host, in a cluster", .omit_empty = true)
 RECORD_DECLARE(uplink_status, UPLINK_STATUS_FIELDS);
@@ -77,14 +77,14 @@ RECORD_DECLARE(uplink_status, UPLINK_STATUS_FIELDS);
 #define UPLINK_STATS_ARGUMENTS_FIELDS(F) F(optional_string, name, VIEWER, "only this uplink")
 RECORD_DECLARE(uplink_stats_arguments, UPLINK_STATS_ARGUMENTS_FIELDS);
 
-#define PATH_COUNT_FIELDS(F)                                                                  \
-	F(string, way, VIEWER, "name of the way, see UPLINKS")                                \
-	F(dfw_way_kind, kind, VIEWER,                                                         \
-	  "taken: the frame bypassed the bridge; normal: the frame took the bridge, and the " \
-	  "way's name says why; learnt: the result of learning its path where it left the "   \
-	  "bridge")                                                                           \
-	F(u64, frames, VIEWER, "number of frames; merged frames count once")                  \
-	F(string, meaning, VIEWER, "the way in words")
+#define PATH_COUNT_FIELDS(F)                                                                    \
+	F(string, outcome, VIEWER, "name of the outcome, see UPLINKS")                          \
+	F(dfw_outcome_kind, kind, VIEWER,                                                       \
+	  "taken: the frame bypassed the bridge; normal: the frame took the bridge, and the "   \
+	  "outcome's name says why; learnt: the result of learning its path where it left the " \
+	  "bridge")                                                                             \
+	F(u64, frames, VIEWER, "number of frames; merged frames count once")                    \
+	F(string, meaning, VIEWER, "the outcome in words")
 RECORD_DECLARE(path_count, PATH_COUNT_FIELDS);
 
 enum counting_hook {
@@ -99,15 +99,15 @@ ENUM_DECLARE(counting_hook);
 	  .omit_empty = true)                                                          \
 	F(counting_hook, hook, VIEWER,                                                 \
 	  "the hook that counted: xdp or tc. Frames that XDP passes on also reach tc") \
-	F(path_count_list, ways, VIEWER, "the ways that frames took")                  \
+	F(path_count_list, outcomes, VIEWER, "what happened to the frames")            \
 	F(optional_string, host, VIEWER, "the host, in a cluster", .omit_empty = true)
 RECORD_DECLARE(hook_stats, HOOK_STATS_FIELDS);
 
 OPERATION_DECLARE(uplink_list, empty, uplink_status_list);
 OPERATION_DECLARE(uplink_stats, uplink_stats_arguments, hook_stats_list);
 
-/* Describes an obstacle. The record is empty for DFW_OBSTACLE_NONE. */
-struct bypass_refusal bypass_refusal_of(enum dfw_obstacle obstacle);
+/* Describes a blocker. The record is empty for DFW_BYPASS_BLOCKER_NONE. */
+struct bypass_refusal bypass_refusal_of(enum dfw_bypass_blocker blocker);
 
 /* ---- Guards ---------------------------------------------------------------------------------- */
 

@@ -31,7 +31,8 @@ static const struct {
 	[HOOK_NOT_FIRST] = {"not-first", "a program or filter of other software runs before dfw's"},
 	[HOOK_WRONG_QDISC] = {"wrong-qdisc",
 			      "an ingress qdisc has the place of dfw's clsact qdisc"},
-	[HOOK_NO_FORWARDING] = {"no-forwarding", "the detour to dfw's programs is interrupted"},
+	[HOOK_NO_FORWARDING] = {"no-forwarding",
+				"the redirection to dfw's programs is interrupted"},
 	[HOOK_BLOCKER] = {"blocked", "dfw drops all frames until the datapath is attached"},
 };
 
@@ -173,17 +174,17 @@ int ingress_qdisc_of(uint32_t ifindex)
 	return kind;
 }
 
-/* ---- The detour ------------------------------------------------------------------------------ */
+/* ---- The redirect veth ----------------------------------------------------------------------- */
 
-const char *const detour_chains[2] = {"out", "in"};
+const char *const redirect_veth_chains[2] = {"out", "in"};
 
-const char *detour_table(uint32_t ifindex, char name[DETOUR_TABLE_LEN])
+const char *redirect_veth_table(uint32_t ifindex, char name[REDIRECT_VETH_TABLE_LEN])
 {
-	snprintf(name, DETOUR_TABLE_LEN, DETOUR_TABLE_PREFIX "%u", ifindex);
+	snprintf(name, REDIRECT_VETH_TABLE_LEN, REDIRECT_VETH_TABLE_PREFIX "%u", ifindex);
 	return name;
 }
 
-struct nlmsghdr *detour_request(void *buffer, uint16_t type, uint16_t flags)
+struct nlmsghdr *redirect_veth_request(void *buffer, uint16_t type, uint16_t flags)
 {
 	const struct nfgenmsg header = {.nfgen_family = NFPROTO_NETDEV};
 	struct nlmsghdr *request =
@@ -193,11 +194,11 @@ struct nlmsghdr *detour_request(void *buffer, uint16_t type, uint16_t flags)
 	return request;
 }
 
-bool detour_exists(uint32_t ifindex)
+bool redirect_veth_exists(uint32_t ifindex)
 {
 	char name[IF_NAMESIZE];
 
-	return ifindex && if_indextoname(ifindex | DFW_DETOUR_INDEX, name);
+	return ifindex && if_indextoname(ifindex | DFW_REDIRECT_VETH_INDEX, name);
 }
 
 /* Sets the bool at `data` to the device's IFF_UP. */
@@ -210,10 +211,11 @@ static int read_link_is_up(const struct nlmsghdr *message, void *data)
 }
 
 /* Returns 1, 0 or a negative errno. A veth that is down drops all frames from the VM. */
-static int detour_is_up(uint32_t ifindex)
+static int redirect_veth_is_up(uint32_t ifindex)
 {
-	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg,
-						   .ifi_index = (int)(ifindex | DFW_DETOUR_INDEX));
+	struct nlmsghdr *request =
+		NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg,
+				.ifi_index = (int)(ifindex | DFW_REDIRECT_VETH_INDEX));
 	bool up = false;
 	int r = netlink_ask(NETLINK_ROUTE, request, read_link_is_up, &up);
 
@@ -254,11 +256,11 @@ static int count_table_part(const struct nlmsghdr *message, void *data)
 static int count_table_parts(uint32_t ifindex, uint16_t type, const char *chain,
 			     struct table_parts *parts)
 {
-	char buffer[256] = {}, table[DETOUR_TABLE_LEN];
-	struct nlmsghdr *request = detour_request(buffer, type, 0);
+	char buffer[256] = {}, table[REDIRECT_VETH_TABLE_LEN];
+	struct nlmsghdr *request = redirect_veth_request(buffer, type, 0);
 
 	/* NFTA_CHAIN_TABLE and NFTA_RULE_TABLE have the same value. */
-	mnl_attr_put_strz(request, NFTA_TABLE_NAME, detour_table(ifindex, table));
+	mnl_attr_put_strz(request, NFTA_TABLE_NAME, redirect_veth_table(ifindex, table));
 	if (chain)
 		mnl_attr_put_strz(request, NFTA_CHAIN_NAME, chain);
 	if (type == NFT_MSG_GETRULE)
@@ -266,15 +268,15 @@ static int count_table_parts(uint32_t ifindex, uint16_t type, const char *chain,
 	return netlink_ask(NETLINK_NETFILTER, request, count_table_part, parts);
 }
 
-int detour_forwards(uint32_t ifindex)
+int redirect_veth_forwards(uint32_t ifindex)
 {
 	struct table_parts parts = {}, rules = {};
 	int r = if_indextoname(ifindex, parts.device) ? 0 : -ENODEV;
 
 	if (r == 0)
 		r = count_table_parts(ifindex, NFT_MSG_GETTABLE, NULL, &parts);
-	for (size_t i = 0; i < ARRAY_SIZE(detour_chains) && r == 0; i++)
-		r = count_table_parts(ifindex, NFT_MSG_GETCHAIN, detour_chains[i], &parts);
+	for (size_t i = 0; i < ARRAY_SIZE(redirect_veth_chains) && r == 0; i++)
+		r = count_table_parts(ifindex, NFT_MSG_GETCHAIN, redirect_veth_chains[i], &parts);
 	if (r == 0)
 		r = count_table_parts(ifindex, NFT_MSG_GETRULE, NULL, &rules);
 	if (r < 0) {
@@ -282,7 +284,7 @@ int detour_forwards(uint32_t ifindex)
 			return 0;
 		return r;
 	}
-	return parts.nr == 1 + ARRAY_SIZE(detour_chains) && rules.nr == DETOUR_RULES;
+	return parts.nr == 1 + ARRAY_SIZE(redirect_veth_chains) && rules.nr == REDIRECT_VETH_RULES;
 }
 
 /* ---- Are our programs in place? -------------------------------------------------------------- */
@@ -414,7 +416,8 @@ static int walk_filters(struct side_walk *walk, uint32_t ifindex, struct tc_filt
 	return fault;
 }
 
-/* A policer may precede the detour, since the frames that it passes still reach our program. */
+/* A policer may precede the redirect veth, since the frames that it passes still reach our
+ * program. */
 static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
 {
 	const struct tc_filter *leave;
@@ -434,11 +437,11 @@ static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
 	return meet_program(walk, leave[-1].program);
 }
 
-/* Meets the filters of the device's detour, and checks the way there and back. */
-static int walk_detour(struct side_walk *walk, uint32_t ifindex)
+/* Meets the filters of the device's redirect veth, and checks the way there and back. */
+static int walk_redirect_veth(struct side_walk *walk, uint32_t ifindex)
 {
 	struct tc_filters filters;
-	int r = walk_filters(walk, ifindex | DFW_DETOUR_INDEX, &filters);
+	int r = walk_filters(walk, ifindex | DFW_REDIRECT_VETH_INDEX, &filters);
 
 	if (r != HOOK_OK)
 		return r;
@@ -446,9 +449,9 @@ static int walk_detour(struct side_walk *walk, uint32_t ifindex)
 		return HOOK_NO_FORWARDING;
 	if (!walk->egress)
 		return check_shortcut(walk, ifindex);
-	r = detour_forwards(ifindex);
+	r = redirect_veth_forwards(ifindex);
 	if (r > 0)
-		r = detour_is_up(ifindex);
+		r = redirect_veth_is_up(ifindex);
 	if (r < 0)
 		return r;
 	if (r)
@@ -456,20 +459,22 @@ static int walk_detour(struct side_walk *walk, uint32_t ifindex)
 	return HOOK_NO_FORWARDING;
 }
 
-enum detour { DETOUR_UNKNOWN, DETOUR_ABSENT, DETOUR_PRESENT };
+enum redirect_veth { REDIRECT_VETH_UNKNOWN, REDIRECT_VETH_ABSENT, REDIRECT_VETH_PRESENT };
 
-/* Returns the enum hook_fault of one side, or a negative errno. Both sides share *detour. */
-static int check_hook_side(struct side_walk *walk, uint32_t ifindex, enum detour *detour)
+/* Returns the enum hook_fault of one side, or a negative errno. Both sides share *redirect veth. */
+static int check_hook_side(struct side_walk *walk, uint32_t ifindex,
+			   enum redirect_veth *redirect_veth)
 {
 	struct tc_filters filters;
 	int r = walk_tcx(walk, ifindex);
 
 	if (r != HOOK_MISSING)
 		return r;
-	if (*detour == DETOUR_UNKNOWN)
-		*detour = detour_exists(ifindex) ? DETOUR_PRESENT : DETOUR_ABSENT;
-	if (*detour == DETOUR_PRESENT)
-		return walk_detour(walk, ifindex);
+	if (*redirect_veth == REDIRECT_VETH_UNKNOWN)
+		*redirect_veth = redirect_veth_exists(ifindex) ? REDIRECT_VETH_PRESENT
+							       : REDIRECT_VETH_ABSENT;
+	if (*redirect_veth == REDIRECT_VETH_PRESENT)
+		return walk_redirect_veth(walk, ifindex);
 	r = walk_filters(walk, ifindex, &filters);
 	if (r > HOOK_OK && r != HOOK_BLOCKER && ingress_qdisc_of(ifindex) == QDISC_INGRESS)
 		return HOOK_WRONG_QDISC;
@@ -480,12 +485,12 @@ int hook_check(struct hook_probe *probe, uint32_t ifindex, enum hook_layout layo
 {
 	struct side_walk egress = {probe, layout, .egress = true};
 	struct side_walk ingress = {probe, layout, .egress = false};
-	enum detour detour = DETOUR_UNKNOWN;
-	int r = check_hook_side(&egress, ifindex, &detour), other;
+	enum redirect_veth redirect_veth = REDIRECT_VETH_UNKNOWN;
+	int r = check_hook_side(&egress, ifindex, &redirect_veth), other;
 
 	if (r != HOOK_OK && r != HOOK_BLOCKER)
 		return r;
-	other = check_hook_side(&ingress, ifindex, &detour);
+	other = check_hook_side(&ingress, ifindex, &redirect_veth);
 	if (other == HOOK_OK)
 		return r;
 	return other;

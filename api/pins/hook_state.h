@@ -79,7 +79,7 @@ enum filter_role {
 	FILTER_BEHIND,	   /* after another build's filter */
 	FILTER_BLOCKER,	   /* while no datapath is attached */
 	FILTER_MAIN_AGAIN, /* an alternate handle, which FILTER_MAIN needs to change its position */
-	FILTER_RETURN,	   /* this and the rest: see detour.h */
+	FILTER_RETURN,	   /* this and the rest: see redirect_veth.h */
 	FILTER_ENTER,
 	FILTER_SHORTCUT,
 	FILTER_LEAVE,
@@ -121,22 +121,22 @@ enum ingress_qdisc {
 /* Returns an enum ingress_qdisc. The kernel sends its answer, RTM_NEWQDISC, to all listeners. */
 int ingress_qdisc_of(uint32_t ifindex);
 
-/* ---- The detour: see detour.h ---------------------------------------------------------------- */
+/* ---- The redirect veth: see redirect_veth.h -------------------------------------------------- */
 
-#define DETOUR_TABLE_PREFIX "dfw.detour."
-#define DETOUR_TABLE_LEN    32
-#define DETOUR_RULES	    3
+#define REDIRECT_VETH_TABLE_PREFIX "dfw.redirect."
+#define REDIRECT_VETH_TABLE_LEN	   32
+#define REDIRECT_VETH_RULES	   3
 
 /* Writes the name of the device's table of nftables into `name`, and returns that. */
-const char *detour_table(uint32_t ifindex, char name[DETOUR_TABLE_LEN]);
+const char *redirect_veth_table(uint32_t ifindex, char name[REDIRECT_VETH_TABLE_LEN]);
 /* The names of the table's chains: ingress, egress. */
-extern const char *const detour_chains[2];
+extern const char *const redirect_veth_chains[2];
 /* Starts a request to nftables in the zeroed `buffer`. `type` is an enum nf_tables_msg_types. */
-struct nlmsghdr *detour_request(void *buffer, uint16_t type, uint16_t flags);
+struct nlmsghdr *redirect_veth_request(void *buffer, uint16_t type, uint16_t flags);
 
-/* Does the device have a detour for its rate limit? */
-bool detour_exists(uint32_t ifindex);
+/* Does the device have a redirect veth for its rate limit? */
+bool redirect_veth_exists(uint32_t ifindex);
 /* Returns 1 if nftables forwards the device's frames in both directions, or else 0. */
-int detour_forwards(uint32_t ifindex);
+int redirect_veth_forwards(uint32_t ifindex);
 
 #endif

@@ -54,20 +54,20 @@ int view_would_drops(const char *instance, uint32_t slot,
 
 /* Reads the uplinks by number. An unused entry has an empty name. */
 int view_uplinks(const char *instance, struct dfw_uplink uplinks[DFW_MAX_UPLINKS]);
-/* Waits at most two seconds while dfwd looks for obstacles after a change. */
-void view_await_obstacles(const char *instance);
-/* Returns the enum dfw_obstacle of the uplink's bridge bypass, or a negative errno. */
-int view_obstacle(const char *instance, const struct dfw_uplink *uplink);
-/* Calls `each` for the vports on the uplink's bridge that have an obstacle of their own. */
+/* Waits at most two seconds while dfwd looks for blockers after a change. */
+void view_await_blockers(const char *instance);
+/* Returns the enum dfw_bypass_blocker of the uplink's bridge bypass, or a negative errno. */
+int view_blocker(const char *instance, const struct dfw_uplink *uplink);
+/* Calls `each` for the vports on the uplink's bridge that have a blocker of their own. */
 int view_excluded(const char *instance, const struct dfw_uplink *uplink,
-		  void (*each)(const char *vport, enum dfw_obstacle obstacle, void *data),
+		  void (*each)(const char *vport, enum dfw_bypass_blocker blocker, void *data),
 		  void *data);
-/* The obstacle's word in JSON. */
-const char *obstacle_name(enum dfw_obstacle obstacle);
-/* The obstacle as a clause for people. */
-const char *obstacle_text(enum dfw_obstacle obstacle);
-/* A place of `path_ways`, summed over CPUs. */
-int view_ways(const char *instance, uint32_t index, struct dfw_way_counters *counters);
+/* The blocker's word in JSON. */
+const char *bypass_blocker_name(enum dfw_bypass_blocker blocker);
+/* The blocker as a clause for people. */
+const char *bypass_blocker_text(enum dfw_bypass_blocker blocker);
+/* A place of `path_outcomes`, summed over CPUs. */
+int view_outcomes(const char *instance, uint32_t index, struct dfw_outcome_counters *counters);
 
 struct view_rule {
 	struct dfw_rule_info info;

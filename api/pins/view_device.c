@@ -174,7 +174,7 @@ static int note_slot_device(const void *key, const void *value, void *data)
 	const uint32_t ifindex = *(const uint32_t *)key, slot = *(const uint32_t *)value;
 	uint32_t *devices = data;
 
-	if (slot < DFW_MAX_VPORTS && !(ifindex & DFW_DETOUR_INDEX))
+	if (slot < DFW_MAX_VPORTS && !(ifindex & DFW_REDIRECT_VETH_INDEX))
 		devices[slot] = ifindex;
 	return 0;
 }

@@ -22,20 +22,20 @@ int view_uplinks(const char *instance, struct dfw_uplink uplinks[DFW_MAX_UPLINKS
 static const struct {
 	const char *name;
 	const char *text;
-} obstacles[] = {
-#define OBSTACLE(symbol, name, help) {name, help},
-	DFW_OBSTACLES(OBSTACLE)
-#undef OBSTACLE
+} blockers[] = {
+#define BLOCKER(symbol, name, help) {name, help},
+	DFW_BYPASS_BLOCKERS(BLOCKER)
+#undef BLOCKER
 };
 
-const char *obstacle_name(enum dfw_obstacle obstacle)
+const char *bypass_blocker_name(enum dfw_bypass_blocker blocker)
 {
-	return obstacle < DFW_OBSTACLE_COUNT ? obstacles[obstacle].name : "?";
+	return blocker < DFW_BYPASS_BLOCKER_COUNT ? blockers[blocker].name : "?";
 }
 
-const char *obstacle_text(enum dfw_obstacle obstacle)
+const char *bypass_blocker_text(enum dfw_bypass_blocker blocker)
 {
-	return obstacle < DFW_OBSTACLE_COUNT ? obstacles[obstacle].text : "?";
+	return blocker < DFW_BYPASS_BLOCKER_COUNT ? blockers[blocker].text : "?";
 }
 
 /* Reads whether dfwd has granted the bridge bypass. */
@@ -44,7 +44,7 @@ static int read_path_state(const char *instance, struct dfw_path_state *state)
 	return instance_map_read(instance, "path_state", 0, state, sizeof(*state));
 }
 
-void view_await_obstacles(const char *instance)
+void view_await_blockers(const char *instance)
 {
 	struct dfw_path_state state;
 
@@ -52,7 +52,7 @@ void view_await_obstacles(const char *instance)
 		usleep(10000);
 }
 
-int view_obstacle(const char *instance, const struct dfw_uplink *uplink)
+int view_blocker(const char *instance, const struct dfw_uplink *uplink)
 {
 	struct dfw_path_state state;
 	int r = read_path_state(instance, &state);
@@ -60,18 +60,18 @@ int view_obstacle(const char *instance, const struct dfw_uplink *uplink)
 	if (r < 0)
 		return r;
 	if (!uplink->fast)
-		return DFW_OBSTACLE_OFF;
+		return DFW_BYPASS_BLOCKER_OFF;
 	if (!uplink->ifindex)
-		return DFW_OBSTACLE_NO_DEVICE;
-	if (uplink->obstacle || dfw_path_granted(&state, monotonic_ns()))
-		return uplink->obstacle;
-	return DFW_OBSTACLE_UNWATCHED;
+		return DFW_BYPASS_BLOCKER_NO_DEVICE;
+	if (uplink->blocker || dfw_path_granted(&state, monotonic_ns()))
+		return uplink->blocker;
+	return DFW_BYPASS_BLOCKER_UNWATCHED;
 }
 
 struct excluded_walk {
 	const char *instance;
 	uint32_t bridge;
-	void (*each)(const char *vport, enum dfw_obstacle obstacle, void *data);
+	void (*each)(const char *vport, enum dfw_bypass_blocker blocker, void *data);
 	void *data;
 };
 
@@ -82,15 +82,15 @@ static int tell_excluded(const void *key, const void *value, void *data)
 	const struct dfw_device *device = value;
 	char vport[DFW_VPORT_NAME_LEN];
 
-	if (device->bridge == walk->bridge && device->obstacle &&
-	    device->obstacle != DFW_OBSTACLE_NO_UPLINK &&
+	if (device->bridge == walk->bridge && device->blocker &&
+	    device->blocker != DFW_BYPASS_BLOCKER_NO_UPLINK &&
 	    view_device(walk->instance, *(const uint32_t *)key, vport) == 0)
-		walk->each(vport, device->obstacle, walk->data);
+		walk->each(vport, device->blocker, walk->data);
 	return 0;
 }
 
 int view_excluded(const char *instance, const struct dfw_uplink *uplink,
-		  void (*each)(const char *vport, enum dfw_obstacle obstacle, void *data),
+		  void (*each)(const char *vport, enum dfw_bypass_blocker blocker, void *data),
 		  void *data)
 {
 	struct dfw_device device;
@@ -106,9 +106,9 @@ int view_excluded(const char *instance, const struct dfw_uplink *uplink,
 			&(struct excluded_walk){instance, device.bridge, each, data});
 }
 
-int view_ways(const char *instance, uint32_t index, struct dfw_way_counters *counters)
+int view_outcomes(const char *instance, uint32_t index, struct dfw_outcome_counters *counters)
 {
-	_cleanup_close_ int fd = instance_map_open(instance, "path_ways", sizeof(*counters));
+	_cleanup_close_ int fd = instance_map_open(instance, "path_outcomes", sizeof(*counters));
 
 	if (fd < 0)
 		return fd;

@@ -274,10 +274,11 @@ static void print_man_uplinks(void)
 	fputs(man_uplinks, stdout);
 	puts(".SS Ways");
 #define WAY_ENTRY(symbol, field, name, kind, help) print_tagged(".B", name, help);
-	DFW_WAYS(WAY_ENTRY)
-	puts(".SS \"Obstacles to the bridge bypass\"");
-	for (enum dfw_obstacle i = DFW_OBSTACLE_NONE + 1; i < DFW_OBSTACLE_COUNT; i++)
-		print_tagged(".B", obstacle_name(i), obstacle_text(i));
+	DFW_OUTCOMES(WAY_ENTRY)
+	puts(".SS \"Blockers of the bridge bypass\"");
+	for (enum dfw_bypass_blocker i = DFW_BYPASS_BLOCKER_NONE + 1; i < DFW_BYPASS_BLOCKER_COUNT;
+	     i++)
+		print_tagged(".B", bypass_blocker_name(i), bypass_blocker_text(i));
 	puts(".SS \"Why auto does without XDP\"");
 #define CAUSE_ENTRY(symbol, name, help)                         \
 	if (DFW_UPLINK_CAUSE_##symbol != DFW_UPLINK_CAUSE_NONE) \

@@ -139,10 +139,10 @@ static bool has_own_errors(const struct invocation *call, const json_t *bundle)
 }
 
 /* Names a host that cannot follow, before the policy is written. */
-static int warn_of_obstacle(json_t *obstacle, void *data)
+static int warn_of_blocker(json_t *blocker, void *data)
 {
 	(void)data;
-	complain("warning: host %s: %s", json_text(obstacle, "host"), json_text(obstacle, "text"));
+	complain("warning: host %s: %s", json_text(blocker, "host"), json_text(blocker, "text"));
 	return 0;
 }
 
@@ -155,7 +155,7 @@ enum exit_status change_policy(const struct invocation *call, json_t *more)
 	enum exit_status status;
 
 	json_object_update(own, more);
-	context.each = warn_of_obstacle;
+	context.each = warn_of_blocker;
 	ctl_call(&context, operation, json_incref(own), &reply);
 	if (!json_object_get(reply, "result") && has_own_errors(call, own))
 		return EXIT_INPUT;

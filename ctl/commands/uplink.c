@@ -45,15 +45,16 @@ static enum exit_status run_uplink_set(const struct invocation *call)
 
 #define VPORTS_NAMED 5
 
-/* Names the vports that have this obstacle. Several uplinks may list the same vport. */
-static void print_excluded(const struct uplink_status_list *uplinks, enum dfw_obstacle obstacle)
+/* Names the vports that have this blocker. Several uplinks may list the same vport. */
+static void print_excluded(const struct uplink_status_list *uplinks,
+			   enum dfw_bypass_blocker blocker)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct hash_table seen = {};
 
 	list_for_each (uplink, uplinks) {
 		list_for_each (vport, &uplink->excluded) {
-			if (vport->value.obstacle != obstacle || table_find_name(&seen, vport->key))
+			if (vport->value.blocker != blocker || table_find_name(&seen, vport->key))
 				continue;
 			table_add_name(&arena, &seen, vport->key, vport);
 			if (seen.nr == 1)
@@ -65,16 +66,16 @@ static void print_excluded(const struct uplink_status_list *uplinks, enum dfw_ob
 	if (seen.nr > VPORTS_NAMED)
 		printf(" and %zu more", seen.nr - VPORTS_NAMED);
 	if (seen.nr)
-		printf(": %s.\n", obstacle_text(obstacle));
+		printf(": %s.\n", bypass_blocker_text(blocker));
 }
 
 static void bypass_cell(struct table *table, const struct uplink_status *uplink)
 {
 	const char *why = string_or(uplink->refusal.why, "?");
 
-	if (uplink->refusal.obstacle == DFW_OBSTACLE_NONE)
+	if (uplink->refusal.blocker == DFW_BYPASS_BLOCKER_NONE)
 		text_cell(table, "on");
-	else if (uplink->refusal.obstacle == DFW_OBSTACLE_OFF)
+	else if (uplink->refusal.blocker == DFW_BYPASS_BLOCKER_OFF)
 		text_cell(table, "off");
 	else if (uplink->table)
 		table_cell(table, COLOR_YELLOW, "no: %s (table %s)", why, uplink->table);
@@ -117,8 +118,8 @@ static enum exit_status print_uplinks(const struct invocation *call,
 		uplink_cells(table, uplink);
 	}
 	status = finish_table(table);
-	for (enum dfw_obstacle obstacle = 0; obstacle < DFW_OBSTACLE_COUNT; obstacle++)
-		print_excluded(uplinks, obstacle);
+	for (enum dfw_bypass_blocker blocker = 0; blocker < DFW_BYPASS_BLOCKER_COUNT; blocker++)
+		print_excluded(uplinks, blocker);
 	return status;
 }
 RESULT_PRINTER(uplink_list, print_uplinks);
@@ -126,42 +127,42 @@ RESULT_PRINTER(uplink_list, print_uplinks);
 static bool has_row_with_host(const struct hook_stats_list *hooks)
 {
 	list_for_each (hook, hooks)
-		if (hook->ways.nr && hook->host)
+		if (hook->outcomes.nr && hook->host)
 			return true;
 	return false;
 }
 
-static enum exit_status print_ways(const struct invocation *call,
-				   const struct hook_stats_list *hooks)
+static enum exit_status print_outcomes(const struct invocation *call,
+				       const struct hook_stats_list *hooks)
 {
 	static const struct column columns[] = {
-		COLUMN("HOST"), COLUMN("FROM"),	   COLUMN("HOOK"),    COLUMN("KIND"),
-		COLUMN("WAY"),	NUMBERS("FRAMES"), COLUMN("MEANING"),
+		COLUMN("HOST"),	   COLUMN("FROM"),    COLUMN("HOOK"),	 COLUMN("KIND"),
+		COLUMN("OUTCOME"), NUMBERS("FRAMES"), COLUMN("MEANING"),
 	};
 	static const enum color colors[] = {
-		[DFW_WAY_KIND_TAKEN] = COLOR_GREEN,
-		[DFW_WAY_KIND_NORMAL] = COLOR_YELLOW,
-		[DFW_WAY_KIND_LEARNT] = COLOR_NONE,
+		[DFW_OUTCOME_KIND_TAKEN] = COLOR_GREEN,
+		[DFW_OUTCOME_KIND_NORMAL] = COLOR_YELLOW,
+		[DFW_OUTCOME_KIND_LEARNT] = COLOR_NONE,
 	};
 	const bool hosts = has_row_with_host(hooks);
 	_cleanup_table_ struct table *table =
 		host_table_new(call, columns, ARRAY_SIZE(columns), hosts);
 
 	list_for_each (hook, hooks) {
-		list_for_each (count, &hook->ways) {
+		list_for_each (count, &hook->outcomes) {
 			if (hosts)
 				text_cell(table, hook->host);
 			table_cell(table, COLOR_BOLD, "%s", string_or(hook->uplink, "vports"));
 			text_cell(table, enum_name(&type_counting_hook, hook->hook));
-			text_cell(table, enum_name(&type_dfw_way_kind, count->kind));
-			table_cell(table, colors[count->kind], "%s", count->way);
+			text_cell(table, enum_name(&type_dfw_outcome_kind, count->kind));
+			table_cell(table, colors[count->kind], "%s", count->outcome);
 			quantity_cell(table, count->frames);
 			text_cell(table, count->meaning);
 		}
 	}
 	return finish_table(table);
 }
-RESULT_PRINTER(uplink_stats, print_ways);
+RESULT_PRINTER(uplink_stats, print_outcomes);
 
 static const struct option_spec uplink_options[] = {
 	{.name = "--mode",
@@ -227,5 +228,5 @@ const struct command uplink_stats_command = {
 	OPTIONS(host_options),
 	.help = "frames by the path that they took, and why",
 	.operation = "uplink-stats",
-	.print = print_ways_stub,
+	.print = print_outcomes_stub,
 };

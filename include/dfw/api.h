@@ -26,7 +26,7 @@ struct dfw_context {
 	bool local;	      /* ask only this host */
 	/* If it is set, flow-list and watch pass each element to this function, and not into the
 	 * result. It borrows the element, and returns 0 to go on or 1 to end the call. While watch
-	 * waits, the element is NULL. A change of the policy passes its "obstacles" beforehand. */
+	 * waits, the element is NULL. A change of the policy passes its "blockers" beforehand. */
 	int (*each)(json_t *element, void *data);
 	void *data;
 

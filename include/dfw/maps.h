@@ -43,13 +43,13 @@
  *   tombstones            HASH struct dfw_tombstone_key -> struct dfw_tombstone
  *   exchange          ARRAY struct dfw_exchange
  *   paths             ARRAY struct dfw_path
- *   stations          LRU_HASH struct dfw_station_key -> struct dfw_station
+ *   fdb               LRU_HASH struct dfw_fdb_key -> struct dfw_fdb_entry
  *   path_state        ARRAY[1] struct dfw_path_state
  *   devices           HASH ifindex -> struct dfw_device
  *   uplink_list       ARRAY struct dfw_uplink
- *   path_ways         PERCPU_ARRAY struct dfw_way_counters
+ *   path_outcomes         PERCPU_ARRAY struct dfw_outcome_counters
  *   programs/         out, in, sweep, exchange, wire_in, wire_out, reclass
- *   builds/HASH/      the same programs, and their PROG_ARRAY full_path
+ *   builds/HASH/      the same programs, and their PROG_ARRAY slow_path
  *   uplinks/NAME/     xdp (the program), link_in, link_out
  *   vports/NAME/      config, flows, more_flows, half_open, fragments, counters, state, hits,
  *                     rule_totals, link_in, link_out; while it is not in the list on disk, a folder
@@ -63,7 +63,7 @@
 #define DFW_DEFAULT_INSTANCE "default"
 /* Appended to an instance's name: the folder of the pins that keep devices blocked while there is
  * no datapath (loader/kernel/blocker.h). */
-#define DFW_BLOCKER_SUFFIX "%shut"
+#define DFW_BLOCKER_SUFFIX "%blocked"
 
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
@@ -83,16 +83,16 @@
 #define DFW_EVENTS_BYTES (2U << 20)
 
 /* The programs of the slow path, by their index in the map of this name. */
-#define DFW_FULL_PATH	    "full_path"
-#define DFW_FULL_PATH_NAMES {"dfw_parse", "dfw_decide", "dfw_hello", "dfw_dns"}
+#define DFW_SLOW_PATH	    "slow_path"
+#define DFW_SLOW_PATH_NAMES {"dfw_parse", "dfw_decide", "dfw_hello", "dfw_dns"}
 /* The only slow-path program on real-time kernels where packets can preempt each other. */
-#define DFW_FULL_PATH_NESTED "dfw_full"
-enum dfw_full_path {
-	DFW_FULL_PATH_PARSE,
-	DFW_FULL_PATH_DECIDE,
-	DFW_FULL_PATH_HELLO,
-	DFW_FULL_PATH_DNS,
-	DFW_FULL_PATH_PROGRAMS,
+#define DFW_SLOW_PATH_NESTED "dfw_full"
+enum dfw_slow_path {
+	DFW_SLOW_PATH_PARSE,
+	DFW_SLOW_PATH_DECIDE,
+	DFW_SLOW_PATH_HELLO,
+	DFW_SLOW_PATH_DNS,
+	DFW_SLOW_PATH_PROGRAMS,
 };
 
 struct dfw_layout {

@@ -103,23 +103,23 @@ DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name
  *	              remote       local_port  remote_port
  *	a question    the name     its port    its id
  *	a text        the name     0           DFW_NAME_TEXT + the part's number
- *	an address    the address  0           its way
- *	a referral    the target   0           its way
+ *	an address    the address  0           its slot
+ *	a referral    the target   0           its slot
  *	a route       the name     0           DFW_NAME_ROUTE
  *
  * A referral says that a name leads to a target, as by CNAME or SRV. It is stored like an address
  * of that name, with the target's pseudo-address.
  *
- * An address has a way for each of its names: DFW_NAME_WAYS for wanted names, then as many for
+ * An address has a slot for each of its names: DFW_NAME_SLOTS for wanted names, then as many for
  * others. The legs' `bytes` hold the name that the VM asked for. The legs' addresses are the two
  * longest names of the policy that cover it.
  */
-#define DFW_NAME_WAYS	  16 /* a power of two */
-#define DFW_NAME_ALL_WAYS (2 * DFW_NAME_WAYS)
-#define DFW_NAME_TEXT	  0x100
-#define DFW_NAME_ROUTE	  0x200
-#define DFW_NAME_PART	  48 /* bytes: the legs, apart from their first words */
-#define DFW_NAME_PARTS	  6
+#define DFW_NAME_SLOTS	   16 /* a power of two */
+#define DFW_NAME_ALL_SLOTS (2 * DFW_NAME_SLOTS)
+#define DFW_NAME_TEXT	   0x100
+#define DFW_NAME_ROUTE	   0x200
+#define DFW_NAME_PART	   48 /* bytes: the legs, apart from their first words */
+#define DFW_NAME_PARTS	   6
 
 /* How the VM reaches the resolver that last answered for a name. The names that no policy wants
  * share one route, whose key has a zero address. The struct takes the place of the entry's legs. */
@@ -186,7 +186,7 @@ DFW_NAME_INLINE int dfw_address_is_name(const struct dfw_addr *address)
 DFW_NAME_INLINE int dfw_key_is_resolved(const struct dfw_flow_key *key)
 {
 	return key->protocol == DFW_NAME_PROTOCOL && key->vlan & DFW_KEY_EXPECTED &&
-	       !key->local_port && key->remote_port < DFW_NAME_ALL_WAYS;
+	       !key->local_port && key->remote_port < DFW_NAME_ALL_SLOTS;
 }
 
 typedef __u64 __attribute__((may_alias)) dfw_name_word;

@@ -12,8 +12,8 @@
  */
 #define DFW_PATH_LIFETIME_NS 1000000000ULL
 
-#define DFW_MAX_STATIONS 16384
-#define DFW_MAX_UPLINKS	 16
+#define DFW_MAX_FDB_ENTRIES 16384
+#define DFW_MAX_UPLINKS	    16
 
 /* The key includes the source MAC, so that each sender passes the bridge once a second and its FDB
  * entry does not age out. */
@@ -43,7 +43,7 @@ struct dfw_path {
 	__u32 mtu;	 /* that device's MTU */
 	__u16 vlan;	 /* VLAN id of the frame's tag there, 0 for untagged */
 	__u8 flags;	 /* enum dfw_path_flag */
-	__u8 index;	 /* index of the ingress device's counters in `path_ways` */
+	__u8 index;	 /* index of the ingress device's counters in `path_outcomes` */
 	__u32 zero;
 	__u64 check; /* checksum of the preceding members */
 };
@@ -78,7 +78,7 @@ static inline __u64 dfw_path_sum(const struct dfw_path *path)
  * only. */
 struct dfw_path_state {
 	__u32 epoch;	       /* incremented to invalidate all paths */
-	__u32 stations_epoch;  /* incremented to flush the copy of the bridges' FDB entries */
+	__u32 fdb_epoch;       /* incremented to flush the copy of the bridges' FDB entries */
 	__u64 moves_bucket_ns; /* token bucket: limits how often moving MACs increment `epoch` */
 	__u32 on;	       /* 0: the bridge bypass is off */
 	/* paths are learnt until this second of CLOCK_MONOTONIC; 0: dfwd is about to check whether
@@ -95,16 +95,16 @@ static inline int dfw_path_granted(const struct dfw_path_state *state, __u64 now
 }
 
 /* Why a device's frames must not bypass the bridge. X(enumerator, name, meaning) */
-#define DFW_OBSTACLES(X)                                                                           \
+#define DFW_BYPASS_BLOCKERS(X)                                                                     \
 	X(NONE, "", "")                                                                            \
 	X(OFF, "off", "it is switched off")                                                        \
 	X(NO_DEVICE, "no-device", "the device is not there")                                       \
-	X(UNWATCHED, "unwatched", "dfwd has ended or hangs, and would notice no new obstacle")     \
+	X(UNWATCHED, "unwatched", "dfwd has ended or hangs, and would notice no new blocker")      \
 	X(NO_BRIDGE, "no-bridge", "the device is not a port of a Linux bridge")                    \
 	X(DOWN, "down", "the device or its bridge is down")                                        \
 	X(PORT, "port",                                                                            \
 	  "the bridge port is blocked or locked, does not learn, or has hairpin or VLAN tunnels")  \
-	X(HUB, "hub", "the bridge forgets stations at once, and floods their frames")              \
+	X(HUB, "hub", "the bridge forgets MACs at once, and floods their frames")                  \
 	X(PROMISCUOUS, "promiscuous", "the bridge is promiscuous: the host listens to all frames") \
 	X(BR_NETFILTER, "br-netfilter",                                                            \
 	  "br_netfilter shows bridged frames to the host's netfilter rules")                       \
@@ -115,11 +115,11 @@ static inline int dfw_path_granted(const struct dfw_path_state *state, __u64 now
 	X(NO_UPLINK, "no-uplink", "no uplink on the bridge has a bridge bypass")                   \
 	X(NO_VPORT, "no-vport", "the bridge has no vport's device that can take it")
 
-enum dfw_obstacle {
-#define DFW_OBSTACLE_ENUM(symbol, name, help) DFW_OBSTACLE_##symbol,
-	DFW_OBSTACLES(DFW_OBSTACLE_ENUM)
-#undef DFW_OBSTACLE_ENUM
-		DFW_OBSTACLE_COUNT
+enum dfw_bypass_blocker {
+#define DFW_BYPASS_BLOCKER_ENUM(symbol, name, help) DFW_BYPASS_BLOCKER_##symbol,
+	DFW_BYPASS_BLOCKERS(DFW_BYPASS_BLOCKER_ENUM)
+#undef DFW_BYPASS_BLOCKER_ENUM
+		DFW_BYPASS_BLOCKER_COUNT
 };
 
 enum dfw_device_flag {
@@ -167,7 +167,7 @@ struct dfw_uplink {
 	__u8 shared;			/* other XDP programs run there, too */
 	__u8 fast;			/* the bridge bypass is switched on */
 	char table[DFW_TABLE_NAME_LEN]; /* the nftables table that prevents the bypass, or "" */
-	__u8 obstacle;			/* enum dfw_obstacle */
+	__u8 blocker;			/* enum dfw_bypass_blocker */
 	__u8 reserved[7];
 };
 DFW_ASSERT_SIZE(struct dfw_uplink, 64);
@@ -179,38 +179,38 @@ struct dfw_device {
 	__u32 bridge;	     /* ifindex of its bridge, 0: none */
 	__u16 pvid;	     /* VLAN id that untagged frames belong to there, 0: none */
 	__u8 flags;	     /* enum dfw_device_flag */
-	/* index of its counters in `path_ways`: 0 for vports, 1 + n for uplink n */
+	/* index of its counters in `path_outcomes`: 0 for vports, 1 + n for uplink n */
 	__u8 index;
-	__u8 obstacle; /* enum dfw_obstacle */
+	__u8 blocker; /* enum dfw_bypass_blocker */
 	__u8 reserved[15];
 };
 DFW_ASSERT_SIZE(struct dfw_device, 40);
 
 /* The key of dfw's copy of an FDB entry: where a bridge last saw a MAC. The bridge floods frames to
  * unknown MACs, so those never bypass it. */
-struct dfw_station_key {
+struct dfw_fdb_key {
 	__u32 bridge;
 	__u16 vlan; /* in the bridge; 0 if the bridge does not filter VLANs */
 	__u8 mac[6];
 };
-DFW_ASSERT_SIZE(struct dfw_station_key, 12);
+DFW_ASSERT_SIZE(struct dfw_fdb_key, 12);
 
-struct dfw_station {
+struct dfw_fdb_entry {
 	__u64 heard_ns; /* CLOCK_MONOTONIC */
 	__u32 ifindex;
 	__u32 epoch; /* the entry is valid while this equals the epoch in struct dfw_path_state */
 };
-DFW_ASSERT_SIZE(struct dfw_station, 16);
+DFW_ASSERT_SIZE(struct dfw_fdb_entry, 16);
 
-enum dfw_way_kind {
-	DFW_WAY_KIND_TAKEN,  /* the packet bypassed the bridge */
-	DFW_WAY_KIND_NORMAL, /* the reason why the packet went through the bridge */
-	DFW_WAY_KIND_LEARNT, /* the result of learning at the egress device */
+enum dfw_outcome_kind {
+	DFW_OUTCOME_KIND_TAKEN,	 /* the packet bypassed the bridge */
+	DFW_OUTCOME_KIND_NORMAL, /* the reason why the packet went through the bridge */
+	DFW_OUTCOME_KIND_LEARNT, /* the result of learning at the egress device */
 };
 
 /* The outcomes of the bridge bypass for a device's incoming frames. X(enumerator, field, name,
  * kind, meaning). Append only: the order is the layout of the counters. */
-#define DFW_WAYS(X)                                                                                \
+#define DFW_OUTCOMES(X)                                                                            \
 	X(DIRECT, direct, "direct", TAKEN,                                                         \
 	  "sent straight to the device that the bridge would choose")                              \
 	X(DROPPED, dropped, "dropped", TAKEN, "denied by a rule of the vport, at the driver")      \
@@ -242,29 +242,29 @@ enum dfw_way_kind {
 	X(REFUSED, refused, "refused", LEARNT,                                                     \
 	  "the outgoing device has no bridge bypass, or dfwd has not checked it lately")
 
-enum dfw_way {
-#define DFW_WAY_ENUM(symbol, field, name, kind, help) DFW_WAY_##symbol,
-	DFW_WAYS(DFW_WAY_ENUM)
-#undef DFW_WAY_ENUM
-		DFW_WAY_COUNT
+enum dfw_outcome {
+#define DFW_OUTCOME_ENUM(symbol, field, name, kind, help) DFW_OUTCOME_##symbol,
+	DFW_OUTCOMES(DFW_OUTCOME_ENUM)
+#undef DFW_OUTCOME_ENUM
+		DFW_OUTCOME_COUNT
 };
 
-#define DFW_WAY_CAPACITY 32
-DFW_ASSERT_FITS(DFW_WAY_COUNT, DFW_WAY_CAPACITY);
+#define DFW_OUTCOME_CAPACITY 32
+DFW_ASSERT_FITS(DFW_OUTCOME_COUNT, DFW_OUTCOME_CAPACITY);
 
 /* Frames by outcome of the bridge bypass. A GRO or GSO frame counts once. */
-struct dfw_way_counters {
-#define DFW_WAY_FIELD(symbol, field, name, kind, help) __u64 field;
-	DFW_WAYS(DFW_WAY_FIELD)
-#undef DFW_WAY_FIELD
-	__u64 reserved[DFW_WAY_CAPACITY - DFW_WAY_COUNT];
+struct dfw_outcome_counters {
+#define DFW_OUTCOME_FIELD(symbol, field, name, kind, help) __u64 field;
+	DFW_OUTCOMES(DFW_OUTCOME_FIELD)
+#undef DFW_OUTCOME_FIELD
+	__u64 reserved[DFW_OUTCOME_CAPACITY - DFW_OUTCOME_COUNT];
 };
-DFW_ASSERT_SIZE(struct dfw_way_counters, DFW_WAY_CAPACITY * 8);
+DFW_ASSERT_SIZE(struct dfw_outcome_counters, DFW_OUTCOME_CAPACITY * 8);
 
-/* Indices in `path_ways`: frames from VMs, from uplink n in tc, and from uplink n in XDP. */
-#define DFW_WAY_INDEX_VPORTS	0
-#define DFW_WAY_INDEX_UPLINK(n) (1 + (n))
-#define DFW_WAY_INDEX_XDP(n)	(1 + DFW_MAX_UPLINKS + (n))
-#define DFW_WAY_INDICES		(1 + 2 * DFW_MAX_UPLINKS)
+/* Indices in `path_outcomes`: frames from VMs, from uplink n in tc, and from uplink n in XDP. */
+#define DFW_OUTCOME_INDEX_VPORTS    0
+#define DFW_OUTCOME_INDEX_UPLINK(n) (1 + (n))
+#define DFW_OUTCOME_INDEX_XDP(n)    (1 + DFW_MAX_UPLINKS + (n))
+#define DFW_OUTCOME_INDICES	    (1 + 2 * DFW_MAX_UPLINKS)
 
 #endif

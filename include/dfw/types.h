@@ -13,8 +13,9 @@
 /*
  * Space to grow. Shared structs in pinned maps end in `reserved`: zeros that nothing reads. A new
  * member goes in front of `reserved`, which shrinks by as much. So the size stays, and a new dfwd
- * can reuse the old maps. In the new member, 0 must mean "as before". A table of reasons, ways or
- * states grows into that space by itself. A change that does not fit must raise DFW_LAYOUT_VERSION.
+ * can reuse the old maps. In the new member, 0 must mean "as before". A table of reasons, outcomes
+ * or states grows into that space by itself. A change that does not fit must raise
+ * DFW_LAYOUT_VERSION.
  */
 #define DFW_ASSERT_FITS(used, capacity) \
 	_Static_assert((used) <= (capacity), #used " exceeds " #capacity)

@@ -121,7 +121,7 @@ enum dfw_vport_flag {
 
 /* Added to the ifindex of a vport's device, this bit gives the ifindex of the veth through which
  * its frames are redirected for rate limiting on Linux 6.1. */
-#define DFW_DETOUR_INDEX 0x40000000U
+#define DFW_REDIRECT_VETH_INDEX 0x40000000U
 
 /* 192.0.0.8, the dummy address (RFC 7600 4.8): an ARP request from it claims nothing. */
 #define DFW_NEUTRAL_IP4 0xc0000008

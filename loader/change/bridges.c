@@ -269,7 +269,7 @@ static int scan_features(struct device_scan *scan)
 	return netlink_dump(NETLINK_GENERIC, request, take_features, scan);
 }
 
-/* ---- Obstacles ------------------------------------------------------------------------------- */
+/* ---- Blockers -------------------------------------------------------------------------------- */
 
 static const struct facts *bridge_facts(const struct device_scan *scan, const struct facts *facts)
 {
@@ -280,101 +280,103 @@ static const struct facts *bridge_facts(const struct device_scan *scan, const st
 	return NULL;
 }
 
-/* Sets *table if the obstacle has one in nftables. */
-static enum dfw_obstacle port_obstacle(const struct bridges *bridges,
-				       const struct device_scan *scan,
-				       struct bridged_device *device, const char **table)
+/* Sets *table if the blocker has one in nftables. */
+static enum dfw_bypass_blocker port_blocker(const struct bridges *bridges,
+					    const struct device_scan *scan,
+					    struct bridged_device *device, const char **table)
 {
 	const struct facts *facts = facts_of(scan, device->ifindex);
 	const struct facts *bridge = bridge_facts(scan, facts);
 
 	if (!bridge)
-		return DFW_OBSTACLE_NO_BRIDGE;
+		return DFW_BYPASS_BLOCKER_NO_BRIDGE;
 	if (!facts->up || !bridge->up)
-		return DFW_OBSTACLE_DOWN;
+		return DFW_BYPASS_BLOCKER_DOWN;
 	if (!facts->forwards)
-		return DFW_OBSTACLE_PORT;
+		return DFW_BYPASS_BLOCKER_PORT;
 	if (bridge->ageing_ns <= HEARD_MARGIN_NS)
-		return DFW_OBSTACLE_HUB;
+		return DFW_BYPASS_BLOCKER_HUB;
 	if (bridge->promiscuous)
-		return DFW_OBSTACLE_PROMISCUOUS;
+		return DFW_BYPASS_BLOCKER_PROMISCUOUS;
 	return netfilter_on_bridge(&bridges->netfilter, bridge->calls, table)
 		       ?: netfilter_on_device(&bridges->netfilter, facts->name, table)
-		       ?: shares_hooks(facts, device, 1) ? DFW_OBSTACLE_FILTER
-							 : DFW_OBSTACLE_NONE;
+		       ?: shares_hooks(facts, device, 1) ? DFW_BYPASS_BLOCKER_FILTER
+							 : DFW_BYPASS_BLOCKER_NONE;
 }
 
-static enum dfw_obstacle uplink_obstacle(const struct bridges *bridges,
-					 const struct device_scan *scan,
-					 const struct uplink *uplink, struct bridged_device *device,
-					 const char **table)
+static enum dfw_bypass_blocker uplink_blocker(const struct bridges *bridges,
+					      const struct device_scan *scan,
+					      const struct uplink *uplink,
+					      struct bridged_device *device, const char **table)
 {
-	enum dfw_obstacle obstacle = bridges->vports->instance->config.fast_path && uplink->fast
-					     ? port_obstacle(bridges, scan, device, table)
-					     : DFW_OBSTACLE_OFF;
+	enum dfw_bypass_blocker blocker =
+		bridges->vports->instance->config.fast_path && uplink->fast
+			? port_blocker(bridges, scan, device, table)
+			: DFW_BYPASS_BLOCKER_OFF;
 
 	/* XDP on a bond runs before the hooks of the bond's members. */
-	for (size_t i = 0; !obstacle && uplink->hook == DFW_UPLINK_NATIVE && i < scan->nr; i++) {
+	for (size_t i = 0; !blocker && uplink->hook == DFW_UPLINK_NATIVE && i < scan->nr; i++) {
 		const struct facts *member = &scan->facts[i];
 
 		if (member->master != uplink->ifindex)
 			continue;
-		obstacle = netfilter_on_device(&bridges->netfilter, member->name, table);
-		if (!obstacle && shares_hooks(member, &(struct bridged_device){}, 0))
-			obstacle = DFW_OBSTACLE_FILTER;
+		blocker = netfilter_on_device(&bridges->netfilter, member->name, table);
+		if (!blocker && shares_hooks(member, &(struct bridged_device){}, 0))
+			blocker = DFW_BYPASS_BLOCKER_FILTER;
 	}
-	return obstacle;
+	return blocker;
 }
 
-/* Whether one of these devices is on the bridge, and has no obstacle. */
+/* Whether one of these devices is on the bridge, and has no blocker. */
 static bool any_unhindered(const struct bridged_device *list, size_t nr, uint32_t bridge)
 {
 	for (size_t i = 0; i < nr; i++)
-		if (list[i].value.bridge == bridge && !list[i].value.obstacle)
+		if (list[i].value.bridge == bridge && !list[i].value.blocker)
 			return true;
 	return false;
 }
 
-static void note_obstacle(const struct object *object, struct uplink *uplink,
-			  enum dfw_obstacle obstacle, const char *table)
+static void note_blocker(const struct object *object, struct uplink *uplink,
+			 enum dfw_bypass_blocker blocker, const char *table)
 {
-	if (obstacle == uplink->obstacle && strcmp(table, uplink->table) == 0)
+	if (blocker == uplink->blocker && strcmp(table, uplink->table) == 0)
 		return;
-	uplink->obstacle = obstacle;
+	uplink->blocker = blocker;
 	snprintf(uplink->table, sizeof(uplink->table), "%s", table);
 	uplink_publish(object, uplink);
 	log_info("uplink %s: %s%s", uplink->name,
-		 obstacle ? "no bridge bypass: " : "bridge bypass is on", obstacle_text(obstacle));
+		 blocker ? "no bridge bypass: " : "bridge bypass is on",
+		 bypass_blocker_text(blocker));
 }
 
 /* The list begins with the devices of `uplinks`. The rest are those of vports. */
-static void find_obstacles(const struct bridges *bridges, const struct device_scan *scan,
-			   struct uplink *const *uplinks, size_t nr_uplinks,
-			   struct bridged_device *list, size_t nr)
+static void find_blockers(const struct bridges *bridges, const struct device_scan *scan,
+			  struct uplink *const *uplinks, size_t nr_uplinks,
+			  struct bridged_device *list, size_t nr)
 {
 	const char *tables[DFW_MAX_UPLINKS], *unused;
 
 	for (size_t i = 0; i < nr_uplinks; i++) {
 		tables[i] = "";
-		list[i].value.obstacle =
-			uplink_obstacle(bridges, scan, uplinks[i], &list[i], &tables[i]);
+		list[i].value.blocker =
+			uplink_blocker(bridges, scan, uplinks[i], &list[i], &tables[i]);
 	}
 	for (size_t i = nr_uplinks; i < nr; i++) {
 		if (any_unhindered(list, nr_uplinks, list[i].value.bridge))
-			list[i].value.obstacle = port_obstacle(bridges, scan, &list[i], &unused);
+			list[i].value.blocker = port_blocker(bridges, scan, &list[i], &unused);
 		else
-			list[i].value.obstacle = DFW_OBSTACLE_NO_UPLINK;
+			list[i].value.blocker = DFW_BYPASS_BLOCKER_NO_UPLINK;
 	}
 	for (size_t i = 0; i < nr_uplinks; i++) {
 		struct dfw_device *device = &list[i].value;
 
-		if (!device->obstacle &&
+		if (!device->blocker &&
 		    !any_unhindered(list + nr_uplinks, nr - nr_uplinks, device->bridge))
-			device->obstacle = DFW_OBSTACLE_NO_VPORT;
-		note_obstacle(bridges->object, uplinks[i], device->obstacle, tables[i]);
+			device->blocker = DFW_BYPASS_BLOCKER_NO_VPORT;
+		note_blocker(bridges->object, uplinks[i], device->blocker, tables[i]);
 	}
 	for (size_t i = 0; i < nr; i++)
-		if (!list[i].value.obstacle)
+		if (!list[i].value.blocker)
 			list[i].value.flags |= DFW_DEVICE_FAST;
 }
 
@@ -455,7 +457,7 @@ static struct bridged_device *list_devices(const struct bridges *bridges,
 			continue;
 		uplinks[nr_uplinks] = uplink;
 		list[nr_uplinks++] = list_entry(bridges, scan, uplink->ifindex,
-						DFW_WAY_INDEX_UPLINK(uplink->number), now_ns);
+						DFW_OUTCOME_INDEX_UPLINK(uplink->number), now_ns);
 	}
 	*nr = nr_uplinks;
 	if (!nr_uplinks)
@@ -463,8 +465,8 @@ static struct bridged_device *list_devices(const struct bridges *bridges,
 	for (size_t i = 0; i < vports->nr; i++)
 		if (vports->list[i]->ifindex && !spec_is_host(vports->list[i]->spec))
 			list[(*nr)++] = list_entry(bridges, scan, vports->list[i]->ifindex,
-						   DFW_WAY_INDEX_VPORTS, now_ns);
-	find_obstacles(bridges, scan, uplinks, nr_uplinks, list, *nr);
+						   DFW_OUTCOME_INDEX_VPORTS, now_ns);
+	find_blockers(bridges, scan, uplinks, nr_uplinks, list, *nr);
 	qsort(list, *nr, sizeof(*list), compare_ifindex);
 	return list;
 }
@@ -496,7 +498,7 @@ static int write_devices(struct bridges *bridges, struct bridged_device *list, s
 
 /* ---- Stations -------------------------------------------------------------------------------- */
 
-/* Copies stations from the bridges' tables (FDB) to the datapath. The datapath learns stations
+/* Copies entries from the bridges' tables (FDB) to the datapath. The datapath learns MACs
  * itself, but misses those from before its start, static entries, and bridge ports without its
  * hooks. */
 
@@ -504,7 +506,7 @@ static int write_devices(struct bridges *bridges, struct bridged_device *list, s
 
 /* An entry of a bridge's table. */
 struct fdb_entry {
-	struct dfw_station_key key;
+	struct dfw_fdb_key key;
 	uint32_t ifindex;
 	uint64_t age_ns;
 	bool fixed; /* static: it does not age */
@@ -531,18 +533,18 @@ static bool read_fdb_entry(const struct nlmsghdr *header, struct fdb_entry *entr
 	return neighbour->ndm_family == AF_BRIDGE && entry->key.bridge && mac;
 }
 
-static void put_station(struct bridges *bridges, const struct fdb_entry *entry)
+static void put_fdb_entry(struct bridges *bridges, const struct fdb_entry *entry)
 {
 	uint64_t now_ns = monotonic_ns();
-	const struct dfw_station station = {
+	const struct dfw_fdb_entry station = {
 		.ifindex = entry->ifindex,
-		.epoch = __atomic_load_n(&bridges->state->stations_epoch, __ATOMIC_SEQ_CST),
+		.epoch = __atomic_load_n(&bridges->state->fdb_epoch, __ATOMIC_SEQ_CST),
 		.heard_ns = entry->fixed	     ? INT64_MAX
 			    : entry->age_ns < now_ns ? now_ns - entry->age_ns
 						     : 0,
 	};
 
-	map_put(bridges->object->stations, &entry->key, &station);
+	map_put(bridges->object->fdb, &entry->key, &station);
 }
 
 static int take_entry(const struct nlmsghdr *header, void *data)
@@ -552,12 +554,12 @@ static int take_entry(const struct nlmsghdr *header, void *data)
 
 	if (header->nlmsg_type == RTM_NEWNEIGH && read_fdb_entry(header, &entry) && !entry.ours &&
 	    known_device(bridges, entry.ifindex))
-		put_station(bridges, &entry);
+		put_fdb_entry(bridges, &entry);
 	return MNL_CB_OK;
 }
 
 /* Copies all entries. Errors are only logged, since the datapath also learns by itself. */
-static void stations_scan(struct bridges *bridges)
+static void fdb_scan(struct bridges *bridges)
 {
 	/* The kernel takes a struct ifinfomsg here, too, and tells them apart by their sizes. */
 	struct nlmsghdr *request =
@@ -569,32 +571,32 @@ static void stations_scan(struct bridges *bridges)
 }
 
 /* Handles an rtnetlink message about an entry. */
-static void stations_news(struct bridges *bridges, const struct nlmsghdr *header)
+static void fdb_news(struct bridges *bridges, const struct nlmsghdr *header)
 {
 	bool gone = header->nlmsg_type == RTM_DELNEIGH, known, there;
-	struct dfw_station station;
+	struct dfw_fdb_entry station;
 	struct fdb_entry entry;
 
 	if (!bridges->state || !read_fdb_entry(header, &entry))
 		return;
-	known = map_get(bridges->object->stations, &entry.key, &station) == 0;
+	known = map_get(bridges->object->fdb, &entry.key, &station) == 0;
 	there = known && station.ifindex == entry.ifindex;
 	if (known && (gone ? there : !there || entry.ours)) {
-		map_remove(bridges->object->stations, &entry.key);
+		map_remove(bridges->object->fdb, &entry.key);
 		paths_end(bridges);
 	}
 	if (!gone && !entry.ours && !there && known_device(bridges, entry.ifindex))
-		put_station(bridges, &entry);
+		put_fdb_entry(bridges, &entry);
 }
 
 /* ---- All of it ------------------------------------------------------------------------------- */
 
-/* Also forgets the stations: the datapath may have learned some that the bridge refused, for
+/* Also flushes the FDB copy: the datapath may have learned some that the bridge refused, for
  * example in a VLAN that the bridge port lacked. */
 static void end_all(struct bridges *bridges)
 {
 	if (bridges->state)
-		__atomic_fetch_add(&bridges->state->stations_epoch, 1, __ATOMIC_SEQ_CST);
+		__atomic_fetch_add(&bridges->state->fdb_epoch, 1, __ATOMIC_SEQ_CST);
 	paths_end(bridges);
 }
 
@@ -653,7 +655,7 @@ static bool any_uplink(const struct vports *vports)
 	return false;
 }
 
-/* No path is learnt until the next scan has looked for obstacles. */
+/* No path is learnt until the next scan has looked for blockers. */
 static void suspend_paths(struct bridges *bridges)
 {
 	grant_paths(bridges, 0);
@@ -692,7 +694,7 @@ void bridges_tick(struct bridges *bridges)
 	if (changed) {
 		/* End the paths again: a packet in flight during the change may have added one. */
 		end_all(bridges);
-		stations_scan(bridges);
+		fdb_scan(bridges);
 	}
 	if (!bridges->dirty)
 		grant_paths(bridges, now_ns + LEASE_NS);
@@ -722,7 +724,7 @@ static int take_news(const struct nlmsghdr *header, void *data)
 	case RTM_NEWNEIGH:
 	case RTM_DELNEIGH:
 		if (((const struct ndmsg *)payload)->ndm_family == AF_BRIDGE)
-			stations_news(bridges, header);
+			fdb_news(bridges, header);
 		return MNL_CB_OK;
 	case RTM_NEWLINK:
 	case RTM_DELLINK:

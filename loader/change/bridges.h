@@ -15,7 +15,7 @@
 /*
  * dfwd's part of the bridge bypass. The datapath learns paths by itself. dfwd lists the devices
  * that take part (`devices`), and ends all paths when a device, a bridge, its VLANs or its stations
- * change. A device takes no part if its frames would miss something on a path: DFW_OBSTACLES.
+ * change. A device takes no part if its frames would miss something on a path: DFW_BYPASS_BLOCKERS.
  * Without dfwd, the bridge bypass ends after a few seconds.
  */
 

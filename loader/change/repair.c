@@ -94,7 +94,7 @@ static void count_repair(struct hook_health *health)
 	health->repaired_ns = monotonic_ns();
 }
 
-/* ---- Detours --------------------------------------------------------------------------------- */
+/* ---- Redirect veths -------------------------------------------------------------------------- */
 
 static void suspect_all(struct repair *repair)
 {
@@ -105,8 +105,8 @@ static void suspect_all(struct repair *repair)
 	repair->any_suspect = true;
 }
 
-/* `why` is NULL to allow detours. */
-static void refuse_detours(struct repair *repair, const char *why)
+/* `why` is NULL to allow redirect veths. */
+static void refuse_redirect_veths(struct repair *repair, const char *why)
 {
 	char path[PATH_MAX];
 
@@ -115,9 +115,9 @@ static void refuse_detours(struct repair *repair, const char *why)
 		log_warning("cannot write %s", path);
 	if (!why && access(path, F_OK) == 0)
 		unlink(path);
-	if (why != repair->hooks->no_detour)
+	if (why != repair->hooks->no_redirect_veth)
 		suspect_all(repair);
-	repair->hooks->no_detour = why;
+	repair->hooks->no_redirect_veth = why;
 	repair->expects_limits = false; /* so that the next tick tells the consequence */
 	repair->ask_limits = true;
 }
@@ -131,18 +131,19 @@ static void follow_rate_limits(struct repair *repair)
 	repair->expects_limits = expects;
 	if (!expects)
 		return;
-	if (repair->hooks->no_detour)
-		log_warning("rate limits cannot work beside dfw: %s", repair->hooks->no_detour);
+	if (repair->hooks->no_redirect_veth)
+		log_warning("rate limits cannot work beside dfw: %s",
+			    repair->hooks->no_redirect_veth);
 	else
-		log_notice(
-			"this host uses rate limits: frames of vports take a detour, which leaves "
-			"their devices' qdiscs free, but is slower and has no bridge bypass");
+		log_notice("this host uses rate limits: frames of vports pass through a redirect "
+			   "veth, which leaves "
+			   "their devices' qdiscs free, but is slower and has no bridge bypass");
 	suspect_all(repair);
 }
 
-/* The bridge bypass and frames under way would miss the detour, so both end before our filters
- * do. */
-static void take_detour(struct repair *repair, const struct hooked_device *device)
+/* The bridge bypass and frames under way would miss the redirect veth, so both end before our
+ * filters do. */
+static void use_redirect_veth(struct repair *repair, const struct hooked_device *device)
 {
 	int r = hooks_divert(repair->hooks, &device->owner, device->ifindex);
 
@@ -153,7 +154,7 @@ static void take_detour(struct repair *repair, const struct hooked_device *devic
 		r = hooks_leave_qdisc(repair->hooks, device->ifindex);
 	count_repair(device->health);
 	if (r == NO_VETH || r == NO_NFTABLES)
-		refuse_detours(repair, hooks_strerror(r));
+		refuse_redirect_veths(repair, hooks_strerror(r));
 	else if (r < 0 && r != -ENODEV)
 		log_warning("device %s: cannot make space for a rate limit: %s", device->name,
 			    hooks_strerror(r));
@@ -164,12 +165,12 @@ static void suit_rate_limits(struct repair *repair, const struct hooked_device *
 {
 	if (hooks_layout(&device->owner) != HOOKS_VPORT || repair->hooks->hook != HOOK_CLSACT)
 		return;
-	if (hooks_need_detour(repair->hooks, device->ifindex)) {
+	if (hooks_need_redirect_veth(repair->hooks, device->ifindex)) {
 		device->health->tcx = 0; /* so that its next turn looks at the outcome */
 		if (may_repair(device->health))
-			take_detour(repair, device);
+			use_redirect_veth(repair, device);
 	}
-	/* After an error the frames still take the detour, and the next check tries again. */
+	/* After an error the frames still use the redirect veth, and the next check tries again. */
 	if (hooks_shorten(repair->hooks, &device->owner, device->ifindex) < 0)
 		device->health->tcx = 0;
 }
@@ -224,9 +225,11 @@ static int find_hook_fault(struct repair *repair, const struct hooked_device *de
 {
 	int fault = hook_check(&repair->probe, device->ifindex, hooks_layout(&device->owner));
 
-	/* With tcx, nothing watches for filters that redirect past a detour of an earlier start. */
-	if (fault == HOOK_OK && (repair->hooks->no_detour || repair->hooks->hook == HOOK_TCX) &&
-	    detour_exists(device->ifindex))
+	/* With tcx, nothing watches for filters that redirect past a redirect veth of an earlier
+	 * start. */
+	if (fault == HOOK_OK &&
+	    (repair->hooks->no_redirect_veth || repair->hooks->hook == HOOK_TCX) &&
+	    redirect_veth_exists(device->ifindex))
 		return HOOK_NOT_FIRST;
 	return fault;
 }
@@ -349,12 +352,12 @@ static void suspect_device(struct repair *repair, uint32_t ifindex)
 			true;
 }
 
-/* The veth of a detour may have come, gone or been set down. A new device may be the first sign of
- * rate limits. */
+/* The veth of a redirect veth may have come, gone or been set down. A new device may be the first
+ * sign of rate limits. */
 static void hear_link_change(struct repair *repair, const struct ifinfomsg *link)
 {
-	if ((uint32_t)link->ifi_index & DFW_DETOUR_INDEX)
-		suspect_device(repair, (uint32_t)link->ifi_index & ~DFW_DETOUR_INDEX);
+	if ((uint32_t)link->ifi_index & DFW_REDIRECT_VETH_INDEX)
+		suspect_device(repair, (uint32_t)link->ifi_index & ~DFW_REDIRECT_VETH_INDEX);
 	repair->ask_limits = true;
 }
 
@@ -370,12 +373,12 @@ static int hear_tc_change(const struct nlmsghdr *message, void *data)
 	if (type != RTM_DELQDISC && type != RTM_NEWTFILTER && type != RTM_DELTFILTER &&
 	    type != RTM_DELCHAIN)
 		return MNL_CB_OK;
-	suspect_device(repair, (uint32_t)tc->tcm_ifindex & ~DFW_DETOUR_INDEX);
+	suspect_device(repair, (uint32_t)tc->tcm_ifindex & ~DFW_REDIRECT_VETH_INDEX);
 	repair->filters_gone = repair->ask_limits = true;
 	if (type == RTM_NEWTFILTER && repair->hooks->hook == HOOK_CLSACT &&
-	    !repair->hooks->no_detour && TC_H_MAJ(tc->tcm_parent) == TC_H_MAJ(TC_H_INGRESS) &&
-	    filter_redirects(message))
-		refuse_detours(repair, hooks_redirected);
+	    !repair->hooks->no_redirect_veth &&
+	    TC_H_MAJ(tc->tcm_parent) == TC_H_MAJ(TC_H_INGRESS) && filter_redirects(message))
+		refuse_redirect_veths(repair, hooks_redirected);
 	return MNL_CB_OK;
 }
 
@@ -386,9 +389,9 @@ static int hear_nftables_change(const struct nlmsghdr *message, void *data)
 	const char *table = NFNL_MSG_TYPE(message->nlmsg_type) == NFT_MSG_NEWGEN
 				    ? ""
 				    : netlink_text(all, NFTA_TABLE_NAME);
-	const size_t prefix = strlen(DETOUR_TABLE_PREFIX);
+	const size_t prefix = strlen(REDIRECT_VETH_TABLE_PREFIX);
 
-	if (strncmp(table, DETOUR_TABLE_PREFIX, prefix) == 0)
+	if (strncmp(table, REDIRECT_VETH_TABLE_PREFIX, prefix) == 0)
 		suspect_device(data, (uint32_t)strtoul(table + prefix, NULL, 10));
 	return MNL_CB_OK;
 }
@@ -396,9 +399,10 @@ static int hear_nftables_change(const struct nlmsghdr *message, void *data)
 static void look_for_redirection(struct repair *repair)
 {
 	repair->filters_gone = false;
-	refuse_detours(repair, repair->hooks->hook == HOOK_CLSACT && filters_redirect_anywhere()
-				       ? hooks_redirected
-				       : NULL);
+	refuse_redirect_veths(repair,
+			      repair->hooks->hook == HOOK_CLSACT && filters_redirect_anywhere()
+				      ? hooks_redirected
+				      : NULL);
 }
 
 void repair_read(struct repair *repair)
@@ -445,9 +449,9 @@ void repair_pins(struct repair *repair)
 		repair->health[vport->slot].folder_whole = false;
 	}
 	repair->ask_limits = true;
-	if (repair->filters_gone && repair->hooks->no_detour == hooks_redirected &&
+	if (repair->filters_gone && repair->hooks->no_redirect_veth == hooks_redirected &&
 	    filters_redirect_anywhere() == 0)
-		refuse_detours(repair, NULL);
+		refuse_redirect_veths(repair, NULL);
 	repair->filters_gone = false;
 }
 
@@ -459,7 +463,7 @@ void repair_configure(struct repair *repair)
 
 int repair_open(struct repair *repair)
 {
-	/* Only detours and rate limits depend on other devices. */
+	/* Only redirect veths and rate limits depend on other devices. */
 	const unsigned int links = repair->hooks->hook == HOOK_CLSACT ? RTMGRP_LINK : 0;
 	int r;
 
@@ -469,7 +473,7 @@ int repair_open(struct repair *repair)
 	r = hook_probe_init(&repair->probe, repair->instance->name);
 	if (r == 0)
 		r = netlink_watch(NETLINK_ROUTE, RTMGRP_TC | links, &repair->tc);
-	/* A kernel without nftables has no detours either. */
+	/* A kernel without nftables has no redirect veths either. */
 	if (r == 0 && repair->hooks->hook == HOOK_CLSACT)
 		netlink_watch(NETLINK_NETFILTER, 1U << (NFNLGRP_NFTABLES - 1), &repair->nftables);
 	if (r < 0)

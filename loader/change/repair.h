@@ -44,7 +44,7 @@ void repair_tick(struct repair *repair);
 /* Restores the instance's own pins. Checks the uplinks, and one vport without a cause. Call it once
  * a second. */
 void repair_pins(struct repair *repair);
-/* Takes the configuration's `rate-limits`, and tries detours again if they have failed. */
+/* Takes the configuration's `rate-limits`, and tries redirect veths again if they have failed. */
 void repair_configure(struct repair *repair);
 
 #endif

@@ -211,12 +211,13 @@ static int check_uplink_spec(const struct uplinks *uplinks, const struct uplink_
 /* Clears the counts of an earlier uplink with this number. */
 static int clear_counters(const struct object *object, uint32_t number)
 {
-	const uint32_t indices[] = {DFW_WAY_INDEX_UPLINK(number), DFW_WAY_INDEX_XDP(number)};
+	const uint32_t indices[] = {DFW_OUTCOME_INDEX_UPLINK(number),
+				    DFW_OUTCOME_INDEX_XDP(number)};
 	int r = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(indices) && r == 0; i++)
-		r = map_clear_percpu(object->path_ways, &indices[i],
-				     sizeof(struct dfw_way_counters));
+		r = map_clear_percpu(object->path_outcomes, &indices[i],
+				     sizeof(struct dfw_outcome_counters));
 	if (r < 0)
 		return fail_errno(r, "cannot clear the counters of the uplink");
 	return 0;

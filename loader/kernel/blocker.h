@@ -10,8 +10,8 @@
 /*
  * A blocked device drops everything in both directions. The program has six instructions, so every
  * kernel accepts it. It is attached before the datapath is loaded, and stays if the kernel refuses
- * the datapath. Its pins are in INSTANCE%shut: a folder per device, named after its index, and the
- * packet counter `drops`.
+ * the datapath. Its pins are in INSTANCE%blocked: a folder per device, named after its index, and
+ * the packet counter `drops`.
  */
 
 /* Loads the drop-all program. Returns its descriptor, or a negative errno. */

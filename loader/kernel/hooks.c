@@ -15,7 +15,7 @@
 
 #include <dfw/vport.h>
 
-#include "detour.h"
+#include "redirect_veth.h"
 #include "file.h"
 #include "filters.h"
 #include "hooks.h"
@@ -41,7 +41,7 @@ struct tcx_create {
 };
 
 const char hooks_redirected[] = "a tc filter of other software may redirect frames past the "
-				"detour: remove the filters with "
+				"redirect veth: remove the filters with "
 				"mirred or bpf from this host, or use Linux 6.6 or later";
 
 int hooks_init(struct hooks *hooks, const struct object *object, const char *run_dir, bool clsact)
@@ -62,7 +62,7 @@ int hooks_init(struct hooks *hooks, const struct object *object, const char *run
 	if (r < 0)
 		return fail_errno(r, "cannot ask the kernel for its tcx hooks");
 	if (hooks->hook == HOOK_CLSACT && filters_redirect_anywhere())
-		hooks->no_detour = hooks_redirected;
+		hooks->no_redirect_veth = hooks_redirected;
 	log_debug("hooks are %s", hooks->hook == HOOK_TCX ? "tcx" : "clsact");
 	return 0;
 }
@@ -414,15 +414,15 @@ static enum filter_role role_of_owner(const struct hook_owner *owner)
  * veth. */
 static uint32_t filtering_device(uint32_t ifindex)
 {
-	if (detour_exists(ifindex))
-		return ifindex | DFW_DETOUR_INDEX;
+	if (redirect_veth_exists(ifindex))
+		return ifindex | DFW_REDIRECT_VETH_INDEX;
 	return ifindex;
 }
 
 static bool has_filter(uint32_t ifindex, bool egress, enum filter_role role)
 {
 	return filter_exists(ifindex, egress, role) ||
-	       filter_exists(ifindex | DFW_DETOUR_INDEX, egress, role);
+	       filter_exists(ifindex | DFW_REDIRECT_VETH_INDEX, egress, role);
 }
 
 static int remove_filter_pair(uint32_t device, enum filter_role role)
@@ -468,19 +468,19 @@ static int set_filter_pair(uint32_t device, const struct filter_pair *pair)
 
 /* Attaches the filters to the redirect veth. Our filters in the device's own ingress qdisc are
  * removed, since they would bypass the new ones. */
-static int attach_by_detour(uint32_t ifindex, const struct filter_pair *pair)
+static int attach_by_redirect_veth(uint32_t ifindex, const struct filter_pair *pair)
 {
-	const bool existed = detour_exists(ifindex);
-	int r = detour_make(ifindex);
+	const bool existed = redirect_veth_exists(ifindex);
+	int r = redirect_veth_make(ifindex);
 
 	if (r == 0)
-		r = set_filter_pair(ifindex | DFW_DETOUR_INDEX, pair);
+		r = set_filter_pair(ifindex | DFW_REDIRECT_VETH_INDEX, pair);
 	if (r == 0)
-		r = detour_connect(ifindex);
+		r = redirect_veth_connect(ifindex);
 	if (r == 0)
-		r = detour_shortcut_end(ifindex);
+		r = redirect_veth_shortcut_end(ifindex);
 	if (r < 0 && !existed)
-		detour_remove(ifindex);
+		redirect_veth_remove(ifindex);
 	return r;
 }
 
@@ -522,23 +522,23 @@ static int attach_by_qdisc(const struct hooks *hooks, uint32_t ifindex,
 		else
 			r = set_filter_pair(ifindex, pair);
 	}
-	if (r < 0 || pair->role != FILTER_MAIN || !detour_exists(ifindex))
+	if (r < 0 || pair->role != FILTER_MAIN || !redirect_veth_exists(ifindex))
 		return r;
 	r = object_packets_end(hooks->object);
 	if (r < 0)
 		return r;
-	return detour_remove(ifindex);
+	return redirect_veth_remove(ifindex);
 }
 
-static bool takes_detour(const struct hooks *hooks, uint32_t ifindex,
-			 const struct filter_pair *pair, int qdisc)
+static bool uses_redirect_veth(const struct hooks *hooks, uint32_t ifindex,
+			       const struct filter_pair *pair, int qdisc)
 {
 	/* On a macvtap, the datapath would mistake redirected frames for dfwd's address probes. */
 	if (pair->layout != HOOKS_VPORT)
 		return false;
-	if (detour_exists(ifindex))
-		return !hooks->no_detour || pair->role != FILTER_MAIN;
-	return !hooks->no_detour &&
+	if (redirect_veth_exists(ifindex))
+		return !hooks->no_redirect_veth || pair->role != FILTER_MAIN;
+	return !hooks->no_redirect_veth &&
 	       (qdisc == QDISC_INGRESS || (qdisc == QDISC_NONE && hooks_expect_rate_limits(hooks)));
 }
 
@@ -547,7 +547,7 @@ static int attach_filters_once(const struct hooks *hooks, uint32_t ifindex,
 {
 	const int qdisc = ingress_qdisc_of(ifindex);
 	const char *why =
-		string_or(hooks->no_detour, "a macvtap can have one only from Linux 6.6 on");
+		string_or(hooks->no_redirect_veth, "a macvtap can have one only from Linux 6.6 on");
 	char path[PATH_MAX];
 
 	if (qdisc < 0)
@@ -558,8 +558,8 @@ static int attach_filters_once(const struct hooks *hooks, uint32_t ifindex,
 	 * before we attach. */
 	if (qdisc == QDISC_INGRESS && hooks->state_dir && hooks->rate_limits == RATE_LIMITS_AUTO)
 		create_mark(rate_limits_mark(hooks, path));
-	if (takes_detour(hooks, ifindex, pair, qdisc)) {
-		int r = attach_by_detour(ifindex, pair);
+	if (uses_redirect_veth(hooks, ifindex, pair, qdisc)) {
+		int r = attach_by_redirect_veth(ifindex, pair);
 
 		if (r == 0 || r == -ENODEV)
 			return r;
@@ -582,30 +582,30 @@ static int attach_filters(const struct hooks *hooks, uint32_t ifindex,
  * filter. */
 static int clsact_end(const char *run_dir, uint32_t ifindex, enum filter_role role)
 {
-	const uint32_t veth = ifindex | DFW_DETOUR_INDEX;
+	const uint32_t veth = ifindex | DFW_REDIRECT_VETH_INDEX;
 	const bool last = role == FILTER_MAIN || role == FILTER_BLOCKER;
 	int r = remove_filter_pair(ifindex, role);
 
 	if (r == 0 && last)
 		r = clsact_remove(run_dir, ifindex);
-	if (r < 0 || !detour_exists(ifindex))
+	if (r < 0 || !redirect_veth_exists(ifindex))
 		return r;
 	if (role == FILTER_MAIN)
-		r = detour_shortcut_end(ifindex);
+		r = redirect_veth_shortcut_end(ifindex);
 	if (r == 0)
 		r = remove_filter_pair(veth, role);
 	if (r == 0 && !has_other_filter(veth, FILTER_RETURN))
-		return detour_remove(ifindex);
+		return redirect_veth_remove(ifindex);
 	return r;
 }
 
-bool hooks_need_detour(const struct hooks *hooks, uint32_t ifindex)
+bool hooks_need_redirect_veth(const struct hooks *hooks, uint32_t ifindex)
 {
 	char path[PATH_MAX];
 
-	if (hooks->no_detour || !filter_exists(ifindex, true, FILTER_MAIN))
+	if (hooks->no_redirect_veth || !filter_exists(ifindex, true, FILTER_MAIN))
 		return false;
-	return detour_exists(ifindex) ||
+	return redirect_veth_exists(ifindex) ||
 	       (hooks_expect_rate_limits(hooks) && !has_other_filter(ifindex, FILTER_MAIN) &&
 		access(clsact_mark(hooks->run_dir, ifindex, path), F_OK) == 0);
 }
@@ -614,7 +614,7 @@ int hooks_divert(const struct hooks *hooks, const struct hook_owner *owner, uint
 {
 	const struct filter_pair pair = filters_of_owner(hooks, owner);
 
-	return attach_by_detour(ifindex, &pair);
+	return attach_by_redirect_veth(ifindex, &pair);
 }
 
 int hooks_leave_qdisc(const struct hooks *hooks, uint32_t ifindex)
@@ -628,8 +628,8 @@ int hooks_leave_qdisc(const struct hooks *hooks, uint32_t ifindex)
 
 int hooks_shorten(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
 {
-	if (detour_exists(ifindex))
-		return detour_shortcut(ifindex, filters_of_owner(hooks, owner).programs[0]);
+	if (redirect_veth_exists(ifindex))
+		return redirect_veth_shortcut(ifindex, filters_of_owner(hooks, owner).programs[0]);
 	return 0;
 }
 
@@ -836,10 +836,10 @@ static int update_side(const struct hooks *hooks, const struct hook_owner *owner
 		return r;
 	/* A missing filter is left to hooks_repair(). While a device changes to a redirect veth,
 	 * both have filters. */
-	r = detour_shortcut_end(ifindex);
+	r = redirect_veth_shortcut_end(ifindex);
 	if (r == 0 && filter_exists(ifindex, side->egress, role_of_owner(owner)))
 		r = filter_set(ifindex, side->egress, role_of_owner(owner), program);
-	ifindex |= DFW_DETOUR_INDEX;
+	ifindex |= DFW_REDIRECT_VETH_INDEX;
 	if (r == 0 && filter_exists(ifindex, side->egress, role_of_owner(owner)))
 		r = filter_set(ifindex, side->egress, role_of_owner(owner), program);
 	return r;
@@ -960,8 +960,8 @@ static bool side_enforced(uint32_t ifindex, bool egress, uint32_t *known)
 {
 	return tcx_has(ifindex, egress, egress ? "dfw_in" : "dfw_out", known) ||
 	       filter_exists(ifindex, egress, FILTER_MAIN) ||
-	       (filter_exists(ifindex | DFW_DETOUR_INDEX, egress, FILTER_MAIN) &&
-		detour_forwards(ifindex) > 0);
+	       (filter_exists(ifindex | DFW_REDIRECT_VETH_INDEX, egress, FILTER_MAIN) &&
+		redirect_veth_forwards(ifindex) > 0);
 }
 
 bool hooks_enforced(uint32_t ifindex, uint32_t known[HOOK_SIDES])

@@ -17,7 +17,7 @@ enum hook {
 	HOOK_CLSACT,
 };
 
-/* Whether to keep the ingress qdisc of vport devices free for rate limits; see detour.h. */
+/* Whether to keep the ingress qdisc of vport devices free for rate limits; see redirect_veth.h. */
 enum rate_limits {
 	RATE_LIMITS_AUTO, /* once this host is known to use rate limits */
 	RATE_LIMITS_ON,
@@ -30,10 +30,10 @@ struct hooks {
 	const char *state_dir; /* remembers that this host uses rate limits; may be NULL */
 	enum hook hook;
 	enum rate_limits rate_limits;
-	const char *no_detour; /* the reason why detours cannot be used, or NULL */
+	const char *no_redirect_veth; /* the reason why redirect veths cannot be used, or NULL */
 };
 
-/* The value of `no_detour` while tc filters of other software redirect frames. */
+/* The value of `no_redirect_veth` while tc filters of other software redirect frames. */
 extern const char hooks_redirected[];
 
 #define HOOK_SIDES 2
@@ -79,14 +79,14 @@ enum hook_layout hooks_layout(const struct hook_owner *owner);
 int hooks_repair(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 
 /*
- * For rate limits without tcx; see detour.h.
+ * For rate limits without tcx; see redirect_veth.h.
  *
- *   - hooks_need_detour says whether our filters shall leave the device's own qdisc.
- *   - hooks_divert adds the detour. hooks_leave_qdisc then removes those filters.
- *   - hooks_shorten adds the shortcut, if the device has a detour and needs one.
+ *   - hooks_need_redirect_veth says whether our filters shall leave the device's own qdisc.
+ *   - hooks_divert adds the redirect veth. hooks_leave_qdisc then removes those filters.
+ *   - hooks_shorten adds the shortcut, if the device has a redirect veth and needs one.
  */
 bool hooks_expect_rate_limits(const struct hooks *hooks);
-bool hooks_need_detour(const struct hooks *hooks, uint32_t ifindex);
+bool hooks_need_redirect_veth(const struct hooks *hooks, uint32_t ifindex);
 int hooks_divert(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 int hooks_leave_qdisc(const struct hooks *hooks, uint32_t ifindex);
 int hooks_shorten(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);

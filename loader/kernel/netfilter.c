@@ -217,33 +217,33 @@ int netfilter_read_chains(struct netfilter *netfilter, const char *instance)
 
 /* ---- Questions ------------------------------------------------------------------------------- */
 
-enum dfw_obstacle netfilter_on_bridge(const struct netfilter *netfilter, uint8_t called,
-				      const char **table)
+enum dfw_bypass_blocker netfilter_on_bridge(const struct netfilter *netfilter, uint8_t called,
+					    const char **table)
 {
 	const struct netfilter_switches *switches = &netfilter->switches;
 
 	called = switches->br_netfilter ? called | switches->called : 0;
 	if (called & NETFILTER_IP4 && netfilter->ip4.table[0]) {
 		*table = netfilter->ip4.table;
-		return DFW_OBSTACLE_BR_NETFILTER;
+		return DFW_BYPASS_BLOCKER_BR_NETFILTER;
 	}
 	if (called & NETFILTER_IP6 && netfilter->ip6.table[0]) {
 		*table = netfilter->ip6.table;
-		return DFW_OBSTACLE_BR_NETFILTER;
+		return DFW_BYPASS_BLOCKER_BR_NETFILTER;
 	}
 	if (called & switches->legacy)
-		return DFW_OBSTACLE_BR_NETFILTER;
+		return DFW_BYPASS_BLOCKER_BR_NETFILTER;
 	if (netfilter->bridge.table[0]) {
 		*table = netfilter->bridge.table;
-		return DFW_OBSTACLE_BRIDGE_CHAIN;
+		return DFW_BYPASS_BLOCKER_BRIDGE_CHAIN;
 	}
 	if (switches->ebtables)
-		return DFW_OBSTACLE_EBTABLES;
-	return DFW_OBSTACLE_NONE;
+		return DFW_BYPASS_BLOCKER_EBTABLES;
+	return DFW_BYPASS_BLOCKER_NONE;
 }
 
-enum dfw_obstacle netfilter_on_device(const struct netfilter *netfilter, const char *device,
-				      const char **table)
+enum dfw_bypass_blocker netfilter_on_device(const struct netfilter *netfilter, const char *device,
+					    const char **table)
 {
 	for (size_t i = 0; i < netfilter->nr_on_devices; i++) {
 		const struct netfilter_chain *chain = &netfilter->on_devices[i];
@@ -251,8 +251,8 @@ enum dfw_obstacle netfilter_on_device(const struct netfilter *netfilter, const c
 		if (strncmp(device, chain->device,
 			    chain->prefix ? strlen(chain->device) : IF_NAMESIZE) == 0) {
 			*table = chain->table;
-			return DFW_OBSTACLE_DEVICE_CHAIN;
+			return DFW_BYPASS_BLOCKER_DEVICE_CHAIN;
 		}
 	}
-	return DFW_OBSTACLE_NONE;
+	return DFW_BYPASS_BLOCKER_NONE;
 }

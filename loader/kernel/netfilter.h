@@ -61,9 +61,9 @@ int netfilter_read_chains(struct netfilter *netfilter, const char *instance);
 /* These return which part of netfilter sees the frames of a bridge or device, and set *table if
  * that is an nftables table. `called` has the bridge's own nf_call_* options, as enum
  * netfilter_family. */
-enum dfw_obstacle netfilter_on_bridge(const struct netfilter *netfilter, uint8_t called,
-				      const char **table);
-enum dfw_obstacle netfilter_on_device(const struct netfilter *netfilter, const char *device,
-				      const char **table);
+enum dfw_bypass_blocker netfilter_on_bridge(const struct netfilter *netfilter, uint8_t called,
+					    const char **table);
+enum dfw_bypass_blocker netfilter_on_device(const struct netfilter *netfilter, const char *device,
+					    const char **table);
 
 #endif

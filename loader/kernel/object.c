@@ -33,7 +33,7 @@
  * programs. */
 static bool is_instance_map(const struct bpf_map *map)
 {
-	return !bpf_map__is_internal(map) && strcmp(bpf_map__name(map), DFW_FULL_PATH) != 0;
+	return !bpf_map__is_internal(map) && strcmp(bpf_map__name(map), DFW_SLOW_PATH) != 0;
 }
 
 /* ---- Where pins are -------------------------------------------------------------------------- */

@@ -36,11 +36,11 @@
 	X(tombstones)      \
 	X(exchange)        \
 	X(paths)           \
-	X(stations)        \
+	X(fdb)             \
 	X(path_state)      \
 	X(devices)         \
 	X(uplink_list)     \
-	X(path_ways)
+	X(path_outcomes)
 
 /* Maps of maps. */
 #define OBJECT_OUTER_MAPS(X) \

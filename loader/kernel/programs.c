@@ -54,10 +54,10 @@ void programs_close(struct programs *programs)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++)
 		cleanup_close(program_fd(programs, i));
-	cleanup_close(&programs->full_path);
+	cleanup_close(&programs->slow_path);
 }
 
-static const char *const full_path_names[] = DFW_FULL_PATH_NAMES;
+static const char *const slow_path_names[] = DFW_SLOW_PATH_NAMES;
 
 void programs_choose(struct bpf_object *opened, enum dfw_preemption preemption)
 {
@@ -68,21 +68,21 @@ void programs_choose(struct bpf_object *opened, enum dfw_preemption preemption)
 	{
 		const char *name = bpf_program__name(program);
 
-		if (strcmp(name, DFW_FULL_PATH_NESTED) == 0)
+		if (strcmp(name, DFW_SLOW_PATH_NESTED) == 0)
 			bpf_program__set_autoload(program, nested);
-		for (size_t i = 0; i < ARRAY_SIZE(full_path_names); i++)
-			if (strcmp(name, full_path_names[i]) == 0)
+		for (size_t i = 0; i < ARRAY_SIZE(slow_path_names); i++)
+			if (strcmp(name, slow_path_names[i]) == 0)
 				bpf_program__set_autoload(program, !nested);
 	}
 }
 
 int programs_link(const struct bpf_object *loaded)
 {
-	int map = bpf_object__find_map_fd_by_name(loaded, DFW_FULL_PATH), r = map;
-	int whole = loaded_program(loaded, DFW_FULL_PATH_NESTED);
+	int map = bpf_object__find_map_fd_by_name(loaded, DFW_SLOW_PATH), r = map;
+	int whole = loaded_program(loaded, DFW_SLOW_PATH_NESTED);
 
-	for (uint32_t i = 0; i < ARRAY_SIZE(full_path_names) && r >= 0; i++) {
-		int program = whole >= 0 ? whole : loaded_program(loaded, full_path_names[i]);
+	for (uint32_t i = 0; i < ARRAY_SIZE(slow_path_names) && r >= 0; i++) {
+		int program = whole >= 0 ? whole : loaded_program(loaded, slow_path_names[i]);
 
 		r = program < 0 ? program : map_put(map, &i, &program);
 	}
@@ -107,7 +107,7 @@ int programs_keep(const struct bpf_object *loaded, const char *pins, const char 
 	if (r == 0)
 		r = directory_make(path, 0700);
 	if (r == 0)
-		r = bpf_obj_pin(map, program_path(pins, build, DFW_FULL_PATH, path));
+		r = bpf_obj_pin(map, program_path(pins, build, DFW_SLOW_PATH, path));
 	for (size_t i = 0; i < ARRAY_SIZE(program_table) && r == 0; i++)
 		r = bpf_obj_pin(loaded_program(loaded, program_table[i].name),
 				program_path(pins, build, program_table[i].pin, path));
@@ -121,9 +121,9 @@ int programs_keep(const struct bpf_object *loaded, const char *pins, const char 
 int programs_open(const char *pins, const char *build, struct programs *programs, char *path)
 {
 	if (build) {
-		programs->full_path = pin_open(program_path(pins, build, DFW_FULL_PATH, path));
-		if (programs->full_path < 0)
-			return programs->full_path;
+		programs->slow_path = pin_open(program_path(pins, build, DFW_SLOW_PATH, path));
+		if (programs->slow_path < 0)
+			return programs->slow_path;
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++) {
 		int fd = pin_open(program_path(pins, build, program_table[i].pin, path));
@@ -153,7 +153,7 @@ int programs_pin(const char *pins, const struct programs *programs)
 int programs_restore_pins(const char *pins, const char *build, const struct programs *programs)
 {
 	char path[PATH_MAX];
-	int nr = pin_restore(programs->full_path, program_path(pins, build, DFW_FULL_PATH, path));
+	int nr = pin_restore(programs->slow_path, program_path(pins, build, DFW_SLOW_PATH, path));
 
 	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++) {
 		const int fd = *program_fd(programs, i);

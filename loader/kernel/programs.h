@@ -6,7 +6,7 @@
  * The programs of bpf/dfw_tc.bpf.c and their pins. `programs/` names the active ones.
  * `builds/HASH/` keeps those of one object file, so the next start of that build needs no verifier.
  *
- * A build's folder also pins its map `full_path`. The kernel empties a map of programs that has
+ * A build's folder also pins its map `slow_path`. The kernel empties a map of programs that has
  * neither a pin nor a descriptor, and then only established flows would pass. Invariants:
  *   - A build's folder is whole before any hook gets its programs.
  *   - It is removed only after all hooks have another build's, and a grace period has passed.
@@ -28,7 +28,7 @@ struct programs {
 	int wire_out;
 	int reclass;
 	/* the tail call map, held open in case its pin is deleted; only for a build */
-	int full_path;
+	int slow_path;
 };
 #define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1, -1}
 

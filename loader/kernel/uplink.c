@@ -172,7 +172,7 @@ static int attach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t
 	char path[PATH_MAX];
 	const struct xdp_hook hook = {
 		.ifindex = ifindex,
-		.index = DFW_WAY_INDEX_XDP(uplink->number),
+		.index = DFW_OUTCOME_INDEX_XDP(uplink->number),
 		.generic = generic,
 		.pin = pin_of(hooks, uplink, "xdp", path),
 	};
@@ -409,7 +409,7 @@ int uplink_publish(const struct object *object, const struct uplink *uplink)
 		.cause = uplink->cause,
 		.shared = uplink->dispatcher != 0,
 		.fast = uplink->fast,
-		.obstacle = uplink->obstacle,
+		.blocker = uplink->blocker,
 	};
 	int r;
 

@@ -35,7 +35,7 @@ struct uplink {
 	enum dfw_uplink_hook hook;
 	enum dfw_uplink_cause cause;
 	uint32_t dispatcher; /* see struct xdp_state */
-	enum dfw_obstacle obstacle;
+	enum dfw_bypass_blocker blocker;
 	/* the nftables table that prevents the bridge bypass, or "" */
 	char table[DFW_TABLE_NAME_LEN];
 };

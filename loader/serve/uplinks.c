@@ -8,17 +8,17 @@
 
 static struct uplink_change describe_uplink(const struct uplink *uplink)
 {
-	enum dfw_obstacle obstacle = uplink->obstacle;
+	enum dfw_bypass_blocker blocker = uplink->blocker;
 
 	if (!uplink->fast)
-		obstacle = DFW_OBSTACLE_OFF;
+		blocker = DFW_BYPASS_BLOCKER_OFF;
 	else if (!uplink->ifindex)
-		obstacle = DFW_OBSTACLE_NO_DEVICE;
+		blocker = DFW_BYPASS_BLOCKER_NO_DEVICE;
 	return (struct uplink_change){
 		.name = uplink->name,
 		.mode = uplink->mode,
-		.fast_path = obstacle == DFW_OBSTACLE_NONE,
-		.refusal = bypass_refusal_of(obstacle),
+		.fast_path = blocker == DFW_BYPASS_BLOCKER_NONE,
+		.refusal = bypass_refusal_of(blocker),
 		.configured = uplink->configured,
 		.ifindex = uplink->ifindex,
 	};

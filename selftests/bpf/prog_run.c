@@ -1021,7 +1021,7 @@ static void load_xdp(void)
 	xdp = dfw_xdp__open();
 	must(xdp, "dfw_xdp");
 	xdp->rodata->uplink_ifindex = UPLINK;
-	xdp->rodata->uplink_index = DFW_WAY_INDEX_XDP(0);
+	xdp->rodata->uplink_index = DFW_OUTCOME_INDEX_XDP(0);
 	bpf_object__for_each_map(map, xdp->obj) if (!bpf_map__is_internal(map))
 		must(bpf_map__reuse_fd(map, fd_of(bpf_map__name(map))) == 0, bpf_map__name(map));
 	must(dfw_xdp__load(xdp) == 0, "dfw_xdp");
@@ -1066,13 +1066,14 @@ static uint32_t run_xdp(const struct frame *f)
 	return options.retval;
 }
 
-static uint64_t way_count(enum dfw_way way)
+static uint64_t way_count(enum dfw_outcome way)
 {
-	struct dfw_way_counters *each = calloc((size_t)nr_cpus, sizeof(*each));
-	uint32_t index = DFW_WAY_INDEX_XDP(0);
+	struct dfw_outcome_counters *each = calloc((size_t)nr_cpus, sizeof(*each));
+	uint32_t index = DFW_OUTCOME_INDEX_XDP(0);
 	uint64_t sum = 0;
 
-	must(each && bpf_map_lookup_elem(fd_of("path_ways"), &index, each) == 0, "path_ways");
+	must(each && bpf_map_lookup_elem(fd_of("path_outcomes"), &index, each) == 0,
+	     "path_outcomes");
 	for (int cpu = 0; cpu < nr_cpus; cpu++)
 		sum += ((uint64_t *)&each[cpu])[way];
 	free(each);
@@ -1081,7 +1082,7 @@ static uint64_t way_count(enum dfw_way way)
 
 /* Checks the verdict and the counted way. No reason may be counted, except `reason` if XDP
  * decides. */
-static void expect_way(const struct frame *f, uint32_t verdict, enum dfw_way way,
+static void expect_way(const struct frame *f, uint32_t verdict, enum dfw_outcome way,
 		       const char *reason)
 {
 	struct dfw_direction_counters before = read_counters(DFW_IN), after;
@@ -1183,51 +1184,51 @@ static void test_xdp_kinds(void)
 		switch_paths(false);
 		CHECK(run_xdp(&plain) == XDP_PASS);
 		switch_paths(true);
-		expect_way(&plain, XDP_PASS, DFW_WAY_UNLEARNT, NULL);
+		expect_way(&plain, XDP_PASS, DFW_OUTCOME_UNLEARNT, NULL);
 		put_path(0, DFW_PATH_XMIT, 30);
-		expect_way(&plain, XDP_PASS, DFW_WAY_MTU, NULL);
+		expect_way(&plain, XDP_PASS, DFW_OUTCOME_MTU, NULL);
 		put_path(0, DFW_PATH_XMIT, 1500);
 		f = arp(&peer, peer.ip4, 1);
-		expect_way(&f, XDP_PASS, DFW_WAY_GROUP, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_GROUP, NULL);
 		memcpy(f.bytes, vm.mac, 6);
-		expect_way(&f, XDP_PASS, DFW_WAY_ETHERTYPE, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_ETHERTYPE, NULL);
 		f = udp(&stranger, &vm, 7400, 5000);
-		expect_way(&f, XDP_PASS, DFW_WAY_UNLEARNT, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_UNLEARNT, NULL);
 	}
 	TEST("XDP: any unusual frame passes untouched")
 	{
 		f = icmp(&peer, &vm, false, 8, NULL);
-		expect_way(&f, XDP_PASS, DFW_WAY_NOT_PLAIN, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_NOT_PLAIN, NULL);
 		f = plain;
 		f.bytes[f.len - 1] ^= 1;
-		expect_way(&f, XDP_PASS, DFW_WAY_NOT_PLAIN, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_NOT_PLAIN, NULL);
 		f = plain;
 		f.bytes[24] ^= 1;
-		expect_way(&f, XDP_PASS, DFW_WAY_NOT_PLAIN, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_NOT_PLAIN, NULL);
 		f = plain;
 		frame_tag(&f, 0x8100, 0);
-		expect_way(&f, XDP_PASS, DFW_WAY_TAGS, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_TAGS, NULL);
 		f = tcp(false, 7400, 7401, TH_ACK, 1, 1, 0);
-		expect_way(&f, XDP_PASS, DFW_WAY_UNDECIDED, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_UNDECIDED, NULL);
 	}
 	TEST("XDP: a frame that a rule may allow, log, reject or limit passes untouched")
 	{
-		expect_way(&plain, XDP_PASS, DFW_WAY_UNDECIDED, NULL);
+		expect_way(&plain, XDP_PASS, DFW_OUTCOME_UNDECIDED, NULL);
 		f = udp(&peer, &vm, 7400, 6000);
-		expect_way(&f, XDP_PASS, DFW_WAY_UNDECIDED, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_UNDECIDED, NULL);
 	}
 	TEST("XDP: a frame that a rule denies is dropped and counted")
 	{
 		f = udp(&peer, &vm, 7400, 7400);
-		expect_way(&f, XDP_DROP, DFW_WAY_DROPPED, "default");
+		expect_way(&f, XDP_DROP, DFW_OUTCOME_DROPPED, "default");
 		f = tcp(false, 7400, 7401, TH_SYN, 1, 0, 0);
-		expect_way(&f, XDP_DROP, DFW_WAY_DROPPED, "default");
+		expect_way(&f, XDP_DROP, DFW_OUTCOME_DROPPED, "default");
 		use_vport(VPORT_UNREADY);
 		put_path(0, DFW_PATH_XMIT, 1500);
-		expect_way(&f, XDP_PASS, DFW_WAY_NOT_READY, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_NOT_READY, NULL);
 		use_vport(VPORT_VM);
 		put_path(0, 0, 1500);
-		expect_way(&f, XDP_DROP, DFW_WAY_DROPPED, "default");
+		expect_way(&f, XDP_DROP, DFW_OUTCOME_DROPPED, "default");
 	}
 }
 
@@ -1243,19 +1244,19 @@ static void test_xdp_flows(void)
 		for (int i = 0; i < 3; i++)
 			expect(DFW_IN, &g, "passed");
 		put_path(0, 0, 1500);
-		expect_way(&g, XDP_PASS, DFW_WAY_NO_XMIT, NULL);
+		expect_way(&g, XDP_PASS, DFW_OUTCOME_NO_XMIT, NULL);
 		put_path(0, DFW_PATH_XMIT, 1500);
-		expect_way(&g, XDP_REDIRECT, DFW_WAY_DIRECT, "passed");
+		expect_way(&g, XDP_REDIRECT, DFW_OUTCOME_DIRECT, "passed");
 		CHECK(answer_bytes == g.len && memcmp(answer, g.bytes, g.len) == 0);
 	}
 	TEST("XDP: a tag that the bridge takes off is taken off, and stays when the frame passes")
 	{
 		frame_tag(&tagged, 0x8100, VLAN);
 		put_path(VLAN, DFW_PATH_XMIT, 1500);
-		expect_way(&tagged, XDP_REDIRECT, DFW_WAY_DIRECT, "passed");
+		expect_way(&tagged, XDP_REDIRECT, DFW_OUTCOME_DIRECT, "passed");
 		CHECK(answer_bytes == g.len && memcmp(answer, g.bytes, g.len) == 0);
 		put_path(VLAN, 0, 1500);
-		expect_way(&tagged, XDP_PASS, DFW_WAY_NO_XMIT, NULL);
+		expect_way(&tagged, XDP_PASS, DFW_OUTCOME_NO_XMIT, NULL);
 	}
 	TEST("XDP: a stream of large segments is left to GRO, and its small ones, too")
 	{
@@ -1273,7 +1274,7 @@ static void test_xdp_flows(void)
 
 			f = tcp(false, 80, 7600, TH_ACK, seq, 10, small ? 40 : 1000);
 			if (small)
-				expect_way(&f, XDP_REDIRECT, DFW_WAY_DIRECT, "passed");
+				expect_way(&f, XDP_REDIRECT, DFW_OUTCOME_DIRECT, "passed");
 			else
 				expect(DFW_IN, &f, "passed");
 			seq += small ? 40 : 1000;
@@ -1281,9 +1282,9 @@ static void test_xdp_flows(void)
 			expect(DFW_OUT, &g, "passed");
 		}
 		f = tcp(false, 80, 7600, TH_ACK, seq, 10, 1000);
-		expect_way(&f, XDP_PASS, DFW_WAY_BULK, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_BULK, NULL);
 		f = tcp(false, 80, 7600, TH_ACK, seq, 10, 4);
-		expect_way(&f, XDP_PASS, DFW_WAY_BULK, NULL);
+		expect_way(&f, XDP_PASS, DFW_OUTCOME_BULK, NULL);
 	}
 }
 

@@ -227,7 +227,7 @@ static bool host_is_wanted(void)
 static void want_host(const uint8_t *address, size_t bytes)
 {
 	struct dfw_flow_key key = {
-		.remote_port = host_is_wanted() ? 0 : DFW_NAME_WAYS,
+		.remote_port = host_is_wanted() ? 0 : DFW_NAME_SLOTS,
 		.vlan = DFW_KEY_EXPECTED,
 		.protocol = 255,
 	};
@@ -265,7 +265,7 @@ static void read_hints(const uint8_t *data, size_t bytes)
 /* Wants the referral to the name that begins `skip` bytes into the record's data. */
 static void want_target(const ns_msg *message, const ns_rr *record, size_t skip)
 {
-	struct dfw_flow_key key = {.remote_port = host_is_wanted() ? 0 : DFW_NAME_WAYS,
+	struct dfw_flow_key key = {.remote_port = host_is_wanted() ? 0 : DFW_NAME_SLOTS,
 				   .vlan = DFW_KEY_EXPECTED,
 				   .protocol = 255};
 	uint8_t text[NS_MAXCDNAME];

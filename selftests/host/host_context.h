@@ -299,7 +299,7 @@ int dfw_decide(context_t *skb);
 int dfw_hello(context_t *skb);
 int dfw_dns(context_t *skb);
 
-/* A tail call does not come back, so this macro returns. The index is an enum dfw_full_path. */
+/* A tail call does not come back, so this macro returns. The index is an enum dfw_slow_path. */
 #define context_tail_call(ctx, programs, index) \
 	return ((int (*[])(context_t *)){dfw_parse, dfw_decide, dfw_hello, dfw_dns})[index](ctx)
 

@@ -75,9 +75,9 @@ static inline void host_begin(void)
 	HOST_MAP(exchange_copies);
 	HOST_MAP(path_state);
 	HOST_MAP(paths);
-	HOST_MAP(stations);
+	HOST_MAP(fdb);
 	HOST_MAP(devices);
-	HOST_MAP(path_ways);
+	HOST_MAP(path_outcomes);
 	HOST_MAP(event_limits);
 	HOST_MAP(scratches);
 	HOST_MAP(packets);

@@ -121,7 +121,7 @@ scenario() {
     # The hits of a deleted vport are back in `rules` only at dfwd's next tick.
     until_true 20 has_hits "$hits" || DIFFERENCES+=$'\n'"# $hits hits, and now $(all_hits)"
 }
-all_hits() { ctl_on "$ASKER" -j rules | jq 'map(select(.default | not).flows) | add'; }
+all_hits() { ctl_on "$REQUESTER" -j rules | jq 'map(select(.default | not).flows) | add'; }
 has_hits() { (($(all_hits) >= $1)); }
 
 # ---- Running it ----------------------------------------------------------------------------------
@@ -186,7 +186,7 @@ differs() {
 step() {
     STEP=$((STEP + 1))
     RUN[$1]=1 RUN[$1 ${2:-}]=1
-    [[ $ASKER != d ]] || ! answer d "$@" >"want$STEP"
+    [[ $REQUESTER != d ]] || ! answer d "$@" >"want$STEP"
 }
 # After the first difference more are likely, and waiting for each would take long.
 soon() { if [[ $DIFFERENCES ]]; then "$@"; else until_true 20 "$@"; fi; }
@@ -205,7 +205,7 @@ changes() {
     local before
     step "$@" || return 0
     [[ $CTL == ctl_on ]] || before=$(by_user | jq length)
-    same "$ASKER" "$@" || differs "$ASKER" "$@"
+    same "$REQUESTER" "$@" || differs "$REQUESTER" "$@"
     until_true 20 settled
     [[ $CTL == ctl_on || $* == *--dry-run* || $(tail -n 1 got) != *" 0" ]] ||
         grep -qE '(:|vport [^ ]+) unchanged|"changed": false' got ||
@@ -219,7 +219,7 @@ settled() { known_on a >known && known_on b | cmp -s - known && known_on c | cmp
 
 # One datagram that passes, and one that is dropped.
 datagram() { in_vm "$1" nc -u -q 0 -p 4000 "${VM_IP[2]}" 5432 <<<hello; }
-hears_web() { ctl_on "$ASKER" -j trace --from vm1 --to vm2 udp 5432 | says_no '"drop"' cat; }
+hears_web() { ctl_on "$REQUESTER" -j trace --from vm1 --to vm2 udp 5432 | says_no '"drop"' cat; }
 sends() { until_true 30 hears_web && datagram 1 && datagram 3; }
 
 # plug HOST HOST HOST: the hosts of the VMs, which send nothing unasked
@@ -235,7 +235,7 @@ plug() {
 
 # round HOST [-j]
 round() {
-    ASKER=$1 JSON=${2:-} DIFFERENCES=
+    REQUESTER=$1 JSON=${2:-} DIFFERENCES=
     scenario
     [[ ! $DIFFERENCES ]] || because "the answers differ from the lone host's:$DIFFERENCES"
 }

@@ -47,7 +47,7 @@ must "dfwd ends" dfwd_end TERM
 cp -a "$STATE" "$TMP/good"
 
 replug() { for n; do ip -n "$HOST" link del "tap$n" && vm_plug "$n" || return 1; done; }
-has_program() { [[ -e $PINS%shut/$(in_host cat "/sys/class/net/tap$1/ifindex")/link_out ]]; }
+has_program() { [[ -e $PINS%blocked/$(in_host cat "/sys/class/net/tap$1/ifindex")/link_out ]]; }
 come_shut() {
     replug "$@" || return 1
     for n; do until_true 30 has_program "$n" || because "VM $n stays open" || return 1; done
@@ -84,7 +84,7 @@ it "the same with a damaged configuration, which may have had patterns" all_shut
 recovers() {
     local guard
     read -r guard <"$RUN/guard.pid" && cp -a "$TMP/good/." "$STATE" && dfwd_start -c "$CONFIG" &&
-        works && [[ ! -e $PINS%shut && ! -e $RUN/refusal.json ]] || return 1
+        works && [[ ! -e $PINS%blocked && ! -e $RUN/refusal.json ]] || return 1
     ended() { [[ ! -e /proc/$guard ]] || not grep -q '^State:.[^Z]' "/proc/$guard/status"; }
     until_true 30 ended || because "the guard's process $guard remains"
 }

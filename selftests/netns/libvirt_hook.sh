@@ -6,9 +6,9 @@
 need_root
 [[ -x $DFWSYNCD ]] || skip_all "dfwsyncd is not built in $BUILD"
 
-# obstacle ADD|DROP: an extra column keeps the dfwd of host b from saving a generation.
-obstacle() {
-    sqlite3 -cmd '.timeout 30000' "${HOST_STATE[b]}/state.db" "ALTER TABLE revisions $1 obstacle"
+# blocker ADD|DROP: an extra column keeps the dfwd of host b from saving a generation.
+blocker() {
+    sqlite3 -cmd '.timeout 30000' "${HOST_STATE[b]}/state.db" "ALTER TABLE revisions $1 blocker"
 }
 
 # hook STRICT: vm1 begins to migrate to host b
@@ -25,7 +25,7 @@ b_knows_vport() { ctl_on b vport list | grep -q vm1; }
 has_policy() { [[ $(generation_of "$1") == 1 ]]; }
 
 begin() {
-    cluster_up a b && vm_on a 1 && obstacle ADD && apply_on a <<<"default in drop" &&
+    cluster_up a b && vm_on a 1 && blocker ADD && apply_on a <<<"default in drop" &&
         until_true 30 has_policy a && until_true 30 b_knows_vport
 }
 must "vm1 runs on host a, and host b cannot get the policy" begin
@@ -33,7 +33,7 @@ for strict in yes no; do
     it "STRICT=$strict: the hook refuses a migration to a host without the policy" \
         refuses 1 "lacks the cluster's policy" hook "$strict"
 done
-accepts() { obstacle DROP && until_true 60 has_policy b && hook yes; }
+accepts() { blocker DROP && until_true 60 has_policy b && hook yes; }
 it "the hook accepts the migration once the host has the policy" accepts
 other_failure() {
     syncd_end_on b TERM && DFW_HOOK_UNGUARDED=allow refuses 1 "migrate begin" hook yes &&

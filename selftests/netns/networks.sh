@@ -151,7 +151,7 @@ it "beta's db moves with its network and its connection" moves
 
 xdp_drops() {
     knocks_at "${VM[3]}" "$DB" "$1"
-    says 'any(.hook == "xdp" and any(.ways[]; .way == "dropped"))' b uplink stats
+    says 'any(.hook == "xdp" and any(.outcomes[]; .outcome == "dropped"))' b uplink stats
 }
 uplink() {
     in_vm 3 ethtool -K eth0 tx off >/dev/null && runs b uplink add up1 --mode native &&

@@ -59,7 +59,7 @@ later() {
     for _ in 1 2; do
         ip -n "$HOST" link del tap1 && vm_plug 1 || return 1
         index=$(in_host cat /sys/class/net/tap1/ifindex)
-        until_true 30 test -e "$PINS%shut/$index/link_out" && shut || return 1
+        until_true 30 test -e "$PINS%blocked/$index/link_out" && shut || return 1
     done
 }
 it "a vport's device that appears afterwards is blocked, too" later
@@ -75,7 +75,7 @@ it "so is one that only a pattern names; the host's own stay open" patterns
 once_more() { dfwd_end TERM && shut && start_refused && shut; }
 it "refused once more: all stays blocked" once_more
 tidy() {
-    [[ ! -e $PINS%shut && ! -e $STATE/verifier.log && ! -e /run/dfw/$ID/refusal.json ]] ||
+    [[ ! -e $PINS%blocked && ! -e $STATE/verifier.log && ! -e /run/dfw/$ID/refusal.json ]] ||
         because "left: $(ls -d "$PINS"%* "$STATE"/*)"
 }
 it "a datapath that loads takes over, and nothing is left of the guard" eval \

@@ -158,7 +158,7 @@ dead() {
 it "a change of the limit opens no gap, even without dfwd" dead
 it "flushed nftables are restored" repaired in_host nft flush ruleset
 veth=dfw$(in_host cat /sys/class/net/tap1/ifindex)
-it "...and a deleted veth of the detour" repaired ip -n "$HOST" link del "$veth"
+it "...and a deleted redirect veth" repaired ip -n "$HOST" link del "$veth"
 it "...and one that is set down" repaired ip -n "$HOST" link set "$veth" down
 upgraded() { dfwd_takes_over -c "$TMP/conf" && filtered 1 && filtered 2; }
 redirected() {
@@ -166,10 +166,10 @@ redirected() {
         htc filter add dev up0 parent ffff: protocol ip u32 match ip dst "${VM_IP[2]}" \
         action mirred egress redirect dev tap2 && until_true 10 filtered 2
 }
-it "an upgrade into new maps keeps the detour" upgraded
+it "an upgrade into new maps keeps the redirect veth" upgraded
 back() { dfwd_end TERM && dfwd_start -c "$TMP/conf" && filtered 2; }
 must "dfwd starts without tcx again" back
-it "beside a filter that redirects past the detour, the limit gives way" redirected
+it "beside a filter that redirects past the redirect veth, the limit gives way" redirected
 shaper() {
     local before ifb=/sys/class/net/ifb2/statistics/tx_packets
     ctl vport del vm2 >/dev/null && { htc qdisc del dev tap2 clsact 2>/dev/null || true; } &&
@@ -200,10 +200,10 @@ tidy() {
     htc qdisc del dev up0 ingress && until_true 20 not has_clsact tap1 && end && open 1 &&
         [[ -z $(in_host nft list tables) ]] && ! ip -n "$HOST" link | grep -q dfw
 }
-it "shutdown --detach leaves no detour behind" tidy
+it "shutdown --detach leaves no redirect veth behind" tidy
 to_tcx() {
     limit tap1 && begin clsact && vport_add 1 && ip -n "$HOST" link | grep -q dfw &&
         dfwd_end TERM && dfwd_start && filtered 1 && [[ -z $(in_host nft list tables) ]] &&
         htc filter show dev tap1 ingress | grep -q u32
 }
-[[ -z ${OTHER_PID:-} ]] || it "a start with tcx ends the detour, and keeps the limit" to_tcx
+[[ -z ${OTHER_PID:-} ]] || it "a start with tcx ends the redirect veth, and keeps the limit" to_tcx

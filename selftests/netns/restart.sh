@@ -111,7 +111,7 @@ other_programs() {
 it "a build with other programs replaces them on the same maps, and they work without dfwd" \
     other_programs
 unpinned() {
-    dfwd_end TERM && rm "$PINS"/builds/*/full_path &&
+    dfwd_end TERM && rm "$PINS"/builds/*/slow_path &&
         until_true 30 closed "${VM[2]}" "${VM_IP[1]}" 7000 && dfwd_start && decides
 }
 it "without the pin of the slow path no new flow passes, and a start mends that" unpinned

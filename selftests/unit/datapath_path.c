@@ -138,7 +138,7 @@ static void dfwd_sees_devices(void)
 
 		host_map_update(&devices, &ifindex, &value, BPF_ANY);
 	}
-	paths_now()->stations_epoch++;
+	paths_now()->fdb_epoch++;
 	paths_now()->epoch++;
 }
 
@@ -149,14 +149,14 @@ static void mac_of(uint8_t station, uint8_t *mac)
 
 static void dfwd_hears_of(uint32_t bridge, uint16_t vlan, uint8_t station, uint32_t device)
 {
-	struct dfw_station_key key = {.bridge = bridge, .vlan = vlan};
-	const struct dfw_station *known;
+	struct dfw_fdb_key key = {.bridge = bridge, .vlan = vlan};
+	const struct dfw_fdb_entry *known;
 
 	mac_of(station, key.mac);
-	known = host_map_lookup(&stations, &key);
+	known = host_map_lookup(&fdb, &key);
 	if (!alive || !known || known->ifindex == IFINDEX + device)
 		return;
-	host_map_delete(&stations, &key);
+	host_map_delete(&fdb, &key);
 	paths_now()->epoch++;
 }
 
@@ -332,7 +332,7 @@ static void change_device(uint32_t device)
 static void begin(void)
 {
 	host_map_clear(&paths);
-	host_map_clear(&stations);
+	host_map_clear(&fdb);
 	host_map_clear(&devices);
 	memset(table, 0, sizeof(table));
 	memset(shown, 0, sizeof(shown));

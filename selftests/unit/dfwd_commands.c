@@ -343,11 +343,12 @@ static void test_uplink(void)
 {
 	TEST("the vports and both hooks of each uplink count in places of their own")
 	{
-		bool taken[DFW_WAY_INDICES] = {[DFW_WAY_INDEX_VPORTS] = true};
+		bool taken[DFW_OUTCOME_INDICES] = {[DFW_OUTCOME_INDEX_VPORTS] = true};
 
 		for (int i = 0; i < DFW_MAX_UPLINKS; i++) {
-			CHECK(!taken[DFW_WAY_INDEX_UPLINK(i)] && !taken[DFW_WAY_INDEX_XDP(i)]);
-			taken[DFW_WAY_INDEX_UPLINK(i)] = taken[DFW_WAY_INDEX_XDP(i)] = true;
+			CHECK(!taken[DFW_OUTCOME_INDEX_UPLINK(i)] &&
+			      !taken[DFW_OUTCOME_INDEX_XDP(i)]);
+			taken[DFW_OUTCOME_INDEX_UPLINK(i)] = taken[DFW_OUTCOME_INDEX_XDP(i)] = true;
 		}
 	}
 	TEST("XDP drops denied packets, and forwards those of a flow that fit the MTU")

@@ -51,7 +51,7 @@ static void test_xdp_stays(void)
 	{
 		CHECK(starts_with_uplink());
 		CHECK(unlink(PINS "uplinks/up0/xdp") == 0);
-		CHECK(directory_make(PINS "uplinks/up0/xdp/obstacle", 0700) == 0);
+		CHECK(directory_make(PINS "uplinks/up0/xdp/blocker", 0700) == 0);
 		CHECK(!host_asks("uplink-del", json_pack("{s:s}", "name", "up0")));
 		CHECK(directory_remove(PINS "uplinks/up0/xdp") == 0);
 		CHECK(host_asks("uplink-del", json_pack("{s:s}", "name", "up0")));

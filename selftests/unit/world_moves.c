@@ -61,7 +61,7 @@ static void test_lagging_host(void)
 	{
 		on(1);
 		/* The extra column keeps dfwd from saving the second generation. */
-		CHECK(host_sql("/var/lib/dfw/t/state.db", "ALTER TABLE revisions ADD obstacle"));
+		CHECK(host_sql("/var/lib/dfw/t/state.db", "ALTER TABLE revisions ADD blocker"));
 		CHECK(say(apply_policy()) && until(has_policy));
 		CHECK(say(!ready_to_leave() &&
 			  strstr(said, "the destination lacks the cluster's policy")));
@@ -74,7 +74,7 @@ static void test_lagging_host(void)
 		on(0);
 		CHECK(say(ctl("migrate prepare vm1 --to h1 --wait 0")));
 		on(1);
-		CHECK(host_sql("/var/lib/dfw/t/state.db", "ALTER TABLE revisions DROP obstacle"));
+		CHECK(host_sql("/var/lib/dfw/t/state.db", "ALTER TABLE revisions DROP blocker"));
 		CHECK(say(until(is_safe) && finish_move()));
 		CHECK(holds_at_home());
 	}

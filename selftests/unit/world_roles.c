@@ -611,8 +611,7 @@ static void test_editor_messages(void)
 		CHECK(is_redacted(&scope, &type_audit_entry, &entry));
 		CHECK(is_redacted(&scope, &type_policy_diff_result,
 				  &(struct policy_diff_result){.lockout = "rule globex/sql"}));
-		CHECK(is_redacted(&scope, &type_host_obstacle,
-				  &(struct host_obstacle){"h1", "vm2"}));
+		CHECK(is_redacted(&scope, &type_host_blocker, &(struct host_blocker){"h1", "vm2"}));
 		CHECK(is_redacted(&scope, &type_host_generation,
 				  &(struct host_generation){.error = "vm2"}));
 	}

@@ -29,7 +29,7 @@
 #include "sync/daemon/xport.h"
 #include "sync/secure/address.h"
 
-#define WAYS_MAX     (CHANNELS_MAX + 64)
+#define ROUTES_MAX   (CHANNELS_MAX + 64)
 #define PUSHERS_MAX  128
 #define SOCKET_BYTES (1 << 20)	/* socket buffers; the kernel may allow less */
 #define PUSHER_BYTES (64 << 20) /* queued for all pushers together */
@@ -95,8 +95,8 @@ struct xport {
 	struct xport_counters counters;
 	int epoll;
 	int surveyor, respondent, pull;
-	struct peer_route **ways; /* by address */
-	size_t nr_ways;
+	struct peer_route **routes; /* by address */
+	size_t nr_routes;
 	struct pusher pushers[PUSHERS_MAX];
 	size_t nr_pushers;
 	size_t waiting; /* bytes */
@@ -283,14 +283,14 @@ static bool same_key(const struct pipe_key *a, const struct pipe_key *b)
 
 /* ---- Ways ------------------------------------------------------------------------------------ */
 
-static size_t way_lower(const struct xport *xport, const char *address)
+static size_t route_lower(const struct xport *xport, const char *address)
 {
-	size_t low = 0, high = xport->nr_ways;
+	size_t low = 0, high = xport->nr_routes;
 
 	while (low < high) {
 		size_t middle = (low + high) / 2;
 
-		if (strcmp(xport->ways[middle]->address, address) < 0)
+		if (strcmp(xport->routes[middle]->address, address) < 0)
 			low = middle + 1;
 		else
 			high = middle;
@@ -298,88 +298,88 @@ static size_t way_lower(const struct xport *xport, const char *address)
 	return low;
 }
 
-static struct peer_route *way_find(const struct xport *xport, const char *address)
+static struct peer_route *route_find(const struct xport *xport, const char *address)
 {
-	size_t at = way_lower(xport, address);
+	size_t at = route_lower(xport, address);
 
-	if (at < xport->nr_ways && strcmp(xport->ways[at]->address, address) == 0)
-		return xport->ways[at];
+	if (at < xport->nr_routes && strcmp(xport->routes[at]->address, address) == 0)
+		return xport->routes[at];
 	return NULL;
 }
 
-static void way_close(struct xport *xport, size_t at)
+static void route_close(struct xport *xport, size_t at)
 {
-	nn_shutdown(xport->respondent, xport->ways[at]->endpoint);
-	free(xport->ways[at]);
-	xport->nr_ways--;
-	memmove(xport->ways + at, xport->ways + at + 1,
-		(xport->nr_ways - at) * sizeof(*xport->ways));
+	nn_shutdown(xport->respondent, xport->routes[at]->endpoint);
+	free(xport->routes[at]);
+	xport->nr_routes--;
+	memmove(xport->routes + at, xport->routes + at + 1,
+		(xport->nr_routes - at) * sizeof(*xport->routes));
 }
 
 /* Opens a datagram-plane connection to the address. */
-static void way_make(struct xport *xport, const char *address)
+static void route_make(struct xport *xport, const char *address)
 {
 	char url[URL_LEN], canonical[ADDRESS_LEN];
-	size_t at = way_lower(xport, address);
-	struct peer_route *way;
+	size_t at = route_lower(xport, address);
+	struct peer_route *route;
 
 	if (address_canonical(address, canonical) < 0 || strcmp(canonical, address) != 0 ||
 	    is_ipv6(address) != is_ipv6(xport->address) || make_url(xport, address, 0, url) < 0 ||
 	    strcmp(address, xport->address) == 0)
 		return;
-	if (xport->nr_ways == WAYS_MAX) {
+	if (xport->nr_routes == ROUTES_MAX) {
 		channels_counters(xport->channels)->no_room++;
 		return;
 	}
-	way = calloc(1, sizeof(*way));
-	if (!way) {
+	route = calloc(1, sizeof(*route));
+	if (!route) {
 		channels_counters(xport->channels)->no_memory++;
 		return;
 	}
-	strcpy(way->address, address);
-	way->used_ms = xport->now;
-	way->endpoint = nn_connect(xport->respondent, url);
-	if (way->endpoint < 0) {
+	strcpy(route->address, address);
+	route->used_ms = xport->now;
+	route->endpoint = nn_connect(xport->respondent, url);
+	if (route->endpoint < 0) {
 		xport->counters.socket_errors++;
-		free(way);
+		free(route);
 		return;
 	}
-	memmove(xport->ways + at + 1, xport->ways + at,
-		(xport->nr_ways - at) * sizeof(*xport->ways));
-	xport->ways[at] = way;
-	xport->nr_ways++;
+	memmove(xport->routes + at + 1, xport->routes + at,
+		(xport->nr_routes - at) * sizeof(*xport->routes));
+	xport->routes[at] = route;
+	xport->nr_routes++;
 }
 
-static void way_use(struct xport *xport, struct peer_route *way, const struct pipe_key *key)
+static void route_use(struct xport *xport, struct peer_route *route, const struct pipe_key *key)
 {
-	way->key = *key;
-	way->open = true;
-	way->unresponsive = way->has_spare = false;
+	route->key = *key;
+	route->open = true;
+	route->unresponsive = route->has_spare = false;
 	xport->counters.hellos_taken++;
-	channels_way_open(xport->channels, way->address, way->host, way->incarnation);
+	channels_way_open(xport->channels, route->address, route->host, route->incarnation);
 }
 
 /*
  * Any connected peer can claim this address by replaying a hello. So a new connection replaces only
  * one that brings no answers, or one to a host that has restarted.
  */
-static void way_learn(struct xport *xport, struct peer_route *way, const struct pipe_key *key,
-		      uint32_t host, uint32_t incarnation)
+static void route_learn(struct xport *xport, struct peer_route *route, const struct pipe_key *key,
+			uint32_t host, uint32_t incarnation)
 {
-	bool restarted = way->host != host || incarnation > way->incarnation;
+	bool restarted = route->host != host || incarnation > route->incarnation;
 
-	if (way->open && same_key(&way->key, key) && !restarted)
+	if (route->open && same_key(&route->key, key) && !restarted)
 		return;
-	if (!restarted && same_key(&way->banned, key))
+	if (!restarted && same_key(&route->banned, key))
 		return;
-	if (way->open && !way->unresponsive && !restarted) {
-		way->spare = *key;
-		way->has_spare = true;
+	if (route->open && !route->unresponsive && !restarted) {
+		route->spare = *key;
+		route->has_spare = true;
 		return;
 	}
-	way->host = host;
-	way->incarnation = incarnation;
-	way_use(xport, way, key);
+	route->host = host;
+	route->incarnation = incarnation;
+	route_use(xport, route, key);
 }
 
 /* Such a hello is not authenticated, and is repeated, so only the first one is logged. */
@@ -400,7 +400,7 @@ static void on_peer_hello(struct xport *xport, const struct pipe_key *key, uint8
 	char address[ADDRESS_LEN];
 	struct reader plain, fields;
 	uint32_t host, incarnation;
-	struct peer_route *way;
+	struct peer_route *route;
 
 	if (nr < 1 || packet[0] != SECURE_HELLO) {
 		counters->unknown_type++;
@@ -434,9 +434,9 @@ static void on_peer_hello(struct xport *xport, const struct pipe_key *key, uint8
 		counters->malformed++;
 		return;
 	}
-	way = way_find(xport, address);
-	if (way)
-		way_learn(xport, way, key, host, incarnation);
+	route = route_find(xport, address);
+	if (route)
+		route_learn(xport, route, key, host, incarnation);
 }
 
 static void send_hello(struct xport *xport)
@@ -678,16 +678,16 @@ static void xport_random(void *data, void *bytes, size_t nr)
 static bool env_transmit(void *data, const char *address, const void *packet, size_t nr)
 {
 	struct xport *xport = data;
-	struct peer_route *way = way_find(xport, address);
+	struct peer_route *route = route_find(xport, address);
 
-	if (!way) {
-		way_make(xport, address);
+	if (!route) {
+		route_make(xport, address);
 		return false;
 	}
-	way->used_ms = xport->now;
-	if (!way->open)
+	route->used_ms = xport->now;
+	if (!route->open)
 		return false;
-	if (send_raw(xport->respondent, way->key.bytes, sizeof(way->key.bytes), packet, nr) < 0)
+	if (send_raw(xport->respondent, route->key.bytes, sizeof(route->key.bytes), packet, nr) < 0)
 		xport->counters.socket_errors++;
 	return true;
 }
@@ -696,24 +696,24 @@ static void env_wanted(void *data, const char *address)
 {
 	struct xport *xport = data;
 
-	if (!way_find(xport, address))
-		way_make(xport, address);
+	if (!route_find(xport, address))
+		route_make(xport, address);
 }
 
 static void env_silent(void *data, const char *address)
 {
 	struct xport *xport = data;
-	struct peer_route *way = way_find(xport, address);
+	struct peer_route *route = route_find(xport, address);
 
-	if (!way || !way->open)
+	if (!route || !route->open)
 		return;
-	way->unresponsive = true;
-	if (!way->has_spare)
+	route->unresponsive = true;
+	if (!route->has_spare)
 		return;
-	channels_counters(xport->channels)->silent_ways++;
-	way->banned = way->key;
-	way->key = way->spare;
-	way->unresponsive = way->has_spare = false;
+	channels_counters(xport->channels)->silent_routes++;
+	route->banned = route->key;
+	route->key = route->spare;
+	route->unresponsive = route->has_spare = false;
 }
 
 static void *env_frame_new(void *data, size_t nr)
@@ -872,9 +872,9 @@ static void serve_plane(struct xport *xport, int nn, int batch,
 static void sweep_xport(struct xport *xport)
 {
 	xport->sweep_ms = xport->now + SWEEP_MS;
-	for (size_t i = xport->nr_ways; i-- > 0;)
-		if (xport->now - xport->ways[i]->used_ms > IDLE_MS)
-			way_close(xport, i);
+	for (size_t i = xport->nr_routes; i-- > 0;)
+		if (xport->now - xport->routes[i]->used_ms > IDLE_MS)
+			route_close(xport, i);
 	for (size_t i = xport->nr_pushers; i-- > 0;) {
 		struct pusher *pusher = &xport->pushers[i];
 
@@ -1072,8 +1072,8 @@ int xport_open(const struct xport_config *config, int64_t now, struct xport **op
 	int r = -ENOMEM;
 
 	if (xport)
-		xport->ways = calloc(WAYS_MAX, sizeof(*xport->ways));
-	if (!xport || !xport->ways) {
+		xport->routes = calloc(ROUTES_MAX, sizeof(*xport->routes));
+	if (!xport || !xport->routes) {
 		identity_free(config->identity);
 		free(xport);
 		return -ENOMEM;
@@ -1116,9 +1116,9 @@ void xport_close(struct xport *xport)
 	close_xport_socket(&xport->pull);
 	if (xport->epoll >= 0)
 		close(xport->epoll);
-	for (size_t i = 0; i < xport->nr_ways; i++)
-		free(xport->ways[i]);
-	free(xport->ways);
+	for (size_t i = 0; i < xport->nr_routes; i++)
+		free(xport->routes[i]);
+	free(xport->routes);
 	limiter_free(xport->limiter);
 	channels_free(xport->channels);
 	free(xport);

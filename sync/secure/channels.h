@@ -50,7 +50,7 @@ struct channels;
 	X(flooded, "handshakes beyond the rate that is served, dropped")                       \
 	X(no_room, "messages and handshakes dropped because a table or a queue is full")       \
 	X(no_route, "messages for hosts of unknown address, dropped")                          \
-	X(silent_ways, "connections given up since nothing sent there was answered")           \
+	X(silent_routes, "connections given up since nothing sent there was answered")         \
 	X(frames_out_of_order, "bulk frames that are not the next of their stream, dropped")   \
 	X(frames_lost, "bulk frames sent and given up, since their stream broke")              \
 	X(trust_bundles_followed, "newer trust bundles taken over")                            \

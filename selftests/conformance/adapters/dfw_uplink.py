@@ -45,6 +45,6 @@ def ways():
     """Frames by place and way."""
     out = {}
     for place in json.loads(dfw.ctl_run("-j", "uplink", "stats").stdout):
-        for w in place["ways"]:
-            out[f"{place.get('uplink', 'vports')} {place['hook']} {w['way']}"] = w["frames"]
+        for w in place["outcomes"]:
+            out[f"{place.get('uplink', 'vports')} {place['hook']} {w['outcome']}"] = w["frames"]
     return out

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_DETOUR_H
-#define DFW_LOADER_DETOUR_H
+#ifndef DFW_LOADER_REDIRECT_VETH_H
+#define DFW_LOADER_REDIRECT_VETH_H
 
 #include <stdint.h>
 
@@ -8,8 +8,8 @@
  * Enforces a device without tcx, and leaves its qdiscs to other software. A rate limit needs an
  * ingress qdisc, and a device cannot have that beside clsact.
  *
- * Our filters are then on a veth of our own, whose index has DFW_DETOUR_INDEX set. Its peer is
- * down. The netdev hooks of nftables forward the device's frames to the veth, and FILTER_RETURN
+ * Our filters are then on a veth of our own, whose index has DFW_REDIRECT_VETH_INDEX set. Its peer
+ * is down. The netdev hooks of nftables forward the device's frames to the veth, and FILTER_RETURN
  * sends back those that pass. No change of the device's qdiscs opens a gap.
  *
  *	to the VM:   egress hook -> dfw_in -> FILTER_RETURN -> the device's root qdisc
@@ -19,19 +19,20 @@
  * shortcut: dfw_out runs there, and FILTER_LEAVE sets the mark that lets the frame pass the hook.
  *
  * The kernel lets a frame skip the egress hook if tc has redirected it, or if it came through an
- * ifb. So a detour is safe only while no foreign filter redirects, and it has no bridge bypass.
+ * ifb. So a redirect veth is safe only while no foreign filter redirects, and it has no bridge
+ * bypass.
  *
  * Functions take the index of the VM's device, return 0 or a negative errno, and log nothing.
  */
 
 /* Makes the veth with its qdisc, unless they exist. */
-int detour_make(uint32_t ifindex);
+int redirect_veth_make(uint32_t ifindex);
 /* Sends the frames through the veth. Call it when the veth has its filters. */
-int detour_connect(uint32_t ifindex);
-int detour_remove(uint32_t ifindex);
+int redirect_veth_connect(uint32_t ifindex);
+int redirect_veth_remove(uint32_t ifindex);
 
 /* Adds the shortcut with the program dfw_out, if the device needs one and has none. */
-int detour_shortcut(uint32_t ifindex, int program);
-int detour_shortcut_end(uint32_t ifindex);
+int redirect_veth_shortcut(uint32_t ifindex, int program);
+int redirect_veth_shortcut_end(uint32_t ifindex);
 
 #endif

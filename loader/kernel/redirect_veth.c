@@ -16,13 +16,13 @@
 
 #include <dfw/vport.h>
 
-#include "detour.h"
+#include "redirect_veth.h"
 #include "filters.h"
 #include "instructions.h"
 #include "netlink.h"
 #include "util.h"
 
-#define PEER_INDEX     (DFW_DETOUR_INDEX | DFW_DETOUR_INDEX >> 1)
+#define PEER_INDEX     (DFW_REDIRECT_VETH_INDEX | DFW_REDIRECT_VETH_INDEX >> 1)
 #define CHAIN_PRIORITY (-1000) /* before the priorities that nftables has names for */
 
 /* skb->mark of a frame from the VM, between the device's ingress qdisc and its ingress hook. */
@@ -38,7 +38,7 @@ static void put_veth_end(struct nlmsghdr *request, uint32_t ifindex, bool peer)
 	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
 	char name[IF_NAMESIZE];
 
-	info->ifi_index = (int)(ifindex | (peer ? PEER_INDEX : DFW_DETOUR_INDEX));
+	info->ifi_index = (int)(ifindex | (peer ? PEER_INDEX : DFW_REDIRECT_VETH_INDEX));
 	info->ifi_flags = IFF_NOARP | (peer ? 0 : IFF_UP);
 	info->ifi_change = IFF_NOARP | IFF_UP;
 	snprintf(name, sizeof(name), "dfw%u%s", ifindex, peer ? "p" : "");
@@ -47,7 +47,7 @@ static void put_veth_end(struct nlmsghdr *request, uint32_t ifindex, bool peer)
 }
 
 /* An existing veth is only brought up. */
-static int make_detour_veth(uint32_t ifindex)
+static int make_redirect_veth(uint32_t ifindex)
 {
 	char buffer[512] = {};
 	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
@@ -56,7 +56,7 @@ static int make_detour_veth(uint32_t ifindex)
 
 	request->nlmsg_type = RTM_NEWLINK;
 	put_veth_end(request, ifindex, false);
-	if (detour_exists(ifindex))
+	if (redirect_veth_exists(ifindex))
 		return netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
 	request->nlmsg_flags = NLM_F_CREATE | NLM_F_EXCL;
 	info = mnl_attr_nest_start(request, IFLA_LINKINFO);
@@ -70,29 +70,30 @@ static int make_detour_veth(uint32_t ifindex)
 	r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
 	if (r == -EOPNOTSUPP)
 		return NO_VETH;
-	if (r == -EEXIST && detour_exists(ifindex))
+	if (r == -EEXIST && redirect_veth_exists(ifindex))
 		return 0;
 	return r;
 }
 
-int detour_make(uint32_t ifindex)
+int redirect_veth_make(uint32_t ifindex)
 {
-	int r = ifindex & PEER_INDEX ? -ERANGE : make_detour_veth(ifindex);
+	int r = ifindex & PEER_INDEX ? -ERANGE : make_redirect_veth(ifindex);
 
-	if (r == 0 && ingress_qdisc_of(ifindex | DFW_DETOUR_INDEX) == QDISC_INGRESS)
-		r = ingress_qdisc_delete(ifindex | DFW_DETOUR_INDEX);
+	if (r == 0 && ingress_qdisc_of(ifindex | DFW_REDIRECT_VETH_INDEX) == QDISC_INGRESS)
+		r = ingress_qdisc_delete(ifindex | DFW_REDIRECT_VETH_INDEX);
 	if (r < 0)
 		return r;
-	r = clsact_create(ifindex | DFW_DETOUR_INDEX);
+	r = clsact_create(ifindex | DFW_REDIRECT_VETH_INDEX);
 	if (r == -EEXIST)
 		return 0;
 	return r;
 }
 
-static int delete_detour_veth(uint32_t ifindex)
+static int delete_redirect_veth(uint32_t ifindex)
 {
-	struct nlmsghdr *request = NETLINK_REQUEST(RTM_DELLINK, struct ifinfomsg,
-						   .ifi_index = (int)(ifindex | DFW_DETOUR_INDEX));
+	struct nlmsghdr *request =
+		NETLINK_REQUEST(RTM_DELLINK, struct ifinfomsg,
+				.ifi_index = (int)(ifindex | DFW_REDIRECT_VETH_INDEX));
 	int r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
 
 	if (r == -ENODEV)
@@ -106,7 +107,7 @@ static int delete_detour_veth(uint32_t ifindex)
 struct table_batch {
 	char bytes[2048];
 	struct nlmsghdr *last;
-	char table[DETOUR_TABLE_LEN];
+	char table[REDIRECT_VETH_TABLE_LEN];
 };
 
 static void *batch_tail(struct table_batch *batch)
@@ -128,7 +129,7 @@ static void put_batch_border(struct table_batch *batch, uint16_t type)
 /* The attribute for the table's name has the same number in all types of messages. */
 static struct nlmsghdr *put_table_message(struct table_batch *batch, uint16_t type, uint16_t flags)
 {
-	batch->last = detour_request(batch_tail(batch), type, flags);
+	batch->last = redirect_veth_request(batch_tail(batch), type, flags);
 	mnl_attr_put_strz(batch->last, NFTA_TABLE_NAME, batch->table);
 	return batch->last;
 }
@@ -137,7 +138,7 @@ static struct nlmsghdr *put_table_message(struct table_batch *batch, uint16_t ty
 static void begin_table_batch(struct table_batch *batch, uint32_t ifindex)
 {
 	*batch = (struct table_batch){};
-	detour_table(ifindex, batch->table);
+	redirect_veth_table(ifindex, batch->table);
 	put_batch_border(batch, NFNL_MSG_BATCH_BEGIN);
 	put_table_message(batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
 	put_table_message(batch, NFT_MSG_DELTABLE, 0);
@@ -168,7 +169,7 @@ static void put_chain(struct table_batch *batch, bool egress, const char *device
 	struct nlmsghdr *chain = put_table_message(batch, NFT_MSG_NEWCHAIN, NLM_F_CREATE);
 	struct nlattr *hook;
 
-	mnl_attr_put_strz(chain, NFTA_CHAIN_NAME, detour_chains[egress]);
+	mnl_attr_put_strz(chain, NFTA_CHAIN_NAME, redirect_veth_chains[egress]);
 	mnl_attr_put_strz(chain, NFTA_CHAIN_TYPE, "filter");
 	mnl_attr_put_u32(chain, NFTA_CHAIN_POLICY, htonl(NF_DROP));
 	hook = mnl_attr_nest_start(chain, NFTA_CHAIN_HOOK);
@@ -222,7 +223,7 @@ static void put_chain_rule(struct table_batch *batch, bool egress, const struct 
 		put_table_message(batch, NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND);
 	struct nlattr *list;
 
-	mnl_attr_put_strz(rule, NFTA_RULE_CHAIN, detour_chains[egress]);
+	mnl_attr_put_strz(rule, NFTA_RULE_CHAIN, redirect_veth_chains[egress]);
 	list = mnl_attr_nest_start(rule, NFTA_RULE_EXPRESSIONS);
 	for (; one->kind != END; one++) {
 		const struct expression_form *form = &expression_forms[one->kind];
@@ -243,10 +244,10 @@ static void put_chain_rule(struct table_batch *batch, bool egress, const struct 
 
 /* Both hooks forward to the veth's egress. There, dfw_in hands a frame with DFW_MARK_TURN to the
  * veth's ingress. */
-static int write_detour_table(uint32_t ifindex)
+static int write_redirect_veth_table(uint32_t ifindex)
 {
-	const uint32_t veth = ifindex | DFW_DETOUR_INDEX;
-	const struct expression rules[DETOUR_RULES][6] = {
+	const uint32_t veth = ifindex | DFW_REDIRECT_VETH_INDEX;
+	const struct expression rules[REDIRECT_VETH_RULES][6] = {
 		{{GET_MARK, 0}, {EQUALS, MARK_PASSED}, {LOAD, 0}, {SET_MARK, 0}, {ACCEPT, 0}},
 		{{LOAD, DFW_MARK_TURN}, {SET_MARK, 0}, {LOAD, veth}, {FORWARD, 0}},
 		{{LOAD, veth}, {FORWARD, 0}},
@@ -261,8 +262,8 @@ static int write_detour_table(uint32_t ifindex)
 	put_table_message(&batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
 	put_chain(&batch, false, device);
 	put_chain(&batch, true, device);
-	for (size_t i = 0; i < DETOUR_RULES; i++)
-		put_chain_rule(&batch, i == DETOUR_RULES - 1, rules[i]);
+	for (size_t i = 0; i < REDIRECT_VETH_RULES; i++)
+		put_chain_rule(&batch, i == REDIRECT_VETH_RULES - 1, rules[i]);
 	r = commit_table_batch(&batch);
 	if (r < 0 && !if_indextoname(ifindex, device))
 		return -ENODEV;
@@ -283,7 +284,7 @@ static int set_small_filter(uint32_t ifindex, bool egress, enum filter_role role
 	return filter_set(ifindex, egress, role, program);
 }
 
-int detour_connect(uint32_t ifindex)
+int redirect_veth_connect(uint32_t ifindex)
 {
 	const struct bpf_insn to_vm[] = {
 		INSN_SET(BPF_REG_1, ifindex),
@@ -296,27 +297,27 @@ int detour_connect(uint32_t ifindex)
 		INSN_SET(BPF_REG_1, ifindex),	  INSN_SET(BPF_REG_2, BPF_F_INGRESS),
 		INSN_CALL(BPF_FUNC_redirect),	  INSN_EXIT,
 	};
-	const uint32_t veth = ifindex | DFW_DETOUR_INDEX;
+	const uint32_t veth = ifindex | DFW_REDIRECT_VETH_INDEX;
 	int r = SET_SMALL_FILTER(veth, true, FILTER_RETURN, "dfw_return", to_vm);
 
 	if (r == 0)
 		r = SET_SMALL_FILTER(veth, false, FILTER_RETURN, "dfw_return", from_vm);
-	if (r < 0 || detour_forwards(ifindex) > 0)
+	if (r < 0 || redirect_veth_forwards(ifindex) > 0)
 		return r;
-	return write_detour_table(ifindex);
+	return write_redirect_veth_table(ifindex);
 }
 
-int detour_remove(uint32_t ifindex)
+int redirect_veth_remove(uint32_t ifindex)
 {
 	struct table_batch batch;
-	int r = detour_shortcut_end(ifindex);
+	int r = redirect_veth_shortcut_end(ifindex);
 
 	begin_table_batch(&batch, ifindex);
 	if (r == 0)
 		r = commit_table_batch(&batch);
 	if (r < 0 && r != NO_NFTABLES)
 		return r;
-	return delete_detour_veth(ifindex);
+	return delete_redirect_veth(ifindex);
 }
 
 /* Runs dfw_out in the device's own ingress qdisc, so that a frame meets the policer only once.
@@ -354,7 +355,7 @@ static int add_shortcut(uint32_t ifindex, int program)
 	return SET_SMALL_FILTER(ifindex, false, FILTER_ENTER, "dfw_enter", enter);
 }
 
-int detour_shortcut(uint32_t ifindex, int program)
+int redirect_veth_shortcut(uint32_t ifindex, int program)
 {
 	struct tc_filters filters;
 	int r = filters_list(ifindex, false, &filters);
@@ -362,13 +363,13 @@ int detour_shortcut(uint32_t ifindex, int program)
 	if (r < 0 || !filters_find(&filters, FILTER_FOREIGN) ||
 	    (filters_find(&filters, FILTER_ENTER) && filters_find(&filters, FILTER_LEAVE)))
 		return r;
-	r = detour_shortcut_end(ifindex);
+	r = redirect_veth_shortcut_end(ifindex);
 	if (r < 0)
 		return r;
 	return add_shortcut(ifindex, program);
 }
 
-int detour_shortcut_end(uint32_t ifindex)
+int redirect_veth_shortcut_end(uint32_t ifindex)
 {
 	int r = filter_remove(ifindex, false, FILTER_LEAVE);
 

@@ -15,14 +15,16 @@ must "a policy" apply_open 7000
 must "an uplink" ctl uplink add up0
 
 link() { ip -n "$HOST" link "$@"; }
-# The uplink's obstacle or "on", and then the obstacle of vm1.
+# The uplink's blocker or "on", and then the blocker of vm1.
 told() {
     local said
     said=$(ctl -j uplink list | jq -r '.[0] |
-        [if .fast_path then "on" else .obstacle end, .excluded.vm1.obstacle // empty] | join(" ")')
+        [if .fast_path then "on" else .blocker end, .excluded.vm1.blocker // empty] | join(" ")')
     [[ $said == "$1" ]] || because "uplink list says \"$said\", not \"$1\""
 }
-direct() { ctl -j uplink stats | jq '[.[].ways[] | select(.way == "direct").frames] | add // 0'; }
+direct() {
+    ctl -j uplink stats | jq '[.[].outcomes[] | select(.outcome == "direct").frames] | add // 0'
+}
 burst() { in_vm "$1" ping -n -q -A -c 6 -w 30 "$2" >/dev/null || because "no ping of vm$1 to $2"; }
 traffic() { burst 1 "$WIRE_IP" && burst 1 "${VM_IP[2]}"; }
 bypasses() {
@@ -36,7 +38,7 @@ bridged() {
     "$@" && (($(direct) == before)) || because "frames took the bridge bypass"
 }
 fast() { until_true 30 told on && until_true 30 bypasses traffic; }
-must "without an obstacle, frames take the bridge bypass" fast
+must "without a blocker, frames take the bridge bypass" fast
 
 # hinders TOLD PUT REMOVE: two commands in the host
 hinders() {
@@ -58,7 +60,7 @@ it "a netdev chain on the uplink" \
 it "an ingress chain on a vport's device" \
     hinders "on device-chain" "$(chain inet 'ingress device tap1')" "$FLUSH"
 harmless() { in_host bash -c "$1" && fast && in_host bash -c "$2"; }
-it "a chain without rules is no obstacle" harmless "$(chain bridge forward '')" "$FLUSH"
+it "a chain without rules is no blocker" harmless "$(chain bridge forward '')" "$FLUSH"
 guarded() { ctl bridge guard br0 >/dev/null && fast && ctl bridge open br0 >/dev/null; }
 it "...nor is the guard's table" guarded
 it "a capture on the bridge" \
@@ -69,7 +71,7 @@ it "an uplink that does not learn" hinders port "bridge link set dev up0 learnin
 if [[ -e /proc/sys/net/bridge ]]; then
     CALL="sysctl -qw net.bridge.bridge-nf-call-iptables"
     in_host sysctl -qw net.bridge.bridge-nf-call-{ip,ip6}tables=0
-    it "the host's firewall is no obstacle without br_netfilter" harmless "$(chain ip forward)" :
+    it "the host's firewall is no blocker without br_netfilter" harmless "$(chain ip forward)" :
     it "...but with its sysctl, which sends no message" hinders br-netfilter "$CALL=1" "$CALL=0"
     it "...and with the bridge's own switch" hinders br-netfilter \
         "ip link set br0 type bridge nf_call_iptables 1" \
@@ -100,7 +102,7 @@ others() {
         because "$(ctl uplink list)" || return 1
     in_host bash -c "$(unmirror tap1 egress)" && fast
 }
-it "one vport's obstacle leaves the others their paths" others
+it "one vport's blocker leaves the others their paths" others
 tcx() {
     local program
     background other in_host /usr/bin/python3 -S "$HERE/netns/other_program.py" first tap1 -1
@@ -135,7 +137,7 @@ native() {
         stays up0 xdp dropped denied && in_host nft flush ruleset && fast
 }
 denied() { traffic && in_wire bash -c "echo >/dev/udp/${VM_IP[1]}/7001"; }
-it "beside an obstacle XDP drops nothing" native
+it "beside a blocker XDP drops nothing" native
 queued() {
     listen "${VM[1]}" 7000 && talk in "$WIRE" "${VM_IP[1]}" 7000 &&
         until_true 30 grows up0 xdp direct talks in &&
