@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * dfw-cni: a chained CNI plugin. It reports a pod's veth to the follower of Kubernetes, and waits
- * until its vport enforces. DEL does nothing, since a vport must last as long as its device.
- */
+/* dfw-cni: a chained CNI plugin. It reports a pod's veth to dfw-follow, and waits until the pod's
+ * vport enforces the policy. DEL does nothing, since a vport must last as long as its device. */
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <ifaddrs.h>
@@ -39,7 +37,7 @@ enum {
 struct veth_end {
 	char name[IF_NAMESIZE];
 	int ifindex;
-	int peer; /* 0: it is no veth */
+	int peer; /* the peer's ifindex; 0 if the device is not a veth */
 	uint8_t mac[6];
 	int error;
 };
@@ -100,7 +98,8 @@ static void *read_pod_end(void *data)
 	return NULL;
 }
 
-/* The result also lists bridges and the devices of `bandwidth`, so the peer's index decides. */
+/* Finds the host's end of the pod's veth by the peer's ifindex. The previous CNI result alone is
+ * not enough, since it also lists bridges and the devices of the bandwidth plugin. */
 static int find_veth(const json_t *result, struct veth_end *pod, struct veth_end *host)
 {
 	const json_t *interface;
@@ -128,7 +127,7 @@ static bool find_source(struct sockaddr *address, socklen_t bytes)
 	return fd >= 0 && connect(fd, address, bytes) == 0 && getsockname(fd, address, &bytes) == 0;
 }
 
-/* Returns the address from which this node calls the given one. NULL: it has no route. */
+/* Returns the source address that this node uses to reach `text`, or NULL without a route. */
 static json_t *source_towards(const char *text)
 {
 	struct sockaddr_in6 ipv6 = {.sin6_family = AF_INET6, .sin6_port = htons(9)};
@@ -144,7 +143,8 @@ static json_t *source_towards(const char *text)
 	return NULL;
 }
 
-/* A new bridge's address of IPv6 is tentative at first, and then no source. */
+/* Whether this node has the address. A new bridge's IPv6 address is tentative at first, so the
+ * kernel does not choose it as a source yet. */
 static bool is_own_address(const json_t *text)
 {
 	struct ifaddrs *all;
@@ -228,7 +228,7 @@ static int describe_nic(const json_t *config, json_t **nic)
 	return take_result_addresses(*nic, result);
 }
 
-/* Only connects if `text` is NULL. */
+/* Sends a request to dfw-follow. If `text` is NULL, only tests the connection. */
 static int ask_follower(const char *instance, const char *text, int wait_ms)
 {
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);

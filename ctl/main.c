@@ -26,7 +26,7 @@ static enum exit_status flush_output(enum exit_status status)
 	return status;
 }
 
-/* Records the command with its words. Secrets are in files, never among those. */
+/* Records the command line in the audit log. It has no secrets, which are only passed in files. */
 static void audit_command_line(const struct invocation *call, enum exit_status status)
 {
 	_cleanup_json_ json_t *words = json_object(), *complaints = complaints_json(status);

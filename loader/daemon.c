@@ -62,7 +62,8 @@ static void see(void *part, const struct event_view *view)
 	struct vports *vports = part;
 	struct vport *vport = vports->slots[view->event->slot];
 
-	/* Another VM may have got the name of a returned vport's device. */
+	/* If the vport was re-created for a returning VM, another VM may have reused its device's
+	 * name. */
 	if (vport && (!vport->returned || spec_takes_mac(vport->spec, view->event->mac)))
 		moves_seen(vports, vport);
 }
@@ -76,7 +77,7 @@ static const struct listener moves = {
 	.take = see,
 };
 
-/* All listeners with their parts, in the order in which they get events. */
+/* Returns all event listeners with their contexts, in the order in which they get events. */
 static const struct listening *listeners_of(struct dfwd *d)
 {
 	static struct drop_recorder drop_recorder;
@@ -89,7 +90,7 @@ static const struct listening *listeners_of(struct dfwd *d)
 		{&moves, &d->vports},
 		{&listener_staged_policy, &d->realised},
 		{&listener_subscribers, &d->instance},
-		{}, /* the end */
+		{},
 	};
 	static struct listening kept[ARRAY_SIZE(table)];
 
@@ -99,7 +100,7 @@ static const struct listening *listeners_of(struct dfwd *d)
 
 /* ---- Start ----------------------------------------------------------------------------------- */
 
-/* Gives each part the other parts that it uses. */
+/* Gives each of dfwd's components pointers to the others that it uses. */
 static void connect_parts(struct dfwd *d)
 {
 	d->vports.instance = &d->instance;
@@ -245,8 +246,9 @@ static int start_policy(struct dfwd *d)
 	return groups_restore(&d->realised);
 }
 
-/* dfwd starts even if this fails, so that an operator can repair the cause. Only an upgrade to new
- * maps gives up, since it would replace a working datapath by one without rules. */
+/* Loads the saved policy into the kernel. dfwd starts even if this fails, so that an operator can
+ * repair the cause. Only an upgrade to new maps gives up, since it would replace a working datapath
+ * by one without rules. */
 static int realise_at_start(struct dfwd *d)
 {
 	/* The previous dfwd may have died before its overrides took effect. */
@@ -291,7 +293,7 @@ static int open_dfwd_signals(struct dfwd *d)
 	sigaddset(&set, SIGTERM);
 	sigaddset(&set, SIGINT);
 	sigaddset(&set, SIGHUP);
-	/* Block them before nanomsg starts its threads, which inherit the mask. */
+	/* Block the signals before nanomsg starts its threads, which inherit the mask. */
 	sigprocmask(SIG_BLOCK, &set, NULL);
 	d->signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 	if (d->signals < 0)
@@ -406,7 +408,7 @@ int daemon_revert(struct dfwd *d, struct watchdog *watchdog)
 
 	instance->config = watchdog->snapshot.config;
 	instance->db = watchdog->snapshot.db;
-	log_set_level(LOG_CRIT); /* the journal may wait for the disk, too */
+	log_set_level(LOG_CRIT); /* logging could block on a stalled disk, too */
 	r = realise_saved_state(d, watchdog);
 	log_set_level(LOG_INFO);
 	if (r < 0)

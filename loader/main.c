@@ -30,7 +30,7 @@ struct arguments {
 	const char *config;
 	const char *run_dir;
 	const char *state_dir;
-	const char *keep; /* see <watchdog.h> */
+	const char *keep; /* set if this process is a commit-confirm watchdog */
 	int detach, check, guard;
 };
 
@@ -192,7 +192,8 @@ static int give_up(struct dfwd *d, int error, int *lock)
 				   d->early_block.devices.unknown);
 	daemon_stop(d);
 	if (refused) {
-		/* Another start would fail alike. Units that wait for dfwd may start now. */
+		/* A restart would fail again, so keep running. Units that wait for dfwd may start
+		 * now. */
 		notify("READY=1\nSTATUS=The kernel refuses the datapath; vports without one are "
 		       "kept blocked");
 		early_block_stay(&d->early_block, d->signals);

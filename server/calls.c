@@ -5,7 +5,7 @@
 
 /* ---- Streams --------------------------------------------------------------------------------- */
 
-/* Makes a message of the monitor the next piece of the stream. */
+/* Formats a message from the privileged process as the next chunk of the response stream. */
 static bool frame_piece(struct http_exchange *http, int number, const char *text)
 {
 	const bool lines = strcmp(json_text_or(http->headers, "Content-Type", ""), LINES_TYPE) == 0;
@@ -42,7 +42,8 @@ static bool next_piece(struct http_exchange *http)
 	return number && frame_piece(http, number, text);
 }
 
-/* A failure before the first element is an ordinary problem. */
+/* Runs an operation, and streams its elements. An error before the first one gets a normal HTTP
+ * error response. */
 static void stream_call(struct http_exchange *http, const char *type, json_t *call)
 {
 	_cleanup_free_ char *text = NULL;
@@ -60,7 +61,7 @@ static void stream_call(struct http_exchange *http, const char *type, json_t *ca
 
 void api_events(const struct api_request *request)
 {
-	/* The monitor would go on with a stream that the library does not read. */
+	/* libmicrohttpd sends no body for HEAD, so nobody would read the stream. */
 	if (request->http->head)
 		answer_problem(request->http, 405, "a stream needs GET");
 	else

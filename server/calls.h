@@ -2,7 +2,7 @@
 #ifndef DFW_SERVER_CALLS_H
 #define DFW_SERVER_CALLS_H
 
-/* The routes that pass a request on to the monitor as it is. */
+/* The routes that pass a request unchanged to the connection's privileged process. */
 
 #include "exchange.h"
 
@@ -12,7 +12,7 @@ void api_me(const struct api_request *request);
 void api_login(const struct api_request *request);
 void api_logout(const struct api_request *request);
 
-/* Gives the browser its session. "" takes it away. */
+/* Sets the session cookie. An empty session deletes the cookie. */
 void set_session_cookie(struct http_exchange *http, const char *session);
 
 #endif

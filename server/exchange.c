@@ -25,7 +25,7 @@ void answer_json(struct http_exchange *http, unsigned int status, json_t *json)
 	answer_typed_json(http, status, JSON_TYPE, json);
 }
 
-/* Splits "FILE:LINE:COLUMN: text". A file that begins with '#' is a member of the body. */
+/* Splits "FILE:LINE:COLUMN: text". A FILE that begins with '#' points into the request's body. */
 static struct api_text_error split_error_line(struct arena *arena, const char *text)
 {
 	struct api_text_error error = {.text = text};
@@ -276,7 +276,8 @@ json_t *page_of_call(const struct api_request *request, const char *operation, j
 	json_t *reply, *page;
 	size_t skipped = 0, first, end;
 
-	/* The two long lists are read only up to the element that proves a next page. */
+	/* Lists of vports and flows can be long. Fetch only one element beyond the page, which
+	 * shows whether there is a next page. */
 	if (!json_object_get(arguments, "most") && !json_object_get(arguments, "skip")) {
 		if (strcmp(operation, "vport-list") == 0 &&
 		    json_object_set_new(arguments, "skip", json_integer(offset)) == 0)

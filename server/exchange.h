@@ -2,8 +2,9 @@
 #ifndef DFW_SERVER_EXCHANGE_H
 #define DFW_SERVER_EXCHANGE_H
 
-/* The worker's means to read a request, to ask the monitor, and to answer. A function that returns
- * false or NULL has answered with a problem. */
+/* Helpers for a connection's unprivileged worker: they read the request, call the privileged
+ * process (the monitor), and respond. A function that returns false or NULL has already sent an
+ * error response (a "problem" of RFC 9457). */
 
 #include "api/model/errors.h"
 #include "api/model/etag.h"
@@ -18,12 +19,12 @@
 #define LINES_TYPE     "application/x-ndjson"
 #define EVENTS_TYPE    "text/event-stream"
 
-/* The `data` of the site. */
+/* The worker's state, which is the `data` of its struct http_site. */
 struct api_worker {
 	int monitor;
-	int console;		    /* the folder of its files, or -1 */
-	const char *proxy_header;   /* NULL: none counts */
-	enum error_code last_error; /* of the monitor's latest answer */
+	int console;		    /* the folder with the web console's files, or -1 */
+	const char *proxy_header;   /* the header in which a proxy names the user, or NULL */
+	enum error_code last_error; /* from the privileged process's latest reply */
 };
 
 /* A request that has found its route. */
@@ -43,19 +44,20 @@ bool answer_failed_reply(struct http_exchange *http, unsigned int status, const 
 /* Answers with JSON, and takes its reference. Equal objects have equal texts. */
 void answer_json(struct http_exchange *http, unsigned int status, json_t *json);
 
-/* Returns the query with the types of the record's fields. An unknown parameter is a problem. */
+/* Converts the query parameters to the types of the record's fields. Refuses unknown parameters. */
 json_t *typed_query(struct http_exchange *http, const struct value_type *record);
 /* Returns the body, which must be a JSON object or empty. */
 json_t *parsed_body(struct http_exchange *http);
 /* Returns the request's credentials, as the monitor takes them. Cannot fail. */
 json_t *request_credentials(const struct http_exchange *http);
-/* Returns the condition of the request's headers as etag_check() takes it, or NULL for none. */
+/* Returns If-Match or If-None-Match in the form for etag_check(), or NULL if there is neither. */
 json_t *request_condition(const struct http_exchange *http);
 
-/* Sends a request to the monitor, and takes its reference. Returns the first message's number, and
- * sets the malloc'd *text. Returns 0 after a problem. */
+/* Sends a request to the privileged process, and takes its reference. Returns the status of the
+ * first reply message, and sets the malloc'd *text. Returns 0 after sending an error response. */
 int monitor_ask(struct http_exchange *http, enum monitor_verb verb, json_t *request, char **text);
-/* Returns the number of the monitor's next message, or 0 if it is gone. Does not answer. */
+/* Receives the next message from the privileged process. Returns its status, or 0 if the process is
+ * gone. Sends no HTTP response. */
 int monitor_hear(const struct http_exchange *http, char **text);
 /* Like monitor_ask(), and returns the reply if it has a result. */
 json_t *monitor_reply(struct http_exchange *http, enum monitor_verb verb, json_t *request);
@@ -66,7 +68,8 @@ json_t *call_request(const struct api_request *request, const char *operation, j
 #define PAGE_ITEMS     100
 #define PAGE_MAX_ITEMS 10000
 
-/* Finds the page of the query in a list of `nr`. Returns the next offset, or JSON's null. */
+/* Finds the requested page in a list of `nr` items. Returns the next page's offset, or JSON
+ * null. */
 json_t *page_range(const struct api_request *request, size_t nr, size_t *first, size_t *end);
 /* Like monitor_reply() for an operation that returns a list. The reply has the query's page as its
  * result, and "next". Takes the reference of `arguments`. */

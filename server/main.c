@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* dfw-api: the API and the console over HTTPS. This process only accepts connections. Each one gets
- * a monitor and a worker, so a slow or broken one affects no other. */
+ * a privileged process (the monitor) and an unprivileged one (the worker), so a slow or broken
+ * connection affects no other. */
 #include <fcntl.h>
 #include <getopt.h>
 #include <libgen.h>
@@ -35,7 +36,7 @@ struct api_server {
 	struct api_worker worker;
 	struct http_site site;
 	int listener, shared;
-	time_t expires;	 /* the end of the certificate */
+	time_t expires;	 /* when the certificate expires */
 	int expiry_lock; /* see API_EXPIRY_FILE */
 	uint64_t accepted;
 	struct {
@@ -47,7 +48,8 @@ struct api_server {
 
 /* ---- A connection ---------------------------------------------------------------------------- */
 
-/* Runs in the new process, which splits once more. Returns the exit status of both halves. */
+/* Runs in a connection's new process, which forks into a privileged monitor and an unprivileged
+ * worker. Returns the exit status in both. */
 static int serve_client(struct api_server *server, int fd, const struct sockaddr *peer,
 			socklen_t bytes, const char *name, size_t place)
 {
@@ -63,11 +65,12 @@ static int serve_client(struct api_server *server, int fd, const struct sockaddr
 		return EXIT_FAILURE;
 	if (worker) {
 		close(server->shared);
-		/* All workers have one user: none may trace another, or start a process. */
+		/* All workers run as the same user. Keep them from tracing each other, and from
+		 * forking. */
 		if (prctl(PR_SET_DUMPABLE, 0) < 0 ||
 		    setrlimit(RLIMIT_NPROC, &(struct rlimit){}) < 0)
 			return EXIT_FAILURE;
-		log_set_level(LOG_CRIT); /* fail() is for the client */
+		log_set_level(LOG_CRIT); /* errors go to the client, not to the log */
 		server->worker.monitor = monitor.worker;
 		return http_serve_one(&server->site, fd, peer, bytes) < 0;
 	}
@@ -79,7 +82,8 @@ static int serve_client(struct api_server *server, int fd, const struct sockaddr
 	return EXIT_SUCCESS;
 }
 
-/* One machine can have a whole /64 of IPv6. */
+/* Returns the address by which connections are counted. For IPv6 it is the /64, which one machine
+ * may own. */
 static struct in6_addr source_of_peer(const struct sockaddr_storage *peer)
 {
 	const struct in6_addr *ip6 = &((const struct sockaddr_in6 *)peer)->sin6_addr;
@@ -92,8 +96,9 @@ static struct in6_addr source_of_peer(const struct sockaddr_storage *peer)
 	return source;
 }
 
-/* Returns the oldest connection without a login, of the address that has the most of them with one
- * more from `source`. So a flood ends its own connections. MAX_CLIENTS: all have a login. */
+/* Chooses the connection to evict: the oldest unauthenticated one of the address that has the most,
+ * counting the new one from `source`. So a flood evicts its own connections. Returns MAX_CLIENTS if
+ * all are authenticated. */
 static size_t choose_eviction(const struct api_server *server, const struct in6_addr *source,
 			      size_t *most)
 {
@@ -120,8 +125,8 @@ static size_t choose_eviction(const struct api_server *server, const struct in6_
 	return chosen;
 }
 
-/* Returns a free entry of `clients`, for which a client without a login may give way. MAX_CLIENTS:
- * none. */
+/* Returns a free index of `clients`, evicting an unauthenticated client if necessary. Returns
+ * MAX_CLIENTS if there is none. */
 static size_t place_for_client(struct api_server *server, const struct in6_addr *source,
 			       const char *name)
 {
@@ -256,7 +261,7 @@ static int open_console(struct api_server *server)
 	return 0;
 }
 
-/* Returns the end of the first certificate in a PEM text, or -1. */
+/* Returns when the first certificate in a PEM text expires, or -1. */
 static time_t certificate_expiry(char *pem)
 {
 	const gnutls_datum_t text = {(unsigned char *)pem, (unsigned int)strlen(pem)};
@@ -271,7 +276,7 @@ static time_t certificate_expiry(char *pem)
 	return expires;
 }
 
-/* Lets `status` watch the certificate that is served, which may be older than its file. */
+/* Publishes the served certificate's expiry for `dfwctl status`. The file may hold a newer one. */
 static void publish_expiry(struct api_server *server)
 {
 	char path[PATH_MAX], text[24];

@@ -55,8 +55,8 @@ static void check_login_again(struct monitor_stream *stream)
 		stream->ended = true;
 }
 
-/* Once a second it checks the login again, and sends an empty element if there is no other. So a
- * stream ends with its token, and with its client. */
+/* Sends an element of a stream to the worker. Once a second it checks the login again, and sends a
+ * keepalive if the stream is idle. So a stream ends when its token or its client is gone. */
 static int stream_element(json_t *element, void *data)
 {
 	struct monitor_stream *stream = data;
@@ -124,7 +124,7 @@ static int http_status_of_login(int r)
 	return 503;
 }
 
-/* Returns the turn that a call must wait for. `row` may be NULL. */
+/* Returns the user's queue in which a call must wait. The operation `row` may be NULL. */
 static enum turn turn_of(const struct api_user *user, const struct operation *row)
 {
 	if (!row || user->role == USER_OPERATOR || row == OPERATION(watch))
@@ -134,7 +134,7 @@ static enum turn turn_of(const struct api_user *user, const struct operation *ro
 	return READ_TURN;
 }
 
-/* The caller ends the call by share_end_call(). */
+/* Runs an operation with the user's rights. The caller must call share_end_call() afterwards. */
 static int call_for_user(const struct api_monitor *monitor, const struct api_user *user,
 			 const json_t *request, json_t **reply)
 {
@@ -183,7 +183,7 @@ static int answer_verb(struct api_monitor *monitor, int verb, const json_t *requ
 	int r;
 
 	failure_forget();
-	log_set_level(LOG_CRIT); /* fail() would print */
+	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
 	r = identify_request(monitor->instance, request, &arena, user);
 	if (!share_claim(&monitor->share, user->name))
 		r = fail(-EMFILE, "you have too many connections: close one");

@@ -18,11 +18,12 @@
 
 #define MONITOR_REQUEST_BYTES (32 << 20)
 #define MONITOR_ANSWER_BYTES  (256 << 20)
-#define MONITOR_ELEMENT	      100 /* the number of an element; an empty one shows life */
+/* the status of a streamed element; an empty one is a keepalive */
+#define MONITOR_ELEMENT	      100
 
 enum monitor_verb {
 	MONITOR_IDENTIFY, /* the result is a struct user_profile */
-	MONITOR_LOGIN,	  /* likewise, and the reply has "session" */
+	MONITOR_LOGIN,	  /* as MONITOR_IDENTIFY, and the reply has "session" */
 	MONITOR_LOGOUT,
 	MONITOR_CALL,
 };

@@ -9,16 +9,16 @@
 #define MAX_CHANGES 1000
 #define AWAIT_TRIES 100
 #define AWAIT_MS    50
-#define MAX_RACES   50 /* each lost race is another writer's success */
+#define MAX_RACES   50 /* attempts at a write that conflicts with concurrent ones */
 
-/* A function that returns bool has answered with a problem if that is false. */
+/* A function here that returns false has already sent an error response. */
 
 /* Runs an operation. *result is allocated from the arena. */
 #define call_operation(name, request, arena, arguments, result)                             \
 	call_row(request, OPERATION(name), arena, (const arguments_of_##name *){arguments}, \
 		 (result_of_##name *){result})
 
-/* Returns an operation's result as the user may see it, or NULL after a problem. */
+/* Returns an operation's result as the user may see it, or NULL after an error response. */
 static json_t *result_of_call(const struct api_request *request, const struct operation *row,
 			      struct arena *arena, const void *arguments)
 {
@@ -76,7 +76,7 @@ struct api_write {
 	struct api_change_list changes;
 	bool is_list;	 /* the body is a list of changes */
 	const char *id;	 /* of the last object that was written */
-	bool created;	 /* that object is new */
+	bool created;	 /* the last object written is new */
 	bool incomplete; /* a host lacks the new generation */
 	struct api_changed outcome;
 };
@@ -120,7 +120,8 @@ static bool find_vport(struct http_exchange *http, struct arena *arena, const ch
 	return !http->status;
 }
 
-/* This host hears of another one's new vport a moment later. A client reads it back at once. */
+/* Waits until this host knows a vport that was added on another, since a client may GET it at
+ * once. */
 static void await_new_vport(const struct api_write *write)
 {
 	json_t *object;
@@ -132,7 +133,7 @@ static void await_new_vport(const struct api_write *write)
 	}
 }
 
-/* Returns 0 if GET would give the same object, or else fail(). */
+/* Checks that the vport is in the canonical form that GET would return. Returns 0 or fail(). */
 static int check_vport_spelling(const char *name, const json_t *object)
 {
 	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
@@ -153,8 +154,8 @@ static int check_vport_spelling(const char *name, const json_t *object)
 	return fail(-EINVAL, "it would not read back as it was sent, but as %s", text);
 }
 
-/* Here and in delete_vport(), the vport's dfwd checks the condition again, in one step with the
- * change. */
+/* Creates or replaces a vport. Here and in delete_vport(), the vport's dfwd checks If-Match again,
+ * atomically with the change. */
 static bool put_vport(struct api_write *write, const struct api_change *change)
 {
 	const struct api_request *request = write->request;
@@ -223,7 +224,7 @@ static void list_vports(const struct api_request *request)
 	_cleanup_json_ json_t *reply = page_of_call(request, "vport-list", json_object());
 	json_t *items = json_object_get(reply, "result");
 
-	/* An object of an absent host would look deleted. */
+	/* Fail if a host did not answer, since its objects would look deleted. */
 	if (json_object_get(reply, "missing")) {
 		json_object_set_new(reply, "error", json_string("the list of vports lacks a host"));
 		answer_failed_reply(request->http, 502, reply);
@@ -292,7 +293,7 @@ static int decode_object(struct arena *arena, const struct api_change *change,
 		return fail(-EINVAL,
 			    "it would not read back as it was sent: leave out empty values");
 	object->kind = kinds[change->kind].syntax;
-	object->name = sent.rule.name; /* all begin with their name */
+	object->name = sent.rule.name; /* the name is the first member of every kind of object */
 	if (change->kind == OBJECT_RULE) {
 		object->tier = sent.rule.tier;
 		object->value = sent.rule.text;
@@ -306,7 +307,7 @@ static int decode_object(struct arena *arena, const struct api_change *change,
 	return 0;
 }
 
-/* Passes on the result of a function of the editor, as 0 or fail(). */
+/* Converts the result of editing the draft into 0, or fail() with the draft's error text. */
 static int explained(const struct policy_draft *draft, int r)
 {
 	if (r < 0)
@@ -456,7 +457,7 @@ static bool change_once(struct api_write *write, const struct policy_text_result
 	return write_texts(write, &draft.bundle, active->generation.value);
 }
 
-/* If another writer comes first, all is done again on its policy. */
+/* Applies the changes to the active policy. Starts over if another client changes it first. */
 static bool change_policy(struct api_write *write)
 {
 	struct api_worker *worker = write->request->http->site->data;
@@ -552,7 +553,7 @@ static struct api_write begin_write(const struct api_request *request, struct ar
 	return write;
 }
 
-/* Names the generation. Returns 202 if a host lacks it, and else `usual`. */
+/* Adds the policy generation to the response. Returns 202 if a host lacks it, and else `usual`. */
 static unsigned int status_of_write(const struct api_write *write, unsigned int usual)
 {
 	if (write->outcome.result)
@@ -563,7 +564,7 @@ static unsigned int status_of_write(const struct api_write *write, unsigned int 
 	return usual;
 }
 
-/* The fields that the monitor has hidden from an editor must not come back as zeros. */
+/* Encodes the result of a write. Fields that are hidden from the user are omitted, not zeroed. */
 static json_t *encode_outcome(const struct api_write *write)
 {
 	const json_t *user = json_object_get(write->request->http->state, "result");

@@ -2,8 +2,9 @@
 #ifndef DFW_SERVER_OBJECTS_H
 #define DFW_SERVER_OBJECTS_H
 
-/* The routes of objects. The worker composes them of operations, so they need no rights of their
- * own. GET returns exactly the object that was sent: any other spelling is refused. */
+/* The REST routes for vports and policy objects. They are built from operations, which check the
+ * user's rights. GET returns exactly the object that was sent, so only the canonical form is
+ * accepted. */
 
 #include "exchange.h"
 #include "shapes.h"

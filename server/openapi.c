@@ -7,12 +7,13 @@
 
 #define SCHEMAS "#/components/schemas/"
 
-/* Client generators join an answer's media types into one union, so only prose names the stream. */
+/* Streaming is described only in prose, since client generators would merge two media types of a
+ * response into one union type. */
 #define REPLY_HELP                                                                   \
 	"The reply. With `Accept: " LINES_TYPE "` it is a stream of lines instead: " \
 	"{\"element\": ...} for the elements of a long list, and last {\"reply\": ...}."
 
-/* Returns the schema of a row's "arguments" or "result". */
+/* Returns the JSON schema of an operation's "arguments" or "result". */
 static json_t *schema_of_row(const struct operation *row, const char *part)
 {
 	_cleanup_json_ json_t *all = json_pack("{s:{}, s:[]}", "$defs", "oneOf");
@@ -24,8 +25,8 @@ static json_t *schema_of_row(const struct operation *row, const char *part)
 		part));
 }
 
-/* Adds the shape to `schemas`, and returns a reference to it. Later versions may add members to an
- * answer, so only a shape that is `sent` is closed. */
+/* Adds a record's schema to `schemas`, and returns a reference to it. Only request bodies (`sent`)
+ * forbid unknown members, since later versions may add members to responses. */
 static json_t *refer_to_shape(json_t *schemas, struct api_shape shape, bool sent)
 {
 	if (!shape.type)

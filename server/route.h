@@ -33,7 +33,7 @@ struct api_route {
 	int kind;
 };
 
-/* Whether the operation takes the parameter "host". The others would run as without it. */
+/* Whether the operation takes the parameter "host", which would have no effect on the others. */
 static inline bool call_takes_host(const struct operation *row)
 {
 	return row->allowed_hosts != NO_OTHER_HOST ||

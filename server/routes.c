@@ -9,7 +9,8 @@
 #include "shapes.h"
 
 #define LOGIN_BYTES  1024
-#define LESSER_BYTES (2 << 20) /* the body of a viewer or an editor; parsed, it grows 50-fold */
+/* Largest request body from a viewer or an editor. Parsed JSON can be 50 times as large. */
+#define LESSER_BYTES (2 << 20)
 #define CONTENT_POLICY                                                              \
 	"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " \
 	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
@@ -128,10 +129,9 @@ static void answer_no_route(struct http_exchange *http)
 	}
 }
 
-/*
- * A browser sends cookies, certificates and a proxy's login unasked, also for another site's page.
- * Such a page cannot set a header or send JSON without a preflight request, which is never granted.
- */
+/* Detects possible cross-site request forgery. A browser sends cookies, certificates and a proxy's
+ * login even for another site's page. But that page cannot set a header or send JSON without a CORS
+ * preflight request, which is never granted. */
 static bool may_be_forged(const struct http_exchange *http, const json_t *credentials,
 			  unsigned int flags)
 {
@@ -188,7 +188,7 @@ void api_admit(struct http_exchange *http)
 		else
 			http->max_body = LESSER_BYTES;
 	}
-	/* An old cookie would hide a certificate. */
+	/* Delete a stale session cookie, since it takes precedence over a client certificate. */
 	if (http->status == 401 && json_text(credentials, "session") &&
 	    !json_text(credentials, "token"))
 		set_session_cookie(http, "");

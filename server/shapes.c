@@ -15,7 +15,7 @@ static json_t *encode_kind(const void *value)
 	return json_string(kind_names[*(const enum object_kind *)value]);
 }
 
-/* A plain enum could not advise the user who tries to change vports. */
+/* Decodes the kind of a changed object, with a helpful error for a user who names vports. */
 static const char *decode_kind(const json_t *json, struct arena *arena, void *value)
 {
 	(void)arena;

@@ -17,15 +17,17 @@
 #define CALLS	    32
 #define READ_TURNS  4
 
-/* Writes cost time, of which a user may owe an hour. So 90 generations displace no whole history,
- * and the audit log grows by about 64 bytes a second. */
+/* Writes are rate-limited: each costs some seconds, and a user may be an hour in debt. So a burst
+ * has at most 90 policy generations, fewer than are kept, and the audit log grows by about 64 bytes
+ * a second. */
 #define CREDIT_S     3600
 #define GENERATION_S 40
 #define ENTRY_S	     4
 #define PIECE_S	     20
 #define BYTES_PER_S  64
 
-/* A user's bytes. The first eight hold the second of CLOCK_MONOTONIC when all writes are paid. */
+/* Offsets of the lock bytes in a user's region of the shared file. The first eight bytes also store
+ * when the user's rate limit is fully replenished, in seconds of CLOCK_MONOTONIC. */
 enum {
 	CALLS_AT = CONNECTIONS,
 	READ_TURNS_AT = CALLS_AT + CALLS,
@@ -33,7 +35,7 @@ enum {
 	USER_BYTES = 128,
 };
 
-/* A length of 0 means all further bytes. */
+/* Locks or unlocks a range of the shared file. A length of 0 extends to the end. */
 static bool lock_shared(int file, int command, short type, off_t first, off_t length)
 {
 	return fcntl(file, command,
@@ -132,7 +134,7 @@ void share_charge_write(const struct share *share, const json_t *arguments, cons
 		return;
 	if (json_object_get(result, "generation") || cost_s > GENERATION_S)
 		cost_s = GENERATION_S;
-	/* Other hosts get a long list in pieces, and log each of them. */
+	/* A long list of group members costs more, since every host has to store it. */
 	if (members && prefix_list_read(&list, members, SIZE_MAX) == 0)
 		cost_s += list.nr / PREFIX_LIST_SHORT * PIECE_S;
 	paid_s = now_s + seconds_owed(share, now_s) + cost_s;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* api start, api certificate: the certificate of dfw-api, and its start. */
+/* The commands `api start` and `api certificate`: issue dfw-api's certificate, and start it. */
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <libgen.h>
@@ -16,7 +16,7 @@
 #include "results.h"
 
 #define API_ADDRESS ":9443"
-#define API_DAYS    "825" /* Apple's systems refuse a longer time */
+#define API_DAYS    "825" /* Apple's systems refuse a longer validity */
 #define PLAIN_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 #define API_OPTIONS "/etc/default/dfw-api-"
 #define API_WORDS   12
@@ -43,7 +43,7 @@ static void add_own_names(FILE *out, const char *hostname)
 	add_alt_name(out, "localhost");
 	if (getifaddrs(&all) < 0)
 		return;
-	/* A link-local address comes with its device, and so is left out. */
+	/* Link-local addresses have a zone suffix, so they are left out. */
 	for (const struct ifaddrs *one = all; one; one = one->ifa_next)
 		if (one->ifa_addr && getnameinfo(one->ifa_addr, sizeof(struct sockaddr_in6), text,
 						 sizeof(text), NULL, 0, NI_NUMERICHOST) == 0)
@@ -61,9 +61,10 @@ static const char *check_alt_name(const char *value)
 	return "is not a host name or an address";
 }
 
-/* Writes key, certificate and CA to `file`, and the CA alone to api/ca.pem. `hostname` is NULL for
- * another host's certificate. The X.509 CA lies beside the cluster's, if this host has that. A host
- * keeps a CA from its time alone, which its clients know. */
+/* Writes the key, the certificate and the CA certificate to `file`, and the CA certificate alone to
+ * api/ca.pem. `hostname` is NULL for another host's certificate. The X.509 CA is stored beside the
+ * cluster's CA, if this host has that. A host that made an X.509 CA before it joined a cluster
+ * keeps using it, since its clients trust it. */
 static enum exit_status issue_api_certificate(const struct invocation *call, const char *hostname,
 					      const char *file, char ca[PATH_MAX])
 {
@@ -140,7 +141,7 @@ static bool is_hidden_from_unit(const char *path)
 	return false;
 }
 
-/* After a failed start: a server that has run before gets its options back. */
+/* Restores the previous options of dfw-api's systemd unit after a failed start. */
 static void restore_api_unit(const char *unit, const char *path, const char *previous, bool ran)
 {
 	if (previous)
@@ -150,7 +151,7 @@ static void restore_api_unit(const char *unit, const char *path, const char *pre
 	tool_run(WORDS("systemctl", ran ? "restart" : "stop", unit), -1, -1);
 }
 
-/* Gives the unit dfw-api's options, and starts it anew. */
+/* Saves the options for dfw-api's systemd unit, and restarts the unit. */
 static enum exit_status start_api_unit(const char *instance, const char *const *options)
 {
 	char path[PATH_MAX], unit[128], text[3 * PATH_MAX] = "OPTIONS=";
@@ -207,7 +208,7 @@ static enum exit_status tell_api_url(const struct invocation *call, const char *
 	return EXIT_DONE;
 }
 
-/* Replaces this process by dfw-api, unless systemd shall run that. words[3] is the first option. */
+/* Starts dfw-api, through systemd or by replacing this process. words[3] is the first option. */
 static enum exit_status launch_api(const struct invocation *call, const char **words,
 				   const char *host, const char *port, const char *ca)
 {
@@ -254,7 +255,8 @@ static enum exit_status run_api_start(const struct invocation *call)
 		words[nr++] = i < ARRAY_SIZE(files) ? realpath(value, files[i]) : value;
 		if (!words[nr - 1])
 			return complain_input("%s: %s", value, strerror(errno));
-		/* A link stays one: a renewal lets it point to another file. */
+		/* Do not resolve symbolic links: a certificate renewal may point them to a new
+		 * file. */
 		if (*value == '/')
 			words[nr - 1] = value;
 	}

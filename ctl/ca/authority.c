@@ -24,7 +24,8 @@
 
 #define BASE64 sodium_base64_VARIANT_ORIGINAL
 
-/* I1: the ids that a copy skips. The random part keeps two copies apart. */
+/* A copied or restored CA skips this many ids, so that no id is issued twice (I1). A random
+ * addition keeps two copies apart. */
 #define SKIP_LEAST  4096
 #define SKIP_RANDOM 65536
 
@@ -85,7 +86,8 @@ static enum exit_status keep_file(const struct authority *authority, const char 
 	return EXIT_DONE;
 }
 
-/* No tool can copy a file's time of last status change. Returns it in microseconds, or 0. */
+/* Returns the ctime of the CA's key file in microseconds, or 0. No tool can preserve a ctime, so a
+ * new value shows that the CA was copied. */
 static int64_t key_ctime_us(const struct authority *authority)
 {
 	char path[PATH_MAX];
@@ -178,7 +180,7 @@ static void note_certificate(struct authority *authority, struct ca_host *host,
 
 /* ---- Learning from this host (I1, I2) -------------------------------------------------------- */
 
-/* Another copy may have given numbers that no host here has seen. */
+/* Marks the CA as a copy. Another copy may have issued ids and serials that are unknown here. */
 static void mark_copied(struct ca_index *index)
 {
 	const uint64_t now = (uint64_t)time(NULL);
@@ -284,7 +286,7 @@ static bool learn_host(struct authority *authority, const struct certificate *ce
 	return admits == 0;
 }
 
-/* Calls an operation without a complaint, and returns whether it has succeeded. */
+/* Calls an operation without printing errors, and returns whether it has succeeded. */
 #define ask_dfwsyncd(authority, name, arguments, result)                                     \
 	call_quietly(authority, &operation_##name, (const arguments_of_##name *){arguments}, \
 		     (result_of_##name *){result})
@@ -303,7 +305,7 @@ static bool call_quietly(struct authority *authority, const struct operation *op
 				    result) == 0;
 }
 
-/* The cluster log also has the hosts that were invited and have never joined. */
+/* Learns a host from the cluster log, which also lists invited hosts that never joined. */
 static void learn_record(struct authority *authority, const char *id, const json_t *content)
 {
 	struct logged_host *record = arena_new(&authority->arena, struct logged_host, 1);
@@ -592,9 +594,9 @@ enum exit_status authority_may_sign(const struct authority *authority)
 	return EXIT_FAILED;
 }
 
-/* Lets the trust bundle name all valid decisions, so that a revoked host can add none (L8).
- * dfwsyncd first catches up: for 3 s, or up to 18 s after its start. If it has answered
- * before and does not now, it may be restarting, and gets 5 s for that. */
+/* Records the end of the cluster log in the trust bundle (the seal), so that a revoked host cannot
+ * add entries afterwards (L8). dfwsyncd first catches up with the other hosts: for 3 s, or up to 18
+ * s after its start. If it has stopped answering, it gets 5 s to restart. */
 static void seal_cluster_log(struct authority *authority)
 {
 	struct trust_bundle *bundle = &authority->trust_bundle;
@@ -640,7 +642,8 @@ enum exit_status authority_sign_trust_bundle(struct authority *authority)
 	return EXIT_DONE;
 }
 
-/* The newest certificate may be for a key that this host has not taken yet. */
+/* Installs this host's renewed certificate, unless it is for a key that the host does not use
+ * yet. */
 static int keep_own_renewal(const char *directory, const struct certificate *certificate)
 {
 	_cleanup_identity_ struct identity *self = NULL;
@@ -686,7 +689,7 @@ static enum admission admission_of(const struct trust_bundle *bundle, uint32_t i
 	return ADMISSION_ADMITTED;
 }
 
-/* Returns the decisions about the host. A renewal is none. */
+/* Returns the host's name, admission, role and revocation. A renewal changes none of these. */
 static struct host_decision decision_about(const struct authority *authority,
 					   const struct ca_host *host)
 {
@@ -725,7 +728,7 @@ static bool record_host(struct authority *authority, const struct ca_host *host)
 	return true;
 }
 
-/* The cluster log gets each decision of the CA (I8). The next command repeats what has failed. */
+/* Records each decision of the CA in the cluster log (I8). The next command retries failures. */
 static void record_hosts(struct authority *authority)
 {
 	if (!authority->daemon_answers)

@@ -33,8 +33,9 @@ struct authority {
 	bool daemon_answers;		      /* dfwsyncd has supplied the next four members */
 	DICT_OF(struct certified_host) known; /* the hosts with a valid certificate, by id */
 	DICT_OF(struct logged_host) records;  /* what the cluster log has about hosts, by id */
-	bool sealed;			      /* this host has the seal of its trust bundle (L8) */
-	uint32_t writer;		      /* the policy's writer; 0: unknown */
+	/* this host has the log entry that its trust bundle names as the seal */
+	bool sealed;
+	uint32_t writer;		      /* the host that writes the policy; 0: unknown */
 	uint32_t revoking;		      /* the host that this command revokes for good */
 };
 
@@ -65,13 +66,14 @@ bool authority_revoked(const struct authority *authority, const struct ca_host *
 enum exit_status authority_certify(struct authority *authority, struct ca_host *host,
 				   const char *name, const struct public_key *key, uint32_t roles,
 				   struct certificate *certificate);
-/* Certifies the key and roles of `previous` again. authority_publish() sends it on its way. */
+/* Issues a new certificate with the key and roles of `previous`. authority_publish() sends it. */
 enum exit_status authority_renew(struct authority *authority, struct ca_host *host,
 				 const struct certificate *previous);
 /* Decodes a certificate in base64. */
 enum exit_status authority_certificate(const struct authority *authority, const char *text,
 				       struct certificate *certificate);
-/* Fails on a host that was restored and has met no other, unless --force is given (I2). */
+/* Fails on a restored host that has not contacted another member yet, since its CA may be out of
+ * date (I2). --force overrides this. */
 enum exit_status authority_may_sign(const struct authority *authority);
 /* Seals the cluster log, and signs and saves the trust bundle after a change. */
 enum exit_status authority_sign_trust_bundle(struct authority *authority);

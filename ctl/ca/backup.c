@@ -88,8 +88,8 @@ static int copy_database(struct db *db, const char *path)
 	return 0;
 }
 
-/* Copies the databases that exist into the folder `scratch`. sync.db comes first, so the vports
- * are at least as new as its SYNC_PUBLISHED says. Returns 0 or fail(). */
+/* Copies the existing databases into the folder `scratch`. sync.db comes first, so that the copied
+ * vports are at least as new as those that it records as published. Returns 0 or fail(). */
 static int copy_databases(const char *state, const char *scratch)
 {
 	_cleanup_db_ struct db *sync_db = NULL, *state_db = NULL;
@@ -148,7 +148,7 @@ static enum exit_status run_backup(const struct invocation *call)
 	fd = private_file_open(name, &file);
 	if (fd < 0)
 		return failed_at(name, fd);
-	/* Beside the backup, since the disk of the state may be full. */
+	/* Put temporary files beside the backup, since the state folder's disk may be full. */
 	snprintf(scratch, sizeof(scratch), "%s.XXXXXX", name);
 	if (!mkdtemp(scratch))
 		return failed_at(name, -errno);
@@ -175,7 +175,7 @@ static enum exit_status run_backup(const struct invocation *call)
 
 /* ---- restore --------------------------------------------------------------------------------- */
 
-/* A link could lead dfwd to any file of the machine. Returns 1 for such an entry. */
+/* Returns 1 for an unsafe entry of an unpacked backup. A link could lead dfwd to any file. */
 static int vet_unpacked(const char *path, const struct stat *entry, int kind, struct FTW *walk)
 {
 	(void)kind, (void)walk;
@@ -184,7 +184,7 @@ static int vet_unpacked(const char *path, const struct stat *entry, int kind, st
 	return chmod(path, S_ISDIR(entry->st_mode) ? 0700 : 0600) < 0;
 }
 
-/* Returns why the unpacked `state` is no backup, or NULL. */
+/* Returns why the unpacked folder `state` is not a valid backup, or NULL. */
 static const char *state_fault(const char *state, bool ca_only)
 {
 	_cleanup_identity_ struct identity *identity = NULL;
@@ -247,7 +247,7 @@ static bool is_recovering(const char *folder)
 	return state_db_read_at(folder, &db) == 0 && recovery_is_pending(db);
 }
 
-/* Prints the report of the state in `live`. `text` is the last line. */
+/* Prints the recovery report from the state folder `live`. `text` is the last line. */
 static enum exit_status print_report(const struct invocation *call, const char *live,
 				     const char *text)
 {
@@ -318,7 +318,7 @@ static int replace_folder(const char *new, const char *live, const char *previou
 	return 0;
 }
 
-/* The configuration may be managed by other means, so an existing one stays. */
+/* Restores dfwd.conf only if it is missing, since configuration management may own the file. */
 static enum exit_status restore_config(const struct invocation *call, const char *folder)
 {
 	_cleanup_free_ char *text = NULL, *present = NULL;
@@ -349,7 +349,7 @@ static enum exit_status merge_with_present(const struct invocation *call, const 
 {
 	int r;
 
-	log_set_level(LOG_CRIT); /* fail() would print */
+	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
 	r = restore_merge(call->instance, live, state, given(call, "--force"));
 	log_set_level(LOG_INFO);
 	if (r == 0)
@@ -450,7 +450,7 @@ static enum exit_status run_restore(const struct invocation *call)
 		return EXIT_FAILED;
 	}
 	/* Parts of the present state stay, so the formats must agree. */
-	log_set_level(LOG_CRIT); /* fail() would print */
+	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
 	r = state_format_check(state_path(call->instance, NULL, state));
 	log_set_level(LOG_INFO);
 	if (r == -EPROTO)

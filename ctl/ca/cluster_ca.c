@@ -141,7 +141,7 @@ static void add_living(const struct authority *authority, struct invitation *inv
 			cluster_config_add_seed(invitation, host->address);
 }
 
-/* A name means one host, so a new host takes the place of revoked ones in all lists. */
+/* Forgets the revoked hosts that have a new host's name, so that names stay unique. */
 static enum exit_status forget_revoked(struct authority *authority, const char *name, bool *any)
 {
 	enum exit_status status = EXIT_DONE;
@@ -188,7 +188,7 @@ static void make_key(struct invitation *invitation, struct public_key *key)
 	*key = secret_key_public(&invitation->secret);
 }
 
-/* A member keeps its key, unless it asks for another one. */
+/* Gets a member's current public key, which it keeps unless it requests a new one. */
 static enum exit_status present_key(const struct invocation *call,
 				    const struct authority *authority, const struct ca_host *host,
 				    struct public_key *key)
@@ -238,7 +238,7 @@ static enum exit_status certify_by_authority(const struct invocation *call,
 		make_key(invitation, &key);
 	if (host) {
 		roles = host->roles;
-		name = host->name; /* the argument may be its id */
+		name = host->name; /* the argument may have been the host's id */
 	}
 	if (given(call, "--operator"))
 		roles |= ROLE_OPERATOR;
@@ -260,7 +260,8 @@ static enum exit_status certify_by_authority(const struct invocation *call,
 	return authority_publish(authority);
 }
 
-/* The shell has made a redirected file readable for all. Returns 0 or a negative errno. */
+/* Makes stdout private if it is a file, which the shell creates readable for all. Returns 0 or a
+ * negative errno. */
 static int hide_output(void)
 {
 	struct stat file;
@@ -320,7 +321,8 @@ static enum exit_status run_cluster_invite(const struct invocation *call)
 
 /* ---- revoke ---------------------------------------------------------------------------------- */
 
-/* The revocation holds even if this fails. */
+/* Takes over from a revoked host as the policy's writer. The revocation holds even if this
+ * fails. */
 static void succeed_writer(const struct invocation *call)
 {
 	_cleanup_json_ json_t *result = NULL;
@@ -332,7 +334,7 @@ static void succeed_writer(const struct invocation *call)
 			"that host wrote the policy: run `cluster takeover` on an operator's host");
 }
 
-/* A revoked host may have been stolen, so the tokens that it has added end with it. */
+/* Names the API tokens that a revoked host has added. They are void, since it may be stolen. */
 static void name_void_tokens(const struct invocation *call)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -350,7 +352,7 @@ static void name_void_tokens(const struct invocation *call)
 	}
 }
 
-/* Publishes the CA's changes, and says `done`. */
+/* Publishes the CA's changes, and prints the message `done`. */
 static enum exit_status print_trust_bundle(const struct invocation *call,
 					   struct authority *authority, const char *done)
 {
@@ -382,7 +384,7 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 		status = forget_revoked(authority, name, &forgot);
 	if (status != EXIT_DONE)
 		return status;
-	/* A revoked host goes before a member that has taken its name. */
+	/* If a revoked host and a member have the same name, the revoked one is meant. */
 	host = forgot ? NULL : authority_find(authority, name);
 	id = host ? host->id : 0;
 	if (!host && !forgot) {
@@ -504,7 +506,7 @@ static enum exit_status rotate_ca(const struct invocation *call, struct authorit
 		"the CA has a new key, and every host gets a certificate signed by it");
 }
 
-/* A host whose certificate is still signed by an old key would be locked out. */
+/* Checks that no host's certificate depends on an old CA key, or that host would be locked out. */
 static enum exit_status check_renewed(const struct invocation *call,
 				      const struct public_key *newest)
 {

@@ -17,7 +17,7 @@
 #include "sync/secure/address.h"
 #include "results.h"
 
-/* The port may be left out. */
+/* Writes this host's cluster address in canonical form. The port is optional in `value`. */
 static int own_address(const char *value, char canonical[WIRE_TEXT_LEN])
 {
 	char with_port[WIRE_TEXT_LEN + 8];
@@ -55,7 +55,7 @@ const char *check_replicas(const char *value)
 	return "is not 0, 1 or 2";
 }
 
-/* Returns the store of --store, or else of the invitation. */
+/* Returns the policy store (local or etcd) that --store names, or else that of the invitation. */
 static const char *own_store(const struct invocation *call, const struct invitation *invitation)
 {
 	const char *value = given_value(call, "--store");

@@ -13,17 +13,18 @@ const char *check_cluster_address(const char *value);
 const char *check_host_name(const char *value);
 const char *check_replicas(const char *value);
 
-/* Whether --store, or the invitation's store, can be used here. Complains. */
+/* Whether --store, or the invitation's store, can be used here. Prints any error. */
 enum exit_status cluster_config_check(const struct invocation *call, const char *directory,
 				      const struct invitation *invitation);
 /* Writes cluster.json with --address, --replicas and the store, which makes this host a member.
- * Complains. */
+ * Prints any error. */
 enum exit_status cluster_config_write(const struct invocation *call, const char *directory,
 				      const char *name, const struct invitation *invitation,
 				      bool writer);
-/* This host's address, its seeds and its store, for an invitation. Complains. */
+/* Puts this host's address, its seeds and its store setting into an invitation. Prints any
+ * error. */
 enum exit_status cluster_config_seeds(const struct invocation *call, struct invitation *invitation);
-/* Ignores a duplicate, and an address that does not fit. */
+/* Adds a seed address to the invitation, unless it is a duplicate or does not fit. */
 void cluster_config_add_seed(struct invitation *invitation, const char *address);
 
 /* Whether dfwd's lockout check refuses the change; if so, prints the reason. With --force, or while

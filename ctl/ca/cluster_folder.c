@@ -131,7 +131,7 @@ enum exit_status cluster_folder_config(const struct invocation *call, struct are
 		complain("this host is in no cluster");
 	else if (r == -EACCES)
 		complain("not allowed to read %s: run this as root", path);
-	else if (r != -EBADMSG) /* that one has been printed */
+	else if (r != -EBADMSG) /* -EBADMSG has been reported already */
 		complain("%s: %s", path, strerror(-r));
 	return EXIT_FAILED;
 }

@@ -11,11 +11,11 @@
 
 /* Writes "/var/lib/dfw/INSTANCE/cluster" to `path`, which has PATH_MAX bytes. */
 const char *cluster_folder(const char *instance, char *path);
-/* Creates the folder if it is missing. Complains. */
+/* Creates the folder if it is missing. Prints any error. */
 enum exit_status cluster_folder_make(const char *directory);
 
-/* Loads this host's identity. Complains and returns EXIT_FAILED if the host is not a member or the
- * files are damaged. */
+/* Loads this host's identity. Prints an error and returns EXIT_FAILED if the host is not a member
+ * or the files are damaged. */
 enum exit_status cluster_folder_identity(const struct invocation *call, struct identity **identity);
 bool cluster_folder_is_member(const char *directory);
 
@@ -28,7 +28,7 @@ enum exit_status cluster_folder_certify(const char *directory,
 					const struct certificate *certificate,
 					const struct trust_bundle *trust_bundle);
 
-/* Reports a change. A running dfwsyncd has seen it when this returns. */
+/* Notifies dfwsyncd that the folder has changed, and waits until it has read the change. */
 void cluster_folder_changed(const struct invocation *call);
 
 #define START_SYNCD "install the package dfw-sync, and run `systemctl start dfwsyncd`"
@@ -37,7 +37,7 @@ void cluster_folder_check_daemon(const struct invocation *call);
 
 /* Explains a negative errno on stderr. */
 enum exit_status cluster_folder_failed(const char *directory, int r);
-/* Reads cluster.json. Complains. */
+/* Reads cluster.json. Prints any error. */
 enum exit_status cluster_folder_config(const struct invocation *call, struct arena *arena,
 				       struct cluster_settings *settings);
 

@@ -25,7 +25,8 @@
 
 /* ---- request --------------------------------------------------------------------------------- */
 
-/* A key that waits for its certificate is used again: the request may have been lost. */
+/* Gets the key for a certificate request. A pending key is reused, since its request may be
+ * lost. */
 static int next_secret(const char *directory, struct secret_key *secret)
 {
 	int r = identity_next_secret(directory, secret);
@@ -134,7 +135,7 @@ static enum exit_status take_host_key(const char *directory, const struct invita
 	return EXIT_INPUT;
 }
 
-/* A join that was cut short has the certificate already. */
+/* Whether the certificate is installed already, as it is after an interrupted join. */
 static bool is_certified(const char *directory, const struct certificate *certificate)
 {
 	_cleanup_identity_ struct identity *self = NULL;
@@ -157,7 +158,7 @@ static enum exit_status certify_by_invitation(const char *directory,
 	return status;
 }
 
-/* A member may get a new certificate, and nothing else. */
+/* If this host is a member already, checks that the invitation only replaces its certificate. */
 static enum exit_status check_member(const char *directory, const struct invitation *invitation)
 {
 	_cleanup_identity_ struct identity *self = NULL;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* cluster renew: renews certificates, and lets them and invitations expire. See I5 and I6 in
- * docs/sync-design.md. */
+/* The command `cluster renew`: renews the certificates of live hosts, and expires old certificates
+ * and unused invitations. See "Identity" in docs/sync-design.md. */
 #include <stdio.h>
 #include <time.h>
 
@@ -16,9 +16,9 @@
 struct renewal {
 	struct authority *authority;
 	uint64_t now;
-	bool may_expire; /* this host hears most others, so it can tell which are away */
-	uint64_t limit;	 /* the trust bundle's time must not pass it */
-	bool revoked;	 /* the trust bundle has a revocation that is new, or unsealed */
+	bool may_expire; /* this host reaches most members, so it can tell which are down */
+	uint64_t limit;	 /* upper limit for the trust bundle's time, by which certificates expire */
+	bool revoked;	 /* a revocation is new, or the cluster log is not sealed for it yet */
 	struct arena *arena;
 	struct renewal_result result;
 };
@@ -63,7 +63,7 @@ static enum exit_status renew_host(struct renewal *renewal, struct ca_host *host
 	return authority_renew(renewal->authority, host, certificate);
 }
 
-/* The host has never joined, so its certificate is that of an invitation. */
+/* Handles the expiry of an invitation whose host has never joined. */
 static enum exit_status end_invitation(struct renewal *renewal, const struct certificate *invited)
 {
 	struct trust_bundle *bundle = &renewal->authority->trust_bundle;
@@ -97,7 +97,8 @@ static enum exit_status look_after_host(struct renewal *renewal, struct ca_host 
 		host->missed++;
 	if (host->missed < MISSED_RUNS && used.expires && used.expires < renewal->limit)
 		renewal->limit = used.expires;
-	/* A higher serial voids an invitation for a new key or role. */
+	/* A renewal would void a pending invitation for a new key or role, so wait until that
+	 * expires. */
 	if (join_by)
 		return join_by < renewal->now ? renew_host(renewal, host, &used) : EXIT_DONE;
 	if (!known_alive(known))
@@ -109,8 +110,8 @@ static enum exit_status look_after_host(struct renewal *renewal, struct ca_host 
 	return EXIT_DONE;
 }
 
-/* Moves the trust bundle's time if a certificate ends by that. It also goes back, after a clock
- * that was wrong. Returns whether it has moved. */
+/* Certificates expire by the time in the trust bundle. Advances that time if a certificate is due,
+ * or sets it back if it lies in the future. Returns whether it has changed. */
 static bool move_time(struct renewal *renewal)
 {
 	struct authority *authority = renewal->authority;

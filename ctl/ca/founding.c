@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Signs a lone host's policies, group members and tokens into the cluster that it founds. */
+/* Imports a standalone host's policies, group members and tokens into the cluster that it
+ * creates. */
 #include <errno.h>
 #include <unistd.h>
 
@@ -89,7 +90,7 @@ enum exit_status founding_read(const struct invocation *call, struct arena *aren
 	int r = 0;
 
 	*records = (struct founding_records){.change.who = audit_user()};
-	log_set_level(LOG_CRIT); /* fail() would print */
+	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
 	if (instance_exists(call->instance))
 		r = read_records(call->instance, arena, records);
 	log_set_level(LOG_INFO);
@@ -102,7 +103,7 @@ enum exit_status founding_read(const struct invocation *call, struct arena *aren
 
 /* ---- Signing --------------------------------------------------------------------------------- */
 
-/* dfwsyncd joins only after dfwd has reported to it. */
+/* Waits until dfwsyncd has joined the cluster, which it does only after dfwd has connected. */
 static void await_cluster(const struct invocation *call)
 {
 	for (int tries = 0; tries < 50; tries++) {
@@ -116,7 +117,7 @@ static void await_cluster(const struct invocation *call)
 	}
 }
 
-/* Runs an operation whose result is of no use. */
+/* Runs an operation, and discards its result. */
 static enum exit_status call_for_effect(const struct invocation *call, const char *name,
 					json_t *arguments)
 {

@@ -16,7 +16,8 @@ struct founding_records {
 /* Reads the records before the cluster is made. Fails if they could not be signed afterwards. */
 enum exit_status founding_read(const struct invocation *call, struct arena *arena,
 			       struct founding_records *records);
-/* Signs them and the earlier generations. The policy becomes the cluster's *generation. */
+/* Signs the records and the earlier policy generations into the cluster log. *generation gets the
+ * number of the cluster's active policy. */
 enum exit_status founding_sign(const struct invocation *call,
 			       const struct founding_records *records, json_int_t *generation);
 

@@ -4,8 +4,8 @@
 
 #include "file.h"
 
-/* Secrets in a folder of the user's choice, such as /tmp. Another user could own a temporary file
- * whose name is known, so these names are random. */
+/* Writes secrets into a folder of the user's choice, such as /tmp. Temporary files get random
+ * names, since another user could create a file with a predictable name first. */
 
 /* Creates the temporary file for `path`, mode 0600. Returns its descriptor, or a negative errno.
  * file_commit() gives it its name. */

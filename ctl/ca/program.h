@@ -2,9 +2,9 @@
 #ifndef DFWCTL_PROGRAM_H
 #define DFWCTL_PROGRAM_H
 
-/* Runs a program of the PATH, and waits for it. `words` ends with NULL. `in` and `out` become its
- * standard input and output; -1 means /dev/null. Returns its exit status, or a negative errno after
- * a complaint. */
+/* Runs a program from the PATH, and waits for it. `words` ends with NULL. `in` and `out` become its
+ * standard input and output; -1 means /dev/null. Returns its exit status, or prints an error and
+ * returns a negative errno. */
 int tool_run(const char *const *words, int in, int out);
 
 #define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})

@@ -25,7 +25,7 @@ struct host_state {
 	const char *folder;
 	struct db *db;	 /* state.db, in which single tables may be damaged; NULL: unreadable */
 	struct db *sync; /* sync.db; NULL: missing or damaged */
-	json_t *vports;	 /* the host's own as {uuid: vport}, before the merge; NULL: damaged */
+	json_t *vports;	 /* this host's vports by uuid, before the merge; NULL: damaged */
 };
 
 struct merge {
@@ -80,7 +80,7 @@ static json_t *read_vports(struct arena *arena, struct db *db)
 	return vports;
 }
 
-/* Damage is a common reason for a restore, so it is no error here. */
+/* Opens the host's present state. Damage is no error here: it is a common reason for a restore. */
 static void open_present(struct arena *arena, struct host_state *state)
 {
 	char path[PATH_MAX];
@@ -201,7 +201,8 @@ static int refuse_lost_state(void)
 			     "the disk has: stop the VMs and run `dfwd --detach`, or reboot");
 }
 
-/* dfwd does not start from a state that lacks a vport of the kernel. */
+/* Chooses between the present vports and the backup's. The choice must include every vport in the
+ * kernel, or dfwd would refuse to start. */
 static int choose_vports(struct merge *merge, const char *instance)
 {
 	const char *newer = NULL;
@@ -221,7 +222,8 @@ static int choose_vports(struct merge *merge, const char *instance)
 	return r;
 }
 
-/* dfwd does not start from a state that lacks the kernel's policy. */
+/* Chooses between the present policies and the backup's. The choice must include the policy in the
+ * kernel, or dfwd would refuse to start. */
 static int choose_policies(struct merge *merge)
 {
 	const uint32_t generation = merge->kernel_generation;
@@ -262,14 +264,15 @@ static void merge_policies(struct merge *merge)
 		keep_table(merge, "policy_texts");
 		keep_table(merge, "staged_policy");
 	} else if (merge->kernel_generation < active_generation(&merge->restored)) {
-		/* dfwd would take the kernel's generation for the active one, if it found it. */
+		/* Delete the generation that the kernel enforces, or dfwd would prefer it to the
+		 * restored one. */
 		saved_policy_delete(merge->restored.db, merge->kernel_generation,
 				    REVISION_INACTIVE);
 	}
 }
 
-/* A restore brings no revoked token back, except onto a new disk. A member's tokens are in the
- * cluster log. */
+/* Merges the API tokens so that revoked ones stay revoked, which is impossible only on a new disk.
+ * A cluster member's tokens are in the cluster log instead. */
 static void merge_tokens(struct merge *merge)
 {
 	const struct host_state *present = &merge->present;
@@ -289,7 +292,7 @@ static void merge_tokens(struct merge *merge)
 				     "revocations is lost; `dfwctl token add` makes new ones");
 }
 
-/* A restore does not take the audit log back. A host that has none gets that of the backup. */
+/* Keeps the present audit log. Only a host that has none gets the backup's. */
 static void merge_audit_log(struct merge *merge)
 {
 	struct db *db = merge->present.db;
@@ -302,7 +305,7 @@ static void merge_audit_log(struct merge *merge)
 /* Saves the report, and makes dfwd block a member's VMs until it has caught up with its cluster. */
 static void begin_recovery(struct merge *merge)
 {
-	/* Such a host is as up to date as after any restart of its daemons. */
+	/* An intact host that still enforces is as up to date as after a restart of its daemons. */
 	const bool is_current = merge->continues && merge->kernel_enforces;
 	struct db *db = merge->restored.db;
 	json_t *vports = merge->restored.vports;
@@ -342,7 +345,7 @@ static int merge_state_db(struct merge *merge)
 
 /* ---- sync.db --------------------------------------------------------------------------------- */
 
-/* The cluster log is a set, so dfwsyncd ignores the entries that it then has twice. */
+/* Appends the cluster log of `from`. dfwsyncd ignores duplicate entries. */
 static int append_log(struct db *db, struct db *from)
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};
@@ -365,7 +368,7 @@ static int merge_sync_db(struct merge *merge)
 
 	if (!present)
 		return 0;
-	/* With the backup's, the member would go back to its old policy. */
+	/* Keep the present sync.db. The backup's would return the member to an old policy. */
 	if (merge->same_member && (merge->continues || merge->keeps_policies))
 		return db_restore(db, present);
 	if (merge->same_member)
@@ -375,8 +378,8 @@ static int merge_sync_db(struct merge *merge)
 	return r;
 }
 
-/* Other hosts could overlook a start that has the number of an earlier one (I4). The random part
- * keeps two restores of one backup apart. */
+/* Advances the counter of dfwsyncd's starts, since other hosts could miss a restart that reuses a
+ * number (I4). A random addition keeps two restores of one backup apart. */
 static int skip_starts(struct db *sync)
 {
 	const uint64_t starts = sync_db_number(sync, SYNC_INCARNATION) + STARTS_AHEAD +

@@ -222,7 +222,7 @@ static void remove_files(const char *directory)
 	}
 }
 
-/* All are read before the first one is written. */
+/* Reads all files before it writes any, so that an unreadable one changes nothing. */
 enum exit_status store_files_copy(const struct invocation *call, const struct string_list *urls,
 				  const char *directory)
 {

@@ -5,10 +5,9 @@
 #include "api/model/cluster_settings.h"
 #include "ctl/cli/command.h"
 
-/* Where a cluster keeps its policy: "local", or "etcd=URL[,URL]..." as people type it, and as
- * cluster.json has it. */
+/* Parses and saves a cluster's store setting: "local", or "etcd=URL[,URL]...". */
 
-/* The options that go with it, see store_files_copy. */
+/* The options that accompany --store; see store_files_copy(). */
 #define STORE_OPTIONS                                                                      \
 	{.name = "--etcd-ca",                                                              \
 	 .argument = "FILE",                                                               \
@@ -33,22 +32,22 @@
 
 const char *check_store(const char *value);
 
-/* Sets *urls to those of etcd, or to none for "local". Returns whether `value` is valid. */
+/* Sets *urls to etcd's URLs, or to none for "local". Returns whether `value` is valid. */
 bool store_parse(const char *value, struct arena *arena, struct string_list *urls);
 /* The inverse of store_parse(). */
 const char *store_text(struct arena *arena, const struct string_list *urls);
 
-/* Complains and returns EXIT_INPUT if options are missing or do not fit this store. */
+/* Prints an error and returns EXIT_INPUT if options are missing or do not fit this store. */
 enum exit_status store_check(const struct invocation *call, const struct string_list *urls,
 			     const char *directory);
 /* Runs store_check(), then copies the files of the options into the cluster folder. For the local
- * store, removes those files. Complains. */
+ * store, removes those files. Prints any error. */
 enum exit_status store_files_copy(const struct invocation *call, const struct string_list *urls,
 				  const char *directory);
 
 /* Replaces a file of the cluster folder; it gets the folder's owner. 0 or a negative errno. */
 int cluster_file_write(const char *directory, const char *name, const void *bytes, size_t nr);
-/* Writes cluster.json. Complains. */
+/* Writes cluster.json. Prints any error. */
 enum exit_status cluster_config_save(const char *directory,
 				     const struct cluster_settings *settings);
 

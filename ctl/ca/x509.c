@@ -19,7 +19,7 @@ static void name_x509_files(struct x509_files *files, const char *folder, const 
 	snprintf(files->key, PATH_MAX, "%.*s/%.16s-%.8s.key", PATH_MAX - 64, folder, purpose, name);
 }
 
-/* Without `ca`, the new certificate is a CA's. The words end at the first NULL. */
+/* Runs openssl to create a key and its certificate. Without `ca`, it creates a CA. */
 static bool make_pair(const struct x509_files *files, const struct x509_files *ca,
 		      const struct x509_order *order)
 {

@@ -2,8 +2,8 @@
 #ifndef DFWCTL_X509_H
 #define DFWCTL_X509_H
 
-/* X.509 certificates, which the program openssl makes. A CA is two files: FOLDER/PURPOSE-ca.pem and
- * FOLDER/PURPOSE-ca.key. Each purpose has its own, so no certificate serves another one. */
+/* Issues X.509 certificates with openssl. A CA consists of FOLDER/PURPOSE-ca.pem and
+ * FOLDER/PURPOSE-ca.key. Each purpose has its own CA, so a certificate is valid for only one. */
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -12,7 +12,7 @@
 
 struct x509_order {
 	const char *subject;   /* "/O=dfw/CN=name" */
-	const char *days;      /* its lifetime */
+	const char *days;      /* the period of validity */
 	const char *extension; /* "subjectAltName=IP:192.0.2.1" */
 	const char *usage;     /* a second extension, or NULL */
 };

@@ -6,8 +6,8 @@
 #include "output.h"
 #include "value.h"
 
-/* Returns the JSON for a word that has passed `check`, as the argument `name` with these bits of
- * enum json_types. `word` is NULL for a switch. */
+/* Converts a command-line word that has passed `check` to the JSON value of the argument `name`.
+ * `types` has the allowed bits of enum json_types. `word` is NULL for a flag. */
 static json_t *argument_value(const char *name, unsigned int types, value_check *check,
 			      const char *word)
 {
@@ -129,7 +129,7 @@ static void complain_lines(const char *command, const char *text)
 	}
 }
 
-/* The hosts that an answer has lacked, each named once. */
+/* The hosts already reported as not answering, so that each is reported only once. */
 static json_t *lacking;
 
 bool answer_was_incomplete(void)

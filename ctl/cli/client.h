@@ -10,14 +10,14 @@
 #include "command.h"
 #include "remote.h"
 
-/* Returns the arguments of an operation that the command line gives. An option sets the argument of
- * its name: --min-rate sets "min_rate", and --wait "wait_ms" or "wait_s". The command's own
- * argument sets the first one. The row gives the types, and other options are left out. */
+/* Builds an operation's arguments from the command line. An option sets the argument of the same
+ * name: --min-rate sets "min_rate", and --wait sets "wait_ms" or "wait_s". The positional argument
+ * sets the first one. Options that the operation does not have are left out. */
 json_t *given_arguments(const struct invocation *call, const char *operation);
 
-/* Runs an operation, with --local and --host of the command line. Takes the reference of
- * `arguments`. Names the missing hosts on stderr. Returns EXIT_DONE if there is a *result, even if
- * it lacks a host: main() then exits with EXIT_INCOMPLETE. Else complains. */
+/* Runs an operation, honouring --local and --host. Takes the reference of `arguments`. Prints
+ * errors, and the hosts that did not answer. Returns EXIT_DONE if there is a *result, even a
+ * partial one: main() then exits with EXIT_INCOMPLETE. */
 enum exit_status call_operation(const struct invocation *call, const char *name, json_t *arguments,
 				json_t **result);
 /* Like call_operation(), for the command's operation and given_arguments(). */
@@ -31,18 +31,18 @@ struct dfw_context context_of(const struct invocation *call);
 enum exit_status take_call_reply(const struct invocation *call, const json_t *reply,
 				 json_t **result);
 
-/* Like given_arguments(), into the operation's record. Complains unless it returns EXIT_DONE. */
+/* Like given_arguments(), into the operation's record. Prints any error. */
 #define command_arguments(name, call, arena, arguments) \
 	given_record(call, &operation_##name, arena, (arguments_of_##name *){arguments})
 enum exit_status given_record(const struct invocation *call, const struct operation *row,
 			      struct arena *arena, void *arguments);
-/* Like call_operation(), with records. `arguments` may be NULL. */
+/* Like call_operation(), with structs instead of JSON. `arguments` may be NULL. */
 #define command_invoke(name, call, arena, arguments, result)                               \
 	call_row(call, &operation_##name, arena, (const arguments_of_##name *){arguments}, \
 		 (result_of_##name *){result})
 enum exit_status call_row(const struct invocation *call, const struct operation *row,
 			  struct arena *arena, const void *arguments, void *result);
-/* Decodes a result. Complains unless it returns EXIT_DONE. */
+/* Decodes a result. Prints any error. */
 enum exit_status decode_result(const struct value_type *type, const json_t *json,
 			       struct arena *arena, void *result);
 
@@ -62,7 +62,7 @@ enum exit_status decode_result(const struct value_type *type, const json_t *json
 	extern const struct operation operation_##name
 
 bool answer_was_incomplete(void);
-/* Lets the next call name its missing hosts again. */
+/* Makes the next call report the hosts that do not answer, even if they were reported before. */
 void forget_missing_hosts(void);
 
 #endif

@@ -16,7 +16,7 @@ struct json_column {
 	const char *header; /* NULL ends the columns */
 	const char *key;
 	cell_printer *cell;
-	bool right; /* numbers */
+	bool right; /* right-aligned, for numbers */
 };
 /* The column is left out if the first row has no host, as outside a cluster. */
 #define HOST_COLUMN			{"HOST", "host", cell_text, false}
@@ -33,7 +33,7 @@ struct rows {
 	bool hosts;
 	struct table *table;
 	size_t nr;   /* rows so far */
-	bool failed; /* one of them could not be printed as JSON */
+	bool failed; /* a row could not be printed as JSON */
 };
 
 /* Prints a row of the struct rows `rows`. Returns 1 if the output has failed, as dfw_context's
@@ -45,7 +45,7 @@ enum exit_status rows_end(struct rows *rows);
 enum exit_status print_rows_of(const struct invocation *call, const struct json_column *columns,
 			       const json_t *array);
 
-/* A command's `print` for a list of records: a table of the fields whose rows have a `.column`. */
+/* Prints a list of records as a table, with each field that is declared with a `.column`. */
 enum exit_status print_columns(const struct invocation *call, const json_t *result);
 
 /* Like table_new(), for `columns` that begin with HOST. That one is left out unless `hosts`. */
@@ -59,7 +59,7 @@ void duration_cell(struct table *table, int64_t ms);
 
 #define END_TEXT_LEN 136
 
-/* These return `text`: an end of a tuple, by its names if it has them. "web1:38924",
+/* These format a flow's source or destination into `text`, with names where known: "web1:38924",
  * "db1:postgres", "[2001:db8::1]:80"; without a port, "10.0.0.1"; without an address, "-". */
 const char *source_text(const struct flow_tuple *tuple, const struct flow_names *names,
 			char text[END_TEXT_LEN]);

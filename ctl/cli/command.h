@@ -18,7 +18,7 @@ enum exit_status {
 	EXIT_FAILED = 1,
 	EXIT_INPUT = 2,	      /* wrong usage or input; nothing changed */
 	EXIT_UNREACHABLE = 3, /* the daemon is not there, or does not answer */
-	EXIT_INCOMPLETE = 4,  /* the answer lacks a host */
+	EXIT_INCOMPLETE = 4,  /* at least one host did not answer */
 };
 
 /* The kind of word that the bash completion offers for a value. */
@@ -43,14 +43,15 @@ typedef const char *value_check(const char *value);
 
 struct option_spec {
 	const char *name;     /* "--dev" */
-	const char *argument; /* "IF"; NULL: a switch */
+	const char *argument; /* the value's placeholder, such as "IF"; NULL for a flag */
 	const char *help;
 	value_check *check;
 	enum completion completion;
 	char letter; /* 'i' for -i */
 	/* The operation's argument, if it has another name: see given_arguments(). */
 	const char *key;
-	/* The value if it is omitted. The next word counts only if it passes the check. */
+	/* If set, the option's value is optional, and this is its default. The next word is taken
+	 * as the value only if it passes the check. */
 	const char *open;
 	bool repeats;
 	bool required;
@@ -71,11 +72,11 @@ struct argument_spec {
 
 struct invocation;
 
-/* The reaction of a command that has no effect at open vports. */
+/* What a command does if a vport is open, that is, if its traffic passes unfiltered. */
 enum if_open {
 	IF_OPEN_NOTHING,
-	IF_OPEN_WARNS, /* and fails if --vport names one */
-	IF_OPEN_FAILS, /* if this host has one */
+	IF_OPEN_WARNS, /* warns, but fails if --vport names an open vport */
+	IF_OPEN_FAILS, /* fails if this host has an open vport */
 };
 
 /* Declares the record that a command without an operation prints with -j, and signature_of_NAME. */
@@ -86,7 +87,7 @@ enum if_open {
 		return (struct signature){&type_empty, &type_##name}; \
 	}                                                             \
 	struct name
-/* Prints such a record, given by the initialisers of its members. */
+/* Prints a command's result record as JSON, given the initialisers of its members. */
 #define print_record(name, ...) print_json(record_encode(name, (&(struct name){__VA_ARGS__})))
 
 struct command {
@@ -97,12 +98,15 @@ struct command {
 	size_t nr_options;
 	const char *help;		     /* one line; NULL: that of the operation */
 	const char *details;		     /* for the man page; a newline separates paragraphs */
-	const char *operation;		     /* its row describes the output of -j */
-	struct signature (*signature)(void); /* instead, see COMMAND_RESULT_DECLARE() */
+	/* the API operation, whose result is the output of -j */
+	const char *operation;
+	/* without an operation: see COMMAND_RESULT_DECLARE() */
+	struct signature (*signature)(void);
 	enum if_open if_open;
 	bool anywhere; /* it works with --server, although it has no `operation` */
 	bool audited;  /* it changes files or hands out secrets without a daemon */
-	enum exit_status (*run)(const struct invocation *call); /* NULL: `help`, or `print` */
+	/* NULL for `help`, and if `print` is set */
+	enum exit_status (*run)(const struct invocation *call);
 	/* Instead of `run`: prints as text the operation's result for given_arguments(). */
 	enum exit_status (*print)(const struct invocation *call, const json_t *result);
 };
@@ -116,13 +120,14 @@ extern const size_t nr_global_options;
 
 struct given_option {
 	const struct option_spec *spec;
-	const char *value; /* NULL: a switch */
+	const char *value; /* NULL for a flag */
 };
 
 /* A command line, parsed and checked. */
 struct invocation {
-	const struct command *command; /* NULL: none, or a group alone */
-	const char *group;	       /* "vport" of a lone "vport"; NULL otherwise */
+	const struct command *command; /* NULL if none was given, or only its first word */
+	/* a first word given alone, such as "vport"; otherwise NULL */
+	const char *group;
 	const char *instance;
 	bool json;
 	bool color; /* stdout gets colours */
@@ -130,8 +135,9 @@ struct invocation {
 	size_t nr_options;
 	const char **arguments;
 	size_t nr_arguments;
-	char (*device_names)[DEVICE_NAME_LEN]; /* space for the spelling of each word */
-	/* parse_command_line(), for commands that read lines such as theirs from a file. */
+	/* buffers for device names in escaped form, one for each word */
+	char (*device_names)[DEVICE_NAME_LEN];
+	/* Points to parse_command_line(), for commands that read command lines from a file. */
 	enum exit_status (*parse)(int argc, char **argv, struct invocation *call);
 };
 
@@ -161,9 +167,9 @@ const struct command *habit_command(const char *group, const char *word);
 /* Returns advice for a first word that is not a command of dfwctl, or NULL. */
 const char *habit_advice(const char *word);
 
-/* "dfwctl: ...\n" on stderr. */
+/* Prints an error or a warning on stderr, with the prefix "dfwctl: " and a newline. */
 void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
-/* These complain, and have the exit status as their value. */
+/* These print an error, and evaluate to the exit status. */
 #define complain_input(...)   (complain(__VA_ARGS__), EXIT_INPUT)
 #define complain_failure(...) (complain(__VA_ARGS__), EXIT_FAILED)
 #define no_memory()	      complain_failure("no memory")

@@ -7,9 +7,9 @@
 #include "complain.h"
 #include "util.h"
 
-#define COMPLAINTS_MAX 65536 /* `watch` runs for days */
+#define COMPLAINTS_MAX 65536 /* bytes; bounded since `watch` runs for days */
 
-/* All complaints of this call, one a line: `-j` prints them when nothing else was printed. */
+/* All error messages so far, one per line. -j prints them if there is no other output. */
 static char *complaints;
 static json_t *coded; /* the code and arguments of the latest failed reply */
 static bool quiet;

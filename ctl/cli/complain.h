@@ -13,12 +13,12 @@ void remember_complaint(const char *text);
 /* Keeps the code of a failed reply for complaints_json(). */
 void remember_code(const json_t *reply);
 
-/* Keeps complaints off stderr while a full-screen view is on the terminal. */
+/* Keeps error messages off stderr while a full-screen view is on the terminal. */
 void complain_quietly(bool yes);
-/* Returns all complaints, one a line, or NULL. The caller frees them. */
+/* Returns all error messages, one per line, or NULL. The caller frees the text. */
 char *complaints_take(void);
 
-/* Returns a new reference to {"error": all complaints, "status": the exit status}. */
+/* Returns a new reference to {"error": all error messages, "status": the exit status}. */
 json_t *complaints_json(int status);
 void complaints_free(void);
 

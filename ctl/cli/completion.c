@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The completion script of bash, from the command table. */
+/* Generates the bash completion script from the command table. */
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>

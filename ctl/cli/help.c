@@ -6,7 +6,7 @@
 #define OPTION_WIDTH 24
 #define LINE_WIDTH   80
 
-/* "--dev IF" */
+/* Formats an option with its placeholder, such as "--dev IF". */
 static void option_form(const struct option_spec *spec, char *form, size_t bytes)
 {
 	snprintf(form, bytes, "%s%s%s", spec->name, spec->argument ? " " : "",
@@ -59,7 +59,7 @@ static void print_options(const struct option_spec *options, size_t nr)
 	}
 }
 
-/* Paragraphs, in lines of 80 characters at most. */
+/* Prints paragraphs, wrapped at 80 columns. */
 static void print_wrapped(const char *text)
 {
 	while (*text) {
@@ -126,7 +126,7 @@ enum exit_status print_usage(const struct invocation *call)
 	return EXIT_DONE;
 }
 
-/* `help vport add`: the words are a command line of their own. */
+/* Runs `help`. Its arguments, as in `help vport add`, are parsed as a command line. */
 enum exit_status run_help(const struct invocation *call)
 {
 	_cleanup_free_ char **words = calloc(call->nr_arguments + 3, sizeof(*words));

@@ -4,10 +4,11 @@
 
 #include "command.h"
 
-/* Reads a file ("-": the standard input) into a malloc'd, NUL-terminated *text. Complains. */
+/* Reads a file ("-": the standard input) into a malloc'd, NUL-terminated *text. Prints any
+ * error. */
 enum exit_status input_read(const char *file, size_t longest, char **text, size_t *nr);
 
-/* Whether a person can answer a question; and whether the answer begins with y. */
+/* These return whether the user can be prompted, and whether the user's answer begins with y. */
 bool input_person(void);
 bool input_yes(void);
 

@@ -27,7 +27,7 @@ static void print_character(char c)
 		putchar(c);
 }
 
-/* A line of text must not look like a request. */
+/* Escapes the start of a line that roff would otherwise take for a request. */
 static void begin_line(const char *text)
 {
 	if (*text == '.' || *text == '\'')
@@ -69,7 +69,7 @@ static void print_tagged(const char *font, const char *tag, const char *text)
 		print_man_line(text);
 }
 
-/* "--dev IF", and then a return to the `font`. */
+/* Prints an option such as "--dev IF", and then switches back to `font`. */
 static void print_option_form(const struct option_spec *spec, const char *font)
 {
 	print_man_text(spec->name);
@@ -95,7 +95,7 @@ static void print_option(const struct option_spec *spec)
 	putchar('\n');
 }
 
-/* Returns the row that describes the output of -j. Without any, it has no result. */
+/* Returns the operation that describes the command's JSON output. Its result may be unset. */
 static struct operation command_row(const struct command *command)
 {
 	const struct operation *row = operation_find(command->operation);

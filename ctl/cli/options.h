@@ -10,7 +10,8 @@
 
 #define OPTIONS(list) .options = (list), .nr_options = ARRAY_SIZE(list)
 
-/* Options by the kind of their value. `word` stands for it in the help. Members may follow. */
+/* These define an option by the type of its value. `word` is the value's placeholder in the help.
+ * Further initialisers of struct option_spec may follow. */
 #define VALUE_OPTION(option, word, test, text, ...) \
 	{.name = option, .argument = word, .check = test, .help = text, __VA_ARGS__}
 #define TEXT_OPTION(option, word, ...)	   VALUE_OPTION(option, word, check_utf8, __VA_ARGS__)

@@ -2,7 +2,7 @@
 #ifndef DFWCTL_OUTPUT_H
 #define DFWCTL_OUTPUT_H
 
-/* How values look: exact in JSON, readable for people. */
+/* Formats values: exactly for JSON, and rounded for text output. */
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -22,7 +22,7 @@ const char *quantity_text(uint64_t value, char *text);
 /* "" for one, "s" for others. */
 const char *plural(int64_t number);
 
-/* Prints indented JSON on stdout. Takes the reference. For NULL, complains about memory. */
+/* Prints indented JSON on stdout, and takes its reference. NULL is reported as out of memory. */
 enum exit_status print_json(json_t *json);
 
 /* Prints {"error", "status"} for a command that failed, unless the command has printed JSON

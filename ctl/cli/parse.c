@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* From argv to an invocation, by the command table. */
+/* Parses argv into a struct invocation, according to the command table. */
 #include "command.h"
 #include "policy/language/words.h"
 #include "util.h"
@@ -13,13 +13,13 @@ struct argv_parser {
 	char **argv;
 	int argc;
 	int next;
-	bool options_ended; /* by "--" */
+	bool options_ended; /* "--" has been seen */
 	struct invocation *call;
 };
 
 /* ---- Did you mean ---------------------------------------------------------------------------- */
 
-/* The nearest of the words that would have been right. Begin with {word, NULL, SIZE_MAX}. */
+/* The best suggestion for a mistyped word. Initialise it with {word, NULL, SIZE_MAX}. */
 struct guess {
 	const char *word; /* as typed */
 	const char *best;
@@ -46,7 +46,7 @@ static enum exit_status complain_unknown(const char *what, const struct guess *g
 	return complain_input("unknown %s '%s'; see `dfwctl --help`", what, guess->word);
 }
 
-/* For a word that no command begins with: a whole command, or its second word alone ("add"). */
+/* Compares an unknown first word with a whole command, and with its second word alone ("add"). */
 static void guess_first_word(struct guess *guess, const char *name)
 {
 	const char *space = strchr(name, ' ');
@@ -140,7 +140,7 @@ static enum exit_status check_value(const char *where, value_check *check, const
 	return wrong ? complain_input("%s: '%s' %s", where, value, wrong) : EXIT_DONE;
 }
 
-/* Returns a device's name in dfw's spelling, and any other word as it is. */
+/* Returns a device name with its unusual bytes escaped, and any other word unchanged. */
 static const char *spell_word(struct argv_parser *parser, enum completion kind, const char *word)
 {
 	if (word && kind == COMPLETE_DEVICE)
@@ -317,7 +317,7 @@ static bool want_color(const struct invocation *call)
 {
 	const char *no_color = getenv("NO_COLOR"), *term = getenv("TERM");
 
-	/* no-color.org: present and not empty. */
+	/* NO_COLOR turns colours off if it is set and not empty (no-color.org). */
 	return !given(call, "--no-color") && !(no_color && no_color[0]) && isatty(STDOUT_FILENO) &&
 	       !(term && strcmp(term, "dumb") == 0);
 }
@@ -329,7 +329,7 @@ static bool wants_no_command(const struct invocation *call)
 	       given(call, "--schema") || given(call, "--bash-completion");
 }
 
-/* A -j after the mistake still makes the complaint JSON. */
+/* Whether -j follows the word that has an error. The error is then printed as JSON, too. */
 static bool json_follows(const struct argv_parser *parser)
 {
 	for (int i = parser->next; i < parser->argc; i++)

@@ -14,7 +14,7 @@
 #define TOKEN_BYTES	  256
 #define REMOTE_LINE_BYTES (512 << 20)
 #define CONNECT_MS	  20000
-#define POLL_MS		  200 /* how often `watch` is asked whether to go on */
+#define POLL_MS		  200 /* how often `watch` checks whether it should stop */
 
 static struct {
 	struct http *http;
@@ -31,13 +31,13 @@ bool remote_in_use(void)
 
 struct remote_answer {
 	const struct dfw_context *context;
-	json_t *last_line; /* of a stream; an error answer has only this line */
+	json_t *last_line; /* the last line of a stream, or the only one of an error */
 	json_t *reply;
 	bool enough; /* `each` has ended the call */
 	bool done;   /* the HTTP call has ended */
 };
 
-/* Takes a line of a stream: {"element"}, {"reply"}, or {} as a sign of life. */
+/* Handles a line of a stream: {"element"}, {"reply"}, or {} as a keepalive. */
 static void take_stream_line(void *data, const char *line, size_t bytes)
 {
 	struct remote_answer *answer = data;
@@ -206,7 +206,7 @@ static const char *remote_setting(const struct invocation *call, const char *opt
 	return NULL;
 }
 
-/* A token is never a word of the command line, which other users can see. */
+/* Reads the API token. It is never given on the command line, which other users can see. */
 static enum exit_status set_remote_token(const struct invocation *call)
 {
 	const char *file = given_value(call, "--token-file"), *given_token = getenv("DFW_TOKEN");
@@ -244,7 +244,7 @@ static enum exit_status open_client(const struct invocation *call, const char *u
 		.certificate_file = certificate && *certificate ? certificate : NULL,
 		.system_cas = true,
 		.use_proxy = true,
-		.no_reuse = true, /* a write must not run twice */
+		.no_reuse = true, /* libcurl may resend on a reused connection, repeating a write */
 		.stream_accept = "Accept: application/x-ndjson",
 		.connect_ms = CONNECT_MS,
 		.longest = REMOTE_LINE_BYTES,
@@ -253,7 +253,7 @@ static enum exit_status open_client(const struct invocation *call, const char *u
 
 	if (!origin)
 		return no_memory();
-	log_set_level(LOG_CRIT); /* fail() would print */
+	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
 	r = http_open(&config, &server.http);
 	log_set_level(LOG_INFO);
 	if (r == -ELIBACC)

@@ -7,7 +7,7 @@
 #include "command.h"
 
 /* Connects the later calls to the server that the command line or the environment names, if any.
- * Complains if the command cannot run there. */
+ * Prints an error if the command cannot run there. */
 enum exit_status remote_begin(const struct invocation *call);
 void remote_end(void);
 bool remote_in_use(void);

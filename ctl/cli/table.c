@@ -18,7 +18,7 @@ struct table {
 	size_t widths[MAX_COLUMNS];
 	bool color;
 	bool header_printed;
-	bool lost; /* a cell, for lack of memory */
+	bool lost; /* a cell was lost for lack of memory */
 	size_t nr_cells;
 	struct cell cells[]; /* space for ROWS_AT_ONCE rows */
 };

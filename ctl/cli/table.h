@@ -24,14 +24,15 @@ enum color {
 
 struct column {
 	const char *header; /* NULL: the table has no headers */
-	bool right;	    /* numbers */
+	bool right;	    /* right-aligned, for numbers */
 };
 #define COLUMN(text)  {.header = (text)}
 #define NUMBERS(text) {.header = (text), .right = true}
 
 struct table;
 
-/* `columns` must outlive the table. NULL, for lack of memory, is a table that loses its cells. */
+/* Creates a table. `columns` must outlive it. Returns NULL without memory, which the other
+ * functions accept. */
 struct table *table_new(const struct column *columns, size_t nr, bool color);
 
 /* Adds the next cell, after hide_controls(). A row ends with its last column. */
@@ -42,7 +43,7 @@ void table_cell(struct table *table, enum color color, const char *format, ...)
 #define table_line(table, label, ...) \
 	(table_cell(table, COLOR_NONE, "%s", label), table_cell(table, __VA_ARGS__))
 
-/* Prints the remaining rows. Complains if a cell was lost. */
+/* Prints the remaining rows. Prints an error if a cell was lost. */
 enum exit_status finish_table(struct table *table);
 
 void table_free(struct table *table);

@@ -110,7 +110,7 @@ const char *check_address(const char *value)
 	struct dfw_addr addr;
 	uint32_t bits;
 
-	/* '': none */
+	/* an empty value clears the setting */
 	if (!value[0])
 		return NULL;
 	if (wrong || prefix_parse(value, &addr, &bits) < 0)

@@ -18,9 +18,9 @@ const char *check_address(const char *value);
 const char *check_forgotten(const char *value); /* an address, or "all" */
 const char *check_prefix(const char *value);
 const char *check_addresses(const char *value); /* a prefix or a range */
-const char *check_vlan(const char *value);	/* "" is none */
+const char *check_vlan(const char *value);	/* "" clears the setting */
 const char *check_tag(const char *value);
-/* As `vport set` takes them: with + or - before the value, too. */
+/* These also accept + or - before the value, for `vport set`. */
 const char *check_mac_change(const char *value);
 const char *check_address_change(const char *value);
 const char *check_network_change(const char *value);
@@ -28,8 +28,8 @@ const char *check_vlan_change(const char *value);
 bool is_change(const char *value);
 const char *check_profile(const char *value);
 const char *check_text(const char *value);  /* a short text of a vport; "" is none */
-const char *check_share(const char *value); /* "" is none */
-const char *check_mode(const char *value);  /* "" leaves it to the profile */
+const char *check_share(const char *value); /* "" clears the setting */
+const char *check_mode(const char *value);  /* "" selects the profile's mode */
 const char *check_type(const char *value);
 const char *check_network(const char *value);
 const char *check_network_name(const char *value);
@@ -46,7 +46,7 @@ const char *check_reason(const char *value);
 const char *check_view(const char *value); /* a view of `top` */
 const char *check_flow_state(const char *value);
 const char *check_flow_order(const char *value);
-const char *check_tcp_flags(const char *value); /* "SA" */
+const char *check_tcp_flags(const char *value); /* letters, such as "SA" for SYN and ACK */
 const char *check_generation(const char *value);
 const char *check_file(const char *value);
 const char *check_policy(const char *value);

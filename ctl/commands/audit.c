@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* audit: the changes on all hosts. */
+/* The command `audit`: lists the changes that were made on all hosts. */
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"

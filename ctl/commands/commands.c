@@ -120,7 +120,7 @@ const struct command help_command = {
 		     .repeats = true},
 	.help = "usage of a command",
 	.anywhere = true,
-	.run = NULL, /* it reads this table: see main.c */
+	.run = NULL, /* main.c calls run_help(), which needs this table */
 };
 
 #define ADDRESS(name) &name##_command,

@@ -14,7 +14,8 @@ static const struct column usual_columns[] = {
 	NUMBERS("EXPIRES"),
 };
 
-/* For flows that are sorted, or chosen by more than their ends. HOST is shown only with --host. */
+/* The columns for flows that are sorted, or filtered by more than their endpoints. HOST is shown
+ * only with --host. */
 static const struct column rate_columns[] = {
 	COLUMN("HOST"),	       COLUMN("VPORT"), COLUMN("PROTO"), COLUMN("SOURCE"),
 	COLUMN("DESTINATION"), COLUMN("STATE"), COLUMN("RULE"),	 NUMBERS("BIT/S"),

@@ -73,7 +73,8 @@ static void add_rules_cell(struct table *table, const struct string_list *rules)
 		table_cell(table, COLOR_NONE, "%s, %s, ...", rules->items[0], rules->items[1]);
 }
 
-/* An editor gets no notes, and only learns that something is missing. */
+/* Reports gaps in the flow log. A user with the role editor learns of gaps, but not their
+ * causes. */
 static void print_coverage(int64_t since, const struct string_list *notes, bool has_gaps)
 {
 	char time[32];

@@ -80,7 +80,7 @@ RESULT_PRINTER(group_show, print_group);
 
 /* ---- add, del -------------------------------------------------------------------------------- */
 
-/* `where` names the command, or else the file with this line. */
+/* Parses a group member and adds it to the list. `where` names the command or file for errors. */
 static enum exit_status add_given_member(struct prefix_list *list, const char *where,
 					 unsigned int line, const char *text)
 {

@@ -14,9 +14,9 @@
 #include "policy/policy.h"
 #include "util.h"
 
-#define MAX_PRINTED 12	/* texts of one rank on stderr */
-#define MAX_IN_HEAD 100 /* and at the head of the policy */
-#define FEW_PLACES  3	/* the same diagnostic is written in full so often */
+#define MAX_PRINTED 12	/* diagnostics of each severity on stderr */
+#define MAX_IN_HEAD 100 /* diagnostics of each severity in the policy's header */
+#define FEW_PLACES  3	/* times that the same diagnostic is written in full */
 
 static const struct import_format {
 	const char *name;
@@ -129,14 +129,14 @@ static int read_files(struct firewall *firewall, const struct invocation *call)
 	return 0;
 }
 
-/* The diagnostics of one rank and text. */
+/* The diagnostics with the same severity and text. */
 struct alike {
 	const char *text;
 	LIST_OF(const char *) places;
 };
 
-/* Writes the first place in full, and up to `max` others. These lack the part before their number
- * if the previous one has it, too. */
+/* Writes the first source location of a diagnostic in full, and up to `max` further ones. A
+ * location in the same file as the previous one is shortened to its number. */
 static void write_alike(const struct alike *alike, enum rank rank, const char *before, size_t max,
 			FILE *out)
 {
@@ -166,9 +166,8 @@ static void write_alike(const struct alike *alike, enum rank rank, const char *b
 	fputc('\n', out);
 }
 
-/* Writes up to `max` texts of each rank, the most severe first, each with up to `max` places. A
- * missing
- * --interface is always written. */
+/* Writes up to `max` diagnostics of each severity, the most severe first, each with up to `max`
+ * source locations. A missing --interface is always reported. */
 static void write_diagnostics(struct firewall *firewall, const char *before, size_t max, FILE *out)
 {
 	struct arena *arena = &firewall->arena;
@@ -231,7 +230,7 @@ static const struct diagnostic *unaccepted(const struct invocation *call,
 	return NULL;
 }
 
-/* Returns the policy under a head of comments, malloc'd. The head of an earlier policy stays. */
+/* Returns the policy with a header comment, malloc'd. The header of an earlier import is kept. */
 static char *with_head(const struct invocation *call, struct firewall *firewall, const char *policy)
 {
 	const char *head = firewall->earlier ? firewall->earlier : "", *end = head;

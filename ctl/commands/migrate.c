@@ -10,7 +10,7 @@
 
 /* ---- migrate --------------------------------------------------------------------------------- */
 
-/* Runs a step of a migration. `done` describes the vport after it; NULL: the step prepares. */
+/* Runs a step of a migration. `done` is the text for its success, or NULL for the prepare step. */
 static enum exit_status migration_step(const struct invocation *call, const char *done)
 {
 	_cleanup_arena_ struct arena arena = {};

@@ -14,7 +14,7 @@
 
 /* ---- Printing a new generation --------------------------------------------------------------- */
 
-/* All that is printed of the result of any operation that makes a generation. */
+/* The result fields that are printed for any operation that creates a policy generation. */
 #define PRINTED_CHANGE_FIELDS(F)                                 \
 	F(written_policy, written, VIEWER, "", .embedded = true) \
 	F(edited_rule, edited, VIEWER, "", .embedded = true)     \
@@ -49,7 +49,7 @@ static void print_summary(const struct policy_summary *summary)
 {
 	const long long rules = summary->rules.value, vports = summary->vports.value;
 
-	if (!summary->vports.set) /* a tenant gets no numbers */
+	if (!summary->vports.set) /* the counts are hidden from tenants */
 		printf(": applied");
 	else if (!vports)
 		printf(": active for each vport that is added, see `dfwctl vport add`");
@@ -127,7 +127,7 @@ static void print_refusal(const json_t *errors, const char *file)
 	print_json(record_encode(policy_check_result, &result));
 }
 
-/* Whether the texts have errors of their own. Prints them. */
+/* Whether the policy's texts have errors that do not depend on any host. Prints them. */
 static bool has_own_errors(const struct invocation *call, const json_t *bundle)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
@@ -138,7 +138,7 @@ static bool has_own_errors(const struct invocation *call, const json_t *bundle)
 	return errors.nr;
 }
 
-/* Names a host that cannot follow, before the policy is written. */
+/* Warns of a host that could not activate the policy, before the policy is written. */
 static int warn_of_blocker(json_t *blocker, void *data)
 {
 	(void)data;
@@ -275,7 +275,7 @@ static enum exit_status run_policy_apply(const struct invocation *call)
 	return change_policy(call, bundle);
 }
 
-/* For a command whose operation has all that it needs from the command line. */
+/* Runs a command that changes the policy, and needs no input besides its command line. */
 static enum exit_status run_policy_change(const struct invocation *call)
 {
 	return change_policy(call, NULL);

@@ -44,8 +44,8 @@ void policy_status_lines(struct table *table, uint32_t generation, int64_t confi
 /* Prints the differences between two policies. */
 enum exit_status print_policy_diff(const struct invocation *call,
 				   const struct policy_diff_arguments *policies);
-/* The same for policies that an operator names: a file, a generation's number, or "active". `file`
- * forces `after` to be a file. */
+/* Prints the differences between two policies, each named by a file, a generation's number, or
+ * "active". `file` forces `after` to be a file. */
 enum exit_status diff_policies(const struct invocation *call, const char *before, const char *after,
 			       bool file);
 
@@ -57,7 +57,8 @@ enum exit_status bundle_read(const char *file, const json_t *known, bool json, j
 /* Reads a file without includes, and does not parse it. Returns NULL if the file may have includes
  * or cannot be read: use bundle_read() then. */
 json_t *bundle_read_alone(const char *file);
-/* Returns the bundle's file of this name, whose folder may be left out. Else complains. */
+/* Finds a file of the bundle by its name, with or without folder. Prints an error if there is
+ * none. */
 struct bundle_file *bundle_file_named(const struct policy_bundle *bundle, const char *name);
 
 /* Prints the past traffic of a result of policy-diff. */

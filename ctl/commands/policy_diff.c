@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* policy diff, policy apply --dry-run, policy lint, stage report */
+/* The commands `policy diff`, `policy apply --dry-run`, `policy lint` and `stage report`. */
 #include "api/ops/stage.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"

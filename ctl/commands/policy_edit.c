@@ -16,7 +16,8 @@ static bool takes_string(const char *word)
 	return !strcmp(word, "comment") || !strcmp(word, "schedule") || !strcmp(word, "until");
 }
 
-/* Translates ufw's short form, "ACTION [in|out] PORT[:PORT][/PROTOCOL]". NULL: it is another. */
+/* Translates ufw's short form, "ACTION [in|out] PORT[:PORT][/PROTOCOL]". Returns NULL for any
+ * other. */
 static const char *short_rule(struct arena *arena, const char *const *words, size_t nr)
 {
 	const char *direction = nr == 3 ? words[1] : "in", *action, *protocol;
@@ -103,7 +104,7 @@ static enum exit_status run_rule_change(const struct invocation *call)
 /* ---- policy edit ----------------------------------------------------------------------------- */
 
 /* Lets the user edit `path`, and reads it into `file` of a bundle. The shell splits the editor's
- * words, as it does for git and visudo. Complains. */
+ * words, as it does for git and visudo. Prints any error. */
 static enum exit_status run_editor(struct arena *arena, const char *path, struct bundle_file *file)
 {
 	_cleanup_json_ json_t *as_utf8 = NULL;

@@ -26,7 +26,7 @@ static int add_text(json_t *files, const char *name, const char *text, size_t by
 }
 
 struct file_reading {
-	json_t *files;	     /* those read so far */
+	json_t *files;	     /* the files read so far */
 	const json_t *known; /* texts that take the place of files on disk */
 };
 
@@ -50,7 +50,7 @@ static int read_policy_file(void *data, const char *from, const char *name, char
 		read = must_have(malloc(*bytes + 1));
 		memcpy(read, json_string_value(known), *bytes);
 	} else if (file_is_followed(path)) {
-		/* The operations fill in the text of a follower's file. */
+		/* dfw-follow generates this file, and the operation fills in its text. */
 		*bytes = 0;
 		read = must_have(strdup(""));
 	} else {

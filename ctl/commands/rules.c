@@ -35,7 +35,7 @@ static void add_hit_cells(struct table *table, const struct active_rule *rule)
 	duration_cell(table, last_hit_ms);
 }
 
-/* The time left follows the text as a comment. */
+/* Adds the rule's text. A temporary rule's remaining time follows as a comment. */
 static void add_text_cell(struct table *table, const struct active_rule *rule)
 {
 	const char *text = string_or(rule->text, "-");

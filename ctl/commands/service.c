@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* service list */
+/* The command `service list`, which prints the named services. */
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 

@@ -18,7 +18,7 @@
 #define BACKSPACE    127
 #define HEAD_LINES   2
 #define NUMBER_WIDTH 7
-#define MIN_WIDTH    2 /* a text keeps more than this, before an address is cut */
+#define MIN_WIDTH    2 /* other columns shrink to about this before an address is cut */
 #define FIRST_MS     300
 #define REST	     5 /* reading takes at most 1/REST of the time */
 
@@ -32,12 +32,12 @@ struct top {
 	unsigned int column;
 	bool reverse;
 	bool paused;
-	bool typing; /* the filter */
+	bool typing; /* the user is typing the filter */
 	char filter[64];
-	size_t first; /* row on the screen */
+	size_t first; /* the first row on the screen */
 	int widths[TOP_TEXTS];
 	struct top_sample sample;
-	char *missing; /* complaints of the last reading */
+	char *missing; /* error messages from the last sample */
 	int wait_ms;
 };
 
@@ -64,7 +64,7 @@ static const char *number_cell_text(const struct top_row *row, const struct top_
 	return quantity_text((uint64_t)(2 * row->values[i] + 1) / 2, text);
 }
 
-/* Returns how well the column can lose a letter. Addresses stay whole as long as possible. */
+/* Returns the column's priority for being narrowed. Addresses stay whole as long as possible. */
 static int width_to_spare(const struct top *top, unsigned int i)
 {
 	return top->shown.texts[i].address ? MIN_WIDTH : top->widths[i] - 1;
@@ -100,7 +100,7 @@ static void choose_widths(struct top *top, size_t first, size_t nr)
 	top->widths[texts - 1] += capacity > 0 ? capacity : 0;
 }
 
-/* `row` NULL: the titles. */
+/* Draws a row, or the column titles if `row` is NULL. */
 static void draw_row(const struct top *top, int line, const struct top_row *row)
 {
 	const struct top_view *view = &top->shown;
@@ -121,7 +121,7 @@ static void draw_row(const struct top *top, int line, const struct top_row *row)
 		if (!row && i == top->column)
 			wattron(top->window, A_REVERSE);
 		print_at(top, line, x, i < texts ? "%-*.*s" : "%*.*s", width, width, text);
-		/* A cut address or name could be taken for another. */
+		/* Mark a truncated address or name, which could be mistaken for another. */
 		if (row && (int)strlen(text) > width)
 			print_at(top, line, x + width - 1, "~");
 		if (!row && i == top->column)

@@ -88,7 +88,8 @@ static void take_rule_rows(struct top_sample *sample, const void *item)
 	}
 }
 
-/* Hosts answer at different times, so a flow's age is its clock. */
+/* Adds a flow's row. Its rates are computed from the flow's age, since hosts answer at different
+ * times. */
 static void take_flow_row(struct top_sample *sample, const void *item)
 {
 	const struct active_flow *flow = item;
@@ -171,7 +172,7 @@ static int take_item(json_t *json, void *data)
 	return sample->more;
 }
 
-/* Reads the rows. Many rows of this host are taken as they come, and not from the result. */
+/* Reads the view's rows. Long local lists are streamed instead of being collected in the result. */
 static enum exit_status read_top_rows(const struct invocation *call, bool hosts,
 				      struct top_sample *sample)
 {

@@ -17,7 +17,7 @@
 
 enum top_unit {
 	TOP_NONE,
-	TOP_COUNT,  /* as it is */
+	TOP_COUNT,  /* a number, shown unchanged */
 	TOP_PER_S,  /* a counter, shown per second */
 	TOP_BITS,   /* a byte counter, shown in bits a second */
 	TOP_AGO_MS, /* a time; the smallest first */
@@ -37,22 +37,23 @@ struct top_view {
 		enum top_unit unit;
 	} numbers[TOP_NUMBERS];
 	const char *operation;
-	const struct value_type *item;				   /* of its result */
+	/* the type of an item in the operation's result */
+	const struct value_type *item;
 	void (*take)(struct top_sample *sample, const void *item); /* adds the rows of an item */
 	unsigned int nr_texts, nr_columns;			   /* set by top_view_for() */
 };
 
 struct top_row {
 	char *texts[TOP_TEXTS];
-	uint64_t numbers[TOP_NUMBERS]; /* as they were read */
-	double values[TOP_NUMBERS];    /* as they are shown */
+	uint64_t numbers[TOP_NUMBERS]; /* the raw counters */
+	double values[TOP_NUMBERS];    /* the displayed values, such as rates */
 	uint64_t time_ns;	       /* CLOCK_MONOTONIC, when it was read */
 };
 
 struct top_sample {
 	const struct top_view *view;
 	const char *host;	 /* while reading: the host that has sent the item */
-	enum exit_status status; /* likewise: whether all items could be decoded */
+	enum exit_status status; /* while reading: whether all items could be decoded */
 	bool clustered;		 /* the hosts have names */
 	uint64_t time_ns;	 /* CLOCK_MONOTONIC */
 	struct top_row *rows;
@@ -68,7 +69,7 @@ extern const struct top_view top_views[TOP_VIEWS];
 struct top_view top_view_for(size_t index, bool hosts);
 
 /* Replaces *sample, which may be empty, by a new one with the rates since then. Without `hosts`
- * only this host is read. Complains about failures, and about hosts that do not answer. */
+ * only this host is read. Prints errors, and the hosts that do not answer. */
 enum exit_status top_read(const struct top_view *view, const struct invocation *call, bool hosts,
 			  struct top_sample *sample);
 void top_sample_free(struct top_sample *sample);

@@ -58,7 +58,7 @@ static char *service_given(const struct invocation *call)
 struct capture {
 	struct arena *arena;
 	struct string_list frames;
-	LIST_OF(size_t) numbers; /* the numbers of those packets in the file */
+	LIST_OF(size_t) numbers; /* each frame's packet number in the capture file */
 	size_t at;
 	size_t left_out;
 };
@@ -100,7 +100,8 @@ static enum exit_status print_hops(const struct invocation *call, const struct t
 }
 RESULT_PRINTER(trace_packet, print_hops);
 
-/* Vports and services stand for addresses and ports, unless the row is `numeric`. */
+/* Adds a frame's row. Unless `numeric`, it has names of vports and services for addresses and
+ * ports. */
 static void add_frame_row(struct table *table, const struct traced_frame *frame, bool numeric)
 {
 	const struct traced_end *source = frame->source, *destination = frame->destination;

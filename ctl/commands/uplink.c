@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* uplink add, set, del, list, stats */
+/* The commands `uplink add`, `set`, `del`, `list` and `stats`. */
 #include "api/ops/uplink_records.h"
 #include "hash_table.h"
 #include "ctl/cli/client.h"
@@ -45,7 +45,8 @@ static enum exit_status run_uplink_set(const struct invocation *call)
 
 #define VPORTS_NAMED 5
 
-/* Names the vports that have this blocker. Several uplinks may list the same vport. */
+/* Names the vports that cannot use the bridge bypass for this reason. Several uplinks may list the
+ * same vport. */
 static void print_excluded(const struct uplink_status_list *uplinks,
 			   enum dfw_bypass_blocker blocker)
 {

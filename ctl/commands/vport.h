@@ -2,7 +2,7 @@
 #ifndef DFWCTL_VPORT_H
 #define DFWCTL_VPORT_H
 
-/* Vports as their commands see them. */
+/* Helpers that the vport commands share. */
 
 #include <jansson.h>
 
@@ -10,11 +10,11 @@
 #include "ctl/cli/table.h"
 #include "api/ops/vport_view.h"
 
-/* The arguments of the request vport-add from the options of `vport add`. Complains. */
+/* Builds the arguments of vport-add from the options of `vport add`. Prints any error. */
 enum exit_status vport_arguments(const struct invocation *call, json_t *arguments);
 
 /* Parses each line of `text` like `vport add`, and appends it to `vports` for the request
- * vport-apply. Modifies `text`. Complaints name `file`. */
+ * vport-apply. Modifies `text`. Error messages name `file`. */
 enum exit_status vport_lines(const struct invocation *call, const char *file, char *text,
 			     json_t *vports);
 /* Prints the reply to vport-apply as text. */
@@ -22,9 +22,9 @@ enum exit_status vports_tell_applied(const struct invocation *call, const json_t
 
 /* The word for a state in text output. */
 const char *vport_state_word(enum vport_state state);
-/* Says on stderr that the vport is open. `host` may be NULL. */
+/* Warns on stderr that the vport's traffic passes unfiltered. `host` may be NULL. */
 void complain_open(const char *vport, const char *host, enum open_reason reason);
-/* Follows a command that has succeeded: see enum if_open. */
+/* After a successful command, warns or fails if vports are unfiltered; see enum if_open. */
 enum exit_status tell_open_vports(const struct invocation *call);
 
 #endif

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* vport adopt: the hooks know the machines of their managers; `HOOK list` proposes a line for each
- * that has no vport. */
+/* The command `vport adopt`: adds vports for existing VMs. It runs the hook script of each VM
+ * manager as `HOOK list`, which prints a line for each VM that has no vport. */
 #include <limits.h>
 #include <sys/wait.h>
 
@@ -59,7 +59,7 @@ static char *ask_manager(const char *folder, const char *manager)
 	pipe = popen(command, "re");
 	if (!pipe)
 		return NULL;
-	/* No line has a zero byte: this reads all. */
+	/* The output has no NUL, so this reads all of it. */
 	if (getdelim(&text, &capacity, '\0', pipe) < 0 && text)
 		text[0] = '\0';
 	if (pclose(pipe) == 0)

@@ -53,7 +53,7 @@ static enum exit_status take_list(const struct invocation *call, const struct vp
 			      field->kind->plural);
 }
 
-/* One tag of --tag into `tags`: "k=v" or "+k=v", and null for "-k". */
+/* Adds one value of --tag to `tags`: "k=v" and "+k=v" set the tag, and "-k" stores null. */
 static enum exit_status take_tag(const char *text, json_t *tags)
 {
 	const char *key = is_change(text) ? text + 1 : text;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Open vports: `status` lists them, and commands that miss them say so. */
+/* Warns of open vports, whose traffic passes unfiltered, after commands that cannot affect them. */
 #include "ctl/cli/client.h"
 #include "json.h"
 #include "ctl/cli/output.h"

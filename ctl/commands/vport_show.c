@@ -204,7 +204,7 @@ static void setting_lines(struct table *table, const struct vport_status *status
 	for (size_t i = 0; i < ARRAY_SIZE(labels); i++) {
 		if (labels[i])
 			setting_line(table, labels[i], &fields[i], &status->settings);
-		/* The addresses that no operator has given follow those that one has. */
+		/* Print the addresses that dfwd has found by itself after the configured ones. */
 		if (fields[i].offset == offsetof(struct vport_settings, shared_ips)) {
 			text_cell(table, "of its MAC");
 			list_cell(table, &status->local.derived_ips);

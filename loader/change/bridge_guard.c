@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the guards' rules in nftables and Open vSwitch current, and reports their state. */
+/* Maintains the guards: rules in nftables and Open vSwitch that block devices without a vport. */
 #include <errno.h>
 #include <poll.h>
 
@@ -17,9 +17,9 @@
 #include "log.h"
 #include "clock.h"
 
-#define LOOK_NS	  1000000000ULL	 /* check the rules so often: other tools may flush them */
-#define ANSWER_NS 10000000000ULL /* a command waits so long for Open vSwitch */
-#define RETRY_NS  60000000000ULL /* for the table of the host's vports */
+#define LOOK_NS	  1000000000ULL	 /* interval for checking the rules, which other tools may flush */
+#define ANSWER_NS 10000000000ULL /* a command's timeout for Open vSwitch */
+#define RETRY_NS  60000000000ULL /* before HOST_TABLE is tried again if nft is missing */
 #define KEY_BYTES (sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN)
 
 /* ---- The scan -------------------------------------------------------------------------------- */
@@ -59,7 +59,7 @@ static struct ovs *find_switch(const struct bridge_guard *guard, const char *nam
 	return NULL;
 }
 
-/* Begins to follow the guarded bridges of Open vSwitch, or with NULL for `guards` all of them. */
+/* Starts tracking the guarded Open vSwitch bridges, or all of them if `guards` is NULL. */
 static int add_switches(struct bridge_guard *guard, const char *instance,
 			const struct link_table *table, const json_t *guards)
 {
@@ -111,7 +111,7 @@ static bool switch_is_guarded(const struct bridge_guard *guard, const struct ovs
 	return guard_covering(guard->scan.guards, false, ovs->name);
 }
 
-/* A port without a device is a tunnel or a patch. */
+/* Whether an Open vSwitch port may pass traffic. One without a device is a tunnel or patch port. */
 static bool port_is_open(const struct bridge_guard *guard, const struct ovs_port *port)
 {
 	const struct guard_scan *scan = &guard->scan;
@@ -122,7 +122,8 @@ static bool port_is_open(const struct bridge_guard *guard, const struct ovs_port
 	return port->name[0];
 }
 
-/* The scan must be younger than the switch's answer, so that it has all ports' devices. */
+/* Updates the rules of an Open vSwitch bridge. The device scan must be newer than the bridge's list
+ * of ports, so that it has the device of each port. */
 static void write_switch(const struct bridge_guard *guard, struct ovs *ovs)
 {
 	for (size_t i = 0; i < ovs->ports.nr; i++)
@@ -130,7 +131,7 @@ static void write_switch(const struct bridge_guard *guard, struct ovs *ovs)
 	ovs_write(ovs, switch_is_guarded(guard, ovs));
 }
 
-/* Returns whether a switch has finished a round. */
+/* Reads the replies from Open vSwitch. Returns whether an exchange with a bridge has completed. */
 static bool read_switches(struct bridge_guard *guard)
 {
 	bool any = false;
@@ -140,7 +141,7 @@ static bool read_switches(struct bridge_guard *guard)
 	return any;
 }
 
-/* Waits a moment for an answer. Returns false if none is due, or the time is over. */
+/* Waits briefly for Open vSwitch. Returns false if no reply is pending, or after the deadline. */
 static bool await_switch(const struct bridge_guard *guard, uint64_t until_ns)
 {
 	for (size_t i = 0; i < guard->nr_switches && monotonic_ns() < until_ns; i++)
@@ -162,7 +163,8 @@ static bool switch_is_over(const struct bridge_guard *guard, const struct ovs *o
 	       (!ovs->answered || !ovs->ports.drops);
 }
 
-/* Call this just before a scan, since the latest one points to the switches' names. */
+/* Stops tracking the Open vSwitch bridges that no longer need it. Call this only just before a
+ * device scan, since the previous scan points to their names. */
 static void drop_switches(struct bridge_guard *guard)
 {
 	for (size_t i = guard->nr_switches; i > 0; i--) {
@@ -219,7 +221,8 @@ static int delete_guard_table(const struct guard_table *table, const char *insta
 	return nft_run(run_dir, text, false);
 }
 
-/* The text of one table, or with NULL that of all tables for a boot. NULL: no memory. */
+/* Returns the nft script for one table, or for NULL the boot script with all tables. Returns NULL
+ * without memory. */
 static char *guard_text(const struct bridge_guard *guard, const struct guard_table *only)
 {
 	char *text = NULL;
@@ -262,7 +265,8 @@ static int update_guard_table(struct bridge_guard *guard, size_t i, bool quiet)
 	return r;
 }
 
-/* A refusal may mean that the kernel lacks the names of bridges. */
+/* Updates the table of the bridge family. If nft refuses it, the kernel may be unable to match
+ * bridges by name, so this retries with rules that cover all bridges. */
 static int update_bridge_table(struct bridge_guard *guard)
 {
 	int r = update_guard_table(guard, 0, !guard->scan.all_bridges);
@@ -340,7 +344,7 @@ struct u64_map bridge_guard_drops(const struct bridge_guard *guard, struct arena
 	return drops;
 }
 
-/* dfw-export has no right to read nftables. */
+/* Writes the guards' drop counters to a file, since dfw-export may not read nftables. */
 static void publish_drops(struct bridge_guard *guard)
 {
 	const bool any = json_object_size(guard->scan.guards) || guard->tables[HOST_TABLE].text;
@@ -367,8 +371,8 @@ static void publish_drops(struct bridge_guard *guard)
 
 /* ---- Updating -------------------------------------------------------------------------------- */
 
-/* This table needs no scan. A host may lack nft for good, so that fails no command, and is seldom
- * tried again. */
+/* Updates the nftables table for the host's own vports, which needs no device scan. nft may not be
+ * installed, so its absence fails no command, and is retried only rarely. */
 static void update_host_table(struct bridge_guard *guard)
 {
 	const int r = update_guard_table(guard, HOST_TABLE, false);
@@ -376,7 +380,7 @@ static void update_host_table(struct bridge_guard *guard)
 	guard->retry_ns = r == -ENOENT ? monotonic_ns() + RETRY_NS : 0;
 }
 
-/* A table that fails does not hold up the others. */
+/* Updates all nftables tables. One that fails does not hold up the others. */
 static int update_guards(struct bridge_guard *guard)
 {
 	_cleanup_json_ json_t *previous = json_incref(guard->scan.faults);
@@ -400,14 +404,15 @@ static int update_guards(struct bridge_guard *guard)
 	json_object_foreach (guard->scan.faults, key, fault)
 		if (!json_equal(fault, json_object_get(previous, key)))
 			log_warning("guard %s: %s", key, json_string_value(fault));
-	/* The rules for a boot depend on the kernel, as the first table shows. */
+	/* The boot script depends on kernel features that only loading the bridge table reveals. */
 	one = guard->tables[0].failed ? 0 : write_boot_file(guard);
 	r = r < 0 ? r : one;
 	guard->failed = r < 0;
 	return r;
 }
 
-/* A switch that is not connected is tried at each tick: it has no rules after its restart. */
+/* Queries the Open vSwitch bridges. A disconnected one is retried at each tick, since it loses its
+ * rules when it restarts. */
 static void ask_switches(struct bridge_guard *guard)
 {
 	const bool all = guard->ask_switches;
@@ -441,7 +446,8 @@ void bridge_guard_tick(struct bridge_guard *guard)
 		publish_drops(guard);
 }
 
-/* Changes nothing. The first scan finds the switches, and the second knows their ports. */
+/* Scans the devices twice, without changing any rule: first to find the Open vSwitch bridges, and
+ * again once their ports are known. */
 static int scan_with_switches(struct bridge_guard *guard, const json_t *guarded,
 			      struct guard_scan *scan)
 {
@@ -457,7 +463,7 @@ static int scan_with_switches(struct bridge_guard *guard, const json_t *guarded,
 	return r;
 }
 
-/* Updates, and waits for Open vSwitch to confirm it. */
+/* Updates the guards' rules, and waits until Open vSwitch has confirmed them. */
 static int settle_guards(struct bridge_guard *guard, uint64_t timeout_ns)
 {
 	const uint64_t until_ns = monotonic_ns() + timeout_ns;
@@ -496,7 +502,7 @@ void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex)
 	guard->bridges->guard_dirty = true;
 }
 
-/* A dfwd that died may have left rules in a switch that is listed nowhere. */
+/* Tracks all Open vSwitch bridges, since a crashed dfwd may have left rules in an unguarded one. */
 static int add_all_switches(struct bridge_guard *guard, const char *instance)
 {
 	_cleanup_link_table_ struct link_table table = {};
@@ -537,7 +543,7 @@ int bridge_guard_open(struct bridge_guard *guard)
 	r = add_all_switches(guard, guard->instance->name);
 	if (r < 0)
 		log_errno(r, "cannot list the bridges of Open vSwitch");
-	/* Without nft the vports are enforced all the same. */
+	/* Errors are not fatal here: vports are enforced even without nft. */
 	bridge_guard_configure(guard);
 	return 0;
 }
@@ -743,7 +749,7 @@ static int change_guarded(struct bridge_guard *guard, json_t *guarded)
 	return r;
 }
 
-/* Refuses a guard that has a fault. */
+/* Refuses a guard that would have no effect, or would block the host's own traffic. */
 static int check_guard(struct bridge_guard *guard, const json_t *guarded, const char *key)
 {
 	_cleanup_guard_scan_ struct guard_scan scan = {};
@@ -809,12 +815,13 @@ int bridge_open(struct bridge_guard *guard, const char *name, bool routed)
 
 /* ---- Without a daemon ------------------------------------------------------------------------ */
 
-#define TRIES 30 /* a second each: so long may a dfwd that starts take to guard */
+#define TRIES 30 /* one per second, while a starting dfwd installs its guards */
 
-/* The guard needs only the indices of filtered devices, and the names of uplinks. */
+/* Placeholder vports and uplinks for `dfwd --guard`, which needs only the ifindex of each filtered
+ * device and the names of the uplinks. */
 struct stand_ins {
 	struct vports vports;
-	struct vport_spec spec; /* empty, for all of them */
+	struct vport_spec spec; /* an empty spec that all placeholders share */
 	struct uplink named[DFW_MAX_UPLINKS], *uplinks[DFW_MAX_UPLINKS];
 	size_t capacity;
 	struct hook_probe probe;
@@ -827,7 +834,7 @@ static void stand_ins_free(struct stand_ins *all)
 	free(all->vports.list);
 }
 
-/* Without memory, a device stays blocked. */
+/* Adds a placeholder vport for a filtered device. If memory runs out, the device stays blocked. */
 static void stand_in_vport(const struct link_event *link, void *data)
 {
 	struct stand_ins *all = data;

@@ -25,17 +25,17 @@ struct bridge_guard {
 	struct bridges *bridges;
 
 	json_t *guarded;	/* set by commands: {"br0": ["eth0"], "routed:tap*": []} */
-	struct guard_scan scan; /* the latest one */
+	struct guard_scan scan; /* the latest device scan */
 	struct {
-		char *text;  /* in the kernel; NULL: unknown, or no table */
+		char *text;  /* the nft script last loaded; NULL: unknown, or no table */
 		bool absent; /* known not to exist */
-		bool failed; /* the kernel has another text than the scan asks for */
+		bool failed; /* the table in the kernel is out of date */
 	} tables[GUARD_TABLES];
 	char *boot_text;
 	struct ovs **switches;
 	size_t nr_switches, capacity_switches;
-	bool ask_switches;    /* their ports may have changed */
-	bool no_bridge_names; /* the kernel cannot tell one bridge from another */
+	bool ask_switches;    /* the ports of Open vSwitch may have changed */
+	bool no_bridge_names; /* this kernel's nftables cannot match bridges by name */
 	bool failed;	      /* the latest update must be repeated */
 	uint32_t leaving;     /* see bridge_guard_blocked() */
 	uint64_t check_ns;    /* when to check next that the rules exist */
@@ -61,7 +61,7 @@ void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex);
 int bridge_guard(struct bridge_guard *guard, const char *name, bool routed,
 		 const struct string_list *trusted, struct arena *arena,
 		 struct guard_status *result);
-/* Ends such a guard. */
+/* Removes a guard that bridge_guard() has added. */
 int bridge_open(struct bridge_guard *guard, const char *name, bool routed);
 
 /* Describes all guards, for `status`. */

@@ -23,11 +23,12 @@
 #include "log.h"
 #include "api/pins/view_pins.h"
 
-/* A lease outlives some missed renewals, and a dead dfwd by seconds only. */
+/* dfwd permits the bypass by a lease. It survives a few missed renewals, but expires seconds after
+ * dfwd dies. */
 #define RENEW_NS    SECOND_NS
 #define LEASE_NS    (3 * SECOND_NS)
 #define LONG_AGO_NS 1
-/* Stations are forgotten a little before the bridge does it. */
+/* The datapath's FDB entries expire this much earlier than the bridge's. */
 #define HEARD_MARGIN_NS (2 * SECOND_NS)
 
 /* A device's properties, from netlink. */
@@ -35,18 +36,18 @@ struct facts {
 	uint32_t ifindex;
 	uint32_t master;
 	char name[IF_NAMESIZE];
-	uint64_t ageing_ns;    /* how long a bridge remembers a station */
+	uint64_t ageing_ns;    /* a bridge's FDB ageing time */
 	uint64_t xdp_features; /* the driver's features */
 	uint16_t pvid;
-	uint8_t calls; /* a bridge's own switches for br_netfilter: enum netfilter_family */
+	uint8_t calls; /* a bridge's nf_call_* options, as enum netfilter_family */
 	bool up;
 	bool promiscuous;
 	bool is_bridge;
-	bool filters_vlans; /* a bridge */
+	bool filters_vlans; /* a bridge with vlan_filtering */
 	bool forwards;	    /* a bridge port that forwards and learns as usual */
 	bool is_tap;
 	bool queues;	  /* a queueing discipline may delay, limit or classify its frames */
-	bool has_filters; /* it has the discipline clsact or ingress */
+	bool has_filters; /* it has a clsact or ingress qdisc */
 };
 
 struct device_scan {
@@ -56,7 +57,7 @@ struct device_scan {
 	bool has_features; /* the kernel reports xdp_features */
 };
 
-/* A device as `devices` has it. */
+/* dfwd's copy of an entry in the BPF map `devices`. */
 struct bridged_device {
 	uint32_t ifindex;
 	struct dfw_device value;
@@ -185,7 +186,7 @@ static int scan_links(struct device_scan *scan)
 
 /* ---- Traffic control ------------------------------------------------------------------------- */
 
-/* Only a discipline that somebody has set up has a handle, and can have limits or filters. */
+/* Handles a qdisc from a netlink dump. Default qdiscs have no handle, and no limits or filters. */
 static int take_discipline(const struct nlmsghdr *header, void *data)
 {
 	const struct tcmsg *discipline = mnl_nlmsg_get_payload(header);
@@ -280,7 +281,8 @@ static const struct facts *bridge_facts(const struct device_scan *scan, const st
 	return NULL;
 }
 
-/* Sets *table if the blocker has one in nftables. */
+/* Returns why a bridge port cannot use the bypass. Sets *table if an nftables table is the
+ * cause. */
 static enum dfw_bypass_blocker port_blocker(const struct bridges *bridges,
 					    const struct device_scan *scan,
 					    struct bridged_device *device, const char **table)
@@ -327,7 +329,7 @@ static enum dfw_bypass_blocker uplink_blocker(const struct bridges *bridges,
 	return blocker;
 }
 
-/* Whether one of these devices is on the bridge, and has no blocker. */
+/* Whether one of these devices is on the bridge, and can use the bypass. */
 static bool any_unhindered(const struct bridged_device *list, size_t nr, uint32_t bridge)
 {
 	for (size_t i = 0; i < nr; i++)
@@ -349,7 +351,8 @@ static void note_blocker(const struct object *object, struct uplink *uplink,
 		 bypass_blocker_text(blocker));
 }
 
-/* The list begins with the devices of `uplinks`. The rest are those of vports. */
+/* Finds what keeps each device from using the bypass. The list has the uplinks first, then the
+ * vports. */
 static void find_blockers(const struct bridges *bridges, const struct device_scan *scan,
 			  struct uplink *const *uplinks, size_t nr_uplinks,
 			  struct bridged_device *list, size_t nr)
@@ -389,8 +392,8 @@ static bool takes_xdp_frames(const struct device_scan *scan, const struct facts 
 	return scan->has_features ? facts->xdp_features & NETDEV_XDP_NDO_XMIT : facts->is_tap;
 }
 
-/* A tap always takes frames. A veth device does as long as its other end wants it, which may end at
- * any time. */
+/* Returns until when XDP may redirect frames to the device. A tap always accepts them. A veth does
+ * so only while its peer is set up for XDP, which can change at any time. */
 static uint64_t xmit_until(const struct device_scan *scan, const struct facts *facts,
 			   uint64_t now_ns)
 {
@@ -471,7 +474,8 @@ static struct bridged_device *list_devices(const struct bridges *bridges,
 	return list;
 }
 
-/* Paths end before a device gains a capability, and after it loses one. */
+/* Updates the BPF map `devices`. Cached bypass paths are invalidated before a device gains a
+ * capability, and after it loses one. */
 static int write_devices(struct bridges *bridges, struct bridged_device *list, size_t nr,
 			 bool *changed)
 {
@@ -498,9 +502,8 @@ static int write_devices(struct bridges *bridges, struct bridged_device *list, s
 
 /* ---- Stations -------------------------------------------------------------------------------- */
 
-/* Copies entries from the bridges' tables (FDB) to the datapath. The datapath learns MACs
- * itself, but misses those from before its start, static entries, and bridge ports without its
- * hooks. */
+/* Copies the bridges' forwarding databases (FDB) to the datapath. The datapath learns MACs itself,
+ * but misses those from before its start, static entries, and bridge ports without its hooks. */
 
 #define TICK_NS 10000000ULL /* a tick of nda_cacheinfo: the kernel's USER_HZ is 100 */
 
@@ -510,7 +513,7 @@ struct fdb_entry {
 	uint32_t ifindex;
 	uint64_t age_ns;
 	bool fixed; /* static: it does not age */
-	bool ours;  /* the station is the host itself */
+	bool ours;  /* the MAC is the host's own */
 };
 
 static bool read_fdb_entry(const struct nlmsghdr *header, struct fdb_entry *entry)
@@ -570,7 +573,7 @@ static void fdb_scan(struct bridges *bridges)
 		log_errno(r, "cannot read the bridges' tables");
 }
 
-/* Handles an rtnetlink message about an entry. */
+/* Handles an rtnetlink message about an FDB entry. */
 static void fdb_news(struct bridges *bridges, const struct nlmsghdr *header)
 {
 	bool gone = header->nlmsg_type == RTM_DELNEIGH, known, there;
@@ -591,8 +594,8 @@ static void fdb_news(struct bridges *bridges, const struct nlmsghdr *header)
 
 /* ---- All of it ------------------------------------------------------------------------------- */
 
-/* Also flushes the FDB copy: the datapath may have learned some that the bridge refused, for
- * example in a VLAN that the bridge port lacked. */
+/* Invalidates all bypass paths and the datapath's FDB. The datapath may have learned MACs that the
+ * bridge refused, for example in a VLAN that the bridge port lacked. */
 static void end_all(struct bridges *bridges)
 {
 	if (bridges->state)
@@ -605,7 +608,7 @@ static void switch_paths(const struct bridges *bridges, bool any)
 	__atomic_store_n(&bridges->state->on, any, __ATOMIC_SEQ_CST);
 }
 
-/* See `until_s` of struct dfw_path_state. */
+/* Sets the time until which the datapath may use the bridge bypass. */
 static void grant_paths(const struct bridges *bridges, uint64_t until_ns)
 {
 	if (bridges->state)
@@ -655,7 +658,7 @@ static bool any_uplink(const struct vports *vports)
 	return false;
 }
 
-/* No path is learnt until the next scan has looked for blockers. */
+/* Suspends the bridge bypass until the next scan has checked all devices. */
 static void suspend_paths(struct bridges *bridges)
 {
 	grant_paths(bridges, 0);
@@ -677,7 +680,7 @@ void bridges_tick(struct bridges *bridges)
 
 	if (!bridges->state || netfilter_listen(&bridges->netfilter, wanted) < 0)
 		return;
-	/* Paths need an uplink. Without one, a scan of all devices would change nothing. */
+	/* The bypass needs an uplink. Without one, a scan of all devices would change nothing. */
 	if (!wanted && !bridges->nr_known) {
 		switch_paths(bridges, false);
 		grant_paths(bridges, LONG_AGO_NS);
@@ -692,7 +695,8 @@ void bridges_tick(struct bridges *bridges)
 	bridges->renew_ns = now_ns + RENEW_NS;
 	bridges->dirty = refresh_devices(bridges, &changed) < 0;
 	if (changed) {
-		/* End the paths again: a packet in flight during the change may have added one. */
+		/* Invalidate the paths again: a packet in flight during the change may have added
+		 * one. */
 		end_all(bridges);
 		fdb_scan(bridges);
 	}
@@ -702,7 +706,7 @@ void bridges_tick(struct bridges *bridges)
 
 /* ---- Netlink messages ------------------------------------------------------------------------ */
 
-/* Several devices can share a block of filters. Its messages name none of them. */
+/* Whether a message may concern one of our devices. One about a shared tc block names no device. */
 static bool concerns_us(const struct bridges *bridges, uint32_t ifindex)
 {
 	if (ifindex == TCM_IFINDEX_MAGIC_BLOCK)

@@ -29,16 +29,16 @@ struct bridges {
 	struct bridged_device *known; /* our copy of `devices` */
 	size_t nr_known;
 	bool dirty;	   /* something has changed since the last full scan */
-	uint64_t renew_ns; /* when leases are due */
+	uint64_t renew_ns; /* when the bypass's leases must be renewed */
 	bool guard_dirty;  /* the table of <bridge_guard.h> must follow a change */
 };
 
 int bridges_open(struct bridges *bridges);
 void bridges_close(struct bridges *bridges);
 
-/* Ends all paths. */
+/* Invalidates all cached paths of the bridge bypass. */
 void paths_end(struct bridges *bridges);
-/* Ends all paths and schedules a full scan. */
+/* Invalidates all cached bypass paths, and schedules a scan of all devices. */
 void bridges_changed(struct bridges *bridges);
 /* Handles the pending rtnetlink messages. */
 void bridges_read(struct bridges *bridges);

@@ -15,8 +15,8 @@
 #include "uplinks.h"
 #include "vport_editor.h"
 
-/* A pattern's vport ends with its device, unless it is arriving ahead of its device in a move. So
- * does a vport that this host has lost. */
+/* Whether the vport is deleted when its device disappears. That applies to one created by a device
+ * pattern, unless it awaits an incoming migration, and to one that has migrated away. */
 static bool ends_with_device(const struct vport_spec *spec)
 {
 	return spec->released || (spec->pattern[0] && !spec->arriving);
@@ -51,7 +51,8 @@ static bool device_is_over(uint32_t ifindex, const char *name)
 	return !links_name(ifindex, now) || strcmp(now, name) != 0;
 }
 
-/* A device that cannot be enforced stays blocked. That is logged and retried. */
+/* Attaches the vport to its device. After a failure, which is logged and retried, the device stays
+ * blocked. */
 static void belongs_to_owner(struct enforcer *enforcer, struct vport *owner,
 			     const struct link_event *event)
 {
@@ -65,7 +66,7 @@ static void belongs_to_owner(struct enforcer *enforcer, struct vport *owner,
 	owner->attach_failed = r < 0;
 }
 
-/* Makes a vport for the device, if a migrated one or a pattern is meant for it. */
+/* Creates a vport for a device that matches a pattern, or whose vport had migrated away. */
 static int make_owner(struct devices *devices, const struct link_event *event)
 {
 	const char *migrated = vports_await(devices->vports, event);
@@ -95,7 +96,7 @@ static void seen(struct devices *devices, const struct link_event *event)
 	}
 	if (uplinks_seen(devices->uplinks, event->ifindex, event->name))
 		return;
-	/* A tap that was found by its MAC stays its guest's, also with another MAC. */
+	/* A tap that was found by its MAC stays with its vport, even if its MAC changes. */
 	if (holder && !owner && holder->spec->found)
 		owner = holder;
 	if (holder && holder == owner) {
@@ -191,7 +192,8 @@ void devices_forget_previous(const struct vports *vports)
 	}
 }
 
-/* Whether such a vport's device went while no daemon ran, or now belongs to another vport. */
+/* Whether a vport that ends with its device has lost it, while dfwd was down or to another
+ * vport. */
 static bool is_left_over(const struct vports *vports, const struct vport *vport)
 {
 	uint32_t ifindex;

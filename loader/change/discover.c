@@ -13,7 +13,7 @@
 
 #define DISCOVER_STATIONS 1024
 
-/* A MAC behind a vport whose VM is to be asked. */
+/* A MAC behind a vport whose IP addresses are to be discovered. */
 struct station {
 	uint8_t mac[6];
 	struct vport *vport;

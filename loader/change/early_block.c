@@ -25,7 +25,7 @@
 #include "notify.h"
 #include "vport_editor.h"
 
-#define DISMISSED_MS 500 /* how soon a dismissed process ends */
+#define DISMISSED_MS 500 /* time for the fallback process to notice that it must exit */
 
 /* ---- Blocking -------------------------------------------------------------------------------- */
 
@@ -175,7 +175,8 @@ void early_block_stay(struct early_block *early_block, int signals)
 	}
 }
 
-/* The process lives as long as this file. It holds the file's lock while it blocks devices. */
+/* After a failed start, a fallback process blocks new devices until this file is removed. It locks
+ * the file while it blocks a device. */
 #define PID_FILE "guard.pid"
 
 static _Noreturn void stay_until_dismissed(struct early_block *early_block, int signals, int file)
@@ -198,7 +199,7 @@ void early_block_leave_process(struct early_block *early_block, int signals, int
 	_cleanup_close_ int opened =
 		open(run_dir_path(early_block->instance, PID_FILE, path),
 		     O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-	/* daemon() replaces the first three descriptors. */
+	/* Move the descriptor above 2, since daemon() replaces stdin, stdout and stderr. */
 	_cleanup_close_ int file = opened < 0 ? -1 : fcntl(opened, F_DUPFD_CLOEXEC, 3);
 	const pid_t child = file < 0 ? -1 : fork();
 
@@ -206,7 +207,7 @@ void early_block_leave_process(struct early_block *early_block, int signals, int
 		log_warning("%s: %m; dfwd itself keeps running, only to block new devices", path);
 		early_block_stay(early_block, signals);
 	} else if (child > 0) {
-		waitpid(child, NULL, 0); /* it forks again at once */
+		waitpid(child, NULL, 0); /* the child daemonises at once */
 		log_notice("a process remains and blocks new devices until dfwd starts; see %s",
 			   path);
 	} else {
@@ -266,7 +267,7 @@ void early_block_lift(struct early_block *early_block)
 	pthread_mutex_unlock(&early_block->lock);
 }
 
-/* Takes over `devices`. */
+/* Replaces the thread's list of devices to block. Takes ownership of `devices`. */
 static void replace_devices(struct early_block *early_block, const struct guest_devices *devices)
 {
 	pthread_mutex_lock(&early_block->lock);

@@ -28,8 +28,9 @@ struct early_block {
 	bool blocked; /* some devices are blocked */
 };
 
-/* Blocks the unenforced devices that the files name, and starts the thread. It needs no datapath.
- * `configured` is false if the configuration could not be read. Returns 0 or a negative errno. */
+/* Blocks the unfiltered devices that the saved state and the configuration name, and starts the
+ * thread. It needs no datapath. `configured` is false if the configuration could not be read.
+ * Returns 0 or a negative errno. */
 int early_block_begin(struct early_block *early_block, bool configured);
 /* Blocks the new devices that the thread has not come to yet. */
 void early_block_catch_up(struct early_block *early_block);

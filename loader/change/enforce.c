@@ -99,7 +99,7 @@ void device_note_name(struct vports *vports, struct vport *vport, const char *na
 	vports_touch(vports, vport, true);
 }
 
-/* Hands on the devices that may have one of the vport's MACs, or be the tap of its guest. */
+/* Calls `handler` for each device that may have one of the vport's MACs, or be its guest's tap. */
 static int list_by_macs(struct enforcer *enforcer, const struct vport_spec *spec,
 			link_handler handler, void *data)
 {
@@ -234,8 +234,9 @@ int device_begin(const struct vports *vports, const struct vport *vport, const c
 
 /* ---- Inspection ------------------------------------------------------------------------------ */
 
-#define IN_TURN	    64	      /* vports in a round, beside those whose devices have changed */
-#define TURN_GAP_NS 200000000 /* between such rounds: commands may ask for many */
+/* vports inspected round-robin, besides those whose devices changed */
+#define IN_TURN	    64
+#define TURN_GAP_NS 200000000 /* minimum time between two round-robin inspections */
 
 static void tell_open(struct enforcer *enforcer, const struct vport *vport)
 {
@@ -263,7 +264,8 @@ static void inspect_vport(struct enforcer *enforcer, struct device_probe *probe,
 	const enum open_reason before = vport->open;
 
 	vport->open = vport_examine(enforcer->vports, probe, vport).open;
-	/* A guard blocks an open vport, so each round looks whether that is still necessary. */
+	/* Inspect an unfiltered vport in every round, so that its guard unblocks it once it
+	 * recovers. */
 	vport->inspected = !vport->open && !vport->attach_failed;
 	if (vport->open != before)
 		tell_open(enforcer, vport);
@@ -292,8 +294,8 @@ void inspect_vports(struct enforcer *enforcer)
 	inspect_in_turn(enforcer, due ? IN_TURN : 0);
 }
 
-/* Has the machine got a new BPF link, or has a vport's device a packet socket? The kernel counts
- * the ids of links upwards. */
+/* Looks for signs that traffic may bypass a vport: a new BPF link on the machine, or a packet
+ * socket on a vport's device. The kernel assigns link ids in ascending order. */
 static bool finds_sign(struct enforcer *enforcer)
 {
 	_cleanup_link_table_ struct link_table table = {};

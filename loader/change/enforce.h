@@ -16,8 +16,8 @@ struct enforcer {
 
 	struct link_macs link_macs;
 	size_t next;	  /* the vport whose turn it is to be inspected */
-	uint64_t turn_ns; /* the last such turn */
-	size_t owed;	  /* vports that have had no turn since the last sign, see inspect_tick() */
+	uint64_t turn_ns; /* time of the last round-robin inspection */
+	size_t owed;	  /* vports still to inspect after a sign of a bypass; see inspect_tick() */
 	uint32_t newest_link; /* the highest id of the machine's BPF links so far */
 };
 
@@ -52,11 +52,11 @@ int device_refuse(const struct vport *vport, const char *unfit);
 /* Reports a change of the vport's device to the log, subscribers and dfwsyncd. */
 void device_tell(struct enforcer *enforcer, struct vport *vport, const char *change);
 
-/* Reads back from the devices whether their vports are open, and reports each change. It examines
- * the vports whose devices have changed, and some others in turn. */
+/* Checks whether traffic passes any vport unfiltered, and reports each change. It examines the
+ * vports whose devices have changed, and some others round-robin. */
 void inspect_vports(struct enforcer *enforcer);
-/* The same for each second. The kernel announces neither a new packet socket nor the link of an XDP
- * program. So all vports get a turn after a sign of either, and else only one a second. */
+/* Like inspect_vports(), called once a second. The kernel announces neither new packet sockets nor
+ * XDP links. So all vports are inspected after a sign of either, and otherwise one per second. */
 void inspect_tick(struct enforcer *enforcer);
 
 #endif

@@ -21,13 +21,14 @@
 
 /* ---- Enforcing ------------------------------------------------------------------------------- */
 
-/* Finishes a change in place, whose result is `r`: one that has failed is compiled instead. */
+/* Falls back to compiling the policy if the in-place update, whose result is `r`, has failed. */
 static int or_compile(struct realised *realised, int r)
 {
 	if (r == -ENOSPC)
 		realised->changes.no_space++;
-	/* The live tables are forgotten now, so this compiles them. Then packets must leave the
-	 * previous ones, which lack the new pairs. */
+	/* A failed update has discarded dfwd's copy of the tables, so vports_realise() rebuilds
+	 * them. Then wait until no packet uses the old tables, which lack the new address
+	 * classes. */
 	if (r == 0)
 		return 0;
 	r = vports_realise(realised);
@@ -36,7 +37,8 @@ static int or_compile(struct realised *realised, int r)
 	return realise_tidy(realised);
 }
 
-/* Changes the members that are part of the tables: prefixes, and all within one space. */
+/* Updates the members that are compiled into the tables: prefixes, and members that are limited to
+ * one address space. */
 static int enforce_prefixes(struct realised *realised, const struct group *group, uint64_t space,
 			    const struct prefix_list *list, bool in, bool *changed)
 {
@@ -54,7 +56,7 @@ static int enforce_prefixes(struct realised *realised, const struct group *group
 	return 0;
 }
 
-/* Makes the kernel follow a change that is recorded. Returns 0 once the change is active. */
+/* Applies a saved change of members to the kernel. Returns 0 once the change is active. */
 static int enforce_members(struct realised *realised, const char *name,
 			   const struct prefix_list *list, bool in)
 {
@@ -153,8 +155,8 @@ int groups_sync(struct realised *realised)
 	return 0;
 }
 
-/* Makes a change in which each prefix joins or leaves the group. If the tables cannot follow, a
- * change that is `binding` stays, and overrides enforce it. After an error the change is undone. */
+/* Adds the prefixes to the group, or removes them. If the tables cannot be updated, a mandatory
+ * (`binding`) change is enforced through the override map. After an error the change is undone. */
 static int change_members_now(struct realised *realised, const char *group,
 			      const struct prefix_list *list, bool in, bool binding)
 {
@@ -163,7 +165,7 @@ static int change_members_now(struct realised *realised, const char *group,
 	if (r < 0)
 		return r;
 	realised->trim |= list->nr > PREFIX_LIST_SHORT;
-	/* The address list keeps the name, so it gets the one that lasts. */
+	/* The address list stores this pointer, so use the group's own copy of the name. */
 	group = members_group(&realised->members, group)->name;
 	if (!realised_lags(realised)) {
 		r = enforce_members(realised, group, list, in);
@@ -182,7 +184,7 @@ static int change_members_now(struct realised *realised, const char *group,
 
 /* ---- Existing members ------------------------------------------------------------------------ */
 
-/* `enforced`: the kernel has the members. */
+/* Drops the members of groups that the policy no longer has. `enforced`: they are in the kernel. */
 static void forget_groups(struct realised *realised, bool enforced)
 {
 	/* The policy to which a commit-confirm returns needs its groups as they were. */
@@ -243,7 +245,7 @@ int64_t groups_time(struct realised *realised)
 	const int64_t now = time(NULL), booted = now - (int64_t)(boot_ms() / 1000);
 	const int64_t jump = realised->booted ? booted - realised->booted : 0;
 
-	/* Two clocks in whole seconds differ by one, now and then. */
+	/* Both clocks are read in whole seconds, so a difference of one is only rounding. */
 	if (realised->booted && llabs(jump) < 2)
 		return now;
 	realised->booted = booted;
@@ -281,7 +283,7 @@ void groups_tick(struct realised *realised)
 	groups_sync(realised);
 	if (!realised_lags(realised))
 		listed_tidy(&realised->lists, realised->object);
-	/* malloc keeps the memory that a long list has needed, unless it is told not to. */
+	/* Return the memory of a long list to the system, which malloc does not do by itself. */
 	if (realised->trim)
 		malloc_trim(0);
 	realised->trim = false;
@@ -299,7 +301,7 @@ static int no_member(const char *group, const struct group_prefix *prefix)
 		group, prefix_format(&prefix->address, prefix->bits, text));
 }
 
-/* The removal of a part of a member would succeed, and change nothing. */
+/* Refuses to remove part of a member's prefix, which would otherwise succeed without any effect. */
 static int check_not_within(const struct realised *realised, const char *group,
 			    const struct group_prefix *prefix)
 {
@@ -318,8 +320,9 @@ static int check_not_within(const struct realised *realised, const char *group,
 	return 0;
 }
 
-/* Leaves in the list only the prefixes that join or leave the group. Those that leave get their
- * time, in case the removal must be undone. Members that only get another time go to `renewed`. */
+/* Reduces the list to the prefixes that really join or leave the group. Those that leave get their
+ * expiry time, in case the removal must be undone. Members whose expiry alone changes go to
+ * `renewed`. */
 static int select_prefixes(const struct realised *realised, const char *group,
 			   struct prefix_list *list, bool in, struct prefix_list *renewed)
 {
@@ -355,8 +358,8 @@ static void report_group(struct events *events, const char *group, size_t nr, bo
 					     .members = SOME_I64(nr)});
 }
 
-/* Whether the group can be changed. A kernel that lags may have groups that dfwd's policy lacks,
- * and so may the policy to which a commit-confirm returns. */
+/* Whether the group can be changed. Groups that dfwd's policy lacks may still exist in outdated
+ * kernel tables, or in the policy to which a commit-confirm would revert. */
 static bool group_exists(const struct realised *realised, const char *group)
 {
 	if (members_target(realised->policy, group, NULL))
@@ -380,7 +383,8 @@ static int change_members(struct realised *realised, const char *group, struct p
 	_cleanup_prefixes_ struct prefix_list renewed = {};
 	int r;
 
-	/* This also holds for a member that dfwd knows already: the kernel may lack it. */
+	/* While the kernel's tables are outdated, even a member that dfwd knows may be missing
+	 * there. */
 	if (realised_lags(realised) && !binding)
 		return fail(-EIO, GROUP_LAGS_FORMAT, group, realised->failure);
 	r = select_prefixes(realised, group, list, in, &renewed);
@@ -444,7 +448,7 @@ static int plan_addition(const struct prefix_list *members, const struct member_
 		return r;
 	if (list.nr)
 		plan->adds = true;
-	/* A clock that is behind the author's must not prolong the membership. */
+	/* If this host's clock is behind that of the adding host, do not prolong the membership. */
 	if (addition->decided_at > now && until > addition->decided_at - now)
 		until -= (uint32_t)(addition->decided_at - now);
 	list_for_each (prefix, &list) {

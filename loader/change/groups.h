@@ -16,13 +16,13 @@ struct realised;
 int groups_restore(struct realised *realised);
 /* After a change of policy: forgets the members of groups that are gone. */
 void groups_prune(struct realised *realised);
-/* A change survives dfwd at once. This call makes it survive a power failure, and saves what could
- * not be written before. Returns 0 or fail(). */
+/* Syncs the changes of members to disk, so that they survive a power failure and not only a crash
+ * of dfwd. Also retries failed writes. Returns 0 or fail(). */
 int groups_sync(struct realised *realised);
 /* Once a second. Removes expired members, and calls groups_sync(). */
 void groups_tick(struct realised *realised);
-/* Returns the time for `until`, in seconds since 1970. If the clock has jumped, the members' times
- * follow it first, so that each member stays as long as it was meant to. */
+/* Returns the current time for members' expiry, in seconds since 1970. If the clock has jumped, all
+ * expiry times are shifted first, so that each member keeps its intended duration. */
 int64_t groups_time(struct realised *realised);
 
 /* An update of a group, resolved against this host's members and clock. */
@@ -45,7 +45,7 @@ void group_plan_free(struct group_plan *plan);
 enum plan_mode {
 	PLAN_DRY_RUN,
 	PLAN_REQUESTED, /* additions, except blocks, are refused if they cannot be compiled */
-	PLAN_DECIDED,	/* the cluster or the clock has decided, so no compile needs to succeed */
+	PLAN_DECIDED,	/* from the cluster log or an expiry: applied even if compiling fails */
 };
 
 /* Makes the additions, all or none, and then likewise the removals. The plan's lists then have only

@@ -43,7 +43,8 @@ const char *guard_covering(const json_t *guards, bool routed, const char *name)
 	return NULL;
 }
 
-/* A name is trusted under all guards, a pattern only under its own. `under` may be NULL. */
+/* Whether the device may pass traffic without a vport. A trusted name applies to all guards, and a
+ * trusted pattern only to the guard that lists it. `under` may be NULL. */
 static bool is_trusted(const struct guard_scan *scan, const char *name, const char *under,
 		       bool routed)
 {
@@ -77,7 +78,7 @@ void guard_note_fault(struct guard_scan *scan, const char *key, const char *form
 	va_start(arguments, format);
 	vsnprintf(text, sizeof(text), format, arguments);
 	va_end(arguments);
-	/* A path need not be UTF-8. */
+	/* The text may contain a path that is not UTF-8, which JSON cannot hold. */
 	for (char *at = text; json_object_set_new(scan->faults, key, json_string(text)) < 0 && *at;
 	     at++) {
 		if (*at & 0x80)
@@ -118,7 +119,7 @@ static const char *ovs_of_port(const struct guard_scan *scan, struct ovs *const 
 	return NULL;
 }
 
-/* The host's own stack takes the frames of such a device. */
+/* Whether the device's frames go to the host's IP stack instead of a switch. */
 static bool is_routed(const struct link_event *link)
 {
 	return link->on != LINK_ON_BRIDGE && link->on != LINK_ON_OVS && !link->reversed;
@@ -173,8 +174,8 @@ static bool has_own_port(const struct guard_scan *scan, const struct link_event 
 	return false;
 }
 
-/* Extends the guard to each bridge that has only guests and hangs on a guarded switch, as Proxmox
- * VE's fwbr does. Returns whether it has found one. */
+/* Extends the guard to each bridge that has only guests and is connected to a guarded switch, like
+ * Proxmox VE's fwbr. Returns whether it has found one. */
 static bool guard_inner_bridges(const struct guard_scan *scan)
 {
 	bool found = false;
@@ -197,7 +198,8 @@ static bool guard_inner_bridges(const struct guard_scan *scan)
 
 /* ---- Verdicts and faults --------------------------------------------------------------------- */
 
-/* Opens a device that needs no vport. If the guard blocks more than a guest, that is a fault. */
+/* Unblocks a device that needs no vport. Records a fault if the guard blocks a device of the
+ * host. */
 static void judge_device(struct guard_scan *scan, const struct link_event *link)
 {
 	struct device_scaned_device *device = scanned(scan, link);

@@ -13,8 +13,8 @@ struct device_scaned_device {
 	enum guard_kind kind; /* the kind of its guard */
 	const char *under;    /* its guarded switch, the outermost one; if routed, its own name */
 	const char *ovs;      /* its guarded bridge of Open vSwitch, or NULL */
-	const char *behind;   /* a Linux bridge that is guarded: `under` of its ports */
-	bool filtered;	      /* by a vport */
+	const char *behind;   /* for a guarded Linux bridge: the value of `under` for its ports */
+	bool filtered;	      /* a vport filters the device */
 	bool trusted;
 	bool open;
 };
@@ -44,7 +44,7 @@ const struct device_scaned_device *guard_scan_find(const struct guard_scan *scan
 bool guard_covers(const char *key, bool routed, const char *name);
 /* The key of the first guard that covers a switch, or a routed device; NULL: none does. */
 const char *guard_covering(const json_t *guards, bool routed, const char *name);
-/* The name or pattern in a key of `guards`; NULL if the guard is of the other sort. */
+/* Returns the name or pattern in a key of `guards`, or NULL if its kind does not match `routed`. */
 const char *guard_subject(const char *key, bool routed);
 /* Notes a fault of the guard, unless it has one already. */
 void guard_note_fault(struct guard_scan *scan, const char *key, const char *format, ...)

@@ -13,7 +13,7 @@
 #define CHAIN_DEVICES 255 /* the kernel's limit for one chain */
 #define DEVICE_CHAINS 16
 
-/* nft needs the kernel's spelling of a name. */
+/* Unescapes a device name, since nft needs the bytes that the kernel has. */
 #define AS_BYTES(name) device_name_bytes(name, (char[IF_NAMESIZE]){})
 
 const struct guard_table guard_tables[GUARD_TABLES] = {
@@ -24,7 +24,7 @@ const struct guard_table guard_tables[GUARD_TABLES] = {
 	[HOST_TABLE] = {"inet", NFPROTO_INET, GUARD_OF_HOST, {}},
 };
 
-/* The words of nft for a frame's two devices. */
+/* nft's keywords for a frame's input and output device. */
 static const struct end {
 	const char *chain;
 	const char *index;
@@ -105,7 +105,8 @@ static void write_named_sets(const struct table_writer *out)
 			add_set_name(out, "trusted", scan->vports->uplinks[i]->name);
 }
 
-/* Whether the table must know the device as open. A filtered one may be plugged in at any time. */
+/* Whether the table must list the device as allowed. A filtered device may join a bridge at any
+ * time. */
 static bool is_open_in(const struct table_writer *out, size_t i)
 {
 	const struct device_scaned_device *device = &out->scan->devices[i];
@@ -132,7 +133,7 @@ static void write_device_sets(const struct table_writer *out)
 			continue;
 		if (!any)
 			fprintf(out->file, "add element %s open {", out->name);
-		/* nft would take a bare 7 for the device named "7". No name has a blank. */
+		/* nft would take a bare 7 for a device named "7". The space forces an ifindex. */
 		fprintf(out->file, " \" %u\",", scan->table.links[i].ifindex);
 		any = true;
 	}
@@ -168,7 +169,7 @@ static const char *subject_in(const struct table_writer *out, const char *key)
 	return NULL;
 }
 
-/* Judges a device that is not open by its index. */
+/* Writes the chain that decides about devices whose ifindex is not in the allowed set. */
 static void write_judging_chain(const struct table_writer *out, const struct end *end)
 {
 	const char *key, *subject;
@@ -215,7 +216,7 @@ static const char bridge_chains[] = "\tchain forward {\n"
 				    "\t\toif != @open jump receiver\n"
 				    "\t}\n";
 
-/* The priority is before the reassembly of fragments. */
+/* Writes a chain for routed devices. Its priority puts it before defragmentation. */
 static void write_routed_chain(const struct table_writer *out, const struct end *end,
 			       const char *hook)
 {
@@ -269,7 +270,7 @@ static void write_port_chains(const struct table_writer *out)
 	for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
 		for (size_t chain = 0, next = 0; chain < DEVICE_CHAINS; chain++)
 			write_port_chain(out, &ends[i], chain, &next);
-	/* The text must differ when another device has taken a name. */
+	/* Include each ifindex, so that the table is reloaded when a new device reuses a name. */
 	for (size_t i = 0; i < out->scan->table.nr; i++)
 		if (is_hooked_port(out->scan, i))
 			fprintf(out->file, "# %u\n", out->scan->table.links[i].ifindex);
@@ -301,7 +302,8 @@ static void write_host_chain(const struct table_writer *out)
 	for (i = 0; i < vports->nr; i++) {
 		const struct vport *vport = vports->list[i];
 
-		/* A commit-confirm must end without dfwd, so it gets no rule. */
+		/* An unconfirmed vport gets no rule, since it must be able to revert without
+		 * dfwd. */
 		if (spec_is_host(vport->spec) && !vport->attach_failed &&
 		    !dfw_vport_monitors(&vport->config, UINT64_MAX) &&
 		    nft_can_quote(vport->spec->dev))

@@ -18,7 +18,7 @@ struct guard_table {
 	const char *family;
 	uint8_t protocol; /* the family as an NFPROTO_ constant */
 	enum guard_kind kind;
-	const char *hooks[2]; /* from and to a routed device */
+	const char *hooks[2]; /* the netfilter hooks for packets from and to a routed device */
 };
 
 extern const struct guard_table guard_tables[GUARD_TABLES];
@@ -29,8 +29,8 @@ const char *guard_table_name(const struct guard_table *table, const char *instan
 /* Whether the guards need the table. */
 bool guard_table_needed(const struct guard_table *table, const struct guard_scan *scan);
 
-/* Writes the commands that make or update the table. Those for a `boot` know no existing device:
- * they open none by its index, and leave alone those that are open. */
+/* Writes the nft commands that create or update the table. With `boot`, they do not depend on the
+ * existing devices, and leave the set of allowed devices unchanged. */
 void guard_table_write(FILE *file, const struct guard_table *table, const char *instance,
 		       const struct guard_scan *scan, bool boot);
 

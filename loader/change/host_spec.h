@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-/* The spec of a host's vport, see own_host.h. */
+/* Completes the settings of a vport that filters the host's own traffic; see own_host.h. */
 
 struct vport_editor;
 struct vport_spec;

@@ -18,7 +18,7 @@
 #include "log.h"
 #include "clock.h"
 
-#define WAIT_NS	    (10 * SECOND_NS) /* after a failure: each try compiles the policy */
+#define WAIT_NS	    (10 * SECOND_NS) /* pause after a failure, since each try compiles the policy */
 #define ANSWER_NS   (SECOND_NS / 4)  /* time for an address's owner to answer */
 #define CLAIMS_EACH 64		     /* per vport, so that no VM crowds out the others */
 /* How long a client may probe for duplicates of its new address (RFC 5227 1.1). */
@@ -27,14 +27,14 @@
 #define UNCONFIRMED_NS (2 * SECOND_NS)
 /* How long a VM may be silent about an address that another host's vport has, too. */
 #define CONTESTED_NS (8 * SECOND_NS)
-#define MOVES_MAX    5 /* within MOVES_NS, as for MACs in RFC 7432 15.1 */
+#define MOVES_MAX    5 /* moves of an address per MOVES_NS, as for MACs in RFC 7432 15.1 */
 #define MOVES_NS     (180 * SECOND_NS)
 #define SEARCHES     2	/* rounds over a trunk's VLANs: without probes, then with them */
-#define SEARCH_VLANS 64 /* a second */
+#define SEARCH_VLANS 64 /* VLANs searched per second */
 
 struct claim_decision {
 	enum claim_outcome outcome;
-	char owner[DFW_VPORT_NAME_LEN]; /* OUTCOME_TAKEN, OUTCOME_MOVED, OUTCOME_UNSTEADY */
+	char owner[DFW_VPORT_NAME_LEN]; /* for OUTCOME_TAKEN, OUTCOME_MOVED and OUTCOME_UNSTEADY */
 };
 
 static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
@@ -89,7 +89,8 @@ static struct asked_address *find_asked_address(struct learn *learn, struct spac
 	return asked;
 }
 
-/* See ask.h: a second probe too soon could cost a host its address. */
+/* Rate-limits the probes for an address. A host that is still doing duplicate address detection
+ * could take a second probe for a conflict, and give its address up. */
 static bool may_probe(struct learn *learn, struct space_address address)
 {
 	struct asked_address *asked = find_asked_address(learn, address);
@@ -101,7 +102,7 @@ static bool may_probe(struct learn *learn, struct space_address address)
 	return true;
 }
 
-/* `mac` is the VM's, or NULL for a question to the VM. */
+/* Describes an ARP or ND query. `mac` is the VM's, or NULL if the query goes to the VM itself. */
 static struct address_probe probe_of(const struct vport *vport, const struct dfw_addr *address,
 				     uint16_t vlan, const uint8_t *mac)
 {
@@ -215,8 +216,9 @@ static bool find_remote_claims(const struct realised *realised, const struct vpo
 	return contested;
 }
 
-/* Our vport forgets an address that a remote vport was given first, or by an operator. Its VM
- * must confirm one that a remote vport has otherwise. */
+/* Resolves a learned address that another host's vport has, too. Ours loses it if the other was
+ * given it first, or by an operator. Otherwise our VM must confirm that it still uses the
+ * address. */
 static void compare_with_remote(const struct realised *realised, const struct vport *vport,
 				struct kept_address *kept)
 {
@@ -376,7 +378,8 @@ void learn_note(struct learn *learn, const struct dfw_event *event)
 		note_kept(learn, vport, &event->key.local, event->key.vlan);
 		break;
 	case DFW_CLAIM_SENT:
-		/* A router sends from many addresses, but answers only for its own. */
+		/* Ask before learning: a router sends from many addresses, but answers only for its
+		 * own. */
 		ask_vport(learn, vport, &event->key.local, event->key.vlan);
 		break;
 	case DFW_CLAIM_ANSWERED:
@@ -430,8 +433,8 @@ static bool has_by_prefix(const struct vport *vport, const struct dfw_addr *addr
 	return false;
 }
 
-/* Finds a vport other than the candidate that has the address. A trunk may meet one in each of its
- * spaces: then one that cannot lose the address comes first. */
+/* Finds another vport that has the address. For a trunk there may be one in each address space;
+ * then an owner that cannot lose the address is preferred. */
 static struct wanted_vport *find_address_owner(const struct wanted *wanted,
 					       const struct wanted_vport *candidate,
 					       const struct dfw_addr *address)
@@ -457,8 +460,8 @@ static bool may_learn(const struct vport *vport, const struct dfw_addr *address)
 	       spec_has_within(vport->spec, address);
 }
 
-/* Decides whether the address moves from `owner`, and from the learners in a trunk's other spaces.
- * `taken`: a host has answered for it. */
+/* Decides whether the claiming vport takes the address from `owner`, and from vports that have
+ * learned it in a trunk's other address spaces. `taken`: some machine has answered for it. */
 static int take_over(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
 		     bool taken, const struct wanted_vport *owner, struct claim_decision *decision)
 {
@@ -494,7 +497,7 @@ static void unconfirm_all(struct vport *vport)
 		unconfirm(find_kept_address(vport, &vport->spec->learned[i]));
 }
 
-/* Whether another station has the address. An answer that was not checked counts, too. */
+/* Whether another machine has answered for the address, even if that answer was not verified. */
 static bool is_answered_for(const struct learn *learn, const struct claim *claim)
 {
 	const uint64_t state = read_probe(learn->object, claim);
@@ -634,7 +637,7 @@ static void report_claim(struct events *events, const struct claim *claim,
 
 /* ---- Applying -------------------------------------------------------------------------------- */
 
-/* Takes `wanted` over. */
+/* Activates the vports with their newly learned addresses. Takes ownership of `wanted`. */
 static int realise_learned(struct realised *realised, struct wanted *wanted)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
@@ -728,8 +731,8 @@ static int decide_all(struct learn *learn, const struct claim *claims, size_t nr
 	return r;
 }
 
-/* Asks the stations that the answers name, since a proxy's answer may be out of date or made up.
- * False: there is nothing to check. */
+/* Verifies the replies by a unicast query to each MAC that they name, since a proxy's reply may be
+ * stale or invented. Returns false if there is nothing to verify. */
 static bool check_stations(struct learn *learn, struct claim *claim)
 {
 	const struct vport *vport = learn->vports->slots[claim->slot];
@@ -788,7 +791,8 @@ static void decide_due(struct learn *learn)
 
 /* ---- Expiry ---------------------------------------------------------------------------------- */
 
-/* Asks the VM when it is time to. True: it has not answered for too long. */
+/* Queries the VM for a learned address when due. Returns true if it has been silent for too
+ * long. */
 static bool has_ended(struct learn *learn, struct vport *vport, const struct dfw_addr *address)
 {
 	struct kept_address *kept = find_kept_address(vport, address);

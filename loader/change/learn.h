@@ -26,15 +26,15 @@
 struct claim {
 	uint32_t slot;
 	uint16_t vlan;
-	uint8_t mac[6]; /* the VM's */
+	uint8_t mac[6]; /* the VM's MAC */
 	struct dfw_addr address;
 	uint8_t what;  /* enum dfw_claim */
 	bool kept;     /* the vport that has learned the address still answers for it */
-	bool checking; /* `stations` were asked alone */
-	bool taken;    /* one of them has the address, or there are too many to ask */
+	bool checking; /* the MACs in the replies are being verified by unicast */
+	bool taken;    /* another machine has the address, or too many have replied */
 	uint8_t nr_stations;
 	uint8_t stations[LEARN_STATIONS]
-			[6]; /* named by answers; one that has the address is first */
+			[6]; /* MACs from replies; a verified owner is first */
 	uint64_t due_ns;
 };
 

@@ -11,8 +11,8 @@
 #include "log.h"
 #include "ssh_sources.h"
 
-#define STEPS_MAX 100000000 /* rules and operands that one check may read: about a second */
-/* A member is checked against so many others. All pairs would be too many in a large cluster. */
+#define STEPS_MAX 100000000 /* rules and operands that one check may read, in about a second */
+/* Each member is checked against this many others, since a large cluster has too many pairs. */
 #define CLUSTER_NEIGHBOURS 4
 
 static const struct proposed_change no_change;
@@ -20,7 +20,7 @@ static const struct proposed_change no_change;
 struct check {
 	struct proposed_state before, after;
 	LIST_OF(struct peer) hosts; /* each address of each host's vport, before the change */
-	const struct rule *denial;  /* of the last connection that was denied; NULL: a default */
+	const struct rule *denial;  /* the rule that denied the last connection; NULL: a default */
 };
 
 static void check_free(struct check *check)
@@ -231,7 +231,8 @@ struct blocked_host_list lockout_blocked_hosts(const struct vport_editor *editor
 
 /* ---- The cluster's own traffic --------------------------------------------------------------- */
 
-/* A host's vport filters its address in whichever space it is, and whoever else claims it. */
+/* Finds the vport of a cluster endpoint. A host's own vport filters its address in any address
+ * space, even if another vport claims that address. */
 static struct peer endpoint_peer(const struct check *check, const struct proposed_state *state,
 				 const struct cluster_endpoint *endpoint)
 {
@@ -268,7 +269,7 @@ static const struct cluster_endpoint *endpoint_after(const struct check *check,
 static int check_endpoints(struct check *check, const struct cluster_endpoint *from,
 			   const struct cluster_endpoint *to)
 {
-	/* Between two servers of etcd the next port is that for peers, by convention. */
+	/* By convention, etcd servers talk to each other on the client port plus one. */
 	const int nr_ports = from->etcd == to->etcd ? 2 : 1;
 	const struct cluster_endpoint *new_from = endpoint_after(check, from);
 	const struct cluster_endpoint *new_to = endpoint_after(check, to);
@@ -418,7 +419,7 @@ static int check_each_source(struct check *check, const struct ssh_sources *sour
 		if (!source_connects(check, &check->before, source, host) ||
 		    source_connects(check, &check->after, source, host))
 			continue;
-		/* Such a change cannot be forced, so only a complete lockout stops it. */
+		/* An automatic change has no --force, so only a complete lockout stops it. */
 		if (check->after.change->unattended)
 			return check_any_source(check, host);
 		return refuse(check, source->name, peer_vport(host).name, SSH_PORT);

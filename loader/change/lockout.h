@@ -27,10 +27,10 @@ bool lockout_possible(const struct vport_editor *editor);
 
 /* Returns 0 if the change may be made, -ENOLINK by fail() if it is refused, or -ENOMEM. */
 int lockout_check(const struct vport_editor *editor, const struct proposed_change *change);
-/* The same for one vport. `old` is NULL for a new vport, and `spec` for one that is deleted. */
+/* Checks a change of one vport. `old` is NULL for a new vport, and `spec` for a deleted one. */
 int lockout_check_vport(const struct vport_editor *editor, const struct vport_spec *old,
 			const struct vport_spec *spec);
-/* The same for a policy, given as the arguments of the operation policy-write. A policy with errors
+/* Checks a new policy, given as the arguments of the operation policy-write. A policy with errors
  * passes, since applying it reports them. */
 int lockout_check_policy(const struct vport_editor *editor, const json_t *bundle);
 

@@ -40,7 +40,8 @@ static void note_followed(struct vport *vport, json_t *description)
 	vport->followed = description;
 }
 
-/* Returns whether the spec has something reserved beyond the grant (NULL: none), or -ENOMEM. */
+/* Returns whether the spec claims something that the policy reserves and that the operator's grant
+ * (NULL: none) does not cover; or -ENOMEM. */
 static int lacks_grant(const struct policy *policy, const struct vport_spec *spec, json_t *grant)
 {
 	_cleanup_json_ json_t *json = spec_to_json(spec);
@@ -63,8 +64,9 @@ static bool would_monitor(const struct policy *policy, const struct vport_spec *
 	return config.flags & DFW_VPORT_MONITOR;
 }
 
-/* Like spec_follow(), for a vport that returns (O6). A plain owner must not open the device by
- * monitor mode, nor have this host vouch for reserved claims that it has made up. */
+/* Like spec_follow(), for a vport that returns from another host. If that host lacks the operator
+ * role, it must neither switch the vport to monitor mode, nor add reserved claims that this host
+ * would then vouch for (O6). */
 static int follow_granted(const struct realised *realised, struct vport_spec *spec,
 			  const json_t *before, const json_t *now)
 {
@@ -81,15 +83,15 @@ static int follow_granted(const struct realised *realised, struct vport_spec *sp
 		return spec_is_quarantined(next) ? spec_quarantine(spec, true) : 0;
 	if (r == 0)
 		r = spec_follow(spec, before, now);
-	/* The end of a quarantine must not bring monitor mode either. */
+	/* Also refuse a monitor mode that would only take effect when the quarantine ends. */
 	if (r == 0 && plain && !monitored && spec_quarantine(next, false) == 0 &&
 	    would_monitor(realised->policy, next))
 		strcpy(spec->mode, MODE_ENFORCE);
 	return r;
 }
 
-/* Monitor mode opens a vport. So another host begins it only if it is an operator's, or with a VM
- * that `runs` there and migrates. Otherwise the spec gets the mode `before` again. */
+/* Monitor mode lets all traffic pass. So it is accepted only from a host with the operator role, or
+ * with a VM that `runs` there and migrates here. Otherwise the mode is reset to `before`. */
 static void vet_mode(const struct vport_editor *editor, struct vport_spec *spec, const char *before,
 		     bool runs)
 {
@@ -106,7 +108,7 @@ static void vet_mode(const struct vport_editor *editor, struct vport_spec *spec,
 	strcpy(spec->mode, before);
 }
 
-/* Would that mode and profile monitor, outside a quarantine? */
+/* Whether this mode and profile select monitor mode, unless the vport is quarantined. */
 static bool asks_to_monitor(const struct policy *policy, const char *mode, const char *name)
 {
 	struct dfw_profile profile = default_profile;
@@ -116,7 +118,8 @@ static bool asks_to_monitor(const struct policy *policy, const char *mode, const
 	return mode[0] ? strcmp(mode, MODE_MONITOR) == 0 : profile.flags & DFW_PROFILE_MONITOR;
 }
 
-/* O6: a plain host may feign a migration, to open a VM that was filtered when it left this host. */
+/* Checks the mode of a vport that migrates back. A host without the operator role could fake a
+ * migration, to turn off the filtering of a VM that was filtered when it left (O6). */
 static void vet_move_back(const struct vport_editor *editor, struct vport_spec *spec)
 {
 	const struct migrated *migrated = &editor->vports->migrated;
@@ -144,8 +147,8 @@ static void vet_move_back(const struct vport_editor *editor, struct vport_spec *
 	}
 }
 
-/* O5: applies the owner's changes to the vport. Does nothing without a description. `runs`: as in
- * vet_mode(). */
+/* Applies the owning host's changes to this host's copy of the vport (O5). Does nothing without a
+ * description. `runs` is as for vet_mode(). */
 static int follow(struct vport_editor *editor, struct vport *vport, json_t *description, bool runs)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
@@ -189,7 +192,8 @@ void moves_follow_owners(struct vport_editor *editor, const json_t *changed)
 				: NULL;
 		struct vport *vport = owners ? vports_find_uuid(editor->vports, uuid) : NULL;
 
-		/* A restored host may see the entry of an earlier owner, until it has published. */
+		/* Until a restored host has published its vports, the entry may be from an earlier
+		 * owner. */
 		if (vport &&
 		    (vport->spec->arriving || (vport->pulled && !editor->vports->restored)))
 			follow(editor, vport, owners->json, false);
@@ -200,7 +204,7 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec)
 {
 	json_t *owners = remote_vports_named(&editor->realised->remote, spec->name);
 	const struct vport *here = vports_find(editor->vports, spec->name);
-	/* A vport that is held since its return gives way to the new one. */
+	/* Prefer the other host's vport to a local one that dfwd has re-created and still holds. */
 	const struct vport *own =
 		here && here->returned && here->spec->released && owners ? NULL : here;
 	_cleanup_json_ json_t *json = own ? spec_to_json(own->spec) : json_incref(owners);
@@ -347,7 +351,8 @@ static int check_capacity(const struct vport *vport, uint64_t flows)
 		    vport->spec->name, capacity, flows);
 }
 
-/* A pattern's vport ends with its device here too, even if no local pattern matches. */
+/* A vport that a device pattern has created is deleted with its device on this host, too, even if
+ * no local pattern matches. */
 static void take_pattern(const struct instance *instance, struct vport_spec *spec, bool by_pattern)
 {
 	const struct vport_pattern *pattern = config_match(&instance->config, spec->dev);
@@ -372,7 +377,8 @@ static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool
 	if (!spec_names_device(*spec))
 		(*spec)->dev[0] = '\0';
 	device_find(editor->enforcer, *spec);
-	/* Any member can prepare a move, and must not cut this host off by that. */
+	/* Any member can prepare a migration, so refuse a device that carries this host's own
+	 * traffic. */
 	r = device_check_guest(editor->vports, (*spec)->dev);
 	if (r == 0)
 		r = vport_add(editor, spec, &errors);
@@ -383,7 +389,8 @@ static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool
 	return r;
 }
 
-/* O1: the vport stays held until its device goes. */
+/* Keeps a released vport dropping everything until its device disappears, since a vport may be
+ * active on only one host (O1). */
 static void keep_held(struct vport_editor *editor, struct vport *vport)
 {
 	if (!vport->spec->released)
@@ -404,7 +411,7 @@ static int release(struct vport_editor *editor, struct vport *vport, const char 
 	/* Hold the vport first, so that it denies even if its removal fails. */
 	int r = switches_set(editor->object, vport, DFW_VPORT_HELD, DFW_VPORT_COPIED);
 
-	/* A pattern makes its vport again by itself. */
+	/* A vport from a device pattern needs no record, since the pattern creates it again. */
 	if (r == 0 && !vport->spec->arriving && !vport->spec->pattern[0]) {
 		r = migrated_add(&editor->vports->migrated, vport->spec);
 		editor->vports->changes++;
@@ -478,7 +485,7 @@ int run_vport_release(struct vport_editor *editor, const struct vport_release *r
 
 /* ---- Returning ------------------------------------------------------------------------------- */
 
-/* The VM may have got a new vport of the same name elsewhere. That one returns then. */
+/* If the VM has got a new vport of the same name on another host, continues with that one. */
 static void take_successor(const struct remote_vports *remote, struct vport_spec *spec)
 {
 	const json_t *json = remote_vports_named(remote, spec->name);
@@ -501,7 +508,8 @@ int moves_return(struct vport_editor *editor, const char *migrated)
 
 	if (r < 0)
 		return fail_errno(r, "cannot read a vport that has left this host");
-	/* In a cluster it is held until its VM sends: the device may wait for a live migration. */
+	/* In a cluster, hold the vport until its VM sends: the device may await a live
+	 * migration. */
 	spec->arriving = spec->released =
 		access(state_dir_path(editor->instance, CONTROL_CLUSTER_FILE, path), F_OK) == 0;
 	spec->vm_stopped = false;
@@ -537,7 +545,7 @@ int moves_confirm_return(struct vport_editor *editor, struct vport *vport)
 	vports_touch(editor->vports, vport, true);
 	if (!editor->cluster_member && !editor->vports->restored)
 		return switches_set(editor->object, vport, 0, DFW_VPORT_HELD);
-	/* dfwsyncd pulls the vport already if its VM has sent. */
+	/* If the VM has sent a packet, dfwsyncd is already fetching the vport from its owner. */
 	vport->pulled = vport->seen;
 	if (!vport->seen)
 		switches_hold_new(editor->object, true, vport);
@@ -554,7 +562,7 @@ void moves_find_returned(struct vports *vports)
 
 /* ---- Descriptors ----------------------------------------------------------------------------- */
 
-/* The receiver of this fd cannot write to the map. */
+/* Opens a map read-only, so that the process that receives the descriptor cannot change it. */
 static int open_read_only(const struct instance *instance, const struct vport *vport,
 			  const char *pin)
 {
@@ -572,7 +580,7 @@ int run_vport_maps(struct vport_editor *editor, const struct vport_layout *reque
 	struct vport *vport;
 	int r = find_moving_vport(editor->vports, request->uuid, &vport);
 
-	/* The kernel would write beyond the buffers of a reader of another layout. */
+	/* A reader built for another flow layout would have its buffers overrun by the kernel. */
 	if (r == 0 && request->layout != DFW_FLOWS_SINCE)
 		return fail(-ESTALE, "dfwsyncd and dfwd have different versions: restart both");
 	for (size_t i = 0; i < ARRAY_SIZE(pins) && r == 0; i++) {

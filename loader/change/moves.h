@@ -25,20 +25,20 @@ int run_vport_maps(struct vport_editor *editor, const struct vport_layout *reque
 #define HELLO_FDS 5
 int moves_hello_fds(const struct object *object, int fds[HELLO_FDS]);
 
-/* Gives the vports that are held for other hosts their owners' changes. `changed` is an array of
- * remote vports. Errors are logged. */
+/* Updates the vports that await a migration with the changes from the hosts that own them.
+ * `changed` is an array of remote vports. Errors are logged. */
 void moves_follow_owners(struct vport_editor *editor, const json_t *changed);
 /* For a VM that has moved here unannounced: gives the named spec the uuid and the fields of the
  * vport that it has had. -EINVAL (logged): no host has a vport of that name. */
 int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec);
-/* Called when such a VM has its vport here. */
+/* Called once a VM that has moved here unannounced has got its vport. */
 void moves_vm_came(struct vport_editor *editor, struct vport *vport);
 
 /* Adds a migrated vport again, since its device is back (O6). `migrated` is the result of
  * vports_await(). After an error (logged) the device stays blocked. */
 int moves_return(struct vport_editor *editor, const char *migrated);
-/* An operator has added such a vport too. It is then held as any new one, and outlasts its device.
- * Returns 0 or a negative errno (logged). */
+/* Called when an operator adds a vport that moves_return() has already re-created. It is then held
+ * like any new vport, and outlasts its device. Returns 0 or a negative errno (logged). */
 int moves_confirm_return(struct vport_editor *editor, struct vport *vport);
 /* At a start: finds the vports that moves_return() has added. */
 void moves_find_returned(struct vports *vports);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Follows and confirms the vports that filter the host's own traffic. */
+/* Updates and confirms the vports that filter the host's own traffic. */
 #include <errno.h>
 #include <linux/rtnetlink.h>
 #include <string.h>

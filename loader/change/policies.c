@@ -32,7 +32,7 @@ static void include_all(const struct vports *vports)
 		vports->list[i]->left_out = false;
 }
 
-/* The active policy stays, so the vports that it refused stay left out. */
+/* After a failed apply, excludes again the vports that the still active policy refuses. */
 static void leave_out_again(struct realised *realised)
 {
 	for (size_t i = 0; i < realised->vports->nr; i++)
@@ -73,7 +73,8 @@ static int activate_generation(struct policies *policies, struct revision *revis
 		store_abort(store);
 		return r;
 	}
-	/* A cluster's generation may have the number of the one that it replaces. */
+	/* Cancel the old generation's watchdog, unless the new one has the same number and needs
+	 * it. */
 	if (store->confirm_ms && (!needs_confirmation || store->prepared != store->active))
 		watchdog_cancel(policies->instance, store->active);
 	applied->generation = store->prepared;
@@ -82,7 +83,8 @@ static int activate_generation(struct policies *policies, struct revision *revis
 	return store_commit(store);
 }
 
-/* Takes the policy once the kernel has it, even if the last step on disk has failed. */
+/* Adopts the policy once the kernel enforces it, even if marking it as active on disk has
+ * failed. */
 static void take_policy(struct policies *policies, struct policy **policy, const char *cause,
 			const char *object, struct applied *applied)
 {
@@ -120,8 +122,8 @@ static int parse_bundle(const json_t *bundle, struct policy **policy, struct pol
 	return fail(-EINVAL, "%s: " POLICY_VOID_TEXT, json_text(bundle, "main"));
 }
 
-/* Decides since when each `for` of a new generation counts, and records that in the bundle. A rule
- * keeps the start that it has in the active policy, or else in the target of a rollback. */
+/* Records in the bundle when each temporary rule (`for DURATION`) has started. A rule keeps the
+ * start that it has in the active policy, or else in the target of a rollback. */
 static int settle_starts(const struct policies *policies, json_t *bundle, const char *cause,
 			 struct policy *policy)
 {
@@ -132,7 +134,8 @@ static int settle_starts(const struct policies *policies, json_t *bundle, const 
 
 	if (json_object_size(starts) && cause &&
 	    sscanf(cause, "rollback to %9u", &generation) == 1) {
-		/* A rollback starts no rule: one with an unknown start counts as ended. */
+		/* A rollback restarts no temporary rule: one with an unknown start counts as
+		 * expired. */
 		if (!json_object_get(bundle, "started"))
 			policy_set_time(policy, &host_zones, 1, time(NULL));
 		if (store_load(&policies->store, generation, &saved) == 0 &&
@@ -146,7 +149,7 @@ static int settle_starts(const struct policies *policies, json_t *bundle, const 
 	return 0;
 }
 
-/* Never 0. */
+/* Returns a hash of the policy's texts, which is never 0. */
 static uint64_t texts_hash(const json_t *bundle)
 {
 	uint64_t hash = 1;
@@ -270,10 +273,10 @@ bool policies_active(const struct policies *policies, const json_t *bundle, stru
 	for (size_t i = 0; i < policies->realised->vports->nr; i++)
 		if (!(policies->realised->vports->list[i]->config.flags & DFW_VPORT_READY))
 			return false;
-	/* The hash spares reading the active texts, which takes a tenth of an apply. */
+	/* Compare hashes first, since reading the active texts takes a tenth of an apply's time. */
 	if (policies->store.texts && policies->store.texts != texts_hash(bundle))
 		return false;
-	/* an unconfirmed policy does not count, since applying it again confirms it. */
+	/* An unconfirmed policy does not count, since applying it again confirms it. */
 	return !policies->store.confirm_ms &&
 	       store_load(&policies->store, policies->store.active, &active) == 0 &&
 	       !json_object_get(active, "confirm") && bundle_equal(active, bundle);
@@ -382,8 +385,8 @@ void policies_record_revert(struct policies *policies)
 	audit_revert(policies);
 }
 
-/* The generation keeps its number but now means the previous texts, so each host reverts on its
- * own. It writes nothing, since the disk may be full or stalled. */
+/* Reverts an unconfirmed policy. The generation keeps its number but now means the previous texts,
+ * so each host can revert on its own. Nothing is written, since the disk may be full or stalled. */
 static int go_back(struct policies *policies)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
@@ -466,7 +469,7 @@ static bool any_left_out(const struct vports *vports)
 	return false;
 }
 
-/* Does the work that had to wait while the kernel lagged. */
+/* Does the work that was deferred while the kernel's tables were out of date. */
 static void catch_up(struct realised *realised)
 {
 	groups_prune(realised);
@@ -516,8 +519,8 @@ static void keep_unconfirmed(struct realised *realised, const json_t *saved)
 	bundle_parse(saved, &realised->unconfirmed, &errors);
 }
 
-/* Call it before the texts are parsed. A commit-confirm that has expired meanwhile counts as
- * unconfirmed. */
+/* Resumes a commit-confirm after a restart, or ends it as unconfirmed if it has expired. Call it
+ * before the texts are parsed. */
 static void resume_confirm(struct policies *policies, json_t *saved)
 {
 	policies->store.confirm_ms = commit_confirm_resume_ms(saved);

@@ -19,9 +19,10 @@ struct policies {
 	int64_t looked; /* the time of the last policies_follow_time() */
 	bool reverted;	/* a commit-confirm has expired, and policies_record_revert() is due */
 	struct {
-		unsigned int wait, pause; /* in seconds; a pause of 0: the kernel did not lag */
+		/* retry backoff in seconds; pause is 0 while the kernel is up to date */
+		unsigned int wait, pause;
 	} retry;
-	/* The cluster's next generation, ready to be flipped to. */
+	/* The cluster's next generation, compiled and ready to be activated. */
 	struct {
 		struct policy *policy;
 		char cause[64];
@@ -45,8 +46,9 @@ int policies_notes(struct realised *realised, struct policy_errors *notes);
 /* The vports that a new policy would be for, as realised_vports(). */
 int policies_vports(struct realised *realised, const struct policy *policy,
 		    struct policy_vport **vports, size_t *nr);
-/* Checks by policy_admit() that the policy also compiles with the rules that do not hold now. If
- * there are none, the caller's own compile is that check. The selection of rules stays. */
+/* Checks that the policy also compiles with the timed rules that are inactive now; see
+ * policy_admit(). If there are none, the caller's own compile is that check. The selection of
+ * active rules is unchanged. */
 int policies_admit(struct realised *realised, struct policy *policy, struct policy_errors *errors);
 /* Whether the same texts are already active on every vport. Sets applied->generation. */
 bool policies_active(const struct policies *policies, const json_t *bundle,
@@ -58,7 +60,7 @@ void policies_tick(struct policies *policies);
 void policies_record_revert(struct policies *policies);
 /* Called each second. Switches timed rules on and off, also if the clock has jumped. */
 void policies_follow_time(struct policies *policies);
-/* Called each second. While realised_lags(), tries again with growing pauses. */
+/* Called each second. While the kernel's tables are out of date, rebuilds them with backoff. */
 void policies_retry(struct policies *policies);
 
 /* policies_apply in steps, for a cluster's generation. policies_check tests whether this host would

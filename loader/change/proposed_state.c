@@ -173,7 +173,8 @@ static bool list_belongs_to(const char *list, const char *group, uint64_t space)
 	return list[length] == '\0';
 }
 
-/* Like prefix_list_covering(). At the worst time, all temporary members have expired. */
+/* Like prefix_list_covering(). When the worst case is evaluated, temporary members count as
+ * expired. */
 static const struct group_prefix *find_covering(const struct proposed_state *state,
 						const struct prefix_list *list,
 						const struct dfw_addr *address,

@@ -20,7 +20,7 @@ struct proposed_vport {
 struct proposed_change {
 	const struct policy *policy;
 	const struct config *config;
-	bool unattended; /* it can be neither confirmed nor forced: a follower's, or a reload */
+	bool unattended; /* automatic (dfw-follow or a reload): cannot be confirmed or forced */
 
 	const char *group; /* GROUP or GROUP%SPACE, whose run-time members change */
 	const struct prefix_list *members;

@@ -36,7 +36,7 @@ int recovery_hold_vports(struct vports *vports)
 
 	if (r == -ENOENT)
 		return 0;
-	/* A damaged value still shows that the host was restored. */
+	/* Even if the saved list is damaged, its presence shows that the host was restored. */
 	vports->restored = restored ? json_incref(restored) : present_vports(vports);
 	log_notice("this host was restored: its VMs are blocked until it has caught up");
 	for (size_t i = 0; i < vports->nr; i++) {
@@ -54,7 +54,7 @@ struct merge {
 	struct vport_editor *editor;
 	json_t *missing; /* the vports to add at the end of the pass */
 	struct arena *arena;
-	struct string_list failures; /* sentences */
+	struct string_list failures; /* messages for the recovery report */
 	struct policy_errors errors;
 };
 
@@ -83,7 +83,7 @@ static struct vport *find_by_uuid(const struct vports *vports, const json_t *des
 	return vports_find_uuid(vports, uuid);
 }
 
-/* The device is blocked first, since another vport may be about to get it. */
+/* Removes a vport. Its device is blocked first, since another vport may be about to get it. */
 static int remove_vport(struct merge *merge, struct vport *vport)
 {
 	struct vport_editor *editor = merge->editor;
@@ -202,7 +202,8 @@ static int add_missing_vport(struct merge *merge, const json_t *description)
 	r = device_find(merge->editor->enforcer, spec);
 	if (r == 0)
 		r = vport_add(merge->editor, &spec, &merge->errors);
-	/* The device of a migrated vport is blocked. Without that, this VM would be open. */
+	/* Record a vport that cannot be added as migrated away, so that its device stays
+	 * blocked. */
 	if (r < 0 && spec && !spec_is_host(spec) &&
 	    !migrated_of_uuid(&vports->migrated, spec->uuid)) {
 		migrated_add(&vports->migrated, spec);

@@ -17,7 +17,8 @@
 #include "uuid.h"
 #include "vport_editor.h"
 
-/* Time for an operator's host to record that a claim is a duplicate (A7). */
+/* Time for a host with the operator role to record that a new claim duplicates an older one
+ * (A7). */
 #define FRESH_NS 3000000000ULL
 
 /* ---- From dfwsyncd --------------------------------------------------------------------------- */
@@ -125,7 +126,8 @@ void remote_vports_note_devices(struct vports *vports)
 	}
 }
 
-/* Ends the time of the fresh claims that are due. Returns whether there were any. */
+/* Ends the waiting period (FRESH_NS) of new remote vports when due. Returns whether any has
+ * ended. */
 static bool resolve_fresh(struct remote_vports *remote)
 {
 	const uint64_t now = monotonic_ns();
@@ -142,7 +144,8 @@ static bool resolve_fresh(struct remote_vports *remote)
 	return any;
 }
 
-/* A2. Only dfwsyncd knows the moves, so it names the stopped vports while it runs in a cluster. */
+/* Finds the vports whose VM has stopped. In a cluster a running dfwsyncd reports them instead,
+ * since only it can tell a stop from a migration. */
 static void find_vm_stopped(const struct vport_editor *editor)
 {
 	const uint64_t now = monotonic_ns();

@@ -22,7 +22,7 @@ struct vports;
  * has sent the whole list. Returns 0 or fail(). */
 int remote_vports_open(struct realised *realised);
 
-/* Notes which of the touched vports have a device. */
+/* Records which of the recently changed vports have a device. */
 void remote_vports_note_devices(struct vports *vports);
 
 /* Applies the changes that time alone brings. Call it once a second. */

@@ -24,16 +24,17 @@
 #include "uplinks.h"
 #include "clock.h"
 
-/* The devices whose tcx programs a tick lists. With clsact, none of these programs is ours. */
+/* Number of devices whose tcx programs are listed per tick. With clsact, none of these is ours. */
 #define TCX_A_TICK     64
 #define FILTERS_A_TICK 4
 #define FOLDERS_A_TICK 4
-#define TURN_NS	       25000000 /* then other work has its turn */
+#define TURN_NS	       25000000 /* time limit for one batch of checks */
 
-/* Another program may insist on being first, too. These limit the repairs of one device. */
+/* Another program may also insist on being first on a hook, so repairs are rate-limited per
+ * device. */
 #define REPAIRS_IN_A_ROW 10
-#define REPAIR_PAUSE_NS	 1000000000ULL /* between further ones */
-#define ROW_ENDS_NS	 3000000000ULL /* after so long without one */
+#define REPAIR_PAUSE_NS	 1000000000ULL /* between repairs beyond that limit */
+#define ROW_ENDS_NS	 3000000000ULL /* the count resets after this time without a repair */
 
 #define REFUSAL_FILE "rate-limits-refused" /* in the run folder, for the hooks of VM managers */
 
@@ -41,9 +42,9 @@ struct hook_health {
 	uint32_t ifindex;
 	bool suspect;	      /* to be checked in the next turn */
 	bool open;	      /* a repair has failed or had to wait, and that was reported */
-	bool contested;	      /* it has used up its repairs, and that was reported */
-	uint32_t repairs;     /* in a row */
-	uint64_t repaired_ns; /* when the last one ended */
+	bool contested;	      /* its repairs are being rate-limited, and that was reported */
+	uint32_t repairs;     /* consecutive repairs */
+	uint64_t repaired_ns; /* when the last repair ended */
 	uint64_t tcx; /* hash_tcx() before the last check, if that left nothing to do; else 0 */
 	uint64_t folder_ns; /* the ctime of the vport's folder of pins */
 	bool folder_whole;  /* a later tick has found the same ctime, and has checked the pins */
@@ -105,7 +106,7 @@ static void suspect_all(struct repair *repair)
 	repair->any_suspect = true;
 }
 
-/* `why` is NULL to allow redirect veths. */
+/* Stops the use of redirect veths for the reason `why`, or allows them again if it is NULL. */
 static void refuse_redirect_veths(struct repair *repair, const char *why)
 {
 	char path[PATH_MAX];
@@ -118,7 +119,7 @@ static void refuse_redirect_veths(struct repair *repair, const char *why)
 	if (why != repair->hooks->no_redirect_veth)
 		suspect_all(repair);
 	repair->hooks->no_redirect_veth = why;
-	repair->expects_limits = false; /* so that the next tick tells the consequence */
+	repair->expects_limits = false; /* so that the next tick logs the effect on rate limits */
 	repair->ask_limits = true;
 }
 
@@ -141,8 +142,8 @@ static void follow_rate_limits(struct repair *repair)
 	suspect_all(repair);
 }
 
-/* The bridge bypass and frames under way would miss the redirect veth, so both end before our
- * filters do. */
+/* Moves the filtering of a device to its redirect veth. The bridge bypass and frames in flight
+ * would miss that veth, so both must end before our filters leave the device. */
 static void use_redirect_veth(struct repair *repair, const struct hooked_device *device)
 {
 	int r = hooks_divert(repair->hooks, &device->owner, device->ifindex);
@@ -160,17 +161,17 @@ static void use_redirect_veth(struct repair *repair, const struct hooked_device 
 			    hooks_strerror(r));
 }
 
-/* Brings a device whose programs are in place into the form that rate limits need. */
+/* Adds or removes the redirect veth that a correctly attached device needs for tc rate limits. */
 static void suit_rate_limits(struct repair *repair, const struct hooked_device *device)
 {
 	if (hooks_layout(&device->owner) != HOOKS_VPORT || repair->hooks->hook != HOOK_CLSACT)
 		return;
 	if (hooks_need_redirect_veth(repair->hooks, device->ifindex)) {
-		device->health->tcx = 0; /* so that its next turn looks at the outcome */
+		device->health->tcx = 0; /* forces another check of the device */
 		if (may_repair(device->health))
 			use_redirect_veth(repair, device);
 	}
-	/* After an error the frames still use the redirect veth, and the next check tries again. */
+	/* After an error, frames still pass the redirect veth, and the next check tries again. */
 	if (hooks_shorten(repair->hooks, &device->owner, device->ifindex) < 0)
 		device->health->tcx = 0;
 }
@@ -186,8 +187,8 @@ static void restore_vport_pins(struct repair *repair, const struct vport *vport)
 		       (struct event_record){.head.vport = vport->spec->name});
 }
 
-/* Reads the pins only if their folder has changed. A second change may leave the folder's time as
- * it is, since its clock is coarse. So the pins are read once more at the next visit. */
+/* Checks a vport's pins if their folder's ctime has changed. The ctime is coarse and may hide a
+ * second change, so the pins are checked once more at the next visit. */
 static void visit_folder(struct repair *repair, const struct vport *vport)
 {
 	struct hook_health *health = &repair->health[vport->slot];
@@ -225,8 +226,8 @@ static int find_hook_fault(struct repair *repair, const struct hooked_device *de
 {
 	int fault = hook_check(&repair->probe, device->ifindex, hooks_layout(&device->owner));
 
-	/* With tcx, nothing watches for filters that redirect past a redirect veth of an earlier
-	 * start. */
+	/* A leftover redirect veth is a fault. With tcx, nothing would notice filters that bypass
+	 * it. */
 	if (fault == HOOK_OK &&
 	    (repair->hooks->no_redirect_veth || repair->hooks->hook == HOOK_TCX) &&
 	    redirect_veth_exists(device->ifindex))
@@ -297,7 +298,7 @@ static void examine_vport(struct repair *repair, struct vport *vport)
 	examine_device(repair, &device);
 }
 
-/* Two system calls tell whether the device needs a check. All other changes have messages. */
+/* Polls the device's tcx programs with two system calls. Netlink reports all other changes. */
 static void visit_vport(struct repair *repair, struct vport *vport)
 {
 	const uint64_t known = repair->health[vport->slot].tcx;
@@ -352,8 +353,8 @@ static void suspect_device(struct repair *repair, uint32_t ifindex)
 			true;
 }
 
-/* The veth of a redirect veth may have come, gone or been set down. A new device may be the first
- * sign of rate limits. */
+/* Handles a link message. A redirect veth may have appeared, disappeared or gone down, and a new
+ * device may be the first sign of rate limits. */
 static void hear_link_change(struct repair *repair, const struct ifinfomsg *link)
 {
 	if ((uint32_t)link->ifi_index & DFW_REDIRECT_VETH_INDEX)
@@ -361,7 +362,8 @@ static void hear_link_change(struct repair *repair, const struct ifinfomsg *link
 	repair->ask_limits = true;
 }
 
-/* A new qdisc has no filters yet. Its message is ignored, since our own questions cause it, too. */
+/* Handles an rtnetlink message. RTM_NEWQDISC is ignored: a new qdisc has no filters yet, and our
+ * own queries cause that message, too. */
 static int hear_tc_change(const struct nlmsghdr *message, void *data)
 {
 	const struct tcmsg *tc = mnl_nlmsg_get_payload(message);
@@ -463,7 +465,7 @@ void repair_configure(struct repair *repair)
 
 int repair_open(struct repair *repair)
 {
-	/* Only redirect veths and rate limits depend on other devices. */
+	/* Link messages matter only for redirect veths and rate limits. */
 	const unsigned int links = repair->hooks->hook == HOOK_CLSACT ? RTMGRP_LINK : 0;
 	int r;
 
@@ -473,7 +475,7 @@ int repair_open(struct repair *repair)
 	r = hook_probe_init(&repair->probe, repair->instance->name);
 	if (r == 0)
 		r = netlink_watch(NETLINK_ROUTE, RTMGRP_TC | links, &repair->tc);
-	/* A kernel without nftables has no redirect veths either. */
+	/* Errors are ignored: a kernel without nftables has no redirect veths either. */
 	if (r == 0 && repair->hooks->hook == HOOK_CLSACT)
 		netlink_watch(NETLINK_NETFILTER, 1U << (NFNLGRP_NFTABLES - 1), &repair->nftables);
 	if (r < 0)

@@ -27,11 +27,11 @@ struct repair {
 	struct mnl_socket *tc;
 	struct mnl_socket *nftables;		   /* NULL with tcx */
 	struct hook_health *health;		   /* by slot, followed by the uplinks by number */
-	size_t next_hook, next_folder, next_whole; /* places in the list of vports */
+	size_t next_hook, next_folder, next_whole; /* round-robin indices in the list of vports */
 	bool any_suspect;
 	bool ask_limits;     /* hooks_expect_rate_limits() may have another answer */
 	bool expects_limits; /* the last answer of hooks_expect_rate_limits() */
-	bool filters_gone;   /* perhaps the last that redirected */
+	bool filters_gone;   /* tc filters were deleted, perhaps the last that redirected */
 };
 
 /* Subscribes to changes, and checks all devices. Errors are logged. */
@@ -41,10 +41,10 @@ void repair_close(struct repair *repair);
 /* Handles the pending messages of the kernel. */
 void repair_read(struct repair *repair);
 void repair_tick(struct repair *repair);
-/* Restores the instance's own pins. Checks the uplinks, and one vport without a cause. Call it once
- * a second. */
+/* Restores the instance's own pins. Checks the uplinks, and one vport round-robin. Call it once a
+ * second. */
 void repair_pins(struct repair *repair);
-/* Takes the configuration's `rate-limits`, and tries redirect veths again if they have failed. */
+/* Applies the setting `rate-limits`, and tries redirect veths again if they have failed. */
 void repair_configure(struct repair *repair);
 
 #endif

@@ -7,7 +7,7 @@
 #include "policy/compile/vport_bitmaps.h"
 #include "ssh_sources.h"
 
-#define LONG_LIST   64 /* more addresses than these, such as a country's, are one source */
+#define LONG_LIST   64 /* a longer list, such as a country's prefixes, counts as one source */
 #define SAMPLE_BITS 3
 _Static_assert(1 << SAMPLE_BITS == SOURCE_SAMPLES, "a prefix has a part for each sample");
 

@@ -25,7 +25,8 @@
 #include "api/pins/view_pins.h"
 
 #define MAX_SAMPLES  3
-#define MAX_ROWS     (2 * DFW_MAX_DIFFERENCES) /* the kernel's rows, and rows of flows */
+/* rows from the kernel, plus rows for active flows */
+#define MAX_ROWS     (2 * DFW_MAX_DIFFERENCES)
 #define MAX_LISTED   10000		       /* flows that an answer lists; more are counted */
 #define LOOK_SECONDS 5			       /* between checks for changed vports or groups */
 
@@ -35,7 +36,7 @@ struct row {
 	struct dfw_difference_key key;
 	char *vport;
 	char *before; /* the rule or other cause that decides in the active policy */
-	char *after;  /* likewise, in the staged policy */
+	char *after;  /* the same in the staged policy */
 	char *query;  /* the name of a DNS query, once an event has reported it */
 	uint64_t packets;
 	uint64_t flows;
@@ -69,7 +70,7 @@ struct endings {
 	const struct staged_tables *tables;
 	struct arena *arena;
 	struct ending_flows *found;
-	bool counts_in_rows;	 /* of the staged policy's report */
+	bool counts_in_rows;	 /* also count the flows in the staged policy's report */
 	struct hash_table pairs; /* struct rule_pair, by its key */
 };
 
@@ -273,7 +274,8 @@ static struct row *row_of(const struct realised *realised, const struct dfw_diff
 		return NULL;
 	if (key->has_peer && staged.rows.nr >= MAX_ROWS)
 		return NULL;
-	/* Without a staged rule, guard-dns differs, and key->before is the drop reason. */
+	/* If no staged rule is named, the policies differ in the setting guard-dns, and key->before
+	 * is the drop reason. */
 	if (!key->after && key->allowed) {
 		before = "guard-dns";
 		after = reason_name((uint8_t)key->before);
@@ -297,7 +299,7 @@ static struct row *row_of(const struct realised *realised, const struct dfw_diff
 /* An active and a staged rule that disagree at a vport. */
 struct rule_pair {
 	struct dfw_difference_key key; /* without peer and service */
-	size_t nr_rows;		       /* that its flows have added */
+	size_t nr_rows;		       /* report rows added for this pair's flows */
 };
 
 /* Counts a flow in the row of its peer and service. As the datapath does with packets, it gives a
@@ -485,7 +487,7 @@ static int staged_policy_set(struct realised *realised, const json_t *bundle,
 
 /* ---- Staging on all hosts -------------------------------------------------------------------- */
 
-#define PROPOSAL_NS 30000000000ULL /* a sender times out after this silence */
+#define PROPOSAL_NS 30000000000ULL /* timeout for a prepared policy whose sender is silent */
 
 /* The policy that waits until all hosts have it. Meanwhile other policies are refused. */
 static struct {

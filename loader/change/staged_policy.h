@@ -15,9 +15,8 @@ struct realised;
  * policy is saved in state.db and survives a restart.
  */
 
-/* in the state directory: a bundle, see bundle.h */
 
-extern const struct listener listener_staged_policy; /* its part is a struct realised */
+extern const struct listener listener_staged_policy; /* its context is a struct realised */
 
 /* Keeps a policy until staged_policy_finish(). -EBUSY: another sender's policy is waiting. */
 int staged_policy_prepare(const struct stage_proposal *proposal);

@@ -10,7 +10,7 @@
 #include "sweep.h"
 #include "api/pins/view_pins.h"
 
-#define MAX_DEBT_VPORTS 64 /* at once, however late we are */
+#define MAX_DEBT_VPORTS 64 /* most vports swept in one call, even when behind */
 
 /* Checking the count spares the sweep of an empty table. */
 static bool has_flows(const struct vport *vport)
@@ -20,8 +20,8 @@ static bool has_flows(const struct vport *vport)
 	return map_get(vport->state, ONLY_KEY, &state) < 0 || state.flows > 0 || state.overflows;
 }
 
-/* Half-open flows are not counted. They need the sweep only to report their ends, and to find the
- * host names that a policy has come to want. */
+/* Sweeps a vport's tables. Half-open flows have no counter to check first. They are swept only to
+ * report their expiry, and to find host names that a new policy uses. */
 static void sweep_vport(const struct sweep *sweep, const struct vport *vport)
 {
 	int r;

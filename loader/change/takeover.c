@@ -27,7 +27,7 @@
 
 struct copy {
 	int to;
-	size_t zeros; /* bytes of a value, if the new map has zeros already; else 0 */
+	size_t zeros; /* size of a value if all-zero values need no copying; else 0 */
 };
 
 static bool is_zero(const uint8_t *value, size_t bytes)
@@ -42,8 +42,8 @@ static int copy_element(const void *key, const void *value, void *data)
 	return is_zero(value, copy->zeros) ? 0 : map_put(copy->to, key, value);
 }
 
-/* Copies a map of tombstones or proven senders. If its format has changed, the new map stays
- * empty. */
+/* Copies a map of ended flows (tombstones) or verified senders from the previous datapath. If its
+ * format has changed, the new map stays empty. */
 static void copy_memory(struct takeover *takeover, const char *pin, int to)
 {
 	char path[PATH_MAX];
@@ -119,7 +119,7 @@ struct known {
 	struct dfw_flow_key key;
 	struct dfw_flow flow;
 	bool half_open;
-	bool ours; /* we have followed it from its first packet on */
+	bool ours; /* the new datapath has tracked the flow from its first packet */
 };
 
 struct flow_list {
@@ -148,7 +148,8 @@ static int list_previous_flow(const struct dfw_flow_entry *entry, void *data)
 		return 0;
 	if (ARRAY_GROW(&list->flows, list->nr, &list->capacity, 1024) < 0)
 		return -ENOMEM;
-	/* These mean something only to the previous datapath. Ours decides the flow again. */
+	/* Clear the fields that only the previous datapath understands. The new one decides the
+	 * flow again. */
 	flow.lock = flow.generation = flow.rule_slot = flow.revision = 0;
 	flow.flags &= DFW_FLOW_HELPER;
 	list->flows[list->nr++] =
@@ -249,7 +250,7 @@ static int carry_changes(struct carrying *carrying, const struct flow_list *old,
 			order = compare_known(&old->flows[i], &new->flows[k]);
 
 		if (order < 0 && old->flows[i].ours)
-			r = 0; /* we have seen its end, too */
+			r = 0; /* the new datapath has removed the flow already */
 		else if (order < 0)
 			r = add_index(carrying, DFW_EXCHANGE_REMOVE, &old->flows[i],
 				      old->flows[i].half_open);
@@ -289,7 +290,8 @@ static int carry_passes(struct takeover *takeover, struct carrying *carrying,
 		*old = *new;
 		*new = swap;
 		new->nr = 0;
-		/* In this order, a flow that is confirmed meanwhile is never missed. */
+		/* Read the half-open table first, so that a flow that leaves it meanwhile is not
+		 * missed. */
 		for (int half_open = 1; half_open >= 0 && r == 0; half_open--) {
 			new->half_open = half_open;
 			r = previous_flows(&takeover->previous, theirs, half_open,
@@ -328,7 +330,8 @@ static int carry_vport(struct takeover *takeover, struct carrying *carrying,
 		vport->spec->name, carrying->lost);
 }
 
-/* The hits of the vport's rules go into its rule_totals. Later ones are lost until ours leads. */
+/* Adds the previous datapath's rule hits to the vport's rule_totals. Hits between now and the
+ * switchover are lost. */
 static void carry_hits(struct takeover *takeover, const struct vport *vport,
 		       const struct vport *theirs)
 {
@@ -434,7 +437,7 @@ static int run_alone(void *object, struct vport *vport)
 	return switches_set(object, vport, 0, DFW_VPORT_UPGRADING);
 }
 
-/* The next start can repeat each step if this start is interrupted. */
+/* Switches enforcement to the new datapath. The next start can repeat each step after a crash. */
 static int lead(struct takeover *takeover)
 {
 	int r = unmark(takeover->vports);

@@ -4,8 +4,8 @@
 
 #include "loader/state/vports.h"
 
-/* An upgrade from a build whose maps ours cannot use: the steps of loader/kernel/previous.h. Errors
- * are logged. Without such a build beside ours these functions do nothing. */
+/* Upgrades from a build with incompatible maps, in the steps that loader/kernel/previous.h
+ * describes. Errors are logged. These functions do nothing unless such a build is loaded. */
 
 struct takeover {
 	const struct instance *instance;
@@ -20,12 +20,13 @@ struct takeover {
 int takeover_begin(struct takeover *takeover);
 /* Call it after the vports are created. Keeps held vports held: another host may have them. */
 int takeover_hold(struct takeover *takeover);
-/* Call it before attaching a vport. The vport joins only if the previous datapath has the
- * device. */
+/* Call it before attaching a vport. Both datapaths run on its device only if the previous one is
+ * attached there. */
 int takeover_meet(const struct vports *vports, struct vport *vport, uint32_t ifindex);
 /* Call it after the policy is realised. Our datapath takes over. */
 int takeover_finish(struct takeover *takeover);
-/* Call it after object_close(). Rolls the upgrade back if our datapath does not lead yet. */
+/* Call it after object_close(). Rolls the upgrade back if the new datapath has not taken over
+ * yet. */
 void takeover_end(struct takeover *takeover);
 
 #endif

@@ -113,7 +113,8 @@ static int attach_uplink(struct uplinks *uplinks, struct uplink *uplink, uint32_
 	return r;
 }
 
-/* Saves whether the device stripped tags, so that a later dfwd can restore that. */
+/* Attaches an uplink, and saves whether it stripped VLAN tags, so that a later dfwd can restore
+ * that. */
 static void attach_and_note(struct uplinks *uplinks, struct uplink *uplink, uint32_t ifindex)
 {
 	bool strips = uplink->strips;
@@ -129,7 +130,7 @@ bool uplinks_seen(struct uplinks *uplinks, uint32_t ifindex, const char *name)
 
 	if (holder == owner)
 		return owner != NULL;
-	if (holder) { /* renamed */
+	if (holder) { /* the uplink's device was renamed */
 		uplink_leave(uplinks->hooks, holder);
 		report_uplink(uplinks->events, holder, "its device has another name now");
 	}

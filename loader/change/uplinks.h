@@ -5,7 +5,7 @@
 #include "loader/kernel/uplink.h"
 #include "loader/state/vports.h"
 
-/* The uplinks of an instance: the list, its file state.db, their devices. */
+/* The uplinks of an instance. The list is saved in state.db. */
 
 struct uplinks {
 	const struct instance *instance;

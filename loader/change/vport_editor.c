@@ -189,7 +189,7 @@ static int make_vports(struct vport_editor *editor, struct new_vport *new, size_
 			r = vports_insert(editor->vports, new[i].vport);
 		vports[i] = new[i].vport;
 	}
-	/* One batch, since each update of a map of maps waits for a grace period. */
+	/* Use one batch, since each update of a map of maps waits for an RCU grace period. */
 	if (r == 0)
 		r = vports_install(editor->object, vports, nr);
 	for (size_t i = 0; i < nr && r == 0; i++)
@@ -231,7 +231,7 @@ static int add_new_vports(struct vport_editor *editor, struct new_vport *new, si
 	if (r == 0)
 		return 0;
 	why = must_have(strdup(failure_text(r)));
-	/* The tables may have the vports already. */
+	/* Undo the addition, also in the kernel's tables, which may have the vports already. */
 	db_rollback(&transaction);
 	unmake_vports(editor->vports, new, nr);
 	vports_realise(editor->realised);
@@ -247,7 +247,8 @@ bool vport_forget_migrated(struct vport_editor *editor, const char *name,
 	return any;
 }
 
-/* O6: removes the returned vports that have the new one's device. That device stays blocked. */
+/* Removes the vports that dfwd has re-created for a returning VM, if the new vport has their
+ * device. The device stays blocked meanwhile (O6). */
 static int displace_returned(struct vport_editor *editor, const struct vport_spec *spec,
 			     struct policy_errors *errors)
 {
@@ -413,7 +414,8 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 
 /* ---- By pattern ------------------------------------------------------------------------------ */
 
-/* Adds a vport that denies and does not affect the others. The next policy may accept it. */
+/* Adds a vport that the policy refuses. It drops everything, and does not affect the other vports.
+ * The next policy may accept it. */
 static int add_left_out(struct vport_editor *editor, struct vport_spec **spec)
 {
 	struct new_vport new = {.spec = spec};
@@ -605,7 +607,8 @@ static bool prepares(struct realised *realised)
 	return r == 0;
 }
 
-/* An active vport is left out only if the end of a commit-confirm has removed its profile. */
+/* Whether the vport may be excluded from compiling, so that it drops everything. An active vport is
+ * excluded only if a reverted commit-confirm has removed its profile. */
 static bool may_leave_out(const struct policy *policy, const struct vport *vport)
 {
 	if (!vport->spec->pattern[0])
@@ -679,7 +682,7 @@ void vports_realise_pending(struct realised *realised)
 		if (r == 0 || vports_realise(realised) == 0)
 			return;
 	}
-	/* The build that ends the lag looks at all vports. */
+	/* The next successful rebuild resolves all vports anyway. */
 	realised->vports->news.unresolved = (struct slot_set){};
 	json_decref(TAKE_PTR(remote->unresolved));
 }

@@ -9,7 +9,7 @@
 /* Changes to the list of vports. Each is all or nothing in the kernel, in the list and on disk.
  * -EINVAL and -EEXIST mean wrong input. Policy errors go to *errors; other errors are logged. */
 
-/* The parts that a change of a vport touches. */
+/* The components of dfwd that a change of a vport involves. */
 struct vport_editor {
 	const struct instance *instance;
 	const struct object *object;
@@ -19,7 +19,8 @@ struct vport_editor {
 	struct bridges *bridges;
 	struct bridge_guard *bridge_guard;
 	struct enforcer *enforcer;
-	/* early_block_device(), whose file calls this one. */
+	/* A callback for early_block_device(), which avoids a circular dependency between the
+	 * files. */
 	struct early_block *early_block;
 	int (*block)(struct early_block *early_block, uint32_t ifindex);
 
@@ -61,8 +62,9 @@ int vport_may_change(const struct vport *vport, const struct vport_spec *spec);
  * exists. */
 int vport_must_be_ours(const struct instance *instance, const struct vport *vport);
 
-/* Compiles the active policy for all current vports. The kernel gets only differences. After a
- * failure realised_lags() holds, the overrides are up to date, and policies_retry() goes on. */
+/* Compiles the active policy for all vports, and writes the differences to the kernel. After a
+ * failure, realised_lags() is true, the override map is up to date, and policies_retry() tries
+ * again. */
 int vports_realise(struct realised *realised);
 /* Brings to the kernel the changes of other hosts' vports, and those that vports_touch() has noted.
  * A failure is handled as in vports_realise(). */

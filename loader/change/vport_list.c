@@ -78,7 +78,8 @@ const struct vport *vport_equal(const struct vports *vports, const struct vport_
 	return NULL;
 }
 
-/* A list must not take a vport out of its follower's tiers. spec_read() keeps these tags. */
+/* Keeps the tags that dfw-follow has set, so that a list cannot remove a vport from the tiers that
+ * select it by them. spec_read() preserves these tags. */
 static int copy_follower_tags(struct vport_spec *spec, const struct vport *old)
 {
 	int r = 0;
@@ -215,7 +216,7 @@ static void plan_removals(const struct vports *vports, const struct vport_list *
 	for (size_t i = 0; i < vports->nr; i++) {
 		struct vport *vport = vports->list[i];
 
-		/* A list of the VMs must not open the host, or a platform's guests. */
+		/* Pruning spares the host's own vports and those that are managed automatically. */
 		if (!vport->spec->pattern[0] && !vport->spec->arriving &&
 		    !spec_is_host(vport->spec) && !spec_is_followed(vport->spec) &&
 		    !listed[vport->slot])

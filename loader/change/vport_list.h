@@ -13,7 +13,7 @@ const struct vport *vport_equal(const struct vports *vports, const struct vport_
 
 struct vport_list {
 	const struct vport_apply_arguments *request;
-	bool forwarded; /* by another host: without `force`, no vport may leave its running VM */
+	bool forwarded; /* sent by another host: only `force` may take a vport from a running VM */
 };
 
 /* Makes the vports match the list. Checks the whole list before any change, and adds all new vports

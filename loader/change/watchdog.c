@@ -19,9 +19,9 @@
 #include "watchdog.h"
 
 #define POLL_MS	     1000
-#define GRACE_MS     2000   /* the time that dfwd gets to revert by itself ... */
-#define BUSY_US	     100000 /* ... which is extended while it uses so much CPU time in it ... */
-#define GRACE_MAX_MS 30000  /* ... up to this limit */
+#define GRACE_MS     2000   /* the time that dfwd gets to revert by itself */
+#define BUSY_US	     100000 /* CPU time per GRACE_MS for which dfwd gets an extension */
+#define GRACE_MAX_MS 30000  /* the limit of all extensions together */
 #define MAX_WORDS    32
 #define TICKET_LEN   64
 #define FENCE_SIGNAL SIGUSR2
@@ -32,7 +32,8 @@ static struct {
 	char **argv;
 } own;
 
-/* A watchdog is responsible for its generation as long as this file holds its ticket. */
+/* Returns the path of the file that names the watchdog responsible for a generation. A watchdog
+ * exits once the file no longer holds its id (ticket). */
 static const char *ticket_path(const struct instance *instance, uint32_t generation, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/unconfirmed.%" PRIu32, instance->run_dir, generation);
@@ -100,7 +101,8 @@ void watchdog_start(const struct instance *instance, uint32_t generation, uint64
 	argv[nr] = option;
 	argv[nr + 1] = ticket;
 	r = spawn(argv, &pid);
-	/* The child exits when the watchdog is ready and has written its ticket. */
+	/* The child exits once the watchdog is ready and has registered itself in its ticket
+	 * file. */
 	if (r == 0 && waitpid(pid, NULL, 0) < 0)
 		r = -errno;
 	if (r == 0 && access(ticket_path(instance, generation, path), F_OK) < 0)

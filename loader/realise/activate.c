@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Tells the datapath which generation, revision and bank are active. */
+/* Tells the datapath which policy generation, revision and bank (one of two sets of maps) are
+ * active. */
 #include "clock.h"
 #include "log.h"
 #include "revision.h"

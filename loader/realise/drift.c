@@ -29,13 +29,14 @@ struct drift {
 	struct arena *arena;
 	struct vport_drift_list *drifted;
 	uint64_t found, wanted; /* hashes */
-	/* The kernel is compared with dfwd's tables, but these not with the other hosts' vports. */
+	/* Skips checking dfwd's tables against the other hosts' vports. The kernel is still
+	 * compared. */
 	bool only_own;
 	bool tables_differ;
 	struct ruleset_hashes *rules, *rows; /* by the index in the kernel */
 };
 
-/* The name "*" stands for all vports. */
+/* Records a difference at the vport `name`, or with "*" at all vports. */
 static void add_difference(const struct drift *drift, const char *name, const char *what)
 {
 	struct vport_drift *difference = list_push(drift->arena, drift->drifted);
@@ -97,7 +98,8 @@ static int compare_vport_rules(struct drift *drift, const struct vport *vport,
 	return r;
 }
 
-/* Packets are really looked up in the rows. Their layout is known only for the live tables. */
+/* Compares the rule bitmaps (rows) in which packets are looked up. Their layout is known only while
+ * dfwd has its copy of the active tables. */
 static int compare_vport_rows(struct drift *drift, const struct vport *vport,
 			      const struct dfw_vport_config *config,
 			      const struct compiled_vport *wanted)
@@ -127,7 +129,8 @@ static int compare_vport_rows(struct drift *drift, const struct vport *vport,
 	return r;
 }
 
-/* All vports share these tables. Their effective vports must equal a resolution of all vports. */
+/* Compares the tables that all vports share. Also checks that their incrementally updated vports
+ * equal the result of resolving all vports from scratch. */
 static int compare_tables(struct drift *drift)
 {
 	const struct live *live = &drift->realised->live;
@@ -135,7 +138,7 @@ static int compare_tables(struct drift *drift)
 	uint64_t found = 0, wanted = 0;
 	int r = tables_hash(object, live->tables, live->compiled, &found);
 
-	/* A change that waits for the end of this turn of the loop is no drift. */
+	/* A change that is pending until the end of this event loop iteration is not drift. */
 	drift->tables_differ =
 		!drift->only_own && !drift->realised->vports->news.unresolved.nr &&
 		!effective_vports_match(&live->effective_vports, &drift->revision->resolution);
@@ -144,7 +147,7 @@ static int compare_tables(struct drift *drift)
 	if (r < 0)
 		return r;
 	r = listed_hashes(&drift->realised->lists, object, &found, &wanted);
-	/* The next policy that is applied repairs the list, too. */
+	/* Mark a differing address list as stale, so that the next apply repairs it. */
 	drift->realised->lists.stale |= found != wanted;
 	return compare_hashes(drift, r, found, wanted, &drift->tables_differ);
 }
@@ -257,8 +260,8 @@ void drift_scan_step(struct drift_scan *scan, struct realised *realised, uint64_
 	};
 	int r = 0;
 
-	/* Without its copy of the active tables, dfwd would have to compile the policy. A kernel
-	 * that is known to lag is a problem of its own. */
+	/* Skip the scan if dfwd has no copy of the active tables, since it would have to compile
+	 * the policy. Tables that are known to be out of date are reported separately. */
 	if (realised->live.compiled && !realised_lags(realised))
 		r = compare_kernel(&drift, &scan->next, budget_ns);
 	else

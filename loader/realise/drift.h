@@ -22,11 +22,12 @@ struct drift_findings {
 	struct vport_drift_list list;
 };
 
-/* The same comparison in steps, for `status`, which examines the devices by itself. */
+/* An incremental drift_check() for `status`. It skips the devices, which `status` examines
+ * itself. */
 struct drift_scan {
 	size_t next; /* the vport at which the scan goes on; 0: no scan is under way */
 	struct drift_findings found;   /* the differences so far */
-	struct drift_findings drifted; /* those of the last complete scan */
+	struct drift_findings drifted; /* the differences from the last complete scan */
 };
 
 /* Begins or continues a scan, and spends up to `budget_ns` on vports. A failure to read the kernel

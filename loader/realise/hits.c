@@ -22,7 +22,8 @@ static void add_hits(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part
 		sum->last_hit_ns = part->last_hit_ns;
 }
 
-/* A map of fewer totals forgets none when it grows. */
+/* A rule_totals map with fewer entries keeps all of them when it grows, even those of removed
+ * rules. */
 #define TOTALS_KEPT 1024
 
 static int copy_total(const void *rule, const void *total, void *to)
@@ -121,7 +122,7 @@ static int fold_all(const struct object *object, const struct vport *vport, int 
 	return 0;
 }
 
-/* Adds up the parts of the map. *sums is malloc'd. */
+/* Sums each rule's counters over all shards of the `hits` map. *sums is malloc'd. */
 static int sum_parts(int hits, uint32_t hits_count, struct dfw_rule_hits **sums)
 {
 	_cleanup_free_ struct dfw_rule_hits *read = NULL;

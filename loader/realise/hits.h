@@ -8,7 +8,7 @@
 #include "loader/kernel/vport_maps.h"
 
 /* Adds the counts of a vport's previous `hits` map to its rule_totals, by stable id and direction.
- * The map must be idle: call this a grace period after the flip. */
+ * The map must be idle: call this an RCU grace period after the switch to the new revision. */
 int hits_fold(const struct object *object, const struct vport *vport, int previous_hits,
 	      const struct dfw_rule_total_key *rules, uint32_t hits_count);
 /* Adds the counts of another build's rule_totals to the vport's. Errors are logged. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Installs a revision. No packet sees these changes before the bank flips. */
+/* Installs a revision in the inactive set of maps (bank). No packet sees it until the banks
+ * flip. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -305,7 +306,7 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 	return 0;
 }
 
-/* Computes the state of wanted.list[i]. It keeps the slot and the switches of `active`. */
+/* Computes the config of wanted.list[i]. It keeps the slot and the run-time flags of `active`. */
 static int fill_config(const struct revision *revision, size_t i,
 		       const struct dfw_vport_config *active, struct installed_vport *installed)
 {
@@ -329,8 +330,8 @@ static int fill_config(const struct revision *revision, size_t i,
 	return 0;
 }
 
-/* A starting VM waits for its vport. So in place the vport gets its final maps at once, the same
- * ones in both banks, and no bank flips for it. */
+/* A starting VM waits for its vport, so this must be quick. For an in-place change the vport gets
+ * its final maps at once, in both the active and the inactive bank, and needs no flip. */
 int revision_create_vport(struct revision *revision, struct vport_spec **spec, uint32_t slot,
 			  struct vport **vport)
 {

@@ -52,7 +52,7 @@ static int insert_listed(int map, const struct prefix_list *items, const struct 
 	return r;
 }
 
-/* Gives the addresses that have an element their planned class. */
+/* Writes the planned class of each address that is in the kernel's hash already. */
 static int reclass_listed(const struct address_list *list, const struct object *object)
 {
 	struct dfw_reclass_request request = {.tables = DFW_LISTED};
@@ -151,7 +151,7 @@ int listed_tidy(struct listed *listed, const struct object *object)
 
 struct list_sum {
 	uint64_t hash; /* a sum, since the kernel returns elements in any order */
-	size_t nr;     /* with the tombstones */
+	size_t nr;     /* elements, including addresses that have left all groups */
 };
 
 static int sum_listed(const void *address, const void *value, void *data)
@@ -164,7 +164,8 @@ static int sum_listed(const void *address, const void *value, void *data)
 	return 0;
 }
 
-/* Sums both lists. *map gets the kernel's hash, or is negative if there is none. */
+/* Computes checksums of dfwd's address list and the kernel's. *map gets the descriptor of the
+ * kernel's hash map, or is negative if there is none. */
 static int sum_lists(const struct listed *listed, const struct object *object, int *map,
 		     struct list_sum *found, struct list_sum *wanted)
 {

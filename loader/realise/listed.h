@@ -26,10 +26,10 @@ void listed_close(struct listed *listed);
 /* Makes the kernel's list equal dfwd's, if it is stale. No change may be planned. Sets *changed if
  * an address has got other groups. */
 int listed_restore(struct listed *listed, const struct object *object, bool *changed);
-/* Writes and commits the planned change. The active tables must have its pairs. After an error
- * the list may be stale. */
+/* Writes and commits the planned change. The active tables must already have the address classes
+ * that it needs. After an error the list may be stale. */
 int listed_write(struct listed *listed, const struct object *object);
-/* Frees the tombstones, if they are the majority. */
+/* Frees the elements of addresses that have left all groups, if they are the majority. */
 int listed_tidy(struct listed *listed, const struct object *object);
 
 /* Hash the kernel's list and dfwd's, without tombstones. */

@@ -43,7 +43,7 @@ static void take_tables(struct live *live, struct revision *revision)
 	uint64_t services;
 
 	services = services_hash(compiled->l4);
-	/* The kernel has these tables now. */
+	/* Free the tables that are now needed only in the kernel. */
 	free(TAKE_PTR(compiled->exact));
 	free(TAKE_PTR(compiled->prefixes));
 	free(TAKE_PTR(compiled->prefixes4));
@@ -275,14 +275,16 @@ static void undo_addresses(struct live *live, const struct object *object,
 	object_grace_period(object);
 }
 
-/* Writes the rows first, so that no element ever names a class that a rule set lacks. */
+/* Writes the rule bitmaps (rows) first, so that no address ever has a class that a rule set
+ * lacks. */
 static int write_changes(struct live *live, const struct object *object,
 			 const struct compiled_changes *changes)
 {
 	size_t done = 0;
 	int r = write_rows(live, object, &changes->rows);
 
-	/* A pair that no address has does no harm, so pairs are not undone. */
+	/* New pairs of address classes are not undone after an error, since unused ones are
+	 * harmless. */
 	if (r == 0)
 		r = write_addresses(live, object, &changes->pairs, &(size_t){0});
 	if (r == 0)

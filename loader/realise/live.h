@@ -18,14 +18,14 @@ struct revision;
 struct live {
 	struct compiled *compiled; /* NULL: not known */
 	uint32_t tables;
-	uint32_t *rulesets;    /* index of each compiled rule set ... */
-	struct row_maps *maps; /* ... and its maps */
+	uint32_t *rulesets;    /* the kernel's index of each compiled rule set */
+	struct row_maps *maps; /* the maps of each compiled rule set */
 	int exact;	       /* fds, -1: not open */
 	int prefix;
 	int spaces;
 	uint64_t services;			  /* hash of the service classes */
 	struct dfw_v4_node *v4;			  /* mapped; NULL: not open */
-	struct effective_vports effective_vports; /* each vport's part in the tables */
+	struct effective_vports effective_vports; /* the vports as the tables have them */
 	bool resolved;	     /* `effective_vports` is known; a host without vports has no tables */
 	bool touched;	     /* changed in place since they were installed */
 	uint64_t changed_ns; /* time of the last change */

@@ -13,7 +13,8 @@
 #include "policy/language/model.h"
 #include "realise.h"
 
-/* Up to this many blocks are all copied into the overrides. Of a longer list, only new ones are. */
+/* Up to this many blocked prefixes are all copied into the override map; beyond it, only new
+ * ones. */
 #define COPIED_BLOCKS_MAX 4096
 
 /* ---- The map --------------------------------------------------------------------------------- */
@@ -185,8 +186,8 @@ static bool scheduled_denial_holds(const struct policy *policy)
 	return false;
 }
 
-/* Ends the rules whose time is over. A denial stays while the schedule of another one holds: that
- * may be its successor, which the kernel lacks. */
+/* Withdraws the timed rules that have ended. A deny rule stays while another timed deny rule is
+ * due, since that may be its successor, which the kernel lacks. */
 static int follow_times(struct realised *realised, const struct policy *policy)
 {
 	const bool denials_stay = scheduled_denial_holds(policy);
@@ -273,9 +274,9 @@ static void find_use(const struct operand_list *list, struct group_use *groups,
 	}
 }
 
-/* Takes from former members of the group `name` whatever the tier's rules granted them. A rule that
- * denied them goes on doing so, since it may cover them in another way, too. The built-in denials
- * are the exception, if the remaining blocks have been copied. */
+/* Withdraws what the tier's rules allowed to the former members of the group `name`. Deny rules
+ * keep matching them, since they may also match for another reason. The built-in block rules are
+ * the exception, if the remaining blocks have been copied into the overrides. */
 static int leave_tier(struct realised *realised, const struct tier *tier, struct group_use *groups,
 		      const char *name, const struct prefix_list *list)
 {

@@ -27,7 +27,8 @@ static void took(uint64_t *us, uint64_t *since)
 
 /* ---- Prepare --------------------------------------------------------------------------------- */
 
-/* If a change concerns more vports than these and a quarter of all, compiling is cheaper. */
+/* Compiling is cheaper than an in-place change that affects more than this many vports and more
+ * than a quarter of all. */
 #define FEW_VPORTS 256
 
 /* Frees the results for the vports, but not the list of them. */
@@ -68,7 +69,7 @@ void log_policy_errors(struct policy_errors *errors)
 
 int fail_policy(int r, struct policy_errors *errors)
 {
-	/* The text of the last call stays. */
+	/* Go backwards: fail() keeps the text of its last call, which should be the first error. */
 	for (size_t i = errors->nr; i-- > 0;) {
 		const struct policy_error *error = &errors->list[i];
 
@@ -91,7 +92,8 @@ int realised_fail(struct realised *realised, int r)
 		log_error("the kernel lacks the wanted state: %s", realised->failure);
 	/* A change in place would build on outdated tables. */
 	live_forget(&realised->live);
-	/* Overrides name built-in rules that the tables may lack. */
+	/* Events need the names of built-in rules that overrides use, and that the tables may
+	 * lack. */
 	if (begins && realised->policy)
 		events_set_policy(realised->events, realised->policy);
 	return r;
@@ -118,7 +120,8 @@ static const struct vport_spec *find_local(const void *data, const char *name)
 	return vport->spec;
 }
 
-/* Resolves the claims of the wanted vports, as a change or as all of the cluster's. */
+/* Resolves conflicts of names and addresses: for the changed vports, or for `all` of the
+ * cluster. */
 static int resolve_wanted(struct revision *revision, bool all)
 {
 	const struct wanted *wanted = &revision->wanted;
@@ -140,7 +143,7 @@ static int resolve_wanted(struct revision *revision, bool all)
 			      &change);
 }
 
-/* Makes the resolution, and lets `wanted` have each vport of this host that is in it. */
+/* Resolves conflicts between vports, and adds each affected local vport to `wanted`. */
 static int list_revision_vports(struct revision *revision, bool all)
 {
 	const struct vports *vports = revision->realised->vports;
@@ -298,7 +301,7 @@ static int prepare_revision(struct revision *begun, enum scope scope, struct rev
 	return r;
 }
 
-/* NULL: no memory. */
+/* Allocates a revision. Returns NULL without memory. */
 static struct revision *revision_new(struct realised *realised, const struct policy *policy,
 				     uint32_t generation)
 {
@@ -353,7 +356,8 @@ int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
 	wanted_reduce(wanted);
 	new = revision_new(realised, realised->policy, realised->revision.generation);
 	if (new) {
-		/* After a boot, a kernel that lags has no generation yet. */
+		/* After a boot, the kernel has no generation until a policy has been loaded
+		 * successfully. */
 		if (realised->policy && !new->generation)
 			new->generation = realised->store->active;
 		new->wanted = *wanted;
@@ -404,7 +408,8 @@ static void resolve_vport(struct realised *realised, struct vport *vport,
 		realised->stale_pins = true;
 }
 
-/* A vport's switches are written through its pin, so they would be lost while that is stale. */
+/* Repairs pins that point to old maps. A vport's flags are written through its pin, and would be
+ * lost. */
 static int renew_stale_pins(struct realised *realised)
 {
 	const struct vports *vports = realised->vports;
@@ -475,7 +480,7 @@ static void note_conflicts(const struct revision *revision)
 	}
 	if (!revision->in_place)
 		conflicts_restart(conflicts, revision->realised->instance->db);
-	/* The resolution lacks the vports that are gone. */
+	/* A removed vport is not among the resolved ones, so its conflicts are dropped here. */
 	if (gone)
 		conflicts_remove(conflicts, uuid_format(gone->spec->uuid, text));
 	json_object_foreach (revision->realised->remote.unresolved, uuid, value)
@@ -483,7 +488,7 @@ static void note_conflicts(const struct revision *revision)
 	conflicts_note(conflicts, &revision->resolution.now, revision->resolution.specs.items);
 }
 
-/* The kernel has all changes now. */
+/* Gives the vports their new specs, once the kernel has all changes. */
 static void take_specs(struct revision *revision)
 {
 	struct vports *vports = revision->realised->vports;
@@ -547,8 +552,8 @@ static int install_in_kernel(struct revision *revision)
 	return r;
 }
 
-/* A stale list is restored last, just before the flip. Its classes may be unknown to the active
- * tables, and the packets of such addresses drop until the flip. */
+/* Installs the revision, and repairs a stale address list as the last step. The active tables may
+ * not know the list's classes, so those addresses' packets drop until the revision is activated. */
 static int install_with_list(struct revision *revision)
 {
 	struct realised *realised = revision->realised;
@@ -562,7 +567,7 @@ static int install_with_list(struct revision *revision)
 	return r;
 }
 
-/* The new tables hold the whole wanted state, so they need no overrides. */
+/* Clears the failure state and the overrides, now that the kernel's tables are up to date. */
 static void end_lag(const struct revision *revision)
 {
 	struct realised *realised = revision->realised;
@@ -583,7 +588,7 @@ static void end_lag(const struct revision *revision)
 	}
 }
 
-/* Builds the new tables beside the active ones, then flips. */
+/* Builds the new tables beside the active ones, then switches to them atomically. */
 static int commit_rebuilt(struct revision *revision)
 {
 	struct realised *realised = revision->realised;
@@ -670,7 +675,7 @@ static int commit_in_place(struct revision *revision)
 		r = renew_stale_pins(realised);
 	if (r == 0)
 		r = open_new_vports(revision);
-	if (r < 0) /* the tables are ahead of the vports */
+	if (r < 0) /* the tables have a change that the vports lack */
 		return realised_fail(realised, r);
 	take_specs(revision);
 	if (revision->policy && (changed || revision->changed))
@@ -704,7 +709,7 @@ static int commit_rollback(struct revision *revision)
 	r = overrides_roll_back(realised, realised->policy, revision->policy);
 	if (r < 0)
 		return r;
-	/* A restart takes the kernel's generation for the wanted one. */
+	/* Store the new generation in the kernel anyway, since a restarted dfwd resumes from it. */
 	realised->listed = false;
 	return revision_activate(realised, revision->generation, realised->revision.bank);
 }
@@ -738,7 +743,7 @@ int realise_tidy(struct realised *realised)
 
 	if (!realised->untidy)
 		return 0;
-	/* Packets from before the flip may still read the previous tables. */
+	/* Packets that arrived before the switch may still be reading the previous tables. */
 	if (!realised->unwatched)
 		object_grace_period(realised->object);
 	r = install_find_use(realised, &use);

@@ -38,7 +38,7 @@ struct took {
 	uint64_t compile_us;
 	uint64_t make_us;   /* creating and filling maps */
 	uint64_t put_us;    /* updating maps of maps, with a grace period */
-	uint64_t settle_us; /* after the flip: another grace period, counters, pins */
+	uint64_t settle_us; /* after activation: an RCU grace period, counters, pins */
 };
 
 void revision_free(struct revision **revision);

@@ -28,26 +28,27 @@ struct realised {
 	/* A policy whose commit-confirm ended while no dfwd ran. The kernel still has it. */
 	struct policy *unconfirmed;
 	struct {
-		bool changed;	 /* some were written, but are not in effect yet */
+		bool changed;	 /* overrides were written, but are not in effect yet */
 		bool incomplete; /* a write has failed */
 	} overrides;
-	uint32_t serial; /* the newest rule set's */
+	uint32_t serial; /* the serial number of the newest rule set */
 	bool stale_pins; /* some vports' pins still name the previous revision's maps */
 	bool untidy;	 /* the kernel still holds the previous revision's tables */
 	bool listed;	 /* the pin `rules` has this policy */
-	bool unwatched;	 /* a grace period has passed since that revision was active */
+	bool unwatched;	 /* an RCU grace period has passed since the previous revision */
 	/* Changes of groups and vports since the start. */
 	struct {
 		uint64_t in_place;
 		uint64_t rebuilt;
 		uint64_t no_space; /* rebuilt for lack of space */
 	} changes;
-	int64_t booted; /* the time of boot by the clock, as groups_time() saw it last */
+	int64_t booted; /* the wall-clock time of the boot, to detect clock jumps */
 	struct group_members members;	       /* added to groups at run time */
-	bool members_unsynced;		       /* a power failure would undo their last changes */
-	bool members_unsaved;		       /* the database lacks a change of them */
-	struct listed lists;		       /* the whole addresses among them */
-	bool trim;			       /* a long list has used memory */
+	/* a power failure would undo the last changes of members */
+	bool members_unsynced;
+	bool members_unsaved;		       /* the database lacks a change of members */
+	struct listed lists;		       /* the members that are single addresses */
+	bool trim;			       /* malloc_trim() is due after a long list */
 	char policy_object[POLICY_OBJECT_LEN]; /* the policy's name in the cluster, or "" */
 	struct remote_vports remote;
 	struct conflicts conflicts;

@@ -39,7 +39,7 @@ struct found {
 	bool pin_is_active[DFW_MAX_VPORTS]; /* the pin `config` names the active bank's map */
 	struct dfw_vport_config configs[DFW_MAX_VPORTS];
 	struct slot_devices devices;
-	/* Many vports share a rule set. */
+	/* The rule ids of a rule set, cached since many vports share one. */
 	struct rule_ids {
 		uint32_t *ids; /* NULL: not read yet */
 		uint32_t nr;
@@ -93,8 +93,8 @@ static int read_found_rules(const struct object *object, struct found *found,
 	return 0;
 }
 
-/* The pin `hits` still names the previous bank's map when a daemon died between the flip and
- * hits_fold. */
+/* Saves the rule hits of the previous revision, if dfwd died between activating the new one and
+ * hits_fold(). The pin `hits` then still points to the old map. */
 static int fold_left_over(struct realised *realised, struct found *found, struct vport *vport)
 {
 	_cleanup_close_ int pinned = vport_open_map(realised->object, vport, "hits");
@@ -252,7 +252,7 @@ static int restore_existing(struct realised *realised, struct found *found,
 		r = restore_vport(realised, found, *vport);
 	if (r == 0)
 		r = attach_find(realised->vports->hooks, &found->devices, *vport);
-	/* We no longer know since when a vport that waits for its VM has been enforced. */
+	/* For a held vport, the time at which it was attached was lost in the restart. */
 	if (r == 0 && (*vport)->ifindex && (*vport)->config.flags & DFW_VPORT_HELD)
 		(*vport)->late = attach_is_late((*vport)->ifindex);
 	return r;
@@ -385,7 +385,8 @@ static void remove_unknown(const struct vports *vports, const struct found *foun
 		   config->name);
 	*vport = (struct vport){.slot = config->slot, .spec = TAKE_PTR(spec), .state = -1};
 	attach_find(vports->hooks, &found->devices, vport);
-	/* A single filter does not count as attached, but it must go, too. */
+	/* A device with a filter in only one direction does not count as attached. Remove that
+	 * filter, too. */
 	if (!vport->ifindex)
 		vport->ifindex = found->devices.ifindex[vport->slot];
 	vport_remove(vports, vport);

@@ -6,9 +6,9 @@
 #include "realise.h"
 #include "realised.h"
 
-/* The inside of a revision, for the files that make one. */
+/* The internals of a revision, shared by the files that build one. */
 
-/* A vport's state after the bank has flipped. */
+/* A vport's state once the revision is active. */
 struct installed_vport {
 	struct dfw_vport_config config;
 	struct dfw_rule_total_key *rules;
@@ -23,8 +23,8 @@ struct revision {
 	const struct policy *policy; /* NULL: none */
 	uint32_t generation;
 	bool rollback;	   /* if it cannot be built, overrides stand in for it */
-	int compile_error; /* of a rollback: a negative errno, or 0 */
-	/* In place, these two have only the vports that the change concerns. */
+	int compile_error; /* why a rollback did not compile: a negative errno, or 0 */
+	/* For an in-place change, the next two members have only the affected vports. */
 	struct wanted wanted;
 	struct resolution resolution; /* empty without a policy */
 
@@ -32,13 +32,13 @@ struct revision {
 	struct compiled *compiled;  /* NULL: no policy, or in place */
 	struct compiled_vport *fit; /* in place: stands in for the compiler's vports */
 	/* These are indexed like `wanted`. */
-	const struct compiled_vport **of_vport; /* NULL: denies */
+	const struct compiled_vport **of_vport; /* a NULL entry: the vport drops everything */
 	struct installed_vport *installed;
 
 	struct index_use use; /* indices used by the active bank or by this revision */
 	uint32_t tables;
-	uint32_t *rulesets;    /* index of each compiled rule set ... */
-	struct row_maps *maps; /* ... and its maps */
+	uint32_t *rulesets;    /* the kernel's index of each compiled rule set */
+	struct row_maps *maps; /* the maps of each compiled rule set */
 	struct outer_batch batch;
 	bool renewed; /* some active rule sets got new serials */
 	bool changed;

@@ -125,7 +125,8 @@ int staged_tables_put(struct realised *realised, const struct staged_tables *tab
 {
 	int r = 0;
 
-	/* The totals come first, so that even a full map counts its losses. */
+	/* Create the entries for the totals first, so that overflows are counted even if the map is
+	 * full. */
 	for (uint16_t i = 0; i < DFW_DIFFERENCE_TOTALS; i++)
 		bpf_map_update_elem(realised->object->disagreements,
 				    &(struct dfw_difference_key){.slot = i},
@@ -159,7 +160,8 @@ static inline void destroy_judge(struct dfw_judge **judge)
 }
 #define _cleanup_judge_ _cleanup_(destroy_judge)
 
-/* The program has private copies of the maps that it writes while it classifies. */
+/* Whether the program that evaluates flows shares this map with the datapath. It has private copies
+ * of the maps that it writes. */
 static bool is_shared(const char *name)
 {
 	return strcmp(name, "packets") != 0 && strcmp(name, "queries") != 0 &&
@@ -187,7 +189,7 @@ struct judging {
 	void *data;
 };
 
-/* Judges the flow as if its answers had these match fields, see dfw_fields_word(). */
+/* Evaluates the flow as if its reply packets had these match fields; see dfw_fields_word(). */
 static int run_judge(const struct judging *judging, const struct view_flow *flow, uint32_t packed,
 		     union dfw_judge_verdict *verdict)
 {
@@ -207,8 +209,8 @@ static uint32_t class_of_fields(const struct compiled *compiled, uint32_t packed
 	return compiled->l4[value / DFW_L4_BLOCK].classes[value % DFW_L4_BLOCK];
 }
 
-/* The match fields of a flow's answers are unknown. If a rule must allow the answers, this tries
- * all values that the policy tells apart. */
+/* Evaluates a flow under the loaded policy. The match fields of its replies are unknown, so if a
+ * rule must allow the replies, this tries all values that the policy distinguishes. */
 static int judge_flow(const struct view_flow *flow, void *data)
 {
 	const struct judging *judging = data;

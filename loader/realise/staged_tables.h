@@ -34,9 +34,10 @@ int staged_tables_load(struct realised *realised, const struct policy *policy,
 		       struct policy_errors *errors);
 void staged_tables_free(struct staged_tables *tables);
 
-/* Makes it the staged policy, which is asked about each packet that may begin a flow. */
+/* Makes these tables the staged policy, which is evaluated for each packet that may begin a
+ * flow. */
 int staged_tables_put(struct realised *realised, const struct staged_tables *tables);
-/* Stops asking the staged policy. */
+/* Stops evaluating the staged policy. */
 int staged_tables_end(struct realised *realised);
 
 /* Asks the kernel about each active flow of all vports. Calls `each` for those that would end. */

@@ -17,7 +17,7 @@
 
 #define RETRY_NS      1000000000ULL
 #define SAVE_NS	      5000000000ULL
-#define SERVE_AT_ONCE 64 /* packets, before other things have their turn */
+#define SERVE_AT_ONCE 64 /* messages per iteration of the event loop */
 
 static void check_watched(int r)
 {
@@ -56,7 +56,7 @@ static void send_notice(struct dfwd *d, const struct operation *operation, const
 	check_sent(d, sync_link_send(&d->cluster.link, rpc_request_encode(&request), fds, nr_fds));
 }
 
-/* NULL: no memory. */
+/* Describes a vport for dfwsyncd. Returns NULL without memory. */
 static json_t *vport_notice_json(const struct dfwd *d, const struct vport *vport)
 {
 	_cleanup_json_ json_t *json = spec_to_json(vport->spec);
@@ -194,7 +194,7 @@ void cluster_link_turn(struct dfwd *d)
 		tell_audited(d);
 	slot_set_foreach (&vports->news.untold, slot)
 		slot_set_put(&d->cluster.held, slot, true);
-	/* A new link gets all vports anyway. */
+	/* dfwsyncd gets all vports anyway when it reconnects. */
 	vports->news.all = false;
 	if (vports->news.untold.nr)
 		vports->news.untold = (struct slot_set){};
@@ -218,7 +218,7 @@ void cluster_link_close(struct dfwd *d)
 
 /* ---- Serving --------------------------------------------------------------------------------- */
 
-/* The way back for a reply. An id holds only within its connection. */
+/* Where to send a reply. A request's id is valid only within its connection. */
 struct link_sender {
 	uint64_t connection;
 	uint64_t id;
@@ -256,7 +256,7 @@ static int serve_packet(struct dfwd *d, const struct link_packet *packet)
 
 	if (r < 0)
 		return r;
-	/* A request must not overtake the kernel's news: a VM's tap comes just before its vport is
+	/* Read pending netlink messages first: a VM's tap appears just before its vport is
 	 * activated. */
 	if (!d->instance.detached)
 		devices_read(&d->devices);

@@ -14,13 +14,13 @@ struct dfwd;
  * works normally without dfwsyncd. */
 struct cluster_link {
 	struct sync_link link;
-	uint64_t connections; /* counts them: a request's id holds only within one */
+	uint64_t connections; /* counts connections: a request's id is valid only within one */
 	uint64_t retry_ns;    /* when to try to connect again */
 	/* when the lists are written at the latest; 0: nothing is to be written */
 	uint64_t save_ns;
 	uint64_t save_retry_ns;	      /* when to write them again after a failure */
 	struct slot_set held;	      /* the vports that may be held */
-	struct audit_backlog audited; /* changes that dfwsyncd has not got yet */
+	struct audit_backlog audited; /* audit entries that dfwsyncd has not got yet */
 	bool watches_capacity;	      /* packets wait until the socket takes more */
 	bool refused;		      /* a failure to connect has been logged */
 };

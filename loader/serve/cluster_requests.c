@@ -118,7 +118,7 @@ static int await_packets(const struct dfwd_request *request, struct arena *arena
 			 const struct vport_uuid *arguments, struct empty *result)
 {
 	(void)arena, (void)arguments, (void)result;
-	/* A VM is paused meanwhile, so use the faster wait. */
+	/* Wait for packets in flight by the faster method, since a migrating VM is paused. */
 	return object_packets_end(&request->d->object);
 }
 DFWD_SERVES(link_vport_quiet, await_packets);
@@ -139,8 +139,8 @@ static int activate_vport(const struct dfwd_request *request, struct arena *aren
 }
 DFWD_SERVES(link_vport_activate, activate_vport);
 
-/* A vport that stays for its device loses its flows. It may come back, but the flows that have
- * ended elsewhere meanwhile must not. */
+/* Releases a vport that has migrated away. If it is kept to block its device, its flows are
+ * removed, so that flows that end elsewhere cannot revive when the VM returns. */
 static int release_vport(const struct dfwd_request *request, struct arena *arena,
 			 const struct vport_release *arguments, struct empty *result)
 {

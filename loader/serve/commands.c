@@ -46,7 +46,7 @@
 
 #define MS_NS	      1000000
 #define LEAVE_MS      200 /* how long a last reply has to get out */
-#define SERVE_AT_ONCE 16  /* requests, before other things have their turn */
+#define SERVE_AT_ONCE 16  /* requests per iteration of the event loop */
 
 /* ---- audit-add, audit-keep ------------------------------------------------------------------- */
 

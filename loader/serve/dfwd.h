@@ -23,9 +23,9 @@
 #include "loop.h"
 #include "self_check.h"
 
-/* The process: all parts, the lowest first, and the loop. A single thread runs all but the early
- * block and the disk of `memory`. The layers below this one take only parts; see
- * docs/ARCHITECTURE.md. */
+/* All of dfwd's components, lowest layer first, and its event loop. One thread runs everything but
+ * the early block and the flow log's disk I/O. Lower layers get only the components that they need;
+ * see docs/ARCHITECTURE.md. */
 struct dfwd {
 	struct object object;
 	struct hooks hooks;

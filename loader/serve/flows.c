@@ -39,7 +39,8 @@ static int kill_listed(const struct object *object, const struct vport *vport,
 	size_t kept = 0;
 
 	for (size_t i = 0; i < list->nr; i++) {
-		/* The datapath does it, since it counts its flows and reports their end. */
+		/* The datapath removes the flow, since it counts its flows and reports their
+		 * end. */
 		int r = object_kill_flow(object, vport->slot, &list->keys[i]);
 
 		if (r < 0 && r != -EBUSY)

@@ -15,7 +15,7 @@ struct reply {
 	bool untrusted;		     /* the request comes from a host that is no operator */
 	const char *from;	     /* the asking host, by its certificate; NULL: this one */
 	struct control_call
-		*call; /* a handler that ends the call later takes it, and leaves NULL */
+		*call; /* a handler that replies later takes the call, and stores NULL */
 };
 
 struct dfwd_request {

@@ -7,8 +7,8 @@
 #include "log.h"
 
 #define FACTOR	 10
-#define BURST_NS (30 * SECOND_NS) /* so 3 s of work */
-#define LEAST_NS 2000000ULL	  /* for reading a request and sending its answer */
+#define BURST_NS (30 * SECOND_NS) /* a tenth of this, 3 s of work, is allowed in a burst */
+#define LEAST_NS 2000000ULL	  /* minimum charge, for reading a request and replying */
 
 bool time_budget_is_left(const struct time_budget *budget)
 {

@@ -8,7 +8,7 @@
 /* Limits one kind of work to a tenth of dfwd's time, after a burst. The costly requests of all
  * hosts that are no operators share one budget. */
 struct time_budget {
-	uint64_t paid_ns; /* by CLOCK_MONOTONIC: when all work so far will be paid for */
+	uint64_t paid_ns; /* when the budget is full again, by CLOCK_MONOTONIC */
 };
 
 /* Whether more work may be done now. */

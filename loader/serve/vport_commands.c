@@ -311,7 +311,7 @@ int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply *reply
 
 /* ---- quarantine and unquarantine ------------------------------------------------------------- */
 
-/* The VM may be the one from which operators log in to the hosts. */
+/* Makes the lockout check for a quarantine: operators may log in to the hosts from this VM. */
 static int check_quarantine(const struct dfwd *d, const struct vport *vport, bool on)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);

@@ -76,8 +76,8 @@ uint64_t commit_confirm_until_ms(const json_t *bundle)
 	return 0;
 }
 
-/* A clock that was set back to before the commit-confirm began is useless, so the commit-confirm
- * counts as over. */
+/* Computes the deadline from the wall clock, after a reboot. If the clock was set back to before
+ * the commit-confirm began, the deadline counts as passed. */
 static uint64_t resume_by_day(const json_t *confirm)
 {
 	json_int_t left = json_number(confirm, "until") - time(NULL);

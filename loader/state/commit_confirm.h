@@ -21,7 +21,7 @@ uint64_t boot_ms(void);
  * bundle arrives long after it was applied, because this host was away, the commit-confirm is
  * marked as ended. NULL: no memory, or "confirm" is invalid. */
 json_t *commit_confirm_begin(const json_t *bundle);
-/* Returns the deadline of such a bundle, by boot_ms(); 0: it awaits no confirmation. */
+/* Returns a bundle's local deadline, by boot_ms(); or 0 if it awaits no confirmation. */
 uint64_t commit_confirm_until_ms(const json_t *bundle);
 /* Like commit_confirm_until_ms, after a restart or a reboot. Returns 1 if the deadline has
  * passed. */

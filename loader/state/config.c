@@ -17,7 +17,7 @@
 #define CONFIG_MAX_BYTES (1 << 20)
 
 enum section {
-	SECTION_NONE,	/* before the first */
+	SECTION_NONE,	/* before the first section */
 	SECTION_FAULTY, /* its header has an error; its settings are skipped */
 	SECTION_DAEMON,
 	SECTION_VPORTS,
@@ -30,11 +30,11 @@ struct config_reader {
 	unsigned int line;
 	const char *line_start; /* to count columns from */
 	struct config *config;
-	enum section section;	       /* the current one */
+	enum section section;	       /* the section being read */
 	struct vport_pattern *pattern; /* the current section, if SECTION_VPORTS */
 	struct uplink_spec *uplink;    /* the current section, if SECTION_UPLINKS */
 	json_t *trusted;	       /* the current list, if SECTION_BRIDGES */
-	unsigned int given; /* bits of settings[]: of [daemon], and of the section we are in */
+	unsigned int given; /* a bit for each of settings[] seen in [daemon] or this section */
 	bool failed;	    /* the rest is still read, for its errors */
 };
 
@@ -263,7 +263,7 @@ static const char *const section_settings[] = {
 
 /* ---- Lines ----------------------------------------------------------------------------------- */
 
-/* NULL: there is none of this name in the section that we are in. */
+/* Returns the current section's setting of this name, or NULL. */
 static const struct setting *find_setting(const struct config_reader *reader, const char *key)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(settings); i++)

@@ -25,11 +25,11 @@ struct config {
 	unsigned int log_limit;	     /* logged verdicts a second; 0: none are logged */
 	/* seconds between two events of a long-lived flow; 0: none */
 	unsigned int flow_interval;
-	unsigned int history_days; /* for which flows are remembered; 0: they are not */
-	unsigned int history_size; /* MiB */
+	unsigned int history_days; /* retention of the flow log; 0 turns it off */
+	unsigned int history_size; /* size limit of the flow log, in MiB */
 	bool clsact;		   /* do not use tcx */
 	enum rate_limits rate_limits;
-	bool fast_path; /* packets may leave the normal way, where uplinks say so */
+	bool fast_path; /* allows the bridge bypass on uplinks that enable it */
 	struct uplink_spec uplinks[DFW_MAX_UPLINKS];
 	size_t nr_uplinks;
 	struct vport_pattern patterns[CONFIG_PATTERNS];

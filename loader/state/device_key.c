@@ -9,7 +9,7 @@
 void device_key_set(struct device_key *key, const struct vport_spec *spec)
 {
 	memset(key, 0, sizeof(*key));
-	/* Another guest may have a name by now that was found by a MAC. */
+	/* Ignore a device name that was found by MAC: another guest may have that name by now. */
 	if (!spec->found)
 		strcpy(key->name, spec->dev);
 	key->stable = spec_names_device(spec);
@@ -18,7 +18,7 @@ void device_key_set(struct device_key *key, const struct vport_spec *spec)
 		memcpy(key->macs[i], spec->macs[i].bytes, sizeof(key->macs[i]));
 }
 
-/* Returns how many MACs of `part` the other key has. Those of VRRP and its like name no device. */
+/* Counts the MACs of `part` that `key` has, too. Virtual MACs such as VRRP's identify no device. */
 static size_t common_macs(const struct device_key *key, const struct device_key *part, bool shared)
 {
 	size_t nr = 0;

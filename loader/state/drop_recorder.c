@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps a history of dropped packets for `dfwctl drops`. */
+/* Keeps the log of dropped packets for `dfwctl drops`. */
 #include <limits.h>
 #include <netinet/icmp6.h>
 #include <netinet/in.h>
@@ -88,7 +88,7 @@ static bool was_given_ipv6(const struct vport_spec *spec)
 	return false;
 }
 
-/* Is this the link-local address that the frame's source MAC makes? */
+/* Whether this is the link-local address derived from the frame's source MAC (EUI-64). */
 static bool is_of_sender(const struct dfw_packet_event *packet, const struct dfw_addr *address)
 {
 	const struct dfw_addr own = addr_of_mac(packet->event.mac);

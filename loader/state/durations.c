@@ -11,7 +11,7 @@
 #include "log.h"
 
 #define KEY_LEN 64
-/* Deadlines beyond the rules of the active policy. A rollback may bring their rules back. */
+/* How many deadlines of removed rules are kept, since a rollback may bring those rules back. */
 #define SPARE_DEADLINES 1024
 
 static const char *durations_path(const struct instance *instance, char *path)

@@ -18,7 +18,7 @@
 #include "api/pins/view_pins.h"
 #include "util.h"
 
-#define CONSUME_AT_ONCE 8192 /* events, before other things have their turn */
+#define CONSUME_AT_ONCE 8192 /* events per iteration of the event loop */
 
 /* ---- Names of rules -------------------------------------------------------------------------- */
 
@@ -193,7 +193,7 @@ static int consume_one(void *data, void *record, size_t bytes)
 	if (bytes < sizeof(*event) || event->slot >= DFW_MAX_VPORTS || event->type >= 32)
 		return 0;
 	events_tell(events, event, bytes);
-	/* An error ends the round; this event counts as taken. */
+	/* Returning an error stops libbpf's loop. This event still counts as consumed. */
 	if (--events->left)
 		return 0;
 	return -EAGAIN;
@@ -208,7 +208,8 @@ static uint32_t heard_of_flows(const struct events *events)
 	return types & FLOW_EVENTS;
 }
 
-/* Tells the datapath which flow events are wanted: each costs more than the flow itself. */
+/* Tells the datapath which flow events are wanted, since an event costs more than creating the
+ * flow. */
 static void tell_datapath_heard(struct events *events)
 {
 	const uint32_t heard = heard_of_flows(events);

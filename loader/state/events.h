@@ -36,7 +36,7 @@ struct events {
 	const struct listening *listeners; /* ends with an empty entry */
 	struct rule_name *rules;	   /* the active revision's, sorted by id */
 	size_t nr_rules;
-	struct rule_name *previous_rules; /* those of the revision before */
+	struct rule_name *previous_rules; /* the rule names of the previous revision */
 	size_t nr_previous_rules;
 	struct server_names names; /* open only during a round of events */
 	uint64_t losses;	   /* the datapath's count of lost events at the last tick */
@@ -60,13 +60,13 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 /* Tells the listeners that the vport is about to lose its flows. */
 void events_vport_leaves(struct events *events, const struct vport *vport);
 
-/* Names for the ids of rules. */
+/* Sets the names by which events report rule ids, from a compiled policy. */
 void events_set_rules(struct events *events, const struct compiled *compiled);
-/* Likewise, for a policy that is not compiled. Without memory the previous names stay. */
+/* Like events_set_rules(), for an uncompiled policy. Without memory the previous names stay. */
 void events_set_policy(struct events *events, const struct policy *policy);
 /* Returns "" if the active policy has no such rule. */
 const char *events_rule_name(const struct events *events, uint32_t id);
-/* Likewise, and also finds a rule that the last change has removed. */
+/* Like events_rule_name(), but also finds a rule that the last change has removed. */
 const char *events_recent_rule_name(const struct events *events, uint32_t id);
 
 /* Publishes one of dfwd's own events, and gives it its kind and its time. */

@@ -72,7 +72,8 @@ void guest_devices_free(struct guest_devices *list)
 
 /* ---- The copy: struct device_names, then the keys -------------------------------------------- */
 
-/* The sizes are in the name, so that a build with other structs does not read the file. */
+/* Returns the path of the list's binary copy. The name includes the structs' sizes, so that a build
+ * with another layout does not read the file. */
 static const char *copy_path(const struct instance *instance, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/devices-%zu-%zu", instance->run_dir,
@@ -197,7 +198,7 @@ void guest_devices_save_trusted(const struct instance *instance)
 	if (r == 0)
 		return;
 	log_errno(r, "cannot write %s", path);
-	unlink(path); /* it may trust too much */
+	unlink(path); /* an outdated file may trust too many devices */
 }
 
 void guest_devices_read(struct guest_devices *list, const struct instance *instance,
@@ -259,7 +260,7 @@ bool guest_devices_have(const struct guest_devices *list, const struct link_even
 	for (size_t i = 0; i < list->nr_keys; i++)
 		if (device_key_matches(&list->keys[i], link))
 			return true;
-	/* Such a device is blocked only if a vport names it. */
+	/* A device that is unfit for a vport is blocked only if a vport names it. */
 	if (link->unfit)
 		return false;
 	for (size_t i = 0; !link->host && i < CONFIG_PATTERNS; i++)

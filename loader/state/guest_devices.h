@@ -13,7 +13,7 @@
 /* How the device of one vport is known; see vports_find_owner(). */
 struct device_key {
 	char name[DEVICE_NAME_LEN]; /* "": by the MACs alone */
-	bool stable;		    /* spec_names_device() */
+	bool stable;		    /* the result of spec_names_device() */
 	uint8_t nr_macs;
 	uint8_t macs[DFW_VPORT_MACS][6];
 };
@@ -35,8 +35,8 @@ struct guest_devices {
 	struct device_names names;
 	struct device_key *keys;
 	size_t nr_keys;
-	/* The files do not say which devices had a vport. So every guest's device counts, except
-	 * uplinks and the names and patterns in `trusted`. */
+	/* Set if the saved state does not tell which devices had a vport. Every guest's device is
+	 * then blocked, except uplinks and the names and patterns in `trusted`. */
 	bool unknown;
 	json_t *trusted;
 };

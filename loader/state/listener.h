@@ -21,7 +21,7 @@ struct vport;
 
 #define HEARS(type) (1U << (type)) /* enum dfw_event_type */
 
-/* Callbacks that are NULL are skipped. `part` is the part of dfwd that the table gives it. */
+/* Callbacks that are NULL are skipped. `part` is the listener's context, from loader/daemon.c. */
 struct listener {
 	uint32_t types;		 /* which events it hears: HEARS(..) | .. */
 	int (*open)(void *part); /* at the start; an error from fail() ends dfwd */
@@ -30,7 +30,8 @@ struct listener {
 	uint32_t (*wants)(void);
 	void (*take)(void *part,
 		     const struct event_view *view); /* `view` is valid only during the call. */
-	/* Takes dfwd's own events, which have no number yet. events.h has the topics. */
+	/* Receives dfwd's own events, which have no sequence number yet. events.h has the
+	 * topics. */
 	void (*take_own)(void *part, char topic, const struct event_record *event);
 	/* The vport is deleted, or has moved away. Its flows are still there. */
 	void (*vport_leaves)(void *part, const struct vport *vport);
@@ -48,10 +49,10 @@ struct drop_recorder {
 	const struct remote_vports *remote;
 };
 
-/* Its part is a struct drop_recorder. */
+/* Its context is a struct drop_recorder. */
 extern const struct listener listener_drop_log;
 
-/* Their part is the instance. */
+/* The context of these listeners is the struct instance. */
 extern const struct listener listener_verdict_log;
 extern const struct listener listener_subscribers;
 

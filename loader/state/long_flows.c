@@ -14,7 +14,7 @@
 
 /* A round visits the vports by slot, and reports flows that were an interval old when it began. */
 static struct {
-	uint64_t begin_ns; /* 0: there was none yet */
+	uint64_t begin_ns; /* when the round began; 0 before the first */
 	uint32_t slot;	   /* DFW_MAX_VPORTS: the round is over */
 	bool walks;	   /* the walk of that vport has begun */
 	struct flow_walk walk;
@@ -93,7 +93,7 @@ static void tell_part(struct events *events)
 	}
 }
 
-/* False: the round is over. */
+/* Finds the next vport whose flows are to be reported. Returns false at the end of the round. */
 static bool find_walked_vport(const struct vports *vports)
 {
 	while (scan.slot < DFW_MAX_VPORTS && !scan.walks && !vports->slots[scan.slot])

@@ -12,7 +12,7 @@
 #include "util.h"
 
 struct migrated_vport {
-	int64_t number; /* a newer vport has a higher one */
+	int64_t number; /* a sequence number; newer records have higher ones */
 	char name[DFW_VPORT_NAME_LEN];
 	uint8_t uuid[16];
 	struct device_key key;

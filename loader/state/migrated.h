@@ -19,7 +19,8 @@ struct migrated {
 	struct migrated_vport **list; /* the oldest first */
 	size_t nr, capacity;
 	bool unsaved;		   /* the database lacks a change */
-	struct i64_list forgotten; /* the numbers that it still has; malloc'd */
+	/* numbers of the records to delete from the database; malloc'd */
+	struct i64_list forgotten;
 };
 
 /* Returns 0 or fail(). Call migrated_free() in both cases. */
@@ -38,12 +39,12 @@ void migrated_back(struct migrated *migrated, const struct vport_spec *spec);
  * Either may be NULL. Returns whether there were any. */
 bool migrated_forget(struct migrated *migrated, const char *name, const struct vport_spec *spec);
 
-/* These return the newest such vport in the form of spec_to_json(), as a text; or NULL. */
+/* These return the newest matching vport as the JSON text of spec_to_json(), or NULL. */
 const char *migrated_of_device(const struct migrated *migrated, const struct link_event *link);
 const char *migrated_of_uuid(const struct migrated *migrated, const uint8_t uuid[16]);
 /* Returns how the device of vport i of the list is known. */
 const struct device_key *migrated_key(const struct migrated *migrated, size_t i);
-/* Returns vport i of the list as such a text, if it has the uuid or the device of `spec`. */
+/* Returns vport i of the list as JSON text, if it has the uuid or the device of `spec`. */
 const char *migrated_like(const struct migrated *migrated, size_t i, const struct vport_spec *spec);
 
 #endif

@@ -169,7 +169,7 @@ int store_prepare(struct policy_store *store, uint32_t number, const json_t *bun
 	return 0;
 }
 
-/* After an error the row stays, until the next generation or the next start deletes it. */
+/* If the deletion fails, the next generation or the next start repeats it. */
 void store_abort(struct policy_store *store)
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};

@@ -21,8 +21,8 @@
  */
 struct policy_store {
 	const struct instance *instance;
-	uint32_t active;   /* 0: none */
-	uint32_t prepared; /* likewise */
+	uint32_t active;   /* the active generation; 0: none */
+	uint32_t prepared; /* the prepared generation; 0: none */
 	uint32_t last;	   /* highest number ever given */
 	uint64_t texts;	   /* hash of the active generation's texts; 0: unknown */
 	/* The commit-confirm deadlines of both generations, see commit_confirm.h; 0: none. */
@@ -47,7 +47,8 @@ int store_open(struct policy_store *store, const struct instance *instance, uint
  */
 int store_prepare(struct policy_store *store, uint32_t number, const json_t *bundle,
 		  const char *cause);
-/* Step 3. The generation counts as active even after an error, since the kernel enforces it. */
+/* Marks the prepared generation as active. It counts as active even after an error, since the
+ * kernel enforces it. */
 int store_commit(struct policy_store *store);
 /* Deletes the prepared generation, if there is one. */
 void store_abort(struct policy_store *store);

@@ -55,7 +55,7 @@ static const char *error_meaning(const char *text, int error)
 	return strerror(-error);
 }
 
-/* Returns advice that the path of the log completes. */
+/* Returns advice for the error. The caller appends the path of the verifier's log. */
 static const char *error_remedy(const char *text, int error)
 {
 	if (is_forbidden(text, error))
@@ -108,7 +108,7 @@ void refusal_tell_start(const struct instance *instance, const char *why, bool a
 void refusal_tell(const struct object *object, const struct instance *instance, int error)
 {
 	const bool previous = object->reopened || object->joins;
-	/* Blocking a device takes a program, too. */
+	/* Devices can be blocked only if the kernel loads any BPF program at all. */
 	const bool blocked =
 		!previous && libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SCHED_CLS, NULL) > 0;
 	const char *state = previous ? "the previous datapath goes on"

@@ -31,7 +31,7 @@ struct stats_entry {
 static struct {
 	struct stats_entry *items;
 	struct hash_table index; /* numbers the entries by their `rule` */
-	struct arena arena;	 /* of the index */
+	struct arena arena;	 /* memory for the index */
 	bool open;
 	size_t nr;
 	size_t capacity;
@@ -121,7 +121,7 @@ typedef void take_counts(struct stats_entry *entry, const struct hit_counts *cou
 
 struct look {
 	take_counts *take;
-	uint64_t now_ns; /* CLOCK_MONOTONIC, and */
+	uint64_t now_ns; /* the current time by CLOCK_MONOTONIC */
 	int64_t now_ms;	 /* the same moment since 1970 */
 };
 

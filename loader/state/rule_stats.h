@@ -13,8 +13,8 @@ struct policy;
 struct vport;
 struct vports;
 
-/* Loads them. Call it once the policy and vports exist. After an error, which is logged, the
- * statistics start empty. */
+/* Loads the saved statistics. Call it once the policy and vports exist. After an error, which is
+ * logged, they start empty. */
 void rule_stats_open(const struct vports *vports);
 /* Call it when a policy has become active, and after rule_stats_open(). Forgets the hits of each
  * rule that has another action than when it was last seen, here and in the vports' totals. */

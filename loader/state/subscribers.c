@@ -36,11 +36,11 @@ static struct publisher all = {"events.sock", -1, 0}, ends = {"exports.sock", -1
 #define BACKLOG_EVENTS 4096
 #define BACKLOG_NS     15000000000ULL /* events are kept for this long after a poll */
 
-/* The newest messages of `all`, by their numbers, for other hosts. */
+/* The newest events, by sequence number, for other hosts that poll for them. */
 static struct {
 	char *messages[BACKLOG_EVENTS];
 	uint64_t until_ns; /* 0: no host polls */
-	uint32_t id;	   /* new with each run of polls, so that no poll skips a gap */
+	uint32_t id;	   /* changes when recording restarts, so that pollers notice the gap */
 } backlog;
 
 static bool is_subscribed(const struct publisher *publisher)

@@ -36,11 +36,12 @@ uint32_t key_of_ifindex(uint32_t ifindex);
 /* A guest and its tap have the same key: see spec_is_tap(). */
 uint32_t key_of_mac(const uint8_t mac[6]);
 uint32_t key_of_address(uint64_t space, const struct dfw_addr *address);
-/* A vport's addresses have keys in its space, or in DFW_SPACE_ALL if it has several. Sets *space
- * to the n-th space in which the spec's conflicting vports may have theirs. Returns false after the
- * last. */
+/* A vport's addresses are indexed under its address space, or under DFW_SPACE_ALL if it has
+ * several. Sets *space to the n-th space to search for conflicts with the spec. Returns false after
+ * the last. */
 bool conflicting_space(const struct vport_spec *spec, size_t n, uint64_t *space);
-/* Returns the number of keys. A vport in conflict has one of those of some conflicting_space(). */
+/* Computes the spec's index keys for one address space, and returns their number. A conflicting
+ * vport shares a key in one of the spaces from conflicting_space(). */
 size_t keys_of_spec(const struct vport_spec *spec, uint64_t space, uint32_t keys[VPORT_KEYS]);
 
 /* Replaces the keys of a vport. `ifindex` is 0 without a device. */

@@ -67,7 +67,8 @@ static bool has_other_tap(const struct vport *vport, uint32_t ifindex)
 	return vport->ifindex && vport->ifindex != ifindex && links_name(vport->ifindex, name);
 }
 
-/* The answer must not depend on the order in which the vports were added. */
+/* Returns the vport whose name sorts first, so that lookups do not depend on the order of
+ * insertion. */
 static struct vport *first_by_name(struct vport *first, struct vport *vport)
 {
 	return first && strcmp(first->spec->name, vport->spec->name) < 0 ? first : vport;
@@ -130,7 +131,8 @@ struct view_device vport_examine(const struct vports *vports, struct device_prob
 	return device_probe_link(probe, &link);
 }
 
-/* Only an operator's command displaces a vport that has become active. */
+/* Whether a new vport replaces this one, which dfwd has re-created for a returning VM. Once it is
+ * active, only an operator's command replaces it, not a migration. */
 static bool gives_way(const struct vport *vport, const struct vport_spec *spec)
 {
 	struct device_key own, other;
@@ -394,8 +396,7 @@ struct vport_spec *wanted_change(struct wanted_vport *wanted)
 
 #define ANSWER_NS 3000000000ULL /* time for dfwsyncd to name a new vport's owner */
 
-/* Changes the active bank's config in place. The next revision inherits the switches
- * (install.c). */
+/* Writes the vport's flags into its active config in place. The next revision inherits them. */
 int switches_write(const struct object *object, struct vport *vport,
 		   const struct dfw_vport_config *next)
 {
@@ -437,7 +438,7 @@ int switches_hold_restored(const struct vports *vports, struct vport *vport)
 {
 	if (!vports->restored || spec_is_host(vport->spec))
 		return 0;
-	/* Like a vport that is being pulled, it accepts an operator's changes while held. */
+	/* Let an operator change the vport while it is held, as after an unannounced migration. */
 	vport->pulled = true;
 	return switches_set(vports->object, vport, DFW_VPORT_HELD, DFW_VPORT_COPIED);
 }

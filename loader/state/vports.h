@@ -32,9 +32,10 @@ struct vports {
 	struct vport *slots[DFW_MAX_VPORTS];
 	struct vport_index index; /* the index of `slots`: see vports_reindex() */
 	uint64_t changes;	  /* counts the changes of `index` */
-	/* A commit whose sync has failed may count after a crash, until another one replaces it. */
+	/* The last commit failed. If only its fsync did, it may reappear after a crash, until the
+	 * next commit. */
 	bool commit_failed;
-	struct migrated migrated; /* after a change of it, count one in `changes` */
+	struct migrated migrated; /* increment `changes` after changing this */
 	/* {uuid: vport} of the backup, until a restored host has caught up; otherwise NULL. */
 	json_t *restored;
 	/* The vports whose inactive bank may have another config or other rules. */
@@ -42,7 +43,7 @@ struct vports {
 	/* Work that is deferred until a request has been answered. vports_touch() notes it, and
 	 * cluster_link.c does it at the end of each turn of the loop. */
 	struct {
-		struct slot_set untold;	    /* to dfwsyncd, for the other hosts */
+		struct slot_set untold;	    /* changes that dfwsyncd has not been sent yet */
 		struct slot_set unresolved; /* the active tables may lack a change */
 		struct slot_set unsaved;    /* state.db lacks a change */
 		json_t *gone;		    /* the uuids of removed vports, or NULL */
@@ -69,10 +70,11 @@ struct device_probe;
 struct view_device vport_examine(const struct vports *vports, struct device_probe *probe,
 				 const struct vport *vport);
 
-/* Finds a returned vport that gives way to a new one with its device (O6), or returns NULL. */
+/* Finds a vport that dfwd has re-created for a returning VM, and that a new vport with the same
+ * device would replace. Returns NULL if there is none. */
 struct vport *vports_find_replaced(const struct vports *vports, const struct vport_spec *spec);
 /* Returns -EEXIST (logged) if the spec conflicts with an uplink or a vport other than `except`.
- * Without `except` the spec is a new vport's, and a vport that gives way is no conflict. */
+ * Without `except` the spec is a new vport's, and a vport that it would replace is no conflict. */
 int vports_conflict(const struct vports *vports, const struct vport_spec *spec,
 		    const struct vport *except);
 /* Whether a vport has learned an address that the spec claims. */
@@ -130,8 +132,8 @@ struct vport_spec *wanted_change(struct wanted_vport *wanted);
 /* The profile of a vport without a policy. */
 extern const struct dfw_profile default_profile;
 
-/* Switches of an active vport (DFW_VPORT_HELD, ...). A switch changes one word of the config
- * immediately, without a revision. */
+/* The run-time flags ("switches") of an active vport, such as DFW_VPORT_HELD. Setting one changes a
+ * word of the vport's config immediately, without a new revision. */
 
 /* Sets and clears flags. Errors are logged. */
 int switches_set(const struct object *object, struct vport *vport, uint32_t on, uint32_t off);
