@@ -75,8 +75,10 @@ static enum exit_status run_invocation(const struct invocation *call)
 	if (call->command->print)
 		status = run_operation(call, given_arguments(call, call->command->operation),
 				       call->command->print);
+	else if (call->command->run)
+		status = call->command->run(call);
 	else
-		status = call->command->run ? call->command->run(call) : run_help(call);
+		status = run_help(call);
 	if (call->command->audited && !remote_in_use())
 		audit_command_line(call, status);
 	if (status != EXIT_DONE)

@@ -121,7 +121,7 @@ void api_operation(const struct api_request *request)
 		return;
 	}
 	call = call_request(request, row->name, json_incref(request->body));
-	if (strstr(http_header(http, "Accept") ?: "", LINES_TYPE))
+	if (strstr(string_or(http_header(http, "Accept"), ""), LINES_TYPE))
 		stream_call(http, LINES_TYPE, call);
 	else if (monitor_ask(http, MONITOR_CALL, call, &text))
 		http_answer(http, 200, JSON_TYPE, strdup(text), strlen(text));

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* In a connection's unprivileged worker: reads requests, asks the privileged process, answers. */
+#include <sys/param.h>
 #include <sodium.h>
 #include <stdarg.h>
 
@@ -91,7 +92,7 @@ static size_t page_limit(const struct api_request *request)
 {
 	const size_t limit = (size_t)json_number(request->query, "limit") ?: PAGE_ITEMS;
 
-	return limit < PAGE_MAX_ITEMS ? limit : PAGE_MAX_ITEMS;
+	return MIN(limit, PAGE_MAX_ITEMS);
 }
 
 json_t *page_range(const struct api_request *request, size_t nr, size_t *first, size_t *end)
@@ -99,9 +100,11 @@ json_t *page_range(const struct api_request *request, size_t nr, size_t *first, 
 	const size_t offset = (size_t)json_number(request->query, "offset");
 	const size_t limit = page_limit(request);
 
-	*first = offset < nr ? offset : nr;
-	*end = limit < nr - *first ? *first + limit : nr;
-	return *end < nr ? json_integer((json_int_t)*end) : json_null();
+	*first = MIN(offset, nr);
+	*end = *first + MIN(limit, nr - *first);
+	if (*end < nr)
+		return json_integer((json_int_t)*end);
+	return json_null();
 }
 
 /* ---- Requests -------------------------------------------------------------------------------- */
@@ -185,7 +188,7 @@ json_t *request_condition(const struct http_exchange *http)
 {
 	const char *match = http_header(http, "If-Match");
 
-	if (strcmp(http_header(http, "If-None-Match") ?: "", "*") == 0)
+	if (strcmp(string_or(http_header(http, "If-None-Match"), ""), "*") == 0)
 		return json_string(match ? "" : ETAG_ABSENT);
 	return header_json(match);
 }
@@ -193,19 +196,22 @@ json_t *request_condition(const struct http_exchange *http)
 json_t *request_credentials(const struct http_exchange *http)
 {
 	const struct api_worker *worker = http->site->data;
-	const char *authorization = http_header(http, "Authorization") ?: "";
+	const char *authorization = string_or(http_header(http, "Authorization"), "");
 	bool in_date = false;
 	size_t bytes = 0;
 	const void *der = http_peer_certificate(http, &bytes, &in_date);
 	_cleanup_free_ char *hex = der && in_date ? malloc(2 * bytes + 1) : NULL;
+	const char *token = NULL, *proxy_user = NULL;
 
-	return json_pack(
-		"{s:o*, s:o*, s:s*, s:o*}", "token",
-		header_json(strncasecmp(authorization, "Bearer ", 7) != 0 ? NULL
-									  : authorization + 7),
-		"session", header_json(http_cookie(http, SESSION_COOKIE)), "certificate",
-		hex ? sodium_bin2hex(hex, 2 * bytes + 1, der, bytes) : NULL, "proxy_user",
-		header_json(worker->proxy_header ? http_header(http, worker->proxy_header) : NULL));
+	if (strncasecmp(authorization, "Bearer ", 7) == 0)
+		token = authorization + 7;
+	if (hex)
+		sodium_bin2hex(hex, 2 * bytes + 1, der, bytes);
+	if (worker->proxy_header)
+		proxy_user = http_header(http, worker->proxy_header);
+	return json_pack("{s:o*, s:o*, s:s*, s:o*}", "token", header_json(token), "session",
+			 header_json(http_cookie(http, SESSION_COOKIE)), "certificate", hex,
+			 "proxy_user", header_json(proxy_user));
 }
 
 /* ---- The monitor ----------------------------------------------------------------------------- */

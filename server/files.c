@@ -18,7 +18,7 @@ static const char *const file_types[][2] = {
 bool is_public_file(const char *name)
 {
 	return strncmp(name, "login.", 6) == 0 || strcmp(name, "icon.svg") == 0 ||
-	       strcmp(strrchr(name, '.') ?: "", ".css") == 0;
+	       strcmp(string_or(strrchr(name, '.'), ""), ".css") == 0;
 }
 
 void serve_console_file(struct http_exchange *http, const char *name)
@@ -30,7 +30,7 @@ void serve_console_file(struct http_exchange *http, const char *name)
 	struct stat file;
 
 	for (size_t i = 0; i < ARRAY_SIZE(file_types); i++)
-		if (strcmp(strrchr(name, '.') ?: "", file_types[i][0]) == 0)
+		if (strcmp(string_or(strrchr(name, '.'), ""), file_types[i][0]) == 0)
 			type = file_types[i][1];
 	if (type && !strchr(name, '/'))
 		fd = openat(worker->console, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);

@@ -239,7 +239,7 @@ static int parse_api_options(int argc, char **argv, struct api_server *server)
 	if (argc - optind > 1)
 		return fail(-EINVAL, "%s: unexpected argument; see dfw-api --help",
 			    argv[optind + 1]);
-	server->address = argv[optind] ?: DEFAULT_ADDRESS;
+	server->address = string_or(argv[optind], DEFAULT_ADDRESS);
 	return instance_name_check(server->instance);
 }
 
@@ -251,7 +251,10 @@ static int open_console(struct api_server *server)
 	_cleanup_close_ int beside = program ? open(dirname(program), flags) : -1;
 	int *fd = &server->worker.console;
 
-	*fd = server->console ? open(server->console, flags) : openat(beside, "console", flags);
+	if (server->console)
+		*fd = open(server->console, flags);
+	else
+		*fd = openat(beside, "console", flags);
 	if (*fd < 0 && server->console)
 		return fail_errno(-errno, "--console %s", server->console);
 	if (*fd < 0)
@@ -303,7 +306,7 @@ static int prepare_tls(struct api_server *server)
 	if (r == -ENOENT && !server->certificate)
 		return fail(r, "there is no certificate: run `dfwctl api start`, or give --cert");
 	if (r == 0)
-		r = file_read(path = server->key ?: path, PEM_BYTES, &key, &bytes);
+		r = file_read(path = string_or(server->key, path), PEM_BYTES, &key, &bytes);
 	if (r < 0)
 		return fail_errno(r, "cannot read %s", path);
 	server->site = (struct http_site){.admit = api_admit,
@@ -328,7 +331,9 @@ static int open_server(struct api_server *server)
 	if (server->shared < 0 || sodium_init() < 0)
 		return fail_errno(-errno, "cannot start");
 	server->listener = endpoint_listen(server->address);
-	return server->listener < 0 ? server->listener : 0;
+	if (server->listener < 0)
+		return server->listener;
+	return 0;
 }
 
 int main(int argc, char **argv)

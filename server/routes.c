@@ -8,7 +8,7 @@
 #include "routes.h"
 #include "shapes.h"
 
-#define LOGIN_BYTES  1024
+#define LOGIN_BYTES 1024
 /* Largest request body from a viewer or an editor. Parsed JSON can be 50 times as large. */
 #define LESSER_BYTES (2 << 20)
 #define CONTENT_POLICY                                                              \
@@ -122,8 +122,10 @@ static void answer_no_route(struct http_exchange *http)
 				 api_routes[i].method);
 	}
 	if (*methods || !is_api_path(http->path)) {
-		http_set(http, "Allow", *methods ? methods : "GET");
-		answer_problem(http, 405, "this path takes only %s", *methods ? methods : "GET");
+		const char *allowed = *methods ? methods : "GET";
+
+		http_set(http, "Allow", allowed);
+		answer_problem(http, 405, "this path takes only %s", allowed);
 	} else {
 		answer_problem(http, 404, "there is no such path; see " API_ROOT "/openapi.json");
 	}
@@ -135,15 +137,16 @@ static void answer_no_route(struct http_exchange *http)
 static bool may_be_forged(const struct http_exchange *http, const json_t *credentials,
 			  unsigned int flags)
 {
-	const char *site = http_header(http, "Sec-Fetch-Site") ?: "none";
-	const char *type = http_header(http, "Content-Type") ?: "";
+	const char *site = string_or(http_header(http, "Sec-Fetch-Site"), "none");
+	const char *type = string_or(http_header(http, "Content-Type"), "");
 
 	if (json_text(credentials, "token") ||
 	    (!json_object_size(credentials) && !(flags & ROUTE_OPEN)))
 		return false;
 	if (strcmp(site, "none") != 0 && strcmp(site, "same-origin") != 0)
 		return true;
-	if (flags & ROUTE_LINK || strcmp(http_header(http, "X-Requested-With") ?: "", "dfw") == 0)
+	if (flags & ROUTE_LINK ||
+	    strcmp(string_or(http_header(http, "X-Requested-With"), ""), "dfw") == 0)
 		return false;
 	return json_text(credentials, "session") ||
 	       (strcmp(http->method, "POST") == 0 &&

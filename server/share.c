@@ -70,10 +70,10 @@ bool share_end_unauthenticated(int file, size_t place, pid_t monitor)
 
 bool share_claim(struct share *share, const char *name)
 {
-	const off_t user =
-		name ? MAX_CLIENTS + (off_t)(hash_bytes(0, name, strlen(name)) >> 16) * USER_BYTES
-		     : 0;
+	off_t user = 0;
 
+	if (name)
+		user = MAX_CLIENTS + (off_t)(hash_bytes(0, name, strlen(name)) >> 16) * USER_BYTES;
 	if (user == share->user)
 		return true;
 	share->user = 0;
@@ -118,7 +118,9 @@ unsigned int share_write_delay(const struct share *share)
 {
 	const uint64_t owed = seconds_owed(share, monotonic_ns() / SECOND_NS);
 
-	return owed > CREDIT_S ? (unsigned int)(owed - CREDIT_S) : 0;
+	if (owed > CREDIT_S)
+		return (unsigned int)(owed - CREDIT_S);
+	return 0;
 }
 
 void share_charge_write(const struct share *share, const json_t *arguments, const json_t *result)

@@ -15,7 +15,7 @@
  *	hosts.json	the issued certificates, as struct ca_index
  *	trust-bundle	the newest trust bundle
  *
- * The functions complain, and return dfwctl's exit status.
+ * The functions print their errors, and return dfwctl's exit status.
  */
 
 #define DAY_S		     86400
@@ -35,8 +35,8 @@ struct authority {
 	DICT_OF(struct logged_host) records;  /* what the cluster log has about hosts, by id */
 	/* this host has the log entry that its trust bundle names as the seal */
 	bool sealed;
-	uint32_t writer;		      /* the host that writes the policy; 0: unknown */
-	uint32_t revoking;		      /* the host that this command revokes for good */
+	uint32_t writer;   /* the host that writes the policy; 0: unknown */
+	uint32_t revoking; /* the host that this command revokes for good */
 };
 
 /* Creates a CA, with a trust bundle that trusts its key. Fails if a CA exists. */

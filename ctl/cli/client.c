@@ -123,9 +123,16 @@ enum exit_status decode_result(const struct value_type *type, const json_t *json
 /* Prints each line of a failure's text. `command` is its prefix, or NULL. */
 static void complain_lines(const char *command, const char *text)
 {
-	for (size_t length; *text; text += length + (text[length] == '\n')) {
-		length = strcspn(text, "\n");
-		complain("%s%s%.*s", command ?: "", command ? ": " : "", (int)length, text);
+	while (*text) {
+		const int length = (int)strcspn(text, "\n");
+
+		if (command)
+			complain("%s: %.*s", command, length, text);
+		else
+			complain("%.*s", length, text);
+		text += length;
+		if (*text == '\n')
+			text++;
 	}
 }
 
@@ -150,12 +157,13 @@ static void complain_missing(const struct invocation *call, const json_t *missin
 	json_array_foreach (missing, i, entry) {
 		const char *host = json_text(entry, "host");
 
-		lacking = lacking ?: json_object();
-		if (!json_object_get(lacking, host ?: ""))
+		if (!lacking)
+			lacking = json_object();
+		if (!json_object_get(lacking, string_or(host, "")))
 			complain("%s: %s%s: %s", call->command->name,
-				 host ? "host " : "the other hosts are missing", host ?: "",
-				 json_text(entry, "error"));
-		json_object_set_new(lacking, host ?: "", json_true());
+				 host ? "host " : "the other hosts are missing",
+				 string_or(host, ""), json_text(entry, "error"));
+		json_object_set_new(lacking, string_or(host, ""), json_true());
 	}
 }
 
@@ -182,7 +190,7 @@ enum exit_status take_call_reply(const struct invocation *call, const json_t *re
 		return EXIT_DONE;
 	remember_code(reply);
 	json_array_foreach (json_object_get(reply, "errors"), i, line)
-		complain_line(json_string_value(line) ?: "?");
+		complain_line(string_or(json_string_value(line), "?"));
 	complain_lines(json_object_get(reply, "daemon") ? call->command->name : NULL,
 		       json_text_or(reply, "error", "failed"));
 	return (enum exit_status)json_number(reply, "status");
@@ -229,5 +237,7 @@ enum exit_status run_operation(const struct invocation *call, json_t *arguments,
 		return status;
 	if (!call->json)
 		return print(call, result);
-	return json_is_array(result) ? print_json_array(result) : print_json(json_incref(result));
+	if (json_is_array(result))
+		return print_json_array(result);
+	return print_json(json_incref(result));
 }

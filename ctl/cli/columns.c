@@ -57,7 +57,9 @@ struct table *host_table_new(const struct invocation *call, const struct column 
 
 void text_cell(struct table *table, const char *text)
 {
-	table_cell(table, COLOR_NONE, "%s", text && text[0] ? text : "-");
+	if (!text || !text[0])
+		text = "-";
+	table_cell(table, COLOR_NONE, "%s", text);
 }
 
 void quantity_cell(struct table *table, uint64_t number)

@@ -41,7 +41,9 @@ const struct command *command_find(const char *name)
 
 const char *command_help(const struct command *command)
 {
-	return command->help ?: operation_find(command->operation)->help;
+	if (command->help)
+		return command->help;
+	return operation_find(command->operation)->help;
 }
 
 bool command_in_group(const struct command *command, const char *group)

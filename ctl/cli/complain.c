@@ -20,7 +20,7 @@ void remember_complaint(const char *text)
 
 	if (complaints && strlen(complaints) + strlen(text) > COMPLAINTS_MAX)
 		return;
-	if (asprintf(&all, "%s%s%s", complaints ?: "", complaints ? "\n" : "", text) < 0)
+	if (asprintf(&all, "%s%s%s", string_or(complaints, ""), complaints ? "\n" : "", text) < 0)
 		return;
 	free(complaints);
 	complaints = all;
@@ -36,7 +36,7 @@ void complain(const char *format, ...)
 		text = NULL;
 	va_end(args);
 	if (!quiet)
-		fprintf(stderr, "dfwctl: %s\n", text ? text : "no memory");
+		fprintf(stderr, "dfwctl: %s\n", string_or(text, "no memory"));
 	if (text)
 		remember_complaint(text);
 }

@@ -9,8 +9,10 @@
 /* Formats an option with its placeholder, such as "--dev IF". */
 static void option_form(const struct option_spec *spec, char *form, size_t bytes)
 {
-	snprintf(form, bytes, "%s%s%s", spec->name, spec->argument ? " " : "",
-		 spec->argument ? spec->argument : "");
+	if (spec->argument)
+		snprintf(form, bytes, "%s %s", spec->name, spec->argument);
+	else
+		snprintf(form, bytes, "%s", spec->name);
 }
 
 static void print_option_synopsis(const struct option_spec *spec)

@@ -201,7 +201,10 @@ static void man_option_synopsis(const struct option_spec *spec)
 {
 	printf(spec->required ? " " : " [");
 	print_option_form(spec, "\\fB");
-	printf("%s%s", spec->repeats ? " .." : "", spec->required ? "" : "]");
+	if (spec->repeats)
+		printf(" ..");
+	if (!spec->required)
+		printf("]");
 }
 
 static void man_argument_synopsis(const struct argument_spec *argument)

@@ -63,7 +63,9 @@ enum exit_status end_json_array(size_t nr, bool failed)
 {
 	printed_json = true;
 	puts(nr ? "\n]" : "[]");
-	return failed ? unprinted() : EXIT_DONE;
+	if (failed)
+		return unprinted();
+	return EXIT_DONE;
 }
 
 enum exit_status print_json_array(const json_t *array)

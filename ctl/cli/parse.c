@@ -130,14 +130,18 @@ static const struct option_spec *known_option(const struct argv_parser *parser, 
 
 	if (command)
 		spec = find_option(command->options, command->nr_options, name, len, letter);
-	return spec ? spec : find_option(global_options, nr_global_options, name, len, letter);
+	if (spec)
+		return spec;
+	return find_option(global_options, nr_global_options, name, len, letter);
 }
 
 static enum exit_status check_value(const char *where, value_check *check, const char *value)
 {
 	const char *wrong = check ? check(value) : NULL;
 
-	return wrong ? complain_input("%s: '%s' %s", where, value, wrong) : EXIT_DONE;
+	if (wrong)
+		return complain_input("%s: '%s' %s", where, value, wrong);
+	return EXIT_DONE;
 }
 
 /* Returns a device name with its unusual bytes escaped, and any other word unchanged. */
@@ -168,14 +172,16 @@ static enum exit_status take_option(struct argv_parser *parser, const struct opt
 		return complain_input("%s is given twice", spec->name);
 	value = spell_word(parser, spec->completion, value);
 	call->options[call->nr_options++] = (struct given_option){.spec = spec, .value = value};
-	return value ? check_value(spec->name, spec->check, value) : EXIT_DONE;
+	if (value)
+		return check_value(spec->name, spec->check, value);
+	return EXIT_DONE;
 }
 
 /* "--name", "--name=value" */
 static enum exit_status take_long(struct argv_parser *parser, const char *word)
 {
 	const char *equals = strchr(word, '=');
-	size_t len = equals ? (size_t)(equals - word) : strlen(word);
+	size_t len = strcspn(word, "=");
 	const struct option_spec *spec = known_option(parser, word, len, '\0');
 
 	if (!spec)
@@ -240,14 +246,17 @@ static enum exit_status take_argument(struct argv_parser *parser, const char *wo
 static enum exit_status take_word(struct argv_parser *parser, const char *word)
 {
 	struct invocation *call = parser->call;
-	const char *group = call->group ?: "";
+	const char *group = string_or(call->group, "");
 	char name[2 * WORD_LEN];
 
 	if (call->command)
 		return take_argument(parser, word);
 	if (strlen(word) >= WORD_LEN)
 		return unknown_command(word, "");
-	snprintf(name, sizeof(name), "%s%s%s", group, group[0] ? " " : "", word);
+	if (group[0])
+		snprintf(name, sizeof(name), "%s %s", group, word);
+	else
+		snprintf(name, sizeof(name), "%s", word);
 	call->command = command_find(name);
 	if (!call->command && !is_command_group(name))
 		call->command = habit_command(group, word);
@@ -355,7 +364,7 @@ enum exit_status parse_command_line(int argc, char **argv, struct invocation *ca
 	if (!call->options || !call->arguments || !call->device_names)
 		return no_memory();
 	status = parse_words(&parser);
-	call->instance = given_value(call, "--instance") ?: DFW_DEFAULT_INSTANCE;
+	call->instance = string_or(given_value(call, "--instance"), DFW_DEFAULT_INSTANCE);
 	call->json = given(call, "--json") || (status != EXIT_DONE && json_follows(&parser));
 	call->color = want_color(call);
 	if (status == EXIT_DONE && !wants_no_command(call))

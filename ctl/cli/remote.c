@@ -63,29 +63,37 @@ static enum dfw_status status_of_problem(long http, const json_t *problem)
 	return DFW_FAILED;
 }
 
+/* Formats an error in a policy as "FILE:LINE:COLUMN: text", or as its text if it has no file. */
+static json_t *located_error_text(const json_t *error)
+{
+	const char *file = json_text(error, "file");
+
+	if (!file)
+		return json_string(json_text(error, "text"));
+	return json_sprintf("%s:%lld:%lld: %s", file, json_number(error, "line"),
+			    json_number(error, "column"), json_text_or(error, "text", ""));
+}
+
 /* Turns a problem of RFC 9457 back into a reply. */
 static json_t *reply_of_problem(long http, const json_t *problem)
 {
 	const json_t *places = json_object_get(problem, "errors"), *place;
 	json_t *lines = places ? json_array() : NULL;
 	const char *advice = http == 401 ? "; give a token by --token-file or DFW_TOKEN" : "";
+	const char *detail = json_text(problem, "detail");
+	json_t *error;
 	size_t i;
 
 	json_array_foreach (places, i, place)
-		json_array_append_new(lines, json_text(place, "file")
-						     ? json_sprintf("%s:%lld:%lld: %s",
-								    json_text(place, "file"),
-								    json_number(place, "line"),
-								    json_number(place, "column"),
-								    json_text_or(place, "text", ""))
-						     : json_string(json_text(place, "text")));
+		json_array_append_new(lines, located_error_text(place));
+	if (detail)
+		error = json_sprintf("%s%s", detail, advice);
+	else
+		error = json_sprintf("%s: unexpected answer, with the status %ld", server.url,
+				     http);
 	return json_pack("{s:i, s:o, s:o*, s:O*, s:O*, s:O*, s:O*}", "status",
-			 status_of_problem(http, problem), "error",
-			 json_text(problem, "detail")
-				 ? json_sprintf("%s%s", json_text(problem, "detail"), advice)
-				 : json_sprintf("%s: unexpected answer, with the status %ld",
-						server.url, http),
-			 "errors", lines, "missing", json_object_get(problem, "missing"), "daemon",
+			 status_of_problem(http, problem), "error", error, "errors", lines,
+			 "missing", json_object_get(problem, "missing"), "daemon",
 			 json_object_get(problem, "daemon"), "code",
 			 json_object_get(problem, "code"), "about",
 			 json_object_get(problem, "about"));
@@ -143,7 +151,7 @@ static void await_answer(struct remote_answer *answer, bool watches)
 /* Returns the path and query of an operation as a JSON string. NULL: the host's name is invalid. */
 static json_t *operation_path(const struct dfw_context *context, const char *name)
 {
-	const char *host = context->host ?: "";
+	const char *host = string_or(context->host, "");
 	const char *local = context->local ? "true" : "false";
 	size_t length = strlen(server.path);
 
@@ -191,7 +199,9 @@ enum dfw_status ctl_call(const struct dfw_context *context, const char *name, js
 		return dfw_call(context, name, arguments, reply);
 	*reply = call_server(context, name, arguments);
 	json_decref(arguments);
-	return *reply ? (enum dfw_status)json_number(*reply, "status") : DFW_FAILED;
+	if (*reply)
+		return (enum dfw_status)json_number(*reply, "status");
+	return DFW_FAILED;
 }
 
 /* ---- The start ------------------------------------------------------------------------------- */

@@ -52,7 +52,7 @@ struct table *table_new(const struct column *columns, size_t nr, bool color)
 		.header_printed = !columns[0].header,
 	};
 	for (size_t i = 0; i < nr; i++)
-		table->widths[i] = columns[i].header ? screen_width(columns[i].header) : 0;
+		table->widths[i] = screen_width(string_or(columns[i].header, ""));
 	return table;
 }
 
@@ -61,7 +61,8 @@ static void print_cell(const struct table *table, size_t column, const char *tex
 	const int padding = (int)(table->widths[column] - screen_width(text));
 	const bool right = table->columns[column].right;
 
-	printf("%*s", right ? padding : 0, "");
+	if (right)
+		printf("%*s", padding, "");
 	if (table->color && color != COLOR_NONE)
 		printf("%s%s\033[0m", color_codes[color], text);
 	else
@@ -81,7 +82,7 @@ static void print_rows(struct table *table)
 	for (size_t i = 0; i < table->nr_cells; i++) {
 		struct cell *cell = &table->cells[i];
 
-		print_cell(table, i % table->nr_columns, cell->text ? cell->text : "", cell->color);
+		print_cell(table, i % table->nr_columns, string_or(cell->text, ""), cell->color);
 		free(cell->text);
 	}
 	table->nr_cells = 0;
@@ -102,7 +103,7 @@ void table_cell(struct table *table, enum color color, const char *format, ...)
 	va_end(args);
 	table->lost |= !text;
 	hide_controls(text);
-	width = text ? screen_width(text) : 0;
+	width = screen_width(string_or(text, ""));
 	if (width > table->widths[column])
 		table->widths[column] = width;
 	table->cells[table->nr_cells++] = (struct cell){.text = text, .color = color};

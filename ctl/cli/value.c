@@ -237,7 +237,9 @@ unsigned long number_value(const char *value)
 {
 	uint64_t number;
 
-	return number_parse(value, UINT32_MAX, &number) == 0 ? number : 0;
+	if (number_parse(value, UINT32_MAX, &number) != 0)
+		return 0;
+	return number;
 }
 
 const char *check_vlan(const char *value)

@@ -19,7 +19,7 @@ static void cell_details(struct table *table, const json_t *entry, const char *k
 	json_object_set(details, "generation", json_object_get(entry, "generation"));
 	json_object_set(details, "error", json_object_get(entry, "error"));
 	text = json_dumps(details, JSON_EMBED);
-	table_cell(table, COLOR_NONE, "%s", text ?: "");
+	table_cell(table, COLOR_NONE, "%s", string_or(text, ""));
 }
 
 static enum exit_status print_audit(const struct invocation *call, const json_t *entries)

@@ -233,7 +233,7 @@ static const struct diagnostic *unaccepted(const struct invocation *call,
 /* Returns the policy with a header comment, malloc'd. The header of an earlier import is kept. */
 static char *with_head(const struct invocation *call, struct firewall *firewall, const char *policy)
 {
-	const char *head = firewall->earlier ? firewall->earlier : "", *end = head;
+	const char *head = string_or(firewall->earlier, ""), *end = head;
 	char *text = NULL;
 	size_t nr;
 	FILE *out = must_have(open_memstream(&text, &nr));
@@ -329,7 +329,7 @@ static int import_files(void *data)
 		return write_result(call, &firewall, policy, verified);
 	write_diagnostics(&firewall, "", MAX_PRINTED, stderr);
 	if (!firewall.refusal)
-		firewall.refusal = error ? error : "nothing in it filters VMs";
+		firewall.refusal = string_or(error, "nothing in it filters VMs");
 	complain("%s: %s", call->arguments[1], firewall.refusal);
 	return EXIT_INPUT;
 }

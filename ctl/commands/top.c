@@ -67,7 +67,9 @@ static const char *number_cell_text(const struct top_row *row, const struct top_
 /* Returns the column's priority for being narrowed. Addresses stay whole as long as possible. */
 static int width_to_spare(const struct top *top, unsigned int i)
 {
-	return top->shown.texts[i].address ? MIN_WIDTH : top->widths[i] - 1;
+	if (top->shown.texts[i].address)
+		return MIN_WIDTH;
+	return top->widths[i] - 1;
 }
 
 /* Fits the text columns to their content. Numbers always get their space, and the widest text is
@@ -113,11 +115,14 @@ static void draw_row(const struct top *top, int line, const struct top_row *row)
 		char number[DURATION_TEXT_LEN];
 		const char *text;
 
-		if (i < texts)
-			text = row ? row->texts[i] : view->texts[i].title;
+		if (row && i < texts)
+			text = row->texts[i];
+		else if (row)
+			text = number_cell_text(row, view, i - texts, number);
+		else if (i < texts)
+			text = view->texts[i].title;
 		else
-			text = row ? number_cell_text(row, view, i - texts, number)
-				   : view->numbers[i - texts].title;
+			text = view->numbers[i - texts].title;
 		if (!row && i == top->column)
 			wattron(top->window, A_REVERSE);
 		print_at(top, line, x, i < texts ? "%-*.*s" : "%*.*s", width, width, text);
@@ -159,7 +164,7 @@ static void draw(struct top *top)
 	size_t lines = height > HEAD_LINES + 1 ? (size_t)height - HEAD_LINES - 1 : 0;
 
 	if (top->first + lines > nr)
-		top->first = nr > lines ? nr - lines : 0;
+		top->first = nr - MIN(nr, lines);
 	choose_widths(top, top->first, nr - top->first < lines ? nr - top->first : lines);
 	werase(top->window);
 	draw_head(top, nr);
@@ -205,7 +210,10 @@ static void type_filter(struct top *top, int key)
 
 static void scroll_by(struct top *top, int rows)
 {
-	top->first = rows < 0 && top->first < (size_t)-rows ? 0 : top->first + (size_t)rows;
+	if (rows < 0 && top->first < (size_t)-rows)
+		top->first = 0;
+	else
+		top->first += (size_t)rows;
 }
 
 /* Returns false to quit. */
@@ -292,10 +300,13 @@ static void watch_top(struct top *top)
 		if (!top->sample.time_ns || (!top->paused && now >= due)) {
 			/* A new view has no rates yet, so read it again soon. Slow reads are spaced
 			 * out, to limit the load on the hosts. */
-			due = (uint64_t)(top->sample.time_ns ? top->wait_ms : FIRST_MS);
+			if (top->sample.time_ns)
+				due = (uint64_t)top->wait_ms;
+			else
+				due = FIRST_MS;
 			read_again(top);
 			took = monotonic_ns() / 1000000 - now;
-			due = now + (due > took * REST ? due : took * REST);
+			due = now + MAX(due, took * REST);
 		}
 		draw(top);
 		wtimeout(top->window, top->paused || due <= now ? top->wait_ms : (int)(due - now));
@@ -354,13 +365,15 @@ static enum exit_status run_top(const struct invocation *call)
 		return complain_input(
 			"top: needs a terminal; `dfwctl -j stats` and `dfwctl -j flow list` give "
 			"programs the same data");
-	snprintf(top.filter, sizeof(top.filter), "%s", given_value(call, "--filter") ?: "");
+	snprintf(top.filter, sizeof(top.filter), "%s",
+		 string_or(given_value(call, "--filter"), ""));
 	status = begin_top(&top);
 	if (status != EXIT_DONE)
 		return status;
 	complaints_free();
 	screen = newterm(NULL, stdout, stdin);
-	top.window = screen ? newwin(0, 0, 0, 0) : NULL;
+	if (screen)
+		top.window = newwin(0, 0, 0, 0);
 	if (!top.window)
 		return complain_failure(
 			"top: the terminal \"%s\" is not known here: try TERM=xterm",

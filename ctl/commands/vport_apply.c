@@ -57,7 +57,7 @@ static enum exit_status read_vport_line(const struct invocation *apply, char *li
 		return status;
 	vport = json_pack("{s:s, s:s*}", "name", given_argument(&call), "host",
 			  given_value(&call, "--host"));
-	status = vport ? vport_arguments(&call, vport) : no_memory();
+	status = vport_arguments(&call, must_have(vport));
 	if (status == EXIT_DONE)
 		json_array_append(vports, vport);
 	return status;

@@ -425,7 +425,7 @@ static enum exit_status print_grant(const struct invocation *call, const json_t 
 {
 	_cleanup_free_ char *text = json_dumps(result, JSON_PRESERVE_ORDER);
 
-	printf("vport %s is granted %s\n", given_argument(call), text ?: "?");
+	printf("vport %s is granted %s\n", given_argument(call), string_or(text, "?"));
 	return EXIT_DONE;
 }
 

@@ -396,7 +396,8 @@ static int update_guards(struct bridge_guard *guard)
 	r = update_bridge_table(guard);
 	for (size_t i = 1; i < HOST_TABLE; i++) {
 		one = update_guard_table(guard, i, false);
-		r = r < 0 ? r : one;
+		if (r >= 0)
+			r = one;
 	}
 	for (size_t i = 0; i < guard->nr_switches; i++)
 		if (guard->switches[i]->fresh)
@@ -406,7 +407,8 @@ static int update_guards(struct bridge_guard *guard)
 			log_warning("guard %s: %s", key, json_string_value(fault));
 	/* The boot script depends on kernel features that only loading the bridge table reveals. */
 	one = guard->tables[0].failed ? 0 : write_boot_file(guard);
-	r = r < 0 ? r : one;
+	if (r >= 0)
+		r = one;
 	guard->failed = r < 0;
 	return r;
 }

@@ -289,6 +289,7 @@ static enum dfw_bypass_blocker port_blocker(const struct bridges *bridges,
 {
 	const struct facts *facts = facts_of(scan, device->ifindex);
 	const struct facts *bridge = bridge_facts(scan, facts);
+	enum dfw_bypass_blocker found;
 
 	if (!bridge)
 		return DFW_BYPASS_BLOCKER_NO_BRIDGE;
@@ -300,10 +301,15 @@ static enum dfw_bypass_blocker port_blocker(const struct bridges *bridges,
 		return DFW_BYPASS_BLOCKER_HUB;
 	if (bridge->promiscuous)
 		return DFW_BYPASS_BLOCKER_PROMISCUOUS;
-	return netfilter_on_bridge(&bridges->netfilter, bridge->calls, table)
-		       ?: netfilter_on_device(&bridges->netfilter, facts->name, table)
-		       ?: shares_hooks(facts, device, 1) ? DFW_BYPASS_BLOCKER_FILTER
-							 : DFW_BYPASS_BLOCKER_NONE;
+	found = netfilter_on_bridge(&bridges->netfilter, bridge->calls, table);
+	if (found)
+		return found;
+	found = netfilter_on_device(&bridges->netfilter, facts->name, table);
+	if (found)
+		return found;
+	if (shares_hooks(facts, device, 1))
+		return DFW_BYPASS_BLOCKER_FILTER;
+	return DFW_BYPASS_BLOCKER_NONE;
 }
 
 static enum dfw_bypass_blocker uplink_blocker(const struct bridges *bridges,
@@ -389,7 +395,9 @@ static bool takes_xdp_frames(const struct device_scan *scan, const struct facts 
 {
 	if (facts->queues) /* XDP would bypass the queue */
 		return false;
-	return scan->has_features ? facts->xdp_features & NETDEV_XDP_NDO_XMIT : facts->is_tap;
+	if (scan->has_features)
+		return facts->xdp_features & NETDEV_XDP_NDO_XMIT;
+	return facts->is_tap;
 }
 
 /* Returns until when XDP may redirect frames to the device. A tap always accepts them. A veth does
@@ -399,7 +407,9 @@ static uint64_t xmit_until(const struct device_scan *scan, const struct facts *f
 {
 	if (!takes_xdp_frames(scan, facts))
 		return 0;
-	return facts->is_tap ? UINT64_MAX : now_ns + LEASE_NS;
+	if (facts->is_tap)
+		return UINT64_MAX;
+	return now_ns + LEASE_NS;
 }
 
 static struct dfw_device describe(const struct device_scan *scan, uint32_t ifindex, uint8_t index,
@@ -536,15 +546,24 @@ static bool read_fdb_entry(const struct nlmsghdr *header, struct fdb_entry *entr
 	return neighbour->ndm_family == AF_BRIDGE && entry->key.bridge && mac;
 }
 
+/* Returns when the bridge last saw the entry's MAC. A static entry never ages. */
+static uint64_t last_seen_ns(const struct fdb_entry *entry)
+{
+	const uint64_t now_ns = monotonic_ns();
+
+	if (entry->fixed)
+		return INT64_MAX;
+	if (entry->age_ns >= now_ns)
+		return 0;
+	return now_ns - entry->age_ns;
+}
+
 static void put_fdb_entry(struct bridges *bridges, const struct fdb_entry *entry)
 {
-	uint64_t now_ns = monotonic_ns();
 	const struct dfw_fdb_entry station = {
 		.ifindex = entry->ifindex,
 		.epoch = __atomic_load_n(&bridges->state->fdb_epoch, __ATOMIC_SEQ_CST),
-		.heard_ns = entry->fixed	     ? INT64_MAX
-			    : entry->age_ns < now_ns ? now_ns - entry->age_ns
-						     : 0,
+		.heard_ns = last_seen_ns(entry),
 	};
 
 	map_put(bridges->object->fdb, &entry->key, &station);

@@ -112,7 +112,9 @@ static bool wait_for_links(const struct early_block *early_block, int end, int m
 	struct pollfd ready[] = {{.fd = end, .events = POLLIN},
 				 {.fd = early_block->links.fd, .events = POLLIN}};
 
-	return poll(ready, ARRAY_SIZE(ready), ms) < 0 ? errno != EINVAL : !ready[0].revents;
+	if (poll(ready, ARRAY_SIZE(ready), ms) < 0)
+		return errno != EINVAL;
+	return !ready[0].revents;
 }
 
 static void *run_early_block(void *data)

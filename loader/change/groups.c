@@ -372,7 +372,9 @@ enum group_presence groups_presence(const struct realised *realised, const char 
 {
 	if (group_exists(realised, group))
 		return GROUP_PRESENT;
-	return realised->store->confirm_ms ? GROUP_MAY_RETURN : GROUP_ABSENT;
+	if (realised->store->confirm_ms)
+		return GROUP_MAY_RETURN;
+	return GROUP_ABSENT;
 }
 
 /* Makes the additions (`in`) or the removals of a plan. */

@@ -69,7 +69,9 @@ static uint64_t read_probe(const struct object *object, const struct claim *clai
 		.source = claim->address, .slot = claim->slot, .rule = DFW_PROBE_OF_VM};
 	struct dfw_limit probe;
 
-	return map_get(object->limits, &key, &probe) == 0 ? probe.bucket_ns : 0;
+	if (map_get(object->limits, &key, &probe) == 0)
+		return probe.bucket_ns;
+	return 0;
 }
 
 /* Returns the address's entry, evicting an old one. NULL: another address has used it recently. */
@@ -804,7 +806,8 @@ static bool has_ended(struct learn *learn, struct vport *vport, const struct dfw
 		return true;
 	if (is_probing(kept) || search_vlans(learn, vport, kept)) {
 		kept->kept_ns = now;
-		kept->unconfirmed_ns = kept->unconfirmed_ns ? now : 0;
+		if (kept->unconfirmed_ns)
+			kept->unconfirmed_ns = now;
 		return false;
 	}
 	if (kept->unconfirmed_ns) {

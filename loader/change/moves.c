@@ -115,7 +115,9 @@ static bool asks_to_monitor(const struct policy *policy, const char *mode, const
 
 	if (policy)
 		profile_complete(policy, name, &profile);
-	return mode[0] ? strcmp(mode, MODE_MONITOR) == 0 : profile.flags & DFW_PROFILE_MONITOR;
+	if (mode[0])
+		return strcmp(mode, MODE_MONITOR) == 0;
+	return profile.flags & DFW_PROFILE_MONITOR;
 }
 
 /* Checks the mode of a vport that migrates back. A host without the operator role could fake a
@@ -518,7 +520,9 @@ int moves_return(struct vport_editor *editor, const char *migrated)
 	if (vports_find_uuid(editor->vports, spec->uuid))
 		r = fail(-EEXIST, "vport %s has another device now", spec->name);
 	else
-		r = device_find(editor->enforcer, spec) ?: vport_add(editor, &spec, &errors);
+		r = device_find(editor->enforcer, spec);
+	if (r == 0)
+		r = vport_add(editor, &spec, &errors);
 	if (r < 0) {
 		log_warning("vport %s: has left this host, and cannot return: %s; its device is "
 			    "blocked until `vport add` or `vport del --local`",

@@ -326,9 +326,9 @@ int policies_prepare(struct policies *policies, uint32_t generation, const json_
 		return r;
 	policies_unstage(policies);
 	snprintf(policies->prepared.cause, sizeof(policies->prepared.cause), "%s",
-		 cause ? cause : "cluster");
+		 string_or(cause, "cluster"));
 	snprintf(policies->prepared.object, sizeof(policies->prepared.object), "%s",
-		 object ? object : "");
+		 string_or(object, ""));
 	r = store_prepare(&policies->store, generation, bundle, policies->prepared.cause);
 	if (r == 0)
 		r = parse_bundle(bundle, &policies->prepared.policy, errors);

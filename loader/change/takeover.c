@@ -39,7 +39,9 @@ static int copy_element(const void *key, const void *value, void *data)
 {
 	const struct copy *copy = data;
 
-	return is_zero(value, copy->zeros) ? 0 : map_put(copy->to, key, value);
+	if (is_zero(value, copy->zeros))
+		return 0;
+	return map_put(copy->to, key, value);
 }
 
 /* Copies a map of ended flows (tombstones) or verified senders from the previous datapath. If its
@@ -216,7 +218,9 @@ static int add_index(struct carrying *carrying, enum dfw_exchange_op op, const s
 {
 	carrying->cells[carrying->nr++] = (struct dfw_exchange){
 		.key = flow->key, .op = op, .half_open = half_open, .flow = flow->flow};
-	return carrying->nr == DFW_EXCHANGE_MAX ? carry(carrying) : 0;
+	if (carrying->nr == DFW_EXCHANGE_MAX)
+		return carry(carrying);
+	return 0;
 }
 
 /* The previous datapath's flow replaces any flow that ours made from a mid-stream packet. */

@@ -173,7 +173,8 @@ int uplinks_detach(struct uplinks *uplinks)
 		struct uplink *uplink = uplinks->list[i];
 		int one = uplink && uplink->ifindex ? uplink_detach(uplinks->hooks, uplink) : 0;
 
-		r = r < 0 ? r : one;
+		if (r >= 0)
+			r = one;
 	}
 	return r;
 }

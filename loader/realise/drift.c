@@ -58,7 +58,9 @@ static int read_vport_config(const struct drift *drift, const struct vport *vpor
 	_cleanup_close_ int map = map_open_inner(realised->object->configs.fd,
 						 bank_index(vport->slot, realised->revision.bank));
 
-	return map < 0 ? map : map_get(map, ONLY_KEY, config);
+	if (map < 0)
+		return map;
+	return map_get(map, ONLY_KEY, config);
 }
 
 /* `r` is the result of the read. A missing map counts as a difference. */

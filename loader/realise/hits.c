@@ -150,7 +150,10 @@ int hits_fold(const struct object *object, const struct vport *vport, int previo
 
 	if (hits_count == 0)
 		return 0;
-	r = totals < 0 ? totals : sum_parts(previous_hits, hits_count, &sums);
+	if (totals < 0)
+		r = totals;
+	else
+		r = sum_parts(previous_hits, hits_count, &sums);
 	if (r == 0)
 		r = fold_all(object, vport, &totals, sums, rules, hits_count);
 	if (r < 0)

@@ -69,7 +69,9 @@ static bool take_index(bool *used, uint32_t nr, uint32_t *index)
  * cached. */
 static uint32_t next_serial(struct realised *realised)
 {
-	return realised->serial < UINT32_MAX ? ++realised->serial : 0;
+	if (realised->serial < UINT32_MAX)
+		return ++realised->serial;
+	return 0;
 }
 
 int install_new_tables(const struct object *object, const struct compiled *compiled,
@@ -195,19 +197,25 @@ int install_compiled(struct revision *revision)
 	if (shared == 0)
 		shared = install_new_tables(revision->realised->object, revision->compiled,
 					    &revision->use, &revision->batch, &revision->tables);
-	return shared < 0 ? shared : install_rulesets(revision, shared);
+	if (shared < 0)
+		return shared;
+	return install_rulesets(revision, shared);
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 const struct compiled *revision_tables(const struct revision *revision)
 {
-	return revision->compiled ? revision->compiled : revision->realised->live.compiled;
+	if (revision->compiled)
+		return revision->compiled;
+	return revision->realised->live.compiled;
 }
 
 const struct dfw_profile *revision_profile(const struct revision *revision, size_t index)
 {
-	return revision->of_vport[index] ? &revision->of_vport[index]->profile : &default_profile;
+	if (revision->of_vport[index])
+		return &revision->of_vport[index]->profile;
+	return &default_profile;
 }
 
 /* Whether this prefix of wanted.list[index] belongs to that vport alone. */

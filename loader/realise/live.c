@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Updates the active tables in place when only group memberships change. */
+#include <sys/param.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -226,7 +227,9 @@ static int write_one(const struct live *live, const struct address_change *chang
 	const int map = exact ? live->exact : trie;
 
 	memcpy(prefix.bytes, change->address.bytes, sizeof(prefix.bytes));
-	return change->listed ? map_put(map, key, &change->class) : map_remove(map, key);
+	if (change->listed)
+		return map_put(map, key, &change->class);
+	return map_remove(map, key);
 }
 
 /* *done counts the changes written. After an error, some later ones may be written too. */
@@ -235,13 +238,19 @@ static int write_addresses(struct live *live, const struct object *object,
 {
 	int r = open_tables(live, object);
 
-	for (*done = 0; *done < changes->nr && r >= 0; *done += r > 0 ? (size_t)r : 0) {
+	*done = 0;
+	while (*done < changes->nr && r >= 0) {
 		const struct address_change *change = &changes->items[*done];
 
-		if (is_reclassed(change))
+		if (is_reclassed(change)) {
 			r = write_classes(live, object, change, changes->nr - *done);
-		else
-			r = write_one(live, change) ?: 1;
+			if (r > 0)
+				*done += (size_t)r;
+		} else {
+			r = write_one(live, change);
+			if (r == 0)
+				(*done)++;
+		}
 	}
 	if (r < 0)
 		return r;
@@ -253,7 +262,7 @@ static void undo_addresses(struct live *live, const struct object *object,
 {
 	/* Include the request that may be partly written. Rewriting a previous class is
 	 * harmless. */
-	size_t nr = done + DFW_RECLASS_MAX < changes->nr ? done + DFW_RECLASS_MAX : changes->nr;
+	size_t nr = MIN(done + DFW_RECLASS_MAX, changes->nr);
 
 	while (nr > 0) {
 		const struct address_change *change = &changes->items[--nr];

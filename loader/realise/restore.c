@@ -185,7 +185,10 @@ static int read_folder(const struct realised *realised, const char *name, struct
 		_cleanup_close_ int active = map_open_inner(
 			realised->object->configs.fd, bank_index(slot, realised->revision.bank));
 
-		r = active < 0 ? active : map_get(active, ONLY_KEY, &config);
+		if (active < 0)
+			r = active;
+		else
+			r = map_get(active, ONLY_KEY, &config);
 	}
 	/* The slot still has the maps of an earlier vport. */
 	if (r == 0 && strncmp(config.name, name, sizeof(config.name)) != 0)

@@ -146,7 +146,8 @@ int staged_tables_end(struct realised *realised)
 		int ended = switches_set(realised->object, realised->vports->list[i], 0,
 					 DFW_VPORT_STAGED_POLICY);
 
-		r = r < 0 ? r : ended;
+		if (r >= 0)
+			r = ended;
 	}
 	leave_previous(realised);
 	return r;

@@ -236,7 +236,9 @@ static uint64_t read_losses(const struct object *object)
 {
 	uint64_t sum;
 
-	return percpu_sum(object->event_losses, 0, &sum, sizeof(sum)) < 0 ? 0 : sum;
+	if (percpu_sum(object->event_losses, 0, &sum, sizeof(sum)) < 0)
+		return 0;
+	return sum;
 }
 
 void events_tick(struct events *events)

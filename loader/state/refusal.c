@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Records why dfwd cannot start, for the log and for `dfwctl status`. */
+#include <sys/param.h>
 #include <ctype.h>
 #include <errno.h>
 #include <limits.h>
@@ -71,7 +72,7 @@ static void write_log(const struct instance *instance, const char *text, char *p
 {
 	size_t bytes = strlen(text), max = LOG_BYTES_MAX;
 	int r = file_replace(state_dir_path(instance, VERIFIER_LOG, path),
-			     bytes > max ? text + bytes - max : text, bytes > max ? max : bytes);
+			     text + bytes - MIN(bytes, max), MIN(bytes, max));
 
 	if (r < 0)
 		log_errno(r, "cannot write %s", path);
@@ -105,16 +106,22 @@ void refusal_tell_start(const struct instance *instance, const char *why, bool a
 	write_refusal(instance, sentence, true);
 }
 
+static const char *enforcement_text(bool has_previous_datapath, bool blocked)
+{
+	if (has_previous_datapath)
+		return "the previous datapath goes on";
+	if (blocked)
+		return "the devices of all vports are blocked";
+	return "no program loads at all, so the devices of vports are OPEN";
+}
+
 void refusal_tell(const struct object *object, const struct instance *instance, int error)
 {
 	const bool previous = object->reopened || object->joins;
 	/* Devices can be blocked only if the kernel loads any BPF program at all. */
 	const bool blocked =
 		!previous && libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SCHED_CLS, NULL) > 0;
-	const char *state = previous ? "the previous datapath goes on"
-			    : blocked
-				    ? "the devices of all vports are blocked"
-				    : "no program loads at all, so the devices of vports are OPEN";
+	const char *state = enforcement_text(previous, blocked);
 	char program[PROGRAM_NAME_LEN], sentence[PATH_MAX + 512], log[PATH_MAX];
 	struct utsname kernel = {};
 

@@ -112,7 +112,9 @@ static uint32_t wanted_types(void)
 {
 	if (hears_all())
 		return ALL;
-	return is_subscribed(&ends) ? ENDS : 0;
+	if (is_subscribed(&ends))
+		return ENDS;
+	return 0;
 }
 
 static void expire_backlog(void *instance)

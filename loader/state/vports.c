@@ -71,7 +71,9 @@ static bool has_other_tap(const struct vport *vport, uint32_t ifindex)
  * insertion. */
 static struct vport *first_by_name(struct vport *first, struct vport *vport)
 {
-	return first && strcmp(first->spec->name, vport->spec->name) < 0 ? first : vport;
+	if (first && strcmp(first->spec->name, vport->spec->name) < 0)
+		return first;
+	return vport;
 }
 
 struct vport *vports_find_owner(const struct vports *vports, const struct link_event *link)
@@ -423,7 +425,9 @@ int switches_set(const struct object *object, struct vport *vport, uint32_t on, 
 		return fail(-EINVAL, "vport %s is this host's own: it is never held",
 			    vport->spec->name);
 	next.flags = (next.flags | on) & ~off;
-	return next.flags == vport->config.flags ? 0 : switches_write(object, vport, &next);
+	if (next.flags == vport->config.flags)
+		return 0;
+	return switches_write(object, vport, &next);
 }
 
 void switches_hold_new(const struct object *object, bool cluster_member, struct vport *vport)
