@@ -181,7 +181,7 @@ static __always_inline enum dfw_outcome choose_outcome(struct xdp_md *ctx,
 	__u16 vlan = 0;
 
 	if (data + sizeof(ethernet) + sizeof(tag) > end || data + bytes != end)
-		return DFW_OUTCOME_PIECES;
+		return DFW_OUTCOME_MULTI_BUFFER;
 	context_copy(&ethernet, data, sizeof(ethernet));
 	if (ethernet.destination[0] & 1)
 		return DFW_OUTCOME_GROUP;

@@ -10,7 +10,7 @@
 #include "api/ops/instance.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/command.h"
-#include "ctl/cli/complain.h"
+#include "ctl/cli/error_output.h"
 #include "ctl/cli/output.h"
 #include "ctl/commands/vport.h"
 #include "json.h"
@@ -20,7 +20,7 @@ static enum exit_status flush_output(enum exit_status status)
 {
 	if (fflush(stdout) == 0 && !ferror(stdout))
 		return status;
-	complain("cannot write the output: %s", strerror(errno));
+	print_error("cannot write the output: %s", strerror(errno));
 	if (status == EXIT_DONE)
 		return EXIT_FAILED;
 	return status;
@@ -29,10 +29,10 @@ static enum exit_status flush_output(enum exit_status status)
 /* Records the command line in the audit log. It has no secrets, which are only passed in files. */
 static void audit_command_line(const struct invocation *call, enum exit_status status)
 {
-	_cleanup_json_ json_t *words = json_object(), *complaints = complaints_json(status);
+	_cleanup_json_ json_t *words = json_object(), *messages = error_output_json(status);
 	const struct rpc_request request = {.arguments = words, .by = audit_user()};
 	const struct rpc_reply reply = {.status = (enum dfw_status)status,
-					.error = json_text(complaints, "error")};
+					.error = json_text(messages, "error")};
 	_cleanup_audit_ struct audited_request audited = {};
 	char name[32], path[PATH_MAX];
 
@@ -96,7 +96,7 @@ int main(int argc, char **argv)
 	call.parse = parse_command_line;
 	libbpf_set_print(NULL); /* dfwctl reports errors of pins and maps itself */
 	if (sodium_init() < 0)
-		status = complain_failure("libsodium does not work on this machine");
+		status = command_error("libsodium does not work on this machine");
 	if (status == EXIT_DONE)
 		status = run_invocation(&call);
 	if (status != EXIT_DONE && call.json)
@@ -105,6 +105,6 @@ int main(int argc, char **argv)
 		status = EXIT_INCOMPLETE;
 	remote_end();
 	invocation_free(&call);
-	complaints_free();
+	error_output_free();
 	return flush_output(status);
 }

@@ -13,7 +13,7 @@
 #define SILENCE_S	 10
 #define CONNECTION_BYTES (32 << 10) /* limit for a request's headers */
 #define DRAINED_BYTES	 (64 << 10) /* a refused body of this size is still read */
-#define PIECE_BYTES	 (16 << 10)
+#define CHUNK_BYTES	 (16 << 10)
 #define TLS_VERSIONS	 "SECURE128:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-RSA:-SHA1"
 
 /* ---- The request ----------------------------------------------------------------------------- */
@@ -72,7 +72,7 @@ const void *http_peer_certificate(const struct http_exchange *http, size_t *byte
 	return chain->data;
 }
 
-static void take_body(struct http_exchange *http, const char *piece, size_t bytes)
+static void take_body(struct http_exchange *http, const char *chunk, size_t bytes)
 {
 	char *longer = NULL;
 
@@ -81,7 +81,7 @@ static void take_body(struct http_exchange *http, const char *piece, size_t byte
 	http->too_long = !longer;
 	if (!longer)
 		return;
-	memcpy(longer + http->body_bytes, piece, bytes);
+	memcpy(longer + http->body_bytes, chunk, bytes);
 	http->body = longer;
 	http->body_bytes += bytes;
 }
@@ -162,7 +162,7 @@ static enum MHD_Result queue_answer(struct http_exchange *http)
 	}
 	/* The text need not be copied, since struct http_exchange outlives the response. */
 	if (http->more)
-		response = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, PIECE_BYTES,
+		response = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, CHUNK_BYTES,
 							     read_stream, http, NULL);
 	else
 		response = MHD_create_response_from_buffer(http->bytes, http->text,
@@ -197,7 +197,7 @@ static bool admit_exchange(struct http_exchange *http)
 	return announced <= DRAINED_BYTES;
 }
 
-/* The library calls this after the headers, for each piece of the body, and at the end. */
+/* The library calls this after the headers, for each chunk of the body, and at the end. */
 static enum MHD_Result handle_http(void *site, struct MHD_Connection *connection, const char *path,
 				   const char *method, const char *version, const char *body,
 				   size_t *body_bytes, void **state)

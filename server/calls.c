@@ -6,40 +6,40 @@
 /* ---- Streams --------------------------------------------------------------------------------- */
 
 /* Formats a message from the privileged process as the next chunk of the response stream. */
-static bool frame_piece(struct http_exchange *http, int number, const char *text)
+static bool format_chunk(struct http_exchange *http, int number, const char *text)
 {
 	const bool lines = strcmp(json_text_or(http->headers, "Content-Type", ""), LINES_TYPE) == 0;
-	char *piece;
+	char *chunk;
 	int bytes;
 
 	if (number != MONITOR_ELEMENT) {
 		http->more = NULL;
 		if (lines)
-			bytes = asprintf(&piece, "{\"reply\":%s}\n", text);
+			bytes = asprintf(&chunk, "{\"reply\":%s}\n", text);
 		else
-			bytes = asprintf(&piece, "event: end\ndata: %s\n\n", text);
+			bytes = asprintf(&chunk, "event: end\ndata: %s\n\n", text);
 	} else if (*text) {
 		if (lines)
-			bytes = asprintf(&piece, "{\"element\":%s}\n", text);
+			bytes = asprintf(&chunk, "{\"element\":%s}\n", text);
 		else
-			bytes = asprintf(&piece, "data: %s\n\n", text);
+			bytes = asprintf(&chunk, "data: %s\n\n", text);
 	} else {
-		bytes = asprintf(&piece, "%s", lines ? "{}\n" : ":\n\n");
+		bytes = asprintf(&chunk, "%s", lines ? "{}\n" : ":\n\n");
 	}
 	if (bytes < 0)
 		return false;
 	free(http->text);
-	http->text = piece;
+	http->text = chunk;
 	http->bytes = (size_t)bytes;
 	return true;
 }
 
-static bool next_piece(struct http_exchange *http)
+static bool next_chunk(struct http_exchange *http)
 {
 	_cleanup_free_ char *text = NULL;
 	const int number = monitor_hear(http, &text);
 
-	return number && frame_piece(http, number, text);
+	return number && format_chunk(http, number, text);
 }
 
 /* Runs an operation, and streams its elements. An error before the first one gets a normal HTTP
@@ -55,8 +55,8 @@ static void stream_call(struct http_exchange *http, const char *type, json_t *ca
 		return;
 	http_answer(http, 200, type, strdup(""), 0);
 	http_set(http, "X-Accel-Buffering", "no");
-	http->more = next_piece;
-	frame_piece(http, number, text);
+	http->more = next_chunk;
+	format_chunk(http, number, text);
 }
 
 void api_events(const struct api_request *request)

@@ -19,7 +19,7 @@
 #define MONITOR_REQUEST_BYTES (32 << 20)
 #define MONITOR_ANSWER_BYTES  (256 << 20)
 /* the status of a streamed element; an empty one is a keepalive */
-#define MONITOR_ELEMENT	      100
+#define MONITOR_ELEMENT 100
 
 enum monitor_verb {
 	MONITOR_IDENTIFY, /* the result is a struct user_profile */

@@ -23,7 +23,7 @@
 #define CREDIT_S     3600
 #define GENERATION_S 40
 #define ENTRY_S	     4
-#define PIECE_S	     20
+#define LONG_LIST_S  20
 #define BYTES_PER_S  64
 
 /* Offsets of the lock bytes in a user's region of the shared file. The first eight bytes also store
@@ -138,7 +138,7 @@ void share_charge_write(const struct share *share, const json_t *arguments, cons
 		cost_s = GENERATION_S;
 	/* A long list of group members costs more, since every host has to store it. */
 	if (members && prefix_list_read(&list, members, SIZE_MAX) == 0)
-		cost_s += list.nr / PREFIX_LIST_SHORT * PIECE_S;
+		cost_s += list.nr / PREFIX_LIST_SHORT * LONG_LIST_S;
 	paid_s = now_s + seconds_owed(share, now_s) + cost_s;
 	if (pwrite(share->file, &paid_s, sizeof(paid_s), share->user) < 0)
 		log_errno(-errno, "cannot count a write");

@@ -702,7 +702,7 @@ int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 	}
 	if (vport->role == VPORT_REPLICA && sync->replica_flows >= sync->config.replica_capacity &&
 	    reader_left(&reader)) {
-		sync->counters.no_room++;
+		sync->counters.no_space++;
 		send_flow_ack(sync, vport, from, &head, FLOWS_NO_SPACE);
 		return 0;
 	}

@@ -41,7 +41,7 @@ struct sync_config {
 	X(crowded, "hosts and registry entries beyond the limits, refused")                      \
 	X(fenced, "writes below the epoch, refused")                                             \
 	X(not_owner, "flows from a host that does not own the vport, refused")                   \
-	X(no_room, "frames refused for lack of space")                                           \
+	X(no_space, "frames refused for lack of space")                                          \
 	X(gaps, "frames that came too early")                                                    \
 	X(resyncs, "streams started or restarted")                                               \
 	X(stale_flows, "outdated changes of flows, refused")                                     \

@@ -159,7 +159,7 @@ static struct audit_entry entry_of_decision(struct arena *arena,
 	return (struct audit_entry){
 		.time = arena_printf(arena, "%.19s.000000Z", decision->at),
 		.who = decision->who,
-		.operation = arena_printf(arena, "history-%s", decision->kind),
+		.operation = arena_printf(arena, "log-%s", decision->kind),
 		.arguments = details,
 		.outcome = AUDIT_DONE,
 		.host = decision->where,

@@ -84,12 +84,12 @@ RECORD_DECLARE(migration_progress, MIGRATION_PROGRESS_FIELDS);
 	  .omit_empty = true)
 RECORD_DECLARE(migration_step, MIGRATION_STEP_FIELDS);
 
-#define REPLICA_LAG_FIELDS(F)                                                 \
-	F(string, host, VIEWER, "its name")                                   \
-	F(u64, changes, VIEWER, "changes that it does not have yet (BEHIND)") \
-	F(i64, ms, VIEWER, "age of the oldest of them")                       \
-	F(boolean, safe, VIEWER, "true: a move to it could be paused now")    \
-	F(boolean, room, VIEWER, "false: it has no space for more flows")     \
+#define REPLICA_LAG_FIELDS(F)                                                  \
+	F(string, host, VIEWER, "its name")                                    \
+	F(u64, changes, VIEWER, "changes that it does not have yet (BEHIND)")  \
+	F(i64, ms, VIEWER, "age of the oldest of them")                        \
+	F(boolean, safe, VIEWER, "true: a move to it could be paused now")     \
+	F(boolean, has_space, VIEWER, "false: it has no space for more flows") \
 	F(boolean, shares, VIEWER, "true: a member of the vport's share group is there")
 RECORD_DECLARE(replica_lag, REPLICA_LAG_FIELDS);
 

@@ -80,7 +80,8 @@ RECORD_DECLARE(dfwd_status_arguments, DFWD_STATUS_ARGUMENTS_FIELDS);
 	  "number of changes of groups and vports, since dfwd's start, that changed the active "   \
 	  "tables")                                                                                \
 	F(u64, changes_staged, VIEWER, "number of such changes that needed new tables")            \
-	F(u64, changes_no_room, VIEWER, "number of those that did not fit into the active tables") \
+	F(u64, changes_no_space, VIEWER,                                                           \
+	  "number of those that did not fit into the active tables")                               \
 	F(boolean, dfwsyncd, VIEWER, "true: dfwsyncd is running and connected")                    \
 	F(held_vport_list, held, VIEWER, "the vports that deny everything until a move has ended") \
 	F(unguarded_device_list, unguarded, VIEWER,                                                \

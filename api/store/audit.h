@@ -29,7 +29,7 @@ ENUM_DECLARE(audit_outcome);
 	F(optional_string, from, TENANT,                                                         \
 	  "the asking host, by its certificate; null: the same host")                            \
 	F(string, operation, TENANT,                                                             \
-	  "name of the operation; history-KIND for a decision of a host that does not answer")   \
+	  "name of the operation; log-KIND for a decision of a host that does not answer")       \
 	F(json, arguments, TENANT,                                                               \
 	  "its arguments, each cut to 1 KiB, without the texts of a policy")                     \
 	F(audit_outcome, outcome, TENANT, "how the request has ended")                           \

@@ -76,7 +76,7 @@ groups:
             not its own
           description: >-
             `dfwctl drops --vport {{ $labels.vport }} -v` shows the packets, and gives advice.
-      - alert: DfwNoRoom
+      - alert: DfwNoSpace
         expr: >-
           sum by (instance, reason)
           (increase(dfw_vport_dropped_packets_total{reason=~"flow-memory|flow-busy|internal"}[10m]))

@@ -80,8 +80,8 @@ static enum exit_status issue_api_certificate(const struct invocation *call, con
 	int r = directory_make(state_path(call->instance, "api", folder), 0700);
 
 	if (r < 0)
-		return complain_failure("%s: %s%s", folder, strerror(-r),
-					geteuid() ? ": run this as root" : "");
+		return command_error("%s: %s%s", folder, strerror(-r),
+				     geteuid() ? ": run this as root" : "");
 	out = open_memstream(&names, &bytes);
 	if (!out)
 		return no_memory();
@@ -97,15 +97,15 @@ static enum exit_status issue_api_certificate(const struct invocation *call, con
 	all = json_pack("s++", json_text(texts, "key"), json_text(texts, "cert"),
 			json_text(texts, "ca"));
 	if (!all)
-		return complain_failure(X509_ADVICE);
+		return command_error(X509_ADVICE);
 	r = private_file_write(file, json_string_value(all));
 	if (r == 0)
 		r = private_file_write(state_path(call->instance, "api/ca.pem", ca),
 				       json_text(texts, "ca"));
 	if (r < 0)
-		return complain_failure("%s: %s", file, strerror(-r));
+		return command_error("%s: %s", file, strerror(-r));
 	if (!holder && in_cluster(call->instance))
-		complain(
+		print_error(
 			"note: the cluster's CA is on another host, so this host has made its own; "
 			"`api certificate` there gives one of the cluster's");
 	return EXIT_DONE;
@@ -164,12 +164,11 @@ static enum exit_status start_api_unit(const char *instance, const char *const *
 		const size_t used = strlen(text);
 
 		if ((*options)[strspn(*options, PLAIN_BYTES "/:[]+@")])
-			return complain_input("%s: systemd would change these characters",
-					      *options);
+			return input_error("%s: systemd would change these characters", *options);
 		if (is_hidden_from_unit(*options))
-			return complain_input("%s: the service cannot read home or temporary "
-					      "folders: move the file to /etc/dfw",
-					      *options);
+			return input_error("%s: the service cannot read home or temporary "
+					   "folders: move the file to /etc/dfw",
+					   *options);
 		snprintf(text + used, sizeof(text) - used, "%s%c", *options,
 			 options[1] ? ' ' : '\n');
 	}
@@ -180,14 +179,14 @@ static enum exit_status start_api_unit(const char *instance, const char *const *
 	if (r == 0 || r == -ENOENT)
 		r = file_replace(path, text, strlen(text));
 	if (r < 0)
-		return complain_failure("%s: %s", path, strerror(-r));
+		return command_error("%s: %s", path, strerror(-r));
 	if (tool_run(WORDS("systemctl", "restart", unit), -1, -1) == 0 &&
 	    tool_run(WORDS("systemctl", "--quiet", "enable", unit), -1, -1) == 0)
 		return EXIT_DONE;
 	restore_api_unit(unit, path, previous, ran);
-	return complain_failure("dfw-api does not start like this, so it keeps its options: see "
-				"`journalctl -u %s`",
-				unit);
+	return command_error("dfw-api does not start like this, so it keeps its options: see "
+			     "`journalctl -u %s`",
+			     unit);
 }
 
 static enum exit_status tell_api_url(const struct invocation *call, const char *host,
@@ -224,7 +223,7 @@ static enum exit_status launch_api(const struct invocation *call, const char **w
 	if (status != EXIT_DONE || fflush(stdout) != 0)
 		return EXIT_FAILED;
 	execv(words[0], (char *const *)words);
-	return complain_failure("%s: %s", words[0], strerror(errno));
+	return command_error("%s: %s", words[0], strerror(errno));
 }
 
 static enum exit_status run_api_start(const struct invocation *call)
@@ -240,12 +239,12 @@ static enum exit_status run_api_start(const struct invocation *call)
 
 	snprintf(program, sizeof(program), "%s/dfw-api", self ? dirname(self) : ".");
 	if (access(program, X_OK) < 0)
-		return complain_failure("%s is missing: install the package dfw-api", program);
+		return command_error("%s is missing: install the package dfw-api", program);
 	log_set_level(LOG_CRIT);
 	if (endpoint_split(address, host, &port) < 0)
-		return complain_input("%s", failure_text(-EINVAL));
+		return input_error("%s", failure_text(-EINVAL));
 	if (given(call, "--cert") ? given(call, "--name") : given(call, "--key"))
-		return complain_input("--key needs --cert, and --name excludes it");
+		return input_error("--key needs --cert, and --name excludes it");
 	for (size_t i = 0; i < ARRAY_SIZE(passed); i++) {
 		const char *value = given_value(call, passed[i]);
 
@@ -254,7 +253,7 @@ static enum exit_status run_api_start(const struct invocation *call)
 		words[nr++] = passed[i];
 		words[nr++] = i < ARRAY_SIZE(files) ? realpath(value, files[i]) : value;
 		if (!words[nr - 1])
-			return complain_input("%s: %s", value, strerror(errno));
+			return input_error("%s: %s", value, strerror(errno));
 		/* Do not resolve symbolic links: a certificate renewal may point them to a new
 		 * file. */
 		if (*value == '/')

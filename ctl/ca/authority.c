@@ -58,14 +58,15 @@ static const char *id_text(uint32_t id, char text[ID_TEXT_LEN])
 
 /* ---- Files ----------------------------------------------------------------------------------- */
 
-static enum exit_status complain_file(const struct authority *authority, const char *file, int r)
+static enum exit_status ca_file_error(const struct authority *authority, const char *file, int r)
 {
 	if (r == -EACCES || r == -EPERM)
-		complain("not allowed to use %s/%s: run this as root", authority->directory, file);
+		print_error("not allowed to use %s/%s: run this as root", authority->directory,
+			    file);
 	else if (r == -EBADMSG || r == -EKEYREJECTED)
-		complain("%s/%s is damaged", authority->directory, file);
+		print_error("%s/%s is damaged", authority->directory, file);
 	else
-		complain("%s/%s: %s", authority->directory, file, strerror(-r));
+		print_error("%s/%s: %s", authority->directory, file, strerror(-r));
 	return EXIT_FAILED;
 }
 
@@ -82,7 +83,7 @@ static enum exit_status keep_file(const struct authority *authority, const char 
 	int r = file_replace(authority_file(authority, file, path), data, nr);
 
 	if (r < 0)
-		return complain_file(authority, file, r);
+		return ca_file_error(authority, file, r);
 	return EXIT_DONE;
 }
 
@@ -106,7 +107,7 @@ static enum exit_status keep_hosts(struct authority *authority)
 	authority->index.key_ctime_us = key_ctime_us(authority);
 	r = record_save(ca_index, authority_file(authority, HOSTS_FILE, path), &authority->index);
 	if (r < 0)
-		return complain_file(authority, HOSTS_FILE, r);
+		return ca_file_error(authority, HOSTS_FILE, r);
 	return EXIT_DONE;
 }
 
@@ -243,9 +244,9 @@ static enum exit_status learn_trust_bundle(struct authority *authority, struct t
 				(trust_bundle_trusts(hosts, &key) || hosts->version < own->version);
 	}
 	if (!trusted) {
-		complain("the CA in %s is of another cluster, or its key was retired: restore a "
-			 "newer copy",
-			 authority->directory);
+		print_error("the CA in %s is of another cluster, or its key was retired: restore a "
+			    "newer copy",
+			    authority->directory);
 		return EXIT_FAILED;
 	}
 	*unsent = own->version > hosts->version;
@@ -403,19 +404,20 @@ enum exit_status authority_open(const struct invocation *call, struct authority 
 	new->lock = open(new->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	r = new->lock < 0 || flock(new->lock, LOCK_EX) < 0 ? -errno : read_keys(new);
 	if (r == -ENOENT) {
-		complain("the cluster's CA is not on this host: run this on the host where "
-			 "`cluster init` was run, or `dfwctl restore --ca` a backup of that host "
-			 "here");
+		print_error(
+			"the cluster's CA is not on this host: run this on the host where "
+			"`cluster init` was run, or `dfwctl restore --ca` a backup of that host "
+			"here");
 		return EXIT_FAILED;
 	}
 	if (r < 0)
-		return complain_file(new, KEY_FILE, r);
+		return ca_file_error(new, KEY_FILE, r);
 	r = read_hosts(new);
 	if (r < 0)
-		return complain_file(new, HOSTS_FILE, r);
+		return ca_file_error(new, HOSTS_FILE, r);
 	r = identity_load_trust_bundle(new->directory, &new->trust_bundle);
 	if (r < 0)
-		return complain_file(new, "trust-bundle", r);
+		return ca_file_error(new, "trust-bundle", r);
 	status = learn_from_host(new);
 	if (status == EXIT_DONE)
 		*authority = TAKE_PTR(new);
@@ -428,8 +430,9 @@ static enum exit_status check_absent(const struct authority *authority)
 
 	if (access(authority_file(authority, KEY_FILE, path), F_OK) < 0 && errno == ENOENT)
 		return EXIT_DONE;
-	complain("there is a CA in %s already; if its cluster no longer exists, remove that folder",
-		 authority->directory);
+	print_error(
+		"there is a CA in %s already; if its cluster no longer exists, remove that folder",
+		authority->directory);
 	return EXIT_FAILED;
 }
 
@@ -447,7 +450,7 @@ enum exit_status authority_make(const struct invocation *call, struct authority 
 		return status;
 	r = directory_make(new->directory, 0700);
 	if (r < 0)
-		return complain_file(new, "", r);
+		return ca_file_error(new, "", r);
 	secret_key_make(&new->keys[0]);
 	new->nr_keys = 1;
 	key = secret_key_public(&new->keys[0]);
@@ -543,7 +546,7 @@ enum exit_status authority_certify(struct authority *authority, struct ca_host *
 	if (!host)
 		host = add_host(authority);
 	if (!host) {
-		complain("the cluster has used up all of its %u host ids", HOST_ID_MAX);
+		print_error("the cluster has used up all of its %u host ids", HOST_ID_MAX);
 		return EXIT_FAILED;
 	}
 	*certificate = (struct certificate){
@@ -556,7 +559,7 @@ enum exit_status authority_certify(struct authority *authority, struct ca_host *
 	};
 	snprintf(certificate->name, sizeof(certificate->name), "%s", name);
 	if (certificate_sign(certificate, &authority->keys[0]) < 0) {
-		complain("%s cannot be certified", name);
+		print_error("%s cannot be certified", name);
 		return EXIT_FAILED;
 	}
 	note_certificate(authority, host, certificate);
@@ -579,7 +582,7 @@ enum exit_status authority_certificate(const struct authority *authority, const 
 				       struct certificate *certificate)
 {
 	if (decode_certificate(text, certificate) < 0)
-		return complain_file(authority, HOSTS_FILE, -EBADMSG);
+		return ca_file_error(authority, HOSTS_FILE, -EBADMSG);
 	return EXIT_DONE;
 }
 
@@ -589,8 +592,9 @@ enum exit_status authority_may_sign(const struct authority *authority)
 {
 	if (!authority->index.restored || given(authority->call, "--force"))
 		return EXIT_DONE;
-	complain("this host may come from a backup, and has met no other host since: it could undo "
-		 "a later revocation; --force goes on anyway");
+	print_error(
+		"this host may come from a backup, and has met no other host since: it could undo "
+		"a later revocation; --force goes on anyway");
 	return EXIT_FAILED;
 }
 
@@ -618,9 +622,10 @@ static void seal_cluster_log(struct authority *authority)
 	memset(bundle->seal, 0, sizeof(bundle->seal));
 	sodium_hex2bin(bundle->seal, sizeof(bundle->seal), name, strlen(name), NULL, NULL, NULL);
 	if (!name[0] && authority->revoking)
-		complain("note: dfwsyncd cannot name the host's last valid decisions, so a host "
-			 "that "
-			 "is away may hand on later ones; run `cluster renew` when dfwsyncd runs");
+		print_error(
+			"note: dfwsyncd cannot name the host's last valid decisions, so a host "
+			"that "
+			"is away may hand on later ones; run `cluster renew` when dfwsyncd runs");
 }
 
 enum exit_status authority_sign_trust_bundle(struct authority *authority)
@@ -633,12 +638,12 @@ enum exit_status authority_sign_trust_bundle(struct authority *authority)
 	authority->trust_bundle.version++;
 	r = trust_bundle_sign(&authority->trust_bundle, authority->keys, authority->nr_keys);
 	if (r < 0) {
-		complain("the trust bundle cannot be signed: %s", strerror(-r));
+		print_error("the trust bundle cannot be signed: %s", strerror(-r));
 		return EXIT_FAILED;
 	}
 	r = identity_keep_trust_bundle(authority->directory, &authority->trust_bundle);
 	if (r < 0)
-		return complain_file(authority, "trust-bundle", r);
+		return ca_file_error(authority, "trust-bundle", r);
 	return EXIT_DONE;
 }
 
@@ -736,8 +741,8 @@ static void record_hosts(struct authority *authority)
 	list_for_each (host, &authority->index.hosts) {
 		if (record_host(authority, host))
 			continue;
-		complain("note: the cluster log lacks this change until this host is an "
-			 "operator and runs `cluster renew`");
+		print_error("note: the cluster log lacks this change until this host is an "
+			    "operator and runs `cluster renew`");
 		return;
 	}
 }
@@ -766,7 +771,8 @@ enum exit_status authority_publish(struct authority *authority)
 enum exit_status authority_revocation(int r)
 {
 	if (r < 0) {
-		complain("the trust bundle is full: it has %d revocations", TRUST_BUNDLE_REVOKED);
+		print_error("the trust bundle is full: it has %d revocations",
+			    TRUST_BUNDLE_REVOKED);
 		return EXIT_FAILED;
 	}
 	return EXIT_DONE;

@@ -55,7 +55,7 @@ static const char *config_of(const char *instance, char path[PATH_MAX])
 
 static enum exit_status failed_at(const char *path, int r)
 {
-	complain("%s: %s%s", path, strerror(-r), r == -EACCES ? ": run this as root" : "");
+	print_error("%s: %s%s", path, strerror(-r), r == -EACCES ? ": run this as root" : "");
 	return EXIT_FAILED;
 }
 
@@ -142,7 +142,7 @@ static enum exit_status run_backup(const struct invocation *call)
 	if (access(state_path(call->instance, "", state), R_OK) < 0)
 		return failed_at(state, -errno);
 	if (strcmp(name, "-") == 0 || (lstat(name, &old) == 0 && !S_ISREG(old.st_mode))) {
-		complain("%s: a backup holds secret keys, and goes into a regular file", name);
+		print_error("%s: a backup holds secret keys, and goes into a regular file", name);
 		return EXIT_INPUT;
 	}
 	fd = private_file_open(name, &file);
@@ -160,8 +160,8 @@ static enum exit_status run_backup(const struct invocation *call)
 	}
 	directory_remove(scratch);
 	if (r != 0) {
-		complain("%s: no backup was made%s", name,
-			 r == 1 ? ": the state kept changing; try again" : "");
+		print_error("%s: no backup was made%s", name,
+			    r == 1 ? ": the state kept changing; try again" : "");
 		return EXIT_FAILED;
 	}
 	r = fsync(fd) < 0 ? -errno : file_commit(&file);
@@ -208,7 +208,8 @@ static const char *state_fault(const char *state, bool ca_only)
 
 static enum exit_status refuse_backup(const struct invocation *call, const char *reason)
 {
-	complain("%s: is no usable backup: %s; nothing was changed", given_argument(call), reason);
+	print_error("%s: is no usable backup: %s; nothing was changed", given_argument(call),
+		    reason);
 	return EXIT_INPUT;
 }
 
@@ -219,7 +220,7 @@ static enum exit_status unpack(const struct invocation *call, const char *folder
 	int r;
 
 	if (fd < 0) {
-		complain("%s: %s", name, strerror(errno));
+		print_error("%s: %s", name, strerror(errno));
 		return EXIT_INPUT;
 	}
 	r = tool_run(WORDS("tar", "--extract", "--gzip", "--file=-", "--no-same-owner",
@@ -258,7 +259,7 @@ static enum exit_status print_report(const struct invocation *call, const char *
 
 	if (state_db_read_at(live, &db) < 0 ||
 	    state_get(db, SETTING_RECOVERY_REPORT, string_list, &arena, &newer) < 0) {
-		complain("%s has no report: was this host restored?", live);
+		print_error("%s has no report: was this host restored?", live);
 		return EXIT_FAILED;
 	}
 	if (call->json)
@@ -287,7 +288,7 @@ static enum exit_status await_recovery(const struct invocation *call)
 			return print_report(call, live, "the restore is complete");
 		poll(NULL, 0, REPORT_POLL_MS);
 	}
-	complain(
+	print_error(
 		"this host has not caught up with its cluster, and blocks its VMs; `dfwctl status` "
 		"says why. If the other hosts are lost, run `dfwctl restore --force`");
 	return EXIT_FAILED;
@@ -331,7 +332,7 @@ static enum exit_status restore_config(const struct invocation *call, const char
 	if (file_read(config_of(call->instance, config), CONFIG_BYTES, &present, &nr_present) ==
 	    0) {
 		if (strcmp(text, present) != 0)
-			complain(
+			print_error(
 				"note: %s stays as it is, and differs from dfwd.conf in the backup",
 				config);
 		return EXIT_DONE;
@@ -356,7 +357,7 @@ static enum exit_status merge_with_present(const struct invocation *call, const 
 		return EXIT_DONE;
 	if (r == -EBADMSG || r == -EPROTO)
 		return refuse_backup(call, failure_text(r));
-	complain("%s; nothing was changed", failure_text(r));
+	print_error("%s; nothing was changed", failure_text(r));
 	if (r == -ENOLINK)
 		return EXIT_INPUT;
 	return EXIT_FAILED;
@@ -416,11 +417,11 @@ static enum exit_status restore_ca(const struct invocation *call, const char *st
 		return status;
 	if (identity_load_trust_bundle(path_in(state, "ca", ca), saved) < 0 ||
 	    trust_bundle_follows(&self->trust_bundle, saved) == -EXDEV) {
-		complain("%s: its CA is damaged, or of another cluster", given_argument(call));
+		print_error("%s: its CA is damaged, or of another cluster", given_argument(call));
 		return EXIT_INPUT;
 	}
 	if (has_entry(state_path(call->instance, "ca", live), "ca.key")) {
-		complain("there is a CA in %s already; to replace it, remove that folder", live);
+		print_error("there is a CA in %s already; to replace it, remove that folder", live);
 		return EXIT_INPUT;
 	}
 	r = replace_folder(ca, live, path_in(state, PREVIOUS, (char[PATH_MAX]){}));
@@ -439,14 +440,15 @@ static enum exit_status run_restore(const struct invocation *call)
 	if (afterwards && !given_argument(call) && !given(call, "--ca"))
 		return await_recovery(call);
 	if (given(call, "--report") || !given_argument(call)) {
-		complain("restore takes either FILE, or later --report or --force");
+		print_error("restore takes either FILE, or later --report or --force");
 		return EXIT_INPUT;
 	}
 	if (!given(call, "--ca") && (daemon_running(call->instance, DFWD) > 0 ||
 				     daemon_running(call->instance, DFWSYNCD) > 0)) {
-		complain("stop the daemons first: `systemctl stop dfwsyncd dfwd`; the kernel goes "
-			 "on "
-			 "enforcing meanwhile");
+		print_error(
+			"stop the daemons first: `systemctl stop dfwsyncd dfwd`; the kernel goes "
+			"on "
+			"enforcing meanwhile");
 		return EXIT_FAILED;
 	}
 	/* Parts of the present state stay, so the formats must agree. */
@@ -454,7 +456,7 @@ static enum exit_status run_restore(const struct invocation *call)
 	r = state_format_check(state_path(call->instance, NULL, state));
 	log_set_level(LOG_INFO);
 	if (r == -EPROTO)
-		return complain_failure("%s", failure_text(r));
+		return command_error("%s", failure_text(r));
 	if ((mkdir(CONTROL_STATE_DIR, 0755) < 0 && errno != EEXIST) || !mkdtemp(folder))
 		return failed_at(CONTROL_STATE_DIR, -errno);
 	status = unpack(call, folder, path_in(folder, "state", state));

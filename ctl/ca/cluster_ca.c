@@ -42,9 +42,9 @@ static enum exit_status own_name(const struct invocation *call, char name[WIRE_T
 		chosen = host;
 	}
 	if (!host_name_valid(chosen)) {
-		complain("this machine's name, \"%s\", is not a valid host name: give one with "
-			 "--name",
-			 chosen);
+		print_error("this machine's name, \"%s\", is not a valid host name: give one with "
+			    "--name",
+			    chosen);
 		return EXIT_INPUT;
 	}
 	strcpy(name, chosen);
@@ -76,7 +76,7 @@ static enum exit_status refuse_member(const char *directory)
 {
 	if (!cluster_folder_is_member(directory))
 		return EXIT_DONE;
-	complain("this host is in a cluster already: run `cluster leave` first");
+	print_error("this host is in a cluster already: run `cluster leave` first");
 	return EXIT_FAILED;
 }
 
@@ -169,12 +169,12 @@ static enum exit_status read_request(const struct invocation *call, const char *
 		return status;
 	r = request_read(&request, text, nr);
 	if (r < 0) {
-		complain("%s: is not a request of `cluster request`%s", file,
-			 r == -EKEYREJECTED ? ": its signature is wrong" : "");
+		print_error("%s: is not a request of `cluster request`%s", file,
+			    r == -EKEYREJECTED ? ": its signature is wrong" : "");
 		return EXIT_INPUT;
 	}
 	if (strcmp(request.name, name) != 0) {
-		complain("%s: is a request of %s, not of %s", file, request.name, name);
+		print_error("%s: is a request of %s, not of %s", file, request.name, name);
 		return EXIT_INPUT;
 	}
 	*key = request.key;
@@ -198,10 +198,11 @@ static enum exit_status present_key(const struct invocation *call,
 	enum exit_status status;
 
 	if (!given(call, "--operator")) {
-		complain("there is a host %s already; to give it a new key, run `cluster request "
-			 "%s` there and pass the output with --request; if it was installed again, "
-			 "run `cluster forget %s` first",
-			 name, name, name);
+		print_error(
+			"there is a host %s already; to give it a new key, run `cluster request "
+			"%s` there and pass the output with --request; if it was installed again, "
+			"run `cluster forget %s` first",
+			name, name, name);
 		return EXIT_INPUT;
 	}
 	status = authority_certificate(authority, host->certificate, &certificate);
@@ -289,7 +290,7 @@ static enum exit_status write_invitation(const struct invocation *call,
 	free(text);
 	if (r == 0)
 		return EXIT_DONE;
-	complain("%s: %s", out ? out : "invitation", strerror(-r));
+	print_error("%s: %s", out ? out : "invitation", strerror(-r));
 	return EXIT_FAILED;
 }
 
@@ -302,9 +303,9 @@ static enum exit_status run_cluster_invite(const struct invocation *call)
 	if (!invitation)
 		return no_memory();
 	if (!given(call, "--request") && !given(call, "--out") && isatty(STDOUT_FILENO)) {
-		complain("cluster invite: the invitation holds the secret key of the new host, "
-			 "which "
-			 "should not stay on a terminal: write it into a file with --out FILE");
+		print_error("cluster invite: the invitation holds the secret key of the new host, "
+			    "which "
+			    "should not stay on a terminal: write it into a file with --out FILE");
 		return EXIT_INPUT;
 	}
 	status = authority_open(call, &authority);
@@ -328,9 +329,9 @@ static void succeed_writer(const struct invocation *call)
 	_cleanup_json_ json_t *result = NULL;
 
 	if (call_operation(call, "cluster-takeover", NULL, &result) == EXIT_DONE)
-		complain("note: that host wrote the policy; this host does so now");
+		print_error("note: that host wrote the policy; this host does so now");
 	else
-		complain(
+		print_error(
 			"that host wrote the policy: run `cluster takeover` on an operator's host");
 }
 
@@ -341,14 +342,14 @@ static void name_void_tokens(const struct invocation *call)
 	struct host_tokens known;
 
 	if (tokens_read(call->instance, NULL, &arena, &known) < 0)
-		complain("note: all tokens that were added on that host are void");
+		print_error("note: all tokens that were added on that host are void");
 	list_for_each (entry, &known.tokens) {
 		const struct stored_token *token = &entry->value;
 
 		if (token->is_void && !token_expired(token))
-			complain("note: the token of %s (%s) is void, since a revoked host has "
-				 "added it; `dfwctl token add` makes a new one",
-				 token->name, enum_name(&type_user_role, token->role));
+			print_error("note: the token of %s (%s) is void, since a revoked host has "
+				    "added it; `dfwctl token add` makes a new one",
+				    token->name, enum_name(&type_user_role, token->role));
 	}
 }
 
@@ -388,15 +389,17 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 	host = forgot ? NULL : authority_find(authority, name);
 	id = host ? host->id : 0;
 	if (!host && !forgot) {
-		complain("there is no host %s that is not %s%s", name,
-			 forget ? "forgotten" : "revoked",
-			 authority->daemon_answers ? ""
-						   : "; dfwsyncd may know it, but does not answer");
+		print_error("there is no host %s that is not %s%s", name,
+			    forget ? "forgotten" : "revoked",
+			    authority->daemon_answers
+				    ? ""
+				    : "; dfwsyncd may know it, but does not answer");
 		return EXIT_INPUT;
 	}
 	if (!old && id == authority->index.holder) {
-		complain("%s is this host, with the cluster's CA: use `cluster leave` to remove it",
-			 name);
+		print_error(
+			"%s is this host, with the cluster's CA: use `cluster leave` to remove it",
+			name);
 		return EXIT_INPUT;
 	}
 	if (host && !old) {
@@ -445,13 +448,13 @@ static enum exit_status rotate_host(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	if (access(state_path(call->instance, "ca/ca.key", path), F_OK) < 0 && errno == ENOENT) {
-		complain("the CA is not here. Three steps give this host a new key:\n"
-			 "  here:                   dfwctl cluster request %s > request\n"
-			 "  on the operator's host: dfwctl cluster invite %s --request request "
-			 "--out "
-			 "certificate\n"
-			 "  here:                   dfwctl cluster join certificate",
-			 self->certificate.name, self->certificate.name);
+		print_error("the CA is not here. Three steps give this host a new key:\n"
+			    "  here:                   dfwctl cluster request %s > request\n"
+			    "  on the operator's host: dfwctl cluster invite %s --request request "
+			    "--out "
+			    "certificate\n"
+			    "  here:                   dfwctl cluster join certificate",
+			    self->certificate.name, self->certificate.name);
 		return EXIT_FAILED;
 	}
 	status = authority_open(call, &authority);
@@ -492,8 +495,8 @@ static enum exit_status rotate_ca(const struct invocation *call, struct authorit
 	if (status != EXIT_DONE)
 		return status;
 	if (trust_bundle_trust(&authority->trust_bundle, &key) < 0) {
-		complain("%d CA keys are trusted: retire the old ones first, with --retire",
-			 TRUST_BUNDLE_KEYS);
+		print_error("%d CA keys are trusted: retire the old ones first, with --retire",
+			    TRUST_BUNDLE_KEYS);
 		return EXIT_FAILED;
 	}
 	status = authority_sign_trust_bundle(authority);
@@ -526,9 +529,10 @@ static enum exit_status check_renewed(const struct invocation *call,
 			continue;
 		if (host->certificate && streq(host->certificate->issuer, issuer))
 			continue;
-		complain("host %s has no certificate of the new key yet and would be locked out; "
-			 "--force goes on anyway",
-			 host->host);
+		print_error(
+			"host %s has no certificate of the new key yet and would be locked out; "
+			"--force goes on anyway",
+			host->host);
 		status = EXIT_FAILED;
 	}
 	return status;
@@ -555,7 +559,7 @@ static enum exit_status run_cluster_rotate(const struct invocation *call)
 	enum exit_status status;
 
 	if (!given(call, "--ca") && (given(call, "--retire") || given(call, "--force"))) {
-		complain("--retire and --force go with --ca");
+		print_error("--retire and --force go with --ca");
 		return EXIT_INPUT;
 	}
 	if (!given(call, "--ca"))

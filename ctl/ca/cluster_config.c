@@ -73,7 +73,7 @@ enum exit_status cluster_config_check(const struct invocation *call, const char 
 
 	if (store_parse(own_store(call, invitation), &arena, &urls))
 		return store_check(call, &urls, directory);
-	complain("the store of the invitation %s", check_store(invitation->store));
+	print_error("the store of the invitation %s", check_store(invitation->store));
 	return EXIT_INPUT;
 }
 
@@ -146,7 +146,7 @@ bool membership_risks_lockout(const struct invocation *call, const struct member
 		       record_encode(membership_change, change), &reply);
 	if (reply_code(reply) != ERROR_LOCKOUT)
 		return false;
-	complain("%s", json_text(reply, "error"));
+	print_error("%s", json_text(reply, "error"));
 	return true;
 }
 
@@ -179,14 +179,15 @@ static enum exit_status run_cluster_address(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	if (r == 0 && (address[0] == '[') != (settings.address[0] == '[')) {
-		complain("%s: all addresses of a cluster are of one family, IPv4 or IPv6", address);
+		print_error("%s: all addresses of a cluster are of one family, IPv4 or IPv6",
+			    address);
 		return EXIT_INPUT;
 	}
 	if (r == 0)
 		r = address_is_here(address);
 	if (r < 0) {
-		complain("%s: is no address of this machine: %s", given_argument(call),
-			 strerror(-r));
+		print_error("%s: is no address of this machine: %s", given_argument(call),
+			    strerror(-r));
 		return EXIT_INPUT;
 	}
 	if (address_risks_lockout(call, settings.name, address))

@@ -23,16 +23,17 @@ const char *cluster_folder(const char *instance, char *path)
 enum exit_status cluster_folder_failed(const char *directory, int r)
 {
 	if (r == -EACCES || r == -EPERM)
-		complain("not allowed to use %s: run this as root", directory);
+		print_error("not allowed to use %s: run this as root", directory);
 	else if (r == -EBADMSG)
-		complain("key, certificate or trust bundle in %s is damaged", directory);
+		print_error("key, certificate or trust bundle in %s is damaged", directory);
 	else if (r == -EKEYREJECTED)
-		complain("key, certificate and trust bundle in %s do not belong together",
-			 directory);
+		print_error("key, certificate and trust bundle in %s do not belong together",
+			    directory);
 	else if (r == -EKEYREVOKED)
-		complain("this host is revoked: `cluster leave`, then join with a new invitation");
+		print_error(
+			"this host is revoked: `cluster leave`, then join with a new invitation");
 	else
-		complain("%s: %s", directory, strerror(-r));
+		print_error("%s: %s", directory, strerror(-r));
 	return EXIT_FAILED;
 }
 
@@ -63,8 +64,9 @@ enum exit_status cluster_folder_identity(const struct invocation *call, struct i
 	int r = identity_load(cluster_folder(call->instance, directory), identity);
 
 	if (r == -ENOENT) {
-		complain("this host is in no cluster: `cluster init` or `cluster join` makes it a "
-			 "member");
+		print_error(
+			"this host is in no cluster: `cluster init` or `cluster join` makes it a "
+			"member");
 		return EXIT_FAILED;
 	}
 	if (r < 0)
@@ -128,11 +130,11 @@ enum exit_status cluster_folder_config(const struct invocation *call, struct are
 	if (r == 0)
 		return EXIT_DONE;
 	if (r == -ENOENT)
-		complain("this host is in no cluster");
+		print_error("this host is in no cluster");
 	else if (r == -EACCES)
-		complain("not allowed to read %s: run this as root", path);
+		print_error("not allowed to read %s: run this as root", path);
 	else if (r != -EBADMSG) /* -EBADMSG has been reported already */
-		complain("%s: %s", path, strerror(-r));
+		print_error("%s: %s", path, strerror(-r));
 	return EXIT_FAILED;
 }
 
@@ -147,5 +149,5 @@ void cluster_folder_changed(const struct invocation *call)
 void cluster_folder_check_daemon(const struct invocation *call)
 {
 	if (daemon_running(call->instance, DFWSYNCD) == 0)
-		complain("note: the cluster needs dfwsyncd, which does not run: " START_SYNCD);
+		print_error("note: the cluster needs dfwsyncd, which does not run: " START_SYNCD);
 }

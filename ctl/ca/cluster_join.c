@@ -49,7 +49,7 @@ static enum exit_status run_cluster_request(const struct invocation *call)
 
 	cluster_folder(call->instance, directory);
 	if (identity_load(directory, &self) == 0 && strcmp(self->certificate.name, name) != 0) {
-		complain("this host is %s in its cluster", self->certificate.name);
+		print_error("this host is %s in its cluster", self->certificate.name);
 		return EXIT_INPUT;
 	}
 	status = cluster_folder_make(directory);
@@ -84,20 +84,21 @@ static enum exit_status read_invitation(const char *file, struct invitation *inv
 	if (r == -ENOMEM)
 		return no_memory();
 	if (r == -EPROTO)
-		return complain_input("%s: is the invitation of a release with another protocol "
-				      "version: install the same release on all hosts",
-				      file);
+		return input_error("%s: is the invitation of a release with another protocol "
+				   "version: install the same release on all hosts",
+				   file);
 	if (r < 0) {
-		complain("%s: is not an invitation of `cluster invite`%s", file,
-			 r == -EKEYREJECTED ? ": it was changed, or is for a revoked host" : "");
+		print_error("%s: is not an invitation of `cluster invite`%s", file,
+			    r == -EKEYREJECTED ? ": it was changed, or is for a revoked host" : "");
 		return EXIT_INPUT;
 	}
 	if (invitation->expires && invitation->expires < time(NULL)) {
 		char end[32], now[32];
 
-		complain("%s: the invitation has expired at %s, and this host's clock says %s: run "
-			 "`cluster invite` again",
-			 file, time_text(invitation->expires, end), time_text(time(NULL), now));
+		print_error(
+			"%s: the invitation has expired at %s, and this host's clock says %s: run "
+			"`cluster invite` again",
+			file, time_text(invitation->expires, end), time_text(time(NULL), now));
 		return EXIT_INPUT;
 	}
 	return EXIT_DONE;
@@ -131,7 +132,7 @@ static enum exit_status take_host_key(const char *directory, const struct invita
 	if (certificate_fits(identity_next_secret(directory, &secret), &secret, certificate) ||
 	    certificate_fits(identity_secret(directory, &secret), &secret, certificate))
 		return EXIT_DONE;
-	complain("the invitation is not for the key that `cluster request` made on this host");
+	print_error("the invitation is not for the key that `cluster request` made on this host");
 	return EXIT_INPUT;
 }
 
@@ -169,12 +170,12 @@ static enum exit_status check_member(const char *directory, const struct invitat
 		return cluster_folder_failed(directory, r);
 	if (memcmp(&self->trust_bundle.cluster, &certificate->cluster, sizeof(struct uuid)) != 0 ||
 	    self->certificate.host != certificate->host) {
-		complain("this host is %s of a cluster already: run `cluster leave` first",
-			 self->certificate.name);
+		print_error("this host is %s of a cluster already: run `cluster leave` first",
+			    self->certificate.name);
 		return EXIT_FAILED;
 	}
 	if (certificate->serial <= self->certificate.serial) {
-		complain("this host already has this certificate, or a newer one");
+		print_error("this host already has this certificate, or a newer one");
 		return EXIT_INPUT;
 	}
 	return EXIT_DONE;
@@ -209,7 +210,8 @@ static enum exit_status begin_commit_confirms(const struct invocation *call)
 		return EXIT_DONE;
 	r = find_confirmed_vports(call->instance, &confirmed);
 	if (r < 0) {
-		complain("cannot read this host's vports: %s; --force joins anyway", strerror(-r));
+		print_error("cannot read this host's vports: %s; --force joins anyway",
+			    strerror(-r));
 		return EXIT_FAILED;
 	}
 	dict_for_each_key (name, &confirmed) {
@@ -220,14 +222,16 @@ static enum exit_status begin_commit_confirms(const struct invocation *call)
 					json_pack("{s:s, s:I}", "name", name, "confirm", seconds),
 					&result);
 		if (status != EXIT_DONE) {
-			complain("the cluster's policy may lock this host out, and vport %s cannot "
-				 "begin a commit-confirm; --force joins anyway",
-				 name);
+			print_error(
+				"the cluster's policy may lock this host out, and vport %s cannot "
+				"begin a commit-confirm; --force joins anyway",
+				name);
 			return status;
 		}
-		complain("warning: vport %s returns to monitor mode in %lld s. Once this host has "
-			 "the cluster's policy, log in anew and run `dfwctl vport confirm %s`",
-			 name, seconds, name);
+		print_error(
+			"warning: vport %s returns to monitor mode in %lld s. Once this host has "
+			"the cluster's policy, log in anew and run `dfwctl vport confirm %s`",
+			name, seconds, name);
 	}
 	return EXIT_DONE;
 }
@@ -238,7 +242,7 @@ static void note_ended_tokens(const struct invocation *call)
 	struct stored_token_map tokens;
 
 	if (saved_tokens_of(call->instance, NULL, &arena, &tokens) == 0 && tokens.nr)
-		complain("note: this host's tokens have ended; only those of the cluster hold");
+		print_error("note: this host's tokens have ended; only those of the cluster hold");
 }
 
 static enum exit_status run_cluster_join(const struct invocation *call)
@@ -257,7 +261,8 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 		return status;
 	member = cluster_folder_is_member(cluster_folder(call->instance, directory));
 	if (!member && !given(call, "--address")) {
-		complain("--address is needed: the address where this host listens for the others");
+		print_error(
+			"--address is needed: the address where this host listens for the others");
 		return EXIT_INPUT;
 	}
 	if (member)

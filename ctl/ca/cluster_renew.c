@@ -139,7 +139,8 @@ static enum exit_status renew_due(struct renewal *renewal)
 	enum exit_status status = EXIT_DONE;
 
 	if (!authority->daemon_answers) {
-		complain("dfwsyncd does not answer, so the CA cannot tell which hosts are alive");
+		print_error(
+			"dfwsyncd does not answer, so the CA cannot tell which hosts are alive");
 		return EXIT_UNREACHABLE;
 	}
 	renewal->may_expire = hears_most(authority);
@@ -159,7 +160,7 @@ static enum exit_status renew_named(struct renewal *renewal, const char *name)
 	enum exit_status status;
 
 	if (!host) {
-		complain("there is no host %s that is not revoked", name);
+		print_error("there is no host %s that is not revoked", name);
 		return EXIT_INPUT;
 	}
 	status = used_certificate(renewal->authority, host, &certificate);

@@ -96,7 +96,7 @@ enum exit_status founding_read(const struct invocation *call, struct arena *aren
 	log_set_level(LOG_INFO);
 	if (r == 0)
 		return EXIT_DONE;
-	return complain_failure(
+	return command_error(
 		"the cluster cannot take this host's %s along: %s; nothing was changed",
 		!records->policy && records->change.tokens ? "tokens" : "policy", failure_text(r));
 }
@@ -158,13 +158,13 @@ static enum exit_status sign_policy(const struct invocation *call, const json_t 
 					  "comment", "taken into the cluster"),
 				&result);
 	if (status != EXIT_DONE) {
-		complain("the cluster is made, but has no policy: run `dfwctl policy apply`");
+		print_error("the cluster is made, but has no policy: run `dfwctl policy apply`");
 		return status;
 	}
 	*generation = json_number(result, "generation");
 	if (sign_earlier_generations(call, *generation) == EXIT_DONE)
 		return status;
-	complain("other hosts may lack this host's earlier generations");
+	print_error("other hosts may lack this host's earlier generations");
 	return EXIT_FAILED;
 }
 
@@ -182,7 +182,7 @@ enum exit_status founding_sign(const struct invocation *call,
 		status = call_for_effect(call, "change-publish",
 					 record_encode(state_change, change));
 	if (status != EXIT_DONE)
-		complain(
+		print_error(
 			"the cluster lacks this host's blocks, members and tokens: add them again");
 	if (change->tokens)
 		call_for_effect(

@@ -30,6 +30,6 @@ int tool_run(const char *const *words, int in, int out)
 	if (r == 0 && !WIFEXITED(status))
 		r = EINTR;
 	if (r)
-		complain("cannot run %s: %s", words[0], strerror(r));
+		print_error("cannot run %s: %s", words[0], strerror(r));
 	return r ? -r : WEXITSTATUS(status);
 }

@@ -216,8 +216,8 @@ static int choose_vports(struct merge *merge, const char *instance)
 	if (newer && first_missing_vport(&merge->present, names, nr))
 		r = refuse_lost_state();
 	else if (newer)
-		complain("note: vport %s is newer than the backup, so the present vports stay",
-			 newer);
+		print_error("note: vport %s is newer than the backup, so the present vports stay",
+			    newer);
 	names_free(names, nr);
 	return r;
 }
@@ -238,8 +238,9 @@ static int choose_policies(struct merge *merge)
 		return 0;
 	if (!read_policy(&merge->arena, &merge->present, generation))
 		return refuse_lost_state();
-	complain("note: the active policy is newer than the backup, and stays; `policy rollback` "
-		 "returns to an earlier one");
+	print_error(
+		"note: the active policy is newer than the backup, and stays; `policy rollback` "
+		"returns to an earlier one");
 	merge->keeps_policies = true;
 	return 0;
 }

@@ -156,16 +156,16 @@ enum exit_status store_check(const struct invocation *call, const struct string_
 {
 	for (size_t i = 0; i < ARRAY_SIZE(store_files); i++) {
 		if (urls->nr == 0 && given(call, store_files[i].option)) {
-			complain("%s: the local store has no etcd", store_files[i].option);
+			print_error("%s: the local store has no etcd", store_files[i].option);
 			return EXIT_INPUT;
 		}
 	}
 	if (wants_tls(urls) && !has_file(call, directory, CA)) {
-		complain("https needs --etcd-ca: the CA that certifies etcd's endpoints");
+		print_error("https needs --etcd-ca: the CA that certifies etcd's endpoints");
 		return EXIT_INPUT;
 	}
 	if (has_file(call, directory, CERTIFICATE) != has_file(call, directory, KEY)) {
-		complain("--etcd-cert and --etcd-key go together");
+		print_error("--etcd-cert and --etcd-key go together");
 		return EXIT_INPUT;
 	}
 	return EXIT_DONE;
@@ -190,11 +190,11 @@ static enum exit_status read_store_file(const char *from, size_t file, struct co
 	int r = file_read(from, FILE_MAX, &content->bytes, &content->nr);
 
 	if (r < 0) {
-		complain("%s: %s", from, strerror(-r));
+		print_error("%s: %s", from, strerror(-r));
 		return EXIT_INPUT;
 	}
 	if (file == PASSWORD && (*content->bytes == ':' || !strchr(content->bytes, ':'))) {
-		complain("%s: its first line is not USER:PASSWORD", from);
+		print_error("%s: its first line is not USER:PASSWORD", from);
 		return EXIT_INPUT;
 	}
 	return EXIT_DONE;
@@ -206,7 +206,7 @@ static enum exit_status write_store_file(const char *directory, size_t file,
 	int r = cluster_file_write(directory, store_files[file].name, content->bytes, content->nr);
 
 	if (r < 0) {
-		complain("%s/%s: %s", directory, store_files[file].name, strerror(-r));
+		print_error("%s/%s: %s", directory, store_files[file].name, strerror(-r));
 		return EXIT_FAILED;
 	}
 	return EXIT_DONE;
@@ -248,7 +248,7 @@ enum exit_status cluster_config_save(const char *directory, const struct cluster
 	const int r = cluster_file_write(directory, "cluster.json", text, strlen(text));
 
 	if (r < 0) {
-		complain("%s/cluster.json: %s", directory, strerror(-r));
+		print_error("%s/cluster.json: %s", directory, strerror(-r));
 		return EXIT_FAILED;
 	}
 	return EXIT_DONE;

@@ -2,7 +2,7 @@
 /* Turns a command line into a call of libdfw, and prints the errors of the reply. */
 #include "client.h"
 #include "api/ops/operation.h"
-#include "complain.h"
+#include "error_output.h"
 #include "output.h"
 #include "value.h"
 
@@ -105,7 +105,7 @@ enum exit_status given_record(const struct invocation *call, const struct operat
 
 	if (r == 0)
 		return EXIT_DONE;
-	complain("%s", failure_text(r));
+	print_error("%s", failure_text(r));
 	return (enum exit_status)DFW_WRONG_INPUT;
 }
 
@@ -116,20 +116,20 @@ enum exit_status decode_result(const struct value_type *type, const json_t *json
 
 	if (r == 0)
 		return EXIT_DONE;
-	complain("the answer is malformed, perhaps from another version: %s", failure_text(r));
+	print_error("the answer is malformed, perhaps from another version: %s", failure_text(r));
 	return EXIT_FAILED;
 }
 
 /* Prints each line of a failure's text. `command` is its prefix, or NULL. */
-static void complain_lines(const char *command, const char *text)
+static void print_error_lines(const char *command, const char *text)
 {
 	while (*text) {
 		const int length = (int)strcspn(text, "\n");
 
 		if (command)
-			complain("%s: %.*s", command, length, text);
+			print_error("%s: %.*s", command, length, text);
 		else
-			complain("%.*s", length, text);
+			print_error("%.*s", length, text);
 		text += length;
 		if (*text == '\n')
 			text++;
@@ -149,7 +149,7 @@ void forget_missing_hosts(void)
 	json_decref(TAKE_PTR(lacking));
 }
 
-static void complain_missing(const struct invocation *call, const json_t *missing)
+static void report_missing_hosts(const struct invocation *call, const json_t *missing)
 {
 	const json_t *entry;
 	size_t i;
@@ -160,9 +160,9 @@ static void complain_missing(const struct invocation *call, const json_t *missin
 		if (!lacking)
 			lacking = json_object();
 		if (!json_object_get(lacking, string_or(host, "")))
-			complain("%s: %s%s: %s", call->command->name,
-				 host ? "host " : "the other hosts are missing",
-				 string_or(host, ""), json_text(entry, "error"));
+			print_error("%s: %s%s: %s", call->command->name,
+				    host ? "host " : "the other hosts are missing",
+				    string_or(host, ""), json_text(entry, "error"));
 		json_object_set_new(lacking, string_or(host, ""), json_true());
 	}
 }
@@ -184,15 +184,15 @@ enum exit_status take_call_reply(const struct invocation *call, const json_t *re
 
 	if (!reply)
 		return no_memory();
-	complain_missing(call, json_object_get(reply, "missing"));
+	report_missing_hosts(call, json_object_get(reply, "missing"));
 	*result = json_incref(json_object_get(reply, "result"));
 	if (*result)
 		return EXIT_DONE;
 	remember_code(reply);
 	json_array_foreach (json_object_get(reply, "errors"), i, line)
-		complain_line(string_or(json_string_value(line), "?"));
-	complain_lines(json_object_get(reply, "daemon") ? call->command->name : NULL,
-		       json_text_or(reply, "error", "failed"));
+		print_error_line(string_or(json_string_value(line), "?"));
+	print_error_lines(json_object_get(reply, "daemon") ? call->command->name : NULL,
+			  json_text_or(reply, "error", "failed"));
 	return (enum exit_status)json_number(reply, "status");
 }
 

@@ -96,8 +96,8 @@ struct command {
 	struct argument_spec more; /* further arguments; name NULL: none */
 	const struct option_spec *options;
 	size_t nr_options;
-	const char *help;		     /* one line; NULL: that of the operation */
-	const char *details;		     /* for the man page; a newline separates paragraphs */
+	const char *help;    /* one line; NULL: that of the operation */
+	const char *details; /* for the man page; a newline separates paragraphs */
 	/* the API operation, whose result is the output of -j */
 	const char *operation;
 	/* without an operation: see COMMAND_RESULT_DECLARE() */
@@ -168,11 +168,11 @@ const struct command *habit_command(const char *group, const char *word);
 const char *habit_advice(const char *word);
 
 /* Prints an error or a warning on stderr, with the prefix "dfwctl: " and a newline. */
-void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void print_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* These print an error, and evaluate to the exit status. */
-#define complain_input(...)   (complain(__VA_ARGS__), EXIT_INPUT)
-#define complain_failure(...) (complain(__VA_ARGS__), EXIT_FAILED)
-#define no_memory()	      complain_failure("no memory")
+#define input_error(...)   (print_error(__VA_ARGS__), EXIT_INPUT)
+#define command_error(...) (print_error(__VA_ARGS__), EXIT_FAILED)
+#define no_memory()	   command_error("no memory")
 
 enum exit_status print_usage(const struct invocation *call);
 enum exit_status print_man_page(void);

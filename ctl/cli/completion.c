@@ -135,7 +135,7 @@ static void offer_completions(enum completion completion)
 }
 
 /* Whether an earlier command has this option. A name means the same in all commands. */
-static bool told_before(const struct command *until, const struct option_spec *spec)
+static bool listed_before(const struct command *until, const struct option_spec *spec)
 {
 	for (size_t n = 0; commands[n] != until; n++)
 		for (size_t i = 0; i < commands[n]->nr_options; i++)
@@ -154,7 +154,7 @@ static void each_option_with_value(option_function *function)
 	for (size_t n = 0; n < nr_commands; n++)
 		for (size_t i = 0; i < commands[n]->nr_options; i++)
 			if (commands[n]->options[i].argument &&
-			    !told_before(commands[n], &commands[n]->options[i]))
+			    !listed_before(commands[n], &commands[n]->options[i]))
 				function(&commands[n]->options[i]);
 }
 

@@ -10,7 +10,7 @@ enum exit_status input_read(const char *file, size_t longest, char **text, size_
 
 	if (r == 0)
 		return EXIT_DONE;
-	complain("%s: %s", file, strerror(-r));
+	print_error("%s: %s", file, strerror(-r));
 	if (r == -ENOMEM)
 		return EXIT_FAILED;
 	return EXIT_INPUT;

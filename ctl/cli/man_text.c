@@ -151,7 +151,7 @@ const char man_guards[] =
 	"at boot.\n"
 	"After a flush of nftables, dfwd restores it within a second.\n"
 	".IP\n"
-	"The guard extends to a bridge that hangs on a guarded one and has no card or tunnel,\n"
+	"The guard extends to a bridge that hangs on a guarded one and has no NIC or tunnel,\n"
 	"such as\n"
 	"fwbr of Proxmox VE.\n"
 	"The link between the two is open, and each tap behind it needs a vport.\n"

@@ -2,7 +2,7 @@
 /* Formats quantities, and prints results as JSON. */
 #include <inttypes.h>
 
-#include "complain.h"
+#include "error_output.h"
 #include "json.h"
 #include "output.h"
 
@@ -80,5 +80,5 @@ enum exit_status print_json_array(const json_t *array)
 void print_failure(enum exit_status status)
 {
 	if (!printed_json)
-		print_json(complaints_json(status));
+		print_json(error_output_json(status));
 }

@@ -38,12 +38,12 @@ static void guess_try(struct guess *guess, const char *candidate)
 		*guess = (struct guess){guess->word, candidate, distance};
 }
 
-static enum exit_status complain_unknown(const char *what, const struct guess *guess)
+static enum exit_status unknown_word_error(const char *what, const struct guess *guess)
 {
 	if (guess->best)
-		return complain_input("unknown %s '%s'; did you mean '%s'?", what, guess->word,
-				      guess->best);
-	return complain_input("unknown %s '%s'; see `dfwctl --help`", what, guess->word);
+		return input_error("unknown %s '%s'; did you mean '%s'?", what, guess->word,
+				   guess->best);
+	return input_error("unknown %s '%s'; see `dfwctl --help`", what, guess->word);
 }
 
 /* Compares an unknown first word with a whole command, and with its second word alone ("add"). */
@@ -71,7 +71,7 @@ static enum exit_status unknown_command(const char *word, const char *group)
 	struct guess guess = {.word = word, .distance = SIZE_MAX};
 
 	if (advice)
-		return complain_input("unknown command '%s': %s", word, advice);
+		return input_error("unknown command '%s': %s", word, advice);
 	if (group[0]) {
 		snprintf(text, sizeof(text), "%s %s", group, word);
 		guess.word = text;
@@ -82,7 +82,7 @@ static enum exit_status unknown_command(const char *word, const char *group)
 		else if (command_in_group(commands[i], group))
 			guess_try(&guess, commands[i]->name);
 	}
-	return complain_unknown("command", &guess);
+	return unknown_word_error("command", &guess);
 }
 
 /* ---- Options --------------------------------------------------------------------------------- */
@@ -111,15 +111,15 @@ static enum exit_status unknown_option(const struct argv_parser *parser, const c
 				    strcspn(word, "="), '\0');
 
 		if (spec)
-			return complain_input("%s belongs after its command: dfwctl %s %s ..",
-					      spec->name, commands[i]->name, spec->name);
+			return input_error("%s belongs after its command: dfwctl %s %s ..",
+					   spec->name, commands[i]->name, spec->name);
 	}
 	for (size_t i = 0; command && i < command->nr_options; i++)
 		guess_try(&guess, command->options[i].name);
 	for (size_t i = 0; i < nr_global_options; i++)
 		if (!global_options[i].rare)
 			guess_try(&guess, global_options[i].name);
-	return complain_unknown("option", &guess);
+	return unknown_word_error("option", &guess);
 }
 
 static const struct option_spec *known_option(const struct argv_parser *parser, const char *name,
@@ -140,7 +140,7 @@ static enum exit_status check_value(const char *where, value_check *check, const
 	const char *wrong = check ? check(value) : NULL;
 
 	if (wrong)
-		return complain_input("%s: '%s' %s", where, value, wrong);
+		return input_error("%s: '%s' %s", where, value, wrong);
 	return EXIT_DONE;
 }
 
@@ -165,11 +165,11 @@ static enum exit_status take_option(struct argv_parser *parser, const struct opt
 		else if (next)
 			value = parser->argv[parser->next++];
 		else
-			return complain_input("%s needs a value: %s %s", spec->name, spec->name,
-					      spec->argument);
+			return input_error("%s needs a value: %s %s", spec->name, spec->name,
+					   spec->argument);
 	}
 	if (!spec->repeats && given(call, spec->name))
-		return complain_input("%s is given twice", spec->name);
+		return input_error("%s is given twice", spec->name);
 	value = spell_word(parser, spec->completion, value);
 	call->options[call->nr_options++] = (struct given_option){.spec = spec, .value = value};
 	if (value)
@@ -187,7 +187,7 @@ static enum exit_status take_long(struct argv_parser *parser, const char *word)
 	if (!spec)
 		return unknown_option(parser, word);
 	if (equals && !spec->argument)
-		return complain_input("%s takes no value", spec->name);
+		return input_error("%s takes no value", spec->name);
 	return take_option(parser, spec, equals ? equals + 1 : NULL);
 }
 
@@ -220,10 +220,10 @@ static enum exit_status unexpected_argument(const struct command *command, const
 							     usual[i], strlen(usual[i]), '\0');
 
 		if (spec && spec->check && !spec->check(word))
-			return complain_input("%s: unexpected argument '%s'; did you mean '%s %s'?",
-					      command->name, word, spec->name, word);
+			return input_error("%s: unexpected argument '%s'; did you mean '%s %s'?",
+					   command->name, word, spec->name, word);
 	}
-	return complain_input("%s: unexpected argument '%s'", command->name, word);
+	return input_error("%s: unexpected argument '%s'", command->name, word);
 }
 
 static enum exit_status take_argument(struct argv_parser *parser, const char *word)
@@ -287,7 +287,7 @@ static enum exit_status parse_words(struct argv_parser *parser)
 	return status;
 }
 
-static enum exit_status complain_incomplete_group(const char *group)
+static enum exit_status incomplete_command_error(const char *group)
 {
 	fprintf(stderr, "dfwctl: %s: which command?", group);
 	for (size_t i = 0; i < nr_commands; i++)
@@ -304,20 +304,19 @@ static enum exit_status check_complete(const struct invocation *call)
 
 	if (!command) {
 		if (call->group)
-			return complain_incomplete_group(call->group);
-		return complain_input("no command; see `dfwctl --help`");
+			return incomplete_command_error(call->group);
+		return input_error("no command; see `dfwctl --help`");
 	}
 	next = call->nr_arguments ? &command->more : &command->argument;
 	if (call->nr_arguments < 2 && next->name && !next->optional)
-		return complain_input("%s: %s is missing: %s", command->name, next->name,
-				      next->help);
+		return input_error("%s: %s is missing: %s", command->name, next->name, next->help);
 	for (size_t i = 0; i < command->nr_options; i++) {
 		const struct option_spec *spec = &command->options[i];
 
 		if (spec->required && !given(call, spec->name) &&
 		    !(spec->unless && given(call, spec->unless)))
-			return complain_input("%s: %s %s is missing: %s", command->name, spec->name,
-					      spec->argument, spec->help);
+			return input_error("%s: %s %s is missing: %s", command->name, spec->name,
+					   spec->argument, spec->help);
 	}
 	return EXIT_DONE;
 }

@@ -227,8 +227,8 @@ static enum exit_status set_remote_token(const struct invocation *call)
 	size_t bytes;
 
 	if (file && stat(file, &found) == 0 && S_ISREG(found.st_mode) && found.st_mode & 077)
-		return complain_input("%s: other users have access to this token: run `chmod 600`",
-				      file);
+		return input_error("%s: other users have access to this token: run `chmod 600`",
+				   file);
 	if (file && (status = input_read(file, TOKEN_BYTES, &token, &bytes)) != EXIT_DONE)
 		return status;
 	if (!file && given_token && *given_token)
@@ -267,9 +267,9 @@ static enum exit_status open_client(const struct invocation *call, const char *u
 	r = http_open(&config, &server.http);
 	log_set_level(LOG_INFO);
 	if (r == -ELIBACC)
-		return complain_failure("--server: %s", failure_text(r));
+		return command_error("--server: %s", failure_text(r));
 	if (r < 0)
-		return complain_input("--server: %s", failure_text(r));
+		return input_error("--server: %s", failure_text(r));
 	server.url = url;
 	server.path = path;
 	return EXIT_DONE;
@@ -283,13 +283,13 @@ enum exit_status remote_begin(const struct invocation *call)
 	if (!url)
 		return EXIT_DONE;
 	if (!call->command->operation && !call->command->anywhere)
-		return complain_input("%s works on the files of one host: run it there as root, "
-				      "without --server and DFW_SERVER",
-				      call->command->name);
+		return input_error("%s works on the files of one host: run it there as root, "
+				   "without --server and DFW_SERVER",
+				   call->command->name);
 	if (given(call, "--instance"))
-		return complain_input("--instance: the server at %s has only its own", url);
+		return input_error("--instance: the server at %s has only its own", url);
 	if (strncmp(url, SCHEME, strlen(SCHEME)) != 0)
-		return complain_input("--server: must be like https://HOST:9443");
+		return input_error("--server: must be like https://HOST:9443");
 	status = open_client(call, url);
 	if (status != EXIT_DONE)
 		return status;

@@ -38,7 +38,7 @@ static enum exit_status run_guard(const struct invocation *call)
 	else if (!guard.fault)
 		print_guarantee(given_argument(call), &guard);
 	if (guard.fault)
-		return complain_failure("the guard is saved, but not active: %s", guard.fault);
+		return command_error("the guard is saved, but not active: %s", guard.fault);
 	return status;
 }
 

@@ -77,7 +77,7 @@ enum exit_status capture_write(const char *path, const struct logged_drop_list *
 	bool failed;
 
 	if (!file)
-		return complain_failure("%s: %s", path, strerror(errno));
+		return command_error("%s: %s", path, strerror(errno));
 	write_capture_head(file);
 	list_for_each (drop, drops)
 		write_packet(file, drop);
@@ -85,7 +85,7 @@ enum exit_status capture_write(const char *path, const struct logged_drop_list *
 	if (!standard)
 		failed |= fclose(file) != 0;
 	if (failed)
-		return complain_failure("cannot write %s", path);
+		return command_error("cannot write %s", path);
 	return EXIT_DONE;
 }
 
@@ -100,15 +100,15 @@ enum exit_status capture_read(const char *path, capture_each *each, void *data)
 	int r = PCAP_ERROR;
 
 	if (!file)
-		return complain_input("%s: %s", path, strerror(errno));
+		return input_error("%s: %s", path, strerror(errno));
 	while (ethernet && (r = pcap_next_ex(capture, &head, &frame)) == 1)
 		if (each(frame, head->caplen, head->caplen < head->len, data))
 			break;
 	if (capture && !ethernet)
-		complain("%s: was not captured on an Ethernet device", path);
+		print_error("%s: was not captured on an Ethernet device", path);
 	else if (r == PCAP_ERROR)
-		complain("%s: is not a capture of tcpdump or Wireshark, or is truncated: %s", path,
-			 capture ? pcap_geterr(capture) : error);
+		print_error("%s: is not a capture of tcpdump or Wireshark, or is truncated: %s",
+			    path, capture ? pcap_geterr(capture) : error);
 	if (capture)
 		pcap_close(capture);
 	else

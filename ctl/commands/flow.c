@@ -253,7 +253,7 @@ static enum exit_status run_flow_kill(const struct invocation *call)
 		printf("%lld flow%s killed\n", killed, plural(killed));
 	if (!busy)
 		return EXIT_DONE;
-	return complain_failure(
+	return command_error(
 		"%lld flow%s could not be killed, because other CPUs kept %s locked: try again",
 		busy, plural(busy), busy == 1 ? "it" : "them");
 }

@@ -92,7 +92,7 @@ static enum exit_status add_given_member(struct prefix_list *list, const char *w
 			return no_memory();
 		return EXIT_DONE;
 	}
-	complain("%s%s%.0u: '%s' %s", where, line ? ":" : "", line, text, check_addresses(text));
+	print_error("%s%s%.0u: '%s' %s", where, line ? ":" : "", line, text, check_addresses(text));
 	return EXIT_INPUT;
 }
 
@@ -119,13 +119,13 @@ static enum exit_status add_file(struct prefix_list *list, const char *file)
 	size_t capacity = 0;
 
 	if (!in) {
-		complain("%s: %s", file, strerror(errno));
+		print_error("%s: %s", file, strerror(errno));
 		return EXIT_INPUT;
 	}
 	while (status == EXIT_DONE && getline(&line, &capacity, in) >= 0)
 		status = add_line(list, standard_input ? "<stdin>" : file, ++number, line);
 	if (status == EXIT_DONE && ferror(in)) {
-		complain("%s: %s", file, strerror(errno));
+		print_error("%s: %s", file, strerror(errno));
 		status = EXIT_INPUT;
 	}
 	return status;
@@ -141,8 +141,8 @@ static enum exit_status collect_members(const struct invocation *call, size_t n,
 	for (size_t i = n; i < call->nr_arguments && status == EXIT_DONE; i++)
 		status = add_given_member(list, call->command->name, 0, call->arguments[i]);
 	if (status == EXIT_DONE && list->nr == 0) {
-		complain("%s: no address is given; see `dfwctl %s --help`", call->command->name,
-			 call->command->name);
+		print_error("%s: no address is given; see `dfwctl %s --help`", call->command->name,
+			    call->command->name);
 		return EXIT_INPUT;
 	}
 	return status;
@@ -186,17 +186,18 @@ static enum exit_status print_members_changed(const struct invocation *call,
 	const long long permanent = (long long)result->permanent;
 
 	if (permanent)
-		complain("%s: --for is ignored for %lld permanent member%s; to set a time, remove "
-			 "the member first",
-			 call->command->name, permanent, plural(permanent));
+		print_error(
+			"%s: --for is ignored for %lld permanent member%s; to set a time, remove "
+			"the member first",
+			call->command->name, permanent, plural(permanent));
 	if (given(call, "--follow"))
 		return EXIT_DONE;
 	if (result->local)
-		complain("note: only this host has changed: it is no operator");
+		print_error("note: only this host has changed: it is no operator");
 	else if (network && network_is_in(network, NETWORK_LOCAL) && on_all_hosts)
-		complain("note: each host has a network %s of its own, and this holds in all of "
-			 "them; --host chooses one",
-			 network);
+		print_error("note: each host has a network %s of its own, and this holds in all of "
+			    "them; --host chooses one",
+			    network);
 	print_counts(call, result);
 	return EXIT_DONE;
 }
@@ -291,7 +292,7 @@ static enum exit_status follow_input(const struct invocation *call)
 	do {
 		got = read(STDIN_FILENO, text + used, sizeof(text) - 2 - used);
 		if (got < 0) {
-			complain("<stdin>: %s", strerror(errno));
+			print_error("<stdin>: %s", strerror(errno));
 			status = EXIT_INPUT;
 		}
 		/* A NUL would hide the text after it. */
@@ -323,12 +324,13 @@ static enum exit_status run_group_change(const struct invocation *call)
 		return send_members(call, &list);
 	}
 	if (given(call, "--replace")) {
-		complain("%s: --follow and --replace exclude each other", call->command->name);
+		print_error("%s: --follow and --replace exclude each other", call->command->name);
 		return EXIT_INPUT;
 	}
 	if (!given(call, "--file") && call->nr_arguments == first)
 		return follow_input(call);
-	complain("%s: --follow takes addresses only from the standard input", call->command->name);
+	print_error("%s: --follow takes addresses only from the standard input",
+		    call->command->name);
 	return EXIT_INPUT;
 }
 

@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "ctl/cli/complain.h"
+#include "ctl/cli/error_output.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
 #include "file.h"
@@ -268,7 +268,7 @@ static bool written(const char *file, const char *text)
 	const int r = file_replace(file, text, strlen(text));
 
 	if (r < 0)
-		complain("%s: %s", file, strerror(-r));
+		print_error("%s: %s", file, strerror(-r));
 	return r >= 0;
 }
 
@@ -295,14 +295,16 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 		return EXIT_FAILED;
 	}
 	if (refused && refused->rank == RANK_WIDER)
-		complain("no policy is written, since it would allow more than the original (%s); "
-			 "--accept wider writes it all the same",
-			 refused->place);
+		print_error(
+			"no policy is written, since it would allow more than the original (%s); "
+			"--accept wider writes it all the same",
+			refused->place);
 	else if (refused)
-		complain("no policy is written, since it would drop a whole service or most of "
-			 "the allowed traffic (%s); --accept blocking writes it all the same, and "
-			 "--lenient leaves out the drops that cannot be expressed",
-			 refused->place);
+		print_error(
+			"no policy is written, since it would drop a whole service or most of "
+			"the allowed traffic (%s); --accept blocking writes it all the same, and "
+			"--lenient leaves out the drops that cannot be expressed",
+			refused->place);
 	if (refused)
 		return EXIT_FAILED;
 	return EXIT_DONE;
@@ -317,12 +319,12 @@ static int import_files(void *data)
 	struct verification *verified = NULL;
 
 	if (read_files(&firewall, call) < 0) {
-		remember_complaint(failure_text(-EINVAL));
+		remember_error(failure_text(-EINVAL));
 		return EXIT_INPUT;
 	}
 	policy = write_policy(&firewall, &error);
 	if (policy && given(call, "--verify") && !(verified = verify_import(&firewall, policy))) {
-		remember_complaint(failure_text(-EIO));
+		remember_error(failure_text(-EIO));
 		return EXIT_FAILED;
 	}
 	if (policy)
@@ -330,7 +332,7 @@ static int import_files(void *data)
 	write_diagnostics(&firewall, "", MAX_PRINTED, stderr);
 	if (!firewall.refusal)
 		firewall.refusal = string_or(error, "nothing in it filters VMs");
-	complain("%s: %s", call->arguments[1], firewall.refusal);
+	print_error("%s: %s", call->arguments[1], firewall.refusal);
 	return EXIT_INPUT;
 }
 

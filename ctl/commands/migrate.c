@@ -24,7 +24,7 @@ static enum exit_status migration_step(const struct invocation *call, const char
 	if (status != EXIT_DONE)
 		return status;
 	if (step.open) {
-		complain_open(given_argument(call), NULL, open_reason_parse(step.open));
+		warn_of_open_vport(given_argument(call), NULL, open_reason_parse(step.open));
 		done = "is here, but open";
 	} else if (!done) {
 		done = step.progress.safe ? "is ready to be moved" : "is being prepared";
@@ -71,7 +71,7 @@ static void peer_cells(struct table *table, const struct replica_lag *peer)
 		color = COLOR_GREEN;
 		readiness = "safe";
 	}
-	if (!peer->room)
+	if (!peer->has_space)
 		readiness = "no space";
 	text_cell(table, peer->host);
 	table_cell(table, COLOR_NONE, "%" PRIu64, peer->changes);

@@ -35,14 +35,15 @@ static enum exit_status print_without_notes(json_t *result)
 	return print_json(result);
 }
 
-static void complain_of_lagging_hosts(const struct invocation *call,
-				      const struct written_policy *written)
+static void report_lagging_hosts(const struct invocation *call,
+				 const struct written_policy *written)
 {
 	list_for_each (host, &written->rollout.hosts)
 		if (!host->realised)
-			complain("%s: host %s has not activated generation %u (it has %u)%s%s",
-				 call->command->name, host->host, written->generation, host->active,
-				 host->error ? ": " : "", string_or(host->error, ""));
+			print_error("%s: host %s has not activated generation %u (it has %u)%s%s",
+				    call->command->name, host->host, written->generation,
+				    host->active, host->error ? ": " : "",
+				    string_or(host->error, ""));
 }
 
 static void print_summary(const struct policy_summary *summary)
@@ -93,7 +94,7 @@ static enum exit_status print_change(const struct invocation *call, json_t *resu
 	if (status != EXIT_DONE)
 		return status;
 	print_notes(&change.written.summary.notes);
-	complain_of_lagging_hosts(call, &change.written);
+	report_lagging_hosts(call, &change.written);
 	if (rollout_is_incomplete(&change.written.rollout))
 		status = EXIT_FAILED;
 	if (call->json) {
@@ -142,7 +143,7 @@ static bool has_own_errors(const struct invocation *call, const json_t *bundle)
 static int warn_of_blocker(json_t *blocker, void *data)
 {
 	(void)data;
-	complain("warning: host %s: %s", json_text(blocker, "host"), json_text(blocker, "text"));
+	print_error("warning: host %s: %s", json_text(blocker, "host"), json_text(blocker, "text"));
 	return 0;
 }
 

@@ -18,7 +18,7 @@ static enum exit_status choose_policy(struct arena *arena, const char *name, boo
 		return EXIT_DONE;
 	if (!file && is_number(name)) {
 		if (number_value(name) < 1 || number_value(name) > UINT32_MAX)
-			return complain_input("%s is not the number of a generation", name);
+			return input_error("%s is not the number of a generation", name);
 		choice->generation = (uint32_t)number_value(name);
 		return EXIT_DONE;
 	}
@@ -216,7 +216,7 @@ static enum exit_status print_diff(const struct invocation *call,
 		printf("and more: the policies differ in too much to list all of it\n");
 	print_other_profiles(&diff->profiles, diff->nr_vports);
 	if (diff->lockout)
-		complain("warning: %s", diff->lockout);
+		print_error("warning: %s", diff->lockout);
 	if (!diff->flows)
 		return EXIT_DONE;
 	status = print_endings(call,

@@ -89,7 +89,7 @@ static enum exit_status run_rule_change(const struct invocation *call)
 	enum exit_status status;
 
 	if (json_object_set_new(arguments, "rule", json_string(given_rule(&arena, call))) < 0)
-		return complain_input("%s: the rule is not UTF-8 text", call->command->name);
+		return input_error("%s: the rule is not UTF-8 text", call->command->name);
 	if (!given(call, "--dry-run"))
 		return change_policy(call, arguments);
 	status = call_operation(call, call->command->operation, json_incref(arguments), &result);
@@ -97,7 +97,7 @@ static enum exit_status run_rule_change(const struct invocation *call)
 		return status;
 	bundle = policy_object(result);
 	if (!bundle)
-		return complain_failure("%s: the answer has no policy", call->command->name);
+		return command_error("%s: the answer has no policy", call->command->name);
 	return diff_with_active(call, bundle);
 }
 
@@ -119,13 +119,13 @@ static enum exit_status run_editor(struct arena *arena, const char *path, struct
 		_exit(127);
 	}
 	if (child < 0 || waitpid(child, &status, 0) < 0 || status != 0)
-		return complain_failure("policy edit: the editor has failed; nothing was changed");
+		return command_error("policy edit: the editor has failed; nothing was changed");
 	r = file_read(path, POLICY_MAX_BYTES, &text, &bytes);
 	if (r < 0)
-		return complain_input("%s: %s", path, strerror(-r));
+		return input_error("%s: %s", path, strerror(-r));
 	as_utf8 = json_stringn(text, bytes);
 	if (!as_utf8 || memchr(text, '\0', bytes))
-		return complain_input("%s: this is not UTF-8 text", path);
+		return input_error("%s: this is not UTF-8 text", path);
 	file->text = arena_copy(arena, text, bytes);
 	return EXIT_DONE;
 }
@@ -204,11 +204,11 @@ static enum exit_status run_policy_edit(const struct invocation *call)
 	if (r == 0)
 		r = file_replace(path, file->text, strlen(file->text));
 	if (r < 0)
-		status = complain_failure("cannot write %s: %s", path, strerror(-r));
+		status = command_error("cannot write %s: %s", path, strerror(-r));
 	else
 		status = edit_copy(call, &arena, &texts, file, path, &keep);
 	if (keep)
-		complain("policy edit: the edited text is kept in %s", path);
+		print_error("policy edit: the edited text is kept in %s", path);
 	else
 		directory_remove(folder);
 	return status;

@@ -3,7 +3,7 @@
 #include <fcntl.h>
 
 #include "api/ops/policy.h"
-#include "ctl/cli/complain.h"
+#include "ctl/cli/error_output.h"
 #include "ctl/cli/input.h"
 #include "ctl/cli/output.h"
 #include "file.h"
@@ -93,12 +93,12 @@ enum exit_status bundle_read(const char *file, const json_t *known, bool json, j
 	*bundle = json_pack("{s:s, s:o}", "main", strcmp(file, "-") == 0 ? STDIN_NAME : file,
 			    "files", files);
 	if (!*bundle)
-		return complain_input("FILE: '%s' is not UTF-8 text", file);
+		return input_error("FILE: '%s' is not UTF-8 text", file);
 	r = policy_parse(&reader, file, &policy, &errors);
 	if (r == 0)
 		r = bundle_set_time(*bundle, &policy, &errors);
 	if (r < 0 && r != -EINVAL)
-		return complain_failure("%s: %s", file, strerror(-r));
+		return command_error("%s: %s", file, strerror(-r));
 	print_policy_errors(&errors, json);
 	if (r < 0)
 		return EXIT_INPUT;
@@ -134,8 +134,8 @@ struct bundle_file *bundle_file_named(const struct policy_bundle *bundle, const 
 	}
 	if (nr_found == 1)
 		return found;
-	complain("'%s' is not the name of one file of the policy, which has:", name);
+	print_error("'%s' is not the name of one file of the policy, which has:", name);
 	list_for_each (file, &bundle->files)
-		complain_line(file->name);
+		print_error_line(file->name);
 	return NULL;
 }

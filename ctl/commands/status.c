@@ -169,7 +169,7 @@ static enum exit_status print_status(const struct invocation *call,
 	number_line(table, "log lines left out", dfwd->log_suppressed);
 	number_line(table, "incremental changes", dfwd->changes_in_place);
 	number_line(table, "full rebuilds", dfwd->changes_staged);
-	number_line(table, "  for lack of space", dfwd->changes_no_room);
+	number_line(table, "  for lack of space", dfwd->changes_no_space);
 	return finish_table(table);
 }
 
@@ -213,9 +213,9 @@ static enum exit_status run_drift(const struct invocation *call)
 		status = print_drift(call, &hosts);
 	list_for_each (host, &hosts) {
 		list_for_each (drift, &host->drifted) {
-			complain("status: vport %s%s%s: %s", drift->vport,
-				 host->host ? " on host " : "", string_or(host->host, ""),
-				 drift->what);
+			print_error("status: vport %s%s%s: %s", drift->vport,
+				    host->host ? " on host " : "", string_or(host->host, ""),
+				    drift->what);
 			status = EXIT_FAILED;
 		}
 	}
@@ -247,7 +247,7 @@ static enum exit_status run_status(const struct invocation *call)
 		return status_by_problems(&result.problems);
 	if (result.dfwd.ready)
 		return EXIT_DONE;
-	complain("dfwd of instance '%s' is not ready after %s s", call->instance, wait);
+	print_error("dfwd of instance '%s' is not ready after %s s", call->instance, wait);
 	return EXIT_FAILED;
 }
 

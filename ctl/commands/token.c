@@ -12,7 +12,7 @@ static enum exit_status print_new_token(const struct invocation *call,
 
 	(void)call;
 	list_for_each (note, &result->notes)
-		complain("note: %s", *note);
+		print_error("note: %s", *note);
 	if (info->login == LOGIN_BY_TOKEN)
 		printf("%s\n", result->token);
 	else

@@ -2,7 +2,7 @@
 /* top: a live view of vports, flows, rules and drops. */
 #include <sys/param.h>
 
-#include "ctl/cli/complain.h"
+#include "ctl/cli/error_output.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
 #include "json.h"
@@ -285,7 +285,7 @@ static void read_again(struct top *top)
 {
 	top_read(&top->shown, top->call, top->hosts, &top->sample);
 	free(top->missing);
-	top->missing = complaints_take();
+	top->missing = error_output_take();
 	for (char *end = top->missing; end && (end = strchr(end, '\n'));)
 		*end = ';';
 }
@@ -362,7 +362,7 @@ static enum exit_status run_top(const struct invocation *call)
 	SCREEN *screen;
 
 	if (call->json || !isatty(STDIN_FILENO) || !isatty(STDOUT_FILENO))
-		return complain_input(
+		return input_error(
 			"top: needs a terminal; `dfwctl -j stats` and `dfwctl -j flow list` give "
 			"programs the same data");
 	snprintf(top.filter, sizeof(top.filter), "%s",
@@ -370,22 +370,21 @@ static enum exit_status run_top(const struct invocation *call)
 	status = begin_top(&top);
 	if (status != EXIT_DONE)
 		return status;
-	complaints_free();
+	error_output_free();
 	screen = newterm(NULL, stdout, stdin);
 	if (screen)
 		top.window = newwin(0, 0, 0, 0);
 	if (!top.window)
-		return complain_failure(
-			"top: the terminal \"%s\" is not known here: try TERM=xterm",
-			getenv("TERM") ? getenv("TERM") : "");
+		return command_error("top: the terminal \"%s\" is not known here: try TERM=xterm",
+				     getenv("TERM") ? getenv("TERM") : "");
 	cbreak();
 	noecho();
 	keypad(top.window, true);
 	curs_set(0);
 	set_escdelay(50);
-	complain_quietly(true);
+	error_output_mute(true);
 	watch_top(&top);
-	complain_quietly(false);
+	error_output_mute(false);
 	endwin();
 	delscreen(screen);
 	top_sample_free(&top.sample);

@@ -158,14 +158,14 @@ static enum exit_status trace_capture(const struct invocation *call, struct aren
 	if (status != EXIT_DONE)
 		return status;
 	if (capture.left_out)
-		complain("trace: %zu packets are left out: cut by the capture, longer than %d "
-			 "bytes, or after the first %d",
-			 capture.left_out, FRAME_MAX, MAX_PACKETS);
+		print_error("trace: %zu packets are left out: cut by the capture, longer than %d "
+			    "bytes, or after the first %d",
+			    capture.left_out, FRAME_MAX, MAX_PACKETS);
 	list_for_each (hop, &hops) {
 		for (size_t i = 0; i < hop->frames.nr && i < capture.numbers.nr; i++)
 			hop->frames.items[i].packet = capture.numbers.items[i];
 		if (hop->open)
-			complain_open(hop->vport, hop->host, hop->open);
+			warn_of_open_vport(hop->vport, hop->host, hop->open);
 	}
 	if (call->json)
 		return print_json(record_encode(trace_hop_list, &hops));

@@ -38,7 +38,7 @@ static enum exit_status run_uplink_set(const struct invocation *call)
 	if (given(call, "--mode") || given(call, "--fast-path"))
 		return run_operation(call, given_arguments(call, "uplink-set"),
 				     print_uplink_change_stub);
-	return complain_input("uplink set: nothing to set; see `dfwctl uplink set --help`");
+	return input_error("uplink set: nothing to set; see `dfwctl uplink set --help`");
 }
 
 /* ---- Looking --------------------------------------------------------------------------------- */

@@ -23,7 +23,7 @@ enum exit_status vports_tell_applied(const struct invocation *call, const json_t
 /* The word for a state in text output. */
 const char *vport_state_word(enum vport_state state);
 /* Warns on stderr that the vport's traffic passes unfiltered. `host` may be NULL. */
-void complain_open(const char *vport, const char *host, enum open_reason reason);
+void warn_of_open_vport(const char *vport, const char *host, enum open_reason reason);
 /* After a successful command, warns or fails if vports are unfiltered; see enum if_open. */
 enum exit_status tell_open_vports(const struct invocation *call);
 

@@ -5,7 +5,7 @@
 #include <sys/wait.h>
 
 #include "ctl/cli/client.h"
-#include "ctl/cli/complain.h"
+#include "ctl/cli/error_output.h"
 #include "ctl/cli/input.h"
 #include "json.h"
 #include "ctl/cli/output.h"
@@ -95,11 +95,11 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 	if (!copy)
 		return no_memory();
 	if (r < 0)
-		return complain_failure(
+		return command_error(
 			"vport adopt: the hooks, /usr/share/dfw/hooks, are missing: %s",
 			strerror(-r));
 	if (access("/usr/bin/python3", X_OK) < 0)
-		return complain_failure(
+		return command_error(
 			"vport adopt: the hooks are written in Python: install python3");
 	for (size_t i = 0; i < ARRAY_SIZE(managers); i++) {
 		_cleanup_free_ char *text = ask_manager(folder, managers[i]);
@@ -109,7 +109,8 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 		if (text)
 			fputs(text, copy);
 		if (!text || vport_lines(call, managers[i], text, vports) != EXIT_DONE) {
-			complain("vport adopt: %s cannot list its running machines", managers[i]);
+			print_error("vport adopt: %s cannot list its running machines",
+				    managers[i]);
 			all = EXIT_FAILED;
 		}
 	}
@@ -139,9 +140,9 @@ static enum exit_status add_adopted_vports(const struct invocation *call, json_t
 	if (status != EXIT_DONE)
 		return status;
 	if (!json_number(dfwd, "generation") && !given(call, "--force"))
-		return complain_input("vport adopt: there is no policy yet, so these machines "
-				      "would be cut off; run `dfwctl policy apply` first, or give "
-				      "--force");
+		return input_error("vport adopt: there is no policy yet, so these machines "
+				   "would be cut off; run `dfwctl policy apply` first, or give "
+				   "--force");
 	ctl_call(&here, "vport-apply", json_pack("{s:O}", "vports", vports), &reply);
 	return take_call_reply(call, reply, result);
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* vport apply: makes the vports match a file. */
 #include "ctl/cli/client.h"
-#include "ctl/cli/complain.h"
+#include "ctl/cli/error_output.h"
 #include "ctl/cli/input.h"
 #include "json.h"
 #include "ctl/cli/output.h"
@@ -73,7 +73,7 @@ enum exit_status vport_lines(const struct invocation *call, const char *file, ch
 		const enum exit_status status = read_vport_line(call, line, vports);
 
 		if (status != EXIT_DONE)
-			complain("%s:%u: this line is not valid for `vport add`", file, number);
+			print_error("%s:%u: this line is not valid for `vport add`", file, number);
 		if (status != EXIT_DONE)
 			all = status;
 	}
@@ -90,7 +90,7 @@ static enum exit_status read_json(const char *file, const char *text, size_t byt
 	*vports = json_loadb(text, bytes, JSON_REJECT_DUPLICATES, &error);
 	if (*vports)
 		return EXIT_DONE;
-	return complain_input("%s:%d:%d: %s", file, error.line, error.column, error.text);
+	return input_error("%s:%d:%d: %s", file, error.line, error.column, error.text);
 }
 
 static enum exit_status read_vports_file(const struct invocation *call, const char *file,

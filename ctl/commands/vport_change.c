@@ -43,14 +43,14 @@ static enum exit_status take_list(const struct invocation *call, const struct vp
 		_cleanup_json_ json_t *value = text[0] ? value_json(field, text) : NULL;
 
 		if (value && has_value(list, value))
-			return complain_input("%s: '%s' is given twice", field->option, text);
+			return input_error("%s: '%s' is given twice", field->option, text);
 		if (value)
 			json_array_append(list, value);
 	}
 	if (field->kind->set || json_array_size(list) <= field->max)
 		return EXIT_DONE;
-	return complain_input("%s: a vport has at most %u %s", field->option, field->max,
-			      field->kind->plural);
+	return input_error("%s: a vport has at most %u %s", field->option, field->max,
+			   field->kind->plural);
 }
 
 /* Adds one value of --tag to `tags`: "k=v" and "+k=v" set the tag, and "-k" stores null. */
@@ -63,10 +63,10 @@ static enum exit_status take_tag(const char *text, json_t *tags)
 	if (!name)
 		return no_memory();
 	if (json_object_get(tags, name))
-		return complain_input("--tag: '%s' is given twice", name);
+		return input_error("--tag: '%s' is given twice", name);
 	if (json_object_set_new(tags, name, equals ? json_string(equals + 1) : json_null()) == 0)
 		return EXIT_DONE;
-	return complain_input("--tag: '%s' is not UTF-8 text", text);
+	return input_error("--tag: '%s' is not UTF-8 text", text);
 }
 
 static enum exit_status take_tags(const struct invocation *call, json_t *arguments)
@@ -88,7 +88,7 @@ static enum exit_status take_tags(const struct invocation *call, json_t *argumen
 	if (status != EXIT_DONE)
 		return status;
 	if (json_object_size(plain) && json_object_size(changes))
-		return complain_input(
+		return input_error(
 			"--tag: KEY=VALUE names all tags of the vport, +KEY=VALUE and -KEY change "
 			"single ones: use one of the two");
 	if (json_object_size(plain))
@@ -111,7 +111,7 @@ static enum exit_status take_field(const struct invocation *call, const struct v
 		return take_list(call, field, arguments);
 	if (json_object_set_new(arguments, field->key, value_json(field, text)) == 0)
 		return EXIT_DONE;
-	return complain_input("%s: '%s' is not UTF-8 text", field->option, text);
+	return input_error("%s: '%s' is not UTF-8 text", field->option, text);
 }
 
 enum exit_status vport_arguments(const struct invocation *call, json_t *arguments)
@@ -202,13 +202,14 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 		print_changed_vport(name, done, &result);
 
 	if (vport->state == VPORT_STATE_OPEN) {
-		complain_open(name, NULL, vport->open);
+		warn_of_open_vport(name, NULL, vport->open);
 		return EXIT_FAILED;
 	}
 	if (vport->state == VPORT_STATE_BLOCKED) {
-		complain("vport %s is blocked: dfwd cannot attach to its device, and its log says "
-			 "why",
-			 name);
+		print_error(
+			"vport %s is blocked: dfwd cannot attach to its device, and its log says "
+			"why",
+			name);
 		return EXIT_FAILED;
 	}
 	return status;
@@ -250,7 +251,7 @@ static enum exit_status run_vport_add(const struct invocation *call)
 {
 	if (may_cut_off(call))
 		return change_vport(call, "added");
-	return complain_input("vport add: nothing has changed; apply a policy first");
+	return input_error("vport add: nothing has changed; apply a policy first");
 }
 
 static enum exit_status run_vport_set(const struct invocation *call)
@@ -258,7 +259,7 @@ static enum exit_status run_vport_set(const struct invocation *call)
 	for (size_t i = 0; i < call->command->nr_options; i++)
 		if (given(call, call->command->options[i].name))
 			return change_vport(call, "changed");
-	return complain_input("vport set: nothing to set; see `dfwctl vport set --help`");
+	return input_error("vport set: nothing to set; see `dfwctl vport set --help`");
 }
 
 static enum exit_status print_deleted_vport(const struct invocation *call,
@@ -354,7 +355,7 @@ const struct command vport_add_command = {
 		"survives when a host dies. `flow kill` on one ends the flow on all. Each "
 		"vport follows its own policy. TCP sequence numbers may be 16 MiB ahead of "
 		"those that a host has seen.\n"
-		"With --type host the vport filters this host's own packets on --dev, a card, a "
+		"With --type host the vport filters this host's own packets on --dev, a NIC, a "
 		"bond or a bridge. It takes no --mac, and follows the device's addresses. Bridged "
 		"and routed packets pass unseen. It begins with a commit-confirm, see `vport "
 		"confirm`.",

@@ -43,7 +43,7 @@ static enum exit_status run_vport_on(const struct invocation *call)
 
 	list_for_each (device, &devices) {
 		if (device->open != OPEN_NOT)
-			complain_open(device->name, NULL, device->open);
+			warn_of_open_vport(device->name, NULL, device->open);
 		if (!device->vport)
 			status = EXIT_FAILED;
 	}

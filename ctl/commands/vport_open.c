@@ -7,12 +7,13 @@
 
 #define NAMED_MAX 10
 
-void complain_open(const char *vport, const char *host, enum open_reason reason)
+void warn_of_open_vport(const char *vport, const char *host, enum open_reason reason)
 {
 	if (host)
-		complain("vport %s on host %s is open: %s", vport, host, open_reason_text(reason));
+		print_error("vport %s on host %s is open: %s", vport, host,
+			    open_reason_text(reason));
 	else
-		complain("vport %s is open: %s", vport, open_reason_text(reason));
+		print_error("vport %s is open: %s", vport, open_reason_text(reason));
 }
 
 /* ---- After a change -------------------------------------------------------------------------- */
@@ -33,13 +34,13 @@ enum exit_status tell_open_vports(const struct invocation *call)
 		if (only && !streq(only, vport->name))
 			continue;
 		if (nr++ < NAMED_MAX)
-			complain_open(vport->name, vport->host, vport->open);
+			warn_of_open_vport(vport->name, vport->host, vport->open);
 		if (only || (!vport->host && call->command->if_open == IF_OPEN_FAILS))
 			fails = true;
 	}
 	if (nr)
-		complain("%s: frames pass %zu open vport%s regardless", call->command->name, nr,
-			 plural((json_int_t)nr));
+		print_error("%s: frames pass %zu open vport%s regardless", call->command->name, nr,
+			    plural((json_int_t)nr));
 	if (fails)
 		return EXIT_FAILED;
 	return EXIT_DONE;

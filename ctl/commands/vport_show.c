@@ -143,9 +143,9 @@ static enum exit_status print_vports(const struct invocation *call,
 		if (status->settings.networks.nr)
 			with.network = true;
 		if (status->open != OPEN_NOT)
-			complain_open(vport->name, status->host, status->open);
+			warn_of_open_vport(vport->name, status->host, status->open);
 		if (status->cluster.conflict_text)
-			complain("vport %s: %s", vport->name, status->cluster.conflict_text);
+			print_error("vport %s: %s", vport->name, status->cluster.conflict_text);
 	}
 	table = table_new(columns, list_headers(&with, columns), call->color);
 	list_for_each (vport, vports)

@@ -97,7 +97,7 @@ static int show_event(json_t *json, void *data)
 	if (!json || decode_result(&type_event_record, json, &scratch, &event) != EXIT_DONE)
 		return interrupted;
 	if (event.note)
-		complain("watch: %s", event.note);
+		print_error("watch: %s", event.note);
 	else if (!call->json)
 		print_event(call, &event);
 	else if (json_dumpf(json, stdout, JSON_COMPACT) == 0)

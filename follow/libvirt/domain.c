@@ -148,7 +148,7 @@ struct domain_reader {
 	DICT_OF(unsigned int) nr_with_mac;
 };
 
-/* Returns the metadata for one NIC: its <card>, or else that for all NICs. */
+/* Returns the metadata for one NIC: its <nic>, or else that for all NICs. */
 static const struct xml_element *metadata_of(const struct domain_reader *reader, const char *mac)
 {
 	xml_for_each_child (element, reader->metadata)

@@ -228,7 +228,7 @@ enum dfw_outcome_kind {
 	X(OFF, off, "off", NORMAL, "the device has no bridge bypass: `uplink list` says why")      \
 	X(MTU, mtu, "mtu", NORMAL, "longer than the MTU at the path's end")                        \
 	X(NO_XMIT, no_xmit, "no-xmit", NORMAL, "the device takes no frames from XDP; tc forwards") \
-	X(PIECES, pieces, "pieces", NORMAL, "the frame spans several buffers")                     \
+	X(MULTI_BUFFER, multi_buffer, "multi-buffer", NORMAL, "the frame spans several buffers")   \
 	X(NOT_READY, not_ready, "not-ready", NORMAL, "the vport has no active policy yet")         \
 	X(NOT_PLAIN, not_plain, "not-plain", NORMAL,                                               \
 	  "options, fragments, neither TCP nor UDP, an unchecked sum, ...: tc decides")            \

@@ -606,7 +606,7 @@ enum guard_verdict {
 /* The guard's effect on a device that has no vport. */
 static enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint32_t ifindex)
 {
-	const struct device_scaned_device *device = guard_scan_find(&guard->scan, ifindex);
+	const struct scanned_device *device = guard_scan_find(&guard->scan, ifindex);
 	const struct link_event *link = link_table_find(&guard->scan.table, ifindex);
 
 	if (device && device->trusted)

@@ -88,15 +88,14 @@ void guard_note_fault(struct guard_scan *scan, const char *key, const char *form
 
 /* ---- Devices --------------------------------------------------------------------------------- */
 
-static struct device_scaned_device *scanned(const struct guard_scan *scan,
-					    const struct link_event *link)
+static struct scanned_device *scanned(const struct guard_scan *scan, const struct link_event *link)
 {
 	if (link && scan->devices)
 		return &scan->devices[link - scan->table.links];
 	return NULL;
 }
 
-const struct device_scaned_device *guard_scan_find(const struct guard_scan *scan, uint32_t ifindex)
+const struct scanned_device *guard_scan_find(const struct guard_scan *scan, uint32_t ifindex)
 {
 	return scanned(scan, link_table_find(&scan->table, ifindex));
 }
@@ -127,8 +126,8 @@ static bool is_routed(const struct link_event *link)
 
 static void place_device(const struct guard_scan *scan, const struct link_event *link)
 {
-	const struct device_scaned_device *bridge = guard_scan_find(scan, link->bridge);
-	struct device_scaned_device *device = scanned(scan, link);
+	const struct scanned_device *bridge = guard_scan_find(scan, link->bridge);
+	struct scanned_device *device = scanned(scan, link);
 
 	if (bridge && bridge->behind) {
 		device->kind = GUARD_OF_BRIDGE;
@@ -181,7 +180,7 @@ static bool guard_inner_bridges(const struct guard_scan *scan)
 	bool found = false;
 
 	for (size_t i = 0; i < scan->table.nr; i++) {
-		const struct device_scaned_device *near = &scan->devices[i];
+		const struct scanned_device *near = &scan->devices[i];
 		const struct link_event *far =
 			near->kind && !near->open ? far_end(scan, &scan->table.links[i]) : NULL;
 		const struct link_event *bridge =
@@ -202,7 +201,7 @@ static bool guard_inner_bridges(const struct guard_scan *scan)
  * host. */
 static void judge_device(struct guard_scan *scan, const struct link_event *link)
 {
-	struct device_scaned_device *device = scanned(scan, link);
+	struct scanned_device *device = scanned(scan, link);
 	const struct link_event *far = far_end(scan, link);
 	const bool routed = device->kind == GUARD_OF_ROUTED;
 	const char *key = device->kind ? guard_covering(scan->guards, routed, device->under) : NULL;
@@ -262,7 +261,7 @@ static void note_filtered(const struct guard_scan *scan)
 {
 	for (size_t i = 0; i < scan->vports->nr; i++) {
 		const struct vport *vport = scan->vports->list[i];
-		struct device_scaned_device *device =
+		struct scanned_device *device =
 			scanned(scan, link_table_find(&scan->table, vport->ifindex));
 
 		if (device && !vport->open && !spec_is_host(vport->spec) &&

@@ -9,7 +9,7 @@
 
 /* Decides for each device whether a guard covers it, and whether it is open. See bridge_guard.h. */
 
-struct device_scaned_device {
+struct scanned_device {
 	enum guard_kind kind; /* the kind of its guard */
 	const char *under;    /* its guarded switch, the outermost one; if routed, its own name */
 	const char *ovs;      /* its guarded bridge of Open vSwitch, or NULL */
@@ -27,7 +27,7 @@ struct guard_scan {
 	uint32_t leaving; /* a device that is about to lose its vport, or 0 */
 	struct link_table table;
 
-	struct device_scaned_device *devices; /* in the order of the table */
+	struct scanned_device *devices; /* in the order of the table */
 	json_t *faults; /* by key of `guards`: why it has no effect, or harms the host */
 };
 
@@ -38,7 +38,7 @@ void guard_scan_free(struct guard_scan *scan);
 int guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr);
 
 /* The result for a device; NULL: the scan has not seen it. */
-const struct device_scaned_device *guard_scan_find(const struct guard_scan *scan, uint32_t ifindex);
+const struct scanned_device *guard_scan_find(const struct guard_scan *scan, uint32_t ifindex);
 /* Whether the guard covers a switch, or a routed device. A guard takes only the pattern that
  * nftables has, too: an asterisk at the end. */
 bool guard_covers(const char *key, bool routed, const char *name);

@@ -109,7 +109,7 @@ static void write_named_sets(const struct table_writer *out)
  * time. */
 static bool is_open_in(const struct table_writer *out, size_t i)
 {
-	const struct device_scaned_device *device = &out->scan->devices[i];
+	const struct scanned_device *device = &out->scan->devices[i];
 
 	if (!device->open || device->filtered)
 		return device->open;

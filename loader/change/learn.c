@@ -566,19 +566,20 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 static void log_refusal(struct vport *vport, const char *address, const char *why)
 {
 	uint64_t now = monotonic_ns();
-	char untold[48] = "";
+	char suppressed[48] = "";
 
 	if (vport->refused_ns && now - vport->refused_ns < SECOND_NS) {
-		vport->refused_untold++;
+		vport->refusals_suppressed++;
 		return;
 	}
-	if (vport->refused_untold)
-		snprintf(untold, sizeof(untold), " (%" PRIu32 " refusals before were left out)",
-			 vport->refused_untold);
+	if (vport->refusals_suppressed)
+		snprintf(suppressed, sizeof(suppressed),
+			 " (%" PRIu32 " refusals before were left out)",
+			 vport->refusals_suppressed);
 	log_notice("vport %s: address %s is not learned: %s%s", vport->spec->name, address, why,
-		   untold);
+		   suppressed);
 	vport->refused_ns = now;
-	vport->refused_untold = 0;
+	vport->refusals_suppressed = 0;
 }
 
 static void tell_refusal(struct vport *vport, const struct claim *claim,

@@ -33,8 +33,7 @@ struct claim {
 	bool checking; /* the MACs in the replies are being verified by unicast */
 	bool taken;    /* another machine has the address, or too many have replied */
 	uint8_t nr_stations;
-	uint8_t stations[LEARN_STATIONS]
-			[6]; /* MACs from replies; a verified owner is first */
+	uint8_t stations[LEARN_STATIONS][6]; /* MACs from replies; a verified owner is first */
 	uint64_t due_ns;
 };
 

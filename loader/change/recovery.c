@@ -234,7 +234,7 @@ int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
 		note_result(&merge, element, update_vport(&merge, element));
 	json_array_foreach (missing, i, element)
 		note_result(&merge, element, add_missing_vport(&merge, element));
-	result->reported = !vports->news.untold.nr && !vports->news.gone;
+	result->reported = !vports->news.unsent.nr && !vports->news.gone;
 	result->failures = merge.failures;
 	return 0;
 }

@@ -112,7 +112,7 @@ int remote_vports_set(struct vport_editor *editor, const struct remote_news *new
 
 void remote_vports_note_devices(struct vports *vports)
 {
-	slot_set_foreach (&vports->news.untold, slot) {
+	slot_set_foreach (&vports->news.unsent, slot) {
 		struct vport *vport = vports->slots[slot];
 		struct vport_spec *spec = vport->spec;
 		const bool attached = vport->ifindex != 0;

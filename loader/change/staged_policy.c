@@ -24,11 +24,11 @@
 #include "api/pins/view.h"
 #include "api/pins/view_pins.h"
 
-#define MAX_SAMPLES  3
+#define MAX_SAMPLES 3
 /* rows from the kernel, plus rows for active flows */
 #define MAX_ROWS     (2 * DFW_MAX_DIFFERENCES)
-#define MAX_LISTED   10000		       /* flows that an answer lists; more are counted */
-#define LOOK_SECONDS 5			       /* between checks for changed vports or groups */
+#define MAX_LISTED   10000 /* flows that an answer lists; more are counted */
+#define LOOK_SECONDS 5	   /* between checks for changed vports or groups */
 
 /* A row of the report. It keeps its own copies of the names, which may outlive their policy or
  * vport. The row and its strings are malloc'd. */

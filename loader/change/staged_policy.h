@@ -15,7 +15,6 @@ struct realised;
  * policy is saved in state.db and survives a restart.
  */
 
-
 extern const struct listener listener_staged_policy; /* its context is a struct realised */
 
 /* Keeps a policy until staged_policy_finish(). -EBUSY: another sender's policy is waiting. */

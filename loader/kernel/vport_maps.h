@@ -76,8 +76,8 @@ struct vport {
 	bool pulled;	  /* held while the previous host is asked to give it up */
 	/* while it is held for another host: that host's last description of it, or NULL */
 	json_t *followed;
-	uint64_t refused_ns;	 /* when a refused address was last logged */
-	uint32_t refused_untold; /* refusals since then */
+	uint64_t refused_ns;	      /* when a refused address was last logged */
+	uint32_t refusals_suppressed; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
 	bool discoveries, discovered; /* in progress, done; see loader/change/discover.c */
 	struct vport_lookups lookups;

@@ -502,7 +502,7 @@ static void take_specs(struct revision *revision)
 		struct wanted_vport *wanted = &revision->wanted.list[i];
 
 		if (revision->changed || wanted->spec != wanted->vport->spec)
-			slot_set_put(&vports->news.untold, wanted->vport->slot, true);
+			slot_set_put(&vports->news.unsent, wanted->vport->slot, true);
 		if (!wanted->vport->listed || wanted->spec != wanted->vport->spec)
 			slot_set_put(&vports->news.unsaved, wanted->vport->slot, true);
 		if (!wanted->next)

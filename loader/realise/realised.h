@@ -42,8 +42,8 @@ struct realised {
 		uint64_t rebuilt;
 		uint64_t no_space; /* rebuilt for lack of space */
 	} changes;
-	int64_t booted; /* the wall-clock time of the boot, to detect clock jumps */
-	struct group_members members;	       /* added to groups at run time */
+	int64_t booted;		      /* the wall-clock time of the boot, to detect clock jumps */
+	struct group_members members; /* added to groups at run time */
 	/* a power failure would undo the last changes of members */
 	bool members_unsynced;
 	bool members_unsaved;		       /* the database lacks a change of members */

@@ -91,7 +91,7 @@ static void tell_vports(struct dfwd *d)
 
 	for (size_t i = 0; all && i < vports->nr; i++)
 		r |= json_array_append_new(list, vport_notice_json(d, vports->list[i]));
-	slot_set_foreach (&vports->news.untold, slot)
+	slot_set_foreach (&vports->news.unsent, slot)
 		if (!all)
 			r |= json_array_append_new(list, vport_notice_json(d, vports->slots[slot]));
 	if (r < 0)
@@ -188,16 +188,16 @@ void cluster_link_turn(struct dfwd *d)
 	if (vports->news.unresolved.nr)
 		vports_realise_pending(&d->realised);
 	if (d->cluster.link.fd >= 0 &&
-	    (vports->news.all || vports->news.untold.nr || vports->news.gone))
+	    (vports->news.all || vports->news.unsent.nr || vports->news.gone))
 		tell_vports(d);
 	if (d->cluster.link.fd >= 0 && d->cluster.audited.batch.entries.nr)
 		tell_audited(d);
-	slot_set_foreach (&vports->news.untold, slot)
+	slot_set_foreach (&vports->news.unsent, slot)
 		slot_set_put(&d->cluster.held, slot, true);
 	/* dfwsyncd gets all vports anyway when it reconnects. */
 	vports->news.all = false;
-	if (vports->news.untold.nr)
-		vports->news.untold = (struct slot_set){};
+	if (vports->news.unsent.nr)
+		vports->news.unsent = (struct slot_set){};
 	json_decref(TAKE_PTR(vports->news.gone));
 	save_lists(d);
 	if (d->cluster.link.fd >= 0 &&

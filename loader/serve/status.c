@@ -50,7 +50,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.log_suppressed = verdict_log_suppressed(),
 		.changes_in_place = realised->changes.in_place,
 		.changes_staged = realised->changes.rebuilt,
-		.changes_no_room = realised->changes.no_space,
+		.changes_no_space = realised->changes.no_space,
 		.dfwsyncd = d->cluster.link.fd >= 0,
 		.held = moves_held(&d->vports, arena),
 		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),

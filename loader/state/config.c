@@ -38,9 +38,9 @@ struct config_reader {
 	bool failed;	    /* the rest is still read, for its errors */
 };
 
-__attribute__((format(printf, 3, 4))) static int complain_at(struct config_reader *reader,
-							     const char *at, const char *format,
-							     ...)
+__attribute__((format(printf, 3, 4))) static int config_error(struct config_reader *reader,
+							      const char *at, const char *format,
+							      ...)
 {
 	char text[512];
 
@@ -77,8 +77,8 @@ static int read_config_number(struct config_reader *reader, const char *value, u
 	unsigned long read = isdigit((unsigned char)value[0]) ? strtoul(value, &end, 10) : 0;
 
 	if (!isdigit((unsigned char)value[0]) || *end || read < lowest || read > highest)
-		return complain_at(reader, value, "\"%s\": must be a number from %u to %u", value,
-				   lowest, highest);
+		return config_error(reader, value, "\"%s\": must be a number from %u to %u", value,
+				    lowest, highest);
 	*number = (unsigned int)read;
 	return 0;
 }
@@ -111,7 +111,7 @@ static int set_history_size(struct config_reader *reader, char *value)
 static int set_hook(struct config_reader *reader, char *value)
 {
 	if (strcmp(value, "auto") != 0 && strcmp(value, "clsact") != 0)
-		return complain_at(reader, value, "\"%s\": must be `auto` or `clsact`", value);
+		return config_error(reader, value, "\"%s\": must be `auto` or `clsact`", value);
 	reader->config->clsact = strcmp(value, "clsact") == 0;
 	return 0;
 }
@@ -126,13 +126,13 @@ static int set_rate_limits(struct config_reader *reader, char *value)
 			reader->config->rate_limits = (enum rate_limits)i;
 			return 0;
 		}
-	return complain_at(reader, value, "\"%s\": must be `auto`, `on` or `off`", value);
+	return config_error(reader, value, "\"%s\": must be `auto`, `on` or `off`", value);
 }
 
 static int read_switch(struct config_reader *reader, const char *value, bool *on)
 {
 	if (strcmp(value, "on") != 0 && strcmp(value, "off") != 0)
-		return complain_at(reader, value, "\"%s\": must be `on` or `off`", value);
+		return config_error(reader, value, "\"%s\": must be `on` or `off`", value);
 	*on = strcmp(value, "on") == 0;
 	return 0;
 }
@@ -150,15 +150,15 @@ static int set_uplink_fast_path(struct config_reader *reader, char *value)
 static int set_mode(struct config_reader *reader, char *value)
 {
 	if (uplink_mode_parse(value, &reader->uplink->mode) < 0)
-		return complain_at(reader, value, "\"%s\": must be `auto`, `native` or `generic`",
-				   value);
+		return config_error(reader, value, "\"%s\": must be `auto`, `native` or `generic`",
+				    value);
 	return 0;
 }
 
 static int set_profile(struct config_reader *reader, char *value)
 {
 	if (spec_set_profile(reader->pattern->template, value) < 0)
-		return complain_at(reader, value, "\"%s\" is not the name of a profile", value);
+		return config_error(reader, value, "\"%s\" is not the name of a profile", value);
 	return 0;
 }
 
@@ -168,22 +168,23 @@ static int add_tag(struct config_reader *reader, char *value)
 	char *tag = equals ? skip_blanks(equals + 1) : NULL;
 
 	if (!equals)
-		return complain_at(reader, value, "\"%s\": a tag is written KEY=VALUE", value);
+		return config_error(reader, value, "\"%s\": a tag is written KEY=VALUE", value);
 	*equals = '\0';
 	cut_blanks(value);
 	for (size_t i = 0; i < reader->pattern->template->nr_tags; i++)
 		if (strcmp(reader->pattern->template->tags[i].key, value) == 0)
-			return complain_at(reader, value, "the tag \"%s\" is given already", value);
+			return config_error(reader, value, "the tag \"%s\" is given already",
+					    value);
 	if (spec_add_tag(reader->pattern->template, value, tag) < 0)
-		return complain_at(reader, value, "not a tag, or one too many");
+		return config_error(reader, value, "not a tag, or one too many");
 	return 0;
 }
 
 static int add_vlans(struct config_reader *reader, char *value)
 {
 	if (vlans_parse(value, true, &reader->pattern->template->vlans) < 0)
-		return complain_at(reader, value,
-				   "\"%s\": VLANs from 1 to 4094 are written as 10,20-29", value);
+		return config_error(reader, value,
+				    "\"%s\": VLANs from 1 to 4094 are written as 10,20-29", value);
 	return 0;
 }
 
@@ -192,8 +193,8 @@ static int add_network(struct config_reader *reader, char *value)
 	_cleanup_json_ json_t *change = json_pack("{s:[s+]}", "networks", "+", value);
 
 	if (!change || spec_read(reader->pattern->template, change) < 0)
-		return complain_at(reader, value, "%s",
-				   change ? failure_text(-EINVAL) : NETWORK_TEXT);
+		return config_error(reader, value, "%s",
+				    change ? failure_text(-EINVAL) : NETWORK_TEXT);
 	return 0;
 }
 
@@ -203,10 +204,10 @@ static int add_trusted(struct config_reader *reader, char *value)
 	const char *name = device_name_text(value, text);
 
 	if (!device_name_valid(name))
-		return complain_at(reader, value, "\"%s\" is not the name of a network device",
-				   value);
+		return config_error(reader, value, "\"%s\" is not the name of a network device",
+				    value);
 	if (json_array_append_new(reader->trusted, json_string(name)) < 0)
-		return complain_at(reader, value, "out of memory");
+		return config_error(reader, value, "out of memory");
 	return 0;
 }
 
@@ -216,11 +217,11 @@ static int add_management(struct config_reader *reader, char *value)
 	uint32_t bits;
 
 	if (prefix_parse(value, &address, &bits) < 0)
-		return complain_at(reader, value, "\"%s\" is not an address or prefix", value);
+		return config_error(reader, value, "\"%s\" is not an address or prefix", value);
 	if (!reader->config->management)
 		reader->config->management = json_array();
 	if (json_array_append_new(reader->config->management, json_string(value)) < 0)
-		return complain_at(reader, value, "out of memory");
+		return config_error(reader, value, "out of memory");
 	return 0;
 }
 
@@ -279,21 +280,21 @@ static int read_setting(struct config_reader *reader, char *line)
 	unsigned int bit;
 
 	if (!equals)
-		return complain_at(reader, line, "neither [section] nor KEY = VALUE");
+		return config_error(reader, line, "neither [section] nor KEY = VALUE");
 	if (reader->section == SECTION_FAULTY)
 		return 0;
 	if (!reader->section)
-		return complain_at(reader, line, "comes before the first section: " SECTIONS);
+		return config_error(reader, line, "comes before the first section: " SECTIONS);
 	*equals = '\0';
 	value = skip_blanks(equals + 1);
 	cut_blanks(line);
 	setting = find_setting(reader, line);
 	if (!setting)
-		return complain_at(reader, line, "there is no setting \"%s\" in %s", line,
-				   section_settings[reader->section]);
+		return config_error(reader, line, "there is no setting \"%s\" in %s", line,
+				    section_settings[reader->section]);
 	bit = 1U << (setting - settings);
 	if (!setting->repeats && (reader->given & bit))
-		return complain_at(reader, line, "%s is given already", line);
+		return config_error(reader, line, "%s is given already", line);
 	reader->given |= bit;
 	return setting->set(reader, value);
 }
@@ -371,20 +372,20 @@ static int add_pattern(struct config_reader *reader, const char *pattern, const 
 	char bytes[IF_NAMESIZE];
 
 	if (!*device_name_bytes(pattern, bytes))
-		return complain_at(reader, at, "\"%s\": a pattern has 1 to %zu characters", pattern,
-				   sizeof(bytes) - 1);
+		return config_error(reader, at, "\"%s\": a pattern has 1 to %zu characters",
+				    pattern, sizeof(bytes) - 1);
 	if (!pattern_matches_some(bytes))
-		return complain_at(reader, at, "\"%s\" matches no name that a device can have",
-				   pattern);
+		return config_error(reader, at, "\"%s\" matches no name that a device can have",
+				    pattern);
 	for (size_t i = 0; i < config->nr_patterns; i++)
 		if (strcmp(config->patterns[i].pattern, pattern) == 0)
-			return complain_at(reader, at, "there is a section [vports \"%s\"] already",
-					   pattern);
+			return config_error(reader, at,
+					    "there is a section [vports \"%s\"] already", pattern);
 	if (config->nr_patterns == CONFIG_PATTERNS)
-		return complain_at(reader, at, "more than %d [vports] sections", CONFIG_PATTERNS);
+		return config_error(reader, at, "more than %d [vports] sections", CONFIG_PATTERNS);
 	new->template = spec_new();
 	if (!new->template)
-		return complain_at(reader, at, "out of memory");
+		return config_error(reader, at, "out of memory");
 	strcpy(new->pattern, pattern);
 	config->nr_patterns++;
 	reader->pattern = new;
@@ -397,11 +398,12 @@ static int add_uplink(struct config_reader *reader, const char *name, const char
 	struct uplink_spec *new = &config->uplinks[config->nr_uplinks];
 
 	if (!device_name_valid(name))
-		return complain_at(reader, at, "\"%s\" is not the name of a network device", name);
+		return config_error(reader, at, "\"%s\" is not the name of a network device", name);
 	if (config_uplink(config, name))
-		return complain_at(reader, at, "there is a section [uplinks \"%s\"] already", name);
+		return config_error(reader, at, "there is a section [uplinks \"%s\"] already",
+				    name);
 	if (config->nr_uplinks == DFW_MAX_UPLINKS)
-		return complain_at(reader, at, "more than %d [uplinks] sections", DFW_MAX_UPLINKS);
+		return config_error(reader, at, "more than %d [uplinks] sections", DFW_MAX_UPLINKS);
 	*new = (struct uplink_spec){.mode = UPLINK_AUTO, .fast = true};
 	strcpy(new->name, name);
 	config->nr_uplinks++;
@@ -420,19 +422,19 @@ static int add_guard(struct config_reader *reader, const char *name, bool routed
 	char key[sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN];
 
 	if (!device_name_valid(name))
-		return complain_at(reader, at, "\"%s\" is not the name of a network device", name);
+		return config_error(reader, at, "\"%s\" is not the name of a network device", name);
 	if (routed && !config_routed_valid(name))
-		return complain_at(reader, at, "\"%s\" " CONFIG_ROUTED_ADVICE, name);
+		return config_error(reader, at, "\"%s\" " CONFIG_ROUTED_ADVICE, name);
 	snprintf(key, sizeof(key), "%s%.*s", routed ? CONFIG_ROUTED : "", DEVICE_NAME_LEN - 1,
 		 name);
 	if (json_object_get(*bridges, key))
-		return complain_at(reader, at, "there is a section [%s \"%s\"] already",
-				   routed ? "routed" : "bridges", name);
+		return config_error(reader, at, "there is a section [%s \"%s\"] already",
+				    routed ? "routed" : "bridges", name);
 	if (!*bridges)
 		*bridges = json_object();
 	reader->trusted = json_array();
 	if (json_object_set_new(*bridges, key, reader->trusted) < 0)
-		return complain_at(reader, at, "out of memory");
+		return config_error(reader, at, "out of memory");
 	return 0;
 }
 
@@ -472,7 +474,7 @@ static int read_section(struct config_reader *reader, char *line)
 		r = add_guard(reader, name, true, line);
 		reader->section = SECTION_BRIDGES;
 	} else {
-		r = complain_at(reader, line, "%s: must be " SECTIONS, line);
+		r = config_error(reader, line, "%s: must be " SECTIONS, line);
 	}
 	if (r < 0)
 		reader->section = SECTION_FAULTY;

@@ -18,7 +18,7 @@ struct device_key;
 struct migrated {
 	struct migrated_vport **list; /* the oldest first */
 	size_t nr, capacity;
-	bool unsaved;		   /* the database lacks a change */
+	bool unsaved; /* the database lacks a change */
 	/* numbers of the records to delete from the database; malloc'd */
 	struct i64_list forgotten;
 };

@@ -228,7 +228,7 @@ void vports_reindex(struct vports *vports, const struct vport *vport)
 
 void vports_touch(struct vports *vports, const struct vport *vport, bool save)
 {
-	slot_set_put(&vports->news.untold, vport->slot, true);
+	slot_set_put(&vports->news.unsent, vport->slot, true);
 	slot_set_put(&vports->news.unresolved, vport->slot, true);
 	if (save)
 		slot_set_put(&vports->news.unsaved, vport->slot, true);
@@ -281,7 +281,7 @@ void vports_take(struct vports *vports, struct vport *vport)
 	vport_index_remove(&vports->index, vport->slot);
 	vports->changes++;
 	slot_set_put(&vports->uneven, vport->slot, false);
-	slot_set_put(&vports->news.untold, vport->slot, false);
+	slot_set_put(&vports->news.unsent, vport->slot, false);
 	slot_set_put(&vports->news.unresolved, vport->slot, false);
 	slot_set_put(&vports->news.unsaved, vport->slot, false);
 	if (!vports->news.gone)

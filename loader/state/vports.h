@@ -43,7 +43,7 @@ struct vports {
 	/* Work that is deferred until a request has been answered. vports_touch() notes it, and
 	 * cluster_link.c does it at the end of each turn of the loop. */
 	struct {
-		struct slot_set untold;	    /* changes that dfwsyncd has not been sent yet */
+		struct slot_set unsent;	    /* changes that dfwsyncd has not been sent yet */
 		struct slot_set unresolved; /* the active tables may lack a change */
 		struct slot_set unsaved;    /* state.db lacks a change */
 		json_t *gone;		    /* the uuids of removed vports, or NULL */

@@ -425,9 +425,9 @@ const char *model_rule_text(struct arena *arena, const struct rule *rule)
 	return arena_strdup(arena, text);
 }
 
-static void tell_rule(const struct rule *rule, struct policy_rule *told)
+static void tell_rule(const struct rule *rule, struct policy_rule *result)
 {
-	*told = (struct policy_rule){
+	*result = (struct policy_rule){
 		.tier = rule->tier->name,
 		.name = rule->name,
 		.file = rule->place.file,

@@ -249,7 +249,7 @@ int inject_clones(struct __sk_buff *skb)
 
 /* ---- Ends of the way ------------------------------------------------------------------------- */
 
-/* The VM's card: counts and drops, so that no stack behind it is measured. */
+/* The VM's NIC: counts and drops, so that no stack behind it is measured. */
 SEC("xdp")
 int sink(struct xdp_md *ctx)
 {

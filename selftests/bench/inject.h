@@ -27,7 +27,7 @@ struct inject_header {
 };
 
 enum inject_kind {
-	INJECT_FLOWS,  /* UDP without a checksum, which a real card would have verified */
+	INJECT_FLOWS,  /* UDP without a checksum, which a real NIC would have verified */
 	INJECT_SYNS,   /* TCP SYNs to vm_port, from random sources in first_address/8 */
 	INJECT_LISTED, /* as the list says */
 };

@@ -200,10 +200,11 @@ static void answer_end(const struct mnl_socket *mnl, const struct nlmsghdr *requ
 	char buffer[MESSAGE_BYTES] = {};
 	struct nlmsghdr *end = mnl_nlmsg_put_header(buffer);
 	const bool dump = (request->nlmsg_flags & NLM_F_DUMP) == NLM_F_DUMP;
-	struct nlmsgerr *told = mnl_nlmsg_put_extra_header(end, dump ? sizeof(int) : sizeof(*told));
+	struct nlmsgerr *result =
+		mnl_nlmsg_put_extra_header(end, dump ? sizeof(int) : sizeof(*result));
 
 	end->nlmsg_type = dump ? NLMSG_DONE : NLMSG_ERROR;
-	told->error = error;
+	result->error = error;
 	answer(mnl, end, request->nlmsg_seq);
 }
 

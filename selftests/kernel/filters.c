@@ -198,34 +198,34 @@ int bpf_xdp_attach(int ifindex, int fd, uint32_t flags, const struct bpf_xdp_att
 	return unlocked(put_xdp(device_of((uint32_t)ifindex), fd, flags, options));
 }
 
-int bpf_xdp_query(int ifindex, int flags, struct bpf_xdp_query_opts *told)
+int bpf_xdp_query(int ifindex, int flags, struct bpf_xdp_query_opts *result)
 {
 	const struct device *device;
 
 	if (!world)
-		return NEXT(bpf_xdp_query)(ifindex, flags, told);
+		return NEXT(bpf_xdp_query)(ifindex, flags, result);
 	kernel_lock();
 	device = device_of((uint32_t)ifindex);
 	if (!device)
 		return unlocked(-ENODEV);
-	told->prog_id = device->xdp;
-	told->drv_prog_id = device->generic ? 0 : device->xdp;
-	told->skb_prog_id = device->generic ? device->xdp : 0;
-	told->hw_prog_id = 0;
-	told->attach_mode = !device->xdp      ? XDP_ATTACHED_NONE
-			    : device->generic ? XDP_ATTACHED_SKB
-					      : XDP_ATTACHED_DRV;
+	result->prog_id = device->xdp;
+	result->drv_prog_id = device->generic ? 0 : device->xdp;
+	result->skb_prog_id = device->generic ? device->xdp : 0;
+	result->hw_prog_id = 0;
+	result->attach_mode = !device->xdp	? XDP_ATTACHED_NONE
+			      : device->generic ? XDP_ATTACHED_SKB
+						: XDP_ATTACHED_DRV;
 	return unlocked(0);
 }
 
 int bpf_xdp_query_id(int ifindex, int flags, uint32_t *program)
 {
-	LIBBPF_OPTS(bpf_xdp_query_opts, told);
+	LIBBPF_OPTS(bpf_xdp_query_opts, result);
 	int r;
 
 	if (!world)
 		return NEXT(bpf_xdp_query_id)(ifindex, flags, program);
-	r = bpf_xdp_query(ifindex, flags, &told);
-	*program = told.prog_id;
+	r = bpf_xdp_query(ifindex, flags, &result);
+	*program = result.prog_id;
 	return r;
 }

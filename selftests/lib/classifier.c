@@ -20,7 +20,7 @@ struct classifier {
 	size_t nr; /* headers */
 };
 
-static int complain(const char *what, int r)
+static int report_failure(const char *what, int r)
 {
 	fprintf(stderr, "classifier: %s: %s\n", what, strerror(-r));
 	return r;
@@ -61,7 +61,7 @@ int classifier_open(const struct compiled *compiled, struct classifier **classif
 	new->compiled = compiled;
 	r = installer_tables(&new->maps, compiled, 0, 0);
 	if (r < 0)
-		return complain("the kernel does not take the tables", r);
+		return report_failure("the kernel does not take the tables", r);
 	*classifier = TAKE_PTR(new);
 	return 0;
 }
@@ -77,7 +77,7 @@ int classifier_headers(struct classifier *classifier, const struct classify_head
 	for (uint32_t i = 0; i < nr && r == 0; i++)
 		r = map_put(map, &i, &headers[i]);
 	if (r < 0)
-		return complain("headers", r);
+		return report_failure("headers", r);
 	classifier->nr = nr;
 	return 0;
 }
@@ -92,7 +92,7 @@ int classifier_remember(struct classifier *classifier, bool remember)
 		header.serial = remember ? i + 1 : 0;
 		r = bpf_map_update_elem(map_of(classifier, "rulesets"), &i, &header, BPF_ANY);
 	}
-	return r < 0 ? complain("rulesets", r) : 0;
+	return r < 0 ? report_failure("rulesets", r) : 0;
 }
 
 static int run(const struct classifier *classifier, const char *name, size_t ruleset,
@@ -111,7 +111,7 @@ static int run(const struct classifier *classifier, const char *name, size_t rul
 	if (r == 0 && options.retval != classifier->nr)
 		r = -EIO;
 	if (r < 0)
-		return complain(name, r);
+		return report_failure(name, r);
 	*duration_ns = options.duration;
 	return 0;
 }
@@ -129,7 +129,7 @@ int classifier_decide(struct classifier *classifier, size_t ruleset, uint32_t *v
 				 &count, &options);
 	if (r == -ENOENT) /* the end of the map */
 		r = 0;
-	return r < 0 ? complain("verdicts", r) : 0;
+	return r < 0 ? report_failure("verdicts", r) : 0;
 }
 
 int classifier_cost(struct classifier *classifier, size_t ruleset, unsigned int rounds, double *ns)

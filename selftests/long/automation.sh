@@ -83,7 +83,7 @@ by_device() {
     echo "[{hosts: localhost, gather_facts: false, tasks: [$task]}]" >"$TMP/pod.yml"
     PLAYBOOKS=$TMP plays 1 pod && PLAYBOOKS=$TMP plays 0 pod && runs a vport del pod
 }
-complains() {
+reports_errors() {
     echo "tier x { r: allow from nosuch }" >"$TMP/policy.dfw"
     FAILS=1 plays 0 policy --check && says "policy.dfw:1:[0-9]+:.*nosuch" &&
         TOKEN=$(ctl_on a token add vera --role viewer) FAILS=1 plays 0 example &&
@@ -103,7 +103,7 @@ if command -v ansible-playbook >/dev/null; then
     it "a change by hand shows in the diff, and is undone" repairs
     it "state=absent removes both" removes
     it "a vport may have a device in place of a MAC" by_device
-    it "an error of the policy has its place, and a viewer changes nothing" complains
+    it "an error of the policy has its place, and a viewer changes nothing" reports_errors
     it "an editor's policy replaces only that part" edits
 else
     skip "the Ansible collection" "needs ansible-core"

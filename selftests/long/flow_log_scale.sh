@@ -44,9 +44,9 @@ sums() { times_of tag 15m && times_of group 15m; }
 
 must "dfwd runs" dfwd_start
 must "12 VMs talk" grow 12 12
-it "the history sums them by tag and by group" sums
+it "the flow log sums them by tag and by group" sums
 must "$VPORTS vports, and 200 of them talk" grow "$VPORTS" 200
-it "the history sums them, too" sums
+it "the flow log sums them, too" sums
 
 # Each earlier hour and day gets 64 peers outside for each service that a VM offers or uses.
 fills() {

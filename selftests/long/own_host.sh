@@ -301,14 +301,14 @@ managed() {
 }
 it "neither the policy nor a block locks out management" managed
 
-on_a_card() {
+on_a_nic() {
     quiet vport add card --type host --dev in0 --tag role=host --confirm 0 &&
         opens "$INNER" 10.78.0.1 22 && closed "$INNER" 10.78.0.1 81 &&
         opens "$INNER" "$WIRE_IP" 81 && ip -n "$HOST" link add br1 type bridge &&
         ip -n "$HOST" link set in0 master br1 && not ctl status >"$TMP/out" &&
         grep -q "does not protect in0" "$TMP/out"
 }
-it "a card is filtered, too, and is called unprotected once it joins a bridge" on_a_card
+it "a card is filtered, too, and is called unprotected once it joins a bridge" on_a_nic
 
 no_table() { not in_host nft list table inet "dfw-$ID/host" &>/dev/null; }
 leaves() { quiet vport del card && not no_table && quiet vport del me && until_true 30 no_table; }

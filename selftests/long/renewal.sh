@@ -57,7 +57,7 @@ fires() {
 }
 it "the timer runs the confined renewal, which ends the invitation" fires
 recorded() { on dfwctl audit --operation cluster-log-append | grep -q revoked_below; }
-it "the renewal has reached dfwsyncd, and the history" until_true 30 recorded
+it "the renewal has reached dfwsyncd, and the cluster log" until_true 30 recorded
 stops() {
     saying on systemctl stop dfwsyncd && until_true 30 says "$UNIT.timer" ActiveState inactive
 }

@@ -68,14 +68,14 @@ watches() {
     until_true 30 knocked && wait "$LAST" || because "$(cat watch)"
 }
 it "watch gets events as they come" watches
-editors_history() {
+editors_flow_log() {
     local token
     token=$(ctl token add ed --role editor --tier default 2>/dev/null) &&
         DFW_TOKEN=$token says_no incomplete far flow history --port 1 &&
         DFW_TOKEN=$token far flow history --most 1 >out 2>&1 && grep -q '^incomplete' out ||
         because "$(cat out)"
 }
-it "an editor learns that a history is incomplete, although not why" editors_history
+it "an editor learns that the flow log is incomplete, although not why" editors_flow_log
 editors_dry_run() {
     local -x DFW_TOKEN
     DFW_TOKEN=$(ctl token add eda --role editor --tier own 2>/dev/null) &&

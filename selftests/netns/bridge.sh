@@ -29,15 +29,15 @@ listed() {
 it "status names that VM's device" \
     listed '[{"device":"tap3","bridge":"br0","blocked":false}]' unguarded
 
-own_card() {
+own_nic() {
     ip -n "$HOST" link set own7 master br0 || return 1
     refuses 1,2 "add --trust own7" ctl bridge guard br0 --trust up0 &&
         pings "$WIRE" "${VM_IP[3]}" && ip -n "$HOST" link del own7
 }
 if ip -n "$HOST" link add own7 type dummy 2>/dev/null; then
-    it "a guard that would block the host's own card is refused" own_card
+    it "a guard that would block the host's own NIC is refused" own_nic
 else
-    skip "a guard that would block the host's own card is refused" "the kernel has no dummy devices"
+    skip "a guard that would block the host's own NIC is refused" "the kernel has no dummy devices"
 fi
 
 guarded() {

@@ -149,7 +149,7 @@ plain_json() {
         else . end)' | sed -E "s/${ID}[a-d]/INSTANCE/g; $EVIDENCE"
 }
 
-# answer HOST words..: prints the command's output, its complaints and its exit status
+# answer HOST words..: prints the command's output, its errors and its exit status
 answer() {
     local host=$1 word words=() status name json
     shift

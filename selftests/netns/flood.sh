@@ -105,7 +105,7 @@ holds() {
     it "$1: connections still run after at least 10 seconds of flood" lasted "$1"
 }
 holds "the VM answers each"
-# The flood is faster than a VM's stack, so the VM's card discards it, behind the firewall.
+# The flood is faster than a VM's stack, so the VM's NIC discards it, behind the firewall.
 in_vm 1 tc qdisc add dev eth0 clsact
 in_vm 1 tc filter add dev eth0 ingress bpf direct-action object-file "$TOOLS/inject.bpf.o" program \
     swallow

@@ -188,11 +188,11 @@ many() {
 it "10,001 addresses of a file, without a rule set being made" many
 too_many() {
     local before
-    before=$(status changes_no_room)
+    before=$(status changes_no_space)
     for i in $(seq 0 4999); do printf 'fd66:%x::/32\n' "$i"; done >"$TMP/prefixes"
     group add guests --file "$TMP/prefixes" && pings_from 10.77.0.204 || return 1
-    (($(status changes_no_room) == before + 1)) ||
-        because "changes_no_room is $(status changes_no_room), not $((before + 1))" || return 1
+    (($(status changes_no_space) == before + 1)) ||
+        because "changes_no_space is $(status changes_no_space), not $((before + 1))" || return 1
     quietly group del guests --file "$TMP/prefixes"
 }
 it "a change that does not fit the tables is staged, and counted" too_many

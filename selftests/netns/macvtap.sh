@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# VMs on macvtaps of the host's card. The egress of such a device comes from the VM.
+# VMs on macvtaps of the host's NIC. The egress of such a device comes from the VM.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -9,7 +9,7 @@ ip -n "$HOST" link del br0
 ip -n "$HOST" link add probe0 link up0 type macvtap 2>/dev/null || skip_all "no macvtap"
 ip -n "$HOST" link del probe0
 
-# plug N DEVICE: VM N gets a card, and the host a macvtap with the card's MAC, as with libvirt
+# plug N DEVICE: VM N gets a NIC, and the host a macvtap with the NIC's MAC, as with libvirt
 RELAY=()
 plug() {
     local n=$1 number
@@ -90,7 +90,7 @@ directions() {
 }
 it "rules hold in their own direction" directions
 neighbours() { opens "${VM[1]}" "${VM_IP[2]}" 7000 && closed "${VM[1]}" "${VM_IP[2]}" 7001; }
-it "...also between two macvtaps of one card" neighbours
+it "...also between two macvtaps of one NIC" neighbours
 forged() {
     ip -n "${VM[1]}" addr add 10.77.0.99/24 dev eth0 &&
         no_ping "${VM[1]}" "$WIRE_IP" -I 10.77.0.99 &&

@@ -359,13 +359,13 @@ it "the source's dfwd is killed and started again in the middle of a move" dfwd_
 # ---- strict --------------------------------------------------------------------------------------
 
 tight() { ctl_on a vport set vm1 --profile tight >"$TMP/out" 2>&1 && policy 10; }
-no_room() {
+target_is_full() {
     not migrate a prepare vm1 --to b --strict && grep -q "space" "$TMP/out" && role_is a 1 active &&
         talks tcp ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"
 }
 it "a profile with space for fewer flows than there are, at the destination" tight
-it "...refuses at prepare, and the VM runs on where it is" no_room
+it "...refuses at prepare, and the VM runs on where it is" target_is_full
 
 # ---- and gone ------------------------------------------------------------------------------------
 

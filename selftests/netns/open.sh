@@ -106,7 +106,7 @@ it "an address within a blocked prefix cannot be unblocked" \
 starts() { refuses 1 "vport vm1 is open" hook 1 && hook 2; }
 it "the hook refuses to start that VM, but starts the other" starts
 unseen() { says "vm3 has a NIC of type vhostuser" hook 3 vhostuser; }
-it "the hook names a card that has no device on the host" unseen
+it "the hook names a NIC that has no device on the host" unseen
 closes() {
     sockets_end && link set up0 master br0 && link set tap1 master br0 && is vm1 enforcing &&
         event '"change":"is no longer open"' && ctl status >/dev/null

@@ -69,7 +69,7 @@ it "a VM is a DHCP server: unicast and broadcast answers, a renewal, DHCPv6" ser
 stopped() { policy off "" && not lease 1 && policy on "$RULES" && not lease 1; }
 it "...but not without its rules, nor with guard-dhcp on" stopped
 
-# The server is on a network of its own behind the VM's second card, which has a vport, too.
+# The server is on a network of its own behind the VM's second NIC, which has a vport, too.
 relay() {
     kill "$SERVER" && wait "$SERVER"
     vm_space 3

@@ -67,7 +67,7 @@ stands_still() {
     kill -CONT "${SYNCD_PIDS[b]}"
     echo "# dfwsyncd of host a: $before KiB before, $most at most in 30 s; $(ctl_on a -j sync \
             counters |
-        jq -c '.network | {frames_unsent, frames_lost, no_room}')"
+        jq -c '.network | {frames_unsent, frames_lost, no_space}')"
     ((most < before + GREW)) || because "it grew from $before to $most KiB"
 }
 it "the other host stops for 30 s: the queues for it are bounded" stands_still

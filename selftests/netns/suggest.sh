@@ -48,4 +48,4 @@ kept() {
         dfwd_end TERM && ctl restore "$TMP/backup" >"$TMP/out" 2>&1 && [[ -s $STATE/flows.db ]] ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"
 }
-it "a backup leaves the history out, and a restore keeps it" kept
+it "a backup leaves the flow log out, and a restore keeps it" kept

@@ -14,7 +14,7 @@
 
 #include "check.h"
 #include "ctl/cli/client.h"
-#include "ctl/cli/complain.h"
+#include "ctl/cli/error_output.h"
 
 static char instance[32];
 
@@ -27,9 +27,9 @@ static void check(bool holds, const char *what)
 }
 
 /* True if an error since the last call contains `words`. */
-static bool complained_of(const char *words)
+static bool has_printed_error(const char *words)
 {
-	_cleanup_json_ json_t *said = complaints_json(0);
+	_cleanup_json_ json_t *said = error_output_json(0);
 
 	return strstr(json_text(said, "error"), words);
 }
@@ -124,7 +124,7 @@ static enum exit_status call_server(struct server *server, json_t **result)
 	struct invocation call = {.instance = instance, .command = &status_command};
 	enum exit_status status;
 
-	complaints_free();
+	error_output_free();
 	json_decref(TAKE_PTR(*result));
 	server_start(server);
 	status = call_operation(&call, "uplink-del", json_pack("{s:s}", "name", "a"), result);
@@ -180,15 +180,15 @@ static void test_replies(void)
 	check(strstr(good.request, "{\"command\":\"uplink-del\",\"arguments\":{\"name\":\"a\"}") ==
 		      good.request,
 	      "a request has command and arguments");
-	check(call_server(&failed, &result) == EXIT_FAILED && complained_of("no space"),
+	check(call_server(&failed, &result) == EXIT_FAILED && has_printed_error("no space"),
 	      "status 1 is exit 1, with dfwd's words");
-	check(call_server(&input, &result) == EXIT_INPUT && complained_of("wrong"),
+	check(call_server(&input, &result) == EXIT_INPUT && has_printed_error("wrong"),
 	      "status 2 is exit 2");
-	check(call_server(&strange, &result) == EXIT_FAILED && complained_of("gave no reason"),
+	check(call_server(&strange, &result) == EXIT_FAILED && has_printed_error("gave no reason"),
 	      "an unknown status is exit 1, with words");
-	check(call_server(&garbage, &result) == EXIT_FAILED && complained_of("not understood"),
+	check(call_server(&garbage, &result) == EXIT_FAILED && has_printed_error("not understood"),
 	      "half a reply is exit 1");
-	check(call_server(&number, &result) == EXIT_FAILED && complained_of("not understood"),
+	check(call_server(&number, &result) == EXIT_FAILED && has_printed_error("not understood"),
 	      "JSON that is not a reply is exit 1");
 }
 
@@ -199,13 +199,14 @@ static void test_silence(void)
 	_cleanup_json_ json_t *result = NULL;
 	long begin;
 
-	check(call_server(&silent, &result) == EXIT_UNREACHABLE && complained_of("does not answer"),
+	check(call_server(&silent, &result) == EXIT_UNREACHABLE &&
+		      has_printed_error("does not answer"),
 	      "a dfwd that does not answer is exit 3 after a while");
 	check(call_server(&busy, &result) == EXIT_DONE && json_number(result, "x") == 2,
 	      "a dfwd that works on its answer is waited for");
 	begin = now_ms();
-	check(call_server(&ending, &result) == EXIT_UNREACHABLE && complained_of("ended before") &&
-		      now_ms() - begin < CLIENT_REPLY_MS,
+	check(call_server(&ending, &result) == EXIT_UNREACHABLE &&
+		      has_printed_error("ended before") && now_ms() - begin < CLIENT_REPLY_MS,
 	      "a dfwd that ends meanwhile is exit 3, and soon");
 }
 

@@ -97,7 +97,7 @@ static bool pings(const struct side *from, bool request, uint32_t value)
 	return gets_through(f);
 }
 
-static bool complains(uint32_t value, struct frame about)
+static bool icmp_error_passes(uint32_t value, struct frame about)
 {
 	struct frame f = frame_error(&vm, &peer, v6 ? 1 : 3, v6 ? 4 : 3, 0, &about);
 
@@ -150,7 +150,7 @@ static void test_later_packets(void)
 {
 	rules("r: allow in @ 1");
 	CHECK(begins(GOOD) && answers(BAD) && asks(BAD) && answers(BAD) && asks(BAD));
-	CHECK(complains(BAD, datagram(&peer, port, 5000, BAD)));
+	CHECK(icmp_error_passes(BAD, datagram(&peer, port, 5000, BAD)));
 	CHECK(!begins(BAD) && !answers(GOOD));
 }
 
@@ -253,9 +253,9 @@ static void test_stateless(void)
 	rules("r: allow @ 1 stateless");
 	CHECK(begins(GOOD) && !asks(BAD) && !answers(BAD) && answers(GOOD));
 	CHECK(pings(&vm, false, GOOD) && !pings(&vm, false, BAD));
-	CHECK(complains(GOOD, datagram(&peer, port, 5000, GOOD)));
-	CHECK(!complains(BAD, datagram(&peer, port, 5000, GOOD)));
-	CHECK(!complains(GOOD, datagram(&peer, port, 5000, BAD)));
+	CHECK(icmp_error_passes(GOOD, datagram(&peer, port, 5000, GOOD)));
+	CHECK(!icmp_error_passes(BAD, datagram(&peer, port, 5000, GOOD)));
+	CHECK(!icmp_error_passes(GOOD, datagram(&peer, port, 5000, BAD)));
 }
 
 static void test_merge(void)

@@ -54,8 +54,8 @@ struct capture {
 static unsigned int nr_frames, nr_passed, nr_malformed;
 static bool counted_right = true, nothing_leaked = true, control_read = true;
 
-static void complain(bool *ok, const char *capture, size_t packet, const char *side,
-		     const char *what, const char *more)
+static void report_failure(bool *ok, const char *capture, size_t packet, const char *side,
+			   const char *what, const char *more)
 {
 	*ok = false;
 	printf("# %s packet %zu %s: %s %s\n", capture, packet, side, what, more);
@@ -150,16 +150,16 @@ static void play(const struct capture *capture, size_t packet, const uint8_t *fr
 	nr_passed += reason == DFW_REASON_PASSED;
 	nr_malformed += !!s.wrong;
 	if (times != 1)
-		complain(&counted_right, capture->name, packet, side, "is not counted once:",
-			 reason < DFW_REASON_COUNT ? host_reason_names[reason] : "never");
+		report_failure(&counted_right, capture->name, packet, side, "is not counted once:",
+			       reason < DFW_REASON_COUNT ? host_reason_names[reason] : "never");
 	if (s.wrong && reason == DFW_REASON_PASSED)
-		complain(&nothing_leaked, capture->name, packet, side, "passed:", s.wrong);
+		report_failure(&nothing_leaked, capture->name, packet, side, "passed:", s.wrong);
 	for (size_t i = 0; is_control && slot == VPORT_OPEN &&
 			   i < sizeof(malformed_reasons) / sizeof(malformed_reasons[0]);
 	     i++)
 		if (reason == malformed_reasons[i])
-			complain(&control_read, capture->name, packet, side, "is called",
-				 host_reason_names[reason]);
+			report_failure(&control_read, capture->name, packet, side, "is called",
+				       host_reason_names[reason]);
 }
 
 static uint32_t number(const uint8_t *at, bool swapped)

@@ -70,7 +70,7 @@ static inline bool json_covers(const json_t *is, const json_t *wanted)
 	return all;
 }
 
-/* Skips the lines of complaints before the JSON. */
+/* Skips the lines of errors before the JSON. */
 static inline json_t *json_within(const char *text)
 {
 	while (*text && *text != '{' && *text != '[')

@@ -289,7 +289,7 @@ static enum state guarded_by_files(void)
 
 /* ---- Dying ----------------------------------------------------------------------------------- */
 
-static bool complain(const char *name, unsigned int call, const char *what)
+static bool report_failure(const char *name, unsigned int call, const char *what)
 {
 	printf("# %s, killed at call %u: %s; %s\n", name, call, what, host->said);
 	return false;
@@ -340,15 +340,15 @@ static bool dies_at(const struct scenario *scenario, unsigned int call, bool ans
 	wrong = harm();
 
 	if (wrong || scenario->by_packets() == WRONG)
-		return complain(scenario->name, call, wrong ? wrong : "half of it is active");
+		return report_failure(scenario->name, call, wrong ? wrong : "half of it is active");
 	if (!dfwd_start())
-		return complain(scenario->name, call, "dfwd does not start");
+		return report_failure(scenario->name, call, "dfwd does not start");
 	wrong = harm();
 	if (wrong || !settled(scenario, answered))
-		return complain(scenario->name, call,
-				wrong ? wrong : "it is lost, or half of it is there");
+		return report_failure(scenario->name, call,
+				      wrong ? wrong : "it is lost, or half of it is there");
 	if (scenario->change && scenario->by_packets() == BEFORE && !scenario->change())
-		return complain(scenario->name, call, "it cannot be asked for again");
+		return report_failure(scenario->name, call, "it cannot be asked for again");
 	return true;
 }
 
@@ -372,11 +372,11 @@ static bool each_call(const struct scenario *scenario)
 		if (died && !dies_at(scenario, call, answered))
 			return false;
 		if (!settled(scenario, true))
-			return complain(scenario->name, call, "it has not happened");
+			return report_failure(scenario->name, call, "it has not happened");
 		if (!died && !outlives_dfwd(scenario))
-			return complain(scenario->name, call, "it is lost after its answer");
+			return report_failure(scenario->name, call, "it is lost after its answer");
 		if (!scenario->undo())
-			return complain(scenario->name, call, "it cannot be undone");
+			return report_failure(scenario->name, call, "it cannot be undone");
 		if (!died)
 			printf("# %s: less than %u calls\n", scenario->name, call);
 		if (!host->real)
@@ -398,7 +398,7 @@ static bool each_call_of_a_start(void)
 		started = dfwd_start();
 		died = dfwd_died();
 		if (!died && !started)
-			return complain(start.name, call, "dfwd does not start");
+			return report_failure(start.name, call, "dfwd does not start");
 		if (died && (!dies_at(&start, call, false) || policy_by_packets() != BEFORE))
 			return false;
 		if (!host->real)
@@ -416,7 +416,7 @@ static bool each_call_of_a_boot(void)
 
 	for (bool died = true; died; call += step) {
 		if (!host_asks("dfwd-exit", json_pack("{s:b}", "detach", true)))
-			return complain("a boot", call, "dfwd does not detach");
+			return report_failure("a boot", call, "dfwd does not detach");
 		dfwd_end(SIGTERM);
 		kernel_collect();
 		*host->calls_left = call;
@@ -424,7 +424,7 @@ static bool each_call_of_a_boot(void)
 		died = dfwd_died();
 		if ((died && !dfwd_start()) || !connects() || harm() ||
 		    policy_by_packets() != BEFORE)
-			return complain("a boot", call, "the policy is not active");
+			return report_failure("a boot", call, "the policy is not active");
 	}
 	printf("# a boot: less than %u calls\n", call - step);
 	return true;
@@ -456,7 +456,7 @@ static bool each_call_of_a_new_device(void)
 		until(is_attached_or_dead);
 		died = dfwd_died();
 		if ((died && !dfwd_start()) || !is_attached() || harm())
-			return complain("a new device", call, "it is not enforced both ways");
+			return report_failure("a new device", call, "it is not enforced both ways");
 		kernel_collect();
 	}
 	return true;
@@ -476,13 +476,13 @@ static bool dies_in_upgrade(unsigned int call, const char *to, bool back, bool *
 	started = dfwd_start();
 	*died = dfwd_died();
 	if (!*died && !started)
-		return complain(upgrade.name, call, "dfwd does not start");
+		return report_failure(upgrade.name, call, "dfwd does not start");
 	if (*died && back)
 		host->build = from;
 	if (*died && !dies_at(&upgrade, call, false))
 		return false;
 	if (harm() || policy_by_packets() != BEFORE)
-		return complain(upgrade.name, call, "something has changed");
+		return report_failure(upgrade.name, call, "something has changed");
 	if (!host->real)
 		kernel_collect();
 	return true;

@@ -479,13 +479,13 @@ static void read_plain_json(const char *text,
 	read_json(json, read);
 }
 
-#define PVE_ON	 "[OPTIONS]\nenable: 1\n"
-#define PVE_CARD "name: a\nnet0: virtio=2:0:0:0:0:1,firewall=1\n"
+#define PVE_ON	"[OPTIONS]\nenable: 1\n"
+#define PVE_NIC "name: a\nnet0: virtio=2:0:0:0:0:1,firewall=1\n"
 
 static bool proxmox_gives(const char *cluster, const char *machine, const char *text)
 {
 	begin(NULL);
-	read_proxmox_machine(&firewall, cluster, machine, PVE_CARD, "100");
+	read_proxmox_machine(&firewall, cluster, machine, PVE_NIC, "100");
 	return gives(text);
 }
 

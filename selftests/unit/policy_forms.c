@@ -119,7 +119,7 @@ static const struct {
 	 "a.dfw:1:12: unexpected token near '}'\n"},
 	{"a field stands once", "{\"tiers\": [], \"tiers\": []}",
 	 "a.dfw:1:21: duplicate object key near '\"tiers\"'\n"},
-	{"an unknown field is told", "{\"group\": []}",
+	{"an unknown field is reported", "{\"group\": []}",
 	 "a.dfw: unknown field 'group', did you mean 'groups'?\n"},
 	{"an error is reported with its path",
 	 "{\"groups\": [{\"name\": \"a\", \"members\": [{\"address\": \"10.0.0.1/8\"}, {\"vport\": "
@@ -171,7 +171,7 @@ static const struct {
 	 "a.dfw: services[0].items[6]: icmp and icmp6 have types, not 'udp'\n"
 	 "a.dfw: services[0].items[7]: tcp, udp and sctp have ports, not 'icmp'\n"
 	 "a.dfw: services[0].items[8]: tcp, udp and sctp have ports, not 'icmp'\n"},
-	{"half a range of ports, or of a type and its code, is told whole",
+	{"half a range of ports, or of a type and its code, is reported whole",
 	 "{\"services\": [{\"name\": \"s\", \"items\": ["
 	 "{\"protocol\": \"tcp\", \"ports\": [\"80-\", \"-\", \"-80\", \"80-x\", \"1-2-3\", "
 	 "\"80-99999\"]}, {\"protocol\": \"icmp\", \"types\": [\"3/\", \"/3\"]}]}]}",
@@ -227,7 +227,7 @@ static const struct {
 	 "\"y=z\"}}]}]}",
 	 "a.dfw: groups[0].members[0].tag: the key 'k=x' has a '=' in it, which ends the key of a "
 	 "tag: the value is given apart from it\n"},
-	{"a name that stands twice is told by both paths",
+	{"a name that stands twice is reported by both paths",
 	 "{\"groups\": [{\"name\": \"a\"}, {\"name\": \"a\"}]}",
 	 "a.dfw: groups[1]: group 'a' is defined twice, first at a.dfw groups[0]\n"},
 	{"a tag expression has its own errors",

@@ -19,7 +19,7 @@ static const struct bad bads[] = {
 	{"an unknown group that is like none gets no advice",
 	 "group web { tag app=web }\nr: allow from storage\n",
 	 "a.dfw:2:15: unknown group 'storage'\n"},
-	{"an unknown service is told", "r: allow service htps, pgsql\n",
+	{"an unknown service is reported", "r: allow service htps, pgsql\n",
 	 "a.dfw:1:18: unknown service 'htps', did you mean 'https'?\n"
 	 "a.dfw:1:24: unknown service 'pgsql'\n"},
 	{"a protocol's name is not a service", "r: allow service gre\n",
@@ -63,7 +63,7 @@ static const struct bad bads[] = {
 	 "10.0.0.0/8 or 2001:db8::/32\n"
 	 "a.dfw:1:26: '::ffff:0:0/999' is not an address or prefix, write for example 10.0.0.1, "
 	 "10.0.0.0/8 or 2001:db8::/32\n"},
-	{"a cycle of groups is told by its names",
+	{"a cycle of groups is reported by its names",
 	 "group a { b }\ngroup b { 10.0.0.1, c }\ngroup c { group a }\n",
 	 "a.dfw:3:17: group 'a' contains itself: a -> b -> c -> a\n"},
 	{"exceptions need a member, and go neither with names nor as addresses with applied-to",
@@ -79,7 +79,7 @@ static const struct bad bads[] = {
 	 "name or tag\n"},
 	{"a group in itself is a cycle", "group a { a }\n",
 	 "a.dfw:1:11: group 'a' contains itself: a -> a\n"},
-	{"a cycle of services is told by its names", "service a { b }\nservice b { a }\n",
+	{"a cycle of services is reported by its names", "service a { b }\nservice b { a }\n",
 	 "a.dfw:2:13: service 'a' contains itself: a -> b -> a\n"},
 	{"a name stands once",
 	 "group a { 10.0.0.1 }\ngroup a { 10.0.0.2 }\nservice s { tcp 1 }\nservice s { tcp 2 }\n"
@@ -104,7 +104,7 @@ static const struct bad bads[] = {
 	 "another name\n"},
 	{"a rule cannot have the id of a default", "in: allow\n",
 	 "a.dfw:1:1: rule 'default/in' has the id of the policy's default, give it another name\n"},
-	{"a misspelt statement is told once, its block goes with it",
+	{"a misspelt statement is reported once, its block goes with it",
 	 "grup web {\n  tag app=web\n  10.0.0.1\n}\n",
 	 "a.dfw:1:1: unexpected 'grup', did you mean 'group'?\n"},
 	{"each rule, member and statement may be wrong by itself",
@@ -127,7 +127,7 @@ static const struct bad bads[] = {
 	 "a.dfw:3:17: 'dscp' appears twice in rule 'c'\n"
 	 "a.dfw:4:14: unexpected end of line, expected a name, a number or a port range\n"
 	 "a.dfw:5:10: unexpected 'dcsp', did you mean 'dscp'?\n"},
-	{"a brace that stays open is told with its line", "group a {\n 10.0.0.1\n",
+	{"a brace that stays open is reported with its line", "group a {\n 10.0.0.1\n",
 	 "a.dfw:3:1: unexpected end of file, the '{' of line 1 is not closed\n"},
 	{"a brace too much is refused", "group a { 10.0.0.1 }}\nr: allow\n",
 	 "a.dfw:1:21: unexpected '}', expected end of file or end of line\n"},
@@ -162,7 +162,7 @@ static const struct bad bads[] = {
 	 "a.dfw:8:28: unexpected '443': ports have commas between them, as in 'tcp 80, 443'\n"
 	 "a.dfw:9:25: unexpected '80': a range of ports has a '-', as in 'tcp 80-90'\n"
 	 "a.dfw:10:22: unexpected '80': ports come after 'service', as in 'service tcp 80'\n"},
-	{"a letter of no word is told", "r: allow from @web\n", "a.dfw:1:15: unexpected '@'\n"},
+	{"a letter of no word is reported", "r: allow from @web\n", "a.dfw:1:15: unexpected '@'\n"},
 	{"binary garbage is one error", "r: allow\n\001\002\003 group a { x }\n\005\n",
 	 "a.dfw:2:1: byte 0x01: this is not text, a policy is UTF-8 without control characters\n"},
 	{"broken UTF-8 is one error", "# \xc3\xa4\xff\n\xff\xff\n",
@@ -239,7 +239,7 @@ static const struct bad bads[] = {
 	 "letters and ? for one\n"},
 	{"an empty service is refused", "service s { }\n",
 	 "a.dfw:1:9: service 's' is empty, a service needs at least one item\n"},
-	{"a missing include is told where it stands", "\n include \"b.dfw\"\n",
+	{"a missing include is reported where it stands", "\n include \"b.dfw\"\n",
 	 "a.dfw:2:10: cannot read 'b.dfw': No such file or directory\n"},
 };
 

@@ -1134,7 +1134,7 @@ static void test_floods(void)
 			for (int j = 0; j < 20; j++)
 				channels_send_seed(A->channels, address, "12345678", 8);
 		}
-		CHECK(COUNTER(1, no_room) > 36);
+		CHECK(COUNTER(1, no_space) > 36);
 		world_end();
 	}
 }

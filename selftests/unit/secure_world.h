@@ -389,7 +389,7 @@ static inline uint64_t refusals(uint32_t id)
 	return c->truncated + c->oversized + c->unknown_type + c->other_protocol +
 	       c->wrong_cluster + c->forged + c->malformed + c->replayed + c->no_session +
 	       c->expired + c->bad_certificate + c->bad_signature + c->revoked + c->misdirected +
-	       c->unasked + c->stale_handshakes + c->flooded + c->no_room + c->frames_out_of_order;
+	       c->unasked + c->stale_handshakes + c->flooded + c->no_space + c->frames_out_of_order;
 }
 
 #endif

@@ -46,7 +46,7 @@ int main(void)
 
 	gossip_init(&gossip, &env);
 	gossip.put[RUMOUR_MEMBER] = put_rumour;
-	TEST("a rumour is told four times for each digit of the number of members, once a packet")
+	TEST("a rumour is sent four times for each digit of the number of members, once a packet")
 	{
 		for (unsigned int members = 9, times = 4; members < 1000;
 		     members = members * 10 + 9) {
@@ -59,7 +59,7 @@ int main(void)
 			times += 4;
 		}
 	}
-	TEST("the least often told rumour goes first, and a forgotten one is not told")
+	TEST("the least often sent rumour goes first, and a forgotten one is not sent")
 	{
 		gossip_tell(&gossip, &rumours[0]);
 		send_packets(2, 1);
@@ -70,7 +70,7 @@ int main(void)
 		send_packets(1, 10);
 		CHECK(sent[0] == 1 && sent[1] == 0);
 	}
-	TEST("a full queue loses the most often told rumour")
+	TEST("a full queue loses the most often sent rumour")
 	{
 		for (size_t i = 1; i < RUMOURS; i++)
 			gossip_tell(&gossip, &rumours[i]);

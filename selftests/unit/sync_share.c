@@ -14,7 +14,7 @@ struct message {
 	uint8_t *bytes;
 };
 
-struct told {
+struct update {
 	struct flow_record record;
 	enum share_how how;
 };
@@ -29,8 +29,8 @@ struct host {
 	uint64_t incarnation;
 	uint64_t buried; /* lower incarnations are tombstoned */
 	struct ledger ledger;
-	struct told told[64]; /* to its datapath */
-	size_t nr_told;
+	struct update updates[64]; /* to its datapath */
+	size_t nr_updates;
 };
 
 static struct host hosts[2];
@@ -96,7 +96,7 @@ static void flow_share(void *data, struct uuid vport, const struct flow_record *
 		host->incarnation = host->buried = record->incarnation + 1;
 	else if (!(record->flags & FLOW_GONE))
 		host->incarnation = record->incarnation;
-	host->told[host->nr_told++ % 64] = (struct told){*record, how};
+	host->updates[host->nr_updates++ % 64] = (struct update){*record, how};
 }
 
 static void deliver(void)
@@ -230,9 +230,9 @@ static void kill(struct host *host)
 			     ++host->version) == 0);
 }
 
-static const struct told *last_told(const struct host *host)
+static const struct update *last_update(const struct host *host)
 {
-	return &host->told[(host->nr_told - 1) % 64];
+	return &host->updates[(host->nr_updates - 1) % 64];
 }
 
 static uint64_t count_of(const struct host *host)
@@ -267,8 +267,8 @@ static void told_at_once(void)
 		born = now;
 		report(a, DFW_FLOW_TCP_SYN_SENT, 100);
 		run(10);
-		CHECK(b->nr_told == 1 && last_told(b)->how == SHARE_MAKE);
-		CHECK(last_told(b)->record.state == DFW_FLOW_TCP_SYN_SENT && count_of(b) == 1);
+		CHECK(b->nr_updates == 1 && last_update(b)->how == SHARE_MAKE);
+		CHECK(last_update(b)->record.state == DFW_FLOW_TCP_SYN_SENT && count_of(b) == 1);
 	}
 }
 
@@ -277,12 +277,12 @@ static void no_echo(void)
 	TEST("an update here is joined into the flow there; an echo dies out")
 	{
 		run(1000);
-		CHECK(a->nr_told == 0);
+		CHECK(a->nr_updates == 0);
 		report(b, DFW_FLOW_TCP_ESTABLISHED, 100);
 		run(1000);
-		CHECK(a->nr_told == 1 && last_told(a)->how == SHARE_JOIN);
-		CHECK(last_told(a)->record.state == DFW_FLOW_TCP_ESTABLISHED);
-		CHECK(b->nr_told == 1);
+		CHECK(a->nr_updates == 1 && last_update(a)->how == SHARE_JOIN);
+		CHECK(last_update(a)->record.state == DFW_FLOW_TCP_ESTABLISHED);
+		CHECK(b->nr_updates == 1);
 	}
 }
 
@@ -292,10 +292,10 @@ static void better_knowledge_stays(void)
 	{
 		report(a, DFW_FLOW_TCP_ESTABLISHED, 500);
 		run(100);
-		CHECK(last_told(b)->record.legs[DFW_ORIG].end == 500);
+		CHECK(last_update(b)->record.legs[DFW_ORIG].end == 500);
 		report(b, DFW_FLOW_TCP_ESTABLISHED, 300);
 		run(100);
-		CHECK(a->nr_told == 1 && count_of(a) == 1 && count_of(b) == 1);
+		CHECK(a->nr_updates == 1 && count_of(a) == 1 && count_of(b) == 1);
 	}
 }
 
@@ -331,10 +331,10 @@ static void expires_on_one(void)
 		CHECK(sync_flow_remove(a->sync, a->vport, &key, ++a->version) == 0);
 		run(100);
 		CHECK(count_of(a) == 0 && count_of(b) == 1);
-		CHECK(!(last_told(b)->record.flags & FLOW_GONE));
+		CHECK(!(last_update(b)->record.flags & FLOW_GONE));
 		report(b, DFW_FLOW_TCP_ESTABLISHED, 600);
 		run(100);
-		CHECK(count_of(a) == 1 && last_told(a)->how == SHARE_MAKE);
+		CHECK(count_of(a) == 1 && last_update(a)->how == SHARE_MAKE);
 	}
 }
 
@@ -347,7 +347,7 @@ static void killed_on_all(void)
 		report(b, DFW_FLOW_TCP_ESTABLISHED, 700);
 		kill(a);
 		run(200);
-		CHECK(last_told(b)->record.flags & FLOW_GONE);
+		CHECK(last_update(b)->record.flags & FLOW_GONE);
 		CHECK(count_of(a) == 0 && count_of(b) == 0);
 		CHECK(sync_counters(a->sync)->buried == buried + 1);
 	}
@@ -360,7 +360,7 @@ static void new_flow_of_a_key(void)
 		born = now;
 		report(b, DFW_FLOW_TCP_SYN_SENT, 9000);
 		run(100);
-		CHECK(count_of(a) == 1 && last_told(a)->record.incarnation == 1);
+		CHECK(count_of(a) == 1 && last_update(a)->record.incarnation == 1);
 	}
 }
 
@@ -373,8 +373,9 @@ static void begins_where_one_was_over(void)
 		born = now;
 		report(b, DFW_FLOW_TCP_SYN_SENT, 20000);
 		run(100);
-		CHECK(last_told(a)->how == SHARE_REPLACE && last_told(a)->record.incarnation == 2);
-		CHECK(last_told(a)->record.state == DFW_FLOW_TCP_SYN_SENT);
+		CHECK(last_update(a)->how == SHARE_REPLACE &&
+		      last_update(a)->record.incarnation == 2);
+		CHECK(last_update(a)->record.state == DFW_FLOW_TCP_SYN_SENT);
 	}
 }
 
@@ -382,8 +383,9 @@ static void datapath_hears_the_incarnation(void)
 {
 	TEST("...and the datapath, which outlives the core, hears which life it is")
 	{
-		CHECK(last_told(b)->how == SHARE_JOIN && last_told(b)->record.incarnation == 2 &&
-		      !(last_told(b)->record.flags & FLOW_GONE));
+		CHECK(last_update(b)->how == SHARE_JOIN &&
+		      last_update(b)->record.incarnation == 2 &&
+		      !(last_update(b)->record.flags & FLOW_GONE));
 	}
 }
 
@@ -400,7 +402,7 @@ static void killed_while_cut_off(void)
 		cut = false;
 		run(60000);
 		CHECK(count_of(a) == 0 && count_of(b) == 0);
-		CHECK(last_told(b)->record.flags & FLOW_GONE);
+		CHECK(last_update(b)->record.flags & FLOW_GONE);
 	}
 }
 
@@ -420,7 +422,7 @@ static void killed_unheard(void)
 		CHECK(sync_flow_tombstone(a->sync, a->vport, &key, a->incarnation - 1) == 0);
 		run(20000);
 		CHECK(count_of(a) == 0 && count_of(b) == 0);
-		CHECK(last_told(b)->record.flags & FLOW_KILLED);
+		CHECK(last_update(b)->record.flags & FLOW_KILLED);
 	}
 }
 
@@ -428,13 +430,13 @@ static void killed_and_reported(void)
 {
 	TEST("a tombstoned flow that is still in the datapath is not sent, and ends")
 	{
-		const uint64_t told = b->nr_told;
+		const uint64_t updates = b->nr_updates;
 
 		born = now;
 		a->incarnation--;
 		report(a, DFW_FLOW_TCP_ESTABLISHED, 30000);
 		run(1000);
-		CHECK(last_told(a)->record.flags & FLOW_KILLED && b->nr_told == told);
+		CHECK(last_update(a)->record.flags & FLOW_KILLED && b->nr_updates == updates);
 		CHECK(count_of(a) == 0 && count_of(b) == 0);
 	}
 }
@@ -448,7 +450,7 @@ static void new_flow_lives_on_all(void)
 		report(a, DFW_FLOW_TCP_SYN_SENT, 40000);
 		run(1000);
 		CHECK(count_of(a) == 1 && count_of(b) == 1);
-		CHECK(last_told(b)->record.incarnation == b->buried);
+		CHECK(last_update(b)->record.incarnation == b->buried);
 		kill(a);
 		run(1000);
 		CHECK(count_of(a) == 0 && count_of(b) == 0);
@@ -459,13 +461,13 @@ static void leaves_the_group(void)
 {
 	TEST("a member that leaves the group gets no more updates")
 	{
-		size_t told = b->nr_told;
+		size_t updates = b->nr_updates;
 
 		join(b, "");
 		run(3000);
 		report(a, DFW_FLOW_TCP_SYN_SENT, 1);
 		run(1000);
-		CHECK(b->nr_told == told && count_of(b) == 0);
+		CHECK(b->nr_updates == updates && count_of(b) == 0);
 	}
 	TEST("a flow that began just before its vport joined the group is shared, too")
 	{
@@ -478,11 +480,11 @@ static void leaves_the_group(void)
 		record.version = ++b->version;
 		record.incarnation = b->incarnation;
 		CHECK(sync_flow_update(b->sync, b->vport, &record) == 0);
-		a->nr_told = 0;
+		a->nr_updates = 0;
 		join(b, "pair");
 		run(5000);
-		for (size_t i = 0; i < a->nr_told; i++)
-			if (a->told[i].record.key.local_port == record.key.local_port)
+		for (size_t i = 0; i < a->nr_updates; i++)
+			if (a->updates[i].record.key.local_port == record.key.local_port)
 				shared = true;
 		CHECK(shared);
 	}

@@ -732,7 +732,7 @@ static void hear(struct end *e, const struct tcp_segment *in)
 static struct dfw_flow flow;
 static struct twin twin;
 static int initiator;
-static const char *complaint;
+static const char *failure;
 
 static enum verdict verdict_of(int result)
 {
@@ -770,13 +770,13 @@ static enum verdict show_part(const struct tcp_segment *segment, int from, bool 
 		       segment->ack, segment->window, segment->scale, verdict_names[theirs],
 		       verdict_names[mine], flow.state, state_of(&twin));
 	if (mine != theirs) {
-		complaint = "the verdicts differ";
+		failure = "the verdicts differ";
 		return DROP;
 	}
 	if (theirs == RESTART)
 		goto anew;
 	if (has_flow && flow.state != state_of(&twin))
-		complaint = "the states differ";
+		failure = "the states differ";
 	return theirs;
 }
 
@@ -908,15 +908,15 @@ static void settle(int alive, bool strict)
 {
 	if (!is_open(&ends[alive]))
 		return;
-	for (int tries = 0; tries < 60 && !ends[alive].dead && !complaint; tries++) {
+	for (int tries = 0; tries < 60 && !ends[alive].dead && !failure; tries++) {
 		struct tcp_segment segment;
 
 		for (int who = alive, turns = 0; turns < 2; who = !who, turns++) {
 			if (!speak(&ends[who], &segment))
 				break;
 			if (show(&segment, who, strict) == DROP) {
-				if (matters(&ends[!who], &segment) && !complaint)
-					complaint = "an end does not hear that the other is gone";
+				if (matters(&ends[!who], &segment) && !failure)
+					failure = "an end does not hear that the other is gone";
 				break;
 			}
 			if (chance(10)) /* lost */
@@ -925,8 +925,8 @@ static void settle(int alive, bool strict)
 		}
 	}
 	nr_settled++;
-	if (!ends[alive].dead && !complaint)
-		complaint = "an end never hears that the other is gone";
+	if (!ends[alive].dead && !failure)
+		failure = "an end never hears that the other is gone";
 }
 
 static bool converse(uint64_t seed)
@@ -942,7 +942,7 @@ static bool converse(uint64_t seed)
 	fast_open = chance(15);
 	has_flow = false;
 	initiator = 0;
-	complaint = NULL;
+	failure = NULL;
 	memset(flights, 0, sizeof(flights));
 	memset(&flow, 0, sizeof(flow));
 	memset(&twin, 0, sizeof(twin));
@@ -964,7 +964,7 @@ static bool converse(uint64_t seed)
 		show(&segment, 0, strict);
 		put_in_flight(1, &segment);
 	}
-	for (uint32_t steps = 10 + below(90); steps && !complaint; steps--) {
+	for (uint32_t steps = 10 + below(90); steps && !failure; steps--) {
 		int who = (int)below(2);
 		enum verdict verdict;
 		bool changed;
@@ -994,16 +994,16 @@ static bool converse(uint64_t seed)
 		nr_dropped += verdict == DROP;
 		nr_states[flow.state]++;
 		if (verdict == DROP) {
-			if (!tampered && !complaint && matters(&ends[!who], &segment))
-				complaint = "faithful ends, and a segment is dropped";
+			if (!tampered && !failure && matters(&ends[!who], &segment))
+				failure = "faithful ends, and a segment is dropped";
 			continue;
 		}
 		if (!changed || chance(30))
 			put_in_flight(!who, &segment);
 	}
-	if (!tampered && !complaint && ends[0].dead != ends[1].dead && has_flow)
+	if (!tampered && !failure && ends[0].dead != ends[1].dead && has_flow)
 		settle(ends[0].dead, strict);
-	return !complaint;
+	return !failure;
 }
 
 /* Returns a flow as its next host gets it: both ends are ahead of the recorded state. */
@@ -1029,8 +1029,8 @@ int main(int argc, char **argv)
 	if (argc > 1) {
 		loud = true;
 		converse(strtoull(argv[1], NULL, 0));
-		printf("# %s\n", complaint ? complaint : "fine");
-		return complaint ? EXIT_FAILURE : EXIT_SUCCESS;
+		printf("# %s\n", failure ? failure : "fine");
+		return failure ? EXIT_FAILURE : EXIT_SUCCESS;
 	}
 	TEST("the TCP tracker and its twin agree, and faithful ends are never dropped")
 	{
@@ -1040,7 +1040,7 @@ int main(int argc, char **argv)
 			if (converse(seed))
 				continue;
 			failures++;
-			printf("# seed %" PRIu64 ": %s\n", seed, complaint);
+			printf("# seed %" PRIu64 ": %s\n", seed, failure);
 		}
 		CHECK(failures == 0);
 	}

@@ -91,11 +91,11 @@ static void add_default_fields(json_t *vport)
 }
 
 /* Also adds the states that hosts exchange with the fields. */
-static void add_default_states(json_t *told)
+static void add_default_states(json_t *description)
 {
-	add_default_fields(told);
-	json_object_set_new(told, "by_pattern", json_false());
-	json_object_set_new(told, "open", json_null());
+	add_default_fields(description);
+	json_object_set_new(description, "by_pattern", json_false());
+	json_object_set_new(description, "open", json_null());
 }
 
 /* Also adds the members that exist only in state.db. */
@@ -107,14 +107,14 @@ static void add_default_members(json_t *vport)
 
 static void check_sample(const struct sample *sample)
 {
-	_cleanup_json_ json_t *told = json_loads(sample->json, 0, NULL), *read = NULL;
+	_cleanup_json_ json_t *description = json_loads(sample->json, 0, NULL), *read = NULL;
 	uint8_t previous[ENTRY_VALUE_MAX], value[ENTRY_VALUE_MAX];
 	uint16_t nr_previous = read_hex(sample->value, previous), nr = 0;
 
-	add_default_states(told);
+	add_default_states(description);
 	CHECK(vport_to_json(id, 7, (struct slice){previous, nr_previous}, &read) == 0);
-	CHECK(json_equal(read, told));
-	CHECK(vport_from_json(told, value, &nr) == 0);
+	CHECK(json_equal(read, description));
+	CHECK(vport_from_json(description, value, &nr) == 0);
 	CHECK(same_attributes(value, nr, previous, nr_previous));
 }
 
@@ -145,15 +145,15 @@ static void check_vlans(struct dfw_vlans *vlans, const char *list, const char *w
 /* Sends the set to another host. Returns the number of runs on the wire. */
 static size_t send_vlans(const struct dfw_vlans *vlans)
 {
-	_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL), *read = NULL;
+	_cleanup_json_ json_t *description = json_loads(samples[0].json, 0, NULL), *read = NULL;
 	uint8_t value[ENTRY_VALUE_MAX], found[ENTRY_VALUE_MAX];
 	uint16_t nr = 0;
 
-	add_default_states(told);
-	json_object_set_new(told, "vlans", vlans_to_json(vlans));
-	CHECK(vport_from_json(told, value, &nr) == 0);
+	add_default_states(description);
+	json_object_set_new(description, "vlans", vlans_to_json(vlans));
+	CHECK(vport_from_json(description, value, &nr) == 0);
 	CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0);
-	CHECK(json_equal(read, told));
+	CHECK(json_equal(read, description));
 	return collect(value, nr, 8, found) / 12;
 }
 
@@ -202,23 +202,25 @@ int main(void)
 	test_vlans();
 	TEST("an open vport is not attached on the wire, and has its reason")
 	{
-		_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL), *read = NULL;
+		_cleanup_json_ json_t *description = json_loads(samples[0].json, 0, NULL),
+				      *read = NULL;
 		uint8_t value[ENTRY_VALUE_MAX], state[ENTRY_VALUE_MAX] = {};
 		uint16_t nr = 0;
 
-		json_object_set_new(told, "open", json_string("xdp"));
-		CHECK(vport_from_json(told, value, &nr) == 0);
+		json_object_set_new(description, "open", json_string("xdp"));
+		CHECK(vport_from_json(description, value, &nr) == 0);
 		CHECK(collect(value, nr, VPORT_STATE, state) == 3 && !(state[2] & VPORT_ATTACHED));
 		CHECK(vport_device_of((struct slice){value, nr}) == VPORT_DEVICE_PRESENT);
 		CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0);
-		CHECK(json_equal(json_object_get(read, "open"), json_object_get(told, "open")));
+		CHECK(json_equal(json_object_get(read, "open"),
+				 json_object_get(description, "open")));
 	}
 	TEST("many, long and empty tags reach other hosts")
 	{
 		for (int kind = 0; kind < 6; kind++) {
-			_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL),
+			_cleanup_json_ json_t *description = json_loads(samples[0].json, 0, NULL),
 					      *read = NULL;
-			json_t *tags = json_object_get(told, "tags");
+			json_t *tags = json_object_get(description, "tags");
 			uint8_t value[ENTRY_VALUE_MAX];
 			char key[SPEC_TAG_BYTES] = "";
 			uint16_t nr = 0;
@@ -230,7 +232,8 @@ int main(void)
 					 kind == 5 ? i * 2654435761U : (unsigned int)i);
 				json_object_set_new(tags, key, json_string(kind == 4 ? "" : "v"));
 			}
-			CHECK(vport_from_json(told, value, &nr) == (kind == 5 ? -EMSGSIZE : 0));
+			CHECK(vport_from_json(description, value, &nr) ==
+			      (kind == 5 ? -EMSGSIZE : 0));
 			if (kind == 5)
 				continue;
 			CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0 &&
@@ -270,14 +273,14 @@ int main(void)
 			}
 			for (; spec_check_entry(spec, NULL) == 0; i++) {
 				_cleanup_spec_ struct vport_spec *shut = spec_copy(spec);
-				_cleanup_json_ json_t *told = NULL;
+				_cleanup_json_ json_t *description = NULL;
 				uint8_t value[ENTRY_VALUE_MAX];
 				uint16_t nr = 0;
 				char key[16];
 
 				CHECK(spec_quarantine(shut, true) == 0);
-				told = spec_to_json(shut);
-				CHECK(vport_from_json(told, value, &nr) == 0);
+				description = spec_to_json(shut);
+				CHECK(vport_from_json(description, value, &nr) == 0);
 				snprintf(key, sizeof(key), "%x", kind & 2 ? i * 2654435761U : i);
 				if (spec_add_tag(spec, key, "v") < 0)
 					break;
@@ -428,19 +431,20 @@ int main(void)
 	}
 	TEST("a prefix takes one byte more than an address")
 	{
-		_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL), *read = NULL;
+		_cleanup_json_ json_t *description = json_loads(samples[0].json, 0, NULL),
+				      *read = NULL;
 		uint8_t value[ENTRY_VALUE_MAX], found[ENTRY_VALUE_MAX];
 		uint16_t nr = 0;
 
-		add_default_states(told);
+		add_default_states(description);
 		json_object_set_new(
-			told, "ips",
+			description, "ips",
 			json_pack("[s, s, s]", "10.77.0.1", "10.1.0.0/16", "fd77::/64"));
-		json_object_set_new(told, "shared_ips", json_pack("[s]", "10.77.0.200"));
-		CHECK(vport_from_json(told, value, &nr) == 0);
+		json_object_set_new(description, "shared_ips", json_pack("[s]", "10.77.0.200"));
+		CHECK(vport_from_json(description, value, &nr) == 0);
 		CHECK(collect(value, nr, 3, found) == 18 + 2 * 19);
 		CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0);
-		CHECK(json_equal(read, told));
+		CHECK(json_equal(read, description));
 	}
 	TEST("a value that is cut off anywhere is refused, or read up to an attribute's end")
 	{

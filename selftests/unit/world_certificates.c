@@ -144,7 +144,7 @@ static json_int_t id_in_ca(size_t index)
 
 static void test_recorded(void)
 {
-	TEST("an old copy of the CA learns from the history of a host that has never joined")
+	TEST("an old copy of the CA learns from the cluster log of a host that has never joined")
 	{
 		_cleanup_json_ json_t *old =
 			json_load_file("/var/lib/dfw/t/ca/hosts.json", 0, NULL);
@@ -161,8 +161,8 @@ static void test_recorded(void)
 				 "{'hosts':[{},{'cluster_log_lags':false},{}]}"));
 		syncd_falls(0);
 		on(1);
-		CHECK(fails("audit --match h3", 4, "h0 *@* history-host done*h3*admitted"));
-		CHECK(fails("audit --match h2", 4, "history-host done*h2*revoked"));
+		CHECK(fails("audit --match h3", 4, "h0 *@* log-host done*h3*admitted"));
+		CHECK(fails("audit --match h2", 4, "log-host done*h2*revoked"));
 		CHECK(fails("audit", 4, "host h0: is down; its changes are shown from"));
 		syncd_rises(0);
 	}

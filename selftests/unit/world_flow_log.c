@@ -207,7 +207,7 @@ static void test_changes(void)
 		passes_seconds(5);
 		CHECK(dfwd_restarts() && has_rows("--port 9001", "{'flows':3}"));
 	}
-	TEST("a VM that moves has one history")
+	TEST("a VM that moves has one flow log")
 	{
 		CHECK(is_called(20, 1, 9002) && say(until(ready_to_leave)) &&
 		      is_called(20, 1, 9002));
@@ -556,7 +556,7 @@ static bool has_gaps(const char *options, const char *gaps)
 
 static void test_gaps(void)
 {
-	TEST("a time without a history stays a gap, also after a restart")
+	TEST("a time without a flow log stays a gap, also after a restart")
 	{
 		passes_days(1);
 		on(1);
@@ -607,7 +607,7 @@ static void test_gaps(void)
 		CHECK(has_gaps("--since 1h", "{'reason':'unseen','count':1}"));
 		CHECK(enforces_everywhere(OPEN));
 	}
-	TEST("a history that was deleted or shortened begins later")
+	TEST("a flow log that was deleted or shortened begins later")
 	{
 		passes_days(3);
 		on(1);
@@ -620,7 +620,7 @@ static void test_gaps(void)
 	}
 }
 
-/* The member changes its own history. */
+/* The member changes its own flow log. */
 static bool forges(const char *statements)
 {
 	return does("flow history --local") && host_sql(DATABASE, "%s", statements);

@@ -774,7 +774,7 @@ static bool reads_domain(void)
 		"enforce='%s'>%s</vport></metadata><devices><disk/>%s%s</devices></domain>",
 		exempt ? "no" : "yes",
 		when(own,
-		     "<card mac='52:54:00:00:00:0A' ip='10.2.0.1/24' profile='p' network='n'/>"),
+		     "<nic mac='52:54:00:00:00:0A' ip='10.2.0.1/24' profile='p' network='n'/>"),
 		interface, when(twice, interface));
 	const char *wanted = text(
 		"{'name': 'a_b', 'id': 'u/52:54:00:00:00:0a', 'ips': ['10.%d.0.1'], 'profile': "

@@ -47,7 +47,7 @@ static bool applies_new_policy(void)
 	return writes(POLICY_FILE, policy) && does("policy apply " POLICY_FILE);
 }
 
-/* Sets a record of the history, or deletes it if `content` is NULL. That takes far less time than a
+/* Sets a cluster log entry, or deletes it if `content` is NULL. That takes far less time than a
  * command that dfwd must carry out. */
 static bool sets_record(int round, int number, json_t *content)
 {
@@ -94,7 +94,7 @@ static size_t heap_in_use(void)
 	return heap.uordblks + heap.hblkhd;
 }
 
-/* Runs rounds until the history shrinks, and then measures. */
+/* Runs rounds until the cluster log shrinks, and then measures. */
 static bool passes_checkpoint(struct usage *after)
 {
 	struct usage peak = {};

@@ -114,7 +114,7 @@ static const char *const without_examples[] = {
 	/* See test_membership(). */
 	"cluster-leave", "leave-now"};
 
-static uint32_t cards[HOSTS];
+static uint32_t nics[HOSTS];
 
 static void settle(void)
 {
@@ -143,10 +143,10 @@ static bool reaches_host(int client, int number, uint16_t port)
 		sent = syn_passes(host->taps[2], false, client, number + 1, port);
 	} else if (client <= HOSTS) {
 		on(client - 1);
-		sent = syn_passes(cards[client - 1], true, client, number + 1, port);
+		sent = syn_passes(nics[client - 1], true, client, number + 1, port);
 	}
 	on(number);
-	return sent && syn_passes(cards[number], false, client, number + 1, port);
+	return sent && syn_passes(nics[number], false, client, number + 1, port);
 }
 
 static bool cluster_is_open(void)
@@ -461,7 +461,7 @@ static bool protect_hosts(void)
 {
 	for (int i = 0; i < HOSTS; i++) {
 		on(i);
-		cards[i] = kernel_add_device_of("m0", "veth", 0);
+		nics[i] = kernel_add_device_of("m0", "veth", 0);
 		if (!ctl("vport add hv%d --type host --dev m0 --ip %s", i, address(i)))
 			return false;
 	}

@@ -691,7 +691,7 @@ static void test_editor_writes(void)
 				      !strstr(printed, "fd77::2"),
 			      "diff"));
 	}
-	TEST("an editor learns that the history is young, but no count and no reporter")
+	TEST("an editor learns that the flow log is young, but no count and no reporter")
 	{
 		CHECK(or_show(has_json(printed, "{'result':{'past_complete':false,'past_hosts':"
 						"[{'gaps':[{'reason':'young'}]},{},{}]}}") &&

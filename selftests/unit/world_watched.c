@@ -249,7 +249,7 @@ static void test_audit(void)
 		on(0);
 		syncd_end(0, SIGKILL);
 		on(2);
-		CHECK(fails("audit --match 10.77.0.23", 4, "h0 *@* history-members done"));
+		CHECK(fails("audit --match 10.77.0.23", 4, "h0 *@* log-members done"));
 		on(0);
 		syncd_start(0);
 		CHECK(until(sees_all));

@@ -100,7 +100,7 @@ static void add_peers(const struct syncd *d, struct arena *arena, struct uuid id
 			.changes = changes_behind(vport, &lag[i]),
 			.ms = lag[i].ms,
 			.safe = lag_is_safe(vport, &lag[i]),
-			.room = lag[i].status != FLOWS_NO_SPACE,
+			.has_space = lag[i].status != FLOWS_NO_SPACE,
 			.shares = lag[i].shares,
 		};
 

@@ -532,7 +532,7 @@ static struct peer_request *serve_peer_request(struct syncd *d, uint32_t request
 }
 
 /* Whether the pending large requests, including this new one, are within their bounds. */
-static bool has_room_for(const struct syncd *d, const struct peer_request *request)
+static bool has_space_for(const struct syncd *d, const struct peer_request *request)
 {
 	const int64_t ahead_ms = d->queries.members_paid_ms - d->loop.now_ms;
 	uint64_t of_role = 0, of_host = 0;
@@ -559,7 +559,7 @@ static void limit_size(struct syncd *d, struct peer_request *request, uint32_t t
 		reject_request(request, -EMSGSIZE, "the request is too large");
 	else if (!request->by_operator && total > QUERY_MEMBER_BYTES)
 		reject_request(request, -EACCES, "only operators' hosts may send more than 4 MiB");
-	else if (total > QUERY_BYTES && !has_room_for(d, request))
+	else if (total > QUERY_BYTES && !has_space_for(d, request))
 		reject_request(request, -EBUSY, "it gets too many large requests: try again");
 }
 

@@ -574,7 +574,7 @@ static int tell_found(struct syncd *d, const struct found_vport *found, struct s
 	return 0;
 }
 
-static bool share_has_room(const struct host_share *share)
+static bool share_has_space(const struct host_share *share)
 {
 	return share && share->left_out && share->bytes < SHARE_BYTES;
 }
@@ -610,7 +610,7 @@ static int list_change(struct syncd *d, struct collection *one, struct uuid id, 
 		memmove(sent + 1, sent, (remote->nr_sent++ - at) * sizeof(*sent));
 		*sent = (struct sent_vport){.id = id};
 	} else if (!always && sent->hash == hash_of_found(one->list) &&
-		   !(sent->bytes == -ENOSPC && share_has_room(sent->share))) {
+		   !(sent->bytes == -ENOSPC && share_has_space(sent->share))) {
 		return 0;
 	}
 	return tell_found(d, one->list, sent, message);
@@ -665,7 +665,7 @@ static int list_changes(struct syncd *d, bool all, struct message *message)
 	remote->nr_due = 0;
 	/* Vports that were left out get the room that others have freed. */
 	for (size_t i = 0; i < remote->shares.nr; i++)
-		remote->all_changed |= share_has_room(remote->shares.values[i]);
+		remote->all_changed |= share_has_space(remote->shares.values[i]);
 	return r;
 }
 

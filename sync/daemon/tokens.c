@@ -53,7 +53,7 @@ size_t tokens_count_void(const struct syncd *d)
 /* ---- Appending ------------------------------------------------------------------------------- */
 
 /* Removes the tokens that are expired or void, and checks that `nr` new ones fit. */
-static int make_room(struct syncd *d, size_t nr)
+static int make_space(struct syncd *d, size_t nr)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const struct stored_token_map tokens = recorded_tokens(d, &arena, NULL);
@@ -84,7 +84,7 @@ int tokens_append(struct syncd *d, const struct token_update *update, const char
 			return r;
 	}
 	if (update->added.nr)
-		r = make_room(d, update->added.nr);
+		r = make_space(d, update->added.nr);
 	if (r < 0)
 		return r;
 	list_for_each (entry, &update->added) {

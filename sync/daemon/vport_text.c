@@ -230,10 +230,10 @@ static int get_tag(const struct reader *value, json_t *tags)
 }
 
 /* Adds the tags that put_tags() has written. */
-static int get_packed_tags(const struct writer *pieces, const uint8_t *packed, json_t *tags)
+static int get_packed_tags(const struct writer *chunks, const uint8_t *packed, json_t *tags)
 {
 	char texts[TAGS_UNPACKED_MAX];
-	const int bytes = pieces->full ? -EBADMSG : tags_unpack(packed, writer_used(pieces), texts);
+	const int bytes = chunks->full ? -EBADMSG : tags_unpack(packed, writer_used(chunks), texts);
 
 	for (int at = 0; at < bytes;) {
 		const int value = at + (int)strlen(&texts[at]) + 1;
@@ -318,11 +318,11 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 	struct dfw_vlans vlans = {};
 	uint8_t packed[TAGS_PACKED_MAX];
 	struct reader reader, value;
-	struct writer pieces;
+	struct writer chunks;
 	uint8_t number;
 	int r = read ? 0 : -ENOMEM;
 
-	writer_init(&pieces, packed, sizeof(packed));
+	writer_init(&chunks, packed, sizeof(packed));
 	reader_init(&reader, slice.bytes, slice.nr);
 	while (r == 0 && next_value(&reader, &number, &value)) {
 		const struct vport_field *field = find_field(number);
@@ -330,7 +330,7 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 		if (field && field->kind && field->kind->set)
 			r = get_vlans(&value, &vlans);
 		else if (field && !field->kind)
-			put_bytes(&pieces, value.at, reader_left(&value));
+			put_bytes(&chunks, value.at, reader_left(&value));
 		else if (field)
 			r = get_field(&value, field, read);
 		else if (number == VPORT_NAME)
@@ -346,8 +346,8 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 		if (r < 0 || value.bad)
 			return -EBADMSG;
 	}
-	if (r == 0 && (writer_used(&pieces) || pieces.full))
-		r = get_packed_tags(&pieces, packed, json_object_get(read, "tags"));
+	if (r == 0 && (writer_used(&chunks) || chunks.full))
+		r = get_packed_tags(&chunks, packed, json_object_get(read, "tags"));
 	if (r < 0)
 		return r;
 	if (reader.bad)

@@ -328,7 +328,7 @@ static void route_make(struct xport *xport, const char *address)
 	    strcmp(address, xport->address) == 0)
 		return;
 	if (xport->nr_routes == ROUTES_MAX) {
-		channels_counters(xport->channels)->no_room++;
+		channels_counters(xport->channels)->no_space++;
 		return;
 	}
 	route = calloc(1, sizeof(*route));

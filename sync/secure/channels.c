@@ -369,7 +369,7 @@ static struct channel *get_channel(struct channels *channels, uint32_t host)
 	if (channel)
 		return channel;
 	if (channels->map.nr >= CHANNELS_MAX) {
-		channels->counters.no_room++;
+		channels->counters.no_space++;
 		return NULL;
 	}
 	channel = new_channel(channels, host, "");
@@ -459,7 +459,7 @@ static void queue_bytes(struct channels *channels, struct channel *channel, cons
 		channel->queue = waiting->next;
 		channel->nr_queue--;
 		free(waiting);
-		channels->counters.no_room++;
+		channels->counters.no_space++;
 	}
 	waiting = malloc(sizeof(*waiting) + nr);
 	if (!waiting) {
@@ -1001,7 +1001,7 @@ static struct channel *get_channel_at(struct channels *channels, uint32_t host, 
 		}
 	}
 	if (!contender)
-		channels->counters.no_room++;
+		channels->counters.no_space++;
 	return contender;
 }
 
@@ -1169,7 +1169,7 @@ static void transmit_handshake(struct channels *channels, struct channel *channe
 	slot_free(channels, channel->handshake->index);
 	channel->handshake->index = slot_take(channels, channel, NULL);
 	if (!channel->handshake->index) {
-		channels->counters.no_room++;
+		channels->counters.no_space++;
 		return;
 	}
 	nr = handshake_begin(channel->handshake, &channels->gate, &random, &self, channel->host,
@@ -1357,7 +1357,7 @@ static void answer_offer(struct channels *channels, struct channel *channel,
 	if (r < 0) {
 		refuse_handshake(channels, r);
 		if (r == -ENOMEM)
-			channels->counters.no_room++;
+			channels->counters.no_space++;
 		drop_session(channels, &session);
 		drop_answer(channel);
 		return;
@@ -1803,7 +1803,7 @@ void channels_send_seed(struct channels *channels, const char *address, const vo
 		return;
 	if (i == channels->nr_seeds) {
 		if (i == SEEDS_MAX) {
-			channels->counters.no_room++;
+			channels->counters.no_space++;
 			return;
 		}
 		channels->seeds[i] = new_channel(channels, 0, address);

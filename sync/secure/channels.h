@@ -48,7 +48,7 @@ struct channels;
 	X(unasked, "answers to handshakes that this host did not begin, dropped")              \
 	X(stale_handshakes, "handshakes older than one seen from the same host, dropped")      \
 	X(flooded, "handshakes beyond the rate that is served, dropped")                       \
-	X(no_room, "messages and handshakes dropped because a table or a queue is full")       \
+	X(no_space, "messages and handshakes dropped because a table or a queue is full")      \
 	X(no_route, "messages for hosts of unknown address, dropped")                          \
 	X(silent_routes, "connections given up since nothing sent there was answered")         \
 	X(frames_out_of_order, "bulk frames that are not the next of their stream, dropped")   \

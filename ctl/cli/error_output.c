@@ -4,29 +4,29 @@
 
 #include "api/model/errors.h"
 #include "command.h"
-#include "complain.h"
+#include "error_output.h"
 #include "util.h"
 
-#define COMPLAINTS_MAX 65536 /* bytes; bounded since `watch` runs for days */
+#define MESSAGES_MAX 65536 /* bytes; bounded since `watch` runs for days */
 
 /* All error messages so far, one per line. -j prints them if there is no other output. */
-static char *complaints;
+static char *messages;
 static json_t *coded; /* the code and arguments of the latest failed reply */
 static bool quiet;
 
-void remember_complaint(const char *text)
+void remember_error(const char *text)
 {
 	char *all;
 
-	if (complaints && strlen(complaints) + strlen(text) > COMPLAINTS_MAX)
+	if (messages && strlen(messages) + strlen(text) > MESSAGES_MAX)
 		return;
-	if (asprintf(&all, "%s%s%s", string_or(complaints, ""), complaints ? "\n" : "", text) < 0)
+	if (asprintf(&all, "%s%s%s", string_or(messages, ""), messages ? "\n" : "", text) < 0)
 		return;
-	free(complaints);
-	complaints = all;
+	free(messages);
+	messages = all;
 }
 
-void complain(const char *format, ...)
+void print_error(const char *format, ...)
 {
 	_cleanup_free_ char *text = NULL;
 	va_list args;
@@ -38,14 +38,14 @@ void complain(const char *format, ...)
 	if (!quiet)
 		fprintf(stderr, "dfwctl: %s\n", string_or(text, "no memory"));
 	if (text)
-		remember_complaint(text);
+		remember_error(text);
 }
 
-void complain_line(const char *text)
+void print_error_line(const char *text)
 {
 	if (!quiet)
 		fprintf(stderr, "%s\n", text);
-	remember_complaint(text);
+	remember_error(text);
 }
 
 void remember_code(const json_t *reply)
@@ -58,28 +58,27 @@ void remember_code(const json_t *reply)
 	coded = record_encode(coded_error, &error);
 }
 
-void complain_quietly(bool yes)
+void error_output_mute(bool yes)
 {
 	quiet = yes;
 }
 
-char *complaints_take(void)
+char *error_output_take(void)
 {
 	json_decref(TAKE_PTR(coded));
-	return TAKE_PTR(complaints);
+	return TAKE_PTR(messages);
 }
 
-json_t *complaints_json(int status)
+json_t *error_output_json(int status)
 {
-	json_t *json =
-		json_pack("{s:o, s:i}", "error", json_string(complaints) ?: json_string("failed"),
-			  "status", status);
+	json_t *json = json_pack("{s:o, s:i}", "error",
+				 json_string(messages) ?: json_string("failed"), "status", status);
 
 	json_object_update(json, coded);
 	return json;
 }
 
-void complaints_free(void)
+void error_output_free(void)
 {
-	free(complaints_take());
+	free(error_output_take());
 }
