@@ -67,7 +67,7 @@ static bool answer_errno(struct http_exchange *http, int r, const struct policy_
 	return answer_failed_reply(http, http_status_of_errno(r), reply);
 }
 
-/* One request that writes. */
+/* The state of one request that changes objects. */
 struct api_write {
 	const struct api_request *request;
 	struct arena *arena;
@@ -436,7 +436,8 @@ static bool write_texts(struct api_write *write, const struct policy_bundle *aft
 	return true;
 }
 
-/* Makes the changes on top of `active`, or else takes the body's texts. */
+/* Makes one attempt to write the policy: `active` with the changes, or else the texts in the
+ * body. */
 static bool change_once(struct api_write *write, const struct policy_text_result *active)
 {
 	_cleanup_json_ json_t *present = record_encode(policy_bundle, &active->bundle);

@@ -9,7 +9,7 @@ enum route_flag {
 	ROUTE_OPEN = 1 << 0,   /* it needs no login */
 	ROUTE_LINK = 1 << 1,   /* a browser asks for it without X-Requested-With */
 	ROUTE_TAGGED = 1 << 2, /* it takes If-Match */
-	ROUTE_LIST = 1 << 3,   /* the answer is a page of `answer` */
+	ROUTE_LIST = 1 << 3,   /* the response is one page of a list of `answer` */
 	ROUTE_STREAM = 1 << 4, /* the answer is a stream of events */
 };
 

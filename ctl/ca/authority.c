@@ -224,8 +224,8 @@ static bool unite_revocations(struct trust_bundle *bundle, const struct trust_bu
 	return changed;
 }
 
-/* Takes the newer of the CA's trust bundle and the host's. Sets *unsent if the other one has
- * revocations that it lacks. */
+/* Adopts the newer of the CA's trust bundle and this host's. Sets *unsent if the older one has
+ * revocations that the newer one lacks. */
 static enum exit_status learn_trust_bundle(struct authority *authority, struct trust_bundle *hosts,
 					   bool *unsent)
 {

@@ -77,8 +77,8 @@ enum exit_status authority_certificate(const struct authority *authority, const 
 enum exit_status authority_may_sign(const struct authority *authority);
 /* Seals the cluster log, and signs and saves the trust bundle after a change. */
 enum exit_status authority_sign_trust_bundle(struct authority *authority);
-/* Saves hosts.json, and puts the trust bundle and the renewed certificates into the cluster folder.
- * dfwsyncd hands them on. Records the hosts in the cluster log. */
+/* Saves hosts.json, and puts the trust bundle and the renewed certificates into the cluster folder,
+ * from where dfwsyncd distributes them. Records the hosts in the cluster log. */
 enum exit_status authority_publish(struct authority *authority);
 /* Explains the result of trust_bundle_revoke() or trust_bundle_forget(). */
 enum exit_status authority_revocation(int r);

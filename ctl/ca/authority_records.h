@@ -39,7 +39,7 @@ ENUM_DECLARE(admission);
 	F(u64, revoked_below, OPERATOR, "its lowest valid serial number", .omit_empty = true)
 RECORD_DECLARE(host_decision, HOST_DECISION_FIELDS);
 
-/* The content of the cluster log's record about a host. Only a new decision makes a new entry. */
+/* The cluster log's record about a host. A mere renewal of its certificate does not change it. */
 #define LOGGED_HOST_FIELDS(F)                                                       \
 	F(host_decision, decision, OPERATOR, "", .embedded = true)                  \
 	F(string, certificate, OPERATOR, "its certificate at that time, in base64") \

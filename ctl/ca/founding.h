@@ -10,10 +10,11 @@
 
 struct founding_records {
 	json_t *policy;		    /* the active texts; NULL: there are none */
-	struct state_change change; /* adds all members and tokens */
+	struct state_change change; /* a change that adds all group members and tokens */
 };
 
-/* Reads the records before the cluster is made. Fails if they could not be signed afterwards. */
+/* Reads the host's policy, group members and tokens before the cluster is created. Fails if they
+ * could not be imported afterwards. */
 enum exit_status founding_read(const struct invocation *call, struct arena *arena,
 			       struct founding_records *records);
 /* Signs the records and the earlier policy generations into the cluster log. *generation gets the

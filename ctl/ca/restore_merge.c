@@ -32,7 +32,7 @@ struct merge {
 	struct arena arena;
 	struct host_state present, restored;
 	bool same_member; /* both states are of one member of one cluster */
-	bool continues;	  /* the present state is an intact, later one of the same host */
+	bool continues;	  /* the present state is intact, of the same host, and newer */
 	bool kernel_enforces;
 	uint32_t kernel_generation;
 	bool keeps_vports, keeps_policies;

@@ -264,7 +264,7 @@ static bool same_first_word(const char *a, const char *b)
 	return strcspn(b, " ") == len && strncmp(a, b, len) == 0;
 }
 
-/* Commands of a group need not follow one another in the table. */
+/* Whether this is the first command with its first word. Such commands need not be adjacent. */
 static bool first_of_group(size_t index)
 {
 	for (size_t i = 0; i < index; i++)

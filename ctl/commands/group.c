@@ -55,7 +55,7 @@ static void origin_cell(struct table *table, const struct group_address *row)
 		table_cell(table, COLOR_NONE, "vport %s", vport);
 }
 
-/* The contents of a member stand indented below it. */
+/* Prints a group's members, each with its addresses indented below it. */
 static enum exit_status print_group(const struct invocation *call,
 				    const struct listed_member_list *members)
 {

@@ -68,7 +68,7 @@ static char *ask_manager(const char *folder, const char *manager)
 	return NULL;
 }
 
-/* Appends --network to each line of the malloc'd `text`, which it takes. NULL: no memory. */
+/* Appends --network to each line of `text`, and frees `text`. Returns NULL without memory. */
 static char *with_network(char *text, const char *network)
 {
 	_cleanup_free_ char *given = text;

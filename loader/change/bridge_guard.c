@@ -151,7 +151,7 @@ static bool await_switch(const struct bridge_guard *guard, uint64_t until_ns)
 	return false;
 }
 
-/* Whether the switch has gone, or has neither a guard nor rules of one. */
+/* Whether an Open vSwitch bridge is gone, or is unguarded and has no leftover rules. */
 static bool switch_is_over(const struct bridge_guard *guard, const struct ovs *ovs)
 {
 	struct link_event link;
@@ -199,7 +199,8 @@ static void note_switch_faults(const struct bridge_guard *guard, struct guard_sc
 	}
 }
 
-/* Whether the ports of a guarded switch are unknown. Those that are blocked must then stay so. */
+/* Whether the ports of a guarded Open vSwitch bridge are unknown. Blocked ports then stay
+ * blocked. */
 static bool switch_is_unknown(const struct bridge_guard *guard)
 {
 	for (size_t i = 0; i < guard->nr_switches; i++)

@@ -37,7 +37,7 @@ struct bridge_guard {
 	bool ask_switches;    /* the ports of Open vSwitch may have changed */
 	bool no_bridge_names; /* this kernel's nftables cannot match bridges by name */
 	bool failed;	      /* the latest update must be repeated */
-	uint32_t leaving;     /* see bridge_guard_blocked() */
+	uint32_t leaving;     /* ifindex of a device that is about to lose its vport */
 	uint64_t check_ns;    /* when to check next that the rules exist */
 	uint64_t retry_ns;    /* nft is missing: HOST_TABLE waits until then */
 	json_t *published_drops;

@@ -61,7 +61,7 @@ struct device_scan {
 struct bridged_device {
 	uint32_t ifindex;
 	struct dfw_device value;
-	bool counted;	     /* `filters` holds until the kernel reports a change */
+	bool counted;	     /* `filters` is valid, until the kernel reports a change */
 	uint32_t filters[2]; /* the number of its tc filters, at ingress and egress */
 };
 
@@ -201,8 +201,8 @@ static int take_discipline(const struct nlmsghdr *header, void *data)
 	return MNL_CB_OK;
 }
 
-/* Whether a side of the device has more filters and programs than our own. The kernel reports each
- * change of a filter, but none of a tcx program. In doubt the answer is yes. */
+/* Whether the device's ingress or egress has filters or programs besides ours. The kernel reports
+ * changes of tc filters, but not of tcx programs. If in doubt, returns true. */
 static bool shares_hooks(const struct facts *facts, struct bridged_device *device, uint32_t own)
 {
 	struct tcx_programs programs;

@@ -30,7 +30,7 @@ struct bridges {
 	size_t nr_known;
 	bool dirty;	   /* something has changed since the last full scan */
 	uint64_t renew_ns; /* when the bypass's leases must be renewed */
-	bool guard_dirty;  /* the table of <bridge_guard.h> must follow a change */
+	bool guard_dirty;  /* the guards' nftables tables need an update */
 };
 
 int bridges_open(struct bridges *bridges);

@@ -240,7 +240,7 @@ static bool is_uplink(const struct vports *vports, const char *name)
 	       config_uplink(&vports->instance->config, name);
 }
 
-/* Whether a vport is meant for the device, and does not have it yet. */
+/* Whether the device belongs to a vport that is not attached to it yet. */
 static bool waits(uint32_t ifindex, void *data)
 {
 	const struct early_block *early_block = data;

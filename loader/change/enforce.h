@@ -43,7 +43,8 @@ int device_check_guest(const struct vports *vports, const char *name);
 int device_begin(const struct vports *vports, const struct vport *vport, const char *name,
 		 struct attaching *attaching);
 
-/* Tells the datapath whether the vport's device is a macvtap. Errors are logged. */
+/* Tells the datapath whether the device is a macvtap, whose directions are reversed. Logs
+ * errors. */
 int device_orient(const struct vports *vports, struct vport *vport, uint32_t ifindex);
 /* Enforces the vport on the device with this index. */
 int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifindex);

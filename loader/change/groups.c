@@ -88,7 +88,7 @@ static int enforce_members(struct realised *realised, const char *name,
 	return r;
 }
 
-/* Notes a change in dfwd's address list alone. The next build writes that list to the kernel. */
+/* Records a change only in dfwd's address list. The next rebuild writes that list to the kernel. */
 static int defer_members(struct realised *realised, const char *name,
 			 const struct prefix_list *list, bool in)
 {
@@ -105,7 +105,7 @@ static int defer_members(struct realised *realised, const char *name,
 	return 0;
 }
 
-/* Whether the change is a block or an expiry. */
+/* Whether the change blocks addresses or removes expired members, and so must not wait. */
 static bool is_urgent(const char *group, const struct prefix_list *list, bool in)
 {
 	const time_t now = time(NULL);

@@ -31,7 +31,7 @@ struct group_plan {
 	bool adds; /* the update has additions, even if none of them changes anything */
 	struct prefix_list added; /* new members, and those that get another expiry */
 	struct prefix_list removed;
-	size_t permanent; /* members that stay for good, although the update gives them a time */
+	size_t permanent; /* members that stay permanent, although the update has an expiry */
 };
 
 /* Fills the empty *plan, which the caller frees in any case. With `if_present`, prefixes that are

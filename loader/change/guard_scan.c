@@ -231,7 +231,7 @@ static void judge_device(struct guard_scan *scan, const struct link_event *link)
 	}
 }
 
-/* Notes the fault of a guard that names this device, and has no effect on it. */
+/* Records an error for a guard that names this device, but cannot have any effect on it. */
 static void check_subject(struct guard_scan *scan, const struct link_event *link)
 {
 	const char *key = guard_covering(scan->guards, false, link->name);

@@ -11,7 +11,7 @@
 
 struct scanned_device {
 	enum guard_kind kind; /* the kind of its guard */
-	const char *under;    /* its guarded switch, the outermost one; if routed, its own name */
+	const char *under;    /* the outermost guarded switch above it; if routed, its own name */
 	const char *ovs;      /* its guarded bridge of Open vSwitch, or NULL */
 	const char *behind;   /* for a guarded Linux bridge: the value of `under` for its ports */
 	bool filtered;	      /* a vport filters the device */
@@ -46,7 +46,7 @@ bool guard_covers(const char *key, bool routed, const char *name);
 const char *guard_covering(const json_t *guards, bool routed, const char *name);
 /* Returns the name or pattern in a key of `guards`, or NULL if its kind does not match `routed`. */
 const char *guard_subject(const char *key, bool routed);
-/* Notes a fault of the guard, unless it has one already. */
+/* Records why a guard is ineffective or harmful, unless a reason is recorded already. */
 void guard_note_fault(struct guard_scan *scan, const char *key, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 

@@ -73,7 +73,8 @@ const char *host_tag_now(const struct vport_editor *editor)
 	return POLICY_HOST_ALONE;
 }
 
-/* Returns when the absent address expires, or 0 if it is not absent. */
+/* Returns until when the vport keeps an address that its device has lost, or 0 for any other
+ * address. */
 static uint32_t absent_until(const struct vport_spec *spec, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < spec->host.nr_absent; i++)

@@ -23,7 +23,7 @@
 #define CLAIMS_EACH 64		     /* per vport, so that no VM crowds out the others */
 /* How long a client may probe for duplicates of its new address (RFC 5227 1.1). */
 #define PROBING_NS (15 * SECOND_NS)
-/* Time for a VM to confirm an address that is unconfirmed. */
+/* Time that a VM gets to confirm that it still uses a learned address. */
 #define UNCONFIRMED_NS (2 * SECOND_NS)
 /* How long a VM may be silent about an address that another host's vport has, too. */
 #define CONTESTED_NS (8 * SECOND_NS)
@@ -176,7 +176,7 @@ static bool search_vlans(struct learn *learn, const struct vport *vport, struct 
 	set_probe(learn->object, vport->slot, &kept->address, DFW_PROBE_TO_VM, DFW_PROBE_OPEN);
 	probe.probes = kept->searches > 0;
 	for (int i = 0; i < SEARCH_VLANS; i++) {
-		/* Untagged comes last. */
+		/* The untagged VLAN is tried last. */
 		probe.vlan = kept->vlan = vlans_next(&vport->spec->vlans, kept->vlan);
 		if (ask_vm(&probe) < 0)
 			log_debug("vport %s: cannot ask its VM for an address", vport->spec->name);
@@ -286,8 +286,9 @@ static void ask_learner(struct learn *learn, struct vport *learner, struct claim
 		ask_vport(learn, learner, &claim->address, searched ? kept->vlan : claim->vlan);
 }
 
-/* Asks the possible owners of the address. Asks the network unless the VM has done so. Asks the
- * vport that has learned the address directly, since the network may not reach it. */
+/* Checks whether another machine has the address. Probes the network, unless the VM has done so
+ * itself. A vport that has learned the address is asked directly, since the probe may not reach
+ * it. */
 static void ask_others(struct learn *learn, const struct vport *vport, struct claim *claim)
 {
 	struct address_probe probe = probe_of(vport, &claim->address, claim->vlan, claim->mac);
@@ -325,7 +326,7 @@ static void note_claim(struct learn *learn, const struct vport *vport,
 	uint64_t now = monotonic_ns();
 
 	if (claim) {
-		/* The VM had only asked about the address, and now wants it. */
+		/* The VM had only probed for the address, and now uses it. */
 		if (claim->what == DFW_CLAIM_ASKED)
 			claim->what = event->reason;
 		return;
@@ -341,7 +342,7 @@ static void note_claim(struct learn *learn, const struct vport *vport,
 		.due_ns = event->reason == DFW_CLAIM_FREE ? now : now + ANSWER_NS,
 	};
 	memcpy(claim->mac, event->mac, sizeof(claim->mac));
-	/* Some hosts answer only probes, which we must not broadcast again soon. */
+	/* Reuse a recent answer: some hosts answer only probes, and those are rate-limited. */
 	asked = find_asked_address(learn, address_on(vport, claim->vlan, &claim->address));
 	if (asked && asked->answered_ns && now - asked->answered_ns < PROBING_NS)
 		note_station(claim, asked->station);
@@ -491,8 +492,8 @@ static int take_over(struct learn *learn, const struct wanted *wanted, const str
 	return 0;
 }
 
-/* Marks as unconfirmed all learned addresses of the vport, so that unanswered ones free their
- * entries. */
+/* Makes the VM confirm all its learned addresses, so that those that it no longer uses are
+ * freed. */
 static void unconfirm_all(struct vport *vport)
 {
 	for (size_t i = 0; i < vport->spec->nr_learned; i++)
@@ -753,7 +754,7 @@ static bool check_stations(struct learn *learn, struct claim *claim)
 	return true;
 }
 
-/* Moves the due claims from the list to `due`. */
+/* Moves the address claims whose waiting time is over to `due`. */
 static size_t take_due(struct learn *learn, struct claim *due)
 {
 	size_t nr = 0, kept = 0;

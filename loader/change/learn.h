@@ -46,7 +46,8 @@ struct address_move {
 
 #define LEARN_ASKED 1024
 
-/* An address that we asked for. Its space and its last two bytes index the table. */
+/* An address for which dfwd has sent an ARP or ND query. The table is indexed by its address space
+ * and its last two bytes. */
 struct asked_address {
 	struct space_address address;
 	uint64_t probed_ns;   /* when a probe was last sent */

@@ -270,7 +270,8 @@ int run_vport_copied(struct vport_editor *editor, const struct vport_uuid *reque
 
 	if (r < 0)
 		return r;
-	/* Only a vport created for a move qualifies: it has seen no VM before this one. */
+	/* Only a vport created for an incoming migration qualifies, since no other VM has used
+	 * it. */
 	if (!vport->spec->arriving || !(vport->config.flags & DFW_VPORT_HELD))
 		return fail(-EINVAL, "vport %s: no move brings it to this host", vport->spec->name);
 	return switches_set(editor->object, vport, DFW_VPORT_COPIED, 0);

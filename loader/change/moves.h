@@ -20,8 +20,8 @@ int run_vport_watch(struct vport_editor *editor, const struct vport_watch *reque
 int run_vport_maps(struct vport_editor *editor, const struct vport_layout *request,
 		   struct control_call *call, struct vport_slot *result);
 
-/* The descriptors sent with `hello`: changes, change_losses, the program exchange, its map,
- * tombstones. */
+/* The number of descriptors sent to dfwsyncd with `hello`: the maps changes and change_losses, the
+ * program exchange and its map, and the map tombstones. */
 #define HELLO_FDS 5
 int moves_hello_fds(const struct object *object, int fds[HELLO_FDS]);
 

@@ -45,7 +45,7 @@ static int note_address_change(const struct nlmsghdr *header, void *stale)
 	return MNL_CB_OK;
 }
 
-/* Whether the device or the cluster differs from the spec in more than addresses. */
+/* Whether the host's vport needs an update for another reason than changed IP addresses. */
 static bool host_has_changed(const struct vport_editor *editor, const struct vport_spec *spec)
 {
 	struct link_event link = {};
@@ -65,7 +65,7 @@ static int update_host(struct vport_editor *editor, struct vport *vport, bool co
 		return r;
 	if (!confirm_expired && spec_equal(spec, vport->spec) &&
 	    memcmp(spec->host.mac, vport->spec->host.mac, sizeof(spec->host.mac)) == 0) {
-		/* Only the timers of absent addresses may have changed. */
+		/* Only the expiry times of addresses that the device has lost may have changed. */
 		vport->spec->host = spec->host;
 		return 0;
 	}

@@ -20,7 +20,8 @@ struct vport;
 struct vport_editor;
 
 struct own_host {
-	struct mnl_socket *addresses; /* reports changes; NULL until the host has such a vport */
+	/* netlink socket for address changes; NULL without a host vport */
+	struct mnl_socket *addresses;
 	bool stale;		      /* an address may have changed */
 };
 

@@ -25,7 +25,7 @@
 #define AGAIN_MS	  1000
 #define RETRY_PAUSE_MAX_S 8
 
-/* Gives another chance to the pattern vports that the previous policy refused. */
+/* Retries the vports from device patterns that the previous policy refused. */
 static void include_all(const struct vports *vports)
 {
 	for (size_t i = 0; i < vports->nr; i++)

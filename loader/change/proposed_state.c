@@ -93,7 +93,7 @@ static const struct vport_spec *find_local_owner(const struct proposed_state *st
 	for (size_t i = 0; i < vports->nr; i++) {
 		const struct peer peer = {.local = vports->list[i]->spec};
 
-		/* An arriving vport stands for a VM that another host still runs. */
+		/* The VM of a vport that awaits a migration still runs on another host. */
 		if (!peer.local->arriving && spec_owns(peer.local, space, address) &&
 		    state_update_peer(state, &peer).local == peer.local)
 			return peer.local;

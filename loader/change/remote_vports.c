@@ -213,7 +213,7 @@ int remote_vports_give(struct vport_editor *editor, struct vport *vport, const c
 int remote_vports_end(struct vport_editor *editor, struct vport *vport,
 		      struct policy_errors *errors)
 {
-	/* A held vport still belongs to another host. */
+	/* A vport that is held for a migration still belongs to another host. */
 	if (!(vport->config.flags & DFW_VPORT_HELD))
 		remote_vports_drop(&editor->realised->remote, vport->spec->uuid);
 	return vport_del(editor, vport, errors);

@@ -28,8 +28,9 @@ void remote_vports_note_devices(struct vports *vports);
 /* Applies the changes that time alone brings. Call it once a second. */
 void remote_vports_tick(struct vport_editor *editor);
 
-/* Serves link-remote-vports: changes the list and realises the policy. After a failure the
- * next request realises it again. *duplicates gets the result of claims_duplicates(). */
+/* Serves link-remote-vports: updates the list of other hosts' vports, and the kernel's tables.
+ * After a failure the next request tries again. *duplicates gets the result of
+ * claims_duplicates(). */
 int remote_vports_set(struct vport_editor *editor, const struct remote_news *news,
 		      json_t **duplicates);
 

@@ -40,14 +40,14 @@
 
 struct hook_health {
 	uint32_t ifindex;
-	bool suspect;	      /* to be checked in the next turn */
-	bool open;	      /* a repair has failed or had to wait, and that was reported */
+	bool suspect;	      /* the device is due for a check */
+	bool open;	      /* a repair has failed or was postponed, and that was reported */
 	bool contested;	      /* its repairs are being rate-limited, and that was reported */
 	uint32_t repairs;     /* consecutive repairs */
 	uint64_t repaired_ns; /* when the last repair ended */
 	uint64_t tcx; /* hash_tcx() before the last check, if that left nothing to do; else 0 */
 	uint64_t folder_ns; /* the ctime of the vport's folder of pins */
-	bool folder_whole;  /* a later tick has found the same ctime, and has checked the pins */
+	bool folder_whole;  /* the pins were checked again with this ctime unchanged */
 };
 
 /* The device of a vport or of an uplink. */

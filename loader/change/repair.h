@@ -26,7 +26,7 @@ struct repair {
 	struct hook_probe probe;
 	struct mnl_socket *tc;
 	struct mnl_socket *nftables;		   /* NULL with tcx */
-	struct hook_health *health;		   /* by slot, followed by the uplinks by number */
+	struct hook_health *health;		   /* indexed by vport slot; the uplinks follow */
 	size_t next_hook, next_folder, next_whole; /* round-robin indices in the list of vports */
 	bool any_suspect;
 	bool ask_limits;     /* hooks_expect_rate_limits() may have another answer */

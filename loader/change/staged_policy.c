@@ -260,8 +260,8 @@ static struct row *find_row(const struct dfw_difference_key *key)
 	return table_find(&staged.rows_by_key, key, sizeof(*key));
 }
 
-/* Finds or adds a row. `after` names its staged side; NULL: the rule's name. Returns NULL if the
- * vport is gone, or if there are too many rows. */
+/* Finds or adds a row of the report. `after` names what decides in the staged policy, or is NULL
+ * for the rule's name. Returns NULL if the vport is gone, or if there are too many rows. */
 static struct row *row_of(const struct realised *realised, const struct dfw_difference_key *key,
 			  const char *after)
 {

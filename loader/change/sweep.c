@@ -12,7 +12,7 @@
 
 #define MAX_DEBT_VPORTS 64 /* most vports swept in one call, even when behind */
 
-/* Checking the count spares the sweep of an empty table. */
+/* Reads the vport's flow counter, so that an empty table need not be swept. */
 static bool has_flows(const struct vport *vport)
 {
 	struct dfw_vport_state state;

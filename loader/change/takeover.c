@@ -128,7 +128,7 @@ struct flow_list {
 	struct known *flows;
 	size_t nr;
 	size_t capacity;
-	uint32_t before_cs; /* our datapath has tracked all flows since then */
+	uint32_t before_cs; /* the new datapath has tracked all flows since this time */
 	bool half_open;	    /* the table that is being read */
 };
 

@@ -18,7 +18,8 @@ struct takeover {
 
 /* Call it after the object is opened, before any vport is created. */
 int takeover_begin(struct takeover *takeover);
-/* Call it after the vports are created. Keeps held vports held: another host may have them. */
+/* Call it after the vports are created. Vports that were held for a migration keep dropping all
+ * packets, since another host may own them. */
 int takeover_hold(struct takeover *takeover);
 /* Call it before attaching a vport. Both datapaths run on its device only if the previous one is
  * attached there. */

@@ -329,7 +329,8 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 		r = check_spec_profile(editor->realised, *spec);
 	if (r == 0)
 		r = prepare_change(editor->realised, vport, *spec, &revision, &transaction, errors);
-	/* Both devices deny or decide by the old rules until the new ones are active. */
+	/* Until the new rules are active, both the old and the new device drop or use the old
+	 * rules. */
 	if (r == 0 && moves)
 		r = device_begin(editor->vports, vport, (*spec)->dev, &attaching);
 	if (r < 0)
@@ -503,8 +504,8 @@ void vport_guard_by_pattern(struct vport_editor *editor, const char *device)
 		vports_touch(editor->vports, new.vport, true);
 }
 
-/* Gives the vport a spec that differs only in its quarantine. Needs neither new tables nor the
- * disk. The spec stays the wanted state even after an error. */
+/* Begins or ends a quarantine through the override map, which needs neither new tables nor the
+ * disk. The vport keeps the new spec even after an error. */
 static int force_quarantine(struct vport_editor *editor, struct vport *vport,
 			    struct vport_spec **spec)
 {
@@ -528,7 +529,7 @@ int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
 	const bool lags = realised_lags(editor->realised);
-	/* An override cannot end a quarantine that is compiled into the tables. */
+	/* The override map cannot lift a quarantine that is compiled into the rule tables. */
 	const bool may_force =
 		!spec_is_host(vport->spec) && (on || (lags && !vport_has_quarantine_rules(vport)));
 	int r;
@@ -545,7 +546,7 @@ int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
 		return r;
 	if (!lags || !may_force)
 		r = vport_set(editor, vport, &spec, errors);
-	/* vport_set() has taken the spec if the kernel has it. */
+	/* vport_set() has set `spec` to NULL if the change has reached the kernel. */
 	if (spec && may_force) {
 		policy_errors_free(errors);
 		r = force_quarantine(editor, vport, &spec);

@@ -134,7 +134,8 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 
 	if (r == 0 && plan->vport)
 		r = vport_must_be_ours(realised->instance, plan->vport);
-	/* Another host's list may be older than a migration, or mean its own VM of that name. */
+	/* A list sent by another host may predate a migration, or mean another VM of the same
+	 * name. */
 	if (r == 0 && list->forwarded && !list->request->force && plan->vport &&
 	    plan->vport->ifindex && !is_same_guest(plan->spec, plan->vport->spec))
 		r = fail(-EEXIST,

@@ -6,8 +6,8 @@
 
 struct db;
 
-/* The outcome of dfwd's resolution of conflicting names and addresses, on its way to state.db. Only
- * a vport that another one restricts has an entry. Begin with zeros. */
+/* The resolved conflicts over names and addresses, to be saved in state.db. Only a vport that is
+ * restricted by another has an entry. Initialise it with zeros. */
 struct conflicts {
 	DICT_OF(struct kept_conflict) by_uuid;
 	struct string_set unsaved; /* the uuids whose changes the database lacks */

@@ -17,7 +17,7 @@
 
 /* The hashes of a rule set. Many vports share one, so it is read only once. */
 struct ruleset_hashes {
-	const struct compiled_ruleset *ruleset; /* the wanted one; NULL: not read yet */
+	const struct compiled_ruleset *ruleset; /* the expected rule set; NULL: not read yet */
 	int r;
 	uint64_t found, wanted;
 };
@@ -28,12 +28,12 @@ struct drift {
 	const struct revision *revision;
 	struct arena *arena;
 	struct vport_drift_list *drifted;
-	uint64_t found, wanted; /* hashes */
+	uint64_t found, wanted; /* hashes of the kernel's state and of the expected one */
 	/* Skips checking dfwd's tables against the other hosts' vports. The kernel is still
 	 * compared. */
 	bool only_own;
 	bool tables_differ;
-	struct ruleset_hashes *rules, *rows; /* by the index in the kernel */
+	struct ruleset_hashes *rules, *rows; /* indexed by the rule set's index in the kernel */
 };
 
 /* Records a difference at the vport `name`, or with "*" at all vports. */

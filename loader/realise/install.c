@@ -192,7 +192,7 @@ int install_compiled(struct revision *revision)
 
 	if (!revision->compiled || revision->compiled->nr_vports == 0)
 		return 0;
-	/* Rule sets can be shared with the active bank only if the tables are. */
+	/* Active rule sets can be reused only if the address and service tables are reused, too. */
 	shared = find_tables(revision);
 	if (shared == 0)
 		shared = install_new_tables(revision->realised->object, revision->compiled,
@@ -403,7 +403,8 @@ int install_fill(struct revision *revision)
 	return 0;
 }
 
-/* The inactive bank gets a new map, or the active bank's. `installed` may be NULL. */
+/* Puts a vport's maps into the standby set (inactive bank): new ones, or the active ones if
+ * unchanged. `installed` may be NULL. */
 static int install_bank(struct revision *revision, const struct vport *vport,
 			const struct installed_vport *installed)
 {

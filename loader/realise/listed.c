@@ -32,7 +32,7 @@ void listed_close(struct listed *listed)
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-/* Inserts the items that are neither tombstones nor in `except`. */
+/* Inserts the addresses that are still in some group, and are not in `except`. */
 static int insert_listed(int map, const struct prefix_list *items, const struct prefix_list *except)
 {
 	struct dfw_addr keys[INSERT_AT_ONCE];

@@ -32,7 +32,7 @@ int listed_write(struct listed *listed, const struct object *object);
 /* Frees the elements of addresses that have left all groups, if they are the majority. */
 int listed_tidy(struct listed *listed, const struct object *object);
 
-/* Hash the kernel's list and dfwd's, without tombstones. */
+/* Hashes the kernel's list and dfwd's, without the addresses that have left all groups. */
 int listed_hashes(const struct listed *listed, const struct object *object, uint64_t *found,
 		  uint64_t *wanted);
 

@@ -265,7 +265,7 @@ static int fit(struct revision *revision, enum scope scope)
 		return r;
 	if (resolution->specs.nr && !live->compiled)
 		return -ENOTSUP;
-	/* Whether any vport has a reserved address is a flag in the configs of all. */
+	/* Every vport's config has a flag that says whether any vport has a reserved address. */
 	if (!resolution->nr_reserved != !live->effective_vports.nr_reserved ||
 	    (scope == SCOPE_CHANGE &&
 	     resolution->now.nr > FEW_VPORTS + live->effective_vports.nr / 4))
@@ -433,7 +433,7 @@ static void resolve(struct revision *revision)
 {
 	struct realised *realised = revision->realised;
 
-	/* Programs that began before the flip may still count in the previous maps. */
+	/* Packets that arrived before the switch may still be counted in the previous maps. */
 	if (counts_move(revision))
 		realised->unwatched = object_grace_period(realised->object) == 0;
 	for (size_t i = 0; i < revision->wanted.nr; i++)

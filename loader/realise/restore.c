@@ -301,7 +301,7 @@ static int restore_one(struct realised *realised, struct vport_spec *stored, str
 	if (r < 0)
 		return r;
 	slot_set_put(&realised->vports->uneven, vport->slot, true);
-	/* A move has ended, and the database does not know yet. */
+	/* A migration has completed, but dfwd ended before it saved that. */
 	if (was_arriving && !vport->spec->arriving)
 		vports_touch(realised->vports, vport, true);
 	TAKE_PTR(vport);

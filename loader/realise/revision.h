@@ -15,14 +15,14 @@ struct installed_vport {
 	uint64_t actions[DFW_DIRECTIONS];
 	bool same_config; /* the active config map is reused */
 	bool same_rules;  /* the active `hits` map is reused, with its counts */
-	bool opens;	  /* `config` only lacks DFW_VPORT_READY, which is set without a flip */
+	bool opens;	  /* `config` only lacks DFW_VPORT_READY, which is set in place */
 };
 
 struct revision {
 	struct realised *realised;
 	const struct policy *policy; /* NULL: none */
 	uint32_t generation;
-	bool rollback;	   /* if it cannot be built, overrides stand in for it */
+	bool rollback;	   /* if its tables cannot be built, the override map enforces it */
 	int compile_error; /* why a rollback did not compile: a negative errno, or 0 */
 	/* For an in-place change, the next two members have only the affected vports. */
 	struct wanted wanted;
@@ -69,7 +69,7 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 		     const struct compiled_vport *vport, struct installed_vport *installed);
 /* Queues the maps that the inactive bank lacks. */
 int install_vports(struct revision *revision);
-/* Activates a bank as the next revision. Returns 0 or a negative errno. */
+/* Switches the datapath to a bank, one of its two sets of maps. Returns 0 or a negative errno. */
 int revision_activate(struct realised *realised, uint32_t generation, uint16_t bank);
 
 #endif

@@ -150,9 +150,9 @@ static bool any_is_held(struct dfwd *d)
 	return false;
 }
 
-/* Saving waits while a vport is held: the disk can be slow, and that VM may stall until the next
- * request is answered. The delay is safe, since a start trusts the kernel over state.db, and
- * dfwsyncd resends the remote vports. */
+/* Saves the vports, but postpones that during a migration: the disk can be slow, and the VM may be
+ * stalled until the next request is answered. The delay is safe, since a start trusts the kernel
+ * over state.db, and dfwsyncd resends the remote vports. */
 static void save_lists(struct dfwd *d)
 {
 	struct cluster_link *cluster = &d->cluster;

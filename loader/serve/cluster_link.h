@@ -19,9 +19,9 @@ struct cluster_link {
 	/* when the lists are written at the latest; 0: nothing is to be written */
 	uint64_t save_ns;
 	uint64_t save_retry_ns;	      /* when to write them again after a failure */
-	struct slot_set held;	      /* the vports that may be held */
+	struct slot_set held;	      /* the vports that may be held for a migration */
 	struct audit_backlog audited; /* audit entries that dfwsyncd has not got yet */
-	bool watches_capacity;	      /* packets wait until the socket takes more */
+	bool watches_capacity;	      /* messages are queued until the socket is writable */
 	bool refused;		      /* a failure to connect has been logged */
 };
 

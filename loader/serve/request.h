@@ -12,7 +12,7 @@ struct dfwd;
 struct reply {
 	json_t *result;		     /* NULL: {} */
 	struct policy_errors errors; /* the policy's errors */
-	bool untrusted;		     /* the request comes from a host that is no operator */
+	bool untrusted;		     /* the request comes from a host without the operator role */
 	const char *from;	     /* the asking host, by its certificate; NULL: this one */
 	struct control_call
 		*call; /* a handler that replies later takes the call, and stores NULL */

@@ -33,7 +33,7 @@ struct listener {
 	/* Receives dfwd's own events, which have no sequence number yet. events.h has the
 	 * topics. */
 	void (*take_own)(void *part, char topic, const struct event_record *event);
-	/* The vport is deleted, or has moved away. Its flows are still there. */
+	/* Called when a vport is deleted or has migrated away, while its flows still exist. */
 	void (*vport_leaves)(void *part, const struct vport *vport);
 	void (*tick)(void *part); /* each second */
 	void (*close)(void *part);

@@ -33,7 +33,7 @@ int migrated_add(struct migrated *migrated, const struct vport_spec *spec);
 void migrated_write(const struct migrated *migrated, struct db *db);
 void migrated_saved(struct migrated *migrated);
 
-/* The vport is this host's again: forgets its records that name no other device. */
+/* Forgets the records of a vport that is back on this host, unless they name another device. */
 void migrated_back(struct migrated *migrated, const struct vport_spec *spec);
 /* For an operator's command: forgets the vports of that name, and those with the device of `spec`.
  * Either may be NULL. Returns whether there were any. */

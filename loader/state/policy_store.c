@@ -151,7 +151,8 @@ int store_prepare(struct policy_store *store, uint32_t number, const json_t *bun
 
 	if (!saved)
 		return fail(-EINVAL, BUNDLE_FORM_TEXT);
-	/* The new generation would displace an active one that is still marked as prepared. */
+	/* First record the active generation. While it is marked as prepared, the new one would
+	 * replace it. */
 	if (store->active_unsaved)
 		r = store_flush(store);
 	if (r == 0)

@@ -27,7 +27,7 @@ struct policy_store {
 	uint64_t texts;	   /* hash of the active generation's texts; 0: unknown */
 	/* The commit-confirm deadlines of both generations, see commit_confirm.h; 0: none. */
 	uint64_t confirm_ms, prepared_confirm_ms;
-	/* What the kernel has, and store_flush() must still write. */
+	/* Changes that the kernel has, and that store_flush() must still write. */
 	bool active_unsaved;
 	bool revert_unsaved;
 };
@@ -38,13 +38,10 @@ struct policy_store {
  * over the database. */
 int store_open(struct policy_store *store, const struct instance *instance, uint32_t in_kernel);
 
-/*
- * Step 1. The bundle has "main" and "files", and optionally an author, "comment" and
- * "confirm" (see commit_confirm_begin()). A cluster's bundle also has "object", its name, and
- * "applied_at". A rollback is saved even if the disk is full.
- *
- * A cluster's generation may have the number of a local one, and then replaces it.
- */
+/* Saves a generation as prepared. The bundle has "main" and "files", and optionally an author,
+ * "comment" and "confirm" (see commit_confirm_begin()). A cluster's bundle also has "object", its
+ * name, and "applied_at". A rollback is saved even if the disk is full. A cluster's generation may
+ * have the number of a local one, and then replaces it. */
 int store_prepare(struct policy_store *store, uint32_t number, const json_t *bundle,
 		  const char *cause);
 /* Marks the prepared generation as active. It counts as active even after an error, since the
@@ -55,8 +52,8 @@ void store_abort(struct policy_store *store);
 /* Writes what `active_unsaved` and `revert_unsaved` stand for, even if the disk is full. */
 int store_flush(struct policy_store *store);
 
-/* Saves a generation of the cluster that is not active. If it is the losing side of a fork, "lost"
- * is its previous number, under which it is deleted. */
+/* Saves an inactive generation of the cluster. If it has lost against a concurrent one, "lost" in
+ * the bundle is its previous number, under which it is deleted. */
 int store_save(struct policy_store *store, uint32_t number, const json_t *bundle);
 
 /* Reads a generation; generation_json() lists its keys. Errors are logged, even -ENOENT. */

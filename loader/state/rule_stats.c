@@ -19,12 +19,12 @@
 
 struct stats_entry {
 	struct dfw_rule_total_key rule;
-	uint8_t action;		  /* the counts are of this action; 0: not known yet */
+	uint8_t action;		  /* the rule's action when these hits were counted; 0: unknown */
 	int64_t since;		  /* when the rule appeared */
 	struct hit_counts gone;	  /* counts that the kernel no longer has */
 	struct hit_counts now;	  /* the kernel's counts in the last round; a reboot clears them */
-	struct hit_counts coming; /* sum of the current round */
-	bool wanted;		  /* see forget_previous() */
+	struct hit_counts coming; /* the counts so far in the current round over all vports */
+	bool wanted;		  /* the current policy has the rule */
 	bool saved;		  /* the database has these values */
 };
 

@@ -38,7 +38,8 @@ struct vports {
 	struct migrated migrated; /* increment `changes` after changing this */
 	/* {uuid: vport} of the backup, until a restored host has caught up; otherwise NULL. */
 	json_t *restored;
-	/* The vports whose inactive bank may have another config or other rules. */
+	/* The vports whose standby copy of the maps (the inactive bank) may differ from the active
+	 * one. */
 	struct slot_set uneven;
 	/* Work that is deferred until a request has been answered. vports_touch() notes it, and
 	 * cluster_link.c does it at the end of each turn of the loop. */
@@ -51,8 +52,8 @@ struct vports {
 	} news;
 };
 
-/* Must follow each change of a listed vport outside a revision, if dfwsyncd or the policy can see
- * it. With `save`, state.db has to get the change, too. */
+/* Marks a vport as changed, for dfwsyncd and the policy's tables. Call it after each change that
+ * does not go through a revision. With `save`, the change is also written to state.db. */
 void vports_touch(struct vports *vports, const struct vport *vport, bool save);
 
 struct vport *vports_find(const struct vports *vports, const char *name);
