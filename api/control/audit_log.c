@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Makes the entries of a host's audit log, and queues them for other processes. */
-#include <pwd.h>
-
 #include <dfw/api.h>
 
 #include "api/pins/event_text.h"
@@ -12,52 +10,9 @@
 #include "prefix_list.h"
 #include "log.h"
 
-#define LOGIN_UID      "/proc/self/loginuid"
 #define NAME_BYTES     128
 #define ARGUMENT_BYTES 1024 /* the size of one argument, as JSON */
 #define MOST_ARGUMENTS 32
-
-static char acting_user[NAME_BYTES];
-
-void audit_act_as(const char *name, const char *token_id)
-{
-	char host[65] = "?";
-
-	gethostname(host, sizeof(host) - 1);
-	acting_user[0] = '\0';
-	if (name)
-		snprintf(acting_user, sizeof(acting_user), "%.64s@%.44s/%.16s", name, host,
-			 token_id);
-}
-
-const char *audit_user(void)
-{
-	static char name[NAME_BYTES];
-	const char *user = getenv("SUDO_USER");
-	_cleanup_free_ char *text = NULL;
-	const struct passwd *entry;
-	char host[65] = "?";
-	uid_t login = (uid_t)-1; /* also the kernel's loginuid when it is unset */
-	size_t bytes;
-
-	if (acting_user[0] || name[0])
-		return acting_user[0] ? acting_user : name;
-	gethostname(host, sizeof(host) - 1);
-	if (file_read(LOGIN_UID, 32, &text, &bytes) == 0 && bytes)
-		login = (uid_t)strtoul(text, NULL, 10);
-	/* If the login user is root or unknown, prefer the user that sudo reports. */
-	if ((login != (uid_t)-1 && login != 0) || !user || !user[0]) {
-		if (login == (uid_t)-1)
-			login = getuid();
-		entry = getpwuid(login);
-		user = entry ? entry->pw_name : NULL;
-	}
-	if (user)
-		snprintf(name, sizeof(name), "%.60s@%s", user, host);
-	else
-		snprintf(name, sizeof(name), "%u@%s", login, host);
-	return name;
-}
 
 /* ---- Entries --------------------------------------------------------------------------------- */
 
