@@ -520,9 +520,9 @@ static struct db *new_handle(const char *path, const struct db_format *format)
  * (sqlite.org/security.html). The write-ahead log outlives the handle, since it holds the reserve,
  * and since a reader on a read-only mount could not create it.
  */
-static int connect_to(struct db *db, const char *name, int flags)
+static int connect_to(struct db *db, const char *name, int flags, const char *vfs)
 {
-	int r = check(db, sqlite3_open_v2(name, &db->sqlite, flags | SQLITE_OPEN_NOMUTEX, NULL));
+	int r = check(db, sqlite3_open_v2(name, &db->sqlite, flags | SQLITE_OPEN_NOMUTEX, vfs));
 
 	if (r < 0)
 		return r;
@@ -539,7 +539,7 @@ static int connect_to(struct db *db, const char *name, int flags)
 
 static int connect_to_memory(struct db *db)
 {
-	return connect_to(db, ":memory:", SQLITE_OPEN_READWRITE);
+	return connect_to(db, ":memory:", SQLITE_OPEN_READWRITE, NULL);
 }
 
 static int check_format(struct db *db)
@@ -652,7 +652,7 @@ int db_open(const char *path, const struct db_format *format, struct db **opened
 		r = create_file(path, format);
 	if (r < 0)
 		return r;
-	r = connect_to(db, path, SQLITE_OPEN_READWRITE);
+	r = connect_to(db, path, SQLITE_OPEN_READWRITE, NULL);
 	if (r < 0)
 		return r;
 	/* A file that is refused must stay as it is. db_close() checkpoints the others. */
@@ -721,10 +721,33 @@ int db_open_readonly(const char *path, const struct db_format *format, struct db
 	if (r < 0)
 		return r;
 	avoid_needless_writes();
-	r = connect_to(db, name_for_reader(&arena, path), SQLITE_OPEN_READONLY | SQLITE_OPEN_URI);
+	r = connect_to(db, name_for_reader(&arena, path), SQLITE_OPEN_READONLY | SQLITE_OPEN_URI,
+		       NULL);
 	if (r < 0)
 		return r;
 	r = check_format(db);
+	if (r < 0)
+		return r;
+	*opened = TAKE_PTR(db);
+	return 0;
+}
+
+int db_open_unlocked(const char *path, const struct db_format *format, struct db **opened)
+{
+	_cleanup_db_ struct db *db = new_handle(path, format);
+	int r = check_file(db);
+
+	if (r < 0)
+		return r;
+	avoid_needless_writes();
+	r = connect_to(db, path, SQLITE_OPEN_READONLY, "unix-none");
+	if (r < 0)
+		return r;
+	sqlite3_db_config(db->sqlite, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
+	/* In this mode SQLite builds a private index of the write-ahead log. */
+	r = execute(db, "PRAGMA locking_mode = EXCLUSIVE");
+	if (r == 0)
+		r = check_format(db);
 	if (r < 0)
 		return r;
 	*opened = TAKE_PTR(db);

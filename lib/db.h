@@ -56,6 +56,9 @@ struct db_format {
 int db_open(const char *path, const struct db_format *format, struct db **db);
 /* Opens a database for reading. Returns -ENOENT, and logs nothing, if the file is missing. */
 int db_open_readonly(const char *path, const struct db_format *format, struct db **db);
+/* Like db_open_readonly(), but ignores all locks: a writer that hangs on a stalled disk may hold
+ * one that readers need. The caller must know that nothing writes to the database. */
+int db_open_unlocked(const char *path, const struct db_format *format, struct db **db);
 /* Checks the integrity of a table, or with NULL of the whole database. */
 int db_check(struct db *db, const char *table);
 /* Closes *db unless it is NULL, and sets it to NULL. Its queries and transactions must be over. */

@@ -239,6 +239,6 @@ bool watchdog_wait(struct watchdog *watchdog)
 	wait_for_dfwd(watchdog);
 	if (!is_needed(watchdog) || !fence_dfwd(watchdog))
 		return false;
-	snapshot_update(&watchdog->snapshot, watchdog->instance);
+	snapshot_finish(&watchdog->snapshot, watchdog->instance);
 	return true;
 }

@@ -27,7 +27,8 @@ static void update_config(struct snapshot *snapshot, const struct instance *inst
 
 /* ---- The database ---------------------------------------------------------------------------- */
 
-#define COPY_TIMEOUT_S 1
+#define COPY_TIMEOUT_S	    1
+#define LAST_COPY_TIMEOUT_S 5
 
 static void *copy_if_changed(void *data)
 {
@@ -43,6 +44,18 @@ static void *copy_if_changed(void *data)
 	return NULL;
 }
 
+/* A dfwd that hangs in a write may hold a lock that keeps all ordinary readers out. */
+static void *copy_unlocked(void *data)
+{
+	struct snapshot_copier *copier = data;
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/" STATE_DB_FILE, copier->directory);
+	if (db_open_unlocked(path, &state_db_format, &copier->source) == 0)
+		db_backup(copier->source, &copier->copy);
+	return NULL;
+}
+
 /* The caller forks afterwards, so this leaves neither a thread nor an open file behind. */
 static int make_first_copy(struct snapshot *snapshot, const struct instance *instance)
 {
@@ -55,17 +68,16 @@ static int make_first_copy(struct snapshot *snapshot, const struct instance *ins
 	return db_backup(source, &snapshot->db);
 }
 
-/* Refreshes the copy of the database. After a timeout the thread goes on, and a later call collects
- * its result. */
-static void update_copy(struct snapshot *snapshot)
+/* A copy that does not end in time goes on, and a later call takes it. */
+static void update_copy(struct snapshot *snapshot, struct snapshot_copier *copier,
+			void *(*copy)(void *), int timeout_s)
 {
-	struct snapshot_copier *copier = &snapshot->copier;
 	struct timespec deadline;
 
-	if (!copier->running && pthread_create(&copier->thread, NULL, copy_if_changed, copier) != 0)
+	if (!copier->running && pthread_create(&copier->thread, NULL, copy, copier) != 0)
 		return;
 	clock_gettime(CLOCK_MONOTONIC, &deadline);
-	deadline.tv_sec += COPY_TIMEOUT_S;
+	deadline.tv_sec += timeout_s;
 	copier->running =
 		pthread_clockjoin_np(copier->thread, NULL, CLOCK_MONOTONIC, &deadline) != 0;
 	if (copier->running || !copier->copy)
@@ -74,15 +86,19 @@ static void update_copy(struct snapshot *snapshot)
 	snapshot->db = TAKE_PTR(copier->copy);
 }
 
-void snapshot_close(struct snapshot *snapshot)
+static void close_copier(struct snapshot_copier *copier)
 {
-	struct snapshot_copier *copier = &snapshot->copier;
-
 	if (copier->running)
 		pthread_join(copier->thread, NULL);
 	copier->running = false;
 	db_close(&copier->source);
 	db_close(&copier->copy);
+}
+
+void snapshot_close(struct snapshot *snapshot)
+{
+	close_copier(&snapshot->copier);
+	close_copier(&snapshot->last_copier);
 	db_close(&snapshot->db);
 }
 
@@ -93,6 +109,13 @@ int snapshot_update(struct snapshot *snapshot, const struct instance *instance)
 	update_config(snapshot, instance, first);
 	if (first)
 		return make_first_copy(snapshot, instance);
-	update_copy(snapshot);
+	update_copy(snapshot, &snapshot->copier, copy_if_changed, COPY_TIMEOUT_S);
 	return 0;
+}
+
+void snapshot_finish(struct snapshot *snapshot, const struct instance *instance)
+{
+	update_config(snapshot, instance, false);
+	snapshot->last_copier.directory = instance->state_dir;
+	update_copy(snapshot, &snapshot->last_copier, copy_unlocked, LAST_COPY_TIMEOUT_S);
 }

@@ -21,7 +21,7 @@ struct snapshot_copier {
 /* A copy in memory of the inputs from which dfwd builds the kernel's tables. Begin with zeros. */
 struct snapshot {
 	struct db *db; /* a writable copy of state.db */
-	struct snapshot_copier copier;
+	struct snapshot_copier copier, last_copier;
 	struct stat config_stat;
 	struct config config; /* the last valid configuration */
 };
@@ -30,6 +30,9 @@ struct snapshot {
  * Later ones keep the previous copy if the disk stalls or fails. Call it every second, so that the
  * configuration's inode stays cached. */
 int snapshot_update(struct snapshot *snapshot, const struct instance *instance);
+
+/* Makes a last copy, once dfwd has ended or has been told to restart. */
+void snapshot_finish(struct snapshot *snapshot, const struct instance *instance);
 
 /* Closes the databases. This may wait for the disk. */
 void snapshot_close(struct snapshot *snapshot);

@@ -46,7 +46,11 @@ recovers() { until_true 60 is_recorded && until_true 60 ctl status --drift && re
 stalled() { try && freeze && reverts && thaw && recovers; }
 it "dfwd reverts on a stalled disk, and records that later" stalled
 has_read() { grep -q "tcp 7000" "$TMP/reader"; }
-readable() { freeze && background reader ctl policy show && until_true 60 has_read && thaw; }
+# dfwd is paused, so that it cannot get stuck while it holds a lock of the database.
+readable() {
+    kill -STOP "$DFWD_PID" && freeze && background reader ctl policy show &&
+        until_true 60 has_read && thaw
+}
 it "the saved policy can be read from a stalled disk" readable
 stopped() { try && kill -STOP "$DFWD_PID" && reverts && recovers; }
 it "a dfwd that was stopped by a signal reverts" stopped

@@ -248,6 +248,28 @@ static void test_files(const struct twin *twin)
 	}
 }
 
+static void test_hung_writer(void)
+{
+	TEST("the latest commit can be copied while a hung writer holds all locks")
+	{
+		/* SQLite's locks are these bytes of the index of the write-ahead log. */
+		struct flock all = {.l_type = F_WRLCK, .l_start = 120, .l_len = 8};
+		_cleanup_db_ struct db *writer = NULL, *reader = NULL, *copy = NULL;
+		_cleanup_close_ int index = -1;
+		int64_t value = 0;
+
+		if (!CHECK(db_open("hung.db", &format, &writer) == 0))
+			continue;
+		CHECK(db_run_as(writer, DB_WRITE, "INSERT INTO items VALUES (1, 7)") >= 0);
+		index = open("hung.db-shm", O_RDWR);
+		CHECK(fcntl(index, F_OFD_SETLK, &all) == 0);
+		CHECK(db_open_unlocked("hung.db", &format, &reader) == 0 &&
+		      db_backup(reader, &copy) == 0 &&
+		      db_get_int(copy, &value, "SELECT value FROM items") == 0);
+		CHECK(value == 7);
+	}
+}
+
 int main(void)
 {
 	char folder[] = "/dev/shm/dfw-db.XXXXXX"; /* not every file system can reserve space */
@@ -261,6 +283,7 @@ int main(void)
 	if (db_open(PATH, &format, &db) < 0)
 		return EXIT_FAILURE;
 	test_transactions(&twin);
+	test_hung_writer();
 	test_files(&twin);
 	db_close(&db);
 	directory_remove(folder);
