@@ -68,7 +68,8 @@ static int make_first_copy(struct snapshot *snapshot, const struct instance *ins
 	return db_backup(source, &snapshot->db);
 }
 
-/* A copy that does not end in time goes on, and a later call takes it. */
+/* Refreshes the copy of the database. After a timeout the thread goes on, and a later call collects
+ * its result. */
 static void update_copy(struct snapshot *snapshot, struct snapshot_copier *copier,
 			void *(*copy)(void *), int timeout_s)
 {
