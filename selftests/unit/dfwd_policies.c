@@ -182,6 +182,8 @@ static void test_guards(void)
 			      adds_vport(3, "--adopt 600"));
 			CHECK(segment(&served, to_vm, TH_ACK, 10));
 			CHECK(!segment(&asked, to_vm, TH_ACK, 10));
+			/* A new port, since a repeated segment would be answered by a RST. */
+			served.peer_port += to_vm;
 			served.vm = 1;
 			CHECK(!segment(&served, to_vm, TH_ACK, 10));
 			CHECK(does("vport del vm3"));
