@@ -15,6 +15,7 @@
 #include "loader/state/vports.h"
 #include "log.h"
 #include "moves.h"
+#include "policy/followed.h"
 #include "policy/language/model.h"
 #include "remote_vports.h"
 #include "uuid.h"
@@ -488,15 +489,56 @@ int run_vport_release(struct vport_editor *editor, const struct vport_release *r
 
 /* ---- Returning ------------------------------------------------------------------------------- */
 
-/* If the VM has got a new vport of the same name on another host, continues with that one. */
-static void take_successor(const struct remote_vports *remote, struct vport_spec *spec)
+static const char *followed_id(const struct policy_vport *vport)
 {
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		if (streq(vport->tags[i].key, FOLLOW_ID_TAG))
+			return vport->tags[i].value;
+	return NULL;
+}
+
+/* dfw-follow renames a vport by replacing it. Returns the vport of another host that stands for the
+ * same NIC of the platform, or NULL. */
+static const struct remote_vport *find_renamed(const struct vport_editor *editor,
+					       const struct vport_spec *spec)
+{
+	const struct remote_vports *remote = &editor->realised->remote;
+	const struct policy_vport own = vport_of_spec(spec);
+	const char *id = followed_id(&own);
+
+	for (size_t i = 0; id && i < remote->nr; i++) {
+		const struct remote_vport *other = remote->list[i];
+
+		if (other->is_host || !streq(followed_id(&other->vport), id))
+			continue;
+		/* This host must not vouch for a reserved name that a plain member has made up. */
+		if (!vports_find(editor->vports, other->vport.name) &&
+		    remote_lacks_grant(other, editor->realised->policy) == 0)
+			return other;
+	}
+	return NULL;
+}
+
+/* Another host may have replaced the VM's vport by one of the same name, or by a renamed one. The
+ * replacement returns then, since it has the operator's latest settings. */
+static void take_successor(const struct vport_editor *editor, struct vport_spec *spec)
+{
+	const struct remote_vports *remote = &editor->realised->remote;
 	const json_t *json = remote_vports_named(remote, spec->name);
 	_cleanup_spec_ struct vport_spec *successor = NULL;
+	const struct remote_vport *renamed;
 
-	if (json && !remote_vports_find(remote, spec->uuid) &&
-	    spec_from_json(json, &successor) == 0 && spec_takes_mac(spec, successor->macs[0].bytes))
+	if (remote_vports_find(remote, spec->uuid))
+		return;
+	renamed = find_renamed(editor, spec);
+	if (renamed)
+		json = renamed->json;
+	if (!json || spec_from_json(json, &successor) < 0)
+		return;
+	if (renamed || spec_takes_mac(spec, successor->macs[0].bytes)) {
 		memcpy(spec->uuid, successor->uuid, sizeof(spec->uuid));
+		strcpy(spec->name, successor->name);
+	}
 }
 
 int moves_return(struct vport_editor *editor, const char *migrated)
@@ -506,7 +548,7 @@ int moves_return(struct vport_editor *editor, const char *migrated)
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	const struct remote_vport *owners;
 	struct vport *vport;
-	char path[PATH_MAX];
+	char path[PATH_MAX], name[DFW_VPORT_NAME_LEN];
 	int r = json ? spec_from_json(json, &spec) : -ENOMEM;
 
 	if (r < 0)
@@ -517,7 +559,8 @@ int moves_return(struct vport_editor *editor, const char *migrated)
 		access(state_dir_path(editor->instance, CONTROL_CLUSTER_FILE, path), F_OK) == 0;
 	spec->vm_stopped = false;
 	spec->epoch = 1;
-	take_successor(&editor->realised->remote, spec);
+	take_successor(editor, spec);
+	strcpy(name, spec->name);
 	if (vports_find_uuid(editor->vports, spec->uuid))
 		r = fail(-EEXIST, "vport %s has another device now", spec->name);
 	else
@@ -531,7 +574,7 @@ int moves_return(struct vport_editor *editor, const char *migrated)
 			    errors.nr ? errors.list[0].text : failure_text(r));
 		return r;
 	}
-	vport = vports_find(editor->vports, json_text(json, "name"));
+	vport = vports_find(editor->vports, name);
 	vport->returned = true;
 	log_notice("vport %s: has left this host, but its device %s is here again",
 		   vport->spec->name, vport->spec->dev);
