@@ -15,6 +15,11 @@
 #define FOLLOW_TAG    "dfw-follow" /* marks a follower's vports; its value is the follower's name */
 #define FOLLOW_ID_TAG "dfw-id"
 
+/* These groups list tags of Proxmox VE for `policy lint`. A guest's owner cannot set the registered
+ * tags. If the second group exists, the owner can set only the tags in it. */
+#define PVE_REGISTERED_TAGS "pve-registered-tags"
+#define PVE_FREE_TAGS	    "pve-free-tags"
+
 /* This value of the tag POLICY_QUARANTINE says that a follower has begun the quarantine, and will
  * end it. An operator's `quarantine` replaces it. */
 #define FOLLOW_FAULT "fault"

@@ -347,6 +347,8 @@ const struct command policy_lint_command = {
 		   "guard-dns refuses every query of a vport, the rule lets DNS over TLS or HTTPS "
 		   "evade that guard, or it does nothing but let its names be asked. "
 		   "resolver: it has host names, but no rule names a resolver for a vport.\n"
+		   "tenant: a rule or a tier rests on a tag, a label, a name or a DNS answer that "
+		   "a tenant of Proxmox VE or Kubernetes controls.\n"
 		   "A stopped VM counts as running. But a rule is not called never, shadowed or "
 		   "redundant if it matters while that VM's addresses are ambiguous.",
 	.operation = "policy-lint",

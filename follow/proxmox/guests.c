@@ -34,31 +34,11 @@ static const char *option(const struct guest_reader *reader, const char *line, c
 	return nic_setting(reader->scratch, string_or(line, ""), name);
 }
 
-/* "app-web" is the tag app=web. Each tag is also a key, with the value "yes". */
-static struct string_map *read_tags(const struct guest_reader *reader)
+static struct pve_tags read_tags(const struct guest_reader *reader)
 {
-	struct arena *arena = reader->arena;
 	const char *text = printable_text(reader->scratch, string_or(setting(reader, "tags"), ""));
-	struct string_map *tags = arena_new(arena, struct string_map, 1);
-	char *rest = arena_strdup(arena, text), *tag, *dash;
-	_cleanup_dict_ DICT_OF(const char) values = {};
 
-	while ((tag = strsep(&rest, ";, "))) {
-		/* Skip tags that begin with "dfw-": they are reserved, and a guest's owner must not
-		 * set them. */
-		if (!*tag || strncmp(tag, "dfw-", 4) == 0)
-			continue;
-		if (!dict_has(&values, tag))
-			dict_put(&values, tag, "yes");
-		dash = strchr(tag, '-');
-		if (dash && dash > tag) {
-			*dash = '\0';
-			dict_put(&values, tag, dash + 1);
-		}
-	}
-	dict_for_each (value, &values)
-		tags_add(arena, tags, arena_strdup(arena, dict_key(value)), value);
-	return tags;
+	return pve_read_tags(reader->arena, &reader->cluster->tag_access, text);
 }
 
 /* In Proxmox VE a NIC without a VLAN tag is a trunk for all VLANs of its bridge. dfw allows that
@@ -259,6 +239,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 	const char *name = setting(reader, guest->container ? "hostname" : "name");
 	const char *bridge = option(reader, net, "bridge"), *mac = NULL;
 	struct arena *arena = reader->arena;
+	const struct pve_tags tags = read_tags(reader);
 	struct wanted_vport vport;
 	uint8_t bytes[6];
 	bool unfiltered;
@@ -273,6 +254,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 	vport = (struct wanted_vport){
 		.id = arena_printf(arena, "%s.net%u", guest->id, nic),
 		.name = nic_vport_name(arena, name, nic),
+		.fault = tags.fault,
 		.limited = strtod(option(reader, net, "rate"), NULL) > 0,
 		.ips_optional = true, /* Proxmox VE allows two guests to have the same address. */
 		.settings.dev = arena_printf(arena, "%s%si%u", guest->container ? "veth" : "tap",
@@ -280,7 +262,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		.settings.macs = strings_of(arena, mac),
 		.settings.ips = read_addresses(reader, nic, net, mac),
 		.settings.networks = strings_of(arena, dict_get(&cluster->sdn->networks, bridge)),
-		.settings.tags = read_tags(reader),
+		.settings.tags = tags.tags,
 		.settings.profile = cluster->profile,
 	};
 	if (streq(guest->node, cluster->node))

@@ -47,6 +47,13 @@ struct pve_members {
 	struct string_map addresses; /* by node */
 };
 
+/* The tags that datacenter.cfg lets a guest's owner add and remove. Zeroed: all. */
+struct pve_tag_access {
+	struct string_list registered; /* never these */
+	bool only_listed;
+	struct string_list listed;
+};
+
 /* The files that concern all guests and nodes. */
 struct pve_cluster {
 	const char *node;    /* the name of this node */
@@ -55,6 +62,7 @@ struct pve_cluster {
 	bool filters_node;   /* this node gets vports; all nodes have rules in any case */
 	const struct pve_sdn *sdn;
 	struct pve_members members;
+	struct pve_tag_access tag_access;
 	const char *corosync;
 	struct pve_address_list addresses; /* the addresses of this host */
 	bool nftables;			   /* some node has the firewall for nftables */
@@ -81,6 +89,22 @@ const struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const ch
 			      const char *ipam);
 struct follow_object *pve_guest_object(struct arena *arena, const struct pve_cluster *cluster,
 				       const struct pve_guest *guest);
+
+/* ---- tags.c ---------------------------------------------------------------------------------- */
+
+struct pve_tags {
+	struct string_map *tags;
+	const char *fault; /* why the guest must be in quarantine, or NULL */
+};
+
+/* `text` is datacenter.cfg. The result lasts as long as `scratch`. */
+struct pve_tag_access pve_read_tag_access(struct firewall *scratch, const char *text);
+/* `text` is the value of the line "tags" in a guest's configuration. */
+struct pve_tags pve_read_tags(struct arena *arena, const struct pve_tag_access *access,
+			      const char *text);
+/* Returns the object that defines the group PVE_REGISTERED_TAGS or PVE_FREE_TAGS. */
+struct follow_object *pve_tag_access_object(struct arena *arena,
+					    const struct pve_tag_access *access);
 
 /* ---- nodes.c --------------------------------------------------------------------------------- */
 

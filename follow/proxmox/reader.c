@@ -19,10 +19,10 @@
 #define PVE_MAX_NICS (DFW_MAX_RULESETS / 4 * 7 / 8)
 
 static const char *const pve_patterns[] = {
-	".members",	      "corosync.conf",		"firewall/*.fw",
-	"nodes/*/",	      "nodes/*/host.fw",	"nodes/*/qemu-server/*.conf",
-	"nodes/*/lxc/*.conf", "sdn/.running-config",	"sdn/*nets.cfg",
-	"sdn/firewall/*.fw",  "sdn/pve-ipam-state.json"};
+	".members",	      "corosync.conf",		 "firewall/*.fw",
+	"nodes/*/",	      "nodes/*/host.fw",	 "nodes/*/qemu-server/*.conf",
+	"nodes/*/lxc/*.conf", "sdn/.running-config",	 "sdn/*nets.cfg",
+	"sdn/firewall/*.fw",  "sdn/pve-ipam-state.json", "datacenter.cfg"};
 
 struct pve {
 	struct follow *follow;
@@ -189,6 +189,8 @@ static int begin_pass(struct pass *pass)
 	pass->version = import_text(&pass->scratch, "%s %lu %d %d", cluster->node,
 				    pve->addresses_version, cluster->nftables, cluster->masked);
 	cluster->sdn = read_sdn(pass);
+	cluster->tag_access =
+		pve_read_tag_access(&pass->scratch, shared_text(pass, "datacenter.cfg"));
 	if (!streq(rules, "none"))
 		cluster->rules = shared_text(pass, "firewall/cluster.fw");
 	return 0;
@@ -329,6 +331,8 @@ static int put_objects(struct pve *pve)
 			put_file(&pass, dict_key(file) + strlen(pve->folder) + 1, file);
 	if (pass.cluster.rules) {
 		follow_put(pve->follow, "cluster", pve_common_object(&pass.scratch.arena));
+		follow_put(pve->follow, "datacenter",
+			   pve_tag_access_object(&pass.scratch.arena, &pass.cluster.tag_access));
 		/* Only a node with nftables has rules for routed packets. */
 		if (pass.cluster.nftables)
 			put_links(&pass);

@@ -11,6 +11,7 @@
 #include "lint.h"
 #include "lookup.h"
 #include "queries.h"
+#include "tenant_values.h"
 #include "util.h"
 #include "policy/language/words.h"
 
@@ -23,6 +24,7 @@ const char *const lint_kind_names[LINT_KINDS] = {
 	[LINT_NEVER] = "never",	      [LINT_SHADOWED] = "shadowed", [LINT_REDUNDANT] = "redundant",
 	[LINT_CONFLICT] = "conflict", [LINT_WIDE] = "wide",	    [LINT_EMPTY] = "empty",
 	[LINT_NAMELESS] = "nameless", [LINT_DNS] = "dns",	    [LINT_RESOLVER] = "resolver",
+	[LINT_TENANT] = "tenant",
 };
 
 /* The results for one rule, over all vports. */
@@ -781,8 +783,8 @@ __attribute__((format(printf, 5, 6))) static void add_finding(struct linter *lin
 	va_list arguments;
 
 	/* The operator cannot edit the rules that dfw-follow writes, but can add a trusted resolver
-	 * for them. */
-	if (place && file_is_followed(place->file) && kind != LINT_RESOLVER)
+	 * for them, and can edit a ClusterNetworkPolicy. */
+	if (place && file_is_followed(place->file) && kind != LINT_RESOLVER && kind != LINT_TENANT)
 		return;
 	va_start(arguments, format);
 	*list_push(arena, &linter->out->findings) =
@@ -947,6 +949,50 @@ static void lint_groups(struct linter *linter)
 	}
 }
 
+static const char *tenant_value_of_rule(struct tenant_values *values, const struct rule *rule)
+{
+	const struct operand_list *const lists[] = {&rule->from, &rule->to, &rule->applied_to};
+	const bool denies = rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
+
+	for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
+		const char *text = tenant_value_in(values, lists[i]);
+
+		if (text)
+			return text;
+	}
+	if (rule->names && denies)
+		return "DNS answers, which a guest need not ask for: allow names, and deny the "
+		       "rest";
+	return NULL;
+}
+
+/* Finds the provider's rules and tiers that a tenant can enter or leave at will. Of a follower's
+ * tiers, only that of Kubernetes' administrators is meant to bind the tenants. */
+static void lint_tenant_values(struct linter *linter)
+{
+	struct tenant_values *values = tenant_values_new(&linter->arena, linter->policy,
+							 linter->vports, linter->nr_vports);
+
+	for (size_t i = 0; values && i < linter->policy->tiers.nr; i++) {
+		const struct tier *tier = linter->policy->tiers.items[i];
+		const char *text = tenant_value_in(values, &tier->applied_to);
+
+		if (file_is_followed(tier->place.file) && !streq(tier->name, "k8s-admin"))
+			continue;
+		if (text)
+			add_finding(linter, LINT_TENANT, &tier->place, tier->name,
+				    "its applied-to rests on %s", text);
+		list_for_each (rule, &tier->rules) {
+			text = tenant_value_of_rule(values, *rule);
+			if (text)
+				add_finding(linter, LINT_TENANT, &(*rule)->place,
+					    arena_printf(&linter->out->arena, "%s/%s", tier->name,
+							 (*rule)->name),
+					    "it rests on %s", text);
+		}
+	}
+}
+
 static void add_record(struct linter *linter, size_t index, const struct rule *rule)
 {
 	linter->records[index].rule = rule;
@@ -980,6 +1026,7 @@ static int lint_policy(void *data)
 	}
 	lint_groups(linter);
 	lint_resolvers(linter);
+	lint_tenant_values(linter);
 	for (size_t i = 0; i < policy->profiles.nr; i++)
 		if (linter->mute[i])
 			add_finding(linter, LINT_DNS, &policy->profiles.items[i]->place,

@@ -24,6 +24,7 @@ enum lint_kind {
 	LINT_NAMELESS, /* it has `server-name` for a protocol that shows no name */
 	LINT_DNS,      /* `guard-dns` refuses every query, or can be evaded */
 	LINT_RESOLVER, /* a rule has host names, but a vport has no trusted resolver */
+	LINT_TENANT,   /* a rule or a tier rests on a value that a tenant controls */
 	LINT_KINDS,
 };
 

@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Knows which names and tags of vports the tenants of each platform choose. libvirt has no tenants:
+ * whoever may edit a domain is root on its host.
+ */
+#include <fnmatch.h>
+
+#include "policy/followed.h"
+#include "tenant_values.h"
+#include "util.h"
+
+#define WILDCARDS "*?["
+
+struct group_result {
+	bool known;
+	const char *text;
+};
+
+struct tenant_values {
+	struct arena *arena;
+	bool has_proxmox;
+	bool has_kubernetes;
+	const struct group *registered_tags; /* of Proxmox VE; either may be NULL */
+	const struct group *free_tags;
+	struct hash_table operators_vports; /* by name: those that no tenant has named */
+	struct group_result *groups;	    /* by index */
+};
+
+static const char *tag_of(const struct policy_vport *vport, const char *key)
+{
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		if (streq(vport->tags[i].key, key))
+			return vport->tags[i].value;
+	return NULL;
+}
+
+struct tenant_values *tenant_values_new(struct arena *arena, const struct policy *policy,
+					const struct policy_vport *vports, size_t nr_vports)
+{
+	struct tenant_values *values = arena_new(arena, struct tenant_values, 1);
+
+	values->arena = arena;
+	values->registered_tags = policy_group(policy, PVE_REGISTERED_TAGS);
+	values->free_tags = policy_group(policy, PVE_FREE_TAGS);
+	values->groups = arena_new(arena, struct group_result, policy->groups.nr + 1);
+	for (size_t i = 0; i < nr_vports; i++) {
+		const char *platform = tag_of(&vports[i], FOLLOW_TAG);
+
+		if (streq(platform, "proxmox") && !tag_of(&vports[i], POLICY_HOST))
+			values->has_proxmox = true;
+		else if (streq(platform, "kubernetes"))
+			values->has_kubernetes = true;
+		else if (!vports[i].ambiguous)
+			table_add_name(arena, &values->operators_vports, vports[i].name, values);
+	}
+	if (!values->has_proxmox && !values->has_kubernetes)
+		return NULL;
+	return values;
+}
+
+/* ---- Tags ------------------------------------------------------------------------------------ */
+
+/* Returns the tag of Proxmox VE that a member of the two groups names, or "". */
+static const char *listed_tag(const struct operand *member)
+{
+	if (member->kind != OPERAND_TAG || member->tag->kind != TAG_PRESENT)
+		return "";
+	return member->tag->key;
+}
+
+/* Whether a guest with this tag of Proxmox VE, such as "app-web", passes the test. */
+static bool satisfies(const char *tag, const struct tag_expr *test)
+{
+	const size_t length = strcspn(tag, "-");
+	const char *value;
+
+	if (streq(tag, test->key))
+		value = "yes";
+	else if (length == strlen(test->key) && strncmp(tag, test->key, length) == 0)
+		value = tag + length + 1;
+	else
+		return false;
+	if (test->pattern)
+		return fnmatch(test->value, value, 0) == 0;
+	return !test->value || streq(test->value, value);
+}
+
+static bool is_free_in_proxmox(const struct tenant_values *values, const struct tag_expr *test)
+{
+	const bool names_one_value = test->value && !test->pattern;
+
+	if (strncmp(test->key, "dfw-", 4) == 0 || strchr(test->key, ':'))
+		return false;
+	if (values->free_tags) {
+		list_for_each (member, &values->free_tags->members)
+			if (satisfies(listed_tag(member), test))
+				return true;
+		return false;
+	}
+	if (!values->registered_tags)
+		return true;
+	list_for_each (member, &values->registered_tags->members) {
+		const char *tag = listed_tag(member);
+
+		if (streq(tag, test->key) || (names_one_value && satisfies(tag, test)))
+			return false;
+	}
+	return true;
+}
+
+static const char *value_in_tags(const struct tenant_values *values, const struct tag_expr *test)
+{
+	list_for_each (child, &test->children) {
+		const char *text = value_in_tags(values, *child);
+
+		if (text)
+			return text;
+	}
+	if (!test->text)
+		return NULL;
+	if (values->has_kubernetes &&
+	    (strncmp(test->key, "pod:", 4) == 0 || streq(test->key, "k8s:pod")))
+		return arena_printf(values->arena,
+				    "the tag %s, which a pod's owner chooses: select the namespace",
+				    test->text);
+	if (values->has_proxmox && is_free_in_proxmox(values, test))
+		return arena_printf(values->arena,
+				    "the tag %s, which a guest's owner can set and remove: use one "
+				    "of Proxmox VE's registered tags",
+				    test->text);
+	return NULL;
+}
+
+/* ---- Names and groups ------------------------------------------------------------------------ */
+
+static const char *value_in_name(const struct tenant_values *values, const char *pattern)
+{
+	/* A pod's vport is called NAMESPACE:POD. */
+	const bool may_be_pod = values->has_kubernetes && strpbrk(pattern, ":" WILDCARDS);
+
+	if (streq(pattern, "*") || table_find_name(&values->operators_vports, pattern))
+		return NULL;
+	if (!values->has_proxmox && !may_be_pod)
+		return NULL;
+	return arena_printf(values->arena,
+			    "the name \"%s\", which a guest's owner chooses: select by a tag that "
+			    "no tenant controls",
+			    pattern);
+}
+
+static const char *value_in_group(struct tenant_values *values, const struct group *group)
+{
+	struct group_result *result = &values->groups[group->index];
+
+	if (!result->known) {
+		result->known = true;
+		result->text = tenant_value_in(values, &group->members);
+		if (!result->text)
+			result->text = tenant_value_in(values, &group->exceptions);
+	}
+	return result->text;
+}
+
+const char *tenant_value_in(struct tenant_values *values, const struct operand_list *operands)
+{
+	list_for_each (operand, operands) {
+		const char *text = NULL;
+
+		if (operand->kind == OPERAND_TAG)
+			text = value_in_tags(values, operand->tag);
+		else if (operand->kind == OPERAND_VPORT)
+			text = value_in_name(values, operand->pattern);
+		else if (operand->kind == OPERAND_GROUP)
+			text = value_in_group(values, operand->group);
+		if (text)
+			return text;
+	}
+	return NULL;
+}
