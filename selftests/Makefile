@@ -58,6 +58,8 @@ $(call tests,etcd_% history_% secure_% xport_% vport_forms): $(B)/san/sync.a
 $(call tests,ctl_% import_%): $(B)/san/ctl.a
 $(call tests,kubernetes): $(call san,$(KUBERNETES))
 $(call tests,platform_files): $(call san,follow/core/files.c follow/core/values.c)
+$(call tests,platform_proxmox): $(B)/san/ctl.a $(call san,follow/core/files.c follow/core/values.c \
+	follow/core/records.c $(filter-out %/reader.c,$(wildcard follow/proxmox/*.c)))
 $(call tests,host_queries): $(call san,sync/daemon/queries.c) $(B)/san/sync.a
 $(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a

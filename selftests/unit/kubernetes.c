@@ -638,14 +638,6 @@ static void test_odd_objects(void)
 		add_policy("x", spec);
 		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, WEB, 1) && passes(DB, OUTSIDE, 1));
 	}
-	TEST("a namespace with too many rules is closed, and no other")
-	{
-		begin_cluster();
-		add_long_policy("x", 1500);
-		CHECK(passes(OUTSIDE, DB, 1) && !warns(""));
-		add_long_policy("x", 16000);
-		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) && warns("too many"));
-	}
 }
 
 /* Each port of this Service has all endpoints. */
@@ -709,24 +701,7 @@ static void test_hostile_tenants(void)
 		add_long_policy("x", 16000);
 		add_service("", "'" FAR_DB "'");
 		CHECK(!passes(WEB, SERVICE, 8080) && passes(WEB, FAR, 80));
-	}
-	TEST("one namespace cannot take all members that dfwd has")
-	{
-		begin_cluster();
-		for (int i = 0; i < 500; i++)
-			add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'f%d'}, 'spec':"
-			    "{'nodeName': 'there'}, 'status': {'podIPs': [{'ip': 'fd00::%d'}]}}",
-			    i, i);
-		for (int nr = 20; nr <= 520; nr += 500) {
-			_cleanup_json_ json_t *peers =
-				numbered("{'podSelector': {'matchExpressions': [{'key': 'k",
-					 "', 'operator': 'DoesNotExist'}]}}", nr);
-
-			add("{'kind': 'NetworkPolicy', 'metadata': {'namespace': 'x', 'name': 'p'},"
-			    "'spec': {'ingress': [{'from': [%s]}]}}",
-			    json_string_value(peers));
-			CHECK(passes(FAR, DB, 1) == (nr == 20) && passes(FAR, GUEST, 1));
-		}
+		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) && warns("too many"));
 	}
 	TEST("a pod cannot close another namespace by many ports of one name")
 	{
@@ -754,6 +729,83 @@ static void test_hostile_tenants(void)
 		}
 		CHECK(passes(WEB, FAR, 80) && passes(WEB, "10.3.0.1", 1001));
 		CHECK(!passes(WEB, "10.3.0.200", 1200) && warns("namespace y give a named port"));
+	}
+	TEST("the next pod with an address does not inherit from a pod on another node")
+	{
+		begin_cluster();
+		add_policy("x", "'ingress': [{'from': [{'podSelector': {}}]}]");
+		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'old', "
+		    "'deletionTimestamp': 'now'}, 'spec': {'nodeName': 'there'}, 'status': "
+		    "{'podIPs': [{'ip': '10.2.0.9'}]}}");
+		CHECK(passes("10.2.0.9", DB, 1) && passes(FAR, DB, 1));
+		add_pod("y", "new", "web", "10.2.0.9", 80);
+		CHECK(!passes("10.2.0.9", DB, 1));
+		add_nic("y", "web", "'ips': ['" FAR "']");
+		CHECK(!passes(FAR, DB, 1));
+	}
+	TEST("a label lets no pod pick up connections in the pod network")
+	{
+		begin_cluster();
+		add_nic("x", "web", "'network': 'x/lan', 'ips': []");
+		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'web', 'labels':"
+		    "{'kubevirt.io/migrationJobUID': 'a'}}, 'spec': {'nodeName': 'here'}}");
+		CHECK(!json_number(vport_with("nic3"), "adopt"));
+		CHECK(json_number(vport_with("nic10"), "adopt"));
+	}
+	TEST("odd names and addresses survive the policy's text")
+	{
+		_cleanup_(policy_errors_free) struct policy_errors errors = {};
+		_cleanup_json_ json_t *bundle = NULL;
+		_cleanup_free_ char *text = NULL;
+
+		begin_cluster();
+		add("{'kind': 'Namespace', 'metadata': {'name': '1'}}");
+		add_pod("1", "2", "", "10.1.0.9", 80);
+		add_pod("1", "3", "any", "10.1.0.8", 80);
+		add_policy("1", "'ingress': [{'from': [{'podSelector': " APP(
+					"") "}, {'ipBlock': {'cidr': '1::/16'}}]}]");
+		if (!objects() || !now.policy || policy_to_text(now.policy, &text) < 0)
+			abort();
+		compiled_free(TAKE_PTR(now.compiled));
+		policy_free(TAKE_PTR(now.policy));
+		while (now.nr_vports)
+			spec_free(now.specs[--now.nr_vports]);
+		bundle = bundle_of_text("policy", json_string(text));
+		if (bundle_parse_texts(bundle, &now.policy, &errors) < 0)
+			abort();
+		compile_translated(&now);
+		CHECK(passes("10.1.0.9", "10.1.0.8", 1) && !passes("10.1.0.8", "10.1.0.9", 1));
+	}
+}
+
+/* These cases take seconds to reach their limits. */
+static void test_large_namespaces(void)
+{
+	TEST("a namespace with too many rules is closed, and no other")
+	{
+		begin_cluster();
+		add_long_policy("x", 1500);
+		CHECK(passes(OUTSIDE, DB, 1) && !warns(""));
+		add_long_policy("x", 16000);
+		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) && warns("too many"));
+	}
+	TEST("one namespace cannot take all members that dfwd has")
+	{
+		begin_cluster();
+		for (int i = 0; i < 500; i++)
+			add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'f%d'}, 'spec':"
+			    "{'nodeName': 'there'}, 'status': {'podIPs': [{'ip': 'fd00::%d'}]}}",
+			    i, i);
+		for (int nr = 20; nr <= 520; nr += 500) {
+			_cleanup_json_ json_t *peers =
+				numbered("{'podSelector': {'matchExpressions': [{'key': 'k",
+					 "', 'operator': 'DoesNotExist'}]}}", nr);
+
+			add("{'kind': 'NetworkPolicy', 'metadata': {'namespace': 'x', 'name': 'p'},"
+			    "'spec': {'ingress': [{'from': [%s]}]}}",
+			    json_string_value(peers));
+			CHECK(passes(FAR, DB, 1) == (nr == 20) && passes(FAR, GUEST, 1));
+		}
 	}
 	TEST("many policies of one namespace close no Service for another one")
 	{
@@ -814,52 +866,6 @@ static void test_hostile_tenants(void)
 		EACH_ELEMENT (object, cluster)
 			feed_object(&fed, json_object_get(object, "gone") ? object : NULL);
 		CHECK(!dict_size(&fed.store->tables[KUBE_KIND_NETWORK_POLICY].usage));
-	}
-	TEST("the next pod with an address does not inherit from a pod on another node")
-	{
-		begin_cluster();
-		add_policy("x", "'ingress': [{'from': [{'podSelector': {}}]}]");
-		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'old', "
-		    "'deletionTimestamp': 'now'}, 'spec': {'nodeName': 'there'}, 'status': "
-		    "{'podIPs': [{'ip': '10.2.0.9'}]}}");
-		CHECK(passes("10.2.0.9", DB, 1) && passes(FAR, DB, 1));
-		add_pod("y", "new", "web", "10.2.0.9", 80);
-		CHECK(!passes("10.2.0.9", DB, 1));
-		add_nic("y", "web", "'ips': ['" FAR "']");
-		CHECK(!passes(FAR, DB, 1));
-	}
-	TEST("a label lets no pod pick up connections in the pod network")
-	{
-		begin_cluster();
-		add_nic("x", "web", "'network': 'x/lan', 'ips': []");
-		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'web', 'labels':"
-		    "{'kubevirt.io/migrationJobUID': 'a'}}, 'spec': {'nodeName': 'here'}}");
-		CHECK(!json_number(vport_with("nic3"), "adopt"));
-		CHECK(json_number(vport_with("nic10"), "adopt"));
-	}
-	TEST("odd names and addresses survive the policy's text")
-	{
-		_cleanup_(policy_errors_free) struct policy_errors errors = {};
-		_cleanup_json_ json_t *bundle = NULL;
-		_cleanup_free_ char *text = NULL;
-
-		begin_cluster();
-		add("{'kind': 'Namespace', 'metadata': {'name': '1'}}");
-		add_pod("1", "2", "", "10.1.0.9", 80);
-		add_pod("1", "3", "any", "10.1.0.8", 80);
-		add_policy("1", "'ingress': [{'from': [{'podSelector': " APP(
-					"") "}, {'ipBlock': {'cidr': '1::/16'}}]}]");
-		if (!objects() || !now.policy || policy_to_text(now.policy, &text) < 0)
-			abort();
-		compiled_free(TAKE_PTR(now.compiled));
-		policy_free(TAKE_PTR(now.policy));
-		while (now.nr_vports)
-			spec_free(now.specs[--now.nr_vports]);
-		bundle = bundle_of_text("policy", json_string(text));
-		if (bundle_parse_texts(bundle, &now.policy, &errors) < 0)
-			abort();
-		compile_translated(&now);
-		CHECK(passes("10.1.0.9", "10.1.0.8", 1) && !passes("10.1.0.8", "10.1.0.9", 1));
 	}
 }
 
@@ -1032,7 +1038,7 @@ static void test_changes(void)
 		bool equal = true;
 
 		begin_cluster();
-		for (int step = 0; equal && step < 400; step++) {
+		for (int step = 0; equal && step < (check_quickly() ? 100 : 400); step++) {
 			_cleanup_(fed_free) struct fed fresh = fed_new();
 			_cleanup_json_ json_t *kept = NULL, *made = NULL;
 
@@ -1058,13 +1064,13 @@ static void test_changes(void)
 					printf("# step %d: %s differs\n", step, KEY_OF(object));
 		}
 	}
-	TEST("a label or a policy takes as much work beside 1,000 pods and policies as beside 10")
+	TEST("a label or a policy takes as much work beside many pods and policies as beside 10")
 	{
 		size_t few[3], many[3];
 
 		json_set_alloc_funcs(allocate_and_count, free);
 		count_changes(1, few);
-		count_changes(100, many);
+		count_changes(check_quickly() ? 10 : 100, many);
 		for (int i = 0; i < 3; i++)
 			if (!CHECK(few[i] && many[i] <= few[i] + few[i] / 10))
 				printf("# change %d: %zu and %zu allocations\n", i, few[i],
@@ -1237,7 +1243,8 @@ static void test_twin(void)
 {
 	TEST("random policies give the twin's verdicts, between pods and through a Service")
 	{
-		for (int round = 0; round < 200 && check_state.ok; round++) {
+		for (int round = 0; round < (check_quickly() ? 30 : 200) && check_state.ok;
+		     round++) {
 			const int endpoints[2] = {(int)roll(NR_ENDS - 1), (int)roll(NR_ENDS - 1)};
 			const bool masquerades = roll(2);
 			char addresses[64];
@@ -1258,6 +1265,233 @@ static void test_twin(void)
 	}
 }
 
+/* ---- Valid and invalid parts ----------------------------------------------------------------- */
+
+/* A peer or a port of a rule for egress, and its meaning for a call to TCP port 82 of FAR_DB. */
+struct part {
+	enum { MATCHES, MISSES, INVALID } meaning;
+	bool is_port;
+	const char *text;
+};
+
+#define BLOCK(rest)	    "{'ipBlock': {'cidr': " rest "}}"
+#define PODS_WITH(selector) "{'namespaceSelector': {}, 'podSelector': " selector "}"
+#define TCP_PORT(rest)	    "{'tcp': {'destinationPort': {" rest "}}}"
+
+static const struct part namespaced_parts[] = {
+	{MATCHES, false, BLOCK("'010.002.0.9/024', 'except': null")},
+	{MATCHES, false, BLOCK("'::ffff:10.2.0.2/128'")},
+	{MISSES, false, BLOCK("'10.2.0.0/31'")},
+	{INVALID, false, BLOCK("'10.2.0.2/33'")},
+	{INVALID, false, BLOCK("'10.2.0.2/'")},
+	{INVALID, false, BLOCK("'10.2.0.2/8x'")},
+	{INVALID, false, BLOCK("'10.2.0/8'")},
+	{INVALID, false, BLOCK("10")},
+	{INVALID, false, BLOCK("'10.0.0.0/8', 'except': '10.2.0.0/16'")},
+	{INVALID, false, "{'podSelector': {}, 'ipBlock': {'cidr': '10.0.0.0/8'}}"},
+	{INVALID, false, "{'podSelector': {}, 'ipBlock': 1, 'namespaceSelector': 1}"},
+	{MATCHES, false, PODS_WITH("null")},
+	{INVALID, false, PODS_WITH("{'matchLabels': []}")},
+	{INVALID, false, PODS_WITH("{'matchLabels': {'': 'db'}}")},
+	{INVALID, false, PODS_WITH("{'matchLabels': {'app': 'd\xff'}}")},
+	{INVALID, false, PODS_WITH("{'matchExpressions': {}}")},
+	{INVALID, false, PODS_WITH(EXPRESSION("'Exists', 'values': ['db']"))},
+	{INVALID, false, PODS_WITH(EXPRESSION("'NotIn', 'values': [1]"))},
+	{MATCHES, true, "{'port': 82, 'endPort': 82}"},
+	{MATCHES, true, "{'port': 1, 'endPort': 65535}"},
+	{MISSES, true, "{'port': 82, 'protocol': 'SCTP'}"},
+	{MISSES, true, "{'port': 'web', 'protocol': 'UDP'}"},
+	{INVALID, true, "{'port': 83, 'endPort': 82}"},
+	{INVALID, true, "{'endPort': 82}"},
+	{INVALID, true, "{'port': 65618}"},
+	{INVALID, true, "{'port': -65454}"},
+	{INVALID, true, "82"},
+};
+
+static const struct part cluster_parts[] = {
+	{MATCHES, false, "{'networks': ['fd00::/8', '10.2.0.0/30']}"},
+	{MISSES, false, "{'nodes': {}}"},
+	{INVALID, false, "{'networks': ['10.2.0.0/30', 'odd']}"},
+	{INVALID, false, "{'networks': ['10.2.0.0/30'], 'later': {}}"},
+	{INVALID, false, "{'nodes': 1}"},
+	{INVALID, false, "{'namespaces': 1}"},
+	{INVALID, false, "{'pods': 1}"},
+	{INVALID, false, "{'domainNames': ['']}"},
+	{INVALID, false, "{'domainNames': ['a b.']}"},
+	{INVALID, false, ""},
+	{MATCHES, true, "{'tcp': {}}"},
+	{MISSES, true, "{'sctp': {}}"},
+	{MATCHES, true, TCP_PORT("'range': {'start': 80, 'end': 82}")},
+	{INVALID, true, TCP_PORT("'range': {'end': 82}")},
+	{INVALID, true, "{'tcp': {}, 'udp': {}}"},
+	{INVALID, true, "{'tcp': 1}"},
+};
+
+static void check_namespaced_part(const struct part *part)
+{
+	char spec[256];
+
+	begin_cluster();
+	snprintf(spec, sizeof(spec), "'egress': [{'%s': [%s]}]", part->is_port ? "ports" : "to",
+		 part->text);
+	add_policy("x", spec);
+	if (!CHECK(passes(WEB, FAR_DB, 82) == (part->meaning == MATCHES) &&
+		   warns("is not valid") == (part->meaning == INVALID)))
+		printf("# %s\n", spec);
+}
+
+/* An invalid Accept matches nothing, and any other invalid rule denies all. */
+static void check_cluster_part(const struct part *part, const char *action, bool tier_is_valid)
+{
+	const bool accepts = streq(action, "Accept");
+	const char *list = part->is_port ? "'to': [" EVERYBODY "], 'protocols'" : "'to'";
+	bool wanted = part->meaning == MISSES;
+	char rules[256];
+
+	if (part->meaning == MATCHES)
+		wanted = tier_is_valid && !streq(action, "Deny");
+	else if (accepts)
+		wanted = false;
+	begin_cluster();
+	snprintf(rules, sizeof(rules), "'egress': [{'action': '%s', %s: [%s]}]", action, list,
+		 part->text);
+	add_cluster_policy(tier_is_valid ? "Admin" : "Odd", 1, rules);
+	if (accepts)
+		add_policy("x", "'policyTypes': ['Egress']");
+	if (!CHECK(passes(WEB, FAR_DB, 82) == wanted &&
+		   warns("is not valid") == (part->meaning == INVALID || !tier_is_valid)))
+		printf("# %s\n", rules);
+}
+
+/* A VM on another node is a peer by Multus's report, or else by its guest's, until it ends. */
+static void check_reported_addresses(void)
+{
+	const char *phase = ONE_OF("Running", "Pending", "Running", "Succeeded", "Failed");
+	const char *owner = ONE_OF("VirtualMachineInstance", "VirtualMachineInstance", "Job");
+	const char *is_default = ONE_OF("true", "false");
+	const bool lives = streq(phase, "Running") || streq(phase, "Pending");
+	const bool by_multus = streq(is_default, "false");
+
+	begin_cluster();
+	add_nic("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
+	add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'vm', 'ownerReferences':"
+	    "[{'kind': '%s', 'name': 'vm'}], 'annotations': {'k8s.v1.cni.cncf.io/network-status':"
+	    "'[{}, {\\'name\\': \\'lan\\', \\'default\\': %s, \\'ips\\': [\\'172.16.0.8\\']}]'}},"
+	    "'spec': {'nodeName': 'there'}, 'status': {'phase': '%s'}}",
+	    owner, is_default, phase);
+	add("{'kind': 'VirtualMachineInstance', 'metadata': {'namespace': 'x', 'name': 'vm'},"
+	    "'spec': {'networks': [{'name': 'c'}, {'name': 'a', 'multus': {'networkName': "
+	    "'lan'}}]},"
+	    "'status': {'interfaces': [{'name': 'b', 'ipAddresses': ['172.16.0.7']},"
+	    "{'name': 'a', 'ipAddresses': ['172.16.0.9', '172.16.0.0/24', 1]}]}}");
+	add_multi_policy("lan", "'ingress': [{'from': [{'podSelector': {}}]}]");
+	CHECK(!passes("172.16.0.7", "172.16.0.2", 1));
+	CHECK(passes("172.16.0.8", "172.16.0.2", 1) == (lives && by_multus));
+	CHECK(passes("172.16.0.9", "172.16.0.2", 1) ==
+	      (lives && !by_multus && !streq(owner, "Job")));
+}
+
+static void check_named_port(void)
+{
+	const char *list = ONE_OF("containers", "initContainers"), *restart = ONE_OF("Always", "");
+	const char *protocol = ONE_OF("TCP", "UDP", "SCTP", "odd");
+	const char *on_host = ONE_OF("false", "false", "false", "true");
+	const bool serves = streq(on_host, "false") && (streq(list, "containers") || *restart);
+
+	begin_cluster();
+	add("{'kind': 'Pod', 'metadata': {'namespace': 'y', 'name': 'db'}, 'spec': {'nodeName':"
+	    "'there', 'hostNetwork': %s, '%s': [{'restartPolicy': '%s', 'ports': [{'name': 'p'},"
+	    "{'name': 'p', 'protocol': '%s', 'containerPort': 5}]}]},"
+	    "'status': {'podIPs': [{'ip': '" FAR_DB "'}]}}",
+	    on_host, list, restart, protocol);
+	add_policy("x", "'egress': [{'ports': [{'port': 'p'}, {'port': 'p', 'protocol': 'UDP'},"
+			"{'port': 'p', 'protocol': 'SCTP'}]}]");
+	CHECK(passes(WEB, FAR_DB, 5) == (serves && streq(protocol, "TCP")));
+	CHECK(passes_as(IPPROTO_UDP, WEB, FAR_DB, 5) == (serves && streq(protocol, "UDP")));
+	CHECK(passes_as(IPPROTO_SCTP, WEB, FAR_DB, 5) == (serves && streq(protocol, "SCTP")));
+}
+
+/* A masqueraded call needs the consent of both endpoints, however alike they are. */
+static void check_replicas(const char *app, int port)
+{
+	begin_cluster();
+	add_far_node();
+	add_pod("y", "db", "db", FAR_DB, 80);
+	add_pod("y", "second", app, "10.2.0.3", port);
+	add_service("'externalTrafficPolicy': 'Cluster',", "'" FAR_DB "', '10.2.0.3', '10.2.0.4'");
+	add_policy("y", "'ingress': [{'ports': [{'port': 'web'}]}], 'podSelector': " APP("db"));
+	add_policy("y", "'ingress': [{'ports': [{'port': 1}]}], 'podSelector': " APP("other"));
+	add_policy("y", "'podSelector': " APP("closed"));
+	CHECK(passes(WEB, "10.9.0.1", 30080) == (streq(app, "db") && port == 80));
+}
+
+/* Feeds the cluster, with a quota of one byte for the objects of one kind. */
+static void exceed_quota(const char *kind)
+{
+	_cleanup_(fed_free) struct fed fed = fed_new();
+
+	follow_cluster(&fed);
+	for (size_t i = 0; i < KUBE_KINDS; i++) {
+		struct kube_resource small = kube_resources[i];
+
+		if (!streq(small.kind, kind) || !CHECK(small.quota > 0))
+			continue;
+		small.quota = 1;
+		EACH_ELEMENT (object, cluster)
+			if (streq(json_text(object, "kind"), kind))
+				kube_table_put(&fed.store->tables[i], &small, object, false);
+		CHECK(dict_size(&fed.store->tables[i].usage) == 0);
+	}
+	translate_fed(&fed);
+	translated_free(&now);
+	now.objects = fed_objects(&fed);
+	now.policy = parsed_policy(now.objects, "policy");
+	compile_translated(&now);
+}
+
+static void test_parts(void)
+{
+	dice = 1;
+	TEST("each peer and port matches as specified, or fails closed with a warning")
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(namespaced_parts); i++)
+			check_namespaced_part(&namespaced_parts[i]);
+		for (size_t i = 0; i < ARRAY_SIZE(cluster_parts); i++) {
+			check_cluster_part(&cluster_parts[i], "Accept", true);
+			check_cluster_part(&cluster_parts[i], ONE_OF("Deny", "Pass"), true);
+		}
+		check_cluster_part(cluster_parts, "Accept", false);
+		check_cluster_part(cluster_parts, "Pass", false);
+	}
+	TEST("an endpoint that differs from its replica is judged by itself")
+	{
+		check_replicas("db", 80);
+		check_replicas("db", 81);
+		check_replicas("other", 80);
+		check_replicas("closed", 80);
+	}
+	TEST("an object beyond its namespace's quota fails closed")
+	{
+		begin_cluster();
+		add_policy("x", "'ingress': [{}], 'egress': [{}], 'podSelector': " APP("web"));
+		add_service("", "'" FAR_DB "'");
+		CHECK(passes(OUTSIDE, DB, 1) && passes(DB, OUTSIDE, 1) &&
+		      passes(WEB, SERVICE, 8080));
+		exceed_quota("NetworkPolicy");
+		CHECK(!passes(OUTSIDE, DB, 1) && !passes(DB, OUTSIDE, 1) && warns("MiB"));
+		CHECK(passes(OUTSIDE, GUEST, 1));
+		exceed_quota("EndpointSlice");
+		CHECK(!passes(WEB, SERVICE, 8080) && warns("too large"));
+	}
+	TEST("random pods have the twin's addresses and named ports")
+	{
+		for (int i = 0; i < 20 && check_state.ok; i++) {
+			check_reported_addresses();
+			check_named_port();
+		}
+	}
+}
+
 int main(void)
 {
 	log_set_level(LOG_CRIT);
@@ -1267,8 +1501,11 @@ int main(void)
 	test_secondary_networks();
 	test_odd_objects();
 	test_hostile_tenants();
+	if (!check_quickly())
+		test_large_namespaces();
 	test_changes();
 	test_twin();
+	test_parts();
 	end_cluster();
 	return check_done();
 }

@@ -137,6 +137,7 @@ static void begin_platform(int which)
 	static int serial;
 
 	platform = which;
+	settings = "";
 	root = text("%s/platform%d", hosts[0].folder, serial++);
 	memset(guests, 0, sizeof(guests));
 	put_file("firewall/cluster.fw",
@@ -176,6 +177,7 @@ static void create_guest(int n, int node, const char *name)
 /* Each follower must remove its own vports, and the last one the tiers. */
 static void leave_platform(void)
 {
+	settings = "";
 	for (int node = 0; node < NODES; node++) {
 		CHECK(follower_ends(node, "--leave", 0, ""));
 		poll(NULL, 0, 2000);
@@ -359,9 +361,7 @@ static void change_guest(int n)
 		guest->invalid = !guest->invalid;
 		break;
 	case 6:
-		/* No guest moves back: its former host may then revive the old vport without the
-		 * operator's later settings. That is a known fault. */
-		if (platform != PROXMOX || guest->node != 0)
+		if (platform != PROXMOX)
 			return;
 		stop_guest(n);
 		CHECK(converges());
@@ -450,6 +450,7 @@ static void test_conflicts(void)
 	TEST("an operator's vport stays until --take-over; a new MAC ends monitor mode")
 	{
 		begin_platform(PROXMOX);
+		settings = "rules=none";
 		on(0);
 		CHECK(does(text("vport add own --dev tap101i0 --mode monitor --mac " MAC, 1)));
 		configure(1, 0, 1, 1);
@@ -463,6 +464,7 @@ static void test_conflicts(void)
 	TEST("a vport outlasts its configuration while it runs or is in quarantine")
 	{
 		begin_platform(PROXMOX);
+		settings = "rules=none";
 		configure(1, 0, 1, 1);
 		configure(2, 0, 2, 2);
 		start_guest(1);
@@ -484,7 +486,6 @@ static void test_conflicts(void)
 			start_guest(n);
 		CHECK(follows(0, "takes no more") && !vport_of(1) && json_array_size(vports) == 3);
 		CHECK(!*quarantine_of(2) && !*quarantine_of(3) && *quarantine_of(4));
-		settings = "";
 		leave_platform();
 	}
 }
@@ -533,12 +534,12 @@ static void test_limits_and_setup(void)
 		guests[1].invalid = true;
 		write_guest(1);
 		CHECK(follower_ends(0, "--guest 101", 1, "its vport is in quarantine"));
-		settings = "";
 		leave_platform();
 	}
 	TEST("an operator's vport follows its guest to another host, and stays the operator's")
 	{
 		begin_platform(PROXMOX);
+		settings = "rules=none";
 		on(0);
 		CHECK(does(text("vport add own --dev old0 --tag a=b --mac " MAC, 1)));
 		configure(1, 1, 1, 1);
@@ -582,6 +583,7 @@ static void test_duplicates(void)
 	TEST("among hosts, a guest that starts takes the MAC from a stopped one")
 	{
 		begin_platform(PROXMOX);
+		settings = "rules=none";
 		configure(1, 0, 1, 1);
 		configure(2, 1, 1, 2);
 		CHECK(follows(0, "") && !*quarantine_of(1));
@@ -620,7 +622,6 @@ static void test_hooks_and_moves(void)
 		configure(1, 0, 1, 9);
 		CHECK(follower_ends(0, "--guest 101", 0, ""));
 		CHECK(shows("-j vport list", "[{'vlans': [7], 'ips': ['10.77.0.9']}]"));
-		settings = "";
 		leave_platform();
 	}
 	TEST("a tap on another node prepares a migration, which ends if that tap goes")
@@ -657,6 +658,107 @@ static void test_hooks_and_moves(void)
 			settings = cases[i][0];
 			CHECK(follower_ends(0, "--once", 1, cases[i][1]));
 		}
+	}
+}
+
+static void move_stopped_guest(int n)
+{
+	move_configuration(n);
+	start_guest(n);
+	CHECK(converges());
+	stop_guest(n);
+	CHECK(converges());
+}
+
+static void test_operators_settings(void)
+{
+	TEST("a quarantine also holds for a guest's new NIC on another host")
+	{
+		begin_platform(PROXMOX);
+		settings = "rules=none";
+		configure(1, 0, 1, 1);
+		CHECK(follows(0, "") && does("quarantine 101"));
+		put_file(pve_path(1, 0), NULL);
+		put_file(pve_path(1, 1), text("net1: virtio=" MAC ",bridge=br0\n", 3));
+		CHECK(follows(1, ""));
+		CHECK(shows("-j vport show 101:1", "{'tags': {'dfw-quarantine': 'yes'}}"));
+		leave_platform();
+	}
+	TEST("a hook keeps the operator's fields for the same MAC, and for no other")
+	{
+		begin_platform(PROXMOX);
+		settings = "rules=none";
+		put_file(pve_path(1, 0), text("net0: virtio=" MAC ",bridge=br0\n", 1));
+		CHECK(follower_ends(0, "--guest 101", 0, ""));
+		CHECK(does("vport set 101 --ip 10.77.0.1 --network n --tag a=b --share s"));
+		CHECK(follower_ends(0, "--guest 101", 0, ""));
+		CHECK(shows("-j vport show 101", "{'ips': ['10.77.0.1'], 'networks': ['n'], "
+						 "'tags': {'a': 'b'}, 'share': 's'}"));
+		put_file(pve_path(1, 0), text("net0: virtio=" MAC ",bridge=br0\n", 2));
+		CHECK(follower_ends(0, "--guest 101", 0, ""));
+		CHECK(shows("-j vport show 101", "{'ips': [], 'networks': [], 'share': ''}"));
+		leave_platform();
+	}
+	TEST("two values of a key mean a quarantine, until one of the tags is registered")
+	{
+		begin_platform(PROXMOX);
+		create_guest(1, 0, "ant");
+		guests[1].app = "web;app-x";
+		write_guest(1);
+		guests[1].app = "web";
+		CHECK(follows(0, "the values web and x") && *quarantine_of(1));
+		start_follower(0);
+		poll(NULL, 0, 2000);
+		put_file("datacenter.cfg", "registered-tags: app-web;port-7000\n");
+		CHECK(converges());
+		dfwctl("policy lint");
+		CHECK(strstr(printed, "tag port=7001, which") && !strstr(printed, "port=7000"));
+		CHECK(!strstr(printed, FOLLOWED_FOLDER));
+		stop_follower(0);
+		leave_platform();
+	}
+	TEST("a guest that is renamed on another node returns with its mode and its quarantine")
+	{
+		begin_platform(PROXMOX);
+		create_guest(1, 0, "ant");
+		CHECK(follows(0, ""));
+		for (int node = 0; node < NODES; node++)
+			start_follower(node);
+		move_stopped_guest(1);
+		guests[1].name = "bee";
+		write_guest(1);
+		CHECK(converges());
+		on(1);
+		CHECK(does("vport set bee --mode enforce") && does("quarantine bee"));
+		guests[1].enforced = guests[1].isolated = true;
+		CHECK(converges());
+		move_stopped_guest(1);
+		for (int node = 0; node < NODES; node++)
+			stop_follower(node);
+		leave_platform();
+	}
+}
+
+static void test_command_line(void)
+{
+	TEST("the command line is checked, and libvirt's setup names its hook")
+	{
+		begin_platform(LIBVIRT);
+		CHECK(follower_ends(0, "--help", 0, "usage*libvirt*etc run"));
+		CHECK(follower_ends(0, "--version", 0, "dfw-follow"));
+		CHECK(follower_ends(0, "--leave --guest 1", 2, "usage"));
+		CHECK(follower_ends(0, "xen", 2, "no platform"));
+		CHECK(follower_ends(0, "libvirt", 2, "KEY=VALUE"));
+		settings = "run=/*";
+		CHECK(follower_ends(0, "--print", 1, "odd name"));
+		settings = "etc=/nowhere";
+		CHECK(follower_ends(0, "--print", 1, "/nowhere/qemu"));
+		settings = "";
+		put_file("h0/qemu/a.xml", "<domain");
+		put_file("run/qemu/b.xml", "<other/>");
+		CHECK(follower_ends(0, "--setup", 0, "hooks/libvirt"));
+		CHECK(has_words(printed, "a: it cannot be read*b: it cannot be read"));
+		leave_platform();
 	}
 }
 
@@ -821,11 +923,11 @@ int main(void)
 	world_is_sleepy = true;
 	TEST("random files of Proxmox VE's guests are read as the twin reads them")
 	{
-		repeat(40, reads_pve_guest);
+		repeat(check_quickly() ? 12 : 40, reads_pve_guest);
 	}
 	TEST("so are those of its nodes and VNets")
 	{
-		repeat(12, reads_pve_node);
+		repeat(check_quickly() ? 6 : 12, reads_pve_node);
 	}
 	TEST("so are random domains of libvirt")
 	{
@@ -833,16 +935,17 @@ int main(void)
 	}
 	TEST("vports and verdicts follow a random history of libvirt")
 	{
-		play_history(LIBVIRT, 30);
+		play_history(LIBVIRT, check_quickly() ? 10 : 30);
 	}
 	test_conflicts();
 	test_limits_and_setup();
 	test_duplicates();
 	test_hooks_and_moves();
-	/* It comes last, since a host remembers the vports that have moved away. */
+	test_command_line();
+	test_operators_settings();
 	TEST("vports and verdicts follow a random history of Proxmox VE")
 	{
-		play_history(PROXMOX, 60);
+		play_history(PROXMOX, check_quickly() ? 16 : 200);
 	}
 	return cluster_end();
 }

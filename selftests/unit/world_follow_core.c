@@ -199,7 +199,7 @@ static void test_histories(void)
 	{
 		for (int n = 1; n <= TAPS; n++)
 			twins[n] = (struct twin){.tagged = true, .members = 1};
-		for (int step = 0; step < 150 && check_state.ok; step++) {
+		for (int step = 0; step < (check_quickly() ? 30 : 150) && check_state.ok; step++) {
 			(world_below(8) ? change_object : interfere)(1 + (int)world_below(TAPS));
 			CHECK(follows());
 			for (int n = 1; n <= TAPS; n++)
@@ -402,7 +402,7 @@ static void test_node_addresses(void)
 {
 	TEST("a node's addresses decide its vports, its management network and its routed guests")
 	{
-		for (int i = 0; i < 60 && check_state.ok; i++)
+		for (int i = 0; i < (check_quickly() ? 16 : 60) && check_state.ok; i++)
 			check_random_node();
 	}
 }

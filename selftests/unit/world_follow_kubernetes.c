@@ -315,7 +315,7 @@ int main(void)
 	}
 	TEST("no change is missed across outages, expired watches and restarts")
 	{
-		for (int step = 0; step < 60 && check_state.ok; step++)
+		for (int step = 0; step < (check_quickly() ? 14 : 60) && check_state.ok; step++)
 			play_step();
 	}
 	TEST("an unknown version of the API gives a warning")
