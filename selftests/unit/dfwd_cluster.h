@@ -207,16 +207,19 @@ static const char *address(int number)
 	return text;
 }
 
+/* As the joining host sees it. The path goes into the audit log, so it must not vary by run. */
+#define INVITATION_FILE "/var/lib/dfw/invitation"
+
 static bool joins(int number)
 {
-	_cleanup_free_ char *invitation = host_text("%s/invitation", hosts[number].folder);
+	_cleanup_free_ char *invitation = host_text("%s" INVITATION_FILE, hosts[number].folder);
 
 	on(0);
 	if (!ctl_to(invitation, host_text("cluster invite h%d%s", number,
 					  number < operators ? " --operator" : "")))
 		return false;
 	on(number);
-	return ctl("cluster join %s --address %s --replicas %d", invitation, address(number),
+	return ctl("cluster join " INVITATION_FILE " --address %s --replicas %d", address(number),
 		   replicas);
 }
 
