@@ -298,7 +298,7 @@ static const struct option_spec cluster_join_options[] = {
 	DURATION_OPTION("--confirm", "DURATION",
 			"the time for `vport confirm` of the host's own vports (2m)"),
 	{.name = "--force", .help = "join without that commit-confirm"},
-	OWN_STORE("where the policy is kept (default: as on the inviting host)"),
+	OWN_STORE("how the writer is chosen (default: as on the inviting host)"),
 	STORE_OPTIONS};
 
 const struct command cluster_request_command = {

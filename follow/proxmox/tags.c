@@ -51,8 +51,8 @@ static bool is_protected(const struct pve_tag_access *access, const char *tag)
 
 /* The value of one key. */
 struct key_value {
-	const char *value; /* NULL: only a whole tag names this key */
-	const char *rival; /* a different value with the same protection, or NULL */
+	const char *value;	 /* NULL: only a whole tag names this key */
+	const char *conflicting; /* a different value with the same protection, or NULL */
 	bool is_protected;
 };
 
@@ -71,7 +71,7 @@ static void offer_value(struct key_values *keys, const char *key, const char *va
 	if (!known->value)
 		known->value = value;
 	else if (value && !streq(value, known->value))
-		known->rival = value;
+		known->conflicting = value;
 }
 
 static void offer_tag(struct arena *arena, const struct pve_tag_access *access,
@@ -106,14 +106,14 @@ struct pve_tags pve_read_tags(struct arena *arena, const struct pve_tag_access *
 
 		/* To choose one of two values would take the guest out of the other one's denials.
 		 * That is harmless only if the datacenter relies on other tags than these. */
-		if (!known->rival)
+		if (!known->conflicting)
 			tags_add(arena, result.tags, key, string_or(known->value, "yes"));
 		else if (known->is_protected || !protects_any)
 			result.fault = arena_printf(arena,
 						    "its tags give the key %.40s the values %.40s "
 						    "and %.40s: remove one, "
 						    "or register only the one that counts",
-						    key, known->value, known->rival);
+						    key, known->value, known->conflicting);
 	}
 	return result;
 }
