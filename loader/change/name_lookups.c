@@ -204,15 +204,47 @@ static void refresh_address(const struct vport *vport, const struct resolved *en
 	send_query(vport, &entry->route, entry->name, !ip4);
 }
 
+static bool may_use_mac(const struct dfw_vport_config *config, const void *mac)
+{
+	const bool is_guarded = config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC;
+
+	for (uint32_t i = 0; i < config->nr_macs; i++)
+		if (memcmp(config->macs[i].bytes, mac, ETH_ALEN) == 0)
+			return true;
+	return !is_guarded && !(config->flags & DFW_VPORT_SHARED);
+}
+
+static bool may_use_address(const struct dfw_vport_config *config, const struct dfw_addr *address)
+{
+	const bool has_list = config->nr_addresses || config->profile.flags & DFW_PROFILE_LEARN;
+
+	for (uint32_t i = 0; i < config->nr_addresses; i++) {
+		const uint32_t bits = config->address_bits[i] ?: DFW_ADDR_BITS;
+
+		if (prefix_has(&config->addresses[i], bits, address))
+			return true;
+	}
+	return !has_list || !(config->profile.flags & DFW_PROFILE_GUARD_ADDRESS);
+}
+
+/* A stored route may have an address that the VM has given up, or come from another member of its
+ * share group. A query from there would count as spoofing, claim the address, or move the other
+ * member's MAC to this port. */
+static bool has_own_route(const struct vport *vport, const struct resolved *entry)
+{
+	return entry->has_route && may_use_mac(&vport->config, &entry->route.local_mac) &&
+	       may_use_address(&vport->config, &entry->route.local);
+}
+
 /* Removes all entries but those that expire within `within_ms`, and that dfwd can ask for. */
-static void keep_expiring(struct resolved_list *list, int64_t within_ms)
+static void keep_expiring(const struct vport *vport, struct resolved_list *list, int64_t within_ms)
 {
 	size_t nr = 0;
 
 	list_for_each (entry, list) {
 		const bool in_policy = dfw_address_is_name(&entry->known[1]);
 
-		if (entry->left_ms <= within_ms && in_policy && entry->has_route &&
+		if (entry->left_ms <= within_ms && in_policy && has_own_route(vport, entry) &&
 		    policy_name_valid(entry->name))
 			memmove(&list->items[nr++], entry, sizeof(*entry));
 	}
@@ -239,7 +271,7 @@ static void refresh_vport(const struct realised *realised, const struct vport *v
 		log_errno(r, "vport %s: cannot read its resolved names", vport->spec->name);
 		return;
 	}
-	keep_expiring(&list, (int64_t)(timeout_ns / 2 / 1000000));
+	keep_expiring(vport, &list, (int64_t)(timeout_ns / 2 / 1000000));
 	if (list.nr)
 		find_rule_peers(realised->policy, vport, &peers);
 	/* A VM can resolve any number of names below a wildcard, so the exact names come first. */

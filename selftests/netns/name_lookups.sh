@@ -75,3 +75,17 @@ follows() {
 }
 it "the name is asked for again before its address expires" follows
 it "an address that the name has lost is closed" refused "${VM[1]}" 10.77.0.201 8000
+
+queries() { grep -cF 'query[A]' "$TMP/dns"; }
+
+# stays_silent OPTION...: `vport set` takes away the source of the last query. In monitor mode
+# another query from there would reach the resolver.
+stays_silent() {
+    local before
+    rules "$WIRE_IP" && replace_vport && until_true 30 knows 10.77.0.202 &&
+        ctl vport set vm1 --mode monitor "$@" >/dev/null && before=$(queries) &&
+        rules "$WIRE_IP" "timeout other-replied 2s" && until_true 60 not knows 10.77.0.202 &&
+        (($(queries) == before))
+}
+it "dfwd does not ask from an address that the VM has given up" stays_silent --ip 10.77.0.77
+it "...nor from a foreign MAC" stays_silent --mac 02:00:00:00:77:77
