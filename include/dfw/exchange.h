@@ -41,8 +41,8 @@ enum dfw_exchange_result {
 	DFW_EXCHANGE_BUSY = 2,	    /* another CPU keeps the flow locked: try again */
 	DFW_EXCHANGE_FULL = 3,	    /* the vport's quota is full */
 	DFW_EXCHANGE_NO_MEMORY = 4, /* temporary: try again */
-	/* the vport is not writable, or the flow has none of its addresses */
-	DFW_EXCHANGE_REFUSED = 5,
+	DFW_EXCHANGE_REFUSED = 5,   /* the vport is not writable, or the flow is malformed */
+	DFW_EXCHANGE_FOREIGN = 6,   /* the vport does not own the flow's local address */
 };
 
 struct dfw_exchange {

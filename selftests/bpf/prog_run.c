@@ -702,7 +702,7 @@ static void test_put(struct dfw_exchange *cells)
 		cells[1].key.local.bytes[15] = 9;
 		cells[2].flow.state = DFW_FLOW_STATES;
 		CHECK(run_exchange(VPORT_VM, 3) == 1 && cells[0].result == DFW_EXCHANGE_DONE);
-		CHECK(cells[1].result == DFW_EXCHANGE_REFUSED);
+		CHECK(cells[1].result == DFW_EXCHANGE_FOREIGN);
 		CHECK(cells[2].result == DFW_EXCHANGE_REFUSED);
 		CHECK(flows_of(VPORT_VM) == before + 1);
 		cells[0] = put;
@@ -909,7 +909,7 @@ static void test_shared(struct dfw_exchange *cells)
 	{
 		cells[0] = other;
 		cells[0].key.local.bytes[15] = 9;
-		CHECK(run_exchange(VPORT_VM, 1) == 0 && cells[0].result == DFW_EXCHANGE_REFUSED);
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && cells[0].result == DFW_EXCHANGE_FOREIGN);
 	}
 	TEST("...and a flow that ends elsewhere ends here")
 	{

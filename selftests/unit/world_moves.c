@@ -119,11 +119,82 @@ static void test_half_open(void)
 	}
 }
 
+/* Opens a connection to 10.77.0.9 on the VM. Returns the client's port. */
+static uint16_t connect_to_second_address(void)
+{
+	const struct tcp_fields syn = new_syn(7000);
+	const struct side wire = host_side(0);
+	struct tcp_fields syn_ack = syn, ack = syn;
+	struct side second = host_side(9);
+	struct frame frame;
+
+	memcpy(second.mac, host_side(VM).mac, sizeof(second.mac));
+	syn_ack.source = syn.destination;
+	syn_ack.destination = syn.source;
+	syn_ack.flags = TH_SYN | TH_ACK;
+	ack.flags = TH_ACK;
+	syn_ack.ack = ack.ack = ack.seq = syn.seq + 1;
+	for (int i = 0; i < 3; i++) {
+		const struct tcp_fields handshake[] = {syn, syn_ack, ack};
+		const bool to_vm = i != 1;
+
+		if (to_vm)
+			frame = frame_ip(&wire, &second, false, 6);
+		else
+			frame = frame_ip(&second, &wire, false, 6);
+		frame_tcp(&frame, &handshake[i]);
+		frame_done(&frame);
+		CHECK(device_passes(host->taps[VM], to_vm, &frame));
+	}
+	return syn.source;
+}
+
+static json_int_t foreign_flows(void)
+{
+	_cleanup_json_ json_t *status = NULL;
+
+	CHECK(say(ctl("-j sync status")));
+	status = json_load_file("/etc/dfw/said", 0, NULL);
+	return json_integer_value(
+		json_object_get(json_object_get(status, "counters"), "foreign_flows"));
+}
+
+static void test_lost_address(void)
+{
+	uint16_t port = 0;
+
+	TEST("a flow of the VM's second address moves")
+	{
+		on(home);
+		CHECK(say(ctl("vport set vm1 --ip 10.77.0.1 --ip 10.77.0.9")));
+		port = connect_to_second_address();
+		CHECK(say(move()) && until(holds_at_home) && lists_flow(port));
+		CHECK(foreign_flows() == 0);
+	}
+	TEST("once the address is gone, the VM moves without that flow")
+	{
+		CHECK(say(ctl("vport set vm1 --ip 10.77.0.1")) && lists_flow(port));
+		CHECK(say(move()) && until(holds_at_home));
+		CHECK(!lists_flow(port) && foreign_flows() > 0);
+		CHECK(say(move()) && until(holds_at_home));
+	}
+	TEST("a move fails if it would lose a flow whose address has come back")
+	{
+		CHECK(say(ctl("vport set vm1 --ip 10.77.0.1 --ip 10.77.0.9")));
+		port = connect_to_second_address();
+		CHECK(say(ctl("vport set vm1 --ip 10.77.0.1") && until(ready_to_leave)));
+		CHECK(say(ctl("vport set vm1 --ip 10.77.0.1 --ip 10.77.0.9")));
+		CHECK(!starts_to_leave() && until(holds_at_home));
+		CHECK(say(move()) && until(holds_at_home) && lists_flow(port));
+	}
+}
+
 int main(void)
 {
 	cluster_begin();
 	test_lagging_host();
 	test_half_open();
+	test_lost_address();
 	TEST("the dfwd that the VM leaves dies at each call")
 	{
 		CHECK(each_call(0));

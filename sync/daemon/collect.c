@@ -22,6 +22,8 @@
 #define SHARED_MANY_MS	100 /* the same delay, if more than SHARED_MANY flows are busy */
 #define SHARED_MANY	256
 #define TOUCHED_AT_ONCE 1024 /* flows per iteration of the event loop */
+/* Addresses kept for one move. Any more count as refused flows, which fail the move. */
+#define FOREIGN_MAX (1 << 20)
 
 struct queued_key {
 	struct dfw_flow_key key;
@@ -112,6 +114,19 @@ static void keep_unended(struct syncd *d, struct datapath_vport *vport)
 	}
 }
 
+/* Keeps an address for datapath_flows_held(), which knows the vport's final addresses. */
+static void keep_foreign(struct datapath_vport *vport, const struct dfw_addr *address)
+{
+	const size_t nr = vport->nr_foreign;
+
+	if (nr && memcmp(&vport->foreign[nr - 1], address, sizeof(*address)) == 0)
+		return;
+	if (nr == FOREIGN_MAX || ARRAY_GROW(&vport->foreign, nr, &vport->foreign_capacity, 16) < 0)
+		vport->refused++;
+	else
+		vport->foreign[vport->nr_foreign++] = *address;
+}
+
 /* Attributes the failures of the last batch of kernel flow operations to its vport. */
 static void charge_failures(struct syncd *d)
 {
@@ -121,9 +136,14 @@ static void charge_failures(struct syncd *d)
 
 	if (vport && !vport->held && sync_vport_share(d->cluster.sync, vport->id)[0]) {
 		keep_unended(d, vport);
-		d->datapath.not_shared += exchange->full + exchange->refused + exchange->failed;
+		d->datapath.not_shared += exchange->full + exchange->refused + exchange->failed +
+					  exchange->nr_foreign;
+	} else if (vport) {
+		d->datapath.foreign_flows += exchange->nr_foreign;
+		for (size_t i = 0; i < exchange->nr_foreign; i++)
+			keep_foreign(vport, &exchange->foreign[i]);
 	}
-	exchange->left = 0;
+	exchange->left = exchange->nr_foreign = 0;
 	if (vport) {
 		vport->full += exchange->full;
 		vport->refused += exchange->refused;

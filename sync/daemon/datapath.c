@@ -7,6 +7,7 @@
 
 #include <bpf/bpf.h>
 
+#include "api/model/vport.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
@@ -132,6 +133,13 @@ static void take_slot(struct syncd *d, struct datapath_vport *vport, json_int_t 
 	d->datapath.by_slot[slot] = vport;
 }
 
+static void clear_failures(struct datapath_vport *vport)
+{
+	vport->full = vport->refused = vport->failed = 0;
+	free(TAKE_PTR(vport->foreign));
+	vport->nr_foreign = vport->foreign_capacity = 0;
+}
+
 static void forget_vport(struct syncd *d, struct datapath_vport *vport)
 {
 	struct datapath *datapath = &d->datapath;
@@ -141,6 +149,7 @@ static void forget_vport(struct syncd *d, struct datapath_vport *vport)
 	leave_slot(d, vport);
 	collect_forget(vport);
 	close_maps(vport);
+	clear_failures(vport);
 	json_decref(vport->final);
 	free(vport);
 	datapath->nr_vports--;
@@ -462,6 +471,10 @@ static void on_activated(void *data, int status, const struct dfwd_reply *reply)
 	vport->was_active = vport->epoch;
 	vport->epoch = 0;
 	vport->held = vport->arriving = false;
+	/* The scan removes the flows that were left out from the core, too. */
+	if (vport->nr_foreign)
+		vport->scan_wanted = true;
+	clear_failures(vport);
 	json_decref(TAKE_PTR(vport->final));
 	if (d->cluster.sync)
 		sync_vport_activated(d->cluster.sync, d->loop.now_ms, vport->id, vport->was_active);
@@ -613,7 +626,7 @@ static int ask_prepare(struct syncd *d, struct datapath_vport *vport, struct sli
 	if (r < 0)
 		return fail_errno(r, "cannot ask dfwd to prepare a vport");
 	vport->prepare = PREPARE_ASKED;
-	vport->full = vport->refused = vport->failed = 0;
+	clear_failures(vport);
 	return -EINPROGRESS;
 }
 
@@ -628,7 +641,7 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 	 * was just added. */
 	if (vport->here && !vport->release_wanted && vport->prepare == PREPARE_NONE &&
 	    (!vport->arriving || d->datapath.adding)) {
-		vport->full = vport->refused = vport->failed = 0;
+		clear_failures(vport);
 		vport->left_over_ms = 0;
 		/* Block the vport's traffic until its owner is known. After a reboot it starts out
 		 * active. */
@@ -822,6 +835,43 @@ void datapath_flow_share(void *data, struct uuid id, const struct flow_record *r
 			    how == SHARE_JOIN ? flow_exchange_join : flow_exchange_put);
 }
 
+/* Prefixes do not count, since an address in a shared prefix belongs to the VM that uses it. */
+static bool lists_address(const struct vport_spec *spec, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < spec->nr_addresses; i++)
+		if (memcmp(&spec->addresses[i], address, sizeof(*address)) == 0)
+			return true;
+	for (size_t i = 0; i < spec->nr_prefixes; i++)
+		if (spec->prefixes[i].bits == DFW_ADDR_BITS &&
+		    memcmp(&spec->prefixes[i].address, address, sizeof(*address)) == 0)
+			return true;
+	return false;
+}
+
+/*
+ * The kernel refuses a flow whose address the vport does not own. The VM cannot send from such an
+ * address, so the move goes on without the flow. But if the owner's final description lists the
+ * address, a valid flow has arrived before its address did. Returns -EPERM then.
+ */
+static int check_foreign(const struct syncd *d, const struct datapath_vport *vport)
+{
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	int r;
+
+	if (!vport->nr_foreign || !vport->final)
+		return 0;
+	r = spec_from_json(vport->final, &spec);
+	if (r < 0)
+		return r;
+	for (size_t i = 0; i < vport->nr_foreign; i++)
+		if (lists_address(spec, &vport->foreign[i]))
+			return fail(-EPERM,
+				    "vport %s: flows arrived for an address that it lacked on this "
+				    "host",
+				    name_of_vport(d, vport->id));
+	return 0;
+}
+
 int datapath_flows_held(void *data, struct uuid id)
 {
 	struct syncd *d = data;
@@ -831,7 +881,7 @@ int datapath_flows_held(void *data, struct uuid id)
 		return -ENOENT;
 	datapath_flush(d);
 	if (vport->full || vport->refused || vport->failed)
-		log_error("vport %s: %llu flows found no space, %llu are not of this vport or "
+		log_error("vport %s: %llu flows found no space, %llu were refused or "
 			  "malformed, %llu could not be written",
 			  name_of_vport(d, id), (unsigned long long)vport->full,
 			  (unsigned long long)vport->refused, (unsigned long long)vport->failed);
@@ -841,7 +891,7 @@ int datapath_flows_held(void *data, struct uuid id)
 		return -EPERM;
 	if (vport->failed)
 		return -EIO;
-	return 0;
+	return check_foreign(d, vport);
 }
 
 uint64_t datapath_flows(void *data, struct uuid id)

@@ -114,6 +114,9 @@ struct datapath_vport {
 
 	/* Flows that could not be put into the kernel since the vport was prepared. */
 	uint64_t full, refused, failed;
+	/* The local addresses of further flows, which the vport did not own when they came. */
+	struct dfw_addr *foreign;
+	size_t nr_foreign, foreign_capacity;
 
 	bool is_busy;
 	LIST_ENTRY(datapath_vport) busy;
@@ -144,6 +147,8 @@ struct datapath {
 	uint64_t flow_end_retries;
 	/* flows from other members of share groups that the kernel did not take */
 	uint64_t not_shared;
+	/* records of flows that were left out of a move, since the vport lacks their address */
+	uint64_t foreign_flows;
 };
 
 void datapath_init(struct syncd *d);

@@ -205,6 +205,16 @@ static int run_exchange(const struct flow_exchange *exchange)
 	return r;
 }
 
+static void note_foreign(struct flow_exchange *exchange, const struct dfw_exchange *cell)
+{
+	if (cell->op == DFW_EXCHANGE_REMOVE)
+		return;
+	if (exchange->nr_foreign < ARRAY_SIZE(exchange->foreign))
+		exchange->foreign[exchange->nr_foreign++] = cell->key.local;
+	else
+		exchange->refused++;
+}
+
 /* Keeps the requests that are worth a retry, and counts the other failures. */
 static void keep_unfinished(struct flow_exchange *exchange)
 {
@@ -218,6 +228,9 @@ static void keep_unfinished(struct flow_exchange *exchange)
 			break;
 		case DFW_EXCHANGE_FULL:
 			exchange->full++;
+			break;
+		case DFW_EXCHANGE_FOREIGN:
+			note_foreign(exchange, &exchange->cells[i]);
 			break;
 		case DFW_EXCHANGE_REFUSED:
 			exchange->refused++;

@@ -36,6 +36,9 @@ struct flow_exchange {
 	uint64_t refused;
 	uint64_t full;
 	uint64_t failed; /* no memory, or the program could not be run */
+	/* The local addresses of flows that were refused because the vport does not own them. */
+	struct dfw_addr foreign[DFW_EXCHANGE_MAX];
+	size_t nr_foreign;
 };
 
 /* Takes the descriptor of the program, and maps the array. */
