@@ -41,19 +41,29 @@ tier test {
 EOP
 }
 # flood N: that many SYNs to an open port, by IPv4 and IPv6 in turn, each from another address; 0:
-# until it is killed
+# until it is killed. Scapy would need seconds of processor time before the first one.
 flood() {
     exec ip netns exec "$WIRE" /usr/bin/python3 - "$1" "${VM_MAC[1]}" "$WIRE_MAC" "${VM_IP[1]}" \
         "${VM_IP6[1]}" < <(cat <<'PY'
-import sys, time
-from scapy.all import Ether, IP, IPv6, TCP, conf
+import socket, struct, sys, time
 n, mac, own, ip, ip6 = int(sys.argv[1]), *sys.argv[2:]
-s = conf.L2socket(iface="w0")
+s = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
+s.bind(("w0", 0))
+def with_checksum(header, offset, pseudo_header=b""):
+    checksum = -int.from_bytes(pseudo_header + header, "big") % 0xffff
+    return header[:offset] + struct.pack("!H", checksum) + header[offset + 2:]
 def syn(i):
-    net = IPv6(src=f"2001:db8::{i:x}", dst=ip6) if i & 1 else \
-        IP(src=f"11.0.{i >> 8}.{i & 255}", dst=ip)
-    tcp = TCP(sport=1024 + i, dport=7000, seq=i * 7919, flags="S", options=[("MSS", 1460)])
-    return bytes(Ether(src=own, dst=mac) / net / tcp)
+    tcp = struct.pack("!HHIIBBHHH", 1024 + i, 7000, i * 7919, 0, 6 << 4, 2, 8192, 0, 0)
+    tcp += struct.pack("!BBH", 2, 4, 1460)  # the MSS option
+    if i & 1:
+        ends = b"".join(socket.inet_pton(socket.AF_INET6, a) for a in (f"2001:db8::{i:x}", ip6))
+        net = b"\x86\xdd" + struct.pack("!IHBB", 6 << 28, len(tcp), 6, 64) + ends
+    else:
+        ends = bytes([11, 0, i >> 8, i & 255]) + socket.inet_aton(ip)
+        header = struct.pack("!BBHHHBBH", 0x45, 0, 20 + len(tcp), 1, 0, 64, 6, 0) + ends
+        net = b"\x08\x00" + with_checksum(header, 10)
+    tcp = with_checksum(tcp, 16, ends + struct.pack("!HH", 6, len(tcp)))
+    return bytes.fromhex((mac + own).replace(":", "")) + net + tcp
 frames = [syn(i) for i in range(n or 2000)]
 while True:
     for frame in frames:
@@ -92,7 +102,7 @@ under_flood() {
 proves() {
     local before
     before=$(dropped vm1 syn-proven)
-    for _ in 1 2 3 4 5; do
+    for _ in {1..100}; do
         in_wire nc -z -w 10 "$@" 7000 || because "does not open" || return 1
         (($(dropped vm1 syn-proven) == before)) || return 0
     done
