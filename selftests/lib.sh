@@ -615,18 +615,24 @@ keepalived_end() {
     kill "${KEEPALIVED[$1]}" && until_true 30 not is_child "${KEEPALIVED[$1]}"
 }
 
-# lock_flows PINS-OF-VPORT WORD: writes WORD into the lock of each flow, as another CPU would
-# (struct dfw_flow_page: 24 entries, each a key, then the flow, whose lock comes first). This also
-# writes back the rest of each flow as it was just read.
+# lock_flows PINS-OF-VPORT WORD: writes WORD into the lock of each flow, as another CPU would. It
+# writes nothing else: a whole page could bring back a flow that was swept since it was read, and
+# the vport's count of flows would then be wrong.
 lock_flows() {
-    local key value
-    while read -r key value; do
-        # shellcheck disable=SC2086
-        bpftool map update pinned "$1/flows" key ${key//,/ } value ${value//,/ } || return 1
-    done < <(bpftool -j map dump pinned "$1/flows" |
-        jq -r --arg word "$2" '.[] | select(any(.value[:32][]; . != "0x00")) |
-            (.value | reduce range(24) as $i (.; .[64 + 144 * $i + 40] = $word)) as $value |
-            "\(.key | join(",")) \($value | join(","))"')
+    /usr/bin/python3 - "$1/flows" "$2" "$(bpftool -j map show pinned "$1/flows")" <<'PY'
+import ctypes, json, mmap, sys
+pin, word, info = sys.argv[1].encode(), int(sys.argv[2], 0), json.loads(sys.argv[3])
+# The layout of struct dfw_flow_page. An entry is a key and a flow, which begins with its lock.
+HEADER, BUCKETS, BUCKET_ENTRIES, ENTRY, KEY = 64, 4, 6, 144, 40
+descriptor = ctypes.CDLL("libbpf.so.1").bpf_obj_get(pin)
+assert descriptor >= 0 and info["bytes_value"] == HEADER + BUCKETS * BUCKET_ENTRIES * ENTRY
+table = mmap.mmap(descriptor, info["max_entries"] * info["bytes_value"])
+for page in range(0, len(table), info["bytes_value"]):
+    for entry in range(BUCKETS * BUCKET_ENTRIES):
+        bucket, index = divmod(entry, BUCKET_ENTRIES)
+        if table[page + 8 * bucket + index]:
+            table[page + HEADER + ENTRY * entry + KEY] = word
+PY
 }
 # No round trip ends from now on. Retransmissions are up to 200 ms apart at first: a second is many
 # of them.

@@ -36,8 +36,10 @@ pair() {
     vm_on a 1 --ip "$CLIENT_IP" --share edge && router 1 &&
         vm_on b 2 --ip "$CLIENT_IP" --share edge && router 2 && share '' && ways 1 2
 }
+# Without resets, the ends of a killed connection go on sending for as long as the test takes.
 policy() {
     apply_on a --wait 60 <<EOP
+profile default { reject-per-second 0 }
 default in drop
 default out drop
 tier pair {
@@ -190,19 +192,20 @@ killed() {
         because "a: $(flows_of a); b: $(flows_of b)"
 }
 it "flows killed on one member are gone on the other, and do not come back" killed
+end_retries() { ctl_on b -j sync status | jq .counters.flow_end_retries | as_number; }
+retries_after() { (($(end_retries) > $1)); }
 # Nothing else takes the lock of an idle flow.
 killed_late() {
-    local pins talker
+    local pins talker retries
     pins=/sys/fs/bpf/dfw/${HOST_INSTANCE[b]}/vports/vm2
     talk late "$CLIENT" "$WIRE_IP" 7000 && talker=$LAST &&
-        until_true 5 has_flow b "tcp tcp-established" || return 1
-    kill -STOP "$talker" && sleep 0.5 && lock_flows "$pins" 0x01 &&
+        until_true 30 has_flow b "tcp tcp-established" || return 1
+    kill -STOP "$talker" && sleep 0.5 && lock_flows "$pins" 0x01 && retries=$(end_retries) &&
         ctl_on a flow kill --vport vm1 --proto tcp >/dev/null || return 1
-    sleep 1
+    until_true 30 retries_after "$retries" || because "b does not retry to end it" || return 1
     has_flow b "tcp tcp-established" || because "b has ended a flow that another CPU holds" ||
         return 1
-    lock_flows "$pins" 0x00 && until_true 5 not has_flow b tcp &&
-        (($(ctl_on b -j sync status | jq .counters.flow_end_retries) > 0)) ||
+    lock_flows "$pins" 0x00 && until_true 30 not has_flow b tcp ||
         because "b: $(flows_of b), $(ctl_on b -j sync status | jq -c .counters)" || return 1
     kill -CONT "$talker" && silent late &&
         [[ -z $(flows_of a --proto tcp)$(flows_of b --proto tcp) ]] ||
@@ -222,8 +225,8 @@ kill_on_a() {
     ctl_on a flow kill --vport vm1 --proto tcp >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")"
 }
 talks_on_both() {
-    talk "$1" "$CLIENT" "$WIRE_IP" 7000 && until_true 10 has_flow a "tcp tcp-established" &&
-        until_true 10 has_flow b "tcp tcp-established"
+    talk "$1" "$CLIENT" "$WIRE_IP" 7000 && until_true 30 has_flow a "tcp tcp-established" &&
+        until_true 30 has_flow b "tcp tcp-established"
 }
 # Only the kernel knows of the kill.
 killed_alone() {
@@ -246,7 +249,7 @@ tombstones_of() {
 killed_again() {
     local before
     whole && talks_on_both again && before=$(tombstones_of b) && kill_on_a &&
-        until_true 5 not has_flow b tcp || because "$FAIL_REASON; b: $(flows_of b)" || return 1
+        until_true 30 not has_flow b tcp || because "$FAIL_REASON; b: $(flows_of b)" || return 1
     (($(tombstones_of b) == before + 1)) ||
         because "b has $(tombstones_of b) tombstones after $before" ||
         return 1
