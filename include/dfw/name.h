@@ -161,7 +161,7 @@ DFW_NAME_INLINE int dfw_ip4_is_private(const __u8 bytes[4])
 	case 192:
 		return bytes[1] == 168;
 	}
-	return 0;
+	return bytes[0] >= 224; /* multicast, reserved and broadcast */
 }
 
 /* Whether the address is private (RFC 1918, RFC 4193), shared (RFC 6598), site-local, link-local or
@@ -173,6 +173,8 @@ DFW_NAME_INLINE int dfw_address_is_private(const struct dfw_addr *address)
 	/* ::/8 has these prefixes, the IPv4-mapped addresses, and ::1. */
 	if (bytes[0] == 0)
 		return dfw_ip4_is_private(bytes + 12);
+	if (bytes[0] == 0xff) /* multicast reaches the VM's neighbours */
+		return 1;
 	return (bytes[0] & 0xfe) == 0xfc || (bytes[0] == 0xfe && bytes[1] >= 0x80);
 }
 

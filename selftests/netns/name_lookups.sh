@@ -76,6 +76,18 @@ follows() {
 it "the name is asked for again before its address expires" follows
 it "an address that the name has lost is closed" refused "${VM[1]}" 10.77.0.201 8000
 
+# A multicast address would reach all the VM's neighbours.
+multicast_is_private() {
+    printf '%s example.org\n' 224.0.0.1 >>"$TMP/hosts" && kill -HUP "$DNS" &&
+        apply <<<"default out drop
+            group api { fqdn example.org }
+            dns: allow out to $WIRE_IP service dns
+            api: allow out to api" && replace_vport && until_true 30 knows 224.0.0.1 || return 1
+    in_vm 1 ping -I eth0 -c 1 -W 0.1 224.0.0.1 >/dev/null
+    (($(flows --addr 224.0.0.1) == 0))
+}
+it "a public name opens no multicast address" multicast_is_private
+
 queries() { grep -cF 'query[A]' "$TMP/dns"; }
 
 # stays_silent OPTION...: `vport set` takes away the source of the last query. In monitor mode
