@@ -22,6 +22,9 @@
 #define HEADER_JOURNAL_OFFSET 18
 enum journal_kind { JOURNAL_ROLLBACK = 1, JOURNAL_WAL = 2 };
 
+/* SQLite resets the index of the write-ahead log, the -shm file, by truncating it to this size. */
+#define RESET_INDEX_BYTES 3
+
 struct cached_statement {
 	sqlite3_stmt *idle; /* NULL while a query uses it */
 };
@@ -201,6 +204,33 @@ static int bind_value(sqlite3_stmt *statement, int index, const struct db_value 
 	abort(); /* the caller has passed too few parameters */
 }
 
+/*
+ * A reader cannot repair the index of the write-ahead log. If it finds the index incomplete,
+ * because the writer is starting or committing, SQLite fails at once, before the first row.
+ * Returns true, after a pause, if the call that returned `code` should be repeated.
+ */
+static bool wait_for_index(struct db *db, int code, int *waited_ms)
+{
+	if (code != SQLITE_READONLY || *waited_ms >= BUSY_TIMEOUT_MS)
+		return false;
+	code = sqlite3_extended_errcode(db->sqlite);
+	if (code != SQLITE_READONLY_RECOVERY && code != SQLITE_READONLY_CANTINIT)
+		return false;
+	usleep(1000);
+	++*waited_ms;
+	return true;
+}
+
+static int compile_statement(struct db *db, const char *sql, sqlite3_stmt **statement)
+{
+	int code, waited_ms = 0;
+
+	do {
+		code = sqlite3_prepare_v2(db->sqlite, sql, -1, statement, NULL);
+	} while (wait_for_index(db, code, &waited_ms));
+	return code;
+}
+
 static int start_query(struct db_query *query, const char *sql, const struct db_value *values)
 {
 	struct db *db = query->db;
@@ -211,7 +241,7 @@ static int start_query(struct db_query *query, const char *sql, const struct db_
 	query->cache = dict_ensure(&db->statements, sql, free);
 	query->statement = TAKE_PTR(query->cache->idle);
 	if (!query->statement)
-		code = sqlite3_prepare_v2(db->sqlite, sql, -1, &query->statement, NULL);
+		code = compile_statement(db, sql, &query->statement);
 	for (int i = 0; code == SQLITE_OK && i < sqlite3_bind_parameter_count(query->statement);
 	     i++)
 		code = bind_value(query->statement, i + 1, &values[i]);
@@ -234,11 +264,13 @@ struct db_query db_query_values(struct db *db, const char *sql, const struct db_
 
 bool db_next(struct db_query *query)
 {
-	int code;
+	int code, waited_ms = 0;
 
 	if (!query->statement || query->error < 0)
 		return false;
-	code = sqlite3_step(query->statement);
+	do {
+		code = sqlite3_step(query->statement);
+	} while (wait_for_index(query->db, code, &waited_ms));
 	if (code == SQLITE_ROW)
 		return true;
 	query->error = check(query->db, code);
@@ -643,6 +675,28 @@ static int enable_wal(struct db *db)
 	return 0;
 }
 
+static int truncate_or_zero(int fd, off64_t bytes)
+{
+	_cleanup_free_ char *zeros = NULL;
+	struct stat64 file;
+
+	if (bytes != RESET_INDEX_BYTES || fstat64(fd, &file) < 0 || file.st_size <= bytes)
+		return ftruncate64(fd, bytes);
+	zeros = calloc(1, (size_t)file.st_size);
+	if (zeros && pwrite64(fd, zeros, (size_t)file.st_size, 0) == file.st_size)
+		return 0;
+	return ftruncate64(fd, bytes);
+}
+
+/* The first writer resets the index of the write-ahead log. A full disk may not return the blocks
+ * that a truncation frees, and the daemon could not start. So the index is zeroed in place. */
+static void keep_blocks_of_index(void)
+{
+	sqlite3_vfs *vfs = must_have(sqlite3_vfs_find("unix"));
+
+	vfs->xSetSystemCall(vfs, "ftruncate", (sqlite3_syscall_ptr)truncate_or_zero);
+}
+
 int db_open(const char *path, const struct db_format *format, struct db **opened)
 {
 	_cleanup_db_ struct db *db = new_handle(path, format);
@@ -652,6 +706,8 @@ int db_open(const char *path, const struct db_format *format, struct db **opened
 		r = create_file(path, format);
 	if (r < 0)
 		return r;
+	if (!format->bulk)
+		keep_blocks_of_index();
 	r = connect_to(db, path, SQLITE_OPEN_READWRITE, NULL);
 	if (r < 0)
 		return r;

@@ -79,6 +79,31 @@ int statfs(const char *path, struct statfs *fs)
 	return r;
 }
 
+/* ---- A writer that is slow to update the index of the write-ahead log ------------------------ */
+
+#define INDEX_IN_USE_LOCK 128 /* the byte that SQLite locks while it has the index open */
+
+static int index_fd = -1;
+static char index_header[48];
+
+/* The update ends when a reader waits for it. */
+int usleep(useconds_t microseconds)
+{
+	(void)microseconds;
+	if (pwrite(index_fd, index_header, sizeof(index_header), 0) < 0)
+		return -1;
+	return 0;
+}
+
+static bool begin_index_update(void)
+{
+	const struct flock lock = {.l_type = F_RDLCK, .l_start = INDEX_IN_USE_LOCK, .l_len = 1};
+
+	return fcntl(index_fd, F_OFD_SETLK, &lock) == 0 &&
+	       pread(index_fd, index_header, sizeof(index_header), 0) > 0 &&
+	       pwrite(index_fd, "half", 4, 8) > 0;
+}
+
 /* ---- Tests ----------------------------------------------------------------------------------- */
 
 struct twin {
@@ -200,6 +225,35 @@ static void test_transactions(struct twin *twin)
 	}
 }
 
+static void test_index(const struct twin *twin)
+{
+	TEST("a writer restarts on a full disk, where freed blocks do not come back")
+	{
+		CHECK(put_blob(DB_WRITE, 8) == 0);
+		disk_is_full = true;
+		db_close(&db);
+		CHECK(db_open(PATH, &format, &db) == 0 && put_blob(DB_URGENT, 8) == 0);
+		CHECK(has(PATH, twin));
+		disk_is_full = false;
+		db_close(&db);
+		CHECK(db_open(PATH, &format, &db) == 0);
+	}
+	TEST("a reader waits until the writer has updated the index")
+	{
+		int64_t nr;
+
+		db_close(&db);
+		index_fd = open(PATH "-shm", O_RDWR | O_CLOEXEC);
+		if (CHECK(begin_index_update() && db_open_readonly(PATH, &format, &db) == 0)) {
+			CHECK(begin_index_update());
+			CHECK(db_get_int(db, &nr, "SELECT count(*) FROM items") == 0 && nr > 0);
+		}
+		db_close(&db);
+		cleanup_close(&index_fd);
+		CHECK(db_open(PATH, &format, &db) == 0);
+	}
+}
+
 static void test_files(const struct twin *twin)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -284,6 +338,7 @@ int main(void)
 		return EXIT_FAILURE;
 	test_transactions(&twin);
 	test_hung_writer();
+	test_index(&twin);
 	test_files(&twin);
 	db_close(&db);
 	directory_remove(folder);
