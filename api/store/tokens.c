@@ -43,6 +43,12 @@ bool saved_tokens_ever(struct db *db)
 	return state_get(db, HAD_TOKENS, boolean, NULL, &had_tokens) != -ENOENT;
 }
 
+void saved_tokens_copy(struct db *db, struct db *from)
+{
+	db_copy_table(db, from, "tokens");
+	state_set(db, HAD_TOKENS, boolean, &(bool){true});
+}
+
 int saved_tokens_update(struct db *db, const struct token_update *update)
 {
 	const bool only_adds = !update->revoked.nr && !update->replaces;

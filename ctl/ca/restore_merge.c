@@ -7,6 +7,7 @@
 
 #include "api/control/control.h"
 #include "api/ops/instance.h"
+#include "api/store/devices.h"
 #include "api/store/members.h"
 #include "api/store/policies.h"
 #include "api/store/recovery.h"
@@ -258,6 +259,16 @@ static void add_to_report(struct merge *merge, const char *sentence)
 	*list_push(&merge->arena, &merge->report) = sentence;
 }
 
+/* Without a guard that was set after the backup, devices that have no vport would be unfiltered. */
+static void keep_guards(struct merge *merge)
+{
+	_cleanup_json_ json_t *guards = NULL;
+
+	if (has_intact_table(&merge->present, "settings") &&
+	    store_get_guards(merge->present.db, &guards) == 0)
+		store_set_guards(merge->restored.db, guards);
+}
+
 static void merge_policies(struct merge *merge)
 {
 	if (merge->keeps_policies) {
@@ -281,7 +292,7 @@ static void merge_tokens(struct merge *merge)
 
 	if (has_intact_table(present, "tokens")) {
 		if (saved_tokens_ever(present->db) || is_in_cluster(present))
-			keep_table(merge, "tokens");
+			saved_tokens_copy(merge->restored.db, present->db);
 		return;
 	}
 	if (is_in_cluster(&merge->restored) ||
@@ -334,6 +345,7 @@ static int merge_state_db(struct merge *merge)
 	if (has_intact_table(&merge->present, "migrated_vports"))
 		store_merge_migrated(db, merge->present.db);
 	if (merge->continues) {
+		keep_guards(merge);
 		keep_table(merge, "members");
 		add_to_report(merge, "blocks and members of groups stay as they are on this disk");
 	}

@@ -19,6 +19,7 @@ damage_table() {
 saved() {
     cluster_hosts a && host_rise a && apply_on a <<<'default in allow' &&
         runs vport add vm1 --dev tap1 --mac 02:00:00:00:78:01 --ip 10.78.0.1 &&
+        runs backup "$TMP/early" &&
         runs token add ann --role viewer && runs backup "$TMP/plain" && mkdir "$TMP/copy" &&
         tar -xf "$TMP/plain" -C "$TMP/copy" && [[ ! -e $TMP/copy/state/state.db-wal ]] &&
         [[ $(sqlite3 "$TMP/copy/state/state.db" 'SELECT count(*) FROM tokens') == 1 ]]
@@ -37,6 +38,14 @@ damaged_table() {
         runs policy show && printed "default in allow" && says_no ann ctl_on a token list
 }
 must "a restore repairs a damaged table, and keeps what is newer in the others" damaged_table
+
+restored_twice() {
+    runs bridge guard later0 && host_die a && runs restore "$TMP/early" &&
+        runs restore "$TMP/plain" && host_rise a
+}
+must "a backup from before the first token is restored, and then a later one" restored_twice
+it "the token of the later one stays revoked" says_no ann ctl_on a token list
+it "a guard that is newer than both stays" grep -q later0 "${HOST_STATE[a]}/guard.nft"
 
 protected() {
     runs token add bob --role viewer || return 1
