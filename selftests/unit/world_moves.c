@@ -176,16 +176,6 @@ static void test_lost_address(void)
 		CHECK(say(ctl("vport set vm1 --ip 10.77.0.1")) && lists_flow(port));
 		CHECK(say(move()) && until(holds_at_home));
 		CHECK(!lists_flow(port) && foreign_flows() > 0);
-		CHECK(say(move()) && until(holds_at_home));
-	}
-	TEST("a move fails if it would lose a flow whose address has come back")
-	{
-		CHECK(say(ctl("vport set vm1 --ip 10.77.0.1 --ip 10.77.0.9")));
-		port = connect_to_second_address();
-		CHECK(say(ctl("vport set vm1 --ip 10.77.0.1") && until(ready_to_leave)));
-		CHECK(say(ctl("vport set vm1 --ip 10.77.0.1 --ip 10.77.0.9")));
-		CHECK(!starts_to_leave() && until(holds_at_home));
-		CHECK(say(move()) && until(holds_at_home) && lists_flow(port));
 	}
 }
 

@@ -471,9 +471,6 @@ static void on_activated(void *data, int status, const struct dfwd_reply *reply)
 	vport->was_active = vport->epoch;
 	vport->epoch = 0;
 	vport->held = vport->arriving = false;
-	/* The scan removes the flows that were left out from the core, too. */
-	if (vport->nr_foreign)
-		vport->scan_wanted = true;
 	clear_failures(vport);
 	json_decref(TAKE_PTR(vport->final));
 	if (d->cluster.sync)
