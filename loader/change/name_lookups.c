@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include <dfw/mac.h>
 #include <dfw/reason.h>
 
 #include "addr.h"
@@ -208,6 +209,9 @@ static bool may_use_mac(const struct dfw_vport_config *config, const void *mac)
 {
 	const bool is_guarded = config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC;
 
+	/* From a standby router, a frame with the virtual MAC would attract the traffic. */
+	if (mac_shared(mac))
+		return false;
 	for (uint32_t i = 0; i < config->nr_macs; i++)
 		if (memcmp(config->macs[i].bytes, mac, ETH_ALEN) == 0)
 			return true;
