@@ -104,6 +104,6 @@ it "...nor from a foreign MAC" stays_silent --mac 02:00:00:00:77:77
 virtual_router() {
     VM_MAC[1]=00:00:5e:00:01:07
     ip -n "${VM[1]}" link set eth0 address "${VM_MAC[1]}" && ip -n "$WIRE" neigh flush all &&
-        stays_silent
+        stays_silent --mac "${VM_MAC[1]}"
 }
 it "...nor from a virtual router's MAC, which another VM may hold by now" virtual_router
