@@ -5,16 +5,14 @@
 #include "expect.h"
 #include "stateless.h"
 
-/*
- * A multihomed SCTP association (RFC 9260 5.1.2, 5.4) is one flow. Its key has the two addresses
+/* A multihomed SCTP association (RFC 9260 5.1.2, 5.4) is one flow. Its key has the two addresses
  * between which the association began or was last seen. A packet between other addresses belongs to
  * it if it has the same ports and verification tag, and if the rules allow the initiator to use
  * those addresses.
  *
- * The index from tags to flows is stored in `half_open`, like expectations. Each direction has an
- * entry: the key holds tag and direction in place of the addresses, and the legs hold the flow's
- * addresses. Each handshake and heartbeat rewrites the entry, so an evicted one returns.
- */
+ * The index from tags to flows is stored as pseudo-flows in the table `half_open`. Each direction
+ * has an entry: the key holds tag and direction in place of the addresses, and the value holds the
+ * flow's addresses. Each handshake and heartbeat rewrites the entry, so an evicted one returns. */
 
 static __always_inline bool association_reported(const struct packet *p)
 {
@@ -124,8 +122,8 @@ DFW_STEP bool association_take(struct packet *p, bool allowed)
 	return allowed;
 }
 
-/* Tries the association for a packet, or a quoted one, whose own flow is missing or refuses it.
- * Returns true if p->key is now the association's key. */
+/* Looks for the association by verification tag, for a packet (or one quoted in an ICMP error) that
+ * no flow with its own addresses accepts. Returns true if p->key is now the association's key. */
 static __always_inline bool association_join(struct packet *p)
 {
 	return association_find(p) && association_take(p, association_allowed(p));

@@ -121,8 +121,8 @@ static __always_inline bool challenge_proven(const struct packet *p)
 	return cell && cell->sender == sender && (__s32)(cell->until - PROVEN_TIME(p->now_ns)) > 0;
 }
 
-/* Must the sender of this allowed SYN be challenged? If so, sets p->challenge. If not, takes a
- * token, unless `ahead` says that the slow path will take it later. */
+/* Must the sender of this allowed SYN be challenged? If so, sets p->challenge. If not, charges the
+ * SYN to the rate limit, unless `ahead`: this is an early check in XDP, and tc will charge it. */
 DFW_STEP bool challenge_due(struct packet *p, const struct dfw_vport_config *config, bool ahead)
 {
 	struct dfw_vport_state *state;

@@ -54,7 +54,8 @@ DFW_STEP int change_tell_auxiliary(const struct dfw_flow_key *key, __u32 slot)
 	return change_submit(key, slot, DFW_CHANGE_STATE, 0);
 }
 
-/* Marks a locked flow as changed. Returns true if the mark is new and must be reported. */
+/* Sets a locked flow's dirty flags. Returns true if one was clear, so that the change must be
+ * reported. */
 static __always_inline bool change_note(struct dfw_flow *flow, __u32 kind)
 {
 	__u8 news = DFW_FLOW_TOUCHED | (kind == DFW_CHANGE_STATE ? DFW_FLOW_CHANGED : 0);

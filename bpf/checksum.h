@@ -58,7 +58,7 @@ static __always_inline __u64 checksum_pseudo(const struct packet *p, __u32 l4_by
 struct checksum_walk {
 	context_t *ctx;
 	struct scratch *scratch;
-	__s64 sum; /* -1: the frame is shorter */
+	__s64 sum; /* the sum so far; -1: the frame is too short */
 	__u32 offset;
 	__u32 bytes;
 };

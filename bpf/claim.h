@@ -19,7 +19,9 @@
  *	claim_keep	the VM confirms that it still has one of its addresses
  *
  * Probes are stored in the LRU map `limits`. If one is evicted, dfwd asks again.
- */
+ *
+ * This is address learning. A vport is the firewall's port of a VM's NIC, and a claim is an event
+ * that gives dfwd evidence of who owns an address. */
 
 #define CLAIMS_PER_SECOND 20
 #define CLAIMS_BURST	  40
@@ -105,8 +107,8 @@ static __always_inline bool probe_is_free(const struct packet *p, const struct d
 	return probe && probe->bucket_ns == DFW_PROBE_FREE;
 }
 
-/* May the VM use an address that its vport does not have yet? If not, the claim `as` is
- * reported. */
+/* May the VM use an address that its vport does not have yet? Reports the use to dfwd: as
+ * DFW_CLAIM_FREE if it may, and otherwise as the enum dfw_claim `as`. */
 DFW_STEP bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 {
 	const struct dfw_vport_config *config;

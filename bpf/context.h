@@ -153,7 +153,7 @@ static __always_inline __u32 context_bytes(context_t *ctx)
 	return bpf_xdp_get_buff_len(ctx);
 }
 
-/* The NIC's checksum result is available only in an skb. */
+/* XDP cannot see the NIC's checksum result, so no frame counts as verified. */
 static __always_inline enum ip_summed context_ip_summed(context_t *ctx __attribute__((unused)))
 {
 	return CHECKSUM_NONE;
@@ -170,7 +170,7 @@ static __always_inline __u32 context_gso_segs(context_t *ctx __attribute__((unus
 	return 0;
 }
 
-/* VLAN tags stay in the frame. */
+/* In XDP, VLAN tags stay in the frame, so there is no stripped tag to report. */
 static __always_inline bool context_tag(context_t *ctx __attribute__((unused)), __u16 *vlan)
 {
 	*vlan = 0;
@@ -218,7 +218,8 @@ static __always_inline bool context_shows(void)
 /* dfwd sets this if no helper may read the kernel's memory, as with lockdown=confidentiality. */
 const volatile bool kernel_is_hidden = false;
 
-/* Must ip_summed be inferred? Then context_begin leaves it in this word of skb->cb. */
+/* If the kernel's skb cannot be read, context_begin infers ip_summed and stores it in this word of
+ * skb->cb. */
 #define SUMMED_WORD 4
 static __always_inline bool context_infers(void)
 {

@@ -79,7 +79,7 @@ int dfw_judge(struct __sk_buff *skb)
 	if (!info)
 		return verdict.word;
 	if (flow_expired(config, flow, p->now_ns))
-		reason = DFW_REASON_TCP_NO_FLOW; /* the other profile has a shorter timeout */
+		reason = DFW_REASON_TCP_NO_FLOW; /* the other policy has a shorter timeout */
 	else if (flow_is_kept(flow, info))
 		reason = STEP_PASS;
 	else if (flow->on_change == DFW_ON_CHANGE_KILL)

@@ -5,7 +5,11 @@
  * dfw_parse (parse.h, offload.h, spoof.h) and dfw_decide (flow.h, track.h, classify.h, verdict.h).
  * A few go on to dfw_hello (server_name.h) or dfw_dns (dns.h). At an uplink, dfw_wire_in and
  * dfw_wire_out decide nothing; they only serve the bridge bypass (path.h).
- */
+ *
+ * A vport is the firewall's port of one NIC, and its slot is its index in the maps. Its profile
+ * holds its limits and checks. It is held (closed to traffic) while another host may own it, as
+ * during a live migration. The fast path handles ordinary packets of established flows. During an
+ * upgrade, the programs of the old and the new build are both attached. */
 #include "context.h"
 #include "maps.h"
 
@@ -149,12 +153,12 @@ static __always_inline int decide_icmp(context_t *ctx, struct packet *p)
 	}
 }
 
-/* Frees space in a full table by removing flows that have expired or are over. Sweeps the whole
+/* Frees space in a full table by removing expired flows and ended connections. Scans the whole
  * table at most once a second. Returns true if the caller should try again. */
 DFW_STEP int reclaim(struct packet *p)
 {
 	struct dfw_vport_config *config;
-	struct dfw_flow_entry *kept; /* not on the stack, which is too small for it */
+	struct dfw_flow_entry *kept; /* saves the packet's key; the stack has no room for it */
 	struct dfw_vport_state *state;
 	int removed = 0;
 
@@ -239,7 +243,7 @@ DFW_STEP int decide_new(struct packet *p, const struct dfw_vport_config *config)
 		return DFW_REASON_SYN_CHALLENGE;
 	max = info->max_flows;
 	if (max && p->flags & PACKET_QUIET)
-		max++; /* the new flow would replace a counted one */
+		max++; /* the new flow would replace one that already counts towards the limit */
 	if (unlikely(max || info->new_flows || config->profile.new_per_second)) {
 		reason = flow_limits(p, rule_step_ns(info), info->burst, max,
 				     info->flags & DFW_RULE_LIMIT_SOURCE);
@@ -325,8 +329,9 @@ static __always_inline int begin_new(context_t *ctx, struct packet *p,
 	return result;
 }
 
-/* Begins a half-open flow for a SYN that a live flow has passed, if the rules still allow it. A
- * retransmitted SYN has one already. The live flow's verdict stands. */
+/* Handles a new SYN on the ports of a live flow, whose ends may have lost their connection. Begins
+ * a half-open flow beside the live one, if the rules still allow it and the SYN is not a
+ * retransmission. The packet passes in either case. */
 static __always_inline void begin_upgrading(context_t *ctx, struct packet *p,
 					    const struct dfw_vport_config *config)
 {
@@ -384,7 +389,7 @@ DFW_STEP int decide_before_flow(context_t *ctx, struct packet *p,
 /* The next step after a flow lookup. The lower 16 bits carry a result. */
 enum decide_step {
 	DECIDE_GO_ON = 0,
-	DECIDE_AGAIN = 1 << 16, /* look again: something has changed */
+	DECIDE_AGAIN = 1 << 16, /* the table has changed: repeat the lookup */
 	DECIDE_OVER = 1 << 17,	/* the result is final */
 };
 
@@ -480,7 +485,8 @@ DFW_STEP int decide_after_flow(context_t *ctx, struct packet *p,
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
 	if (result == TRACK_RESTART) {
-		/* A router's errors are about forwarded packets, which have no flow. */
+		/* A host that routes sends ICMP errors about forwarded packets, which have no
+		 * flow. */
 		if (unlikely(p->flags & PACKET_ERROR))
 			return config->flags & DFW_VPORT_HOST && p->direction == DFW_OUT
 				       ? STEP_PASS
@@ -622,8 +628,8 @@ static __always_inline __u32 vport_slot(__u32 ifindex)
 	return slot ? *slot : DFW_MAX_VPORTS;
 }
 
-/* Does another build's datapath decide, or did it until recently? It may have passed a packet that
- * this one missed because the flow's lock was busy. The tracker must allow for that, or the
+/* Is an upgrade in progress, or did one just end? The old programs may have passed a packet that
+ * these missed because the flow's lock was busy. The TCP tracker must allow for that, or the
  * connection would stall forever. */
 static __always_inline bool vport_is_behind(const struct dfw_vport_config *config, __u64 now_ns)
 {
@@ -751,8 +757,8 @@ static __always_inline int packet_leave(int action)
 	return action;
 }
 
-/* Like packet_leave, for an allowed packet. Sends one from the VM along the bridge bypass, if there
- * is one. The switch is read here, too, which saves a call on hosts without a bridge bypass. */
+/* Like packet_leave, for an allowed packet. A packet from the VM is redirected past the bridge if
+ * possible. Testing here whether the bypass is on saves a call on hosts without it. */
 static __always_inline int go_on(context_t *ctx, const struct packet *p, __u32 direction)
 {
 	__u64 now_ns;
@@ -764,8 +770,8 @@ static __always_inline int go_on(context_t *ctx, const struct packet *p, __u32 d
 	return path_take(ctx, now_ns);
 }
 
-/* Runs the slow path, allowing for another build's datapath behind this one during an upgrade.
- * Releases the per-CPU struct packet. */
+/* Ends the slow path, and releases the per-CPU struct packet. If these programs decide during an
+ * upgrade, an allowed packet gets an skb->mark that makes the old ones pass it. */
 static __always_inline int handle_upgrading(context_t *ctx, struct packet *p,
 					    const struct dfw_vport_config *config)
 {
@@ -797,7 +803,7 @@ static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 	const __u32 flags = device_flags(ctx);
 
 	if (ctx->mark == DFW_MARK_PASS) {
-		/* The mark stays if another build's datapath follows. */
+		/* During an upgrade, the old programs must see skb->mark, too. */
 		if (!(flags & DFW_VPORT_UPGRADING))
 			ctx->mark = 0;
 		return TC_ACT_UNSPEC;
@@ -811,8 +817,9 @@ static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 	return direction == DFW_IN ? bpf_redirect(ctx->ifindex, BPF_F_INGRESS) : TC_ACT_UNSPEC;
 }
 
-/* The slow path is four programs that both hooks share, so the verifier checks it once, and on two
- * CPUs. Each load has a map of its own, so a packet never meets two builds. */
+/* The slow path is four tail-called programs that both hooks share, so it is verified only once,
+ * and on two CPUs in parallel. Each loaded build has its own copy of this map, so a tail call never
+ * crosses into another build. */
 struct {
 	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
 	__uint(max_entries, DFW_SLOW_PATH_PROGRAMS);
@@ -942,7 +949,8 @@ int dfw_full(struct __sk_buff *skb)
 	return handle_upgrading(skb, p, config);
 }
 
-/* The two checks share ip_summed, because reading it costs a helper call on Linux 6.1. */
+/* Checks the checksum and the offload metadata. Both share one read of ip_summed, which costs a
+ * helper call on Linux 6.1. */
 static __always_inline bool sum_and_offload_ok(context_t *ctx, const struct fast_path *fast,
 					       const struct packet *p,
 					       const struct dfw_vport_config *config)
@@ -983,7 +991,8 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 
 		if (likely(entry && fast_pass(&fast, p, entry, config, direction)))
 			return go_on(ctx, p, direction);
-		/* The fast path has read the whole key, and reads neither fragments nor ICMP. */
+		/* The headers are parsed already, and the packet is neither a fragment nor ICMP. So
+		 * skip dfw_parse, unless one of its checks applies. */
 		if (!dhcp_server_speaks(p) && !(config->flags & DFW_VPORT_HOST) &&
 		    !dns_guarded(p, config)) {
 			fast_leave(ctx, p);
@@ -1007,7 +1016,8 @@ int dfw_in(struct __sk_buff *skb)
 	return handle(skb, DFW_IN);
 }
 
-/* Runs after a vport's hooks during an upgrade, so that other software never sees the mark. */
+/* Runs after a vport's hooks during an upgrade. Clears the skb->mark by which the new programs
+ * signal their verdict to the old ones, so that other software never sees it. */
 SEC("tc")
 int dfw_unmark(struct __sk_buff *skb)
 {

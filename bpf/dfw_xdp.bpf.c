@@ -9,7 +9,10 @@
  *	all other frames			left to the vport's own hook
  *
  * A path (path.h) names the vport. One packet a second goes through the bridge to confirm it.
- */
+ *
+ * An uplink connects a bridge to the physical network. A vport is the firewall's port of a VM's
+ * NIC, and a path is a cached forwarding decision of the bridge. A challenge is an ACK that makes a
+ * SYN's sender prove its address. */
 #define DFW_XDP
 #include "context.h"
 #include "maps.h"
@@ -124,8 +127,9 @@ DFW_STEP int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flags
 							  : DFW_OUTCOME_UNDECIDED;
 }
 
-/* Decides a frame for the path's vport. DIRECT, DROPPED and ASKED are verdicts. Any other result
- * means that nothing has changed. The steps run one after the other, so they share the stack. */
+/* Decides a frame for the path's vport. DIRECT (forwarded), DROPPED and ASKED (challenged) are
+ * verdicts. Any other result means that nothing has changed. The steps run one after the other, so
+ * they share the stack. */
 static __always_inline enum dfw_outcome decide(struct xdp_md *ctx, struct packet *p,
 					       const struct dfw_path *path, bool whole)
 {

@@ -10,6 +10,10 @@
  * Reads a VM's own DNS questions and answers. They decide which addresses have a name, for this VM
  * alone (names.h).
  *
+ * A name is represented by its pseudo-address, a hash in the form of an IPv6 address. A referral
+ * records that one name leads to another, its target. An answer "counts for" a name if its
+ * addresses are stored under that name, so that the name's rules match them.
+ *
  * Invariants:
  *   - An answer counts only on a flow that the VM began to a trusted resolver (resolver.h), and
  *     only if the VM asked for that name from that port with that id.
@@ -25,10 +29,10 @@
  */
 
 #define DNS_HEADER_BYTES 12
-#define DNS_QUESTION_END 5   /* after the last label: a zero, type and class */
-#define DNS_ADDRESSES	 256 /* per answer; a power of two */
-#define DNS_TARGETS	 16  /* per answer; a power of two */
-#define DNS_POINTERS	 256 /* labels and compression pointers of one name */
+#define DNS_QUESTION_END 5   /* bytes after a question's last label: a zero, type and class */
+#define DNS_ADDRESSES	 256 /* the most addresses read from one answer; a power of two */
+#define DNS_TARGETS	 16  /* the most targets read from one answer; a power of two */
+#define DNS_POINTERS	 256 /* the most labels and compression pointers in one name */
 /* the most names for which one packet may store queries or addresses */
 #define DNS_NAMES   128
 #define DNS_TTL_MAX 86400
@@ -62,10 +66,10 @@ enum dns_state {
 	DNS_VALUE,
 };
 
-/* The names that an answer counts for, after that of its question. */
+/* An answer is stored under its question's name first. This says which name comes next. */
 enum dns_next_name {
 	DNS_NEXT_MESSAGE = 0,
-	DNS_NEXT_DOMAIN, /* the domain of a service's name */
+	DNS_NEXT_DOMAIN, /* DOMAIN, if the question was _service._protocol.DOMAIN */
 	DNS_NEXT_REFERRER,
 };
 
@@ -75,14 +79,15 @@ struct dns_header {
 	__be16 queries, answers, authorities, additionals;
 };
 
-/* A message, read a byte at a time. */
+/* The state of the parser, which reads a message one byte at a time. */
 struct dns {
-	__u64 high, low; /* the last 16 bytes of data */
+	__u64 high, low; /* a shift register of the last 16 bytes read */
 	__u32 nr_addresses;
-	__u32 left;			/* bytes left of a label or of data */
-	__u32 value;			/* bytes left of a parameter's value */
-	__u32 got;			/* bytes of a field */
-	__u32 want;			/* bytes of an address, 0: there is none */
+	__u32 left;  /* bytes left of a label or of data */
+	__u32 value; /* bytes left of a parameter's value */
+	__u32 got;   /* bytes read of the current field */
+	/* size of the address being read, 4 or 16; 0: the data are no address */
+	__u32 want;
 	__u32 ttl;			/* the longest TTL of the addresses */
 	__u32 answers;			/* records still to come in the answer section */
 	__u32 authorities, additionals; /* records still to come in those sections */
@@ -91,15 +96,16 @@ struct dns {
 	__u32 nr_targets;
 	__u32 target_ttl;	/* the longest TTL of the records that have a target */
 	__u64 targets_until_ns; /* when the targets expire, for the name that is being stored */
-	__u8 has_service;	/* a target is a server, and not an alias */
+	__u8 has_service;	/* a target comes from an SRV, MX, SVCB or HTTPS record */
 	__u8 next_name;		/* enum dns_next_name */
 	__u16 id, type;
 	__u8 state;	  /* enum dns_state */
 	__u8 has_pointer; /* dns_expand_label has met a compression pointer */
-	__u8 overflows;	  /* it has more addresses or targets than fit */
+	__u8 overflows;	  /* the answer has more addresses or targets than fit */
 	struct dfw_addr addresses[DNS_ADDRESSES]; /* an all-zero entry is ignored */
 	struct dfw_addr targets[DNS_TARGETS];	  /* pseudo-addresses; zero: no valid name */
-	__u16 owners[DNS_ADDRESSES]; /* where an additional address's name is; else 0 */
+	/* position of each address's owner name, if it is in the additional section; else 0 */
+	__u16 owners[DNS_ADDRESSES];
 	__u16 target_positions[DNS_TARGETS];
 	struct dns_stream stream;
 };
@@ -606,7 +612,8 @@ DFW_STEP bool dns_read_question(const struct packet *p, struct dns *dns, struct 
 	return dns_expand_name(name, sizeof(header)) && !dns->has_pointer;
 }
 
-/* Makes the entry of the VM's question. Returns false if no answer to it would be stored. */
+/* Prepares the entry that records the VM's pending query. Returns false if no answer to it would be
+ * stored. */
 DFW_STEP bool dns_note_question(const struct packet *p, const struct dfw_vport_config *config,
 				struct host_name *name, __u32 id)
 {

@@ -12,6 +12,9 @@
  * each packet of the VM to port 53 before its flow and the rules do. The fast path passes none. A
  * staged policy is asked, too, and the queries that only one policy refuses are counted.
  *
+ * This prevents tunneling through DNS. A staged policy is one on trial, which decides nothing. To
+ * mask a name is to overwrite it with a dummy of the same length.
+ *
  * Invariants:
  *   - A packet passes only if each byte of its payload belongs to a plain query: one question, and
  *     at most an OPT record with the options that resolvers send by themselves.
@@ -35,8 +38,8 @@ enum dns_option_code {
 	DNS_OPTION_KEEPALIVE = 11, /* RFC 7828 3.1 */
 };
 
-#define DNS_OPTION_BYTES  40 /* the data of one option; a cookie is the longest */
-#define DNS_OPTIONS_BYTES 96 /* all options, with their headers */
+#define DNS_OPTION_BYTES  40 /* limit on one EDNS option's data; a cookie is the longest */
+#define DNS_OPTIONS_BYTES 96 /* limit on all EDNS options, with their headers */
 
 struct dns_question_end {
 	__be16 type, class;
@@ -55,14 +58,16 @@ struct dns_option {
 
 /* ---- The names of a vport's rules ------------------------------------------------------------ */
 
-/* Returns the class of a name's pseudo-address. As a global function it is verified only once. */
+/* Looks up the hash of a name, or an address, in the classifier's tables, and returns its class. As
+ * a global function it is verified only once. */
 DFW_STEP __u32 name_class(__u32 tables, const struct dfw_addr *address, __u32 in_space)
 {
 	return address ? class_of_address(tables, address, in_space) : CLASS_UNKNOWN;
 }
 
-/* Looks at the next rule whose addresses are the VM's and a match of the name. name->slot counts
- * the matches and directions, and name->slot_rank the rules. Returns 1 at the end. */
+/* One step of name_allowed: examines the next rule between the VM's address and a pattern that
+ * covers the name. name->slot iterates over the patterns and directions, and name->slot_rank over
+ * the rules. Returns 1 at an `allow` rule with names, or at the end. */
 DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 {
 	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
@@ -120,7 +125,8 @@ static long name_each_rule(__u64 index __attribute__((unused)), void *data)
 	return over & 1;
 }
 
-/* Selects the rules of the staged or of the active policy. Returns whether that has the guard. */
+/* Selects the rules of the staged or of the active policy. Returns whether that policy enables
+ * `guard-dns` for the VM. */
 DFW_STEP bool dns_select(const struct packet *p, const struct dfw_vport_config *config,
 			 struct host_name *name, bool staged)
 {
@@ -218,7 +224,7 @@ DFW_STEP bool dns_rest_plain(context_t *ctx, __u32 offset, __u32 bytes, __u32 ad
 }
 
 /* Reads a message of the VM into `name`. Returns true if it is a plain query. Sets p->named_port to
- * the refusal that the message would get, see reject.h. */
+ * the number of its bytes that an error response would repeat, see reject.h. */
 DFW_STEP bool dns_read_query(context_t *ctx, struct packet *p, struct host_name *name, __u32 offset,
 			     __u32 bytes)
 {
@@ -350,9 +356,9 @@ DFW_STEP int dns_guard_begin(struct packet *p, struct host_name *name)
 	return STEP_GO_ON;
 }
 
-/* Reads the next name to judge. After an `allowed` name that is the next query's, and otherwise one
- * that refers to the current query's. Returns STEP_GO_ON, STEP_PASS after the last query, or a
- * reason to drop. */
+/* Reads the next name to check. If the previous name was `allowed`, this is the name of the
+ * packet's next query. Otherwise it is the next name that refers to the queried one, as by CNAME.
+ * Returns STEP_GO_ON, STEP_PASS after the last query, or a reason to drop. */
 DFW_STEP int dns_guard_next(context_t *ctx, struct packet *p, struct host_name *name, bool allowed)
 {
 	if (!p || !name)
@@ -426,7 +432,8 @@ static __always_inline int dns_guard_messages(context_t *ctx, struct packet *p,
 	return DFW_REASON_DNS_UNREADABLE;
 }
 
-/* Like dns_guard_messages. After a refusal, p->named_port is 0 if there is to be no answer. */
+/* Checks the packet's queries under the active and the staged policy. Returns STEP_GO_ON or a
+ * reason to drop. After a refusal, p->named_port is 0 if the VM gets no response. */
 static __always_inline int dns_guard(context_t *ctx, struct packet *p,
 				     const struct dfw_vport_config *config)
 {
@@ -456,8 +463,8 @@ static __always_inline int dns_guard(context_t *ctx, struct packet *p,
 		p->would_drop = result;
 		return STEP_GO_ON;
 	}
-	/* A stub resolver gives up at REFUSED. It tries the next name of its search list only if
-	 * this one does not exist. */
+	/* Answer NXDOMAIN, so that a stub resolver tries the next name of its search list. At
+	 * REFUSED it would give up. */
 	if (result == DFW_REASON_DNS_NAME && p->key.protocol == PROTOCOL_UDP)
 		p->named_port = (p->l4_bytes - sizeof(struct udp)) | REFUSAL_NO_SUCH_NAME;
 	return result;

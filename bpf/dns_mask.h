@@ -9,7 +9,7 @@
  * Refuses a DNS query within a TCP connection, which other queries still need. dfw cannot insert an
  * answer into the stream. So it masks the query's name by one of the same length, x.x.invalid (RFC
  * 6761 6.4), and turns the resolver's answer into NXDOMAIN for the original name. Meanwhile that
- * name is kept among the half-open flows, in notes with the query's id.
+ * name is kept in the table of half-open flows, under a key with the query's id.
  *
  * Invariants:
  *   - No byte of a refused name leaves the host. Only its length does.
@@ -20,7 +20,7 @@
 
 #define DNS_MASK_PARTS	 (NAME_CAPACITY / DFW_NOTE_BYTES)
 #define DNS_MASK_NS	 (10 * NS_PER_SECOND) /* how long a name is kept for its answer */
-#define DNS_MASK_ANSWERS 64		      /* per segment */
+#define DNS_MASK_ANSWERS 64		      /* the most answers examined in one segment */
 #define DNS_NXDOMAIN	 3
 
 /* The start of a message over TCP. */
@@ -114,8 +114,8 @@ static __always_inline void dns_mask_key(const struct packet *p, struct dfw_flow
 }
 
 /* Saves a part of the buffered name in a flow table entry, whose `rule` holds the name's length.
- * Its initiator differs from that of the entries for stream positions, so that many names do not
- * evict those. */
+ * The initiator DFW_IN puts it into another eviction class than the TCP reassembly state, which
+ * many refused names therefore cannot displace. */
 DFW_STEP bool dns_mask_keep(const struct packet *p, const struct dfw_vport_config *config,
 			    const struct dns_stream *buffer, __u32 id, __u32 part)
 {
@@ -159,7 +159,8 @@ static __always_inline bool dns_masks(const struct packet *p, const struct dfw_v
 	       (config->flags & (needed | DFW_VPORT_JOINING)) == needed;
 }
 
-/* Masks the name, of so many bytes, in the query whose length is at `offset` of the frame. */
+/* Saves and masks a query's name, which is `bytes` long. `offset` is that of the query's length
+ * prefix in the frame. */
 DFW_STEP bool dns_mask_query(context_t *ctx, const struct packet *p,
 			     const struct dfw_vport_config *config, __u32 offset, __u32 bytes)
 {
@@ -179,9 +180,10 @@ DFW_STEP bool dns_mask_query(context_t *ctx, const struct packet *p,
 	return dns_buffer_store(ctx, p, &dns->stream, offset);
 }
 
-/* Goes on to the segment's next answer, and restores this one if its question is a mask. The
- * records stay as trailing bytes, but no longer count: their names may point into the mask. Returns
- * false at the segment's end. */
+/* If the answer at buffer->offset is for a masked name, turns it into NXDOMAIN for the original
+ * name. Then advances to the next answer. Answer and authority records may point into the mask, so
+ * the record counts are zeroed, which leaves them as trailing bytes. Returns false at the segment's
+ * end. */
 DFW_STEP bool dns_restore_answer(context_t *ctx, const struct packet *p, struct dns_stream *buffer)
 {
 	struct dns_tcp_header start;

@@ -14,6 +14,9 @@
  * in the stream. Further notes hold an unfinished message. So the state is bounded for each vport,
  * and moves with its VM.
  *
+ * A note is an entry of the flow table that holds 64 bytes of data instead of a flow. A vport is
+ * the firewall's port of a VM's NIC.
+ *
  * Invariants:
  *   - Message boundaries are followed from the handshake on, and are never guessed. Otherwise the
  *     data of a record could pose as another answer.
@@ -25,8 +28,8 @@
  *     the reader lag. No lock is needed.
  */
 
-#define DNS_MESSAGE_BYTES 8192 /* the rest of an answer is not read; a power of two */
-#define DNS_QUERY_BYTES	  512  /* the same for a query, of which only the question matters */
+#define DNS_MESSAGE_BYTES 8192 /* only so much of an answer is read; a power of two */
+#define DNS_QUERY_BYTES	  512  /* only so much of a query is read: enough for its question */
 #define DNS_LENGTH_BYTES  2
 #define DNS_PARTS	  (DNS_MESSAGE_BYTES / DFW_NOTE_BYTES)
 /* the part number of the entry that holds a struct dns_position */
@@ -34,10 +37,10 @@
 
 /* The reader's position in one direction of a connection. */
 struct dns_position {
-	__u32 connection; /* the resolver's initial sequence number */
-	__u32 next_seq;	  /* the first unread byte */
-	__u32 got;	  /* the bytes read of the current message, including those of its length */
-	__u32 length;	  /* that length, as far as it is read */
+	__u32 connection; /* identifies the connection: the resolver's initial sequence number */
+	__u32 next_seq;	  /* sequence number of the first unread byte */
+	__u32 got;	  /* bytes read of the current message, including its length prefix */
+	__u32 length;	  /* the value of that prefix, as far as it has been read */
 	__u32 total;	  /* all bytes read, so that hosts can tell the later of two positions */
 } __attribute__((may_alias));
 
@@ -185,7 +188,8 @@ DFW_STEP bool dns_position_load(const struct packet *p, struct dns_stream *strea
 	       !seq_after(stream->position.next_seq, flow->legs[sender & 1].end);
 }
 
-/* Keeps the positions of an idle connection alive. The sweep calls this for each flow. */
+/* Keeps the stored positions of an idle connection from expiring. Garbage collection calls this for
+ * each flow. */
 DFW_STEP int dns_stream_prolong(const struct packet *p, const struct dfw_flow_entry *flow)
 {
 	if (!p || !flow || flow->key.remote_port != DNS_PORT ||
@@ -250,7 +254,7 @@ DFW_STEP bool dns_stream_find(struct packet *p, const struct dfw_vport_config *c
 	if (dns_position_load(p, stream, &entry->flow, DFW_IN) &&
 	    (p->direction == DFW_IN || dns_position_load(p, stream, &entry->flow, DFW_OUT)))
 		return true;
-	/* In a share group, another host's position may still be on its way. */
+	/* If the flow also passes another host, that host's position may not be replicated yet. */
 	if (hello_may_lag(p, &entry->flow))
 		dns_refuse_segment(p, config, false);
 	else if (p->direction == DFW_OUT)
@@ -348,7 +352,8 @@ DFW_STEP int dns_stream_append(context_t *ctx, struct dns_stream *stream, __u32 
 	return 0;
 }
 
-/* Reads on while stream->left is not 0. Returns true if the buffer holds a whole message. */
+/* Reads the packet's payload up to the end of the next message. Returns true if the buffer then
+ * holds a whole message. Call it while stream->left is not 0. */
 DFW_STEP bool dns_stream_next(context_t *ctx, const struct packet *p, struct dns_stream *stream)
 {
 	struct dns_position *position;
@@ -394,8 +399,8 @@ DFW_STEP int dns_stream_trim(struct dns_stream *stream, __u32 direction)
 	return 0;
 }
 
-/* Stores what the next segment needs. If this one had more messages than a packet may take, its
- * retransmission brings the rest. */
+/* Saves the position and any unfinished message for the next segment. If this segment had too many
+ * messages to read at once, it is refused, and the rest is read from its retransmission. */
 DFW_STEP int dns_stream_end(struct packet *p, const struct dfw_vport_config *config,
 			    struct dns_stream *stream)
 {

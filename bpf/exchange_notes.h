@@ -11,6 +11,9 @@
  * Merges another host's auxiliary entry (a note, such as a DNS name) into a table that packets are
  * using: that of a share group's member, or of a VM that runs here before its move is complete.
  *
+ * A share group is a set of firewall ports with common flows, such as those of two routers. A move
+ * is a live migration.
+ *
  * Invariants:
  *   - An address gets the names of both hosts. Each host numbers an address's entries by itself, so
  *     they are compared by name and not by key.
@@ -53,8 +56,8 @@ static __always_inline bool note_is_later(const struct dfw_flow *note, const str
 	return (__s32)(note->created_cs - here->created_cs) > 0;
 }
 
-/* Compares a note with this host's note of the same key, which gets the longer of the two lives.
- * Returns an enum note_comparison. */
+/* Compares a note with this host's note of the same key, which gets the later of the two expiry
+ * times. Returns an enum note_comparison. */
 DFW_STEP int note_compare(const struct dfw_vport_config *config, const struct dfw_flow_entry *note,
 			  __u64 now_ns)
 {
@@ -73,8 +76,9 @@ DFW_STEP int note_compare(const struct dfw_vport_config *config, const struct df
 	return NOTE_LATER;
 }
 
-/* Like note_compare. The entry of an address first gets the key under which this host has its name,
- * or a free key. If the address has all the names that it can hold, the key stays. */
+/* Like note_compare, but may change the note's key. A resolved address has a numbered entry for
+ * each of its DNS names. Such a note gets the number under which this host has the same name, or a
+ * free one. If all are taken, it keeps its number. */
 DFW_STEP int note_locate(const struct dfw_vport_config *config, struct dfw_flow_entry *note,
 			 __u64 now_ns)
 {

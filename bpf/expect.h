@@ -46,7 +46,8 @@ static __always_inline void expect_fill(const struct packet *p, struct dfw_flow 
 	flow->legs[DFW_REPLY].saved = p->fields;
 }
 
-/* Stores an expectation. In a share group it must outrank a used one with the same key. */
+/* Stores an expectation. If flows are shared with other hosts, it needs a higher incarnation number
+ * than an earlier, used one with the same key, or they would ignore it. */
 static __always_inline void expectation_put(const struct packet *p, struct dfw_flow_entry *entry)
 {
 	if (p->flags & PACKET_SHARED)
@@ -55,8 +56,8 @@ static __always_inline void expectation_put(const struct packet *p, struct dfw_f
 	auxiliary_put(p->slot, entry);
 }
 
-/* Ends a locked expectation that a flow has used. In a share group it ends like a killed flow, so
- * that no other member admits a second flow or brings the expectation back. */
+/* Ends a locked expectation that a flow has used. If flows are shared with other hosts, it leaves a
+ * tombstone, so that none of them admits a second flow or brings the expectation back. */
 static __always_inline void expectation_end(const struct packet *p,
 					    const struct dfw_vport_config *config,
 					    struct dfw_flow_entry *entry)

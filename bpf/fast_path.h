@@ -50,7 +50,7 @@ struct fast_path {
 	bool v6;
 
 	struct bucket bucket; /* the bucket for the flow's key */
-	__u64 tops;	      /* its tags that match */
+	__u64 tops;	      /* mask of the bucket's entries whose hash byte matches the key's */
 };
 
 /* Looks up the vport's maps first, as the frame may miss the cache. False: a map is missing. */
@@ -186,7 +186,7 @@ static __always_inline bool fast_read(context_t *ctx, struct fast_path *fast, st
 	return true;
 }
 
-/* An IPv4 header without options, of a whole packet. */
+/* Is this a valid IPv4 header, without options and not of a fragment? Sets p->bytes. */
 static __always_inline bool fast_check_ip4(const struct ip4 *ip, struct packet *p)
 {
 	if (unlikely(ip->version_ihl != 0x45 || ip->fragment & bpf_htons(IP4_MORE | IP4_OFFSET) ||
@@ -196,7 +196,7 @@ static __always_inline bool fast_check_ip4(const struct ip4 *ip, struct packet *
 	return p->bytes >= sizeof(*ip);
 }
 
-/* An IPv6 header with the transport header behind it. */
+/* Is this a valid IPv6 header? Sets p->bytes. */
 static __always_inline bool fast_check_ip6(const struct ip6_words *ip, struct packet *p)
 {
 	const __be32 version = bpf_htonl(6U << 28), version_mask = bpf_htonl(15U << 28);
@@ -236,7 +236,7 @@ static __always_inline bool fast_check_udp(context_t *ctx, const struct fast_pat
 	if (unlikely(!udp->destination || bytes < sizeof(*udp) || p->l4_bytes < sizeof(*udp) ||
 		     (!udp->checksum && fast->v6 && !udp6_may_be_unsummed(config->profile.flags))))
 		return false;
-	if (is_bfd_echo(p)) /* has a special key, see key_ports */
+	if (is_bfd_echo(p)) /* BFD echoes need a special flow key, see key_ports */
 		return false;
 	if (likely(!gso_size)) {
 		if (unlikely(bytes > p->l4_bytes))
@@ -286,7 +286,8 @@ static __always_inline bool fast_sum_ok(context_t *ctx, const struct fast_path *
 	return checksum_linear_ok(ctx, p->l4_offset, p->l4_bytes, checksum_pseudo(p, p->l4_bytes));
 }
 
-/* Returns a guess at the confirmed flow of an ordinary packet (see flow_guess). Changes nothing. */
+/* Returns the entry that probably holds the packet's flow, or NULL. fast_pass compares the whole
+ * key under the entry's lock. Changes nothing. */
 static __always_inline struct dfw_flow_entry *fast_find(const struct fast_path *fast,
 							struct packet *p, const __u32 direction)
 {
@@ -319,7 +320,8 @@ static __always_inline bool fast_track(const struct packet *p, struct dfw_flow *
 	if (unlikely(flow->state != DFW_FLOW_UDP_STREAM) &&
 	    (watched || flow->state != DFW_FLOW_UDP_REPLIED))
 		return false;
-	/* The slow path revives a flow that was over (flow_turn) and parses payload (helpers.h). */
+	/* Leave it to the slow path to parse SIP and DNS, and to revive a flow that counted as
+	 * ended. */
 	if (unlikely(flow->flags & (DFW_FLOW_OVER | DFW_FLOW_HELPER)) &&
 	    (flow_helper(flow) == DFW_HELPER_SIP || flow_helper(flow) == DFW_HELPER_DNS ||
 	     (flow->flags & DFW_FLOW_OVER &&
@@ -410,7 +412,7 @@ static __always_inline __u16 fast_reason(const struct packet *p, const struct df
 	return DFW_REASON_PASSED;
 }
 
-/* Asks the rules. Changes nothing. */
+/* Evaluates the rules for a packet without a flow. Changes no flow or counter. */
 static __always_inline struct fast_ruling fast_judge(context_t *ctx, struct packet *p,
 						     const struct dfw_vport_config *config)
 {
@@ -419,7 +421,8 @@ static __always_inline struct fast_ruling fast_judge(context_t *ctx, struct pack
 	bool own;
 	int slot;
 
-	/* DHCP may teach an address, and TCP other than a SYN may get another reason. */
+	/* The slow path may learn an address from DHCP, and drops TCP other than a SYN for reasons
+	 * of its own. */
 	if (p->key.protocol == PROTOCOL_UDP
 		    ? dhcp_ports(p)
 		    : (p->tcp_flags & (TCP_SYN | TCP_ACK | TCP_RST)) != TCP_SYN)

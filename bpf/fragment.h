@@ -33,7 +33,8 @@ static __always_inline void fragment_key(struct packet *p, struct dfw_fragment_k
 /* The IPv6 header and the fragment header, which the datagram's length does not include. */
 #define IP6_LATER_BYTES 48
 
-/* Checks that need no memory: lengths (RFC 791 3.2, RFC 8200 4.5) and the end of the datagram. */
+/* The stateless checks of a fragment: its length (RFC 791 3.2, RFC 8200 4.5) and the end of its
+ * datagram. */
 static __always_inline int fragment_sane(const struct packet *p)
 {
 	__u32 headers = p->l4_offset - p->l3_offset;

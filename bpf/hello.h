@@ -41,8 +41,8 @@ enum hello_state {
 	TLS_SUITES,
 	TLS_COMPRESSION,
 	TLS_EXTENSIONS,
-	TLS_EXTENSION, /* type and length */
-	TLS_NAME_LIST, /* its length, and the type of its first name */
+	TLS_EXTENSION, /* an extension's type and length */
+	TLS_NAME_LIST, /* the length of the server name list, and the type of its first name */
 	TLS_NAME_LENGTH,
 	TLS_NAME,
 	/* Positions within an HTTP request. */
@@ -60,13 +60,14 @@ enum hello_state {
 #define TLS_HANDSHAKE	 22
 #define TLS_CLIENT_HELLO 1
 #define TLS_RECORD_MAX	 16384
-#define TLS_RANDOM_BYTES 34 /* with the version before it */
+#define TLS_RANDOM_BYTES 34 /* the ClientHello's version and random */
 
-#define HELLO_WINDOW  128 /* a power of two */
+#define HELLO_WINDOW  128 /* bytes copied from the frame at a time; a power of two */
 #define HELLO_RUN_MAX 255
 
-/* A symbol is a byte of the stream. In HTTP_TEXT it is the number of bytes before the CR;
- * HELLO_RUN_MAX means that the text goes on. */
+/* The bytes that the reader has used so far, one symbol each. The ignored rest of an HTTP line is
+ * run-length encoded: its symbol is the number of bytes before the CR, or HELLO_RUN_MAX if the line
+ * goes on. */
 struct transcript {
 	__u32 begin; /* the sequence number of the stream's first byte */
 	__u16 known; /* the symbols cover the stream before this position */
@@ -99,18 +100,19 @@ struct hello {
 		__u32 window_at; /* the offset of `window` in the segment */
 		__u32 window_bytes;
 		__u32 at;     /* the position of the next byte that matters */
-		__u32 symbol; /* the index of its symbol */
-		__u32 run;    /* HTTP_TEXT: bytes of that symbol so far */
+		__u32 symbol; /* that byte's index in the transcript */
+		__u32 run;    /* HTTP_TEXT: length of the current run of ignored bytes */
 		__u32 value;  /* TLS: the current number; HTTP: letters of "host:" so far */
 		__u32 want;   /* bytes of the number still to come */
 		__u32 skip;   /* bytes of the ClientHello to skip before the number */
 		__u32 left;   /* bytes of the ClientHello after the number */
 		__u32 record; /* bytes left of the TLS record */
 		__u32 inner;  /* bytes left of the extension server_name */
-		__u8 head;    /* bytes of the record's header that were taken */
-		__u8 state;   /* enum hello_state */
-		__u8 seen;    /* a name has begun */
-		__u8 result;  /* enum hello_result */
+		/* progress in the record's header: 1 or 2 before that byte of its length, else 0 */
+		__u8 head;
+		__u8 state;  /* enum hello_state */
+		__u8 seen;   /* a server_name extension or Host field has been seen */
+		__u8 result; /* enum hello_result */
 	} reader __attribute__((aligned(8)));
 };
 
@@ -223,7 +225,7 @@ static __always_inline int tls_byte(struct hello *hello, __u32 byte)
 		return HELLO_GO_ON;
 	} else if (!hello->reader.record) {
 		hello->reader.head = 1;
-		hello->reader.at += 2; /* the version */
+		hello->reader.at += 2; /* skip the record's version */
 		return byte == TLS_HANDSHAKE ? HELLO_GO_ON : HELLO_NAMELESS;
 	} else {
 		hello->reader.record--;
@@ -276,7 +278,8 @@ static __always_inline int http_next(struct hello *hello, __u32 state)
 	return HELLO_GO_ON;
 }
 
-/* Takes one of a line's first bytes. A blank there would fold the line, or hide a Host. */
+/* Parses a byte at the start of a header line, looking for "Host:". White space there is refused:
+ * it would continue the previous line, or hide a Host field. */
 static __always_inline int http_field(struct hello *hello, __u32 byte)
 {
 	if (byte == '\r' && !hello->reader.value)
@@ -330,8 +333,7 @@ DFW_STEP int http_byte(struct hello *hello, __u32 byte)
 
 /* ---- The stream ------------------------------------------------------------------------------ */
 
-/* Fills the window from the segment's byte `at` on. It never pulls, so the frame may be in
- * pieces. */
+/* Fills the window from the segment's byte `at` on. The skb need not be linear. */
 DFW_STEP bool hello_load(context_t *ctx, struct hello *hello, __u32 at)
 {
 	__u32 left, last;
@@ -350,7 +352,7 @@ DFW_STEP bool hello_load(context_t *ctx, struct hello *hello, __u32 at)
 }
 
 /* Compares the next byte with the transcript, or records it there. `byte` is -1 if the segment
- * lacks it. Returns the byte to take, or minus a result. */
+ * lacks it. Returns the byte to parse, or a negated enum hello_result. */
 static __always_inline int hello_transcribe(struct hello *hello, int byte)
 {
 	struct transcript *transcript = &hello->transcript;

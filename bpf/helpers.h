@@ -24,20 +24,20 @@
  */
 
 #define LOWEST_PORT 1024
-#define TEXT_PART   128 /* a power of two */
-#define FTP_PARTS   4	/* the rest of a segment is not parsed */
+#define TEXT_PART   128 /* payload bytes copied and parsed at a time; a power of two */
+#define FTP_PARTS   4	/* only so many times TEXT_PART bytes of a segment are parsed */
 #define SIP_PARTS   16
-#define SIP_STREAMS 4 /* per message */
+#define SIP_STREAMS 4 /* the most media streams expected from one message */
 
 enum text_line {
-	LINE_BEGINS = 0, /* in the first four letters */
-	LINE_NUMBERS,	 /* h1,h2,h3,h4,p1,p2 are somewhere in it */
-	LINE_FIELDS,	 /* |protocol|address|port| are somewhere in it */
+	LINE_BEGINS = 0, /* the line's first four letters are still being read */
+	LINE_NUMBERS,	 /* FTP's PORT or 227, with h1,h2,h3,h4,p1,p2 */
+	LINE_FIELDS,	 /* FTP's EPRT or 229, with |protocol|address|port| */
 	LINE_STREAM,	 /* SDP: m=audio port ... */
 	LINE_OTHER,
 };
 
-/* The state of a parser that reads one byte at a time. It is stored in the scratch. */
+/* The state of a parser that reads one byte at a time. It lies in the per-CPU scratch buffer. */
 struct text {
 	__u32 word;		  /* the line's first letters */
 	__u32 value;		  /* the current number */
@@ -50,7 +50,7 @@ struct text {
 	__u8 letters;	/* letters in `word` so far */
 	__u8 numbers;	/* numbers begun so far */
 	__u8 digits;	/* the previous byte was a digit */
-	__u8 delimiter; /* 0: not seen yet */
+	__u8 delimiter; /* the field separator of EPRT or 229; 0: not seen yet */
 	__u8 fields;	/* delimiters seen so far */
 	__u8 bytes[TEXT_PART];
 };
@@ -91,7 +91,7 @@ static __always_inline void text_names(struct text *text, __u32 port)
 	text->streams += text->sip;
 }
 
-/* m=<media> <port>[/<number of ports>] <proto> <fmt>... */
+/* Parses a byte of an SDP media line: m=<media> <port>[/<number of ports>] <proto> <fmt>... */
 static __always_inline void text_stream(struct text *text, __u32 byte)
 {
 	if (byte >= '0' && byte <= '9' && text->fields) {
@@ -104,7 +104,8 @@ static __always_inline void text_stream(struct text *text, __u32 byte)
 	}
 }
 
-/* RFC 1123 4.1.2.6: the text around the numbers is not standardized. */
+/* Parses a byte of a PORT command or 227 reply. The six numbers are searched for, since the text
+ * around them is not standardized (RFC 1123 4.1.2.6). */
 static __always_inline void text_numbers(struct text *text, __u32 byte)
 {
 	bool digit = byte >= '0' && byte <= '9';
@@ -126,7 +127,8 @@ static __always_inline void text_numbers(struct text *text, __u32 byte)
 	text->digits = digit;
 }
 
-/* RFC 2428: the server puts its fields in parentheses. The first two may be empty. */
+/* Parses a byte of an EPRT command or 229 reply (RFC 2428). The server puts its fields in
+ * parentheses. The first two may be empty. */
 static __always_inline void text_fields(struct text *text, __u32 byte)
 {
 	if (!text->delimiter) {

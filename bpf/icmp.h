@@ -14,7 +14,8 @@ enum icmp_kind {
 	ICMP_KIND_OTHER, /* one-way messages: a rule may allow them */
 };
 
-/* *request: the type of the request that belongs to `type`. */
+/* Classifies an ICMP type. Sets *request to the type of the matching request for a reply, and
+ * otherwise to `type`. */
 static __always_inline enum icmp_kind icmp_kind(bool v6, __u8 type, __u8 *request)
 {
 	*request = type;
@@ -69,7 +70,7 @@ static __always_inline enum icmp_kind icmp_kind(bool v6, __u8 type, __u8 *reques
 	return ICMP_KIND_OTHER;
 }
 
-#define ICMP_KEY_REQUEST_IN 256 /* see struct dfw_flow_key */
+#define ICMP_KEY_REQUEST_IN 256 /* added to the type in a flow's key if the request is inbound */
 
 static __always_inline void icmp_key(struct dfw_flow_key *key, __u8 direction, enum icmp_kind kind,
 				     __u8 request, __u16 id)
@@ -174,7 +175,7 @@ static __always_inline bool icmp_error_of_group(const struct packet *p)
 	       !(p->icmp_type == 2 || (p->icmp_type == 4 && p->icmp_code == 2));
 }
 
-/* The tag that a quoted INIT proposes, or 0. */
+/* Returns the initiate tag of a quoted SCTP INIT, or 0. */
 DFW_STEP __u32 icmp_quoted_init(context_t *ctx, __u32 at, __u32 end)
 {
 	struct {

@@ -21,7 +21,7 @@ enum igmp_type {
 
 #define IGMP_BYTES 8
 
-/* STEP_GO_ON: rules decide; else PASSED, or a reason to drop. */
+/* Checks an IGMP message. Returns PASSED, a reason to drop, or STEP_GO_ON if the rules decide. */
 DFW_STEP int spoof_igmp(context_t *ctx, struct packet *p)
 {
 	struct dfw_vport_config *config;

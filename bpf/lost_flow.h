@@ -21,9 +21,11 @@
  */
 
 #define LOST_SEGMENTS 16384
-/* Below the shortest usual retransmission timeout, which is 200 ms. */
+/* A repeat after this many centiseconds counts as a retransmission. The shortest usual
+ * retransmission timeout is 200 ms. */
 #define LOST_DELAY_CS 15
-/* For a vport that gets flows from another host or from the previous datapath. */
+/* The longer delay where the flow may still arrive: from another host, or from the old programs in
+ * an upgrade. */
 #define LOST_SHARED_DELAY_CS 1000
 
 /* Recently dropped segments, indexed by their hash. A collision or a race between CPUs only moves
@@ -77,9 +79,9 @@ DFW_STEP bool segment_is_retransmitted(const struct packet *p,
 	return false;
 }
 
-/* Has the connection of a segment that drops for `reason` no flow? A flow on the same ports that
- * has not opened yet, or has ended, belongs to another connection if the segment does not fit
- * it. */
+/* Was the segment dropped (for `reason`) because its connection has lost its flow? This includes a
+ * segment that does not fit a half-open or ended flow on the same ports, which then belongs to
+ * another connection. */
 DFW_STEP bool flow_is_lost(struct packet *p, int reason)
 {
 	const struct dfw_flow_entry *entry;

@@ -45,7 +45,7 @@ struct {
 	__type(value, struct dfw_layout);
 } layout SEC(".maps");
 
-/* dfwd changes it by one store. */
+/* Selects the active configuration. dfwd switches it atomically, by one store through mmap. */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -73,17 +73,18 @@ DFW_INNER_ARRAY(config_map, struct dfw_vport_config, 1, 0);
 DFW_INNER_ARRAY(state_map, struct dfw_vport_state, 1, 0);
 DFW_INNER_ARRAY(hits_map, struct dfw_rule_hits, 1, BPF_F_INNER_MAP);
 DFW_INNER_ARRAY(rule_info_map, struct dfw_rule_info, 1, BPF_F_INNER_MAP);
-/* dfwd fills the large maps through mmap: ten thousand rules have 100,000 chunks. */
+/* The classifier's large maps, which dfwd fills through mmap: the bitmaps of ten thousand rules
+ * take 100,000 elements. */
 DFW_INNER_ARRAY(row_ref_map, struct dfw_row_ref, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 DFW_INNER_ARRAY(row_chunk_map, struct dfw_row_chunk, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 DFW_INNER_ARRAY(l4_class_map, struct dfw_l4_block, DFW_L4_BLOCKS, BPF_F_MMAPABLE);
-/* dfwd changes single entries of it, by plain stores. */
+/* The trie of IPv4 prefixes. dfwd updates single entries in place, through mmap. */
 DFW_INNER_ARRAY(addr_prefix4_map, struct dfw_v4_node, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 
 /* Mappable, so that each value is aligned to a memory page. */
 DFW_INNER_ARRAY(flow_table, struct dfw_flow_page, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 
-/* The overflow pages of both tables, by their numbers. */
+/* The pages by which a vport's tables of confirmed and half-open flows grow, by page number. */
 struct more_flows_map {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(max_entries, 1);
@@ -170,7 +171,8 @@ DFW_OUTER(fragments, struct fragment_map, DFW_MAX_VPORTS);
 DFW_OUTER(counters, struct counter_map, DFW_MAX_VPORTS);
 DFW_OUTER(states, struct state_map, DFW_MAX_VPORTS);
 
-/* dfwd changes serials in use, by plain stores. */
+/* The headers of the compiled rule sets. To invalidate cached decisions, dfwd changes a header's
+ * `serial` in place, through mmap. */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, DFW_MAX_RULESETS);
@@ -258,7 +260,7 @@ struct {
 	__uint(max_entries, DFW_CHANGES_BYTES);
 } changes SEC(".maps");
 
-/* The reader maps these two into its memory. */
+/* Counts the flow changes lost to a full ring buffer. dfwsyncd reads it through mmap. */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -267,7 +269,7 @@ struct {
 	__type(value, __u64);
 } change_losses SEC(".maps");
 
-/* dfwd removes old tombstones. */
+/* Killed flows, which replication must not bring back. dfwd removes old entries. */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(max_entries, DFW_MAX_TOMBSTONES);
@@ -344,7 +346,8 @@ struct {
 	__type(value, struct event_limit);
 } event_limits SEC(".maps");
 
-/* Space for data too large for the stack of 512 bytes. Packets do not nest, see preemption.h. */
+/* A per-CPU buffer for data too large for the stack of 512 bytes. One is enough, since no packet
+ * interrupts another while it is in use, see preemption.h. */
 #define SCRATCH_BYTES 512
 struct scratch {
 	__u8 bytes[SCRATCH_BYTES + 8];

@@ -12,8 +12,9 @@
  * Invariants:
  *   - Such a flow has DFW_ON_CHANGE_MONITORED. The end of monitor mode is a new revision, so the
  *     flow's next packet is decided again, regardless of any `on-change keep`.
- *   - Such a flow of a denying rule has no helper: it expects no flow and teaches no name.
- *   - A held vport still drops, since its flows are on their way to another host.
+ *   - Such a flow of a denying rule is not parsed: it opens no related flow, and no DNS answer is
+ *     learned from it.
+ *   - A vport that is closed for a migration still drops, since its flows are being transferred.
  */
 
 /* Lets a packet begin a flow although `reason` denies it. Returns STEP_GO_ON, or the reason. */
@@ -41,7 +42,9 @@ DFW_STEP int monitor_admit(struct packet *p, const struct dfw_vport_config *conf
 	return STEP_GO_ON;
 }
 
-/* Returns the reason for which the packet would drop, and counts it. PASSED: `reason` stands. */
+/* In monitor mode, counts and returns the reason for which the packet would have been dropped, and
+ * sets p->would_drop so that it passes. Returns PASSED if the verdict `reason` applies
+ * unchanged. */
 DFW_STEP __u32 monitor_spare(struct packet *p, const struct dfw_vport_config *config, __u32 reason)
 {
 	static const struct dfw_direction_counters none;
@@ -50,7 +53,8 @@ DFW_STEP __u32 monitor_spare(struct packet *p, const struct dfw_vport_config *co
 
 	if (!p || !config || !dfw_vport_monitors(config, p->now_ns) || reason == DFW_REASON_MOVING)
 		return DFW_REASON_PASSED;
-	/* A frame with a wrong MAC or VLAN has its reason before the hold is tested. */
+	/* A vport that is closed for a migration must also drop frames with a wrong MAC or VLAN,
+	 * which never got as far as DFW_REASON_MOVING. */
 	if (config->flags & DFW_VPORT_HELD &&
 	    !(config->flags & DFW_VPORT_COPIED && vport_was_seen(p->slot)))
 		return DFW_REASON_PASSED;

@@ -13,6 +13,12 @@
  * A VM's resolved names (dns.h), and the rules with names (`fqdn "*.example.org"`). <dfw/name.h>
  * describes the entries. They are stored in `half_open`, so they are bounded and move with the VM.
  *
+ * The policy's names are patterns. They are hashed into the classifier's address tables, where each
+ * has a row: a bitmap of the rules that it may match. A resolved address has numbered slots, one
+ * entry for each of its names; a rule's slot is its index. A referral records that a name leads to
+ * a target, as by CNAME. A staged policy is one on trial. The sweep is the periodic garbage
+ * collection.
+ *
  * Invariants:
  *   - An address is stored with the name that the VM asked for, under any policy. The policy's
  *     names follow from the name's text, so a later policy finds its own.
@@ -28,10 +34,10 @@
 
 #define NAME_CAPACITY 256
 #define NAME_SLACK    64	/* the verifier wants room for a label or a part at any position */
-#define NAME_STEPS    (1 << 20) /* more than any name needs, see name_step */
+#define NAME_STEPS    (1 << 20) /* a loop bound that matching a name never reaches */
 #define NO_TABLES     0xffffffffU
 
-/* step limit for all wildcards; one in the longest label takes 2,200 */
+/* limit on the steps spent on wildcards; one wildcard in a 63-byte label takes 2,200 */
 #define NAME_WILDCARD_STEPS (1 << 16)
 
 /* The state of hashing a name from its end. Positions count the bytes of the text that are left. */
@@ -45,9 +51,10 @@ struct name_pass {
 /* A host name, and the policy's names that cover it. */
 struct host_name {
 	struct dfw_addr whole;
-	struct dfw_addr matches[DFW_NAME_MATCHES]; /* a ring; longer matches come later */
+	/* hashes of the matching patterns: a ring, with longer ones later */
+	struct dfw_addr matches[DFW_NAME_MATCHES];
 	__u32 nr_matches;
-	__u32 found; /* all matches, also those that the ring has lost */
+	__u32 found; /* the number of matches, including those overwritten in the ring */
 	__u32 tables;
 	/* The state of name_step. A pass waits in `outer` while a wildcard is tried at its
 	 * position. */
@@ -56,13 +63,13 @@ struct host_name {
 
 	struct dfw_addr none; /* always zero */
 	__u8 wanted;
-	__u8 changed;	/* `entry` differs from what other hosts know */
+	__u8 changed;	/* `entry` has changed and must be replicated */
 	__u8 own;	/* dns_guard.h: the VM asks from an address of its own */
-	__u8 masked;	/* dns_guard.h: a query of the packet has been masked */
+	__u8 masked;	/* dns_guard.h: a refused name in the packet has been overwritten */
 	__u32 read;	/* dns_guard.h: so many bytes after the IP header are read */
 	__u32 query_at; /* dns_guard.h: `read` before the current query */
 	__u32 rulesets[DFW_DIRECTIONS]; /* dns_guard.h: the rule sets of the policy being checked */
-	__s32 staged_result;		/* dns_guard.h: under the staged policy */
+	__s32 staged_result;		/* dns_guard.h: the verdict under the staged policy */
 	/* The state of referrer_next. */
 	struct dfw_addr target;
 	__u64 referral_until_ns; /* the end of the last referral's time to live */
@@ -74,8 +81,8 @@ struct host_name {
 	__u64 until_ns;		     /* last_seen_ns of the entries to store */
 	struct dfw_flow_entry entry; /* the key of a lookup, or the entry to store */
 	struct dfw_flow_entry swept;
-	struct dfw_asked_name refused; /* dns_guard.h: for the event */
-	/* In lower case, with a dot before each label. */
+	struct dfw_asked_name refused; /* dns_guard.h: the refused name, for the drop event */
+	/* The name, in lower case, with a dot before each label. */
 	__u8 text[NAME_CAPACITY + NAME_SLACK] __attribute__((aligned(8)));
 };
 
@@ -150,8 +157,9 @@ static __always_inline void name_wildcard(struct name_pass *pass)
 	pass->in_wildcard_label = true;
 }
 
-/* Hashes one more byte, from the end of the text. At the mark of a wildcard, the passes for that
- * wildcard come first: one for each number of bytes that it can stand for. Returns 1 at the end. */
+/* Hashes one more byte, from the end of the text, and looks for matching patterns. Where the tables
+ * say that a pattern has a wildcard, it backtracks over each number of bytes that the wildcard can
+ * stand for. Returns 1 at the end. */
 DFW_STEP int name_step(struct host_name *name)
 {
 	struct name_pass *pass;
@@ -211,9 +219,9 @@ static long name_each_step(__u64 index __attribute__((unused)), void *data)
 	return over & 1;
 }
 
-/* Sets `whole` and the matches from `text` and `bytes`. Returns the number of matches. A name that
- * takes too many steps has none, and no rule knows its `whole`: a part of the matches could allow
- * a packet that the rest forbids. */
+/* Hashes name->text into `whole`, and finds the patterns that match it. Returns their number. A
+ * name that takes too many steps matches nothing, and gets a hash that no rule has: an incomplete
+ * list of matches could allow a packet that the rest forbids. */
 DFW_STEP int name_match(struct host_name *name, __u32 tables)
 {
 	struct name_walk walk = {.name = name};
@@ -297,7 +305,7 @@ DFW_STEP bool known_load(const struct packet *p, struct host_name *name,
 	return false;
 }
 
-/* Stores name->entry, which keeps its `wanted` mark if it had one. A failure is counted as an
+/* Stores name->entry. An entry that was once wanted stays so. A failure is counted as an
  * eviction. */
 DFW_STEP int known_put(const struct packet *p, struct host_name *name)
 {
@@ -316,7 +324,8 @@ DFW_STEP int known_put(const struct packet *p, struct host_name *name)
 	return 0;
 }
 
-/* Sets `text` and `bytes` to those of name->whole. Returns false if the VM's text is gone. */
+/* Loads the text of the name whose hash is name->whole. Returns false if it has expired or was
+ * evicted. */
 DFW_STEP bool name_text_read(const struct packet *p, struct host_name *name)
 {
 	if (!name)
@@ -332,7 +341,8 @@ DFW_STEP bool name_text_read(const struct packet *p, struct host_name *name)
 	return name->bytes - 1 < DFW_NAME_MAX;
 }
 
-/* Makes name->entry a part of the text. Returns false if the text has no such part. */
+/* Fills name->entry with one part of the name's text. Returns false if the text has no such
+ * part. */
 DFW_STEP bool name_text_fill(const struct packet *p, struct host_name *name, __u32 part)
 {
 	__u32 at;
@@ -377,7 +387,8 @@ DFW_STEP bool name_try_slot(const struct packet *p, struct host_name *name,
 	return false;
 }
 
-/* Makes name->entry the address's entry for the name. Call name_weigh first. */
+/* Prepares name->entry to record that the name resolves to the address, and chooses its slot. Call
+ * name_weigh first. */
 DFW_STEP int name_slot_fill(const struct packet *p, struct host_name *name,
 			    const struct dfw_addr *address)
 {
@@ -479,8 +490,8 @@ static __always_inline void referrers_begin(struct host_name *name, const struct
 	name->referral_slot = 0;
 }
 
-/* Sets `whole`, `text` and `bytes` to the walk's next name. Returns false at the end. A referral
- * is not prolonged by its use, or a former target could keep its right for ever. */
+/* Sets `whole`, `text` and `bytes` to the walk's next name. Returns false at the end. Using a
+ * referral does not extend its life, or a former CNAME target could stay allowed for ever. */
 DFW_STEP bool referrer_next(const struct packet *p, struct host_name *name)
 {
 	if (!p || !name)
@@ -502,7 +513,7 @@ DFW_STEP bool referrer_next(const struct packet *p, struct host_name *name)
 
 /* ---- The sweep ------------------------------------------------------------------------------- */
 
-/* Copies an entry to name->swept, if it is a live one of an address. */
+/* Copies an entry to name->swept. Returns true if it is an unexpired address or referral. */
 DFW_STEP bool name_sweep_copy(const struct packet *p, const struct dfw_vport_config *config,
 			      struct host_name *name, struct dfw_flow_entry *entry)
 {
@@ -515,8 +526,8 @@ DFW_STEP bool name_sweep_copy(const struct packet *p, const struct dfw_vport_con
 	       !flow_expired(config, &name->swept.flow, p->now_ns);
 }
 
-/* Keeps the text and the route of an address's entry alive, and matches it anew after a change of
- * the policy. Counts the entry in p->swept. */
+/* For a resolved address, refreshes the entries with its name's text and the route to its resolver.
+ * Matches the name again if the policy has changed. Counts the entry in p->swept. */
 DFW_STEP int name_sweep_entry(struct packet *p, const struct dfw_vport_config *config,
 			      struct dfw_flow_page *page, __u32 index)
 {
@@ -642,7 +653,7 @@ static __always_inline void names_sweep(struct packet *p, const struct dfw_vport
 
 /* ---- Deciding by names ----------------------------------------------------------------------- */
 
-/* Adds a name to the query's names, if the tables have it. */
+/* Adds a name's hash to the current rule lookup (struct query), if the policy has that name. */
 DFW_STEP int names_add(const struct dfw_addr *address, __u32 tables)
 {
 	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
@@ -675,8 +686,9 @@ DFW_STEP int names_add_matches(const struct host_name *name)
 	return 0;
 }
 
-/* Adds the names in the entry of name->slot, and goes on to the next slot. Returns true if the text
- * of name->whole may have more. */
+/* Adds the patterns cached in the remote address's slot name->slot to the rule lookup, and advances
+ * to the next slot. Returns true if that cache may be incomplete, so that the name must be matched
+ * again. */
 DFW_STEP bool names_add_slot(const struct packet *p, struct host_name *name, __u32 tables)
 {
 	bool used;
@@ -697,8 +709,8 @@ DFW_STEP bool names_add_slot(const struct packet *p, struct host_name *name, __u
 	return true;
 }
 
-/* Sets the query's names to the policy's names of the packet's remote address. Returns their
- * number. */
+/* Collects, for the rule lookup, the patterns that cover a name of the packet's remote address.
+ * Returns their number. */
 DFW_STEP int names_gather(const struct packet *p, __u32 ruleset)
 {
 	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
@@ -764,8 +776,8 @@ DFW_STEP int names_note_rule(const struct packet *p, __u32 ruleset, __u32 slot)
  * by `not`. */
 #define NAMES_STEPS 128
 
-/* Looks at the first rule from `first` on that has the address or a name in its row. Returns its
- * slot if it decides; -1 after an error; else -2 minus the slot to go on with. */
+/* Finds the first rule from `first` on that may match the address or one of its names. Returns its
+ * slot if it decides the packet, -1 after an error, or -2 - n to continue at slot n. */
 DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 {
 	const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
@@ -796,8 +808,8 @@ DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 	return rule_passes(info, query) ? -2 - info->next_tier : (int)slot;
 }
 
-/* Takes the address and the query's names through the rules together, from the slot `first` on. Too
- * many steps drop the packet. */
+/* Evaluates the rules in order from the slot `first`, for the address and all its names together.
+ * Returns the deciding slot, or -1 after an error or too many steps, which drops the packet. */
 DFW_STEP int names_walk(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 {
 	int result = -2 - first;
@@ -809,9 +821,10 @@ DFW_STEP int names_walk(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 
 #define CACHED_NAMES 2 /* up to this many names are looked up one by one in the decision cache */
 
-/* Returns the slot that decides the packet by its remote address and that address's names. `slot`
- * is the result for the address alone. The lowest of the separate results holds, unless `pass`
- * skips rules, or a name is in the row of a rule that does not accept it. */
+/* Returns the slot of the rule that decides the packet by its remote address and that address's
+ * names. `slot` is the result for the address alone. Usually each name is classified separately,
+ * and the earliest rule wins. names_walk is needed if there are many names, if the action `pass`
+ * skips rules, or if a name hits a rule that may not match by name. */
 static __always_inline int classify_names(struct packet *p, __u32 ruleset, __u32 own, int slot)
 {
 	if (unlikely(slot == NO_RULE_SLOT))

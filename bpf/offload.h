@@ -71,7 +71,8 @@ static __always_inline __u32 tunnel_payload(const struct packet *p)
 	case PROTOCOL_IGMP:
 		return 0;
 	case PROTOCOL_UDP:
-		/* A tunnel's source port is a hash, and may have any value. */
+		/* Test only the destination port: a tunnel's source port is a hash, and may have
+		 * any value. */
 		if (p->destination_port == DNS_PORT || p->destination_port == DHCP_CLIENT ||
 		    p->destination_port == DHCP6_CLIENT)
 			return 0;
@@ -247,8 +248,9 @@ static __always_inline bool offload_fast_ok(context_t *ctx, const struct packet 
 	return offload_metadata_ok(ctx, p, partial);
 }
 
-/* The weaker check for a kernel that hides the metadata: a VM's checksum starts behind the IP
- * header. SECURITY.md says what remains. A refused frame may be cut. */
+/* The weaker check for a locked-down kernel, whose offload metadata cannot be read: a VM's checksum
+ * must start behind the IP header. SECURITY.md describes the remaining risk. A refused frame may be
+ * truncated. */
 static __always_inline bool offload_hidden_ok(context_t *ctx, const struct packet *p, bool partial)
 {
 	if (!may_be_offloaded(p) || (context_is_gso(ctx) && !may_be_segmented(ctx, p)))

@@ -13,6 +13,10 @@
  * names. It takes the first one with space. A half-open flow has two buckets: one in the array, and
  * one in an overflow page. It takes the second if that page exists or the first bucket is full.
  *
+ * These are the flow tables of a vport, the firewall's port of one NIC. A page has four buckets of
+ * six entries. The overflow pages of confirmed flows form levels of growing size, and a chain
+ * visits the levels in turn.
+ *
  * Invariants, beside those of table.h:
  *   - Each page of a chain counts the flows that went past it, in `strays` and `elsewhere`. A flow
  *     is counted before it is visible. So a search may end at the first page that counts none.
@@ -84,7 +88,7 @@ static __always_inline bool overflow_hold(struct dfw_flow_page *page, __u32 numb
 	return false;
 }
 
-/* Frees a page whose lock is held. False: the kernel keeps it, and it is unlocked. */
+/* Frees a locked page. If the deletion fails, unlocks the page and returns false. */
 static __always_inline bool overflow_free(__u32 slot, struct dfw_flow_page *page)
 {
 	void *more = bpf_map_lookup_elem(&more_flows, &slot);
@@ -96,8 +100,8 @@ static __always_inline bool overflow_free(__u32 slot, struct dfw_flow_page *page
 	return false;
 }
 
-/* Makes an overflow page. `owner`: its page of the array for half-open flows, else NULL. Returns 0,
- * also if another CPU was quicker, or a negative errno. */
+/* Allocates an overflow page. For half-open flows, `owner` is the array page that it extends;
+ * otherwise it is NULL. Returns 0, also if another CPU was quicker, or a negative errno. */
 DFW_STEP int overflow_make(__u32 slot, __u32 number, struct dfw_flow_page *owner)
 {
 	void *more = bpf_map_lookup_elem(&more_flows, &slot);
@@ -188,8 +192,8 @@ DFW_STEP int chain_index(__u32 slot, struct dfw_flow_page *head, __u32 home,
 #define CHAIN_SHORT_LEAST 4
 #define CHAIN_SHORT_MAX	  80
 
-/* Does the last level hold most flows? Levels fill in turn, so the number of flows that went past
- * the array tells. `heads` is the number of the array's pages. */
+/* Are most flows in the last level of overflow pages? Levels fill in turn, so this follows from the
+ * number of flows that overflowed the array. `heads` is the number of the array's pages. */
 static __always_inline bool chain_is_long(const struct dfw_flow_page *head, __u64 heads)
 {
 	const __u32 before = dfw_level_end(&head->overflow, dfw_last_level(&head->overflow) - 1);
@@ -325,7 +329,7 @@ DFW_STEP int chain_put(__u32 slot, struct dfw_flow_page *head, __u32 home,
 	return r == PAGE_PASSED ? ERRNO_FULL : r;
 }
 
-/* Hides a DEAD, locked entry that is in an overflow page. */
+/* Removes a DEAD, locked entry from its overflow page, and from the counts along its chain. */
 static __always_inline void chain_forget(__u32 slot, struct dfw_flow_page *head, __u32 home,
 					 const struct dfw_flow_entry *entry, __u64 hash)
 {

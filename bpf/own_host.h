@@ -6,14 +6,14 @@
 
 #include "parse.h"
 
-/*
- * A host's vport (DFW_VPORT_HOST) is on a device that also carries the frames of others. Those pass
- * unseen. They are told from the host's own before parsing, since no check may drop them.
+/* The firewall for the host's own traffic (DFW_VPORT_HOST) is on a device that also carries bridged
+ * and routed frames. Those pass unfiltered. They are told from the host's own before parsing, since
+ * no check may drop them.
  *
- * Invariant: a frame that the host's IP stack may take is judged. So the list of followed addresses
- * never exempts an incoming frame; only the kernel's own answer does. Netfilter can overturn that
- * answer, so a routed packet gets DFW_PRIORITY_ROUTED, and never reaches the stack.
- */
+ * Invariant: every frame that the host's IP stack may accept is filtered. So an incoming frame is
+ * exempt only if the kernel says that it is for others, never because dfw does not know its
+ * address. Netfilter can still redirect a routed packet to the host, so it gets
+ * DFW_PRIORITY_ROUTED, by which an nftables rule then drops it. */
 
 enum frame_owner {
 	FRAME_OF_HOST,
@@ -75,7 +75,8 @@ DFW_STEP int frame_owner(context_t *ctx, struct packet *p, const struct dfw_vpor
 	if (!host_end(ctx, v6, p->direction == DFW_OUT, &p->key.local))
 		return FRAME_OF_HOST;
 	if (p->direction == DFW_IN) {
-		/* A default route matches these, but the stack delivers them to the host. */
+		/* Multicast, broadcast and 0.0.0.0/8 match a default route, but are delivered to
+		 * the host. */
 		if (ethernet.destination[0] & 1 || addr_multicast(&p->key.local) ||
 		    (!v6 && (p->key.local.bytes[12] == 0 || p->key.local.bytes[12] == 255)))
 			return FRAME_OF_HOST;

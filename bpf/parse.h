@@ -79,8 +79,8 @@ struct icmp {
 	__u8 type;
 	__u8 code;
 	__be16 checksum;
-	__be16 id;	 /* or the unused part of an error */
-	__be16 sequence; /* or the MTU of 3/4 */
+	__be16 id;	 /* a query's identifier; unused in most errors */
+	__be16 sequence; /* in "fragmentation needed": the next hop's MTU */
 };
 
 #define MAX_OPTIONS_BYTES 40
@@ -258,7 +258,8 @@ struct ip6_chain {
 	__u16 fragment_offset; /* that header's offset in its datagram, bytes */
 	__u16 flags;	       /* enum packet_flag */
 	__u8 protocol;
-	__u8 routing_headers; /* a count; the verifier does not track it here */
+	/* how many were seen; in a register, the verifier would follow each value */
+	__u8 routing_headers;
 	__u8 destination_options;
 	__u8 zero;
 };
@@ -421,8 +422,8 @@ DFW_STEP int tcp_syn_scale(context_t *ctx, struct packet *p)
 	return options.scale;
 }
 
-/* TCP flags as nf and pf allow them: exactly one of SYN, FIN, RST or none; FIN and "none" only with
- * ACK. */
+/* Are the TCP flags valid, as netfilter and pf see it? At most one of SYN, FIN and RST may be set,
+ * and ACK is required without SYN or RST. */
 static __always_inline bool tcp_flags_possible(__u8 flags)
 {
 	switch (flags & (TCP_SYN | TCP_FIN | TCP_RST)) {
@@ -488,7 +489,7 @@ static __always_inline int parse_udp(context_t *ctx, struct packet *p, __u32 pro
 	if (!(p->flags & PACKET_FRAGMENT_FIRST) && !context_is_gso(ctx)) {
 		if (bytes > p->l4_bytes)
 			return DFW_REASON_L4_HEADER;
-		p->l4_bytes = bytes; /* the checksum covers only these */
+		p->l4_bytes = bytes; /* the checksum does not cover bytes beyond UDP's own length */
 	}
 	p->segments = context_segments(ctx, context_gso_size(ctx), p->l4_bytes - sizeof(udp));
 	/* RFC 8200 8.1: IPv6 has no checksum of its own, so UDP must have one, but for tunnels. */

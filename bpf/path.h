@@ -14,6 +14,9 @@
  *	path_take	at ingress: takes the path, or marks the frame and leaves it to the bridge
  *	path_learn	at egress: records the device to which the bridge sent a marked frame
  *
+ * A path is a cached forwarding decision of the bridge. A blocker is a reason not to bypass it,
+ * such as a netfilter rule that must see the frames.
+ *
  * Invariants:
  *   - Only the bridge makes paths. A frame that took one carries no mark, so no path renews itself.
  *   - The learning frame leaves with the MACs of the path's key, and went through one bridge and
@@ -105,7 +108,7 @@ static __always_inline bool path_fits(const struct dfw_path *path, __u32 bytes)
 
 #ifndef DFW_XDP
 
-#define RENEWED_NS	 250000000LL /* a younger entry is not rewritten */
+#define RENEWED_NS	 250000000LL /* FDB entries and paths are refreshed at most this often */
 #define MOVES_PER_SECOND 10
 
 /* Reads the tag that the kernel has stripped. Returns false if bridges treat that tag specially. */

@@ -15,9 +15,10 @@
  */
 
 /* Never change this value: other builds' datapaths also pass frames with this mark. */
-#define REJECT_MARK	   DFW_MARK_PASS
-#define REJECT_QUOTE_BYTES 512 /* the answer stays below 576 and 1280 bytes */
-#define REJECT_QUOTE_LEAST 28  /* an IPv4 header and 8 bytes (RFC 792) */
+#define REJECT_MARK DFW_MARK_PASS
+/* an ICMP error quotes this much, and stays below the minimum sizes of 576 and 1280 bytes */
+#define REJECT_QUOTE_BYTES 512
+#define REJECT_QUOTE_LEAST 28 /* an IPv4 header and 8 bytes (RFC 792) */
 
 /* Turns the frame into its answer. Returns 0, or a negative number on failure. */
 DFW_STEP int reject_write(context_t *ctx, struct packet *p)
@@ -39,7 +40,7 @@ DFW_STEP int reject_write(context_t *ctx, struct packet *p)
 	if (partial && (p->l4_offset != ETHERNET_BYTES + ip_bytes ||
 			(!rst && p->key.protocol != PROTOCOL_UDP)))
 		return -1;
-	if (p->l3_offset != ETHERNET_BYTES) /* a tag within the frame */
+	if (p->l3_offset != ETHERNET_BYTES) /* a VLAN tag in the frame's data is not supported */
 		return -1;
 	if (!context_load(ctx, 0, &frame.ethernet, sizeof(frame.ethernet)))
 		return -1;
@@ -204,9 +205,10 @@ DFW_STEP int reject_tunnel_write(context_t *ctx, struct packet *p)
 	return bpf_skb_store_bytes(ctx, p->l4_offset, &error, error_bytes, 0);
 }
 
-/* A DNS query by UDP gets a refusal (dns_guard.h). p->named_port has the number of bytes that the
- * refusal repeats. With this flag, they are the whole query, and the code is NXDOMAIN. Its EDNS
- * record must return, or clients conclude that the resolver lacks EDNS or cookies. */
+/* A refused DNS query over UDP gets an error response (dns_guard.h). p->named_port is the number of
+ * the query's bytes that the response repeats. With this flag the code is NXDOMAIN instead of
+ * REFUSED, and the whole query is repeated: without its EDNS record, clients would conclude that
+ * the resolver lacks EDNS or cookies. */
 #define REFUSAL_NO_SUCH_NAME 0x8000
 #define REFUSAL_HEADER_BYTES 12
 #define REFUSAL_NXDOMAIN     3 /* RFC 1035 4.1.1 */
@@ -313,9 +315,10 @@ static __always_inline int send_back(context_t *ctx, const struct dfw_vport_conf
 	return bpf_redirect(ctx->ifindex, direction == at_egress ? BPF_F_INGRESS : 0);
 }
 
-/* Challenges the sender of a SYN, or refuses a DNS query. Neither has a rate limit. A SYN gets one
- * short answer, whereas the VM would send and repeat a SYN,ACK. A refusal goes only to the VM, is
- * no longer than its query, and is a normal step through a search list. */
+/* Answers a SYN during a flood with a challenge ACK, or a refused DNS query with an error. Neither
+ * needs a rate limit. The SYN gets one short answer, whereas the VM would send and repeat a
+ * SYN,ACK. The DNS error goes only to the VM, is no longer than its query, and is a normal step
+ * through a resolver's search list. */
 static __always_inline int answer_always(context_t *ctx, struct packet *p,
 					 const struct dfw_vport_config *config)
 {

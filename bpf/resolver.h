@@ -16,7 +16,8 @@
  *     rule, by `on-change keep` or in monitor mode, does not keep it.
  */
 
-/* Each step skips at least one rule for another resolver. A longer search trusts nobody. */
+/* The limit on rule lookups, each of which skips at least one rule for another resolver. Beyond it,
+ * the server is not trusted. */
 #define RESOLVER_STEPS 64
 
 /* Does a rule that names resolvers match the packet, which must look like a query? */
@@ -57,7 +58,7 @@ DFW_STEP bool resolver_trusted(struct packet *p, const struct dfw_vport_config *
 	packet_view_from(p, DFW_OUT);
 	own = local_is_own(p, config);
 	trusted = resolver_rule_matches(p, config->ruleset[DFW_OUT], own);
-	/* A staged policy's resolvers count while no active verdict depends on names. */
+	/* Also trust the resolvers of a policy on trial, if no active rule depends on names. */
 	if (config->flags & DFW_VPORT_STAGED_POLICY && !(config->flags & DFW_VPORT_NAMES))
 		staged = bpf_map_lookup_elem(&staged_rulesets, &(__u32){p->slot});
 	if (!trusted && staged)

@@ -132,7 +132,7 @@ DFW_STEP int sctp_parse(context_t *ctx, struct packet *p)
 		sctp->aborts = 1;
 	if (auth && sctp_stands_alone(sctp->lead))
 		return DFW_REASON_SCTP_CHUNK;
-	/* 8.5.1: only INIT has tag 0, and it has no other. */
+	/* RFC 9260 8.5.1: the verification tag is 0 for INIT, and only for INIT. */
 	if ((sctp->lead == SCTP_INIT) != (sctp->tag == 0))
 		return DFW_REASON_SCTP_TAG;
 	return sctp->nr_chunks ? 0 : DFW_REASON_SCTP_CHUNK;
@@ -147,7 +147,7 @@ static __always_inline int sctp_begin(struct dfw_flow *flow, const struct sctp_p
 	return SCTP_PASS;
 }
 
-#define SCTP_AGAIN_NS 1000000000ULL /* RTO.Min (16): the earliest retransmission */
+#define SCTP_AGAIN_NS 1000000000ULL /* the earliest retransmission: RTO.Min (RFC 9260 16) */
 
 /* Tracks a packet from the end `from`. `again`: it is late enough to be a retransmission. */
 static __always_inline int sctp_track(struct dfw_flow *flow, const struct sctp_packet *sctp,

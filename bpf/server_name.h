@@ -15,6 +15,11 @@
  * The tracker sees each packet first, and sets p->hello if it needs the program dfw_hello.
  * <dfw/server_name.h> describes the state.
  *
+ * The hello is the TLS ClientHello or the header of the HTTP request, and its transcript is the
+ * relevant bytes read so far. Transcripts and names are saved as notes: flow table entries that
+ * hold data. A name's tag is a short hash in its note's key. A leg is one direction of a flow, and
+ * a slot is a rule's index. In a share group, several hosts pass the same flows.
+ *
  * Invariants:
  *   - The initiator's leg has DFW_LEG_LINE until the server has acknowledged the hello, and the
  *     other leg until the name has been checked against the active rules. Either keeps the flow off
@@ -84,7 +89,7 @@ DFW_STEP bool note_read_part(const struct packet *p, struct hello *hello, __u32 
 	return valid;
 }
 
-/* Reads the parts from `first` on. */
+/* Loads a saved name or transcript, from its part `first` on. Returns false if a part is lost. */
 static __always_inline bool note_read(const struct packet *p, struct hello *hello, __u32 tag,
 				      __u32 first)
 {
@@ -115,7 +120,8 @@ DFW_STEP bool note_write_part(const struct packet *p, struct hello *hello, __u32
 	return auxiliary_put(p->slot, scratch);
 }
 
-/* The first part is written last: it says how much of the others is valid. */
+/* Saves a name or transcript. The first part is written last, since it says how much of the others
+ * is valid. */
 static __always_inline bool note_write(const struct packet *p, struct hello *hello, __u32 tag)
 {
 	for (int part = DFW_NOTE_PARTS - 1; part >= 0; part--)
@@ -313,8 +319,8 @@ DFW_STEP int server_name_hash(struct hello *hello, __u32 index)
 
 #define SERVER_NAME_TRIES 4
 
-/* Saves the server name that is in `hellos`, and returns its tag. Returns 0 if other names occupy
- * all tags that were tried. */
+/* Chooses the tag under which to save the server name in `hellos`, and sets hello->stamp to the
+ * name's hash. Returns 0 if other names occupy all tags that were tried. */
 DFW_STEP int server_name_store(const struct packet *p)
 {
 	struct hello *hello = hello_scratch();
@@ -500,7 +506,7 @@ static __always_inline bool hello_awaits_name(const struct packet *p, const stru
 	return !hello->name.bytes;
 }
 
-/* Moves the state of a locked flow on by the packet. Returns enum hello_result. */
+/* Advances a locked flow's server name check by this packet. Returns enum hello_result. */
 static __always_inline int hello_advance(context_t *ctx, struct packet *p, struct dfw_flow *flow)
 {
 	const __u32 state = dfw_flow_hello(flow);
@@ -539,7 +545,7 @@ static __always_inline int hello_decide(context_t *ctx, struct packet *p,
 		return DFW_REASON_FLOW_BUSY;
 	flow = &entry->flow;
 	before = dfw_flow_hello(flow);
-	/* Another CPU has decided the flow by another revision meanwhile. */
+	/* Another CPU has meanwhile decided the flow under another version of the rules. */
 	if (!flow_stamped(p, flow) || !before) {
 		flow_unlock(entry);
 		return DFW_REASON_FLOW_BUSY;
@@ -557,7 +563,7 @@ static __always_inline int hello_decide(context_t *ctx, struct packet *p,
 	if (reason > STEP_PASS && !dfw_vport_monitors(config, p->now_ns)) {
 		dfw_leg_count(&flow->legs[p->direction == DFW_OUT ? DFW_ORIG : DFW_REPLY],
 			      -(__s64)p->segments, -(__s64)p->bytes);
-	} else if (reason > STEP_PASS && !stays) { /* see monitor.h */
+	} else if (reason > STEP_PASS && !stays) { /* monitor mode keeps the denied flow */
 		flow->on_change = DFW_ON_CHANGE_MONITORED;
 		flow->leg_flags[DFW_REPLY] &= ~DFW_LEG_LINE;
 		stays = true;

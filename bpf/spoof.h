@@ -6,7 +6,11 @@
 #include "parse.h"
 #include "verdict.h"
 
-/* SpoofGuard: checks which addresses a packet may use or announce. Nothing here makes a flow. */
+/* SpoofGuard: checks which addresses a packet may use or announce. Nothing here makes a flow.
+ *
+ * A vport is the firewall's port of a VM's NIC, and lists the VM's MACs and IP addresses. A
+ * learning vport also gains addresses at run time: the VM claims one by using it, and gets it if
+ * probes show that it is free (claim.h). */
 
 enum icmp6_type {
 	ICMP6_MLD_QUERY = 130,
@@ -80,9 +84,9 @@ static __always_inline bool cast_to_many(const struct packet *p,
 	       !addr_multicast(&p->key.local) && vport_owns(config, &p->key.local);
 }
 
-/* Drops such frames, and packets with a multicast or broadcast source (RFC 1122 3.2.1.3), even if
- * they match a flow. The fast path can skip this check: it takes no multicast frames, and a flow to
- * a multicast address is never answered, so never confirmed. */
+/* Drops unicast packets in multicast frames, and packets with a multicast or broadcast source (RFC
+ * 1122 3.2.1.3), even if they match a flow. The fast path can skip this check: it takes no
+ * multicast frames, and a flow to a multicast address is never answered, so never confirmed. */
 static __always_inline int spoof_groups(struct packet *p, const struct dfw_vport_config *config)
 {
 	const struct dfw_addr *source = packet_source(p);
@@ -207,7 +211,8 @@ static __always_inline bool spoof_use(struct packet *p, const struct dfw_vport_c
 	if (owned & (OWNED_ALONE | OWNED_TOO))
 		claim_keep(p, addr);
 	else if (!claim(p, addr, DFW_CLAIM_USED))
-		/* dfwd also hears of addresses in the vport's prefix: it may become shared. */
+		/* An address within the vport's prefix is allowed anyway. It was reported to dfwd,
+		 * since other vports may later share the prefix. */
 		return owned & OWNED_WITHIN;
 	return true;
 }
@@ -304,11 +309,12 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 	}
 	if (vport_learns(config)) {
 		__builtin_memcpy(p->source_mac, arp.sender_mac, sizeof(p->source_mac));
-		/* A reply to dfwd's neutral source address proves nothing: it may be a delayed
-		 * answer of proxy ARP. */
+		/* A reply to the dummy source address of dfwd's probes does not prove ownership: it
+		 * may be a delayed answer of proxy ARP. */
 		probe_hear(p, &sender, arp_ip(arp.target_ip) != bpf_htonl(DFW_NEUTRAL_IP4));
 	}
-	/* The VM must see conflicts over a learned address (RFC 5227 2.4). */
+	/* Drop ARP that impersonates the VM. Learned addresses are exempt, since the VM must see
+	 * conflicts over them (RFC 5227 2.4). */
 	if ((checked && vport_owns_mac(config, arp.sender_mac) && !mac_shared(arp.sender_mac)) ||
 	    (config->profile.flags & DFW_PROFILE_GUARD_ADDRESS &&
 	     vport_owns_alone(config, &sender)))
@@ -392,8 +398,9 @@ static __always_inline int nd_options(context_t *ctx, struct packet *p,
 	return walk.reason;
 }
 
-/* Notes an advertisement to the VM. A proxy does not set Override (RFC 4861 7.2.8). Neither do the
- * routers for the anycast address of their subnet (RFC 4291 2.6.1), but they do have it. */
+/* Records a neighbour advertisement to the VM as evidence that its target is in use. One without
+ * Override may come from a proxy (RFC 4861 7.2.8) and is ignored, except for the subnet-router
+ * anycast address (RFC 4291 2.6.1), whose real owners do not set that flag. */
 DFW_STEP int nd_hear(context_t *ctx, struct packet *p, const struct dfw_addr *target)
 {
 	__u8 option[8];
@@ -406,7 +413,7 @@ DFW_STEP int nd_hear(context_t *ctx, struct packet *p, const struct dfw_addr *ta
 	return probe_hear(p, target, true);
 }
 
-/* Is this a solicitation that claims no address? */
+/* Is this a neighbour solicitation from dfw's dummy address, which asserts no ownership? */
 static __always_inline bool nd_only_asks(const struct packet *p, const struct dfw_addr *source)
 {
 	return p->icmp_type == ICMP6_NEIGHBOUR_SOLICITATION &&
@@ -473,7 +480,7 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 		break;
 	case ICMP6_ROUTER_SOLICITATION:
 		break;
-	case ICMP6_REDIRECT: /* RFC 4890 4.3.5: it moves a victim's route */
+	case ICMP6_REDIRECT: /* could divert a victim's traffic (RFC 4890 4.3.5) */
 		return DFW_REASON_ND;
 	default:
 		return STEP_GO_ON;
@@ -504,7 +511,8 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 	    !(nd_only_asks(p, source) ? !checked || vport_may_claim(config, &target)
 				      : spoof_use(p, config, source)))
 		return DFW_REASON_ND_SPOOF;
-	/* The VM must see conflicts over a learned address (RFC 4862 5.4.4). */
+	/* Learned addresses are exempt, since the VM must see conflicts over them (RFC 4862
+	 * 5.4.4). */
 	if (checked && p->direction == DFW_IN && vport_owns_alone(config, source))
 		return DFW_REASON_ND_SPOOF;
 
@@ -619,7 +627,8 @@ static __always_inline bool dhcp_acknowledges(context_t *ctx, __u32 offset)
 	       options.option[2] == DHCP_ACK;
 }
 
-/* A learning vport also reports the lease to dfwd (RFC 2131 4.3.1). */
+/* Is this a DHCP reply to the VM? A learning vport also reports the lease to dfwd (RFC 2131
+ * 4.3.1). */
 static __always_inline bool dhcp_answers_us(context_t *ctx, struct packet *p,
 					    const struct dfw_vport_config *config)
 {

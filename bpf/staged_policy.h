@@ -4,11 +4,9 @@
 
 #include "names.h"
 
-/*
- * Counts where a staged policy would decide differently from the active one, see
- * <dfw/staged_policy.h>. No verdict changes. A vport without a staged policy pays nothing: its flag
- * is tested together with another one.
- */
+/* A staged policy is one on trial. This file counts where it would decide differently from the
+ * active policy, see <dfw/staged_policy.h>. No verdict changes. Without a staged policy this costs
+ * nothing, since its flag is tested together with that for DNS names. */
 
 /* Finds or adds the counters for a pair of rules. Returns NULL if the map is full. */
 static __always_inline struct dfw_difference *difference_of(const struct dfw_difference_key *key)
@@ -90,7 +88,8 @@ DFW_STEP int staged_policy_compare(struct packet *p, const struct dfw_vport_conf
 	return 0;
 }
 
-/* Like classify_named, for a packet that may begin a flow. Also asks a staged policy. */
+/* Returns the index of the rule that decides a packet which may begin a flow, by its addresses and
+ * their DNS names. Also compares the result with that of a staged policy. */
 static __always_inline int classify_new(struct packet *p, const struct dfw_vport_config *config,
 					__u32 own)
 {

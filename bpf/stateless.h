@@ -106,7 +106,7 @@ DFW_STEP bool error_allowed(struct packet *p)
 	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return false;
-	/* The key has the error's destination already. Put the reporter in as its source. */
+	/* The key has the ICMP error's destination already. Make the error's sender its source. */
 	protocol = p->key.protocol;
 	p->key.protocol = p->flags & PACKET_V6 ? PROTOCOL_ICMP6 : PROTOCOL_ICMP;
 	quoted = *packet_source(p);

@@ -25,13 +25,14 @@ struct tcp_segment {
 	__u32 seq;
 	__u32 ack;
 	__u32 window; /* as in the header, not scaled */
-	__u32 bytes;  /* payload */
+	__u32 bytes;  /* length of the payload */
 	__u8 flags;   /* enum tcp_flag */
 	__u8 scale;   /* a SYN's window scale option, at most TCP_MAX_SCALE, or TCP_NO_SCALE */
-	__u8 shared;  /* another share group member or build passes segments, too */
+	/* some segments bypass this tracker: via another host, or during an upgrade */
+	__u8 shared;
 };
 
-#define TCP_MAX_SCALE 14 /* RFC 7323 2.3: more counts as this */
+#define TCP_MAX_SCALE 14 /* larger window scales are clamped to this (RFC 7323 2.3) */
 #define TCP_NO_SCALE  0xff
 
 /* Acknowledgements may lag behind by a window, but never less than this (van Rooij's
@@ -40,8 +41,8 @@ struct tcp_segment {
 
 #define TCP_LOOSE_WINDOW DFW_RESYNC_WINDOW
 
-/* Returns how far a segment may be ahead, because others have passed elsewhere since the last
- * sync. */
+/* Returns how far a segment may lie beyond the known window, because earlier ones may have bypassed
+ * this tracker. */
 static __always_inline __u32 tcp_ahead(const struct tcp_segment *segment)
 {
 	return segment->shared ? TCP_LOOSE_WINDOW : 0;
@@ -343,7 +344,7 @@ static __always_inline int tcp_replace_answer(struct dfw_flow *flow,
 	return TCP_PASS;
 }
 
-/* The other end's answer to the SYN. */
+/* Tracks a segment of the responder while the SYN is unanswered. */
 static __always_inline int tcp_syn_answer(struct dfw_flow *flow, const struct tcp_segment *segment)
 {
 	struct dfw_leg *reply = &flow->legs[DFW_REPLY];
@@ -353,7 +354,8 @@ static __always_inline int tcp_syn_answer(struct dfw_flow *flow, const struct tc
 		 * so that the initiator can reset it. Data and FIN do not pass. */
 		if (segment->bytes || segment->flags & TCP_FIN)
 			return DFW_REASON_TCP_STATE;
-		reply->end = segment->ack; /* until its SYN: the number that the RST must have */
+		/* unused so far, so it saves the number that the RST must have */
+		reply->end = segment->ack;
 		flow->leg_flags[DFW_REPLY] |= DFW_LEG_CHALLENGED;
 		return TCP_PASS_QUIET;
 	}
@@ -363,8 +365,8 @@ static __always_inline int tcp_syn_answer(struct dfw_flow *flow, const struct tc
 	return TCP_PASS;
 }
 
-/* Passes a segment of the initiator, without changing the flow, if the SYN's answer may have come
- * through another member of the share group that has not reported it yet. */
+/* Handles a segment of the initiator before any SYN,ACK was seen. It passes, without changing the
+ * flow, if the SYN,ACK may have come through another host that has not reported it yet. */
 static __always_inline int tcp_early(const struct dfw_flow *flow, const struct tcp_segment *segment)
 {
 	__u32 end = flow->legs[DFW_ORIG].end;
@@ -426,8 +428,8 @@ static __always_inline void tcp_advance(struct dfw_flow *flow, const struct tcp_
 	s->ack = seq_max(s->ack, segment->ack);
 	*r_flags |= DFW_LEG_SYN_ACKED;
 	r->max_end = seq_max(r->max_end, segment->ack + seq_max(window, 1));
-	/* After a handover both legs may be out of date, and a retransmission does not show how far
-	 * its sender had come. So both keep RESYNC until bound_resync ends it. */
+	/* After a migration, the state of both ends may be out of date, and a retransmission does
+	 * not show how far its sender had come. So both keep RESYNC until it times out. */
 	if (!(*r_flags & DFW_LEG_RESYNC))
 		*s_flags &= ~DFW_LEG_RESYNC;
 	if (*r_flags & DFW_LEG_RESYNC || segment->shared)

@@ -4,12 +4,16 @@
 
 #include "packet.h"
 
-/* Tombstones remember flows that were killed in a share group (<dfw/tombstone.h>), and flows that
- * ended while their vport adopts connections. Other vports never use them. */
+/* A tombstone records that a flow has ended, so that it is not created again (<dfw/tombstone.h>). A
+ * vport, the firewall's port of one NIC, needs them in two cases. In a share group, whose vports
+ * replicate flows to each other, a late update could restore a killed flow. While a new vport
+ * adopts connections in mid-stream, a late segment could. The incarnation number tells successive
+ * flows with one key apart. */
 
 #define INCARNATION_MAX 0xffffffff
 
-/* Holds the key, because the stack is nearly full where flows begin and end. */
+/* A buffer in which to build a tombstone's key, because the stack is nearly full where flows begin
+ * and end. */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, 1);
@@ -17,8 +21,9 @@ struct {
 	__type(value, struct dfw_tombstone_key);
 } tombstone_names SEC(".maps");
 
-/* A packet may interrupt the sweep and the exchange, so these have keys of their own. Each of them
- * runs once at a time. */
+/* Selects the caller's key buffer. A packet may interrupt garbage collection (the sweep) or
+ * replication (the exchange), so these have buffers of their own. Neither runs on two CPUs at
+ * once. */
 enum tombstone_user { TOMBSTONE_PACKET, TOMBSTONE_SWEEP, TOMBSTONE_EXCHANGE };
 static struct dfw_tombstone_key sweep_tombstone_name, exchange_tombstone_name;
 
@@ -57,7 +62,7 @@ static __always_inline struct dfw_vport_state *tombstone_lost(const struct dfw_v
 	struct dfw_vport_state *state;
 	void *inner;
 
-	tombstone->incarnation = config->slot; /* see vport_map */
+	tombstone->incarnation = config->slot; /* Linux 6.1 needs the map key on the stack */
 	inner = bpf_map_lookup_elem(&states, &tombstone->incarnation);
 	state = inner ? bpf_map_lookup_elem(inner, &tombstone->zero) : NULL;
 	if (state)
@@ -65,9 +70,9 @@ static __always_inline struct dfw_vport_state *tombstone_lost(const struct dfw_v
 	return state;
 }
 
-/* Tombstones the flows of this key up to `incarnation`. A repeated report does not renew the
- * tombstone. Without space the vport stops adopting, or the flow's next segment would bring it
- * back. */
+/* Records that the flows of this key up to `incarnation` have ended. A repeated report does not
+ * renew the tombstone. If the map is full, the vport stops adopting connections, or the flow's next
+ * segment would bring it back. */
 DFW_STEP int tombstone_set(const struct dfw_vport_config *config, const struct dfw_flow_key *key,
 			   __u32 incarnation, __u64 now_ns, __u32 user)
 {
@@ -88,8 +93,8 @@ DFW_STEP int tombstone_set(const struct dfw_vport_config *config, const struct d
 	return 0;
 }
 
-/* Like tombstone_set, with less stack, for a vport without a share group: `incarnation` is always 0
- * there. The flow has only expired, so adoption goes on even without space. */
+/* Like tombstone_set for incarnation 0, the only one outside share groups, and with less stack. The
+ * flow has merely expired, so adoption goes on even if the map is full. */
 DFW_STEP int tombstone_set_first(const struct dfw_vport_config *config,
 				 const struct dfw_flow_key *key, __u64 now_ns, __u32 user)
 {
@@ -116,7 +121,7 @@ DFW_STEP int tombstone_next_incarnation(const struct dfw_vport_config *config,
 							   : tombstone->incarnation + 1;
 }
 
-/* Is a flow of that key and incarnation tombstoned? Only the exchange asks this. */
+/* Has a flow of this key and incarnation been killed? Only replication may call this. */
 DFW_STEP int tombstone_holds(const struct dfw_vport_config *config, const struct dfw_flow_key *key,
 			     __u32 incarnation, __u64 now_ns)
 {

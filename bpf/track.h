@@ -7,10 +7,17 @@
 #include "flow.h"
 
 /* Connection tracking: runs the protocol's tracker under the flow's lock, creates flows, and
- * revalidates them. */
+ * revalidates them.
+ *
+ * A flow is half-open until its initiator has shown that it receives the answers, and then
+ * confirmed. It has a leg for each direction. Revalidation decides it again after the policy has
+ * changed. A rule's slot is its index. A helper parses a protocol that opens related (expected)
+ * flows, such as FTP. The hello is the TLS ClientHello or HTTP request from which a flow's server
+ * name is read. A vport is the firewall's port of one NIC; those of a share group have common
+ * flows. */
 
-/* UDP flows that live longer than this after an answer are streams (RFC 4787 REQ-5 wants at least 2
- * min for all). */
+/* An answered UDP flow that is older than this, in centiseconds, counts as a stream and gets a
+ * longer timeout. */
 #define UDP_STREAM_CS 200
 
 static __always_inline __u32 flow_age_cs(const struct dfw_flow *flow, __u64 now_ns)
@@ -41,7 +48,8 @@ static __always_inline bool packet_is_syn(const struct packet *p)
 	       (p->tcp_flags & (TCP_SYN | TCP_ACK | TCP_RST)) == TCP_SYN;
 }
 
-/* Could the segment change the bytes that its receiver reads? The urgent pointer takes one out. */
+/* Could the segment change the bytes that its receiver reads? Even without data it can: an urgent
+ * pointer removes a byte from the stream. */
 static __always_inline bool packet_affects_stream(const struct packet *p)
 {
 	return (p->l4_bytes - p->tcp_header_bytes) | (p->tcp_flags & TCP_URG) |
@@ -72,8 +80,8 @@ static __always_inline void udp_track(struct dfw_flow *flow, __u32 from, __u64 n
 		flow->state = DFW_FLOW_UDP_STREAM;
 }
 
-/* Has the initiator shown that it receives the answers? The VM is behind SpoofGuard, so one answer
- * to it is enough. A remote initiator must respond to the answer. */
+/* Has the initiator shown that it receives the answers? The VM cannot forge its address, so one
+ * answer to it is enough. A remote initiator must respond to the answer. */
 static __always_inline bool flow_confirmed(const struct dfw_flow *flow, __u32 from)
 {
 	bool by_vm = flow->initiator == DFW_OUT;
@@ -145,7 +153,7 @@ static __always_inline void track_segment(const struct packet *p, struct tcp_seg
 		segment->flags &= ~TCP_FIN;
 }
 
-/* Leaves a locked flow without a name, so that the rules decide it again. */
+/* Records that a locked flow has no readable server name, and makes the rules decide it again. */
 static __always_inline void hello_set_nameless(struct dfw_flow *flow)
 {
 	flow->legs[DFW_ORIG].saved = DFW_HELLO_NAMELESS;
@@ -174,15 +182,17 @@ DFW_STEP int track_hello(struct packet *p, const struct dfw_flow *flow)
 	return 0;
 }
 
-/* May more than one segment of the VM's queries be unacknowledged? The flag is set at first, also
- * on the VM's next host. The other leg's flag keeps a DNS flow off the fast path. */
+/* May more than one segment of the VM's DNS queries be unacknowledged? DNS flows keep this in the
+ * initiator's DFW_LEG_LINE, which is set at first and after a migration. The same flag of the other
+ * leg keeps the flow off the fast path. */
 static __always_inline bool queries_pipelined(const struct dfw_flow *flow)
 {
 	return flow_helper(flow) == DFW_HELPER_DNS && flow->leg_flags[DFW_ORIG] & DFW_LEG_LINE;
 }
 
-/* Do the VM's queries follow its earlier ones, or repeat the only unacknowledged segment
- * (dns_guard.h)? The answer is no in the states that do not record the end of the data. */
+/* Does this segment of DNS queries directly follow the previous one, or exactly repeat the only
+ * unacknowledged one? Any other could shift the message boundaries that dns_guard.h has checked.
+ * The answer is no in TCP states that do not track the end of the data. */
 static __always_inline bool queries_in_place(const struct packet *p, const struct dfw_flow *flow)
 {
 	const bool by_vm = flow->initiator == DFW_OUT;
@@ -215,8 +225,8 @@ DFW_STEP bool track_queries(const struct packet *p, struct dfw_flow *flow)
 	return true;
 }
 
-/* Checks a segment before the tracker does, if the data of its locked flow are read. Returns PASSED
- * or a reason to drop. */
+/* The extra checks of a segment whose locked flow is inspected for DNS queries or a server name.
+ * They run before the TCP tracker. Returns PASSED or a reason to drop. */
 DFW_STEP int track_stream(const struct packet *p, struct dfw_flow *flow)
 {
 	struct tcp_segment segment = {};
@@ -666,10 +676,9 @@ DFW_STEP int flow_may_begin(context_t *ctx, struct packet *p)
 	return STEP_GO_ON;
 }
 
-/*
- * A flow of an older generation is decided again, as its first packet would be now. The caller runs
- * revalidate_begin, classify and revalidate_end in turn, so that their stack frames do not add up.
- */
+/* After a policy change, a flow is decided again as its first packet would be now. The caller runs
+ * revalidate_begin, classify and revalidate_end in turn, so that their stack frames do not add
+ * up. */
 
 /* Makes the packet look like the initiator's first packet. packet_restore_view undoes that. */
 static __always_inline void packet_view_from(struct packet *p, __u8 initiator)
@@ -711,7 +720,8 @@ static __always_inline int revalidate_view(struct packet *p, const struct dfw_vp
 	return flow->on_change == DFW_ON_CHANGE_KEEP ? STEP_PASS : spoof_flow_addresses(p, config);
 }
 
-/* Only a block or a quarantine ends a flow of a rule with `on-change keep`. */
+/* Does the flow survive because it has `on-change keep`? Only a built-in drop rule, for a blocked
+ * address or a quarantined VM, ends such a flow. */
 static __always_inline bool flow_is_kept(const struct dfw_flow *flow,
 					 const struct dfw_rule_info *info)
 {
@@ -779,7 +789,8 @@ DFW_STEP int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 	return reason;
 }
 
-/* A flow whose match fields are unknown takes them from a packet of the end that began it. */
+/* If the IP header fields (DSCP) of the flow's first packet are unknown, takes them from this
+ * packet, provided that the initiator sent it. */
 static __always_inline void revalidate_learn(context_t *ctx, struct packet *p)
 {
 	if (!dfw_fields_known(p->fields) && p->view.direction == p->direction &&
@@ -840,7 +851,8 @@ static __always_inline int flow_take_rule(struct packet *p, struct dfw_flow_entr
 	return STEP_PASS;
 }
 
-/* In monitor mode a flow outlives a rule that denies it. Each such rule records it once. */
+/* Monitor mode drops nothing, so it keeps a flow that a rule now denies. The denial is recorded
+ * once for each such rule. */
 static __always_inline void revalidate_spare(struct packet *p, const struct dfw_flow *flow,
 					     int reason)
 {
@@ -851,8 +863,8 @@ static __always_inline void revalidate_spare(struct packet *p, const struct dfw_
 	p->on_change = DFW_ON_CHANGE_MONITORED;
 }
 
-/* Applies the rule at `slot`. Returns PASSED if the flow stays, stamped; TRACK_RETRY if it is gone
- * but a stateless rule passes its packets; or else the reason why it is gone. */
+/* Applies the rule at `slot`. Returns PASSED if the flow stays; TRACK_RETRY if it is removed but a
+ * stateless rule passes its packets; or else the reason why it is removed. */
 DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int slot)
 {
 	struct dfw_flow *flow;
@@ -897,7 +909,7 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 		return flow_take_rule(p, entry, info,
 				      requester == flow->initiator ? slot : NO_RULE_SLOT, helper,
 				      port);
-	/* Until a move is complete, the name that allows the flow may still be on its way. */
+	/* During a migration, the DNS name that allows the flow may not have arrived yet. */
 	if (reason > STEP_PASS && config->flags & DFW_VPORT_COPIED &&
 	    config->flags & DFW_VPORT_NAMES)
 		return DFW_REASON_MOVING;

@@ -5,7 +5,10 @@
 #include "classify.h"
 #include "packet.h"
 
-/* Counters and events. Every verdict ends here. */
+/* Counters and events. Every verdict ends here.
+ *
+ * Both are per vport, the firewall's port of one NIC. A staged policy is one on trial, which is
+ * evaluated but decides nothing. */
 
 #define NS_PER_SECOND 1000000000ULL
 
@@ -68,7 +71,8 @@ static __always_inline void count_reason(struct packet *p, __u32 reason)
 	count_packets(vport_counters(p->slot, p->direction), reason, p->segments, p->bytes);
 }
 
-/* Counts a new flow, so that dfwd knows how many it has missed: see loader/flowlog/scan.h. */
+/* Counts a new flow, so that dfwd knows how many its flow log has missed: see
+ * loader/flowlog/scan.h. */
 DFW_STEP int count_new_flow(const struct packet *p)
 {
 	struct dfw_direction_counters *of_direction =
@@ -87,8 +91,8 @@ static __always_inline void *vport_hits(const struct packet *p)
 	return bpf_map_lookup_elem(&hits, &index);
 }
 
-/* The number of parts of `hits` that the CPUs share, see DFW_HITS_PARTS. dfwd sets it to 0 if each
- * CPU has a part of its own. Such a part needs no atomic operations, see preemption.h. */
+/* The number of shards of the rule counters, if CPUs must share them. dfwd sets it to 0 if each CPU
+ * has its own, which then needs no atomic operations, see preemption.h. */
 const volatile __u32 shared_parts = DFW_HITS_PARTS;
 
 static __always_inline void hits_add(__u64 *counter, __u64 amount)
@@ -134,7 +138,8 @@ static __always_inline void event_lost(void)
 	__u64 *losses = bpf_map_lookup_elem(&event_losses, &zero);
 
 	if (losses)
-		__sync_fetch_and_add(losses, 1); /* a packet may interrupt a sweep */
+		/* atomic, since a packet may interrupt the garbage collector */
+		__sync_fetch_and_add(losses, 1);
 }
 
 /* Waking the reader costs more than writing the record, so it happens only when the ring begins to
@@ -292,7 +297,7 @@ DFW_STEP int event_decision(context_t *ctx, struct packet *p, __u32 type, __u32 
 	return !p || suppressed < 0 ? 0 : event_frame(ctx, p, type, reason, suppressed, NULL);
 }
 
-/* Reports a packet that a staged policy decides differently. Each pair of rules samples a few. */
+/* Reports a sample of the packets that a staged policy decides differently. */
 DFW_STEP int event_differs(context_t *ctx, struct packet *p, __u32 reason)
 {
 	return p ? event_frame(ctx, p, DFW_EVENT_DIFFERS, reason, 0, NULL) : 0;
@@ -317,8 +322,8 @@ static __always_inline bool event_heard(__u32 type)
 	return heard && *heard & 1U << type;
 }
 
-/* Like event_packet, for a flow that begins, is confirmed or ends. It costs more than making the
- * flow, so it runs only while a listener hears such events. */
+/* Like event_packet, for a flow that begins, is confirmed or ends. The event costs more than
+ * creating the flow, so it is written only if somebody has subscribed to its type. */
 static __always_inline void event_flow(struct packet *p, __u32 type, __u32 reason,
 				       struct dfw_flow *flow)
 {
@@ -364,7 +369,8 @@ DFW_STEP int event_half_open(__u32 slot, const struct dfw_flow_entry *entry, boo
 
 #define SEEN_EVENT_NS (NS_PER_SECOND / 10)
 
-/* Reports that the VM of a held vport sends. A move waits for this sign that the VM runs here. */
+/* Reports that a VM sends while its vport is still closed for a migration. The migration waits for
+ * this sign that the VM runs here. */
 static __always_inline void event_seen(struct packet *p)
 {
 	struct dfw_vport_state *state = vport_state(p->slot);

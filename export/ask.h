@@ -11,7 +11,7 @@
  * compromised worker can read the firewall, but not change it.
  */
 
-#define ASK_REQUEST_LEN	 512	    /* with the NUL */
+#define ASK_REQUEST_LEN	 512	    /* the longest request, with its NUL */
 #define ASK_ANSWER_BYTES (64 << 20) /* the largest answer */
 
 struct monitor_request {

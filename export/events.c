@@ -10,7 +10,7 @@
 #include "lib/log.h"
 
 #define AT_ONCE	      4096	 /* the most events in one answer to the worker */
-#define QUEUE_BYTES   (16 << 20) /* for events that wait for the next answer */
+#define QUEUE_BYTES   (16 << 20) /* receive buffer for events that the worker has not fetched yet */
 #define LOOK_AGAIN_MS 500	 /* retry interval while dfwd is down */
 
 /* ---- The monitor ----------------------------------------------------------------------------- */
@@ -76,7 +76,8 @@ const struct monitor_request events_requests[] = {{"events", events_answer}, {}}
 
 /* ---- The worker ------------------------------------------------------------------------------ */
 
-/* A new dfwd restarts the numbering, so a lower number is not a gap. */
+/* Warns of a gap in the events' sequence numbers. A new dfwd restarts the numbering, so a lower
+ * number is not a gap. */
 static void look_for_gap(const struct event_record *event)
 {
 	static unsigned long long last;

@@ -69,7 +69,8 @@ bool exported_flow_read(const struct event_record *event, struct exported_flow *
 
 /* ---- Flows that are reported more than once -------------------------------------------------- */
 
-#define MAX_FLOWS 200000 /* long-lived flows; others are reported in full when they end */
+/* the most live flows remembered; any others are reported only when they end */
+#define MAX_FLOWS 200000
 #define FORGET_MS (2 * 86400 * 1000LL)
 
 struct reported {
@@ -79,7 +80,7 @@ struct reported {
 };
 
 static GHashTable *exported_flows;
-static int64_t begin_ms; /* the start of this process */
+static int64_t begin_ms; /* when this process handled its first event */
 
 static gboolean is_old(gpointer key, gpointer value, gpointer now_ms)
 {

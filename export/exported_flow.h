@@ -12,12 +12,12 @@
 /* A flow or a denied packet, as the exporters report it. The strings belong to the event. */
 struct exported_flow {
 	const char *vport;
-	const char *network; /* NULL: none */
+	const char *network; /* the name of the VM's network; NULL: none */
 	const char *rule;    /* "": no rule was evaluated */
 	const char *reason;
 	const char *name; /* the host name that the VM has asked for; "": none */
 	bool denied;
-	bool would_drop; /* it has passed only because of monitor mode */
+	bool would_drop; /* it was denied, but passed because the firewall only monitors */
 	bool active;	 /* still active; the counters are those since the last report */
 	bool to_vm;	 /* direction of the first packet */
 	uint8_t protocol;
@@ -27,7 +27,7 @@ struct exported_flow {
 	uint16_t destination_port;
 	struct dfw_addr source; /* the initiator */
 	struct dfw_addr destination;
-	int64_t start_ms; /* since 1970 */
+	int64_t start_ms; /* the time of the first packet, since 1970 */
 	int64_t end_ms;
 	uint64_t packets[DFW_LEGS];
 	uint64_t bytes[DFW_LEGS]; /* the bytes of IP packets */

@@ -8,12 +8,13 @@
 struct exporter {
 	const char *name; /* selects the exporter on the command line */
 	const char *help;
-	/* the default; NULL: an address is required */
+	/* the default address to listen on or send to; NULL: the user must give one */
 	const char *address;
-	/* Optional. Runs before the process splits. Returns a descriptor for speak(), or a negative
-	 * errno by fail(). */
+	/* Optional. Opens the exporter's socket before privileges are separated. Returns a
+	 * descriptor for speak(), or reports the error by fail() and returns a negative errno. */
 	int (*open)(const char *address);
-	/* The worker. Returns only on error. `monitor` leads to the other process, see ask(). */
+	/* The main loop of the unprivileged worker. Returns only on error. `monitor` is the socket
+	 * to the privileged process, see ask(). */
 	int (*speak)(const char *address, int fd, int monitor);
 	/* the requests that the privileged process answers for this exporter */
 	const struct monitor_request *requests;

@@ -27,10 +27,13 @@ enum {
 	EVENT_UPDATE = 5,
 	END_ACTIVE_TIMEOUT = 2,
 	END_DETECTED = 3,
-	END_FORCED = 4, /* marks drops for nfdump before 1.7.2, which reads neither of the others */
+	/* marks drops for nfdump before 1.7.2, which reads neither forwardingStatus nor
+	 * firewallEvent */
+	END_FORCED = 4,
 };
 
-/* The library requires a struct without padding. */
+/* A record with all fields, in the order of `elements`. libfixbuf requires it to have no
+ * padding. */
 struct ipfix_record {
 	uint64_t start_ms;
 	uint64_t end_ms;
@@ -116,7 +119,8 @@ struct ipfix {
 
 /* ---- The connection -------------------------------------------------------------------------- */
 
-/* Logs an unreachable collector only once. */
+/* Closes the connection after an error. Logs nothing once records are being lost, to avoid
+ * repeats. */
 static void disconnect_collector(struct ipfix *ipfix, GError *error)
 {
 	if (!ipfix->lost)

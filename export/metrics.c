@@ -215,8 +215,8 @@ static void print_flow_log_losses(FILE *out, const char *instance)
 			loss->value);
 }
 
-/* Counts the problems by kind. Only dfwd knows which devices are trusted or guarded, so that metric
- * is absent without its answer. */
+/* Prints the number of problems of each kind. The metrics on unprotected devices and on the flow
+ * log need an answer from dfwd, and are absent without one. */
 static void print_problem_counts(FILE *out, const char *instance)
 {
 	_cleanup_json_ json_t *reply = NULL;
@@ -285,7 +285,7 @@ static void print_instance(FILE *out, const char *instance, const struct dfw_rev
 	print_guard_drops(out, instance);
 }
 
-/* Returns 0, or a negative errno as in view.h. */
+/* Prints the metrics of all vports. Returns 0, or a negative errno as in view.h. */
 static int print_vport_metrics(FILE *out, const char *instance)
 {
 	struct samples samples = {.instance = instance};
@@ -335,7 +335,7 @@ static const struct monitor_request requests[] = {{"metrics", answer_metrics}, {
 
 struct metrics {
 	int monitor;
-	uint64_t read_ns; /* 0: never */
+	uint64_t read_ns; /* when the cached text was fetched; 0: never */
 	char *text;
 	size_t bytes;
 };

@@ -21,12 +21,13 @@ enum dfw_status {
 };
 
 struct dfw_context {
-	const char *instance; /* NULL: "default" */
+	const char *instance; /* which of the host's firewalls to use; NULL: "default" */
 	const char *host;     /* ask only the host of this name; NULL: the cluster */
 	bool local;	      /* ask only this host */
-	/* If it is set, flow-list and watch pass each element to this function, and not into the
-	 * result. It borrows the element, and returns 0 to go on or 1 to end the call. While watch
-	 * waits, the element is NULL. A change of the policy passes its "blockers" beforehand. */
+	/* Optional callback that streams results: flow-list and watch pass each element to it
+	 * instead of collecting them. It borrows the element, and returns 0 to continue or 1 to end
+	 * the call. While watch waits, it is called with NULL. A policy change first passes its
+	 * "blockers": the hosts that may hold it up, and why. */
 	int (*each)(json_t *element, void *data);
 	void *data;
 

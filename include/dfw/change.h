@@ -5,33 +5,32 @@
 #include <dfw/flow.h>
 #include <dfw/types.h>
 
-/*
- * The log of changes lets user space keep a copy of a vport's flows.
+/* The change log lets user space replicate the flows of a vport (the firewall's port of one NIC).
  *
- * On a watched vport (DFW_VPORT_WATCHED), a flow's first change sets a flag in the flow and puts
+ * If the vport has DFW_VPORT_WATCHED, a flow's first change sets a dirty flag in the flow and puts
  * its key into the ring buffer `changes`. Further changes find the flag and cost nothing. The
- * reader collects the flows of these keys (<dfw/exchange.h>), which copies them and clears their
- * flags. So any later change is reported again, and the reader lacks only the keys that it has not
- * collected. A record does not describe the change: a removed flow is simply not found. Only vports
- * of a share group report half-open flows.
+ * reader then fetches the flows of these keys (<dfw/exchange.h>), which clears their flags, so any
+ * later change is reported again. A record does not describe the change: a removed flow is simply
+ * not found. Half-open flows are reported only by vports that share their flows, such as those of
+ * two routers.
  *
- * Auxiliary entries (<dfw/flow.h>) have no such flag. Every watched vport reports each write,
- * removal and eviction of one, before the change of any flow that depends on it.
- */
+ * Table entries that are not flows, such as expectations and resolved DNS names, have no dirty
+ * flag. Each write, removal and eviction of one is reported, before the change of any flow that
+ * depends on it. */
 
 enum dfw_change_kind {
-	DFW_CHANGE_TOUCHED = 0, /* packets passed: windows, counters, the time of the last one */
-	DFW_CHANGE_STATE = 1,	/* it was confirmed, changed its state, or is gone */
-	DFW_CHANGE_KILLED = 2,	/* it was ended by command */
+	DFW_CHANGE_TOUCHED = 0, /* only its TCP windows, counters or timestamp changed */
+	DFW_CHANGE_STATE = 1,	/* the flow was confirmed, changed its state, or is gone */
+	DFW_CHANGE_KILLED = 2,	/* the flow was killed, as by the operator */
 };
 
 /* One record of `changes`. `change_losses` counts overflows; the reader must then scan all
  * flows. */
 struct dfw_change {
-	__u32 slot; /* the vport's slot */
+	__u32 slot; /* the vport's index in the maps */
 	__u32 kind; /* enum dfw_change_kind */
 	struct dfw_flow_key key;
-	/* for a killed flow: its sequence number among the flows with this key */
+	/* for a killed flow: distinguishes it from later flows that reuse its key */
 	__u32 incarnation;
 	__u32 zero;
 };

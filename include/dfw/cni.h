@@ -3,7 +3,7 @@
 #define DFW_CNI_H
 
 /*
- * dfw-cni sends one packet of JSON to the follower of Kubernetes:
+ * dfw-cni sends one packet of JSON to dfw-follow, the daemon that watches Kubernetes:
  *
  *   {container, interface, namespace, pod, uid, network, dev, ifindex, mac, ips, node_ips, profile}
  *

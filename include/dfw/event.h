@@ -5,6 +5,10 @@
 #include <dfw/flow.h>
 #include <dfw/types.h>
 
+/* The events that the datapath sends to dfwd through a ring buffer. Each is about one vport, the
+ * firewall's port of a VM's NIC. A staged policy is one on trial: it is evaluated beside the active
+ * policy, and decides nothing. */
+
 enum dfw_event_type {
 	DFW_EVENT_NONE = 0,
 	DFW_EVENT_FLOW_NEW = 1,	      /* first packet of a flow passed */
@@ -16,27 +20,28 @@ enum dfw_event_type {
 	DFW_EVENT_ADDRESS = 6,
 	/* the VM sends while its vport is closed for a migration; at most ten events a second */
 	DFW_EVENT_SEEN = 7,
-	DFW_EVENT_FLOW_ACTIVE = 8, /* still alive; sent periodically by dfwd */
+	DFW_EVENT_FLOW_ACTIVE = 8, /* a flow is still alive; sent periodically by dfwd */
 	DFW_EVENT_DIFFERS = 9,	   /* a staged policy would decide otherwise; rate-limited */
 };
 
 /* Evidence of who owns an IP address, for address learning: the `reason` of DFW_EVENT_ADDRESS. */
 enum dfw_claim {
-	DFW_CLAIM_ASKED = 1,	/* the VM asks others whether the address is free */
-	DFW_CLAIM_TAKEN = 2,	/* the station `mac` has shown that it has the address */
-	DFW_CLAIM_FREE = 3,	/* the VM uses an address that it may take; passed */
-	DFW_CLAIM_USED = 4,	/* the VM announces an unprobed address by ARP or ND; dropped */
-	DFW_CLAIM_SENT = 5,	/* an IP packet from or to the address, perhaps only routed */
+	DFW_CLAIM_ASKED = 1, /* the VM asks others whether the address is free */
+	DFW_CLAIM_TAKEN = 2, /* the station `mac` has shown that it has the address */
+	DFW_CLAIM_FREE = 3,  /* the VM uses an address that probing found free; passed */
+	DFW_CLAIM_USED = 4,  /* the VM announces an unprobed address by ARP or ND; dropped */
+	/* an IP packet has the address, but the VM may only be routing it */
+	DFW_CLAIM_SENT = 5,
 	DFW_CLAIM_GIVEN = 6,	/* a DHCP server has leased it to `mac`, the VM */
 	DFW_CLAIM_KEPT = 7,	/* the VM answers dfwd's probe, so it still has the address */
-	DFW_CLAIM_ANSWERED = 8, /* an answer says that the station `mac` has the address */
+	DFW_CLAIM_ANSWERED = 8, /* an unverified ARP or ND answer attributes the address to `mac` */
 };
 
 /* One record of the ring buffer `events`. `event_losses` counts overflows. */
 struct dfw_event {
 	__u64 time_ns; /* CLOCK_MONOTONIC */
-	__u32 slot;    /* the vport's slot */
-	__u32 rule;    /* stable id, 0 when no rule was asked */
+	__u32 slot;    /* the vport's index in the maps */
+	__u32 rule;    /* id of the deciding rule; 0: no rule was evaluated */
 	__u32 generation;
 	__u32 suppressed; /* events before this one that the rate limit suppressed */
 	__u16 ethertype;  /* host byte order; key is valid when it is IPv4 or IPv6 */
@@ -48,7 +53,8 @@ struct dfw_event {
 	__u8 initiator;	  /* enum dfw_direction of the flow's first packet */
 	__u8 mac[6];	  /* source MAC of the packet */
 	__u8 tcp_flags;
-	__u8 harmless : 1;   /* set by dfwd in its drop log; 0 in the ring buffer */
+	/* dfwd judges that the drop needs no attention; 0 in the ring buffer */
+	__u8 harmless : 1;
 	__u8 would_drop : 1; /* only monitor mode has let the packet or the flow pass */
 	struct dfw_flow_key key;
 	__u64 packets[DFW_LEGS];
@@ -75,8 +81,9 @@ struct dfw_packet_event {
 DFW_ASSERT_SIZE(struct dfw_packet_event, 256);
 
 struct dfw_asked_name {
-	__u64 bytes;	      /* 0: the message has no name that can be read */
-	__u8 text[256];	      /* with a dot before each label; a label may have any other byte */
+	__u64 bytes; /* length of `text`; 0: the query has no readable name */
+	/* the queried name, as ".www.example.org"; may contain unprintable bytes */
+	__u8 text[256];
 	struct dfw_addr hash; /* hash of the queried name; only with DFW_REASON_DNS_NAME */
 };
 

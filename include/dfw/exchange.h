@@ -10,7 +10,7 @@
  * mapped array `exchange` and runs the program of that name, which executes the requests in order.
  * The holder of the two descriptors needs no capability, and can do only this:
  *
- *	collect	copies a flow under its lock and clears its marks (see <dfw/change.h>).
+ *	collect	copies a flow under its lock and clears its dirty flags (see <dfw/change.h>).
  *	put	creates or replaces a flow in a held vport. The flow must have an address of the
  *		vport. It has no verdict: the active policy decides its next packet. In a share
  *		group's vport that is not held, the flow is merged with an existing one
@@ -26,7 +26,12 @@
  * and remove leaves it to expire.
  *
  * With DFW_VPORT_JOINING, put works as in a held vport and join as in a share group.
- */
+ *
+ * A vport is the firewall's port of one NIC. It is held (closed to traffic) while another host may
+ * own it, and copied if it also has a recent copy of that host's flows. A share group is a set of
+ * vports with common flows, such as those of two routers. A flow's incarnation distinguishes it
+ * from earlier flows with the same key. A note is a table entry with other data than a flow, such
+ * as a resolved DNS name. */
 
 enum dfw_exchange_op {
 	DFW_EXCHANGE_COLLECT = 0,
@@ -50,7 +55,7 @@ struct dfw_exchange {
 	__u8 op;	/* enum dfw_exchange_op */
 	__u8 half_open; /* the flow is in `half_open`; collect sets this */
 	__u8 result;	/* enum dfw_exchange_result */
-	__u8 killed;	/* for remove: a command on some member killed the flow */
+	__u8 killed;	/* for remove: the flow was killed on another host, and must not return */
 	__u8 zero[4];
 	struct dfw_flow flow;
 };
@@ -58,11 +63,11 @@ DFW_ASSERT_SIZE(struct dfw_exchange, 48 + sizeof(struct dfw_flow));
 
 #define DFW_EXCHANGE_MAX 1024
 
-/* BPF_PROG_RUN passes this struct as the packet's first bytes. The program returns how many
- * requests were done. Only one user may run it at a time. */
+/* The program's input, which BPF_PROG_RUN passes as the packet's first bytes. The program returns
+ * how many requests succeeded. Only one caller may run it at a time. */
 struct dfw_exchange_request {
-	__u32 slot; /* the vport's slot */
-	__u32 nr;   /* requests at the start of `exchange` */
+	__u32 slot; /* the vport's index in the maps */
+	__u32 nr;   /* the number of requests, from the start of `exchange` */
 };
 DFW_ASSERT_SIZE(struct dfw_exchange_request, 8);
 

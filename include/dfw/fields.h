@@ -7,8 +7,8 @@
 /*
  * The match fields: small numbers of a packet that a rule can ask for. A row gives the clause of
  * the language, its JSON, the classifier, diff, lint, and the option of `dfwctl trace`. All rows
- * share the dimension DFW_DIM_FIELDS and the boxes' level BOX_FIELDS. Flows keep the fields of the
- * IP header in this order, also on the wire: append only.
+ * share one dimension: DFW_DIM_FIELDS in the classifier, and BOX_FIELDS in policy analysis. Flows
+ * keep the fields of the IP header in this order, also on the wire: append only.
  *
  * X(key, keyword, bits, ip4_bit, ip6_bit, usual, help, names...)
  *   key      the member in JSON
@@ -28,7 +28,7 @@
 #define DFW_MATCH_FIELDS(X) \
 	DFW_HEADER_FIELDS(X) X(vlan, "vlan", DFW_VLAN_BITS, 0, 0, 0, "the VLAN on a trunk")
 
-/* RFC 2474, 2597, 3246, 5865 and 8622. */
+/* The DSCP names of RFC 2474, 2597, 3246, 5865 and 8622. */
 #define DFW_DSCP_NAMES                                                                             \
 	{"cs0", 0}, {"le", 1}, {"cs1", 8}, {"af11", 10}, {"af12", 12}, {"af13", 14}, {"cs2", 16},  \
 		{"af21", 18}, {"af22", 20}, {"af23", 22}, {"cs3", 24}, {"af31", 26}, {"af32", 28}, \
@@ -42,14 +42,14 @@
 /* the VLAN's index among the match fields */
 #define DFW_FIELD_VLAN (DFW_FIELDS - 1)
 
-/*
- * The fields of the IP header are one word of 16 bits: the rows from the highest bit down, then a
- * set bit, then zeros. The set bit shows how many fields the build knew that wrote the word. A word
- * that ends too early counts as unknown, and so does 0.
+/* A flow stores the match fields of the IP header in one 16-bit word: the fields from the highest
+ * bit down, then a 1 as a terminator, then zeros. The terminator shows how many fields the version
+ * of dfw knew that wrote the word. If there are too few, or the word is 0, the fields count as
+ * unknown.
  *
- * The value that is classified has these fields and then the VLAN, so each bit doubles that part of
- * l4_classes. The values of an unknown word follow, one for each VLAN.
- */
+ * The classifier indexes its table l4_classes by these fields followed by the VLAN, so each added
+ * bit doubles that part of the table. The indices for unknown fields come last, one for each
+ * VLAN. */
 #define DFW_FIELD_BITS_MAX 8
 #define DFW_KNOWN_VALUES   (1 << (DFW_FIELD_BITS + DFW_VLAN_BITS))
 #define DFW_FIELD_VALUES   (DFW_KNOWN_VALUES + (1 << DFW_VLAN_BITS))
@@ -70,7 +70,7 @@ DFW_INLINE _Bool dfw_fields_known(__u16 word)
 	return word & (0xffff >> DFW_FIELD_BITS);
 }
 
-/* Returns the value of a word and the `vlan` of a flow's key, below DFW_FIELD_VALUES. */
+/* Returns the classifier's table index for a word of header fields and a VLAN. */
 DFW_INLINE __u32 dfw_fields_value(__u16 word, __u16 vlan)
 {
 	const __u32 header =

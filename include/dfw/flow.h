@@ -5,6 +5,11 @@
 #include <dfw/fields.h>
 #include <dfw/types.h>
 
+/* Connection tracking entries (flows) and their tables. Each vport, the firewall's port of one NIC,
+ * has two tables: one for half-open flows, and one for confirmed flows, in which both ends have
+ * been heard. A flow has two legs, one for the packets of each end. Its timeouts and limits come
+ * from the vport's profile. */
+
 /* States of a flow, of all protocols in one enum: the profile has one timeout for each.
  * X(enumerator, name in JSON and in profiles, default timeout in seconds) */
 #define DFW_FLOW_STATES_LIST(X)                                                                   \
@@ -15,7 +20,7 @@
 	X(TCP_FIN_WAIT, "tcp-fin-wait", 900) /* one side has closed; the other may send on */     \
 	X(TCP_CLOSING, "tcp-closing", 60)    /* both have sent FIN, not both acknowledged */      \
 	X(TCP_TIME_WAIT, "tcp-time-wait", 120)                                                    \
-	/* reset; outlasts a 2 h keep-alive, as the RST may be lost */                            \
+	/* after a RST, which may get lost: outlasts a keep-alive interval of 2 h */              \
 	X(TCP_CLOSED, "tcp-closed", 7500)                                                         \
 	X(UDP_NEW, "udp-new", 30)                                                                 \
 	X(UDP_REPLIED, "udp-replied", 120)                                                        \
@@ -62,7 +67,7 @@ DFW_ASSERT_SIZE(struct dfw_flow_key, 40);
 
 /* A flag in `vlan` that no packet's key has. It marks an auxiliary entry, see below. */
 #define DFW_KEY_EXPECTED 0x8000
-/* With that flag, the protocol of the entries about host names, see <dfw/name.h>. */
+/* The pseudo-protocol in the keys of auxiliary entries about DNS names, see <dfw/name.h>. */
 #define DFW_NAME_PROTOCOL 255
 
 /* An auxiliary entry is stored among the half-open flows, but is not a flow: it is an expectation
@@ -73,8 +78,9 @@ DFW_INLINE _Bool dfw_key_is_auxiliary(const struct dfw_flow_key *key)
 	return key->vlan & DFW_KEY_EXPECTED;
 }
 
-/* A note holds data in place of a flow's legs: a resolved name, a part of a hello or of a DNS
- * stream, or the addresses of an SCTP association. Expectations are always for TCP or UDP. */
+/* A note is an auxiliary entry that holds data in place of a flow's legs: a resolved DNS name, part
+ * of a TLS ClientHello or of a DNS message, or the addresses of an SCTP association. The protocol
+ * tells it from an expectation, which is always for TCP or UDP. */
 DFW_INLINE _Bool dfw_key_is_note(const struct dfw_flow_key *key)
 {
 	return dfw_key_is_auxiliary(key) && key->protocol != 6 && key->protocol != 17;
@@ -132,8 +138,8 @@ enum dfw_leg_flag {
 	DFW_LEG_FIN = 1 << 2,	    /* has sent its FIN: `end` includes it */
 	DFW_LEG_FIN_ACKED = 1 << 3, /* its FIN was acknowledged */
 	DFW_LEG_SCALE = 1 << 4,	    /* its SYN carried a window scale option (RFC 7323 2.2) */
-	/* Segments may anchor the window: the flow was picked up without a SYN, or its copy from
-	 * another host may be out of date. */
+	/* The TCP window is still being learned from segments: the flow was picked up without a
+	 * SYN, or its copy from another host may be out of date. */
 	DFW_LEG_RESYNC = 1 << 5,
 	/* has answered a SYN by a challenge ACK (RFC 5961 4) */
 	DFW_LEG_CHALLENGED = 1 << 6,
@@ -141,10 +147,10 @@ enum dfw_leg_flag {
 	 * the answer. CLOSED: this end has sent new data since the RST. */
 	DFW_LEG_SYN_REPEATED = 1 << 6,
 	DFW_LEG_OUTLIVED_RST = 1 << 6,
-	/* The payload is parsed (bpf/helpers.h), and this end's next byte begins a line. This flag
-	 * never leaves the host. bpf/server_name.h uses it for flows without a helper. */
+	/* The payload is inspected. For FTP and SIP: this end's next byte begins a line. The DNS
+	 * and TLS server name checks reuse the flag. It is never sent to other hosts. */
 	DFW_LEG_LINE = 1 << 7,
-	/* UDP only, on the first leg of an announced stream: the SIP call uses TCP. */
+	/* In the first leg of a UDP media stream: the SIP call that announced it runs over TCP. */
 	DFW_LEG_CALL_BY_TCP = 1 << 0,
 };
 
@@ -189,7 +195,7 @@ enum dfw_leg_index {
  * never leave it. */
 struct dfw_flow {
 	__u32 lock;
-	__u32 generation; /* the policy generation that decided it */
+	__u32 generation; /* number of the policy that last decided the flow */
 	__u64 last_seen_ns;
 	/* tells successive flows with one key apart, among vports that share their flows */
 	__u32 incarnation;
@@ -201,9 +207,11 @@ struct dfw_flow {
 	__u8 reply_scale;
 	__u8 leg_flags[DFW_LEGS]; /* enum dfw_leg_flag */
 	__u8 flags;		  /* enum dfw_flow_flag */
-	__u32 created_cs;	  /* hundredths of a second, modulo 2^32: right for 497 days */
-	__u16 rule_slot;	  /* index of the rule in its rule set, for its counters */
-	__u16 revision;		  /* this host's revision of `generation` */
+	__u32 created_cs;	  /* creation time in centiseconds; wraps after 497 days */
+	/* the rule's position among the vport's rules, for its hit counters */
+	__u16 rule_slot;
+	/* counts this host's updates of that policy, such as new group members */
+	__u16 revision;
 	struct dfw_leg legs[DFW_LEGS];
 };
 DFW_ASSERT_SIZE(struct dfw_flow, 104);
@@ -225,8 +233,8 @@ static inline __attribute__((always_inline)) __u8 dfw_asked_protocol(const struc
 		       : key->protocol;
 }
 
-/* Returns the match fields of the flow's first packet, see <dfw/fields.h>. An expected flow has
- * those of its control flow. */
+/* Returns the IP header fields (DSCP) of the flow's first packet, packed as in <dfw/fields.h>. An
+ * expected flow has those of its control flow. */
 DFW_INLINE __u16 dfw_flow_fields(const struct dfw_flow *flow)
 {
 	return flow->legs[DFW_REPLY].saved;
@@ -239,24 +247,26 @@ struct dfw_flow_entry {
 };
 DFW_ASSERT_SIZE(struct dfw_flow_entry, 144);
 
-/* A page and the header of a hash element together fit into 4 KiB of the kernel's allocator. */
+/* Chosen so that a struct dfw_flow_page and its hash map header fit into one 4 KiB allocation. */
 #define DFW_BUCKET_ENTRIES 6
 #define DFW_PAGE_BUCKETS   4
 
-/* The overflow pages that a table may have, by their keys in `more_flows` (bpf/overflow.h). */
+/* A table grows by overflow pages, allocated on demand in the hash map `more_flows`. This is the
+ * range of keys that the table may use there. */
 struct dfw_overflow {
 	__u32 first; /* DFW_OVERFLOW_CONFIRMED or DFW_OVERFLOW_HALF_OPEN */
 	__u32 pages;
 };
 
 #define DFW_OVERFLOW_CONFIRMED 1
-/* Just below a power of two, so that the low bits of the busiest keys differ. */
+/* The first key for half-open flows. It lies just below a power of two, so that the most used keys
+ * of the two tables differ in their low bits. */
 #define DFW_OVERFLOW_HALF_OPEN ((1U << 25) - 192)
 /* An insertion of a confirmed flow probes this many overflow pages. A table has at least as
  * many. */
 #define DFW_OVERFLOW_DEPTH 8
-/* At max-flows an overflow page holds this many live flows on average, so few pages are full. Ended
- * connections may fill the pages up to the second number. */
+/* Average entries per overflow page. The table is sized for the first number of live flows at its
+ * quota, so few pages are full. Ended connections may fill it up to the second. */
 #define DFW_OVERFLOW_FILL     17
 #define DFW_OVERFLOW_FILL_MAX 19
 
@@ -269,7 +279,9 @@ struct dfw_flow_page {
 	union {
 		/* for confirmed flows: how many hash to the bucket, but are stored elsewhere */
 		__u32 strays[DFW_PAGE_BUCKETS];
-		__u32 kinds[DFW_PAGE_BUCKETS]; /* half-open: enum dfw_flow_kind, 4 bits an entry */
+		/* for half-open flows: each entry's eviction class (enum dfw_flow_kind), in 4
+		 * bits */
+		__u32 kinds[DFW_PAGE_BUCKETS];
 	};
 	__u32 lock; /* held while an entry is allocated */
 	/* For confirmed flows: how many hash to this page but found it full. For half-open flows:
@@ -279,8 +291,10 @@ struct dfw_flow_page {
 		/* in a preallocated page: the table's range of overflow pages; constant */
 		struct dfw_overflow overflow;
 		struct {
-			__u32 number;	  /* in an overflow page: its key */
-			__u32 idle_since; /* when the sweep found it empty, in 2^30 ns; or 0 */
+			__u32 number; /* in an overflow page: its key */
+			/* when garbage collection found the page empty, in units of 2^30 ns; 0: in
+			 * use */
+			__u32 idle_since;
 		};
 	};
 	struct dfw_flow_entry entries[DFW_PAGE_BUCKETS][DFW_BUCKET_ENTRIES];

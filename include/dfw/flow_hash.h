@@ -5,6 +5,11 @@
 #include <dfw/flow.h>
 #include <dfw/types.h>
 
+/* Where a flow is stored. A flow table is an array of pages, each with a few buckets of entries. A
+ * one-byte tag from the hash identifies an entry within its bucket. Flows that do not fit go to
+ * overflow pages, which are allocated on demand. Half-open and confirmed (answered) flows have
+ * separate tables. */
+
 #define DFW_HASH_WORDS (sizeof(struct dfw_flow_key) / sizeof(__u64))
 
 /* The hash selects a flow's bucket and tag. It is NH (Black et al. 1999, "UMAC"): without the
@@ -98,8 +103,8 @@ static inline __attribute__((always_inline)) int dfw_overflow_has(
 	return key - overflow->first < overflow->pages;
 }
 
-/* The kinds of half-open flows, by protocol and initiator. They share each bucket of
- * `half_open`. */
+/* The eviction classes of half-open flows, by protocol and initiator. They share each bucket
+ * fairly, so that a flood of one kind does not evict the others. */
 enum dfw_flow_kind {
 	DFW_KIND_TCP,
 	DFW_KIND_UDP,

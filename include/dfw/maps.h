@@ -57,7 +57,10 @@
  *
  * A revision (rules, groups, profiles, vports' identities) is built in the bank that is not active
  * and becomes active by one store into `active`.
- */
+ *
+ * A vport is the firewall's port of one NIC, and its slot is its index in these maps. Its
+ * configuration is double-buffered; each of the two copies is a bank. A class is a number for all
+ * addresses, or ports, that no rule tells apart. */
 #define DFW_BPFFS	     "/sys/fs/bpf"
 #define DFW_PIN_ROOT	     DFW_BPFFS "/dfw"
 #define DFW_DEFAULT_INSTANCE "default"
@@ -70,7 +73,8 @@
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
 #define DFW_LAYOUT_VERSION 19
 #endif
-/* The oldest layout whose flows this build takes over. dfwd refuses pins with another number. */
+/* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
+ * both builds have the same number here; dfwd refuses other pins. */
 #define DFW_FLOWS_SINCE 18
 
 #define DFW_MAX_VPORTS	 10000
@@ -82,7 +86,8 @@
 #define DFW_LISTED	 DFW_MAX_TABLES
 #define DFW_EVENTS_BYTES (2U << 20)
 
-/* The programs of the slow path, by their index in the map of this name. */
+/* The tail call map and the programs of the slow path, which handles all but ordinary packets of
+ * established flows. */
 #define DFW_SLOW_PATH	    "slow_path"
 #define DFW_SLOW_PATH_NAMES {"dfw_parse", "dfw_decide", "dfw_hello", "dfw_dns"}
 /* The only slow-path program on real-time kernels where packets can preempt each other. */
@@ -109,19 +114,20 @@ DFW_ASSERT_SIZE(struct dfw_layout, 64);
  * another (generation, revision) is decided again. The struct is read and written as one word, so
  * that no packet mixes two configurations. */
 struct dfw_revision {
-	__u32 generation; /* the policy's generation */
+	__u32 generation; /* the number of the applied policy */
 	__u16 revision;
 	__u16 bank;
 } __attribute__((aligned(8)));
 DFW_ASSERT_SIZE(struct dfw_revision, 8);
 
-/* Requests to the `sweep` program. BPF_PROG_RUN passes the struct as the packet's first bytes. */
+/* Requests to the `sweep` program, the garbage collector of a vport's flows. BPF_PROG_RUN passes
+ * struct dfw_sweep_request as the packet's first bytes. */
 enum dfw_sweep_op {
 	DFW_SWEEP_EXPIRED = 0, /* remove expired flows and send their events */
 	DFW_SWEEP_STALE = 1,   /* mark all flows for revalidation, when the revision wraps */
 	DFW_SWEEP_KILL = 2,    /* end the flow named by `key`; -EBUSY: ask again */
 	DFW_SWEEP_OVER = 3,    /* also remove ended connections that were idle for a second */
-	/* likewise after 4 minutes; used when many connections have ended */
+	/* also remove ended connections that were idle for 4 minutes; used when there are many */
 	DFW_SWEEP_CROWDED = 4,
 	DFW_SWEEP_ALL_OVER = 5, /* remove expired flows and all ended connections */
 };
@@ -223,8 +229,9 @@ DFW_ASSERT_SIZE(struct dfw_proven, 8);
 struct dfw_fragment {
 	__u32 lock;
 	__u8 nr_ranges;
-	__u8 poisoned;	/* fragments overlapped: nothing more of this datagram passes (RFC 5722) */
-	__u16 last_end; /* in units of 8 bytes, rounded up; 0 until the last fragment was seen */
+	__u8 poisoned; /* fragments overlapped: nothing more of this datagram passes (RFC 5722) */
+	/* the datagram's length in units of 8 bytes; 0 until its last fragment is seen */
+	__u16 last_end;
 	__u64 first_seen_ns;
 	struct dfw_flow_key flow; /* the flow of the first fragment */
 	__u32 generation;	  /* a new policy invalidates the entry */
@@ -234,7 +241,7 @@ struct dfw_fragment {
 	__u32 tcp_base; /* sequence number that the datagram's byte 0 would have */
 	__u32 rule_slot;
 	struct {
-		__u16 begin; /* in units of 8 bytes */
+		__u16 begin; /* a range that has passed, in units of 8 bytes */
 		__u16 end;
 	} ranges[DFW_FRAGMENT_RANGES];
 };

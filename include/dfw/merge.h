@@ -6,15 +6,14 @@
 #include <dfw/server_name.h>
 #include <dfw/types.h>
 
-/*
- * Merges two share group members' copies of a flow, keeping the most advanced state of each end.
- * The kernel uses this code on live flows, and dfwsyncd on its copies.
+/* Merges two copies of a flow, keeping the most advanced state of each end (leg). The copies come
+ * from members of a share group: firewall ports that see the same connections, such as those of two
+ * routers. The kernel uses this code on live flows, and dfwsyncd on its copies.
  *
- * The merge is commutative, associative and idempotent. (Sequence numbers are ordered while they
- * are within half of their space, as those of one connection are.) So members need not agree on an
- * order: once each has heard all the others, they have the same state. The host-local fields,
- * verdict and times, are not touched.
- */
+ * The merge is commutative, associative and idempotent, as long as sequence numbers are less than
+ * 2^31 apart, as those of one connection are. So members need not agree on an order: once each has
+ * heard all the others, they have the same state. The host-local fields, verdict and times, are not
+ * touched. */
 
 #define DFW_MERGE_TCP 6
 
@@ -53,7 +52,8 @@ DFW_INLINE __u32 merge_number(__u32 a, __u8 a_flags, __u32 b, __u8 b_flags)
 	return a > b ? a : b;
 }
 
-/* `flags` belong to this leg, `other` to the leg that `ack` refers to. */
+/* Merges the TCP window of one end. `flags` are this leg's flags, and `other` those of the opposite
+ * leg, whose sequence numbers `ack` refers to. */
 DFW_INLINE void merge_tcp_leg(struct dfw_leg *leg, __u8 flags, __u8 other,
 			      const struct dfw_leg *with, __u8 with_flags, __u8 with_other)
 {
@@ -89,7 +89,7 @@ DFW_INLINE void merge_tcp(struct dfw_flow *flow, const struct dfw_flow *with)
 		flow->orig_scale = with->orig_scale;
 	if (with->reply_scale > flow->reply_scale)
 		flow->reply_scale = with->reply_scale;
-	/* The scales hold when both SYNs had the option (RFC 7323 2.2), or no SYN was seen. */
+	/* Window scaling is off unless both SYNs had the option (RFC 7323 2.2). */
 	if (orig & reply & DFW_LEG_SYN && !(orig & reply & DFW_LEG_SCALE)) {
 		flow->orig_scale = 0;
 		flow->reply_scale = 0;

@@ -25,7 +25,8 @@
  * -ESTALE: it failed because the destination lacks the cluster's policy; -ECONNREFUSED,
  * -ENOTCONN, -ECONNRESET, -ETIMEDOUT: dfwsyncd did not answer; -EPERM. `move` (may be NULL) gets
  * all known fields, and its `error` describes the failure.
- */
+ *
+ * A vport is the firewall's port of one NIC. A held vport passes no traffic yet. */
 
 #define DFW_MOVE_TEXT_LEN 64
 
@@ -36,12 +37,12 @@ enum dfw_move_flag {
 struct dfw_move {
 	/* the vport's role on this host: "active", "handover", "prepared", ... */
 	char role[DFW_MOVE_TEXT_LEN];
-	/* "none", "preparing", "precopy", "handed-over", "arriving", ... */
+	/* the move's progress: "none", "preparing", "precopy", "handed-over", "arriving", ... */
 	char phase[DFW_MOVE_TEXT_LEN];
 	char peer[DFW_MOVE_TEXT_LEN]; /* the other host; "": none */
 	bool safe;		      /* the VM could be paused now */
-	uint64_t flows;		      /* on the host that was asked */
-	uint64_t behind;	      /* changes that the other host lacks */
+	uint64_t flows;		      /* the vport's flows on the host that was asked */
+	uint64_t behind;	      /* flow updates that the other host still lacks */
 	int64_t behind_ms;	      /* age of the oldest of them */
 	int64_t took_us;	      /* the command's duration in dfwsyncd */
 	char error[256];

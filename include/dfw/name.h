@@ -5,21 +5,20 @@
 #include <dfw/flow.h>
 #include <dfw/types.h>
 
-/*
- * The tables store a policy's host name (`fqdn "*.example.org"`) as a pseudo-address: a hash of the
- * name, in a range that no packet uses. The datapath hashes the names that a VM resolves in the
- * same way and looks them up.
+/* The classifier's address tables store a policy's host name (`fqdn "*.example.org"`) as a
+ * pseudo-address: a hash of the name, in a range that no packet uses. The datapath hashes the names
+ * that a VM resolves in the same way and looks them up. A name is called wanted if a policy has a
+ * pattern that covers it.
  *
  * A name is hashed backwards, with a dot before each label, so that common suffixes come first:
  * `www.example.org` as "gro.elpmaxe.www.". The hash is SipHash's permutation, one byte per round
  * (Aumasson, Bernstein, "SipHash: a fast short-input PRF", 2012). The result is 112 bits of its
  * state.
  *
- * A wildcard within a name (`api-*.example.org`) is hashed like a letter. Three marks in the tables
- * tell the datapath where to try one: for ".example.org" after the wildcard's label, for the text
- * after the wildcard (here the same), and for ".api-*.example.org" from the wildcard's label on.
- * Each wildcard of a name has its three marks.
- */
+ * A wildcard within a name (`api-*.example.org`) is hashed like a letter. Extra table entries,
+ * called marks, tell the datapath where to try one. Each wildcard has three: for the labels after
+ * its own (".example.org"), for all text after it (here the same), and for the name from its own
+ * label on (".api-*.example.org"). */
 
 #define DFW_NAME_FIRST 0x0001 /* the first 16 bits: 1::/16 is unassigned (RFC 4291 2.4) */
 #define DFW_NAME_BITS  16
@@ -27,12 +26,12 @@
 
 /* a resolved name matches at most this many of the policy's patterns, longest first */
 #define DFW_NAME_MATCHES   8
-#define DFW_NAME_WILDCARDS 4 /* maximum in one pattern, one to a label; a power of two */
+#define DFW_NAME_WILDCARDS 4 /* the most wildcards in a pattern, one per label; a power of two */
 
 enum dfw_name_kind {
 	DFW_NAME_WHOLE = 1, /* the name itself */
 	DFW_NAME_BELOW = 2, /* any subdomain of the name */
-	DFW_NAME_MARK = 3,  /* a part of a name with a wildcard within */
+	DFW_NAME_MARK = 3,  /* a suffix that tells where to try a wildcard */
 	/* a name whose matching exceeded the step limit; it matches no pattern */
 	DFW_NAME_UNMATCHED = 4,
 };
@@ -114,20 +113,21 @@ DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name
  * others. The legs' `bytes` hold the name that the VM asked for. The legs' addresses are the two
  * longest names of the policy that cover it.
  */
-#define DFW_NAME_SLOTS	   16 /* a power of two */
+#define DFW_NAME_SLOTS	   16 /* wanted names stored per address; a power of two */
 #define DFW_NAME_ALL_SLOTS (2 * DFW_NAME_SLOTS)
 #define DFW_NAME_TEXT	   0x100
 #define DFW_NAME_ROUTE	   0x200
-#define DFW_NAME_PART	   48 /* bytes: the legs, apart from their first words */
+#define DFW_NAME_PART	   48 /* bytes of a name's text that fit into one entry */
 #define DFW_NAME_PARTS	   6
 
-/* How the VM reaches the resolver that last answered for a name. The names that no policy wants
- * share one route, whose key has a zero address. The struct takes the place of the entry's legs. */
+/* How the VM reaches the resolver that last answered for a name, so that dfwd can repeat the query.
+ * All names that are not wanted share one route, whose key has a zero address. The struct overlays
+ * the `legs` of a flow table entry. */
 struct dfw_resolver_route {
 	__u64 zero; /* replication carries the time to live here */
 	struct dfw_addr local;
 	struct dfw_addr resolver;
-	__u64 local_mac; /* the first six bytes in memory */
+	__u64 local_mac; /* the VM's MAC, in the first six bytes */
 	__u64 next_hop_mac;
 	__u64 vlan; /* 0: untagged */
 } __attribute__((may_alias));
@@ -138,7 +138,8 @@ DFW_NAME_INLINE struct dfw_resolver_route *dfw_resolver_route(const struct dfw_f
 	return (struct dfw_resolver_route *)flow->legs;
 }
 
-/* Computes the mark that the tables have beside a name that is not public, such as db.internal. */
+/* Computes the key of the table entry that flags a name as internal, such as db.internal. Such a
+ * name may resolve to private addresses. */
 DFW_NAME_INLINE void dfw_name_internal_mark(const struct dfw_addr *name, struct dfw_addr *mark)
 {
 	*mark = *name;
@@ -170,7 +171,7 @@ DFW_NAME_INLINE int dfw_address_is_private(const struct dfw_addr *address)
 {
 	const __u8 *bytes = address->bytes;
 
-	/* ::/8 has these prefixes, the IPv4-mapped addresses, and ::1. */
+	/* ::/8 contains the NAT64 prefixes, the IPv4-mapped addresses, and ::1. */
 	if (bytes[0] == 0)
 		return dfw_ip4_is_private(bytes + 12);
 	if (bytes[0] == 0xff) /* multicast reaches the VM's neighbours */
@@ -213,8 +214,9 @@ DFW_NAME_INLINE int dfw_name_asked_is(const struct dfw_flow *flow, const struct 
 	return ((flow->legs[0].bytes ^ words[0]) | (flow->legs[1].bytes ^ words[1])) == 0;
 }
 
-/* These two write and read a part of a text, which is aligned to 8 bytes. The text is in lower
- * case, with a dot before each label. Each part has the whole text's length, `bytes`. */
+/* These two store and load one part of a name's text in a flow table entry. `part` must be aligned
+ * to 8 bytes. The text is in lower case, with a dot before each label. Each entry also holds the
+ * length of the whole text, `bytes`. */
 DFW_NAME_INLINE void dfw_name_part_put(struct dfw_flow *flow, const __u8 *part, __u32 bytes)
 {
 	for (int i = 0; i < DFW_NAME_PART / 8; i++)

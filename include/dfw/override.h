@@ -14,14 +14,16 @@
 #define DFW_MAX_OVERRIDES (1 << 20)
 
 enum dfw_override_kind {
-	/* These drop packets, like the rules of the built-in tier. */
-	DFW_OVERRIDE_QUARANTINE, /* the subject is a vport's slot */
-	DFW_OVERRIDE_BLOCK,	 /* a blocked prefix; the subject is 0 */
-	/* a prefix whose exemption by a group has expired; the subject is 0 */
+	/* These drop packets ahead of the policy's own rules. */
+	DFW_OVERRIDE_QUARANTINE, /* isolates a VM; the key's `subject` is its vport's index */
+	DFW_OVERRIDE_BLOCK,	 /* blocks a prefix; `subject` is 0 */
+	/* blocks a prefix whose timed membership in an exempting group has expired; `subject` is
+	 * 0 */
 	DFW_OVERRIDE_EXPIRED,
 	/* These make the classifier skip a rule. The subject is the rule's id. */
-	DFW_OVERRIDE_ENDED,	/* the rule does not hold at this time */
-	DFW_OVERRIDE_WITHDRAWN, /* it was rolled back, or the prefix has left one of its groups */
+	DFW_OVERRIDE_ENDED, /* the rule is outside its time of validity */
+	/* the rule was rolled back, or the prefix has left one of its groups */
+	DFW_OVERRIDE_WITHDRAWN,
 };
 
 /* An override for all packets has a prefix length that ends after `subject`. Any other matches the
@@ -31,7 +33,7 @@ struct dfw_override_key {
 	__u32 kind; /* enum dfw_override_kind */
 	__u32 subject;
 	__u32 v4;    /* 1 for IPv4, so that ::/0 does not cover IPv4-mapped addresses */
-	__u64 space; /* an address space, or DFW_SPACE_ALL */
+	__u64 space; /* the tenant network in which the prefix counts, or DFW_SPACE_ALL */
 	struct dfw_addr address;
 };
 DFW_ASSERT_SIZE(struct dfw_override_key, 40);
@@ -40,7 +42,8 @@ DFW_ASSERT_SIZE(struct dfw_override_key, 40);
 #define DFW_OVERRIDE_SPACE_BITS	  160 /* the prefix length up to and including `space` */
 
 struct dfw_override {
-	__u32 prefix_bits;	    /* as in the key, which a lookup does not return */
+	/* repeats the key's prefix length, which a lookup does not return */
+	__u32 prefix_bits;
 	__u32 rule[DFW_DIRECTIONS]; /* the id of the rule that a drop is attributed to */
 };
 DFW_ASSERT_SIZE(struct dfw_override, 12);

@@ -9,7 +9,9 @@
  * through the bridge. A packet with a known path may go straight to the path's device. Only the
  * bridge chooses that device: after DFW_PATH_LIFETIME_NS, one packet must go through the bridge
  * again.
- */
+ *
+ * This shortcut is the bridge bypass. It works between the devices of vports (the firewall's ports
+ * of VMs) and uplinks, which connect a bridge to the physical network. */
 #define DFW_PATH_LIFETIME_NS 1000000000ULL
 
 #define DFW_MAX_FDB_ENTRIES 16384
@@ -39,7 +41,7 @@ struct dfw_path {
 	__u64 learnt_ns; /* CLOCK_MONOTONIC */
 	__u32 epoch;	 /* dfw_path_state's epoch when the path was learnt */
 	__u32 ifindex;	 /* the device where the bridge sends the frame out */
-	__u32 slot;	 /* that device's vport; DFW_MAX_VPORTS: it is an uplink */
+	__u32 slot;	 /* index of that device's vport; DFW_MAX_VPORTS: it is an uplink */
 	__u32 mtu;	 /* that device's MTU */
 	__u16 vlan;	 /* VLAN id of the frame's tag there, 0 for untagged */
 	__u8 flags;	 /* enum dfw_path_flag */
@@ -123,12 +125,13 @@ enum dfw_bypass_blocker {
 };
 
 enum dfw_device_flag {
-	DFW_DEVICE_FORWARDS = 1 << 0,	/* it is up, and its bridge forwards and learns there */
+	/* the device is up, and its bridge port forwards and learns */
+	DFW_DEVICE_FORWARDS = 1 << 0,
 	DFW_DEVICE_VLAN_AWARE = 1 << 1, /* its bridge filters VLANs */
 	DFW_DEVICE_FAST = 1 << 2,	/* its frames may bypass the bridge, in both directions */
 };
 
-/* How an uplink's frames meet dfw before the bridge sees them. */
+/* Where dfw is attached to an uplink, to see its frames before the bridge does. */
 enum dfw_uplink_hook {
 	DFW_UPLINK_NONE = 0,	/* the device is not there */
 	DFW_UPLINK_TC = 1,	/* in tc only */
@@ -160,11 +163,11 @@ enum dfw_uplink_cause {
 
 /* Element n of `uplink_list`: the state of uplink n, for tools that read the pins. */
 struct dfw_uplink {
-	char name[DFW_DEVICE_NAME_LEN]; /* "": there is none */
+	char name[DFW_DEVICE_NAME_LEN]; /* the uplink's device; "": the element is unused */
 	__u32 ifindex;			/* 0: the device is not there */
 	__u8 hook;			/* enum dfw_uplink_hook */
 	__u8 cause;			/* enum dfw_uplink_cause */
-	__u8 shared;			/* other XDP programs run there, too */
+	__u8 shared;			/* the device also runs other XDP programs */
 	__u8 fast;			/* the bridge bypass is switched on */
 	char table[DFW_TABLE_NAME_LEN]; /* the nftables table that prevents the bypass, or "" */
 	__u8 blocker;			/* enum dfw_bypass_blocker */
@@ -175,7 +178,7 @@ DFW_ASSERT_SIZE(struct dfw_uplink, 64);
 /* The device of a vport or uplink. dfwd stores it in `devices`, by ifindex. */
 struct dfw_device {
 	__u64 heard_ns;	     /* the bridge's ageing time */
-	__u64 xmit_until_ns; /* it takes frames from XDP until then; dfwd renews that */
+	__u64 xmit_until_ns; /* XDP may redirect to the device until then; dfwd renews this */
 	__u32 bridge;	     /* ifindex of its bridge, 0: none */
 	__u16 pvid;	     /* VLAN id that untagged frames belong to there, 0: none */
 	__u8 flags;	     /* enum dfw_device_flag */
@@ -190,15 +193,15 @@ DFW_ASSERT_SIZE(struct dfw_device, 40);
  * unknown MACs, so those never bypass it. */
 struct dfw_fdb_key {
 	__u32 bridge;
-	__u16 vlan; /* in the bridge; 0 if the bridge does not filter VLANs */
+	__u16 vlan; /* the MAC's VLAN; 0 if the bridge does not filter VLANs */
 	__u8 mac[6];
 };
 DFW_ASSERT_SIZE(struct dfw_fdb_key, 12);
 
 struct dfw_fdb_entry {
-	__u64 heard_ns; /* CLOCK_MONOTONIC */
+	__u64 heard_ns; /* when the MAC last sent a frame, CLOCK_MONOTONIC */
 	__u32 ifindex;
-	__u32 epoch; /* the entry is valid while this equals the epoch in struct dfw_path_state */
+	__u32 epoch; /* the entry is valid while this equals dfw_path_state.fdb_epoch */
 };
 DFW_ASSERT_SIZE(struct dfw_fdb_entry, 16);
 

@@ -204,7 +204,7 @@ enum dfw_reason {
 DFW_ASSERT_FITS(DFW_REASON_COUNT + 1, DFW_REASON_CAPACITY);
 
 struct dfw_reason_counter {
-	__u64 packets; /* GSO: the segments that go on the wire */
+	__u64 packets; /* a GSO frame counts as its number of segments */
 	__u64 bytes;   /* IP bytes, link-layer headers not counted */
 };
 
@@ -214,7 +214,8 @@ struct dfw_direction_counters {
 	DFW_REASONS(DFW_REASON_FIELD)
 #undef DFW_REASON_FIELD
 	struct dfw_reason_counter reserved[DFW_REASON_CAPACITY - DFW_REASON_COUNT - 1];
-	/* It is a struct like the others, so that a reader of the pin can treat all alike. */
+	/* Counts new flows. It is padded to the size of the other counters, so that the map's value
+	 * can be read as an array. */
 	struct {
 		__u64 flows; /* flows initiated in this direction */
 		__u64 zero;

@@ -41,12 +41,16 @@
  *   rule_info    [rule]            struct dfw_rule_info; [nr_rules] is the default
  *   row_refs     [base + class]    struct dfw_row_ref
  *   row_chunks   [part.chunk + n]  struct dfw_row_chunk
- */
-#define DFW_CHUNK_WORDS 8 /* a cache line */
+ *
+ * A vport is the firewall's port of one NIC. A rule's slot is its index in its rule set. A tier is
+ * a section of the policy, which the action `pass` leaves. A space is a tenant network whose
+ * addresses may overlap with those of others. */
+#define DFW_CHUNK_WORDS 8 /* a chunk of a rule bitmap fills one cache line */
 #define DFW_CHUNK_RULES (DFW_CHUNK_WORDS * 64)
 #define DFW_SPANS	32
 #define DFW_MAX_CHUNKS	128
-/* Per rule set. The slot after the last rule is the default, and slot 0xffff means no rule. */
+/* The most rules in a rule set. Two 16-bit slots are reserved: the one after the last rule for the
+ * default, and 0xffff for "no rule". */
 #define DFW_MAX_RULES (DFW_CHUNK_RULES * DFW_MAX_CHUNKS - 2)
 #define DFW_MAX_TIERS 16
 
@@ -90,7 +94,7 @@ static inline __u32 dfw_row_chunk_index(const struct dfw_row_ref *ref, __u32 spa
 enum dfw_dimension {
 	DFW_DIM_REMOTE = 0,
 	DFW_DIM_LOCAL_OWN = 1, /* the local address is one of the vport's own */
-	/* it is not (multicast, broadcast, routed): only rules that name it match */
+	/* any other local address (multicast, broadcast, routed): only rules that name it match */
 	DFW_DIM_LOCAL_FOREIGN = 2,
 	DFW_DIM_L4 = 3,
 	DFW_DIM_SOURCE_PORT = 4,
@@ -100,24 +104,27 @@ enum dfw_dimension {
 	DFW_DIMENSIONS = 6,
 };
 
-/* Special bases. UNUSED: every rule accepts every value, so the dimension is skipped. NOTHING: no
- * rule accepts any value, so the default decides (common for LOCAL_FOREIGN). */
+/* Special values of dfw_ruleset.base. UNUSED: every rule accepts every value, so the dimension is
+ * skipped. NOTHING: no rule accepts any value, so the default decides (common for
+ * LOCAL_FOREIGN). */
 #define DFW_DIM_UNUSED	0xffffffffU
 #define DFW_DIM_NOTHING 0xfffffffeU
 
-/* Header of a rule set: row_refs index of class 0 of each dimension, or one of the two above. */
+/* The header of a rule set. `base` is the index in row_refs of each dimension's first row, or one
+ * of the two values above. */
 struct dfw_ruleset {
 	__u32 nr_rules;
 	__u32 tables; /* index of the generation's tables */
 	__u32 base[DFW_DIMENSIONS];
-	__u32 nr_classes[DFW_DIMENSIONS]; /* a class beyond it has an empty row */
+	__u32 nr_classes[DFW_DIMENSIONS]; /* rows per dimension; a higher class matches no rule */
 	/* 1: dfwd could not rebuild the rule set, and corrects it through the map `overrides` */
 	__u32 overridden;
-	__u32 serial;	 /* unique among all rule sets ever made; 0: cache no decisions */
+	/* identifies the rule set in the decision cache, and is never reused; 0: do not cache */
+	__u32 serial;
 	__u8 hash[16];	 /* the rules' hash: equal rule sets are shared; also for drift checks */
 	__u32 nr_passes; /* rules with the action `pass` */
 	__u32 span_shift;
-	__u32 unfiled; /* the spans with a rule that is filed nowhere */
+	__u32 unfiled; /* bitmap of the spans that are always searched */
 	__u32 spaces;  /* 1: address lookups distinguish overlapping networks, see <dfw/space.h> */
 };
 DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
@@ -130,8 +137,8 @@ struct dfw_decision {
 	__u32 local;
 	__u32 l4;
 	__u32 source_port;
-	__u16 fields_own; /* the class of the fields * DFW_DECISION_CLASS, plus flags */
-	__u16 slot;	  /* the rule's slot */
+	__u16 fields_own; /* the match fields' class * DFW_DECISION_CLASS, plus the flags below */
+	__u16 slot;	  /* the result: the index of the deciding rule */
 };
 DFW_ASSERT_SIZE(struct dfw_decision, 24);
 
@@ -153,15 +160,17 @@ enum dfw_rule_flag {
 	DFW_RULE_STATELESS = 1 << 1,	/* no flow is made; replies need a rule of their own */
 	DFW_RULE_DEFAULT = 1 << 2,	/* applies when no rule matches */
 	DFW_RULE_LIMIT_SOURCE = 1 << 3, /* new_flows applies per remote address */
-	DFW_RULE_HELPERS = 1 << 4,	/* its flows to some ports have a helper: `helpers` */
-	DFW_RULE_BUILT_IN = 1 << 5,	/* its drop also ends flows of `on-change keep` */
-	DFW_RULE_FIELDS = 1 << 6,	/* it tests a field of the IP header, such as DSCP */
-	DFW_RULE_NAMES = 1 << 7,	/* it matches by DNS name */
+	DFW_RULE_HELPERS = 1 << 4,	/* it enables protocol helpers such as FTP, see `helpers` */
+	/* dfw's own rule, such as a block: it ends even flows with `on-change keep` */
+	DFW_RULE_BUILT_IN = 1 << 5,
+	DFW_RULE_FIELDS = 1 << 6, /* it tests a field of the IP header, such as DSCP */
+	DFW_RULE_NAMES = 1 << 7,  /* it matches by DNS name */
 };
 
 #define DFW_RULE_NAME_LEN 64
 
-/* The helper for a rule's flows to the ports `first` to `first` + `more`. */
+/* The protocol helper (FTP, SIP, TFTP) for a rule's flows to the ports `first` to `first` +
+ * `more`. */
 struct dfw_helper_ports {
 	__u16 first;
 	__u8 more;
@@ -173,13 +182,14 @@ DFW_ASSERT_SIZE(struct dfw_helper_ports, 4);
 #define DFW_HELPER_TCP	 (1 << 6)
 #define DFW_HELPER_UDP	 (1 << 7)
 #define DFW_HELPER_PORTS 5
-/* The `kind` of the first helper of a rule with `server-name`. Such a rule has no others. */
+/* In helpers[0].kind: the rule checks the TLS or HTTP server name. Such a rule has no other
+ * helpers. */
 #define DFW_HELPER_HELLO (1 << 5)
 
 #define DFW_NO_RESOLVER 0xffff
 
 struct dfw_rule_info {
-	__u32 id; /* stable: hash of tier and name, never an index */
+	__u32 id; /* hash of the rule's tier and name, so it survives policy changes */
 	enum dfw_action action;
 	enum dfw_on_change on_change;
 	__u8 flags; /* enum dfw_rule_flag */
@@ -192,9 +202,10 @@ struct dfw_rule_info {
 	__u32 new_flows; /* limit on new flows in `limit_seconds`, 0: none */
 	__u32 burst;
 	char name[DFW_RULE_NAME_LEN]; /* "tier/name", "default in"; NUL-terminated, cut if longer */
-	__u32 limit_seconds;	      /* at least 1 if there is a limit */
+	/* the period of `new_flows`; at least 1 if there is a limit */
+	__u32 limit_seconds;
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS];
-	__u8 public_only; /* its public names do not stand for private addresses */
+	__u8 public_only; /* against DNS rebinding: a public name matches no private address */
 	__u8 reserved[7];
 };
 DFW_ASSERT_SIZE(struct dfw_rule_info, 120);
@@ -210,15 +221,17 @@ struct dfw_rule_text {
 	__u32 id; /* as in a flow's `rule` */
 	__u32 generation;
 	char name[DFW_RULE_NAME_LEN];
-	char text[440]; /* in the language, as ASCII; "..." ends a longer rule */
+	char text[440]; /* the rule in the policy language; ends in "..." if truncated */
 };
 DFW_ASSERT_SIZE(struct dfw_rule_text, 512);
 
-/* A vport's `hits` map has a part for each possible CPU, but at most this many. With more CPUs,
- * those whose numbers are equal modulo this number share a part. Readers add all parts. */
+/* A vport's rule counters (`hits`) are sharded into one part per CPU, but at most this many. With
+ * more CPUs, those whose numbers are equal modulo this number share a part. Readers add all
+ * parts. */
 #define DFW_HITS_PARTS 16
 
-/* In a vport's `hits` map, at part * hits_count + hits_base[direction] + rule slot. */
+/* A rule's counters. Their index in a vport's `hits` map is part * hits_count +
+ * hits_base[direction] + rule slot. */
 struct dfw_rule_hits {
 	__u64 packets;
 	__u64 bytes;
@@ -227,10 +240,10 @@ struct dfw_rule_hits {
 };
 DFW_ASSERT_SIZE(struct dfw_rule_hits, 32);
 
-/* The key of a vport's rule_totals, which holds a rule's struct dfw_rule_hits from earlier
- * revisions. A rule may be in both directions. */
+/* The key of a vport's map rule_totals, which accumulates each rule's counters from earlier rule
+ * sets. A rule is counted separately in each direction. */
 struct dfw_rule_total_key {
-	__u32 rule;	 /* stable id */
+	__u32 rule;	 /* dfw_rule_info.id */
 	__u32 direction; /* enum dfw_direction */
 };
 DFW_ASSERT_SIZE(struct dfw_rule_total_key, 8);
@@ -239,7 +252,8 @@ DFW_ASSERT_SIZE(struct dfw_rule_total_key, 8);
  * lie in 1::/16, which no packet uses. */
 #define DFW_PAIR_BYTES "\0\1pairs"
 
-/* Makes the key of the pair of a class and a list class. */
+/* Makes the key in addr_exact that gives the combined class of an address, from its class in the
+ * policy and its list class (the groups that it joined at run time). */
 static inline __attribute__((always_inline, unused)) void dfw_pair_address(__u32 class,
 									   __u32 list_class,
 									   void *address)
@@ -271,15 +285,15 @@ struct dfw_v4_node {
 };
 DFW_ASSERT_SIZE(struct dfw_v4_node, 64);
 
-/* l4_classes: an array of blocks of 16 classes. Index of a value, to be split into block (>> 4) and
- * place (& 15): */
+/* l4_classes maps ports, ICMP types, protocols and match fields to their classes. A value's index
+ * is one of these offsets plus the value. Each element of the map is a block of 16 classes. */
 #define DFW_L4_TCP   0	    /* + destination port */
 #define DFW_L4_UDP   65536  /* + destination port */
 #define DFW_L4_SCTP  131072 /* + destination port */
 #define DFW_L4_ICMP  196608 /* + type * 256 + code */
 #define DFW_L4_ICMP6 262144 /* + type * 256 + code */
 #define DFW_L4_OTHER 327680 /* + IP protocol number */
-/* + source port, of the dimension SOURCE_PORT, as are the next two */
+/* These three: + source port. */
 #define DFW_L4_SOURCE_TCP  327936
 #define DFW_L4_SOURCE_UDP  393472
 #define DFW_L4_SOURCE_SCTP 459008

@@ -4,20 +4,23 @@
 
 #include <dfw/flow.h>
 
-/*
- * The state of a flow under a rule with `server-name` (bpf/server_name.h).
+/* The state of a flow whose rule checks the server's name (bpf/server_name.h). The name is read
+ * from the hello: the TLS ClientHello, or the header of the HTTP request.
  *
- * The flow has 16 bits, see dfw_flow_hello(). Longer data are notes: entries of `half_open` whose
- * legs hold 64 bytes each. So they are bounded for each vport, and move with its VM. A flow has a
- * note with its transcript until the server has acknowledged the hello. All flows between two
- * addresses share the note with a name. A note's parts have the same stamp in `rule`. The parts
- * of a transcript have the length of the stream that it covers in `incarnation`.
- */
+ * The flow itself has only 16 bits for this, see dfw_flow_hello(). Longer data are stored as notes:
+ * pseudo-flows in the table `half_open`, in parts of 64 bytes. So their memory is bounded for each
+ * VM, and they migrate with it. One note holds the transcript, the relevant bytes of the hello so
+ * far, until the server has acknowledged them. Another holds the name, under a short hash (its
+ * tag), for all flows between the same two addresses.
+ *
+ * All parts of a note have the same value in `rule`. In a transcript, `incarnation` is the number
+ * of stream bytes covered. */
 
 #define DFW_HELLO_BYTES	  16384 /* the hello must end within so many bytes of the stream */
-#define DFW_HELLO_SECONDS 30	/* and this soon after the SYN */
+#define DFW_HELLO_SECONDS 30	/* the hello must end this soon after the SYN */
 
-/* The value only grows while the rule stays, so copies of a flow merge by their maximum. */
+/* The progress of the check. Under one rule the value only grows, so two hosts' copies of a flow
+ * are merged by taking the maximum. */
 enum dfw_hello {
 	DFW_HELLO_UNREAD = 0,  /* no rule requires a server name */
 	DFW_HELLO_AWAITED = 1, /* undecided, and no byte has passed */
@@ -48,11 +51,11 @@ DFW_INLINE __u16 dfw_hello_tag(__u16 hello)
 
 #define DFW_NOTE_BYTES	    64
 #define DFW_NOTE_PARTS	    8
-#define DFW_NOTE_TRANSCRIPT 253 /* in place of the protocol; for experiments (RFC 3692) */
+#define DFW_NOTE_TRANSCRIPT 253 /* A note's type, stored as the protocol of its key. */
 #define DFW_NOTE_NAME	    254
-#define DFW_NOTE_DNS	    252 /* see bpf/dns_stream.h */
-#define DFW_NOTE_DNS_MASK   251 /* see bpf/dns_mask.h */
-#define DFW_NOTE_PART_SHIFT 12	/* in the key's `vlan` */
+#define DFW_NOTE_DNS	    252 /* reassembly state of DNS over TCP */
+#define DFW_NOTE_DNS_MASK   251 /* the original name of a refused DNS query over TCP */
+#define DFW_NOTE_PART_SHIFT 12	/* position of the part's number in the key's `vlan` */
 
 /* Turns a flow's key into the key of one part of a note: of the stored server name with this tag,
  * or of the recorded hello if the tag is 0. */
@@ -68,7 +71,7 @@ DFW_INLINE void dfw_note_key(struct dfw_flow_key *key, __u32 tag, __u32 part)
 
 /* A server name, as it is stored in a note. */
 struct dfw_server_name {
-	__u8 bytes;	/* 0: there is none */
+	__u8 bytes;	/* length of `text`; 0: there is no name */
 	__u8 text[255]; /* lower case, with a dot before each label; not terminated */
 };
 DFW_ASSERT_SIZE(struct dfw_server_name, 4 * DFW_NOTE_BYTES);

@@ -5,19 +5,21 @@
 #include <dfw/name.h>
 #include <dfw/vport.h>
 
-/*
- * Address spaces, see "Networks" in docs/design.md. A space is known by a hash of its name.
+/* Address spaces let tenant networks use overlapping IP addresses, like VRFs; see "Networks" in
+ * docs/design.md. A space is identified by a hash of its name.
  *
- * On a host whose vports are in several spaces, the tables know a vport's address only together
- * with its space. A whole address is in addr_exact, under the key of dfw_space_address(). A prefix
- * is in addr_spaces. The class of such an element includes the sets that the address has in every
- * space. Without an element, or with class 0, the address is looked up alone.
- */
+ * The classifier maps each address to a class, which stands for the groups that contain it. If a
+ * host's vports (the firewall's ports of its VMs) are in several spaces, their addresses are looked
+ * up together with the space: single addresses in the map addr_exact, under the key from
+ * dfw_space_address(), and prefixes in addr_spaces. The class found there includes the memberships
+ * that hold in all spaces. If there is none, or it is 0, the address is looked up without a
+ * space. */
 
-#define DFW_SPACE_ALL	  0 /* as a scope: every space */
+#define DFW_SPACE_ALL	  0 /* a wildcard that matches every space */
 #define DFW_SPACE_DEFAULT 1 /* the space of a vport without a network */
 
-/* The first 4 bytes of a key in addr_exact. The range is unassigned (RFC 4291 2.4). */
+/* The keys from dfw_space_address() begin with these bytes. No real IPv6 address does (RFC 4291
+ * 2.4). */
 #define DFW_SPACE_BYTES "\0\2sp"
 
 /* Makes the key of an address in a space. Its last 96 bits are a hash, as for <dfw/name.h>. */
@@ -43,7 +45,7 @@ DFW_NAME_INLINE void dfw_space_address(__u64 space, const struct dfw_addr *addre
 /* The key of addr_spaces. */
 struct dfw_space_key {
 	__u32 prefix_bits; /* DFW_SPACE_KEY_BITS, plus the prefix length out of 128 */
-	__u32 v4;	   /* 1 for IPv4, so that no IPv6 prefix holds such an address */
+	__u32 v4;	   /* 1 for IPv4, so that no IPv6 prefix matches an IPv4-mapped address */
 	__u64 space;
 	struct dfw_addr address;
 };

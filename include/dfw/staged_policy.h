@@ -13,11 +13,11 @@
  * and counts disagreements.
  */
 
-/* A value of `staged_rulesets`, by slot. It is valid while the vport has
- * DFW_VPORT_STAGED_POLICY. */
+/* A vport's rules under the staged policy: its element of the map `staged_rulesets`. It is valid
+ * while the vport has DFW_VPORT_STAGED_POLICY. */
 struct dfw_staged_policy {
 	__u32 ruleset[DFW_DIRECTIONS];
-	__u32 flags; /* enum dfw_vport_flag, as an apply would set them */
+	__u32 flags; /* the vport's enum dfw_vport_flag if the staged policy were applied */
 	__u32 reserved;
 };
 DFW_ASSERT_SIZE(struct dfw_staged_policy, 16);
@@ -34,7 +34,7 @@ DFW_ASSERT_SIZE(struct dfw_staged_policy, 16);
  * `before` is the refusal's reason, and `after` is 0. With DFW_REASON_DNS_NAME the peer is a name.
  */
 struct dfw_difference_key {
-	__u16 slot;	/* the vport's slot */
+	__u16 slot;	/* the vport's index in the maps */
 	__u8 direction; /* enum dfw_direction */
 	__u8 allowed;	/* 1: only the active rule allows; 0: only the staged one */
 	__u32 before;	/* stable id of the active rule */
@@ -61,10 +61,10 @@ static inline __attribute__((always_inline)) void dfw_difference_narrow(
 
 /* The value of `disagreements`. */
 struct dfw_difference {
-	__u64 packets; /* in a total: the packets that both policies decided */
+	__u64 packets; /* packets decided differently; in a total: all packets compared */
 	union {
 		__u64 sampled_ns; /* CLOCK_MONOTONIC of the last DFW_EVENT_DIFFERS */
-		__u64 rows;	  /* in a pair of rules: its rows of peers and services */
+		__u64 rows;	  /* in the row of a pair of rules: how many per-peer rows it has */
 		__u64 missed;	  /* in a total: disagreements lost to a full map */
 	};
 };
@@ -85,7 +85,7 @@ struct dfw_judge_query {
 
 /* The only value of the map `living` of the program dfw_judge. */
 struct dfw_judge_request {
-	struct dfw_vport_config config; /* as the other policy would make it */
+	struct dfw_vport_config config; /* the vport's configuration under the other policy */
 	struct dfw_judge_query query;	/* the program's copy of its input */
 };
 
@@ -93,9 +93,10 @@ struct dfw_judge_request {
 union dfw_judge_verdict {
 	__u32 word;
 	struct {
-		__u16 slot;	    /* the rule that would decide the flow */
+		__u16 slot;	    /* index of the rule that would decide the flow */
 		__u8 direction : 1; /* that rule's direction */
-		/* the rule is the one for the replies to a stateless rule's packets */
+		/* a stateless rule would pass the requests, and `slot` is the rule for the
+		 * replies */
 		__u8 of_answers : 1;
 		/* set by dfwd: the flow would stay if its replies had other IP header fields */
 		__u8 uncertain : 1;

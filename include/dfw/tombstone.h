@@ -14,13 +14,13 @@
  * `tombstones_lost` counts them. */
 struct dfw_tombstone_key {
 	__u8 vport[16]; /* the vport's uuid */
-	__u64 epoch;	/* the vport's epoch at that time */
+	__u64 epoch;	/* the vport's ownership count, which each migration raises */
 	struct dfw_flow_key flow;
 };
 DFW_ASSERT_SIZE(struct dfw_tombstone_key, 64);
 
 struct dfw_tombstone {
-	__u64 set_ns; /* when it got this incarnation, CLOCK_MONOTONIC */
+	__u64 set_ns; /* when the tombstone was last written, CLOCK_MONOTONIC */
 	__u32 incarnation;
 	__u32 zero;
 };

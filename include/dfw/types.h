@@ -48,15 +48,16 @@ enum DFW_BYTE dfw_action {
 	DFW_ACTION_ALLOW = 1,
 	DFW_ACTION_DROP = 2,
 	DFW_ACTION_REJECT = 3,
-	DFW_ACTION_PASS = 4, /* leave this tier, go on with the first rule of the next */
+	DFW_ACTION_PASS = 4, /* skip the remaining rules of this tier (section) of the policy */
 };
 
-/* The fate of a rule's flows when their generation is no longer active. */
+/* What happens to a rule's existing flows when the policy changes. */
 enum DFW_BYTE dfw_on_change {
 	DFW_ON_CHANGE_REVALIDATE = 0, /* the rules decide the next packet again */
 	DFW_ON_CHANGE_KEEP = 1,	      /* the flow lives on under its old verdict */
 	DFW_ON_CHANGE_KILL = 2,	      /* the flow ends, its next packet is dropped */
-	/* Like REVALIDATE, in a flow that exists only because of monitor mode. No rule has it. */
+	/* Like REVALIDATE. Marks a flow that was denied, but passes because the firewall only
+	 * monitors. No rule has this value. */
 	DFW_ON_CHANGE_MONITORED = 3,
 };
 

@@ -5,7 +5,12 @@
 #include <dfw/flow.h>
 #include <dfw/types.h>
 
-/* Includes the NUL. A name has letters, digits, '_', '-' and ':'. */
+/* A vport is the firewall's port of one NIC. Its profile holds its limits, timeouts and
+ * anti-spoofing checks. One host owns the vport at a time. On other hosts, such as the destination
+ * of a live migration, it is held: closed to traffic. A rule set is the compiled rules of one of
+ * its directions. */
+
+/* The size of a vport's name, with the NUL. A name has letters, digits, '_', '-' and ':'. */
 #define DFW_VPORT_NAME_LEN  64
 #define DFW_VPORT_MACS	    4
 #define DFW_VPORT_ADDRESSES 32
@@ -51,7 +56,8 @@ enum dfw_profile_flag {
 };
 
 #define DFW_PROFILE_ETHERTYPES 8
-#define DFW_ETHERTYPE_LLC      1 /* stands for 802.3 frames, which have a length in its place */
+/* pseudo-EtherType for 802.3 frames, which have a length instead */
+#define DFW_ETHERTYPE_LLC 1
 
 /* How strict a vport is, and how much it may use: the `profile` of the policy language. */
 struct dfw_profile {
@@ -63,8 +69,10 @@ struct dfw_profile {
 	__u32 reject_per_second; /* limit on the resets and ICMP errors that `reject` sends */
 	__u32 max_fragments;	 /* fragmented datagrams tracked at once */
 	__u32 max_learned;
-	__u32 resync_seconds; /* how long a flow without its SYN may anchor its window */
-	__u16 ethertypes[DFW_PROFILE_ETHERTYPES]; /* pass besides IP and ARP; 0: none */
+	/* how long a TCP flow picked up in mid-stream may take to learn its windows */
+	__u32 resync_seconds;
+	/* EtherTypes allowed besides IP and ARP; 0: unused */
+	__u16 ethertypes[DFW_PROFILE_ETHERTYPES];
 	__u32 learned_seconds; /* idle time after which a learned address expires; 0: never */
 	__u32 reserved[2];
 	__u64 timeouts_ns[DFW_FLOW_STATES];
@@ -74,7 +82,7 @@ DFW_ASSERT_SIZE(struct dfw_profile, 64 + 8 * DFW_FLOW_STATE_CAPACITY);
 
 #define DFW_DEFAULT_MAX_FLOWS	      65536
 #define DFW_DEFAULT_MAX_HALF_OPEN     4096
-#define DFW_DEFAULT_FLOW_TABLE	      600 /* 86 KiB */
+#define DFW_DEFAULT_FLOW_TABLE	      600 /* preallocated flows, which take 86 KiB */
 #define DFW_DEFAULT_REJECT_PER_SECOND 100
 #define DFW_DEFAULT_MAX_FRAGMENTS     1024
 #define DFW_DEFAULT_MAX_LEARNED	      16
@@ -82,31 +90,34 @@ DFW_ASSERT_SIZE(struct dfw_profile, 64 + 8 * DFW_FLOW_STATE_CAPACITY);
 #define DFW_DEFAULT_RESYNC_SECONDS    30
 
 enum dfw_vport_flag {
-	DFW_VPORT_READY = 1 << 0, /* a policy is realised; without it everything drops */
+	DFW_VPORT_READY = 1 << 0, /* a policy is loaded; without one, traffic is dropped */
 	/* closed, since another host may own the vport; DFW_VPORT_COPIED is the exception */
 	DFW_VPORT_HELD = 1 << 1,
 	DFW_VPORT_WATCHED = 1 << 2, /* changes of its flows are reported for replication */
-	DFW_VPORT_SHARED = 1 << 3,  /* in a share group: its flows also pass other members */
+	/* it shares its flows with other vports, as redundant routers do */
+	DFW_VPORT_SHARED = 1 << 3,
 	/* a rule has a helper (FTP, SIP), so related flows may be expected */
 	DFW_VPORT_EXPECTS = 1 << 4,
 	/* Held, with a recent copy of all the owner's flows. Packets pass once the VM sends
 	 * here. */
 	DFW_VPORT_COPIED = 1 << 5,
 	DFW_VPORT_NAMES = 1 << 6, /* a rule uses host names */
-	/* new flows are also evaluated against a staged policy */
+	/* new flows are also evaluated against a trial policy, which decides nothing */
 	DFW_VPORT_STAGED_POLICY = 1 << 7,
 
 	/* During an upgrade, while the previous build's programs are still attached behind
 	 * these: */
-	DFW_VPORT_JOINING = 1 << 8,	/* the other decides; this one tracks the flows */
-	DFW_VPORT_LEADING = 1 << 9,	/* this one decides; the other passes marked packets */
+	DFW_VPORT_JOINING = 1 << 8, /* the old programs decide; the new ones only track flows */
+	/* the new programs decide, and mark packets so that the old ones pass them */
+	DFW_VPORT_LEADING = 1 << 9,
 	DFW_VPORT_LINK_LOCAL = 1 << 16, /* IPv6 link-local addresses of the VM are learnt */
 	DFW_VPORT_RESERVED = 1 << 17,	/* 240.0.0.0/4 counts as ordinary addresses */
 	DFW_VPORT_MONITOR = 1 << 18,	/* nothing is dropped, see dfw_vport_monitors */
-	/* It filters the host's own packets, see bpf/own_host.h. macs[0] is its device's MAC,
-	 * although nr_macs is 0. */
+	/* The vport filters the host's own packets, see bpf/own_host.h. macs[0] is its device's
+	 * MAC, although nr_macs is 0. */
 	DFW_VPORT_HOST = 1 << 19,
-	DFW_VPORT_GUARDS_DNS = 1 << 20,	  /* its profile has `guard-dns` */
+	/* DNS queries are restricted to the names that its rules allow */
+	DFW_VPORT_GUARDS_DNS = 1 << 20,
 	DFW_VPORT_DENIES_NAMES = 1 << 22, /* a rule drops or rejects by host name */
 	DFW_VPORT_HAS_RESOLVER = 1 << 23, /* a rule names a trusted DNS resolver */
 	/* On a macvtap or for the host: dfw_out runs at the egress, and dfw_in at the ingress. */
@@ -123,13 +134,15 @@ enum dfw_vport_flag {
  * its frames are redirected for rate limiting on Linux 6.1. */
 #define DFW_REDIRECT_VETH_INDEX 0x40000000U
 
-/* 192.0.0.8, the dummy address (RFC 7600 4.8): an ARP request from it claims nothing. */
+/* 192.0.0.8, the dummy address (RFC 7600 4.8). As the source of an ARP request, it asserts
+ * ownership of no real address. */
 #define DFW_NEUTRAL_IP4 0xc0000008
 /* The same for neighbour solicitations: fe80::5efe:c000:8, its link-local form (RFC 5214 6.1). */
 #define DFW_NEUTRAL_IP6_HIGH 0xfe80000000000000ULL
 #define DFW_NEUTRAL_IP6_LOW  (0x5efeULL << 32 | DFW_NEUTRAL_IP4)
 
-/* The flags that are switched in place. All other flags belong to a revision. */
+/* The flags that dfwd toggles in the live configuration. The others change only when the whole
+ * configuration is replaced. */
 #define DFW_VPORT_SWITCHES                                                          \
 	(DFW_VPORT_HELD | DFW_VPORT_WATCHED | DFW_VPORT_SHARED | DFW_VPORT_COPIED | \
 	 DFW_VPORT_STAGED_POLICY | DFW_VPORT_UPGRADING | DFW_VPORT_REVERSED)
@@ -153,10 +166,12 @@ struct dfw_vlans {
 	__u64 words[64];
 };
 
-/* The address spaces of a vport's packets, see <dfw/space.h>. */
+/* Maps a vport's VLANs to address spaces: tenant networks whose IP addresses may overlap, see
+ * <dfw/space.h>. */
 struct dfw_vport_spaces {
-	__u64 other;			 /* untagged, and the VLANs not listed; 0: the default */
-	__u16 vlans[DFW_VPORT_NETWORKS]; /* 0 ends the list */
+	/* the space of untagged frames and unlisted VLANs; 0: the default space */
+	__u64 other;
+	__u16 vlans[DFW_VPORT_NETWORKS]; /* vlans[i] is in the space of_vlans[i]; 0 ends the list */
 	__u64 of_vlans[DFW_VPORT_NETWORKS];
 };
 DFW_ASSERT_SIZE(struct dfw_vport_spaces, 168);
@@ -169,26 +184,29 @@ struct dfw_vport_config {
 	__u32 slot;
 	__u32 flags;		       /* enum dfw_vport_flag */
 	__u32 ruleset[DFW_DIRECTIONS]; /* index of the rule set of each direction */
-	/* The index of each direction's first rule in a part of `hits`. */
+	/* The index of each direction's first rule among one CPU's rule counters in the map
+	 * `hits`. */
 	__u32 hits_base[DFW_DIRECTIONS];
 	__u32 nr_macs;
 	__u32 nr_addresses;
-	__u32 nr_vlans;	  /* 0: untagged frames only */
-	__u32 hits_count; /* rules of both directions, defaults included: one part of `hits` */
+	__u32 nr_vlans;	  /* the number of allowed VLANs; 0: untagged frames only */
+	__u32 hits_count; /* rule counters per CPU: both directions, including the defaults */
 	struct dfw_vport_mac macs[DFW_VPORT_MACS];
 	struct dfw_profile profile;
 	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];
-	__u64 epoch; /* counts the vport's owners, grows with each move */
+	__u64 epoch; /* incremented whenever another host becomes the owner */
 	__u8 uuid[16];
 	char name[DFW_VPORT_NAME_LEN];
-	/* When this datapath took over from another build's, in the unit of created_cs; 0: there
-	 * was no other. It may have missed packets of older flows. bpf/track.h allows for that
-	 * during the profile's `resync` time. */
+	/* When these programs took over in an upgrade, in centiseconds of CLOCK_MONOTONIC; 0: there
+	 * was no upgrade. They may have missed packets of older flows, so TCP window checks are
+	 * relaxed for the profile's `resync` time. */
 	__u32 led_since_cs;
-	/* Below 128: a prefix length. 128: other vports may share the address. 0: exclusive. */
+	/* For each of `addresses`: its prefix length if 1 to 127; 128 for a single address that
+	 * other vports may share; 0 for one that belongs to this vport alone. */
 	__u8 address_bits[DFW_VPORT_ADDRESSES];
 	__u8 address_flags[DFW_VPORT_ADDRESSES]; /* enum dfw_address_flag */
-	/* With DFW_VPORT_MONITOR: the vport enforces until then, in seconds of CLOCK_MONOTONIC. */
+	/* With DFW_VPORT_MONITOR: the end of a trial period of enforcement, after which the vport
+	 * only monitors. In seconds of CLOCK_MONOTONIC. */
 	__u32 confirm_until_s;
 	__u32 reserved[14];
 	struct dfw_vlans vlans;
@@ -197,7 +215,7 @@ struct dfw_vport_config {
 DFW_ASSERT_SIZE(struct dfw_vport_config,
 		40 + 32 + sizeof(struct dfw_profile) + 512 + 8 + 16 + 64 + 128 + 512 + 168);
 
-/* Is the vport in monitor mode? See bpf/monitor.h. */
+/* Is the vport in monitor mode, where drops are recorded but not carried out? */
 DFW_INLINE int dfw_vport_monitors(const struct dfw_vport_config *config, __u64 now_ns)
 {
 	if ((config->flags & (DFW_VPORT_HOST | DFW_VPORT_READY)) == DFW_VPORT_HOST)
@@ -209,25 +227,31 @@ DFW_INLINE int dfw_vport_monitors(const struct dfw_vport_config *config, __u64 n
 /* The state that the datapath itself changes, by atomic operations: the only value of a vport's
  * `state` map. */
 struct dfw_vport_state {
-	__u64 bucket_new_ns; /* token bucket (GCRA, ITU-T I.371): when the next packet conforms */
+	/* token bucket of new flows (GCRA, ITU-T I.371): when the next one conforms */
+	__u64 bucket_new_ns;
 	__u64 bucket_reject_ns; /* token bucket of rejects; both use CLOCK_MONOTONIC */
 	__u64 reclaimed_ns;	/* when a full table was last searched for expired flows */
 	__s64 flows;		/* confirmed flows in the table */
-	__u64 bucket_syn_ns;	/* token bucket of SYNs from unproven senders */
+	/* token bucket of inbound SYNs; when it is empty, senders are challenged */
+	__u64 bucket_syn_ns;
 	/* when the VM was last reported as sending on a held vport; 0: never */
 	__u64 seen_ns;
-	__u64 bucket_claims_ns; /* token bucket of events about addresses that the VM claims */
+	__u64 bucket_claims_ns; /* token bucket of address learning events */
 	__s64 over;		/* ended connections among `flows`, which count towards no limit */
-	__u64 adopts_until_ns;	/* until then, connections older than the vport are adopted */
-	__u64 overflows;	/* 1: the vport may have overflow pages, which a sweep can free */
-	__u64 tombstones_lost;	/* killed shared flows that could not be recorded in `tombstones` */
-	__u64 flows_unreported; /* half-open flows that were evicted without their event */
+	/* until then, TCP connections older than the vport are picked up in mid-stream */
+	__u64 adopts_until_ns;
+	/* 1: the flow tables may have grown, so garbage collection may free memory */
+	__u64 overflows;
+	__u64 tombstones_lost;	/* ended flows that the full map `tombstones` could not record */
+	__u64 flows_unreported; /* half-open flows that were evicted without a FLOW_CLOSED event */
 	__u64 bucket_lost_ns;	/* token bucket for handling TCP segments whose flow was lost */
 	__u64 bucket_signed_ns; /* token bucket of SYNs with TCP-MD5 or TCP-AO during a flood */
 	__u64 reserved[1];
 	__u64 names_evicted; /* entries about resolved names that were lost for lack of space */
 	__u64 dns_unread;    /* DNS messages and segments that passed without being read in full */
-	__u64 awaits_names_until_ns; /* until then, dfwd looks up a running VM's names */
+	/* until then, dfwd resolves the DNS names that a running VM may have cached, and TCP
+	 * rejects are delayed */
+	__u64 awaits_names_until_ns;
 };
 DFW_ASSERT_SIZE(struct dfw_vport_state, 144);
 
