@@ -162,7 +162,8 @@ void antientropy_contact(void *data, uint32_t host, const char *address)
 	}
 }
 
-/* Avoids the previous host. Two hosts that lack the same news would keep confirming each other. */
+/* Picks a random host to compare with, avoiding the previous one. Two hosts that lack the same
+ * update would keep confirming each other. */
 static uint32_t next_host(const struct sync *sync)
 {
 	uint32_t host = members_random(&sync->members);

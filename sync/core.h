@@ -2,7 +2,18 @@
 #ifndef SYNC_CORE_H
 #define SYNC_CORE_H
 
-/* Types and functions that are private to the core. */
+/* Private types and functions of the core, the state machine that makes a host part of the cluster.
+ *
+ * Each vport has one owner, which streams the log of its flow changes to replica hosts. A move
+ * migrates a vport: the source sends PREPARE, copies the flows, and offers the vport with FINAL.
+ * The destination then claims it, that is, takes ownership. A vport's epoch is a fencing token that
+ * rises with each change of owner. The ledger is this host's record on disk of its role and epoch
+ * for each vport. The registry is the replicated table in which each host publishes its state and
+ * its vports. A share group is a set of vports that share their flows, such as a VRRP pair.
+ *
+ * A generation is a numbered revision of the policy, stored as objects that are named by their
+ * hashes. Hosts first prepare (compile) it, and then flip to it (activate it). The writer is the
+ * one host that publishes generations, and its manifest names the active and the prepared one. */
 
 #include "sync/flows.h"
 #include "sync/members.h"
@@ -29,9 +40,9 @@ static inline int64_t higher_ms(int64_t a, int64_t b)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-#define SHARE_MEMBERS 8 /* per share group */
-/* 2 replica hosts, 2 previous replica hosts during a move, 1 destination, and the rest of the share
- * group */
+#define SHARE_MEMBERS 8 /* maximum number of hosts in a share group */
+/* The most hosts that receive one vport's flows: 2 replica hosts, 2 previous ones during a move,
+ * the move's destination, and the rest of the share group. */
 #define PEERS_MAX     (5 + SHARE_MEMBERS - 1)
 #define FRAMES_IN_WAY 32
 #define RELEASED_MS   120000 /* how long the state of a released vport is kept */
@@ -44,7 +55,7 @@ struct peer {
 	bool shares;   /* it has a vport of the same share group, and gets changes without delay */
 	uint8_t status;
 	uint32_t stream;
-	uint32_t start; /* its host's incarnation when the stream began */
+	uint32_t start; /* the peer's restart count when the stream began */
 	uint32_t credit;
 	uint64_t sent;
 	uint64_t acked;
@@ -53,7 +64,7 @@ struct peer {
 	int64_t progress_ms; /* last acknowledgement, or last send with no frame in flight */
 	int64_t timeout_ms;
 	int64_t idle_ms; /* when a heartbeat is due */
-	uint64_t gap;	 /* position of its last request to retransmit */
+	uint64_t gap;	 /* sequence number from which it last requested a retransmission */
 	int64_t gap_ms;
 };
 
@@ -62,11 +73,13 @@ struct stream_reading {
 	uint32_t source; /* the sending host; 0: none */
 	uint32_t incarnation;
 	uint32_t stream;
-	uint32_t pass; /* mark for the flows that this stream has mentioned */
+	/* stamped on each flow that this stream sends; the others are deleted once it has caught
+	 * up */
+	uint32_t pass;
 	uint64_t position;
 	bool complete; /* has caught up once in this stream */
 	bool ever;     /* has caught up in any stream */
-	uint64_t kept; /* records from a replica host that were ignored as outdated */
+	uint64_t kept; /* number of records from a replica host that were ignored as outdated */
 	bool closed;   /* its flows were discarded: late frames must not reopen the stream */
 	int64_t heard_ms;
 };
@@ -76,13 +89,15 @@ enum move_state {
 	/* source: asks the destination to prepare */
 	MOVE_PREPARING,
 	MOVE_PRECOPY,
-	MOVE_PAUSING, /* the datapath is about to deny, and to report the last changes */
+	MOVE_PAUSING, /* the datapath is blocking traffic and reporting the last changes */
 	/* FINAL, the offer of the vport, has been sent by its owner or by a replica host */
 	MOVE_OFFERED,
 	MOVE_ROLLING, /* withdraws the offer, to keep the vport or to give it to a third host */
 	/* destination: role PREPARED, COMPLETE or PULLING */
 	MOVE_ARRIVING,
-	MOVE_CLAIMING,	 /* role ACTIVE, not yet confirmed by the datapath or announced (V2) */
+	/* has taken ownership, but tells no other host until the datapath confirms the
+	 * activation */
+	MOVE_CLAIMING,
 	MOVE_ANNOUNCING, /* has claimed the vport, and is notifying the source */
 };
 
@@ -98,7 +113,7 @@ enum move_step {
 
 struct move {
 	uint8_t state;	  /* enum move_state */
-	uint8_t reported; /* last result passed to move_event, + 1 */
+	uint8_t reported; /* last enum move_result that was reported, plus 1; 0: none */
 	bool strict;
 	bool wanted; /* destination: the VM is here */
 	bool unannounced;
@@ -126,9 +141,9 @@ struct move {
 struct core_vport {
 	struct uuid id;
 	uint8_t role;	/* enum vport_role */
-	bool attached;	/* the datapath knows it: vport_prepare or vport_activate */
+	bool attached;	/* the vport has been prepared or activated in the datapath */
 	uint64_t epoch; /* ownership epoch of the locally stored flows */
-	uint64_t fence; /* highest epoch seen; never below `epoch` */
+	uint64_t fence; /* highest epoch seen; messages from lower ones are refused */
 	uint8_t *description;
 	uint16_t description_nr;
 	/* its share group, from the registry if another host owns the vport; "": none */
@@ -137,8 +152,12 @@ struct core_vport {
 	struct flow_table tombstones; /* share group: flows that were killed, for TOMBSTONE_MS */
 	/* share group: highest version that was reported, or assigned to an imported flow */
 	uint64_t version;
-	uint64_t fed;	/* share group: the local vport that has been given these flows */
-	uint32_t renew; /* share group: the stream that must be restarted; 0: none */
+	/* share group: a hash that identifies the local member into which these flows were
+	 * imported */
+	uint64_t fed;
+	/* share group: id of the incoming stream that must restart for a new local member; 0:
+	 * none */
+	uint32_t renew;
 	int64_t prune_ms;
 	struct peer peers[PEERS_MAX];
 	size_t nr_peers;
@@ -151,23 +170,24 @@ struct core_vport {
 	int64_t still_ms;     /* when the VM was paused, if it is */
 	bool offer_uncertain; /* restarted during a handover: the offer may never have been sent */
 	uint64_t aborted;     /* id of a move that was aborted and must not begin again */
-	uint64_t competitor;  /* ACTIVE: the last epoch of another host that claimed it (O3) */
+	uint64_t competitor;  /* ACTIVE: the last epoch in which another host claimed the vport */
 	/* ACTIVE: do not reclaim the vport from a competing host before this time */
 	int64_t yields_ms;
 	/* ACTIVE: when to announce again that the VM runs here, after another host has claimed the
 	 * vport */
 	int64_t repeats_ms;
-	uint32_t marks; /* source of unique marks for both streams and scans */
-	uint32_t scan;	/* the last scan's mark; entries that it has seen carry it */
+	uint32_t marks; /* counter that supplies the stamps `reading.pass` and `scan` */
+	/* stamped on each flow that the latest scan of the kernel's table has found */
+	uint32_t scan;
 	bool scanning;
 	int64_t expires_ms;  /* when to forget the vport, once this host has no role for it */
-	int64_t withdraw_ms; /* when to delete our registry entry (R8); 0: never */
+	int64_t withdraw_ms; /* when to delete our registry entry after a handover; 0: never */
 	int64_t next_ms;     /* when its next tick is due */
 	uint64_t ticked;     /* the host tick in which the vport was last processed */
 	size_t timer;	     /* its index in the host's `timers` */
 };
 
-/* Are the flows here a copy of another host's log? */
+/* Whether the stored flows are a replica of a vport that another host owns. */
 static inline bool is_copy(const struct core_vport *vport)
 {
 	return vport->role >= VPORT_REPLICA && vport->role <= VPORT_PULLING;
@@ -179,9 +199,11 @@ struct policy_state {
 	struct manifest manifest; /* the manifest that this host follows */
 	uint32_t writer;	  /* the host that wrote it */
 	bool is_writer;
-	uint32_t prepared; /* generations here */
+	/* numbers of the generations that are prepared and active on this host */
+	uint32_t prepared;
 	uint32_t active;
-	/* their first objects: after a fork one number stands for two policies */
+	/* Hashes of those two generations. After a partition, one number may stand for two
+	 * policies. */
 	struct digest prepared_object, active_object;
 	/* the object that is being fetched */
 	struct digest fetching;
@@ -214,14 +236,14 @@ struct sync {
 	struct members members;
 	struct registry registry;
 	int64_t compare_ms;
-	uint32_t compared; /* the host of the last comparison */
+	uint32_t compared; /* the peer of the last anti-entropy comparison */
 	bool in_step;	   /* the registry has matched a peer's at least once since the start */
-	bool unsaved;	   /* sync_save() may have something to write */
+	bool unsaved;	   /* the membership or the registry may have changed since it was saved */
 	uint32_t agree;	   /* matching comparisons still needed before anti-entropy slows down */
 	/* From this time on the registry is assumed complete, so a vport without an owner is
 	 * new. */
 	int64_t ready_ms;
-	struct core_vport **vports; /* by id */
+	struct core_vport **vports; /* sorted by id */
 	size_t nr_vports;
 	size_t vports_capacity;
 	struct core_vport **timers; /* the same vports, as a binary heap by (next_ms, ticked) */
@@ -245,9 +267,10 @@ static inline void wake(struct sync *sync, int64_t at)
 /* vport_roles.c */
 void advance(struct sync *sync, int64_t wall);
 struct core_vport *vport_find(const struct sync *sync, struct uuid id);
-struct core_vport *vport_get(struct sync *sync, struct uuid id); /* NULL: no memory */
-void vport_forget(struct sync *sync, struct core_vport *vport);	 /* frees it */
-/* The vport gets a tick at that time, or sooner. */
+/* creates it if missing; NULL: no memory */
+struct core_vport *vport_get(struct sync *sync, struct uuid id);
+void vport_forget(struct sync *sync, struct core_vport *vport); /* frees it */
+/* Schedules the vport's next tick for `at`, unless an earlier one is scheduled. */
 void vport_wake(struct sync *sync, struct core_vport *vport, int64_t at);
 /* Returns a vport whose timer has expired and that was not yet processed in this tick, or NULL. Its
  * timer stays off until vport_wake(). */
@@ -288,7 +311,8 @@ uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without
 		    uint32_t capacity);
 void replication_tick(struct sync *sync, struct core_vport *vport);
 void replication_choose(struct sync *sync);
-/* Sets *applied to the vport if the frame was applied; otherwise leaves it unchanged. */
+/* Handles a frame of flow changes. Sets *applied to the vport if the frame was applied, and leaves
+ * it unchanged otherwise. */
 int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 			 struct core_vport **applied);
 void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack *ack);
@@ -296,7 +320,7 @@ void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_dr
 
 /* share.c */
 struct share_member {
-	uint64_t group; /* hash of its name */
+	uint64_t group; /* hash of the share group's name */
 	uint32_t host;
 };
 /* The share-group members on all other live hosts: *nr of them, malloc'd. Without memory some are
@@ -310,7 +334,8 @@ uint32_t share_hosts(struct sync *sync, const struct core_vport *vport,
 void share_learn(struct sync *sync, struct core_vport *vport);
 /* Returns the local vport in the same share group as the remote `vport`, or NULL. */
 struct core_vport *share_mate(const struct sync *sync, const struct core_vport *vport);
-/* Applies another member's record to the local `vport`: creates, joins or ends the flow (H1-H6). */
+/* Imports a flow from another member of the share group into the local `vport`, by creating,
+ * merging or ending the local flow. */
 void share_take(struct sync *sync, struct core_vport *vport, const struct flow_record *record);
 /* Gives local members the flows of other members that they have not received yet. */
 void share_feed(struct sync *sync);

@@ -10,7 +10,7 @@
 	X(connections_refused,                                                      \
 	  "connections from a host's address, closed because it had more than it needs")
 
-/* Every drop and refusal shows here, by name. */
+/* The counters of the transport between hosts, with one for each reason to drop or refuse. */
 #define XPORT_COUNTERS(X)                                                         \
 	CHANNEL_COUNTERS(X)                                                       \
 	LIMITER_COUNTERS(X)                                                       \

@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the cluster log's entries in order, and derives records and group members from them. */
+/* Keeps the cluster log's entries in order, and derives records and group members from them.
+ *
+ * The cluster log is the replicated, signed log of operators' changes. An entry's name is its hash.
+ * A checkpoint is an entry that compacts the log: it discards the entries that it covers, except
+ * those that it lists as its parents. A seal lists the entries that stay valid when their author is
+ * revoked. */
 #include <errno.h>
 
 #include <sodium.h>
@@ -7,7 +12,8 @@
 #include "json.h"
 #include "sync/entries.h"
 
-#define EXPIRED_FOR_S 86400 /* a checkpoint drops an expired member after this: clocks differ */
+/* checkpoints keep expired members this long, to allow for clock skew */
+#define EXPIRED_FOR_S 86400
 #define BYTES_RECENT  (8U << 20)
 #define MEMBER_LEN    128
 #define HOST_KEY_LEN  16
@@ -51,7 +57,8 @@ void changed_groups_add(struct changed_groups *changed, const char *group, const
 	*noted = MAX(*noted, until);
 }
 
-/* Returns until when the entry keeps its members, as in struct changed_members. */
+/* Returns the expiry of the entry's members: INT64_MAX if they are permanent, or 0 if they are
+ * removed or expired. */
 static int64_t holds_until(const struct log_entry *entry, int64_t now)
 {
 	if (!members_entry_holds(entry, now))
@@ -164,7 +171,8 @@ static json_t *covers_of(const struct checkpoint *checkpoint)
 	return json_object_get(checkpoint->entry->content, "covers");
 }
 
-/* A checkpoint covers no clock from its own on, even if it names one. */
+/* Returns the clock up to which the checkpoint covers an author's entries. It is capped below the
+ * checkpoint's own clock, so that no checkpoint can discard later entries. */
 static int64_t covered_clock(const struct checkpoint *checkpoint, const char *author)
 {
 	return sooner_of(json_number(covers_of(checkpoint), author), checkpoint->entry->clock - 1);
@@ -287,7 +295,8 @@ struct digest entries_head(const struct entries *set)
 	return hash_first(set, set->nr);
 }
 
-/* Hosts mostly differ in their newest entries, so the marks are densest there. */
+/* Summarises the log for another host, as hashes of prefixes of several lengths. Hosts mostly
+ * differ in their newest entries, so most prefixes end near there. */
 struct slice entries_marks(const struct entries *set, uint8_t bytes[LOG_MARKS_BYTES])
 {
 	struct writer writer;
@@ -331,14 +340,14 @@ bool entries_want_checkpoint(const struct entries *set)
 	if (set->nr >= set->kept + (size_t)2 * LOG_RECENT ||
 	    set->bytes > 2 * set->kept_bytes + (size_t)2 * BYTES_RECENT)
 		return true;
-	/* A set near its limit gets one when half of the remaining space is used. */
+	/* Near the size limit, make a checkpoint once half of the remaining space is used. */
 	if (set->nr > set->kept + 16 && set->nr > (set->kept + LOG_ENTRIES_MAX) / 2)
 		return true;
 	return set->bytes > (set->kept_bytes + LOG_BYTES_MAX) / 2;
 }
 
-/* Keeps the entry if one of its members holds. An entry that stays needs the later ones that
- * overrule its members. */
+/* Adds the entry to `keeps` if one of the members that it added is still current. For a kept entry,
+ * also keeps the later ones that override its members, or removed members would return. */
 static void keep_members(const struct entries *set, struct string_set *keeps,
 			 const struct log_entry *entry, int64_t now)
 {
@@ -357,7 +366,8 @@ static void keep_members(const struct entries *set, struct string_set *keeps,
 		string_set_add(keeps, dict_get(members, member)->hex_name);
 }
 
-/* Keeps a record that holds, and a deletion that overrules an entry that stays. */
+/* Adds the newest entry for this record to `keeps`. A deletion is needed only if the entry that it
+ * overrides is kept. */
 static void keep_record(const struct entries *set, struct string_set *keeps,
 			const struct log_entry *entry)
 {
@@ -420,7 +430,8 @@ void entries_seal(const struct entries *set, uint32_t revoked, int64_t now_ms,
 	for (size_t i = 0; i < set->nr; i++) {
 		const struct log_entry *entry = set->items[i];
 
-		/* A stolen host leaves neither a full log, nor a checkpoint of the future. */
+		/* The revoked host may be compromised, so do not let it leave behind a full log or
+		 * a checkpoint dated in the future. */
 		if (entry->host == revoked) {
 			nr++;
 			bytes += entry->bytes;

@@ -5,11 +5,17 @@
 #include "dict.h"
 #include "sync/log_entry.h"
 
-/* The set of the cluster log's entries, and the records and group members that follow from it.
+/* The cluster log in memory: a replicated set of signed entries, and the state derived from them.
+ * That state consists of key-value records and the run-time members of address groups.
+ *
+ * An entry's name is its hash, and its parents are the earlier entries that it refers to. A
+ * checkpoint is an entry that compacts the log: it discards the older entries, except its parents.
+ * A seal is an entry whose parents stay valid although their author is revoked.
+ *
  * Arguments named `now` are in seconds since 1970. See "Cluster log" in docs/sync-design.md. */
 
 #define LOG_RECENT	2048 /* a checkpoint keeps so many of the newest entries, obsolete or not */
-#define LOG_POLICIES	256  /* and so many that activate or renumber a policy */
+#define LOG_POLICIES	256  /* it also keeps this many that activate or renumber a policy */
 #define LOG_ENTRIES_MAX 65536
 #define LOG_BYTES_MAX	(256U << 20)
 
@@ -21,8 +27,8 @@ struct entry_dicts {
 	DICT_OF(struct entry_dict);
 };
 
-/* For each member that has changed, until when it was to stay before the change: seconds since
- * 1970, INT64_MAX if for good, or 0 if it was no member. */
+/* Maps each changed member of a group to its expiry before the change: seconds since 1970,
+ * INT64_MAX if it was permanent, or 0 if it was not a member. */
 struct changed_members {
 	DICT_OF(int64_t);
 };
@@ -33,40 +39,44 @@ struct changed_groups {
 
 struct checkpoint {
 	const struct log_entry *entry;
-	struct string_set keeps; /* the names of its parents */
+	struct string_set keeps; /* the names of the older entries that survive it */
 };
 
 /* A zeroed set is empty. */
 struct entries {
-	struct log_entry **items; /* by (clock, name) */
+	struct log_entry **items; /* sorted by clock, then by name */
 	size_t nr, capacity;
 	size_t bytes;
-	size_t kept, kept_bytes; /* by the last checkpoint */
+	size_t kept, kept_bytes; /* the set's size just after the last checkpoint */
 	uint64_t changes;	 /* grows whenever entries come or go */
 	uint64_t record_changes; /* grows with each change of `records` */
 	uint64_t policy_changes; /* grows when entries about the policy may have come or gone */
 	struct entry_dict names;
 	struct string_set parents; /* the names that some entry has as a parent */
-	struct string_set heads;   /* the names of all other entries */
+	struct string_set heads;   /* the names of entries that are not yet any entry's parent */
 	LIST_OF(struct checkpoint) checkpoints;
-	struct entry_dicts records;    /* the newest entry, by kind and key */
-	struct entry_dicts members;    /* the newest entry, by group and member */
-	struct changed_groups changed; /* the caller removes what it has handled */
-	struct digest seal;	       /* the caller sets it: no checkpoint ends this entry */
+	struct entry_dicts records; /* the newest entry, by kind and key */
+	struct entry_dicts members; /* the newest entry, by group and member */
+	/* changed group members; the caller removes those that it has handled */
+	struct changed_groups changed;
+	/* name of the current seal, which no checkpoint discards; set by the caller */
+	struct digest seal;
 };
 
-/* Adds the entry or frees it. Returns 1; 0 if the set has it already, or a checkpoint has ended it;
- * or -E2BIG if the set is full. */
+/* Takes ownership of the entry. Returns 1 if it was added; 0 if the set has it already, or a
+ * checkpoint has discarded it; or -E2BIG if the set is full. */
 int entries_add(struct entries *set, struct log_entry *entry, int64_t now);
-/* Is the entry new, and has no checkpoint ended it? */
+/* Whether the entry is neither in the set nor discarded by a checkpoint. */
 bool entries_lack(const struct entries *set, const struct log_entry *entry);
-/* Removes the entries that a checkpoint has ended, and those that `is_void` names, if set. */
+/* Removes the entries that a checkpoint discards, and those for which the optional `is_void`
+ * returns true. */
 void entries_drop(struct entries *set, bool (*is_void)(void *data, const struct log_entry *entry),
 		  void *data, int64_t now);
 void entries_free(struct entries *set);
 /* Returns the changed members of a group, which is added if it is missing. */
 struct changed_members *changed_group(struct changed_groups *changed, const char *group);
-/* Adds a member to `changed`. Of several times `until`, the latest stays. */
+/* Records a member as changed, with its previous expiry `until`. If it is recorded already, the
+ * later expiry wins. */
 void changed_groups_add(struct changed_groups *changed, const char *group, const char *member,
 			int64_t until);
 

@@ -7,8 +7,18 @@
 
 #include "sync/messages.h"
 
-/* An epoch is a counter with the id of the vport's owner in the low bits. So no two hosts can take
- * the same epoch. */
+/* The interface through which the core, the cluster's state machine, reaches the network, the disk
+ * and the datapath.
+ *
+ * A move migrates a vport: the source offers it, and the destination claims it, that is, takes
+ * ownership. If the VM arrives unannounced, its new host pulls the flows. To hold a vport is to
+ * block its traffic. A share group is a set of vports that share their flows, such as a VRRP pair.
+ * A flow's incarnation counts the reuses of its key. The registry is the replicated table in which
+ * each host publishes its state and its vports. */
+
+/* An epoch is the fencing token for the ownership of a vport. It is a counter that rises with each
+ * change of owner, with the owner's host id in the low bits, so no two hosts can take the same
+ * epoch. */
 #define EPOCH_HOST_BITS 24
 
 static inline uint32_t epoch_host(uint64_t epoch)
@@ -31,18 +41,19 @@ static inline uint64_t epoch_round(uint64_t epoch)
 	return epoch >> EPOCH_ROUND_BIT;
 }
 
-/* A flow's version has the host's incarnation above this bit, and a report counter below it. */
+/* A flow's version has the daemon's restart count from this bit up, and a counter of changes below
+ * it. */
 #define VERSION_INCARNATION_BIT 33
 
 /* This host's role for a vport. Values are on disk: append, never renumber. */
 enum vport_role {
 	VPORT_NONE = 0,
-	VPORT_ACTIVE = 1, /* owner; its datapath decides */
+	VPORT_ACTIVE = 1, /* the owner, whose datapath filters the VM's traffic */
 	/* has offered the vport to `peer`; drops all until a claim or a rollback */
 	VPORT_HANDOVER = 2,
 	VPORT_RELEASED = 3, /* another host owns it: epochs below `epoch` are refused */
 	VPORT_REPLICA = 4,  /* a replica host's copy of the flows, not in the datapath */
-	VPORT_PREPARED = 5, /* destination of a move: attached, denies */
+	VPORT_PREPARED = 5, /* destination of a move: the vport exists, but blocks traffic */
 	/* destination: has exactly the flows that the source's offer described */
 	VPORT_COMPLETE = 6,
 	VPORT_PULLING = 7,  /* destination of an unannounced move */
@@ -63,12 +74,12 @@ struct ledger {
 /* Why a move ended or stalled. Values are on the wire. */
 enum move_result {
 	MOVE_OK = 0,
-	MOVE_NOT_YET = 1, /* the log is applied only up to `position`: keep sending */
+	MOVE_NOT_YET = 1, /* the destination still lacks flow changes: keep sending */
 	MOVE_NO_SPACE = 2,
 	MOVE_REFUSED = 3,  /* the datapath refuses, or the VM is still here */
 	MOVE_UNKNOWN = 4,  /* no such move here (restarted, or aborted) */
 	MOVE_FENCED = 5,   /* a higher epoch is known */
-	MOVE_MISMATCH = 6, /* count or hash differ */
+	MOVE_MISMATCH = 6, /* the two hosts' flows differ in number or hash */
 	MOVE_CLAIMED = 7,  /* too late: the destination owns the vport */
 	MOVE_DISK = 8,	   /* the ledger could not be written */
 	MOVE_TIMEOUT = 9,
@@ -82,7 +93,7 @@ enum move_result {
 
 /* How the datapath imports a flow from another member of a share group. */
 enum share_how {
-	SHARE_MAKE,    /* makes the flow; if the member has it already, the incarnations decide */
+	SHARE_MAKE,    /* creates the flow; if its key exists, the higher incarnation wins */
 	SHARE_JOIN,    /* merges it into the member's flow (<dfw/merge.h>), unless that has ended */
 	SHARE_REPLACE, /* replaces the member's flow, which is an earlier flow of that key */
 };
@@ -105,7 +116,7 @@ struct sync_env {
 	 * sync_bulk_ready reports new credit. Accepted frames are lost if the peer dies. */
 	int (*bulk)(void *data, uint32_t to, const void *bytes, size_t nr);
 
-	/* Durable before it returns; 0 or a negative errno. */
+	/* Writes an ownership record durably. Returns 0 or a negative errno. */
 	int (*ledger_write)(void *data, const struct ledger *ledger);
 	void (*ledger_drop)(void *data, struct uuid vport);
 
@@ -124,8 +135,8 @@ struct sync_env {
 	 * be out of date. Returns 0 if it is active, or -EINPROGRESS if sync_vport_activated
 	 * follows. After any other error the vport drops all packets. */
 	int (*vport_activate)(void *data, struct uuid vport, uint64_t epoch, bool resync);
-	/* Another host has the vport, or the move failed. Denies, discards the flows, and removes
-	 * the vport as soon as it has no device. */
+	/* Another host has the vport, or the move failed. Blocks its traffic, discards its flows,
+	 * and removes it as soon as it has no device. */
 	void (*vport_release)(void *data, struct uuid vport);
 	/* How many flows the datapath has. */
 	uint64_t (*vport_flows)(void *data, struct uuid vport);
@@ -166,8 +177,9 @@ struct sync_env {
 	 * negative errno. After -EINPROGRESS the core asks again at sync_policy_continue. */
 	int (*policy_prepare)(void *data, const struct generation *generation);
 	int (*policy_flip)(void *data, uint32_t generation);
-	/* Saves the arguments for the next start's sync_policy_restore. They are durable on return.
-	 * Returns 0 or a negative errno. -ERANGE: its numbers are too high to be followed. */
+	/* Durably saves the manifest, which names the cluster's active and prepared policy
+	 * generations, and the host that wrote it. Returns 0 or a negative errno; -ERANGE if its
+	 * term or generation numbers are implausibly high. */
 	int (*policy_keep)(void *data, const struct manifest *manifest, uint32_t writer);
 
 	/* Sign and verify the `bytes` of a registry entry. If both are NULL, entries are unsigned.
@@ -179,7 +191,7 @@ struct sync_env {
 			    const void *bytes, size_t nr);
 	/* Has a certificate proven that the host exists? NULL: all hosts count as proven. */
 	bool (*host_proven)(void *data, uint32_t host);
-	/* Is the host revoked? Then it is not worth a message. NULL: none is. */
+	/* Whether the host is revoked, and so gets no gossip. If NULL, no host is. */
 	bool (*host_revoked)(void *data, uint32_t host);
 	/* May the host write the policy? NULL: any may. */
 	bool (*policy_writer)(void *data, uint32_t host);

@@ -4,17 +4,17 @@
 
 #include "sync/env.h"
 
-/*
- * The flows of one vport and the log of their changes. The log is compacted: each flow appears
- * once, at its last change (F1). The owner, its replica hosts and the destination of a move all use
- * this table.
- */
+/* The flows of one vport, and the log of their changes for replication. The log is compacted: each
+ * flow appears once, at its last change. A deleted flow stays as a tombstone until the peers have
+ * learned of it. A young flow is one that is kept out of the log until it reaches a minimum age.
+ * The owner, its replica hosts and the destination of a migration all use this table. */
 
 struct flow_entry {
-	/* in its bucket; placed near the key, since a lookup reads both */
+	/* next entry in the hash bucket; placed near the key, since a lookup reads both */
 	struct flow_entry *next;
 	uint32_t spread; /* low bits of the key's hash: they select the bucket */
-	/* mark of the last stream (on a replica) or scan (on the owner) that saw it */
+	/* id of the last replication stream (on a replica) or kernel scan (on the owner) that
+	 * reported the flow */
 	uint32_t stream;
 	struct flow_record record; /* idle_ms and age_ms as of changed_ms */
 	uint64_t hash;		   /* the hash of a live record */
@@ -37,21 +37,23 @@ struct flow_table {
 	struct flow_entry *free;
 	struct flow_entry **buckets;
 	size_t nr_buckets;	   /* a power of two, or 0 */
-	struct flow_log_item *log; /* by sequence */
+	struct flow_log_item *log; /* sorted by sequence number */
 	size_t log_begin;
 	size_t log_end;
 	size_t log_capacity;
 	struct flow_entry *young_first;
 	struct flow_entry *young_last;
-	uint64_t head;	/* last sequence given */
-	uint64_t floor; /* tombstones up to here are gone: a peer below must restart at 0 */
+	uint64_t head; /* the last sequence number that was assigned */
+	/* Tombstones up to this sequence number are discarded, so a peer that is further behind
+	 * needs a full resync. */
+	uint64_t floor;
 	uint64_t count; /* live flows, the young ones too */
 	uint64_t young;
 	/* half-open flows, including auxiliary entries such as resolved names */
 	uint64_t half_open;
-	/* those of `half_open` that only store data such as names, see <dfw/flow.h> */
+	/* how many of `half_open` are not connections, but cached data such as DNS names */
 	uint64_t notes;
-	uint64_t dead; /* tombstones */
+	uint64_t dead; /* number of tombstones */
 	/* Epoch and version of the newest discarded tombstone. An unknown flow that is no newer may
 	 * already have been deleted. */
 	uint64_t purged_epoch, purged_version;

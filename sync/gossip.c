@@ -94,8 +94,8 @@ static void fill_packet(struct gossip *gossip, struct writer *packet)
 	for (size_t i = 0; i < nr; i++) {
 		uint8_t level = (uint8_t)(sent[i]->sent + 1);
 
-		/* A new entry that was piggybacked on a probe must still be sent to the next host
-		 * in the ring. */
+		/* A new entry that was piggybacked on a probe stays at the front of the queue,
+		 * since the next gossip round must still send it to the host with the next id. */
 		if (gossip->fresh && sent[i]->kind == RUMOUR_ENTRY && sent[i]->sent == 0)
 			continue;
 		unlink_rumour(sent[i]);

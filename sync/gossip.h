@@ -29,13 +29,14 @@ struct gossip {
 	struct rumour heads[GOSSIP_SENT_MAX]; /* one queue per number of transmissions */
 	size_t nr;
 	uint32_t limit; /* transmissions per rumour */
-	bool fresh;	/* an entry has never been sent: do not wait for the round */
+	bool fresh;	/* a new registry entry is queued, so the next gossip round starts early */
 	/* Writes a rumour as one TLV; false: no space. */
 	bool (*put[RUMOUR_KINDS])(struct writer *writer, const struct rumour *rumour);
 };
 
 void gossip_init(struct gossip *gossip, const struct sync_env *env);
-/* 4 * ceil(log10(n + 1)), after SWIM 4.1 with memberlist's factor. */
+/* Sets the transmissions per rumour for a cluster of `nr` hosts: 4 * ceil(log10(nr + 1)), as in
+ * SWIM section 4.1 with the factor of HashiCorp's memberlist. */
 void gossip_set_members(struct gossip *gossip, size_t nr);
 void gossip_tell(struct gossip *gossip, struct rumour *rumour);
 void gossip_forget(struct gossip *gossip, struct rumour *rumour);

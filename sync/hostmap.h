@@ -39,7 +39,7 @@ static inline void *hostmap_find(const struct hostmap *map, uint32_t host)
 	return at < map->nr && map->hosts[at] == host ? map->values[at] : NULL;
 }
 
-/* The host must not be there yet. 0 or -ENOMEM. */
+/* Inserts a host that is not in the map yet. Returns 0 or -ENOMEM. */
 static inline int hostmap_insert(struct hostmap *map, uint32_t host, void *value)
 {
 	size_t at = hostmap_lower(map, host);

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Publishes this host's registry entry, and answers queries about other hosts and vports. */
+/* Publishes this host's registry entry, and answers queries about other hosts and vports.
+ *
+ * The registry is the replicated table in which each host publishes its state and its vports. A
+ * vport's epoch is a fencing token that rises with each change of owner. */
 #include <errno.h>
 
 #include "sync/core.h"
 #include "sync/hash.h"
-
-/* Queries about other hosts: members, host entries, and the owners of vports. */
 
 #define OVERLAP_MS 2000 /* two hosts may both report a VM for this long during a migration */
 

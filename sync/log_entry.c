@@ -22,7 +22,7 @@ enum log_type log_type_of(const char *kind)
 
 /* ---- Contents -------------------------------------------------------------------------------- */
 
-/* Returns 0 if the number is missing or out of range. */
+/* Reads a 32-bit number from a JSON object. Returns 0 if it is missing or out of range. */
 static uint32_t number_in(const json_t *object, const char *key)
 {
 	const json_int_t number = json_number(object, key);

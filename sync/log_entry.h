@@ -11,26 +11,29 @@
  * One entry of the cluster log. On disk and between hosts it is a line, "NAME SIGNATURE TEXT". NAME
  * is the hash of the rest. TEXT is JSON: {"parents", "clock", "host", "serial", "where", "who",
  * "at", "kind", "key", "content"}.
- */
+ *
+ * The cluster log is the replicated, signed log of operators' changes. An entry's parents are the
+ * earlier entries that it refers to. An entry with a key sets or deletes a key-value record. */
 
 #define ENTRY_LINE_MAX (5U << 20)
 #define ENTRY_NAME_LEN 64 /* hexadecimal digits */
 
 /* The kinds of entry that the log itself understands. */
 enum log_type {
-	LOG_OTHER,	/* a record or a note, whose content only its user knows */
+	LOG_OTHER,	/* any other kind; the log stores its content without interpreting it */
 	LOG_MEMBERS,	/* adds members to a group, or removes them */
-	LOG_CHECKPOINT, /* ends the older entries that are not its parents */
+	LOG_CHECKPOINT, /* compacts the log: discards the older entries that are not its parents */
 	LOG_SEAL,	/* its parents stay valid when their authors are revoked */
 	LOG_TAKEOVER,	/* a new writer of the policy begins its term */
-	LOG_POLICY,	/* a generation has become active, or gets a new number after a fork */
+	/* a policy revision has become active, or is renumbered after a split brain */
+	LOG_POLICY,
 };
 
 struct members_content {
 	const char *group;
 	const char *members; /* separated by spaces */
 	bool in;
-	int64_t until; /* seconds since 1970; 0: for good */
+	int64_t until; /* the members' expiry in seconds since 1970; 0: never */
 };
 
 struct log_entry {
@@ -72,7 +75,8 @@ static inline bool is_policy_entry(const struct log_entry *entry)
 	return entry->type >= LOG_TAKEOVER;
 }
 
-/* Does the entry add its members, for a time beyond `now` (seconds since 1970)? False for NULL. */
+/* Whether the entry adds members that have not expired at `now` (seconds since 1970). False for
+ * NULL. */
 bool members_entry_holds(const struct log_entry *entry, int64_t now);
 
 #endif

@@ -92,8 +92,9 @@ static bool is_worth_a_message(const struct members *members, uint32_t host)
 	return proven(members, host) && !(env->host_revoked && env->host_revoked(env->data, host));
 }
 
-/* Returns a random member for which `wanted` holds, or NULL if a few tries find none. Skips
- * unproven members: many invented hosts would crowd out the real ones. */
+/* Returns a random member that `wanted` accepts, or NULL if a few tries find none. Skips revoked
+ * members, and those without a known certificate, since forged hosts could crowd out the real
+ * ones. */
 static struct member *pick(const struct members *members, int64_t now,
 			   bool (*wanted)(const struct member *, int64_t))
 {
@@ -221,7 +222,8 @@ static struct member *add_new_member(struct members *members, int64_t now, uint3
 	return member;
 }
 
-/* A newcomer's record arrives before its certificate, so recount the unproven once a second. */
+/* Whether a new member may be added. Members without a known certificate are limited. They are
+ * recounted once a second, since a newcomer's record arrives before its certificate. */
 static bool space_for(struct members *members, int64_t now, uint32_t host)
 {
 	if (members->map.nr >= MEMBERS_MAX)
@@ -641,7 +643,8 @@ int64_t members_gossip_ms(const struct members *members)
 	return members->gossip_ms;
 }
 
-/* Returns the live host with the next id, in a ring. Like pick(), it leaves some out. */
+/* Returns the live host with the next id, wrapping around. Skips hosts that are revoked or have no
+ * known certificate. */
 static const struct member *successor(const struct members *members)
 {
 	const struct hostmap *map = &members->map;
@@ -665,8 +668,9 @@ static void send_gossip(struct gossip *gossip, const struct member *member)
 	gossip_send(gossip, member->host, &packet);
 }
 
-/* Random hosts make a change fast, but among ten hosts they miss one in a third of all changes. So
- * a change also goes round a ring (Voulgaris and van Steen, "Hybrid Dissemination", 2007). */
+/* Gossip to random hosts spreads a change quickly, but among ten hosts it misses one for a third of
+ * all changes. So each change is also passed around the ring of host ids (Voulgaris and van Steen,
+ * "Hybrid Dissemination", 2007). */
 static void tick_gossip(struct members *members, int64_t now)
 {
 	struct gossip *gossip = members->gossip;

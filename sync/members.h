@@ -17,7 +17,7 @@
 #define PROBE_INDIRECT	    3
 #define GOSSIP_INTERVAL_MS  200
 #define GOSSIP_FANOUT	    3
-#define GOSSIP_RING_PACKETS 8 /* maximum packets per round to the next host in the ring */
+#define GOSSIP_RING_PACKETS 8 /* maximum packets per gossip round to the host with the next id */
 #define GOSSIP_TO_DEAD_MS   30000
 #define SUSPICION_MULTIPLE  4
 #define SUSPICION_MAX	    6 /* factor on the suspicion timeout while no other host confirms it */
@@ -44,8 +44,10 @@ struct member {
 	uint8_t nr_accusers;
 	uint32_t accusers[SUSPICION_ACCUSERS + 1];
 	uint64_t incarnation;
-	bool saved;	   /* sync_save() has written this record */
-	uint8_t reported;  /* MEMBER_DEAD or MEMBER_LEFT, if a host has said so (M7) */
+	bool saved; /* this record has been written to disk */
+	/* MEMBER_DEAD or MEMBER_LEFT, if another host has reported that and we are still verifying
+	 * it */
+	uint8_t reported;
 	uint8_t nr_checks; /* pings to a suspect since `since_ms` */
 	int64_t since_ms;  /* when it entered this state; reset when a suspect answers */
 	struct rumour rumour;
@@ -57,12 +59,12 @@ struct relay {
 	uint32_t requester;
 	uint32_t requester_sequence;
 	uint32_t sequence;
-	int64_t nack_ms; /* 0: free */
+	int64_t nack_ms; /* when to send a NACK if the target is silent; 0: unused slot */
 };
 #define RELAYS 16
 
 struct probe {
-	uint32_t target; /* 0: none */
+	uint32_t target; /* the host being probed; 0: no probe is running */
 	uint32_t sequence;
 	bool acked;
 	bool indirect;
@@ -77,18 +79,20 @@ struct members {
 	const char *const *seeds;
 	size_t nr_seeds;
 
-	struct hostmap map;    /* all but this host */
+	struct hostmap map;    /* all members except this host, by id */
 	struct member **order; /* probe order, shuffled, same members */
 	size_t next_in_order;
 	struct member self;
 	bool leaving;
-	bool cut_off; /* messages were lost, so rumours may be too; the reader resets it */
+	/* messages were lost, so gossip may have been missed; anti-entropy clears this */
+	bool cut_off;
 
 	size_t nr_alive; /* alive or suspect, with this host */
 	size_t nr_suspects;
 	int64_t suspects_ms; /* when the first suspicion ends; 0: recompute */
 	uint32_t sequence;
-	uint32_t health; /* 0 is best (Lifeguard IV-A) */
+	/* local health score, which stretches probe timeouts; 0 is healthy (Lifeguard IV-A) */
+	uint32_t health;
 	struct probe probe;
 	struct relay relays[RELAYS];
 	int64_t probe_ms, gossip_ms, heal_ms; /* when each is due */
@@ -101,7 +105,7 @@ struct members {
 	void (*contact)(void *data, uint32_t host, const char *address);
 	void *data;
 
-	size_t nr_unproven; /* counted at unproven_ms, plus those added since */
+	size_t nr_unproven; /* members without a known certificate; recounted at `unproven_ms` */
 	int64_t unproven_ms;
 	uint64_t refutations;
 	uint64_t address_conflicts;
@@ -113,7 +117,7 @@ void members_init(struct members *members, struct gossip *gossip, uint32_t host,
 		  size_t nr_seeds, int64_t now);
 void members_free(struct members *members);
 
-/* Returns when it wants to be called next. */
+/* Runs the probes and the gossip that are due. Returns the time of the next call. */
 int64_t members_tick(struct members *members, int64_t now);
 
 /* When the next round of gossip is due, INT64_MAX when there is nothing to tell. */
@@ -130,8 +134,8 @@ void members_on_ping_request(struct members *members, int64_t now, uint32_t from
 /* Returns 0, or -ENOMEM or -ENOSPC if a new member could not be stored. */
 int members_learn(struct members *members, int64_t now, const struct member_record *record);
 
-/* Makes a host of an earlier start known, as dead or as left, and tells no other host. Any record
- * of the host itself supersedes this one. Returns 0, -ENOMEM or -ENOSPC. */
+/* Adds a host that was saved before a restart, as dead or as left, without gossiping that. Any
+ * record from the host itself supersedes this one. Returns 0, -ENOMEM or -ENOSPC. */
 int members_restore(struct members *members, int64_t now, const struct member_record *record);
 
 /* NULL when unknown. This host is a member too. */

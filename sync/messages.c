@@ -177,7 +177,7 @@ enum flow_attribute {
 	FLOW_ATTRIBUTE_RULE = 6,
 	FLOW_ATTRIBUTE_LEG_ORIG = 7,
 	FLOW_ATTRIBUTE_LEG_REPLY = 8,
-	FLOW_ATTRIBUTE_INCARNATION = 9, /* left out: 0 */
+	FLOW_ATTRIBUTE_INCARNATION = 9, /* counts the reuses of the flow's key; omitted if 0 */
 };
 
 static const uint8_t v4_mapped[12] = {[10] = 0xff, [11] = 0xff};

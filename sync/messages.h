@@ -11,7 +11,11 @@
  * Each message is listed once, with its wire type, its struct and its fields in order. The struct,
  * the encoder and the decoder are generated from this list. Never reuse a type. Add a field only at
  * the end of a list, with a default for messages from older hosts.
- */
+ *
+ * The registry is the replicated table in which each host publishes its state and its vports. An
+ * entry's origin is the host that wrote it. A move is the migration of a vport. A vport's epoch is
+ * a fencing token that rises with each change of owner. A share group is a set of vports that share
+ * their flows, such as a VRRP pair. */
 
 struct digest {
 	uint8_t bytes[32];
@@ -31,15 +35,15 @@ static inline bool digest_equal(const struct digest *a, const struct digest *b)
 #define FIELDS_PING_REQUEST(F) \
 	F(u32, sequence)       \
 	F(u32, target)
-#define FIELDS_MEMBER(F)                                                  \
-	F(u32, host)                                                      \
-	F(u8, state)                                                      \
-	F(u64, incarnation)                                               \
-	F(u32, by) /* the accuser: several of them shorten a suspicion */ \
+#define FIELDS_MEMBER(F)                                            \
+	F(u32, host)                                                \
+	F(u8, state)                                                \
+	F(u64, incarnation)                                         \
+	F(u32, by) /* the host that suspects it of having failed */ \
 	F(text, address)
 #define FIELDS_COMPARE(F) \
 	F(u64, hash)      \
-	F(u8, answer) /* replies to a COMPARE with the same hash */
+	F(u8, answer) /* 1: a reply, confirming that the hashes match */
 
 #define FIELDS_FLOWS_ACK(F)                                           \
 	F(uuid, vport)                                                \
@@ -99,13 +103,13 @@ static inline bool digest_equal(const struct digest *a, const struct digest *b)
 	F(u32, total)    \
 	F(slice, data)
 
-/* Between daemons, beside the core: see <sync/daemon/queries.h>. */
-#define FIELDS_QUERY(F)                                           \
-	F(u64, id)                                                \
-	F(u8, repeated)	 /* the requester has seen no progress */ \
-	F(u32, received) /* bytes of the answer that it has */    \
-	F(u32, offset)                                            \
-	F(u32, total)                                             \
+/* Requests and replies between two hosts' daemons, sent in chunks. See <sync/daemon/queries.h>. */
+#define FIELDS_QUERY(F)                                                   \
+	F(u64, id)                                                        \
+	F(u8, repeated)	 /* the requester has seen no progress */         \
+	F(u32, received) /* bytes of the answer that the requester has */ \
+	F(u32, offset)                                                    \
+	F(u32, total)                                                     \
 	F(slice, text)
 #define FIELDS_QUERY_RESUME(F) \
 	F(u64, id)             \
@@ -173,16 +177,18 @@ MESSAGES(MESSAGE_DECLARE)
 struct digest_line {
 	uint32_t host;
 	uint8_t state;
-	uint64_t incarnation; /* 0: no member record */
-	uint64_t known;	      /* registry version */
+	uint64_t incarnation; /* its SWIM incarnation; 0: the sender has no membership record */
+	uint64_t known;	      /* the sender has this host's registry entries up to this version */
 };
 
 #define DIGEST_LINE_BYTES 21
 #define DIGEST_LINES	  ((WIRE_DATAGRAM - WIRE_HEADER - WIRE_TLV_HEADER - 11) / DIGEST_LINE_BYTES)
 
 struct digest_message {
-	uint8_t answer;	      /* 1: only lines where the sender lags; 0: all lines of first..last */
-	uint32_t first, last; /* host ids */
+	/* 1: a reply, listing only hosts for which the sender is behind; 0: lists all known hosts
+	 * in first..last */
+	uint8_t answer;
+	uint32_t first, last; /* the range of host ids that this message covers */
 	uint16_t nr;
 	struct digest_line lines[DIGEST_LINES]; /* ascending by host */
 };
@@ -193,10 +199,10 @@ int get_digest_message(struct reader reader, struct digest_message *message);
 /* ---- Registry entries ------------------------------------------------------------------------ */
 
 enum entry_kind {
-	/* one per host; `epoch` is the version up to which its entries are void */
+	/* a struct host_info; the host's entries up to the version in `epoch` are obsolete */
 	ENTRY_HOST = 1,
 	ENTRY_VPORT = 2,       /* `id` and `epoch` are the vport's */
-	ENTRY_POLICY = 3,      /* the writer's manifest */
+	ENTRY_POLICY = 3,      /* a struct manifest: the cluster's active and prepared policy */
 	ENTRY_CERTIFICATE = 4, /* verifies the signatures of the origin's entries */
 };
 
@@ -237,11 +243,12 @@ bool get_entry_record(struct reader *reader,
 /* ---- Flows ----------------------------------------------------------------------------------- */
 
 enum flow_record_flag {
-	FLOW_GONE = 1 << 0,	 /* a tombstone: key, order, and nothing else */
+	FLOW_GONE = 1 << 0,	 /* a tombstone: the flow has ended */
 	FLOW_RESYNC = 1 << 1,	 /* the tracked TCP windows may lag behind the endpoints */
 	FLOW_HALF_OPEN = 1 << 2, /* no reply was seen yet */
 	FLOW_KILLED = 1 << 3,	 /* with FLOW_GONE: by command, so the whole share group ends it */
-	FLOW_HELPER = DFW_FLOW_HELPER, /* the same bits as in dfw_flow.flags */
+	/* mask for the flow's protocol helper, as in dfw_flow.flags */
+	FLOW_HELPER = DFW_FLOW_HELPER,
 };
 
 #define FLOW_INCARNATION_MAX UINT32_MAX
@@ -272,7 +279,7 @@ struct flows_head {
 	uint32_t stream;      /* counts the streams since that start */
 	uint64_t from;	      /* the frame has all changes in the range (from, to] */
 	uint64_t to;
-	uint64_t head; /* the log's current head */
+	uint64_t head; /* sequence number of the sender's latest change */
 };
 
 enum flows_status {
@@ -289,7 +296,7 @@ void get_flows_head(struct reader *reader, struct flows_head *head);
 bool put_flow_record(struct writer *writer, const struct flow_record *record, uint64_t sequence);
 bool get_flow_record(struct reader *reader, struct flow_record *record, uint64_t *sequence);
 
-#define FLOW_RECORD_BYTES 200 /* at most, encoded */
+#define FLOW_RECORD_BYTES 200 /* maximum size of an encoded flow record */
 
 /* ---- Values of registry entries -------------------------------------------------------------- */
 
@@ -299,7 +306,8 @@ void put_value(struct writer *writer, uint8_t number, const void *bytes, size_t 
 void put_text_value(struct writer *writer, uint8_t number, const char *text);
 /* Sets *nr to the bytes written. Returns -EMSGSIZE if they did not fit. */
 int value_end(const struct writer *writer, uint16_t *nr);
-/* False at the end, or reader->bad. */
+/* Reads the next attribute. Returns false at the end, or if it is malformed, which sets
+ * reader->bad. */
 bool next_value(struct reader *reader, uint8_t *number, struct reader *value);
 
 /* A vport's value has all that another host needs to create the vport. <vport.h> numbers the fields
@@ -307,27 +315,30 @@ bool next_value(struct reader *reader, uint8_t *number, struct reader *value);
 enum vport_number {
 	VPORT_NAME = 1,
 	VPORT_STATE = 6,       /* one byte, enum vport_state_bit */
-	VPORT_SHARE = 10,      /* as in <vport.h>: members of a share group find each other by it */
+	VPORT_SHARE = 10,      /* the name of its share group */
 	VPORT_MONITORING = 14, /* no bytes: the vport is in monitor mode */
 	/* a flag: the VM has stopped, so its addresses no longer identify it */
 	VPORT_VM_STOPPED = 20,
-	VPORT_MANAGED = 29,   /* no bytes: a host's vport, whose dfwd has management addresses */
-	VPORT_SUCCESSOR = 40, /* u32: the host that the vport was handed over to (O4) */
+	/* a flag: the vport protects a host that has management addresses configured */
+	VPORT_MANAGED = 29,
+	VPORT_SUCCESSOR = 40, /* u32: the host that the vport was handed over to */
 };
 
 enum vport_state_bit {
-	VPORT_ATTACHED = 1 << 0,   /* its device is there and filtered */
-	VPORT_READY = 1 << 1,	   /* a policy is loaded for it */
-	VPORT_HELD = 1 << 2,	   /* denies: in the middle of a move */
-	VPORT_BY_PATTERN = 1 << 3, /* created by a [vports] pattern; deleted with its device */
+	VPORT_ATTACHED = 1 << 0, /* its device is there and filtered */
+	VPORT_READY = 1 << 1,	 /* a policy is loaded for it */
+	VPORT_HELD = 1 << 2,	 /* it blocks traffic, for example during a migration */
+	/* created for a device that matches a configured name pattern, and deleted with it */
+	VPORT_BY_PATTERN = 1 << 3,
 };
-/* The upper bits are an enum open_reason. An open vport is not VPORT_ATTACHED. */
+/* The upper bits say why the vport is open, that is, passes traffic unfiltered (enum open_reason).
+ * An open vport is not VPORT_ATTACHED. */
 #define VPORT_OPEN_SHIFT 4
 
 enum vport_device {
 	VPORT_DEVICE_UNKNOWN, /* the value has no VPORT_STATE */
 	VPORT_DEVICE_ABSENT,
-	VPORT_DEVICE_PRESENT, /* filtered or open */
+	VPORT_DEVICE_PRESENT, /* the device exists, whether it is filtered or not */
 };
 
 /* Does the vport's device exist on the host that wrote this value? */
@@ -346,10 +357,10 @@ int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);
 
 struct host_info {
 	char name[WIRE_TEXT_LEN];
-	uint32_t prepared;    /* policy generation that could be flipped to at once */
-	uint32_t active;      /* policy generation that is realised */
-	struct digest object; /* the first object of the generation `active` */
-	struct digest head;   /* the head of its history */
+	uint32_t prepared;    /* policy generation that is compiled and ready to activate */
+	uint32_t active;      /* policy generation that the host enforces */
+	struct digest object; /* hash of the policy of generation `active` */
+	struct digest head;   /* hash of the host's copy of the cluster log */
 };
 
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);
@@ -358,13 +369,13 @@ int host_info_decode(struct slice value, struct host_info *info);
 #define GENERATION_OBJECTS 8
 
 struct generation {
-	uint32_t number; /* 0: none */
+	uint32_t number; /* the policy's revision number; 0: none */
 	uint8_t nr_objects;
 	struct digest objects[GENERATION_OBJECTS];
 };
 
 struct manifest {
-	uint32_t term; /* counts the writers */
+	uint32_t term; /* rises each time that a host takes over as the policy's writer */
 	struct generation active;
 	struct generation prepared;
 };

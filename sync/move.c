@@ -1,10 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Hands a vport and its flows over to another host, in a migration or a failover. */
+/* Hands a vport and its flows over to another host, in a migration or a failover.
+ *
+ * In a planned move the source sends PREPARE, and streams the log of flow changes while the VM
+ * runs. It then holds the vport (blocks its traffic) and offers it with FINAL. The destination
+ * claims the vport, that is, takes ownership, and sends CLAIMED. If a VM arrives unannounced, its
+ * new host pulls the flows from the owner or a replica host. A strict move never activates a vport
+ * without its flows.
+ *
+ * A vport's epoch is a fencing token that rises with each change of owner. The ledger is this
+ * host's record on disk of its role and epoch for each vport. The registry is the replicated table
+ * in which each host publishes its state and its vports. See "Move" and "Ownership" in
+ * docs/sync-design.md. */
 #include <errno.h>
 
 #include "sync/core.h"
-
-/* A move is the promotion of a replica; see "Move" and "Ownership" in docs/sync-design.md. */
 
 #define SEND_MS		   100	/* retransmits an unanswered message */
 #define SEND_SLOW_MS	   1000 /* keepalive interval for an offer that was acknowledged */
@@ -22,7 +31,8 @@
 #define OWED_MS	     1000 /* delays the ledger write after a migration until the VM runs again */
 #define OWED_MAX_MS  5000
 #define STILL_MS     2000 /* longest time that a paused VM delays ledger writes */
-/* a competing host's VM must be gone this long, since it may be migrating */
+/* A vport is reclaimed only after the VM has been gone from the competing host for this long, since
+ * it may be migrating. */
 #define YIELD_MS 3000
 
 static const struct sync_env *env_of(const struct sync *sync)
@@ -435,7 +445,7 @@ static int offer_vport(struct sync *sync, struct core_vport *vport)
 	return r;
 }
 
-/* Repeats an offer from before this start. */
+/* Repeats an offer that was made before the daemon restarted. */
 static void resume_offer(struct sync *sync, struct core_vport *vport)
 {
 	vport->move.state = MOVE_OFFERED;
@@ -478,7 +488,8 @@ int sync_move_pause(struct sync *sync, struct uuid id)
 	return offer_vport(sync, vport);
 }
 
-/* The log was lost in the restart. The datapath's reports rebuild it. */
+/* The flows in memory were lost in the restart. Pausing the vport again makes the datapath report
+ * them all. */
 void move_resume(struct sync *sync, struct core_vport *vport)
 {
 	vport->move.state = MOVE_PAUSING;
@@ -522,8 +533,8 @@ static void release_vport(struct sync *sync, struct core_vport *vport, uint64_t 
 	if (vport->role == VPORT_HANDOVER ||
 	    write_ledger(sync, vport, VPORT_RELEASED, vport->fence) < 0)
 		owe_ledger(sync, vport);
-	/* A replica keeps all flows in the log, where a new stream finds them, so add those that
-	 * were too young. */
+	/* This host may now serve as a replica, and only logged flows are streamed. So log the
+	 * flows that were too new to be replicated. */
 	if (flows_admit(&vport->flows, sync->now, INT32_MIN))
 		vport_clear_flows(sync, vport);
 	vport->role = VPORT_RELEASED;
@@ -712,7 +723,8 @@ static void on_abort_answer(struct sync *sync, struct core_vport *vport, enum mo
 	vport->move.state = MOVE_OFFERED;
 }
 
-/* The host that has the offer is alive but silent. It keeps the offer until it answers or dies. */
+/* Refuses a third host's request for the vport, since the destination is alive but has not answered
+ * the abort. The offer stands until the destination answers or dies. */
 static void keep_offer(struct sync *sync, struct core_vport *vport)
 {
 	struct move *move = &vport->move;
@@ -875,7 +887,8 @@ void sync_vport_activated(struct sync *sync, int64_t now_ms, struct uuid id, uin
 		announce(sync, vport);
 }
 
-/* A copy from the last epoch is a good start. An older copy may hold flows deleted since. */
+/* Loads this host's replica of the flows into the datapath, if it is from the latest epoch. An
+ * older replica is discarded, since it may contain flows that were deleted since. */
 static void begin_with_copy(struct sync *sync, struct core_vport *vport)
 {
 	if (vport->epoch < vport->fence)
@@ -960,8 +973,8 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 		vport->epoch = higher(vport->epoch, message->epoch);
 		vport->fence = higher(vport->fence, message->epoch);
 	}
-	/* A migrating VM already has its device here. A VM that was only announced may never
-	 * come. */
+	/* Extend the timeout only if the VM's device exists here, as it does during a real
+	 * migration. A VM that was only announced may never come. */
 	if (fresh || !env_of(sync)->vport_gone(env_of(sync)->data, vport->id))
 		vport->move.deadline_ms = sync->now + SILENCE_MS;
 	send_move_answer(sync, from, vport->id, message->move, STEP_PREPARE, MOVE_OK, vport);
@@ -1102,7 +1115,8 @@ void move_progress(struct sync *sync, struct core_vport *vport)
 		begin_cycle(sync, vport);
 		return;
 	}
-	/* Frames alone do not keep a prepared vport alive, since a replica host gets them too. */
+	/* Incoming flows extend only a pull's timeout. They do not show that a prepared migration
+	 * continues, since a replica host gets them too. */
 	if (vport->role == VPORT_PULLING && vport->reading.source == move->peer)
 		move->deadline_ms = sync->now + CANDIDATE_MS;
 	/* The last frame may arrive after FINAL. Answer now, without waiting for the next FINAL. */

@@ -1,20 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Fetches policy texts from other hosts, and verifies each by its hash. */
+/* Fetches policy objects from other hosts, one at a time. An object holds the text of a policy
+ * revision (a generation), and is accepted only if its hash matches its name. */
 #include <errno.h>
 
 #include "sync/core.h"
 
-/* Fetches policy objects, one at a time. An object is accepted only if its hash is its name
- * (P2). */
-
 #define RETRY_MS       1000
 #define FETCH_FIRST_MS 250  /* first timeout for an answer; it doubles */
-#define FETCH_LAST_MS  1000 /* up to this, since all hosts may fetch at once */
+#define FETCH_LAST_MS  1000 /* longest timeout; the backoff helps when all hosts fetch at once */
 #define CHUNK_BYTES    32768
 #define OBJECT_MAX     (16U << 20)
 
-/* A host that has the generation; the writer when no other is found. A host that has just not
- * answered comes last: it may be alive, and yet out of this host's reach. */
+/* Chooses a host that has the generation, or else the host that published it. A host that has just
+ * failed to answer comes last: it may be alive, but unreachable from here. */
 static uint32_t holder(const struct sync *sync, uint32_t generation)
 {
 	const struct policy_state *policy = &sync->policy;
@@ -119,7 +117,7 @@ void policy_on_object_get(struct sync *sync, uint32_t from, const struct object_
 					     .offset = message->offset,
 					     .total = total,
 					     .data = {object + message->offset, (uint16_t)nr}});
-	/* Without credit the chunk is lost, and the peer asks again. */
+	/* If the send window is full, the chunk is dropped, and the peer asks again. */
 	if (writer_used(&packet) <= WIRE_DATAGRAM)
 		sync->env->send(sync->env->data, from, bytes, writer_used(&packet));
 	else

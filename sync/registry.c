@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The replicated registry of hosts and vports, in which only an entry's origin writes it. */
+/* The replicated registry of hosts and vports. Each entry is written only by its origin, the host
+ * that published it. An origin numbers its writes with rising versions, and `known` is the version
+ * up to which they have all arrived here. */
 #include <errno.h>
 
 #include <util.h>
@@ -249,7 +251,8 @@ static void pass_on_running(struct entry *source, struct entry *successor)
 	}
 }
 
-/* `old` is the version that the entry replaces, or NULL. */
+/* Records since when the entry's VM has been running. `old` is the entry that it replaces, or
+ * NULL. */
 static void note_running(const struct registry *registry, struct entry *entry,
 			 const struct entry *old)
 {
@@ -257,7 +260,8 @@ static void note_running(const struct registry *registry, struct entry *entry,
 
 	if (entry->kind != ENTRY_VPORT || entry->deleted)
 		return;
-	/* After a migration the source keeps its entry for a while, but marks the vport as held. */
+	/* A held vport, which blocks traffic, does not count as running: the source of a migration
+	 * keeps such an entry for a while. */
 	if (vport_device_of(value) == VPORT_DEVICE_PRESENT && !vport_is_held(value))
 		entry->runs_ms = old && old->runs_ms ? old->runs_ms : MAX(registry->now_ms, 1);
 	else if (old)
@@ -336,7 +340,8 @@ static bool has_version(const struct origin *origin, uint64_t version)
 	return at && origin->entries[at - 1]->version == version;
 }
 
-/* Returns 0, -ENOMEM, -ENOSPC, or the error of verify. */
+/* Verifies and stores a received entry, unless it is outdated. Returns 0, -ENOMEM, -ENOSPC, or the
+ * error of verify_record(). */
 static int apply_entry(struct registry *registry, struct origin *origin,
 		       const struct entry_record *record, uint64_t previous, bool rumour)
 {
@@ -375,7 +380,7 @@ int registry_overtake(struct registry *registry, uint64_t version)
 {
 	if (registry->withheld)
 		return 0;
-	/* An earlier run of the daemon, with the same incarnation, has written this version. */
+	/* An earlier run of the daemon, with the same restart count, has written this version. */
 	if (version <= registry->base_version && version >> 32 == registry->base_version >> 32)
 		registry->overtaken = true;
 	if (version <= registry->last_version)

@@ -10,7 +10,9 @@
  * order the entries. This follows Scuttlebutt (van Renesse, Dumitriu, Gough, Thomas, "Efficient
  * Reconciliation and Flow Control for Anti-Entropy Protocols", 2008). In addition each delta names
  * its range of versions, so deltas may arrive in any order. See docs/sync-design.md R1-R5.
- */
+ *
+ * An entry describes a host, its certificate, a vport or the policy. Its origin is the host that
+ * published it. A vport's epoch is a fencing token that rises with each change of owner. */
 
 struct origin;
 
@@ -19,7 +21,7 @@ struct entry {
 	struct origin *origin;
 	struct entry *next_in_bucket; /* in the table of vports, or in its origin's `others` */
 	uint64_t version;
-	uint64_t previous; /* no live entry lies between this and `version` */
+	uint64_t previous; /* the origin has no live entry between this version and `version` */
 	uint64_t epoch;
 	int64_t runs_ms; /* since when this entry has reported the VM as running; 0: not running */
 	int64_t ran_ms;	 /* its last `runs_ms`, kept for the destination of a migration */
@@ -36,10 +38,11 @@ struct origin {
 	uint32_t host;
 	uint64_t known;
 	uint64_t saved; /* the version up to which registry_put_unsaved() has written the entries */
-	uint64_t outdated; /* its latest version at the time when its host was declared dead */
+	/* entries up to this version predate the host's last failure, and may be stale */
+	uint64_t outdated;
 	size_t nr_deleted;
 	struct entry *others;	/* the chain of its few entries that are no vports */
-	struct entry **entries; /* by version */
+	struct entry **entries; /* sorted by version */
 	size_t nr;
 	size_t capacity;
 };
@@ -56,13 +59,13 @@ struct registry {
 	/* Set while a restored host catches up: `own` is neither in `origins` nor published.
 	 * `origins` instead has this host's earlier entries, as relayed by other hosts. */
 	bool withheld;
-	bool overtaken; /* other hosts had versions of ours that this start has not written */
-	uint64_t base_version; /* this start's versions are above it */
-	uint64_t last_version; /* given to an entry of this host */
+	bool overtaken; /* other hosts have entries of ours whose versions clash with this run's */
+	uint64_t base_version; /* this run of the daemon numbers its entries from here */
+	uint64_t last_version; /* the last version assigned to an entry of this host */
 	struct entry **buckets;
 	size_t nr_buckets; /* a power of two */
 	size_t nr_vports;
-	int64_t now_ms; /* for `runs_ms`; 0 while the order of arrival means nothing */
+	int64_t now_ms; /* the time to record in `runs_ms`; 0 during the initial synchronisation */
 	bool news;	/* an entry was written or received; anti-entropy clears it */
 
 	/* An entry is new, changed or deleted. */
@@ -86,16 +89,16 @@ int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id
 		 struct slice value);
 int registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id);
 
-/* Rewrites all entries of this host, so that all hosts drop the older ones (R3). Needs a host
- * entry. Runs automatically when tombstones outnumber the rest. At a start, call it after all
- * vports are put. */
+/* Republishes all entries of this host with new versions, so that all hosts drop the older entries
+ * and tombstones. Needs a host entry. Runs automatically when tombstones outnumber the rest. At a
+ * start, call it after all vports are put. */
 int registry_rebase(struct registry *registry);
 
 /* Removes all vports of this host from the registry in one step. */
 int registry_retire(struct registry *registry);
 
-/* A peer has entries of ours up to `version`. If this run never wrote them, an incarnation was used
- * twice, so our versions continue above that one. */
+/* Reports that a peer has entries of ours up to `version`. If this run never wrote them, for
+ * example after a restore from a backup, republishes our entries above that version. */
 int registry_overtake(struct registry *registry, uint64_t version);
 
 /* Applies a TLV of entries, up to the first one that is refused. Returns 0, -EBADMSG, -ENOMEM,

@@ -1,16 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Streams each vport's flow changes to its replica hosts, with acknowledgements. */
+/* Streams each vport's flow changes to its replica hosts, with acknowledgements.
+ *
+ * The vport's owner keeps a log with each flow's last change, and sends it to each peer in frames.
+ * A new stream resends the whole log. The peers are the replica hosts, the destination of a move (a
+ * migration), and the hosts of the vport's share group, whose members share their flows. A host on
+ * which a VM arrives unannounced pulls the flows from the owner or a replica host. A vport's epoch
+ * is a fencing token that rises with each change of owner. See docs/sync-design.md. */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "sync/core.h"
 #include "sync/hash.h"
 
-/* Each vport's log goes to its peers in frames; see F1-F8 in docs/sync-design.md. */
-
 #define COALESCE_MS    20   /* changes wait this long to be batched */
-#define TIMEOUT_MS     300  /* retransmission timeout; it doubles ... */
-#define TIMEOUT_MAX_MS 5000 /* ... up to this */
+#define TIMEOUT_MS     300  /* initial retransmission timeout, doubled at each retry */
+#define TIMEOUT_MAX_MS 5000 /* longest retransmission timeout */
 #define HEARTBEAT_MS   10000
 #define NO_SPACE_MS    10000 /* until a peer without space is asked again */
 /* tombstones that a pulled vport may keep beyond its number of flows */
@@ -433,9 +437,10 @@ static void apply_gone(struct sync *sync, const struct core_vport *vport,
 		sync->env->flow_apply(sync->env->data, vport->id, &gone);
 }
 
-/* Prepares a record that replaces a live flow in the datapath, where a record reaches only the
- * confirmed or only the half-open table. A tombstone describes the flow that it ends, since a VM
- * that already runs here may have begun another with the same key. */
+/* Prepares a record that replaces a live flow. The datapath applies a record to either its
+ * confirmed or its half-open table, so a flow that changes tables is first removed from the old
+ * one. A tombstone gets the state of the flow that it ends, since a VM that already runs here may
+ * have begun another with the same key. */
 static void supersede(struct sync *sync, const struct core_vport *vport,
 		      const struct flow_entry *entry, struct flow_record *record)
 {
@@ -470,9 +475,9 @@ static bool is_older(const struct flow_record *a, const struct flow_record *b)
 	return a->epoch != b->epoch ? a->epoch < b->epoch : a->version < b->version;
 }
 
-/* Applies one change. It is new in the writer's newest stream, so it replaces the local record
- * (F2). Only a replica host that answers a pull may send older records than the owner did. Returns
- * 0, -ENOMEM or -EBADMSG. */
+/* Applies one received change, which normally replaces the local record. The exception is a replica
+ * host that answers a pull: its records are ignored if the owner has sent newer ones. Returns 0,
+ * -ENOMEM or -EBADMSG. */
 static int apply_flow_record(struct sync *sync, struct core_vport *vport, struct core_vport *mate,
 			     const struct flow_record *record, uint64_t key_hash)
 {
@@ -593,7 +598,8 @@ static bool may_write_flows(struct sync *sync, struct core_vport *vport, uint32_
 	return true;
 }
 
-/* True when `head` begins, or goes on with, the newest stream of its writer. */
+/* Returns whether the frame begins or continues its sender's newest stream. A new stream resets the
+ * receive state. */
 static bool open_stream(struct sync *sync, struct core_vport *vport, uint32_t from,
 			const struct flows_head *head)
 {
@@ -666,7 +672,8 @@ static int read_flow_frame(struct sync *sync, struct core_vport *vport,
 	return 0;
 }
 
-/* All copies are looked at together, so that an idle host wakes once for them. */
+/* Returns when to check for obsolete replicas. The time is the same for all vports, so that an idle
+ * host wakes only once. */
 static int64_t replica_look_ms(const struct sync *sync)
 {
 	return (sync->now / REPLICA_LOOK_MS + 1) * REPLICA_LOOK_MS;
@@ -786,7 +793,8 @@ void replication_tick(struct sync *sync, struct core_vport *vport)
 		vport_wake(sync, vport, replica_look_ms(sync));
 	}
 	renew(sync, vport);
-	/* With share groups, replication_choose() does it. */
+	/* Choose the vport's peers. On a host with share groups, replication_choose() does that
+	 * instead. */
 	if (vport->chooses && !sync->shares && has_replicas(vport))
 		choose_peers(sync, vport, NULL, 0);
 	vport->chooses = false;

@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Shares flows among the vports of a share group, such as a VRRP pair. */
+/* Shares flows among the vports of a share group, such as a VRRP pair.
+ *
+ * Each member's datapath reports its flows to the core, dfwsyncd's state machine, which logs them
+ * for replication and merges in those of the other members. A flow's incarnation counts the reuses
+ * of its key. A flow that a command kills leaves a tombstone, so that no member revives it. See
+ * docs/sync-design.md. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -9,8 +14,6 @@
 #include "sync/core.h"
 #include "sync/hash.h"
 #include "util.h"
-
-/* Share groups; see H1-H9 in docs/sync-design.md. */
 
 /* a tombstone lasts this long, unless there are more than TOMBSTONES_MAX. */
 #define TOMBSTONE_MS   (DFW_TOMBSTONE_SECONDS * 1000)
@@ -261,8 +264,7 @@ static uint64_t incarnation_of(const struct sync *sync, const struct flow_entry 
 	return incarnation + 1;
 }
 
-/* Ends a tombstoned flow that the datapath still has, because the previous core stopped too
- * soon. */
+/* Ends a killed flow that the datapath still has, because the daemon stopped before removing it. */
 static void end_tombstoned(struct sync *sync, struct core_vport *vport,
 			   const struct flow_entry *tombstone)
 {
@@ -286,7 +288,8 @@ bool share_report(struct sync *sync, struct core_vport *vport, const struct flow
 		return false;
 	}
 	record->incarnation = incarnation_of(sync, old, record);
-	/* The datapath outlives this core, and needs the right incarnation for a later kill. */
+	/* Store the raised incarnation in the datapath, which survives a restart of the daemon and
+	 * needs it for a later kill. */
 	if (record->incarnation > incarnation &&
 	    (record->flags & FLOW_KILLED || !(record->flags & FLOW_GONE)))
 		tell_datapath_shared(sync, vport, record);
@@ -384,8 +387,8 @@ void share_take(struct sync *sync, struct core_vport *vport, const struct flow_r
 			take_shared_end(sync, vport, record, here);
 		return;
 	}
-	/* The datapath itself merges auxiliary notes, such as resolved names, and reports the new
-	 * ones. */
+	/* This entry is cached data, such as a DNS name, and not a connection. The datapath merges
+	 * those itself, and reports the new ones. */
 	if (dfw_key_is_note(&record->key)) {
 		tell_datapath_shared(sync, vport, &next);
 		return;

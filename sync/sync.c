@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The entry points of one host's state machine: its start, timers and incoming messages. */
+/* The entry points of one host's state machine: its start, timers and incoming messages.
+ *
+ * The registry is the replicated table in which each host publishes its state and its vports. A
+ * vport's epoch is a fencing token that rises with each change of owner. The ledger is this host's
+ * record on disk of its role and epoch for each vport. A share group is a set of vports that share
+ * their flows, such as a VRRP pair. Auxiliary entries are flow table entries that are not
+ * connections, such as expectations and DNS names. */
 #include <errno.h>
 
 #include <util.h>
@@ -84,7 +90,7 @@ int sync_vport_add(struct sync *sync, struct uuid id, struct slice description, 
 	case VPORT_PULLING:
 		return sync_move_activate(sync, id);
 	default:
-		/* The vport denies until its owner is known and its flows are here. */
+		/* The vport blocks traffic until its owner is known and its flows are here. */
 		r = sync->env->vport_prepare(sync->env->data, id, description,
 					     flows_confirmed(&vport->flows));
 		if (r < 0)
@@ -149,8 +155,8 @@ bool sync_vport_followed(const struct sync *sync, struct uuid id)
 	       (vport->move.state >= MOVE_PREPARING && vport->move.state <= MOVE_PAUSING);
 }
 
-/* The owner's datapath reports until the vport is offered. After a restart it reports the flows of
- * an offered vport once more. */
+/* Whether to accept flow changes from the datapath. That ends when the vport is offered to a
+ * migration's destination, except that its flows are read once more after a restart. */
 static bool takes_reports(const struct core_vport *vport)
 {
 	return vport && (vport->role == VPORT_ACTIVE ||
@@ -461,7 +467,7 @@ static void entry_changed(void *data, const struct entry *entry)
 
 /* ---- Messages -------------------------------------------------------------------------------- */
 
-/* The plain messages and their handlers. H(ENUMERATOR, struct, call) */
+/* The messages with a fixed list of fields, and their handlers. H(ENUMERATOR, struct, call) */
 #define HANDLERS(H)                                                                      \
 	H(PING, ping, members_on_ping(&sync->members, from, &message))                   \
 	H(ACK, ack, members_on_ack(&sync->members, sync->now, from, &message))           \
@@ -552,7 +558,7 @@ void sync_on_message(struct sync *sync, int64_t wall, uint32_t from, const void 
 		r = handle_host_message(sync, from, type, value);
 		if (r == -ENOMEM)
 			sync->counters.no_memory++;
-		/* Read on: the next TLVs may be about known hosts. */
+		/* A table is full. Read on, since the next TLVs may be about known hosts. */
 		if (r == -ENOSPC)
 			sync->counters.crowded++;
 		if (r == -ENOSPC)
@@ -587,7 +593,8 @@ int64_t sync_next(const struct sync *sync)
 
 /* ---- Setup and teardown ---------------------------------------------------------------------- */
 
-/* A message or a saved registry entry can lead to any callback, whatever the host is used for. */
+/* Whether all mandatory callbacks are set. A message or a saved registry entry can trigger any of
+ * them, whatever the host is used for. */
 static bool env_is_complete(const struct sync_env *env)
 {
 	const bool network = env->send && env->send_seed && env->bulk;

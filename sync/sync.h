@@ -12,24 +12,39 @@
  *	sync_start; then sync_on_message for each message, and sync_tick at sync_next.
  *
  * Functions return 0 or a negative errno. Times are milliseconds of any clock of the caller.
- */
+ *
+ * This state machine is called the core. It acts through the callbacks of struct sync_env. The
+ * registry is the replicated table in which each host publishes its state and its vports. Each
+ * vport has one owner, which replicates its flows to peers. A move migrates a vport: the source
+ * offers it, and the destination claims it, that is, takes ownership. A vport's epoch is a fencing
+ * token that rises with each change of owner. The ledger is this host's record on disk of its role
+ * and epoch for each vport. A share group is a set of vports that share their flows, such as a VRRP
+ * pair.
+ *
+ * A generation is a numbered revision of the policy, stored as objects that are named by their
+ * hashes. Hosts first prepare (compile) it, and then flip to it (activate it). The writer is the
+ * one host that publishes generations, and its manifest names the active and the prepared one. */
 
 struct sync;
 
 struct sync_config {
-	uint32_t host;	      /* 1 .. 2^24 - 1, from the certificate */
+	uint32_t host;	      /* this host's id from its certificate, 1 .. 2^24 - 1 */
 	uint32_t incarnation; /* counts the starts of this host's dfwsyncd */
-	/* below 2^30; must differ between two runs with the same incarnation */
+	/* Where this run starts numbering its registry entries; below 2^30. It must differ between
+	 * two runs with the same incarnation, so that the reuse is detected. */
 	uint32_t base_version;
 	const char *name;
 	const char *address;
-	const char *const *seeds; /* addresses; must outlive sync */
+	const char *const *seeds; /* addresses to contact for joining; must outlive the core */
 	size_t nr_seeds;
-	uint32_t replicas;	   /* 0..2 */
+	/* how many other hosts keep a copy of each vport's flows, 0..2 */
+	uint32_t replicas;
 	uint32_t min_age_ms;	   /* replica hosts get only flows of at least this age */
 	uint64_t replica_capacity; /* most flows that this host keeps for others */
 	bool writer;		   /* this host writes the policy */
-	bool restored; /* publish nothing, and take no vport, until sync_reclaim_entries() */
+	/* restored from a backup: publish nothing, and take no vport, until
+	 * sync_reclaim_entries() */
+	bool restored;
 };
 
 /* Counters since the start. Every drop and refusal shows here. */
@@ -112,9 +127,9 @@ struct sync_vport {
 	uint64_t epoch;
 	uint64_t version; /* of the registry entry; the high 32 bits are its host's incarnation */
 	struct slice description;
-	uint32_t duplicate; /* another host on which the VM runs too (O3); 0: none */
+	uint32_t duplicate; /* another host on which the VM runs too; 0: none */
 	bool contested;	    /* another host has an entry for it, or a tombstone */
-	bool ended;	    /* a later owner has removed the vport: this entry will go soon (R8) */
+	bool ended;	    /* a later owner has removed the vport, so this entry will go soon */
 };
 /* Looks up a vport's owner in the registry. If this host gave the vport away and the registry is
  * behind, names the host that claimed it. -ENOENT: no owner. */
@@ -141,13 +156,14 @@ bool sync_in_step(const struct sync *sync);
 int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *info);
 /* Returns this host's own entry. */
 const struct host_info *sync_own_info(const struct sync *sync);
-/* Tells the other hosts the head of this host's history. */
+/* Publishes the hash of this host's log of operators' changes, so that other hosts can tell whether
+ * theirs differs. */
 void sync_history_head(struct sync *sync, const struct digest *head);
 
-/* Writes members and entries of other hosts that no earlier call has written. Returns the length;
- * 0 if none is left. With `anew` it begins from the start. */
+/* Encodes the unsaved members and registry entries of other hosts, for storage on disk. Returns the
+ * length, or 0 if nothing is left. With `anew` everything counts as unsaved. */
 size_t sync_save(struct sync *sync, bool anew, uint8_t bytes[WIRE_FRAME]);
-/* Takes back the bytes of one sync_save() of an earlier start. Call it for each in order, right
+/* Loads a frame that sync_save() produced before a restart. Call it for each frame in order, right
  * after sync_start. Returns 0, or the error of the first part that was refused. */
 int sync_load(struct sync *sync, const void *bytes, size_t nr);
 
@@ -173,8 +189,8 @@ void sync_flow_prefetch(const struct sync *sync, struct uuid vport,
 /* Sets the time. Call it before a batch of reports. */
 void sync_clock(struct sync *sync, int64_t now_ms);
 
-/* Does a peer read the vport's log, or is one about to? Without one, flows need not be reported.
- * When the first appears, all flows must be reported (sync_scan_begin). */
+/* Whether the vport's flows are replicated to any peer, or are about to be. If not, flows need not
+ * be reported. When that changes, all flows must be reported (sync_scan_begin). */
 bool sync_vport_followed(const struct sync *sync, struct uuid vport);
 
 /* Reports a new or changed flow. -ESTALE: the version is not above the known one. -ENOENT: the
@@ -188,7 +204,7 @@ bool sync_flow_confirmed(const struct sync *sync, struct uuid vport,
 			 const struct dfw_flow_key *key);
 
 /* Reports a flow that a command killed. In a share group it ends on all members for good.
- * `incarnation` is the datapath's value. */
+ * `incarnation` is the datapath's count of the reuses of the flow's key. */
 int sync_flow_kill(struct sync *sync, struct uuid vport, const struct dfw_flow_key *key,
 		   uint64_t incarnation, uint64_t version);
 
@@ -213,7 +229,7 @@ struct sync_flows {
 	uint64_t hash;
 	/* how many of `count` are half-open */
 	uint64_t half_open;
-	/* how many of those are notes, such as resolved names */
+	/* how many of `half_open` are not connections, but cached data such as DNS names */
 	uint64_t notes;
 };
 int sync_flows(const struct sync *sync, struct uuid vport, struct sync_flows *flows);
@@ -238,9 +254,10 @@ void sync_bulk_ready(struct sync *sync, int64_t now_ms, uint32_t host);
 /* Source: begins a move. -ENOENT: not active here. -EALREADY: a move is under way. -EHOSTUNREACH:
  * `to` is not alive. Other errors come from writing the intent to the ledger. */
 int sync_move_begin(struct sync *sync, struct uuid vport, uint32_t to, bool strict);
-/* Source: the VM is paused. Holds the vport, collects the last changes and offers it. -EAGAIN: the
- * destination is not prepared yet. After an error of the datapath nothing has changed. After 0 the
- * datapath may still fail to pause: then the vport continues here, and move_event reports it. */
+/* Source: call it once the VM is paused. Blocks the vport's traffic, collects the last changes and
+ * offers the vport. -EAGAIN: the destination is not prepared yet. After an error of the datapath
+ * nothing has changed. After 0 the datapath may still fail to pause: then the vport continues here,
+ * and move_event reports it. */
 int sync_move_pause(struct sync *sync, struct uuid vport);
 /* Completes a vport_pause that returned -EINPROGRESS. All changes must have been reported. */
 void sync_vport_paused(struct sync *sync, int64_t now_ms, struct uuid vport, int result);
@@ -252,23 +269,24 @@ int sync_move_rollback(struct sync *sync, struct uuid vport);
  * becomes active as soon as its flows are here. -ENOENT: neither prepared nor known. */
 int sync_move_activate(struct sync *sync, struct uuid vport);
 /* Takes over a vport whose VM runs here, without its owner's consent. Errors: -ENOENT, the vport is
- * not being requested; -EPERM, the move is strict, or the owner's device would become unfiltered;
- * -EIO, the ledger write failed. */
+ * not being requested from another host; -EPERM, the move is strict; -EIO, the ledger write
+ * failed. */
 int sync_move_insist(struct sync *sync, struct uuid vport);
 
 /* Where a move stands. M(enumerator, name) */
-#define MOVE_PHASES(M)                                                                     \
-	M(NONE, "none")                                                                    \
-	M(PREPARING, "preparing")     /* source: the destination is asked */               \
-	M(PRECOPY, "precopy")	      /* source: copies the flows while the VM runs */     \
-	M(PAUSING, "pausing")	      /* source: denies; the last changes are collected */ \
-	M(OFFERED, "offered")	      /* source: passive; the destination lacks flows */   \
-	M(HANDED_OVER, "handed-over") /* source: passive; the destination has all flows */ \
-	/* source: takes the vport back */                                                 \
-	M(ROLLING_BACK, "rolling-back")                                                    \
-	M(ARRIVING, "arriving") /* destination: attached, denies */                        \
-	M(READY, "staged")	/* destination: has all flows, may be activated */         \
-	M(PULLING, "pulling")	/* destination: the VM is here, its flows are not */
+#define MOVE_PHASES(M)                                                                        \
+	M(NONE, "none")                                                                       \
+	M(PREPARING, "preparing")     /* source: the destination is asked */                  \
+	M(PRECOPY, "precopy")	      /* source: copies the flows while the VM runs */        \
+	M(PAUSING, "pausing")	      /* source: blocks traffic, collects the last changes */ \
+	M(OFFERED, "offered")	      /* source: passive; the destination lacks flows */      \
+	M(HANDED_OVER, "handed-over") /* source: passive; the destination has all flows */    \
+	/* source: takes the vport back */                                                    \
+	M(ROLLING_BACK, "rolling-back")                                                       \
+	/* destination: receives flows, blocks traffic */                                     \
+	M(ARRIVING, "arriving")                                                               \
+	M(READY, "staged")    /* destination: has all flows, may be activated */              \
+	M(PULLING, "pulling") /* destination: the VM is here, its flows are not */
 
 enum move_phase {
 #define MOVE_PHASE_ENUM(symbol, name) PHASE_##symbol,
@@ -296,12 +314,14 @@ int sync_move_status(const struct sync *sync, struct uuid vport, struct sync_mov
  *   - -ENOENT: an object is not here. */
 int sync_policy_propose(struct sync *sync, const struct generation *next);
 
-/* Restores the last arguments of policy_keep. Call it before sync_start. */
+/* Restores the manifest that the callback policy_keep last saved. Call it before sync_start. */
 int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint32_t writer);
-/* Reports the generation that the datapath has (number 0: none), after a start of either, or after
- * a flip that the manifest no longer asks for. No other generation is prepared. */
+/* Reports the generation that the datapath enforces (number 0: none). Call it after the core or
+ * dfwd has started, or after a flip that the manifest no longer asks for. No other generation then
+ * counts as prepared. */
 void sync_policy_realised(struct sync *sync, int64_t now_ms, const struct generation *generation);
-/* Follows this manifest, even a lower one: the history says so (P6). */
+/* Switches to a manifest that the caller has derived from the signed cluster log, even if it is
+ * older than the current one. */
 void sync_policy_adopt(struct sync *sync, int64_t now_ms, const struct manifest *manifest,
 		       uint32_t writer);
 /* Asks `host`, or any if it is 0, for an object that the manifest does not name. Does nothing while
@@ -314,7 +334,8 @@ void sync_policy_manifest(const struct sync *sync, struct manifest *manifest, ui
 /* Makes this host the writer, in a new term. */
 int sync_policy_take_over(struct sync *sync);
 
-/* The generation that this host has realised, and the one that it could flip to at once. */
+/* Return the generation that this host enforces, and the one that it has compiled and could
+ * activate at once. */
 uint32_t sync_policy_active(const struct sync *sync);
 uint32_t sync_policy_prepared(const struct sync *sync);
 

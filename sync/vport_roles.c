@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the vports that this host owns or replicates, and their timers. */
+/* Keeps the vports that this host owns or replicates, their timers, and the state machine's
+ * clock. */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "sync/core.h"
 #include "util.h"
 
-/* The vports that this host knows, and the core's clock. */
+#define STEP_MAX_MS 1000 /* the internal clock advances by at most this much per call */
 
-#define STEP_MAX_MS 1000 /* the core's clock advances by at most this much per call */
-
-/* The core's clock never runs backwards and never leaps (see "Time" in the design). */
+/* Advances the internal clock from the caller's. It never runs backwards or leaps, so that a stall
+ * or a clock change does not fire all timeouts at once. */
 void advance(struct sync *sync, int64_t wall)
 {
 	int64_t step = wall - sync->wall;
@@ -166,7 +166,8 @@ int core_vport_describe(struct core_vport *vport, struct slice description)
 	free(vport->description);
 	vport->description = copy;
 	vport->description_nr = description.nr;
-	/* A description that cannot be decoded means no share group. */
+	/* Extract the name of the group with which the vport shares flows; "" if the description is
+	 * malformed. */
 	vport_text(description, VPORT_SHARE, vport->share);
 	return 0;
 }

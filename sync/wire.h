@@ -19,7 +19,7 @@
 
 #define WIRE_DATAGRAM	1200
 #define WIRE_FRAME	60000
-#define WIRE_TEXT_LEN	64 /* with the NUL */
+#define WIRE_TEXT_LEN	64 /* buffer size for a string, including the NUL */
 #define WIRE_TLV_HEADER 4
 #define WIRE_HEADER	2
 

@@ -7,7 +7,7 @@
 #include "log.h"
 #include "sync/daemon/daemon.h"
 
-#define COPY_MS	     1000 /* between two requests */
+#define COPY_MS	     1000 /* minimum interval between two batches to the other host */
 #define COPY_WAIT_MS 5000
 #define COPY_BYTES   (QUERY_BYTES - 1024)
 

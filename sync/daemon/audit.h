@@ -12,12 +12,12 @@ struct audit_queue {
 
 	/* This host's changes, on their way to the host that keeps a copy. */
 	struct audit_backlog uncopied, copying;
-	uint32_t keeper;  /* the host that is being asked; 0: none */
-	uint32_t skipped; /* the host that has failed last; 0: none */
+	uint32_t keeper;  /* the host to which a copy is being sent; 0: none */
+	uint32_t skipped; /* the host that failed to take the last copy; 0: none */
 	int64_t copy_ms;  /* earliest time of the next copy request */
 };
 
-/* Implements `audit` of struct rpc_service. */
+/* Queues an entry for the audit log. This is the callback `audit` of struct rpc_service. */
 void audit_write(void *daemon, const struct audit_entry *entry);
 /* Called once per event loop iteration. */
 void audit_turn(struct syncd *d);

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Joins and leaves the cluster as the host's certificate and settings come and go. */
+/* Joins and leaves the cluster as the host's certificate and settings come and go.
+ *
+ * The core is the cluster's state machine (sync/sync.h), which does no I/O itself. A host's
+ * incarnation counts the starts of its dfwsyncd. */
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -20,7 +23,8 @@
 #define MIN_AGE_MS	 2000
 #define REPLICA_CAPACITY 4000000 /* flows kept for other hosts */
 #define OVERTAKES_MAX	 3
-/* a peer's claim of a higher one could exhaust this host's incarnations */
+/* Peers' reports of a higher incarnation than this are ignored, since they could exhaust the
+ * counter. */
 #define INCARNATION_MAX (1U << 30)
 
 static const char *folder_file(const struct cluster *cluster, const char *file, char *path)
@@ -177,8 +181,9 @@ static int restore_manifest(struct syncd *d)
 	return sync_policy_restore(d->cluster.sync, &manifest, writer);
 }
 
-/* Chooses the first registry version of this run. It decreases with wall-clock time, so a recent
- * run with the same incarnation has higher versions and is detected. */
+/* Chooses the version from which this run numbers the entries that it publishes. It decreases with
+ * wall-clock time, so a recent run with the same incarnation has higher versions and is
+ * detected. */
 static uint32_t choose_base_version(void)
 {
 	struct timespec now;
@@ -211,7 +216,8 @@ static int start_core(struct syncd *d)
 	cluster->sync = sync_new(&config, &cluster->env, d->loop.now_ms);
 	if (!cluster->sync)
 		return fail_errno(-ENOMEM, "cannot start the cluster's state machine");
-	/* Start the datapath first: its state tells how the migrations in the ledger have ended. */
+	/* Start the datapath first: its state tells how the migrations that the restart interrupted
+	 * have ended. */
 	datapath_start(d);
 	r = signatures_publish(d);
 	if (r < 0)
@@ -474,7 +480,8 @@ void cluster_close(struct syncd *d)
 	stop(d);
 }
 
-/* nanomsg aborts when it has twice failed to dial from an address that is gone, a second apart. */
+/* Stops the transport if this machine loses its cluster address. nanomsg would abort the process
+ * after two attempts, a second apart, to connect from that address. */
 static void watch_own_address(struct syncd *d)
 {
 	struct cluster *cluster = &d->cluster;

@@ -12,16 +12,20 @@
 struct control_call;
 struct syncd;
 
-/* This host as a member. Starts and stops the core as the files of the cluster folder change. */
+/* This host's membership of a cluster. The core is the cluster's state machine (sync/sync.h), which
+ * does no I/O itself. It is started and stopped as the settings and certificates in the cluster
+ * folder change. A host's incarnation counts the starts of its dfwsyncd. */
 struct cluster {
 	struct sync *sync;   /* NULL: in no cluster, or not ready yet */
 	struct xport *xport; /* exists while `sync` does */
 	struct cluster_config config;
 	struct sync_env env;
-	struct identity *identity; /* a copy, for signing */
+	/* this host's key and certificate; the transport has its own copy */
+	struct identity *identity;
 	uint32_t host;
 	uint32_t incarnation;
-	unsigned int overtakes; /* restarts of the core to get above an earlier incarnation */
+	/* restarts of the core because peers knew an equal or higher incarnation */
+	unsigned int overtakes;
 	/* peers have refused this host as a clone since the last such restart */
 	bool was_refused;
 	char dir[PATH_MAX / 2];
@@ -52,7 +56,8 @@ int cluster_ready(const struct syncd *d);
 const char *cluster_host_name(const struct syncd *d, uint32_t host, char *text);
 /* Is the host revoked for good? */
 bool cluster_bans(const struct syncd *d, uint32_t host);
-/* Returns 0 if no host has that name. A revoked host has none, and a live host comes first. */
+/* Returns the id of the host with this name, or 0. Skips revoked hosts, and prefers a live host to
+ * a dead one. */
 uint32_t cluster_host_find(const struct syncd *d, const char *name);
 
 /* The core's callbacks, in env.c. */

@@ -7,8 +7,6 @@
 #include "log.h"
 #include "sync/daemon/daemon.h"
 
-/* Whether this host is in a cluster, and the names of the hosts. */
-
 int cluster_ready(const struct syncd *d)
 {
 	if (d->cluster.sync)

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Collects flow changes from the kernel for replication, from the ring buffer and by full scans. */
+/* Collects flow changes from the kernel for replication, from the ring buffer and by full scans.
+ *
+ * The changes are reported to the core, the cluster's state machine. A move is the migration of a
+ * vport. A share group is a set of vports that share their flows, such as a VRRP pair. A flow's
+ * incarnation counts the reuses of its key. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +26,8 @@
 #define SHARED_MANY_MS	100 /* the same delay, if more than SHARED_MANY flows are busy */
 #define SHARED_MANY	256
 #define TOUCHED_AT_ONCE 1024 /* flows per iteration of the event loop */
-/* Addresses kept for one move. Any more count as refused flows, which fail the move. */
+/* Limit on the addresses that keep_foreign() stores for one move. Any more count as refused flows,
+ * which fail the move. */
 #define FOREIGN_MAX (1 << 20)
 
 struct queued_key {
@@ -114,7 +119,8 @@ static void keep_unended(struct syncd *d, struct datapath_vport *vport)
 	}
 }
 
-/* Keeps an address for datapath_flows_held(), which knows the vport's final addresses. */
+/* Stores the local address of a flow that the kernel refused because the vport does not own that
+ * address. It is checked again once the move has delivered the vport's final addresses. */
 static void keep_foreign(struct datapath_vport *vport, const struct dfw_addr *address)
 {
 	const size_t nr = vport->nr_foreign;
@@ -213,8 +219,9 @@ static void report_index(const struct report *report, const struct dfw_exchange 
 		report->vport->scan_wanted = true;
 }
 
-/* A kill is reported even if a new flow has the key by now. The core may reuse the exchange
- * buffer's slots during a report, so this works on a copy. */
+/* Reports a batch of flows that were read from the kernel. A kill is reported even if a new flow
+ * has the key by now. The core may reuse the exchange buffer during a report, so this works on a
+ * copy. */
 static void report_indices(const struct report *report, const struct queued_key *queued, size_t nr)
 {
 	struct dfw_exchange *cells = report->d->datapath.collected;

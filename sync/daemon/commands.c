@@ -110,7 +110,7 @@ static void on_answers(void *call, json_t *answers)
 	control_done(call, answers);
 }
 
-/* Returns how long another host may take for the operation, which may be NULL. */
+/* Returns how long another host may take to answer. `operation` is NULL for an unknown command. */
 static int64_t ask_timeout_ms(const struct operation *operation)
 {
 	if (!operation)

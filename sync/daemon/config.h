@@ -17,7 +17,8 @@ struct cluster_config {
 	struct arena arena; /* owns the strings */
 	const char *name;
 	const char *address;
-	/* the configured seeds, and the peers from before this start */
+	/* addresses to contact for joining: the configured ones, and those of peers known before
+	 * the restart */
 	const char *seeds[CLUSTER_SEEDS + PEERS_KEPT];
 	size_t nr_seeds;
 	uint32_t replicas;
@@ -25,7 +26,7 @@ struct cluster_config {
 	struct string_list etcd; /* etcd's URLs; empty if the cluster has no etcd */
 };
 
-/* Errors are logged, except -ENOENT for a missing file. */
+/* Reads and validates cluster.json. Errors are logged, except -ENOENT for a missing file. */
 int syncd_config_read(const char *path, struct cluster_config *config);
 void syncd_config_free(struct cluster_config *config);
 

@@ -30,7 +30,8 @@
 #include "sync/daemon/vport_records.h"
 #include "sync/daemon/vports.h"
 
-/* The state of one instance's dfwsyncd, around the core of sync/. One thread runs it all. */
+/* The whole state of dfwsyncd, the daemon that connects a host to its cluster. One thread runs it
+ * all. */
 struct syncd {
 	const char *instance;
 	char run_dir[256];

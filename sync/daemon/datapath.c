@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Connects replication and migration to the kernel's flow tables and to dfwd. */
+/* Connects replication and migration to the kernel's flow tables and to dfwd.
+ *
+ * The core is the cluster's state machine (sync/sync.h), which does no I/O itself. A held vport
+ * blocks its VM's traffic, for example during a migration. A move migrates a vport: the source
+ * sends PREPARE, copies the flows, and then offers the vport to the destination. The kernel reports
+ * flow changes through a ring buffer, and a scan reads a whole flow table. A flow's incarnation
+ * counts the reuses of its key. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -67,7 +73,7 @@ static void put_to_rest(struct datapath_vport *vport)
 	vport->is_busy = false;
 }
 
-/* Finds a vport in order to change it. */
+/* Finds a vport, and schedules it for processing by the event loop. */
 static struct datapath_vport *find_awake(struct syncd *d, struct uuid id)
 {
 	struct datapath_vport *vport = datapath_find(d, id);
@@ -682,8 +688,9 @@ static void follow_prepare(struct syncd *d, struct datapath_vport *vport)
 	}
 }
 
-/* Lets the VM's packets pass before the source has seen the VM go (V11). With libvirt that takes
- * longer than the rest of the move. */
+/* Destination: tells dfwd that the flows are copied, so that the VM's packets may pass before the
+ * source has noticed the VM's departure. With libvirt that takes longer than the rest of the
+ * move. */
 static void follow_copy(struct syncd *d, struct datapath_vport *vport)
 {
 	struct sync_move move = {};
@@ -704,12 +711,13 @@ static bool keeps_off(struct syncd *d, struct datapath_vport *vport, enum vport_
 	if (vport->released)
 		return true;
 	if (!vport->arriving) {
-		/* It was given to another host while dfwd was away. */
+		/* The vport was handed to another host while dfwd was down. */
 		if (role == VPORT_RELEASED)
 			datapath_release(d, vport->id);
 		return role == VPORT_RELEASED;
 	}
-	/* A PREPARE is under way, or was before this start. The source will ask again. */
+	/* A migration is being prepared, or was before the restart. Release the vport unless the
+	 * source asks again in time. */
 	if (vport->prepare == PREPARE_NONE && !vport->left_over_ms)
 		vport->left_over_ms = d->loop.now_ms + LEFT_OVER_MS;
 	return true;
@@ -766,7 +774,7 @@ static void end_flow(struct syncd *d, uint32_t slot, const struct dfw_flow_key *
 	flow_exchange_put(exchange, slot, &end, 0);
 }
 
-/* Retries ending the flows that other CPUs held in the last turn. */
+/* Retries removing the flows that other CPUs had locked in the last iteration. */
 static void end_unended(struct syncd *d, struct datapath_vport *vport)
 {
 	size_t nr = vport->unended.end - vport->unended.begin;
@@ -832,7 +840,8 @@ void datapath_flow_share(void *data, struct uuid id, const struct flow_record *r
 			    how == SHARE_JOIN ? flow_exchange_join : flow_exchange_put);
 }
 
-/* Prefixes do not count, since an address in a shared prefix belongs to the VM that uses it. */
+/* Whether the vport has exactly this address. Shorter prefixes do not count, since an address in a
+ * shared prefix belongs to the VM that uses it. */
 static bool lists_address(const struct vport_spec *spec, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < spec->nr_addresses; i++)
@@ -1087,7 +1096,8 @@ static void add_member_address(void *data, const struct member_record *member)
 	entry->value = arena_strdup(all->arena, member->address);
 }
 
-/* Tells dfwd where the members and etcd listen, for its lockout check. */
+/* Tells dfwd where the members and etcd listen, so that it can detect a policy that would cut this
+ * host off from them. */
 static void tell_endpoints(struct syncd *d)
 {
 	const struct cluster_config *config = &d->cluster.config;

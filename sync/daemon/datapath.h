@@ -21,7 +21,13 @@ struct syncd;
  *
  *   - If the core does not call a vport active, the kernel holds it or dfwd was asked to.
  *   - No change goes unseen: a vport is first watched, then activated, then scanned.
- */
+ *
+ * The core is the cluster's state machine (sync/sync.h), which does no I/O itself. A held vport
+ * blocks its VM's traffic, for example during a migration. A watched vport reports its flow changes
+ * through a ring buffer, and a scan reads its whole flow table. A move is a migration. A vport's
+ * epoch is a fencing token that rises with each change of owner. A share group is a set of vports
+ * that share their flows, such as a VRRP pair. A flow's incarnation counts the reuses of its
+ * key. */
 
 enum watch_state {
 	WATCH_OFF = 0,
@@ -40,7 +46,7 @@ enum pause_state {
 enum prepare_state {
 	PREPARE_NONE = 0,
 	PREPARE_ASKED = 1,
-	PREPARE_DONE = 2, /* `prepared` has the answer */
+	PREPARE_DONE = 2, /* dfwd has answered, and its status is in `prepared` */
 };
 
 /* A FIFO of the keys of flows whose changes must be read from the kernel. */
@@ -61,26 +67,27 @@ struct retry {
 /* A vport of this host, or one that is about to arrive. */
 struct datapath_vport {
 	struct uuid id;
-	uint32_t slot; /* DFW_MAX_VPORTS: not known */
+	uint32_t slot; /* its index in the kernel's maps; DFW_MAX_VPORTS: not known */
 	uint32_t maps; /* dfwd changes this number when it replaces the maps */
-	bool here;     /* dfwd has reported it */
+	bool here;     /* dfwd has reported that the vport exists on this host */
 	bool attached;
 	bool went; /* handed over, and its device has gone since */
 	bool held;
-	bool missed_packets; /* its VM had sent before the device was enforced */
+	bool missed_packets; /* its VM sent packets before the filter was attached */
 	bool seen;	     /* the vport is held, but its VM has sent packets, so it runs here */
 	bool asks;	     /* newly added, and held until the cluster confirms its ownership */
-	bool arriving;	     /* made by vport-prepare */
-	bool released;	     /* vport-release left it held, since its device exists */
-	bool returned;	     /* the vport had migrated away, and its VM is back */
-	bool copied;	     /* dfwd was told that all its flows are here */
+	bool arriving;	     /* created for an incoming migration */
+	/* this host has given it up, but keeps it held while its device exists */
+	bool released;
+	bool returned; /* the vport had migrated away, and its VM is back */
+	bool copied;   /* dfwd was told that all its flows are here */
 
 	uint64_t was_active; /* last active epoch, according to dfwd; 1: none */
 
-	/* Activation that dfwd has not confirmed; epoch 0: none. */
+	/* The epoch of an activation that dfwd has not confirmed yet; 0: none. */
 	uint64_t epoch;
 	bool activate_asked;
-	json_t *final; /* the description that the source has handed over, or NULL */
+	json_t *final; /* the vport's configuration from the source of its migration, or NULL */
 	bool release_wanted, release_asked;
 
 	uint8_t prepare; /* enum prepare_state */
@@ -102,10 +109,12 @@ struct datapath_vport {
 	bool scan_wanted, scanning;
 	int64_t scan_ms; /* earliest start of the scan */
 	struct flow_walk walk;
-	bool walks_auxiliary;	 /* the scan is at the auxiliary entries, which precede the flows */
-	struct key_queue urgent; /* flows whose state has changed */
+	/* the scan is in its first pass, over entries such as expectations and DNS names */
+	bool walks_auxiliary;
+	struct key_queue urgent;  /* flows whose state has changed */
 	struct key_queue touched; /* flows that have only seen traffic */
-	/* Flows that could not be ended because another CPU held them. Collecting waits. */
+	/* Flows that could not be removed because another CPU had locked them. No changes are
+	 * collected until they are gone. */
 	struct key_queue unended;
 
 	struct retry retries[RETRIES];
@@ -114,7 +123,8 @@ struct datapath_vport {
 
 	/* Flows that could not be put into the kernel since the vport was prepared. */
 	uint64_t full, refused, failed;
-	/* The local addresses of further flows, which the vport did not own when they came. */
+	/* The local addresses of imported flows that the kernel refused because the vport did not
+	 * own the address. */
 	struct dfw_addr *foreign;
 	size_t nr_foreign, foreign_capacity;
 
@@ -123,7 +133,7 @@ struct datapath_vport {
 };
 
 struct datapath {
-	struct datapath_vport **vports; /* by id */
+	struct datapath_vport **vports; /* sorted by id */
 	size_t nr_vports;
 	/* The vports that may have work to do. The event loop skips all others. */
 	LIST_HEAD(, datapath_vport) busy;
@@ -131,15 +141,16 @@ struct datapath {
 	struct flow_exchange exchange;
 	struct dfw_exchange collected[DFW_EXCHANGE_MAX];
 	struct change_ring ring;
-	int tombstones;		  /* descriptor of the map of killed flows */
-	bool open;		  /* the exchange buffer, ring and tombstone map are open */
-	bool tombstones_wanted;	  /* read that map, since the ring may have missed a killed flow */
+	int tombstones; /* descriptor of the map of killed flows */
+	bool open;	/* the exchange buffer, ring and tombstone map are open */
+	/* `tombstones` must be read, since the ring may have lost a kill */
+	bool tombstones_wanted;
 	bool adding;		  /* the core is adding a vport that dfwd already has */
 	bool endpoints_changed;	  /* dfwd lacks the members' present names and addresses */
 	int64_t endpoints_ms;	  /* earliest time to send them to dfwd */
 	bool member_reported;	  /* dfwd knows that this host is a member */
 	uint64_t losses;	  /* the ring's count of losses, as last read */
-	uint64_t losses_reported; /* rescans that they led to */
+	uint64_t losses_reported; /* number of rescans caused by such losses */
 	int64_t ring_ms;	  /* when to read the ring next; 0: when it is readable */
 	uint64_t reports;	  /* number of flow versions assigned */
 	uint64_t turns;		  /* how often a vport has been processed */

@@ -115,7 +115,7 @@ static int replace_damaged(struct disk *disk, const char *path)
 	if (r < 0)
 		return r;
 	for (size_t i = 0; nr_tables > 0 && i < ARRAY_SIZE(tables); i++) {
-		/* This confines a read error to its table. */
+		/* A nested transaction confines a read error to this table. */
 		_cleanup_transaction_ struct db_transaction attempt = {};
 
 		if (db_begin(damaged, DB_READ, &attempt) == 0)
@@ -313,7 +313,7 @@ static void cache_object(struct disk *disk, const struct digest *name, const voi
 	disk->nr_objects++;
 }
 
-/* A damaged object counts as missing. */
+/* Loads a policy object into the cache. A damaged one is deleted, so that it is fetched again. */
 static int read_object(struct disk *disk, const struct digest *name)
 {
 	const struct db_value key = DB_BLOB(name, sizeof(*name));

@@ -11,7 +11,10 @@
 struct syncd;
 
 /* dfwsyncd's access to sync.db. Unless noted, a write is durable when its function returns, and
- * errors are those of <db.h>. */
+ * errors are those of <db.h>.
+ *
+ * The cluster log is the replicated, signed log of operators' changes. A policy object is the text
+ * of one policy revision, named by its hash. */
 
 #define DISK_OBJECTS 16 /* policy objects cached in memory */
 
@@ -38,8 +41,8 @@ int disk_open(struct syncd *d);
 void disk_turn(struct syncd *d);
 void disk_close(struct syncd *d);
 
-/* Counts this start on disk, and raises *incarnation to its number. A lost count begins again,
- * until the other hosts correct it. */
+/* Increments the restart counter on disk, to above *incarnation, and returns it there. If the
+ * counter was lost, it starts again, until other hosts report a higher value. */
 int disk_next_incarnation(struct disk *disk, uint32_t *incarnation);
 
 /* Removes everything but the count of starts, after the host has left its cluster. */
@@ -49,14 +52,17 @@ void disk_forget(struct disk *disk);
  * disk_log_mark_applied() was called after the line was stored. */
 int disk_log_each(struct disk *disk, void (*each)(void *data, const char *line, bool applied),
 		  void *data);
-/* Appends all lines or none. This works on a full disk, so that a block can be stored. */
+/* Appends all lines or none. This works on a full disk, so that an operator can still block an
+ * address. */
 int disk_log_append(struct disk *disk, const struct string_list *lines);
 /* Replaces all lines, and marks them as applied. */
 int disk_log_replace(struct disk *disk, const struct string_list *lines);
-/* Does not sync: if the mark is lost, the next start only repeats some changes. */
+/* Marks all stored lines as applied, without fsync: if that is lost, the next start only repeats
+ * some changes. */
 int disk_log_mark_applied(struct disk *disk);
 
-/* -ENOENT: none was followed yet. Other errors are logged. */
+/* Reads the saved manifest, which names the cluster's active and prepared policy, and the host that
+ * wrote it. -ENOENT: none is saved. Other errors are logged. */
 int disk_manifest_read(const struct disk *disk, struct manifest *manifest, uint32_t *writer);
 int disk_manifest_write(const struct disk *disk, const struct manifest *manifest, uint32_t writer);
 

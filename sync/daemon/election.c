@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Elects the policy's writer through etcd. The winner makes the same signed takeover as `dfwctl
- * cluster takeover`, and the other hosts follow only that. See "etcd" in docs/sync-design.md. */
+ * cluster takeover`, and the other hosts follow only that. See "etcd" in docs/sync-design.md.
+ *
+ * The writer is the one host that publishes policies, and each takeover begins a new term. The
+ * leader key in etcd names the elected host and its term. */
 #include <errno.h>
 #include <unistd.h>
 
@@ -22,7 +25,8 @@ static bool key_is_valid(struct syncd *d, const struct etcd_key *key, uint32_t t
 {
 	if (!key->host || !key->lease)
 		return false;
-	/* This host does not lead, so it has written the key before a restart or a resignation. */
+	/* The key names this host, which is not the leader, so it is left over from before a
+	 * restart or a resignation. */
 	if (key->host == d->cluster.host)
 		return false;
 	if (cluster_bans(d, key->host))

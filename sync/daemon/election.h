@@ -16,7 +16,7 @@ struct syncd;
  */
 struct election {
 	struct etcd *etcd; /* NULL: the cluster has no etcd */
-	int64_t vacant_ms; /* since when this host sees no valid key; 0: it sees one */
+	int64_t vacant_ms; /* since when etcd has had no valid leader key; 0: it has one */
 };
 
 /* Connects to etcd, if it is configured. Returns 0 or fail(). */
@@ -25,7 +25,8 @@ void election_stop(struct syncd *d);
 /* Called once per event loop iteration. */
 void election_turn(struct syncd *d);
 
-/* May the writer begin a new generation? With etcd only while it holds the lease. */
+/* Whether the election allows this host to publish a policy. Always true without etcd; otherwise
+ * only while the host has the leader's lease. */
 bool election_permits_writing(const struct syncd *d);
 /* Explains by fail() why this host may not write the policy. Returns a negative errno. */
 int election_refuse_writing(const struct syncd *d);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The core's callbacks. Each forwards to the file that does the work. */
+/* The callbacks of the cluster's state machine. Each forwards to the file that does the work. */
 #include <errno.h>
 
 #include <sodium.h>

@@ -28,7 +28,8 @@
 
 /* ---- Records --------------------------------------------------------------------------------- */
 
-/* The datapath's clock is coarse and may be slightly ahead. */
+/* Returns the time since the flow's last packet. The datapath's clock is coarse and may be slightly
+ * ahead. */
 static uint64_t idle_ms(const struct dfw_flow *flow, uint64_t now_ns)
 {
 	int64_t ns = (int64_t)(now_ns - flow->last_seen_ns);
@@ -36,8 +37,8 @@ static uint64_t idle_ms(const struct dfw_flow *flow, uint64_t now_ns)
 	return ns > 0 ? (uint64_t)ns / NS_PER_MS : 0;
 }
 
-/* Is the flow's payload parsed for ports or names? The next host decides that again by its rules,
- * and resumes the parsing. */
+/* Whether this is an FTP, SIP or DNS connection whose payload a helper parses. The receiving host
+ * decides that again by its own rules, and resumes the parsing. */
 static bool is_control(const struct dfw_flow_key *key, const struct dfw_flow *flow)
 {
 	uint16_t port = flow->initiator == DFW_OUT ? key->remote_port : key->local_port;
@@ -119,7 +120,8 @@ static uint32_t offered_end(const struct dfw_leg *sender, const struct dfw_leg *
 	return (int32_t)(sender->max_end - max) > 0 ? max : sender->max_end;
 }
 
-/* The ends may have sent more since the copy was made: allow up to DFW_RESYNC_WINDOW. */
+/* Widens the tracked TCP windows by DFW_RESYNC_WINDOW, since the endpoints may have sent more after
+ * the flow was copied. */
 static void mark_resync(struct dfw_flow *flow, uint64_t now_ns)
 {
 	for (int leg = 0; leg < DFW_LEGS; leg++) {
@@ -166,8 +168,9 @@ int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct d
 
 /* ---- The program `exchange` ------------------------------------------------------------------ */
 
-#define TRIES	     5
-#define TRY_AGAIN_US 200 /* doubled each time: the kernel fills its pools meanwhile */
+#define TRIES 5
+/* retry delay, doubled each time, for the kernel to refill its memory pools */
+#define TRY_AGAIN_US 200
 
 int flow_exchange_open(struct flow_exchange *exchange, int program, int array)
 {
@@ -323,7 +326,7 @@ int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
 
 /* ---- Tombstones ------------------------------------------------------------------------------ */
 
-#define TOMBSTONES_PART 1024 /* more than one hash bucket holds */
+#define TOMBSTONES_PART 1024 /* entries per batch lookup; must exceed the size of a hash bucket */
 
 struct tombstone_part {
 	struct dfw_tombstone_key keys[TOMBSTONES_PART];

@@ -13,8 +13,9 @@
 #include "api/pins/flow_table.h"
 #include "sync/messages.h"
 
-/* Moves flows between the kernel and records. Uses descriptors from dfwd and needs no
- * capability. */
+/* Transfers flows between the kernel's tables and the records that hosts replicate. Requests are
+ * batched in a memory-mapped array of cells, which the BPF program `exchange` executes. All
+ * descriptors come from dfwd, so no capability is needed. */
 
 /* Converts a flow to a record; times become ages. The caller sets epoch and version. */
 void flow_to_record(const struct dfw_flow_key *key, const struct dfw_flow *flow, bool half_open,
@@ -29,7 +30,7 @@ int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct d
 struct flow_exchange {
 	int program; /* descriptor of the BPF program; closed with the exchange */
 	struct dfw_exchange *cells;
-	size_t nr;   /* in use, waiting for flow_exchange_flush */
+	size_t nr;   /* number of requests in `cells` that wait for flow_exchange_flush */
 	size_t left; /* after a flush: the first `left` slots have failed every retry */
 	uint32_t slot;
 	/* Failed requests since the caller last cleared these counters. */
@@ -49,14 +50,14 @@ void flow_exchange_close(struct flow_exchange *exchange);
  * flow_exchange_flush before relying on the result. Returns -EBADMSG like flow_from_record. */
 int flow_exchange_put(struct flow_exchange *exchange, uint32_t slot,
 		      const struct flow_record *record, uint64_t now_ns);
-/* Like flow_exchange_put, for a vport of a share group that passes packets meanwhile. Merges the
- * record into an existing flow and never creates one. */
+/* Like flow_exchange_put, but merges the record into an existing flow, and never creates one. It is
+ * for an active vport that shares its flows with others, as in a VRRP pair. */
 int flow_exchange_join(struct flow_exchange *exchange, uint32_t slot,
 		       const struct flow_record *record, uint64_t now_ns);
 int flow_exchange_flush(struct flow_exchange *exchange);
 
-/* Collects the flows of at most DFW_EXCHANGE_MAX keys into `cells`. Each `result` is DONE (`flow`
- * is valid), NONE (the flow is gone) or BUSY (its marks are still set; try again). */
+/* Reads the flows of at most DFW_EXCHANGE_MAX keys into `cells`. Each `result` is DONE (`flow` is
+ * valid), NONE (the flow is gone) or BUSY (it is still flagged as changed; try again). */
 int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
 			  const struct dfw_flow_key *keys, size_t nr);
 

@@ -10,7 +10,8 @@
 #include "sync/daemon/forward.h"
 
 #define LONGEST_MS 70000 /* longer than any command waits */
-/* The writer's answer and the wait for this host together stay below CLIENT_REPLY_MS. */
+/* Timeouts for the writer's answer, and then for this host to enforce the policy. Their sum is
+ * below the client's timeout, CLIENT_REPLY_MS. */
 #define WRITER_MS  24000
 #define REALISE_MS 5000
 

@@ -11,7 +11,7 @@
  * the other host of a move (moves.h).
  */
 
-/* The owner of the vport of this name, by the registry; 0: none, or this host. */
+/* Returns the id of the host that owns the named vport, or 0 if that is unknown or this host. */
 uint32_t forward_owner(const struct syncd *d, const char *name);
 /* Runs the request on `host`; the call gets its reply. An error is logged and returned, and leaves
  * the call unanswered. */

@@ -1,6 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes new policy generations to the cluster's store, has dfwd prepare and activate them, and
- * waits until the hosts enforce them. */
+ * waits until the hosts enforce them.
+ *
+ * A generation is a numbered revision of the policy, stored as objects that are named by their
+ * hashes. Hosts first prepare (compile) it, and then flip to it (activate it). The writer is the
+ * one host that publishes generations, and its manifest names the active and the prepared one. Each
+ * change of writer begins a new term. The core is the cluster's state machine (sync/sync.h), which
+ * does no I/O itself. The cluster log is the replicated, signed log of operators' changes. */
 #include <errno.h>
 #include <string.h>
 #include <time.h>
@@ -65,13 +71,16 @@ static void on_generation_prepared(void *data, int status, const struct dfwd_rep
 		remember_error(d, step->generation, reply);
 	else
 		forget_error(&d->generations);
-	/* An earlier flip of this number may have had another object. */
+	/* Forget the last flip's result: it may have been for another policy with the same
+	 * number. */
 	if (d->generations.flip.state == STEP_DONE)
 		d->generations.flip.state = STEP_NONE;
 	step_end(d, step, status);
 }
 
-/* The manifest may have gone back to the generation that the core takes for the active one. */
+/* Tells the core if dfwd has activated a policy that the manifest no longer names. The manifest may
+ * have reverted during the flip, and the core would assume that the old policy is still
+ * enforced. */
 static void report_stray_flip(struct syncd *d, const struct policy_step *flip)
 {
 	struct manifest manifest;
@@ -164,7 +173,8 @@ int generations_flip(struct syncd *d, uint32_t generation)
 
 /* ---- dfwd's generation ----------------------------------------------------------------------- */
 
-/* Compares the object too, since the host numbered its own generations before it joined. */
+/* Whether dfwd enforces this generation. Compares the hash too, since the host numbered its own
+ * generations before it joined. */
 static bool generation_activated(const struct syncd *d, const struct generation *generation)
 {
 	char object[DIGEST_TEXT_LEN];
@@ -233,14 +243,14 @@ uint32_t generations_behind(const struct syncd *d, const struct host_info *info)
 
 /* ---- Waiting for hosts ----------------------------------------------------------------------- */
 
-/* A command that is answered when a generation is realised. */
+/* A command that is answered when a generation is enforced. */
 struct wait {
 	struct control_call *call;
 	uint32_t generation;
-	bool all;      /* on all live hosts; else on this one */
+	bool all;      /* wait for all live hosts, instead of only this one */
 	bool takeover; /* it waits for the cluster log instead, and then takes over */
 	int64_t deadline_ms;
-	json_t *result; /* members of the answer */
+	json_t *result; /* the reply so far; for a takeover, its arguments */
 	struct wait *next;
 };
 
@@ -306,8 +316,9 @@ static struct policy_rollout list_hosts(const struct syncd *d, struct arena *are
 	return hosts.rollout;
 }
 
-/* Invariant P6: a writer first learns the live hosts' entries. A stolen host can always claim more,
- * so the wait ends at `until_ms`, unless this host has not met any other yet. */
+/* Whether a writer must still wait for the live hosts' cluster log entries. A compromised host
+ * could always pretend to have more, so the wait ends at `until_ms`, or later if this host has only
+ * just started. */
 static bool still_learns(const struct syncd *d, int64_t until_ms)
 {
 	return !cluster_log_caught_up(d) &&
@@ -332,7 +343,8 @@ static void find_newest_host(void *data, const struct member_record *member)
 	newest->generation = info.active;
 }
 
-/* Another host may enforce a generation that this host's cluster log lacks. */
+/* Makes this host the writer. Without `force`, refuses if another host enforces a generation that
+ * our cluster log lacks. */
 static int become_writer(struct syncd *d, struct control_call *call, bool force)
 {
 	struct newest_host newest = {.d = d, .generation = next_generation_number(d) - 1};
@@ -463,7 +475,7 @@ struct apply {
 	json_t *request;  /* the arguments of policy-publish */
 	uint32_t checked; /* the generation that dfwd had at its check */
 	enum apply_state {
-		APPLY_CHECKING, /* dfwd of this host looks at it */
+		APPLY_CHECKING, /* the local dfwd is validating the policy */
 		APPLY_READY,
 		APPLY_ENDED,
 	} state;
@@ -576,8 +588,9 @@ static int inherit_policy(struct syncd *d, struct control_call *call, struct are
 }
 SYNCD_SERVES(policy_inherit, inherit_policy);
 
-/* If dfwd had an older generation at its check, the rules with `for` keep the starts that the
- * store's active generation has. -EAGAIN: that generation has not arrived yet. */
+/* Keeps time-limited rules (`for`) from restarting: if dfwd checked the policy against an older
+ * generation, copies their start times from the cluster's active one. -EAGAIN: that generation has
+ * not arrived yet. */
 static int keep_starts(const struct apply *apply, const struct generation *active)
 {
 	json_t *starts = json_object_get(apply->object, "started");
@@ -606,9 +619,9 @@ static bool is_stale(const struct apply *apply, const struct generation *active)
 		      digest_format(&active->objects[0], object)) != 0;
 }
 
-/* Whether the store has these texts as its last word. Texts with a commit-confirm do not count:
- * they may have gone back, and applying them again confirms them. After a fork, applying the active
- * texts again answers it. */
+/* Whether the policy equals the cluster's latest, so that no new generation is needed. A policy
+ * with commit-confirm never counts: it may have been reverted, and applying it again confirms it.
+ * Nor does any after the history has forked, since applying it again resolves the fork. */
 static bool is_unchanged(const struct apply *apply)
 {
 	_cleanup_json_ json_t *active = NULL;
@@ -624,7 +637,8 @@ static bool is_unchanged(const struct apply *apply)
 	return active && !json_object_get(active, "confirm") && bundle_equal(active, apply->object);
 }
 
-/* Invariant P7: the object names its term and its parent. */
+/* Records the writer's term and the previous policy's hash in the object, so that forks of the
+ * history can be detected. */
 static void place_in_ancestry(const struct apply *apply)
 {
 	const struct syncd *d = apply->d;
@@ -662,7 +676,7 @@ static int write_generation(struct apply *apply, const struct generation *active
 	return r;
 }
 
-/* Ends the apply, or leaves it for another try. */
+/* Tries to publish the checked policy. If that must wait, leaves it for a retry. */
 static void commit(struct apply *apply)
 {
 	struct syncd *d = apply->d;

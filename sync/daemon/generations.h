@@ -12,7 +12,13 @@ struct dfwd_hello;
 struct syncd;
 
 /* Prepares and flips the cluster's policy generations in dfwd, as the core asks. Also applies new
- * generations from this host, and waits until other hosts have them. */
+ * generations from this host, and waits until other hosts have them.
+ *
+ * The core is the cluster's state machine (sync/sync.h), which does no I/O itself. A generation is
+ * a numbered revision of the policy, stored as objects that are named by their hashes. Hosts first
+ * prepare (compile) it, and then flip to it (activate it). The writer is the one host that
+ * publishes generations, and its manifest names the active and the prepared one. The cluster log is
+ * the replicated, signed log of operators' changes. */
 
 enum step_state {
 	STEP_NONE,
@@ -33,10 +39,10 @@ struct generations {
 	json_t *error;
 	uint32_t flipped; /* the last generation flipped since this start, and when */
 	int64_t flipped_us;
-	/* From dfwd's hello: its active generation, and the highest that it has seen. */
+	/* dfwd's active generation, and the highest that it had seen when it connected. */
 	uint32_t dfwd_generation, dfwd_last;
 	char dfwd_object[DIGEST_TEXT_LEN];
-	struct generation written; /* the last one that this host has put into the store */
+	struct generation written; /* the last generation that this host has published */
 	struct apply *applies;
 	struct wait *waits;
 };
@@ -44,7 +50,7 @@ struct generations {
 /* Called when the core or dfwd has started. */
 void generations_start(struct syncd *d);
 void generations_on_hello(struct syncd *d, const struct dfwd_hello *hello);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void generations_turn(struct syncd *d);
 void generations_free(struct syncd *d);
 
@@ -59,21 +65,21 @@ uint32_t generations_behind(const struct syncd *d, const struct host_info *info)
 int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* Returns the host that writes the next generation. */
 uint32_t generations_writer(const struct syncd *d);
-/* The operation policy-inherit: a generation from before the cluster enters its cluster log. */
+/* The operation policy-inherit: adds a generation from before `cluster init` to the cluster log. */
 int syncd_policy_inherit(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* The operation policy-publish: its texts become a generation of all hosts. The call is answered
  * when that is active here. An error is logged and returned, and leaves the call unanswered. */
 int syncd_policy_publish(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* Like syncd_policy_publish(), and fails unless this host is the writer. */
 int generations_apply(struct syncd *d, struct control_call *call, const json_t *arguments);
-/* The command policy-wait: {"generation", "ms"}; answered when all live hosts have realised it,
- * or the time is over. */
+/* The operation policy-wait, with the arguments {"generation", "ms"}. It is answered when all live
+ * hosts enforce the generation, or at the timeout. */
 int syncd_policy_wait(struct syncd *d, struct control_call *call, const json_t *arguments);
-/* Answers the call with `result` when this host has its "generation", or after `ms`. Takes the
- * reference. Returns 0 or fail(). */
+/* Answers the call with `result` once this host enforces the generation named in it, or after `ms`.
+ * Takes ownership of `result`. Returns 0 or fail(). */
 int generations_await(struct syncd *d, struct control_call *call, int64_t ms, json_t *result);
 
-/* Returns why this host cannot realise the cluster's generation, or NULL. */
+/* Returns why this host cannot enforce the cluster's generation, or NULL. */
 const char *generations_error(const struct syncd *d);
 /* Time since the last flip; -1: none since this start. */
 int64_t generations_flipped_ago_us(const struct syncd *d);

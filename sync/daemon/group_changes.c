@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Records blocks and run-time group members in the cluster log, and hands them to dfwd. */
+/* Records blocks (blocked addresses) and the run-time members of address groups in the cluster log,
+ * and hands them to dfwd. The cluster log is the replicated, signed log of operators' changes. The
+ * writer is the one host that publishes policies. */
 #include <errno.h>
 #include <time.h>
 
@@ -13,9 +15,9 @@
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 
-#define ADDED_MEMBERS_MAX 20000 /* in one entry, and in one request to dfwd */
+#define ADDED_MEMBERS_MAX 20000 /* members per log entry, and per request to dfwd */
 #define RETRY_MS	  5000
-#define SKEW_MIN_S	  3 /* a smaller difference of clocks may be the time that a request took */
+#define SKEW_MIN_S	  3 /* smaller clock skew is ignored, since it may be only network delay */
 
 RECORD_DEFINE(members_entry, MEMBERS_ENTRY_FIELDS);
 
@@ -25,7 +27,8 @@ static const struct entry_dict *logged_members(const struct syncd *d, const char
 	return dict_get(&d->log.set.members, group);
 }
 
-/* Fills the empty list with the members that hold now. `until` is 0 for a permanent one, else 1. */
+/* Fills the empty list with the group's unexpired members. `until` is 0 for a permanent one, else
+ * 1. */
 static void list_members(const struct syncd *d, const char *group, struct prefix_list *list)
 {
 	const int64_t now = time(NULL);
@@ -120,7 +123,7 @@ SYNCD_SERVES(record_compare, compare_with_log);
 
 /* ---- dfwd's answers -------------------------------------------------------------------------- */
 
-/* Marks the members that hold at `now` as changed, so that dfwd gets them again. */
+/* Marks the members that are unexpired at `now` as changed, so that dfwd gets them again. */
 static void repeat_group(struct syncd *d, const char *group, int64_t now, bool only_timed)
 {
 	struct changed_groups *changed = &d->log.set.changed;
@@ -175,7 +178,7 @@ static void copy_changes(struct changed_groups *to, const char *group,
 		changed_groups_add(to, group, dict_key(until), *until);
 }
 
-/* Returns changes to those that dfwd lacks. */
+/* Puts undelivered changes back into the queue for dfwd. */
 static void put_back(struct syncd *d, const struct changed_groups *taken)
 {
 	dict_for_each (members, taken)
@@ -270,8 +273,9 @@ void group_changes_correct_skew(struct syncd *d, const struct awaited_change *aw
 	repeat_group(d, awaited->group, awaited->now, true);
 }
 
-/* A member that has a later expiry on this host keeps that, unless the cluster has shortened its
- * own. `previous` is the member's value in entries.changed. */
+/* Decides whether an expiry that dfwd already has survives the update. A later one does, unless the
+ * cluster has shortened the member's lifetime. `previous` is the expiry in the log before the
+ * change. */
 static enum expiry_kept expiry_to_keep(int64_t previous, uint32_t until)
 {
 	if (previous == INT64_MAX)

@@ -2,8 +2,9 @@
 #ifndef SYNC_DAEMON_GROUP_CHANGES_H
 #define SYNC_DAEMON_GROUP_CHANGES_H
 
-/* The blocks and run-time members of groups in the cluster log: records them, and gives them to
- * dfwd. See "Blocks and members of groups" in docs/sync-design.md. */
+/* Records blocked addresses and the run-time members of address groups in the cluster log, and
+ * passes them on to dfwd. The cluster log is the replicated, signed log of operators' changes. See
+ * "Blocks and members of groups" in docs/sync-design.md. */
 
 #include "api/ops/changes.h"
 #include "sync/entries.h"
@@ -20,20 +21,21 @@ RECORD_DECLARE(members_entry, MEMBERS_ENTRY_FIELDS);
 
 /* What dfwd has last answered about a group. */
 struct group_delivery {
-	bool skipped;	 /* its policy lacked the group */
-	char error[160]; /* "": none */
+	bool skipped;	 /* dfwd's policy has no such group */
+	char error[160]; /* why dfwd has not applied the change; "": no error */
 };
 
 struct group_changes {
-	/* Parts of entries.changed. */
+	/* Changed members that were taken from the log's queue for delivery to dfwd. */
 	struct changed_groups sent;    /* dfwd has not answered yet */
 	struct changed_groups retries; /* dfwd has failed; they wait, while new ones go ahead */
 	int64_t retry_ms;
 	DICT_OF(struct group_delivery) groups;
-	bool repeat;	 /* dfwd may lack any member */
-	bool recount;	 /* its policy has changed, and perhaps its groups */
-	bool recounting; /* the request under way asks for them */
-	/* The entries of this author since this time get so many seconds added to their times. */
+	bool repeat;	 /* send all members again, since dfwd may have lost some */
+	bool recount;	 /* the policy has changed, so ask dfwd which groups it has now */
+	bool recounting; /* the pending request asks that */
+	/* Corrects clock skew: `seconds` is added to the expiry of entries that the host `author`
+	 * has signed from `since` on. */
 	struct clock_skew {
 		int64_t author, since, seconds;
 	} skew;
@@ -42,13 +44,13 @@ struct group_changes {
 
 /* Appends the update to the log. `who` may be NULL. Returns 0 or fail(). */
 int group_changes_append(struct syncd *d, const struct group_update *update, const char *who);
-/* Lets the members of a fresh change stay for their whole time, although this host's clock is
- * `seconds` ahead of the author's. */
+/* Extends the expiry of newly added members, so that they last their full duration although this
+ * host's clock is `seconds` ahead of the author's. */
 void group_changes_correct_skew(struct syncd *d, const struct awaited_change *awaited,
 				int64_t seconds);
 /* Returns 0 if dfwd enforces the log's members of the group, -EINPROGRESS, or fail(). */
 int group_changes_progress(const struct syncd *d, const char *group);
-/* Once in each turn of the loop. */
+/* Called once per event loop iteration. */
 void group_changes_turn(struct syncd *d);
 void group_changes_stop(struct syncd *d);
 

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Limits the number and the age of unauthenticated TCP connections to dfwsyncd. */
+/* Limits the number and the age of unauthenticated TCP connections to dfwsyncd.
+ *
+ * Hosts talk over two planes: one for small datagrams that may be lost, and the bulk plane for
+ * large, ordered frames. Each plane has its own TCP port. */
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
@@ -53,7 +56,8 @@ struct limiter {
 	 * placeholder `nothing`. */
 	int nothing, hand;
 	int listeners[LIMITER_PLANES]; /* nanomsg's listening sockets; -1: not found yet */
-	int signals;		       /* -1: see limiter_listen() */
+	/* signalfd that announces new connections; -1 before limiter_listen() */
+	int signals;
 	uint64_t signals_seen;
 	struct tcp_connection *connections; /* by descriptor */
 	int *accepted; /* descriptors of the connections found by the current scan */
@@ -137,8 +141,8 @@ static void keep_alive(int fd)
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &nr, sizeof(nr));
 }
 
-/* nanomsg may close the descriptor and reuse its number at any time. So this checks and shuts down
- * a duplicate, which cannot change. */
+/* Shuts a connection down. nanomsg may close the descriptor and reuse its number at any time, so
+ * this works on a duplicate, which cannot change. */
 static bool locks_out(struct limiter *limiter, int fd)
 {
 	static const struct linger at_once = {.l_onoff = 1};
@@ -202,7 +206,8 @@ static void look_at_all(struct limiter *limiter, int64_t now)
 
 /* ---- Signals --------------------------------------------------------------------------------- */
 
-/* epoll cannot serve here: it drops the event if nanomsg's thread accepts the connection first. */
+/* Learns of new connections by SIGIO. epoll would drop the event if nanomsg's thread accepted the
+ * connection first. */
 int limiter_listen(struct limiter *limiter, int64_t now)
 {
 	const struct f_owner_ex owner = {F_OWNER_TID, gettid()};

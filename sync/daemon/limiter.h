@@ -34,7 +34,7 @@
 
 #define LIMITER_PLANES	   2
 #define LIMITER_HOST	   8	/* connections per port from an address, for each host there */
-#define LIMITER_UNKNOWN	   2	/* ... from any other address */
+#define LIMITER_UNKNOWN	   2	/* connections per port from any other address */
 #define LIMITER_UNKNOWN_MS 5000 /* lifetime of an unauthenticated peer's connection */
 
 struct limiter_counters {

@@ -16,7 +16,8 @@
 
 struct dfwd_request {
 	uint64_t id;
-	const struct value_type *result; /* NULL: the result is only passed on */
+	/* the type to decode the result as; NULL: it is forwarded undecoded */
+	const struct value_type *result;
 	dfwd_answer *answer;
 	void *data;
 	struct dfwd_request *next;

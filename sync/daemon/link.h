@@ -13,7 +13,7 @@ struct syncd;
 
 struct dfwd_reply {
 	struct rpc_reply envelope;
-	const void *result; /* after a success of dfwd_call(): the operation's record */
+	const void *result; /* the decoded result, if dfwd_call() has succeeded */
 	const int *fds;
 	size_t nr_fds;
 };
@@ -36,8 +36,9 @@ struct dfwd_link {
 	struct dfwd_request *first, *last; /* unanswered, in order */
 };
 
-/* Call it before privileges are dropped. `lost` is called when dfwd has gone. The `sender` of a
- * notice's call is its struct link_packet. */
+/* Listens for dfwd's connection; call it before privileges are dropped. `notices` handles dfwd's
+ * notifications, and finds the struct link_packet in each call's `sender`. `lost` is called when
+ * dfwd disconnects. */
 int dfwd_link_open(struct syncd *d, const struct rpc_service *notices,
 		   void (*lost)(struct syncd *d));
 void dfwd_link_close(struct syncd *d);
@@ -56,7 +57,7 @@ bool dfwd_is_silent(const struct syncd *d);
 	dfwd_call_row(d, &operation_##name, (const arguments_of_##name *){arguments}, answer, data)
 int dfwd_call_row(struct syncd *d, const struct operation *operation, const void *arguments,
 		  dfwd_answer *answer, void *data);
-/* Likewise, for the request of another host, whose role has been checked. */
+/* Like dfwd_call(), but forwards another host's request, which the caller has authorised. */
 int dfwd_forward(struct syncd *d, const struct rpc_request *request, dfwd_answer *answer,
 		 void *data);
 

@@ -18,7 +18,7 @@
 #define WAIT_MS	     10000
 #define WAIT_MAX_MS  20000 /* so that the caller notices a daemon that does not answer */
 #define POLL_MS	     1
-#define LAG_CAPACITY 16	   /* peers of a vport */
+#define LAG_CAPACITY 16	   /* maximum number of peers listed for a vport */
 #define SAFE_BEHIND  10000 /* most flows in a final delta; sending them takes about 10 ms */
 
 static const char *const result_texts[MOVE_RESULTS] = {
@@ -283,7 +283,8 @@ void moves_turn(struct syncd *d)
 			continue;
 		}
 		*at = call->next;
-		/* A wait for "safe" that times out reports the progress. The caller asks again. */
+		/* If replication has not caught up by the timeout, report its progress instead of
+		 * an error. The caller asks again. */
 		if (r > 0 || (r == 0 && call->wait == WAIT_SAFE))
 			complete(d, call);
 		else
@@ -474,9 +475,9 @@ static int report_migration(struct syncd *d, struct control_call *call, struct a
 }
 SYNCD_SERVES(migrate_status, report_migration);
 
-/* Any host may read a move's status, prepare a move to itself, and roll back a move to itself. It
- * may not run `start`, which holds the vport here. Otherwise any stolen host could take any
- * vport. */
+/* Any host may read a migration's status, and prepare or roll back a migration to itself. It may
+ * not run `start`, which blocks the vport here and hands it over. Otherwise a compromised host
+ * could take any vport. */
 bool moves_concern(const struct syncd *d, uint32_t host, const char *command,
 		   const json_t *arguments)
 {

@@ -8,8 +8,9 @@
 
 struct syncd;
 
-/* The commands of moves, for `dfwctl migrate` and for hooks, and the status of replication. A
- * command is answered when it has succeeded, failed or timed out. */
+/* Serves the commands that move (migrate) a vport, for `dfwctl migrate` and for hypervisor hooks,
+ * and reports the status of replication. A command is answered when it has succeeded, failed or
+ * timed out. */
 
 struct moves {
 	struct move_call *waiting;
@@ -21,10 +22,10 @@ bool moves_concern(const struct syncd *d, uint32_t host, const char *command,
 
 /* Called once per event loop iteration. */
 void moves_turn(struct syncd *d);
-/* Fails all waiting calls, since the core stops. */
+/* Fails all waiting calls, when this host disconnects from its cluster. */
 void moves_stop(struct syncd *d);
 
-/* The core reports that a move has ended or stalled. */
+/* Called when a migration has ended or stalled. */
 void moves_on_event(struct syncd *d, struct uuid vport, enum move_result result);
 
 /* Lists the VMs that run on two hosts at once. */

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Carries requests and replies of any size between hosts. */
+/* Carries requests and replies of any size between hosts.
+ *
+ * Hosts talk over two planes: one for small datagrams that may be lost, and the bulk plane for
+ * large, ordered frames. An operator host is one whose certificate allows it to make changes for
+ * the whole cluster. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,8 +28,9 @@
 #define CHUNK_BYTES QUERY_BYTES
 /* a slow upload extends the timeout up to this; below CLIENT_REPLY_MS */
 #define SENDING_MS	    25000
-#define PARSED_BYTES_PER_MS 4096 /* what even a busy host can parse and pass on */
-/* Bounds on the large requests that are pending. Members cannot displace operators. */
+#define PARSED_BYTES_PER_MS 4096 /* assumed parsing speed of a busy host, for extending timeouts */
+/* Limits on pending large requests. Operator hosts have their own, so that other hosts cannot crowd
+ * them out. */
 #define OPERATORS_BYTES	     (2 * QUERY_OPERATOR_BYTES)
 #define MEMBERS_BYTES	     (4 * QUERY_MEMBER_BYTES)
 #define MEMBERS_BYTES_PER_MS 1024
@@ -658,7 +663,7 @@ struct gathering {
 	json_t *request; /* from serialise() */
 	json_t *answers;
 	int64_t timeout_ms;
-	int64_t host; /* as query_gather() takes it */
+	int64_t host; /* the host to ask; 0: all; QUERY_OTHERS: all but this one */
 	size_t waiting;
 	query_gathered *gathered;
 	void *data;

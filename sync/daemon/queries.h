@@ -11,20 +11,23 @@ struct syncd;
  * and a long one goes in chunks over the bulk plane. Request and reply carry a random id from the
  * requester. Until it times out, the requester repeats its first chunk, and both sides then resume
  * where bytes were lost. A repeated request is answered from memory, so nothing is done twice.
- */
+ *
+ * Hosts talk over two planes: one for small datagrams that may be lost, and the bulk plane for
+ * large, ordered frames. An operator host is one whose certificate allows it to make changes for
+ * the whole cluster. */
 
-#define QUERY_BYTES	     32768	 /* the size of a request that every host may send */
+#define QUERY_BYTES	     32768	 /* largest request that any host may send */
 #define QUERY_MEMBER_BYTES   (4U << 20)	 /* likewise, for an operation with `large_request` */
-#define QUERY_OPERATOR_BYTES (64U << 20) /* the size of an operator's request */
-#define QUERY_LARGEST	     (8U << 20)	 /* the size of an answer */
+#define QUERY_OPERATOR_BYTES (64U << 20) /* largest request from an operator host */
+#define QUERY_LARGEST	     (8U << 20)	 /* largest answer */
 
 struct peer_request;
 
 struct queries {
-	/* Calls peer_request_answer(), now or later. */
+	/* Handles an incoming request. It must call peer_request_answer(), now or later. */
 	void (*answer)(struct syncd *d, struct peer_request *peer,
 		       const struct rpc_request *request);
-	struct query *asked;	     /* by this host */
+	struct query *asked;	     /* the pending requests that this host has sent */
 	struct peer_request *served; /* from other hosts: pending or recently answered */
 	size_t nr_asked, nr_served;
 	size_t kept_bytes;	 /* the size of answers that are remembered */
@@ -56,8 +59,9 @@ json_t *query_request(const char *operation, json_t *arguments);
 int query_ask(struct syncd *d, uint32_t host, json_t *request, int64_t timeout_ms, query_done *done,
 	      void *data);
 
-/* Asks `host`; or every member if it is 0; or all but this one. The callback, which may be called
- * at once, owns the result: a query_outcome_list as JSON. A dead host has -EHOSTDOWN. */
+/* Sends a request to `host`, to all hosts if it is 0, or to all but this one if it is QUERY_OTHERS.
+ * The callback, which may be called at once, owns the result: a query_outcome_list as JSON. A dead
+ * host has -EHOSTDOWN. */
 #define QUERY_OTHERS (-1)
 typedef void query_gathered(void *data, json_t *answers);
 int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,

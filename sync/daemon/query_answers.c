@@ -40,7 +40,8 @@ static int admit_host(const struct control_call *call)
 
 /* ---- Running --------------------------------------------------------------------------------- */
 
-/* Logs nothing, since monitoring asks again and again while dfwd is away. */
+/* Rejects a call because dfwd is unavailable. Logs nothing, since monitoring keeps asking while
+ * dfwd is down. */
 static void reject_for_dfwd(struct control_call *call, int r, const char *why)
 {
 	const struct rpc_reply reply = rpc_rejection(r, why);
@@ -64,7 +65,8 @@ static void pass_to_dfwd(struct syncd *d, struct control_call *call)
 	int r;
 
 	control_passed_on(call);
-	/* Behind a hung dfwd, these would soon use up the requests that a host may have pending. */
+	/* If dfwd hangs, monitoring requests would soon use up the sender's quota of pending
+	 * requests. */
 	if (is_monitoring && dfwd_is_silent(d)) {
 		reject_for_dfwd(call, -ETIMEDOUT, "its dfwd does not answer");
 		return;

@@ -3,7 +3,10 @@
  * Lets a host that was restored from a backup catch up with its cluster. The other hosts still have
  * the signed registry entries that it published after the backup. It takes them back before it
  * publishes anything. See "Recovery" in docs/sync-design.md.
- */
+ *
+ * The registry is the replicated table in which each host publishes its state and its vports. A
+ * vport's epoch is a fencing token that rises with each change of owner. The ledger is this host's
+ * record on disk of its role and epoch for each vport. */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -57,7 +60,7 @@ static void write_published(struct syncd *d)
 struct merge {
 	struct syncd *d;
 	struct arena arena;
-	DICT_OF(uint64_t) epochs; /* of the ledger, by uuid */
+	DICT_OF(uint64_t) epochs; /* each vport's epoch in the ledger, by uuid */
 	struct string_set listed; /* the uuids of all of this host's entries */
 	struct recovered_vports result;
 	int error;
@@ -93,7 +96,8 @@ static bool has_moved_away(const struct syncd *d, struct uuid id, uint64_t epoch
 	return highest && highest >= epoch && epoch_host(highest) != d->cluster.host;
 }
 
-/* The ledger gets the entry's epoch, so that the vport goes on as after a reboot. */
+/* Recovers a vport from a registry entry that is newer than the backup. The ledger gets the entry's
+ * epoch, so that the vport continues as after a reboot. */
 static int take_entry(struct merge *merge, const struct sync_vport *entry)
 {
 	const struct ledger record = {
@@ -318,7 +322,7 @@ static bool knows_members(const struct syncd *d)
 	return count || !d->cluster.config.nr_seeds;
 }
 
-/* Whether the answers of query_gather() complete the present step (B3). */
+/* Whether the other hosts' answers show that the present step of the recovery is complete. */
 static bool hosts_agree(struct syncd *d, const json_t *answers)
 {
 	const char *absent = NULL;

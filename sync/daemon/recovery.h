@@ -9,29 +9,32 @@
 
 struct syncd;
 
-/* The steps by which a restored host catches up. See "Recovery" in docs/sync-design.md. */
+/* The steps by which a host that was restored from a backup catches up with its cluster. The
+ * registry is the replicated table in which each host publishes its state and its vports. The
+ * cluster log is the replicated, signed log of operators' changes. The core is the cluster's state
+ * machine (sync/sync.h), which does no I/O itself. See "Recovery" in docs/sync-design.md. */
 enum recovery_step {
 	RECOVERY_NONE,
 	RECOVERY_FETCH,	  /* it publishes nothing, and fetches its own registry entries */
-	RECOVERY_MERGE,	  /* dfwd takes those that are newer than the backup */
+	RECOVERY_MERGE,	  /* dfwd applies the entries that are newer than the backup */
 	RECOVERY_PUBLISH, /* it publishes the merged entries, and applies the cluster log to dfwd */
 };
 
 struct recovery {
-	bool pending; /* dfwd holds its vports until the request recovery-end */
+	bool pending; /* dfwd blocks its VMs' traffic until we end the recovery */
 	bool forced;  /* an operator has ended the wait for other hosts */
 	bool asking;  /* a request to dfwd or to the other hosts is under way */
 	bool agreed;  /* the last comparison with the other hosts has completed the step */
 	enum recovery_step step;
 	int64_t next_ms;
 	int64_t search_ms;	 /* until then, hosts that the backup does not know may turn up */
-	uint64_t saved_version;	 /* the setting SYNC_PUBLISHED */
+	uint64_t saved_version;	 /* this host's last published registry version, as saved on disk */
 	uint64_t merged_version; /* this host's registry version after RECOVERY_MERGE */
-	uint32_t backup_generation; /* the policy at dfwd's start */
+	uint32_t backup_generation; /* the policy generation that the backup had */
 	size_t backup_entries;	    /* the length of the cluster log at the start */
 	struct arena arena;
-	struct string_list failures; /* of a forced merge, for the report */
-	char waits_for[384];	     /* for `status` */
+	struct string_list failures; /* errors that a forced merge has ignored, for the report */
+	char waits_for[384];	     /* what the recovery is waiting for, as shown in the status */
 };
 
 /* Whether the core must stay without this host's vports, since they may be out of date. */

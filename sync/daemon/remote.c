@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Tells dfwd of other hosts' vports, which it needs for the policy's groups. */
+/* Tells dfwd of other hosts' vports, which it needs for the policy's groups.
+ *
+ * The registry is the replicated table in which each host publishes its state and its vports. A
+ * grant is an operator's permission for a vport to use names, tags or addresses that the policy
+ * reserves. A duplicate is a vport that claims another vport's address. A host's share is its size
+ * quota in a list of vports. The cluster log is the replicated, signed log of operators'
+ * changes. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -72,8 +78,9 @@ static bool vport_is_duplicate_claim(const struct syncd *d, const struct sync_vp
 	return record && (json_number(record, "owner") ?: vport->host) == vport->host;
 }
 
-/* Records a duplicate from claims_duplicates() in the cluster log. A host's claim to a contested
- * vport may be false, so such a record applies only while that host has the vport. */
+/* Writes a duplicate that dfwd has reported to the cluster log. If several hosts publish the vport,
+ * the entry from `host` may be false, so the record then applies only while that host has the
+ * vport. */
 static void record_duplicate(struct syncd *d, const char *key, const char *host)
 {
 	struct sync_vport vport = {};
@@ -89,8 +96,8 @@ static void record_duplicate(struct syncd *d, const char *key, const char *host)
 					   : json_object());
 }
 
-/* On an operator's host: records the keys of `duplicates`, see claims_duplicates(), and ends this
- * host's other records of that kind. NULL changes nothing. */
+/* On an operator's host: records the `duplicates` that dfwd has reported, and deletes this host's
+ * records of those that are resolved. NULL changes nothing. */
 static void record_duplicates(struct syncd *d, json_t *duplicates)
 {
 	const struct entry_dict *records = cluster_log_records(d, RECORD_DUPLICATE);
@@ -127,17 +134,18 @@ struct found_vport {
 	bool removed; /* removed by an operator, although its VM still runs */
 	bool duplicate_claim;
 	bool previous_start; /* its host has restarted, and will replace the entry */
-	const char *name;    /* only in remote_list() */
+	const char *name;    /* the vport's name; set only by remote_list() */
 };
 
-/* The registry's vports. It points into the core, so it lasts only until the core runs again. */
+/* A list of the registry's vports. It points into the registry, so it is valid only until that
+ * changes. */
 struct collection {
 	const struct syncd *d;
 	struct hostmap hosts; /* holds struct host_view */
 	struct found_vport *list;
 	size_t nr;
 	size_t capacity;
-	const char *name; /* for collect_if_named() */
+	const char *name; /* the vport name that collect_if_named() searches for */
 	bool failed;
 };
 
@@ -174,7 +182,7 @@ static struct host_share *share_of_host(struct hostmap *shares, uint32_t host)
 	return share;
 }
 
-/* Fills a view that is zeroed. */
+/* Fills `view`, which must be zeroed, with the host's current state. */
 static void look_at_host(const struct syncd *d, uint32_t host, struct host_view *view)
 {
 	struct member_record member = {};
@@ -336,7 +344,7 @@ static void mark_operators_decision(const struct syncd *d, const struct found_vp
 	json_object_set_new(vport, "conflict_text", json_string(text));
 }
 
-/* Appends a vport of append_found() to `list`, if the page takes it. */
+/* Appends a vport to `list`, if it matches the query's filter and falls on the requested page. */
 static void offer_vport(struct vport_page *page, json_t *vport, json_t *list)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -366,7 +374,7 @@ static void collect_if_open(void *collection, const struct sync_vport *entry)
 		collect_remote(collection, entry);
 }
 
-/* Only the names of the vports before and behind the page are decoded. */
+/* For vports outside the requested page, only the name is decoded. */
 json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 {
 	_cleanup_(vport_page_end) struct vport_page page = vport_page_begin(&query->selection);
@@ -478,7 +486,8 @@ void remote_count(const struct syncd *d, struct optional_i64 resolved,
 
 /* ---- Telling dfwd ---------------------------------------------------------------------------- */
 
-/* This host's vports are here too: dfwd makes one a remote vport by itself when it moves away. */
+/* What dfwd was last told about a vport. Local vports are tracked too, since dfwd turns one into a
+ * remote vport by itself when it migrates away. */
 struct sent_vport {
 	struct uuid id;
 	uint64_t hash;
@@ -579,7 +588,8 @@ static bool share_has_space(const struct host_share *share)
 	return share && share->left_out && share->bytes < SHARE_BYTES;
 }
 
-/* Lists the vport if dfwd was told otherwise, or with `always`. Returns 0 or -ENOMEM. */
+/* Adds the vport to the message if it differs from what dfwd was last told, or if `always` is set.
+ * Returns 0 or -ENOMEM. */
 static int list_change(struct syncd *d, struct collection *one, struct uuid id, bool always,
 		       struct message *message)
 {
@@ -683,7 +693,8 @@ static void hash_host(void *data, const struct member_record *member)
 	hosts->hash = sync_hash_bytes(&view, sizeof(view), hosts->hash);
 }
 
-/* Most news of a host, such as a suspicion or a new policy, changes none of its vports. */
+/* Rechecks all vports only if a host has changed in a way that affects them. Most changes, such as
+ * a new policy, do not. */
 static void compare_hosts(struct syncd *d)
 {
 	struct hosts_hash hosts = {.d = d};
@@ -761,7 +772,8 @@ void remote_vport_changed(struct syncd *d, struct uuid id)
 	struct remote *remote = &d->remote;
 
 	remote->changed = true;
-	/* While dfwd is away, the changes would pile up. */
+	/* Fall back to comparing all vports if the queue grows too long, as it would while dfwd is
+	 * down. */
 	remote->all_changed = remote->all_changed || remote->nr_due > remote->nr_sent + DUE_SLACK ||
 			      make_due(remote, id) < 0;
 }
@@ -791,7 +803,8 @@ void remote_start(struct syncd *d)
 	d->remote.left = false;
 	d->remote.vm_stopped_ms = d->loop.now_ms;
 	remote_all_changed(d);
-	/* The rest of a damaged registry may be older than dfwd's list. */
+	/* What remains of a damaged registry may be older than dfwd's list, so treat it as already
+	 * sent. */
 	if (!d->saved_registry.whole)
 		list_changes(d, false, &unsent);
 	remote_resend(d);

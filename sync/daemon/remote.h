@@ -12,23 +12,28 @@
 
 struct syncd;
 
-/* Sends the changes of other hosts' vports to dfwd, which needs them for the policy's groups. */
+/* Sends the changes of other hosts' vports to dfwd, which needs them for the policy's groups.
+ *
+ * The registry is the replicated table in which each host publishes its state and its vports. A
+ * grant is an operator's permission for a vport to use names, tags or addresses that the policy
+ * reserves. */
 struct remote {
-	bool changed;	       /* there may be something to tell dfwd */
-	bool hosts_changed;    /* `hosts` must be compared */
-	bool all_changed;      /* every vport must be compared with `sent` */
-	bool resend;	       /* dfwd's list is unknown, so send all vports */
-	bool under_way;	       /* dfwd has not answered yet */
-	bool left;	       /* the cluster was left: there are no remote vports */
-	bool knew_liveness;    /* the daemon had run long enough to know which hosts are dead */
-	int64_t retry_ms;      /* earliest next send after a failure */
-	int64_t vm_stopped_ms; /* when a vport of this host may become stopped, or INT64_MAX */
-	uint64_t hosts;	       /* hash of the host states that affect their vports */
-	struct uuid *due;      /* the vports that must be compared with `sent` */
+	bool changed;	    /* there may be something to tell dfwd */
+	bool hosts_changed; /* a host's state may have changed, so recompute the hash `hosts` */
+	bool all_changed;   /* every vport must be compared with `sent` */
+	bool resend;	    /* dfwd's list is unknown, so send all vports */
+	bool under_way;	    /* dfwd has not answered yet */
+	bool left;	    /* the cluster was left: there are no remote vports */
+	bool knew_liveness; /* the daemon had run long enough to know which hosts are dead */
+	int64_t retry_ms;   /* earliest next send after a failure */
+	/* when a local vport without a device next counts as stopped, or INT64_MAX */
+	int64_t vm_stopped_ms;
+	uint64_t hosts;	  /* hash of the host states that affect their vports */
+	struct uuid *due; /* the vports that must be compared with `sent` */
 	size_t nr_due, due_capacity;
 	struct sent_vport *sent; /* the registry as dfwd was told, sorted by id */
 	size_t nr_sent, sent_capacity;
-	struct hostmap shares; /* each host's part of dfwd's list: struct host_share */
+	struct hostmap shares; /* by host: how much of its size quota in dfwd's list it has used */
 	uint64_t compared;     /* counts the comparisons of a vport with `sent` */
 };
 
@@ -38,7 +43,7 @@ void remote_vport_changed(struct syncd *d, struct uuid id);
 void remote_hosts_changed(struct syncd *d);
 /* Any vport may have changed. */
 void remote_all_changed(struct syncd *d);
-/* The core has started, and has loaded its registry. */
+/* Called at the start, once the saved registry is loaded. */
 void remote_start(struct syncd *d);
 /* Sends all vports to dfwd, after it has started or the registry has become complete. */
 void remote_resend(struct syncd *d);
@@ -51,7 +56,7 @@ struct registry_query;
 /* Returns the cluster's vports that the query selects, local ones too, as the JSON of a struct
  * vport_info_list. NULL: no memory. */
 json_t *remote_list(const struct syncd *d, const struct registry_query *query);
-/* Whether an operator has removed the vport in this epoch or a later one. */
+/* Whether an operator has removed the vport, and it has not changed owner since. */
 bool vport_is_removed(const struct syncd *d, const struct sync_vport *vport);
 /* Returns the vport's grant as in vport_grant(), or NULL. */
 json_t *vport_granted(const struct syncd *d, struct uuid vport);

@@ -36,7 +36,8 @@ void saved_registry_open(struct syncd *d)
 	}
 }
 
-/* Nothing is synced, since a VM may be paused for a move. A power cut costs the last changes. */
+/* Saves without fsync, which could delay a VM that is paused for a migration. A power cut loses the
+ * last changes. */
 static int save_changes(struct syncd *d, bool became_whole)
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};
@@ -67,7 +68,8 @@ static int save_changes(struct syncd *d, bool became_whole)
 	return db_commit(&transaction);
 }
 
-/* A host that knows of no other is a cluster of one. */
+/* Whether the registry has been rebuilt from the other hosts. A host that knows of no other is a
+ * cluster of one. */
 static bool is_refilled(const struct syncd *d)
 {
 	return d->loop.now_ms >= d->saved_registry.whole_ms &&

@@ -24,7 +24,7 @@ struct saved_registry {
 	uint64_t errors;
 };
 
-/* Loads the table into a core that has just started. */
+/* Loads the saved entries, right after the cluster's state machine has started. */
 void saved_registry_open(struct syncd *d);
 /* Called once per event loop iteration, before dfwd is told of changes. */
 void saved_registry_turn(struct syncd *d);

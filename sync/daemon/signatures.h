@@ -8,12 +8,11 @@
 
 struct syncd;
 
-/*
- * The origin signs its registry entries, since other hosts relay them. Its certificate is an entry
- * too, so a host need not have met the origin. The entries of a revoked host are ignored. A
- * manifest counts only from an operator's host, so stealing any other host gives no control over
- * the policy.
- */
+/* Signs and verifies registry entries, in which each host publishes its state and its vports. An
+ * entry's origin signs it, since other hosts relay it. The origin's certificate is an entry too, so
+ * a host need not have met the origin. The entries of a revoked host are ignored. A policy is
+ * accepted only from a host with the operator role, so compromising any other host gives no control
+ * over it. */
 struct signatures {
 	struct hostmap certificates; /* the origins' certificates, from their entries */
 };
@@ -26,8 +25,8 @@ int signatures_verify(void *data, uint32_t origin, const struct entry_record *re
  * policy and ask other hosts for changes. */
 bool signatures_operator(void *data, uint32_t host);
 
-/* Signs a decision, and returns the signature's length. The signature includes this host's
- * certificate, since a reader may never have met this host. */
+/* Signs an operator's change, and returns the signature's length. The signature includes this
+ * host's certificate, since a reader may never have met this host. */
 #define OPERATOR_SIGNATURE_MAX (2 + CERTIFICATE_MAX + SIGNATURE_BYTES)
 uint16_t operator_sign(const struct syncd *d, enum signature_purpose purpose, const void *bytes,
 		       size_t nr, uint8_t signature[OPERATOR_SIGNATURE_MAX]);
@@ -41,7 +40,7 @@ int signatures_publish(struct syncd *d);
 
 /* The certificate of a host: that of its session, or of its entry; NULL: not known. */
 const struct certificate *signatures_certificate(const struct syncd *d, uint32_t host);
-/* For the core: does a certificate prove that the host exists? */
+/* Whether a certificate of the host is known, which proves that it exists. */
 bool signatures_proven(void *data, uint32_t host);
 bool signatures_revoked(const struct syncd *d, uint32_t host);
 

@@ -52,7 +52,8 @@ size_t tokens_count_void(const struct syncd *d)
 
 /* ---- Appending ------------------------------------------------------------------------------- */
 
-/* Removes the tokens that are expired or void, and checks that `nr` new ones fit. */
+/* Removes the tokens that have expired or were issued by a revoked host, and checks that `nr` new
+ * ones fit. */
 static int make_space(struct syncd *d, size_t nr)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -154,7 +155,8 @@ int tokens_progress(const struct syncd *d)
 
 /* ---- token-check ----------------------------------------------------------------------------- */
 
-/* A backup may have tokens that were revoked long ago, so a restored host has no timeout. */
+/* Whether this host is up to date enough to accept logins. A backup may have tokens that were
+ * revoked long ago, so a restored host must first finish its recovery. */
 static bool knows_revocations(const struct syncd *d)
 {
 	if (d->recovery.pending)

@@ -10,10 +10,10 @@ struct syncd;
 
 /* dfwd gets all tokens whenever one changes. A set of tokens is known by a hash, which is not 0. */
 struct token_delivery {
-	uint64_t logged;    /* the set in the log ... */
-	uint64_t hashed_at; /* ... when the log's count of record changes had this value */
-	uint64_t sent;	    /* the set that dfwd has not answered yet, or 0 */
-	uint64_t saved;	    /* the set that dfwd has; 0: unknown */
+	uint64_t logged;    /* hash of the tokens in the cluster log */
+	uint64_t hashed_at; /* the log's change counter when `logged` was computed */
+	uint64_t sent;	    /* hash of the tokens in the pending request to dfwd, or 0 */
+	uint64_t saved;	    /* hash of the tokens that dfwd has; 0: unknown */
 	int64_t retry_ms;
 	char error[160]; /* why dfwd has not saved them; "": it has */
 };

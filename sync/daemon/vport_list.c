@@ -168,8 +168,8 @@ int64_t vports_vm_stopped(struct syncd *d, struct arena *arena, struct string_li
 		if (sync_move_status(d->cluster.sync, vport->id, &move) == 0 &&
 		    move.phase != PHASE_NONE)
 			vport->vm_stopped_ms = d->loop.now_ms + VPORT_LINGER_MS;
-		/* dfwd refuses to mark a held vport as stopped, so repeat the request until it
-		 * succeeds. */
+		/* dfwd refuses to mark a vport as stopped while a migration blocks it, so repeat
+		 * the request until it succeeds. */
 		if (vport->vm_stopped_ms <= d->loop.now_ms) {
 			*list_push(arena, uuids) = json_text(vport->json, "uuid");
 			vport->vm_stopped_ms = d->loop.now_ms + VPORT_LINGER_MS;

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps decisions about vports, such as removals and grants, in the cluster log. */
+/* Keeps decisions about vports, such as removals and grants, in the cluster log.
+ *
+ * The cluster log is the replicated, signed log of operators' changes. A grant is an operator's
+ * permission for a vport to use names, tags or addresses that the policy reserves. An operator host
+ * is one whose certificate allows it to make changes for the whole cluster. */
 #include <errno.h>
 #include <string.h>
 
@@ -15,7 +19,7 @@
 
 /* ---- Commands -------------------------------------------------------------------------------- */
 
-/* Finds the vport of this name, on an operator's host. Returns 0 or fail(). */
+/* Finds the named vport, and checks that this is an operator host. Returns 0 or fail(). */
 static int find_decided(struct syncd *d, const char *name, struct sync_vport *vport)
 {
 	int r = cluster_ready(d);

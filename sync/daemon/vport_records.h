@@ -9,21 +9,26 @@
 struct policy;
 struct syncd;
 
-#define RECORD_REMOVAL	 "vport-removal"   /* {"name", "host", "epoch"} */
-#define RECORD_GRANT	 "vport-grant"	   /* see vport_grant() */
-#define RECORD_DUPLICATE "vport-duplicate" /* {"owner"} or {}; the key: a uuid, or a host's name */
-#define RECORD_STOP	 "vport-stop"	   /* {"owner": the id of the host} */
+/* An operator has removed a dead host's vport: {"name", "host", "epoch"}. */
+#define RECORD_REMOVAL "vport-removal"
+/* The reserved names, tags and addresses that a vport may use; see vport_grant(). */
+#define RECORD_GRANT "vport-grant"
+/* A vport (keyed by uuid) uses another's address, or a host (keyed by name) has too many such
+ * vports. With {"owner"}, it applies only while that host has the vport. */
+#define RECORD_DUPLICATE "vport-duplicate"
+/* A VM has stopped, so its grant is valid only on that host: {"owner": host id}. */
+#define RECORD_STOP "vport-stop"
 
 #define RECORDS_CHANGED_MAX 64
 
 /* Operators' decisions about vports, as records of the cluster log: removals, grants of reserved
  * names and addresses, duplicate address claims, and the hosts of stopped VMs. */
 struct vport_records {
-	uint64_t changes;      /* the cluster log's counter when remote.c was last told */
+	uint64_t changes;      /* the cluster log's change counter in the last iteration */
 	struct digest object;  /* hash of the active policy */
 	struct policy *policy; /* the active policy; NULL if it reserves no names or addresses */
-	bool knew_all;	       /* the registry was in sync in the last iteration */
-	bool might_record;     /* cluster_log_may_record() in the last turn */
+	bool knew_all;	       /* all vports of the cluster were known in the last iteration */
+	bool might_record;     /* this host was allowed to write records in the last iteration */
 	bool due;	       /* all vports of this host must be compared with the records */
 	/* unless `due` is set, only these need comparing */
 	struct uuid changed[RECORDS_CHANGED_MAX];

@@ -80,8 +80,8 @@ static int put_list(struct writer *writer, const struct vport_field *field, cons
 	return 0;
 }
 
-/* The set has an attribute for each run of equal words of struct dfw_vlans: u8 first word, u8 last
- * word, u64 bits. */
+/* Encodes a VLAN bitmap, with one attribute for each run of equal 64-bit words: u8 first word, u8
+ * last word, u64 bits. */
 static int put_vlans(struct writer *writer, const struct vport_field *field, const json_t *list)
 {
 	struct dfw_vlans vlans = {};

@@ -11,10 +11,11 @@
 
 /* Encodes a vport for the registry. Returns 0, -EINVAL if it is malformed, or -EMSGSIZE. */
 int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);
-/* Adds "uuid" and "epoch", so that dfwd can create the vport. Errors: -EBADMSG, -ENOMEM. */
+/* Decodes a registry value into JSON, and adds "uuid" and "epoch" so that dfwd can create the
+ * vport. Errors: -EBADMSG, -ENOMEM. */
 int vport_to_json(struct uuid vport, uint64_t epoch, struct slice value, json_t **json);
 
-/* Whether the value says that the vport is open. */
+/* Whether the encoded vport is open, that is, passes traffic unfiltered. */
 bool vport_value_is_open(struct slice slice);
 
 #endif

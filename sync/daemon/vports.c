@@ -19,8 +19,8 @@ static void drop_vport(struct syncd *d, struct uuid id)
 	datapath_on_gone(d, id);
 	remote_vport_changed(d, id);
 	vport_records_changed(d, id);
-	/* A vport that was handed to another host stays in the core until its epoch and flows
-	 * expire. */
+	/* Keep the replication state of a vport that was handed to another host. It expires by
+	 * itself. */
 	role = sync_vport_role(d->cluster.sync, id, NULL);
 	if (role != VPORT_NONE && role != VPORT_RELEASED && role != VPORT_REPLICA)
 		sync_vport_remove(d->cluster.sync, id);
@@ -117,7 +117,7 @@ static int on_vport_news(struct syncd *d, struct control_call *call, struct aren
 }
 SYNCD_SERVES(link_vports, on_vport_news);
 
-/* Removes the ledger record of a vport that was deleted while dfwsyncd was down. */
+/* Removes the saved ownership record of a vport that was deleted while dfwsyncd was down. */
 static void drop_missing(void *data, const struct ledger *record)
 {
 	struct syncd *d = data;

@@ -10,17 +10,19 @@ struct arena;
 struct string_list;
 struct syncd;
 
-/* The vports of this host. dfwd reports them, and the changes are passed on to the core. */
+/* The vports of this host. dfwd reports them, and dfwsyncd publishes them in the registry, the
+ * table that all hosts replicate. */
 
 struct local_vport {
 	struct uuid id;
 	char name[DFW_VPORT_NAME_LEN];
-	json_t *json;	       /* as dfwd reported it */
-	bool seen;	       /* the vport is held, but its VM has sent packets */
-	int64_t vm_stopped_ms; /* when its VM counts as ended; 0: it has a device, or is stopped */
-	bool oversized;	       /* `value` was too large, and omits learned addresses or is empty */
+	json_t *json; /* as dfwd reported it */
+	bool seen;    /* its VM has sent packets while the vport was blocking traffic */
+	/* when its VM will count as stopped; 0: it has a device, or is stopped already */
+	int64_t vm_stopped_ms;
+	bool oversized; /* `value` was too large, and omits learned addresses or is empty */
 	uint8_t value[ENTRY_VALUE_MAX];
-	uint16_t nr; /* 0: it does not fit into the registry */
+	uint16_t nr; /* length of `value`, the encoded vport; 0: too large for the registry */
 };
 
 struct local_vports {
@@ -30,16 +32,19 @@ struct local_vports {
 	bool known; /* dfwd has sent the list since this start */
 };
 
-/* Gives a new core the ledger and all vports. */
+/* Passes the saved ownership records and all vports to the cluster's state machine, at its
+ * start. */
 void vports_start(struct syncd *d);
 
 /* ---- vport_list.c ---- */
 
 /* Whether dfwd has sent its list of vports since this daemon started. */
 bool vports_known(const struct syncd *d);
-/* Parses a vport of dfwd's notice. On success *vport has a reference to `json`. -EBADMSG. */
+/* Parses a vport as dfwd reports it. On success *vport has a reference to `json`. Returns 0, or a
+ * negative errno such as -EBADMSG. */
 int local_vport_read(json_t *json, struct local_vport *vport);
-/* Returns the vport of this id. A new one is empty: its `json` is NULL. NULL: no memory. */
+/* Finds or adds the vport with this id. A new one has a NULL `json`. Returns NULL if out of
+ * memory. */
 struct local_vport *vports_get(struct local_vports *vports, struct uuid id);
 void vports_remove(struct local_vports *vports, struct uuid id);
 void vports_free(struct local_vports *vports);

@@ -35,7 +35,7 @@
 #define PUSHER_BYTES (64 << 20) /* queued for all pushers together */
 /* A fixed interval: nanomsg's exponential backoff is never reset by a success. */
 #define RECONNECT_MS  1000
-#define DATAGRAM_SIZE 8192 /* longer ones are not even read: the connection is closed */
+#define DATAGRAM_SIZE 8192 /* a longer datagram is not read, and closes its connection */
 #define FRAME_SIZE    (128 << 10)
 #define LOOK_MS	      50     /* polling interval for new connections during a burst */
 #define EAGER_MS      1000   /* length of such a burst, and the polling interval outside one */
@@ -60,7 +60,7 @@ struct pipe_key {
 struct peer_route {
 	char address[ADDRESS_LEN];
 	int endpoint;
-	bool open;	   /* key is known */
+	bool open;	   /* the peer's hello has arrived, so `key` is valid */
 	bool unresponsive; /* it brings no answers: another connection may replace it */
 	bool has_spare;
 	struct pipe_key key;
@@ -95,20 +95,20 @@ struct xport {
 	struct xport_counters counters;
 	int epoll;
 	int surveyor, respondent, pull;
-	struct peer_route **routes; /* by address */
+	struct peer_route **routes; /* sorted by address */
 	size_t nr_routes;
 	struct pusher pushers[PUSHERS_MAX];
 	size_t nr_pushers;
-	size_t waiting; /* bytes */
+	size_t waiting; /* bytes queued in all pushers */
 	struct limiter *limiter;
 	int64_t limiter_ms;
 	uint64_t accepted[LIMITER_PLANES];
 	uint64_t dialled;
 	int64_t dialled_ms;  /* when to look for new dialled connections */
-	unsigned int hellos; /* sent in this burst */
+	unsigned int hellos; /* number of hellos sent in the current burst */
 	int64_t hello_ms;
 	int64_t look_ms;
-	int64_t eager_ms; /* until then, look every LOOK_MS */
+	int64_t eager_ms; /* until then, poll for new connections every LOOK_MS */
 	int64_t sweep_ms;
 	int64_t now;
 	bool warned_of_protocol;
@@ -172,7 +172,8 @@ static bool is_ipv6(const char *address)
 	return address[0] == '[';
 }
 
-/* A socket, or a negative errno. */
+/* Opens a nanomsg socket that accepts messages of up to `longest` bytes. Returns it, or a negative
+ * errno. */
 static int open_xport_socket(const struct xport *xport, int domain, int protocol, int longest)
 {
 	int nn = nn_socket(domain, protocol), r;
@@ -382,7 +383,8 @@ static void route_learn(struct xport *xport, struct peer_route *route, const str
 	route_use(xport, route, key);
 }
 
-/* Such a hello is not authenticated, and is repeated, so only the first one is logged. */
+/* Warns of a peer with another protocol version. Its hellos are unauthenticated and repeated, so
+ * only the first is logged. */
 static void warn_of_protocol(struct xport *xport, uint8_t version)
 {
 	if (xport->warned_of_protocol)
@@ -441,7 +443,7 @@ static void on_peer_hello(struct xport *xport, const struct pipe_key *key, uint8
 
 static void send_hello(struct xport *xport)
 {
-	static const uint8_t survey[4] = {0x80, 0, 0, 1}; /* any number whose first bit is set */
+	static const uint8_t survey[4] = {0x80, 0, 0, 1}; /* a survey id; its top bit must be set */
 	uint8_t packet[GATE_BYTES + WIRE_HEADER + 8 + ADDRESS_LEN];
 	struct writer writer;
 	size_t nr;
@@ -486,7 +488,8 @@ static bool somebody_came(struct xport *xport, int nn, unsigned int plane)
 	return came;
 }
 
-/* Has nanomsg dialled since this was asked last? The answer is no more than once a second. */
+/* Whether nanomsg has opened or is opening a connection since the last check. Checks at most once a
+ * second. */
 static bool has_dialled(struct xport *xport)
 {
 	uint64_t before = xport->dialled, pending = 0;

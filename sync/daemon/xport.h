@@ -13,7 +13,10 @@
  * Use it from one thread. Call xport_serve when xport_fd is readable or xport_next has come; only
  * xport_serve runs callbacks. Open it after the last fork, since nanomsg has its own thread. Times
  * are milliseconds of CLOCK_MONOTONIC.
- */
+ *
+ * Hosts talk over two planes: one for small datagrams that may be lost, and the bulk plane for
+ * large, ordered frames. The trust bundle is the signed list of the cluster's CA keys and revoked
+ * certificates. */
 
 struct xport;
 
@@ -24,7 +27,8 @@ struct xport_config {
 	const char *address;
 
 	unsigned int files; /* the process's limit of open files; 0: 1024 */
-	int64_t rekey_ms;   /* these two are for tests; 0: the default */
+	/* rekey after this time or this many messages, for tests; 0: the default */
+	int64_t rekey_ms;
 	uint64_t rekey_messages;
 
 	void *data;
@@ -91,10 +95,10 @@ int xport_renew(struct xport *xport, const struct certificate *certificate);
 
 const struct xport_counters *xport_counters(struct xport *xport);
 
-/* For status: false when there is no session with the host. */
+/* Statistics of the session with a host. xport_session() returns false if there is none. */
 struct xport_session {
 	int64_t age_ms;	  /* the age of the keys in use */
-	int64_t heard_ms; /* since something was received */
+	int64_t heard_ms; /* time since the last message from the host */
 	uint32_t window;  /* bulk frames under way */
 };
 bool xport_session(const struct xport *xport, uint32_t host, struct xport_session *session);

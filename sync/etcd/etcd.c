@@ -29,7 +29,7 @@ typedef void etcd_answered(struct etcd *etcd, const struct etcd_answer *answer);
 struct etcd {
 	struct http *http;
 	char name[ETCD_KEY_MAX];
-	char *user, *password; /* NULL: none */
+	char *user, *password; /* NULL if etcd needs no login */
 	bool logged_in;
 	bool token_worked; /* the key has been read since the login */
 	int64_t now_ms;
@@ -187,7 +187,8 @@ static void on_key(struct etcd *etcd, const struct etcd_answer *answer)
 		etcd->since_ms = etcd->now_ms;
 	}
 	etcd->failures = 0;
-	/* A full etcd, or one that lets this user only read, refuses only the campaign. */
+	/* Keep the error of a failed campaign: reads still succeed if etcd is full, or this user
+	 * may not write. */
 	if (!etcd->campaigning || key->lease)
 		etcd->error[0] = '\0';
 	etcd->token_worked = true;

@@ -17,7 +17,7 @@ struct etcd;
 
 struct etcd_config {
 	struct http_config http;
-	const char *key;	   /* its name, shorter than ETCD_KEY_MAX */
+	const char *key;	   /* name of the leader key, shorter than ETCD_KEY_MAX */
 	const char *password_file; /* has USER:PASSWORD and mode 0600; NULL: etcd has no users */
 	int64_t poll_ms; /* interval between reads of the key, while this host has no lease */
 };
@@ -44,7 +44,7 @@ struct etcd_counters {
 };
 
 struct etcd_status {
-	const char *endpoint; /* in use now */
+	const char *endpoint; /* the URL of the etcd server in use */
 	bool reachable;	      /* the key was read, and not all endpoints have failed since */
 	int64_t since_ms;     /* when `reachable` last changed */
 	const char *error;    /* of the last request; "" if it succeeded */

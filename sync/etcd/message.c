@@ -83,7 +83,7 @@ static json_t *parse_body(const char *body, size_t nr)
 	return NULL;
 }
 
-/* A member that is left out is 0. */
+/* Reads a number, given as an integer or as decimal text. A missing one is 0. */
 static int get_number(const json_t *object, const char *name, uint64_t *value)
 {
 	const json_t *member = json_object_get(object, name);

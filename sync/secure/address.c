@@ -9,7 +9,7 @@
 
 #include "sync/secure/address.h"
 
-#define PORT_MAX 65534 /* the bulk plane listens on the next port */
+#define PORT_MAX 65534 /* a host also listens on the next port, for bulk transfers */
 
 static int parse_port(const char *text, unsigned int *port)
 {

@@ -6,11 +6,9 @@
 
 #define ADDRESS_PORT_DEFAULT 7472
 
-/*
- * A host's listening address: "10.0.0.1:7472", "[2001:db8::1]:7472". It is numeric, so it needs no
- * resolver. It has one canonical form, since hosts compare addresses as text. The next port must be
- * valid too.
- */
+/* A host's listening address: "10.0.0.1:7472", "[2001:db8::1]:7472". It is numeric, so it needs no
+ * resolver. It has one canonical form, since hosts compare addresses as text. The host also listens
+ * on the next port, for bulk transfers. */
 
 /* Splits "HOST:PORT". An IPv6 `host` keeps its brackets. Text buffers need WIRE_TEXT_LEN bytes.
  * Returns 0 or -EINVAL. */

@@ -36,7 +36,7 @@ enum certificate_role {
 
 struct certificate {
 	struct uuid cluster;
-	uint32_t host; /* 1 .. HOST_ID_MAX, never given twice */
+	uint32_t host; /* the host's id, 1 .. HOST_ID_MAX; never reused */
 	uint32_t roles;
 	uint64_t serial;  /* a higher serial supersedes a host's older certificates */
 	uint64_t expires; /* seconds since 1970; 0: never */

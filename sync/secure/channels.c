@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Maintains encrypted sessions with all other hosts: handshakes, rekeying and flow control. */
+/* Maintains encrypted sessions with all other hosts: handshakes, rekeying and flow control.
+ *
+ * A channel is the state kept for one peer. It carries small datagrams, which may be lost, and a
+ * stream of large, ordered frames. The trust bundle is the signed list of the cluster's CA keys and
+ * revoked certificates. A clone is a second machine that uses a host's id and key. When a second
+ * address claims an id, we challenge the known address with a handshake, and refuse the newcomer if
+ * that is answered. */
 #include <errno.h>
 #include <sodium.h>
 #include <stdlib.h>
@@ -10,7 +16,7 @@
 #include "sync/secure/address.h"
 #include "sync/secure/channels.h"
 
-#define SLOT_BITS 14 /* for sessions and handshakes: three per host, and spares */
+#define SLOT_BITS 14 /* sizes the table of sessions and handshakes: three per host, and spares */
 #define SLOTS	  (1U << SLOT_BITS)
 #define SEEDS_MAX 64
 
@@ -97,7 +103,7 @@ struct channel {
 	bool address_announced; /* the address came from the host's own handshake */
 	uint32_t incarnation;
 	uint64_t stamp;			 /* anti-replay counter of the peer's last handshake */
-	uint64_t trust_bundle;		 /* the version that the peer has */
+	uint64_t trust_bundle;		 /* version of the peer's trust bundle */
 	int64_t trust_bundle_sent_ms;	 /* when we last sent it our trust bundle */
 	struct certificate *certificate; /* NULL before the first handshake */
 	struct certificate *renewed;	 /* a renewed certificate to deliver to the peer */
@@ -107,7 +113,7 @@ struct channel {
 	 * has. */
 	struct session *current, *previous, *next;
 	uint32_t next_incarnation;
-	/* from its handshake; used once the peer sends in `next` */
+	/* the peer's restart count, adopted once it sends in `next` */
 	char next_address[WIRE_TEXT_LEN];
 
 	/* The handshake that we began. */
@@ -115,7 +121,7 @@ struct channel {
 	uint32_t attempts;
 	int64_t retry_ms;
 	int64_t wanted_ms; /* last attempt to send */
-	/* Our ANSWER, while it cannot be sent. */
+	/* Our reply to the peer's handshake, kept until there is a connection to send it on. */
 	uint8_t *answer;
 	size_t answer_nr;
 	int64_t answer_ms;
@@ -163,7 +169,7 @@ struct channel {
 struct slot {
 	struct channel *channel;
 	struct session *session; /* NULL: a handshake that we began */
-	uint32_t index;		 /* 0: free */
+	uint32_t index;		 /* the session index that messages carry; 0: the slot is free */
 };
 
 struct channels {
@@ -781,7 +787,7 @@ static void follow_trust_bundle(struct channels *channels)
 	channels->next_ms = sooner_of(channels->next_ms, channels->spread_ms);
 }
 
-/* Takes a copy of `trust_bundle`, which trust_bundle_open has verified, if it follows ours. */
+/* Adopts a verified trust bundle, if it is newer than ours and signed by a key that we trust. */
 static int take_trust_bundle(struct channels *channels, const struct trust_bundle *trust_bundle)
 {
 	int r = trust_bundle_follows(&channels->identity->trust_bundle, trust_bundle);
@@ -1482,7 +1488,8 @@ static void on_handshake_answer(struct channels *channels, struct reader *plain)
 		free(session);
 		return;
 	}
-	/* The peer writes that index in its messages. */
+	/* The session inherits the handshake's slot, since the peer puts that index in its
+	 * messages. */
 	*slot = (struct slot){channel, session, session->ours};
 	asked->handshake->index = 0;
 	drop_handshake(channels, asked);

@@ -10,12 +10,15 @@
  * and the random numbers, so all of this runs in tests and under the fuzzer.
  *
  * An address is a text of at most WIRE_TEXT_LEN - 1 bytes, in the form that its host announces.
- */
+ *
+ * Hosts talk over two planes: one for small datagrams that may be lost, and the bulk plane for
+ * large, ordered frames. The trust bundle is the signed list of the cluster's CA keys and revoked
+ * certificates. A clone is a second machine that uses a host's id and key. */
 
 struct channels;
 
 #define CHANNELS_MAX	   4096 /* peer hosts */
-#define CHANNEL_PACKET_MAX 1280 /* bytes in a sealed packet of the datagram plane */
+#define CHANNEL_PACKET_MAX 1280 /* bytes in an encrypted packet of the datagram plane */
 #define CHANNEL_FRAME_MAX  (WIRE_FRAME + 64)
 #define CHANNEL_WINDOW	   32	  /* bulk frames under way to one host */
 #define CHANNEL_REKEY_MS   600000 /* keys of this age are replaced */
@@ -98,11 +101,12 @@ struct channels_config {
 	struct identity *identity; /* channels_new takes ownership, even if it fails */
 	uint32_t incarnation;
 	const char *address;
-	int64_t rekey_ms;	 /* 0: CHANNEL_REKEY_MS */
-	uint64_t rekey_messages; /* messages on one plane; 0: 2^30 */
+	int64_t rekey_ms;	 /* rekey after this time; 0: CHANNEL_REKEY_MS */
+	uint64_t rekey_messages; /* rekey after this many messages on one plane; 0: 2^30 */
 };
 
-/* NULL: no memory. `env` is copied. */
+/* Creates the channels, with a copy of `env`. Returns NULL if out of memory, or if the address is
+ * too long. */
 struct channels *channels_new(const struct channels_config *config, const struct channels_env *env,
 			      int64_t now_ms);
 void channels_free(struct channels *channels);

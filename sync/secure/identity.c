@@ -85,7 +85,8 @@ static int load_secret(const char *directory, const char *file, struct secret_ke
 	return identity_read_secret(path, secret);
 }
 
-/* The certificate selects the key. Both keys exist until the new one is renamed. */
+/* Loads the secret key that matches the certificate. During a key change, that may still be in
+ * NEXT_KEY_FILE. */
 static int load_secret_of(const char *directory, const struct certificate *certificate,
 			  struct secret_key *secret)
 {
@@ -141,7 +142,8 @@ int identity_load(const char *directory, struct identity **identity)
 	return 0;
 }
 
-/* dfwctl writes as root into a folder that belongs to the daemon's user. */
+/* Writes a file atomically, and gives it to the folder's owner, since dfwctl writes as root into
+ * the daemon's folder. */
 static int keep_identity_file(const char *directory, const char *file, const void *data, size_t nr)
 {
 	_cleanup_prepared_ struct prepared_file prepared = {};

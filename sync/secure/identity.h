@@ -48,13 +48,15 @@ int identity_next_secret(const char *directory, struct secret_key *secret);
 int identity_keep_next_secret(const char *directory, const struct secret_key *secret);
 int identity_take_next_secret(const char *directory);
 
-/* Renewed certificates, each as a slice. `each` gets them unverified; their hosts verify them. */
+/* Save and read the renewed certificates that await delivery to other hosts. Each is stored with a
+ * 16-bit length. `each` gets them unverified; their hosts verify them. */
 int identity_keep_renewals(const char *directory, const void *certificates, size_t nr);
 int identity_each_renewal(const char *directory,
 			  void (*each)(void *data, const struct certificate *certificate),
 			  void *each_data);
 
-/* A secret key in a file. -ENOENT, -EBADMSG. */
+/* Reads a secret key from a file. Returns -ENOENT if it is missing, or -EBADMSG if it is
+ * damaged. */
 int identity_read_secret(const char *path, struct secret_key *secret);
 
 /* Returns a number that changes when the files must be loaded again. */

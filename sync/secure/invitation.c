@@ -26,7 +26,8 @@ static json_t *bytes_json(const void *bytes, size_t nr)
 	return json;
 }
 
-/* Returns how many bytes there are; -EBADMSG: no base64, or more than `capacity`. */
+/* Decodes a base64 member. Returns its length, or -EBADMSG if it is malformed or exceeds
+ * `capacity`. */
 static ssize_t json_bytes(const json_t *object, const char *key, void *bytes, size_t capacity)
 {
 	const json_t *json = json_object_get(object, key);

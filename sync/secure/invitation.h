@@ -35,17 +35,17 @@ struct invitation {
 	int64_t expires; /* the last time to join, in seconds since 1970; 0: none */
 	size_t nr_seeds;
 	char seeds[INVITATION_SEEDS][WIRE_TEXT_LEN];
-	char store[INVITATION_STORE]; /* "": the cluster uses no etcd */
+	char store[INVITATION_STORE]; /* the cluster's etcd endpoints; "": it uses no etcd */
 };
 
 /* Writes a signed certificate request into the malloc'd *text. Returns 0 or -ENOMEM. */
 int request_write(const char *name, const struct secret_key *secret, char **text);
-/* -EBADMSG: no request; -EKEYREJECTED: not signed by the key. */
+/* Parses a certificate request. -EBADMSG: malformed. -EKEYREJECTED: not signed by its key. */
 int request_read(struct request *request, const char *text, size_t nr);
 
 int invitation_write(const struct invitation *invitation, char **text);
-/* -EBADMSG: no invitation; -EKEYREJECTED: parts of it do not belong together; -EPROTO: it is of
- * another protocol version. */
+/* Parses an invitation. -EBADMSG: malformed. -EKEYREJECTED: its key, certificate and trust bundle
+ * do not match. -EPROTO: another protocol version. */
 int invitation_read(struct invitation *invitation, const char *text, size_t nr);
 void invitation_free(struct invitation *invitation); /* wipes the key */
 

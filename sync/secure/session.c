@@ -53,7 +53,8 @@ int session_head_read(struct session_head *head, const void *packet, size_t nr)
 	return 0;
 }
 
-/* The window is a ring of bits (RFC 6479): bit `counter % REPLAY_BITS` says that it was here. */
+/* Whether the message is a replay, or too old to tell. The window is a ring of bits (RFC 6479), in
+ * which bit `counter % REPLAY_BITS` is set once that counter was received. */
 static bool seen_before(const struct session *session, enum plane plane, uint64_t counter)
 {
 	uint64_t highest = session->highest[plane];

@@ -12,7 +12,9 @@
  *
  *	u8 type, u8 version, u16 tag of the cluster, u32 index of the session at the receiver,
  *	u64 counter, sealed bytes
- */
+ *
+ * Hosts talk over two planes: one for small datagrams that may be lost, and the bulk plane for
+ * large, ordered frames. */
 
 #define SESSION_HEAD 16
 #define SESSION_MAC  16

@@ -13,7 +13,7 @@
 
 #define TRUST_BUNDLE_KEYS    8
 #define TRUST_BUNDLE_REVOKED 4000
-#define TRUST_BUNDLE_MAX     50000 /* bytes, signed: fits a bulk frame */
+#define TRUST_BUNDLE_MAX     50000 /* bytes including the signatures; fits into one message */
 
 /* Certificates of `host` with a serial below `below` are revoked. */
 struct revocation {
@@ -42,7 +42,8 @@ struct trust_bundle {
 	uint8_t bytes[TRUST_BUNDLE_MAX]; /* as it is on the wire and on disk */
 };
 
-/* Fills signers, bytes and nr. -EINVAL: no keys, or something is out of order. */
+/* Encodes and signs the bundle, which sets `signers`, `bytes` and `nr`. -EINVAL: it has no keys, or
+ * a list is not sorted. */
 int trust_bundle_sign(struct trust_bundle *trust_bundle, const struct secret_key *cas,
 		      size_t nr_cas);
 /* Parses a trust bundle and verifies every signature. Errors: -EBADMSG, -EKEYREJECTED. */
@@ -62,7 +63,8 @@ bool trust_bundle_bans(const struct trust_bundle *trust_bundle, uint32_t host);
 
 /* Is the host banned, and left out of all lists? */
 bool trust_bundle_forgets(const struct trust_bundle *trust_bundle, uint32_t host);
-/* Has the certificate ended, by the trust bundle's time? trust_bundle_admits does not ask that. */
+/* Whether the certificate has expired by the trust bundle's time. trust_bundle_admits() does not
+ * check that. */
 bool trust_bundle_expires(const struct trust_bundle *trust_bundle,
 			  const struct certificate *certificate);
 
