@@ -27,8 +27,8 @@ struct dfw_addr addr_of_mac(const uint8_t mac[6])
 				  mac[3], mac[4], mac[5]}};
 }
 
-/* Reads four numbers as inet_pton() does, in a third of its time. Returns the rest of the text, or
- * NULL. */
+/* Parses a dotted IPv4 address as inet_pton() does, in a third of its time. Returns the rest of the
+ * text, or NULL. */
 static const char *read_v4(const char *text, struct dfw_addr *addr)
 {
 	uint32_t word = 0;

@@ -33,8 +33,8 @@ struct addr_range {
 
 /* Parses "10.0.0.5-10.0.0.20". Returns NULL, or a phrase that says why the text is wrong. */
 const char *addr_range_parse(const char *text, struct addr_range *range);
-/* Cuts the largest prefix off the start of the range: at most 254 times, and 62 for IPv4. *bits is
- * out of 128. Returns false if nothing is left. */
+/* Splits a range into prefixes: each call removes the largest prefix from its start. That gives at
+ * most 254 prefixes, or 62 for IPv4. *bits is out of 128. Returns false if nothing is left. */
 bool addr_range_next(struct addr_range *range, struct dfw_addr *addr, uint32_t *bits);
 
 bool addr_is_v4(const struct dfw_addr *addr);
@@ -45,11 +45,12 @@ struct dfw_addr addr_of_mac(const uint8_t mac[6]);
 
 /* Keeps the first `bits` of the address's 128 bits, and clears the rest. */
 void addr_mask(struct dfw_addr *addr, uint32_t bits);
-/* An IPv6 prefix has no IPv4 address, even if it covers the v4-mapped range as ::/0 does. */
+/* Whether the prefix contains the address. An IPv6 prefix contains no IPv4 address, even if it
+ * covers the v4-mapped range as ::/0 does. */
 bool prefix_has(const struct dfw_addr *prefix, uint32_t bits, const struct dfw_addr *addr);
 
-/* These return `text`, which has space for the length named above. A prefix of full length is
- * written as an address. */
+/* These write into `text`, a buffer of the matching *_TEXT_LEN, and return it. A prefix of full
+ * length is written as an address. */
 const char *addr_format(const struct dfw_addr *addr, char *text);
 const char *prefix_format(const struct dfw_addr *addr, uint32_t bits, char *text);
 const char *mac_format(const uint8_t mac[6], char *text);

@@ -44,7 +44,8 @@ char *arena_printf(struct arena *arena, const char *format, ...)
 char *arena_vprintf(struct arena *arena, const char *format, va_list arguments)
 	__attribute__((format(printf, 2, 0)));
 
-/* A list is zeroed when empty. Any structure with these three members is a list. */
+/* A growable array; a zeroed one is empty. The list_*() macros accept any structure with these
+ * three members. */
 #define LIST_OF(type)            \
 	struct {                 \
 		type *items;     \

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Opens SQLite databases, and runs statements and transactions on them. */
+/* Opens SQLite databases, and runs statements and transactions on them. The "reserve" is disk space
+ * that is preallocated to the write-ahead log, so that urgent transactions (DB_URGENT) can still
+ * commit when the disk is full. */
 #include <fcntl.h>
 #include <sqlite3.h>
 #include <sys/stat.h>
@@ -26,7 +28,7 @@ enum journal_kind { JOURNAL_ROLLBACK = 1, JOURNAL_WAL = 2 };
 #define RESET_INDEX_BYTES 3
 
 struct cached_statement {
-	sqlite3_stmt *idle; /* NULL while a query uses it */
+	sqlite3_stmt *idle; /* the prepared statement; NULL while a query uses it */
 };
 
 struct db {
@@ -35,10 +37,10 @@ struct db {
 	char *path;
 	DICT_OF(struct cached_statement) statements;
 	bool writes_wal;
-	int64_t reserved_bytes; /* of the write-ahead log, from its start */
+	int64_t reserved_bytes; /* how much of the write-ahead log is preallocated */
 	bool skips_sync;
-	int wal_pages;	    /* after the last commit */
-	unsigned int depth; /* of nested transactions */
+	int wal_pages;	    /* the length of the write-ahead log after the last commit */
+	unsigned int depth; /* the number of open, nested transactions */
 	int error;	    /* the first failure within the current transaction */
 };
 
@@ -51,7 +53,7 @@ static int errno_of(struct db *db, int code)
 	switch (code) {
 	case SQLITE_CORRUPT:
 	case SQLITE_NOTADB:
-	case SQLITE_ERROR: /* the statements are right, so a table or a column is missing */
+	case SQLITE_ERROR: /* dfw's SQL is valid, so the file lacks a table or a column */
 		return -EBADMSG;
 	case SQLITE_FULL:
 		return -ENOSPC;
@@ -91,7 +93,7 @@ static int report_errno(struct db *db, int r)
 	return report(db, r, strerror(-r));
 }
 
-/* Converts a result code of SQLite. */
+/* Converts an SQLite result code to 0 or a negative errno, and reports an error. */
 static int check(struct db *db, int code)
 {
 	int r;
@@ -711,7 +713,8 @@ int db_open(const char *path, const struct db_format *format, struct db **opened
 	r = connect_to(db, path, SQLITE_OPEN_READWRITE, NULL);
 	if (r < 0)
 		return r;
-	/* A file that is refused must stay as it is. db_close() checkpoints the others. */
+	/* Closing must not modify a file that fails the checks below. db_close() checkpoints a
+	 * valid one explicitly. */
 	sqlite3_db_config(db->sqlite, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
 	r = check_format(db);
 	if (r < 0)

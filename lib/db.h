@@ -38,7 +38,7 @@ struct db;
 struct db_format {
 	const char *name;	 /* for messages, such as "state database" */
 	int32_t application_id;	 /* tells the kinds of database apart */
-	int32_t version;	 /* of the schema */
+	int32_t version;	 /* the schema version; a file with another one is refused */
 	const char *schema;	 /* the statements that make a new database */
 	size_t reserve_bytes;	 /* disk space that is set aside for DB_URGENT transactions */
 	bool defers_checkpoints; /* the writer calls db_checkpoint() when it has time */
@@ -78,7 +78,7 @@ enum db_mode {
 };
 
 struct db_transaction {
-	struct db *db; /* NULL: not begun, or over */
+	struct db *db; /* NULL unless the transaction is open */
 };
 
 #define _cleanup_transaction_ _cleanup_(db_rollback)
@@ -102,7 +102,7 @@ bool db_wants_checkpoint(const struct db *db);
 
 struct db_value {
 	enum { DB_VALUE_END, DB_VALUE_INT, DB_VALUE_TEXT, DB_VALUE_BLOB, DB_VALUE_RECORD } kind;
-	int64_t number; /* or the size of a blob */
+	int64_t number; /* the integer, or the size of a blob */
 	const void *data;
 	const struct value_type *type;
 };
@@ -179,7 +179,8 @@ int db_copy_blob(struct db_query *query, int column, void *to, size_t bytes);
 int db_backup(struct db *db, struct db **copy);
 /* Returns the content of a database file for a database in memory. *image is malloc'd. */
 int db_to_image(struct db *db, char **image, size_t *bytes);
-/* Opens a copy of such an image in memory, with the checks of db_open(). Errors call it `name`. */
+/* Opens an in-memory copy of a database file's content, with the checks of db_open(). `name`
+ * replaces the path in error messages. */
 int db_from_image(const char *name, const struct db_format *format, const void *image, size_t bytes,
 		  struct db **db);
 /* Replaces the whole content of `db` by that of `from`, in one transaction. */

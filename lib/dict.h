@@ -28,7 +28,7 @@ struct dict {
 		type *value_type; \
 	}
 
-/* The comma drops the `const` that the member of a const dictionary has. */
+/* The type of a dictionary's values. The comma operator drops the `const` of a const dictionary. */
 #define DICT_VALUE(d) __typeof__(((void)0, (d)->value_type))
 #define DICT_BASE(d)  ((__typeof__((d)->dict) *)(d))
 
@@ -46,7 +46,8 @@ void dict_clear(void *dict);
 /* Like dict_put(), but calls release(value) when the entry is replaced or removed. */
 #define dict_put_owned(d, key, value, release) \
 	dict_base_put(DICT_BASE(d), key, (DICT_VALUE(d)){value}, release)
-/* Returns the value of `key`. A missing one is added, zeroed; `release` must end in free(). */
+/* Returns the value of `key`. If there is none, adds a zeroed, malloc'd one, which `release` must
+ * clean up and free. */
 #define dict_ensure(d, key, release) \
 	((DICT_VALUE(d))dict_base_ensure(DICT_BASE(d), key, sizeof(*(d)->value_type), release))
 /* Returns whether there was such an entry. */
@@ -69,7 +70,7 @@ void dict_clear(void *dict);
 /* Returns the inner dictionary of `outer`, which is added if it is missing. */
 #define dict_inner(d, outer)	      dict_ensure(d, outer, dict_free)
 #define dict_get_inner(d, outer, key) dict_get(dict_get(d, outer), key)
-/* Like dict_remove(). An inner dictionary goes with its last entry. */
+/* Removes `key` from the inner dictionary of `outer`, and that dictionary too once it is empty. */
 #define dict_remove_inner(d, outer, key) dict_base_remove_inner(DICT_BASE(d), outer, key)
 
 /* ---- Sets of strings ------------------------------------------------------------------------- */

@@ -5,11 +5,12 @@
 #include <stdint.h>
 
 #define DURATION_TEXT_LEN 24
-/* Returns `text`: "350ms", "12s", "3m07s", "2h05m", "4d03h"; below 0: "-". */
+/* Formats a duration as "350ms", "12s", "3m07s", "2h05m" or "4d03h", and a negative one as "-".
+ * Returns `text`. */
 const char *duration_text(int64_t ms, char *text);
 
-/* Returns the microseconds since 1970 of "2026-01-31T12:34:56.789012Z", whose fraction is optional.
- * 0: `text` is NULL or no such time. */
+/* Converts "2026-01-31T12:34:56.789012Z" to microseconds since 1970. The fraction must have six
+ * digits or be absent. Returns 0 if `text` is NULL or malformed. */
 int64_t time_parse_us(const char *text);
 
 #endif

@@ -2,12 +2,14 @@
 #ifndef DFW_ENDPOINT_H
 #define DFW_ENDPOINT_H
 
-/* Texts such as "127.0.0.1:9479", "[::1]:9479", "collector.example:4739", or ":9479", which is
- * every address of this machine. */
+/* An endpoint is a text such as "127.0.0.1:9479", "[::1]:9479", "collector.example:4739", or
+ * ":9479", which is every address of this machine. Errors are reported by fail(), which logs a
+ * message and keeps it for failure_text(). */
 
 #define ENDPOINT_HOST_LEN 256
 
-/* `host` gets no brackets; *port points into `text`. Returns 0, or -EINVAL by fail(). */
+/* Splits an endpoint into its host, without brackets, and *port, which points into `text`. Returns
+ * 0 or -EINVAL. */
 int endpoint_split(const char *text, char host[ENDPOINT_HOST_LEN], const char **port);
 
 /* Returns a TCP socket that listens on the endpoint, or a negative errno by fail(). */

@@ -14,7 +14,7 @@
 /* New content, synced under a temporary name, so that the commit cannot run out of space. */
 struct prepared_file {
 	char path[PATH_MAX];
-	char temporary[PATH_MAX]; /* "": nothing is prepared */
+	char temporary[PATH_MAX]; /* the temporary file's path; empty if there is none */
 };
 
 #define _cleanup_prepared_ _cleanup_(file_discard)
@@ -48,8 +48,9 @@ int64_t file_system_free(const char *path);
 
 /* Makes a directory and its missing parents. The directory gets `mode`, even if it existed. */
 int directory_make(const char *path, mode_t mode);
-/* Removes a directory's files, except names that begin with `but`, and then the directory if it is
- * empty. Subdirectories stay. A missing directory is not an error. */
+/* Removes a directory's files, except names that begin with a dot or with `but`, and then the
+ * directory if it is empty. It does not recurse: any other subdirectory is an error. A missing
+ * directory is not. */
 int directory_clear(const char *path, const char *but);
 /* Removes a directory tree without following symbolic links. The directory may be missing. */
 int directory_remove(const char *path);

@@ -12,9 +12,10 @@
 #define MAX_CONNECTIONS	 64
 #define SILENCE_S	 10
 #define CONNECTION_BYTES (32 << 10) /* limit for a request's headers */
-#define DRAINED_BYTES	 (64 << 10) /* a refused body of this size is still read */
-#define CHUNK_BYTES	 (16 << 10)
-#define TLS_VERSIONS	 "SECURE128:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-RSA:-SHA1"
+/* the body of a refused request is read and discarded up to this size */
+#define DRAINED_BYTES (64 << 10)
+#define CHUNK_BYTES   (16 << 10)
+#define TLS_VERSIONS  "SECURE128:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-RSA:-SHA1"
 
 /* ---- The request ----------------------------------------------------------------------------- */
 

@@ -17,20 +17,20 @@
 struct http_exchange;
 
 struct http_site {
-	/* Optional. Runs before the body is read. It answers, or may raise `max_body`. */
+	/* Optional. Runs before the body is read, and may answer at once or raise `max_body`. */
 	void (*admit)(struct http_exchange *http);
 	/* Answers a complete request. A body beyond `max_body` is dropped, and sets `too_long`. */
 	void (*handle)(struct http_exchange *http);
 	void *data;
 	const char *certificate, *key; /* PEM texts; NULL: no TLS */
-	struct MHD_Daemon *daemon;     /* http.c sets the rest */
+	struct MHD_Daemon *daemon;     /* set by http.c */
 	bool deadlines;
 };
 
 struct http_exchange {
 	struct http_site *site;
 	struct MHD_Connection *connection;
-	const char *method; /* HEAD comes as GET */
+	const char *method; /* "GET" also for a HEAD request, which sets `head` */
 	const char *path;   /* decoded, and without the query */
 	bool head;
 	char *body;
@@ -74,10 +74,12 @@ const char *http_phrase(unsigned int status);
  * after some idle seconds. Returns only on error, with a negative errno by fail(). */
 int http_serve_all(struct http_site *site, int fd);
 
-/* Prepares a site for http_serve_one(), also in a later child. Returns 0 or fail(). */
+/* Prepares a site for http_serve_one(), which may then be called in a forked child. Returns 0, or
+ * logs the error and returns a negative errno. */
 int http_prepare(struct http_site *site);
 /* Serves the connection `fd` until it ends, and closes it. If the site has `deadlines`, SIGALRM
- * ends the process after the times above. Returns 0 or fail(). */
+ * ends the process when an HTTP_*_S timeout expires. Returns 0, or logs the error and returns a
+ * negative errno. */
 int http_serve_one(struct http_site *site, int fd, const struct sockaddr *peer, socklen_t bytes);
 
 #endif

@@ -31,7 +31,7 @@ struct http {
 	char *urls[HTTP_URLS_MAX];
 	size_t nr_urls;
 	struct pem ca, certificate, key;
-	char *token; /* or NULL */
+	char *token; /* the value of the Authorization header, or NULL */
 	long connect_ms;
 	size_t longest;
 	bool use_proxy, no_reuse;
@@ -50,7 +50,7 @@ struct http_call {
 	bool gets;
 	bool too_long;
 	char error[CURL_ERROR_SIZE];
-	http_line *line; /* NULL: no stream */
+	http_line *line; /* called for each line of a streamed response; otherwise NULL */
 	http_done *done;
 	void *data;
 };

@@ -6,20 +6,18 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/*
- * Non-blocking HTTP to a few endpoints. libcurl's sockets sit in one epoll descriptor; serve it
- * when it is readable and at http_next. TLS files are read once, in http_open, so the process may
- * lose access to them later.
- */
+/* A non-blocking HTTP client for a few endpoints. libcurl's sockets sit in one epoll descriptor,
+ * http_fd(). Call http_serve() when that is readable, and at the time that http_next() returns. TLS
+ * files are read once, in http_open(), so the process may lose access to them later. */
 
 #define HTTP_URLS_MAX	8
-#define HTTP_ANSWER_MAX (2U << 20)  /* bytes in the answer to a call */
-#define HTTP_LINE_MAX	(64U << 10) /* bytes in a line of a stream */
+#define HTTP_ANSWER_MAX (2U << 20)  /* the default size limit of a response, in bytes */
+#define HTTP_LINE_MAX	(64U << 10) /* the same for one line of a streamed response */
 
 struct http_config {
 	const char *const *urls; /* http://HOST:PORT or https://HOST:PORT, no path */
 	size_t nr_urls;
-	/* For https, which needs `ca_file` or `system_cas`. NULL: none. */
+	/* PEM files for https; each may be NULL. https needs `ca_file` or `system_cas`. */
 	const char *ca_file;
 	const char *certificate_file;
 	const char *key_file; /* NULL: the key is in the certificate's file */
@@ -31,7 +29,7 @@ struct http_config {
 	const char *stream_accept; /* a stream's "Accept: ..." header, not copied; NULL: none */
 	/* connect timeout, including TLS; 0: a default that suits failover */
 	long connect_ms;
-	size_t longest; /* bytes in an answer or a line; 0: the limits above */
+	size_t longest; /* the size limit of a response or a line; 0 selects the defaults above */
 };
 
 struct http;
@@ -82,7 +80,7 @@ int http_stream(struct http *http, size_t endpoint, const char *path, char *body
 /* Like http_post with the method GET, or like http_stream if `line` is not NULL. */
 int http_get(struct http *http, size_t endpoint, const char *path, long timeout_ms, http_line *line,
 	     http_done *done, void *data, struct http_call **call);
-/* `call` may be NULL. `done` is not called. */
+/* Aborts a request without calling its `done` callback. `call` may be NULL. */
 void http_cancel(struct http_call *call);
 
 #endif

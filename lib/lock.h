@@ -2,8 +2,9 @@
 #ifndef DFW_LOCK_H
 #define DFW_LOCK_H
 
-/* Makes run_dir and takes the lock of `daemon` ("dfwd") there, so that an instance has only one.
- * The lock file holds the pid. Keep *lock open until exit. -EBUSY and other errors are logged. */
+/* Creates run_dir and locks a pid file there, so that `daemon` (such as "dfwd") runs only once for
+ * each instance of dfw. Keep *lock open until exit. Returns 0, -EBUSY if the daemon is running
+ * already, or another negative errno. Errors are logged. */
 int daemon_lock(const char *run_dir, const char *daemon, const char *instance, int *lock);
 
 #endif

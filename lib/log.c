@@ -24,10 +24,10 @@ static struct {
 } failure;
 
 static struct limited_format {
-	const char *format; /* NULL: free */
+	const char *format; /* the message's format string; NULL in a free slot */
 	struct rate rate;
 	uint64_t left_out;
-} *log_kinds; /* hashed by the format's address; NULL: no limit */
+} *log_kinds; /* a hash table by the format's address; NULL while rate limiting is off */
 static uint64_t log_left_out;
 static uint64_t log_reported_ns;
 
@@ -68,7 +68,8 @@ void log_limit(void)
 	log_kinds = calloc(KINDS, sizeof(*log_kinds));
 }
 
-/* A program has fewer formats than KINDS. In a full table, formats would share a limit. */
+/* Finds or adds the rate limiter of a format string. A program has fewer formats than KINDS; if the
+ * table were full, formats would share a limiter. */
 static struct limited_format *kind_of_message(const char *format)
 {
 	size_t first = ((uintptr_t)format >> 3) % KINDS, at = first;
@@ -175,7 +176,7 @@ int fail(int r, const char *format, ...)
 	char line[LOG_LINE_BYTES];
 	va_list arguments;
 
-	/* The previous text may be among the arguments. */
+	/* Format into a separate buffer, since failure.text may be among the arguments. */
 	va_start(arguments, format);
 	vsnprintf(line, sizeof(line), format, arguments);
 	va_end(arguments);

@@ -10,7 +10,7 @@
 
 /* `ident` prefixes each message unless it goes to the journal. The string is not copied. */
 void log_init(const char *ident);
-/* Messages less urgent than `level` are left out. LOG_INFO from the start. */
+/* Suppresses messages that are less urgent than `level`. The default is LOG_INFO. */
 void log_set_level(int level);
 
 void log_at(int level, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -20,10 +20,8 @@ void log_at(int level, const char *format, ...) __attribute__((format(printf, 2,
 #define log_info(...)	 log_at(LOG_INFO, __VA_ARGS__)
 #define log_debug(...)	 log_at(LOG_DEBUG, __VA_ARGS__)
 
-/*
- * Limits the rate of logging, for daemons whose messages others can trigger. Each `format` gets a
- * burst of LOG_BURST lines, then LOG_A_SECOND. The rest is suppressed and counted.
- */
+/* Turns on rate limiting, for daemons whose messages others can trigger. Each format string gets a
+ * burst of LOG_BURST lines, then LOG_A_SECOND lines per second. The rest is only counted. */
 #define LOG_BURST    500
 #define LOG_A_SECOND 5
 void log_limit(void);
@@ -50,9 +48,11 @@ int fail(int r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 int fail_errno(int r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Returns the text of the latest failure, or else the errno's. Valid until the next failure. */
 const char *failure_text(int r);
-/* Returns a number that differs for each text that was set; 0 if `r` has none. */
+/* Returns a serial number that identifies the current failure text, or 0 if there is none for
+ * `r`. */
 unsigned long failure_serial(int r);
-/* Clears the text. Call it before a new task begins. */
+/* Clears the failure text, so that a later error cannot inherit it. Call it before each new
+ * task. */
 void failure_forget(void);
 
 #endif

@@ -14,7 +14,7 @@
 #define LONGEST_MS     1000
 
 struct loop_source {
-	loop_ready *ready; /* NULL: none */
+	loop_ready *ready; /* NULL if the descriptor is not watched */
 	void *data;
 };
 

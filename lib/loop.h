@@ -13,7 +13,7 @@ typedef void loop_ready(void *data, uint32_t events);
 
 struct loop {
 	int epoll;
-	struct loop_source *sources; /* by descriptor */
+	struct loop_source *sources; /* the callbacks, indexed by file descriptor */
 	int nr_sources;
 	int64_t now_ms;	 /* when this iteration of the loop began */
 	int64_t next_ms; /* deadline of the next iteration */
@@ -26,7 +26,7 @@ void loop_close(struct loop *loop);
 /* Calls `ready` when the descriptor has one of `events` (EPOLLIN, ...). 0 or a negative errno. */
 int loop_add(struct loop *loop, int fd, uint32_t events, loop_ready *ready, void *data);
 int loop_change(struct loop *loop, int fd, uint32_t events);
-/* Call it before closing the descriptor. */
+/* Stops watching a descriptor. Call it before closing the descriptor. */
 void loop_remove(struct loop *loop, int fd);
 
 /* Makes the loop run its next iteration no later than `at_ms`. */

@@ -34,7 +34,7 @@ int netlink_watch(int bus, unsigned int groups, struct mnl_socket **socket)
 	const int bytes = RECEIVE_BYTES;
 	int r = open_netlink_socket(bus, groups, socket);
 
-	/* Without the privilege the buffer keeps its default size, and -ENOBUFS comes earlier. */
+	/* Without CAP_NET_ADMIN the buffer keeps its default size, and -ENOBUFS comes earlier. */
 	if (r == 0)
 		setsockopt(mnl_socket_get_fd(*socket), SOL_SOCKET, SO_RCVBUFFORCE, &bytes,
 			   sizeof(bytes));
@@ -107,7 +107,7 @@ int netlink_dump(int bus, struct nlmsghdr *request, mnl_cb_t callback, void *dat
 	return request_all(bus, request, callback, data);
 }
 
-/* The acknowledgement ends the receive loop. */
+/* A single reply has no NLMSG_DONE, so ask for an acknowledgement to end the receive loop. */
 int netlink_ask(int bus, struct nlmsghdr *request, mnl_cb_t callback, void *data)
 {
 	request->nlmsg_flags |= NLM_F_ACK;

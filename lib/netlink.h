@@ -35,7 +35,8 @@ struct attributes {
 };
 
 struct attributes netlink_attributes(const struct nlmsghdr *message, size_t header_bytes);
-/* These look for the attribute of a type. Without it they return NULL, no attributes, 0 and "". */
+/* These find an attribute by its type. If it is missing, they return NULL, an empty range, 0 and
+ * "", respectively. */
 const struct nlattr *netlink_find(struct attributes attributes, uint16_t type);
 struct attributes netlink_nest(struct attributes attributes, uint16_t type);
 uint32_t netlink_number(struct attributes attributes, uint16_t type); /* 8, 16 or 32 bits */

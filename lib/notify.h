@@ -7,7 +7,8 @@ void notify(const char *state);
 
 /* The next two serve systemd's watchdog (WatchdogSec=), and do nothing if the unit has none. */
 
-/* Reports a turn of the main loop. Call it at least every NOTIFY_ALIVE_MS, from the main thread. */
+/* Tells the watchdog that the main loop is running. Call it at least every NOTIFY_ALIVE_MS, from
+ * the main thread. */
 #define NOTIFY_ALIVE_MS 1000
 void notify_alive(void);
 

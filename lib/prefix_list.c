@@ -10,9 +10,10 @@
 #include "prefix_list.h"
 #include "util.h"
 
-#define KEY_BYTES 17 /* the length, then the address */
+#define KEY_BYTES 17 /* the sort key: one byte of prefix length, then the address */
 
-/* The packed form, see prefix_list_json(). */
+/* A long list is packed into one JSON string: the differences between successive addresses, as
+ * numbers in base 32. NEW_LENGTH and a number set the prefix length of the items that follow. */
 #define DIGIT_BITS  5
 #define DIGITS	    (1 << DIGIT_BITS)
 #define MOST_DIGITS 26
@@ -265,7 +266,8 @@ void prefix_list_put(struct prefix_list *list, const struct prefix_list *more)
 			missing++;
 	}
 	list->nr += missing;
-	/* From the end, so that each item moves once. Those before `end` have not moved yet. */
+	/* Insert the new items from the back, so that each old item moves only once. Those before
+	 * `end` have not moved yet. */
 	for (size_t i = more->nr; missing && i-- > 0;) {
 		size_t step = 1;
 
@@ -363,7 +365,7 @@ size_t prefix_list_packed(const json_t *json)
 	return nr;
 }
 
-/* Reads a number of pack_number(). Returns the rest of the text; NULL: it is wrong. */
+/* Parses a number that pack_number() wrote. Returns the rest of the text, or NULL if malformed. */
 static const char *unpack_number(const char *text, unsigned __int128 *number)
 {
 	*number = 0;
@@ -380,7 +382,8 @@ static const char *unpack_number(const char *text, unsigned __int128 *number)
 	return NULL;
 }
 
-/* Turns *item, whose address is *address, into the next one. Returns as unpack_number(). */
+/* Parses the next packed item into *item and *address, which hold the previous one on entry.
+ * Returns the rest of the text, or NULL if it is malformed. */
 static const char *unpack_item(const char *text, unsigned __int128 *address,
 			       struct group_prefix *item)
 {

@@ -2,12 +2,10 @@
 #ifndef DFW_PREFIX_LIST_H
 #define DFW_PREFIX_LIST_H
 
-/*
- * A set of addresses and prefixes, as an array that is sorted by length and then by address. Whole
- * addresses therefore come last. Two lists are compared and merged in one pass.
+/* A set of addresses and prefixes, as an array that is sorted by prefix length and then by address.
+ * Single addresses therefore come last. Two lists are compared and merged in one pass.
  *
- * Functions with an int result return 0 or -ENOMEM, unless their comment says otherwise.
- */
+ * Functions with an int result return 0 or -ENOMEM, unless their comment says otherwise. */
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -43,7 +41,8 @@ int prefix_list_push(struct prefix_list *list, const struct group_prefix *prefix
 /* Appends an address, a prefix, or the prefixes that make up a range. Returns 0, -ENOMEM, or
  * -EINVAL and in *fault a phrase that says why the text is wrong. */
 int prefix_list_push_text(struct prefix_list *list, const char *text, const char **fault);
-/* Sorts the items. The last of equal prefixes stays. Only the low byte of `bits` counts. */
+/* Sorts the items and removes duplicates, keeping the last of each. Only the low byte of `bits` is
+ * compared. */
 int prefix_list_sort(struct prefix_list *list);
 
 /* Moves *at forward to the first item that is not before `prefix`. Returns that item if it equals
@@ -55,7 +54,7 @@ struct group_prefix *prefix_list_seek(const struct prefix_list *list, size_t *at
 const struct group_prefix *prefix_list_covering(const struct prefix_list *list,
 						const struct dfw_addr *address,
 						const struct prefix_list *except);
-/* Returns the list's whole addresses within a prefix of `bits` out of 128. The result points into
+/* Returns the list's single addresses within a prefix of `bits` out of 128. The result points into
  * the list, and must not be freed. */
 struct prefix_list prefix_list_within(const struct prefix_list *list,
 				      const struct dfw_addr *address, uint32_t bits);
@@ -69,20 +68,20 @@ void prefix_list_cut(struct prefix_list *list, size_t nr);
 /* Removes the items of `gone`, which is another list. */
 void prefix_list_remove(struct prefix_list *list, const struct prefix_list *gone);
 
-/*
- * In JSON a list is an array of texts. A long one is packed into a single string instead, which is
- * much faster to send. There an item is a number: the difference between its address and the one
- * before, modulo 2^128. '/' and a number set the length of the items that follow. A number is
- * written in base 32, lowest digit first. Its digits count from '<', but the last one from '_'.
- */
+/* In JSON a list is an array of strings. A long one is packed into a single string instead, which
+ * is much faster to send. There each item is a number: the difference between its address and the
+ * previous one, modulo 2^128. A '/' and a number set the prefix length of the items that follow.
+ * Numbers are written in base 32, lowest digit first. Digit d is the character '<' + d, or '_' + d
+ * if it ends the number. */
 #define PREFIX_LIST_SHORT 500 /* the most items that are written as an array */
 
 /* Returns the list as JSON, or NULL without memory. */
 json_t *prefix_list_json(const struct prefix_list *list);
 /* Counts the items of a list in the packed string form. */
 size_t prefix_list_packed(const json_t *json);
-/* Fills an empty list from either form, in any order, with at most `max` items. Returns 0 or
- * fail(); the caller frees the list in both cases. */
+/* Fills an empty list from a JSON array or a packed string of at most `max` items, and sorts it.
+ * Returns 0, or logs the error and returns a negative errno. The caller frees the list either
+ * way. */
 int prefix_list_read(struct prefix_list *list, const json_t *json, size_t max);
 
 #endif

@@ -5,13 +5,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A token bucket. All zero: full. */
+/* A token bucket. A zeroed one has been filling since boot. */
 struct rate {
 	double tokens;
 	uint64_t filled_ns;
 };
 
-/* Takes a token. The bucket holds `burst` and gains `a_second`. Times are CLOCK_MONOTONIC. */
+/* Takes a token, and returns false if there is none. The bucket holds up to `burst` tokens and
+ * gains `a_second` per second. Times are CLOCK_MONOTONIC. */
 static inline bool rate_take(struct rate *rate, uint64_t now_ns, double a_second, double burst)
 {
 	rate->tokens += (double)(now_ns - rate->filled_ns) / 1e9 * a_second;

@@ -3,7 +3,8 @@
 #include "record.h"
 #include "log.h"
 
-/* The layout that all lists and maps share. It is copied, since the types of their items differ. */
+/* The layout that all lists and maps share. It is accessed by memcpy(), since their item types
+ * differ and a cast would break strict aliasing. */
 struct any_list {
 	char *items;
 	size_t nr;
@@ -136,7 +137,7 @@ static bool is_hidden_name(const struct audience *audience, const struct record_
 
 /* ---- Encoding -------------------------------------------------------------------------------- */
 
-/* The object that a record, with all that it embeds, is encoded into. */
+/* The state of encoding one record, with its embedded records, into a JSON object. */
 struct encoding {
 	json_t *object;
 	const struct audience *audience;
@@ -341,7 +342,7 @@ static bool has_type(const json_t *json, const struct value_type *type)
 	return admitted_by[json_typeof(json)] & type_json_types(type);
 }
 
-/* Gives a zeroed value the empty strings that the decoder promises. */
+/* Sets the strings of a zeroed value to "", since a decoded `string` is never NULL. */
 static void fill_empty(const struct value_type *type, void *value)
 {
 	if (type == &type_string)

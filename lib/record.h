@@ -29,7 +29,7 @@
 #include "arena.h"
 #include "json.h"
 
-/* In a result, the least privileged role that sees a field. In arguments, that may set it. */
+/* The least privileged role that may see a field in a reply, or set it in a request. */
 enum visibility {
 	VISIBLE_TO_OPERATOR,
 	VISIBLE_TO_VIEWER,
@@ -58,7 +58,7 @@ enum type_kind {
 
 struct value_type {
 	enum type_kind kind;
-	size_t size;		 /* of the C type */
+	size_t size;		 /* the size of the C type */
 	unsigned int json_types; /* with OR_NULL, the zeroed value is encoded as null */
 
 	/* TYPE_SCALAR. `decode` gets JSON of one of `json_types`, but never null. It returns NULL,
@@ -67,8 +67,8 @@ struct value_type {
 	json_t *(*encode)(const void *value);
 	const char *(*decode)(const json_t *json, struct arena *arena, void *value);
 	bool (*is_empty)(const void *value);
-	void (*detach)(struct arena *arena,
-		       void *value); /* copies what it points to, if anything */
+	/* Optional, for deep copies: copies the data that the value points to into `arena`. */
+	void (*detach)(struct arena *arena, void *value);
 	const char *schema; /* optional: further keywords of its JSON schema, as a JSON object */
 
 	/* TYPE_ENUM: the name of each value. If names[0] is NULL, 0 is encoded as null. A value
@@ -79,18 +79,19 @@ struct value_type {
 	/* TYPE_RECORD: returns the rows, which end with one that has no name. */
 	const struct record_field *(*fields)(void);
 
-	/* TYPE_LIST, TYPE_MAP and TYPE_OPTIONAL */
+	/* TYPE_LIST, TYPE_MAP and TYPE_OPTIONAL: the type of the contained values. */
 	const struct value_type *element;
 	size_t item_size;
-	size_t value_offset; /* of the element within an item; a map's key comes before it */
+	/* for a map, the offset of the value in a {key, value} item; otherwise 0 */
+	size_t value_offset;
 };
 
 /* How dfwctl prints a column. */
 enum column_format {
 	FORMAT_PLAIN,
 	FORMAT_BOLD,
-	FORMAT_QUANTITY, /* 1.2k */
-	FORMAT_DURATION, /* from milliseconds */
+	FORMAT_QUANTITY, /* an abbreviated number, such as 1.2k */
+	FORMAT_DURATION, /* milliseconds, shown as a duration */
 };
 
 struct record_field {
@@ -104,22 +105,24 @@ struct record_field {
 	bool required;	 /* the decoder refuses a record without it */
 	bool omit_empty; /* the encoder leaves it out if it is 0, false, NULL or has no items */
 	bool embedded;	 /* it is a record, whose fields stand among the outer record's in JSON */
-	/* The string, or each string of the list, names an object of this kind. An audience that
-	 * may not see the object gets no such name, and cannot give one. The caller numbers the
-	 * kinds. */
+	/* If not 0, the string, or each string of the list, names an object of this kind, such as a
+	 * vport. A client that may not see the object neither receives the name nor may send it.
+	 * The numbers are only passed to audience.may_see(). */
 	int refers_to;
-	/* The whole record is about that object, and is hidden along with its name. A record with
-	 * several subjects is shown if one of them is. An empty subject is never shown. */
+	/* The field names the object that the whole record is about, so the record is hidden if the
+	 * name is. A record with several subjects is shown if one of them is visible. An empty
+	 * subject counts as hidden. */
 	bool subject;
 
 	const char *column; /* the header of its column in dfwctl; NULL: it has none */
 	enum column_format format;
 };
 
-/* Whom a value is encoded for, or decoded from. */
+/* The rights of the client that a value is encoded for, or decoded from. */
 struct audience {
 	enum visibility role;
-	/* Decides about `refers_to`. NULL: the audience sees every object. */
+	/* Whether the client may see the object that a `refers_to` field names. If this is NULL, it
+	 * sees every object. */
 	bool (*may_see)(const void *data, int kind, const char *name);
 	const void *data;
 };
@@ -249,7 +252,7 @@ TYPE_DECLARE(optional_string, const char *); /* NULL is encoded as JSON's null *
 TYPE_DECLARE(optional_i64, struct optional_i64);
 TYPE_DECLARE(optional_boolean, struct optional_boolean);
 TYPE_DECLARE(ip_address, struct dfw_addr);
-TYPE_DECLARE(json, json_t *); /* a foreign document, or a payload that is only passed on */
+TYPE_DECLARE(json, json_t *); /* arbitrary JSON: another program's document, or an opaque payload */
 LIST_DECLARE(string);
 LIST_DECLARE(u32);
 LIST_DECLARE(i64);

@@ -42,7 +42,8 @@ static bool is_always_present(const struct record_field *field, enum message_kin
 	       (!field->refers_to || field->subject);
 }
 
-/* `required` is NULL within an embedded record that may be missing. */
+/* Adds a record's fields to the schema's `properties` and `required`. `required` is NULL within an
+ * embedded record that may be missing. */
 static void describe_fields(const struct value_type *type, enum message_kind kind,
 			    json_t *properties, json_t *required)
 {

@@ -76,7 +76,7 @@ static const char *decode_optional_i64(const json_t *json, struct arena *arena, 
 	return NULL;
 }
 
-/* Both optional structs begin with `set`. */
+/* Serves struct optional_i64 and struct optional_boolean, which both begin with `bool set`. */
 static bool is_unset(const void *value)
 {
 	return !*(const bool *)value;

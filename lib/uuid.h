@@ -6,9 +6,10 @@
 
 #define UUID_TEXT_LEN 37 /* with the NUL */
 
-/* "00112233-4455-4677-8899-aabbccddeeff"; returns `text`. */
+/* Formats a UUID as "00112233-4455-4677-8899-aabbccddeeff", and returns `text`. */
 const char *uuid_format(const uint8_t uuid[16], char text[UUID_TEXT_LEN]);
-/* 32 hexadecimal digits in small letters; hyphens are skipped. 0 or -EINVAL. NULL is invalid. */
+/* Parses 32 lower-case hexadecimal digits, skipping hyphens. Returns 0, or -EINVAL, also for
+ * NULL. */
 int uuid_parse(const char *text, uint8_t uuid[16]);
 
 #endif

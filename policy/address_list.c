@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Classifies the single addresses that groups get at run time by their sets of groups. */
+/* Keeps the single addresses that were added to groups at run time. Addresses that were added to
+ * the same groups share a class. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

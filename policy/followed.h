@@ -7,8 +7,9 @@
 
 #include "policy.h"
 
-/* dfw-follow(8) keeps its tiers in two virtual files of the policy: FOLLOWED_FOLDER "NAME", and the
- * same name with the suffix FOLLOWED_LAST. */
+/* A follower is an instance of dfw-follow(8), which derives vports and rules from a platform such
+ * as Proxmox VE or Kubernetes. It keeps its tiers in two virtual files of the policy:
+ * FOLLOWED_FOLDER "NAME", and the same name with the suffix FOLLOWED_LAST. */
 #define FOLLOWED_FOLDER "/dfw-follow/"
 #define FOLLOWED_LAST	".last"
 

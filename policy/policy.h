@@ -2,11 +2,15 @@
 #ifndef DFW_POLICY_H
 #define DFW_POLICY_H
 
-/*
- * The policy language: text or JSON -> struct policy -> the tables of the datapath. This is a pure
+/* The policy language: text or JSON -> struct policy -> the tables of the datapath. This is a pure
  * library without I/O, clock or global state. The caller supplies the texts (struct policy_reader)
  * and the list of vports (struct policy_vport).
- */
+ *
+ * A vport is a filtered interface, such as a VM's NIC. An address space ("space") is a routing
+ * domain, like a VRF. The compiled tables map each address and port to a class: a number for all
+ * values that the rules treat alike. A rule set holds a vport's rules of one direction. For each
+ * class it has a reference to a row, the bitmap of the matching rules, which is stored in
+ * fixed-size chunks. Host names are represented by pseudo-addresses. */
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -29,17 +33,19 @@
 
 struct policy_error {
 	char *file;
-	unsigned int line;   /* from 1; 0: no place */
+	unsigned int line;   /* counted from 1; 0 if the error has no position in a text */
 	unsigned int column; /* from 1, in bytes */
 	char *text;	     /* the problem, and how to fix it */
-	/* If a limit is exceeded, the text names no object. For a vport's, `file` is its name. */
+	/* Whether the error is an exceeded compiler limit, of one vport or of the whole policy. The
+	 * text of such an error names no object, so tenants may read it. With
+	 * POLICY_LIMIT_OF_VPORT, `file` is the vport's name. */
 	enum policy_limit { POLICY_NO_LIMIT, POLICY_LIMIT_OF_VPORT, POLICY_LIMIT_OF_ALL } limit;
 };
 
 struct policy_errors {
 	struct policy_error *list;
 	size_t nr;
-	size_t nr_unreported; /* beyond POLICY_MAX_ERRORS */
+	size_t nr_unreported; /* errors that were only counted, because the list was full */
 };
 
 void policy_errors_free(struct policy_errors *errors);
@@ -59,7 +65,7 @@ struct policy_reader {
 	void *data;
 };
 
-struct policy; /* the model */
+struct policy; /* a parsed and validated policy (the model) */
 
 /* Parses the text form, or the JSON form when the first byte that is not white space is '{'. All
  * checks that need no list of vports are done here: unknown names, cycles, duplicates, ranges.
@@ -102,15 +108,17 @@ struct policy_zones {
 int policy_check_zones(const struct policy *policy, const struct policy_zones *zones,
 		       struct policy_errors *errors);
 /* Selects for later compiles the rules whose `until`, `for` and `schedule` hold at `now`, in
- * seconds since 1970. Every `for` counts from `start`; 0 keeps the starts. Returns whether the
- * selection changed. In a new policy all rules are selected. */
+ * seconds since 1970. Every `for` duration counts from `start`; if that is 0, each keeps its
+ * current start time. Returns whether the selection changed. In a new policy all rules are
+ * selected. */
 bool policy_set_time(struct policy *policy, const struct policy_zones *zones, int64_t start,
 		     int64_t now);
 /* Lets the `for` of the rule with this id count from `start`. Call policy_set_time() afterwards. */
 void policy_set_start(struct policy *policy, uint32_t id, int64_t start);
-/* Gives each `for` the start that it has in `previous`, if that has a rule of the same tier, name
- * and duration, and selects the rules again. `previous` may be NULL. The other rules start at
- * `now`; 0 keeps their starts and the time. Returns whether the selection changed. */
+/* Keeps the timers of temporary rules (`for`) running across a policy change, and selects the
+ * active rules again. A rule inherits its start time if `previous`, which may be NULL, has a rule
+ * of the same tier, name and duration. The others start at `now`. If `now` is 0, their start times
+ * and the policy's current time stay unchanged. Returns whether the selection changed. */
 bool policy_inherit_starts(struct policy *policy, const struct policy *previous, int64_t now);
 /* Selects all rules, for policy_diff() and policy_lint(): they judge all times from now on. */
 void policy_select_all(struct policy *policy);
@@ -154,14 +162,14 @@ struct policy_rule {
 	const char *tier;
 	const char *name;
 	const char *file;
-	unsigned int line; /* from 1; 0: the JSON form has none */
+	unsigned int line; /* counted from 1; 0 if the policy was read from JSON */
 	uint32_t id;
 	enum dfw_action action;
 	bool server_name;
 	bool asked[DFW_DIRECTIONS]; /* the directions that it applies to */
-	int64_t duration;	    /* its `for` in seconds; 0: it has none */
-	int64_t start;		    /* when that duration began, in seconds since 1970 */
-	/* when `for` or `until` ends it, in seconds since 1970; INT64_MAX: never */
+	int64_t duration;	    /* the lifetime set by `for`, in seconds; 0 if there is none */
+	int64_t start;		    /* when the lifetime began, in seconds since 1970 */
+	/* when `for` or `until` ends the rule, in seconds since 1970; INT64_MAX: never */
 	int64_t end;
 };
 
@@ -196,8 +204,8 @@ const char *group_name(const struct group *group);
 #define POLICY_MANAGEMENT "dfw-management"
 #define POLICY_BLOCKED	  "dfw-blocked"
 #define POLICY_FIRST_TIER "dfw"
-/* dfwd gives this tag to a host's vport, with one of two values. The built-in tier keeps the ports
- * of the cluster open for it. */
+/* dfwd gives this tag to a vport that protects the host itself. The value says whether the host is
+ * in a cluster. The built-in tier keeps the cluster's ports open for such a vport. */
 #define POLICY_HOST	   "dfw-host"
 #define POLICY_HOST_MEMBER "member"
 #define POLICY_HOST_ALONE  "alone"
@@ -236,7 +244,8 @@ struct space_address {
 	uint64_t space;
 };
 
-/* Patterns ignore a name from this character on, so it can tell two vports of one name apart. */
+/* Begins a suffix that distinguishes two vports of the same name. The `vport` patterns of a policy
+ * ignore the suffix. */
 #define POLICY_ALIAS '@'
 
 /* The name of the placeholder vports for addresses whose owner is uncertain. No other name may
@@ -267,21 +276,22 @@ struct policy_vport {
 	const char *name;
 	const struct policy_tag *tags;
 	size_t nr_tags;
-	const struct dfw_addr *addresses; /* no other vport has them */
+	const struct dfw_addr *addresses; /* the addresses that this vport owns exclusively */
 	size_t nr_addresses;
 	const struct policy_prefix *prefixes;
 	size_t nr_prefixes;
-	const char *profile; /* NULL: "default" */
-	bool here;	     /* on this host: rule sets are wanted for it */
-	/* These two affect only the rules of other vports. An ambiguous address, whose owner is
-	 * uncertain, is in no group. It matches every denying rule that names vports, and no
-	 * allowing rule that excludes vports. */
+	const char *profile; /* the name of its profile; NULL means "default" */
+	bool here;	     /* the vport is on this host, so rule sets are compiled for it */
+	/* Set if it is uncertain which vport owns these addresses. They are then in no group, match
+	 * every denying rule that names vports, and match no allowing rule that excludes vports.
+	 * Like `lost_addresses`, this affects only how the rules of other vports see the
+	 * addresses. */
 	bool ambiguous;
 	uint32_t lost_addresses; /* bit i: another vport has won the conflict over addresses[i] */
 	const struct policy_network *networks;
 	size_t nr_networks;
 	const uint64_t *spaces; /* the address spaces in which its addresses count */
-	size_t nr_spaces;	/* 0: DFW_SPACE_DEFAULT alone */
+	size_t nr_spaces;	/* 0 means that the vport is only in DFW_SPACE_DEFAULT */
 };
 
 static inline size_t vport_nr_spaces(const struct policy_vport *vport)
@@ -311,7 +321,7 @@ static inline bool vports_meet(const struct policy_vport *a, const struct policy
 	return false;
 }
 
-/* Whether `now` is in a space that `before` is not in. */
+/* Whether the new version of a vport is in an address space that the old version is not in. */
 static inline bool vport_enters_space(const struct policy_vport *now,
 				      const struct policy_vport *before)
 {
@@ -329,7 +339,8 @@ static inline bool vport_keeps(const struct policy_vport *vport, size_t i)
 
 /* Whether the text is a host name, such as www.example.org. */
 bool policy_name_valid(const char *name);
-/* The address that stands for a host name, or for all names `below` it: see <dfw/name.h>. */
+/* Returns the pseudo-address that represents a host name in the tables, or with `below` all its
+ * subdomains. See <dfw/name.h>. */
 struct dfw_addr policy_name_address(const char *name, bool below);
 /* Whether a name or pattern can be in the public DNS, unlike db.internal or a single label. */
 bool policy_name_is_public(const char *name);
@@ -344,14 +355,14 @@ void policy_each_name(const struct policy *policy,
 		      void (*each)(const char *fqdn, const struct dfw_addr *address, void *data),
 		      void *data);
 
-/* Asks for the groups that hold a vport, or overlap one of these prefixes. A prefix may be the
- * address of a host name, see <dfw/name.h>. An exception counts if it holds the vport or all of
- * the prefix. */
+/* Asks for the groups that contain a vport, or overlap one of these prefixes. A prefix may be the
+ * pseudo-address of a host name. A group's exception takes effect only if it covers the vport or
+ * the whole prefix. */
 struct group_query {
-	const struct policy_vport *vport; /* NULL: none */
+	const struct policy_vport *vport; /* NULL to ask only about the prefixes */
 	const struct policy_prefix *prefixes;
 	size_t nr_prefixes;
-	const struct policy_member *members; /* the members at run time */
+	const struct policy_member *members; /* the group members that were added at run time */
 	size_t nr_members;
 	/* the number of further vports, after `vport` in its array, that share the prefixes */
 	size_t nr_sharers;
@@ -364,12 +375,12 @@ bool *policy_groups_of(const struct policy *policy, const struct group_query *qu
 /* Like policy_groups_of(), for one group and without the members at run time: 0, 1 or -ENOMEM. */
 int policy_group_holds(const struct policy *policy, const struct group *group,
 		       const struct group_query *query);
-/* Whether the rule's local end includes the query's vport or overlaps its prefixes. `groups` is
- * from policy_groups_of(). True for a default. */
+/* Whether the rule's local end (`to` inbound, `from` outbound) includes the query's vport or
+ * overlaps its prefixes. `groups` is from policy_groups_of(). True for a default rule. */
 bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_direction direction,
 			  const struct group_query *query, const bool *groups);
 
-/* A part of a group's member: a vport, a group, or else a prefix. */
+/* One of the items to which a group's member expands: a vport, a nested group or a prefix. */
 struct member_part {
 	const struct policy_vport *vport;
 	const struct group *group;
@@ -392,14 +403,15 @@ int group_walk_member(const struct policy *policy, const struct group *group, si
 		      const struct member_walk *walk);
 
 struct rule;
-/* Likewise for the rule's remote end, as a vport sees it in this direction. */
+/* Like group_walk_member(), for the rule's remote end: `from` inbound, `to` outbound. */
 int rule_walk_peers(const struct policy *policy, const struct rule *rule,
 		    enum dfw_direction direction, const struct member_walk *walk);
 
 /* The rule set of one direction, in the layout of <dfw/ruleset.h>. */
 struct compiled_ruleset {
-	struct dfw_ruleset header;   /* `tables` is left 0 */
-	struct dfw_rule_info *rules; /* header.nr_rules + 1: the last is the default */
+	/* complete except for header.tables, which the compiler leaves 0 */
+	struct dfw_ruleset header;
+	struct dfw_rule_info *rules; /* header.nr_rules entries, followed by the default rule */
 	struct dfw_row_ref *refs;
 	size_t nr_refs;
 	struct dfw_row_chunk *chunks;
@@ -431,36 +443,42 @@ struct compiler;
 
 /* The tables, with spare capacity for changes of membership, see compiled_change_members(). */
 struct compiled {
-	struct compiled_address *exact; /* prefix_bits 128; as they were when compiled */
+	/* the classes of single addresses; incremental changes do not update this array */
+	struct compiled_address *exact;
 	size_t nr_exact;
-	struct compiled_address *prefixes; /* IPv6 */
+	struct compiled_address *prefixes; /* the classes of IPv6 prefixes */
 	size_t nr_prefixes;
-	struct compiled_address *prefixes4; /* IPv4; the datapath uses v4_nodes instead */
+	/* the classes of IPv4 prefixes; the datapath looks them up in v4_nodes instead */
+	struct compiled_address *prefixes4;
 	size_t nr_prefixes4;
-	bool spaces; /* the tables know vports' addresses by their spaces, see <dfw/space.h> */
+	bool spaces; /* addresses are looked up per address space, see <dfw/space.h> */
 	struct compiled_space_prefix *space_prefixes;
 	size_t nr_space_prefixes;
-	size_t capacity_exact; /* capacity */
+	/* the size of the map for single addresses, including spare entries */
+	size_t capacity_exact;
 	size_t capacity_prefixes;
 	const struct dfw_v4_node *v4_nodes;
 	size_t nr_v4_nodes;
 	size_t capacity_v4_nodes;
-	struct dfw_l4_block *l4; /* DFW_L4_BLOCKS */
+	struct dfw_l4_block *l4; /* the classes of ports and protocols, in DFW_L4_BLOCKS blocks */
 	uint32_t nr_address_classes;
 	uint32_t nr_l4_classes;
 	uint32_t nr_source_classes;
 	struct compiled_ruleset *rulesets;
 	size_t nr_rulesets;
-	struct compiled_vport *vports; /* those with `here`, in the order given */
+	struct compiled_vport *vports; /* the vports of this host, in the caller's order */
 	size_t nr_vports;
-	uint8_t hash[16];	   /* the tables' hash, like header.hash of a rule set */
+	/* a hash of the address and port tables, to recognise equal ones */
+	uint8_t hash[16];
 	struct compiler *compiler; /* state for later changes; points into the policy */
 };
 
-/* Errors (a vport with an unknown profile, an address of two vports, more than DFW_MAX_RULES rules
- * on a vport) have no place in a file: line 0, `file` names the vport. The tables are made to be
- * used beside `list` (may be NULL), which must outlast their changes. Returns 0, -EINVAL with
- * *errors filled, -ENOMEM. */
+/* Compiles the policy. `list`, which may be NULL, holds the single addresses that were added to
+ * groups at run time. It is not copied, and must stay valid for later incremental changes.
+ *
+ * Returns 0, -EINVAL with *errors filled, or -ENOMEM. The errors (an unknown profile, an address of
+ * two vports, more than DFW_MAX_RULES rules on a vport) have line 0, and the vport's name as
+ * `file`. */
 int policy_compile_beside(const struct policy *policy, const struct policy_vport *vports,
 			  size_t nr_vports, const struct policy_member *members, size_t nr_members,
 			  const struct address_list *list, struct compiled **compiled,
@@ -505,13 +523,13 @@ struct row_changes {
 	size_t ruleset; /* the rule set that the next changes belong to */
 };
 
-/* An element (an address or an IPv6 prefix) to write, or to delete if it is not `listed`. */
+/* A table entry (an address or an IPv6 prefix) to write, or to delete if `listed` is false. */
 struct address_change {
 	struct dfw_addr address; /* for a single address within an address space, its lookup key */
 	uint64_t space;
 	uint32_t prefix_bits; /* the prefix length, out of 128 */
 	uint32_t class;
-	uint32_t previous; /* the old class, if `was_listed` */
+	uint32_t previous; /* the old class, if the entry existed before (`was_listed`) */
 	bool listed;
 	bool was_listed;
 };
@@ -522,7 +540,7 @@ struct address_changes {
 	size_t capacity;
 };
 
-/* An entry of v4_nodes. */
+/* A changed entry in the lookup tree of IPv4 prefixes, compiled.v4_nodes. */
 struct v4_change {
 	uint32_t node;
 	uint32_t entry;
@@ -537,9 +555,10 @@ struct v4_changes {
 	size_t first_new; /* nodes from here on are new and must be written first */
 };
 
-/* Changes to the tables. They must be written in this order: chunks, references, pairs, nodes and
- * entries of IPv4 prefixes, elements of addresses. The values of rows and nodes are in struct
- * compiled. */
+/* Changes to the tables. No entry may refer to data that is still missing, so they must be written
+ * in this order: the chunks of `rows`, their references, `pairs`, the new nodes of `v4`, its
+ * entries, `addresses`. A pair is an entry that combines an address's class in the policy with its
+ * run-time groups. The contents of rows and nodes are in struct compiled. */
 struct compiled_changes {
 	struct row_changes rows;
 	struct address_changes pairs;
@@ -561,11 +580,12 @@ void compiled_changes_free(struct compiled_changes *changes);
 int compiled_change_members(struct compiled *compiled, const struct policy_member *members,
 			    size_t nr, bool in, struct compiled_changes *changes);
 
-/* Prepares the tables for the planned change of their address list. No verdict changes. */
+/* Adds the entries that the tables will need once the change planned by address_list_plan() is
+ * committed. This alone changes no verdict. */
 int compiled_follow_list(struct compiled *compiled, struct compiled_changes *changes);
 
-/* Finds the profile and the existing rule sets of a vport, and changes nothing. fit->vport stays.
- * Returns 0, -ENOMEM, or -ENOTSUP if the vport needs a full compile. */
+/* Finds the profile and the existing rule sets that suit a vport, without changing the tables or
+ * fit->vport. Returns 0, -ENOMEM, or -ENOTSUP if the vport needs a full compile. */
 int compiled_fit_vport(const struct compiled *compiled, const struct policy_vport *vport,
 		       struct compiled_vport *fit);
 
@@ -577,19 +597,20 @@ struct vports_change {
 	size_t nr_after;
 };
 
-/* Changes the sets of these vports' addresses. compiled->vports stays. The caller sees to it that
- * no address counts for two vports. */
+/* Updates the group memberships of these vports' addresses, but not compiled->vports. The caller
+ * must ensure that no address belongs to two vports. */
 int compiled_change_vports(struct compiled *compiled, const struct vports_change *vports,
 			   struct compiled_changes *changes);
 
-/* Removes up to `max` elements of addresses that are no longer in any group, and lists them in
- * changes->addresses. No lookup changes: they have the class of their enclosing prefix. */
+/* Removes up to `max` table entries of addresses that are no longer in any group (tombstones), and
+ * lists them in changes->addresses. No lookup changes, since such an entry has the class of its
+ * enclosing prefix. */
 int compiled_purge(struct compiled *compiled, size_t max, struct compiled_changes *changes);
-/* Returns an upper bound on the number of such elements. */
+/* Returns an upper bound on the number of entries that compiled_purge() can remove. */
 size_t compiled_tombstones(const struct compiled *compiled);
 
-/* Calls `each` for every element of the tables as they are now, until it returns an error. An
- * element within a space comes with the address that dfw_space_address() makes. */
+/* Calls `each` for every current entry of the address tables, until it returns an error. For an
+ * entry of a single address space, `address` is the lookup key from dfw_space_address(). */
 int compiled_each_address(const struct compiled *compiled,
 			  int (*each)(void *data, const struct dfw_addr *address,
 				      uint32_t prefix_bits, uint32_t class),
@@ -607,8 +628,8 @@ struct policy_packet {
 	uint8_t icmp_code;
 	uint16_t fields; /* the packed match fields, see <dfw/fields.h> */
 	uint16_t vlan;
-	bool names_vlan; /* policy_rule_example(): the rule asks for the VLAN */
-	uint64_t space;	 /* 0: DFW_SPACE_DEFAULT */
+	bool names_vlan; /* set by policy_rule_example() if the rule has a `vlan` condition */
+	uint64_t space;	 /* the packet's address space; 0 means DFW_SPACE_DEFAULT */
 };
 
 #endif

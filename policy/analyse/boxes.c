@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Represents rules as boxes in the space of all packets, for diff and lint. */
+/* Represents rules as boxes in the space of all packets, for diff and lint.
+ *
+ * A search takes one dimension (level) at a time: service, source port, remote address and so on.
+ * Each level is a matrix. A row stands for values that the same rules match, and a rule's column
+ * lists the rows that it matches. A part is a group of rows that the rules still under
+ * consideration do not tell apart. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -18,7 +23,8 @@ struct box_source {
 	enum dfw_dimension dimension;
 };
 
-/* Identifies a row by its references in both rule sets. Equal rows of a set share a reference. */
+/* Identifies a row by its compiled rule bitmaps in both rule sets. Equal bitmaps are stored once,
+ * so it is enough to compare references. */
 struct row_key {
 	/* a rule matches if any of these bitmaps has its bit */
 	struct dfw_row_ref refs[2][1 + REGION_NAMES];
@@ -39,7 +45,7 @@ static struct dfw_row_ref row_ref(const struct compiled_ruleset *ruleset,
 	return ruleset->refs[base + class];
 }
 
-/* Adds the row to `bits`, including the bit of the default rule. */
+/* ORs a compiled rule bitmap into `bits`, and sets the bit of the default rule. */
 static void read_row(const struct compiled_ruleset *ruleset, const struct dfw_row_ref *ref,
 		     uint64_t *bits)
 {
@@ -475,7 +481,7 @@ struct box_splits {
 	uint32_t *new_part;  /* by part: the part that this split created */
 	uint32_t *free;	     /* numbers of parts that are empty again */
 	uint32_t *number;    /* by part: its final number */
-	uint64_t *named;     /* bitmap of rows */
+	uint64_t *named;     /* a bitmap of the rows that the processed columns list */
 	uint32_t *seen;	     /* for each column, the last round that has processed it */
 	uint32_t round;
 };

@@ -47,30 +47,34 @@ struct box_column {
 struct box_dimension {
 	uint32_t nr_rows;
 	uint32_t nr_columns;
-	uint32_t *row_of; /* the row of each class; REGION_NONE: no packet has that class */
+	/* the row of each class of addresses or ports; REGION_NONE if no packet has that class */
+	uint32_t *row_of;
 	struct box_column *columns;
 	uint32_t *column_of; /* the column of each rule */
-	/* By row: a bit for each column. An extra last row stands for all rows that no live column
-	 * names. */
+	/* The matrix: for each row, a bit for each column. An extra last row stands for the rows
+	 * that no live rule's column lists. */
 	uint64_t *accepts;
 	size_t accept_words; /* words per row */
-	/* By rule: a number for its conditions on this level and below; 0: no conditions. */
+	/* For each rule, an id of its conditions on this level and all later ones. Rules with equal
+	 * conditions have the same id; 0 means that there are none. */
 	uint32_t *rest;
 };
 
 struct boxes {
 	const struct regions *regions;
 	const struct compiled_ruleset *rulesets[2]; /* [1] may be NULL */
-	uint64_t *names[2]; /* a bit for each rule with names of hosts; NULL: there is none */
-	uint32_t first[2];  /* number of the first rule of each set; the default is its last */
+	uint64_t *names[2]; /* for each rule set, a bitmap of its rules with host names, or NULL */
+	/* Rules are numbered across both rule sets. Set i has the numbers from first[i] to end[i] -
+	 * 1, which is its default rule. */
+	uint32_t first[2];
 	uint32_t end[2];
-	uint32_t nr_rules; /* with gaps between the sets */
+	uint32_t nr_rules; /* of both rule sets, each padded to a multiple of 64 */
 	struct box_dimension services[BOX_PROTOCOLS];
 	struct box_dimension sources[BOX_PROTOCOLS];
 	struct box_dimension remote;
 	struct box_dimension local;
 	struct box_dimension fields;
-	struct box_dimension time; /* its rows are those of the timeline */
+	struct box_dimension time; /* a row is a period in which the same timed rules are active */
 	uint32_t max_rows;	   /* the largest number of rows in any dimension */
 	uint32_t max_columns;
 	uint32_t max_rests;
@@ -88,8 +92,8 @@ struct boxes {
 void ruleset_add_row(const struct compiled_ruleset *ruleset, enum dfw_dimension dimension,
 		     uint32_t class, uint64_t *bits);
 
-/* The possible local addresses: `classes` is true for their joint classes. With `own` they count as
- * the vport's own. */
+/* The local addresses to consider: `classes` has a flag for each of regions->address_classes. If
+ * `own` is set, they are treated as the vport's own addresses. */
 struct box_locals {
 	const bool *classes;
 	bool own;
@@ -143,9 +147,10 @@ static inline bool box_accepts(const struct box_dimension *dimension, uint32_t r
 /* The rules that can still match at this point of a search, in order. The list is also the key of
  * the search's cache. */
 struct box_list {
-	uint32_t level; /* includes the protocol where that matters */
+	/* the search level; on the two port levels it may also encode the protocol */
+	uint32_t level;
 	uint32_t nr;
-	uint32_t nr_first; /* how many belong to the first set */
+	uint32_t nr_first; /* how many of the rules belong to the first rule set */
 	uint32_t rules[];
 };
 
@@ -154,10 +159,10 @@ static inline size_t box_list_bytes(const struct box_list *list)
 	return sizeof(*list) + list->nr * sizeof(*list->rules);
 }
 
-/* Makes the key of a list for a cache: two hashes, since the lists would fill the memory. */
+/* Hashes a list to a 128-bit cache key. Whole lists as keys would take too much memory. */
 void box_list_key(const struct box_list *list, uint64_t key[2]);
 
-/* A list with space for all rules. */
+/* Allocates a list that is large enough for all rules. */
 struct box_list *boxes_new_list(struct boxes *boxes);
 
 /* Lists all rules, before the first level. `keep`, here and below, is 1 or 2: a rule is left out
@@ -179,7 +184,7 @@ struct box_parts {
 	uint32_t rows_of_first; /* rows in part 0 */
 	uint32_t *row;		/* by part: one of its rows, as boxes_narrow() takes it */
 	uint32_t *part_of;	/* the part of each row */
-	uint32_t *named;	/* sorted */
+	uint32_t *named;	/* the rows that some live rule's column lists, sorted */
 	uint32_t nr_named;
 	uint32_t *child;	   /* one value per part, for the caller's use */
 	struct box_splits *splits; /* scratch */

@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds exactly the packets that two policies decide differently. */
+/* Finds exactly the packets that two policies decide differently.
+ *
+ * A class is a set of addresses or ports that neither policy tells apart, and a region is a prefix
+ * or a range with its class. For one pair of rule sets, classes that match the same rules are
+ * merged into a row. diff_walk() returns the differences as boxes, each a set of rows for every
+ * packet field. This file turns them back into prefixes, ports and vports. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,7 +33,7 @@ struct differ {
 	const struct policy_vport *vports;
 	struct policy_diff *out;
 	struct regions regions;
-	struct own_regions *own; /* by index in compiled.vports */
+	struct own_regions *own; /* each vport's own addresses, indexed like compiled.vports */
 	struct arena arena;
 	struct arena scratch; /* freed after each box */
 	struct hash_table pair_by_rulesets;
@@ -38,7 +43,7 @@ struct differ {
 	struct boxes boxes; /* the two rule sets being compared */
 	struct diff_boxes found;
 	struct hash_table change_by_text;
-	char *text; /* malloc'd; the latest key of that table */
+	char *text; /* malloc'd; the hash key of the change that is being stored */
 	struct hash_table queries_by_text;
 	struct hash_table vports_of_queries;
 	struct hash_table vports_of_resolvers;
@@ -63,7 +68,9 @@ static void list_regions(struct differ *differ, const struct region *regions, si
 			 struct diff_prefixes *prefixes, bool *whole)
 {
 	bool *in = arena_new(&differ->scratch, bool, nr + 1);
-	size_t families = 0; /* names come last, and count as a part of `any` */
+	/* Counts ::/0 and 0.0.0.0/0. Both together are `any`, which includes the host names that
+	 * follow them in `regions`. */
+	size_t families = 0;
 
 	*whole = true;
 	for (size_t i = 0; i < nr; i++) {
@@ -431,7 +438,8 @@ static void keep_queries(struct differ *differ, const struct requester *requeste
 	}
 }
 
-/* Lists the names whose entry in `kinds` is `kind`. The last entry is that of all other names. */
+/* Lists the host names of one change: those whose entry in `kinds` equals `kind`. The last entry of
+ * `kinds` stands for all names that the policies do not mention. */
 static void list_queries(struct differ *differ, const struct requesters *all, const uint32_t *kinds,
 			 uint32_t kind, struct diff_queries *change)
 {
@@ -557,7 +565,8 @@ static bool has_rule_with_names(const struct compiled *compiled, const struct co
 	return false;
 }
 
-/* Other resolvers can change what a rule with names covers, even if all DNS passes as before. */
+/* Lists the vports with `fqdn` rules whose trusted resolvers change. That can change the addresses
+ * which those rules cover, even if all DNS traffic passes as before. */
 static void compare_resolvers(struct differ *differ, const struct pair *pair)
 {
 	if (!resolvers_differ(differ, pair))
@@ -577,7 +586,7 @@ static void compare_resolvers(struct differ *differ, const struct pair *pair)
 
 /* ---- Policies -------------------------------------------------------------------------------- */
 
-/* Compares the vports of the regions' address space. */
+/* Compares the policies for the vports of the current address space (routing domain). */
 static void compare_space(struct differ *differ)
 {
 	const struct compiled *before = differ->compiled[0];

@@ -2,13 +2,11 @@
 #ifndef POLICY_DIFF_H
 #define POLICY_DIFF_H
 
-/*
- * Finds the packets that two policies decide differently. The result is exact: a packet is in one
+/* Finds the packets that two policies decide differently. The result is exact: a packet is in one
  * of the changes if and only if its verdict (allow, drop, reject) changes. Logging, limits and
- * counters are not part of the verdict. A set of addresses holds for packets without a name; a
- * rule for a name may decide such an address, too.
- * The diff covers all times from now on, see policy_select_all().
- */
+ * counters are not part of the verdict. A listed address is assumed not to have been resolved from
+ * a host name; if it was, an `fqdn` rule may decide instead. The diff covers all times from now on,
+ * see policy_select_all(). */
 
 #include "arena.h"
 #include "policy/policy.h"
@@ -19,7 +17,7 @@ struct diff_prefix {
 	struct dfw_addr address;
 	uint32_t bits;	  /* the prefix length, out of 128 */
 	bool out;	  /* its addresses are excluded */
-	const char *fqdn; /* the addresses of this host name; NULL: plain addresses */
+	const char *fqdn; /* if set, the entry stands for the addresses of this host name */
 	bool at;	  /* only those addresses of the name that lie within the prefix */
 };
 
@@ -30,7 +28,7 @@ struct diff_prefixes {
 	bool all; /* every address; `items` is then empty */
 };
 
-/* An inclusive range of l4_classes values. */
+/* An inclusive range of ports, ICMP types or other values, as indices of the map l4_classes. */
 struct diff_range {
 	uint32_t low;
 	uint32_t high;
@@ -53,13 +51,14 @@ struct diff_change {
 	struct diff_prefixes remote;
 	struct diff_ranges services; /* destination ports, ICMP types, protocols */
 	struct diff_ranges sources;  /* source ports */
-	struct diff_ranges fields;   /* match fields */
-	const char *when;	     /* see timeline_text(); "": always */
+	struct diff_ranges fields;   /* VLANs, DSCP values and other header fields */
+	/* the times, such as "on sat 02:00-04:00"; empty means always */
+	const char *when;
 	const struct dfw_rule_info *before;
 	const struct dfw_rule_info *after;
 };
 
-/* Names that `guard-dns` lets these vports ask for in only one of the policies. */
+/* Host names that the DNS filter (`guard-dns`) lets these vports query under only one policy. */
 struct diff_queries {
 	LIST_OF(uint32_t) vports;
 	LIST_OF(const char *) names;  /* patterns in the syntax of `fqdn`; "*": all names */
@@ -72,7 +71,7 @@ struct policy_diff {
 	struct arena arena;
 	LIST_OF(struct diff_change *) changes;
 	LIST_OF(struct diff_queries) queries;
-	/* The vports whose rules with names get their addresses from other resolvers. */
+	/* The vports that have rules with host names, and whose trusted DNS resolvers change. */
 	LIST_OF(uint32_t) resolvers;
 	/* The list is correct but incomplete: the rest is too long, or too slow to find. */
 	bool cut;
@@ -100,7 +99,8 @@ void diff_change_write(const struct diff_change *change, const struct diff_words
 void diff_prefixes_write(const struct diff_prefixes *prefixes, const struct diff_words *words,
 			 FILE *out);
 void diff_ranges_write(const struct diff_ranges *ranges, const struct diff_words *words, FILE *out);
-/* Writes "any", or the match fields as in a rule. " or " joins the parts that one rule cannot. */
+/* Writes "any", or the conditions on header fields in the syntax of a rule. If one rule cannot
+ * express them, alternatives are joined by " or ". */
 void diff_fields_write(const struct diff_ranges *fields, FILE *out);
 
 #endif

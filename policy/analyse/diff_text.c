@@ -71,8 +71,8 @@ static void write_numbers(const struct diff_range *range, uint32_t low, FILE *ou
 		fprintf(out, "-%" PRIu32, range->high - low);
 }
 
-/* Types and their codes: "8", "3/4", "3/1-3". A range that begins or ends within a type is cut
- * there. */
+/* Writes ICMP types and codes: "8", "3/4", "3/1-3". A range that begins or ends within a type is
+ * split there. */
 static void write_type_range(const struct diff_range *range, uint32_t low, FILE *out)
 {
 	uint32_t first = range->low - low, last = range->high - low;
@@ -237,7 +237,7 @@ void diff_change_write(const struct diff_change *change, const struct diff_words
 
 /* ---- Match fields ---------------------------------------------------------------------------- */
 
-#define FIELD_VALUES_MAX (1 << DFW_VLAN_BITS) /* the widest field's */
+#define FIELD_VALUES_MAX (1 << DFW_VLAN_BITS) /* the number of values of the widest field */
 
 /* The conditions on the fields before the current one: for each, the values that were chosen. */
 struct fields_writer {
@@ -272,8 +272,9 @@ static void write_chosen(struct fields_writer *writer)
 	}
 }
 
-/* Writes the match fields from number `row` on. `in` has `size` values. Values of this field are
- * listed together if they agree in all later fields. */
+/* Writes the conditions on match_fields[row] and the later fields. `in` flags each of the `size`
+ * combinations of their values. Values of this field are listed together if they agree in all later
+ * fields. */
 static void write_fields_from(struct fields_writer *writer, int row, const bool *in, size_t size)
 {
 	bool done[FIELD_VALUES_MAX] = {};

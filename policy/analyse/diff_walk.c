@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Builds the decision diagram that shows where two rule sets disagree. */
+/* Builds the decision diagram that shows where two rule sets disagree.
+ *
+ * Each level of the diagram tests one packet field. A row stands for values of that field which no
+ * rule tells apart. Each path to a leaf yields a box: the packets that lie in the path's set of
+ * rows on every level. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,7 +19,7 @@
  * leaf holds the two deciding rules instead. Equal nodes are shared; node 0 means "no
  * difference". */
 struct edge {
-	uint32_t rows; /* index of a row set */
+	uint32_t rows; /* the edge's rows, as an index of diagram.sets */
 	uint32_t node;
 };
 
@@ -27,9 +31,10 @@ struct node {
 struct diagram {
 	struct boxes *boxes;
 	struct diff_boxes *found;
-	struct arena *arena; /* found->scratch */
+	struct arena *arena; /* temporary memory; points to found->scratch */
 	bool *changed;	     /* by rule: the other set has no equal rule in the same order */
-	struct hash_table nodes_by_list; /* box_list_key() -> node + 1 */
+	/* a cache: the hash of a list of rules that can still match -> its node's number + 1 */
+	struct hash_table nodes_by_list;
 	struct hash_table nodes_by_edges;
 	LIST_OF(struct node *) nodes;
 	struct hash_table sets_by_rows;
@@ -247,7 +252,8 @@ static bool no_difference(const struct diagram *diagram, const struct box_list *
 	return !changed || !several;
 }
 
-/* After the last level, each set's last rule is its only rule that is not a `pass`. */
+/* Returns the leaf with the two deciding rules, or 0 if their actions are equal. By now the list
+ * has, for each rule set, only `pass` rules followed by the deciding rule. */
 static uint32_t make_leaf(struct diagram *diagram, const struct box_list *list)
 {
 	uint32_t rules[2] = {list->rules[list->nr_first - 1], list->rules[list->nr - 1]};

@@ -2,16 +2,17 @@
 #ifndef POLICY_DIFF_WALK_H
 #define POLICY_DIFF_WALK_H
 
-/*
- * Finds where two rule sets decide differently, as products of rows of their boxes. The walk builds
- * a decision diagram (Gouda, Liu, "Structured Firewall Design", 2007) of the differences alone.
- * Rules that both sets have in the same order cause no difference, so the walk follows only rows
- * that a changed rule accepts.
- */
+/* Finds the packets that two rule sets decide differently. In each dimension (packet field), a row
+ * stands for values that no rule tells apart. The result is a list of boxes, each the Cartesian
+ * product of a set of rows per dimension.
+ *
+ * The walk builds a decision diagram (Gouda, Liu, "Structured Firewall Design", 2007) of the
+ * differences alone. Rules that both sets have in the same order cause no difference, so the walk
+ * follows only rows that a changed rule matches. */
 
 #include "boxes.h"
 
-/* Rows of a dimension. */
+/* A set of rows of one dimension: those listed, or all others if `inverted` is set. */
 struct row_set {
 	bool inverted;
 	uint32_t nr;
@@ -22,12 +23,14 @@ struct diff_box {
 	const struct row_set *sources;
 	const struct row_set *remote;
 	const struct row_set *local;
-	const struct row_set *fields; /* NULL: all */
-	const struct row_set *time;   /* NULL: always */
+	const struct row_set *fields; /* header fields such as VLAN and DSCP; NULL means any */
+	const struct row_set *time;   /* when the difference exists; NULL means always */
 	uint32_t rules[2];	      /* the deciding rules, as indices for boxes_rule() */
 	/* the protocol of the source ports, if those are restricted */
 	enum box_protocol protocol;
-	const struct row_set *services[BOX_PROTOCOLS]; /* NULL: none */
+	/* destination ports or types for each protocol; NULL if the box has none of that
+	 * protocol */
+	const struct row_set *services[BOX_PROTOCOLS];
 };
 
 struct diff_boxes {

@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds rules that are shadowed, redundant or probably mistaken. */
+/* Finds rules that are shadowed, redundant or probably mistaken.
+ *
+ * A rule is "used" if it decides some packet, and "needed" if some packet would be treated
+ * differently without it. The search for such a packet fixes one packet field (level) at a time. A
+ * row stands for values of that field which no rule tells apart. `guard-dns` is the filter that
+ * lets a vport query only the host names that its rules allow. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <stdlib.h>
@@ -15,8 +20,8 @@
 #include "util.h"
 #include "policy/language/words.h"
 
-/* The budget of steps for all searches: a few seconds. One rule gets only a share of the remaining
- * budget, since thousands of other rules may cut it to pieces. */
+/* The budget of steps for all searches: a few seconds. One rule gets only 1/RULE_SHARE of what
+ * remains, since a rule that thousands of others overlap could use it all up. */
 #define MAX_WORK   1000000000UL
 #define RULE_SHARE 64
 
@@ -29,25 +34,28 @@ const char *const lint_kind_names[LINT_KINDS] = {
 
 /* The results for one rule, over all vports. */
 struct rule_record {
-	const struct rule *rule; /* NULL: a default */
+	const struct rule *rule; /* NULL in the record of the default rules */
 	bool matches;		 /* it matches some packet */
 	bool used;		 /* it decides some packet */
 	bool needed;		 /* some packet would be decided differently without it */
 	bool wide;
 	/* it is the first rule that allows some DNS query under `guard-dns` */
 	bool asks;
-	const struct word *evades; /* a vport with `guard-dns` may use this port at any address */
-	bool unsure;		   /* the search for `used` or `needed` gave up */
+	/* a port for encrypted DNS that the rule opens to any address, so that `guard-dns` can be
+	 * evaded; or NULL */
+	const struct word *evades;
+	bool unsure;			       /* the search for `used` or `needed` gave up */
 	const struct dfw_rule_info *hidden_by; /* a single rule that hides all of it */
 	const struct dfw_rule_info *conflict;
-	const char *lacks_resolver; /* a vport that has this rule with names, but no resolver */
+	/* a vport on which the rule's host names cannot work, since it has no trusted resolver */
+	const char *lacks_resolver;
 };
 
 /* The vports that use a rule set. */
 struct users {
 	enum dfw_direction direction;
 	bool any_address; /* one of these vports treats every local address as its own */
-	bool foreign;	  /* packets to other addresses may reach one of them */
+	bool foreign;	  /* one of these vports may receive packets for addresses not its own */
 	/* for each address class: whether one of these vports owns an address in it */
 	bool *own;
 };
@@ -61,7 +69,7 @@ struct linter {
 	struct regions regions;
 	struct rule_record *records; /* one for each rule, in order, and one for the defaults */
 	struct hash_table record_by_id;
-	struct users *users; /* by rule set */
+	struct users *users; /* for each rule set, a summary of the vports that use it */
 	bool *every_class;   /* for each address class: whether it contains any address */
 	size_t nr_vports;
 	const struct policy_member *members;
@@ -478,7 +486,8 @@ static void look_back(struct seeker *seeker, uint32_t rule)
 		    !seeker->records[before]->used ||
 		    (record->used && other->action == info->action))
 			continue;
-		/* Any name may resolve to any address, which is no conflict yet. */
+		/* A host name could resolve to any address; that alone is not reported as a
+		 * conflict. */
 		if (record->used && (info->flags ^ other->flags) & DFW_RULE_NAMES &&
 		    !accepts_all(&seeker->boxes->remote, before) &&
 		    !accepts_all(&seeker->boxes->remote, rule))
@@ -692,7 +701,7 @@ static bool only_names_resolver(const struct linter *linter, const struct rule_r
 
 /* ---- guard-dns ------------------------------------------------------------------------------- */
 
-/* Implements requesters.granted. */
+/* A callback of queries_times(): records that the rule allows a DNS query. */
 static void note_granted(void *data, uint32_t id)
 {
 	const struct linter *linter = data;
@@ -701,7 +710,8 @@ static void note_granted(void *data, uint32_t id)
 	record->asks = true;
 }
 
-/* Finds the rules that let the requester use encrypted DNS at the addresses of `root`. */
+/* Finds the rules that let these vports use encrypted DNS at arbitrary addresses. `root` is ::/0 or
+ * 0.0.0.0/0. */
 static void find_evasions(struct linter *linter, const struct requester *requester,
 			  const struct region *root)
 {
@@ -764,7 +774,7 @@ static void lint_queries(struct linter *linter)
 			if (!asks[all.list.items[i].vports.items[k]])
 				note_mute(linter,
 					  &linter->vports[all.list.items[i].vports.items[k]]);
-	/* Any rule with names may be needed for a query that was not looked at. */
+	/* If the analysis is incomplete, assume that each rule with host names allows a query. */
 	for (size_t i = 0;
 	     i < linter->policy->nr_rules && (!*work || (regions->cut && all.list.nr)); i++)
 		if (linter->records[i].rule->names)
@@ -966,8 +976,8 @@ static const char *tenant_value_of_rule(struct tenant_values *values, const stru
 	return NULL;
 }
 
-/* Finds the provider's rules and tiers that a tenant can enter or leave at will. Of a follower's
- * tiers, only that of Kubernetes' administrators is meant to bind the tenants. */
+/* Finds the rules and tiers whose scope a tenant can enter or leave at will, for example by setting
+ * a tag. Of the tiers that dfw-follow generates, only k8s-admin is meant to bind tenants. */
 static void lint_tenant_values(struct linter *linter)
 {
 	struct tenant_values *values = tenant_values_new(&linter->arena, linter->policy,

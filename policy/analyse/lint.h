@@ -21,7 +21,7 @@ enum lint_kind {
 	/* it admits any address to any service, or external addresses through `not` */
 	LINT_WIDE,
 	LINT_EMPTY,    /* a group without members */
-	LINT_NAMELESS, /* it has `server-name` for a protocol that shows no name */
+	LINT_NAMELESS, /* the rule has `server-name`, but its protocol sends no name first */
 	LINT_DNS,      /* `guard-dns` refuses every query, or can be evaded */
 	LINT_RESOLVER, /* a rule has host names, but a vport has no trusted resolver */
 	LINT_TENANT,   /* a rule or a tier rests on a value that a tenant controls */
@@ -44,8 +44,8 @@ struct policy_lint {
 	size_t nr_unsure;		       /* rules whose analysis exceeded the work limit */
 };
 
-/* `compiled` must be built from these vports and members, with every vport `here`. Returns 0 or
- * -ENOMEM. */
+/* `compiled` must be built from these vports and members, with `here` set in every vport so that
+ * each has rule sets. Returns 0 or -ENOMEM. */
 int policy_lint(const struct policy *policy, const struct compiled *compiled,
 		const struct policy_vport *vports, size_t nr_vports,
 		const struct policy_member *members, size_t nr_members, struct policy_lint **lint);

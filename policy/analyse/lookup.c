@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Classifies a packet in user space by the compiled tables, as the datapath would. */
+/* Classifies a packet in user space by the compiled tables, as bpf/classify.h does. Each packet
+ * field is mapped to a class, and each class to a row: the bitmap of the rules that match it. The
+ * first rule that is in all rows matches the packet. */
 #include <netinet/in.h>
 #include <string.h>
 
@@ -7,8 +9,6 @@
 #include "lookup.h"
 #include "policy/compile/compile.h"
 #include "util.h"
-
-/* The steps of bpf/classify.h, in plain C. */
 
 static uint32_t value_class(const struct compiled *compiled, uint32_t value)
 {
@@ -185,7 +185,8 @@ uint32_t compiled_lookup(const struct compiled *compiled, const struct compiled_
 			      address_class(compiled, packet->space, &packet->local));
 }
 
-/* The steps of names_walk() in bpf/names.h. */
+/* Finds the first rule that matches by address or by host name, as names_walk() in bpf/names.h
+ * does. */
 uint32_t lookup_with_names(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
 			   const struct policy_packet *packet, const struct dfw_addr *names,
 			   size_t nr_names, bool needs_private,

@@ -4,17 +4,20 @@
 
 #include "policy/policy.h"
 
-/* Index of the rule that decides (header.nr_rules: the default); `pass` is followed. */
+/* Classifies a packet as the datapath would, continuing in the next tier after a `pass` rule.
+ * Returns the index of the deciding rule, which is header.nr_rules for the default. */
 uint32_t compiled_lookup(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
 			 const struct policy_packet *packet);
 
-/* compiled_lookup() where the classes of the packet's addresses are known. */
+/* Like compiled_lookup(), if the packet's addresses have already been looked up in the address
+ * tables. `remote` and `local` are the resulting classes. */
 uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
 			const struct policy_packet *packet, uint32_t remote, uint32_t local);
 
-/* Like compiled_lookup(), for a remote end that also has host names of the policy: see
- * policy_name_address(). They count as its server name, too. Rules for which `holds` returns false
- * are skipped. `needs_private`: see policy_name_needs_private(). */
+/* Like compiled_lookup(), for a remote address that was resolved from host names. `names` are their
+ * pseudo-addresses from policy_name_address(); they also count as the TLS server name. Rules for
+ * which `holds` returns false are skipped. `needs_private` says that a public name has resolved to
+ * a private address, which only a rule with `private-addresses` allows. */
 uint32_t lookup_with_names(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
 			   const struct policy_packet *packet, const struct dfw_addr *names,
 			   size_t nr_names, bool needs_private,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds the DNS names that `guard-dns` lets each vport query. */
+/* Finds the host names that the DNS filter (`guard-dns`) lets each vport query, and at which times.
+ * A requester is a group of vports with the same rules and source addresses that those rules treat
+ * alike (one address class). `rows` is a bitmap of time periods. */
 #include <string.h>
 
 #include "boxes.h"
@@ -24,7 +26,8 @@ static void add_requester(struct requesters *all, struct hash_table *known,
 	queries_spend(all->work, REQUESTER_STEPS);
 }
 
-/* Adds a vport, by its index in compiled.vports, for each class of its addresses. */
+/* Adds a vport, given by its index in compiled.vports, to one requester for each class of its
+ * addresses. */
 static void add_requesters(struct requesters *all, struct hash_table *known, size_t index)
 {
 	struct regions *regions = all->regions;
@@ -70,7 +73,8 @@ void queries_find_requesters(struct requesters *all)
 		add_requesters(all, &known, i);
 }
 
-/* Adds the times of an `allow` rule with names to `rows`. Returns whether it has any new ones. */
+/* If the rule allows host names, adds the periods in which it is active to `rows`. Returns whether
+ * any of them is new. */
 static bool add_times(const struct requesters *all, size_t side, const struct dfw_rule_info *rule,
 		      uint64_t *rows)
 {

@@ -2,7 +2,8 @@
 #ifndef POLICY_QUERIES_H
 #define POLICY_QUERIES_H
 
-/* Finds the names that `guard-dns` lets a vport ask for, by the steps of bpf/dns_guard.h. */
+/* Finds the host names that the DNS filter (`guard-dns`) lets a vport query, under one policy or
+ * under two that are compared. It mirrors bpf/dns_guard.h. */
 
 #include "regions.h"
 
@@ -10,19 +11,22 @@
  * policies, the same rules, and a source address of the same class. */
 struct requester {
 	struct {
-		size_t rulesets[2][DFW_DIRECTIONS]; /* by policy */
-		uint32_t guarded;		    /* a bit for each policy */
-		uint32_t local;			    /* the class of their source address */
+		/* their rule sets in each of the two policies */
+		size_t rulesets[2][DFW_DIRECTIONS];
+		/* bit i is set if they have `guard-dns` in policy i */
+		uint32_t guarded;
+		uint32_t local; /* the class of their source address */
 	} key;
 	LIST_OF(uint32_t) vports; /* index in the list of vports given */
 };
 
-/* The caller sets the members up to `data`. The others last until regions_next_space(). */
+/* The caller sets the members up to `data`. queries_find_requesters() fills in the others, which
+ * are valid until regions_next_space(). */
 struct requesters {
 	struct regions *regions;
 	size_t *work; /* the steps that are left; at 0 the list may be incomplete */
-	/* Optional. queries_times() calls it for each rule that allows the query at a further
-	 * time. */
+	/* Optional. queries_times() calls it for each rule that allows the query at a time when no
+	 * earlier rule does. */
 	void (*granted)(void *data, uint32_t rule_id);
 	void *data;
 	LIST_OF(struct requester) list;
@@ -30,7 +34,7 @@ struct requesters {
 	size_t nr_names;
 };
 
-/* Lists the requesters and the names of the regions' address space. */
+/* Fills in all->list and all->names for the address space that is being analysed. */
 void queries_find_requesters(struct requesters *all);
 
 /* Fills the bitmap `rows` with the periods in which the policy `side` lets the requester query

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Partitions addresses and ports into classes that neither of two policies tells apart. */
+/* Partitions addresses and ports into joint classes: sets that neither of two policies tells apart.
+ * A region is a prefix, a host name or a port range with its joint class. Address regions nest, and
+ * the innermost one decides. */
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
@@ -51,7 +53,8 @@ static int take_element(void *data, const struct dfw_addr *address, uint32_t bit
 	return 0;
 }
 
-/* No prefix holds an address of another family. Names are a family, too, see <dfw/name.h>. */
+/* Returns 0 for IPv6, 1 for IPv4, and 2 for the pseudo-addresses of host names (<dfw/name.h>). A
+ * prefix never contains addresses of another family. */
 static int family_of(const struct dfw_addr *address, uint32_t bits)
 {
 	if (bits >= DFW_V4_PREFIX_BITS && addr_is_v4(address))
@@ -210,10 +213,10 @@ static void build_region_addresses(struct regions *regions)
 
 #define MAX_NAMED_CLASSES 65536
 
-/* The operands of both policies that are names, each name once. */
+/* The distinct host names and patterns (`fqdn` operands) of both policies. */
 struct host_names {
 	struct arena *arena;
-	struct hash_table by_text; /* in lower case */
+	struct hash_table by_text; /* finds an operand by its name in lower case */
 	const struct operand **items;
 	size_t nr;
 	size_t capacity;
@@ -222,7 +225,7 @@ struct host_names {
 	LIST_OF(const struct operand *) wildcarded;
 };
 
-/* Returns the length of the name's key, which it writes into `key`. */
+/* Copies the name to `key` in lower case, and returns its length. */
 static size_t fqdn_key(const char *name, char key[DFW_NAME_MAX + 3])
 {
 	size_t length = 0;
@@ -261,7 +264,8 @@ static void names_add_list(struct host_names *names, const struct operand_list *
 	}
 }
 
-/* Returns a pattern for the labels that both patterns of one label cover, or NULL. */
+/* Intersects two patterns for a single DNS label: "a*" and "*b" give "a*b". Returns NULL if they
+ * are disjoint. */
 static const char *common_label(struct arena *arena, const char *a, const char *b)
 {
 	const char *x = strchr(a, '*'), *y = strchr(b, '*'), *head = a, *both = b;
@@ -304,8 +308,8 @@ static const char *common_name(struct arena *arena, const char *a, const char *b
 
 #define MAX_NAME_PAIRS 200000
 
-/* Two patterns may overlap in part, if one has a wildcard within. Adds a name for each overlap.
- * Returns false if there are too many to try. */
+/* Two patterns may overlap in part if one has an inner wildcard, as in "api-*.example.org". Adds a
+ * pattern for each overlap. Returns false if there are too many pairs to try. */
 static bool names_add_overlaps(struct host_names *names, struct arena *scratch)
 {
 	size_t left = MAX_NAME_PAIRS;
@@ -340,7 +344,8 @@ static void names_add_policy(struct host_names *names, const struct policy *poli
 	}
 }
 
-/* Finds the classes of a name in one policy: its own, and those of the patterns above it. */
+/* Finds the classes of a host name in one policy: its own, and those of the wildcard patterns that
+ * cover it. */
 static void classes_of_name(const struct host_names *names, const struct operand *name,
 			    const struct compiled *compiled, uint32_t classes[REGION_NAMES])
 {
@@ -377,8 +382,9 @@ static void classes_of_name(const struct host_names *names, const struct operand
 	}
 }
 
-/* Adds a region for the name. A new class of names also gets a class with each class of addresses,
- * since a rule for the address may come before or after a rule for the name. */
+/* Adds a region for a host name. If its class is new, also combines that with each address class,
+ * since the name may resolve to any address, and a rule for that address may come before or after a
+ * rule for the name. */
 static void add_name(struct regions *regions, const struct host_names *names,
 		     const struct operand *name)
 {

@@ -2,10 +2,10 @@
 #ifndef POLICY_REGIONS_H
 #define POLICY_REGIONS_H
 
-/*
- * The joint classes of addresses and values in two compiled policies. Two addresses are in the same
- * joint class if neither policy tells them apart. The second policy may be NULL.
- */
+/* Partitions addresses and values (ports, ICMP types, protocols) for the analysis of one or two
+ * compiled policies. Two addresses are in the same joint class if neither policy tells them apart.
+ * A region is a prefix or a range of values with its joint class. One address space (routing
+ * domain) is analysed at a time. */
 
 #include <stdbool.h>
 
@@ -23,20 +23,21 @@
 
 struct joint_class {
 	uint32_t classes[2];
-	/* A remote address that the VM has resolved is also in the classes of its names. 0:
-	 * none. */
+	/* For a remote address that the VM has resolved by DNS: the classes of the matching host
+	 * names and patterns, in each policy. Unused entries are 0. */
 	uint32_t names[2][REGION_NAMES];
-	/* For such a class, the joint classes of the address and of the name alone. */
+	/* If the class combines an address with a host name: the joint class of each by itself. */
 	uint32_t address_alone;
 	uint32_t name_alone;
-	unsigned __int128 size; /* number of addresses; saturates at 2^128 - 1; 0 with names */
+	/* the number of addresses, saturating at 2^128 - 1; 0 for a class with host names */
+	unsigned __int128 size;
 };
 
 struct joint_classes {
 	struct joint_class *items;
 	size_t nr;
 	size_t capacity;
-	struct hash_table by_classes; /* numbers the classes */
+	struct hash_table by_classes; /* maps the classes in both policies to an index of `items` */
 };
 
 /* A prefix from either policy, or of a vport. Its class holds for the addresses that are in no
@@ -46,11 +47,13 @@ struct region {
 	uint32_t bits;	 /* the prefix length, out of 128 */
 	uint32_t around; /* index of the innermost region around it, REGION_NONE: none */
 	uint32_t class;
-	unsigned __int128 size; /* the number of those addresses */
-	const char *fqdn; /* the region stands for this name, at an address that no policy names */
+	unsigned __int128 size; /* the number of its addresses that are in no inner region */
+	/* if set, the region is this host name, resolved to an address that neither policy
+	 * mentions */
+	const char *fqdn;
 };
 
-/* Values of l4_classes from `low` to `high`, both included. */
+/* An inclusive range of values, as indices of the map l4_classes. */
 struct value_region {
 	uint32_t low;
 	uint32_t high;
@@ -63,11 +66,11 @@ struct regions {
 	struct arena scratch;
 	const struct compiled *compiled[2];
 	const struct policy_vport *vports;
-	uint64_t space; /* the address space of the regions; DFW_SPACE_ALL: none */
+	uint64_t space; /* the address space being analysed; DFW_SPACE_ALL if there is none */
 	LIST_OF(struct region) addresses;    /* IPv6 first, each family sorted, outer ones first */
 	LIST_OF(struct value_region) values; /* sorted; none spans two protocols */
 	struct joint_classes address_classes;
-	size_t first_named; /* the address classes from here on have names */
+	size_t first_named; /* the index of the first address class that involves host names */
 	bool cut; /* there are too many pairs of a name and an address to give each a class */
 	struct joint_classes value_classes;
 	struct timeline timeline;
@@ -108,7 +111,7 @@ struct value_protocol {
 	const char *name; /* its keyword in a policy */
 	uint32_t low;	  /* destination ports, ICMP types or protocols */
 	uint32_t high;
-	uint32_t source_low; /* source ports; 0: it has none */
+	uint32_t source_low; /* the index of source port 0, or 0 for a protocol without ports */
 };
 #define VALUE_PROTOCOLS 6
 extern const struct value_protocol value_protocols[VALUE_PROTOCOLS];

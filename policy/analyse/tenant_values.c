@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Knows which names and tags of vports the tenants of each platform choose. libvirt has no tenants:
- * whoever may edit a domain is root on its host.
- */
+/* Tells `policy lint` which names and tags of vports a tenant can choose on Proxmox VE and
+ * Kubernetes. libvirt has no tenants: whoever may edit a domain is root on its host. */
 #include <fnmatch.h>
 
 #include "policy/followed.h"
@@ -20,10 +18,12 @@ struct tenant_values {
 	struct arena *arena;
 	bool has_proxmox;
 	bool has_kubernetes;
-	const struct group *registered_tags; /* of Proxmox VE; either may be NULL */
+	/* The policy's groups that list the Proxmox VE tags which a guest's owner cannot set, and
+	 * those which the owner can set. Either may be NULL. */
+	const struct group *registered_tags;
 	const struct group *free_tags;
-	struct hash_table operators_vports; /* by name: those that no tenant has named */
-	struct group_result *groups;	    /* by index */
+	struct hash_table operators_vports; /* the vport names that no tenant has chosen */
+	struct group_result *groups;	    /* the cached result for each group */
 };
 
 static const char *tag_of(const struct policy_vport *vport, const char *key)
@@ -60,7 +60,7 @@ struct tenant_values *tenant_values_new(struct arena *arena, const struct policy
 
 /* ---- Tags ------------------------------------------------------------------------------------ */
 
-/* Returns the tag of Proxmox VE that a member of the two groups names, or "". */
+/* Returns the Proxmox VE tag that a member of `registered_tags` or `free_tags` names, or "". */
 static const char *listed_tag(const struct operand *member)
 {
 	if (member->kind != OPERAND_TAG || member->tag->kind != TAG_PRESENT)
@@ -68,7 +68,8 @@ static const char *listed_tag(const struct operand *member)
 	return member->tag->key;
 }
 
-/* Whether a guest with this tag of Proxmox VE, such as "app-web", passes the test. */
+/* Whether a guest with this Proxmox VE tag matches the selector `test`. The tag "app-web" counts as
+ * both app-web=yes and app=web. */
 static bool satisfies(const char *tag, const struct tag_expr *test)
 {
 	const size_t length = strcspn(tag, "-");

@@ -2,13 +2,14 @@
 #ifndef POLICY_TENANT_VALUES_H
 #define POLICY_TENANT_VALUES_H
 
-/* Finds the selectors whose result a tenant of a followed platform can change. */
+/* Finds the selectors that depend on a value which a tenant can set, such as a tag, on a platform
+ * that dfw-follow(8) imports vports from. */
 
 #include "policy/language/model.h"
 
 struct tenant_values;
 
-/* The vports show which platforms are followed. Returns NULL if none of these has tenants. */
+/* Detects the platforms from the vports' tags. Returns NULL if no platform has tenants. */
 struct tenant_values *tenant_values_new(struct arena *arena, const struct policy *policy,
 					const struct policy_vport *vports, size_t nr_vports);
 

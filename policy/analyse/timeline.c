@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Partitions the future into periods in which the same timed rules are active. */
+/* Partitions the future into periods in which the same timed rules are active. A condition is a
+ * schedule, an expiry time ("end"), or a property of the connection that is treated like one. A row
+ * is a combination of conditions that hold together at some moment. */
 #include <string.h>
 
 #include "hash.h"
@@ -16,16 +18,18 @@
 struct time_zone {
 	const char *name;
 	long offset;	/* seconds ahead of UTC */
-	int64_t until;	/* when `offset` must be asked for again */
+	int64_t until;	/* when `offset` may change and must be looked up again */
 	int64_t moment; /* the time that `local` shows */
 	struct tm local;
 };
 
 /* A schedule, the time before an end, or a property of the connection. */
 struct time_condition {
-	const struct rule_times *times; /* NULL: a property of the connection */
-	struct time_zone *zone;		/* NULL: it is the end of `times` */
-	bool holds;			/* at the moment that the walk has reached */
+	const struct rule_times *times; /* NULL for a property of the connection */
+	/* the schedule's time zone; NULL if the condition is an expiry time */
+	struct time_zone *zone;
+	/* whether the condition is true at the moment being examined */
+	bool holds;
 	uint64_t rows[TIMELINE_MAX_WORDS];
 };
 
@@ -110,7 +114,8 @@ static long zone_offset(const struct policy_zones *zones, const char *zone, int6
 	return local.tm_gmtoff;
 }
 
-/* Asking for a zone's time is slow, so this finds out how long its offset lasts. */
+/* Sets zone->local to the local time at `moment`. Time zone lookups are slow, so the UTC offset is
+ * cached until its next change. */
 static void set_zone(const struct policy_zones *zones, struct time_zone *zone, int64_t moment)
 {
 	if (moment >= zone->until) {
@@ -190,8 +195,9 @@ static bool next_properties(struct timeline *timeline)
 	return false;
 }
 
-/* Schedules repeat each week until clocks change, and clocks change alike each year. So the walk
- * covers a week after each change of clocks, and a year after each end. */
+/* Schedules repeat weekly until daylight saving time shifts the clocks, and those shifts repeat
+ * yearly. So it is enough to examine a week after each shift, and a year after each rule's
+ * expiry. */
 void timeline_init(struct timeline *timeline, const struct policy *first,
 		   const struct policy *second)
 {
@@ -266,7 +272,7 @@ static const char *condition_text(const struct timeline *timeline,
 		return holds ? "with that server name" : "with another server name or none";
 	if (condition->zone)
 		return arena_printf(arena, "%s %s", holds ? "on" : "outside", times->schedule_text);
-	/* The time of a `for` that has not begun yet depends on the apply. */
+	/* A `for` that has not started yet has no fixed end, so show its duration. */
 	if (times->for_text && times->end - last->now == (int64_t)(times->for_ns / 1000000000))
 		return arena_printf(arena, "%s %s", holds ? "for" : "after", times->for_text);
 	return arena_printf(arena, "%s %s", holds ? "until" : "after", utc_text(times->end, end));
@@ -289,7 +295,8 @@ static size_t count_excluded(const struct time_condition *condition, bool holds,
 	return nr;
 }
 
-/* Names the condition that excludes the most other rows, until none are left. */
+/* Describes `rows` greedily: each step adds the condition that holds in all of them and excludes
+ * the most other rows, until no other row is left. */
 const char *timeline_text(const struct timeline *timeline, const uint64_t *rows, size_t *work,
 			  struct arena *arena)
 {

@@ -2,13 +2,13 @@
 #ifndef POLICY_TIMELINE_H
 #define POLICY_TIMELINE_H
 
-/*
- * Divides all time from now on into rows. Two moments are in the same row if the same schedules
- * hold and the same ends have passed, in one or two policies. Only rows that really occur exist.
- * With a rule that has `server-name`, each row exists twice: for connections that show the name
- * which their address has, and for all others. Likewise with `private-addresses`: for names that
- * resolve to public addresses, and to private ones.
- */
+/* Divides all time from now on into rows, for the analysis of one or two policies. Two moments are
+ * in the same row if the same schedules hold and the same rules have expired. Only rows that really
+ * occur exist.
+ *
+ * Two properties of a connection are treated like schedules, and each doubles the rows if a rule
+ * depends on it: whether its TLS server name matches the host name of its address (`server-name`),
+ * and whether that address is public (`private-addresses`). */
 
 #include "arena.h"
 #include "hash_table.h"
@@ -20,9 +20,11 @@
 struct timeline {
 	const struct policy *policies[2]; /* [1] may be NULL */
 	struct arena arena;
-	LIST_OF(struct time_condition *) conditions; /* the distinct schedules and ends */
-	struct time_condition *named;		     /* one of them, or NULL */
-	struct time_condition *public_address;	     /* likewise */
+	LIST_OF(struct time_condition *) conditions; /* the distinct schedules and expiry times */
+	/* the condition "the server name matches"; NULL if unused */
+	struct time_condition *named;
+	/* the condition "the host name resolves to a public address"; NULL if unused */
+	struct time_condition *public_address;
 	struct hash_table schedules, ends, zones;
 	uint32_t nr_rows; /* at least 1 */
 	bool cut;	  /* there are too many rows, and the later ones are missing */
@@ -33,14 +35,15 @@ struct timeline {
 void timeline_init(struct timeline *timeline, const struct policy *first,
 		   const struct policy *second);
 
-/* The 64-bit words of a bitmap of rows. */
+/* Returns the length of a bitmap of rows, in 64-bit words. */
 static inline size_t timeline_words(const struct timeline *timeline)
 {
 	return timeline->nr_rows / 64 + 1;
 }
 
-/* Fills the bitmap `rows` with the rows in which a rule of policies[side] holds. A default or id 0
- * has all rows. The server name and the kind of address are conditions only `of_connection`. */
+/* Fills the bitmap `rows` with the rows in which a rule of policies[side] is active. A default rule
+ * or id 0 has all rows. The conditions on the server name and on public addresses count only if
+ * `of_connection` is set. */
 void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id,
 		   bool of_connection, uint64_t *rows);
 

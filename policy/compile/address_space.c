@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps prefixes in tries, and gives each address a class by the sets that contain it. */
+/* Keeps prefixes in tries, and gives each address a class by the sets that contain it.
+ *
+ * A set is a collection of prefixes that rules refer to, such as a group; a derived set is a
+ * formula over other sets. A class stores only the sets that it gains and loses relative to its
+ * parent, the class of an enclosing prefix. A layer holds the tries of one address space (routing
+ * domain). Memberships in the layer DFW_SPACE_ALL hold everywhere, and are copied to the prefixes
+ * of other layers that they overlap. */
 #include <endian.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -32,9 +38,9 @@ struct address_node {
 	uint32_t capacity_own; /* capacity of `many`; 0: `one` is in use */
 	union {
 		struct own_set one;
-		struct own_set *many; /* malloc'd, sorted */
+		struct own_set *many; /* the sets that name this prefix; malloc'd, sorted */
 	};
-	const struct address_class *class; /* valid if `listed` */
+	const struct address_class *class; /* the class in the table entry, if `listed` */
 	struct address_node *children[2];
 };
 
@@ -345,8 +351,8 @@ struct set_list address_space_sets(const struct address_space *space, uint32_t c
 	struct set_list sets = {.items = space->expanded};
 	bool *lost_below = space->holds;
 
-	/* A set that a class loses cancels the nearest ancestor's gain of it, so all marks are
-	 * cleared in the end. */
+	/* Walk up to the root and collect the gained sets, except those that a descendant has lost.
+	 * Each loss cancels one gain, so `lost_below` is all false again in the end. */
 	for (const struct address_class *at = space->classes.items[class]; at; at = at->parent) {
 		for (uint32_t i = 0; i < at->nr_gained; i++) {
 			if (lost_below[at->sets[i]])
@@ -669,14 +675,14 @@ int address_space_change(struct address_space *space, uint64_t layer,
 
 	if (r < 0)
 		return r;
-	/* An empty layer stays until the next compile. */
+	/* Limit the number of layers, since empty ones are only freed by a full compile. */
 	if (space->layers.nr > space->max_exact)
 		return -ENOSPC;
 	for (size_t i = 0; i < sets->nr_join; i++)
 		changed |= node_count(node, sets->join[i], true);
 	for (size_t i = 0; i < sets->nr_leave; i++)
 		changed |= node_count(node, sets->leave[i], false);
-	/* the node may have inherited those sets from DFW_SPACE_ALL already */
+	/* A set that the node had inherited from DFW_SPACE_ALL shows no change above. */
 	changed |= layer != DFW_SPACE_ALL;
 	if (changed)
 		r = relist(space, layer, node, around ? around->class : no_class(space), changes);
@@ -697,7 +703,7 @@ int address_space_pair(struct address_space *space, const struct dfw_addr *key, 
 	struct address_node *node = node_make(space->layers.items[0], &prefix, &around);
 	const struct address_class *both;
 
-	/* the id may have belonged to another combination of run-time groups before */
+	/* Forget the old sets: the key may have stood for other run-time groups before. */
 	node->nr_own = 0;
 	for (size_t i = 0; i < nr; i++)
 		node_count(node, sets[i], true);

@@ -2,23 +2,21 @@
 #ifndef POLICY_ADDRESS_SPACE_H
 #define POLICY_ADDRESS_SPACE_H
 
-/*
- * Tracks which prefixes are in which sets, and derives the classes: one for each combination of
- * sets that some address is in. IPv6, IPv4 and names have a binary trie each, so ::/0 does not
- * include the v4-mapped addresses. The class of a prefix combines its own sets with the sets of all
- * enclosing prefixes.
+/* Assigns classes to addresses. A set is a numbered collection of prefixes that rules refer to,
+ * such as a group. There is one class for each combination of sets that some address is in. IPv6,
+ * IPv4 and host names have a binary trie each, so ::/0 does not include the v4-mapped addresses.
+ * The class of a prefix combines its own sets with the sets of all enclosing prefixes.
  *
- * An element is a table entry that the datapath looks up: a whole address, an IPv6 prefix, or an
+ * An element is a table entry that the datapath looks up: a single address, an IPv6 prefix, or an
  * IPv4 prefix (through v4_tree.h).
  *
  * Every prefix that a set names has an element, even if the enclosing prefix has the same class. So
  * an outer prefix can leave a set without new elements for its inner prefixes. Classes are numbered
  * as they appear and never renumbered, so an element stays valid while others come and go.
  *
- * Each function takes a layer: the id of an address space (<dfw/space.h>), with tries of its own.
- * The layer DFW_SPACE_ALL has the prefixes that hold in every space. A prefix in another layer gets
- * a copy of their sets, and of those prefixes inside it. So a lookup that ends there is complete.
- */
+ * A layer holds the tries of one routing domain (an address space of <dfw/space.h>), and has its
+ * id. The layer DFW_SPACE_ALL has the memberships that hold in every domain. A prefix in another
+ * layer gets a copy of those that overlap it, so a lookup that ends there is complete. */
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -35,14 +33,15 @@
 /* A class stores only how its sets differ from those of its parent, the class of the prefix within
  * which it first appeared. Full lists would grow with the square of the overlapping ranges. */
 struct address_class {
-	uint32_t id;			    /* higher than the parent's */
+	uint32_t id;			    /* the class number; always higher than the parent's */
 	const struct address_class *parent; /* NULL for class 0 */
 	struct combination combination;	    /* a hash of all its sets that are not derived */
-	/* this many gained sets, at the start, are not derived */
+	/* how many of the first entries of `sets` are ordinary sets; derived sets follow them */
 	uint32_t nr_direct;
 	uint32_t nr_gained;
-	uint32_t nr_lost; /* only derived sets can be lost */
-	uint32_t sets[];  /* the gained sets, then the lost ones */
+	/* how many sets the parent is in and this class is not; all of them are derived sets */
+	uint32_t nr_lost;
+	uint32_t sets[]; /* the sets gained relative to the parent, then the lost ones */
 };
 
 struct set_list {
@@ -51,8 +50,9 @@ struct set_list {
 	size_t capacity;
 };
 
-/* A set without prefixes of its own. It holds the addresses that are in a set of `in` (or `any`),
- * and in none of `out`. Those sets have lower numbers. */
+/* A derived set is a formula over other sets, as for a group with exceptions. It holds the
+ * addresses that are in a set of `in` (all addresses if `any` is set), and in none of `out`. The
+ * formula uses only sets with lower numbers. */
 struct derived_set {
 	uint32_t set;
 	bool any;
@@ -61,14 +61,15 @@ struct derived_set {
 };
 
 struct derived_sets {
-	struct derived_set *items; /* sorted */
+	struct derived_set *items; /* sorted by set number */
 	size_t nr;
 	size_t capacity;
 };
 
 struct address_node;
 
-#define ADDRESS_FAMILIES 4 /* IPv6, IPv4, names, pairs */
+/* tries per layer: IPv6, IPv4, host names, and the keys of address_space_pair() */
+#define ADDRESS_FAMILIES 4
 
 struct address_layer {
 	uint64_t id;
@@ -79,7 +80,8 @@ struct address_space {
 	struct arena arena; /* holds the classes */
 	struct combination_key key;
 	struct hash_table by_combination;
-	struct hash_table by_step; /* class of the enclosing prefix, own sets -> class */
+	/* a cache: (class of the enclosing prefix, a prefix's own sets) -> the prefix's class */
+	struct hash_table by_step;
 	LIST_OF(struct address_class *) classes;
 	size_t max_classes;
 	LIST_OF(struct address_layer *) layers; /* the first is DFW_SPACE_ALL */
@@ -93,7 +95,7 @@ struct address_space {
 	LIST_OF(struct space_address) tombstones;
 	struct derived_sets derived;
 	/* Scratch arrays, each with an element for every set. */
-	bool *holds; /* all false between uses */
+	bool *holds; /* marks the sets of the class being computed; all false between uses */
 	uint32_t *expanded, *gained, *lost, *step;
 };
 
@@ -113,14 +115,15 @@ void address_space_init(struct address_space *space, size_t nr_sets,
 			const struct derived_sets *derived);
 void address_space_free(struct address_space *space);
 
-/* Adds a prefix to a set, before address_space_classify(). Adding it twice counts twice. */
+/* Adds a prefix to a set, before address_space_classify(). Memberships are reference-counted. */
 void address_space_add(struct address_space *space, uint64_t layer, const struct dfw_addr *address,
 		       uint32_t bits, uint32_t set);
 /* Gives every prefix its class. */
 int address_space_classify(struct address_space *space);
 
 /* Lets one prefix join and leave sets, after address_space_classify(). *changes receives the
- * changed elements, except those in the tree of IPv4 prefixes. -ENOTSUP: copies would change. */
+ * changed elements, except those in the tree of IPv4 prefixes. Returns -ENOTSUP if memberships that
+ * are copied from DFW_SPACE_ALL to other layers would have to change too. */
 int address_space_change(struct address_space *space, uint64_t layer,
 			 const struct dfw_addr *address, uint32_t bits,
 			 const struct set_changes *sets, struct address_changes *changes);

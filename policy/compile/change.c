@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Updates compiled tables incrementally when addresses join or leave groups. */
+/* Updates compiled tables incrementally when addresses join or leave groups.
+ *
+ * A set is a collection of addresses that rules refer to, and addresses in the same sets form a
+ * class. So an address that joins or leaves sets gets another class. If that class is new, each
+ * rule set gets a bitmap of the rules that match it. docs/design.md explains why no packet sees
+ * half of a change. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,12 +12,6 @@
 #include "addr.h"
 #include "compile.h"
 #include "util.h"
-
-/*
- * Changes memberships in tables that are already compiled. An address joins and leaves sets, and so
- * gets another class. If that class is new, each rule set gets a row for it. docs/design.md
- * explains why no packet sees half of a change.
- */
 
 void compiled_changes_free(struct compiled_changes *changes)
 {
@@ -65,9 +64,9 @@ static bool is_v4_prefix(const struct dfw_addr *address, uint32_t bits)
 	return bits >= DFW_V4_PREFIX_BITS && bits < DFW_ADDR_BITS && addr_is_v4(address);
 }
 
-/* A packet looks up two addresses, one after the other. If one membership changes several elements,
- * the packet could see one old and one new element. That is harmless unless rules test both
- * ends. */
+/* Lets one prefix join and leave sets. A packet looks up its two addresses one after the other, so
+ * if several table entries change, it could see one old and one new entry. That matters only if
+ * rules test both addresses against these sets; the result is then -ENOTSUP. */
 static int change_address_sets(struct compiled *compiled, uint64_t layer,
 			       const struct dfw_addr *address, uint32_t bits,
 			       const struct set_changes *sets, struct compiled_changes *changes)
@@ -251,7 +250,7 @@ struct membership {
 	uint64_t layer;
 	struct policy_prefix prefix;
 	uint32_t set;
-	int times; /* 1 after the change, -1 before it */
+	int times; /* +1 for a membership of the new vports, -1 for one of the old */
 };
 
 struct memberships {
@@ -318,7 +317,8 @@ static int by_prefix_and_set(const void *a, const void *b)
 	return COMPARE(left->set, right->set);
 }
 
-/* Sums up the sorted memberships of the prefix at *next, and moves *next behind them. */
+/* Returns the sets that the prefix at *next joins and leaves, after its old and new memberships
+ * have cancelled out. Advances *next to the following prefix. */
 static struct set_changes sum_up_prefix(struct arena *arena, const struct memberships *list,
 					size_t *next)
 {
@@ -339,8 +339,8 @@ static struct set_changes sum_up_prefix(struct arena *arena, const struct member
 	return (struct set_changes){join.items, join.nr, leave.items, leave.nr};
 }
 
-/* Each address goes from its old sets to its new ones in one step, also if it changes its vport. An
- * address within a prefix that changes too would take two steps. */
+/* Moves each address from its old sets to its new ones in one step, even if it changes its vport.
+ * Returns -ENOTSUP if an enclosing prefix changes too, since that would take two steps. */
 static int change_vports(struct compiled *compiled, const struct vports_change *vports,
 			 struct compiled_changes *changes)
 {
@@ -375,8 +375,8 @@ static int change_vports(struct compiled *compiled, const struct vports_change *
 
 /* ---- Changing -------------------------------------------------------------------------------- */
 
-/* A change of the tables: members come or go, vports differ, tombstones are purged, or the
- * address list is about to change. */
+/* A request to change the tables: group members come or go, vports change, unused entries are
+ * purged, or the list of run-time addresses is about to change. */
 struct table_change {
 	struct compiled *compiled;
 	struct compiled_changes *changes;

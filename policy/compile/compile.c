@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Compiles a policy and a list of vports into class tables and rule sets. */
+/* Compiles a policy and a list of vports into class tables and rule sets.
+ *
+ * An operand is an item of a rule's `from`, `to` or `applied-to`, or of a group. A set is the
+ * addresses or ports that an operand or a service selects; a derived set is a formula over other
+ * sets. Values that are in the same sets form a class, and a row is the bitmap of the rules that
+ * match a class. A rule's local end is the vport's side: `to` inbound, `from` outbound. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +29,8 @@
 #define vport_error(compiler, vport, ...) \
 	errors_add((compiler)->errors, &(struct place){.file = (vport)}, __VA_ARGS__)
 
-/* Reports that a vport, or all of them if it is NULL, exceeds a limit. Tenants read the text. */
+/* Reports that a vport, or the whole policy if `vport` is NULL, exceeds a limit. Tenants may read
+ * the text, so it must name no object. */
 __attribute__((format(printf, 3, 4))) static void limit_error(const struct compiler *compiler,
 							      const char *vport, const char *format,
 							      ...)
@@ -178,11 +184,11 @@ static void match_vports(struct compiler *compiler, const struct operand_list *l
 
 struct lists_builder {
 	struct compiler *compiler;
-	struct set_list *lists; /* compiled vport p has p * DFW_DIRECTIONS + direction */
+	struct set_list *lists; /* the rule lists, indexed by vport * DFW_DIRECTIONS + direction */
 	struct vports_match local;
 	struct vports_match applied;
 	struct vports_match confined; /* the vports to which the rule's tier is confined */
-	bool *seen;		      /* by group, for note_telling() */
+	bool *seen;		      /* marks the groups that note_telling() has visited */
 };
 
 static void add_entries(struct lists_builder *builder, size_t index, const struct rule *rule,
@@ -225,7 +231,8 @@ struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, 
 {
 	const size_t words = list_key_words(compiler);
 
-	/* The key's last words hold the facts that change the meaning of the entries. */
+	/* Equal entries are not enough to share a list. So extend the hash key by the direction,
+	 * whether the vport has addresses, and which selectors from note_telling() match it. */
 	memset(&entries[nr], 0, words * sizeof(*entries));
 	entries[nr] = (uint32_t)direction << 1 | !vport_has_addresses(query->vport);
 	for (size_t i = 0; i < compiler->telling.nr; i++)
@@ -234,7 +241,7 @@ struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, 
 	return table_find(&compiler->list_by_entries, entries, (nr + words) * sizeof(*entries));
 }
 
-/* Returns a query for the vport, which lasts until the next call. */
+/* Prepares to test operands against one vport. The result is valid until the next call. */
 static struct vport_query query_vport(struct compiler *compiler, const struct policy_vport *vport)
 {
 	if (compiler->telling.nr)
@@ -242,7 +249,7 @@ static struct vport_query query_vport(struct compiler *compiler, const struct po
 	return (struct vport_query){vport, compiler->known};
 }
 
-/* Counts the tiers that a packet can leave by `pass`. The datapath follows DFW_MAX_TIERS. */
+/* Counts the tiers with a `pass` rule. The datapath can pass through at most DFW_MAX_TIERS. */
 static size_t count_passing_tiers(const struct compiler *compiler, const struct set_list *entries)
 {
 	const struct tier *last = NULL;
@@ -450,8 +457,8 @@ static uint32_t derived_set(struct compiler *compiler, struct derived_set formul
 static uint32_t excepting_set(struct compiler *compiler, const struct group *group,
 			      struct set_role role);
 
-/* Adds to `sets` those of the operands that are `negated`, or those of the others. The prefixes of
- * a group's own list share one set. */
+/* Appends to `sets` the address sets of the list's negated operands, or of its positive ones if
+ * `negated` is false. If the list belongs to a `group`, its literal prefixes share one set. */
 static void list_sets(struct compiler *compiler, const struct group *group,
 		      const struct operand_list *list, bool negated, struct set_role role,
 		      struct set_list *sets)

@@ -2,8 +2,13 @@
 #ifndef POLICY_COMPILE_H
 #define POLICY_COMPILE_H
 
-/* The compiler's internal state. compile.c passes the rules of a list to ruleset.c in terms of
- * sets, and keeps the state that change.c needs later. */
+/* The compiler's internal state. compile.c translates each vport's list of rules into conditions on
+ * sets, ruleset.c builds the bitmaps, and change.c updates them later.
+ *
+ * A set is a numbered collection of addresses or ports that rules refer to. Values that are in the
+ * same sets form a class. A row is the bitmap of the rules that match one class in one dimension (a
+ * packet field). A rule's local end is the vport's side: `to` inbound, `from` outbound. The other
+ * end is remote. A derived set is a formula over other sets. */
 
 #include "address_space.h"
 #include "policy/address_list.h"
@@ -17,7 +22,7 @@
 
 #define ANY_SET UINT32_MAX
 
-/* The dimensions whose classes are in l4_classes. */
+/* The dimensions other than addresses. The map l4_classes holds the classes of their values. */
 enum value_dimension {
 	VALUES_SERVICE,
 	VALUES_SOURCE = DFW_DIM_SOURCE_PORT - DFW_DIM_L4,
@@ -25,8 +30,8 @@ enum value_dimension {
 	VALUE_DIMENSIONS,
 };
 
-/* One end of a rule, `from` or `to`, in one role: the address matches when it is in a set of `in`
- * (or `any`), and in none of `out`. */
+/* The condition of a rule's `from` or `to`: an address matches if it is in a set of `in` (or `any`
+ * is true), and in no set of `out`. */
 struct address_match {
 	bool known; /* the sets below have been built */
 	bool any;
@@ -46,11 +51,13 @@ struct rule_match {
 	/* Used when this end is local. Addresses only: the ENTRY_* flags cover vports. */
 	struct address_match local[RULE_ENDS];
 	bool values_known;
-	uint32_t values[VALUE_DIMENSIONS];    /* the set of l4_classes values, or ANY_SET */
-	bool without_value[VALUE_DIMENSIONS]; /* it accepts class 0 as well, see build_sets() */
+	/* for each dimension, the set of values that the rule matches, or ANY_SET */
+	uint32_t values[VALUE_DIMENSIONS];
+	/* the rule also matches packets that lack this field, as ICMP lacks a source port */
+	bool without_value[VALUE_DIMENSIONS];
 };
 
-/* A rule in a vport's list. */
+/* The flags of an entry in a vport's rule list. */
 #define ENTRY_OWN   1 /* the local end means this vport: any address of its own matches */
 #define ENTRY_NOT   2 /* the local end excludes this vport: no address of its own matches */
 #define ENTRY_SHIFT 2
@@ -61,14 +68,15 @@ struct rule_list {
 	bool no_addresses;
 	const uint32_t *entries; /* index of the rule << ENTRY_SHIFT | ENTRY_* */
 	size_t nr;
-	size_t index; /* in compiled.rulesets */
+	size_t index; /* the index of this list's rule set in compiled.rulesets */
 	/* These two are used only while compiling, for rules for which end_is_mixed() is true. */
-	const struct policy_vport *vport; /* one of the list's vports */
-	/* for each entry: matches the vport's own addresses instead of the ENTRY_* flags */
+	const struct policy_vport *vport; /* one of the vports that share this list */
+	/* for each entry, the condition on the vport's own addresses; it replaces the ENTRY_*
+	 * flags */
 	struct address_match *own;
 };
 
-/* "This rule uses this set", or "this class is in this set". */
+/* An entry of a reverse index. `user` is a rule that refers to the set, or a class in the set. */
 struct set_use {
 	uint32_t set;
 	uint32_t user;
@@ -81,16 +89,17 @@ struct set_uses {
 	uint32_t *begin; /* the index of each set's first use, and an end marker; NULL: not built */
 };
 
-/* Sorts the uses by set into `arena`, and indexes them in `scratch`. Users keep their order. */
+/* Sorts the entries by set, stably, into `arena`, and builds uses->begin in `scratch`. */
 void set_uses_sort(struct set_uses *uses, uint32_t nr_sets, struct arena *arena,
 		   struct arena *scratch);
 
 struct classes {
 	const struct address_space *addresses;
-	struct set_uses
-		/* for each address set: the classes that are in it while their parent is not */
-		gained_by;
-	struct set_uses children;    /* by address class: the classes whose parent it is */
+	/* for each address set: the classes that are in it while their parent is not */
+	struct set_uses gained_by;
+	/* For each address class, its children. A class's parent is the class of the enclosing
+	 * prefix where it first appeared. */
+	struct set_uses children;
 	uint32_t *nr_in_set;	     /* by address set: how many classes it has */
 	uint32_t capacity_addresses; /* the maximum number of address classes */
 	uint32_t nr_address_sets;
@@ -101,7 +110,7 @@ struct classes {
 
 /* The data needed to build the rule bitmap (row) of a new address class. */
 struct address_rows {
-	bool kept; /* rows depend on the class */
+	bool kept; /* the rule set has a row for each class in this dimension */
 	struct set_uses in;
 	struct set_uses out;
 	uint64_t *base; /* the rules that accept every class, exclusions aside */
@@ -110,7 +119,8 @@ struct address_rows {
 struct ruleset_rows {
 	struct arena arena;
 	struct rows rows;
-	/* for each dimension, the rules that use it as their search index */
+	/* for each dimension, a bitmap of the rules that are indexed under it because it is their
+	 * most selective one */
 	uint64_t *filed[DFW_DIMENSIONS];
 	struct address_rows dimensions[DFW_DIM_L4];
 };
@@ -130,8 +140,9 @@ int ruleset_add_class(struct compiled_ruleset *ruleset, uint32_t class, const st
 /* The set of addresses that one operand selects. */
 struct address_set {
 	const struct operand *operand; /* NULL for a derived set, or if `direct` is set */
-	/* The set has only the addresses that this list of a group names literally. Addresses added
-	 * at run time count as part of the group's member list. */
+	/* If not NULL, the members or the exceptions of `group`. The set then has only the prefixes
+	 * written in that list, without nested groups and vports. Addresses added at run time count
+	 * as written among the members. */
 	const struct operand_list *direct;
 	const struct group *group;
 	bool with_vports; /* the addresses of its vports count too */
@@ -142,7 +153,7 @@ struct address_set {
 
 /* The addresses of a group. */
 struct compiled_group {
-	/* it or its exceptions name addresses, in the policy or at run time */
+	/* the group or its exceptions name addresses, in the policy or at run time */
 	bool has_addresses;
 	bool listed;		 /* it has single addresses that were added at run time */
 	struct set_list sets;	 /* the sets that contain all its addresses */
@@ -169,10 +180,10 @@ struct compiler {
 	struct arena scratch;	      /* freed after the compile, and after each change */
 	struct arena ruleset_scratch; /* freed after each rule set */
 	struct vport_bitmaps vport_index;
-	struct rule_match *matches; /* one for each active rule, in order */
-	const struct rule **rules;  /* parallel to `matches` */
+	struct rule_match *matches; /* the conditions of each active rule, in evaluation order */
+	const struct rule **rules;  /* the active rules, in the same order as `matches` */
 	size_t nr_rules;
-	LIST_OF(struct rule_list *) lists; /* each is shared by one or more vports */
+	LIST_OF(struct rule_list *) lists; /* the distinct rule lists, which vports share */
 	struct hash_table list_by_entries;
 	LIST_OF(struct address_set) address_sets;
 	struct hash_table address_set_by_key;
@@ -181,8 +192,9 @@ struct compiler {
 	/* Vports share a rule list only if each of these operands selects all of them or none, see
 	 * end_is_mixed(). */
 	LIST_OF(const struct operand *) telling;
-	unsigned char *known;	       /* for query_vport() */
-	struct compiled_group *groups; /* by index */
+	/* a cache, by group: whether it contains the vport being examined */
+	unsigned char *known;
+	struct compiled_group *groups; /* indexed by group->index */
 	struct value_sets values[VALUE_DIMENSIONS];
 	struct address_space addresses;
 	struct v4_tree v4;
@@ -190,15 +202,15 @@ struct compiler {
 	struct compiled *out;
 };
 
-/* Sets *layer to the layer of address_space.h for an address of that space. Returns false if the
- * tables leave the space out, since no vport of this host is in it. */
+/* Sets *layer to the id under which the tables keep the addresses of this address space (a routing
+ * domain). Returns false if they omit the space, since no vport of this host is in it. */
 static inline bool layer_of_space(const struct compiled *compiled, uint64_t space, uint64_t *layer)
 {
 	*layer = compiled->spaces ? space : DFW_SPACE_ALL;
 	return compiled->spaces || space <= DFW_SPACE_DEFAULT;
 }
 
-/* Whether a vport of this host needs the tables to tell spaces apart. */
+/* Whether the vport is in an address space other than the default one. */
 static inline bool vport_needs_spaces(const struct policy_vport *vport)
 {
 	return vport_nr_spaces(vport) > 1 || vport_space(vport, 0) != DFW_SPACE_DEFAULT;
@@ -220,14 +232,15 @@ static inline size_t list_key_words(const struct compiler *compiler)
 /* Returns the list with these entries that suits the vport, or NULL. */
 struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
 			    enum dfw_direction direction, const struct vport_query *query);
-/* Marks the groups that have addresses in the address list. */
+/* Sets `listed` for the groups to which single addresses were added at run time. */
 void groups_note_list(struct compiler *compiler);
 /* Whether the group can gain members without a full compile. Its first address changes which vports
  * its rules apply to, and the rules of built-in groups are left out while these are empty. */
 bool group_is_tracked(const struct compiler *compiler, const struct group *group);
-/* These add the table entries that combine a class of the policy with a class of the run-time
- * address list: for all addresses, for those in a changed prefix, and for those of the list's
- * planned change. Errors are those of compiled_change_members(). */
+/* An address that was added to groups at run time has one class in the policy's tables and one in
+ * compiler->list. These functions add a table entry for each such pair of classes: for all
+ * addresses, for those in a changed prefix, and for those of the list's planned change. Errors are
+ * those of compiled_change_members(). */
 void pair_all(struct compiler *compiler);
 int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr *address,
 		uint32_t bits, struct address_changes *changes);

@@ -10,7 +10,8 @@
 #include "vport_bitmaps.h"
 
 struct cached_group {
-	bool known[2]; /* both are indexed by `in_denial`, see operand_matches() */
+	/* whether `matches` is valid; both are indexed by `in_denial`, see operand_matches() */
+	bool known[2];
 	bool matches[2];
 };
 
@@ -20,7 +21,7 @@ struct subject {
 	const struct dfw_addr *address; /* NULL for `applied-to`, which selects only vports */
 	const struct policy_vport *vport;
 	bool ambiguous;		     /* it is not known which vport has the address */
-	struct cached_group *groups; /* by group index */
+	struct cached_group *groups; /* the cached result for each group */
 };
 
 struct subjects {
@@ -53,7 +54,8 @@ static int subjects_init(struct subjects *subjects, struct evaluator *evaluator,
 
 static bool group_matches(const struct subject *subject, const struct group *group, bool in_denial);
 
-/* An ambiguous address matches each selector of vports that leads to a denial, and no other. */
+/* `in_denial` says that a match would help to deny the packet. If the owner of the address is
+ * uncertain, a vport selector matches exactly in that case, so that the rule fails closed. */
 static bool operand_matches(const struct subject *subject, const struct operand *operand,
 			    bool in_denial)
 {

@@ -31,7 +31,7 @@ struct evaluator {
 };
 
 struct evaluation {
-	const struct rule *rule; /* NULL: the default */
+	const struct rule *rule; /* the deciding rule; NULL if the default decides */
 	uint32_t rule_id;	 /* 0 for the default */
 	bool allowed;
 };

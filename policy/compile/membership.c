@@ -24,8 +24,8 @@ struct group_answers {
 
 struct prefix_query {
 	const struct group_query *query;
-	const struct policy_prefix *prefix; /* NULL: only the vport is asked for */
-	struct group_answers *groups;	    /* by index */
+	const struct policy_prefix *prefix; /* NULL if the query has only a vport */
+	struct group_answers *groups;	    /* the cached answers, indexed by group->index */
 };
 
 static bool prefix_holds(const struct dfw_addr *address, uint32_t bits,

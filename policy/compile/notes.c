@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Notes on parts of a policy that are valid but probably mistakes. */
+/* Warns of parts of a policy that are valid but probably mistakes. */
 #include <errno.h>
 #include <string.h>
 
@@ -31,7 +31,7 @@ static bool means_nobody(struct notes *notes, const struct operand *operand)
 	return !vport_bitmaps_any(&notes->vports, operand);
 }
 
-/* Notes each tag that no vport has, even if the rest of the expression matches. */
+/* Warns of each tag in the expression that no vport has. */
 static void look_at_tag(struct notes *notes, const struct place *place, const struct tag_expr *tag)
 {
 	struct suggestion suggestion = {.wanted = tag->text};
@@ -146,8 +146,8 @@ static void look_at_defaults(struct notes *notes)
 			   "dropped without a log line");
 }
 
-/* Notes the first rule with names if the policy has no resolver at all. The lint checks each
- * vport. */
+/* Warns at the first rule with host names if no rule names a trusted DNS resolver. `policy lint`
+ * makes this check for each vport. */
 static void look_at_resolvers(struct notes *notes)
 {
 	const struct policy *policy = notes->policy;

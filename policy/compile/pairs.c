@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Combines the compiled tables with the list of addresses that groups get at run time.
+/* Combines the compiled tables with the address list, which holds the single addresses that were
+ * added to groups at run time.
  *
- * An address has one class in each. Every pair of the two classes that occurs gets a table entry,
- * whose class has the sets of both (see <dfw/ruleset.h>). The work grows with the number of pairs,
- * not with the length of the list. */
+ * Each of the two gives an address a class, a number that stands for its memberships. Every pair of
+ * classes that occurs gets a table entry, whose class has the memberships of both (see
+ * <dfw/ruleset.h>). The work grows with the number of pairs, not with the length of the list.
+ * "Planned" addresses are those of a change to the list that is not yet committed. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -18,7 +20,7 @@
 
 struct pairing {
 	struct compiler *compiler;
-	struct address_changes *changes; /* NULL: the compile is not finished */
+	struct address_changes *changes; /* receives the new entries; NULL during a full compile */
 	struct hash_table done;		 /* the pairs that this run has made */
 };
 
@@ -69,7 +71,7 @@ static int pair_classes(struct pairing *pairing, uint32_t class, uint32_t list_c
 				  pairing->changes);
 }
 
-/* Pairs the class with the list classes of `part`. */
+/* Pairs a class of the compiled tables with each class in `part`, a range of the address list. */
 static int pair_part(struct pairing *pairing, uint32_t class, const struct prefix_list part)
 {
 	const struct address_list *list = pairing->compiler->list;
@@ -138,14 +140,15 @@ void pair_all(struct compiler *compiler)
 		{{.bytes = {DFW_NAME_FIRST >> 8, DFW_NAME_FIRST & 0xff}}, DFW_NAME_BITS},
 	};
 
-	/* No limit is set yet, and groups_note_list() has run. So nothing fails. */
+	/* These calls cannot fail: the tables have no size limit yet, and groups_note_list() has
+	 * registered all groups of the list. */
 	for (size_t i = 0; i < ARRAY_SIZE(families); i++)
 		pair_prefix(compiler, DFW_SPACE_ALL, &families[i].address, families[i].bits, NULL);
 	if (compiler->list->nr_classes)
 		pair_layers(&(struct pairing){.compiler = compiler});
 }
 
-/* Makes the pairs of the planned addresses in one layer. */
+/* Makes the pairs for the planned addresses in one address space (`layer`). */
 static int pair_next(struct pairing *pairing, uint64_t layer)
 {
 	const struct compiler *compiler = pairing->compiler;

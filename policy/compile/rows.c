@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Stores the bitmaps of a rule set, with equal chunks shared. */
+/* Stores the rows of a rule set. A row is a bitmap of matching rules. It is divided into spans of
+ * fixed-size chunks, and empty spans are omitted. Each row is stored in two parts: the spans with a
+ * rule that is indexed ("filed") under the row's packet field, and the rest. Equal parts are
+ * shared. */
 #include <errno.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -53,7 +56,8 @@ struct new_part {
 	uint64_t words[DFW_MAX_CHUNKS * DFW_CHUNK_WORDS];
 };
 
-/* `new` is NULL to find a free slot. */
+/* Returns the hash slot of a stored part that equals `new`, or else a free slot. `new` may be
+ * NULL. */
 static uint32_t *find_part_slot(const struct rows *rows, uint64_t hash, const struct new_part *new)
 {
 	for (size_t i = hash & (rows->nr_slots - 1);; i = (i + 1) & (rows->nr_slots - 1)) {
@@ -77,7 +81,7 @@ static void grow_rows(struct rows *rows)
 		*find_part_slot(rows, rows->known.items[i].hash, NULL) = i + 1;
 }
 
-/* Appends a bitmap's chunks. The caller has reserved the capacity. */
+/* Stores a part, unless an equal one exists. The caller has reserved the capacity. */
 static struct dfw_row_part store_part(struct rows *rows, const struct new_part *new)
 {
 	uint64_t hash = 0, other = 0;
@@ -85,7 +89,7 @@ static struct dfw_row_part store_part(struct rows *rows, const struct new_part *
 
 	if (!new->spans)
 		return (struct dfw_row_part){};
-	/* Two hashes, so that their multiplications overlap. */
+	/* Use two independent hashes, which the CPU can compute in parallel. */
 	for (size_t word = 0; word < new->nr_words; word += 2) {
 		hash = hash_word(hash, new->words[word]);
 		other = hash_word(other, new->words[word + 1]);
@@ -129,7 +133,7 @@ static void split_row(const struct rows *rows, const uint64_t *bits, const uint6
 			of_filed->nr_words += words;
 		}
 	}
-	/* This part has no span that the other part lacks, so no lookup would read it. */
+	/* Lookups prefer `of_filed`, so `rest` is needless if it has no further span. */
 	if (!(rest->spans & ~of_filed->spans))
 		rest->spans = rest->nr_words = 0;
 }
@@ -146,7 +150,8 @@ int rows_add(struct rows *rows, const uint64_t *bits, const uint64_t *filed,
 		out_of_memory();
 	if (needed > rows->capacity && rows->closed)
 		return -ENOSPC;
-	/* A row has at most 256 chunks. rows_close() frees the excess. */
+	/* Growing once is enough, as a row has at most 256 chunks. rows_close() frees the
+	 * excess. */
 	if (needed > rows->capacity)
 		resize_rows(rows, rows->capacity ? 4 * rows->capacity : 1024);
 	ref->filed = store_part(rows, &of_filed);

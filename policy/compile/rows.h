@@ -2,8 +2,10 @@
 #ifndef POLICY_ROWS_H
 #define POLICY_ROWS_H
 
-/* Stores the rows of one rule set in its row_chunks. A row is the bitmap of the rules that match
- * one class of addresses or ports. Equal parts of rows are stored once. */
+/* Stores the rows of one rule set. A row is the bitmap of the rules that match one class of
+ * addresses or ports. It is divided into spans of one or more fixed-size chunks, and empty spans
+ * are omitted. The others are stored in two parts: the spans with a rule that is indexed under the
+ * row's dimension (packet field), and the rest. Equal parts are stored once. */
 
 #include <stdbool.h>
 
@@ -16,7 +18,7 @@ struct known_part {
 };
 
 struct rows {
-	uint32_t nr_spans; /* in a whole row */
+	uint32_t nr_spans; /* the length of an uncompressed row, in spans */
 	uint32_t span_shift;
 	struct dfw_row_chunk *chunks; /* malloc'd */
 	size_t nr_chunks;

@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Builds a rule set: for each class of addresses or ports, the bitmap of matching rules. */
+/* Builds a rule set: for each class of addresses or ports, the bitmap of matching rules (a row).
+ *
+ * A dimension is a packet field that rules match. A set is a collection of addresses or ports, and
+ * a "use" records that a rule refers to a set. Values that are in the same sets form a class.
+ * Address classes form a tree in which a child inherits its parent's sets. The local address is
+ * "own" if it belongs to the vport, and "foreign" otherwise, as with multicast. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -86,7 +91,7 @@ static struct dfw_row_ref add_row(struct builder *builder, const uint64_t *bits)
 	return ref;
 }
 
-/* Reserves the dimension's references for `nr` classes. */
+/* Allocates the dimension's array of row references, one for each of `nr` classes. */
 static struct dfw_row_ref *open_dimension(struct builder *builder, enum dfw_dimension dimension,
 					  size_t nr)
 {
@@ -147,7 +152,8 @@ static void mark_rules(const struct ruleset_rows *rows, const struct set_uses *u
 			bitmap_clear(bits, use->user);
 }
 
-/* Builds the row of a class. The bitmaps `in` and `out` are NULL when only one row is built. */
+/* Builds in `bits` the row of the class that is in these sets. `in` and `out` are optional results
+ * of index_uses(), which pay off when many rows are built. */
 static void make_row(const struct ruleset_rows *rows, const struct address_rows *dimension,
 		     uint64_t *const *in, uint64_t *const *out, const struct set_list *sets,
 		     uint64_t *bits)
@@ -211,7 +217,7 @@ static bool address_terms(struct builder *builder, enum dfw_dimension dimension)
 struct class_list {
 	uint32_t *items;
 	size_t nr;
-	bool *has; /* by class */
+	bool *has; /* for each class, whether it is in `items` */
 };
 
 /* Adds the classes that the index has under this key. */
@@ -257,7 +263,7 @@ static void address_rows(struct builder *builder, struct address_rows *dimension
 		/* Children inherit the sets. */
 		collect_classes(&affected, &classes->children, class);
 	}
-	/* these indices were in the scratch arena */
+	/* The `begin` arrays are in the scratch arena, which is freed after the build. */
 	dimension->in.begin = dimension->out.begin = NULL;
 }
 

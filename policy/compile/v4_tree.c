@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Builds and updates the tree in which the datapath looks up IPv4 prefixes. */
+/* Builds and updates the multibit trie in which the datapath looks up IPv4 prefixes. The first
+ * DFW_V4_ROOT_BITS of an address select a root node. Each entry of a node holds either a child node
+ * or the result: a class, which stands for all addresses that the rules treat alike. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <stdlib.h>

@@ -24,7 +24,8 @@ static size_t count_ranges(const struct value_sets *sets)
 	return nr;
 }
 
-/* Skips class 0: the table is zeroed, and untouched pages cost no memory. */
+/* Writes each value's class into `l4`. Class 0 is skipped: the table is zeroed, and untouched pages
+ * cost no memory. */
 static void enter_classes(const struct value_classes *classes, struct dfw_l4_block *l4)
 {
 	for (size_t i = 0; i + 1 < classes->nr_steps; i++) {

@@ -2,18 +2,20 @@
 #ifndef POLICY_VALUE_CLASSES_H
 #define POLICY_VALUE_CLASSES_H
 
-/*
- * Derives classes from sets of l4_classes values. A set is a list of ranges; the class changes
- * where a range begins or ends. The sets of each class are not listed, since long overlapping
- * ranges would make that quadratic. A caller that needs them walks the steps in order and keeps
- * count.
- */
+/* Partitions ports, ICMP types and protocols into classes. A value is an index into the map
+ * l4_classes. A set is the list of value ranges that a rule matches, and values that are in the
+ * same sets form a class. An event is the start or the end of a range, and a step groups the events
+ * at one value.
+ *
+ * The sets of each class are not listed, since long overlapping ranges would make that quadratic. A
+ * caller that needs them walks the steps in order and keeps count. */
 
 #include "policy/language/model.h"
 #include "policy/policy.h"
 
 struct value_sets {
-	struct range_list *items; /* sorted, neither overlapping nor touching */
+	/* the ranges of each set: sorted, neither overlapping nor adjacent */
+	struct range_list *items;
 	size_t nr;
 	size_t capacity;
 	struct hash_table by_ranges; /* maps a list of ranges to its set's number */
@@ -29,7 +31,7 @@ struct value_step {
 	uint32_t value;
 	uint32_t class;
 	bool first;	    /* the first step with this class */
-	size_t first_event; /* the events at this value */
+	size_t first_event; /* the index in value_classes.events of this step's first event */
 	size_t nr_events;
 };
 

@@ -132,7 +132,7 @@ static bool has_tag(const struct policy_vport *vport, const struct tag_expr *exp
 	return false;
 }
 
-/* Evaluates the expression a whole word at a time. */
+/* Returns the bitmap of the vports that match a tag expression. */
 static uint64_t *vports_of_tag(struct vport_bitmaps *vports, const struct tag_expr *expr)
 {
 	const char *key = expr->pattern ? expr->key : expr->text;

@@ -13,12 +13,15 @@ struct vport_bitmaps {
 	struct arena *arena;
 	const struct policy_vport *items;
 	size_t nr;
-	size_t words;		    /* the length of a bitmap */
-	struct hash_table by_name;  /* name -> policy_vport */
-	struct hash_table by_tag;   /* "key", "key=value" and "=network" -> vport_indices */
+	size_t words;		   /* the length of a bitmap, in 64-bit words */
+	struct hash_table by_name; /* name -> policy_vport */
+	/* maps "key", "key=value" and "=network" to the vports with that tag or network */
+	struct hash_table by_tag;
 	struct hash_table patterns; /* pattern -> bitmap */
-	bool aliases;		    /* a name has POLICY_ALIAS, so `by_name` does not find all */
-	uint64_t **groups;	    /* by group index: bitmap, NULL: not asked for yet */
+	/* some vport's name has an '@' suffix, which patterns ignore, so an exact lookup in
+	 * `by_name` could miss it */
+	bool aliases;
+	uint64_t **groups; /* the cached bitmap of each group; NULL until it is needed */
 };
 
 /* Returns the first vport that has the name of an earlier one, or NULL. */

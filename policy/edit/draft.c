@@ -99,7 +99,7 @@ int draft_open(struct policy_draft *draft, const struct policy_bundle *bundle)
 
 	record_copy(policy_bundle, &draft->arena, &draft->bundle, bundle);
 	bundle_index(&draft->arena, &draft->bundle, &draft->files);
-	/* JSON is converted only when it is known to be valid, so that its errors point into it. */
+	/* Parse before converting JSON to text, so that errors refer to the original JSON. */
 	r = parse_bundle(draft);
 	if (r == 0 && bundle_convert_json(&draft->arena, &draft->bundle) > 0)
 		r = parse_bundle(draft);

@@ -23,8 +23,9 @@
 struct draft_entry {
 	enum syntax_kind kind;
 	const char *name;
-	const char *tier;		/* of a rule; otherwise NULL */
-	const struct syntax_node *node; /* NULL for the tier of the rules outside any tier */
+	const char *tier; /* the name of a rule's tier; NULL for other objects */
+	/* its statement; NULL for the implicit tier, which holds the rules outside any tier */
+	const struct syntax_node *node;
 };
 
 struct draft_entries {
@@ -35,10 +36,11 @@ struct draft_entries {
 struct policy_draft {
 	struct arena arena;
 	struct policy_bundle bundle;
-	struct hash_table files; /* see bundle_index() */
+	struct hash_table files; /* the files of `bundle`, by canonical name */
 	struct policy *policy;
-	struct syntax_files syntax;		   /* the main file is the first */
-	struct draft_entries entries[DRAFT_KINDS]; /* in the order of the policy */
+	/* the syntax tree of each file, the main file first */
+	struct syntax_files syntax;
+	struct draft_entries entries[DRAFT_KINDS]; /* the objects of each kind, in policy order */
 	char refusal[512];
 	struct policy_errors errors;
 };
@@ -47,13 +49,16 @@ struct policy_draft {
 struct draft_object {
 	enum syntax_kind kind;
 	const char *name;
-	const char *tier;	    /* of a rule */
-	const char *value;	    /* a rule without its name, or a tier's applied-to or NULL */
-	struct string_list members; /* of a group or a service */
+	const char *tier; /* the name of a rule's tier */
+	/* a rule's text after its name, or a tier's `applied-to` operands; may be NULL for a
+	 * tier */
+	const char *value;
+	struct string_list members; /* the members of a group or a service */
 
 	/* Only for draft_put(), and optional: */
 	const char *comment; /* "# ...", for the end of a new statement */
-	const char *origin;  /* the file name for errors in `value`; "ORIGIN/N" for member N */
+	/* reported as the file name of errors in `value`; errors in member N get "ORIGIN/N" */
+	const char *origin;
 };
 
 /* The position of a rule in its tier, or of a tier. At most one member is set. */
@@ -64,8 +69,8 @@ struct draft_position {
 
 /* ---- draft.c --------------------------------------------------------------------------------- */
 
-/* Fills a zeroed draft with a copy of the bundle. Its JSON files become text. Free the draft after
- * an error, too. */
+/* Parses a copy of the bundle (the files of a policy) into a zeroed draft. JSON files are converted
+ * to the text form. Free the draft after an error, too. */
 int draft_open(struct policy_draft *draft, const struct policy_bundle *bundle);
 void draft_free(struct policy_draft *draft);
 #define _cleanup_draft_ __attribute__((cleanup(draft_free)))
@@ -91,10 +96,11 @@ int draft_find(struct policy_draft *draft, enum syntax_kind kind, const char *na
 /* Returns a copy of an object in the arena. */
 struct draft_object draft_get(struct arena *arena, const struct draft_entry *entry);
 
-/* Replaces the values of the object with this kind, tier and name, or adds it at `position`; by
- * default as the last one. A policy without tiers of its own gets the tier of its first rule.
- * Errors point into the object or into the old text, since the caller never sees the new one.
- * -EINVAL: also if a value would not read back, so no value can add another statement. */
+/* Replaces the values of the object with this kind, tier and name, or adds it at `position`, by
+ * default last. If the policy has no tiers except those of dfw-follow, a new rule's tier is
+ * created. Errors point into the object or into the old text, since the caller never sees the new
+ * one. A value that would not read back unchanged gives -EINVAL, so it cannot inject a
+ * statement. */
 int draft_put(struct policy_draft *draft, const struct draft_object *object,
 	      struct draft_position position);
 

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Gets, puts, moves and deletes the rules, groups, services and tiers of a draft. */
+/* Gets, puts, moves and deletes the rules, groups, services and tiers of a draft: a parsed policy
+ * that is being edited in its source text. */
 #include "draft.h"
 #include "policy/followed.h"
 #include "policy/language/words.h"
 #include "util.h"
 
 #define SHORT_BODY_BYTES 60	   /* members up to this size are written on one line */
-#define IMPLICIT_TIER	 "default" /* has the rules outside any tier */
+#define IMPLICIT_TIER	 "default" /* the tier of the rules that are written outside any tier */
 
 static const char *const kind_words[DRAFT_KINDS] = {
 	[SYNTAX_RULE] = "rule",
@@ -114,8 +115,8 @@ static void point_at_offset(struct policy_error *error, const struct syntax_file
 	}
 }
 
-/* Returns the column, from 1, of the text's byte at `offset` within a copy of `value`; or 0 if no
- * such copy covers that byte or ends there. */
+/* Looks for an occurrence of `value` in `text` that covers `offset` or ends there. Returns the
+ * column of `offset` within that occurrence, counted from 1, or 0 if there is none. */
 static unsigned int column_in_value(const char *text, size_t offset, const char *value)
 {
 	const size_t length = strlen(value), before = MIN(offset, length);
@@ -127,7 +128,8 @@ static unsigned int column_in_value(const char *text, size_t offset, const char 
 	return (unsigned int)(at - found) + 1;
 }
 
-/* Points an error of new text at the value that has caused it, if there is one. */
+/* For an error in inserted text: sets its location to the object's value or member that has caused
+ * it, if there is one. */
 static void point_at_value(struct policy_error *error, const char *text, size_t offset,
 			   const struct draft_object *object)
 {
@@ -150,7 +152,8 @@ static void point_at_value(struct policy_error *error, const char *text, size_t 
 	error->column = column;
 }
 
-/* Moves an error of the draft `failed` into the original text, or into `object`. */
+/* Translates an error's location from the rejected new text (`failed`) to the original text, or to
+ * a value of `object`. */
 static void relocate_error(struct policy_error *error, const struct policy_draft *original,
 			   const struct policy_draft *failed, const struct splices *splices,
 			   const struct draft_object *object)
@@ -245,7 +248,8 @@ static const struct draft_entry *first_own_tier(const struct policy_draft *draft
 	return NULL;
 }
 
-/* Returns the object that the position's `before` or `after` names, or NULL. */
+/* Returns the object next to which to insert: the one that `before` or `after` names, the first
+ * one, or by default the last one that dfw-follow has not written. NULL if there is none. */
 static const struct draft_entry *find_neighbour(const struct policy_draft *draft,
 						enum syntax_kind kind, const char *tier,
 						struct draft_position position)
@@ -266,7 +270,7 @@ static const struct draft_entry *find_neighbour(const struct policy_draft *draft
 	return last;
 }
 
-/* Finds the point for the first object of its kind, or for the first rule of a tier. */
+/* Finds where to insert the first object of its kind, or the first rule of a tier. */
 static int find_first_point(struct policy_draft *draft, const char *tier,
 			    struct insertion_point *point)
 {

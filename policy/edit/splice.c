@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Changes a policy's text at the spans that the parser has recorded. It never looks at a token,
- * only at the white space, separators and comments between two nodes. */
+/* Edits a policy's text at the byte ranges (spans) that the parser has recorded for each node of
+ * the syntax tree. A splice replaces one span by new text. This code never looks at a token, only
+ * at the white space, separators and comments between two nodes. */
 #include "splice.h"
 #include "util.h"
 
@@ -13,7 +14,7 @@ struct splice {
 	const char *text;
 	bool own_lines; /* the text shares no line with its neighbours */
 	bool has_rule;
-	struct text_span written; /* in the changed text */
+	struct text_span written; /* where `text` has ended up in the output */
 };
 
 /* ---- Layout ---------------------------------------------------------------------------------- */
@@ -264,7 +265,8 @@ void splice_insert(struct splices *splices, struct insertion_point point, enum s
 	splice->has_rule = kind == SYNTAX_RULE;
 }
 
-/* Returns the bytes that go with a node: its lines, or else the separator on one of its sides. */
+/* Returns the bytes to delete for a node: its whole lines if it shares none, or else the node and
+ * the separator on one side. */
 static struct text_span extent_of(const struct syntax_node *node)
 {
 	const struct syntax_file *file = node->file;
@@ -305,7 +307,7 @@ static void delete_paragraph(struct splices *splices, const struct syntax_node *
 
 	if (!is_line_start(file, end) || !is_empty_line(file, end))
 		return;
-	/* Of the empty lines around a paragraph, one is enough. */
+	/* If there are empty lines both before and after the deleted text, remove one. */
 	if (above.begin == file->root.span.begin ||
 	    is_empty_line(file, line_start(file, above.begin - 1)))
 		add_splice(splices, file, end, next_line(file, end), "");
@@ -344,12 +346,13 @@ void splice_move(struct splices *splices, const struct syntax_node *node,
 struct rewriter {
 	const struct syntax_file *file;
 	bool crlf;
-	LIST_OF(struct splice *) splices; /* of this file, sorted */
+	LIST_OF(struct splice *) splices; /* the changes to this file, sorted by offset */
 	size_t nr_done;
 	uint32_t read; /* bytes of the original that are copied or deleted */
 	LIST_OF(char) out;
-	size_t line;	    /* the offset of the last line in `out` */
-	size_t rule_column; /* from 0, if the last statement was a rule; else NO_RULE */
+	size_t line; /* the offset of the last line in `out` */
+	/* the column, from 0, of the previous statement if that is a rule; otherwise NO_RULE */
+	size_t rule_column;
 };
 
 static size_t column_of(const struct rewriter *rewriter)
@@ -410,7 +413,7 @@ static bool ends_with_empty_line(const struct rewriter *rewriter)
 	       memcmp(rewriter->out.items + rewriter->out.nr - bytes, ending, bytes) == 0;
 }
 
-/* Deletions may overlap each other and the point of an insertion. */
+/* Applies one change. Deleted ranges may overlap each other and an insertion point. */
 static void write_splice(struct rewriter *rewriter, struct splice *splice)
 {
 	const char *text = splice->text;
@@ -447,7 +450,9 @@ static bool is_indented_too_far(const struct rewriter *rewriter, const struct sy
 {
 	const uint32_t begin = node->span.begin;
 
-	/* A rule could lose its continuation lines, and any other statement could become one. */
+	/* A line that is indented deeper than a rule's name continues that rule. So a rule that
+	 * moves right could lose its continuation lines, and any other statement could become
+	 * one. */
 	if (node->kind == SYNTAX_RULE)
 		return span_is_multiline(node->file, node->span) &&
 		       column_of(rewriter) > begin - line_start(node->file, begin);
@@ -459,7 +464,7 @@ static void write_statement(struct rewriter *rewriter, const struct syntax_node 
 {
 	write_up_to(rewriter, node->span.begin);
 	if (rewriter->read > node->span.begin)
-		return; /* it is deleted */
+		return; /* the statement has been deleted */
 	if (rewriter->nr_done > 0 && is_indented_too_far(rewriter, node))
 		go_to_first_column(rewriter);
 	if (node->kind == SYNTAX_RULE) {

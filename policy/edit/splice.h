@@ -52,7 +52,7 @@ void splice_span(struct splices *splices, const struct syntax_file *file, struct
  * keep their own. Insertions at one point keep the order of the calls. */
 void splice_insert(struct splices *splices, struct insertion_point point, enum syntax_kind kind,
 		   const char *text);
-/* Replaces all that node_text() returns for a block. An empty text deletes that. */
+/* Replaces a block together with its comments. An empty text deletes them. */
 void splice_replace(struct splices *splices, const struct syntax_node *node, const char *text);
 /* Moves a node with its comments. Comment lines that begin a file stay there. */
 void splice_move(struct splices *splices, const struct syntax_node *node,
@@ -62,10 +62,11 @@ void splice_delete(struct splices *splices, const struct syntax_node *node);
 /* Deletes a node with its comments. Comment lines that begin a file stay. */
 void splice_delete_with_comments(struct splices *splices, const struct syntax_node *node);
 
-/* Returns the changed text of a file. It lasts as long as both arguments. */
+/* Returns a file's text with the changes applied. It is valid as long as both arguments are. */
 const char *splices_apply(struct splices *splices, const struct syntax_file *file);
-/* After splices_apply(), converts an offset of the changed text into one of the original. Returns
- * whether it was within new text or at its end; then it becomes the offset of that change. */
+/* After splices_apply(), maps *offset from the changed text back to the original. If it lies in
+ * inserted text or at its end, it becomes the position of that insertion, and the result is
+ * true. */
 bool splices_trace(const struct splices *splices, const struct syntax_file *file, size_t *offset);
 
 #endif

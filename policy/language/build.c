@@ -141,7 +141,7 @@ static void build_address_range(struct parser *parser, const struct place *place
 				   addr_format(&rest.last, last));
 	if (before > MODEL_MAX_RANGE_PREFIXES)
 		return;
-	/* Refuse the range of pseudo-addresses that represent host names, or the prefix would match
+	/* Leave out the pseudo-addresses that represent host names, or the range would match
 	 * names. */
 	while (addr_range_next(&rest, &prefix.address, &prefix.bits))
 		if ((prefix.address.bytes[0] << 8 | prefix.address.bytes[1]) != DFW_NAME_FIRST)
@@ -381,7 +381,7 @@ struct tag_expr *build_tag_pattern(struct parser *parser, const struct place *pl
 {
 	struct tag_expr *expr = build_tag(parser, place, key, value);
 
-	/* Any other word is a plain value. */
+	/* A value with other characters is compared literally, even if it has a '*'. */
 	expr->pattern = strchr(value, '*') && !value[strspn(value, ALPHANUMERIC "._-:@/+*")];
 	return expr;
 }
@@ -673,7 +673,8 @@ static bool build_duration(struct parser *parser, const struct place *place, con
 	return false;
 }
 
-/* Whether rules or VLANs decide this EtherType. A profile cannot let such a type pass. */
+/* Whether the EtherType is IP, ARP, RARP or a VLAN tag. The firewall handles those itself, so a
+ * profile cannot simply let them pass. */
 static bool ethertype_decided(uint32_t number)
 {
 	static const uint16_t decided[] = {0x0800, 0x0806, 0x8035, 0x8100, 0x86dd, 0x88a8, 0x9100};
@@ -752,7 +753,7 @@ void build_timeout(struct parser *parser, const struct place *place, struct prof
 	if (index < 0 || setting_twice(parser, place, state, profile->timeouts_given & 1U << index))
 		return;
 	profile->timeouts_given |= 1U << index;
-	/* A live state that lasts 0 s would make flows that never match. */
+	/* Only dead flows may have a timeout of 0; others would expire before their next packet. */
 	build_duration(parser, place, text, index == DFW_FLOW_DEAD ? 0 : 1000000,
 		       LONGEST_TIMEOUT_NS, &profile->timeouts_ns[index]);
 }

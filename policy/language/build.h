@@ -18,10 +18,10 @@ struct profile *build_profile(struct parser *parser, const struct place *place, 
 /* Gives a group the operands: the negated ones as exceptions, the others as members. */
 void build_members(struct parser *parser, struct group *group, struct operand_list operands);
 
-/* An address, a prefix or a range. */
+/* Parses an address, a prefix or an address range. */
 void build_prefix(struct parser *parser, const struct place *place, const char *text,
 		  struct operand *operand);
-/* The operands `fqdn NAME` and `vport PATTERN`. */
+/* These build the operands `fqdn NAME`, `network NAME` and `vport PATTERN`. */
 void build_fqdn(struct parser *parser, const struct place *place, const char *text,
 		struct operand *operand);
 void build_network(struct parser *parser, const struct place *place, const char *name,
@@ -44,16 +44,16 @@ struct tag_expr *build_tag_join(struct parser *parser, const struct place *place
 /* Parses a port or a range, such as "80" or "80-90". */
 void build_ports(struct parser *parser, const struct place *place, const char *text,
 		 struct range_list *ports);
-/* "46", "0-7" or a name, as a value of a match field. */
+/* Parses a value of a header field such as DSCP: a number, a range ("0-7") or a name. */
 void build_field(struct parser *parser, const struct place *place, const struct header_field *field,
 		 const char *text, struct range_list *list);
-/* A type and, unless it is NULL, a code: names or numbers. */
+/* Parses an ICMP type, by name or number, and a numeric code. A NULL `code` means all codes. */
 void build_icmp(struct parser *parser, const struct place *place, uint8_t protocol,
 		const char *type, const char *code, struct range_list *values);
 /* Parses an IP protocol, given by name or number. */
 bool build_protocol(struct parser *parser, const struct place *place, const char *text,
 		    uint8_t *protocol);
-/* The helper that follows the item's control connections to find their data connections. */
+/* Sets the item's helper (ALG), which reads control connections to find their data connections. */
 void build_helper(struct parser *parser, const struct place *place, const char *text,
 		  struct service_item *item);
 bool protocol_has_ports(uint8_t protocol);
@@ -61,16 +61,17 @@ bool protocol_has_types(uint8_t protocol);
 
 bool build_number(struct parser *parser, const struct place *place, const char *what,
 		  const char *text, uint32_t lowest, uint32_t highest, uint32_t *number);
-/* Returns the word's value, or -1. */
+/* Looks up `text` in `words` and returns its value, or -1. `what` names it in the error. */
 int build_word(struct parser *parser, const struct place *place, const char *what,
 	       const struct word *words, const char *text);
 
-/* A rule's times. `until` is "2026-12-24 18:00", with optional seconds and zone (default UTC). */
+/* These parse when a rule expires. `until` takes "2026-12-24 18:00", with optional seconds and time
+ * zone (default UTC), and `for` a duration such as "2h". */
 void build_until(struct parser *parser, const struct place *place, const char *text,
 		 struct rule *rule);
 void build_for(struct parser *parser, const struct place *place, const char *text,
 	       struct rule *rule);
-/* "mon-fri 08:00-18:00, sat 9:00-12:00 Europe/Berlin" */
+/* Parses a schedule such as "mon-fri 08:00-18:00, sat 9:00-12:00 Europe/Berlin". */
 void build_schedule(struct parser *parser, const struct place *place, const char *text,
 		    struct rule *rule);
 
@@ -91,7 +92,7 @@ void build_resync(struct parser *parser, const struct place *place, struct profi
 		  const char *text);
 void build_timeout(struct parser *parser, const struct place *place, struct profile *profile,
 		   const char *state, const char *text);
-/* Sets a flag, a limit or resync, depending on `name`. */
+/* Sets the profile option `name`: a flag, a limit, `ethertype` or `resync`. */
 void build_setting(struct parser *parser, const struct place *place, struct profile *profile,
 		   const char *name, const struct place *value_place, const char *value);
 

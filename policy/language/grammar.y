@@ -11,9 +11,9 @@
 %define api.token.prefix {T_}
 %define api.location.type {struct place}
 %define parse.error custom
-/* A parser that never reduces before it sees an error has an exact list of expected words, and
- * keeps `error` where it was shifted until a separator. parse.lac would do the same with smaller
- * tables, by trying each word twice. */
+/* Canonical LR without default reductions detects an error before it reduces. So the list of
+ * expected tokens is exact, and recovery stays in the current list until a separator. parse.lac
+ * would do the same with smaller tables, but tries each token twice. */
 %define lr.type canonical-lr
 %define lr.default-reduction accepting
 %locations
@@ -73,7 +73,8 @@ static void once(struct source *source, const struct place *place, enum clause c
 		 const char *word);
 static void read_unit(struct source *source, const struct place *place, const char *unit);
 
-/* The stack grows in the arena, so that out_of_memory() loses nothing. */
+/* The parser's stack grows in the policy's arena, so it does not leak if a failed allocation aborts
+ * the parse. */
 #define YYMALLOC(bytes) arena_alloc(ARENA, bytes)
 #define YYFREE(stack)	((void)(stack))
 

@@ -2,15 +2,18 @@
 #ifndef POLICY_JSON_FORM_H
 #define POLICY_JSON_FORM_H
 
-/* The JSON form of a policy as records, see dfw-policy(5). Its writer and schema come from these
- * rows. A tenant may see all fields, since it only ever gets its own view of the policy. */
+/* The JSON form of a policy, see dfw-policy(5). Each F() line describes one field; the C structs,
+ * the JSON writer and the schema are generated from them. A tenant may see all fields, since it
+ * only ever gets its own view of the policy. */
 
 #include "model.h"
 #include "record.h"
 
-TYPE_DECLARE(form_value, const char *); /* a number in JSON if it has only digits */
+/* a string that is written as a JSON number if it has only digits */
+TYPE_DECLARE(form_value, const char *);
 LIST_DECLARE(form_value);
-TYPE_DECLARE(form_inner_tag, json_t *); /* an encoded form_tag: a schema cannot contain itself */
+/* a nested tag expression, kept as raw JSON because a record type cannot be recursive */
+TYPE_DECLARE(form_inner_tag, json_t *);
 LIST_DECLARE(form_inner_tag);
 TYPE_DECLARE(form_action, enum dfw_action);
 TYPE_DECLARE(form_direction, enum rule_direction);
@@ -60,7 +63,7 @@ RECORD_DECLARE(form_item, FORM_ITEM_FIELDS);
 	F(boolean, per_source, TENANT, "each source address has its own limit", .omit_empty = true)
 RECORD_DECLARE(form_limit, FORM_LIMIT_FIELDS);
 
-/* The rule's values for each row of DFW_MATCH_FIELDS. */
+/* The values that a rule accepts in each header field, such as DSCP and VLAN. */
 struct form_matches {
 	struct form_value_list values[DFW_FIELDS];
 };

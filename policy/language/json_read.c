@@ -582,7 +582,8 @@ static void read_profile(struct value object, const char *name)
 
 /* ---- The document ---------------------------------------------------------------------------- */
 
-/* Reads an array of definitions. `name` is NULL if one has no proper name. */
+/* Calls `read_one` for each definition in the array, with a NULL `name` if that is missing or
+ * invalid. */
 static void read_each(struct value array, void (*read_one)(struct value object, const char *name))
 {
 	for (size_t i = 0, nr = array_size(array); i < nr; i++) {

@@ -22,18 +22,19 @@
 #include "arena.h"
 #include "hash_table.h"
 
-#define MODEL_MAX_NAME	  63 /* bytes of a name */
-#define MODEL_MAX_NESTING 32 /* groups in groups, services in services */
+/* the longest name of a group, service, tier, rule or profile, in bytes */
+#define MODEL_MAX_NAME	  63
+#define MODEL_MAX_NESTING 32 /* how deeply groups, and services, may be nested */
 #define MODEL_MAX_DEPTH	  64 /* the depth of a tag expression */
 
 /* Bytes of a file, as offsets from its start. */
 struct text_span {
 	uint32_t begin;
-	uint32_t end; /* excluded */
+	uint32_t end; /* one past the last byte */
 };
 
-/* A definition's statement, see syntax.h. A pointer to it is NULL unless the syntax tree was asked
- * for, and for whatever is built in, implicit or from JSON. */
+/* The statement that defines an object, see syntax.h. The `node` members below are NULL unless the
+ * caller has asked for the syntax tree, and for built-in, implicit and JSON objects. */
 struct syntax_node;
 
 /* A position for errors: a line and column in a text, or a path in a JSON document. */
@@ -47,7 +48,7 @@ struct place {
 
 struct range {
 	uint32_t low;
-	uint32_t high; /* included */
+	uint32_t high; /* inclusive */
 };
 
 struct range_list {
@@ -68,7 +69,7 @@ struct tag_expr {
 	enum tag_operator kind;
 	unsigned int depth;
 	const char *key;
-	const char *value; /* NULL: any */
+	const char *value; /* NULL if any value matches */
 	bool pattern;	   /* the value has wildcards */
 	const char *text;  /* "key" or "key=value"; NULL for an operator */
 	LIST_OF(struct tag_expr *) children;
@@ -95,14 +96,16 @@ struct address_range {
 	LIST_OF(struct model_prefix) prefixes;
 };
 
-#define MODEL_MAX_RANGE_PREFIXES (1U << 20) /* in all ranges of a policy */
+/* the most prefixes that all address ranges of a policy may expand to */
+#define MODEL_MAX_RANGE_PREFIXES (1U << 20)
 
 /* A member of a group, or an item after `from`, `to` or `applied-to`. */
 struct operand {
 	enum operand_kind kind;
 	bool negated;
 	uint32_t prefix_bits; /* OPERAND_PREFIX: the prefix length, out of 128 */
-	/* OPERAND_PREFIX: the name that this address stands for, see <dfw/name.h> */
+	/* OPERAND_PREFIX: a host name, or NULL. `address` is then the pseudo-address that
+	 * represents the name in the tables, see <dfw/name.h>. */
 	const char *fqdn;
 	/* OPERAND_PREFIX: if set, it is used instead of `address` */
 	const struct address_range *range;
@@ -148,12 +151,12 @@ struct group {
 	struct place place;
 	const struct syntax_node *node;
 	struct operand_list members;
-	struct operand_list exceptions; /* all are negated */
-	size_t index;			/* in policy.groups */
+	struct operand_list exceptions; /* the operands that are written with `not` */
+	size_t index;			/* its position in policy.groups */
 	bool built_in;
 	enum walk walk;
 	unsigned int nesting;
-	bool has_addresses; /* directly or through nested groups */
+	bool has_addresses; /* it contains addresses, directly or through nested groups */
 	bool has_vports;
 	bool has_names;
 	bool has_public_names;
@@ -179,10 +182,11 @@ struct service_item {
 	enum item_kind kind;
 	uint8_t protocol;		/* ITEM_PROTOCOL */
 	struct range_list destinations; /* ports, or ICMP type * 256 + code; empty: all */
-	struct range_list sources;	/* ports; empty: all */
-	uint8_t helper;			/* enum dfw_helper */
-	const char *name;		/* ITEM_SERVICE */
-	struct service *service;	/* set by resolve.c */
+	struct range_list sources;	/* source ports; empty means all */
+	/* the application helper (ALG), an enum dfw_helper; 0: none */
+	uint8_t helper;
+	const char *name;	 /* ITEM_SERVICE */
+	struct service *service; /* set by resolve.c */
 	struct place place;
 };
 
@@ -208,16 +212,18 @@ enum port_protocol {
 	PORT_PROTOCOLS,
 };
 
-/* The packets that a service matches. traffic_add() collects the first part from the items.
- * traffic_finish() builds the second part in the values of the datapath's l4_classes (DFW_L4_*):
- * ranges that are sorted and neither overlap nor touch. A packet matches if its destination value
- * is in `values` and its source value in `sources`. */
+/* The packets that a service matches. traffic_add() collects the members up to `helpers` from the
+ * service's items, and traffic_finish() derives the rest. A value is a port, ICMP type or protocol
+ * number plus its protocol's offset (DFW_L4_*) in the datapath's map l4_classes. A packet matches
+ * if its destination value is in `values` and its source value in `sources`. Their ranges are
+ * sorted, and neither overlap nor touch. */
 struct traffic {
 	bool any;
 	bool names_dns; /* an item has port 53 by itself, not merely within a range */
 	struct port_pairs ports[PORT_PROTOCOLS];
-	struct range_list others;			   /* values of protocols without ports */
-	struct dfw_helper_ports helpers[DFW_HELPER_PORTS]; /* sorted; those in use first */
+	struct range_list others; /* values of protocols without ports */
+	/* the port ranges that have an application helper (ALG), sorted; unused entries are zero */
+	struct dfw_helper_ports helpers[DFW_HELPER_PORTS];
 
 	bool any_source;
 	bool portless; /* protocols without ports match as well */
@@ -238,9 +244,9 @@ struct service {
 
 /* Minutes of the day in which a rule holds, on some days. */
 struct hours {
-	uint8_t days;  /* bit 0: Sunday */
+	uint8_t days;  /* a bitmap of weekdays; bit 0 is Sunday */
 	uint16_t from; /* minutes since midnight */
-	uint16_t to;   /* exclusive; on the next day unless it is after `from` */
+	uint16_t to;   /* the end, exclusive; if it is not after `from`, it is on the next day */
 };
 
 /* The times of a rule. All given conditions must hold. The texts are verbatim from the policy. */
@@ -251,7 +257,7 @@ struct rule_times {
 	const char *for_text;
 	uint64_t for_ns;
 	int64_t start; /* when `for` began, in seconds since 1970 */
-	int64_t end;   /* by `for` or `until`, whichever is sooner; see policy_set_time() */
+	int64_t end;   /* when the rule expires by `for` or `until`; set by policy_set_time() */
 	const char *schedule_text;
 	const char *schedule_zone;
 	LIST_OF(struct hours) schedule;
@@ -278,23 +284,27 @@ struct rule {
 	bool server_name;
 	bool private_addresses;
 	bool limit_per_source;
-	uint32_t limit; /* new flows in `limit_seconds`, 0: none */
+	uint32_t limit; /* the rate limit: new flows per `limit_seconds`; 0 means unlimited */
 	uint32_t limit_seconds;
-	uint32_t burst; /* 0: as many as `limit` */
+	uint32_t burst; /* the burst size of the rate limit; 0 means the same as `limit` */
 	uint32_t max_flows;
 	struct operand_list from; /* empty: any */
 	struct operand_list to;
 	struct operand_list applied_to;
 	struct item_list services; /* empty: any */
 	const struct traffic *traffic;
-	struct range_list fields[DFW_FIELDS]; /* by row of DFW_MATCH_FIELDS; empty: any */
-	struct rule_times *times;	      /* NULL: it always holds */
+	/* the accepted values of each header field, such as DSCP and VLAN; empty means any */
+	struct range_list fields[DFW_FIELDS];
+	struct rule_times *times; /* NULL if the rule is always active */
 	const char *comment;
-	struct rule *implies; /* a generated rule that directly follows this one, or NULL */
-	bool off;	      /* not active now, see policy_set_time() */
-	bool names;	      /* it uses host names */
-	bool public_only;     /* it has public names, which do not stand for private addresses */
-	bool resolver;	      /* its destinations are trusted DNS resolvers */
+	/* a generated rule that directly follows this one, or NULL; a `server-name` rule for HTTPS
+	 * implies one that rejects QUIC */
+	struct rule *implies;
+	bool off;   /* not active now, see policy_set_time() */
+	bool names; /* it uses host names */
+	/* the rule allows public host names, but not if they resolve to private addresses */
+	bool public_only;
+	bool resolver; /* its destinations are trusted DNS resolvers */
 };
 
 #define RESOLVER_ADVICE "write `allow out to ADDRESS service dns` in a tier without applied-to"
@@ -306,7 +316,8 @@ struct tier {
 	struct place place;
 	const struct syntax_node *node;
 	size_t index;
-	struct operand_list applied_to; /* it is confined to these vports; empty: it is not */
+	/* the vports that the tier is confined to; empty means all */
+	struct operand_list applied_to;
 	LIST_OF(struct rule *) rules;
 };
 
@@ -320,7 +331,7 @@ struct default_rule {
 	bool log;
 };
 
-/* The numbers of a profile. X(field, name in the language, default, lowest, highest) */
+/* The numeric settings of a profile: X(field, name in the language, default, lowest, highest). */
 #define PROFILE_LIMITS(X)                                                                    \
 	X(max_flows, "max-flows", DFW_DEFAULT_MAX_FLOWS, 1, 1U << 26)                        \
 	X(max_half_open, "max-half-open", DFW_DEFAULT_MAX_HALF_OPEN, 1, 1U << 26)            \
@@ -341,15 +352,17 @@ enum profile_limit {
 struct profile {
 	const char *name;
 	struct place place;
-	uint32_t flags; /* only the bits of `flags_given` count */
+	/* the on/off settings; only the bits that are set in `flags_given` are valid */
+	uint32_t flags;
 	uint32_t flags_given;
 	uint32_t limits[PROFILE_NR_LIMITS];
-	uint32_t limits_given; /* bit of enum profile_limit */
+	uint32_t limits_given; /* a bit for each limit that the profile sets */
 	bool ethertypes_given;
-	uint16_t ethertypes[DFW_PROFILE_ETHERTYPES]; /* 0 ends the list */
+	/* the non-IP EtherTypes that may pass; a 0 ends the list */
+	uint16_t ethertypes[DFW_PROFILE_ETHERTYPES];
 	bool resync_given;
 	uint32_t resync_seconds;
-	uint32_t timeouts_given; /* bit of enum dfw_flow_state */
+	uint32_t timeouts_given; /* a bit for each flow state whose timeout the profile sets */
 	uint64_t timeouts_ns[DFW_FLOW_STATES];
 };
 
@@ -362,18 +375,19 @@ struct policy {
 	LIST_OF(struct profile *) profiles;
 	struct default_rule defaults[DFW_DIRECTIONS];
 	struct rule **rules;	   /* in the order of evaluation, without the built-in ones */
-	struct rule **rules_by_id; /* the same, sorted */
+	struct rule **rules_by_id; /* the same rules, sorted by id */
 	size_t nr_rules;
-	/* generated rules, which are in neither array and in no tier's list */
+	/* the generated rules of rule.implies; they are not in `rules`, `rules_by_id` or any
+	 * tier */
 	LIST_OF(struct rule *) implied;
-	struct tier *first;		  /* built in; comes before all others */
-	bool timed;			  /* some rules hold only at times, see policy_set_time() */
-	const struct policy_zones *zones; /* as given to policy_set_time(); NULL: not called */
+	struct tier *first;		  /* the built-in tier, which comes before all others */
+	bool timed;			  /* some rule has `for`, `until` or `schedule` */
+	const struct policy_zones *zones; /* time zone callbacks; NULL before policy_set_time() */
 	int64_t now;
 	int64_t next;
 };
 
-/* Returns member n, below group_size(). The exceptions come last. */
+/* Returns the group's n-th operand, for n < group_size(). The exceptions follow the members. */
 const struct operand *group_operand(const struct group *group, size_t n);
 /* Finds a rule by its id, also a built-in or implied one. NULL: there is none. */
 struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id);

@@ -81,7 +81,7 @@ static struct syntax_file *begin_syntax(struct parser *parser, const char *name,
 	return file;
 }
 
-/* A file that the reader has given. */
+/* The contents of a file, as returned by the caller's policy_reader. */
 struct source_text {
 	struct parser *parser;
 	const struct place *place;

@@ -2,7 +2,8 @@
 #ifndef POLICY_PARSER_H
 #define POLICY_PARSER_H
 
-/* One run of policy_parse, over all its files. It runs within arena_try(). */
+/* The state of one run of policy_parse(), over all its files. Allocations need no checks: if one
+ * fails, arena_try() aborts the whole run. */
 
 #include <stdarg.h>
 
@@ -11,7 +12,7 @@
 
 struct parser_file {
 	const char *name;
-	struct place included; /* the `include`; line 0 for the main file */
+	struct place included; /* where the file was included; line 0 for the main file */
 	bool open;	       /* being read: including it now would be a cycle */
 };
 
@@ -42,7 +43,7 @@ struct parser {
 void parser_error(struct parser *parser, const struct place *place, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-/* A place as a message names it: "a.dfw:3:12", "a.json groups[0]". */
+/* Formats a source location for a message: "a.dfw:3:12" or "a.json groups[0]". */
 const char *parser_place_text(struct parser *parser, const struct place *place);
 
 /* Whether further errors are only counted, so that their texts need not be built. */
@@ -63,8 +64,8 @@ void json_read(struct parser *parser, const char *file, const char *text, size_t
 /* Links names to their definitions, and runs the checks that need the whole policy. */
 void policy_resolve(struct parser *parser);
 
-/* Records an error if the datapath may need too many steps to match a name with `names`, or if
- * one tenant's patterns may hide another's. */
+/* Checks the host name patterns in parser->names. Records an error if the datapath might need too
+ * many steps to match a name, or if one tenant's patterns might hide another's. */
 void check_wildcards(struct parser *parser);
 
 /* As parser_error, without a parser; `place->file` may be NULL. */

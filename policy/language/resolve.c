@@ -85,10 +85,13 @@ static struct service *add_built_in_service(struct resolver *resolver, const cha
 #define MEMBERS "tag " POLICY_HOST "=" POLICY_HOST_MEMBER
 
 /* Adds the built-in tier and its groups, parsed like a user's file. A policy cannot override them
- * or reuse their names. At the local end `any` means only the VM's own addresses, so a quarantine
- * also names all others. It holds even for a VM that has a management address. A host often
- * lies in a prefix of management, which must not open all its outgoing connections. The
- * cluster's ports come before the blocks, so that `unblock` always reaches every host. */
+ * or reuse their names.
+ *
+ * On the VM's side of a rule, `any` means only the VM's own addresses, so the quarantine rules also
+ * name 0.0.0.0/0 and ::/0. quarantine-out comes first, so it holds even for a VM with a management
+ * address. Hosts have their own management rule, because a host often lies in a management prefix,
+ * and that must not allow all its outgoing connections. The cluster's ports come before the blocked
+ * addresses, so that `unblock` always reaches every host. */
 static void add_first_tier(struct resolver *resolver)
 {
 	static const char text[] =
@@ -253,7 +256,8 @@ static bool enter_definition(struct resolver *resolver, const char *what, enum w
 	return true;
 }
 
-/* Leaves a definition. The walk visits each only once, so depth is also counted from below. */
+/* Finishes a definition, and checks the depth of nesting below it. enter_definition() can miss an
+ * excess, since it does not descend into definitions that were already visited. */
 static void leave_definition(struct resolver *resolver, const char *what, enum walk *walk,
 			     const struct place *place, unsigned int nesting)
 {
@@ -552,10 +556,10 @@ static void add_quic_rule(struct resolver *resolver, struct rule *rule)
 	rule->implies = *list_push(arena, &resolver->policy->implied) = quic;
 }
 
-/* Whether the rule makes its destinations trusted resolvers. A resolver decides which addresses the
- * rules with names cover, so only an operator may name one, and only on purpose: the rule must
- * name both the DNS service and the servers. Editors write confined tiers, and a platform's tenants
- * write followed ones. */
+/* Whether the rule makes its destinations trusted DNS resolvers. A resolver decides which addresses
+ * the `fqdn` rules cover, so only an operator may name one, and only on purpose: the rule must name
+ * both the DNS service and the servers. Tiers with `applied-to` and those from dfw-follow do not
+ * count, since tenants may write them. */
 static bool names_resolver(const struct rule *rule)
 {
 	const bool by_operator = !rule->tier->applied_to.nr && !file_is_followed(rule->place.file);
@@ -563,7 +567,8 @@ static bool names_resolver(const struct rule *rule)
 				rule->traffic && rule->traffic->names_dns;
 	bool has_destination = false;
 
-	/* Answers are read only on tracked flows, and no answer may appoint another resolver. */
+	/* DNS answers are read only on tracked flows, so the rule must be stateful. It must have no
+	 * host names, or a DNS answer could appoint another resolver. */
 	if (!by_operator || !allows_dns || rule->stateless || rule->names)
 		return false;
 	for (size_t i = 0; i < rule->to.nr; i++) {

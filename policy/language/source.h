@@ -32,16 +32,19 @@ struct source {
 	unsigned int brace_line;
 	unsigned int parentheses;
 	unsigned int rule_column; /* the column of the current rule's name, 0: none */
-	bool bad_statement;	  /* the rest of it is skipped, with its block */
-	struct tier *tier;	  /* the tier, profile and rule being parsed */
+	/* after an error: the rest of the statement and its block are skipped */
+	bool bad_statement;
+	struct tier *tier; /* the tier, profile and rule being parsed */
 	struct profile *profile;
 	struct rule *rule;
 	const struct header_field *field; /* the field whose values are being read */
-	uint8_t icmp;			  /* the protocol whose types are being read */
-	unsigned int clauses;		  /* bit of enum clause: those the rule has */
+	/* ICMP or ICMPv6, whichever the types being read belong to */
+	uint8_t icmp;
+	/* a bit for each enum clause that the current rule already has */
+	unsigned int clauses;
 
 	struct syntax_file *syntax;   /* NULL: no syntax tree is recorded */
-	struct syntax_nodes children; /* of the block that is being read */
+	struct syntax_nodes children; /* the members or rules read so far in the current block */
 	uint32_t action_begin;	      /* the offset of the current rule's action */
 	uint32_t tier_name_end;
 	struct text_span tier_applied_to;
@@ -66,7 +69,8 @@ enum clause {
 	CLAUSE_FOR,
 	CLAUSE_SCHEDULE,
 	CLAUSE_COMMENT,
-	CLAUSE_FIELDS, /* plus the row of DFW_MATCH_FIELDS */
+	/* the first of several values, one for each header field (DSCP, VLAN, ...) */
+	CLAUSE_FIELDS,
 };
 
 /* Looks up a keyword; its value is the grammar's token. Returns NULL for other words. */
@@ -75,8 +79,8 @@ const struct word *source_keyword(const char *word);
 /* After an error, skips the rest of the statement and its block, if it has one. */
 void source_skip_statement(struct source *source);
 
-/* Adds a node to the syntax tree. A block follows its members or rules, and adopts them. Returns
- * NULL if no tree is recorded. */
+/* Adds a node to the syntax tree. A block is added after its members or rules, which then become
+ * its children. Returns NULL if no tree is recorded. */
 const struct syntax_node *source_add_node(struct source *source, struct syntax_node node);
 void source_add_comment(struct source *source, struct text_span span);
 

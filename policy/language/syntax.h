@@ -16,7 +16,7 @@ enum syntax_kind {
 	SYNTAX_PROFILE,
 	SYNTAX_DEFAULT,
 	SYNTAX_INCLUDE,
-	SYNTAX_MEMBER, /* of a group, a service or a profile */
+	SYNTAX_MEMBER, /* one item in the braces of a group, a service or a profile */
 	SYNTAX_FILE,
 };
 
@@ -28,11 +28,11 @@ struct syntax_nodes {
 struct syntax_node {
 	enum syntax_kind kind;
 	struct text_span span; /* from its first token to its last */
-	/* A rule after its name, a default from its action on, or the operands of a tier's
-	 * applied-to. */
+	/* The editable text: for a rule or a default, everything from the action on; for a tier,
+	 * the operands of its `applied-to`. */
 	struct text_span value;
-	struct text_span head; /* of a tier: between its name and its '{' */
-	struct text_span body; /* between its braces */
+	struct text_span head; /* for a tier, the text between its name and its '{' */
+	struct text_span body; /* for a block, the text between its braces */
 	const char *included;  /* the file name of an include */
 	const struct syntax_file *file;
 	struct syntax_nodes children; /* a file's statements, a tier's rules, or members */

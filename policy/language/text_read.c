@@ -180,7 +180,8 @@ static int clause_or_name(const struct source *source, const struct token *token
 	return kind;
 }
 
-/* `network` may be a name, too. It is a keyword if a name follows, which begins no clause. */
+/* `network` is also a valid name. It is the keyword only if a name follows it, rather than the
+ * start of another clause. */
 static bool begins_network(struct source *source, const struct token *token)
 {
 	struct source after = *source;

@@ -267,7 +267,8 @@ static void write_default(FILE *out, enum dfw_direction direction, const struct 
 		rule->log ? " log" : "");
 }
 
-/* "group NAME {"; `default` is the one word of the language that needs no quotes there. */
+/* Writes the start of a block, such as "group NAME {". `default` is the only keyword that needs no
+ * quotes as NAME. */
 static void write_head(FILE *out, const char *word, const char *name,
 		       const struct operand_list *applied_to)
 {

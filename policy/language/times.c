@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Rules that hold only at times: until, for, schedule. */
+/* Parses and evaluates the time conditions of rules: `until`, `for` and `schedule`. */
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -97,7 +97,7 @@ static bool read_minute(const char *text, int *minute, int *end)
 	return *minute <= DAY_MINUTES;
 }
 
-/* "8:00-18:00" */
+/* Parses a range of hours such as "8:00-18:00". */
 static bool read_hours(const char *text, struct hours *hours)
 {
 	int from, to, end = 0, second = 0;
@@ -110,7 +110,7 @@ static bool read_hours(const char *text, struct hours *hours)
 	return true;
 }
 
-/* "mon", "mon-fri", "fri-mon" */
+/* Parses a weekday or a range of them: "mon", "mon-fri", "fri-mon". */
 static bool read_days(char *text, struct hours *hours)
 {
 	char *dash = strchr(text, '-');

@@ -253,8 +253,10 @@ void traffic_finish(struct arena *arena, struct traffic *traffic)
 	traffic->any_source = traffic->any || !constrained;
 }
 
-/* Adds the combinations of match fields that the rule accepts among the `size` values from `base`
- * on. Those values agree in the fields before `row`. The rule tests no field from `end` on. */
+/* Adds the combinations of header fields (DSCP, VLAN, ...) that the rule accepts. A combination is
+ * numbered by concatenating its fields' bits. This call handles field number `row`; the earlier
+ * fields are fixed, which leaves the `size` numbers from `base` on. The rule tests no field from
+ * `end` on. */
 static void add_fields(struct arena *arena, const struct rule *rule, int row, int end,
 		       uint32_t base, uint32_t size, struct range_list *values)
 {

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * The datapath gives up on a name after so many steps for wildcards (bpf/names.h), and no rule
- * would deny that name. So a policy is refused if some name might take that long.
+/* Checks that the datapath can handle a policy's wildcard host names. It gives up on a name after a
+ * fixed number of matching steps (bpf/names.h), and no rule would then deny that name. So a policy
+ * is refused if some name might take that long.
  *
- * The patterns make a tree of their suffixes, label by label. In the label before a suffix, the
- * datapath tries a wildcard for each text that follows one there, and goes on with each pattern
- * that fits. The bound takes the longest labels, and lets as many patterns fit as one label can.
+ * The patterns form a tree of their suffixes, label by label. In a label such as "api-*-eu", the
+ * head is the text before the wildcard and the tail the text after it. At each label the datapath
+ * tries a wildcard for each tail, and continues with each pattern that matches. The worst case
+ * assumes the longest labels, and as many matching patterns as one label can have.
  *
- * A name counts only for its DFW_NAME_MATCHES longest patterns, whichever tiers have them. So a
- * policy with a confined tier is also refused if more patterns might cover one name.
- */
+ * The datapath also keeps only the DFW_NAME_MATCHES longest patterns that match a name, whichever
+ * tiers they are in. One tenant's patterns could so displace another's. A policy with tenant tiers
+ * (`applied-to`) is therefore refused if more patterns might match one name. */
 #include <ctype.h>
 
 #include <dfw/name.h>
@@ -23,17 +24,16 @@
 
 struct suffix {
 	const char *text;
-	struct suffix *parent; /* without the first label; NULL: that is the last one */
+	struct suffix *parent; /* the suffix without its first label; NULL for a top-level domain */
 	const struct name_pattern *pattern;
 	/* These describe the children whose first label has a wildcard: how many of their heads and
-	 * tails can match one name, and how many such children exist. The head is the text before
-	 * the wildcard, and the tail the text after it. */
+	 * tails can match one name, and how many such children exist. */
 	size_t nr_heads, nr_tails, nr_wildcarded;
 	/* the worst-case steps of a child with and without a wildcard */
 	size_t wildcarded_steps, plain_steps;
-	/* the most patterns that match one name below such a child */
+	/* the most patterns that can match one name, under a child with and without a wildcard */
 	size_t wildcarded_names, plain_names;
-	/* the policy has the pattern SUFFIX; the pattern *.SUFFIX */
+	/* whether the policy has the name SUFFIX itself, and the pattern *.SUFFIX */
 	bool whole, below;
 };
 
@@ -86,7 +86,7 @@ static void raise_to(size_t *most, size_t value)
 		*most = value;
 }
 
-/* Returns the most labels with a wildcard before this suffix that fit one name. */
+/* Returns how many of the suffix's wildcard children can match one name, at most. */
 static size_t nr_fitting(const struct suffix *suffix)
 {
 	return (size_t)sooner_of((int64_t)(suffix->nr_heads * suffix->nr_tails),
@@ -140,7 +140,8 @@ static size_t count_covering(const struct suffix *suffix)
 	return nr;
 }
 
-/* Makes the tree of all names, or of those with a wildcard within. */
+/* Builds the suffix tree of all the policy's names (`of_all`), or only of those with a wildcard
+ * other than a leading "*.". */
 static void plant(struct suffix_tree *tree, const struct parser *parser, bool of_all)
 {
 	*tree = (struct suffix_tree){.arena = &parser->policy->arena};

@@ -39,12 +39,12 @@ const char *word_name(const struct word *words, int value);
 /* The EtherTypes of frames that are neither IP nor ARP. */
 extern const struct word ethertype_words[];
 
-/* A row of DFW_MATCH_FIELDS. */
+/* A header field that rules can match, such as DSCP or VLAN. DFW_MATCH_FIELDS lists them. */
 struct header_field {
 	const char *key;
 	const char *keyword;
 	uint32_t bits;
-	uint32_t header_bit[2]; /* in IPv4 and in IPv6 */
+	uint32_t header_bit[2]; /* the field's bit offset in the IPv4 and in the IPv6 header */
 	uint32_t usual;
 	const struct word *names;
 };
@@ -54,8 +54,8 @@ extern const struct header_field match_fields[]; /* a NULL key ends it */
 const struct header_field *match_field_named(const char *keyword);
 /* Reads a name or a number. Returns the value, or -1 if the field has no such value. */
 int match_field_parse(const struct header_field *field, const char *text);
-/* Extracts an IP header field from packed match fields (<dfw/fields.h>), which must not be
- * "unknown". */
+/* Extracts one IP header field from `word`, in which the datapath packs them all (<dfw/fields.h>).
+ * dfw_fields_known(word) must be true. */
 uint32_t match_field_value(const struct header_field *field, uint16_t word);
 
 struct built_in_service {
@@ -76,18 +76,19 @@ void suggestion_offer_words(struct suggestion *suggestion, const struct word *wo
 /* Counts insertions, deletions, substitutions and swaps of neighbours (Damerau 1964). SIZE_MAX: a
  * word is too long. */
 size_t edit_distance(const char *a, const char *b);
-/* ", did you mean 'web'?" or "". Returns `text`, which has space for SUGGESTION_TEXT_LEN. */
+/* Writes ", did you mean 'web'?", or "" without a suggestion. Returns `text`, a buffer of
+ * SUGGESTION_TEXT_LEN bytes. */
 #define SUGGESTION_TEXT_LEN 96
 const char *suggestion_text(const struct suggestion *suggestion, char *text);
 
-/* A number with a unit: 500ms, 30s, 5m, 2h, 1d; "0" needs none. Returns 0, -EINVAL (no duration),
+/* Parses a number with a unit: 500ms, 30s, 5m, 2h, 1d; "0" needs none. Returns 0, -EINVAL or
  * -ERANGE. */
 int duration_parse(const char *text, uint64_t *ns);
 #define DURATION_TEXT_LEN 24
-/* In the largest unit that divides it; rounds to milliseconds. Returns `text`. */
+/* Formats a duration, cut to milliseconds, in the largest unit that divides it. Returns `text`. */
 const char *duration_format(uint64_t ns, char *text);
 
-/* Decimal digits and nothing else. Returns 0, -EINVAL, or -ERANGE when it is above `highest`. */
+/* Parses a string of decimal digits. Returns 0, -EINVAL, or -ERANGE if it is above `highest`. */
 int number_parse(const char *text, uint64_t highest, uint64_t *number);
 
 /* Whether `name` is valid for a group, service, tier, rule or profile. */
