@@ -47,7 +47,7 @@
 #include "notify.h"
 #include "clock.h"
 
-#define TICK_MS	  50 /* the datapath does not wake us for each event */
+#define TICK_MS	  50 /* polling interval: the datapath does not wake us for each event */
 #define SECOND_MS 1000
 
 /* ---- Listeners ------------------------------------------------------------------------------- */
@@ -210,7 +210,8 @@ static int start_kernel(struct dfwd *d)
 	return events_open(&d->events, listeners_of(d));
 }
 
-/* Enforces every known device before the policy is read; new vports deny. */
+/* Attaches to every known device before the policy is read. Until then, newly created vports drop
+ * everything. */
 static int start_vports(struct dfwd *d)
 {
 	int r = migrated_read(&d->vports.migrated, d->instance.db);
@@ -251,7 +252,8 @@ static int start_policy(struct dfwd *d)
  * by one without rules. */
 static int realise_at_start(struct dfwd *d)
 {
-	/* The previous dfwd may have died before its overrides took effect. */
+	/* The previous dfwd may have died between writing rule overrides, such as for a quarantine,
+	 * and activating them. */
 	d->realised.overrides.changed = true;
 	vports_realise(&d->realised);
 	if (realised_lags(&d->realised) && d->object.joins)
@@ -332,7 +334,7 @@ int daemon_start(struct dfwd *d)
 	int r;
 
 	d->started_ns = d->realised.active_since_ns = monotonic_ns();
-	d->realised.untidy = true; /* the previous dfwd may not have tidied up */
+	d->realised.untidy = true; /* the previous dfwd may have left unused tables in the kernel */
 	d->cluster.link.fd = -1;
 	watchdog_wait_for_revert(&d->instance);
 	r = directory_make(d->instance.state_dir, 0711);

@@ -30,7 +30,7 @@ struct arguments {
 	const char *config;
 	const char *run_dir;
 	const char *state_dir;
-	const char *keep; /* set if this process is a commit-confirm watchdog */
+	const char *keep; /* set in the watchdog process that reverts unconfirmed policies */
 	int detach, check, guard;
 };
 
@@ -90,7 +90,7 @@ static int parse_dfwd_arguments(int argc, char **argv, struct arguments *argumen
 		case 'd':
 			log_set_level(LOG_DEBUG);
 			break;
-		case 0: /* a flag */
+		case 0: /* getopt_long() has set the flag itself */
 			break;
 		case KEEP:
 			arguments->keep = optarg;
@@ -205,7 +205,8 @@ static int give_up(struct dfwd *d, int error, int *lock)
 	return error;
 }
 
-/* A damaged configuration or run directory ends the start only once the early block runs. */
+/* Runs the daemon. A damaged configuration or run directory aborts the start only after the VMs'
+ * devices have been blocked. */
 static int serve_instance(struct dfwd *d)
 {
 	struct instance *instance = &d->instance;
@@ -238,7 +239,8 @@ static int serve_instance(struct dfwd *d)
 	return r;
 }
 
-/* Ends enforcement without a daemon, for pins on which no daemon can start. */
+/* `dfwd --detach`: removes the firewall from the kernel without a running daemon. This works even
+ * for pinned maps that no dfwd can start with. */
 static int detach_instance(const struct instance *instance)
 {
 	_cleanup_close_ int lock = -1, pins = -1;

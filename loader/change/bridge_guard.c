@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Maintains the guards: rules in nftables and Open vSwitch that block devices without a vport. */
+/* Maintains the guards: rules in nftables and Open vSwitch that block devices without a vport. A
+ * guard covers the ports of a bridge, or routed devices with a given name. */
 #include <errno.h>
 #include <poll.h>
 
@@ -18,8 +19,8 @@
 #include "clock.h"
 
 #define LOOK_NS	  1000000000ULL	 /* interval for checking the rules, which other tools may flush */
-#define ANSWER_NS 10000000000ULL /* a command's timeout for Open vSwitch */
-#define RETRY_NS  60000000000ULL /* before HOST_TABLE is tried again if nft is missing */
+#define ANSWER_NS 10000000000ULL /* how long a command waits for Open vSwitch */
+#define RETRY_NS  60000000000ULL /* retry interval while nft is not installed */
 #define KEY_BYTES (sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN)
 
 /* ---- The scan -------------------------------------------------------------------------------- */
@@ -818,7 +819,7 @@ int bridge_open(struct bridge_guard *guard, const char *name, bool routed)
 
 /* ---- Without a daemon ------------------------------------------------------------------------ */
 
-#define TRIES 30 /* one per second, while a starting dfwd installs its guards */
+#define TRIES 30 /* attempts, a second apart, to get the lock from a starting dfwd */
 
 /* Placeholder vports and uplinks for `dfwd --guard`, which needs only the ifindex of each filtered
  * device and the names of the uplinks. */

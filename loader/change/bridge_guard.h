@@ -5,30 +5,31 @@
 #include "guard_tables.h"
 #include "loader/state/instance.h"
 
-/*
- * A guard blocks each device that no vport filters and that is not trusted, even while dfwd is
+/* A guard blocks each device that no vport filters and that is not trusted, even while dfwd is
  * dead. It covers the ports of a Linux bridge or of Open vSwitch, or routed devices by their names.
+ * A device that a guard lets pass is called open.
  *
- * guard_scan.h decides which devices are open. guard_tables.h writes that for nftables, which
- * knows open devices by index, so a new device with a known name is blocked. At boot, guard.nft in
- * the state directory restores the tables before dfwd starts. Open vSwitch calls no hook of
- * netfilter: loader/kernel/ovs.h drops the frames from its new ports, and nftables hooks each known
- * blocked port.
+ * guard_scan.h decides which devices are open. guard_tables.h writes that for nftables, which knows
+ * open devices by index, so a new device with a known name is blocked. At boot, guard.nft in the
+ * state directory restores the tables before dfwd starts. Open vSwitch calls no netfilter hook:
+ * loader/kernel/ovs.h drops the frames from its new ports, and nftables hooks each known blocked
+ * port.
  *
- * One more table closes the ways past the host's own vports. It is not in guard.nft, so a host
- * whose dfwd cannot start stays reachable.
- */
+ * One more table, HOST_TABLE, drops packets that would bypass the vports that protect the host
+ * itself. It is not in guard.nft, so a host whose dfwd cannot start stays reachable. */
 
 struct bridge_guard {
 	const struct instance *instance;
 	const struct vports *vports;
 	struct bridges *bridges;
 
-	json_t *guarded;	/* set by commands: {"br0": ["eth0"], "routed:tap*": []} */
+	/* The guards added by commands, each with its trusted devices: {"br0": ["eth0"],
+	 * "routed:tap*": []}. */
+	json_t *guarded;
 	struct guard_scan scan; /* the latest device scan */
 	struct {
 		char *text;  /* the nft script last loaded; NULL: unknown, or no table */
-		bool absent; /* known not to exist */
+		bool absent; /* the table is known not to exist in the kernel */
 		bool failed; /* the table in the kernel is out of date */
 	} tables[GUARD_TABLES];
 	char *boot_text;
@@ -39,7 +40,7 @@ struct bridge_guard {
 	bool failed;	      /* the latest update must be repeated */
 	uint32_t leaving;     /* ifindex of a device that is about to lose its vport */
 	uint64_t check_ns;    /* when to check next that the rules exist */
-	uint64_t retry_ns;    /* nft is missing: HOST_TABLE waits until then */
+	uint64_t retry_ns;    /* if nft is not installed: when to try HOST_TABLE again */
 	json_t *published_drops;
 };
 
@@ -66,7 +67,7 @@ int bridge_open(struct bridge_guard *guard, const char *name, bool routed);
 
 /* Describes all guards, for `status`. */
 struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct arena *arena);
-/* Returns the packets that the guards have dropped, by the name of their kind. */
+/* Returns the number of dropped packets for each kind of guard. */
 struct u64_map bridge_guard_drops(const struct bridge_guard *guard, struct arena *arena);
 
 /* Takes all rules away until the next start, whether a daemon runs or not. 0 or a negative errno,

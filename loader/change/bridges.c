@@ -37,7 +37,7 @@ struct facts {
 	uint32_t master;
 	char name[IF_NAMESIZE];
 	uint64_t ageing_ns;    /* a bridge's FDB ageing time */
-	uint64_t xdp_features; /* the driver's features */
+	uint64_t xdp_features; /* the driver's XDP capabilities, as NETDEV_XDP_* bits */
 	uint16_t pvid;
 	uint8_t calls; /* a bridge's nf_call_* options, as enum netfilter_family */
 	bool up;
@@ -224,7 +224,7 @@ static bool shares_hooks(const struct facts *facts, struct bridged_device *devic
 
 /* ---- Driver features ------------------------------------------------------------------------- */
 
-/* linux/netdev.h, of Linux 6.3. */
+/* Constants from <linux/netdev.h> of Linux 6.3, which older headers lack. */
 #define NETDEV_FAMILY		"netdev"
 #define NETDEV_DEV_GET		1
 #define NETDEV_DEV_IFINDEX	1
@@ -484,8 +484,8 @@ static struct bridged_device *list_devices(const struct bridges *bridges,
 	return list;
 }
 
-/* Updates the BPF map `devices`. Cached bypass paths are invalidated before a device gains a
- * capability, and after it loses one. */
+/* Updates the BPF map `devices`. Sets *changed if the caller must invalidate the cached bypass
+ * paths. */
 static int write_devices(struct bridges *bridges, struct bridged_device *list, size_t nr,
 			 bool *changed)
 {
@@ -517,7 +517,7 @@ static int write_devices(struct bridges *bridges, struct bridged_device *list, s
 
 #define TICK_NS 10000000ULL /* a tick of nda_cacheinfo: the kernel's USER_HZ is 100 */
 
-/* An entry of a bridge's table. */
+/* An entry of a bridge's forwarding database. */
 struct fdb_entry {
 	struct dfw_fdb_key key;
 	uint32_t ifindex;

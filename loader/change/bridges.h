@@ -12,12 +12,14 @@
 
 #include "loader/kernel/netfilter.h"
 
-/*
- * dfwd's part of the bridge bypass. The datapath learns paths by itself. dfwd lists the devices
- * that take part (`devices`), and ends all paths when a device, a bridge, its VLANs or its stations
- * change. A device takes no part if its frames would miss something on a path: DFW_BYPASS_BLOCKERS.
- * Without dfwd, the bridge bypass ends after a few seconds.
- */
+/* dfwd's part of the bridge bypass, by which the datapath forwards frames directly between uplinks
+ * and VMs instead of through the Linux bridge.
+ *
+ * The datapath learns and caches the forwarding paths by itself. dfwd lists the eligible devices in
+ * the BPF map `devices`, and invalidates all paths when a device, a bridge, its VLANs or its
+ * forwarding database change. A device is not eligible if its frames would skip some processing,
+ * such as netfilter or tc: see DFW_BYPASS_BLOCKERS. The bypass runs on a lease that dfwd renews, so
+ * it ends a few seconds after dfwd does. */
 
 struct bridges {
 	const struct object *object;
@@ -25,12 +27,12 @@ struct bridges {
 
 	struct mnl_socket *socket; /* rtnetlink: links, bridges' tables, queueing disciplines */
 	struct netfilter netfilter;
-	struct dfw_path_state *state; /* the mapped value of `path_state` */
+	struct dfw_path_state *state; /* the BPF map `path_state`, through mmap() */
 	struct bridged_device *known; /* our copy of `devices` */
 	size_t nr_known;
 	bool dirty;	   /* something has changed since the last full scan */
 	uint64_t renew_ns; /* when the bypass's leases must be renewed */
-	bool guard_dirty;  /* the guards' nftables tables need an update */
+	bool guard_dirty;  /* the rules that block devices without a vport need an update */
 };
 
 int bridges_open(struct bridges *bridges);

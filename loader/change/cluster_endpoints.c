@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the addresses of the cluster's own services, which the lockout check must leave open. */
+/* Keeps the addresses of the cluster's own services, so that dfwd can refuse changes that would cut
+ * a host off from them. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

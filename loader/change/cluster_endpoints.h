@@ -10,9 +10,9 @@ struct peer_addresses;
 
 /* An address at which a member's dfwsyncd or an etcd server listens. */
 struct cluster_endpoint {
-	char name[64]; /* the member's, or "etcd" */
+	char name[64]; /* the cluster member's name, or "etcd" */
 	struct dfw_addr address;
-	uint16_t port; /* host byte order; dfwsyncd also uses the next one */
+	uint16_t port; /* in host byte order; dfwsyncd also listens on port + 1 */
 	bool etcd;
 };
 

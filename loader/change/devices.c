@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Tracks the vports' devices as they appear, disappear and are renamed. */
+/* Tracks the vports' devices as they appear, disappear and are renamed. A device whose name matches
+ * a [vports] pattern of the configuration gets a vport automatically. */
 #include <errno.h>
 #include <string.h>
 
@@ -204,7 +205,8 @@ static bool is_left_over(const struct vports *vports, const struct vport *vport)
 	return !ifindex || vports_find_ifindex(vports, ifindex);
 }
 
-/* Retries devices whose pattern vport failed. Backs off, since the cause may last and is logged. */
+/* Retries the devices whose vport could not be created. Backs off, since the cause may persist and
+ * each failure is logged. */
 static void retry_patterns(struct devices *devices)
 {
 	if (!devices->unmade.any || devices->unmade.wait-- > 0)

@@ -14,7 +14,7 @@ struct devices {
 	struct early_block *early_block;
 
 	struct links links;
-	/* Devices for which a pattern could make no vport. */
+	/* Retry state for devices whose vport could not be created automatically. */
 	struct {
 		bool any;
 		int pause; /* seconds between two attempts */
@@ -26,11 +26,12 @@ struct devices {
 int devices_scan(struct devices *devices);
 /* Handles the pending netlink messages. */
 void devices_read(struct devices *devices);
-/* Retries failed attachments, and removes pattern vports whose devices have gone unnoticed. */
+/* Retries failed attachments, and removes automatically created vports whose devices have
+ * disappeared unnoticed. */
 void devices_retry(struct devices *devices);
 
-/* Unpins the links of vports without a device. They remain if the previous dfwd died in
- * attach_pass. Call it at a start, after devices_scan. */
+/* Unpins the BPF links of vports that have no device. They are left over if the previous dfwd died
+ * while passing a device to another vport. Call it at a start, after devices_scan(). */
 void devices_forget_previous(const struct vports *vports);
 
 #endif

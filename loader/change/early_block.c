@@ -31,8 +31,9 @@
 
 struct blocking {
 	struct early_block *early_block;
-	uint32_t datapath[HOOK_SIDES]; /* for hooks_enforced() */
-	int program;		       /* the result of blocker_program(), -1: not loaded yet */
+	uint32_t datapath[HOOK_SIDES]; /* the datapath's program ids, cached by hooks_enforced() */
+	/* descriptor of the BPF program that drops everything; -1: not loaded */
+	int program;
 };
 
 static bool has_datapath(struct blocking *blocking, const struct link_event *link)
@@ -86,7 +87,7 @@ int early_block_device(struct early_block *early_block, uint32_t ifindex)
 	return r;
 }
 
-/* Looks at the devices that have changed, or at `all`. */
+/* Blocks the unfiltered guest devices among those that have changed, or among `all`. */
 static void blocker_links(struct early_block *early_block, bool all)
 {
 	struct blocking blocking = {.early_block = early_block, .program = -1};
@@ -134,7 +135,7 @@ int early_block_begin(struct early_block *early_block, bool configured)
 	if (r < 0)
 		return r;
 	pthread_mutex_init(&early_block->lock, NULL);
-	/* The previous dfwd may have died before it opened the devices that it enforced. */
+	/* The previous dfwd may have died between attaching to a device and unblocking it. */
 	early_block->blocked = true;
 	guest_devices_read(&early_block->devices, early_block->instance, configured);
 	early_block_dismiss(early_block->instance);
@@ -315,7 +316,7 @@ static void early_block_owned(const struct link_event *link, void *data)
 	struct early_block *early_block = data;
 	struct vport *vport = vports_find_owner(early_block->vports, link);
 
-	/* A renamed device is still guarded by its previous vport. */
+	/* A renamed device is still filtered by its previous vport. */
 	if (!vport || vport->ifindex || vports_find_ifindex(early_block->vports, link->ifindex))
 		return;
 	device_note_name(early_block->vports, vport, link->name);

@@ -18,11 +18,12 @@ struct early_block {
 	struct vports *vports;
 	struct vport_editor *editor;
 
-	uint64_t vports_seen; /* vports->changes when `devices` was made, plus 1 */
+	uint64_t vports_seen; /* vports->changes + 1 when `devices` was built; 0: rebuild it */
 	pthread_t thread;
 	int stop; /* an eventfd that ends the thread; 0: there is no thread */
 
-	pthread_mutex_t lock; /* for the members below, and for all changes of blocked devices */
+	/* Protects the members below, and serialises the blocking and unblocking of devices. */
+	pthread_mutex_t lock;
 	struct guest_devices devices;
 	struct links links;
 	bool blocked; /* some devices are blocked */
@@ -55,9 +56,10 @@ void early_block_leave_process(struct early_block *early_block, int signals, int
 /* Ends the process that a failed start has left. It blocks no device after this call. */
 void early_block_dismiss(const struct instance *instance);
 
-/* Enforces the unattached vports whose devices exist. */
+/* Attaches the datapath for each vport whose device exists and is not attached yet. */
 void early_block_vports(struct early_block *early_block);
-/* Creates vports for unowned devices that match a pattern. The uplinks must be known. */
+/* Creates a vport for each device that has none and matches a [vports] pattern of the
+ * configuration. Call it only once the uplinks are known. */
 void early_block_matching(struct early_block *early_block);
 
 #endif

@@ -264,8 +264,8 @@ static void inspect_vport(struct enforcer *enforcer, struct device_probe *probe,
 	const enum open_reason before = vport->open;
 
 	vport->open = vport_examine(enforcer->vports, probe, vport).open;
-	/* Inspect an unfiltered vport in every round, so that its guard unblocks it once it
-	 * recovers. */
+	/* Inspect an unfiltered vport in every round, so that its recovery is noticed at once:
+	 * nftables may block its device until then. */
 	vport->inspected = !vport->open && !vport->attach_failed;
 	if (vport->open != before)
 		tell_open(enforcer, vport);

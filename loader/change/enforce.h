@@ -6,7 +6,8 @@
 #include "loader/kernel/link_macs.h"
 #include "loader/state/vports.h"
 
-/* Finds, checks and enforces the device of a vport. */
+/* Finds and checks the device of a vport, and enforces the vport: attaches the datapath to that
+ * device. Periodic inspections then check that no traffic bypasses the datapath. */
 
 struct enforcer {
 	const struct hooks *hooks;
@@ -38,8 +39,8 @@ int device_check(const char *name);
 const char *device_of_host(const struct vports *vports, const char *name);
 /* Returns -EINVAL (logged) if device_of_host gives a reason. */
 int device_check_guest(const struct vports *vports, const char *name);
-/* Also enforces the vport on the named device, if it exists; see attach_begin. Errors are
- * logged. */
+/* Begins to move the vport to the named device: attaches to it, if it exists, and stays attached to
+ * the old one for now. See attach_begin(). Errors are logged. */
 int device_begin(const struct vports *vports, const struct vport *vport, const char *name,
 		 struct attaching *attaching);
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Adds, removes and expires the run-time members of groups. */
+/* Adds, removes and expires the run-time members of groups. A block is a member of the built-in
+ * group of blocked addresses. */
 #include <errno.h>
 #include <malloc.h>
 #include <stdlib.h>
@@ -187,7 +188,7 @@ static int change_members_now(struct realised *realised, const char *group,
 /* Drops the members of groups that the policy no longer has. `enforced`: they are in the kernel. */
 static void forget_groups(struct realised *realised, bool enforced)
 {
-	/* The policy to which a commit-confirm returns needs its groups as they were. */
+	/* While the policy awaits confirmation, keep all members: a revert would need them. */
 	if (realised->store->confirm_ms)
 		return;
 	for (size_t i = 0; realised->policy && i < realised->members.nr_groups; i++) {

@@ -44,7 +44,7 @@ void group_plan_free(struct group_plan *plan);
 
 enum plan_mode {
 	PLAN_DRY_RUN,
-	PLAN_REQUESTED, /* additions, except blocks, are refused if they cannot be compiled */
+	PLAN_REQUESTED, /* from a command: additions fail if they do not compile, except blocks */
 	PLAN_DECIDED,	/* from the cluster log or an expiry: applied even if compiling fails */
 };
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds the bridge ports and routed devices without a vport, and whether they are blocked. */
+/* Finds the bridge ports and routed devices without a vport, and whether they are blocked. A guard
+ * names a bridge, or routed devices, for which such devices are blocked unless they are trusted. */
 #include <limits.h>
 #include <stdarg.h>
 
@@ -44,7 +45,8 @@ const char *guard_covering(const json_t *guards, bool routed, const char *name)
 }
 
 /* Whether the device may pass traffic without a vport. A trusted name applies to all guards, and a
- * trusted pattern only to the guard that lists it. `under` may be NULL. */
+ * trusted pattern only to the guard that lists it. `under` is the name of the device's guarded
+ * switch, its own if it is routed, or NULL. */
 static bool is_trusted(const struct guard_scan *scan, const char *name, const char *under,
 		       bool routed)
 {

@@ -7,14 +7,18 @@
 #include "loader/kernel/ovs.h"
 #include "loader/state/vports.h"
 
-/* Decides for each device whether a guard covers it, and whether it is open. See bridge_guard.h. */
+/* A guard blocks the ports of a bridge, or routed devices, that have no vport and are not trusted.
+ * The scan decides for each device whether a guard covers it, and whether it is open, that is, may
+ * pass traffic. See bridge_guard.h. */
 
 struct scanned_device {
 	enum guard_kind kind; /* the kind of its guard */
-	const char *under;    /* the outermost guarded switch above it; if routed, its own name */
-	const char *ovs;      /* its guarded bridge of Open vSwitch, or NULL */
-	const char *behind;   /* for a guarded Linux bridge: the value of `under` for its ports */
-	bool filtered;	      /* a vport filters the device */
+	/* The name by which a guard covers the device: that of the outermost guarded switch that it
+	 * is connected to, or its own if it is routed. */
+	const char *under;
+	const char *ovs;    /* its guarded bridge of Open vSwitch, or NULL */
+	const char *behind; /* for a guarded Linux bridge: the value of `under` for its ports */
+	bool filtered;	    /* a vport filters the device */
 	bool trusted;
 	bool open;
 };
@@ -22,13 +26,15 @@ struct scanned_device {
 struct guard_scan {
 	/* The caller sets these. */
 	const struct vports *vports;
-	json_t *guards;	  /* {"br0": ["eth0"], "routed:tap*": []}; the scan owns the reference */
+	/* Each guard with its trusted devices: {"br0": ["eth0"], "routed:tap*": []}. The scan owns
+	 * the reference. */
+	json_t *guards;
 	bool all_bridges; /* nftables cannot tell the guarded bridges from others */
 	uint32_t leaving; /* a device that is about to lose its vport, or 0 */
 	struct link_table table;
 
-	struct scanned_device *devices; /* in the order of the table */
-	json_t *faults; /* by key of `guards`: why it has no effect, or harms the host */
+	struct scanned_device *devices; /* the result for each device of `table` */
+	json_t *faults; /* for each guard that is ineffective or harms the host, the reason */
 };
 
 #define _cleanup_guard_scan_ _cleanup_(guard_scan_free)
@@ -39,8 +45,8 @@ int guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t 
 
 /* The result for a device; NULL: the scan has not seen it. */
 const struct scanned_device *guard_scan_find(const struct guard_scan *scan, uint32_t ifindex);
-/* Whether the guard covers a switch, or a routed device. A guard takes only the pattern that
- * nftables has, too: an asterisk at the end. */
+/* Whether the guard `key` covers the switch or routed device `name`. The only wildcard is a
+ * trailing asterisk, as in nftables. */
 bool guard_covers(const char *key, bool routed, const char *name);
 /* The key of the first guard that covers a switch, or a routed device; NULL: none does. */
 const char *guard_covering(const json_t *guards, bool routed, const char *name);

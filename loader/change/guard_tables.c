@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Writes the nftables tables that block devices which have no vport. */
+/* Writes the nftables tables that block devices which have no vport. Each guard names a bridge, or
+ * routed devices, to which that applies. The set `open` lists the devices that may pass traffic. */
 #include <limits.h>
 #include <linux/netfilter.h>
 
@@ -148,7 +149,7 @@ static bool is_prefix_pattern(const char *text)
 	return device_name_valid(text) && nft_can_match(text) && !nft_can_quote(text);
 }
 
-/* Writes `selector "subject"`, which limits a rule to one guard. */
+/* Writes the match on a bridge or device name that limits a rule to one guard. */
 static void write_subject(const struct table_writer *out, const struct end *end,
 			  const char *subject)
 {
@@ -276,9 +277,9 @@ static void write_port_chains(const struct table_writer *out)
 			fprintf(out->file, "# %u\n", out->scan->table.links[i].ifindex);
 }
 
-/* Drops the packets that reach the host's stack past its vports: those that netfilter has
- * redirected, and those of a new device that dfwd has not attached to yet. The stack also takes the
- * neighbour discovery for a guest whose proxy it is. */
+/* Drops packets that reach the host's IP stack without passing its vports: those that netfilter has
+ * redirected, and those of a new device that dfwd has not attached to yet. Neighbour discovery is
+ * accepted, since the host may be a guest's ND proxy. */
 static void write_host_chain(const struct table_writer *out)
 {
 	const struct vports *vports = out->scan->vports;
@@ -302,8 +303,8 @@ static void write_host_chain(const struct table_writer *out)
 	for (i = 0; i < vports->nr; i++) {
 		const struct vport *vport = vports->list[i];
 
-		/* An unconfirmed vport gets no rule, since it must be able to revert without
-		 * dfwd. */
+		/* A vport that awaits the operator's confirmation gets no rule: at its deadline it
+		 * must stop dropping packets, even if dfwd is dead. */
 		if (spec_is_host(vport->spec) && !vport->attach_failed &&
 		    !dfw_vport_monitors(&vport->config, UINT64_MAX) &&
 		    nft_can_quote(vport->spec->dev))

@@ -6,9 +6,9 @@
 
 #include "guard_scan.h"
 
-/* The guard's nftables tables as text. Each family has one, named dfw-INSTANCE, and the host's
- * vports have dfw-INSTANCE/host. The text changes a table in place, so its counter goes on
- * counting. */
+/* Writes the nft scripts for the guards, which block devices that have no vport. Each address
+ * family has a table dfw-INSTANCE, and the vports that protect the host itself have
+ * dfw-INSTANCE/host. A script changes its table in place, so that the drop counter is preserved. */
 
 #define GUARD_TABLES  5
 #define HOST_TABLE    4

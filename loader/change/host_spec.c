@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the addresses and the commit-confirm of a vport that protects the host itself. */
+/* Maintains a vport that protects the host itself: its addresses, which follow the device's, and
+ * its commit-confirm, by which it falls back to monitor mode unless the operator confirms it in
+ * time. */
 #include <errno.h>
 #include <limits.h>
 #include <linux/rtnetlink.h>

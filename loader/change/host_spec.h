@@ -9,16 +9,16 @@
 struct vport_editor;
 struct vport_spec;
 
-/* Checks any spec that is to be added, or to replace `old`. Completes that of a host: its
- * addresses, its tag and its deadline. Returns 0 or fail(). */
+/* Checks the settings of any vport that is to be added, or to replace `old`. For a host's vport,
+ * also fills in its addresses, its tag and the deadline for confirming it. Returns 0 or fail(). */
 int host_spec_prepare(const struct vport_editor *editor, const struct vport_spec *old,
 		      struct vport_spec *spec);
 /* Gives the spec the present MAC and addresses of its device, and its tag. An address that the
  * device has lost stays for a minute, unless another vport takes it. Returns 0 or fail(). */
 int follow_host(const struct vport_editor *editor, struct vport_spec *spec);
-/* Returns the value that the tag POLICY_HOST must have now. */
+/* Returns the value for the tag POLICY_HOST, which says whether this host is in a cluster. */
 const char *host_tag_now(const struct vport_editor *editor);
-/* Returns the clock of confirm_until_s. */
+/* Returns CLOCK_MONOTONIC in seconds, the clock for a vport's confirmation deadline. */
 uint32_t confirm_clock_s(void);
 
 #endif

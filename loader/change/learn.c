@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Learns a vport's IP addresses from its traffic, after probing for other owners. */
+/* Learns a vport's IP addresses from its traffic, after probing for other owners.
+ *
+ * A claim is a VM's use of an address, or its probe for one, that awaits this decision. An address
+ * space is a network within which addresses must be unique. A trunk, which is a vport with several
+ * VLANs, may be in several address spaces. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,7 +24,7 @@
 
 #define WAIT_NS	    (10 * SECOND_NS) /* pause after a failure, since each try compiles the policy */
 #define ANSWER_NS   (SECOND_NS / 4)  /* time for an address's owner to answer */
-#define CLAIMS_EACH 64		     /* per vport, so that no VM crowds out the others */
+#define CLAIMS_EACH 64		     /* pending claims per vport, so that no VM crowds out others */
 /* How long a client may probe for duplicates of its new address (RFC 5227 1.1). */
 #define PROBING_NS (15 * SECOND_NS)
 /* Time that a VM gets to confirm that it still uses a learned address. */
@@ -34,7 +38,7 @@
 
 struct claim_decision {
 	enum claim_outcome outcome;
-	char owner[DFW_VPORT_NAME_LEN]; /* for OUTCOME_TAKEN, OUTCOME_MOVED and OUTCOME_UNSTEADY */
+	char owner[DFW_VPORT_NAME_LEN]; /* the other vport that has or had the address */
 };
 
 static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
@@ -42,7 +46,7 @@ static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
 	return memcmp(a, b, sizeof(*a)) == 0;
 }
 
-/* Returns the address within the space of the vport's VLAN. */
+/* Pairs the address with the address space of this VLAN of the vport. */
 static struct space_address address_on(const struct vport *vport, uint16_t vlan,
 				       const struct dfw_addr *address)
 {
@@ -62,7 +66,7 @@ static void set_probe(const struct object *object, uint32_t slot, const struct d
 		log_errno(r, "cannot record a probe for an address");
 }
 
-/* Returns the state of the VM's probe; 0: there is no probe. */
+/* Returns the DFW_PROBE_* state of the probe for the claimed address, or 0 if there is no probe. */
 static uint64_t read_probe(const struct object *object, const struct claim *claim)
 {
 	const struct dfw_limit_key key = {
@@ -74,7 +78,8 @@ static uint64_t read_probe(const struct object *object, const struct claim *clai
 	return 0;
 }
 
-/* Returns the address's entry, evicting an old one. NULL: another address has used it recently. */
+/* Finds or creates the record of recent queries for the address. Returns NULL if another address
+ * has used that hash slot recently. */
 static struct asked_address *find_asked_address(struct learn *learn, struct space_address address)
 {
 	const uint8_t *bytes = address.address.bytes;
@@ -194,8 +199,9 @@ static void unconfirm(struct kept_address *kept)
 		kept->unconfirmed_ns = monotonic_ns();
 }
 
-/* Sets kept->overruled by remote_overrules(), and returns whether a remote vport of the space has
- * the address. A moving vport is in the remote list too, but does not conflict with itself. */
+/* Returns whether a vport of another host has the address in this address space. Sets
+ * kept->overruled if the address is configured there, and takes precedence over our learned one. A
+ * migrating vport is in the remote list too, but does not conflict with itself. */
 static bool find_remote_claims(const struct realised *realised, const struct vport *vport,
 			       uint64_t space, struct kept_address *kept)
 {

@@ -10,14 +10,13 @@
 
 #include "loader/realise/realised.h"
 
-/*
- * Learns a vport's addresses from its traffic. docs/design.md, "Whose address is it?", has the
+/* Learns a vport's addresses from its traffic. docs/design.md, "Whose address is it?", has the
  * invariants; bpf/claim.h is the datapath's part.
  *
- * Each report of the datapath becomes a claim, which waits until possible owners have had time to
- * answer. The stations that the answers name are then asked alone, and get that time once more.
- * Then the vport gets the address, or the claim ends. One revision decides all due claims.
- */
+ * When the datapath reports that a VM uses or probes for a new address, dfwd records a claim. It
+ * waits until other owners of the address have had time to answer an ARP or ND query. Each MAC
+ * (station) in the answers is then verified by unicast, with the same timeout. Then the vport gets
+ * the address, or the claim is refused. All due claims share one update of the kernel's tables. */
 
 #define LEARN_CLAIMS   1024
 #define LEARN_MOVES    64
@@ -28,8 +27,8 @@ struct claim {
 	uint16_t vlan;
 	uint8_t mac[6]; /* the VM's MAC */
 	struct dfw_addr address;
-	uint8_t what;  /* enum dfw_claim */
-	bool kept;     /* the vport that has learned the address still answers for it */
+	uint8_t what;  /* how the VM has claimed the address: enum dfw_claim */
+	bool kept;     /* another vport has learned the address, and still answers for it */
 	bool checking; /* the MACs in the replies are being verified by unicast */
 	bool taken;    /* another machine has the address, or too many have replied */
 	uint8_t nr_stations;
@@ -64,7 +63,7 @@ struct learn {
 	struct claim claims[LEARN_CLAIMS]; /* one per vport and address */
 	size_t nr;
 	struct address_move moves[LEARN_MOVES];
-	uint64_t wait_ns; /* after a failed revision, learning pauses until then */
+	uint64_t wait_ns; /* after a failed table update, learning pauses until this time */
 	uint64_t tick_ns;
 };
 

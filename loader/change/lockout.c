@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Refuses changes that would cut a protected host off its cluster or its operators. */
+/* Refuses changes that would cut a protected host off from its cluster or its operators. A host is
+ * protected if a vport filters its own traffic. A source is an address, a prefix or a set of vports
+ * from which the policy allows ssh to a host. */
 #include <errno.h>
 
 #include "hash_table.h"
@@ -12,7 +14,8 @@
 #include "ssh_sources.h"
 
 #define STEPS_MAX 100000000 /* rules and operands that one check may read, in about a second */
-/* Each member is checked against this many others, since a large cluster has too many pairs. */
+/* Each cluster member is checked against this many others, since a large cluster has too many
+ * pairs. */
 #define CLUSTER_NEIGHBOURS 4
 
 static const struct proposed_change no_change;
@@ -493,7 +496,8 @@ static int check_change(const struct vport_editor *editor, const struct proposed
 	if (fallback) {
 		const int r = check_under(editor, change, fallback);
 
-		/* A new policy ends the commit-confirm, so only the confirmed one counts. */
+		/* A new policy replaces the unconfirmed one, so compare it only with the last
+		 * confirmed policy. */
 		if (r < 0 || change->policy)
 			return r;
 	}
@@ -532,8 +536,9 @@ static int complete_vport(const struct vport_editor *editor, struct proposed_vpo
 		return -ENOMEM;
 	vports->items[n].spec = vports->copies[n] = spec;
 	r = host_spec_prepare(editor, change.old, spec);
-	/* A vport with a commit-confirm counts as monitoring, since it returns to that mode. An
-	 * operator who turns a vport on with `--confirm 0` has declined this protection. */
+	/* A vport that awaits confirmation counts as being in monitor mode, since it falls back to
+	 * that. An operator who turns a vport on with `--confirm 0` has declined the lockout
+	 * check. */
 	waived = !(change.old && change.old->host.confirmed) && !spec_is_followed(spec);
 	spec->host.confirm_until_s = 0;
 	if (waived)

@@ -3,8 +3,11 @@
 #define DFW_LOADER_LOCKOUT_H
 
 /*
- * The lockout check. A host is protected if its own vport enforces. Each change that has neither
- * --force nor a commit-confirm is checked before it is made, for all protected hosts.
+ * The lockout check refuses changes that would cut a host off from its cluster or operators.
+ *
+ * A host is protected if a vport filters its own traffic in enforce mode. Each change that has
+ * neither --force nor a commit-confirm (an automatic revert unless it is confirmed) is checked
+ * before it is made, for all protected hosts.
  *
  * Invariants, for a change that passes:
  *   - It blocks no address of a protected host or of a cluster member.

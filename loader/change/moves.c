@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Carries out dfwsyncd's requests to hold, activate and release vports in a migration. */
+/* Carries out dfwsyncd's requests in a migration: to hold a vport (drop its traffic while another
+ * host may own it), to activate it here, and to release it to another host.
+ *
+ * The policy can reserve names, tags and addresses. A host without the operator role may give them
+ * to a vport only with a grant, which is an operator's permission. O1, O5 and O6 refer to the
+ * invariants in docs/sync-design.md. */
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -65,9 +70,9 @@ static bool would_monitor(const struct policy *policy, const struct vport_spec *
 	return config.flags & DFW_VPORT_MONITOR;
 }
 
-/* Like spec_follow(), for a vport that returns from another host. If that host lacks the operator
- * role, it must neither switch the vport to monitor mode, nor add reserved claims that this host
- * would then vouch for (O6). */
+/* Applies the other host's changes, as spec_follow() does, to a vport that returns from there. If
+ * that host lacks the operator role, it must neither switch the vport to monitor mode, nor add
+ * anything reserved, which this host would then publish as its own (O6). */
 static int follow_granted(const struct realised *realised, struct vport_spec *spec,
 			  const json_t *before, const json_t *now)
 {
@@ -195,8 +200,8 @@ void moves_follow_owners(struct vport_editor *editor, const json_t *changed)
 				: NULL;
 		struct vport *vport = owners ? vports_find_uuid(editor->vports, uuid) : NULL;
 
-		/* Until a restored host has published its vports, the entry may be from an earlier
-		 * owner. */
+		/* Until a host restored from a backup has published its vports, the entry may be
+		 * from an earlier owner. */
 		if (vport &&
 		    (vport->spec->arriving || (vport->pulled && !editor->vports->restored)))
 			follow(editor, vport, owners->json, false);
@@ -355,8 +360,8 @@ static int check_capacity(const struct vport *vport, uint64_t flows)
 		    vport->spec->name, capacity, flows);
 }
 
-/* A vport that a device pattern has created is deleted with its device on this host, too, even if
- * no local pattern matches. */
+/* If a [vports] pattern created the vport on its previous host, it is deleted with its device here,
+ * too, even if no local pattern matches. */
 static void take_pattern(const struct instance *instance, struct vport_spec *spec, bool by_pattern)
 {
 	const struct vport_pattern *pattern = config_match(&instance->config, spec->dev);
@@ -511,7 +516,8 @@ static const struct remote_vport *find_renamed(const struct vport_editor *editor
 
 		if (other->is_host || !streq(followed_id(&other->vport), id))
 			continue;
-		/* This host must not vouch for a reserved name that a plain member has made up. */
+		/* This host must not publish a reserved name that a host without the operator role
+		 * has taken without a grant. */
 		if (!vports_find(editor->vports, other->vport.name) &&
 		    remote_lacks_grant(other, editor->realised->policy) == 0)
 			return other;

@@ -7,7 +7,10 @@
 #include "api/ops/server.h"
 #include "vport_editor.h"
 
-/* Requests of dfwsyncd to move a vport or copy its flows. api/ops/link.h describes them. */
+/* Migration of vports between hosts. A held vport drops all traffic, since another host may own it.
+ *
+ * The run_*() functions serve dfwsyncd's requests to move a vport or to copy its flows.
+ * api/ops/link.h describes them. */
 
 int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *request,
 		      struct vport_slot *result);
@@ -34,8 +37,9 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec);
 /* Called once a VM that has moved here unannounced has got its vport. */
 void moves_vm_came(struct vport_editor *editor, struct vport *vport);
 
-/* Adds a migrated vport again, since its device is back (O6). `migrated` is the result of
- * vports_await(). After an error (logged) the device stays blocked. */
+/* Re-creates a vport that had migrated away, since its device has reappeared and must not pass
+ * traffic unfiltered. `migrated` is the saved vport as JSON text, from vports_await(). After an
+ * error (logged) the device stays blocked. */
 int moves_return(struct vport_editor *editor, const char *migrated);
 /* Called when an operator adds a vport that moves_return() has already re-created. It is then held
  * like any new vport, and outlasts its device. Returns 0 or a negative errno (logged). */
@@ -44,8 +48,8 @@ int moves_confirm_return(struct vport_editor *editor, struct vport *vport);
 void moves_find_returned(struct vports *vports);
 
 void moves_tick(struct vports *vports);
-/* Called when dfwsyncd has gone. Stops recording changes, and releases new vports that wait for
- * it. */
+/* Called when dfwsyncd has disconnected. Stops reporting flow changes, and activates the new vports
+ * that were waiting for its ownership check. */
 void moves_link_lost(struct vport_editor *editor);
 
 /* Lists the vports that deny everything until a migration has ended. */

@@ -23,18 +23,19 @@
 #include "name_lookups.h"
 #include "policy/language/model.h"
 
-#define SCAN_NS	     (SECOND_NS / 5)
-#define TURN_NS	     (SECOND_NS / 100) /* of work; the other vports wait for the next turn */
-#define HOLD_WAIT_NS (5 * SECOND_NS)   /* a new vport in a cluster is held for a moment */
+#define SCAN_NS (SECOND_NS / 5)
+#define TURN_NS (SECOND_NS / 100) /* time limit per iteration of the event loop */
+/* How long to keep polling a new vport, which is blocked until the cluster confirms its owner. */
+#define HOLD_WAIT_NS (5 * SECOND_NS)
 
-/* A vport is checked this often within `timeout other-replied`. An address is refreshed in the
- * second half of that time, so there are four tries. */
+/* How many times a vport is checked within its profile's `timeout other-replied`. An address is
+ * refreshed once less than half of that time is left, so there are four tries. */
 #define CHECKS_PER_TIMEOUT 8
 #define QUERIES_PER_CHECK  64
 #define ADOPTED_NAMES	   256
 
 #define DNS_PORT   53
-#define FIRST_PORT 61000 /* above the ephemeral ports of Linux */
+#define FIRST_PORT 61000 /* lowest source port: above Linux's ephemeral range */
 
 #define ICMP_ECHO_REQUEST  8
 #define ICMP6_ECHO_REQUEST 128
@@ -231,9 +232,10 @@ static bool may_use_address(const struct dfw_vport_config *config, const struct 
 	return !has_list || !(config->profile.flags & DFW_PROFILE_GUARD_ADDRESS);
 }
 
-/* A stored route may have an address that the VM has given up, or come from another member of its
- * share group. A query from there would count as spoofing, claim the address, or move the other
- * member's MAC to this port. */
+/* Whether the stored route to the resolver has this VM's own source MAC and address. The VM may
+ * have given up the address, or the route may come from another vport with which it shares flows.
+ * Such a query would count as spoofing, make the vport learn the address, or move the other VM's
+ * MAC to this bridge port. */
 static bool has_own_route(const struct vport *vport, const struct resolved *entry)
 {
 	return entry->has_route && may_use_mac(&vport->config, &entry->route.local_mac) &&

@@ -23,7 +23,7 @@ struct name_lookups {
 	struct realised *realised;
 
 	uint64_t due_ns;  /* when to look through the vports again */
-	uint64_t changes; /* the vports' count of changes at the last look */
+	uint64_t changes; /* vports->changes at the last scan, to notice new vports */
 	size_t next;	  /* the index of the vport to go on with */
 };
 
@@ -31,7 +31,8 @@ struct name_lookups {
  * reply may already be among the events. */
 bool name_lookups_turn(struct name_lookups *lookups);
 
-/* Learns a running VM's routes from its dropped packets. Its part is a struct name_lookups. */
+/* Learns a running VM's next hop to its resolvers from its dropped packets. Its context is a struct
+ * name_lookups. */
 extern const struct listener listener_name_lookups;
 
 #endif

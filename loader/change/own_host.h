@@ -9,9 +9,10 @@
  * Their learned addresses are the device's.
  *
  * Invariants:
- *   - An unconfirmed one enforces only until config.confirm_until_s. The kernel ends that, so it
- *     needs no dfwd, and a reboot ends it, too.
- *   - One that has no policy monitors. None is ever held, blocked or in quarantine.
+ *   - Unless the operator confirms it, such a vport enforces only until config.confirm_until_s
+ *     or a reboot. The datapath checks that deadline, so it holds even if dfwd is dead.
+ *   - Without a policy, it is in monitor mode and drops nothing.
+ *   - It never migrates, is never quarantined, and its device is never blocked.
  */
 
 struct mnl_socket;
@@ -22,13 +23,14 @@ struct vport_editor;
 struct own_host {
 	/* netlink socket for address changes; NULL without a host vport */
 	struct mnl_socket *addresses;
-	bool stale;		      /* an address may have changed */
+	bool stale; /* an address may have changed */
 };
 
-/* Ends the running commit-confirm, so that the vport goes on enforcing. Returns 0 or fail(). */
+/* Confirms the vport, so that it keeps enforcing beyond its deadline. Returns 0 or fail(). */
 int own_host_confirm(struct vport_editor *editor, struct vport *vport,
 		     struct policy_errors *errors);
-/* Once a second: follows the devices and the cluster, and reports the end of a commit-confirm. */
+/* Called each second. Updates the host's vports when their devices' addresses or the cluster
+ * membership change, and reports a missed confirmation deadline. */
 void own_host_tick(struct own_host *host, struct vport_editor *editor);
 void own_host_close(struct own_host *host);
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Activates policy generations in the kernel, and reverts one that is not confirmed in time. */
+/* Activates policy generations (numbered versions) in the kernel, and reverts one that is not
+ * confirmed in time (commit-confirm). A bundle is the JSON object with a policy's files and
+ * metadata. */
 #include <errno.h>
 #include <string.h>
 
@@ -25,7 +27,8 @@
 #define AGAIN_MS	  1000
 #define RETRY_PAUSE_MAX_S 8
 
-/* Retries the vports from device patterns that the previous policy refused. */
+/* Lets the next compilation include the automatically created vports that the previous policy
+ * refused. */
 static void include_all(const struct vports *vports)
 {
 	for (size_t i = 0; i < vports->nr; i++)
@@ -73,8 +76,8 @@ static int activate_generation(struct policies *policies, struct revision *revis
 		store_abort(store);
 		return r;
 	}
-	/* Cancel the old generation's watchdog, unless the new one has the same number and needs
-	 * it. */
+	/* Cancel the watchdog process that would revert the old generation, unless the new one has
+	 * the same number and needs it. */
 	if (store->confirm_ms && (!needs_confirmation || store->prepared != store->active))
 		watchdog_cancel(policies->instance, store->active);
 	applied->generation = store->prepared;
@@ -195,7 +198,7 @@ static bool is_rollback(const char *cause)
 	return cause && sscanf(cause, "rollback to %9u", &generation) == 1;
 }
 
-/* Compiles a generation for all vports, with the rules that hold now. */
+/* Compiles a generation for all vports, with the timed rules that apply now. */
 static int prepare_generation(struct realised *realised, const struct policy *policy,
 			      uint32_t number, const char *cause, struct revision **revision,
 			      struct policy_errors *errors)
@@ -510,7 +513,8 @@ void policies_retry(struct policies *policies)
 	policies_record_revert(policies);
 }
 
-/* Keeps an unconfirmed policy, so that its rules can be withdrawn if the previous one fails. */
+/* Keeps an unconfirmed policy, so that its rules can be disabled one by one if the previous policy
+ * cannot be loaded. */
 static void keep_unconfirmed(struct realised *realised, const json_t *saved)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};

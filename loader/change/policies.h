@@ -8,7 +8,11 @@
 #include "loader/realise/realised.h"
 #include "loader/state/durations.h"
 
-/* Activates generations. Policy errors return -EINVAL and fill *errors; other errors are logged. */
+/* Activates generations, the numbered versions of the policy. A bundle is the JSON object with a
+ * policy's files and metadata. With commit-confirm, a policy is reverted unless the operator
+ * confirms it in time.
+ *
+ * Policy errors return -EINVAL and fill *errors; other errors are logged. */
 
 struct policies {
 	const struct instance *instance;
@@ -22,7 +26,7 @@ struct policies {
 		/* retry backoff in seconds; pause is 0 while the kernel is up to date */
 		unsigned int wait, pause;
 	} retry;
-	/* The cluster's next generation, compiled and ready to be activated. */
+	/* The cluster's next generation: checked, saved and ready to be activated. */
 	struct {
 		struct policy *policy;
 		char cause[64];
@@ -43,7 +47,8 @@ int policies_apply(struct policies *policies, const json_t *bundle, const char *
 		   struct applied *applied, struct policy_errors *errors);
 /* Lists valid but probably unintended parts of the active policy; see policy_notes(). */
 int policies_notes(struct realised *realised, struct policy_errors *notes);
-/* The vports that a new policy would be for, as realised_vports(). */
+/* Like realised_vports(), lists the vports to compile a new policy for. Includes those that the
+ * active policy has refused. */
 int policies_vports(struct realised *realised, const struct policy *policy,
 		    struct policy_vport **vports, size_t *nr);
 /* Checks that the policy also compiles with the timed rules that are inactive now; see

@@ -138,7 +138,8 @@ static bool remote_enforces(const struct proposed_state *state, const struct rem
 {
 	const struct policy *active = state->editor->realised->policy;
 	const char *mode = json_text_or(remote->json, "mode", "");
-	/* A host's vport monitors despite its settings once its commit-confirm has expired. */
+	/* A host's vport that was not confirmed in time is in monitor mode, whatever its settings
+	 * say. */
 	const bool expired = json_is_true(json_object_get(remote->json, "monitoring")) &&
 			     settings_enforce(active, mode, remote->vport.profile);
 
@@ -161,7 +162,8 @@ bool state_enforces(const struct proposed_state *state, const struct peer *peer)
 
 /* ---- Groups ---------------------------------------------------------------------------------- */
 
-/* Whether the list GROUP or GROUP%SPACE holds members of this group in this space. */
+/* Whether the member list named GROUP or GROUP%SPACE applies to this group in this address
+ * space. */
 static bool list_belongs_to(const char *list, const char *group, uint64_t space)
 {
 	const size_t length = strlen(group);
@@ -253,7 +255,7 @@ static bool has_member(const void *data, const struct group *group, const struct
 
 /* ---- Connections ----------------------------------------------------------------------------- */
 
-/* Returns an evaluator for one vport. The caller copies its `steps` back. */
+/* Returns a rule evaluator for one vport. The caller copies its work counter, `steps`, back. */
 static struct evaluator evaluator_at(const struct viewpoint *at)
 {
 	struct evaluator evaluator = at->state->evaluator;

@@ -2,7 +2,8 @@
 #ifndef DFW_LOADER_PROPOSED_STATE_H
 #define DFW_LOADER_PROPOSED_STATE_H
 
-/* A read-only view of the cluster as it would be after a change, for the lockout check. */
+/* A read-only view of the cluster as it would be after a change. It serves to check that the change
+ * locks no operator out of a host. */
 
 #include "policy/compile/evaluate.h"
 #include "policy/language/model.h"
@@ -12,8 +13,8 @@ enum members_action { MEMBERS_ADD, MEMBERS_REMOVE, MEMBERS_REPLACE };
 
 /* A change of one vport of this host. */
 struct proposed_vport {
-	const struct vport_spec *old;  /* NULL: it is added */
-	const struct vport_spec *spec; /* NULL: it is deleted */
+	const struct vport_spec *old;  /* the present settings; NULL for a new vport */
+	const struct vport_spec *spec; /* the new settings; NULL if the vport is deleted */
 };
 
 /* A zeroed struct changes nothing. */
@@ -22,7 +23,8 @@ struct proposed_change {
 	const struct config *config;
 	bool unattended; /* automatic (dfw-follow or a reload): cannot be confirmed or forced */
 
-	const char *group; /* GROUP or GROUP%SPACE, whose run-time members change */
+	/* The group whose run-time members change: GROUP, or GROUP%SPACE for one address space. */
+	const char *group;
 	const struct prefix_list *members;
 	enum members_action action;
 
@@ -32,13 +34,13 @@ struct proposed_change {
 	bool founds_cluster;
 	bool leaves_cluster;
 	const char *revoked_host;
-	const struct cluster_endpoint *moved; /* the new address and port of a member */
+	const struct cluster_endpoint *moved; /* a cluster member's new address and port */
 };
 
 struct proposed_state {
 	const struct vport_editor *editor;
 	const struct proposed_change *change;
-	struct evaluator evaluator; /* its policy is NULL if there is none */
+	struct evaluator evaluator; /* matches packets against the policy, which may be NULL */
 	int error;		    /* 0 or the first error; later answers are meaningless */
 };
 
@@ -49,14 +51,15 @@ struct peer {
 	const struct remote_vport *remote;
 };
 
-/* Whether the spec, which may be NULL, has the address in any way and in any space. */
+/* Whether the address is among the vport's addresses or within its prefixes, regardless of address
+ * spaces. `spec` may be NULL. */
 bool spec_covers(const struct vport_spec *spec, const struct dfw_addr *address);
 
 /* Returns the peer's vport. Its name is NULL if there is none. */
 struct policy_vport peer_vport(const struct peer *peer);
 /* Returns the address space of the peer's untagged packets. */
 uint64_t peer_space(const struct peer *peer);
-/* Whether the peer's vport is a host's own. */
+/* Whether the peer's vport filters a host's own traffic rather than a VM's. */
 bool peer_is_host(const struct peer *peer);
 
 /* Returns dfwd's configuration as it is after the change. */

@@ -111,7 +111,8 @@ static void defer_unknown_profile(struct merge *merge, struct vport_spec *spec)
 	strcpy(spec->profile, DEFAULT_PROFILE);
 }
 
-/* A host's own vport that was enforcing needs no second commit-confirm. */
+/* If a vport that protects the host itself was enforcing, the operator need not confirm it
+ * again. */
 static void keep_confirmation(struct vport_spec *spec, const json_t *description)
 {
 	const bool enforced = json_is_true(json_object_get(description, "ready")) &&
@@ -150,7 +151,8 @@ static int update_vport(struct merge *merge, json_t *description)
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	int r;
 
-	/* A hook or a pattern may have made the vport again, with another uuid. */
+	/* A VM manager's hook or a [vports] pattern may have re-created the vport with another
+	 * uuid. */
 	if (!vport)
 		vport = vports_find(vports, json_text_or(description, "name", ""));
 	if (!vport && json_is_true(json_object_get(description, "by_pattern")))
@@ -241,7 +243,7 @@ int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
 
 /* ---- The end --------------------------------------------------------------------------------- */
 
-/* Writes the report, with the further `sentences`. Returns 0 or fail(). */
+/* Ends the recovery, and saves its report with `sentences` appended. Returns 0 or fail(). */
 static int end_recovery(struct vports *vports, const struct string_list *sentences)
 {
 	_cleanup_json_ json_t *now = present_vports(vports);

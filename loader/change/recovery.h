@@ -5,10 +5,11 @@
 #include "api/ops/link.h"
 #include "vport_editor.h"
 
-/* Holds all VMs' vports if the host was restored and has not caught up with its cluster. Call it at
- * the start, before any device is attached or any rule changes. Returns 0 or fail(). */
+/* Blocks all VMs' vports if the host was restored from a backup and has not caught up with its
+ * cluster. Call it at the start, before any device is attached or any rule changes. Returns 0 or
+ * fail(). */
 int recovery_hold_vports(struct vports *vports);
-/* Once a second: ends the hold if the host has left its cluster. */
+/* Called each second. Unblocks those vports if the host has left its cluster. */
 void recovery_tick(struct vports *vports);
 
 /* The requests link-recovery-vports and link-recovery-end of dfwsyncd, see api/ops/link.h. */

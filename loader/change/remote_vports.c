@@ -17,8 +17,8 @@
 #include "uuid.h"
 #include "vport_editor.h"
 
-/* Time for a host with the operator role to record that a new claim duplicates an older one
- * (A7). */
+/* The waiting period of a new remote vport. It gives a host with the operator role time to record
+ * that the vport duplicates an older one's name or address (A7 in docs/sync-design.md). */
 #define FRESH_NS 3000000000ULL
 
 /* ---- From dfwsyncd --------------------------------------------------------------------------- */
@@ -213,7 +213,7 @@ int remote_vports_give(struct vport_editor *editor, struct vport *vport, const c
 int remote_vports_end(struct vport_editor *editor, struct vport *vport,
 		      struct policy_errors *errors)
 {
-	/* A vport that is held for a migration still belongs to another host. */
+	/* A vport that is blocked for a migration still belongs to another host. */
 	if (!(vport->config.flags & DFW_VPORT_HELD))
 		remote_vports_drop(&editor->realised->remote, vport->spec->uuid);
 	return vport_del(editor, vport, errors);

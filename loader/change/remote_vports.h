@@ -18,19 +18,20 @@ struct vport_editor;
 struct vport_spec;
 struct vports;
 
-/* Reads the saved list. If a vport in it is damaged, all addresses are ambiguous until dfwsyncd
- * has sent the whole list. Returns 0 or fail(). */
+/* Reads the saved list of other hosts' vports. If an entry is damaged, the deny rules of every
+ * group apply to every address until dfwsyncd has sent the whole list. Returns 0 or fail(). */
 int remote_vports_open(struct realised *realised);
 
 /* Records which of the recently changed vports have a device. */
 void remote_vports_note_devices(struct vports *vports);
 
-/* Applies the changes that time alone brings. Call it once a second. */
+/* Called each second. Marks vports that have long had no device as stopped, and ends the waiting
+ * period of new remote vports. */
 void remote_vports_tick(struct vport_editor *editor);
 
 /* Serves link-remote-vports: updates the list of other hosts' vports, and the kernel's tables.
- * After a failure the next request tries again. *duplicates gets the result of
- * claims_duplicates(). */
+ * After a failure the next request tries again. *duplicates gets the vports that duplicate
+ * another's name or address, from claims_duplicates(). */
 int remote_vports_set(struct vport_editor *editor, const struct remote_news *news,
 		      json_t **duplicates);
 

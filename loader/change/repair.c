@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Restores dfw's hooks and pins after other software has removed or displaced them. */
+/* Restores dfw's hooks and bpffs pins after other software has removed or displaced them.
+ *
+ * Without tcx, a tc rate limit needs the qdisc that dfw's filters occupy. The device's frames are
+ * then diverted through a helper device, its redirect veth, and are filtered there. */
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
@@ -36,7 +39,9 @@
 #define REPAIR_PAUSE_NS	 1000000000ULL /* between repairs beyond that limit */
 #define ROW_ENDS_NS	 3000000000ULL /* the count resets after this time without a repair */
 
-#define REFUSAL_FILE "rate-limits-refused" /* in the run folder, for the hooks of VM managers */
+/* This file in the run directory tells the hook scripts of VM managers why rate limits cannot
+ * work. */
+#define REFUSAL_FILE "rate-limits-refused"
 
 struct hook_health {
 	uint32_t ifindex;
@@ -45,14 +50,14 @@ struct hook_health {
 	bool contested;	      /* its repairs are being rate-limited, and that was reported */
 	uint32_t repairs;     /* consecutive repairs */
 	uint64_t repaired_ns; /* when the last repair ended */
-	uint64_t tcx; /* hash_tcx() before the last check, if that left nothing to do; else 0 */
+	uint64_t tcx;	    /* hash of the tcx programs at the last clean check; 0 forces a check */
 	uint64_t folder_ns; /* the ctime of the vport's folder of pins */
 	bool folder_whole;  /* the pins were checked again with this ctime unchanged */
 };
 
 /* The device of a vport or of an uplink. */
 struct hooked_device {
-	struct vport *vport; /* NULL: an uplink */
+	struct vport *vport; /* NULL if the device is an uplink */
 	const char *name;
 	uint32_t ifindex;
 	struct hook_owner owner;

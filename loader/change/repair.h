@@ -25,13 +25,14 @@ struct repair {
 
 	struct hook_probe probe;
 	struct mnl_socket *tc;
-	struct mnl_socket *nftables;		   /* NULL with tcx */
+	/* reports nftables changes; NULL with tcx hooks */
+	struct mnl_socket *nftables;
 	struct hook_health *health;		   /* indexed by vport slot; the uplinks follow */
 	size_t next_hook, next_folder, next_whole; /* round-robin indices in the list of vports */
 	bool any_suspect;
-	bool ask_limits;     /* hooks_expect_rate_limits() may have another answer */
-	bool expects_limits; /* the last answer of hooks_expect_rate_limits() */
-	bool filters_gone;   /* tc filters were deleted, perhaps the last that redirected */
+	bool ask_limits;     /* check again whether the host uses tc rate limits */
+	bool expects_limits; /* the result of the last such check */
+	bool filters_gone;   /* tc filters changed: check whether any still redirects frames */
 };
 
 /* Subscribes to changes, and checks all devices. Errors are logged. */
@@ -44,7 +45,8 @@ void repair_tick(struct repair *repair);
 /* Restores the instance's own pins. Checks the uplinks, and one vport round-robin. Call it once a
  * second. */
 void repair_pins(struct repair *repair);
-/* Applies the setting `rate-limits`, and tries redirect veths again if they have failed. */
+/* Applies the setting `rate-limits`. Also retries redirect veths after a failure: these helper
+ * devices carry dfw's filters, so that a VM's device has its qdisc free for a rate limit. */
 void repair_configure(struct repair *repair);
 
 #endif

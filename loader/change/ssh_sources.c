@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds the places from which a policy lets operators log in to the hosts. */
+/* Finds the sources (addresses, prefixes or sets of vports) from which a policy lets operators log
+ * in to the hosts. Each source is represented by a few sample addresses. */
 #include <errno.h>
 
 #include "addr.h"
@@ -14,7 +15,7 @@ _Static_assert(1 << SAMPLE_BITS == SOURCE_SAMPLES, "a prefix has a part for each
 struct source_search {
 	struct proposed_state *state;
 	struct ssh_sources *sources;
-	bool *visited; /* by group index */
+	bool *visited; /* for each group of the policy: whether it was expanded already */
 	enum source_origin origin;
 	bool from_anywhere;
 };

@@ -25,10 +25,10 @@
 #include "api/pins/view_pins.h"
 
 #define MAX_SAMPLES 3
-/* rows from the kernel, plus rows for active flows */
+/* The report's size limit: the differences that the kernel counts, and as many for active flows. */
 #define MAX_ROWS     (2 * DFW_MAX_DIFFERENCES)
 #define MAX_LISTED   10000 /* flows that an answer lists; more are counted */
-#define LOOK_SECONDS 5	   /* between checks for changed vports or groups */
+#define LOOK_SECONDS 5	   /* interval of the check for changed vports or groups */
 
 /* A row of the report. It keeps its own copies of the names, which may outlive their policy or
  * vport. The row and its strings are malloc'd. */
@@ -51,9 +51,9 @@ struct row_list {
 };
 
 static struct staged {
-	struct policy *policy; /* NULL: there is none */
+	struct policy *policy; /* NULL if no policy is staged */
 	struct staged_tables tables;
-	struct dfw_revision revision; /* the active revision when it was compiled */
+	struct dfw_revision revision; /* version of the active tables when `tables` was built */
 	int64_t looked;
 	char staged_at[32];
 	struct row_list rows;
@@ -71,7 +71,7 @@ struct endings {
 	struct arena *arena;
 	struct ending_flows *found;
 	bool counts_in_rows;	 /* also count the flows in the staged policy's report */
-	struct hash_table pairs; /* struct rule_pair, by its key */
+	struct hash_table pairs; /* maps a pair of rules to its struct rule_pair */
 };
 
 static const struct compiled_ruleset *loaded_ruleset(const struct staged_tables *tables,
@@ -298,7 +298,7 @@ static struct row *row_of(const struct realised *realised, const struct dfw_diff
 
 /* An active and a staged rule that disagree at a vport. */
 struct rule_pair {
-	struct dfw_difference_key key; /* without peer and service */
+	struct dfw_difference_key key; /* its peer and service fields are zero */
 	size_t nr_rows;		       /* report rows added for this pair's flows */
 };
 
@@ -492,7 +492,7 @@ static int staged_policy_set(struct realised *realised, const json_t *bundle,
 /* The policy that waits until all hosts have it. Meanwhile other policies are refused. */
 static struct {
 	int64_t sender;
-	json_t *bundle; /* NULL: there is none */
+	json_t *bundle; /* the policy's files; NULL if no policy is waiting */
 	uint64_t arrived_ns;
 } proposed;
 
@@ -633,8 +633,8 @@ static void report_row(struct arena *arena, const struct row *row,
 	*list_push(arena, list) = difference;
 }
 
-/* Returns the names of the vports that would get other settings. No packet shows their effect,
- * which may be monitor mode. */
+/* Returns the names of the vports whose profile the staged policy would change. Comparing verdicts
+ * does not reveal such a change, even one to monitor mode. */
 static struct string_list staged_profiles(struct arena *arena, const struct vports *vports)
 {
 	struct string_list names = {};

@@ -17,10 +17,11 @@ struct realised;
 
 extern const struct listener listener_staged_policy; /* its context is a struct realised */
 
-/* Keeps a policy until staged_policy_finish(). -EBUSY: another sender's policy is waiting. */
+/* The first phase of staging on all hosts: stores the policy until staged_policy_finish(). Returns
+ * -EBUSY if another request's policy is waiting. */
 int staged_policy_prepare(const struct stage_proposal *proposal);
-/* Stages the sender's policy in place of any previous one, or forgets it. Policy errors return
- * -EINVAL and fill *errors. */
+/* The second phase: stages the stored policy in place of any previous one, or discards it, as
+ * `decision` says. Policy errors return -EINVAL and fill *errors. */
 int staged_policy_finish(struct realised *realised, const struct stage_decision *decision,
 			 struct policy_errors *errors);
 /* Fills the zeroed *report for this host, unsorted. -EINVAL: there is no staged policy. */

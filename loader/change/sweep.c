@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Removes expired flows and tombstones from the kernel, a few vports at a time. */
+/* Removes expired flows from the kernel, a few vports at a time. Also removes old tombstones, the
+ * records that keep a killed flow from coming back. */
 #include <bpf/bpf.h>
 
 #include <dfw/tombstone.h>

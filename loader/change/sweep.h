@@ -11,9 +11,9 @@ struct sweep {
 	const struct object *object;
 	const struct vports *vports;
 
-	size_t next;		/* index in the list of vports */
+	size_t next;		/* the position of the next vport to sweep */
 	uint64_t due_ns;	/* when the next sweep is due */
-	uint64_t tombstones_ns; /* when `tombstones` was swept last */
+	uint64_t tombstones_ns; /* when the records of killed flows were last swept */
 };
 
 /* Removes expired flows, from a few vports per call, so that each vport is swept once per

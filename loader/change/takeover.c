@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Upgrades under traffic from a build with another map layout, and copies its flows. */
+/* Upgrades under traffic from a build with another map layout. The new datapath ("ours") runs
+ * beside the previous one ("theirs") until the flows are copied, and then takes over. */
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -129,10 +130,10 @@ struct flow_list {
 	size_t nr;
 	size_t capacity;
 	uint32_t before_cs; /* the new datapath has tracked all flows since this time */
-	bool half_open;	    /* the table that is being read */
+	bool half_open;	    /* the table being read is that of half-open flows */
 };
 
-/* A batch of entries in the map `exchange`, for the program of that name. */
+/* A batch of flows in the map `exchange`, which a BPF program writes into a vport's flow table. */
 struct carrying {
 	const struct object *object;
 	struct dfw_exchange *cells;
@@ -354,7 +355,8 @@ static void carry_hits(struct takeover *takeover, const struct vport *vport,
 		log_errno(r, "vport %s: the hits of its rules start from 0 again", name);
 }
 
-/* Time for the rest of datagrams whose first fragment passed before we knew their flow. */
+/* How long to wait for the remaining fragments of datagrams whose first fragment passed before the
+ * new datapath had their flow. */
 #define FRAGMENTS_UNDER_WAY_US 20000
 
 static int carry_all(struct takeover *takeover)

@@ -24,7 +24,8 @@ int takeover_hold(struct takeover *takeover);
 /* Call it before attaching a vport. Both datapaths run on its device only if the previous one is
  * attached there. */
 int takeover_meet(const struct vports *vports, struct vport *vport, uint32_t ifindex);
-/* Call it after the policy is realised. Our datapath takes over. */
+/* Call it once the policy is in the new maps. Copies the flows, and switches to the new
+ * datapath. */
 int takeover_finish(struct takeover *takeover);
 /* Call it after object_close(). Rolls the upgrade back if the new datapath has not taken over
  * yet. */

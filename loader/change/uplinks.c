@@ -113,8 +113,8 @@ static int attach_uplink(struct uplinks *uplinks, struct uplink *uplink, uint32_
 	return r;
 }
 
-/* Attaches an uplink, and saves whether it stripped VLAN tags, so that a later dfwd can restore
- * that. */
+/* Attaches an uplink. Saves whether its NIC had VLAN tag stripping on, so that a later dfwd can
+ * restore that setting. */
 static void attach_and_note(struct uplinks *uplinks, struct uplink *uplink, uint32_t ifindex)
 {
 	bool strips = uplink->strips;

@@ -15,7 +15,7 @@ struct uplinks {
 	struct events *events;
 	struct bridges *bridges;
 
-	struct uplink *list[DFW_MAX_UPLINKS]; /* by their numbers */
+	struct uplink *list[DFW_MAX_UPLINKS]; /* indexed by uplink number; NULL: unused */
 };
 
 /* Each change is all or nothing in the kernel, in the list and on disk. -EINVAL and -EEXIST mean

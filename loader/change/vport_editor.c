@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Adds, changes and deletes vports, atomically in the kernel, in memory and on disk. */
+/* Adds, changes and deletes vports, atomically in the kernel, in memory and on disk.
+ *
+ * A spec is a vport's settings. A pattern is a [vports] section of the configuration, which gives
+ * each device with a matching name a vport automatically. */
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>
@@ -47,7 +50,8 @@ static int unlearn(const struct vports *vports, struct wanted *wanted,
 	return 0;
 }
 
-/* Gives the vport another spec, or with NULL removes it. */
+/* Prepares the table update that gives the vport another spec, or with NULL removes it. Also begins
+ * the database transaction. */
 static int prepare_change(struct realised *realised, struct vport *changed,
 			  const struct vport_spec *spec, struct revision **revision,
 			  struct db_transaction *transaction, struct policy_errors *errors)
@@ -81,7 +85,8 @@ static bool defines_profile(const struct policy *policy, const char *name)
 	return profile_complete(policy, name, &profile) == 0;
 }
 
-/* The policy to which a commit-confirm returns cannot be compiled if it lacks a vport's profile. */
+/* While a policy awaits confirmation, refuses a profile that the previous policy lacks, since a
+ * revert to that policy would not compile. */
 static int check_fallback_profile(const struct realised *realised, const struct vport_spec *spec)
 {
 	const struct vport *vport = vports_find(realised->vports, spec->name);
@@ -172,7 +177,7 @@ static void unmake_vports(struct vports *vports, struct new_vport *new, size_t n
 	}
 }
 
-/* Creates all the vports or none, and enforces their devices. They still deny everything. */
+/* Creates all the vports or none, and attaches to their devices. They still deny everything. */
 static int make_vports(struct vport_editor *editor, struct new_vport *new, size_t nr,
 		       struct revision *revision)
 {
@@ -247,8 +252,8 @@ bool vport_forget_migrated(struct vport_editor *editor, const char *name,
 	return any;
 }
 
-/* Removes the vports that dfwd has re-created for a returning VM, if the new vport has their
- * device. The device stays blocked meanwhile (O6). */
+/* Removes the vports that dfwd has re-created for a VM that came back from another host, if the new
+ * vport has their device. The device is blocked meanwhile, so that it is never unfiltered. */
 static int displace_returned(struct vport_editor *editor, const struct vport_spec *spec,
 			     struct policy_errors *errors)
 {
@@ -460,7 +465,7 @@ static int spec_by_pattern(const struct vports *vports, const char *device,
 	int r;
 
 	*spec = NULL;
-	/* "*" means the VMs' devices, not the host's own. */
+	/* No pattern, not even "*", applies to a device that carries the host's own traffic. */
 	if (!pattern || device_of_host(vports, device))
 		return 0;
 	if (!made || getrandom(made->uuid, sizeof(made->uuid), 0) < 0)
@@ -504,8 +509,9 @@ void vport_guard_by_pattern(struct vport_editor *editor, const char *device)
 		vports_touch(editor->vports, new.vport, true);
 }
 
-/* Begins or ends a quarantine through the override map, which needs neither new tables nor the
- * disk. The vport keeps the new spec even after an error. */
+/* Begins or ends a quarantine even if new tables cannot be built or the disk fails. It then uses
+ * the override map, whose entries take precedence over the rules. The vport keeps the new spec even
+ * after an error. */
 static int force_quarantine(struct vport_editor *editor, struct vport *vport,
 			    struct vport_spec **spec)
 {
@@ -608,8 +614,8 @@ static bool prepares(struct realised *realised)
 	return r == 0;
 }
 
-/* Whether the vport may be excluded from compiling, so that it drops everything. An active vport is
- * excluded only if a reverted commit-confirm has removed its profile. */
+/* Whether the vport may be excluded from compiling, so that it drops everything. Only a vport from
+ * a pattern may, and an active one only if the policy lacks its profile, as after a revert. */
 static bool may_leave_out(const struct policy *policy, const struct vport *vport)
 {
 	if (!vport->spec->pattern[0])
@@ -683,7 +689,7 @@ void vports_realise_pending(struct realised *realised)
 		if (r == 0 || vports_realise(realised) == 0)
 			return;
 	}
-	/* The next successful rebuild resolves all vports anyway. */
+	/* Forget the pending changes: the next successful rebuild covers all vports anyway. */
 	realised->vports->news.unresolved = (struct slot_set){};
 	json_decref(TAKE_PTR(remote->unresolved));
 }

@@ -24,20 +24,21 @@ struct vport_editor {
 	struct early_block *early_block;
 	int (*block)(struct early_block *early_block, uint32_t ifindex);
 
-	struct cluster_endpoints endpoints; /* as dfwsyncd has last reported them */
+	/* addresses of cluster members and etcd, from dfwsyncd */
+	struct cluster_endpoints endpoints;
 
 	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
 };
 
 /* Takes ownership of the spec and sets *spec to NULL. After an error, *spec may still be set. */
 int vport_add(struct vport_editor *editor, struct vport_spec **spec, struct policy_errors *errors);
-/* Adds all the vports in one revision, or none. They must not conflict with each other. */
+/* Adds all the vports in one atomic update, or none. They must not conflict with each other. */
 int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr,
 	       struct policy_errors *errors);
 int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spec **spec,
 	      struct policy_errors *errors);
-/* For a dry run: checks `spec` as the next one of `vport`, or as a new vport's if that is NULL. It
- * compiles no rules. Returns 0 or fail(). */
+/* For a dry run: checks `spec` as the new settings of `vport`, or of a new vport if that is NULL.
+ * It compiles no rules. Returns 0 or fail(). */
 int vport_try(const struct vport_editor *editor, const struct vport *vport,
 	      const struct vport_spec *spec);
 /* Begins or ends the vport's quarantine. Errors are those of vport_set(). */
@@ -63,8 +64,8 @@ int vport_may_change(const struct vport *vport, const struct vport_spec *spec);
 int vport_must_be_ours(const struct instance *instance, const struct vport *vport);
 
 /* Compiles the active policy for all vports, and writes the differences to the kernel. After a
- * failure, realised_lags() is true, the override map is up to date, and policies_retry() tries
- * again. */
+ * failure the old tables stay and realised_lags() is true. Blocks and quarantines are then enforced
+ * through the override map, until policies_retry() succeeds. */
 int vports_realise(struct realised *realised);
 /* Brings to the kernel the changes of other hosts' vports, and those that vports_touch() has noted.
  * A failure is handled as in vports_realise(). */

@@ -18,15 +18,15 @@
 
 /* The planned change of one vport. */
 struct plan {
-	struct vport_spec *spec; /* NULL: remove the vport */
-	struct vport *vport;	 /* NULL: add a vport */
+	struct vport_spec *spec; /* the new settings; NULL: remove the vport */
+	struct vport *vport;	 /* the existing vport; NULL: add one */
 };
 
 struct plans {
 	struct plan *list;
 	size_t nr;
 	size_t unchanged;
-	struct vport_index *index; /* the index of `list` */
+	struct vport_index *index; /* finds entries of `list` by name, device, MAC or address */
 };
 
 static void plans_free(struct plans *plans)

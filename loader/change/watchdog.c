@@ -20,8 +20,8 @@
 
 #define POLL_MS	     1000
 #define GRACE_MS     2000   /* the time that dfwd gets to revert by itself */
-#define BUSY_US	     100000 /* CPU time per GRACE_MS for which dfwd gets an extension */
-#define GRACE_MAX_MS 30000  /* the limit of all extensions together */
+#define BUSY_US	     100000 /* a dfwd that used this much CPU time gets another GRACE_MS */
+#define GRACE_MAX_MS 30000  /* the longest total wait for a busy dfwd */
 #define MAX_WORDS    32
 #define TICKET_LEN   64
 #define FENCE_SIGNAL SIGUSR2

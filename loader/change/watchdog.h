@@ -30,8 +30,9 @@ void watchdog_init(int argc, char **argv);
 /* Waits while a watchdog is reverting. Call it with dfwd's lock, before the pins are opened. */
 void watchdog_wait_for_revert(const struct instance *instance);
 
-/* Starts a watchdog for a generation that is on disk, and replaces any earlier one of it.
- * `until_ms` is by boot_ms(). Errors are only logged, since dfwd also watches the deadline. */
+/* Starts a watchdog for a saved policy generation, replacing any earlier watchdog for it.
+ * `until_ms` is the deadline in ms since boot. Errors are only logged, since dfwd also watches the
+ * deadline. */
 void watchdog_start(const struct instance *instance, uint32_t generation, uint64_t until_ms);
 
 /* Ends the watchdog of a generation whose unconfirmed policy is no longer in the kernel. */
@@ -41,9 +42,10 @@ void watchdog_cancel(const struct instance *instance, uint32_t generation);
 
 struct watchdog {
 	const struct instance *instance;
-	const char *ticket; /* the value of WATCHDOG_OPTION */
+	/* this watchdog's id, from WATCHDOG_OPTION: GENERATION:DEADLINE:START */
+	const char *ticket;
 	uint32_t generation;
-	bool was_active; /* the kernel has had the generation */
+	bool was_active; /* the generation has been seen active in the kernel */
 	bool fenced;	 /* dfwd hangs, and restarts as soon as it can run */
 	struct snapshot snapshot;
 };

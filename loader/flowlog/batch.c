@@ -6,7 +6,8 @@
 #include "batch.h"
 #include "json.h"
 
-/* peers per vport and service; answered flows with other vports are exempt */
+/* Peers that are listed separately per vport and service. Answered flows with other vports do not
+ * count. */
 #define MAX_PEERS      512
 #define MAX_SERVICES   256 /* services per vport, direction and verdict */
 #define MAX_AGGREGATES (1 << 17)
@@ -66,7 +67,7 @@ void copy_each_vport(struct arena *arena, const struct realised *realised,
 			each(copy_own(arena, realised->vports->list[i]->spec), data);
 }
 
-/* Returns the batch's copy of `spec`, or else of `remote`. */
+/* Returns the batch's copy of a local vport (`spec`) or, if that is NULL, of a remote one. */
 static struct logged_vport *batch_vport(struct batch *batch, const struct vport_spec *spec,
 					const struct remote_vport *remote)
 {
@@ -95,8 +96,9 @@ static bool has_whole_address(const struct policy_vport *vport, const struct dfw
 	return false;
 }
 
-/* Returns a running vport of this host that has the address in `space`, or NULL. It searches the
- * index under `indexed_space`, and sets *stopped if it meets such a vport without a device. */
+/* Returns a running vport of this host that has the address in the address space `space`, or NULL.
+ * `indexed_space` is the key to search under: `space`, or DFW_SPACE_ALL for vports in several
+ * address spaces. Sets *stopped if it meets a matching vport without a device. */
 static const struct vport_spec *find_own_peer(const struct vports *vports, uint64_t indexed_space,
 					      uint64_t space, const struct dfw_addr *address,
 					      const struct vport_spec **stopped)

@@ -14,25 +14,25 @@
  * and clients on the internet cannot displace traffic between VMs. */
 enum aggregate_class {
 	CLASS_UNANSWERED, /* denied, or not answered */
-	CLASS_OUTSIDE,	  /* answered, and the other end is no vport */
+	CLASS_OUTSIDE,	  /* answered, and the peer is not a vport */
 	CLASS_INSIDE,
 	AGGREGATE_CLASSES,
 };
 
 /* Counts what the flow log has missed for one reason. Times are in seconds since 1970. */
 struct loss {
-	int64_t count; /* 0: there is none */
+	int64_t count; /* 0: nothing was missed */
 	int64_t since, until;
 };
 
-#define ANY_PORT (-1) /* in an aggregate of many services */
+#define ANY_PORT (-1) /* the port of an aggregate that sums many ports */
 
 /* The flow log's copy of a vport. The MAC identifies the vport across a rename, and distinguishes
  * it from a later vport with the same name. */
 struct logged_vport {
-	struct policy_vport vport; /* without addresses */
-	char mac[MAC_TEXT_LEN];	   /* "": it has none */
-	const char *host;	   /* NULL: this host */
+	struct policy_vport vport; /* name, tags and networks, but no addresses */
+	char mac[MAC_TEXT_LEN];	   /* its first MAC; empty if it has none */
+	const char *host;	   /* the host that has the vport; NULL: this one */
 	uint8_t uuid[16];
 	int64_t id; /* its row in the database; 0: not known yet */
 };
@@ -63,16 +63,18 @@ struct aggregate {
 		uint8_t protocol;
 		uint8_t verdict;
 		bool answered;
-		uint64_t any_peer; /* 1: `remote` is left out */
+		uint64_t any_peer; /* 1: it sums many peers, and `remote` is zero */
 	} key;
 	struct logged_vport *peer; /* NULL: the peer is not a vport */
 	const char *rule;
-	const char *network; /* "": none */
+	const char *network; /* the name of the VLAN's network, or empty */
 	const char *name;    /* the peer's host name; "": none */
 	struct aggregate_sample sample;
-	int64_t first, last; /* seconds since 1970; 0: it has no flow */
+	int64_t first, last; /* first and last activity, seconds since 1970; 0: no flow yet */
 	int64_t flows, bytes;
-	uint32_t nr_within; /* with `any_peer`: the number of per-peer aggregates that it covers */
+	/* With `any_peer`: how many peers of this service were seen, or with ANY_PORT how many
+	 * services. It serves to limit their number. */
+	uint32_t nr_within;
 	struct aggregate *next;
 	struct aggregate *next_nameless;
 };
@@ -80,7 +82,7 @@ struct aggregate {
 struct batch {
 	struct arena arena;
 	struct hash_table aggregates;
-	struct hash_table vports; /* by uuid */
+	struct hash_table vports; /* maps a uuid to its struct logged_vport */
 	struct aggregate *first;
 	uint64_t salt;
 	int64_t losses[NR_LOSSES];
@@ -90,9 +92,9 @@ struct batch {
 struct sighting {
 	const struct vport *vport;
 	const struct dfw_flow_key *flow;
-	struct aggregate_key key; /* without `salt`, `vport` and the members of `flow` */
+	struct aggregate_key key; /* batch_add() fills in `salt`, `vport`, `remote` and `vlan` */
 	uint16_t fields;
-	const char *name; /* NULL: the server name of key.hello, if any */
+	const char *name; /* the peer's host name; NULL: look it up by key.hello */
 	int64_t first, last, flows, bytes;
 	struct aggregate *
 		*nameless; /* lists the vport's aggregates whose peer still lacks a DNS name */

@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Stores the flow log in SQLite. Each aggregate is stored three times: for its five minutes, its
- * hour and its day. Only the newest periods of each length are kept. Each period has an equal part
- * of the file's size, and each class a share of that. An aggregate without space is folded: into
- * its host name or network prefix, then into one for all peers, then into one for all ports. So no
- * traffic can displace another day's.
- */
+/* Stores the flow log in SQLite. An aggregate sums the flows with the same vport, peer, service,
+ * rule and verdict. It is stored three times: for its five minutes, its hour and its day. Only the
+ * newest periods of each length (span) are kept.
+ *
+ * Each period has an equal part of the file's size, so no traffic can displace another day's. Each
+ * class of traffic (unanswered, with outside peers, between vports) has a share of that part. An
+ * aggregate that does not fit is folded: into its host name or network prefix, then into one for
+ * all peers, then into one for all ports. */
 #include "clock.h"
 #include "database.h"
 #include "db.h"
 #include "file.h"
 
 #define DAY	     86400
-#define SPARED_BYTES (32 << 20) /* left free for the state that enforcement needs */
+#define SPARED_BYTES (32 << 20) /* disk space that is left free for dfwd's other state */
 /* estimated size of a row with B-tree overhead, without its strings */
 #define ROW_BYTES 160
 
@@ -159,7 +160,7 @@ static int64_t store_vport(struct flow_db *database, struct logged_vport *vport)
 
 struct period {
 	int64_t span, start;
-	int64_t used[AGGREGATE_CLASSES]; /* bytes */
+	int64_t used[AGGREGATE_CLASSES]; /* estimated bytes that each traffic class occupies */
 	struct loss losses[NR_LOSSES];
 };
 

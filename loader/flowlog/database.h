@@ -22,7 +22,8 @@ struct flow_db {
 	struct db *db; /* NULL: closed */
 };
 
-/* An aggregate as read from the database. Its strings are valid until the next row is read. */
+/* The sum of similar flows, as read from the database. Its strings are valid until the next row is
+ * read. */
 struct stored_aggregate {
 	int64_t vport, peer; /* ids for flow_db_vport(); `peer` is 0 if it is not a vport */
 	const char *address; /* the peer's address or prefix; "": many peers */
@@ -40,16 +41,17 @@ int flow_db_open(struct flow_db *database);
 bool flow_db_is_damaged(const struct flow_db *database);
 /* Closes the file. A damaged one is put aside, so that the next one begins empty. */
 void flow_db_close(struct flow_db *database);
-/* Stores the batch, the losses and the scan position `marks` in one transaction. If `marks` is
- * NULL, the saved position stays. With `expires`, it also removes a period that is too old. */
+/* Stores the batch of flows, the counts of missed ones (`losses`) and the position of the flow
+ * table scan (`marks`) in one transaction. If `marks` is NULL, the saved position stays. With
+ * `expires`, it also removes the oldest data if that is past its retention time. */
 int flow_db_write(struct flow_db *database, struct batch *batch,
 		  const struct loss losses[NR_LOSSES], const struct scan_marks *marks,
 		  bool expires);
 /* Returns the scan position that is saved in the database at `path` (malloc'd), or NULL. The
  * position refers to the datapath's counters, so it is deleted instead if the datapath is new. */
 struct scan_marks *flow_db_resume(const char *path, bool new_datapath);
-/* Calls `lost` for the losses in the range of seconds. Then calls `each` for the aggregates with
- * flows in that range, until it returns false. */
+/* Calls `lost` for each record of missed flows between `since` and `until`, in seconds since 1970.
+ * Then calls `each` for the aggregates with flows in that range, until it returns false. */
 int flow_db_read(struct flow_db *database, int64_t since, int64_t until,
 		 void (*lost)(enum flow_log_loss reason, struct loss loss, void *data),
 		 bool (*each)(const struct stored_aggregate *sum, void *data), void *data);

@@ -32,14 +32,14 @@
 
 struct flow_log_query {
 	struct flow_log_request request;
-	struct arena arena; /* of the request */
+	struct arena arena; /* holds the strings and lists of `request` */
 	struct control_call *call;
 	uint64_t asked_ns;
 	bool untrusted;
 	bool in_job;
-	bool replied; /* the helper thread reads it */
+	bool replied; /* once it is set, the helper thread abandons the query */
 	bool done;
-	char *answer; /* NULL: see `error` */
+	char *answer; /* JSON text; NULL if the query has failed with `error` */
 	char error[256];
 };
 
@@ -52,11 +52,12 @@ struct flow_log_job {
 	bool expires;
 	bool stored, wrote;
 	uint64_t began_ns;
-	struct loss losses[NR_LOSSES]; /* losses that are not in the database yet */
-	int64_t fresh[NR_LOSSES];      /* the counts that the job itself has added */
+	/* what the log has missed, not yet recorded in the database */
+	struct loss losses[NR_LOSSES];
+	int64_t fresh[NR_LOSSES]; /* the losses that arose during this job */
 	int64_t batch_began;
 	char trouble[256];
-	struct scan_marks *marks; /* NULL: the batch ends within a scan */
+	struct scan_marks *marks; /* the scan position to save; NULL if a scan is under way */
 	struct cluster_copy cluster;
 	struct flow_log_query *queries[MAX_QUERIES];
 	size_t nr_queries;

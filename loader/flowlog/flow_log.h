@@ -17,15 +17,15 @@
 struct control_call;
 
 struct flow_log {
-	struct scan scan; /* set its `realised`, and zero the rest */
+	struct scan scan; /* the caller sets scan.realised, and zeroes all other members */
 	bool scanning;
 	uint64_t scan_ns;  /* when the next scan is due; while `scanning`, when it began */
 	uint64_t write_ns; /* when the next write is due */
 	uint64_t expire_ns;
 	int64_t credit_ns; /* unused scanning time that later ticks may spend */
-	/* Seconds since 1970. */
+	/* The next three are in seconds since 1970. */
 	int64_t batch_began;
-	int64_t written; /* the last write, or else the start */
+	int64_t written; /* the time of the last write, or else of dfwd's start */
 	int64_t off_at;	 /* the last tick while the flow log is switched off, else 0 */
 	uint64_t events_lost;
 	struct loss unstored[NR_LOSSES];
@@ -46,8 +46,9 @@ void flow_log_tick(struct flow_log *log);
 bool flow_log_hurry(struct flow_log *log);
 /* Returns the flow log's part of dfwd's status, in the arena. */
 struct flow_log_status flow_log_status(const struct flow_log *log, struct arena *arena);
-/* Queues a query, and takes *call, which flow_log_send_replies() ends. `untrusted`: it is from a
- * host that is no operator. Returns 0, or fail() and leaves *call. */
+/* Queues a query, and takes ownership of *call, which flow_log_send_replies() answers later.
+ * `untrusted`: the query is from a host without the operator role. Returns 0, or fail() and leaves
+ * *call to the caller. */
 int flow_log_ask(struct flow_log *log, const struct flow_log_request *request, bool untrusted,
 		 struct control_call **call);
 /* Answers the queries that are done, or have timed out. */

@@ -103,9 +103,9 @@ struct answering {
 	const struct flow_log_arguments *query;
 	const bool *abandoned;
 	struct arena arena;
-	const char *by; /* "sum_by" of the query, with the tag key that was chosen */
+	const char *by; /* how vports are grouped: "vport", "group" or "tag:KEY" */
 	bool replays;	/* a dry run asks for sample packets */
-	int protocol;	/* negative: any */
+	int protocol;	/* the IP protocol to select; negative: any */
 	struct policy_prefix prefix;
 	struct hash_table chosen, texts, labels, vports, outsiders, lines;
 	LIST_OF(struct policy_member) members;
@@ -142,8 +142,8 @@ static struct end_label *label_of(struct answering *a, enum traffic_end_kind kin
 	return table_add_name(&a->arena, &a->labels, key, label);
 }
 
-/* Returns the name of the policy's first group that holds the query, or NULL. With `among`, only
- * the groups of these names count. */
+/* Returns the name of the policy's first group that contains the vport or address in `query`, or
+ * NULL. With `among`, only the groups of these names count. */
 static const char *first_group(const struct answering *a, const struct group_query *query,
 			       const struct hash_table *among)
 {
@@ -294,8 +294,8 @@ static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 	}
 	known->recreated = now && memcmp(now->uuid, stored->uuid, sizeof(now->uuid)) != 0;
 	known->chosen = known->label->chosen || table_find_name(&a->chosen, vport->name);
-	/* A rule for a chosen group covers all its vports, also those that are summed under an
-	 * earlier group. */
+	/* A group that the query names selects all its vports, even those that are listed under
+	 * another group. */
 	if (known->label->end.kind == END_KIND_GROUP && a->chosen.nr && !known->chosen)
 		known->chosen = first_group(a, &(struct group_query){.vport = vport}, &a->chosen);
 	known->tagged = a->query->tag && has_tag(vport, a->query->tag);

@@ -10,7 +10,7 @@
 struct cluster_copy {
 	const char *instance;
 	uint32_t generation;
-	struct hash_table by_name, by_mac; /* struct logged_vport */
+	struct hash_table by_name, by_mac; /* both map to struct logged_vport */
 	LIST_OF(const struct policy_vport *) vports;
 	/* The members that small groups got at run time. */
 	LIST_OF(struct copied_member {
@@ -18,7 +18,7 @@ struct cluster_copy {
 		struct policy_member member;
 	})
 	members;
-	struct policy *policy; /* read at its first use */
+	struct policy *policy; /* the active policy; NULL until a query needs it */
 };
 
 /* Fills in a zeroed copy. dfwd's thread calls this within arena_try(). */
@@ -26,8 +26,8 @@ void cluster_copy_take(struct cluster_copy *copy, struct arena *arena,
 		       const struct realised *realised);
 
 /* Returns the answer as a malloc'd JSON text, or NULL if the memory or the database fails. `losses`
- * are those that the database lacks, and `note` is a sentence for the answer, or "". The work ends
- * early if another thread sets *abandoned. */
+ * are the gaps in the log that the database has not recorded yet. `note` is a warning to include,
+ * or "". The work ends early if another thread sets *abandoned. */
 char *flow_log_answer(struct flow_db *database, struct cluster_copy *cluster,
 		      const struct flow_log_request *request, const struct loss losses[NR_LOSSES],
 		      const char *note, const bool *abandoned);

@@ -14,19 +14,21 @@
 #include "log.h"
 #include "scan.h"
 
-#define CLOCK_LAG_NS 30000000ULL /* the datapath's clock is coarse */
-/* table parts read when a vport leaves; further flows count as unseen */
+#define CLOCK_LAG_NS 30000000ULL /* how far the datapath's coarse clock may be behind ours */
+/* The most batches of flows that are read when a vport is removed. Further flows count as
+ * missed. */
 #define LAST_PARTS     128
 #define MAX_COUNTED    (1U << 18) /* the most slots for the byte counts of a vport's open flows */
 #define MAX_NAME_PARTS 8192
 
-/* The bytes that open flows had at a scan, by a hash of key and start. */
+/* A hash table of each open flow's byte count at one scan, from which the next scan computes
+ * deltas. */
 struct byte_counts {
 	struct byte_count {
-		uint64_t id; /* 0: free */
+		uint64_t id; /* hash of the flow's key and start time; 0: a free slot */
 		uint64_t bytes;
 	} *places;
-	uint32_t capacity; /* a power of two */
+	uint32_t capacity; /* the number of slots, a power of two */
 	uint32_t nr;
 };
 
@@ -37,9 +39,10 @@ struct scanned_vport {
 	uint64_t since_ns; /* flows that began before this time are logged already */
 	bool has_counters;
 	bool rests;		/* it had no device at the last scan, and no new packets */
-	uint32_t devices;	/* the vport's `devices` counter at the last scan */
+	uint32_t devices;	/* vport->devices at the last scan, to notice a new device */
 	uint64_t passed, begun; /* the datapath's counts of packets and flows */
-	int64_t early;		/* flows that were seen, and count in the next scan */
+	/* flows that began after the last scan's cutoff, left for the next */
+	int64_t early;
 	int64_t refused; /* flows that were removed for their server name; they count as drops */
 	struct byte_counts counts;
 	struct aggregate *nameless;
@@ -324,7 +327,7 @@ static int64_t read_new_flows(const struct object *object, struct scanned_vport 
 	return (int64_t)(scanned->begun - before.begun);
 }
 
-/* Returns NULL if the slot has nothing new. */
+/* Begins to scan one vport. Returns NULL if it has no new traffic, or without memory. */
 static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uint64_t until_ns)
 {
 	struct scanned_vport *scanned = scanned_of(scan, slot);
@@ -403,7 +406,8 @@ static void end_vport_scan(struct vport_scan *vport_scan)
 	scanned->nameless = NULL;
 	scanned->counts = vport_scan->counts;
 	scanned->since_ns = vport_scan->until_ns;
-	/* Early flows that began after the counters were read are due in the next scan anyway. */
+	/* Carry the flows that began after this scan's cutoff over to the next scan. Leave out
+	 * those that began after the counters were read, since the next reading includes them. */
 	scanned->early = sooner_of(MAX(open, 0), vport_scan->early);
 	/* With an unchanged packet count, the next scan would skip the vport. */
 	if (vport_scan->early)

@@ -31,7 +31,7 @@ struct scan {
 	uint64_t since_ns; /* the previous dfwd has counted the flows before this time */
 	uint64_t until_ns; /* this scan counts the flows that began before this time */
 	struct vport_scan *vport_scan;
-	uint32_t slot;		  /* DFW_MAX_VPORTS: the scan is over */
+	uint32_t slot;		  /* the current vport's slot; DFW_MAX_VPORTS: the scan is over */
 	struct scan_marks *marks; /* where the previous dfwd stopped scanning, or NULL */
 	struct scanned_vport *vports[DFW_MAX_VPORTS];
 };

@@ -6,19 +6,22 @@
 
 struct db;
 
-/* The resolved conflicts over names and addresses, to be saved in state.db. Only a vport that is
- * restricted by another has an entry. Initialise it with zeros. */
+/* When several vports of a cluster have the same name or address, some of them lose it. These are
+ * the outcomes, to be saved in state.db. Only a vport that is restricted by another has an entry.
+ * Initialise it with zeros. */
 struct conflicts {
 	DICT_OF(struct kept_conflict) by_uuid;
 	struct string_set unsaved; /* the uuids whose changes the database lacks */
-	bool resolved;		   /* all vports have been resolved since dfwd started */
+	/* the conflicts of all vports have been computed since dfwd started */
+	bool resolved;
 };
 
-/* Removes all entries, also the previous dfwd's in `db`, before those of all vports are noted. */
+/* Removes all entries, including those that the previous dfwd left in `db`. Call it before
+ * recording the conflicts of all vports anew. */
 void conflicts_restart(struct conflicts *conflicts, struct db *db);
 void conflicts_remove(struct conflicts *conflicts, const char *uuid);
-/* Replaces the entries of the listed vports. `specs` are the first of them, as for
- * inventory_list(). */
+/* Records the conflicts of the vports in `listing`, replacing their entries. The listing begins
+ * with this host's vports, and `specs` has their definitions in the same order. */
 void conflicts_note(struct conflicts *conflicts, const struct listing *listing,
 		    const struct vport_spec *const *specs);
 /* Counts the vports that have lost a name or an address. */

@@ -63,7 +63,8 @@ static int read_vport_config(const struct drift *drift, const struct vport *vpor
 	return map_get(map, ONLY_KEY, config);
 }
 
-/* `r` is the result of the read. A missing map counts as a difference. */
+/* Sets *differ if the hashes differ, and adds them to the overall hashes. `r` is the result of
+ * reading the map; a missing map counts as a difference. */
 static int compare_hashes(struct drift *drift, int r, uint64_t found, uint64_t wanted, bool *differ)
 {
 	if (r < 0 && r != -ENOENT)
@@ -131,8 +132,8 @@ static int compare_vport_rows(struct drift *drift, const struct vport *vport,
 	return r;
 }
 
-/* Compares the tables that all vports share. Also checks that their incrementally updated vports
- * equal the result of resolving all vports from scratch. */
+/* Compares the address and service tables, which all vports share. Also checks that dfwd's
+ * incrementally updated list of vports equals one computed from scratch. */
 static int compare_tables(struct drift *drift)
 {
 	const struct live *live = &drift->realised->live;

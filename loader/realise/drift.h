@@ -6,14 +6,12 @@
 
 struct realised;
 
-/*
- * Reads the kernel's tables back and compares them with the active policy: each vport's rules and
- * rows, and the classes of addresses and services.
+/* Reads the kernel's tables back and compares them with the active policy: each vport's rules and
+ * rule bitmaps, and the lookup tables for addresses and services.
  *
- * Hashes of two hosts are not comparable, since their vports differ. Rows and classes are compared
- * only while dfwd knows the active tables (<live.h>), that is, until a write to them fails. Errors
- * are logged.
- */
+ * Hashes of two hosts are not comparable, since their vports differ. Bitmaps and lookup tables are
+ * compared only while dfwd has its copy of the active tables (<live.h>), that is, until a write to
+ * them fails. Errors are logged. */
 int drift_check(struct realised *realised, struct arena *arena, struct host_drift *result);
 
 /* Differences, and the memory that they live in. */

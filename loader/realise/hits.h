@@ -11,7 +11,7 @@
  * The map must be idle: call this an RCU grace period after the switch to the new revision. */
 int hits_fold(const struct object *object, const struct vport *vport, int previous_hits,
 	      const struct dfw_rule_total_key *rules, uint32_t hits_count);
-/* Adds the counts of another build's rule_totals to the vport's. Errors are logged. */
+/* During an upgrade, adds the old datapath's rule_totals to the vport's. Errors are logged. */
 int hits_fold_totals(const struct object *object, const struct vport *vport, int previous_totals);
 
 #endif

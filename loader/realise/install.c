@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Installs a revision in the inactive set of maps (bank). No packet sees it until the banks
- * flip. */
+/* Installs a revision, which is the policy compiled for the present vports, in the inactive one of
+ * two sets of maps (banks). No packet sees it until the banks are switched. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -65,8 +65,8 @@ static bool take_index(bool *used, uint32_t nr, uint32_t *index)
 	return true;
 }
 
-/* Returns the serial for a new rule set. Once serials run out, returns 0: its decisions are not
- * cached. */
+/* Returns a new rule set's serial number, under which the datapath caches its verdicts. Once the
+ * numbers run out, returns 0, which turns caching off for that rule set. */
 static uint32_t next_serial(struct realised *realised)
 {
 	if (realised->serial < UINT32_MAX)
@@ -118,8 +118,8 @@ static int find_tables(struct revision *revision)
 	return 0;
 }
 
-/* Gives a new serial to a rule set that we know only from the kernel. Its cached decisions may name
- * classes that are gone, and whose numbers will be reused. */
+/* Invalidates the cached verdicts of a rule set inherited from the previous dfwd, by giving it a
+ * new serial number. They may refer to address classes whose numbers will be reused. */
 static int renew_ruleset(struct revision *revision, uint32_t index)
 {
 	int r = ruleset_renew(revision->realised->object, index, next_serial(revision->realised));

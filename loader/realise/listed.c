@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Maintains the kernel's hash of the single addresses that groups get at run time. */
+/* Maintains the kernel's hash map of the single addresses that were added to groups at run time. An
+ * address's value is its class: a number for the set of groups that contain it, or 0 for none. */
 #include <errno.h>
 
 #include <bpf/bpf.h>

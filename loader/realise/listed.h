@@ -5,19 +5,21 @@
 #include "loader/kernel/object.h"
 #include "policy/address_list.h"
 
-/*
- * The address list in the kernel: the hash at DFW_LISTED of addr_exact, see <dfw/ruleset.h>. It has
- * an element for each item of `list.now`. No element is ever removed or replaced, since the kernel
- * would reuse its memory while a packet reads it. An address that leaves its last group gets class
- * 0. A new hash replaces one that is full, or that has mostly such tombstones.
+/* The single addresses that were added to groups at run time, in the kernel: the hash map at
+ * DFW_LISTED of addr_exact, see <dfw/ruleset.h>. It maps each address of `list.now` to its class, a
+ * number that stands for the set of groups that contain the address. `list.next` is the planned
+ * change.
  *
- * Functions return 0 or a negative errno, and log errors.
- */
+ * No element is ever removed or replaced, since the kernel would reuse its memory while a packet
+ * reads it. An address that leaves its last group gets class 0. A new hash replaces one that is
+ * full, or that has mostly such tombstones.
+ *
+ * Functions return 0 or a negative errno, and log errors. */
 struct listed {
 	struct address_list list;
 	bool stale;	 /* the kernel may not have `list.now` */
-	int map;	 /* valid if `capacity` is not 0 */
-	size_t capacity; /* 0: there is no hash */
+	int map;	 /* the hash map's descriptor; valid if `capacity` is not 0 */
+	size_t capacity; /* the hash map's max_entries; 0: there is no map */
 };
 
 /* Frees dfwd's copy. The kernel keeps its hash. */

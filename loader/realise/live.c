@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Updates the active tables in place when only group memberships change. */
+/* Updates the active tables in place when only group memberships change. The tables map each
+ * address to a class: a number shared by the addresses that match the same rules. */
 #include <sys/param.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -15,7 +16,7 @@
 #include "clock.h"
 
 #define MANY_TOMBSTONES 4096
-#define MAX_REMOVED	16384 /* per call of live_tidy */
+#define MAX_REMOVED	16384 /* the most addresses that one call of live_tidy() removes */
 
 /* ---- The active tables ----------------------------------------------------------------------- */
 
@@ -190,7 +191,8 @@ static void undo_v4(const struct live *live, const struct v4_changes *changes)
 		store_v4(live, &changes->items[i - 1], changes->items[i - 1].previous);
 }
 
-/* An existing element is never replaced: see struct dfw_reclass_request in <dfw/maps.h>. */
+/* Whether the change only gives an existing hash element another class. It is then written in
+ * place: if the element were replaced, the kernel could reuse it while a packet reads it. */
 static bool is_reclassed(const struct address_change *change)
 {
 	return change->prefix_bits == DFW_ADDR_BITS && change->listed && change->was_listed;

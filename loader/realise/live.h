@@ -16,18 +16,22 @@
 struct revision;
 
 struct live {
-	struct compiled *compiled; /* NULL: not known */
+	struct compiled *compiled; /* dfwd's copy of the active tables; NULL: there is none */
 	uint32_t tables;
 	uint32_t *rulesets;    /* the kernel's index of each compiled rule set */
 	struct row_maps *maps; /* the maps of each compiled rule set */
-	int exact;	       /* fds, -1: not open */
+	/* this and the next two: descriptors of the address maps; -1: not open */
+	int exact;
 	int prefix;
 	int spaces;
-	uint64_t services;			  /* hash of the service classes */
-	struct dfw_v4_node *v4;			  /* mapped; NULL: not open */
-	struct effective_vports effective_vports; /* the vports as the tables have them */
-	bool resolved;	     /* `effective_vports` is known; a host without vports has no tables */
-	bool touched;	     /* changed in place since they were installed */
+	/* hash of the protocol and port table, to detect drift */
+	uint64_t services;
+	/* the kernel's IPv4 trie, through mmap(); NULL: not mapped */
+	struct dfw_v4_node *v4;
+	/* The vports, with the names and addresses that they have in the active tables. */
+	struct effective_vports effective_vports;
+	bool resolved;	     /* `effective_vports` is valid, which it can be even without tables */
+	bool touched;	     /* the tables were changed in place after their installation */
 	uint64_t changed_ns; /* time of the last change */
 };
 
@@ -42,8 +46,9 @@ bool live_same_tables(const struct live *live, const struct compiled *compiled);
 int live_find_ruleset(const struct live *live, const struct compiled_ruleset *ruleset, size_t near,
 		      uint32_t *index, struct row_maps *maps);
 
-/* After -ENOSPC or -ENOTSUP, the caller must compile and install. *changed: address entries were
- * written, so flows must be decided again. */
+/* These three change the active tables in place. After -ENOSPC or -ENOTSUP, the caller must compile
+ * and install new ones. *changed is set if address entries were written, so that flows must be
+ * checked against the rules again. */
 int live_change_members(struct live *live, const struct object *object,
 			const struct policy_member *members, size_t nr, bool in, bool *changed);
 int live_follow_list(struct live *live, const struct object *object);

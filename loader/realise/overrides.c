@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Writes the overrides that correct the active rule sets while no new ones can be built. */
+/* Writes overrides: entries in a preallocated map that correct the active rules while no new tables
+ * can be built. They block an address, quarantine a vport, or withdraw (disable) a rule. */
 #include <errno.h>
 
 #include <bpf/bpf.h>
@@ -249,7 +250,7 @@ int overrides_update(struct realised *realised)
 /* How a rule or a group depends on the members of one group. */
 struct group_use {
 	bool includes;
-	bool excludes; /* through `not` or an exception */
+	bool excludes; /* the group appears under `not`, or as an exception */
 	bool known;
 };
 

@@ -17,12 +17,13 @@
 
 #include "realised.h"
 
-/* Writes the overrides that follow from the wanted state alone: for quarantines, for rules outside
- * their time, and for a short list of blocks. */
+/* Writes the overrides that need no knowledge of earlier changes: for quarantined vports, for timed
+ * rules that do not apply now, and for the blocked addresses if they are few. */
 int overrides_update(struct realised *realised);
 
-/* Enforces that `list` has joined (`in`) or left a group; realised->members must have the change.
- * `name` may include an address space. Joining a group other than the blocks has no effect. */
+/* Enforces that the prefixes in `list` have joined (`in`) or left the group `name`, which may
+ * include an address space. realised->members must already have the change. Joining has an effect
+ * only for the group of blocked addresses. */
 int overrides_change_members(struct realised *realised, const char *name,
 			     const struct prefix_list *list, bool in);
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Compiles a policy for the vports, installs its tables, and switches to them atomically. */
+/* Compiles a policy for the vports, installs its tables, and switches to them atomically. One such
+ * update is a revision, and the switch is its flip. A small change is made in place instead, in the
+ * active tables. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +33,7 @@ static void took(uint64_t *us, uint64_t *since)
  * than a quarter of all. */
 #define FEW_VPORTS 256
 
-/* Frees the results for the vports, but not the list of them. */
+/* Frees what was computed for the revision's vports, but keeps the list in `wanted`. */
 static void revision_clear(struct revision *revision)
 {
 	for (size_t i = 0; revision->installed && i < revision->wanted.nr; i++)
@@ -284,7 +286,8 @@ static int fit(struct revision *revision, enum scope scope)
 	return 0;
 }
 
-/* Takes ownership of `begun`, which is NULL without memory. */
+/* Prepares a change in place if possible, and compiles otherwise. Takes ownership of `begun`, which
+ * is NULL if its allocation failed. */
 static int prepare_revision(struct revision *begun, enum scope scope, struct revision **revision,
 			    struct policy_errors *errors)
 {
@@ -552,8 +555,9 @@ static int install_in_kernel(struct revision *revision)
 	return r;
 }
 
-/* Installs the revision, and repairs a stale address list as the last step. The active tables may
- * not know the list's classes, so those addresses' packets drop until the revision is activated. */
+/* Installs the revision. As the last step, rewrites the map of run-time group members if it is out
+ * of date. The old tables may not understand its new entries, so packets of those addresses are
+ * dropped until the flip. */
 static int install_with_list(struct revision *revision)
 {
 	struct realised *realised = revision->realised;
@@ -675,7 +679,7 @@ static int commit_in_place(struct revision *revision)
 		r = renew_stale_pins(realised);
 	if (r == 0)
 		r = open_new_vports(revision);
-	if (r < 0) /* the tables have a change that the vports lack */
+	if (r < 0) /* the shared tables have changed, but the vports' configs have not */
 		return realised_fail(realised, r);
 	take_specs(revision);
 	if (revision->policy && (changed || revision->changed))

@@ -53,12 +53,13 @@ int revision_prepare(struct realised *realised, const struct policy *policy, uin
 int revision_prepare_rollback(struct realised *realised, const struct policy *policy,
 			      uint32_t generation, struct revision **revision,
 			      struct policy_errors *errors);
-/* Prepares the active policy for a change of vports, and for all changes that were noted since the
- * last revision. Takes `wanted`. */
+/* Prepares the active policy for the change in `wanted`, and for all other changes of vports since
+ * the last revision. Takes ownership of the contents of `wanted`. */
 int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
 			    struct revision **revision, struct policy_errors *errors);
-/* Finds each vport's rules under the active policy. Do not commit the revision. With
- * `only_own`, the vports of other hosts are resolved only if they conflict with this host's. */
+/* Computes each vport's rules under the active policy, to compare them with the kernel's. Do not
+ * commit the revision. With `only_own`, vports of other hosts are considered only if they conflict
+ * with this host's. */
 int revision_prepare_check(struct realised *realised, bool only_own, struct revision **revision,
 			   struct policy_errors *errors);
 

@@ -11,7 +11,8 @@
 #include "loader/state/vports.h"
 #include "api/model/inventory.h"
 
-/* The active state: the active revision in the kernel, and its inputs. */
+/* What the kernel enforces now: the active revision (the policy, compiled for the present vports),
+ * and the inputs from which it was built. */
 struct realised {
 	const struct instance *instance;
 	const struct object *object;
@@ -21,21 +22,22 @@ struct realised {
 
 	struct dfw_revision revision;
 	uint64_t active_since_ns;
-	struct policy *policy; /* NULL: none, every vport denies */
+	struct policy *policy; /* the active policy; if NULL, every vport drops all traffic */
 	struct live live;
-	char failure[512]; /* why the kernel lacks the wanted state; empty: it has that state */
+	char failure[512]; /* why the kernel's tables are out of date; empty if they are current */
 	bool unreadable;   /* there is a saved policy, but `policy` is NULL: it cannot be read */
-	/* A policy whose commit-confirm ended while no dfwd ran. The kernel still has it. */
+	/* A policy whose confirmation deadline passed while no dfwd ran. The kernel still enforces
+	 * it, so it must be rolled back. */
 	struct policy *unconfirmed;
 	struct {
-		bool changed;	 /* overrides were written, but are not in effect yet */
-		bool incomplete; /* a write has failed */
+		bool changed;	 /* corrections to the outdated tables await activation */
+		bool incomplete; /* such a correction could not be written */
 	} overrides;
 	uint32_t serial; /* the serial number of the newest rule set */
 	bool stale_pins; /* some vports' pins still name the previous revision's maps */
 	bool untidy;	 /* the kernel still holds the previous revision's tables */
-	bool listed;	 /* the pin `rules` has this policy */
-	bool unwatched;	 /* an RCU grace period has passed since the previous revision */
+	bool listed;	 /* the pinned map `rules` has the rule texts of this policy */
+	bool unwatched;	 /* no packet still reads the previous revision's maps */
 	/* Changes of groups and vports since the start. */
 	struct {
 		uint64_t in_place;
@@ -44,17 +46,18 @@ struct realised {
 	} changes;
 	int64_t booted;		      /* the wall-clock time of the boot, to detect clock jumps */
 	struct group_members members; /* added to groups at run time */
-	/* a power failure would undo the last changes of members */
+	/* The last changes of `members` are written, but not synced to disk. */
 	bool members_unsynced;
-	bool members_unsaved;		       /* the database lacks a change of members */
-	struct listed lists;		       /* the members that are single addresses */
-	bool trim;			       /* malloc_trim() is due after a long list */
-	char policy_object[POLICY_OBJECT_LEN]; /* the policy's name in the cluster, or "" */
+	bool members_unsaved; /* the database lacks a change of members */
+	struct listed lists;  /* the members that are single addresses */
+	/* a large list of members was processed, so malloc_trim() is due */
+	bool trim;
+	char policy_object[POLICY_OBJECT_LEN]; /* the policy's hash in a cluster, or "" */
 	struct remote_vports remote;
 	struct conflicts conflicts;
 };
 
-/* Whether the kernel lacks the wanted state, because a realisation has failed. */
+/* Whether the kernel's tables are out of date, because an update has failed. */
 static inline bool realised_lags(const struct realised *realised)
 {
 	return realised->failure[0] != '\0';

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* At dfwd's start, takes over the active tables and vports from the pinned maps. */
+/* At dfwd's start, takes over the active tables and vports from the pinned maps. Each vport has a
+ * folder of pins in bpffs, and a slot, which is its index in the maps of maps. Those exist in two
+ * copies (banks), of which one is active. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -32,9 +34,9 @@ int realised_read(struct realised *realised)
 	return 0;
 }
 
-/* The vports that the kernel has, read once for all entries of the list. */
+/* The vports found in the kernel. They are read once, and then matched with those of state.db. */
 struct found {
-	json_t *slots; /* by the vports' names */
+	json_t *slots; /* maps each vport's name to its slot */
 	bool taken[DFW_MAX_VPORTS];
 	bool pin_is_active[DFW_MAX_VPORTS]; /* the pin `config` names the active bank's map */
 	struct dfw_vport_config configs[DFW_MAX_VPORTS];
@@ -165,7 +167,8 @@ static int note_config(struct found *found, uint32_t slot, const struct dfw_vpor
 	return 0;
 }
 
-/* Notes the active config of the folder's slot. -ENOENT: the vport is incomplete. */
+/* Adds the active config of the vport `name` to `found`. -ENOENT: the vport's maps are
+ * incomplete. */
 static int read_folder(const struct realised *realised, const char *name, struct found *found)
 {
 	struct dfw_vport_config config;
@@ -255,7 +258,8 @@ static int restore_existing(struct realised *realised, struct found *found,
 		r = restore_vport(realised, found, *vport);
 	if (r == 0)
 		r = attach_find(realised->vports->hooks, &found->devices, *vport);
-	/* For a held vport, the time at which it was attached was lost in the restart. */
+	/* The vport is blocked for a migration. Check again whether packets may have passed before
+	 * it was attached, since the restart has lost that information. */
 	if (r == 0 && (*vport)->ifindex && (*vport)->config.flags & DFW_VPORT_HELD)
 		(*vport)->late = attach_is_late((*vport)->ifindex);
 	return r;

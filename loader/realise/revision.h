@@ -6,7 +6,9 @@
 #include "realise.h"
 #include "realised.h"
 
-/* The internals of a revision, shared by the files that build one. */
+/* The internals of a revision: one atomic update of the kernel's tables, for a policy and a list of
+ * vports. It is installed in the inactive one of two sets of maps (banks). A small change is made
+ * in place instead, in the active tables. */
 
 /* A vport's state once the revision is active. */
 struct installed_vport {
@@ -15,32 +17,35 @@ struct installed_vport {
 	uint64_t actions[DFW_DIRECTIONS];
 	bool same_config; /* the active config map is reused */
 	bool same_rules;  /* the active `hits` map is reused, with its counts */
-	bool opens;	  /* `config` only lacks DFW_VPORT_READY, which is set in place */
+	/* the vport starts to pass traffic: DFW_VPORT_READY is set as the last step */
+	bool opens;
 };
 
 struct revision {
 	struct realised *realised;
-	const struct policy *policy; /* NULL: none */
+	const struct policy *policy; /* if NULL, every vport drops all traffic */
 	uint32_t generation;
-	bool rollback;	   /* if its tables cannot be built, the override map enforces it */
+	/* a return to an earlier policy, which must work even without new tables */
+	bool rollback;
 	int compile_error; /* why a rollback did not compile: a negative errno, or 0 */
 	/* For an in-place change, the next two members have only the affected vports. */
 	struct wanted wanted;
-	struct resolution resolution; /* empty without a policy */
+	/* The vports' names and addresses once conflicts are resolved; empty without a policy. */
+	struct resolution resolution;
 
 	bool in_place;		    /* the active tables can be changed in place */
-	struct compiled *compiled;  /* NULL: no policy, or in place */
-	struct compiled_vport *fit; /* in place: stands in for the compiler's vports */
+	struct compiled *compiled;  /* the new tables; NULL without a policy, or if `in_place` */
+	struct compiled_vport *fit; /* if `in_place`: the active rule sets that suit each vport */
 	/* These are indexed like `wanted`. */
-	const struct compiled_vport **of_vport; /* a NULL entry: the vport drops everything */
+	const struct compiled_vport **of_vport; /* each vport's rules; NULL: it drops everything */
 	struct installed_vport *installed;
 
-	struct index_use use; /* indices used by the active bank or by this revision */
+	struct index_use use; /* the indices of tables and rule sets that are occupied */
 	uint32_t tables;
 	uint32_t *rulesets;    /* the kernel's index of each compiled rule set */
 	struct row_maps *maps; /* the maps of each compiled rule set */
 	struct outer_batch batch;
-	bool renewed; /* some active rule sets got new serials */
+	bool renewed; /* the cached verdicts of some reused rule sets were invalidated */
 	bool changed;
 	struct took took;
 };
@@ -50,10 +55,10 @@ struct revision {
 const struct compiled *revision_tables(const struct revision *revision);
 /* The profile of wanted.list[index]. */
 const struct dfw_profile *revision_profile(const struct revision *revision, size_t index);
-/* Marks the indices that the active bank and the live tables use. */
+/* Fills `use` with the indices of the tables and rule sets that are in use. */
 int install_find_use(const struct realised *realised, struct index_use *use);
-/* Creates tables or a rule set at a free index, which they set and mark in `use`. A rule set also
- * opens *maps. Errors are logged. */
+/* These create tables or a rule set at a free index, return it in *index, and mark it in `use`.
+ * *maps gets the descriptors of the rule set's maps. Errors are logged. */
 int install_new_tables(const struct object *object, const struct compiled *compiled,
 		       struct index_use *use, struct outer_batch *batch, uint32_t *index);
 int install_new_ruleset(struct realised *realised, const struct compiled_ruleset *ruleset,

@@ -17,7 +17,7 @@
 
 /* These return 0 or an error of <db.h>. After an error, the changes stay noted for the next try. */
 int vports_begin(const struct realised *realised, struct db_transaction *transaction);
-/* `gone` is a listed vport that the change removes, or NULL. */
+/* `gone` is a vport to delete from the database although it is still in dfwd's list, or NULL. */
 int vports_commit(struct realised *realised, struct db_transaction *transaction,
 		  const struct vport *gone);
 int vports_save(struct realised *realised);

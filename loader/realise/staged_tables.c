@@ -247,7 +247,8 @@ int staged_tables_judge(const struct realised *realised, const struct staged_tab
 
 	for (size_t i = 0; i < realised->vports->nr && r == 0; i++) {
 		judging.vport = realised->vports->list[i];
-		/* A vport that is held for a migration has only copies of another host's flows. */
+		/* A vport that is blocked for a migration has only copies of another host's
+		 * flows. */
 		if (!tables->of_slot[judging.vport->slot] ||
 		    judging.vport->config.flags & DFW_VPORT_HELD)
 			continue;

@@ -46,7 +46,8 @@ int staged_tables_judge(const struct realised *realised, const struct staged_tab
 				     const struct view_flow *flow, union dfw_judge_verdict verdict),
 			void *data);
 
-/* Forgets the differences of one vport, or all if `slot` is NULL. */
+/* Clears the recorded cases in which the staged policy's verdict differed from the active one's:
+ * for one vport, or for all if `slot` is NULL. */
 int staged_tables_forget(const struct object *object, const uint16_t *slot);
 
 #endif

@@ -16,10 +16,10 @@ struct cluster_link {
 	struct sync_link link;
 	uint64_t connections; /* counts connections: a request's id is valid only within one */
 	uint64_t retry_ns;    /* when to try to connect again */
-	/* when the lists are written at the latest; 0: nothing is to be written */
+	/* the deadline for saving changed vports to state.db; 0: nothing is pending */
 	uint64_t save_ns;
-	uint64_t save_retry_ns;	      /* when to write them again after a failure */
-	struct slot_set held;	      /* the vports that may be held for a migration */
+	uint64_t save_retry_ns;	      /* when to retry after a failed save */
+	struct slot_set held;	      /* vports that may be migrating, which postpones saving */
 	struct audit_backlog audited; /* audit entries that dfwsyncd has not got yet */
 	bool watches_capacity;	      /* messages are queued until the socket is writable */
 	bool refused;		      /* a failure to connect has been logged */

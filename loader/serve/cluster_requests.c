@@ -118,7 +118,8 @@ static int await_packets(const struct dfwd_request *request, struct arena *arena
 			 const struct vport_uuid *arguments, struct empty *result)
 {
 	(void)arena, (void)arguments, (void)result;
-	/* Wait for packets in flight by the faster method, since a migrating VM is paused. */
+	/* Wait until the packets inside the datapath have left it. A migrating VM is paused
+	 * meanwhile, so avoid the slower object_grace_period(). */
 	return object_packets_end(&request->d->object);
 }
 DFWD_SERVES(link_vport_quiet, await_packets);

@@ -45,7 +45,7 @@
 #include "api/pins/view_pins.h"
 
 #define MS_NS	      1000000
-#define LEAVE_MS      200 /* how long a last reply has to get out */
+#define LEAVE_MS      200 /* delay before exiting, so that the last reply is sent */
 #define SERVE_AT_ONCE 16  /* requests per iteration of the event loop */
 
 /* ---- audit-add, audit-keep ------------------------------------------------------------------- */
@@ -247,8 +247,9 @@ static void audit_write(void *daemon, const struct audit_entry *entry)
 
 /* ---- Who may ask for what -------------------------------------------------------------------- */
 
-/* dfwsyncd has checked the role of another host. It runs without privileges, so it gets nothing
- * that is meant only for root on this host. */
+/* Decides which operations dfwsyncd may request. It has already checked the role of a requesting
+ * host. But it runs without privileges, so it gets nothing that is meant only for root on this
+ * host. */
 static int admit_on_link(const struct control_call *call)
 {
 	const struct operation *operation = call->operation;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves the queries of the flow log, and the facts by which other hosts' reports are checked. */
+/* Serves the queries of the flow log. Also tells on which host a vport has always run, so that
+ * other hosts' reports about it can be checked. */
 #include "api/ops/flow_log.h"
 #include "dfwd.h"
 #include "request.h"

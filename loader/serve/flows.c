@@ -30,9 +30,9 @@ static int list_one(const struct view_flow *flow, void *data)
 }
 
 #define KILL_TRIES	  5
-#define KILL_TRY_AGAIN_US 200 /* doubled each time; a CPU holds a flow for one packet */
+#define KILL_TRY_AGAIN_US 200 /* doubled each time; a flow is locked only for one packet */
 
-/* Kills the listed flows. Flows that another CPU holds stay in the list. */
+/* Kills the listed flows. Flows that another CPU has locked stay in the list. */
 static int kill_listed(const struct object *object, const struct vport *vport,
 		       struct kill_list *list, uint64_t *killed)
 {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves the operations that change the members which groups get at run time, blocks among them. */
+/* Serves the operations that add and remove group members at run time, including blocked
+ * addresses. */
 #include "api/model/policy_members.h"
 #include "api/ops/group_records.h"
 #include "api/ops/link.h"

@@ -10,7 +10,7 @@
 struct dfwd;
 
 struct reply {
-	json_t *result;		     /* NULL: {} */
+	json_t *result;		     /* NULL is sent as an empty object */
 	struct policy_errors errors; /* the policy's errors */
 	bool untrusted;		     /* the request comes from a host without the operator role */
 	const char *from;	     /* the asking host, by its certificate; NULL: this one */

@@ -24,7 +24,8 @@ struct self_check {
 	struct time_budget drift_time, problems_time;
 };
 
-/* Advances the scan for drift if there is time for it, and returns drift_scan_result(). */
+/* Continues comparing the kernel's tables with the policy, if the time budget allows. Returns the
+ * known differences. */
 struct vport_drift_list self_check_drift(struct self_check *check);
 /* Whether there is time to renew `problems`. */
 bool self_check_is_due(const struct self_check *check);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves dfwd's part of status and doctor: its own facts, its problems, and drift. */
+/* Serves dfwd's part of `dfwctl status` and `doctor`: its state, its problems, and differences
+ * between the kernel's tables and the policy (drift). */
 #include "api/ops/problems.h"
 #include "clock.h"
 #include "dfwd.h"
@@ -63,7 +64,8 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		status->confirm_left_s = commit_confirm_seconds_left(d->policies.store.confirm_ms);
 	if (realised_lags(realised))
 		status->not_realised = realised->failure;
-	/* This also brings the guards up to date, so it comes before they are described. */
+	/* Listing the devices without a vport also updates the rules that block them (guards), so
+	 * do it before reporting those. */
 	r = unguarded_devices(&d->bridge_guard, arena, &status->unguarded);
 	if (r < 0)
 		return r;

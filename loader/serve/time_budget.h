@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 /* Limits one kind of work to a tenth of dfwd's time, after a burst. The costly requests of all
- * hosts that are no operators share one budget. */
+ * hosts without the operator role share one budget. */
 struct time_budget {
 	uint64_t paid_ns; /* when the budget is full again, by CLOCK_MONOTONIC */
 };

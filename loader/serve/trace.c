@@ -26,7 +26,7 @@
 #define MAX_FRAMES 200		   /* per request, so that dfwd stays responsive */
 #define IDLE_NS	   600000000000ULL /* how long unused programs stay loaded */
 
-/* Loaded by the first trace. */
+/* The copy of the datapath's programs. The first trace loads it. */
 static struct dry_run *dry;
 static uint64_t asked_ns;
 
@@ -139,7 +139,7 @@ static void add_rule(struct arena *arena, const struct policy *policy,
 /* What decides the groups of an address: the policy, the vports of all hosts, and the members that
  * were added at run time. */
 struct world {
-	const struct policy *policy; /* NULL: there is none */
+	const struct policy *policy; /* the active policy, or NULL */
 	struct policy_vport *vports;
 	size_t nr;
 	struct policy_member *members;

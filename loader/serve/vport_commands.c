@@ -72,8 +72,8 @@ static int check_guest(const struct edit *edit, const struct vport_spec *spec)
 	return r;
 }
 
-/* A commit-confirm begins if the operator gives a time, or lets an unconfirmed host vport
- * enforce. */
+/* Reads the time within which a host's own vport must be confirmed, or else falls back to monitor
+ * mode. The countdown begins if the operator gives a time, or lets an unconfirmed vport enforce. */
 static int read_confirm_time(struct vport_spec *spec, const struct vport_edit_arguments *arguments)
 {
 	const bool is_unconfirmed_host = spec_is_host(spec) && !spec->host.confirmed;
@@ -149,8 +149,8 @@ static int add_checked_vport(const struct edit *edit, struct vport_spec **spec)
 	return vport_add(&d->editor, spec, edit->errors);
 }
 
-/* Whether an earlier command has added this very vport. One that dfwd has re-created by itself, and
- * still holds, does not count. */
+/* Whether an earlier command has added this very vport. One that dfwd has re-created for a
+ * returning VM, and that still drops all traffic, does not count. */
 static bool is_added_already(const struct dfwd *d, const struct vport_spec *spec)
 {
 	const struct vport *same = vport_equal(&d->vports, spec);
@@ -311,7 +311,7 @@ int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply *reply
 
 /* ---- quarantine and unquarantine ------------------------------------------------------------- */
 
-/* Makes the lockout check for a quarantine: operators may log in to the hosts from this VM. */
+/* Refuses a quarantine that would lock out operators who log in to the hosts from this VM. */
 static int check_quarantine(const struct dfwd *d, const struct vport *vport, bool on)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
@@ -429,7 +429,8 @@ static int delete_vport(const struct dfwd_request *request, struct arena *arena,
 }
 DFWD_SERVES(vport_del, delete_vport);
 
-/* Inspects all devices now, and lists the vports whose frames pass without a verdict. */
+/* Inspects the devices that have changed, and some others in turn. Then lists the vports whose
+ * traffic is known to pass unfiltered. */
 static int find_open_vports(const struct dfwd_request *request, struct arena *arena,
 			    const struct empty *arguments, struct vport_inspection *result)
 {

@@ -8,11 +8,12 @@
 
 #include <jansson.h>
 
-/*
- * The deadline of an unconfirmed policy, stored under "confirm" in its bundle. Each host keeps its
- * own. "boot" and "boot_ms" give it by the boot id and CLOCK_BOOTTIME, which cannot be set. "until"
- * gives the time of day, for use after a reboot.
- */
+/* Commit-confirm: a policy is reverted unless the operator confirms it before a deadline.
+ *
+ * Each host keeps its own deadline, under "confirm" in the policy's bundle (the JSON object with
+ * its files and metadata). "boot" and "boot_ms" give the deadline by the boot id and
+ * CLOCK_BOOTTIME, which cannot be set. "until" gives the wall-clock time, for use after a
+ * reboot. */
 
 /* Milliseconds since boot, including time in suspend. */
 uint64_t boot_ms(void);

@@ -18,7 +18,7 @@
 
 enum section {
 	SECTION_NONE,	/* before the first section */
-	SECTION_FAULTY, /* its header has an error; its settings are skipped */
+	SECTION_FAULTY, /* a section with an invalid header, whose settings are skipped */
 	SECTION_DAEMON,
 	SECTION_VPORTS,
 	SECTION_UPLINKS,
@@ -33,9 +33,9 @@ struct config_reader {
 	enum section section;	       /* the section being read */
 	struct vport_pattern *pattern; /* the current section, if SECTION_VPORTS */
 	struct uplink_spec *uplink;    /* the current section, if SECTION_UPLINKS */
-	json_t *trusted;	       /* the current list, if SECTION_BRIDGES */
+	json_t *trusted;	       /* the section's trusted devices, if SECTION_BRIDGES */
 	unsigned int given; /* a bit for each of settings[] seen in [daemon] or this section */
-	bool failed;	    /* the rest is still read, for its errors */
+	bool failed;	    /* an error was found; reading continues, to report further errors */
 };
 
 __attribute__((format(printf, 3, 4))) static int config_error(struct config_reader *reader,

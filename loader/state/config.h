@@ -17,17 +17,17 @@
 /* Each device whose name matches the pattern gets a vport of that name. */
 struct vport_pattern {
 	char pattern[DEVICE_NAME_LEN];
-	struct vport_spec *template; /* has the profile, tags, VLANs and networks */
+	struct vport_spec *template; /* profile, tags, VLANs and networks for each such vport */
 };
 
 struct config {
-	unsigned int sweep_interval; /* seconds in which each vport is swept once */
+	unsigned int sweep_interval; /* seconds between two sweeps of a vport for expired flows */
 	unsigned int log_limit;	     /* logged verdicts a second; 0: none are logged */
 	/* seconds between two events of a long-lived flow; 0: none */
 	unsigned int flow_interval;
 	unsigned int history_days; /* retention of the flow log; 0 turns it off */
 	unsigned int history_size; /* size limit of the flow log, in MiB */
-	bool clsact;		   /* do not use tcx */
+	bool clsact;		   /* attach through the clsact qdisc, even if the kernel has tcx */
 	enum rate_limits rate_limits;
 	bool fast_path; /* allows the bridge bypass on uplinks that enable it */
 	struct uplink_spec uplinks[DFW_MAX_UPLINKS];
@@ -35,7 +35,9 @@ struct config {
 	struct vport_pattern patterns[CONFIG_PATTERNS];
 	size_t nr_patterns;
 	json_t *management; /* addresses and prefixes that no policy locks out; NULL: none */
-	json_t *bridges;    /* guards and their trusted devices: {"br0": ["eth0"]} */
+	/* The guarded bridges, on which a port without a vport is blocked, each with the devices
+	 * that are exempt: {"br0": ["eth0"]}. */
+	json_t *bridges;
 };
 
 /* Reads the file. A missing file means defaults, unless it is `wanted`. Errors are logged as
@@ -49,10 +51,11 @@ const struct vport_pattern *config_match(const struct config *config, const char
 /* Returns the uplink's section, or NULL. */
 const struct uplink_spec *config_uplink(const struct config *config, const char *name);
 
-/* In `bridges`, this precedes the name of a routed guard. No device has a colon in its name. */
+/* The prefix of a key in `bridges` that comes from a [routed] section, and so names routed devices
+ * instead of a bridge. No device has a colon in its name. */
 #define CONFIG_ROUTED	     "routed:"
 #define CONFIG_ROUTED_ADVICE "is neither a device's name nor a prefix and an asterisk, as tap* is"
-/* Whether a routed guard can have this name: nftables must match the same devices as dfwd. */
+/* Whether a [routed] section can have this name: nftables must match the same devices as dfwd. */
 bool config_routed_valid(const char *name);
 
 #endif

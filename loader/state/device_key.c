@@ -18,7 +18,8 @@ void device_key_set(struct device_key *key, const struct vport_spec *spec)
 		memcpy(key->macs[i], spec->macs[i].bytes, sizeof(key->macs[i]));
 }
 
-/* Counts the MACs of `part` that `key` has, too. Virtual MACs such as VRRP's identify no device. */
+/* Counts the MACs of `part` that `key` has, too. Virtual MACs such as VRRP's identify no device,
+ * and count only if `shared` is set. */
 static size_t common_macs(const struct device_key *key, const struct device_key *part, bool shared)
 {
 	size_t nr = 0;

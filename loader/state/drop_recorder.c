@@ -25,7 +25,7 @@
 
 enum start_up_kind {
 	START_UP_OTHER,
-	START_UP_CALL, /* for routers or servers: MLD, a router solicitation, DHCPv6 */
+	START_UP_CALL, /* multicast to routers or servers: MLD, router solicitation, DHCPv6 */
 	START_UP_SOLICITATION,
 	START_UP_ADVERTISEMENT,
 	START_UP_NAMES, /* mDNS, LLMNR and their like: other UDP to the link's groups */

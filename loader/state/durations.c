@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Ends a rule with `for` on time even if the wall clock is behind or is set back. */
+/* Ends a temporary rule (`for DURATION`) on time, even if the wall clock is behind or is set
+ * back. */
 #include <limits.h>
 
 #include "api/model/state_file.h"
@@ -56,7 +57,7 @@ static const char *deadline_key(const struct policy_rule *rule, char key[KEY_LEN
 	return key;
 }
 
-/* Whether the rule has had its duration, although the clock says that it has not. */
+/* Whether the rule has expired by CLOCK_BOOTTIME, but not yet by the wall clock. */
 static bool is_overdue(const json_t *deadlines, const struct policy_rule *rule, int64_t now)
 {
 	char key[KEY_LEN];

@@ -2,11 +2,10 @@
 #ifndef DFW_LOADER_DURATIONS_H
 #define DFW_LOADER_DURATIONS_H
 
-/*
- * A rule with `for` ends by the clock, at the same time on all hosts. A clock that is behind, or is
- * set back, would let it hold longer. So the rule also ends when this host has enforced it for its
- * duration, by CLOCK_BOOTTIME. A file in the run directory keeps these deadlines across restarts.
- */
+/* A temporary rule (`for DURATION` in the policy) ends by the wall clock, at the same time on all
+ * hosts. A clock that is behind, or is set back, would keep it in force for longer. So the rule
+ * also ends when this host has enforced it for its duration, by CLOCK_BOOTTIME. A file in the run
+ * directory keeps these deadlines across restarts. */
 
 #include <jansson.h>
 
@@ -14,11 +13,11 @@
 #include "policy/policy.h"
 
 struct durations {
-	json_t *deadlines; /* {"RULE START DURATION": by boot_ms()}; NULL: not read yet */
+	json_t *deadlines; /* {"RULE START DURATION": ms since boot}; NULL: not read yet */
 };
 
-/* Selects the policy's rules for the present, as policy_set_time(). A rule that has had its
- * duration gets an earlier start. Returns whether the selection has changed. */
+/* Selects the rules that apply now, as policy_set_time() does. A rule that has been enforced for
+ * its whole duration is backdated, so that it ends. Returns whether the selection has changed. */
 bool durations_select(struct durations *durations, const struct instance *instance,
 		      struct policy *policy);
 /* Called each second with the active policy. Notes the deadlines of its new rules. Returns whether

@@ -34,15 +34,16 @@ struct events {
 
 	struct ring_buffer *ring;
 	const struct listening *listeners; /* ends with an empty entry */
-	struct rule_name *rules;	   /* the active revision's, sorted by id */
+	struct rule_name *rules;	   /* the names of the active rules, sorted by id */
 	size_t nr_rules;
-	struct rule_name *previous_rules; /* the rule names of the previous revision */
+	struct rule_name *previous_rules; /* the names before the last change of rules */
 	size_t nr_previous_rules;
-	struct server_names names; /* open only during a round of events */
-	uint64_t losses;	   /* the datapath's count of lost events at the last tick */
-	unsigned int left;	   /* events that this call of events_consume() may still take */
-	uint32_t heard;		   /* flow events that a listener wants: HEARS(..) | .. */
-	bool heard_reported;	   /* the datapath has the current `heard` */
+	/* Looks up the server names of flows. It is closed after each batch of events. */
+	struct server_names names;
+	uint64_t losses;     /* the datapath's count of lost events at the last tick */
+	unsigned int left;   /* events that this call of events_consume() may still take */
+	uint32_t heard;	     /* a bit for each type of flow event that some listener wants */
+	bool heard_reported; /* the datapath has the current `heard` */
 };
 
 int events_open(struct events *events, const struct listening *listeners);

@@ -260,7 +260,7 @@ bool guest_devices_have(const struct guest_devices *list, const struct link_even
 	for (size_t i = 0; i < list->nr_keys; i++)
 		if (device_key_matches(&list->keys[i], link))
 			return true;
-	/* A device that is unfit for a vport is blocked only if a vport names it. */
+	/* A device of a kind that a vport cannot filter is blocked only if a vport names it. */
 	if (link->unfit)
 		return false;
 	for (size_t i = 0; !link->host && i < CONFIG_PATTERNS; i++)

@@ -4,16 +4,17 @@
 
 #include "vports.h"
 
-/*
- * Says which devices must never be open: those of vports, also of migrated ones, and those that
- * match a pattern. The list has no pointer into dfwd's other data, so another thread can use it. A
- * copy in the run directory serves the next start if state.db is damaged.
- */
+/* Lists the devices that must never pass traffic unfiltered: those of vports, including vports that
+ * have migrated away, and those that match a [vports] pattern of the configuration.
+ *
+ * The list has no pointer into dfwd's other data, so another thread can use it. A copy in the run
+ * directory serves the next start if state.db is damaged. */
 
-/* How the device of one vport is known; see vports_find_owner(). */
+/* Identifies the device of one vport, by its name or by the guest's MACs. */
 struct device_key {
-	char name[DEVICE_NAME_LEN]; /* "": by the MACs alone */
-	bool stable;		    /* the result of spec_names_device() */
+	char name[DEVICE_NAME_LEN]; /* empty: only the MACs identify the device */
+	/* the name alone identifies the device, even a tap with another guest's MAC */
+	bool stable;
 	uint8_t nr_macs;
 	uint8_t macs[DFW_VPORT_MACS][6];
 };
@@ -25,7 +26,8 @@ bool device_keys_meet(const struct device_key *a, const struct device_key *b);
 /* Whether `key` has the device name and all MACs of `part`. */
 bool device_key_covers(const struct device_key *key, const struct device_key *part);
 
-/* Unused names are empty. */
+/* The name patterns of guests' devices, and the uplinks, which are never blocked. Unused entries
+ * are empty strings. */
 struct device_names {
 	char patterns[CONFIG_PATTERNS][DEVICE_NAME_LEN];
 	char uplinks[2 * DFW_MAX_UPLINKS][DEVICE_NAME_LEN];

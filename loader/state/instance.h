@@ -11,13 +11,13 @@
 struct instance {
 	const char *name;
 	const char *config_path;
-	bool config_wanted; /* -c: a missing file is an error */
+	bool config_wanted; /* the file was given with -c, so it must exist */
 	char run_dir[256];
 	char state_dir[256];
 	struct config config;
 	struct db *db; /* state.db; in the commit-confirm watchdog, a copy in memory */
 	bool ready;
-	bool detached; /* enforcement was taken away: nothing is left to be done */
+	bool detached; /* the firewall was removed from the kernel, and dfwd only has to exit */
 };
 
 /* These write the path of one of the instance's files into `path`, and return it. */

@@ -19,14 +19,14 @@
 
 struct vport;
 
-#define HEARS(type) (1U << (type)) /* enum dfw_event_type */
+#define HEARS(type) (1U << (type)) /* the mask bit of an enum dfw_event_type */
 
 /* Callbacks that are NULL are skipped. `part` is the listener's context, from loader/daemon.c. */
 struct listener {
-	uint32_t types;		 /* which events it hears: HEARS(..) | .. */
+	uint32_t types;		 /* the event types that take() receives: HEARS(..) | .. */
 	int (*open)(void *part); /* at the start; an error from fail() ends dfwd */
-	/* Returns the types that it wants now; NULL: all of `types`. The datapath reports the start
-	 * and end of flows only while a listener wants them. */
+	/* Returns the event types that the listener needs at present; if NULL, all of `types`. The
+	 * datapath reports the start and end of flows only while a listener needs them. */
 	uint32_t (*wants)(void);
 	void (*take)(void *part,
 		     const struct event_view *view); /* `view` is valid only during the call. */
@@ -49,7 +49,7 @@ struct drop_recorder {
 	const struct remote_vports *remote;
 };
 
-/* Its context is a struct drop_recorder. */
+/* Records dropped packets for `dfwctl drops`. Its context is a struct drop_recorder. */
 extern const struct listener listener_drop_log;
 
 /* The context of these listeners is the struct instance. */

@@ -10,13 +10,13 @@
 #include "vports.h"
 #include "clock.h"
 
-#define PARTS_AT_ONCE 64 /* parts of FLOW_WALK_PART flows per call */
+#define PARTS_AT_ONCE 64 /* batches of FLOW_WALK_PART flows that are read each second */
 
 /* A round visits the vports by slot, and reports flows that were an interval old when it began. */
 static struct {
 	uint64_t begin_ns; /* when the round began; 0 before the first */
-	uint32_t slot;	   /* DFW_MAX_VPORTS: the round is over */
-	bool walks;	   /* the walk of that vport has begun */
+	uint32_t slot;	   /* the current vport's slot; DFW_MAX_VPORTS: the round is over */
+	bool walks;	   /* `walk` is open on the current vport's flow table */
 	struct flow_walk walk;
 } scan = {.slot = DFW_MAX_VPORTS};
 

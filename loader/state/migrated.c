@@ -20,7 +20,7 @@ struct migrated_vport {
 	char text[];
 };
 
-/* Returns the new end of the list. NULL: no memory. */
+/* Appends a record for the vport, and returns it, or NULL without memory. */
 static struct migrated_vport *append_migrated(struct migrated *migrated,
 					      const struct vport_spec *spec, int64_t number)
 {

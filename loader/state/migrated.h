@@ -6,15 +6,14 @@
 #include "api/model/vport.h"
 #include "db.h"
 
-/*
- * The vports that this host has lost to another one. Their VMs may start here again, so their
- * devices must not be open (O6 in docs/sync-design.md). They are kept in state.db.
- */
+/* The vports that have migrated from this host to another one. Their VMs may start here again, so
+ * their devices must not pass traffic unfiltered (O6 in docs/sync-design.md). The list is kept in
+ * state.db. */
 
 struct migrated_vport;
 struct device_key;
 
-/* Zeroed if there are none. */
+/* A zeroed struct is an empty list. */
 struct migrated {
 	struct migrated_vport **list; /* the oldest first */
 	size_t nr, capacity;
@@ -42,7 +41,7 @@ bool migrated_forget(struct migrated *migrated, const char *name, const struct v
 /* These return the newest matching vport as the JSON text of spec_to_json(), or NULL. */
 const char *migrated_of_device(const struct migrated *migrated, const struct link_event *link);
 const char *migrated_of_uuid(const struct migrated *migrated, const uint8_t uuid[16]);
-/* Returns how the device of vport i of the list is known. */
+/* Returns the name and MACs that identify the device of entry i. */
 const struct device_key *migrated_key(const struct migrated *migrated, size_t i);
 /* Returns vport i of the list as JSON text, if it has the uuid or the device of `spec`. */
 const char *migrated_like(const struct migrated *migrated, size_t i, const struct vport_spec *spec);

@@ -23,16 +23,17 @@ struct policy_store {
 	const struct instance *instance;
 	uint32_t active;   /* the active generation; 0: none */
 	uint32_t prepared; /* the prepared generation; 0: none */
-	uint32_t last;	   /* highest number ever given */
+	uint32_t last;	   /* the highest generation number assigned so far */
 	uint64_t texts;	   /* hash of the active generation's texts; 0: unknown */
-	/* The commit-confirm deadlines of both generations, see commit_confirm.h; 0: none. */
+	/* When the active and the prepared generation are reverted unless confirmed, in ms since
+	 * boot; 0: no confirmation is needed. */
 	uint64_t confirm_ms, prepared_confirm_ms;
 	/* Changes that the kernel has, and that store_flush() must still write. */
 	bool active_unsaved;
 	bool revert_unsaved;
 };
 
-#define POLICY_OBJECT_LEN 65 /* a hash in hex */
+#define POLICY_OBJECT_LEN 65 /* size of the hex hash that identifies a policy in a cluster */
 
 /* Reads which generation is active. `in_kernel` is the one that the kernel enforces, or 0; it wins
  * over the database. */
@@ -49,11 +50,11 @@ int store_prepare(struct policy_store *store, uint32_t number, const json_t *bun
 int store_commit(struct policy_store *store);
 /* Deletes the prepared generation, if there is one. */
 void store_abort(struct policy_store *store);
-/* Writes what `active_unsaved` and `revert_unsaved` stand for, even if the disk is full. */
+/* Records a pending activation or revert in the database, even if the disk is full. */
 int store_flush(struct policy_store *store);
 
-/* Saves an inactive generation of the cluster. If it has lost against a concurrent one, "lost" in
- * the bundle is its previous number, under which it is deleted. */
+/* Saves an inactive generation of the cluster. One that a concurrent apply has superseded is
+ * renumbered: "lost" in the bundle is then its old number, whose record is deleted. */
 int store_save(struct policy_store *store, uint32_t number, const json_t *bundle);
 
 /* Reads a generation; generation_json() lists its keys. Errors are logged, even -ENOENT. */

@@ -19,7 +19,7 @@
 #include "refusal.h"
 
 #define VERIFIER_LOG	 "verifier.log"
-#define LOG_BYTES_MAX	 (1U << 20) /* we keep the end, which has the cause */
+#define LOG_BYTES_MAX	 (1U << 20) /* a longer log is cut to its end, which shows the cause */
 #define PROGRAM_NAME_LEN 32
 
 /* libbpf says "prog 'NAME': BPF program load failed: ...". */

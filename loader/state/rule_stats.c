@@ -14,14 +14,14 @@
 #include "api/pins/view.h"
 #include "api/pins/view_pins.h"
 
-#define ROUND_SECONDS 300 /* to read all vports once */
+#define ROUND_SECONDS 300 /* the period in which the counters of all vports are read once */
 #define MAX_ENTRIES   (2 * (DFW_MAX_RULES + 1))
 
 struct stats_entry {
 	struct dfw_rule_total_key rule;
 	uint8_t action;		  /* the rule's action when these hits were counted; 0: unknown */
 	int64_t since;		  /* when the rule appeared */
-	struct hit_counts gone;	  /* counts that the kernel no longer has */
+	struct hit_counts gone;	  /* hits on removed vports, and from before a reboot */
 	struct hit_counts now;	  /* the kernel's counts in the last round; a reboot clears them */
 	struct hit_counts coming; /* the counts so far in the current round over all vports */
 	bool wanted;		  /* the current policy has the rule */
@@ -145,7 +145,8 @@ static int look_at_total(const void *key, const void *value, void *data)
 	return 0;
 }
 
-/* Uses the vport's pins, since a vport that is being removed is not in the active revision. */
+/* Passes the vport's hit counts to `take`. Opens the maps through their bpffs pins, since a vport
+ * that is being removed is no longer in the active tables. */
 static void look_at_vport(const struct object *object, const struct vport *vport, take_counts *take)
 {
 	struct look look = {.take = take, .now_ns = monotonic_ns(), .now_ms = now_ms()};

@@ -11,11 +11,11 @@
 /* A thread copies the database, because any read of it may wait for a stalled disk. */
 struct snapshot_copier {
 	pthread_t thread;
-	bool running; /* the other members belong to the thread */
+	bool running; /* the thread is not joined yet, and only it may use the members below */
 	const char *directory;
 	struct db *source;
-	int64_t data_version; /* of `source`, when it was last copied */
-	struct db *copy;      /* NULL: there is nothing new */
+	int64_t data_version; /* SQLite's change counter of `source` at the last copy */
+	struct db *copy;      /* the thread's result; NULL if it has made no new copy */
 };
 
 /* A copy in memory of the inputs from which dfwd builds the kernel's tables. Begin with zeros. */

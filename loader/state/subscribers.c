@@ -16,15 +16,15 @@
 #include "listener.h"
 #include "log.h"
 
-#define QUEUE_BYTES (4 << 20) /* per subscriber */
+#define QUEUE_BYTES (4 << 20) /* the send buffer of each subscriber */
 #define ENDS                                                                                      \
 	(HEARS(DFW_EVENT_FLOW_ACTIVE) | HEARS(DFW_EVENT_FLOW_CLOSED) | HEARS(DFW_EVENT_VERDICT) | \
 	 HEARS(DFW_EVENT_DROP))
 #define ALL (ENDS | HEARS(DFW_EVENT_FLOW_NEW) | HEARS(DFW_EVENT_FLOW_CONFIRMED))
 
 struct publisher {
-	const char *file; /* in the run directory */
-	int socket;	  /* nanomsg's */
+	const char *file; /* the socket's name in the run directory */
+	int socket;	  /* a nanomsg PUB socket, or -1 */
 	/* Numbers the events, so that a slow subscriber sees its losses as gaps. */
 	uint64_t sequence;
 };
@@ -39,7 +39,7 @@ static struct publisher all = {"events.sock", -1, 0}, ends = {"exports.sock", -1
 /* The newest events, by sequence number, for other hosts that poll for them. */
 static struct {
 	char *messages[BACKLOG_EVENTS];
-	uint64_t until_ns; /* 0: no host polls */
+	uint64_t until_ns; /* when recording stops unless a host polls again; 0: stopped */
 	uint32_t id;	   /* changes when recording restarts, so that pollers notice the gap */
 } backlog;
 

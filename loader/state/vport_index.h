@@ -17,12 +17,12 @@
  * index is empty. No function allocates memory or fails.
  */
 
-/* The name, the uuid, the device's name and index, the MACs and the addresses. */
+/* The most keys that one vport has: its name, uuid, device name, ifindex, MACs and addresses. */
 #define VPORT_KEYS	    (4 + DFW_VPORT_MACS + DFW_VPORT_ADDRESSES)
 #define VPORT_INDEX_BUCKETS 32768
 
 struct vport_index {
-	uint32_t buckets[VPORT_INDEX_BUCKETS]; /* places in `entries`; 0 ends a chain */
+	uint32_t buckets[VPORT_INDEX_BUCKETS]; /* heads of hash chains in `entries`; 0: empty */
 	struct {
 		uint32_t key;
 		uint32_t next;
@@ -33,7 +33,8 @@ struct vport_index {
 uint32_t key_of_name(const char *name); /* the name of a vport or a device */
 uint32_t key_of_uuid(const uint8_t uuid[16]);
 uint32_t key_of_ifindex(uint32_t ifindex);
-/* A guest and its tap have the same key: see spec_is_tap(). */
+/* Ignores the first byte, the only one in which libvirt makes a tap's MAC differ from its
+ * guest's. */
 uint32_t key_of_mac(const uint8_t mac[6]);
 uint32_t key_of_address(uint64_t space, const struct dfw_addr *address);
 /* A vport's addresses are indexed under its address space, or under DFW_SPACE_ALL if it has

@@ -396,7 +396,8 @@ struct vport_spec *wanted_change(struct wanted_vport *wanted)
 
 /* ---- Switches -------------------------------------------------------------------------------- */
 
-#define ANSWER_NS 3000000000ULL /* time for dfwsyncd to name a new vport's owner */
+/* How long a new vport is blocked while dfwsyncd checks whether another host has it. */
+#define ANSWER_NS 3000000000ULL
 
 /* Writes the vport's flags into its active config in place. The next revision inherits them. */
 int switches_write(const struct object *object, struct vport *vport,
@@ -442,7 +443,8 @@ int switches_hold_restored(const struct vports *vports, struct vport *vport)
 {
 	if (!vports->restored || spec_is_host(vport->spec))
 		return 0;
-	/* Let an operator change the vport while it is held, as after an unannounced migration. */
+	/* Let an operator change the vport while its traffic is blocked, as after an unannounced
+	 * migration. */
 	vport->pulled = true;
 	return switches_set(vports->object, vport, DFW_VPORT_HELD, DFW_VPORT_COPIED);
 }

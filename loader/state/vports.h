@@ -18,25 +18,31 @@
 #include "slot_set.h"
 #include "vport_index.h"
 
-/* The vports of an instance: the list, and their state in the kernel. */
+/* The vports of an instance: the list, and their state in the kernel.
+ *
+ * A vport's spec is its definition: name, device, MACs, addresses and tags. Its slot is its index
+ * in the BPF maps. A revision is one atomic update of the kernel's tables. A held vport passes no
+ * traffic, because its VM is migrating or may be running on another host. */
 
 struct vports {
 	const struct instance *instance;
 	const struct object *object;
 	const struct hooks *hooks;
 	const struct previous *previous;
-	struct uplink *const *uplinks; /* see uplinks_find() */
+	struct uplink *const *uplinks; /* DFW_MAX_UPLINKS entries, NULL where unused */
 
 	struct vport **list; /* sorted by name, so that equal input compiles to equal tables */
 	size_t nr;
 	struct vport *slots[DFW_MAX_VPORTS];
-	struct vport_index index; /* the index of `slots`: see vports_reindex() */
+	struct vport_index index; /* finds a slot by name, uuid, device, MAC or address */
 	uint64_t changes;	  /* counts the changes of `index` */
-	/* The last commit failed. If only its fsync did, it may reappear after a crash, until the
-	 * next commit. */
+	/* The last commit to state.db failed. If only its fsync did, the failed change may reappear
+	 * after a crash, so another commit must follow. */
 	bool commit_failed;
-	struct migrated migrated; /* increment `changes` after changing this */
-	/* {uuid: vport} of the backup, until a restored host has caught up; otherwise NULL. */
+	/* The vports that have migrated away. Increment `changes` after changing this list. */
+	struct migrated migrated;
+	/* After a restore from a backup: the backup's vports by uuid, until the host has caught up
+	 * with the cluster. Otherwise NULL. */
 	json_t *restored;
 	/* The vports whose standby copy of the maps (the inactive bank) may differ from the active
 	 * one. */
@@ -44,9 +50,9 @@ struct vports {
 	/* Work that is deferred until a request has been answered. vports_touch() notes it, and
 	 * cluster_link.c does it at the end of each turn of the loop. */
 	struct {
-		struct slot_set unsent;	    /* changes that dfwsyncd has not been sent yet */
-		struct slot_set unresolved; /* the active tables may lack a change */
-		struct slot_set unsaved;    /* state.db lacks a change */
+		struct slot_set unsent;	    /* changed vports that dfwsyncd has not been sent yet */
+		struct slot_set unresolved; /* changed vports that the kernel's tables may lack */
+		struct slot_set unsaved;    /* changed vports that are not in state.db yet */
 		json_t *gone;		    /* the uuids of removed vports, or NULL */
 		bool all;		    /* dfwsyncd needs the whole list */
 	} news;
@@ -62,7 +68,8 @@ struct vport *vports_find_device(const struct vports *vports, const char *device
 /* Finds the vport of a device. A tap with a guest's MAC belongs to that guest, regardless of its
  * name. Other devices are matched by name. */
 struct vport *vports_find_owner(const struct vports *vports, const struct link_event *link);
-/* Returns the migrated vport that the device belongs to, as migrated_of_device() does. */
+/* If the device belongs to a vport that has migrated away, returns that vport as JSON text;
+ * otherwise NULL. */
 const char *vports_await(const struct vports *vports, const struct link_event *link);
 struct vport *vports_find_ifindex(const struct vports *vports, uint32_t ifindex);
 
@@ -78,7 +85,7 @@ struct vport *vports_find_replaced(const struct vports *vports, const struct vpo
  * Without `except` the spec is a new vport's, and a vport that it would replace is no conflict. */
 int vports_conflict(const struct vports *vports, const struct vport_spec *spec,
 		    const struct vport *except);
-/* Whether a vport has learned an address that the spec claims. */
+/* Whether a vport must give up a learned address, because `spec` has that address. */
 bool vports_must_unlearn(const struct vports *vports, const struct vport_spec *spec);
 
 /* -ENOSPC (logged): the host cannot take that many more vports. */
@@ -105,7 +112,8 @@ void vport_remove(const struct vports *vports, struct vport *vport);
 struct wanted_vport {
 	struct vport *vport; /* for a new vport, may be NULL until the commit */
 	const struct vport_spec *spec;
-	/* Owned until the commit gives it to the vport. If set, `spec` points to it. */
+	/* The changed spec, or NULL. If set, `spec` points to it, and the commit hands it to the
+	 * vport. */
 	struct vport_spec *next;
 };
 
@@ -118,8 +126,8 @@ struct wanted {
 void wanted_free(struct wanted *wanted);
 #define _cleanup_wanted_ _cleanup_(wanted_free)
 
-/* Adds the listed vports that `wanted` lacks, as they are: those in `slots`, or all with NULL.
- * Entries move. Returns 0, or -ENOMEM (logged). */
+/* Adds the existing vports that `wanted` lacks, unchanged: those in `slots`, or all if it is NULL.
+ * Invalidates pointers to entries. Returns 0, or -ENOMEM (logged). */
 int wanted_extend(struct wanted *wanted, const struct vports *vports, const struct slot_set *slots);
 /* Removes the entries that change nothing. */
 void wanted_reduce(struct wanted *wanted);
@@ -145,10 +153,12 @@ int switches_write(const struct object *object, struct vport *vport,
  * with a short timeout. */
 void switches_hold_new(const struct object *object, bool cluster_member, struct vport *vport);
 
-/* Holds a VM's vport if `vports->restored` is set. Returns 0 or fail(). */
+/* After a restore from a backup, holds a VM's vport, since the VM may have moved since the backup
+ * was made. Does nothing at other times. Returns 0 or fail(). */
 int switches_hold_restored(const struct vports *vports, struct vport *vport);
 
-/* Sets DFW_VPORT_SHARED if the spec names a share group, and clears it otherwise. */
+/* Sets DFW_VPORT_SHARED if the spec names a group of vports that share their flows, and clears it
+ * otherwise. */
 int switches_share(const struct object *object, struct vport *vport);
 
 #endif
