@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Runs an operation for a user: checks the role and the arguments, and filters the result. */
+/* Runs an operation for a user: checks the role and the arguments, and redacts the result. An
+ * editor is a tenant, who sees only a scope: some tiers of the policy, and their vports. */
 #include "access.h"
 #include "api/control/audit_log.h"
 #include "api/ops/audit.h"
@@ -153,8 +154,8 @@ static void finish_editors_reply(const struct user_call *call, json_t *reply)
 		json_object_set_new(reply, "result", cut_window(&call->window, result));
 }
 
-/* Returns the type of what an operation passes to the context's `each`: the elements of its list,
- * or else the hosts' blockers of a change of the policy. */
+/* Returns the type of the values that an operation streams to the `each` callback: the elements of
+ * its result list, or else warnings about hosts that may hold up a policy change. */
 static const struct value_type *streamed_type(const struct operation *row)
 {
 	if (operation_returns_array(row))
@@ -162,7 +163,7 @@ static const struct value_type *streamed_type(const struct operation *row)
 	return &type_host_blocker;
 }
 
-/* Implements the context's `each`. */
+/* The streaming callback: redacts one element, and passes it to the caller's own callback. */
 static int pass_element(json_t *element, void *data)
 {
 	_cleanup_json_ json_t *visible = NULL;
@@ -191,7 +192,8 @@ static int pass_element(json_t *element, void *data)
 
 /* ---- The call -------------------------------------------------------------------------------- */
 
-/* Implements policy_view.extract. The policy is read again if a change has lost a race. */
+/* Returns the editor's part of the policy in *view (policy_view.extract). The scope is read again
+ * if someone else has changed the policy meanwhile. */
 static int make_editors_view(void *data, const json_t *saved, json_t **view)
 {
 	struct user_call *call = data;
@@ -205,7 +207,7 @@ static int make_editors_view(void *data, const json_t *saved, json_t **view)
 	return scope_view(&call->scope, view);
 }
 
-/* Implements policy_view.merge. */
+/* Merges the editor's changed part back into the whole policy (policy_view.merge). */
 static int merge_editors_view(void *data, const struct dfw_context *context, const json_t *view,
 			      json_t **whole, const json_t **base)
 {

@@ -2,16 +2,17 @@
 #ifndef DFW_ACCESS_H
 #define DFW_ACCESS_H
 
-/*
- * Users: their logins, and the operations that they may call. Root on a host needs none of this.
- * The caller is a privileged process, and may be a new one for each request. See "Roles of
- * users" in SECURITY.md.
- */
+/* Authenticates the users of the API, and decides which operations they may call. An operator may
+ * call all of them, a viewer only reads, and an editor is a tenant who is limited to a scope: some
+ * tiers of the policy, and their vports. See "Roles of users" in SECURITY.md.
+ *
+ * Root on a host needs none of this. The caller is a privileged process, and may be a new one for
+ * each request. */
 
 #include "api/model/tokens.h"
 #include "api/ops/operation.h"
 
-#define SESSION_TEXT_LEN 96 /* with the NUL; letters, digits and '_' */
+#define SESSION_TEXT_LEN 96 /* buffer size for a session's secret, with the NUL */
 #define SESSION_SECONDS	 (12 * 3600)
 
 /* The credentials of one request. Absent ones are NULL, and the first one present is used. */
@@ -20,7 +21,9 @@ struct credentials {
 	const char *session;	 /* from session_begin() */
 	const void *certificate; /* DER; the client has proved in TLS that it has the key */
 	size_t certificate_bytes;
-	const char *proxy_user; /* it counts only with a certificate of the role "proxy" */
+	/* the user that a reverse proxy has authenticated; ignored unless the certificate has the
+	 * role "proxy" */
+	const char *proxy_user;
 };
 
 #define API_USER_FIELDS(F)                                                  \
@@ -39,10 +42,10 @@ RECORD_DECLARE(api_user, API_USER_FIELDS);
 int access_identify(const char *instance, const struct credentials *credentials,
 		    struct arena *arena, struct api_user *user);
 
-/* Like dfw_call(), in the name of a user from access_identify(). The audit log names the user.
- * An editor gets only the own scope of a result. If the role forbids the call, the status is
- * DFW_WRONG_INPUT and the reply has ERROR_FORBIDDEN. During a stream the caller
- * identifies the user again from time to time. */
+/* Like dfw_call(), on behalf of a user from access_identify(), whom the audit log names. An editor
+ * gets only the part of the result within that editor's scope. If the role forbids the call, the
+ * status is DFW_WRONG_INPUT and the reply has ERROR_FORBIDDEN. During a stream, the caller must
+ * authenticate the user again from time to time. */
 enum dfw_status access_call(const struct dfw_context *context, const struct api_user *user,
 			    const char *name, json_t *arguments, json_t **reply);
 

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the arguments of an editor's call within the editor's scope. The field tables declare which
- * arguments a tenant may give, and which of them name objects. This file adds the checks that a
- * table cannot express. */
+/* Keeps the arguments of an editor's call within the editor's scope. An editor is a tenant; its
+ * scope is the tiers, groups and vports that it manages, and its view is the part of the policy
+ * that it may read.
+ *
+ * The field tables declare which arguments a tenant may give, and which of them name objects. This
+ * file adds the checks that a table cannot express. */
 #include "confine.h"
 #include "addr.h"
 #include "api/ops/audit.h"
@@ -15,7 +18,7 @@
 
 /* limit for a policy revision's comment, which every host stores */
 #define COMMENT_BYTES 1024
-/* limit for a list of vport names: half of a request between hosts */
+/* limit for a list of vport names that is sent to other hosts as a filter */
 #define ENDS_BYTES 16384
 /* quota of run-time members in an editor's groups, since all groups share one limit */
 #define EDITOR_MEMBERS_MAX 32768
@@ -72,8 +75,8 @@ static bool is_within_scope(const struct scope *scope, const struct operation *r
 	return true;
 }
 
-/* Reads a service in the editor's view. The operation reads it in the whole policy, whose errors
- * would suggest hidden names. Returns 0 or fail(). */
+/* Checks a service argument against the editor's view. The operation itself uses the whole policy,
+ * so its error message could suggest other tenants' names. Returns 0 or fail(). */
 static int check_editors_service(const struct scope *scope, const char *text)
 {
 	_cleanup_policy_ struct policy *service = NULL;
@@ -131,7 +134,7 @@ static int check_each_argument(const struct scope *scope, const struct operation
 	return 0;
 }
 
-/* Whether one of the arguments in `keys` names an own vport. */
+/* Whether one of the arguments in `keys` names a vport of the editor. */
 static bool names_own_vport(const struct scope *scope, const char *keys, json_t *arguments)
 {
 	const json_t *value;
@@ -201,7 +204,8 @@ static void confine_listing(const struct scope *scope, struct arena *arena,
 	*arguments->names = own_vport_names(scope, arena);
 }
 
-/* Asks the flow log for the editor's vports, each alone. Sums would include other vports. */
+/* Restricts a flow log query to the editor's vports, and turns off aggregation, since the sums
+ * would include other tenants' vports. */
 static void confine_ends(const struct scope *scope, struct arena *arena,
 			 struct flow_log_arguments *arguments)
 {
@@ -230,7 +234,8 @@ static void confine_author(const struct scope *scope, struct arena *arena,
 	arguments->who = arena_printf(arena, "%s@", scope->user->name);
 }
 
-/* Keeps an editor from using up the members that the operator's blocks need, too. */
+/* Enforces the editor's quota of run-time group members. All groups share one limit, and the
+ * operator must still be able to block addresses. */
 static int check_member_quota(const struct dfw_context *context, const struct scope *scope,
 			      const struct group_add_arguments *arguments)
 {
@@ -260,7 +265,7 @@ static int check_member_quota(const struct dfw_context *context, const struct sc
 	return 0;
 }
 
-/* Applies the rules for the operation's record of arguments, and updates the request. */
+/* Applies the restrictions that are specific to this operation, and rewrites the request. */
 static int narrow_arguments(const struct dfw_context *context, const struct scope *scope,
 			    const struct operation *row, json_t *request)
 {

@@ -4,9 +4,10 @@
 
 #include "scope.h"
 
-/* Refuses an editor's arguments if they reach beyond the scope, and narrows those that would
- * otherwise cover other tenants. The operation must be open to editors, and `arguments` must have
- * passed operation_check(). Returns 0, or fail(), mostly by forbid(). */
+/* Keeps the call of an editor (a tenant) within its scope, the tiers and vports that it manages.
+ * Refuses arguments that reach beyond the scope, and narrows those that would otherwise cover other
+ * tenants. The operation must be open to editors, and `arguments` must have passed
+ * operation_check(). Returns 0, or a negative errno by fail() or forbid(). */
 int confine_arguments(const struct dfw_context *context, const struct scope *scope,
 		      const struct operation *row, json_t *arguments);
 

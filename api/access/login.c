@@ -13,7 +13,8 @@
 #include "api/ops/tokens.h"
 #include "file.h"
 
-/* In the run directory: a browser_session_map by the hash of each secret, the oldest first. */
+/* The file in the run directory that has all sessions, keyed by the hash of their secrets, the
+ * oldest first. */
 #define SESSIONS_FILE	   "sessions.json"
 #define SESSIONS_PER_TOKEN 32
 #define SESSIONS_MAX	   4096
@@ -43,7 +44,8 @@ static int refuse_login(void)
 		    "log in first: the credentials are missing, unknown, expired or revoked");
 }
 
-/* Like tokens_read(), unless this host may have missed a revocation. Never returns -EACCES. */
+/* Reads the tokens, but fails while this host may have missed a revocation. Never returns -EACCES,
+ * which callers take for wrong credentials. */
 static int read_known_tokens(struct login *login, const char *id)
 {
 	int r = tokens_read(login->instance, id, login->arena, &login->known);
@@ -78,7 +80,7 @@ static int accept_token(const struct login *login, const char *id)
 	return 0;
 }
 
-/* `text` should be "dfw_ID_SECRET". */
+/* Logs in with a bearer token, which has the form "dfw_ID_SECRET". */
 static int log_in_by_token(struct login *login, const char *text)
 {
 	const size_t id_at = strlen(TOKEN_PREFIX), secret_at = id_at + TOKEN_ID_LEN + 1;
@@ -124,7 +126,7 @@ static const char *only_token_for(const struct login *login, enum login_method m
 	return found;
 }
 
-/* The certificate of a proxy stands for the user that the proxy names. */
+/* Logs in with a client certificate. That of a reverse proxy logs in the user whom it names. */
 static int log_in_by_certificate(struct login *login, const struct credentials *credentials)
 {
 	int r = read_known_tokens(login, NULL);
@@ -144,7 +146,7 @@ static int log_in_by_certificate(struct login *login, const struct credentials *
 
 /* ---- Sessions -------------------------------------------------------------------------------- */
 
-/* A damaged file ends all sessions. */
+/* Reads all sessions. A damaged file counts as empty, which logs everybody out. */
 static struct browser_session_map read_sessions(const char *instance, struct arena *arena)
 {
 	char path[PATH_MAX];

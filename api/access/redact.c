@@ -26,7 +26,8 @@ static const char *error_for_tenant(const struct scope *scope, struct arena *are
 
 /* ---- Records that a tenant gets only under a condition --------------------------------------- */
 
-/* The name of a deleted vport may since have gone to another tenant. */
+/* Whether this endpoint of a flow is a vport of the tenant. A deleted vport does not count: it may
+ * have been another tenant's, under the same name. */
 static bool is_own_end(const struct scope *scope, const struct traffic_end *end)
 {
 	return end->kind == END_KIND_VPORT && !end->gone && scope_has_vport(scope, end->name);
@@ -64,7 +65,8 @@ static bool is_own_event(const struct scope *scope, const struct event_record *e
 	return event->note && record_equal(event_record, event, &only_note);
 }
 
-/* `author` is "NAME@HOST/TOKEN" for a user of the API. Names need not be unique, but tokens are. */
+/* Whether this user has made the change. `author` is "NAME@HOST/TOKEN" for a user of the API. The
+ * token's id is compared, since names need not be unique. */
 static bool is_own_change(const struct scope *scope, const char *author)
 {
 	const char *slash = strrchr(string_or(author, ""), '/');
@@ -96,7 +98,7 @@ static void anonymise_end(const struct scope *scope, struct traffic_end *end)
 		*end = (struct traffic_end){.kind = END_KIND_OUTSIDE, .name = "other vports"};
 }
 
-/* The full text names the peers, which may be other tenants' vports. */
+/* Removes the peers from the description of a verdict change: they may be other tenants' vports. */
 static void shorten_change_text(struct arena *arena, struct verdict_change *change)
 {
 	change->text = arena_printf(arena, "service %s, with some or all peers", change->service);
@@ -126,13 +128,13 @@ static void rewrite_steps(const struct scope *scope, struct arena *arena, struct
 		frame->steps = trace_steps(arena, hop, frame);
 }
 
-/* An editor's change is logged with the main file of the whole policy. */
+/* Hides the name of the whole policy's main file, with which an editor's change is logged. */
 static void hide_main_file(struct audit_entry *entry)
 {
 	json_object_del(entry->arguments, "main");
 }
 
-/* Replaces a daemon's text, if there is one, since it may name anything. */
+/* Replaces a daemon's error message, if there is one, since it may name other tenants' objects. */
 static void replace_error(const struct scope *scope, struct arena *arena, const char **text,
 			  struct coded_error *error)
 {

@@ -96,7 +96,8 @@ static const struct right rights[] = {
 };
 /* clang-format on */
 
-/* The commands that ask all hosts have their roles in the list of operations. */
+/* Returns the rights for an operation that queries all hosts, or NULL. Such operations declare
+ * their least role in the included list, and not in the table above. */
 static const struct right *right_in_list(const char *operation)
 {
 	static const struct right of_role[] = {

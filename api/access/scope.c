@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds the tiers, groups, services, tags and vports of an editor. */
+/* Computes the scope of an editor (a tenant of the API): its tiers, groups, services, tags and
+ * vports. An object is marked visible if the editor may read and use it. It is marked foreign if
+ * the rest of the policy depends on it, so that the editor must not change it. */
 #include "api/ops/revisions.h"
 #include "api/store/vports.h"
 #include "scope.h"
@@ -264,7 +266,7 @@ int scope_read(struct scope *scope, json_t *saved)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-/* Whether the tier is confined to the vport. The compiler selects in the same way. */
+/* Whether the tier's applied-to selects the vport. The compiler selects in the same way. */
 static bool is_confined_to(const struct tier *tier, const struct vport_query *query)
 {
 	bool in = false, only_negated = true;
@@ -284,10 +286,11 @@ static bool is_confined_to(const struct tier *tier, const struct vport_query *qu
 struct vport_sorting {
 	struct scope *scope;
 	const struct tier **tiers; /* the editor's tiers that have applied-to; NULL-terminated */
-	unsigned char *known;	   /* for struct vport_query */
+	/* caches, for each group, whether the current vport is a member */
+	unsigned char *known;
 };
 
-/* Returns one of the editor's tiers that is confined to the vport, or NULL. */
+/* Returns one of the editor's tiers whose applied-to selects the vport, or NULL. */
 static const struct tier *editors_tier_at(const struct vport_sorting *sorting,
 					  const struct policy_vport *vport)
 {

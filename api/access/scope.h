@@ -2,16 +2,17 @@
 #ifndef DFW_ACCESS_SCOPE_H
 #define DFW_ACCESS_SCOPE_H
 
-/* The tiers, groups, services, tags and vports that an editor sees or may change. "Roles of users"
- * in SECURITY.md gives the rules. */
+/* An editor is a tenant of the API. Its scope is the tiers, groups, services, tags and vports that
+ * it sees or may change. Its view is a policy text with only those parts. A bundle is the JSON that
+ * holds all files of a policy. "Roles of users" in SECURITY.md gives the rules. */
 
 #include "access.h"
 #include "api/model/errors.h"
 #include "api/model/bundle_draft.h"
 #include "hash_table.h"
 
-#define SCOPE_TEXT_MAX (1 << 20) /* bytes of an editor's policy */
-#define OWN_PREFIX     "dfw-"	 /* dfw itself gives these names a meaning */
+#define SCOPE_TEXT_MAX (1 << 20) /* size limit of an editor's policy text, in bytes */
+#define OWN_PREFIX     "dfw-"	 /* prefix of the names that are reserved for dfw itself */
 
 /* The kinds of named objects in a policy. The keys of tags need no declaration. */
 enum scope_kind { SCOPE_GROUP, SCOPE_SERVICE, SCOPE_TIER, SCOPE_TAG_KEY, SCOPE_KINDS };
@@ -21,11 +22,14 @@ ENUM_DECLARE(scope_kind);
 struct scope_object {
 	enum scope_kind kind;
 	const char *name;
-	/* Its declaration, by its kind. All are NULL if the policy only uses it. */
+	/* Its declaration: the pointer that matches `kind` is set. All are NULL if the policy uses
+	 * the object without declaring it. */
 	struct group *group;
 	struct service *service;
 	struct tier *tier;
-	const struct syntax_node *node; /* also NULL for the tier of the rules outside any tier */
+	/* the declaration in the text; NULL if undeclared, or for the implicit tier that holds the
+	 * rules outside any tier */
+	const struct syntax_node *node;
 	bool is_own_tier;
 	bool visible; /* the editor may use it */
 	bool foreign; /* the rest of the policy uses it, so the editor cannot change it */
@@ -34,22 +38,22 @@ struct scope_object {
 struct scope_vport {
 	const char *name;
 	bool own;
-	struct string_map tags; /* of an own vport */
+	struct string_map tags; /* filled in only if the vport is the editor's */
 };
 
 /* Set `user`, zero the rest, and call scope_read(). */
 struct scope {
 	const struct api_user *user;
 	struct arena arena;
-	json_t *saved; /* the generation, as from revisions_base() */
+	json_t *saved; /* the saved policy generation that the scope was computed from */
 	struct policy_draft draft;
 	LIST_OF(struct scope_object *) objects;
 	struct hash_table objects_by_name[SCOPE_KINDS];
 	LIST_OF(struct scope_vport *) vports; /* those that the editor's tiers or networks name */
 	struct db *db;			      /* for looking up the names of all other vports */
 	struct hash_table vports_by_name;
-	/* One of the editor's tiers whose network also has another tenant's trunk, or a host; or
-	 * NULL. */
+	/* A tier of the editor that also applies to a host's own vport, or to a trunk with another
+	 * tenant's network; or NULL. While there is one, the editor cannot change rules. */
 	const struct tier *overlapping_tier;
 };
 
@@ -61,8 +65,8 @@ bool among_words(const char *list, const char *word);
 /* Frees the contents, and keeps `user`. */
 void scope_free(struct scope *scope);
 #define _cleanup_scope_ _cleanup_(scope_free)
-/* Finds the scope in a saved generation, or in a bundle. Replaces the earlier contents. Returns 0,
- * or as bundle_open_draft() with the draft's errors. */
+/* Computes the scope, without its vports, from a saved generation or a bundle. Replaces the earlier
+ * contents. Returns 0, or a negative errno with the parser's errors in scope->draft. */
 int scope_read(struct scope *scope, json_t *saved);
 /* Like scope_read(), for the active policy and with its vports. Returns 0 or fail(). */
 int scope_read_active(struct scope *scope, const char *instance);
@@ -82,7 +86,8 @@ bool scope_owns(const struct scope *scope, enum scope_kind kind, const char *nam
 bool scope_sees(const struct scope *scope, enum scope_kind kind, const char *name);
 /* Whether the vport is the editor's. `name` may be NULL. */
 bool scope_has_vport(const struct scope *scope, const char *name);
-/* Implements audience.may_see for a struct scope. `kind` is an enum reference. */
+/* Whether the editor may see a name in a result (the callback audience.may_see). `data` is the
+ * struct scope, and `kind` an enum reference. */
 bool scope_may_see(const void *data, int kind, const char *name);
 
 /* ---- scope_text.c ---------------------------------------------------------------------------- */

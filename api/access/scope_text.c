@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Extracts an editor's view of the policy, and merges an edited view back into the policy's
- * files. */
+/* Extracts an editor's view, the part of the policy that this tenant may read, and merges an edited
+ * view back into the policy's files. */
 #include "api/ops/revisions.h"
 #include "policy/language/text_write.h"
 #include "scope.h"
@@ -8,7 +8,8 @@
 
 #define VIEW_FILE "policy.dfw"
 
-/* Returns 0, or fail() if one of the editor's tiers is not a block of text. */
+/* Returns 0, or fail() if the editor owns the implicit tier, which has no `tier` block to
+ * extract. */
 static int check_blocks(const struct scope *scope)
 {
 	list_for_each (object, &scope->objects)
@@ -86,7 +87,8 @@ int scope_view(const struct scope *scope, json_t **view)
 
 /* ---- The way back ---------------------------------------------------------------------------- */
 
-/* Adds an object's declaration to a model, if it has one. An editor's tier gets no rules there. */
+/* Adds an object's declaration, if any, to the policy `model`. The rules of the editor's own tiers
+ * are left out, so that comparisons ignore them. */
 static void add_declaration(struct arena *arena, struct policy *model,
 			    const struct scope_object *object)
 {
@@ -233,8 +235,8 @@ static int read_edited_view(const struct dfw_context *context, const struct scop
 	if (json_dumpb(texts, NULL, 0, JSON_COMPACT) > SCOPE_TEXT_MAX)
 		return forbid("an editor's policy has at most %d bytes", SCOPE_TEXT_MAX);
 	r = scope_read(edited, texts);
-	/* `dfwctl policy show` prints comments as they are, so one could hide a rule. JSON has
-	 * become text by now, so its escapes are covered. */
+	/* `dfwctl policy show` prints comments verbatim, so a terminal escape sequence in one could
+	 * hide a rule. A JSON policy has been converted to text by now, so it is checked too. */
 	list_for_each (file, &edited->draft.bundle.files)
 		if (steers_terminal(file->text))
 			return forbid("an editor's policy cannot have control characters");

@@ -11,7 +11,7 @@
 #include "log.h"
 
 #define NAME_BYTES     128
-#define ARGUMENT_BYTES 1024 /* the size of one argument, as JSON */
+#define ARGUMENT_BYTES 1024 /* a longer argument is truncated in the log */
 #define MOST_ARGUMENTS 32
 
 /* ---- Entries --------------------------------------------------------------------------------- */

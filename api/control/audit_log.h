@@ -17,7 +17,7 @@ void audit_act_as(const char *name, const char *token_id);
 struct audited_request {
 	struct arena arena;
 	struct audit_entry entry;
-	bool idle; /* its success changes nothing */
+	bool idle; /* a dry run, which is logged only if it fails */
 };
 
 /* Begins the entry for a request. Long arguments are shortened. */
@@ -31,7 +31,7 @@ void audit_free(struct audited_request *audited);
 
 /* Writes an entry to the log of this process. */
 void audit_tell(const struct audit_entry *entry);
-/* Saves an entry of this host. A loss is logged. */
+/* Saves an entry in this host's audit log. A failure is logged. */
 void audit_append(struct db *db, const struct audit_entry *entry);
 
 #define AUDIT_BACKLOG_MAX 1024
@@ -47,7 +47,8 @@ void audit_backlog_push(struct audit_backlog *backlog, const struct audit_entry 
 /* Removes and frees the oldest `nr` entries. SIZE_MAX: all. */
 void audit_backlog_drop(struct audit_backlog *backlog, size_t nr);
 
-/* Logs and saves an entry. A change also goes into `uncopied`, for another host's copy. */
+/* Logs and saves an entry. If the request has succeeded, the entry is also queued in `uncopied`, to
+ * be replicated to another host. */
 void audit_record(struct db *db, const struct audit_entry *entry, struct audit_backlog *uncopied);
 
 #endif

@@ -15,8 +15,8 @@
 
 #include "api/model/errors.h"
 
-/* dfwsyncd sets `from` and `untrusted` by the sender's certificate. dfwd believes them only on the
- * link; everywhere else they are overwritten. */
+/* dfwsyncd sets `from` and `untrusted` from the sending host's certificate. dfwd accepts them only
+ * on its link to dfwsyncd, and overwrites them in all other requests. */
 #define RPC_REQUEST_FIELDS(F)                                                      \
 	F(string, command, OPERATOR, "the name of an operation", .required = true) \
 	F(json, arguments, OPERATOR, "its record of arguments")                    \
@@ -50,7 +50,8 @@ int rpc_request_decode(const json_t *json, struct arena *arena, struct rpc_reque
 /* Decodes a reply likewise. It then has either a result, or an error and an errno. */
 int rpc_reply_decode(const json_t *json, struct arena *arena, struct rpc_reply *reply);
 
-/* Returns the reply for the latest failure, a negative errno. It is valid until the next one. */
+/* Returns the reply for the latest fail(), whose negative errno is `r`. Its strings are valid until
+ * the next failure. */
 struct rpc_reply rpc_failure(int r);
 /* Returns the reply to a request that has not reached its operation. `r` is a negative errno. */
 struct rpc_reply rpc_rejection(int r, const char *why);

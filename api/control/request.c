@@ -19,8 +19,8 @@
 #include "envelope.h"
 #include "util.h"
 
-#define POLL_MS	       10  /* while connecting */
-#define RECONNECT_MS   500 /* at most, while dfwd is away */
+#define POLL_MS	       10  /* interval between attempts to connect */
+#define RECONNECT_MS   500 /* longest reconnect interval while the daemon is down */
 #define REPLY_SLICE_MS 200 /* the interval of checks that dfwd still runs */
 #define BUSY_US	       200 /* CPU time per slice above which dfwd counts as busy */
 
@@ -200,7 +200,7 @@ struct connection {
 struct message_head {
 	uint8_t kind;
 	uint64_t bytes;	  /* the length of `request` and the text; big endian */
-	uint32_t request; /* big endian */
+	uint32_t request; /* nanomsg's request id; big endian */
 } __attribute__((packed));
 
 #define MESSAGE_IN_BAND 1
@@ -208,7 +208,8 @@ struct message_head {
 
 long daemon_hurry_ms;
 
-/* The time in which dfwd works does not count: a change of 10,000 vports can take minutes. */
+/* Waits until the socket is ready. Time in which dfwd uses the CPU does not count towards the
+ * timeout, since a change of 10,000 vports can take minutes. */
 static int wait_for_socket(const struct connection *to, short events, long limit_ms)
 {
 	struct pollfd ready = {.fd = to->fd, .events = events};
@@ -280,7 +281,7 @@ static int connect_once(const char *instance, enum daemon_id daemon)
 	return TAKE_FD(fd);
 }
 
-/* A daemon that is starting has its lock before its socket. Returns the socket. */
+/* Returns a connected socket. Retries, since a starting daemon takes its lock before it listens. */
 static int connect_daemon(const char *instance, enum daemon_id daemon)
 {
 	for (long waited = 0; waited < CLIENT_CONNECT_MS; waited += POLL_MS) {

@@ -5,7 +5,7 @@
 #include <jansson.h>
 #include <sys/types.h>
 
-/* The client's side of api/control/control.h, for dfwctl and for the library. */
+/* Sends requests to the control sockets of dfwd and dfwsyncd, for dfwctl and for the library. */
 
 #define CLIENT_CONNECT_MS 2000
 #define CLIENT_REPLY_MS	  30000 /* the timeout; time in which dfwd is busy does not count */
@@ -34,7 +34,7 @@ int64_t process_cpu_us(pid_t pid);
  * -EMSGSIZE: the request is too long. */
 int daemon_request(const char *instance, enum daemon_id daemon, const char *command,
 		   json_t *arguments, json_t **reply);
-/* If it is set, daemon_request() waits only so long for a reply, even if the daemon works. */
+/* If not 0, a shorter timeout for daemon_request(), which also runs while the daemon is busy. */
 extern long daemon_hurry_ms;
 
 /* A connected nanomsg socket of that protocol to a socket file of the daemon, or a negative errno

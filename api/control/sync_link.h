@@ -18,11 +18,12 @@
 #include <dfw/maps.h>
 
 #define SYNC_LINK_SOCKET   "sync.sock"
-#define SYNC_LINK_BYTES	   16384      /* the size of a packet's JSON */
+#define SYNC_LINK_BYTES	   16384      /* the longest JSON in a packet; more needs a memfd */
 #define SYNC_LINK_FDS	   8	      /* descriptors per packet */
-#define SYNC_LINK_TEXT_MAX (64 << 20) /* the size of a text in a memfd */
-/* Queued packets, and those of them with descriptors; with more, the link is given up. dfwsyncd may
- * have several requests under way for each vport. dfwd reads no request while an answer waits. */
+#define SYNC_LINK_TEXT_MAX (64 << 20) /* the longest message in a memfd */
+/* Limits of the send queue: for all packets, and for those with descriptors. Beyond them the link
+ * is given up. dfwsyncd may have several requests under way for each vport. dfwd's queue stays
+ * short, since it reads no request while a reply is queued. */
 #define SYNC_LINK_WAITING     (8 * (size_t)DFW_MAX_VPORTS)
 #define SYNC_LINK_WAITING_FDS 4096
 
@@ -40,10 +41,10 @@ struct sync_link {
 	size_t nr_waiting, nr_waiting_fds;
 };
 
-/* Both set *fd. Errors of connect are not logged: -ENOENT and -ECONNREFUSED mean that nobody
- * listens. */
+/* Sets *fd to the listening socket. Returns 0 or a negative errno. */
 int sync_link_listen(const char *run_dir, int *fd);
-/* Like sync_link_listen, for the connecting end. */
+/* Sets *fd to a connected socket. Errors are not logged: -ENOENT and -ECONNREFUSED mean that nobody
+ * listens. */
 int sync_link_connect(const char *run_dir, int *fd);
 /* Closes the socket, and drops the queued packets. */
 void sync_link_close(struct sync_link *link);

@@ -49,7 +49,7 @@ bool bundle_same_texts(const json_t *a, const json_t *b)
 	return i == json_array_size(others);
 }
 
-/* The policy library's reader of a bundle's own texts; `data` is its list of files. */
+/* The parser's callback for reading a file, here from the bundle. `data` is its list of files. */
 static int read_bundled(void *data, const char *from, const char *name, char **text, size_t *bytes,
 			char **resolved)
 {
@@ -155,7 +155,8 @@ int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_err
 	return bundle_set_time(bundle, policy, errors);
 }
 
-/* Returns the bundle's "confirm" if its state is `ended`, else NULL. */
+/* Returns the bundle's "confirm" object if the commit-confirm has been rolled back (`ended`) or is
+ * still pending (not `ended`); else NULL. */
 static const json_t *confirm_of(const json_t *saved, bool ended)
 {
 	const json_t *confirm = json_object_get(saved, "confirm");

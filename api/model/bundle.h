@@ -20,8 +20,8 @@
 json_t *bundle_of_text(const char *name, json_t *text);
 
 /* Parses a bundle like policy_parse(); -EBADMSG: the bundle is malformed. Timed rules are evaluated
- * for the current time. A `for` counts from its entry in "started", or else from "applied_at", or
- * else from now. */
+ * for the current time. A rule with `for DURATION` starts at its time in the bundle's "started", or
+ * else at "applied_at", or else now. */
 int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_errors *errors);
 /* Like bundle_parse(), but reads no clock and no time zone. */
 int bundle_parse_texts(const json_t *bundle, struct policy **policy, struct policy_errors *errors);
@@ -32,8 +32,9 @@ uint32_t bundle_generation(const json_t *saved);
 /* Returns "applied_at" in seconds since 1970, or the current time if the bundle has none. */
 int64_t bundle_applied_at(const json_t *bundle);
 
-/* Returns the member "started" for the policy's bundle: {"TIER/RULE for SECONDSs": seconds since
- * 1970}. It is part of the generation, so all hosts count from the same time. NULL: no memory. */
+/* Returns the start times of the rules with `for DURATION`, for the bundle's member "started":
+ * {"TIER/RULE for SECONDSs": seconds since 1970}. They are distributed with the policy, so all
+ * hosts count from the same time. NULL: no memory. */
 json_t *bundle_starts(const struct policy *policy);
 
 /* Evaluates the timed rules of a policy that was parsed in another way. For an unknown time zone,
@@ -54,24 +55,22 @@ bool bundle_same_texts(const json_t *a, const json_t *b);
  * canonical. */
 const json_t *bundle_text(const json_t *files, const char *name);
 
-/*
- * An unconfirmed policy must be confirmed to stay. Its bundle has "confirm": {"seconds",
- * "previous": {"generation", "main", "files"}}. On disk this also has the deadline
- * (loader/state/commit_confirm.h), or {"ended": TIME} once the previous texts have taken over this
- * generation.
- */
+/* A policy that is applied with commit-confirm is rolled back unless it is confirmed in time. Its
+ * bundle has "confirm": {"seconds", "previous": {"generation", "main", "files"}}. On disk this also
+ * has the deadline (loader/state/commit_confirm.h), or "ended": TIME after the rollback, which
+ * keeps the generation's number but enforces the previous texts. */
 
 /* Is the commit-confirm still running, unconfirmed? */
 bool bundle_unconfirmed(const json_t *saved);
-/* Returns the effective texts, as an object with "main" and "files": the bundle itself, or the
- * previous texts after an unconfirmed commit-confirm. */
+/* Returns the texts in force, as an object with "main" and "files": the bundle itself, or the
+ * previous texts if its commit-confirm has timed out. */
 const json_t *bundle_meant(const json_t *saved);
 
-/* Returns the generation whose texts an unconfirmed commit-confirm has restored, or 0. */
+/* Returns the generation that was restored when the commit-confirm timed out, or 0. */
 unsigned int bundle_went_back_to(const json_t *saved);
 
-/* The generation that a saved bundle went back to, by its "cause" or the end of a commit-confirm;
- * 0: it is no rollback. */
+/* Returns the generation that this bundle restores, by an explicit rollback or because its
+ * commit-confirm has timed out. 0: it is no rollback. */
 unsigned int bundle_rolled_back_to(const json_t *saved);
 
 /* Writes a time as a bundle has it, "2026-12-21T08:00:00Z", and returns `text`. */

@@ -7,7 +7,8 @@
 #include "bundle.h"
 #include "policy/edit/draft.h"
 
-/* Like draft_open(), for a bundle as it is saved or sent. -EBADMSG: it is malformed. */
+/* Parses a policy's files, given as JSON {"main", "files"}, into a draft that can be edited.
+ * Returns as draft_open(), or -EBADMSG if the JSON is malformed. */
 static inline int bundle_open_draft(const json_t *json, struct policy_draft *draft)
 {
 	_cleanup_arena_ struct arena arena = {};

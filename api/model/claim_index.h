@@ -2,11 +2,10 @@
 #ifndef DFW_CLAIM_INDEX_H
 #define DFW_CLAIM_INDEX_H
 
-/*
- * Finds the vports that claim a uuid, a name, an address or a part of a prefix. Each step takes a
- * time that grows with the logarithm of their number. A search may find too much, since names are
- * hashed and ::/0 includes IPv4 here: the caller checks each result.
- */
+/* An index for finding conflicts between vports. A vport claims its uuid, its name, and each of its
+ * addresses and prefixes; each claim is a key of the index. A search step takes logarithmic time.
+ * It may give false positives, since names are hashed and ::/0 includes IPv4 here, so the caller
+ * checks each result. */
 
 #include "networks.h"
 #include "policy/policy.h"
@@ -58,7 +57,8 @@ const struct claim_key *claim_index_any(const struct claim_index *index);
 /* A search starts with only `key` set. The index must not change during it. */
 struct claim_search {
 	struct claim_key key;
-	uint32_t bits;		       /* the length of the enclosing prefixes that come next */
+	/* the prefix length being searched; grows from 0 to key.bits */
+	uint32_t bits;
 	const struct claim_key *found; /* the last result */
 };
 

@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Resolves conflicts between the vports of a cluster that have the same name or address, and checks
- * that reserved tags and addresses are granted by an operator. */
+/* Resolves conflicts between the vports of a cluster that claim (have) the same name or address. An
+ * address "counts for" the winner: it is a member of that vport's groups. A duplicate is a VM that
+ * claims what a running VM had first. The cluster log, which all hosts share, records duplicates,
+ * so that the hosts agree on the order.
+ *
+ * Also checks that a vport has a grant, an operator's recorded approval, for the names, tags and
+ * addresses that the policy reserves. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +20,7 @@
 #define EPOCH_HOST_MASK 0xffffff /* the low bits of an epoch are the owning host's id */
 /* The most duplicates that one host records, so that no member can fill the cluster log. */
 #define DUPLICATES_MAX	    256
-#define DUPLICATES_PER_HOST 128 /* for one host's vports */
+#define DUPLICATES_PER_HOST 128 /* beyond this, their host is recorded as over quota */
 
 _Static_assert(DFW_VPORT_ADDRESSES <= 32, "`lost_addresses` has a bit for each address");
 
@@ -46,13 +51,13 @@ enum rank {
 	RANK_FRESH, /* only just claimed, by a VM on a non-operator host */
 	/* its host has more duplicate claims than the cluster log records individually */
 	RANK_OVER_QUOTA,
-	/* These rank equally, since any member can push a host over its quota or fake a learned
-	 * address. */
+	/* A learned address ranks no higher than that, since any host of the cluster can push
+	 * another over its quota, or fake a learned address. */
 	RANK_LEARNED = RANK_OVER_QUOTA,
 	RANK_ESTABLISHED,
 };
 
-/* Returns the rank of the vport's name and given addresses, or of its learned addresses. */
+/* Returns the rank of the vport's name and configured addresses, or of its learned addresses. */
 static enum rank rank_of(const struct candidate *candidate, bool learned)
 {
 	if (candidate->liveness == LIVENESS_ENDED)
@@ -305,7 +310,7 @@ static int by_key_and_rank(const void *a, const void *b)
 	return order;
 }
 
-/* Appends the vport's claims in one space, and returns their end. */
+/* Writes the vport's claims in one address space to `next`, and returns their end. */
 static struct address_claim *list_claims(struct candidate *candidate, uint64_t space,
 					 uint32_t order, struct address_claim *next)
 {
@@ -399,7 +404,7 @@ static void resolve_address(const struct address_claim *best, const struct addre
 	}
 }
 
-/* Whether the address counts for the candidate, once all spaces are resolved. */
+/* Whether the address counts for the claim's vport. Valid once all address spaces are resolved. */
 static bool is_claim_kept(const struct address_claim *claim)
 {
 	const struct candidate *candidate = claim->candidate;

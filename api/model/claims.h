@@ -2,12 +2,16 @@
 #ifndef DFW_CLAIMS_H
 #define DFW_CLAIMS_H
 
-/*
- * Decides which vport a name or an address counts for, if several vports of a cluster claim it. The
- * result depends on the vports alone, so all hosts reach the same one, once a new claim is a few
- * seconds old. An address that counts for no vport is ambiguous: rules that allow a group do not
- * match it, and rules that deny a group do. docs/sync-design.md has the invariants.
- */
+/* Resolves conflicts between the vports of a cluster. A vport claims its name and its addresses. An
+ * address "counts for" the vport that wins it: it is then a member of that vport's groups. An
+ * address that counts for no vport is ambiguous: rules that allow a group do not match it, and
+ * rules that deny a group do.
+ *
+ * The policy can reserve names, tags and addresses. On a host without the operator role, a vport
+ * may use them only with a grant, which is an operator's recorded approval.
+ *
+ * The result depends on the vports alone, so all hosts reach the same one, once a new claim is a
+ * few seconds old. docs/sync-design.md has the invariants. */
 
 #include "arena.h"
 #include "remote_list.h"
@@ -27,8 +31,8 @@ enum claim_loss {
 };
 ENUM_DECLARE(claim_loss);
 
-/* How the other vports restrict what counts for one vport. dfwd stores it for all readers. Bit i of
- * a mask stands for address or prefix i of struct policy_vport. */
+/* What one vport has lost in conflicts. dfwd stores it, so that other programs need not resolve
+ * them again. Bit i of a mask stands for address or prefix i of struct policy_vport. */
 #define VPORT_CONFLICT_FIELDS(F)                                                      \
 	F(claim_loss, loss, OPERATOR, "its worst loss")                               \
 	F(string, vport, OPERATOR, "the conflicting vport")                           \
@@ -45,16 +49,18 @@ struct candidate {
 	/* claims_resolve() sets `ambiguous` and `lost_addresses`. */
 	struct policy_vport *vport;
 	struct remote_vport *remote; /* NULL: a vport of this host */
-	struct remote_vport *entry;  /* `remote`, or the list's entry for a vport of this host */
+	/* its entry in the cluster's list of vports, if any; a local vport may have one too */
+	struct remote_vport *entry;
 	const uint8_t *uuid;
 	const char *share;
 	uint64_t epoch;
 	size_t nr_learned;
 	enum liveness liveness;
 
-	bool blocked;		     /* the VM is blocked as a duplicate, whatever `loss` says */
-	uint32_t lost_prefixes;	     /* like vport->lost_addresses, for prefixes */
-	uint32_t disputed_addresses; /* the lost addresses that count for no vport */
+	/* its VM is quarantined for using another running VM's address */
+	bool blocked;
+	uint32_t lost_prefixes;	     /* bit i: prefix i does not count for this vport */
+	uint32_t disputed_addresses; /* bit i: address i is lost, and no other vport has won it */
 	/* The most serious conflict that it has lost. `address` is not set for LOSS_NAME. */
 	enum claim_loss loss;
 	const struct candidate *conflicting;
@@ -65,7 +71,7 @@ struct candidate {
  * -ENOMEM. The policy may be NULL. */
 int vport_is_reserved(const struct policy *policy, const struct policy_vport *vport);
 
-/* Returns the grant that covers the vport of this JSON form. NULL: no memory. */
+/* Returns a grant for the name, tags, addresses and networks in a vport's JSON. NULL: no memory. */
 json_t *vport_grant(const json_t *vport);
 
 /* Returns whether the vport's host is no operator, and the vport has a reserved name, tag or
@@ -76,10 +82,10 @@ int remote_lacks_grant(const struct remote_vport *remote, const struct policy *p
  * Call it before claims_resolve(). Returns 0 or -ENOMEM. */
 int candidate_check_grant(struct candidate *candidate, const struct policy *policy);
 
-/* Resolves all claims. Addresses that count for no candidate are appended to `ambiguous`, which
- * needs an element for each claim of a vport with several spaces, and for every second other claim.
- * A remote vport whose name is taken gets its alias. Returns the number of claims that meet another
- * one, or -ENOMEM. */
+/* Decides all conflicts between the candidates. Addresses that count for none are appended to
+ * `ambiguous`. That array needs one element for each address claim of a vport with several address
+ * spaces, and one for every two other address claims. A remote vport whose name is not unique is
+ * renamed to an alias. Returns the number of claims that collide, or -ENOMEM. */
 int claims_resolve(struct candidate *candidates, size_t nr, struct space_address *ambiguous,
 		   size_t *nr_ambiguous);
 

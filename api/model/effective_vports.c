@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Remembers what each vport contributes to the compiled tables, and finds the few vports that a
- * change can affect, so that dfwd need not compile all of them again. */
+/* Remembers what each vport contributes to the compiled tables (its effective vport), and finds the
+ * few vports that a change can affect, so that dfwd need not compile all of them again.
+ *
+ * A vport claims its uuid, name, addresses and prefixes, and each claim is a key in an index. If
+ * vports claim the same, one wins and the others lose it. An address that nobody wins is ambiguous,
+ * and gets a placeholder vport. */
 #include "addr.h"
 #include "claims.h"
 #include "effective_vports.h"
@@ -21,11 +25,11 @@ enum reach {
 /* Allocated as one block, together with its keys and all that `vport` points to. */
 struct effective_vport {
 	struct policy_vport vport;
-	const char *name; /* without an alias */
+	const char *name; /* the real name; vport.name may be an alias after a name conflict */
 	uint8_t uuid[16];
 	enum holder holder;
-	enum reach reach; /* REACH_NOT outside resolve_change() */
-	bool lost;	  /* it has lost a claim */
+	enum reach reach; /* scratch state of resolve_change(); REACH_NOT at other times */
+	bool lost;	  /* it has lost a name or an address in a conflict */
 	size_t nr_keys;
 	struct claim_key keys[];
 };
@@ -45,7 +49,8 @@ static const char *pack_text(char **end, const char *text)
 	return pack_bytes(end, text, strlen(text) + 1);
 }
 
-/* Copies the resolved vport, and takes the keys from `claimed`. NULL: no memory. */
+/* Copies `vport`, whose conflicts are resolved. The index keys come from `claimed`, the same vport
+ * before it lost anything. NULL: no memory. */
 static struct effective_vport *effective_vport_new(const struct policy_vport *vport,
 						   const struct policy_vport *claimed,
 						   const uint8_t uuid[16])
@@ -87,7 +92,7 @@ static struct effective_vport *effective_vport_new(const struct policy_vport *vp
 	return new;
 }
 
-/* The pointers may be NULL if there are no bytes. */
+/* Compares like memcmp(), but the pointers may be NULL if `bytes` is 0. */
 static bool same_bytes(const void *a, const void *b, size_t bytes)
 {
 	return bytes == 0 || memcmp(a, b, bytes) == 0;
@@ -228,16 +233,16 @@ bool effective_vports_match(const struct effective_vports *installed,
 
 /* ---- The reach of a change ------------------------------------------------------------------- */
 
-/* The functions that take a walk may call out_of_memory(). */
+/* A search for the vports that a change affects. Its functions may call out_of_memory(). */
 struct walk {
 	struct resolution *resolution;
 	const struct effective_vports *installed;
 	const struct vport_change *change;
 };
 
-/* A prefix counts for a vport only if no other vport overlaps it. One overlapping vport that the
- * change does not affect, the witness, proves this, so the others in the prefix need not be
- * examined. */
+/* Whether `other` alone proves that the searched prefix is lost. A vport keeps a prefix only if no
+ * other vport overlaps it. So after one overlapping vport that the change leaves as it is, the rest
+ * of the prefix need not be searched. */
 static bool is_witness(const struct effective_vport *other, const struct claim_search *search)
 {
 	const struct claim_key *key = &search->key, *found = search->found;
@@ -272,7 +277,7 @@ static void reach_keys(const struct walk *walk, const struct claim_key *keys, si
 	}
 }
 
-/* Adds this host's vport to the resolution's sources, and returns it. NULL: there is none. */
+/* Adds a local vport to those that are resolved again, and returns it. NULL: there is none. */
 static const struct vport_spec *add_local(const struct walk *walk, const char *name)
 {
 	const struct vport_spec *spec = walk->change->find_local(walk->change->data, name);
@@ -295,7 +300,8 @@ static const struct remote_vport *add_remote(const struct walk *walk, const uint
 	return some->list[some->nr++] = vport;
 }
 
-/* A vport of this host hides the remote one of its uuid, so a change of either concerns both. */
+/* Adds the vports with this uuid. A migrating vport is both local and remote, and the local one
+ * hides the other, so a change of either concerns both. */
 static void reach_from_uuid(const struct walk *walk, const uint8_t uuid[16])
 {
 	const struct claim_key key = claim_of_uuid(uuid);

@@ -2,22 +2,20 @@
 #ifndef DFW_EFFECTIVE_VPORTS_H
 #define DFW_EFFECTIVE_VPORTS_H
 
-/*
- * An effective vport is what a vport contributes to the compiled tables: its name, its tags, and
- * the addresses that count for it. That depends only on the vport and on those that claim the same
- * uuid, name or addresses. So a change is resolved among the changed vports, the vports that
- * conflict with them, and the vports that conflict with those.
- * docs/performance.md, "A change of a vport", has the invariants.
- */
+/* An effective vport is what a vport contributes to the compiled tables: its name, its tags, and
+ * the addresses that it has not lost to another vport. That depends only on the vport and on those
+ * with the same uuid, name or addresses. So after a change, conflicts are resolved only among the
+ * changed vports, those that conflict with them, and those that conflict with these in turn.
+ * docs/performance.md, "A change of a vport", has the invariants. */
 
 #include "arena.h"
 #include "inventory.h"
 
 struct effective_vport;
 
-/* Zeroed if there are none. */
+/* The effective vports that the kernel's tables were compiled from. A zeroed set is empty. */
 struct effective_vports {
-	/* by every uuid, name and address claimed, even if lost in a conflict */
+	/* finds them by uuid, name or address, even one that was lost in a conflict */
 	struct claim_index index;
 	size_t nr;
 	size_t nr_reserved; /* vports with an address in 240.0.0.0/4 */
@@ -42,8 +40,9 @@ struct vport_change {
 /* The vports that a change concerns, before and after it. A zeroed one is empty. */
 struct resolution {
 	LIST_OF(struct effective_vport *) was;
-	struct policy_vport *before; /* parallel to `was` */
-	/* The sources of `now`, whose first vports are those of `specs`. */
+	struct policy_vport *before; /* the compiler's input for each element of `was` */
+	/* The local and the remote vports after the change. `now` lists both with their conflicts
+	 * resolved, the local ones first. */
 	LIST_OF(const struct vport_spec *) specs;
 	struct remote_vports remote;
 	struct listing now;
@@ -62,11 +61,11 @@ int resolve_change(struct resolution *resolution, struct effective_vports *insta
 /* Resolves all vports anew. `changed` lists all of this host, and find_local is not called. */
 int resolve_all(struct resolution *resolution, const struct vport_change *change);
 
-/* Replaces the entries that the resolution concerns. After resolve_all(), `installed` must be
+/* Updates `installed` with the vports of the resolution. After resolve_all(), `installed` must be
  * empty. Returns 0, or -ENOMEM: then `installed` can only be freed. */
 int effective_vports_take(struct effective_vports *installed, struct resolution *resolution);
 
-/* Whether the effective vports equal those of a resolution of resolve_all(). */
+/* Whether the incrementally updated vports equal the result of a full resolve_all(). */
 bool effective_vports_match(const struct effective_vports *installed,
 			    const struct resolution *resolution);
 

@@ -85,7 +85,7 @@ int with_code(const struct coded_error *error, int r)
 
 	latest.serial = failure_serial(r);
 	latest.error.code = error->code;
-	/* Without designators, the compiler reports an argument that is missing here. */
+	/* A positional initialiser, so that the compiler warns if a new member is not copied. */
 	latest.error.about = (struct error_arguments){
 		keep_text(latest.vport, NAME_BYTES, about->vport),
 		keep_text(latest.group, NAME_BYTES, about->group),

@@ -84,7 +84,7 @@ int fail_with(const struct coded_error *error);
  * the caller's request, the objects that this names, and constants. */
 int fail_detail(enum error_code code, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* Refuses wrong input with -EINVAL. The text is limited in the same way. */
+/* Refuses wrong input with -EINVAL. Tenants read the text, as with fail_detail(). */
 #define fail_invalid(...) fail_detail(ERROR_INVALID, __VA_ARGS__)
 
 /* Gives a code to the latest failure `r`, whose text stays for operators. Returns r. */
@@ -120,7 +120,7 @@ const char *error_redact(struct arena *arena, struct coded_error *error,
 enum error_code reply_code(const json_t *reply);
 /* Sets the members "error", "code" and "about" of a reply. */
 void reply_set_error(json_t *reply, const struct coded_error *error, const char *text);
-/* Likewise, by the latest failure. */
+/* Like reply_set_error(), with the code and the text of the latest failure. */
 void reply_set_failure(json_t *reply, int r);
 
 #endif

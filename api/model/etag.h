@@ -12,17 +12,19 @@
 
 /* Writes the ETag that GET gives this object, with its quotes, and returns it. "" for NULL. */
 const char *etag_of(const json_t *object, char tag[ETAG_LEN]);
-/* `match` is NULL, a list of ETags, "*" or ETAG_ABSENT. `present` is NULL if there is no such
- * object. Returns 0, or -ECANCELED by fail(). */
+/* Checks the condition `match` against the current object `present`, which is NULL if it does not
+ * exist. `match` is NULL (no condition), a list of ETags, "*" or ETAG_ABSENT. Returns 0, or
+ * -ECANCELED by fail(). */
 int etag_check(const char *match, const json_t *present);
 
-/* Returns the members that an operator has set, of a vport as from spec_to_json() or vport-show.
- * NULL: no memory. */
+/* Returns the part of a vport's JSON that its ETag covers: the fields that an operator has set.
+ * `vport` comes from spec_to_json() or vport-show. NULL: no memory. */
 json_t *vport_object(const json_t *vport);
-/* Removes the members whose rows in `record` hide them from tenants. A tenant's ETag must not
- * depend on them: it could not be met, and trying ETags would reveal their values. */
+/* Removes the members that the field table `record` hides from tenants. A tenant's ETag must not
+ * depend on them: it would never match, and guessing ETags would reveal their values. */
 void etag_narrow_to_tenant(json_t *object, const struct value_type *record);
-/* Returns {"main", "files"} of a bundle. NULL: it lacks them, or no memory. */
+/* Returns the part of a policy's JSON that its ETag covers: {"main", "files"}. NULL: it lacks them,
+ * or no memory. */
 json_t *policy_object(const json_t *bundle);
 
 #endif

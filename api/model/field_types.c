@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The names that the datapath's enums have in records. */
+/* The names that the datapath's enums have in JSON. */
 #include "field_types.h"
 
 ENUM_DEFINE(dfw_action, [DFW_ACTION_NONE] = "none", [DFW_ACTION_ALLOW] = "allow",

@@ -2,7 +2,7 @@
 #ifndef DFW_FIELD_TYPES_H
 #define DFW_FIELD_TYPES_H
 
-/* The firewall's own types and kinds of names, for the rows of records (see lib/record.h). */
+/* Firewall-specific types for the field tables that map structs to JSON (see lib/record.h). */
 
 #include <dfw/reason.h>
 
@@ -13,7 +13,7 @@ enum reference {
 	REF_VPORT = 1, /* the tenant's vports */
 	REF_GROUP,     /* its own groups, shared ones, and those that its rules use */
 	REF_SERVICE,   /* likewise, and the built-in services */
-	REF_RULE,      /* "TIER/NAME": its own rules, and those that decide at every vport */
+	REF_RULE,      /* "TIER/NAME": its own rules, and those that apply to all vports */
 	REF_OWN_RULE,  /* only the rules of its own tiers */
 };
 

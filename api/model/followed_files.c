@@ -63,7 +63,7 @@ struct joining {
 	struct string_list used; /* the main file, and all that the operator includes */
 	struct hash_table is_used;
 	const struct syntax_file *main_file;
-	struct splices *splices; /* of the main file */
+	struct splices *splices; /* pending edits to the text of the main file */
 	struct policy_bundle result;
 };
 

@@ -2,16 +2,17 @@
 #ifndef DFW_FOLLOWED_FILES_H
 #define DFW_FOLLOWED_FILES_H
 
-/* A bundle (<bundle.h>) has the operator's files and those of the followers. Each side changes only
- * its own. */
+/* A bundle holds all files of a policy. The operator writes some of them. The others are generated
+ * by followers: dfw-follow processes that mirror a platform such as Kubernetes. Each side changes
+ * only its own files. */
 
 #include "bundle.h"
 #include "policy/followed.h"
 
-/* Returns the texts that an apply makes active, as {"main", "files"}: the operator's files of
- * `bundle` in the text form, and the followers' files of `active`, which may be NULL. The main file
- * gets an include at its end for each that the operator has not included. A bundle that the parser
- * refuses may stay as it is. */
+/* Returns the policy to apply, as {"main", "files"}: the operator's files of `bundle`, converted
+ * from JSON to text if needed, and the followers' files of `active`, which may be NULL. An include
+ * is appended to the main file for each follower's file that the operator has not included. A
+ * bundle with errors may be returned unchanged. */
 json_t *bundle_with_followed(const json_t *bundle, const json_t *active);
 
 struct splices;

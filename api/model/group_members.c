@@ -119,7 +119,7 @@ void members_change(struct group_members *members, const char *group,
 		note_end(members, list->items[i].until);
 }
 
-/* Returns the sum, within the range of `until`. */
+/* Returns time + seconds, clamped to a valid expiry time: 0 would mean never. */
 static uint32_t shifted_time(uint32_t time, int64_t seconds)
 {
 	const int64_t shifted = time + seconds;

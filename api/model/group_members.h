@@ -16,7 +16,7 @@
 
 struct group_members {
 	struct member_group {
-		char *name; /* lasts until members_close() */
+		char *name; /* valid until members_close() */
 		struct prefix_list list;
 	} *groups;
 	size_t nr_groups;
@@ -29,7 +29,7 @@ void members_close(struct group_members *members);
 
 /* Returns the group, which is added if it is missing. Valid until the next call. */
 struct member_group *members_group(struct group_members *members, const char *name);
-/* Returns the group's members, with their times; none for an unknown group. */
+/* Returns the group's members, with their expiry times; none for an unknown group. */
 const struct prefix_list *members_of(const struct group_members *members, const char *group);
 /* The member of that address and length; NULL: there is none. Valid until the next change. */
 const struct group_prefix *members_lookup(const struct group_members *members, const char *group,
@@ -48,7 +48,7 @@ void members_list_change(struct prefix_list *members, const struct prefix_list *
 /* Computes `nr` and `next_end`, after the caller has filled the groups' lists. */
 void members_recount(struct group_members *members);
 
-/* Adds `seconds` to each `until`, after a jump of the clock. */
+/* Adds `seconds` to each member's expiry time, after a jump of the clock. */
 void members_shift(struct group_members *members, int64_t seconds);
 
 #endif

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the records in which the parts of dfwd describe their host. */
+/* Defines the JSON form of a host's status records: uplinks, guards, blocked traffic and drift. */
 #include "host_records.h"
 
 ENUM_DEFINE(uplink_mode, [UPLINK_AUTO] = "auto", [UPLINK_NATIVE] = "native",

@@ -2,7 +2,7 @@
 #ifndef DFW_HOST_RECORDS_H
 #define DFW_HOST_RECORDS_H
 
-/* The records in which the parts of dfwd describe their host. */
+/* The status records of a host: uplinks, devices without a vport, blocked traffic and drift. */
 
 #include "record.h"
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Lists the vports of all hosts for the policy compiler, each with the addresses and prefixes that
- * count for it once conflicts are resolved. */
+ * count for it: those that it has not lost in a conflict with another vport. An address that counts
+ * for no running VM is ambiguous: it matches every group in rules that deny, and none in rules that
+ * allow. Vports conflict only within one address space ("space"). */
 #include "addr.h"
 #include "claims.h"
 #include "inventory.h"
@@ -62,8 +64,8 @@ static bool is_overlapped(const struct listing *listing, const struct candidate 
 }
 
 /* Returns whether the vport's prefix k counts for it: a shared address that it has not lost, or a
- * prefix that no other vport reaches into. A trunk loses a prefix in all its spaces, so an
- * ambiguous vport is appended for each space in which it has no conflicting vport (N4). */
+ * prefix that no other vport overlaps. A trunk that loses a prefix in one address space loses it in
+ * all (N4). In its other spaces, a placeholder vport then makes the prefix ambiguous. */
 static bool resolve_prefix(struct listing *listing, const struct candidate *owner, size_t k)
 {
 	const struct policy_vport *vport = owner->vport;
@@ -113,7 +115,8 @@ static int resolve_prefixes(struct listing *listing, struct policy_prefix *kept)
 	return 0;
 }
 
-/* A vport that moves is here and in the remote list. It has a device if either host has one. */
+/* Prepares a local vport for conflict resolution. A migrating vport is also in the remote list, as
+ * `twin`. It counts as having a device if either host has one. */
 static struct candidate local_candidate(const struct vport_spec *spec, struct remote_vport *twin)
 {
 	struct candidate candidate = {.entry = twin,
@@ -203,7 +206,8 @@ static void add_all_as_ambiguous(struct listing *listing)
 	};
 }
 
-/* The addresses of a vport are ambiguous if its liveness is below `least`. */
+/* Fills the listing, and resolves its conflicts. All addresses of a vport are ambiguous if its
+ * liveness is below `least`, which thus decides whether stopped VMs keep theirs. */
 static int listing_make(struct listing *listing, const struct policy *policy,
 			const struct vport_spec *const *specs, size_t nr_specs,
 			struct remote_vports *remote, enum liveness least)
@@ -219,7 +223,7 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 			i < nr_specs ? vport_of_spec(specs[i]) : remote->list[i - nr_specs]->vport;
 
 		nr_prefixes += vport.nr_prefixes;
-		/* Upper bound: an ambiguous address needs two claims, or one claim of a trunk. */
+		/* Upper bound: it takes two vports, or one trunk, to make an address ambiguous. */
 		most_ambiguous += (nr_claims(&vport) - 2) * (vport_nr_spaces(&vport) > 1 ? 2 : 1);
 	}
 	most_ambiguous = most_ambiguous / 2 + 1;

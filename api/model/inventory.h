@@ -2,11 +2,12 @@
 #ifndef DFW_INVENTORY_H
 #define DFW_INVENTORY_H
 
-/*
- * The inventory is all that the compiler needs beside a policy: the vports of all hosts, and the
+/* The inventory is all that the compiler needs beside a policy: the vports of all hosts, and the
  * members that groups got at run time. dfwd and the analysis of policies list the vports by the
  * same functions, so that they agree on each address.
- */
+ *
+ * An address is ambiguous if it belongs to no single running VM. Rules that allow a group then do
+ * not match it, and rules that deny a group do. */
 
 #include <jansson.h>
 
@@ -18,11 +19,12 @@
 /* Whether the vport has an address in 240.0.0.0/4. */
 bool vport_has_reserved(const struct policy_vport *vport);
 
-/* Vports with their claims resolved. */
+/* A list of vports whose name and address conflicts are resolved. */
 struct listing {
-	/* one block, with their prefixes and the ambiguous addresses */
+	/* one allocation, which also holds their prefixes and the ambiguous addresses */
 	struct policy_vport *vports;
-	/* parallel to `vports`, without its trailing entries for ambiguous addresses */
+	/* the conflict state of each of `vports`, except the placeholders for ambiguous addresses
+	 * at their end */
 	struct candidate *candidates;
 	size_t nr_candidates;
 	size_t nr;
@@ -60,9 +62,9 @@ int inventory_read(struct inventory *inventory, const json_t *answer);
 void inventory_free(struct inventory *inventory);
 #define _cleanup_inventory_ _cleanup_(inventory_free)
 
-/* Lists the vports to compile this policy for: those of the inventory in their order, with the
- * claims that the policy's reserved group leaves them, and then the ambiguous addresses. The caller
- * frees *vports. Returns 0 or -ENOMEM. */
+/* Lists the vports to compile this policy for: those of the inventory in their order, and then
+ * placeholders for the ambiguous addresses. Conflicts are resolved again, since the policy may
+ * reserve names, tags and addresses. The caller frees *vports. Returns 0 or -ENOMEM. */
 int inventory_for(const struct inventory *inventory, const struct policy *policy,
 		  struct policy_vport **vports, size_t *nr);
 

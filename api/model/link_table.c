@@ -14,7 +14,7 @@
 /* The user-space datapath of Open vSwitch has this device. */
 #define OVS_USER_TAP "ovs-netdev"
 
-/* Also compares structs that begin with an index. */
+/* Compares two ifindexes, or two structs that begin with one. */
 static int compare_first_index(const void *a, const void *b)
 {
 	const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
@@ -157,7 +157,7 @@ static void note_next_hops(struct link_table *table, const struct rtmsg *route,
 	}
 }
 
-/* Every device with IPv6 has routes for fe80::/10 and for multicast. They show no use. */
+/* Whether the route is for fe80::/10 or multicast. Every IPv6 device has these, even if unused. */
 static bool is_link_route(const struct rtmsg *route, const struct nlattr *destination)
 {
 	const uint8_t *bytes = mnl_attr_get_payload(destination);
@@ -239,8 +239,9 @@ bool link_joins_switches(struct link_table *table, const struct link_event *link
 	return peer && is_on_switch(table, link) && is_on_switch(table, peer);
 }
 
-/* The user-space datapath has a tap for itself and for each internal port. It makes all its ports
- * promiscuous, and reads these without a socket. */
+/* Whether the device is a tap of Open vSwitch's user-space datapath, which has one for itself and
+ * one for each internal port. They are promiscuous like its other ports, but have no packet
+ * socket. */
 static bool is_internal_port(struct link_table *table, const struct link_event *link)
 {
 	return table->ovs_in_user_space && link->tap && link->promiscuous &&
@@ -254,7 +255,8 @@ bool link_is_guest(struct link_table *table, const struct link_event *link)
 	if (link->host || !link->ethernet || link->on == LINK_ON_OTHER ||
 	    link_joins_switches(table, link) || is_internal_port(table, link))
 		return false;
-	/* The host itself uses the other end of such a pair if it has an address there. */
+	/* A veth pair within this namespace leads to a guest, unless the host has an address or a
+	 * route on its other end. */
 	if (peer)
 		return is_on_switch(table, link) &&
 		       !ifindex_in(&with_routes(table)->routed, peer->ifindex);

@@ -22,9 +22,9 @@ struct link_table {
 
 	bool ovs_in_user_space;
 	bool has_sockets, has_routes;
-	struct ifindex_set sockets;  /* a packet socket gets all their frames */
-	struct ifindex_set routed;   /* the host has an address or a route there */
-	struct ifindex_set gateways; /* a default route of the host leads through them */
+	struct ifindex_set sockets;  /* devices whose frames all go to a packet socket */
+	struct ifindex_set routed;   /* devices on which the host has an address or a route */
+	struct ifindex_set gateways; /* devices that carry a default route of the host */
 };
 
 /* Reads all devices. Returns 0 or a negative errno. */
@@ -40,9 +40,9 @@ const struct link_event *link_table_find(const struct link_table *table, uint32_
 const struct ifindex_set *devices_with_sockets(struct link_table *table);
 
 /* Whether a program forwards the device's frames through a packet socket, as the user-space
- * datapath of Open vSwitch does. A capture looks alike. So the socket counts only if neither a
- * switch of the kernel nor a route uses the device. A port of Open vSwitch counts despite a route.
- * Needs no link_table_read(). */
+ * datapath of Open vSwitch does. A packet capture has such a socket too, so it counts only if
+ * neither a kernel switch nor a route uses the device. A port of Open vSwitch counts despite a
+ * route. Needs no link_table_read(). */
 bool link_on_socket(struct link_table *table, const struct link_event *link);
 
 /* Whether the device is one end of a veth pair between two switches of this host, such as fwpr and

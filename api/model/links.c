@@ -125,7 +125,7 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	 * means that a device left the bridge. */
 	if (info->ifi_family != AF_UNSPEC || !name[0])
 		return false;
-	/* Our redirect veths belong to nobody else. */
+	/* Skip the veths that dfw itself creates to redirect packets through its programs. */
 	if (info->ifi_index & DFW_REDIRECT_VETH_INDEX && strncmp(name, "dfw", 3) == 0)
 		return false;
 	*event = (struct link_event){
@@ -153,7 +153,7 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	return true;
 }
 
-/* Gives a message about a device to the struct link_walk. */
+/* Parses a netlink message about a device, and calls the handler of the struct link_walk. */
 static int handle_message(const struct nlmsghdr *header, void *data)
 {
 	const struct link_walk *walk = data;

@@ -32,7 +32,7 @@ struct link_event {
 	bool guest;	   /* a VM or a container may be behind it */
 	const char *unfit; /* why the device cannot have a vport; NULL: it can */
 	const char *host;  /* why it carries the host's own frames, or NULL */
-	uint64_t received; /* packets from the guest; links_list() may leave them out */
+	uint64_t received; /* packets received from the guest; may be 0 after links_list() */
 	enum link_master on;
 	uint32_t master; /* ifindex, or 0 */
 	uint32_t bridge; /* the master if that is a Linux bridge, or 0 */
@@ -47,7 +47,7 @@ static inline bool link_shows_guest(const struct link_event *link)
 	return link->reversed ? !link->host : link->tap && link->mac[0] == 0xfe;
 }
 
-/* Whether the device's MAC shows the guest with this MAC. */
+/* Whether the device belongs to the guest with this MAC, judging by the device's own MAC. */
 static inline bool link_has_guest(const struct link_event *link, const uint8_t mac[6])
 {
 	return link_shows_guest(link) && memcmp(link->mac + 1, mac + 1, 5) == 0 &&

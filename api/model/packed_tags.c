@@ -11,7 +11,7 @@
 #include "vport.h"
 
 #define LEARNED_KEPT  4 /* learned addresses for which an entry must have space */
-#define PACKING_SLACK 8 /* bytes, since another order of the tags packs differently */
+#define PACKING_SLACK 8 /* spare bytes, since the compressed size depends on the tags' order */
 /* A window of 8 KiB holds the dictionary and all tags. The sign selects a stream without header and
  * checksum. zlib's default state would be five times as large, and is set up for each vport. */
 #define WINDOW_BITS  (-13)

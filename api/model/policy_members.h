@@ -7,15 +7,18 @@
 #include "group_members.h"
 #include "policy/policy.h"
 
-/* Members that are limited to one address space are stored under the name GROUP%NETWORK, as in RFC
- * 4007 11. They are compiled into the tables, and never put into the run-time address list. */
+/* Combines a policy with the addresses that were added to its groups at run time.
+ *
+ * Members that are limited to one address space are stored under the name GROUP%NETWORK, as in RFC
+ * 4007 11. They are always compiled into the policy's tables. Other single addresses go into the
+ * address list, a kernel map that changes without a compilation. */
 #define MEMBERS_ZONE '%'
 
-/* Returns the group that members of this name belong to, or NULL. `policy` may be NULL. Sets *space
- * to their space or DFW_SPACE_ALL, unless `space` is NULL. */
+/* Returns the group that "GROUP" or "GROUP%NETWORK" names, or NULL. Sets *space to the network's
+ * address space, or to DFW_SPACE_ALL without one. `policy` and `space` may be NULL. */
 const struct group *members_target(const struct policy *policy, const char *name, uint64_t *space);
 
-/* Returns the address space of the members of this valid name, or DFW_SPACE_ALL. */
+/* Returns the address space of a valid "GROUP%NETWORK", or DFW_SPACE_ALL for a bare "GROUP". */
 uint64_t members_space(const char *name);
 /* Whether the name is valid and means POLICY_BLOCKED, in one address space or in all. */
 bool members_are_blocks(const char *name);

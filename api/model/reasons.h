@@ -6,7 +6,7 @@
 
 #include <dfw/reason.h>
 
-/* The texts of <dfw/reason.h>, indexed by reason. */
+/* The texts for a drop reason of <dfw/reason.h>. reason_texts[] is indexed by the reason. */
 struct reason_text {
 	const char *name;
 	const char *help;   /* its meaning */
@@ -15,7 +15,7 @@ struct reason_text {
 
 extern const struct reason_text reason_texts[DFW_REASON_COUNT + 1];
 
-/* Returns the reason of this name; DFW_REASON_COUNT for NULL, or one of a newer version. */
+/* Returns the drop reason with this name, or DFW_REASON_COUNT if the name is NULL or unknown. */
 uint32_t reason_parse(const char *name);
 
 #endif

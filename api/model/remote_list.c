@@ -92,7 +92,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 	return new;
 }
 
-/* Whether the vport was given the address for itself alone. */
+/* Whether the address is one of the vport's configured, unshared addresses. */
 static bool has_given(const struct remote_vport *remote, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < remote->vport.nr_addresses - remote->nr_learned; i++)
@@ -112,7 +112,7 @@ static bool has_shared(const struct policy_prefix *prefixes, size_t nr,
 	return false;
 }
 
-/* Whether the vport has a name, a space or a given address that its previous version lacks. */
+/* Whether the vport has a new name, share group, address space or configured address. */
 static bool claims_more(const struct remote_vport *new, const struct remote_vport *old)
 {
 	const struct policy_vport *vport = &new->vport;
@@ -175,7 +175,7 @@ void remote_vport_note(const struct remote_vport *vport, json_t **changes)
 		json_decref(TAKE_PTR(*changes));
 }
 
-/* Notes that the kernel and the disk lack a change of the vport. */
+/* Records that a change of the vport must still be applied to the kernel and saved. */
 static void note_change(struct remote_vports *remote, const struct remote_vport *vport)
 {
 	char uuid[UUID_TEXT_LEN];
@@ -211,7 +211,8 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 
 	if (uuid_parse(json_text(json, "uuid"), uuid) == 0)
 		vport = remote_vports_find(remote, uuid);
-	/* null: dfwsyncd cannot tell yet, so the previous value stays. */
+	/* "learned_stale" says that the vport's host is dead, so that its learned addresses may be
+	 * outdated. With null, dfwsyncd cannot tell yet, and the previous value stays. */
 	if (json_is_null(json_object_get(json, "learned_stale"))) {
 		if (vport && vport->learned_stale)
 			json_object_set_new(json, "learned_stale", json_true());
@@ -293,7 +294,7 @@ json_t *remote_vports_json(const struct remote_vports *remote)
 
 /* ---- Conflicts with the vports of this host -------------------------------------------------- */
 
-/* Whether the vport was given the address, alone or shared. */
+/* Whether the address is configured for the vport, as its own or as a shared one. */
 static bool has_given_or_shared(const struct remote_vport *remote, const struct dfw_addr *address)
 {
 	return has_given(remote, address) ||
@@ -373,7 +374,8 @@ static int conflict_with(const struct remote_vport *other, const struct vport_sp
 		    addr_format(address, text), other->vport.name, other->host);
 }
 
-/* Two tenants may choose one name for their share groups, and would then get each other's flows. */
+/* Refuses a share group (vports that share their flows) that spans address spaces. Two tenants may
+ * choose the same name for theirs, and would then get each other's flows. */
 static int check_share_group(const struct remote_vports *remote, const struct vport_spec *spec)
 {
 	const struct policy_vport vport = vport_of_spec(spec);

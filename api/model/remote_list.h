@@ -34,7 +34,8 @@ enum liveness {
 /* Reads the liveness from a vport's JSON. */
 enum liveness liveness_of(const json_t *json);
 
-/* Another host's vport, with the fields that the policy's groups need. */
+/* Another host's vport, with the fields that the policy's groups need. Its claims are its name and
+ * its addresses, over which it may conflict with other vports. */
 struct remote_vport {
 	json_t *json; /* owned; the source of the other members, and the owner of their strings */
 	const char *host;
@@ -44,23 +45,25 @@ struct remote_vport {
 	enum liveness liveness;
 	bool lost;	    /* its host is dead */
 	bool learned_stale; /* its host is dead, so its learned addresses lose to any live claim */
-	bool is_host;	    /* it filters its host's own packets */
+	bool is_host;	    /* the vport protects its host itself, not a VM */
 	bool plain;	    /* its host lacks the operator role */
 
 	/* Of two VMs with one address, the one that ran first keeps it (A7 in
 	 * docs/sync-design.md). */
 	bool ran;	      /* its VM has run since it was last stopped */
 	bool duplicate_claim; /* the cluster log says that another VM came first */
-	bool over_quota;      /* its host has more duplicate claims than the cluster log records */
+	bool over_quota;      /* its host has too many such duplicates to record them one by one */
 	bool seems_duplicate; /* claims_resolve() found that it should be recorded as a duplicate */
-	uint64_t fresh_ns;    /* when its claims stop counting as new; 0: they already have */
+	/* until this time its claims are new, and lose to those of established VMs; 0: they are not
+	 * new */
+	uint64_t fresh_ns;
 
-	/* The learned addresses come last. */
+	/* The compiler's input. The last `nr_learned` of its addresses are learned ones. */
 	struct policy_vport vport;
 	size_t nr_learned;
 	/* its name for the compiler, if another vport has its real name */
 	char alias[DFW_VPORT_NAME_LEN + UUID_TEXT_LEN];
-	struct claim_key keys[]; /* has nr_claims() elements */
+	struct claim_key keys[]; /* its nr_claims() keys in the list's index */
 };
 
 /* The vports that dfwsyncd has reported. dfwd saves them in state.db. */
@@ -68,13 +71,13 @@ struct remote_vports {
 	struct remote_vport **list; /* sorted by uuid */
 	size_t nr;
 	size_t capacity;
-	size_t nr_hosts;    /* the vports with `is_host` */
+	size_t nr_hosts;    /* number of vports with `is_host` */
 	uint64_t fresh_ns;  /* the `fresh_ns` to give to vports that arrive with new claims */
-	bool any_duplicate; /* a vport may have `seems_duplicate` */
+	bool any_duplicate; /* false if no vport has `seems_duplicate`, which saves a scan */
 	struct claim_index index;
-	bool unknown; /* a stored vport was damaged: any address may be a vport's */
-	/* The changes that the kernel lacks, as an object whose keys are uuids.
-	 * NULL: they are not tracked, so any vport may have changed. */
+	bool unknown; /* the saved list was damaged, so any address may belong to a missing vport */
+	/* The vports whose changes have not reached the kernel yet, as an object whose keys are
+	 * uuids. NULL: changes are not tracked, so any vport may have changed. */
 	json_t *unresolved;
 	struct string_set unsaved; /* the uuids whose changes the database lacks */
 	bool all_unsaved;	   /* the database needs the whole list */
@@ -98,8 +101,8 @@ size_t remote_vports_lower_bound(const struct remote_vports *remote, const uint8
 /* Returns the vport with this uuid, or NULL. */
 struct remote_vport *remote_vports_find(const struct remote_vports *remote, const uint8_t uuid[16]);
 
-/* Returns the remote vport that was given the address in a space of `spec`, or NULL. Skips that
- * vport itself, which may be moving here. */
+/* Returns the remote vport that has this address configured, in one of the address spaces of
+ * `spec`; or NULL. Skips the vport of `spec` itself, which may be migrating here. */
 const struct remote_vport *remote_vports_owner(const struct remote_vports *remote,
 					       const struct dfw_addr *address,
 					       const struct vport_spec *spec);

@@ -16,7 +16,7 @@
 /* A member that is NULL matches all rules. */
 struct rule_query {
 	const char *tier, *name;
-	const char *text; /* as model_rule_text() gives it */
+	const char *text; /* the rule's canonical text, from model_rule_text() */
 };
 
 /* Counts the rules that match. *found is one of them. */
@@ -72,8 +72,9 @@ static bool has_rule_named(const struct policy_draft *draft, const char *tier, c
 
 struct given_rule {
 	struct draft_object object; /* its name is NULL if it was given none */
-	const char *text;	    /* as model_rule_text() gives it */
-	int value_offset;	    /* of object.value in the argument */
+	const char *text;	    /* the rule's canonical text, from model_rule_text() */
+	/* where the rule's body starts in the argument, for the columns of errors */
+	int value_offset;
 };
 
 /* Corrects the columns of the errors in the given rule. */

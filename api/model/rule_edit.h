@@ -9,7 +9,7 @@
 struct rule_edit {
 	/* A rule in the language, with or without "NAME:". For removal also NAME or TIER/NAME. */
 	const char *rule;
-	const char *tier; /* NULL: the last tier that is not confined; for removal, any */
+	const char *tier; /* NULL: the last tier without applied-to; for removal, any tier */
 	struct draft_position position;
 	unsigned int number; /* a rule without a name becomes rule-NUMBER, or a higher one */
 
@@ -19,8 +19,8 @@ struct rule_edit {
 	bool changed;	  /* false: the policy has this rule already */
 };
 
-/* Returns 0, or a negative errno with the draft's `refusal` and `errors`. The caller has set
- * the time of the draft's policy, see bundle_set_time(). */
+/* Adds the rule to the draft. Returns 0, or a negative errno with the reason in the draft's
+ * `refusal` and `errors`. Call bundle_set_time() first, so that expired rules are recognised. */
 int rule_edit_add(struct arena *arena, struct policy_draft *draft, struct rule_edit *edit);
 /* Like rule_edit_add(), but removes the rule. */
 int rule_edit_remove(struct arena *arena, struct policy_draft *draft, struct rule_edit *edit);

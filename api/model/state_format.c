@@ -41,8 +41,8 @@ static int format_of_name(const char *name)
 
 int state_format_of(const char *directory)
 {
-	/* Every release creates one of these directories. Check them before the format file,
-	 * because the other daemon may be creating both right now. */
+	/* Every release creates one of these entries. Check them before the format file, because
+	 * the other daemon may be creating both right now. */
 	const bool used = has_entry(directory, "policy") || has_entry(directory, "state.db") ||
 			  has_entry(directory, "sync");
 	DIR *entries = opendir(directory);
@@ -97,7 +97,7 @@ int state_format_claim(const char *directory)
 	if (access(mark, F_OK) == 0)
 		return 0;
 	r = file_replace(mark, "", 0);
-	/* If both daemons write the mark at once, the second rename fails. */
+	/* If both daemons create the file at once, the second rename fails. */
 	if (r < 0 && access(mark, F_OK) < 0)
 		return fail_errno(r, "%s", mark);
 	return 0;

@@ -2,8 +2,8 @@
 #ifndef DFW_STATE_FORMAT_H
 #define DFW_STATE_FORMAT_H
 
-/* One number covers all files of a state directory, and so of a backup. The releases before 0.4.0
- * recorded none, and count as STATE_FORMAT_UNMARKED. */
+/* The version of the on-disk format. It covers all files of a state directory, and so of a backup.
+ * The releases before 0.4.0 recorded none, and count as STATE_FORMAT_UNMARKED. */
 #define STATE_FORMAT	      2
 #define STATE_FORMAT_UNMARKED 1
 

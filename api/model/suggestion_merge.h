@@ -22,7 +22,9 @@
 struct merge_plan {
 	struct policy_draft draft;
 	bool all_vports;
-	bool confined; /* the rules need a tier with `applied-to`, which names no resolver */
+	/* the policy uses host names, so the new rules need a tier with `applied-to`: a DNS rule
+	 * there does not make its server a trusted resolver */
+	bool confined;
 	size_t nr_tiers_before; /* tiers that begin before the suggested rules */
 	size_t nr_rules_before;
 	bool joins_tier; /* the rules go into the last of those tiers, not into a new one */
@@ -47,7 +49,7 @@ bool merge_keeps_tier(const struct merge_plan *plan, size_t index);
 /* The active policy with the suggestion. */
 struct merged_policy {
 	struct policy_bundle bundle;
-	const char *text; /* the same as a single file */
+	const char *text; /* the whole policy as the text of one file */
 };
 
 /* Fills *merged from the arena. Returns 0, or fail() if it exceeds a limit of the language. */

@@ -11,10 +11,10 @@
 
 #define TOKENS_MAX	 1024
 #define TOKENS_FULL_TEXT "there are 1024 tokens already: revoke some"
-#define TOKEN_KIND	 "token" /* in the cluster log */
+#define TOKEN_KIND	 "token" /* the kind of a token's entries in the cluster log */
 #define TOKEN_PREFIX	 "dfw_"	 /* a token is "dfw_ID_SECRET" */
 #define TOKEN_ID_LEN	 16	 /* hexadecimal digits */
-#define TOKEN_HASH_LEN	 64	 /* likewise; a secret has as many */
+#define TOKEN_HASH_LEN	 64	 /* hexadecimal digits of a hash, and of a secret */
 
 enum user_role {
 	/* a reverse proxy that authenticates users; has no rights, so 0 is a safe default */
@@ -60,7 +60,8 @@ const char *token_hash(const void *data, size_t bytes, char text[TOKEN_HASH_LEN 
 int token_random(char *text, size_t digits);
 /* Whether the token's time is over, by this host's clock. */
 bool token_expired(const struct stored_token *token);
-/* Returns the token's state now. One that is both void and expired counts as void. */
+/* Returns the token's state now. Void (its issuing host is revoked) takes precedence over
+ * expired. */
 enum token_state token_state(const struct stored_token *token);
 /* Returns the token with this id, or NULL. `id` may be NULL. */
 const struct stored_token *token_find(const struct stored_token_map *tokens, const char *id);

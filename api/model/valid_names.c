@@ -8,7 +8,7 @@
 #include "log.h"
 #include "valid_names.h"
 
-/* isalnum() would ask the locale. */
+/* Spelled out, since isalnum() depends on the locale. */
 #define LETTERS_AND_DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
 /* Whether the name fits into `capacity`, and has only letters, digits and `marks`. */

@@ -10,7 +10,7 @@
 bool instance_name_valid(const char *name);
 /* Like instance_name_valid, but returns 0, or -EINVAL by fail(). */
 int instance_name_check(const char *name);
-/* See DFW_VPORT_NAME_LEN. */
+/* Whether the name fits DFW_VPORT_NAME_LEN, and has only letters, digits, '_', '-' and ':'. */
 bool vport_name_valid(const char *name);
 
 #endif

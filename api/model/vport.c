@@ -51,7 +51,7 @@ struct vport_spec *spec_new(void)
 
 	if (!spec)
 		return NULL;
-	/* RFC 9562 5.4. Short reads do not happen for so few bytes. */
+	/* A random UUID (RFC 9562 5.4). getrandom() never returns a short read for so few bytes. */
 	if (getrandom(spec->uuid, sizeof(spec->uuid), 0) != sizeof(spec->uuid)) {
 		free(spec);
 		return NULL;
@@ -113,7 +113,7 @@ static int read_short_text(const json_t *json, void *cell)
 	return 0;
 }
 
-/* Reads a device's name. An empty one means that the MACs find the device. */
+/* Reads a device's name. If it is empty, the device is found by the VM's MACs. */
 static int read_device(const json_t *json, void *cell)
 {
 	const char *dev = json_string_value(json);
@@ -183,7 +183,7 @@ static int read_spec_type(const json_t *json, void *cell)
 	return 0;
 }
 
-/* Returns a member that is a text. */
+/* Converts a text field to JSON. */
 static json_t *text_json(const void *text)
 {
 	return json_string(text);
@@ -221,7 +221,7 @@ static bool addr_is_unicast(const struct dfw_addr *addr)
 	static const uint8_t all[4] = {0xff, 0xff, 0xff, 0xff};
 	static const struct dfw_addr none;
 
-	/* 240.0.0.0/4 is reserved, and some networks use it all the same. */
+	/* Accept 240.0.0.0/4: it is reserved, but some networks use it all the same. */
 	if (addr_is_v4(addr))
 		return addr->bytes[12] != 0 && addr->bytes[12] != 127 &&
 		       (addr->bytes[12] & 0xf0) != 224 && memcmp(addr->bytes + 12, all, 4) != 0;
@@ -717,8 +717,8 @@ static int read_spec_tags(struct vport_spec *spec, json_t *tags, bool changes)
 					    : "tags: must be an object of texts");
 	for (size_t i = 0; i < spec->nr_tags; i++)
 		followed |= strcmp(spec->tags[i].key, FOLLOW_TAG) == 0;
-	/* Replacing the tags must keep dfw-follow's own, or the vport would drop out of its
-	 * tiers. */
+	/* Replacing the tags must keep those of dfw-follow, or the rules that it generates would no
+	 * longer apply to the vport. */
 	followed &= !json_object_get(tags, FOLLOW_TAG);
 	for (size_t i = spec->nr_tags; !changes && followed && i > 0; i--)
 		if (strncmp(spec->tags[i - 1].key, "dfw-", 4) != 0)
@@ -735,7 +735,7 @@ static int read_spec_tags(struct vport_spec *spec, json_t *tags, bool changes)
 
 /* ---- By the table of fields ------------------------------------------------------------------ */
 
-/* Returns a field that is a list. */
+/* Returns the values of a list field as a JSON array. */
 static json_t *field_list_json(const struct vport_spec *spec, const struct vport_field *field)
 {
 	const uint8_t *elements = (const uint8_t *)spec + field->at;
@@ -747,7 +747,7 @@ static json_t *field_list_json(const struct vport_spec *spec, const struct vport
 	return list;
 }
 
-/* "+VALUE" adds one to those that the vport has, "-VALUE" takes one away. */
+/* Whether the list entry is "+VALUE" or "-VALUE", which add or remove a single value. */
 static bool is_change_entry(const json_t *entry)
 {
 	const char *text = json_string_value(entry);
@@ -853,7 +853,8 @@ static bool has_own_mac(const struct vport_spec *spec)
 	return false;
 }
 
-/* Checks the VLANs of the networks. In a new space the VM must learn its addresses again. */
+/* Checks the VLANs of the vport's networks, and derives its address spaces. If it enters a new
+ * address space, its learned addresses are forgotten. */
 static int take_networks(struct vport_spec *spec)
 {
 	const struct vport_spec before = *spec;
@@ -943,7 +944,7 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 	memcpy(config->macs[0].bytes, spec->host.mac, sizeof(spec->host.mac));
 }
 
-/* Returns the field's value. The field without a kind has the tags. */
+/* Returns the field's value as JSON. Only the field for the tags has no `kind`. */
 static json_t *field_json(const struct vport_spec *spec, const struct vport_field *field)
 {
 	json_t *tags;

@@ -75,7 +75,7 @@
 	ROW(F, TEXT, type, type, TENANT, 13, NULL, "--type", "TYPE", NOTHING, false,              \
 	    "host: filter the host's own packets on --dev, instead of a VM's")
 
-/* The wire number of the learned addresses, which travel like a field. */
+/* The field number under which learned addresses are sent to other hosts. */
 #define VPORT_WIRE_LEARNED 9
 
 /* An address, or a prefix. */
@@ -109,20 +109,22 @@ typedef struct policy_tag *vport_tag_storage; /* malloc'd, and so are the string
 struct vport_spec {
 	char name[DFW_VPORT_NAME_LEN];
 	VPORT_FIELDS(SPEC_MEMBER, )
-	struct dfw_addr learned[DFW_VPORT_ADDRESSES]; /* in the order in which they came */
+	struct dfw_addr learned[DFW_VPORT_ADDRESSES]; /* learned addresses, the oldest first */
 	size_t nr_learned;
-	/* The exclusive addresses: those of `ips`, those that spec_derive_addresses derives,
-	 * `learned`. */
+	/* The addresses that belong to this vport alone: the single addresses of `ips`, link-local
+	 * addresses derived from its MACs, and `learned`. */
 	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];
 	size_t nr_addresses;
 	/* The addresses that others may share: the prefixes of `ips`, and `shared_ips`. */
 	struct policy_prefix prefixes[DFW_VPORT_ADDRESSES];
 	size_t nr_prefixes;
-	/* Its address spaces, derived from its networks. The list is as in struct policy_vport. */
+	/* The address spaces (like VRFs) of its networks: as a table by VLAN for the datapath, and
+	 * as a list for the compiler. */
 	struct dfw_vport_spaces by_vlan;
 	uint64_t spaces[VPORT_SPACES];
 	size_t nr_spaces;
-	/* For TYPE_HOST, see loader/change/own_host.h. Only `confirmed` is in JSON. */
+	/* The state of a vport that protects the host itself (TYPE_HOST). Its changes use
+	 * commit-confirm against a lockout. Only `confirmed` is in JSON. */
 	struct {
 		bool confirmed;
 		bool asked; /* this change waits asked_s seconds for a confirmation */
@@ -139,15 +141,17 @@ struct vport_spec {
 	} host;
 	uint8_t uuid[16];
 	uint64_t epoch;
-	bool arriving; /* made for an unfinished move; denies until the move ends */
+	bool arriving; /* created for an incoming migration; denies all traffic until that ends */
 	/* still `arriving`, but with no migration under way: deleted with its device */
 	bool released;
-	bool found;	 /* `dev` is the last name of the guest's tap, not configured */
-	bool vm_stopped; /* its VM has ended, so its addresses are ambiguous */
+	bool found;	 /* the device was found by the VM's MAC; `dev` is only its latest name */
+	bool vm_stopped; /* its VM has stopped, so its addresses lose the rights of its groups */
 	bool attached;	 /* its device exists, as far as the policy knows. Not in JSON. */
-	/* How long a new vport adopts older connections, or ADOPT_IF_BUSY. Not in JSON. */
+	/* How long a new vport picks up connections that were open before it existed, or
+	 * ADOPT_IF_BUSY. Not in JSON. */
 	uint32_t adopt_seconds;
-	/* The pattern of the configuration's section that made the vport; "": vport-add made it. */
+	/* The device name pattern in dfwd's configuration for which the vport was created
+	 * automatically; "" if vport-add has created it. */
 	char pattern[DEVICE_NAME_LEN];
 };
 
@@ -178,7 +182,8 @@ int spec_read(struct vport_spec *spec, const json_t *json);
 int spec_set_name(struct vport_spec *spec, const char *name);
 /* Adds a copy of the tag. -EINVAL, by fail(): it is invalid, or the list is full; -ENOMEM. */
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
-/* Returns the size of all keys and values, with their NULs. */
+/* Returns the size of all keys and values with their NULs, except the tags that dfwd itself
+ * sets. */
 size_t spec_tag_bytes(const struct vport_spec *spec);
 /* Whether the vport has the tag POLICY_QUARANTINE. */
 bool spec_is_quarantined(const struct vport_spec *spec);
@@ -193,7 +198,7 @@ bool spec_is_host(const struct vport_spec *spec);
 const char *spec_host_tag(const struct vport_spec *spec);
 /* Sets the tag POLICY_HOST. Returns as spec_add_tag(). */
 int spec_tag_host(struct vport_spec *spec, const char *value);
-/* Gives the config the profile, and the flags that depend on both the profile and the spec. */
+/* Copies the profile into the datapath's config, and sets the flags that depend on the spec too. */
 void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *profile,
 		       struct dfw_vport_config *config);
 /* Sets the profile's name. Returns -EINVAL by fail() if it is invalid. */
@@ -204,7 +209,7 @@ struct link_event;
 bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link);
 /* Is the MAC one of the vport's, or has the vport none? */
 bool spec_takes_mac(const struct vport_spec *spec, const uint8_t mac[6]);
-/* Is the device this vport's by its name? */
+/* Whether the device has the name that is configured for this vport. */
 bool spec_is_named(const struct vport_spec *spec, const struct link_event *link);
 /* Is `dev` a stable name? libvirt reassigns "vnet0" and "macvtap0" at each start of a guest. */
 bool spec_names_device(const struct vport_spec *spec);
@@ -214,17 +219,17 @@ bool spec_names_device(const struct vport_spec *spec);
  * derived from its MACs. Learned addresses are forgotten if they are now listed or no longer
  * fit. */
 void spec_derive_addresses(struct vport_spec *spec);
-/* Derives the address spaces for a vport of that other host. spec_derive_addresses() does so for
- * this host, which is NULL. */
+/* Derives the vport's address spaces from its networks. `host` is the vport's host, or NULL for
+ * this one, in which case spec_derive_addresses() has done it already. */
 void spec_derive_spaces(struct vport_spec *spec, const char *host);
-/* Whether `spec` is in a space that `before` is not in. It then loses its learned addresses. */
+/* Whether `spec` has an address space that `before` lacks. It then loses its learned addresses. */
 bool spec_enters_space(const struct vport_spec *spec, const struct vport_spec *before);
 /* May the VM choose link-local addresses (RFC 7217, RFC 8981)? Not if the operator has listed
  * any. */
 bool spec_takes_link_local(const struct vport_spec *spec);
 /* Do both have an address space in common? Otherwise their addresses do not concern each other. */
 bool specs_meet(const struct vport_spec *a, const struct vport_spec *b);
-/* Is the address one of the vport's configured ones? */
+/* Whether the address is one of the vport's own `addresses`: configured, derived or learned. */
 bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr);
 /* Is the address shared, or in one of the vport's prefixes? */
 bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr);
@@ -235,7 +240,7 @@ bool spec_has_learned(const struct vport_spec *spec, const struct dfw_addr *addr
 void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr);
 /* Adds a new learned address. -EINVAL: no VM can have that address; -ENOSPC: the list is full. */
 int spec_learn(struct vport_spec *spec, const struct dfw_addr *addr);
-/* These find and remove learned addresses that `other` has by configuration or from its MAC. */
+/* Whether the vport has learned an address that `other` has by configuration or from its MAC. */
 bool spec_must_unlearn(const struct vport_spec *spec, const struct vport_spec *other);
 /* Removes the addresses that spec_must_unlearn() finds. */
 void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other);
@@ -253,7 +258,7 @@ struct vport_field {
 
 /* Describes a kind of value. */
 struct vport_kind {
-	const char *noun; /* singular */
+	const char *noun; /* its name in error messages */
 	const char *plural;
 	size_t bytes;	   /* the size of an element of a list, in memory */
 	size_t wire_bytes; /* the most that an element takes on the wire */
@@ -261,7 +266,7 @@ struct vport_kind {
 	 * for a value that has no text). */
 	int (*read)(const json_t *json, void *element);
 	json_t *(*json)(const void *element);
-	bool set; /* the kind of a SET */
+	bool set; /* the field has the shape SET: a list in JSON, but one value in memory */
 };
 
 /* An element of any list. */
@@ -276,9 +281,9 @@ extern const size_t nr_vport_fields;
 
 /* Returns the stored form, with "name", "uuid", "epoch" and "pattern". NULL: no memory. */
 json_t *spec_to_json(const struct vport_spec *spec);
-/* Copies the fields of `now` that differ in `before`, or all if that is NULL. Both describe the
- * vport on another host, in the form of spec_to_json(). The device stays. A quarantine begins and
- * ends with the tags. Returns as spec_read(). */
+/* Applies to `spec` the changes that another host has made to the vport: copies the fields that
+ * differ between `before` and `now`, or all if `before` is NULL. Both have the form of
+ * spec_to_json(). The device is not copied; the quarantine tag is. Returns as spec_read(). */
 int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now);
 /* Returns a vport of this host as the compiler sees it. The result points into the spec. */
 struct policy_vport vport_of_spec(const struct vport_spec *spec);

@@ -35,7 +35,7 @@ struct drop_queue {
 
 struct drop_log {
 	struct drop_file *file;
-	struct drop_queue unused, queues[DFW_MAX_VPORTS]; /* by the vport's slot */
+	struct drop_queue unused, queues[DFW_MAX_VPORTS]; /* `queues` has one for each vport */
 	struct drop_queue *longest;
 	uint16_t next[DROP_LOG_RECORDS]; /* the following position in the same queue */
 };
@@ -130,7 +130,8 @@ static void queue_record(struct drop_log *log, uint16_t position, bool used)
 		log->longest = queue;
 }
 
-/* Returns an unused position, or else the oldest of the vport that has most. */
+/* Returns the position for a new record: an unused one, or else that of the oldest record of the
+ * vport with the most records. */
 static uint16_t take_position(struct drop_log *log, uint64_t sequence)
 {
 	struct drop_queue *queue = &log->unused;
@@ -231,7 +232,7 @@ bool rule_name_matches(const char *rule, const char *wanted)
 	return strcmp(rule, wanted) == 0 || (slash && strcmp(slash + 1, wanted) == 0);
 }
 
-/* Whether the filter selects the record, apart from its time and harmlessness. */
+/* Whether the filter selects the record. The caller checks `since_us` and `hides`. */
 static bool record_matches(const struct drop_record *record, const struct drop_filter *filter)
 {
 	const struct dfw_event *event = &record->packet.event;

@@ -22,7 +22,7 @@
 #define DROP_NAME_LEN	 112
 
 struct drop_record {
-	uint64_t sequence; /* from 1 on; 0: none, or it is being written */
+	uint64_t sequence; /* the record's number, from 1; 0: unused, or being written */
 	int64_t time_us;   /* since 1970, UTC */
 	char vport[DFW_VPORT_NAME_LEN];
 	char rule[DFW_RULE_NAME_LEN]; /* "": the packet was dropped before any rule */
@@ -52,16 +52,16 @@ bool rule_name_matches(const char *rule, const char *wanted);
 struct drop_filter {
 	const char *vport;
 	const char *rule;   /* "tier/name", or the name alone */
-	const char *reason; /* as reason_name() has it */
+	const char *reason; /* the name of a drop reason */
 	const struct flow_filter *flow;
 	int64_t since_us; /* since 1970 */
-	size_t last;	  /* at most so many, the newest; 0: all that are kept */
-	bool hides;	  /* leaves out harmless drops */
+	size_t last;	  /* only this many of the newest records; 0: no limit */
+	bool hides;	  /* leave out the harmless drops, those of IPv6 autoconfiguration */
 };
 
 /* The drops that are not listed, in the period of the selected records. */
 struct unlisted_drops {
-	uint64_t left_out; /* the datapath did not record them */
+	uint64_t left_out; /* they came too fast for the datapath to record them */
 	uint64_t hidden;   /* they match the filter, but are harmless */
 };
 
@@ -72,8 +72,9 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 		  int (*each)(const struct drop_record *record, void *data), void *data,
 		  struct unlisted_drops *unlisted);
 
-/* Fills *drop from the arena, without `host`, the names and the advice. Returns 0, or -EBADMSG if
- * the record has values that this version does not know. */
+/* Converts a record to the API's form, allocating from the arena. The caller adds the host, the
+ * names of the addresses and the advice. Returns 0, or -EBADMSG if the record has values that this
+ * version does not know. */
 int drop_describe(struct arena *arena, const struct drop_record *record, struct logged_drop *drop);
 /* Empties the "frame" of each element of the array, for a reader that may not see packets. */
 void drops_redact_frames(json_t *drops);

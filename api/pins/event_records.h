@@ -2,11 +2,9 @@
 #ifndef DFW_PINS_EVENT_RECORDS_H
 #define DFW_PINS_EVENT_RECORDS_H
 
-/*
- * Events and dropped packets as records; see EVENTS in dfwd(8). For speed, event_json() writes the
- * datapath's events directly as text. Each member that it writes needs a row here, or no reader
- * gets it.
- */
+/* The field tables of events and dropped packets; see EVENTS in dfwd(8). For speed, event_json()
+ * writes the datapath's events directly as JSON text. Each member that it writes must also be
+ * declared here, or it is lost when the text is decoded. */
 
 #include "flow_records.h"
 
@@ -32,7 +30,7 @@ enum event_kind {
 };
 ENUM_DECLARE(event_kind);
 
-/* The result of a VM's claim to an address. */
+/* What address learning has decided when a VM began to use an IP address. */
 enum claim_outcome {
 	OUTCOME_NONE, /* the vport already has the address, or does not learn */
 	OUTCOME_LEARNED,
@@ -55,8 +53,8 @@ ENUM_DECLARE(claim_outcome);
 	  .subject = true)
 RECORD_DECLARE(event_head, EVENT_HEAD_FIELDS);
 
-/* A packet, or a flow's first packet, and its verdict. As in struct active_flow, a tenant sees any
- * rule that has decided at its own vport. */
+/* A packet, or a flow's first packet, and its verdict. A tenant sees the name of any rule that has
+ * decided at its own vport, even that of an operator's rule. */
 #define EVENT_PACKET_FIELDS(F)                                                                   \
 	F(flow_names, names, TENANT, "", .embedded = true)                                       \
 	F(optional_dfw_direction, direction, TENANT, "\"in\": to the VM, \"out\": from it",      \
@@ -97,7 +95,8 @@ RECORD_DECLARE(event_packet, EVENT_PACKET_FIELDS);
 	F(optional_string, advice, VIEWER, "the remedy; only with --verbose", .omit_empty = true)
 RECORD_DECLARE(logged_drop, LOGGED_DROP_FIELDS);
 
-/* Any event. A tenant gets those of its vports, and the notes. `watch` prints in this order. */
+/* An event of any kind. A tenant gets the events of its vports, and those with a `note`, which
+ * report missed events. `dfwctl watch` prints the fields in this order. */
 #define EVENT_RECORD_FIELDS(F)                                                                    \
 	F(event_head, head, TENANT, "", .embedded = true)                                         \
 	F(string, change, TENANT, "what has happened to a vport, device, group or uplink",        \
@@ -158,7 +157,7 @@ const char *packet_direction_text(const struct event_packet *packet);
  * its clock has jumped back. Begin with zeros. */
 struct event_merge {
 	LIST_OF(struct merged_event {
-		const char *time; /* the latest one that its host has given so far */
+		const char *time; /* sort key: the highest time among its host's records so far */
 		const char *host;
 		void *record;
 	})

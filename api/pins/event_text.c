@@ -13,7 +13,7 @@
 
 #define VLAN_BYTES 4
 
-/* Names and topics, by enum dfw_event_type. */
+/* The name of each enum dfw_event_type, and the topic letter by which subscribers select it. */
 static const struct {
 	const char *name;
 	char topic;
@@ -82,7 +82,8 @@ static bool is_flow(const struct dfw_event *event)
 	       (event->type == DFW_EVENT_DIFFERS && !event->ethertype);
 }
 
-/* The end of a flow that was swept or killed comes with no packet: its key tells the family. */
+/* Returns the event's EtherType. That of a flow is derived from its addresses, since a flow that
+ * expires or is killed has no packet. */
 static uint16_t ethertype(const struct dfw_event *event)
 {
 	if (!is_flow(event))
@@ -116,7 +117,7 @@ struct endpoint_texts {
 	uint8_t direction;
 };
 
-/* Gives the ends as the packet had them; those of a flow as its first packet had them. */
+/* Formats the source and the destination of the packet, or of a flow's first packet. */
 static void event_ends(const struct dfw_event *event, struct endpoint_texts *ends)
 {
 	const struct dfw_flow_key *key = &event->key;
@@ -181,7 +182,7 @@ static void append_verdict(struct text_buffer *text, const struct event_view *vi
 		append_text(text, ",\"suppressed\":%u", event->suppressed);
 }
 
-/* Returns how long before the event `time_cs` was. */
+/* Returns the milliseconds from `time_cs`, in centiseconds, to the event; at least 0. */
 static unsigned long long ms_before(const struct dfw_event *event, uint32_t time_cs)
 {
 	uint32_t ago_cs = (uint32_t)(event->time_ns / DFW_NS_PER_CS) - time_cs;

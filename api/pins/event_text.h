@@ -11,7 +11,7 @@
 #define EVENT_TIME_LEN	  40
 #define EVENT_TOPIC_BYTES 2 /* a letter and a space, such as "d " for drops */
 
-/* An event with the names that go with its numbers. */
+/* A datapath event, with the names of its vport, rule and network looked up. */
 struct event_view {
 	const struct dfw_event *event;
 	const struct dfw_packet_event *packet; /* the event with its frame, or NULL */
@@ -29,7 +29,8 @@ int64_t event_time_us(uint64_t time_ns);
 /* Formats a time by RFC 3339, in UTC with microseconds. */
 const char *event_time(int64_t time_us, char text[EVENT_TIME_LEN]);
 
-/* Topic and JSON object, as it is published; returns its length. dfwd(8) documents the members. */
+/* Writes the event as subscribers get it: a topic prefix, then a JSON object. Returns the length.
+ * dfwd(8) documents the members. */
 size_t event_json(const struct event_view *view, char text[EVENT_TEXT_LEN]);
 
 /* A logged verdict as "vport=web-1 direction=in action=drop ...". */

@@ -11,7 +11,7 @@
 #define STATE_NAME(symbol, name, seconds) [DFW_FLOW_##symbol] = name,
 ENUM_DEFINE(dfw_flow_state, [DFW_FLOW_STATES] = "unknown", DFW_FLOW_STATES_LIST(STATE_NAME));
 OPTIONAL_DEFINE(dfw_flow_state);
-/* The DNS helper expects no further flows, so it is not shown. */
+/* The conntrack helpers. That for DNS opens no related flows, so it is not shown. */
 ENUM_DEFINE(dfw_helper, [DFW_HELPER_TFTP] = "tftp", [DFW_HELPER_FTP] = "ftp",
 	    [DFW_HELPER_FTP_BACK] = "ftp-active", [DFW_HELPER_SIP] = "sip",
 	    [DFW_HELPER_SIP_STREAM] = "sip-stream", [DFW_HELPER_SIP_BACK] = "sip-answer");

@@ -28,7 +28,7 @@ ENUM_DECLARE(dfw_helper);
 	  .omit_empty = true)
 RECORD_DECLARE(flow_tuple, FLOW_TUPLE_FIELDS);
 
-/* The names that belong to the numbers of a tuple: see naming_tuple(). */
+/* The names of a flow's network, addresses and port, which naming_tuple() looks up. */
 #define FLOW_NAMES_FIELDS(F)                                                                  \
 	F(optional_string, network, TENANT, "the vport's network, if it has one",             \
 	  .omit_empty = true)                                                                 \
@@ -45,7 +45,8 @@ RECORD_DECLARE(flow_names, FLOW_NAMES_FIELDS);
 	F(u64, reply, TENANT, "from the other end")
 RECORD_DECLARE(leg_counts, LEG_COUNTS_FIELDS);
 
-/* A tenant sees which rule has decided at its own vport, even if that rule is the operator's. */
+/* A flow in the kernel's table. A tenant sees the name of any rule that has decided at its own
+ * vport, even that of an operator's rule. */
 #define ACTIVE_FLOW_FIELDS(F)                                                                    \
 	F(string, vport, TENANT, "name of the vport", .refers_to = REF_VPORT, .subject = true)   \
 	F(optional_string, host, TENANT, "its host, in a cluster", .omit_empty = true)           \

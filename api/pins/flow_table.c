@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Accesses a vport's flow table from user space. */
+/* Accesses a vport's flow tables from user space. It has one for confirmed flows, which have seen
+ * both directions, and one for half-open flows. Each is a preallocated array of pages with several
+ * hash buckets. Flows that do not fit go to overflow pages, which are allocated on demand in the
+ * hash map `more`. */
 #include <sys/mman.h>
 
 #include <bpf/bpf.h>
@@ -12,7 +15,8 @@
 /* The array of half-open flows has this many pages, or a 64th of the table if that is more. */
 #define HALF_OPEN_PAGES 3
 #define HALF_OPEN_SHARE 64
-/* A batch must hold a whole bucket of the kernel's hash map, which has one page on average. */
+/* Pages per batch lookup. The kernel needs space for a whole bucket of its hash map, which holds
+ * one page on average. */
 #define WALK_PAGES (FLOW_WALK_PART / FLOW_PAGE_ENTRIES)
 
 /* Divides and rounds up. The result is at least 1. */
@@ -64,7 +68,7 @@ uint32_t flow_table_more(const struct dfw_profile *profile)
 	return confirmed_size(profile).overflow.pages + half_open_size(profile).overflow.pages;
 }
 
-/* Returns NULL, with errno, on failure. */
+/* Maps the array's first `nr` pages into memory. Returns NULL, with errno, on failure. */
 static struct dfw_flow_page *map_pages(int table, uint32_t nr)
 {
 	void *pages = mmap(NULL, nr * sizeof(struct dfw_flow_page), PROT_READ | PROT_WRITE,
@@ -332,7 +336,8 @@ static int fill_bucket(struct dfw_flow_page *page, uint32_t bucket, uint64_t has
 	return -1;
 }
 
-/* Tries the home bucket, the page's other buckets, and then the overflow pages. */
+/* Inserts a confirmed flow: into the bucket that it hashes to (`home`), or else into another bucket
+ * of that page, or else into an overflow page. */
 static int fill_confirmed(struct flow_filler *filler, struct dfw_flow_page *page, uint32_t home,
 			  uint64_t hash, const struct dfw_flow_entry *entry)
 {

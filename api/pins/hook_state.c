@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads which tc and tcx programs are attached to a device, and in which order. */
+/* Reads which tc and tcx programs are attached to a device, and in which order.
+ *
+ * On kernels without tcx, a device may have a redirect veth. nftables forwards the device's frames
+ * to that veth, which carries our filters, so that the device's ingress qdisc stays free for rate
+ * limits. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <limits.h>
@@ -71,7 +75,8 @@ static enum filter_role role_of_filter(uint32_t handle)
 	return FILTER_FOREIGN;
 }
 
-/* Each classifier nests its actions in its own way, but an action's kind is always this text. */
+/* Whether a filter has a tc action of this kind. Each classifier nests its actions differently, so
+ * this searches the raw attributes for the name. */
 static bool has_action(struct attributes options, const char *kind)
 {
 	return options.start &&
@@ -320,7 +325,7 @@ struct program_facts {
 	uint32_t maps[64]; /* the kernel's MAX_USED_MAPS */
 };
 
-/* A program that has gone meanwhile has no name. */
+/* Reads a program's name and maps. If it has been unloaded meanwhile, the name is empty. */
 static int read_program_facts(uint32_t id, struct program_facts *facts)
 {
 	_cleanup_close_ int fd = bpf_prog_get_fd_by_id(id);
@@ -416,8 +421,9 @@ static int walk_filters(struct side_walk *walk, uint32_t ifindex, struct tc_filt
 	return fault;
 }
 
-/* A policer may precede the redirect veth, since the frames that it passes still reach our
- * program. */
+/* Checks the ingress qdisc of a device with a redirect veth. A policer is harmless there, but a
+ * filter that redirects is not. If FILTER_LEAVE lets frames skip the veth, our program must run
+ * directly before it. */
 static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
 {
 	const struct tc_filter *leave;
@@ -437,7 +443,7 @@ static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
 	return meet_program(walk, leave[-1].program);
 }
 
-/* Meets the filters of the device's redirect veth, and checks the way there and back. */
+/* Examines the filters of the device's redirect veth, and the forwarding to it and back. */
 static int walk_redirect_veth(struct side_walk *walk, uint32_t ifindex)
 {
 	struct tc_filters filters;
@@ -461,7 +467,8 @@ static int walk_redirect_veth(struct side_walk *walk, uint32_t ifindex)
 
 enum redirect_veth { REDIRECT_VETH_UNKNOWN, REDIRECT_VETH_ABSENT, REDIRECT_VETH_PRESENT };
 
-/* Returns the enum hook_fault of one side, or a negative errno. Both sides share *redirect veth. */
+/* Returns the enum hook_fault of one direction, or a negative errno. *redirect_veth caches whether
+ * the device has such a veth, for the other direction. */
 static int check_hook_side(struct side_walk *walk, uint32_t ifindex,
 			   enum redirect_veth *redirect_veth)
 {

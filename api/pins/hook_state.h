@@ -31,8 +31,8 @@ const char *hook_fault_text(enum hook_fault fault);
 
 /* The programs that a device shall have. */
 enum hook_layout {
-	HOOKS_VPORT,	/* dfw_out at the ingress, dfw_in at the egress */
-	HOOKS_REVERSED, /* the same, swapped */
+	HOOKS_VPORT,	/* dfw_out (from the VM) at the ingress, dfw_in (to the VM) at the egress */
+	HOOKS_REVERSED, /* the other way round, for a macvtap or a device of the host itself */
 	HOOKS_UPLINK,
 	HOOK_LAYOUTS,
 };
@@ -40,10 +40,10 @@ enum hook_layout {
 /* Recognises an instance's programs, of any build, by their names and by the maps that they use. */
 struct hook_probe {
 	uint32_t maps[4];
-	uint32_t known[HOOK_LAYOUTS][2]; /* the programs found last, at ingress and egress */
+	uint32_t known[HOOK_LAYOUTS][2]; /* cache: ids of our programs at ingress and egress */
 };
 
-/* -ENOENT: the instance has no pins. */
+/* Reads the ids of the instance's maps. -ENOENT: the instance has no pinned maps. */
 int hook_probe_init(struct hook_probe *probe, const char *instance);
 
 /* Returns an enum hook_fault. It is HOOK_OK if the instance's programs see the frames of both
@@ -74,12 +74,15 @@ int tcx_list(uint32_t ifindex, bool egress, struct tcx_programs *programs);
 /* The purpose of a filter. The value is the filter's handle. */
 enum filter_role {
 	FILTER_FOREIGN,
-	FILTER_FRONT = 0xdef, /* before another build's filter */
+	FILTER_FRONT = 0xdef, /* during an upgrade: the new datapath, before the old one */
 	FILTER_MAIN,
-	FILTER_BEHIND,	   /* after another build's filter */
-	FILTER_BLOCKER,	   /* while no datapath is attached */
+	FILTER_BEHIND,	   /* during an upgrade: clears our packet mark, after the old datapath */
+	FILTER_BLOCKER,	   /* drops all frames while no datapath is attached */
 	FILTER_MAIN_AGAIN, /* an alternate handle, which FILTER_MAIN needs to change its position */
-	FILTER_RETURN,	   /* this and the rest: see redirect_veth.h */
+	/* The rest serve the redirect veth. On kernels without tcx, a device's frames can be
+	 * filtered on a veth of ours, which leaves the device's ingress qdisc free for rate
+	 * limits. */
+	FILTER_RETURN,
 	FILTER_ENTER,
 	FILTER_SHORTCUT,
 	FILTER_LEAVE,
@@ -89,12 +92,14 @@ struct tc_filter {
 	enum filter_role role;
 	uint32_t priority;
 	uint32_t handle;
-	uint32_t program; /* its id; 0: the filter has no program that gives verdicts */
-	bool shares;	  /* one of our filters can share its priority */
-	bool redirects;	  /* it is foreign, and may send frames to another device */
+	uint32_t program; /* id of its direct-action BPF program; 0: it has none */
+	/* it is cls_bpf for all protocols, so our filters can use the same priority */
+	bool shares;
+	bool redirects; /* it belongs to other software, and may send frames to another device */
 };
 
-/* A long list leaves out foreign filters, but never the first. */
+/* The filters of one direction. If there are too many, the later ones of other software are left
+ * out. */
 struct tc_filters {
 	size_t nr;
 	struct tc_filter list[64];
@@ -118,7 +123,8 @@ enum ingress_qdisc {
 	QDISC_INGRESS,
 };
 
-/* Returns an enum ingress_qdisc. The kernel sends its answer, RTM_NEWQDISC, to all listeners. */
+/* Returns the device's enum ingress_qdisc. As a side effect, all rtnetlink listeners for tc get the
+ * kernel's answer, an RTM_NEWQDISC. */
 int ingress_qdisc_of(uint32_t ifindex);
 
 /* ---- The redirect veth: see redirect_veth.h -------------------------------------------------- */
@@ -127,7 +133,8 @@ int ingress_qdisc_of(uint32_t ifindex);
 #define REDIRECT_VETH_TABLE_LEN	   32
 #define REDIRECT_VETH_RULES	   3
 
-/* Writes the name of the device's table of nftables into `name`, and returns that. */
+/* Writes and returns the name of the nftables table that forwards the device's frames to the
+ * veth. */
 const char *redirect_veth_table(uint32_t ifindex, char name[REDIRECT_VETH_TABLE_LEN]);
 /* The names of the table's chains: ingress, egress. */
 extern const char *const redirect_veth_chains[2];

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The names of the numbers in maps, for tables, JSON and filters. */
+/* The names of directions, flow states, drop reasons, actions and IP protocols. */
 #include <strings.h>
 
 #include "api/model/reasons.h"

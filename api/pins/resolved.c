@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads from the kernel which addresses a VM has got for which host names. */
+/* Reads which addresses a VM has got in DNS answers. The datapath stores these in special flow
+ * table entries: one for the address, several for the parts of the host name, and one for the route
+ * by which the VM reaches the resolver. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,7 +56,8 @@ static void join_name(const struct dfw_flow_entry **sorted, size_t nr, struct df
 		resolved->name[i - 1] = (char)(text[i] > ' ' && text[i] < 0x7f ? text[i] : '?');
 }
 
-/* Finds the route to the name's resolver, or else the route that unwanted names share. */
+/* Finds the route to the resolver that has answered for the name. Names that the policy does not
+ * use share one route, stored under the zero address. */
 static void find_route(const struct dfw_flow_entry **sorted, size_t nr, struct dfw_flow_key key,
 		       struct resolved *resolved)
 {

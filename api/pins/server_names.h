@@ -2,14 +2,15 @@
 #ifndef DFW_SERVER_NAMES_H
 #define DFW_SERVER_NAMES_H
 
-/* The server names of flows, from the notes in their vports' pins: see <dfw/server_name.h>. */
+/* Reads the server name (TLS SNI or HTTP Host) of a flow. The datapath stores it in special entries
+ * of the vport's table of half-open flows; see <dfw/server_name.h>. */
 
 #include <dfw/maps.h>
 #include <dfw/server_name.h>
 
 #include "flow_table.h"
 
-/* Keeps the maps of the last vport open. It begins zeroed. */
+/* A reader, which keeps the maps of the most recent vport open. Initialise it with zeros. */
 struct server_names {
 	char vport[DFW_VPORT_NAME_LEN]; /* "": nothing is open */
 	int table, more;
@@ -18,8 +19,9 @@ struct server_names {
 	char text[sizeof(struct dfw_server_name)];
 };
 
-/* Returns the name of the flow `key` whose enum dfw_hello is `hello`, or NULL if it has none or its
- * note is gone. The text has only the letters of host names, and lasts until the next call. */
+/* Returns the server name of the flow `key`, or NULL if it has none or the name was evicted.
+ * `hello` is dfw_flow_hello() of the flow. Characters that no host name has become '?'. The text is
+ * valid until the next call. */
 const char *server_names_get(struct server_names *names, const char *instance, const char *vport,
 			     const struct dfw_flow_key *key, uint16_t hello);
 

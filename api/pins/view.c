@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Vports and their counters. view_rule.c and view_flow.c have the rest, view_pins.c shared code. */
+/* Reads the vports and their counters from the pinned maps. */
 #include <dirent.h>
 #include <limits.h>
 
@@ -41,7 +41,7 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 			return -EPERM;
 		return -errno;
 	}
-	/* dfwd makes a vport's folder under a name that begins with '.' and renames it. */
+	/* Skip the folders of vports that dfwd is still creating, which are named NAME%new. */
 	while (r == 0 && (entry = readdir(dir))) {
 		if (!vport_name_valid(entry->d_name))
 			continue;

@@ -32,7 +32,7 @@ struct view_vport {
 	struct dfw_vport_state state;
 };
 
-/* Checks the layout and reads the active revision. */
+/* Checks that the maps have this build's layout, and reads which policy revision is active. */
 int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revision *revision);
 
 /* Names of the vports, sorted; *names is malloc'd, free with names_free. */
@@ -41,20 +41,24 @@ int view_vports(const char *instance, char ***names, size_t *nr);
 void names_free(char **names, size_t nr);
 /* Reads a vport's active config and its state. 0 or a negative errno; -ENOENT: no such pins. */
 int view_vport(const char *instance, const char *name, struct view_vport *vport);
-/* The vport that the datapath has for the device of this index; view_device.h tells whether it is
- * enforced there. -ENOENT: it has none, and *name is empty. */
+/* Writes the name of the vport that the datapath has for this device. That does not prove that the
+ * device is filtered; see view_device.h. -ENOENT: it has no vport, and the name is empty. */
 int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN]);
 
 /* Reads a vport's packet counters, summed over all CPUs. */
 int view_counters(const char *instance, const char *vport,
 		  struct dfw_direction_counters counters[DFW_DIRECTIONS]);
-/* Reads the packets that monitor mode has passed at the vport of that slot, by their reasons. */
+/* Reads how many packets a vport would have dropped but for monitor mode, by drop reason. `slot` is
+ * the vport's index in the maps. */
 int view_would_drops(const char *instance, uint32_t slot,
 		     struct dfw_direction_counters counters[DFW_DIRECTIONS]);
 
 /* Reads the uplinks by number. An unused entry has an empty name. */
 int view_uplinks(const char *instance, struct dfw_uplink uplinks[DFW_MAX_UPLINKS]);
-/* Waits at most two seconds while dfwd looks for blockers after a change. */
+/* The bridge bypass forwards established flows past the Linux bridge. A blocker is a reason why it
+ * cannot be used, such as netfilter rules on the bridge.
+ *
+ * Waits at most two seconds while dfwd looks for blockers after a change. */
 void view_await_blockers(const char *instance);
 /* Returns the enum dfw_bypass_blocker of the uplink's bridge bypass, or a negative errno. */
 int view_blocker(const char *instance, const struct dfw_uplink *uplink);
@@ -62,19 +66,20 @@ int view_blocker(const char *instance, const struct dfw_uplink *uplink);
 int view_excluded(const char *instance, const struct dfw_uplink *uplink,
 		  void (*each)(const char *vport, enum dfw_bypass_blocker blocker, void *data),
 		  void *data);
-/* The blocker's word in JSON. */
+/* Returns the blocker's name in JSON. */
 const char *bypass_blocker_name(enum dfw_bypass_blocker blocker);
-/* The blocker as a clause for people. */
+/* Returns a human-readable description of the blocker. */
 const char *bypass_blocker_text(enum dfw_bypass_blocker blocker);
-/* A place of `path_outcomes`, summed over CPUs. */
+/* Reads the counters of what became of the frames from the VMs or from an uplink, summed over all
+ * CPUs. `index` is a DFW_OUTCOME_INDEX_*. */
 int view_outcomes(const char *instance, uint32_t index, struct dfw_outcome_counters *counters);
 
 struct view_rule {
 	struct dfw_rule_info info;
-	struct dfw_rule_hits hits; /* including earlier generations */
+	struct dfw_rule_hits hits; /* including its hits under earlier policies */
 };
 
-/* The realised rules of one direction, in order, the default last; *rules is malloc'd. */
+/* Reads the vport's rules for one direction, in order, the default last; *rules is malloc'd. */
 int view_rules(const char *instance, const char *vport, enum dfw_direction direction,
 	       struct view_rule **rules, size_t *nr, struct dfw_ruleset *header);
 
@@ -91,7 +96,7 @@ struct flow_filter {
 struct view_flow {
 	struct dfw_flow_key key;
 	struct dfw_flow flow;
-	bool half_open;	  /* stored in `half_open` */
+	bool half_open;	  /* it is in the table of flows that are not yet confirmed by both ends */
 	const char *name; /* the flow's TLS or HTTP server name, or NULL */
 	int64_t age_ms;
 	int64_t idle_ms;
@@ -117,7 +122,7 @@ const char *reason_name(uint8_t reason);
 const char *action_name(uint8_t action);
 /* "tcp", "icmp6", or the number. Returns `text`, which has space for 16. */
 const char *protocol_name(uint8_t protocol, char *text);
-/* Returns the number, or -EINVAL. */
+/* Parses the name or number of an IP protocol. Returns the number, or -EINVAL. */
 int protocol_parse(const char *text);
 
 #endif

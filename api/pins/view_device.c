@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Determines from the kernel whether a device is filtered, blocked or open. */
+/* Determines from the kernel whether a device is filtered, blocked, or open (frames pass without a
+ * verdict). A slot is a vport's index in the kernel's maps. */
 #include <fcntl.h>
 #include <glob.h>
 #include <sched.h>
@@ -26,7 +27,8 @@ static bool is_in_namespace(uint64_t wanted)
 	       cookie == wanted;
 }
 
-/* The kernel opens no namespace by its cookie, so try those that have a file. */
+/* Enters the network namespace with this cookie. The kernel cannot look one up by its cookie, so
+ * this tries each namespace file that matches `pattern`. */
 static bool enter_one_of(const char *pattern, uint64_t cookie)
 {
 	glob_t files = {};
@@ -42,7 +44,8 @@ static bool enter_one_of(const char *pattern, uint64_t cookie)
 	return entered;
 }
 
-/* Without pins, or with pins that name no namespace, the devices are those of the caller's. */
+/* Enters the network namespace that the pinned maps record. If they record none, stays in this
+ * one. */
 static int enter_namespace(struct device_probe *probe)
 {
 	struct dfw_layout layout = {};
@@ -118,7 +121,7 @@ static enum open_reason find_bypass(struct device_probe *probe, const struct lin
 	return OPEN_NOT;
 }
 
-/* Returns the reason for a result of hook_check(). Both have the same names. */
+/* Converts a result of hook_check() to the enum open_reason of the same name. */
 static enum open_reason reason_of_fault(int fault)
 {
 	if (fault < 0)

@@ -7,7 +7,8 @@
 #include "api/model/open_reason.h"
 #include "api/model/vport.h"
 
-/* Reads from a vport's device whether dfw decides its frames. This needs no daemon. */
+/* Checks on a vport's device whether dfw really filters its frames. A device is open if frames pass
+ * without a verdict. A slot is a vport's index in the kernel's maps. This needs no daemon. */
 
 enum device_state {
 	DEVICE_ABSENT,
@@ -23,14 +24,14 @@ struct view_device {
 
 /* Inspects many devices. It caches what it reads, so open a new one for each pass. */
 struct device_probe {
-	const char *instance; /* NULL: closed */
-	int error;	      /* the devices cannot be examined */
+	const char *instance; /* NULL: the probe is not open */
+	int error;	      /* if not 0, the negative errno for which no device can be examined */
 	int home;	      /* the network namespace to return to, or -1 */
 	int port_slots;
 	struct hook_probe hooks;
 	struct link_table table;
-	json_t *names;	   /* has the names in `table` as keys; NULL: that is not read yet */
-	uint32_t *devices; /* by slot; NULL: not read yet */
+	json_t *names;	   /* the set of device names in `table`; NULL: the table is not read yet */
+	uint32_t *devices; /* the ifindex of each slot's device; NULL: not read yet */
 };
 
 /* Enters the network namespace of the instance's devices until device_probe_close(). If that or a

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The flows of a vport. */
+/* Reads a vport's flows, and the DNS answers stored among them, from its pinned maps. */
 #include <netinet/in.h>
 #include <stdlib.h>
 
@@ -89,7 +89,8 @@ static int walk_table(const char *instance, const char *vport, const char *pin,
 	return flow_table_each(table, more, each, data);
 }
 
-/* Half-open flows are not counted, so this reads their table. */
+/* Whether the vport has no half-open flow. There is no counter for these, so this reads the
+ * table. */
 static bool has_no_half_open(const char *instance, const char *vport)
 {
 	const struct dfw_flow_entry *entries[FLOW_PAGE_ENTRIES];

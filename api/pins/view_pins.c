@@ -187,7 +187,8 @@ static int64_t active_config_id(struct config_reader *reader, uint32_t slot)
 	return id;
 }
 
-/* Replaces the configuration from the vport's pin by the active one, if that is another map. */
+/* A vport's pinned configuration lags behind a policy switch. If the datapath already uses another
+ * map, this replaces *config by the contents of that one. */
 static int follow_flip(struct config_reader *reader, const char *vport, int pinned,
 		       struct dfw_vport_config *config)
 {
@@ -223,7 +224,8 @@ int config_reader_get(struct config_reader *reader, const char *vport,
 	if (reader->devices && config->slot < DFW_MAX_VPORTS && !reader->devices[config->slot])
 		return 0;
 	r = follow_flip(reader, vport, pinned, config);
-	/* The vport is being added or removed, and its pin is the latest. */
+	/* The datapath has no configuration while the vport is added or removed: use the pinned
+	 * one. */
 	if (r == -ENOENT && reader->active >= 0)
 		return 0;
 	return r;

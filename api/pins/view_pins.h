@@ -2,7 +2,8 @@
 #ifndef DFW_VIEW_PINS_H
 #define DFW_VIEW_PINS_H
 
-/* Shared code of the view: opens pinned maps and reads them whole. */
+/* Opens and reads an instance's pinned BPF maps. A slot is a vport's index in them. Each vport has
+ * two copies (banks) of its configuration, and a policy change switches from one to the other. */
 
 #include <stddef.h>
 #include <stdint.h>
@@ -49,11 +50,12 @@ int config_active(const char *instance, uint32_t slot, uint32_t bank,
 /* Reads the configurations of many vports. Set `instance`, and zero the rest. */
 struct config_reader {
 	const char *instance;
-	/* Optional: the vports' devices by slot. For a vport without one, only its pin is read.
-	 * Before Linux 6.8, each lookup in a map of maps waits for an RCU grace period. */
+	/* Optional: the ifindex of each slot's device. For a vport without a device, the pinned
+	 * configuration is then taken as it is. That saves a lookup in a map of maps, which waits
+	 * for an RCU grace period before Linux 6.8. */
 	const uint32_t *devices;
 	bool is_open;
-	int active, configs; /* the instance's maps */
+	int active, configs; /* descriptors of the maps with these names */
 	/* which of the two configuration copies was active at the last lookup */
 	uint32_t bank;
 };

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The realised rules of a vport, and how often they decided. */
+/* Reads a vport's rules and their hit counters from the pinned maps. */
 #include <bpf/bpf.h>
 
 #include "util.h"
@@ -35,7 +35,8 @@ static int take_info(const void *key, const void *value, void *data)
 	return 0;
 }
 
-/* Takes an element of the vport's `hits` map. It has several parts; see <dfw/ruleset.h>. */
+/* Adds an element of the vport's `hits` map to its rule. The map has several copies of each
+ * counter, so that CPUs do not contend. */
 static int take_hits(const void *key, const void *value, void *data)
 {
 	struct rules_reader *reader = data;

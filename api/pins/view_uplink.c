@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads the uplinks' hooks, counters and bridge bypass from the pinned maps. */
+/* Reads the uplinks' hooks and counters from the pinned maps, and the state of the bridge bypass,
+ * which forwards established flows past the Linux bridge. */
 #include <bpf/bpf.h>
 
 #include "util.h"
@@ -75,7 +76,7 @@ struct excluded_walk {
 	void *data;
 };
 
-/* Takes an element of the map `devices` for view_excluded(). */
+/* Reports the vport of a device on the uplink's bridge, if it cannot use the bridge bypass. */
 static int tell_excluded(const void *key, const void *value, void *data)
 {
 	const struct excluded_walk *walk = data;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Writes and reads the host's uplinks and guards in state.db. */
+/* Stores in state.db the host's uplinks, and its guards, which block devices without a vport. */
 #include "devices.h"
 #include "log.h"
 

@@ -20,7 +20,7 @@ struct member_key {
 
 struct packed_member {
 	struct member_key key;
-	uint32_t until; /* in network byte order */
+	uint32_t until; /* expiry in seconds since 1970, big endian; 0: never */
 } __attribute__((packed));
 
 static struct member_key key_of(const struct group_prefix *prefix)

@@ -2,8 +2,8 @@
 #ifndef DFW_STORE_MEMBERS_H
 #define DFW_STORE_MEMBERS_H
 
-/* The run-time members of groups in state.db. Blocks are the members of a built-in group. The
- * functions return as those of <db.h>. */
+/* Stores in state.db the addresses that were added to groups at run time. Blocked addresses are
+ * such members too, of a built-in group. The functions return 0 or an error of <db.h>. */
 
 #include "api/model/group_members.h"
 #include "state_db.h"

@@ -46,7 +46,7 @@ bool saved_generation_is(struct db *db, uint32_t generation, const char *object,
 	return found != 0;
 }
 
-/* Returns the bundle to which a commit-confirm returns, or NULL. */
+/* Returns the policy that is restored if this one is not confirmed in time, or NULL. */
 static json_t *fallback_of(const json_t *bundle)
 {
 	return json_object_get(json_object_get(bundle, "confirm"), "previous");
@@ -61,8 +61,8 @@ static void attach_texts(struct db_query *query, int column, json_t *bundle)
 		json_object_set(bundle, "files", files);
 }
 
-/* A prepared generation can be read, since the kernel has it a moment before it is marked
- * active. */
+/* This also finds a generation that is only prepared for activation, since the kernel enforces it a
+ * moment before the database marks it active. */
 int saved_policy_read(struct db *db, uint32_t generation, json_t **bundle)
 {
 	_cleanup_query_ struct db_query query =

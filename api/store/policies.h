@@ -2,15 +2,14 @@
 #ifndef DFW_STORE_POLICIES_H
 #define DFW_STORE_POLICIES_H
 
-/*
- * The policies in state.db, as bundles (api/model/bundle.h): the numbered generations, and the
- * staged policy. At most one generation is active, and at most one is prepared. A prepared one is
- * about to become active, and then replaces any other that has its number.
+/* The policies in state.db. Each is a bundle, the JSON with all its files (api/model/bundle.h).
+ * Applied policies are numbered by generation. At most one generation is active, and at most one is
+ * prepared: it is about to become active, and then replaces any other that has its number. The
+ * staged policy is evaluated beside the active one as a test, and decides nothing.
  *
  * Equal texts are stored once, so a rollback needs almost no disk space.
  *
- * The functions return as those of <db.h>. The caller wraps those that write in a transaction.
- */
+ * The functions return as those of <db.h>. The caller wraps those that write in a transaction. */
 
 #include "api/model/state_file.h"
 #include "state_db.h"
@@ -29,8 +28,8 @@ struct saved_generations {
 int saved_generations_read(struct db *db, struct saved_generations *generations);
 /* Returns the newest generation below `above`, apart from a prepared one; or 0. */
 uint32_t saved_generation_below(struct db *db, uint32_t above);
-/* Whether the generation is saved, and is the cluster's object of this name. `lost` says whether it
- * must be marked as the losing side of a fork, or must not. */
+/* Whether the generation is saved with these attributes. `object` is the hash by which the cluster
+ * names the policy. `lost` says that it has lost against a concurrent change on another host. */
 bool saved_generation_is(struct db *db, uint32_t generation, const char *object, bool lost);
 
 /* Sets *bundle to a new reference. Returns -ENOENT, without a message, if there is none. */

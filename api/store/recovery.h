@@ -10,7 +10,7 @@
 /* The restored vports, as {uuid: vport}. While this setting exists, the host has not caught up with
  * its cluster, and the vports of its VMs deny everything. */
 #define SETTING_RECOVERY_PENDING "recovery_pending"
-/* A list of sentences, which name what was newer than the backup. */
+/* The report of a restore: a list of sentences about what has changed since the backup. */
 #define SETTING_RECOVERY_REPORT "recovery_report"
 
 /* Whether SETTING_RECOVERY_PENDING exists, even if it is damaged. */

@@ -7,14 +7,15 @@ static const char schema[] =
 	"CREATE TABLE settings (key TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID;"
 	/* The signed entries of the cluster log, in the order of their arrival. */
 	"CREATE TABLE log (id INTEGER PRIMARY KEY AUTOINCREMENT, line TEXT NOT NULL);"
-	/* The bundle of each recent policy, named by its hash. */
+	/* The files of each recent policy, named by their hash. */
 	"CREATE TABLE objects (id INTEGER PRIMARY KEY, name BLOB UNIQUE, content BLOB NOT NULL);"
 	/* One row: the last manifest that this host has followed, in its wire format. */
 	"CREATE TABLE manifest (id INTEGER PRIMARY KEY, writer INTEGER, content BLOB NOT NULL);"
-	/* This host's role for each vport; see struct ledger. */
+	/* This host's role in the ownership and migration of each vport; see struct ledger. */
 	"CREATE TABLE ledger (vport BLOB PRIMARY KEY, epoch INTEGER, move INTEGER, peer INTEGER,"
 	" role INTEGER) WITHOUT ROWID;"
-	/* The other hosts and their signed entries, as frames that a start replays in order. */
+	/* What the other hosts have published about themselves and their vports, as signed messages
+	 * that dfwsyncd replays in order at its start. */
 	"CREATE TABLE registry (id INTEGER PRIMARY KEY, frame BLOB NOT NULL);";
 
 const struct db_format sync_db_format = {
@@ -38,7 +39,8 @@ static const char *const keys[] = {
 
 int sync_db_set(struct db *db, unsigned int mode, enum sync_setting setting, struct db_value value)
 {
-	/* An unchanged value causes no write, so retries do not use up the reserved space. */
+	/* An unchanged value causes no write, so retries do not use up the space that is reserved
+	 * for a full disk. */
 	return db_run_as(db, mode,
 			 "INSERT INTO settings VALUES (?1, ?2)"
 			 " ON CONFLICT (key) DO UPDATE SET value = ?2 WHERE value != ?2",

@@ -13,14 +13,16 @@ extern const struct db_format sync_db_format;
 
 /* The rows of the table `settings`. */
 enum sync_setting {
-	SYNC_INCARNATION, /* the number of starts */
-	SYNC_PUBLISHED,	  /* the version of this host's latest registry entry */
-	SYNC_LOG_APPLIED, /* the last row of `log` whose changes of groups dfwd has made */
-	/* text: the cluster log entry that the next trust bundle will refer to */
+	SYNC_INCARNATION, /* how often dfwsyncd has started */
+	/* the version of the last entry that this host has gossiped to the others */
+	SYNC_PUBLISHED,
+	SYNC_LOG_APPLIED, /* dfwd has applied the cluster log's group changes up to this row */
+	/* The cluster log entry that names the last valid decisions of hosts being revoked. It is
+	 * kept until the CA has signed their revocation. */
 	SYNC_NEXT_SEAL,
 	SYNC_PEERS,	    /* string_list: addresses of other hosts, as seeds for the next start */
 	SYNC_REGISTRY_HOST, /* the id of the host that has written the table `registry` */
-	SYNC_REGISTRY_WHOLE, /* 1 if that table lacks no host that this one has ever known */
+	SYNC_REGISTRY_WHOLE, /* 1 if that table has all hosts that this one has ever known */
 };
 
 /* Stores a setting in a transaction of `mode`. Returns 0, or an error of <db.h>. */

@@ -15,8 +15,8 @@ bool saved_tokens_ever(struct db *db);
 /* Replaces all tokens by those of `from`, and makes saved_tokens_ever() true. An error fails the
  * caller's transaction. */
 void saved_tokens_copy(struct db *db, struct db *from);
-/* Applies an update in one transaction. Tokens can end even if the disk is full. Returns -EINVAL if
- * there would be too many. */
+/* Applies an update in one transaction. Revoking works even if the disk is full. Returns -EINVAL if
+ * there would be too many tokens. */
 int saved_tokens_update(struct db *db, const struct token_update *update);
 
 #endif

@@ -197,7 +197,8 @@ static void select_by_pattern(struct vport_selection *selection, const char *pat
 		select_by_name(selection, pattern);
 }
 
-/* A vport that fits "a and b" fits each of them, so one is enough. "not" needs all vports. */
+/* Returns the term of an "and" to search the index by. Any one term finds all matches, but a
+ * negated one would select all vports. */
 static const struct tag_expr *first_positive_child(const struct tag_expr *expr)
 {
 	list_for_each (child, &expr->children)
@@ -225,7 +226,7 @@ static void select_by_expression(struct vport_selection *selection, const struct
 	}
 }
 
-/* `seen` marks the groups that have been entered. */
+/* Selects the vports that the operands name. `seen` marks the groups that are already expanded. */
 static void select_by_list(struct vport_selection *selection, const struct operand_list *operands,
 			   bool *seen)
 {
@@ -294,7 +295,8 @@ struct vport_cursor store_select_vports(struct db *db, const struct vport_select
 				 DB_INT(with_remote));
 		return cursor;
 	}
-	/* No UTF-8 text has the byte 0xff. The plus signs keep SQLite from scanning by `remote`. */
+	/* A prefix search: no UTF-8 text has the byte 0xff, so PREFIX || 0xff is an upper bound.
+	 * The plus signs keep SQLite from using the index on `remote`. */
 	prefixes = dict_sorted_keys(&arena, &selection->key_prefixes);
 	cursor.query =
 		db_query(db,

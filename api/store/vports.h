@@ -76,7 +76,7 @@ int store_open_vports(const char *instance, struct db **db);
  */
 struct vport_cursor {
 	struct db_query query;
-	struct vport_spec *spec; /* the caller may take it */
+	struct vport_spec *spec; /* the current vport; the caller may keep it by TAKE_PTR() */
 	const char *host;	 /* NULL: this host */
 	enum liveness liveness;
 };

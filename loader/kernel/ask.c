@@ -120,7 +120,7 @@ static void put_nd(struct probe_frame *frame, const struct address_probe *probe,
 	memcpy(frame->bytes + at + 2, &sum, sizeof(sum));
 }
 
-/* RFC 4291 2.7.1 */
+/* Returns the address's solicited-node multicast group (RFC 4291 2.7.1). */
 static struct dfw_addr solicited_group(const struct dfw_addr *address)
 {
 	struct dfw_addr group = {{0xff, 0x02, [11] = 1, [12] = 0xff}};
@@ -131,7 +131,9 @@ static struct dfw_addr solicited_group(const struct dfw_addr *address)
 
 /* ---- Sending --------------------------------------------------------------------------------- */
 
-/* A packet socket sends to the device's egress. That leads to the VM, except on a macvtap. */
+/* Returns the skb mark that makes a frame appear to come from the VM. A packet socket sends to the
+ * device's egress, which leads to the VM, so the datapath must turn the frame round. On a macvtap,
+ * the egress already leads to the network. */
 static uint32_t mark_from_vm(const struct address_probe *probe)
 {
 	if (probe->reversed)
@@ -192,7 +194,8 @@ int ask_station(const struct address_probe *probe, const uint8_t station[6])
 	struct probe_frame frame = {};
 	struct dfw_addr neutral;
 
-	/* The answer to duplicate detection is multicast, which EVPN does not forward. */
+	/* Use a dummy IPv6 source. The answer to the unspecified address, as in duplicate address
+	 * detection, would be multicast, which EVPN does not forward. */
 	memcpy(&neutral, halves, sizeof(neutral));
 	if (addr_is_v4(&probe->address))
 		put_arp(&frame, probe, probe->mac, 0);

@@ -8,14 +8,13 @@
 
 #include <dfw/types.h>
 
-/*
- * Sends ARP (RFC 826, RFC 5227) and neighbour discovery (RFC 4861) frames to find an address's
+/* Sends ARP (RFC 826, RFC 5227) and neighbour discovery (RFC 4861) frames to find an address's
  * owner.
  *
- * IPv4 requests come from DFW_NEUTRAL_IP4. Hosts without a route to it do not answer, but every
- * host answers a probe (from 0.0.0.0). dhcpcd 9 treats a second broadcast probe within ten seconds
- * as a conflict, and gives up its address.
- */
+ * IPv4 requests come from the dummy address 192.0.0.8 (DFW_NEUTRAL_IP4). Hosts without a route to
+ * it do not answer, whereas every host answers an ARP probe, from 0.0.0.0. But probes must be rare:
+ * dhcpcd 9 treats a second broadcast probe within ten seconds as a conflict, and gives up its
+ * address. */
 
 struct address_probe {
 	bool reversed;	  /* the device is a macvtap */

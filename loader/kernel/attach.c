@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Attaches the datapath to a vport's device, and detaches it. */
+/* Attaches the datapath to a vport's device, and detaches it. A slot is a vport's index in the
+ * kernel's maps. The map port_slots gives the slot for each ifindex, and near_slots is a faster
+ * copy for low ifindexes. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>
@@ -89,7 +91,8 @@ static bool is_in_use(const char *device)
 	return link.received > 0;
 }
 
-#define AWAIT_NAMES_NS (2 * SECOND_NS) /* for dfwd to look up the names in the VM's rules */
+/* time for dfwd to resolve the host names in the rules of an already running VM */
+#define AWAIT_NAMES_NS (2 * SECOND_NS)
 
 int attach_adopts(struct vport *vport)
 {
@@ -125,7 +128,8 @@ int attach_begin(const struct hooks *hooks, const struct vport *vport, uint32_t 
 	struct hook_owner owner = attach_owner(vport);
 	int r;
 
-	/* The vport's flag may still describe its previous device. */
+	/* Ask the new device for its directions: DFW_VPORT_REVERSED may still describe the old
+	 * one. */
 	owner.sides = attach_is_reversed(vport, ifindex) ? reversed_sides : sides;
 	*attaching = (struct attaching){.hooks = hooks, .owner = owner, .ifindex = ifindex};
 	if (!ifindex)
@@ -264,7 +268,8 @@ int detach_device(const struct hooks *hooks, struct vport *vport)
 	return 0;
 }
 
-/* A dfwd that died in `vport set --dev` leaves two devices in a slot. The first one counts. */
+/* Records a slot's device. After a crash in `vport set --dev` a slot may have two; the first
+ * wins. */
 static int note_device(const void *ifindex, const void *value, void *data)
 {
 	uint32_t slot = *(const uint32_t *)value;

@@ -8,7 +8,8 @@
 #include "hooks.h"
 #include "vport_maps.h"
 
-/* Attaches vports to their devices. */
+/* Attaches the datapath to the devices of vports. A slot is a vport's index in the kernel's maps,
+ * and the map port_slots gives the slot for each ifindex. */
 
 struct hook_owner attach_owner(const struct vport *vport);
 
@@ -48,15 +49,15 @@ int attach_find(const struct hooks *hooks, const struct slot_devices *devices, s
 /* Whether the vport is still attached. Its ifindex may belong to another device by now. */
 bool attach_lives(const struct hooks *hooks, const struct vport *vport);
 
-/* Whether the device's ingress leads to the VM; see DFW_VPORT_REVERSED. */
+/* Whether the directions are the reverse of a tap's, as on a macvtap or the host's own device. */
 bool attach_is_reversed(const struct vport *vport, uint32_t ifindex);
 
 /* Whether a VM has sent anything through the device. Call it once the device is enforced, so that
  * no packet slips through after the check. */
 bool attach_is_late(uint32_t ifindex);
 
-/* Lets a new vport adopt a running VM's connections if the policy allows them, for the time in its
- * spec. Call it before the device is enforced. */
+/* Lets a new vport pick up a running VM's established connections in mid-stream, if the policy
+ * allows them, for spec->adopt_seconds. Call it before the device is enforced. */
 int attach_adopts(struct vport *vport);
 
 /* Replaces the previous programs with ours on every device. Any error restores the previous
@@ -65,7 +66,8 @@ int attach_upgrade(const struct hooks *hooks, struct vport *const *vports, size_
 void attach_go_back(const struct hooks *hooks, struct vport *const *vports, size_t nr);
 
 /* Detaches the vports of a previous dfwd of any version: all links pinned under vports/, and our
- * filters on the devices in port_slots. With `front`, another build's filters behind ours stay. */
+ * filters on the devices in port_slots. `front` rolls back an upgrade: it removes only the new
+ * build's filters, which are in front of the old build's. */
 int attach_end_all(const char *instance, const char *run_dir, bool front);
 
 #endif

@@ -19,7 +19,7 @@ int blocker_program(const char *instance);
 /* Attaches the drop-all program to both directions of a device. hooks->object is not used. */
 int blocker_attach(const struct hooks *hooks, const char *instance, uint32_t ifindex, int program);
 
-/* The owner of a blocked device's links. */
+/* Returns where the tcx links of a blocked device are pinned, in the form that hooks.h takes. */
 struct hook_owner blocker_owner(const struct hooks *hooks, uint32_t ifindex);
 
 /* Unblocks the devices for which `stays` returns false, or all if it is NULL. Returns how many stay

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Runs a frame through a private copy of the datapath, without side effects. */
+/* Runs a frame through a private copy of the datapath, the twin, without side effects. The twin
+ * shares the maps that packets only read, and has copies of those that packets change. */
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -267,7 +268,7 @@ static int copy_page(const void *key, const void *value, void *to)
 	struct dfw_flow_page page = *(const struct dfw_flow_page *)value;
 
 	page.lock = 0;
-	if (!page.number) /* an overflow page that is being made */
+	if (!page.number) /* an overflow page that the datapath has not yet initialised */
 		page.number = *(const uint32_t *)key;
 	for (size_t i = 0; i < FLOW_PAGE_ENTRIES; i++)
 		page.entries[i / DFW_BUCKET_ENTRIES][i % DFW_BUCKET_ENTRIES].flow.lock = 0;
@@ -332,7 +333,7 @@ static int copy_maps(struct dry_run *dry, const struct vport *vport, const int f
 	struct dfw_vport_state state;
 	int r = 0;
 
-	/* In this order, a flow that leaves the half-open array meanwhile is not missed. */
+	/* Copy the half-open flows first, so that one that is confirmed meanwhile is not missed. */
 	clear_hash(dry->maps[MORE_FLOWS]);
 	for (size_t i = 0; i < ARRAY_SIZE(order) && r == 0; i++)
 		r = map_each(from[order[i]], copy_page, &dry->maps[order[i]]);
@@ -349,7 +350,8 @@ static int copy_maps(struct dry_run *dry, const struct vport *vport, const int f
 		r = map_get(vport->state, ONLY_KEY, &state);
 	if (r == 0)
 		r = map_put(dry->maps[STATE], ONLY_KEY, &state);
-	/* The senders that have answered a challenge matter only during a flood. */
+	/* `proven` has the senders that have passed a SYN challenge. It matters only in a SYN
+	 * flood. */
 	if (r == 0 && state.bucket_syn_ns > monotonic_ns())
 		r = map_each(object->proven, copy_map_entry,
 			     &(struct map_copying){.to = twin_map(dry, "proven")});
@@ -542,8 +544,8 @@ static int read_matched_rule(const struct dry_run *dry, struct dry_result *resul
 	return r;
 }
 
-/* Reads the flow key from the CPU that ran the program, and the rule of a drop by an override,
- * which has no hit counter. */
+/* Reads the flow key from the scratch data of the CPU that ran the program. Also reads the rule
+ * from there, if one has dropped the frame without counting a hit. */
 static int read_packet(const struct dry_run *dry, struct dry_result *result)
 {
 	_cleanup_free_ uint8_t *packets = calloc((size_t)dry->cpus, dry->packet_bytes);

@@ -37,7 +37,8 @@ struct dry_result {
 	uint32_t reason;		/* enum dfw_reason */
 	bool would_drop;		/* it passes despite the reason, because of monitor mode */
 	struct dfw_rule_total_key rule; /* the rule that decided the frame or its flow; 0: none */
-	struct dfw_flow_key key;	/* protocol 0: the frame has none */
+	/* the frame's flow key; its protocol is 0 if the frame has none */
+	struct dfw_flow_key key;
 	struct dry_flow before;
 	struct dry_flow after;
 };
@@ -46,7 +47,8 @@ struct dry_result {
  * error from fail(). -ESTALE: the active datapath is another build's. */
 int dry_run_begin(const struct object *object, const struct vport *vport, struct dry_run **dry);
 
-/* Replaces dry_run_begin, to continue with the previous copies. False: this vport has none. */
+/* Call it instead of dry_run_begin() to continue with the state that earlier frames have left.
+ * Returns false if the copies are not of this vport's current maps. */
 bool dry_run_go_on(struct dry_run *dry, const struct vport *vport);
 
 /* Runs a frame of at most DFW_DRY_FRAME_BYTES through the vport's program. The vport must still

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Adds and removes clsact qdiscs and tc filters by netlink. */
+/* Adds and removes clsact qdiscs and tc filters by netlink. Each of our filters has a role, its
+ * purpose, which is also its tc handle. Foreign filters are those of other software. */
 #include <string.h>
 
 #include <bpf/libbpf.h>
@@ -95,7 +96,8 @@ static int detach_tc_filters(uint32_t ifindex, bool egress, const struct tc_filt
 	return r;
 }
 
-/* A priority belongs to one classifier and one protocol. Within it, the newest filter is first. */
+/* Returns the first priority from `priority` on that our filter can use. tc allows only one
+ * classifier and protocol per priority. Within a priority, the newest filter runs first. */
 static uint32_t usable_priority(const struct tc_filters *filters, uint32_t priority)
 {
 	for (size_t i = 0; i < filters->nr; i++)
@@ -235,7 +237,8 @@ int filters_redirect_anywhere(void)
 #define PRIORITIES_KEPT 2	    /* tc priorities reserved for FILTER_MAIN and FILTER_BEHIND */
 #define U32_ROOT_TABLES 0x80000000U /* the kernel numbers its own tables from 800: on */
 
-/* A request must leave out the listed filter's table, state and counters. */
+/* Whether an attribute of a dumped filter is a setting, which a request to add the filter may have.
+ * Its hash table, status flags and counters are not. */
 static bool is_filter_setting(bool u32, uint16_t type)
 {
 	if (u32)

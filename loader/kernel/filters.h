@@ -6,7 +6,8 @@
 
 #include "api/pins/hook_state.h"
 
-/* Changes our filters and their qdisc. Functions return 0 or a negative errno, and log nothing. */
+/* Changes our tc filters and their qdisc. A filter's role is its purpose, and a foreign filter is
+ * one of other software. Functions return 0 or a negative errno, and log nothing. */
 
 /* The kernel returns only -ENOENT or -EOPNOTSUPP if it lacks a module. These codes say which module
  * is missing, or what other software occupies. */
@@ -19,7 +20,7 @@
 /* Like strerror(-r), but explains those errors. */
 const char *hooks_strerror(int r);
 
-/* -EEXIST: the device has a clsact or an ingress qdisc. */
+/* Adds a clsact qdisc. -EEXIST: the device already has a clsact or an ingress qdisc. */
 int clsact_create(uint32_t ifindex);
 /* Deletes the clsact or the ingress qdisc, with all filters. */
 int ingress_qdisc_delete(uint32_t ifindex);
@@ -27,10 +28,11 @@ int ingress_qdisc_delete(uint32_t ifindex);
 /* Sets the program of our filter with this role. A missing filter is added at the role's
  * position. */
 int filter_set(uint32_t ifindex, bool egress, enum filter_role role, int program);
-/* Like filter_set for FILTER_MAIN, but moves the filter before foreign ones, without a gap. It
- * cannot precede a filter of another classifier that has priority 1. */
+/* Like filter_set() for the datapath's own filter, FILTER_MAIN, but also moves it before foreign
+ * ones, without leaving a frame unfiltered. It cannot precede a filter of another classifier that
+ * has priority 1. */
 int filter_set_first(uint32_t ifindex, bool egress, int program);
-/* The filter and the device may be missing. */
+/* Removes our filter with this role. A missing filter or device is not an error. */
 int filter_remove(uint32_t ifindex, bool egress, enum filter_role role);
 bool filter_exists(uint32_t ifindex, bool egress, enum filter_role role);
 

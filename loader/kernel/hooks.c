@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Attaches programs to both directions of a device, as tcx links or as clsact filters. */
+/* Attaches programs to both sides (ingress and egress) of a device, as tcx links or as clsact
+ * filters. The owner is the vport or uplink that they serve. Foreign means: of other software.
+ *
+ * A rate limit needs an ingress qdisc, which cannot coexist with clsact. The filters of such a
+ * device go on a redirect veth, through which its frames are forwarded. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -176,7 +180,8 @@ static int tcx_begin(const struct hooks *hooks, const struct hook_owner *owner,
 	return 0;
 }
 
-/* Detaches the previous link explicitly, since its last reference may outlive its pin. */
+/* Pins a new link in place of the previous one. That one is detached explicitly, since a reference
+ * to it may outlive its pin. */
 static int tcx_keep_side(const struct hooks *hooks, const struct hook_owner *owner,
 			 const struct hook_side *side, int link)
 {
@@ -218,8 +223,8 @@ static int tcx_detach_side(const struct hooks *hooks, const struct hook_owner *o
 	return pin_remove(path);
 }
 
-/* A link goes with its device into another network namespace, where its index may be that of
- * another device here. */
+/* Whether the program is really attached to this device. A link follows its device into another
+ * network namespace, so the link's ifindex may by now mean another device here. */
 static bool tcx_is_there(uint32_t ifindex, const struct hook_side *side, uint32_t program)
 {
 	struct tcx_programs programs;
@@ -253,7 +258,8 @@ static int tcx_find_side(const struct hooks *hooks, const struct hook_owner *own
 	return 0;
 }
 
-/* Loads a program that runs the one in the map `programs`. It drops once the map is closed. */
+/* Loads a trampoline that tail-calls the program in the map `programs`. It drops all frames once
+ * that map is closed. */
 static int load_stand_in(int programs)
 {
 	const struct bpf_insn stand_in[] = {
@@ -635,7 +641,8 @@ int hooks_shorten(const struct hooks *hooks, const struct hook_owner *owner, uin
 
 /* ---- Both ------------------------------------------------------------------------------------ */
 
-/* No filter can precede a tcx program, so such a program overrules the configuration. */
+/* Chooses tcx or clsact. If the device has any tcx program, it is tcx whatever the configuration
+ * says, since no clsact filter could run before that program. */
 static enum hook hook_for_device(const struct hooks *hooks, const struct hook_owner *owner,
 				 uint32_t ifindex)
 {
@@ -762,7 +769,7 @@ int hooks_pass(const struct hooks *hooks, const struct hook_owner *from,
 		int r;
 
 		side_path(hooks, from, &from->sides[i], old);
-		/* A clsact filter has neither a pin nor an owner. */
+		/* ENOENT: the hook is a clsact filter, which has no pin to move. */
 		if (rename(old, side_path(hooks, to, &to->sides[i], new)) == 0 || errno == ENOENT)
 			continue;
 		r = -errno;
@@ -888,7 +895,9 @@ static int unmark_side(const struct hooks *hooks, const struct hook_owner *owner
 	if (hook_in_use(hooks, owner) == HOOK_CLSACT)
 		return filter_set(filtering_device(ifindex), side->egress, FILTER_BEHIND,
 				  hooks->object->unmark);
-	/* A foreign program could pass the frame on with its mark, so none may come before. */
+	/* During an upgrade, the new datapath marks the frames that the old one must pass. Clear
+	 * the mark directly after the old one, or a foreign program could forward a frame with
+	 * it. */
 	if (theirs >= 0 && tcx_link_info(theirs).xdp.ifindex != ifindex)
 		cleanup_close(&theirs);
 	link = tcx_attach(ifindex, side->egress, hooks->object->unmark, TCX_AFTER, theirs);
@@ -942,7 +951,7 @@ int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 
 /* ---- Blocked devices ------------------------------------------------------------------------- */
 
-/* *known is the id of the last program found under that name, or 0. */
+/* Whether a tcx program with this name is attached. *known caches its id; 0: not known yet. */
 static bool tcx_has(uint32_t ifindex, bool egress, const char *name, uint32_t *known)
 {
 	struct tcx_programs programs;

@@ -9,8 +9,13 @@
 #include "api/pins/hook_state.h"
 #include "object.h"
 
-/* The hooks at a device's two sides: pinned tcx links since Linux 6.6, otherwise clsact filters.
- * Ours come before those of other software. hooks_strerror() explains errors of attaching. */
+/* Attaches programs to a device's two sides, ingress and egress: as pinned tcx links since Linux
+ * 6.6, otherwise as clsact filters. Ours come before those of other software. The owner of a hook
+ * is the vport or uplink that it serves. hooks_strerror() explains errors of attaching.
+ *
+ * A rate limit needs an ingress qdisc, which cannot coexist with clsact. Without tcx, our filters
+ * can therefore move to a redirect veth, through which the device's frames are forwarded. Its
+ * shortcut filters the VM's frames in that ingress qdisc, so that they are policed only once. */
 
 enum hook {
 	HOOK_TCX,
@@ -26,8 +31,8 @@ enum rate_limits {
 
 struct hooks {
 	const struct object *object;
-	const char *run_dir;   /* remembers which clsact qdiscs are ours */
-	const char *state_dir; /* remembers that this host uses rate limits; may be NULL */
+	const char *run_dir;   /* has a marker file for each clsact qdisc that we have created */
+	const char *state_dir; /* has a marker file if this host uses rate limits; may be NULL */
 	enum hook hook;
 	enum rate_limits rate_limits;
 	const char *no_redirect_veth; /* the reason why redirect veths cannot be used, or NULL */
@@ -39,7 +44,7 @@ extern const char hooks_redirected[];
 #define HOOK_SIDES 2
 
 struct hook_side {
-	const char *pin; /* the pin of its link */
+	const char *pin; /* the file name under which its tcx link is pinned */
 	size_t program;	 /* offset in struct programs */
 	bool egress;
 };
@@ -48,7 +53,8 @@ struct hook_side {
 struct hook_owner {
 	char folder[96];
 	const struct hook_side *sides; /* HOOK_SIDES of them */
-	bool front;		       /* another build's hooks are there: ours come before them */
+	/* during an upgrade: attach in front of the previous build's programs */
+	bool front;
 };
 
 /* Probes for tcx on the loopback device, without attaching. `clsact` skips the probe and tcx. */
@@ -73,7 +79,7 @@ int hooks_attach(const struct hooks *hooks, const struct hook_owner *owner, uint
 /* Detaches both directions. A device that no longer exists is not an error. */
 int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 
-/* The programs that hook_check() shall find on the owner's device. */
+/* Returns which programs belong on which side of the owner's device, for hook_check(). */
 enum hook_layout hooks_layout(const struct hook_owner *owner);
 /* Attaches the programs that are missing, and moves them before other software's, without a gap. */
 int hooks_repair(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
@@ -121,10 +127,10 @@ void hooks_unmark_end(const struct hooks *hooks, const struct hook_owner *owner,
 int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 		  const struct hooks *theirs, const struct hook_owner *previous, uint32_t ifindex);
 
-/* For blocker.h. hooks_enforced checks that a dfw datapath runs on both sides of the device.
- * hooks_block attaches BLOCKER_PROGRAM to both sides and pins the links in `folder`, an absolute
- * path. hooks_block_end detaches it.
- * `known` starts as zeros, and remembers the ids of the programs for the next device. */
+/* For blocking devices that are not filtered yet. hooks_enforced checks that a dfw datapath runs on
+ * both sides of the device; `known` starts as zeros, and caches program ids between calls.
+ * hooks_block attaches the drop-all program to both sides, and pins the links in `folder`, an
+ * absolute path. hooks_block_end detaches it. */
 bool hooks_enforced(uint32_t ifindex, uint32_t known[HOOK_SIDES]);
 int hooks_block(const struct hooks *hooks, const char *folder, const struct hook_side *sides,
 		uint32_t ifindex, int program);
@@ -135,7 +141,7 @@ int hooks_block_end(const char *run_dir, const char *folder, const struct hook_s
  * path), and remove our filters from a device. Errors are logged. */
 int hooks_end_links(const char *folder, const struct hook_side *sides);
 int hooks_end_filters(const char *run_dir, uint32_t ifindex);
-/* Removes only the filters in front of another build's. */
+/* Removes only the filters that an upgrade has put in front of the previous build's. */
 int hooks_end_front(uint32_t ifindex);
 
 #endif

@@ -54,7 +54,8 @@ int link_macs_update(struct link_macs *macs)
 	if (macs->links.socket && links_read(&macs->links, follow_link, macs) == 0 &&
 	    !macs->incomplete)
 		return 0;
-	/* The old socket may hold messages from before those that were lost. */
+	/* Rebuild the index with a new socket, since the old one may still hold outdated
+	 * messages. */
 	link_macs_close(macs);
 	r = links_open(&macs->links);
 	if (r == 0)

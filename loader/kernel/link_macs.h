@@ -14,7 +14,7 @@
  * the answer is as new as a list from the kernel. After any error the copy is rebuilt.
  */
 struct link_macs {
-	struct links links; /* without a socket: there is no copy */
+	struct links links; /* the rtnetlink subscription; without its socket, there is no copy */
 	struct link_mac *list;
 	size_t nr;
 	size_t capacity;

@@ -49,7 +49,7 @@ enum attached {
 	ATTACHED_LINK,
 };
 
-/* A pinned link stays when its device goes, and has index 0 then. */
+/* Checks whether a pinned link still has a device. The link outlives it, and then has ifindex 0. */
 static enum attached link_attached(const char *instance, const char *folder, const char *pin,
 				   bool *pinned)
 {
@@ -69,7 +69,8 @@ static enum attached link_attached(const char *instance, const char *folder, con
 	return ATTACHED_LINK;
 }
 
-/* `known`: the maps name a device for this folder. */
+/* Returns what is attached for the vport or uplink with this pin folder. `known` says that the maps
+ * record a device for it. */
 static enum attached folder_attached(const char *instance, const char *folder, bool known)
 {
 	bool pinned = false;
@@ -83,7 +84,8 @@ static enum attached folder_attached(const char *instance, const char *folder, b
 	return ATTACHED_NOTHING;
 }
 
-/* Whether port_slots has a device for the vport. If its slot is unreadable, any device counts. */
+/* Whether the map port_slots has a device for the vport. If the vport's configuration cannot be
+ * read, any device in the map counts. */
 static bool has_slot(const char *instance, const char *name, int port_slots)
 {
 	struct dfw_vport_config config;

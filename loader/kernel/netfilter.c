@@ -65,7 +65,8 @@ bool netfilter_news(struct netfilter *netfilter)
 
 /* ---- Switches -------------------------------------------------------------------------------- */
 
-/* Returns 0 if the file is empty, and -1 if it is missing. Any other error counts as "on". */
+/* Returns a file's first byte, 0 if it is empty, or -1 if it is missing. Any other error gives '1',
+ * so that the setting counts as on. */
 static int first_letter(const char *path)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -150,8 +151,8 @@ static int read_hook_devices(struct netfilter *netfilter, const struct netfilter
 	return r;
 }
 
-/* A chain for input or output counts, too: one rule about connections there makes conntrack follow
- * all bridged packets. */
+/* Records a base chain. Input and output chains count too: a single conntrack match there makes the
+ * kernel track all bridged packets. */
 static int note_chain(struct netfilter *netfilter, uint8_t family, const char *table,
 		      struct attributes hook)
 {

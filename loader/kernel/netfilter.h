@@ -9,14 +9,15 @@
 
 #include <dfw/path.h>
 
-/* The parts of other software's netfilter rules that see bridged frames. */
+/* Finds other software's netfilter rules that see bridged frames. While there are any, dfw must not
+ * forward frames past the bridge, since they would skip those rules. */
 
 enum netfilter_family {
 	NETFILTER_IP4 = 1 << 0,
 	NETFILTER_IP6 = 1 << 1,
 };
 
-/* The state that changes without a message from the kernel. */
+/* The settings that must be polled, since the kernel sends no notification when they change. */
 struct netfilter_switches {
 	bool br_netfilter; /* the module is loaded */
 	bool ebtables;	   /* a table of ebtables-legacy is loaded */
@@ -54,8 +55,8 @@ bool netfilter_news(struct netfilter *netfilter);
 
 /* Reads `switches` again. Returns true if they have changed. */
 bool netfilter_read_switches(struct netfilter *netfilter);
-/* Reads the chains again, except those in the tables of this instance's guard. -EINTR: they have
- * changed meanwhile. */
+/* Reads the chains again, except those in this instance's own tables. -EINTR: they have changed
+ * meanwhile. */
 int netfilter_read_chains(struct netfilter *netfilter, const char *instance);
 
 /* These return which part of netfilter sees the frames of a bridge or device, and set *table if

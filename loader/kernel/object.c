@@ -332,7 +332,8 @@ static int read_shape(struct outer_map *outer, const struct bpf_map *map)
 	return 0;
 }
 
-/* Only user space uses these maps, so the object has their types but no template. */
+/* Defines the maps for rule texts and hit totals. Only user space uses them, so the BPF object has
+ * their types but no definitions. */
 static int shape_own_maps(struct object *object)
 {
 	const struct btf *btf = bpf_object__btf(object->skeleton->obj);
@@ -683,7 +684,8 @@ int object_open_twin(const struct object *object, struct bpf_object **twin)
 
 /* ---- In use ---------------------------------------------------------------------------------- */
 
-/* Stores through the mapping, since an update by bpf(2) need not be a single store. */
+/* Packets must see the revision change atomically. So write through the mmap, since an update by
+ * bpf(2) need not be a single store. */
 void object_activate(const struct object *object, struct dfw_revision revision)
 {
 	__u64 word;

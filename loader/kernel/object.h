@@ -10,7 +10,8 @@
 
 #include "programs.h"
 
-/* The BPF object of an instance: its programs, its maps, their pins. */
+/* The BPF object of an instance: its programs, its maps, and their pins in bpffs. A build is one
+ * version of the object. During an upgrade, the previous build's datapath runs beside ours. */
 
 /* Maps of the whole instance, by the names of bpf/maps.h. */
 #define OBJECT_MAPS(X)     \
@@ -81,8 +82,10 @@ struct object {
 	struct dfw_tc *skeleton;
 	const char *instance;
 	bool reopened; /* the pins existed, with the flows and rules of a previous dfwd */
-	int lock;      /* see <pins_lock.h> */
-	bool joins;    /* another build's datapath decides until ours has its flows: <previous.h> */
+	int lock;      /* the flock on the pins' folder, which keeps a second dfwd out */
+	/* an upgrade is under way: the previous build decides until ours has its flows
+	 * (previous.h) */
+	bool joins;
 	/* this start has replaced another build's datapath, and imported its rule hits */
 	bool took_over;
 	int previous_lock; /* the lock on that build's pins */
@@ -92,21 +95,23 @@ struct object {
 	/* The programs cannot read the offload metadata of frames, see SECURITY.md. */
 	bool offload_unchecked;
 	int btf;
-	int unmark; /* the program dfw_unmark */
+	int unmark; /* the program that clears our packet mark during an upgrade */
 #define OBJECT_MAP_FD(name) int name;
 	OBJECT_MAPS(OBJECT_MAP_FD)
 #undef OBJECT_MAP_FD
 #define OBJECT_OUTER_MAP(name) struct outer_map name;
 	OBJECT_OUTER_MAPS(OBJECT_OUTER_MAP)
 #undef OBJECT_OUTER_MAP
-	__u64 *current;			 /* the mapped value of `active`, a struct dfw_revision */
-	struct map_shape rule_totals;	 /* one map per vport; no program reads it */
-	struct map_shape rule_texts;	 /* one map for the instance; no program reads it */
+	/* the active policy revision (a struct dfw_revision), mapped from `active` */
+	__u64 *current;
+	struct map_shape rule_totals;	 /* a vport's hits under earlier policies; for user space */
+	struct map_shape rule_texts;	 /* the list of the policy's rules; for user space */
 	struct dfw_secrets secret_words; /* the contents of the map `secrets` */
 	struct programs programs;	 /* the programs of this build */
 	char build[17];			 /* a hash of our object file, in hex */
 	struct programs previous;	 /* the programs found pinned at the start, or -1 */
-	int grace;			 /* see object_grace_period */
+	/* a dummy map of maps, which is updated to wait for an RCU grace period */
+	int grace;
 	int grace_inner;
 };
 
@@ -123,14 +128,12 @@ enum pins_access {
 	PINS_FENCED, /* the caller has made sure that the lock's holder no longer uses them */
 };
 
-/*
- * Loads the programs. Reuses the instance's pinned maps if they exist; otherwise creates and pins
+/* Loads the programs. Reuses the instance's pinned maps if they exist; otherwise creates and pins
  * new ones. Call object_check_bpffs first.
  *
- * Pins that our programs cannot use are set aside and keep enforcing, and object->joins is set.
- * `finish_previous` (see previous_finish) is called before they are set aside. Attaches nothing,
- * and changes nothing else that packets see. Errors are logged.
- */
+ * Pins that our programs cannot use are renamed and keep enforcing, and object->joins is set.
+ * Before that, `finish_previous` completes any interrupted upgrade to their build. Attaches
+ * nothing, and changes nothing else that packets see. Errors are logged. */
 int object_open(struct object *object, const char *instance, enum pins_access access_mode,
 		bool (*maps_fit)(const struct object *object),
 		int (*finish_previous)(const struct object *object));
@@ -149,13 +152,14 @@ void object_find_maps(struct object *object, const struct bpf_object *loaded);
 int object_share_maps(const struct object *object, struct bpf_object *opened,
 		      bool (*shared)(const char *name));
 
-/* The kind of kernel that the programs are loaded for. */
+/* Returns the kernel's preemption model, for which the programs were loaded. */
 enum dfw_preemption object_preemption(const struct object *object);
 
 /* Returns how many copies of each rule counter a vport has, to spread the CPUs; see
  * DFW_HITS_PARTS. */
 uint32_t hits_parts(void);
-/* The value of `shared_parts` (bpf/verdict.h) in the programs. */
+/* Returns how many of those copies the CPUs share; 0 if each CPU has its own, and needs no
+ * atomics. */
 uint32_t object_shared_parts(const struct object *object);
 
 /* Opens the same programs once more, with the same constants, to be loaded on other maps. The
@@ -191,8 +195,8 @@ int object_sweep(const struct object *object, uint32_t slot, enum dfw_sweep_op o
  * flow; retry. */
 int object_kill_flow(const struct object *object, uint32_t slot, const struct dfw_flow_key *key);
 
-/* Changes classes of addresses. -ENOENT: one of them has no element; those before it are
- * changed. */
+/* Moves addresses to other classes, in place. A class is a set of addresses that no rule tells
+ * apart. -ENOENT: an address is not in the table; those before it have been changed. */
 int object_reclass(const struct object *object, const struct dfw_reclass_request *request);
 
 /* Removes every pin of the instance. The first step is a rename, so a crash leaves no partial

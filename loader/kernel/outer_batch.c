@@ -29,7 +29,7 @@ static void *put_queue(void *data)
 	return NULL;
 }
 
-/* A thread for each outer map but the first, so that all wait at the same time. */
+/* Updates the outer maps in parallel threads, so that they wait for the same grace period. */
 int outer_batch_put(struct outer_batch *batch)
 {
 	pthread_t threads[OUTER_BATCH_OUTERS];

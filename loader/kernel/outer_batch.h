@@ -11,8 +11,8 @@
  * ms. All updates of a batch share one grace period, even in different outer maps.
  */
 
-#define OUTER_BATCH_OUTERS 12  /* enough to install a revision or a vport in one grace period */
-#define OUTER_BATCH_MAPS   128 /* for each outer map: a bound on open fds */
+#define OUTER_BATCH_OUTERS 12  /* outer maps per batch; enough for a policy or a vport */
+#define OUTER_BATCH_MAPS   128 /* updates per outer map, which bounds the open fds */
 
 struct outer_queue {
 	int outer;

@@ -27,7 +27,7 @@ enum { OFPIT_APPLY_ACTIONS = 4, NXAST_REG_LOAD = 7, NXAST_RESUBMIT_TABLE = 14 };
 
 #define OFP_ANY		 0xffffffffU
 #define OFPP_CONTROLLER	 0xfffffffdU
-#define OFPP_IN_PORT_10	 0xfff8 /* in the 16 bits of OpenFlow 1.0 */
+#define OFPP_IN_PORT_10	 0xfff8 /* OFPP_IN_PORT as a 16-bit port of OpenFlow 1.0 */
 #define OXM_IN_PORT	 0x80000004U
 #define NXM_REG9	 0x00011204U
 #define NXM_REG9_MASKED	 0x00011308U
@@ -37,7 +37,7 @@ enum { OFPIT_APPLY_ACTIONS = 4, NXAST_REG_LOAD = 7, NXAST_RESUBMIT_TABLE = 14 };
 #define HEADER_BYTES	 8
 #define MULTIPART_BYTES	 16
 #define PORT_BYTES	 64
-#define RULE_BYTES	 48  /* without its match and instructions */
+#define RULE_BYTES	 48  /* an ofp_flow_stats, without its match and instructions */
 #define CHANGES_AT_ONCE	 128 /* this many flow changes fit into the socket's buffer */
 #define FLOW_MOD_LONGEST 128
 
@@ -62,10 +62,10 @@ static void put_openflow_header(struct requests *out, enum message_type type)
 {
 	out->begin = out->nr;
 	put_big(out, OPENFLOW_13 << 24 | type << 16, 4);
-	put_big(out, 0, 4); /* transaction */
+	put_big(out, 0, 4); /* xid */
 }
 
-/* `bytes` of fields must follow, and padding to a multiple of 8. */
+/* Begins an ofp_match. The caller appends `bytes` of fields, and padding to a multiple of 8. */
 static void put_match(struct requests *out, size_t bytes)
 {
 	put_big(out, 1, 2); /* OFPMT_OXM */
@@ -86,13 +86,13 @@ static void put_flow_mod(struct requests *out, uint8_t command, uint64_t cookie,
 	put_openflow_header(out, OFPT_FLOW_MOD);
 	put_big(out, cookie, 8);
 	put_big(out, mask, 8);
-	put_big(out, 0, 1); /* table */
+	put_big(out, 0, 1); /* table_id */
 	put_big(out, command, 1);
-	put_big(out, 0, 4); /* timeouts */
+	put_big(out, 0, 4); /* idle_timeout, hard_timeout */
 	put_big(out, priority, 2);
-	put_big(out, OFP_ANY, 4); /* buffer */
-	put_big(out, OFP_ANY, 4); /* port */
-	put_big(out, OFP_ANY, 4); /* group */
+	put_big(out, OFP_ANY, 4); /* buffer_id */
+	put_big(out, OFP_ANY, 4); /* out_port */
+	put_big(out, OFP_ANY, 4); /* out_group */
 	put_big(out, 0, 4);	  /* flags */
 }
 
@@ -129,12 +129,12 @@ static void put_pass_rule(struct requests *out, uint64_t cookie, uint32_t port)
 	put_big(out, 8 + 24 + 16, 2);
 	put_big(out, 0, 4);
 	put_extension(out, NXAST_REG_LOAD, 24);
-	put_big(out, PASSED_BIT << 6, 2); /* the offset, and one bit */
+	put_big(out, PASSED_BIT << 6, 2); /* ofs_nbits: one bit, at this offset */
 	put_big(out, NXM_REG9, 4);
 	put_big(out, 1, 8);
 	put_extension(out, NXAST_RESUBMIT_TABLE, 16);
 	put_big(out, OFPP_IN_PORT_10, 2);
-	put_big(out, 0, 4); /* table */
+	put_big(out, 0, 4); /* table 0, and padding */
 }
 
 static void put_multipart(struct requests *out, uint16_t type)
@@ -149,9 +149,9 @@ static void put_requests(struct requests *out, uint64_t cookie)
 {
 	put_multipart(out, OFPMP_PORT_DESC);
 	put_multipart(out, OFPMP_FLOW);
-	put_big(out, 0, 4);	  /* table */
-	put_big(out, OFP_ANY, 4); /* port */
-	put_big(out, OFP_ANY, 4); /* group */
+	put_big(out, 0, 4);	  /* table 0, and padding */
+	put_big(out, OFP_ANY, 4); /* out_port */
+	put_big(out, OFP_ANY, 4); /* out_group */
 	put_big(out, 0, 4);
 	put_big(out, cookie, 8);
 	put_big(out, OWNER_MASK, 8);
@@ -339,7 +339,8 @@ static int read_ovs_rules(struct ovs_ports *ports, const uint8_t *at, size_t byt
 
 		if (length < RULE_BYTES || length > bytes)
 			return -EPROTO;
-		/* The lower half of the cookie, and the count of packets. */
+		/* Read the lower half of the cookie, which is the rule's port, and the packet
+		 * count. */
 		r = note_ovs_rule(ports, (uint32_t)field_at(at + 28, 4), field_at(at + 32, 8));
 		at += length;
 		bytes -= length;

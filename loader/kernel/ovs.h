@@ -9,8 +9,9 @@
 #include "device_name.h"
 
 /*
- * The guard's rules in a bridge of Open vSwitch, by OpenFlow 1.3 on the bridge's management socket.
- * They come before all other rules of table 0, and leave the forwarding to those:
+ * Blocks the ports of an Open vSwitch bridge that dfw does not filter, by OpenFlow 1.3 on the
+ * bridge's management socket. Our rules come before all other rules of table 0, and leave the
+ * forwarding to those. An open port is one whose traffic may pass:
  *
  *	priority=65535, reg9[31]=0, in_port=N   load:1->reg9[31], resubmit(,0)   for each open port
  *	priority=65534, reg9[31]=0              drop
@@ -22,14 +23,14 @@ struct ovs_port {
 	uint32_t number;
 	char name[DEVICE_NAME_LEN]; /* "": the port is gone, but one of our rules still names it */
 	bool has_rule;
-	bool open; /* the caller sets it before ovs_write() */
+	bool open; /* its traffic may pass; the caller sets this before ovs_write() */
 };
 
 struct ovs_ports {
 	struct ovs_port *list;
 	size_t nr, capacity;
 	bool drops;	  /* the rule that drops exists */
-	uint64_t dropped; /* its packets */
+	uint64_t dropped; /* the packets that this rule has dropped */
 };
 
 struct ovs {
@@ -38,8 +39,9 @@ struct ovs {
 	int fd;		/* -1: not connected */
 	int error;	/* the negative errno of the latest round, or 0 */
 	bool asking;	/* replies from the switch are outstanding */
-	bool fresh;	/* `ports` awaits ovs_write() */
-	bool answered;	/* `ports` is from the switch, perhaps from before an error */
+	bool fresh;	/* `ports` was just read, and ovs_write() has not acted on it yet */
+	/* the switch has answered at least once, so `ports` is filled, if perhaps stale */
+	bool answered;
 	struct ovs_ports ports, coming;
 	uint8_t input[1 << 16];
 	size_t nr_input;

@@ -73,7 +73,8 @@ int pins_lock(const char *instance, int *lock)
 	return r;
 }
 
-/* -ESTALE: a crashed start had left the folder; retry. */
+/* Creates and locks the folder in which new pins are prepared. -ESTALE: retry, since a crashed
+ * start had left the folder, or another process has removed it. */
 static int make_unfinished(const char *path, int *lock)
 {
 	_cleanup_close_ int folder = -1;

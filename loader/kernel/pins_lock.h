@@ -14,12 +14,13 @@ const char *pins_unfinished_path(const char *instance, const char *part, char *p
  * <previous.h>. */
 #define PREVIOUS_NAME_LEN 80
 const char *pins_previous(const char *instance, char name[PREVIOUS_NAME_LEN]);
-/* this directory exists while the previous build still decides packets */
+/* This subfolder of our pins exists during an upgrade, while the previous build still decides. */
 #define PINS_JOINING "joining"
 
 /* Renames the pins of instance `from` to `to`, which must have none. Errors are logged. */
 int pins_move(const char *from, const char *to);
-/* Renames the instance's pins to INSTANCE%previous, and marks our unfinished pins as joining. */
+/* Begins an upgrade: renames the instance's pins to INSTANCE%previous, and creates PINS_JOINING
+ * among our unfinished pins. */
 int pins_set_aside(const char *instance);
 
 /* Keep *lock open while using the pins. -ENOENT: there are no pins. -EBUSY and other errors are

@@ -17,8 +17,8 @@
 /* Only real-time kernels have this file. */
 #define REAL_TIME_FILE "/sys/kernel/realtime"
 
-/* Since Linux 6.15 the verifier notes which global functions may sleep, and lets a program call the
- * others while preemption is disabled. Vendors bring that to kernels with lower numbers. */
+/* Whether the verifier tracks which global functions may sleep, and so lets a program call the
+ * others while preemption is disabled. That came with Linux 6.15, but vendors backport it. */
 static bool verifier_knows_sleepers(void)
 {
 	struct btf *btf = btf__load_vmlinux_btf();

@@ -4,8 +4,9 @@
 
 #include <dfw/preemption.h>
 
-/* Returns how the running kernel treats programs that handle packets. With DFW_TEST_NESTED in the
- * environment it is DFW_PREEMPTION_NESTED: tests run that datapath on any kernel from 6.15 on. */
+/* Returns whether and how the running kernel can preempt programs that handle packets. Tests set
+ * DFW_TEST_NESTED in the environment to force DFW_PREEMPTION_NESTED, the datapath for real-time
+ * kernels, on any kernel from 6.15 on. */
 enum dfw_preemption preemption_of_kernel(void);
 
 /*

@@ -107,7 +107,7 @@ static void element_free(struct element *element)
 }
 #define _cleanup_element_ _cleanup_(element_free)
 
-/* -ESTALE: the map has no type. */
+/* Reads an element of a vport's pinned map, with its BTF type. -ESTALE: the map has no BTF. */
 static int read_element(struct previous *previous, const char *vport, const char *pin, uint32_t key,
 			int cpus, struct element *element)
 {
@@ -352,7 +352,8 @@ int previous_flows(const struct previous *previous, const struct vport *vport, b
 
 /* ---- The bridge bypass, and the end ---------------------------------------------------------- */
 
-/* One store, as the previous dfwd would do it. `on` has the same offset in all layouts so far. */
+/* Clears the flag that lets the previous datapath forward frames past the bridge. `on` has the same
+ * offset in all layouts so far. */
 int previous_end_bypass(struct previous *previous)
 {
 	char path[PATH_MAX];

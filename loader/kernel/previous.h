@@ -36,7 +36,7 @@ struct previous {
 	struct object object; /* only instance (INSTANCE%previous) and port_slots are set */
 	struct hooks hooks;
 	char instance[PREVIOUS_NAME_LEN];
-	struct btf *btf; /* from the map that was read last */
+	struct btf *btf; /* that build's type information, cached from the map read last */
 	uint32_t btf_id;
 	struct vport **vports; /* only spec->name, slot, ifindex and part of `config` are set */
 	size_t nr_vports;
@@ -57,8 +57,8 @@ void previous_close(struct previous *previous);
 /* Chooses the previous build's kind of hook, so that our programs can run before its programs. */
 void previous_choose_hook(const struct previous *previous, struct hooks *hooks);
 
-/* Switches off the previous bridge bypass, which bypasses our hooks, and detaches it from the
- * uplinks. */
+/* Stops the previous datapath from forwarding frames past the bridge, since they would skip our
+ * hooks, and detaches it from the uplinks. */
 int previous_end_bypass(struct previous *previous);
 
 /* NULL: the previous datapath has no vport of that name, or on that device. */
@@ -67,15 +67,16 @@ struct vport *previous_find_device(const struct previous *previous, uint32_t ifi
 
 /* Records that the new datapath decides packets. The upgrade cannot be rolled back after this. */
 int previous_mark_led(const char *instance);
-/* The last steps, once the vports lead: detaches the previous programs, has `alone` clear
- * DFW_VPORT_UPGRADING in each vport, and removes the previous pins. `hooks` are the vports'. */
+/* Ends the upgrade once the new datapath decides for all vports: detaches the previous programs,
+ * calls `alone` for each vport to clear its DFW_VPORT_UPGRADING, and removes the previous pins.
+ * `hooks` are those of the new datapath. */
 int previous_retire(const struct object *object, struct previous *previous,
 		    const struct hooks *hooks, struct vport *const *vports, size_t nr,
 		    int (*alone)(void *data, struct vport *vport), void *data);
 
-/* Completes another build's interrupted upgrade. That build made the instance's pins, which we
- * cannot use, and was already leading when it stopped. Its predecessor may be our build. `object`
- * is ours, and loaded. Errors are logged. */
+/* Completes an interrupted upgrade to some other build, before we upgrade from that build in turn.
+ * It owns the instance's pins, and had reached the leading phase. The build that it was replacing
+ * may be ours. `object` is ours, and loaded. Errors are logged. */
 int previous_finish(const struct object *object);
 
 /* As flow_table_each(), for the half-open or the confirmed flows of a vport. */

@@ -27,19 +27,20 @@ struct programs {
 	int wire_in; /* an uplink's ingress */
 	int wire_out;
 	int reclass;
-	/* the tail call map, held open in case its pin is deleted; only for a build */
+	/* the tail call map, held open in case its pin is deleted; -1 if opened from `programs/` */
 	int slow_path;
 };
 #define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1, -1}
 
 void programs_close(struct programs *programs);
 
-/* Chooses the programs of the slow path that an opened object shall load. */
+/* Chooses which variant of the slow path an opened object loads, by the kernel's preemption model.
+ * The slow path is the tail-called part of the datapath, which new flows need. */
 void programs_choose(struct bpf_object *opened, enum dfw_preemption preemption);
 /* Fills a loaded object's tail call map with the programs of the slow path. Returns the map's
  * descriptor, which the object owns. */
 int programs_link(const struct bpf_object *loaded);
-/* Links a loaded object, pins it as `build`, and opens its programs. */
+/* Fills a loaded object's tail call map, pins it with the programs as `build`, and opens them. */
 int programs_keep(const struct bpf_object *loaded, const char *pins, const char *build,
 		  struct programs *programs);
 

@@ -46,7 +46,7 @@ static void put_veth_end(struct nlmsghdr *request, uint32_t ifindex, bool peer)
 	mnl_attr_put_u32(request, IFLA_MTU, ETH_MIN_MTU);
 }
 
-/* An existing veth is only brought up. */
+/* Creates the veth pair, or only brings it up if it exists. */
 static int make_redirect_veth(uint32_t ifindex)
 {
 	char buffer[512] = {};
@@ -134,7 +134,8 @@ static struct nlmsghdr *put_table_message(struct table_batch *batch, uint16_t ty
 	return batch->last;
 }
 
-/* Starts with the removal of the table. A table that was just created can always be deleted. */
+/* Begins a transaction that first deletes the table. It is created just before that, so that the
+ * deletion cannot fail. */
 static void begin_table_batch(struct table_batch *batch, uint32_t ifindex)
 {
 	*batch = (struct table_batch){};
@@ -242,8 +243,9 @@ static void put_chain_rule(struct table_batch *batch, bool egress, const struct 
 	mnl_attr_nest_end(rule, list);
 }
 
-/* Both hooks forward to the veth's egress. There, dfw_in hands a frame with DFW_MARK_TURN to the
- * veth's ingress. */
+/* Writes the nftables table, whose ingress and egress chains both forward to the veth's egress.
+ * Frames from the VM get DFW_MARK_TURN, for which our program there moves them to the veth's
+ * ingress. */
 static int write_redirect_veth_table(uint32_t ifindex)
 {
 	const uint32_t veth = ifindex | DFW_REDIRECT_VETH_INDEX;
@@ -342,7 +344,9 @@ static int add_shortcut(uint32_t ifindex, int program)
 		INSN_STORE_FIELD(mark, BPF_REG_2),
 		INSN_SET(BPF_REG_2, 0),
 		INSN_STORE_FIELD(tc_index,
-				 BPF_REG_2), /* the bridge bypass would skip the policer */
+				 /* Clearing tc_index keeps dfw from forwarding the frame past the
+				 * bridge, which would skip the policer. */
+				 BPF_REG_2),
 		INSN_SET(BPF_REG_0, TC_ACT_UNSPEC),
 		INSN_EXIT,
 	};

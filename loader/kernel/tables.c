@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Loads the compiler's class tables and rule sets into BPF maps. */
+/* Loads the compiled policy into BPF maps: the tables that map addresses and ports to classes, and
+ * the rule sets, which have a bitmap of the matching rules for each class. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -25,7 +26,8 @@ static int fill_array(int map, const struct map_shape *shape, const void *values
 	const size_t bytes = nr * shape->value_bytes;
 	_cleanup_free_ uint32_t *keys = NULL;
 
-	/* Elements are 8-byte aligned, and values of mapped arrays are multiples of 8 bytes. */
+	/* One memcpy() suffices: these values are multiples of 8 bytes, so the kernel adds no
+	 * padding. */
 	if (nr && shape->flags & BPF_F_MMAPABLE) {
 		void *memory = map_mmap(map, bytes);
 
@@ -61,7 +63,7 @@ static int make_array(const struct object *object, const struct outer_map *outer
 
 /* ---- Tables ---------------------------------------------------------------------------------- */
 
-/* The keys are addresses, so map_put_batch does not fit. An LPM trie has no batch at all. */
+/* Fills the hash of single addresses in one batch. map_put_batch() takes only 32-bit keys. */
 static int fill_exact(int map, const struct compiled *compiled)
 {
 	_cleanup_free_ struct dfw_addr *keys = calloc(compiled->nr_exact + 1, sizeof(*keys));
@@ -306,7 +308,8 @@ uint64_t compiled_ruleset_hash(const struct compiled_ruleset *ruleset)
 
 /* ---- Hashes of rows and tables --------------------------------------------------------------- */
 
-/* These arrays have megabytes. Four independent chains keep the processor's multiplier busy. */
+/* Hashes an array, which may have megabytes. Four independent hash states let the CPU overlap the
+ * multiplications. */
 static uint64_t hash_values(uint64_t hash, const void *values, size_t bytes, size_t capacity)
 {
 	uint64_t chains[4] = {hash, MAX(capacity, 1), bytes, 0}, words[4];

@@ -9,10 +9,14 @@
 #include "outer_batch.h"
 #include "policy/policy.h"
 
-/* The compiler's output as kernel maps: class tables and rule sets, each at an index (see
- * <dfw/ruleset.h>). */
+/* Loads the compiled policy into kernel maps (see <dfw/ruleset.h>). The tables map each address and
+ * port to a class: a set of values that no rule tells apart. A rule set has a row for each class,
+ * the bitmap of the rules that match it, stored in chunks. Several tables and rule sets exist at
+ * once, each at an index of the maps of maps.
+ *
+ * The datapath caches decisions under a rule set's serial number. */
 
-/* The indices that the active bank or an installed revision uses. */
+/* The indices in use by the active policy, or by one that is loaded but not active. */
 struct index_use {
 	bool rulesets[DFW_MAX_RULESETS];
 	bool tables[DFW_MAX_TABLES];
@@ -43,8 +47,8 @@ int ruleset_equal(const struct object *object, uint32_t index,
 int ruleset_hash(const struct object *object, uint32_t index, uint64_t *hash);
 uint64_t compiled_ruleset_hash(const struct compiled_ruleset *ruleset);
 
-/* These hash a rule set's bitmaps. Their layout depends on past changes, so `like` must be our copy
- * of that rule set. */
+/* Hash the bitmaps of the kernel's rule set, and of a compiled one. Their layout depends on past
+ * incremental changes, so `like` must be dfwd's copy of that very rule set. */
 int rows_hash(const struct object *object, uint32_t index, const struct compiled_ruleset *like,
 	      uint64_t *hash);
 uint64_t compiled_rows_hash(const struct compiled_ruleset *ruleset, uint32_t tables);
@@ -70,10 +74,11 @@ int decisions_last_serial(const struct object *object, uint32_t *serial);
 /* Gives a rule set in use a new serial. After a grace period, no packet finds its old decisions. */
 int ruleset_renew(const struct object *object, uint32_t index, uint32_t serial);
 
-/* Stable ids of a rule set's rules, the default's last, and their number; *ids is malloc'd. */
+/* Reads the stable ids of a rule set's rules, the default last, into the malloc'd *ids. Sets
+ * *actions as by ruleset_actions(). */
 int ruleset_rule_ids(const struct object *object, uint32_t index, uint32_t **ids, uint32_t *nr,
 		     uint64_t *actions);
-/* A hash of the actions of `nr` rules, as in `actions` above. */
+/* Returns a hash of the actions of `nr` rules, which shows whether any has changed. */
 uint64_t ruleset_actions(const struct dfw_rule_info *rules, uint32_t nr);
 
 /* Opens the maps at an index, for changes in place, unless they are open. */
@@ -83,11 +88,12 @@ int row_maps_open(const struct object *object, uint32_t index, struct row_maps *
 int row_write(const struct row_maps *maps, const struct compiled_ruleset *ruleset,
 	      const struct row_change *change);
 
-/* Replaces the pin `rules`, see struct dfw_rule_text; removes it if `policy` is NULL. No packet
- * depends on it, so a failure only logs a warning, removes the old pin and returns false. */
+/* Pins a readable list of the policy's rules as `rules`, or removes it if `policy` is NULL. No
+ * packet depends on it, so a failure only logs a warning, removes the old pin and returns false. */
 bool rule_texts_pin(const struct object *object, const struct policy *policy, uint32_t generation);
 
-/* Returns the key in addr_spaces of a prefix of `bits` out of 128. */
+/* Returns the key in the map addr_spaces for a prefix, of `bits` out of 128, in an address
+ * space. */
 struct dfw_space_key space_key_of(uint64_t space, const struct dfw_addr *address, uint32_t bits);
 
 #endif

@@ -136,7 +136,8 @@ static enum dfw_uplink_cause error_cause(int r)
 	return DFW_UPLINK_CAUSE_NONE;
 }
 
-/* XDP cannot see a tag that the device has stripped, and would treat the frame as untagged. */
+/* Turns off the NIC's VLAN tag stripping. XDP cannot see a stripped tag, and would treat the frame
+ * as untagged. */
 static int show_tags(struct uplink *uplink)
 {
 	struct ethtool_value flags = {.cmd = ETHTOOL_GFLAGS};
@@ -297,7 +298,7 @@ int uplink_detach(const struct hooks *hooks, struct uplink *uplink)
 	const struct hook_owner owner = uplink_owner(uplink);
 	int r = detach_xdp(hooks, uplink, uplink->ifindex);
 
-	/* libxdp may fail to read a foreign program. That must not keep an uplink in tc. */
+	/* libxdp may fail on another software's program. Ignore that if this uplink uses no XDP. */
 	if (r < 0 && uplink->hook != DFW_UPLINK_TC)
 		return r;
 	r = hooks_detach(hooks, &owner, uplink->ifindex);
@@ -441,7 +442,8 @@ static int end_uplink(const char *instance, const char *run_dir, int paths,
 	return 0;
 }
 
-/* A dfwd that died while it attached has made the uplink's folder, but not listed its device. */
+/* Detaches XDP from uplinks that have a pin folder, but may be missing from `uplink_list` because
+ * dfwd crashed while it attached them. */
 static int end_unlisted(const char *instance, int paths)
 {
 	char path[PATH_MAX];

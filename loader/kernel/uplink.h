@@ -12,8 +12,9 @@
 #include "device_name.h"
 #include "hooks.h"
 
-/* An uplink is the device that leads to the wire. It enforces nothing that the vports would not. It
- * applies their decisions as early as possible, and sends frames straight to them. */
+/* An uplink is the device that connects a bridge to the physical network. It enforces nothing that
+ * the vports would not. It applies their decisions as early as possible, in XDP or tc, and can
+ * forward frames directly to their devices, bypassing the bridge. */
 
 /* An uplink's settings, from a command or the configuration. */
 struct uplink_spec {
@@ -34,7 +35,7 @@ struct uplink {
 	bool attach_failed; /* the device exists, but attaching failed; retried each second */
 	enum dfw_uplink_hook hook;
 	enum dfw_uplink_cause cause;
-	uint32_t dispatcher; /* see struct xdp_state */
+	uint32_t dispatcher; /* id of libxdp's dispatcher program; 0: there is none */
 	enum dfw_bypass_blocker blocker;
 	/* the nftables table that prevents the bridge bypass, or "" */
 	char table[DFW_TABLE_NAME_LEN];

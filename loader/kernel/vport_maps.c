@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Creates, pins, configures and removes the BPF maps of one vport. */
+/* Creates, pins, configures and removes the BPF maps of one vport. The datapath finds them in maps
+ * of maps (outer maps), under the vport's index, its slot. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>
@@ -19,8 +20,12 @@
 #include "vport_maps.h"
 #include "api/pins/view_pins.h"
 
-#define RULE_TOTALS 16	       /* the initial size; a full map is replaced by a larger one */
-#define UNLISTED    "unlisted" /* a subfolder of a vport, see vport_set_listed */
+/* initial size of the map with the hits under earlier policies; a full one is replaced by a larger
+ * one */
+#define RULE_TOTALS 16
+/* This subfolder marks a vport that is being added or removed, and so may be missing from
+ * state.db. */
+#define UNLISTED "unlisted"
 
 /* The maps of a vport, by the names of their pins. */
 struct part {
@@ -58,7 +63,7 @@ static const struct part parts[] = {
 	{PART("state", states)},
 };
 
-/* Distinguishes a vport's maps from those of an earlier vport with the same name. */
+/* The last serial number given to a vport's maps. It tells replaced maps from their successors. */
 static uint32_t last_maps;
 
 static const struct outer_map *part_outer(const struct object *object, const struct part *part)
@@ -432,7 +437,8 @@ int vport_open_pins(const struct object *object, struct vport_spec **spec,
 		return -ENOMEM;
 	for (size_t i = 0; i < ARRAY_SIZE(parts) && r == 0; i++)
 		r = check_part(object, new, &part_outer(object, &parts[i])->inner, parts[i].pin);
-	/* A dfwd that died while it installed the maps never made the vport ready. */
+	/* If the vport is not marked ready, dfwd may have crashed before it had installed all
+	 * maps. */
 	new->installed = config->flags & DFW_VPORT_READY;
 	if (r == 0)
 		r = check_part(object, new, &object->rule_totals, "rule_totals");
@@ -531,7 +537,8 @@ int vport_restore_pins(const struct object *object, const struct vport *vport, u
 			       part ? part->pin : "rule_totals", path);
 		if (access(path, F_OK) == 0)
 			continue;
-		/* Only its pin kept rule_totals alive. */
+		/* rule_totals is in no outer map, so it was lost with its pin, and is created
+		 * anew. */
 		if (part)
 			map = map_open_inner(part_outer(object, part)->fd,
 					     part_key(part, vport->slot, bank));

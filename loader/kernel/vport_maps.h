@@ -12,19 +12,22 @@
 #include "api/model/vport.h"
 #include "util.h"
 
-/* The state of a learned address. Times are CLOCK_MONOTONIC. */
+/* The state of an IP address that a vport has learned. dfwd asks the VM by ARP or neighbour
+ * discovery whether it still has the address. Times are CLOCK_MONOTONIC. */
 struct kept_address {
 	struct dfw_addr address;
 	uint64_t kept_ns;  /* when the VM last confirmed the address */
 	uint64_t asked_ns; /* when the VM was last asked */
-	/* When the address, or its entry, was claimed; the VM must answer soon. 0: unclaimed. */
+	/* Since when the address is in doubt. Unless the VM answers soon, it loses the address. 0:
+	 * no doubt. */
 	uint64_t unconfirmed_ns;
 	uint64_t given_ns; /* when a DHCP server assigned it; 0 once the VM has used it */
 	uint16_t vlan;	   /* where the VM has it; during a search: the VLAN that was asked last */
-	uint8_t searches;  /* completed rounds of search_vlans(); the maximum if `vlan` is known */
-	bool ended;	   /* the VM has not answered for too long */
-	bool contested;	   /* another host's vport has it, too */
-	bool overruled;	   /* the address is assigned to a vport of another host */
+	/* how often all VLANs of a trunk were searched for it; the limit once `vlan` is known */
+	uint8_t searches;
+	bool ended;	/* the VM has not answered for too long */
+	bool contested; /* another host's vport has it, too */
+	bool overruled; /* the address is assigned to a vport of another host */
 };
 
 #define LOOKUP_RESOLVERS 4
@@ -32,16 +35,21 @@ struct kept_address {
 
 /* The state of dfwd's DNS queries on a VM's behalf, see loader/change/name_lookups.h. */
 struct vport_lookups {
-	uint64_t refreshed_ns;	  /* when its resolved names were last checked */
-	uint64_t adopts_until_ns; /* the VM is older than its vport; 0: not, or it needs no names */
-	bool probed;		  /* `resolvers` is filled, and the VM was asked for its routes */
-	bool answered;		  /* it has shown one of them */
+	uint64_t refreshed_ns; /* when the VM's resolved names were last checked for expiry */
+	/* Until when dfwd resolves names for a VM that ran before its vport existed, and so has DNS
+	 * answers that dfw never saw; or 0. */
+	uint64_t adopts_until_ns;
+	/* `resolvers` is filled, and the VM was probed to learn how it reaches them */
+	bool probed;
+	bool answered; /* the VM has replied to such a probe */
 	uint8_t nr_resolvers, nr_routes;
 	struct dfw_addr resolvers[LOOKUP_RESOLVERS];
-	uint64_t routes[LOOKUP_ROUTES]; /* hashes of the routes that were tried */
+	uint64_t routes[LOOKUP_ROUTES]; /* hashes of the routes to resolvers that were tried */
 };
 
-/* A vport in the kernel: a slot, and a folder of pinned maps. */
+/* A vport in the kernel: a folder of pinned maps, and a slot, its index in the maps of maps (outer
+ * maps). Its configuration and hit counters are double-buffered in two banks. A vport is held, and
+ * denies all traffic, while another host may own it, as during a migration. */
 struct vport {
 	struct vport_spec *spec;
 	uint32_t slot;
@@ -56,30 +64,38 @@ struct vport {
 	/* its VM sent packets before dfw attached, and it has not been active since */
 	bool late;
 	bool returned; /* it had migrated away, and its VM is on this host again */
-	/* created by a pattern but refused by the policy: drops until the next policy */
+	/* it was created automatically for a device name pattern, but the policy cannot be applied
+	 * to it; it drops everything until the next policy */
 	bool left_out;
-	bool listed;			  /* see vport_set_listed */
-	bool installed;			  /* its maps are in the outer maps */
-	bool sized;			  /* its maps have the sizes that its profile gives them */
-	struct dfw_vport_config config;	  /* the configuration that the datapath uses now */
-	struct dfw_rule_total_key *rules; /* config.hits_count, ordered as the `hits` map */
-	uint64_t actions[DFW_DIRECTIONS]; /* see ruleset_actions() */
+	/* state.db must have it; false while it is being added or removed */
+	bool listed;
+	bool installed;			/* its maps are in the outer maps */
+	bool sized;			/* its maps have the sizes that its profile gives them */
+	struct dfw_vport_config config; /* the configuration that the datapath uses now */
+	/* the rule of each of the config.hits_count counters in the `hits` map */
+	struct dfw_rule_total_key *rules;
+	uint64_t actions[DFW_DIRECTIONS]; /* a hash of its rules' actions, to detect changes */
 	int state;			  /* fd of its `state` map */
-	/* Creation time, CLOCK_MONOTONIC; 0: reopened. Earlier, the slot was another vport's. */
+	/* Creation time, CLOCK_MONOTONIC; 0: a previous dfwd created it. Anything older in its slot
+	 * belongs to another vport. */
 	uint64_t made_ns;
 	uint64_t arrived_ns; /* when a migration has brought it here; or 0 */
 	/* without a device, its VM counts as stopped from this time; 0: the vport is new */
 	uint64_t vm_stopped_ns;
 	/* Held until dfwsyncd names the owner, at most until this CLOCK_MONOTONIC time; or 0. */
 	uint64_t answer_ns;
-	uint64_t held_ns; /* held since, CLOCK_MONOTONIC; 0: not held, or reopened while held */
-	bool pulled;	  /* held while the previous host is asked to give it up */
+	/* since when it is held, CLOCK_MONOTONIC; 0: not held, or since before dfwd started */
+	uint64_t held_ns;
+	bool pulled; /* held while the previous host is asked to give it up */
 	/* while it is held for another host: that host's last description of it, or NULL */
 	json_t *followed;
-	uint64_t refused_ns;	      /* when a refused address was last logged */
+	/* when dfwd last logged that it refused to learn an address */
+	uint64_t refused_ns;
 	uint32_t refusals_suppressed; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
-	bool discoveries, discovered; /* in progress, done; see loader/change/discover.c */
+	/* the search for the addresses of an already running VM: in progress, and begun at some
+	 * time */
+	bool discoveries, discovered;
 	struct vport_lookups lookups;
 };
 
@@ -131,7 +147,7 @@ int vport_destroy(const struct object *object, const char *name, uint32_t slot);
 int vport_resize(const struct object *object, struct vport *vport,
 		 const struct dfw_profile *profile);
 
-/* Pins the maps of `bank` as config and rules. */
+/* Points the vport's pins `config` and `hits` to the maps of `bank`. */
 int vport_pin_bank(const struct object *object, const struct vport *vport, uint32_t bank);
 
 /* Restores deleted pins of the vport's maps, with `bank` active. Returns their number. */

@@ -37,8 +37,8 @@ int xdp_attach(const struct object *object, const struct xdp_hook *hook);
 /* Removes our pin and libxdp's pins after the device has gone. */
 void xdp_forget(uint32_t ifindex, uint32_t dispatcher, const char *pin);
 
-/* Detaches the program of the instance that has this map `paths`. The program may be missing.
- * -ESTALE: `paths` is not a map, and the device has a program of some instance. */
+/* Detaches our program, if it is attached. It is recognised by using the instance's map `paths`.
+ * -ESTALE: that descriptor is invalid, and the device has a program of an unknown dfw instance. */
 int xdp_end(int paths, uint32_t ifindex);
 
 #endif
