@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Gives the remedy for a dropped packet: the advice of its reason, with the packet's own values. */
+/* Tells the user what to do about a dropped packet. Each drop reason has an advice text, whose
+ * placeholders are filled in from the packet. */
 #include <ctype.h>
 
 #include "addr.h"
@@ -7,7 +8,7 @@
 #include "api/model/reasons.h"
 #include "policy/policy.h"
 
-#define HEAD_BYTES		80 /* tagged Ethernet, IPv6 and a neighbour discovery message */
+#define HEAD_BYTES		80 /* enough for a VLAN-tagged IPv6 neighbour discovery message */
 #define NEIGHBOUR_ADVERTISEMENT 136
 
 /* Values for the placeholders in the commands that a drop's advice suggests. NULL or "":

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Searches the audit log of each host, and joins what they find into one log. */
+/* Searches the audit log of each host, and joins what they find into one log.
+ *
+ * Each host has one audit log for changes and one for failed requests, and keeps copies of other
+ * hosts' changes. The cluster log is the signed log of changes that every host replicates. */
 #include <limits.h>
 
 #include "api/control/audit_log.h"
@@ -12,7 +15,7 @@
 #include "hash_table.h"
 #include "instance.h"
 
-#define REMOTE_BYTES (3 << 20) /* the limit for each log, in an answer to another host */
+#define REMOTE_BYTES (3 << 20) /* maximum size of one log's entries in a reply to another host */
 
 RECORD_DEFINE(audit_arguments, AUDIT_ARGUMENTS_FIELDS);
 RECORD_DEFINE(host_audit, HOST_AUDIT_FIELDS);
@@ -22,10 +25,10 @@ RECORD_DEFINE(host_audit, HOST_AUDIT_FIELDS);
 struct audit_search {
 	struct arena *arena;
 	const struct audit_arguments *arguments;
-	char since[EVENT_TIME_LEN];    /* "": from the beginning */
+	char since[EVENT_TIME_LEN];    /* the oldest timestamp wanted; "": no limit */
 	struct audit_entry_list found; /* the newest first */
 	size_t bytes_left;
-	bool more; /* entries were left out for their size */
+	bool more; /* further entries match, but exceed the size limit */
 };
 
 static struct audit_search begin_search(struct arena *arena,
@@ -166,7 +169,7 @@ static struct audit_entry entry_of_decision(struct arena *arena,
 	};
 }
 
-/* Every host has the cluster log. Adds the decisions that absent hosts have recorded there. */
+/* For hosts that have not answered, adds their entries from this host's copy of the cluster log. */
 static void add_absent_decisions(const char *instance, struct arena *arena,
 				 const struct audit_arguments *arguments,
 				 const struct host_audit_answers *answers,

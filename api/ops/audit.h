@@ -25,12 +25,13 @@ OPERATION_DECLARE(audit, audit_arguments, audit_entry_list);
 RECORD_DECLARE(host_audit, HOST_AUDIT_FIELDS);
 OPERATION_DECLARE(host_audit, audit_arguments, host_audit);
 
-/* Hands dfwd entries to append: those of another program on this host, and copies of another
- * host's changes. */
+/* These ask dfwd to append to the audit log. audit-add carries the entries of another program on
+ * this host, and audit-keep carries backup copies of another host's entries. */
 OPERATION_DECLARE(audit_add, audit_batch, empty);
 OPERATION_DECLARE(audit_keep, audit_batch, empty);
 
-/* Records an entry for a program other than dfwd. A loss is logged. */
+/* Appends an entry to the audit log on behalf of a program other than dfwd. Logs an error if it
+ * cannot be stored. */
 void audit_submit(const char *instance, struct audit_entry *entry);
 
 /* Joins the hosts' answers into the result of `audit`. The context's reply names each host whose

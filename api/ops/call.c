@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The table of operations, and the entry of libdfw. */
+/* The table of all operations, and dfw_call(), the entry point of libdfw. */
 #include "operation.h"
 
 #define CALLER(name) extern const struct operation operation_##name;

@@ -35,7 +35,8 @@ const struct operation operation_change_await = {
 	.cluster_only = true,
 };
 
-/* Returns the hosts that need more time. The context's reply gets those that have failed. */
+/* Returns the hosts that have not applied the change yet. Hosts that fail are listed as missing in
+ * the context's reply. */
 static struct string_list poll_hosts(const struct dfw_context *context, struct arena *arena,
 				     const struct awaited_change *awaited)
 {

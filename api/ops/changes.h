@@ -2,17 +2,18 @@
 #ifndef DFW_OPS_CHANGES_H
 #define DFW_OPS_CHANGES_H
 
-/*
- * The change record for the members of groups and for tokens. Every dfwd keeps both in state.db,
+/* The change record for the members of groups and for tokens. Every dfwd keeps both in state.db,
  * and applies the same record whether it comes from a command or from the cluster log. A cluster
  * only adds two steps: dfwsyncd signs the record into the log, and the command waits until the
  * hosts have applied it. On a lone host both steps do nothing.
- */
+ *
+ * The cluster log is the signed log of changes that every host replicates. */
 
 #include "api/model/tokens.h"
 #include "group_records.h"
 
-/* Which expiry an existing member keeps when it is added again for a time. */
+/* What happens when an existing member is added again with an expiry: the later expiry wins; the
+ * new one wins unless the member is permanent; or the new one always wins. */
 enum expiry_kept { KEEP_LATER, KEEP_PERMANENT, KEEP_NONE };
 ENUM_DECLARE(expiry_kept);
 
@@ -67,8 +68,8 @@ RECORD_DECLARE(change_outcome, CHANGE_OUTCOME_FIELDS);
 	F(i64, signed_at, OPERATOR, "when the signing began, in seconds since 1970") \
 	F(boolean, local, OPERATOR, "the host is no operator, and changes only its own groups")
 RECORD_DECLARE(published_change, PUBLISHED_CHANGE_FIELDS);
-/* Signs a change into the cluster log. Any operator's host can, also without the policy's
- * writer. */
+/* Signs a change and appends it to the cluster log. Any host with the operator role can do so, even
+ * if the host that writes the policy is down. */
 OPERATION_DECLARE(change_publish, state_change, published_change);
 
 #define AWAITED_CHANGE_FIELDS(F)                                                             \
@@ -80,7 +81,8 @@ RECORD_DECLARE(awaited_change, AWAITED_CHANGE_FIELDS);
 
 #define CHANGE_PROGRESS_FIELDS(F) F(boolean, pending, OPERATOR, "the host needs more time")
 RECORD_DECLARE(change_progress, CHANGE_PROGRESS_FIELDS);
-/* Lets each host fetch the entry at once. It answers when it has applied it, or after a second. */
+/* Makes each host fetch a published change at once. A host replies when it has applied the change,
+ * or after a second with `pending` set. */
 OPERATION_DECLARE(change_await, awaited_change, change_progress);
 
 /* Waits until all hosts have applied a change, for about `timeout_ms` at most. The context's reply

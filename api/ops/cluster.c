@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The cluster, as dfwsyncd knows it. */
+/* The operations that show and manage the cluster. Most of them run in dfwsyncd.
+ *
+ * The cluster log is the signed log of changes that every host replicates. The lockout check
+ * refuses changes that could cut off access to a host. */
 #include "membership_check.h"
 #include "api/control/request.h"
 #include "cluster_log_records.h"
@@ -127,21 +130,22 @@ const struct operation operation_cluster_reload = {
 	.runner = IN_DFWSYNCD,
 };
 
-/* Tells the CA the members' certificates. */
+/* Returns the certificates of the cluster's hosts, for use by the CA. */
 const struct operation operation_cluster_certificates = {
 	.name = "cluster-certificates",
 	.signature = signature_of_cluster_certificates,
 	.runner = IN_DFWSYNCD,
 };
 
-/* Lets a new cluster take over this host's policy unchanged, for `cluster init`. */
+/* For `cluster init`: imports one of this host's earlier policy generations into the new
+ * cluster. */
 const struct operation operation_policy_inherit = {
 	.name = "policy-inherit",
 	.signature = signature_of_policy_inherit,
 	.runner = IN_DFWSYNCD,
 };
 
-/* Tells a restored host which of its registry entries this host has. */
+/* Tells a host that was restored from a backup which version of its vport list this host has. */
 const struct operation operation_recovery_compare = {
 	.name = "recovery-compare",
 	.signature = signature_of_recovery_compare,

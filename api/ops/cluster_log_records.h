@@ -2,7 +2,10 @@
 #ifndef DFW_CLUSTER_LOG_RECORDS_H
 #define DFW_CLUSTER_LOG_RECORDS_H
 
-/* The records of dfwsyncd's internal operations on the cluster log, for the CA and a restore. */
+/* The records of dfwsyncd's internal operations on the cluster log, for the CA and a restore.
+ *
+ * The cluster log is the signed log of changes that every host replicates. The registry is the
+ * replicated list of all vports in the cluster. */
 
 #include "operation.h"
 
@@ -91,7 +94,8 @@ OPERATION_DECLARE(cluster_certificates, empty, cluster_certificates);
 	F(u32, origin, OPERATOR, "the id of the restored host", .required = true)
 RECORD_DECLARE(recovery_compare_arguments, RECOVERY_COMPARE_ARGUMENTS_FIELDS);
 
-/* The first three are unsigned numbers of 64 bits, which JSON carries as signed ones. */
+/* The two versions and the checksum are unsigned 64-bit numbers, which JSON carries as signed
+ * ones. */
 #define REGISTRY_COMPARISON_FIELDS(F)                                                         \
 	F(i64, version, OPERATOR, "the version of the restored host's registry entries here") \
 	F(i64, checksum, OPERATOR, "their checksum")                                          \

@@ -2,7 +2,8 @@
 #ifndef DFW_OPS_CLUSTER_OPERATION_H
 #define DFW_OPS_CLUSTER_OPERATION_H
 
-/* Defines operations that run on all hosts, in a way that the compiler can check. */
+/* Macros that define operations which run on all hosts. Compilation fails if such an operation is
+ * missing from list.h. */
 
 #include "operation.h"
 

@@ -9,7 +9,8 @@
 
 /* ---- Requests to other hosts ----------------------------------------------------------------- */
 
-/* An element of the result of query_gather() in dfwsyncd. */
+/* One host's reply to a request that dfwsyncd has sent to other hosts, or the reason why it gave
+ * none. */
 #define QUERY_OUTCOME_FIELDS(F)                                                         \
 	F(string, host, VIEWER, "name of the host that was asked")                      \
 	F(u32, id, VIEWER, "its number in certificates")                                \
@@ -53,7 +54,7 @@ OPERATION_DECLARE(locate, locate_arguments, vport_location);
 	F(i64, free_bytes, VIEWER, "the space on its disk")
 RECORD_DECLARE(member_health, MEMBER_HEALTH_FIELDS);
 
-/* All that a member can say about itself in another host's cluster-status. */
+/* What a host reports about itself when another host runs cluster-status. */
 #define MEMBER_REPORT_FIELDS(F)                                                 \
 	F(member_health, health, VIEWER, "", .embedded = true)                  \
 	F(optional_string, error, VIEWER, "why it does not follow the cluster") \

@@ -3,7 +3,8 @@
 #include "instance.h"
 #include "problems.h"
 
-/* Marks the result as incomplete after a failure, unless the problems name the cause already. */
+/* Marks the result as incomplete if `r` is an error. Unreachable daemons and hosts are skipped,
+ * since they are already listed as problems. */
 static void note_failure(const struct dfw_context *context, int r)
 {
 	if (r < 0 && r != -ECONNREFUSED && r != -EHOSTUNREACH)

@@ -69,7 +69,7 @@ static int read_host_drops(const struct dfw_context *context, struct arena *aren
 }
 OPERATION_RUNS(host_drops, read_host_drops);
 
-/* Orders the hosts' drops by time, and tells the context's reply which ones are not listed. */
+/* Merges the hosts' drops by time, and adds the counts of unlisted drops to the context's reply. */
 static struct event_merge merge_drops(const struct dfw_context *context, struct arena *arena,
 				      const struct host_drops_answers *answers)
 {
@@ -129,7 +129,7 @@ static int list_drops(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_RUNS(drops, list_drops);
 
-/* A vport's drops stay on the host that it has left, so all hosts are asked. */
+/* All hosts are asked even for one vport, since its drops stay on the old host when it migrates. */
 const struct operation operation_host_drops = {
 	.name = "host-drops",
 	.signature = signature_of_host_drops,

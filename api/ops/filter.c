@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Selects flows, drops and events by vports, tags, addresses, networks and services. */
+/* Selects flows, drops and events by vports, tags, addresses, networks and services.
+ *
+ * An end is the source or the destination of traffic. An address space is a set of networks within
+ * which IP addresses are unique, like a VRF. */
 #include "filter.h"
 
 #include <netinet/in.h>
@@ -176,8 +179,9 @@ static int read_tags(const char *instance, struct arena *arena, const char *tags
 	return r;
 }
 
-/* Returns whether an end is in the set. At its own vport, a VM is known by `vport`, since its
- * address may be shared or forged. `vport` is NULL for the remote end. */
+/* Returns whether one end of a flow is in the set: the local end if `vport` is given, otherwise the
+ * remote end. If the set has vports, the local end is matched by name, since its address may be
+ * shared or forged. */
 static bool end_set_has(const struct end_set *set, const char *vport, uint64_t space,
 			const struct dfw_flow_key *key)
 {
@@ -202,7 +206,8 @@ static bool end_set_has(const struct end_set *set, const char *vport, uint64_t s
 
 /* ---- The filter ------------------------------------------------------------------------------ */
 
-/* Returns whether the service has the flow, if its `local` or its remote end is the server. */
+/* Returns whether the flow matches the service. `local` says whether the server is at the flow's
+ * local or remote end. */
 static bool service_has(const struct policy *service, const struct dfw_flow_key *key, bool local)
 {
 	const struct policy_packet packet = {
@@ -215,7 +220,8 @@ static bool service_has(const struct policy *service, const struct dfw_flow_key 
 	return !service || (key->protocol && policy_rule_serves(service, SERVICE_RULE, &packet));
 }
 
-/* See struct flow_filter. */
+/* The callback of struct flow_filter: returns whether a flow matches the filter's network, ends and
+ * services. */
 static bool filter_selects(const struct flow_filter *flow, const char *vport,
 			   const struct dfw_flow_key *key, enum dfw_direction direction)
 {

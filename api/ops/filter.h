@@ -2,23 +2,27 @@
 #ifndef DFW_FILTER_H
 #define DFW_FILTER_H
 
-/* The arguments that select flows, drops and events, by numbers or by names. */
+/* The arguments that select flows, drops and events, by numbers or by names.
+ *
+ * An end is the source or the destination of traffic. An address space is a set of networks within
+ * which IP addresses are unique, like a VRF. */
 
 #include "api/pins/event_records.h"
 #include "naming.h"
 #include "operation.h"
 #include "policy/policy.h"
 
-/* In JSON, either a number or a service as a rule has it. */
+/* A port number, or a service in the policy language such as "https". */
 struct port_or_service {
 	bool set;
 	int64_t number;
-	const char *service; /* NULL: it is a number */
+	const char *service; /* NULL if the port is given by `number` */
 };
 TYPE_DECLARE(port_or_service, struct port_or_service);
 
-/* An end may be an address or a vport, and a service may be a list. `.refers_to` cannot express
- * that, so api/access/ checks a tenant's addr, from, to, port and service itself. */
+/* The generic access check (`.refers_to`) handles only fields that name one kind of object. addr,
+ * from, to, port and service can each name several kinds, so api/access/ has its own checks of a
+ * tenant's values for them. */
 #define FILTER_ARGUMENTS_FIELDS(F)                                                                \
 	F(optional_string, vport, TENANT, "only at this vport", .refers_to = REF_VPORT)           \
 	F(optional_string, proto, TENANT, "only this IP protocol: a name or a number")            \
@@ -34,25 +38,32 @@ TYPE_DECLARE(port_or_service, struct port_or_service);
 RECORD_DECLARE(filter_arguments, FILTER_ARGUMENTS_FIELDS);
 
 struct end_member {
-	struct space_address in; /* its space is DFW_SPACE_ALL for a given address */
+	/* an address with its address space; DFW_SPACE_ALL if the user gave a literal address */
+	struct space_address in;
 	uint32_t bits;
 };
 
 /* The vports or the addresses that one argument names. */
 struct end_set {
 	bool given;
-	struct hash_table vports; /* by name; empty: the argument is an address or a prefix */
-	LIST_OF(struct end_member) members; /* sorted, single addresses first */
+	/* the matching vports by name; empty if the argument is an address or a prefix */
+	struct hash_table vports;
+	/* their prefixes, sorted so that the `nr_single` host addresses come first */
+	LIST_OF(struct end_member) members;
 	size_t nr_single;
 };
 
 struct filter {
-	struct flow_filter flow; /* for view_flows() and drop_log_read(); it includes the rest */
+	/* what view_flows() and drop_log_read() take; its callback checks the members below */
+	struct flow_filter flow;
 	struct end_set addr, tag, from, to;
 	struct arena arena;
-	const char *network;	       /* NULL: no such argument */
-	struct naming *naming;	       /* NULL: no argument needs the networks */
-	struct policy *port, *service; /* see naming_service(); NULL: no such argument */
+	const char *network; /* match only this network; NULL: any */
+	/* looks up a packet's network and address space; NULL if no argument depends on them */
+	struct naming *naming;
+	/* the arguments `port` and `service`, each parsed into a policy rule; NULL if no service
+	 * was given */
+	struct policy *port, *service;
 };
 
 /* Reads the arguments, except for `vport`, into a zeroed filter. Returns 0, -EINVAL by fail()

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operation flow-history: queries the flow log of each host (see loader/flowlog/), and checks
- * the reports, since a compromised host could invent traffic to get rules suggested. */
+ * the reports, since a compromised host could invent traffic to get rules suggested.
+ *
+ * A report consists of rows, each the sum of the flows between two endpoints ("ends") for one
+ * service. */
 #include "flow_log.h"
 
 #include "addr.h"
@@ -8,7 +11,7 @@
 #include "hash_table.h"
 #include "instance.h"
 
-#define DEFAULT_RETENTION_S (30 * 86400LL) /* the default of history-days */
+#define DEFAULT_RETENTION_S (30 * 86400LL) /* the default of dfwd's setting history-days */
 #define DEFAULT_ROWS	    10000
 #define HOST_TIMEOUT_MS	    15000
 
@@ -39,7 +42,7 @@ static bool is_possible_end(const struct traffic_end *end, const char *sum_by)
 	}
 }
 
-/* Whether an honest host can have written the row. */
+/* Whether the row is consistent enough to come from a correctly working host. */
 static bool is_possible_row(const struct reported_row *row, const char *sum_by)
 {
 	if (row->flows < 0 || row->bytes < 0 || row->first < 0 || row->last < 0)
@@ -100,8 +103,9 @@ struct gathered_log unpack_reports(const struct dfw_context *context, struct are
 		}
 		*list_push(&scratch, &parsed) =
 			(struct parsed_report){reporter, json_object_get(json, "rows")};
-		/* Prefer this host's choice of a tag key. Otherwise one faulty host could make the
-		 * reports of all others unusable. */
+		/* For sum_by "tag", each host picks the tag key by which it groups vports. Prefer
+		 * this host's key, or one faulty host could make the reports of all others
+		 * unusable. */
 		if (!chosen || streq(reporter->host, own))
 			chosen = reporter->report.sum_by;
 	}
@@ -140,9 +144,9 @@ static const char *vport_to_check(const struct gathered_row *gathered, const cha
 	return end->name;
 }
 
-/* Asks this host's dfwd where the rows' vports have been. Returns a struct vport_origin_list for
- * each name. If dfwd is down, the lists are empty, and the result names this host as missing
- * anyway. */
+/* Asks this host's dfwd on which hosts the rows' vports have been. Returns a table of struct
+ * vport_origin_list by vport name. If dfwd is down, the lists are empty; the reply then already
+ * reports this host as missing. */
 static struct hash_table find_origins(const char *instance, struct arena *arena,
 				      const struct gathered_rows *rows, const char *own)
 {
@@ -277,7 +281,8 @@ static int list_flow_history(const struct dfw_context *context, struct arena *ar
 }
 OPERATION_RUNS(flow_history, list_flow_history);
 
-/* A vport's logged flows stay on the hosts that it has left, so all hosts are asked. */
+/* All hosts are asked even for one vport, since its logged flows stay on the old host when it
+ * migrates. */
 const struct operation operation_host_flow_log = {
 	.name = "host-flow-log",
 	.signature = signature_of_host_flow_log,

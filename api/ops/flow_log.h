@@ -2,7 +2,11 @@
 #ifndef DFW_OPS_FLOW_LOG_H
 #define DFW_OPS_FLOW_LOG_H
 
-/* Reads the flow logs of all hosts, for `flow history`, a policy's dry run and `policy suggest`. */
+/* Reads the flow logs of all hosts, for `flow history`, a policy's dry run and `policy suggest`.
+ *
+ * A flow log is a host's database of past connections. A row sums up the flows between two
+ * endpoints for one service. A gap is traffic or time that a log has missed. A dry run replays the
+ * rows against a new policy. */
 
 #include "api/model/inventory.h"
 #include "flow_log_records.h"
@@ -12,7 +16,8 @@ OPERATION_DECLARE(flow_history, flow_log_arguments, flow_log_result);
 OPERATION_DECLARE(host_flow_log, flow_log_request, packed_report);
 OPERATION_DECLARE(first_hosts, vport_origin_arguments, vport_origin_list);
 
-/* A dry run or a suggestion from a shorter flow log would miss the weekly jobs. */
+/* Dry runs and suggestions warn if a flow log covers less than this, since it could miss weekly
+ * jobs. */
 #define WEEK_S (7 * 86400)
 
 /* ---- flow_log.c ------------------------------------------------------------------------------ */
@@ -26,7 +31,8 @@ struct host_report {
 struct gathered_row {
 	struct reported_row row;
 	struct host_report *reporter;
-	struct blocking_rule *after; /* set by a dry run */
+	/* in a dry run: the new policy's rule that would block this traffic */
+	struct blocking_rule *after;
 };
 
 struct gathered_rows {
@@ -41,12 +47,15 @@ struct gathered_log {
 	struct gathered_rows rows;
 	const char *sum_by;
 	struct string_list keys;
-	uint64_t more;			   /* rows that the hosts have left out */
-	struct flow_log_coverage coverage; /* without `complete` */
+	/* number of rows that the hosts omitted because of size limits */
+	uint64_t more;
+	/* the gaps of the hosts' logs; the caller sets its member `complete` */
+	struct flow_log_coverage coverage;
 };
 
-/* Queries all hosts, and fills *log from the arena. If the query has no start, a host whose flow
- * log is younger than `least_s` seconds has a gap. Returns as dfw_run(). */
+/* Queries all hosts, and fills *log with memory from the arena. If the query has no start time, a
+ * gap is reported for each host whose log covers less than `least_s` seconds. Returns as
+ * dfw_run(). */
 int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 		    const struct flow_log_request *request, int64_t least_s,
 		    struct gathered_log *log);
@@ -85,13 +94,13 @@ struct flow_log_row_list join_flow_log(const char *instance, struct arena *arena
 
 /* ---- replay.c -------------------------------------------------------------------------------- */
 
-/* A policy, compiled for all vports of the inventory. */
+/* A policy, compiled for all vports of the cluster. */
 struct replayed_policy {
 	const struct policy *policy;
 	const struct compiled *compiled;
 };
 
-/* The allowing rules of one policy, some of whose packets another policy denies. */
+/* The allow rules of the old policy that pass some traffic which the new policy denies. */
 struct denied_rules {
 	bool unknown; /* the comparison is incomplete, so any rule may be among them */
 	struct string_list names;

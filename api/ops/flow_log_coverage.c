@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Works out which times and hosts an answer from the flow logs lacks, and says so in sentences. */
+/* Finds the periods and hosts that are missing from the result of a flow log query, and writes a
+ * message for each. */
 #include "api/control/request.h"
 #include "api/model/bundle.h"
 #include "cluster_log_records.h"

@@ -2,8 +2,10 @@
 #ifndef DFW_FLOW_LOG_GAPS_H
 #define DFW_FLOW_LOG_GAPS_H
 
-/* The reasons for which a host's flow log lacks something. Its file stores their numbers.
- * X(enumerator, stable name, words after the count) */
+/* The reasons why traffic can be missing from a host's flow log. The database stores their numbers,
+ * so the order must not change.
+ *
+ * X(enumerator, stable name, message that follows the count) */
 #define FLOW_LOG_LOSSES(X)                                                                  \
 	X(UNSEEN, "unseen", "flows ended before they were read, and are missing")           \
 	X(UNSAMPLED, "unsampled", "dropped or logged packets came too fast to be recorded") \
@@ -19,13 +21,14 @@
 enum flow_log_loss {
 	FLOW_LOG_LOSSES(FLOW_LOG_LOSS_ENUM) NR_LOSSES,
 	/* The querying host finds these gaps itself, so they are never stored. */
-	LOSS_YOUNG = NR_LOSSES, /* a flow log begins within the queried time */
+	LOSS_YOUNG = NR_LOSSES, /* a host's log begins later than the queried period */
 	LOSS_UNTRUE,		/* a host has sent rows that cannot be true */
 	LOSS_REMOVED,		/* a host has left the cluster, with its flow log */
 	LOSS_SILENT,		/* a host has not answered */
 };
 
-/* Whether the vport has ever migrated. An epoch counts its owners above a 24-bit host id. */
+/* Whether a vport has ever migrated. The low 24 bits of its epoch are its host's id, and the bits
+ * above count the owners that it has had. */
 #define EPOCH_HAS_MOVED(epoch) ((uint64_t)(epoch) >> 24 > 1)
 
 #define MAX_GAPS 3 /* gaps listed per host and reason; the last one absorbs all later ones */

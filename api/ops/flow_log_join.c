@@ -8,15 +8,17 @@
 
 struct joint_row {
 	const char *key;
-	struct flow_log_row row;	 /* with the counts of the destination */
-	uint64_t sent_flows, sent_bytes; /* the counts of the source */
+	/* its flows and bytes are those counted at the destination */
+	struct flow_log_row row;
+	uint64_t sent_flows, sent_bytes; /* as counted at the source */
 };
 
 struct join {
-	struct arena *arena; /* for the result */
+	struct arena *arena; /* allocates the result */
 	struct arena *scratch;
 	struct hash_table by_key;
-	struct hash_table arrived; /* the paths that a destination has reported */
+	/* the key_of_path() of each row that a destination has reported */
+	struct hash_table arrived;
 	LIST_OF(struct joint_row *) rows;
 };
 
@@ -26,8 +28,9 @@ static const char *key_of_end(struct arena *arena, const struct traffic_end *end
 			    !end->inside, !end->gone, end->name);
 }
 
-/* Returns a text that is the same for the rows of both ends. Their networks may differ, so it has
- * only the address space: "acme" of "acme/db". It also orders the rows with equal counts. */
+/* Returns a key that is the same for the source's and the destination's row of a connection. Their
+ * networks may differ, so it includes only the address space: "acme" of "acme/db". The key also
+ * breaks ties in sorting. */
 static const char *key_of_path(struct arena *arena, const struct traffic_path *path)
 {
 	const char *network = string_or(path->network, POLICY_DEFAULT_NETWORK);
@@ -42,7 +45,8 @@ static const char *key_of_path(struct arena *arena, const struct traffic_path *p
 			    key_of_end(arena, &path->to));
 }
 
-/* Denied traffic has a row of its own, while allowed and monitored traffic share one. */
+/* Finds or creates the joined row for a reported one. Denied traffic has a row of its own, while
+ * allowed traffic shares one with traffic that passed in monitor mode. */
 static struct joint_row *find_joint_row(struct join *join, const char *path,
 					const struct gathered_row *gathered)
 {
@@ -130,12 +134,13 @@ static void join_side(struct join *join, const struct gathered_rows *rows, enum 
 	}
 }
 
-/* Both ends have counted the same connections. The larger count has missed fewer. */
+/* Source and destination have counted the same connections. Take the larger count, since either may
+ * have missed some. */
 static void finish_joint_row(struct joint_row *joint)
 {
 	joint->row.flows = MAX(joint->row.flows, joint->sent_flows);
 	joint->row.bytes = MAX(joint->row.bytes, joint->sent_bytes);
-	/* Another host's times must be fit for gmtime(). */
+	/* Clamp the times, which come from other hosts, to a range that gmtime() can handle. */
 	joint->row.first = MIN(joint->row.first, (int64_t)UINT32_MAX);
 	joint->row.last = MIN(joint->row.last, (int64_t)UINT32_MAX);
 }

@@ -2,8 +2,10 @@
 #ifndef DFW_OPS_FLOW_LOG_RECORDS_H
 #define DFW_OPS_FLOW_LOG_RECORDS_H
 
-/* The records of the flow log: a query, each host's report, and the rows that are joined from
- * them. */
+/* The records of the flow log: a query, each host's report, and the rows that are joined from them.
+ *
+ * The flow log is a host's database of past connections. An end is the source or the destination of
+ * traffic. A gap is traffic or time that a log has missed. */
 
 #include "api/model/field_types.h"
 #include "flow_log_gaps.h"
@@ -69,7 +71,8 @@ enum traffic_end_kind {
 };
 ENUM_DECLARE(traffic_end_kind);
 
-/* Only `kind` tells what `name` refers to, so api/access/ must hide other tenants' ends itself. */
+/* A source or destination. The meaning of `name` depends on `kind`, so the generic access check
+ * cannot handle it, and api/access/ has its own code to hide other tenants' names. */
 #define TRAFFIC_END_FIELDS(F)                                                                 \
 	F(traffic_end_kind, kind, TENANT, "what the end stands for; \"name\" is a host name", \
 	  .required = true)                                                                   \
@@ -230,7 +233,8 @@ RECORD_DECLARE(reported_row, REPORTED_ROW_FIELDS);
 	F(string_list, keys, VIEWER, "the keys of all tags, if the host had to choose one")
 RECORD_DECLARE(flow_log_report, FLOW_LOG_REPORT_FIELDS);
 
-/* As one string, a report of megabytes passes through the daemons' event loops quickly. */
+/* A report serialised into one string, so that the daemons which relay it need not parse megabytes
+ * of JSON structure in their event loops. */
 #define PACKED_REPORT_FIELDS(F) F(string, text, VIEWER, "the report, as JSON")
 RECORD_DECLARE(packed_report, PACKED_REPORT_FIELDS);
 

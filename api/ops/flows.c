@@ -34,7 +34,7 @@ struct ranking {
 	enum flow_order order;
 	size_t wanted;
 	int64_t least_rate;	       /* flows below this rate cannot make the top any more */
-	struct active_flow_list flows; /* malloc'd */
+	struct active_flow_list flows; /* the candidates so far; `items` is malloc'd */
 	struct arena strings;
 };
 
@@ -122,8 +122,8 @@ static void ranking_add(struct ranking *ranking, const struct active_flow *flow)
 
 /* ---- One host -------------------------------------------------------------------------------- */
 
-/* Gets a flow, whose strings last only for the call. Returns 0 for the next one, 1 to stop, or a
- * negative errno. */
+/* The callback for each flow, whose strings are valid only during the call. Returns 0 to continue,
+ * 1 to stop, or a negative errno. */
 typedef int flow_taker(struct active_flow *flow, void *data);
 
 /* A walk over this host's flow tables. The caller sets the first four members. */
@@ -131,12 +131,14 @@ struct flow_search {
 	flow_taker *take;
 	void *data;
 	size_t left;		       /* number of flows that are still wanted */
-	const struct ranking *ranking; /* if set, flows that are too slow for it are skipped */
+	const struct ranking *ranking; /* if set, flows below its `least_rate` are skipped */
 	bool more;		       /* further flows exist beyond the limit */
 	struct filter filter;
 	struct rule_names names;
 	const char *vport;
-	const json_t *attached; /* if set, the half-open flows of other vports may be skipped */
+	/* if set, the vports that have a device; the others are skipped if they have only half-open
+	 * flows */
+	const json_t *attached;
 };
 
 /* Gives an entry of a flow table to the search. Returns 1 when the search has enough. */
@@ -207,8 +209,8 @@ static int keep_flow(struct active_flow *flow, void *data)
 	return 0;
 }
 
-/* Answers another host. The caller's own host only checks the request and lists nothing, since
- * gather_flows() streams its flows. */
+/* Lists this host's flows for another host. For a local caller it only validates the request, since
+ * gather_flows() streams the local flows directly. */
 static int read_host_flows(const struct dfw_context *context, struct arena *arena,
 			   const struct host_flows_arguments *request, struct flow_batch *result)
 {
@@ -242,8 +244,8 @@ OPERATION_RUNS(host_flows, read_host_flows);
 
 /* ---- All hosts ------------------------------------------------------------------------------- */
 
-/* Merges the flows of other hosts into the walk of this one, in the order of the vports' names. The
- * caller sets `take`, `data`, and `left` and `ranking` of the walk. */
+/* Interleaves the flows of other hosts with this host's, sorted by vport name. The caller sets
+ * `take`, `data`, `own.left` and `own.ranking`. */
 struct flow_merge {
 	flow_taker *take;
 	void *data;
@@ -251,7 +253,7 @@ struct flow_merge {
 	const char *host; /* the name of this host */
 	struct active_flow_list others;
 	size_t next; /* the first of `others` that is not taken yet */
-	int stopped; /* the nonzero result of `take` */
+	int stopped; /* the result of `take`, once it has asked to stop or has failed */
 };
 
 static int compare_vports(const void *a, const void *b)
@@ -332,7 +334,8 @@ struct flow_listing {
 	size_t listed;
 };
 
-/* Gives the flow its names, and adds it to the result. Returns as a flow_taker. */
+/* Resolves the flow's addresses and port to names, and adds it to the result. Returns as a
+ * flow_taker. */
 static int add_listed_flow(struct flow_listing *listing, struct active_flow *flow)
 {
 	int r;
@@ -402,7 +405,8 @@ static int list_flows(const struct dfw_context *context, struct arena *arena,
 	};
 	int r;
 
-	/* A host may stop early only if it can tell which of its flows come first. */
+	/* Let the hosts apply the limit only if no later filtering or sorting here could need the
+	 * flows that they omit. */
 	if (!has_conditions(arguments) && arguments->sort == FLOWS_UNSORTED)
 		request.most = arguments->most;
 	if (!has_conditions(arguments) && arguments->sort == FLOWS_BY_RATE)
@@ -420,10 +424,11 @@ OPERATION_RUNS(flow_list, list_flows);
 struct flow_pairing {
 	struct arena *arena;
 	struct flow_pair_list *pairs;
-	struct hash_table index; /* numbers the pairs by their tuples */
+	struct hash_table index; /* maps a flow's tuple to its index in `pairs` */
 };
 
-/* Adds the flow to its pair. Both ends agree on the initiator, and so have the same tuple. */
+/* Adds a flow to the pair of entries that its connection has at the source and destination vports.
+ * Both agree on the initiator, and so have the same tuple. */
 static int pair_flow(struct active_flow *flow, void *data)
 {
 	struct flow_pairing *pairing = data;

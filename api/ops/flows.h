@@ -82,6 +82,7 @@ OPERATION_DECLARE(flow_list, flow_list_arguments, active_flow_list);
 OPERATION_DECLARE(flow_find, flow_find_arguments, flow_pair_list);
 OPERATION_DECLARE(host_flows, host_flows_arguments, flow_batch);
 OPERATION_DECLARE(kill_flows, flow_kill_arguments, killed_flows);
-OPERATION_DECLARE(flow_kill, filter_arguments, killed_flows); /* on one host */
+/* the part of kill_flows that each host runs */
+OPERATION_DECLARE(flow_kill, filter_arguments, killed_flows);
 
 #endif

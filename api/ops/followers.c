@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads the status of this host's dfw-follow processes. */
+/* Reads the status of this host's followers. A follower is a dfw-follow process, which mirrors a
+ * platform such as Kubernetes into dfw. */
 #include <fcntl.h>
 #include <glob.h>
 #include <limits.h>
@@ -28,7 +29,7 @@ static bool follower_runs(const char *instance, const char *name, time_t *beat)
 	return flock(fd, LOCK_SH | LOCK_NB) < 0 && time(NULL) - *beat < HANGS_AFTER_S;
 }
 
-/* Describes a platform by its follower's file. A damaged file gives an empty report. */
+/* Reads a follower's status file. A damaged file gives an empty report. */
 static struct followed_platform read_platform(const char *instance, struct arena *arena,
 					      const char *path)
 {

@@ -2,11 +2,14 @@
 #ifndef DFW_FOLLOWERS_H
 #define DFW_FOLLOWERS_H
 
-/* The status of this host's followers, see dfw-follow(8). Each keeps FOLLOWERS_FOLDER/NAME.json in
- * the state directory, so that its absence is noticed after a reboot. It locks FOLLOWER_LOCK in the
- * run directory, and touches that file every second. */
+/* The files that show the status of this host's followers. A follower is a dfw-follow process,
+ * which mirrors a platform such as Kubernetes into dfw.
+ *
+ * Each keeps FOLLOWERS_FOLDER/NAME.json in the state directory, so that its absence is noticed
+ * after a reboot. It locks FOLLOWER_LOCK in the run directory, and touches that file every second
+ * as a heartbeat. */
 
 #define FOLLOWERS_FOLDER "follow"
-#define FOLLOWER_LOCK	 "follow-%s" /* for daemon_lock() */
+#define FOLLOWER_LOCK	 "follow-%s" /* name of the lock; %s is the follower's name */
 
 #endif

@@ -25,7 +25,7 @@ static void put16(uint8_t *at, uint32_t value)
 	at[1] = (uint8_t)value;
 }
 
-/* RFC 1071. */
+/* Adds bytes to a ones' complement sum (RFC 1071). */
 static uint32_t sum_words(uint32_t sum, const uint8_t *bytes, size_t nr)
 {
 	for (size_t i = 0; i < nr; i++)
@@ -35,7 +35,7 @@ static uint32_t sum_words(uint32_t sum, const uint8_t *bytes, size_t nr)
 	return sum;
 }
 
-/* RFC 9260, appendix A. */
+/* Computes SCTP's checksum (RFC 9260, appendix A). */
 static uint32_t crc32c(const uint8_t *bytes, size_t nr)
 {
 	uint32_t crc = 0xffffffff;
@@ -71,7 +71,7 @@ static size_t write_tcp(uint8_t *l4, const struct frame_spec *spec)
 /* Writes the transport header without its checksum, and returns its length. */
 static size_t write_transport(uint8_t *l4, const struct frame_spec *spec)
 {
-	/* SCTP's INIT: a tag, space for 64 KiB, one stream each way. */
+	/* An SCTP INIT chunk: initiate tag 1, a receive window of 64 KiB, one stream each way. */
 	static const uint8_t init[] = {1, 0, 0, 20, 0, 0, 0, 1, 0, 1, 0, 0, 0, 1, 0, 1, 0, 0, 0, 1};
 	const struct policy_packet *service = &spec->service;
 
@@ -121,7 +121,8 @@ static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, 
 	put16(l4 + sum_offset, sum);
 }
 
-/* Puts the match fields that are packed into `word` into the IP header. */
+/* Writes the IP header fields that rules can match, such as DSCP, from their packed form in
+ * `word`. */
 static void write_match_fields(uint8_t *ip, bool v6, uint16_t word)
 {
 	for (const struct header_field *field = match_fields; field < &match_fields[DFW_FIELD_VLAN];
@@ -135,7 +136,7 @@ static void write_match_fields(uint8_t *ip, bool v6, uint16_t word)
 	}
 }
 
-/* Writes a query for the name's addresses into zeros (RFC 1035 4.1). Returns its length. */
+/* Writes a DNS query for spec->query into a zeroed buffer (RFC 1035 4.1). Returns its length. */
 static size_t write_query(uint8_t *message, const struct frame_spec *spec)
 {
 	/* An OPT record that allows answers of 1,232 bytes (RFC 6891 6.1.2). */
@@ -156,7 +157,7 @@ static size_t write_query(uint8_t *message, const struct frame_spec *spec)
 			name++;
 	}
 	put16(at + 1, spec->query_ip6 ? 28 : 1); /* AAAA or A */
-	put16(at + 3, 1);			 /* IN */
+	put16(at + 3, 1);			 /* class IN */
 	at = mempcpy(at + 5, edns, sizeof(edns));
 	return (size_t)(at - message);
 }

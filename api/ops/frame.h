@@ -2,7 +2,7 @@
 #ifndef DFW_FRAME_H
 #define DFW_FRAME_H
 
-/* An Ethernet frame as a stack would send it. */
+/* Builds Ethernet frames that look as if an ordinary IP stack had sent them. */
 
 #include <stddef.h>
 #include <stdint.h>
@@ -14,18 +14,20 @@
 #include "policy/policy.h"
 
 #define FRAME_MAX	 DFW_DRY_FRAME_BYTES
-#define TCP_FLAG_LETTERS "FSRPAUEW" /* by bit, as tcpdump writes them */
+#define TCP_FLAG_LETTERS "FSRPAUEW" /* a letter for each TCP flag, lowest bit first */
 
 struct frame_spec {
 	struct dfw_addr source;
 	struct dfw_addr destination;
-	struct policy_packet service; /* its addresses are not used */
+	/* protocol, ports and other header fields; the addresses in it are ignored */
+	struct policy_packet service;
 	uint8_t tcp_flags; /* as in the header: 1 FIN, 2 SYN, 4 RST, 8 PSH, 16 ACK, 32 URG */
-	uint8_t tcp_step;  /* earlier packets of the connection; sets the sequence numbers */
+	/* number of earlier packets in the connection, which determines the sequence numbers */
+	uint8_t tcp_step;
 	size_t bytes;	   /* length of the IP packet; raised to fit the headers */
 	const char *query; /* UDP: a valid host name, for a DNS query as the payload; or NULL */
 	uint16_t query_id;
-	bool query_ip6; /* it asks for AAAA records, and not for A */
+	bool query_ip6; /* the query asks for AAAA instead of A records */
 };
 
 /* Writes the frame with correct checksums and dummy MACs. Returns its length, or 0 if it would

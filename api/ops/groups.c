@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* group-list, group-show: the groups of the active policy. Each host adds its own part. */
+/* The operations group-list and group-show, which merge what each host knows about the groups of
+ * the active policy.
+ *
+ * A group's members are either written in the policy or added at run time. A member such as a tag,
+ * a vport, a host name or another group expands to addresses: its contents, one row each. VMs learn
+ * the addresses of host names from DNS. */
 #include <limits.h>
 #include <time.h>
 
@@ -31,21 +36,21 @@ struct learner {
 
 struct group_reading {
 	const struct dfw_context *context;
-	struct arena *arena; /* of the result */
+	struct arena *arena; /* allocates the result */
 	struct policy *policy;
 	struct db *db;
 	struct group_members added;
 	LIST_OF(struct policy_vport) vports;  /* the vports that may be in the group */
-	struct vport_conflict_list conflicts; /* parallel to `vports` */
+	struct vport_conflict_list conflicts; /* the address conflicts of each item of `vports` */
 	struct learner *learners;
 	bool learners_read;
 	struct group_address_list *contents; /* the rows of the current member */
-	bool excepted;			     /* the current part of that member is an exception */
-	bool nested;			     /* the current member is a group */
+	/* the addresses being listed are excluded from a nested group */
+	bool excepted;
+	bool nested; /* the current member is a group */
 	size_t nr_rows;
 };
 
-/* Frees the contents. */
 static void group_reading_free(struct group_reading *reading)
 {
 	policy_free(reading->policy);
@@ -215,8 +220,8 @@ static int add_vport_row(struct group_reading *reading, const struct policy_vpor
 	return add_address_row(reading, row);
 }
 
-/* Adds a row for each address and prefix that counts for the vport or is ambiguous, or one row if
- * it has none. */
+/* Adds a row for each of the vport's addresses and prefixes, except those that a conflict has
+ * clearly assigned to another vport. If none remains, adds a row without an address. */
 static int add_vport_rows(struct group_reading *reading, const struct policy_vport *vport)
 {
 	const struct vport_conflict *conflict =
@@ -303,7 +308,8 @@ static int add_added_rows(struct group_reading *reading, const struct group *gro
 	return r;
 }
 
-/* Adds the rows for a part of the current member. A member that is an address needs none. */
+/* Adds the rows for one group, vport, host name or prefix to which the current member expands. A
+ * member that is itself a prefix needs no rows. */
 static int add_part_rows(const struct member_part *part, void *data)
 {
 	struct group_reading *reading = data;
@@ -328,7 +334,8 @@ static void release_spec(void *spec)
 	spec_free(spec);
 }
 
-/* Whether this host has the vport, too. During a migration, this host's version counts. */
+/* Whether another host's vport also exists on this host, as during a migration. The local copy then
+ * takes precedence. */
 static bool is_moving(struct db *db, const struct vport_spec *remote)
 {
 	_cleanup_spec_ struct vport_spec *own = NULL;
@@ -337,7 +344,7 @@ static bool is_moving(struct db *db, const struct vport_spec *remote)
 	return own && memcmp(own->uuid, remote->uuid, sizeof(own->uuid)) == 0;
 }
 
-/* Takes the vport at the cursor, with the outcome of its conflicts. */
+/* Adds the vport at the cursor to `reading`, together with its address conflicts. */
 static int keep_vport(struct group_reading *reading, struct vport_cursor *cursor)
 {
 	struct vport_conflict *outcome = list_push(reading->arena, &reading->conflicts), *stored;
@@ -355,7 +362,8 @@ static int keep_vport(struct group_reading *reading, struct vport_cursor *cursor
 	return r;
 }
 
-/* Reads the vports that the group may have. A host that asks knows the other hosts' vports. */
+/* Reads the vports that may be in the group. For a request from another host only the local vports
+ * are read, since that host knows the rest. */
 static int read_group_vports(struct group_reading *reading, const struct group *group)
 {
 	const struct dfw_context *context = reading->context;
@@ -429,8 +437,9 @@ struct group_union {
 	struct hash_table rows;	     /* the contents of all members so far */
 };
 
-/* Adds a host's member, and those of its contents that are new. The addresses of vports are taken
- * only `with_vports`: this host knows all vports, and which of their addresses are in conflict. */
+/* Merges one member from a host's answer, without duplicating rows. The addresses of vports are
+ * taken only if `with_vports` is set: one host's answer suffices, since each host knows all vports
+ * and their conflicts. */
 static void unite_member(struct group_union *all, const struct listed_member *member,
 			 bool with_vports)
 {

@@ -27,7 +27,7 @@ static bool path_exists(const char *path)
 	return access(path, F_OK) == 0 || errno == EACCES;
 }
 
-/* Whether the instance has a folder of pins. */
+/* Whether the instance has a directory of pinned BPF objects. */
 static bool has_pins(const char *instance)
 {
 	char path[PATH_MAX];
@@ -105,7 +105,8 @@ bool vport_is_here(const char *instance, const char *vport)
 	return spec != NULL;
 }
 
-/* A missing vport is wrong input. Anything else that is missing is a failure. */
+/* Reports why a pinned map is missing. Returns -EINVAL for an unknown vport, and -EIO for any other
+ * cause. */
 static int missing_pins_fail(const char *instance, const char *vport)
 {
 	if (!bpffs_mounted())
@@ -143,7 +144,8 @@ int pins_fail(const char *instance, const char *vport, int r)
 		    vport ? vport : "", instance, strerror(-r));
 }
 
-/* Returns the packets that devices without a datapath have dropped. */
+/* Returns the number of packets dropped by the fallback program that blocks devices while the
+ * datapath cannot be loaded. */
 static uint64_t blocker_drops(const char *instance)
 {
 	char name[NAME_MAX + 1];

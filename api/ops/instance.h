@@ -2,7 +2,10 @@
 #ifndef DFW_OPS_INSTANCE_H
 #define DFW_OPS_INSTANCE_H
 
-/* Reads an instance without its daemons: from its pins and its state folder. */
+/* Reads the state of a dfw instance without its daemons: from its pinned BPF maps ("pins") and its
+ * state folder.
+ *
+ * fail() records an error message and returns a negative errno. */
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -22,7 +25,7 @@ int instance_check_state(const char *instance);
 /* Whether a bpffs is mounted. Without one, missing pins say nothing about the kernel. */
 bool bpffs_mounted(void);
 
-/* Whether this host is in a cluster. Routing asks this, so that operations need not. */
+/* Whether this host is a member of a cluster. */
 bool in_cluster(const char *instance);
 /* Returns this host's name in its cluster, which the caller frees. NULL: it is in none. */
 char *own_host_name(const char *instance);
@@ -33,11 +36,12 @@ bool vport_is_here(const char *instance, const char *vport);
  * another negative errno. */
 int state_json(const char *instance, const char *file, json_t **json);
 
-/* Explains a negative errno of view.h by fail(). `vport` may be NULL. Returns -EINVAL if there is
- * no such vport, -EPERM, or -EIO. */
+/* Records an error message for `r`, a negative errno from reading the pinned maps. `vport` may be
+ * NULL. Returns -EINVAL if there is no such vport, -EPERM, or -EIO. */
 int pins_fail(const char *instance, const char *vport, int r);
 
-/* If the kernel has refused the datapath, explains that by fail(r) and returns true. */
+/* If the kernel has refused to load dfwd's BPF programs, records the reason with fail(r) and
+ * returns true. */
 bool refusal_fail(const char *instance, int r);
 
 /* Calls `each` for the vport `only`, or for all vports of this host by name if it is NULL. `each`
@@ -45,13 +49,14 @@ bool refusal_fail(const char *instance, int r);
  * pins_fail(). */
 int each_pinned_vport(const char *instance, const char *only,
 		      int (*each)(const char *instance, const char *vport, void *data), void *data);
-/* Like each_pinned_vport(). Another host may ask all hosts about a vport, so for that host it is no
- * error if `only` is not here. */
+/* Like each_pinned_vport(), but a missing vport `only` is not an error if the request comes from
+ * another host, which may be asking every host for it. */
 int each_asked_vport(const struct dfw_context *context, const char *only,
 		     int (*each)(const char *instance, const char *vport, void *data), void *data);
 
-/* Parses the texts that a saved generation stands for; 0: the generation that the kernel enforces.
- * Free the result with policy_free(). NULL: they are missing or damaged. */
+/* Parses the saved policy with this generation number; 0 means the one in the kernel. For a
+ * generation that was rolled back unconfirmed, it parses the policy that took its place. Free the
+ * result with policy_free(). Returns NULL if the policy is missing or damaged. */
 struct policy *policy_enforced(const char *instance, unsigned int generation);
 
 #endif

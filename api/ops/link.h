@@ -6,6 +6,8 @@
  * The operations on the link between dfwd and dfwsyncd. No control socket offers them, and no other
  * host may ask for them. dfwd runs them in the order in which they were sent.
  *
+ * A held vport drops all packets, as during a migration, until it is activated.
+ *
  * A vport's description has the keys of spec_to_json() (api/model/vport.h), and its state: "slot",
  * "attached", "ready", "held", "open" and these:
  *   maps      changes when the vport's maps are replaced
@@ -37,12 +39,12 @@ RECORD_DECLARE(dfwd_hello, DFWD_HELLO_FIELDS);
 	F(boolean, whole, OPERATOR, "there are no other vports")
 RECORD_DECLARE(vport_news, VPORT_NEWS_FIELDS);
 
-/* The first message. Its descriptors are the maps changes and change_losses, the program
- * exchange, and the maps exchange and tombstones. */
+/* The first message. It carries the file descriptors of the BPF maps `changes` and `change_losses`,
+ * the BPF program `exchange`, and the maps `exchange` and `tombstones`. */
 OPERATION_DECLARE(link_hello, dfwd_hello, empty);
-/* This host's vports: all after the hello, and then their changes. */
+/* Reports this host's vports: all of them after link-hello, and from then on only changes. */
 OPERATION_DECLARE(link_vports, vport_news, empty);
-/* New changes in the audit log, of which another host shall keep a copy. */
+/* Passes on new audit log entries, so that another host can keep a copy. */
 OPERATION_DECLARE(link_audited, audit_batch, empty);
 
 /* ---- The policy ------------------------------------------------------------------------------ */
@@ -60,15 +62,16 @@ RECORD_DECLARE(checked_policy, CHECKED_POLICY_FIELDS);
 #define FLIPPED_POLICY_FIELDS(F) F(i64, ago_us, OPERATOR, "the time since it became active")
 RECORD_DECLARE(flipped_policy, FLIPPED_POLICY_FIELDS);
 
-/* Compiles a bundle that has no number yet, and checks it for a lockout. */
+/* Compiles a policy that has no generation number yet, and checks that it would not cut off access
+ * to the host. */
 OPERATION_DECLARE(link_policy_check, numbered_policy, checked_policy);
 /* Builds the tables of a generation beside the active ones. */
 OPERATION_DECLARE(link_policy_prepare, numbered_policy, empty);
-/* Activates the prepared generation. It needs no bundle. */
+/* Activates the prepared generation. The argument `bundle` is not needed. */
 OPERATION_DECLARE(link_policy_flip, numbered_policy, flipped_policy);
 /* Saves a generation that is not active, for `policy history`. */
 OPERATION_DECLARE(link_policy_save, numbered_policy, empty);
-/* Applies changes of members and tokens from the cluster log. */
+/* Applies changes of group members and API tokens from the replicated cluster log. */
 OPERATION_DECLARE(link_change, state_change, change_outcome);
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
@@ -118,26 +121,29 @@ RECORD_DECLARE(vport_activation, VPORT_ACTIVATION_FIELDS);
 	F(optional_string, host, OPERATOR, "its new owner, as whose vport it stays in its groups")
 RECORD_DECLARE(vport_release, VPORT_RELEASE_FIELDS);
 
-/* The vports of other hosts, whose descriptions also have "host", "ended" and "lost". A vport
- * of this host is listed only if it is "duplicate_claim" or "over_quota". */
+/* Tells dfwd about the vports of other hosts, whose descriptions also have "host", "ended" and
+ * "lost". A vport of this host is listed only if another VM had its name or address first
+ * ("duplicate_claim"), or if the host has too many such conflicts ("over_quota"). */
 OPERATION_DECLARE(link_remote_vports, remote_news, duplicate_claims);
 /* Reports the changes of the vport's flows in the ring buffer, until the link closes. */
 OPERATION_DECLARE(link_vport_watch, vport_watch, empty);
-/* The reply has read-only descriptors of the maps flows, more_flows, half_open and state. */
+/* Opens a vport's BPF maps for dfwsyncd. The reply carries read-only file descriptors of `flows`,
+ * `more_flows`, `half_open` and `state`. */
 OPERATION_DECLARE(link_vport_maps, vport_layout, vport_slot);
 /* Creates the vport of an incoming VM if necessary, and makes it drop all packets for now. -ENOSPC:
  * the VM has more flows than the profile allows. */
 OPERATION_DECLARE(link_vport_prepare, vport_arrival, vport_slot);
-/* Denies everything from now on. Packets that are under way may still pass. */
+/* Holds the vport: it drops all packets from now on. Packets in flight may still pass. */
 OPERATION_DECLARE(link_vport_hold, vport_hold, empty);
 /* Replies once all packets that were in flight when the vport was held have drained. */
 OPERATION_DECLARE(link_vport_quiet, vport_uuid, empty);
-/* All flows of a prepared vport are here. It passes packets once its VM sends, so that the VM
- * need not wait until the old host has noticed the move. */
+/* Reports that all flows of an incoming VM have been copied here. Its vport then passes packets as
+ * soon as the VM sends one, without waiting for the old host to notice the migration. */
 OPERATION_DECLARE(link_vport_copied, vport_uuid, empty);
 /* Activates the vport, and ends its hold. */
 OPERATION_DECLARE(link_vport_activate, vport_activation, empty);
-/* Removes the vport. While its device exists, it is only held, emptied and marked "released". */
+/* Removes a vport that has migrated away. As long as its device exists, the vport is only held,
+ * emptied of flows and marked "released". */
 OPERATION_DECLARE(link_vport_release, vport_release, empty);
 
 /* ---- The host -------------------------------------------------------------------------------- */
@@ -163,13 +169,15 @@ RECORD_DECLARE(recovery_progress, RECOVERY_PROGRESS_FIELDS);
 #define RECOVERY_SUMMARY_FIELDS(F) F(string_list, sentences, OPERATOR, "for the report")
 RECORD_DECLARE(recovery_summary, RECOVERY_SUMMARY_FIELDS);
 
-/* In a cluster a new vport is held until it is activated, or for 3 s if no request names it. */
+/* Tells dfwd whether the host is in a cluster. If so, dfwd holds each new vport until it is
+ * activated, or for 3 s if dfwsyncd sends no request about it. */
 OPERATION_DECLARE(link_member, host_membership, empty);
-/* Where the cluster's hosts and etcd listen, for the lockout check. */
+/* Tells dfwd the addresses of the cluster's hosts and of etcd, so that it can refuse a policy that
+ * would cut them off. */
 OPERATION_DECLARE(link_endpoints, peer_addresses, empty);
 /* Brings the vports of a restored backup up to date. */
 OPERATION_DECLARE(link_recovery_vports, recovered_vports, recovery_progress);
-/* The restored vports may be activated from now on. */
+/* Ends the recovery from a backup: the restored vports may be activated from now on. */
 OPERATION_DECLARE(link_recovery_end, recovery_summary, empty);
 /* Appends dfwsyncd's entries to the audit log, which only root can write. */
 OPERATION_DECLARE(link_audit, audit_batch, empty);

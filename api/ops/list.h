@@ -130,7 +130,7 @@ DFWSYNCD(migrate_rollback)
 DFWSYNCD(migrate_status)
 DFWSYNCD(sync_status)
 
-/* Users */
+/* API tokens */
 CALLER(token_add)
 CALLER(token_list)
 CALLER(token_revoke)
@@ -160,7 +160,7 @@ DFWSYNCD(sync_counters)
 CALLER(shutdown)
 DFWD(dfwd_exit)
 
-/* Routing */
+/* Routing of requests to other hosts */
 DFWSYNCD(ask)
 DFWSYNCD(locate)
 DFWSYNCD(registry_list)

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Changes the members that groups get at run time: on this host, and through the cluster log on all
- * others. Blocks are members of a built-in group. */
+/* Adds and removes group members at run time: on this host, and through the cluster log on all
+ * others. Blocked addresses are members of a built-in group.
+ *
+ * The cluster log is the signed log of changes that every host replicates. The lockout check
+ * refuses changes that could cut off access to a host. */
 #include <time.h>
 
 #include "api/control/audit_log.h"
 #include "api/model/group_members.h"
 #include "changes.h"
 
-/* The wait for other hosts, which is longer for a long list. */
+/* The timeout for other hosts is AWAIT_MS, plus 1 ms for every MEMBERS_PER_MS members. */
 #define AWAIT_MS       10000
 #define MEMBERS_PER_MS 10
 
@@ -126,8 +129,8 @@ static void publish_update(const struct dfw_context *context, const struct updat
 				AWAIT_MS + MIN(nr, GROUP_MEMBERS_MAX) / MEMBERS_PER_MS);
 }
 
-/* Lets the other hosts check an update that has failed here with `r`. Returns 0 if one of them
- * would make it, or else that failure. */
+/* Tries an update that has failed here with `r` as a dry run on the other hosts. Returns 0 if one
+ * of them would accept it, or else the original error. */
 static int check_elsewhere(const struct dfw_context *context, const struct update *update, int r,
 			   struct members_result *result)
 {
@@ -144,7 +147,8 @@ static int check_elsewhere(const struct dfw_context *context, const struct updat
 	return failure_restore(&own);
 }
 
-/* This host's dfwd checks the update and makes it at once. The others get it from the log. */
+/* Has this host's dfwd validate and apply the update, and then publishes it in the cluster log for
+ * the other hosts. */
 static int change_members(const struct dfw_context *context, const struct update *update,
 			  struct members_result *result)
 {
@@ -172,10 +176,9 @@ static int change_members(const struct dfw_context *context, const struct update
 struct replacement {
 	struct prefix_list missing;
 	struct prefix_list extra;
-	uint32_t nr; /* the members so far */
+	uint32_t nr; /* number of members before the replacement */
 };
 
-/* Frees the contents. */
 static void replacement_free(struct replacement *replacement)
 {
 	prefix_list_free(&replacement->missing);
@@ -235,7 +238,8 @@ static int replace_half(const struct dfw_context *context, struct update *update
 	return 0;
 }
 
-/* Sends only the differences. The additions come first, so that no block has a gap. */
+/* Replaces a group's members by sending only the differences. Additions come first, so that an
+ * address covered by both the old and the new list is never briefly unblocked. */
 static int replace_members(const struct dfw_context *context, struct arena *arena,
 			   const struct members_change *wanted, struct members_result *result)
 {

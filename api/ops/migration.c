@@ -7,7 +7,7 @@
 
 #define PREPARE_MS 60000
 
-/* Converts the result of the C functions for live migration. */
+/* Converts the result of dfw_move_prepare() to the operation's result. */
 static struct migration_step step_of(struct arena *arena, const char *vport,
 				     const struct dfw_move *move)
 {
@@ -22,7 +22,7 @@ static struct migration_step step_of(struct arena *arena, const char *vport,
 	};
 }
 
-/* Begins the migration, and waits until it is safe. */
+/* Begins the migration, and waits until enough flows are copied for the VM to be paused. */
 static int prepare_migration(const struct dfw_context *context, struct arena *arena,
 			     const struct migrate_prepare_arguments *arguments,
 			     struct migration_step *result)

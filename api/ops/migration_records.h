@@ -6,7 +6,8 @@
 
 #include "operation.h"
 
-/* A host's role for a vport. enum vport_role in sync/env.h explains each. */
+/* The part that a host plays in owning, replicating or migrating a vport. enum vport_role in
+ * sync/env.h explains each value. */
 enum migration_role {
 	MIGRATION_ROLE_NONE,
 	MIGRATION_ROLE_ACTIVE,

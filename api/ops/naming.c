@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds the names of vports and services for addresses and ports, in the state directory. */
+/* Finds the names of vports and services for addresses and ports, in the state directory.
+ *
+ * An address space is a set of networks within which IP addresses are unique, like a VRF. */
 #include "api/model/valid_names.h"
 #include "naming.h"
 
@@ -53,7 +55,7 @@ int naming_each_selected(const char *instance, const struct vport_selection *sel
 
 #define NAMING_KEY_LEN (DFW_VPORT_NAME_LEN + 24)
 
-/* Writes the key of an address in a space, or of a vport's VLAN, and returns it. */
+/* Writes and returns a hash key: of an address space and an address, or of a VLAN and a vport. */
 static const char *naming_key(uint64_t number, const char *text, char key[NAMING_KEY_LEN])
 {
 	snprintf(key, NAMING_KEY_LEN, "%llx %s", (unsigned long long)number, text ?: "");
@@ -93,7 +95,7 @@ static void add_owner(struct naming *naming, uint64_t space, const struct dfw_ad
 	}
 }
 
-/* Enters the vport's networks and addresses. */
+/* Adds the vport's networks and addresses to the cache. */
 static int name_addresses(const struct vport_spec *spec, void *data)
 {
 	struct naming *naming = data;
@@ -116,7 +118,7 @@ static int name_addresses(const struct vport_spec *spec, void *data)
 	return 0;
 }
 
-/* Reads the vports that have this name or address, unless that is done. */
+/* Loads the vports with this name or address into the cache, unless they were looked up before. */
 static void naming_read_vports(struct naming *naming, const char *word)
 {
 	_cleanup_selection_ struct vport_selection selection = {};
@@ -201,7 +203,8 @@ int naming_service_in(const char *before, const char *text, struct policy **serv
 		    errors.nr ? errors.list[0].text : "");
 }
 
-/* Enters the single ports of the policy's services. The first name of a port stays. */
+/* Caches the name of each service that has a single port for a protocol. If several have the same
+ * port, the first one wins. */
 static void name_ports(struct naming *naming, const struct policy *policy, bool built_in,
 		       struct hash_table *defined)
 {

@@ -3,7 +3,9 @@
 #define DFW_NAMING_H
 
 /* Names of VMs and services, for addresses and ports. They come from the state directory, so no
- * daemon is needed. */
+ * daemon is needed.
+ *
+ * An address space is a set of networks within which IP addresses are unique, like a VRF. */
 
 #include <jansson.h>
 
@@ -12,14 +14,14 @@
 #include "hash_table.h"
 #include "operation.h"
 
-/* Set `instance` and zero the rest. Each name is read at its first use. */
+/* A cache of names, each read on first use. Set `instance` and zero the rest. */
 struct naming {
 	const char *instance;
-	uint64_t space; /* where naming_address() looks; 0: in the default space */
+	uint64_t space; /* the address space that naming_address() searches; 0: the default one */
 	struct arena arena;
-	struct hash_table owners;   /* by space and address */
-	struct hash_table networks; /* by VLAN and vport */
-	struct hash_table services; /* by "tcp 443" */
+	struct hash_table owners;   /* maps an address space and address to its vport */
+	struct hash_table networks; /* maps a VLAN and vport to their network */
+	struct hash_table services; /* maps a key such as "tcp 443" to a service name */
 	struct hash_table searched; /* the names and addresses whose vports have been read */
 	struct db *db;
 };
@@ -28,10 +30,11 @@ struct naming {
 void naming_close(struct naming *naming);
 #define _cleanup_naming_ _cleanup_(naming_close)
 
-/* Sets naming->space for a vport's packets on a VLAN. Returns their network, or NULL. */
+/* Returns the network of a vport's packets on a VLAN, or NULL. Also selects that network's address
+ * space for naming_address(). */
 const char *naming_network(struct naming *naming, const char *vport, json_int_t vlan);
 
-/* Returns the vport, of any host, that alone has the address. NULL: there is none. */
+/* Returns the vport, on any host, that has the address. Returns NULL if none or several have it. */
 const char *naming_address(struct naming *naming, const char *address);
 
 /* Returns the name of a service that has exactly this one port for the protocol ("tcp"), or NULL.
@@ -48,11 +51,11 @@ struct flow_names naming_tuple(struct naming *naming, const char *vport, uint16_
 int naming_each_selected(const char *instance, const struct vport_selection *selection,
 			 int (*each)(const struct vport_spec *spec, void *data), void *data);
 
-/* Parses a service as a rule has it: "https", "tcp 5432", or a name of the active policy. A number
- * alone is a TCP port. *service is a policy whose rule SERVICE_RULE has that service. Returns 0,
- * -ENOMEM, or -EINVAL by fail(). */
+/* Parses a service in the policy language: "https", "tcp 5432", or a name that the active policy
+ * defines. A number alone is a TCP port. *service is set to a temporary policy whose rule
+ * SERVICE_RULE matches that service. Returns 0, -ENOMEM, or -EINVAL with an error message. */
 int naming_service(const char *instance, const char *text, struct policy **service);
-/* Likewise, with the names of the policy whose text is `before`. That may be NULL. */
+/* Like naming_service(), but resolves names in the policy text `before`, which may be NULL. */
 int naming_service_in(const char *before, const char *text, struct policy **service);
 #define SERVICE_TIER "service-asked"
 #define SERVICE_RULE policy_rule_id(SERVICE_TIER, "it")

@@ -2,11 +2,14 @@
 #ifndef DFW_OPERATION_H
 #define DFW_OPERATION_H
 
-/*
- * An operation is one row, `const struct operation operation_NAME`, beside its code in this folder.
- * list.h names all rows. Routing, the check of arguments and roles, the daemons' requests, the JSON
- * schema and the fields in dfwctl(8) come from the rows.
- */
+/* An operation is one call of dfw's API, such as vport-add. Each is described by a `const struct
+ * operation operation_NAME` (its "row") beside its code in this folder, and listed in list.h.
+ * Routing, the checks of arguments and roles, the daemons' requests, the JSON schema and the fields
+ * in dfwctl(8) are derived from the rows.
+ *
+ * Arguments and results are records: C structs with a field table that converts them to and from
+ * JSON. An answer is one host's result, before the hosts' results are merged. fail() records an
+ * error message and returns a negative errno. */
 
 #include <dfw/api.h>
 
@@ -16,28 +19,30 @@
 /* The hosts that an operation goes to, unless the context names one. */
 enum route {
 	ROUTE_HERE,
-	ROUTE_OWNER,  /* this host if it has the vport, else the vport's owner */
-	ROUTE_WRITER, /* this host's dfwsyncd, which passes it on to the policy's writer */
+	ROUTE_OWNER,  /* the host that has the vport named in the request */
+	ROUTE_WRITER, /* the host that writes the cluster's policy, via this host's dfwsyncd */
 	ROUTE_ALL,    /* all hosts; like ROUTE_OWNER if the request names a vport */
 };
 
 /* The other hosts that may ask for an operation. The host that runs it checks this. */
 enum allowed_hosts {
-	NO_OTHER_HOST, /* it always runs here, even if the context names a host */
+	NO_OTHER_HOST, /* the operation always runs locally, even if the context names a host */
 	ANY_HOST,
 	OPERATOR_HOST,
-	MOVE_PEER, /* operators, and the other host of the vport's migration */
+	MOVE_PEER, /* hosts with the operator role, and the other host of the vport's migration */
 };
 
-/* The process that runs an operation on a host. list.h says the same. */
+/* The process that runs an operation on a host. It must match the operation's entry in list.h. */
 enum runner {
-	IN_CALLER,   /* `run`, on pins and files; for another host, dfwd calls it */
-	IN_DFWD,     /* serve_NAME() in loader/serve/ */
-	IN_DFWSYNCD, /* syncd_NAME() in sync/daemon/ */
+	/* the calling process, through `run`; dfwd does so for requests from other hosts */
+	IN_CALLER,
+	IN_DFWD,     /* dfwd, by a handler in loader/serve/ */
+	IN_DFWSYNCD, /* dfwsyncd, by a handler in sync/daemon/ */
 };
 
-/* Computes one host's answer; or the whole result, from other operations. `arguments` is a checked
- * object. Returns 0 and sets *result, or returns fail(): -EINVAL is wrong input. */
+/* Implements an operation: computes this host's answer, or builds the whole result by calling other
+ * operations. `arguments` is a validated JSON object. Returns 0 and sets *result, or returns
+ * fail(), with -EINVAL for invalid input. */
 typedef int operation_run(const struct dfw_context *context, const json_t *arguments,
 			  json_t **result);
 
@@ -45,10 +50,11 @@ typedef int operation_run(const struct dfw_context *context, const json_t *argum
 struct answer_origin {
 	const char *host; /* NULL outside a cluster */
 	int64_t took_us;
-	int64_t at_us; /* its arrival, by CLOCK_MONOTONIC */
+	int64_t at_us; /* when the answer arrived, by CLOCK_MONOTONIC */
 };
 
-/* The layout of each struct NAME_answers. */
+/* The untyped form of the struct NAME_answers that OPERATION_DECLARE() defines. The layouts must
+ * match. */
 struct any_answers {
 	struct any_answer {
 		struct answer_origin origin;
@@ -63,33 +69,40 @@ typedef int operation_merge(const struct dfw_context *context, struct arena *are
 			    void *result);
 
 struct signature {
-	const struct value_type *arguments; /* a record */
+	const struct value_type *arguments; /* always a record type */
 	const struct value_type *result;    /* a record, or a list of records */
 };
 
 struct operation {
-	const char *name; /* "vport-add" */
-	const char *help; /* one line; NULL: a part of other operations, and not in the schema */
+	const char *name; /* such as "vport-add" */
+	/* a one-line description; NULL for an internal operation, which the schema omits */
+	const char *help;
 	struct signature (*signature)(void); /* signature_of_NAME, from OPERATION_DECLARE() */
-	const char *returns;		     /* optional; see operation_returns() */
-	bool writes; /* the daemon that runs it records it in the audit log */
+	/* describes the result in the schema and the man page; NULL: a generic text */
+	const char *returns;
+	bool writes; /* it changes state, so the daemon that runs it records it in the audit log */
 	/* For a step of another operation: that operation's name, which the audit log shows. */
 	const char *audited_as;
-	bool costly; /* requests from non-operator hosts get at most a tenth of dfwd's time */
+	/* expensive: such requests from non-operator hosts get at most a tenth of dfwd's time */
+	bool costly;
 	bool large_request; /* non-operator hosts may send 4 MiB instead of 32 KiB */
 	bool link_only;	    /* only the other daemon of this host may ask for it, see link.h */
-	/* dfwd runs it for a local caller that cannot read the pins. That takes CAP_SYS_ADMIN,
-	 * which a follower in a container does without. */
+	/* dfwd runs the operation on behalf of a local caller that cannot read the pinned BPF maps,
+	 * such as dfw-follow in a container without CAP_SYS_ADMIN. */
 	bool proxied;
 	enum route route;
 	const char *vport; /* the argument that names the vport, for ROUTE_OWNER and ROUTE_ALL */
 	enum allowed_hosts allowed_hosts;
 	enum runner runner;
 	bool cluster_only; /* on a lone host it does nothing, and has an empty result */
-	int timeout_ms;	   /* how long another host may take; 0: some seconds */
+	/* how long another host may take to answer; 0: a default of a few seconds */
+	int timeout_ms;
 	operation_run *run;
-	operation_merge *merge; /* NULL: the only answer; for ROUTE_ALL, each host's answer */
-	const struct value_type *answer; /* the type that `merge` gets, if it is not the result's */
+	/* Combines the hosts' answers. If NULL, the result is the single answer, or for ROUTE_ALL
+	 * an array of all answers. */
+	operation_merge *merge;
+	/* the type of each host's answer, if it differs from that of the merged result */
+	const struct value_type *answer;
 };
 
 /* A pointer to the definition operation_NAME. */
@@ -230,16 +243,19 @@ int invoke_row(const struct dfw_context *context, const struct operation *operat
 /* Implements operation_gather(). */
 int gather_row(const struct dfw_context *context, const struct operation *operation,
 	       struct arena *arena, const void *arguments, void *answers);
-/* Explains a negative errno of daemon_request() by fail(), and returns it. */
+/* Records an error message for `r`, a negative errno from daemon_request(), and returns the
+ * error. */
 int daemon_fail(const struct dfw_context *context, int daemon, int r);
-/* Notes that the result lacks `host`, or all other hosts if it is NULL. */
+/* Marks the reply as incomplete because the answer of `host` is missing. NULL means all other
+ * hosts. */
 void reply_lacks(const struct dfw_context *context, const char *host, const char *why);
-/* Likewise, with a code, from which a tenant's text is made. */
+/* Like reply_lacks(), with an error code. Tenants see a message generated from the code instead of
+ * `why`. */
 void reply_lacks_coded(const struct dfw_context *context, const char *host,
 		       const struct coded_error *error, const char *why);
 /* Returns the status that belongs to a result of dfw_run(). */
 enum dfw_status status_of(int r);
-/* Returns a copy of the context that asks only the host of an answer. */
+/* Returns a copy of the context that addresses only the host from which an answer came. */
 struct dfw_context context_at(const struct dfw_context *context,
 			      const struct answer_origin *origin);
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The operations that check a policy or make a new generation. Each is composed of
- * policy_write(). */
+/* The operations that check or change the policy. The changes all go through policy_write().
+ *
+ * A bundle is a JSON object with the source files of a policy. Each policy that is applied gets a
+ * number, its generation. The lockout check refuses changes that could cut off access to a host. */
 #include "api/control/audit_log.h"
 #include "api/model/errors.h"
 #include "api/control/request.h"
@@ -10,7 +12,7 @@
 #include "policy.h"
 #include "preflight.h"
 
-#define SLICE_MS 5000 /* a wait asks dfwsyncd again after this time */
+#define SLICE_MS 5000 /* the longest wait in a single policy-wait request */
 #define RACES	 20   /* retries of a write that races with dfw-follow's */
 #define RACE_MS	 100
 
@@ -41,7 +43,8 @@ struct policy_check_result describe_policy_errors(struct arena *arena,
 	};
 }
 
-/* Parses the bundle. Its errors are the result, not a failure. */
+/* Parses the policy. Syntax errors are returned in the result, and do not make the operation
+ * fail. */
 static int check_policy(const struct dfw_context *context, struct arena *arena,
 			const struct policy_check_arguments *arguments,
 			struct policy_check_result *result)
@@ -339,7 +342,8 @@ static int apply_edited(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_RUNS(policy_edit, apply_edited);
 
-/* Applies the active texts without a deadline. That new generation reaches all hosts. */
+/* Confirms the active policy by applying it again without a rollback timer. The confirmation thus
+ * reaches all hosts as a new generation. */
 static int confirm_policy(const struct dfw_context *context, struct arena *arena,
 			  const struct policy_confirm_arguments *arguments,
 			  struct written_policy *result)
@@ -363,8 +367,8 @@ static int confirm_policy(const struct dfw_context *context, struct arena *arena
 }
 OPERATION_RUNS(policy_confirm, confirm_policy);
 
-/* Finds the target of a plain rollback. *base gets the active generation, unless its file is
- * damaged. */
+/* Finds the generation to roll back to if the user has named none. *base is set to the active
+ * generation, unless its saved copy is damaged. */
 static int find_previous(const char *instance, json_t **base, unsigned int *generation)
 {
 	_cleanup_json_ json_t *damaged = NULL;

@@ -2,16 +2,21 @@
 #ifndef DFW_OPS_POLICY_H
 #define DFW_OPS_POLICY_H
 
-/* The parts that all operations on policies share. */
+/* Helpers for the operations that change the policy.
+ *
+ * A bundle is a JSON object with the source files of a policy. Each policy that is applied gets a
+ * number, its generation. A follower (dfw-follow) generates further policy files from a platform
+ * such as Kubernetes. */
 
 #include "api/model/bundle.h"
 #include "api/model/etag.h"
 #include "policy_records.h"
 
 enum policy_origin {
-	POLICY_FROM_USER,	  /* new texts, which may be empty or unreadable by mistake */
-	POLICY_FROM_SAVED,	  /* derived from the active, an earlier or the staged policy */
-	POLICY_FROM_CONFIRMATION, /* the texts of `base`, without their deadline */
+	POLICY_FROM_USER,  /* new files, which may be empty or invalid by mistake */
+	POLICY_FROM_SAVED, /* derived from the active, an earlier or the staged policy */
+	/* `policy confirm`: the same files as `base`, without the rollback timer */
+	POLICY_FROM_CONFIRMATION,
 	POLICY_FROM_FOLLOWER,
 };
 
@@ -19,15 +24,17 @@ enum policy_origin {
 struct policy_change {
 	const json_t *bundle;
 	enum policy_origin origin;
-	const char *cause; /* for `policy history` */
-	/* NULL, or the result of revisions_base() that the change was made from. */
+	const char *cause; /* shown by `policy history`, such as "apply" or "edit" */
+	/* The active generation on which the change is based, from revisions_base(). The write
+	 * fails if another one is active by then. NULL: no such check. */
 	const json_t *base;
 	const struct write_options *options;
 };
 
-/* Makes the bundle, with the followers' active files, the next generation, unless these texts are
- * active already. Ignores the option `dry_run`. Returns as dfw_run(), or as etag_check() for the
- * option `if_match`. -ESTALE: another generation than `base` is active, and nothing was changed. */
+/* Adds the followers' current files to the bundle, and activates it as the next generation unless
+ * the same policy is active already. Ignores the option `dry_run`. Returns as dfw_run(); -ECANCELED
+ * if the ETag in `if_match` does not match; or -ESTALE if `base` is no longer active, in which case
+ * nothing was changed. */
 int policy_write(const struct dfw_context *context, struct arena *arena,
 		 const struct policy_change *change, struct written_policy *written);
 
@@ -35,18 +42,18 @@ int policy_write(const struct dfw_context *context, struct arena *arena,
 int policy_write_or_diff(const struct dfw_context *context, struct arena *arena,
 			 const struct policy_change *change, struct policy_apply_result *result);
 
-/* Like policy_write(), but writes the bundle as it is, and ignores `if_match`. */
+/* Like policy_write(), but does not add the followers' files, and ignores `if_match`. */
 int policy_write_texts(const struct dfw_context *context, struct arena *arena,
 		       const struct policy_change *change, struct written_policy *written);
 
-/* Checks the option `if_match` against a result of revisions_base(), which may be NULL. Returns as
- * etag_check(). */
+/* Compares the ETag in the option `if_match` with that of `base`, the active policy or NULL.
+ * Returns 0, or -ECANCELED on a mismatch. */
 int policy_check_match(const struct write_options *options, const json_t *base);
 
 /* Whether a host of the cluster is known to lack the written generation. */
 bool rollout_is_incomplete(const struct policy_rollout *rollout);
 
-/* Returns the result of policy-check for these errors, without notes. */
+/* Converts parser errors to a result of policy-check. Its `notes` (warnings) stay unset. */
 struct policy_check_result describe_policy_errors(struct arena *arena,
 						  const struct policy_errors *errors);
 

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Operations that tell the effect of a policy without applying it. Diff and lint analyse the tables
+/* Operations that tell the effect of a policy without applying it. Diff and lint analyse the tables
  * that the compiler makes from dfwd's inventory. The kernel of each host judges its own flows.
- */
+ *
+ * The inventory is the list of all vports in the cluster. A bundle is a JSON object with the source
+ * files of a policy. */
 #include <limits.h>
 
 #include "api/model/bundle.h"
@@ -20,7 +21,7 @@
 #include "policy/analyse/diff.h"
 #include "policy/analyse/lint.h"
 
-#define MAX_ITEMS 12 /* addresses or ports that the text of a change lists */
+#define MAX_ITEMS 12 /* maximum number of addresses or ports in the text of one change */
 
 /* ---- Policies -------------------------------------------------------------------------------- */
 
@@ -33,7 +34,6 @@ struct side {
 	size_t nr_members;
 };
 
-/* Frees the contents. */
 static void side_free(struct side *side)
 {
 	compiled_free(side->compiled);
@@ -58,7 +58,8 @@ static int ask_inventory(const struct dfw_context *context, struct inventory *in
 	return 0;
 }
 
-/* Finds the texts of the chosen policy. An empty policy stands for none: both drop all. */
+/* Sets *bundle to the source files of the chosen policy. If there is no policy yet, an empty one is
+ * used, which drops everything too. */
 static int find_texts(const struct dfw_context *context, const struct policy_choice *choice,
 		      json_t **bundle)
 {
@@ -83,8 +84,8 @@ static int find_texts(const struct dfw_context *context, const struct policy_cho
 	return 0;
 }
 
-/* Reads and compiles the chosen policy, to follow `previous`, which may be NULL. Its errors go into
- * the context's reply. */
+/* Reads and compiles the chosen policy. Its temporary rules keep their start times from `previous`,
+ * which may be NULL. Errors go into the context's reply. */
 static int read_side(const struct dfw_context *context, const struct inventory *inventory,
 		     const struct policy_choice *choice, const struct policy *previous,
 		     struct side *side)
@@ -200,13 +201,13 @@ static int add_ending_flows(const struct dfw_context *context, struct arena *are
 		arena_strdup(arena, must_have(_text));                   \
 	})
 
-/* Implements diff_words.address. */
+/* Returns the vport name to show for an address in the diff, or NULL. */
 static const char *word_of_address(void *naming, const char *address)
 {
 	return naming_address(naming, address);
 }
 
-/* Implements diff_words.port. */
+/* Returns the service name to show for a port in the diff, or NULL. */
 static const char *word_of_port(void *naming, const char *protocol, uint32_t port)
 {
 	return naming_port(naming, protocol, port);

@@ -9,9 +9,10 @@
 #include "operation.h"
 #include "policy/analyse/lint.h"
 
-/* A policy as an argument: new texts, a saved generation, or else the active policy. */
+/* Selects a policy: by its source files, by its generation number, or the active one if both are
+ * zero. */
 struct policy_choice {
-	json_t *bundle; /* see api/model/bundle.h */
+	json_t *bundle; /* the source files, see api/model/bundle.h */
 	uint32_t generation;
 };
 TYPE_DECLARE(policy_choice, struct policy_choice);
@@ -72,7 +73,8 @@ RECORD_DECLARE(policy_diff_arguments, POLICY_DIFF_ARGUMENTS_FIELDS);
 	F(dfw_action, action, TENANT, "its action")
 RECORD_DECLARE(deciding_rule, DECIDING_RULE_FIELDS);
 
-/* The addresses would show a tenant the members of other tenants' groups. */
+/* A set of packets whose verdict changes. `remote` and `local` are hidden from tenants, since they
+ * would reveal the members of other tenants' groups. */
 #define VERDICT_CHANGE_FIELDS(F)                                                                  \
 	F(optional_string, when, TENANT, "the times, as in \"on sat 02:00-04:00\"; null: always") \
 	F(string_list, vports, TENANT, "names of the vports", .refers_to = REF_VPORT,             \

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The operation that writes a follower's tiers. It is apart from followers.c, so that a program
- * which only reads the followers' state does not link the compiler. */
+/* The operation with which a follower (dfw-follow) writes the policy files that it generates from a
+ * platform such as Kubernetes. It is separate from followers.c, so that a program which only reads
+ * the followers' status does not link the policy compiler. */
 #include "api/model/followed_files.h"
 #include "api/model/valid_names.h"
 #include "revisions.h"

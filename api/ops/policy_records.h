@@ -76,7 +76,7 @@ RECORD_DECLARE(host_blocker, HOST_BLOCKER_FIELDS);
 	F(optional_string, error, TENANT, "why the host lacks the generation, if known")
 RECORD_DECLARE(host_generation, HOST_GENERATION_FIELDS);
 
-/* How far a generation has spread. Empty outside a cluster. */
+/* Which hosts have activated a new policy generation. Empty outside a cluster. */
 #define POLICY_ROLLOUT_FIELDS(F)                                                        \
 	F(optional_boolean, realised, TENANT,                                           \
 	  "in a cluster: the policy is active on all listed hosts", .omit_empty = true) \
@@ -139,8 +139,8 @@ OPERATION_DECLARE(policy_rollback, policy_rollback_arguments, policy_rollback_re
 
 /* ---- rule-add, rule-del ---------------------------------------------------------------------- */
 
-/* A tenant's names are resolved in its own view of the policy, so these fields need no access check
- * by `.refers_to`. */
+/* Tier and rule names need no access check (`.refers_to`) here, since they are looked up only in
+ * the part of the policy that the tenant can see. */
 #define RULE_ADD_ARGUMENTS_FIELDS(F)                                                     \
 	F(string, rule, TENANT, "a rule in the policy language; its name is optional",   \
 	  .required = true)                                                              \
@@ -196,7 +196,7 @@ OPERATION_DECLARE(policy_follow, policy_follow_arguments, written_policy);
 #define POLICY_HISTORY_ARGUMENTS_FIELDS(F) F(u32, generation, VIEWER, "only this generation")
 RECORD_DECLARE(policy_history_arguments, POLICY_HISTORY_ARGUMENTS_FIELDS);
 
-/* The file of a saved revision has these members, too. */
+/* Who applied a policy, when and why. The JSON of a saved policy has the same keys. */
 #define REVISION_ORIGIN_FIELDS(F)                                                                  \
 	F(optional_string, applied_at, TENANT, "time when it became active")                       \
 	F(optional_string, cause, TENANT, "its origin: apply, rollback, lost in a fork, ...")      \

@@ -31,7 +31,8 @@ const struct operation operation_policy_probe = {
 	.timeout_ms = TIMEOUT_MS,
 };
 
-/* Returns why a host will not follow a policy of this size in time, or NULL. */
+/* Returns a warning if a host lacks the disk space for a policy of `bytes`, or if its clock is
+ * wrong. Otherwise returns NULL. */
 static const char *delay_text(struct arena *arena, const struct policy_probe_answer *answer,
 			      size_t bytes)
 {
@@ -51,7 +52,8 @@ static const char *delay_text(struct arena *arena, const struct policy_probe_ans
 			    llabs(offset_ms) / 1000, offset_ms > 0 ? "ahead of" : "behind");
 }
 
-/* Whether this host finds errors in the bundle, too. The write will report those. */
+/* Whether the policy fails to parse on this host, too. The errors are then reported when it is
+ * applied. */
 static bool is_faulty(const json_t *bundle)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};

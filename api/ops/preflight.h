@@ -2,8 +2,8 @@
 #ifndef DFW_PREFLIGHT_H
 #define DFW_PREFLIGHT_H
 
-/* Checks that the other hosts can take a policy before it is written, and that they activate an
- * unconfirmed one. */
+/* Checks that the other hosts can accept a policy before it is written, and afterwards that they
+ * have activated a policy that was applied with --confirm. */
 
 #include "policy_records.h"
 
@@ -28,14 +28,15 @@ RECORD_DECLARE(policy_probe_result, POLICY_PROBE_RESULT_FIELDS);
 OPERATION_DECLARE(host_health, empty, host_health);
 OPERATION_DECLARE(policy_probe, tried_policy, policy_probe_result);
 
-/* Appends to `blockers` each other host that cannot follow the bundle, and gives each to the
- * context's `each`. Hosts that do not answer are left out. Returns 0; or, if `strict`, -EINVAL by
- * fail() for a host that can never read the bundle. */
+/* Appends to `blockers` each other host that may fail to activate the policy in `bundle`, and
+ * passes it to the context's callback `each`. Hosts that do not answer are left out. Returns 0, or
+ * -EINVAL with an error message if `strict` is set and a host cannot parse the policy. */
 int preflight_policy(const struct dfw_context *context, struct arena *arena, const json_t *bundle,
 		     bool strict, struct host_blocker_list *blockers);
 
-/* Marks the hosts that have skipped an unconfirmed generation because their clocks are ahead. The
- * time for the confirmation cannot have ended anywhere before `end_ns`, of CLOCK_MONOTONIC. */
+/* After an apply with --confirm, marks in *written the hosts that have rolled back too early
+ * because their clocks are ahead. `end_ns` is the earliest correct time for a rollback, by
+ * CLOCK_MONOTONIC. */
 void preflight_confirm(const struct dfw_context *context, uint64_t end_ns,
 		       struct written_policy *written);
 

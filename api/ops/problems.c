@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Turns the facts about this host and the cluster into the problems of status and doctor. */
+/* Turns the facts about this host and the cluster into the problems of status and doctor.
+ *
+ * Each judge_*() function checks one part of the state, and appends the problems that it finds. */
 #include <inttypes.h>
 #include <limits.h>
 #include <stdarg.h>
@@ -18,7 +20,7 @@
 /* an ACME client would have renewed the certificate by then */
 #define API_EXPIRES_SOON_S (14 * DAY_S)
 #define LAGS_AFTER_MS	   15000
-#define REPORTED_MAX	   100 /* problems of one kind in the report for another host */
+#define REPORTED_MAX	   100 /* maximum number of problems of one kind reported to another host */
 
 #define PROBLEM_KIND(id, ...) [PROBLEM_##id] = {__VA_ARGS__},
 const struct problem_kind problem_kinds[NR_PROBLEMS] = {PROBLEMS(PROBLEM_KIND)};
@@ -183,7 +185,7 @@ void judge_devices(struct findings at, const struct host_status *status)
 	judge_api_certificate(at, status->api_certificate_expires);
 }
 
-/* `secrets` is a result of secrets_readable(). */
+/* Reports a full disk, and each message in `secrets` about a key file that other users can read. */
 static void judge_disk(struct findings at, struct optional_i64 free_bytes,
 		       const struct string_list *secrets)
 {
@@ -196,7 +198,7 @@ static void judge_disk(struct findings at, struct optional_i64 free_bytes,
 
 /* ---- The cluster ----------------------------------------------------------------------------- */
 
-/* Judges a host's certificate, and whether it has a clone. */
+/* Reports a host's expired or expiring certificate, and a second machine that uses its identity. */
 static void judge_identity(struct findings at, const struct member_status *host)
 {
 	const struct member_certificate *certificate = host->certificate;
@@ -224,7 +226,7 @@ static void judge_living_host(struct findings at, const struct member_status *ho
 {
 	const long long offset_ms = host->clock_offset_ms.value;
 	const bool answered = member_has_answered(host);
-	/* The daemon and the disk of this host are judged by its own status. */
+	/* This host's own dfwd and disk are checked elsewhere, from its local status. */
 	const bool reports_health = answered && !host->self;
 	const char *error = host->error;
 
@@ -268,7 +270,8 @@ static void judge_host(struct findings at, const struct member_status *host)
 					 : "");
 }
 
-/* Warns of a single operator, once the certificates of all members are known. */
+/* Warns if only one host has the operator role, provided that all members' certificates are
+ * known. */
 static void judge_operators(struct findings at, const struct member_status_list *hosts)
 {
 	size_t members = 0, operators = 0;
@@ -386,8 +389,8 @@ struct reported_problem_list problems_report(struct arena *arena,
 	return report;
 }
 
-/* A host can report only about itself, and chooses neither severity nor advice. A kind that only a
- * newer release knows counts as an error. */
+/* Adds the problems that another host reports. The report is untrusted, so host name, severity and
+ * advice are set here. An unknown kind, as from a newer release, counts as an error. */
 static void take_report(struct findings at, const json_t *answer)
 {
 	size_t counts[NR_PROBLEMS] = {};
@@ -405,7 +408,7 @@ static void take_report(struct findings at, const json_t *answer)
 	}
 }
 
-/* A host without a report is an error. It is left out if the list has its cause already. */
+/* Adds an error for a host that has sent no report, unless the cause is already listed. */
 static void judge_missing_report(struct findings at, const struct query_outcome *entry)
 {
 	static const enum problem causes[] = {PROBLEM_HOST_DOWN, PROBLEM_HOST_SILENT,
@@ -447,7 +450,8 @@ static int ask_cluster(const struct dfw_context *context, struct findings here, 
 
 /* ---- All problems ---------------------------------------------------------------------------- */
 
-/* `error` is the result of a request to this host's dfwsyncd. */
+/* Adds the problem that explains `error`, the negative errno of a request to this host's
+ * dfwsyncd. */
 static void judge_dfwsyncd(struct findings here, int error)
 {
 	const char *why = failure_text(error);

@@ -2,7 +2,11 @@
 #ifndef DFW_PROBLEMS_H
 #define DFW_PROBLEMS_H
 
-/* Finds the problems of problem_kinds.h in the facts that the daemons report. */
+/* Finds the problems of problem_kinds.h in the facts that the daemons report.
+ *
+ * Drift is a difference between what the kernel enforces and what the policy requires. A guard
+ * blocks the guests' devices that have no vport. A follower is a dfw-follow process, which mirrors
+ * a platform such as Kubernetes into dfw. */
 
 #include "status_records.h"
 #include "uplink_records.h"
@@ -15,19 +19,19 @@ struct findings {
 	const char *subject;
 };
 
-/* Appends a problem with its sentence. */
+/* Appends a problem with a formatted message. */
 void add_problem(struct findings at, enum problem problem, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-/* Judges the vports, devices, guards and followers of a host. `status->dfwd` is empty if dfwd has
- * not answered. Other hosts get these problems by host-problems. */
+/* Adds the problems of a host's vports, devices, guards and followers. `status->dfwd` is empty if
+ * dfwd has not answered. Other hosts fetch these problems with the operation host-problems. */
 void judge_devices(struct findings at, const struct host_status *status);
-/* Adds a host's drift, except for vports that are listed already as open or drifted. */
+/* Adds a problem for each drifted vport, unless it is already listed as unfiltered or drifted. */
 void judge_drift(struct findings at, const struct vport_drift_list *drifted);
 /* Adds the reasons why packets of an uplink cannot bypass the bridge. */
 void judge_uplink(struct findings at, const struct uplink_status *uplink);
 
-/* In the state directory: when the certificate of dfw-api ends, in seconds since 1970. It counts
- * only while dfw-api holds its lock. */
+/* This file in the state directory holds the expiry of dfw-api's certificate, in seconds since
+ * 1970. It is ignored unless a running dfw-api has locked it. */
 #define API_EXPIRY_FILE "api-certificate-expires"
 
 /* How long `status` waits for a daemon of this host, and for the dfwd of another host. */
@@ -35,7 +39,7 @@ void judge_uplink(struct findings at, const struct uplink_status *uplink);
 #define HOST_PROBLEMS_TIMEOUT_MS 3000
 
 enum problem_scope {
-	PROBLEMS_OF_HOST,    /* no other host is asked */
+	PROBLEMS_OF_HOST,    /* only this host's problems */
 	PROBLEMS_OF_CLUSTER, /* also those of the cluster, and the errors that other hosts report */
 	PROBLEMS_OF_ALL,     /* also the warnings that other hosts report */
 };
@@ -43,7 +47,8 @@ enum problem_scope {
 /* Returns the scope that a call of status with these arguments asks for. */
 enum problem_scope status_scope(const struct dfw_context *context,
 				const struct host_status_arguments *arguments);
-/* Returns the problems of this host by its status and drift, and the others in the scope. */
+/* Returns this host's problems, derived from `status` and `drifted`, and those of the cluster and
+ * the other hosts as far as `scope` includes them. */
 struct found_problem_list problems_find(const char *instance, struct arena *arena,
 					const struct host_status *status,
 					const struct vport_drift_list *drifted,
@@ -57,8 +62,8 @@ struct reported_problem_list problems_report(struct arena *arena,
 					     bool warnings);
 /* Whether the list has a problem of this kind on the host, which is NULL outside a cluster. */
 bool problems_have(const struct found_problem_list *list, enum problem kind, const char *host);
-/* Adds to a status the facts that need no daemon: the state of each vport's device, the followers,
- * and the end of the API's certificate. Returns as in view.h. */
+/* Adds to a status what can be read without a daemon: the state of each vport's device, the
+ * followers, and the expiry of the API's certificate. Returns 0 or a negative errno. */
 int status_read_back(const char *instance, struct arena *arena, struct host_status *status);
 /* Returns a sentence for each secret of the instance that other users can read. */
 struct string_list secrets_readable(const char *instance, struct arena *arena);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* A quarantine is the tag POLICY_QUARANTINE of a vport, so it is saved and migrates with it. */
+/* The operations that isolate a VM and end its isolation. A quarantine is stored as the vport's tag
+ * POLICY_QUARANTINE, so it persists and migrates with the vport. */
 #include "vport_records.h"
 
 const struct operation operation_quarantine = {

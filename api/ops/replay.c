@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* A policy's dry run: judges the logged traffic by two compiled policies, with today's vports. */
+/* Replays the flow log against the old and the new policy, to find past traffic that the new one
+ * would block. It uses the current vports of the cluster (the inventory). */
 #include <netinet/in.h>
 
 #include <dfw/name.h>
@@ -14,11 +15,11 @@
 #include "policy/analyse/lookup.h"
 #include "policy/language/model.h"
 
-#define MAX_PAST 1000 /* rows of the result */
+#define MAX_PAST 1000 /* maximum number of rows in the result */
 
 /* A logged first packet at a vport. */
 struct replayed {
-	size_t vport; /* in the inventory */
+	size_t vport; /* index into the inventory's vports */
 	enum dfw_direction direction;
 	struct policy_packet packet;
 	const char *name;
@@ -163,7 +164,8 @@ static struct blocking_rule *blocked_at(struct arena *arena,
 	return blocking;
 }
 
-/* The compiled tables cut long names, so only that many bytes count. */
+/* Whether the new policy may deny traffic that this rule allows. The compiled tables truncate long
+ * rule names, so only a prefix is compared. */
 static bool may_be_denied(const struct denied_rules *denied, const char *name)
 {
 	if (!denied || denied->unknown)
@@ -228,7 +230,8 @@ void note_stateless_rules(const struct dfw_context *context, struct arena *arena
 	}
 }
 
-/* A host without its flow log is no reason to fail a dry run, so it is only named. */
+/* Fetches the flow logs of all hosts, with a sample packet for each row. A missing log only adds a
+ * warning, and does not fail the dry run. */
 static void gather_samples(const struct dfw_context *context, struct arena *arena,
 			   struct gathered_log *log)
 {

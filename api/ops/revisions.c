@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads the policy revisions that dfwd has saved, for `policy history`, `policy show` and the
- * operations that change the policy. */
+ * operations that change the policy.
+ *
+ * A bundle is a JSON object with the source files of a policy. Each policy that is applied gets a
+ * number, its generation. A fork arises if two hosts write a policy while they cannot reach each
+ * other; only one of the two policies wins. A follower (dfw-follow) generates further policy files
+ * from a platform such as Kubernetes. */
 #include <limits.h>
 #include <time.h>
 

@@ -2,18 +2,23 @@
 #ifndef DFW_REVISIONS_H
 #define DFW_REVISIONS_H
 
-/* The policies that dfwd has saved on this host. Reading them needs no daemon. All functions return
- * 0 or a negative errno with its text, see fail(). */
+/* Reads the policies that dfwd has saved on this host; no daemon is needed. Unless stated
+ * otherwise, functions return 0, or a negative errno with an error message.
+ *
+ * A bundle is a JSON object with the source files of a policy. Each policy that is applied gets a
+ * number, its generation. A follower (dfw-follow) generates further policy files from a platform
+ * such as Kubernetes. An editor is an API user who may see and change only a part of the policy,
+ * the editor's view. */
 
 #include "api/model/bundle.h"
 #include "operation.h"
 
-/* Sets *generation to the number that the kernel enforces; 0: none. The kernel may briefly be ahead
- * of the disk. After boot the disk decides. */
+/* Sets *generation to the one that the kernel enforces, which may briefly be ahead of the disk. If
+ * the kernel has none, as after boot, it is read from the disk. 0 means that there is no policy. */
 int revisions_active(const char *instance, unsigned int *generation);
 
-/* Sets *bundle (<bundle.h>) to a generation as it was applied; -EINVAL: this host does not have it.
- * Generation 0 means the active texts, see bundle_meant(); -ENOENT: there is no policy yet. */
+/* Sets *bundle to a generation as it was applied; -EINVAL if this host does not have it. Generation
+ * 0 means the policy in effect now; -ENOENT if there is none yet. */
 int revisions_read(const char *instance, unsigned int generation, json_t **bundle);
 
 /* Sets *bundle to the staged policy. -ENOENT: none is staged. */
@@ -22,22 +27,24 @@ int revisions_staged(const char *instance, json_t **bundle);
 /* Sets *base to the active generation as it is saved, to build a change on. Without a policy it is
  * generation 0, whose text drops everything. */
 int revisions_base(const char *instance, json_t **base);
-/* Like revisions_base(), but never through an editor's view. */
+/* Like revisions_base(), but returns the whole policy even if `policy_view` is set. */
 int revisions_whole_base(const char *instance, json_t **base);
 
-/* While this is set, the operations work on an editor's view of the policy, see api/access/.
- * revisions_base() gives the view. policy_write() and policy-diff take a changed one. */
+/* Set by api/access/ during an editor's request. revisions_base() then returns only the editor's
+ * view, and policy_write() and policy-diff merge the changed view back into the whole policy. */
 extern const struct policy_view {
 	void *data;
-	/* Sets *view, with its "generation". `saved` is the active generation. */
+	/* Sets *view to the editor's part of the active policy `saved`, including its
+	 * "generation". */
 	int (*extract)(void *data, const json_t *saved, json_t **view);
-	/* Sets *whole to the policy with the changes of the last view. *base is its generation. */
+	/* Sets *whole to the full policy with the changes made in `view`, and *base to the
+	 * generation from which the view was extracted. */
 	int (*merge)(void *data, const struct dfw_context *context, const json_t *view,
 		     json_t **whole, const json_t **base);
 } *policy_view;
 
-/* Returns the texts that an apply of `bundle` would make active: see bundle_with_followed(). NULL:
- * no memory. */
+/* Returns `bundle` together with the followers' current files, which is what an apply would
+ * activate. Returns NULL if out of memory. */
 json_t *revisions_with_followed(const char *instance, const json_t *bundle);
 /* Returns false only if the active policy has no file of a follower. It parses nothing, so it is
  * quick for a large policy, too. */
@@ -47,11 +54,11 @@ bool revisions_may_be_followed(const char *instance);
  * generation that it restored, so a second rollback goes further. -EINVAL: there is none. */
 int revisions_rollback_target(const char *instance, const json_t *base, unsigned int *generation);
 
-/* Returns -EINVAL by fail() if `base` waits for its confirmation, and else 0. A change to its texts
- * would confirm them unnoticed, unless the change needs a confirmation itself. */
+/* Fails with -EINVAL if `base` was applied with --confirm and is still unconfirmed. A further
+ * change on top of it would silently confirm it, unless that change uses --confirm too. */
 int policy_check_confirmed(const json_t *base);
 
-/* Explains the negative result `r` of bundle_parse() by fail(), and puts `errors` into the
+/* Records an error message for the failure `r` of bundle_parse(), and puts `errors` into the
  * context's reply. Returns -EINVAL or -ENOMEM. */
 int policy_errors_fail(const struct dfw_context *context, int r,
 		       const struct policy_errors *errors);

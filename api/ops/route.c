@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Routes an operation to the hosts that must run it, and merges their answers. */
+/* Routes an API operation to the hosts that must run it, and merges their answers.
+ *
+ * fail() records an error message and returns a negative errno. */
 #include "api/control/control.h"
 #include "api/model/errors.h"
 #include "api/control/request.h"
@@ -108,7 +110,7 @@ static int errno_of_reply(const struct rpc_reply *reply)
 	return -EIO;
 }
 
-/* Repeats the failure in a daemon's reply, by fail(). */
+/* Records the error in a daemon's reply as this process's own, and returns its errno. */
 static int reply_fail(const struct dfw_context *context, int daemon, const struct rpc_reply *reply)
 {
 	json_object_set_new(context->reply, "daemon", json_string(daemon_name(daemon)));
@@ -142,13 +144,14 @@ static int daemon_call(const struct dfw_context *context, int daemon, const char
 struct routing {
 	const struct dfw_context *context;
 	const struct operation *operation;
-	struct arena *arena; /* for the next members, until the call ends */
+	struct arena *arena; /* owns the members below until the call ends */
 	json_t *arguments;
 	const char *name;		   /* this host's name, or NULL outside a cluster */
-	struct query_outcome_list answers; /* only those that have a result, which is still JSON */
+	struct query_outcome_list answers; /* the successful answers, not yet decoded from JSON */
 };
 
-/* Runs an operation in this process, or else lets dfwd read the pins. */
+/* Runs an operation in this process. If the process cannot read the pinned BPF maps, a `proxied`
+ * operation is passed to dfwd instead. */
 static int run_in_caller(const struct routing *call, json_t **answer)
 {
 	const struct dfw_context *context = call->context;
@@ -271,7 +274,8 @@ static int compare_hosts(const void *a, const void *b)
 	return strcmp(left->host, right->host);
 }
 
-/* Adds the answers of all hosts. One host's failure is the call's only if no other has answered. */
+/* Collects the answers of all hosts. A host that fails is only listed as missing, as long as
+ * another one has answered. */
 static int answer_everywhere(struct routing *call)
 {
 	const int here = call->context->others ? 0 : answer_here(call);
@@ -279,7 +283,8 @@ static int answer_everywhere(struct routing *call)
 	struct query_outcome_list outcomes;
 	int r;
 
-	/* Hosts differ in the members of groups, so a write may be valid for the others. */
+	/* A write that is invalid here is still sent to the other hosts, whose groups may have
+	 * different members. */
 	if (here == -EPERM || here == -ENOMEM || (here == -EINVAL && !call->operation->writes))
 		return here;
 	r = ask_through_dfwsyncd(call, NULL, &outcomes);
@@ -371,7 +376,8 @@ static int collect_answers(struct routing *call)
 	const struct dfw_context *context = call->context;
 	const struct operation *operation = call->operation;
 	const char *vport = operation->vport ? json_text(call->arguments, operation->vport) : NULL;
-	/* dfwsyncd passes these on by itself, also for the callers of dfw_move_*(). */
+	/* dfwsyncd forwards these requests to the right host itself, since the dfw_move_*()
+	 * functions call it without this routing. */
 	const bool passed_on =
 		operation->route == ROUTE_WRITER ||
 		(operation->route == ROUTE_OWNER && operation->runner == IN_DFWSYNCD);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* rule-add and rule-del: one rule of the active policy. */
+/* The operations rule-add and rule-del, which edit one rule in the text of the active policy. */
 #include "api/model/bundle_draft.h"
 #include "api/model/followed_files.h"
 #include "api/model/rule_edit.h"
@@ -10,13 +10,14 @@
 
 struct rule_request {
 	int (*edit_texts)(struct arena *arena, struct policy_draft *draft, struct rule_edit *edit);
-	const char *command;	   /* for `policy history` */
-	enum rule_outcome outcome; /* if the texts change */
+	const char *command;	   /* the cause that `policy history` shows */
+	enum rule_outcome outcome; /* what to report if the edit changes the policy */
 	struct rule_edit edit;
 	const struct write_options *options;
 };
 
-/* Sets *bundle to the texts of `base` with the change. */
+/* Applies the edit to the source files of the policy `base`, and sets *bundle to the edited
+ * files. */
 static int edit_bundle(const struct dfw_context *context, struct arena *arena,
 		       const struct rule_request *request, const json_t *base, json_t **bundle,
 		       struct edited_rule *edited)

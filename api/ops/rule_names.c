@@ -20,7 +20,8 @@ static void keep_rule_name(struct rule_names *names, uint32_t id, const char *na
 		*known = arena_strdup(arena, name);
 }
 
-/* Returns true only the first time for a source, even if reading it then fails. */
+/* Marks a vport or a generation as read, and returns whether it was new. Each is tried only once,
+ * even if reading it fails. */
 static bool read_first(struct rule_names *names, const char *source)
 {
 	uint32_t number;

@@ -12,8 +12,8 @@
 
 #define RULE_ID_TEXT_LEN 16
 
-/* Set `instance` and zero the rest. An id is a hash of the name, so one list serves all vports and
- * generations. */
+/* A cache of rule names. Set `instance` and zero the rest. A rule's id is a hash of its name, so
+ * one cache serves all vports and generations. */
 struct rule_names {
 	const char *instance;
 	struct arena arena;

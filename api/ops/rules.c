@@ -69,7 +69,7 @@ static void add_hits(struct active_rule *sum, const struct active_rule *hits)
 		sum->last_hit_ms = hits->last_hit_ms;
 }
 
-/* Adds a vport's rule, or a host's sum. */
+/* Adds one rule's hits to the sums. They come from one vport, or are already summed over a host. */
 static void sum_rule(struct rule_sums *sums, const struct active_rule *rule)
 {
 	struct hash_table *by_id = &sums->by_id[rule->direction];
@@ -94,13 +94,16 @@ static void sum_rule(struct rule_sums *sums, const struct active_rule *rule)
 
 struct rule_reading {
 	const struct dfw_context *context;
-	const struct policy *policy; /* gives the texts; NULL: there are none */
-	struct rule_sums *sums;	     /* NULL: each vport is listed */
+	const struct policy *policy; /* supplies the rules' texts; may be NULL */
+	/* where hits are summed over vports; NULL: list each vport separately */
+	struct rule_sums *sums;
 	struct arena *arena;
 	struct rule_section_list *result;
 	struct db *db;
 	struct group_members added;
-	struct policy_member *members; /* for hiding rules that cannot match; NULL: show all */
+	/* the group members added at run time, needed to hide rules that cannot match; NULL: show
+	 * all rules */
+	struct policy_member *members;
 	size_t nr_members;
 	bool skips_idle;
 };
@@ -185,8 +188,8 @@ static size_t list_local_prefixes(const struct dfw_vport_config *config, int dir
 }
 
 /* Rules with literal local addresses are loaded for every vport. Hides those that match none of
- * this vport's addresses and have no hits, by clearing their ids. Only dfwd knows the management
- * addresses. */
+ * this vport's addresses and have no hits, by clearing their ids. The built-in management rules are
+ * never hidden, since only dfwd knows their addresses. */
 static void clear_foreign_rules(const struct rule_reading *reading, const struct vport_spec *spec,
 				int direction, struct view_rule *rules, size_t nr)
 {
@@ -404,7 +407,7 @@ static int list_rule_sums(const struct dfw_context *context, struct arena *arena
 	return 0;
 }
 
-/* Lists the rules of a vport as its owner has them, or sums. */
+/* Lists one vport's rules from its host, or else each rule with its hits summed over all hosts. */
 static int list_active_rules(const struct dfw_context *context, struct arena *arena,
 			     const struct rules_arguments *arguments,
 			     struct active_rule_list *result)

@@ -9,7 +9,7 @@
 
 ENUM_DECLARE(dfw_on_change);
 OPTIONAL_DECLARE(dfw_on_change);
-/* Flows a second. A whole number is written as an integer. */
+/* A limit in new flows per second. JSON has an integer if the number is whole. */
 TYPE_DECLARE(flow_rate_limit, double);
 OPTIONAL_DECLARE(flow_rate_limit);
 
@@ -22,7 +22,7 @@ OPTIONAL_DECLARE(flow_rate_limit);
 	F(boolean, only_hits, TENANT, "leave out the field vports, which takes long to count")
 RECORD_DECLARE(rules_arguments, RULES_ARGUMENTS_FIELDS);
 
-/* Empty in a sum over several vports. */
+/* The settings of a rule on one vport. They are omitted when hits are summed over vports. */
 #define VPORT_RULE_DETAILS_FIELDS(F)                                                           \
 	F(optional_i64, slot, TENANT,                                                          \
 	  "index in the order of rules of that direction, from 0; the default is the last",    \

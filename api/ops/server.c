@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Takes a request from any transport to its operation, and the reply back. */
+/* Dispatches a request from any transport to its operation, and sends the reply back. */
 #include "api/control/audit_log.h"
 #include "server.h"
 
@@ -10,7 +10,8 @@ void control_reply(struct control_call *call, const struct rpc_reply *reply)
 	_cleanup_arena_ struct arena arena = {};
 	struct rpc_reply copy;
 
-	/* The reply may point to the latest failure, which a failing audit log would replace. */
+	/* Copy the reply: it may point to the last error message, which an error in writing the
+	 * audit log would overwrite. */
 	record_copy(rpc_reply, &arena, &copy, reply);
 	copy.id = 0;
 	if (call->audited.entry.time && audit_end(&call->audited, &copy))

@@ -22,9 +22,10 @@ struct rpc_service {
 	/* Returns 0 if the call may run, or fail(). -EACCES: the sender lacks the right, which is
 	 * audited if the operation writes. The arguments have not been checked yet. */
 	int (*admit)(const struct control_call *call);
-	/* Returns fail(), or else ends the call, now or later. */
+	/* Runs the operation. It either returns an error, or ends the call now or later, see
+	 * control_reply(). */
 	int (*run)(struct control_call *call);
-	/* Gets the entry of each write that has failed or changed something. */
+	/* Stores the audit log entry of a write that has failed or changed something. */
 	void (*audit)(void *daemon, const struct audit_entry *entry);
 };
 
@@ -37,13 +38,15 @@ struct control_call {
 	const struct rpc_service *service;
 	void *daemon;
 	rpc_respond *respond;
-	void *sender; /* for `respond` */
+	void *sender; /* the transport's handle for the client, used by `respond` */
 
 	const struct rpc_request *request; /* valid only until `run` returns */
 	const struct operation *operation;
-	size_t row;			/* its index in `operations` */
-	struct audited_request audited; /* zeroed unless this daemon audits the call */
-	/* Descriptors for the reply, which only the link can carry. The call closes them. */
+	size_t row; /* index of `operation` in the array `operations` */
+	/* the pending audit log entry; zeroed unless this daemon audits the call */
+	struct audited_request audited;
+	/* File descriptors to send with the reply, which only the link between the daemons can do.
+	 * They are closed when the call ends. */
 	int fds[CALL_FDS_MAX];
 	size_t nr_fds;
 };
@@ -65,7 +68,8 @@ void control_done(struct control_call *call, json_t *result);
 					(const result_of_##name *){record}, NULL))
 /* Ends the call with DFW_FAILED and this reason. */
 void control_failed(struct control_call *call, const char *error);
-/* Ends the call with the latest failure. The negative errno `r` selects the status. */
+/* Ends the call with the most recently recorded error message. The negative errno `r` selects the
+ * status. */
 void control_failed_errno(struct control_call *call, int r);
 /* Notes that the request was passed on to another daemon, which audits it instead of this one. */
 void control_passed_on(struct control_call *call);
@@ -76,7 +80,7 @@ struct rpc_socket {
 	const struct rpc_service *service;
 	void *daemon;
 	bool open;
-	int socket; /* nanomsg's */
+	int socket; /* the nanomsg socket */
 	int fd;	    /* readable when a request waits */
 };
 
@@ -85,7 +89,8 @@ struct rpc_socket {
 int rpc_socket_open(struct rpc_socket *socket, const char *directory, const char *name);
 /* Serves one request. Returns false if none was waiting. */
 bool rpc_socket_serve(struct rpc_socket *socket);
-/* Closes the socket and removes its file. nanomsg aborts if it cannot do that. */
+/* Closes the socket and removes its file. nanomsg aborts the process if the file cannot be
+ * removed. */
 void rpc_socket_close(struct rpc_socket *socket);
 
 #endif

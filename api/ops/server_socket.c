@@ -8,7 +8,8 @@
 #include "api/control/control.h"
 #include "server.h"
 
-/* A raw socket hands over nanomsg's header, with which a reply can be sent at any later time. */
+/* A client that waits for a reply. The raw socket exposes nanomsg's routing header, with which the
+ * reply can be sent at any later time. */
 struct client {
 	const struct rpc_socket *socket;
 	void *header;

@@ -10,7 +10,7 @@
 
 #define POLL_MS	  10
 #define GONE_MS	  30000
-#define REAPED_MS 5000 /* dfwd's parent may never reap it */
+#define REAPED_MS 5000 /* timeout for dfwd's parent to reap it, which may never happen */
 
 const struct operation operation_dfwd_exit = {
 	.name = "dfwd-exit",
@@ -21,7 +21,8 @@ const struct operation operation_dfwd_exit = {
 	.runner = IN_DFWD,
 };
 
-/* Waits until the process `pid` is gone, and checks that a detach has left no pins. */
+/* Waits until the process `pid` is gone. With `detach`, checks that no pinned BPF objects
+ * remain. */
 static int wait_for_exit(const char *instance, pid_t pid, bool detach)
 {
 	char path[PATH_MAX];

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The staged policy: it runs beside the active one on all hosts, and decides nothing. */
+/* The operations on the staged policy: a candidate that all hosts evaluate beside the active policy
+ * to report differences, but do not enforce. */
 #include <sys/random.h>
 
 #include "cluster_operation.h"
@@ -19,7 +20,7 @@ RECORD_DEFINE(stage_report, STAGE_REPORT_FIELDS);
 
 /* ---- Staging and promoting ------------------------------------------------------------------- */
 
-/* Returns fail() if a host lacks the policy. Only a host that is down may miss it. */
+/* Fails if any host has not answered, unless that host is known to be down. */
 static int check_all_reached(const struct dfw_context *context)
 {
 	const json_t *missing;
@@ -44,8 +45,8 @@ static int finish_staging(const struct dfw_context *context, int64_t sender, boo
 	return check_all_reached(context);
 }
 
-/* A two-phase commit: no host stages the policy until every host has it. A host that has one
- * refuses other senders, so hosts never stage different policies. */
+/* A two-phase commit: no host stages the policy until every host has received it. A host with a
+ * pending proposal refuses any other, so hosts never stage different policies. */
 static int stage_everywhere(const struct dfw_context *context, struct arena *arena,
 			    const struct stage_proposal *proposal)
 {
@@ -59,7 +60,8 @@ static int stage_everywhere(const struct dfw_context *context, struct arena *are
 	return finish_staging(context, proposal->sender, true);
 }
 
-/* Lets the hosts forget the policy after the failure `r`, which stays the one that is reported. */
+/* Tells the hosts to discard the proposed policy after the error `r`, and returns that original
+ * error. */
 static int abandon_staging(const struct dfw_context *context, int64_t sender, int r)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -151,7 +153,8 @@ static int compare_differences(const void *a, const void *b)
 	return order;
 }
 
-/* A vport is on one host, so no row comes twice. */
+/* Adds one host's report to the total. Each vport is on only one host, so there are no duplicate
+ * rows. */
 static void add_report(struct arena *arena, struct stage_report *all,
 		       const struct stage_report *more, const char *host)
 {

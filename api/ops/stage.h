@@ -2,7 +2,8 @@
 #ifndef DFW_OPS_STAGE_H
 #define DFW_OPS_STAGE_H
 
-/* The records of the staged policy, which runs beside the active one and decides nothing. */
+/* The records of the operations on the staged policy: a candidate that is evaluated beside the
+ * active policy to report differences, but is not enforced. */
 
 #include "api/pins/event_records.h"
 #include "policy_records.h"

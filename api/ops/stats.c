@@ -57,7 +57,8 @@ struct stats_reader {
 	struct config_reader configs;
 };
 
-/* The map of these counters is empty until monitor mode has let a denied packet pass. */
+/* Whether monitor mode may have passed any packet that the policy denies. The map of those counters
+ * is empty until then. */
 static bool has_would_drops(const char *instance)
 {
 	_cleanup_close_ int fd =
@@ -123,7 +124,7 @@ static int compare_vports(const void *a, const void *b)
 	return strcmp(left->vport, right->vport);
 }
 
-/* Joins the hosts' vports, by name. */
+/* Concatenates the hosts' lists, and sorts them by vport name. */
 static int merge_stats(const struct dfw_context *context, struct arena *arena,
 		       const struct stats_arguments *arguments, const struct stats_answers *answers,
 		       struct vport_stats_list *result)

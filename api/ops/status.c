@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The operations status and drift. A status joins dfwd's facts with those read from the kernel. */
+/* The operations status and drift. A status joins dfwd's facts with those read from the kernel.
+ *
+ * Drift is a difference between what the kernel enforces and what the policy requires. A vport is
+ * open if its traffic passes unfiltered. */
 #include <fcntl.h>
 #include <limits.h>
 #include <sys/file.h>
@@ -14,14 +17,15 @@
 #define POLL_MS	  100
 #define NAMED_MAX 5
 
-/* Adds to `gaps` the kinds of packets at this vport that the rules cannot distinguish. */
+/* Adds a warning to `gaps` for each setting of this vport that makes rules match inexactly. */
 static void find_rule_gaps(const char *name, const struct dfw_vport_config *config,
 			   struct arena *arena, struct rule_gap_list *gaps)
 {
 	char prefix[PREFIX_TEXT_LEN];
 	bool several_spaces = false;
 
-	/* With SpoofGuard, the VM can use only its learned addresses, and the rules know those. */
+	/* A prefix that overlaps another vport's is in no group. That is harmless with SpoofGuard,
+	 * which limits the VM to its learned addresses, since the rules know those. */
 	for (uint32_t i = 0; i < config->nr_addresses && i < DFW_VPORT_ADDRESSES; i++)
 		if (config->address_flags[i] & DFW_ADDRESS_ONCE_USED &&
 		    config->address_bits[i] != DFW_ADDR_BITS &&
@@ -52,7 +56,8 @@ struct status_reader {
 	struct host_status *status;
 };
 
-/* Without a trusted resolver no name has an address, so a denial by name stops nothing. */
+/* Whether the vport denies by host name, but has no trusted DNS resolver. No name then resolves to
+ * an address, so those rules block nothing. */
 static bool lacks_resolver(const struct dfw_vport_config *config)
 {
 	return config->flags & DFW_VPORT_DENIES_NAMES && !(config->flags & DFW_VPORT_HAS_RESOLVER);
@@ -153,7 +158,8 @@ static int dfwd_dead_fail(const char *instance, struct arena *arena)
 	return r;
 }
 
-/* Unless the caller waits for dfwd's start, the answer has the drift, and a deadline. */
+/* Requests dfwd's status. Unless the caller `waits` for dfwd to start, the request includes the
+ * drift, and has a short timeout. */
 static int ask_dfwd(const struct dfw_context *context, struct arena *arena, bool waits,
 		    struct dfwd_report *report)
 {
@@ -230,7 +236,7 @@ const struct operation operation_status = {
 	.runner = IN_DFWD,
 };
 
-/* Answers with problems_report(). dfwd rate-limits it for all requesters alike. */
+/* Returns a host's own problems. dfwd applies one rate limit to all requesters. */
 const struct operation operation_host_problems = {
 	.name = "host-problems",
 	.signature = signature_of_host_problems,

@@ -2,7 +2,9 @@
 #ifndef DFW_STATUS_RECORDS_H
 #define DFW_STATUS_RECORDS_H
 
-/* The records of status, doctor, drift and shutdown. */
+/* The records of status, doctor, drift and shutdown.
+ *
+ * Drift is a difference between what the kernel enforces and what the policy requires. */
 
 #include "api/model/host_records.h"
 #include "api/model/open_reason.h"
@@ -137,7 +139,8 @@ RECORD_DECLARE(rule_gap, RULE_GAP_FIELDS);
 	F(string, text, VIEWER, "its fault")
 RECORD_DECLARE(platform_warning, PLATFORM_WARNING_FIELDS);
 
-/* The part of a follower's file that status passes on. */
+/* What a dfw-follow process reports, in its status file, about the platform that it mirrors, such
+ * as Kubernetes. */
 #define PLATFORM_REPORT_FIELDS(F)                                                    \
 	F(optional_string, why, VIEWER, "the reason for a lag; null: there is none") \
 	F(boolean, away, VIEWER, "true: the platform cannot be read")                \

@@ -2,8 +2,8 @@
 #ifndef DFW_OPS_STREAM_H
 #define DFW_OPS_STREAM_H
 
-/* Results that are lists of any length. A caller with an `each` in its context gets the items one
- * by one, and nothing keeps them. */
+/* Streams results that are lists of any length. If the caller's context has the callback `each`, it
+ * receives the items one by one, and no list is built. */
 
 #include "operation.h"
 

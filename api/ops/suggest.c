@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* policy suggest: makes rules that allow the recorded traffic, with the evidence in comments.
- * api/model/suggestion_merge.h decides their position in the active policy. */
+ * api/model/suggestion_merge.h decides their position in the active policy.
+ *
+ * A row of the flow log sums up the flows between two ends for one service. An end is a source or
+ * destination: a vport, a tag's value, a group, a host name or an address. It is "outside" if it
+ * stands for no vport. Vports are grouped by one tag, or else by their stem: the name without its
+ * trailing number. The selection is the set of vports for which rules are wanted. */
 #include <ctype.h>
 #include <netinet/in.h>
 
@@ -21,14 +26,16 @@
 
 #define MAX_ADDRESSES 8	 /* addresses listed in one rule; more are summarised as prefixes */
 #define MAX_PREFIXES  16 /* prefixes listed in one rule; more become `any` */
-#define MAX_PORTS     8	 /* high ports between two ends; more become a range */
-#define FIRST_HIGH    1024
-#define NAME_LEN      (MODEL_MAX_NAME + 1)
+/* ports from FIRST_HIGH on that are listed for two ends; more become a range */
+#define MAX_PORTS  8
+#define FIRST_HIGH 1024
+#define NAME_LEN   (MODEL_MAX_NAME + 1)
 
 /* At the VM's end of a rule, `any` would leave out multicast and routed addresses. */
 #define ALL_ADDRESSES "0.0.0.0/0, ::/0"
 
-#define MAX_FLOWS_OF_ROW (1ULL << 40) /* so that no host's report can overflow a sum */
+/* caps a row's flow count, so that no host's report can overflow a sum */
+#define MAX_FLOWS_OF_ROW (1ULL << 40)
 
 /* A set that keeps the order of insertion. It does not copy its strings. */
 struct name_set {
@@ -38,10 +45,11 @@ struct name_set {
 
 struct known_vport {
 	const char *name;
-	const char *tag; /* its value of the tag that makes the groups, or NULL */
+	const char *tag; /* its value of the tag by which vports are grouped, or NULL */
 	const char *host;
 	bool has_moved;
-	LIST_OF(const struct group *) groups; /* only if the ends are groups of the active policy */
+	/* the active policy's groups that contain it; filled only with `by_group` */
+	LIST_OF(const struct group *) groups;
 };
 
 /* The hosts of the vports that one end of a rule stands for. */
@@ -64,7 +72,8 @@ struct suggested_rule {
 	const char *service;
 	bool answered;
 	bool private_addresses;
-	const char *sole_reporter; /* see unconfirmed_reporter() */
+	/* the only host to report this traffic, if it lacks the vports concerned; otherwise "" */
+	const char *sole_reporter;
 	struct evidence evidence;
 };
 
@@ -75,19 +84,20 @@ struct draft {
 	const struct policy *active;
 	LIST_OF(struct known_vport) vports;
 	const struct string_list *ends; /* the names that select vports; empty: all vports */
-	const char *key;		/* the tag that makes the groups, or NULL */
+	const char *key;		/* key of the tag by which vports are grouped, or NULL */
 	bool by_group;			/* the ends are groups of the active policy */
-	const char *selection;		/* " applied-to ...", or "" for all vports */
+	/* the clause " applied-to ..." for the new rules, or "" for all vports */
+	const char *selection;
 
-	struct hash_table group_names; /* by end_key() */
-	struct hash_table hosts;       /* struct end_hosts, by end_key() */
-	struct name_set taken;	       /* "group web", "rule web-to-db", ... */
+	struct hash_table group_names; /* maps an end_key() to the name of its group */
+	struct hash_table hosts;       /* maps an end_key() to its struct end_hosts */
+	struct name_set taken;	       /* names in use: "group web", "rule web-to-db", ... */
 	LIST_OF(struct suggested_rule *) rules;
 	struct hash_table rules_by_key;
 	FILE *groups; /* the definitions of the new groups */
 
 	unsigned long long flows;
-	size_t nr_gone;	       /* rows of deleted vports */
+	size_t nr_gone;	       /* number of rows skipped because their vport was deleted */
 	size_t nr_unconfirmed; /* rows with a `sole_reporter` */
 };
 
@@ -115,7 +125,8 @@ static bool is_prefix(const char *text)
 	return prefix_parse(text, &address, &bits) == 0;
 }
 
-/* Writes a string of the language. Other hosts' texts are not trusted. */
+/* Writes a quoted and escaped string of the policy language. The text may come from an untrusted
+ * host. */
 static void write_suggested_string(FILE *out, const char *text)
 {
 	fputc('"', out);
@@ -282,7 +293,8 @@ static const char *define_group(struct draft *made, const struct traffic_end *en
 			      arena_strdup(made->arena, name));
 }
 
-/* Returns the end of a row as a rule has it. NULL: it is gone, or a host has made it up. */
+/* Returns the group name, address or "any" that stands for an end in a rule. Returns NULL if the
+ * end no longer exists or is invalid. */
 static const char *suggested_end(struct draft *made, const struct traffic_end *end)
 {
 	if (end->kind == END_KIND_OUTSIDE)
@@ -359,9 +371,9 @@ static void add_vport(struct draft *made, const struct vport_info *info)
 		add_to_end(made, END_KIND_GROUP, (*group)->name, vport);
 }
 
-/* A compromised host could invent traffic to get a rule that opens other hosts' VMs. A rule opens
- * its destination, or its source if the destination is outside. Returns the host that alone reports
- * the row although it has none of those vports, or else "". */
+/* A compromised host could invent traffic to get a rule that exposes other hosts' VMs. The VMs at
+ * risk are the row's destination, or its source if the destination is outside. If only one host
+ * reports the row, and it has none of those VMs, returns its name. Otherwise returns "". */
 static const char *unconfirmed_reporter(const struct draft *made, const struct flow_log_row *row)
 {
 	const struct traffic_end *opened = row->path.to.inside ? &row->path.to : &row->path.from;
@@ -383,7 +395,8 @@ static bool has_ports(const char *protocol)
 	return !strcmp(protocol, "tcp") || !strcmp(protocol, "udp") || !strcmp(protocol, "sctp");
 }
 
-/* Whether the service of this name, the policy's own or a built-in one, has a helper. */
+/* Whether the named service, the policy's own or a built-in one, has a connection tracking helper,
+ * as FTP does. */
 static bool has_helper(const struct policy *policy, const char *name)
 {
 	for (size_t i = 0; i < policy->services.nr; i++)
@@ -395,8 +408,8 @@ static bool has_helper(const struct policy *policy, const char *name)
 	return false;
 }
 
-/* Returns the service of a row: a name, or an item as a rule has it. Many high ports are negotiated
- * ones, not separate services. */
+/* Returns a row's service in the policy language, such as "https" or "tcp 5432". With `many_high`,
+ * unnamed high ports are taken to be dynamically negotiated, and become one range. */
 static const char *suggested_service(struct draft *made, const struct flow_log_row *row,
 				     bool many_high)
 {
@@ -462,7 +475,7 @@ static const char *direction_of(const struct traffic_path *path)
 	return "";
 }
 
-/* Has the path a public name at a private address? */
+/* Whether the peer is a public host name that has resolved to a private address. */
 static bool needs_private_addresses(const struct traffic_path *path)
 {
 	const struct traffic_end *peer = path->to.inside ? &path->from : &path->to;
@@ -473,7 +486,8 @@ static bool needs_private_addresses(const struct traffic_path *path)
 	       policy_name_needs_private(peer->name, &address);
 }
 
-/* Rules with the same key can be joined. `ends` stands for the side that they must share. */
+/* Returns a key that is equal for rules that can be merged. `ends` is the source or destination
+ * that they must have in common. */
 static const char *rule_key(struct arena *arena, const struct suggested_rule *rule,
 			    const char *ends)
 {
@@ -481,8 +495,9 @@ static const char *rule_key(struct arena *arena, const struct suggested_rule *ru
 			    rule->sole_reporter, rule->direction, rule->service, ends);
 }
 
-/* Makes a rule for each service of a destination, with all its sources. If the destination is
- * outside, the rule is for one source and lists the destinations. */
+/* Adds a row to its rule, which is created if necessary. There is one rule per destination and
+ * service, listing all sources. If the destination is outside, there is one per source and service,
+ * listing the destinations. */
 static void suggest_for_row(struct draft *made, const struct flow_log_row *row, bool many_high)
 {
 	const char *from = suggested_end(made, &row->path.from);
@@ -702,7 +717,7 @@ static void write_suggested_rule(FILE *out, struct draft *made, const struct sug
 	fputc('\n', out);
 }
 
-/* Writes what precedes the member of `applied-to` that has this index. */
+/* Writes " applied-to " before the first item of that clause, and `separator` before the others. */
 static void begin_member(FILE *out, size_t index, const char *separator)
 {
 	if (index)
@@ -789,8 +804,8 @@ static void write_unselected_vport(FILE *out, const struct draft *made,
 	}
 }
 
-/* The result has no `default allow`. Writes the rules that replace it for the existing groups
- * outside the selection. Returns 0 or -ENOMEM. */
+/* The suggested policy drops by default. If the active one allows by default, writes rules that
+ * keep allowing the traffic of the existing vports outside the selection. Returns 0 or -ENOMEM. */
 static int write_unsegmented(FILE *out, struct draft *made)
 {
 	static const struct {
@@ -896,7 +911,8 @@ static int choose_selection(struct draft *made)
 	return fail(-EINVAL, "the selection has no vport, and no group with one");
 }
 
-/* Sets *merged as merge_suggestion() does, and adds to the log's notes what has got no rule. */
+/* Writes the groups and rules, and merges them with the active policy into *merged. Adds warnings
+ * to log->coverage.notes about traffic that got no rule. */
 static int write_suggestion(struct draft *made, struct flow_log_result *log,
 			    struct merged_policy *merged)
 {

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Adds, lists and revokes the tokens by which users log in to the API. */
+/* Adds, lists and revokes the tokens by which users log in to the API.
+ *
+ * The cluster log is the signed log of changes that every host replicates. fail() records an error
+ * message and returns a negative errno. */
 #include <ctype.h>
 #include <limits.h>
 #include <time.h>
@@ -14,9 +17,9 @@
 
 #define DEFAULT_SECONDS (90 * 86400)
 #define SECONDS_MAX	(3650 * 86400)
-#define SCOPE_NAMES_MAX 64 /* an editor's tiers, and also its networks */
+#define SCOPE_NAMES_MAX 64 /* maximum number of tiers, and of networks, in an editor's token */
 #define USER_NAME_MAX	64
-#define SPREAD_MS	3000 /* the wait for the other hosts */
+#define SPREAD_MS	3000 /* how long to wait for a change to reach the hosts */
 #define LETTERS		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
 RECORD_DEFINE(token_info, TOKEN_INFO_FIELDS);
@@ -107,8 +110,9 @@ static struct token_info describe_token(struct arena *arena, const char *id,
 
 /* ---- Changes --------------------------------------------------------------------------------- */
 
-/* Writes token changes to the cluster log first, since that refuses a non-operator host. From then
- * on dfwd is sure to get them, if only from the log. */
+/* Appends token changes to the cluster log. This comes before telling dfwd, because the log refuses
+ * a host without the operator role. Once logged, the change reaches dfwd even if the direct request
+ * fails. */
 static int publish_tokens(const struct dfw_context *context, struct arena *arena,
 			  struct token_update *update, struct published_change *published)
 {
@@ -165,7 +169,8 @@ static int drop_tokens(const struct dfw_context *context, struct arena *arena,
 
 /* ---- token-add ------------------------------------------------------------------------------- */
 
-/* Whether the text has 1 to `most` letters, digits and `marks`, and begins with no mark. */
+/* Whether the text has 1 to `most` characters, each a letter, a digit or one of `marks`, and begins
+ * with a letter or digit. */
 static bool is_plain_name(const char *text, const char *marks, size_t most)
 {
 	for (size_t i = 0; text && text[i]; i++)
@@ -222,7 +227,8 @@ static bool has_same_login(const struct stored_token *a, const struct stored_tok
 	return streq(a->hash, b->hash);
 }
 
-/* A certificate, or a name from a proxy, must stand for one token. Returns 0 or fail(). */
+/* Checks that no valid token has the same client certificate or single sign-on name. Returns 0 or
+ * fail(). */
 static int check_login_unique(const struct dfw_context *context, struct arena *arena,
 			      const struct stored_token *token)
 {
@@ -239,7 +245,8 @@ static int check_login_unique(const struct dfw_context *context, struct arena *a
 	return 0;
 }
 
-/* Returns a sentence for each of the named tiers that is missing, or decides at all vports. */
+/* Returns a warning for each named tier that is missing from the policy, or applies to all
+ * vports. */
 static struct string_list tier_notes(const char *instance, struct arena *arena,
 				     const struct string_list *names)
 {

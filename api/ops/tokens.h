@@ -2,7 +2,10 @@
 #ifndef DFW_OPS_TOKENS_H
 #define DFW_OPS_TOKENS_H
 
-/* The records of token-add, token-list and token-revoke, and of their requests to the daemons. */
+/* The records of token-add, token-list and token-revoke, and of their requests to the daemons.
+ *
+ * Tokens authenticate the users of the API. The cluster log is the signed log of changes that every
+ * host replicates. */
 
 #include "api/model/tokens.h"
 #include "operation.h"
@@ -83,8 +86,8 @@ OPERATION_DECLARE(token_check, token_query, logged_tokens);
 
 struct host_tokens {
 	struct stored_token_map tokens;
-	bool is_operator; /* the host may change the cluster */
-	bool informed;	  /* since its start, it has had time to hear of revocations */
+	bool is_operator; /* this host has the operator role, and may change the cluster */
+	bool informed;	  /* this host has had time since its start to learn of revoked tokens */
 	bool incomplete;  /* the cluster log has tokens that dfwd has not saved yet */
 };
 

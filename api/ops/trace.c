@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* trace: how the datapath would decide a packet, at both ends. */
+/* The operation `trace`: shows how the datapath would decide a packet at its source and
+ * destination, the two "ends".
+ *
+ * An address space is a set of networks within which IP addresses are unique, like a VRF. fail()
+ * records an error message and returns a negative errno. */
 #include <ctype.h>
 #include <netinet/in.h>
 
@@ -22,9 +26,10 @@ struct end {
 	const char *given;
 	bool is_address;
 	struct dfw_addr address;
-	struct vport_spec vport; /* without tags; an empty name: none */
+	/* the end's vport, without its tags; its name is empty if there is none */
+	struct vport_spec vport;
 	const struct end *other;
-	bool names_vlan; /* the packet has `vlan` here, and not the vport's usual one */
+	bool names_vlan; /* the user has chosen `vlan` instead of the vport's default */
 	uint16_t vlan;
 	const char *name; /* the host name that was given, or NULL */
 	uint64_t space;	  /* the packet's address space */
@@ -52,7 +57,8 @@ static int find_end_vport(const struct vport_spec *spec, void *data)
 	return exact;
 }
 
-/* Finds the vport of an end, if `key` gives one. Returns 0 or fail(). */
+/* Finds the vport of an end, if the user has given that end. `key` is the option's name for error
+ * messages. Returns 0 or fail(). */
 static int find_end(const char *instance, const char *key, struct end *end)
 {
 	_cleanup_selection_ struct vport_selection selection = {};
@@ -97,7 +103,8 @@ static bool fits_space(const struct end *end, uint64_t space)
 	return !is_vport(end) || vport_in_space(&vport, space);
 }
 
-/* Returns the address space of a network. A host's local network is that of the vport's host. */
+/* Returns the address space of a network. A host-local network is a different one on each host, so
+ * the vport's own mapping takes precedence. */
 static uint64_t space_of_network(const struct vport_spec *spec, const char *network)
 {
 	uint64_t space = network_space(network, NULL);
@@ -292,8 +299,8 @@ static int ask_owner(const struct dfw_context *context, struct arena *arena,
 	return fail(-EIO, "trace: the programs for tracing do not load");
 }
 
-/* Gives an end that is a host name the addresses that the other end's VM has learned for it, or
- * else those that dfwd assumes. Returns as dfw_run() does. */
+/* If the end is a host name, resolves it to the addresses that the other end's VM has learned from
+ * DNS, or else to example addresses from dfwd. Returns as dfw_run(). */
 static int resolve_end(const struct dfw_context *context, struct arena *arena, struct end *end)
 {
 	const struct host_trace_arguments request = {.vport = end->other->vport.name,

@@ -8,7 +8,8 @@
 #include "api/pins/flow_records.h"
 #include "operation.h"
 
-/* Endpoints and services may be names or numbers, so api/access/ has its own checks for tenants. */
+/* `from`, `to` and `service` may be names or numbers, which the generic access check cannot handle.
+ * api/access/ has its own checks of a tenant's values for them. */
 #define TRACE_ARGUMENTS_FIELDS(F)                                                                  \
 	F(optional_string, from, TENANT, "the sender: a vport, an address or a host name")         \
 	F(optional_string, to, TENANT, "the receiver, likewise")                                   \
@@ -52,8 +53,8 @@ RECORD_DECLARE(traced_end, TRACED_END_FIELDS);
 	F(string, said, TENANT, "its result, in words")
 RECORD_DECLARE(trace_step, TRACE_STEP_FIELDS);
 
-/* The steps' texts quote the other fields, so api/access/ regenerates them from what a tenant may
- * see. */
+/* The decision about one frame. The texts in `steps` quote the other fields, so for a tenant
+ * api/access/ regenerates them from the fields that the tenant may see. */
 #define TRACED_FRAME_FIELDS(F)                                                                  \
 	F(traced_verdict, verdict, TENANT, "\"pass\", \"drop\" or \"reject\"")                  \
 	F(dfw_reason, reason, TENANT, "the reason, see REASONS")                                \
@@ -118,7 +119,7 @@ struct trace_step_list trace_steps(struct arena *arena, const struct trace_hop *
 	F(boolean, goes_on, VIEWER, "the frames follow those of the last request")
 RECORD_DECLARE(host_trace_arguments, HOST_TRACE_ARGUMENTS_FIELDS);
 
-/* Empty if the vport is not on this host. */
+/* One host's part of a trace. It is empty if the vport is not on that host. */
 #define HOST_TRACE_RESULT_FIELDS(F)                                                         \
 	F(boolean, loading, VIEWER, "the programs for tracing are being loaded: ask again", \
 	  .omit_empty = true)                                                               \

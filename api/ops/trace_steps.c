@@ -16,7 +16,7 @@ enum datapath_step {
 	TRACE_SPOOFGUARD,
 	TRACE_RULE,
 	TRACE_STATE,
-	TRACE_END, /* it passes */
+	TRACE_END, /* the packet has passed all steps */
 };
 
 /* Returns the step that drops for this reason. */

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The operations on uplinks. Their state and counters are read from the pinned maps. */
+/* The operations on uplinks. Their state and counters are read from the pinned maps.
+ *
+ * An uplink is a bridge port that leads to the physical network. Its frames can bypass the bridge,
+ * unless a blocker such as an nftables rule prevents that. Frames are counted by outcome: the path
+ * that they took, and why. */
 #include "cluster_operation.h"
 #include "api/pins/view.h"
 #include "device_name.h"
@@ -81,7 +85,7 @@ static void add_excluded(const char *vport, enum dfw_bypass_blocker blocker, voi
 	entry->value = bypass_refusal_of(blocker);
 }
 
-/* Sets the frame counters of the uplink of this number. Returns as in view.h. */
+/* Fills in the frame counters of uplink `number`. Returns 0 or a negative errno. */
 static int count_frames(const char *instance, uint32_t number, struct uplink_status *status)
 {
 	struct dfw_outcome_counters tc, xdp;
@@ -101,7 +105,7 @@ static int count_frames(const char *instance, uint32_t number, struct uplink_sta
 	return 0;
 }
 
-/* Describes the uplink of this number. Returns as in view.h. */
+/* Fills in the status of uplink `number`. Returns 0 or a negative errno. */
 static int read_uplink(const char *instance, struct arena *arena, const struct dfw_uplink *uplink,
 		       uint32_t number, struct uplink_status *status)
 {
@@ -133,7 +137,8 @@ static int read_uplink(const char *instance, struct arena *arena, const struct d
 	return count_frames(instance, number, status);
 }
 
-/* Lists this host's uplinks. dfwd cannot wait for its own search for blockers. */
+/* Lists this host's uplinks, after waiting for dfwd to finish any scan for blockers. A request from
+ * another host runs inside dfwd, and so cannot wait. */
 static int list_uplinks(const struct dfw_context *context, struct arena *arena,
 			const struct empty *arguments, struct uplink_status_list *result)
 {

@@ -2,7 +2,8 @@
 /* Defines the records of the operations on uplinks and guards. */
 #include "uplink_records.h"
 
-/* Both lists begin with NONE, whose empty name is no value in JSON. */
+/* Both enums begin with NONE, whose name is empty. Map it to NULL, so that "" is not a valid value
+ * in JSON. */
 #define NAME_OR_NULL(symbol, name, help) sizeof(name) > 1 ? name : NULL,
 ENUM_DEFINE(dfw_bypass_blocker, DFW_BYPASS_BLOCKERS(NAME_OR_NULL));
 ENUM_DEFINE(dfw_uplink_cause, DFW_UPLINK_CAUSES(NAME_OR_NULL));

@@ -2,7 +2,10 @@
 #ifndef DFW_UPLINK_RECORDS_H
 #define DFW_UPLINK_RECORDS_H
 
-/* The records of the operations on uplinks and guards. */
+/* The records of the operations on uplinks and guards.
+ *
+ * An uplink is a bridge port that leads to the physical network. A guard blocks the guests' devices
+ * that have no vport. */
 
 #include <dfw/path.h>
 
@@ -106,7 +109,8 @@ RECORD_DECLARE(hook_stats, HOOK_STATS_FIELDS);
 OPERATION_DECLARE(uplink_list, empty, uplink_status_list);
 OPERATION_DECLARE(uplink_stats, uplink_stats_arguments, hook_stats_list);
 
-/* Describes a blocker. The record is empty for DFW_BYPASS_BLOCKER_NONE. */
+/* Returns the code and text of a reason why packets cannot bypass the bridge. The record is empty
+ * for DFW_BYPASS_BLOCKER_NONE. */
 struct bypass_refusal bypass_refusal_of(enum dfw_bypass_blocker blocker);
 
 /* ---- Guards ---------------------------------------------------------------------------------- */

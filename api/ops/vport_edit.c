@@ -7,7 +7,8 @@
 #include "instance.h"
 #include "vport_view.h"
 
-#define CONFIRMED_MS 1000 /* how long a new vport waits for the cluster's confirmation */
+/* how long to wait for the cluster to confirm that no other host owns a new vport */
+#define CONFIRMED_MS 1000
 
 /* ---- vport-add, vport-set, vport-del --------------------------------------------------------- */
 
@@ -158,7 +159,7 @@ struct distribution {
 	const struct dfw_context *context;
 	struct arena *arena;
 	const char *own; /* this host's name; "" outside a cluster, and with --local */
-	/* The first is the host that the command addresses. Only that one deletes other vports. */
+	/* The first is the host that the command addresses. --prune applies only to that host. */
 	LIST_OF(struct host_entries) hosts;
 	size_t nr_applied; /* hosts that have made their changes */
 };
@@ -176,8 +177,8 @@ static struct host_entries *entries_for(struct distribution *plan, const char *h
 	return added;
 }
 
-/* An existing vport goes to its owner. A new one goes to the host that it names, or else to the
- * host that the command addresses. */
+/* Assigns each vport in the list to a host. An existing vport goes to the host that has it. A new
+ * one goes to the host that its entry names, or else to the host that the command addresses. */
 static void distribute(struct distribution *plan, const struct vport_document_list *vports)
 {
 	const char *target = string_or(plan->context->host, plan->own);

@@ -13,14 +13,15 @@
 
 /* An item of a list of VLANs. In JSON it is an id, or a text such as "20-29" or "+10". */
 struct vlan_item {
-	const char *text; /* NULL: it is `id` */
+	const char *text; /* NULL if the item is the number in `id` */
 	int64_t id;
 };
 TYPE_DECLARE(vlan_item, struct vlan_item);
 LIST_DECLARE(vlan_item);
 OPTIONAL_DECLARE(vlan_item_list);
 
-/* The values of VPORT_FIELDS. A text is NULL if state.db does not know the vport. */
+/* A vport's settings, with one field for each row of the table VPORT_FIELDS. Strings are NULL if
+ * the vport is in the kernel but not in state.db. */
 #define SETTING_TEXT(F, ...) F(optional_string, __VA_ARGS__)
 #define SETTING_LIST(F, ...) F(string_list, __VA_ARGS__)
 #define SETTING_SET(F, ...)  F(vlan_item_list, __VA_ARGS__)
@@ -31,7 +32,8 @@ OPTIONAL_DECLARE(vlan_item_list);
 #define VPORT_SETTINGS_FIELDS(F) VPORT_FIELDS(SETTING_ROW, F)
 RECORD_DECLARE(vport_settings, VPORT_SETTINGS_FIELDS);
 
-/* New values of VPORT_FIELDS; NULL leaves a field as it is. A tenant may change only tags. */
+/* New values for a vport's settings; NULL leaves a setting as it is. A tenant may change only
+ * tags. */
 #define UPDATE_TEXT(F, member, ...) F(optional_string, member, OPERATOR, __VA_ARGS__)
 #define UPDATE_LIST(F, member, ...) F(optional_string_list, member, OPERATOR, __VA_ARGS__)
 #define UPDATE_SET(F, member, ...)  F(optional_vlan_item_list, member, OPERATOR, __VA_ARGS__)
@@ -47,7 +49,7 @@ RECORD_DECLARE(vport_update, VPORT_UPDATE_FIELDS);
 /* The first of these that applies is the vport's state. Only vport_update_state() sets it. */
 enum vport_state {
 	VPORT_STATE_UNKNOWN,
-	VPORT_STATE_OPEN,	  /* frames pass its device without a verdict */
+	VPORT_STATE_OPEN,	  /* its traffic passes unfiltered */
 	VPORT_STATE_BLOCKED,	  /* its device cannot be filtered, so everything is dropped */
 	VPORT_STATE_DUPLICATE,	  /* its VM runs on two hosts */
 	VPORT_STATE_CONFLICT,	  /* another vport has its name or an address */
@@ -71,7 +73,8 @@ ENUM_DECLARE(vport_state);
 	F(string_list, networks, TENANT, "its networks, if it has any", .omit_empty = true)
 RECORD_DECLARE(vport_grant, VPORT_GRANT_FIELDS);
 
-/* What only the vport's own host knows. The counters are null unless it is in the kernel. */
+/* The part of the status that only the vport's own host knows. The counters are null if the vport
+ * is not in the kernel. */
 #define VPORT_LOCAL_STATUS_FIELDS(F)                                                               \
 	F(boolean, found, TENANT, "only if dfwd has found its device by the VM's MAC address",     \
 	  .omit_empty = true)                                                                      \
@@ -103,7 +106,8 @@ RECORD_DECLARE(vport_grant, VPORT_GRANT_FIELDS);
 	  "number of DNS messages and segments that passed without being read in full")
 RECORD_DECLARE(vport_local_status, VPORT_LOCAL_STATUS_FIELDS);
 
-/* What the cluster's registry of vports adds. */
+/* The part of the status that comes from the registry, the replicated list of all vports in the
+ * cluster. */
 #define VPORT_CLUSTER_STATUS_FIELDS(F)                                                             \
 	F(optional_string, conflict, TENANT,                                                       \
 	  "in a cluster: the host of a vport that has its name or an address, too")                \
@@ -184,7 +188,7 @@ RECORD_DECLARE(vport_info, VPORT_INFO_FIELDS);
 RECORD_DECLARE(vport_list_arguments, VPORT_LIST_ARGUMENTS_FIELDS);
 OPERATION_DECLARE(vport_list, vport_list_arguments, vport_info_list);
 
-/* dfwsyncd's own request "vport-list", which reads the cluster's registry. */
+/* The arguments of registry-list, with which dfwsyncd lists the vports of all hosts. */
 #define REGISTRY_QUERY_FIELDS(F)                                                    \
 	F(vport_list_arguments, selection, OPERATOR, "", .embedded = true)          \
 	F(optional_string, host, OPERATOR, "fail unless the cluster has this host") \
@@ -245,7 +249,7 @@ OPERATION_DECLARE(vport_open, empty, vport_inspection);
 	F(string, name, OPERATOR, "name of the vport", .required = true)
 RECORD_DECLARE(vport_name_arguments, VPORT_NAME_ARGUMENTS_FIELDS);
 
-/* The vport that is to change, and the conditions for that. */
+/* Names the vport to change, with the options that all such changes share. */
 #define VPORT_TARGET_FIELDS(F)                                                                 \
 	F(string, name, TENANT, "name of the vport", .required = true, .refers_to = REF_VPORT) \
 	F(boolean, dry_run, TENANT, "only check the change")                                   \
@@ -330,12 +334,12 @@ OPERATION_DECLARE(unquarantine, vport_target, quarantine_result);
 
 /* ---- Applying a list of vports --------------------------------------------------------------- */
 
-/* An entry of the operator's list, which goes to dfwd's spec_read() as it is. Unlike a record it
- * may have unknown members, so that the result of vport-list can be applied again. */
+/* One vport in the list given to `vport apply`. It is passed to dfwd as raw JSON and may have
+ * unknown keys, so that the output of vport-list can be applied again. */
 struct vport_document {
 	json_t *json;
-	const char *name; /* NULL: it has none */
-	const char *host; /* NULL: it names none */
+	const char *name; /* the key "name" of `json`, or NULL */
+	const char *host; /* the key "host" of `json`, or NULL */
 };
 TYPE_DECLARE(vport_document, struct vport_document);
 LIST_DECLARE(vport_document);

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The operations that read vports: vport-list, open-vports, vport-show and vport-on. */
+/* The operations that read vports: vport-list, open-vports, vport-show and vport-on.
+ *
+ * The registry is the replicated list of all vports in the cluster. A vport is open if its traffic
+ * passes unfiltered. */
 #include <limits.h>
 #include <net/if.h>
 
@@ -20,7 +23,8 @@ struct own_listing {
 	struct vport_info_list *result;
 };
 
-/* Offers the vport to the page. Returns 1 if no more vports are wanted, else 0. */
+/* Appends the vport to the result if it is on the requested page. Returns 1 if the page is full,
+ * else 0. */
 static int offer_own_vport(const struct shown_vport *vport, void *data)
 {
 	struct own_listing *listing = data;
@@ -33,8 +37,8 @@ static int offer_own_vport(const struct shown_vport *vport, void *data)
 	return listing->page.left == 0;
 }
 
-/* Marks the vports that have lost a name or an address, as this host's dfwd has resolved that. The
- * vports are listed even if its database is damaged. */
+/* Marks the vports that have lost a conflict over a name or an address, according to dfwd's
+ * database. Does nothing if that cannot be read. */
 static void add_conflicts(const char *instance, struct arena *arena, struct vport_info *vports,
 			  size_t nr, enum vport_status_source source)
 {
@@ -160,7 +164,7 @@ const struct operation operation_vport_list = {
 
 /* ---- open-vports ----------------------------------------------------------------------------- */
 
-/* Makes dfwd inspect the devices now. */
+/* Makes dfwd inspect its devices now, and return the open vports. */
 const struct operation operation_vport_open = {
 	.name = "vport-open",
 	.signature = signature_of_vport_open,
@@ -221,7 +225,8 @@ const struct operation operation_host_vport = {
 	.run = stub_host_vport,
 };
 
-/* Asks the vport's host since when and why the vport is held. Only its dfwd knows that. */
+/* Asks the vport's host for how long and why the vport has been held (dropping all packets, as
+ * during a migration). Only that host's dfwd knows. */
 static void explain_hold(const struct dfw_context *context, struct arena *arena,
 			 struct vport_details *details)
 {

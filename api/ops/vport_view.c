@@ -15,7 +15,8 @@ struct attached_search {
 	json_t *names;
 };
 
-/* Takes an element of `port_slots`. */
+/* Adds the vport's name for one entry of the BPF map `port_slots`, which maps an ifindex to a
+ * vport's index. */
 static int add_attached_name(const void *ifindex, const void *slot, void *data)
 {
 	const struct attached_search *search = data;
@@ -80,7 +81,7 @@ static int add_kernel_names(const char *instance, struct arena *arena, struct st
 	char **kernel = NULL;
 	const int r = view_vports(instance, &kernel, &nr);
 
-	/* After boot and before dfwd, a vport is on disk only. */
+	/* Missing maps are no error: between boot and dfwd's start, vports exist only on disk. */
 	if (r < 0 && (r != -ENOENT || !bpffs_mounted() || !instance_exists(instance)))
 		return r;
 	*names = (struct string_list){};

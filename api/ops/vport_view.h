@@ -18,14 +18,14 @@ struct shown_vport {
 	const struct vport_spec *spec;
 	struct view_vport view;
 	struct view_device device;
-	bool realised; /* `view` is valid */
+	bool realised; /* the vport is in the kernel, so `view` is valid */
 };
 
 /* Reads vports from the kernel and from their devices. It enters their network namespace. */
 struct vport_reader {
 	struct device_probe probe;
 	struct config_reader configs;
-	bool reads_state; /* otherwise `view.state` stays zero */
+	bool reads_state; /* also read each vport's counters into `view.state` */
 };
 
 #define _cleanup_reader_ _cleanup_(vport_reader_close)
@@ -34,8 +34,9 @@ void vport_reader_open(struct vport_reader *reader, const char *instance, bool r
 /* Closes the reader, which may be all zero. */
 void vport_reader_close(struct vport_reader *reader);
 
-/* Looks up a vport. `spec` may be NULL, and must outlive *vport. -ENOENT: it is NULL and the kernel
- * lacks the vport, or no bpffs is mounted. */
+/* Reads a vport from the kernel, and inspects its device. `spec` is its stored configuration or
+ * NULL, and must outlive *vport. Returns -ENOENT if there is neither a `spec` nor a vport in the
+ * kernel, or if no bpffs is mounted. */
 int vport_read(struct vport_reader *reader, const char *name, const struct vport_spec *spec,
 	       struct shown_vport *vport);
 
@@ -45,7 +46,8 @@ int vport_read_status(const char *instance, const char *name, struct arena *aren
 
 /* Whether the kernel has the vport in monitor mode now. */
 bool vport_is_monitoring(const struct shown_vport *vport);
-/* Returns the seconds for which an unconfirmed host's vport still enforces, or 0. */
+/* For a vport that filters the host's own traffic: returns the seconds left until it falls back to
+ * monitor mode unless the operator confirms it, or 0. */
 json_int_t vport_confirm_left_s(const struct shown_vport *vport);
 
 /* Fills *info from the vport's spec, its maps and its device. */
@@ -55,14 +57,14 @@ void vport_describe_device(const struct view_device *device, struct vport_status
 
 struct vport_page;
 
-/* Calls `each` for the vports of this host, in the kernel or in state.db, by name. With a page,
- * only for those that it wants. `each` returns 0, 1 if it has enough, or a negative errno. Returns
- * 0, or the first error of view.h. If state.db cannot be read, the walk goes on with the kernel's
- * vports, and then returns -EBADMSG by fail(). */
+/* Calls `each` for this host's vports, whether in the kernel or in state.db, sorted by name.
+ * `page`, unless NULL, selects among them. `each` returns 0 to continue, 1 to stop, or a negative
+ * errno. Returns 0 or the first error. If state.db cannot be read, the walk covers the kernel's
+ * vports, and then returns -EBADMSG with an error message. */
 int vports_each_shown(const char *instance, struct vport_page *page,
 		      int (*each)(const struct shown_vport *vport, void *data), void *data);
-/* Like vports_each_shown() without a page, but faster: no vport's state is read, and the config of
- * one without a device may lag behind a flip. */
+/* Like vports_each_shown() without a page, but faster: `view.state` is not read, and the
+ * configuration of a vport without a device may predate the latest policy switch. */
 int vports_each_device(const char *instance,
 		       int (*each)(const struct shown_vport *vport, void *data), void *data);
 
@@ -70,23 +72,25 @@ int vports_each_device(const char *instance,
  * they cannot be read. */
 json_t *vports_with_devices(const char *instance);
 
-/* Selects the vports that the arguments of vport-list ask for, from a sorted sequence. */
+/* The state of filtering and paging a sorted sequence of vports by the arguments of vport-list. */
 struct vport_page {
 	const struct vport_list_arguments *arguments;
 	struct string_set names; /* the names given in the arguments */
-	const char *own_host;	 /* for vports_each_shown() */
-	size_t skip;		 /* matching vports that are still to be left out */
-	size_t left;		 /* vports that are still wanted */
+	/* this host's name, to which vports_each_shown() attributes its vports */
+	const char *own_host;
+	size_t skip; /* matching vports that are still to be left out */
+	size_t left; /* vports that are still wanted */
 };
 
 /* Returns an empty page. `arguments` must outlive it. */
 struct vport_page vport_page_begin(const struct vport_list_arguments *arguments);
-/* Frees the contents. */
+/* Frees the page's set of names. */
 void vport_page_end(struct vport_page *page);
 /* Offers the next vport by its name and its host, which may be NULL. Returns whether the vport must
  * be read and given to vport_page_takes(). Stop when `left` is 0. */
 bool vport_page_wants(struct vport_page *page, const char *name, const char *host);
-/* Returns whether the vport belongs on the page. It is looked at only for the argument `match`. */
+/* Returns whether the vport belongs on the page, and counts it if so. *vport is read only if the
+ * argument `match` was given. */
 bool vport_page_takes(struct vport_page *page, const struct vport_info *vport);
 
 #endif

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The operation `watch`: streams events. It subscribes to this host's dfwd, and polls the
- * others. */
+/* The operation `watch`: streams events. It subscribes to this host's dfwd, and polls the others.
+ *
+ * Each polled host buffers its recent events in a backlog. A note is a warning that is inserted
+ * into the stream, such as "3 events were missed". */
 #include <nanomsg/nn.h>
 #include <nanomsg/pubsub.h>
 
@@ -23,7 +25,7 @@ struct host_cursor {
 	uint64_t last;
 };
 
-/* A watch may run for weeks, so a streamed event must leave nothing in `arena`. */
+/* The state of a watch. It may run for weeks, so streamed events must not allocate from `arena`. */
 struct watching {
 	const struct dfw_context *context;
 	const struct watch_arguments *arguments;
@@ -34,13 +36,14 @@ struct watching {
 	uint64_t named_ns;
 	char topics[4];	   /* first letters of the subscribed topics; empty: all */
 	const char *host;  /* the name of this host */
-	int nn;		   /* the subscription; negative: this host is not watched */
-	uint64_t sequence; /* this host's last event; 0: none yet */
+	int nn;		   /* the nanomsg SUB socket; negative if this host is not watched */
+	uint64_t sequence; /* sequence number of this host's last event; 0: none yet */
 	bool running;	   /* dfwd was running at the last check */
 	bool polls;	   /* other hosts are watched */
 	LIST_OF(struct host_cursor) cursors;
-	uint64_t delivered; /* events, without the notes */
-	int ended;	    /* 1: the caller has enough; or a negative errno */
+	uint64_t delivered; /* number of events delivered, not counting notes */
+	/* 0 while running, 1 if the caller wants no more, or a negative errno */
+	int ended;
 };
 
 static void deliver(struct watching *watching, const struct event_record *event)
@@ -50,7 +53,8 @@ static void deliver(struct watching *watching, const struct event_record *event)
 					      watching->result, event);
 }
 
-/* Tells the caller that events are missing. Every tenant reads these notes. */
+/* Sends a note to the caller. Notes are visible to all tenants, so they must contain nothing
+ * private. */
 __attribute__((format(printf, 2, 3))) static void add_note(struct watching *watching,
 							   const char *format, ...)
 {
@@ -70,7 +74,8 @@ static bool is_wanted(const struct watching *watching, const struct event_record
 	const bool passed_packet = !is_flow_event(&event->head) &&
 				   streq(event->packet.reason, reason_name(DFW_REASON_PASSED));
 
-	/* Drops by a rule with `log` are verdicts, so "drops" subscribes to those, too. */
+	/* Drops by a rule with `log` arrive on the topic for verdicts, so --drops subscribes to it
+	 * too. Skip the passed packets that this brings in. */
 	if (passed_packet && watching->topics[0] && !watching->arguments->verdicts)
 		return false;
 	if (vport && !streq(event->head.vport, vport))

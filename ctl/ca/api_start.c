@@ -127,7 +127,7 @@ static enum exit_status run_api_certificate(const struct invocation *call)
 
 /* ---- The start ------------------------------------------------------------------------------- */
 
-/* Whether the unit's ProtectHome or PrivateTmp hides the file. */
+/* Whether ProtectHome or PrivateTmp in dfw-api's systemd unit hides the file. */
 static bool is_hidden_from_unit(const char *path)
 {
 	_cleanup_free_ char *target = *path == '/' ? realpath(path, NULL) : NULL;

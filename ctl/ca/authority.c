@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The cluster's certificate authority: its keys, its list of hosts, and the trust bundle. */
+/* The cluster's certificate authority: its keys, its list of hosts, and the trust bundle.
+ *
+ * The trust bundle is the signed list of CA keys and revocations that every host keeps. The cluster
+ * log is the signed log of changes that every host replicates. The CA may be an old copy, so it
+ * first learns what this host knows: no host id is issued twice (I1), and no revocation is undone
+ * (I2). */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -224,8 +229,8 @@ static bool unite_revocations(struct trust_bundle *bundle, const struct trust_bu
 	return changed;
 }
 
-/* Adopts the newer of the CA's trust bundle and this host's. Sets *unsent if the older one has
- * revocations that the newer one lacks. */
+/* Adopts the newer of the CA's trust bundle and this host's, with the revocations of both. Sets
+ * *unsent if the result is ahead of this host's, and must be published. */
 static enum exit_status learn_trust_bundle(struct authority *authority, struct trust_bundle *hosts,
 					   bool *unsent)
 {
@@ -733,7 +738,8 @@ static bool record_host(struct authority *authority, const struct ca_host *host)
 	return true;
 }
 
-/* Records each decision of the CA in the cluster log (I8). The next command retries failures. */
+/* Records each host's id, role and revocation in the cluster log (I8). The next command retries
+ * failures. */
 static void record_hosts(struct authority *authority)
 {
 	if (!authority->daemon_answers)

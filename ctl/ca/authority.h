@@ -13,7 +13,7 @@
  *
  *	ca.key		the secret keys; the first signs certificates, all sign the trust bundle
  *	hosts.json	the issued certificates, as struct ca_index
- *	trust-bundle	the newest trust bundle
+ *	trust-bundle	the newest signed list of CA keys and revocations, which all hosts get
  *
  * The functions print their errors, and return dfwctl's exit status.
  */
@@ -33,15 +33,17 @@ struct authority {
 	bool daemon_answers;		      /* dfwsyncd has supplied the next four members */
 	DICT_OF(struct certified_host) known; /* the hosts with a valid certificate, by id */
 	DICT_OF(struct logged_host) records;  /* what the cluster log has about hosts, by id */
-	/* this host has the log entry that its trust bundle names as the seal */
+	/* This host has the seal: the entry that marked the end of the cluster log when the trust
+	 * bundle was signed. */
 	bool sealed;
 	uint32_t writer;   /* the host that writes the policy; 0: unknown */
-	uint32_t revoking; /* the host that this command revokes for good */
+	uint32_t revoking; /* id of the host that this command revokes permanently, or 0 */
 };
 
 /* Creates a CA, with a trust bundle that trusts its key. Fails if a CA exists. */
 enum exit_status authority_make(const struct invocation *call, struct authority **authority);
-/* Opens and locks the CA. It first learns the hosts and revocations that this host knows. */
+/* Opens and locks the CA, and updates it with the certificates and revocations that this host has
+ * seen. */
 enum exit_status authority_open(const struct invocation *call, struct authority **authority);
 void authority_free(struct authority *authority); /* wipes the keys */
 
@@ -54,7 +56,7 @@ static inline void cleanup_authority(struct authority **authority)
 
 /* Returns the host of that name, or else of that id, that is not revoked; or NULL. */
 struct ca_host *authority_find(const struct authority *authority, const char *name);
-/* Like authority_find(), among the revoked hosts that are not forgotten. */
+/* Like authority_find(), but among the revoked hosts that `cluster forget` has not removed. */
 struct ca_host *authority_find_revoked(const struct authority *authority, const char *name);
 /* Returns the host's element of `known`, or NULL. */
 const struct certified_host *authority_known(const struct authority *authority,
@@ -72,15 +74,17 @@ enum exit_status authority_renew(struct authority *authority, struct ca_host *ho
 /* Decodes a certificate in base64. */
 enum exit_status authority_certificate(const struct authority *authority, const char *text,
 				       struct certificate *certificate);
-/* Fails on a restored host that has not contacted another member yet, since its CA may be out of
- * date (I2). --force overrides this. */
+/* Fails on a host that was restored from a backup and has not contacted another member yet: its CA
+ * may be out of date, and must never undo a revocation (I2). --force overrides this. */
 enum exit_status authority_may_sign(const struct authority *authority);
-/* Seals the cluster log, and signs and saves the trust bundle after a change. */
+/* Signs and saves the trust bundle after a change. It records the current end of the cluster log,
+ * so that revoked hosts cannot add later entries. */
 enum exit_status authority_sign_trust_bundle(struct authority *authority);
 /* Saves hosts.json, and puts the trust bundle and the renewed certificates into the cluster folder,
  * from where dfwsyncd distributes them. Records the hosts in the cluster log. */
 enum exit_status authority_publish(struct authority *authority);
-/* Explains the result of trust_bundle_revoke() or trust_bundle_forget(). */
+/* Turns the result of trust_bundle_revoke() or trust_bundle_forget() into an exit status, and
+ * prints any error. */
 enum exit_status authority_revocation(int r);
 /* Adds a key that signs from now on. Does not put it into the trust bundle. */
 enum exit_status authority_add_key(struct authority *authority);

@@ -273,7 +273,7 @@ static enum exit_status print_report(const struct invocation *call, const char *
 	return EXIT_DONE;
 }
 
-/* --report and --force */
+/* Implements `restore --report` and `--force`: waits until the host has caught up. */
 static enum exit_status await_recovery(const struct invocation *call)
 {
 	_cleanup_json_ json_t *result = NULL;
@@ -451,7 +451,7 @@ static enum exit_status run_restore(const struct invocation *call)
 			"enforcing meanwhile");
 		return EXIT_FAILED;
 	}
-	/* Parts of the present state stay, so the formats must agree. */
+	/* A restore keeps parts of the present state, so that must have this release's format. */
 	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
 	r = state_format_check(state_path(call->instance, NULL, state));
 	log_set_level(LOG_INFO);

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* cluster init, invite, revoke, forget, rotate: the commands for the CA's host. */
+/* cluster init, invite, revoke, forget, rotate: the commands for the CA's host.
+ *
+ * The trust bundle is the signed list of CA keys and revocations that every host keeps. A forgotten
+ * host is revoked and also removed from all lists, which frees its name. */
 #include <errno.h>
 #include <limits.h>
 #include <sodium.h>
@@ -132,8 +135,8 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 
 /* ---- invite ---------------------------------------------------------------------------------- */
 
-/* Adds the live hosts that dfwsyncd knows as seeds. This host may be down when the new host looks
- * for the cluster. */
+/* Adds the addresses of all live hosts to the invitation, since this host may be down when the new
+ * one joins. */
 static void add_living(const struct authority *authority, struct invitation *invitation)
 {
 	dict_for_each (host, &authority->known)
@@ -335,7 +338,8 @@ static void succeed_writer(const struct invocation *call)
 			"that host wrote the policy: run `cluster takeover` on an operator's host");
 }
 
-/* Names the API tokens that a revoked host has added. They are void, since it may be stolen. */
+/* Prints the API tokens that were added on a revoked host. They are no longer valid, since that
+ * host may be compromised. */
 static void name_void_tokens(const struct invocation *call)
 {
 	_cleanup_arena_ struct arena arena = {};

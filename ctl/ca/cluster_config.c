@@ -55,7 +55,7 @@ const char *check_replicas(const char *value)
 	return "is not 0, 1 or 2";
 }
 
-/* Returns the policy store (local or etcd) that --store names, or else that of the invitation. */
+/* Returns the store setting ("local" or "etcd=URL") from --store, or else from the invitation. */
 static const char *own_store(const struct invocation *call, const struct invitation *invitation)
 {
 	const char *value = given_value(call, "--store");

@@ -6,9 +6,12 @@
 #include "ctl/cli/command.h"
 #include "sync/secure/invitation.h"
 
-/* cluster.json: this host's name and address, and its seeds. See struct cluster_settings. */
+/* Checks and writes cluster.json (struct cluster_settings). It has this host's name and address,
+ * its seeds (the addresses through which it finds the cluster), and the store setting: "local", or
+ * the URLs of the etcd that elects the policy's writer. */
 
-/* "10.0.0.1" or "10.0.0.1:7472"; see sync/secure/address.h. */
+/* These validate a command-line value, and return NULL or an error text. An address is "10.0.0.1"
+ * or "10.0.0.1:7472". */
 const char *check_cluster_address(const char *value);
 const char *check_host_name(const char *value);
 const char *check_replicas(const char *value);
@@ -27,8 +30,8 @@ enum exit_status cluster_config_seeds(const struct invocation *call, struct invi
 /* Adds a seed address to the invitation, unless it is a duplicate or does not fit. */
 void cluster_config_add_seed(struct invitation *invitation, const char *address);
 
-/* Whether dfwd's lockout check refuses the change; if so, prints the reason. With --force, or while
- * dfwd does not run, nothing is refused. */
+/* Asks dfwd whether the change could cut off access to a host, and prints the reason if so. Returns
+ * false with --force, or if dfwd is not running. */
 bool membership_risks_lockout(const struct invocation *call,
 			      const struct membership_change *change);
 

@@ -6,8 +6,10 @@
 #include "ctl/cli/command.h"
 #include "sync/secure/identity.h"
 
-/* The folder cluster/ of an instance, which makes this host a member; dfwsyncd looks at it once a
- * second. */
+/* Manages an instance's folder cluster/, whose key, certificate and settings make this host a
+ * cluster member. dfwsyncd checks it for changes once a second.
+ *
+ * The trust bundle is the signed list of CA keys and revocations that every host keeps. */
 
 /* Writes "/var/lib/dfw/INSTANCE/cluster" to `path`, which has PATH_MAX bytes. */
 const char *cluster_folder(const char *instance, char *path);

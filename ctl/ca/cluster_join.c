@@ -25,8 +25,8 @@
 
 /* ---- request --------------------------------------------------------------------------------- */
 
-/* Gets the key for a certificate request. A pending key is reused, since its request may be
- * lost. */
+/* Gets the key for a certificate request. The key of an earlier, unanswered request is reused, so
+ * that either request can be used. */
 static int next_secret(const char *directory, struct secret_key *secret)
 {
 	int r = identity_next_secret(directory, secret);
@@ -196,8 +196,9 @@ static int find_confirmed_vports(const char *instance, struct string_set *names)
 	return cursor.query.error;
 }
 
-/* The cluster's policy and blocks are unknown until the host has joined, so they cannot be checked
- * for a lockout. Each confirmed vport of the host begins a commit-confirm instead. */
+/* The cluster's policy could lock the operator out of this host, and cannot be checked before the
+ * host has joined. So each vport that filters the host's own traffic begins a commit-confirm: it
+ * falls back to monitor mode unless the operator confirms it in time. */
 static enum exit_status begin_commit_confirms(const struct invocation *call)
 {
 	_cleanup_dict_ struct string_set confirmed = {};

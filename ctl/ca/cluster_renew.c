@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command `cluster renew`: renews the certificates of live hosts, and expires old certificates
- * and unused invitations. See "Identity" in docs/sync-design.md. */
+ * and unused invitations. See "Identity" in docs/sync-design.md.
+ *
+ * The trust bundle is the signed list of CA keys and revocations that every host keeps. */
 #include <stdio.h>
 #include <time.h>
 
@@ -11,14 +13,17 @@
 #include "results.h"
 
 #define RENEW_AFTER (30LL * DAY_S)
-#define MISSED_RUNS 168 /* a week of hourly runs */
+/* a host's certificate can expire only after it was down for this many hourly runs: a week */
+#define MISSED_RUNS 168
 
 struct renewal {
 	struct authority *authority;
 	uint64_t now;
 	bool may_expire; /* this host reaches most members, so it can tell which are down */
 	uint64_t limit;	 /* upper limit for the trust bundle's time, by which certificates expire */
-	bool revoked;	 /* a revocation is new, or the cluster log is not sealed for it yet */
+	/* the trust bundle must be signed again: a revocation is new, or the point at which it cuts
+	 * off the cluster log is not recorded yet */
+	bool revoked;
 	struct arena *arena;
 	struct renewal_result result;
 };

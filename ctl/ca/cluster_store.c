@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* cluster store: shows or changes how the policy's writer is chosen. */
+/* The command `cluster store`: shows or changes how the host that writes the policy is chosen, by
+ * hand or through etcd. */
 #include <limits.h>
 #include <stdio.h>
 
@@ -16,7 +17,8 @@ static enum exit_status change_store(const struct invocation *call, struct arena
 	char directory[PATH_MAX];
 	enum exit_status status;
 
-	store_parse(given_argument(call), arena, &settings->store); /* check_store() has passed */
+	/* cannot fail: the command-line parser has validated the value */
+	store_parse(given_argument(call), arena, &settings->store);
 	status =
 		store_files_copy(call, &settings->store, cluster_folder(call->instance, directory));
 	if (status != EXIT_DONE)

@@ -2,14 +2,14 @@
 #ifndef DFWCTL_FOUNDING_H
 #define DFWCTL_FOUNDING_H
 
-/* `cluster init` signs the records of the first host into the new cluster's log. The functions
- * print their errors. */
+/* `cluster init` imports the first host's policy, group members and API tokens into the new
+ * cluster's signed log. The functions print their errors. */
 
 #include "api/ops/changes.h"
 #include "ctl/cli/command.h"
 
 struct founding_records {
-	json_t *policy;		    /* the active texts; NULL: there are none */
+	json_t *policy;		    /* the source files of the active policy, or NULL */
 	struct state_change change; /* a change that adds all group members and tokens */
 };
 

@@ -20,7 +20,7 @@
 #include "restore_merge.h"
 #include "sync/secure/identity.h"
 
-#define STARTS_AHEAD 1000 /* the host may have started this often since the backup */
+#define STARTS_AHEAD 1000 /* assumed upper bound on dfwsyncd's starts since the backup */
 
 struct host_state {
 	const char *folder;
@@ -32,7 +32,7 @@ struct host_state {
 struct merge {
 	struct arena arena;
 	struct host_state present, restored;
-	bool same_member; /* both states are of one member of one cluster */
+	bool same_member; /* both states belong to the same host of the same cluster */
 	bool continues;	  /* the present state is intact, of the same host, and newer */
 	bool kernel_enforces;
 	uint32_t kernel_generation;
@@ -259,7 +259,8 @@ static void add_to_report(struct merge *merge, const char *sentence)
 	*list_push(&merge->arena, &merge->report) = sentence;
 }
 
-/* Without a guard that was set after the backup, devices that have no vport would be unfiltered. */
+/* Keeps the present guards, which block devices that have no vport. Losing one that was set after
+ * the backup would leave such devices unfiltered. */
 static void keep_guards(struct merge *merge)
 {
 	_cleanup_json_ json_t *guards = NULL;
@@ -283,8 +284,9 @@ static void merge_policies(struct merge *merge)
 	}
 }
 
-/* Merges the API tokens so that revoked ones stay revoked, which is impossible only on a new disk.
- * A cluster member's tokens are in the cluster log instead. */
+/* Keeps the present API tokens, so that revoked ones stay revoked. If they are damaged, the
+ * backup's are dropped too, except in a cluster, whose log has the revocations. On a new disk the
+ * backup's tokens stay. */
 static void merge_tokens(struct merge *merge)
 {
 	const struct host_state *present = &merge->present;
@@ -410,8 +412,9 @@ static bool keeps_all_verdicts(struct merge *merge)
 					      active_policy(&merge->arena, &merge->restored));
 }
 
-/* dfwd is stopped, so its lockout check cannot judge the change. A restore is therefore refused if
- * the host's own vport would enforce anything but what it enforces now. */
+/* dfwd is stopped, so it cannot check whether the restore would lock the operator out. Refuses the
+ * restore if a vport that filters the host's own traffic could enforce anything but what it
+ * enforces now. */
 static int check_lockout(struct merge *merge)
 {
 	_cleanup_cursor_ struct vport_cursor cursor = store_own_vports(merge->restored.db);

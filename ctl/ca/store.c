@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Parses and checks the choice of a cluster's policy store: local or etcd. */
+/* Parses and checks a cluster's store setting, which says whether etcd elects the host that writes
+ * the policy. Also copies the credentials for etcd. */
 #include <ctype.h>
 #include <errno.h>
 #include <limits.h>
@@ -23,7 +24,7 @@ static bool port_valid(const char *text)
 	       strtoul(text, NULL, 10) > 0 && strtoul(text, NULL, 10) <= 65535;
 }
 
-/* HOST, HOST:PORT, [V6] or [V6]:PORT */
+/* Whether the text is HOST, HOST:PORT, [IPV6] or [IPV6]:PORT. */
 static bool authority_valid(const char *text)
 {
 	const char *end = *text == '[' ? strchr(text, ']') : text + strcspn(text, ":");
@@ -103,7 +104,7 @@ const char *check_store(const char *value)
 
 static const struct store_file {
 	const char *option;
-	const char *name; /* in the cluster folder */
+	const char *name; /* name of the file's copy in the cluster folder */
 } store_files[] = {
 	{"--etcd-ca", "etcd-ca.pem"},
 	{"--etcd-cert", "etcd-cert.pem"},
@@ -172,7 +173,7 @@ enum exit_status store_check(const struct invocation *call, const struct string_
 }
 
 struct content {
-	char *bytes; /* NULL: not given */
+	char *bytes; /* the file's content; NULL if its option was not given */
 	size_t nr;
 };
 

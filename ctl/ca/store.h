@@ -5,7 +5,8 @@
 #include "api/model/cluster_settings.h"
 #include "ctl/cli/command.h"
 
-/* Parses and saves a cluster's store setting: "local", or "etcd=URL[,URL]...". */
+/* Parses and saves a cluster's store setting, which says how the host that writes the policy is
+ * chosen: by hand ("local"), or by election ("etcd=URL[,URL]..."). */
 
 /* The options that accompany --store; see store_files_copy(). */
 #define STORE_OPTIONS                                                                      \

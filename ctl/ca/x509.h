@@ -11,9 +11,9 @@
 #define X509_ADVICE "no certificates were made: that needs the package openssl, version 3"
 
 struct x509_order {
-	const char *subject;   /* "/O=dfw/CN=name" */
+	const char *subject;   /* such as "/O=dfw/CN=name" */
 	const char *days;      /* the period of validity */
-	const char *extension; /* "subjectAltName=IP:192.0.2.1" */
+	const char *extension; /* such as "subjectAltName=IP:192.0.2.1" */
 	const char *usage;     /* a second extension, or NULL */
 };
 

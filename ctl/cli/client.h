@@ -26,12 +26,14 @@ enum exit_status call_command(const struct invocation *call, json_t **result);
 typedef enum exit_status result_printer(const struct invocation *call, const json_t *result);
 enum exit_status run_operation(const struct invocation *call, json_t *arguments,
 			       result_printer *print);
-/* The two halves of call_operation(), for a command that calls ctl_call() itself. */
+/* For a command that calls ctl_call() itself: these build the context before the call, and
+ * afterwards extract the result or print the errors, as call_operation() does. */
 struct dfw_context context_of(const struct invocation *call);
 enum exit_status take_call_reply(const struct invocation *call, const json_t *reply,
 				 json_t **result);
 
-/* Like given_arguments(), into the operation's record. Prints any error. */
+/* Like given_arguments(), but fills the operation's argument struct instead of JSON. Prints any
+ * error. */
 #define command_arguments(name, call, arena, arguments) \
 	given_record(call, &operation_##name, arena, (arguments_of_##name *){arguments})
 enum exit_status given_record(const struct invocation *call, const struct operation *row,

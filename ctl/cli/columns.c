@@ -111,7 +111,7 @@ static bool column_is_shown(const struct json_column *column, const struct rows 
 	return strcmp(column->header, "HOST") != 0 || rows->hosts;
 }
 
-/* Makes the table when its first row is known, which may be NULL. */
+/* Creates the table. The first row, which may be NULL, decides whether it has a HOST column. */
 static void rows_begin(struct rows *rows, const json_t *first)
 {
 	size_t nr = 0;

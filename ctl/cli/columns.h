@@ -24,8 +24,8 @@ struct json_column {
 #define LEFT_COLUMN(header, key, cell)	{header, key, cell, false}
 #define RIGHT_COLUMN(header, key, cell) {header, key, cell, true}
 
-/* Rows that are printed as they come, as a table or with -j as an array. Zero all but the first two
- * members. */
+/* Prints rows as they arrive: as a table, or with -j as a JSON array. Set `call` and `columns`, and
+ * zero the rest. */
 struct rows {
 	const struct invocation *call;
 	const struct json_column *columns;
@@ -36,8 +36,8 @@ struct rows {
 	bool failed; /* a row could not be printed as JSON */
 };
 
-/* Prints a row of the struct rows `rows`. Returns 1 if the output has failed, as dfw_context's
- * `each` does. */
+/* Prints one row; `rows` is a struct rows. Returns 1 if the output has failed, so that it can serve
+ * as the callback `each` of a dfw_context. */
 int print_row_of(json_t *row, void *rows);
 /* Prints the rest, and frees the table. */
 enum exit_status rows_end(struct rows *rows);
@@ -48,7 +48,8 @@ enum exit_status print_rows_of(const struct invocation *call, const struct json_
 /* Prints a list of records as a table, with each field that is declared with a `.column`. */
 enum exit_status print_columns(const struct invocation *call, const json_t *result);
 
-/* Like table_new(), for `columns` that begin with HOST. That one is left out unless `hosts`. */
+/* Like table_new(), for `columns` that begin with HOST. The HOST column is shown only if `hosts` is
+ * true. */
 struct table *host_table_new(const struct invocation *call, const struct column *columns, size_t nr,
 			     bool hosts);
 

@@ -42,21 +42,21 @@ enum completion {
 typedef const char *value_check(const char *value);
 
 struct option_spec {
-	const char *name;     /* "--dev" */
+	const char *name;     /* such as "--dev" */
 	const char *argument; /* the value's placeholder, such as "IF"; NULL for a flag */
 	const char *help;
 	value_check *check;
 	enum completion completion;
-	char letter; /* 'i' for -i */
-	/* The operation's argument, if it has another name: see given_arguments(). */
+	char letter; /* the short form, such as 'i' for -i; 0: none */
+	/* The API argument that this option sets, if its name differs from the option's. */
 	const char *key;
 	/* If set, the option's value is optional, and this is its default. The next word is taken
 	 * as the value only if it passes the check. */
 	const char *open;
 	bool repeats;
 	bool required;
-	const char *unless; /* another option that makes a required one needless */
-	bool rare;	    /* in the man page only */
+	const char *unless; /* the option is not required if this other option is given */
+	bool rare;	    /* listed only in the man page, not in --help */
 };
 
 /* A positional argument. */
@@ -65,7 +65,7 @@ struct argument_spec {
 	const char *help;
 	value_check *check;
 	enum completion completion;
-	const char *key; /* the operation's argument; NULL: its first one */
+	const char *key; /* the API argument that it sets; NULL: the operation's first */
 	bool optional;
 	bool repeats;
 };
@@ -91,23 +91,27 @@ enum if_open {
 #define print_record(name, ...) print_json(record_encode(name, (&(struct name){__VA_ARGS__})))
 
 struct command {
-	const char *name; /* "vport add" */
+	const char *name; /* such as "vport add" */
 	struct argument_spec argument;
-	struct argument_spec more; /* further arguments; name NULL: none */
+	/* positional arguments after the first; its name is NULL if there are none */
+	struct argument_spec more;
 	const struct option_spec *options;
 	size_t nr_options;
-	const char *help;    /* one line; NULL: that of the operation */
+	const char *help;    /* a one-line description; NULL: use that of `operation` */
 	const char *details; /* for the man page; a newline separates paragraphs */
 	/* the API operation, whose result is the output of -j */
 	const char *operation;
-	/* without an operation: see COMMAND_RESULT_DECLARE() */
+	/* describes the output of -j if there is no `operation`; see COMMAND_RESULT_DECLARE() */
 	struct signature (*signature)(void);
 	enum if_open if_open;
 	bool anywhere; /* it works with --server, although it has no `operation` */
-	bool audited;  /* it changes files or hands out secrets without a daemon */
-	/* NULL for `help`, and if `print` is set */
+	/* dfwctl writes the audit log entry itself, since the command changes files or hands out
+	 * secrets without a daemon */
+	bool audited;
+	/* Implements the command. NULL if `print` is set, and for the command `help`. */
 	enum exit_status (*run)(const struct invocation *call);
-	/* Instead of `run`: prints as text the operation's result for given_arguments(). */
+	/* Alternative to `run`: dfwctl calls `operation` with the command line's arguments, and
+	 * this function prints the result as text. */
 	enum exit_status (*print)(const struct invocation *call, const json_t *result);
 };
 
@@ -141,7 +145,7 @@ struct invocation {
 	enum exit_status (*parse)(int argc, char **argv, struct invocation *call);
 };
 
-/* Reports errors on stderr. */
+/* Parses and validates argv into *call. Reports errors on stderr. */
 enum exit_status parse_command_line(int argc, char **argv, struct invocation *call);
 void invocation_free(struct invocation *call);
 

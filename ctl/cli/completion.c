@@ -176,7 +176,8 @@ static void print_value_case(const struct option_spec *spec)
 	offer_completions(spec->completion);
 }
 
-/* Follows parse.c: "--name VALUE", "--name=VALUE", "-nVALUE", and "-sn VALUE" with a switch -s. */
+/* Prints the shell function that recognises options. It accepts the same forms as dfwctl: "--name
+ * VALUE", "--name=VALUE", "-nVALUE", and "-sn VALUE" with a flag -s. */
 static void print_option_function(void)
 {
 	printf("# Sets `option` if it takes a value, and `glued` to a value that "
@@ -203,7 +204,8 @@ static void print_option_function(void)
 	       "\n");
 }
 
-/* An option's value may be optional in one command and required in another. */
+/* Prints the shell function that tells whether an option's value is optional, which can differ
+ * between commands. */
 static void print_open_function(void)
 {
 	printf("# Whether the value of `option` may be left out.\n"

@@ -11,7 +11,7 @@
 
 /* All error messages so far, one per line. -j prints them if there is no other output. */
 static char *messages;
-static json_t *coded; /* the code and arguments of the latest failed reply */
+static json_t *coded; /* the error code of the latest failed reply, with its parameters */
 static bool quiet;
 
 void remember_error(const char *text)

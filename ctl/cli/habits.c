@@ -16,7 +16,7 @@ static const struct {
 	{"log", "history"}, {"test", "check"}, {"validate", "check"}, {"revert", "rollback"},
 };
 
-/* A whole command under another name. */
+/* Aliases for whole commands. */
 static const struct {
 	const char *typed;
 	const char *command;

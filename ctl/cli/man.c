@@ -34,14 +34,14 @@ static void begin_line(const char *text)
 		fputs("\\&", stdout);
 }
 
-/* Text for roff, within a line. */
+/* Prints text escaped for roff, without a line break. */
 static void print_man_text(const char *text)
 {
 	for (; *text; text++)
 		print_character(*text);
 }
 
-/* Text for roff, on lines of its own. */
+/* Prints text escaped for roff, wrapped onto lines of its own. */
 static void print_man_line(const char *text)
 {
 	size_t width = 0;
@@ -59,7 +59,7 @@ static void print_man_line(const char *text)
 	putchar('\n');
 }
 
-/* An entry of a list: the `tag` in the font of the request `font`, and its text. */
+/* Prints a tagged paragraph (.TP). `font` is the macro for the tag, such as ".B". */
 static void print_tagged(const char *font, const char *tag, const char *text)
 {
 	printf(".TP\n%s ", font);
@@ -95,7 +95,8 @@ static void print_option(const struct option_spec *spec)
 	putchar('\n');
 }
 
-/* Returns the operation that describes the command's JSON output. Its result may be unset. */
+/* Returns the command's operation, or a stand-in if it has none. Its `signature` describes the JSON
+ * output, and may be NULL. */
 static struct operation command_row(const struct command *command)
 {
 	const struct operation *row = operation_find(command->operation);
@@ -127,7 +128,8 @@ enum exit_status print_schema(void)
 /* The records that one command's section has described, so that none is described twice. */
 struct described {
 	struct arena arena;
-	struct hash_table paths; /* by the address of a record's rows */
+	/* maps a record's field table to the JSON path where it was described */
+	struct hash_table paths;
 };
 
 /* Returns the type within lists, maps and optional values, and extends *path to it. */

@@ -18,7 +18,7 @@ const char *quantity_text(uint64_t value, char *text)
 		snprintf(text, QUANTITY_TEXT_LEN, "%" PRIu64, value);
 		return text;
 	}
-	/* 999.95 would be written as 1000.0. */
+	/* Switch to the next unit at 999.95, which would be rounded to 1000.0. */
 	for (scaled /= 1000; scaled >= 999.95 && unit + 1 < sizeof(units) - 1; unit++)
 		scaled /= 1000;
 	snprintf(text, QUANTITY_TEXT_LEN, "%.1f%c", scaled, units[unit]);
@@ -30,7 +30,8 @@ const char *plural(int64_t number)
 	return number == 1 ? "" : "s";
 }
 
-/* A write error is not a lack of memory: flush_output() reports it, with its cause. */
+/* Returns the exit status after JSON could not be printed. A write error is reported when dfwctl
+ * exits; any other failure is a lack of memory. */
 static enum exit_status unprinted(void)
 {
 	if (ferror(stdout))

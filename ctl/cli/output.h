@@ -16,10 +16,10 @@
 
 #define QUANTITY_TEXT_LEN 16
 
-/* "98304", "1.2M". Both return `text`. */
+/* Formats a number, abbreviated from 100,000 on: "98304", "1.2M". Returns `text`. */
 const char *quantity_text(uint64_t value, char *text);
 
-/* "" for one, "s" for others. */
+/* Returns the plural suffix: "" for 1, otherwise "s". */
 const char *plural(int64_t number);
 
 /* Prints indented JSON on stdout, and takes its reference. NULL is reported as out of memory. */

@@ -177,7 +177,7 @@ static enum exit_status take_option(struct argv_parser *parser, const struct opt
 	return EXIT_DONE;
 }
 
-/* "--name", "--name=value" */
+/* Parses a long option: "--name" or "--name=value". */
 static enum exit_status take_long(struct argv_parser *parser, const char *word)
 {
 	const char *equals = strchr(word, '=');
@@ -191,7 +191,7 @@ static enum exit_status take_long(struct argv_parser *parser, const char *word)
 	return take_option(parser, spec, equals ? equals + 1 : NULL);
 }
 
-/* "-j", "-iNAME", "-i NAME", "-ji NAME" */
+/* Parses short options: "-j", "-iNAME", "-i NAME" or "-ji NAME". */
 static enum exit_status take_short(struct argv_parser *parser, const char *word)
 {
 	for (const char *letter = word + 1; *letter; letter++) {
@@ -330,7 +330,7 @@ static bool want_color(const struct invocation *call)
 	       !(term && strcmp(term, "dumb") == 0);
 }
 
-/* Options that ask for something else than a command. */
+/* Whether an option such as --help makes a command unnecessary. */
 static bool wants_no_command(const struct invocation *call)
 {
 	return given(call, "--help") || given(call, "--version") || given(call, "--man") ||
@@ -352,7 +352,7 @@ enum exit_status parse_command_line(int argc, char **argv, struct invocation *ca
 	size_t max_options = 0;
 	enum exit_status status;
 
-	/* A cluster of short options holds several in one word. */
+	/* Allow for one option per character, since short options can be combined, as in -jn. */
 	for (int i = 1; i < argc; i++)
 		max_options += strlen(argv[i]);
 	*call = (struct invocation){

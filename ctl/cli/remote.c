@@ -33,7 +33,7 @@ struct remote_answer {
 	const struct dfw_context *context;
 	json_t *last_line; /* the last line of a stream, or the only one of an error */
 	json_t *reply;
-	bool enough; /* `each` has ended the call */
+	bool enough; /* the callback `each` wants no more elements */
 	bool done;   /* the HTTP call has ended */
 };
 
@@ -74,7 +74,7 @@ static json_t *located_error_text(const json_t *error)
 			    json_number(error, "column"), json_text_or(error, "text", ""));
 }
 
-/* Turns a problem of RFC 9457 back into a reply. */
+/* Converts an HTTP error response (RFC 9457 problem details) to a reply as from dfw_call(). */
 static json_t *reply_of_problem(long http, const json_t *problem)
 {
 	const json_t *places = json_object_get(problem, "errors"), *place;

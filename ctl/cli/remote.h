@@ -2,7 +2,7 @@
 #ifndef DFWCTL_REMOTE_H
 #define DFWCTL_REMOTE_H
 
-/* dfwctl --server: the operations run at a dfw-api. */
+/* dfwctl --server: runs operations remotely, through the HTTPS server dfw-api. */
 
 #include "command.h"
 
@@ -12,7 +12,7 @@ enum exit_status remote_begin(const struct invocation *call);
 void remote_end(void);
 bool remote_in_use(void);
 
-/* Like dfw_call(), at that server if there is one. */
+/* Like dfw_call(), but goes through the remote server if remote_begin() has selected one. */
 enum dfw_status ctl_call(const struct dfw_context *context, const char *name, json_t *arguments,
 			 json_t **reply);
 

@@ -35,7 +35,8 @@ struct table;
  * functions accept. */
 struct table *table_new(const struct column *columns, size_t nr, bool color);
 
-/* Adds the next cell, after hide_controls(). A row ends with its last column. */
+/* Adds the next cell, with its control characters made harmless. A row ends with its last
+ * column. */
 void table_cell(struct table *table, enum color color, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
@@ -43,7 +44,7 @@ void table_cell(struct table *table, enum color color, const char *format, ...)
 #define table_line(table, label, ...) \
 	(table_cell(table, COLOR_NONE, "%s", label), table_cell(table, __VA_ARGS__))
 
-/* Prints the remaining rows. Prints an error if a cell was lost. */
+/* Prints the remaining rows. Fails with an error message if memory ran out for any cell. */
 enum exit_status finish_table(struct table *table);
 
 void table_free(struct table *table);

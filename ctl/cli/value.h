@@ -2,7 +2,8 @@
 #ifndef DFWCTL_VALUE_H
 #define DFWCTL_VALUE_H
 
-/* Checks of command line values; see value_check in command.h. */
+/* Validates command-line values. Each check_*() returns NULL for a valid value, or else an error
+ * text. The comments say what is accepted. */
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -27,7 +28,7 @@ const char *check_network_change(const char *value);
 const char *check_vlan_change(const char *value);
 bool is_change(const char *value);
 const char *check_profile(const char *value);
-const char *check_text(const char *value);  /* a short text of a vport; "" is none */
+const char *check_text(const char *value);  /* up to 63 bytes of text, or "" */
 const char *check_share(const char *value); /* "" clears the setting */
 const char *check_mode(const char *value);  /* "" selects the profile's mode */
 const char *check_type(const char *value);

@@ -34,7 +34,7 @@ static void write_capture_head(FILE *file)
 	const struct {
 		uint32_t magic;
 		uint16_t version[2];
-		int64_t bytes; /* -1: unknown */
+		int64_t bytes; /* length of the section; -1: unknown */
 	} section = {BYTE_ORDER_MAGIC, {1, 0}, -1};
 	const struct {
 		uint16_t link_type, reserved;
@@ -45,7 +45,7 @@ static void write_capture_head(FILE *file)
 	write_block(file, INTERFACE, &interface, sizeof(interface));
 }
 
-/* The frame is followed by its comment, and by the option 0, which ends the options. */
+/* Writes an Enhanced Packet Block: the frame, a comment option, and the end-of-options marker. */
 static void write_packet(FILE *file, const struct logged_drop *drop)
 {
 	const uint64_t time = (uint64_t)time_parse_us(drop->head.time);

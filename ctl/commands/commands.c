@@ -2,7 +2,8 @@
 /* The table of dfwctl's commands: see command.h. */
 #include "ctl/cli/options.h"
 
-/* All commands, in the order of the help. NAME_command stands beside its code. */
+/* All commands, in the order of the help. Each NAME_command is defined in the file that implements
+ * it. */
 #define COMMANDS(X)         \
 	X(status)           \
 	X(doctor)           \
@@ -97,7 +98,7 @@
 #define DECLARE(name) extern const struct command name##_command;
 COMMANDS(DECLARE)
 
-/* Each command that asks all hosts must be in COMMANDS. */
+/* Check at compile time that each cluster-wide operation in list.h has a command in COMMANDS. */
 #define CLUSTER(process, name, role) _Static_assert(sizeof(name##_command), "see COMMANDS");
 #define CALLER(name)
 #define DFWD(name)

@@ -68,7 +68,7 @@ static enum exit_status print_drops(const struct invocation *call,
 	return finish_table(table);
 }
 
-#define MAX_ADVICES 5 /* per reason */
+#define MAX_ADVICES 5 /* maximum number of advice lines for one drop reason */
 
 /* If the reason has occurred, prints its meaning, and its drops' advice without repeats. */
 static void explain_reason(const struct logged_drop_list *drops, const struct reason_text *reason)

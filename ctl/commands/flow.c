@@ -26,7 +26,7 @@ static const struct column rate_columns[] = {
 struct flow_printer {
 	const struct invocation *call;
 	bool with_rates, with_host;
-	struct table *table; /* made for the first flow */
+	struct table *table; /* created when the first flow arrives */
 	size_t nr;	     /* flows so far */
 	bool failed;
 };
@@ -101,7 +101,7 @@ static struct table *new_flow_table(const struct flow_printer *printer)
 	return table_new(rate_columns + 1, ARRAY_SIZE(rate_columns) - 1, color);
 }
 
-/* Implements the context's `each`. Returns 1 if the output has failed. */
+/* The callback that prints each streamed flow. Returns 1 if the output has failed. */
 static int print_flow(json_t *json, void *data)
 {
 	_cleanup_arena_ struct arena scratch = {};

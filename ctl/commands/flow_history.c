@@ -9,7 +9,8 @@
 #include "ctl/cli/options.h"
 #include "policy.h"
 
-/* A host name is only a resolver's claim, so its address is shown beside it. */
+/* Adds the cell for a source or destination. A host name comes from a DNS answer, which may be
+ * false, so its address is shown beside it. */
 static void add_end_cell(struct table *table, const struct traffic_end *end, const char *address)
 {
 	const enum color color = end->inside ? COLOR_BOLD : COLOR_NONE;

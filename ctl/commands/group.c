@@ -29,7 +29,7 @@ static void left_cell(struct table *table, struct optional_i64 left_s)
 		duration_cell(table, -1);
 }
 
-/* `network` may be NULL. */
+/* Adds a cell with an address, followed by its network unless that is NULL. */
 static void address_cell(struct table *table, const char *indent, const char *address,
 			 const char *network)
 {
@@ -39,7 +39,7 @@ static void address_cell(struct table *table, const char *indent, const char *ad
 		table_cell(table, COLOR_NONE, "%s%s", indent, address);
 }
 
-/* Says why an address belongs to a member. */
+/* Adds the cell that says where an address comes from: a nested group, a DNS answer or a vport. */
 static void origin_cell(struct table *table, const struct group_address *row)
 {
 	const char *vport = row->owner.vport;
@@ -203,8 +203,9 @@ static enum exit_status print_members_changed(const struct invocation *call,
 }
 RESULT_PRINTER(group_add, print_members_changed);
 
-/* Returns the name under which dfwd keeps the members. All networks of an address space share them,
- * and each host-local network is an address space of its own. */
+/* Returns the name under which dfwd stores the members: the group's name, and with --network the
+ * address space too. That is "acme" for the network "acme/db", but the full name for a host-local
+ * network. */
 static const char *members_name(const struct invocation *call, struct arena *arena)
 {
 	const char *space = given_value(call, "--network");
@@ -280,7 +281,8 @@ static size_t change_lines(const struct invocation *call, char *text, unsigned i
 	return (size_t)(line - text);
 }
 
-/* Lines that arrive while dfwd works wait in the pipe, and form the next change. */
+/* Implements --follow: applies addresses from stdin as they arrive. Lines that arrive while dfwd is
+ * busy are batched into the next change. */
 static enum exit_status follow_input(const struct invocation *call)
 {
 	static char text[1 << 16];

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfwctl import: translates another firewall's rules by the readers in import/. */
+/* dfwctl import: translates another firewall's rules by the readers in import/.
+ *
+ * A diagnostic reports a rule that could not be translated exactly. Its rank is its severity. */
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>
@@ -14,9 +16,10 @@
 #include "policy/policy.h"
 #include "util.h"
 
-#define MAX_PRINTED 12	/* diagnostics of each severity on stderr */
-#define MAX_IN_HEAD 100 /* diagnostics of each severity in the policy's header */
-#define FEW_PLACES  3	/* times that the same diagnostic is written in full */
+#define MAX_PRINTED 12	/* maximum number of diagnostics of each severity on stderr */
+#define MAX_IN_HEAD 100 /* the same limit for the policy's header comment */
+/* a diagnostic with up to this many locations is repeated in full for each */
+#define FEW_PLACES 3
 
 static const struct import_format {
 	const char *name;
@@ -215,7 +218,7 @@ static struct diagnostic_list diagnostics_of(struct firewall *firewall, enum ran
 	return list;
 }
 
-/* Returns a diagnostic that the command line has not accepted, or NULL. */
+/* Returns a severe diagnostic whose rank was not allowed with --accept, or NULL. */
 static const struct diagnostic *unaccepted(const struct invocation *call,
 					   const struct firewall *firewall)
 {

@@ -79,7 +79,8 @@ static void peer_cells(struct table *table, const struct replica_lag *peer)
 	table_cell(table, color, "%s", readiness);
 }
 
-/* `peer` is NULL if no other host has the vport's flows. */
+/* Adds the row for a vport and one host that replicates its flows. `peer` is NULL if there is no
+ * such host. */
 static void vport_row(struct table *table, const struct vport_replication *vport,
 		      const struct replica_lag *peer)
 {

@@ -28,7 +28,8 @@ static void print_notes(const struct string_list *notes)
 		fprintf(stderr, "note: %s\n", *note);
 }
 
-/* Prints a result for -j, and takes its reference. Its notes have gone to stderr. */
+/* Prints a result for -j, and takes its reference. The warnings in "notes" are omitted, since they
+ * were printed on stderr. */
 static enum exit_status print_without_notes(json_t *result)
 {
 	json_object_del(result, "notes");
@@ -209,7 +210,7 @@ static enum exit_status read_given_policy(const struct invocation *call, struct 
 	return decode_result(&type_policy_bundle, bundle, arena, &arguments->bundle);
 }
 
-/* Prints the notes of a check on stderr. `notes` may be NULL. */
+/* Prints the warnings of a policy check on stderr, with file and line. `notes` may be NULL. */
 static void print_located_notes(const struct policy_message_list *notes)
 {
 	if (!notes)
@@ -302,7 +303,7 @@ static enum exit_status run_stage_discard(const struct invocation *call)
 
 /* ---- show, history, rollback, suggest -------------------------------------------------------- */
 
-/* Names the files of a policy whose text is printed as one. */
+/* If the policy consists of several files, prints their names as comment lines. */
 static void print_source_files(const struct bundle_file_list *files)
 {
 	size_t nr_own = 0;

@@ -2,7 +2,10 @@
 #ifndef DFWCTL_POLICY_H
 #define DFWCTL_POLICY_H
 
-/* The parts that the commands which change the policy share. */
+/* Helpers and options that the policy commands share.
+ *
+ * A bundle is a JSON object with the source files of a policy. Each policy that is applied gets a
+ * number, its generation. */
 
 #include "api/ops/cluster_records.h"
 #include "api/ops/policy_records.h"
@@ -33,8 +36,9 @@
 	 .help = "change nothing; say which packets and active flows would be decided " \
 		 "differently"}
 
-/* Runs the command's operation, which makes a generation, and prints its result. It gets the given
- * arguments, and the members of `more`, which may be NULL. */
+/* Runs the command's operation, which creates a policy generation, and prints its result. The
+ * operation gets the command line's arguments, plus those in the JSON object `more`, which may be
+ * NULL. */
 enum exit_status change_policy(const struct invocation *call, json_t *more);
 
 /* Adds lines about an unconfirmed, rolled back or staged policy to a table of two columns. */
@@ -49,10 +53,12 @@ enum exit_status print_policy_diff(const struct invocation *call,
 enum exit_status diff_policies(const struct invocation *call, const char *before, const char *after,
 			       bool file);
 
-/* Prints the errors of a policy on stderr, and with `json` as `policy check -j` does, too. */
+/* Prints the errors of a policy on stderr. If `json` is set, also prints them on stdout as `policy
+ * check -j` does. */
 void print_policy_errors(const struct policy_errors *errors, bool json);
-/* Reads and checks `file` ("-": the standard input) with its includes. Files that the bundle
- * `known` has come from there. Returns EXIT_INPUT after print_policy_errors(). */
+/* Reads and checks `file` ("-": the standard input) with its includes. A file that is in the bundle
+ * `known` is taken from there instead of the disk. For an invalid policy, prints the errors and
+ * returns EXIT_INPUT. */
 enum exit_status bundle_read(const char *file, const json_t *known, bool json, json_t **bundle);
 /* Reads a file without includes, and does not parse it. Returns NULL if the file may have includes
  * or cannot be read: use bundle_read() then. */
@@ -61,7 +67,7 @@ json_t *bundle_read_alone(const char *file);
  * none. */
 struct bundle_file *bundle_file_named(const struct policy_bundle *bundle, const char *name);
 
-/* Prints the past traffic of a result of policy-diff. */
+/* Prints the logged traffic that a new policy would have blocked, from a result of policy-diff. */
 enum exit_status print_past_traffic(const struct invocation *call, const struct past_traffic *past);
 
 /* The options that choose a part of the flow log. */

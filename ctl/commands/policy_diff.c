@@ -5,7 +5,7 @@
 #include "ctl/cli/columns.h"
 #include "policy.h"
 
-#define MAX_NAMES 8 /* vports or hosts in a line; -j lists all */
+#define MAX_NAMES 8 /* maximum number of vport or host names on a line; -j lists all */
 
 /* Turns the name of a policy into an argument of the operations. Shows a file's errors. */
 static enum exit_status choose_policy(struct arena *arena, const char *name, bool file,
@@ -90,7 +90,8 @@ static enum exit_status print_endings(const struct invocation *call, const struc
 
 /* ---- policy diff ----------------------------------------------------------------------------- */
 
-/* `nr_all` is the number of all vports, or 0 if it is not known. */
+/* Prints a list of vports, abbreviated if it is long or has them all. `nr_all` is the total number
+ * of vports, or 0 if unknown. */
 static void print_vport_names(const struct string_list *names, uint64_t nr_all)
 {
 	const size_t nr_shown = names->nr > MAX_NAMES + 1 ? MAX_NAMES : names->nr;

@@ -10,7 +10,8 @@
 
 /* ---- rule add, rule del ---------------------------------------------------------------------- */
 
-/* Whether a string follows this word of a rule. The shell has removed its quotes. */
+/* Whether this keyword of a rule is followed by a string, whose quotes the shell will have
+ * removed. */
 static bool takes_string(const char *word)
 {
 	return !strcmp(word, "comment") || !strcmp(word, "schedule") || !strcmp(word, "until");
@@ -103,8 +104,8 @@ static enum exit_status run_rule_change(const struct invocation *call)
 
 /* ---- policy edit ----------------------------------------------------------------------------- */
 
-/* Lets the user edit `path`, and reads it into `file` of a bundle. The shell splits the editor's
- * words, as it does for git and visudo. Prints any error. */
+/* Lets the user edit `path`, and reads the result into file->text. The shell splits $VISUAL or
+ * $EDITOR into words, as it does for git and visudo. Prints any error. */
 static enum exit_status run_editor(struct arena *arena, const char *path, struct bundle_file *file)
 {
 	_cleanup_json_ json_t *as_utf8 = NULL;
@@ -155,7 +156,8 @@ static bool wants_another_edit(void)
 	return fgets(answer, sizeof(answer), stdin) && strchr("yY\n", answer[0]);
 }
 
-/* Edits `file` of `texts` in a copy at `path`. *keep: the copy has work that was not applied. */
+/* Lets the user edit one policy file in its copy at `path`, and applies the result. Sets *keep if
+ * the copy has changes that were not applied. */
 static enum exit_status edit_copy(const struct invocation *call, struct arena *arena,
 				  const struct policy_text_result *texts, struct bundle_file *file,
 				  const char *path, bool *keep)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads a policy file and its includes from the disk into a bundle. */
+/* Reads a policy file and its includes from the disk into a bundle: a JSON object with their names
+ * and texts. */
 #include <fcntl.h>
 
 #include "api/ops/policy.h"

@@ -10,7 +10,7 @@
 #include "clock.h"
 #include "ctl/cli/options.h"
 
-/* Must come after table.h: its macros clash with names there. */
+/* curses must be included after table.h, whose names clash with its macros. */
 #define NCURSES_NOMACROS
 #include <curses.h>
 
@@ -20,7 +20,7 @@
 #define NUMBER_WIDTH 7
 #define MIN_WIDTH    2 /* other columns shrink to about this before an address is cut */
 #define FIRST_MS     300
-#define REST	     5 /* reading takes at most 1/REST of the time */
+#define REST	     5 /* at most 1/REST of the time is spent reading counters */
 
 struct top {
 	const struct invocation *call;
@@ -54,7 +54,7 @@ __attribute__((format(printf, 4, 5))) static void print_at(const struct top *top
 	va_end(list);
 }
 
-/* Returns `text`, the row's number `i`. */
+/* Formats the row's numeric column `i` into `text`, and returns it. */
 static const char *number_cell_text(const struct top_row *row, const struct top_view *view,
 				    unsigned int i, char text[DURATION_TEXT_LEN])
 {
@@ -180,13 +180,13 @@ static void draw(struct top *top)
 
 /* ---- Keys ------------------------------------------------------------------------------------ */
 
-/* A view starts sorted by its main number. */
+/* Switches to a view, sorted by its main rate. */
 static void choose_view(struct top *top, size_t view)
 {
 	top->view = view;
 	top->shown = top_view_for(view, top->hosts);
 	top->column = top->shown.nr_texts;
-	/* The first number of the vports is FLOWS, but they are sorted by PKT/S. */
+	/* The vports view's first numeric column is FLOWS, but it is sorted by PKT/S. */
 	if (view == 0)
 		top->column++;
 	top->reverse = false;
@@ -216,7 +216,7 @@ static void scroll_by(struct top *top, int rows)
 		top->first += (size_t)rows;
 }
 
-/* Returns false to quit. */
+/* Handles a key press. Returns false to quit. */
 static bool take_pressed_key(struct top *top, int key)
 {
 	unsigned int columns = top->shown.nr_columns;

@@ -140,7 +140,7 @@ struct top_view top_view_for(size_t index, bool hosts)
 {
 	struct top_view view = top_views[index];
 
-	/* Hosts send the sums of their vports' rules. */
+	/* In a cluster each host sums a rule's hits over its vports, so drop the column VPORT. */
 	if (hosts && view.take == take_rule_rows)
 		view.texts[--view.names].title = NULL;
 	if (!hosts) {
@@ -212,7 +212,7 @@ static struct {
 	const struct top_view *view;
 	unsigned int column;
 	int sign;
-} order; /* qsort() and bsearch() pass no context */
+} order; /* parameters of the comparisons, since qsort() and bsearch() pass no context */
 
 /* ---- Rates ----------------------------------------------------------------------------------- */
 
@@ -236,7 +236,8 @@ static void rate_row(const struct top_view *view, struct top_row *row,
 		double now = (double)row->numbers[i],
 		       then = previous ? (double)previous->numbers[i] : now;
 
-		/* A row that is new in this sample counts from 0. */
+		/* The rate is 0 for a row that is new in this sample, or whose counter was
+		 * reset. */
 		if (unit == TOP_PER_S || unit == TOP_BITS)
 			now = seconds > 0 && now > then ? (now - then) / seconds : 0;
 		row->values[i] = unit == TOP_BITS ? now * 8 : now;
@@ -289,7 +290,7 @@ static int compare_top_rows(const void *a, const void *b)
 
 		return by_text ? order.sign * by_text : compare_row_names(a, b);
 	}
-	/* The largest first. */
+	/* Numbers sort in descending order. */
 	difference = right->values[order.column - order.view->nr_texts] -
 		     left->values[order.column - order.view->nr_texts];
 	if (difference == 0)

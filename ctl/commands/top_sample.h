@@ -2,7 +2,10 @@
 #ifndef DFWCTL_TOP_SAMPLE_H
 #define DFWCTL_TOP_SAMPLE_H
 
-/* The counters and rates that `top` shows. */
+/* The counters and rates that `top` shows.
+ *
+ * A view is one of its screens: vports, flows, rules or drops. It has text columns followed by
+ * number columns. A sample is one reading of a view's rows. */
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -20,7 +23,7 @@ enum top_unit {
 	TOP_COUNT,  /* a number, shown unchanged */
 	TOP_PER_S,  /* a counter, shown per second */
 	TOP_BITS,   /* a byte counter, shown in bits a second */
-	TOP_AGO_MS, /* a time; the smallest first */
+	TOP_AGO_MS, /* an age in milliseconds; sorted with the smallest first */
 };
 
 struct top_sample;
@@ -28,8 +31,9 @@ struct top_sample;
 struct top_view {
 	const char *name;
 	struct {
-		const char *title; /* NULL: no more */
-		bool address;	   /* an address and a port; it is cut last */
+		const char *title; /* NULL ends the list of columns */
+		/* holds an address and port, so it is truncated last on a narrow screen */
+		bool address;
 	} texts[TOP_TEXTS];
 	unsigned int names; /* number of leading texts that identify a row */
 	struct {
@@ -40,7 +44,8 @@ struct top_view {
 	/* the type of an item in the operation's result */
 	const struct value_type *item;
 	void (*take)(struct top_sample *sample, const void *item); /* adds the rows of an item */
-	unsigned int nr_texts, nr_columns;			   /* set by top_view_for() */
+	/* number of text columns and of all columns; set by top_view_for() */
+	unsigned int nr_texts, nr_columns;
 };
 
 struct top_row {
@@ -54,12 +59,12 @@ struct top_sample {
 	const struct top_view *view;
 	const char *host;	 /* while reading: the host that has sent the item */
 	enum exit_status status; /* while reading: whether all items could be decoded */
-	bool clustered;		 /* the hosts have names */
-	uint64_t time_ns;	 /* CLOCK_MONOTONIC */
+	bool clustered;		 /* this host is in a cluster */
+	uint64_t time_ns;	 /* when the sample was taken, by CLOCK_MONOTONIC */
 	struct top_row *rows;
 	size_t nr;
 	size_t capacity;
-	bool more; /* there are more than TOP_MAX_ROWS */
+	bool more; /* rows beyond TOP_MAX_ROWS were left out */
 };
 #define TOP_MAX_ROWS 100000
 

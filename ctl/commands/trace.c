@@ -18,7 +18,7 @@ const char *check_tcp_flags(const char *value)
 	return "is not a combination of the flags S, A, F, R, P, U, E, W, such as SA";
 }
 
-/* An option for each row of DFW_MATCH_FIELDS. */
+/* These generate an option for each header field that rules can match, such as --dscp. */
 #define FIELD_CHECK(key, keyword, ...)                                              \
 	static const char *check_field_##key(const char *value)                     \
 	{                                                                           \
@@ -33,8 +33,8 @@ const char *check_tcp_flags(const char *value)
 		fprintf(out, " " keyword " %s", given_value(call, "--" keyword));
 DFW_MATCH_FIELDS(FIELD_CHECK)
 
-/* Joins the arguments and the match fields into a malloc'd text, as a rule has them. A number alone
- * is a TCP port. */
+/* Returns the packet's service and header fields from the command line, as a malloc'd text in the
+ * policy language. A number alone is a TCP port. */
 static char *service_given(const struct invocation *call)
 {
 	const char *option = string_or(given_value(call, "--service"), "");

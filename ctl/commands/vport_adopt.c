@@ -25,7 +25,8 @@ static const char *const managers[] = {"libvirt", "proxmox", "lxc", "incus"};
 /* The hooks' folder relative to dfwctl: when installed, and in the build tree. */
 static const char *const places[] = {"../share/dfw/hooks", "../contrib/hooks"};
 
-/* -ENOENT: the hooks are not installed. */
+/* Finds the folder of the hook scripts, and exports dfwctl's path for them. Returns -ENOENT if they
+ * are not installed. */
 static int hooks_folder(char path[PATH_MAX])
 {
 	char self[PATH_MAX], place[PATH_MAX + 32];
@@ -54,7 +55,7 @@ static char *ask_manager(const char *folder, const char *manager)
 	size_t capacity = 0;
 	FILE *pipe;
 
-	/* In quotes for the shell. */
+	/* Quote the path, since popen() runs a shell. */
 	snprintf(command, sizeof(command), "'%s/%s' list", folder, manager);
 	pipe = popen(command, "re");
 	if (!pipe)
@@ -132,7 +133,8 @@ static bool wanted(const struct invocation *call, size_t nr)
 static enum exit_status add_adopted_vports(const struct invocation *call, json_t *vports,
 					   json_t **result)
 {
-	/* The machines run here, so another host's vport of the same name is not theirs. */
+	/* Add the vports locally: the VMs run here, so another host's vport of the same name
+	 * belongs to a different VM. */
 	const struct dfw_context here = {.instance = call->instance, .local = true};
 	_cleanup_json_ json_t *dfwd = NULL, *reply = NULL;
 	const enum exit_status status = call_operation(call, "dfwd-status", NULL, &dfwd);

@@ -147,7 +147,7 @@ static const char *outlook(const struct vport_edit_result *result)
 	return vport_state_word(state);
 }
 
-/* `done` is "added" or "changed". */
+/* Prints the outcome of `vport add` or `vport set`. `done` is "added" or "changed". */
 static void print_changed_vport(const char *name, const char *done,
 				const struct vport_edit_result *result)
 {
@@ -283,7 +283,8 @@ static enum exit_status print_deleted_vport(const struct invocation *call,
 }
 RESULT_PRINTER(vport_del, print_deleted_vport);
 
-/* The options for the rows of VPORT_FIELDS. In `vport set`, a list also takes +VALUE and -VALUE. */
+/* These generate an option for each vport setting in VPORT_FIELDS. In `vport set`, a list also
+ * takes +VALUE and -VALUE. */
 #define ADD_TEXT(kind, needed)	  .check = check_##kind, .required = needed
 #define ADD_LIST(kind, needed)	  ADD_TEXT(kind, needed), .unless = "--type", .repeats = true
 #define ADD_SET			  ADD_LIST

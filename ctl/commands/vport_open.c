@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Warns of open vports, whose traffic passes unfiltered, after commands that cannot affect them. */
+/* Warns after a change that it has no effect on open vports, whose traffic passes unfiltered. */
 #include "ctl/cli/client.h"
 #include "json.h"
 #include "ctl/cli/output.h"

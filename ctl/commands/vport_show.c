@@ -177,7 +177,7 @@ static void state_lines(struct table *table, const struct vport_details *details
 	table_line(table, "  since", COLOR_NONE, "%s", details->held_why);
 }
 
-/* Adds the line of one row of VPORT_FIELDS. */
+/* Adds the line for one of the vport's settings. */
 static void setting_line(struct table *table, const char *label, const struct record_field *field,
 			 const struct vport_settings *settings)
 {

@@ -75,7 +75,7 @@ static void print_event(const struct invocation *call, const struct event_record
 	const char *time = strchr(event->head.time, 'T');
 	char source[END_TEXT_LEN], destination[END_TEXT_LEN];
 
-	/* "12:34:56.789" of "2026-01-31T12:34:56.789012Z". */
+	/* Print only "12:34:56.789" of "2026-01-31T12:34:56.789012Z". */
 	printf("%-12.12s", time ? time + 1 : "");
 	printf(call->color ? "  \033[1m%-14s\033[0m" : "  %-14s",
 	       string_or(enum_name(&type_event_kind, event->head.kind), "?"));
