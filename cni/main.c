@@ -83,7 +83,8 @@ static int read_veth_end(int ifindex, struct veth_end *end)
 			   take_veth_end, end);
 }
 
-/* Runs in a thread of its own, which may stay in the pod's namespace. */
+/* Reads the pod's end of the veth. Runs in a separate thread, so that the main thread never leaves
+ * the host's network namespace. */
 static void *read_pod_end(void *data)
 {
 	_cleanup_close_ int space = open(cni_variable("CNI_NETNS"), O_RDONLY | O_CLOEXEC);
@@ -207,7 +208,8 @@ static int describe_nic(const json_t *config, json_t **nic)
 
 	if (!result)
 		return fail(-EINVAL, "there is no prevResult: chain dfw-cni behind another plugin");
-	/* A pod's owner can change its annotations, so only the configuration names the network. */
+	/* A secondary network must be named in the CNI configuration. The pod's annotations are not
+	 * trusted, since its owner can change them. */
 	if (!network && strcmp(interface, "eth0") != 0)
 		return fail(-EINVAL,
 			    "%s is in a secondary network: give dfw-cni \"network\": "
@@ -272,7 +274,7 @@ static int await_vport(const char *instance, const json_t *nic, json_int_t wait_
 	return r;
 }
 
-/* Returns 0, or an error code after fail(). */
+/* Validates the command and its inputs. Returns 0, or a CNI error code after fail(). */
 static int check_cni_call(const char *command, const json_t *config)
 {
 	static const char *const versions[] = {VERSIONS};
@@ -305,7 +307,7 @@ static int check_cni_call(const char *command, const json_t *config)
 	return 0;
 }
 
-/* Returns 0, or an error code after fail(). */
+/* Returns 0, or a CNI error code after fail(). */
 static int run_cni_command(const char *command, const json_t *config, json_t **output)
 {
 	const char *instance = json_text_or(config, "instance", "default");

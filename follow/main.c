@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfw-follow: the command line, and the tasks that it selects. */
+/* dfw-follow keeps dfw's vports and policy in sync with a platform: Kubernetes, libvirt or Proxmox
+ * VE. Each platform has a reader, which reads its configuration. This file parses the command line,
+ * and runs the follower as a daemon, once, or from a guest's start hook (--guest). */
 #include <getopt.h>
 #include <limits.h>
 #include <poll.h>
@@ -88,7 +90,8 @@ static int run_as_daemon(struct follow *follow)
 	return 0;
 }
 
-/* Repeats a step while the reader waits for its first list. */
+/* Repeats `step`, for up to ONCE_NS, until the platform's configuration has been read
+ * completely. */
 static int complete_step(struct follow *follow, int (*step)(struct follow *follow))
 {
 	const uint64_t end = monotonic_ns() + ONCE_NS;
@@ -137,7 +140,8 @@ static int enable_service(const struct follow *follow)
 	return 0;
 }
 
-/* Removes this host's vports. The last host to leave removes the tiers. */
+/* Stops following: deletes the follower's vports on this host. The last host of a cluster to do so
+ * also removes the follower's tiers from the policy. */
 static int leave_platform(struct follow *follow)
 {
 	char path[PATH_MAX];
@@ -275,8 +279,9 @@ static char *service_variable(struct arena *arena, const char *text, const char 
 	return value;
 }
 
-/* Takes the service's instance and settings, unless the command line has another instance. So each
- * task works as the service does. Returns 0 or fail(). */
+/* Reads the instance and settings of the systemd service from /etc/default, so that a manual run
+ * behaves like the service. They are ignored if the command line names another instance. Returns 0
+ * or fail(). */
 static int read_service_file(struct follow *follow)
 {
 	_cleanup_free_ char *text = NULL;
@@ -302,7 +307,7 @@ static int read_service_file(struct follow *follow)
 	return 0;
 }
 
-/* Takes PLATFORM and its settings. Returns 0 or fail(). */
+/* Parses the arguments PLATFORM [KEY=VALUE...]. Returns 0 or fail(). */
 static int read_platform_words(struct follow *follow, char **words)
 {
 	struct string_map of_service;

@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Collects the flattened chains that a flow must pass at each netfilter hook: for its first packet,
- * its later packets and its replies. Also reports where the result differs from the original
- * firewall. */
+/* Collects the chains that a flow must pass at each netfilter hook of the imported firewall: for
+ * its first packet, its later packets and its replies (answers). Together they are the flow's path.
+ * Each chain is flattened into a list of decisions, each a match and a verdict, in which the first
+ * match wins. Each list later becomes a tier of the dfw policy.
+ *
+ * Also reports where the policy differs from the original. If dfw does not support a rule's
+ * condition, an accept is left out, and a drop is widened by omitting the condition. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <string.h>
@@ -10,9 +14,9 @@
 #include "util.h"
 
 #define MAX_SAMPLES  2000     /* allow rules that are sampled in one chain */
-#define MAX_PAIRS    10000000 /* comparisons in the search for needless drops */
+#define MAX_PAIRS    10000000 /* limit on comparisons in a search for redundant rules */
 #define MAX_DIVERTED 2000
-#define MAX_WIDENED  100 /* this many widened drop rules stop the import */
+#define MAX_WIDENED  100 /* this many widened drops in a chain are reported as blocking */
 
 struct collector {
 	struct firewall *firewall;
@@ -136,7 +140,8 @@ static void take_translations(struct collector *collector, const struct import_c
 	}
 }
 
-/* Gives a decision for a redirected flow the address and the port that the flow had before. */
+/* Rewrites a decision that matches a flow after DNAT to match its original address and port, which
+ * are what dfw sees. */
 static void undo_redirect(struct firewall *firewall, struct decision *decision,
 			  const struct import_match *under, const struct decision *redirect,
 			  bool answer)
@@ -211,8 +216,8 @@ static int flatten_redirected(struct collector *collector, const struct import_c
 	return 0;
 }
 
-/* Returns the IP protocols whose packets conntrack finds invalid here, if it has no flow for
- * them. */
+/* Returns the protocol numbers (1 ICMP, 6 TCP, 58 ICMPv6) for which this kind of packet is INVALID
+ * if conntrack has no entry for it. */
 static const char *protocols_for_invalid(unsigned int packet)
 {
 	if (packet & PACKET_LATER)
@@ -222,7 +227,8 @@ static const char *protocols_for_invalid(unsigned int packet)
 	return "1,58";
 }
 
-/* Appends the chain's decisions for those of these protocols that go the other way than `sent`. */
+/* Appends the chain's decisions for packets of `protocols` that travel in the opposite direction to
+ * `sent`. */
 static int flatten_reversed(struct firewall *firewall, const struct import_chain *chain,
 			    uint32_t now, struct import_match sent, const struct ranges *protocols,
 			    struct decisions *list)
@@ -421,8 +427,9 @@ static bool is_closed(const struct lists *lists)
 
 /* ---- How much is lost ------------------------------------------------------------------------ */
 
-/* Returns whether a list passes the packet if each unsupported condition turns out in its favour.
- * If the policy drops it all the same, *culprit is the first decision with such a condition. */
+/* Returns whether the original chain might accept the packet, depending on its unsupported
+ * conditions. If the imported policy would drop it because of such a condition, sets *culprit to
+ * the first decision responsible. */
 static bool may_pass(const struct decisions *list, const struct import_match *packet,
 		     const struct decision **culprit)
 {
@@ -452,7 +459,8 @@ static bool may_pass(const struct decisions *list, const struct import_match *pa
 struct loss {
 	size_t tried; /* packets that the original may pass */
 	size_t lost;
-	bool refused; /* the loss goes beyond single services whose own rule is unsupported */
+	/* More is lost than individual services whose own accept rules are unsupported. */
+	bool refused;
 	LIST_OF(const struct caveat *) causes;
 };
 
@@ -513,7 +521,8 @@ static void judge_losses(struct firewall *firewall, const struct chain_path *pat
 	}
 	if (!path->first.nr && (firewall->families & family_bit(v6)))
 		try_packet(firewall, path, &all, v6, &loss);
-	/* A network without addresses of a family has no traffic of it to lose. */
+	/* Ignore small losses, and those in an address family for which a declared interface has no
+	 * prefix, and so presumably no traffic. */
 	if (2 * loss.lost <= loss.tried || (!loss.refused && loss.lost < 3) ||
 	    (firewall->unplaced & family_bit(v6)))
 		return;
@@ -524,8 +533,8 @@ static void judge_losses(struct firewall *firewall, const struct chain_path *pat
 			 loss.causes.items[i]->text);
 }
 
-/* Whether `drop` leaves no client of `allowed` a way to some service. A drop of all traffic to a
- * few addresses does not count. */
+/* Whether `drop` blocks some service for all the clients that `allowed` admits. A drop of all
+ * traffic to a few addresses does not count. */
 static bool covers_all_clients(const struct import_match *drop, const struct import_match *allowed)
 {
 	struct import_match clients = *drop;
@@ -968,7 +977,8 @@ int paths_collect(struct firewall *firewall, const struct subject *subject,
 				  !(lists_have(&paths[i].later, &first->items[j]) &&
 				    lists_have(answers, &first->items[j]));
 	}
-	/* If no chain tracks connections and some packets are dropped, replies need own rules. */
+	/* The original is stateless if it drops by default, and treats later packets and replies
+	 * just like first packets. Replies then need rules of their own. */
 	for (int i = 0; i < nr; i++) {
 		paths[i].stateless = closed && !tracks;
 		/* Proxmox VE and OpenStack accept DHCP before they evaluate a guest's rules. */
@@ -1003,7 +1013,7 @@ static bool counts_own_flows(const struct import_rule *rule, enum match_field fi
 	return true;
 }
 
-/* Whether the rule lets clients ask a DHCP server, and nothing else. */
+/* Whether the rule accepts only DHCP, including requests to a server. */
 static bool serves_dhcp(struct firewall *firewall, const struct import_rule *rule)
 {
 	const struct import_match *match = rule->matches.items;

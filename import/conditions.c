@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Adds match conditions to an imported rule. The readers of all formats share these functions. */
+/* Adds match conditions to a rule that is imported from another firewall. A rule has a list of
+ * alternative matches, and each condition narrows them. The parsers of all formats share these
+ * functions. */
 #include <netinet/in.h>
 #include <string.h>
 
@@ -7,7 +9,7 @@
 #include "policy/language/words.h"
 #include "util.h"
 
-#define MAX_CHOICES 200000 /* alternative matches in one rule */
+#define MAX_CHOICES 200000 /* limit on the alternative matches of one rule */
 
 void rule_one_of(struct firewall *firewall, struct import_rule *rule,
 		 const struct import_match *choices, size_t nr, bool negated)
@@ -280,7 +282,8 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 {
 	struct import_match one = {.families = FAMILIES,
 				   .barred = hooks_without_interface(firewall, out)};
-	/* If a VM forwards an inbound flow, these packets use the interface behind it. */
+	/* When a VM forwards an inbound flow, say to a container, requests leave and replies arrive
+	 * by its inner interface. */
 	const uint32_t inner = out ? PACKETS_ORIGINAL : PACKETS_REPLY;
 	const struct import_match behind = {.families = FAMILIES,
 					    .barred = (HOOKS & ~HOOK_FORWARD) | (PACKETS & ~inner)};
@@ -311,8 +314,8 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 		*list_push(&firewall->arena, &choices) = (struct import_match){
 			.families = FAMILIES, .barred = (HOOKS & ~HOOK_FORWARD) | inner};
 	}
-	/* A VM's packets never use the loopback device. If the VM's own interface is known, they
-	 * use no other. */
+	/* Decide whether the condition can be evaluated. Packets that dfw sees never use "lo". If
+	 * the VM's own interface is declared, they use no undeclared one either. */
 	if (own)
 		known = !own_fit || own_fit == own;
 	else
@@ -367,7 +370,8 @@ static struct import_match cast_match(struct firewall *firewall, bool side, enum
 static bool add_kind(struct firewall *firewall, struct import_matches *choices, bool destination,
 		     const char *kind)
 {
-	/* The hooks at which this address is the VM's end of the flow. */
+	/* The hooks at which this address is local: input for a destination, output for a
+	 * source. */
 	const uint16_t own_end = destination ? HOOKS_IN : HOOKS_OUT;
 	const uint16_t near = firewall->vport ? own_end : 0;
 	struct import_match match = cast_match(firewall, destination, UNICAST);
@@ -388,7 +392,8 @@ static bool add_kind(struct firewall *firewall, struct import_matches *choices, 
 		match.groups[destination].out[0] = &firewall->own;
 		match.barred = destination ? HOOKS & ~near : HOOKS;
 	} else {
-		return strcasecmp(kind, "anycast") == 0; /* only a router has such an address */
+		/* never matches, as only routers have these */
+		return strcasecmp(kind, "anycast") == 0;
 	}
 	*list_push(arena, choices) = match;
 	return true;
@@ -521,7 +526,8 @@ static bool only_loopback(const struct import_match *match)
 	return false;
 }
 
-/* A policy has ports only for TCP, UDP and SCTP. nft's `th dport` reads any protocol. */
+/* dfw matches ports only for TCP, UDP and SCTP, whereas nft's `th dport` applies to any protocol.
+ * So the part of a port match for other protocols is marked as unsupported. */
 void rule_finish(struct firewall *firewall, struct import_rule *rule)
 {
 	struct import_matches before = rule->matches;

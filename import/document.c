@@ -211,7 +211,7 @@ static json_t *tier_rules(struct document *document, const char *name, bool earl
 	return json_object_get(tier, "rules");
 }
 
-/* Returns the rule's vports, or NULL if it is not for vports by name. */
+/* Returns the rule's applied-to list, or NULL unless it consists of literal vport names. */
 static json_t *vports_of_rule(const json_t *rule)
 {
 	json_t *vports = json_object_get(rule, "applied_to"), *vport;
@@ -238,7 +238,8 @@ static bool same_but_vports(const json_t *a, const json_t *b)
 	return true;
 }
 
-/* A packet never matches the rules of two vports, so only the order within each vport matters. */
+/* Rules for different vports can be interleaved freely, so merging must preserve only each vport's
+ * own order. */
 void document_rules(struct document *document, const char *tier, json_t *rules, bool early)
 {
 	json_t *list = NULL, *rule;
@@ -332,7 +333,8 @@ int document_parse(const char *texts[2], struct policy **policy, struct policy_e
 			    "import", policy, errors);
 }
 
-/* Parses the texts, and returns the policy in another form, malloc'd. NULL: *error may say why. */
+/* Parses a policy and prints it with `form`, as JSON or as text. Returns the malloc'd result, or
+ * NULL with any parse error in *error. */
 static char *convert_policy(const char *texts[2], int (*form)(const struct policy *, char **),
 			    char **error)
 {
@@ -441,8 +443,8 @@ void document_free(struct document *document)
 	json_decref(document->shared);
 }
 
-/* Writes the long groups into `out`. One that `room` bytes cannot hold stays empty, and its members
- * go into a list. */
+/* Writes the large address groups to `out`, within `room` bytes. A group that does not fit is left
+ * empty, and its members go into a separate file for `dfwctl group add`. */
 static void write_long_groups(struct document *document, size_t room, FILE *out)
 {
 	struct firewall *firewall = document->firewall;

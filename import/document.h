@@ -12,8 +12,8 @@ struct document {
 	struct firewall *firewall;
 	json_t *root;
 	json_t *names;	/* the names in use, as "SCOPE NAME" */
-	json_t *shared; /* the names of groups and services, by their members */
-	/* Groups that are too long for JSON. */
+	json_t *shared; /* names of reusable groups and services, keyed by their content */
+	/* Very large address groups, which are written directly as policy text instead of JSON. */
 	LIST_OF(struct long_group {
 		const char *name;
 		const struct ranges *sets;
@@ -33,12 +33,13 @@ const char *document_service(struct document *document, const char *name, json_t
 /* Returns the name of a group with these addresses, one set per family. */
 const char *document_addresses(struct document *document, const char *name,
 			       const struct ranges sets[2], bool shared);
-/* Returns the addresses as operands. */
+/* Returns the addresses as operands, the items of a rule's "from" or "to" list. */
 json_t *address_operands(const struct ranges sets[2], bool negated);
 /* Returns JSON's true, or NULL so that json_pack() omits a member of the format "o*". */
 json_t *optional_flag(bool set);
 json_t *operand_json(const char *kind, const char *text, bool negated);
-/* Returns the operand for all addresses. At the VM's end, `any` means only its own. */
+/* Returns an operand for 0.0.0.0/0 and ::/0. It differs from `any`, which on the VM's side of a
+ * rule matches only the VM's own addresses. */
 json_t *everywhere_json(struct document *document);
 
 /* Returns a valid name for a new tier that resembles `wanted`. */
@@ -46,7 +47,7 @@ const char *document_tier_name(struct document *document, const char *wanted);
 /* Adds rules to the named tier. A new tier comes last, or with `early` before the tiers that allow.
  * A rule that another vport already has is not repeated: that rule's applied-to is extended. */
 void document_rules(struct document *document, const char *tier, json_t *rules, bool early);
-/* `direction` is "in" or "out". */
+/* Sets the action for packets that match no rule. `direction` is "in" or "out". */
 void document_default(struct document *document, const char *direction, const char *action,
 		      bool log);
 

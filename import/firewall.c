@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The parts of a firewall: diagnostics, chains, groups and interfaces. */
+/* Builds the model of a firewall that is being imported: its chains, address sets and interfaces,
+ * and the diagnostics about it. */
 #include "firewall.h"
 
 #include <errno.h>

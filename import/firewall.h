@@ -3,18 +3,22 @@
 #define IMPORT_FIREWALL_H
 
 /*
- * One model for the files of other firewalls: chains of rules, as in nftables and iptables. A
- * reader (nft.c, iptables.c ...) fills a struct firewall. flatten.c turns a chain into a plain
- * list, chain_paths.c collects the lists that a flow must pass, and write.c turns those into rules.
+ * The model into which `dfwctl import` reads another firewall ("the original"), to translate it
+ * into a dfw policy: chains of rules, as in nftables and iptables.
+ *
+ * A reader (nft.c, iptables.c ...) fills a struct firewall. flatten.c turns each chain into a list
+ * of decisions, each a match and a verdict, without jumps. chain_paths.c collects the lists that a
+ * flow must pass, and write.c turns those into dfw rules.
  *
  *	file -> reader -> struct firewall -> struct chain_path -> struct document -> text
  *
- * Each line is translated, has no effect, or is named by a diagnostic. A reader passes each word
- * that it does not know to rule_unsupported() or rule_unknown(), and each such line to diagnose().
- * A match with an unsupported condition stands for an unknown part of its packets. So it is left
- * out if it allows, and kept whole if it drops. The policy then allows no more than the original.
+ * Every input line that has an effect is either translated or reported in a diagnostic. A reader
+ * passes unknown words to rule_unsupported() or rule_unknown(), and unknown lines to diagnose().
  *
- * All functions may call out_of_memory(). dfwctl ends then, and has changed nothing.
+ * If dfw cannot express a rule's condition, an accept is left out, and a drop is kept without the
+ * condition. So the policy allows no more than the original.
+ *
+ * All functions may call out_of_memory(), which ends dfwctl before it has changed anything.
  */
 
 #include <jansson.h>
@@ -103,9 +107,9 @@ enum {
 	HOOKS_OUT = HOOK_OUTPUT | HOOKS_AFTER,
 
 	NAT_NONE = 1 << 16,
-	NAT_DESTINATION = 1 << 17, /* the VM has given an inbound flow another address or port */
+	NAT_DESTINATION = 1 << 17, /* the VM has applied DNAT to this inbound flow */
 	NATS = 3 << 16,
-	NAT_SOURCE = 1 << 18, /* only for rule_states() */
+	NAT_SOURCE = 1 << 18, /* source NAT; valid only as an argument of rule_states() */
 };
 
 /* netfilter's priorities within a hook. */
@@ -140,10 +144,13 @@ struct import_group {
 	const char *filled_at;	    /* source location of a rule that adds members */
 	/* source location of a timeout or rule that removes members */
 	const char *expires_at;
-	bool times_out;			   /* the set has a default timeout for its entries */
-	const char *unsupported;	   /* a part of the set that no group can express */
-	const char *written;		   /* its name in the policy, once it is there */
-	struct import_matches recorded;	   /* the first packets that `-m recent --set` records */
+	bool times_out; /* the set has a default timeout for its entries */
+	/* describes a feature of the set that dfw lacks, or NULL */
+	const char *unsupported;
+	/* its name in the generated policy; NULL until it is written */
+	const char *written;
+	/* the new flows that `-m recent --set` adds to this set */
+	struct import_matches recorded;
 	LIST_OF(struct set_entry) entries; /* group_settle() moves these into `addresses` */
 };
 
@@ -156,17 +163,18 @@ struct caveat {
 
 #define SIDE_EXCLUSIONS 4
 
-/* The groups that an address must be in, or not be in. Only for groups whose members are not known
- * at import time. */
+/* The groups that a source or destination address must be in, or not be in. Used only for groups
+ * whose members are unknown at import time; others become address ranges. */
 struct side_groups {
 	struct import_group *in;
 	struct import_group *out[SIDE_EXCLUSIONS]; /* unused slots are NULL, at the end */
 };
 
-/* A set of packets: each combination of these values. */
+/* A set of packets: those that satisfy all of these conditions. */
 struct import_match {
-	const struct ranges *fields[MATCH_FIELDS]; /* NULL: any */
-	struct side_groups groups[2];		   /* source, destination */
+	/* the values that each field may have; NULL: any */
+	const struct ranges *fields[MATCH_FIELDS];
+	struct side_groups groups[2]; /* source, destination */
 	uint8_t families;
 	uint32_t barred; /* STATE_*, PACKET_*, HOOK_* and NAT_* bits that rule out a match */
 	const struct caveat *unsupported;
@@ -196,10 +204,10 @@ enum limit_key {
 };
 
 struct limit {
-	uint32_t rate; /* packets in `seconds` */
+	uint32_t rate; /* packets allowed per interval of `seconds` */
 	uint32_t seconds;
 	uint32_t burst;
-	uint32_t flows; /* in place of a rate: open connections */
+	uint32_t flows; /* limit on concurrent connections, instead of a rate */
 	enum limit_key key;
 	bool over; /* the rule matches packets above the limit */
 };
@@ -218,9 +226,11 @@ struct import_rule {
 	struct import_group *counts_in;
 	struct import_matches counted; /* the new flows that reach this rule's --hitcount */
 	const char *comment;	       /* NULL: none */
-	const char *place;	       /* "rules.v4:12"; NULL: the rule is in no file */
-	const char *name;	       /* used if there is no comment; NULL: derive a name */
-	const char *words;	       /* the rule's text, by which `iptables -D` finds it */
+	/* source location, such as "rules.v4:12"; NULL for an implicit rule */
+	const char *place;
+	/* names the dfw rule if there is no comment; NULL: generate a name */
+	const char *name;
+	const char *words; /* the rule's text, by which `iptables -D` finds it */
 	/* Filled in while chains are flattened, for the diagnostics: */
 	bool reached;			  /* some packets of a VM reach the rule */
 	uint32_t matched;		  /* the states and hooks in which the rule matched */
@@ -239,27 +249,30 @@ struct subject {
 
 struct import_chain {
 	const struct subject
-		*subject;  /* the guest or group that the chain filters; NULL: see --vport */
-	const char *table; /* includes the family if names are per family */
+		/* The guest or security group that the chain filters. NULL for nftables and
+		 * iptables, whose chains apply to the VM that --vport names, or else to all traffic
+		 * between VMs. */
+		*subject;
+	const char *table; /* the table's name, qualified by the address family where needed */
 	const char *name;
 	uint8_t families;
-	uint16_t hook; /* 0: only jumps lead here */
+	uint16_t hook; /* the HOOK_* of a base chain; 0 for a chain that is only jumped to */
 	int priority;
 	bool translates; /* a chain for NAT, which sees only first packets */
 	LIST_OF(struct import_rule *) rules;
 	struct import_rule *policy; /* the default verdict, with the chain's source location */
 };
 
-/* An interface of the file, as --interface declares it. */
+/* A network interface that the original rules name, as declared with --interface. */
 struct import_interface {
 	const char *name;
 	bool own; /* the vport's own interface; otherwise it leads to `addresses` */
 	struct import_group *addresses;
 };
 
-/* A step that loads the original into a kernel. */
+/* A command that loads the original rules into a network namespace, for --verify. */
 struct load_step {
-	const char *command; /* for the shell; "$1" is `file` */
+	const char *command; /* a shell command, which gets `file` as $1 and `input` on stdin */
 	const char *file;
 	const char *input;
 };
@@ -268,7 +281,8 @@ struct document;
 
 struct firewall {
 	struct arena arena;
-	/* the file is the firewall inside this VM; NULL: a firewall between VMs */
+	/* The VM whose internal firewall is imported (--vport). NULL if the firewall is that of a
+	 * router or bridge between VMs. */
 	const char *vport;
 	uint8_t family;	  /* from --family, for files that do not state theirs; 0: not given */
 	bool lenient;	  /* drops and limits that cannot be expressed are left out */
@@ -277,7 +291,7 @@ struct firewall {
 	LIST_OF(struct import_chain *) chains;
 	struct hash_table chains_by_name;
 	struct hash_table groups_by_name;
-	struct import_group own; /* the addresses of the VM, at its own end of a flow */
+	struct import_group own; /* a placeholder group that stands for the VM's own addresses */
 	LIST_OF(struct import_interface) interfaces;
 	LIST_OF(const char *) devices; /* interfaces that must exist to load the original rules */
 	LIST_OF(struct load_step) loads;
@@ -286,7 +300,7 @@ struct firewall {
 	struct hash_table diagnosed_places;
 	struct import_matches samples; /* the matches from which --verify derives test packets */
 	json_t *nsx;		       /* the objects of NSX, by kind */
-	const char *refusal;	       /* the reason why there can be no policy */
+	const char *refusal;	       /* why the import has failed, or NULL */
 	const char *earlier;	       /* the text of a policy that the result is added to */
 	const char *output;	       /* the file for the policy; NULL: none */
 	/* The groups that are too long for a policy. Each gets a file beside `output`. */
@@ -314,7 +328,8 @@ void diagnose(struct firewall *firewall, enum rank rank, const char *place, cons
 bool diagnose_unsupported(struct firewall *firewall, const struct caveat *caveat, bool allows);
 /* Whether `word` is among the words of `list`, which single blanks separate. */
 bool word_listed(const char *list, const char *word);
-/* Returns a key of the object that is not in `list` and has a value, or NULL. */
+/* Returns a key of `object` that has a non-empty value but is not among the words of `list`, or
+ * NULL. */
 const char *unknown_key(const json_t *object, const char *list);
 
 struct import_chain *chain_add(struct firewall *firewall, const char *table, const char *name,
@@ -355,8 +370,8 @@ bool match_equal(const struct import_match *a, const struct import_match *b);
 /* Intersects two matches. Returns false if the result is empty. */
 bool match_both(struct firewall *firewall, const struct import_match *a,
 		const struct import_match *b, struct import_match *both);
-/* Removes the packets of `hole` from the matches. If `hole` has an unsupported condition, they stay
- * and get that condition. Returns about the memory that this took, in kB. */
+/* Subtracts the packets of `hole` from the matches. If `hole` has an unsupported condition, the
+ * overlap is kept and marked with that condition. Returns the approximate memory used, in kB. */
 size_t matches_cut(struct firewall *firewall, struct import_matches *matches,
 		   const struct import_match *hole);
 /* Reverses a match: from replies to their requests, or with `to_answers` from requests to their
@@ -380,7 +395,7 @@ struct sample {
 	number values[MATCH_FIELDS];
 };
 
-/* Returns an ordinary packet of the match in one of its families. */
+/* Returns a typical IPv4 or IPv6 packet that satisfies the match. */
 struct sample match_sample(const struct import_match *match, bool v6);
 
 /* ---- Conditions ------------------------------------------------------------------------------ */
@@ -391,13 +406,13 @@ void rule_one_of(struct firewall *firewall, struct import_rule *rule,
 		 const struct import_match *choices, size_t nr, bool negated);
 void rule_field(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		const struct ranges *set, bool negated);
-/* Matches one side against `sets`, one set per family. */
+/* Matches the source or destination address against sets[0] (IPv4) and sets[1] (IPv6). */
 void rule_addresses(struct firewall *firewall, struct import_rule *rule, bool destination,
 		    const struct ranges *sets, bool negated);
 /* Matches one range of a field. For ICMP types the caller must match the protocol. */
 void rule_range(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		number low, number high, bool negated);
-/* Matches a text as ports_parse() takes it. */
+/* Matches a list of ports such as "80,443,1000:2000". */
 void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		const char *text, bool negated);
 void rule_family(struct firewall *firewall, struct import_rule *rule, uint8_t families);
@@ -411,7 +426,7 @@ void rule_direction(struct firewall *firewall, struct import_rule *rule, bool or
 void rule_group(struct firewall *firewall, struct import_rule *rule, bool destination,
 		struct import_group *group, bool negated);
 void rule_unsupported(struct firewall *firewall, struct import_rule *rule, const char *condition);
-/* Gives the rule a verdict that no policy can express. It may drop, so it counts as a drop. */
+/* Handles a verdict that dfw does not support. Since it might drop, it is treated as a drop. */
 void rule_unknown(struct firewall *firewall, struct import_rule *rule, const char *verdict);
 /* Matches TCP flags. `holds` says for each value of the flags byte whether it matches. */
 void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const bool holds[256]);
@@ -430,7 +445,7 @@ void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool ne
 void rule_source_route(struct firewall *firewall, struct import_rule *rule);
 /* Matches packets that pass the reverse path filter. */
 void rule_reverse_path(struct firewall *firewall, struct import_rule *rule, bool negated);
-/* Adds a rate limit or a connection limit. A rate is converted to a unit that a policy has. */
+/* Adds a rate limit or a connection limit. A rate is converted to a time unit that dfw supports. */
 void rule_limit(struct firewall *firewall, struct import_rule *rule, struct limit limit);
 /* Records the target of a DNAT rule, if it is a single address and port. NULL leaves the address or
  * the port unchanged. */
@@ -465,8 +480,9 @@ const struct ranges *ports_parse(struct arena *arena, const char *text);
 
 struct decision {
 	struct import_match match;
-	/* Accept, drop, reject or translate. Until decisions_resolve() there is also untrack, and
-	 * none: the entry adds its log or limit to later ones. */
+	/* Accept, drop, reject or translate. Before decisions_resolve() it can also be
+	 * VERDICT_UNTRACK, or VERDICT_NONE for an entry that only adds logging or a limit to later
+	 * ones. */
 	enum verdict verdict;
 	bool log;
 	struct import_rule *rate;  /* the rule whose rate limit applies, or NULL */
@@ -486,11 +502,11 @@ struct decisions {
  * if jumps and returns produce too many. */
 int flatten(struct firewall *firewall, const struct import_chain *chain, uint32_t now,
 	    const struct import_match *under, struct decisions *list);
-/* Moves logs and limits to the decisions that they concern, and removes the decisions that no
- * packet reaches. `first` says that the list is for first packets. */
+/* Folds the entries that only log or limit into the decisions for the same packets, and removes
+ * unreachable decisions. `first` says that the list is for the first packets of flows. */
 void decisions_resolve(struct firewall *firewall, struct decisions *list, bool first);
-/* Returns decision *at, joined with the next ones as far as they differ only in one address, as the
- * lines of a block list do. Moves *at to the last one that it has taken. */
+/* Returns decision *at, merged with the following ones that differ only in an address, as the lines
+ * of a block list do. Advances *at to the last one merged. */
 struct decision decisions_join(struct firewall *firewall, const struct decisions *list, size_t *at);
 /* Whether the decision is for all packets of its families. */
 bool decision_for_all(const struct decision *decision);
@@ -502,7 +518,7 @@ struct lists {
 };
 
 enum direction {
-	BOTH_DIRECTIONS, /* between vports: a rule lets its sender send and its receiver receive */
+	BOTH_DIRECTIONS, /* between VMs: each rule applies at both the sender and the receiver */
 	PATH_IN,
 	PATH_OUT,
 };
@@ -511,22 +527,24 @@ enum direction {
  * of the flow's first packet, and have no unsupported conditions. */
 struct chain_path {
 	enum direction direction;
-	/* for the first packet; never empty, and only the last list has limits */
+	/* The chains that the first packet passes. There is at least one, and all limits are moved
+	 * to the last. */
 	struct lists first;
 	struct lists later;
 	struct lists answers;
 	bool stateless; /* the original tracks no connections: `first` is for all packets */
 };
 
-/* Fills in the paths of a subject: two for a VM, or one between VMs. Returns their number, 0 if no
- * chain filters them, or -E2BIG. */
+/* Collects the chains that filter `subject`: an inbound and an outbound path for a VM, or a single
+ * path for a firewall between VMs. Returns the number of paths, 0 if no chain filters, or
+ * -E2BIG. */
 int paths_collect(struct firewall *firewall, const struct subject *subject,
 		  struct chain_path paths[2]);
 /* Reports each rule that has no effect on the policy, and each limit that was not kept. */
 void rules_account(struct firewall *firewall);
 
-/* Returns the policy as malloc'd text, or NULL if it is empty or there is a refusal. If
- * the policy is not valid, *error holds a malloc'd reason. */
+/* Returns the policy as malloc'd text, or NULL if it is empty or firewall->refusal is set. If the
+ * policy is invalid, *error holds a malloc'd reason. */
 char *write_policy(struct firewall *firewall, char **error);
 
 /* ---- Readers --------------------------------------------------------------------------------- */
@@ -543,11 +561,12 @@ int read_proxmox(struct firewall *firewall, const char *folder);
 /* Reads all files at once, since sets may follow the rules that use them. */
 int read_iptables(struct firewall *firewall, const char *const *files, size_t nr);
 
-/* The items of a macro of Proxmox VE, see proxmox_macros.c; NULL: there is none. */
+/* Expands a Proxmox VE macro, such as "DNS" to "udp 53;tcp 53". Returns NULL for an unknown
+ * name. */
 const char *proxmox_macro(const char *name);
 
-/* These read from memory. `file` is the name for diagnostics. `from_text` says that the handles do
- * not come from the user's file. */
+/* The following read from memory, and use `file` only in diagnostics. `from_text` says that nft has
+ * generated the JSON from a text file, so its rule handles mean nothing to the user. */
 int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool from_text);
 /* Reads the lines of ipset, and skips the others. */
 void read_ipset_text(struct firewall *firewall, const char *file, const char *text);

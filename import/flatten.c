@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Flattens chains that jump and return into one list in which the first match decides. */
+/* Flattens netfilter chains that jump and return into one list of decisions, each a match and a
+ * verdict, in which the first match wins. A limit is a rate limit or a connection limit, and the
+ * excess is the traffic above it. "A policy" means the dfw policy that the list will become. */
 #include <errno.h>
 #include <string.h>
 
@@ -10,8 +12,9 @@
 #define MAX_STEPS     20000000
 #define MAX_CUTS      200000
 #define MAX_JUMPS     32
-#define RUN_OF_RULES  4	       /* this many rules that differ in one address are merged */
-#define MAX_PAIRS     10000000 /* comparisons in the search for hidden decisions */
+/* merge at least this many adjacent rules that differ in one address */
+#define RUN_OF_RULES 4
+#define MAX_PAIRS    10000000 /* limit on comparisons in the search for shadowed decisions */
 
 struct chain_walk {
 	struct firewall *firewall;
@@ -94,7 +97,8 @@ static bool has_limit(const struct import_rule *rule)
 	return rule->limit.rate || rule->limit.flows;
 }
 
-/* A decision has one limit of each kind. It keeps the stricter one. */
+/* Gives a decision the rule's limit. It can hold only one rate limit and one connection limit, so
+ * the stricter one wins. */
 static void limit_by(struct decision *decision, struct import_rule *rule)
 {
 	const struct limit *limit;
@@ -228,11 +232,10 @@ static void jump(struct chain_walk *walk, const struct chain_frame *frame, struc
 	add_decision(walk, rule, &match, VERDICT_DROP);
 }
 
-/*
- * Lets rule `at` act on the packets of *match. A policy drops the flows above a limit, and treats
- * those within it as if there were no limit. That allows no more than the original. A limit that
- * selects packets for anything else is an unsupported condition.
- */
+/* Applies rule number `at` to the packets of *match.
+ *
+ * dfw always drops the flows above a limit, which allows no more than the original does. A limit
+ * that is used in any other way, such as to accept only the excess, is marked as unsupported. */
 static void walk_rule(struct chain_walk *walk, const struct chain_frame *frame, size_t at,
 		      struct import_match *match)
 {
@@ -283,7 +286,7 @@ static void walk_rule(struct chain_walk *walk, const struct chain_frame *frame, 
 	rule->counts |= leaves || rule->verdict >= VERDICT_JUMP;
 }
 
-/* Removes the packets that have returned from `pieces`. */
+/* Removes from `pieces` the packets that have already left the chain by RETURN or goto. */
 static void cut_returned(struct chain_walk *walk, struct chain_frame *frame,
 			 struct import_matches *pieces)
 {
@@ -366,8 +369,9 @@ static void walk_chain(struct chain_walk *walk, struct chain_frame *frame,
 	}
 }
 
-/* A rule that accepts within a limit leaves the excess to later rules, but a policy drops it. If
- * those accept all of it, the limit has no effect. */
+/* Finds what happens to the excess of a limited accept. netfilter passes it to later rules, whereas
+ * dfw drops it. If those rules accept all of it, the limit is removed. If they accept some, that is
+ * recorded for a diagnostic. */
 static void follow_excess(struct chain_walk *walk, struct decision *limited)
 {
 	const struct decision *end = walk->list->items + walk->list->nr;
@@ -420,7 +424,7 @@ bool decision_for_all(const struct decision *decision)
 			    &decision->match);
 }
 
-/* Whether an earlier decision takes all packets of this one. */
+/* Whether the decision is shadowed by an earlier one that matches all its packets. */
 static bool is_hidden(const struct decisions *list, const struct decision *decision, size_t *pairs)
 {
 	for (size_t i = 0; i < list->nr && ++*pairs < MAX_PAIRS; i++)
@@ -450,8 +454,9 @@ static void take_limits(struct decision *decision, const struct decision *from, 
 		note_limit(from->flows, true);
 }
 
-/* Appends a decision with the logs and limits of `pending` from `next` on. A limit for some of its
- * packets makes a further decision for these. */
+/* Appends a decision, after applying the earlier entries that only log or limit: those in
+ * `pending`, from index `next` on. If a limit covers only some of its packets, these get a separate
+ * decision. */
 static void resolve_decision(struct firewall *firewall, struct decisions *list,
 			     struct decision decision, const struct decisions *pending, size_t next,
 			     bool first)
@@ -478,7 +483,7 @@ static void resolve_decision(struct firewall *firewall, struct decisions *list,
 			resolve_decision(firewall, list, part, pending, next + 1, first);
 		}
 	}
-	/* If the list is full, the decision would lack a limit. */
+	/* The list filled up before all limits were applied, so fail closed. */
 	if (next < pending->nr && !decision.match.unsupported)
 		decision.match.unsupported =
 			caveat_new(firewall, decision.rule->place, "so many limits");

@@ -23,8 +23,8 @@ struct iptables_reader {
 	bool keeps;
 	bool committed;
 	const char *comment; /* ufw's comment for the rules that follow */
-	const char *table;   /* "filter"; NULL: outside of a table */
-	const char *begun;   /* the place of a table that lacks its COMMIT so far */
+	const char *table;   /* the current table, such as "filter"; NULL between tables */
+	const char *begun;   /* "FILE:LINE" at which the current table began, until its COMMIT */
 };
 
 static const char *reader_place(struct iptables_reader *reader)
@@ -259,7 +259,7 @@ static uint8_t families_of_rules(struct firewall *firewall, const char *text)
 	return families;
 }
 
-/* Whether a word of the name begins with "v4", "ip4" or "ipv4", for that digit. */
+/* Whether a file name mentions IP version `digit`, as in "v4", "ip4" or "ipv4". */
 static bool names_version(const char *name, char digit)
 {
 	for (const char *at = name; *at; at++) {
@@ -334,7 +334,7 @@ static uint16_t hooks_of_table(const char *table)
 	return HOOKS;
 }
 
-/* The built-in chains exist without a line that declares them. */
+/* Returns a chain, and creates it on first use, since built-in chains need not be declared. */
 static struct import_chain *iptables_chain(struct iptables_reader *reader, const char *name)
 {
 	static const struct word hooks[] = {
@@ -454,7 +454,7 @@ static void insert_rule(struct iptables_reader *reader, struct import_chain *cha
 	rule->comment = reader->comment;
 	rule->words = remaining_words(reader);
 	read_iptables_options(reader->firewall, rule, reader->family, &reader->words);
-	/* A chain may have the name of a target that is not installed, such as TARPIT. */
+	/* A user-defined chain takes precedence over a target of the same name, such as TARPIT. */
 	if (rule->target && rule->verdict != VERDICT_GOTO &&
 	    chain_find(reader->firewall, chain->table, rule->target)) {
 		rule->verdict = VERDICT_JUMP;
@@ -466,7 +466,8 @@ static void insert_rule(struct iptables_reader *reader, struct import_chain *cha
 	chain->rules.items[at] = rule;
 }
 
-/* -A, -I, -R and -D. Returns false if the line names a rule that is not there. */
+/* Executes the command -A, -I, -R or -D. Returns false if it refers to a rule that does not
+ * exist. */
 static bool change_rules(struct iptables_reader *reader, char command, struct import_chain *chain)
 {
 	struct line_words *words = &reader->words;

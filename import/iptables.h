@@ -18,7 +18,7 @@ static inline const char *next_word(struct line_words *words)
 	return words->next < words->nr ? words->items[words->next++] : "";
 }
 
-/* Gives a rule the conditions and the verdict that the remaining words say. */
+/* Parses the rest of an iptables line into the rule's conditions and verdict. */
 void read_iptables_options(struct firewall *firewall, struct import_rule *rule, uint8_t family,
 			   struct line_words *words);
 

@@ -16,8 +16,8 @@ struct module {
 	struct limit limit;
 	bool counts;	   /* the match is a rate limit or a connection limit */
 	bool coarse;	   /* the limit counts per network, which dfw cannot */
-	const char *list;  /* the name of a list of `recent` */
-	const char *check; /* its --set, --rcheck, --update or --remove */
+	const char *list;  /* for `-m recent`: the --name of its address list */
+	const char *check; /* for `-m recent`: --set, --rcheck, --update or --remove */
 	bool negated;
 	bool destination;
 	uint32_t hits;
@@ -181,7 +181,8 @@ static void take_interface(struct option_reader *reader)
 		       reader->negated);
 }
 
-/* -m physdev is treated like -i or -o, but only in a firewall between VMs. */
+/* -m physdev is treated like -i or -o, unless the firewall runs inside a VM, whose bridge ports dfw
+ * cannot see. */
 static void take_bridge_port(struct option_reader *reader)
 {
 	if (reader->firewall->vport)
@@ -390,9 +391,9 @@ static void take_inversion(struct option_reader *reader)
 	reader->module.negated = true;
 }
 
-/* A list of `recent` is a group that gets its members at run time. With --hitcount it matches from
- * the n-th packet within some seconds. Half of these packets become the burst and the rest the
- * rate, so the limit passes no more than `recent`. */
+/* Translates `-m recent`. Its address list becomes a group with dynamic members. With --hitcount
+ * and --seconds it becomes a rate limit instead: half of the permitted packets are the burst and
+ * the rest the rate, so that no more pass than with `recent`. */
 static void finish_recent(struct option_reader *reader, struct module *module)
 {
 	struct firewall *firewall = reader->firewall;
@@ -438,7 +439,7 @@ static void finish_module(struct option_reader *reader)
 
 static void take_module(struct option_reader *reader)
 {
-	/* These match each packet unless an option says otherwise. */
+	/* Supported modules. Any other one might restrict the rule merely by being loaded. */
 	static const char plain[] =
 		"tcp udp sctp dccp udplite icmp icmp6 icmpv6 ipv6-icmp multiport "
 		"iprange state conntrack comment set addrtype pkttype physdev rt "
@@ -561,10 +562,10 @@ static bool take_target_option(struct option_reader *reader)
 #define NEGATES true
 
 static const struct iptables_option {
-	const char *modules; /* one of them must be loaded; NULL: the option is iptables' own */
+	const char *modules; /* the -m modules that provide the option; NULL for a core option */
 	const char *names;
 	size_t values;
-	void (*take)(struct option_reader *reader); /* NULL: it changes no verdict */
+	void (*take)(struct option_reader *reader); /* parses the option; NULL: ignore it */
 	bool negates;
 } options[] = {
 	{NULL, "-s --source --src -d --destination --dst", 1, take_addresses, NEGATES},
@@ -663,7 +664,8 @@ static void take_iptables_option(struct option_reader *reader, struct line_words
 	}
 	option = find_iptables_option(reader);
 	if (!option) {
-		/* The first value may be any text, such as the prefix of a log. */
+		/* Collect the unknown option's values, up to the next option. A log prefix may
+		 * itself begin with '-' or '!'. */
 		while (words->next < words->nr &&
 		       (!next_is(words, "-!") || (!nr && option_has(reader, "-prefix")))) {
 			const char *value = next_word(words);

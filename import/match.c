@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Sets of packets: their intersection and their difference. */
+/* Intersection and difference of matches, the sets of packets that imported rules apply to. In a
+ * difference, the match that is subtracted is called the hole. */
 #include <netinet/in.h>
 #include <string.h>
 
@@ -109,7 +110,8 @@ struct caveat *caveat_new(struct firewall *firewall, const char *place, const ch
 	return caveat;
 }
 
-/* Adds the conditions of `more` to a side. Returns a group that does not fit, or NULL. */
+/* Adds the group memberships that `more` requires to those of a source or destination. Returns a
+ * group for which the struct has no slot left, or NULL. */
 static const struct import_group *side_narrow(struct side_groups *side,
 					      const struct side_groups *more)
 {
@@ -182,7 +184,8 @@ struct cutter {
 	struct import_match rest; /* the packets that fulfil the hole's conditions so far */
 };
 
-/* Keeps the packets that fail one condition, and goes on with those that fulfil it. */
+/* Splits cutter->rest by one condition of the hole. Packets that fail it are outside the hole, and
+ * go into the result. The others remain, to be tested against the next condition. */
 static void cut_by(struct cutter *cutter, struct import_match fails, struct import_match holds)
 {
 	struct import_match piece;
@@ -233,7 +236,8 @@ static void cut_hole(struct cutter *cutter, const struct import_match *hole)
 	       (struct import_match){.families = hole->families});
 	cut_by_side(cutter, hole, false);
 	cut_by_side(cutter, hole, true);
-	/* The protocol comes first, so only protocols with ports or types get those. */
+	/* Split by protocol first, so that only protocols with ports or ICMP types are split by
+	 * those. */
 	for (enum match_field field = MATCH_PROTOCOL; field < MATCH_FIELDS; field++) {
 		struct import_match fails = MATCH_ALL, holds = MATCH_ALL;
 
@@ -276,8 +280,8 @@ size_t matches_cut(struct firewall *firewall, struct import_matches *matches,
 
 /* ---- Answers and samples --------------------------------------------------------------------- */
 
-/* Returns the replies to the requests in `types`, or else the requests for the replies in it.
- * RFC 792, RFC 950, RFC 4443, RFC 4620. */
+/* Maps ICMP request types to their reply types if `replies` is set, and otherwise the reverse (RFC
+ * 792, RFC 950, RFC 4443, RFC 4620). */
 static const struct ranges *partner_types(struct arena *arena, const struct ranges *types, bool v6,
 					  bool replies)
 {
@@ -330,10 +334,12 @@ bool match_is_neighbour(const struct import_match *match)
 /* The packets that dfw passes without a rule. */
 static const struct exemption {
 	uint8_t families, protocol;
-	uint32_t packet, hook; /* 0: any hook */
+	uint32_t packet, hook; /* the PACKET_* and HOOK_* at which they occur; hook 0: any */
 	const char *values;    /* ICMP types or the destination port */
 	const char *source_port;
-	const char *aim; /* a drop is aimed at them if it has no other types or ports than these */
+	/* A drop rule counts as targeting these packets if all its ICMP types or ports are in this
+	 * list. */
+	const char *aim;
 	const char *text;
 } exemptions[] = {
 	{FAMILY_V4, IPPROTO_IGMP, PACKET_FIRST, 0, NULL, NULL, NULL, ARP_ND},

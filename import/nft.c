@@ -15,7 +15,8 @@
 struct nft_reader {
 	struct firewall *firewall;
 	const char *file;
-	bool text;		   /* nft made up the handles, so rules are numbered instead */
+	/* the input was text, so diagnostics cite rule numbers instead of handles */
+	bool text;
 	struct hash_table objects; /* tables, sets, maps and limits: "KIND FAMILY TABLE NAME" */
 	struct hash_table counts;  /* number of rules read so far, by chain */
 	const char *table;
@@ -223,7 +224,7 @@ static const json_t *set_find(struct nft_reader *reader, const json_t *value)
 	return NULL;
 }
 
-/* Returns the group of a set of addresses, or NULL. */
+/* Returns the dfw group for the address set "@name", or NULL. */
 static struct import_group *set_group(struct nft_reader *reader, const json_t *value)
 {
 	if (!set_find(reader, value))
@@ -232,7 +233,7 @@ static struct import_group *set_group(struct nft_reader *reader, const json_t *v
 			  object_key(reader, "set", json_string_value(value) + 1));
 }
 
-/* Whether rules can add to the set, or its elements count or limit. */
+/* Whether the set's elements can change at run time, by rules or by timeouts. */
 static bool set_is_dynamic(const json_t *set)
 {
 	_cleanup_free_ char *flags = json_dumps(json_object_get(set, "flags"), JSON_ENCODE_ANY);
@@ -463,7 +464,7 @@ static void apply_flags(struct nft_reader *reader, const json_t *left, const cha
 static void apply_state(struct nft_reader *reader, const json_t *left, const char *op,
 			const json_t *right)
 {
-	/* The kernel's bits, and ours in the same order. */
+	/* The kernel's conntrack state bits. `ours` has the corresponding STATE_* values. */
 	static const struct word states[] = {{"invalid", 1}, {"established", 2}, {"related", 4},
 					     {"new", 8},     {"untracked", 64},	 {NULL, 0}};
 	static const uint16_t ours[] = {STATE_INVALID, STATE_ESTABLISHED, STATE_RELATED, STATE_NEW,
@@ -515,8 +516,8 @@ static void apply_any_of(struct nft_reader *reader, const json_t *left, const ch
 	rule_one_of(reader->firewall, rule, choices.items, choices.nr, *op == '!');
 }
 
-/* A key that is compared with one word, such as the name of an interface. Returns false if the key
- * or the word is not known. */
+/* Translates a comparison with a single word, such as `iifname eth0` or `meta pkttype broadcast`.
+ * Returns false if it is unsupported. */
 static bool apply_word(struct nft_reader *reader, const json_t *left, bool negated,
 		       const char *word)
 {
@@ -562,7 +563,8 @@ static bool apply_word(struct nft_reader *reader, const json_t *left, bool negat
 	return true;
 }
 
-/* `ip saddr . tcp dport != @set` does not match packets that lack one of these fields. */
+/* Translates a concatenation such as `ip saddr . tcp dport`. Even with "!=", it matches only
+ * packets that have all these headers. */
 static void apply_several(struct nft_reader *reader, const json_t *left, const char *op,
 			  const json_t *right)
 {
@@ -756,8 +758,8 @@ static bool sets_harmless(const json_t *key)
 	       json_object_get(key, "tcp option");
 }
 
-/* Takes a statement that decides nothing. It still ends the rule for a packet that lacks its header
- * or its operand, such as the entry of a map. */
+/* Reads a statement without a verdict, such as `meta mark set`. It still acts as a condition, since
+ * nft abandons the rule if the packet lacks the header, or a map lookup fails. */
 static void take_action(struct nft_reader *reader, const json_t *statement)
 {
 	const char *name = first_key(statement);
@@ -1110,7 +1112,7 @@ static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 
 int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool text)
 {
-	/* Rules come last, since they name the others. */
+	/* Rules are read last, since they refer to the other objects. */
 	static const struct {
 		const char *name;
 		void (*read)(struct nft_reader *reader, const json_t *object);
@@ -1137,7 +1139,8 @@ int read_nft_json(struct firewall *firewall, const char *file, const json_t *roo
 					    json_text_or(object, "table", "?"));
 			objects[kind].read(&reader, object);
 		}
-	/* The other kinds of objects act only through a statement. */
+	/* Warn of unknown kinds of objects. Counters, quotas and the like need no warning, since
+	 * they have no effect unless a rule uses them. */
 	json_array_foreach (list, i, item)
 		if (!word_listed("table limit chain set map rule metainfo counter quota flowtable "
 				 "secmark synproxy",
@@ -1151,8 +1154,8 @@ int read_nft_json(struct firewall *firewall, const char *file, const json_t *roo
 
 /* ---- Text ------------------------------------------------------------------------------------ */
 
-/* nft refuses a text whose `iif`, `oif` or `device` names a device that does not exist. Each word
- * that may be such a name becomes a device. */
+/* Collects the words that may be device names, so that dummy devices can be created. nft refuses a
+ * ruleset whose `iif`, `oif` or `device` names a device that does not exist. */
 static void find_devices(struct firewall *firewall, char *text)
 {
 	bool wanted = false;
@@ -1193,7 +1196,8 @@ static int list_in_sandbox(struct firewall *firewall, FILE *out, void *data)
 	return sandbox_run(&list, fileno(out));
 }
 
-/* Returns the ruleset as nft can load it. nft lists a map before the chains that it jumps to. */
+/* Returns the ruleset with its tables and chains first. Otherwise nft could not load its own
+ * output, which lists a verdict map before the chains that it jumps to. */
 static const char *chains_first(struct firewall *firewall, const json_t *root)
 {
 	_cleanup_json_ json_t *sorted = json_pack("{s:[]}", "nftables");

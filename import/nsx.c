@@ -24,7 +24,7 @@
 	"unique_id realization_id owner_id origin_site_id marked_for_delete overridden tags "   \
 	"children is_default "
 
-/* The kinds of objects, and the keys under which a file may list them without their kind. */
+/* NSX resource types, and the JSON keys of lists whose objects may omit their "resource_type". */
 static const struct {
 	const char *kind;
 	const char *keys;
@@ -40,7 +40,8 @@ static const struct {
 	{"PolicyExcludeList", "exclude_list"},
 };
 
-/* How a group or a rule may differ from NSX's, if the files do not list the VMs. */
+/* Flags for an imported group or rule that may match fewer or more VMs than in NSX. That happens if
+ * the files do not list the VMs with their tags. */
 enum { HAS_FEWER = 1, HAS_MORE = 2 };
 
 /* A group or a service, once it is translated. */
@@ -48,9 +49,11 @@ struct nsx_object {
 	const json_t *json;
 	const char *name;	 /* its name in the imported policy */
 	const char *unsupported; /* why it cannot be translated, or NULL */
-	const char *exempt;	 /* the warning for dropping a service that needs no rule in dfw */
-	bool open;		 /* translation has begun; detects cycles */
-	bool machines;		 /* a group can have VMs */
+	/* For a service that dfw passes regardless of rules, such as DHCP: the warning to give if a
+	 * rule drops it. */
+	const char *exempt;
+	bool open;     /* translation has begun; detects cycles */
+	bool machines; /* the group selects VMs, and not only IP addresses */
 	uint8_t differs;
 };
 
@@ -61,7 +64,7 @@ struct nsx_writer {
 	struct hash_table multivalued; /* tag scopes that need a separate vport key for each tag */
 	unsigned int depth;
 	uint8_t differs; /* HAS_FEWER and HAS_MORE, for the current group or rule */
-	bool names;	 /* some group has VMs by name */
+	bool names;	 /* at least one group selects VMs by their names */
 };
 
 static bool text_is(const json_t *object, const char *key, const char *wanted)
@@ -117,7 +120,8 @@ static void complete_path(json_t *object, const char *kind)
 				    json_sprintf("/infra/%s/%s", folder, json_text(object, "id")));
 }
 
-/* Collects the objects in a part of a file. `listed` is their kind if they do not tell it. */
+/* Recursively collects the NSX objects in `json`. `listed` is the type of those without a
+ * "resource_type". */
 static void collect_nsx(struct firewall *firewall, const char *file, json_t *json,
 			const char *listed)
 {
@@ -162,7 +166,8 @@ int read_nsx_json(struct firewall *firewall, const char *file, const json_t *roo
 	return 0;
 }
 
-/* Returns the list `key` of an object, with its children of that kind. */
+/* Returns the array object[key], followed by the objects of type `kind` in its "children", where
+ * the hierarchical API puts them. */
 static json_t *parts_of(const json_t *object, const char *key, const char *kind)
 {
 	json_t *parts = json_array(), *child;
@@ -274,8 +279,9 @@ static void add_once(json_t *list, json_t *item)
 	json_decref(item);
 }
 
-/* Returns the tag expression for a condition such as "env|prod", or NULL. NSX ignores the case of
- * letters, and a missing scope. So the expression also has each tag of a known VM that fits. */
+/* Returns the tag expression for a condition such as "env|prod" (scope|tag), or NULL. NSX compares
+ * case-insensitively, and takes a missing scope as any scope. dfw compares exactly, so the
+ * expression also lists each matching tag of the known VMs. */
 static json_t *tag_condition(struct nsx_writer *writer, const json_t *condition, const char *place)
 {
 	const char *comparison = json_text_or(condition, "operator", "?");
@@ -419,7 +425,8 @@ static const json_t *find_nsx(struct nsx_writer *writer, const char *kind, const
 	return NULL;
 }
 
-/* Adds a group, or a segment: its networks, and the vports that have its tag. */
+/* Adds the group or segment at `path` to `members`. A segment becomes its subnets, plus the vports
+ * tagged segment=NAME. */
 static bool add_nsx_path(struct nsx_writer *writer, struct nsx_object *group, const char *path,
 			 json_t *members)
 {
@@ -467,7 +474,8 @@ static void add_machine(struct nsx_writer *writer, struct nsx_object *group, con
 	group->machines = writer->names = true;
 }
 
-/* NSX ignores the case of letters in names, and a pattern does not. */
+/* Adds a vport name pattern for a condition on VM names. Unlike NSX, patterns are case-sensitive,
+ * so known VMs that differ only in case are added by name. */
 static void add_named_machines(struct nsx_writer *writer, struct nsx_object *group,
 			       const char *comparison, const char *value, json_t *members)
 {
@@ -544,7 +552,8 @@ static const json_t *add_nsx_expression(struct nsx_writer *writer, struct nsx_ob
 	return unsupported;
 }
 
-/* Some files list a group's present members. Adds them all, or those whose tags are not known. */
+/* Some exports list a group's effective members. Adds them `all`, or else only the VMs whose tags
+ * are unknown. Returns whether there is a usable list. */
 static bool add_listed_members(struct nsx_writer *writer, struct nsx_object *group, bool all,
 			       json_t *members)
 {
@@ -718,7 +727,8 @@ struct nsx_traffic {
 	const char *exempt;
 };
 
-/* Returns the diagnostic for a drop of this item, if that is aimed at packets which pass anyway. */
+/* If dfw passes this service regardless of rules, as it does DHCP, returns the warning for a rule
+ * that drops it. Otherwise returns NULL. */
 static const char *exempt_item(struct firewall *firewall, const json_t *item)
 {
 	const json_t *protocol = json_object_get(item, "protocol"),
@@ -839,8 +849,8 @@ static bool is_any(const json_t *list)
 	return !list || json_is_null(list) || (json_is_array(list) && !json_array_size(list));
 }
 
-/* Sets rule[key] to the groups and addresses of a list. Returns the reason why it cannot, or NULL.
- * A scope takes only the groups that can have VMs, so it may become empty. */
+/* Sets rule[key] to the groups and addresses in `list`. Returns NULL, or the reason for a failure.
+ * For "applied_to", only groups that select VMs count, so the result may be empty. */
 static const char *set_nsx_side(struct nsx_writer *writer, const json_t *list, bool negated,
 				json_t *rule, const char *key)
 {
@@ -876,7 +886,7 @@ static const char *set_nsx_side(struct nsx_writer *writer, const json_t *list, b
 	return NULL;
 }
 
-/* The scope of a policy replaces those of its rules. */
+/* Returns a rule's scope ("Applied To"). That of its policy takes precedence. */
 static const json_t *effective_scope(const json_t *policy, const json_t *rule)
 {
 	if (is_any(json_object_get(policy, "scope")))
@@ -896,7 +906,8 @@ static void limit_to_family(json_t *rule, const char *own, const char *other)
 				    json_pack("[o]", operand_json("address", own, false)));
 }
 
-/* Sets the rule's sides and scope. Returns an unsupported condition, or NULL. */
+/* Sets the rule's source, destination and applied-to. Returns a description of what is unsupported,
+ * or NULL. */
 static const char *set_nsx_sides(struct nsx_writer *writer, const json_t *policy,
 				 const json_t *json, json_t *rule)
 {
@@ -995,7 +1006,8 @@ static const char *direction_of(const json_t *rule)
 	return NULL;
 }
 
-/* Ranks a rule whose groups have more members than in NSX (HAS_MORE), or fewer (HAS_FEWER). */
+/* Returns whether a rule may allow more or less than in NSX, given that its groups may have more
+ * members (HAS_MORE) or fewer (HAS_FEWER). */
 static enum rank rank_of_difference(const char *action, unsigned int differs)
 {
 	unsigned int widening = HAS_FEWER;
@@ -1058,8 +1070,8 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 			 "not known: give the list of VMs as a file, too");
 	if (traffic.exempt && word_listed("drop reject", action))
 		diagnose(firewall, RANK_WIDER, place, "%s", traffic.exempt);
-	/* A jump with an unknown condition could skip a drop or lead to one, so it becomes a
-	 * drop. */
+	/* JUMP_TO_APPLICATION with an unsupported condition becomes a drop, since either taking or
+	 * omitting the jump could bypass a drop rule. */
 	if (unsupported && *action == 'p')
 		action = "drop";
 	if (traffic.unsupported) {
@@ -1073,7 +1085,8 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 	else if (unsupported && !json_object_get(rule, "from"))
 		diagnose(firewall, RANK_BLOCKING, place,
 			 "drops a whole service: a policy cannot express: %s", unsupported);
-	/* `any` at the VM's end is for its own addresses alone, and NSX's is also for multicast. */
+	/* Spell out "all addresses". On the VM's side of a rule, dfw's `any` matches only the VM's
+	 * own addresses, whereas NSX's ANY includes multicast. */
 	if (*action != 'a' && !json_object_get(rule, "from"))
 		json_object_set_new(rule, "from",
 				    json_pack("[o]", everywhere_json(writer->document)));
@@ -1119,7 +1132,8 @@ static const char *default_action(const char *strategy)
 	return strategy;
 }
 
-/* Returns the policy's rules in their order. Its connectivity preference makes a last one. */
+/* Returns the policy's rules in order, followed by the default rule that its connectivity
+ * preference implies. */
 static json_t *rules_of_policy(struct nsx_writer *writer, const json_t *policy)
 {
 	const char *rest = json_text_or(policy, "connectivity_preference",
@@ -1154,7 +1168,8 @@ static json_t *rules_of_policy(struct nsx_writer *writer, const json_t *policy)
 	return rules;
 }
 
-/* Names the rules that are not the distributed firewall's rules for IP. */
+/* Reports the rules of a policy that is not imported, such as a gateway, redirection or Ethernet
+ * policy. */
 static void diagnose_other_policy(struct nsx_writer *writer, const json_t *policy, const char *kind)
 {
 	_cleanup_json_ json_t *rules = rules_of_policy(writer, policy);
@@ -1232,7 +1247,8 @@ static void take_nsx_default(struct nsx_writer *writer, json_t *rules)
 	json_array_remove(rules, json_array_size(rules) - 1);
 }
 
-/* Enters the objects of a kind by their paths. `content` is the field that defines one. */
+/* Indexes the groups or services by path. Warns if two have the same path, but differ in the field
+ * `content`. */
 static void index_nsx(struct nsx_writer *writer, const char *kind, const char *content)
 {
 	struct firewall *firewall = writer->firewall;
@@ -1287,7 +1303,8 @@ bool write_nsx(struct firewall *firewall, struct document *document)
 			diagnose_other_policy(&writer, object, "SecurityPolicy");
 			continue;
 		}
-		/* The default policy stays behind those without a category, too. */
+		/* NSX's default policy must come last, even after the policies without a
+		 * category. */
 		if (nsx_flag(object, "is_default", true) && tier + 1 == last &&
 		    text_is(object, "category", "application"))
 			tier = last;

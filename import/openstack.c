@@ -240,8 +240,8 @@ static void take_remote(struct openstack_reader *reader, struct import_rule *rul
 		   false);
 }
 
-/* A list has only the fields that `-c` or `?fields=` asks for, so a missing one does not mean any.
- * Returns its name, or NULL. */
+/* Returns the name of a required field that the rule lacks, or NULL. A listing has only the fields
+ * that `-c` or `?fields=` asked for, so a missing one must not be read as "any". */
 static const char *missing_field(struct openstack_reader *reader, const json_t *json)
 {
 	static const char *const names[][2] = {{"protocol", "IP Protocol"},
@@ -255,8 +255,8 @@ static const char *missing_field(struct openstack_reader *reader, const json_t *
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 		if (!json_object_get(json, names[i][client]) &&
-		    /* A rule has one kind of remote end at most. The client shows 0.0.0.0/0 beside
-		     * a group. */
+		    /* In the API a remote prefix and a remote group exclude each other, so one
+		     * field is enough. The client shows 0.0.0.0/0 beside a group. */
 		    !(remote && !client && *names[i][0] == 'r') &&
 		    !(strstr(names[i][0], "range") && json_object_get(json, "port_range")))
 			return names[i][client];

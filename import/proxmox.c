@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The firewall of Proxmox VE: cluster.fw and a file for each guest, in /etc/pve/firewall;
- * pve-firewall(8). Proxmox VE ignores a rule that has an error. */
+/* Imports the firewall of Proxmox VE: cluster.fw and a file for each guest, in /etc/pve/firewall;
+ * see pve-firewall(8). Proxmox VE ignores a rule that has an error, so this parser must reject
+ * exactly the same rules. Its iptables and nftables backends differ in what they accept. */
 #include <ctype.h>
 #include <errno.h>
 #include <glob.h>
@@ -29,11 +30,11 @@ struct line {
 	const char *place;
 	unsigned int nr;
 	bool used;
-	bool commented; /* it has a '#' */
+	bool commented; /* the line ends in a comment, even an empty one */
 };
 
 struct file {
-	const char *machine; /* "100"; "" for cluster.fw */
+	const char *machine; /* whose file it is: a VM id such as "100", or "" for cluster.fw */
 	bool nftables;	     /* parse as the nftables backend does, which accepts more syntax */
 	LIST_OF(struct line) lines;
 };
@@ -65,7 +66,7 @@ struct proxmox_reader {
 	struct file *file;
 	struct line *line;
 	const char *options[RULE_OPTIONS];
-	const char *unknown; /* a word that is no option */
+	const char *unknown; /* the invalid part for which the rule is ignored, or NULL */
 	bool only_v6;	     /* the rule's macro is only for IPv6 */
 	struct import_rule *rule;
 };
@@ -241,8 +242,9 @@ static bool has_too_many_rules(struct proxmox_reader *reader)
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-/* A name is looked up in the guest's file, then in cluster.fw, unless "guest/" or "dc/" chooses
- * one. A set may also be SDN's. Returns the n-th of these files, or NULL if it is ruled out. */
+/* Returns the n-th file in which to look up an alias or set: the guest's, cluster.fw, or the SDN's
+ * sets. Returns NULL if that file does not apply, as when the name's prefix ("guest/", "dc/" or
+ * "sdn/") selects another. */
 static struct file *scope_of(struct proxmox_reader *reader, const char *name, size_t n)
 {
 	static const char *const scopes[] = {"guest/", "dc/", "sdn/"};
@@ -281,7 +283,8 @@ static bool is_proxmox_prefix(const char *text)
 	       addresses_parse(text, &family, &range) == 0;
 }
 
-/* "[ALIASES]: office 10.20.0.0/16". Returns the address, or `name` itself. */
+/* Resolves an alias, defined by a line such as "office 10.20.0.0/16" in [ALIASES]. Returns its
+ * address, or `name` itself if there is none. */
 static const char *without_alias(struct proxmox_reader *reader, const char *name)
 {
 	const char *wanted = local_name(name), *found = NULL;
@@ -314,7 +317,8 @@ static const char *without_alias(struct proxmox_reader *reader, const char *name
 	return string_or(found, name);
 }
 
-/* Proxmox VE ignores an entry that is wrong, one for all addresses, and a repeated one. */
+/* Adds an entry of an IP set. Like Proxmox VE, ignores invalid entries, /0 prefixes and
+ * duplicates. */
 static void enter_set_line(struct proxmox_reader *scope, struct line *line,
 			   struct import_group *group, struct hash_table *seen)
 {
@@ -359,7 +363,7 @@ static bool enter_set(struct proxmox_reader *reader, struct file *file, const ch
 	bool found = false;
 
 	scope.steps = 0;
-	scope.file = file; /* a set of the cluster knows no alias of a guest */
+	scope.file = file; /* a set in cluster.fw cannot use a guest's aliases */
 	for (size_t i = 0; i < file->lines.nr && !has_too_many_rules(reader);
 	     i++, reader->steps++) {
 		struct line *line = &file->lines.items[i];
@@ -413,7 +417,8 @@ static void ignore_rule(struct proxmox_reader *reader, const char *reason, const
 	rule_never(reader->rule);
 }
 
-/* Unlike an alias or a set, a rule can have neither host bits nor a netmask. */
+/* Whether an address is valid in a rule: it must have no dotted netmask, and with iptables no host
+ * bits. */
 static bool is_rule_address(const struct proxmox_reader *reader, const char *text)
 {
 	struct dfw_addr address;
@@ -453,7 +458,8 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 		rule_group(firewall, reader->rule, destination, group, false);
 		return;
 	}
-	/* A set without a scope may be one of SDN's, which are in no file. */
+	/* Ignore the rule if the alias or set is certainly undefined. Without the SDN
+	 * configuration, an unknown "+name" might still be one of its sets. */
 	if ((*value == '+' && reader->sdn) || strncmp(value, "+dc/", 4) == 0 ||
 	    strncmp(value, "+guest/", 7) == 0 ||
 	    (without_alias(reader, value) == value && !strpbrk(value, "+.:,") &&
@@ -466,7 +472,7 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 				 import_text(firewall, "the addresses %s", value));
 		return;
 	}
-	/* A list has no aliases, and with iptables no ranges. */
+	/* A comma-separated list cannot contain aliases, nor ranges with the iptables backend. */
 	while ((word = strsep(&rest, ","))) {
 		word = with_last_zeros(firewall, word);
 		if ((strchr(value, ',') && strchr(value, '-') && !reader->given.nftables) ||
@@ -526,7 +532,7 @@ static bool is_proxmox_protocol(const char *text, unsigned int value)
 		!strpbrk(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ"));
 }
 
-/* `type` is a name, or with `numbers` also a number. */
+/* Matches an ICMP type by name, or also by number if `numbers` is set. */
 static void take_proxmox_icmp(struct proxmox_reader *reader, const char *type, bool numbers,
 			      bool v6)
 {
@@ -597,7 +603,8 @@ static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char
 	rule->comment = reader->line->comment;
 	if (group)
 		owner = group + 1;
-	/* dfw-follow needs a rule for each line. A comment prevents merging. */
+	/* dfw-follow needs a separate rule for each line, and distinct comments keep rules from
+	 * being merged. */
 	if (reader->follows)
 		rule->comment = import_text(firewall, "%s-%u", owner, reader->line->nr);
 	rule->log = options[LOG_LEVEL] && strcmp(options[LOG_LEVEL], "nolog") != 0;
@@ -845,9 +852,11 @@ static void drop_by_set(struct proxmox_reader *reader, bool out, struct import_g
 	rule_group(reader->firewall, rule, false, set, out);
 }
 
-/* A NIC sends only from the addresses of its set ipfilter-netN, and from a container's own. The
- * set filters even without the option. With nftables it needs the option, and gets no container's
- * address. The profile guards link-local addresses. */
+/* Adds the anti-spoofing rule, and returns its set of permitted source addresses, or NULL. These
+ * are the IP set ipfilter-netN, the link-local address, and a container's configured addresses.
+ *
+ * With iptables, either that IP set or the option `ipfilter: 1` enables the filter. With nftables
+ * only the option does, and the IP set replaces the container's addresses. */
 static struct import_group *add_ipfilter(struct proxmox_reader *reader, const char *net)
 {
 	struct firewall *firewall = reader->firewall;
@@ -1059,7 +1068,8 @@ static struct proxmox_nic read_nic_rules(struct proxmox_reader *reader, unsigned
 	read_section_rules(reader, reader->machine, "rules");
 	for (size_t out = 0; out < 2; out++)
 		set_nic_policy(reader, reader->machine, out);
-	/* nftables cannot answer at the hook where it filters packets to a guest. */
+	/* The nftables backend cannot send a rejection from the hook at which it filters packets to
+	 * a guest. */
 	if (reader->given.nftables)
 		drop_in_place_of_rejecting(reader->chains[0]);
 	drop_unresolvable(reader);
@@ -1319,8 +1329,8 @@ static int read_proxmox_text(struct firewall *firewall, const char *path, const 
 	return 0;
 }
 
-/* Takes a guest's configuration or rules, or the rules of a node or a VNet. *seen has the guests
- * that were read. */
+/* Reads a guest from its .conf or .fw file, unless it is already in *seen. The rules of a node or
+ * VNet are only reported as left out. */
 static int read_proxmox_path(struct firewall *firewall, const char *folder, struct file *cluster,
 			     const char *path, struct hash_table *seen)
 {
@@ -1348,7 +1358,8 @@ static int read_proxmox_path(struct firewall *firewall, const char *folder, stru
 	return 0;
 }
 
-/* /etc/pve, or its folder firewall. The folders qemu-server and lxc are the local node's. */
+/* `folder` is /etc/pve or /etc/pve/firewall. The top-level qemu-server and lxc folders hold only
+ * the local node's guests. */
 int read_proxmox(struct firewall *firewall, const char *folder)
 {
 	static const char *const patterns[] = {"../nodes/*/qemu-server/*.conf",

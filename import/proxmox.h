@@ -2,8 +2,8 @@
 #ifndef IMPORT_PROXMOX_H
 #define IMPORT_PROXMOX_H
 
-/* The reader of Proxmox VE's files, for dfw-follow: it reads the rules of one NIC or node at a
- * time. They are for all vports, and each has its line's number in its name. */
+/* Parses Proxmox VE's firewall files for dfw-follow, one NIC or node at a time. The resulting rules
+ * are not yet bound to a vport, and each has its line number in its name. */
 
 #include "firewall.h"
 
@@ -28,31 +28,32 @@ struct proxmox_nic {
 	bool radv;
 	bool dhcp;
 	bool ips; /* an intrusion prevention system decides the packets that the rules accept */
-	struct import_group *ipfilter; /* NULL: none */
+	struct import_group *ipfilter; /* the NIC's permitted source addresses; NULL: any */
 };
 
 /* Reads the rules of NIC number `nic`. `net` is its line in the guest's configuration. */
 struct proxmox_nic read_proxmox_nic(struct firewall *firewall, const struct proxmox_files *files,
 				    unsigned int nic, const char *net);
-/* Reads the node's rules for packets on a device; "" is a device that no rule names. `implied` has
- * the section [RULES] that Proxmox VE adds to those of the files. Returns whether the node
- * filters. */
+/* Reads a node's rules for one device; "" stands for any device that no rule names. `implied` has
+ * Proxmox VE's built-in rules, as a [RULES] section. Returns whether the node's firewall is
+ * enabled. */
 bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *files,
 		       const char *device, const char *implied);
-/* Reads the rules FORWARD of a VNet, or of a `node`, for both directions of a NIC. Returns whether
- * they filter. */
+/* Reads the FORWARD rules of a VNet, or of a node if `node` is set, as both inbound and outbound
+ * rules. Returns whether they need to be enforced. */
 bool read_proxmox_forward(struct firewall *firewall, const struct proxmox_files *files, bool node);
-/* Whether a host.fw chooses the firewall for nftables. */
+/* Whether the text of a host.fw selects the nftables backend. */
 bool proxmox_uses_nftables(struct firewall *firewall, const char *text);
 /* Returns the address of an alias of cluster.fw, or NULL. */
 const char *proxmox_alias(struct firewall *firewall, const char *cluster, const char *name);
 
 /* Returns the last value of a line such as "name: web1" in the guest's configuration, or NULL. */
 const char *proxmox_setting(struct firewall *firewall, const char *text, const char *name);
-/* Returns the value of a part such as "firewall=1" in the line of a NIC, or "". It ends before a
- * slash. */
+/* Returns an option's value in a NIC's line, such as "1" for "firewall=1", or "". A prefix length
+ * such as "/24" is cut off. */
 const char *nic_setting(struct firewall *firewall, const char *net, const char *name);
-/* Returns the numbers of a named type of ICMP, such as "3/1", or NULL. */
+/* Converts an ICMP name to "TYPE" or "TYPE/CODE", such as "host-unreachable" to "3/1". Returns NULL
+ * if it is unknown. */
 const char *proxmox_icmp_type(struct firewall *firewall, const char *name, bool v6);
 /* Reads the MAC in the line of a NIC. Returns whether there is one. */
 bool proxmox_nic_mac(const char *net, uint8_t mac[6]);

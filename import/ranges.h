@@ -25,7 +25,8 @@ struct ranges {
 	struct number_range *items;
 	size_t nr;
 	size_t capacity;
-	/* These two are set only for a named address set and for its complement. */
+	/* Set only for the addresses of a named set, such as an ipset, and for their complement.
+	 * Each points to the named set and to the other, so that the policy can use the name. */
 	struct import_group *group;
 	const struct ranges *complement;
 };
@@ -45,8 +46,8 @@ bool ranges_meet(const struct ranges *a, const struct ranges *b);
 bool ranges_within(const struct ranges *inner, const struct ranges *outer);
 bool ranges_have(const struct ranges *set, number value);
 
-/* Calls `each` for the fewest prefixes that make up the set; `bits` is the length of an address and
- * of a prefix. */
+/* Splits the set into the fewest CIDR prefixes, and calls `each` with the first address and the
+ * length of each. `bits` is the address width, 32 or 128. */
 void ranges_prefixes(const struct ranges *set, unsigned int bits,
 		     void (*each)(void *data, number first, unsigned int bits), void *data);
 

@@ -22,12 +22,13 @@ int sandbox_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* Makes a tun or a tap that lasts as long as the sandbox. Returns its descriptor, or -errno. */
 int sandbox_device(const char *name, bool tap);
-/* Runs a step with its output going to the descriptor `out`. Returns 0 if it succeeds. */
+/* Runs the shell command of `step`, with its output going to the descriptor `out`. Returns 0 on
+ * success. */
 int sandbox_run(const struct load_step *step, int out);
 
-/* Sends packets at the boundaries of the original's rules through the original and through the
- * policy, each in a sandbox, and adds diagnostics for the differences. Returns the outcome, in the
- * firewall's arena, or NULL after fail(-EIO). */
+/* Implements `dfwctl import --verify`. Sends test packets through both the original firewall and
+ * the imported policy, each in a sandbox, and adds diagnostics for the differences. Returns the
+ * outcome, in the firewall's arena, or NULL after fail(-EIO). */
 struct verification *verify_import(struct firewall *firewall, const char *policy);
 
 #endif

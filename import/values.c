@@ -136,7 +136,8 @@ int protocol_number(const char *text, unsigned int *protocol)
 	uint64_t digits;
 	int value = -1;
 
-	/* /etc/protocols comes first, as in the other firewalls: its "ipip" is not dfw's. */
+	/* Prefer /etc/protocols to dfw's own names, as the other firewalls do. They differ for
+	 * "ipip", which is 94 there and 4 in dfw. */
 	if (known && known->p_proto <= UINT8_MAX)
 		value = known->p_proto;
 

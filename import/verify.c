@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Compares a policy with the original that it was made of. The kernel of a sandbox has the original
- * rules, and gets real packets through tun devices and raw sockets. It handles a packet within the
- * call that sends it, so nothing waits. In a second sandbox, a dfwd enforces the policy on a bridge
- * between two taps. The compiled tables name the deciding rule. They also stand in for dfwd if the
- * user may not load its programs.
- */
+/* Implements `dfwctl import --verify`: sends test flows (probes) through both the original firewall
+ * and the imported policy, and compares the results. The original is either the firewall inside one
+ * VM, or one that forwards between VMs.
+ *
+ * The original rules are loaded into a sandbox, a private network namespace, and get real packets
+ * through tun devices and raw sockets. The kernel handles a packet within the call that sends it,
+ * so no waiting is needed.
+ *
+ * In a second sandbox, a dfwd enforces the policy on a bridge between two taps. A lookup in the
+ * compiled policy names the deciding rule, and replaces dfwd if the user may not load BPF
+ * programs. */
 #include <bpf/bpf.h>
 #include <errno.h>
 #include <libgen.h>
@@ -50,13 +54,15 @@ struct verifier {
 	number own[2][MAX_OWN];
 	size_t nr_own[2];
 	LIST_OF(struct probe) probes;
-	struct hash_table tuples; /* each flow needs its own entry of connection tracking */
-	LIST_OF(int) devices;	  /* one for each declared network, and a last one for the rest */
+	/* the 5-tuples in use, so that no probes share a conntrack entry */
+	struct hash_table tuples;
+	/* tun descriptors: one per entry of `networks`, then the default route's */
+	LIST_OF(int) devices;
 	LIST_OF(const struct import_group *) networks;
 	const char *own_device; /* the VM's interface; if set, `networks` lie behind the VM */
 	bool translates;	/* the original has rules of nat */
 	int senders[2];
-	int receivers[2][UINT8_MAX + 1]; /* by protocol; 0: not open yet */
+	int receivers[2][UINT8_MAX + 1]; /* raw sockets by family and protocol; 0: not open yet */
 };
 
 /* ---- The packets ----------------------------------------------------------------------------- */
@@ -161,7 +167,8 @@ static void add_probe(struct verifier *verifier, struct sample packet, bool out)
 	*list_push(arena, &verifier->probes) = (struct probe){packet, out};
 }
 
-/* Returns a packet of the match. In a VM, one of its addresses is the VM's. */
+/* Returns a packet that satisfies the match. For a firewall inside a VM, its local address is one
+ * of the VM's if possible. */
 static struct sample probe_sample(struct verifier *verifier, const struct import_match *match,
 				  bool v6, bool out)
 {
@@ -292,7 +299,8 @@ static void choose_probes(struct verifier *verifier)
 					*list_push(&firewall->arena, all) = match;
 			}
 		}
-	/* These steps are primes, so they visit all entries in a scattered order. */
+	/* The multipliers are primes, so the entries are visited in a scattered order, and
+	 * MAX_FLOWS does not cut off only the last rules. */
 	for (uint64_t i = 0; i < all->nr && verifier->probes.nr < MAX_FLOWS * 2 / 3; i++)
 		each_direction(verifier, &all->items[i * 15485863 % all->nr], add_edges);
 	pairs = (uint64_t)all->nr * all->nr;
@@ -378,7 +386,8 @@ static int write_network(struct verifier *verifier, FILE *out)
 
 static int load_original(struct verifier *verifier)
 {
-	/* The probes have a TTL of 64. The kernel's own answers get another, and go nowhere. */
+	/* Drop the kernel's own replies, such as resets, which would disturb the test. They get a
+	 * TTL of 99, while probes have 64. */
 	static const struct load_step quiet = {
 		"nft -f /dev/stdin", NULL,
 		"table inet dfw-verify { chain quiet { type filter hook output priority -2000;\n"
@@ -621,7 +630,8 @@ static int start_datapath(struct verifier *verifier)
 			more = import_text(firewall, "%s --ip %s", more,
 					   addr_format(&address, text));
 		}
-	/* dfwd gets folders of its own, and ends with this process, the first of its namespace. */
+	/* Give dfwd a private /run and bpffs. It is killed when this process, PID 1 of its
+	 * namespace, exits. */
 	if (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || setenv("VPORT", name, 1) < 0 ||
 	    readlink("/proc/self/exe", own, sizeof(own) - 1) < 0 || unshare(CLONE_NEWNS) < 0 ||
 	    mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) < 0 ||
@@ -681,7 +691,8 @@ static int try_datapath(struct firewall *firewall, FILE *out, void *data)
 	return json_dumpf(passed, out, 0);
 }
 
-/* Only a process with CAP_SYS_ADMIN outside of any user namespace may list programs. */
+/* Tests for real root privileges by listing BPF programs, which needs CAP_SYS_ADMIN in the initial
+ * user namespace. */
 static bool may_run_dfwd(void)
 {
 	uint32_t id;
@@ -714,7 +725,8 @@ static const char *probe_text(struct verifier *verifier, const struct probe *pro
 			   protocol);
 }
 
-/* Whether an answer comes from the address and port that were asked. nat skips untracked ones. */
+/* Whether a reply comes from the address and port that the request was sent to. After DNAT, an
+ * untracked reply does not, since it is not translated back. */
 static bool comes_back(const struct sample *packet, const struct frame_spec *answer)
 {
 	const struct frame_spec first = first_packet(packet);
@@ -744,7 +756,8 @@ static bool compare_probe(struct verifier *verifier, const struct probe *probe, 
 	while (original < steps && passes_original(verifier, &spec, &end) &&
 	       (original % 2 == 0 || probe->out || comes_back(packet, &spec)))
 		turn_around(&spec, original++);
-	/* If nat leads two probes to one port, the later one gets another source port. */
+	/* Skip a probe whose source port NAT has changed. That happens if two probes are redirected
+	 * to the same port. */
 	if (original == 1 && steps > 1 && protocol_has_ports(spec.service.protocol) &&
 	    spec.service.destination_port != packet->values[MATCH_SOURCE_PORT])
 		return false;

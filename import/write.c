@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * From the lists of another firewall to the rules of a policy.
+/* Turns the chains of an imported firewall into the rules of a dfw policy. Each chain has been
+ * flattened into a list of decisions, each a match and a verdict. A side is a rule's source or
+ * destination, and its operands are the addresses and groups listed there.
  *
- * A flow works only if it passes all lists of its path. A policy decides once, so each list becomes
- * a tier. Accepted packets go on to the next tier, and the last tier allows them.
- */
+ * In netfilter a flow must pass every chain on its path, whereas dfw stops at the first rule that
+ * allows or drops. So each list becomes a tier whose accepted packets go on to the next tier, and
+ * only the last tier allows them. */
 #include <netinet/in.h>
 #include <string.h>
 
@@ -17,14 +18,14 @@
 struct import_writer {
 	struct firewall *firewall;
 	struct document document;
-	const struct subject *subject; /* NULL: all vports */
+	const struct subject *subject; /* the vport or group that the rules apply to; NULL: all */
 	const struct chain_path *path;
 	bool datagrams;	     /* the current rule covers protocols other than TCP and SCTP */
 	bool others_allowed; /* some rule allows packets for addresses that are not the VM's own */
 };
 
-#define MAX_MERGED_ITEMS   256	/* service items of a rule that is merged from several */
-#define MAX_MERGE_DISTANCE 32	/* rules that are searched for one to merge with */
+#define MAX_MERGED_ITEMS   256	/* limit on the service items of a merged rule */
+#define MAX_MERGE_DISTANCE 32	/* how many preceding rules are tried for a merge */
 #define MAX_OWN_TIERS	   1000 /* beyond this many chains, the guests share their tiers */
 #define ITEMS_IN_NAME	   3
 #define ITEMS_IN_RULE	   6 /* longer lists become a named group or service */
@@ -120,8 +121,10 @@ static bool all_unicast(const struct side_sets *sets)
 	       (!sets->out[1].nr || sets->out[1].items[0].low >> 120 == UINT8_MAX);
 }
 
-/* Adds the operands of one side to `list`; none means any. With `all`, "any" is spelled out as all
- * addresses, not only the VM's own. Returns whether they rule out the other family. */
+/* Adds the source operands to `list`, or the destination's if `side` is set. An empty list means
+ * `any`, which on the VM's side covers only its own addresses; with `all`, all addresses are
+ * spelled out instead. Returns whether the operands already restrict the rule to the match's
+ * address families. */
 static bool side_operands(struct import_writer *writer, const struct import_match *match, bool side,
 			  bool all, const char *name, json_t *list)
 {
@@ -210,7 +213,8 @@ static json_t *service_by_text(const char *text)
 	return NULL;
 }
 
-/* Adds the ports or types that have a name to `items`, and returns the others. */
+/* Adds built-in services, such as ssh, to `items` for the ports or ICMP types that have one.
+ * Returns the remaining values. */
 static const struct ranges *take_named(struct firewall *firewall, const struct ranges *set,
 				       unsigned int protocol, json_t *items)
 {
@@ -456,7 +460,8 @@ static bool protocol_says_family(const struct import_match *match)
 
 static void set_limits(struct import_writer *writer, const struct decision *decision, json_t *json)
 {
-	/* dfw's `per source` counts each address at the far end. */
+	/* dfw's `per source` counts by the remote address, which for outbound flows is the
+	 * destination. */
 	const enum limit_key far =
 		writer->path->direction == PATH_OUT ? PER_DESTINATION : PER_SOURCE;
 	struct import_rule *rate = decision->rate, *flows = decision->flows;
@@ -507,7 +512,8 @@ static void set_sides(struct import_writer *writer, const struct decision *decis
 	const struct import_match *match = &decision->match;
 	const enum direction direction = writer->path->direction;
 	const bool allows = decision->verdict == VERDICT_ACCEPT;
-	/* `any` at the VM's end is for its own addresses alone. */
+	/* Whether the VM's side must also match broadcast, multicast and foreign addresses, which
+	 * `any` does not. */
 	const bool all = allows ? writer->datagrams : writer->others_allowed;
 	bool family = match->families == FAMILIES || protocol_says_family(match);
 	_cleanup_json_ json_t *from = json_array(), *to = json_array();
@@ -808,7 +814,8 @@ static void write_path(struct import_writer *writer, const struct chain_path *pa
 	writer->path = NULL;
 }
 
-/* Writes the rules of a subject's chains. Returns whether there are any. */
+/* Writes the tiers for one guest or security group, or for the whole firewall if `subject` is NULL.
+ * Returns whether any chain filters it. */
 static bool write_paths(struct import_writer *writer, const struct subject *subject)
 {
 	struct chain_path paths[2];

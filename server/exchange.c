@@ -109,7 +109,8 @@ json_t *page_range(const struct api_request *request, size_t nr, size_t *first, 
 
 /* ---- Requests -------------------------------------------------------------------------------- */
 
-/* Returns NULL if the text is not of the field's type. Commas separate an array's elements. */
+/* Converts a query parameter to one of the JSON `types`, or returns NULL. Commas separate an
+ * array's elements. */
 static json_t *typed_value(unsigned int types, const char *text)
 {
 	const size_t digits = strspn(text, "0123456789");
@@ -176,7 +177,8 @@ json_t *parsed_body(struct http_exchange *http)
 	return NULL;
 }
 
-/* A credential or a condition that is not UTF-8 must fail, and not count as absent. */
+/* Converts a header's value to JSON. Invalid UTF-8 becomes "", so that a bad credential or If-Match
+ * fails its check instead of being ignored. */
 static json_t *header_json(const char *text)
 {
 	if (!text)

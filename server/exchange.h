@@ -27,28 +27,31 @@ struct api_worker {
 	enum error_code last_error; /* from the privileged process's latest reply */
 };
 
-/* A request that has found its route. */
+/* An HTTP request that has been matched to a route, that is, a method and path of the API. */
 struct api_request {
 	struct http_exchange *http;
-	int kind;	  /* the route's enum object_kind */
+	/* what the route serves (rules, groups, vports ...), as an enum object_kind */
+	int kind;
 	const char *name; /* the path after the route's fixed part; "": none */
-	json_t *query;	  /* typed and checked */
+	json_t *query;	  /* the query parameters, validated and converted to their JSON types */
 	json_t *body;	  /* an object; empty if the request has none */
 };
 
 /* Answers with a problem of RFC 9457, and returns false. */
 bool answer_problem(struct http_exchange *http, unsigned int status, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-/* Like answer_problem(), for a reply of dfw_call() without a result. */
+/* Like answer_problem(), but takes the details from the reply of a failed operation. */
 bool answer_failed_reply(struct http_exchange *http, unsigned int status, const json_t *reply);
-/* Answers with JSON, and takes its reference. Equal objects have equal texts. */
+/* Sends a JSON response, and takes the reference of `json`. Keys are sorted, so equal objects give
+ * identical bodies. */
 void answer_json(struct http_exchange *http, unsigned int status, json_t *json);
 
 /* Converts the query parameters to the types of the record's fields. Refuses unknown parameters. */
 json_t *typed_query(struct http_exchange *http, const struct value_type *record);
 /* Returns the body, which must be a JSON object or empty. */
 json_t *parsed_body(struct http_exchange *http);
-/* Returns the request's credentials, as the monitor takes them. Cannot fail. */
+/* Returns the request's bearer token, session cookie, client certificate and proxy user, as JSON
+ * for the monitor. Cannot fail. */
 json_t *request_credentials(const struct http_exchange *http);
 /* Returns If-Match or If-None-Match in the form for etag_check(), or NULL if there is neither. */
 json_t *request_condition(const struct http_exchange *http);
@@ -59,10 +62,10 @@ int monitor_ask(struct http_exchange *http, enum monitor_verb verb, json_t *requ
 /* Receives the next message from the privileged process. Returns its status, or 0 if the process is
  * gone. Sends no HTTP response. */
 int monitor_hear(const struct http_exchange *http, char **text);
-/* Like monitor_ask(), and returns the reply if it has a result. */
+/* Like monitor_ask(), but returns the parsed reply, or NULL after an error response. */
 json_t *monitor_reply(struct http_exchange *http, enum monitor_verb verb, json_t *request);
-/* Returns the request for an operation, with "host" and "local" of the query. Takes the reference
- * of `arguments`. */
+/* Builds the message that asks the monitor to run an operation. It includes the credentials, and
+ * the query parameters "host" and "local". Takes the reference of `arguments`. */
 json_t *call_request(const struct api_request *request, const char *operation, json_t *arguments);
 
 #define PAGE_ITEMS     100
@@ -71,8 +74,8 @@ json_t *call_request(const struct api_request *request, const char *operation, j
 /* Finds the requested page in a list of `nr` items. Returns the next page's offset, or JSON
  * null. */
 json_t *page_range(const struct api_request *request, size_t nr, size_t *first, size_t *end);
-/* Like monitor_reply() for an operation that returns a list. The reply has the query's page as its
- * result, and "next". Takes the reference of `arguments`. */
+/* Runs an operation that returns a list. In the reply, "result" is the page that ?offset and ?limit
+ * select, and "next" is the next page's offset. Takes the reference of `arguments`. */
 json_t *page_of_call(const struct api_request *request, const char *operation, json_t *arguments);
 
 #endif

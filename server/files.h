@@ -4,9 +4,10 @@
 
 #include "exchange.h"
 
-/* Whether the file of this name is a part of the login page. */
+/* Whether this file of the web console is served without a login, because the login page needs
+ * it. */
 bool is_public_file(const char *name);
-/* Answers with a file of the console. */
+/* Responds with a static file of the web console. */
 void serve_console_file(struct http_exchange *http, const char *name);
 
 #endif

@@ -28,7 +28,7 @@
 #include "routes.h"
 
 #define DEFAULT_ADDRESS	    ":9443"
-#define MAX_UNAUTHENTICATED 64 /* connections of one address that have no login */
+#define MAX_UNAUTHENTICATED 64 /* limit on connections without a login, per client address */
 #define PEM_BYTES	    (1 << 20)
 
 struct api_server {
@@ -37,12 +37,12 @@ struct api_server {
 	struct http_site site;
 	int listener, shared;
 	time_t expires;	 /* when the certificate expires */
-	int expiry_lock; /* see API_EXPIRY_FILE */
+	int expiry_lock; /* keeps the file of publish_expiry() locked while the server runs */
 	uint64_t accepted;
 	struct {
 		pid_t monitor; /* 0: the entry is free */
 		struct in6_addr source;
-		uint64_t number; /* in the order of arrival */
+		uint64_t number; /* sequence number, to find the oldest connection */
 	} clients[MAX_CLIENTS];
 };
 
@@ -243,7 +243,8 @@ static int parse_api_options(int argc, char **argv, struct api_server *server)
 	return instance_name_check(server->instance);
 }
 
-/* Without --console, looks beside the program: in a built tree, and in an installed one. */
+/* Opens the web console's folder. Without --console, it is looked for relative to the executable,
+ * first as in a build tree and then as installed. */
 static int open_console(struct api_server *server)
 {
 	const int flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC;
@@ -279,7 +280,8 @@ static time_t certificate_expiry(char *pem)
 	return expires;
 }
 
-/* Publishes the served certificate's expiry for `dfwctl status`. The file may hold a newer one. */
+/* Publishes the served certificate's expiry for `dfwctl status`. The PEM file cannot tell that,
+ * since it may have been renewed after the server started. */
 static void publish_expiry(struct api_server *server)
 {
 	char path[PATH_MAX], text[24];

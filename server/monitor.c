@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The privileged half of a connection. It reads no HTTP, and trusts no token that it has not
- * checked. */
+/* The monitor, the privileged process of an API connection. An unprivileged worker handles TLS and
+ * HTTP, and passes requests here. The monitor checks the credentials of each, and runs its
+ * operation. */
 #include <sodium.h>
 
 #include "api/access/access.h"
@@ -17,7 +18,7 @@ struct monitor_stream {
 	const json_t *request;
 	const struct api_user *user;
 	uint64_t checked_ns;
-	bool ended; /* the login no longer holds */
+	bool ended; /* the credentials have expired, or been revoked or changed */
 };
 
 static int send_json(int worker, int number, const json_t *json)
@@ -124,7 +125,8 @@ static int http_status_of_login(int r)
 	return 503;
 }
 
-/* Returns the user's queue in which a call must wait. The operation `row` may be NULL. */
+/* Chooses the per-user queue that limits concurrent calls of this operation. Operators are exempt.
+ * `row` is NULL for an unknown operation. */
 static enum turn turn_of(const struct api_user *user, const struct operation *row)
 {
 	if (!row || user->role == USER_OPERATOR || row == OPERATION(watch))

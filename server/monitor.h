@@ -3,14 +3,15 @@
 #define DFW_SERVER_MONITOR_H
 
 /*
- * Each connection has a worker and a monitor, see <privsep.h>. A request of the worker has an enum
- * monitor_verb as its number, and this JSON as its text:
+ * Each API connection has two processes: an unprivileged worker, which handles TLS and HTTP, and a
+ * privileged monitor, which runs the operations. A message between them has a number and a JSON
+ * text. In the worker's request, the number is an enum monitor_verb, and the JSON has these keys:
  *
- *	"token", "session", "certificate" (hex), "proxy_user"	struct credentials
- *	"operation", "arguments", "host", "local", "each"	for MONITOR_CALL
+ *	"token", "session", "certificate" (hex), "proxy_user"   the client's credentials
+ *	"operation", "arguments", "host", "local", "each"       for MONITOR_CALL
  *
- * The monitor checks the credentials of every request. Its answer has an HTTP status as its number,
- * and a reply as from dfw_call() as its text. With "each", the elements come before the answer.
+ * The monitor checks the credentials of every request. It answers with an HTTP status and the
+ * operation's reply. With "each", it first streams the result's elements, one per message.
  */
 
 #include "api/access/access.h"
@@ -22,8 +23,8 @@
 #define MONITOR_ELEMENT 100
 
 enum monitor_verb {
-	MONITOR_IDENTIFY, /* the result is a struct user_profile */
-	MONITOR_LOGIN,	  /* as MONITOR_IDENTIFY, and the reply has "session" */
+	MONITOR_IDENTIFY, /* checks the credentials, and returns a struct user_profile */
+	MONITOR_LOGIN,	  /* also starts a session, whose cookie is "session" in the reply */
 	MONITOR_LOGOUT,
 	MONITOR_CALL,
 };

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves the policy, its parts and the vports as REST objects, with ETags and dry runs. */
+/* Serves the policy, its parts and the vports as REST objects, with ETags and dry runs. Policy
+ * changes are made in a draft, an editable copy of the active policy, which is then applied as a
+ * new generation (version). */
 #include "objects.h"
 #include "api/control/request.h"
 #include "api/model/bundle.h"
@@ -56,7 +58,8 @@ static unsigned int http_status_of_errno(int r)
 	}
 }
 
-/* Answers for a negative errno with its text, see fail(). `errors` may be NULL. Returns false. */
+/* Sends the error response for a negative errno, with the message that fail() has recorded.
+ * `errors` may be NULL. Returns false. */
 static bool answer_errno(struct http_exchange *http, int r, const struct policy_errors *errors)
 {
 	_cleanup_json_ json_t *reply = json_object();
@@ -72,17 +75,17 @@ struct api_write {
 	const struct api_request *request;
 	struct arena *arena;
 	struct ordered_write_query query;
-	const char *if_match; /* the condition for the whole policy */
+	const char *if_match; /* the ETag that the whole policy must have, or NULL */
 	struct api_change_list changes;
 	bool is_list;	 /* the body is a list of changes */
-	const char *id;	 /* of the last object that was written */
+	const char *id;	 /* "NAME" or "TIER/NAME" of the last object written */
 	bool created;	 /* the last object written is new */
-	bool incomplete; /* a host lacks the new generation */
+	bool incomplete; /* some host does not enforce the new policy yet */
 	struct api_changed outcome;
 };
 
-/* Checks a change against the object that is there. `name` is that of the change's object. Returns
- * 0 or fail(). */
+/* Checks a change's preconditions against the existing object, `present`, which may be NULL. `name`
+ * is for the error message. Returns 0 or fail(). */
 static int check_conditions(const struct api_change *change, const char *name,
 			    const json_t *present)
 {
@@ -104,7 +107,7 @@ static int refuse_name(const char *name)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-/* Sets *object, to NULL if there is no such vport. */
+/* Looks up a vport. Sets *object to its JSON, or to NULL if it does not exist. */
 static bool find_vport(struct http_exchange *http, struct arena *arena, const char *name,
 		       json_t **object)
 {
@@ -210,7 +213,7 @@ static bool delete_vport(struct api_write *write, const struct api_change *chang
 		if (r < 0)
 			return answer_errno(http, r, NULL);
 	} else if (http->status == 502) {
-		http->status = 0; /* vport-del also removes the vport of a lost host */
+		http->status = 0; /* vport-del works even if the vport's host is unreachable */
 	} else {
 		return false;
 	}
@@ -242,7 +245,7 @@ static void list_vports(const struct api_request *request)
 static const struct {
 	enum syntax_kind syntax;
 	const struct value_type *type;
-	const char *values; /* the field that is in the policy language */
+	const char *values; /* name of the JSON field that holds policy-language text */
 } kinds[] = {
 	[OBJECT_RULE] = {SYNTAX_RULE, &type_api_rule, "text"},
 	[OBJECT_GROUP] = {SYNTAX_GROUP, &type_api_group, "members"},
@@ -315,7 +318,8 @@ static int explained(const struct policy_draft *draft, int r)
 	return 0;
 }
 
-/* `pointer` is the place of the change's object in the body (RFC 6901). Returns 0 or fail(). */
+/* Applies one change to the draft. `pointer` locates its object in the request body (RFC 6901), for
+ * error messages. Returns 0 or fail(). */
 static int make_change(struct api_write *write, struct policy_draft *draft,
 		       const struct api_change *change, const char *pointer)
 {
@@ -542,7 +546,7 @@ void objects_get(const struct api_request *request)
 		answer_problem(request->http, 404, "\"%s\" does not exist", request->name);
 }
 
-/* Reads the query, which the route has checked, and the condition of the headers. */
+/* Reads the already validated query parameters, and the If-Match or If-None-Match header. */
 static struct api_write begin_write(const struct api_request *request, struct arena *arena)
 {
 	struct api_write write = {.request = request, .arena = arena};
@@ -554,7 +558,8 @@ static struct api_write begin_write(const struct api_request *request, struct ar
 	return write;
 }
 
-/* Adds the policy generation to the response. Returns 202 if a host lacks it, and else `usual`. */
+/* Sets the Dfw-Generation header. Returns the HTTP status: 202 if some host does not enforce that
+ * generation yet, and otherwise `usual`. */
 static unsigned int status_of_write(const struct api_write *write, unsigned int usual)
 {
 	if (write->outcome.result)

@@ -2,18 +2,18 @@
 #ifndef DFW_SERVER_OBJECTS_H
 #define DFW_SERVER_OBJECTS_H
 
-/* The REST routes for vports and policy objects. They are built from operations, which check the
- * user's rights. GET returns exactly the object that was sent, so only the canonical form is
- * accepted. */
+/* The REST routes for vports and policy objects. They call the API's operations, which check the
+ * user's rights. GET must return exactly what was written, so PUT and POST accept only an object's
+ * canonical form. */
 
 #include "exchange.h"
 #include "shapes.h"
 
 void objects_list(const struct api_request *request);
 void objects_get(const struct api_request *request);
-/* POST, PUT and DELETE. */
+/* Handles POST, PUT and DELETE for one object. */
 void objects_write(const struct api_request *request);
-/* POST /changes. */
+/* Handles POST /changes, which changes several policy objects atomically. */
 void objects_change(const struct api_request *request);
 
 #endif

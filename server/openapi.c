@@ -129,8 +129,8 @@ static bool has_dry_run(const struct api_route *route)
 	return route->query && field_find(route->query, "dry_run");
 }
 
-/* Returns the answer with the status 200, or NULL if there is none. `shape` refers to the route's
- * answer, and may be NULL. */
+/* Describes the route's 200 response, or returns NULL if it has none. `shape` is a $ref to the
+ * response's schema, or NULL. */
 static json_t *describe_success(const struct api_route *route, json_t *shape)
 {
 	if (route->flags & ROUTE_STREAM)

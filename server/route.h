@@ -6,34 +6,35 @@
 #include "exchange.h"
 
 enum route_flag {
-	ROUTE_OPEN = 1 << 0,   /* it needs no login */
-	ROUTE_LINK = 1 << 1,   /* a browser asks for it without X-Requested-With */
-	ROUTE_TAGGED = 1 << 2, /* it takes If-Match */
-	ROUTE_LIST = 1 << 3,   /* the response is one page of a list of `answer` */
-	ROUTE_STREAM = 1 << 4, /* the answer is a stream of events */
+	ROUTE_OPEN = 1 << 0,   /* needs no login */
+	ROUTE_LINK = 1 << 1,   /* needs no X-Requested-With header, so a plain link works */
+	ROUTE_TAGGED = 1 << 2, /* accepts an ETag in If-Match */
+	ROUTE_LIST = 1 << 3,   /* responds with one page of a list of the route's `answer` type */
+	ROUTE_STREAM = 1 << 4, /* responds with server-sent events */
 };
 
-/* A record, with its name in the OpenAPI description. It is zeroed if there is none. */
+/* The type of a request or response body, with its schema's name in OpenAPI. Zeroed if there is no
+ * body. */
 struct api_shape {
 	const char *name;
 	const struct value_type *type;
 };
 
-/* A path of the API. The dispatch, the checks of a request and the OpenAPI description come from
- * these rows. */
+/* One method and path of the API. A table of these drives dispatch, request validation and the
+ * OpenAPI description. */
 struct api_route {
 	const char *method;
-	const char *path; /* after API_ROOT; "{..}" is the request's `name` */
+	const char *path; /* below /api/v1; "{...}" matches the name of an object or operation */
 	const char *id;
 	const char *help;
 	void (*serve)(const struct api_request *request);
-	const struct value_type *query; /* a record, or NULL */
+	const struct value_type *query; /* describes the query parameters; NULL if there are none */
 	struct api_shape body, answer;
 	unsigned int flags;
 	int kind;
 };
 
-/* Whether the operation takes the parameter "host", which would have no effect on the others. */
+/* Whether the operation can be directed at one host of the cluster with ?host=NAME. */
 static inline bool call_takes_host(const struct operation *row)
 {
 	return row->allowed_hosts != NO_OTHER_HOST ||

@@ -87,7 +87,8 @@ static bool is_api_path(const char *path)
 	return strncmp(path, "/api/", 5) == 0;
 }
 
-/* Returns the part of the path that stands for the route's braces, or NULL if it does not match. */
+/* Matches a path against a route. Returns the part from the route's first "{...}" on, "" if it has
+ * none, or NULL if the path does not match. */
 static const char *match_route(const struct api_route *route, const char *path)
 {
 	const size_t fixed = strcspn(route->path, "{");

@@ -4,7 +4,8 @@
 
 #include "exchange.h"
 
-/* The two handlers of struct http_site. The first one checks the login. */
+/* The HTTP server's callbacks. api_admit() authenticates a request before its body is read, and
+ * api_handle() then serves it. */
 void api_admit(struct http_exchange *http);
 void api_handle(struct http_exchange *http);
 

@@ -2,11 +2,10 @@
 #ifndef DFW_SERVER_SHAPES_H
 #define DFW_SERVER_SHAPES_H
 
-/*
- * The queries, bodies and answers of the API's paths, for the checks of a request and for the
- * OpenAPI description. The roles in these rows decide nothing: each path calls operations, and the
- * privileged process checks the user's rights against the rows of those.
- */
+/* The types of the REST API's query parameters, request bodies and responses, for validating
+ * requests and for the OpenAPI description. Each F(...) line declares a field. The roles named here
+ * (TENANT, OPERATOR) grant nothing: the server's privileged process checks the user's rights for
+ * each operation that a request calls. */
 
 #include "api/model/errors.h"
 #include "api/ops/policy_records.h"

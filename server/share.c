@@ -13,13 +13,14 @@
 #include "prefix_list.h"
 #include "share.h"
 
-#define CONNECTIONS 48 /* for each user, at a time */
+#define CONNECTIONS 48 /* limit on each user's concurrent connections */
 #define CALLS	    32
 #define READ_TURNS  4
 
-/* Writes are rate-limited: each costs some seconds, and a user may be an hour in debt. So a burst
- * has at most 90 policy generations, fewer than are kept, and the audit log grows by about 64 bytes
- * a second. */
+/* Each user's writes are limited by a token bucket that is measured in seconds. It holds CREDIT_S,
+ * and refills in real time. A new policy version costs GENERATION_S, and another write ENTRY_S plus
+ * a second per BYTES_PER_S bytes. So a burst of about 90 versions cannot push all older ones out of
+ * the history, and the audit log grows by about 64 bytes a second. */
 #define CREDIT_S     3600
 #define GENERATION_S 40
 #define ENTRY_S	     4

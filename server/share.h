@@ -2,9 +2,10 @@
 #ifndef DFW_SERVER_SHARE_H
 #define DFW_SERVER_SHARE_H
 
-/* Per-user limits across the server's processes. They are byte-range locks in one sparse file, so
- * the kernel releases them when a process dies. An authenticated connection locks the byte at its
- * index. Each user also has a region, at an offset derived from the hash of the name. */
+/* Per-user limits across the API server's processes. Each connection has its own privileged
+ * process, the monitor. The limits are byte-range locks in one shared sparse file, so the kernel
+ * releases them when a process dies. An authenticated connection locks the byte at its index. Each
+ * user also has a region, at an offset derived from a hash of the user's name. */
 
 #include <sys/types.h>
 
@@ -18,12 +19,11 @@ struct share {
 	off_t user;   /* offset of the user's region in the file; 0: not logged in */
 };
 
-/* The queues in which one user's calls wait for each other, so that they delay other users
- * little. */
+/* Each user's calls are queued, so that one user cannot monopolise the server. */
 enum turn {
 	NO_TURN,
-	READ_TURN,  /* a few at a time */
-	WRITE_TURN, /* one at a time */
+	READ_TURN,  /* a user may run a few reads at a time */
+	WRITE_TURN, /* a user may run one write at a time */
 };
 
 /* ---- The first process ----------------------------------------------------------------------- */
@@ -35,11 +35,11 @@ bool share_end_unauthenticated(int file, size_t place, pid_t monitor);
 
 /* ---- A monitor ------------------------------------------------------------------------------- */
 
-/* Counts the connection for this user, or with NULL for nobody. Returns false at the user's
- * limit. */
+/* Counts the connection against this user's limit, or releases it if `name` is NULL. Returns false
+ * if the user has too many connections. */
 bool share_claim(struct share *share, const char *name);
-/* Waits in the user's queue. Returns 0; 1 after a wait; or -EBUSY if the user has too many
- * calls. */
+/* Waits until the call may run. Returns 0 if there was no wait, 1 if there was, or -EBUSY if the
+ * user has too many calls in progress. */
 int share_begin_call(const struct share *share, enum turn turn);
 void share_end_call(const struct share *share);
 

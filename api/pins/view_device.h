@@ -19,7 +19,9 @@ enum device_state {
 
 struct view_device {
 	enum device_state state;
-	enum open_reason open; /* OPEN_NOT unless the state is DEVICE_OPEN */
+	/* Skip link-local addresses except on bridges. Every tap has one, but receives no packets
+	 * for it. */
+	enum open_reason open;
 };
 
 /* Inspects many devices. It caches what it reads, so open a new one for each pass. */

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Divides dfw's capacity limits among the platform's objects, smallest first. An object that does
- * not fit gets its fallback policy, which denies its guests, so a shortage hits only those that
- * cause it. The result depends only on the objects, so all hosts decide alike. */
+/* Divides dfw's capacity limits among the platform's objects (guests, namespaces and the like),
+ * smallest first. An object that does not fit gets its fallback policy, which blocks its guests, so
+ * a shortage hits only those that cause it. The result depends only on the objects, so all hosts
+ * decide alike. */
 #include <inttypes.h>
 
 #include "addr.h"
@@ -94,7 +95,8 @@ struct account {
 
 enum pricing { FULL_PRICE, SPLIT_AMONG_USERS };
 
-/* Returns the cost of a fragment's tiers, and of its definitions that are not yet paid for. */
+/* Returns the capacity that an object's policy takes: its tiers, and those of its groups, services
+ * and profiles that have not been charged to another object. */
 static struct cost price_of(const struct account *account, const struct policy_fragment *fragment,
 			    enum pricing pricing)
 {

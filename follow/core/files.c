@@ -13,7 +13,7 @@
 /* mtime may have a resolution of seconds, so files this recent are always reread */
 #define FRESH_S 5
 
-/* Whether a file that has changed or gone keeps its old text for now. */
+/* Debounces a change: returns true while a changed or deleted file should keep its old text. */
 static bool holds_back(struct platform_files *files, struct platform_file *file)
 {
 	const uint64_t now = monotonic_ns();
@@ -85,7 +85,8 @@ static int scan_file(struct platform_files *files, struct platform_file_dict *fo
 		else if (!file || !holds_back(files, file))
 			file = replacement = new_file(files, text);
 	}
-	/* The files that pmxcfs makes up, such as .members, have no time. */
+	/* Virtual files of Proxmox VE's cluster file system, such as .members, have no mtime, so
+	 * they are always reread. */
 	if (status.st_mtime && time(NULL) - status.st_mtime > FRESH_S && !file->held_until_ns)
 		strcpy(file->stamp, stamp);
 	else
@@ -116,7 +117,8 @@ static int scan_pattern(struct platform_files *files, struct platform_file_dict 
 	return 0;
 }
 
-/* Makes `found` the present files, and empties it. Returns whether no file has come or gone. */
+/* Moves the result of a scan, `found`, into the cache. Returns true if no file has appeared or
+ * disappeared. */
 static bool commit_scan(struct platform_files *files, struct platform_file_dict *found)
 {
 	_cleanup_dict_ struct platform_file_dict before = files->by_path;

@@ -2,7 +2,7 @@
 #ifndef DFW_FOLLOW_FILES_H
 #define DFW_FOLLOW_FILES_H
 
-/* Helpers for readers whose platforms keep their objects in files. */
+/* A cache of configuration files, for following platforms such as libvirt and Proxmox VE. */
 
 #include "follow.h"
 
@@ -10,9 +10,10 @@
 
 /* The cached content of a configuration file. Reference counted. */
 struct platform_file {
-	char *text;	       /* it need not be UTF-8; NULL: it is too long */
+	/* not necessarily UTF-8; NULL if the file exceeds PLATFORM_FILE_BYTES */
+	char *text;
 	unsigned long version; /* changes with the text; never 0 */
-	char stamp[80];	       /* its size, inode and time; "": it must be read at the next scan */
+	char stamp[80];	       /* size, inode and mtime, to detect a change; "" forces a reread */
 	/* debounce: a changed or deleted file keeps its old text until then; or 0 */
 	uint64_t held_until_ns;
 };
@@ -22,18 +23,18 @@ struct platform_file_dict {
 };
 
 struct platform_files {
-	struct platform_file_dict by_path; /* in the order of the patterns */
+	struct platform_file_dict by_path; /* ordered like the glob patterns of the scan */
 	unsigned long last_version;
-	/* An editor empties or removes a file before it writes it. So a file's change counts only
-	 * if it is still there after this time. The reader sets it. */
+	/* Editors truncate or remove a file before they rewrite it, so a change takes effect only
+	 * after this delay. Set by the caller. */
 	uint64_t debounce_ns;
 	bool has_held_files;
 	bool changed; /* set by a scan that finds a change; cleared by the caller */
 };
 
-/* Reads the files that match the shell patterns, which end with NULL, as far as they have changed.
- * A folder has an empty text. It repeats that until no file comes or goes, so that a file that
- * moves is not missed. Returns 0 or fail(). */
+/* Updates the cache from the files that match a NULL-terminated list of glob patterns. A directory
+ * gets an empty text. The scan is repeated until no file appears or disappears, so that a file
+ * being moved is not missed. Returns 0 or fail(). */
 int platform_files_scan(struct platform_files *files, const char *const *patterns);
 void platform_files_free(struct platform_files *files);
 /* Returns 0 for NULL, which stands for a missing file. */

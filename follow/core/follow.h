@@ -3,12 +3,14 @@
 #define DFW_FOLLOW_H
 
 /*
- * dfw-follow keeps its own vports and tiers equal to the objects of a platform. A reader turns each
- * object into a struct follow_object, and knows nothing of dfwd. The core does the rest:
+ * dfw-follow keeps vports and policy tiers in sync with a platform such as Kubernetes. This is the
+ * interface between a reader, which is specific to one platform, and the common core. The reader
+ * describes each guest, namespace or the like as an object (struct follow_object). The core merges
+ * the objects, and sends the changes to dfwd:
  *
- *	platform -> reader -> follow_put() -> objects.c -> tiers.c, vports.c -> operations
+ *	platform -> reader -> follow_put() -> objects.c -> tiers.c, vports.c -> dfwd
  *
- * A vport that no object lists is deleted once it has no device.
+ * When no object lists one of the follower's vports, it is deleted as soon as it has no device.
  */
 
 #include "api/ops/vport_records.h"
@@ -18,20 +20,20 @@
 
 /* ---- Objects --------------------------------------------------------------------------------- */
 
-/* Where a NIC's guest is. In any case, its vport is made or fetched when its device appears. */
+/* Where the platform says that a NIC's guest is. Whatever it says, once the NIC's device appears on
+ * this host, its vport is created here or taken over from another host. */
 enum guest_place {
 	GUEST_ELSEWHERE,    /* a device that appears here means a live migration */
-	GUEST_DEFINED_HERE, /* the vport is made here, unless another host has it */
-	GUEST_RUNS_HERE,    /* the vport is also fetched from another host */
+	GUEST_DEFINED_HERE, /* create the vport in advance, unless another host has it */
+	GUEST_RUNS_HERE,    /* create the vport, or take it over from another host */
 };
 ENUM_DECLARE(guest_place);
 
-/*
- * The `id` is unique within the platform. Up to its first '/' or '.', it names the guest. The
- * `name` gets a suffix if it is taken, and changes only while the vport has no device. A vport
- * whose settings dfwd refuses is in quarantine until they are right. A setting that is NULL is
- * left to the operator. The core adds the tags FOLLOW_TAG and FOLLOW_ID_TAG.
- */
+/* The vport that the platform wants for one NIC. The `id` is unique within the platform, and its
+ * part before the first '/' or '.' identifies the guest. The `name` gets a suffix if it is taken,
+ * and changes only while the vport has no device. If dfwd refuses the settings, the vport is
+ * quarantined until they are corrected. A setting that is NULL is left to the operator. The core
+ * adds the tags FOLLOW_TAG and FOLLOW_ID_TAG. */
 #define WANTED_VPORT_FIELDS(F)                                                               \
 	F(string, id, VIEWER, "the value of the tag " FOLLOW_ID_TAG)                         \
 	F(string, name, VIEWER, "the requested name")                                        \
@@ -52,16 +54,19 @@ TYPE_DECLARE(followed_addresses, struct string_list);
 MAP_DECLARE(followed_addresses);
 
 /*
- * guest     A vport in an operator's quarantine lasts as long as its guest, so that the guest's
- *           next NIC begins in quarantine, too.
- * policy    "groups", "services", "profiles" and "tiers" in the JSON form of dfw-policy(5), valid
- *           by themselves. All hosts must give the same. Definitions of one name in several objects
- *           must be equal. Tiers of one name are joined in the order of their objects' names. A
- *           tier also has "order", a number (0): the lowest comes first. Each tier should have
- *           "applied_to", so that it concerns no other vports.
- * fallback  It takes the place of a policy that is invalid or too large. So each rule belongs into
- *           the object that causes it.
- * members   They change without a new policy, and a new group has them before its first rule.
+ * The fields of an object:
+ *
+ * guest     Identifies the guest. A vport that an operator has quarantined is kept as long as its
+ *           guest exists, so that the guest's next NIC inherits the quarantine.
+ * policy    "groups", "services", "profiles" and "tiers" in the JSON form of dfw-policy(5). It must
+ *           be valid on its own, and the same on all hosts. Definitions with the same name in
+ *           several objects must be equal. Tiers with the same name are concatenated in the order
+ *           of their objects' names. Tiers are sorted by an extra key, "order" (default 0). Each
+ *           should have "applied_to", so that it affects only this platform's vports.
+ * fallback  Replaces `policy` if that is invalid or too large. Put each rule into the object that
+ *           causes it, so that only that object's guests are affected.
+ * members   The addresses in groups. They can change without a policy update, and a new group is
+ *           filled before any rule uses it.
  */
 #define FOLLOW_OBJECT_FIELDS(F)                                                                   \
 	F(optional_string, guest, VIEWER, "the start of its vports' ids", .omit_empty = true)     \
@@ -73,7 +78,7 @@ MAP_DECLARE(followed_addresses);
 	F(string_list, warnings, VIEWER, "texts for `dfwctl status`")
 RECORD_DECLARE(follow_object, FOLLOW_OBJECT_FIELDS);
 
-/* Tiers of this order and above stand at the end of the policy, behind all of the operator's. */
+/* Tiers with at least this "order" go at the end of the policy, after the operator's own tiers. */
 #define FOLLOW_LAST 1000000
 
 /* ---- Readers --------------------------------------------------------------------------------- */
@@ -86,17 +91,19 @@ struct follow_reader {
 	/* Set if the platform's vports exist exactly as long as their devices. The core then need
 	 * not list all vports when one changes. */
 	bool knows_devices;
-	/* Sets *state. Returns 0, or fail() for wrong settings; the platform may be away. */
+	/* Allocates the reader's *state. Returns 0, or fail() for invalid settings. An unreachable
+	 * platform is not an error. */
 	int (*open)(struct follow *follow, void **state);
-	/* Puts and removes the objects that have changed. It must not block for long. It is called
-	 * each second, and when its descriptor is readable. Returns 0 if the objects are complete;
-	 * -EINPROGRESS while a first list is on its way; or fail() if the platform is away. The
-	 * core changes nothing until it returns 0 again. */
+	/* Reports changed objects with follow_put() and follow_remove(), without blocking for long.
+	 * Called every second, and when the descriptor of follow_wake_on() is readable. Returns 0
+	 * if all objects are up to date, -EINPROGRESS during the initial listing, or fail() if the
+	 * platform is unreachable. The core changes nothing unless the result is 0. */
 	int (*read)(struct follow *follow, void *state);
 	void (*close)(void *state);
-	/* Optional: it is called after each round of the core. See follow_vport_fault(). */
+	/* Optional: called after each `read` and the resulting updates, whose outcome
+	 * follow_vport_fault() reports. */
 	void (*after_round)(struct follow *follow, void *state);
-	/* Optional, for hooks: puts the object of one guest that starts here, and returns 0 or
+	/* Optional, for a guest's start hook: calls follow_put() for that guest only. Returns 0 or
 	 * fail(). */
 	int (*guest)(struct follow *follow, void *state, const char *guest);
 	/* Optional, for --setup: prepares the host, and prints advice. Returns 0 or fail(). */
@@ -105,7 +112,7 @@ struct follow_reader {
 
 /* Returns the VALUE of a setting, or `otherwise`. */
 const char *follow_setting(const struct follow *follow, const char *key, const char *otherwise);
-/* Names the reader's one descriptor, which may be an epoll; -1: none. */
+/* Sets the file descriptor that triggers a call of `read` when it is readable; -1 for none. */
 void follow_wake_on(struct follow *follow, int fd);
 /* Asks for the next call of `read` within so many milliseconds. */
 void follow_wake_in(struct follow *follow, long ms);
@@ -114,27 +121,30 @@ void follow_wake_in(struct follow *follow, long ms);
  * tiers must exclude quarantined vports. */
 void follow_limit_nics(struct follow *follow, size_t max);
 
-/* Adds or replaces an object by a copy. NULL means that it cannot be read: the previous object then
- * stays, with a warning, and its vports are in quarantine. */
+/* Stores a copy of an object, replacing any of that name. Pass NULL if the object cannot be read:
+ * its previous version then stays, with a warning, and its vports are quarantined. */
 void follow_put(struct follow *follow, const char *name, const struct follow_object *object);
 void follow_remove(struct follow *follow, const char *name);
-/* `version` is any text that changes with the object's inputs. If it is that of the last call, the
- * object is kept, and the result is true. Otherwise the reader must put the object again. */
+/* Lets a reader skip an unchanged object. `version` is any text that changes with the object's
+ * inputs. Returns true, and keeps the object, if it equals the version of the last call. Otherwise
+ * the reader must call follow_put(). */
 bool follow_unchanged(struct follow *follow, const char *name, const char *version);
-/* Removes the objects that were neither put nor kept since the last sweep. */
+/* Removes the objects that neither follow_put() nor follow_unchanged() has named since the last
+ * sweep. */
 void follow_sweep(struct follow *follow);
 
 /* Returns NULL if this host has the vport of that id as its object wants it, or else the reason. */
 const char *follow_vport_fault(const struct follow *follow, const char *id);
 /* Like follow_vport_fault(), but the vport must also enforce the current rules on its device. */
 const char *follow_vport_unready(const struct follow *follow, const char *id);
-/* Makes the core ask dfwd for all vports again. Otherwise these answers may be ten seconds old. */
+/* Discards the cached list of vports, so that the two functions above answer from fresh data after
+ * the next update. The cache can be ten seconds old. */
 void follow_forget_vports(struct follow *follow);
 
 const char *follow_instance(const struct follow *follow);
 
-/* Runs an operation on this host, as operation_invoke() does. Returns 0 or fail(); -ECONNREFUSED: a
- * daemon is away; -E2BIG: the policy cannot take that. */
+/* Calls an operation of dfw's API on this host. Returns 0 or fail(): -ECONNREFUSED if a daemon is
+ * unreachable, -E2BIG if the policy would be invalid or exceed a limit. */
 #define follow_query(follow, name, arena, arguments, result)                                    \
 	follow_call(follow, &operation_##name, arena, (const arguments_of_##name *){arguments}, \
 		    (result_of_##name *){result})

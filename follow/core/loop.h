@@ -2,7 +2,12 @@
 #ifndef DFW_FOLLOW_LOOP_H
 #define DFW_FOLLOW_LOOP_H
 
-/* The state of the core, and the steps of its rounds. Readers need only follow.h. */
+/* The internal state of dfw-follow, which keeps dfw in sync with a platform such as Kubernetes.
+ *
+ * The platform's reader supplies objects: guests, namespaces and the like, each with its vports,
+ * group members and part of the policy. A round reads the platform once, and sends the changes to
+ * dfwd. An object whose policy is invalid or too large is denied: it gets its fallback policy,
+ * which blocks its guests. Readers need only follow.h. */
 
 #include <limits.h>
 #include <time.h>
@@ -18,7 +23,7 @@ struct cost {
 	int64_t of[NR_RESOURCES];
 };
 
-/* The cost of a group, service or profile, which several objects may have. */
+/* The capacity that a group, service or profile takes. Several objects may share one. */
 struct definition_cost {
 	const char *key;   /* its kind and name */
 	const char *group; /* its name, if it is a group */
@@ -27,13 +32,13 @@ struct definition_cost {
 
 /* A valid policy of one object. */
 struct policy_fragment {
-	struct policy *model; /* its names are not resolved */
+	struct policy *model; /* parsed, but references to groups and services are unresolved */
 	int64_t *orders;      /* the sort order of each of its tiers */
 	struct cost tiers_cost;
 	LIST_OF(struct definition_cost) definition_costs;
 };
 
-/* Lists of addresses with a reference count, by the names of their groups. */
+/* Maps each group's name to a reference-counted list of its addresses. */
 struct member_lists {
 	DICT_OF(const struct string_list);
 };
@@ -42,18 +47,22 @@ struct member_lists {
 struct tracked_object {
 	struct arena arena;
 	struct follow_object given;
-	struct member_lists members; /* holds the lists of given.members */
-	char *version;		     /* see follow_unchanged() */
-	uint64_t vports_serial;	     /* changes whenever its vports do */
-	bool kept;		     /* it survives the next follow_sweep() */
-	bool was_read;		     /* it has been read successfully at least once */
-	bool unreadable;	     /* the latest read has failed */
+	struct member_lists members; /* owns the address lists that given.members points to */
+	/* a text from the reader that changes whenever the object's inputs do */
+	char *version;
+	uint64_t vports_serial; /* changes whenever its vports do */
+	/* the reader has reported it since the last removal of vanished objects */
+	bool kept;
+	bool was_read;	 /* it has been read successfully at least once */
+	bool unreadable; /* the latest read has failed */
 
 	struct arena policy_arena;
-	const struct policy_fragment *policy;	/* NULL: none; the fallback if its own is invalid */
-	const struct policy_fragment *fallback; /* NULL: it has none that differs from `policy` */
-	const char *invalid;			/* why its own policy is not used, or NULL */
-	char denial[160]; /* why it gets its fallback for lack of space, or "" */
+	/* Its part of the policy, or the fallback if that is invalid. NULL if it has none. */
+	const struct policy_fragment *policy;
+	/* Replaces `policy` if capacity runs out. NULL if there is none, or if both are equal. */
+	const struct policy_fragment *fallback;
+	const char *invalid; /* why its own policy is not used, or NULL */
+	char denial[160];    /* why it gets its fallback for lack of space, or "" */
 };
 
 #define OBJECT_WARNING_FIELDS(F)                        \
@@ -63,7 +72,8 @@ RECORD_DECLARE(object_warning, OBJECT_WARNING_FIELDS);
 
 /* ---- The state ------------------------------------------------------------------------------- */
 
-/* The follower's two files in the policy: one before the operator's tiers, and one behind them. */
+/* The texts of the two policy files that the follower generates. One precedes the operator's tiers,
+ * and the other follows them. */
 struct tier_files {
 	char *first;
 	char *last;
@@ -79,11 +89,12 @@ struct tiers_state {
 	bool pending;		/* `wanted` has changed since it was last active */
 	bool present;		/* the active policy has files of this follower, or needs none */
 	bool equal;		/* the active policy's files equal `wanted` */
-	struct tier_files seen; /* the active files, while they differ */
+	struct tier_files seen; /* the active files, while they differ from `wanted` */
 	uint64_t seen_since_ns;
-	int64_t generation; /* of the policy that was last read or written */
+	int64_t generation; /* version number of the policy that was last read or written */
 	bool lacks_members; /* an object is denied because its groups have too many members */
-	/* If dfwd refuses the policy, more and more of the largest objects are denied. */
+	/* If dfwd refuses the policy, the large objects are suspected of causing that. More and
+	 * more of them are denied, largest first, until dfwd accepts it. */
 	size_t nr_suspects;
 	size_t nr_denied_suspects;
 	bool denials_are_futile;
@@ -92,11 +103,11 @@ struct tiers_state {
 struct members_state {
 	bool stale;
 	struct string_set checked;  /* groups that have been looked up in the active policy */
-	struct string_set missing;  /* those of them that it does not define */
+	struct string_set missing;  /* checked groups that the active policy does not define */
 	struct member_lists active; /* the lists that dfwd is known to have */
 };
 
-/* What the last round has achieved for a wanted vport. It has a reference count. */
+/* The result of the last attempt to create or update a NIC's vport. Reference counted. */
 struct vport_outcome {
 	struct object_warning warning; /* its text is NULL if all is well */
 	bool usable;		       /* this host has the vport, perhaps without its addresses */
@@ -113,17 +124,17 @@ struct vports_state {
 	bool stale;
 	size_t nr; /* number of this follower's vports on this host */
 	uint64_t last_serial;
-	struct vport_outcomes outcomes; /* by id */
+	struct vport_outcomes outcomes; /* by NIC id */
 	struct string_set with_device; /* names of the vports that had a device in the last round */
-	size_t max_nics;	       /* see follow_limit_nics(); 0: any number */
+	size_t max_nics;	       /* how many NICs on this host may have rules; 0: unlimited */
 	DICT_OF(char)
-	ruled_macs; /* by id: the MAC of the NIC that the active rules were made for */
+	ruled_macs; /* By NIC id: the MAC that the NIC had when its active rules were generated. */
 	struct vport_index *cached; /* this host's vports, if the next round may use them again */
 };
 
 struct round_state {
-	int64_t policy_serial; /* of the active policy, when it was last looked at */
-	int64_t vport_changes; /* from store_vport_changes() */
+	int64_t policy_serial; /* the policy's change counter, as last read from dfwd's database */
+	int64_t vport_changes; /* the vports' change counter, as last read from there */
 	uint64_t next_check_ns;
 	uint64_t reported_ns;
 	time_t behind_since;	      /* since when dfw lags behind the platform; 0: in sync */
@@ -136,18 +147,18 @@ struct follow {
 	const char *instance;
 	const struct follow_reader *reader;
 	void *state;		    /* private data of the platform reader */
-	struct string_map settings; /* sorted */
+	struct string_map settings; /* the KEY=VALUE arguments, sorted by key */
 	bool once;		    /* run one round and exit */
 	bool take_over;		    /* adopt existing vports that have a guest's MAC */
-	bool one_guest; /* a hook calls: the objects are those of one guest, which starts here */
+	bool one_guest; /* run by a guest's start hook, so only that guest has been read */
 	/* run only by hooks, without the service: settings that the platform omits are kept */
 	bool hook_only;
 	bool leaves;		   /* remove all of the follower's vports */
 	bool differs_from_service; /* this run has another instance or settings than the service */
 	int log_level;
-	int lock;     /* -1: this process is not the daemon */
+	int lock;     /* descriptor of the daemon's lock file; -1 if not running as the daemon */
 	int wake_fd;  /* the reader's descriptor, which triggers a round */
-	long wake_ms; /* until the next round */
+	long wake_ms; /* maximum delay before the next round */
 	char *host;   /* this host's name; NULL: it is in no cluster */
 
 	DICT_OF(struct tracked_object) objects;
@@ -157,17 +168,19 @@ struct follow {
 	struct round_state round;
 };
 
-/* A refusal repeats in each round, so by default only follow_report() logs it. */
+/* The default log level is quiet, since an error would repeat in every round. follow_report() logs
+ * each one once instead. */
 #define FOLLOW_INIT {.log_level = LOG_CRIT, .lock = -1, .wake_fd = -1, .vports.stale = true}
 
 /* ---- round.c --------------------------------------------------------------------------------- */
 
-/* Lets the reader update the objects. Returns as its `read`. */
+/* Lets the reader update the objects. Returns 0, -EINPROGRESS during the initial listing, or fail()
+ * if the platform is unreachable. */
 int follow_read(struct follow *follow);
-/* Reads the platform, and makes dfw equal to it. Returns 0, -EINPROGRESS as `read`, or fail(). */
+/* Runs one round. Returns 0, -EINPROGRESS during the initial listing, or fail(). */
 int follow_round(struct follow *follow);
-/* Logs new warnings. With `saves`, it also writes the file that `dfwctl status` reads. `why` is the
- * reason of a lag, or NULL. `away`: that reason is an outage of the platform. */
+/* Logs new warnings. With `saves`, also writes the file that `dfwctl status` reads. `why` says why
+ * dfw is out of sync, or is NULL. `away` means that the platform is unreachable. */
 void follow_report(struct follow *follow, const char *why, bool away, bool saves);
 const char *follow_report_path(const struct follow *follow, char path[PATH_MAX]);
 /* Loads the settings from the follower's status file. Returns false if there is none. */
@@ -184,13 +197,13 @@ struct object_warning_list follow_warnings(const struct follow *follow, struct a
 
 /* ---- budget.c -------------------------------------------------------------------------------- */
 
-/* Returns the members of all objects. The caller clears the dictionary. */
+/* Returns the group members that all objects supply. The caller clears the dictionary. */
 struct member_lists follow_all_members(const struct follow *follow);
 /* Fills in the costs of a fragment from its policy in the JSON form. */
 void follow_count_costs(struct arena *arena, const json_t *policy,
 			struct policy_fragment *fragment);
-/* Gives a `denial` to each object that does not fit, and to the tiers.nr_denied_suspects largest of
- * the others. Sets tiers.nr_suspects. */
+/* Divides dfw's capacity among the objects. Sets `denial` in each one that does not fit, and in the
+ * largest tiers.nr_denied_suspects of the rest. Also sets tiers.nr_suspects. */
 void follow_share_limits(struct follow *follow);
 /* Whether group members are so near their limit that a change may alter which objects are
  * denied. */
@@ -198,10 +211,12 @@ bool follow_members_are_scarce(const struct follow *follow);
 
 /* ---- tiers.c, members.c and vports.c --------------------------------------------------------- */
 
-/* These make dfw equal to the objects. They return 0, or fail() if that must be tried again. */
+/* These update dfw's policy and vports from the objects. They return 0, or fail() if a retry is
+ * needed. */
 int follow_tiers(struct follow *follow);
 int follow_vports(struct follow *follow);
-/* With `checks`, it first asks dfwd for the sizes of its groups. */
+/* Updates the members of groups. With `checks`, first compares the groups' sizes in dfwd, to detect
+ * changes by others. */
 int follow_members(struct follow *follow, bool checks);
 
 /* Whether the active policy has files of the follower. */

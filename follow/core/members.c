@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the members that groups have at run time equal to those that the objects give. */
+/* Keeps the dynamic members of dfwd's address groups in sync with the followed platform. */
 #include "api/ops/group_records.h"
 #include "loop.h"
 
@@ -12,8 +12,8 @@ static size_t count_distinct(const struct string_list *list)
 	return dict_size(&seen);
 }
 
-/* Forgets the lists whose size differs in dfwd, as after a rollback or an operator's `group
- * del`. */
+/* Finds the groups whose size in dfwd differs from what was last sent, as after a rollback or an
+ * operator's `group del`, so that they are sent again. Also finds those that the policy lacks. */
 static int check_groups(struct follow *follow, const struct member_lists *wanted)
 {
 	struct members_state *state = &follow->members;
@@ -93,7 +93,8 @@ static int update_members(struct follow *follow, bool checks)
 	_cleanup_dict_ struct member_lists wanted = follow_all_members(follow);
 	int r, shrunk;
 
-	/* The policy may lack a new group, such as that of a denied object. */
+	/* Check that a new group exists. The policy lacks it if, for example, its rules were too
+	 * large to be installed. */
 	dict_for_each_key (name, &wanted)
 		if (!dict_has(&follow->members.checked, name))
 			checks = true;

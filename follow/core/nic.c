@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Decides what one NIC needs on this host: nothing, a new or a changed vport, the vport that
- * another host has, or a quarantine.
- */
+/* Decides what one NIC of the followed platform needs on this host: nothing, a new or changed
+ * vport, the takeover of another host's vport, or a quarantine. An operator's vport is one that was
+ * created by hand rather than by dfw-follow. */
 #include <net/if.h>
 
 #include "addr.h"
@@ -24,7 +23,8 @@ bool nic_runs_here(const struct nic *nic)
 
 /* ---- Finding its vport ----------------------------------------------------------------------- */
 
-/* A guest may have any MAC, so a vport with the NIC's MAC need not be the one that filters it. */
+/* Whether a vport that has the NIC's MAC filters some other device. That can happen because guests
+ * may choose any MAC. */
 static bool filters_other_device(const struct vport_info *vport, bool is_local,
 				 const struct vport_update *wanted)
 {
@@ -92,7 +92,8 @@ static const char *choose_name(const struct vport_task *task)
 
 /* ---- Reasons for a quarantine ---------------------------------------------------------------- */
 
-/* dfwd attaches a vport to the first tap that has its MAC. That may be the tap of another guest. */
+/* Whether the NIC's vport is attached to the tap of another guest with the same MAC. dfwd attaches
+ * a vport to the first tap that has its MAC. */
 static bool has_tap_of_duplicate(const struct vport_task *task, const struct vport_info *own)
 {
 	const struct nic *duplicate = task->nic->same_mac;
@@ -132,7 +133,8 @@ static const char *mac_fault(const struct vport_task *task, const struct vport_i
 			    holder->name, holder->status.host);
 }
 
-/* Deletes a stopped guest's vport that has no settings of an operator. Returns whether it did. */
+/* Frees capacity by deleting the vport of a stopped guest, sparing those that an operator has
+ * customised. Returns whether one was deleted. */
 static bool evict_stopped_nic(struct vport_pass *pass)
 {
 	dict_for_each (vport, &pass->here->with_rules) {
@@ -144,8 +146,8 @@ static bool evict_stopped_nic(struct vport_pass *pass)
 	return false;
 }
 
-/* Whether the host has rule sets left for the NIC. A running guest may evict a stopped one to get
- * them. */
+/* Whether the host's limit on NICs with rules leaves room for this one. A running guest may evict a
+ * stopped guest's vport to make room. */
 static bool reserve_rule_sets(const struct vport_task *task)
 {
 	const struct vport_dict *with_rules = &task->pass->here->with_rules;
@@ -219,8 +221,9 @@ void note_device_absent(struct follow *follow, const struct vport_info *vport)
 	}
 }
 
-/* Notes that the vport's device is here. If a guest migrates back, dfwd creates a held vport by
- * itself, but does not fetch its flows. */
+/* Records that the vport's device has appeared. When a guest migrates back to this host, dfwd
+ * creates a placeholder ("held") vport by itself but does not fetch its flows, so start that
+ * transfer here. */
 static void note_device_present(const struct vport_task *task)
 {
 	struct follow *follow = task->pass->follow;
@@ -271,7 +274,7 @@ static int provide_vport(struct vport_task *task)
 
 	if (!task->runs && wanted->place == GUEST_ELSEWHERE)
 		return VPORT_NOT_NEEDED;
-	/* Without its rules, the host would be locked out. */
+	/* Filter the host's own traffic only once its rules are active, to avoid a lockout. */
 	if (is_host && !follow->tiers.equal)
 		return VPORT_NOT_NEEDED;
 	remote = find_vport(task, vports_elsewhere(task->pass));
@@ -298,7 +301,8 @@ static int provide_vport(struct vport_task *task)
 
 /* ---- A vport that this host has -------------------------------------------------------------- */
 
-/* If two hosts have made the same vport, the one with the device wins, or else the lower name. */
+/* Whether this host must give up a vport that another host has also created. The host with the
+ * device wins, or else the one whose name sorts first. */
 static bool loses_tie(const struct follow *follow, const struct vport_info *duplicate)
 {
 	return duplicate->status.attached || strcmp(duplicate->status.host, follow->host) <= 0;
@@ -315,7 +319,8 @@ static bool needs_rename(const struct vport_task *task)
 	return vport_name_valid(wanted->name) && !name_is_taken(task->pass, wanted->name);
 }
 
-/* Whether the vport should be deleted, and perhaps be made again, as soon as it is idle. */
+/* Whether the vport should be deleted, and recreated if needed, once it has no device and is not
+ * migrating. */
 static bool is_obsolete(const struct vport_task *task)
 {
 	const struct vport_info *vport = task->vport, *duplicate = NULL;
@@ -333,7 +338,7 @@ static bool is_obsolete(const struct vport_task *task)
 	return needs_rename(task);
 }
 
-/* The successor of a deleted vport gets the operator's settings, if it is for the same NIC. */
+/* Recreates a deleted vport. If the MAC is unchanged, the operator's settings carry over. */
 static int replace_vport(struct vport_task *task)
 {
 	struct vport_info *deleted = TAKE_PTR(task->vport);

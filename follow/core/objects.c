@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the objects that a reader has put. Each is checked alone, so a bad one harms no other. */
+/* Stores the objects that a platform's reader supplies: guests, namespaces and the like, each with
+ * its vports, group members and part of the policy. Each policy is validated on its own, so an
+ * invalid one affects no other object. */
 #include "api/model/bundle.h"
 #include "loop.h"
 #include "policy/language/syntax.h"
@@ -41,8 +43,8 @@ void follow_limit_nics(struct follow *follow, size_t max)
 
 /* ---- Policies -------------------------------------------------------------------------------- */
 
-/* Returns the policy as malloc'd JSON, without the "order" of its tiers, which only the core
- * knows. */
+/* Returns the policy as malloc'd JSON, without its tiers' "order": that key is internal to
+ * dfw-follow, and the policy parser does not accept it. */
 static char *dump_without_order(const json_t *given)
 {
 	_cleanup_json_ json_t *policy = json_copy((json_t *)given), *tiers = json_array();
@@ -60,8 +62,8 @@ static char *dump_without_order(const json_t *given)
 	return json_dumps(policy, JSON_COMPACT);
 }
 
-/* Returns the model of a valid policy, or NULL after fail(). A resolved model also holds all that
- * is built in, which is too much to keep for each object. So the result is a fragment. */
+/* Validates and parses a policy. Returns NULL after fail(). The result has unresolved names, since
+ * resolving adds all built-in definitions, which are too large to keep for each object. */
 static struct policy *model_of_policy(const json_t *policy)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
@@ -105,7 +107,8 @@ static bool same_policy(const json_t *a, const json_t *b)
 	return a == b || json_equal(a, b);
 }
 
-/* Converts the object's policies once, so that a change of another object need not do so again. */
+/* Parses the object's policy and its fallback, which replaces an invalid policy. The results are
+ * cached until they change. */
 static void take_policy(struct tracked_object *object, const struct follow_object *given)
 {
 	struct arena *arena = &object->policy_arena;
@@ -147,7 +150,7 @@ static struct tracked_object *keep_object(struct follow *follow, const char *nam
 	return object;
 }
 
-/* Copies the lists that have changed. Returns whether there is any change. */
+/* Updates the object's copy of its groups' members. Returns whether any have changed. */
 static bool take_members(struct tracked_object *object, const struct followed_addresses_map *given)
 {
 	_cleanup_dict_ struct member_lists before = object->members;

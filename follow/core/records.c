@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The descriptors of the records in which readers hand over their objects. */
+/* Type descriptors for copying, comparing and printing the structs of follow.h. */
 #include "follow.h"
 
 const struct value_type type_followed_addresses = {

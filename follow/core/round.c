@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* One round of the follower: read the platform; update tiers, members and vports; then report. */
+/* The body of dfw-follow's main loop. Each round reads the platform's objects (guests, namespaces
+ * and the like), updates dfw's policy tiers, group members and vports, and writes a status
+ * report. */
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -143,7 +145,8 @@ static bool vports_have_changed(struct follow *follow)
 	return follow->round.vport_changes != before;
 }
 
-/* The next round need not read the policy again if the active one is still the follower's own. */
+/* Marks the follower's own policy change as seen, so that the next round rereads the policy only if
+ * somebody else has changed it too. */
 static void skip_own_generation(struct follow *follow)
 {
 	unsigned int active;
@@ -172,14 +175,16 @@ static char *reconcile_policy(struct follow *follow, bool checks_members)
 		if (follow->tiers.equal != was_equal || follow_has_vport_warnings(follow))
 			follow->vports.stale = true;
 	}
-	/* The active rules need their members, also while new rules must wait. */
+	/* Update group members even if the policy update failed, since the active rules use
+	 * them. */
 	r = follow_members(follow, checks_members);
 	if (r < 0 && !why)
 		why = must_have(strdup(failure_text(r)));
 	return why;
 }
 
-/* Makes dfw equal to the objects, where either has changed. Returns 0 or fail(). */
+/* Brings dfw in line with the platform's objects, after a change on either side. Returns 0 or
+ * fail(). */
 static int reconcile(struct follow *follow)
 {
 	const bool checks_all = monotonic_ns() >= follow->round.next_check_ns;
@@ -190,7 +195,7 @@ static int reconcile(struct follow *follow)
 
 	if (daemon_running(follow->instance, DFWD) <= 0)
 		return fail(-ECONNREFUSED, "dfwd of instance '%s' does not run", follow->instance);
-	/* A hook must not make a vport while the daemon does. */
+	/* Keep a guest's start hook and the daemon from creating vports at the same time. */
 	lock = open(run_path(follow->instance, "follow.lock", path), O_RDONLY | O_CREAT | O_CLOEXEC,
 		    0600);
 	if (lock < 0 || flock(lock, LOCK_EX) < 0)
@@ -210,7 +215,8 @@ static int reconcile(struct follow *follow)
 
 	if (vports_have_changed(follow) || checks_all)
 		follow_forget_vports(follow);
-	/* Running VMs must not get their vports before the first rules. */
+	/* Create no vports until the follower's rules are installed, since running VMs would be
+	 * filtered by the wrong policy. */
 	if (!follow->tiers.present)
 		return fail(-EAGAIN, "%s", string_or(why, "the policy lacks the follower's tiers"));
 	if (follow->vports.stale)

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Joins the models of the objects' policies, and keeps them in the active policy as two files.
+/* Merges the policies of the platform's objects (guests, namespaces and the like) into two files of
+ * the active policy: one before the operator's tiers, and one after them.
  *
- * All hosts of a cluster make the same files, but not at the same moment. So the first line names
- * the host that has written them, and that host writes each change at once. Another host writes
- * only if its own files have changed, and the active ones have not followed within
- * WRITER_TIMEOUT_NS. Hosts that disagree thus write once for each change of their own, then warn.
- */
+ * All hosts of a cluster generate the same files, but not at the same moment. So the first line
+ * names the host that wrote them, and that host writes each change at once. Another host writes
+ * only if its own result has changed, and the active files have not caught up within
+ * WRITER_TIMEOUT_NS. Hosts that disagree therefore warn, instead of overwriting each other
+ * forever. */
 #include <inttypes.h>
 
 #include <dfw/ruleset.h>
@@ -46,7 +46,8 @@ static struct tier_files copy_files(const char *first, const char *last)
 
 /* ---- The wanted files ------------------------------------------------------------------------ */
 
-/* The first object that has a tier decides its applied-to and its order. */
+/* A tier with the rules of all objects. Its applied-to and order come from the first object that
+ * defines it. */
 struct joined_tier {
 	struct tier tier;
 	int64_t order;
@@ -54,8 +55,8 @@ struct joined_tier {
 
 struct joined_policy {
 	struct arena arena;
-	struct string_set definitions; /* see definition_key() */
-	struct policy first, last;     /* the models of the two files */
+	struct string_set definitions; /* "KIND NAME" of each group, service and profile */
+	struct policy first, last;     /* the two files, in parsed form */
 	LIST_OF(struct joined_tier) tiers;
 	struct hash_table tier_numbers;
 	struct hash_table rule_ids;
@@ -137,7 +138,7 @@ static void make_ids_unique(struct joined_policy *joined, struct tier *tier)
 	}
 }
 
-/* Puts the tiers into the two models, in their order. */
+/* Sorts the tiers, and assigns each to the first or the last file. */
 static void place_tiers(struct joined_policy *joined)
 {
 	list_sort(&joined->tiers, by_order_and_name);
@@ -248,7 +249,8 @@ static bool is_our_turn(struct follow *follow, const struct active_tiers *active
 	return state->pending && monotonic_ns() - state->seen_since_ns >= WRITER_TIMEOUT_NS;
 }
 
-/* Writes a policy on top of tiers.generation, and advances that. */
+/* Replaces the follower's files in the policy version tiers.generation, and stores the number of
+ * the new version there. */
 static int write_files(struct follow *follow, const struct tier_files *files)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -273,8 +275,8 @@ static int write_files(struct follow *follow, const struct tier_files *files)
 	return 0;
 }
 
-/* Adds an empty definition to `active` for each wanted group with members that it lacks. Returns
- * whether there is one. */
+/* Adds an empty definition to `active` for each new group that is about to get members. Returns
+ * whether any was added. */
 static bool define_new_groups(const struct follow *follow, const struct member_lists *members,
 			      struct policy *active)
 {
@@ -296,8 +298,8 @@ static bool define_new_groups(const struct follow *follow, const struct member_l
 	return active->groups.nr > nr_before;
 }
 
-/* A rule whose group is still empty would end flows, or miss a denial. So new groups are defined
- * and filled under the active rules first. */
+/* Defines and fills new groups before the rules that use them are installed. With a group that is
+ * still empty, an allow rule would cut connections, and a deny rule would let traffic through. */
 static int fill_new_groups(struct follow *follow, const struct tier_files *active)
 {
 	_cleanup_dict_ struct member_lists members = follow_all_members(follow);
@@ -338,7 +340,7 @@ static int offer_files(struct follow *follow)
 
 	if (r < 0)
 		return fail_errno(r, "cannot make the tiers");
-	/* Somebody else has changed the policy, so it may have space again. */
+	/* Somebody else has changed the policy, so objects that were too large may now fit. */
 	if (active.generation != state->generation)
 		readmit_suspects(state);
 	state->generation = active.generation;
@@ -365,9 +367,9 @@ int follow_tiers(struct follow *follow)
 	state->redefined = false;
 	if (state->stale)
 		readmit_suspects(state);
-	/* The operator's files may leave less space than the budget assumes. Deny more and more of
-	 * the largest objects until dfwd accepts. If it never does, the last try is without such
-	 * denials. */
+	/* The operator's files may leave less capacity than expected. Replace the rules of more and
+	 * more of the largest objects by a denial, until dfwd accepts the policy. If it never does,
+	 * size was not the cause, so restore their rules for the last attempt. */
 	while ((r = offer_files(follow)) == -E2BIG && !state->denials_are_futile) {
 		state->denials_are_futile = state->nr_denied_suspects >= state->nr_suspects;
 		if (state->denials_are_futile)

@@ -44,7 +44,7 @@ bool strings_equal(const struct string_list *a, const struct string_list *b);
 /* Returns a deep copy in one block for free(). It takes far less memory than an arena. */
 struct string_list *strings_pack(const struct string_list *list);
 
-/* The items of these lists belong to some arena. */
+/* A dictionary of string lists. It does not own their items, which are allocated from an arena. */
 struct string_lists {
 	DICT_OF(struct string_list);
 };
@@ -59,7 +59,7 @@ struct string_sets {
 	DICT_OF(struct string_set);
 };
 
-/* Returns whether `text` is new in the set of `key`. */
+/* Adds `text` to the set stored under `key`. Returns false if it was already there. */
 static inline bool string_sets_add(struct string_sets *sets, const char *key, const char *text)
 {
 	return string_set_add(dict_inner(sets, key), text);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Gives a vport the settings that its platform wants, or a quarantine if dfwd refuses them. */
+/* Gives a vport the settings that the followed platform wants, or quarantines it if dfwd refuses
+ * them. The follower lifts only the quarantines that it has imposed itself, never an operator's. */
 #include "vports.h"
 
 bool device_is_found_by_mac(const char *dev)
@@ -27,8 +28,8 @@ static void set_tag(struct arena *arena, struct string_map *tags, const char *ke
 	tags_add(arena, tags, key, value);
 }
 
-/* Sets *out to the given settings in dfwd's own spelling, with the follower's tags. Returns 0, or
- * fail() for a wrong value. */
+/* Sets *out to the given settings in the canonical form that dfwd reports, and adds the tags that
+ * mark the vport as the follower's. Returns 0, or fail() for an invalid value. */
 static int normalise(const struct vport_task *task, const struct vport_update *given,
 		     struct vport_update *out)
 {
@@ -109,7 +110,8 @@ static struct vlan_item_list *changed_vlans(struct vlan_item_list *wanted,
 	return wanted;
 }
 
-/* Each setting that some reader gives needs a line here. */
+/* Returns the settings that must change. Every setting that a platform can supply must be listed
+ * here. */
 static struct vport_update difference(const struct vport_update *wanted,
 				      const struct vport_settings *current)
 {
@@ -197,7 +199,7 @@ static int change_vport(const struct vport_task *task, const struct vport_update
 	return r;
 }
 
-/* Writes these settings. With `is_faulty`, it also begins the follower's quarantine. */
+/* Adds or changes the vport with these settings. With `is_faulty`, also quarantines it. */
 static int write_settings(const struct vport_task *task, const struct vport_update *given,
 			  bool is_faulty)
 {

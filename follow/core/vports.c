@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Keeps this host's vports equal to those of the objects. A host changes only the vports that it
- * has, so it needs no operator's rights, and no two hosts change the same vport.
- */
+/* Keeps this host's vports in sync with the NICs of the platform's objects (its guests and nodes).
+ * A host changes only its own vports, so it needs no operator's rights in the cluster, and no two
+ * hosts change the same vport. */
 #include <fcntl.h>
 
 #include "api/control/request.h"
@@ -48,7 +47,7 @@ static void list_nics(struct vport_pass *pass)
 	}
 }
 
-/* The same address may exist in several networks. */
+/* Returns "NETWORK ADDRESS", since the same address may exist in several networks. */
 static const char *address_key(struct vport_pass *pass, const struct nic *nic, const char *address)
 {
 	const char *network = strings_first(nic->wanted.settings.networks);
@@ -56,8 +55,8 @@ static const char *address_key(struct vport_pass *pass, const struct nic *nic, c
 	return arena_printf(&pass->arena, "%s %s", string_or(network, ""), address);
 }
 
-/* dfwd refuses an address that is both shared and exclusive. A NIC with shared addresses can send
- * only from those, so the other NIC gives up its exclusive ones. */
+/* Resolves conflicts between one NIC's shared_ips and another's exclusive ips, which dfwd would
+ * refuse. The former can send only from its shared addresses, so the latter gives up its ips. */
 static void yield_shared_addresses(struct vport_pass *pass)
 {
 	_cleanup_dict_ struct nic_dict sharers = {};
@@ -86,7 +85,8 @@ static bool has_rate_limits(const struct vport_pass *pass)
 	return false;
 }
 
-/* Before Linux 6.6, dfwd must know of a rate limit before its device appears. */
+/* Creates the flag file that tells dfwd that the platform rate-limits some NIC. Before Linux 6.6,
+ * dfwd must know that before it attaches to the NIC's device. */
 static void announce_rate_limits(const char *instance)
 {
 	char path[PATH_MAX];
@@ -111,7 +111,7 @@ static void remember_ruled_macs(const struct vport_pass *pass)
 
 /* ---- The pass -------------------------------------------------------------------------------- */
 
-/* Whether a vport that no object has can go now. */
+/* Whether a vport whose NIC no longer exists on the platform can be deleted now. */
 static bool may_delete(const struct vport_pass *pass, const struct vport_info *vport,
 		       const char *id)
 {
@@ -169,7 +169,8 @@ static bool is_unchanged(const struct vport_pass *pass, const struct nic *nic)
 	       !nic->yields_to;
 }
 
-/* Returns 0, or fail() if dfwd is away. Any other failure becomes a warning. */
+/* Updates one NIC's vport. Returns 0, or fail() if dfwd is unreachable. Any other failure becomes a
+ * warning. */
 static int reconcile_one(struct vport_pass *pass, const struct nic *nic)
 {
 	int r = 0;

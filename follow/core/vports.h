@@ -2,10 +2,11 @@
 #ifndef DFW_FOLLOW_VPORTS_H
 #define DFW_FOLLOW_VPORTS_H
 
-/*
- * One pass over the vports. vports.c lists the NICs of all objects, nic.c decides for each whether
- * this host needs its vport, and vport_write.c sends the difference to dfwd.
- */
+/* A pass brings this host's vports in line with the NICs of the platform's objects (its guests and
+ * nodes). A NIC and its vport are matched by an id, which the vport carries as a tag.
+ *
+ * vports.c lists the NICs, nic.c decides for each whether this host needs its vport, and
+ * vport_write.c sends the differences to dfwd. */
 
 #include "api/model/vport.h"
 #include "loop.h"
@@ -24,21 +25,23 @@ struct vport_index {
 	const char *follower; /* the follower's name */
 	struct vport_dict by_name;
 	struct vport_dict by_mac;
-	/* These have only the follower's own vports. */
+	/* The remaining indexes cover only the vports that this follower manages. */
 	struct vport_dict by_id;
 	struct vport_dict with_rules;  /* by id: the guests' vports that are not quarantined */
-	struct vport_dict quarantined; /* by guest: a vport in an operator's quarantine */
+	struct vport_dict quarantined; /* by guest: a vport that an operator has quarantined */
 };
 
 /* ---- A pass ---------------------------------------------------------------------------------- */
 
-/* A wanted vport, and its conflicts with those of other objects. */
+/* A NIC of the platform: the vport that it needs, and its conflicts with other NICs. */
 struct nic {
 	struct wanted_vport wanted;
 	const char *object;
-	uint64_t vports_serial;	     /* of that object */
-	const struct nic *same_mac;  /* another NIC that has its MAC, or NULL */
-	const struct nic *yields_to; /* another NIC that shares one of its addresses, or NULL */
+	uint64_t vports_serial;	    /* changes whenever a NIC of `object` changes */
+	const struct nic *same_mac; /* another NIC that has its MAC, or NULL */
+	/* Another NIC that lists one of this NIC's addresses as shared, or NULL. If set, this NIC
+	 * gives up its exclusive addresses. */
+	const struct nic *yields_to;
 };
 
 struct nic_dict {
@@ -50,10 +53,11 @@ struct vport_pass {
 	struct arena arena;
 	struct vport_index *here;
 	struct vport_index *elsewhere; /* NULL until vports_elsewhere() is called */
-	struct nic_dict nics;	       /* by id */
+	struct nic_dict nics;	       /* by NIC id */
 	struct string_set guests;
 	struct vport_outcomes previous; /* outcomes of the last pass that are still valid */
-	bool must_repeat;		/* the list has caught a vport in the middle of a change */
+	/* dfwd was still adding or removing a vport, so another pass is needed */
+	bool must_repeat;
 };
 
 /* The work on one NIC. */
@@ -61,9 +65,11 @@ struct vport_task {
 	struct vport_pass *pass;
 	struct arena *arena;
 	const struct nic *nic;
-	bool runs;			  /* its guest runs or starts on this host */
-	struct vport_info *vport;	  /* on this host; NULL: it must be added */
-	struct vport_edit_arguments base; /* the arguments that do not come from the platform */
+	bool runs; /* its guest runs or starts on this host */
+	/* the NIC's vport on this host; NULL if it has none yet */
+	struct vport_info *vport;
+	/* Arguments for adding the vport that do not come from the platform's settings. */
+	struct vport_edit_arguments base;
 	bool inherits_quarantine; /* an operator has put another NIC of the guest into quarantine */
 };
 
@@ -80,10 +86,11 @@ const struct vport_index *vports_elsewhere(struct vport_pass *pass);
 
 /* Returns the value of a tag, or NULL. */
 const char *existing_tag(const struct vport_info *vport, const char *key);
-/* Returns NULL unless the vport is the follower's own. */
+/* Returns the id of the vport's NIC, or NULL if this follower does not manage the vport. */
 const char *existing_id(const struct vport_index *index, const struct vport_info *vport);
 enum quarantine_owner existing_quarantine(const struct vport_info *vport);
-/* Whether the vport has neither a device nor a migration, so that its removal opens nothing. */
+/* Whether the vport has no device and is not migrating, so that deleting it leaves no guest
+ * unfiltered. */
 bool existing_is_idle(const struct follow *follow, const struct vport_info *vport);
 /* Whether a migration of the vport to this host is prepared. */
 bool existing_is_expected(const struct follow *follow, const struct vport_info *vport);
@@ -116,9 +123,9 @@ static inline bool filters_host(const struct vport_update *settings)
 
 /* Whether dfwd ignores this name, and finds the device by its MAC, as with libvirt's "vnet0". */
 bool device_is_found_by_mac(const char *dev);
-/* Adds or changes the task's vport. If dfwd refuses, it does without optional addresses, or else
- * puts the vport into quarantine. Returns 0, or fail() with the first refusal; -ECANCELED: the
- * vport works without its addresses. */
+/* Adds or changes the task's vport. If dfwd refuses, retries without optional addresses, and
+ * finally quarantines the vport. Returns 0, or fail() with dfwd's first error. -ECANCELED means
+ * that the vport works, but without its addresses. */
 int vport_task_write(const struct vport_task *task, const struct wanted_vport *wanted);
 
 /* ---- nic.c ----------------------------------------------------------------------------------- */

@@ -7,7 +7,8 @@
 #include "addr.h"
 #include "decode.h"
 
-/* Appends the valid addresses of an array. Each is an element, or else its member `key`. */
+/* Appends the valid addresses in a JSON array. Its elements are strings, or objects with the
+ * address under `key`. */
 static void add_addresses(struct arena *arena, struct string_list *list, const json_t *array,
 			  const char *key)
 {
@@ -18,7 +19,8 @@ static void add_addresses(struct arena *arena, struct string_list *list, const j
 	}
 }
 
-/* Appends addresses that a pod's owner reports, up to as many as a vport can have. */
+/* Appends addresses from a source that tenants control, so their number is capped at a vport's
+ * limit. */
 static void add_reported(struct arena *arena, struct string_list *list, const json_t *array)
 {
 	add_addresses(arena, list, array, "");
@@ -222,7 +224,8 @@ bool kube_decode_service(struct arena *arena, const json_t *object, void *record
 	service->title = kube_title(arena, object);
 	service->masquerades = streq(TEXT_AT(spec, "externalTrafficPolicy"), "Cluster");
 	add_addresses(arena, &service->cluster_ips, JSON_AT(spec, "clusterIPs"), "");
-	/* kube-proxy leaves such a Service alone, so its owner must not claim addresses by it. */
+	/* kube-proxy ignores a Service with this label. Ignore its external IPs too, or a tenant
+	 * could use them to affect traffic to arbitrary addresses. */
 	if (!JSON_AT(object, "metadata", "labels", "service.kubernetes.io/service-proxy-name")) {
 		add_addresses(arena, &service->external_ips, JSON_AT(spec, "externalIPs"), "");
 		add_addresses(arena, &service->external_ips,

@@ -2,14 +2,14 @@
 #ifndef DFW_KUBERNETES_DECODE_H
 #define DFW_KUBERNETES_DECODE_H
 
-/* From the JSON of the API server to the records of objects.h. */
+/* Decodes the JSON of the Kubernetes API server into records: the C structs of objects.h. */
 
 #include "objects.h"
 
 #define KUBE_NAME_BYTES	 253
 #define KUBE_LABEL_BYTES 63
 
-/* Follows a path of keys. NULL: one is missing. */
+/* Returns the value at a path of keys in nested objects, or NULL if a key is missing. */
 #define JSON_AT(object, ...) json_follow(object, (const char *const[]){__VA_ARGS__, NULL})
 /* Returns the string at such a path, or "". */
 #define TEXT_AT(object, ...) string_or(json_string_value(JSON_AT(object, __VA_ARGS__)), "")
@@ -40,29 +40,31 @@ static inline json_t *json_follow(const json_t *object, const char *const *keys)
  * would reject, since one bad object would otherwise hide a whole list. Returns NULL for invalid
  * JSON. */
 json_t *kube_parse(char *text, size_t bytes);
-/* Empties the record, and fills its rows that have FROM(). */
+/* Clears the record, and fills the fields whose declaration gives a JSON path with FROM(). */
 void kube_read_rows(struct arena *arena, const struct value_type *type, const json_t *object,
 		    void *record);
 
-/* These two take NULL as not valid. */
+/* These check the syntax of an object's name and of a label's value. NULL is invalid. */
 bool kube_name_valid(const char *text, size_t max_bytes);
 bool kube_label_value_valid(const char *text);
 /* Whether the text names a secondary network, as NAMESPACE/NAME. */
 bool kube_network_valid(const char *text);
-/* Completes a network's name by the namespace of `object`. NULL: it is not valid. */
+/* Returns a network's name as NAMESPACE/NAME, by default in the namespace of `object`. Returns NULL
+ * if the name is invalid. */
 const char *kube_qualify_network(struct arena *arena, const json_t *object, const char *name);
 /* Returns NAME or NAMESPACE/NAME. */
 const char *kube_title(struct arena *arena, const json_t *object);
-/* Returns the key of a label's tag, "PREFIX:LABEL", or NULL if the label is not valid. */
+/* Returns "PREFIX:LABEL", the key of the vport tag that represents a Kubernetes label, or NULL if
+ * the label is invalid. */
 const char *kube_tag_key(struct arena *arena, const char *prefix, const char *label);
 
-/* These read as Kubernetes does: with leading zeros, with host bits, and with IPv4 inside IPv6.
- * They return dfw's spelling, or NULL if the value is not valid. */
+/* These parse as leniently as Kubernetes does, accepting leading zeros, host bits and IPv4-mapped
+ * addresses. They return the canonical text, or NULL if the value is invalid. */
 const char *kube_read_address(struct arena *arena, const json_t *value);
 const char *kube_read_cidr(struct arena *arena, const json_t *value);
 /* Reads the member "protocol", which is TCP if missing. KUBE_NO_PROTOCOL: it is unknown. */
 enum kube_protocol kube_read_protocol(const json_t *port);
-/* Reads a member that is a number or its digits. 0: it is no port. */
+/* Reads a port number, given as a JSON number or string. Returns 0 if it is missing or invalid. */
 uint16_t kube_read_port(const json_t *object, const char *key);
 
 /* ---- decode.c and decode_policy.c ------------------------------------------------------------ */
@@ -74,7 +76,7 @@ kube_decoder kube_decode_namespace, kube_decode_node, kube_decode_pod, kube_deco
 kube_decoder kube_decode_service, kube_decode_slice;
 kube_decoder kube_decode_network_policy, kube_decode_multi_policy, kube_decode_cluster_policy;
 
-/* The bytes that one namespace's records of a kind may take as JSON. */
+/* Quotas per namespace, in bytes of JSON, for each kind of policy and for EndpointSlices. */
 #define KUBE_POLICY_QUOTA (4L << 20)
 #define KUBE_SLICE_QUOTA  (1L << 20)
 /* These replace an object that exceeds its namespace's quota by a stub that fails closed. */

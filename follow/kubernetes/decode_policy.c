@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/*
- * Decodes the three kinds of network policies into one record. A part that is invalid or unknown
- * fails closed: it allows nothing, and the policy gets a warning. The functions that return a truth
- * value tell whether their part is valid.
- */
+/* Decodes NetworkPolicy, MultiNetworkPolicy and ClusterNetworkPolicy into struct kube_policy. A
+ * part that is invalid or unknown fails closed: it allows nothing, and the policy gets a warning.
+ * The parsing functions return whether their part is valid. */
 #include "decode.h"
 #include "policy/policy.h"
 
@@ -55,7 +53,8 @@ static bool add_expression(struct arena *arena, struct kube_requirement_list *se
 	return fits && add_requirement(arena, selector, &requirement);
 }
 
-/* Sets *selector in any case. It lacks the invalid requirements, and so may select too much. */
+/* Parses a label selector. Even on failure it sets *selector, which then lacks the invalid
+ * requirements and may select too much. */
 static bool read_selector(struct arena *arena, const json_t *given, const char *prefix,
 			  struct kube_requirement_list **selector)
 {
@@ -146,7 +145,7 @@ static struct kube_rule new_rule(const struct kube_policy *policy, enum kube_dir
 				  .action = KUBE_DROP};
 }
 
-/* A policy keeps its first warning. */
+/* Warns of an invalid rule, unless the policy already has a warning. */
 static void warn_of_rule(struct arena *arena, struct kube_policy *policy,
 			 const struct kube_rule *rule, const char *effect)
 {
@@ -155,7 +154,8 @@ static void warn_of_rule(struct arena *arena, struct kube_policy *policy,
 					       words[rule->direction].rules, rule->index, effect);
 }
 
-/* The digest covers the rules and their precedence, but not the subject. */
+/* Hashes the policy's egress rules, name and priority, but not its pod selector. Pods whose
+ * policies have the same hashes get the same egress verdicts. */
 static void digest_egress(struct arena *arena, struct kube_policy *policy)
 {
 	struct kube_policy egress = {.title = policy->title, .priority = policy->priority};
@@ -212,7 +212,8 @@ static bool read_allow_rule(struct arena *arena, const json_t *given, const char
 		     absent_or(ports, JSON_ARRAY);
 
 	rule->action = KUBE_ALLOW;
-	/* In the API an empty list matches everything. Here it matches nothing. */
+	/* In the API an empty list matches everything. In struct kube_rule NULL does, and an empty
+	 * list matches nothing. */
 	if (!valid || json_array_size(peers) > 0)
 		rule->peers = arena_new(arena, struct kube_peer_list, 1);
 	if (!valid)
@@ -376,7 +377,7 @@ static bool add_cluster_peer(struct arena *arena, struct kube_rule *rule, const 
 	const json_t *networks = JSON_AT(given, "networks"), *nodes = JSON_AT(given, "nodes");
 	const json_t *domains = JSON_AT(given, "domainNames");
 
-	/* A further member would be one that dfw does not know, and might narrow the peer. */
+	/* A peer has exactly one key. Ignoring a second, unknown one might match too much. */
 	if (json_object_size(given) != 1)
 		return false;
 	EACH_ELEMENT (cidr, networks)
@@ -414,7 +415,7 @@ static bool add_cluster_port(struct arena *arena, struct kube_port_list *ports, 
 			      TEXT_AT(given, "destinationNamedPort"));
 }
 
-/* Of an invalid rule, only the action can be used. */
+/* Parses a ClusterNetworkPolicy rule. On failure, only rule->action is meaningful. */
 static bool read_cluster_rule(struct arena *arena, const json_t *given, struct kube_rule *rule)
 {
 	const json_t *protocols = JSON_AT(given, "protocols");

@@ -246,7 +246,8 @@ static bool may_call_any(struct translation *t, const struct pod_class *class,
 	return false;
 }
 
-/* Rules with equal keys are merged, and denials sort first. The label goes into the rule's name. */
+/* Returns the key by which rules are merged and sorted, with denials first. `label` later becomes
+ * part of the rule's name. */
 static const char *rule_key(struct arena *arena, enum kube_action action, const char *label,
 			    const char *rest)
 {
@@ -258,8 +259,8 @@ static const char *label_in_key(struct arena *arena, const char *key)
 	return arena_copy(arena, key + 1, strcspn(key + 1, " "));
 }
 
-/* Rules with the same key differ only in their addresses, or in their node ports. Returns the
- * bytes that this one adds. */
+/* Adds a rule, or merges its addresses or node ports into the existing rule with the same key.
+ * Returns the growth in bytes of JSON. */
 static long merge_rule(struct policy_items *rules, const char *key, const json_t *rule)
 {
 	const bool is_for_node_port = JSON_AT(json_array_get(JSON_AT(rule, "to"), 0), "group");

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Matches pods against selectors, and keeps the run-time members of groups up to date, pod by
- * pod. */
+/* Matches pods against selectors, and keeps the dynamic members of address groups up to date, pod
+ * by pod. A search is the continuously updated result of a query. It has one group for a pod
+ * selector, or one for each number that a named port resolves to. */
 #include "addr.h"
 #include "steps.h"
 
 #define MEMBER_BYTES 16 /* what a group member costs against the size budget for rules */
-/* distinct numbers for a named port that one namespace can add to another's rule */
+/* Each number that a named port resolves to needs a rule. This limits how many such numbers the
+ * pods of one namespace can contribute. */
 #define MAX_PORT_NUMBERS 64
 
 RECORD_DEFINE(kube_query, KUBE_QUERY_FIELDS);
@@ -142,7 +144,8 @@ static void match_named_ports(const struct translation *t, const struct kube_que
 	}
 }
 
-/* A pod with a vport here is in the group by its tags already. */
+/* Matches a pod against a selector. Pods with a vport on this node are skipped, since the group
+ * matches them by their vports' tags rather than by address. */
 static void match_peer(const struct translation *t, const struct kube_query *query,
 		       const struct kube_pod *pod, struct pod_match *match)
 {
@@ -153,7 +156,8 @@ static void match_peer(const struct translation *t, const struct kube_query *que
 		dict_put(&match->groups, "", NULL);
 }
 
-/* Returns whether the pod's entries have changed. `pod` is NULL if it is gone. */
+/* Updates a pod's addresses in the search's groups, and returns whether they have changed. `pod` is
+ * NULL if it was deleted. */
 static bool update_pod(const struct translation *t, struct search *search, const char *key,
 		       const struct kube_pod *pod)
 {
@@ -208,8 +212,8 @@ struct member_writer {
 	size_t nr_members;
 };
 
-/* Each number of a named port costs a rule. Charges it to a namespace of the group's pods, or else
- * returns false with a warning. */
+/* Counts the group's port number against MAX_PORT_NUMBERS for the namespace of one of its pods.
+ * Returns false, with a warning, if all their namespaces are at the limit. */
 static bool admit_port_number(struct member_writer *writer, const struct search_group *group)
 {
 	struct arena *arena = &writer->arena;

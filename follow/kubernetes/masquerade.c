@@ -22,15 +22,16 @@ struct endpoint {
 	const struct rule_chain *ingress;
 };
 
-/* The verdicts for one port of a frontend. */
+/* The verdicts for one port of a Service, or for a host port. */
 struct port_check {
 	struct translation *t;
 	struct frontend_port at;
-	struct chain_dict *chains;	  /* a cache of the endpoints' rules for ingress, by key */
+	/* cached ingress rules of the endpoints, by "NAMESPACE/POD" */
+	struct chain_dict *chains;
 	struct endpoint last;		  /* the last endpoint for which all senders were checked */
 	struct string_set denied_to_self; /* local pods whose hairpin connections are denied */
 	struct string_set denied;	  /* local pods that some endpoint denies */
-	const char *exposed; /* the key of an isolated pod that the outside can reach, or NULL */
+	const char *exposed; /* a pod that external clients can reach despite its policy, or NULL */
 };
 
 static const struct kube_rule *denial_at(const struct port_check *check,
@@ -246,8 +247,9 @@ static void write_frontends(struct translation *t, const struct frontends *all)
 		kube_finish_policy(t, KUBE_SERVICES, kube_deny_frontends(all));
 }
 
-/* Writes the denials for masqueraded connections. Their objects sort before the egress objects
- * ("calls of") in the same tier, whose rules may allow. */
+/* Writes the drop rules for masqueraded connections to a namespace's Services. Rules are ordered by
+ * the name given here, so "callers of" precedes "calls of", the egress rules that might allow the
+ * same connections. */
 void kube_write_callers(struct translation *t, const char *namespace)
 {
 	const struct frontends *all = dict_get(&t->frontends, namespace);

@@ -3,10 +3,10 @@
 #include "api/model/vport.h"
 #include "steps.h"
 
-#define LEARNING_PROFILE "k8s-learns" /* for a NIC without IPAM */
+#define LEARNING_PROFILE "k8s-learns" /* learns the addresses of a NIC without IPAM */
 #define NODE_GROUP	 "k8s-node"
 
-/* Returns a vport name that is derived from the pod's name. The core makes it unique. */
+/* Derives a vport name from the pod's name. A suffix is added later if the name is taken. */
 static const char *name_of_nic(struct arena *arena, const struct kube_nic *nic)
 {
 	char *name = arena_printf(arena, "%.16s:%.30s", nic->namespace, nic->pod);
@@ -74,9 +74,10 @@ static void add_vport(struct translation *t, const char *id, const struct kube_n
 		/* Each secondary network is an address space: tenants may use the same
 		 * addresses. */
 		strings_add(arena, vport.settings.networks, kube_name_of(t, string, &nic->network));
-		/* Adopt existing connections only in secondary networks. Any pod can claim to be
-		 * migrating, and adoption ignores a connection's direction, so in the pod network
-		 * it could bypass ClusterNetworkPolicy. */
+		/* Let a migrating VM keep its established connections by picking them up midstream,
+		 * but only in secondary networks. Any pod can claim to be migrating, and the pickup
+		 * ignores a connection's direction, so in the pod network it could bypass
+		 * ClusterNetworkPolicy. */
 		if (pod && pod->migration)
 			vport.adopt = SOME_I64(ADOPT_SECONDS);
 	}
@@ -139,7 +140,8 @@ static void add_node_addresses(struct translation *t)
 	*kube_add_members(t, ALL_NODES_6) = ipv6;
 }
 
-/* The kubelet's probes reach every pod, and a pod that no policy isolates is open. */
+/* Writes Kubernetes' built-in rules: the node may reach its pods, for the kubelet's probes, and
+ * traffic that no policy denies is allowed. */
 void kube_write_node(struct translation *t, const char *name)
 {
 	json_t *groups = json_pack("[{s:s, s:[]}]", "name", NODE_GROUP, "members");

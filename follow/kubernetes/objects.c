@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The descriptors of the records for Kubernetes' objects, and the access to their parts. */
+/* Type descriptors and accessors for the structs that hold decoded Kubernetes objects. */
 #include <sodium.h>
 
 #include "addr.h"

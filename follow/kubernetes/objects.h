@@ -2,14 +2,13 @@
 #ifndef DFW_KUBERNETES_OBJECTS_H
 #define DFW_KUBERNETES_OBJECTS_H
 
-/*
- * The objects of Kubernetes, as far as they matter to dfw. Each is checked and decoded once.
+/* The parts of Kubernetes objects that matter to dfw. Each F(...) line declares a struct field. A
+ * field with FROM() is filled automatically from that path in the API's JSON, and stays empty if
+ * the value is missing or has another type. decode.c and decode_policy.c compute the other fields.
+ * An object counts as changed only if one of these fields has changed.
  *
- * A row with FROM() needs no code: it is filled from that place of the API's object, and stays
- * empty if the value is missing or has another type. decode.c and decode_policy.c compute the other
- * rows. An object counts as changed if one of its rows has. All addresses are in dfw's spelling.
- * Maps are sorted for keyed_find(), since a tenant decides their size.
- */
+ * Addresses are in canonical text form. Maps are sorted for binary search, since tenants control
+ * their size. */
 
 #include <dfw/cni.h>
 
@@ -22,8 +21,8 @@
 #define CLASS_TAG     "k8s:class"
 #define DIGEST_LEN    21
 
-/* Takes a JSON pointer (RFC 6901) through objects, in which "~1" stands for a slash within a
- * key. */
+/* Gives a field's source as a JSON pointer (RFC 6901), in which "~1" stands for a slash within a
+ * key. Array indexes are not supported. */
 #define FROM(pointer) .key = (pointer)
 
 enum kube_protocol { KUBE_NO_PROTOCOL, KUBE_TCP, KUBE_UDP, KUBE_SCTP };
@@ -79,7 +78,7 @@ RECORD_DECLARE(kube_pod, KUBE_POD_FIELDS);
 	F(followed_addresses_map, macs, VIEWER, "by the interface of its pod")
 RECORD_DECLARE(kube_vm, KUBE_VM_FIELDS);
 
-/* An interface of a pod on this node: the request of dfw-cni, see <dfw/cni.h>. */
+/* An interface of a pod on this node, as the CNI plugin dfw-cni reports it. */
 #define KUBE_NIC_FIELDS(F)                                                             \
 	F(string, container, VIEWER, "the id of the pod's sandbox")                    \
 	F(string, interface, VIEWER, "its name within the pod")                        \
@@ -123,7 +122,7 @@ RECORD_DECLARE(kube_slice, KUBE_SLICE_FIELDS);
 
 /* ---- NetworkPolicy, MultiNetworkPolicy and ClusterNetworkPolicy ------------------------------ */
 
-/* The follower's tiers, in their order. */
+/* The policy tiers that are generated for Kubernetes, in order of evaluation. */
 enum kube_tier {
 	KUBE_NODE,
 	KUBE_SERVICES,
@@ -168,7 +167,8 @@ OPTIONAL_DECLARE(kube_peer_list);
 RECORD_DECLARE(kube_port, KUBE_PORT_FIELDS);
 OPTIONAL_DECLARE(kube_port_list);
 
-/* A NULL list matches everything, and an empty one nothing. */
+/* A rule of a network policy. NULL for `peers` or `ports` matches everything, while an empty list
+ * matches nothing. */
 #define KUBE_RULE_FIELDS(F)                                                            \
 	F(u32, index, VIEWER, "its place in spec.ingress or spec.egress")              \
 	F(u32, tier, VIEWER, "its policy's enum kube_tier")                            \
@@ -202,7 +202,7 @@ const char *kube_digest_value(const struct value_type *type, const void *value,
 
 /* Returns dfw's name of a protocol. */
 const char *kube_protocol_name(enum kube_protocol protocol);
-/* Returns the member that has the number for a protocol. */
+/* Returns a pointer to port->tcp, port->udp or port->sctp, depending on the protocol. */
 uint16_t *kube_named_port_slot(struct kube_named_port *port, enum kube_protocol protocol);
 
 /* Returns the list of `key` in a sorted map, or NULL. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Tracks which pod has which address, and which pods are on this node. */
+/* Tracks which pod has which address, and which pods are on this node. A pod claims the addresses
+ * that are reported for it. When an address is reused, several pods may claim it for a while. */
 #include "steps.h"
 
 #define ADDRESS_KEY_LEN 448
@@ -83,7 +84,8 @@ const struct kube_pod *kube_holder(struct translation *t, const char *address)
 	return holder;
 }
 
-/* Enters a pod, or removes it if it is NULL. Returns whether there was or is an entry. */
+/* Sets dicts[outer][key] to `pod`, or removes the entry if `pod` is NULL. Returns false only if
+ * there was nothing to remove. */
 static bool update_pod_dicts(struct pod_dicts *dicts, const char *outer, const char *key,
 			     const struct kube_pod *pod)
 {
@@ -142,8 +144,8 @@ static void find_addresses(struct translation *t, const struct kube_pod *pod)
 	}
 	addresses->attached = kube_sorted_lists(arena, &attached);
 
-	/* The node knows a NIC's addresses before the API. Without IPAM, only a guest can report
-	 * them. */
+	/* Later sources override earlier ones: a VM's own report, which is the only source without
+	 * IPAM; the pod's status; and the CNI plugin, which knows the addresses first. */
 	if (vm && !pod->finished) {
 		counted_hold(arena, vm);
 		override_claims(&claims, &vm->addresses);
@@ -157,7 +159,8 @@ static void find_addresses(struct translation *t, const struct kube_pod *pod)
 
 /* ---- Changes --------------------------------------------------------------------------------- */
 
-/* A pod counts from the moment that it is scheduled, so that its rules precede its NIC. */
+/* A pod counts as local once it is scheduled to this node, so that its rules are ready before its
+ * NIC appears. */
 static bool belongs_here(const struct translation *t, const struct kube_pod *pod)
 {
 	return addresses_of(t, pod->key)->attached.nr > 0 ||

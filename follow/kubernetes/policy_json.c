@@ -100,7 +100,8 @@ json_t *kube_tagged_vports(const char *key, const char *value, const struct stri
 
 /* ---- Rules and tiers ------------------------------------------------------------------------- */
 
-/* At the vport's own end, `any` would leave out multicast and broadcast. */
+/* Returns 0.0.0.0/0 and ::/0. On the pod's own side of a rule, `any` would not match multicast and
+ * broadcast addresses. */
 json_t *kube_all_addresses(void)
 {
 	return json_pack("[{s:s}, {s:s}]", "address", "0.0.0.0/0", "address", "::/0");

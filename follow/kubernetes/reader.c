@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The reader of Kubernetes. The API server tells of pods and policies, and dfw-cni of NICs. */
+/* Connects dfw-follow to Kubernetes. Pods and policies come from the API server. The CNI plugin
+ * dfw-cni reports each new NIC over a Unix socket, and is told whether its vport is filtering. */
 #include <limits.h>
 #include <poll.h>
 #include <sodium.h>
@@ -38,11 +39,11 @@ struct kubernetes {
 	struct translation *translation;
 	char node[256];
 	bool pod_network;
-	bool whole; /* the core has the current version of all objects */
+	bool whole; /* the last read succeeded, so all changes have been translated */
 	int epoll;
 	int listener;
 	struct sockaddr_un address;
-	bool unsaved; /* the file lacks a change of the NICs */
+	bool unsaved; /* the NICs have changed since they were saved to `nics_path` */
 	char nics_path[PATH_MAX];
 	struct cni_caller callers[CALLERS];
 	size_t nr_callers;
@@ -165,7 +166,7 @@ static void accept_callers(struct follow *follow, struct kubernetes *kube, const
 	}
 }
 
-/* A NIC lasts as long as its device. */
+/* Forgets the NICs whose devices no longer exist. */
 static void forget_unplugged_nics(struct kubernetes *kube)
 {
 	char name[DEVICE_NAME_LEN];

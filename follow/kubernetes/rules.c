@@ -2,8 +2,8 @@
 /* Turns NetworkPolicies, MultiNetworkPolicies and ClusterNetworkPolicies into dfw's rules. */
 #include "steps.h"
 
-/* Size budgets in bytes of JSON, at which translating an object stops. The core enforces dfw's own
- * limits. */
+/* Size budgets, in bytes of JSON, for the rules of a namespace and of a ClusterNetworkPolicy.
+ * Beyond them, translation stops and the pods concerned are blocked. */
 #define NAMESPACE_BYTES (4L << 20)
 #define CLUSTER_BYTES	(16L << 20)
 #define MIN_RULE_BYTES	64 /* minimum that a rule costs against the budget */
@@ -66,7 +66,9 @@ static json_t *operand_of_peer(struct translation *t, struct kube_peer *peer, co
 	return json_pack("{s:s}", "fqdn", peer->fqdn);
 }
 
-/* Returns "from" or "to": the rule's peers if it has this direction, or else the pod's own end. */
+/* Returns a rule's "from" list for KUBE_INGRESS, or its "to" list for KUBE_EGRESS. That is the
+ * peers if the rule has this direction. Otherwise it is the pod's own side, which matches all
+ * addresses. */
 static json_t *operands_of_end(struct translation *t, const struct source *source,
 			       enum kube_direction direction_of_peers)
 {
@@ -106,7 +108,7 @@ static void add_rule(struct translation *t, const struct source *source, const c
 				kube_selected_vports(&policy->subject, source->network)));
 }
 
-/* Writes a rule for each number that the rule's named ports have at some destination. */
+/* Writes one rule for each number that the named ports resolve to in the destination pods. */
 static void write_named_ports(struct translation *t, const struct source *source)
 {
 	struct kube_query query = {.network = source->network, .ports = source->rule->ports};
@@ -235,8 +237,8 @@ void kube_write_namespace(struct translation *t, const char *name)
 	kube_put_draft(t, "namespace", name);
 }
 
-/* The core joins the rules of a tier in the order of their objects' names. So the name of a
- * ClusterNetworkPolicy's object begins with its priority. */
+/* Translates a ClusterNetworkPolicy. The results within a tier are later merged in the order of
+ * their names, so the name begins with the zero-padded priority. */
 void kube_write_cluster_policy(struct translation *t, const char *name)
 {
 	const struct kube_policy *policy = dict_get(&t->cluster_policies, name);

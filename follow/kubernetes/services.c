@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds the endpoints of Services and host ports, and evaluates network policies for them. */
+/* Finds the endpoints of Services and host ports, together called frontends, and evaluates network
+ * policies for them. */
 #include "services.h"
 
 /* Limit on the ports and external IPs in the rules that deny all of a namespace's
@@ -225,7 +226,8 @@ static void add_host_port(struct translation *t, struct frontends *all, const st
 		*list_push(arena, &slice->ports) = (struct u64_entry){"", port->target};
 	}
 	if (port->address) {
-		/* A pod's owner must not block other addresses by `hostIP`. */
+		/* Ignore a `hostIP` that is not the node's, or a tenant could use it to block
+		 * traffic to arbitrary addresses. */
 		if (!string_list_has(node_addresses, port->address))
 			return;
 		frontend.service.external_ips = *strings_of(&t->scratch, port->address);

@@ -2,19 +2,20 @@
 #ifndef DFW_KUBERNETES_SERVICES_H
 #define DFW_KUBERNETES_SERVICES_H
 
-/*
- * A sender's vport sees the address of a Service or a host port, and the node picks the endpoint
- * later. So the follower works out the verdicts for the endpoints itself, and turns them into rules
- * for these addresses: egress.c by the sender's policies, and masquerade.c by the receiver's.
- */
+/* Network policies for frontends, that is, Services and host ports. A sender's vport sees only the
+ * frontend's address, since the node picks the endpoint later, by DNAT. So the policies are
+ * evaluated for the endpoints in advance, and the verdicts become rules for the frontend's
+ * addresses: in egress.c for the sender's policies, and in masquerade.c for the receiver's.
+ *
+ * This runs in incremental steps. Each has a work budget, which limits its comparisons. */
 
 #include "steps.h"
 
-/* A Service, or a pod's host port in the form of one, within one family of addresses. */
+/* A Service or a pod's host port, for either IPv4 or IPv6. */
 struct frontend {
 	struct kube_service service;
 	bool is_host_port;
-	const char *nodes; /* the group with the addresses of its node ports */
+	const char *nodes; /* name of the group of node addresses at which its NodePorts listen */
 	struct kube_slice_list slices;
 };
 
@@ -22,7 +23,8 @@ struct frontend {
 struct frontends {
 	LIST_OF(struct frontend) list;
 	struct kube_pod_dict pods; /* by the addresses of the endpoints */
-	bool oversized;		   /* some endpoints are missing */
+	/* endpoints are missing, since the EndpointSlices exceed their quota */
+	bool oversized;
 };
 
 struct frontend_port {
@@ -64,7 +66,8 @@ bool kube_target_port(struct translation *t, const struct frontend_port *at,
  * is no such address or group. */
 json_t *kube_frontend_rule(const struct frontend_port *at, enum frontend_address address,
 			   enum kube_action action, const struct string_list *groups);
-/* Returns rules that deny all these frontends, but no other ports of nodes and external IPs. */
+/* Returns rules that block all these frontends. Other ports on the same nodes and external IPs are
+ * unaffected. */
 json_t *kube_deny_frontends(const struct frontends *all);
 void kube_schedule_pair(struct translation *t, const char *owner, const char *namespace);
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Runs the steps of the translation, and tracks what each of them depends on. */
+/* The scheduler of the incremental translation from Kubernetes to dfw. A step runs one stage for
+ * one name, such as a pod or a namespace, and reruns when an input that it has declared changes. */
 #include "steps.h"
 
 void kube_schedule(struct translation *t, enum kube_stage stage, const char *name)

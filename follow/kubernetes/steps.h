@@ -2,21 +2,22 @@
 #ifndef DFW_KUBERNETES_STEPS_H
 #define DFW_KUBERNETES_STEPS_H
 
-/*
- * The translation is incremental. It consists of steps, each a stage and a name. A step declares
- * the topics that it depends on, and runs again only if one of them changes. It may also schedule
- * steps of later stages.
+/* Translates Kubernetes resources into objects for the core of dfw-follow: named bundles of vports,
+ * rules and group members. The translation is incremental. A step runs one stage for one name, such
+ * as a pod or a namespace. It declares its inputs, each a topic and a name, and reruns only if one
+ * of them changes. It may also schedule steps of later stages.
  *
- * Labels are tags, so the policy does not change with them. A selector of peers is a group. Its
- * tags cover this node's pods, and the addresses of all other pods are its members at run time. A
- * node gets only the policies of the namespaces that have a pod on it.
+ * Labels become vport tags, so relabelling a pod needs no policy update. A peer selector becomes a
+ * group, which matches local pods (those on this node) by their tags, and has the addresses of all
+ * other pods as dynamic members. A node gets only the policies of namespaces with a local pod.
  *
- * A pod's key is "NAMESPACE/NAME". A local pod is one on this node.
- */
+ * A pod's key is "NAMESPACE/NAME". A pod claims the addresses that are reported for it, although
+ * they may since have gone to another pod. Local pods with the same egress rules form a class,
+ * whose owner is their namespace, or the cluster if only cluster-wide policies apply. */
 
 #include "translate.h"
 
-#define ALL_NODES_4 "k8s-nodes4" /* the groups with the addresses of node ports */
+#define ALL_NODES_4 "k8s-nodes4" /* names of the groups with all nodes' addresses */
 #define ALL_NODES_6 "k8s-nodes6"
 
 enum kube_stage {
@@ -39,7 +40,7 @@ enum kube_stage {
 enum kube_topic {
 	TOPIC_SEARCH,	/* per selector query: its groups and their size */
 	TOPIC_ADDRESS,	/* by address: the pod that has it in the pod network */
-	TOPIC_POLICIES, /* by namespace */
+	TOPIC_POLICIES, /* per namespace: its network policies */
 	/* The remaining topics are global, and use the name "". */
 	TOPIC_CLUSTER_POLICIES,
 	TOPIC_NODES,
@@ -50,7 +51,7 @@ enum kube_topic {
 /* A pod's addresses, by network. It has a reference count. */
 struct pod_addresses {
 	struct followed_addresses_map attached; /* for a local pod: the addresses of its NICs */
-	/* from the most reliable source; some may have been reassigned since */
+	/* As reported by the CNI plugin, or else by the pod's status, or else by its VM. */
 	struct followed_addresses_map claimed;
 };
 
@@ -67,7 +68,7 @@ struct policy_items {
 	DICT_OF(json_t);
 };
 
-/* The object that a step is writing. */
+/* The output that the current step is building. */
 struct draft {
 	struct follow_object object;
 	struct policy_items groups;
@@ -85,41 +86,48 @@ struct translation {
 				 [KUBE_TOPICS]; /* the inputs that each step depends on */
 	/* the steps that depend on each input */
 	struct string_sets dependents[KUBE_STAGES][KUBE_TOPICS];
-	struct string_set maybe_unused; /* selector queries that may no longer have a user */
+	struct string_set maybe_unused; /* selector queries that perhaps no step needs any more */
 
-	/* The step that runs. If a budget falls below 0, its rules are replaced by a denial. */
+	/* The current step. If it overruns either budget below, its rules are replaced by a
+	 * denial. */
 	enum kube_stage stage;
 	const char *step;
 	struct arena scratch;
 	struct draft draft;
 	long bytes_left; /* size budget, in bytes of rules as JSON */
-	long work_left;	 /* comparisons of an endpoint with a rule, a peer or a port */
+	long work_left;	 /* CPU budget, in comparisons of an endpoint with a rule, peer or port */
 
-	/* pods.c */
+	/* The index of pods and their addresses, maintained by pods.c. */
 	struct nic_dicts nics_of; /* by "NAMESPACE/POD", then by vport id */
 	/* source addresses of the node's connections to its pods */
 	struct string_set node_ips;
 	DICT_OF(const struct pod_addresses) addresses; /* by "NAMESPACE/POD" */
-	struct pod_dicts holders;	  /* by "NETWORK ADDRESS" and key: the pods that claim it */
-	struct string_sets attached;	  /* likewise, those that have it on a local NIC */
-	struct pod_dicts local_pods;	  /* by namespace and key */
-	struct pod_dicts with_host_ports; /* likewise, on all nodes */
+	/* by "NETWORK ADDRESS": the pods that claim the address */
+	struct pod_dicts holders;
+	/* by "NETWORK ADDRESS": the pods with it on a local NIC */
+	struct string_sets attached;
+	struct pod_dicts local_pods;	  /* by namespace, then by "NAMESPACE/POD" */
+	struct pod_dicts with_host_ports; /* by namespace: pods on any node that have a hostPort */
 
-	/* groups.c and rules.c */
+	/* Selector queries and cluster-wide policies, maintained by groups.c and rules.c. */
 	DICT_OF(struct search) searches;
-	/* selector queries by the namespace that they are limited to, or "" */
+	/* Names of the selector queries, by the namespace that they search; "" for all
+	 * namespaces. */
 	struct string_sets searches_in;
 	struct kube_policy_dict cluster_policies; /* in the order of their precedence */
-	DICT_OF(char) cluster_objects; /* by ClusterNetworkPolicy: the name of its object */
+	/* By ClusterNetworkPolicy: the name under which its rules were passed to the core. */
+	DICT_OF(char) cluster_objects;
 
-	/* services.c and egress.c */
-	DICT_OF(const struct frontends) frontends; /* by namespace */
+	/* Services and the egress rules for them, maintained by services.c and egress.c. */
+	DICT_OF(const struct frontends) frontends; /* each namespace's Services and host ports */
 	/* pods with egress rules, by class owner and pod */
 	DICT_OF(struct sender_dict) senders;
 	/* by namespace and pod: tags of egress classes that the pod has left */
 	DICT_OF(struct string_sets) outdated_tags;
-	DICT_OF(struct class_dict) classes; /* by owner and name */
-	DICT_OF(struct pair_dict) pairs;    /* by owner and namespace */
+	DICT_OF(struct class_dict) classes; /* egress classes, by owner and then by class name */
+	/* Egress rules for Services, by the sending classes' owner and then by the Services'
+	 * namespace. */
+	DICT_OF(struct pair_dict) pairs;
 };
 
 /* ---- steps.c --------------------------------------------------------------------------------- */
@@ -140,9 +148,11 @@ void kube_put(struct translation *t, const char *kind, const char *name,
 void kube_put_draft(struct translation *t, const char *kind, const char *name);
 void kube_warn(struct translation *t, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* Returns the list for a group's run-time members, which is valid until the next call. */
+/* Adds an empty list of a group's dynamic members to the step's output, and returns it for filling.
+ * The pointer is valid until the next call. */
 struct string_list *kube_add_members(struct translation *t, const char *group);
-/* Returns a policy identifier derived from this value. It is valid until the current step ends. */
+/* Returns "k8s-HASH", a name for a group or the like, from a hash of the value. It is valid until
+ * the current step ends. */
 #define kube_name_of(t, type, value) \
 	arena_printf(&(t)->scratch, "k8s-%s", kube_digest(type, value, (char[DIGEST_LEN]){}))
 
@@ -164,9 +174,9 @@ bool kube_claim_is_stale(const struct translation *t, const struct kube_pod *pod
 /* Returns the pod that has an address in the pod network, or NULL. The current step reruns if that
  * changes. */
 const struct kube_pod *kube_holder(struct translation *t, const char *address);
-/* Takes in the store's NICs, and adds the keys of the pods whose NICs have changed. */
+/* Rebuilds the index of local NICs, and adds the pods whose NICs have changed to `keys`. */
 void kube_index_nics(struct translation *t, struct string_set *keys);
-/* Takes in a change of a pod, or of its namespace, its VM or its NICs. */
+/* Updates the indexes after a change of a pod, or of its namespace, VM or NICs. */
 void kube_index_pod(struct translation *t, const char *key);
 
 /* ---- groups.c -------------------------------------------------------------------------------- */
@@ -188,7 +198,8 @@ struct kube_end {
 	F(optional_kube_peer_list, peers, VIEWER, "with ports: only these", .omit_empty = true)
 RECORD_DECLARE(kube_query, KUBE_QUERY_FIELDS);
 
-/* A port's name stands for another number at each pod, so each number has a group of its own. */
+/* One group of addresses in a query's result. A named port may have a different number in each pod,
+ * so a query for named ports has one group per number. */
 struct search_group {
 	DICT_OF(struct string_list); /* the addresses of each pod */
 	struct kube_port port;
@@ -199,8 +210,8 @@ struct search {
 	struct arena arena;
 	const char *name;
 	struct kube_query query;
-	/* By the suffix that the group's name has behind the search's: "-tcp80", or "" for a
-	 * peer. */
+	/* By the suffix that follows `name` in the group's name: "-tcp80" or the like for a named
+	 * port, "" for a peer selector. */
 	DICT_OF(struct search_group) groups;
 	/* sorted group suffixes, such as "-tcp80", of the ports that get rules */
 	struct string_set suffixes;
@@ -214,7 +225,8 @@ bool kube_selects_pod(const struct translation *t, const struct kube_peer *peer,
 /* Whether one of a rule's peers matches, or `peers` is NULL. */
 bool kube_peers_match(const struct translation *t, const struct kube_peer_list *peers,
 		      struct kube_end end);
-/* Returns the number that a rule's port names at a pod, which may be NULL; or 0. */
+/* Resolves a rule's named port to its number in a pod. Returns 0 if the pod is NULL or has no such
+ * port. */
 uint16_t kube_named_number(const struct kube_port *port, const struct kube_pod *pod,
 			   enum kube_protocol protocol);
 /* Returns the result of a selector query. The current step reruns when it changes, and its members
@@ -226,7 +238,7 @@ void kube_end_unused_searches(struct translation *t);
 
 /* These return parts of a policy in its JSON form, and take the references of their arguments. */
 
-/* A list of the vports in a network that `peer` selects; NULL: all. */
+/* An operand list for the vports in `network` that `peer` selects, or all of them if it is NULL. */
 json_t *kube_selected_vports(const struct kube_peer *peer, const char *network);
 /* A list of these pods' vports in the pod network. */
 json_t *kube_vports_of_pods(const struct string_set *keys);
@@ -238,7 +250,8 @@ json_t *kube_all_addresses(void);
 json_t *kube_operands(const char *kind, const struct string_list *names);
 /* Returns a service item for a port range. A `first` of 0 means all ports. */
 json_t *kube_service_item(enum kube_protocol protocol, uint16_t first, uint16_t last);
-/* A rule for each direction. `vports` may be NULL: all of the tier. */
+/* An inbound and an outbound rule that match all traffic of `vports`, or of all the tier's vports
+ * if that is NULL. */
 json_t *kube_rules_for_all(const char *name, enum kube_action action, json_t *vports);
 /* Builds a policy with one tier. The result is valid until the current step ends. */
 json_t *kube_tier_policy(struct translation *t, enum kube_tier tier, json_t *groups, json_t *rules);
@@ -247,9 +260,9 @@ long kube_json_bytes(const json_t *value);
 /* Adds or replaces an item, and takes its reference. Returns whether the key is new. */
 bool kube_items_put(struct policy_items *items, const char *key, json_t *item);
 
-/* What a rule is made for. */
+/* The Kubernetes resource that a rule is generated from, for the rule's name and comment. */
 struct rule_origin {
-	const char *kind; /* NULL: Service */
+	const char *kind; /* such as "NetworkPolicy"; NULL means "Service" */
 	const char *title;
 };
 
@@ -265,7 +278,8 @@ void kube_finish_policy(struct translation *t, enum kube_tier tier, json_t *deni
 
 /* ---- rules.c and egress.c -------------------------------------------------------------------- */
 
-/* NetworkPolicies add up, so the allowing rules of all come before the isolating rule of any. */
+/* NetworkPolicies are additive, so the allow rules of all policies must precede the default-deny
+ * (isolating) rules. This selects which kind to process. */
 enum kube_rule_filter { ALL_RULES, ALLOWING_RULES, ISOLATING_RULES };
 
 static inline bool kube_filter_takes(enum kube_rule_filter filter, const struct kube_rule *rule)

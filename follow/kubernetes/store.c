@@ -55,7 +55,8 @@ static void refund_quota(struct kube_table *table, const char *namespace, const 
 	dict_remove_inner(&table->usage, namespace, name);
 }
 
-/* Returns false, and charges nothing, if the record does not fit. */
+/* Counts an object's size against its namespace's quota. Returns false, and counts nothing, if it
+ * does not fit. */
 static bool charge_quota(struct kube_table *table, const struct kube_resource *resource,
 			 const char *namespace, const char *name, const void *record)
 {

@@ -2,11 +2,9 @@
 #ifndef DFW_KUBERNETES_STORE_H
 #define DFW_KUBERNETES_STORE_H
 
-/*
- * The store holds the records of objects.h by kind, namespace and name. The namespace of a
- * cluster-wide object is "". A record has a reference count, and never changes. It is replaced only
- * by one that differs.
- */
+/* The local cache of Kubernetes objects, decoded into structs (records) and indexed by kind,
+ * namespace and name. Cluster-wide objects have the namespace "". Records are reference counted and
+ * immutable, and are replaced only if their content changes. */
 
 #include "decode.h"
 
@@ -24,14 +22,14 @@ enum kube_kind {
 #define KUBE_KINDS (KUBE_KIND_SLICE + 1)
 
 struct kube_resource {
-	const char *name; /* in the URL */
+	const char *name; /* the plural used in the API's URLs, such as "pods" */
 	const char *kind;
-	const char *group; /* the start of the URL's path */
+	const char *group; /* URL path of its API group, such as "apis/networking.k8s.io" */
 	/* API versions, newest first. A final "" probes whether the API group has any other
 	 * version. */
 	const char *versions[4];
 	bool custom;	/* a custom resource, which may not be installed */
-	bool secondary; /* secondary networks need it */
+	bool secondary; /* watched even if dfw filters only secondary (Multus) networks */
 	const struct value_type *type;
 	kube_decoder *decode;
 	size_t quota; /* in bytes of JSON, for each namespace; 0: none */
@@ -64,16 +62,16 @@ struct kube_usage {
 	size_t total;
 };
 
-/* The objects of one kind. All members are by namespace. */
+/* The objects of one kind. Each dictionary is keyed by namespace. */
 struct kube_table {
 	DICT_OF(struct kube_record_dict) records;
 	DICT_OF(struct kube_usage) usage;
-	struct string_sets changed; /* the names that have come, gone or changed */
+	struct string_sets changed; /* names of objects that were added, changed or deleted */
 };
 
 struct kube_store {
 	struct kube_table tables[KUBE_KINDS];
-	struct kube_nic_dict nics; /* by the ids of their vports */
+	struct kube_nic_dict nics; /* the NICs of this node's pods, by vport id */
 	bool nics_changed;
 	/* false: another program filters the pod network, so its resources are not watched */
 	bool has_pod_network;
@@ -99,7 +97,8 @@ KUBE_ACCESSOR(kube_slices, KUBE_KIND_SLICE, kube_slice)
 /* Decodes an object of the API into the table, or removes it if it is `gone`. */
 void kube_table_put(struct kube_table *table, const struct kube_resource *resource,
 		    const json_t *object, bool gone);
-/* Makes `table` equal to a new, complete list, and notes the differences. It empties `listed`. */
+/* Replaces the table's content by `listed`, a complete listing from the API server, and records the
+ * differences in `changed`. Empties `listed`. */
 void kube_table_replace(struct kube_table *table, const struct kube_resource *resource,
 			struct kube_table *listed);
 void kube_table_clear(struct kube_table *table);

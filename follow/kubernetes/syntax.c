@@ -147,7 +147,8 @@ const char *kube_title(struct arena *arena, const json_t *object)
 	return arena_printf(arena, "%s/%s", namespace, name);
 }
 
-/* No label has a colon, so none can pose as a tag of dfw or of the operator. */
+/* The key always has a prefix, and labels cannot contain a colon. So a label cannot imitate a vport
+ * tag that dfw or the operator sets. */
 const char *kube_tag_key(struct arena *arena, const char *prefix, const char *label)
 {
 	char *key;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds the steps of the translation that the store's changes concern, and runs them in order. */
+/* Translates Kubernetes resources incrementally: schedules the steps that depend on the changed
+ * resources, and runs them stage by stage. */
 #include "steps.h"
 
 static void (*const stages[KUBE_STAGES])(struct translation *t, const char *name) = {
@@ -16,8 +17,8 @@ static void (*const stages[KUBE_STAGES])(struct translation *t, const char *name
 	[STAGE_NODE] = kube_write_node,
 };
 
-/* Schedules the steps for these changed objects, and adds the keys of the pods that they
- * concern. */
+/* Schedules the steps for these changed objects, and adds the affected pods to `keys`, as
+ * "NAMESPACE/NAME". */
 static void note_changes(struct translation *t, enum kube_kind kind, const char *namespace,
 			 const struct string_set *names, struct string_set *keys)
 {

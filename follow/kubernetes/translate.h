@@ -2,20 +2,23 @@
 #ifndef DFW_KUBERNETES_TRANSLATE_H
 #define DFW_KUBERNETES_TRANSLATE_H
 
-/* Translates the store into the follower's objects for one node. */
+/* Translates the cached Kubernetes resources (the store) into what one node needs: objects with
+ * vports, rules and group members. */
 
 #include "store.h"
 
 #define KUBE_FOLLOWER "kubernetes"
 
-/* Receives an object, which is valid only during the call. NULL: it is gone. */
+/* Receives a translated object, which is valid only during the call. NULL means that it was
+ * deleted. */
 typedef void kube_sink(void *data, const char *name, const struct follow_object *object);
 
 /* Creates the translation for one node. The arguments must outlive it. */
 struct translation *kube_translation_new(struct kube_store *store, const char *node);
 void kube_translation_free(struct translation *t);
 
-/* Gives `sink` the objects that the store's changes concern, and forgets these changes. */
+/* Translates what has changed in the store since the last call, and passes each affected object to
+ * `sink`. */
 void kube_translate(struct translation *t, kube_sink *sink, void *data);
 
 /* Returns the tag for a new NIC that names its class (the pods with the same egress rules), or

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the store equal to the API server: it lists each resource in pages, and then watches it. */
+/* Keeps a local cache in sync with the Kubernetes API server: lists each resource in pages, and
+ * then watches it. */
 #include <poll.h>
 #include <sodium.h>
 
@@ -14,7 +15,7 @@
 #define PAGE_OBJECTS 500
 #define LIST_MS	     90000
 #define WATCH_S	     300
-#define ABSENT_MS    3000 /* until a missing custom resource is looked for again */
+#define ABSENT_MS    3000 /* polling interval for a custom resource that is not installed */
 #define SERVE_MS     20	  /* maximum time spent on one burst of events */
 
 static int64_t watch_now_ms(void)
@@ -125,7 +126,8 @@ static void on_list_page(void *data, const struct http_result *result)
 	}
 }
 
-/* An error comes as an event under status 200, or as the only line under another status. */
+/* Handles one line of a watch. An error arrives either as an ERROR event, or as the body of a
+ * response whose HTTP status is not 200. */
 static void on_watch_line(void *data, const char *line, size_t nr)
 {
 	struct kube_stream *stream = data;
@@ -200,7 +202,8 @@ static int begin_stream(struct kube_stream *stream)
 
 	if (r < 0)
 		return r;
-	/* Without a version, a watch would begin at the present, and miss the deletions. */
+	/* List again if there is no resourceVersion, since a watch from now on would miss earlier
+	 * deletions. */
 	if (!stream->cursor)
 		stream->watches = false;
 	if (!stream->watches) {

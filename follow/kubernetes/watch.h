@@ -2,7 +2,8 @@
 #ifndef DFW_KUBERNETES_WATCH_H
 #define DFW_KUBERNETES_WATCH_H
 
-/* Keeps the store equal to the API server: it lists each resource, and then watches it. */
+/* Keeps a local cache (the store) in sync with the Kubernetes API server, by listing and then
+ * watching each resource. */
 
 #include "store.h"
 #include "http_client.h"
@@ -11,12 +12,12 @@ struct kube_stream {
 	struct kube_watch *watch;
 	const struct kube_resource *resource;
 	struct http_call *call;
-	struct kube_table *table; /* in the store */
-	struct kube_table listed; /* the pages of a list so far */
+	struct kube_table *table; /* this resource's objects in the store */
+	struct kube_table listed; /* the objects received so far in a paginated listing */
 	unsigned int version;	  /* index of the API version being requested */
 	unsigned int misses;	  /* consecutive API versions that the server did not have */
-	bool foreign; /* the server has the resource's group, but in none of the versions */
-	char *cursor; /* the list's next page, or else the version that the watch has reached */
+	bool foreign; /* the server has the API group, but in no version that dfw supports */
+	char *cursor; /* the listing's `continue` token, or the watch's last resourceVersion */
 	bool whole;   /* the store is in sync with the server for this resource */
 	bool watches;
 	unsigned int page; /* page size, in objects */
@@ -27,7 +28,8 @@ struct kube_stream {
 
 struct kube_watch {
 	struct http *http;
-	const char *token_file; /* NULL: a certificate is enough */
+	/* has the bearer token; NULL if only a client certificate is used */
+	const char *token_file;
 	struct kube_store store;
 	struct kube_stream streams[KUBE_KINDS];
 	size_t nr_streams;
@@ -37,8 +39,9 @@ struct kube_watch {
 int kube_watch_open(struct kube_watch *watch, struct http_config config, bool pod_network);
 void kube_watch_close(struct kube_watch *watch);
 
-/* Call it when http_fd() is readable, and after *wait_ms. Returns 0 if the store is whole,
- * -EINPROGRESS during the first lists, or else fail(). */
+/* Processes responses and starts requests. Call it when http_fd() is readable, and after *wait_ms.
+ * Returns 0 if the store is in sync, -EINPROGRESS while a listing or watch is starting, or
+ * fail(). */
 int kube_watch_serve(struct kube_watch *watch, long *wait_ms);
 
 #endif

@@ -6,7 +6,8 @@
 #include "xml.h"
 
 #define METADATA "urn:dfw vport"
-/* The frames of these types of interfaces pass no device of the host. */
+/* Interface types whose traffic crosses no network device of the host, and so cannot be
+ * filtered. */
 #define TYPES_WITHOUT_DEVICE "hostdev user vhostuser vdpa mcast udp server client null vds"
 
 /* In the file of a running domain or network, an element with its status encloses the usual
@@ -73,7 +74,8 @@ static struct string_map *read_tags(struct arena *arena, const char *text)
 	return tags;
 }
 
-/* A running interface has what it has really got from its network within <actual>. */
+/* Returns a child of <interface>, preferring that in <actual>, where libvirt records the settings
+ * in effect while the domain runs. */
 static const struct xml_element *actual_child(const struct xml_element *interface, const char *name)
 {
 	const struct xml_element *child = xml_child(xml_child(interface, "actual"), name);
@@ -183,7 +185,8 @@ static struct vport_update read_settings(const struct domain_reader *reader,
 	};
 }
 
-/* libvirt lets several NICs of a guest have one MAC. Each has a tap that needs a vport. */
+/* Returns a NIC's id, "UUID/MAC". libvirt lets several NICs of a guest have the same MAC, so
+ * duplicates get a counter appended. */
 static const char *next_id(struct domain_reader *reader, const char *mac)
 {
 	unsigned int *count = dict_ensure(&reader->nr_with_mac, mac, free);
@@ -257,7 +260,8 @@ struct follow_object *libvirt_domain(struct arena *arena, const struct libvirt_h
 	if (streq(xml_attribute(find_top(status, "job"), "async"), "migration in"))
 		reader.place = GUEST_ELSEWHERE;
 	read_domain(&reader, running);
-	/* A NIC that only the definition has gets its vport before it is plugged in. */
+	/* Also create vports for NICs that are only in the persistent definition, so they are ready
+	 * in advance. */
 	read_domain(&reader, next_start);
 	dict_clear(&reader.ids);
 	return reader.object;

@@ -2,14 +2,16 @@
 #ifndef DFW_FOLLOW_LIBVIRT_H
 #define DFW_FOLLOW_LIBVIRT_H
 
-/* Makes the follower's objects from libvirt's XML. */
+/* Converts the XML of a libvirt domain into a struct follow_object, which lists the vports that it
+ * needs. */
 
 #include "follow/core/files.h"
 
 /* What all domains of a host have in common. */
 struct libvirt_host {
-	const char *profile; /* for a NIC whose metadata names none */
-	/* dfw's names of the networks whose addresses count only on this host. Both are sorted. */
+	const char *profile; /* the vport profile for NICs whose metadata specifies none */
+	/* Isolated and NAT networks, whose addresses are local to this host. These sorted maps give
+	 * dfw's name for each, by its libvirt name and by its bridge. */
 	struct string_map local_by_name;
 	struct string_map local_by_bridge;
 };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads the domains of libvirt's driver for QEMU from its files. So it needs no libvirtd, which a
- * hook must not call. libvirt replaces each file at once. */
+/* Reads libvirt's QEMU domains directly from their XML files, since a hook must not call back into
+ * libvirtd. libvirt replaces these files atomically. */
 #include <limits.h>
 #include <sys/inotify.h>
 

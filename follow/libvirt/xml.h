@@ -19,7 +19,7 @@ const struct xml_element *xml_parse(struct arena *arena, const char *text);
 const struct xml_element *xml_child(const struct xml_element *element, const char *name);
 /* Returns the value of an attribute, or NULL if it is missing. */
 const char *xml_attribute(const struct xml_element *element, const char *name);
-/* Returns the text of a child, of which a long one lacks its end. NULL: there is no such child. */
+/* Returns a child's text, truncated to NAME_MAX bytes, or NULL if there is no such child. */
 const char *xml_child_text(struct arena *arena, const struct xml_element *element,
 			   const char *name);
 

@@ -28,7 +28,7 @@ static const char *numbered_setting(const struct guest_reader *reader, const cha
 	return setting(reader, arena_printf(reader->arena, "%s%u", name, nic));
 }
 
-/* Returns a part such as "bridge=vmbr0" of a NIC's line, or "". */
+/* Returns the value of an option in a NIC's line, such as "vmbr0" for "bridge", or "". */
 static const char *option(const struct guest_reader *reader, const char *line, const char *name)
 {
 	return nic_setting(reader->scratch, string_or(line, ""), name);
@@ -135,8 +135,9 @@ static void add_guarded_prefix(void *data, number first, unsigned int bits)
 	add_once(guarded->arena, guarded->ips, text);
 }
 
-/* Returns the addresses of a set ipfilter-netN for dfw's guard, which also checks ARP and ND. NULL:
- * no vport can have them, so only the rule filters. */
+/* Converts the IP set ipfilter-netN into addresses for dfw's anti-spoofing check, which also covers
+ * ARP and ND. Returns NULL if a vport cannot hold them, so that only a firewall rule enforces the
+ * set. */
 static struct string_list *guarded_addresses(const struct guest_reader *reader,
 					     struct firewall *firewall, struct import_group *set,
 					     unsigned int nic)
@@ -189,8 +190,8 @@ static bool node_routes_for(const struct guest_reader *reader, const char *net)
 	return false;
 }
 
-/* Adds the NIC's rules to the object, and gives the vport their profile. Returns whether Proxmox
- * VE leaves the NIC unfiltered. */
+/* Adds the NIC's firewall rules to the guest's policy, and picks the vport profile for its firewall
+ * options. Returns whether Proxmox VE leaves the NIC unfiltered. */
 static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport *vport,
 			  unsigned int nic, const char *net)
 {

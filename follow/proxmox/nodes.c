@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The firewall of a node: host.fw, the rules of cluster.fw, and those that Proxmox VE implies for
- * management and corosync. Each device with an address has a host's vport. */
+/* The firewall of a Proxmox VE node: host.fw, the rules of cluster.fw, and the implicit rules for
+ * management and corosync. Each device with an address gets a vport of type "host", which filters
+ * the node's own traffic. */
 #include <ctype.h>
 #include <ifaddrs.h>
 #include <net/if.h>
@@ -88,7 +89,8 @@ int pve_own_addresses(struct arena *arena, struct pve_address_list *addresses)
 		if (entry->ifa_flags & IFF_LOOPBACK || !entry->ifa_netmask ||
 		    !socket_address_text(entry->ifa_addr, text))
 			continue;
-		/* Each tap has a link-local address, but only a bridge takes packets for it. */
+		/* Skip link-local addresses except on bridges. Every tap has one, but receives no
+		 * packets for it. */
 		if (!is_link_local(text) || strncmp(entry->ifa_name, "vmbr", 4) == 0)
 			*list_push(arena, addresses) = describe_address(arena, entry, text);
 	}
@@ -155,7 +157,7 @@ static const struct pve_address *lone_address(const struct pve_cluster *cluster)
 	return &cluster->addresses.items[0];
 }
 
-/* A node knows only its own prefix length. It assumes the same for the others. */
+/* The prefix lengths of other nodes are unknown, so they are assumed to equal this node's. */
 const char *pve_node_network(struct firewall *scratch, const struct pve_cluster *cluster,
 			     const char *node)
 {
@@ -292,7 +294,7 @@ struct node_reader {
 	const char *node;
 	struct proxmox_files files;
 	const char *implied;
-	struct string_set devices; /* those that rules name with "-i" */
+	struct string_set devices; /* the devices that rules name with "-i" */
 };
 
 static void add_named_devices(struct string_set *devices, const char *text)
@@ -305,7 +307,8 @@ static void add_named_devices(struct string_set *devices, const char *text)
 			string_set_add(devices, name);
 }
 
-/* Returns the operand for the node's vport on a device; "": on all that no rule names. */
+/* Returns a tag expression that selects the node's vport on `device`. For "", it selects those on
+ * all devices that no rule names. */
 static json_t *vports_on(const struct node_reader *reader, const char *device)
 {
 	json_t *on_node = pve_tag_is(PVE_NODE_TAG, reader->node), *all;
@@ -322,7 +325,8 @@ static json_t *vports_on(const struct node_reader *reader, const char *device)
 	return json_pack("{s:{s:o}}", "tag", "and", all);
 }
 
-/* Returns whether the node filters. */
+/* Adds the node's rules for one device, or for all others if it is "". Returns whether the node's
+ * firewall is enabled. */
 static bool add_device_rules(const struct node_reader *reader, const char *device)
 {
 	_cleanup_(firewall_free) struct firewall firewall = {};
@@ -337,7 +341,7 @@ static bool add_device_rules(const struct node_reader *reader, const char *devic
 	return filters;
 }
 
-/* Returns the name that the rules have for a device. It may be an alternative name. */
+/* Returns the name by which the rules refer to a device, which may be one of its altnames. */
 static const char *name_in_rules(const struct node_reader *reader, const char *dev)
 {
 	const unsigned int ifindex = if_nametoindex(dev);

@@ -2,11 +2,9 @@
 #ifndef DFW_FOLLOW_PVE_H
 #define DFW_FOLLOW_PVE_H
 
-/*
- * Follows Proxmox VE. reader.c watches /etc/pve. guests.c and nodes.c make the objects,
- * from texts alone. The importer (import/proxmox.c) reads the rules, and rules.c gives them
- * their tiers.
- */
+/* Follows Proxmox VE. reader.c watches /etc/pve. guests.c and nodes.c turn the files' texts into
+ * objects (struct follow_object), each with the vports and rules of one guest or node. The importer
+ * (import/proxmox.c) parses the firewall files, and rules.c sorts its rules into policy tiers. */
 
 #include "import/proxmox.h"
 #include "follow/core/files.h"
@@ -14,7 +12,7 @@
 #define PVE_MAX_RULES  (DFW_MAX_RULES / 2) /* limit for one guest or node */
 #define PVE_NODE_TAG   "dfw-node"
 #define PVE_DEVICE_TAG "dfw-device"
-#define PVE_ROUTER_TAG "dfw-router" /* this node routes the NIC's packets */
+#define PVE_ROUTER_TAG "dfw-router" /* vport tag: the node that routes the NIC's packets */
 
 /* How Proxmox VE treats the packets that a list of rules allows. */
 enum pve_list {
@@ -42,14 +40,14 @@ struct pve_sdn {
 
 /* The file .members, in which pmxcfs describes the cluster. */
 struct pve_members {
-	const char *own_name; /* or NULL */
+	const char *own_name; /* this node's name, or NULL if the file lacks it */
 	bool lacks_quorum;
-	struct string_map addresses; /* by node */
+	struct string_map addresses; /* each node's IP address, by node name */
 };
 
-/* The tags that datacenter.cfg lets a guest's owner add and remove. Zeroed: all. */
+/* Which tags datacenter.cfg lets a guest's owner add and remove. A zeroed struct allows all. */
 struct pve_tag_access {
-	struct string_list registered; /* never these */
+	struct string_list registered; /* `registered-tags`, which owners can never change */
 	bool only_listed;
 	struct string_list listed;
 };
@@ -59,14 +57,15 @@ struct pve_cluster {
 	const char *node;    /* the name of this node */
 	const char *rules;   /* cluster.fw; NULL: rules are not followed */
 	const char *profile; /* the profile of all vports if rules are not followed */
-	bool filters_node;   /* this node gets vports; all nodes have rules in any case */
+	bool filters_node;   /* create vports that filter this node's own traffic */
 	const struct pve_sdn *sdn;
 	struct pve_members members;
 	struct pve_tag_access tag_access;
 	const char *corosync;
 	struct pve_address_list addresses; /* the addresses of this host */
-	bool nftables;			   /* some node has the firewall for nftables */
-	bool masked;			   /* this node's firewall for iptables is switched off */
+	/* at least one node uses Proxmox VE's nftables firewall */
+	bool nftables;
+	bool masked; /* pve-firewall.service is masked on this node */
 };
 
 struct pve_guest {
@@ -74,7 +73,7 @@ struct pve_guest {
 	const char *node;
 	bool container;
 	const char *configuration;
-	const char *rules;   /* NULL: its file cannot be read */
+	const char *rules;   /* the text of its VMID.fw; NULL if that file is too long */
 	const char *network; /* the management network of the guest's node */
 	bool nftables;	     /* the guest's node uses the nftables firewall */
 };
@@ -83,8 +82,8 @@ struct pve_guest {
 
 /* ---- sdn.c and guests.c ---------------------------------------------------------------------- */
 
-/* `running` is sdn/.running-config. If it is empty, `pending` counts: the texts of vnets.cfg and
- * subnets.cfg. `ipam` is pve-ipam-state.json. */
+/* Parses the SDN configuration. `running` is the text of sdn/.running-config. If it is empty,
+ * `pending` is used: the texts of vnets.cfg and subnets.cfg. `ipam` is pve-ipam-state.json. */
 const struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pending,
 			      const char *ipam);
 struct follow_object *pve_guest_object(struct arena *arena, const struct pve_cluster *cluster,
@@ -102,7 +101,7 @@ struct pve_tag_access pve_read_tag_access(struct firewall *scratch, const char *
 /* `text` is the value of the line "tags" in a guest's configuration. */
 struct pve_tags pve_read_tags(struct arena *arena, const struct pve_tag_access *access,
 			      const char *text);
-/* Returns the object that defines the group PVE_REGISTERED_TAGS or PVE_FREE_TAGS. */
+/* Returns an object with a group that tells `policy lint` which tags guests' owners can change. */
 struct follow_object *pve_tag_access_object(struct arena *arena,
 					    const struct pve_tag_access *access);
 
@@ -132,15 +131,16 @@ struct follow_object *pve_router_object(struct arena *arena, const struct pve_cl
  * must sort before those of the router objects. */
 struct follow_object *pve_link_object(struct arena *arena, const char *network,
 				      const struct string_list *subnets);
-/* Returns the object that has the profiles, and denies the vports without rules. */
+/* Returns the object that defines the vport profiles, and a last tier that blocks vports which have
+ * no rules. */
 struct follow_object *pve_common_object(struct arena *arena);
 /* Returns an object with empty tiers for a guest or a node. */
 struct follow_object *pve_object_new(struct arena *arena);
 /* Returns an importer's firewall that is freed with the arena. */
 struct firewall *pve_firewall_new(struct arena *arena);
-/* Adds the rules of a firewall that one NIC, node or VNet has filled, and its warnings. `vports` is
- * their operand, whose reference it takes, and `prefix` begins their names. With a NULL firewall
- * the vports are denied. */
+/* Adds the imported rules and warnings of one NIC, node or VNet to `object`. `vports` selects the
+ * vports that they apply to, and its reference is consumed. The rules' names begin with `prefix`.
+ * If `firewall` is NULL, all traffic of these vports is denied. */
 void pve_add_rules(struct arena *arena, struct follow_object *object, struct firewall *firewall,
 		   json_t *vports, const char *prefix, enum pve_list list);
 /* Returns the name of the profile for these options. */

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Watches /etc/pve. That file system does not support inotify, so it is polled every second. */
+/* Watches /etc/pve, and turns each guest, node and VNet into an object: the vports and rules that
+ * dfw-follow maintains for it. That file system does not support inotify, so it is polled every
+ * second. */
 #include <limits.h>
 #include <net/if.h>
 
@@ -15,7 +17,8 @@
 #define EDITOR_MS    200 /* debounce time for files that an editor is rewriting */
 /* A masked unit is an empty file, or a link to /dev/null. */
 #define PVE_UNIT "/etc/systemd/system/pve-firewall.service"
-/* A NIC takes two rule sets, and two more during a change. An eighth is left for the operator. */
+/* Each NIC takes two of the datapath's rule sets, one per direction, and two more during a policy
+ * update. An eighth of the capacity is left for the operator. */
 #define PVE_MAX_NICS (DFW_MAX_RULESETS / 4 * 7 / 8)
 
 static const char *const pve_patterns[] = {
@@ -38,9 +41,9 @@ struct pve {
 	bool found;
 };
 
-/* What the rules of a guest depend on from its node. */
+/* The settings of a node that its guests' rules depend on. */
 struct node_facts {
-	const char *network; /* see pve_node_network() */
+	const char *network; /* the node's management network */
 	bool nftables;
 };
 
@@ -284,7 +287,7 @@ static void put_vnet(struct pass *pass, const char *vnet, const struct platform_
 			   pve_vnet_object(&arena, &pass->cluster, vnet, rules->text));
 }
 
-/* Puts the object of a file, if it has one. */
+/* Updates the object of the guest, node or VNet that this file describes, if any. */
 static void put_file(struct pass *pass, const char *name, const struct platform_file *file)
 {
 	char node[HOST_NAME_MAX + 1], kind[16], id[16], rest[8];
@@ -375,7 +378,8 @@ static int pve_read(struct follow *follow, void *state)
 	return r;
 }
 
-/* In a live migration the configuration is still in the folder of the source. */
+/* Reads one guest, for its start hook. All nodes' folders are searched, since during a live
+ * migration the configuration still belongs to the source node. */
 static int pve_one_guest(struct follow *follow, void *state, const char *guest)
 {
 	struct pve *pve = state;
@@ -390,7 +394,8 @@ static int pve_one_guest(struct follow *follow, void *state, const char *guest)
 
 /* ---- Setup ----------------------------------------------------------------------------------- */
 
-/* Proxmox VE names the devices of guests, and of their bridges fwbr, by these prefixes. */
+/* Whether this is a guest's device or part of its firewall bridge, such as tap100i0 or
+ * fwpr100p0. */
 static bool is_pve_guest_device(const char *name)
 {
 	char kind[5];
@@ -400,7 +405,8 @@ static bool is_pve_guest_device(const char *name)
 	       word_listed("tap veth fwbr fwln fwpr", kind);
 }
 
-/* Guards a bridge, and trusts the ports that it has now, unless they are guests'. */
+/* Enables dfw's bridge guard, which blocks a bridge's ports until they have a vport. Existing ports
+ * that belong to no guest, such as uplinks, are exempt. */
 static int guard_pve_bridge(struct follow *follow, const struct if_nameindex *all,
 			    const struct if_nameindex *bridge)
 {

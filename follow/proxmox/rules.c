@@ -1,19 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Puts the importer's rules into the follower's tiers: "proxmox" has the rules of the files, and
- * "proxmox-policy" their policy_in and policy_out. "proxmox-routed" and "proxmox-vnet" come
- * before both. */
+/* Sorts the rules that the importer has read from Proxmox VE's firewall files into policy tiers.
+ * "proxmox" has the explicit rules, and "proxmox-policy" the defaults policy_in and policy_out.
+ * "proxmox-routed" and "proxmox-vnet" have the FORWARD rules, and come before both.
+ *
+ * The result for each guest, node or VNet is an object with a policy, and with a fallback that is
+ * used if that policy is invalid or too large. */
 #include <netinet/in.h>
 #include <sodium.h>
 
 #include "api/model/bundle.h"
 #include "pve.h"
 
-/* The bits of a profile's number. */
+/* A NIC's firewall options, as bits. Each combination has its own vport profile. */
 enum { MACFILTER = 1, RADV = 2, DHCP = 4, IPFILTER = 8, PVE_PROFILES = 16 };
 
 enum pve_order { ORDER_ROUTED = -2, ORDER_VNET };
 
-/* The vports in quarantine get none of these tiers, so they all share their rule sets. */
+/* Returns an empty tier for Proxmox VE's vports. Quarantined vports are excluded, so that they need
+ * no rule sets of their own in the datapath. */
 static json_t *pve_tier(const char *name, int order)
 {
 	return json_pack("{s:s, s:i, s:[{s:{s:[{s:s, s:s}, {s:{s:s}}]}}], s:[]}", "name", name,
@@ -60,8 +64,8 @@ struct firewall *pve_firewall_new(struct arena *arena)
 	return firewall;
 }
 
-/* Appends a rule, and takes its reference. At the VM's end `any` would mean only the addresses that
- * dfw knows, so the rule gets all. */
+/* Appends a rule, and takes its reference. If the VM's side is unspecified, it is set to 0.0.0.0/0
+ * and ::/0, since `any` there would match only the VM's known addresses. */
 static void append_pve_rule(json_t *policy, size_t tier, json_t *rule)
 {
 	const char *direction = json_text_or(rule, "direction", "");
@@ -78,7 +82,8 @@ static void append_pve_rule(json_t *policy, size_t tier, json_t *rule)
 		out_of_memory();
 }
 
-/* Denies both directions, by rules named PREFIXin and PREFIXout. NULL `vports`: all of the tier. */
+/* Appends rules named PREFIXin and PREFIXout that drop all traffic of `vports`, or of all the
+ * tier's vports if that is NULL. */
 static void append_denials(json_t *policy, json_t *vports, const char *prefix)
 {
 	static const char *const directions[] = {"in", "out"};
@@ -92,7 +97,7 @@ static void append_denials(json_t *policy, json_t *vports, const char *prefix)
 
 /* ---- ICMP ------------------------------------------------------------------------------------ */
 
-/* Returns 4 or 6 for an item of ICMP, and else 0. */
+/* Returns 4 if a rule's service item is ICMP, 6 if it is ICMPv6, and otherwise 0. */
 static int icmp_version(const json_t *item)
 {
 	const char *name = json_text_or(item, "protocol", json_text(item, "service"));
@@ -138,7 +143,8 @@ static json_t *icmp_answers(const json_t *items)
 	return answers;
 }
 
-/* Returns the ICMP among a rule's items. NULL `items` stand for all protocols. */
+/* Returns those of a rule's service items that are ICMP or ICMPv6. NULL `items` means all
+ * protocols. */
 static json_t *icmp_items(const json_t *items)
 {
 	json_t *chosen, *item;
@@ -153,8 +159,9 @@ static json_t *icmp_items(const json_t *items)
 	return chosen;
 }
 
-/* Returns a rule that must stand before `rule`, or NULL. Proxmox VE drops ICMP in place of a
- * rejection. And only a stateless rule lets an answer pass without its request. */
+/* Returns an extra ICMP rule to insert before `rule`, or NULL. A reject rule needs one because
+ * Proxmox VE drops ICMP silently instead. An allow rule needs one for unsolicited ICMP replies,
+ * which dfw passes only by a stateless rule. */
 static json_t *icmp_rule_before(json_t *rule, bool open)
 {
 	const json_t *items = json_object_get(rule, "service");
@@ -177,7 +184,7 @@ static json_t *icmp_rule_before(json_t *rule, bool open)
 
 /* ---- The importer's policy ------------------------------------------------------------------- */
 
-/* Returns the JSON form of the importer's policy, or NULL with the firewall's refusal. */
+/* Returns the imported policy as JSON, or NULL with the reason in firewall->refusal. */
 static json_t *imported_json(struct firewall *firewall)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
@@ -198,8 +205,8 @@ struct new_names {
 	DICT_OF(json_t);
 };
 
-/* Moves the definitions of a kind into `policy`. Each is named by its content, so that equal ones
- * of several guests are one. `names` gets the new name by the old one. */
+/* Moves the imported groups or services into `policy`. A hash of the content is added to each name,
+ * so that guests share identical definitions. `names` maps the old names to the new ones. */
 static void share_definitions(json_t *policy, const json_t *imported, const char *kind,
 			      const char *parts, struct new_names *names)
 {
@@ -248,7 +255,8 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 	json_array_foreach (json_object_get(imported, "tiers"), i, tier)
 		json_array_foreach (json_object_get(tier, "rules"), k, rule) {
 			const char *name = json_text(rule, "name");
-			/* The importer writes "rest" for a list that accepts everything. */
+			/* Default rules go into the last tier. They are policy_in, policy_out, and
+			 * the importer's final accept-all rule, named "rest". */
 			const bool policy_rule =
 				strncmp(name, PROXMOX_POLICY, strlen(PROXMOX_POLICY)) == 0;
 			const bool last =
@@ -355,7 +363,8 @@ struct follow_object *pve_vnet_object(struct arena *arena, const struct pve_clus
 	return object;
 }
 
-/* No vport of a node sees the packets that it routes, so the guests' vports judge them. */
+/* Routed packets pass none of the node's own vports, so its FORWARD rules are enforced on the
+ * guests' vports. */
 struct follow_object *pve_router_object(struct arena *arena, const struct pve_cluster *cluster,
 					const char *node, const char *rules, const char *network)
 {

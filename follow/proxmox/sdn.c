@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
-/* SDN: a zone is an address space, and each of its VNets a network. Its subnets and its IPAM give
- * the sets that rules name with "+sdn/". */
+/* Reads Proxmox VE's SDN configuration. Each VNet becomes a dfw network "ZONE/VNET", and different
+ * zones may use the same addresses. The subnets and the IPAM yield the IP sets that rules refer to
+ * as "+sdn/NAME". */
 #include "addr.h"
 #include "pve.h"
 
 /* The configuration of a VNet or a subnet. */
 struct section {
-	const char *zone; /* of a VNet */
-	const char *vnet; /* of a subnet, like the following */
+	const char *zone; /* for a VNet: the zone that it belongs to */
+	const char *vnet; /* for a subnet: the VNet that it belongs to */
 	const char *gateway;
 	struct string_list dhcp_ranges;
 };

@@ -51,8 +51,9 @@ static bool is_protected(const struct pve_tag_access *access, const char *tag)
 
 /* The value of one key. */
 struct key_value {
-	const char *value;	 /* NULL: only a whole tag names this key */
-	const char *conflicting; /* a different value with the same protection, or NULL */
+	/* NULL if the key occurs only as a whole tag, which gives KEY=yes */
+	const char *value;
+	const char *conflicting; /* a second value from an equally protected tag, or NULL */
 	bool is_protected;
 };
 
@@ -104,8 +105,9 @@ struct pve_tags pve_read_tags(struct arena *arena, const struct pve_tag_access *
 	dict_for_each (known, &keys) {
 		const char *key = arena_strdup(arena, dict_key(known));
 
-		/* To choose one of two values would take the guest out of the other one's denials.
-		 * That is harmless only if the datacenter relies on other tags than these. */
+		/* A key with two values is left out, so the guest escapes deny rules for either
+		 * value. Quarantine it, unless these are free tags and the datacenter has protected
+		 * ones to rely on. */
 		if (!known->conflicting)
 			tags_add(arena, result.tags, key, string_or(known->value, "yes"));
 		else if (known->is_protected || !protects_any)
