@@ -69,7 +69,7 @@ generations() {
 all_at() { [[ $(generations) == "$1 $1 $1" ]]; }
 everywhere() { until_true 20 all_at "$1" || because "generations $(generations), not $1"; }
 apply_works() {
-    policy "$2" | apply_on "$1" --wait 60 && GENERATION=$(generation_of "$1") &&
+    apply_on "$1" --wait 60 <<<"$(policy "$2")" && GENERATION=$(generation_of "$1") &&
         everywhere "$GENERATION"
 }
 
@@ -77,13 +77,14 @@ etcdctl() {
     in_space "$SWITCH" env ETCDCTL_API=3 etcdctl --endpoints "$URL" --dial-timeout 60s \
         --command-timeout 60s "$@"
 }
-# use_store STORE [options]: on all hosts
+# use_store STORE [options]: on all hosts, which then connect to each other anew
 use_store() {
     local host
     for host in "${HOSTS[@]}"; do
         ctl_on "$host" cluster store "$@" >"$TMP/out" 2>&1 ||
             because "cluster store on $host: $(cat "$TMP/out")" || return 1
     done
+    cluster_whole
 }
 # reports HOST CONDITION: waits until the jq condition holds for the host's cluster status
 reports() {

@@ -19,7 +19,7 @@ moves_to_etcd() {
     etcd_up && use_store "etcd=$URL" || return 1
     until_true 20 stores_reachable true ||
         because "etcd is not spoken to: $(tail -n 3 "${SYNCD_LOG[a]}")" || return 1
-    cluster_whole && everywhere "$before" || return 1
+    everywhere "$before" || return 1
     has_writer || return 1
     opens "${VM[3]}" "${VM_IP[2]}" 80 && closed "${VM[3]}" "${VM_IP[2]}" 81
 }
@@ -153,7 +153,7 @@ it "a host whose dfwsyncd was away catches up" misses_it
 local_again() {
     use_store local || return 1
     until_true 20 all_local || because "not local" || return 1
-    cluster_whole && until_true 30 ctl_on a cluster takeover || because "no takeover" || return 1
+    until_true 30 ctl_on a cluster takeover || because "no takeover" || return 1
     apply_works a 81 && apply_works b 82 &&
         [[ $(ctl_on b -j cluster status | jq -r .writer) == a ]]
 }

@@ -73,8 +73,7 @@ users() {
             etcdctl role add root && etcdctl user grant-role root root && etcdctl auth enable
     } >"$TMP/out" 2>&1 || because "etcd has no users: $(cat "$TMP/out")" || return 1
     reports a '.etcd | .counters.refused > 0 and (.reachable | not)' || return 1
-    use_store "etcd=$URL" --etcd-password "$TMP/password" && has_writer && cluster_whole &&
-        applies a || return 1
+    use_store "etcd=$URL" --etcd-password "$TMP/password" && applies a || return 1
     # A restarted etcd has forgotten its tokens.
     etcd_down && reports a '.etcd.reachable | not' && etcd_up && applies b
 }
