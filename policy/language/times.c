@@ -105,6 +105,11 @@ static bool read_hours(const char *text, struct hours *hours)
 	if (!read_minute(text, &from, &end) || text[end] != '-' ||
 	    !read_minute(text + end + 1, &to, &second) || text[end + 1 + second] || from == to)
 		return false;
+	/* An end of 0 stands for "no hours given", so midnight is stored as 24:00. */
+	if (to == 0)
+		to = DAY_MINUTES;
+	if (from == to)
+		return false;
 	hours->from = (uint16_t)from;
 	hours->to = (uint16_t)to;
 	return true;

@@ -231,6 +231,13 @@ int main(void)
 		CHECK(!holds("schedule \"sat, sun 10:00-12:00\"", "2026-12-26 09:00") &&
 		      holds("schedule \"sat, sun 10:00-12:00\"", "2026-12-26 10:00"));
 	}
+	TEST("hours that end at 00:00 are shared like any others, and take no later ones")
+	{
+		CHECK(!holds(ON("sat, sun 22:00-00:00"), "2026-12-26 09:00"));
+		CHECK(holds(ON("sat, sun 22:00-00:00"), "2026-12-26 23:59"));
+		CHECK(!holds(ON("sat 22:00-00:00, sun 08:00-10:00"), "2026-12-26 09:00"));
+		CHECK(holds(ON("sat 22:00-00:00, sun 08:00-10:00"), "2026-12-26 22:00"));
+	}
 	TEST("when to look again: at an end, or at the next minute; never without times")
 	{
 		struct policy *policy =
