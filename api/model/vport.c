@@ -241,7 +241,8 @@ static int read_spec_address(const json_t *json, void *cell)
 	if (r < 0)
 		return fail_invalid("ip \"%s\": not an IPv4 or IPv6 address, or prefix",
 				    string_or(text, ""));
-	if (!addr_is_unicast(&address.address) || bits == 0 || bits == DFW_V4_PREFIX_BITS)
+	if (!addr_is_unicast(&address.address) || bits == 0 ||
+	    (addr_is_v4(&address.address) && bits == DFW_V4_PREFIX_BITS))
 		return fail_invalid("ip \"%s\": not an address that a VM can have", text);
 	address.bits = bits == DFW_ADDR_BITS ? 0 : (uint8_t)bits;
 	*(struct vport_address *)cell = address;

@@ -235,6 +235,12 @@ static void test_vports(void)
 			   "--vlan -12"));
 		CHECK(!sends_from(79) && !sends_from(100) && !sends_in_vlan(10) && sends_from(1));
 	}
+	TEST("a vport may have an IPv6 /96, but not all of IPv4")
+	{
+		CHECK(does("vport set vm1 --ip +2001:db8::/96") &&
+		      does("vport set vm1 --ip -2001:db8::/96"));
+		CHECK(dfwctl("vport set vm1 --ip +0.0.0.0/0") == 2);
+	}
 	TEST("a profile holds for the vports that name it")
 	{
 		CHECK(enforces("profile loose { strict off }\nr: allow\n"));
