@@ -277,9 +277,9 @@ static void print_open_vports(void)
 static void print_man_uplinks(void)
 {
 	fputs(man_uplinks, stdout);
-	puts(".SS Ways");
-#define WAY_ENTRY(symbol, field, name, kind, help) print_tagged(".B", name, help);
-	DFW_OUTCOMES(WAY_ENTRY)
+	puts(".SS Outcomes");
+#define OUTCOME_ENTRY(symbol, field, name, kind, help) print_tagged(".B", name, help);
+	DFW_OUTCOMES(OUTCOME_ENTRY)
 	puts(".SS \"Blockers of the bridge bypass\"");
 	for (enum dfw_bypass_blocker i = DFW_BYPASS_BLOCKER_NONE + 1; i < DFW_BYPASS_BLOCKER_COUNT;
 	     i++)
