@@ -493,16 +493,21 @@ static enum exit_status renew_all(struct authority *authority)
 
 static enum exit_status rotate_ca(const struct invocation *call, struct authority *authority)
 {
-	enum exit_status status = authority_may_sign(authority) ?: authority_add_key(authority);
-	struct public_key key = secret_key_public(&authority->keys[0]);
+	enum exit_status status = authority_may_sign(authority);
+	struct public_key key;
 
 	if (status != EXIT_DONE)
 		return status;
-	if (trust_bundle_trust(&authority->trust_bundle, &key) < 0) {
+	if (authority->trust_bundle.nr_keys == TRUST_BUNDLE_KEYS) {
 		print_error("%d CA keys are trusted: retire the old ones first, with --retire",
 			    TRUST_BUNDLE_KEYS);
 		return EXIT_FAILED;
 	}
+	status = authority_add_key(authority);
+	if (status != EXIT_DONE)
+		return status;
+	key = secret_key_public(&authority->keys[0]);
+	trust_bundle_trust(&authority->trust_bundle, &key);
 	status = authority_sign_trust_bundle(authority);
 	if (status == EXIT_DONE)
 		status = renew_all(authority);

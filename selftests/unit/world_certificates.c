@@ -168,11 +168,30 @@ static void test_recorded(void)
 	}
 }
 
+static void test_refused_rotation(void)
+{
+	TEST("a rotation that the trust bundle has no space for leaves the CA's keys as they are")
+	{
+		_cleanup_free_ char *before = NULL, *after = NULL;
+		size_t bytes;
+
+		on(0);
+		for (int i = 1; i < TRUST_BUNDLE_KEYS; i++)
+			dfwctl("cluster rotate --ca --force");
+		if (!CHECK(file_read("/var/lib/dfw/t/ca/ca.key", 4096, &before, &bytes) == 0))
+			continue;
+		CHECK(fails("cluster rotate --ca --force", 1, "retire the old ones first"));
+		CHECK(file_read("/var/lib/dfw/t/ca/ca.key", 4096, &after, &bytes) == 0 &&
+		      memcmp(before, after, bytes) == 0);
+	}
+}
+
 int main(void)
 {
 	cluster_begin();
 	test_expiry();
 	test_restored();
 	test_recorded();
+	test_refused_rotation();
 	return cluster_end();
 }

@@ -451,9 +451,9 @@ int cluster_leave(struct syncd *d, struct control_call *call)
  * the host may join this cluster again. */
 static void finish_leaving(struct syncd *d)
 {
-	static const char *const files[] = {"cluster.json", "host.key",	     "host.cert",
-					    "trust-bundle", "etcd-ca.pem",   "etcd-cert.pem",
-					    "etcd-key.pem", "etcd-password", "renewals"};
+	static const char *const files[] = {
+		"cluster.json", "host.key",	 "host.key.new", "host.cert",	  "trust-bundle",
+		"etcd-ca.pem",	"etcd-cert.pem", "etcd-key.pem", "etcd-password", "renewals"};
 	char path[PATH_MAX];
 
 	log_notice("this host has left the cluster");
