@@ -36,6 +36,8 @@ static enum exit_status run_cluster_store(const struct invocation *call)
 		status = change_store(call, &arena, &settings);
 	if (status != EXIT_DONE)
 		return status;
+	if (given_argument(call))
+		cluster_folder_changed(call);
 	if (call->json)
 		return print_record(store_setting, .store = settings.store);
 	puts(store_text(&arena, &settings.store));
