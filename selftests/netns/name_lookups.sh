@@ -102,8 +102,13 @@ stays_silent() {
 it "dfwd does not ask from an address that the VM has given up" stays_silent --ip 10.77.0.77
 it "...nor from a foreign MAC" stays_silent --mac 02:00:00:00:77:77
 virtual_router() {
-    VM_MAC[1]=00:00:5e:00:01:07
-    ip -n "${VM[1]}" link set eth0 address "${VM_MAC[1]}" && ip -n "$WIRE" neigh flush all &&
-        stays_silent --mac "${VM_MAC[1]}"
+    local virtual=00:00:5e:00:01:07
+    replace_vport() {
+        ctl vport del vm1 >/dev/null &&
+            ctl vport add vm1 --dev tap1 --mac $virtual --mac "${VM_MAC[1]}" --ip "${VM_IP[1]}" \
+                >/dev/null
+    }
+    ip -n "${VM[1]}" link set eth0 address $virtual && ip -n "$WIRE" neigh flush all &&
+        stays_silent --tag router=standby
 }
 it "...nor from a virtual router's MAC, which another VM may hold by now" virtual_router
