@@ -66,6 +66,9 @@ DFW_STEP bool segment_is_retransmitted(const struct packet *p,
 	if (!p || !config)
 		return false;
 	hash = ((p->hash + p->slot) * golden_ratio + p->tcp_seq) * golden_ratio;
+	/* Probes that share only their sequence number are not retransmissions. */
+	hash = (hash + p->tcp_ack) * golden_ratio;
+	hash = (hash + (p->l4_bytes << 8 | p->tcp_flags)) * golden_ratio;
 	record = &lost_segments[(hash >> 32) % LOST_SEGMENTS];
 	now_cs = p->now_ns / DFW_NS_PER_CS;
 	delay_cs = packet_has_unseen(p) ? LOST_SHARED_DELAY_CS : LOST_DELAY_CS;
