@@ -355,7 +355,7 @@ static void try_learn_names(bool allowed)
 	answer[7] = 1;
 	PASSES_IF(true, out(udp_saying(&vm, &peer, 4000, 53, question, sizeof(question) - 1)), "");
 	PASSES_IF(true, in(udp_saying(&peer, &vm, 53, 4000, answer, sizeof(answer))), "");
-	turn("learn-names", allowed, NO_RULES "a: allow out to fqdn a.org\n");
+	turn("learn-names", allowed, NO_RULES "a: allow out to fqdn a.org private-addresses\n");
 	PASSES_IF(allowed, out(udp(&vm, &peer, false, 4000, 80)), "default");
 }
 
