@@ -116,7 +116,8 @@ struct db_value {
 #define DB_RECORD(name, value) \
 	((struct db_value){DB_VALUE_RECORD, 0, (const ctype_##name *){value}, &type_##name})
 
-#define DB_VALUES(...) ((const struct db_value[]){__VA_ARGS__ __VA_OPT__(, ){}})
+/* A terminated array of parameters. The skipped first element lets the list be empty. */
+#define DB_VALUES(...) (&(const struct db_value[]){{}, ##__VA_ARGS__, {}}[1])
 
 /* ---- Statements ------------------------------------------------------------------------------ */
 
