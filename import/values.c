@@ -77,8 +77,9 @@ static const char *without_netmask(const char *text, char *plain, size_t capacit
 	    addr_is_v4(&mask) != (strchr(text, ':') == NULL))
 		return text;
 	bits = addr_is_v4(&mask) ? 32 : 128;
-	hosts = ~address_number(&mask, bits == 32) &
-		field_highest(address_field(false, bits == 128));
+	hosts = ~address_number(&mask, bits == 32);
+	if (bits == 32)
+		hosts &= UINT32_MAX;
 	if (hosts & (hosts + 1))
 		return text;
 	for (; hosts; hosts >>= 1)
