@@ -34,6 +34,7 @@
 #define STORY_MAX    8	  /* steps; the first SEEDS stories have half as many */
 #define YEAR_SEEDS   25
 #define SEEDS	     200
+#define QUICK_SEEDS  50	   /* the default with DFW_QUICK */
 #define CLONE	     HOSTS /* the spare machine */
 #define NEVER	     INT64_MAX
 #define UNUSED	     __attribute__((unused))
@@ -1582,10 +1583,13 @@ int main(int argc, char **argv)
 	const char *stories = argc > 2 ? argv[2] : getenv("DFW_STORIES");
 	/* Seed 0 has the written stories. DFW_STORIES=0 leaves only those. */
 	const long first = seed ? atol(seed) : stories && atol(stories);
-	const long last = stories && atol(stories) ? first + atol(stories) - 1
-			  : stories || seed	   ? first
-						   : SEEDS;
+	long last = first;
 	int failed = 0, status;
+
+	if (stories && atol(stories))
+		last = first + atol(stories) - 1;
+	else if (!stories && !seed)
+		last = check_quickly() ? QUICK_SEEDS : SEEDS;
 
 	/* Each year has a process of its own, and the last one takes this process. */
 	for (long year = year_of(first); year < year_of(last); year++) {
