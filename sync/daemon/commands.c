@@ -60,6 +60,20 @@ static int report_host(struct syncd *d, struct control_call *call, struct arena 
 }
 SYNCD_SERVES(host, report_host);
 
+static int on_dfwd_hello(struct syncd *d, struct control_call *call, struct arena *arena,
+			 const struct dfwd_hello *hello)
+{
+	(void)arena;
+	d->recovery.pending = hello->restored;
+	datapath_on_hello(d, call->sender);
+	generations_on_hello(d, hello);
+	remote_resend(d);
+	log_info("dfwd %s is here, policy generation %u", hello->version, hello->generation);
+	control_done(call, NULL);
+	return 0;
+}
+SYNCD_SERVES(link_hello, on_dfwd_hello);
+
 /* ---- cluster-* ------------------------------------------------------------------------------- */
 
 static int syncd_cluster_reload(struct syncd *d, struct control_call *call, const json_t *arguments)

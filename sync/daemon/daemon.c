@@ -40,20 +40,6 @@ static int open_syncd_signals(struct syncd *d)
 	return loop_add(&d->loop, d->signals, EPOLLIN, on_signal, d);
 }
 
-static int on_dfwd_hello(struct syncd *d, struct control_call *call, struct arena *arena,
-			 const struct dfwd_hello *hello)
-{
-	(void)arena;
-	d->recovery.pending = hello->restored;
-	datapath_on_hello(d, call->sender);
-	generations_on_hello(d, hello);
-	remote_resend(d);
-	log_info("dfwd %s is here, policy generation %u", hello->version, hello->generation);
-	control_done(call, NULL);
-	return 0;
-}
-SYNCD_SERVES(link_hello, on_dfwd_hello);
-
 int syncd_start(struct syncd *d)
 {
 	int r = loop_open(&d->loop);

@@ -12,11 +12,23 @@
 #include "sync/etcd/etcd.h"
 #include "uuid.h"
 
+#define FIRST_HOST	 1 /* the host of `cluster init` writes the first generation */
 #define OPERATOR_POLL_MS 1000
 #define MEMBER_POLL_MS	 10000 /* a host that cannot be elected only reports on etcd */
 #define WRITER_FIRST_MS	 15000 /* a live writer has this long to get the key back */
 
 /* ---- The rules ------------------------------------------------------------------------------- */
+
+uint32_t election_writer(const struct syncd *d)
+{
+	struct manifest manifest;
+	uint32_t writer;
+
+	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
+	if (!writer && d->cluster.config.writer)
+		return d->cluster.host;
+	return writer ?: FIRST_HOST;
+}
 
 /* Whether etcd's leader key is current, so that this host must not campaign. `term` and `writer`
  * are the cluster's. */
@@ -94,7 +106,7 @@ static void follow_key(struct syncd *d)
 	uint32_t writer;
 
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	writer = generations_writer(d);
+	writer = election_writer(d);
 	if (status.leads && eligible) {
 		lead(d, status.key.term, manifest.term, writer);
 	} else if (status.leads) {

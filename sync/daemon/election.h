@@ -33,4 +33,7 @@ int election_refuse_writing(const struct syncd *d);
 /* Describes the connection to etcd. Returns NULL if the cluster has none. */
 struct etcd_connection *election_status(const struct syncd *d, struct arena *arena);
 
+/* Returns the host that writes the next generation. */
+uint32_t election_writer(const struct syncd *d);
+
 #endif

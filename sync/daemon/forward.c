@@ -94,7 +94,7 @@ static void on_writer_reply(void *call, const struct query *query, json_t *resul
 
 static int forward_to_writer(struct syncd *d, struct control_call *call)
 {
-	const uint32_t writer = generations_writer(d);
+	const uint32_t writer = election_writer(d);
 	struct member_record member;
 	int r;
 
@@ -119,7 +119,7 @@ int syncd_policy_publish(struct syncd *d, struct control_call *call, const json_
 
 	if (r < 0)
 		return r;
-	if (call->request->from || generations_writer(d) == d->cluster.host)
+	if (call->request->from || election_writer(d) == d->cluster.host)
 		return generations_apply(d, call, arguments);
 	return forward_to_writer(d, call);
 }

@@ -21,7 +21,6 @@
 
 #define OBJECT_MAX (16 << 20) /* the largest object that the core transfers */
 #define TIMEOUT_MS 10000      /* an apply waits this long for the previous one, and for dfwd */
-#define FIRST_HOST 1	      /* the host of `cluster init` writes the first generation */
 #define AGAIN_MS   50
 #define LEARN_MS   3000	 /* the longest wait for the cluster log of live hosts */
 #define LONGEST_MS 20000 /* the length of one wait; a caller may ask again */
@@ -510,17 +509,6 @@ static void apply_end(struct apply *apply, uint32_t generation, enum write_outco
 		apply_fail(apply, r);
 }
 
-uint32_t generations_writer(const struct syncd *d)
-{
-	struct manifest manifest;
-	uint32_t writer;
-
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	if (!writer && d->cluster.config.writer)
-		return d->cluster.host;
-	return writer ?: FIRST_HOST;
-}
-
 static int refuse_writing(const struct syncd *d)
 {
 	return fail(
@@ -759,7 +747,7 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 	int r = cluster_ready(d);
 
 	/* Refuse early, before dfwd compiles the policy. */
-	if (r == 0 && generations_writer(d) != d->cluster.host)
+	if (r == 0 && election_writer(d) != d->cluster.host)
 		r = refuse_writing(d);
 	if (r < 0)
 		return r;

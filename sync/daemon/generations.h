@@ -63,8 +63,6 @@ uint32_t generations_behind(const struct syncd *d, const struct host_info *info)
 
 /* The operation cluster-takeover. It first waits for the cluster log of all live hosts. */
 int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const json_t *arguments);
-/* Returns the host that writes the next generation. */
-uint32_t generations_writer(const struct syncd *d);
 /* The operation policy-inherit: adds a generation from before `cluster init` to the cluster log. */
 int syncd_policy_inherit(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* The operation policy-publish: its texts become a generation of all hosts. The call is answered

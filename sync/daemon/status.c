@@ -360,7 +360,7 @@ static int report_certificates(struct syncd *d, struct control_call *call, struc
 	if (sync_member(d->cluster.sync, d->cluster.host, &self) == 0)
 		add_member_certificate(&list, &self);
 	sync_each_member(d->cluster.sync, add_member_certificate, &list);
-	result.writer = generations_writer(d);
+	result.writer = election_writer(d);
 	result.sealed = d->log.has_seal;
 	result.records = arena_take_json(arena, json_object());
 	dict_for_each (entry, cluster_log_records(d, "host"))
