@@ -99,6 +99,8 @@ static bool send_both(uint32_t vport, bool out, const struct frame *f, const con
 	int action, wanted;
 	bool same;
 
+	/* Both vports share this table, where a collision would delay the RST of only one. */
+	memset(lost_segments, 0, sizeof(lost_segments));
 	host_skb_put(&one, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
 	host_skb_put(&other, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
 	memcpy(p->source_mac, untouched, sizeof(untouched)); /* which only the slow path writes */
