@@ -27,7 +27,9 @@ uint32_t election_writer(const struct syncd *d)
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	if (!writer && d->cluster.config.writer)
 		return d->cluster.host;
-	return writer ?: FIRST_HOST;
+	if (!writer)
+		return FIRST_HOST;
+	return writer;
 }
 
 /* Whether etcd's leader key is current, so that this host must not campaign. `term` and `writer`
