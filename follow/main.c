@@ -42,7 +42,7 @@ static int lock_follower(struct follow *follow)
 	int r;
 
 	snprintf(name, sizeof(name), FOLLOWER_LOCK, follow->reader->name);
-	run_path(follow->instance, "", folder);
+	run_path(follow->instance, FOLLOWER_RUN_FOLDER, folder);
 	/* Retry, since `dfwctl status` may hold the lock for a moment. */
 	for (int tries = 1;; tries++) {
 		r = daemon_lock(folder, name, follow->instance, &follow->lock);

@@ -608,6 +608,7 @@ int daemon_run(struct dfwd *d)
 		{d, fd_of(d->repair.nftables)},
 		{d, events_fd(&d->events)},
 		{d, d->control.fd},
+		{d, d->followers.fd},
 	};
 	int r = loop_open(&d->loop);
 

@@ -20,6 +20,7 @@
 #include "loader/kernel/pins_lock.h"
 #include "loader/kernel/blocker.h"
 #include "loader/state/refusal.h"
+#include "loader/serve/follower_socket.h"
 #include "lock.h"
 #include "log.h"
 #include "notify.h"
@@ -273,6 +274,8 @@ static int detach_instance(const struct instance *instance)
 		r = uplinks_end_all(instance->name, instance->run_dir);
 	if (r == 0)
 		r = object_unpin(instance->name);
+	if (r == 0)
+		r = follower_folders_remove(instance->run_dir);
 	if (r == 0)
 		r = directory_clear(instance->run_dir, "sync");
 	if (r == 0)

@@ -49,6 +49,15 @@ static const struct daemon {
 	[DFWSYNCD] = {"dfwsyncd", "sync.lock", "sync-control.sock"},
 };
 
+bool calls_as_follower;
+
+static const char *socket_file(enum daemon_id daemon)
+{
+	if (calls_as_follower && daemon == DFWD)
+		return FOLLOWER_SOCKET;
+	return daemons[daemon].socket;
+}
+
 /* Returns a socket that is connected to the daemon. */
 static int dial_daemon(const char *instance, enum daemon_id daemon)
 {
@@ -58,12 +67,19 @@ static int dial_daemon(const char *instance, enum daemon_id daemon)
 
 	if (fd < 0)
 		return -errno;
-	if (strlen(run_path(instance, daemons[daemon].socket, path)) >= sizeof(address.sun_path))
+	if (strlen(run_path(instance, socket_file(daemon), path)) >= sizeof(address.sun_path))
 		return -ENAMETOOLONG;
 	strcpy(address.sun_path, path);
 	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
 		return -errno;
 	return TAKE_FD(fd);
+}
+
+static bool daemon_listens(const char *instance, enum daemon_id daemon)
+{
+	_cleanup_close_ int connection = dial_daemon(instance, daemon);
+
+	return connection >= 0 || connection == -EAGAIN;
 }
 
 int daemon_running(const char *instance, enum daemon_id daemon)
@@ -74,6 +90,9 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 	pid_t pid;
 
 	if (fd < 0) {
+		/* A follower in a container sees nothing of dfwd but its socket. */
+		if (errno == ENOENT && calls_as_follower)
+			return daemon_listens(instance, daemon);
 		if (errno == ENOENT || errno == ENOTDIR)
 			return 0;
 		if (errno == EACCES)
@@ -85,12 +104,8 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 	if (pid <= 0)
 		return 0;
 	/* A caller in a container does not see the daemon's process, but reaches its socket. */
-	if (kill(pid, 0) < 0 && errno == ESRCH) {
-		_cleanup_close_ int connection = dial_daemon(instance, daemon);
-
-		if (connection < 0 && connection != -EAGAIN)
-			return 0;
-	}
+	if (kill(pid, 0) < 0 && errno == ESRCH && !daemon_listens(instance, daemon))
+		return 0;
 	if (flock(fd, LOCK_SH | LOCK_NB) < 0) {
 		if (errno != EWOULDBLOCK)
 			return -errno;

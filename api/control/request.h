@@ -3,6 +3,7 @@
 #define DFW_CLIENT_REQUEST_H
 
 #include <jansson.h>
+#include <stdbool.h>
 #include <sys/types.h>
 
 /* Sends requests to the control sockets of dfwd and dfwsyncd, for dfwctl and for the library. */
@@ -14,6 +15,15 @@ enum daemon_id {
 	DFWD,
 	DFWSYNCD,
 };
+
+/* The parts of the run directory that a follower (dfw-follow) needs. dfwd's socket for followers
+ * has a folder of its own, so that a container can mount it read-only. */
+#define FOLLOWER_RUN_FOLDER    "follow"
+#define FOLLOWER_SOCKET_FOLDER "follow-socket"
+#define FOLLOWER_SOCKET	       FOLLOWER_SOCKET_FOLDER "/dfwd.sock"
+
+/* While this is set, requests to dfwd go to its socket for followers. */
+extern bool calls_as_follower;
 
 /* Writes "/run/dfw/INSTANCE/FILE" to `path`, which has PATH_MAX bytes, and returns it. */
 const char *run_path(const char *instance, const char *file, char *path);

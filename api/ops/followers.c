@@ -8,11 +8,15 @@
 #include <sys/stat.h>
 
 #include "api/control/request.h"
+#include "file.h"
 #include "followers.h"
 #include "instance.h"
 #include "status_records.h"
 
 #define HANGS_AFTER_S 60
+#define REPORT_BYTES  (4 << 20)
+/* A confined follower can put a symbolic link or a FIFO in the place of its files. */
+#define UNTRUSTED_FILE (O_NOFOLLOW | O_NONBLOCK)
 
 /* Whether the follower runs. Sets *beat to its last heartbeat, if there was one since boot. */
 static bool follower_runs(const char *instance, const char *name, time_t *beat)
@@ -21,19 +25,29 @@ static bool follower_runs(const char *instance, const char *name, time_t *beat)
 	_cleanup_close_ int fd = -1;
 	struct stat lock;
 
-	snprintf(file, sizeof(file), FOLLOWER_LOCK ".lock", name);
-	fd = open(run_path(instance, file, path), O_RDONLY | O_CLOEXEC);
+	snprintf(file, sizeof(file), FOLLOWER_RUN_FOLDER "/" FOLLOWER_LOCK ".lock", name);
+	fd = open(run_path(instance, file, path), O_RDONLY | O_CLOEXEC | UNTRUSTED_FILE);
 	if (fd < 0 || fstat(fd, &lock) < 0)
 		return false;
 	*beat = lock.st_mtime;
 	return flock(fd, LOCK_SH | LOCK_NB) < 0 && time(NULL) - *beat < HANGS_AFTER_S;
 }
 
+static json_t *load_report(const char *path)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+
+	if (file_read_flags(path, UNTRUSTED_FILE, REPORT_BYTES, &text, &bytes) < 0)
+		return NULL;
+	return json_loadb(text, bytes, 0, NULL);
+}
+
 /* Reads a follower's status file. A damaged file gives an empty report. */
 static struct followed_platform read_platform(const char *instance, struct arena *arena,
 					      const char *path)
 {
-	_cleanup_json_ json_t *saved = json_load_file(path, 0, NULL);
+	_cleanup_json_ json_t *saved = load_report(path);
 	time_t since = json_number(saved, "behind_since"), beat;
 	const time_t now = time(NULL);
 	struct followed_platform platform = {};

@@ -93,6 +93,12 @@ DFWSYNCD(policy_wait)
 DFWD(policy_notes)
 DFWD(policy_probe)
 
+/* Followers */
+DFWD(follower_changes)
+DFWD(follower_files)
+DFWD(follower_groups)
+DFWD(follower_write)
+
 /* Staged policy */
 CALLER(policy_stage)
 CALLER(stage_promote)

@@ -180,7 +180,7 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 	    written->changed.value)
 		preflight_confirm(context, end_ns, written);
 	/* The policy is written, so a missing summary is no failure. */
-	if (!written->summary.rules.set)
+	if (!written->summary.rules.set && !request.by_follower)
 		operation_invoke(policy_notes, context, arena, NULL, &written->summary);
 	return 0;
 }

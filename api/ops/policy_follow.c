@@ -7,6 +7,10 @@
 #include "revisions.h"
 #include "instance.h"
 #include "policy.h"
+#include "policy_follow.h"
+
+RECORD_DEFINE(change_counters, CHANGE_COUNTERS_FIELDS);
+RECORD_DEFINE(follower_name, FOLLOWER_NAME_FIELDS);
 
 /* Replaces the text of the file with this name, or adds the file. */
 static void set_file(struct arena *arena, struct bundle_file_list *files, const char *name,
@@ -21,39 +25,53 @@ static void set_file(struct arena *arena, struct bundle_file_list *files, const 
 	*list_push(arena, files) = (struct bundle_file){name, text};
 }
 
-/* Replaces a follower's two files in the active policy, unless that has changed meanwhile. */
-static int write_followed(const struct dfw_context *context, struct arena *arena,
-			  const struct policy_follow_arguments *arguments,
-			  struct written_policy *result)
+int replace_followed_files(const json_t *base, const struct policy_follow_arguments *arguments,
+			   json_t **bundle)
 {
-	const char *file = arena_printf(arena, FOLLOWED_FOLDER "%s", arguments->name);
-	_cleanup_json_ json_t *base = NULL, *followed = NULL, *bundle = NULL;
-	struct policy_change change = {
-		.origin = POLICY_FROM_FOLLOWER,
-		.cause = arena_printf(arena, "follow %s", arguments->name),
-		.options = &(struct write_options){},
-	};
+	_cleanup_arena_ struct arena arena = {};
+	const char *file = arena_printf(&arena, FOLLOWED_FOLDER "%s", arguments->name);
+	_cleanup_json_ json_t *followed = NULL;
 	struct policy_bundle next;
-	int r = revisions_base(context->instance, &base);
+	int r = policy_check_confirmed(base);
 
-	if (r < 0)
-		return r;
-	r = policy_check_confirmed(base);
 	if (r < 0)
 		return r;
 	if (!instance_name_valid(arguments->name))
 		return fail(-EINVAL, "name: no follower can have it");
 	if (bundle_generation(base) != arguments->base)
 		return fail(-ESTALE, "the policy has changed meanwhile");
-	r = record_decode(policy_bundle, bundle_meant(base), arena, &next);
+	r = record_decode(policy_bundle, bundle_meant(base), &arena, &next);
 	if (r < 0)
 		return r;
 
-	set_file(arena, &next.files, file, arguments->text);
-	set_file(arena, &next.files, arena_printf(arena, "%s" FOLLOWED_LAST, file),
+	set_file(&arena, &next.files, file, arguments->text);
+	set_file(&arena, &next.files, arena_printf(&arena, "%s" FOLLOWED_LAST, file),
 		 arguments->last_text);
 	followed = record_encode(policy_bundle, &next);
-	bundle = must_have(bundle_with_followed(bundle_meant(base), followed));
+	*bundle = must_have(bundle_with_followed(bundle_meant(base), followed));
+	return 0;
+}
+
+/* Replaces a follower's two files in the active policy, unless that has changed meanwhile. */
+static int write_followed(const struct dfw_context *context, struct arena *arena,
+			  const struct policy_follow_arguments *arguments,
+			  struct written_policy *result)
+{
+	_cleanup_json_ json_t *base = NULL, *bundle = NULL;
+	struct policy_change change = {
+		.origin = POLICY_FROM_FOLLOWER,
+		.cause = arena_printf(arena, "follow %s", arguments->name),
+		.options = &(struct write_options){},
+	};
+	int r;
+
+	if (!in_cluster(context->instance))
+		return operation_invoke(follower_write, context, arena, arguments, result);
+	r = revisions_base(context->instance, &base);
+	if (r == 0)
+		r = replace_followed_files(base, arguments, &bundle);
+	if (r < 0)
+		return r;
 	change.bundle = bundle;
 	change.base = base;
 	return policy_write_texts(context, arena, &change, result);
@@ -65,4 +83,30 @@ const struct operation operation_policy_follow = {
 	.signature = signature_of_policy_follow,
 	.writes = true,
 	.run = stub_policy_follow,
+};
+
+const struct operation operation_follower_changes = {
+	.name = "follower-changes",
+	.signature = signature_of_follower_changes,
+	.runner = IN_DFWD,
+};
+
+const struct operation operation_follower_files = {
+	.name = "follower-files",
+	.signature = signature_of_follower_files,
+	.runner = IN_DFWD,
+};
+
+const struct operation operation_follower_groups = {
+	.name = "follower-groups",
+	.signature = signature_of_follower_groups,
+	.runner = IN_DFWD,
+};
+
+const struct operation operation_follower_write = {
+	.name = "follower-write",
+	.signature = signature_of_follower_write,
+	.audited_as = "policy-follow",
+	.writes = true,
+	.runner = IN_DFWD,
 };

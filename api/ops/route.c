@@ -150,39 +150,17 @@ struct routing {
 	struct query_outcome_list answers; /* the successful answers, not yet decoded from JSON */
 };
 
-/* Runs an operation in this process. If the process cannot read the pinned BPF maps, a `proxied`
- * operation is passed to dfwd instead. */
-static int run_in_caller(const struct routing *call, json_t **answer)
-{
-	const struct dfw_context *context = call->context;
-	const struct operation *operation = call->operation;
-	_cleanup_json_ json_t *reply = NULL;
-	int r = operation->run(context, call->arguments, answer);
-
-	if (r == 0 || !context->local || context->remote || !operation->proxied)
-		return r;
-	if (r != -EPERM && access(DFW_BPFFS "/dfw", X_OK) == 0)
-		return r;
-	daemon_request(context->instance, DFWD, operation->name, json_incref(call->arguments),
-		       &reply);
-	json_decref(*answer);
-	*answer = json_incref(json_object_get(reply, "result"));
-	if (!*answer)
-		return r;
-	failure_forget();
-	return 0;
-}
-
 static int run_here(const struct routing *call, const struct operation *operation, json_t **answer)
 {
 	const enum daemon_id daemon = operation->runner == IN_DFWSYNCD ? DFWSYNCD : DFWD;
+	const bool is_proxied = operation->proxied && calls_as_follower && call->context->local;
 
 	if (operation->cluster_only && !call->name) {
 		*answer = operation_returns_array(operation) ? json_array() : json_object();
 		return 0;
 	}
-	if (operation->runner == IN_CALLER)
-		return run_in_caller(call, answer);
+	if (operation->runner == IN_CALLER && !is_proxied)
+		return operation->run(call->context, call->arguments, answer);
 	return daemon_call(call->context, daemon, operation->name, json_incref(call->arguments),
 			   answer);
 }

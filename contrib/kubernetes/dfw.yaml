@@ -49,6 +49,7 @@ spec:
             - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           resources:
             requests: {cpu: 20m, memory: 64Mi}
+            limits: {memory: 1Gi}
           securityContext:
             runAsUser: 0 # the owner of dfwd's socket
             allowPrivilegeEscalation: false
@@ -56,8 +57,11 @@ spec:
             seccompProfile: {type: RuntimeDefault}
             capabilities: {drop: [ALL]}
           volumeMounts:
-            - {name: run, mountPath: /run/dfw}
-            - {name: state, mountPath: /var/lib/dfw}
+            - {name: socket, mountPath: /run/dfw/default/follow-socket, readOnly: true}
+            - {name: run, mountPath: /run/dfw/default/follow}
+            - {name: report, mountPath: /var/lib/dfw/default/follow}
+      # Of dfwd the pod sees only the socket for followers. The other folders are its own.
       volumes:
-        - {name: run, hostPath: {path: /run/dfw, type: Directory}}
-        - {name: state, hostPath: {path: /var/lib/dfw, type: Directory}}
+        - {name: socket, hostPath: {path: /run/dfw/default/follow-socket, type: Directory}}
+        - {name: run, hostPath: {path: /run/dfw/default/follow, type: Directory}}
+        - {name: report, hostPath: {path: /var/lib/dfw/default/follow, type: DirectoryOrCreate}}

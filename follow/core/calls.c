@@ -5,13 +5,35 @@
 
 #include <dfw/api.h>
 
+#include "api/control/request.h"
 #include "loop.h"
+
+/* Whether the follower uses dfwd's restricted socket. A hook, the setup and --take-over also change
+ * what belongs to the operator, and need root's socket. */
+static bool is_restricted(const struct follow *follow)
+{
+	return !follow->once && !follow->take_over;
+}
+
+bool follow_dfwd_runs(const struct follow *follow)
+{
+	int running;
+
+	calls_as_follower = is_restricted(follow);
+	running = daemon_running(follow->instance, DFWD);
+	calls_as_follower = false;
+	return running > 0;
+}
 
 static enum dfw_status call(const struct follow *follow, bool local, const char *operation,
 			    json_t *arguments, json_t **reply)
 {
 	const struct dfw_context context = {.instance = follow->instance, .local = local};
-	const enum dfw_status status = dfw_call(&context, operation, arguments, reply);
+	enum dfw_status status;
+
+	calls_as_follower = is_restricted(follow);
+	status = dfw_call(&context, operation, arguments, reply);
+	calls_as_follower = false;
 
 	/* dfw_call() resets the log level, so restore it. The call may also be slow, so touch the
 	 * lock file, whose mtime is the heartbeat that `dfwctl status` checks. */

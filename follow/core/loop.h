@@ -133,8 +133,8 @@ struct vports_state {
 };
 
 struct round_state {
-	int64_t policy_serial; /* the policy's change counter, as last read from dfwd's database */
-	int64_t vport_changes; /* the vports' change counter, as last read from there */
+	int64_t policy_serial; /* the policy's change counter, as dfwd last reported it */
+	int64_t vport_changes; /* the vports' change counter, likewise */
 	uint64_t next_check_ns;
 	uint64_t reported_ns;
 	time_t behind_since;	      /* since when dfw lags behind the platform; 0: in sync */
@@ -192,6 +192,7 @@ void follow_free(struct follow *follow);
 /* Sets *vports to the result of vport-list for all hosts. Returns false if some may be missing. */
 bool follow_all_vports(const struct follow *follow, struct arena *arena,
 		       struct vport_info_list *vports);
+bool follow_dfwd_runs(const struct follow *follow);
 /* Returns the warnings of all vports and objects. The texts are not copied. */
 struct object_warning_list follow_warnings(const struct follow *follow, struct arena *arena);
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the dynamic members of dfwd's address groups in sync with the followed platform. */
-#include "api/ops/group_records.h"
+#include "api/ops/policy_follow.h"
 #include "loop.h"
 
 static size_t count_distinct(const struct string_list *list)
@@ -26,7 +26,7 @@ static int check_groups(struct follow *follow, const struct member_lists *wanted
 	state->active = (struct member_lists){};
 	dict_clear(&state->checked);
 	dict_clear(&state->missing);
-	r = follow_query(follow, group_list, &arena, NULL, &groups);
+	r = follow_query(follow, follower_groups, &arena, NULL, &groups);
 	if (r < 0)
 		return r;
 	dict_for_each_key (name, wanted) {

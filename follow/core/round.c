@@ -6,12 +6,10 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
-#include "api/store/vports.h"
 #include "api/control/request.h"
 #include "api/ops/followers.h"
-#include "api/ops/revisions.h"
+#include "api/ops/policy_follow.h"
 #include "api/ops/instance.h"
-#include "api/store/policies.h"
 #include "clock.h"
 #include "file.h"
 #include "loop.h"
@@ -123,25 +121,29 @@ void follow_report(struct follow *follow, const char *why, bool away, bool saves
 
 /* ---- Reconciling ----------------------------------------------------------------------------- */
 
+/* Asks dfwd for its change counters. They are zero if it does not answer. */
+static struct change_counters read_counters(const struct follow *follow)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct change_counters counters = {};
+
+	follow_query(follow, follower_changes, &arena, NULL, &counters);
+	return counters;
+}
+
 static bool policy_has_changed(struct follow *follow)
 {
 	const int64_t before = follow->round.policy_serial;
-	_cleanup_db_ struct db *db = NULL;
-	struct saved_generations saved = {};
 
-	if (state_db_read(follow->instance, &db) == 0)
-		saved_generations_read(db, &saved);
-	follow->round.policy_serial = saved.serial;
-	return saved.serial != before;
+	follow->round.policy_serial = read_counters(follow).policy;
+	return follow->round.policy_serial != before;
 }
 
 static bool vports_have_changed(struct follow *follow)
 {
 	const int64_t before = follow->round.vport_changes;
-	_cleanup_db_ struct db *db = NULL;
 
-	store_open_vports(follow->instance, &db);
-	follow->round.vport_changes = store_vport_changes(db);
+	follow->round.vport_changes = read_counters(follow).vports;
 	return follow->round.vport_changes != before;
 }
 
@@ -149,12 +151,10 @@ static bool vports_have_changed(struct follow *follow)
  * somebody else has changed it too. */
 static void skip_own_generation(struct follow *follow)
 {
-	unsigned int active;
+	const struct change_counters counters = read_counters(follow);
 
-	if (!policy_has_changed(follow))
-		return;
-	if (revisions_active(follow->instance, &active) < 0 || active != follow->tiers.generation)
-		follow->round.policy_serial = 0;
+	if (counters.generation == follow->tiers.generation)
+		follow->round.policy_serial = counters.policy;
 }
 
 /* Updates the tiers and the members. Returns NULL, or the first failure as a malloc'd text. */
@@ -193,11 +193,11 @@ static int reconcile(struct follow *follow)
 	char path[PATH_MAX];
 	int r = 0;
 
-	if (daemon_running(follow->instance, DFWD) <= 0)
+	if (!follow_dfwd_runs(follow))
 		return fail(-ECONNREFUSED, "dfwd of instance '%s' does not run", follow->instance);
 	/* Keep a guest's start hook and the daemon from creating vports at the same time. */
-	lock = open(run_path(follow->instance, "follow.lock", path), O_RDONLY | O_CREAT | O_CLOEXEC,
-		    0600);
+	lock = open(run_path(follow->instance, FOLLOWER_RUN_FOLDER "/vports.lock", path),
+		    O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
 	if (lock < 0 || flock(lock, LOCK_EX) < 0)
 		return fail_errno(-errno, "%s", path);
 	if (checks_all) {
@@ -223,7 +223,7 @@ static int reconcile(struct follow *follow)
 		r = follow_vports(follow);
 	/* The cache has this round's own changes, so they must not invalidate it. A change that an
 	 * operator has made meanwhile is found by the next full check. */
-	if (follow->vports.cached)
+	if (r == 0 && follow->vports.cached)
 		vports_have_changed(follow);
 	if (r == 0 && why)
 		return fail(-EAGAIN, "%s", why);

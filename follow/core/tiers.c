@@ -12,8 +12,7 @@
 #include <dfw/ruleset.h>
 
 #include "api/model/followed_files.h"
-#include "api/ops/policy_records.h"
-#include "api/ops/revisions.h"
+#include "api/ops/policy_follow.h"
 #include "clock.h"
 #include "hash_table.h"
 #include "loop.h"
@@ -198,31 +197,24 @@ static void active_tiers_free(struct active_tiers *active)
 	tier_files_free(&active->files);
 }
 
-static const char *active_text(const struct follow *follow, const json_t *base, const char *suffix)
-{
-	const json_t *files = json_object_get(bundle_meant(base), "files");
-	char name[128];
-
-	snprintf(name, sizeof(name), FOLLOWED_FOLDER "%s%s", follow->reader->name, suffix);
-	return string_or(json_string_value(bundle_text(files, name)), "");
-}
-
 static int read_active_tiers(const struct follow *follow, struct active_tiers *active)
 {
-	_cleanup_json_ json_t *base = NULL;
-	const int r = revisions_base(follow->instance, &base);
+	const struct follower_name follower = {follow->reader->name};
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_follow_arguments files;
+	const int r = follow_query(follow, follower_files, &arena, &follower, &files);
 	const char *first;
 
 	if (r < 0)
 		return r;
-	first = active_text(follow, base, "");
+	first = files.text;
 	active->present = has_text(first);
-	active->generation = json_number(base, "generation");
+	active->generation = files.base;
 	if (strncmp(first, HEAD, strlen(HEAD)) == 0 && strchr(first, '\n')) {
 		sscanf(first + strlen(HEAD), "%127[^\n]", active->writer);
 		first = strchr(first, '\n') + 1;
 	}
-	active->files = copy_files(first, active_text(follow, base, FOLLOWED_LAST));
+	active->files = copy_files(first, files.last_text);
 	return 0;
 }
 

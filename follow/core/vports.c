@@ -340,7 +340,7 @@ const char *follow_vport_unready(const struct follow *follow, const char *id)
 	const struct vport_outcome *outcome = dict_get(&follow->vports.outcomes, id);
 	const char *fault = follow_vport_fault(follow, id);
 
-	if (daemon_running(follow->instance, DFWD) <= 0)
+	if (!follow_dfwd_runs(follow))
 		return "dfwd does not run";
 	if (!follow->tiers.equal || follow->tiers.stale || follow->members.stale)
 		return "the follower's rules are not active: see `dfwctl status`";

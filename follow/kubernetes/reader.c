@@ -18,7 +18,7 @@
 #include "watch.h"
 
 #define ACCOUNT	   "/var/run/secrets/kubernetes.io/serviceaccount/"
-#define NICS_FILE  "cni-nics.json"
+#define NICS_FILE  FOLLOWER_RUN_FOLDER "/cni-nics.json"
 #define CALLERS	   64
 #define REQUEST_MS 100 /* timeout for reading a request; dfw-cni retries if it expires */
 

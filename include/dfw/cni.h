@@ -10,7 +10,7 @@
  * The answer is {} once the NIC's vport enforces, or else {error}. The socket is of the type
  * SOCK_SEQPACKET, and its path takes the name of the instance.
  */
-#define DFW_CNI_SOCKET	    "/run/dfw/%s/cni.sock"
+#define DFW_CNI_SOCKET	    "/run/dfw/%s/follow/cni.sock"
 #define DFW_CNI_BYTES	    8192
 #define DFW_CNI_POD_NETWORK "default" /* the other networks are called NAMESPACE/NAME */
 

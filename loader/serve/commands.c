@@ -20,6 +20,7 @@
 #include "api/pins/drop_log.h"
 #include "api/pins/event_text.h"
 #include "file.h"
+#include "follower_socket.h"
 #include "json.h"
 #include "loader/change/bridge_guard.h"
 #include "loader/change/staged_policy.h"
@@ -143,6 +144,8 @@ static int instance_detach(struct dfwd *d)
 	if (r == 0)
 		r = object_unpin(instance->name);
 	if (r == 0)
+		r = follower_folders_remove(instance->run_dir);
+	if (r == 0)
 		r = directory_clear(instance->run_dir, "sync");
 	if (r < 0)
 		return r;
@@ -265,7 +268,7 @@ const struct rpc_service dfwd_link_service = {admit_on_link, run_call, audit_wri
 
 static int admit_root(const struct control_call *call)
 {
-	if (call->operation->proxied || (served[call->row] && !call->operation->link_only))
+	if (served[call->row] && !call->operation->link_only)
 		return 0;
 	return rpc_not_offered(call);
 }
@@ -273,7 +276,13 @@ static int admit_root(const struct control_call *call)
 int control_open(struct dfwd *d)
 {
 	static const struct rpc_service service = {admit_root, run_call, audit_write};
+	static const struct rpc_service for_followers = {admit_follower, run_call, audit_write};
+	int r;
 
+	d->followers = (struct rpc_socket){.service = &for_followers, .daemon = d};
+	r = follower_socket_open(&d->followers, d->instance.run_dir);
+	if (r < 0)
+		return r;
 	d->control = (struct rpc_socket){.service = &service, .daemon = d};
 	return rpc_socket_open(&d->control, d->instance.run_dir, "control.sock");
 }
@@ -282,13 +291,18 @@ void control_close(struct dfwd *d)
 {
 	/* After a detach another daemon may have taken the socket's place: closing would remove its
 	 * file. */
-	if (!d->instance.detached)
-		rpc_socket_close(&d->control);
+	if (d->instance.detached)
+		return;
+	rpc_socket_close(&d->control);
+	rpc_socket_close(&d->followers);
 }
 
 void control_serve(struct dfwd *d)
 {
 	for (int i = 0; i < SERVE_AT_ONCE && !d->instance.detached; i++)
 		if (!rpc_socket_serve(&d->control))
-			return;
+			break;
+	/* Only one, so that an operator never waits for a queue of a follower's requests. */
+	if (!d->instance.detached)
+		rpc_socket_serve(&d->followers);
 }

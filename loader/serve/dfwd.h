@@ -52,6 +52,7 @@ struct dfwd {
 	struct self_check self_check;
 
 	struct rpc_socket control;
+	struct rpc_socket followers;
 	struct cluster_link cluster;
 	uint64_t started_ns;
 	bool stop;

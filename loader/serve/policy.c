@@ -4,7 +4,9 @@
 
 #include "api/control/control.h"
 #include "api/model/bundle.h"
+#include "api/ops/policy_follow.h"
 #include "api/ops/preflight.h"
+#include "api/ops/revisions.h"
 #include "api/pins/event_text.h"
 #include "api/pins/view_pins.h"
 #include "file.h"
@@ -139,6 +141,32 @@ static int write_policy(const struct dfwd_request *request, struct arena *arena,
 	return apply_policy(request, arena, arguments, &result->written);
 }
 DFWD_SERVES(policy_write, write_policy);
+
+/* Replaces the files of a follower (dfw-follow), which may not send a whole policy. */
+static int write_followed_files(const struct dfwd_request *request, struct arena *arena,
+				const struct policy_follow_arguments *arguments,
+				struct written_policy *written)
+{
+	_cleanup_json_ json_t *base = NULL, *bundle = NULL;
+	struct policy_write_arguments whole = {
+		.force = SOME_BOOLEAN(true),
+		.cause = arena_printf(arena, "follow %s", arguments->name),
+		.who = request->reply->call->request->by,
+		.by_follower = true,
+	};
+	int r = refuse_in_cluster(request->d);
+
+	if (r == 0)
+		r = revisions_base(request->d->instance.name, &base);
+	if (r == 0)
+		r = replace_followed_files(base, arguments, &bundle);
+	if (r == 0)
+		r = record_decode(policy_bundle, bundle, arena, &whole.bundle);
+	if (r < 0)
+		return r;
+	return apply_policy(request, arena, &whole, written);
+}
+DFWD_SERVES(follower_write, write_followed_files);
 
 /* ---- Checks before an apply ------------------------------------------------------------------ */
 

@@ -210,7 +210,7 @@ kubectl create -f "$HERE/../../contrib/kubernetes/dfw.yaml" -f - >/dev/null <<EN
  "handler": "multus"}
 END
 await kubectl taint node node1 node.kubernetes.io/not-ready-
-await test -S /run/dfw/default/cni.sock
+await test -S /run/dfw/default/follow/cni.sock
 "$@"
 status=$?
 keep_log

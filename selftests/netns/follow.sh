@@ -25,7 +25,25 @@ becomes() {
         because "not $1: $(ctl "${@:2}" 2>&1) $(tail -n 3 "$TMP/follower")"
 }
 has_rule() { becomes "tostring | test(\"$1\")" policy show; }
-proxmox_start() { background follower follow proxmox "folder=$PVE" node=n1 && FOLLOWER=$LAST; }
+# As in the pod of contrib/kubernetes/dfw.yaml: without capabilities, and with only its folders.
+follow_confined() {
+    mkdir -p "$STATE/follow" "$TMP/pod"
+    # shellcheck disable=SC2016
+    $EXEC nsenter --net="/run/netns/$HOST" unshare --mount bash -ec '
+        mount -t tmpfs pod "$1"
+        for folder in /run/dfw/$2/{follow,follow-socket} /var/lib/dfw/$2/follow; do
+            mount --mkdir --bind "$folder" "$1$folder"
+        done
+        mount -o remount,bind,ro "$1/run/dfw/$2/follow-socket"
+        mount --rbind "$1/run/dfw" /run/dfw
+        mount --rbind "$1/var/lib/dfw" /var/lib/dfw
+        mount -t tmpfs none /sys/fs/bpf
+        exec setpriv --bounding-set -all --inh-caps -all "${@:3}"' \
+        - "$TMP/pod" "$ID" "$BUILD/dfw-follow" -i "$ID" "$@"
+}
+proxmox_start() {
+    background follower follow_confined proxmox "folder=$PVE" node=n1 && FOLLOWER=$LAST
+}
 
 begin() {
     host_up && mkdir -p "$PVE"/nodes/{n1,n2}/qemu-server "$FW" "$PVE/sdn" || return 1

@@ -4,6 +4,8 @@
  * tiers and members come, change, break and go, while an operator interferes. The verdicts, the
  * warnings and the sharing of dfw's limits must be those of a plain twin.
  */
+#include "api/access/scope.h"
+#include "api/control/request.h"
 #include "api/model/group_members.h"
 #include "dfwd_ctl.h"
 #include "follow/core/loop.h"
@@ -407,6 +409,55 @@ static void test_node_addresses(void)
 	}
 }
 
+/* Whether dfwd's socket for followers refuses a request before it reaches the operation. */
+static bool is_closed_to_followers(const char *operation, const char *arguments)
+{
+	_cleanup_json_ json_t *reply = NULL;
+
+	calls_as_follower = true;
+	CHECK(daemon_request(host->instance, DFWD, operation,
+			     json_incref(parse(text("{%s}", arguments))), &reply) == 0);
+	calls_as_follower = false;
+	return json_is_true(json_object_get(reply, "rejected"));
+}
+
+static void test_socket(void)
+{
+	static const char *const of_vports[] = {"vport-add", "vport-set", "unquarantine",
+						"vport-del"};
+	static const char *const of_groups[] = {"members-add", "members-compare", "members-del"};
+
+	TEST("the socket for followers has none of root's operations")
+	{
+		for (size_t i = 0; i < nr_operations; i++) {
+			const char *name = operations[i]->name;
+			const bool is_needed =
+				strncmp(name, "follower-", 9) == 0 ||
+				among_words(
+					"vport-add vport-del vport-list vport-read-back vport-set "
+					"unquarantine",
+					name);
+
+			CHECK(is_closed_to_followers(name, "'name': 'nothing'") == !is_needed);
+		}
+	}
+	TEST("a follower changes neither the operator's vports nor the operator's groups")
+	{
+		CHECK(does("vport add own --mac 02:00:00:00:77:01 --ip 10.77.0.1"));
+		CHECK(does("vport add pod --mac 02:00:00:00:77:02 --ip 10.77.0.2 --tag "
+			   "dfw-follow=twin"));
+		for (size_t i = 0; i < ARRAY_SIZE(of_vports); i++) {
+			CHECK(is_closed_to_followers(of_vports[i], "'name': 'own'"));
+			CHECK(!is_closed_to_followers(of_vports[i], "'name': 'pod'"));
+		}
+		CHECK(does("vport del own"));
+		for (size_t i = 0; i < ARRAY_SIZE(of_groups); i++) {
+			CHECK(is_closed_to_followers(of_groups[i], "'name': 'taken'"));
+			CHECK(is_closed_to_followers(of_groups[i], "'name': '" POLICY_BLOCKED "'"));
+		}
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -418,6 +469,7 @@ int main(void)
 	log_set_level(LOG_CRIT);
 	follow.instance = host->instance;
 	follow.reader = &reader;
+	test_socket();
 	test_histories();
 	test_budget();
 	test_node_addresses();
