@@ -106,15 +106,14 @@ static bool has_tap_of_duplicate(const struct vport_task *task, const struct vpo
 /*
  * Returns why the NIC must not have its MAC, or NULL. `own` is its vport on any host, or NULL.
  *
- * dfwd itself refuses a MAC that another vport of this host has. Among hosts, the first vport keeps
- * the MAC, unless only the other guest runs. So a guest that runs can migrate to any host.
+ * The first vport keeps the MAC, unless only the other guest runs. This function compares with the
+ * other hosts, since dfwd itself refuses a MAC that another vport of this host has.
  */
 static const char *mac_fault(const struct vport_task *task, const struct vport_info *own)
 {
 	const struct nic *nic = task->nic;
 	const char *mac = first_mac(&nic->wanted.settings);
 	const bool has_mac_already = own && streq(existing_mac(own), mac);
-	const bool starts_without_vport = !own && task->runs;
 	const struct vport_info *holder;
 
 	if (!mac)
@@ -127,10 +126,37 @@ static const char *mac_fault(const struct vport_task *task, const struct vport_i
 	holder = dict_get(&vports_elsewhere(task->pass)->by_mac, mac);
 	if (!holder || holder == own)
 		return NULL;
-	if (!holder->status.attached && (has_mac_already || starts_without_vport))
+	if (!holder->status.attached && (has_mac_already || task->runs))
 		return NULL;
 	return arena_printf(task->arena, "mac %s belongs to vport %s of host %s already", mac,
 			    holder->name, holder->status.host);
+}
+
+/* Takes the NIC's MAC from the vport of a stopped guest on this host, as when a backup is restored
+ * beside the original. If that fails, dfwd refuses the MAC, which quarantines the running NIC. */
+static void take_mac_from_stopped_nic(const struct vport_task *task)
+{
+	struct vport_pass *pass = task->pass;
+	struct vport_info *holder =
+		dict_get(&pass->here->by_mac, first_mac(&task->nic->wanted.settings));
+	const char *dev;
+
+	if (!holder || holder == task->vport || !existing_id(pass->here, holder))
+		return;
+	/* All NICs of a starting guest count as running, although they have no device yet. */
+	if (pass->follow->one_guest && dict_has(&pass->nics, existing_id(pass->here, holder)))
+		return;
+	if (!existing_is_idle(pass->follow, holder))
+		return;
+	dev = holder->status.settings.dev;
+	if (device_is_found_by_mac(dev)) {
+		/* Such a vport cannot exist without its MAC. */
+		if (existing_quarantine(holder) != OPERATORS_QUARANTINE)
+			existing_delete(pass, holder);
+	} else if (!if_nametoindex(dev)) {
+		vport_release_addresses(task, holder);
+	}
+	failure_forget();
 }
 
 /* Frees capacity by deleting the vport of a stopped guest, sparing those that an operator has
@@ -192,6 +218,8 @@ static int check_and_write(const struct vport_task *task, const struct vport_inf
 		wanted.settings.macs = strings_new(task->arena);
 	if (fault)
 		wanted.fault = fault;
+	if (task->runs && !wanted.fault)
+		take_mac_from_stopped_nic(task);
 	return vport_task_write(task, &wanted);
 }
 

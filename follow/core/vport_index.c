@@ -59,8 +59,12 @@ void vport_index_add(struct vport_index *index, struct vport_info *vport)
 {
 	const enum quarantine_owner quarantine = existing_quarantine(vport);
 	const char *id = existing_id(index, vport);
+	const struct vport_info *before = dict_get(&index->by_name, vport->name);
 	char guest[SPEC_TAG_BYTES];
 
+	if (before && streq(before->status.host, vport->status.host))
+		list_for_each (mac, &before->status.settings.macs)
+			dict_remove(&index->by_mac, *mac);
 	dict_put(&index->by_name, vport->name, vport);
 	list_for_each (mac, &vport->status.settings.macs)
 		dict_put(&index->by_mac, *mac, vport);

@@ -249,11 +249,27 @@ static int write_and_release(const struct vport_task *task, const struct vport_u
  * dfwd has refused. */
 static bool write_quarantine(const struct vport_task *task, const struct vport_update *given)
 {
-	const struct vport_update with_macs = {.dev = given->dev, .macs = given->macs};
 	const struct vport_update without_macs = {.dev = given->dev};
+	struct vport_update with_macs = {.dev = given->dev, .macs = given->macs};
 
+	/* The guest that has taken the MAC over is a copy, and needs the addresses, too. */
+	if (given->macs && given->macs->nr == 0) {
+		with_macs.ips = strings_new(task->arena);
+		with_macs.shared_ips = strings_new(task->arena);
+	}
 	return write_settings(task, &with_macs, true) == 0 ||
 	       write_settings(task, &without_macs, true) == 0;
+}
+
+int vport_release_addresses(const struct vport_task *task, struct vport_info *vport)
+{
+	const struct nic nic = {.wanted.id = existing_id(task->pass->here, vport)};
+	const struct vport_task other = {
+		.pass = task->pass, .arena = task->arena, .nic = &nic, .vport = vport};
+	struct string_list none = {};
+	const struct vport_update settings = {.macs = &none, .ips = &none, .shared_ips = &none};
+
+	return write_settings(&other, &settings, true);
 }
 
 int vport_task_write(const struct vport_task *task, const struct wanted_vport *wanted)

@@ -127,6 +127,8 @@ bool device_is_found_by_mac(const char *dev);
  * finally quarantines the vport. Returns 0, or fail() with dfwd's first error. -ECANCELED means
  * that the vport works, but without its addresses. */
 int vport_task_write(const struct vport_task *task, const struct wanted_vport *wanted);
+/* Removes the MACs and addresses of another vport, and quarantines it. Returns 0 or fail(). */
+int vport_release_addresses(const struct vport_task *task, struct vport_info *vport);
 
 /* ---- nic.c ----------------------------------------------------------------------------------- */
 

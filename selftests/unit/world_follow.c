@@ -558,6 +558,17 @@ static bool parts_second_node(const char *one, const char *other)
 	return streq(one, hosts[1].folder) != streq(other, hosts[1].folder);
 }
 
+/* Runs one of two guests with the same MAC and address. */
+static bool takes_mac(int n, int other)
+{
+	stop_guest(other);
+	start_guest(n);
+	return follows(guests[n].node, "") && !*quarantine_of(n) &&
+	       follows(guests[other].node, "") && *quarantine_of(other) &&
+	       follows(guests[n].node, "") &&
+	       vport_has(n, text("{'macs': ['" MAC "'], 'ips': ['10.77.0.1']}", 1));
+}
+
 static void test_duplicates(void)
 {
 	TEST("of two hosts that have made the same vport, the one with the guest or the first "
@@ -592,6 +603,20 @@ static void test_duplicates(void)
 		CHECK(*quarantine_of(1) && vport_has(2, "{'attached': true}") &&
 		      !*quarantine_of(2));
 		leave_platform();
+	}
+	TEST("a restored guest gets the MAC and address of its stopped original, and gives them "
+	     "back")
+	{
+		for (int node = 0; node < NODES; node++) {
+			begin_platform(PROXMOX);
+			settings = "rules=none";
+			configure(1, 0, 1, 1);
+			CHECK(follows(0, ""));
+			configure(2, node, 1, 1);
+			CHECK(follows(node, "") && *quarantine_of(2));
+			CHECK(takes_mac(2, 1) && takes_mac(1, 2));
+			leave_platform();
+		}
 	}
 	TEST("an operator's vport with a guest's MAC on another device does not leave that guest "
 	     "open")
