@@ -151,7 +151,9 @@ static int leave_platform(struct follow *follow)
 		return r;
 	follow->leaves = true;
 	follow->host = own_host_name(follow->instance);
-	r = follow_vports(follow);
+	r = follow_guards(follow);
+	if (r == 0)
+		r = follow_vports(follow);
 	if (r == 0 && follow_is_last_host(follow))
 		r = follow_tiers(follow);
 	if (r < 0)

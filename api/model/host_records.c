@@ -7,6 +7,7 @@ ENUM_DEFINE(uplink_mode, [UPLINK_AUTO] = "auto", [UPLINK_NATIVE] = "native",
 OPTIONAL_DEFINE(uplink_mode);
 ENUM_DEFINE(guard_kind, [GUARD_OF_BRIDGE] = "bridge", [GUARD_OF_OVS] = "openvswitch",
 	    [GUARD_OF_ROUTED] = "routed", [GUARD_OF_HOST] = "host");
+RECORD_DEFINE(port_guard, PORT_GUARD_FIELDS);
 RECORD_DEFINE(guard_status, GUARD_STATUS_FIELDS);
 ENUM_DEFINE(device_wiring, [WIRING_OPENVSWITCH] = "openvswitch", [WIRING_SOCKET] = "socket",
 	    [WIRING_MACVTAP] = "macvtap", [WIRING_ROUTED] = "routed");

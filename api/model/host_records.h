@@ -28,15 +28,28 @@ enum guard_kind {
 };
 ENUM_DECLARE(guard_kind);
 
-#define GUARD_STATUS_FIELDS(F)                                                     \
-	F(string, name, VIEWER, "its bridge or device, or a pattern")              \
-	F(guard_kind, kind, VIEWER,                                                \
-	  "\"bridge\", \"openvswitch\" or \"routed\"; with a fault also \"host\"") \
-	F(boolean, exists, VIEWER, "true: a device has such a name")               \
-	F(string_list, trust, VIEWER, "the names and patterns that it trusts")     \
-	F(optional_string, fault, VIEWER,                                          \
+#define GUARD_STATUS_FIELDS(F)                                                                     \
+	F(string, name, VIEWER, "its bridge or device, or a pattern")                              \
+	F(guard_kind, kind, VIEWER,                                                                \
+	  "\"bridge\", \"openvswitch\" or \"routed\"; with a fault also \"host\"")                 \
+	F(boolean, exists, VIEWER, "true: a device has such a name")                               \
+	F(string_list, trust, VIEWER, "the names and patterns that it trusts")                     \
+	F(optional_string, follower, VIEWER, "only for a follower's guard: its platform",          \
+	  .omit_empty = true)                                                                      \
+	F(optional_string, ports, VIEWER,                                                          \
+	  "only for a follower's guard of a bridge: the ports that it covers", .omit_empty = true) \
+	F(optional_string, fault, VIEWER,                                                          \
 	  "why it has no effect, or blocks the host's own device; null: it works")
 RECORD_DECLARE(guard_status, GUARD_STATUS_FIELDS);
+
+/* A guard that dfw-follow maintains. It covers only the devices that the platform makes for its
+ * guests, so it never blocks an uplink, whatever that is called and whenever it appears. */
+#define PORT_GUARD_FIELDS(F)                                                           \
+	F(string, bridge, VIEWER,                                                      \
+	  "a Linux bridge, a prefix and an asterisk, or \"*\"; empty: routed devices") \
+	F(string, ports, VIEWER, "a shell pattern for the names of the devices")       \
+	F(string_list, trust, VIEWER, "the names of devices that are exempt", .omit_empty = true)
+RECORD_DECLARE(port_guard, PORT_GUARD_FIELDS);
 
 /* The part of the host that takes a device's frames. */
 enum device_wiring {

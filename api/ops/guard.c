@@ -39,3 +39,17 @@ const struct operation operation_routed_open = {
 	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
 };
+
+/* With these two operations dfw-follow reads and replaces its own guards. */
+const struct operation operation_followed_guards = {
+	.name = "followed-guards",
+	.signature = signature_of_followed_guards,
+	.runner = IN_DFWD,
+};
+
+const struct operation operation_guards_follow = {
+	.name = "guards-follow",
+	.signature = signature_of_guards_follow,
+	.writes = true,
+	.runner = IN_DFWD,
+};

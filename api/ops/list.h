@@ -125,6 +125,8 @@ DFWD(bridge_guard)
 DFWD(bridge_open)
 DFWD(routed_guard)
 DFWD(routed_open)
+DFWD(followed_guards)
+DFWD(guards_follow)
 
 /* Live migration */
 CALLER(migrate_prepare)

@@ -141,12 +141,14 @@ RECORD_DECLARE(platform_warning, PLATFORM_WARNING_FIELDS);
 
 /* What a dfw-follow process reports, in its status file, about the platform that it mirrors, such
  * as Kubernetes. */
-#define PLATFORM_REPORT_FIELDS(F)                                                    \
-	F(optional_string, why, VIEWER, "the reason for a lag; null: there is none") \
-	F(boolean, away, VIEWER, "true: the platform cannot be read")                \
-	F(u64, objects, VIEWER, "number of the platform's objects")                  \
-	F(u64, vports, VIEWER, "number of its vports on this host")                  \
-	F(u64, nr_warnings, VIEWER, "number of warnings about objects")              \
+#define PLATFORM_REPORT_FIELDS(F)                                                          \
+	F(optional_string, why, VIEWER, "the reason for a lag; null: there is none")       \
+	F(boolean, away, VIEWER, "true: the platform cannot be read")                      \
+	F(i64, confirm_until, VIEWER, "Unix time at which an unconfirmed setup is undone", \
+	  .omit_empty = true)                                                              \
+	F(u64, objects, VIEWER, "number of the platform's objects")                        \
+	F(u64, vports, VIEWER, "number of its vports on this host")                        \
+	F(u64, nr_warnings, VIEWER, "number of warnings about objects")                    \
 	F(platform_warning_list, warnings, VIEWER, "the first hundred")
 RECORD_DECLARE(platform_report, PLATFORM_REPORT_FIELDS);
 

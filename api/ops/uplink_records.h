@@ -126,6 +126,13 @@ RECORD_DECLARE(guard_arguments, GUARD_ARGUMENTS_FIELDS);
 	  .required = true)
 RECORD_DECLARE(guard_end_arguments, GUARD_END_ARGUMENTS_FIELDS);
 
+#define FOLLOWER_GUARDS_FIELDS(F)                                              \
+	F(string, name, OPERATOR, "the follower's platform", .required = true) \
+	F(port_guard_list, guards, OPERATOR, "guards-follow: all guards that it shall have")
+RECORD_DECLARE(follower_guards, FOLLOWER_GUARDS_FIELDS);
+
+OPERATION_DECLARE(followed_guards, follower_guards, port_guard_list);
+OPERATION_DECLARE(guards_follow, follower_guards, empty);
 OPERATION_DECLARE(bridge_guard, guard_arguments, guard_status);
 OPERATION_DECLARE(routed_guard, guard_arguments, guard_status);
 OPERATION_DECLARE(bridge_open, guard_end_arguments, empty);

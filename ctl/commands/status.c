@@ -77,6 +77,9 @@ static void guard_lines(struct table *table, const struct dfwd_status *dfwd)
 		if (guard->fault)
 			table_line(table, "guard", COLOR_RED, "%s %s: %s", kind, guard->name,
 				   guard->fault);
+		else if (guard->ports)
+			table_line(table, "guard", COLOR_NONE, "%s %s: the ports %s, for %s", kind,
+				   guard->name, guard->ports, string_or(guard->follower, "?"));
 		else if (guard->kind != GUARD_OF_ROUTED && !guard->exists)
 			table_line(table, "guard", COLOR_NONE, "%s %s: does not exist yet", kind,
 				   guard->name);
@@ -120,6 +123,11 @@ static void follower_lines(struct table *table, const struct followed_platform *
 		   ", warnings %" PRIu64,
 		   platform->name, platform->running ? "" : " (not running)",
 		   platform->lag_ms / 1000, report->objects, report->vports, report->nr_warnings);
+	if (report->confirm_until)
+		table_line(table, "  unconfirmed", COLOR_YELLOW,
+			   "its setup is undone in %" PRId64
+			   " s, unless you run `dfw-follow %s --confirm`",
+			   MAX(report->confirm_until - time(NULL), 0), platform->name);
 	if (report->why)
 		table_line(table, "  behind", COLOR_YELLOW, "%s", report->why);
 	list_for_each (warning, &report->warnings)

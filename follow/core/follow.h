@@ -13,6 +13,7 @@
  * When no object lists one of the follower's vports, it is deleted as soon as it has no device.
  */
 
+#include "api/model/host_records.h"
 #include "api/ops/vport_records.h"
 #include "log.h"
 #include "policy/followed.h"
@@ -67,6 +68,8 @@ MAP_DECLARE(followed_addresses);
  *           causes it, so that only that object's guests are affected.
  * members   The addresses in groups. They can change without a policy update, and a new group is
  *           filled before any rule uses it.
+ * guards    Name the guests' devices, which the kernel then blocks until they have a vport. Several
+ *           objects may list the same guard.
  */
 #define FOLLOW_OBJECT_FIELDS(F)                                                                   \
 	F(optional_string, guest, VIEWER, "the start of its vports' ids", .omit_empty = true)     \
@@ -75,6 +78,7 @@ MAP_DECLARE(followed_addresses);
 	F(json, fallback, VIEWER, "a small policy that denies its guests", .omit_empty = true)    \
 	F(followed_addresses_map, members, VIEWER, "by group: all run-time members on this host", \
 	  .omit_empty = true)                                                                     \
+	F(port_guard_list, guards, VIEWER, "devices that wait for a vport", .omit_empty = true)   \
 	F(string_list, warnings, VIEWER, "texts for `dfwctl status`")
 RECORD_DECLARE(follow_object, FOLLOW_OBJECT_FIELDS);
 
@@ -120,6 +124,11 @@ void follow_wake_in(struct follow *follow, long ms);
 /* Limits how many NICs of this host get rules, for a platform with per-NIC rules. The reader's
  * tiers must exclude quarantined vports. */
 void follow_limit_nics(struct follow *follow, size_t max);
+
+/* For a reader that infers its guards from the running guests, and cannot give a vport to a guest
+ * that has started without dfw. The guards then stay while no object lists any, and a new guard
+ * exempts the devices that are already without a vport, for as long as they exist. */
+void follow_infer_guards(struct follow *follow);
 
 /* Stores a copy of an object, replacing any of that name. Pass NULL if the object cannot be read:
  * its previous version then stays, with a warning, and its vports are quarantined. */

@@ -132,6 +132,13 @@ struct vports_state {
 	struct vport_index *cached; /* this host's vports, if the next round may use them again */
 };
 
+struct guards_state {
+	bool stale;	  /* dfwd may have other guards than the objects want */
+	bool known;	  /* dfwd has been asked for them */
+	bool were_absent; /* dfwd had none when it was first asked */
+	bool inferred;	  /* see follow_infer_guards() */
+};
+
 struct round_state {
 	int64_t policy_serial; /* the policy's change counter, as dfwd last reported it */
 	int64_t vport_changes; /* the vports' change counter, likewise */
@@ -165,6 +172,7 @@ struct follow {
 	struct tiers_state tiers;
 	struct members_state members;
 	struct vports_state vports;
+	struct guards_state guards;
 	struct round_state round;
 };
 
@@ -210,12 +218,16 @@ void follow_share_limits(struct follow *follow);
  * denied. */
 bool follow_members_are_scarce(const struct follow *follow);
 
-/* ---- tiers.c, members.c and vports.c --------------------------------------------------------- */
+/* ---- tiers.c, members.c, vports.c and guards.c ----------------------------------------------- */
 
-/* These update dfw's policy and vports from the objects. They return 0, or fail() if a retry is
- * needed. */
+/* These update dfw's policy, vports and guards from the objects. They return 0, or fail() if a
+ * retry is needed. */
 int follow_tiers(struct follow *follow);
 int follow_vports(struct follow *follow);
+int follow_guards(struct follow *follow);
+/* Like follow_guards(), but does not add the follower's first guards. Those would block the running
+ * guests that are about to get their vports. */
+int follow_existing_guards(struct follow *follow);
 /* Updates the members of groups. With `checks`, first compares the groups' sizes in dfwd, to detect
  * changes by others. */
 int follow_members(struct follow *follow, bool checks);

@@ -202,6 +202,8 @@ void follow_put(struct follow *follow, const char *name, const struct follow_obj
 		return;
 	if (!record_equal(wanted_vport_list, &before->vports, &given->vports))
 		note_changed_vports(follow, object);
+	if (!record_equal(port_guard_list, &before->guards, &given->guards))
+		follow->guards.stale = true;
 	if (take_members(object, &given->members))
 		follow->members.stale = true;
 	if (!same_policy(before->policy, given->policy) ||
@@ -234,6 +236,8 @@ void follow_remove(struct follow *follow, const char *name)
 		follow->tiers.stale = true;
 	if (object->given.vports.nr > 0 || object->given.guest)
 		follow->vports.stale = true;
+	if (object->given.guards.nr > 0)
+		follow->guards.stale = true;
 	dict_remove(&follow->objects, name);
 }
 

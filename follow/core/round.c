@@ -204,7 +204,11 @@ static int reconcile(struct follow *follow)
 		follow->round.next_check_ns = monotonic_ns() + CHECK_NS;
 		free(follow->host);
 		follow->host = own_host_name(follow->instance);
+		follow->guards.stale = true;
 	}
+	/* A failure must not hold up the rules. The second attempt below reports it. */
+	if (follow->guards.stale && !follow->one_guest && follow_existing_guards(follow) < 0)
+		failure_forget();
 
 	if (follow->members.stale && follow_members_are_scarce(follow))
 		follow->tiers.stale = true;
@@ -225,6 +229,8 @@ static int reconcile(struct follow *follow)
 	 * operator has made meanwhile is found by the next full check. */
 	if (r == 0 && follow->vports.cached)
 		vports_have_changed(follow);
+	if (r == 0 && follow->guards.stale && !follow->one_guest)
+		r = follow_guards(follow);
 	if (r == 0 && why)
 		return fail(-EAGAIN, "%s", why);
 	return r;

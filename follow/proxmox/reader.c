@@ -3,13 +3,9 @@
  * dfw-follow maintains for it. That file system does not support inotify, so it is polled every
  * second. */
 #include <limits.h>
-#include <net/if.h>
 
 #include <dfw/maps.h>
 
-#include "api/model/links.h"
-#include "api/ops/status_records.h"
-#include "api/ops/uplink_records.h"
 #include "clock.h"
 #include "pve.h"
 
@@ -322,6 +318,16 @@ static void put_links(struct pass *pass)
 	}
 }
 
+/* Guards the guests' devices on all bridges, including those that are added later. */
+static void put_guards(struct follow *follow)
+{
+	struct port_guard guards[] = {{.bridge = "*", .ports = PVE_VM_DEVICES},
+				      {.bridge = "*", .ports = PVE_CONTAINER_DEVICES}};
+
+	follow_put(follow, "bridges",
+		   &(struct follow_object){.guards = {.items = guards, .nr = ARRAY_SIZE(guards)}});
+}
+
 static int put_objects(struct pve *pve)
 {
 	_cleanup_(end_pass) struct pass pass = {.pve = pve};
@@ -340,6 +346,7 @@ static int put_objects(struct pve *pve)
 		if (pass.cluster.nftables)
 			put_links(&pass);
 	}
+	put_guards(pve->follow);
 	follow_sweep(pve->follow);
 	return 0;
 }
@@ -394,82 +401,16 @@ static int pve_one_guest(struct follow *follow, void *state, const char *guest)
 
 /* ---- Setup ----------------------------------------------------------------------------------- */
 
-/* Whether this is a guest's device or part of its firewall bridge, such as tap100i0 or
- * fwpr100p0. */
-static bool is_pve_guest_device(const char *name)
-{
-	char kind[5];
-	unsigned int id;
-
-	return sscanf(name, "%4[a-z]%9u", kind, &id) == 2 && id >= 100 &&
-	       word_listed("tap veth fwbr fwln fwpr", kind);
-}
-
-/* Enables dfw's bridge guard, which blocks a bridge's ports until they have a vport. Existing ports
- * that belong to no guest, such as uplinks, are exempt. */
-static int guard_pve_bridge(struct follow *follow, const struct if_nameindex *all,
-			    const struct if_nameindex *bridge)
-{
-	_cleanup_arena_ struct arena arena = {};
-	struct guard_arguments arguments = {.name = bridge->if_name};
-	struct link_event link;
-	int r;
-
-	for (; all->if_index; all++)
-		if (links_get(all->if_index, &link) == 0 && link.master == bridge->if_index &&
-		    !is_pve_guest_device(all->if_name))
-			strings_add(&arena, &arguments.trust, all->if_name);
-	r = follow_command(follow, bridge_guard, &arguments);
-	if (r == 0)
-		printf("Bridge %s is guarded: a new port waits for its vport.\n", bridge->if_name);
-	return r;
-}
-
-static bool is_guests_bridge(const struct pve_sdn *sdn, const struct if_nameindex *device)
-{
-	struct link_event link;
-
-	if (strncmp(device->if_name, "vmbr", 4) != 0 && !dict_has(&sdn->networks, device->if_name))
-		return false;
-	return links_get(device->if_index, &link) == 0 && streq(link.kind, "bridge");
-}
-
-static int guard_new_bridges(struct follow *follow, const struct pve_sdn *sdn)
-{
-	_cleanup_dict_ struct string_set guarded = {};
-	_cleanup_arena_ struct arena arena = {};
-	struct dfwd_report report;
-	int r = follow_query(follow, status, &arena, NULL, &report);
-	struct if_nameindex *all;
-
-	if (r < 0)
-		return r;
-	list_for_each (guard, &report.status.guards)
-		string_set_add(&guarded, guard->name);
-	all = if_nameindex();
-	if (!all)
-		return fail_errno(-errno, "devices");
-	for (const struct if_nameindex *device = all; r == 0 && device->if_index; device++)
-		if (is_guests_bridge(sdn, device) && !dict_has(&guarded, device->if_name))
-			r = guard_pve_bridge(follow, all, device);
-	if_freenameindex(all);
-	return r;
-}
-
 static int pve_setup(struct follow *follow, void *state)
 {
-	_cleanup_(end_pass) struct pass pass = {.pve = state};
-	int r = begin_pass(&pass);
-
-	if (r == 0)
-		r = guard_new_bridges(follow, pass.cluster.sdn);
-	if (r == 0 && strcmp(follow_setting(follow, "rules", "all"), "all") == 0)
-		puts("Guard Open vSwitch and later bridges, too: `dfwctl bridge guard`.\n"
-		     "Both firewalls filter now. If `dfwctl status` has no warning, end Proxmox "
+	(void)state;
+	puts("On each Linux bridge, a guest's new NIC is blocked until it has its vport.");
+	if (streq(follow_setting(follow, "rules", "all"), "all"))
+		puts("Both firewalls filter now. If `dfwctl status` has no warning, end Proxmox "
 		     "VE's own\non this node. No packet is unfiltered meanwhile:\n"
 		     "  systemctl mask --now pve-firewall proxmox-firewall\n"
 		     "Leave `enable: 1` and `firewall=1` as they are: dfw obeys them.");
-	return r;
+	return 0;
 }
 
 const struct follow_reader proxmox_follower = {

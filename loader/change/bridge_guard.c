@@ -23,6 +23,8 @@
 #define RETRY_NS  60000000000ULL /* retry interval while nft is not installed */
 #define KEY_BYTES (sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN)
 
+#define LACKS_RULES "nftables lacks its rules; dfwd's log says why"
+
 /* ---- The scan -------------------------------------------------------------------------------- */
 
 /* Merges the guards from commands and from the configuration. */
@@ -642,7 +644,7 @@ static struct guard_status describe_guard(const struct bridge_guard *guard, stru
 	}
 	note_switch_faults(guard, &faults, true);
 	if (!tables_active(guard, kind))
-		guard_note_fault(&faults, key, "nftables lacks its rules; dfwd's log says why");
+		guard_note_fault(&faults, key, LACKS_RULES);
 	status = (struct guard_status){
 		.name = arena_strdup(arena, string_or(routed, key)),
 		.kind = kind,
@@ -654,14 +656,44 @@ static struct guard_status describe_guard(const struct bridge_guard *guard, stru
 	return status;
 }
 
+static struct guard_status describe_port_guard(const struct bridge_guard *guard,
+					       const char *platform, const struct port_guard *ports)
+{
+	struct guard_status status = {.name = ports->ports,
+				      .kind = GUARD_OF_ROUTED,
+				      .follower = platform,
+				      .trust = ports->trust};
+
+	if (*ports->bridge) {
+		status.name = ports->bridge;
+		status.kind = GUARD_OF_BRIDGE;
+		status.ports = ports->ports;
+	}
+	for (size_t i = 0; i < guard->scan.table.nr; i++)
+		if (device_name_matches(status.name, guard->scan.table.links[i].name))
+			status.exists = true;
+	if (!tables_active(guard, status.kind))
+		status.fault = LACKS_RULES;
+	return status;
+}
+
 struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct arena *arena)
 {
 	struct guard_status_list list = {};
 	json_t *trusted;
 	const char *key;
 
-	json_object_foreach (guard->scan.guards, key, trusted)
-		*list_push(arena, &list) = describe_guard(guard, arena, key);
+	json_object_foreach (guard->scan.guards, key, trusted) {
+		struct port_guard ports;
+		const char *platform = port_guard_parse(arena, key, &ports);
+
+		if (platform) {
+			record_decode(string_list, trusted, arena, &ports.trust);
+			*list_push(arena, &list) = describe_port_guard(guard, platform, &ports);
+		} else {
+			*list_push(arena, &list) = describe_guard(guard, arena, key);
+		}
+	}
 	guard->failed |= notice_flush(guard);
 	update_host_table(guard);
 	if (guard->tables[HOST_TABLE].failed)
@@ -814,6 +846,17 @@ int bridge_open(struct bridge_guard *guard, const char *name, bool routed)
 			    sort, name, guard->instance->config_path);
 	if (json_object_del(guarded, key) < 0)
 		return fail(-EINVAL, "%s \"%s\" is not guarded", sort, name);
+	return change_guarded(guard, guarded);
+}
+
+int bridge_guard_follow(struct bridge_guard *guard, const char *platform,
+			const struct port_guard_list *list)
+{
+	_cleanup_json_ json_t *guarded = must_have(json_deep_copy(guard->guarded));
+	const int r = port_guards_replace(guarded, platform, list);
+
+	if (r < 0)
+		return r;
 	return change_guarded(guard, guarded);
 }
 

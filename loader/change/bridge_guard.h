@@ -64,6 +64,9 @@ int bridge_guard(struct bridge_guard *guard, const char *name, bool routed,
 		 struct guard_status *result);
 /* Removes a guard that bridge_guard() has added. */
 int bridge_open(struct bridge_guard *guard, const char *name, bool routed);
+/* Replaces all guards of a platform's follower. Returns 0 or fail(). */
+int bridge_guard_follow(struct bridge_guard *guard, const char *platform,
+			const struct port_guard_list *list);
 
 /* Describes all guards, for `status`. */
 struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct arena *arena);

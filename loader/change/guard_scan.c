@@ -19,7 +19,7 @@ const char *guard_subject(const char *key, bool routed)
 			return NULL;
 		return key + length;
 	}
-	if (routed)
+	if (routed || strncmp(key, PORT_GUARD_KEY, strlen(PORT_GUARD_KEY)) == 0)
 		return NULL;
 	return key;
 }
@@ -233,6 +233,39 @@ static void judge_device(struct guard_scan *scan, const struct link_event *link)
 	}
 }
 
+/* Whether the rule that nftables has for a follower's guard matches the device. */
+static bool port_rule_matches(const struct guard_scan *scan, const struct port_guard *guard,
+			      const struct link_event *link)
+{
+	const struct link_event *bridge = link_table_find(&scan->table, link->bridge);
+
+	if (strncmp(guard->ports, link->name, (size_t)port_guard_prefix(guard)) != 0)
+		return false;
+	if (!*guard->bridge)
+		return is_routed(link);
+	return bridge && guard_covers(guard->bridge, false, bridge->name);
+}
+
+/* Applies the followers' guards to a device that no operator's guard covers. */
+static void judge_by_port_guards(const struct guard_scan *scan,
+				 const struct port_guard_list *guards,
+				 const struct link_event *link)
+{
+	struct scanned_device *device = scanned(scan, link);
+
+	if (device->kind)
+		return;
+	list_for_each (guard, guards) {
+		if (!port_rule_matches(scan, guard, link))
+			continue;
+		device->kind = *guard->bridge ? GUARD_OF_BRIDGE : GUARD_OF_ROUTED;
+		device->open = device->filtered || device->trusted || link->host ||
+			       !device_name_matches(guard->ports, link->name);
+		if (!device->open)
+			return;
+	}
+}
+
 /* Records an error for a guard that names this device, but cannot have any effect on it. */
 static void check_subject(struct guard_scan *scan, const struct link_event *link)
 {
@@ -274,6 +307,8 @@ static void note_filtered(const struct guard_scan *scan)
 
 int guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr)
 {
+	_cleanup_arena_ struct arena arena = {};
+	const struct port_guard_list port_guards = port_guards_of(&arena, scan->guards, NULL);
 	const struct link_event *links = scan->table.links;
 
 	free(scan->devices);
@@ -296,6 +331,8 @@ int guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t 
 	} while (guard_inner_bridges(scan));
 	for (size_t i = 0; i < scan->table.nr; i++)
 		judge_device(scan, &links[i]);
+	for (size_t i = 0; i < scan->table.nr; i++)
+		judge_by_port_guards(scan, &port_guards, &links[i]);
 	return 0;
 }
 

@@ -50,10 +50,33 @@ const char *guard_table_name(const struct guard_table *table, const char *instan
 	return name;
 }
 
-bool guard_table_needed(const struct guard_table *table, const struct guard_scan *scan)
+/* Returns the followers' guards that belong into a table. */
+static struct port_guard_list port_guards_in(struct arena *arena, const struct guard_table *table,
+					     const struct guard_scan *scan)
+{
+	const struct port_guard_list all = port_guards_of(arena, scan->guards, NULL);
+	struct port_guard_list own = {};
+
+	list_for_each (guard, &all)
+		if (streq(guard->bridge, "") == (table->kind == GUARD_OF_ROUTED))
+			*list_push(arena, &own) = *guard;
+	return own;
+}
+
+static bool has_operators_guard(const struct guard_table *table, const struct guard_scan *scan)
 {
 	const char *key;
 	json_t *trusted;
+
+	json_object_foreach (scan->guards, key, trusted)
+		if (guard_subject(key, table->kind == GUARD_OF_ROUTED))
+			return true;
+	return false;
+}
+
+bool guard_table_needed(const struct guard_table *table, const struct guard_scan *scan)
+{
+	_cleanup_arena_ struct arena arena = {};
 
 	if (table->kind == GUARD_OF_HOST) {
 		for (size_t i = 0; i < scan->vports->nr; i++)
@@ -67,10 +90,7 @@ bool guard_table_needed(const struct guard_table *table, const struct guard_scan
 				return true;
 		return false;
 	}
-	json_object_foreach (scan->guards, key, trusted)
-		if (guard_subject(key, table->kind == GUARD_OF_ROUTED))
-			return true;
-	return false;
+	return has_operators_guard(table, scan) || port_guards_in(&arena, table, scan).nr > 0;
 }
 
 /* ---- Sets ------------------------------------------------------------------------------------ */
@@ -170,6 +190,28 @@ static const char *subject_in(const struct table_writer *out, const char *key)
 	return NULL;
 }
 
+/* Writes a rule for each guard of a follower. It matches the start of a device's name. */
+static void write_port_guards(const struct table_writer *out, const struct end *end)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct port_guard_list guards = port_guards_in(&arena, out->table, out->scan);
+
+	list_for_each (guard, &guards) {
+		const int prefix = port_guard_prefix(guard);
+
+		fputs("\t\t", out->file);
+		if (prefix > 0)
+			fprintf(out->file, "%s \"%.*s*\" ", end->name, prefix, guard->ports);
+		if (out->table->kind == GUARD_OF_ROUTED) {
+			fprintf(out->file, "%s != @open jump %s\n", end->index, end->chain);
+			continue;
+		}
+		if (!streq(guard->bridge, "*"))
+			write_subject(out, end, guard->bridge);
+		fputs(DROP, out->file);
+	}
+}
+
 /* Writes the chain that decides about devices whose ifindex is not in the allowed set. */
 static void write_judging_chain(const struct table_writer *out, const struct end *end)
 {
@@ -188,6 +230,13 @@ static void write_judging_chain(const struct table_writer *out, const struct end
 			fputs("\t\t", out->file);
 			write_subject(out, end, subject);
 			fprintf(out->file, "%s \"%s\" return\n", end->name, AS_BYTES(pattern));
+		}
+	}
+	if (out->table->kind == GUARD_OF_BRIDGE) {
+		write_port_guards(out, end);
+		if (!has_operators_guard(out->table, out->scan)) {
+			fputs("\t}\n", out->file);
+			return;
 		}
 	}
 	if (out->table->kind == GUARD_OF_ROUTED || out->scan->all_bridges) {
@@ -226,6 +275,7 @@ static void write_routed_chain(const struct table_writer *out, const struct end 
 
 	fprintf(out->file, "\tchain %s {\n\t\ttype filter hook %s priority -460; policy accept;\n",
 		hook, hook);
+	write_port_guards(out, end);
 	json_object_foreach (out->scan->guards, key, trusted) {
 		if (!subject_in(out, key))
 			continue;

@@ -44,10 +44,12 @@ static const struct {
 	/* Checks the object in the argument "name". NULL: there is nothing to check. */
 	int (*check)(const struct dfwd *d, const char *name);
 } follower_operations[] = {
+	{"followed-guards", NULL},
 	{"follower-changes", NULL},
 	{"follower-files", NULL},
 	{"follower-groups", NULL},
 	{"follower-write", NULL},
+	{"guards-follow", NULL},
 	{"members-add", check_followed_group},
 	{"members-compare", check_followed_group},
 	{"members-del", check_followed_group},

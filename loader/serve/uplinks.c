@@ -137,3 +137,20 @@ static int open_routed(const struct dfwd_request *request, struct arena *arena,
 	return bridge_open(&request->d->bridge_guard, arguments->name, true);
 }
 DFWD_SERVES(routed_open, open_routed);
+
+static int list_followed_guards(const struct dfwd_request *request, struct arena *arena,
+				const struct follower_guards *arguments,
+				struct port_guard_list *result)
+{
+	*result = port_guards_of(arena, request->d->bridge_guard.guarded, arguments->name);
+	return 0;
+}
+DFWD_SERVES(followed_guards, list_followed_guards);
+
+static int replace_followed_guards(const struct dfwd_request *request, struct arena *arena,
+				   const struct follower_guards *arguments, struct empty *result)
+{
+	(void)arena, (void)result;
+	return bridge_guard_follow(&request->d->bridge_guard, arguments->name, &arguments->guards);
+}
+DFWD_SERVES(guards_follow, replace_followed_guards);

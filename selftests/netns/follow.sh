@@ -151,10 +151,15 @@ untidy() {
         jq -e '.["guest 107"].vports | map(.profile) == ["pve"]' "$TMP/out" >/dev/null
 }
 it "the last line of a NIC holds, also behind lines that are wrong" untidy
+unknown_guest() {
+    vm_up 6 && listen "${VM[6]}" 82 && until_true 30 opens "$WIRE" "${VM_IP[6]}" 82 &&
+        ip -n "$HOST" link set tap6 down name tap106i0 up &&
+        becomes '.unguarded | any(.device == "tap106i0" and .blocked)' status &&
+        closed "$WIRE" "${VM_IP[6]}" 82
+}
+must "a guest's device without a vport is blocked, and another tap is not" unknown_guest
 borrowed_mac() {
     local status=0
-    vm_up 6 && ip -n "$HOST" link set tap6 down name tap106i0 up && listen "${VM[6]}" 82 &&
-        opens "$WIRE" "${VM_IP[6]}" 82 || return 1
     put "$PVE/nodes/n1/qemu-server/106.conf" "name: thief" "net0: virtio=${VM_MAC[9]},bridge=vmbr0"
     becomes '.quarantined == ["thief"]' status && closed "$WIRE" "${VM_IP[6]}" 82 &&
         becomes '.tags == {}' vport show own || status=1

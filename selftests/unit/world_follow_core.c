@@ -434,6 +434,7 @@ static void test_socket(void)
 			const bool is_needed =
 				strncmp(name, "follower-", 9) == 0 ||
 				among_words(
+					"followed-guards guards-follow "
 					"vport-add vport-del vport-list vport-read-back vport-set "
 					"unquarantine",
 					name);

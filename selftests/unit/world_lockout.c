@@ -94,6 +94,7 @@ static const struct example {
 	{"bridge-guard", "'name':'m0'"},
 	{"bridge-open", "'name':'m0'"},
 	{"routed-guard", "'name':'m0'"},
+	{"guards-follow", "'name':'f','guards':[{'bridge':'*','ports':'tap*'}]"},
 	{"routed-open", "'name':'m0'"},
 	{"migrate-prepare", "'vport':'hv1','to':'h0'"},
 	{"migrate-start", "'vport':'hv1'"},

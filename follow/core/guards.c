@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps the follower's guards in sync with the platform's objects. A guard is a rule in nftables
+ * that blocks a guest's device until it has a vport, also while dfwd and dfw-follow are dead. */
+#include "api/model/link_table.h"
+#include "api/ops/uplink_records.h"
+#include "loop.h"
+
+void follow_infer_guards(struct follow *follow)
+{
+	follow->guards.inferred = true;
+}
+
+static const struct port_guard *find_guard(const struct port_guard_list *list,
+					   const struct port_guard *like)
+{
+	list_for_each (guard, list)
+		if (streq(guard->bridge, like->bridge) && streq(guard->ports, like->ports))
+			return guard;
+	return NULL;
+}
+
+static struct port_guard_list guards_of_objects(const struct follow *follow, struct arena *arena)
+{
+	struct port_guard_list list = {};
+
+	dict_for_each (object, &follow->objects)
+		list_for_each (guard, &object->given.guards)
+			if (!find_guard(&list, guard))
+				*list_push(arena, &list) = *guard;
+	return list;
+}
+
+static bool same_guards(const struct port_guard_list *a, const struct port_guard_list *b)
+{
+	list_for_each (guard, a) {
+		const struct port_guard *other = find_guard(b, guard);
+
+		if (!other || !strings_equal(&guard->trust, &other->trust))
+			return false;
+	}
+	return a->nr == b->nr;
+}
+
+static bool is_wanted_device(const struct follow *follow, const char *name)
+{
+	dict_for_each (object, &follow->objects)
+		list_for_each (vport, &object->given.vports)
+			if (streq(vport->settings.dev, name))
+				return true;
+	return false;
+}
+
+/* Lets a new guard trust the devices that it covers now. Returns 0 or fail(). */
+static int trust_present_devices(struct arena *arena, struct port_guard *guard)
+{
+	_cleanup_link_table_ struct link_table table = {};
+	const int r = link_table_read(&table);
+
+	if (r < 0)
+		return fail_errno(r, "cannot list the devices");
+	for (size_t i = 0; i < table.nr; i++) {
+		const struct link_event *link = &table.links[i];
+		const struct link_event *bridge = link_table_find(&table, link->bridge);
+		const char *bridge_name = bridge ? bridge->name : "";
+
+		if (device_name_matches(guard->ports, link->name) &&
+		    streq(guard->bridge, bridge_name))
+			strings_add(arena, &guard->trust, arena_strdup(arena, link->name));
+	}
+	return 0;
+}
+
+/* Exempts the guests that ran without a vport before the guard existed. An exemption ends for good
+ * when its device disappears or gets a vport. Returns 0 or fail(). */
+static int exempt_earlier_guests(const struct follow *follow, struct arena *arena,
+				 const struct port_guard_list *active, struct port_guard *guard)
+{
+	const struct port_guard *known = find_guard(active, guard);
+	struct string_list remaining = {};
+	int r = 0;
+
+	if (known)
+		guard->trust = known->trust;
+	else
+		r = trust_present_devices(arena, guard);
+	list_for_each (name, &guard->trust)
+		if (links_index(*name) && !is_wanted_device(follow, *name))
+			strings_add(arena, &remaining, *name);
+	guard->trust = remaining;
+	return r;
+}
+
+static int update_guards(struct follow *follow, bool adds_first)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct follower_guards wanted = {.name = follow->reader->name};
+	struct port_guard_list active;
+	int r = follow_query(follow, followed_guards, &arena, &wanted, &active);
+
+	if (r < 0)
+		return r;
+	if (!follow->guards.known)
+		follow->guards.were_absent = active.nr == 0;
+	follow->guards.known = true;
+	if (active.nr == 0 && !adds_first)
+		return 0;
+	wanted.guards = guards_of_objects(follow, &arena);
+	if (follow->guards.inferred) {
+		if (wanted.guards.nr == 0)
+			record_copy(port_guard_list, &arena, &wanted.guards, &active);
+		list_for_each (guard, &wanted.guards) {
+			r = exempt_earlier_guests(follow, &arena, &active, guard);
+			if (r < 0)
+				return r;
+		}
+	}
+	if (!same_guards(&wanted.guards, &active))
+		r = follow_command(follow, guards_follow, &wanted);
+	follow->guards.stale = r < 0;
+	return r;
+}
+
+int follow_guards(struct follow *follow)
+{
+	return update_guards(follow, true);
+}
+
+int follow_existing_guards(struct follow *follow)
+{
+	return update_guards(follow, false);
+}
