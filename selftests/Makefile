@@ -69,10 +69,14 @@ HOST := $(wildcard selftests/host/*.c)
 $(call unit,$(HOST_TESTS)): $(call san,$(HOST))
 $(call unit,$(HOST_TESTS)) $(BPF_TESTS): $(B)/obj/loader.a
 $(call san,$(HOST_TESTS:%=selftests/unit/%.c) $(HOST)): CPPFLAGS += $(HOST_FLAGS)
-# Each of them holds the whole datapath. To optimise it takes longer than most of them run.
-OPTIMISED_TESTS := datapath_fast_path datapath_soak datapath_table
-$(patsubst %,$(B)/san/selftests/unit/%.o,$(filter-out $(OPTIMISED_TESTS),$(HOST_TESTS))): \
-	SANITIZE += -O0
+
+# Optimising a test's own source takes longer than the time that it saves, except for these.
+OPTIMISED_TESTS := datapath_fast_path datapath_soak datapath_table policy_classbench policy_random \
+	tcp_twin
+UNOPTIMISED := $(filter-out $(OPTIMISED_TESTS:%=selftests/unit/%.c),$(wildcard selftests/unit/*.c))
+$(call san,$(UNOPTIMISED)): private SANITIZE += -O0
+$(call obj,$(UNOPTIMISED)): private CFLAGS += -O0
+$(call obj,$(UNOPTIMISED)): private FORTIFY := -U_FORTIFY_SOURCE
 
 $(call unit,kubernetes): private LDLIBS += -Wl,--wrap=calloc
 $(call unit,policy_memory): private LDLIBS += -Wl,--wrap=calloc -Wl,--wrap=realloc

@@ -1024,7 +1024,8 @@ static struct dfw_flow handed_over(void)
 int main(int argc, char **argv)
 {
 	const char *wanted = getenv("TCP_TWIN_CONVERSATIONS");
-	uint64_t nr = wanted ? strtoull(wanted, NULL, 0) : 240000;
+	const uint64_t usual = check_quickly() ? 80000 : 240000;
+	uint64_t nr = wanted ? strtoull(wanted, NULL, 0) : usual;
 
 	if (argc > 1) {
 		loud = true;
