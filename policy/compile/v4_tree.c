@@ -147,8 +147,12 @@ static int paint(struct painter *painter, uint32_t node, uint32_t bits, uint32_t
 {
 	int r = 0;
 
-	for (uint32_t i = first; i < first + nr && r == 0; i++)
-		r = paint_entry(painter, node, bits, i, plan);
+	for (uint32_t i = first; i < first + nr && r == 0; i++) {
+		const uint32_t value = painter->tree->nodes[node].entries[i];
+
+		if (value != plan->class[i] || plan->nr_deeper[i] > 0)
+			r = paint_entry(painter, node, bits, i, plan);
+	}
 	return r;
 }
 
