@@ -11,6 +11,7 @@
 #include "http_client.h"
 #include "log.h"
 #include "util.h"
+#include "websocket.h"
 
 #define CONNECT_MS     1500
 #define KEEPALIVE_S    10L
@@ -34,8 +35,9 @@ struct http {
 	char *token; /* the value of the Authorization header, or NULL */
 	long connect_ms;
 	size_t longest;
-	bool use_proxy, no_reuse;
+	bool use_proxy, no_reuse, websocket;
 	const char *stream_accept;
+	const char *unix_socket;
 	struct http_call *calls;
 };
 
@@ -49,6 +51,8 @@ struct http_call {
 	size_t nr, capacity;
 	bool gets;
 	bool too_long;
+	int fd; /* the connection of a WebSocket */
+	struct websocket websocket;
 	char error[CURL_ERROR_SIZE];
 	http_line *line; /* called for each line of a streamed response; otherwise NULL */
 	http_done *done;
@@ -162,8 +166,9 @@ static bool append_to_call(struct http_call *call, const char *bytes, size_t nr)
 	return true;
 }
 
-static bool append_lines(struct http_call *call, const char *bytes, size_t nr)
+static bool append_lines(void *data, const char *bytes, size_t nr)
 {
+	struct http_call *call = data;
 	const char *end;
 
 	while ((end = memchr(bytes, '\n', nr))) {
@@ -183,9 +188,14 @@ static bool append_lines(struct http_call *call, const char *bytes, size_t nr)
 static size_t on_bytes(char *bytes, size_t size, size_t nr, void *data)
 {
 	struct http_call *call = data;
-	bool taken = call->line ? append_lines(call, bytes, size * nr)
-				: append_to_call(call, bytes, size * nr);
+	bool taken;
 
+	if (call->websocket.receive && http_status(call) == HTTP_SWITCHING_PROTOCOLS)
+		taken = websocket_decode(&call->websocket, bytes, size * nr);
+	else if (call->line)
+		taken = append_lines(call, bytes, size * nr);
+	else
+		taken = append_to_call(call, bytes, size * nr);
 	if (taken)
 		return size * nr;
 	return CURL_WRITEFUNC_ERROR;
@@ -211,6 +221,8 @@ static int error_of(const struct http_call *call, CURLcode code)
 	case CURLE_WRITE_ERROR:
 		if (call->too_long)
 			return -EMSGSIZE;
+		if (call->websocket.receive)
+			return -ECONNRESET;
 		return -ENOMEM;
 	default:
 		return -EPROTO;
@@ -355,6 +367,7 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 		const void *value;
 	} pointers[] = {
 		{CURLOPT_URL, call->url},
+		{CURLOPT_UNIX_SOCKET_PATH, call->http->unix_socket},
 		{CURLOPT_PROTOCOLS_STR, "http,https"},
 		{CURLOPT_PROXY, call->http->use_proxy ? NULL : ""},
 		{CURLOPT_HTTPHEADER, call->headers},
@@ -385,6 +398,36 @@ static bool add_header(struct http_call *call, const char *line)
 	return longer;
 }
 
+static int note_connection(void *call, curl_socket_t fd, curlsocktype purpose)
+{
+	(void)purpose;
+	((struct http_call *)call)->fd = fd;
+	return CURL_SOCKOPT_OK;
+}
+
+static bool send_frame(void *call, const void *frame, size_t nr)
+{
+	return send(((struct http_call *)call)->fd, frame, nr, MSG_NOSIGNAL) == (ssize_t)nr;
+}
+
+/* Asks for a WebSocket (RFC 6455, 4.1). libcurl passes on what follows the upgrade as the body. */
+static bool request_websocket(struct http_call *call)
+{
+	char key[64] = "Sec-WebSocket-Key: ";
+	uint8_t nonce[16];
+
+	randombytes_buf(nonce, sizeof(nonce));
+	sodium_bin2base64(key + strlen(key), sizeof(key) - strlen(key), nonce, sizeof(nonce),
+			  sodium_base64_VARIANT_ORIGINAL);
+	call->websocket =
+		(struct websocket){.receive = append_lines, .send = send_frame, .data = call};
+	return curl.easy_setopt(call->easy, CURLOPT_FRESH_CONNECT, 1L) == CURLE_OK &&
+	       curl.easy_setopt(call->easy, CURLOPT_SOCKOPTFUNCTION, note_connection) == CURLE_OK &&
+	       curl.easy_setopt(call->easy, CURLOPT_SOCKOPTDATA, call) == CURLE_OK &&
+	       add_header(call, "Connection: Upgrade") && add_header(call, "Upgrade: websocket") &&
+	       add_header(call, "Sec-WebSocket-Version: 13") && add_header(call, key);
+}
+
 static int prepare_call(struct http_call *call, size_t endpoint, const char *path, long timeout_ms)
 {
 	const struct http *http = call->http;
@@ -403,6 +446,8 @@ static int prepare_call(struct http_call *call, size_t endpoint, const char *pat
 	wipe(line);
 	if (ok && call->line && http->stream_accept)
 		ok = add_header(call, http->stream_accept);
+	if (ok && call->line && http->websocket)
+		ok = request_websocket(call);
 	if (!ok)
 		return -ENOMEM;
 	if (set_options(call, timeout_ms) != CURLE_OK ||
@@ -456,6 +501,14 @@ int http_get(struct http *http, size_t endpoint, const char *path, long timeout_
 		.request = strdup(""), .gets = true, .line = line, .done = done, .data = data};
 
 	return begin_call(http, endpoint, path, timeout_ms, get, call);
+}
+
+long http_status(const struct http_call *call)
+{
+	long status = 0;
+
+	curl.easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE, &status);
+	return status;
 }
 
 void http_cancel(struct http_call *call)
@@ -601,6 +654,8 @@ int http_open(const struct http_config *config, struct http **out)
 	http->longest = config->longest;
 	http->use_proxy = config->use_proxy;
 	http->no_reuse = config->no_reuse;
+	http->websocket = config->websocket;
+	http->unix_socket = config->unix_socket;
 	http->stream_accept = config->stream_accept;
 	r = open_multi(http);
 	if (r < 0)

@@ -10,13 +10,16 @@
  * http_fd(). Call http_serve() when that is readable, and at the time that http_next() returns. TLS
  * files are read once, in http_open(), so the process may lose access to them later. */
 
-#define HTTP_URLS_MAX	8
-#define HTTP_ANSWER_MAX (2U << 20)  /* the default size limit of a response, in bytes */
-#define HTTP_LINE_MAX	(64U << 10) /* the same for one line of a streamed response */
+#define HTTP_URLS_MAX		 8
+#define HTTP_ANSWER_MAX		 (2U << 20)  /* the default size limit of a response, in bytes */
+#define HTTP_LINE_MAX		 (64U << 10) /* the same for one line of a streamed response */
+#define HTTP_SWITCHING_PROTOCOLS 101	     /* the status of a WebSocket */
 
 struct http_config {
 	const char *const *urls; /* http://HOST:PORT or https://HOST:PORT, no path */
 	size_t nr_urls;
+	const char *unix_socket; /* connect to this path instead of the URLs' hosts; not copied */
+	bool websocket; /* a stream is a WebSocket, whose messages are its lines; not with https */
 	/* PEM files for https; each may be NULL. https needs `ca_file` or `system_cas`. */
 	const char *ca_file;
 	const char *certificate_file;
@@ -80,6 +83,8 @@ int http_stream(struct http *http, size_t endpoint, const char *path, char *body
 /* Like http_post with the method GET, or like http_stream if `line` is not NULL. */
 int http_get(struct http *http, size_t endpoint, const char *path, long timeout_ms, http_line *line,
 	     http_done *done, void *data, struct http_call **call);
+/* Returns the status of an answer that is still arriving, or 0 before its first line. */
+long http_status(const struct http_call *call);
 /* Aborts a request without calling its `done` callback. `call` may be NULL. */
 void http_cancel(struct http_call *call);
 
