@@ -27,9 +27,8 @@
 #define SERVICE_FILE_BYTES 65536
 
 static const struct follow_reader *const readers[] = {
-	&kubernetes_follower,
-	&libvirt_follower,
-	&proxmox_follower,
+	&docker_follower,  &incus_follower,  &kubernetes_follower,
+	&libvirt_follower, &podman_follower, &proxmox_follower,
 };
 
 enum task_kind { FOLLOW, ONCE, PRINT, SETUP, LEAVE };

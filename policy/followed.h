@@ -15,6 +15,13 @@
 
 #define FOLLOW_TAG    "dfw-follow" /* marks a follower's vports; its value is the follower's name */
 #define FOLLOW_ID_TAG "dfw-id"
+/* A vport with this tag takes the device of its name only if that also has this index. */
+#define FOLLOW_IFINDEX_TAG "dfw-ifindex"
+
+/* The prefixes of a container's tags: for what its owner or its image says, and what its engine
+ * does. */
+#define LABEL_TAG     "label:"
+#define CONTAINER_TAG "container:"
 
 /* These groups list tags of Proxmox VE for `policy lint`. A guest's owner cannot set the registered
  * tags. If the second group exists, the owner can set only the tags in it. */

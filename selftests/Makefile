@@ -27,7 +27,7 @@ XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/limiter.c)
 CTL_PARTS := $(call sources,ctl/cli import)
 SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c
 KUBERNETES := $(filter-out %/reader.c %/watch.c,$(wildcard follow/kubernetes/*.c)) \
-	follow/core/records.c follow/core/values.c
+	follow/core/platform_json.c follow/core/records.c follow/core/values.c
 ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a) $(B)/obj/loader.a
 # selftests/lib/installer.h fills maps by this code.
 $(B)/obj/loader.a: $(call obj,$(call sources,$(addprefix loader/,realise state kernel)))
@@ -119,6 +119,8 @@ $(call tests,world_certificates world_history world_member world_roles world_the
 		$(B)/obj/sync.a
 $(call tests,world_follow): $(S)/world/follow.o
 $(call tests,world_follow_core): $(call obj,$(call sources,follow/core follow/proxmox)) \
+		$(B)/obj/import.a
+$(call tests,world_follow_containers): $(call obj,$(call sources,follow/core follow/containers)) \
 		$(B)/obj/import.a
 $(call tests,world_follow_kubernetes): $(call obj,$(call sources,follow/core follow/kubernetes))
 $(call tests,world_member): $(call obj,sync/daemon/ledger.c sync/daemon/vport_text.c)

@@ -9,6 +9,7 @@
 
 #include <libmnl/libmnl.h>
 #include <linux/if_link.h>
+#include <linux/net_namespace.h>
 #include <linux/rtnetlink.h>
 
 #include <dfw/vport.h>
@@ -94,7 +95,10 @@ static void read_wiring(struct attributes link, struct link_event *event)
 	else
 		event->on = LINK_ON_OTHER;
 	event->bridge = event->on == LINK_ON_BRIDGE ? event->master : 0;
-	if (!netlink_find(link, IFLA_LINK_NETNSID))
+	event->peer_namespace = -1;
+	if (netlink_find(link, IFLA_LINK_NETNSID))
+		event->peer_namespace = (int)netlink_number(link, IFLA_LINK_NETNSID);
+	else
 		event->lower = netlink_number(link, IFLA_LINK);
 	event->xdp = netlink_number(netlink_nest(link, IFLA_XDP), IFLA_XDP_ATTACHED);
 	event->switchdev = !event->kind[0] && netlink_find(link, IFLA_PHYS_SWITCH_ID);
@@ -244,4 +248,25 @@ int links_find(const char *name, struct link_event *link)
 	if (r == 0 && strcmp(link->name, name) != 0)
 		return -ENODEV;
 	return r;
+}
+
+static int read_namespace_id(const struct nlmsghdr *header, void *id)
+{
+	*(int *)id = (int)netlink_number(netlink_attributes(header, sizeof(struct rtgenmsg)),
+					 NETNSA_NSID);
+	return MNL_CB_OK;
+}
+
+int links_namespace_id(uint32_t pid)
+{
+	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETNSID, struct rtgenmsg);
+	int id = NETNSA_NSID_NOT_ASSIGNED, r;
+
+	mnl_attr_put_u32(request, NETNSA_PID, pid);
+	r = netlink_ask(NETLINK_ROUTE, request, read_namespace_id, &id);
+	if (r < 0)
+		return r;
+	if (id == NETNSA_NSID_NOT_ASSIGNED)
+		return -ENOENT;
+	return id;
 }

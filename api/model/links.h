@@ -34,9 +34,10 @@ struct link_event {
 	const char *host;  /* why it carries the host's own frames, or NULL */
 	uint64_t received; /* packets received from the guest; may be 0 after links_list() */
 	enum link_master on;
-	uint32_t master; /* ifindex, or 0 */
-	uint32_t bridge; /* the master if that is a Linux bridge, or 0 */
-	uint32_t lower;	 /* its lower device or veth peer, if that is in this namespace; or 0 */
+	uint32_t master;    /* ifindex, or 0 */
+	uint32_t bridge;    /* the master if that is a Linux bridge, or 0 */
+	uint32_t lower;	    /* its lower device or veth peer, if that is in this namespace; or 0 */
+	int peer_namespace; /* the id of the other namespace in which that is, or -1 */
 	bool gone;
 };
 
@@ -86,5 +87,10 @@ int links_check_name(const char *name);
 int links_get(uint32_t ifindex, struct link_event *link);
 /* Like links_get(), by name. Returns -ENODEV for an altname, too. */
 int links_find(const char *name, struct link_event *link);
+
+/* Returns the id under which this network namespace knows that of a process, as in
+ * `peer_namespace`. The kernel assigns it when it first reports a device that leads there. -ENOENT:
+ * it has none. -ESRCH: there is no such process. */
+int links_namespace_id(uint32_t pid);
 
 #endif

@@ -399,9 +399,19 @@ bool spec_takes_mac(const struct vport_spec *spec, const uint8_t mac[6])
 	return !spec->nr_macs;
 }
 
+/* A container engine gives the name of a deleted device to the next container. */
+static bool is_bound_to_other_device(const struct vport_spec *spec, const struct link_event *link)
+{
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		if (streq(spec->tags[i].key, FOLLOW_IFINDEX_TAG))
+			return strtoul(spec->tags[i].value, NULL, 10) != link->ifindex;
+	return false;
+}
+
 bool spec_is_named(const struct vport_spec *spec, const struct link_event *link)
 {
-	if (spec->found || strcmp(spec->dev, link->name) != 0)
+	if (spec->found || strcmp(spec->dev, link->name) != 0 ||
+	    is_bound_to_other_device(spec, link))
 		return false;
 	/* libvirt may have given the name to another guest since. */
 	return spec_names_device(spec) || !link_shows_guest(link);

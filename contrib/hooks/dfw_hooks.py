@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Common code of the hooks for libvirt, Proxmox VE, LXC and Incus: a machine runs only when dfw
+"""Common code of the hooks for libvirt, Proxmox VE and LXC: a machine runs only when dfw
 guards its NICs.
 
 Settings, as KEY=VALUE lines in /etc/default/dfw-hooks:

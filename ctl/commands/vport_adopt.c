@@ -20,7 +20,7 @@
 COMMAND_RESULT_DECLARE(adoption_result, ADOPTION_RESULT_FIELDS);
 RECORD_DEFINE(adoption_result, ADOPTION_RESULT_FIELDS);
 
-static const char *const managers[] = {"libvirt", "proxmox", "lxc", "incus"};
+static const char *const managers[] = {"libvirt", "proxmox", "lxc"};
 
 /* The hooks' folder relative to dfwctl: when installed, and in the build tree. */
 static const char *const places[] = {"../share/dfw/hooks", "../contrib/hooks"};
@@ -204,7 +204,7 @@ const struct command vport_adopt_command = {
 	.name = "vport adopt",
 	OPTIONS(vport_adopt_options),
 	.help = "add vports for running VMs and containers that have none",
-	.details = "Asks libvirt, Proxmox VE, LXC and Incus, if they are installed. Names, tags "
+	.details = "Asks libvirt, Proxmox VE and LXC, if they are installed. Names, tags "
 		   "and addresses come from the machine's configuration. A missing address is "
 		   "taken from this host's neighbour table. On a terminal the command shows the "
 		   "vports and asks. Elsewhere, without --yes, it only prints them, as a file for "

@@ -45,11 +45,16 @@ ENUM_DECLARE(guest_place);
 	  .omit_empty = true)                                                                \
 	F(optional_i64, adopt, VIEWER, "seconds in which a new vport adopts connections",    \
 	  .omit_empty = true)                                                                \
+	F(u64, ifindex, VIEWER, "binds the vport to this device, see bound_vports.c",        \
+	  .omit_empty = true)                                                                \
 	F(optional_string, fault, VIEWER, "why it must be in quarantine", .omit_empty = true)
 RECORD_DECLARE(wanted_vport, WANTED_VPORT_FIELDS);
 
 /* Makes the setting `vlans` from texts such as "10" and "20-29". */
 struct vlan_item_list *follow_vlans(struct arena *arena, const struct string_list *texts);
+/* Returns the network of a bridge whose addresses have a meaning only on this host. */
+const char *follow_local_network(struct arena *arena, const char *bridge);
+#define FOLLOW_LOCAL_NETWORK "local/"
 
 TYPE_DECLARE(followed_addresses, struct string_list);
 MAP_DECLARE(followed_addresses);
@@ -163,8 +168,11 @@ int follow_call(const struct follow *follow, const struct operation *operation, 
 		const void *arguments, void *result);
 
 /* Each reader has a line in `readers` of main.c. */
+extern const struct follow_reader docker_follower;
+extern const struct follow_reader incus_follower;
 extern const struct follow_reader kubernetes_follower;
 extern const struct follow_reader libvirt_follower;
+extern const struct follow_reader podman_follower;
 extern const struct follow_reader proxmox_follower;
 
 #endif

@@ -103,6 +103,15 @@ static bool has_tap_of_duplicate(const struct vport_task *task, const struct vpo
 	       own == dict_get(&task->pass->here->by_mac, existing_mac(own));
 }
 
+/* Docker derives a MAC from the address, so the containers behind each host's NAT have the same. */
+static bool is_local_container(const struct wanted_vport *wanted)
+{
+	const char *network = string_or(strings_first(wanted->settings.networks), "");
+
+	return wanted->ifindex &&
+	       strncmp(network, FOLLOW_LOCAL_NETWORK, strlen(FOLLOW_LOCAL_NETWORK)) == 0;
+}
+
 /*
  * Returns why the NIC must not have its MAC, or NULL. `own` is its vport on any host, or NULL.
  *
@@ -116,7 +125,7 @@ static const char *mac_fault(const struct vport_task *task, const struct vport_i
 	const bool has_mac_already = own && streq(existing_mac(own), mac);
 	const struct vport_info *holder;
 
-	if (!mac)
+	if (!mac || is_local_container(&nic->wanted))
 		return NULL;
 	if (has_mac_already && has_tap_of_duplicate(task, own))
 		return arena_printf(task->arena, "%s runs with its MAC %s", nic->same_mac->object,
@@ -318,6 +327,9 @@ static int provide_vport(struct vport_task *task)
 		return 0;
 
 	task->base.adopt = wanted->adopt;
+	/* A container that has started behind the guards has no connections to adopt. */
+	if (wanted->ifindex && !follow->guards.stale && !task->is_renamed)
+		task->base.adopt = SOME_I64(0);
 	if (is_host)
 		task->base.confirm = SOME_I64(0);
 	if (remote)
@@ -403,6 +415,9 @@ static int update_vport(struct vport_task *task)
 		note_device_absent(follow, vport);
 	if (vport->status.held)
 		return 0;
+	task->is_renamed = bound_vport_is_renamed(task);
+	if (task->is_renamed && existing_delete(pass, vport) == 0)
+		return replace_vport(task);
 	if (is_obsolete(task) && existing_is_idle(follow, vport) &&
 	    existing_delete(pass, vport) == 0)
 		return replace_vport(task);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Type descriptors for copying, comparing and printing the structs of follow.h. */
+#include <ctype.h>
+
 #include "follow.h"
 
 const struct value_type type_followed_addresses = {
@@ -22,4 +24,14 @@ struct vlan_item_list *follow_vlans(struct arena *arena, const struct string_lis
 	list_for_each (text, texts)
 		list_push(arena, vlans)->text = *text;
 	return vlans;
+}
+
+const char *follow_local_network(struct arena *arena, const char *bridge)
+{
+	char *name = arena_strdup(arena, bridge + strspn(bridge, "_-:."));
+
+	for (char *at = name; *at; at++)
+		if (!isalnum((unsigned char)*at) && *at != '-')
+			*at = '_';
+	return arena_printf(arena, FOLLOW_LOCAL_NETWORK "%s", name);
 }

@@ -65,6 +65,20 @@ struct string_list *strings_of(struct arena *arena, const char *text)
 	return list;
 }
 
+struct string_list *strings_split(struct arena *arena, const char *text)
+{
+	char *rest = arena_strdup(arena, string_or(text, "")), *word;
+	struct string_list *words = strings_new(arena);
+
+	while ((word = strsep(&rest, ","))) {
+		for (size_t end = strlen(word); end > 0 && word[end - 1] == ' '; end--)
+			word[end - 1] = '\0';
+		if (*word)
+			strings_add(arena, words, word + strspn(word, " "));
+	}
+	return words;
+}
+
 void strings_add(struct arena *arena, struct string_list *list, const char *text)
 {
 	if (text)

@@ -41,6 +41,8 @@ const char *strings_first(const struct string_list *list);
 /* Whether both have the same strings in the same order. */
 bool strings_equal(const struct string_list *a, const struct string_list *b);
 
+/* Splits a text such as "a, b", which may be NULL, into copies of its items. */
+struct string_list *strings_split(struct arena *arena, const char *text);
 /* Returns a deep copy in one block for free(). It takes far less memory than an arena. */
 struct string_list *strings_pack(const struct string_list *list);
 

@@ -50,6 +50,9 @@ static int normalise(const struct vport_task *task, const struct vport_update *g
 	remove_tag(out->tags, POLICY_QUARANTINE);
 	set_tag(task->arena, out->tags, FOLLOW_TAG, task->pass->follow->reader->name);
 	set_tag(task->arena, out->tags, FOLLOW_ID_TAG, task->nic->wanted.id);
+	if (task->nic->wanted.ifindex)
+		set_tag(task->arena, out->tags, FOLLOW_IFINDEX_TAG,
+			arena_printf(task->arena, "%u", (unsigned int)task->nic->wanted.ifindex));
 	if (first_mac(out) && out->dev && device_is_found_by_mac(out->dev))
 		out->dev = "";
 	return 0;

@@ -128,7 +128,7 @@ static bool may_delete(const struct vport_pass *pass, const struct vport_info *v
 
 static int delete_unwanted(struct vport_pass *pass)
 {
-	int r = 0;
+	int r = bound_vports_release(pass);
 
 	dict_for_each (vport, &pass->here->by_name) {
 		const char *id = existing_id(pass->here, vport);

@@ -70,6 +70,7 @@ struct vport_task {
 	struct vport_info *vport;
 	/* Arguments for adding the vport that do not come from the platform's settings. */
 	struct vport_edit_arguments base;
+	bool is_renamed; /* the vport of a running container is replaced for the sake of its name */
 	bool inherits_quarantine; /* an operator has put another NIC of the guest into quarantine */
 };
 
@@ -139,5 +140,13 @@ bool nic_runs_here(const struct nic *nic);
 int nic_reconcile(struct vport_pass *pass, const struct nic *nic);
 /* Notes that the vport has no device. If it had one, a migration to this host is rolled back. */
 void note_device_absent(struct follow *follow, const struct vport_info *vport);
+
+/* ---- bound_vports.c -------------------------------------------------------------------------- */
+
+/* Frees the device names, MACs and addresses of the vports that are bound to a device which is
+ * gone. Returns 0 or fail(). */
+int bound_vports_release(struct vport_pass *pass);
+/* Whether the task's container has a new name, and a guard allows replacing its vport at once. */
+bool bound_vport_is_renamed(const struct vport_task *task);
 
 #endif

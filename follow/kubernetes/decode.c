@@ -68,7 +68,7 @@ static struct followed_addresses_map read_pod_addresses(struct arena *arena, con
 {
 	char *status = arena_strdup(arena, TEXT_AT(object, "metadata", "annotations",
 						   "k8s.v1.cni.cncf.io/network-status"));
-	_cleanup_json_ json_t *nics = kube_parse(status, strlen(status));
+	_cleanup_json_ json_t *nics = platform_json_parse(status, strlen(status));
 	struct string_lists lists = {};
 
 	add_addresses(arena, string_lists_at(&lists, POD_NETWORK),

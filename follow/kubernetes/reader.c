@@ -92,7 +92,7 @@ static int receive_nic(int fd, struct arena *arena, struct kube_nic *nic)
 	poll(&(struct pollfd){fd, POLLIN, 0}, 1, REQUEST_MS);
 	bytes = recv(fd, packet, sizeof(packet), 0);
 	if (bytes > 0)
-		json = kube_parse(packet, (size_t)bytes);
+		json = platform_json_parse(packet, (size_t)bytes);
 	if (record_decode(kube_nic, json, arena, nic) < 0 || !*nic->container || !*nic->interface ||
 	    !*nic->dev)
 		return fail(-EINVAL, "the request is not valid");

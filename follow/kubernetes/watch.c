@@ -27,7 +27,7 @@ static json_t *parse_answer(const char *bytes, size_t nr)
 {
 	_cleanup_arena_ struct arena arena = {};
 
-	return kube_parse(arena_copy(&arena, bytes, nr), nr);
+	return platform_json_parse(arena_copy(&arena, bytes, nr), nr);
 }
 
 static void set_cursor(struct kube_stream *stream, const char *text)

@@ -36,8 +36,7 @@ void libvirt_network(struct arena *arena, struct libvirt_host *host, const char 
 	/* A network without <forward> is isolated, and the mode is NAT unless it is given. */
 	if (!bridge || (mode && !streq(mode, "nat")))
 		return;
-	name = arena_printf(arena, "local/%s",
-			    nic_vport_name(arena, bridge + strspn(bridge, "_-:."), 0));
+	name = follow_local_network(arena, bridge);
 	add_local_network(arena, &host->local_by_name, xml_child_text(arena, network, "name"),
 			  name);
 	add_local_network(arena, &host->local_by_bridge, bridge, name);
@@ -45,25 +44,10 @@ void libvirt_network(struct arena *arena, struct libvirt_host *host, const char 
 
 /* ---- The settings of an interface ------------------------------------------------------------ */
 
-/* Splits an attribute such as "a, b", which may be NULL. */
-static struct string_list *split_list(struct arena *arena, const char *text)
-{
-	char *rest = arena_strdup(arena, string_or(text, "")), *word;
-	struct string_list *words = strings_new(arena);
-
-	while ((word = strsep(&rest, ","))) {
-		for (size_t end = strlen(word); end > 0 && word[end - 1] == ' '; end--)
-			word[end - 1] = '\0';
-		if (*word)
-			strings_add(arena, words, word + strspn(word, " "));
-	}
-	return words;
-}
-
 static struct string_map *read_tags(struct arena *arena, const char *text)
 {
 	struct string_map *tags = arena_new(arena, struct string_map, 1);
-	const struct string_list *words = split_list(arena, text);
+	const struct string_list *words = strings_split(arena, text);
 
 	list_for_each (word, words) {
 		char *value = arena_strdup(arena, *word);
@@ -92,7 +76,7 @@ static struct string_list *read_vlans(struct arena *arena, const struct xml_elem
 	const struct xml_element *vlan = actual_child(interface, "vlan"),
 				 *first = xml_child(vlan, NULL);
 	const bool is_trunk = streq(xml_attribute(vlan, "trunk"), "yes") || (first && first->next);
-	struct string_list *vlans = split_list(arena, requested);
+	struct string_list *vlans = strings_split(arena, requested);
 
 	if (requested || !is_trunk)
 		return vlans;
@@ -108,7 +92,7 @@ static struct string_list *read_vlans(struct arena *arena, const struct xml_elem
 static struct string_list *read_addresses(struct arena *arena, const struct xml_element *interface,
 					  const char *requested)
 {
-	struct string_list *ips = split_list(arena, requested);
+	struct string_list *ips = strings_split(arena, requested);
 
 	if (ips->nr == 0)
 		xml_for_each_child (parameter, xml_child(interface, "filterref"))
@@ -130,7 +114,7 @@ static struct string_list *read_networks(struct arena *arena, const struct libvi
 	if (!local)
 		local = keyed_find(&host->local_by_bridge, xml_attribute(source, "bridge"));
 	if (requested || !local)
-		return split_list(arena, requested);
+		return strings_split(arena, requested);
 	return strings_of(arena, local->value);
 }
 

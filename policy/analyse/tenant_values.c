@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Tells `policy lint` which names and tags of vports a tenant can choose on Proxmox VE and
- * Kubernetes. libvirt has no tenants: whoever may edit a domain is root on its host. */
+/* Tells `policy lint` which names and tags of vports a tenant can choose on Proxmox VE,
+ * Kubernetes and container engines. libvirt has no tenants: whoever may edit a domain is root on
+ * its host. */
 #include <fnmatch.h>
 
 #include "policy/followed.h"
@@ -18,6 +19,8 @@ struct tenant_values {
 	struct arena *arena;
 	bool has_proxmox;
 	bool has_kubernetes;
+	bool has_containers;
+	bool has_incus; /* the only container engine with users other than root */
 	/* The policy's groups that list the Proxmox VE tags which a guest's owner cannot set, and
 	 * those which the owner can set. Either may be NULL. */
 	const struct group *registered_tags;
@@ -46,14 +49,18 @@ struct tenant_values *tenant_values_new(struct arena *arena, const struct policy
 	for (size_t i = 0; i < nr_vports; i++) {
 		const char *platform = tag_of(&vports[i], FOLLOW_TAG);
 
+		if (tag_of(&vports[i], CONTAINER_TAG "name"))
+			values->has_containers = true;
 		if (streq(platform, "proxmox") && !tag_of(&vports[i], POLICY_HOST))
 			values->has_proxmox = true;
 		else if (streq(platform, "kubernetes"))
 			values->has_kubernetes = true;
+		else if (streq(platform, "incus"))
+			values->has_incus = true;
 		else if (!vports[i].ambiguous)
 			table_add_name(arena, &values->operators_vports, vports[i].name, values);
 	}
-	if (!values->has_proxmox && !values->has_kubernetes)
+	if (!values->has_proxmox && !values->has_kubernetes && !values->has_containers)
 		return NULL;
 	return values;
 }
@@ -124,6 +131,16 @@ static const char *value_in_tags(const struct tenant_values *values, const struc
 		return arena_printf(values->arena,
 				    "the tag %s, which a pod's owner chooses: select the namespace",
 				    test->text);
+	if (values->has_containers && strncmp(test->key, LABEL_TAG, strlen(LABEL_TAG)) == 0)
+		return arena_printf(values->arena,
+				    "the tag %s, which a container's owner or its image chooses: "
+				    "select the project or the network",
+				    test->text);
+	if (values->has_incus && streq(test->key, CONTAINER_TAG "name"))
+		return arena_printf(
+			values->arena,
+			"the tag %s, which an instance's owner chooses: select the project",
+			test->text);
 	if (values->has_proxmox && is_free_in_proxmox(values, test))
 		return arena_printf(values->arena,
 				    "the tag %s, which a guest's owner can set and remove: use one "
@@ -141,7 +158,7 @@ static const char *value_in_name(const struct tenant_values *values, const char 
 
 	if (streq(pattern, "*") || table_find_name(&values->operators_vports, pattern))
 		return NULL;
-	if (!values->has_proxmox && !may_be_pod)
+	if (!values->has_proxmox && !values->has_incus && !may_be_pod)
 		return NULL;
 	return arena_printf(values->arena,
 			    "the name \"%s\", which a guest's owner chooses: select by a tag that "

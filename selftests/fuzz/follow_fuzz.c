@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Fuzzes the readers of libvirt and Proxmox VE. Lines "---" divide the input into files. The first
- * letter selects the platform. 'l': a network, and a running and a defined domain. 'p': cluster.fw,
- * the rules of a guest and of its node or VNet, its configuration, corosync.conf, and SDN's two
- * files. The rules of each object must be valid.
+ * Fuzzes the readers of libvirt, Proxmox VE and the container engines. Lines "---" divide the input
+ * into files. The first letter selects the platform. 'l': a network, and a running and a defined
+ * domain. 'p': cluster.fw, the rules of a guest and of its node or VNet, its configuration,
+ * corosync.conf, and SDN's two files. 'c': an event, a container, and the answers that give an
+ * engine's overview. 'w': the frames of a WebSocket. The rules of each object must be valid.
  */
 #include <stdint.h>
 
+#include "follow/containers/containers.h"
 #include "follow/libvirt/libvirt.h"
 #include "follow/core/loop.h"
 #include "follow/proxmox/pve.h"
+#include "websocket.h"
 
 #define FILES 7
 
@@ -60,6 +63,65 @@ static void fuzz_proxmox(const char *const *files)
 	must_be_valid(pve_vnet_object(&arena, &cluster, "v", files[2]));
 }
 
+/* No label may give a tag that dfwd refuses or that is dfw's own. */
+static void must_be_tags(const struct string_map *tags)
+{
+	list_for_each (tag, tags) {
+		_cleanup_spec_ struct vport_spec *spec = spec_new();
+
+		if (strncmp(tag->key, "dfw-", 4) == 0 ||
+		    spec_add_tag(spec, tag->key, tag->value) < 0)
+			abort();
+	}
+}
+
+static void fuzz_engine(const struct engine *engine, const char *const *files)
+{
+	struct link_event veth = {.ifindex = 2, .name = "veth0", .guest = true};
+	_cleanup_arena_ struct arena arena = {};
+	struct engine_overview overview = {};
+	const struct container_host host = {
+		.engine = engine, .overview = &overview, .devices = {.links = &veth, .nr = 1}};
+	struct container container = {};
+	struct follow_object object;
+	json_t *json[FILES];
+
+	for (size_t i = 0; i < FILES; i++)
+		json[i] = platform_json_parse(arena_strdup(&arena, files[i]), strlen(files[i]));
+	engine->decode_event(&arena, json[0]);
+	for (size_t i = 0; engine->requests[i].path; i++)
+		engine->requests[i].decode(&arena, json[2 + i], &overview);
+	if (engine->decode_container(&arena, &overview, json[1], &container)) {
+		must_be_tags(&container.tags);
+		container.pid = 0; /* do not ask the kernel */
+		object = container_object(&arena, &host, &container, NULL);
+		must_be_valid(&object);
+		object = engine_object(&arena, &host);
+		must_be_valid(&object);
+	}
+	for (size_t i = 0; i < FILES; i++)
+		json_decref(json[i]);
+}
+
+static bool read_frame(void *arena, const void *bytes, size_t nr)
+{
+	return arena_copy(arena, bytes, nr) != NULL;
+}
+
+static bool read_message(void *arena, const char *bytes, size_t nr)
+{
+	return read_frame(arena, bytes, nr);
+}
+
+static void fuzz_websocket(const char *bytes, size_t nr)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct websocket socket = {.receive = read_message, .send = read_frame, .data = &arena};
+
+	if (websocket_decode(&socket, bytes, nr / 2))
+		websocket_decode(&socket, bytes + nr / 2, nr - nr / 2);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
@@ -68,7 +130,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	const char *files[FILES];
 	char *rest;
 
-	if (!bytes || (data[0] != 'l' && data[0] != 'p'))
+	if (!bytes || !memchr("lpcw", data[0], 4))
 		return -1;
 	log_set_level(LOG_CRIT);
 	rest = text = strndup((const char *)data + 1, bytes - 1);
@@ -80,9 +142,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 			rest += 4;
 		}
 	}
-	if (data[0] == 'l')
+	if (data[0] == 'l') {
 		fuzz_libvirt(files);
-	else
+	} else if (data[0] == 'p') {
 		fuzz_proxmox(files);
+	} else if (data[0] == 'w') {
+		fuzz_websocket((const char *)data + 1, bytes - 1);
+	} else {
+		fuzz_engine(&docker_engine, files);
+		fuzz_engine(&incus_engine, files);
+		fuzz_engine(&podman_engine, files);
+	}
 	return 0;
 }

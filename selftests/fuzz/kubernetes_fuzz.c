@@ -9,7 +9,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 {
 	_cleanup_free_ char *text = malloc(nr ?: 1);
 	_cleanup_json_ json_t *plain = nr ? json_loadb((const char *)bytes, nr, 0, NULL) : NULL;
-	_cleanup_json_ json_t *list = nr ? kube_parse(memcpy(text, bytes, nr), nr) : NULL;
+	_cleanup_json_ json_t *list = nr ? platform_json_parse(memcpy(text, bytes, nr), nr) : NULL;
 	_cleanup_(translated_free) struct translated t = {};
 	_cleanup_policy_ struct policy *fallback = NULL;
 

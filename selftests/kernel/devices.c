@@ -22,6 +22,7 @@
 #include <bpf/libbpf.h>
 #include <linux/if_ether.h>
 #include <linux/if_link.h>
+#include <linux/net_namespace.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
@@ -92,6 +93,8 @@ static struct nlmsghdr *put_link(char *buffer, const struct device *device, uint
 		return message;
 	if (device->bridge)
 		mnl_attr_put_u32(message, IFLA_MASTER, device->bridge);
+	if (device->pid)
+		mnl_attr_put_u32(message, IFLA_LINK_NETNSID, device->pid);
 	kind = mnl_attr_nest_start(message, IFLA_LINKINFO);
 	mnl_attr_put_strz(message, IFLA_INFO_KIND, device->kind);
 	if (device->bridge)
@@ -180,6 +183,18 @@ static int answer_link(const struct mnl_socket *mnl, const struct nlmsghdr *requ
 		return -ENODEV;
 	answer(mnl, put_link(buffer, device, RTM_NEWLINK), request->nlmsg_seq);
 	return 0;
+}
+
+static void answer_namespace_id(const struct mnl_socket *mnl, const struct nlmsghdr *request)
+{
+	const struct nlattr *pid = mnl_nlmsg_get_payload_offset(request, sizeof(struct rtgenmsg));
+	char buffer[MESSAGE_BYTES];
+	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
+
+	message->nlmsg_type = RTM_NEWNSID;
+	mnl_nlmsg_put_extra_header(message, sizeof(struct rtgenmsg));
+	mnl_attr_put_u32(message, NETNSA_NSID, mnl_attr_get_u32(pid));
+	answer(mnl, message, request->nlmsg_seq);
 }
 
 /* Only the family bridge has a table. The request itself stands for the table or for a rule. */
@@ -301,6 +316,8 @@ ssize_t mnl_socket_sendto(const struct mnl_socket *mnl, const void *request, siz
 			answer_links(mnl, header);
 		else
 			error = answer_link(mnl, header);
+	} else if (header->nlmsg_type == RTM_GETNSID) {
+		answer_namespace_id(mnl, header);
 	} else if (header->nlmsg_type == RTM_GETTFILTER) {
 		answer_filters(mnl, header);
 	} else if (header->nlmsg_type == RTM_GETQDISC && header->nlmsg_flags & NLM_F_ECHO) {
@@ -411,6 +428,15 @@ uint32_t kernel_add_device_of(const char *name, const char *kind, uint32_t bridg
 uint32_t kernel_add_device(const char *name)
 {
 	return kernel_add_device_of(name, "tun", if_nametoindex("br0"));
+}
+
+uint32_t kernel_add_veth(const char *name, uint32_t bridge, uint32_t pid)
+{
+	struct device *device = device_of(kernel_add_device_of(name, "veth", bridge));
+
+	device->pid = pid;
+	tell_watchers(device, RTM_NEWLINK);
+	return device->ifindex;
 }
 
 void kernel_remove_device(uint32_t ifindex)

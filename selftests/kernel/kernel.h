@@ -45,6 +45,7 @@ struct device {
 	uint8_t mac[6];
 	char kind[12];
 	uint32_t bridge; /* the bridge that it is a port of */
+	uint32_t pid;	 /* for a veth: the process at its other end, and the id of its namespace */
 	uint64_t received;
 	bool clsact;
 	uint32_t xdp; /* its program */
@@ -196,6 +197,8 @@ void kernel_enter(const char *folder);
 uint32_t kernel_add_device(const char *name);
 /* `kind` is the kernel's name, such as "bridge". `bridge` is 0 for a device outside bridges. */
 uint32_t kernel_add_device_of(const char *name, const char *kind, uint32_t bridge);
+/* Adds a veth that leads into the network namespace of that process. */
+uint32_t kernel_add_veth(const char *name, uint32_t bridge, uint32_t pid);
 void kernel_remove_device(uint32_t ifindex);
 /* Does the nft table of guarded bridges exist, and does it let a device send? */
 bool kernel_has_table(void);

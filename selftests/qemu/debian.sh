@@ -15,6 +15,9 @@
 # debian.sh programs SUITE PACKAGE..
 #                             the programs of these packages of that suite, with its own libraries.
 #                             Prints a folder for PATH
+# debian.sh root SUITE PACKAGE..
+#                             a root file system with these packages and all that they depend on. No
+#                             maintainer script runs. Prints its folder
 # debian.sh arm64             Debian 12 for arm64. Prints a folder like that of `kernel`, which also
 #                             has the guests' programs, dfw's libraries and the cross compiler `cc`
 #
@@ -234,6 +237,18 @@ END
     done
 }
 
+# root SUITE,PACKAGE..
+root() {
+    local tree=$WORK/tree suite=${1%%,*} packages wanted folder
+    IFS=, read -r -a packages <<<"${1#*,}"
+    suites "$suite" "$suite"
+    mapfile -t wanted < <(own apt-get install -s --no-install-recommends "${packages[@]}" |
+        awk '$1 == "Inst" { print $2 }')
+    ((${#wanted[@]})) || unavailable "Debian's $suite lacks one of ${packages[*]}"
+    unpack_into "$tree" "${wanted[@]}" || return 1
+    for folder in bin sbin lib lib64; do ln -sfT "usr/$folder" "$tree/$folder" || return 1; done
+}
+
 # ---- arm64 ---------------------------------------------------------------------------------------
 
 ARM64_PROGRAMS=(bash bpftool busybox-static iproute2 iputils-ping jq netcat-openbsd procps
@@ -297,9 +312,10 @@ case "${1:-} $#" in
 "arm64 1") kept arm64 6.1 ;;
 "programs "[3-9]) folder=$(kept programs "$(IFS=, && echo "${*:2}")") && echo "$folder/programs" ||
     exit $? ;;
+"root "*) kept root "$(IFS=, && echo "${*:2}")" ;;
 *)
     echo "debian.sh: kernel|modules SERIES, clangs, clang VERSION, arm64," \
-        "or programs SUITE PACKAGE.." >&2
+        "or programs|root SUITE PACKAGE.." >&2
     exit 2
     ;;
 esac

@@ -38,7 +38,7 @@ __attribute__((format(printf, 1, 2))) static void add(const char *format, ...)
 	va_end(arguments);
 	for (char *at = text; (at = strchr(at, '\''));)
 		*at = '"';
-	if (!CHECK(json_array_append_new(cluster, kube_parse(text, strlen(text))) == 0))
+	if (!CHECK(json_array_append_new(cluster, platform_json_parse(text, strlen(text))) == 0))
 		printf("# no JSON: %.200s\n", text);
 	translated_free(&now);
 }

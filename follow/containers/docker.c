@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Decodes the Docker Engine API. Podman serves it too, but names bridges only in its own API. */
+#include "containers.h"
+#include "import/firewall.h"
+
+#define ID_DIGITS 64
+/* Other actions, such as the frequent ones of health checks, change nothing that dfw reads. */
+#define CONTAINER_ACTIONS \
+	"init start restart restore die died stop cleanup destroy remove rename update"
+
+static bool is_container_id(const char *id)
+{
+	return strspn(id, "0123456789abcdef") == ID_DIGITS && !id[ID_DIGITS];
+}
+
+/* Returns NULL if the id is not valid. */
+static const char *container_path(struct arena *arena, const char *id)
+{
+	if (!is_container_id(id))
+		return NULL;
+	return arena_printf(arena, "/containers/%s/json", id);
+}
+
+static struct engine_change decode_event(struct arena *arena, const json_t *event)
+{
+	const char *type = TEXT_AT(event, "Type"), *action = TEXT_AT(event, "Action");
+	const char *id = TEXT_AT(event, "Actor", "ID");
+
+	if (streq(type, "network") && word_listed("connect disconnect", action)) {
+		/* The actor is the network with Docker, and the container with Podman. */
+		id = json_text_or(JSON_AT(event, "Actor", "Attributes"), "container", id);
+		return (struct engine_change){.container = container_path(arena, id)};
+	}
+	if (streq(type, "container") && word_listed(CONTAINER_ACTIONS, action))
+		return (struct engine_change){.container = container_path(arena, id)};
+	return (struct engine_change){.everything = streq(type, "network")};
+}
+
+/* ---- The overview ---------------------------------------------------------------------------- */
+
+static bool decode_list(struct arena *arena, const json_t *answer, struct engine_overview *overview)
+{
+	EACH_ELEMENT (container, answer)
+		strings_add(arena, &overview->containers,
+			    container_path(arena, TEXT_AT(container, "Id")));
+	return json_is_array(answer);
+}
+
+static bool decode_docker_networks(struct arena *arena, const json_t *answer,
+				   struct engine_overview *overview)
+{
+	EACH_ELEMENT (json, answer) {
+		const char *bridge = TEXT_AT(json, "Options", "com.docker.network.bridge.name");
+		struct engine_network network = {
+			.name = TEXT_AT(json, "Name"),
+			.type = TEXT_AT(json, "Driver"),
+			.is_local =
+				!streq(TEXT_AT(json, "Options",
+					       "com.docker.network.bridge.enable_ip_masquerade"),
+				       "false"),
+		};
+
+		if (!*bridge)
+			bridge = arena_printf(arena, "br-%.12s", TEXT_AT(json, "Id"));
+		if (streq(network.type, "bridge"))
+			network.bridge = bridge;
+		*list_push(arena, &overview->networks) = network;
+	}
+	keyed_sort(&overview->networks);
+	return json_is_array(answer);
+}
+
+static bool decode_podman_networks(struct arena *arena, const json_t *answer,
+				   struct engine_overview *overview)
+{
+	EACH_ELEMENT (json, answer) {
+		const bool is_managed = !streq(TEXT_AT(json, "options", "mode"), "unmanaged");
+		struct engine_network network = {
+			.name = TEXT_AT(json, "name"),
+			.type = TEXT_AT(json, "driver"),
+			.is_local = is_managed,
+			.is_managed = is_managed,
+		};
+
+		if (streq(network.type, "bridge"))
+			network.bridge = TEXT_AT(json, "network_interface");
+		*list_push(arena, &overview->networks) = network;
+	}
+	keyed_sort(&overview->networks);
+	return json_is_array(answer);
+}
+
+/* ---- A container ----------------------------------------------------------------------------- */
+
+static void add_address(struct arena *arena, struct container_nic *nic, const char *address)
+{
+	if (*address)
+		strings_add(arena, &nic->ips, address);
+}
+
+static struct container_nic decode_nic(struct arena *arena, const char *network, const json_t *json)
+{
+	struct container_nic nic = {
+		.key = network, .network = network, .mac = TEXT_AT(json, "MacAddress")};
+
+	add_address(arena, &nic, TEXT_AT(json, "IPAddress"));
+	add_address(arena, &nic, TEXT_AT(json, "GlobalIPv6Address"));
+	return nic;
+}
+
+static bool publishes_ports(const json_t *answer)
+{
+	EACH_MEMBER (bindings, JSON_AT(answer, "NetworkSettings", "Ports"))
+		if (json_array_size(bindings) > 0)
+			return true;
+	return false;
+}
+
+/* Lists first the network with which the container was created, since that vport has its name. */
+static void decode_nics(struct arena *arena, const json_t *answer, const char *mode,
+			struct container *container)
+{
+	const json_t *networks = JSON_AT(answer, "NetworkSettings", "Networks");
+	const char *const candidates[] = {mode, "bridge", "podman"};
+	const char *first = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(candidates) && !first; i++)
+		if (JSON_AT(networks, candidates[i]))
+			first = candidates[i];
+	if (first)
+		*list_push(arena, &container->nics) =
+			decode_nic(arena, first, JSON_AT(networks, first));
+	EACH_MEMBER (json, networks)
+		if (!streq(KEY_OF(json), first))
+			*list_push(arena, &container->nics) = decode_nic(arena, KEY_OF(json), json);
+}
+
+static bool decode_container(struct arena *arena, const struct engine_overview *overview,
+			     const json_t *answer, struct container *container)
+{
+	const char *mode = TEXT_AT(answer, "HostConfig", "NetworkMode");
+	const char *kind = arena_copy(arena, mode, strcspn(mode, ":"));
+	const char *name = TEXT_AT(answer, "Name");
+
+	container->id = TEXT_AT(answer, "Id");
+	container->name = name + strspn(name, "/");
+	container->pid = (uint32_t)json_integer_value(JSON_AT(answer, "State", "Pid"));
+	container->runs = container->pid != 0;
+	EACH_MEMBER (label, JSON_AT(answer, "Config", "Labels"))
+		container_add_tag(arena, &container->tags, LABEL_TAG, KEY_OF(label),
+				  json_string_value(label));
+	container_add_tag(arena, &container->tags, CONTAINER_TAG, "name", container->name);
+	if (publishes_ports(answer))
+		container_add_tag(arena, &container->tags, CONTAINER_TAG, "published", "yes");
+
+	/* With "container:ID", as in a pod, it is behind the vports of that other container. */
+	if (streq(mode, "host"))
+		strings_add(arena, &container->warnings,
+			    "it is not filtered: it uses the host network");
+	else if (word_listed("pasta slirp4netns ns", kind) &&
+		 !keyed_find(&overview->networks, mode))
+		strings_add(
+			arena, &container->warnings,
+			arena_printf(arena, "it is not filtered: its network mode is %s", kind));
+	else if (!strchr(mode, ':') && !streq(mode, "none"))
+		decode_nics(arena, answer, mode, container);
+	return is_container_id(container->id) && *container->name;
+}
+
+const struct engine docker_engine = {
+	.name = "Docker",
+	.socket = "/run/docker.sock",
+	.events_path = "/events",
+	.requests = (const struct engine_request[]){{"/networks", decode_docker_networks},
+						    {"/containers/json?all=1", decode_list},
+						    {}},
+	.guards = (const struct port_guard[]){{.bridge = "*", .ports = "veth???????"}, {}},
+	.rootless_files = "/run/user/*/docker.pid",
+	.decode_event = decode_event,
+	.decode_container = decode_container,
+};
+
+const struct engine podman_engine = {
+	.name = "Podman",
+	.socket = "/run/podman/podman.sock",
+	.events_path = "/events",
+	.requests = (const struct engine_request[]){{"/v4.0.0/libpod/networks/json",
+						     decode_podman_networks},
+						    {"/containers/json?all=1", decode_list},
+						    {}},
+	/* netavark lets the kernel number its veths. */
+	.guards = (const struct port_guard[]){{.bridge = "*", .ports = "veth[0-9]"},
+					      {.bridge = "*", .ports = "veth[1-9]?"},
+					      {.bridge = "*", .ports = "veth[1-9]??"},
+					      {.bridge = "*", .ports = "veth[1-9]???"},
+					      {}},
+	.allows_device_names = true,
+	.rootless_files = "/run/user/*/libpod/tmp/pause.pid",
+	.decode_event = decode_event,
+	.decode_container = decode_container,
+};

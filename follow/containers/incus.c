@@ -1,0 +1,269 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Decodes the REST API of Incus: its projects, networks, and instances, which may also be VMs. */
+#include <ctype.h>
+
+#include "containers.h"
+#include "import/firewall.h"
+
+#define INSTANCES   "/1.0/instances/"
+#define PROJECT_TAG "project:"
+#define USER_KEY    "user."
+#define DFW_KEY	    "user.dfw."
+#define INSTANCE_ACTIONS \
+	"created started restarted restored resumed migrated updated stopped shutdown deleted"
+
+/* Returns the rest of `text`, or NULL if it lacks the prefix. */
+static const char *after_prefix(const char *text, const char *prefix)
+{
+	if (strncmp(text, prefix, strlen(prefix)) != 0)
+		return NULL;
+	return text + strlen(prefix);
+}
+
+static bool is_true(const char *text)
+{
+	return strcasecmp(text, "true") == 0 || strcasecmp(text, "yes") == 0 ||
+	       strcasecmp(text, "on") == 0 || streq(text, "1");
+}
+
+/* Returns the URL if it is that of an instance, or else NULL. */
+static const char *instance_path(const char *url)
+{
+	const char *name = after_prefix(url, INSTANCES);
+
+	if (!name || strchr(name, '/'))
+		return NULL;
+	return url;
+}
+
+static struct engine_change decode_event(struct arena *arena, const json_t *event)
+{
+	const char *action = TEXT_AT(event, "metadata", "action");
+	const char *subject = arena_copy(arena, action, strcspn(action, "-"));
+	const char *of_instance = after_prefix(action, "instance-");
+
+	if (word_listed(INSTANCE_ACTIONS, of_instance))
+		return (struct engine_change){
+			.container = instance_path(TEXT_AT(event, "metadata", "source"))};
+	return (struct engine_change){
+		.everything = streq(of_instance, "renamed") ||
+			      word_listed("profile project network cluster", subject)};
+}
+
+/* Adds the tag PREFIXKEY for each setting user.KEY. Those of cloud-init may hold secrets. */
+static void add_user_keys(struct arena *arena, struct string_map *tags, const char *prefix,
+			  const json_t *config)
+{
+	EACH_MEMBER (value, config) {
+		const char *key = after_prefix(KEY_OF(value), USER_KEY);
+
+		if (key && !after_prefix(KEY_OF(value), DFW_KEY) &&
+		    !word_listed("user-data vendor-data meta-data network-config", key))
+			container_add_tag(arena, tags, prefix, key, json_string_value(value));
+	}
+}
+
+/* ---- The overview ---------------------------------------------------------------------------- */
+
+static bool decode_server(struct arena *arena, const json_t *answer,
+			  struct engine_overview *overview)
+{
+	const json_t *environment = JSON_AT(answer, "metadata", "environment");
+
+	(void)arena;
+	if (json_is_true(JSON_AT(environment, "server_clustered")))
+		overview->member = TEXT_AT(environment, "server_name");
+	return environment != NULL;
+}
+
+static bool decode_projects(struct arena *arena, const json_t *answer,
+			    struct engine_overview *overview)
+{
+	EACH_ELEMENT (json, JSON_AT(answer, "metadata")) {
+		struct engine_project project = {
+			.name = TEXT_AT(json, "name"),
+			.is_restricted = is_true(TEXT_AT(json, "config", "restricted")),
+		};
+
+		add_user_keys(arena, &project.tags, PROJECT_TAG, JSON_AT(json, "config"));
+		*list_push(arena, &overview->projects) = project;
+	}
+	keyed_sort(&overview->projects);
+	return json_is_array(JSON_AT(answer, "metadata"));
+}
+
+/* Only the default project can have bridges, so the networks of other projects are not read. */
+static bool decode_networks(struct arena *arena, const json_t *answer,
+			    struct engine_overview *overview)
+{
+	EACH_ELEMENT (json, JSON_AT(answer, "metadata")) {
+		struct engine_network network = {
+			.name = TEXT_AT(json, "name"),
+			.type = TEXT_AT(json, "type"),
+			.is_local = is_true(TEXT_AT(json, "config", "ipv4.nat")),
+			.is_managed = json_is_true(JSON_AT(json, "managed")),
+		};
+
+		if (streq(network.type, "bridge"))
+			network.bridge = network.name;
+		*list_push(arena, &overview->networks) = network;
+	}
+	keyed_sort(&overview->networks);
+	return json_is_array(JSON_AT(answer, "metadata"));
+}
+
+static bool decode_list(struct arena *arena, const json_t *answer, struct engine_overview *overview)
+{
+	EACH_ELEMENT (url, JSON_AT(answer, "metadata"))
+		strings_add(arena, &overview->containers,
+			    instance_path(string_or(json_string_value(url), "")));
+	return json_is_array(JSON_AT(answer, "metadata"));
+}
+
+/* ---- An instance ----------------------------------------------------------------------------- */
+
+/* Returns a value that Incus has chosen for a device, or "". */
+static const char *volatile_value(struct arena *arena, const json_t *config, const char *device,
+				  const char *key)
+{
+	return TEXT_AT(config, arena_printf(arena, "volatile.%s.%s", device, key));
+}
+
+static struct container_nic decode_nic(struct arena *arena, const json_t *config, const char *key,
+				       const json_t *device)
+{
+	static const char *const address_keys[] = {"ipv4.address", "ipv6.address"};
+	struct container_nic nic = {
+		.key = key,
+		.network = json_text_or(device, "network", TEXT_AT(device, "parent")),
+		.type = json_text(device, "nictype"),
+		.dev = volatile_value(arena, config, key, "host_name"),
+		.mac = json_text_or(device, "hwaddr", volatile_value(arena, config, key, "hwaddr")),
+		.vlans = *strings_split(arena, json_text(device, "vlan.tagged")),
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(address_keys); i++) {
+		const char *addresses = TEXT_AT(device, address_keys[i]);
+
+		if (!*addresses)
+			nic.learns = true;
+		else if (!streq(addresses, "none"))
+			strings_extend(arena, &nic.ips, strings_split(arena, addresses));
+	}
+	return nic;
+}
+
+static void decode_device(struct arena *arena, const json_t *config, const char *key,
+			  const json_t *device, struct container *container)
+{
+	const char *type = TEXT_AT(device, "type");
+
+	if (streq(type, "nic"))
+		*list_push(arena, &container->nics) = decode_nic(arena, config, key, device);
+	/* Such a proxy connects from within the container's network namespace. */
+	if (streq(type, "proxy") && !is_true(TEXT_AT(device, "nat")))
+		strings_add(arena, &container->warnings,
+			    arena_printf(arena,
+					 "its proxy \"%.64s\" is not filtered: it lacks nat=true",
+					 key));
+}
+
+/* Reads user.dfw.tag. Keys with a colon and those of dfw itself are the follower's, so like a
+ * tenant's tags they only become labels. */
+static void decode_tags(struct arena *arena, const json_t *config, bool is_tenant,
+			struct container *container)
+{
+	const struct string_list *words = strings_split(arena, json_text(config, DFW_KEY "tag"));
+
+	list_for_each (word, words) {
+		char *value = arena_strdup(arena, *word);
+		const char *key = strsep(&value, "=");
+		const bool is_label =
+			is_tenant || !*key || strchr(key, ':') || after_prefix(key, "dfw-");
+
+		container_add_tag(arena, &container->tags, is_label ? LABEL_TAG : "", key, value);
+	}
+}
+
+/* Reads the settings user.dfw.*. Whoever may configure an instance outside a restricted project can
+ * become root on the host, and so may choose its tags, addresses and profile. */
+static void decode_dfw_keys(struct arena *arena, const json_t *config, bool is_tenant,
+			    struct container *container)
+{
+	const char *ips = json_text(config, DFW_KEY "ip");
+	const char *profile = json_text(config, DFW_KEY "profile");
+
+	decode_tags(arena, config, is_tenant, container);
+	if (is_tenant && (ips || profile))
+		strings_add(arena, &container->warnings,
+			    "user.dfw.ip and user.dfw.profile are ignored in a restricted project");
+	if (is_tenant)
+		return;
+	container->profile = profile;
+	if (ips && container->nics.nr > 0) {
+		container->nics.items[0].ips = *strings_split(arena, ips);
+		container->nics.items[0].learns = false;
+	}
+}
+
+/* An import keeps an instance's UUID, so the id includes the project, whose name has no '_'. */
+static const char *instance_id(struct arena *arena, const char *project, const char *uuid)
+{
+	char *id = arena_printf(arena, "%.64s@%.128s", uuid, project);
+
+	for (char *at = id; *at; at++)
+		if (!isgraph((unsigned char)*at) || strchr("/.", *at))
+			*at = '_';
+	return id;
+}
+
+static bool decode_container(struct arena *arena, const struct engine_overview *overview,
+			     const json_t *answer, struct container *container)
+{
+	const json_t *instance = JSON_AT(answer, "metadata");
+	const json_t *config = JSON_AT(instance, "expanded_config");
+	const char *name = TEXT_AT(instance, "name");
+	const struct engine_project *project =
+		keyed_find(&overview->projects, TEXT_AT(instance, "project"));
+	const bool is_here =
+		!overview->member || streq(overview->member, TEXT_AT(instance, "location"));
+
+	if (!*name || !config || !project)
+		return false;
+	container->id =
+		instance_id(arena, project->name, json_text_or(config, "volatile.uuid", name));
+	container->name = name;
+	if (!streq(project->name, "default"))
+		container->name = arena_printf(arena, "%s_%s", project->name, name);
+	container->runs = is_here && !streq(TEXT_AT(instance, "status"), "Stopped");
+	EACH_MEMBER (device, JSON_AT(instance, "expanded_devices"))
+		decode_device(arena, config, KEY_OF(device), device, container);
+	record_copy(string_map, arena, &container->tags, &project->tags);
+	add_user_keys(arena, &container->tags, LABEL_TAG, config);
+	container_add_tag(arena, &container->tags, CONTAINER_TAG, "name", name);
+	container_add_tag(arena, &container->tags, CONTAINER_TAG, "project", project->name);
+	decode_dfw_keys(arena, config, project->is_restricted, container);
+	return true;
+}
+
+const struct engine incus_engine = {
+	.name = "Incus",
+	.socket = "/var/lib/incus/unix.socket",
+	.uses_websocket = true,
+	.events_path = "/1.0/events?type=lifecycle&all-projects=true",
+	.requests =
+		(const struct engine_request[]){{"/1.0", decode_server},
+						{"/1.0/instances?all-projects=true", decode_list},
+						{"/1.0/projects?recursion=1", decode_projects},
+						{"/1.0/networks?recursion=1", decode_networks},
+						{}},
+	.guards = (const struct port_guard[]){{.bridge = "*", .ports = "veth????????"},
+					      {.bridge = "*", .ports = "tap????????"},
+					      {.bridge = "", .ports = "veth????????"},
+					      {.bridge = "", .ports = "tap????????"},
+					      {}},
+	.allows_device_names = true,
+	.uses_dhcp = true,
+	.decode_event = decode_event,
+	.decode_container = decode_container,
+};

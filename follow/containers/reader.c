@@ -1,0 +1,198 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The readers of Incus, Docker and Podman. They give the core one object for each container, and
+ * describe them again whenever the engine's state or the host's devices have changed. */
+#include <glob.h>
+
+#include "clock.h"
+#include "watch.h"
+
+/* A container that cannot be read so many times in a row is quarantined. Until then it keeps its
+ * vports, since an engine that shuts down fails requests, too. */
+#define MAX_FAILURES 5
+/* how long a device may come or go before the engine's event about it */
+#define EVENT_DELAY_NS (3 * SECOND_NS)
+
+struct container_reader {
+	struct engine_watch watch;
+	const char *socket;
+	struct links links;
+	/* The guests' devices that have appeared, and that no container is known to have. If any is
+	 * left at `deadline_ns`, an event may be lost, and everything is read again. */
+	struct string_set unexplained;
+	uint64_t deadline_ns; /* 0: no device has changed since the last one */
+};
+
+static int open_engine(struct follow *follow, const struct engine *engine, void **state)
+{
+	struct container_reader *reader = must_have(calloc(1, sizeof(*reader)));
+	int r;
+
+	*state = reader;
+	reader->socket = follow_setting(follow, "socket", engine->socket);
+	r = engine_watch_open(&reader->watch, engine, reader->socket);
+	if (r < 0)
+		return r;
+	follow_wake_on(follow, http_fd(reader->watch.http));
+	return links_open(&reader->links);
+}
+
+static void close_engine(void *state)
+{
+	struct container_reader *reader = state;
+
+	engine_watch_close(&reader->watch);
+	links_close(&reader->links);
+	dict_clear(&reader->unexplained);
+	free(reader);
+}
+
+static void put_engine(struct follow *follow, const struct container_host *host)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct follow_object object = engine_object(&arena, host);
+	const struct engine *engine = host->engine;
+	glob_t found = {};
+
+	if (engine->rootless_files)
+		glob(engine->rootless_files, 0, NULL, &found);
+	for (size_t i = 0; i < found.gl_pathc; i++)
+		strings_add(&arena, &object.warnings,
+			    arena_printf(&arena,
+					 "a user's rootless containers are not filtered (%s)",
+					 found.gl_pathv[i]));
+	globfree(&found);
+	/* No container has a blank in its name. */
+	follow_put(follow, arena_printf(&arena, "%s engine", engine->name), &object);
+}
+
+/* `names` holds the names of the objects so far. */
+static void put_container(struct follow *follow, struct container_reader *reader,
+			  const struct container_host *host, const char *path,
+			  struct string_set *names)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct watched_container *watched = dict_get(&reader->watch.containers, path);
+	const struct container *container = watched->container;
+	struct follow_object object = {};
+	const char *name = path, *fault = NULL;
+
+	if (watched->failures >= MAX_FAILURES)
+		fault = arena_printf(&arena, "it cannot be read: %s", watched->why);
+	if (container && watched->is_gone)
+		object.guest = container->id;
+	else if (container)
+		object = container_object(&arena, host, container, fault);
+	else
+		strings_add(&arena, &object.warnings, fault);
+	/* While containers are renamed or replaced, two of them may seem to have one name. */
+	if (container && string_set_add(names, container->name))
+		name = container->name;
+	follow_put(follow, name, &object);
+	list_for_each (vport, &object.vports)
+		dict_remove(&reader->unexplained, vport->settings.dev);
+}
+
+static int put_objects(struct follow *follow, struct container_reader *reader)
+{
+	_cleanup_link_table_ struct link_table devices = {};
+	_cleanup_dict_ struct string_set names = {};
+	const int r = link_table_read(&devices);
+	const struct container_host host = {
+		.engine = reader->watch.engine,
+		.overview = reader->watch.overview,
+		.profile = follow_setting(follow, "profile", NULL),
+		.devices = devices,
+	};
+
+	if (r < 0)
+		return fail_errno(r, "cannot list the devices");
+	put_engine(follow, &host);
+	dict_for_each_key (path, &reader->watch.containers)
+		put_container(follow, reader, &host, path, &names);
+	follow_sweep(follow);
+	reader->watch.changed = false;
+	return 0;
+}
+
+static void note_device(const struct link_event *event, void *data)
+{
+	struct container_reader *reader = data;
+
+	if (event->gone)
+		dict_remove(&reader->unexplained, event->name);
+	else if (event->guest)
+		string_set_add(&reader->unexplained, event->name);
+	if (!reader->deadline_ns)
+		reader->deadline_ns = monotonic_ns() + EVENT_DELAY_NS;
+}
+
+static int check_devices(struct follow *follow, struct container_reader *reader)
+{
+	const int r = put_objects(follow, reader);
+
+	if (dict_size(&reader->unexplained) > 0)
+		engine_watch_refresh(&reader->watch, 0);
+	dict_clear(&reader->unexplained);
+	reader->deadline_ns = 0;
+	return r;
+}
+
+static int read_engine(struct follow *follow, void *state)
+{
+	struct container_reader *reader = state;
+	long wait_ms;
+	const int r = engine_watch_serve(&reader->watch, &wait_ms);
+
+	follow_wake_in(follow, wait_ms);
+	if (links_read(&reader->links, note_device, reader) < 0)
+		engine_watch_refresh(&reader->watch, 0);
+	if (r == -EINPROGRESS)
+		return r;
+	if (r < 0)
+		return fail(r, "%s cannot be read at %s: %s", reader->watch.engine->name,
+			    reader->socket, reader->watch.why);
+	if (reader->deadline_ns && monotonic_ns() >= reader->deadline_ns)
+		return check_devices(follow, reader);
+	if (reader->watch.changed)
+		return put_objects(follow, reader);
+	return 0;
+}
+
+static int open_docker(struct follow *follow, void **state)
+{
+	return open_engine(follow, &docker_engine, state);
+}
+
+static int open_incus(struct follow *follow, void **state)
+{
+	return open_engine(follow, &incus_engine, state);
+}
+
+static int open_podman(struct follow *follow, void **state)
+{
+	return open_engine(follow, &podman_engine, state);
+}
+
+const struct follow_reader docker_follower = {
+	.name = "docker",
+	.settings = "socket profile",
+	.open = open_docker,
+	.read = read_engine,
+	.close = close_engine,
+};
+
+const struct follow_reader incus_follower = {
+	.name = "incus",
+	.settings = "socket profile",
+	.open = open_incus,
+	.read = read_engine,
+	.close = close_engine,
+};
+
+const struct follow_reader podman_follower = {
+	.name = "podman",
+	.settings = "socket profile",
+	.open = open_podman,
+	.read = read_engine,
+	.close = close_engine,
+};

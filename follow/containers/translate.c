@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Finds the devices of a container on the host, and describes their vports and guards. */
+#include <ctype.h>
+
+#include "containers.h"
+#include "follow/core/files.h"
+#include "import/firewall.h"
+
+#define LEARNING_PROFILE "container-learns"
+/* The types of networks and NICs whose traffic crosses a veth or a tap of the host. */
+#define TYPES_WITH_DEVICE     "bridge bridged routed p2p"
+#define TYPES_WITHOUT_TRAFFIC "null none"
+
+static const char *tag_text(struct arena *arena, const char *prefix, const char *text,
+			    char forbidden)
+{
+	char *copy = arena_printf(arena, "%s%.*s", prefix,
+				  (int)(SPEC_TAG_BYTES - 1 - strlen(prefix)), text);
+
+	for (char *at = copy; *at; at++)
+		if (!isprint((unsigned char)*at) || *at == forbidden)
+			*at = '?';
+	return copy;
+}
+
+void container_add_tag(struct arena *arena, struct string_map *tags, const char *prefix,
+		       const char *key, const char *value)
+{
+	tags_add(arena, tags, tag_text(arena, prefix, key, '='),
+		 tag_text(arena, "", string_or(value, ""), '\0'));
+}
+
+/* ---- Containers ------------------------------------------------------------------------------ */
+
+struct container_draft {
+	struct arena *arena;
+	const struct container_host *host;
+	const struct container *container;
+	const char *fault;
+	int namespace_id; /* of the container's network namespace, or a negative errno */
+	struct follow_object object;
+};
+
+/* Returns the host's end of a NIC, or NULL. Unless the engine names it, it is the veth on the
+ * network's bridge that leads into the container's network namespace. */
+static const struct link_event *find_device(const struct container_draft *draft,
+					    const struct container_nic *nic,
+					    const struct engine_network *network)
+{
+	const struct link_table *table = &draft->host->devices;
+
+	for (size_t i = 0; i < table->nr; i++) {
+		const struct link_event *link = &table->links[i], *bridge;
+
+		if (!link->guest)
+			continue;
+		if (streq(link->name, nic->dev))
+			return link;
+		if (nic->dev || link->peer_namespace < 0 ||
+		    link->peer_namespace != draft->namespace_id)
+			continue;
+		bridge = link_table_find(table, link->bridge);
+		if (bridge && streq(bridge->name, network->bridge))
+			return link;
+	}
+	return NULL;
+}
+
+static const char *profile_of(const struct container_draft *draft, const struct container_nic *nic)
+{
+	if (has_text(draft->container->profile))
+		return draft->container->profile;
+	if (draft->host->profile)
+		return draft->host->profile;
+	if (nic->learns)
+		return LEARNING_PROFILE;
+	return DEFAULT_PROFILE;
+}
+
+/* The first NIC has the container's name. The others add their key, and not a number, which would
+ * change when an earlier NIC is unplugged. */
+static const char *name_of_nic(const struct container_draft *draft, const struct container_nic *nic)
+{
+	const char *name = draft->container->name;
+
+	if (nic != draft->container->nics.items)
+		name = arena_printf(draft->arena, "%.40s:%s", name, nic->key);
+	return nic_vport_name(draft->arena, name, 0);
+}
+
+static void add_vport(struct container_draft *draft, const struct container_nic *nic,
+		      const struct engine_network *network, const struct link_event *device)
+{
+	struct arena *arena = draft->arena;
+	const char *id = arena_printf(arena, "%s/%s", draft->container->id, nic->key);
+	struct wanted_vport vport = {
+		.id = tag_text(arena, "", id, '\0'),
+		.name = name_of_nic(draft, nic),
+		.place = GUEST_RUNS_HERE,
+		.fault = draft->fault,
+		.ifindex = device->ifindex,
+		.settings.dev = device->name,
+		.settings.macs = strings_of(arena, nic->mac),
+		.settings.ips = strings_new(arena),
+		.settings.vlans = follow_vlans(arena, &nic->vlans),
+		.settings.networks = strings_new(arena),
+		.settings.tags = arena_new(arena, struct string_map, 1),
+		.settings.profile = profile_of(draft, nic),
+	};
+
+	strings_extend(arena, vport.settings.ips, &nic->ips);
+	if (network->is_local && network->bridge)
+		strings_add(arena, vport.settings.networks,
+			    follow_local_network(arena, network->bridge));
+	record_copy(string_map, arena, vport.settings.tags, &draft->container->tags);
+	container_add_tag(arena, vport.settings.tags, CONTAINER_TAG, "network", nic->network);
+	keyed_sort(vport.settings.tags);
+	*list_push(arena, &draft->object.vports) = vport;
+}
+
+static void warn_of_nic(struct container_draft *draft, const struct container_nic *nic,
+			const char *text)
+{
+	strings_add(draft->arena, &draft->object.warnings,
+		    arena_printf(draft->arena, "its NIC \"%.64s\" %s", nic->key, text));
+}
+
+static void add_nic(struct container_draft *draft, const struct container_nic *nic)
+{
+	static const struct engine_network unknown = {.type = "bridge"};
+	const struct engine_network *network =
+		keyed_find(&draft->host->overview->networks, nic->network);
+	const struct link_event *device;
+	const char *type;
+
+	if (!network)
+		network = &unknown;
+	type = string_or(nic->type, network->type);
+	if (word_listed(TYPES_WITHOUT_TRAFFIC, type))
+		return;
+	device = find_device(draft, nic, network);
+	if (device)
+		add_vport(draft, nic, network, device);
+
+	if (device && (device->reversed || device->on == LINK_ON_OVS))
+		warn_of_nic(draft, nic,
+			    "is on no Linux bridge, so the follower cannot block it at its start");
+	else if (!device && word_listed(TYPES_WITH_DEVICE, type))
+		warn_of_nic(draft, nic,
+			    "has no vport: its device is not on this host, as with a rootless "
+			    "engine");
+	else if (!device)
+		warn_of_nic(
+			draft, nic,
+			arena_printf(draft->arena, "is not filtered: it is of type %.32s", type));
+}
+
+struct follow_object container_object(struct arena *arena, const struct container_host *host,
+				      const struct container *container, const char *fault)
+{
+	struct container_draft draft = {
+		.arena = arena,
+		.host = host,
+		.container = container,
+		.fault = fault,
+		.namespace_id = -ESRCH,
+		.object.guest = container->id,
+	};
+
+	if (!container->runs)
+		return draft.object;
+	if (container->pid)
+		draft.namespace_id = links_namespace_id(container->pid);
+	strings_extend(arena, &draft.object.warnings, &container->warnings);
+	list_for_each (nic, &container->nics)
+		add_nic(&draft, nic);
+	return draft.object;
+}
+
+/* ---- The engine ------------------------------------------------------------------------------ */
+
+static void release_policy(void *policy)
+{
+	json_decref(policy);
+}
+
+static bool can_be_guarded(const char *bridge)
+{
+	return device_name_valid(bridge) && !strpbrk(bridge, "\"*\\");
+}
+
+struct follow_object engine_object(struct arena *arena, const struct container_host *host)
+{
+	struct follow_object object = {};
+
+	for (const struct port_guard *guard = host->engine->guards; guard->ports; guard++)
+		*list_push(arena, &object.guards) = *guard;
+	list_for_each (network, &host->overview->networks)
+		if (host->engine->allows_device_names && network->is_managed &&
+		    can_be_guarded(network->bridge))
+			*list_push(arena, &object.guards) =
+				(struct port_guard){.bridge = network->bridge, .ports = "*"};
+	if (host->engine->uses_dhcp && !host->profile) {
+		object.policy = json_pack("{s:[{s:s, s:{s:b}}]}", "profiles", "name",
+					  LEARNING_PROFILE, "flags", "learn-addresses", true);
+		arena_on_free(arena, release_policy, object.policy);
+	}
+	return object;
+}

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Handles the vports of containers, which are bound to one device by its index. An engine gives a
+ * stopped container's device name, MAC and addresses to the next one. So a bound vport never
+ * attaches to another device, and gives all of them up when its own is gone. */
+#include "api/model/links.h"
+#include "vports.h"
+
+static bool holds_unwanted_address(const struct vport_info *vport, const struct nic *nic)
+{
+	list_for_each (address, &vport->status.settings.ips)
+		if (!string_list_has(nic->wanted.settings.ips, *address))
+			return true;
+	return false;
+}
+
+static bool has_lost_device(const struct vport_pass *pass, const struct vport_info *vport,
+			    const char *id)
+{
+	const char *dev = string_or(vport->status.settings.dev, "");
+	const struct nic *own = dict_get(&pass->nics, id);
+
+	if (links_index(dev) != strtoul(existing_tag(vport, FOLLOW_IFINDEX_TAG), NULL, 10))
+		return true;
+	if (own && streq(own->wanted.settings.dev, dev))
+		return false;
+	/* After a reboot, another container's device may have the same name and index. */
+	dict_for_each (nic, &pass->nics)
+		if (streq(nic->wanted.settings.dev, dev))
+			return true;
+	return false;
+}
+
+/* Removes the addresses of a quarantined vport. With `dev`, also its MACs and its device. */
+static int strip_vport(struct vport_pass *pass, const struct vport_info *vport, const char *dev)
+{
+	struct vport_edit_result *result =
+		arena_new(&pass->here->arena, struct vport_edit_result, 1);
+	struct string_list none = {};
+	const struct vport_edit_arguments edit = {
+		.target.name = vport->name,
+		.update = {.dev = dev, .macs = dev ? &none : NULL, .ips = &none},
+		.forget = strings_of(&pass->arena, "all"),
+	};
+	const int r = follow_query(pass->follow, vport_set, &pass->here->arena, &edit, result);
+
+	if (r == 0)
+		vport_index_add(pass->here, &result->now.vport);
+	return r;
+}
+
+static int release_vport(struct vport_pass *pass, const struct vport_info *vport, const char *id)
+{
+	const enum quarantine_owner quarantine = existing_quarantine(vport);
+	const struct nic *nic = dict_get(&pass->nics, id);
+	char guest[SPEC_TAG_BYTES];
+	const char *placeholder;
+
+	if (!has_lost_device(pass, vport, id)) {
+		/* Two NICs that have exchanged their addresses would wait for each other. */
+		if (nic && quarantine != NO_QUARANTINE && holds_unwanted_address(vport, nic))
+			return strip_vport(pass, vport, NULL);
+		return 0;
+	}
+	if (quarantine != OPERATORS_QUARANTINE || !dict_has(&pass->guests, guest_of_id(id, guest)))
+		return existing_delete(pass, vport);
+	/* An operator's quarantine outlasts a restart of the container. */
+	placeholder = arena_printf(&pass->arena, "none-%.8s", string_or(vport->status.uuid, ""));
+	if (streq(vport->status.settings.dev, placeholder))
+		return 0;
+	return strip_vport(pass, vport, placeholder);
+}
+
+int bound_vports_release(struct vport_pass *pass)
+{
+	int r = 0;
+
+	dict_for_each (vport, &pass->here->by_name) {
+		const char *id = existing_id(pass->here, vport);
+
+		if (r == 0 && id && existing_tag(vport, FOLLOW_IFINDEX_TAG))
+			r = release_vport(pass, vport, id);
+	}
+	return r;
+}
+
+/* Whether an active guard blocks a bridge port of this name while it has no vport. */
+static bool is_guarded(const struct follow *follow, const char *dev)
+{
+	if (follow->guards.stale)
+		return false;
+	dict_for_each (object, &follow->objects)
+		list_for_each (guard, &object->given.guards)
+			if (streq(guard->bridge, "*") && device_name_matches(guard->ports, dev))
+				return true;
+	return false;
+}
+
+bool bound_vport_is_renamed(const struct vport_task *task)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const char *const key = CONTAINER_TAG "name";
+
+	if (!wanted->ifindex || existing_quarantine(task->vport) != NO_QUARANTINE)
+		return false;
+	if (streq(existing_tag(task->vport, key), string_map_get(wanted->settings.tags, key)))
+		return false;
+	return !streq(task->vport->name, wanted->name) &&
+	       is_guarded(task->pass->follow, wanted->settings.dev);
+}

@@ -1,0 +1,411 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The readers of Incus, Docker and Podman beside a real dfwd. The test takes the place of the HTTP
+ * client, and delivers the answers of engine.h late and in any order. */
+#include "engine.h"
+#include "follow/core/loop.h"
+#include "http_client.h"
+#include "selftests/world/world.h"
+
+#define WEB_PORT 80
+#define DB_PORT	 5432
+
+static struct follow follow;
+static struct played_container *const first = engine.containers, *const second = first + 1;
+
+/* ---- The HTTP client ------------------------------------------------------------------------- */
+
+static enum { HEALTHY, UNREACHABLE, REFUSING, GARBLING, SILENT } health;
+static const char *failing_path;
+
+static struct http_call {
+	const char *path;   /* NULL: this slot is free */
+	const char *answer; /* as it was when the request began */
+	size_t next_event;
+	bool is_subscribed;
+	http_line *line;
+	http_done *done;
+	void *data;
+} calls[16];
+
+static void finish(struct http_call *call, int error, long status, const char *body)
+{
+	call->path = NULL;
+	call->done(call->data, &(struct http_result){.error = error,
+						     .status = status,
+						     .body = body,
+						     .nr = strlen(body),
+						     .text = "no connection"});
+}
+
+static void send_events(struct http_call *call)
+{
+	if (!call->is_subscribed)
+		call->next_event = engine.events.nr;
+	call->is_subscribed = true;
+	while (call->next_event < engine.events.nr) {
+		const char *event = engine.events.items[call->next_event++];
+
+		call->line(call->data, event, strlen(event));
+	}
+}
+
+void http_serve(struct http *http UNUSED, int64_t now_ms UNUSED)
+{
+	for (struct http_call *call = calls; call < calls + ARRAY_SIZE(calls); call++) {
+		if (!call->path || health == SILENT || world_below(3) == 0)
+			continue;
+		if (health == UNREACHABLE)
+			finish(call, -ECONNREFUSED, 0, "");
+		else if (health == REFUSING || streq(call->path, failing_path))
+			finish(call, 0, 500, "{}");
+		else if (call->line)
+			send_events(call);
+		else if (health == GARBLING)
+			finish(call, 0, 200, "<html>");
+		else
+			finish(call, 0, call->answer ? 200 : 404, string_or(call->answer, ""));
+	}
+}
+
+int http_get(struct http *http UNUSED, size_t endpoint UNUSED, const char *path, long ms UNUSED,
+	     http_line *line, http_done *done, void *data, struct http_call **call)
+{
+	for (*call = calls; (*call)->path;)
+		++*call;
+	**call = (struct http_call){path, engine_answer(path), 0, false, line, done, data};
+	return 0;
+}
+
+long http_status(const struct http_call *call)
+{
+	return call->is_subscribed ? 200 : 0;
+}
+
+void http_cancel(struct http_call *call)
+{
+	if (call)
+		call->path = NULL;
+}
+
+int http_open(const struct http_config *config UNUSED, struct http **http UNUSED)
+{
+	return 0;
+}
+
+void http_close(struct http *http UNUSED)
+{
+}
+
+int http_fd(const struct http *http UNUSED)
+{
+	return -1;
+}
+
+int64_t http_next(const struct http *http UNUSED)
+{
+	return INT64_MAX;
+}
+
+const char *http_url_error(const char *url UNUSED)
+{
+	return NULL;
+}
+
+/* ---- The follower ---------------------------------------------------------------------------- */
+
+static void restart(void)
+{
+	static const struct follow_reader *const readers[] = {[DOCKER] = &docker_follower,
+							      [PODMAN] = &podman_follower,
+							      [INCUS] = &incus_follower};
+
+	follow_free(&follow);
+	follow = (struct follow)FOLLOW_INIT;
+	follow.instance = host->instance;
+	follow.reader = readers[engine.kind];
+	CHECK(follow.reader->open(&follow, &follow.state) == 0);
+}
+
+static bool has_pending_calls(void)
+{
+	for (const struct http_call *call = calls; call < calls + ARRAY_SIZE(calls); call++)
+		if (call->path && (!call->is_subscribed || call->next_event < engine.events.nr))
+			return true;
+	return false;
+}
+
+/* Lets the follower run for so many seconds. Returns whether its last round has succeeded. */
+static bool follows(int seconds)
+{
+	int r = 0;
+
+	for (int i = 0; i < seconds; i++) {
+		do
+			r = follow_round(&follow);
+		while (health != SILENT && has_pending_calls());
+		poll(NULL, 0, 1000);
+	}
+	return r == 0;
+}
+
+static bool warns(const char *words)
+{
+	const struct object_warning_list warnings = follow_warnings(&follow, &engine.arena);
+
+	list_for_each (warning, &warnings)
+		if (strstr(warning->text, words))
+			return true;
+	return false;
+}
+
+static bool is_open(const struct played_container *c, uint16_t port)
+{
+	const struct frame syn = tcp_frame(c->slot, true, new_syn(port));
+
+	return c->ifindex && kernel_lets_speak(c->ifindex) && device_passes(c->ifindex, true, &syn);
+}
+
+static void starts_anew(struct played_container *c, const char *name, const char *role)
+{
+	engine_deletes(c);
+	engine_creates(c, name, role);
+	engine_starts(c);
+}
+
+static bool has_tags(const char *vport, const char *tags)
+{
+	return shows(engine_text("-j vport show %s", vport), engine_text("{'tags': {%s}}", tags));
+}
+
+/* ---- The tests ------------------------------------------------------------------------------- */
+
+static void change_at_random(struct played_container *c)
+{
+	const char *name = engine_text("c%u", ++engine.serial);
+
+	if (!c->id || world_below(4) == 0) {
+		starts_anew(c, name, world_below(2) ? "web" : "db");
+	} else if (!c->slot) {
+		engine_starts(c);
+	} else if (!c->ifindex) {
+		engine_plugs(c);
+		engine_tells(c, "connect", "updated");
+	} else if (world_below(3) == 0) {
+		engine_stops(c);
+	} else if (world_below(2) == 0) {
+		engine_unplugs(c);
+		engine_tells(c, "disconnect", "updated");
+	} else {
+		c->name = name;
+		engine_tells(c, "rename", "renamed");
+	}
+}
+
+static void play_step(void)
+{
+	size_t nr_plugged = 0;
+
+	for (int i = 0; i < 4; i++) {
+		change_at_random(first + world_below(CONTAINERS));
+		if (world_below(2))
+			follow_round(&follow);
+		poll(NULL, 0, 300);
+		EACH_CONTAINER(c)
+		CHECK(!is_open(c, streq(c->role, "web") ? DB_PORT : WEB_PORT));
+	}
+	if (world_below(4) == 0)
+		restart();
+	CHECK(follows(2) && !warns(""));
+	EACH_CONTAINER(c)
+	{
+		if (!c->ifindex)
+			continue;
+		nr_plugged++;
+		CHECK(is_open(c, streq(c->role, "web") ? WEB_PORT : DB_PORT));
+		CHECK(has_tags(c->name, engine_text("'container:name': '%s'", c->name)));
+	}
+	CHECK(follow.vports.nr == nr_plugged);
+}
+
+static void test_reuse(void)
+{
+	TEST("a container does not inherit the vport of one whose name, MAC and address it has")
+	{
+		starts_anew(first, "a", "web");
+		CHECK(follows(1) && is_open(first, WEB_PORT));
+		starts_anew(first, "a", "db");
+		poll(NULL, 0, 1000);
+		CHECK(!is_open(first, WEB_PORT) && !is_open(first, DB_PORT));
+		CHECK(follows(2) && !is_open(first, WEB_PORT) && is_open(first, DB_PORT));
+		CHECK(shows("-j vport show a", "{'adopts': false}"));
+	}
+	TEST("a quarantine outlasts a restart, and does not harm the next owner of the address")
+	{
+		CHECK(does("quarantine a"));
+		engine_stops(first);
+		starts_anew(second, "b", "web");
+		CHECK(follows(2) && is_open(second, WEB_PORT));
+		engine_starts(first);
+		CHECK(follows(2) && !is_open(first, DB_PORT));
+		CHECK(does("unquarantine a") && is_open(first, DB_PORT));
+	}
+}
+
+static void test_outages(void)
+{
+	TEST("no verdict changes while the engine is away, and nothing is missed")
+	{
+		for (health = UNREACHABLE; health <= SILENT; health++)
+			CHECK(!follows(health == SILENT ? 18 : 2) && is_open(first, DB_PORT));
+		starts_anew(second, "b", "db");
+		health = HEALTHY;
+		CHECK(follows(3) && is_open(second, DB_PORT));
+	}
+	TEST("a container gets its vport although its events are lost")
+	{
+		const size_t nr_events = engine.events.nr;
+
+		starts_anew(second, "b", "web");
+		engine.events.nr = nr_events;
+		CHECK(follows(6) && is_open(second, WEB_PORT));
+	}
+	TEST("a container that cannot be read is quarantined, and no other")
+	{
+		failing_path = engine_path(first);
+		strings_add(&engine.arena, &engine.events, "no JSON");
+		CHECK(follows(1) && is_open(first, DB_PORT));
+		CHECK(follows(7) && warns("status 500") && !is_open(first, DB_PORT));
+		restart();
+		CHECK(follows(7) && warns("status 500") && is_open(second, WEB_PORT));
+		failing_path = NULL;
+		CHECK(follows(2) && !warns("") && is_open(first, DB_PORT));
+	}
+}
+
+static void test_modes(void)
+{
+	static const struct string_entry modes[] = {
+		{"host", "host network"}, {"mac", "macvlan"}, {"pasta", "pasta"},
+		{"far", "rootless"},	  {"none", NULL},     {"container:b", NULL},
+	};
+
+	TEST("what cannot be filtered gives a warning")
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(modes); i++) {
+			starts_anew(first, "a", "web");
+			first->extra = modes[i].key;
+			CHECK(follows(1) && follow.vports.nr == 0);
+			CHECK(modes[i].value ? warns(modes[i].value) : !warns(""));
+		}
+	}
+	TEST("a label may be any text")
+	{
+		starts_anew(first, "a",
+			    engine_text("web', 'a=b': 'x\\ny\\u0000', 'c': '%0400d", 0));
+		CHECK(follows(1) && is_open(first, WEB_PORT));
+		CHECK(has_tags("a", "'label:a?b': 'x?y?', 'container:published': 'yes'"));
+		CHECK(dfwctl("policy lint") >= 0 && strstr(printed, "or its image chooses"));
+	}
+}
+
+static void configure(struct played_container *c, const char *settings)
+{
+	c->extra = settings;
+	engine_tells(c, "update", "updated");
+}
+
+static void test_projects(void)
+{
+	static const char settings[] =
+		", 'user.dfw.tag': 'env=prod, container:project=x, dfw-id=x', "
+		"'user.dfw.profile': 'default', 'user.user-data': 'secret'";
+
+	TEST("two running instances may exchange their addresses")
+	{
+		starts_anew(first, "a", "web");
+		starts_anew(second, "b", "web");
+		CHECK(follows(1));
+		configure(first, ", 'user.dfw.ip': '10.77.0.2'");
+		configure(second, ", 'user.dfw.ip': '10.77.0.1'");
+		CHECK(follows(4) && !warns("") &&
+		      shows("-j vport show a", "{'ips': ['10.77.0.2']}"));
+	}
+	TEST("in a restricted project, an instance chooses only labels")
+	{
+		engine_deletes(second);
+		engine_creates(second, "a", "web");
+		second->is_tenant = true;
+		engine_starts(second);
+		configure(first, settings);
+		configure(second, settings);
+		CHECK(follows(3) && warns("restricted project"));
+		CHECK(has_tags("a", "'env': 'prod', 'container:project': 'default'"));
+		CHECK(has_tags(
+			"t_a",
+			"'label:env': 'prod', 'container:project': 't', 'project:tier': 'b'"));
+		CHECK(!strstr(printed, "\"env\"") && !strstr(printed, "secret"));
+		CHECK(strstr(printed, "container-learns"));
+	}
+	TEST("a quarantine outlasts a rename")
+	{
+		CHECK(does("quarantine a"));
+		engine_stops(first);
+		first->name = "c";
+		engine_tells(first, "rename", "renamed");
+		CHECK(follows(1));
+		engine_starts(first);
+		CHECK(follows(1) && !is_open(first, WEB_PORT));
+		CHECK(does("unquarantine a") && is_open(first, WEB_PORT));
+	}
+}
+
+static void delete_all(void)
+{
+	EACH_CONTAINER(c)
+	if (c->id)
+		engine_deletes(c);
+	CHECK(follows(2) && follow.vports.nr == 0);
+}
+
+static void test_engine(enum engine_kind kind)
+{
+	engine.kind = kind;
+	TEST(engine_text("engine %d: each verdict follows random changes, and none is too wide",
+			 kind))
+	{
+		restart();
+		CHECK(follows(1));
+		for (int step = 0; step < (check_quickly() ? 4 : 100) && check_state.ok; step++)
+			play_step();
+		delete_all();
+	}
+	if (kind == DOCKER) {
+		test_modes();
+	} else if (kind == PODMAN) {
+		test_reuse();
+		test_outages();
+	} else {
+		test_projects();
+	}
+	TEST("the vports go with their containers")
+	{
+		delete_all();
+	}
+}
+
+int main(void)
+{
+	host_begin();
+	if (!dfwd_start() || !enforces("default in drop\n"
+				       "web: allow in to tag \"label:role\"=web service tcp 80\n"
+				       "db: allow in to tag \"label:role\"=db service tcp 5432\n"))
+		host_fail("no dfwd");
+	world_is_sleepy = true;
+	log_set_level(LOG_CRIT);
+	test_engine(DOCKER);
+	test_engine(PODMAN);
+	test_engine(INCUS);
+	follow_free(&follow);
+	arena_free(&engine.arena);
+	return host_end();
+}
