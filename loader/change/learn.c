@@ -553,16 +553,18 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 		unconfirm_all(vport);
 		return 0;
 	}
-	r = owner ? take_over(learn, wanted, claim, taken, owner, decision) : 0;
-	if (r < 0 || (owner && decision->outcome != OUTCOME_MOVED))
-		return r;
-	next = wanted_change(candidate);
-	if (!next)
-		return -ENOMEM;
-	r = spec_learn(next, &claim->address);
-	if (r == -ENOSPC)
+	/* Find this out first, or the owner would lose an address that nobody gets. */
+	if (candidate->spec->nr_addresses + candidate->spec->nr_prefixes >= DFW_VPORT_ADDRESSES) {
 		decision->outcome = OUTCOME_LIMIT;
-	else if (r == 0 && !owner)
+		return 0;
+	}
+	if (owner) {
+		r = take_over(learn, wanted, claim, taken, owner, decision);
+		if (r < 0 || decision->outcome != OUTCOME_MOVED)
+			return r;
+	}
+	next = must_have(wanted_change(candidate));
+	if (spec_learn(next, &claim->address) == 0 && !owner)
 		decision->outcome = OUTCOME_LEARNED;
 	return 0;
 }

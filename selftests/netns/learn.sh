@@ -236,6 +236,22 @@ dad() {
         speaks 2 fd77::222 "$WIRE_IP6" && until_true 30 has vm2 learned_ips fd77::222
 }
 it "an address is learned when the VM uses it, not while it looks for duplicates" dad
+full_claimant() {
+    local given=() i
+    for i in {1..31}; do given+=(--ip "10.76.0.$i"); done
+    ctl vport set vm2 --forget all >/dev/null &&
+        ctl vport set vm1 --profile learns --ip "${VM_IP[1]}" "${given[@]}" >/dev/null &&
+        own_address 2 10.77.0.239 && speaks 2 10.77.0.239 "$WIRE_IP" &&
+        until_true 30 has vm2 learned_ips 10.77.0.239 && lose_address 2 10.77.0.239 || return 1
+    # dfwd decides both claims together, and saves the vports because of the second one.
+    kill -STOP "$DFWD_PID"
+    in_vm 1 "$HERE/netns/neighbour.py" announce eth0 10.77.0.239
+    in_vm 2 "$HERE/netns/neighbour.py" announce eth0 10.77.0.238
+    kill -CONT "$DFWD_PID"
+    told 10.77.0.239 limit && has vm2 learned_ips 10.77.0.239 &&
+        ctl vport set vm1 --ip "${VM_IP[1]}" >/dev/null
+}
+it "a vport that has no space for an address does not take it from another" full_claimant
 # A contested address changes its owner five times within three minutes, then stays.
 unsteady() {
     local turn
