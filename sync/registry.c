@@ -13,6 +13,10 @@
  * it. */
 #define REBASE_SLACK 16
 #define OVERTAKE_BY  (1U << 20)
+/* A peer can claim any version. So it is believed only this often in one run of the daemon, and
+ * only for this distance, which is 65,536 restarts. */
+#define UNPROVEN_OVERTAKES_MAX 4
+#define UNPROVEN_DISTANCE_MAX  (1ULL << 48)
 
 static void put_entry(struct writer *writer, const struct entry *entry)
 {
@@ -376,6 +380,16 @@ static int apply_entry(struct registry *registry, struct origin *origin,
 	return 0;
 }
 
+static int republish_above(struct registry *registry, uint64_t version)
+{
+	if (version > UINT64_MAX / 2)
+		return -EBADMSG;
+	/* Other hosts may have still higher versions of ours, so leave a margin. */
+	registry->last_version = version + OVERTAKE_BY;
+	registry->overtaken = true;
+	return registry_rebase(registry);
+}
+
 int registry_overtake(struct registry *registry, uint64_t version)
 {
 	if (registry->withheld)
@@ -385,12 +399,20 @@ int registry_overtake(struct registry *registry, uint64_t version)
 		registry->overtaken = true;
 	if (version <= registry->last_version)
 		return 0;
-	if (version > UINT64_MAX / 2)
-		return -EBADMSG;
-	/* Other hosts may have still higher versions of ours, so leave a margin. */
-	registry->last_version = version + OVERTAKE_BY;
-	registry->overtaken = true;
-	return registry_rebase(registry);
+	if (registry->unproven_overtakes == UNPROVEN_OVERTAKES_MAX ||
+	    version - registry->last_version > UNPROVEN_DISTANCE_MAX)
+		return -EKEYREJECTED;
+	registry->unproven_overtakes++;
+	return republish_above(registry, version);
+}
+
+/* Handles an entry of this host that a peer has sent. Our signature proves its version. */
+static int on_own_entry(struct registry *registry, const struct entry_record *record)
+{
+	if (record->version > registry->last_version &&
+	    verify_record(registry, registry->own, record) == 0)
+		return republish_above(registry, record->version);
+	return registry_overtake(registry, record->version);
 }
 
 int registry_on_entries(struct registry *registry, struct reader reader)
@@ -417,7 +439,7 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 		if (record.version <= previous)
 			return -EBADMSG;
 		if (origin == registry->own)
-			r = registry_overtake(registry, record.version);
+			r = on_own_entry(registry, &record);
 		else
 			r = apply_entry(registry, origin, &record, previous, head.rumour);
 		/* The record closes the gap in versions before it, even if we already have a newer

@@ -60,8 +60,9 @@ struct registry {
 	 * `origins` instead has this host's earlier entries, as relayed by other hosts. */
 	bool withheld;
 	bool overtaken; /* other hosts have entries of ours whose versions clash with this run's */
-	uint64_t base_version; /* this run of the daemon numbers its entries from here */
-	uint64_t last_version; /* the last version assigned to an entry of this host */
+	unsigned int unproven_overtakes; /* republications on the mere word of a peer */
+	uint64_t base_version;		 /* this run of the daemon numbers its entries from here */
+	uint64_t last_version;		 /* the last version assigned to an entry of this host */
 	struct entry **buckets;
 	size_t nr_buckets; /* a power of two */
 	size_t nr_vports;
@@ -98,7 +99,8 @@ int registry_rebase(struct registry *registry);
 int registry_retire(struct registry *registry);
 
 /* Reports that a peer has entries of ours up to `version`. If this run never wrote them, for
- * example after a restore from a backup, republishes our entries above that version. */
+ * example after a restore from a backup, republishes our entries above that version. Returns
+ * -EKEYREJECTED if peers have claimed that too often; then only a signed entry has that effect. */
 int registry_overtake(struct registry *registry, uint64_t version);
 
 /* Applies a TLV of entries, up to the first one that is refused. Returns 0, -EBADMSG, -ENOMEM,

@@ -93,7 +93,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	for (size_t at = 0; at < size && data[at] < size - at; at += 1 + data[at])
 		queries_take(&d, OPERATOR_PEER + size % 2, data + at + 1, data[at]);
 	peer_forget(&d);
-	if (d.queries.nr_served || d.queries.kept_bytes)
+	if (d.queries.nr_served)
 		abort();
 	return 0;
 }

@@ -4,6 +4,7 @@
 #include "check.h"
 #include "sync/members.h"
 #include "sync/registry.h"
+#include "util.h"
 
 static uint64_t no_random(void *data)
 {
@@ -204,6 +205,44 @@ static void forgotten_incarnation(void)
 	}
 }
 
+static int verdict_on_signatures;
+
+static int verify(void *data, uint32_t origin, const struct entry_record *record, const void *bytes,
+		  size_t nr)
+{
+	(void)data, (void)origin, (void)record, (void)bytes, (void)nr;
+	return verdict_on_signatures;
+}
+
+static void claimed_versions(void)
+{
+	TEST("a peer's word makes a host republish only a few times; its own signature always does")
+	{
+		static const struct sync_env verifying = {.random = no_random,
+							  .entry_verify = verify};
+		static struct host victim, other;
+
+		host_init(&victim, 1);
+		host_init(&other, 1);
+		victim.gossip.env = &verifying;
+		put(&victim, 1, 1, 1);
+		verdict_on_signatures = -EKEYREJECTED;
+		registry_overtake(&victim.registry, UINT64_MAX / 2);
+		CHECK(known(&victim, 1) < UINT64_MAX / 1024);
+		for (int i = 0; i < 50; i++) {
+			registry_overtake(&victim.registry, known(&victim, 1) + 1);
+			other.registry.last_version = MAX(known(&victim, 1), known(&other, 1));
+			put(&other, 1, 1, 1);
+			pass(&other, &victim, 1, 0);
+		}
+		CHECK(victim.changes < 10);
+		verdict_on_signatures = 0;
+		CHECK(pass(&other, &victim, 1, 0) && known(&victim, 1) > known(&other, 1));
+		registry_free(&victim.registry);
+		registry_free(&other.registry);
+	}
+}
+
 /* A restored host may repeat a version, and a stolen one may do so on purpose. */
 static void repeated_version(void)
 {
@@ -362,6 +401,7 @@ int main(void)
 	higher_epoch();
 	foreign_epoch();
 	forgotten_incarnation();
+	claimed_versions();
 	repeated_version();
 	rebase_order();
 	max_entries();

@@ -23,7 +23,8 @@
 #define ASKED_MAX   4096
 #define SERVED_MAX  256
 #define SERVED_EACH 128 /* per host, so that no host locks out the others */
-/* bounds the kept answers, since a requester may stop reading */
+/* Bounds the kept answers, since a requester may stop reading. Operator hosts have this much, and
+ * so have the others together, of which one host gets half. */
 #define KEPT_BYTES  (64U << 20)
 #define CHUNK_BYTES QUERY_BYTES
 /* a slow upload extends the timeout up to this; below CLIENT_REPLY_MS */
@@ -34,6 +35,8 @@
 #define OPERATORS_BYTES	     (2 * QUERY_OPERATOR_BYTES)
 #define MEMBERS_BYTES	     (4 * QUERY_MEMBER_BYTES)
 #define MEMBERS_BYTES_PER_MS 1024
+#define MEMBER_BYTES_PER_MS  (MEMBERS_BYTES_PER_MS / 4) /* the share of one such host */
+#define MEMBER_ARRIVAL_MS    60000 /* its request may take this long to arrive */
 
 /* ---- Messages in chunks ---------------------------------------------------------------------- */
 
@@ -379,6 +382,7 @@ struct peer_request {
 	enum request_state state;
 	struct incoming message; /* its text is freed once it is parsed */
 	struct outgoing answer;
+	int64_t begun_ms;
 	int64_t forget_ms;
 	struct peer_request *next;
 };
@@ -445,7 +449,6 @@ static void finish_request(struct peer_request *request, json_t *text)
 	request->state = REQUEST_ANSWERED;
 	request->answer = outgoing_of(text);
 	request->forget_ms = d->loop.now_ms + REMEMBER_MS;
-	d->queries.kept_bytes += request->answer.total;
 	if (request->requester == d->cluster.host)
 		answer_own_query(d, request);
 	else
@@ -461,6 +464,21 @@ static void reject_request(struct peer_request *request, int r, const char *why)
 	finish_request(request, text);
 }
 
+/* Whether a large answer to the request stays within the bounds on kept answers. */
+static bool may_keep_answer(const struct peer_request *request, size_t bytes)
+{
+	size_t of_role = bytes, of_host = bytes;
+
+	for (const struct peer_request *other = request->d->queries.served; other;
+	     other = other->next) {
+		if (other->by_operator == request->by_operator)
+			of_role += other->answer.total;
+		if (other->requester == request->requester)
+			of_host += other->answer.total;
+	}
+	return of_role <= KEPT_BYTES && (request->by_operator || of_host <= KEPT_BYTES / 2);
+}
+
 void peer_request_answer(struct peer_request *request, const struct rpc_reply *reply)
 {
 	_cleanup_json_ json_t *text = serialise(rpc_reply_encode(reply));
@@ -468,7 +486,7 @@ void peer_request_answer(struct peer_request *request, const struct rpc_reply *r
 
 	if (bytes > QUERY_LARGEST)
 		reject_request(request, -EFBIG, "its answer is too large");
-	else if (bytes > CHUNK_BYTES && request->d->queries.kept_bytes + bytes > KEPT_BYTES)
+	else if (bytes > CHUNK_BYTES && !may_keep_answer(request, bytes))
 		reject_request(request, -ENOBUFS, "too many of its answers have not been read");
 	else
 		finish_request(request, text);
@@ -481,7 +499,6 @@ static void forget_served(struct syncd *d, struct peer_request **at)
 
 	*at = request->next;
 	d->queries.nr_served--;
-	d->queries.kept_bytes -= request->answer.total;
 	json_decref(request->answer.text);
 	free(request->message.text);
 	free(request);
@@ -529,6 +546,7 @@ static struct peer_request *serve_peer_request(struct syncd *d, uint32_t request
 					 .id = id,
 					 .requester = requester,
 					 .by_operator = signatures_operator(d, requester),
+					 .begun_ms = d->loop.now_ms,
 					 .forget_ms = d->loop.now_ms + REMEMBER_MS,
 					 .next = d->queries.served};
 	d->queries.served = request;
@@ -556,6 +574,42 @@ static bool has_space_for(const struct syncd *d, const struct peer_request *requ
 	       ahead_ms * MEMBERS_BYTES_PER_MS <= MEMBERS_BYTES;
 }
 
+/* Returns the host's entry. A host without one replaces the sender that owes the least. */
+static struct large_sender *large_sender_of(struct queries *queries, uint32_t host)
+{
+	struct large_sender *least = &queries->large_senders[0];
+
+	for (size_t i = 0; i < LARGE_SENDERS; i++) {
+		struct large_sender *sender = &queries->large_senders[i];
+
+		if (sender->host == host)
+			return sender;
+		if (sender->paid_ms < least->paid_ms)
+			least = sender;
+	}
+	*least = (struct large_sender){.host = host};
+	return least;
+}
+
+/* Returns whether a large request may arrive. A non-operator host is then charged for it, so that
+ * it cannot use up the rate that all such hosts share. */
+static bool admit_large_request(struct syncd *d, const struct peer_request *request)
+{
+	const int64_t now_ms = d->loop.now_ms;
+	struct large_sender *sender;
+
+	if (!has_space_for(d, request))
+		return false;
+	if (request->by_operator)
+		return true;
+	sender = large_sender_of(&d->queries, request->requester);
+	if ((sender->paid_ms - now_ms) * MEMBER_BYTES_PER_MS > QUERY_MEMBER_BYTES)
+		return false;
+	sender->paid_ms =
+		MAX(sender->paid_ms, now_ms) + request->message.total / MEMBER_BYTES_PER_MS;
+	return true;
+}
+
 /* Rejects a request by the size that its first chunk announces, before any of it is kept. */
 static void limit_size(struct syncd *d, struct peer_request *request, uint32_t total)
 {
@@ -564,7 +618,7 @@ static void limit_size(struct syncd *d, struct peer_request *request, uint32_t t
 		reject_request(request, -EMSGSIZE, "the request is too large");
 	else if (!request->by_operator && total > QUERY_MEMBER_BYTES)
 		reject_request(request, -EACCES, "only operators' hosts may send more than 4 MiB");
-	else if (total > QUERY_BYTES && !has_space_for(d, request))
+	else if (total > QUERY_BYTES && !admit_large_request(d, request))
 		reject_request(request, -EBUSY, "it gets too many large requests: try again");
 }
 
@@ -606,6 +660,8 @@ static void take_request_chunk(struct syncd *d, struct peer_request *request,
 		return;
 	if (take_chunk(message, chunk->offset, chunk->total, chunk->text))
 		request->forget_ms = d->loop.now_ms + REMEMBER_MS;
+	if (!request->by_operator)
+		request->forget_ms = MIN(request->forget_ms, request->begun_ms + MEMBER_ARRIVAL_MS);
 	if (message->nr == message->total)
 		run_request(d, request);
 	else if (chunk->repeated)

@@ -23,6 +23,14 @@ struct syncd;
 
 struct peer_request;
 
+/* A non-operator host that has sent large requests lately. */
+struct large_sender {
+	uint32_t host;
+	int64_t paid_ms; /* when its rate limit will have made up for them */
+};
+
+#define LARGE_SENDERS 32
+
 struct queries {
 	/* Handles an incoming request. It must call peer_request_answer(), now or later. */
 	void (*answer)(struct syncd *d, struct peer_request *peer,
@@ -30,8 +38,8 @@ struct queries {
 	struct query *asked;	     /* the pending requests that this host has sent */
 	struct peer_request *served; /* from other hosts: pending or recently answered */
 	size_t nr_asked, nr_served;
-	size_t kept_bytes;	 /* the size of answers that are remembered */
 	int64_t members_paid_ms; /* rate limiter state for large requests from non-operator hosts */
+	struct large_sender large_senders[LARGE_SENDERS];
 	/* requests that were too many, or that the requester's certificate does not allow */
 	uint64_t refused;
 	uint64_t timeouts; /* unanswered queries */
