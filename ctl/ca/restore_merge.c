@@ -27,6 +27,7 @@ struct host_state {
 	struct db *db;	 /* state.db, in which single tables may be damaged; NULL: unreadable */
 	struct db *sync; /* sync.db; NULL: missing or damaged */
 	json_t *vports;	 /* this host's vports by uuid, before the merge; NULL: damaged */
+	bool is_stale;	 /* state.db has lost its latest changes */
 };
 
 struct merge {
@@ -91,7 +92,8 @@ static void open_present(struct arena *arena, struct host_state *state)
 		db_close(&state->sync);
 	if (state_db_read_at(state->folder, &state->db) < 0)
 		return;
-	if (state_db_check_mark(state->folder, state->db) < 0 || store_check_vports(state->db) < 0)
+	state->is_stale = state_db_check_mark(state->folder, state->db) < 0;
+	if (state->is_stale || store_check_vports(state->db) < 0)
 		return;
 	if (has_intact_table(state, "vport_keys") && has_intact_table(state, "vport_conflicts"))
 		state->vports = read_vports(arena, state->db);
@@ -270,6 +272,20 @@ static void keep_guards(struct merge *merge)
 		store_set_guards(merge->restored.db, guards);
 }
 
+/* Keeps the present uplinks. One that was added after the backup would no longer be filtered, and
+ * a guard of its bridge would block it. */
+static void keep_uplinks(struct merge *merge)
+{
+	struct stored_uplink_list uplinks;
+
+	if (!has_intact_table(&merge->present, "settings") ||
+	    store_get_uplinks(merge->present.db, &merge->arena, &uplinks) < 0)
+		return;
+	/* A host that was installed anew has none yet, and gets those of the backup. */
+	if (merge->continues || uplinks.nr > 0)
+		store_set_uplinks(merge->restored.db, &uplinks);
+}
+
 static void merge_policies(struct merge *merge)
 {
 	if (merge->keeps_policies) {
@@ -292,7 +308,7 @@ static void merge_tokens(struct merge *merge)
 	const struct host_state *present = &merge->present;
 	char path[PATH_MAX];
 
-	if (has_intact_table(present, "tokens")) {
+	if (!present->is_stale && has_intact_table(present, "tokens")) {
 		if (saved_tokens_ever(present->db) || is_in_cluster(present))
 			saved_tokens_copy(merge->restored.db, present->db);
 		return;
@@ -351,6 +367,7 @@ static int merge_state_db(struct merge *merge)
 		keep_table(merge, "members");
 		add_to_report(merge, "blocks and members of groups stay as they are on this disk");
 	}
+	keep_uplinks(merge);
 	merge_policies(merge);
 	merge_tokens(merge);
 	merge_audit_log(merge);

@@ -40,12 +40,13 @@ damaged_table() {
 must "a restore repairs a damaged table, and keeps what is newer in the others" damaged_table
 
 restored_twice() {
-    runs bridge guard later0 && host_die a && runs restore "$TMP/early" &&
-        runs restore "$TMP/plain" && host_rise a
+    runs bridge guard later0 && runs uplink add later1 && host_die a &&
+        runs restore "$TMP/early" && runs restore "$TMP/plain" && host_rise a
 }
 must "a backup from before the first token is restored, and then a later one" restored_twice
 it "the token of the later one stays revoked" says_no ann ctl_on a token list
 it "a guard that is newer than both stays" grep -q later0 "${HOST_STATE[a]}/guard.nft"
+it "so does an uplink" runs uplink del later1
 
 protected() {
     runs token add bob --role viewer || return 1
