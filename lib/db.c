@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Opens SQLite databases, and runs statements and transactions on them. The "reserve" is disk space
- * that is preallocated to the write-ahead log, so that urgent transactions (DB_URGENT) can still
- * commit when the disk is full. */
+ * that is preallocated to the database and its write-ahead log, so that urgent transactions
+ * (DB_URGENT) can still commit when the disk is full. */
 #include <fcntl.h>
+#include <libgen.h>
 #include <sqlite3.h>
 #include <sys/stat.h>
 
@@ -13,6 +14,7 @@
 
 #define BUSY_TIMEOUT_MS 2000
 #define PAGE_BYTES	4096
+#define PAGES_MAX	1073741823 /* the default of PRAGMA max_page_count */
 /* When the write-ahead log has this many pages, it is copied into the main file and starts over. */
 #define CHECKPOINT_PAGES   128
 #define DEFERRED_PAGES_MAX 4096
@@ -38,8 +40,12 @@ struct db {
 	DICT_OF(struct cached_statement) statements;
 	bool writes_wal;
 	int64_t reserved_bytes; /* how much of the write-ahead log is preallocated */
+	int main_fd;		/* to preallocate the main file; -1 unless it has a reserve */
+	int64_t ordinary_pages; /* the size of the database when the disk last had space */
+	int64_t max_pages;	/* the present value of PRAGMA max_page_count */
 	bool skips_sync;
-	int wal_pages;	    /* the length of the write-ahead log after the last commit */
+	bool has_synced; /* the current transaction has written, and synced the write-ahead log */
+	int wal_pages;	 /* the length of the write-ahead log after the last commit */
 	unsigned int depth; /* the number of open, nested transactions */
 	int error;	    /* the first failure within the current transaction */
 };
@@ -126,10 +132,10 @@ static bool disk_is_full(const struct db *db)
 }
 
 /*
- * A commit only appends to the write-ahead log, so the reserve is a run of blocks allocated
- * to that file in advance. No other program can take them. SQLite holds no lock on this file.
+ * A commit only appends to the write-ahead log, so a run of blocks is allocated to that file in
+ * advance. No other program can take them. SQLite holds no lock on this file.
  */
-static void reserve_space(struct db *db)
+static void reserve_in_wal(struct db *db)
 {
 	const int64_t used = (int64_t)db->wal_pages * PAGE_BYTES;
 	int64_t bytes = MAX(used, (int64_t)CHECKPOINT_PAGES * PAGE_BYTES) +
@@ -152,6 +158,81 @@ static void reserve_space(struct db *db)
 		db->reserved_bytes = bytes;
 }
 
+static int64_t allocated_pages(const struct db *db)
+{
+	struct stat file;
+
+	if (fstat(db->main_fd, &file) < 0)
+		return 0;
+	return (int64_t)file.st_blocks * S_BLKSIZE / PAGE_BYTES;
+}
+
+/* The write-ahead log starts over only once a checkpoint has copied it into the main file. So that
+ * file must be able to grow on a full disk, too. */
+static void reserve_in_main_file(struct db *db)
+{
+	int64_t spare_bytes, pages;
+
+	if (db->main_fd < 0 || db_get_int(db, &db->ordinary_pages, "PRAGMA page_count") < 0)
+		return;
+	spare_bytes = file_system_free(db->path) / 8;
+	pages = db->ordinary_pages +
+		MIN((int64_t)db->format->reserve_bytes, spare_bytes) / PAGE_BYTES;
+	if (pages <= allocated_pages(db))
+		return;
+	if (fallocate(db->main_fd, FALLOC_FL_KEEP_SIZE, 0, pages * PAGE_BYTES) < 0)
+		log_debug("%s: cannot reserve space: %s", db->path, strerror(errno));
+}
+
+/* Returns the size to which a transaction of this mode may grow the database on a full disk. */
+static int64_t max_pages_on_full_disk(const struct db *db, unsigned int mode)
+{
+	const int64_t allocated = allocated_pages(db);
+	const int64_t reserve = allocated - db->ordinary_pages;
+
+	/* The file system may not support preallocation. Whatever still fits is then welcome. */
+	if (reserve <= 0)
+		return PAGES_MAX;
+	if (mode & DB_LEAVES_HALF)
+		return allocated - reserve / 2;
+	if (mode & DB_LEAVES_EIGHTH)
+		return allocated - reserve / 8;
+	return PAGES_MAX;
+}
+
+/* Makes statements fail with -ENOSPC if they would grow the database beyond this size. */
+static int set_max_pages(struct db *db, int64_t pages)
+{
+	char sql[64];
+	int r;
+
+	/* SQLite raises a limit to the present size, so only the default is known to stay. */
+	if (pages == PAGES_MAX && db->max_pages == PAGES_MAX)
+		return 0;
+	snprintf(sql, sizeof(sql), "PRAGMA max_page_count = %lld", (long long)pages);
+	r = execute(db, sql);
+	if (r == 0)
+		db->max_pages = pages;
+	return r;
+}
+
+/* Renews the reserve while the disk has space, and rations it while the disk is full. */
+static int provide_space(struct db *db, unsigned int mode)
+{
+	if (!disk_is_full(db)) {
+		reserve_in_wal(db);
+		reserve_in_main_file(db);
+		return set_max_pages(db, PAGES_MAX);
+	}
+	if (mode & DB_URGENT)
+		return set_max_pages(db, max_pages_on_full_disk(db, mode));
+	if (access(db->path, W_OK) < 0 && errno != ENOENT)
+		return report_errno(db, -errno);
+	if (access(db->path, F_OK) < 0)
+		return report(db, -EIO, "the file was removed; restart the daemon");
+	return report_errno(db, -ENOSPC);
+}
+
 /* Applies the mode of a write transaction that is about to begin. */
 static int prepare_to_write(struct db *db, unsigned int mode)
 {
@@ -160,14 +241,9 @@ static int prepare_to_write(struct db *db, unsigned int mode)
 
 	if (!db->writes_wal)
 		return 0;
-	if (!(mode & DB_URGENT) && disk_is_full(db)) {
-		if (access(db->path, W_OK) < 0 && errno != ENOENT)
-			return report_errno(db, -errno);
-		if (access(db->path, F_OK) < 0)
-			return report(db, -EIO, "the file was removed; restart the daemon");
-		return report_errno(db, -ENOSPC);
-	}
-	reserve_space(db);
+	r = provide_space(db, mode);
+	if (r < 0)
+		return r;
 	if (skips_sync == db->skips_sync)
 		return 0;
 	r = execute(db, skips_sync ? "PRAGMA synchronous = NORMAL" : "PRAGMA synchronous = FULL");
@@ -466,14 +542,18 @@ int db_begin(struct db *db, unsigned int mode, struct db_transaction *transactio
 int db_commit(struct db_transaction *transaction)
 {
 	struct db *db = transaction->db;
-	int r = db_run(db, db->depth > 1 ? "RELEASE nested" : "COMMIT");
+	int r;
 
+	db->has_synced = false;
+	r = db_run(db, db->depth > 1 ? "RELEASE nested" : "COMMIT");
 	if (r < 0) {
 		db_rollback(transaction);
 		return r;
 	}
 	db->depth--;
 	transaction->db = NULL;
+	if (db->has_synced && db->format->on_durable)
+		db->format->on_durable(db, db->path);
 	return 0;
 }
 
@@ -503,8 +583,12 @@ int db_sync(struct db *db)
 
 	if (db->writes_wal)
 		sqlite3_file_control(db->sqlite, "main", SQLITE_FCNTL_JOURNAL_POINTER, &wal);
-	if (wal && wal->pMethods && wal->pMethods->xSync(wal, SQLITE_SYNC_NORMAL) != SQLITE_OK)
+	if (!wal || !wal->pMethods)
+		return 0;
+	if (wal->pMethods->xSync(wal, SQLITE_SYNC_NORMAL) != SQLITE_OK)
 		return report_errno(db, -EIO);
+	if (db->depth == 0 && db->format->on_durable)
+		db->format->on_durable(db, db->path);
 	return 0;
 }
 
@@ -515,6 +599,7 @@ static int on_commit(void *data, sqlite3 *sqlite, const char *name, int wal_page
 	const int limit = db->format->defers_checkpoints ? DEFERRED_PAGES_MAX : CHECKPOINT_PAGES;
 
 	db->wal_pages = wal_pages;
+	db->has_synced = !db->skips_sync;
 	if (wal_pages >= limit)
 		sqlite3_wal_checkpoint(sqlite, name);
 	return SQLITE_OK;
@@ -546,20 +631,36 @@ static struct db *new_handle(const char *path, const struct db_format *format)
 
 	db->path = must_have(strdup(path));
 	db->format = format;
+	db->main_fd = -1;
+	db->max_pages = PAGES_MAX;
 	return db;
 }
 
+/* SQLITE_OPEN_NOFOLLOW refuses a symbolic link anywhere in a path, but an operator may have moved
+ * the state directory behind one. Returns the path with the links of its directory resolved. */
+static const char *with_real_directory(struct arena *arena, const char *path)
+{
+	_cleanup_free_ char *directory = realpath(dirname(arena_strdup(arena, path)), NULL);
+
+	if (!directory)
+		return path;
+	return arena_printf(arena, "%s/%s", directory, basename(arena_strdup(arena, path)));
+}
+
 /*
- * Root also reads files that an unprivileged daemon has written, so no code in a schema may run
- * (sqlite.org/security.html). The write-ahead log outlives the handle, since it holds the reserve,
- * and since a reader on a read-only mount could not create it.
+ * Root also reads files that an unprivileged daemon owns, so no symbolic link is followed, and no
+ * code in a schema may run (sqlite.org/security.html). The write-ahead log outlives the handle,
+ * since it holds a reserve, and since a reader on a read-only mount could not create it.
  */
 static int connect_to(struct db *db, const char *name, int flags, const char *vfs)
 {
-	int r = check(db, sqlite3_open_v2(name, &db->sqlite, flags | SQLITE_OPEN_NOMUTEX, vfs));
+	const int code = sqlite3_open_v2(name, &db->sqlite,
+					 flags | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_NOFOLLOW, vfs);
 
-	if (r < 0)
-		return r;
+	if (sqlite3_extended_errcode(db->sqlite) == SQLITE_CANTOPEN_SYMLINK)
+		return report(db, -EBADMSG, "it is not a regular file");
+	if (code != SQLITE_OK)
+		return check(db, code);
 	sqlite3_db_config(db->sqlite, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL);
 	sqlite3_db_config(db->sqlite, SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0, NULL);
 	sqlite3_db_config(db->sqlite, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0, NULL);
@@ -673,7 +774,10 @@ static int enable_wal(struct db *db)
 	if (r < 0)
 		return r;
 	db->writes_wal = true;
-	reserve_space(db);
+	if (db->format->reserve_bytes)
+		db->main_fd = open(db->path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
+	reserve_in_wal(db);
+	reserve_in_main_file(db);
 	return 0;
 }
 
@@ -682,7 +786,11 @@ static int truncate_or_zero(int fd, off64_t bytes)
 	_cleanup_free_ char *zeros = NULL;
 	struct stat64 file;
 
-	if (bytes != RESET_INDEX_BYTES || fstat64(fd, &file) < 0 || file.st_size <= bytes)
+	if (fstat64(fd, &file) < 0)
+		return -1;
+	if (file.st_size == bytes)
+		return 0;
+	if (bytes != RESET_INDEX_BYTES || file.st_size < bytes)
 		return ftruncate64(fd, bytes);
 	zeros = calloc(1, (size_t)file.st_size);
 	if (zeros && pwrite64(fd, zeros, (size_t)file.st_size, 0) == file.st_size)
@@ -690,9 +798,10 @@ static int truncate_or_zero(int fd, off64_t bytes)
 	return ftruncate64(fd, bytes);
 }
 
-/* The first writer resets the index of the write-ahead log. A full disk may not return the blocks
- * that a truncation frees, and the daemon could not start. So the index is zeroed in place. */
-static void keep_blocks_of_index(void)
+/* A full disk may not return the blocks that a truncation frees, so two truncations are avoided.
+ * The first writer resets the index of the write-ahead log; it is zeroed in place instead. And a
+ * checkpoint truncates the main file to the size that it has, which would free the reserve. */
+static void keep_allocated_blocks(void)
 {
 	sqlite3_vfs *vfs = must_have(sqlite3_vfs_find("unix"));
 
@@ -702,6 +811,7 @@ static void keep_blocks_of_index(void)
 int db_open(const char *path, const struct db_format *format, struct db **opened)
 {
 	_cleanup_db_ struct db *db = new_handle(path, format);
+	_cleanup_arena_ struct arena arena = {};
 	int r = check_file(db);
 
 	if (r == -ENOENT)
@@ -709,8 +819,8 @@ int db_open(const char *path, const struct db_format *format, struct db **opened
 	if (r < 0)
 		return r;
 	if (!format->bulk)
-		keep_blocks_of_index();
-	r = connect_to(db, path, SQLITE_OPEN_READWRITE, NULL);
+		keep_allocated_blocks();
+	r = connect_to(db, with_real_directory(&arena, path), SQLITE_OPEN_READWRITE, NULL);
 	if (r < 0)
 		return r;
 	/* Closing must not modify a file that fails the checks below. db_close() checkpoints a
@@ -742,6 +852,7 @@ static const char *name_for_reader(struct arena *arena, const char *path)
 
 static int open_existing_first(const char *path, int flags, int mode)
 {
+	flags |= O_NONBLOCK; /* a FIFO in place of a file must not hold the reader */
 	if ((flags & O_CREAT) && !(flags & O_EXCL)) {
 		const int fd = open64(path, flags & ~O_CREAT, 0);
 
@@ -755,7 +866,10 @@ static int chown_if_different(int fd, uid_t user, gid_t group)
 {
 	struct stat64 file;
 
-	if (fstat64(fd, &file) == 0 && file.st_uid == user && file.st_gid == group)
+	if (fstat64(fd, &file) < 0)
+		return -1;
+	/* A file with a second hard link may be somebody else's, and is never given away. */
+	if (file.st_nlink != 1 || (file.st_uid == user && file.st_gid == group))
 		return 0;
 	return fchown(fd, user, group);
 }
@@ -780,8 +894,8 @@ int db_open_readonly(const char *path, const struct db_format *format, struct db
 	if (r < 0)
 		return r;
 	avoid_needless_writes();
-	r = connect_to(db, name_for_reader(&arena, path), SQLITE_OPEN_READONLY | SQLITE_OPEN_URI,
-		       NULL);
+	r = connect_to(db, name_for_reader(&arena, with_real_directory(&arena, path)),
+		       SQLITE_OPEN_READONLY | SQLITE_OPEN_URI, NULL);
 	if (r < 0)
 		return r;
 	r = check_format(db);
@@ -794,12 +908,13 @@ int db_open_readonly(const char *path, const struct db_format *format, struct db
 int db_open_unlocked(const char *path, const struct db_format *format, struct db **opened)
 {
 	_cleanup_db_ struct db *db = new_handle(path, format);
+	_cleanup_arena_ struct arena arena = {};
 	int r = check_file(db);
 
 	if (r < 0)
 		return r;
 	avoid_needless_writes();
-	r = connect_to(db, path, SQLITE_OPEN_READONLY, "unix-none");
+	r = connect_to(db, with_real_directory(&arena, path), SQLITE_OPEN_READONLY, "unix-none");
 	if (r < 0)
 		return r;
 	sqlite3_db_config(db->sqlite, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
@@ -828,9 +943,10 @@ void db_close(struct db **handle)
 		sqlite3_wal_checkpoint_v2(db->sqlite, NULL, SQLITE_CHECKPOINT_TRUNCATE, NULL, NULL);
 		db->wal_pages = 0;
 		db->reserved_bytes = 0;
-		reserve_space(db);
+		reserve_in_wal(db);
 	}
 	sqlite3_close(db->sqlite);
+	cleanup_close(&db->main_fd);
 	dict_clear(&db->statements);
 	free(db->path);
 	free(db);

@@ -28,7 +28,7 @@
  *
  * One thread at a time may use a handle, and a forked child must neither use nor close it. While a
  * process has a handle, it must not open(2) the file itself: closing that descriptor would release
- * SQLite's POSIX locks.
+ * SQLite's POSIX locks. Closing a handle for writing does that too, so close the others first.
  */
 
 #include "record.h"
@@ -45,6 +45,9 @@ struct db_format {
 	/* Bulk data that a helper thread writes. The file has a rollback journal instead of a
 	 * write-ahead log, and no integrity check when it is opened. Errors are not logged. */
 	bool bulk;
+	/* Optional. Called outside of any transaction, when db_commit() or db_sync() has made all
+	 * commits so far durable. It may read the database. */
+	void (*on_durable)(struct db *db, const char *path);
 };
 
 /* ---- Opening --------------------------------------------------------------------------------- */
@@ -75,6 +78,10 @@ enum db_mode {
 	DB_URGENT = 1 << 0,  /* may use the reserved space of a full disk */
 	DB_NO_SYNC = 1 << 1, /* atomic, but a power failure before the next sync may undo it */
 	DB_READ = 1 << 2,    /* writes nothing; all of its queries see the same snapshot */
+	/* With DB_URGENT, for what may come in floods: this much of the reserved space is left for
+	 * other transactions. */
+	DB_LEAVES_HALF = 1 << 3,
+	DB_LEAVES_EIGHTH = 1 << 4,
 };
 
 struct db_transaction {

@@ -15,6 +15,8 @@
 #include "util.h"
 
 #define MARK_PREFIX "format-"
+/* The releases before 0.4.0 write this file, even beside the mark of a later release. */
+#define UNMARKED_FILE "vports.json"
 
 /* Whether the directory has a file or a subdirectory of this name. */
 static bool has_entry(const char *directory, const char *name)
@@ -60,9 +62,25 @@ int state_format_of(const char *directory)
 			highest = format;
 	}
 	closedir(entries);
+	if (has_entry(directory, UNMARKED_FILE))
+		return STATE_FORMAT_UNMARKED;
 	if (highest)
 		return highest;
 	return used ? STATE_FORMAT_UNMARKED : STATE_FORMAT;
+}
+
+static int refuse_unmarked(const char *directory)
+{
+	static const char advice[] =
+		"a release before 0.4.0, which this one cannot read. Go back to that release; or "
+		"stop the VMs, run `dfwd --detach`, move the directory aside, and apply the policy "
+		"and the vports again";
+
+	if (has_entry(directory, UNMARKED_FILE))
+		return fail(-EPROTO, "%s/" UNMARKED_FILE " is a state file of %s", directory,
+			    advice);
+	return fail(-EPROTO, "%s lacks the file " MARK_PREFIX "%d, so it is the state of %s",
+		    directory, STATE_FORMAT, advice);
 }
 
 int state_format_check(const char *directory)
@@ -74,12 +92,7 @@ int state_format_check(const char *directory)
 	if (format == STATE_FORMAT)
 		return 0;
 	if (format == STATE_FORMAT_UNMARKED)
-		return fail(-EPROTO,
-			    "%s lacks the file " MARK_PREFIX "%d, so it is the state of a release "
-			    "before 0.4.0, which this one cannot read. Go back to that release; or "
-			    "stop the VMs, run `dfwd --detach`, move the directory aside, and "
-			    "apply the policy and the vports again",
-			    directory, STATE_FORMAT);
+		return refuse_unmarked(directory);
 	return fail(-EPROTO,
 		    "%s has state format %d, and this release reads only format %d: install the "
 		    "release that wrote it",

@@ -15,7 +15,8 @@
 #include "hash_table.h"
 #include "instance.h"
 
-#define REMOTE_BYTES (3 << 20) /* maximum size of one log's entries in a reply to another host */
+#define REMOTE_BYTES	(3 << 20) /* maximum size of one log's entries in a reply to another host */
+#define SUBMIT_ATTEMPTS 5
 
 RECORD_DEFINE(audit_arguments, AUDIT_ARGUMENTS_FIELDS);
 RECORD_DEFINE(host_audit, HOST_AUDIT_FIELDS);
@@ -313,20 +314,42 @@ const struct operation operation_audit_add = {
 	.runner = IN_DFWD,
 };
 
+/* Writes an entry to state.db unless dfwd runs. A dfwd that starts meanwhile waits for the lock. */
+static int append_without_dfwd(const char *instance, const struct audit_entry *entry)
+{
+	_cleanup_close_ int lock = -1;
+	_cleanup_db_ struct db *db = NULL;
+	char directory[PATH_MAX];
+	int r = state_db_lock(state_path(instance, NULL, directory), &lock);
+
+	if (r < 0)
+		return r;
+	if (daemon_running(instance, DFWD) != 0)
+		return -ENOTCONN;
+	r = state_format_claim(directory);
+	if (r == 0)
+		r = state_db_open_locked(directory, &db);
+	if (r < 0)
+		return r;
+	return saved_audit_append(db, entry);
+}
+
 void audit_submit(const char *instance, struct audit_entry *entry)
 {
 	const struct audit_batch batch = {.entries = {.items = entry, .nr = 1}};
-	_cleanup_json_ json_t *reply = NULL;
-	_cleanup_db_ struct db *db = NULL;
-	char path[PATH_MAX];
+	int r = -ENOTCONN;
 
-	if (daemon_request(instance, DFWD, operation_audit_add.name,
-			   record_encode(audit_batch, &batch), &reply) == 0)
-		return;
-	/* If dfwd is not running, as during a restore, write to the database directly. */
-	state_path(instance, NULL, path);
-	if (state_format_claim(path) == 0 && state_db_open(path, &db) == 0)
-		audit_append(db, entry);
-	else
-		log_error("an entry of the audit log is lost");
+	/* A dfwd that is starting accepts no connection yet. */
+	for (int attempt = 0; r == -ENOTCONN && attempt < SUBMIT_ATTEMPTS; attempt++) {
+		_cleanup_json_ json_t *reply = NULL;
+
+		r = daemon_request(instance, DFWD, operation_audit_add.name,
+				   record_encode(audit_batch, &batch), &reply);
+		if (r == -ECONNREFUSED || r == -ECONNRESET)
+			r = append_without_dfwd(instance, entry);
+	}
+	if (r < 0) {
+		log_errno(r, "this entry of the audit log is not saved");
+		audit_tell(entry);
+	}
 }

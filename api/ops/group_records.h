@@ -99,6 +99,8 @@ RECORD_DECLARE(group_add_arguments, GROUP_ADD_ARGUMENTS_FIELDS);
 	F(u64, permanent, TENANT,                                                                  \
 	  "members that stay for good although a time is given; absent: none", .omit_empty = true) \
 	F(boolean, local, TENANT, "true: only this host has changed, since it is no operator",     \
+	  .omit_empty = true)                                                                      \
+	F(boolean, unsaved, TENANT, "true: it is enforced, but the disk has not taken it yet",     \
 	  .omit_empty = true)
 RECORD_DECLARE(members_result, MEMBERS_RESULT_FIELDS);
 OPERATION_DECLARE(group_add, group_add_arguments, members_result);

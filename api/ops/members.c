@@ -75,6 +75,8 @@ static void keep_highest(struct members_result *result, const struct members_res
 	raise_count(&result->removed, other->removed);
 	result->members = MAX(result->members, other->members);
 	result->permanent = MAX(result->permanent, other->permanent);
+	if (other->unsaved)
+		result->unsaved = true;
 }
 
 /* Sends the update in one request to the hosts of the context. */

@@ -48,6 +48,8 @@
 	  "correct the guard or its --trust: see GUARDS in dfwctl(8)") \
 	X(DISK_FULL, "disk-full", true, \
 	  "make space in /var/lib/dfw, or mount it for writing; the host then catches up") \
+	X(NOT_SAVED, "not-saved", true, \
+	  "make space in /var/lib/dfw, or repair the disk; do not restart dfwd before that") \
 	X(FLOW_LOG, "flow-log", false, \
 	  "make space in /var/lib/dfw, or repair the disk; delete a damaged file that was put " \
 	  "aside. No packet is affected") \

@@ -142,6 +142,9 @@ void judge_devices(struct findings at, const struct host_status *status)
 	if (dfwd->not_realised)
 		add_problem(at, PROBLEM_NOT_REALISED, "its kernel lacks the wanted state: %s",
 			    dfwd->not_realised);
+	if (dfwd->unsaved)
+		add_problem(at, PROBLEM_NOT_SAVED,
+			    "a change is enforced but not saved, so a restart may undo it");
 	if (dfwd->offload_unchecked)
 		add_problem(at, PROBLEM_OFFLOAD_UNCHECKED,
 			    "its kernel hides offload metadata, so a guest can evade some rules");

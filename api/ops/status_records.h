@@ -94,6 +94,8 @@ RECORD_DECLARE(dfwd_status_arguments, DFWD_STATUS_ARGUMENTS_FIELDS);
 	F(u64_map, guard_drops, VIEWER, "the packets that guards have dropped, by their kind")     \
 	F(optional_string, not_realised, VIEWER,                                                   \
 	  "why the kernel lacks the wanted policy, vports or members; null: it has them")          \
+	F(boolean, unsaved, VIEWER, "true: a change is enforced, but the disk has not taken it",   \
+	  .omit_empty = true)                                                                      \
 	F(boolean, offload_unchecked, VIEWER,                                                      \
 	  "true: the kernel hides the offload metadata of frames")                                 \
 	F(flow_log_status, flow_log, VIEWER, "the state of the flow log")                          \

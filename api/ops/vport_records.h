@@ -324,10 +324,12 @@ RECORD_DECLARE(vport_deletion, VPORT_DELETION_FIELDS);
 OPERATION_DECLARE(vport_del, vport_target, vport_deletion);
 OPERATION_DECLARE(vport_remove, vport_target, vport_deletion);
 
-#define QUARANTINE_RESULT_FIELDS(F)                                                           \
-	F(string, name, TENANT, "name of the vport", .refers_to = REF_VPORT, .subject = true) \
-	F(boolean, quarantined, TENANT, "true: it is in quarantine now")                      \
-	F(boolean, changed, TENANT, "false: it was so before")
+#define QUARANTINE_RESULT_FIELDS(F)                                                            \
+	F(string, name, TENANT, "name of the vport", .refers_to = REF_VPORT, .subject = true)  \
+	F(boolean, quarantined, TENANT, "true: it is in quarantine now")                       \
+	F(boolean, changed, TENANT, "false: it was so before")                                 \
+	F(boolean, unsaved, TENANT, "true: it is enforced, but the disk has not taken it yet", \
+	  .omit_empty = true)
 RECORD_DECLARE(quarantine_result, QUARANTINE_RESULT_FIELDS);
 OPERATION_DECLARE(quarantine, vport_target, quarantine_result);
 OPERATION_DECLARE(unquarantine, vport_target, quarantine_result);

@@ -26,8 +26,12 @@ int saved_audit_append(struct db *db, const struct audit_entry *entry)
 {
 	const struct audit_log log = {.host = "", .failures = entry->outcome != AUDIT_DONE};
 	_cleanup_transaction_ struct db_transaction transaction = {};
-	int r = db_begin(db, log.failures ? DB_NO_SYNC : DB_NO_SYNC | DB_URGENT, &transaction);
+	unsigned int mode = DB_NO_SYNC;
+	int r;
 
+	if (!log.failures)
+		mode |= DB_URGENT | DB_LEAVES_HALF;
+	r = db_begin(db, mode, &transaction);
 	if (r < 0)
 		return r;
 	append_entry(db, log, entry);

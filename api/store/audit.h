@@ -52,7 +52,7 @@ struct audit_log {
 	bool failures;
 };
 
-/* Appends an entry of this host. A change is recorded even if the disk is full. */
+/* Appends an entry of this host. On a full disk, changes may take half of the reserved space. */
 int saved_audit_append(struct db *db, const struct audit_entry *entry);
 /* Appends copies of another host's changes, all or none. */
 int saved_audit_append_copies(struct db *db, const char *host,

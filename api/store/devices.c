@@ -19,7 +19,14 @@ int store_get_uplinks(struct db *db, struct arena *arena, struct stored_uplink_l
 
 int store_set_uplinks(struct db *db, const struct stored_uplink_list *uplinks)
 {
-	return state_set(db, "uplinks", stored_uplink_list, uplinks);
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	const int r = db_begin(db, DB_WRITE, &transaction);
+
+	if (r < 0)
+		return r;
+	state_set(db, "uplinks", stored_uplink_list, uplinks);
+	state_db_count_change(db);
+	return db_commit(&transaction);
 }
 
 int store_get_guards(struct db *db, json_t **guards)
@@ -44,5 +51,12 @@ int store_get_guards(struct db *db, json_t **guards)
 
 int store_set_guards(struct db *db, json_t *guards)
 {
-	return state_set(db, "guards", json, &guards);
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	const int r = db_begin(db, DB_WRITE, &transaction);
+
+	if (r < 0)
+		return r;
+	state_set(db, "guards", json, &guards);
+	state_db_count_change(db);
+	return db_commit(&transaction);
 }

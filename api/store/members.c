@@ -164,6 +164,7 @@ int saved_members_change(struct db *db, unsigned int mode, const char *group,
 		insert_chunks(db, group, &chunk);
 		at += changes.nr;
 	}
+	state_db_count_change(db);
 	return db_commit(&transaction);
 }
 
@@ -177,5 +178,6 @@ int saved_members_replace(struct db *db, const struct group_members *members)
 	db_run(db, "DELETE FROM members");
 	for (size_t i = 0; i < members->nr_groups; i++)
 		insert_chunks(db, members->groups[i].name, &members->groups[i].list);
+	state_db_count_change(db);
 	return db_commit(&transaction);
 }

@@ -157,6 +157,7 @@ int saved_policy_activate(struct db *db, uint32_t generation)
 	       "DELETE FROM revisions WHERE state = ? AND generation NOT IN"
 	       " (SELECT generation FROM revisions ORDER BY generation DESC LIMIT ?)",
 	       DB_INT(REVISION_INACTIVE), DB_INT(POLICY_REVISIONS_KEPT));
+	state_db_count_change(db);
 	return delete_unused_texts(db);
 }
 

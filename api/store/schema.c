@@ -50,4 +50,5 @@ const struct db_format state_db_format = {
 	.version = 1,
 	.schema = schema,
 	.reserve_bytes = 2 << 20,
+	.on_durable = state_db_mark,
 };

@@ -2,14 +2,17 @@
 /* Opens state.db, for dfwd and for the programs that read it. */
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <sys/file.h>
 
 #include "api/model/state_file.h"
+#include "api/model/state_format.h"
 #include "file.h"
 #include "log.h"
 #include "state_db.h"
 
-#define CREATION_WAIT_MS 30000
+#define LOCK_WAIT_MS	30000
+#define SETTING_CHANGES "changes"
 
 static const char *path_in(const char *directory, const char *file, char path[PATH_MAX])
 {
@@ -24,31 +27,15 @@ static bool is_missing(const char *directory, const char *file)
 	return access(path_in(directory, file, path), F_OK) < 0 && errno == ENOENT;
 }
 
-/* The releases before 0.4.0 kept their state in these files. */
-static int check_no_old_files(const char *directory)
-{
-	static const char *const files[] = {"vports.json", "vports.saved", "remote-vports.json",
-					    "uplinks.json", "bridges.json"};
-	char path[PATH_MAX];
-
-	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
-		if (access(path_in(directory, files[i], path), F_OK) == 0)
-			return fail(-EPROTO,
-				    "%s is a state file of a release before 0.4.0, which this one "
-				    "cannot read. Go back to that release; or stop the VMs, run "
-				    "`dfwd --detach`, move the directory aside, and apply the "
-				    "policy and the vports again",
-				    path);
-	return 0;
-}
-
 /* An empty database in place of a lost one would leave the devices of all VMs unfiltered. */
 static int check_not_lost(const char *directory)
 {
 	if (!is_missing(directory, STATE_DB_FILE))
 		return 0;
+	if (state_format_of(directory) == STATE_FORMAT_UNMARKED)
+		return state_format_check(directory);
 	if (is_missing(directory, STATE_DB_MARK))
-		return check_no_old_files(directory);
+		return 0;
 	return fail(-ESTALE,
 		    "%s/" STATE_DB_FILE
 		    " is missing. Restore it with `dfwctl restore`, or remove " STATE_DB_MARK
@@ -56,25 +43,34 @@ static int check_not_lost(const char *directory)
 		    directory);
 }
 
-static int64_t read_vport_changes(struct db *db)
+/* Returns 0 if there was no change yet, or if the number cannot be read. */
+static int64_t read_changes(struct db *db)
 {
 	_cleanup_arena_ struct arena arena = {};
 	int64_t changes;
 
-	state_get(db, SETTING_VPORT_CHANGES, i64, &arena, &changes);
+	state_get(db, SETTING_CHANGES, i64, &arena, &changes);
 	return changes;
 }
 
-/* The marker file needs no fsync: it is written after the commit, and an older value is
- * harmless. */
-void state_db_mark(const char *directory, struct db *db)
+void state_db_count_change(struct db *db)
 {
-	char path[PATH_MAX];
-	_cleanup_close_ int fd =
-		open(path_in(directory, STATE_DB_MARK, path), O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
+	const int64_t changes = read_changes(db) + 1;
+
+	state_set(db, SETTING_CHANGES, i64, &changes);
+}
+
+/* The marker file needs no fsync: it is written after the commit is durable, so a power failure
+ * leaves at most an older number. It is overwritten in place, which works on a full disk. */
+void state_db_mark(struct db *db, const char *path)
+{
+	_cleanup_free_ char *copy = must_have(strdup(path));
+	char mark[PATH_MAX];
+	_cleanup_close_ int fd = open(path_in(dirname(copy), STATE_DB_MARK, mark),
+				      O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
 
 	if (fd >= 0)
-		dprintf(fd, "%20" PRId64 "\n", read_vport_changes(db));
+		dprintf(fd, "%20" PRId64 "\n", read_changes(db));
 }
 
 int state_db_check_mark(const char *directory, struct db *db)
@@ -85,43 +81,35 @@ int state_db_check_mark(const char *directory, struct db *db)
 
 	if (file_read(path_in(directory, STATE_DB_MARK, path), 32, &text, &bytes) < 0)
 		return 0;
-	if (strtoll(text, NULL, 10) <= read_vport_changes(db))
+	if (strtoll(text, NULL, 10) <= read_changes(db))
 		return 0;
 	return fail(-ESTALE,
 		    "%s/" STATE_DB_FILE
-		    " lacks the latest changes of vports: it is an old copy, or " STATE_DB_FILE
+		    " lacks the latest changes: it is an old copy, or " STATE_DB_FILE
 		    "-wal is damaged. Run `dfwctl restore`, or remove " STATE_DB_MARK
 		    " beside it to go on without those changes",
 		    directory);
 }
 
-/* Of several processes that find no database, only one may create it. The others wait here. */
-static int lock_for_creation(const char *directory, int *lock)
+int state_db_lock(const char *directory, int *lock)
 {
 	*lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (*lock < 0)
 		return fail_errno(-errno, "%s", directory);
 	for (int waited_ms = 0; flock(*lock, LOCK_EX | LOCK_NB) < 0; waited_ms++) {
-		if (errno != EWOULDBLOCK || waited_ms == CREATION_WAIT_MS)
+		if (errno != EWOULDBLOCK || waited_ms == LOCK_WAIT_MS)
 			return fail_errno(-errno, "cannot lock %s", directory);
 		usleep(1000);
 	}
 	return 0;
 }
 
-int state_db_open(const char *directory, struct db **opened)
+int state_db_open_locked(const char *directory, struct db **opened)
 {
 	_cleanup_db_ struct db *db = NULL;
-	_cleanup_close_ int lock = -1;
 	char path[PATH_MAX];
-	int r = 0;
+	int r = check_not_lost(directory);
 
-	if (is_missing(directory, STATE_DB_MARK))
-		r = lock_for_creation(directory, &lock);
-	if (r == 0)
-		r = check_not_lost(directory);
-	if (r == 0)
-		r = check_no_old_files(directory);
 	if (r < 0)
 		return r;
 	r = db_open(path_in(directory, STATE_DB_FILE, path), &state_db_format, &db);
@@ -135,9 +123,20 @@ int state_db_open(const char *directory, struct db **opened)
 		r = file_replace(path_in(directory, STATE_DB_MARK, path), "", 0);
 		if (r < 0)
 			return fail_errno(r, "cannot write %s", path);
+		db_sync(db); /* this fills the marker file, while the disk has a block for it */
 	}
 	*opened = TAKE_PTR(db);
 	return 0;
+}
+
+int state_db_open(const char *directory, struct db **db)
+{
+	_cleanup_close_ int lock = -1;
+	const int r = state_db_lock(directory, &lock);
+
+	if (r < 0)
+		return r;
+	return state_db_open_locked(directory, db);
 }
 
 int state_db_read_at(const char *directory, struct db **db)

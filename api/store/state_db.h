@@ -6,16 +6,16 @@
  * state.db is the SQLite database in which dfwd keeps its state. schema.c lists the tables, and the
  * other files of this folder read and write them.
  *
- * Only dfwd writes, with one transaction for each change. Any other program opens the file
- * read-only, and needs no daemon. If the file is damaged or lost, dfwd refuses to start: the kernel
- * goes on enforcing what it has, and the devices of other VMs are blocked.
+ * While dfwd runs, it is the only writer, with one transaction for each change. Any other program
+ * opens the file read-only, and needs no daemon. If the file is damaged or lost, dfwd refuses to
+ * start: the kernel goes on enforcing what it has, and the devices of other VMs are blocked.
  */
 
 #include "db.h"
 
 #define STATE_DB_FILE "state.db"
-/* This file tells a lost database from one that was never made. It also holds a recent value of
- * SETTING_VPORT_CHANGES, because SQLite silently ignores the damaged end of a write-ahead log. */
+/* This file tells a lost database from one that was never made. It also holds the number of
+ * durable changes, because SQLite silently ignores the damaged end of a write-ahead log. */
 #define STATE_DB_MARK "state.created"
 /* Counts the transactions that have changed the vports of this host. */
 #define SETTING_VPORT_CHANGES "vport_changes"
@@ -25,6 +25,11 @@ extern const struct db_format state_db_format;
 /* Opens the database of a state directory for writing, and creates it at the first start. Returns
  * 0, or fail() with advice for the operator. */
 int state_db_open(const char *directory, struct db **db);
+/* Keeps other processes from opening the database for writing, until *lock is closed. A program
+ * that takes this lock, and then finds that dfwd does not run, may write. Returns 0 or fail(). */
+int state_db_lock(const char *directory, int *lock);
+/* Like state_db_open(), for a caller that has the lock. */
+int state_db_open_locked(const char *directory, struct db **db);
 
 /* Opens it for reading. Returns 0; -ENOENT without a message if dfwd has never run there; or
  * fail(), which is -EPERM if the caller may not read it. */
@@ -32,9 +37,12 @@ int state_db_read_at(const char *directory, struct db **db);
 /* Like state_db_read_at(), for the state directory of an instance. */
 int state_db_read(const char *instance, struct db **db);
 
-/* Updates STATE_DB_MARK. Call it outside of any transaction. */
-void state_db_mark(const char *directory, struct db *db);
-/* Returns -ESTALE by fail() if the database is older than STATE_DB_MARK, and so may lack vports. */
+/* Counts the current transaction as a change whose loss must not go unnoticed: one of this host's
+ * vports, uplinks, guards, active policy, members of groups or tokens. */
+void state_db_count_change(struct db *db);
+/* Writes the number of changes to STATE_DB_MARK beside the database at `path`. */
+void state_db_mark(struct db *db, const char *path);
+/* Returns -ESTALE by fail() if the database lacks changes that STATE_DB_MARK has counted. */
 int state_db_check_mark(const char *directory, struct db *db);
 
 /* The table `settings` holds single values by key, each of a type of <record.h>. Reading a missing

@@ -58,9 +58,12 @@ int saved_tokens_update(struct db *db, const struct token_update *update)
 
 	if (r < 0)
 		return r;
-	/* The DELETE has a WHERE clause, so that SQLite writes nothing if the table is empty. */
+	db_get_int(db, &nr, "SELECT count(*) FROM tokens");
+	if (nr == 0 && update->added.nr == 0)
+		return db_commit(&transaction);
+	state_db_count_change(db);
 	if (update->replaces)
-		db_run(db, "DELETE FROM tokens WHERE id IS NOT NULL");
+		db_run(db, "DELETE FROM tokens");
 	list_for_each (id, &update->revoked)
 		db_run(db, "DELETE FROM tokens WHERE id = ?", DB_TEXT(*id));
 	if (update->added.nr) {

@@ -108,6 +108,7 @@ void store_count_vport_change(struct db *db)
 	const int64_t changes = store_vport_changes(db) + 1;
 
 	state_set(db, SETTING_VPORT_CHANGES, i64, &changes);
+	state_db_count_change(db);
 }
 
 static void put_remote_vport(struct db *db, const struct remote_vport *vport)

@@ -185,6 +185,9 @@ static enum exit_status print_members_changed(const struct invocation *call,
 	const bool on_all_hosts = !given(call, "--local") && !given(call, "--host");
 	const long long permanent = (long long)result->permanent;
 
+	if (result->unsaved)
+		print_error("warning: this is enforced but not saved, so a restart of dfwd would "
+			    "undo it; check the host's disk");
 	if (permanent)
 		print_error(
 			"%s: --for is ignored for %lld permanent member%s; to set a time, remove "

@@ -13,6 +13,9 @@ static enum exit_status print_quarantine(const struct invocation *call,
 	if (!result->changed)
 		printf(", unchanged");
 	putchar('\n');
+	if (result->unsaved)
+		print_error("warning: this is enforced but not saved, so a restart of dfwd would "
+			    "undo it; check the host's disk");
 	return EXIT_DONE;
 }
 RESULT_PRINTER(quarantine, print_quarantine);

@@ -303,10 +303,8 @@ void early_block_update(struct early_block *early_block)
 			guest_devices_save_trusted(early_block->instance);
 		replace_devices(early_block, &next);
 		early_block->vports_seen = vports->changes + 1;
-		if (changed) {
+		if (changed)
 			guest_devices_save(&next, early_block->instance);
-			state_db_mark(early_block->instance->state_dir, early_block->instance->db);
-		}
 	}
 	early_block_lift(early_block);
 }

@@ -129,8 +129,10 @@ static int record_members(struct realised *realised, const char *group,
 
 	if (list->nr == 0)
 		return 0;
-	if (!in || members_are_blocks(group))
+	if (!in)
 		mode |= DB_URGENT;
+	else if (members_are_blocks(group))
+		mode |= DB_URGENT | DB_LEAVES_EIGHTH;
 	r = saved_members_change(realised->instance->db, mode, group, list, in);
 	if (r < 0 && !is_urgent(group, list, in))
 		return r;

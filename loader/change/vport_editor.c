@@ -525,7 +525,9 @@ static int force_quarantine(struct vport_editor *editor, struct vport *vport,
 	vports_realise_pending(realised);
 	if (realised_lags(realised))
 		r = overrides_update(realised);
-	vports_save_urgently(realised);
+	if (vports_save_urgently(realised) < 0)
+		log_warning("vport %s: the change of its quarantine is not saved yet",
+			    vport->spec->name);
 	tell_of_vport(editor, "changed", vport);
 	return r;
 }
@@ -556,6 +558,10 @@ int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
 	if (spec && may_force) {
 		policy_errors_free(errors);
 		r = force_quarantine(editor, vport, &spec);
+	} else if (!spec && on && vports_failed_to_save(editor->vports)) {
+		/* The quarantine holds, and saving it is tried again. */
+		failure_forget();
+		r = 0;
 	}
 	if (r == 0)
 		log_notice("vport %s: its quarantine %s", vport->spec->name,

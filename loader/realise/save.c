@@ -86,7 +86,14 @@ int vports_save_urgently(struct realised *realised)
 	_cleanup_transaction_ struct db_transaction transaction = {};
 	const int r = db_begin(realised->instance->db, DB_URGENT, &transaction);
 
-	if (r < 0)
+	if (r < 0) {
+		realised->vports->commit_failed = true;
 		return r;
+	}
 	return commit_own(realised->vports, &transaction, NULL);
+}
+
+bool vports_failed_to_save(const struct vports *vports)
+{
+	return vports->commit_failed && vports->news.unsaved.nr > 0;
 }

@@ -26,5 +26,7 @@ int vports_save_urgently(struct realised *realised);
 
 /* Whether the database lacks any change. */
 bool vports_need_saving(const struct realised *realised);
+/* Whether a change of this host's vports is enforced, although saving it has failed. */
+bool vports_failed_to_save(const struct vports *vports);
 
 #endif

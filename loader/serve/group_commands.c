@@ -42,6 +42,9 @@ static int apply_requested(struct dfwd *d, const struct host_members_arguments *
 	r = groups_apply(&d->realised, &plan, arguments->dry_run ? PLAN_DRY_RUN : PLAN_REQUESTED);
 	if (r < 0)
 		return r;
+	/* A block is durable before it is acknowledged. Other members are within a second. */
+	if (!arguments->dry_run && members_are_blocks(update->group))
+		result->unsaved = groups_sync(&d->realised) < 0;
 	result->group = update->group;
 	result->members = members_of(&d->realised.members, update->group)->nr;
 	if (arguments->dry_run)

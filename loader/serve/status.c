@@ -8,6 +8,7 @@
 #include "loader/change/lockout.h"
 #include "loader/change/moves.h"
 #include "loader/kernel/maps.h"
+#include "loader/realise/save.h"
 #include "loader/state/commit_confirm.h"
 #include "request.h"
 
@@ -30,6 +31,12 @@ static void count_vports(const struct vports *vports, struct dfwd_status *status
 		if (map_get(vports->list[i]->state, ONLY_KEY, &state) == 0)
 			status->flows += state.flows;
 	}
+}
+
+static bool has_unsaved_changes(const struct dfwd *d)
+{
+	return vports_failed_to_save(&d->vports) || d->realised.members_unsaved ||
+	       d->policies.store.active_unsaved || d->policies.store.revert_unsaved;
 }
 
 static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *status)
@@ -55,6 +62,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.dfwsyncd = d->cluster.link.fd >= 0,
 		.held = moves_held(&d->vports, arena),
 		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),
+		.unsaved = has_unsaved_changes(d),
 		.offload_unchecked = d->object.offload_unchecked,
 		.flow_log = flow_log_status(&d->flow_log, arena),
 		.free_bytes = SOME_I64(file_system_free(d->instance.state_dir)),

@@ -15,6 +15,7 @@
 #include "loader/change/vport_editor.h"
 #include "loader/change/vport_list.h"
 #include "loader/state/vports.h"
+#include "loader/realise/save.h"
 #include "request.h"
 
 #define CONFIRM_SECONDS_MAX 86400
@@ -351,7 +352,9 @@ static int set_quarantine(const struct dfwd_request *request, const struct vport
 		r = check_quarantine(d, vport, on);
 	if (r < 0 || target->dry_run)
 		return r;
-	return vport_quarantine(&d->editor, vport, on, &request->reply->errors);
+	r = vport_quarantine(&d->editor, vport, on, &request->reply->errors);
+	result->unsaved = vports_failed_to_save(&d->vports);
+	return r;
 }
 
 static int begin_quarantine(const struct dfwd_request *request, struct arena *arena,

@@ -79,6 +79,16 @@ int statfs(const char *path, struct statfs *fs)
 	return r;
 }
 
+/* The owner of the folder replaces this file by a link, just after it has been checked. */
+int lstat(const char *path, struct stat *file)
+{
+	const int r = fstatat(AT_FDCWD, path, file, AT_SYMLINK_NOFOLLOW);
+
+	if (streq(path, "swapped.db") && (unlink(path) < 0 || symlink("hung.db", path) < 0))
+		return -1;
+	return r;
+}
+
 /* ---- A writer that is slow to update the index of the write-ahead log ------------------------ */
 
 #define INDEX_IN_USE_LOCK 128 /* the byte that SQLite locks while it has the index open */
@@ -324,6 +334,49 @@ static void test_hung_writer(void)
 	}
 }
 
+static void test_links(void)
+{
+	TEST("the folder of a database may be a symbolic link, but the file may not")
+	{
+		_cleanup_db_ struct db *reader = NULL, *misled = NULL;
+
+		CHECK(symlink(".", "here") == 0 && link("hung.db", "swapped.db") == 0);
+		CHECK(db_open_readonly("swapped.db", &format, &misled) == -EBADMSG);
+		CHECK(db_open_readonly("here/hung.db", &format, &reader) == 0);
+	}
+}
+
+/* Adds rows of a page each until one is refused, and returns their number. */
+static int fill_reserve(struct db *writer, unsigned int mode)
+{
+	int nr = 0;
+
+	while (nr < 1000 &&
+	       db_run_as(writer, mode, "INSERT INTO items (value) VALUES (zeroblob(3000))") == 0)
+		nr++;
+	return nr;
+}
+
+static void test_reserve(void)
+{
+	TEST("floods on a full disk leave space for what is more urgent, and the log is reused")
+	{
+		_cleanup_db_ struct db *writer = NULL;
+
+		format.defers_checkpoints = false;
+		if (!CHECK(db_open("flooded.db", &format, &writer) == 0))
+			continue;
+		disk_is_full = true;
+		CHECK(fill_reserve(writer, DB_URGENT | DB_LEAVES_HALF) > 100);
+		CHECK(fill_reserve(writer, DB_URGENT | DB_LEAVES_EIGHTH) > 80);
+		for (int i = 0; i < 1000 && check_state.ok; i++)
+			CHECK(db_run_as(writer, DB_URGENT,
+					"INSERT INTO items (value) VALUES (1)") == 0);
+		disk_is_full = false;
+		CHECK(fill_reserve(writer, DB_URGENT | DB_LEAVES_HALF) == 1000);
+	}
+}
+
 int main(void)
 {
 	char folder[] = "/dev/shm/dfw-db.XXXXXX"; /* not every file system can reserve space */
@@ -338,6 +391,8 @@ int main(void)
 		return EXIT_FAILURE;
 	test_transactions(&twin);
 	test_hung_writer();
+	test_links();
+	test_reserve();
 	test_index(&twin);
 	test_files(&twin);
 	db_close(&db);

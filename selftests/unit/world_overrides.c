@@ -5,6 +5,8 @@
 #define SPARES	    1 /* a host outside the cluster */
 #include <dfw/maps.h>
 
+#include <sys/stat.h>
+
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 
@@ -286,12 +288,91 @@ static void test_resources(void)
 	TEST("on a read-only disk a block holds, and is saved later; an unblock is refused")
 	{
 		world->disk_stuck = true;
-		CHECK(does("block 10.77.0.63") && fails("unblock 10.77.0.62", 1, "state.db"));
+		CHECK(shows("block 10.77.0.63", "not saved") &&
+		      fails("unblock 10.77.0.62", 1, "state.db"));
 		CHECK(!reaches(62, 1, 80) && !reaches(63, 1, 80));
 		world->disk_stuck = false;
 		wait_seconds(3);
 		CHECK(dfwd_restarts() && !reaches(63, 1, 80));
 		CHECK(does("unblock 10.77.0.62 10.77.0.63") && reaches(63, 1, 80));
+	}
+	TEST("a quarantine that cannot be saved holds, with a warning and a problem until it is")
+	{
+		for (int is_full = 0; is_full <= 1; is_full++) {
+			world->disk_stuck = true;
+			world->disk_full = is_full;
+			CHECK(shows("quarantine vm1", "not saved") && !reaches(20, 1, 80));
+			CHECK(shows("-j quarantine vm1", "{'changed':false,'unsaved':true}"));
+			CHECK(dfwctl("status") != 0 && strstr(printed, "not saved"));
+			world->disk_stuck = world->disk_full = false;
+			CHECK(soon_shows("status", ""));
+			dfwd_end(SIGKILL);
+			CHECK(dfwd_start() && !reaches(20, 1, 80));
+			CHECK(does("unquarantine vm1") && !strstr(printed, "not saved"));
+		}
+	}
+	if (check_quickly())
+		return;
+	TEST("a full disk still saves a rollback after hundreds of blocks")
+	{
+		CHECK(enforces(BASE "tier more { new: allow in service tcp 26 }\n"));
+		world->disk_full = true;
+		for (int i = 0; i < 300 && check_state.ok; i++) {
+			_cleanup_free_ char *block = host_text("block 2001:db8::%d", i);
+
+			CHECK(does(block) && !strstr(printed, "not saved"));
+		}
+		CHECK(does("policy rollback") && !reaches(20, 1, 26));
+		dfwd_end(SIGKILL);
+		CHECK(dfwd_start() && shows("group show dfw-blocked", "2001:db8::299"));
+		world->disk_full = false;
+	}
+}
+
+#define STATE_DB "/var/lib/dfw/t/state.db"
+
+/* Runs a command, kills dfwd, and cuts what the command has written off the write-ahead log. */
+static bool loses_commits_of(const char *command)
+{
+	_cleanup_close_ int wal = -1;
+	struct stat before;
+
+	dfwd_end(SIGTERM); /* this empties the log */
+	if (!dfwd_start() || stat(STATE_DB "-wal", &before) < 0 || !does(command))
+		return false;
+	dfwd_end(SIGKILL);
+	wal = open(STATE_DB "-wal", O_WRONLY | O_CLOEXEC);
+	return ftruncate(wal, before.st_size) == 0;
+}
+
+static void test_lost_commits(void)
+{
+	static const char *const commands[] = {"block 10.77.0.64", "quarantine vm1",
+					       "token revoke tom", "uplink add up0"};
+
+	TEST("dfwd refuses a database whose write-ahead log has lost a change")
+	{
+		CHECK(does("token add tom --role viewer"));
+		for (size_t i = 0; i < ARRAY_SIZE(commands) && check_state.ok; i++) {
+			int status = 0;
+
+			CHECK(loses_commits_of(commands[i]));
+			dfwd_spawn();
+			if (!CHECK(soon_ends_with("status", 3, "lacks the latest changes")))
+				break;
+			CHECK(waitpid(host->dfwd, &status, 0) > 0 && WEXITSTATUS(status) == 1);
+			CHECK(unlink("/var/lib/dfw/t/state.created") == 0 && dfwd_start());
+		}
+	}
+	TEST("a command writes its own audit entry only while dfwd does not run")
+	{
+		CHECK(unlink("/run/dfw/t/control.sock") == 0);
+		dfwctl("cluster store local");
+		CHECK(strstr(printed, "not saved"));
+		dfwd_end(SIGKILL);
+		CHECK(does("audit") && !strstr(printed, "cluster-store"));
+		dfwctl("cluster store local");
+		CHECK(shows("audit", "cluster-store") && dfwd_start());
 	}
 }
 
@@ -391,6 +472,7 @@ int main(void)
 	test_revert_at_start();
 	test_unreadable();
 	test_resources();
+	test_lost_commits();
 	test_each_call();
 	host_remove();
 	cluster_begin();
