@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 #include <sys/param.h>
+#include "sorted.h"
 #include "util.h"
 
 void ranges_add(struct arena *arena, struct ranges *set, number low, number high)
@@ -48,18 +49,10 @@ const struct ranges *ranges_of(struct arena *arena, number low, number high)
 /* Returns the first range that does not end below `value`, or NULL. */
 static const struct number_range *range_from(const struct ranges *set, number value)
 {
-	size_t low = 0, high = set->nr;
+	const size_t at = LOWER_BOUND(i, 0, set->nr, set->items[i].high < value);
 
-	while (low < high) {
-		size_t middle = low + (high - low) / 2;
-
-		if (set->items[middle].high < value)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	if (low < set->nr)
-		return &set->items[low];
+	if (at < set->nr)
+		return &set->items[at];
 	return NULL;
 }
 

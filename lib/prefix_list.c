@@ -8,6 +8,7 @@
 #include "addr.h"
 #include "log.h"
 #include "prefix_list.h"
+#include "sorted.h"
 #include "util.h"
 
 #define KEY_BYTES 17 /* the sort key: one byte of prefix length, then the address */
@@ -130,15 +131,7 @@ int prefix_list_sort(struct prefix_list *list)
 static size_t bisect(const struct prefix_list *list, size_t low, size_t high,
 		     const struct group_prefix *prefix)
 {
-	while (low < high) {
-		const size_t middle = low + (high - low) / 2;
-
-		if (sorts_before(&list->items[middle], prefix))
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, low, high, sorts_before(&list->items[i], prefix));
 }
 
 struct group_prefix *prefix_list_seek(const struct prefix_list *list, size_t *at,

@@ -9,6 +9,7 @@
 
 #include "address_list.h"
 #include "hash.h"
+#include "sorted.h"
 #include "util.h"
 
 /* ---- Classes --------------------------------------------------------------------------------- */
@@ -16,17 +17,7 @@
 /* Returns the index of the first class whose id is at least the given one. */
 static size_t place_of_class(const struct address_list *list, uint32_t id)
 {
-	size_t low = 0, high = list->nr_classes;
-
-	while (low < high) {
-		const size_t middle = low + (high - low) / 2;
-
-		if (list->classes[middle]->id < id)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, 0, list->nr_classes, list->classes[i]->id < id);
 }
 
 struct list_class *address_list_class(const struct address_list *list, uint32_t id)

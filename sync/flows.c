@@ -5,6 +5,7 @@
 #include <sys/mman.h>
 
 #include "sync/flows.h"
+#include "sorted.h"
 #include "sync/hash.h"
 
 uint64_t flow_key_hash(const struct dfw_flow_key *key)
@@ -211,17 +212,7 @@ struct flow_entry *flows_find(const struct flow_table *table, const struct dfw_f
 /* Index of the first item after `sequence`. */
 static size_t log_upper(const struct flow_table *table, uint64_t sequence)
 {
-	size_t low = table->log_begin, high = table->log_end;
-
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (table->log[middle].sequence <= sequence)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, table->log_begin, table->log_end, table->log[i].sequence <= sequence);
 }
 
 /* Makes space for one more item: compacts the log if half of it is stale, else grows it. */

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "sorted.h"
+
 /* A sorted array that maps host ids to pointers. The ids are stored together, so a binary search
  * among a thousand hosts touches few cache lines. */
 struct hostmap {
@@ -19,17 +21,7 @@ struct hostmap {
 /* Index of the first host >= `host`. */
 static inline size_t hostmap_lower(const struct hostmap *map, uint32_t host)
 {
-	size_t low = 0, high = map->nr;
-
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (map->hosts[middle] < host)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, 0, map->nr, map->hosts[i] < host);
 }
 
 static inline void *hostmap_find(const struct hostmap *map, uint32_t host)

@@ -7,6 +7,7 @@
 #include <util.h>
 
 #include "sync/hash.h"
+#include "sorted.h"
 #include "sync/registry.h"
 
 /* Republishing all entries costs one message per entry and host, so a few tombstones do not trigger
@@ -177,17 +178,7 @@ const struct origin *registry_origin(const struct registry *registry, uint32_t h
 /* Index of the first entry above `version`. */
 static size_t upper(const struct origin *origin, uint64_t version)
 {
-	size_t low = 0, high = origin->nr;
-
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (origin->entries[middle]->version <= version)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, 0, origin->nr, origin->entries[i]->version <= version);
 }
 
 static void entry_free(struct registry *registry, struct entry *entry)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "sync/core.h"
+#include "sorted.h"
 #include "util.h"
 
 #define STEP_MAX_MS 1000 /* the internal clock advances by at most this much per call */
@@ -81,17 +82,8 @@ struct core_vport *vport_take_due(struct sync *sync)
 
 static size_t vport_lower(const struct sync *sync, const struct uuid *id)
 {
-	size_t low = 0, high = sync->nr_vports;
-
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (memcmp(&sync->vports[middle]->id, id, sizeof(*id)) < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, 0, sync->nr_vports,
+			   memcmp(&sync->vports[i]->id, id, sizeof(*id)) < 0);
 }
 
 struct core_vport *vport_find(const struct sync *sync, struct uuid id)

@@ -7,6 +7,7 @@
 
 #include "link_table.h"
 #include "netlink.h"
+#include "sorted.h"
 #include "util.h"
 
 #define DUMP_TRIES 50 /* a change during a dump ends it with -EINTR */
@@ -32,17 +33,7 @@ static void note_table_error(struct link_table *table, int r)
 /* Returns the position of the ifindex in the set, or the position at which to insert it. */
 static size_t ifindex_index(const struct ifindex_set *set, uint32_t ifindex)
 {
-	size_t low = 0, high = set->nr;
-
-	while (low < high) {
-		const size_t middle = (low + high) / 2;
-
-		if (set->list[middle] < ifindex)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, 0, set->nr, set->list[i] < ifindex);
 }
 
 /* Whether the set has the index. */

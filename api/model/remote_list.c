@@ -9,6 +9,7 @@
 #include "json.h"
 #include "log.h"
 #include "remote_list.h"
+#include "sorted.h"
 #include "vport.h"
 
 /* ---- One vport ------------------------------------------------------------------------------- */
@@ -145,17 +146,7 @@ static void note_fresh(struct remote_vport *new, const struct remote_vport *old,
 
 size_t remote_vports_lower_bound(const struct remote_vports *remote, const uint8_t uuid[16])
 {
-	size_t low = 0, high = remote->nr;
-
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (memcmp(remote->list[middle]->uuid, uuid, 16) < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, 0, remote->nr, memcmp(remote->list[i]->uuid, uuid, 16) < 0);
 }
 
 struct remote_vport *remote_vports_find(const struct remote_vports *remote, const uint8_t uuid[16])

@@ -12,6 +12,7 @@
 #include "loader/kernel/maps.h"
 #include "loader/kernel/vport_maps.h"
 #include "log.h"
+#include "sorted.h"
 #include "uuid.h"
 #include "vports.h"
 #include "rule_stats.h"
@@ -237,17 +238,7 @@ void vports_touch(struct vports *vports, const struct vport *vport, bool save)
 /* Where the name belongs in the sorted list. */
 static size_t index_of_vport(const struct vports *vports, const char *name)
 {
-	size_t low = 0, high = vports->nr;
-
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (strcmp(vports->list[middle]->spec->name, name) < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, 0, vports->nr, strcmp(vports->list[i]->spec->name, name) < 0);
 }
 
 int vports_insert(struct vports *vports, struct vport *vport)

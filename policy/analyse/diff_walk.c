@@ -10,6 +10,7 @@
 #include "diff_walk.h"
 #include "hash.h"
 #include "hash_table.h"
+#include "sorted.h"
 #include "util.h"
 
 /* The memory limit of a diff. */
@@ -117,7 +118,7 @@ static void find_changed(struct diagram *diagram)
 	 * is the one whose counterpart comes first. */
 	for (uint32_t rule = boxes->first[0]; rule < boxes->end[0]; rule++) {
 		const struct likeness like = likeness(boxes, rule, tiers);
-		uint32_t low = 0, high = longest;
+		uint32_t low;
 
 		if (table_number(arena, &known, &like, sizeof(like), &id))
 			unpaired[id] = REGION_NONE;
@@ -125,14 +126,7 @@ static void find_changed(struct diagram *diagram)
 			continue;
 		twin[rule] = unpaired[id];
 		unpaired[id] = next[twin[rule]];
-		while (low < high) {
-			uint32_t middle = low + (high - low) / 2;
-
-			if (twin[ends[middle]] < twin[rule])
-				low = middle + 1;
-			else
-				high = middle;
-		}
+		low = (uint32_t)LOWER_BOUND(i, 0, longest, twin[ends[i]] < twin[rule]);
 		before[rule] = low ? ends[low - 1] : REGION_NONE;
 		ends[low] = rule;
 		if (low == longest)

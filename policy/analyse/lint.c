@@ -16,6 +16,7 @@
 #include "lint.h"
 #include "lookup.h"
 #include "queries.h"
+#include "sorted.h"
 #include "tenant_values.h"
 #include "util.h"
 #include "policy/language/words.h"
@@ -308,18 +309,10 @@ static bool shown_by_packet(struct seeker *seeker, const struct box_list *list, 
 /* Returns the rule's index in the list, or list->nr if it is absent. */
 static uint32_t place_of_rule(const struct box_list *list, uint32_t rule)
 {
-	uint32_t low = 0, high = list->nr;
+	const uint32_t at = (uint32_t)LOWER_BOUND(i, 0, list->nr, list->rules[i] < rule);
 
-	while (low < high) {
-		uint32_t middle = low + (high - low) / 2;
-
-		if (list->rules[middle] < rule)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	if (low < list->nr && list->rules[low] == rule)
-		return low;
+	if (at < list->nr && list->rules[at] == rule)
+		return at;
 	return list->nr;
 }
 

@@ -11,6 +11,7 @@
 #include "addr.h"
 #include "policy/compile/compile.h"
 #include "regions.h"
+#include "sorted.h"
 #include "util.h"
 
 const struct value_protocol value_protocols[VALUE_PROTOCOLS] = {
@@ -515,23 +516,23 @@ void regions_free(struct regions *regions)
 
 /* ---- A vport's own addresses ----------------------------------------------------------------- */
 
+static bool sorts_after(const struct region *region, const struct compiled_address *prefix)
+{
+	const struct compiled_address own = {region->address, region->bits, 0};
+
+	return compare_prefixes(&own, prefix) > 0;
+}
+
 /* Returns the index of the innermost region that holds the prefix. */
 static uint32_t find_region(const struct regions *regions, const struct dfw_addr *address,
 			    uint32_t bits)
 {
 	const struct region *items = regions->addresses.items;
 	const struct compiled_address wanted = {*address, bits, 0};
-	uint32_t low = 0, high = (uint32_t)regions->addresses.nr;
+	const size_t next =
+		LOWER_BOUND(i, 1, regions->addresses.nr, !sorts_after(&items[i], &wanted));
+	uint32_t low = (uint32_t)next - 1;
 
-	while (high - low > 1) {
-		uint32_t middle = low + (high - low) / 2;
-		const struct compiled_address at = {items[middle].address, items[middle].bits, 0};
-
-		if (compare_prefixes(&at, &wanted) <= 0)
-			low = middle;
-		else
-			high = middle;
-	}
 	while (items[low].around != REGION_NONE && !region_holds(&items[low], address, bits))
 		low = items[low].around;
 	return low;

@@ -12,6 +12,7 @@
 #include "hash.h"
 #include "policy/language/traffic.h"
 #include "rows.h"
+#include "sorted.h"
 #include "util.h"
 #include "vport_bitmaps.h"
 
@@ -65,19 +66,9 @@ void set_uses_sort(struct set_uses *uses, uint32_t nr_sets, struct arena *arena,
 /* Returns the first use of the set or of a later one. The uses are sorted. */
 static const struct set_use *first_use(const struct set_uses *uses, uint32_t set)
 {
-	size_t low = 0, high = uses->nr;
-
 	if (uses->begin)
 		return &uses->items[uses->begin[set]];
-	while (low < high) {
-		size_t middle = low + (high - low) / 2;
-
-		if (uses->items[middle].set < set)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return &uses->items[low];
+	return &uses->items[LOWER_BOUND(i, 0, uses->nr, uses->items[i].set < set)];
 }
 
 /* ---- Dimensions ------------------------------------------------------------------------------ */

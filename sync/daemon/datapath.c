@@ -16,6 +16,7 @@
 #include "api/model/vport.h"
 #include "json.h"
 #include "log.h"
+#include "sorted.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vport_text.h"
 #include "api/pins/view_pins.h"
@@ -44,17 +45,8 @@ static const char *name_of_vport(const struct syncd *d, struct uuid id)
 
 static size_t lower(const struct datapath *datapath, const struct uuid *id)
 {
-	size_t low = 0, high = datapath->nr_vports;
-
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (memcmp(&datapath->vports[middle]->id, id, sizeof(*id)) < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, 0, datapath->nr_vports,
+			   memcmp(&datapath->vports[i]->id, id, sizeof(*id)) < 0);
 }
 
 struct datapath_vport *datapath_find(const struct syncd *d, struct uuid id)

@@ -18,6 +18,7 @@
 #include <util.h>
 
 #include "sync/daemon/limiter.h"
+#include "sorted.h"
 
 #define HOSTS_MAX 8192 /* addresses beyond this limit are treated as unknown peers */
 #define CHUNK	  1024 /* descriptors per call of poll() */
@@ -269,18 +270,11 @@ void limiter_host(struct limiter *limiter, const struct in6_addr *address)
 /* Returns the number of hosts at the address. */
 static unsigned int hosts_at(const struct limiter *limiter, const struct in6_addr *address)
 {
-	size_t low = 0, high = limiter->nr_hosts;
+	const size_t at =
+		LOWER_BOUND(i, 0, limiter->nr_hosts, by_bytes(&limiter->hosts[i], address) < 0);
 	unsigned int nr = 0;
 
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (by_bytes(&limiter->hosts[middle], address) < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	while (low + nr < limiter->nr_hosts && by_bytes(&limiter->hosts[low + nr], address) == 0)
+	while (at + nr < limiter->nr_hosts && by_bytes(&limiter->hosts[at + nr], address) == 0)
 		nr++;
 	return nr;
 }

@@ -16,6 +16,7 @@
 #include "api/ops/vport_view.h"
 #include "json.h"
 #include "log.h"
+#include "sorted.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vport_text.h"
 #include "sync/hash.h"
@@ -532,18 +533,11 @@ static void append_gone(struct message *message, struct uuid id)
 /* Returns the vport's index in `sent`, or the index at which to insert it. */
 static size_t index_of_sent(const struct remote *remote, struct uuid id, bool *found)
 {
-	size_t low = 0, high = remote->nr_sent;
+	const size_t at =
+		LOWER_BOUND(i, 0, remote->nr_sent, by_vport_id(&remote->sent[i].id, &id) < 0);
 
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (by_vport_id(&remote->sent[middle].id, &id) < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	*found = low < remote->nr_sent && by_vport_id(&remote->sent[low].id, &id) == 0;
-	return low;
+	*found = at < remote->nr_sent && by_vport_id(&remote->sent[at].id, &id) == 0;
+	return at;
 }
 
 /* Refunds the vport's bytes to its host's quota. */

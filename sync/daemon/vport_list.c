@@ -7,6 +7,7 @@
 #include "api/model/remote_list.h"
 #include "json.h"
 #include "log.h"
+#include "sorted.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vport_text.h"
 #include "uuid.h"
@@ -14,18 +15,11 @@
 /* Returns the vport's index in the list, or the index at which to insert it. */
 static size_t index_of_local(const struct local_vports *vports, struct uuid id, bool *found)
 {
-	size_t low = 0, high = vports->nr;
+	const size_t at =
+		LOWER_BOUND(i, 0, vports->nr, memcmp(&vports->list[i]->id, &id, sizeof(id)) < 0);
 
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (memcmp(&vports->list[middle]->id, &id, sizeof(id)) < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	*found = low < vports->nr && memcmp(&vports->list[low]->id, &id, sizeof(id)) == 0;
-	return low;
+	*found = at < vports->nr && memcmp(&vports->list[at]->id, &id, sizeof(id)) == 0;
+	return at;
 }
 
 const struct local_vport *find_local_vport(const struct syncd *d, struct uuid id)

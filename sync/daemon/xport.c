@@ -26,6 +26,7 @@
 #include <util.h>
 
 #include "log.h"
+#include "sorted.h"
 #include "sync/daemon/xport.h"
 #include "sync/secure/address.h"
 
@@ -286,17 +287,7 @@ static bool same_key(const struct pipe_key *a, const struct pipe_key *b)
 
 static size_t route_lower(const struct xport *xport, const char *address)
 {
-	size_t low = 0, high = xport->nr_routes;
-
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (strcmp(xport->routes[middle]->address, address) < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, 0, xport->nr_routes, strcmp(xport->routes[i]->address, address) < 0);
 }
 
 static struct peer_route *route_find(const struct xport *xport, const char *address)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "sync/secure/trust_bundle.h"
+#include "sorted.h"
 #include "sync/secure/signature.h"
 
 #define SIGNER_BYTES (KEY_BYTES + SIGNATURE_BYTES)
@@ -164,17 +165,7 @@ bool trust_bundle_trusts(const struct trust_bundle *trust_bundle, const struct p
 /* Index of the first revocation of a host >= `host`. */
 static size_t revoked_lower(const struct trust_bundle *trust_bundle, uint32_t host)
 {
-	size_t low = 0, high = trust_bundle->nr_revoked;
-
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (trust_bundle->revoked[middle].host < host)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return LOWER_BOUND(i, 0, trust_bundle->nr_revoked, trust_bundle->revoked[i].host < host);
 }
 
 int trust_bundle_admits(const struct trust_bundle *trust_bundle,
