@@ -26,10 +26,10 @@ static bool take_name(struct document *document, const char *scope, const char *
 	if ((size_t)snprintf(key, sizeof(key), "%s %s", scope, name) >= sizeof(key))
 		return true;
 	snprintf(id, sizeof(id), "%u", policy_rule_id(scope, name));
-	if (json_object_get(document->names, key) || json_object_get(document->names, id))
+	if (dict_has(&document->names, key) || dict_has(&document->names, id))
 		return false;
-	json_object_set_new(document->names, key, json_true());
-	json_object_set_new(document->names, id, json_true());
+	string_set_add(&document->names, key);
+	string_set_add(&document->names, id);
 	return true;
 }
 
@@ -57,10 +57,10 @@ static const char *unique_name(struct document *document, const char *scope, con
 	name = wanted = import_text(document->firewall, "%s", *plain ? plain : "unnamed");
 	while (!take_name(document, scope, name)) {
 		const char *counter = import_text(document->firewall, "%s+%s", scope, wanted);
-		json_int_t next = json_number(document->names, counter) + 1;
+		size_t *clashes = dict_ensure(&document->clashes, counter, free);
 
-		json_object_set_new(document->names, counter, json_integer(next));
-		name = import_text(document->firewall, "%s-%lld", wanted, (long long)next + 1);
+		++*clashes;
+		name = import_text(document->firewall, "%s-%zu", wanted, *clashes + 1);
 	}
 	return name;
 }
@@ -425,7 +425,6 @@ void document_begin(struct document *document, struct firewall *firewall)
 		.firewall = firewall,
 		.root = must_have(json_pack("{s:[], s:[], s:[], s:{}}", "groups", "services",
 					    "tiers", "defaults")),
-		.names = json_object(),
 		.shared = json_object(),
 	};
 	document_default(document, "in", "drop", false);
@@ -439,7 +438,8 @@ void document_begin(struct document *document, struct firewall *firewall)
 void document_free(struct document *document)
 {
 	json_decref(document->root);
-	json_decref(document->names);
+	dict_clear(&document->names);
+	dict_clear(&document->clashes);
 	json_decref(document->shared);
 }
 

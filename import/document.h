@@ -6,13 +6,15 @@
  * functions make them valid and unique. They take the references of their JSON arguments. */
 
 #include "firewall.h"
+#include "dict.h"
 #include "policy/policy.h"
 
 struct document {
 	struct firewall *firewall;
 	json_t *root;
-	json_t *names;	/* the names in use, as "SCOPE NAME" */
-	json_t *shared; /* names of reusable groups and services, keyed by their content */
+	struct string_set names; /* the names in use, as "SCOPE NAME" */
+	DICT_OF(size_t) clashes; /* how often a wanted name was taken, by "SCOPE+NAME" */
+	json_t *shared;		 /* names of reusable groups and services, keyed by their content */
 	/* Very large address groups, which are written directly as policy text instead of JSON. */
 	LIST_OF(struct long_group {
 		const char *name;

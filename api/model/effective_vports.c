@@ -329,13 +329,11 @@ static int walk_change(void *data)
 {
 	const struct walk *walk = data;
 	const struct resolution *resolution = walk->resolution;
-	const char *text;
 	uint8_t uuid[16];
-	json_t *value;
 
 	for (size_t i = 0; i < walk->change->nr_changed; i++)
 		reach_from_local(walk, walk->change->changed[i]);
-	json_object_foreach (walk->change->remote->unresolved, text, value)
+	dict_for_each_key (text, &walk->change->remote->unresolved)
 		if (uuid_parse(text, uuid) == 0)
 			reach_from_uuid(walk, uuid);
 	/* Only now are all directly conflicting vports known, so none of them is mistaken for

@@ -158,12 +158,18 @@ struct remote_vport *remote_vports_find(const struct remote_vports *remote, cons
 	return remote->list[at];
 }
 
-void remote_vport_note(const struct remote_vport *vport, json_t **changes)
+void remote_vport_note(struct remote_vports *remote, const struct remote_vport *vport)
 {
 	char uuid[UUID_TEXT_LEN];
 
-	if (*changes && json_object_set(*changes, uuid_format(vport->uuid, uuid), json_true()) < 0)
-		json_decref(TAKE_PTR(*changes));
+	if (remote->tracks_changes)
+		string_set_add(&remote->unresolved, uuid_format(vport->uuid, uuid));
+}
+
+void remote_vports_track(struct remote_vports *remote, bool tracks_changes)
+{
+	dict_clear(&remote->unresolved);
+	remote->tracks_changes = tracks_changes;
 }
 
 /* Records that a change of the vport must still be applied to the kernel and saved. */
@@ -171,7 +177,7 @@ static void note_change(struct remote_vports *remote, const struct remote_vport 
 {
 	char uuid[UUID_TEXT_LEN];
 
-	remote_vport_note(vport, &remote->unresolved);
+	remote_vport_note(remote, vport);
 	string_set_add(&remote->unsaved, uuid_format(vport->uuid, uuid));
 }
 
@@ -267,7 +273,7 @@ void remote_vports_free(struct remote_vports *remote)
 {
 	for (size_t i = 0; i < remote->nr; i++)
 		remote_vport_free(remote, remote->list[i]);
-	json_decref(remote->unresolved);
+	dict_clear(&remote->unresolved);
 	dict_clear(&remote->unsaved);
 	free(remote->list);
 	*remote = (struct remote_vports){};

@@ -76,9 +76,10 @@ struct remote_vports {
 	bool any_duplicate; /* false if no vport has `seems_duplicate`, which saves a scan */
 	struct claim_index index;
 	bool unknown; /* the saved list was damaged, so any address may belong to a missing vport */
-	/* The vports whose changes have not reached the kernel yet, as an object whose keys are
-	 * uuids. NULL: changes are not tracked, so any vport may have changed. */
-	json_t *unresolved;
+	/* The uuids whose changes have not reached the kernel yet. Unless `tracks_changes`, any
+	 * other vport may have changed too. */
+	struct string_set unresolved;
+	bool tracks_changes;
 	struct string_set unsaved; /* the uuids whose changes the database lacks */
 	bool all_unsaved;	   /* the database needs the whole list */
 };
@@ -93,9 +94,10 @@ json_t *remote_vports_json(const struct remote_vports *remote);
 int remote_vports_put(struct remote_vports *remote, const json_t *vports);
 /* Removes the vport. Returns whether it was there. */
 bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16]);
-/* Adds the vport to the changes, as an object whose keys are uuids. Without memory, *changes
- * becomes NULL. */
-void remote_vport_note(const struct remote_vport *vport, json_t **changes);
+/* Notes that a change of the vport has yet to reach the kernel. */
+void remote_vport_note(struct remote_vports *remote, const struct remote_vport *vport);
+/* Empties `unresolved`, and sets `tracks_changes`. */
+void remote_vports_track(struct remote_vports *remote, bool tracks_changes);
 /* Returns the index of the first vport that does not sort before the uuid. */
 size_t remote_vports_lower_bound(const struct remote_vports *remote, const uint8_t uuid[16]);
 /* Returns the vport with this uuid, or NULL. */

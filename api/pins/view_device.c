@@ -84,7 +84,7 @@ void device_probe_close(struct device_probe *probe)
 	cleanup_close(&probe->home);
 	cleanup_close(&probe->port_slots);
 	link_table_free(&probe->table);
-	json_decref(probe->names);
+	dict_clear(&probe->names);
 	free(probe->devices);
 	*probe = (struct device_probe){};
 }
@@ -153,7 +153,7 @@ struct view_device device_probe_link(struct device_probe *probe, const struct li
 /* Like links_find(). Once all devices are read, a missing one costs no request. */
 static int find_named(const struct device_probe *probe, const char *name, struct link_event *link)
 {
-	if (probe->names && !probe->table.error && !json_object_get(probe->names, name))
+	if (probe->has_table && !probe->table.error && !dict_has(&probe->names, name))
 		return -ENODEV;
 	return links_find(name, link);
 }
@@ -161,14 +161,12 @@ static int find_named(const struct device_probe *probe, const char *name, struct
 /* Reads all devices, unless that is done. */
 static void read_all_devices(struct device_probe *probe)
 {
-	if (probe->names)
+	if (probe->has_table)
 		return;
 	link_table_read(&probe->table);
-	probe->names = json_object();
+	probe->has_table = true;
 	for (size_t i = 0; i < probe->table.nr; i++)
-		if (json_object_set_nocheck(probe->names, probe->table.links[i].name, json_true()) <
-		    0)
-			probe->table.error = -ENOMEM;
+		string_set_add(&probe->names, probe->table.links[i].name);
 }
 
 /* Enters an element of `port_slots` into the array of devices by slot. */

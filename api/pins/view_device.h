@@ -6,6 +6,7 @@
 #include "api/model/link_table.h"
 #include "api/model/open_reason.h"
 #include "api/model/vport.h"
+#include "dict.h"
 
 /* Checks on a vport's device whether dfw really filters its frames. A device is open if frames pass
  * without a verdict. A slot is a vport's index in the kernel's maps. This needs no daemon. */
@@ -32,8 +33,9 @@ struct device_probe {
 	int port_slots;
 	struct hook_probe hooks;
 	struct link_table table;
-	json_t *names;	   /* the set of device names in `table`; NULL: the table is not read yet */
-	uint32_t *devices; /* the ifindex of each slot's device; NULL: not read yet */
+	bool has_table;		 /* `table` has been read */
+	struct string_set names; /* the names of its devices */
+	uint32_t *devices;	 /* the ifindex of each slot's device; NULL: not read yet */
 };
 
 /* Enters the network namespace of the instance's devices until device_probe_close(). If that or a

@@ -2,6 +2,7 @@
 /* Turns a command line into a call of libdfw, and prints the errors of the reply. */
 #include "client.h"
 #include "api/ops/operation.h"
+#include "dict.h"
 #include "error_output.h"
 #include "output.h"
 #include "value.h"
@@ -137,16 +138,16 @@ static void print_error_lines(const char *command, const char *text)
 }
 
 /* The hosts already reported as not answering, so that each is reported only once. */
-static json_t *lacking;
+static struct string_set lacking;
 
 bool answer_was_incomplete(void)
 {
-	return lacking;
+	return dict_size(&lacking) > 0;
 }
 
 void forget_missing_hosts(void)
 {
-	json_decref(TAKE_PTR(lacking));
+	dict_clear(&lacking);
 }
 
 static void report_missing_hosts(const struct invocation *call, const json_t *missing)
@@ -157,13 +158,10 @@ static void report_missing_hosts(const struct invocation *call, const json_t *mi
 	json_array_foreach (missing, i, entry) {
 		const char *host = json_text(entry, "host");
 
-		if (!lacking)
-			lacking = json_object();
-		if (!json_object_get(lacking, string_or(host, "")))
+		if (string_set_add(&lacking, string_or(host, "")))
 			print_error("%s: %s%s: %s", call->command->name,
 				    host ? "host " : "the other hosts are missing",
 				    string_or(host, ""), json_text(entry, "error"));
-		json_object_set_new(lacking, string_or(host, ""), json_true());
 	}
 }
 

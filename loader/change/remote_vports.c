@@ -62,7 +62,7 @@ static int take_remote_changes(struct remote_vports *remote, const struct vport_
 	if (remote->unknown && message->whole) {
 		log_notice("the vports of other hosts are known again");
 		remote->unknown = false;
-		json_decref(TAKE_PTR(remote->unresolved));
+		remote_vports_track(remote, false);
 		remote->all_unsaved = true;
 		changes++;
 	}
@@ -136,7 +136,7 @@ static bool resolve_fresh(struct remote_vports *remote)
 	for (size_t i = 0; remote->fresh_ns && i < remote->nr; i++)
 		if (remote->list[i]->fresh_ns && remote->list[i]->fresh_ns <= now) {
 			remote->list[i]->fresh_ns = 0;
-			remote_vport_note(remote->list[i], &remote->unresolved);
+			remote_vport_note(remote, remote->list[i]);
 			any = true;
 		}
 	if (remote->fresh_ns <= now)

@@ -683,7 +683,7 @@ void vports_realise_pending(struct realised *realised)
 	_cleanup_revision_ struct revision *revision = NULL;
 	struct policy_errors errors = {};
 
-	if (remote->unresolved && !json_object_size(remote->unresolved) &&
+	if (remote->tracks_changes && !dict_size(&remote->unresolved) &&
 	    !realised->vports->news.unresolved.nr)
 		return;
 	if (!realised_lags(realised)) {
@@ -697,5 +697,5 @@ void vports_realise_pending(struct realised *realised)
 	}
 	/* Forget the pending changes: the next successful rebuild covers all vports anyway. */
 	realised->vports->news.unresolved = (struct slot_set){};
-	json_decref(TAKE_PTR(remote->unresolved));
+	remote_vports_track(remote, false);
 }

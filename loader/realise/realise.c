@@ -257,7 +257,7 @@ static int fit(struct revision *revision, enum scope scope)
 
 	if (scope == SCOPE_COMPILE || (scope != SCOPE_CHANGE && !live->compiled))
 		return -ENOTSUP;
-	if (revision->policy ? !live->resolved || !realised->remote.unresolved
+	if (revision->policy ? !live->resolved || !realised->remote.tracks_changes
 			     : revision->generation)
 		return -ENOTSUP;
 	if (scope == SCOPE_OWN && wanted_extend(&revision->wanted, realised->vports, NULL) < 0)
@@ -474,8 +474,6 @@ static void note_conflicts(const struct revision *revision)
 	struct conflicts *conflicts = &revision->realised->conflicts;
 	const struct vport *gone = revision->wanted.gone;
 	char text[UUID_TEXT_LEN];
-	const char *uuid;
-	json_t *value;
 
 	if (!revision->policy) {
 		note_conflicts_without_policy(revision);
@@ -486,7 +484,7 @@ static void note_conflicts(const struct revision *revision)
 	/* A removed vport is not among the resolved ones, so its conflicts are dropped here. */
 	if (gone)
 		conflicts_remove(conflicts, uuid_format(gone->spec->uuid, text));
-	json_object_foreach (revision->realised->remote.unresolved, uuid, value)
+	dict_for_each_key (uuid, &revision->realised->remote.unresolved)
 		conflicts_remove(conflicts, uuid);
 	conflicts_note(conflicts, &revision->resolution.now, revision->resolution.specs.items);
 }
@@ -499,8 +497,7 @@ static void take_specs(struct revision *revision)
 
 	note_conflicts(revision);
 	vports->news.unresolved = (struct slot_set){};
-	json_decref(remote->unresolved);
-	remote->unresolved = json_object();
+	remote_vports_track(remote, true);
 	for (size_t i = 0; i < revision->wanted.nr; i++) {
 		struct wanted_vport *wanted = &revision->wanted.list[i];
 

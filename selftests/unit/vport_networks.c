@@ -175,8 +175,7 @@ static struct compiled *compile_alone(size_t tenant)
 
 static void forget_changes(void)
 {
-	json_decref(remote.unresolved);
-	remote.unresolved = json_object();
+	remote_vports_track(&remote, true);
 }
 
 static void start_over(void)

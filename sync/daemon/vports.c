@@ -78,36 +78,33 @@ static int put_vports(struct syncd *d, const json_t *list)
 	return r;
 }
 
-/* Drops the vports that are not in dfwd's list. Returns 0, -EBADMSG or -ENOMEM. */
-static int drop_unreported(struct syncd *d, const json_t *list)
+/* Drops the vports that are not in dfwd's list. */
+static void drop_unreported(struct syncd *d, const json_t *list)
 {
-	_cleanup_json_ json_t *listed = json_object();
+	_cleanup_dict_ struct string_set listed = {};
 	const json_t *json;
 	size_t i;
 
 	json_array_foreach (list, i, json)
-		if (json_object_set_new(listed, json_text_or(json, "uuid", ""), json_true()) < 0)
-			return -ENOMEM;
+		string_set_add(&listed, json_text_or(json, "uuid", ""));
 	for (i = d->vports.nr; i > 0; i--)
-		if (!json_object_get(listed, json_text(d->vports.list[i - 1]->json, "uuid")))
+		if (!dict_has(&listed, json_text(d->vports.list[i - 1]->json, "uuid")))
 			drop_vport(d, d->vports.list[i - 1]->id);
-	return 0;
 }
 
 static int on_vport_news(struct syncd *d, struct control_call *call, struct arena *arena,
 			 const struct vport_news *news)
 {
 	struct uuid id;
-	int r = 0;
+	int r;
 
 	(void)arena;
 	list_for_each (uuid, &news->gone)
 		if (uuid_parse(*uuid, id.bytes) == 0 && find_local_vport(d, id))
 			drop_vport(d, id);
 	if (news->whole)
-		r = drop_unreported(d, news->vports);
-	if (r == 0)
-		r = put_vports(d, news->vports);
+		drop_unreported(d, news->vports);
+	r = put_vports(d, news->vports);
 	if (r < 0)
 		return fail_errno(r, "cannot read dfwd's vports");
 	if (news->whole)
