@@ -103,19 +103,6 @@ bool diagnose_unsupported(struct firewall *firewall, const struct caveat *caveat
 	return !allows && !firewall->lenient;
 }
 
-bool word_listed(const char *list, const char *word)
-{
-	size_t nr = strlen(string_or(word, ""));
-
-	for (const char *at = list; nr && at; at = strchr(at, ' ')) {
-		if (*at == ' ')
-			at++;
-		if (strncmp(at, word, nr) == 0 && (!at[nr] || at[nr] == ' '))
-			return !strchr(word, ' ');
-	}
-	return false;
-}
-
 const char *unknown_key(const json_t *object, const char *list)
 {
 	const char *key;

@@ -29,6 +29,7 @@
 #include "hash_table.h"
 #include "ranges.h"
 #include "report.h"
+#include "word_list.h"
 
 enum {
 	FAMILY_V4 = 1,
@@ -326,8 +327,6 @@ void diagnose(struct firewall *firewall, enum rank rank, const char *place, cons
 /* Reports an unsupported condition of an allow or drop rule. Returns true if the rule is to be
  * written without the condition, and false if it is to be left out. */
 bool diagnose_unsupported(struct firewall *firewall, const struct caveat *caveat, bool allows);
-/* Whether `word` is among the words of `list`, which single blanks separate. */
-bool word_listed(const char *list, const char *word);
 /* Returns a key of `object` that has a non-empty value but is not among the words of `list`, or
  * NULL. */
 const char *unknown_key(const json_t *object, const char *list);

@@ -38,7 +38,7 @@ struct api_route {
 static inline bool call_takes_host(const struct operation *row)
 {
 	return row->allowed_hosts != NO_OTHER_HOST ||
-	       among_words("audit drops flow-history flow-kill flow-list group-add group-del "
+	       word_listed("audit drops flow-history flow-kill flow-list group-add group-del "
 			   "open-vports "
 			   "rules shutdown vport-apply vport-list vport-show watch",
 			   row->name);

@@ -147,7 +147,7 @@ static void finish_editors_reply(const struct user_call *call, json_t *reply)
 	void *next;
 
 	json_object_foreach_safe (reply, next, key, member)
-		if (!among_words("status result code about error errors daemon missing", key))
+		if (!word_listed("status result code about error errors daemon missing", key))
 			json_object_del(reply, key);
 	redact_errors(&call->scope, reply);
 	if (json_is_array(result))

@@ -64,7 +64,7 @@ static bool is_within_scope(const struct scope *scope, const struct operation *r
 		return false;
 	if (field->refers_to)
 		return text && scope_may_see(scope, field->refers_to, text);
-	if (among_words("addr from to", key))
+	if (word_listed("addr from to", key))
 		return text && may_name_end(scope, row, text);
 	/* An editor may only compare its own text with the active policy. An earlier generation
 	 * would show all tiers. */
@@ -124,7 +124,7 @@ static int check_each_argument(const struct scope *scope, const struct operation
 		if (!is_within_scope(scope, row, field, value))
 			return forbid("%s: there is no such object in your scope",
 				      argument_noun(field));
-		if (among_words("service port", key) && json_is_string(value)) {
+		if (word_listed("service port", key) && json_is_string(value)) {
 			int r = as_invalid(check_editors_service(scope, json_string_value(value)));
 
 			if (r < 0)
@@ -141,7 +141,7 @@ static bool names_own_vport(const struct scope *scope, const char *keys, json_t 
 	const char *key;
 
 	json_object_foreach (arguments, key, value)
-		if (among_words(keys, key) && scope_has_vport(scope, json_string_value(value)))
+		if (word_listed(keys, key) && scope_has_vport(scope, json_string_value(value)))
 			return true;
 	return false;
 }

@@ -14,16 +14,6 @@
 ENUM_DEFINE(scope_kind, [SCOPE_GROUP] = "group", [SCOPE_SERVICE] = "service", [SCOPE_TIER] = "tier",
 	    [SCOPE_TAG_KEY] = "key");
 
-bool among_words(const char *list, const char *word)
-{
-	for (size_t length; list && *list; list += length + strspn(list + length, " ")) {
-		length = strcspn(list, " ");
-		if (length == strlen(word) && strncmp(list, word, length) == 0)
-			return true;
-	}
-	return false;
-}
-
 /* Whether the text begins with the prefix. */
 static bool has_beginning(const char *text, const char *prefix)
 {

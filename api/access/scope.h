@@ -10,6 +10,7 @@
 #include "api/model/errors.h"
 #include "api/model/bundle_draft.h"
 #include "hash_table.h"
+#include "word_list.h"
 
 #define SCOPE_TEXT_MAX (1 << 20) /* size limit of an editor's policy text, in bytes */
 #define OWN_PREFIX     "dfw-"	 /* prefix of the names that are reserved for dfw itself */
@@ -58,9 +59,6 @@ struct scope {
 };
 
 /* ---- scope.c --------------------------------------------------------------------------------- */
-
-/* Whether a list of words with spaces between them has this word. `list` may be NULL. */
-bool among_words(const char *list, const char *word);
 
 /* Frees the contents, and keeps `user`. */
 void scope_free(struct scope *scope);

@@ -433,7 +433,7 @@ static void test_socket(void)
 			const char *name = operations[i]->name;
 			const bool is_needed =
 				strncmp(name, "follower-", 9) == 0 ||
-				among_words(
+				word_listed(
 					"followed-guards guards-follow "
 					"vport-add vport-del vport-list vport-read-back vport-set "
 					"unquarantine",

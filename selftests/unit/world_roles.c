@@ -314,7 +314,7 @@ static void test_joining(void)
 static bool is_open_to(int role, const struct operation *row)
 {
 	if (role == EDITOR)
-		return among_words(
+		return word_listed(
 			"service-list stats audit flow-list flow-kill flow-history drops watch "
 			"rules "
 			"trace vport-list vport-show vport-set quarantine group-list group-show "
@@ -368,13 +368,13 @@ static void test_walk(void)
 			const int role = (int)(i % ROLES);
 
 			if (row->writes || !is_open_to(role, row) ||
-			    among_words("policy-suggest doctor", row->name))
+			    word_listed("policy-suggest doctor", row->name))
 				continue;
 			calls(tokens[role], row->name, "{}");
 			CHECK(or_show(role == EDITOR ? !tells_of_others() : !is_forbidden(),
 				      row->name));
 			if (role == VIEWER &&
-			    among_words("stats audit flow-list flow-history drops rules "
+			    word_listed("stats audit flow-list flow-history drops rules "
 					"vport-list group-list policy-text",
 					row->name))
 				CHECK(or_show(tells_of_others(), row->name));
