@@ -55,7 +55,7 @@ struct pass {
 static int pve_open(struct follow *follow, void **state)
 {
 	struct pve *pve = must_have(calloc(1, sizeof(*pve)));
-	const char *nics = follow_setting(follow, "cards", NULL);
+	const char *nics = follow_setting(follow, "max-nics", NULL);
 	uint64_t max = PVE_MAX_NICS;
 	size_t i;
 
@@ -67,7 +67,7 @@ static int pve_open(struct follow *follow, void **state)
 	if (!word_listed("all guests none", follow_setting(follow, "rules", "all")))
 		return fail(-EINVAL, "rules: give all, guests or none");
 	if (nics && (plain_number(nics, PVE_MAX_NICS, &max) < 0 || !max))
-		return fail(-EINVAL, "cards: give a number from 1 to %d", PVE_MAX_NICS);
+		return fail(-EINVAL, "max-nics: give a number from 1 to %d", PVE_MAX_NICS);
 	if (strcmp(follow_setting(follow, "rules", "all"), "none") != 0)
 		follow_limit_nics(follow, max);
 	pve->files.debounce_ns = EDITOR_MS * (SECOND_NS / 1000);
@@ -415,7 +415,7 @@ static int pve_setup(struct follow *follow, void *state)
 
 const struct follow_reader proxmox_follower = {
 	.name = "proxmox",
-	.settings = "folder node rules profile cards",
+	.settings = "folder node rules profile max-nics",
 	.open = pve_open,
 	.read = pve_read,
 	.close = pve_close,

@@ -12,7 +12,7 @@ MOST=2187
 (($(ulimit -Hn) >= 10 * MOST)) || MOST=$(($(ulimit -Hn) / 10))
 follow() {
     in_host "$BUILD/dfw-follow" -i "$ID" --once proxmox "folder=$PVE" "node=$1" rules=guests \
-        "cards=$MOST" 2>"$TMP/warnings" || because "$(tail -n 3 "$TMP/warnings")"
+        "max-nics=$MOST" 2>"$TMP/warnings" || because "$(tail -n 3 "$TMP/warnings")"
 }
 # guest ID MAC PORT
 guest() {

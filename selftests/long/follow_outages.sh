@@ -11,7 +11,7 @@ CONFIGURATIONS=$PVE/nodes/n1/qemu-server
 PORT=7000
 follow() {
     $EXEC nsenter --net="/run/netns/$HOST" "$BUILD/dfw-follow" -i "$ID" "$@" proxmox "folder=$PVE" \
-        node=n1 rules=guests "cards=${NICS:-}"
+        node=n1 rules=guests "max-nics=${NICS:-}"
 }
 follower_end() { kill "$FOLLOWER" 2>/dev/null && wait "$FOLLOWER" || :; }
 # guest N: VM 100+N. The first two are the test's VMs.

@@ -478,7 +478,7 @@ static void test_conflicts(void)
 	TEST("on a full host, running guests displace stopped ones, and then get a quarantine")
 	{
 		begin_platform(PROXMOX);
-		settings = "cards=2";
+		settings = "max-nics=2";
 		for (int n = 1; n <= GUESTS; n++)
 			configure(n, 0, n, n);
 		CHECK(follows(0, "no vport yet") && json_array_size(vports) == 1);
@@ -669,7 +669,7 @@ static void test_hooks_and_moves(void)
 	TEST("wrong settings, and a node without quorum, are refused")
 	{
 		static const char *const cases[][2] = {{"rules=some", "give all"},
-						       {"cards=0", "give a number"},
+						       {"max-nics=0", "give a number"},
 						       {"folder=/*", "odd name"},
 						       {"node=h9", "is not there"},
 						       {"", "no quorum"}};
