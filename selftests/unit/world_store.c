@@ -198,11 +198,43 @@ static void test_work(void)
 	}
 }
 
+/* Takes most of dfwsyncd's reserved space, as some thousand blocks would. */
+static bool uses_up_reserve(void)
+{
+	for (int i = 0; i < 4; i++)
+		if (!host_sql("/var/lib/dfw/t/sync/sync.db",
+			      "INSERT INTO settings VALUES ('filler%d', zeroblob(490000));"
+			      "PRAGMA wal_checkpoint(RESTART)",
+			      i))
+			return false;
+	return true;
+}
+
+static void test_flood(void)
+{
+	TEST("a flood of blocks on the writer's full disk leaves space for a rollback")
+	{
+		on(0);
+		world->disk_full = true;
+		CHECK(uses_up_reserve());
+		for (int i = 0; i < 450 && check_state.ok; i++) {
+			_cleanup_free_ char *block = host_text("block 2001:db8::%d", i);
+
+			CHECK(does(block));
+		}
+		CHECK(reaches(20, VM, FORBIDDEN));
+		CHECK(does("policy rollback --wait 30") && !reaches(20, VM, FORBIDDEN));
+		world->disk_full = false;
+	}
+}
+
 int main(void)
 {
 	cluster_begin();
 	test_disk();
 	test_conflicts();
 	test_work();
+	if (!check_quickly())
+		test_flood();
 	return cluster_end();
 }

@@ -218,10 +218,20 @@ static void insert_lines(struct disk *disk, const struct string_list *lines)
 		db_run(disk->db, "INSERT INTO log (line) VALUES (?)", DB_TEXT(*line));
 }
 
+/* Blocks may come in floods, which must not take the space that a rollback needs on a full disk.
+ * The text of an entry is compact JSON. */
+static unsigned int mode_of_lines(const struct string_list *lines)
+{
+	list_for_each (line, lines)
+		if (!strstr(*line, "\"kind\":\"members\""))
+			return DB_URGENT;
+	return DB_URGENT | DB_LEAVES_EIGHTH;
+}
+
 int disk_log_append(struct disk *disk, const struct string_list *lines)
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};
-	int r = db_begin(disk->db, DB_URGENT, &transaction);
+	int r = db_begin(disk->db, mode_of_lines(lines), &transaction);
 
 	if (r < 0)
 		return r;
