@@ -2,13 +2,12 @@
 /* dfw-follow keeps dfw's vports and policy in sync with a platform: Kubernetes, libvirt or Proxmox
  * VE. Each platform has a reader, which reads its configuration. This file parses the command line,
  * and runs the follower as a daemon, once, or from a guest's start hook (--guest). */
+#include <ctype.h>
 #include <getopt.h>
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/signalfd.h>
-#include <sys/wait.h>
 
 #include "api/control/request.h"
 #include "api/model/links.h"
@@ -18,12 +17,11 @@
 #include "clock.h"
 #include "import/firewall.h"
 #include "file.h"
-#include "lock.h"
 #include "follow/core/loop.h"
 #include "notify.h"
+#include "policy/language/words.h"
+#include "setup.h"
 
-#define ONCE_NS		   (30 * SECOND_NS)
-#define LOCK_TRIES	   10
 #define SERVICE_FILE_BYTES 65536
 
 static const struct follow_reader *const readers[] = {
@@ -31,25 +29,9 @@ static const struct follow_reader *const readers[] = {
 	&libvirt_follower, &podman_follower, &proxmox_follower,
 };
 
-enum task_kind { FOLLOW, ONCE, PRINT, SETUP, LEAVE };
+enum task_kind { FOLLOW, ONCE, PRINT, CHECK, SETUP, CONFIRM, AWAIT_CONFIRMATION, UNDO, LEAVE };
 
 /* ---- The tasks ------------------------------------------------------------------------------- */
-
-static int lock_follower(struct follow *follow)
-{
-	char name[64], folder[PATH_MAX];
-	int r;
-
-	snprintf(name, sizeof(name), FOLLOWER_LOCK, follow->reader->name);
-	run_path(follow->instance, FOLLOWER_RUN_FOLDER, folder);
-	/* Retry, since `dfwctl status` may hold the lock for a moment. */
-	for (int tries = 1;; tries++) {
-		r = daemon_lock(folder, name, follow->instance, &follow->lock);
-		if (r != -EBUSY || tries == LOCK_TRIES)
-			return r;
-		sleep_ms(20);
-	}
-}
 
 static void device_changed(const struct link_event *event, void *follow)
 {
@@ -72,7 +54,7 @@ static int run_as_daemon(struct follow *follow)
 		return fail_errno(-errno, "cannot watch the devices");
 	notify("READY=1");
 	notify_alive_while_busy();
-	for (;;) {
+	while (!setup_is_undone(follow)) {
 		struct pollfd fds[] = {
 			{signals, POLLIN, 0}, {links.fd, POLLIN, 0}, {-1, POLLIN, 0}};
 
@@ -86,25 +68,15 @@ static int run_as_daemon(struct follow *follow)
 			follow->vports.stale = true;
 	}
 	links_close(&links);
+	if (setup_is_undone(follow))
+		puts("The setup has been undone. `dfw-follow --setup` follows the platform again.");
 	return 0;
-}
-
-/* Repeats `step`, for up to ONCE_NS, until the platform's configuration has been read
- * completely. */
-static int complete_step(struct follow *follow, int (*step)(struct follow *follow))
-{
-	const uint64_t end = monotonic_ns() + ONCE_NS;
-	int r;
-
-	while ((r = step(follow)) == -EINPROGRESS && monotonic_ns() <= end)
-		poll(&(struct pollfd){follow->wake_fd, POLLIN, 0}, 1, (int)follow->wake_ms);
-	return r;
 }
 
 static int print_objects(struct follow *follow)
 {
 	_cleanup_json_ json_t *all = json_object();
-	const int r = complete_step(follow, follow_read);
+	const int r = follow_complete(follow, follow_read);
 
 	if (r < 0)
 		return r;
@@ -118,61 +90,6 @@ static int print_objects(struct follow *follow)
 	if (json_dumpf(all, stdout, JSON_INDENT(2)) < 0 || puts("") < 0)
 		return -EIO;
 	return 0;
-}
-
-/* Starts the follower's service, now and at each boot. */
-static int enable_service(const struct follow *follow)
-{
-	char unit[64], *words[] = {"systemctl", "enable", "--now", unit, NULL};
-	int status = -1;
-	pid_t pid;
-
-	snprintf(unit, sizeof(unit), "dfw-follow@%s", follow->reader->name);
-	if (follow->differs_from_service || access("/run/systemd/system", F_OK) < 0) {
-		printf("Keep dfw-follow running with these settings: see the service %s.\n", unit);
-		return 0;
-	}
-	if (posix_spawnp(&pid, words[0], NULL, NULL, words, environ) == 0)
-		waitpid(pid, &status, 0);
-	if (status != 0)
-		return fail(-EIO, "`systemctl enable --now %s` has failed", unit);
-	return 0;
-}
-
-/* Stops following: deletes the follower's vports on this host. The last host of a cluster to do so
- * also removes the follower's tiers from the policy. */
-static int leave_platform(struct follow *follow)
-{
-	char path[PATH_MAX];
-	int r = lock_follower(follow);
-
-	if (r < 0)
-		return r;
-	follow->leaves = true;
-	follow->host = own_host_name(follow->instance);
-	r = follow_guards(follow);
-	if (r == 0)
-		r = follow_vports(follow);
-	if (r == 0 && follow_is_last_host(follow))
-		r = follow_tiers(follow);
-	if (r < 0)
-		return r;
-	if (unlink(follow_report_path(follow, path)) < 0 && errno != ENOENT)
-		return fail_errno(-errno, "%s", path);
-	return 0;
-}
-
-static int finish_setup(struct follow *follow)
-{
-	const struct follow_reader *reader = follow->reader;
-	int r;
-
-	printf("dfw follows %s: %zu objects, and %zu vports on this host.\n", reader->name,
-	       dict_size(&follow->objects), follow->vports.nr);
-	r = enable_service(follow);
-	if (r < 0 || !reader->setup)
-		return r;
-	return reader->setup(follow, follow->state);
 }
 
 /* A hook fails if a NIC of its guest lacks a usable vport. */
@@ -198,7 +115,8 @@ static int open_reader(struct follow *follow, const char *guest)
 	return reader->guest(follow, follow->state, guest);
 }
 
-static int run_task(struct follow *follow, enum task_kind task, const char *guest)
+static int run_task(struct follow *follow, enum task_kind task, const char *guest,
+		    struct optional_i64 confirm_s)
 {
 	int r = 0;
 
@@ -207,9 +125,15 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 		follow->hook_only = !follow_restore_settings(follow);
 	follow->once = task != FOLLOW;
 	if (task == LEAVE)
-		return leave_platform(follow);
+		return setup_leave(follow);
+	if (task == UNDO)
+		return setup_undo(follow);
+	if (task == CONFIRM)
+		return setup_confirm(follow);
+	if (task == AWAIT_CONFIRMATION)
+		return setup_await_confirmation(follow);
 	if (task == FOLLOW)
-		r = lock_follower(follow);
+		r = follow_lock(follow);
 	if (r == 0)
 		r = open_reader(follow, guest);
 	if (r < 0)
@@ -218,15 +142,17 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 		return run_as_daemon(follow);
 	if (task == PRINT)
 		return print_objects(follow);
+	if (task == CHECK)
+		return setup_check(follow);
+	if (task == SETUP)
+		return setup_run(follow, confirm_s);
 
-	r = complete_step(follow, follow_round);
+	r = follow_complete(follow, follow_round);
 	if (r < 0)
 		return r;
 	if (guest)
 		return check_guest(follow);
-	follow_report(follow, NULL, false, task == SETUP);
-	if (task == SETUP)
-		return finish_setup(follow);
+	follow_report(follow, NULL, false, false);
 	return 0;
 }
 
@@ -238,12 +164,16 @@ static int follow_usage(FILE *out, int status)
 	      "Keeps vports and tiers equal to a platform's objects; see dfw-follow(8).\n\n"
 	      "  -i, --instance NAME  the instance of dfw (default)\n"
 	      "  -v, --verbose        also log each change and each refusal\n"
+	      "      --check          only list what would differ on this host\n"
 	      "      --setup          follow once, and start the service\n"
+	      "      --confirm TIME   with --setup: undo it unless confirmed in time; 0: never\n"
+	      "      --confirm        keep the setup\n"
+	      "      --undo           give the host back as it was before --setup\n"
 	      "      --once           follow once, and end\n"
 	      "      --print          only print the objects, as JSON\n"
 	      "      --guest GUEST    for hooks: only this guest, which starts here\n"
 	      "      --take-over      also follow other vports that have a guest's MAC\n"
-	      "      --leave          delete the follower's vports and tiers\n\n"
+	      "      --leave          delete the follower's guards, vports and tiers\n\n"
 	      "Platforms, and their keys:\n",
 	      out);
 	for (size_t i = 0; i < ARRAY_SIZE(readers); i++)
@@ -330,6 +260,26 @@ static int read_platform_words(struct follow *follow, char **words)
 	return instance_name_check(follow->instance);
 }
 
+/* Returns the argument of --confirm, or "". The next word counts if it begins with a digit. */
+static const char *optional_time(char **argv)
+{
+	if (optarg)
+		return optarg;
+	if (argv[optind] && isdigit((unsigned char)argv[optind][0]))
+		return argv[optind++];
+	return "";
+}
+
+static int read_confirm_time(const char *text, struct optional_i64 *seconds)
+{
+	uint64_t ns;
+
+	if (duration_parse(text, &ns) < 0 || ns % SECOND_NS || ns > SETUP_CONFIRM_MAX_S * SECOND_NS)
+		return fail(-EINVAL, "--confirm: give a time from 1s to 1d, or 0");
+	*seconds = SOME_I64(ns / SECOND_NS);
+	return 0;
+}
+
 /* Abort when out of memory, since silently incomplete JSON could be a more permissive policy. */
 static void *allocate_or_abort(size_t bytes)
 {
@@ -356,13 +306,18 @@ int main(int argc, char **argv)
 						{"once", 0, NULL, ONCE},
 						{"print", 0, NULL, PRINT},
 						{"setup", 0, NULL, SETUP},
+						{"check", 0, NULL, CHECK},
+						{"confirm", 2, NULL, 'c'},
+						{"await-confirmation", 0, NULL, AWAIT_CONFIRMATION},
+						{"undo", 0, NULL, UNDO},
 						{"leave", 0, NULL, LEAVE},
 						{"guest", 1, NULL, 'g'},
 						{"take-over", 0, NULL, 't'},
 						{}};
 	_cleanup_(follow_free) struct follow follow = FOLLOW_INIT;
 	enum task_kind task = FOLLOW;
-	const char *guest = NULL;
+	const char *guest = NULL, *confirm = NULL;
+	struct optional_i64 confirm_s = {};
 	int option, r;
 
 	log_init("dfw-follow");
@@ -373,6 +328,8 @@ int main(int argc, char **argv)
 			follow.log_level = LOG_INFO;
 		else if (option == 'g')
 			guest = optarg;
+		else if (option == 'c')
+			confirm = optional_time(argv);
 		else if (option == 't')
 			follow.take_over = true;
 		else if (option == 'h')
@@ -384,17 +341,23 @@ int main(int argc, char **argv)
 		else
 			task = (enum task_kind)option;
 	}
+	if (streq(confirm, "") && task == FOLLOW)
+		task = CONFIRM;
+	else if (confirm && task != SETUP)
+		return follow_usage(stderr, EXIT_USAGE);
 	if (optind == argc || (guest && task > PRINT))
 		return follow_usage(stderr, EXIT_USAGE);
 	log_set_level(follow.log_level);
 	signal(SIGPIPE, SIG_IGN);
 	json_set_alloc_funcs(allocate_or_abort, free);
 	r = read_platform_words(&follow, argv + optind);
+	if (r == 0 && confirm && task == SETUP)
+		r = read_confirm_time(confirm, &confirm_s);
 	if (r < 0)
 		return log_failure(r, EXIT_USAGE);
 	if (guest && task == FOLLOW)
 		task = ONCE;
-	r = run_task(&follow, task, guest);
+	r = run_task(&follow, task, guest, confirm_s);
 	if (r < 0)
 		return log_failure(r, EXIT_FAILURE);
 	return EXIT_SUCCESS;

@@ -43,6 +43,16 @@ static json_t *load_report(const char *path)
 	return json_loadb(text, bytes, 0, NULL);
 }
 
+/* Returns the Unix time at which the follower's setup is undone, or 0 if it is confirmed. */
+static int64_t setup_deadline(const char *instance, struct arena *arena, const char *name)
+{
+	const char *file = arena_printf(arena, FOLLOWER_SETUP_FILE, name);
+	char path[PATH_MAX];
+	_cleanup_json_ json_t *setup = json_load_file(state_path(instance, file, path), 0, NULL);
+
+	return json_number(setup, "confirm_until");
+}
+
 /* Reads a follower's status file. A damaged file gives an empty report. */
 static struct followed_platform read_platform(const char *instance, struct arena *arena,
 					      const char *path)
@@ -63,6 +73,7 @@ static struct followed_platform read_platform(const char *instance, struct arena
 	if (since && now > since)
 		platform.lag_ms = (now - since) * 1000;
 	record_decode(platform_report, saved, arena, &platform.report);
+	platform.report.confirm_until = setup_deadline(instance, arena, name);
 	return platform;
 }
 

@@ -11,5 +11,8 @@
 
 #define FOLLOWERS_FOLDER "follow"
 #define FOLLOWER_LOCK	 "follow-%s" /* name of the lock; %s is the follower's name */
+/* In the state directory: what `dfw-follow --setup` has found, and its deadline. It lies outside
+ * FOLLOWERS_FOLDER, since the daemon must not be able to change it. */
+#define FOLLOWER_SETUP_FILE "setup-%s.json"
 
 #endif

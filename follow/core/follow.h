@@ -117,6 +117,15 @@ struct follow_reader {
 	int (*guest)(struct follow *follow, void *state, const char *guest);
 	/* Optional, for --setup: prepares the host, and prints advice. Returns 0 or fail(). */
 	int (*setup)(struct follow *follow, void *state);
+	/* Optional, for --check: prints what would differ on this host. `vports` are those of all
+	 * objects. Returns 0 or fail(). */
+	int (*check)(struct follow *follow, void *state, const struct wanted_vport_list *vports);
+	/* Optional, for --leave and --undo: reverts the reader's changes to the platform. The reader
+	 * is not open. Returns 0 or fail(). */
+	int (*leave)(struct follow *follow);
+	/* The systemd units of the platform's own firewall, separated by blanks, or NULL. If there is
+	 * one to return to, --setup has a commit-confirm by default. */
+	const char *firewall_units;
 };
 
 /* Returns the VALUE of a setting, or `otherwise`. */

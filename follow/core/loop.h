@@ -160,7 +160,8 @@ struct follow {
 	bool one_guest; /* run by a guest's start hook, so only that guest has been read */
 	/* run only by hooks, without the service: settings that the platform omits are kept */
 	bool hook_only;
-	bool leaves;		   /* remove all of the follower's vports */
+	bool leaves; /* remove the follower's vports, apart from those in `spared` */
+	struct string_list spared;
 	bool differs_from_service; /* this run has another instance or settings than the service */
 	int log_level;
 	int lock;     /* descriptor of the daemon's lock file; -1 if not running as the daemon */
@@ -187,6 +188,10 @@ struct follow {
 int follow_read(struct follow *follow);
 /* Runs one round. Returns 0, -EINPROGRESS during the initial listing, or fail(). */
 int follow_round(struct follow *follow);
+/* Repeats one of these two functions, for up to 30 seconds, until the initial listing is complete. */
+int follow_complete(struct follow *follow, int (*step)(struct follow *follow));
+/* Takes the daemon's lock. Returns 0 or fail(); -EBUSY: the daemon runs. */
+int follow_lock(struct follow *follow);
 /* Logs new warnings. With `saves`, also writes the file that `dfwctl status` reads. `why` says why
  * dfw is out of sync, or is NULL. `away` means that the platform is unreachable. */
 void follow_report(struct follow *follow, const char *why, bool away, bool saves);

@@ -3,6 +3,7 @@
  * and the like), updates dfw's policy tiers, group members and vports, and writes a status
  * report. */
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 
@@ -12,6 +13,7 @@
 #include "api/ops/instance.h"
 #include "clock.h"
 #include "file.h"
+#include "lock.h"
 #include "loop.h"
 
 #define TICK_MS 1000
@@ -19,6 +21,8 @@
 #define CHECK_NS     (10 * SECOND_NS)
 #define REPORT_NS    (SECOND_NS / 2)
 #define MAX_WARNINGS 100
+#define ONCE_NS	     (30 * SECOND_NS)
+#define LOCK_TRIES   10
 
 #define FOLLOW_REPORT_FIELDS(F)                                                        \
 	F(i64, behind_since, VIEWER, "Unix time since which dfw lags; 0: it does not") \
@@ -276,6 +280,32 @@ int follow_round(struct follow *follow)
 	if (r < 0 && r != -EINPROGRESS)
 		return fail(-EIO, "%s", why);
 	return r;
+}
+
+int follow_complete(struct follow *follow, int (*step)(struct follow *follow))
+{
+	const uint64_t end = monotonic_ns() + ONCE_NS;
+	int r;
+
+	while ((r = step(follow)) == -EINPROGRESS && monotonic_ns() <= end)
+		poll(&(struct pollfd){follow->wake_fd, POLLIN, 0}, 1, (int)follow->wake_ms);
+	return r;
+}
+
+int follow_lock(struct follow *follow)
+{
+	char name[64], folder[PATH_MAX];
+	int r;
+
+	snprintf(name, sizeof(name), FOLLOWER_LOCK, follow->reader->name);
+	run_path(follow->instance, FOLLOWER_RUN_FOLDER, folder);
+	/* Retry, since `dfwctl status` may hold the lock for a moment. */
+	for (int tries = 1;; tries++) {
+		r = daemon_lock(folder, name, follow->instance, &follow->lock);
+		if (r != -EBUSY || tries == LOCK_TRIES)
+			return r;
+		sleep_ms(20);
+	}
 }
 
 void follow_free(struct follow *follow)

@@ -117,6 +117,8 @@ static bool may_delete(const struct vport_pass *pass, const struct vport_info *v
 {
 	char guest[SPEC_TAG_BYTES];
 
+	if (string_list_has(&pass->follow->spared, vport->name))
+		return false;
 	/* A quarantined vport is kept as long as its guest exists, so that the guest's next NIC
 	 * inherits the quarantine. */
 	if (existing_quarantine(vport) == OPERATORS_QUARANTINE &&

@@ -121,6 +121,12 @@ const char *pve_node_network(struct firewall *scratch, const struct pve_cluster 
 struct follow_object *pve_node_object(struct arena *arena, const struct pve_cluster *cluster,
 				      const char *node, const char *rules);
 
+/* ---- check.c --------------------------------------------------------------------------------- */
+
+/* Prints how dfw would treat this node's devices and port forwards. Returns 0 or fail(). */
+int pve_print_check(const struct wanted_vport_list *vports,
+		    const struct pve_address_list *addresses);
+
 /* ---- rules.c --------------------------------------------------------------------------------- */
 
 /* Returns the object with a VNet's firewall. `rules` is its file's text, or NULL if that is too

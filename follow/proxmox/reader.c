@@ -401,6 +401,14 @@ static int pve_one_guest(struct follow *follow, void *state, const char *guest)
 
 /* ---- Setup ----------------------------------------------------------------------------------- */
 
+static int pve_check(struct follow *follow, void *state, const struct wanted_vport_list *vports)
+{
+	const struct pve *pve = state;
+
+	(void)follow;
+	return pve_print_check(vports, &pve->addresses);
+}
+
 static int pve_setup(struct follow *follow, void *state)
 {
 	(void)state;
@@ -421,4 +429,6 @@ const struct follow_reader proxmox_follower = {
 	.close = pve_close,
 	.guest = pve_one_guest,
 	.setup = pve_setup,
+	.check = pve_check,
+	.firewall_units = "pve-firewall proxmox-firewall",
 };

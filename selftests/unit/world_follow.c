@@ -525,7 +525,7 @@ static void test_limits_and_setup(void)
 	TEST("after --setup a hook has its settings, and fails for a vport in quarantine")
 	{
 		begin_platform(PROXMOX);
-		CHECK(follower_ends(0, "--setup", 0,
+		CHECK(follower_ends(0, "--setup --confirm 0", 0,
 				    "dfw follows proxmox*Keep dfw-follow running"));
 		create_guest(1, 0, "ant");
 		settings = "folder=/nowhere";

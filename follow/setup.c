@@ -1,0 +1,550 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Sets a follower up on a host, with a commit-confirm, and undoes that.
+ *
+ * Before --setup changes anything, it saves what --undo needs, and starts a process that waits for
+ * the confirmation. That process depends neither on the operator's session nor on the daemon, and a
+ * systemd unit starts it again after a reboot. The saved file is removed last, so an interrupted
+ * undo can be repeated. */
+#include <fcntl.h>
+#include <inttypes.h>
+#include <spawn.h>
+#include <sys/file.h>
+#include <sys/wait.h>
+
+#include "api/control/request.h"
+#include "api/ops/followers.h"
+#include "api/ops/instance.h"
+#include "api/ops/uplink_records.h"
+#include "clock.h"
+#include "file.h"
+#include "follow/core/vports.h"
+#include "setup.h"
+
+#define DEFAULT_CONFIRM_S 600
+#define DAEMON_END_NS	  (60 * SECOND_NS)
+#define FIREWALL_START_MS 10000 /* pve-firewall loads its rules after systemd reports it started */
+#define POLL_MS		  500
+#define RETRY_MS	  5000
+
+#define EARLIER_VPORT_FIELDS(F)             \
+	F(string, name, VIEWER, "its name") \
+	F(vport_settings, settings, VIEWER, "its settings")
+RECORD_DECLARE(earlier_vport, EARLIER_VPORT_FIELDS);
+RECORD_DEFINE(earlier_vport, EARLIER_VPORT_FIELDS);
+
+#define SAVED_SETUP_FIELDS(F)                                                                   \
+	F(i64, confirm_until, VIEWER, "Unix time at which it is undone; 0: it is confirmed")    \
+	F(boolean, has_service, VIEWER, "systemd runs the follower")                            \
+	F(string_map, settings, VIEWER, "the follower's settings")                              \
+	F(string_list, firewall_units, VIEWER, "the units of the platform's firewall that ran") \
+	F(earlier_vport_list, vports, VIEWER, "the vports that an operator or a hook had made")
+RECORD_DECLARE(saved_setup, SAVED_SETUP_FIELDS);
+RECORD_DEFINE(saved_setup, SAVED_SETUP_FIELDS);
+
+/* The saved setup, while this process holds its lock. */
+struct setup {
+	struct follow *follow;
+	struct arena arena;
+	int lock;
+	char path[PATH_MAX];
+	bool exists;
+	struct saved_setup saved;
+};
+
+#define _cleanup_setup_ _cleanup_(setup_close)
+
+/* ---- Files ----------------------------------------------------------------------------------- */
+
+static void setup_close(struct setup *setup)
+{
+	cleanup_close(&setup->lock);
+	arena_free(&setup->arena);
+}
+
+static const char *setup_path(const struct follow *follow, char path[PATH_MAX])
+{
+	char file[64];
+
+	snprintf(file, sizeof(file), FOLLOWER_SETUP_FILE, follow->reader->name);
+	return state_path(follow->instance, file, path);
+}
+
+static const char *undone_path(const struct follow *follow, char path[PATH_MAX])
+{
+	char file[64];
+
+	snprintf(file, sizeof(file), FOLLOWERS_FOLDER "/%s.undone", follow->reader->name);
+	return state_path(follow->instance, file, path);
+}
+
+bool setup_is_undone(const struct follow *follow)
+{
+	char path[PATH_MAX];
+
+	return access(undone_path(follow, path), F_OK) == 0;
+}
+
+static int remove_if_present(const char *path)
+{
+	if (unlink(path) < 0 && errno != ENOENT)
+		return fail_errno(-errno, "%s", path);
+	return 0;
+}
+
+/* Locks and reads the saved setup. The lock orders a confirmation and the undo at the deadline. */
+static int setup_open(struct setup *setup, struct follow *follow)
+{
+	_cleanup_json_ json_t *json = NULL;
+	char folder[PATH_MAX];
+	int r = directory_make(state_path(follow->instance, FOLLOWERS_FOLDER, folder), 0700);
+
+	*setup = (struct setup){.follow = follow, .lock = -1};
+	if (r < 0)
+		return fail_errno(r, "%s", folder);
+	setup->lock = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (setup->lock < 0 || flock(setup->lock, LOCK_EX) < 0)
+		return fail_errno(-errno, "%s", folder);
+	setup->exists = access(setup_path(follow, setup->path), F_OK) == 0;
+	if (!setup->exists)
+		return 0;
+	json = json_load_file(setup->path, 0, NULL);
+	if (!json || record_decode(saved_setup, json, &setup->arena, &setup->saved) < 0)
+		return fail(-EBADMSG, "%s is damaged: remove it", setup->path);
+	return 0;
+}
+
+static int setup_save(const struct setup *setup)
+{
+	_cleanup_json_ json_t *json = record_encode(saved_setup, &setup->saved);
+	size_t bytes;
+	_cleanup_free_ char *text = must_have(json_compact(json, &bytes));
+	const int r = file_replace(setup->path, text, bytes);
+
+	if (r < 0)
+		return fail_errno(r, "%s", setup->path);
+	return 0;
+}
+
+/* ---- Services -------------------------------------------------------------------------------- */
+
+static bool uses_systemd(const struct follow *follow)
+{
+	return !follow->differs_from_service && access("/run/systemd/system", F_OK) == 0;
+}
+
+static int systemctl(const char *verb, const char *option, const char *unit)
+{
+	const char *const words[] = {"systemctl", verb, option, unit, NULL};
+	int status = -1;
+	pid_t pid;
+
+	if (posix_spawnp(&pid, words[0], NULL, NULL, (char *const *)words, environ) == 0)
+		waitpid(pid, &status, 0);
+	if (status != 0)
+		return fail(-EIO, "`systemctl %s %s %s` has failed", verb, option, unit);
+	return 0;
+}
+
+static bool unit_is_active(const char *unit)
+{
+	const int r = systemctl("is-active", "--quiet", unit);
+
+	failure_forget();
+	return r == 0;
+}
+
+static const char *follower_unit(struct setup *setup)
+{
+	return arena_printf(&setup->arena, "dfw-follow@%s", setup->follow->reader->name);
+}
+
+/* Starts the process that undoes the setup at its deadline, in a session of its own. */
+static int start_timer(const struct follow *follow)
+{
+	const char *const words[] = {"dfw-follow",	   "-i",
+				     follow->instance,	   "--await-confirmation",
+				     follow->reader->name, NULL};
+	posix_spawn_file_actions_t actions;
+	posix_spawnattr_t attributes;
+	pid_t pid;
+	int error;
+
+	posix_spawn_file_actions_init(&actions);
+	for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
+		posix_spawn_file_actions_addopen(&actions, fd, "/dev/null", O_RDWR, 0);
+	posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
+	posix_spawnattr_init(&attributes);
+	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
+	error = posix_spawn(&pid, "/proc/self/exe", &actions, &attributes, (char *const *)words,
+			    environ);
+	posix_spawnattr_destroy(&attributes);
+	posix_spawn_file_actions_destroy(&actions);
+	if (error)
+		return fail_errno(-error, "cannot start the timer of the commit-confirm");
+	return 0;
+}
+
+/* ---- --check --------------------------------------------------------------------------------- */
+
+static void print_once(struct string_set *printed, const char *object, const char *text)
+{
+	char line[1024];
+
+	if (!has_text(text))
+		return;
+	/* A warning "FILE:LINE: text" about a shared file comes from many objects. */
+	if (text[strcspn(text, " :")] == ':')
+		snprintf(line, sizeof(line), "%s", text);
+	else
+		snprintf(line, sizeof(line), "%s: %s", object, text);
+	if (string_set_add(printed, line))
+		printf("  %s\n", line);
+}
+
+int setup_check(struct follow *follow)
+{
+	_cleanup_dict_ struct string_set printed = {};
+	struct wanted_vport_list vports = {};
+	int r = follow_complete(follow, follow_read);
+
+	if (r < 0)
+		return r;
+	dict_for_each (object, &follow->objects)
+		list_for_each (vport, &object->given.vports)
+			*list_push(&follow->arena, &vports) = *vport;
+	if (follow->reader->check)
+		r = follow->reader->check(follow, follow->state, &vports);
+	if (r < 0)
+		return r;
+	follow_share_limits(follow);
+	puts("Rules and settings that do not translate:");
+	dict_for_each (object, &follow->objects) {
+		if (object->unreadable)
+			print_once(&printed, dict_key(object), "it cannot be read");
+		print_once(&printed, dict_key(object), object->invalid);
+		print_once(&printed, dict_key(object), object->denial);
+		list_for_each (text, &object->given.warnings)
+			print_once(&printed, dict_key(object), *text);
+	}
+	if (dict_size(&printed) == 0)
+		puts("  none");
+	puts("Nothing has been changed.");
+	return 0;
+}
+
+/* ---- --setup and --confirm ------------------------------------------------------------------- */
+
+/* Notes what --undo must restore. Sets *is_followed if the follower has run here without a setup. */
+static int note_earlier_state(struct setup *setup, bool *is_followed)
+{
+	struct follow *follow = setup->follow;
+	const struct follower_guards follower = {.name = follow->reader->name};
+	char *units = arena_strdup(&setup->arena, string_or(follow->reader->firewall_units, ""));
+	struct port_guard_list guards;
+	struct vport_info_list vports;
+	char path[PATH_MAX], *unit;
+	int r = follow_query(follow, followed_guards, &setup->arena, &follower, &guards);
+
+	if (r == 0)
+		r = follow_query(follow, vport_list, &setup->arena, NULL, &vports);
+	if (r < 0)
+		return r;
+	*is_followed = guards.nr > 0 || access(follow_report_path(follow, path), F_OK) == 0;
+	list_for_each (vport, &vports) {
+		if (!existing_mac(vport) || (*is_followed && existing_tag(vport, FOLLOW_TAG)))
+			continue;
+		*list_push(&setup->arena, &setup->saved.vports) =
+			(struct earlier_vport){vport->name, vport->status.settings};
+	}
+	while ((unit = strsep(&units, " ")))
+		if (*unit && uses_systemd(follow) && unit_is_active(unit))
+			strings_add(&setup->arena, &setup->saved.firewall_units, unit);
+	return 0;
+}
+
+/* Saves the way back, and starts the commit-confirm. */
+static int prepare_setup(struct setup *setup, struct optional_i64 confirm_s)
+{
+	struct follow *follow = setup->follow;
+	bool is_followed = setup->exists && !setup->saved.confirm_until;
+	char path[PATH_MAX];
+	int r = 0;
+
+	if (!setup->exists)
+		r = note_earlier_state(setup, &is_followed);
+	if (r < 0)
+		return r;
+	/* Repeating the command must not put a firewall at stake that is in use. */
+	if (!confirm_s.set && !is_followed && follow->reader->firewall_units)
+		confirm_s.value = DEFAULT_CONFIRM_S;
+	setup->saved.has_service = uses_systemd(follow);
+	setup->saved.settings = follow->settings;
+	setup->saved.confirm_until = 0;
+	if (confirm_s.value > 0)
+		setup->saved.confirm_until = time(NULL) + confirm_s.value;
+	r = setup_save(setup);
+	if (r == 0 && setup->saved.confirm_until)
+		r = start_timer(follow);
+	if (r < 0)
+		return r;
+	return remove_if_present(undone_path(follow, path));
+}
+
+static int start_following(struct setup *setup)
+{
+	struct follow *follow = setup->follow;
+	int r = follow_complete(follow, follow_round);
+
+	if (r < 0)
+		return r;
+	follow_report(follow, NULL, false, true);
+	printf("dfw follows %s: %zu objects, and %zu vports on this host.\n", follow->reader->name,
+	       dict_size(&follow->objects), follow->vports.nr);
+	if (setup->saved.has_service)
+		r = systemctl("enable", "--now", follower_unit(setup));
+	else
+		printf("Keep dfw-follow running with these settings: see the service %s.\n",
+		       follower_unit(setup));
+	if (r < 0 || !follow->reader->setup)
+		return r;
+	return follow->reader->setup(follow, follow->state);
+}
+
+int setup_run(struct follow *follow, struct optional_i64 confirm_s)
+{
+	_cleanup_setup_ struct setup setup = {.lock = -1};
+	int r = follow_complete(follow, follow_read);
+
+	if (r == 0)
+		r = setup_open(&setup, follow);
+	if (r == 0)
+		r = prepare_setup(&setup, confirm_s);
+	if (r < 0)
+		return r;
+	r = start_following(&setup);
+	if (setup.saved.confirm_until)
+		printf("\nThis setup is undone in %" PRId64
+		       " s. Check the host and its guests from a new connection, and keep it:\n"
+		       "  dfw-follow %s --confirm\n",
+		       MAX(setup.saved.confirm_until - time(NULL), 0), follow->reader->name);
+	return r;
+}
+
+int setup_confirm(struct follow *follow)
+{
+	_cleanup_setup_ struct setup setup;
+	int r = setup_open(&setup, follow);
+
+	if (r < 0)
+		return r;
+	if (setup_is_undone(follow))
+		return fail(-EINVAL, "the setup has been undone: run --setup again");
+	if (!setup.exists)
+		return fail(-EINVAL, "there is no setup to confirm");
+	setup.saved.confirm_until = 0;
+	r = setup_save(&setup);
+	if (r == 0)
+		puts("The setup is confirmed.");
+	return r;
+}
+
+/* ---- --leave and --undo ---------------------------------------------------------------------- */
+
+static int leave_locked(struct follow *follow)
+{
+	char path[PATH_MAX];
+	int r;
+
+	follow->leaves = true;
+	free(follow->host);
+	follow->host = own_host_name(follow->instance);
+	/* The guards go first, since they would block each guest that loses its vport. */
+	r = follow_guards(follow);
+	if (r == 0)
+		r = follow_vports(follow);
+	if (r == 0 && follow->reader->leave)
+		r = follow->reader->leave(follow);
+	if (r == 0 && follow_is_last_host(follow))
+		r = follow_tiers(follow);
+	if (r == 0)
+		r = remove_if_present(follow_report_path(follow, path));
+	if (r < 0)
+		return r;
+	return remove_if_present(setup_path(follow, path));
+}
+
+int setup_leave(struct follow *follow)
+{
+	const int r = follow_lock(follow);
+
+	if (r < 0)
+		return r;
+	return leave_locked(follow);
+}
+
+/* Starts the platform's own firewall again, so that no packet is unfiltered when dfw leaves. */
+static int restart_platform_firewall(const struct setup *setup)
+{
+	bool has_started = false;
+
+	list_for_each (unit, &setup->saved.firewall_units) {
+		int r;
+
+		r = systemctl("unmask", "--quiet", *unit);
+		if (r == 0 && !unit_is_active(*unit)) {
+			r = systemctl("start", "--quiet", *unit);
+			has_started = true;
+		}
+		if (r < 0)
+			return r;
+	}
+	if (has_started)
+		sleep_ms(FIREWALL_START_MS);
+	return 0;
+}
+
+/* Ends the daemon, and takes its lock. An empty file tells a daemon that systemd does not run. */
+static int end_daemon(struct setup *setup)
+{
+	const uint64_t end_ns = monotonic_ns() + DAEMON_END_NS;
+	struct follow *follow = setup->follow;
+	char path[PATH_MAX];
+	int r = 0;
+
+	if (setup->saved.has_service || uses_systemd(follow))
+		r = systemctl("disable", "--now", follower_unit(setup));
+	if (r < 0)
+		return r;
+	r = file_replace(undone_path(follow, path), "", 0);
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	while ((r = follow_lock(follow)) == -EBUSY && monotonic_ns() < end_ns)
+		failure_forget();
+	return r;
+}
+
+/* Gives a vport of the follower the name and the settings that it had before the setup. */
+static int restore_vport(struct setup *setup, const struct earlier_vport *earlier,
+			 const struct vport_info *now)
+{
+	_cleanup_json_ json_t *settings = record_encode(vport_settings, &earlier->settings);
+	struct vport_edit_arguments edit = {.target.name = earlier->name};
+	const struct vport_target current = {.name = now->name};
+	json_t *tags = json_object_get(settings, "tags");
+	struct follow *follow = setup->follow;
+	int r;
+
+	/* The quarantine is the operator's, and stays as it is now. */
+	json_object_del(tags, POLICY_QUARANTINE);
+	if (existing_quarantine(now) == OPERATORS_QUARANTINE)
+		json_object_set_new(tags, POLICY_QUARANTINE, json_string("yes"));
+	r = record_decode(vport_update, settings, &setup->arena, &edit.update);
+	if (r < 0)
+		return r;
+	/* A vport that has got its guest's name keeps it while the guest runs. */
+	if (!streq(earlier->name, now->name) && existing_is_idle(follow, now)) {
+		strings_add(&follow->arena, &follow->spared,
+			    arena_strdup(&follow->arena, earlier->name));
+		r = follow_command(follow, vport_del, &current);
+		if (r < 0)
+			return r;
+		return follow_command(follow, vport_add, &edit);
+	}
+	strings_add(&follow->arena, &follow->spared, arena_strdup(&follow->arena, now->name));
+	edit.target = current;
+	list_for_each (tag, &now->status.settings.tags)
+		if (!streq(tag->key, POLICY_QUARANTINE) && !json_object_get(tags, tag->key))
+			tags_add(&setup->arena, &edit.tag_changes, tag->key, NULL);
+	r = follow_command(follow, vport_set, &edit);
+	if (r < 0 || existing_quarantine(now) != FOLLOWERS_QUARANTINE)
+		return r;
+	return follow_command(follow, unquarantine, &current);
+}
+
+/* Restores the vports that the follower has taken over. One that fails keeps its present settings,
+ * and does not hold up the undo. */
+static int restore_vports(struct setup *setup)
+{
+	struct vport_index *index = vport_index_new(setup->follow);
+	const int r = vport_index_read_local(setup->follow, index);
+
+	list_for_each (earlier, &setup->saved.vports) {
+		const struct vport_info *now =
+			dict_get(&index->by_mac, strings_first(&earlier->settings.macs));
+
+		if (!now || !existing_id(index, now) || restore_vport(setup, earlier, now) == 0)
+			continue;
+		fprintf(stderr, "cannot restore vport %s: %s\n", earlier->name,
+			failure_text(-EINVAL));
+		failure_forget();
+	}
+	vport_index_free(index);
+	return r;
+}
+
+static int undo(struct setup *setup)
+{
+	struct follow *follow = setup->follow;
+	int r;
+
+	if (daemon_running(follow->instance, DFWD) <= 0)
+		return fail(-ECONNREFUSED, "dfwd of instance '%s' does not run", follow->instance);
+	if (setup->exists)
+		record_copy(string_map, &follow->arena, &follow->settings, &setup->saved.settings);
+	r = restart_platform_firewall(setup);
+	if (r == 0)
+		r = end_daemon(setup);
+	if (r == 0)
+		r = restore_vports(setup);
+	if (r == 0)
+		r = leave_locked(follow);
+	if (r < 0)
+		return r;
+	printf("dfw no longer follows %s on this host.\n", follow->reader->name);
+	if (follow->reader->firewall_units && setup->saved.firewall_units.nr == 0)
+		printf("If you have ended the platform's own firewall, unmask and start it: %s\n",
+		       follow->reader->firewall_units);
+	return 0;
+}
+
+int setup_undo(struct follow *follow)
+{
+	_cleanup_setup_ struct setup setup;
+	const int r = setup_open(&setup, follow);
+
+	if (r < 0)
+		return r;
+	return undo(&setup);
+}
+
+/* Undoes the setup if its deadline has passed. Returns the milliseconds until the next attempt, 0 if
+ * no setup waits for its confirmation, or fail(). */
+static int undo_if_due(struct follow *follow)
+{
+	_cleanup_setup_ struct setup setup = {.lock = -1};
+	int r;
+
+	if (access(setup_path(follow, setup.path), F_OK) < 0)
+		return 0;
+	r = setup_open(&setup, follow);
+	if (r < 0 || !setup.saved.confirm_until)
+		return r;
+	if (time(NULL) < setup.saved.confirm_until)
+		return POLL_MS;
+	r = undo(&setup);
+	cleanup_close(&follow->lock);
+	if (r == 0)
+		return 0;
+	fprintf(stderr, "cannot undo the unconfirmed setup: %s\n", failure_text(r));
+	failure_forget();
+	return RETRY_MS;
+}
+
+int setup_await_confirmation(struct follow *follow)
+{
+	int r;
+
+	while ((r = undo_if_due(follow)) > 0)
+		sleep_ms(r);
+	return r;
+}
