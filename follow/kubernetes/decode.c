@@ -7,6 +7,36 @@
 #include "addr.h"
 #include "decode.h"
 
+/* ---- The sources of fields ------------------------------------------------------------------- */
+
+#define BEGINS_WITH(text, start) (__builtin_strncmp(text, start, sizeof(start) - 1) == 0)
+
+/* Sets a field of *out that has READ_BY(), from `object`. kube_read_rows() sets those with FROM(). */
+#define READ_FIELD(type, member, role, help, ...)                                               \
+	{                                                                                       \
+		_Static_assert(BEGINS_WITH(#__VA_ARGS__, "FROM(\"/") ||                         \
+				       BEGINS_WITH(#__VA_ARGS__, "READ_BY("),                   \
+			       "the field " #member " needs FROM(/path) or READ_BY(function)"); \
+		ctype_##type *value = &out->member;                                             \
+		FIRST_OPTION(RUN_##__VA_ARGS__);                                                \
+	}
+#define FIRST_OPTION(option, ...) option
+#define RUN_FROM(pointer)	  (void)value
+#define RUN_READ_BY(function)	  *value = function(arena, object)
+
+#define CHECK_BUILT(type, member, role, help, ...)         \
+	_Static_assert(BEGINS_WITH(#__VA_ARGS__, "BUILT"), \
+		       "set the field " #member " where its record is built, and mark it BUILT");
+KUBE_NAMED_PORT_FIELDS(CHECK_BUILT)
+KUBE_HOST_PORT_FIELDS(CHECK_BUILT)
+KUBE_REQUIREMENT_FIELDS(CHECK_BUILT)
+KUBE_PEER_FIELDS(CHECK_BUILT)
+KUBE_PORT_FIELDS(CHECK_BUILT)
+KUBE_RULE_FIELDS(CHECK_BUILT)
+KUBE_POLICY_FIELDS(CHECK_BUILT)
+
+/* ---- Namespaces and nodes -------------------------------------------------------------------- */
+
 /* Appends the valid addresses in a JSON array. Its elements are strings, or objects with the
  * address under `key`. */
 static void add_addresses(struct arena *arena, struct string_list *list, const json_t *array,
@@ -45,32 +75,76 @@ static struct string_map read_tags(struct arena *arena, const json_t *object, co
 	return tags;
 }
 
+static struct string_map namespace_tags(struct arena *arena, const json_t *object)
+{
+	return read_tags(arena, object, "ns", NAMESPACE_TAG);
+}
+
 bool kube_decode_namespace(struct arena *arena, const json_t *object, void *record)
 {
-	struct kube_namespace *namespace = record;
+	struct kube_namespace *out = record;
 
-	namespace->tags = read_tags(arena, object, "ns", NAMESPACE_TAG);
+	KUBE_NAMESPACE_FIELDS(READ_FIELD)
 	return true;
+}
+
+static struct string_map node_tags(struct arena *arena, const json_t *object)
+{
+	return read_tags(arena, object, "node", "k8s:node");
+}
+
+static struct string_list node_addresses(struct arena *arena, const json_t *object)
+{
+	struct string_list list = {};
+
+	add_addresses(arena, &list, JSON_AT(object, "status", "addresses"), "address");
+	return list;
 }
 
 bool kube_decode_node(struct arena *arena, const json_t *object, void *record)
 {
-	struct kube_node *node = record;
+	struct kube_node *out = record;
 
-	node->tags = read_tags(arena, object, "node", "k8s:node");
-	add_addresses(arena, &node->addresses, JSON_AT(object, "status", "addresses"), "address");
+	KUBE_NODE_FIELDS(READ_FIELD)
 	return true;
 }
 
 /* ---- Pods ------------------------------------------------------------------------------------ */
 
-static struct followed_addresses_map read_pod_addresses(struct arena *arena, const json_t *object)
+static struct string_map pod_tags(struct arena *arena, const json_t *object)
+{
+	return read_tags(arena, object, "pod", POD_TAG);
+}
+
+static bool pod_has_finished(struct arena *arena, const json_t *object)
+{
+	const char *phase = TEXT_AT(object, "status", "phase");
+
+	(void)arena;
+	return streq(phase, "Succeeded") || streq(phase, "Failed");
+}
+
+static const char *pod_vm(struct arena *arena, const json_t *object)
+{
+	const char *name = NULL;
+
+	(void)arena;
+	EACH_ELEMENT (owner, JSON_AT(object, "metadata", "ownerReferences"))
+		if (streq(TEXT_AT(owner, "kind"), "VirtualMachineInstance"))
+			name = json_text(owner, "name");
+	return name;
+}
+
+static struct followed_addresses_map pod_addresses(struct arena *arena, const json_t *object)
 {
 	char *status = arena_strdup(arena, TEXT_AT(object, "metadata", "annotations",
 						   "k8s.v1.cni.cncf.io/network-status"));
 	_cleanup_json_ json_t *nics = platform_json_parse(status, strlen(status));
 	struct string_lists lists = {};
 
+	/* A finished pod keeps its addresses in the API, but other pods have them by now. */
+	if (pod_has_finished(arena, object))
+		return (struct followed_addresses_map){};
 	add_addresses(arena, string_lists_at(&lists, POD_NETWORK),
 		      JSON_AT(object, "status", "podIPs"), "ip");
 	EACH_ELEMENT (nic, nics) {
@@ -82,15 +156,24 @@ static struct followed_addresses_map read_pod_addresses(struct arena *arena, con
 	return kube_sorted_lists(arena, &lists);
 }
 
-struct named_port_dict {
-	DICT_OF(struct kube_named_port);
-};
-
-static void read_container(struct arena *arena, const json_t *container, struct kube_pod *pod,
-			   struct named_port_dict *named_ports)
+/* Returns the ports of all containers and sidecars as one array. */
+static const json_t *container_ports(struct arena *arena, const json_t *object)
 {
-	EACH_ELEMENT (given, JSON_AT(container, "ports")) {
-		const char *name = json_text(given, "name");
+	json_t *ports = arena_take_json(arena, must_have(json_array()));
+
+	EACH_ELEMENT (container, JSON_AT(object, "spec", "containers"))
+		json_array_extend(ports, JSON_AT(container, "ports"));
+	EACH_ELEMENT (sidecar, JSON_AT(object, "spec", "initContainers"))
+		if (streq(TEXT_AT(sidecar, "restartPolicy"), "Always"))
+			json_array_extend(ports, JSON_AT(sidecar, "ports"));
+	return ports;
+}
+
+static struct kube_host_port_list pod_host_ports(struct arena *arena, const json_t *object)
+{
+	struct kube_host_port_list list = {};
+
+	EACH_ELEMENT (given, container_ports(arena, object)) {
 		struct kube_host_port port = {
 			.protocol = kube_read_protocol(given),
 			.port = kube_read_port(given, "hostPort"),
@@ -98,52 +181,48 @@ static void read_container(struct arena *arena, const json_t *container, struct 
 			.address = kube_read_address(arena, JSON_AT(given, "hostIP")),
 		};
 
-		if (port.protocol == KUBE_NO_PROTOCOL)
-			continue;
 		if (streq(port.address, "0.0.0.0") || streq(port.address, "::"))
 			port.address = NULL;
-		if (port.port)
-			*list_push(arena, &pod->host_ports) = port;
-		if (name && port.target) {
-			struct kube_named_port *named = dict_ensure(named_ports, name, free);
-			uint16_t *number = kube_named_port_slot(named, port.protocol);
-
-			/* If several ports have the same name, the first one wins, as for a
-			 * Service. */
-			named->name = name;
-			if (*number == 0)
-				*number = port.target;
-		}
+		if (port.protocol != KUBE_NO_PROTOCOL && port.port)
+			*list_push(arena, &list) = port;
 	}
+	return list;
+}
+
+static struct kube_named_port_list pod_named_ports(struct arena *arena, const json_t *object)
+{
+	_cleanup_dict_ DICT_OF(struct kube_named_port) by_name = {};
+	struct kube_named_port_list list = {};
+
+	EACH_ELEMENT (given, container_ports(arena, object)) {
+		const enum kube_protocol protocol = kube_read_protocol(given);
+		const uint16_t target = kube_read_port(given, "containerPort");
+		const char *name = json_text(given, "name");
+		struct kube_named_port *named;
+		uint16_t *number;
+
+		if (protocol == KUBE_NO_PROTOCOL || !name || !target)
+			continue;
+		named = dict_ensure(&by_name, name, free);
+		named->name = name;
+		/* If several ports have the same name, the first one wins, as for a Service. */
+		number = kube_named_port_slot(named, protocol);
+		if (*number == 0)
+			*number = target;
+	}
+	dict_for_each (port, &by_name)
+		*list_push(arena, &list) = *port;
+	keyed_sort(&list);
+	return list;
 }
 
 bool kube_decode_pod(struct arena *arena, const json_t *object, void *record)
 {
-	_cleanup_dict_ struct named_port_dict named_ports = {};
-	const char *phase = TEXT_AT(object, "status", "phase");
-	struct kube_pod *pod = record;
+	struct kube_pod *out = record;
 
-	if (pod->host_network || !*pod->node)
+	if (out->host_network || !*out->node)
 		return false;
-	pod->key =
-		arena_printf(arena, "%s/%s", pod->namespace, TEXT_AT(object, "metadata", "name"));
-	pod->tags = read_tags(arena, object, "pod", POD_TAG);
-	/* A finished pod keeps its addresses in the API, but other pods have them by now. */
-	pod->finished = streq(phase, "Succeeded") || streq(phase, "Failed");
-	if (!pod->finished)
-		pod->addresses = read_pod_addresses(arena, object);
-	EACH_ELEMENT (owner, JSON_AT(object, "metadata", "ownerReferences"))
-		if (streq(TEXT_AT(owner, "kind"), "VirtualMachineInstance"))
-			pod->vm = json_text(owner, "name");
-
-	EACH_ELEMENT (container, JSON_AT(object, "spec", "containers"))
-		read_container(arena, container, pod, &named_ports);
-	EACH_ELEMENT (sidecar, JSON_AT(object, "spec", "initContainers"))
-		if (streq(TEXT_AT(sidecar, "restartPolicy"), "Always"))
-			read_container(arena, sidecar, pod, &named_ports);
-	dict_for_each (port, &named_ports)
-		*list_push(arena, &pod->ports) = *port;
-	keyed_sort(&pod->ports);
+	KUBE_POD_FIELDS(READ_FIELD)
 	return true;
 }
 
@@ -181,84 +260,170 @@ static const char *hashed_interface(struct arena *arena, const char *name)
 	return arena_printf(arena, "pod%.11s", hex_format(hash, 6, digits));
 }
 
-bool kube_decode_vm(struct arena *arena, const json_t *object, void *record)
+/* Returns the secondary network of an element of spec.networks, or NULL. */
+static const char *vm_network(struct arena *arena, const json_t *object, const json_t *entry)
+{
+	return kube_qualify_network(arena, object, TEXT_AT(entry, "multus", "networkName"));
+}
+
+static struct followed_addresses_map vm_addresses(struct arena *arena, const json_t *object)
+{
+	const json_t *statuses = JSON_AT(object, "status", "interfaces");
+	struct string_lists addresses = {};
+
+	EACH_ELEMENT (entry, JSON_AT(object, "spec", "networks")) {
+		const json_t *status = element_named(statuses, TEXT_AT(entry, "name"));
+		const char *network = vm_network(arena, object, entry);
+
+		if (network)
+			add_reported(arena, string_lists_at(&addresses, network),
+				     JSON_AT(status, "ipAddresses"));
+	}
+	return kube_sorted_lists(arena, &addresses);
+}
+
+static struct followed_addresses_map vm_macs(struct arena *arena, const json_t *object)
 {
 	const json_t *specs = JSON_AT(object, "spec", "domain", "devices", "interfaces");
 	const json_t *statuses = JSON_AT(object, "status", "interfaces");
-	struct string_lists addresses = {}, macs = {};
-	struct kube_vm *vm = record;
+	struct string_lists macs = {};
 
 	EACH_ELEMENT (entry, JSON_AT(object, "spec", "networks")) {
 		const char *name = TEXT_AT(entry, "name");
 		const json_t *spec = element_named(specs, name);
 		const json_t *status = element_named(statuses, name);
-		const char *network = kube_qualify_network(arena, object,
-							   TEXT_AT(entry, "multus", "networkName"));
 		const char *interface = json_text(status, "podInterfaceName");
 		const bool is_primary =
 			JSON_AT(entry, "pod") || json_is_true(JSON_AT(entry, "multus", "default"));
 
 		/* The pod network sees the guest's MAC with `bridge`, but not with `masquerade`. */
-		if (network)
-			add_reported(arena, string_lists_at(&addresses, network),
-				     JSON_AT(status, "ipAddresses"));
-		else if (!is_primary || !JSON_AT(spec, "bridge"))
+		if (!vm_network(arena, object, entry) && (!is_primary || !JSON_AT(spec, "bridge")))
 			continue;
 		if (!interface)
 			interface = is_primary ? "eth0" : hashed_interface(arena, name);
 		add_mac(arena, string_lists_at(&macs, interface), TEXT_AT(spec, "macAddress"));
 		add_mac(arena, string_lists_at(&macs, interface), TEXT_AT(status, "mac"));
 	}
-	vm->addresses = kube_sorted_lists(arena, &addresses);
-	vm->macs = kube_sorted_lists(arena, &macs);
+	return kube_sorted_lists(arena, &macs);
+}
+
+bool kube_decode_vm(struct arena *arena, const json_t *object, void *record)
+{
+	struct kube_vm *out = record;
+
+	KUBE_VM_FIELDS(READ_FIELD)
 	return true;
 }
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
-bool kube_decode_service(struct arena *arena, const json_t *object, void *record)
+static enum kube_protocol port_protocol(struct arena *arena, const json_t *object)
 {
-	const json_t *spec = JSON_AT(object, "spec");
-	struct kube_service *service = record;
+	(void)arena;
+	return kube_read_protocol(object);
+}
 
-	service->title = kube_title(arena, object);
-	service->masquerades = streq(TEXT_AT(spec, "externalTrafficPolicy"), "Cluster");
-	add_addresses(arena, &service->cluster_ips, JSON_AT(spec, "clusterIPs"), "");
+static uint16_t port_number(struct arena *arena, const json_t *object)
+{
+	(void)arena;
+	return kube_read_port(object, "port");
+}
+
+static uint16_t port_on_nodes(struct arena *arena, const json_t *object)
+{
+	(void)arena;
+	return kube_read_port(object, "nodePort");
+}
+
+static struct kube_service_port_list service_ports(struct arena *arena, const json_t *service)
+{
+	struct kube_service_port_list list = {};
+
+	EACH_ELEMENT (object, JSON_AT(service, "spec", "ports")) {
+		struct kube_service_port port, *out = &port;
+
+		kube_read_rows(arena, &type_kube_service_port, object, out);
+		KUBE_SERVICE_PORT_FIELDS(READ_FIELD)
+		if (port.protocol != KUBE_NO_PROTOCOL && port.port)
+			*list_push(arena, &list) = port;
+	}
+	return list;
+}
+
+static struct string_list service_cluster_ips(struct arena *arena, const json_t *object)
+{
+	struct string_list list = {};
+
+	add_addresses(arena, &list, JSON_AT(object, "spec", "clusterIPs"), "");
+	return list;
+}
+
+static struct string_list service_external_ips(struct arena *arena, const json_t *object)
+{
+	struct string_list list = {};
+
 	/* kube-proxy ignores a Service with this label. Ignore its external IPs too, or a tenant
 	 * could use them to affect traffic to arbitrary addresses. */
-	if (!JSON_AT(object, "metadata", "labels", "service.kubernetes.io/service-proxy-name")) {
-		add_addresses(arena, &service->external_ips, JSON_AT(spec, "externalIPs"), "");
-		add_addresses(arena, &service->external_ips,
-			      JSON_AT(object, "status", "loadBalancer", "ingress"), "ip");
-	}
-	EACH_ELEMENT (given, JSON_AT(spec, "ports")) {
-		struct kube_service_port port;
+	if (JSON_AT(object, "metadata", "labels", "service.kubernetes.io/service-proxy-name"))
+		return list;
+	add_addresses(arena, &list, JSON_AT(object, "spec", "externalIPs"), "");
+	add_addresses(arena, &list, JSON_AT(object, "status", "loadBalancer", "ingress"), "ip");
+	return list;
+}
 
-		kube_read_rows(arena, &type_kube_service_port, given, &port);
-		port.protocol = kube_read_protocol(given);
-		port.port = kube_read_port(given, "port");
-		port.node_port = kube_read_port(given, "nodePort");
-		if (port.protocol != KUBE_NO_PROTOCOL && port.port)
-			*list_push(arena, &service->ports) = port;
-	}
-	return service->cluster_ips.nr > 0;
+static bool service_masquerades(struct arena *arena, const json_t *object)
+{
+	(void)arena;
+	return streq(TEXT_AT(object, "spec", "externalTrafficPolicy"), "Cluster");
+}
+
+bool kube_decode_service(struct arena *arena, const json_t *object, void *record)
+{
+	struct kube_service *out = record;
+
+	KUBE_SERVICE_FIELDS(READ_FIELD)
+	return out->cluster_ips.nr > 0;
+}
+
+static const char *slice_service(struct arena *arena, const json_t *object)
+{
+	(void)arena;
+	return json_text(JSON_AT(object, "metadata", "labels"), "kubernetes.io/service-name");
+}
+
+static struct string_list slice_addresses(struct arena *arena, const json_t *object)
+{
+	struct string_list list = {};
+
+	EACH_ELEMENT (endpoint, JSON_AT(object, "endpoints"))
+		add_addresses(arena, &list, JSON_AT(endpoint, "addresses"), "");
+	return list;
+}
+
+static struct u64_map slice_ports(struct arena *arena, const json_t *object)
+{
+	struct u64_map ports = {};
+
+	EACH_ELEMENT (port, JSON_AT(object, "ports"))
+		*list_push(arena, &ports) =
+			(struct u64_entry){TEXT_AT(port, "name"), kube_read_port(port, "port")};
+	keyed_sort(&ports);
+	return ports;
+}
+
+/* Only kube_shrink_slice() marks a slice as oversized. */
+static bool not_oversized(struct arena *arena, const json_t *object)
+{
+	(void)arena, (void)object;
+	return false;
 }
 
 bool kube_decode_slice(struct arena *arena, const json_t *object, void *record)
 {
-	struct kube_slice *slice = record;
+	struct kube_slice *out = record;
 
-	slice->service =
-		json_text(JSON_AT(object, "metadata", "labels"), "kubernetes.io/service-name");
-	if (!slice->service)
-		return false;
-	EACH_ELEMENT (endpoint, JSON_AT(object, "endpoints"))
-		add_addresses(arena, &slice->addresses, JSON_AT(endpoint, "addresses"), "");
-	EACH_ELEMENT (port, JSON_AT(object, "ports"))
-		*list_push(arena, &slice->ports) =
-			(struct u64_entry){TEXT_AT(port, "name"), kube_read_port(port, "port")};
-	keyed_sort(&slice->ports);
-	return true;
+	KUBE_SLICE_FIELDS(READ_FIELD)
+	return out->service != NULL;
 }
 
 void kube_shrink_slice(struct arena *arena, void *record)
