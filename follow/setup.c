@@ -234,7 +234,8 @@ int setup_check(struct follow *follow)
 
 /* ---- --setup and --confirm ------------------------------------------------------------------- */
 
-/* Notes what --undo must restore. Sets *is_followed if the follower has run here without a setup. */
+/* Notes what --undo must restore. Sets *is_followed if the follower has run here without a
+ * setup. */
 static int note_earlier_state(struct setup *setup, bool *is_followed)
 {
 	struct follow *follow = setup->follow;
@@ -517,8 +518,8 @@ int setup_undo(struct follow *follow)
 	return undo(&setup);
 }
 
-/* Undoes the setup if its deadline has passed. Returns the milliseconds until the next attempt, 0 if
- * no setup waits for its confirmation, or fail(). */
+/* Undoes the setup if its deadline has passed. Returns the milliseconds until the next attempt, 0
+ * if no setup waits for its confirmation, or fail(). */
 static int undo_if_due(struct follow *follow)
 {
 	_cleanup_setup_ struct setup setup = {.lock = -1};

@@ -57,6 +57,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
             capabilities: {drop: [ALL]}
           volumeMounts:
+            - {name: cni, mountPath: /etc/cni/net.d}
             - {name: socket, mountPath: /run/dfw/default/follow-socket, readOnly: true}
             - {name: run, mountPath: /run/dfw/default/follow}
             - {name: report, mountPath: /var/lib/dfw/default/follow}
@@ -65,3 +66,5 @@ spec:
         - {name: socket, hostPath: {path: /run/dfw/default/follow-socket, type: Directory}}
         - {name: run, hostPath: {path: /run/dfw/default/follow, type: Directory}}
         - {name: report, hostPath: {path: /var/lib/dfw/default/follow, type: DirectoryOrCreate}}
+        # The follower keeps dfw-cni chained there. With networks=secondary or cni=none it can go.
+        - {name: cni, hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}}

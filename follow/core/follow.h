@@ -120,11 +120,11 @@ struct follow_reader {
 	/* Optional, for --check: prints what would differ on this host. `vports` are those of all
 	 * objects. Returns 0 or fail(). */
 	int (*check)(struct follow *follow, void *state, const struct wanted_vport_list *vports);
-	/* Optional, for --leave and --undo: reverts the reader's changes to the platform. The reader
-	 * is not open. Returns 0 or fail(). */
+	/* Optional, for --leave and --undo: reverts the reader's changes to the platform. The
+	 * reader is not open. Returns 0 or fail(). */
 	int (*leave)(struct follow *follow);
-	/* The systemd units of the platform's own firewall, separated by blanks, or NULL. If there is
-	 * one to return to, --setup has a commit-confirm by default. */
+	/* The systemd units of the platform's own firewall, separated by blanks, or NULL. If there
+	 * is one to return to, --setup has a commit-confirm by default. */
 	const char *firewall_units;
 };
 
@@ -165,6 +165,8 @@ const char *follow_vport_unready(const struct follow *follow, const char *id);
 void follow_forget_vports(struct follow *follow);
 
 const char *follow_instance(const struct follow *follow);
+/* Returns false for a command that ends by itself, such as --print. */
+bool follow_is_daemon(const struct follow *follow);
 
 /* Calls an operation of dfw's API on this host. Returns 0 or fail(): -ECONNREFUSED if a daemon is
  * unreachable, -E2BIG if the policy would be invalid or exceed a limit. */

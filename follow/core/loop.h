@@ -188,7 +188,8 @@ struct follow {
 int follow_read(struct follow *follow);
 /* Runs one round. Returns 0, -EINPROGRESS during the initial listing, or fail(). */
 int follow_round(struct follow *follow);
-/* Repeats one of these two functions, for up to 30 seconds, until the initial listing is complete. */
+/* Repeats one of these two functions, for up to 30 seconds, until the initial listing is
+ * complete. */
 int follow_complete(struct follow *follow, int (*step)(struct follow *follow));
 /* Takes the daemon's lock. Returns 0 or fail(); -EBUSY: the daemon runs. */
 int follow_lock(struct follow *follow);

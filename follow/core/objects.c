@@ -25,6 +25,11 @@ const char *follow_instance(const struct follow *follow)
 	return follow->instance;
 }
 
+bool follow_is_daemon(const struct follow *follow)
+{
+	return !follow->once;
+}
+
 void follow_wake_on(struct follow *follow, int fd)
 {
 	follow->wake_fd = fd;

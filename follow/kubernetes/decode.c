@@ -11,7 +11,8 @@
 
 #define BEGINS_WITH(text, start) (__builtin_strncmp(text, start, sizeof(start) - 1) == 0)
 
-/* Sets a field of *out that has READ_BY(), from `object`. kube_read_rows() sets those with FROM(). */
+/* Sets a field of *out that has READ_BY(), from `object`. kube_read_rows() sets those with
+ * FROM(). */
 #define READ_FIELD(type, member, role, help, ...)                                               \
 	{                                                                                       \
 		_Static_assert(BEGINS_WITH(#__VA_ARGS__, "FROM(\"/") ||                         \

@@ -21,8 +21,8 @@
 #define DIGEST_LEN    21
 
 /* Gives a field's source as a JSON pointer (RFC 6901), in which "~1" stands for a slash within a
- * key. Array indexes are not supported. The field stays empty if the value is missing or has another
- * type. */
+ * key. Array indexes are not supported. The field stays empty if the value is missing or has
+ * another type. */
 #define FROM(pointer) .key = (pointer)
 /* Names the function of decode.c that returns a field's value, given an arena and the JSON. */
 #define READ_BY(function) .key = NULL
@@ -86,19 +86,20 @@ RECORD_DECLARE(kube_pod, KUBE_POD_FIELDS);
 RECORD_DECLARE(kube_vm, KUBE_VM_FIELDS);
 
 /* An interface of a pod on this node, as the CNI plugin dfw-cni reports it. */
-#define KUBE_NIC_FIELDS(F)                                                             \
-	F(string, container, VIEWER, "the id of the pod's sandbox")                    \
-	F(string, interface, VIEWER, "its name within the pod")                        \
-	F(string, namespace, VIEWER, "the pod's namespace")                            \
-	F(string, pod, VIEWER, "the pod's name")                                       \
-	F(string, uid, VIEWER, "the pod's UID")                                        \
-	F(string, network, VIEWER, POD_NETWORK ", or NAMESPACE/NAME")                  \
-	F(string, dev, VIEWER, "its peer on the node")                                 \
-	F(u32, ifindex, VIEWER, "the index of that device")                            \
-	F(string, mac, VIEWER, "its MAC")                                              \
-	F(string_list, ips, VIEWER, "its addresses")                                   \
-	F(string_list, node_ips, VIEWER, "the addresses from which the node calls it") \
-	F(optional_string, profile, VIEWER, "its vport's profile")                     \
+#define KUBE_NIC_FIELDS(F)                                                                   \
+	F(string, container, VIEWER, "the id of the pod's sandbox")                          \
+	F(string, interface, VIEWER, "its name within the pod")                              \
+	F(string, namespace, VIEWER, "the pod's namespace")                                  \
+	F(string, pod, VIEWER, "the pod's name")                                             \
+	F(string, uid, VIEWER, "the pod's UID")                                              \
+	F(string, network, VIEWER, POD_NETWORK ", or NAMESPACE/NAME")                        \
+	F(string, dev, VIEWER, "its peer on the node")                                       \
+	F(u32, ifindex, VIEWER, "the index of that device")                                  \
+	F(string, mac, VIEWER, "its MAC")                                                    \
+	F(string_list, ips, VIEWER, "its addresses")                                         \
+	F(string_list, node_ips, VIEWER, "the addresses from which the node calls it")       \
+	F(optional_string, profile, VIEWER, "its vport's profile")                           \
+	F(string, bridge, VIEWER, "the follower adds this: its bridge; empty: it is routed") \
 	F(optional_string, class, VIEWER, "the follower adds this: see kube_class_of()")
 RECORD_DECLARE(kube_nic, KUBE_NIC_FIELDS);
 

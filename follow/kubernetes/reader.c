@@ -5,12 +5,17 @@
 #include <poll.h>
 #include <sodium.h>
 #include <sys/epoll.h>
+#include <sys/inotify.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 
 #include "api/control/request.h"
 #include "api/model/links.h"
+#include "api/ops/followers.h"
+#include "api/ops/instance.h"
+#include "chain.h"
+#include "clock.h"
 #include "file.h"
 #include "follow/core/follow.h"
 #include "log.h"
@@ -47,6 +52,10 @@ struct kubernetes {
 	char nics_path[PATH_MAX];
 	struct cni_caller callers[CALLERS];
 	size_t nr_callers;
+	struct cni_chain chain; /* its folder is NULL if this process leaves the chain alone */
+	int chain_events;	/* inotify */
+	uint64_t chain_due_ns;
+	bool has_guards; /* the core has the guards for the present NICs */
 };
 
 /* ---- NICs ------------------------------------------------------------------------------------ */
@@ -126,7 +135,9 @@ static int take_request(struct follow *follow, struct kubernetes *kube, struct c
 			const char *away)
 {
 	_cleanup_arena_ struct arena arena = {};
+	char bridge[DEVICE_NAME_LEN] = "";
 	const struct kube_nic *known;
+	struct link_event link;
 	struct kube_nic nic;
 	int r = receive_nic(caller->fd, &arena, &nic);
 
@@ -137,6 +148,11 @@ static int take_request(struct follow *follow, struct kubernetes *kube, struct c
 	if (r < 0)
 		return r;
 	snprintf(caller->id, sizeof(caller->id), "%.64s/%.16s", nic.container, nic.interface);
+	r = links_get(nic.ifindex, &link);
+	if (r < 0)
+		return fail_errno(r, "%s", nic.dev);
+	links_name(link.bridge, bridge);
+	nic.bridge = bridge;
 	known = dict_get(&kube->watch.store.nics, caller->id);
 	nic.class = known ? known->class : kube_class_of(kube->translation, &nic);
 	/* A CNI CHECK or a retry changes nothing, but must be answered from the vport's current
@@ -217,6 +233,95 @@ static int load_nics(struct kubernetes *kube)
 	return 0;
 }
 
+/* ---- No pod without a vport ------------------------------------------------------------------ */
+
+/* Returns false if the settings leave the CNI configuration to somebody else. */
+static bool find_chain(const struct follow *follow, struct cni_chain *chain)
+{
+	const char *folder = follow_setting(follow, "cni", "/etc/cni/net.d");
+
+	if (streq(folder, "none") || !streq(follow_setting(follow, "networks", "all"), "all"))
+		return false;
+	chain->folder = folder;
+	chain->instance = follow_instance(follow);
+	state_path(chain->instance, FOLLOWERS_FOLDER "/" KUBE_FOLLOWER ".cni", chain->entry_path);
+	return true;
+}
+
+/* Puts dfw-cni back into the chain. It looks after each event, and every second in case the folder
+ * is new. */
+static void keep_chain(struct follow *follow, struct kubernetes *kube)
+{
+	bool is_due = monotonic_ns() >= kube->chain_due_ns;
+	_cleanup_arena_ struct arena arena = {};
+	struct follow_object object = {};
+	char events[4096];
+	int r;
+
+	while (read(kube->chain_events, events, sizeof(events)) > 0)
+		is_due = true;
+	if (!kube->chain.folder || !is_due)
+		return;
+	kube->chain_due_ns = monotonic_ns() + SECOND_NS;
+	inotify_add_watch(kube->chain_events, kube->chain.folder,
+			  IN_MOVE | IN_DELETE | IN_CLOSE_WRITE);
+	r = cni_chain_keep(&kube->chain);
+	if (r < 0) {
+		strings_add(&arena, &object.warnings,
+			    arena_printf(&arena, "cannot keep dfw-cni in the chain: %s",
+					 failure_text(r)));
+		failure_forget();
+		/* The failed attempt's own events must not cause the next one. */
+		while (read(kube->chain_events, events, sizeof(events)) > 0)
+			;
+	}
+	follow_put(follow, "CNI configuration", &object);
+}
+
+/* Returns a pattern for the names that a CNI plugin gives its veths, such as "veth*" for
+ * veth1a2b3c4d, or NULL. Plugins append hexadecimal digits to at least three letters. */
+static const char *veth_pattern(struct arena *arena, const char *name)
+{
+	size_t length = strlen(name);
+
+	while (length > 3 && strchr("0123456789abcdef", name[length - 1]))
+		length--;
+	length = MIN(length, strspn(name, "abcdefghijklmnopqrstuvwxyz"));
+	if (length < 3 || !name[length])
+		return NULL;
+	return arena_printf(arena, "%.*s*", (int)length, name);
+}
+
+/* Guards the pod network: a device that is named and connected like those that dfw-cni reports is
+ * blocked unless it has a vport. That closes a pod which has started without dfw-cni. */
+static void put_guards(struct follow *follow, struct kubernetes *kube)
+{
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_dict_ struct string_set seen = {};
+	struct follow_object object = {};
+
+	dict_for_each (nic, &kube->watch.store.nics) {
+		const struct port_guard guard = {.bridge = nic->bridge,
+						 .ports = veth_pattern(&arena, nic->dev)};
+
+		if (!kube->pod_network || !streq(nic->network, POD_NETWORK) || !guard.ports)
+			continue;
+		if (string_set_add(&seen, arena_printf(&arena, "%s %s", guard.bridge, guard.ports)))
+			*list_push(&arena, &object.guards) = guard;
+	}
+	follow_put(follow, "guards", &object);
+	kube->has_guards = true;
+}
+
+static int leave_kubernetes(struct follow *follow)
+{
+	struct cni_chain chain;
+
+	if (!find_chain(follow, &chain))
+		return 0;
+	return cni_chain_leave(&chain);
+}
+
 /* ---- The reader ------------------------------------------------------------------------------ */
 
 static void warn_of_unknown_version(struct follow *follow, const struct kube_stream *stream)
@@ -250,8 +355,10 @@ static int read_kubernetes(struct follow *follow, void *state)
 	struct kubernetes *kube = state;
 	char why[512] = "dfw-follow waits for the API server";
 	long wait_ms;
-	int r = kube_watch_serve(&kube->watch, &wait_ms);
+	int r;
 
+	keep_chain(follow, kube);
+	r = kube_watch_serve(&kube->watch, &wait_ms);
 	kube->whole = false;
 	follow_wake_in(follow, wait_ms);
 	listen_for_cni(kube);
@@ -263,6 +370,8 @@ static int read_kubernetes(struct follow *follow, void *state)
 	}
 	accept_callers(follow, kube, NULL);
 	forget_unplugged_nics(kube);
+	if (kube->unsaved || !kube->has_guards)
+		put_guards(follow, kube);
 	r = save_nics(kube);
 	if (r < 0)
 		return r;
@@ -319,6 +428,7 @@ static int open_kubernetes(struct follow *follow, void **state)
 
 	*state = kube;
 	kube->listener = -1;
+	kube->chain_events = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
 	kube->epoll = epoll_create1(EPOLL_CLOEXEC);
 	kube->pod_network = strcmp(networks, "all") == 0;
 	if (!kube->pod_network && strcmp(networks, "secondary") != 0)
@@ -340,6 +450,12 @@ static int open_kubernetes(struct follow *follow, void **state)
 	if (epoll_ctl(kube->epoll, EPOLL_CTL_ADD, http_fd(kube->watch.http),
 		      &(struct epoll_event){.events = EPOLLIN}) < 0)
 		return fail_errno(-errno, "cannot watch the API server");
+	/* Without inotify the chain is still examined every second. */
+	if (follow_is_daemon(follow) && find_chain(follow, &kube->chain))
+		epoll_ctl(kube->epoll, EPOLL_CTL_ADD, kube->chain_events,
+			  &(struct epoll_event){.events = EPOLLIN});
+	if (kube->pod_network)
+		follow_infer_guards(follow);
 	follow_wake_on(follow, kube->epoll);
 	return 0;
 }
@@ -351,16 +467,18 @@ static void close_kubernetes(void *state)
 	kube_translation_free(kube->translation);
 	kube_watch_close(&kube->watch);
 	cleanup_close(&kube->listener);
+	cleanup_close(&kube->chain_events);
 	cleanup_close(&kube->epoll);
 	free(kube);
 }
 
 const struct follow_reader kubernetes_follower = {
 	.name = KUBE_FOLLOWER,
-	.settings = "server ca token certificate key node networks",
+	.settings = "server ca token certificate key node networks cni",
 	.knows_devices = true,
 	.open = open_kubernetes,
 	.read = read_kubernetes,
 	.after_round = answer_callers,
 	.close = close_kubernetes,
+	.leave = leave_kubernetes,
 };

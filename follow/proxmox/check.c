@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Prints the devices and port forwards of a node for `dfw-follow proxmox --check`, each with the way
- * that dfw would treat it. Nothing here changes the node, or needs dfwd. */
+/* Prints the devices and port forwards of a node for `dfw-follow proxmox --check`, each with the
+ * way that dfw would treat it. Nothing here changes the node, or needs dfwd. */
 #include "api/model/link_table.h"
 #include "pve.h"
 

@@ -135,7 +135,9 @@ bridge='{"type": "bridge", "bridge": "cni0", "isDefaultGateway": true, "hairpinM
     {"type": "portmap", "capabilities": {"portMappings": true}}'
 network='{"cniVersion": "1.0.0", "name": "pods", "plugins": ['
 echo "$network$bridge"', {"type": "dfw-cni"}]}' >net/dfw/10.conflist
-echo "$network$bridge]}" >net/plain/10.conflist
+# The guard of cni0 would block pods without dfw-cni, so these have a bridge of their own.
+sed 's/cni0/cni1/; s/10\.244\./10.245./g; s/fd44/fd45/; s/"pods"/"plain"/' <<<"$network$bridge]}" \
+    >net/plain/10.conflist
 cat >net/multus/10.conf <<END
 {"cniVersion": "1.0.0", "name": "multus", "type": "multus", "kubeconfig": "$KUBECONFIG",
  "binDir": "$CNI_PATH", "delegates": [$(<net/dfw/10.conflist)]}
@@ -203,7 +205,9 @@ start kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --sec
     --controllers "$controllers,statefulset" --root-ca-file certs/apiserver.crt
 start proxy iptables
 await dfwctl status --wait 1
-kubectl create -f "$HERE/../../contrib/kubernetes/dfw.yaml" -f - >/dev/null <<END || exit 2
+sed "s|{path: /etc/cni/net.d|{path: $PWD/net/dfw|" "$HERE/../../contrib/kubernetes/dfw.yaml" \
+    >dfw.yaml
+kubectl create -f dfw.yaml -f - >/dev/null <<END || exit 2
 {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "plain"},
  "handler": "plain"}
 {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "multus"},

@@ -678,6 +678,38 @@ def a_new_follower_goes_on_with_the_same_vports():
     assert vports() == before
 
 
+def an_installer_that_writes_its_file_again_opens_no_pod():
+    def install():
+        with open(path, "w") as file:
+            json.dump({**chained, "plugins": chained["plugins"][:-1]}, file)
+
+    def answers(name):
+        address = api("GET", "Pod", "x", name)["status"]["podIP"]
+        with socket.socket() as client:
+            client.settimeout(2)
+            return client.connect_ex((address, 80)) == 0
+
+    path, pid = "net/dfw/10.conflist", pid_of("dfw-follow")
+    chained = json.load(open(path))
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        install()
+        create_pod("x", "slipped", "exec httpd -f")
+        running("x", "slipped")
+        assert not answers("slipped")
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    until(lambda: json.load(open(path)) == chained, "dfw-cni stays out of the chain")
+    create_pod("x", "later", "exec httpd -f")
+    running("x", "later")
+    until(lambda: answers("later"), "the next pod is closed")
+    until(lambda: "pod x/slipped is not" in warnings(), warnings)
+    assert states()["x:later"] == "enforcing" and not answers("slipped")
+    for name in ["slipped", "later"]:
+        api("DELETE", "Pod", "x", name)
+    until(lambda: "x:later" not in states() and "slipped" not in warnings(), warnings)
+
+
 def a_pod_without_the_plugin_is_named_and_starts_as_fast():
     api_runtime = {True: {}, False: {"runtimeClassName": "plain"}}
     seconds = {True: [], False: []}
@@ -797,6 +829,7 @@ def main():
                  a_watch_that_has_expired_misses_no_deletion,
                  no_pod_starts_without_dfwd_and_a_new_dfwd_gets_the_changes,
                  a_new_follower_goes_on_with_the_same_vports,
+                 an_installer_that_writes_its_file_again_opens_no_pod,
                  a_pod_without_the_plugin_is_named_and_starts_as_fast,
                  a_label_costs_no_new_policy_in_a_cluster_of_any_size]:
         name = test.__name__.replace("_", " ")

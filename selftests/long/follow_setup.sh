@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# An operator tries dfw on a node of Proxmox VE: --check, --setup with its commit-confirm, changes of
-# the node's network, and --undo. systemctl is a script that keeps the units' states in files.
+# An operator tries dfw on a node of Proxmox VE: --check, --setup with its commit-confirm, changes
+# of the node's network, and --undo. systemctl is a script that keeps the units' states in files.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2016,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -95,7 +95,8 @@ uplink() {
 must "a new uplink needs neither dfwd nor the follower, and an unknown guest is blocked" uplink
 later_bridge() {
     ip -n "$HOST" link add vnet up type bridge && ip -n "$HOST" link set nic0 master vnet &&
-        ip -n "$HOST" link set tap101i0 master vnet && ip -n "$HOST" link set tap103i0 master vnet &&
+        ip -n "$HOST" link set tap101i0 master vnet &&
+        ip -n "$HOST" link set tap103i0 master vnet &&
         opens "$WIRE" "${VM_IP[1]}" 80 && closed "$WIRE" "${VM_IP[3]}" 82 || return 1
     for port in nic0 tap101i0 tap103i0; do ip -n "$HOST" link set $port master br0; done
 }

@@ -221,6 +221,7 @@ static int restart_with(const char *key, const char *value)
 	tags_add(&arena, &follow.settings, "server", "https://api");
 	tags_add(&arena, &follow.settings, "token", "/etc/dfw/token");
 	tags_add(&arena, &follow.settings, "node", "here");
+	tags_add(&arena, &follow.settings, "cni", "none");
 	tags_add(&arena, &follow.settings, key, value);
 	keyed_sort(&follow.settings);
 	return follow.reader->open(&follow, &follow.state);

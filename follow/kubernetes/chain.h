@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_KUBERNETES_CHAIN_H
+#define DFW_KUBERNETES_CHAIN_H
+
+/* Keeps the plugin dfw-cni in the CNI configuration of the pod network. */
+
+#include <limits.h>
+
+struct cni_chain {
+	const char *folder; /* such as /etc/cni/net.d */
+	const char *instance;
+	/* A copy of the plugin's entry, so that its options outlast the installer's next run. */
+	char entry_path[PATH_MAX];
+};
+
+/* Appends dfw-cni to the plugins of the pod network, if it is missing there. Returns 0, also if the
+ * network has no configuration yet, or fail(). */
+int cni_chain_keep(const struct cni_chain *chain);
+/* Removes dfw-cni from these plugins. Returns 0 or fail(). */
+int cni_chain_leave(const struct cni_chain *chain);
+
+#endif
