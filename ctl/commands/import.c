@@ -18,6 +18,7 @@
 
 #define MAX_PRINTED 12	/* maximum number of diagnostics of each severity on stderr */
 #define MAX_IN_HEAD 100 /* the same limit for the policy's header comment */
+#define FAMILY_HINT "# The peer 0.0.0.0/0 limits a rule to IPv4, and ::/0 to IPv6.\n"
 /* a diagnostic with up to this many locations is repeated in full for each */
 #define FEW_PLACES 3
 
@@ -249,6 +250,8 @@ static char *with_head(const struct invocation *call, struct firewall *firewall,
 		fputs("# ARP, ND, MLD, IGMP, a VM's DHCP client and the ICMP errors of flows need "
 		      "no rule.\n",
 		      out);
+	if ((strstr(policy, " 0.0.0.0/0") || strstr(policy, " ::/0")) && !strstr(head, FAMILY_HINT))
+		fputs(FAMILY_HINT, out);
 	write_diagnostics(firewall, "#   ", MAX_IN_HEAD, out);
 	fprintf(out, "\n%s", policy);
 	return must_have(fclose(out) == 0 ? text : NULL);
