@@ -55,6 +55,11 @@ static bool proc_has(const char *path, const char *text)
 	return file_read(path, PROC_BYTES, &data, &bytes) == 0 && strstr(data, text);
 }
 
+static bool is_ipv6(const char *address)
+{
+	return strchr(address, ':');
+}
+
 static bool is_link_local(const char *address)
 {
 	return strncmp(address, "fe80:", 5) == 0;
@@ -119,13 +124,30 @@ static const char *member_address(const struct pve_cluster *cluster, const char 
 	return string_map_get(&cluster->members.addresses, node);
 }
 
+/* Finds one of this host's addresses. After the operator has changed it, /etc/hosts and the cluster
+ * still have the old one, so another address in the same subnet stands in for it. */
 static const struct pve_address *find_own_address(const struct pve_cluster *cluster,
 						  const char *text)
 {
-	list_for_each (own, &cluster->addresses)
+	const struct pve_address *in_subnet = NULL;
+	struct dfw_addr wanted, subnet;
+
+	if (addr_parse(text, &wanted) < 0)
+		return NULL;
+	list_for_each (own, &cluster->addresses) {
+		uint32_t bits = own->bits;
+
 		if (streq(own->address, text))
 			return own;
-	return NULL;
+		if (in_subnet || addr_parse(own->address, &subnet) < 0)
+			continue;
+		if (addr_is_v4(&subnet))
+			bits += DFW_V4_PREFIX_BITS;
+		addr_mask(&subnet, bits);
+		if (prefix_has(&subnet, bits, &wanted))
+			in_subnet = own;
+	}
+	return in_subnet;
 }
 
 /* Returns the address of a lone node: the one that /etc/hosts gives it, or else its first, or NULL.
@@ -137,7 +159,7 @@ static const struct pve_address *lone_address(const struct pve_cluster *cluster)
 	struct dfw_addr address;
 	size_t bytes;
 
-	if (file_read("/etc/hosts", PLATFORM_FILE_BYTES, &hosts, &bytes) == 0)
+	if (file_read(PVE_HOSTS, PLATFORM_FILE_BYTES, &hosts, &bytes) == 0)
 		rest = hosts;
 	while ((line = strsep(&rest, "\n"))) {
 		const struct pve_address *own;
@@ -163,15 +185,16 @@ const char *pve_node_network(struct firewall *scratch, const struct pve_cluster 
 {
 	const char *alias = proxmox_alias(scratch, cluster->rules, "local_network");
 	const char *in_cluster = member_address(cluster, cluster->node);
-	const struct pve_address *own;
+	const struct pve_address *own = NULL;
 
 	if (alias)
 		return alias;
 	if (in_cluster)
 		own = find_own_address(cluster, in_cluster);
-	else
-		own = lone_address(cluster);
+	/* This node may write the rules of all nodes, so its new subnet must not lock those. */
 	if (!own)
+		own = lone_address(cluster);
+	if (!own || (in_cluster && is_ipv6(in_cluster) != is_ipv6(own->address)))
 		return "127.0.0.0/8";
 	return import_text(scratch, "%s/%u", string_or(member_address(cluster, node), own->address),
 			   own->bits);

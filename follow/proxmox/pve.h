@@ -14,6 +14,8 @@
 #define PVE_DEVICE_TAG "dfw-device"
 #define PVE_ROUTER_TAG "dfw-router" /* vport tag: the node that routes the NIC's packets */
 
+#define PVE_HOSTS "/etc/hosts"
+
 /* Shell patterns for the devices of guests, such as tap100i0. */
 #define PVE_VM_DEVICES	      "tap[1-9]*i*"
 #define PVE_CONTAINER_DEVICES "veth[1-9]*i*"

@@ -9,8 +9,9 @@
 #include "clock.h"
 #include "pve.h"
 
-#define ADDRESSES_NS (5 * SECOND_NS)
-#define EDITOR_MS    200 /* debounce time for files that an editor is rewriting */
+#define ADDRESSES_NS (2 * SECOND_NS)
+#define RELOAD_NS    (10 * SECOND_NS) /* how long a reload of the network may take */
+#define EDITOR_MS    200	      /* debounce time for files that an editor is rewriting */
 /* A masked unit is an empty file, or a link to /dev/null. */
 #define PVE_UNIT "/etc/systemd/system/pve-firewall.service"
 /* Each NIC takes two of the datapath's rule sets, one per direction, and two more during a policy
@@ -27,13 +28,14 @@ struct pve {
 	struct follow *follow;
 	struct arena arena;
 	const char *folder;
-	const char *patterns[ARRAY_SIZE(pve_patterns) + 2];
+	const char *patterns[ARRAY_SIZE(pve_patterns) + 3];
 	struct platform_files files;
 	struct arena addresses_arena;
 	struct pve_address_list addresses;
 	unsigned long addresses_version;
 	uint64_t addresses_due_ns;
-	const char *only; /* for a hook: the id of the one guest that is wanted */
+	uint64_t addresses_seen_ns; /* when the host last had as many as `addresses` */
+	const char *only;	    /* for a hook: the id of the one guest that is wanted */
 	bool found;
 };
 
@@ -74,6 +76,7 @@ static int pve_open(struct follow *follow, void **state)
 	for (i = 0; i < ARRAY_SIZE(pve_patterns); i++)
 		pve->patterns[i] = arena_printf(&pve->arena, "%s/%s", pve->folder, pve_patterns[i]);
 	pve->patterns[i] = PVE_UNIT;
+	pve->patterns[i + 1] = PVE_HOSTS;
 	return 0;
 }
 
@@ -185,7 +188,8 @@ static int begin_pass(struct pass *pass)
 	cluster->addresses = pve->addresses;
 	cluster->nftables = some_node_has_nftables(pass);
 	cluster->masked = unit && streq(unit->text, "");
-	pass->version = import_text(&pass->scratch, "%s %lu %d %d", cluster->node,
+	pass->version = import_text(&pass->scratch, "%s %lu %lu %d %d", cluster->node,
+				    platform_file_version(dict_get(&pve->files.by_path, PVE_HOSTS)),
 				    pve->addresses_version, cluster->nftables, cluster->masked);
 	cluster->sdn = read_sdn(pass);
 	cluster->tag_access =
@@ -336,7 +340,7 @@ static int put_objects(struct pve *pve)
 	if (r < 0)
 		return r;
 	dict_for_each (file, &pve->files.by_path)
-		if (!streq(dict_key(file), PVE_UNIT))
+		if (!streq(dict_key(file), PVE_UNIT) && !streq(dict_key(file), PVE_HOSTS))
 			put_file(&pass, dict_key(file) + strlen(pve->folder) + 1, file);
 	if (pass.cluster.rules) {
 		follow_put(pve->follow, "cluster", pve_common_object(&pass.scratch.arena));
@@ -360,6 +364,10 @@ static int update_addresses(struct pve *pve)
 	if (r < 0)
 		return r;
 	pve->addresses_due_ns = monotonic_ns() + ADDRESSES_NS;
+	/* Rules without the management network would end the operator's connections. */
+	if (now.nr < pve->addresses.nr && monotonic_ns() - pve->addresses_seen_ns < RELOAD_NS)
+		return 0;
+	pve->addresses_seen_ns = monotonic_ns();
 	if (pve->addresses_version && record_equal(pve_address_list, &now, &pve->addresses))
 		return 0;
 	arena_free(&pve->addresses_arena);

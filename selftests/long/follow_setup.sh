@@ -101,11 +101,17 @@ later_bridge() {
     for port in nic0 tap101i0 tap103i0; do ip -n "$HOST" link set $port master br0; done
 }
 must "a later bridge is guarded" later_bridge
+renumbered() {
+    has_rule() { ctl policy show --file /dfw-follow/proxmox | grep -q "$1"; }
+    background follower follow && FOLLOWER=$LAST &&
+        echo '{"nodelist": {"n1": {"ip": "10.77.0.199"}}}' >"$PVE/.members" &&
+        printf '[RULES]\nIN ACCEPT -p tcp -dport 4711\n' >"$PVE/nodes/n1/host.fw" &&
+        until_true 30 has_rule 4711 && filters && talks node
+}
+it "the node is reached while the cluster still knows an earlier address of it" renumbered
 undone() {
-    runs() { ctl -j status | jq -e '.followers[0].running'; }
-    background follower follow && local follower=$LAST && until_true 30 runs &&
-        mv "$TMP"/units/pve-firewall{,.masked} && talk late "$WIRE" "${VM_IP[1]}" 80 &&
-        does --undo && wait "$follower" && as_before && talks guest && talks node && talks late &&
+    mv "$TMP"/units/pve-firewall{,.masked} && talk late "$WIRE" "${VM_IP[1]}" 80 &&
+        does --undo && wait "$FOLLOWER" && as_before && talks guest && talks node && talks late &&
         opens "$WIRE" "${VM_IP[1]}" 82 && opens "$WIRE" $NODE 82 &&
         until_true 30 opens "$WIRE" "${VM_IP[3]}" 82
 }
