@@ -62,6 +62,22 @@ static struct vport_info *find_vport(const struct vport_task *task, const struct
 	return vport;
 }
 
+/* Returns the vport of a deleted NIC that filters this NIC's device, or NULL. That happens if a
+ * guest is replaced between two rounds. Deleting the vport could open the device, so the NIC gets
+ * it. */
+static struct vport_info *find_predecessor(const struct vport_task *task)
+{
+	const char *dev = task->nic->wanted.settings.dev;
+
+	if (!task->runs || !has_text(dev) || task->pass->follow->one_guest)
+		return NULL;
+	dict_for_each (vport, &task->pass->here->by_id)
+		if (vport->status.attached && streq(vport->status.settings.dev, dev) &&
+		    !dict_has(&task->pass->nics, dict_key(vport)))
+			return vport;
+	return NULL;
+}
+
 static const struct vport_info *same_id_elsewhere(const struct vport_task *task)
 {
 	return dict_get(&vports_elsewhere(task->pass)->by_id, task->nic->wanted.id);
@@ -436,6 +452,8 @@ int nic_reconcile(struct vport_pass *pass, const struct nic *nic)
 	};
 
 	task.vport = find_vport(&task, pass->here);
+	if (!task.vport)
+		task.vport = find_predecessor(&task);
 	if (task.vport)
 		return update_vport(&task);
 	return provide_vport(&task);

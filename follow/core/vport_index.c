@@ -55,30 +55,6 @@ void vport_index_free(struct vport_index *index)
 	free(index);
 }
 
-void vport_index_add(struct vport_index *index, struct vport_info *vport)
-{
-	const enum quarantine_owner quarantine = existing_quarantine(vport);
-	const char *id = existing_id(index, vport);
-	const struct vport_info *before = dict_get(&index->by_name, vport->name);
-	char guest[SPEC_TAG_BYTES];
-
-	if (before && streq(before->status.host, vport->status.host))
-		list_for_each (mac, &before->status.settings.macs)
-			dict_remove(&index->by_mac, *mac);
-	dict_put(&index->by_name, vport->name, vport);
-	list_for_each (mac, &vport->status.settings.macs)
-		dict_put(&index->by_mac, *mac, vport);
-	if (!id)
-		return;
-	dict_put(&index->by_id, id, vport);
-	if (quarantine == OPERATORS_QUARANTINE)
-		dict_put(&index->quarantined, guest_of_id(id, guest), vport);
-	if (quarantine == NO_QUARANTINE && !existing_filters_host(vport))
-		dict_put(&index->with_rules, id, vport);
-	else
-		dict_remove(&index->with_rules, id);
-}
-
 static void remove_from_index(struct vport_index *index, const struct vport_info *vport)
 {
 	const char *id = existing_id(index, vport);
@@ -93,6 +69,29 @@ static void remove_from_index(struct vport_index *index, const struct vport_info
 	dict_remove(&index->with_rules, id);
 	if (existing_quarantine(vport) == OPERATORS_QUARANTINE)
 		dict_remove(&index->quarantined, guest_of_id(id, guest));
+}
+
+void vport_index_add(struct vport_index *index, struct vport_info *vport)
+{
+	const enum quarantine_owner quarantine = existing_quarantine(vport);
+	const char *id = existing_id(index, vport);
+	const struct vport_info *before = dict_get(&index->by_name, vport->name);
+	char guest[SPEC_TAG_BYTES];
+
+	if (before && streq(before->status.host, vport->status.host))
+		remove_from_index(index, before);
+	dict_put(&index->by_name, vport->name, vport);
+	list_for_each (mac, &vport->status.settings.macs)
+		dict_put(&index->by_mac, *mac, vport);
+	if (!id)
+		return;
+	dict_put(&index->by_id, id, vport);
+	if (quarantine == OPERATORS_QUARANTINE)
+		dict_put(&index->quarantined, guest_of_id(id, guest), vport);
+	if (quarantine == NO_QUARANTINE && !existing_filters_host(vport))
+		dict_put(&index->with_rules, id, vport);
+	else
+		dict_remove(&index->with_rules, id);
 }
 
 int vport_index_read_local(const struct follow *follow, struct vport_index *index)

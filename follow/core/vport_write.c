@@ -248,20 +248,41 @@ static int write_and_release(const struct vport_task *task, const struct vport_u
 	return 0;
 }
 
+/* Returns those of the vport's addresses that are still wanted, or NULL to leave them as they
+ * are. */
+static struct string_list *remaining_ips(const struct vport_task *task,
+					 const struct string_list *wanted)
+{
+	struct string_list *remaining = strings_new(task->arena);
+
+	if (!task->vport || !wanted)
+		return NULL;
+	list_for_each (ip, &task->vport->status.settings.ips)
+		if (string_list_has(wanted, *ip))
+			strings_add(task->arena, remaining, *ip);
+	return remaining;
+}
+
 /* Quarantines the vport with only the settings that identify its device. Even the MACs may be what
- * dfwd has refused. */
+ * dfwd has refused. The vport releases its former MACs and addresses, or two guests that swap
+ * theirs would wait for each other forever. */
 static bool write_quarantine(const struct vport_task *task, const struct vport_update *given)
 {
-	const struct vport_update without_macs = {.dev = given->dev};
-	struct vport_update with_macs = {.dev = given->dev, .macs = given->macs};
+	struct vport_update settings = {
+		.dev = given->dev, .macs = given->macs, .ips = remaining_ips(task, given->ips)};
+	struct string_list none = {};
 
 	/* The guest that has taken the MAC over is a copy, and needs the addresses, too. */
 	if (given->macs && given->macs->nr == 0) {
-		with_macs.ips = strings_new(task->arena);
-		with_macs.shared_ips = strings_new(task->arena);
+		settings.ips = &none;
+		settings.shared_ips = &none;
 	}
-	return write_settings(task, &with_macs, true) == 0 ||
-	       write_settings(task, &without_macs, true) == 0;
+	if (write_settings(task, &settings, true) == 0)
+		return true;
+	settings.macs = &none;
+	if (!device_is_found_by_mac(given->dev) && write_settings(task, &settings, true) == 0)
+		return true;
+	return write_settings(task, &(struct vport_update){.dev = given->dev}, true) == 0;
 }
 
 int vport_release_addresses(const struct vport_task *task, struct vport_info *vport)

@@ -33,6 +33,17 @@ static void copy(FILE *from, FILE *to)
 		fputs(line, to);
 }
 
+static bool is_for_bridges(FILE *script)
+{
+	char line[4096];
+	bool found = false;
+
+	while (!found && fgets(line, sizeof(line), script))
+		found = strstr(line, " bridge dfw-");
+	fseek(script, 0, SEEK_SET);
+	return found;
+}
+
 static int run(const char *script)
 {
 	FILE *from = fopen(script, "re"), *to;
@@ -41,6 +52,10 @@ static int run(const char *script)
 
 	if (!from)
 		return -errno;
+	if (!is_for_bridges(from)) {
+		fclose(from);
+		return 0;
+	}
 	mode = fscanf(from, "%15s", word) == 1 && strcmp(word, "flush") == 0 ? "ae" : "we";
 	fseek(from, 0, SEEK_SET);
 	if (strcmp(word, "delete") == 0) {
@@ -67,17 +82,30 @@ int posix_spawnp(pid_t *pid, const char *file, const posix_spawn_file_actions_t 
 				  environment);
 }
 
+/* Whether the line is a rule that drops the frames from a device, on whichever bridge. */
+static bool drops_sender(const char *line, const char *name)
+{
+	char prefix[16];
+
+	if (!strstr(line, " drop\n") || strstr(line, "oifname") || strstr(line, "obrname"))
+		return false;
+	return sscanf(line, " iifname \"%15[^*]", prefix) != 1 ||
+	       strncmp(name, prefix, strlen(prefix)) == 0;
+}
+
 bool kernel_lets_speak(uint32_t ifindex)
 {
 	char path[PATH_MAX], line[4096];
 	FILE *file = fopen(table_path(path), "re");
-	bool found = !file;
+	const char *name = device_of(ifindex)->name;
+	bool found = false, is_covered = false;
 
 	while (file && fgets(line, sizeof(line), file)) {
 		const char *list = strstr(line, "set") || strstr(line, "element")
 					   ? strstr(line, " open")
 					   : NULL;
 
+		is_covered |= drops_sender(line, name);
 		if (!list)
 			continue;
 		found = false;
@@ -90,5 +118,5 @@ bool kernel_lets_speak(uint32_t ifindex)
 	}
 	if (file)
 		fclose(file);
-	return found;
+	return found || !is_covered;
 }

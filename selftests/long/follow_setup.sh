@@ -16,6 +16,7 @@ follow() {
 }
 does() { follow "$@" >"$TMP/out" 2>&1 || because "$*: $(cat "$TMP/out")"; }
 said() { grep -q -- "$1" "$TMP/out" || because "no '$1' in: $(cat "$TMP/out")"; }
+status() { ctl status || :; } # it fails while no follower runs
 state() {
     ctl -j vport list | jq -c 'map([.name, .dev, .macs, .ips, .tags, .profile, .vlans])'
     { ctl -j status || :; } | jq -c '[.guards, .followers]'
@@ -82,9 +83,9 @@ expires() {
 it "a setup that is not confirmed is undone, without a follower" expires
 confirmed() {
     waits() { pgrep -f -- "-i $ID --await-confirmation"; }
-    does --setup --take-over && ctl status | grep -q unconfirmed && waits >/dev/null &&
+    does --setup --take-over && status | grep -q unconfirmed && waits >/dev/null &&
         does --confirm && until_true 30 not waits && filters && does --setup &&
-        says_no unconfirmed ctl status && talks guest && talks node
+        says_no unconfirmed status && talks guest && talks node
 }
 must "a confirmed setup stays, also if the command is repeated" confirmed
 uplink() {

@@ -604,6 +604,20 @@ static void test_duplicates(void)
 		      !*quarantine_of(2));
 		leave_platform();
 	}
+	TEST("two running guests can swap their MACs")
+	{
+		begin_platform(PROXMOX);
+		settings = "rules=none";
+		for (int n = 1; n <= 2; n++) {
+			configure(n, 0, n, n);
+			start_guest(n);
+		}
+		CHECK(follows(0, ""));
+		configure(1, 0, 2, 2);
+		configure(2, 0, 1, 1);
+		CHECK(follows(0, "") && follows(0, "") && !*quarantine_of(1) && !*quarantine_of(2));
+		leave_platform();
+	}
 	TEST("a restored guest gets the MAC and address of its stopped original, and gives them "
 	     "back")
 	{

@@ -4,22 +4,17 @@
  * plays an API server with pages, watches and outages. It also calls as dfw-cni does.
  * selftests/long/kubernetes.sh has the real server.
  */
-#include <sys/eventfd.h>
-
 #include <dfw/cni.h>
 
 #include "dfwd_ctl.h"
 #include "follow/core/loop.h"
-#include "http_client.h"
 #include "selftests/world/world.h"
+#include "simulated_http.h"
 
 #define FIRST_PEER 10
 #define PEERS	   4
 #define PORT	   7000
 
-#define text(...) arena_printf(&arena, __VA_ARGS__)
-
-static struct arena arena;
 static struct follow follow;
 
 /* ---- The API server -------------------------------------------------------------------------- */
@@ -30,22 +25,6 @@ static struct string_list events; /* of pods; their number is the resourceVersio
 static size_t oldest_version;	  /* a watch from before it has expired */
 static enum { HEALTHY, UNREACHABLE, FORBIDDING, GARBLING } health;
 static bool has_unknown_version; /* of ClusterNetworkPolicy */
-static const char *authorization;
-
-static struct http_call {
-	const char *path; /* NULL: this slot is free */
-	size_t version;
-	http_line *line;
-	http_done *done;
-	void *data;
-} calls[16];
-
-static char *with_quotes(char *json)
-{
-	for (char *at = json; (at = strchr(at, '\''));)
-		*at = '"';
-	return json;
-}
 
 static const char *peer_object(size_t i)
 {
@@ -61,18 +40,6 @@ static void change_peer(size_t i, unsigned int state)
 	strings_add(&arena, &events,
 		    text("{'type': '%s', 'object': %s}", state == ABSENT ? "DELETED" : "MODIFIED",
 			 peer_object(i)));
-}
-
-static void finish(struct http_call *call, int error, long status, const char *body)
-{
-	const struct http_result result = {.error = error,
-					   .status = status,
-					   .body = with_quotes(text("%s", body)),
-					   .nr = strlen(body),
-					   .text = "no \1route"};
-
-	call->path = NULL;
-	call->done(call->data, &result);
 }
 
 static void send_page(struct http_call *call, const char *next, const char *items)
@@ -116,11 +83,6 @@ static void serve_list(struct http_call *call)
 		finish(call, 0, 404, "{}");
 }
 
-static void send_event(const struct http_call *call, const char *event)
-{
-	call->line(call->data, with_quotes(text("%s", event)), strlen(event));
-}
-
 static void serve_watch(struct http_call *call)
 {
 	if (!strstr(call->path, "/pods?"))
@@ -136,78 +98,18 @@ static void serve_watch(struct http_call *call)
 			events.nr));
 }
 
-void http_serve(struct http *http UNUSED, int64_t now_ms UNUSED)
+static void serve_call(struct http_call *call)
 {
-	for (struct http_call *call = calls; call < calls + ARRAY_SIZE(calls); call++) {
-		if (!call->path)
-			continue;
-		if (health == UNREACHABLE)
-			finish(call, -ECONNREFUSED, 0, "");
-		else if (health == FORBIDDING || !streq(authorization, "Bearer secret"))
-			finish(call, 0, 403, "{'message': 'forbidden'}");
-		else if (health == GARBLING && call->line)
-			send_event(call, "{'type': 'ADDED'}");
-		else if (health == GARBLING)
-			finish(call, 0, 200, world_below(2) ? "{'items': []}" : "<html>");
-		else
-			(call->line ? serve_watch : serve_list)(call);
-	}
-}
-
-int http_get(struct http *http UNUSED, size_t endpoint UNUSED, const char *path, long ms UNUSED,
-	     http_line *line, http_done *done, void *data, struct http_call **call)
-{
-	for (*call = calls; (*call)->path;)
-		++*call;
-	**call = (struct http_call){text("%s", path), 0, line, done, data};
-	if (line)
-		(*call)->version = strtoul(strrchr(path, '=') + 1, NULL, 10);
-	return 0;
-}
-
-void http_cancel(struct http_call *call)
-{
-	call->path = NULL;
-}
-
-int http_authorize(struct http *http UNUSED, const char *token)
-{
-	authorization = text("%s", token);
-	return 0;
-}
-
-int http_open(const struct http_config *config UNUSED, struct http **http UNUSED)
-{
-	return 0;
-}
-
-void http_close(struct http *http UNUSED)
-{
-	memset(calls, 0, sizeof(calls));
-}
-
-int http_fd(const struct http *http UNUSED)
-{
-	static int never_readable;
-
-	if (!never_readable)
-		never_readable = eventfd(0, EFD_CLOEXEC);
-	return never_readable;
-}
-
-int64_t http_next(const struct http *http UNUSED)
-{
-	return INT64_MAX;
-}
-
-char *http_escape(const char *plain)
-{
-	return strdup(plain);
-}
-
-const char *http_url_error(const char *url UNUSED)
-{
-	return NULL;
+	if (health == UNREACHABLE)
+		finish(call, -ECONNREFUSED, 0, "");
+	else if (health == FORBIDDING || !streq(authorization, "Bearer secret"))
+		finish(call, 0, 403, "{'message': 'forbidden'}");
+	else if (health == GARBLING && call->line)
+		send_event(call, "{'type': 'ADDED'}");
+	else if (health == GARBLING)
+		finish(call, 0, 200, world_below(2) ? "{'items': []}" : "<html>");
+	else
+		(call->line ? serve_watch : serve_list)(call);
 }
 
 /* ---- The follower ---------------------------------------------------------------------------- */
@@ -284,6 +186,57 @@ static void play_step(void)
 		CHECK(reaches(FIRST_PEER + k, 1, PORT) == (peers[k] == FRIEND));
 }
 
+static bool installs(const char *name, const char *json)
+{
+	return writes(text("%s/net.d/%s", host->folder, name), with_quotes(text("%s", json)));
+}
+
+static bool file_has(const char *name, const char *json)
+{
+	read_printed(text("%s/net.d/%s", host->folder, name));
+	return or_show(has_json(printed, json), name);
+}
+
+static void test_chain(void)
+{
+	const char *folder = text("%s/net.d", host->folder);
+	const char *plain = "{'name': 'n', 'plugins': [{'type': 'flannel'}]}";
+	const char *own =
+		"{'name': 'n', 'plugins': [{'type': 'flannel'}, {'type': 'dfw-cni', 'wait': 9}]}";
+
+	TEST("dfw-cni returns to the chain with its options, also while the API server is away")
+	{
+		CHECK(directory_make(folder, 0700) == 0 && installs("10.conflist", own));
+		CHECK(installs("00.conf", "{'type': 'multus'}") && installs("20.conflist", plain));
+		CHECK(restart_with("cni", folder) == 0 && follows());
+		health = UNREACHABLE;
+		CHECK(installs("10.conflist", plain) && restart_with("cni", folder) == 0 &&
+		      !follows());
+		health = HEALTHY;
+		CHECK(file_has("10.conflist", own) && file_has("20.conflist", plain));
+	}
+	TEST("a file that is cut short is named, a single plugin becomes a list, and --leave "
+	     "unchains")
+	{
+		CHECK(installs("05.conf", "{'name':") && follows());
+		CHECK(follow_warnings(&follow, &arena).nr == 1);
+		CHECK(installs("05.conf", "{'name': 'n', 'type': 'flannel'}") && follows());
+		CHECK(file_has("05.conflist", own) && access(text("%s/05.conf", folder), F_OK) < 0);
+		CHECK(follow.reader->leave(&follow) == 0 && file_has("05.conflist", plain));
+	}
+}
+
+static void test_guard(void)
+{
+	TEST("a pod that ran before the guard is exempt, but not the next one with its device's "
+	     "name")
+	{
+		CHECK(kernel_lets_speak(host->taps[2]));
+		kernel_remove_device(host->taps[2]);
+		CHECK(follows() && !kernel_lets_speak(kernel_add_device("tap2")));
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -326,6 +279,8 @@ int main(void)
 		has_unknown_version = false;
 		CHECK(follows() && follow_warnings(&follow, &arena).nr == 0);
 	}
+	test_chain();
+	test_guard();
 	TEST("a vport goes with its device")
 	{
 		kernel_remove_device(host->taps[1]);
