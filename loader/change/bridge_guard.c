@@ -489,8 +489,7 @@ void bridge_guard_configure(struct bridge_guard *guard)
 	update_host_table(guard);
 }
 
-/* Brings the guards and the reports up to date with the devices and with nftables. */
-static void bridge_guard_refresh(struct bridge_guard *guard)
+void bridge_guard_refresh(struct bridge_guard *guard)
 {
 	if (!json_object_size(guard->scan.guards))
 		return;

@@ -199,6 +199,9 @@ static int add_vport(struct edit *edit)
 	vport->returned = was_here_before && vport->config.flags & DFW_VPORT_HELD;
 	if (arguments->moved)
 		moves_vm_came(&d->editor, vport);
+	/* A pod starts when it gets this answer, and the guard must not drop its first packet. */
+	if (vport->ifindex && spec_is_followed(vport->spec))
+		bridge_guard_refresh(&d->bridge_guard);
 	answer_with_vport(edit, vport);
 	return 0;
 }

@@ -343,7 +343,11 @@ static void start_guest(struct guest *guest)
 	if (!has_pods())
 		return;
 	guest->is_unreported = guest != guests && world_below(5) == 0;
-	if (!guest->is_unreported && !cni_admits(guest))
+	if (guest->is_unreported)
+		return;
+	if (cni_admits(guest))
+		CHECK(kernel_lets_speak(guest->ifindex));
+	else
 		stop_guest(guest);
 }
 
