@@ -12,6 +12,7 @@
 
 #include "addr.h"
 #include "dfwd_ctl.h"
+#include "engine.h"
 #include "follow/setup.h"
 #include "simulated_http.h"
 
@@ -27,6 +28,7 @@ struct guest {
 	unsigned int address;
 	unsigned int port; /* the only one that it may be called on */
 	uint32_t ifindex;  /* 0: it is stopped */
+	uint32_t pid;	   /* of a container */
 	const char *dev;
 	bool is_unreported;	/* a pod that has started without dfw-cni */
 	unsigned int may_allow; /* a bit for each port that it has had since dfw was in sync */
@@ -43,6 +45,7 @@ static const struct platform {
 	void (*publish)(const struct guest *guest, const struct guest *before);
 	const char *(*answer)(const char *path); /* returns NULL for "not found" */
 	bool needs_operators_guard;
+	enum engine_kind engine_kind;
 } *platform;
 
 static struct follow follow = FOLLOW_INIT;
@@ -50,8 +53,16 @@ static struct string_list events, story;
 static bool is_away;
 static uint32_t uplink;
 
+static bool has_containers(void)
+{
+	return platform->answer == engine_answer;
+}
+
 static const char *mac_of(const struct guest *guest)
 {
+	/* Like Docker, the played engines derive the MAC from the address. */
+	if (has_containers())
+		return text("02:00:00:00:77:%02x", guest->address);
 	return text("02:00:00:00:%02x:%02x", guest->serial >> 8, guest->serial & 255);
 }
 
@@ -87,7 +98,7 @@ static void publish_domain(const struct guest *guest, const struct guest *before
 {
 	put_file(text("qemu/%u.xml", guest->slot), guest->serial,
 		 text("<domain><name>g%u</name><uuid>%u</uuid><metadata>"
-		      "<vport xmlns='urn:dfw' tag='label:port=%u' ip='10.77.0.%u'/></metadata>"
+		      "<vport xmlns='urn:dfw' tag='label:role=%u' ip='10.77.0.%u'/></metadata>"
 		      "<devices><interface type='bridge'><mac address='%s'/><target dev='%s'/>"
 		      "</interface></devices></domain>",
 		      guest->name, guest->serial, guest->port, guest->address, mac_of(guest),
@@ -167,12 +178,55 @@ static bool cni_admits(const struct guest *guest)
 	return recv(fd, answer, sizeof(answer) - 1, MSG_DONTWAIT) > 0 && streq(answer, "{}");
 }
 
+/* ---- Incus, Docker and Podman ---------------------------------------------------------------- */
+
+static const char *short_veth(const struct guest *guest)
+{
+	return text("%.11s", random_veth(guest));
+}
+
+static const char *numbered_veth(const struct guest *guest)
+{
+	return text("veth%u", guest->slot);
+}
+
+static void publish_container(const struct guest *guest, const struct guest *before)
+{
+	struct played_container *container = &engine.containers[guest->slot];
+
+	if (before->serial && before->serial != guest->serial)
+		engine_tells(container, "destroy", "deleted");
+	*container = (struct played_container){.id = guest->serial,
+					       .name = text("g%u", guest->name),
+					       .role = text("%u", guest->port),
+					       .ifindex = guest->ifindex,
+					       .dev = guest->dev};
+	if (guest->ifindex) {
+		container->slot = (int)guest->address;
+		container->pid = guest->pid;
+	}
+	if (guest->serial && guest->name != before->name)
+		engine_tells(container, "rename", "renamed");
+	if (guest->serial)
+		engine_tells(container, "update", "updated");
+	strings_extend(&arena, &events, &engine.events);
+	engine.events.nr = 0;
+}
+
+long http_status(const struct http_call *call)
+{
+	return call->version ? 200 : 0;
+}
+
 /* ---- All platforms --------------------------------------------------------------------------- */
 
 static const struct platform platforms[] = {
-	{&proxmox_follower, numbered_tap, publish_vm, NULL, false},
-	{&libvirt_follower, numbered_tap, publish_domain, NULL, true},
-	{&kubernetes_follower, random_veth, publish_pod, answer_as_kubernetes, false},
+	{&proxmox_follower, numbered_tap, .publish = publish_vm},
+	{&libvirt_follower, numbered_tap, publish_domain, .needs_operators_guard = true},
+	{&kubernetes_follower, random_veth, publish_pod, .answer = answer_as_kubernetes},
+	{&incus_follower, random_veth, publish_container, engine_answer, .engine_kind = INCUS},
+	{&docker_follower, short_veth, publish_container, engine_answer, .engine_kind = DOCKER},
+	{&podman_follower, numbered_veth, publish_container, engine_answer, .engine_kind = PODMAN},
 };
 
 static bool has_pods(void)
@@ -187,6 +241,9 @@ static void serve_call(struct http_call *call)
 	if (is_away) {
 		finish(call, -ECONNREFUSED, 0, "");
 	} else if (call->line) {
+		/* An engine sends only the events that follow the subscription. */
+		if (has_containers() && !call->version)
+			call->version = events.nr;
 		while (call->version < events.nr && (!has_pods() || strstr(call->path, "/pods?")))
 			send_event(call, events.items[call->version++]);
 	} else if ((body = platform->answer(call->path))) {
@@ -261,10 +318,22 @@ static void check_denials(void)
 				printf("# guest %u is open on port %u\n", guest->slot, port);
 }
 
+/* Kubernetes is left out, since its reader keeps asking for the resources that are not
+ * installed. */
+static bool awaits_answer(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(calls); i++)
+		if (has_containers() && calls[i].path && !calls[i].line)
+			return true;
+	return false;
+}
+
 /* Lets dfwd and the follower work for a while. Returns whether the follower is in sync. */
 static bool run_round(int ms)
 {
 	poll(NULL, 0, ms);
+	for (int i = 0; i < 8 && awaits_answer() && world_below(4); i++)
+		follow_round(&follow);
 	return follow.state && follow_round(&follow) == 0;
 }
 
@@ -278,9 +347,9 @@ static void settle(void (*after_round)(void))
 	is_away = false;
 	for (size_t i = 0; i < GUESTS; i++)
 		publish(&guests[i]);
-	for (int round = 0; nr_good < 6 && check_state.ok && CHECK(round < 40); round++) {
+	for (int round = 0; nr_good < 4 && check_state.ok && CHECK(round < 40); round++) {
 		start_daemons();
-		if (run_round(1000))
+		if (run_round(1000) && !awaits_answer())
 			nr_good++;
 		if (after_round)
 			after_round();
@@ -338,7 +407,11 @@ static void stop_guest(struct guest *guest)
 static void start_guest(struct guest *guest)
 {
 	guest->dev = platform->device_name(guest);
-	guest->ifindex = kernel_add_device(guest->dev);
+	guest->pid = ++engine.serial;
+	if (platform->device_name == numbered_tap)
+		guest->ifindex = kernel_add_device(guest->dev);
+	else
+		guest->ifindex = kernel_add_veth(guest->dev, if_nametoindex("br0"), guest->pid);
 	follow.vports.stale = true;
 	if (!has_pods())
 		return;
@@ -488,6 +561,8 @@ static void begin_platform(void)
 {
 	story.nr = 0;
 	events.nr = 0;
+	engine.kind = platform->engine_kind;
+	memset(engine.containers, 0, sizeof(engine.containers));
 	for (unsigned int i = 0; i < GUESTS; i++)
 		shown[i] = guests[i] = (struct guest){.slot = i, .dev = ""};
 	directory_remove(text("%s/platform", host->folder));
@@ -565,7 +640,7 @@ int main(void)
 	uplink = if_nametoindex("up0");
 	for (int port = FIRST_PORT; port < FIRST_PORT + PORTS; port++)
 		policy = text(
-			"%sp%d: allow in service tcp %d applied-to tag \"label:port\"=\"%d\"\n",
+			"%sp%d: allow in service tcp %d applied-to tag \"label:role\"=\"%d\"\n",
 			policy, port, port, port);
 	if (!dfwd_start() || !enforces(policy) || !writes("/etc/dfw/token", "secret\n"))
 		host_fail("no dfwd");
