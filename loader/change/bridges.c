@@ -752,6 +752,8 @@ static int take_news(const struct nlmsghdr *header, void *data)
 	case RTM_NEWLINK:
 	case RTM_DELLINK:
 		ifindex = (uint32_t)((const struct ifinfomsg *)payload)->ifi_index;
+		/* A guard may block a device until dfwd has seen that it needs no vport. */
+		bridges->guard_dirty = true;
 		break;
 	case RTM_NEWQDISC:
 	case RTM_DELQDISC:
