@@ -450,7 +450,7 @@ DFW_STEP bool dns_expand_name(struct host_name *name, __u32 position)
 DFW_STEP int dns_hash_name(struct host_name *name, __u32 position)
 {
 	if (dns_expand_name(name, position))
-		name_match(name, NO_TABLES);
+		name_match(name, NO_RULESET, NO_RULESET);
 	else if (name)
 		name->whole = (struct dfw_addr){};
 	return 0;

@@ -154,7 +154,8 @@ DFW_STEP bool name_allowed(const struct packet *p, const struct dfw_vport_config
 {
 	struct rule_walk walk = {p, name};
 
-	if (!p || !config || !name || !name_match(name, tables_of(name->rulesets[DFW_OUT])))
+	if (!p || !config || !name ||
+	    !name_match(name, name->rulesets[DFW_OUT], name->rulesets[DFW_IN]))
 		return false;
 	name->slot = name->slot_rank = name->wanted = 0;
 	name->own = local_is_own(p, config);

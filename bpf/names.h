@@ -22,8 +22,10 @@
  * Invariants:
  *   - An address is stored with the name that the VM asked for, under any policy. The policy's
  *     names follow from the name's text, so a later policy finds its own.
- *   - A name is wanted if the active or the staged policy covers it. An unwanted name never evicts
- *     a wanted one (table.h). The sweep stores a name anew when it has become wanted.
+ *   - Only the patterns of a vport's own rules match, so other tenants' patterns take neither
+ *     its steps nor its matches.
+ *   - A name is wanted if the vport's active or staged rules cover it. An unwanted name never
+ *     evicts a wanted one (table.h). The sweep stores a name anew when it has become wanted.
  *   - An entry expires no sooner than the entries of later slots. So a search ends at a free slot.
  *   - An address expires ten minutes (`other-replied`) after its time to live, or after the last
  *     sweep that found a live flow to it.
@@ -36,6 +38,7 @@
 #define NAME_SLACK    64	/* the verifier wants room for a label or a part at any position */
 #define NAME_STEPS    (1 << 20) /* a loop bound that matching a name never reaches */
 #define NO_TABLES     0xffffffffU
+#define NO_RULESET    0xffffffffU
 
 /* limit on the steps spent on wildcards; one wildcard in a 63-byte label takes 2,200 */
 #define NAME_WILDCARD_STEPS (1 << 16)
@@ -56,6 +59,7 @@ struct host_name {
 	__u32 nr_matches;
 	__u32 found; /* the number of matches, including those overwritten in the ring */
 	__u32 tables;
+	__u32 users[DFW_DIRECTIONS]; /* only the patterns of these rule sets match */
 	/* The state of name_step. A pass waits in `outer` while a wildcard is tried at its
 	 * position. */
 	__u32 wildcards, wildcard_steps;
@@ -109,11 +113,34 @@ static __always_inline __u32 tables_of(__u32 ruleset)
 
 /* ---- From a text to the policy's names ------------------------------------------------------- */
 
-/* Looks up the suffix hashed so far among the policy's names, and records a match. */
+/* Whether a rule of the rule set has the pattern of this class. Otherwise the class has the same
+ * row as class 0, which is that of unknown addresses. It is inlined, since BPF calls may nest only
+ * 8 deep. `key` is scratch space on the stack. */
+static __always_inline bool ruleset_has_pattern(__u32 ruleset, __u32 class, __u32 *key)
+{
+	const struct dfw_ruleset *header;
+	const __u64 *unknown, *row;
+	void *refs;
+
+	*key = ruleset;
+	header = bpf_map_lookup_elem(&rulesets, key);
+	if (!header || class >= header->nr_classes[DFW_DIM_REMOTE])
+		return false;
+	refs = bpf_map_lookup_elem(&row_refs, key);
+	if (!refs)
+		return false;
+	*key = header->base[DFW_DIM_REMOTE];
+	unknown = bpf_map_lookup_elem(refs, key);
+	*key += class;
+	row = bpf_map_lookup_elem(refs, key);
+	return unknown && row && ((row[0] ^ unknown[0]) | (row[1] ^ unknown[1]));
+}
+
+/* Looks up the suffix hashed so far among the names of the vport's rules, and records a match. */
 DFW_STEP bool name_look_up(struct host_name *name, const struct dfw_name *hash, __u32 kind)
 {
 	struct dfw_addr address;
-	__u32 index;
+	__u32 index, *class;
 	void *exact;
 
 	if (!name || !hash)
@@ -123,7 +150,11 @@ DFW_STEP bool name_look_up(struct host_name *name, const struct dfw_name *hash, 
 	if (!exact)
 		return false;
 	dfw_name_address(hash, kind, &address);
-	if (!bpf_map_lookup_elem(exact, &address))
+	class = bpf_map_lookup_elem(exact, &address);
+	if (!class)
+		return false;
+	if (!ruleset_has_pattern(name->users[0], *class, &index) &&
+	    !ruleset_has_pattern(name->users[1], *class, &index))
 		return false;
 	if (kind == DFW_NAME_MARK)
 		return true;
@@ -219,10 +250,11 @@ static long name_each_step(__u64 index __attribute__((unused)), void *data)
 	return over & 1;
 }
 
-/* Hashes name->text into `whole`, and finds the patterns that match it. Returns their number. A
+/* Hashes name->text into `whole`, and finds the matching patterns of two rule sets, which may be
+ * NO_RULESET. Returns their number. A
  * name that takes too many steps matches nothing, and gets a hash that no rule has: an incomplete
  * list of matches could allow a packet that the rest forbids. */
-DFW_STEP int name_match(struct host_name *name, __u32 tables)
+DFW_STEP int name_match(struct host_name *name, __u32 ruleset, __u32 other)
 {
 	struct name_walk walk = {.name = name};
 	enum dfw_name_kind kind = DFW_NAME_WHOLE;
@@ -230,7 +262,9 @@ DFW_STEP int name_match(struct host_name *name, __u32 tables)
 	if (!name)
 		return 0;
 	__builtin_memset(name, 0, offsetof(struct host_name, wanted));
-	name->tables = tables;
+	name->users[0] = ruleset;
+	name->users[1] = other;
+	name->tables = tables_of(ruleset);
 	name->pass.at = name->bytes;
 	dfw_name_begin(&name->pass.hash);
 	bpf_loop(NAME_STEPS, name_each_step, &walk, 0);
@@ -265,9 +299,10 @@ DFW_STEP int name_weigh(const struct packet *p, const struct dfw_vport_config *c
 	if (config->flags & DFW_VPORT_STAGED_POLICY)
 		staged = bpf_map_lookup_elem(&staged_rulesets, &(__u32){p->slot});
 	name->wanted = staged && staged->flags & DFW_VPORT_NAMES &&
-		       name_match(name, tables_of(staged->ruleset[DFW_OUT]));
-	if (name_match(name, config->flags & DFW_VPORT_NAMES ? tables_of(config->ruleset[DFW_OUT])
-							     : NO_TABLES))
+		       name_match(name, staged->ruleset[DFW_OUT], staged->ruleset[DFW_IN]);
+	if (name_match(name,
+		       config->flags & DFW_VPORT_NAMES ? config->ruleset[DFW_OUT] : NO_RULESET,
+		       config->ruleset[DFW_IN]))
 		name->wanted = true;
 	return 0;
 }
@@ -653,18 +688,20 @@ static __always_inline void names_sweep(struct packet *p, const struct dfw_vport
 
 /* ---- Deciding by names ----------------------------------------------------------------------- */
 
-/* Adds a name's hash to the current rule lookup (struct query), if the policy has that name. */
-DFW_STEP int names_add(const struct dfw_addr *address, __u32 tables)
+/* Adds a name's hash to the current rule lookup (struct query), if the rule set has that name. */
+DFW_STEP int names_add(const struct dfw_addr *address, __u32 ruleset)
 {
+	__u32 index = tables_of(ruleset), *class;
 	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
-	void *exact = bpf_map_lookup_elem(&addr_exact, &tables);
+	void *exact = bpf_map_lookup_elem(&addr_exact, &index);
 	struct dfw_addr key;
 	__u32 nr;
 
 	if (!address || !query || !exact || !address->bytes[1])
 		return 0;
 	key = *address;
-	if (!bpf_map_lookup_elem(exact, &key))
+	class = bpf_map_lookup_elem(exact, &key);
+	if (!class || !ruleset_has_pattern(ruleset, *class, &index))
 		return 0;
 	for (__u32 i = 0; i < QUERY_NAMES && i < query->nr_names; i++)
 		if (addr_equal(&query->names[i], &key))
@@ -682,14 +719,14 @@ DFW_STEP int names_add(const struct dfw_addr *address, __u32 tables)
 DFW_STEP int names_add_matches(const struct host_name *name)
 {
 	for (__u32 i = 0; name && i < DFW_NAME_MATCHES && i < name->nr_matches; i++)
-		names_add(&name->matches[i], name->tables);
+		names_add(&name->matches[i], name->users[0]);
 	return 0;
 }
 
 /* Adds the patterns cached in the remote address's slot name->slot to the rule lookup, and advances
  * to the next slot. Returns true if that cache may be incomplete, so that the name must be matched
  * again. */
-DFW_STEP bool names_add_slot(const struct packet *p, struct host_name *name, __u32 tables)
+DFW_STEP bool names_add_slot(const struct packet *p, struct host_name *name, __u32 ruleset)
 {
 	bool used;
 
@@ -700,12 +737,12 @@ DFW_STEP bool names_add_slot(const struct packet *p, struct host_name *name, __u
 	name->slot = slot_after(name->slot, used);
 	if (!used)
 		return false;
-	names_add(dfw_leg_address(&name->entry.flow.legs[0]), tables);
-	names_add(dfw_leg_address(&name->entry.flow.legs[1]), tables);
-	if (known_matched(p, &name->entry.flow, tables))
+	names_add(dfw_leg_address(&name->entry.flow.legs[0]), ruleset);
+	names_add(dfw_leg_address(&name->entry.flow.legs[1]), ruleset);
+	if (known_matched(p, &name->entry.flow, tables_of(ruleset)))
 		return false;
 	dfw_name_asked_get(&name->entry.flow, &name->whole);
-	names_add(&name->whole, tables);
+	names_add(&name->whole, ruleset);
 	return true;
 }
 
@@ -715,14 +752,13 @@ DFW_STEP int names_gather(const struct packet *p, __u32 ruleset)
 {
 	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
 	struct host_name *name = p ? host_name_of(p) : NULL;
-	const __u32 tables = tables_of(ruleset);
 
 	if (!name || !query)
 		return 0;
 	query->nr_names = name->slot = 0;
 	for (int i = 0; i < DFW_NAME_ALL_SLOTS && name->slot < DFW_NAME_ALL_SLOTS; i++)
-		if (names_add_slot(p, name, tables) && name_text_read(p, name) &&
-		    name_match(name, tables))
+		if (names_add_slot(p, name, ruleset) && name_text_read(p, name) &&
+		    name_match(name, ruleset, NO_RULESET))
 			names_add_matches(name);
 	return query->nr_names;
 }

@@ -163,7 +163,7 @@ static __always_inline bool server_name_resolved(struct packet *p, __u32 ruleset
 		return false;
 	__builtin_memcpy(name->text, hello->name.text, sizeof(hello->name.text));
 	name->bytes = hello->name.bytes;
-	name_match(name, tables_of(ruleset));
+	name_match(name, ruleset, NO_RULESET);
 	return name_resolved(p, name);
 }
 
@@ -234,7 +234,7 @@ DFW_STEP bool server_name_abbreviates(struct host_name *name, __u32 ruleset)
 	const struct hello *hello = hello_scratch();
 	const __u32 labels = server_name_leading_labels(hello, name);
 
-	if (!name || !hello || !labels || !name_match(name, tables_of(ruleset)))
+	if (!name || !hello || !labels || !name_match(name, ruleset, NO_RULESET))
 		return false;
 	if (labels == 1 || name_is_local(name))
 		return true;

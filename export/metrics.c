@@ -19,6 +19,7 @@
 #include "lib/util.h"
 #include "api/pins/view_pins.h"
 #include "api/ops/problems.h"
+#include "api/ops/quota.h"
 #include "api/ops/vport_view.h"
 
 #define KEEP_NS 1000000000ULL /* the text is cached this long */
@@ -270,6 +271,47 @@ static void print_followers(FILE *out, const char *instance)
 	}
 }
 
+/* Measuring compiles each tenant's tier, so the result is kept for this many times as long. */
+#define QUOTA_KEEP_FACTOR 50
+
+static const struct quota_use_list *read_quotas(const char *instance)
+{
+	static struct quota_use_list uses;
+	static uint64_t expires_ns;
+	static struct arena arena;
+	const uint64_t begin_ns = monotonic_ns();
+	_cleanup_json_ json_t *reply = NULL;
+
+	if (begin_ns < expires_ns)
+		return &uses;
+	arena_free(&arena);
+	operation_call(&(struct dfw_context){.instance = instance}, OPERATION(quota), NULL, &reply);
+	if (record_decode(quota_use_list, json_object_get(reply, "result"), &arena, &uses) < 0)
+		uses.nr = 0;
+	expires_ns = begin_ns + QUOTA_KEEP_FACTOR * (monotonic_ns() - begin_ns);
+	return &uses;
+}
+
+static void print_quota(FILE *out, const char *metric, const struct quota_use *use, uint64_t value)
+{
+	/* A platform chooses the names of its objects. */
+	if (!strpbrk(use->tier, "\"\\\n"))
+		fprintf(out, "%s{tier=\"%s\",limit=\"%s\"} %" PRIu64 "\n", metric, use->tier,
+			use->limit, value);
+}
+
+static void print_quotas(FILE *out, const char *instance)
+{
+	const struct quota_use_list *uses = read_quotas(instance);
+
+	print_head(out, "dfw_quota_used", "gauge", "How much of a shared limit the tenant uses.");
+	list_for_each (use, uses)
+		print_quota(out, "dfw_quota_used", use, use->used);
+	print_head(out, "dfw_quota_share", "gauge", "How much of that limit the tenant may use.");
+	list_for_each (use, uses)
+		print_quota(out, "dfw_quota_share", use, use->share);
+}
+
 static void print_instance(FILE *out, const char *instance, const struct dfw_revision *revision)
 {
 	print_head(out, "dfw_build_info", "gauge", "The version of dfw; always 1.");
@@ -320,6 +362,7 @@ static int answer_metrics(const char *instance, const char *rest, char **text, s
 		print_instance(out, instance, &revision);
 		print_problem_counts(out, instance);
 		print_followers(out, instance);
+		print_quotas(out, instance);
 		r = print_vport_metrics(out, instance);
 		if (r == 0)
 			r = fflush(out) == 0 ? 0 : -ENOMEM;

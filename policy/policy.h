@@ -25,6 +25,8 @@
 #include <dfw/space.h>
 #include <dfw/types.h>
 
+#include "quota.h"
+
 #define POLICY_MAX_BYTES	 (16U << 20) /* the size of all texts of one policy together */
 #define POLICY_MAX_ERRORS	 20	     /* reported in one run; more are counted */
 #define POLICY_MAX_INCLUDE_DEPTH 16
@@ -38,8 +40,14 @@ struct policy_error {
 	char *text;	     /* the problem, and how to fix it */
 	/* Whether the error is an exceeded compiler limit, of one vport or of the whole policy. The
 	 * text of such an error names no object, so tenants may read it. With
-	 * POLICY_LIMIT_OF_VPORT, `file` is the vport's name. */
-	enum policy_limit { POLICY_NO_LIMIT, POLICY_LIMIT_OF_VPORT, POLICY_LIMIT_OF_ALL } limit;
+	 * POLICY_LIMIT_OF_VPORT, `file` is the vport's name. With POLICY_LIMIT_OF_TIER it is the
+	 * tier's, and the text may name one of that tier's vports. */
+	enum policy_limit {
+		POLICY_NO_LIMIT,
+		POLICY_LIMIT_OF_VPORT,
+		POLICY_LIMIT_OF_TIER,
+		POLICY_LIMIT_OF_ALL,
+	} limit;
 };
 
 struct policy_errors {
@@ -438,6 +446,18 @@ struct compiled_space_prefix {
 	struct compiled_address prefix;
 };
 
+/* A tenant's tier whose rules exceed a limit. It drops everything at its vports instead. */
+struct closed_tier {
+	char name[DFW_RULE_NAME_LEN];
+	char reason[256];
+};
+
+struct closed_tiers {
+	struct closed_tier *items; /* malloc'd */
+	size_t nr;
+	size_t capacity;
+};
+
 struct address_list;
 struct compiler;
 
@@ -470,6 +490,8 @@ struct compiled {
 	size_t nr_vports;
 	/* a hash of the address and port tables, to recognise equal ones */
 	uint8_t hash[16];
+	struct closed_tiers closed;
+	struct quota_amounts use;  /* only for quota_measure() */
 	struct compiler *compiler; /* state for later changes; points into the policy */
 };
 
@@ -478,7 +500,7 @@ struct compiled {
  *
  * Returns 0, -EINVAL with *errors filled, or -ENOMEM. The errors (an unknown profile, an address of
  * two vports, more than DFW_MAX_RULES rules on a vport) have line 0, and the vport's name as
- * `file`. */
+ * `file`. A tenant's tier that exceeds a limit is no error, but is listed in `closed`. */
 int policy_compile_beside(const struct policy *policy, const struct policy_vport *vports,
 			  size_t nr_vports, const struct policy_member *members, size_t nr_members,
 			  const struct address_list *list, struct compiled **compiled,
@@ -504,6 +526,10 @@ int policy_admit(struct policy *policy, const struct policy_vport *vports, size_
 		 const struct policy_member *members, size_t nr_members,
 		 const struct address_list *list, struct compiled **compiled,
 		 struct policy_errors *errors);
+/* Adds an error for each tier that is closed in `compiled` but not in `before`, which may be NULL.
+ * Returns -EINVAL if there is one. */
+int compiled_refuse_closing(const struct compiled *compiled, const struct compiled *before,
+			    struct policy_errors *errors);
 void compiled_free(struct compiled *compiled);
 
 /* ---- Changes of membership ------------------------------------------------------------------- */

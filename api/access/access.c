@@ -2,6 +2,7 @@
 /* Runs an operation for a user: checks the role and the arguments, and redacts the result. An
  * editor is a tenant, who sees only a scope: some tiers of the policy, and their vports. */
 #include "access.h"
+#include "admission.h"
 #include "api/control/audit_log.h"
 #include "api/ops/audit.h"
 #include "api/ops/policy_records.h"
@@ -212,9 +213,12 @@ static int merge_editors_view(void *data, const struct dfw_context *context, con
 			      json_t **whole, const json_t **base)
 {
 	const struct user_call *call = data;
+	const int r = scope_merge(context, &call->scope, view, whole);
 
 	*base = call->scope.saved;
-	return scope_merge(context, &call->scope, view, whole);
+	if (r < 0)
+		return r;
+	return admit_policy(&call->scope, *whole);
 }
 
 /* Returns 0 if the call may run, or fail(). */
@@ -249,7 +253,7 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 	/* vport-list is already restricted to the editor's vports, so it can paginate by itself. */
 	if (call->row != OPERATION(vport_list))
 		call->window = take_window(arguments);
-	return confine_arguments(context, &call->scope, call->row, arguments);
+	return confine_arguments(&call->scope, call->row, arguments);
 }
 
 /* A write that the role forbids never reaches a daemon, so this process audits it. */

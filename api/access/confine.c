@@ -7,21 +7,20 @@
  * file adds the checks that a table cannot express. */
 #include "confine.h"
 #include "addr.h"
+#include "admission.h"
 #include "api/ops/audit.h"
 #include "api/ops/flow_log_records.h"
 #include "api/ops/group_records.h"
 #include "api/ops/naming.h"
+#include "api/ops/quota.h"
 #include "api/ops/vport_records.h"
 #include "policy/language/model.h"
-#include "prefix_list.h"
 #include "rights.h"
 
 /* limit for a policy revision's comment, which every host stores */
 #define COMMENT_BYTES 1024
 /* limit for a list of vport names that is sent to other hosts as a filter */
 #define ENDS_BYTES 16384
-/* quota of run-time members in an editor's groups, since all groups share one limit */
-#define EDITOR_MEMBERS_MAX 32768
 
 /* Returns the field with this key if it and all enclosing fields are open to tenants; else NULL. */
 static const struct record_field *find_tenant_field(const struct value_type *record,
@@ -183,7 +182,7 @@ static int confine_tags(const struct scope *scope, struct arena *arena,
 				      "\"TIER-...\" that the rest of the policy does not use%s",
 				      change->key, advice);
 	arguments->tag_changes = changes;
-	return 0;
+	return admit_tags(scope, arguments->target.name, &changes);
 }
 
 static struct string_list own_vport_names(const struct scope *scope, struct arena *arena)
@@ -234,40 +233,18 @@ static void confine_author(const struct scope *scope, struct arena *arena,
 	arguments->who = arena_printf(arena, "%s@", scope->user->name);
 }
 
-/* Enforces the editor's quota of run-time group members. All groups share one limit, and the
- * operator must still be able to block addresses. */
-static int check_member_quota(const struct dfw_context *context, const struct scope *scope,
-			      const struct group_add_arguments *arguments)
+/* Measures only the editor's tiers. The empty name keeps the list from meaning all tiers. */
+static void confine_quota(const struct scope *scope, struct arena *arena,
+			  struct quota_arguments *arguments)
 {
-	const struct members_change *change = &arguments->common.change;
-	_cleanup_prefixes_ struct prefix_list given = {};
-	_cleanup_arena_ struct arena arena = {};
-	struct group_summary_list groups;
-	uint64_t nr;
-	int r;
-
-	r = as_invalid(prefix_list_read(&given, change->members, EDITOR_MEMBERS_MAX));
-	if (r < 0)
-		return r;
-	r = operation_invoke(group_list, context, &arena, NULL, &groups);
-	if (r < 0)
-		return r;
-	nr = given.nr;
-	list_for_each (group, &groups) {
-		const bool is_replaced = arguments->replace && streq(group->name, change->name);
-
-		if (scope_owns(scope, SCOPE_GROUP, group->name) && !is_replaced)
-			nr += group->added;
-	}
-	if (nr > EDITOR_MEMBERS_MAX)
-		return forbid("an editor's groups have at most %d added members",
-			      EDITOR_MEMBERS_MAX);
-	return 0;
+	*list_push(arena, &arguments->tiers) = "";
+	list_for_each (object, &scope->objects)
+		if ((*object)->is_own_tier)
+			*list_push(arena, &arguments->tiers) = (*object)->name;
 }
 
 /* Applies the restrictions that are specific to this operation, and rewrites the request. */
-static int narrow_arguments(const struct dfw_context *context, const struct scope *scope,
-			    const struct operation *row, json_t *request)
+static int narrow_arguments(const struct scope *scope, const struct operation *row, json_t *request)
 {
 	const struct value_type *type = row->signature().arguments;
 	_cleanup_arena_ struct arena arena = {};
@@ -277,9 +254,11 @@ static int narrow_arguments(const struct dfw_context *context, const struct scop
 	if (r < 0)
 		return r;
 	if (type == &type_group_add_arguments)
-		return check_member_quota(context, scope, arguments);
+		return admit_members(scope, arguments);
 	if (type == &type_audit_arguments)
 		confine_author(scope, &arena, arguments);
+	else if (type == &type_quota_arguments)
+		confine_quota(scope, &arena, arguments);
 	else if (type == &type_flow_log_arguments)
 		confine_ends(scope, &arena, arguments);
 	else if (type == &type_vport_list_arguments)
@@ -294,8 +273,7 @@ static int narrow_arguments(const struct dfw_context *context, const struct scop
 	return r;
 }
 
-int confine_arguments(const struct dfw_context *context, const struct scope *scope,
-		      const struct operation *row, json_t *arguments)
+int confine_arguments(const struct scope *scope, const struct operation *row, json_t *arguments)
 {
 	const struct right *right = right_find(row->name);
 	int r;
@@ -314,5 +292,5 @@ int confine_arguments(const struct dfw_context *context, const struct scope *sco
 			      right->needed);
 	if (operation_argument(row, "tenant_etag") && json_text(arguments, "if_match"))
 		json_object_set_new(arguments, "tenant_etag", json_true());
-	return narrow_arguments(context, scope, row, arguments);
+	return narrow_arguments(scope, row, arguments);
 }

@@ -8,7 +8,6 @@
  * Refuses arguments that reach beyond the scope, and narrows those that would otherwise cover other
  * tenants. The operation must be open to editors, and `arguments` must have passed
  * operation_check(). Returns 0, or a negative errno by fail() or forbid(). */
-int confine_arguments(const struct dfw_context *context, const struct scope *scope,
-		      const struct operation *row, json_t *arguments);
+int confine_arguments(const struct scope *scope, const struct operation *row, json_t *arguments);
 
 #endif

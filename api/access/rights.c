@@ -12,6 +12,7 @@
 static const struct right rights[] = {
 	/* Status and counters */
 	{.operation = "service-list", .editor = true},
+	{.operation = "quota", .editor = true},
 	{.operation = "audit", .editor = true},
 	{.operation = "status"},
 	{.operation = "drift"},

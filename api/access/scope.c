@@ -256,28 +256,9 @@ int scope_read(struct scope *scope, json_t *saved)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-/* Whether the tier's applied-to selects the vport. The compiler selects in the same way. */
-static bool is_confined_to(const struct tier *tier, const struct vport_query *query)
-{
-	bool in = false, only_negated = true;
-
-	for (size_t i = 0; i < tier->applied_to.nr; i++) {
-		const struct operand *operand = &tier->applied_to.items[i];
-		const bool meant = vport_meant(query, operand);
-
-		if (operand->negated && meant)
-			return false;
-		in |= meant;
-		only_negated &= operand->negated;
-	}
-	return in || only_negated;
-}
-
 struct vport_sorting {
 	struct scope *scope;
 	const struct tier **tiers; /* the editor's tiers that have applied-to; NULL-terminated */
-	/* caches, for each group, whether the current vport is a member */
-	unsigned char *known;
 };
 
 /* Returns one of the editor's tiers whose applied-to selects the vport, or NULL. */
@@ -286,8 +267,7 @@ static const struct tier *editors_tier_at(const struct vport_sorting *sorting,
 {
 	const struct tier **tier = sorting->tiers;
 
-	memset(sorting->known, 0, sorting->scope->draft.policy->groups.nr);
-	while (*tier && !is_confined_to(*tier, &(struct vport_query){vport, sorting->known}))
+	while (*tier && !tier_selects_vport(sorting->scope->draft.policy, *tier, vport))
 		tier++;
 	return *tier;
 }
@@ -405,18 +385,17 @@ static int sort_vports(struct scope *scope, const char *instance)
 	const struct policy *policy = scope->draft.policy;
 	_cleanup_free_ const struct tier **tiers =
 		calloc(policy->tiers.nr + 1, sizeof(struct tier *));
-	_cleanup_free_ unsigned char *known = malloc(policy->groups.nr + 1);
 	const int r = store_open_vports(instance, &scope->db);
 
 	if (!scope->db)
 		return r;
-	if (!tiers || !known)
+	if (!tiers)
 		return -ENOMEM;
 	for (size_t i = 0, nr = 0; i < policy->tiers.nr; i++)
 		if (policy->tiers.items[i]->applied_to.nr &&
 		    scope_owns(scope, SCOPE_TIER, policy->tiers.items[i]->name))
 			tiers[nr++] = policy->tiers.items[i];
-	return add_candidates(&(struct vport_sorting){scope, tiers, known});
+	return add_candidates(&(struct vport_sorting){scope, tiers});
 }
 
 struct scope_vport *scope_find_vport(const struct scope *scope, const char *name)
@@ -496,6 +475,8 @@ bool scope_may_see(const void *data, int kind, const char *name)
 		       scope_sees(scope, SCOPE_SERVICE, name);
 	case REF_RULE:
 		return is_known_rule(scope, name);
+	case REF_TIER:
+		return scope_owns(scope, SCOPE_TIER, name);
 	case REF_OWN_RULE:
 		return is_own_rule(scope, name);
 	}

@@ -235,6 +235,8 @@ struct coded_error policy_errors_code(const struct policy_errors *errors)
 
 	if (first->limit == POLICY_LIMIT_OF_VPORT)
 		return *CODED(VPORT_LIMIT, .vport = first->file, .detail = first->text);
+	if (first->limit == POLICY_LIMIT_OF_TIER)
+		return *CODED(QUOTA, .tier = first->file, .detail = first->text);
 	if (first->limit == POLICY_LIMIT_OF_ALL)
 		return *CODED(LIMIT, .detail = first->text);
 	return *CODED(POLICY_REFUSED);

@@ -26,7 +26,7 @@ static const struct {
 static struct {
 	unsigned long serial;
 	struct coded_error error;
-	char vport[NAME_BYTES], group[NAME_BYTES], detail[DETAIL_BYTES];
+	char vport[NAME_BYTES], group[NAME_BYTES], tier[NAME_BYTES], detail[DETAIL_BYTES];
 } latest;
 
 /* ---- Texts ----------------------------------------------------------------------------------- */
@@ -89,6 +89,7 @@ int with_code(const struct coded_error *error, int r)
 	latest.error.about = (struct error_arguments){
 		keep_text(latest.vport, NAME_BYTES, about->vport),
 		keep_text(latest.group, NAME_BYTES, about->group),
+		keep_text(latest.tier, NAME_BYTES, about->tier),
 		about->generation,
 		keep_text(latest.detail, DETAIL_BYTES, about->detail),
 	};

@@ -29,6 +29,7 @@
 	  "the whole policy would have errors; nothing was changed")                              \
 	E(LIMIT, "limit", ENOSPC, false, "{detail}")                                              \
 	E(VPORT_LIMIT, "vport-limit", EINVAL, false, "vport {vport}: {detail}")                   \
+	E(QUOTA, "quota", EINVAL, false, "tier {tier}: {detail}")                                 \
 	E(NO_MEMORY, "no-memory", ENOMEM, false, "the host has too little memory")                \
 	E(LOCKOUT, "lockout", ENOLINK, false,                                                     \
 	  "the change might cut the operators off from a host")                                   \
@@ -58,13 +59,14 @@ enum error_code {
 };
 ENUM_DECLARE(error_code);
 
-#define ERROR_ARGUMENTS_FIELDS(F)                                                             \
-	F(string, vport, TENANT, "the vport concerned", .refers_to = REF_VPORT,               \
-	  .omit_empty = true)                                                                 \
-	F(string, group, TENANT, "the group concerned", .refers_to = REF_GROUP,               \
-	  .omit_empty = true)                                                                 \
-	F(u32, generation, TENANT, "the active generation of the policy", .omit_empty = true) \
-	F(string, detail, TENANT, "a phrase about the request, or about that vport or group", \
+#define ERROR_ARGUMENTS_FIELDS(F)                                                                \
+	F(string, vport, TENANT, "the vport concerned", .refers_to = REF_VPORT,                  \
+	  .omit_empty = true)                                                                    \
+	F(string, group, TENANT, "the group concerned", .refers_to = REF_GROUP,                  \
+	  .omit_empty = true)                                                                    \
+	F(string, tier, TENANT, "the tier concerned", .refers_to = REF_TIER, .omit_empty = true) \
+	F(u32, generation, TENANT, "the active generation of the policy", .omit_empty = true)    \
+	F(string, detail, TENANT, "a phrase about the request, or about that object",            \
 	  .omit_empty = true)
 RECORD_DECLARE(error_arguments, ERROR_ARGUMENTS_FIELDS);
 

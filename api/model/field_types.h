@@ -15,6 +15,7 @@ enum reference {
 	REF_SERVICE,   /* likewise, and the built-in services */
 	REF_RULE,      /* "TIER/NAME": its own rules, and those that apply to all vports */
 	REF_OWN_RULE,  /* only the rules of its own tiers */
+	REF_TIER,      /* its own tiers */
 };
 
 ENUM_DECLARE(dfw_action);

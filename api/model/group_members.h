@@ -8,11 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "policy/quota.h"
 #include "prefix_list.h"
-
-/* Limit on the members of all groups together. It lets a list of a million be replaced by
- * another. */
-#define GROUP_MEMBERS_MAX (1U << 21)
 
 struct group_members {
 	struct member_group {

@@ -11,6 +11,7 @@
 #include "file.h"
 #include "followers.h"
 #include "instance.h"
+#include "quota.h"
 #include "status_records.h"
 
 #define HANGS_AFTER_S 60
@@ -88,4 +89,25 @@ struct followed_platform_list followers_read(const char *instance, struct arena 
 		*list_push(arena, &list) = read_platform(instance, arena, found.gl_pathv[i]);
 	globfree(&found);
 	return list;
+}
+
+struct quota_use_list followers_read_quota(const char *instance, struct arena *arena)
+{
+	struct quota_use_list all = {};
+	char pattern[PATH_MAX];
+	glob_t found = {};
+
+	glob(state_path(instance, FOLLOWERS_FOLDER "/*.json", pattern), 0, NULL, &found);
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		_cleanup_json_ json_t *saved = json_load_file(found.gl_pathv[i], 0, NULL);
+		struct quota_use_list uses;
+
+		if (record_decode(quota_use_list, json_object_get(saved, "quota"), arena, &uses) <
+		    0)
+			continue;
+		list_for_each (use, &uses)
+			*list_push(arena, &all) = *use;
+	}
+	globfree(&found);
+	return all;
 }

@@ -13,6 +13,7 @@
 
 /* Status and counters */
 CALLER(service_list)
+CALLER(quota)
 CLUSTER(CALLER, stats, TENANT)
 CALLER(host_counters)
 CALLER(host_status)

@@ -84,6 +84,14 @@ static int find_texts(const struct dfw_context *context, const struct policy_cho
 	return 0;
 }
 
+static int fail_with_errors(const struct dfw_context *context, const struct policy_errors *errors)
+{
+	const struct coded_error coded = policy_errors_code(errors);
+
+	json_object_set_new(context->reply, "errors", policy_errors_json(errors));
+	return with_code(&coded, fail(-EINVAL, "the policy has errors"));
+}
+
 /* Reads and compiles the chosen policy. Its temporary rules keep their start times from `previous`,
  * which may be NULL. Errors go into the context's reply. */
 static int read_side(const struct dfw_context *context, const struct inventory *inventory,
@@ -91,7 +99,6 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 		     struct side *side)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	struct coded_error coded;
 	int r = find_texts(context, choice, &side->bundle);
 
 	if (r < 0)
@@ -113,9 +120,7 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 		return fail(-EINVAL, BUNDLE_FORM_TEXT);
 	if (!errors.nr)
 		return r;
-	json_object_set_new(context->reply, "errors", policy_errors_json(&errors));
-	coded = policy_errors_code(&errors);
-	return with_code(&coded, fail(-EINVAL, "the policy has errors"));
+	return fail_with_errors(context, &errors);
 }
 
 /* ---- Flows that would end -------------------------------------------------------------------- */
@@ -335,6 +340,7 @@ static int read_and_compare(const struct dfw_context *context, struct arena *are
 			    const struct inventory *inventory, struct policy_pair *pair,
 			    struct policy_diff_result *result)
 {
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	int r = read_side(context, inventory, &arguments->before, NULL, &pair->before);
 
 	if (r < 0)
@@ -342,6 +348,10 @@ static int read_and_compare(const struct dfw_context *context, struct arena *are
 	r = read_side(context, inventory, &arguments->after, pair->before.policy, &pair->after);
 	if (r < 0)
 		return r;
+	if (arguments->after.bundle)
+		compiled_refuse_closing(pair->after.compiled, pair->before.compiled, &errors);
+	if (errors.nr)
+		return fail_with_errors(context, &errors);
 	/* `policy history` shows what a generation changed at the time when it was applied. */
 	if (arguments->before.generation && arguments->after.generation) {
 		const int64_t applied_at = bundle_applied_at(pair->after.bundle);

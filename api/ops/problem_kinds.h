@@ -16,6 +16,8 @@
 	  "start it: `systemctl start dfwsyncd`; `journalctl -u dfwsyncd` says why it has ended") \
 	X(NOT_REALISED, "not-realised", true, \
 	  "remove the cause, or run `dfwctl policy rollback`; dfwd keeps trying, see dfwd(8)") \
+	X(TIER_CLOSED, "tier-closed", true, \
+	  "make the tier smaller: see `dfwctl quota TIER`, and QUOTAS in dfw-policy(5)") \
 	X(OFFLOAD_UNCHECKED, "offload-unchecked", true, \
 	  "boot Linux 6.2 or later, or with lockdown=integrity; see SECURITY.md") \
 	X(DFWD_SILENT, "dfwd-silent", true, \

@@ -145,6 +145,10 @@ void judge_devices(struct findings at, const struct host_status *status)
 	if (dfwd->unsaved)
 		add_problem(at, PROBLEM_NOT_SAVED,
 			    "a change is enforced but not saved, so a restart may undo it");
+	list_for_each (tier, &dfwd->closed_tiers)
+		add_problem(at, PROBLEM_TIER_CLOSED,
+			    "tier %s does not build, so its vports are closed: %s", tier->key,
+			    tier->value);
 	if (dfwd->offload_unchecked)
 		add_problem(at, PROBLEM_OFFLOAD_UNCHECKED,
 			    "its kernel hides offload metadata, so a guest can evade some rules");

@@ -60,6 +60,7 @@
 	X(flow_history)     \
 	X(flow_kill)        \
 	X(stats)            \
+	X(quota)            \
 	X(drops)            \
 	X(top)              \
 	X(trace)            \

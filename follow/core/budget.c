@@ -1,118 +1,105 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Divides dfw's capacity limits among the platform's objects (guests, namespaces and the like),
- * smallest first. An object that does not fit gets its fallback policy, which blocks its guests, so
- * a shortage hits only those that cause it. The result depends only on the objects, so all hosts
- * decide alike. */
-#include <inttypes.h>
-
-#include "addr.h"
-#include "api/model/group_members.h"
+/* Applies the quotas of policy/quota.h to the platform's objects (guests, namespaces and the like).
+ * An object that exceeds its share gets its fallback policy, which blocks its guests. A platform
+ * has no bound on the number of its objects, so their shares may add up to more than its pool. If
+ * the pool runs out, the largest objects get their fallback, too. The result depends only on the
+ * objects, so all hosts decide alike. */
 #include "loop.h"
-#include "policy/language/model.h"
+#include "policy/language/text_write.h"
 
-/* An eighth of each limit is left for the operator. */
-#define BUDGET(limit) ((limit) - (limit) / 8)
+#define MAX_LISTED 20 /* `dfwctl quota` shows so many of the largest objects */
 
-static const struct {
-	int64_t budget;
-	const char *unit;
-} resources[NR_RESOURCES] = {
-	[RESOURCE_BYTES] = {BUDGET(POLICY_MAX_BYTES), "bytes"},
-	[RESOURCE_RULES] = {BUDGET(DFW_MAX_RULES), "rules"},
-	[RESOURCE_PREFIXES] = {BUDGET(MODEL_MAX_RANGE_PREFIXES), "prefixes in ranges of addresses"},
-	[RESOURCE_MEMBERS] = {BUDGET(GROUP_MEMBERS_MAX), "members of groups"},
-};
-
-/* fixed-point 1.0: the weight of an object that uses a whole budget */
+/* fixed-point 1.0: the weight of an object that uses a whole pool */
 #define WHOLE	   (1 << 20)
 #define NEGLIGIBLE (WHOLE / 1024) /* a lighter object is never blamed if dfwd refuses the policy */
 
 /* ---- Costs ----------------------------------------------------------------------------------- */
 
-/* Counts the prefixes to which all ranges such as 10.0.0.1-10.0.0.9 within `value` expand. */
-static int64_t count_range_prefixes(json_t *value)
+/* Several objects can have rules for one vport, so their rules add up as well. */
+static bool adds_up(enum quota_resource resource)
 {
-	const char *address = json_text(value, "address"), *key;
-	struct addr_range range;
-	struct dfw_addr prefix;
-	int64_t nr = 0;
-	uint32_t bits;
-	json_t *part;
-	size_t i;
-
-	if (address && strchr(address, '-') && !addr_range_parse(address, &range))
-		while (addr_range_next(&range, &prefix, &bits))
-			nr++;
-	json_array_foreach (value, i, part)
-		nr += count_range_prefixes(part);
-	json_object_foreach (value, key, part)
-		nr += count_range_prefixes(part);
-	return nr;
+	return quota_limits[resource].pooled || resource == QUOTA_RULES;
 }
 
-/* The bytes are an upper bound, since the policy language is shorter than its JSON form. */
-static struct cost cost_of(json_t *value)
+static size_t text_bytes(const struct policy *model)
 {
-	struct cost cost = {};
+	_cleanup_arena_ struct arena arena = {};
 
-	cost.of[RESOURCE_BYTES] = (int64_t)json_dumpb(value, NULL, 0, JSON_COMPACT) + 1;
-	cost.of[RESOURCE_PREFIXES] = count_range_prefixes(value);
-	return cost;
+	return strlen(model_text(&arena, model));
 }
 
-void follow_count_costs(struct arena *arena, const json_t *policy, struct policy_fragment *fragment)
+/* Takes a definition's cost out of that of the tiers, since other objects may share it. `alone` is
+ * a policy of only that definition. */
+static void add_definition(struct arena *arena, struct policy_fragment *fragment, const char *key,
+			   const struct policy *alone)
 {
-	json_t *tiers = json_object_get(policy, "tiers"), *list, *item;
-	const char *kind;
-	size_t i;
+	struct definition_cost *definition = list_push(arena, &fragment->definition_costs);
+	struct quota_amounts *rest = &fragment->tiers_cost;
 
-	fragment->tiers_cost = cost_of(tiers);
-	json_array_foreach (tiers, i, item)
-		fragment->tiers_cost.of[RESOURCE_RULES] +=
-			(int64_t)json_array_size(json_object_get(item, "rules"));
-	json_object_foreach ((json_t *)policy, kind, list) {
-		if (list == tiers)
-			continue;
-		json_array_foreach (list, i, item) {
-			struct definition_cost *definition =
-				list_push(arena, &fragment->definition_costs);
-			const char *name = json_text_or(item, "name", "");
-
-			definition->key = arena_printf(arena, "%s %s", kind, name);
-			definition->cost = cost_of(item);
-			if (streq(kind, "groups"))
-				definition->group = arena_strdup(arena, name);
-		}
+	definition->key = key;
+	list_for_each (group, &alone->groups) {
+		definition->group = (*group)->name;
+		definition->cost = quota_group_use(*group);
 	}
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
+		rest->of[i] -= MIN(rest->of[i], definition->cost.of[i]);
+	definition->cost.of[QUOTA_TEXT_BYTES] = text_bytes(alone);
+}
+
+int follow_count_costs(struct arena *arena, const struct policy *policy,
+		       struct policy_fragment *fragment)
+{
+	const struct quota_request request = {.policy = policy, .stop_at = quota_object_share()};
+	const int r = quota_measure(&request, &fragment->tiers_cost);
+	const struct policy *model = fragment->model;
+
+	if (r < 0)
+		return fail_errno(r, "cannot compile them");
+	list_for_each (group, &model->groups)
+		add_definition(arena, fragment, arena_printf(arena, "group %s", (*group)->name),
+			       &(struct policy){.groups = {.items = group, .nr = 1}});
+	list_for_each (service, &model->services)
+		add_definition(arena, fragment, arena_printf(arena, "service %s", (*service)->name),
+			       &(struct policy){.services = {.items = service, .nr = 1}});
+	list_for_each (profile, &model->profiles)
+		add_definition(arena, fragment, arena_printf(arena, "profile %s", (*profile)->name),
+			       &(struct policy){.profiles = {.items = profile, .nr = 1}});
+	fragment->tiers_cost.of[QUOTA_TEXT_BYTES] =
+		text_bytes(&(struct policy){.tiers = model->tiers});
+	return 0;
 }
 
 struct account {
-	struct cost left;
+	struct quota_amounts used;
 	struct member_lists members;
-	DICT_OF(int64_t) nr_users; /* how many objects use each group, service or profile */
-	struct string_set paid;	   /* shared definitions that are already charged */
+	DICT_OF(uint64_t) nr_users; /* how many objects use each group, service or profile */
+	struct string_set paid;	    /* shared definitions that are already charged */
 };
 
-enum pricing { FULL_PRICE, SPLIT_AMONG_USERS };
+/* How the groups, services and profiles count that several objects share. */
+enum pricing {
+	ALONE,		   /* in full, as if there were no other object */
+	UNPAID,		   /* in full, unless another object has paid for them */
+	SPLIT_AMONG_USERS, /* likewise, but divided by the number of their users */
+};
 
-/* Returns the capacity that an object's policy takes: its tiers, and those of its groups, services
- * and profiles that have not been charged to another object. */
-static struct cost price_of(const struct account *account, const struct policy_fragment *fragment,
-			    enum pricing pricing)
+/* Returns the capacity that an object's policy takes. */
+static struct quota_amounts price_of(const struct account *account,
+				     const struct policy_fragment *fragment, enum pricing pricing)
 {
-	struct cost sum = fragment->tiers_cost;
+	struct quota_amounts sum = fragment->tiers_cost;
 
 	list_for_each (definition, &fragment->definition_costs) {
-		struct cost cost = definition->cost;
-		int64_t nr_payers = 1;
+		struct quota_amounts cost = definition->cost;
+		uint64_t nr_payers = 1;
 
-		if (dict_has(&account->paid, definition->key))
+		if (pricing != ALONE && dict_has(&account->paid, definition->key))
 			continue;
 		if (pricing == SPLIT_AMONG_USERS)
 			nr_payers = *dict_get(&account->nr_users, definition->key);
-		cost.of[RESOURCE_MEMBERS] =
-			(int64_t)strings_size(dict_get(&account->members, definition->group));
-		for (enum resource i = 0; i < NR_RESOURCES; i++)
+		cost.of[QUOTA_MEMBERS] =
+			strings_size(dict_get(&account->members, definition->group));
+		for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
 			sum.of[i] += cost.of[i] / nr_payers;
 	}
 	return sum;
@@ -120,15 +107,15 @@ static struct cost price_of(const struct account *account, const struct policy_f
 
 static void pay(struct account *account, const struct policy_fragment *fragment)
 {
-	const struct cost price = price_of(account, fragment, FULL_PRICE);
+	const struct quota_amounts price = price_of(account, fragment, UNPAID);
 
-	for (enum resource i = 0; i < NR_RESOURCES; i++)
-		account->left.of[i] -= price.of[i];
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
+		account->used.of[i] += price.of[i];
 	list_for_each (definition, &fragment->definition_costs)
 		string_set_add(&account->paid, definition->key);
 }
 
-/* Charges the object's minimum to the budget: its fallback policy, or its own if it has no
+/* Charges the object's minimum to the pool: its fallback policy, or its own if it has no
  * fallback. */
 static void reserve(struct account *account, const struct tracked_object *object)
 {
@@ -146,8 +133,7 @@ static void reserve(struct account *account, const struct tracked_object *object
 struct applicant {
 	const char *name;
 	struct tracked_object *object;
-	int64_t weight; /* its largest share of any budget, out of WHOLE */
-	enum resource scarcest;
+	uint64_t weight; /* its largest share of any pool, out of WHOLE */
 };
 
 static int lightest_first(const void *left, const void *right)
@@ -162,49 +148,51 @@ static int lightest_first(const void *left, const void *right)
 static struct applicant weigh(const struct account *account, const char *name,
 			      struct tracked_object *object)
 {
-	const struct cost price = price_of(account, object->policy, SPLIT_AMONG_USERS);
+	const struct quota_amounts price = price_of(account, object->policy, SPLIT_AMONG_USERS);
 	struct applicant applicant = {.name = name, .object = object};
 
-	for (enum resource i = 0; i < NR_RESOURCES; i++) {
-		const int64_t weight = price.of[i] * WHOLE / resources[i].budget;
-
-		if (weight > applicant.weight) {
-			applicant.weight = weight;
-			applicant.scarcest = i;
-		}
-	}
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
+		if (adds_up(i))
+			applicant.weight =
+				MAX(applicant.weight, price.of[i] * WHOLE / quota_platform_pool(i));
 	return applicant;
 }
 
-static void deny(struct follow *follow, struct tracked_object *object, enum resource lacking)
+static void deny(struct follow *follow, struct tracked_object *object, const char *why,
+		 enum quota_resource lacking, uint64_t allowed)
 {
-	if (lacking == RESOURCE_MEMBERS)
+	char text[QUOTA_TEXT_LEN];
+
+	if (lacking == QUOTA_MEMBERS)
 		follow->tiers.lacks_members = true;
-	snprintf(object->denial, sizeof(object->denial),
-		 "it is denied, since it takes too many %s: all objects may have %" PRId64
-		 ", and one may have half",
-		 resources[lacking].unit, resources[lacking].budget);
+	snprintf(object->denial, sizeof(object->denial), "it is denied, since %s %s", why,
+		 quota_excess_text(lacking, allowed, text));
 }
 
 static void admit_or_deny(struct follow *follow, struct account *account,
-			  const struct applicant *applicant)
+			  struct tracked_object *object)
 {
-	struct tracked_object *object = applicant->object;
-	const struct cost price = price_of(account, object->policy, FULL_PRICE);
-	const struct cost refund = object->fallback->tiers_cost;
+	const struct quota_amounts alone = price_of(account, object->policy, ALONE);
+	const struct quota_amounts price = price_of(account, object->policy, UNPAID);
+	const struct quota_amounts refund = object->fallback->tiers_cost;
+	const struct quota_amounts share = quota_object_share();
+	const enum quota_resource excess = quota_excess(&alone, &share);
 
-	if (applicant->weight > WHOLE / 2) {
-		deny(follow, object, applicant->scarcest);
+	if (excess < QUOTA_RESOURCES) {
+		deny(follow, object, "it exceeds its share, with", excess, share.of[excess]);
 		return;
 	}
-	for (enum resource i = 0; i < NR_RESOURCES; i++) {
-		if (price.of[i] > account->left.of[i] + refund.of[i]) {
-			deny(follow, object, i);
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++) {
+		const uint64_t total = account->used.of[i] - refund.of[i] + price.of[i];
+
+		if (adds_up(i) && total > quota_platform_pool(i)) {
+			deny(follow, object, "it and all smaller objects have", i,
+			     quota_platform_pool(i));
 			return;
 		}
 	}
-	for (enum resource i = 0; i < NR_RESOURCES; i++)
-		account->left.of[i] += refund.of[i];
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
+		account->used.of[i] -= refund.of[i];
 	pay(account, object->policy);
 }
 
@@ -223,14 +211,40 @@ static void deny_suspects(struct tiers_state *tiers, const struct applicant *sor
 	}
 }
 
+/* Records the use of the whole platform, and of its largest objects. */
+static void list_uses(struct follow *follow, const struct account *account,
+		      const struct applicant *sorted, size_t nr)
+{
+	struct quota_use_list *uses = counted_new(struct quota_use_list);
+	const struct quota_amounts share = quota_object_share();
+	struct arena *arena = counted_arena(uses);
+	const char *name = arena_printf(arena, "%s/*", follow->reader->name);
+
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
+		if (adds_up(i))
+			*list_push(arena, uses) =
+				(struct quota_use){name, quota_limits[i].name, account->used.of[i],
+						   quota_platform_pool(i)};
+	for (size_t rank = 1; rank <= MIN(nr, MAX_LISTED); rank++) {
+		const struct applicant *applicant = &sorted[nr - rank];
+		const struct quota_amounts use =
+			price_of(account, applicant->object->policy, ALONE);
+
+		name = arena_printf(arena, "%s/%s", follow->reader->name, applicant->name);
+		for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
+			*list_push(arena, uses) = (struct quota_use){name, quota_limits[i].name,
+								     use.of[i], share.of[i]};
+	}
+	counted_unref(follow->tiers.quota);
+	follow->tiers.quota = uses;
+}
+
 void follow_share_limits(struct follow *follow)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct account account = {.members = follow_all_members(follow)};
 	LIST_OF(struct applicant) applicants = {};
 
-	for (enum resource i = 0; i < NR_RESOURCES; i++)
-		account.left.of[i] = resources[i].budget;
 	dict_for_each (object, &follow->objects) {
 		object->denial[0] = '\0';
 		if (object->policy)
@@ -243,8 +257,9 @@ void follow_share_limits(struct follow *follow)
 
 	follow->tiers.lacks_members = false;
 	list_for_each (applicant, &applicants)
-		admit_or_deny(follow, &account, applicant);
+		admit_or_deny(follow, &account, applicant->object);
 	deny_suspects(&follow->tiers, applicants.items, applicants.nr);
+	list_uses(follow, &account, applicants.items, applicants.nr);
 
 	dict_clear(&account.members);
 	dict_clear(&account.nr_users);
@@ -254,11 +269,11 @@ void follow_share_limits(struct follow *follow)
 bool follow_members_are_scarce(const struct follow *follow)
 {
 	_cleanup_dict_ struct member_lists members = follow_all_members(follow);
-	int64_t nr = 0;
+	uint64_t nr = 0;
 
 	dict_for_each (list, &members)
-		nr += (int64_t)list->nr;
-	return follow->tiers.lacks_members || nr > resources[RESOURCE_MEMBERS].budget / 2;
+		nr += list->nr;
+	return follow->tiers.lacks_members || nr > quota_object_share().of[QUOTA_MEMBERS];
 }
 
 struct member_lists follow_all_members(const struct follow *follow)

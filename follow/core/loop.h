@@ -12,29 +12,23 @@
 #include <limits.h>
 #include <time.h>
 
+#include "api/ops/quota.h"
 #include "follow.h"
 
 /* ---- Objects --------------------------------------------------------------------------------- */
-
-/* The limits of dfw that all objects share. */
-enum resource { RESOURCE_BYTES, RESOURCE_RULES, RESOURCE_PREFIXES, RESOURCE_MEMBERS, NR_RESOURCES };
-
-struct cost {
-	int64_t of[NR_RESOURCES];
-};
 
 /* The capacity that a group, service or profile takes. Several objects may share one. */
 struct definition_cost {
 	const char *key;   /* its kind and name */
 	const char *group; /* its name, if it is a group */
-	struct cost cost;
+	struct quota_amounts cost;
 };
 
 /* A valid policy of one object. */
 struct policy_fragment {
 	struct policy *model; /* parsed, but references to groups and services are unresolved */
 	int64_t *orders;      /* the sort order of each of its tiers */
-	struct cost tiers_cost;
+	struct quota_amounts tiers_cost;
 	LIST_OF(struct definition_cost) definition_costs;
 };
 
@@ -62,7 +56,7 @@ struct tracked_object {
 	/* Replaces `policy` if capacity runs out. NULL if there is none, or if both are equal. */
 	const struct policy_fragment *fallback;
 	const char *invalid; /* why its own policy is not used, or NULL */
-	char denial[160];    /* why it gets its fallback for lack of space, or "" */
+	char denial[256];    /* why it gets its fallback for lack of space, or "" */
 };
 
 #define OBJECT_WARNING_FIELDS(F)                        \
@@ -98,6 +92,7 @@ struct tiers_state {
 	size_t nr_suspects;
 	size_t nr_denied_suspects;
 	bool denials_are_futile;
+	struct quota_use_list *quota; /* for `dfwctl quota`; reference counted, or NULL */
 };
 
 struct members_state {
@@ -214,9 +209,9 @@ struct object_warning_list follow_warnings(const struct follow *follow, struct a
 
 /* Returns the group members that all objects supply. The caller clears the dictionary. */
 struct member_lists follow_all_members(const struct follow *follow);
-/* Fills in the costs of a fragment from its policy in the JSON form. */
-void follow_count_costs(struct arena *arena, const json_t *policy,
-			struct policy_fragment *fragment);
+/* Fills in the costs of a fragment from its resolved policy. Returns 0 or fail(). */
+int follow_count_costs(struct arena *arena, const struct policy *policy,
+		       struct policy_fragment *fragment);
 /* Divides dfw's capacity among the objects. Sets `denial` in each one that does not fit, and in the
  * largest tiers.nr_denied_suspects of the rest. Also sets tiers.nr_suspects. */
 void follow_share_limits(struct follow *follow);

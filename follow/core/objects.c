@@ -68,16 +68,16 @@ static char *dump_without_order(const json_t *given)
 }
 
 /* Validates and parses a policy. Returns NULL after fail(). The result has unresolved names, since
- * resolving adds all built-in definitions, which are too large to keep for each object. */
-static struct policy *model_of_policy(const json_t *policy)
+ * resolving adds all built-in definitions, which are too large to keep for each object. The caller
+ * frees *resolved. */
+static struct policy *model_of_policy(const json_t *policy, struct policy **resolved)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_free_ char *json = dump_without_order(policy);
 	_cleanup_json_ json_t *bundle = bundle_of_text("policy", json_string(json));
-	_cleanup_policy_ struct policy *resolved = NULL;
 	struct policy *model = NULL;
 
-	if (!bundle || bundle_parse_texts(bundle, &resolved, &errors) < 0 ||
+	if (!bundle || bundle_parse_texts(bundle, resolved, &errors) < 0 ||
 	    policy_parse_fragment("policy", json, &model, NULL, &errors) < 0)
 		fail(-EINVAL, "%s", errors.nr ? errors.list[0].text : "no memory");
 	return model;
@@ -92,7 +92,8 @@ static void release_model(void *model)
 static const struct policy_fragment *make_fragment(struct arena *arena, const json_t *policy)
 {
 	const json_t *tiers = json_object_get(policy, "tiers");
-	struct policy *model = model_of_policy(policy);
+	_cleanup_policy_ struct policy *resolved = NULL;
+	struct policy *model = model_of_policy(policy, &resolved);
 	struct policy_fragment *fragment;
 
 	if (!model)
@@ -103,7 +104,8 @@ static const struct policy_fragment *make_fragment(struct arena *arena, const js
 	fragment->orders = arena_new(arena, int64_t, model->tiers.nr);
 	for (size_t i = 0; i < model->tiers.nr; i++)
 		fragment->orders[i] = json_number(json_array_get(tiers, i), "order");
-	follow_count_costs(arena, policy, fragment);
+	if (follow_count_costs(arena, resolved, fragment) < 0)
+		return NULL;
 	return fragment;
 }
 

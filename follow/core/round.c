@@ -32,6 +32,7 @@
 	F(u64, vports, VIEWER, "number of vports on this host")                        \
 	F(u64, nr_warnings, VIEWER, "number of warnings")                              \
 	F(object_warning_list, warnings, VIEWER, "the first of them")                  \
+	F(quota_use_list, quota, VIEWER, "the use of all objects, and of the largest") \
 	F(string_map, settings, VIEWER, "the settings, for hooks")
 RECORD_DECLARE(follow_report, FOLLOW_REPORT_FIELDS);
 RECORD_DEFINE(follow_report, FOLLOW_REPORT_FIELDS);
@@ -109,6 +110,8 @@ void follow_report(struct follow *follow, const char *why, bool away, bool saves
 		.settings = follow->settings,
 	};
 
+	if (follow->tiers.quota)
+		report.quota = *follow->tiers.quota;
 	report.nr_warnings = report.warnings.nr;
 	report.warnings.nr = MIN(report.warnings.nr, MAX_WARNINGS);
 	if (state->report && !state->report_is_unsaved &&
@@ -324,6 +327,7 @@ void follow_free(struct follow *follow)
 	dict_clear(&follow->vports.with_device);
 	dict_clear(&follow->vports.ruled_macs);
 	counted_unref(follow->round.report);
+	counted_unref(follow->tiers.quota);
 	free(follow->host);
 	arena_free(&follow->arena);
 }

@@ -137,15 +137,17 @@ struct dfw_decision {
 	__u32 local;
 	__u32 l4;
 	__u32 source_port;
-	__u16 fields_own; /* the match fields' class * DFW_DECISION_CLASS, plus the flags below */
-	__u16 slot;	  /* the result: the index of the deciding rule */
+	__u32 fields_own; /* the match fields' class * DFW_DECISION_CLASS, plus the flags below */
+	__u32 slot;	  /* the result: the index of the deciding rule */
 };
-DFW_ASSERT_SIZE(struct dfw_decision, 24);
+DFW_ASSERT_SIZE(struct dfw_decision, 28);
 
-#define DFW_DECISION_OWN      1 /* the local address is one of the vport's own */
-#define DFW_DECISION_UNKNOWN  2 /* the fields of the IP header are unknown */
-#define DFW_DECISION_CLASS    4
-#define DFW_MAX_FIELD_CLASSES (65536 / DFW_DECISION_CLASS)
+#define DFW_DECISION_OWN     1 /* the local address is one of the vport's own */
+#define DFW_DECISION_UNKNOWN 2 /* the fields of the IP header are unknown */
+#define DFW_DECISION_CLASS   4
+
+/* The combinations of match fields that the operator's rules, or one tenant's, may tell apart. */
+#define DFW_MAX_FIELD_CLASSES 16384
 
 #define DFW_DECISION_INDICES 4096
 #define DFW_DECISION_WAYS    2
@@ -153,7 +155,7 @@ DFW_ASSERT_SIZE(struct dfw_decision, 24);
 struct dfw_decision_index {
 	struct dfw_decision ways[DFW_DECISION_WAYS];
 };
-DFW_ASSERT_SIZE(struct dfw_decision_index, 48);
+DFW_ASSERT_SIZE(struct dfw_decision_index, 56);
 
 enum dfw_rule_flag {
 	DFW_RULE_LOG = 1 << 0,

@@ -15,11 +15,13 @@
 #include "loader/realise/live.h"
 #include "loader/realise/overrides.h"
 #include "loader/realise/realise.h"
+#include "loader/realise/revision.h"
 #include "loader/state/commit_confirm.h"
 #include "loader/state/rule_stats.h"
 #include "log.h"
 #include "hash.h"
 #include "policies.h"
+#include "policy/language/model.h"
 #include "api/pins/view_pins.h"
 #include "vport_editor.h"
 #include "api/model/zones.h"
@@ -167,7 +169,34 @@ static uint64_t texts_hash(const json_t *bundle)
 	return hash ? hash : 1;
 }
 
-int policies_admit(struct realised *realised, struct policy *policy, struct policy_errors *errors)
+/* Refuses tables that close a tenant's tier, unless the active policy closes it as well, now or
+ * when its timed rules begin. Such a tier must not hold up the changes of others. */
+static int refuse_closing(struct realised *realised, const struct compiled *compiled,
+			  struct policy_errors *errors)
+{
+	_cleanup_(policy_errors_free) struct policy_errors ignored = {};
+	_cleanup_free_ struct policy_vport *vports = NULL;
+	struct compiled *before = NULL;
+	struct policy active;
+	size_t nr;
+	int r;
+
+	if (!compiled->closed.nr || !realised->policy)
+		return compiled_refuse_closing(compiled, NULL, errors);
+	active = *realised->policy;
+	active.options.all_times = true;
+	r = realised_vports(realised, &active, &vports, &nr);
+	if (r == 0)
+		r = realised_compile(realised, &active, vports, nr, &before, &ignored);
+	if (r == 0 || r == -EINVAL)
+		r = compiled_refuse_closing(compiled, before, errors);
+	compiled_free(before);
+	return r;
+}
+
+/* Like policies_admit(). With `may_close`, it admits a policy that closes a tenant's tier. */
+static int admit_timed_rules(struct realised *realised, struct policy *policy, bool may_close,
+			     struct policy_errors *errors)
 {
 	_cleanup_free_ struct policy_member *members = NULL;
 	_cleanup_free_ struct policy_vport *vports = NULL;
@@ -186,9 +215,16 @@ int policies_admit(struct realised *realised, struct policy *policy, struct poli
 		return r;
 	r = policy_admit(policy, vports, nr_vports, members, nr_members, &realised->lists.list,
 			 &compiled, errors);
+	if (r == 0 && !may_close)
+		r = refuse_closing(realised, compiled, errors);
 	compiled_free(compiled);
 	policy_set_time(policy, &host_zones, 0, time(NULL));
 	return r;
+}
+
+int policies_admit(struct realised *realised, struct policy *policy, struct policy_errors *errors)
+{
+	return admit_timed_rules(realised, policy, false, errors);
 }
 
 static bool is_rollback(const char *cause)
@@ -231,6 +267,8 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	if (r == 0)
 		r = prepare_generation(policies->realised, policy, number, cause, &revision,
 				       errors);
+	if (r == 0 && !is_rollback(cause))
+		r = refuse_closing(policies->realised, revision_tables(revision), errors);
 	if (r == 0)
 		r = store_prepare(&policies->store, number, bundle, cause);
 	if (r == 0)
@@ -292,18 +330,23 @@ int policies_check(struct policies *policies, json_t *bundle, struct policy_erro
 	struct realised *realised = policies->realised;
 	_cleanup_revision_ struct revision *revision = NULL;
 	struct policy *policy = NULL;
+	/* This host must follow the cluster, even if that closes a tenant's tier here. */
+	const bool is_decided = json_object_get(bundle, "object");
+	const bool rolls_back = is_rollback(json_text(bundle, "cause"));
 	int r = parse_bundle(bundle, &policy, errors);
 
 	if (r < 0)
 		return r;
 	/* In a cluster, the host that wrote a generation has set its rules' start times. */
-	if (!json_object_get(bundle, "object"))
+	if (!is_decided)
 		r = settle_starts(policies, bundle, json_text(bundle, "cause"), policy);
-	if (r == 0 && !is_rollback(json_text(bundle, "cause")))
-		r = policies_admit(realised, policy, errors);
+	if (r == 0 && !rolls_back)
+		r = admit_timed_rules(realised, policy, is_decided, errors);
 	if (r == 0)
 		r = prepare_generation(realised, policy, 0, json_text(bundle, "cause"), &revision,
 				       errors);
+	if (r == 0 && !rolls_back && !is_decided)
+		r = refuse_closing(realised, revision_tables(revision), errors);
 	leave_out_again(realised);
 	policy_free(policy);
 	return r;

@@ -72,6 +72,10 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		status->confirm_left_s = commit_confirm_seconds_left(d->policies.store.confirm_ms);
 	if (realised_lags(realised))
 		status->not_realised = realised->failure;
+	if (realised->live.compiled)
+		list_for_each (tier, &realised->live.compiled->closed)
+			*list_push(arena, &status->closed_tiers) = (struct string_entry){
+				arena_strdup(arena, tier->name), arena_strdup(arena, tier->reason)};
 	/* Listing the devices without a vport also updates the rules that block them (guards), so
 	 * do it before reporting those. */
 	r = unguarded_devices(&d->bridge_guard, arena, &status->unguarded);

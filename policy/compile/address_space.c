@@ -372,6 +372,7 @@ static void derive_sets(struct address_space *space, struct address_class *class
 		const bool included = derived->any || holds_any(space, &derived->in);
 		const bool holds = included && !holds_any(space, &derived->out);
 
+		meter_add(space->meter, QUOTA_COMPILE_STEPS, 1 + derived->in.nr + derived->out.nr);
 		if (holds && !space->holds[derived->set])
 			space->gained[class->nr_gained++] = derived->set;
 		if (!holds && space->holds[derived->set])
@@ -389,6 +390,8 @@ static struct address_class *add_class(struct address_space *space,
 	struct address_class *class =
 		arena_alloc(&space->arena, sizeof(*class) + gained_bytes + lost_bytes);
 
+	meter_add(space->meter, QUOTA_CLASSES, 1);
+	meter_add(space->meter, QUOTA_TABLE_BYTES, gained_bytes + lost_bytes);
 	*class = *draft;
 	class->id = (uint32_t)space->classes.nr;
 	memcpy(class->sets, space->gained, gained_bytes);
@@ -410,6 +413,7 @@ static struct address_class *intern(struct address_space *space, const struct ad
 		draft.combination = outer->combination;
 		inherited = address_space_sets(space, outer->id);
 	}
+	meter_add(space->meter, QUOTA_COMPILE_STEPS, inherited.nr);
 	set_holds(space, inherited.items, inherited.nr, true);
 	for (uint32_t i = 0; i < nr; i++) {
 		if (space->holds[sets[i]])
@@ -535,6 +539,7 @@ static void copy_sets(const struct address_space *space, struct address_node *no
 		memcpy(&sets[nr], class->sets, class->nr_direct * sizeof(*sets));
 		nr += class->nr_direct;
 	}
+	meter_add(space->meter, QUOTA_ENTRIES, nr);
 	/* Inserting sets into a node is fastest in ascending order. */
 	qsort(sets, nr, sizeof(*sets), compare_sets);
 	for (size_t i = 0; i < nr; i++)
@@ -636,6 +641,7 @@ void address_space_add(struct address_space *space, uint64_t layer, const struct
 	struct address_node *node = node_make(
 		layer ? layer_make(space, layer) : space->layers.items[0], &prefix, &around);
 
+	meter_add(space->meter, QUOTA_ENTRIES, 1);
 	node->nr_added++;
 	node_count(node, set, true);
 }

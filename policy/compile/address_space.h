@@ -27,6 +27,7 @@
 
 #include "arena.h"
 #include "combination.h"
+#include "meter.h"
 #include "policy/policy.h"
 #include "hash_table.h"
 
@@ -77,7 +78,8 @@ struct address_layer {
 };
 
 struct address_space {
-	struct arena arena; /* holds the classes */
+	struct arena arena;  /* holds the classes */
+	struct meter *meter; /* may be NULL */
 	struct combination_key key;
 	struct hash_table by_combination;
 	/* a cache: (class of the enclosing prefix, a prefix's own sets) -> the prefix's class */

@@ -226,6 +226,22 @@ static int find_ruleset(const struct compiler *compiler, const struct vport_quer
 	return 0;
 }
 
+struct vport_fit {
+	struct compiler *compiler;
+	const struct compiled_vport *vport;
+};
+
+/* Each of two existing rule sets is within the limits, but their host names count together. */
+static int check_fit(void *data)
+{
+	const struct vport_fit *fit = data;
+	char text[QUOTA_TEXT_LEN];
+
+	if (vport_excess(fit->compiler, fit->vport, NULL, text))
+		return -ENOTSUP;
+	return 0;
+}
+
 int compiled_fit_vport(const struct compiled *compiled, const struct policy_vport *vport,
 		       struct compiled_vport *fit)
 {
@@ -240,7 +256,9 @@ int compiled_fit_vport(const struct compiled *compiled, const struct policy_vpor
 	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++)
 		r = find_ruleset(compiler, &query, (enum dfw_direction)direction,
 				 &fit->ruleset[direction]);
-	return r;
+	if (r < 0)
+		return r;
+	return arena_try(check_fit, &(struct vport_fit){compiled->compiler, fit});
 }
 
 /* ---- Vports: their addresses ----------------------------------------------------------------- */
@@ -349,6 +367,9 @@ static int change_vports(struct compiled *compiled, const struct vports_change *
 	struct memberships list = {};
 	int r = 0;
 
+	/* A closed tier may fit without this vport, or with its new tags. */
+	if (closed_tier_has_vport(compiled, vports->before, vports->nr_before))
+		return -ENOTSUP;
 	for (size_t i = 0; i < vports->nr_before; i++)
 		list_memberships(compiler, &vports->before[i], -1, &list);
 	for (size_t i = 0; i < vports->nr_after; i++)

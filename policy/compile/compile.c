@@ -11,9 +11,9 @@
 
 #include "addr.h"
 #include "compile.h"
-#include "hash.h"
 #include "policy/language/parser.h"
 #include "policy/language/traffic.h"
+#include "table_digest.h"
 #include "util.h"
 
 /*
@@ -28,25 +28,6 @@
 /* Reports an error about a vport. Its name takes the place of the file name. */
 #define vport_error(compiler, vport, ...) \
 	errors_add((compiler)->errors, &(struct place){.file = (vport)}, __VA_ARGS__)
-
-/* Reports that a vport, or the whole policy if `vport` is NULL, exceeds a limit. Tenants may read
- * the text, so it must name no object. */
-__attribute__((format(printf, 3, 4))) static void limit_error(const struct compiler *compiler,
-							      const char *vport, const char *format,
-							      ...)
-{
-	struct policy_errors *errors = compiler->errors;
-	const size_t index = errors->nr;
-	va_list arguments;
-	char text[256];
-
-	va_start(arguments, format);
-	vsnprintf(text, sizeof(text), format, arguments);
-	va_end(arguments);
-	vport_error(compiler, string_or(vport, "policy"), "%s", text);
-	if (errors->nr > index)
-		errors->list[index].limit = vport ? POLICY_LIMIT_OF_VPORT : POLICY_LIMIT_OF_ALL;
-}
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
@@ -94,7 +75,8 @@ static void list_vports(struct compiler *compiler)
 		compiled->vport = i;
 		out->nr_vports++;
 		out->spaces |= vport_needs_spaces(vport);
-		if (profile_complete(compiler->policy, vport->profile, &compiled->profile) < 0)
+		if (!compiler->measures &&
+		    profile_complete(compiler->policy, vport->profile, &compiled->profile) < 0)
 			vport_error(compiler, vport->name,
 				    "unknown profile '%s', the policy must define it",
 				    vport->profile);
@@ -180,6 +162,10 @@ static void match_vports(struct compiler *compiler, const struct operand_list *l
 	/* The list is empty or has only negated operands. */
 	if (all)
 		memset(match->in, 0xff, words * sizeof(uint64_t));
+	if (compiler->policy->options.measures) {
+		bitmap_set(match->in, 0);
+		bitmap_clear(match->out, 0);
+	}
 }
 
 struct lists_builder {
@@ -203,6 +189,8 @@ static void add_entries(struct lists_builder *builder, size_t index, const struc
 	if (mixed)
 		note_telling(compiler, local, builder->seen);
 	match_vports(compiler, local, &builder->local);
+	if (compiler->measures)
+		meter_add(&compiler->meter, QUOTA_COMPILE_STEPS, out->nr_vports);
 	for (size_t i = 0; i < out->nr_vports; i++) {
 		size_t vport = out->vports[i].vport;
 		bool in = mixed || bitmap_test(builder->local.in, vport);
@@ -249,23 +237,6 @@ static struct vport_query query_vport(struct compiler *compiler, const struct po
 	return (struct vport_query){vport, compiler->known};
 }
 
-/* Counts the tiers with a `pass` rule. The datapath can pass through at most DFW_MAX_TIERS. */
-static size_t count_passing_tiers(const struct compiler *compiler, const struct set_list *entries)
-{
-	const struct tier *last = NULL;
-	size_t nr = 0;
-
-	for (size_t i = 0; i < entries->nr; i++) {
-		const struct rule *rule = compiler->rules[entries->items[i] >> ENTRY_SHIFT];
-
-		if (rule->action != DFW_ACTION_PASS || rule->tier == last)
-			continue;
-		last = rule->tier;
-		nr++;
-	}
-	return nr;
-}
-
 /* Gives a vport its list of rules. Vports with equal lists share one. */
 static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 			enum dfw_direction direction, struct set_list *entries)
@@ -274,25 +245,15 @@ static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 	size_t nr = entries->nr;
 	struct rule_list *list;
 
-	if (nr > DFW_MAX_RULES) {
-		limit_error(compiler, compiler->vports[vport->vport].name,
-			    "%zu rules apply to this vport %s, a vport has at most %d a direction",
-			    nr, direction == DFW_IN ? "in" : "out", DFW_MAX_RULES);
-		return;
-	}
-	if (compiler->policy->tiers.nr > DFW_MAX_TIERS &&
-	    count_passing_tiers(compiler, entries) > DFW_MAX_TIERS) {
-		limit_error(compiler, query.vport->name,
-			    "more than %d tiers with a `pass` rule apply to this vport",
-			    DFW_MAX_TIERS);
-		return;
-	}
+	meter_raise(&compiler->meter, QUOTA_RULES, nr);
+	meter_add(&compiler->meter, QUOTA_COMPILE_STEPS, compiler->telling.nr);
 	for (size_t i = 0; i < list_key_words(compiler); i++)
 		list_push(&compiler->scratch, entries);
 	list = find_list(compiler, entries->items, nr, direction, &query);
 	if (!list) {
 		const size_t bytes = entries->nr * sizeof(*entries->items);
 
+		meter_add(&compiler->meter, QUOTA_RULE_SETS, 1);
 		list = arena_alloc(&compiler->arena, sizeof(*list));
 		*list = (struct rule_list){
 			.direction = direction,
@@ -435,6 +396,7 @@ static uint32_t derived_set(struct compiler *compiler, struct derived_set formul
 	const size_t nr = compiler->address_sets.nr;
 	struct set_list key = {};
 
+	meter_add(&compiler->meter, QUOTA_ENTRIES, formula.in.nr + formula.out.nr);
 	/* This first word keeps the key distinct from those that begin with a string or a
 	 * pointer. */
 	*list_push(&compiler->scratch, &key) = UINT32_MAX;
@@ -472,6 +434,7 @@ static void list_sets(struct compiler *compiler, const struct group *group,
 	bool names_vports = false;
 	uint32_t set;
 
+	meter_add(&compiler->meter, QUOTA_COMPILE_STEPS, list->nr);
 	if (group && compiler->groups[group->index].has_addresses) {
 		const struct address_set_key key = {.group = group, .kind = UINT16_MAX - negated};
 
@@ -583,9 +546,12 @@ static uint32_t value_set(struct compiler *compiler, enum value_dimension dimens
 	struct value_sets *sets = &compiler->values[dimension];
 	uint32_t id;
 
+	meter_add(&compiler->meter, QUOTA_COMPILE_STEPS, ranges->nr);
 	if (table_number(&compiler->scratch, &sets->by_ranges, ranges->items,
-			 ranges->nr * sizeof(*ranges->items), &id))
+			 ranges->nr * sizeof(*ranges->items), &id)) {
+		meter_add(&compiler->meter, QUOTA_ENTRIES, ranges->nr);
 		*list_push(&compiler->scratch, sets) = *ranges;
+	}
 	return id;
 }
 
@@ -599,6 +565,7 @@ static void match_values(struct compiler *compiler, struct rule_match *match)
 	match->values_known = true;
 	match->without_value[VALUES_SOURCE] = traffic->portless;
 	traffic_fields(&compiler->scratch, match->rule, &fields);
+	meter_add(&compiler->meter, QUOTA_TABLE_BYTES, fields.capacity * sizeof(*fields.items));
 	if (fields.nr)
 		match->values[VALUES_FIELDS] = value_set(compiler, VALUES_FIELDS, &fields);
 	else
@@ -650,6 +617,8 @@ static void enter_group(struct compiler *compiler, const struct group *group, ui
 	if (visited[group->index] == set + 1 || !compiled->has_addresses)
 		return;
 	visited[group->index] = set + 1;
+	meter_add(&compiler->meter, QUOTA_ENTRIES, 1);
+	meter_add(&compiler->meter, QUOTA_COMPILE_STEPS, group->members.nr);
 	*list_push(&compiler->arena, &compiled->sets) = set;
 	for (size_t i = 0; i < group->members.nr; i++)
 		if (group->members.items[i].kind == OPERAND_GROUP)
@@ -842,7 +811,13 @@ static void add_address_set(struct compiler *compiler, uint32_t id, uint32_t *vi
 {
 	const struct address_set *set = &compiler->address_sets.items[id];
 	const struct operand *operand = set->operand;
+	const struct group *group = set->group;
 
+	if (operand && operand->kind == OPERAND_GROUP)
+		group = operand->group;
+	/* The set of an operator's group exists once, however many tenants use it. */
+	if (group && !quota_tier_pays(compiler->policy, compiler->only_tier, group->name))
+		return;
 	if (set->group && set->direct == &set->group->members)
 		*list_push(&compiler->arena, &compiler->groups[set->group->index].sets) = id;
 	else if (set->group)
@@ -862,15 +837,18 @@ static void build_address_classes(struct compiler *compiler)
 	uint32_t *visited = arena_new(&compiler->scratch, uint32_t, policy->groups.nr + 1);
 
 	address_space_init(&compiler->addresses, compiler->address_sets.nr, &compiler->derived);
+	compiler->addresses.meter = &compiler->meter;
 	for (uint32_t i = 0; i < compiler->address_sets.nr; i++)
 		add_address_set(compiler, i, visited);
 	for (size_t i = 0; i < policy->groups.nr; i++)
 		add_group(compiler, policy->groups.items[i]);
 	address_space_classify(&compiler->addresses);
 	pair_all(compiler);
-	list_addresses(compiler);
-	v4_tree_build(&compiler->v4, &compiler->addresses, &compiler->scratch);
-	show_v4_tree(compiler);
+	if (!compiler->measures) {
+		list_addresses(compiler);
+		v4_tree_build(&compiler->v4, &compiler->addresses, &compiler->scratch);
+		show_v4_tree(compiler);
+	}
 	make_compiled_capacity(compiler);
 	list_classes(compiler);
 }
@@ -880,7 +858,9 @@ static void build_classes(struct compiler *compiler)
 	struct compiled *out = compiler->out;
 	struct classes *classes = &compiler->classes;
 
-	out->l4 = must_have(calloc(DFW_L4_BLOCKS, sizeof(*out->l4)));
+	if (!compiler->measures)
+		out->l4 = must_have(calloc(DFW_L4_BLOCKS, sizeof(*out->l4)));
+	classes->meter = &compiler->meter;
 	classes->addresses = &compiler->addresses;
 	classes->spaces = out->spaces;
 	classes->nr_address_sets = (uint32_t)compiler->address_sets.nr;
@@ -892,6 +872,8 @@ static void build_classes(struct compiler *compiler)
 	}
 	out->nr_l4_classes = classes->values[VALUES_SERVICE].nr;
 	out->nr_source_classes = classes->values[VALUES_SOURCE].nr;
+	meter_add(&compiler->meter, QUOTA_CLASSES, out->nr_l4_classes + out->nr_source_classes);
+	meter_add(&compiler->meter, QUOTA_FIELD_CLASSES, classes->values[VALUES_FIELDS].nr);
 }
 
 /* ---- Groups ---------------------------------------------------------------------------------- */
@@ -946,20 +928,27 @@ static void build_rulesets(struct compiler *compiler)
 static void build_compiled_hash(struct compiler *compiler)
 {
 	struct compiled *out = compiler->out;
-	uint64_t halves[2] = {0x6466772d74616273ULL, 0x6c65732068617368ULL};
+	crypto_generichash_state state;
 	const size_t sizes[] = {out->capacity_exact, out->capacity_prefixes, out->capacity_v4_nodes,
 				out->spaces};
 
-	hash_bytes_both(halves, sizes, sizeof(sizes));
-	hash_bytes_both(halves, out->exact, out->nr_exact * sizeof(*out->exact));
-	hash_bytes_both(halves, out->prefixes, out->nr_prefixes * sizeof(*out->prefixes));
-	hash_bytes_both(halves, out->space_prefixes,
-			out->nr_space_prefixes * sizeof(*out->space_prefixes));
-	hash_bytes_both(halves, out->v4_nodes, out->nr_v4_nodes * sizeof(*out->v4_nodes));
-	for (size_t i = 0; i < 2; i++)
-		for (int j = 0; j < VALUE_DIMENSIONS; j++)
-			halves[i] = value_classes_hash(&compiler->classes.values[j], halves[i]);
-	memcpy(out->hash, halves, sizeof(out->hash));
+	digest_begin(&state);
+	digest_add(&state, sizes, sizeof(sizes));
+	digest_add(&state, out->exact, out->nr_exact * sizeof(*out->exact));
+	digest_add(&state, out->prefixes, out->nr_prefixes * sizeof(*out->prefixes));
+	digest_add(&state, out->space_prefixes,
+		   out->nr_space_prefixes * sizeof(*out->space_prefixes));
+	digest_add(&state, out->v4_nodes, out->nr_v4_nodes * sizeof(*out->v4_nodes));
+	for (int i = 0; i < VALUE_DIMENSIONS; i++) {
+		const struct value_classes *values = &compiler->classes.values[i];
+
+		for (size_t k = 0; k < values->nr_steps; k++) {
+			const uint32_t step[] = {values->steps[k].value, values->steps[k].class};
+
+			digest_add(&state, step, sizeof(step));
+		}
+	}
+	digest_end(&state, out->hash);
 }
 
 static bool begins_with_group(const struct operand_list *list)
@@ -967,19 +956,32 @@ static bool begins_with_group(const struct operand_list *list)
 	return list->nr && list->items[0].kind == OPERAND_GROUP;
 }
 
+static void list_rule(struct compiler *compiler, const struct rule *rule)
+{
+	for (; rule; rule = rule->implies) {
+		compiler->rules[compiler->nr_rules] = rule;
+		compiler->matches[compiler->nr_rules++].rule = rule;
+	}
+}
+
 static void list_tier(struct compiler *compiler, const struct tier *tier)
 {
+	if (compiler->only_tier && tier != compiler->only_tier)
+		return;
+	if (tier_is_tenant(tier) && closed_tiers_have(compiler->closed, tier->name)) {
+		list_rule(compiler, tier->closing);
+		return;
+	}
 	for (size_t i = 0; i < tier->rules.nr; i++) {
 		const struct rule *rule = tier->rules.items[i];
 
-		/* The rules of the built-in groups cost nothing while those are empty. */
-		if (rule->off || (tier == compiler->policy->first && !compiler->built_in_groups &&
-				  (begins_with_group(&rule->from) || begins_with_group(&rule->to))))
+		if (rule->off && !compiler->policy->options.all_times)
 			continue;
-		for (; rule; rule = rule->implies) {
-			compiler->rules[compiler->nr_rules] = rule;
-			compiler->matches[compiler->nr_rules++].rule = rule;
-		}
+		/* The rules of the built-in groups cost nothing while those are empty. */
+		if (tier == compiler->policy->first && !compiler->built_in_groups &&
+		    (begins_with_group(&rule->from) || begins_with_group(&rule->to)))
+			continue;
+		list_rule(compiler, rule);
 	}
 }
 
@@ -988,21 +990,46 @@ static void list_rules(struct compiler *compiler)
 	const struct policy *policy = compiler->policy;
 	size_t max = policy->nr_rules + policy->implied.nr + policy->first->rules.nr + 1;
 
+	/* Each rule may imply another. */
+	if (compiler->only_tier)
+		max = 2 * compiler->only_tier->rules.nr + 1;
 	compiler->matches = arena_alloc(&compiler->scratch, max * sizeof(*compiler->matches));
 	compiler->rules = arena_alloc(&compiler->arena, max * sizeof(*compiler->rules));
 	for (size_t i = 0; i < compiler->nr_members; i++)
 		compiler->built_in_groups |= compiler->members[i].group->built_in;
-	list_tier(compiler, policy->first);
+	if (!compiler->measures)
+		list_tier(compiler, policy->first);
 	for (size_t i = 0; i < policy->tiers.nr; i++)
 		list_tier(compiler, policy->tiers.items[i]);
 }
 
+/* The steps of compile_policy() that the meter counts. */
+static int measure_policy(void *data)
+{
+	struct compiler *compiler = data;
+
+	if (vport_bitmaps_init(&compiler->vport_index, &compiler->scratch, compiler->policy,
+			       compiler->vports, compiler->nr_vports))
+		return -EINVAL;
+	list_vports(compiler);
+	build_groups(compiler);
+	list_rules(compiler);
+	quota_charge_model(compiler);
+	build_lists(compiler);
+	build_sets(compiler);
+	build_classes(compiler);
+	build_rulesets(compiler);
+	return 0;
+}
+
+/* Returns -EAGAIN if it has closed a tier. */
 static int compile_policy(void *data)
 {
 	struct compiler *compiler = data;
 	const struct policy_vport *again =
 		vport_bitmaps_init(&compiler->vport_index, &compiler->scratch, compiler->policy,
 				   compiler->vports, compiler->nr_vports);
+	int r;
 
 	if (again) {
 		vport_error(compiler, again->name, "there are two vports of this name");
@@ -1015,14 +1042,14 @@ static int compile_policy(void *data)
 	build_lists(compiler);
 	if (compiler->errors->nr || compiler->errors->nr_unreported)
 		return -EINVAL;
+	r = check_vport_limits(compiler);
+	if (r < 0)
+		return r;
 	build_sets(compiler);
 	build_classes(compiler);
-	if (compiler->classes.values[VALUES_FIELDS].nr > DFW_MAX_FIELD_CLASSES) {
-		limit_error(compiler, NULL,
-			    "the rules tell more than %d combinations of vlan and dscp apart",
-			    DFW_MAX_FIELD_CLASSES);
-		return -EINVAL;
-	}
+	r = check_field_limit(compiler);
+	if (r < 0)
+		return r;
 	build_rulesets(compiler);
 	build_compiled_hash(compiler);
 	return 0;
@@ -1034,6 +1061,8 @@ static void release_inputs(struct compiler *compiler)
 	compiler->vports = NULL;
 	compiler->members = NULL;
 	compiler->errors = NULL;
+	compiler->closed = NULL;
+	compiler->addresses.meter = NULL;
 	compiler->matches = NULL;
 	compiler->address_set_by_key = (struct hash_table){};
 	compiler->derived_by_role = (struct hash_table){};
@@ -1046,22 +1075,128 @@ static void release_inputs(struct compiler *compiler)
 	arena_free(&compiler->scratch);
 }
 
+/* Runs a copy of `plan`, which has only the inputs set. *meter gets its use, also after an
+ * error. */
+static int run_compiler(const struct compiler *plan, struct compiled **compiled,
+			struct meter *meter)
+{
+	_cleanup_free_ struct compiled *out = calloc(1, sizeof(*out));
+	int r;
+
+	*meter = plan->meter;
+	if (out)
+		out->compiler = malloc(sizeof(*out->compiler));
+	if (!out || !out->compiler)
+		return -ENOMEM;
+	*out->compiler = *plan;
+	out->compiler->out = out;
+	r = arena_try(plan->measures ? measure_policy : compile_policy, out->compiler);
+	*meter = out->compiler->meter;
+	if (r < 0) {
+		compiled_free(TAKE_PTR(out));
+		return r;
+	}
+	release_inputs(out->compiler);
+	*compiled = TAKE_PTR(out);
+	return 0;
+}
+
+/* Measures one tier, or with NULL the whole policy. Returns 0 even if the meter stops the run. */
+static int measure_tier(struct compiler plan, const struct tier *tier, struct meter *meter)
+{
+	uint64_t *max_rules = &plan.meter.stop_at.of[QUOTA_RULES];
+	struct compiled *compiled = NULL;
+	int r;
+
+	plan.measures = true;
+	plan.only_tier = tier;
+	*max_rules = MIN(*max_rules, DFW_MAX_RULES); /* a bitmap has no room for more */
+	r = run_compiler(&plan, &compiled, meter);
+	compiled_free(compiled);
+	if (meter->stopped)
+		return 0;
+	return r;
+}
+
+/* Implements compile_options.measures. */
+static int report_use(struct compiler *plan, struct compiled **compiled)
+{
+	const struct compile_options *options = &plan->policy->options;
+	const struct tier *tier = NULL;
+	struct meter meter;
+	int r;
+
+	if (options->measured_tier)
+		tier = plan->policy->tiers.items[options->measured_tier - 1];
+	plan->meter.stop_at = options->stop_at;
+	r = measure_tier(*plan, tier, &meter);
+	if (r < 0)
+		return r;
+	*compiled = calloc(1, sizeof(**compiled));
+	if (!*compiled)
+		return -ENOMEM;
+	(*compiled)->use = meter.use;
+	return 0;
+}
+
+/* Closes each tenant's tier that stops the meter all by itself. `data` is the plan. */
+static int close_oversized_tiers(void *data)
+{
+	const struct compiler *plan = data;
+
+	list_for_each (tier, &plan->policy->tiers) {
+		enum quota_resource resource;
+		char text[QUOTA_TEXT_LEN];
+		struct meter meter;
+		int r;
+
+		if (closable_vports(plan, *tier) == 0)
+			continue;
+		r = measure_tier(*plan, *tier, &meter);
+		if (r < 0)
+			return r;
+		resource = quota_excess(&meter.use, &meter.stop_at);
+		if (resource < QUOTA_RESOURCES)
+			close_tier(plan->closed, *tier,
+				   quota_excess_text(resource, meter.stop_at.of[resource], text));
+	}
+	return 0;
+}
+
+static bool has_tenants(const struct policy *policy)
+{
+	list_for_each (tier, &policy->tiers)
+		if (tier_is_tenant(*tier))
+			return true;
+	return false;
+}
+
+/* Compiles until no further tier is closed. The meter stops at the pooled limits only if
+ * `is_limited`; limits.c checks the others. */
+static int compile_and_close(struct compiler *plan, bool is_limited, struct compiled **compiled,
+			     struct meter *meter)
+{
+	int r;
+
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++) {
+		const bool stops = is_limited && quota_limits[i].pooled;
+
+		plan->meter.stop_at.of[i] = stops ? quota_limits[i].limit : UINT64_MAX;
+	}
+	do
+		r = run_compiler(plan, compiled, meter);
+	while (r == -EAGAIN);
+	return r;
+}
+
 int policy_compile_beside(const struct policy *policy, const struct policy_vport *vports,
 			  size_t nr_vports, const struct policy_member *members, size_t nr_members,
 			  const struct address_list *list, struct compiled **compiled,
 			  struct policy_errors *errors)
 {
 	static const struct address_list no_list;
-	_cleanup_free_ struct compiled *out = calloc(1, sizeof(*out));
-	int r;
-
-	*compiled = NULL;
-	*errors = (struct policy_errors){0};
-	if (out)
-		out->compiler = malloc(sizeof(*out->compiler));
-	if (!out || !out->compiler)
-		return -ENOMEM;
-	*out->compiler = (struct compiler){
+	struct closed_tiers closed = {};
+	struct compiler plan = {
 		.policy = policy,
 		.vports = vports,
 		.nr_vports = nr_vports,
@@ -1069,15 +1204,27 @@ int policy_compile_beside(const struct policy *policy, const struct policy_vport
 		.nr_members = nr_members,
 		.list = list ?: &no_list,
 		.errors = errors,
-		.out = out,
+		.closed = &closed,
 	};
-	r = arena_try(compile_policy, out->compiler);
+	struct meter meter;
+	int r;
+
+	*compiled = NULL;
+	*errors = (struct policy_errors){0};
+	if (policy->options.measures)
+		return report_use(&plan, compiled);
+	r = compile_and_close(&plan, has_tenants(policy), compiled, &meter);
+	/* Whatever remains without the oversized tiers is the operator's to decide. */
+	if (meter.stopped) {
+		r = arena_try(close_oversized_tiers, &plan);
+		if (r == 0)
+			r = compile_and_close(&plan, false, compiled, &meter);
+	}
 	if (r < 0) {
-		compiled_free(TAKE_PTR(out));
+		free(closed.items);
 		return r;
 	}
-	release_inputs(out->compiler);
-	*compiled = TAKE_PTR(out);
+	(*compiled)->closed = closed;
 	return 0;
 }
 
@@ -1109,11 +1256,14 @@ void compiled_free(struct compiled *compiled)
 	free(compiled->space_prefixes);
 	free(compiled->l4);
 	free(compiled->vports);
-	address_space_free(&compiler->addresses);
-	free(compiler->v4.nodes);
-	arena_free(&compiler->ruleset_scratch);
-	arena_free(&compiler->scratch);
-	arena_free(&compiler->arena);
-	free(compiler);
+	free(compiled->closed.items);
+	if (compiler) {
+		address_space_free(&compiler->addresses);
+		free(compiler->v4.nodes);
+		arena_free(&compiler->ruleset_scratch);
+		arena_free(&compiler->scratch);
+		arena_free(&compiler->arena);
+		free(compiler);
+	}
 	free(compiled);
 }

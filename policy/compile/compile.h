@@ -94,6 +94,7 @@ void set_uses_sort(struct set_uses *uses, uint32_t nr_sets, struct arena *arena,
 		   struct arena *scratch);
 
 struct classes {
+	struct meter *meter;
 	const struct address_space *addresses;
 	/* for each address set: the classes that are in it while their parent is not */
 	struct set_uses gained_by;
@@ -176,9 +177,14 @@ struct compiler {
 	/* the built-in groups have members; otherwise their rules are left out */
 	bool built_in_groups;
 	struct policy_errors *errors;
-	struct arena arena;	      /* lasts as long as the tables */
-	struct arena scratch;	      /* freed after the compile, and after each change */
-	struct arena ruleset_scratch; /* freed after each rule set */
+	struct closed_tiers *closed; /* grows from one attempt at a compile to the next */
+	struct meter meter;
+	bool measures;		       /* this run only fills the meter */
+	const struct tier *only_tier;  /* the tier to measure; NULL: all */
+	struct hash_table names_costs; /* a cache: array of rules -> struct wildcard_cost */
+	struct arena arena;	       /* lasts as long as the tables */
+	struct arena scratch;	       /* freed after the compile, and after each change */
+	struct arena ruleset_scratch;  /* freed after each rule set */
 	struct vport_bitmaps vport_index;
 	struct rule_match *matches; /* the conditions of each active rule, in evaluation order */
 	const struct rule **rules;  /* the active rules, in the same order as `matches` */
@@ -247,5 +253,26 @@ int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr
 int pair_planned(struct compiler *compiler, struct address_changes *changes);
 /* Makes the compiled tables point to the current tree of IPv4 prefixes. */
 void show_v4_tree(struct compiler *compiler);
+
+/* Charges the meter for what the parser has built for the measured rules, groups and services. */
+void quota_charge_model(struct compiler *compiler);
+
+/* ---- limits.c -------------------------------------------------------------------------------- */
+
+bool closed_tiers_have(const struct closed_tiers *closed, const char *name);
+void close_tier(struct closed_tiers *closed, const struct tier *tier, const char *reason);
+/* Returns how many vports of this host a tenant's tier would close. Returns 0 for other tiers, for
+ * a closed one, and if one of the vports protects the host itself. */
+size_t closable_vports(const struct compiler *compiler, const struct tier *tier);
+/* Whether a closed tier applies to one of the vports. */
+bool closed_tier_has_vport(const struct compiled *compiled, const struct policy_vport *vports,
+			   size_t nr);
+/* Describes a limit that the vport's rules exceed in `text`, and returns that, or else NULL. The
+ * rules of the tier `without`, which may be NULL, do not count. */
+const char *vport_excess(struct compiler *compiler, const struct compiled_vport *vport,
+			 const struct tier *without, char text[QUOTA_TEXT_LEN]);
+/* These return 0, -EAGAIN after closing a tier, or -EINVAL after adding an error. */
+int check_vport_limits(struct compiler *compiler);
+int check_field_limit(struct compiler *compiler);
 
 #endif

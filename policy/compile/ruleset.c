@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "compile.h"
-#include "hash.h"
+#include "table_digest.h"
 #include "policy/language/traffic.h"
 #include "rows.h"
 #include "sorted.h"
@@ -41,6 +41,16 @@ static size_t row_words(const struct ruleset_rows *rows)
 static size_t row_bytes(const struct ruleset_rows *rows)
 {
 	return row_words(rows) * sizeof(uint64_t);
+}
+
+static void charge_steps(const struct builder *builder, size_t steps)
+{
+	meter_add(builder->classes->meter, QUOTA_COMPILE_STEPS, steps);
+}
+
+static void charge_bytes(const struct builder *builder, size_t bytes)
+{
+	meter_add(builder->classes->meter, QUOTA_TABLE_BYTES, bytes);
 }
 
 /* ---- Which rules use a set ------------------------------------------------------------------- */
@@ -76,9 +86,13 @@ static const struct set_use *first_use(const struct set_uses *uses, uint32_t set
 /* Stores a rule bitmap. This cannot fail, since the storage grows until rows_close(). */
 static struct dfw_row_ref add_row(struct builder *builder, const uint64_t *bits)
 {
+	struct rows *rows = &builder->rows->rows;
+	const size_t nr_before = rows->nr_chunks;
 	struct dfw_row_ref ref = {};
 
-	rows_add(&builder->rows->rows, bits, builder->filed, &ref);
+	rows_add(rows, bits, builder->filed, &ref);
+	charge_steps(builder, row_words(builder->rows));
+	charge_bytes(builder, (rows->nr_chunks - nr_before) * sizeof(*rows->chunks));
 	return ref;
 }
 
@@ -88,6 +102,7 @@ static struct dfw_row_ref *open_dimension(struct builder *builder, enum dfw_dime
 {
 	struct compiled_ruleset *out = builder->out;
 
+	charge_bytes(builder, nr * sizeof(*out->refs));
 	out->refs = must_have(realloc(out->refs, (out->nr_refs + nr) * sizeof(*out->refs)));
 	out->header.nr_classes[dimension] = (uint32_t)nr;
 	out->header.base[dimension] = (uint32_t)out->nr_refs;
@@ -127,12 +142,14 @@ static struct address_term address_term(const struct builder *builder, size_t ru
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-/* Sets or clears in `bits` the rules that use the set. `bitmaps` is NULL, or from index_uses(). */
-static void mark_rules(const struct ruleset_rows *rows, const struct set_uses *uses,
-		       uint64_t *const *bitmaps, uint32_t set, bool in, uint64_t *bits)
+/* Sets or clears in `bits` the rules that use the set. `bitmaps` is NULL, or from index_uses().
+ * Returns the number of steps. */
+static size_t mark_rules(const struct ruleset_rows *rows, const struct set_uses *uses,
+			 uint64_t *const *bitmaps, uint32_t set, bool in, uint64_t *bits)
 {
 	const struct set_use *use = first_use(uses, set), *end = first_use(uses, set + 1);
 	const uint64_t *bitmap = bitmaps ? bitmaps[set] : NULL;
+	const size_t steps = bitmap ? row_words(rows) : (size_t)(end - use);
 
 	for (size_t word = 0, words = bitmap ? row_words(rows) : 0; word < words; word++)
 		bits[word] = in ? bits[word] | bitmap[word] : bits[word] & ~bitmap[word];
@@ -141,19 +158,23 @@ static void mark_rules(const struct ruleset_rows *rows, const struct set_uses *u
 			bitmap_set(bits, use->user);
 		else
 			bitmap_clear(bits, use->user);
+	return MAX(steps, 1);
 }
 
 /* Builds in `bits` the row of the class that is in these sets. `in` and `out` are optional results
- * of index_uses(), which pay off when many rows are built. */
-static void make_row(const struct ruleset_rows *rows, const struct address_rows *dimension,
-		     uint64_t *const *in, uint64_t *const *out, const struct set_list *sets,
-		     uint64_t *bits)
+ * of index_uses(), which pay off when many rows are built. Returns the number of steps. */
+static size_t make_row(const struct ruleset_rows *rows, const struct address_rows *dimension,
+		       uint64_t *const *in, uint64_t *const *out, const struct set_list *sets,
+		       uint64_t *bits)
 {
+	size_t steps = 0;
+
 	memcpy(bits, dimension->base, row_bytes(rows));
 	for (uint32_t i = 0; i < sets->nr; i++)
-		mark_rules(rows, &dimension->in, in, sets->items[i], true, bits);
+		steps += mark_rules(rows, &dimension->in, in, sets->items[i], true, bits);
 	for (uint32_t i = 0; dimension->out.nr && i < sets->nr; i++)
-		mark_rules(rows, &dimension->out, out, sets->items[i], false, bits);
+		steps += mark_rules(rows, &dimension->out, out, sets->items[i], false, bits);
+	return steps;
 }
 
 /* Sorts the uses. Returns for each set its rules as a bitmap, or NULL if they are few. A set that
@@ -177,6 +198,7 @@ static uint64_t **index_uses(struct builder *builder, struct set_uses *uses)
 static void push_uses(struct builder *builder, struct set_uses *uses, const struct set_list *sets,
 		      size_t rule)
 {
+	charge_bytes(builder, sets->nr * sizeof(struct set_use));
 	for (size_t i = 0; i < sets->nr; i++)
 		*list_push(builder->arena, uses) = (struct set_use){sets->items[i], (uint32_t)rule};
 }
@@ -249,7 +271,8 @@ static void address_rows(struct builder *builder, struct address_rows *dimension
 		const uint32_t class = affected.items[i];
 		const struct set_list sets = address_space_sets(classes->addresses, class);
 
-		make_row(builder->rows, dimension, in, out, &sets, builder->bits);
+		charge_steps(builder,
+			     make_row(builder->rows, dimension, in, out, &sets, builder->bits));
 		refs[class] = add_row(builder, builder->bits);
 		/* Children inherit the sets. */
 		collect_classes(&affected, &classes->children, class);
@@ -370,6 +393,7 @@ static void build_values(struct builder *builder, enum dfw_dimension dimension)
 		for (size_t j = 0; j < step->nr_events; j++) {
 			uint32_t set = classes->events[step->first_event + j].set;
 
+			charge_steps(builder, 1 + uses.begin[set + 1] - uses.begin[set]);
 			for (uint32_t use = uses.begin[set]; use < uses.begin[set + 1]; use++) {
 				const uint32_t rule = uses.items[use].user;
 
@@ -523,14 +547,15 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 
 static void build_ruleset_hash(struct compiled_ruleset *ruleset)
 {
-	uint64_t halves[2] = {0x6466772d72756c65ULL, 0x736574206861736dULL};
+	crypto_generichash_state state;
 
-	hash_bytes_both(halves, &ruleset->header, sizeof(ruleset->header));
-	hash_bytes_both(halves, ruleset->rules,
-			(ruleset->header.nr_rules + 1) * sizeof(*ruleset->rules));
-	hash_bytes_both(halves, ruleset->refs, ruleset->nr_refs * sizeof(*ruleset->refs));
-	hash_bytes_both(halves, ruleset->chunks, ruleset->nr_chunks * sizeof(*ruleset->chunks));
-	memcpy(ruleset->header.hash, halves, sizeof(ruleset->header.hash));
+	digest_begin(&state);
+	digest_add(&state, &ruleset->header, sizeof(ruleset->header));
+	digest_add(&state, ruleset->rules,
+		   (ruleset->header.nr_rules + 1) * sizeof(*ruleset->rules));
+	digest_add(&state, ruleset->refs, ruleset->nr_refs * sizeof(*ruleset->refs));
+	digest_add(&state, ruleset->chunks, ruleset->nr_chunks * sizeof(*ruleset->chunks));
+	digest_end(&state, ruleset->header.hash);
 }
 
 /* Own and foreign local addresses differ only if a rule selects or excludes the vport itself. */
@@ -586,6 +611,8 @@ void ruleset_build(const struct policy *policy, const struct rule_match *matches
 	};
 
 	*ruleset = (struct compiled_ruleset){.rows = kept};
+	charge_bytes(&builder, (list->nr + 1) * sizeof(struct dfw_rule_info));
+	charge_steps(&builder, classes->nr_address_sets);
 	rows_open(rows, list->nr, &kept->arena);
 	ruleset->header.span_shift = rows->span_shift;
 	ruleset->header.nr_rules = (uint32_t)list->nr;

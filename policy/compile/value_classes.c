@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "combination.h"
-#include "hash.h"
 #include "hash_table.h"
 #include "value_classes.h"
 #include "util.h"
@@ -81,13 +80,6 @@ void value_classes_build(struct arena *arena, const struct value_sets *sets,
 		step->class ++;
 		classes->nr += step->first;
 	}
-	enter_classes(classes, l4);
-}
-
-uint64_t value_classes_hash(const struct value_classes *classes, uint64_t hash)
-{
-	for (size_t i = 0; i < classes->nr_steps; i++)
-		hash = hash_word(hash,
-				 (uint64_t)classes->steps[i].value << 32 | classes->steps[i].class);
-	return hash_mix(hash_word(hash, classes->nr_steps));
+	if (l4)
+		enter_classes(classes, l4);
 }

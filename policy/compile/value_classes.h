@@ -44,11 +44,8 @@ struct value_classes {
 };
 
 /* Builds *classes in the arena and writes the classes into `l4`, which must be zero for the values
- * of these sets. */
+ * of these sets. `l4` may be NULL. */
 void value_classes_build(struct arena *arena, const struct value_sets *sets,
 			 struct dfw_l4_block *l4, struct value_classes *classes);
-
-/* Extends `hash` with the mapping from values to classes. */
-uint64_t value_classes_hash(const struct value_classes *classes, uint64_t hash);
 
 #endif

@@ -3,6 +3,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "util.h"
 #include "vport_bitmaps.h"
 
 struct vport_indices {
@@ -279,4 +280,21 @@ bool vport_meant(const struct vport_query *query, const struct operand *operand)
 		break;
 	}
 	return false;
+}
+
+bool tier_selects_vport(const struct policy *policy, const struct tier *tier,
+			const struct policy_vport *vport)
+{
+	_cleanup_free_ unsigned char *known = must_have(calloc(policy->groups.nr + 1, 1));
+	bool selected = false, only_negated = true;
+
+	list_for_each (operand, &tier->applied_to) {
+		const bool meant = vport_meant(&(struct vport_query){vport, known}, operand);
+
+		if (operand->negated && meant)
+			return false;
+		selected |= meant;
+		only_negated &= operand->negated;
+	}
+	return selected || only_negated;
 }

@@ -44,6 +44,9 @@ struct vport_query {
 };
 
 bool vport_meant(const struct vport_query *query, const struct operand *operand);
+/* Whether the tier applies to the vport. It may call out_of_memory(). */
+bool tier_selects_vport(const struct policy *policy, const struct tier *tier,
+			const struct policy_vport *vport);
 
 static inline bool bitmap_test(const uint64_t *bits, size_t index)
 {

@@ -21,6 +21,7 @@
 
 #include "arena.h"
 #include "hash_table.h"
+#include "policy/quota.h"
 
 /* the longest name of a group, service, tier, rule or profile, in bytes */
 #define MODEL_MAX_NAME	  63
@@ -319,9 +320,19 @@ struct tier {
 	/* the vports that the tier is confined to; empty means all */
 	struct operand_list applied_to;
 	LIST_OF(struct rule *) rules;
+	/* For a tenant's tier: a generated rule that drops everything. It replaces `rules` on a
+	 * host where they exceed a limit. NULL for other tiers. */
+	struct rule *closing;
 };
 
 #define MODEL_MAX_TIERS 4096 /* including the tiers that have `applied-to` */
+
+/* Whether the tier is one tenant's: it is confined, and no follower writes it. A follower's tier
+ * holds the rules of many tenants. */
+static inline bool tier_is_tenant(const struct tier *tier)
+{
+	return tier->closing != NULL;
+}
 
 struct default_rule {
 	bool given;
@@ -366,6 +377,16 @@ struct profile {
 	uint64_t timeouts_ns[DFW_FLOW_STATES];
 };
 
+/* Set these in a shallow copy of a policy, which must last as long as its compiled tables. */
+struct compile_options {
+	bool all_times; /* includes the timed rules that are not active now */
+	/* Builds no tables, but only fills in compiled.use, see quota_measure(). Every rule applies
+	 * to the first vport. */
+	bool measures;
+	uint32_t measured_tier; /* the index of the only tier to measure, plus 1; 0: all tiers */
+	struct quota_amounts stop_at;
+};
+
 struct policy {
 	struct arena arena;
 	LIST_OF(struct group *) groups;
@@ -377,14 +398,17 @@ struct policy {
 	struct rule **rules;	   /* in the order of evaluation, without the built-in ones */
 	struct rule **rules_by_id; /* the same rules, sorted by id */
 	size_t nr_rules;
-	/* the generated rules of rule.implies; they are not in `rules`, `rules_by_id` or any
-	 * tier */
+	/* the generated rules of rule.implies and tier.closing; they are not in `rules`,
+	 * `rules_by_id` or any tier's list */
 	LIST_OF(struct rule *) implied;
 	struct tier *first;		  /* the built-in tier, which comes before all others */
 	bool timed;			  /* some rule has `for`, `until` or `schedule` */
 	const struct policy_zones *zones; /* time zone callbacks; NULL before policy_set_time() */
 	int64_t now;
 	int64_t next;
+	/* the host names of all tiers together exceed a vport's limits, so each vport is checked */
+	bool names_overlap;
+	struct compile_options options;
 };
 
 /* Returns the group's n-th operand, for n < group_size(). The exceptions follow the members. */

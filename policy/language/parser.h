@@ -23,6 +23,12 @@ struct name_pattern {
 	struct place place;
 };
 
+struct name_patterns {
+	struct name_pattern *items;
+	size_t nr;
+	size_t capacity;
+};
+
 struct parser {
 	struct policy *policy;
 	struct policy_errors *errors;
@@ -36,7 +42,7 @@ struct parser {
 	bool incomplete;
 	struct tier *implicit_tier; /* the tier for rules outside of tiers */
 	LIST_OF(struct parser_file) files;
-	LIST_OF(struct name_pattern) names;
+	struct name_patterns names;
 };
 
 /* Records an error. The parser continues, to find more errors, and fails at the end. */
@@ -65,7 +71,7 @@ void json_read(struct parser *parser, const char *file, const char *text, size_t
 void policy_resolve(struct parser *parser);
 
 /* Checks the host name patterns in parser->names. Records an error if the datapath might need too
- * many steps to match a name, or if one tenant's patterns might hide another's. */
+ * many steps to match a name, or if a tenant's patterns might hide the operator's. */
 void check_wildcards(struct parser *parser);
 
 /* As parser_error, without a parser; `place->file` may be NULL. */

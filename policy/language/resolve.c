@@ -698,6 +698,41 @@ static void resolve_rules(struct resolver *resolver)
 			add_quic_rule(resolver, rules.items[i]);
 }
 
+/* A written rule with the id of one of dfw's would get its name into the records of all vports. */
+static void resolve_generated_rule(struct resolver *resolver, struct rule *rule)
+{
+	const struct policy *policy = resolver->policy;
+	struct rule **other;
+
+	resolve_rule(resolver, rule);
+	other = bsearch(&rule->id, policy->rules_by_id, policy->nr_rules, sizeof(struct rule *),
+			compare_id);
+	if (other)
+		parser_error(resolver->parser, &(*other)->place,
+			     "rule '%s/%s' has the id of a built-in rule, give it another name",
+			     (*other)->tier->name, (*other)->name);
+}
+
+/* On the VM's side `any` means only the VM's own addresses, so the rule takes the list of all
+ * addresses from the first built-in rule. */
+static void add_closing_rule(struct resolver *resolver, struct tier *tier)
+{
+	struct policy *policy = resolver->policy;
+	const struct operand_list everything = policy->first->rules.items[0]->from;
+
+	tier->closing = arena_new(&policy->arena, struct rule, 1);
+	*tier->closing = (struct rule){
+		.name = "dfw-closed",
+		.place = tier->place,
+		.tier = tier,
+		.action = DFW_ACTION_DROP,
+		.from = everything,
+		.to = everything,
+	};
+	resolve_generated_rule(resolver, tier->closing);
+	*list_push(&policy->arena, &policy->implied) = tier->closing;
+}
+
 static void check_tiers(struct resolver *resolver)
 {
 	const struct policy *policy = resolver->policy;
@@ -739,12 +774,15 @@ void policy_resolve(struct parser *parser)
 	for (size_t i = 0; i < policy->groups.nr; i++)
 		walk_group(&resolver, policy->groups.items[i], &policy->groups.items[i]->place);
 	check_tiers(&resolver);
-	check_wildcards(parser);
 	resolver.too_deep = false;
 	for (size_t i = 0; i < policy->services.nr; i++)
 		walk_service(&resolver, policy->services.items[i],
 			     &policy->services.items[i]->place);
 	resolve_rules(&resolver);
 	for (size_t i = 0; i < policy->first->rules.nr; i++)
-		resolve_rule(&resolver, policy->first->rules.items[i]);
+		resolve_generated_rule(&resolver, policy->first->rules.items[i]);
+	list_for_each (tier, &policy->tiers)
+		if ((*tier)->applied_to.nr && !file_is_followed((*tier)->place.file))
+			add_closing_rule(&resolver, *tier);
+	check_wildcards(parser);
 }

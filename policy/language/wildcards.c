@@ -9,17 +9,20 @@
  * assumes the longest labels, and as many matching patterns as one label can have.
  *
  * The datapath also keeps only the DFW_NAME_MATCHES longest patterns that match a name, whichever
- * tiers they are in. One tenant's patterns could so displace another's. A policy with tenant tiers
- * (`applied-to`) is therefore refused if more patterns might match one name. */
+ * tiers they are in. A tenant's patterns could so displace the operator's. A policy with confined
+ * tiers (`applied-to`) is therefore refused if more patterns might match one name.
+ *
+ * The datapath tries only the patterns of a vport's own rules. So the patterns of two tenants count
+ * together only where both tiers apply to one vport, which the compiler checks. */
 #include <ctype.h>
 
 #include <dfw/name.h>
 
 #include "parser.h"
 #include "util.h"
+#include "wildcards.h"
 
-#define MOST_STEPS   (1 << 16) /* must equal NAME_WILDCARD_STEPS in bpf/names.h */
-#define LABEL	     64	       /* the longest DNS label in bytes, with its dot */
+#define LABEL	     64 /* the longest DNS label in bytes, with its dot */
 #define ONE_WILDCARD (LABEL * (LABEL + 5) / 2)
 
 struct suffix {
@@ -140,68 +143,207 @@ static size_t count_covering(const struct suffix *suffix)
 	return nr;
 }
 
-/* Builds the suffix tree of all the policy's names (`of_all`), or only of those with a wildcard
- * other than a leading "*.". */
-static void plant(struct suffix_tree *tree, const struct parser *parser, bool of_all)
+/* Builds the suffix tree of all names (`of_all`), or only of those with a wildcard other than a
+ * leading "*.". */
+static struct suffix_tree plant(struct arena *arena, const struct name_patterns *names, bool of_all)
 {
-	*tree = (struct suffix_tree){.arena = &parser->policy->arena};
-	for (size_t i = 0; i < parser->names.nr; i++) {
-		const struct name_pattern *name = &parser->names.items[i];
+	struct suffix_tree tree = {.arena = arena};
+
+	list_for_each (name, names) {
 		struct suffix *suffix;
 		char *text;
 
 		if (!of_all && !strchr(name->text, '*'))
 			continue;
-		text = arena_strdup(tree->arena, name->text);
+		text = arena_strdup(arena, name->text);
 		for (char *at = text; *at; at++)
 			*at = (char)tolower((unsigned char)*at);
-		suffix = suffix_of(tree, text, name);
+		suffix = suffix_of(&tree, text, name);
 		if (name->below)
 			suffix->below = true;
 		else
 			suffix->whole = true;
 	}
+	return tree;
 }
 
-static bool has_tenants(const struct policy *policy)
+struct weighed_names {
+	struct wildcard_cost cost;
+	/* a suffix at which each limit is exceeded, or NULL */
+	const struct suffix *too_slow, *too_many;
+};
+
+/* Each count stops once it has exceeded its limit. */
+static struct weighed_names weigh_names(struct arena *arena, const struct name_patterns *names,
+					bool counts_matches)
 {
-	for (size_t i = 0; i < policy->tiers.nr; i++)
-		if (policy->tiers.items[i]->applied_to.nr)
+	struct suffix_tree tree = plant(arena, names, false);
+	struct weighed_names result = {};
+
+	for (size_t i = tree.all.nr; i-- > 0 && !result.too_slow;) {
+		raise_to(&result.cost.steps, weigh_suffix(&tree, tree.all.items[i]));
+		if (result.cost.steps > WILDCARD_MAX_STEPS)
+			result.too_slow = tree.all.items[i];
+	}
+	if (!counts_matches)
+		return result;
+	tree = plant(arena, names, true);
+	for (size_t i = tree.all.nr; i-- > 0 && !result.too_many;) {
+		weigh_suffix(&tree, tree.all.items[i]); /* counts the heads and the tails */
+		raise_to(&result.cost.matches, count_covering(tree.all.items[i]));
+		if (result.cost.matches > DFW_NAME_MATCHES)
+			result.too_many = tree.all.items[i];
+	}
+	return result;
+}
+
+/* ---- The names of some rules ----------------------------------------------------------------- */
+
+struct name_collector {
+	struct name_patterns names;
+	struct hash_table seen_groups;
+};
+
+static void collect_names(struct arena *arena, struct name_collector *collector,
+			  const struct operand_list *operands)
+{
+	list_for_each (operand, operands) {
+		uint32_t number;
+
+		if (operand->fqdn) {
+			const bool below = strncmp(operand->fqdn, "*.", 2) == 0;
+
+			*list_push(arena, &collector->names) = (struct name_pattern){
+				below ? operand->fqdn + 2 : operand->fqdn, below, operand->place};
+		} else if (operand->kind == OPERAND_GROUP && operand->group->has_names &&
+			   table_number(arena, &collector->seen_groups, operand->name,
+					strlen(operand->name), &number)) {
+			collect_names(arena, collector, &operand->group->members);
+		}
+	}
+}
+
+static void collect_rule_names(struct arena *arena, struct name_collector *collector,
+			       const struct rule *rule)
+{
+	collect_names(arena, collector, &rule->from);
+	collect_names(arena, collector, &rule->to);
+}
+
+/* The estimate for a mix of patterns can exceed the sum of its parts, which is a bound, too. */
+static struct weighed_names weigh_rules(struct arena *arena, const struct rule *const *rules,
+					size_t nr)
+{
+	LIST_OF(struct name_collector) authors = {};
+	struct hash_table author_numbers = {};
+	struct name_collector all = {};
+	struct wildcard_cost sum = {};
+	struct weighed_names result;
+
+	for (size_t i = 0; i < nr; i++) {
+		const char *author = tier_is_tenant(rules[i]->tier) ? rules[i]->tier->name : "";
+		uint32_t number;
+
+		if (table_number(arena, &author_numbers, author, strlen(author), &number))
+			list_push(arena, &authors);
+		collect_rule_names(arena, &authors.items[number], rules[i]);
+		collect_rule_names(arena, &all, rules[i]);
+	}
+	result = weigh_names(arena, &all.names, true);
+	list_for_each (author, &authors) {
+		const struct wildcard_cost cost = weigh_names(arena, &author->names, true).cost;
+
+		sum.matches += cost.matches;
+		sum.steps += cost.steps;
+	}
+	result.cost.matches = MIN(result.cost.matches, sum.matches);
+	result.cost.steps = MIN(result.cost.steps, sum.steps);
+	return result;
+}
+
+struct wildcard_cost wildcards_cost(struct arena *scratch, const struct rule *const *rules,
+				    size_t nr)
+{
+	return weigh_rules(scratch, rules, nr).cost;
+}
+
+/* ---- The parser's check ---------------------------------------------------------------------- */
+
+/* Returns false after an error, whose text begins with `prefix`. */
+static bool check_cost(struct parser *parser, const struct weighed_names *names, const char *prefix)
+{
+	if (names->cost.steps > WILDCARD_MAX_STEPS)
+		parser_error(
+			parser, &names->too_slow->pattern->place,
+			"%stoo many patterns with a * that end in '.%.80s' can fit one name, so "
+			"matching it could take too long: remove those that others cover",
+			prefix, names->too_slow->text);
+	else if (names->cost.matches > DFW_NAME_MATCHES)
+		parser_error(parser, &names->too_many->pattern->place,
+			     "%smore than %d names and patterns that end in '%.80s' can cover one "
+			     "name, so they could hide each other from a confined tier: remove "
+			     "those that others cover",
+			     prefix, DFW_NAME_MATCHES, names->too_many->text);
+	else
+		return true;
+	return false;
+}
+
+static void release_scratch(void *arena)
+{
+	arena_free(arena);
+}
+
+/* Checks the rules for all vports, and then each tenant's tier together with them. */
+static void check_each_tenant(struct parser *parser)
+{
+	const struct policy *policy = parser->policy;
+	struct arena *arena = &parser->policy->arena, *scratch = arena_new(arena, struct arena, 1);
+	LIST_OF(const struct rule *) rules = {};
+	struct weighed_names names;
+	size_t nr_common;
+
+	arena_on_free(arena, release_scratch, scratch);
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		if (policy->rules[i]->names && !policy->rules[i]->tier->applied_to.nr)
+			*list_push(arena, &rules) = policy->rules[i];
+	nr_common = rules.nr;
+	names = weigh_rules(scratch, rules.items, rules.nr);
+	if (!check_cost(parser, &names, ""))
+		return;
+	list_for_each (tier, &policy->tiers) {
+		rules.nr = nr_common;
+		list_for_each (rule, &(*tier)->rules)
+			if ((*rule)->names && tier_is_tenant(*tier))
+				*list_push(arena, &rules) = *rule;
+		if (rules.nr == nr_common)
+			continue;
+		names = weigh_rules(scratch, rules.items, rules.nr);
+		check_cost(parser, &names, arena_printf(scratch, "with tier %s, ", (*tier)->name));
+		arena_free(scratch);
+	}
+}
+
+static bool has_confined_tier(const struct policy *policy)
+{
+	list_for_each (tier, &policy->tiers)
+		if ((*tier)->applied_to.nr)
 			return true;
 	return false;
 }
 
 void check_wildcards(struct parser *parser)
 {
-	struct suffix_tree tree;
+	struct policy *policy = parser->policy;
+	const bool has_tenants = has_confined_tier(policy);
+	const struct weighed_names all = weigh_names(&policy->arena, &parser->names, has_tenants);
+	const bool is_resolved = !parser->errors->nr && !parser->errors->nr_unreported;
 
-	plant(&tree, parser, false);
-	for (size_t i = tree.all.nr; i-- > 0;) {
-		const struct suffix *suffix = tree.all.items[i];
-
-		if (weigh_suffix(&tree, suffix) <= MOST_STEPS)
-			continue;
-		parser_error(parser, &suffix->pattern->place,
-			     "too many patterns with a * that end in '.%.80s' can fit one name, so "
-			     "matching it could take too long: remove those "
-			     "that others cover",
-			     suffix->text);
+	if (!has_tenants) {
+		check_cost(parser, &all, "");
 		return;
 	}
-	if (!has_tenants(parser->policy))
-		return;
-	plant(&tree, parser, true);
-	for (size_t i = tree.all.nr; i-- > 0;) {
-		const struct suffix *suffix = tree.all.items[i];
-
-		weigh_suffix(&tree, suffix); /* counts the heads and the tails */
-		if (count_covering(suffix) <= DFW_NAME_MATCHES)
-			continue;
-		parser_error(parser, &suffix->pattern->place,
-			     "more than %d names and patterns that end in '%.80s' can cover one "
-			     "name, so they could hide each other from a confined tier: remove "
-			     "those that others cover",
-			     DFW_NAME_MATCHES, suffix->text);
-		return;
-	}
+	policy->names_overlap = all.too_slow || all.too_many;
+	if (policy->names_overlap && is_resolved)
+		check_each_tenant(parser);
 }

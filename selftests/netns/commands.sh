@@ -74,6 +74,7 @@ scenario() {
     reads policy suggest --from-flows
     reads policy show
     reads policy history
+    reads quota
     reads service list
     reads import iptables rules.v4
 

@@ -497,8 +497,9 @@ static void test_errors(void)
 			_cleanup_world_ struct world world = world_make(text, vports, 1);
 
 			if (mine > DFW_MAX_TIERS)
-				CHECK(world.result == -EINVAL &&
-				      strstr(world.errors.list[0].text, "more than 16 tiers"));
+				CHECK(world.result == 0 && world.compiled->closed.nr == 1 &&
+				      strstr(world.compiled->closed.items[0].reason,
+					     "more than 16 tiers"));
 			else
 				CHECK_TEXT(decides(&world, 0, DFW_IN, "1.2.3.4", "10.0.0.1", true),
 					   "last/r");

@@ -258,18 +258,19 @@ static void test_histories(void)
 
 /* ---- The budget ------------------------------------------------------------------------------ */
 
-#define APPLICANTS 8
+#define APPLICANTS 40
 
 /* Policies of such sizes would take minutes to parse, so these objects have only their costs. */
-static void share_one_budget(enum resource resource, int64_t limit)
+static void share_one_budget(enum quota_resource resource, int64_t limit)
 {
 	_cleanup_(follow_free) struct follow sharing = FOLLOW_INIT;
-	const int64_t budget = limit - limit / 8, unit = budget / 100,
-		      shared = 8 * unit * world_below(3);
+	const int64_t share = (int64_t)quota_object_share().of[resource];
+	const int64_t budget = limit / 4 * 3, unit = share / 50, shared = 8 * unit * world_below(3);
 	struct policy_fragment policies[APPLICANTS] = {}, fallback = {};
 	struct tracked_object objects[APPLICANTS] = {};
 	int64_t costs[APPLICANTS], left = budget - APPLICANTS * unit, unpaid = shared;
 
+	sharing.reader = &reader;
 	fallback.tiers_cost.of[resource] = unit;
 	for (int i = APPLICANTS - 1; i >= 0; i--) {
 		struct definition_cost *definition =
@@ -280,14 +281,13 @@ static void share_one_budget(enum resource resource, int64_t limit)
 		costs[i] = unit * (1 + world_below(world_below(2) ? 60 : 6));
 		policies[i].tiers_cost.of[resource] = costs[i];
 		objects[i] = (struct tracked_object){.policy = &policies[i], .fallback = &fallback};
-		dict_put(&sharing.objects, text("%d", i), &objects[i]);
+		dict_put(&sharing.objects, text("%02d", i), &objects[i]);
 	}
 	follow_share_limits(&sharing);
 	/* The twin admits by size, and then by name. An admitted object needs no fallback. */
 	for (int64_t cost = unit; cost <= 60 * unit; cost += unit) {
 		for (int i = 0; i < APPLICANTS; i++) {
-			const bool fits = cost + shared / APPLICANTS <= budget / 2 &&
-					  cost + unpaid <= left + unit;
+			const bool fits = cost + shared <= share && cost + unpaid <= left + unit;
 
 			if (costs[i] != cost)
 				continue;
@@ -304,10 +304,10 @@ static void test_budget(void)
 {
 	TEST("the limits are shared as the twin shares them")
 	{
-		for (int i = 0; i < 300 && check_state.ok; i++) {
-			share_one_budget(RESOURCE_BYTES, POLICY_MAX_BYTES);
-			share_one_budget(RESOURCE_RULES, DFW_MAX_RULES);
-			share_one_budget(RESOURCE_PREFIXES, MODEL_MAX_RANGE_PREFIXES);
+		for (int i = 0; i < 60 && check_state.ok; i++) {
+			share_one_budget(QUOTA_TEXT_BYTES, POLICY_MAX_BYTES);
+			share_one_budget(QUOTA_RULES, DFW_MAX_RULES);
+			share_one_budget(QUOTA_RANGE_PREFIXES, MODEL_MAX_RANGE_PREFIXES);
 		}
 	}
 	TEST("an object pays for its rules, its ranges and the members of its groups")
@@ -319,13 +319,16 @@ static void test_budget(void)
 				"'action': 'drop', 'to': [{'address': '10.0.0.1-10.0.0.6'}]"),
 			.fallback = parse(text("{}")),
 		};
-		struct string_list members = {.nr = GROUP_MEMBERS_MAX / 16 * 7};
+		struct string_list members = {.nr = quota_object_share().of[QUOTA_MEMBERS]};
 		struct tracked_object *object;
 
+		sharing.reader = &reader;
 		follow_put(&sharing, "one", &given);
 		object = dict_get(&sharing.objects, "one");
-		CHECK(object->policy->tiers_cost.of[RESOURCE_RULES] == 1);
-		CHECK(object->policy->tiers_cost.of[RESOURCE_PREFIXES] == 4);
+		CHECK(object->policy->tiers_cost.of[QUOTA_RULES] == 1);
+		CHECK(object->policy->tiers_cost.of[QUOTA_RANGE_PREFIXES] == 4);
+		CHECK(object->policy->tiers_cost.of[QUOTA_ENTRIES] == 4);
+		CHECK(object->policy->tiers_cost.of[QUOTA_TABLE_BYTES] > 0);
 		dict_put(&object->members, "g", &members);
 		follow_share_limits(&sharing);
 		CHECK(!*object->denial && !follow_members_are_scarce(&sharing));

@@ -389,7 +389,19 @@ static void test_wildcards(void)
 			      has_words(printed, "p.dfw:*more than 8 names"));
 		}
 	}
-	TEST("...but not many patterns that fit different names")
+	TEST("the longer patterns of another vport's rules do not displace a VM's own")
+	{
+		on(home);
+		CHECK(adds_vport(3, ""));
+		CHECK(applies_all(GUARD REPO GET(
+			"other",
+			"\"a*.repo.test\", fqdn \"ab*.repo.test\", fqdn \"abc*.repo.test\", "
+			"fqdn \"*c.repo.test\", fqdn \"*bc.repo.test\", fqdn \"*abc.repo.test\", "
+			"fqdn \"a*c.repo.test\", fqdn abc.repo.test applied-to vport vm3")));
+		on(home);
+		CHECK(asks(VM, "abc.repo.test") && does("vport del vm3"));
+	}
+	TEST("many patterns that fit different names are accepted")
 	{
 		static char policy[65536];
 		char *end = stpcpy(policy, GUARD "many: allow out to fqdn a.test");

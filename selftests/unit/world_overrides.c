@@ -29,8 +29,8 @@ static void wait_seconds(int seconds)
 	poll(NULL, 0, seconds * 1000);
 }
 
-/* Writes a policy with these rules, and with a tier for the tag `heavy`. That tier passes a limit
- * of the compiler when its schedule begins, in one to two minutes. */
+/* Writes a policy with these rules, and with an operator's tier for the tag `heavy`. That tier
+ * passes a limit of the compiler when its schedule begins, in one to two minutes. */
 static bool writes_heavy(const char *rules)
 {
 	const time_t begin = time(NULL) / 60 + 2;
@@ -38,9 +38,9 @@ static bool writes_heavy(const char *rules)
 	size_t bytes;
 	FILE *out = open_memstream(&text, &bytes);
 
-	fprintf(out, BASE "tier more {\n%s}\ntier heavy applied-to tag heavy {\n", rules);
+	fprintf(out, BASE "tier more {\n%s}\ntier heavy {\n", rules);
 	for (int i = 1; i <= 300; i++)
-		fprintf(out, "v%d: drop in vlan %d\n", i, i);
+		fprintf(out, "v%d: drop in vlan %d applied-to tag heavy\n", i, i);
 	for (int i = 1; i < 64; i++)
 		fprintf(out, "d%d: drop in dscp %d schedule \"%02ld:%02ld-%02ld:00\"\n", i, i,
 			begin / 60 % 24, begin % 60, (begin / 60 + 3) % 24 + 1);

@@ -316,7 +316,7 @@ static bool is_open_to(int role, const struct operation *row)
 	if (role == EDITOR)
 		return word_listed(
 			"service-list stats audit flow-list flow-kill flow-history drops watch "
-			"rules "
+			"rules quota "
 			"trace vport-list vport-show vport-set quarantine group-list group-show "
 			"group-add group-del policy-text policy-show policy-check policy-apply "
 			"policy-edit rule-add rule-del policy-history policy-diff open-vports",
@@ -726,7 +726,8 @@ static void test_editor_writes(void)
 				i % 256);
 		fputs("]}", out);
 		fclose(out);
-		CHECK(editor_cannot("group-add", text));
+		CHECK(calls(tokens[EDITOR], "group-add", text) == DFW_WRONG_INPUT &&
+		      has_words(printed, "tier acme:*32768*limit members"));
 		CHECK(editor_gets("group-del", "{'name':'acme-new','members':['10.9.9.9']}",
 				  "{'removed':1}"));
 		CHECK(editor_gets("group-add", text, "{'added':32768}"));

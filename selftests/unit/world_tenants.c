@@ -415,6 +415,7 @@ static void read_lists(int t)
 	call(t, true, "group-list", "{}");
 	for (int g = 0; g < GROUPS; g++)
 		CHECK(!sees_group(t, g) || strstr(printed, groups[g].name));
+	call(t, true, "quota", "{}");
 	call(t, true, "service-list", "{}");
 	call(t, true, "policy-show", "{}");
 	CHECK(strstr(printed, tenants[t].service));

@@ -175,6 +175,7 @@ static void read_state(void)
 	command("drops");
 	command("trace --from vm1 --to vm2 tcp 5432");
 	command("trace --from vm3 --to vm2 tcp 5432");
+	command("quota");
 	command("service list ssh");
 	command("import iptables --vport vm1 " IPTABLES_DUMP);
 }

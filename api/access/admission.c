@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps an editor's tiers within their shares of the limits that all tenants have in common. An
+ * editor changes the cost of a tier by its text, by the members of its groups, and by the tags of
+ * its vports. An operator may take a tier beyond a share; the editor then cannot raise that use. */
+#include "admission.h"
+#include "api/ops/quota.h"
+#include "api/store/members.h"
+
+static int admit_tier(const struct quota_state *before, const struct quota_state *after,
+		      const struct tier *old)
+{
+	/* An editor neither adds, removes nor moves a tier. */
+	const struct tier *new = after->policy->tiers.items[old->index];
+	const struct quota_amounts share = quota_tier_share(after->policy);
+	struct quota_amounts allowed, use;
+	char text[QUOTA_TEXT_LEN], detail[2 * QUOTA_TEXT_LEN];
+	enum quota_resource excess;
+	int r = quota_of_tier(after, new, share, &use);
+
+	if (r < 0 || quota_excess(&use, &share) == QUOTA_RESOURCES)
+		return r;
+	r = quota_of_tier(before, old, quota_whole_limits(), &allowed);
+	if (r < 0)
+		return r;
+	/* Measuring has stopped at a limit, so nothing beyond it is known to be in use. */
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
+		allowed.of[i] = MIN(MAX(allowed.of[i], share.of[i]), quota_limits[i].limit);
+	if (quota_excess(&use, &allowed) == QUOTA_RESOURCES)
+		r = quota_of_tier(after, new, allowed, &use);
+	excess = quota_excess(&use, &allowed);
+	if (r < 0 || excess == QUOTA_RESOURCES)
+		return r;
+	snprintf(detail, sizeof(detail), "it would exceed its share, with %s",
+		 quota_excess_text(excess, share.of[excess], text));
+	return fail_with(CODED(QUOTA, .tier = new->name, .detail = detail));
+}
+
+static int read_members(const struct scope *scope, struct group_members *members)
+{
+	const int r = scope->db ? saved_members_read(scope->db, members) : 0;
+
+	if (r < 0)
+		return fail(-EIO, "cannot read the members of groups: %s", strerror(-r));
+	return 0;
+}
+
+/* `after` has only the parts that change. */
+static int admit_change(const struct scope *scope, struct quota_state after)
+{
+	_cleanup_(members_close) struct group_members members = {};
+	const struct quota_state before = {
+		.policy = scope->draft.policy, .db = scope->db, .members = &members};
+	int r = read_members(scope, &members);
+
+	after.db = before.db;
+	if (!after.policy)
+		after.policy = before.policy;
+	if (!after.members)
+		after.members = before.members;
+	list_for_each (object, &scope->objects)
+		if (r == 0 && (*object)->is_own_tier)
+			r = admit_tier(&before, &after, (*object)->tier);
+	return r;
+}
+
+int admit_policy(const struct scope *scope, const json_t *whole)
+{
+	_cleanup_(draft_free) struct policy_draft draft = {};
+	const int r = bundle_open_draft(whole, &draft);
+
+	if (r < 0)
+		return fail_errno(r, "cannot read the changed policy");
+	return admit_change(scope, (struct quota_state){.policy = draft.policy});
+}
+
+int admit_members(const struct scope *scope, const struct group_add_arguments *arguments)
+{
+	const struct members_change *change = &arguments->common.change;
+	_cleanup_(members_close) struct group_members members = {};
+	_cleanup_prefixes_ struct prefix_list given = {};
+	int r = as_invalid(prefix_list_read(&given, change->members, GROUP_MEMBERS_MAX));
+
+	if (r < 0)
+		return r;
+	r = read_members(scope, &members);
+	if (r < 0)
+		return r;
+	if (arguments->replace)
+		members_group(&members, change->name)->list.nr = 0;
+	members_change(&members, change->name, &given, true);
+	return admit_change(scope, (struct quota_state){.members = &members});
+}
+
+int admit_tags(const struct scope *scope, const char *vport, const struct string_map *changes)
+{
+	if (!changes->nr)
+		return 0;
+	return admit_change(scope, (struct quota_state){.retagged = vport, .tag_changes = changes});
+}

@@ -1,0 +1,227 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Measures what each tenant's tier uses of the shared limits. The vports of all hosts count as if
+ * they ran on one, so every host gives the same answer, and no migration changes it. */
+#include "quota.h"
+#include "api/model/bundle_draft.h"
+#include "api/model/policy_members.h"
+#include "api/store/members.h"
+#include "api/store/vports.h"
+#include "policy/compile/vport_bitmaps.h"
+#include "revisions.h"
+
+RECORD_DEFINE(quota_arguments, QUOTA_ARGUMENTS_FIELDS);
+RECORD_DEFINE(quota_use, QUOTA_USE_FIELDS);
+
+/* ---- One tier -------------------------------------------------------------------------------- */
+
+static size_t node_bytes(struct arena *arena, const struct syntax_node *node)
+{
+	if (!node)
+		return 0;
+	return strlen(node_text(arena, node));
+}
+
+/* Counts the text of the tier, and of its groups and services, with their comments. */
+static size_t count_text(struct arena *arena, const struct policy *policy, const struct tier *tier)
+{
+	size_t bytes = node_bytes(arena, tier->node);
+
+	list_for_each (group, &policy->groups)
+		if (quota_tier_pays(policy, tier, (*group)->name))
+			bytes += node_bytes(arena, (*group)->node);
+	list_for_each (service, &policy->services)
+		if (quota_tier_pays(policy, tier, (*service)->name))
+			bytes += node_bytes(arena, (*service)->node);
+	return bytes;
+}
+
+static void mark_nested(const struct group *group, bool *marked)
+{
+	if (marked[group->index])
+		return;
+	marked[group->index] = true;
+	for (size_t i = 0; i < group_size(group); i++)
+		if (group_operand(group, i)->kind == OPERAND_GROUP)
+			mark_nested(group_operand(group, i)->group, marked);
+}
+
+/* Lists the run-time members of the tier's groups, and the prefixes of other groups within them.
+ * The single addresses of those are stored only once, however many groups contain them. */
+static void list_members(struct arena *arena, const struct group_members *all,
+			 struct quota_request *request)
+{
+	const struct policy *policy = request->policy;
+	bool *reached = arena_new(arena, bool, policy->groups.nr);
+	LIST_OF(struct policy_member) members = {};
+
+	list_for_each (group, &policy->groups)
+		if (quota_tier_pays(policy, request->tier, (*group)->name))
+			mark_nested(*group, reached);
+	for (size_t i = 0; i < all->nr_groups; i++) {
+		uint64_t space = DFW_SPACE_ALL;
+		const struct group *group = members_target(policy, all->groups[i].name, &space);
+		struct prefix_list list = all->groups[i].list;
+
+		if (!group || !reached[group->index])
+			continue;
+		if (!quota_tier_pays(policy, request->tier, group->name))
+			list = prefix_list_part(&list, false);
+		list_for_each (prefix, &list)
+			*list_push(arena, &members) =
+				(struct policy_member){group, prefix->address, prefix->bits, space};
+	}
+	request->members = members.items;
+	request->nr_members = members.nr;
+}
+
+/* A NULL value removes a tag, and the last change of a key holds. */
+static void change_tags(struct arena *arena, struct policy_vport *vport,
+			const struct string_map *changes)
+{
+	_cleanup_dict_ struct string_set changed = {};
+	LIST_OF(struct policy_tag) tags = {};
+
+	for (size_t i = changes->nr; i-- > 0;) {
+		const struct string_entry *change = &changes->items[i];
+
+		if (string_set_add(&changed, change->key) && change->value)
+			*list_push(arena, &tags) = (struct policy_tag){change->key, change->value};
+	}
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		if (!dict_has(&changed, vport->tags[i].key))
+			*list_push(arena, &tags) = vport->tags[i];
+	vport->tags = tags.items;
+	vport->nr_tags = tags.nr;
+}
+
+static void release_spec(void *spec)
+{
+	spec_free(spec);
+}
+
+static int list_vports(struct arena *arena, const struct quota_state *state,
+		       struct quota_request *request)
+{
+	const struct operand_list *applied_to = &request->tier->applied_to;
+	_cleanup_selection_ struct vport_selection selection = {.all = true};
+	_cleanup_cursor_ struct vport_cursor cursor = {};
+	_cleanup_dict_ struct string_set names = {};
+	LIST_OF(struct policy_vport) vports = {};
+
+	if (!state->db || !applied_to->nr)
+		return 0;
+	list_for_each (operand, applied_to)
+		selection.all &= operand->negated;
+	select_by_operands(&selection, state->policy, applied_to);
+	cursor = store_select_vports(state->db, &selection);
+	while (vport_cursor_next(&cursor)) {
+		struct policy_vport vport = vport_of_spec(cursor.spec);
+
+		if (cursor.liveness == LIVENESS_ENDED ||
+		    !tier_selects_vport(state->policy, request->tier, &vport) ||
+		    !string_set_add(&names, vport.name))
+			continue;
+		if (streq(vport.name, state->retagged))
+			change_tags(arena, &vport, state->tag_changes);
+		*list_push(arena, &vports) = vport;
+		arena_on_free(arena, release_spec, TAKE_PTR(cursor.spec));
+	}
+	request->vports = vports.items;
+	request->nr_vports = vports.nr;
+	return cursor.query.error;
+}
+
+int quota_of_tier(const struct quota_state *state, const struct tier *tier,
+		  struct quota_amounts stop_at, struct quota_amounts *use)
+{
+	struct quota_request request = {.policy = state->policy, .tier = tier, .stop_at = stop_at};
+	_cleanup_arena_ struct arena arena = {};
+	int r = list_vports(&arena, state, &request);
+
+	*use = (struct quota_amounts){};
+	if (r < 0)
+		return fail_errno(r, "cannot read the vports of tier %s", tier->name);
+	list_members(&arena, state->members, &request);
+	r = quota_measure(&request, use);
+	if (r < 0)
+		return fail_errno(r, "cannot measure tier %s", tier->name);
+	use->of[QUOTA_TEXT_BYTES] = count_text(&arena, state->policy, tier);
+	return 0;
+}
+
+/* ---- The operation --------------------------------------------------------------------------- */
+
+static bool is_asked_for(const struct quota_arguments *arguments, const char *name, bool is_tenant)
+{
+	if (arguments->tier)
+		return streq(arguments->tier, name);
+	if (arguments->tiers.nr)
+		return string_list_has(&arguments->tiers, name);
+	return is_tenant;
+}
+
+static int add_tiers(const char *instance, struct arena *arena, const struct policy *policy,
+		     const struct quota_arguments *arguments, struct quota_use_list *result)
+{
+	const struct quota_amounts share = quota_tier_share(policy);
+	_cleanup_(members_close) struct group_members members = {};
+	_cleanup_(db_close) struct db *db = NULL;
+	LIST_OF(const struct tier *) tiers = {};
+	int r;
+
+	list_for_each (tier, &policy->tiers)
+		if (is_asked_for(arguments, (*tier)->name, tier_is_tenant(*tier)))
+			*list_push(arena, &tiers) = *tier;
+	if (!tiers.nr)
+		return 0;
+	r = store_open_vports(instance, &db);
+	if (db)
+		r = saved_members_read(db, &members);
+	if (r < 0)
+		return fail(-EIO, "cannot read vports and groups: %s", strerror(-r));
+	list_for_each (tier, &tiers) {
+		const struct quota_state state = {.policy = policy, .db = db, .members = &members};
+		const char *name = arena_strdup(arena, (*tier)->name);
+		struct quota_amounts use;
+
+		r = quota_of_tier(&state, *tier, quota_whole_limits(), &use);
+		if (r < 0)
+			return r;
+		for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
+			*list_push(arena, result) = (struct quota_use){name, quota_limits[i].name,
+								       use.of[i], share.of[i]};
+	}
+	return 0;
+}
+
+static int list_quotas(const struct dfw_context *context, struct arena *arena,
+		       const struct quota_arguments *arguments, struct quota_use_list *result)
+{
+	const struct quota_use_list followed = followers_read_quota(context->instance, arena);
+	_cleanup_(draft_free) struct policy_draft draft = {};
+	_cleanup_json_ json_t *saved = NULL;
+	int r = revisions_whole_base(context->instance, &saved);
+
+	if (r < 0)
+		return r;
+	if (bundle_open_draft(bundle_meant(saved), &draft) < 0)
+		return fail(-EIO, "cannot read the active policy");
+	r = add_tiers(context->instance, arena, draft.policy, arguments, result);
+	if (r < 0)
+		return r;
+	list_for_each (use, &followed)
+		if (is_asked_for(arguments, use->tier, true))
+			*list_push(arena, result) = *use;
+	if (arguments->tier && !result->nr)
+		return fail_invalid("there is no tier \"%.64s\" in the active policy",
+				    arguments->tier);
+	return 0;
+}
+OPERATION_RUNS(quota, list_quotas);
+
+const struct operation operation_quota = {
+	.name = "quota",
+	.help = "each tenant's use and share of the limits",
+	.signature = signature_of_quota,
+	.run = stub_quota,
+};

@@ -1,0 +1,306 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Checks a compile against the limits of a vport and of the host, and finds the tenant's tier that
+ * exceeds one. Such a tier is closed: a rule that drops everything at its vports replaces its
+ * rules, and the compiler starts over.
+ *
+ * Invariant: a tier is closed only if it exceeds a limit by itself, or together with the other
+ * rules of one of its vports. The rules of other vports never close it.
+ */
+#include <errno.h>
+
+#include "compile.h"
+#include "policy/language/parser.h"
+#include "policy/language/wildcards.h"
+#include "util.h"
+
+/* Reports that a vport, or the whole policy if `vport` is NULL, exceeds a limit. Tenants may read
+ * the text, so it must name no object. */
+static void limit_error(struct policy_errors *errors, const char *vport, const char *text)
+{
+	const size_t index = errors->nr;
+
+	errors_add(errors, &(struct place){.file = string_or(vport, "policy")}, "%s", text);
+	if (errors->nr > index)
+		errors->list[index].limit = vport ? POLICY_LIMIT_OF_VPORT : POLICY_LIMIT_OF_ALL;
+}
+
+/* ---- Closed tiers ---------------------------------------------------------------------------- */
+
+bool closed_tiers_have(const struct closed_tiers *closed, const char *name)
+{
+	list_for_each (tier, closed)
+		if (streq(tier->name, name))
+			return true;
+	return false;
+}
+
+void close_tier(struct closed_tiers *closed, const struct tier *tier, const char *reason)
+{
+	struct closed_tier *entry = list_push(NULL, closed);
+
+	snprintf(entry->name, sizeof(entry->name), "%s", tier->name);
+	snprintf(entry->reason, sizeof(entry->reason), "%s", reason);
+}
+
+static bool is_host_vport(const struct policy_vport *vport)
+{
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		if (streq(vport->tags[i].key, POLICY_HOST))
+			return true;
+	return false;
+}
+
+size_t closable_vports(const struct compiler *compiler, const struct tier *tier)
+{
+	size_t nr = 0;
+
+	if (!tier_is_tenant(tier) || closed_tiers_have(compiler->closed, tier->name))
+		return 0;
+	for (size_t i = 0; i < compiler->nr_vports; i++) {
+		const struct policy_vport *vport = &compiler->vports[i];
+
+		if (!vport->here || !tier_selects_vport(compiler->policy, tier, vport))
+			continue;
+		if (is_host_vport(vport))
+			return 0;
+		nr++;
+	}
+	return nr;
+}
+
+bool closed_tier_has_vport(const struct compiled *compiled, const struct policy_vport *vports,
+			   size_t nr)
+{
+	const struct policy *policy = compiled->compiler->policy;
+
+	if (!compiled->closed.nr)
+		return false;
+	list_for_each (tier, &policy->tiers)
+		for (size_t i = 0; i < nr && closed_tiers_have(&compiled->closed, (*tier)->name);
+		     i++)
+			if (tier_selects_vport(policy, *tier, &vports[i]))
+				return true;
+	return false;
+}
+
+int compiled_refuse_closing(const struct compiled *compiled, const struct compiled *before,
+			    struct policy_errors *errors)
+{
+	int r = 0;
+
+	list_for_each (tier, &compiled->closed) {
+		const size_t index = errors->nr;
+
+		if (before && closed_tiers_have(&before->closed, tier->name))
+			continue;
+		errors_add(errors, &(struct place){.file = tier->name},
+			   "this tier does not fit: %s", tier->reason);
+		if (errors->nr > index)
+			errors->list[index].limit = POLICY_LIMIT_OF_TIER;
+		r = -EINVAL;
+	}
+	return r;
+}
+
+/* ---- The limits of a vport ------------------------------------------------------------------- */
+
+static const struct rule *rule_of_entry(const struct compiler *compiler, uint32_t entry)
+{
+	return compiler->rules[entry >> ENTRY_SHIFT];
+}
+
+/* Returns the cost of these rules' host names. Most vports have the same such rules. */
+static struct wildcard_cost cached_names_cost(struct compiler *compiler, const struct rule **rules,
+					      size_t nr)
+{
+	const size_t bytes = nr * sizeof(const struct rule *);
+	struct wildcard_cost *cost = table_find(&compiler->names_costs, rules, bytes);
+	struct arena *arena = &compiler->arena;
+
+	if (!cost) {
+		cost = arena_new(arena, struct wildcard_cost, 1);
+		*cost = wildcards_cost(&compiler->ruleset_scratch, rules, nr);
+		table_add(arena, &compiler->names_costs, arena_copy(arena, rules, bytes), bytes,
+			  cost);
+	}
+	return *cost;
+}
+
+/* Like vport_excess(), for the limits on host names. */
+static const char *names_excess(struct compiler *compiler, const struct compiled_vport *vport,
+				const struct tier *without, char text[QUOTA_TEXT_LEN])
+{
+	LIST_OF(const struct rule *) rules = {};
+	struct wildcard_cost cost = {};
+
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+		const struct rule_list *list = compiler->lists.items[vport->ruleset[direction]];
+
+		for (size_t i = 0; i < list->nr; i++) {
+			const struct rule *rule = rule_of_entry(compiler, list->entries[i]);
+
+			if (rule->names && rule->tier != without)
+				*list_push(&compiler->ruleset_scratch, &rules) = rule;
+		}
+	}
+	if (rules.nr)
+		cost = cached_names_cost(compiler, rules.items, rules.nr);
+	arena_free(&compiler->ruleset_scratch);
+	if (cost.matches > DFW_NAME_MATCHES)
+		return quota_excess_text(QUOTA_NAME_MATCHES, DFW_NAME_MATCHES, text);
+	if (cost.steps > WILDCARD_MAX_STEPS)
+		return quota_excess_text(QUOTA_NAME_STEPS, WILDCARD_MAX_STEPS, text);
+	return NULL;
+}
+
+/* Like vport_excess(), for the rules of one direction. */
+static const char *list_excess(const struct compiler *compiler, const struct rule_list *list,
+			       const struct tier *without, char text[QUOTA_TEXT_LEN])
+{
+	const struct tier *last_passing = NULL;
+	size_t nr_rules = 0, nr_passing = 0;
+
+	if (list->nr <= DFW_MAX_RULES && compiler->policy->tiers.nr <= DFW_MAX_TIERS)
+		return NULL;
+	for (size_t i = 0; i < list->nr; i++) {
+		const struct rule *rule = rule_of_entry(compiler, list->entries[i]);
+
+		if (rule->tier == without)
+			continue;
+		nr_rules++;
+		if (rule->action == DFW_ACTION_PASS && rule->tier != last_passing) {
+			last_passing = rule->tier;
+			nr_passing++;
+		}
+	}
+	if (nr_rules > DFW_MAX_RULES)
+		snprintf(text, QUOTA_TEXT_LEN,
+			 "%zu rules apply to this vport %s, a vport has at most %d a direction",
+			 nr_rules, list->direction == DFW_IN ? "in" : "out", DFW_MAX_RULES);
+	else if (nr_passing > DFW_MAX_TIERS)
+		snprintf(text, QUOTA_TEXT_LEN,
+			 "more than %d tiers with a `pass` rule apply to this vport",
+			 DFW_MAX_TIERS);
+	else
+		return NULL;
+	return text;
+}
+
+const char *vport_excess(struct compiler *compiler, const struct compiled_vport *vport,
+			 const struct tier *without, char text[QUOTA_TEXT_LEN])
+{
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
+		if (list_excess(compiler, compiler->lists.items[vport->ruleset[direction]], without,
+				text))
+			return text;
+	if (compiler->policy->names_overlap)
+		return names_excess(compiler, vport, without, text);
+	return NULL;
+}
+
+/* Returns the tier to close for a vport that exceeds a limit, or NULL. Among the tiers without
+ * which the vport would fit, that is the one with the fewest vports. If no single tier suffices, it
+ * is the one with the most rules. */
+static const struct tier *choose_tier(struct compiler *compiler, const struct compiled_vport *vport)
+{
+	const struct tier *narrowest = NULL, *largest = NULL;
+	char text[QUOTA_TEXT_LEN];
+	size_t fewest = SIZE_MAX;
+
+	list_for_each (tier, &compiler->policy->tiers) {
+		size_t nr_vports;
+
+		if (!tier_selects_vport(compiler->policy, *tier, &compiler->vports[vport->vport]))
+			continue;
+		nr_vports = closable_vports(compiler, *tier);
+		if (nr_vports == 0)
+			continue;
+		if (!largest || (*tier)->rules.nr >= largest->rules.nr)
+			largest = *tier;
+		if (nr_vports <= fewest && !vport_excess(compiler, vport, *tier, text)) {
+			narrowest = *tier;
+			fewest = nr_vports;
+		}
+	}
+	if (narrowest)
+		return narrowest;
+	return largest;
+}
+
+int check_vport_limits(struct compiler *compiler)
+{
+	for (size_t i = 0; i < compiler->out->nr_vports; i++) {
+		const struct compiled_vport *vport = &compiler->out->vports[i];
+		char text[QUOTA_TEXT_LEN];
+		const struct tier *tier;
+
+		if (!vport_excess(compiler, vport, NULL, text))
+			continue;
+		tier = choose_tier(compiler, vport);
+		if (!tier) {
+			limit_error(compiler->errors, compiler->vports[vport->vport].name, text);
+			return -EINVAL;
+		}
+		close_tier(compiler->closed, tier,
+			   arena_printf(&compiler->scratch, "%s: %s",
+					compiler->vports[vport->vport].name, text));
+		return -EAGAIN;
+	}
+	return 0;
+}
+
+/* ---- Combinations of VLAN and DSCP ----------------------------------------------------------- */
+
+/* Whether the rules of a tenant's tier, or with NULL all other rules, tell too many apart. */
+static bool has_too_many_fields(struct compiler *compiler, const struct tier *tenant)
+{
+	const struct value_sets *all = &compiler->values[VALUES_FIELDS];
+	struct arena *arena = &compiler->ruleset_scratch;
+	bool *taken = arena_new(arena, bool, all->nr);
+	struct value_classes classes;
+	struct value_sets sets = {};
+
+	for (size_t i = 0; i < compiler->nr_rules; i++) {
+		const struct rule_match *match = &compiler->matches[i];
+		const struct tier *tier = match->rule->tier;
+		const uint32_t set = match->values[VALUES_FIELDS];
+
+		if (!match->values_known || set == ANY_SET || taken[set])
+			continue;
+		if (tier == tenant || (!tenant && !tier_is_tenant(tier))) {
+			taken[set] = true;
+			*list_push(arena, &sets) = all->items[set];
+		}
+	}
+	value_classes_build(arena, &sets, NULL, &classes);
+	arena_free(arena);
+	return classes.nr > DFW_MAX_FIELD_CLASSES;
+}
+
+/* One tier's VLANs multiply with another's code points. So the limit holds for each tenant and for
+ * the operator separately, and the datapath can tell all combinations apart. */
+int check_field_limit(struct compiler *compiler)
+{
+	char text[QUOTA_TEXT_LEN];
+	bool fails;
+	int r = 0;
+
+	if (compiler->classes.values[VALUES_FIELDS].nr <= DFW_MAX_FIELD_CLASSES)
+		return 0;
+	snprintf(text, sizeof(text), "the rules tell more than %d %s apart", DFW_MAX_FIELD_CLASSES,
+		 quota_limits[QUOTA_FIELD_CLASSES].unit);
+	fails = has_too_many_fields(compiler, NULL);
+	list_for_each (tier, &compiler->policy->tiers) {
+		if (!tier_is_tenant(*tier) || !has_too_many_fields(compiler, *tier))
+			continue;
+		if (closable_vports(compiler, *tier) == 0)
+			fails = true;
+		close_tier(compiler->closed, *tier, text);
+		r = -EAGAIN;
+	}
+	if (!fails)
+		return r;
+	limit_error(compiler->errors, NULL, text);
+	return -EINVAL;
+}

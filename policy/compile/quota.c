@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Divides the limits of a policy among its tenants, and measures what a tenant uses. */
+#include <errno.h>
+#include <inttypes.h>
+
+#include <dfw/maps.h>
+
+#include "compile.h"
+#include "policy/followed.h"
+#include "policy/language/wildcards.h"
+#include "util.h"
+
+#define KI (1ULL << 10)
+#define MI (1ULL << 20)
+
+/* A platform's object includes the provider's address sets that it uses, and the addresses of all
+ * pods that it selects. So it may have more text and members than an editor. */
+const struct quota_limit quota_limits[QUOTA_RESOURCES] = {
+	[QUOTA_TEXT_BYTES] = {"text-bytes", "bytes of policy text", POLICY_MAX_BYTES, MI,
+			      .platform_share = 4 * MI, .pooled = true},
+	[QUOTA_RANGE_PREFIXES] = {"range-prefixes", "prefixes in ranges of addresses",
+				  MODEL_MAX_RANGE_PREFIXES, 96 * KI, .pooled = true},
+	[QUOTA_MEMBERS] = {"members", "added members of groups", GROUP_MEMBERS_MAX, 32 * KI,
+			   .platform_share = 512 * KI, .pooled = true},
+	[QUOTA_RULES] = {"rules", "rules in one direction", DFW_MAX_RULES, 16 * KI},
+	/* The rule sets of two policies exist during a change. */
+	[QUOTA_RULE_SETS] = {"rule-sets", "different rule sets", DFW_MAX_RULESETS / 2, 2 * KI},
+	[QUOTA_ENTRIES] = {"entries", "entries for addresses and ports", 16 * MI, 512 * KI,
+			   .pooled = true},
+	[QUOTA_CLASSES] = {"classes", "classes of addresses and ports", MI, 32 * KI,
+			   .pooled = true},
+	[QUOTA_FIELD_CLASSES] = {"field-classes", "combinations of vlan and dscp",
+				 DFW_MAX_FIELD_CLASSES, 4 * KI},
+	[QUOTA_TABLE_BYTES] = {"table-bytes", "bytes of compiled rules", 512 * MI, 32 * MI,
+			       .pooled = true},
+	[QUOTA_COMPILE_STEPS] = {"compile-steps", "steps of the compiler", 4096 * MI, 128 * MI,
+				 .pooled = true},
+	[QUOTA_NAME_MATCHES] = {"name-matches", "names and patterns that cover one name",
+				DFW_NAME_MATCHES, DFW_NAME_MATCHES / 2},
+	[QUOTA_NAME_STEPS] = {"name-steps", "steps to match the wildcards of one name",
+			      WILDCARD_MAX_STEPS, WILDCARD_MAX_STEPS / 2},
+};
+
+/* ---- Shares ---------------------------------------------------------------------------------- */
+
+struct quota_amounts quota_whole_limits(void)
+{
+	struct quota_amounts limits;
+
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
+		limits.of[i] = quota_limits[i].limit;
+	return limits;
+}
+
+uint64_t quota_platform_pool(enum quota_resource resource)
+{
+	return quota_limits[resource].limit / 4 * 3;
+}
+
+struct quota_amounts quota_object_share(void)
+{
+	struct quota_amounts share;
+
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
+		share.of[i] = MAX(quota_limits[i].share, quota_limits[i].platform_share);
+	return share;
+}
+
+struct quota_amounts quota_tier_share(const struct policy *policy)
+{
+	struct quota_amounts share;
+	bool has_platform = false;
+	size_t nr_tenants = 0;
+
+	list_for_each (tier, &policy->tiers) {
+		if (file_is_followed((*tier)->place.file))
+			has_platform = true;
+		else if (tier_is_tenant(*tier))
+			nr_tenants++;
+	}
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++) {
+		uint64_t pool = quota_limits[i].limit / 8 * 7;
+
+		if (has_platform)
+			pool -= quota_platform_pool(i);
+		share.of[i] = quota_limits[i].share;
+		if (quota_limits[i].pooled && nr_tenants > 0)
+			share.of[i] = MIN(share.of[i], pool / nr_tenants);
+	}
+	return share;
+}
+
+enum quota_resource quota_excess(const struct quota_amounts *use,
+				 const struct quota_amounts *allowed)
+{
+	enum quota_resource resource = 0;
+
+	while (resource < QUOTA_RESOURCES && use->of[resource] <= allowed->of[resource])
+		resource++;
+	return resource;
+}
+
+const char *quota_excess_text(enum quota_resource resource, uint64_t allowed,
+			      char text[QUOTA_TEXT_LEN])
+{
+	snprintf(text, QUOTA_TEXT_LEN, "more than %" PRIu64 " %s (limit %s)", allowed,
+		 quota_limits[resource].unit, quota_limits[resource].name);
+	return text;
+}
+
+/* ---- Uses ------------------------------------------------------------------------------------ */
+
+static bool is_named_after(const struct tier *tier, const char *name)
+{
+	const size_t length = strlen(tier->name);
+
+	return strncmp(name, tier->name, length) == 0 && name[length] == '-';
+}
+
+bool quota_tier_pays(const struct policy *policy, const struct tier *tier, const char *name)
+{
+	if (!tier)
+		return true;
+	if (!is_named_after(tier, name))
+		return false;
+	list_for_each (other, &policy->tiers)
+		if (is_named_after(*other, name) && is_named_after(tier, (*other)->name))
+			return false;
+	return true;
+}
+
+static uint64_t count_range_prefixes(const struct operand_list *operands)
+{
+	uint64_t nr = 0;
+
+	list_for_each (operand, operands)
+		if (operand->range)
+			nr += operand->range->prefixes.nr;
+	return nr;
+}
+
+struct quota_amounts quota_group_use(const struct group *group)
+{
+	struct quota_amounts use = {};
+
+	use.of[QUOTA_RANGE_PREFIXES] =
+		count_range_prefixes(&group->members) + count_range_prefixes(&group->exceptions);
+	use.of[QUOTA_ENTRIES] = use.of[QUOTA_RANGE_PREFIXES];
+	for (size_t i = 0; i < group_size(group); i++) {
+		const struct operand *operand = group_operand(group, i);
+
+		if (operand->kind == OPERAND_PREFIX && !operand->range)
+			use.of[QUOTA_ENTRIES]++;
+	}
+	return use;
+}
+
+/* The parser expands each list of services into ranges of ports. */
+static uint64_t count_port_ranges(const struct item_list *items)
+{
+	uint64_t nr = 0;
+
+	list_for_each (item, items)
+		if (item->kind == ITEM_SERVICE)
+			nr += item->service->traffic.values.nr + item->service->traffic.sources.nr;
+	return nr;
+}
+
+void quota_charge_model(struct compiler *compiler)
+{
+	const struct policy *policy = compiler->policy;
+	const struct tier *tier = compiler->only_tier;
+	struct meter *meter = &compiler->meter;
+	size_t *nr_members = arena_new(&compiler->scratch, size_t, policy->groups.nr);
+	struct wildcard_cost names;
+
+	for (size_t i = 0; i < compiler->nr_members; i++)
+		nr_members[compiler->members[i].group->index]++;
+	list_for_each (group, &policy->groups) {
+		if (!quota_tier_pays(policy, tier, (*group)->name))
+			continue;
+		meter_add(meter, QUOTA_RANGE_PREFIXES,
+			  quota_group_use(*group).of[QUOTA_RANGE_PREFIXES]);
+		meter_add(meter, QUOTA_MEMBERS, nr_members[(*group)->index]);
+	}
+	list_for_each (service, &policy->services)
+		if (!(*service)->built_in && quota_tier_pays(policy, tier, (*service)->name))
+			meter_add(meter, QUOTA_ENTRIES, count_port_ranges(&(*service)->items));
+	for (size_t i = 0; i < compiler->nr_rules; i++) {
+		const struct rule *rule = compiler->rules[i];
+
+		meter_add(meter, QUOTA_RANGE_PREFIXES,
+			  count_range_prefixes(&rule->from) + count_range_prefixes(&rule->to));
+		/* A rule with a single service shares its ranges. */
+		if (rule->services.nr > 1)
+			meter_add(meter, QUOTA_ENTRIES, count_port_ranges(&rule->services));
+	}
+	names = wildcards_cost(&compiler->scratch, compiler->rules, compiler->nr_rules);
+	meter_add(meter, QUOTA_NAME_MATCHES, names.matches);
+	meter_add(meter, QUOTA_NAME_STEPS, names.steps);
+}
+
+int quota_measure(const struct quota_request *request, struct quota_amounts *use)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_free_ struct policy_vport *vports =
+		calloc(request->nr_vports + 1, sizeof(*vports));
+	struct policy policy = *request->policy;
+	struct compiled *compiled;
+	int r;
+
+	if (!vports)
+		return -ENOMEM;
+	vports[0] = (struct policy_vport){.name = "(every rule)", .here = true};
+	for (size_t i = 0; i < request->nr_vports; i++) {
+		vports[i + 1] = request->vports[i];
+		vports[i + 1].here = true;
+	}
+	policy.options = (struct compile_options){
+		.all_times = true, .measures = true, .stop_at = request->stop_at};
+	if (request->tier)
+		policy.options.measured_tier = (uint32_t)request->tier->index + 1;
+	r = policy_compile_with(&policy, vports, request->nr_vports + 1, request->members,
+				request->nr_members, &compiled, &errors);
+	if (r < 0)
+		return r;
+	*use = compiled->use;
+	compiled_free(compiled);
+	return 0;
+}

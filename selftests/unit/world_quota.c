@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks that each tenant has a share of the limits, and that what one tenant uses up, or fails to
+ * build, concerns no other. VM 1 is acme's, and VM 2 is bolt's. */
+#include "api/access/access.h"
+#include "api/model/bundle.h"
+#include "dfwd_ctl.h"
+#include "selftests/world/world.h"
+
+#define text(...) arena_printf(&arena, __VA_ARGS__)
+
+#define WEB "web: allow in service tcp 80\n"
+
+static struct arena arena;
+
+/* Calls an operation as the editor of a tier. `printed` gets the reply. */
+static bool editor_calls(const char *tier, const char *operation, json_t *arguments)
+{
+	const struct api_user user = {
+		.name = tier, .role = USER_EDITOR, .tiers = {.items = &tier, .nr = 1}, .id = "0"};
+	_cleanup_json_ json_t *reply = NULL;
+	const enum dfw_status status = access_call(&(struct dfw_context){.instance = "t"}, &user,
+						   operation, arguments, &reply);
+
+	free(printed);
+	printed = json_dumps(reply, JSON_COMPACT);
+	return status == DFW_DONE;
+}
+
+static const char *tier_text(const char *tier, const char *rules)
+{
+	return text("tier %s applied-to tag tenant=%s {\n" WEB "%s}\n", tier, tier, rules);
+}
+
+static bool editor_applies(const char *tier, const char *groups, const char *rules)
+{
+	json_t *view = json_sprintf("%s\n%s", groups, tier_text(tier, rules));
+
+	return editor_calls(tier, "policy-apply", bundle_of_text("p.dfw", view));
+}
+
+static bool acme_exceeds(const char *limit)
+{
+	return or_show(has_words(printed, text("tier acme: *its share*(limit %s)", limit)), limit);
+}
+
+static const char *site(const char *acme_rules, const char *more)
+{
+	return text("default in drop\ntier infra {\nssh: allow in service tcp 22\n}\n%s%s%s",
+		    tier_text("acme", acme_rules), tier_text("bolt", ""), more);
+}
+
+/* Repeats a text, with the numbers from 1 to `nr` in place of each '@'. */
+static const char *repeat(int nr, const char *pattern)
+{
+	_cleanup_free_ char *all = NULL;
+	size_t bytes;
+	FILE *out = open_memstream(&all, &bytes);
+
+	for (int i = 1; i <= nr; i++)
+		for (const char *at = pattern; *at; at++) {
+			if (*at == '@')
+				fprintf(out, "%d", i);
+			else
+				fputc(*at, out);
+		}
+	fclose(out);
+	return arena_strdup(&arena, all);
+}
+
+#define RANGES(nr) repeat(nr, "r@: drop in from 2001:@::1-2001:@::fffe\n") /* 30 prefixes each */
+#define VLANS(nr)  repeat(nr, "v@: drop in vlan @\n")
+#define DSCPS(nr)  repeat(nr, "d@: drop in dscp @\n")
+#define FOUR_PATTERNS(x)                                                                   \
+	"p: allow out to fqdn \"*." x ".pay.test\", fqdn \"*." x ".p*.test\", fqdn \"*." x \
+	".pa*.test\", fqdn \"*." x ".pay*.test\"\n"
+
+static void test_shares(void)
+{
+	/* With 512 tenants the shares are so small that they are reached quickly. */
+	const char *crowd = repeat(510, "tier t@ applied-to vport t@ { }\n");
+	const char *quota_of_bolt = NULL;
+
+	TEST("an editor sees the own use and share, and no other")
+	{
+		CHECK(enforces(site("", crowd)) && editor_applies("bolt", "", RANGES(2)));
+		CHECK(editor_calls("bolt", "quota", NULL) && !strstr(printed, "acme"));
+		quota_of_bolt = arena_strdup(&arena, printed);
+		CHECK(!editor_calls("bolt", "quota", json_pack("{s:s}", "tier", "acme")));
+		CHECK(shows("quota bolt", "range-prefixes* 60 *1792"));
+	}
+	TEST("a refusal names the tier and the limit")
+	{
+		CHECK(!editor_applies("acme", "", RANGES(60)) && acme_exceeds("range-prefixes"));
+		CHECK(!editor_applies("acme", "", repeat(3000, "# a comment\n")) &&
+		      acme_exceeds("text-bytes"));
+		CHECK(!editor_applies("acme", "", text("%s%s", VLANS(70), DSCPS(63))) &&
+		      acme_exceeds("field-classes"));
+		CHECK(!editor_applies("acme", "",
+				      FOUR_PATTERNS("a") "q: drop out to fqdn \"*.test\"\n") &&
+		      acme_exceeds("name-matches"));
+	}
+	TEST("a tenant that uses its share changes nothing for the others")
+	{
+		CHECK(editor_applies("acme", "", RANGES(59)));
+		CHECK(editor_calls("bolt", "quota", NULL) && streq(printed, quota_of_bolt));
+		CHECK(editor_applies("bolt", "", RANGES(59)));
+	}
+	TEST("an added member costs an entry for each group that contains it")
+	{
+		_cleanup_json_ json_t *members = json_array();
+		const char *groups =
+			text("group acme-a { }\n%s", repeat(200, "group acme-g@ { acme-a }\n"));
+
+		for (int i = 0; i < 200; i++)
+			json_array_append_new(members, json_sprintf("10.1.%d.0/24", i));
+		CHECK(editor_applies("acme", groups, repeat(200, "r@: drop in from acme-g@\n")));
+		CHECK(!editor_calls(
+			      "acme", "group-add",
+			      json_pack("{s:s, s:O}", "name", "acme-a", "members", members)) &&
+		      acme_exceeds("entries"));
+		CHECK(editor_calls("acme", "group-add",
+				   json_pack("{s:s, s:O}", "name", "acme-g1", "members", members)));
+	}
+	TEST("the operator may exceed a share, and the editor then cannot raise that use")
+	{
+		CHECK(enforces(site(RANGES(70), crowd)));
+		CHECK(!editor_applies("acme", "", RANGES(71)) && acme_exceeds("range-prefixes"));
+		CHECK(editor_applies("acme", "", text("%sx: drop in service tcp 9\n", RANGES(69))));
+	}
+}
+
+static void test_products(void)
+{
+	TEST("one tenant's VLANs and another's code points do not multiply into a refusal")
+	{
+		CHECK(enforces(site("", "")) && editor_applies("acme", "", VLANS(300)));
+		CHECK(editor_applies("bolt", "", DSCPS(63)) && does("status"));
+		CHECK(reaches(20, 1, 80) && reaches(20, 2, 80) && !reaches(20, 2, 81));
+	}
+	TEST("two tenants and the operator each have their patterns for one name")
+	{
+		CHECK(enforces(site("", "tier last {\n" FOUR_PATTERNS("a") "}\n")));
+		CHECK(editor_applies("acme", "", FOUR_PATTERNS("a*")));
+		CHECK(editor_applies("bolt", "", FOUR_PATTERNS("*a")));
+	}
+	TEST("...but not on one vport")
+	{
+		CHECK(writes(POLICY_FILE,
+			     site(FOUR_PATTERNS("a*"),
+				  "tier last {\n" FOUR_PATTERNS(
+					  "a") "}\n"
+					       "tier wide applied-to tag tenant {\n" FOUR_PATTERNS(
+						       "*a") "}\n")));
+		CHECK(fails("policy apply " POLICY_FILE, 2, "acme: *vm1*name-matches"));
+	}
+}
+
+static void test_closing(void)
+{
+	const char *heavy =
+		text("%s%s", repeat(300, "v@: drop in vlan @ applied-to tag heavy\n"), DSCPS(63));
+	struct conversation own = {.vm = 1, .peer = 20, .vm_port = 80};
+	struct conversation other = {.vm = 2, .peer = 20, .vm_port = 80};
+
+	TEST("a tier that does not build closes its vports, and no others")
+	{
+		CHECK(enforces(site(heavy, "")) && handshake(&own) && handshake(&other));
+		CHECK(adds_vport(3, "--tag tenant=acme --tag heavy=1"));
+		CHECK(!goes_on(&own) && !reaches(20, 3, 80) && goes_on(&other));
+		CHECK(reaches(20, 1, 22) && soon_shows("drops", "acme/dfw-closed"));
+		CHECK(fails("status", 1, "tier-closed*tier acme*16384 combinations"));
+	}
+	TEST("the others still change their rules, and dfwd restarts")
+	{
+		CHECK(editor_applies("bolt", "", "x: allow in service tcp 81\n"));
+		CHECK(dfwd_restarts() && reaches(20, 2, 81) && !reaches(20, 1, 80));
+		CHECK(does("policy apply --dry-run " POLICY_FILE) && does("rules vm1"));
+		CHECK(dfwctl("policy lint " POLICY_FILE) >= 0);
+	}
+	TEST("the tier opens when the cause is gone")
+	{
+		CHECK(does("vport del vm3") && reaches(20, 1, 80));
+		CHECK(dfwctl("status") >= 0 && !strstr(printed, "tier-closed"));
+	}
+	TEST("a policy that would close a tier is refused, also by the dry run")
+	{
+		CHECK(writes(POLICY_FILE, site(text("%s%s", VLANS(300), DSCPS(63)), "")));
+		CHECK(fails("policy apply --dry-run " POLICY_FILE, 2, "acme: *16384 combinations"));
+		CHECK(fails("policy apply " POLICY_FILE, 2, "acme: *16384 combinations"));
+	}
+}
+
+int main(void)
+{
+	host_begin();
+	if (!dfwd_start() || !adds_vport(1, "--tag tenant=acme") ||
+	    !adds_vport(2, "--tag tenant=bolt"))
+		host_fail("no dfwd");
+	test_shares();
+	test_products();
+	test_closing();
+	arena_free(&arena);
+	return host_end();
+}
