@@ -57,23 +57,24 @@ static __always_inline bool claim_tell(struct packet *p, const struct dfw_addr *
 	return reported;
 }
 
-static __always_inline struct dfw_limit_key probe_key(const struct packet *p,
+static __always_inline struct dfw_probe_key probe_key(const struct packet *p,
 						      const struct dfw_addr *addr, __u32 which)
 {
-	return (struct dfw_limit_key){.source = *addr, .slot = p->slot, .rule = which};
+	return (struct dfw_probe_key){.address = *addr, .slot = p->slot, .kind = which};
 }
 
 DFW_STEP int probe_ask(struct packet *p, const struct dfw_addr *addr)
 {
-	const struct dfw_limit open = {.bucket_ns = DFW_PROBE_OPEN};
-	struct dfw_limit_key key;
+	const __u64 open = DFW_PROBE_OPEN;
+	struct dfw_probe_key key;
 
 	/* A unicast probe does not show that an address is free. */
 	if (!p || !addr || !(p->flags & PACKET_LINK_CAST))
 		return 0;
 	key = probe_key(p, addr, DFW_PROBE_OF_VM);
-	bpf_map_update_elem(&limits, &key, &open, BPF_ANY);
-	claim_tell(p, addr, DFW_CLAIM_ASKED);
+	/* Reports are rate-limited, so a flood of probes cannot evict those of other vports. */
+	bpf_map_update_elem(&probes, &key, &open,
+			    claim_tell(p, addr, DFW_CLAIM_ASKED) ? BPF_ANY : BPF_EXIST);
 	return 0;
 }
 
@@ -81,30 +82,30 @@ DFW_STEP int probe_ask(struct packet *p, const struct dfw_addr *addr)
  * that the answer names. `proves`: the frame may be the reply to dfwd's unicast check. */
 DFW_STEP int probe_hear(struct packet *p, const struct dfw_addr *addr, bool proves)
 {
-	struct dfw_limit_key key;
-	struct dfw_limit *probe;
+	struct dfw_probe_key key;
+	__u64 *probe;
 	bool checking, reported;
 
 	if (!p || !addr)
 		return 0;
 	key = probe_key(p, addr, DFW_PROBE_OF_VM);
-	probe = bpf_map_lookup_elem(&limits, &key);
-	if (!probe || probe->bucket_ns == DFW_PROBE_TAKEN)
+	probe = bpf_map_lookup_elem(&probes, &key);
+	if (!probe || *probe == DFW_PROBE_TAKEN)
 		return 0;
-	checking = probe->bucket_ns == DFW_PROBE_CHECKING;
+	checking = *probe == DFW_PROBE_CHECKING;
 	if (checking && !proves)
 		return 0;
 	reported = claim_tell(p, addr, checking ? DFW_CLAIM_TAKEN : DFW_CLAIM_ANSWERED);
-	probe->bucket_ns = reported && !checking ? DFW_PROBE_ANSWERED : DFW_PROBE_TAKEN;
+	*probe = reported && !checking ? DFW_PROBE_ANSWERED : DFW_PROBE_TAKEN;
 	return 0;
 }
 
 static __always_inline bool probe_is_free(const struct packet *p, const struct dfw_addr *addr)
 {
-	struct dfw_limit_key key = probe_key(p, addr, DFW_PROBE_OF_VM);
-	const struct dfw_limit *probe = bpf_map_lookup_elem(&limits, &key);
+	struct dfw_probe_key key = probe_key(p, addr, DFW_PROBE_OF_VM);
+	const __u64 *probe = bpf_map_lookup_elem(&probes, &key);
 
-	return probe && probe->bucket_ns == DFW_PROBE_FREE;
+	return probe && *probe == DFW_PROBE_FREE;
 }
 
 /* May the VM use an address that its vport does not have yet? Reports the use to dfwd: as
@@ -138,12 +139,12 @@ DFW_STEP int claim_called(struct packet *p)
 
 DFW_STEP int claim_keep(struct packet *p, const struct dfw_addr *addr)
 {
-	struct dfw_limit_key key;
+	struct dfw_probe_key key;
 
 	if (!p || !addr)
 		return 0;
 	key = probe_key(p, addr, DFW_PROBE_TO_VM);
-	if (bpf_map_lookup_elem(&limits, &key) && bpf_map_delete_elem(&limits, &key) == 0)
+	if (bpf_map_lookup_elem(&probes, &key) && bpf_map_delete_elem(&probes, &key) == 0)
 		claim_tell(p, addr, DFW_CLAIM_KEPT);
 	return 0;
 }

@@ -101,6 +101,14 @@ struct fragment_map {
 	__type(value, struct dfw_fragment);
 };
 
+struct limit_map {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, 1);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct dfw_limit_key);
+	__type(value, struct dfw_limit);
+};
+
 struct counter_map {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, DFW_DIRECTIONS);
@@ -150,6 +158,8 @@ struct dfw_btf_types {
 	struct dfw_flow_page flow_page;
 	struct dfw_fragment_key fragment_key;
 	struct dfw_fragment fragment;
+	struct dfw_limit_key limit_key;
+	struct dfw_limit limit;
 	struct dfw_direction_counters counters;
 	struct dfw_addr addr;
 	struct dfw_prefix_key prefix_key;
@@ -168,6 +178,7 @@ DFW_OUTER(flows, struct flow_table, DFW_MAX_VPORTS);
 DFW_OUTER(more_flows, struct more_flows_map, DFW_MAX_VPORTS);
 DFW_OUTER(half_open, struct flow_table, DFW_MAX_VPORTS);
 DFW_OUTER(fragments, struct fragment_map, DFW_MAX_VPORTS);
+DFW_OUTER(limits, struct limit_map, DFW_MAX_VPORTS);
 DFW_OUTER(counters, struct counter_map, DFW_MAX_VPORTS);
 DFW_OUTER(states, struct state_map, DFW_MAX_VPORTS);
 
@@ -215,18 +226,10 @@ struct {
 
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
-	__uint(max_entries, DFW_MAX_LIMITS);
-	__type(key, struct dfw_limit_key);
-	__type(value, struct dfw_limit);
-} limits SEC(".maps");
-
-struct {
-	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(max_entries, DFW_MAX_LIMITS);
-	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__type(key, struct dfw_rule_flows_key);
-	__type(value, __s64);
-} rule_flows SEC(".maps");
+	__uint(max_entries, DFW_MAX_PROBES);
+	__type(key, struct dfw_probe_key);
+	__type(value, __u64);
+} probes SEC(".maps");
 
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
@@ -329,22 +332,6 @@ struct {
 	__type(key, __u32);
 	__type(value, struct dfw_uplink);
 } uplink_list SEC(".maps");
-
-/* Events that a flood of packets could cause are rate-limited on each CPU. */
-#define DFW_EVENT_LIMITS 32
-
-struct event_limit {
-	__u64 bucket_ns;
-	__u32 suppressed;
-	__u32 zero;
-};
-
-struct {
-	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
-	__uint(max_entries, DFW_EVENT_LIMITS);
-	__type(key, __u32);
-	__type(value, struct event_limit);
-} event_limits SEC(".maps");
 
 /* A per-CPU buffer for data too large for the stack of 512 bytes. One is enough, since no packet
  * interrupts another while it is in use, see preemption.h. */

@@ -3,6 +3,7 @@
 #define DFW_BPF_TOMBSTONE_H
 
 #include "packet.h"
+#include "verdict.h"
 
 /* A tombstone records that a flow has ended, so that it is not created again (<dfw/tombstone.h>). A
  * vport, the firewall's port of one NIC, needs them in two cases. In a share group, whose vports
@@ -54,19 +55,44 @@ static __always_inline bool tombstone_is_old(const struct dfw_tombstone *tombsto
 	return now_ns >= tombstone->set_ns + DFW_TOMBSTONE_SECONDS * 1000000000ULL;
 }
 
-/* Counts a tombstone that did not fit into the map, and returns the vport's state. The tombstone's
- * memory holds the keys of both lookups, because vport_state would need more stack. */
-static __always_inline struct dfw_vport_state *tombstone_lost(const struct dfw_vport_config *config,
-							      struct dfw_tombstone *tombstone)
+/* The token bucket of the tombstones that all vports have in common. */
+static __u64 common_tombstones_ns;
+
+/* Takes a token from a bucket that gives `nr` in the lifetime of a tombstone. */
+static __always_inline bool tombstone_token(__u64 *bucket, __u64 now_ns, const __u64 nr)
+{
+	const __u64 lifetime_ns = DFW_TOMBSTONE_SECONDS * NS_PER_SECOND;
+
+	if (*bucket < now_ns)
+		*bucket = now_ns;
+	if (*bucket >= now_ns + lifetime_ns)
+		return false;
+	*bucket += lifetime_ns / nr;
+	return true;
+}
+
+/* Stores a tombstone, and returns NULL. If the vport has no space left, it counts the loss and
+ * returns the vport's state. tombstone->zero holds the keys of both lookups, because vport_state
+ * would need more stack. */
+static __always_inline struct dfw_vport_state *tombstone_put(const struct dfw_vport_config *config,
+							     const struct dfw_tombstone_key *name,
+							     struct dfw_tombstone *tombstone,
+							     __u64 flags)
 {
 	struct dfw_vport_state *state;
 	void *inner;
 
-	tombstone->incarnation = config->slot; /* Linux 6.1 needs the map key on the stack */
-	inner = bpf_map_lookup_elem(&states, &tombstone->incarnation);
+	tombstone->zero = config->slot; /* Linux 6.1 needs the map key on the stack */
+	inner = bpf_map_lookup_elem(&states, &tombstone->zero);
+	tombstone->zero = 0;
 	state = inner ? bpf_map_lookup_elem(inner, &tombstone->zero) : NULL;
-	if (state)
-		__sync_fetch_and_add(&state->tombstones_lost, 1);
+	if (!state)
+		return NULL;
+	if ((tombstone_token(&state->bucket_tombstones_ns, tombstone->set_ns, DFW_OWN_TOMBSTONES) ||
+	     tombstone_token(&common_tombstones_ns, tombstone->set_ns, DFW_COMMON_TOMBSTONES)) &&
+	    bpf_map_update_elem(&tombstones, name, tombstone, flags) == 0)
+		return NULL;
+	__sync_fetch_and_add(&state->tombstones_lost, 1);
 	return state;
 }
 
@@ -85,9 +111,7 @@ DFW_STEP int tombstone_set(const struct dfw_vport_config *config, const struct d
 	there = bpf_map_lookup_elem(&tombstones, name);
 	if (there && there->incarnation >= incarnation && !tombstone_is_old(there, now_ns))
 		return 0;
-	if (bpf_map_update_elem(&tombstones, name, &tombstone, BPF_ANY) == 0)
-		return 0;
-	state = tombstone_lost(config, &tombstone);
+	state = tombstone_put(config, name, &tombstone, BPF_ANY);
 	if (state)
 		state->adopts_until_ns = 0;
 	return 0;
@@ -101,9 +125,8 @@ DFW_STEP int tombstone_set_first(const struct dfw_vport_config *config,
 	struct dfw_tombstone tombstone = {.set_ns = now_ns};
 	const struct dfw_tombstone_key *name = tombstone_name(config, key, user);
 
-	if (name && !bpf_map_lookup_elem(&tombstones, name) &&
-	    bpf_map_update_elem(&tombstones, name, &tombstone, BPF_NOEXIST))
-		tombstone_lost(config, &tombstone);
+	if (name && !bpf_map_lookup_elem(&tombstones, name))
+		tombstone_put(config, name, &tombstone, BPF_NOEXIST);
 	return 0;
 }
 

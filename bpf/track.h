@@ -632,7 +632,8 @@ DFW_STEP int flow_limits(struct packet *p, __u64 step_ns, __u32 burst, __u32 max
 			return DFW_REASON_RULE_LIMIT;
 	}
 	if (step_ns) {
-		struct dfw_limit *limit = rule_limit(p, p->rule, per_source);
+		struct dfw_limit *limit =
+			per_source ? source_limit(p) : limit_entry(p->slot, p->rule, 0, true);
 		__u64 due = limit ? bucket_next(limit->bucket_ns, p->now_ns, step_ns, burst) : 0;
 
 		if (!due)

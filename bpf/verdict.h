@@ -142,6 +142,23 @@ static __always_inline void event_lost(void)
 		__sync_fetch_and_add(losses, 1);
 }
 
+#define RESERVED_EVENTS_PER_SECOND 50
+#define RESERVED_EVENTS_BURST	   50
+
+/* Reserves a record in the ring, or returns NULL. Each vport gets only a few records of the ring's
+ * last quarter, so that a flood of flows at one leaves space for the others. */
+static __always_inline void *event_reserve(__u32 slot, __u64 bytes)
+{
+	if (unlikely(bpf_ringbuf_query(&events, BPF_RB_AVAIL_DATA) > DFW_EVENTS_BYTES / 4 * 3)) {
+		struct dfw_vport_state *state = vport_state(slot);
+
+		if (!state || !bucket_take(&state->bucket_events_ns, context_now_ns(),
+					   RESERVED_EVENTS_PER_SECOND, RESERVED_EVENTS_BURST))
+			return NULL;
+	}
+	return bpf_ringbuf_reserve(&events, bytes, 0);
+}
+
 /* Waking the reader costs more than writing the record, so it happens only when the ring begins to
  * fill. Otherwise dfwd polls, often enough for a human reader. */
 static __always_inline void event_submit(struct dfw_event *event)
@@ -156,23 +173,22 @@ static __always_inline void event_submit(struct dfw_event *event)
 #define LIMITED_EVENTS_PER_SECOND 250
 #define LIMITED_EVENTS_BURST	  200
 
-/* Limits the rate of per-packet events. Each group of vports has its own limit, so a flood at one
- * vport hides few events of the others. Returns how many events were suppressed before this one, or
- * -1 to suppress it. */
+/* Limits the rate of per-packet events. Each vport has its own limit on each CPU. Returns how many
+ * events were suppressed before this one, or -1 to suppress it. */
 static __always_inline __s64 event_limit(const struct packet *p)
 {
-	__u32 group = p->slot % DFW_EVENT_LIMITS, suppressed;
-	struct event_limit *limit = bpf_map_lookup_elem(&event_limits, &group);
+	struct dfw_direction_counters *own = vport_counters(p->slot, DFW_IN);
+	__u32 suppressed;
 
-	if (!limit)
+	if (!own)
 		return -1;
-	if (!bucket_take(&limit->bucket_ns, p->now_ns, LIMITED_EVENTS_PER_SECOND,
+	if (!bucket_take(&own->events.bucket_ns, p->now_ns, LIMITED_EVENTS_PER_SECOND,
 			 LIMITED_EVENTS_BURST)) {
-		limit->suppressed++;
+		own->events.suppressed++;
 		return -1;
 	}
-	suppressed = limit->suppressed;
-	limit->suppressed = 0;
+	suppressed = own->events.suppressed;
+	own->events.suppressed = 0;
 	return suppressed;
 }
 
@@ -225,7 +241,7 @@ DFW_STEP int event_packet(struct packet *p, __u32 type, __u32 reason, struct dfw
 		if (suppressed < 0)
 			return 0;
 	}
-	event = bpf_ringbuf_reserve(&events, sizeof(*event), 0);
+	event = event_reserve(p->slot, sizeof(*event));
 	if (!event) {
 		event_lost();
 		return 0;
@@ -268,8 +284,8 @@ static __always_inline bool reason_is_of_dns(__u32 reason)
 static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 type, __u32 reason,
 				       __u32 suppressed, const struct dfw_asked_name *asked)
 {
-	struct dfw_packet_event *record = bpf_ringbuf_reserve(
-		&events, asked ? sizeof(struct dfw_query_event) : sizeof(*record), 0);
+	struct dfw_packet_event *record =
+		event_reserve(p->slot, asked ? sizeof(struct dfw_query_event) : sizeof(*record));
 
 	if (!record) {
 		event_lost();
@@ -349,7 +365,7 @@ DFW_STEP int event_half_open(__u32 slot, const struct dfw_flow_entry *entry, boo
 			__sync_fetch_and_add(&state->flows_unreported, 1);
 		return 0;
 	}
-	event = bpf_ringbuf_reserve(&events, sizeof(*event), 0);
+	event = event_reserve(slot, sizeof(*event));
 	if (!event) {
 		event_lost();
 		return 0;

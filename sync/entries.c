@@ -204,6 +204,25 @@ static bool entries_have_space(const struct entries *set, const struct log_entry
 	return set->nr < LOG_ENTRIES_MAX && set->bytes < LOG_BYTES_MAX;
 }
 
+bool entries_user_has_space(const struct entries *set, const char *who)
+{
+	const size_t name_bytes = strcspn(who, "@");
+	size_t nr = 0, bytes = 0;
+
+	if (set->nr < LOG_ENTRIES_MAX / 2 && set->bytes < LOG_BYTES_MAX / 2)
+		return true;
+	if (set->nr >= (size_t)LOG_ENTRIES_MAX / 8 * 7 ||
+	    set->bytes >= (size_t)LOG_BYTES_MAX / 8 * 7)
+		return false;
+	list_for_each (entry, set) {
+		if ((*entry)->who && strncmp((*entry)->who, who, name_bytes + 1) == 0) {
+			nr++;
+			bytes += (*entry)->bytes;
+		}
+	}
+	return nr < LOG_ENTRIES_MAX / 64 && bytes < LOG_BYTES_MAX / 64;
+}
+
 void entries_drop(struct entries *set, bool (*is_void)(void *data, const struct log_entry *entry),
 		  void *data, int64_t now)
 {

@@ -66,6 +66,10 @@ struct entries {
 /* Takes ownership of the entry. Returns 1 if it was added; 0 if the set has it already, or a
  * checkpoint has discarded it; or -E2BIG if the set is full. */
 int entries_add(struct entries *set, struct log_entry *entry, int64_t now);
+/* Whether a user of the API, "NAME@HOST/TOKEN", may add members to groups. Half of the log is open
+ * to all. Beyond that each user has 1/64 of it, and the last eighth is reserved for other
+ * changes. */
+bool entries_user_has_space(const struct entries *set, const char *who);
 /* Whether the entry is neither in the set nor discarded by a checkpoint. */
 bool entries_lack(const struct entries *set, const struct log_entry *entry);
 /* Removes the entries that a checkpoint discards, and those for which the optional `is_void`

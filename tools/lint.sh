@@ -3,7 +3,7 @@
 #
 # lint.sh [CHECK...]: checks the sources without running them. It prints a line a check, and exits
 # with 1 if any fails. Without an argument it runs all: format columns prose plain layers tidy
-# sparse shell man packages first-line leftovers faults.
+# sparse shell man packages first-line leftovers faults inventory.
 #
 # lint.sh --list prints those names. --quick, before the checks, is for `make check`. It runs no
 # make, so the programs and the packages must be there. And shellcheck does not read the files that
@@ -16,7 +16,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
 CHECKS=(format columns prose plain layers tidy sparse shell man packages first-line leftovers
-    faults)
+    faults inventory)
 JOBS=$(nproc)
 BUILD=build
 SHELLCHECK=(-n 8 shellcheck -x)
@@ -65,6 +65,11 @@ check_columns() {
 # Each function in a header of api/ has its comment.
 check_prose() {
     named 'api/*.h' include/dfw/api.h | xargs tools/prose.py comments
+}
+
+# docs/limits.md says for each BPF map and each SQL table who pays for it, and what sweeps it.
+check_inventory() {
+    tools/inventory.py
 }
 
 # No code is short at the cost of being clear.

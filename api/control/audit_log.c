@@ -112,8 +112,10 @@ void audit_tell(const struct audit_entry *entry)
 {
 	_cleanup_json_ json_t *json = record_encode(audit_entry, entry);
 	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT | JSON_ENSURE_ASCII);
+	_cleanup_arena_ struct arena arena = {};
 
-	log_info("audit: %s", string_or(text, "no memory"));
+	/* With a rate limit, a flood of requests could keep a change out of the log. */
+	log_unlimited(LOG_INFO, arena_printf(&arena, "audit: %s", string_or(text, "no memory")));
 }
 
 void audit_append(struct db *db, const struct audit_entry *entry)

@@ -7,19 +7,41 @@ ENUM_DEFINE(audit_outcome, [AUDIT_DONE] = "done", [AUDIT_REFUSED] = "refused",
 RECORD_DEFINE(audit_entry, AUDIT_ENTRY_FIELDS);
 RECORD_DEFINE(audit_batch, AUDIT_BATCH_FIELDS);
 
+#define TRIM_BYTES (256 << 10) /* a full log is trimmed after so many new bytes */
+
+/* Ranks each entry by the bytes that its user has written since, and keeps the best
+ * AUDIT_LOG_BYTES. So the user who has written the most loses entries first, beginning with the
+ * oldest. */
+static void trim_log(struct db *db, struct audit_log log)
+{
+	db_run(db,
+	       "WITH sized AS MATERIALIZED (SELECT rowid AS id, position,"
+	       "  length(CAST(entry AS BLOB)) AS bytes,"
+	       "  CASE WHEN json_valid(entry) THEN json_extract(entry, '$.who') END AS who"
+	       "  FROM audit WHERE host = ? AND failures = ?),"
+	       " ranked AS (SELECT id, bytes,"
+	       "  sum(bytes) OVER (PARTITION BY who ORDER BY position DESC) AS since FROM sized),"
+	       " summed AS (SELECT id, sum(bytes) OVER (ORDER BY since, id DESC) AS total"
+	       "  FROM ranked)"
+	       " DELETE FROM audit WHERE rowid IN (SELECT id FROM summed WHERE total > ?)",
+	       DB_TEXT(log.host), DB_INT(log.failures), DB_INT(AUDIT_LOG_BYTES));
+}
+
 /* Appends an entry. Its position is the total number of bytes ever written to its log, including
  * this entry. */
 static void append_entry(struct db *db, struct audit_log log, const struct audit_entry *entry)
 {
-	int64_t position;
+	int64_t previous, position;
 
+	db_get_int(db, &previous, "SELECT max(position) FROM audit WHERE host = ? AND failures = ?",
+		   DB_TEXT(log.host), DB_INT(log.failures));
 	db_get_int(db, &position,
-		   "INSERT INTO audit VALUES (?1, ?2, length(CAST(?3 AS BLOB)) + coalesce("
-		   " (SELECT max(position) FROM audit WHERE host = ?1 AND failures = ?2), 0), ?3)"
+		   "INSERT INTO audit VALUES (?1, ?2, length(CAST(?3 AS BLOB)) + ?4, ?3)"
 		   " RETURNING position",
-		   DB_TEXT(log.host), DB_INT(log.failures), DB_RECORD(audit_entry, entry));
-	db_run(db, "DELETE FROM audit WHERE host = ? AND failures = ? AND position <= ?",
-	       DB_TEXT(log.host), DB_INT(log.failures), DB_INT(position - AUDIT_LOG_BYTES));
+		   DB_TEXT(log.host), DB_INT(log.failures), DB_RECORD(audit_entry, entry),
+		   DB_INT(previous));
+	if (position > AUDIT_LOG_BYTES && position / TRIM_BYTES != previous / TRIM_BYTES)
+		trim_log(db, log);
 }
 
 int saved_audit_append(struct db *db, const struct audit_entry *entry)

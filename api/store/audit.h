@@ -5,7 +5,8 @@
 /*
  * The audit logs in state.db. A host has one log of its changes, and one of the requests that
  * failed or were refused, so that a flood of those displaces no change. In a cluster it also keeps
- * copies of other hosts' changes. Each log keeps its newest AUDIT_LOG_BYTES.
+ * copies of other hosts' changes. Each log keeps about AUDIT_LOG_BYTES. A full one drops the oldest
+ * entries of the user who has the most.
  *
  * A row is one whole record, so an entry can get further fields without a new schema. The functions
  * return as those of <db.h>.

@@ -318,6 +318,32 @@ static void append_port(json_t *items, enum kube_protocol protocol, uint16_t num
 		json_array_append_new(items, kube_service_item(protocol, number, number));
 }
 
+/* Whether a denial has room for the Service's external IPs. Deducts them from *items_left if so. */
+static bool denial_takes(const struct kube_service *service, size_t *items_left)
+{
+	const size_t nr_items = service->external_ips.nr + service->ports.nr;
+
+	if (service->external_ips.nr == 0 || service->ports.nr == 0 || nr_items > *items_left)
+		return false;
+	*items_left -= nr_items;
+	return true;
+}
+
+void kube_warn_of_undeniable(struct translation *t, const struct frontends *all)
+{
+	size_t items_left = MAX_DENIED_EXTERNAL, nr = 0;
+
+	list_for_each (frontend, &all->list)
+		if (frontend->service.ports.nr > 0 &&
+		    !denial_takes(&frontend->service, &items_left))
+			nr += frontend->service.external_ips.nr;
+	if (nr > 0)
+		kube_warn(t,
+			  "its Services have more than %d external IPs and ports: where a denial "
+			  "replaces their rules, %zu of those addresses are not denied",
+			  MAX_DENIED_EXTERNAL, nr);
+}
+
 json_t *kube_deny_frontends(const struct frontends *all)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -328,16 +354,13 @@ json_t *kube_deny_frontends(const struct frontends *all)
 
 	list_for_each (frontend, &all->list) {
 		const struct kube_service *service = &frontend->service;
-		const size_t nr_items = service->external_ips.nr + service->ports.nr;
 		json_t *ports;
 
 		strings_extend(&arena, &cluster_ips, &service->cluster_ips);
 		list_for_each (port, &service->ports)
 			append_port(node_ports, port->protocol, port->node_port);
-		if (service->external_ips.nr == 0 || service->ports.nr == 0 ||
-		    nr_items > items_left)
+		if (!denial_takes(service, &items_left))
 			continue;
-		items_left -= nr_items;
 		ports = json_array();
 		list_for_each (port, &service->ports)
 			append_port(ports, port->protocol, port->port);

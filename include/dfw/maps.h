@@ -17,7 +17,7 @@
  *   near_slots        ARRAY[ifindex] slot + 1: a faster port_slots for interface indices below
  *                     DFW_NEAR_SLOTS
  *   configs, hits     ARRAY_OF_MAPS [slot * 2 + bank]
- *   flows, more_flows, half_open, fragments, counters, states
+ *   flows, more_flows, half_open, fragments, limits, counters, states
  *                     ARRAY_OF_MAPS [slot]
  *   rulesets          ARRAY[ruleset] struct dfw_ruleset
  *   rule_infos, row_refs, row_chunks
@@ -29,8 +29,7 @@
  *   decisions         PERCPU_ARRAY struct dfw_decision_index
  *   staged_rulesets   ARRAY[slot] struct dfw_staged_policy
  *   disagreements     HASH        struct dfw_difference_key -> struct dfw_difference
- *   limits            LRU_HASH struct dfw_limit_key -> struct dfw_limit
- *   rule_flows        HASH struct dfw_rule_flows_key -> s64
+ *   probes            LRU_HASH struct dfw_probe_key -> u64
  *   would_drops       HASH slot * 2 + direction -> struct dfw_direction_counters of monitor mode
  *   secrets           ARRAY[1] struct dfw_secrets
  *   proven            ARRAY struct dfw_proven
@@ -52,8 +51,8 @@
  *   builds/HASH/      the same programs, and their PROG_ARRAY slow_path
  *   uplinks/NAME/     xdp (the program), link_in, link_out
  *   vports/NAME/      config, flows, more_flows, half_open, fragments, counters, state, hits,
- *                     rule_totals, link_in, link_out; while it is not in the list on disk, a folder
- *                     `unlisted`
+ *                     limits, rule_totals, link_in, link_out; while it is not in the list on disk,
+ *                     a folder `unlisted`
  *
  * A revision (rules, groups, profiles, vports' identities) is built in the bank that is not active
  * and becomes active by one store into `active`.
@@ -169,23 +168,34 @@ struct dfw_fragment_key {
 };
 DFW_ASSERT_SIZE(struct dfw_fragment_key, 40);
 
-/* The token bucket of a rule that limits the rate of new flows, see struct dfw_vport_state. */
+/*
+ * A vport's map `limits` has an entry for each rule with `limit` or `max-flows`, and a fixed number
+ * of cells for the sources of rules with `limit ... per source`. So no traffic can fill it, or
+ * evict a rule's entry. dfwd sizes it by the rules, and removes the entries of former rules.
+ */
 struct dfw_limit_key {
-	struct dfw_addr source; /* zero unless the limit is per source */
-	__u32 slot;		/* the vport's slot */
-	__u32 rule;
+	__u32 rule; /* the rule's id; 0 for a source's cell */
+	__u32 cell; /* below DFW_LIMIT_SOURCES; 0 for a rule's entry */
 };
-DFW_ASSERT_SIZE(struct dfw_limit_key, 24);
+DFW_ASSERT_SIZE(struct dfw_limit_key, 8);
 
 struct dfw_limit {
-	__u64 bucket_ns;
+	__u64 bucket_ns; /* the token bucket of new flows, see struct dfw_vport_state */
+	__s64 flows;	 /* a rule's live confirmed flows */
+	__u64 source;	 /* a cell's present user: a hash of the rule and the source address */
 };
+DFW_ASSERT_SIZE(struct dfw_limit, 24);
 
-DFW_ASSERT_SIZE(struct dfw_limit, 8);
+#define DFW_LIMIT_SOURCES 3072
 
-/* The same map tracks the ARP and ND probes of address learning (bpf/claim.h). `source` is the
- * probed address, `rule` is one of two numbers that no rule has, and bucket_ns holds the probe's
- * state. */
+/* The map `probes` has the state of each ARP or ND probe of address learning (bpf/claim.h). */
+struct dfw_probe_key {
+	struct dfw_addr address;
+	__u32 slot; /* the vport's slot */
+	__u32 kind; /* DFW_PROBE_OF_VM or DFW_PROBE_TO_VM */
+};
+DFW_ASSERT_SIZE(struct dfw_probe_key, 24);
+
 #define DFW_PROBE_OF_VM 0U /* the VM asks others whether the address is free */
 #define DFW_PROBE_TO_VM 1U /* dfwd asks the VM whether it has the address */
 #define DFW_PROBE_OPEN	1ULL
@@ -195,15 +205,7 @@ DFW_ASSERT_SIZE(struct dfw_limit, 8);
 #define DFW_PROBE_ANSWERED 4ULL
 #define DFW_PROBE_CHECKING 5ULL /* set by dfwd while it verifies the stations that answered */
 
-/* Counts a vport's live confirmed flows for a rule that limits them. It is not in the LRU map of
- * the token buckets, where a flood could evict it. */
-struct dfw_rule_flows_key {
-	__u32 slot;
-	__u32 rule;
-};
-DFW_ASSERT_SIZE(struct dfw_rule_flows_key, 8);
-
-#define DFW_MAX_LIMITS 32768
+#define DFW_MAX_PROBES 32768
 
 /* Random numbers of this instance. They never leave the host. */
 struct dfw_secrets {

@@ -201,7 +201,7 @@ enum dfw_reason {
 };
 
 #define DFW_REASON_CAPACITY 80
-DFW_ASSERT_FITS(DFW_REASON_COUNT + 1, DFW_REASON_CAPACITY);
+DFW_ASSERT_FITS(DFW_REASON_COUNT + 2, DFW_REASON_CAPACITY);
 
 struct dfw_reason_counter {
 	__u64 packets; /* a GSO frame counts as its number of segments */
@@ -213,7 +213,12 @@ struct dfw_direction_counters {
 #define DFW_REASON_FIELD(symbol, field, name, help, advice) struct dfw_reason_counter field;
 	DFW_REASONS(DFW_REASON_FIELD)
 #undef DFW_REASON_FIELD
-	struct dfw_reason_counter reserved[DFW_REASON_CAPACITY - DFW_REASON_COUNT - 1];
+	struct dfw_reason_counter reserved[DFW_REASON_CAPACITY - DFW_REASON_COUNT - 2];
+	/* Only for DFW_IN: the rate limit of the vport's packet events on this CPU. */
+	struct {
+		__u64 bucket_ns;
+		__u64 suppressed; /* since the last event */
+	} events;
 	/* Counts new flows. It is padded to the size of the other counters, so that the map's value
 	 * can be read as an array. */
 	struct {

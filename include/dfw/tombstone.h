@@ -10,8 +10,8 @@
  *
  * The map `tombstones` outlives every process. It holds the highest killed incarnation (sequence
  * number) of a flow key. A new flow with that key gets the next incarnation, and a replicated flow
- * must have a higher one. dfwd removes old tombstones. A full map takes no new ones, and
- * `tombstones_lost` counts them. */
+ * must have a higher one. dfwd removes old tombstones. `tombstones_lost` counts those
+ * for which there was no space. */
 struct dfw_tombstone_key {
 	__u8 vport[16]; /* the vport's uuid */
 	__u64 epoch;	/* the vport's ownership count, which each migration raises */
@@ -26,7 +26,11 @@ struct dfw_tombstone {
 };
 DFW_ASSERT_SIZE(struct dfw_tombstone, 16);
 
-#define DFW_MAX_TOMBSTONES 65536 /* as many as a vport of the default profile has flows */
+/* The tombstones that may be set at once, and again per lifetime: by each vport, and beyond that by
+ * all together. The latter is as many as a vport of the default profile has flows. */
+#define DFW_OWN_TOMBSTONES    256
+#define DFW_COMMON_TOMBSTONES 65536
+#define DFW_MAX_TOMBSTONES    (4 * DFW_COMMON_TOMBSTONES)
 
 /* After this time no other host still sends updates for the killed flow. */
 #define DFW_TOMBSTONE_SECONDS 600

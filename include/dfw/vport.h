@@ -208,7 +208,8 @@ struct dfw_vport_config {
 	/* With DFW_VPORT_MONITOR: the end of a trial period of enforcement, after which the vport
 	 * only monitors. In seconds of CLOCK_MONOTONIC. */
 	__u32 confirm_until_s;
-	__u32 reserved[14];
+	__u32 limited_rules; /* its rules with `limit` or `max-flows`, in both directions */
+	__u32 reserved[13];
 	struct dfw_vlans vlans;
 	struct dfw_vport_spaces spaces;
 };
@@ -252,7 +253,9 @@ struct dfw_vport_state {
 	/* until then, dfwd resolves the DNS names that a running VM may have cached, and TCP
 	 * rejects are delayed */
 	__u64 awaits_names_until_ns;
+	__u64 bucket_events_ns;	    /* token bucket of events while their ring is nearly full */
+	__u64 bucket_tombstones_ns; /* token bucket of the tombstones that are reserved for it */
 };
-DFW_ASSERT_SIZE(struct dfw_vport_state, 144);
+DFW_ASSERT_SIZE(struct dfw_vport_state, 160);
 
 #endif

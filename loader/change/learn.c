@@ -58,9 +58,8 @@ static struct space_address address_on(const struct vport *vport, uint16_t vlan,
 static void set_probe(const struct object *object, uint32_t slot, const struct dfw_addr *address,
 		      uint32_t which, uint64_t state)
 {
-	const struct dfw_limit_key key = {.source = *address, .slot = slot, .rule = which};
-	const struct dfw_limit probe = {.bucket_ns = state};
-	int r = map_put(object->limits, &key, &probe);
+	const struct dfw_probe_key key = {.address = *address, .slot = slot, .kind = which};
+	int r = map_put(object->probes, &key, &state);
 
 	if (r < 0)
 		log_errno(r, "cannot record a probe for an address");
@@ -69,12 +68,12 @@ static void set_probe(const struct object *object, uint32_t slot, const struct d
 /* Returns the DFW_PROBE_* state of the probe for the claimed address, or 0 if there is no probe. */
 static uint64_t read_probe(const struct object *object, const struct claim *claim)
 {
-	const struct dfw_limit_key key = {
-		.source = claim->address, .slot = claim->slot, .rule = DFW_PROBE_OF_VM};
-	struct dfw_limit probe;
+	const struct dfw_probe_key key = {
+		.address = claim->address, .slot = claim->slot, .kind = DFW_PROBE_OF_VM};
+	uint64_t state;
 
-	if (map_get(object->limits, &key, &probe) == 0)
-		return probe.bucket_ns;
+	if (map_get(object->probes, &key, &state) == 0)
+		return state;
 	return 0;
 }
 
@@ -338,6 +337,9 @@ static void note_claim(struct learn *learn, const struct vport *vport,
 		return;
 	}
 	if (learn->nr == LEARN_CLAIMS || count_claims(learn, event->slot) >= CLAIMS_EACH)
+		return;
+	/* The last quarter is reserved for vports that have no claim pending. */
+	if (learn->nr >= LEARN_CLAIMS / 4 * 3 && count_claims(learn, event->slot) > 0)
 		return;
 	claim = &learn->claims[learn->nr++];
 	*claim = (struct claim){

@@ -5,6 +5,7 @@
 
 #include <dfw/tombstone.h>
 
+#include "loader/kernel/limit_map.h"
 #include "loader/kernel/maps.h"
 #include "loader/state/listener.h"
 #include "log.h"
@@ -23,10 +24,12 @@ static bool has_flows(const struct vport *vport)
 
 /* Sweeps a vport's tables. Half-open flows have no counter to check first. They are swept only to
  * report their expiry, and to find host names that a new policy uses. */
-static void sweep_vport(const struct sweep *sweep, const struct vport *vport)
+static void sweep_vport(const struct sweep *sweep, struct vport *vport)
 {
-	int r;
+	int r = limit_map_sweep(sweep->object, vport);
 
+	if (r < 0)
+		log_errno(r, "vport %s: cannot sweep its limits", vport->spec->name);
 	if (!(sweep->events->heard & HEARS(DFW_EVENT_FLOW_CLOSED)) &&
 	    !(vport->config.flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY)) &&
 	    !has_flows(vport))

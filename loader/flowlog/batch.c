@@ -186,6 +186,7 @@ static struct aggregate *make_aggregate(struct batch *batch, const struct aggreg
 
 	*aggregate = (struct aggregate){.key = *key, .name = "", .next = batch->first};
 	table_add(&batch->arena, &batch->aggregates, &aggregate->key, sizeof(*key), aggregate);
+	key->vport->nr_aggregates++;
 	return batch->first = aggregate;
 }
 
@@ -265,18 +266,26 @@ static void describe_aggregate(struct batch *batch, const struct realised *reali
 	}
 }
 
+static bool batch_has_space(const struct batch *batch, const struct logged_vport *vport)
+{
+	if (vport->nr_aggregates < reserved_for_vport(batch, MAX_AGGREGATES))
+		return batch->aggregates.nr < MAX_AGGREGATES;
+	return (int64_t)batch->aggregates.nr < open_to_all(batch, MAX_AGGREGATES);
+}
+
 void batch_add(struct batch *batch, const struct realised *realised, const struct sighting *seen)
 {
 	struct aggregate_key key = seen->key;
 	struct aggregate *aggregate;
 
+	batch->nr_vports = (int64_t)realised->vports->nr;
 	key.salt = batch->salt;
 	key.vport = batch_vport(batch, seen->vport->spec, NULL);
 	key.remote = seen->flow->remote;
 	key.vlan = seen->flow->vlan;
 	key.hello = dfw_hello_tag(key.hello);
 	aggregate = find_aggregate(batch, &key);
-	if (!aggregate && batch->aggregates.nr >= MAX_AGGREGATES) {
+	if (!aggregate && !batch_has_space(batch, key.vport)) {
 		batch->losses[LOSS_UNWRITTEN] += seen->flows;
 		return;
 	}

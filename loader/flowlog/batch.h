@@ -34,7 +34,11 @@ struct logged_vport {
 	char mac[MAC_TEXT_LEN];	   /* its first MAC; empty if it has none */
 	const char *host;	   /* the host that has the vport; NULL: this one */
 	uint8_t uuid[16];
-	int64_t id; /* its row in the database; 0: not known yet */
+	int64_t id;	       /* its row in the database; 0: not known yet */
+	int64_t nr_aggregates; /* in its batch */
+	/* the estimated bytes of its rows in the current period of `counted_span` seconds */
+	int64_t used[AGGREGATE_CLASSES];
+	int64_t counted_span;
 };
 
 /* The first packet of one of an aggregate's flows, for dry runs. It is stored in this layout. */
@@ -85,8 +89,21 @@ struct batch {
 	struct hash_table vports; /* maps a uuid to its struct logged_vport */
 	struct aggregate *first;
 	uint64_t salt;
+	int64_t nr_vports; /* on this host */
 	int64_t losses[NR_LOSSES];
 };
+
+/* Returns how much of a capacity is reserved for each of the host's vports: together a quarter. */
+static inline int64_t reserved_for_vport(const struct batch *batch, int64_t capacity)
+{
+	return capacity / 4 / MAX(batch->nr_vports, 1);
+}
+
+/* Returns up to which total use a vport may take more than is reserved for it. */
+static inline int64_t open_to_all(const struct batch *batch, int64_t capacity)
+{
+	return capacity - capacity / 4 + reserved_for_vport(batch, capacity);
+}
 
 /* A flow, or a dropped packet. */
 struct sighting {

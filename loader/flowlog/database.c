@@ -159,6 +159,7 @@ static int64_t store_vport(struct flow_db *database, struct logged_vport *vport)
 }
 
 struct period {
+	const struct batch *batch; /* the one that is being added */
 	int64_t span, start;
 	int64_t used[AGGREGATE_CLASSES]; /* estimated bytes that each traffic class occupies */
 	struct loss losses[NR_LOSSES];
@@ -198,10 +199,28 @@ enum sum_column { PORT = 6, PEER, ADDRESS, NAME, SUM_COLUMNS = 18 };
 /* How much detail an aggregate gives up when its period lacks space. */
 enum fold { FOLD_NOTHING, FOLD_ADDRESS, FOLD_PEER, FOLD_PORT };
 
+/* Fills in vport->used for the period. */
+static void count_vport_rows(struct flow_db *database, const struct period *period,
+			     struct logged_vport *vport)
+{
+	if (vport->counted_span == period->span)
+		return;
+	vport->counted_span = period->span;
+	for (int i = 0; i < AGGREGATE_CLASSES; i++)
+		db_get_int(database->db, &vport->used[i],
+			   "SELECT sum(? + 2 * length(name || network || rule)) FROM sums"
+			   " WHERE span = ? AND start = ? AND vport = ? AND class = ?",
+			   DB_INT(ROW_BYTES), DB_INT(period->span), DB_INT(period->start),
+			   DB_INT(vport->id), DB_INT(i));
+}
+
 /* Whether a period has space for a new aggregate at this level of detail. */
 static bool period_has_space(struct flow_db *database, const struct period *period,
-			     enum aggregate_class class, enum fold fold, const struct db_value *sum)
+			     const struct aggregate *aggregate, enum fold fold,
+			     const struct db_value *sum)
 {
+	const enum aggregate_class class = aggregate_class_of(aggregate);
+	struct logged_vport *vport = aggregate->key.vport;
 	static const int eighths[AGGREGATE_CLASSES] = {1, 2, 5};
 	/* The thresholds at which detail is reduced: the aggregates per vport and service, and the
 	 * used eighths of the class's quota. */
@@ -212,8 +231,14 @@ static bool period_has_space(struct flow_db *database, const struct period *peri
 	const int64_t share = database->max_bytes / periods * eighths[class] / 8;
 	int64_t nr;
 
-	if (period->used[class] >= share * filled[fold] / 8)
+	if (period->used[class] >= share)
 		return false;
+	if (period->used[class] >= open_to_all(period->batch, share) * filled[fold] / 8) {
+		count_vport_rows(database, period, vport);
+		if (vport->used[class] >=
+		    reserved_for_vport(period->batch, share) * filled[fold] / 8)
+			return false;
+	}
 	if (fold == FOLD_PORT)
 		return true;
 	db_get_int_values(database->db, &nr, count_peers, sum);
@@ -253,6 +278,7 @@ static void write_aggregate(struct flow_db *database, struct period *period,
 	};
 	enum fold fold = FOLD_NOTHING;
 	struct dfw_addr network = key->remote;
+	int64_t bytes;
 
 	if (key->port == ANY_PORT)
 		fold = FOLD_PORT;
@@ -276,12 +302,14 @@ static void write_aggregate(struct flow_db *database, struct period *period,
 			return;
 		if (db_changes(database->db))
 			break;
-		if (!period_has_space(database, period, class, fold, sum))
+		if (!period_has_space(database, period, aggregate, fold, sum))
 			continue;
 		db_run_values(database->db, insert_sum, sum);
-		period->used[class] += ROW_BYTES + 2 * (int64_t)(strlen(sum[NAME].data) +
-								 strlen(aggregate->network) +
-								 strlen(aggregate->rule));
+		bytes = ROW_BYTES +
+			2 * (int64_t)(strlen(sum[NAME].data) + strlen(aggregate->network) +
+				      strlen(aggregate->rule));
+		period->used[class] += bytes;
+		key->vport->used[class] += bytes;
 		break;
 	}
 	if (fold >= FOLD_PEER)
@@ -374,6 +402,7 @@ int flow_db_write(struct flow_db *database, struct batch *batch,
 		struct period period;
 
 		read_period(database, &period, spans[n], database->now);
+		period.batch = batch;
 		for (struct aggregate *aggregate = batch->first; aggregate;
 		     aggregate = aggregate->next)
 			if (aggregate->last)

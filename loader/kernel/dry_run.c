@@ -31,7 +31,7 @@
 #define LOOPBACK 1 /* the device that BPF_PROG_RUN gives a frame */
 
 /* Maps of a vport that packets change. `pin` is the name in the vport's folder. */
-enum dry_part { FLOWS, HALF_OPEN, MORE_FLOWS, FRAGMENTS, COUNTERS, STATE, HITS, PARTS };
+enum dry_part { FLOWS, HALF_OPEN, MORE_FLOWS, FRAGMENTS, LIMITS, COUNTERS, STATE, HITS, PARTS };
 static const struct {
 	const char *pin;
 	const char *outer;
@@ -42,6 +42,7 @@ static const struct {
 	[HALF_OPEN] = PART("half_open", half_open),
 	[MORE_FLOWS] = PART("more_flows", more_flows),
 	[FRAGMENTS] = PART("fragments", fragments),
+	[LIMITS] = PART("limits", limits),
 	[COUNTERS] = PART("counters", counters),
 	[STATE] = PART("state", states),
 	[HITS] = PART("hits", hits),
@@ -309,14 +310,9 @@ static int copy_hash(int to, int from, const struct vport *vport,
 	return map_each(from, copy_map_entry, &copying);
 }
 
-static bool is_limit_of(const struct vport *vport, const void *key)
+static bool is_probe_of(const struct vport *vport, const void *key)
 {
-	return ((const struct dfw_limit_key *)key)->slot == vport->slot;
-}
-
-static bool is_number_of(const struct vport *vport, const void *key)
-{
-	return ((const struct dfw_rule_flows_key *)key)->slot == vport->slot;
+	return ((const struct dfw_probe_key *)key)->slot == vport->slot;
 }
 
 static bool is_tombstone_of(const struct vport *vport, const void *key)
@@ -340,9 +336,9 @@ static int copy_maps(struct dry_run *dry, const struct vport *vport, const int f
 	if (r == 0)
 		r = copy_hash(dry->maps[FRAGMENTS], from[FRAGMENTS], vport, NULL);
 	if (r == 0)
-		r = copy_hash(twin_map(dry, "limits"), object->limits, vport, is_limit_of);
+		r = copy_hash(twin_map(dry, "probes"), object->probes, vport, is_probe_of);
 	if (r == 0)
-		r = copy_hash(twin_map(dry, "rule_flows"), object->rule_flows, vport, is_number_of);
+		r = copy_hash(dry->maps[LIMITS], from[LIMITS], vport, NULL);
 	if (r == 0)
 		r = copy_hash(twin_map(dry, "tombstones"), object->tombstones, vport,
 			      is_tombstone_of);

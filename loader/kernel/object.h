@@ -21,8 +21,7 @@
 	X(near_slots)      \
 	X(staged_rulesets) \
 	X(disagreements)   \
-	X(limits)          \
-	X(rule_flows)      \
+	X(probes)          \
 	X(would_drops)     \
 	X(secrets)         \
 	X(proven)          \
@@ -51,6 +50,7 @@
 	X(more_flows)        \
 	X(half_open)         \
 	X(fragments)         \
+	X(limits)            \
 	X(counters)          \
 	X(states)            \
 	X(rule_infos)        \

@@ -14,6 +14,7 @@
 
 #include "file.h"
 #include "api/pins/flow_table.h"
+#include "limit_map.h"
 #include "log.h"
 #include "maps.h"
 #include "outer_batch.h"
@@ -59,6 +60,7 @@ static const struct part parts[] = {
 	{PART("more_flows", more_flows), .entries = flow_table_more},
 	{PART("half_open", half_open), .entries = half_open_entries},
 	{PART("fragments", fragments), .entries = fragments_entries},
+	{PART("limits", limits)},
 	{PART("counters", counters)},
 	{PART("state", states)},
 };
@@ -191,6 +193,8 @@ int vport_make_map(const struct object *object, const char *pin,
 		return vport_make_config(object, config);
 	if (part->outer == offsetof(struct object, hits))
 		return vport_make_hits(object, part->pin, config->hits_count);
+	if (part->outer == offsetof(struct object, limits))
+		return limit_map_make(object, config);
 	return part_make_map(object, part, &config->profile);
 }
 

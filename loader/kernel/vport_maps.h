@@ -71,6 +71,7 @@ struct vport {
 	bool listed;
 	bool installed;			/* its maps are in the outer maps */
 	bool sized;			/* its maps have the sizes that its profile gives them */
+	bool limits_swept;		/* its map `limits` has no entry of a former rule */
 	struct dfw_vport_config config; /* the configuration that the datapath uses now */
 	/* the rule of each of the config.hits_count counters in the `hits` map */
 	struct dfw_rule_total_key *rules;

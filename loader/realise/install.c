@@ -9,6 +9,7 @@
 
 #include "api/model/errors.h"
 #include "live.h"
+#include "loader/kernel/limit_map.h"
 #include "loader/kernel/maps.h"
 #include "log.h"
 #include "revision.h"
@@ -307,6 +308,8 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 				config->flags |= DFW_VPORT_EXPECTS;
 			if (ruleset->rules[i].flags & DFW_RULE_NAMES)
 				config->flags |= DFW_VPORT_NAMES;
+			if (ruleset->rules[i].max_flows || ruleset->rules[i].new_flows)
+				config->limited_rules++;
 			if (denies_by_name(&ruleset->rules[i]))
 				config->flags |= DFW_VPORT_DENIES_NAMES;
 		}
@@ -421,6 +424,8 @@ static int install_bank(struct revision *revision, const struct vport *vport,
 				    !installed || installed->same_rules
 					    ? map_open_inner(object->hits.fd, active)
 					    : vport_make_map(object, "hits", &installed->config));
+	if (r == 0 && installed)
+		r = limit_map_grow(object, vport, &installed->config, &revision->batch);
 	if (r < 0)
 		return fail_errno(r, "vport %s: cannot install its maps", vport->spec->name);
 	return 0;

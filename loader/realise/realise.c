@@ -393,6 +393,8 @@ static void resolve_vport(struct realised *realised, struct vport *vport,
 
 	slot_set_put(&realised->vports->uneven, vport->slot,
 		     !installed->same_config || !installed->same_rules);
+	if (vport->config.limited_rules && !installed->same_config)
+		vport->limits_swept = false;
 	vport->config = installed->config;
 	vport->rules = TAKE_PTR(installed->rules);
 	memcpy(vport->actions, installed->actions, sizeof(vport->actions));

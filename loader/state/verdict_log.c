@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Verdicts of rules with `log`, a line each in dfwd's log. */
+#include <dfw/maps.h>
+
 #include "api/pins/event_text.h"
 #include "instance.h"
 #include "listener.h"
@@ -7,12 +9,27 @@
 #include "rate.h"
 #include "clock.h"
 
-static struct rate rate;
+static struct rate rate, vport_rates[DFW_MAX_VPORTS];
 static uint64_t suppressed, reported;
 
 uint64_t verdict_log_suppressed(void)
 {
 	return suppressed;
+}
+
+/* A quarter of the burst is reserved for vports that log little, so that a flood hides none of
+ * their lines. */
+static bool may_log_verdict(uint32_t slot, double limit)
+{
+	const uint64_t now = monotonic_ns();
+	const bool logs_little = rate_take(&vport_rates[slot], now, limit / 16, 1 + limit / 8);
+	struct rate after = rate;
+
+	if (!rate_take(&after, now, limit, limit) ||
+	    (!logs_little && after.tokens < (limit - 1) / 4))
+		return false;
+	rate = after;
+	return true;
 }
 
 static void verdict_log_take(void *part, const struct event_view *view)
@@ -21,7 +38,7 @@ static void verdict_log_take(void *part, const struct event_view *view)
 	const double limit = instance->config.log_limit;
 	char text[EVENT_TEXT_LEN];
 
-	if (!rate_take(&rate, monotonic_ns(), limit, limit)) {
+	if (!may_log_verdict(view->event->slot, limit)) {
 		suppressed++;
 		return;
 	}

@@ -66,8 +66,8 @@ static inline void put_vport_map(const char *outer, uint32_t index, const char *
 static inline void load_vport(const struct compiled *compiled, uint32_t vport,
 			      struct dfw_vport_config config)
 {
-	static const char *const pins[] = {"flows", "half_open", "more_flows", "fragments",
-					   "counters"};
+	static const char *const pins[] = {"flows",	"half_open", "more_flows",
+					   "fragments", "limits",    "counters"};
 	const bool ready = config.flags & DFW_VPORT_READY;
 
 	config.slot = vport;

@@ -58,8 +58,8 @@ static inline void host_begin(void)
 	HOST_LOADED(l4_classes);
 	HOST_MAP(staged_rulesets);
 	HOST_MAP(disagreements);
-	HOST_MAP(limits);
-	HOST_MAP(rule_flows);
+	HOST_OUTER(limits);
+	HOST_MAP(probes);
 	HOST_MAP(would_drops);
 	HOST_MAP(secrets);
 	HOST_MAP(proven);
@@ -78,7 +78,6 @@ static inline void host_begin(void)
 	HOST_MAP(fdb);
 	HOST_MAP(devices);
 	HOST_MAP(path_outcomes);
-	HOST_MAP(event_limits);
 	HOST_MAP(scratches);
 	HOST_MAP(packets);
 	HOST_MAP(queries);
@@ -151,6 +150,7 @@ static inline void host_put_vport(uint32_t slot, uint32_t max_flows, uint32_t ma
 	host_tables(slot, HOST_BUCKETS * FLOW_PAGE_ENTRIES, max_flows ?: DFW_DEFAULT_MAX_FLOWS,
 		    max_half_open ?: 700);
 	host_replace(&fragments, slot, HOST_INNER(fragment_map, max_fragments));
+	host_replace(&limits, slot, HOST_INNER(limit_map, DFW_LIMIT_SOURCES + 64));
 	host_replace(&counters, slot, HOST_INNER(counter_map, 0));
 	host_replace(&states, slot, HOST_INNER(state_map, 0));
 }
@@ -373,8 +373,8 @@ static inline void host_forget(uint32_t slot)
 	host_map_clear(host_inner(&fragments, slot));
 	host_map_clear(host_inner(&counters, slot));
 	host_map_clear(host_inner(&states, slot));
-	host_map_clear(&limits);
-	host_map_clear(&event_limits);
+	host_map_clear(host_inner(&limits, slot));
+	host_map_clear(&probes);
 	host_map_clear(&event_losses);
 }
 

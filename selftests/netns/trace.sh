@@ -61,8 +61,8 @@ it "an IPv6 packet is traced" six
 
 maps() {
     local map
-    for map in "$PINS"/vports/*/{flows,more_flows,half_open,fragments,counters,state,hits} \
-        "$PINS"/{limits,rule_flows,tombstones,event_losses,path_outcomes}; do
+    for map in "$PINS"/vports/*/{flows,more_flows,half_open,fragments,limits,counters,state,hits} \
+        "$PINS"/{probes,tombstones,event_losses,path_outcomes}; do
         echo "${map#"$PINS"/} $(bpftool -j map dump pinned "$map" | sha256sum)"
     done
 }

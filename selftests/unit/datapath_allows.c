@@ -276,7 +276,7 @@ static void try_ip_options(bool allowed)
 static void try_learn(bool allowed)
 {
 	const struct side nobody = {.mac = VM_MAC};
-	struct dfw_limit_key key = {.source = {{[10] = 0xff, 0xff, 10, 9, 0, 9}}};
+	struct dfw_probe_key key = {.address = {{[10] = 0xff, 0xff, 10, 9, 0, 9}}};
 	struct frame probe = frame_ethernet(&vm, &everyone, 0x0806);
 
 	frame_arp(&probe, 1, vm.mac, nobody.ip4, everyone.mac, behind.ip4);
@@ -284,7 +284,7 @@ static void try_learn(bool allowed)
 	PASSES_IF(allowed, in(offer(&peer, &behind, false)), "default");
 	CHECK_TEXT(out(arp(&behind, &peer, 1)), "arp-spoof");
 	/* dfwd has heard no answer. */
-	host_map_update(&limits, &key, &(struct dfw_limit){DFW_PROBE_FREE}, BPF_ANY);
+	host_map_update(&probes, &key, &(uint64_t){DFW_PROBE_FREE}, BPF_ANY);
 	PASSES_IF(allowed, out(arp(&behind, &peer, 1)), "arp-spoof");
 }
 

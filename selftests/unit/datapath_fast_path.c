@@ -111,9 +111,7 @@ static bool send_both(uint32_t vport, bool out, const struct frame *f, const con
 	passed += action == TC_ACT_UNSPEC;
 	by_fast_path += memcmp(p->source_mac, untouched, sizeof(untouched)) == 0;
 	nr_events = 0;
-	host_map_clear(&event_limits);
 	wanted = host_run_fully(TWIN(vport), direction, &other);
-	host_map_clear(&event_limits);
 	difference = host_difference(vport, TWIN(vport));
 	same = action == wanted && nr_events == events_of_one && one.len == other.len &&
 	       memcmp(one.bytes, other.bytes, one.len) == 0;

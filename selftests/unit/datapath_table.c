@@ -599,9 +599,20 @@ static void test_full_tombstones(void)
 	const struct dfw_flow_key key = nth(1), other = nth(2);
 
 	host_forget(0);
-	for (uint64_t i = 0; i < DFW_MAX_TOMBSTONES; i++)
-		host_map_update(&tombstones, &(struct dfw_tombstone_key){.epoch = i},
-				&(struct dfw_tombstone){}, BPF_ANY);
+	common_tombstones_ns = UINT64_MAX;
+	TEST("a vport has tombstones of its own when other vports have used up the common ones")
+	{
+		const struct dfw_vport_config config = {};
+
+		for (uint32_t i = 1; i <= DFW_OWN_TOMBSTONES + 1; i++) {
+			const struct dfw_flow_key killed = nth(100 + i);
+
+			tombstone_set(&config, &killed, 0, 1, TOMBSTONE_SWEEP);
+		}
+		CHECK(vport_numbers()->tombstones_lost == 1);
+	}
+	host_forget(0);
+	vport_numbers()->bucket_tombstones_ns = UINT64_MAX;
 	vport_numbers()->adopts_until_ns = UINT64_MAX;
 	TEST("an expired flow without space for its tombstone is counted, and adoption goes on")
 	{
@@ -617,6 +628,7 @@ static void test_full_tombstones(void)
 		CHECK(vport_numbers()->tombstones_lost == 2);
 	}
 	host_map_clear(&tombstones);
+	common_tombstones_ns = 0;
 }
 
 int main(void)

@@ -406,6 +406,18 @@ static void test_services(void)
 		CHECK(passes(WEB, SERVICE, 8080) && passes(WEB, NODE, 30080) &&
 		      !passes(WEB, "203.0.113.1", 8080));
 	}
+	TEST("external IPs that a denial has no room for are reported")
+	{
+		begin_cluster();
+		for (int i = 0; i <= 512; i++) {
+			CHECK(i < 512 || !warns("not denied"));
+			add("{'kind': 'Service', 'metadata': {'namespace': 'y', 'name': 's%d'},"
+			    "'spec': {'clusterIPs': ['10.97.%d.%d'], 'ports': [{'port': 80}],"
+			    "'externalIPs': ['" OUTSIDE "']}}",
+			    i, i / 256, i % 256);
+		}
+		CHECK(warns("1 of those addresses are not denied"));
+	}
 	TEST("a pod's call to its own Service is subject to ClusterNetworkPolicy alone")
 	{
 		begin_cluster();

@@ -500,6 +500,21 @@ static void test_limits(void)
 		CHECK(has_rows("--local --port 9004", "{'from':{'name':'vm2'},'flows':3}"));
 		CHECK(has_rows("--local --port 9003", "{'flows':1}"));
 	}
+	TEST("a neighbour's unanswered flow keeps its peer and port after such a flood")
+	{
+		const uint32_t tap = kernel_add_device("tap9");
+		struct frame frame = conversation_frame(&(struct conversation){.vm = 9, .peer = 20},
+							true, IPPROTO_UDP);
+
+		frame_udp(&frame, 40000, 20001, 8);
+		frame_done(&frame);
+		CHECK(does("vport add vm9 --dev tap9 --mac 02:00:00:00:77:09 --ip 10.77.0.9"));
+		passes_seconds(5);
+		device_passes(tap, true, &frame);
+		CHECK(soon_shows("flow history --local --port 20001", "10.77.0.20*vm9"));
+		kernel_remove_device(tap);
+		CHECK(does("vport del vm9"));
+	}
 	TEST("traffic is forgotten after 30 days")
 	{
 		passes_days(19);

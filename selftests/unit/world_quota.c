@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that each tenant has a share of the limits, and that what one tenant uses up, or fails to
  * build, concerns no other. VM 1 is acme's, and VM 2 is bolt's. */
+#include <dfw/maps.h>
+
 #include "api/access/access.h"
 #include "api/model/bundle.h"
+#include "api/pins/view_pins.h"
 #include "dfwd_ctl.h"
 #include "selftests/world/world.h"
 
@@ -190,6 +193,115 @@ static void test_closing(void)
 	}
 }
 
+static int count_entry(const void *key UNUSED, const void *value UNUSED, void *nr)
+{
+	++*(int *)nr;
+	return 0;
+}
+
+static int count_limits(int vm)
+{
+	_cleanup_close_ int map = bpf_obj_get(text("/sys/fs/bpf/dfw/t/vports/vm%d/limits", vm));
+	int nr = 0;
+
+	CHECK(map_each(map, count_entry, &nr) == 0);
+	return nr;
+}
+
+static bool acme_has_one_limit(void)
+{
+	return count_limits(1) == 1;
+}
+
+static bool connects_to(int vm, uint16_t port)
+{
+	return handshake(&(struct conversation){.vm = vm, .peer = 20, .vm_port = port});
+}
+
+static bool datagram_from(int source, int vm)
+{
+	struct side peer = dual_side(20), own = dual_side(vm);
+	struct frame frame;
+
+	peer.ip4[2] = (uint8_t)(1 + source / 250);
+	peer.ip4[3] = (uint8_t)(1 + source % 250);
+	frame = frame_ip(&peer, &own, false, IPPROTO_UDP);
+	frame_udp(&frame, new_syn(0).source, 5000, 8);
+	return frame_passes(vm, true, &frame);
+}
+
+#define ONE_FLOW   "one: allow in service tcp 5000 max-flows 1\n"
+#define PER_SOURCE "each: allow in service udp 5000 limit 1/hour burst 1 per source\n"
+
+static void test_limit_maps(void)
+{
+	TEST("a rule's count of flows outlasts the growth of its map, and former rules are swept")
+	{
+		const char *many = repeat(600, "m@: allow in service tcp @ max-flows 5\n");
+
+		CHECK(editor_applies("acme", "", ONE_FLOW));
+		CHECK(connects_to(1, 5000) && !connects_to(1, 5000));
+		CHECK(editor_applies("acme", "", text(ONE_FLOW "%s", many)));
+		CHECK(reaches(20, 1, 500) && reaches(20, 1, 600) && !connects_to(1, 5000));
+		CHECK(count_limits(1) == 3 && count_limits(2) == 0);
+		CHECK(editor_applies("acme", "", ONE_FLOW) && until(acme_has_one_limit));
+		CHECK(!connects_to(1, 5000));
+	}
+	TEST("a new vport does not inherit the counts of the one that had its slot")
+	{
+		for (int i = 0; i < 2; i++)
+			CHECK(adds_vport(3, "--tag tenant=acme") && connects_to(3, 5000) &&
+			      !connects_to(3, 5000) && does("vport del vm3"));
+	}
+	TEST("a flood of sources fills no map, and evicts no bucket of a neighbour")
+	{
+		const int nr = check_quickly() ? 100 : 4 * DFW_LIMIT_SOURCES;
+
+		CHECK(editor_applies("acme", "", PER_SOURCE) &&
+		      editor_applies("bolt", "", PER_SOURCE));
+		CHECK(datagram_from(0, 2) && datagram_from(0, 2) && !datagram_from(0, 2));
+		for (int i = 0; i < nr && check_state.ok; i++)
+			CHECK(datagram_from(i, 1));
+		CHECK(!datagram_from(0, 2) && datagram_from(1, 2));
+	}
+}
+
+/* Counts the lines of dfwd's log that have these words. */
+static int count_logged(const char *words)
+{
+	int nr = 0;
+
+	read_printed(host->log);
+	for (char *rest = printed, *line; (line = strsep(&rest, "\n"));)
+		nr += has_words(line, words);
+	return nr;
+}
+
+static void test_floods(void)
+{
+	TEST("a flood hides no drop record and no logged verdict of the vport 32 slots on")
+	{
+		CHECK(enforces("default in drop log\n"));
+		for (int slot = 2; slot < 32; slot++)
+			CHECK(does(text("vport add idle%d --dev idle%d --mac 02:00:00:00:78:%02x",
+					slot, slot, slot)));
+		CHECK(adds_vport(3, ""));
+		for (int i = 0; i < 300; i++)
+			CHECK(!reaches(20, 1, 6000));
+		for (uint16_t port = 6001; port <= 6003; port++)
+			CHECK(!reaches(20, 3, port));
+		CHECK(soon_shows("drops --vport vm3", "6001*6002*6003"));
+		CHECK(count_logged("vport=vm3 *dport=600") == 3);
+	}
+	TEST("a flood of requests keeps no audit line out of the log")
+	{
+		for (int i = 0; i < 600; i++)
+			json_decref(
+				host_request("vport-del", json_pack("{s:s}", "name", "nobody")));
+		CHECK(count_logged("audit: *nobody") == 600);
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -199,6 +311,8 @@ int main(void)
 	test_shares();
 	test_products();
 	test_closing();
+	test_limit_maps();
+	test_floods();
 	arena_free(&arena);
 	return host_end();
 }

@@ -280,15 +280,20 @@ static void test_audit(void)
 				 "[{'host':'h1','from':'h2','outcome':'refused'},"
 				 "{'host':'h2','from':null,'arguments':{'name':'none'}}]"));
 	}
-	TEST("failures displace no change, a damaged entry spoils no other, and logs are bounded")
+	TEST("a flood displaces only its user's entries, and a damaged entry spoils no other")
 	{
 		on(1);
 		CHECK(host_sql("/var/lib/dfw/t/state.db",
-			       "INSERT INTO audit VALUES ('', 1, %d, 'junk')",
-			       2 * AUDIT_LOG_BYTES));
+			       "INSERT INTO audit VALUES ('', 1, %d, json_object('who', 'flooder',"
+			       " 'time', hex(zeroblob(%d)))), ('', 1, %d, 'junk')",
+			       AUDIT_LOG_BYTES, AUDIT_LOG_BYTES / 2, 2 * AUDIT_LOG_BYTES - 1));
 		CHECK(fails("vport del gone", 2, ""));
-		CHECK(does("-j audit --local --failed") && !strstr(printed, "vm2"));
-		CHECK(shows("-j audit --local --failed", "[{'arguments':{'name':'gone'}}]"));
+		CHECK(streq(host_sql("/var/lib/dfw/t/state.db",
+				     "SELECT count(*) FROM audit WHERE instr(entry, 'flooder')"),
+			    "0"));
+		CHECK(shows("-j audit --local --failed", "vm2"));
+		CHECK(shows("-j audit --local --failed --match gone",
+			    "[{'arguments':{'name':'gone'}}]"));
 		CHECK(shows("-j audit --local --operation vport-set", "[{'outcome':'done'}]"));
 	}
 }

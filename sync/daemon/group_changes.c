@@ -9,6 +9,7 @@
 #include "api/model/policy_members.h"
 #include "api/ops/group_records.h"
 #include "api/model/group_members.h"
+#include "api/model/policy_members.h"
 #include "api/ops/link.h"
 #include "duration.h"
 #include "log.h"
@@ -90,6 +91,12 @@ static int append_encoded(struct syncd *d, struct members_entry entry, const jso
 
 int group_changes_append(struct syncd *d, const struct group_update *update, const char *who)
 {
+	const bool is_api_user = who && strchr(who, '/');
+
+	if (update->added.nr && is_api_user && !members_are_blocks(update->group) &&
+	    !entries_user_has_space(&d->log.set, who))
+		return fail_detail(ERROR_LIMIT, "your share of the cluster log is used up: remove "
+						"members, and add them again in one command");
 	list_for_each (addition, &update->added) {
 		const struct members_entry entry = {
 			.group = update->group, .in = true, .until = addition->until};
