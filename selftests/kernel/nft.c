@@ -2,6 +2,7 @@
 /* Replaces nft(8) for the table of guarded bridges, see loader/change/bridge_guard.h. The table's
  * text is a file in the kernel's folder. Commands that change its set are appended. */
 #include <errno.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -82,22 +83,33 @@ int posix_spawnp(pid_t *pid, const char *file, const posix_spawn_file_actions_t 
 				  environment);
 }
 
-/* Whether the line is a rule that drops the frames from a device, on whichever bridge. */
-static bool drops_sender(const char *line, const char *name)
+/* Whether a rule's comparison such as `iifname "tap*"` holds for the name, or is absent. */
+static bool name_matches(const char *rule, const char *keyword, const char *name)
 {
-	char prefix[16];
+	const char *comparison = strstr(rule, keyword);
+	char pattern[32];
 
-	if (!strstr(line, " drop\n") || strstr(line, "oifname") || strstr(line, "obrname"))
+	if (!comparison || sscanf(comparison, "%*s \"%31[^\"]", pattern) != 1)
+		return true;
+	return fnmatch(pattern, name, 0) == 0;
+}
+
+/* Whether the line is a rule that drops the frames from a device. */
+static bool drops_sender(const char *line, const struct device *device)
+{
+	const struct device *bridge = device_of(device->bridge);
+
+	if (!bridge || !strstr(line, " drop\n") || strstr(line, "oifname") ||
+	    strstr(line, "obrname"))
 		return false;
-	return sscanf(line, " iifname \"%15[^*]", prefix) != 1 ||
-	       strncmp(name, prefix, strlen(prefix)) == 0;
+	return name_matches(line, "iifname", device->name) &&
+	       name_matches(line, "ibrname", bridge->name);
 }
 
 bool kernel_lets_speak(uint32_t ifindex)
 {
 	char path[PATH_MAX], line[4096];
 	FILE *file = fopen(table_path(path), "re");
-	const char *name = device_of(ifindex)->name;
 	bool found = false, is_covered = false;
 
 	while (file && fgets(line, sizeof(line), file)) {
@@ -105,7 +117,7 @@ bool kernel_lets_speak(uint32_t ifindex)
 					   ? strstr(line, " open")
 					   : NULL;
 
-		is_covered |= drops_sender(line, name);
+		is_covered |= drops_sender(line, device_of(ifindex));
 		if (!list)
 			continue;
 		found = false;
