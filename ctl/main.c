@@ -14,6 +14,7 @@
 #include "ctl/cli/output.h"
 #include "ctl/commands/vport.h"
 #include "json.h"
+#include "sandbox.h"
 
 /* Fails if the output could not be written, for example to a full disk. */
 static enum exit_status flush_output(enum exit_status status)
@@ -72,6 +73,11 @@ static enum exit_status run_invocation(const struct invocation *call)
 	status = remote_begin(call);
 	if (status != EXIT_DONE)
 		return status;
+	/* dfw-export runs this command unattended, on the texts of all tenants. */
+	if (streq(call->command->operation, "quota")) {
+		sandbox_bypass(false);
+		sandbox_reuse(true);
+	}
 	if (call->command->print)
 		status = run_operation(call, given_arguments(call, call->command->operation),
 				       call->command->print);
@@ -91,6 +97,8 @@ int main(int argc, char **argv)
 	struct invocation call;
 	enum exit_status status;
 
+	sandbox_init(argv);
+	sandbox_bypass(true);
 	commands_register();
 	status = parse_command_line(argc, argv, &call);
 	call.parse = parse_command_line;
@@ -103,6 +111,7 @@ int main(int argc, char **argv)
 		print_failure(status);
 	if (status == EXIT_DONE && answer_was_incomplete())
 		status = EXIT_INCOMPLETE;
+	sandbox_reuse(false);
 	remote_end();
 	invocation_free(&call);
 	error_output_free();

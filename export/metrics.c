@@ -200,7 +200,7 @@ static void print_guard_drops(FILE *out, const char *instance)
 			(long long)json_integer_value(packets));
 }
 
-static void print_flow_log_losses(FILE *out, const char *instance)
+static void print_dfwd_counters(FILE *out, const char *instance)
 {
 	_cleanup_json_ json_t *reply = NULL;
 	_cleanup_arena_ struct arena arena = {};
@@ -214,6 +214,11 @@ static void print_flow_log_losses(FILE *out, const char *instance)
 	list_for_each (loss, &status.flow_log.losses)
 		fprintf(out, "dfw_flow_log_losses_total{reason=\"%s\"} %" PRIu64 "\n", loss->key,
 			loss->value);
+	print_head(out, "dfw_sandbox_failures_total", "counter",
+		   "Sandboxes of the policy compiler that have failed, by reason.");
+	list_for_each (failure, &status.sandbox_failures)
+		fprintf(out, "dfw_sandbox_failures_total{reason=\"%s\"} %" PRIu64 "\n",
+			failure->key, failure->value);
 }
 
 /* Prints the number of problems of each kind. The metrics on unprotected devices and on the flow
@@ -242,7 +247,7 @@ static void print_problem_counts(FILE *out, const char *instance)
 		print_gauge(out, "dfw_unguarded_devices",
 			    "Devices of guests that have no vport, and that no guard blocks.",
 			    counts[PROBLEM_UNGUARDED]);
-		print_flow_log_losses(out, instance);
+		print_dfwd_counters(out, instance);
 	}
 }
 

@@ -21,6 +21,7 @@
 #include "notify.h"
 #include "policy/language/words.h"
 #include "setup.h"
+#include "sandbox.h"
 
 #define SERVICE_FILE_BYTES 65536
 
@@ -320,6 +321,7 @@ int main(int argc, char **argv)
 	struct optional_i64 confirm_s = {};
 	int option, r;
 
+	sandbox_init(argv);
 	log_init("dfw-follow");
 	while ((option = getopt_long(argc, argv, "i:vhV", options, NULL)) != -1) {
 		if (option == 'i')

@@ -1193,7 +1193,7 @@ static int list_in_sandbox(struct firewall *firewall, FILE *out, void *data)
 
 	for (size_t i = 0; i < firewall->devices.nr; i++)
 		sandbox_device(firewall->devices.items[i], false);
-	return sandbox_run(&list, fileno(out));
+	return sandbox_run_step(&list, fileno(out));
 }
 
 /* Returns the ruleset with its tables and chains first. Otherwise nft could not load its own

@@ -5,7 +5,6 @@
 #include <ctype.h>
 #include <errno.h>
 #include <glob.h>
-#include <netdb.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -15,6 +14,7 @@
 #include "policy/language/build.h"
 #include "proxmox.h"
 #include "util.h"
+#include "netdb_names.h"
 
 #define MAX_BYTES      (16U << 20)
 #define MAX_PORTS      15   /* ports in one list; a range counts as two */
@@ -496,12 +496,10 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 static bool is_proxmox_port(char *item)
 {
 	const char *first = strsep(&item, ":");
-	const struct servent *service;
 
 	if (is_proxmox_number(first))
 		return !item || is_proxmox_number(item);
-	service = getservbyname(first, NULL);
-	return service && !item && streq(service->s_name, first);
+	return !item && netdb_lookup(NETDB_OFFICIAL_PORT, first) >= 0;
 }
 
 static void take_proxmox_ports(struct proxmox_reader *reader, enum match_field field,
@@ -525,11 +523,14 @@ static void take_proxmox_ports(struct proxmox_reader *reader, enum match_field f
 /* Proxmox VE accepts only the numbers and lower-case names in /etc/protocols. */
 static bool is_proxmox_protocol(const char *text, unsigned int value)
 {
-	const struct protoent *known = getprotobynumber((int)value);
+	char digits[16];
 
-	return word_listed("0 tcp udp icmp icmpv6", text) ||
-	       (known && (is_proxmox_number(text) || getprotobyname(text)) &&
-		!strpbrk(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ"));
+	if (word_listed("0 tcp udp icmp icmpv6", text))
+		return true;
+	snprintf(digits, sizeof(digits), "%u", value);
+	return netdb_lookup(NETDB_PROTOCOL_NUMBER, digits) >= 0 &&
+	       (is_proxmox_number(text) || netdb_lookup(NETDB_PROTOCOL, text) >= 0) &&
+	       !strpbrk(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ");
 }
 
 /* Matches an ICMP type by name, or also by number if `numbers` is set. */

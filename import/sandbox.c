@@ -129,7 +129,7 @@ int sandbox_device(const char *name, bool tap)
 	return TAKE_FD(fd);
 }
 
-int sandbox_run(const struct load_step *step, int out)
+int sandbox_run_step(const struct load_step *step, int out)
 {
 	_cleanup_close_ int in = memfd_create("input", MFD_CLOEXEC);
 	const char *input = string_or(step->input, "");

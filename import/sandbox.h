@@ -24,7 +24,7 @@ int sandbox_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 int sandbox_device(const char *name, bool tap);
 /* Runs the shell command of `step`, with its output going to the descriptor `out`. Returns 0 on
  * success. */
-int sandbox_run(const struct load_step *step, int out);
+int sandbox_run_step(const struct load_step *step, int out);
 
 /* Implements `dfwctl import --verify`. Sends test packets through both the original firewall and
  * the imported policy, each in a sandbox, and adds diagnostics for the differences. Returns the

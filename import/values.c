@@ -2,7 +2,6 @@
 /* Addresses, protocols, ports and ICMP types, as other firewalls write them. */
 #include <arpa/inet.h>
 #include <errno.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <string.h>
 
@@ -10,6 +9,7 @@
 #include "firewall.h"
 #include "policy/language/words.h"
 #include "util.h"
+#include "netdb_names.h"
 
 static number address_number(const struct dfw_addr *address, bool v4)
 {
@@ -133,14 +133,14 @@ int protocol_number(const char *text, unsigned int *protocol)
 	static const struct word others[] = {{"icmpv6", 58}, {"ipv6-icmp", 58}, {"ipencap", 4},
 					     {"ipv4", 4},    {"mh", 135},	{"ipv6-mh", 135},
 					     {NULL, 0}};
-	const struct protoent *known = getprotobyname(text);
+	const int known = netdb_lookup(NETDB_PROTOCOL, text);
 	uint64_t digits;
 	int value = -1;
 
 	/* Prefer /etc/protocols to dfw's own names, as the other firewalls do. They differ for
 	 * "ipip", which is 94 there and 4 in dfw. */
-	if (known && known->p_proto <= UINT8_MAX)
-		value = known->p_proto;
+	if (known <= UINT8_MAX)
+		value = known;
 
 	if (value < 0)
 		value = word_value(protocol_words, text);
@@ -156,17 +156,17 @@ int protocol_number(const char *text, unsigned int *protocol)
 
 int port_number(const char *text, unsigned int *port)
 {
-	const struct servent *service;
 	uint64_t digits;
+	int known;
 
 	if (plain_number(text, UINT16_MAX, &digits) == 0) {
 		*port = (unsigned int)digits;
 		return 0;
 	}
-	service = getservbyname(text, NULL);
-	if (!service)
+	known = netdb_lookup(NETDB_PORT, text);
+	if (known < 0)
 		return -EINVAL;
-	*port = ntohs((uint16_t)service->s_port);
+	*port = (unsigned int)known;
 	return 0;
 }
 

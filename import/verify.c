@@ -402,16 +402,17 @@ static int load_original(struct verifier *verifier)
 	_cleanup_free_ char *network = NULL;
 	size_t bytes;
 	FILE *out = must_have(open_memstream(&network, &bytes));
-	int r = sandbox_run(&settings, STDERR_FILENO);
+	int r = sandbox_run_step(&settings, STDERR_FILENO);
 
 	if (r == 0)
 		r = write_network(verifier, out);
 	if (fclose(out) != 0)
 		out_of_memory();
 	if (r == 0)
-		r = sandbox_run(&(struct load_step){"ip -batch -", NULL, network}, STDERR_FILENO);
+		r = sandbox_run_step(&(struct load_step){"ip -batch -", NULL, network},
+				     STDERR_FILENO);
 	for (size_t i = 0; i < firewall->loads.nr && r == 0; i++)
-		if (sandbox_run(&firewall->loads.items[i], STDERR_FILENO) < 0)
+		if (sandbox_run_step(&firewall->loads.items[i], STDERR_FILENO) < 0)
 			return sandbox_fail("(the original rules do not load)");
 	for (size_t v6 = 0; v6 < 2 && r == 0; v6++) {
 		verifier->senders[v6] =
@@ -420,7 +421,7 @@ static int load_original(struct verifier *verifier)
 			return sandbox_fail("cannot open a raw socket: %s", strerror(errno));
 	}
 	if (r == 0)
-		r = sandbox_run(&quiet, STDERR_FILENO);
+		r = sandbox_run_step(&quiet, STDERR_FILENO);
 	/* Discard the packets that the kernel itself has sent during the setup. */
 	for (size_t i = 0; i < verifier->devices.nr && r == 0; i++)
 		while (read(verifier->devices.items[i], &bytes, sizeof(bytes)) > 0)
@@ -639,7 +640,7 @@ static int start_datapath(struct verifier *verifier)
 	    mount("run", "/run", "tmpfs", 0, NULL) < 0 ||
 	    mount("bpf", DFW_BPFFS, "bpf", 0, NULL) < 0)
 		return sandbox_fail("no folders for dfwd: %s", strerror(errno));
-	return sandbox_run(
+	return sandbox_run_step(
 		&(struct load_step){import_text(firewall, "%s%s", script, more), dirname(own),
 				    import_text(firewall, "%s\n%s\n", verifier->policy, profile)},
 		STDERR_FILENO);

@@ -236,10 +236,18 @@ static int start_vports(struct dfwd *d)
 	return r;
 }
 
+/* A policy that has only just passed the limits must still compile when vports are added. */
+static void limit_recompiles(const struct config *config)
+{
+	sandbox_set_limits(
+		(struct sandbox_limits){2 * config->compiler.mib, 2 * config->compiler.seconds});
+}
+
 static int start_policy(struct dfwd *d)
 {
 	int r;
 
+	limit_recompiles(&d->instance.config);
 	policies_restore(&d->policies);
 	r = remote_vports_open(&d->realised);
 	if (r < 0)
@@ -410,6 +418,7 @@ int daemon_revert(struct dfwd *d, struct watchdog *watchdog)
 
 	instance->config = watchdog->snapshot.config;
 	instance->db = watchdog->snapshot.db;
+	sandbox_bypass(true);	 /* starting a child could block on a stalled disk */
 	log_set_level(LOG_CRIT); /* logging could block on a stalled disk, too */
 	r = realise_saved_state(d, watchdog);
 	log_set_level(LOG_INFO);
@@ -464,6 +473,7 @@ static void reload(struct dfwd *d)
 			 !json_equal(config.management, d->instance.config.management);
 		config_free(&d->instance.config);
 		d->instance.config = config;
+		limit_recompiles(&config);
 		/* The compiled tables have the previous management addresses. */
 		if (others && (config.management || d->realised.policy)) {
 			live_forget(&d->realised.live);
@@ -585,6 +595,7 @@ static void dfwd_turn(void *data)
 	if (!d->instance.detached) {
 		if (d->loop.now_ms >= d->tick_ms)
 			handle_tick(d);
+		policy_queue_turn(&d->policy_queue);
 		early_block_update(&d->early_block);
 		cluster_link_turn(d);
 		if (name_lookups_turn(&d->name_lookups))

@@ -25,6 +25,7 @@
 #include "log.h"
 #include "notify.h"
 #include "api/pins/view.h"
+#include "sandbox.h"
 
 struct arguments {
 	const char *instance;
@@ -299,6 +300,7 @@ int main(int argc, char **argv)
 	char config[PATH_MAX];
 	int r;
 
+	sandbox_init(argv);
 	log_init("dfwd");
 	log_limit();
 	umask(0077);

@@ -2,9 +2,10 @@
 #ifndef DFW_POLICY_H
 #define DFW_POLICY_H
 
-/* The policy language: text or JSON -> struct policy -> the tables of the datapath. This is a pure
- * library without I/O, clock or global state. The caller supplies the texts (struct policy_reader)
- * and the list of vports (struct policy_vport).
+/* The policy language: text or JSON -> struct policy -> the tables of the datapath. The functions
+ * here read no file and no clock. The caller supplies the texts (struct policy_reader) and the list
+ * of vports (struct policy_vport). Privileged programs call the parser and the compiler through
+ * language/parse_job.h and compile/compile_job.h, which run them in a sandbox.
  *
  * A vport is a filtered interface, such as a VM's NIC. An address space ("space") is a routing
  * domain, like a VRF. The compiled tables map each address and port to a class: a number for all
@@ -72,6 +73,11 @@ struct policy_reader {
 		    char **resolved);
 	void *data;
 };
+
+/* Returns the canonical name of an included file, without "./" and "//". A relative name starts at
+ * the folder of the including file `from` (NULL: the main file). The result is malloc'd, or NULL
+ * without memory. */
+char *bundle_resolve(const char *from, const char *name);
 
 struct policy; /* a parsed and validated policy (the model) */
 
@@ -491,8 +497,9 @@ struct compiled {
 	/* a hash of the address and port tables, to recognise equal ones */
 	uint8_t hash[16];
 	struct closed_tiers closed;
-	struct quota_amounts use;  /* only for quota_measure() */
-	struct compiler *compiler; /* state for later changes; points into the policy */
+	struct quota_amounts use;	/* only for quota_measure() */
+	struct compiler *compiler;	/* state for later changes; points into the policy */
+	struct remote_compiler *remote; /* instead of `compiler`, if a sandbox has that state */
 };
 
 /* Compiles the policy. `list`, which may be NULL, holds the single addresses that were added to
@@ -500,7 +507,8 @@ struct compiled {
  *
  * Returns 0, -EINVAL with *errors filled, or -ENOMEM. The errors (an unknown profile, an address of
  * two vports, more than DFW_MAX_RULES rules on a vport) have line 0, and the vport's name as
- * `file`. A tenant's tier that exceeds a limit is no error, but is listed in `closed`. */
+ * `file`. A tenant's tier that exceeds a limit is no error, but is listed in `closed`. With
+ * sandboxes, it also returns the errors of sandbox_run(); *errors explains -ECHILD. */
 int policy_compile_beside(const struct policy *policy, const struct policy_vport *vports,
 			  size_t nr_vports, const struct policy_member *members, size_t nr_members,
 			  const struct address_list *list, struct compiled **compiled,
@@ -610,10 +618,13 @@ int compiled_change_members(struct compiled *compiled, const struct policy_membe
  * committed. This alone changes no verdict. */
 int compiled_follow_list(struct compiled *compiled, struct compiled_changes *changes);
 
-/* Finds the profile and the existing rule sets that suit a vport, without changing the tables or
- * fit->vport. Returns 0, -ENOMEM, or -ENOTSUP if the vport needs a full compile. */
-int compiled_fit_vport(const struct compiled *compiled, const struct policy_vport *vport,
-		       struct compiled_vport *fit);
+/* Finds the profile and the existing rule sets that suit each vport, without changing the tables or
+ * fits[].vport. Returns 0, -ENOMEM, or -ENOTSUP if a vport needs a full compile. */
+int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
+			size_t nr, struct compiled_vport *fits);
+
+/* Whether the sandbox that computes these changes has ended. Then compile again. */
+bool compiled_has_lost_compiler(const struct compiled *compiled);
 
 /* The old and the new version of some vports. */
 struct vports_change {

@@ -26,6 +26,7 @@
 #include "notify.h"
 #include "privsep.h"
 #include "routes.h"
+#include "sandbox.h"
 
 #define DEFAULT_ADDRESS	    ":9443"
 #define MAX_UNAUTHENTICATED 64 /* limit on connections without a login, per client address */
@@ -70,6 +71,7 @@ static int serve_client(struct api_server *server, int fd, const struct sockaddr
 		if (prctl(PR_SET_DUMPABLE, 0) < 0 ||
 		    setrlimit(RLIMIT_NPROC, &(struct rlimit){}) < 0)
 			return EXIT_FAILURE;
+		sandbox_bypass(true);	 /* it has no privileges, and cannot start a child */
 		log_set_level(LOG_CRIT); /* errors go to the client, not to the log */
 		server->worker.monitor = monitor.worker;
 		return http_serve_one(&server->site, fd, peer, bytes) < 0;
@@ -342,6 +344,7 @@ int main(int argc, char **argv)
 {
 	static struct api_server server = {.instance = DFW_DEFAULT_INSTANCE, .expiry_lock = -1};
 
+	sandbox_init(argv);
 	log_init("dfw-api");
 	log_limit();
 	libbpf_set_print(NULL);

@@ -3,7 +3,7 @@
 #
 # lint.sh [CHECK...]: checks the sources without running them. It prints a line a check, and exits
 # with 1 if any fails. Without an argument it runs all: format columns prose plain layers tidy
-# sparse shell man packages first-line leftovers faults inventory.
+# sparse shell man packages first-line leftovers faults inventory codecs.
 #
 # lint.sh --list prints those names. --quick, before the checks, is for `make check`. It runs no
 # make, so the programs and the packages must be there. And shellcheck does not read the files that
@@ -16,7 +16,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
 CHECKS=(format columns prose plain layers tidy sparse shell man packages first-line leftovers
-    faults inventory)
+    faults inventory codecs)
 JOBS=$(nproc)
 BUILD=build
 SHELLCHECK=(-n 8 shellcheck -x)
@@ -185,6 +185,11 @@ check_leftovers() {
 # Each fault of `make mutants` still fits the sources.
 check_faults() {
     selftests/mutants/run --check
+}
+
+# The sandbox's messages carry every member of the policy and its tables.
+check_codecs() {
+    tools/codecs.py
 }
 
 case ${1:-} in

@@ -12,6 +12,7 @@
 #include "confine.h"
 #include "redact.h"
 #include "rights.h"
+#include "api/ops/sandbox_report.h"
 
 #define SCOPE_NS 5000000000ULL /* a stream reads the editor's scope again after this time */
 
@@ -271,6 +272,21 @@ static void audit_forbidden(const char *instance, const char *name, json_t *argu
 	}
 }
 
+/* Replaces the reply by the reason why a sandbox has failed, unless a change may have been made. */
+static enum dfw_status explain_failed_sandbox(const struct user_call *call, enum dfw_status status,
+					      json_t *reply)
+{
+	const bool was_refused = status == DFW_FAILED || status == DFW_WRONG_INPUT;
+
+	sandbox_report_failure(call->given->instance);
+	if (call->row->writes && !was_refused)
+		return status;
+	json_object_clear(reply);
+	json_object_set_new(reply, "status", json_integer(DFW_FAILED));
+	reply_set_failure(reply, sandbox_check_call());
+	return DFW_FAILED;
+}
+
 enum dfw_status access_call(const struct dfw_context *context, const struct api_user *user,
 			    const char *name, json_t *arguments, json_t **reply)
 {
@@ -295,6 +311,8 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 	audit_act_as(user->name, user->id);
 	log_set_level(LOG_CRIT); /* keep fail() from logging */
 	failure_forget();
+	sandbox_forget_failure();
+	sandbox_reuse(call.row != OPERATION(watch));
 	r = admit_call(&own, &call, name, given, checked);
 	log_set_level(LOG_INFO);
 	status = status_of(r);
@@ -308,6 +326,9 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 		policy_view = NULL;
 		redact_result(&call, *reply);
 	}
+	sandbox_reuse(false);
+	if (sandbox_any_failed())
+		status = explain_failed_sandbox(&call, status, *reply);
 	if (call.editor)
 		finish_editors_reply(&call, *reply);
 	if (call.row && call.row->writes && reply_code(*reply) == ERROR_FORBIDDEN)

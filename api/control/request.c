@@ -223,6 +223,20 @@ struct message_head {
 
 long daemon_hurry_ms;
 
+/* Returns the CPU time of a process and its living children, such as dfwd's compiler. */
+static int64_t family_cpu_us(pid_t pid)
+{
+	_cleanup_fclose_ FILE *children = NULL;
+	int64_t us = process_cpu_us(pid);
+	char path[64];
+
+	snprintf(path, sizeof(path), "/proc/%d/task/%d/children", pid, pid);
+	children = fopen(path, "re");
+	for (int child; children && fscanf(children, "%d", &child) == 1;)
+		us += process_cpu_us(child);
+	return us;
+}
+
 /* Waits until the socket is ready. Time in which dfwd uses the CPU does not count towards the
  * timeout, since a change of 10,000 vports can take minutes. */
 static int wait_for_socket(const struct connection *to, short events, long limit_ms)
@@ -242,7 +256,7 @@ static int wait_for_socket(const struct connection *to, short events, long limit
 			return -errno;
 		if (daemon_running(to->instance, to->daemon) == 0)
 			return -ECONNRESET;
-		worked = process_cpu_us(daemon_pid(to->instance, to->daemon));
+		worked = family_cpu_us(daemon_pid(to->instance, to->daemon));
 		if (daemon_hurry_ms || to->daemon != DFWD || !before || worked - before < BUSY_US)
 			waited += REPLY_SLICE_MS;
 	}

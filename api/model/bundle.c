@@ -7,6 +7,7 @@
 #include "duration.h"
 #include "json.h"
 #include "log.h"
+#include "policy/language/parse_job.h"
 #include "util.h"
 #include "zones.h"
 
@@ -47,26 +48,6 @@ bool bundle_same_texts(const json_t *a, const json_t *b)
 				json_object_get(json_array_get(others, i), "text")))
 			return false;
 	return i == json_array_size(others);
-}
-
-/* The parser's callback for reading a file, here from the bundle. `data` is its list of files. */
-static int read_bundled(void *data, const char *from, const char *name, char **text, size_t *bytes,
-			char **resolved)
-{
-	_cleanup_free_ char *path = bundle_resolve(from, name);
-	const json_t *found = path ? bundle_text(data, path) : NULL;
-
-	if (!path)
-		return -ENOMEM;
-	if (!json_is_string(found))
-		return -ENOENT;
-	*bytes = json_string_length(found);
-	*text = malloc(*bytes + 1);
-	if (!*text)
-		return -ENOMEM;
-	memcpy(*text, json_string_value(found), *bytes + 1);
-	*resolved = TAKE_PTR(path);
-	return 0;
 }
 
 uint32_t bundle_generation(const json_t *saved)
@@ -137,13 +118,25 @@ int bundle_set_time(const json_t *bundle, struct policy **policy, struct policy_
 
 int bundle_parse_texts(const json_t *bundle, struct policy **policy, struct policy_errors *errors)
 {
-	const char *name = json_text(bundle, "main");
-	json_t *files = json_object_get(bundle, "files");
-	struct policy_reader reader = {.read = read_bundled, .data = files};
+	struct parse_job job = {.main = json_text(bundle, "main"), .errors = errors};
+	const json_t *files = json_object_get(bundle, "files"), *file;
+	_cleanup_arena_ struct arena arena = {};
+	size_t i;
+	int r;
 
-	if (name && json_is_array(files))
-		return policy_parse(&reader, name, policy, errors);
-	return -EBADMSG;
+	if (!job.main || !json_is_array(files))
+		return -EBADMSG;
+	json_array_foreach (files, i, file) {
+		const json_t *text = json_object_get(file, "text");
+		const struct policy_source source = {
+			json_text(file, "name"), json_string_value(text), json_string_length(text)};
+
+		if (source.name && source.text)
+			*list_push(&arena, &job.files) = source;
+	}
+	r = parse_job_run(&job);
+	*policy = job.policy;
+	return r;
 }
 
 int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_errors *errors)

@@ -19,7 +19,7 @@
 /* Returns a bundle of one file, and takes the reference of `text`. NULL: no memory, or no text. */
 json_t *bundle_of_text(const char *name, json_t *text);
 
-/* Parses a bundle like policy_parse(); -EBADMSG: the bundle is malformed. Timed rules are evaluated
+/* Parses a bundle by parse_job_run(); -EBADMSG: the bundle is malformed. Timed rules are evaluated
  * for the current time. A rule with `for DURATION` starts at its time in the bundle's "started", or
  * else at "applied_at", or else now. */
 int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_errors *errors);

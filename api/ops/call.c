@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The table of all operations, and dfw_call(), the entry point of libdfw. */
 #include "operation.h"
+#include "sandbox.h"
 
 #define CALLER(name) extern const struct operation operation_##name;
 #define DFWD	     CALLER
@@ -28,5 +29,6 @@ enum dfw_status dfw_call(const struct dfw_context *context, const char *name, js
 {
 	const struct operation unknown = {.name = name ?: ""};
 
+	sandbox_forget_failure();
 	return operation_call(context, operation_find(name) ?: &unknown, arguments, reply);
 }

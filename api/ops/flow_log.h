@@ -94,11 +94,7 @@ struct flow_log_row_list join_flow_log(const char *instance, struct arena *arena
 
 /* ---- replay.c -------------------------------------------------------------------------------- */
 
-/* A policy, compiled for all vports of the cluster. */
-struct replayed_policy {
-	const struct policy *policy;
-	const struct compiled *compiled;
-};
+struct analysis;
 
 /* The allow rules of the old policy that pass some traffic which the new policy denies. */
 struct denied_rules {
@@ -115,7 +111,7 @@ void note_stateless_rules(const struct dfw_context *context, struct arena *arena
 /* Finds the logged traffic that the first policy allows and the second would have blocked. A host
  * that cannot be queried is only named in the notes. */
 void replay_flow_log(const struct dfw_context *context, struct arena *arena,
-		     const struct inventory *inventory, const struct replayed_policy policies[2],
+		     const struct inventory *inventory, struct analysis *diff,
 		     const struct denied_rules *denied, struct past_traffic *past);
 
 #endif

@@ -93,6 +93,7 @@ DFWSYNCD(policy_publish)
 DFWSYNCD(policy_wait)
 DFWD(policy_notes)
 DFWD(policy_probe)
+DFWD(sandbox_failed)
 
 /* Followers */
 DFWD(follower_changes)

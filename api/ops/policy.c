@@ -11,6 +11,7 @@
 #include "revisions.h"
 #include "policy.h"
 #include "preflight.h"
+#include "sandbox_report.h"
 
 #define SLICE_MS 5000 /* the longest wait in a single policy-wait request */
 #define RACES	 20   /* retries of a write that races with dfw-follow's */
@@ -151,6 +152,10 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 	struct policy_write_result reply;
 	int r = make_request(arena, change, &request);
 
+	if (r < 0)
+		return r;
+	/* Texts that could not be parsed have not been joined with the followers' files. */
+	r = sandbox_check_call();
 	if (r < 0)
 		return r;
 	r = preflight_policy(context, arena, change->bundle, !request.force.value, &blockers);

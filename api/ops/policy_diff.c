@@ -18,28 +18,34 @@
 #include "instance.h"
 #include "naming.h"
 #include "policy_diff.h"
-#include "policy/analyse/diff.h"
-#include "policy/analyse/lint.h"
-
-#define MAX_ITEMS 12 /* maximum number of addresses or ports in the text of one change */
+#include "analysis.h"
 
 /* ---- Policies -------------------------------------------------------------------------------- */
 
-/* A policy that is compiled for the vports of all hosts. */
-struct side {
-	json_t *bundle;
-	struct policy *policy;
-	struct compiled *compiled;
-	struct policy_member *members; /* group members that were added at run time */
-	size_t nr_members;
+/* The policies of an analysis, with its inputs, which this struct owns. */
+struct policy_pair {
+	json_t *bundles[SIDES];
+	struct policy *policies[SIDES];
+	struct analysis analysis;
 };
 
-static void side_free(struct side *side)
+static struct policy_pair pair_for(const struct dfw_context *context,
+				   const struct inventory *inventory)
 {
-	compiled_free(side->compiled);
-	free(side->members);
-	policy_free(side->policy);
-	json_decref(side->bundle);
+	return (struct policy_pair){.analysis = {.vports = inventory->vports,
+						 .nr_vports = inventory->nr,
+						 .naming.instance = context->instance}};
+}
+
+static void pair_free(struct policy_pair *pair)
+{
+	analysis_free(&pair->analysis);
+	for (int side = 0; side < SIDES; side++) {
+		free((void *)pair->analysis.inputs[side].vports);
+		free((void *)pair->analysis.inputs[side].members);
+		policy_free(pair->policies[side]);
+		json_decref(pair->bundles[side]);
+	}
 }
 
 /* Asks this host's dfwd for the vports of all hosts. Returns 0 or fail(). */
@@ -84,43 +90,45 @@ static int find_texts(const struct dfw_context *context, const struct policy_cho
 	return 0;
 }
 
-static int fail_with_errors(const struct dfw_context *context, const struct policy_errors *errors)
+/* Puts the policy's errors into the context's reply, and fails. Returns `r` if there are none. */
+static int report_errors(const struct dfw_context *context, int r,
+			 const struct policy_errors *errors)
 {
-	const struct coded_error coded = policy_errors_code(errors);
+	struct coded_error coded;
 
+	if (!errors->nr)
+		return r;
 	json_object_set_new(context->reply, "errors", policy_errors_json(errors));
+	coded = policy_errors_code(errors);
 	return with_code(&coded, fail(-EINVAL, "the policy has errors"));
 }
 
-/* Reads and compiles the chosen policy. Its temporary rules keep their start times from `previous`,
- * which may be NULL. Errors go into the context's reply. */
+/* Reads the chosen policy as one side of the pair. */
 static int read_side(const struct dfw_context *context, const struct inventory *inventory,
-		     const struct policy_choice *choice, const struct policy *previous,
-		     struct side *side)
+		     const struct policy_choice *choice, struct policy_pair *pair, int side)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	int r = find_texts(context, choice, &side->bundle);
+	struct compile_input *input = &pair->analysis.inputs[side];
+	struct policy_vport *vports = NULL;
+	int r = find_texts(context, choice, &pair->bundles[side]);
 
 	if (r < 0)
 		return r;
-	r = bundle_parse(side->bundle, &side->policy, &errors);
-	if (r == 0) {
-		_cleanup_free_ struct policy_vport *vports = NULL;
-		size_t nr;
-
-		policy_inherit_starts(side->policy, previous, 0);
-		side->members = policy_members(&inventory->members, inventory->management,
-					       side->policy, &side->nr_members);
-		if (!side->members || inventory_for(inventory, side->policy, &vports, &nr) < 0)
-			return -ENOMEM;
-		r = policy_admit(side->policy, vports, nr, side->members, side->nr_members, NULL,
-				 &side->compiled, &errors);
-	}
+	r = bundle_parse(pair->bundles[side], &pair->policies[side], &errors);
 	if (r == -EBADMSG)
 		return fail(-EINVAL, BUNDLE_FORM_TEXT);
-	if (!errors.nr)
-		return r;
-	return fail_with_errors(context, &errors);
+	if (r < 0)
+		return report_errors(context, r, &errors);
+	if (side == SIDE_AFTER)
+		policy_inherit_starts(pair->policies[side], pair->policies[SIDE_BEFORE], 0);
+	input->policy = pair->policies[side];
+	input->members = policy_members(&inventory->members, inventory->management, input->policy,
+					&input->nr_members);
+	if (!input->members)
+		return -ENOMEM;
+	r = inventory_for(inventory, input->policy, &vports, &input->nr_vports);
+	input->vports = vports;
+	return r;
 }
 
 /* ---- Flows that would end -------------------------------------------------------------------- */
@@ -194,172 +202,31 @@ static int add_ending_flows(const struct dfw_context *context, struct arena *are
 
 /* ---- policy-diff ----------------------------------------------------------------------------- */
 
-/* Returns the output of one of the writers in policy/analyse/diff.h, as a string in the arena. */
-#define WRITTEN(arena, write, ...)                                       \
-	({                                                               \
-		_cleanup_free_ char *_text = NULL;                       \
-		size_t _bytes;                                           \
-		FILE *_out = must_have(open_memstream(&_text, &_bytes)); \
-                                                                         \
-		write(__VA_ARGS__, _out);                                \
-		fclose(_out);                                            \
-		arena_strdup(arena, must_have(_text));                   \
-	})
-
-/* Returns the vport name to show for an address in the diff, or NULL. */
-static const char *word_of_address(void *naming, const char *address)
-{
-	return naming_address(naming, address);
-}
-
-/* Returns the service name to show for a port in the diff, or NULL. */
-static const char *word_of_port(void *naming, const char *protocol, uint32_t port)
-{
-	return naming_port(naming, protocol, port);
-}
-
-/* Returns the names of the vports with these indices. */
-static struct string_list vport_names(struct arena *arena, const struct inventory *inventory,
-				      const uint32_t *indices, size_t nr)
-{
-	struct string_list names = {};
-
-	for (size_t i = 0; i < nr; i++)
-		*list_push(arena, &names) = arena_strdup(arena, inventory->vports[indices[i]].name);
-	return names;
-}
-
-static struct string_list copy_names(struct arena *arena, const char *const *texts, size_t nr)
-{
-	struct string_list names = {};
-
-	for (size_t i = 0; i < nr; i++)
-		*list_push(arena, &names) = arena_strdup(arena, texts[i]);
-	return names;
-}
-
-/* Returns a copy of the times at which a difference exists, or NULL if it always does. */
-static const char *copy_times(struct arena *arena, const char *when)
-{
-	if (!when[0])
-		return NULL;
-	return arena_strdup(arena, when);
-}
-
-static struct dns_guard_change describe_queries(struct arena *arena,
-						const struct inventory *inventory,
-						const struct diff_queries *queries)
-{
-	return (struct dns_guard_change){
-		.when = copy_times(arena, queries->when),
-		.vports = vport_names(arena, inventory, queries->vports.items, queries->vports.nr),
-		.names = copy_names(arena, queries->names.items, queries->names.nr),
-		.except = copy_names(arena, queries->except.items, queries->except.nr),
-		.refused = queries->refused,
-	};
-}
-
-static struct verdict_change describe_change(struct arena *arena, const struct inventory *inventory,
-					     const struct diff_change *change,
-					     const struct diff_words *words)
-{
-	return (struct verdict_change){
-		.when = copy_times(arena, change->when),
-		.vports = vport_names(arena, inventory, change->vports.items, change->vports.nr),
-		.direction = change->direction,
-		.remote = WRITTEN(arena, diff_prefixes_write, &change->remote, NULL),
-		.local = WRITTEN(arena, diff_prefixes_write, &change->local, NULL),
-		.own = change->own,
-		.service = WRITTEN(arena, diff_ranges_write, &change->services, NULL),
-		.source_ports = WRITTEN(arena, diff_ranges_write, &change->sources, NULL),
-		.fields = WRITTEN(arena, diff_fields_write, &change->fields),
-		.before = {arena_strdup(arena, change->before->name), change->before->action},
-		.after = {arena_strdup(arena, change->after->name), change->after->action},
-		.text = WRITTEN(arena, diff_change_write, change, words),
-	};
-}
-
-struct policy_pair {
-	struct side before;
-	struct side after;
-};
-
-static void pair_free(struct policy_pair *pair)
-{
-	side_free(&pair->before);
-	side_free(&pair->after);
-}
-
-/* Returns the names of the vports that the two policies give different profiles. */
-static struct string_list changed_profiles(struct arena *arena, const struct inventory *inventory,
-					   const struct policy_pair *pair)
-{
-	struct string_list names = {};
-
-	for (size_t i = 0; i < inventory->nr; i++)
-		if (memcmp(&pair->before.compiled->vports[i].profile,
-			   &pair->after.compiled->vports[i].profile,
-			   sizeof(struct dfw_profile)) != 0)
-			*list_push(arena, &names) = arena_strdup(arena, inventory->vports[i].name);
-	return names;
-}
-
-/* Sets *result to the packets that the two policies decide differently. */
-static int compare_pair(const char *instance, struct arena *arena,
-			const struct inventory *inventory, const struct policy_pair *pair,
-			struct policy_diff_result *result)
-{
-	_cleanup_naming_ struct naming naming = {.instance = instance};
-	const struct diff_words words = {MAX_ITEMS, &naming, word_of_address, word_of_port};
-	struct policy_diff *diff = NULL;
-
-	if (policy_diff(pair->before.compiled, pair->after.compiled, inventory->vports, &diff) < 0)
-		return -ENOMEM;
-	*result = (struct policy_diff_result){
-		.resolvers =
-			vport_names(arena, inventory, diff->resolvers.items, diff->resolvers.nr),
-		.complete = !diff->cut,
-		.flows_complete = true,
-		.profiles = changed_profiles(arena, inventory, pair),
-		.nr_vports = inventory->nr,
-	};
-	list_for_each (change, &diff->changes) {
-		naming.space = (*change)->space;
-		*list_push(arena, &result->changes) =
-			describe_change(arena, inventory, *change, &words);
-	}
-	list_for_each (queries, &diff->queries)
-		*list_push(arena, &result->queries) = describe_queries(arena, inventory, queries);
-	policy_diff_free(diff);
-	return 0;
-}
-
 /* Reads the two policies of the arguments into `pair`, and compares them. */
 static int read_and_compare(const struct dfw_context *context, struct arena *arena,
 			    const struct policy_diff_arguments *arguments,
 			    const struct inventory *inventory, struct policy_pair *pair,
 			    struct policy_diff_result *result)
 {
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	int r = read_side(context, inventory, &arguments->before, NULL, &pair->before);
+	int r;
 
+	*pair = pair_for(context, inventory);
+	r = read_side(context, inventory, &arguments->before, pair, SIDE_BEFORE);
 	if (r < 0)
 		return r;
-	r = read_side(context, inventory, &arguments->after, pair->before.policy, &pair->after);
+	r = read_side(context, inventory, &arguments->after, pair, SIDE_AFTER);
 	if (r < 0)
 		return r;
-	if (arguments->after.bundle)
-		compiled_refuse_closing(pair->after.compiled, pair->before.compiled, &errors);
-	if (errors.nr)
-		return fail_with_errors(context, &errors);
 	/* `policy history` shows what a generation changed at the time when it was applied. */
 	if (arguments->before.generation && arguments->after.generation) {
-		const int64_t applied_at = bundle_applied_at(pair->after.bundle);
+		const int64_t applied_at = bundle_applied_at(pair->bundles[SIDE_AFTER]);
 
-		policy_set_time(pair->before.policy, &host_zones, 0, applied_at);
-		policy_set_time(pair->after.policy, &host_zones, 0, applied_at);
+		policy_set_time(pair->policies[SIDE_BEFORE], &host_zones, 0, applied_at);
+		policy_set_time(pair->policies[SIDE_AFTER], &host_zones, 0, applied_at);
 	}
-	return compare_pair(context->instance, arena, inventory, pair, result);
+	pair->analysis.refuses_closing = arguments->after.bundle != NULL;
+	r = analysis_diff(&pair->analysis, arena, result);
+	return report_errors(context, r, &pair->analysis.errors);
 }
 
 static bool same_rule(const struct deciding_rule *a, const struct deciding_rule *b)
@@ -405,13 +272,9 @@ static int add_changes_while_stopped(const struct dfw_context *context, struct a
 
 /* Adds the traffic in the flow log that the second policy would have blocked. */
 static void add_past_traffic(const struct dfw_context *context, struct arena *arena,
-			     const struct inventory *inventory, const struct policy_pair *pair,
+			     const struct inventory *inventory, struct policy_pair *pair,
 			     struct policy_diff_result *diff)
 {
-	const struct replayed_policy policies[] = {
-		{pair->before.policy, pair->before.compiled},
-		{pair->after.policy, pair->after.compiled},
-	};
 	struct denied_rules denied = {.unknown = !diff->complete};
 	_cleanup_arena_ struct arena scratch = {};
 	struct past_traffic past;
@@ -419,7 +282,7 @@ static void add_past_traffic(const struct dfw_context *context, struct arena *ar
 	list_for_each (change, &diff->changes)
 		if (change->before.action == DFW_ACTION_ALLOW)
 			*list_push(&scratch, &denied.names) = change->before.rule;
-	replay_flow_log(context, &scratch, inventory, policies, &denied, &past);
+	replay_flow_log(context, &scratch, inventory, &pair->analysis, &denied, &past);
 	record_copy(past_traffic, arena, &diff->past, &past);
 }
 
@@ -442,7 +305,7 @@ static int run_diff(const struct dfw_context *context, struct arena *arena,
 	/* Flows that would be ended can be found only if the diff starts from the active policy. */
 	if (arguments->before.bundle || arguments->before.generation)
 		return 0;
-	r = add_ending_flows(context, arena, pair.after.bundle, result);
+	r = add_ending_flows(context, arena, pair.bundles[SIDE_AFTER], result);
 	if (r < 0)
 		return r;
 	add_past_traffic(context, arena, &inventory, &pair, result);
@@ -465,26 +328,15 @@ static int lint_inventory(const struct dfw_context *context, struct arena *arena
 			  const struct policy_choice *choice, const struct inventory *inventory,
 			  struct policy_lint_result *result)
 {
-	_cleanup_(side_free) struct side side = {};
-	_cleanup_policy_ struct policy *active = policy_enforced(context->instance, 0);
-	struct policy_lint *lint = NULL;
-	int r = read_side(context, inventory, choice, active, &side);
+	_cleanup_(pair_free) struct policy_pair pair = pair_for(context, inventory);
+	int r;
 
+	pair.policies[SIDE_BEFORE] = policy_enforced(context->instance, 0);
+	r = read_side(context, inventory, choice, &pair, SIDE_AFTER);
 	if (r < 0)
 		return r;
-	if (policy_lint(side.policy, side.compiled, inventory->vports, inventory->nr, side.members,
-			side.nr_members, &lint) < 0)
-		return -ENOMEM;
-	*result = (struct policy_lint_result){.unsure = lint->nr_unsure};
-	list_for_each (found, &lint->findings) {
-		struct policy_finding finding = {
-			.kind = found->kind, .name = found->name, .text = found->text};
-
-		finding.file = lint_place(found, &finding.line, &finding.column);
-		record_copy(policy_finding, arena, list_push(arena, &result->findings), &finding);
-	}
-	policy_lint_free(lint);
-	return 0;
+	r = analysis_lint(&pair.analysis, arena, result);
+	return report_errors(context, r, &pair.analysis.errors);
 }
 
 /* Whether the finding says that a rule can be removed. */

@@ -6,7 +6,7 @@
 #include <dfw/name.h>
 
 #include "addr.h"
-#include "api/model/zones.h"
+#include "analysis.h"
 #include "api/pins/view.h"
 #include "flow_log.h"
 #include "hash_table.h"
@@ -23,6 +23,10 @@ struct replayed {
 	enum dfw_direction direction;
 	struct policy_packet packet;
 	const char *name;
+	int64_t first, last; /* when the row's first and last flow began */
+	struct gathered_row *row;
+	struct blocking_rule *after; /* the result; NULL: the new policy does not block it */
+	/* The state of one lookup. */
 	struct dfw_addr names[DFW_NAME_MATCHES];
 	size_t nr_names;
 	const struct policy *policy;
@@ -53,31 +57,34 @@ static bool held_then(uint32_t id, void *data)
 		return true;
 	if (rule_end(rule) <= time(NULL) || !rule->times->schedule.nr)
 		return rule_end(rule) > time(NULL);
-	host_zones.local(rule->times->schedule_zone, one->time, &local);
+	one->policy->zones->local(rule->times->schedule_zone, one->time, &local);
 	return schedule_includes(rule->times, &local);
 }
 
 /* Returns the rule that decides the packet. */
-static const struct dfw_rule_info *replay_by(const struct replayed_policy *by, struct replayed *one)
+static const struct dfw_rule_info *replay_by(const struct analysis *diff, int side,
+					     struct replayed *one)
 {
+	const struct compiled *compiled = diff->compiled[side];
+	const struct policy *policy = diff->inputs[side].policy;
 	const struct compiled_ruleset *ruleset =
-		&by->compiled->rulesets[by->compiled->vports[one->vport].ruleset[one->direction]];
+		&compiled->rulesets[compiled->vports[one->vport].ruleset[one->direction]];
 	const bool needs_private = policy_name_needs_private(one->name, &one->packet.remote);
 
-	one->policy = by->policy;
+	one->policy = policy;
 	one->nr_names = 0;
 	if (one->name[0]) {
-		policy_each_name(by->policy, match_replayed_name, one);
-		for (size_t i = 0; i < by->policy->nr_rules; i++) {
-			const struct operand_list *to = &by->policy->rules[i]->to;
+		policy_each_name(policy, match_replayed_name, one);
+		for (size_t i = 0; i < policy->nr_rules; i++) {
+			const struct operand_list *to = &policy->rules[i]->to;
 
-			for (size_t k = 0; by->policy->rules[i]->names && k < to->nr; k++)
+			for (size_t k = 0; policy->rules[i]->names && k < to->nr; k++)
 				if (to->items[k].kind == OPERAND_PREFIX && to->items[k].fqdn)
 					match_replayed_name(to->items[k].fqdn,
 							    &to->items[k].address, one);
 		}
 	}
-	return &ruleset->rules[lookup_with_names(by->compiled, ruleset, &one->packet, one->names,
+	return &ruleset->rules[lookup_with_names(compiled, ruleset, &one->packet, one->names,
 						 one->nr_names, needs_private, held_then, one)];
 }
 
@@ -121,6 +128,8 @@ static bool read_replayed(const struct inventory *inventory, const struct hash_t
 		.vport = (size_t)(vport - inventory->vports),
 		.direction = row->side,
 		.name = sample->name,
+		.first = row->first,
+		.last = row->last,
 	};
 	*packet = (struct policy_packet){
 		.local = sample->local,
@@ -147,21 +156,88 @@ static bool read_replayed(const struct inventory *inventory, const struct hash_t
 
 /* Returns the second policy's rule if it blocks the packet at that time, and the first policy
  * allows it. Otherwise returns NULL. */
-static struct blocking_rule *blocked_at(struct arena *arena,
-					const struct replayed_policy policies[2],
+static struct blocking_rule *blocked_at(struct arena *arena, const struct analysis *diff,
 					struct replayed *one, int64_t seconds)
 {
 	const struct dfw_rule_info *rule;
 	struct blocking_rule *blocking;
 
 	one->time = (uint32_t)seconds;
-	rule = replay_by(&policies[1], one);
+	rule = replay_by(diff, SIDE_AFTER, one);
 	if (rule->action == DFW_ACTION_ALLOW ||
-	    replay_by(&policies[0], one)->action != DFW_ACTION_ALLOW)
+	    replay_by(diff, SIDE_BEFORE, one)->action != DFW_ACTION_ALLOW)
 		return NULL;
 	blocking = arena_new(arena, struct blocking_rule, 1);
 	*blocking = (struct blocking_rule){arena_strdup(arena, rule->name), rule->action};
 	return blocking;
+}
+
+struct replay_job {
+	struct analysis *diff;
+	LIST_OF(struct replayed) packets;
+};
+
+static void judge_packets(struct arena *arena, const struct analysis *diff, struct replay_job *job)
+{
+	list_for_each (one, &job->packets) {
+		one->after = blocked_at(arena, diff, one, one->last);
+		if (!one->after)
+			one->after = blocked_at(arena, diff, one, one->first);
+	}
+}
+
+static void code_replay_request(struct codec *codec, void *data)
+{
+	struct replay_job *job = data;
+
+	codec_list(codec, &job->packets);
+	list_for_each (one, &job->packets) {
+		codec_plain(codec, one->vport);
+		codec_plain(codec, one->direction);
+		codec_plain(codec, one->packet);
+		codec_string(codec, &one->name);
+		codec_plain(codec, one->first);
+		codec_plain(codec, one->last);
+	}
+}
+
+static void code_replay_reply(struct codec *codec, void *data)
+{
+	struct replay_job *job = data;
+
+	list_for_each (one, &job->packets)
+		if (codec_optional(codec, one->after))
+			codec_record(codec, &type_blocking_rule, one->after);
+}
+
+static bool serve_replay(struct codec *request, struct codec *reply)
+{
+	struct replay_job job = {};
+
+	code_replay_request(request, &job);
+	judge_packets(request->arena, analysis_of_sandbox(), &job);
+	code_replay_reply(reply, &job);
+	return true;
+}
+
+static void answer_replay(struct codec *question, struct codec *answer, void *data)
+{
+	const struct replay_job *job = data;
+
+	analysis_answer(job->diff, question, answer);
+}
+
+/* Judges the packets in the process that has the tables. Returns as sandbox_call(). */
+static int run_replay(struct arena *arena, struct replay_job *job)
+{
+	const struct sandbox_request request = {
+		serve_replay, code_replay_request,    code_replay_reply, job,
+		arena,	      .answer = answer_replay};
+
+	if (job->diff->sandbox)
+		return sandbox_call(job->diff->sandbox, &request);
+	judge_packets(arena, job->diff, job);
+	return 0;
 }
 
 /* Whether the new policy may deny traffic that this rule allows. The compiled tables truncate long
@@ -247,10 +323,11 @@ static void gather_samples(const struct dfw_context *context, struct arena *aren
 }
 
 void replay_flow_log(const struct dfw_context *context, struct arena *arena,
-		     const struct inventory *inventory, const struct replayed_policy policies[2],
+		     const struct inventory *inventory, struct analysis *diff,
 		     const struct denied_rules *denied, struct past_traffic *past)
 {
 	_cleanup_naming_ struct naming naming = {.instance = context->instance};
+	struct replay_job job = {.diff = diff};
 	struct gathered_rows blocked = {};
 	struct gathered_log log = {};
 	struct hash_table vports = {};
@@ -274,15 +351,22 @@ void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 			past->gone++;
 			continue;
 		}
-		gathered->after = blocked_at(arena, policies, &one, gathered->row.last);
-		if (!gathered->after)
-			gathered->after = blocked_at(arena, policies, &one, gathered->row.first);
-		if (gathered->after)
-			*list_push(arena, &blocked) = *gathered;
+		one.row = gathered;
+		*list_push(arena, &job.packets) = one;
+	}
+	if (run_replay(arena, &job) < 0) {
+		*list_push(arena, &past->notes) = "the flow log could not be replayed";
+		return;
+	}
+	list_for_each (one, &job.packets) {
+		one->row->after = one->after;
+		if (one->after)
+			*list_push(arena, &blocked) = *one->row;
 	}
 	past->rows = join_flow_log(context->instance, arena, &blocked, NULL, MAX_PAST, &more);
 
-	note_stateless_rules(context, arena, policies[0].policy, denied, &past->notes);
+	note_stateless_rules(context, arena, diff->inputs[SIDE_BEFORE].policy, denied,
+			     &past->notes);
 	if (log.more)
 		*list_push(arena, &past->notes) =
 			arena_printf(arena, "%llu rows were too many to be judged",

@@ -84,6 +84,9 @@ RECORD_DECLARE(dfwd_status_arguments, DFWD_STATUS_ARGUMENTS_FIELDS);
 	F(u64, changes_staged, VIEWER, "number of such changes that needed new tables")            \
 	F(u64, changes_no_space, VIEWER,                                                           \
 	  "number of those that did not fit into the active tables")                               \
+	F(u64, policies_queued, VIEWER, "number of requests that wait for the policy compiler")    \
+	F(u64_map, sandbox_failures, VIEWER,                                                       \
+	  "by reason: number of the compiler's sandboxes that have failed, in dfwd and dfw-api")   \
 	F(boolean, dfwsyncd, VIEWER, "true: dfwsyncd is running and connected")                    \
 	F(held_vport_list, held, VIEWER, "the vports that deny everything until a move has ended") \
 	F(unguarded_device_list, unguarded, VIEWER,                                                \

@@ -159,7 +159,9 @@ enum exit_status change_policy(const struct invocation *call, json_t *more)
 	json_object_update(own, more);
 	context.each = warn_of_blocker;
 	ctl_call(&context, operation, json_incref(own), &reply);
-	if (!json_object_get(reply, "result") && has_own_errors(call, own))
+	/* A text that has exceeded a limit of dfwd's sandbox would meet none here. */
+	if (!json_object_get(reply, "result") && reply_code(reply) != ERROR_LIMIT &&
+	    has_own_errors(call, own))
 		return EXIT_INPUT;
 	if (call->json && json_object_get(reply, "errors"))
 		print_refusal(json_object_get(reply, "errors"),

@@ -174,6 +174,10 @@ static enum exit_status print_status(const struct invocation *call,
 		if (loss->value)
 			table_line(table, "flow log lacks", COLOR_NONE, "%" PRIu64 " %s",
 				   loss->value, loss->key);
+	list_for_each (failure, &dfwd->sandbox_failures)
+		if (failure->value)
+			table_line(table, "compiler failures", COLOR_NONE, "%" PRIu64 " %s",
+				   failure->value, failure->key);
 	number_line(table, "log lines left out", dfwd->log_suppressed);
 	number_line(table, "incremental changes", dfwd->changes_in_place);
 	number_line(table, "full rebuilds", dfwd->changes_staged);

@@ -5,6 +5,7 @@
 #include "api/model/bundle.h"
 #include "loop.h"
 #include "policy/language/syntax.h"
+#include "sandbox.h"
 
 /* per object, so that one object cannot crowd out the others' warnings */
 #define MAX_OBJECT_WARNINGS 10
@@ -126,9 +127,15 @@ static void take_policy(struct tracked_object *object, const struct follow_objec
 	object->invalid = NULL;
 	if (!given->policy)
 		return;
+	sandbox_forget_failure();
 	if (given->fallback && !same_policy(given->policy, given->fallback))
 		object->fallback = make_fragment(arena, given->fallback);
 	object->policy = make_fragment(arena, given->policy);
+	/* Going on would leave the object's guests without rules. dfwd keeps the present ones. */
+	if (sandbox_any_failed() && !object->fallback) {
+		log_error("cannot read the platform's rules: %s", sandbox_failure_text());
+		exit(EXIT_FAILURE);
+	}
 	if (!object->policy) {
 		object->invalid =
 			arena_printf(arena, "its rules are not valid: %s", failure_text(-EINVAL));

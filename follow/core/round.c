@@ -15,6 +15,7 @@
 #include "file.h"
 #include "lock.h"
 #include "loop.h"
+#include "sandbox.h"
 
 #define TICK_MS 1000
 /* polling interval, since changes on other hosts raise no event */
@@ -245,10 +246,15 @@ static int reconcile(struct follow *follow)
 
 int follow_read(struct follow *follow)
 {
+	int r;
+
 	follow->wake_ms = TICK_MS;
 	if (follow->one_guest)
 		return 0;
-	return follow->reader->read(follow, follow->state);
+	sandbox_reuse(true);
+	r = follow->reader->read(follow, follow->state);
+	sandbox_reuse(false);
+	return r;
 }
 
 int follow_round(struct follow *follow)

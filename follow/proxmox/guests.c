@@ -4,6 +4,8 @@
 
 #include "addr.h"
 #include "pve.h"
+#include "import/netdb_names.h"
+#include "sandbox.h"
 
 #define GUARDED_ENTRIES 256 /* limit on ipfilter entries, since each costs a pass over the set */
 
@@ -138,17 +140,17 @@ static void add_guarded_prefix(void *data, number first, unsigned int bits)
 /* Converts the IP set ipfilter-netN into addresses for dfw's anti-spoofing check, which also covers
  * ARP and ND. Returns NULL if a vport cannot hold them, so that only a firewall rule enforces the
  * set. */
-static struct string_list *guarded_addresses(const struct guest_reader *reader,
+static struct string_list *guarded_addresses(struct arena *arena, const char *id,
 					     struct firewall *firewall, struct import_group *set,
 					     unsigned int nic)
 {
-	const char *place = import_text(firewall, "%s.fw", reader->guest->id);
-	struct string_list *ips = strings_new(reader->arena);
+	const char *place = import_text(firewall, "%s.fw", id);
+	struct string_list *ips = strings_new(arena);
 	size_t nr_entries = 0;
 
 	group_settle(&firewall->arena, set);
 	list_for_each (entry, &set->entries) {
-		struct guarded guarded = {reader->arena, ips, entry->family == FAMILY_V6};
+		struct guarded guarded = {arena, ips, entry->family == FAMILY_V6};
 
 		if (entry->excluded)
 			continue;
@@ -175,6 +177,90 @@ static struct string_list *guarded_addresses(const struct guest_reader *reader,
 	return ips;
 }
 
+/* ---- The guest's firewall file --------------------------------------------------------------- */
+
+/* The guest's owner writes this file, so it is read in a sandbox. */
+struct nic_job {
+	struct proxmox_files files;
+	unsigned int nic;
+	const char *net;
+	/* The results. */
+	struct proxmox_nic options; /* without `ipfilter` */
+	struct string_list *guarded_ips;
+	struct pve_import import;
+};
+
+static void import_nic(struct arena *arena, struct nic_job *job)
+{
+	_cleanup_(firewall_free) struct firewall firewall = {};
+
+	job->options = read_proxmox_nic(&firewall, &job->files, job->nic, job->net);
+	job->guarded_ips = NULL;
+	if (job->options.ipfilter)
+		job->guarded_ips = guarded_addresses(arena, job->files.id, &firewall,
+						     TAKE_PTR(job->options.ipfilter), job->nic);
+	job->import = pve_import_of(arena, &firewall);
+}
+
+static void code_nic_request(struct codec *codec, void *data)
+{
+	struct nic_job *job = data;
+
+	codec_string(codec, &job->files.cluster);
+	codec_optional_string(codec, &job->files.sdn);
+	codec_string(codec, &job->files.own);
+	codec_string(codec, &job->files.id);
+	codec_optional_string(codec, &job->files.network);
+	codec_bool(codec, job->files.nftables);
+	codec_plain(codec, job->files.max_rules);
+	codec_plain(codec, job->nic);
+	codec_string(codec, &job->net);
+}
+
+static void code_nic_reply(struct codec *codec, void *data)
+{
+	struct nic_job *job = data;
+
+	codec_bool(codec, job->options.filtered);
+	codec_bool(codec, job->options.macfilter);
+	codec_bool(codec, job->options.radv);
+	codec_bool(codec, job->options.dhcp);
+	codec_bool(codec, job->options.ips);
+	if (codec_optional(codec, job->guarded_ips))
+		codec_record(codec, &type_string_list, job->guarded_ips);
+	codec_record(codec, &type_pve_import, &job->import);
+}
+
+static bool serve_nic(struct codec *request, struct codec *reply)
+{
+	struct nic_job job = {};
+
+	code_nic_request(request, &job);
+	import_nic(request->arena, &job);
+	code_nic_reply(reply, &job);
+	return true;
+}
+
+/* Gives the NIC the default options, and no rules. Its traffic is denied. */
+static void refuse_nic(struct arena *arena, struct nic_job *job, const char *why)
+{
+	job->files.own = "";
+	import_nic(arena, job);
+	job->options.filtered = true;
+	job->import = (struct pve_import){.refusal = arena_strdup(arena, why)};
+}
+
+static void run_nic_job(struct arena *arena, struct nic_job *job)
+{
+	const struct sandbox_request request = {
+		serve_nic, code_nic_request, code_nic_reply, job, arena, .answer = netdb_answer};
+
+	if (!sandbox_enabled())
+		import_nic(arena, job);
+	else if (sandbox_run(&request, NULL) < 0)
+		refuse_nic(arena, job, sandbox_failure_text());
+}
+
 /* ---- NICs ------------------------------------------------------------------------------------ */
 
 static bool node_routes_for(const struct guest_reader *reader, const char *net)
@@ -197,26 +283,28 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 {
 	const struct pve_cluster *cluster = reader->cluster;
 	const struct pve_guest *guest = reader->guest;
-	_cleanup_(firewall_free) struct firewall firewall = {};
 	/* Limit the work: the rules are parsed once per NIC, while all other guests wait. */
 	const bool readable =
 		guest->rules && strlen(guest->rules) <= PLATFORM_FILE_BYTES / reader->nr_nics;
 	const struct proxmox_files files = {.cluster = cluster->rules,
 					    .sdn = cluster->sdn->sets,
-					    .own = readable ? guest->rules : "",
+					    .own = guest->rules,
 					    .id = guest->id,
 					    .network = guest->network,
 					    .nftables = guest->nftables,
 					    .max_rules = PVE_MAX_RULES / reader->nr_nics};
-	struct proxmox_nic options = read_proxmox_nic(&firewall, &files, nic, net);
+	struct nic_job job = {.files = files, .nic = nic, .net = net};
+	struct proxmox_nic options;
 	struct vport_update *settings = &vport->settings;
 
-	if (!readable)
-		options.filtered = true;
+	if (readable)
+		run_nic_job(reader->arena, &job);
+	else
+		refuse_nic(reader->arena, &job, "the file is too long");
+	options = job.options;
 	/* An ipfilter limits this NIC to its addresses, but does not reserve them: other NICs may
 	 * use them too. */
-	if (options.ipfilter)
-		settings->shared_ips = guarded_addresses(reader, &firewall, options.ipfilter, nic);
+	settings->shared_ips = job.guarded_ips;
 	settings->profile = pve_profile_name(reader->arena, &options, settings->shared_ips != NULL);
 	if (settings->shared_ips)
 		settings->ips = strings_new(reader->arena);
@@ -226,9 +314,9 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 		vport->fault = "`ips: 1` needs pve-firewall, which is masked";
 	if (cluster->nftables && node_routes_for(reader, net))
 		tags_add(reader->arena, settings->tags, PVE_ROUTER_TAG, cluster->node);
-	pve_add_rules(reader->arena, reader->object, readable ? &firewall : NULL,
-		      json_pack("{s:o}", "tag", pve_tag_is(FOLLOW_ID_TAG, vport->id)), vport->id,
-		      options.filtered ? PVE_TRACKED : PVE_OPEN);
+	pve_add_import(reader->arena, reader->object, &job.import,
+		       json_pack("{s:o}", "tag", pve_tag_is(FOLLOW_ID_TAG, vport->id)), vport->id,
+		       options.filtered ? PVE_TRACKED : PVE_OPEN);
 	return !options.filtered;
 }
 

@@ -155,6 +155,20 @@ struct firewall *pve_firewall_new(struct arena *arena);
  * If `firewall` is NULL, all traffic of these vports is denied. */
 void pve_add_rules(struct arena *arena, struct follow_object *object, struct firewall *firewall,
 		   json_t *vports, const char *prefix, enum pve_list list);
+
+/* What the importer has made of a list of rules. */
+#define PVE_IMPORT_FIELDS(F)                                                 \
+	F(optional_string, text, VIEWER, "the rules in the policy language") \
+	F(optional_string, refusal, VIEWER, "why there is no text")          \
+	F(string_list, warnings, VIEWER, "what an operator must know")
+RECORD_DECLARE(pve_import, PVE_IMPORT_FIELDS);
+
+/* These are the two steps of pve_add_rules(). */
+struct pve_import pve_import_of(struct arena *arena, struct firewall *firewall);
+void pve_add_import(struct arena *arena, struct follow_object *object,
+		    const struct pve_import *import, json_t *vports, const char *prefix,
+		    enum pve_list list);
+
 /* Returns the name of the profile for these options. */
 const char *pve_profile_name(struct arena *arena, const struct proxmox_nic *nic,
 			     bool guards_addresses);

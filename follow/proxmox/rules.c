@@ -184,20 +184,21 @@ static json_t *icmp_rule_before(json_t *rule, bool open)
 
 /* ---- The importer's policy ------------------------------------------------------------------- */
 
-/* Returns the imported policy as JSON, or NULL with the reason in firewall->refusal. */
-static json_t *imported_json(struct firewall *firewall)
+RECORD_DEFINE(pve_import, PVE_IMPORT_FIELDS);
+
+/* Returns the imported policy as JSON, or NULL with the reason in *why. */
+static json_t *imported_json(struct arena *arena, const char *text, const char **why)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_free_ char *error = NULL, *json = NULL;
-	_cleanup_free_ char *text = firewall->refusal ? NULL : write_policy(firewall, &error);
 	_cleanup_json_ json_t *bundle = bundle_of_text("rules", json_string(text));
 	_cleanup_policy_ struct policy *policy = NULL;
+	_cleanup_free_ char *json = NULL;
 
 	if (bundle && bundle_parse_texts(bundle, &policy, &errors) == 0 &&
 	    policy_to_json(policy, &json) == 0)
 		return json_loads(json, 0, NULL);
-	if (!firewall->refusal)
-		firewall->refusal = import_text(firewall, "%s", string_or(error, "no memory"));
+	if (errors.nr)
+		*why = arena_strdup(arena, errors.list[0].text);
 	return NULL;
 }
 
@@ -269,11 +270,12 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 			if (policy_rule)
 				name += strlen("_");
 			json_object_update_new(
-				rule, must_have(json_pack("{s:o, s:O}", "name",
-							  json_sprintf("%.24s.%s.%.28s", prefix,
-								       json_text(rule, "direction"),
-								       name),
-							  "applied_to", vports)));
+				rule,
+				must_have(json_pack(
+					"{s:o, s:O}", "name",
+					json_sprintf("%.24s.%s.%.28s", prefix,
+						     json_text_or(rule, "direction", ""), name),
+					"applied_to", vports)));
 			if (list == PVE_FORWARD && strcmp(json_text(rule, "action"), "allow") == 0)
 				json_object_set_new(rule, "action", must_have(json_string("pass")));
 			before = icmp_rule_before(rule, list == PVE_OPEN);
@@ -284,7 +286,7 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 }
 
 /* Adds the diagnostics that an operator must know of. */
-static void pve_add_warnings(struct arena *arena, struct follow_object *object,
+static void pve_add_warnings(struct arena *arena, struct string_list *warnings,
 			     const struct firewall *firewall)
 {
 	for (size_t i = 0; i < firewall->diagnostics.nr; i++) {
@@ -292,22 +294,38 @@ static void pve_add_warnings(struct arena *arena, struct follow_object *object,
 
 		if (one->rank <= RANK_NARROWER || strncmp(one->text, "has no effect: ", 15) == 0 ||
 		    strncmp(one->text, "left out: this line", 19) == 0)
-			strings_add(arena, &object->warnings,
+			strings_add(arena, warnings,
 				    arena_printf(arena, "%s: %s", one->place, one->text));
 	}
 }
 
-void pve_add_rules(struct arena *arena, struct follow_object *object, struct firewall *firewall,
-		   json_t *vports, const char *prefix, enum pve_list list)
+struct pve_import pve_import_of(struct arena *arena, struct firewall *firewall)
+{
+	_cleanup_free_ char *text = NULL, *error = NULL;
+	struct pve_import import = {};
+
+	if (!firewall)
+		return (struct pve_import){.refusal = "the file is too long"};
+	if (!firewall->refusal)
+		text = write_policy(firewall, &error);
+	if (text)
+		import.text = arena_strdup(arena, text);
+	else if (firewall->refusal || error)
+		import.refusal = arena_strdup(arena, string_or(firewall->refusal, error));
+	pve_add_warnings(arena, &import.warnings, firewall);
+	return import;
+}
+
+void pve_add_import(struct arena *arena, struct follow_object *object,
+		    const struct pve_import *import, json_t *vports, const char *prefix,
+		    enum pve_list list)
 {
 	_cleanup_json_ json_t *applied_to = must_have(json_pack("[o]", vports)), *imported = NULL;
 	const char *denial_prefix = arena_printf(arena, "%s-deny-", prefix);
-	const char *why = "the file is too long";
+	const char *why = string_or(import->refusal, "no memory");
 
-	if (firewall) {
-		imported = imported_json(firewall);
-		why = string_or(firewall->refusal, "no memory");
-	}
+	if (import->text)
+		imported = imported_json(arena, import->text, &why);
 	append_denials(object->fallback, applied_to, denial_prefix);
 	if (imported) {
 		adopt_imported(object->policy, imported, applied_to, prefix, list);
@@ -317,8 +335,16 @@ void pve_add_rules(struct arena *arena, struct follow_object *object, struct fir
 			    arena_printf(arena, "%s is denied, since its rules cannot be read: %s",
 					 prefix, why));
 	}
-	if (firewall)
-		pve_add_warnings(arena, object, firewall);
+	list_for_each (warning, &import->warnings)
+		strings_add(arena, &object->warnings, *warning);
+}
+
+void pve_add_rules(struct arena *arena, struct follow_object *object, struct firewall *firewall,
+		   json_t *vports, const char *prefix, enum pve_list list)
+{
+	const struct pve_import import = pve_import_of(arena, firewall);
+
+	pve_add_import(arena, object, &import, vports, prefix, list);
 }
 
 /* ---- Forwarded packets ----------------------------------------------------------------------- */

@@ -25,6 +25,7 @@
 #include "api/pins/view_pins.h"
 #include "vport_editor.h"
 #include "api/model/zones.h"
+#include "sandbox.h"
 
 #define AGAIN_MS	  1000
 #define RETRY_PAUSE_MAX_S 8
@@ -115,10 +116,25 @@ static int begin_confirm(const json_t *given, json_t **bundle)
 			     "{\"main\", \"files\"}}");
 }
 
-static int parse_bundle(const json_t *bundle, struct policy **policy, struct policy_errors *errors)
+bool cause_is_rollback(const char *cause)
+{
+	unsigned int generation;
+
+	return cause && sscanf(cause, "rollback to %9u", &generation) == 1;
+}
+
+static int parse_bundle(const json_t *bundle, bool is_rollback, struct policy **policy,
+			struct policy_errors *errors)
 {
 	int r = bundle_parse(bundle_meant(bundle), policy, errors);
 
+	/* A rollback must work even if the host cannot start a process. Its texts were active. */
+	if (r == -ECHILD && is_rollback && sandbox_last_failure() == SANDBOX_NO_START) {
+		policy_errors_free(errors);
+		sandbox_bypass(true);
+		r = bundle_parse(bundle_meant(bundle), policy, errors);
+		sandbox_bypass(false);
+	}
 	if (r == -EBADMSG)
 		fail(r, BUNDLE_FORM_TEXT);
 	if (r < 0 || !json_is_false(json_object_get(bundle, "force")) || !policy_is_void(*policy))
@@ -227,20 +243,13 @@ int policies_admit(struct realised *realised, struct policy *policy, struct poli
 	return admit_timed_rules(realised, policy, false, errors);
 }
 
-static bool is_rollback(const char *cause)
-{
-	unsigned int generation;
-
-	return cause && sscanf(cause, "rollback to %9u", &generation) == 1;
-}
-
 /* Compiles a generation for all vports, with the timed rules that apply now. */
 static int prepare_generation(struct realised *realised, const struct policy *policy,
 			      uint32_t number, const char *cause, struct revision **revision,
 			      struct policy_errors *errors)
 {
 	include_all(realised->vports);
-	if (is_rollback(cause))
+	if (cause_is_rollback(cause))
 		return revision_prepare_rollback(realised, policy, number, revision, errors);
 	return revision_prepare(realised, policy, number, revision, errors);
 }
@@ -256,19 +265,21 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	int r = begin_confirm(given, &bundle);
 
 	if (r == 0)
-		r = parse_bundle(bundle, &policy, errors);
+		r = parse_bundle(bundle, cause_is_rollback(cause), &policy, errors);
 	*applied = (struct applied){.parse_us = (monotonic_ns() - begin) / 1000};
 	if (r < 0)
 		return r;
 	r = settle_starts(policies, bundle, cause, policy);
 	durations_select(&policies->durations, policies->instance, policy);
-	if (r == 0 && !is_rollback(cause))
+	if (r == 0 && !cause_is_rollback(cause))
 		r = policies_admit(policies->realised, policy, errors);
 	if (r == 0)
 		r = prepare_generation(policies->realised, policy, number, cause, &revision,
 				       errors);
-	if (r == 0 && !is_rollback(cause))
+	if (r == 0 && !cause_is_rollback(cause))
 		r = refuse_closing(policies->realised, revision_tables(revision), errors);
+	if (r == 0)
+		r = sandbox_task_commit();
 	if (r == 0)
 		r = store_prepare(&policies->store, number, bundle, cause);
 	if (r == 0)
@@ -332,8 +343,8 @@ int policies_check(struct policies *policies, json_t *bundle, struct policy_erro
 	struct policy *policy = NULL;
 	/* This host must follow the cluster, even if that closes a tenant's tier here. */
 	const bool is_decided = json_object_get(bundle, "object");
-	const bool rolls_back = is_rollback(json_text(bundle, "cause"));
-	int r = parse_bundle(bundle, &policy, errors);
+	const bool rolls_back = cause_is_rollback(json_text(bundle, "cause"));
+	int r = parse_bundle(bundle, rolls_back, &policy, errors);
 
 	if (r < 0)
 		return r;
@@ -364,10 +375,15 @@ int policies_prepare(struct policies *policies, uint32_t generation, const json_
 {
 	const char *cause = json_text(given, "cause"), *object = json_text(given, "object");
 	_cleanup_json_ json_t *bundle = NULL;
+	_cleanup_policy_ struct policy *policy = NULL;
 	int r = begin_confirm(given, &bundle);
 
 	if (r == 0)
 		r = policies_check(policies, bundle, errors);
+	if (r == 0)
+		r = parse_bundle(bundle, cause_is_rollback(cause), &policy, errors);
+	if (r == 0)
+		r = sandbox_task_commit();
 	if (r < 0)
 		return r;
 	policies_unstage(policies);
@@ -376,8 +392,7 @@ int policies_prepare(struct policies *policies, uint32_t generation, const json_
 	snprintf(policies->prepared.object, sizeof(policies->prepared.object), "%s",
 		 string_or(object, ""));
 	r = store_prepare(&policies->store, generation, bundle, policies->prepared.cause);
-	if (r == 0)
-		r = parse_bundle(bundle, &policies->prepared.policy, errors);
+	policies->prepared.policy = TAKE_PTR(policy);
 	if (r < 0)
 		policies_unstage(policies);
 	return r;
@@ -395,6 +410,10 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 	durations_select(&policies->durations, policies->instance, policies->prepared.policy);
 	r = prepare_generation(policies->realised, policies->prepared.policy, generation,
 			       policies->prepared.cause, &revision, errors);
+	if (sandbox_task_commit() == -EINPROGRESS) {
+		leave_out_again(policies->realised);
+		return -EINPROGRESS;
+	}
 	if (r == 0)
 		r = activate_generation(policies, revision, applied);
 	policies->store.texts = 0;
@@ -443,7 +462,7 @@ static int go_back(struct policies *policies)
 
 	if (r == 0) {
 		confirm_end(saved, time(NULL));
-		r = parse_bundle(saved, &policy, &errors);
+		r = parse_bundle(saved, true, &policy, &errors);
 	}
 	if (r == 0) {
 		durations_select(&policies->durations, policies->instance, policy);
@@ -532,6 +551,10 @@ void policies_retry(struct policies *policies)
 	const bool revert_is_due =
 		policies->store.confirm_ms && policies->store.confirm_ms <= boot_ms() + AGAIN_MS;
 
+	if (realised->live.compiled && compiled_has_lost_compiler(realised->live.compiled)) {
+		live_forget(&realised->live);
+		vports_realise(realised);
+	}
 	if (!realised_lags(realised)) {
 		if (policies->retry.pause)
 			catch_up(realised);

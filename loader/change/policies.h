@@ -42,6 +42,9 @@ struct applied {
 	struct took took;
 };
 
+/* Whether a generation with this cause, which may be NULL, restores an earlier one. */
+bool cause_is_rollback(const char *cause);
+
 /* Applies a bundle as a new generation. store_prepare() describes the bundle. */
 int policies_apply(struct policies *policies, const json_t *bundle, const char *cause,
 		   struct applied *applied, struct policy_errors *errors);

@@ -273,12 +273,12 @@ static int fit(struct revision *revision, enum scope scope)
 	     resolution->now.nr > FEW_VPORTS + live->effective_vports.nr / 4))
 		return -ENOTSUP;
 	revision->fit = calloc(resolution->specs.nr + 1, sizeof(*revision->fit));
-	r = revision->fit ? 0 : -ENOMEM;
-	for (size_t i = 0; i < resolution->specs.nr && r == 0; i++) {
+	if (!revision->fit)
+		return -ENOMEM;
+	for (size_t i = 0; i < resolution->specs.nr; i++)
 		revision->fit[i].vport = i;
-		r = compiled_fit_vport(live->compiled, &resolution->now.vports[i],
-				       &revision->fit[i]);
-	}
+	r = compiled_fit_vports(live->compiled, resolution->now.vports, resolution->specs.nr,
+				revision->fit);
 	if (r < 0)
 		return r;
 	revision->in_place = true;

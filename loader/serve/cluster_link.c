@@ -33,6 +33,7 @@ static void disconnect_dfwsyncd(struct dfwd *d, const char *why)
 		   why);
 	loop_remove(&d->loop, d->cluster.link.fd);
 	sync_link_close(&d->cluster.link);
+	policy_queue_cancel(&d->policy_queue, &dfwd_link_service);
 	moves_link_lost(&d->editor);
 	d->cluster.retry_ns = monotonic_ns() + RETRY_NS;
 }

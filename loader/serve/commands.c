@@ -44,6 +44,7 @@
 #include "log.h"
 #include "request.h"
 #include "api/pins/view_pins.h"
+#include "sandbox.h"
 
 #define MS_NS	      1000000
 #define LEAVE_MS      200 /* delay before exiting, so that the last reply is sent */
@@ -197,6 +198,9 @@ static void reply_with_failure(int r, const struct reply *reply)
 		_cleanup_json_ json_t *lines = policy_errors_json(&reply->errors);
 
 		failure.error = "the policy has errors; nothing was changed";
+		if (r == -ECHILD)
+			failure.error = arena_printf(&arena, "%s; nothing was changed",
+						     sandbox_failure_text());
 		failure.coded = policy_errors_code(&reply->errors);
 		record_decode(string_list, lines, &arena, &failure.errors);
 	}
@@ -215,7 +219,8 @@ static int run_handler(struct dfwd *d, const struct control_call *call, struct r
 	return call->operation->run(&context, call->request->arguments, &reply->result);
 }
 
-static int run_call(struct control_call *call)
+/* Runs the handler and ends the call, unless it waits for a sandbox; see policy_queue.h. */
+static void attempt_call(struct control_call *call)
 {
 	struct dfwd *d = call->daemon;
 	struct reply reply = {
@@ -224,21 +229,32 @@ static int run_call(struct control_call *call)
 	const uint64_t begin_ns = monotonic_ns();
 	int r = charged ? time_budget_check(&d->budget) : 0;
 
-	if (r < 0)
-		return r;
+	if (r < 0) {
+		control_failed_errno(call, r);
+		return;
+	}
+	sandbox_forget_failure();
 	r = run_handler(d, call, &reply);
 	if (charged)
 		time_budget_charge(&d->budget, begin_ns);
 	if (reply.untrusted)
 		drops_redact_frames(json_object_get(reply.result, "drops"));
 
-	if (r < 0)
+	if (sandbox_task_suspended())
+		log_debug("%s waits for the compiler", call->operation->name);
+	else if (r < 0)
 		reply_with_failure(r, &reply);
 	else if (reply.call)
 		control_done(call, TAKE_PTR(reply.result));
 	json_decref(reply.result);
 	policy_errors_free(&reply.errors);
-	return 0;
+}
+
+static int run_call(struct control_call *call)
+{
+	struct dfwd *d = call->daemon;
+
+	return policy_queue_submit(&d->policy_queue, call);
 }
 
 static void audit_write(void *daemon, const struct audit_entry *entry)
@@ -283,12 +299,16 @@ int control_open(struct dfwd *d)
 	r = follower_socket_open(&d->followers, d->instance.run_dir);
 	if (r < 0)
 		return r;
+	d->policy_queue = (struct policy_queue){
+		.loop = &d->loop, .policies = &d->policies, .attempt = attempt_call};
 	d->control = (struct rpc_socket){.service = &service, .daemon = d};
 	return rpc_socket_open(&d->control, d->instance.run_dir, "control.sock");
 }
 
 void control_close(struct dfwd *d)
 {
+	policy_queue_cancel(&d->policy_queue, NULL);
+	policy_queue_turn(&d->policy_queue);
 	/* After a detach another daemon may have taken the socket's place: closing would remove its
 	 * file. */
 	if (d->instance.detached)

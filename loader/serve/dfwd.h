@@ -22,6 +22,7 @@
 #include "loader/flowlog/flow_log.h"
 #include "loop.h"
 #include "self_check.h"
+#include "policy_queue.h"
 
 /* All of dfwd's components, lowest layer first, and its event loop. One thread runs everything but
  * the blocking of new devices (early_block) and the flow log's disk I/O. Lower layers get only the
@@ -51,6 +52,7 @@ struct dfwd {
 	struct flow_log flow_log;
 	struct self_check self_check;
 
+	struct policy_queue policy_queue;
 	struct rpc_socket control;
 	struct rpc_socket followers;
 	struct cluster_link cluster;

@@ -15,6 +15,7 @@
 #include "loader/change/staged_policy.h"
 #include "dfwd.h"
 #include "request.h"
+#include "api/ops/sandbox_report.h"
 
 /* ---- Applying -------------------------------------------------------------------------------- */
 
@@ -160,6 +161,8 @@ static int write_followed_files(const struct dfwd_request *request, struct arena
 		r = revisions_base(request->d->instance.name, &base);
 	if (r == 0)
 		r = replace_followed_files(base, arguments, &bundle);
+	if (r == 0)
+		r = sandbox_check_call();
 	if (r == 0)
 		r = record_decode(policy_bundle, bundle, arena, &whole.bundle);
 	if (r < 0)

@@ -11,6 +11,7 @@
 #include "loader/realise/save.h"
 #include "loader/state/commit_confirm.h"
 #include "request.h"
+#include "api/ops/sandbox_report.h"
 
 /* Returns the time since a reading of CLOCK_MONOTONIC, or 0 if there was none. */
 static int64_t ago_ms(uint64_t then_ns)
@@ -59,6 +60,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.changes_in_place = realised->changes.in_place,
 		.changes_staged = realised->changes.rebuilt,
 		.changes_no_space = realised->changes.no_space,
+		.policies_queued = d->policy_queue.nr,
 		.dfwsyncd = d->cluster.link.fd >= 0,
 		.held = moves_held(&d->vports, arena),
 		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),
@@ -68,6 +70,9 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.free_bytes = SOME_I64(file_system_free(d->instance.state_dir)),
 	};
 	count_vports(&d->vports, status);
+	for (enum sandbox_failure i = 0; i < SANDBOX_FAILURES; i++)
+		*list_push(arena, &status->sandbox_failures) = (struct u64_entry){
+			enum_name(&type_sandbox_failure, i), sandbox_failures(i)};
 	if (d->policies.store.confirm_ms)
 		status->confirm_left_s = commit_confirm_seconds_left(d->policies.store.confirm_ms);
 	if (realised_lags(realised))
@@ -127,3 +132,12 @@ static int report_drift(const struct dfwd_request *request, struct arena *arena,
 	return drift_check(&request->d->realised, arena, list_push(arena, result));
 }
 DFWD_SERVES(drift, report_drift);
+
+static int count_sandbox_failure(const struct dfwd_request *request, struct arena *arena,
+				 const struct sandbox_report *report, struct empty *result)
+{
+	(void)request, (void)arena, (void)result;
+	sandbox_count_failure(report->reason);
+	return 0;
+}
+DFWD_SERVES(sandbox_failed, count_sandbox_failure);

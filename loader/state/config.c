@@ -108,6 +108,16 @@ static int set_history_size(struct config_reader *reader, char *value)
 	return read_config_number(reader, value, 4, 1 << 20, &reader->config->history_size);
 }
 
+static int set_compile_memory(struct config_reader *reader, char *value)
+{
+	return read_config_number(reader, value, 16, 1 << 20, &reader->config->compiler.mib);
+}
+
+static int set_compile_timeout(struct config_reader *reader, char *value)
+{
+	return read_config_number(reader, value, 1, 3600, &reader->config->compiler.seconds);
+}
+
 static int set_hook(struct config_reader *reader, char *value)
 {
 	if (strcmp(value, "auto") != 0 && strcmp(value, "clsact") != 0)
@@ -236,6 +246,8 @@ static const struct setting {
 	{"flow-interval", SECTION_DAEMON, set_flow_interval, false},
 	{"history-days", SECTION_DAEMON, set_history_days, false},
 	{"history-size", SECTION_DAEMON, set_history_size, false},
+	{"compile-memory", SECTION_DAEMON, set_compile_memory, false},
+	{"compile-timeout", SECTION_DAEMON, set_compile_timeout, false},
 	{"hook", SECTION_DAEMON, set_hook, false},
 	{"rate-limits", SECTION_DAEMON, set_rate_limits, false},
 	{"fast-path", SECTION_DAEMON, set_fast_path, false},
@@ -252,7 +264,8 @@ static const struct setting {
 static const char *const section_settings[] = {
 	[SECTION_DAEMON] =
 		("[daemon]: it has sweep-interval, log-limit, flow-interval, history-days, "
-		 "history-size, hook, rate-limits, fast-path and management"),
+		 "history-size, compile-memory, compile-timeout, hook, rate-limits, fast-path and "
+		 "management"),
 	[SECTION_VPORTS] = "[vports]: it has profile, tag, vlan and network",
 	[SECTION_UPLINKS] = "[uplinks]: it has mode and fast-path",
 	[SECTION_BRIDGES] = "[bridges] or [routed]: it has trust",
@@ -513,6 +526,7 @@ int config_read(const char *path, bool wanted, struct config *config)
 			      .flow_interval = 60,
 			      .history_days = 30,
 			      .history_size = 512,
+			      .compiler = SANDBOX_DEFAULT_LIMITS,
 			      .fast_path = true};
 	struct config_reader reader = {.path = path, .config = &read};
 	_cleanup_free_ char *text = NULL;

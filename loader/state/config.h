@@ -9,6 +9,7 @@
 
 #include "api/model/vport.h"
 #include "loader/kernel/uplink.h"
+#include "sandbox.h"
 
 /* dfwd's configuration file; dfwd(8) describes it. */
 
@@ -28,6 +29,7 @@ struct config {
 	unsigned int history_days; /* retention of the flow log; 0 turns it off */
 	unsigned int history_size; /* size limit of the flow log, in MiB */
 	bool clsact;		   /* attach through the clsact qdisc, even if the kernel has tcx */
+	struct sandbox_limits compiler; /* for a new policy */
 	enum rate_limits rate_limits;
 	bool fast_path; /* allows the bridge bypass on uplinks that enable it */
 	struct uplink_spec uplinks[DFW_MAX_UPLINKS];

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "addr.h"
-#include "compile.h"
+#include "compile_job.h"
 #include "util.h"
 
 void compiled_changes_free(struct compiled_changes *changes)
@@ -112,6 +112,8 @@ static int change_member(struct compiled *compiled, const struct policy_member *
 
 size_t compiled_tombstones(const struct compiled *compiled)
 {
+	if (compiled->remote)
+		return compiled->remote->nr_tombstones;
 	return compiled->compiler->addresses.tombstones.nr;
 }
 
@@ -136,9 +138,12 @@ int compiled_each_address(const struct compiled *compiled,
 				      uint32_t prefix_bits, uint32_t class),
 			  void *data)
 {
-	const struct address_space *space = &compiled->compiler->addresses;
+	const struct address_space *space;
 	int r = 0;
 
+	if (compiled->remote)
+		return compiled->remote->each_address(compiled, each, data);
+	space = &compiled->compiler->addresses;
 	for (size_t i = 0; i < space->layers.nr && r >= 0; i++)
 		r = address_space_each(
 			space, space->layers.items[i]->id, visit_in_layer,
@@ -242,8 +247,8 @@ static int check_fit(void *data)
 	return 0;
 }
 
-int compiled_fit_vport(const struct compiled *compiled, const struct policy_vport *vport,
-		       struct compiled_vport *fit)
+static int fit_vport(const struct compiled *compiled, const struct policy_vport *vport,
+		     struct compiled_vport *fit)
 {
 	const struct compiler *compiler = compiled->compiler;
 	_cleanup_free_ unsigned char *known = calloc(compiler->policy->groups.nr + 1, 1);
@@ -259,6 +264,18 @@ int compiled_fit_vport(const struct compiled *compiled, const struct policy_vpor
 	if (r < 0)
 		return r;
 	return arena_try(check_fit, &(struct vport_fit){compiled->compiler, fit});
+}
+
+int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
+			size_t nr, struct compiled_vport *fits)
+{
+	int r = 0;
+
+	if (nr && compiled->remote)
+		return compiled->remote->fit_vports(compiled, vports, nr, fits);
+	for (size_t i = 0; i < nr && r == 0; i++)
+		r = fit_vport(compiled, &vports[i], &fits[i]);
+	return r;
 }
 
 /* ---- Vports: their addresses ----------------------------------------------------------------- */
@@ -396,19 +413,6 @@ static int change_vports(struct compiled *compiled, const struct vports_change *
 
 /* ---- Changing -------------------------------------------------------------------------------- */
 
-/* A request to change the tables: group members come or go, vports change, unused entries are
- * purged, or the list of run-time addresses is about to change. */
-struct table_change {
-	struct compiled *compiled;
-	struct compiled_changes *changes;
-	const struct policy_member *members;
-	size_t nr_members;
-	bool in;
-	const struct vports_change *vports;
-	size_t max_purged;
-	bool list;
-};
-
 static int make_table_change(void *data)
 {
 	const struct table_change *change = data;
@@ -434,27 +438,34 @@ static int make_table_change(void *data)
 	return add_classes(compiled, nr_classes, &changes->rows);
 }
 
+int table_change_run(struct table_change *change)
+{
+	if (change->compiled->remote)
+		return change->compiled->remote->change(change);
+	return arena_try(make_table_change, change);
+}
+
 int compiled_change_members(struct compiled *compiled, const struct policy_member *members,
 			    size_t nr, bool in, struct compiled_changes *changes)
 {
 	struct table_change change = {compiled, changes, .members = members, .nr_members = nr,
 				      .in = in};
 
-	return arena_try(make_table_change, &change);
+	return table_change_run(&change);
 }
 
 int compiled_follow_list(struct compiled *compiled, struct compiled_changes *changes)
 {
 	struct table_change change = {compiled, changes, .list = true};
 
-	return arena_try(make_table_change, &change);
+	return table_change_run(&change);
 }
 
 int compiled_purge(struct compiled *compiled, size_t max, struct compiled_changes *changes)
 {
 	struct table_change change = {compiled, changes, .max_purged = max};
 
-	return arena_try(make_table_change, &change);
+	return table_change_run(&change);
 }
 
 int compiled_change_vports(struct compiled *compiled, const struct vports_change *vports,
@@ -462,5 +473,5 @@ int compiled_change_vports(struct compiled *compiled, const struct vports_change
 {
 	struct table_change change = {compiled, changes, .vports = vports};
 
-	return arena_try(make_table_change, &change);
+	return table_change_run(&change);
 }

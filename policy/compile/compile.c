@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "addr.h"
-#include "compile.h"
+#include "compile_job.h"
 #include "policy/language/parser.h"
 #include "policy/language/traffic.h"
 #include "table_digest.h"
@@ -1189,28 +1189,24 @@ static int compile_and_close(struct compiler *plan, bool is_limited, struct comp
 	return r;
 }
 
-int policy_compile_beside(const struct policy *policy, const struct policy_vport *vports,
-			  size_t nr_vports, const struct policy_member *members, size_t nr_members,
-			  const struct address_list *list, struct compiled **compiled,
-			  struct policy_errors *errors)
+int compile_in_this_process(struct compile_job *job)
 {
-	static const struct address_list no_list;
+	const struct policy *policy = job->input.policy;
+	struct compiled **compiled = &job->compiled;
 	struct closed_tiers closed = {};
 	struct compiler plan = {
 		.policy = policy,
-		.vports = vports,
-		.nr_vports = nr_vports,
-		.members = members,
-		.nr_members = nr_members,
-		.list = list ?: &no_list,
-		.errors = errors,
+		.vports = job->input.vports,
+		.nr_vports = job->input.nr_vports,
+		.members = job->input.members,
+		.nr_members = job->input.nr_members,
+		.list = job->list,
+		.errors = job->errors,
 		.closed = &closed,
 	};
 	struct meter meter;
 	int r;
 
-	*compiled = NULL;
-	*errors = (struct policy_errors){0};
 	if (policy->options.measures)
 		return report_use(&plan, compiled);
 	r = compile_and_close(&plan, has_tenants(policy), compiled, &meter);
@@ -1228,22 +1224,24 @@ int policy_compile_beside(const struct policy *policy, const struct policy_vport
 	return 0;
 }
 
-int policy_admit(struct policy *policy, const struct policy_vport *vports, size_t nr_vports,
-		 const struct policy_member *members, size_t nr_members,
-		 const struct address_list *list, struct compiled **compiled,
-		 struct policy_errors *errors)
+static void compiler_free(struct compiler *compiler)
 {
-	policy_select_all(policy);
-	return policy_compile_beside(policy, vports, nr_vports, members, nr_members, list, compiled,
-				     errors);
+	address_space_free(&compiler->addresses);
+	free(compiler->v4.nodes);
+	arena_free(&compiler->ruleset_scratch);
+	arena_free(&compiler->scratch);
+	arena_free(&compiler->arena);
+	free(compiler);
 }
 
 void compiled_free(struct compiled *compiled)
 {
-	struct compiler *compiler = compiled ? compiled->compiler : NULL;
-
 	if (!compiled)
 		return;
+	if (compiled->remote)
+		compiled->remote->release(compiled);
+	if (compiled->compiler)
+		compiler_free(compiled->compiler);
 	for (size_t i = 0; i < compiled->nr_rulesets; i++) {
 		free(compiled->rulesets[i].rules);
 		free(compiled->rulesets[i].refs);
@@ -1257,13 +1255,5 @@ void compiled_free(struct compiled *compiled)
 	free(compiled->l4);
 	free(compiled->vports);
 	free(compiled->closed.items);
-	if (compiler) {
-		address_space_free(&compiler->addresses);
-		free(compiler->v4.nodes);
-		arena_free(&compiler->ruleset_scratch);
-		arena_free(&compiler->scratch);
-		arena_free(&compiler->arena);
-		free(compiler);
-	}
 	free(compiled);
 }

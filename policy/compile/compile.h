@@ -251,6 +251,8 @@ void pair_all(struct compiler *compiler);
 int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr *address,
 		uint32_t bits, struct address_changes *changes);
 int pair_planned(struct compiler *compiler, struct address_changes *changes);
+/* If a prefix has more listed addresses than this, it does not matter which they are. */
+size_t pair_scan_limit(const struct address_list *list);
 /* Makes the compiled tables point to the current tree of IPv4 prefixes. */
 void show_v4_tree(struct compiler *compiler);
 
@@ -274,5 +276,23 @@ const char *vport_excess(struct compiler *compiler, const struct compiled_vport 
 /* These return 0, -EAGAIN after closing a tier, or -EINVAL after adding an error. */
 int check_vport_limits(struct compiler *compiler);
 int check_field_limit(struct compiler *compiler);
+
+/* ---- change.c -------------------------------------------------------------------------------- */
+
+/* A request to change the tables: group members come or go, vports change, unused entries are
+ * purged, or the list of run-time addresses is about to change. */
+struct table_change {
+	struct compiled *compiled;
+	struct compiled_changes *changes;
+	const struct policy_member *members;
+	size_t nr_members;
+	bool in;
+	const struct vports_change *vports;
+	size_t max_purged;
+	bool list;
+};
+
+/* Makes the change. Returns as compiled_change_members(). */
+int table_change_run(struct table_change *change);
 
 #endif

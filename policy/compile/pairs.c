@@ -71,11 +71,16 @@ static int pair_classes(struct pairing *pairing, uint32_t class, uint32_t list_c
 				  pairing->changes);
 }
 
+size_t pair_scan_limit(const struct address_list *list)
+{
+	return READ_PER_CLASS * list->nr_classes;
+}
+
 /* Pairs a class of the compiled tables with each class in `part`, a range of the address list. */
 static int pair_part(struct pairing *pairing, uint32_t class, const struct prefix_list part)
 {
 	const struct address_list *list = pairing->compiler->list;
-	const bool all = part.nr > READ_PER_CLASS * list->nr_classes;
+	const bool all = part.nr > pair_scan_limit(list);
 	int r = 0;
 
 	if (all) {

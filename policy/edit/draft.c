@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Opens a policy for editing: parses its texts, and lists its objects. */
 #include "draft.h"
+#include "policy/language/parse_job.h"
 #include "policy/language/text_write.h"
 #include "util.h"
 
@@ -43,32 +44,20 @@ size_t bundle_convert_json(struct arena *arena, struct policy_bundle *bundle)
 	return nr;
 }
 
-/* Implements policy_reader.read. `data` is the index of the draft's files. */
-static int read_file(void *data, const char *from, const char *name, char **text, size_t *bytes,
-		     char **resolved)
-{
-	const struct bundle_file *file;
-
-	*resolved = bundle_resolve(from, name);
-	if (!*resolved)
-		return -ENOMEM;
-	file = table_find_name(data, *resolved);
-	if (!file)
-		return -ENOENT;
-	*bytes = strlen(file->text);
-	*text = strdup(file->text);
-	if (!*text)
-		return -ENOMEM;
-	return 0;
-}
-
 static int parse_bundle(struct policy_draft *draft)
 {
-	const struct policy_reader reader = {read_file, &draft->files};
+	struct parse_job job = {.main = draft->bundle.main,
+				.form.syntax = &draft->syntax,
+				.errors = &draft->errors};
+	int r;
 
 	policy_free(TAKE_PTR(draft->policy));
-	return policy_parse_syntax(&reader, draft->bundle.main, &draft->policy, &draft->syntax,
-				   &draft->errors);
+	list_for_each (file, &draft->bundle.files)
+		*list_push(&draft->arena, &job.files) =
+			(struct policy_source){file->name, file->text, strlen(file->text)};
+	r = parse_job_run(&job);
+	draft->policy = job.policy;
+	return r;
 }
 
 static void add_entry(struct policy_draft *draft, enum syntax_kind kind, const char *tier,
@@ -103,7 +92,7 @@ int draft_open(struct policy_draft *draft, const struct policy_bundle *bundle)
 	r = parse_bundle(draft);
 	if (r == 0 && bundle_convert_json(&draft->arena, &draft->bundle) > 0)
 		r = parse_bundle(draft);
-	if (r == -EINVAL) {
+	if (r == -EINVAL || r == -ECHILD) {
 		strcpy(draft->refusal, "the policy would have errors; nothing was changed");
 		return r;
 	}

@@ -5,6 +5,7 @@
 /* A bundle holds the texts of a policy: its main file, and the files that this includes. */
 
 #include "record.h"
+#include "policy/policy.h"
 
 #define BUNDLE_FILE_FIELDS(F)                                        \
 	F(string, name, TENANT, "the file's name", .required = true) \
@@ -17,10 +18,6 @@ RECORD_DECLARE(bundle_file, BUNDLE_FILE_FIELDS);
 	  .required = true)
 RECORD_DECLARE(policy_bundle, POLICY_BUNDLE_FIELDS);
 
-/* Returns the canonical name of an included file, without "./" and "//". A relative name starts at
- * the folder of the including file `from` (NULL: the main file). The result is malloc'd, or NULL
- * without memory. */
-char *bundle_resolve(const char *from, const char *name);
 /* Like bundle_resolve(), with the result in an arena. */
 const char *bundle_path(struct arena *arena, const char *from, const char *name);
 

@@ -281,18 +281,12 @@ bool policy_name_covers(const char *pattern, const char *name)
 	}
 }
 
-void build_fqdn(struct parser *parser, const struct place *place, const char *text,
-		struct operand *operand)
+bool fqdn_valid(const char *name)
 {
-	bool below = text[0] == '*' && text[1] == '.';
-	const char *name = below ? text + 2 : text;
 	char plain[DFW_NAME_MAX + 1];
 
-	*operand = (struct operand){.kind = OPERAND_PREFIX,
-				    .negated = operand->negated,
-				    .prefix_bits = DFW_ADDR_BITS,
-				    .fqdn = text,
-				    .place = *place};
+	if (name[0] == '*' && name[1] == '.')
+		name += 2;
 	/* One wildcard may stand in any label but the last. Any other asterisk makes `plain`
 	 * invalid. */
 	snprintf(plain, sizeof(plain), "%.*s", DFW_NAME_MAX, name);
@@ -302,7 +296,21 @@ void build_fqdn(struct parser *parser, const struct place *place, const char *te
 		if (next && next[1 + strcspn(next + 1, ".*")] == '.')
 			*next = 'x';
 	}
-	if (policy_name_valid(plain)) {
+	return policy_name_valid(plain);
+}
+
+void build_fqdn(struct parser *parser, const struct place *place, const char *text,
+		struct operand *operand)
+{
+	bool below = text[0] == '*' && text[1] == '.';
+	const char *name = below ? text + 2 : text;
+
+	*operand = (struct operand){.kind = OPERAND_PREFIX,
+				    .negated = operand->negated,
+				    .prefix_bits = DFW_ADDR_BITS,
+				    .fqdn = text,
+				    .place = *place};
+	if (fqdn_valid(text)) {
 		*list_push(&parser->policy->arena, &parser->names) =
 			(struct name_pattern){name, below, *place};
 		operand->address = policy_name_address(name, below);

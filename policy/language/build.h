@@ -96,4 +96,9 @@ void build_timeout(struct parser *parser, const struct place *place, struct prof
 void build_setting(struct parser *parser, const struct place *place, struct profile *profile,
 		   const char *name, const struct place *value_place, const char *value);
 
+/* Whether the text is a host name or a pattern, as after `fqdn`. */
+bool fqdn_valid(const char *name);
+/* Whether the name of a time zone is safe to use as a file name. */
+bool zone_valid(const char *zone);
+
 #endif

@@ -162,7 +162,7 @@ static int parse_policy(void *data)
 	return 0;
 }
 
-static int run_parser(struct parser *parser, struct policy **policy)
+int parser_run(struct parser *parser, struct policy **policy)
 {
 	_cleanup_policy_ struct policy *parsed = calloc(1, sizeof(*parsed));
 	int r;
@@ -183,45 +183,5 @@ int policy_parse(const struct policy_reader *reader, const char *name, struct po
 {
 	struct parser parser = {.errors = errors, .reader = reader, .name = name};
 
-	return run_parser(&parser, policy);
-}
-
-int policy_parse_syntax(const struct policy_reader *reader, const char *name,
-			struct policy **policy, struct syntax_files *syntax,
-			struct policy_errors *errors)
-{
-	struct parser parser = {.errors = errors, .reader = reader, .name = name, .syntax = syntax};
-
-	*syntax = (struct syntax_files){};
-	return run_parser(&parser, policy);
-}
-
-/* Implements policy_reader.read for the one text in `data`. */
-static int read_fragment(void *data, const char *from, const char *name, char **text, size_t *bytes,
-			 char **resolved)
-{
-	(void)from;
-	*bytes = strlen(data);
-	*text = strdup(data);
-	*resolved = strdup(name);
-	if (!*text || !*resolved)
-		return -ENOMEM;
-	return 0;
-}
-
-int policy_parse_fragment(const char *name, const char *text, struct policy **policy,
-			  const struct syntax_file **syntax, struct policy_errors *errors)
-{
-	const struct policy_reader reader = {read_fragment, (void *)text};
-	struct parser parser = {
-		.errors = errors, .reader = &reader, .name = name, .is_fragment = true};
-	struct syntax_files files = {};
-	int r;
-
-	if (syntax)
-		parser.syntax = &files;
-	r = run_parser(&parser, policy);
-	if (r == 0 && syntax)
-		*syntax = files.items[0];
-	return r;
+	return parser_run(&parser, policy);
 }

@@ -45,6 +45,9 @@ struct parser {
 	struct name_patterns names;
 };
 
+/* Parses the main file and its includes. Returns as policy_parse(). */
+int parser_run(struct parser *parser, struct policy **policy);
+
 /* Records an error. The parser continues, to find more errors, and fails at the end. */
 void parser_error(struct parser *parser, const struct place *place, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));

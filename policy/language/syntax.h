@@ -51,13 +51,8 @@ struct syntax_files {
 	size_t nr, capacity;
 };
 
-/* Like policy_parse(), and fills *syntax. */
-int policy_parse_syntax(const struct policy_reader *reader, const char *name,
-			struct policy **policy, struct syntax_files *syntax,
-			struct policy_errors *errors);
-
 /* Parses one file without following its includes or resolving its names. Such a model can be
- * written, but not compiled. `syntax` may be NULL. Returns as policy_parse(). */
+ * written, but not compiled. `syntax` may be NULL. Returns as parse_job_run(). */
 int policy_parse_fragment(const char *name, const char *text, struct policy **policy,
 			  const struct syntax_file **syntax, struct policy_errors *errors);
 

@@ -25,8 +25,7 @@ static struct rule_times *times_of(struct parser *parser, struct rule *rule)
 	return rule->times;
 }
 
-/* The caller uses a zone's name as a file name, so the name must be safe. */
-static bool zone_valid(const char *zone)
+bool zone_valid(const char *zone)
 {
 	return zone[0] && zone[0] != '/' && !strstr(zone, "..") &&
 	       zone[strspn(zone, ALPHANUMERIC "_+-/")] == '\0';

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0
 """Rows in turns with release 0.3.0, and rows of changes to a large group or host."""
 import json
+import os
 import resource
 import statistics
 import subprocess
@@ -25,8 +26,11 @@ def release_build():
 
 
 def cpu_seconds(daemon):
-    """Processor time of a dfwd, with the threads that have ended: see clock_getcpuclockid(3)."""
-    return time.clock_gettime(~daemon.daemon.pid << 3 | 2)
+    """Processor time of a dfwd and its sandboxes, see clock_getcpuclockid(3). That of ended
+    sandboxes is known only in clock ticks."""
+    with open(f"/proc/{daemon.daemon.pid}/stat", encoding="ascii") as file:
+        ended = sum(map(int, file.read().split()[15:17])) / os.sysconf("SC_CLK_TCK")
+    return ended + sum(time.clock_gettime(~pid << 3 | 2) for pid in daemon.pids())
 
 
 def timed(daemon, work, starts=False):

@@ -23,8 +23,11 @@ def write(path, text):
 
 
 def megabytes(daemon, field="VmRSS"):
-    with open(f"/proc/{daemon.daemon.pid}/status", encoding="ascii") as file:
-        return next(int(line.split()[1]) for line in file if line.startswith(field)) / 1024
+    kilobytes = 0
+    for pid in daemon.pids():
+        with open(f"/proc/{pid}/status", encoding="ascii") as file:
+            kilobytes += sum(int(line.split()[1]) for line in file if line.startswith(field))
+    return kilobytes / 1024
 
 
 def changes(daemon, wanted, *words):

@@ -261,6 +261,12 @@ class Dfw:
             ready.recv(4096)
         os.unlink(self.work + "/ready")
 
+    def pids(self):
+        """dfwd and its sandboxes."""
+        pid = self.daemon.pid
+        with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as file:
+            return [pid, *map(int, file.read().split())]
+
     def add(self, vport):
         self.ctl("vport", "add", vport, "--dev", "tap" + vport, "--mac", self.host.mac(vport),
                  "--ip", self.host.ip(vport),

@@ -1293,8 +1293,8 @@ static int change_vports(struct compiled *compiled, struct compiled_changes *cha
 		if (!list[i].here)
 			continue;
 		compiled->vports[compiled->nr_vports].vport = i;
-		r = compiled_fit_vport(compiled, &list[i],
-				       &compiled->vports[compiled->nr_vports++]);
+		r = compiled_fit_vports(compiled, &list[i], 1,
+					&compiled->vports[compiled->nr_vports++]);
 	}
 	r = r ?: compiled_change_vports(compiled, &change, changes);
 	vports_in_place += r == 0;

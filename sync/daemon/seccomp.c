@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Restricts dfwsyncd to the system calls that it needs. */
 #include <errno.h>
-#include <linux/audit.h>
 #include <linux/bpf.h>
-#include <linux/filter.h>
-#include <linux/seccomp.h>
 #include <sched.h>
 #include <stddef.h>
 #include <sys/ioctl.h>
@@ -12,39 +9,12 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "seccomp_filter.h"
 #include "sync/daemon/seccomp.h"
 #include "util.h"
 
-#if defined(__x86_64__)
-#define OUR_ARCH AUDIT_ARCH_X86_64
-#elif defined(__aarch64__)
-#define OUR_ARCH AUDIT_ARCH_AARCH64
-#elif defined(__riscv) && __riscv_xlen == 64
-#define OUR_ARCH AUDIT_ARCH_RISCV64
-#else
-#error "seccomp: this architecture's AUDIT_ARCH is not known"
-#endif
-
-#define FIELD(name)	    ((__u32)offsetof(struct seccomp_data, name))
-#define LOAD(name)	    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, FIELD(name))
-#define LOAD_LOW(index)	    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, FIELD(args) + 8 * (index))
-#define ANSWER(action)	    BPF_STMT(BPF_RET | BPF_K, (action))
-#define REFUSE		    ANSWER(SECCOMP_RET_ERRNO | EPERM)
-#define UNLESS(value, skip) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, (value), 0, (skip))
-#define ALLOW(call)	    UNLESS(__NR_##call, 1), ANSWER(SECCOMP_RET_ALLOW)
-#define ALLOW_VALUE(value)  UNLESS((value), 1), ANSWER(SECCOMP_RET_ALLOW)
-#define FAIL(call, with)    UNLESS(__NR_##call, 1), ANSWER(SECCOMP_RET_ERRNO | (with))
-
-/* The length of an argument check: the load, two instructions for each value, the refusal. It tests
- * only the argument's low half, since the high half of all allowed values is 0. */
-#define CHECK_OF(values) (1 + 2 * (values) + 1)
-
 static const struct sock_filter filter[] = {
-	LOAD(arch),
-	UNLESS(OUR_ARCH, 1),
-	BPF_JUMP(BPF_JMP | BPF_JA, 1, 0, 0),
-	ANSWER(SECCOMP_RET_KILL_PROCESS),
-	LOAD(nr),
+	FILTER_START,
 
 	/* Sockets and events. */
 	ALLOW(read),

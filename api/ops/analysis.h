@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OPS_ANALYSIS_H
+#define DFW_OPS_ANALYSIS_H
+
+/* Compiles policies for all vports of the cluster, and analyses their tables. If the program has
+ * enabled sandboxes (lib/sandbox.h), the tables exist only there. */
+
+#include "naming.h"
+#include "policy/compile/tables_codec.h"
+#include "policy_diff.h"
+#include "sandbox.h"
+
+enum { SIDE_BEFORE, SIDE_AFTER, SIDES };
+
+struct analysis {
+	/* The caller sets these. A lint has only the side SIDE_AFTER. */
+	struct compile_input inputs[SIDES];
+	const struct policy_vport *vports; /* those of struct inventory */
+	size_t nr_vports;
+	struct naming naming;
+	bool refuses_closing; /* it is an error if only SIDE_AFTER closes a tenant's tier */
+
+	struct policy_errors errors;
+	struct compiled *compiled[SIDES];
+	struct sandbox *sandbox; /* has `compiled` instead, after a diff */
+};
+
+/* Frees all but the inputs. */
+void analysis_free(struct analysis *analysis);
+
+/* Finds the packets that the two policies decide differently. Returns 0 or a negative errno, which
+ * analysis->errors may explain. */
+int analysis_diff(struct analysis *analysis, struct arena *arena,
+		  struct policy_diff_result *result);
+/* Finds rules that have no effect or are probably mistakes. Returns as analysis_diff(). */
+int analysis_lint(struct analysis *analysis, struct arena *arena,
+		  struct policy_lint_result *result);
+
+/* In a sandbox that has made a diff: returns its analysis, for further jobs. */
+const struct analysis *analysis_of_sandbox(void);
+/* Answers such a job's question about a name or a time zone. */
+void analysis_answer(struct analysis *analysis, struct codec *question, struct codec *answer);
+
+#endif

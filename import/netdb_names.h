@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef IMPORT_NETDB_NAMES_H
+#define IMPORT_NETDB_NAMES_H
+
+/* Lookups in /etc/services and /etc/protocols that also work in a child of lib/sandbox.h. */
+
+#include "codec.h"
+
+enum netdb_query {
+	NETDB_PORT,	       /* by a service's name or alias */
+	NETDB_OFFICIAL_PORT,   /* by its name only */
+	NETDB_PROTOCOL,	       /* by name or alias */
+	NETDB_PROTOCOL_NUMBER, /* by its decimal number */
+};
+
+/* Returns the port in host byte order or the protocol's number, or -1 if the file lacks it. */
+int netdb_lookup(enum netdb_query query, const char *name);
+/* Implements sandbox_request.answer for a job that makes such lookups. */
+void netdb_answer(struct codec *question, struct codec *answer, void *unused);
+
+#endif

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFWD_POLICY_QUEUE_H
+#define DFWD_POLICY_QUEUE_H
+
+/* The requests that bring a new policy. Each is a task of lib/sandbox.h, so dfwd serves other
+ * requests while its policy is parsed and compiled. */
+
+#include "api/ops/server.h"
+#include "loop.h"
+
+struct policies;
+
+struct policy_queue {
+	struct loop *loop;
+	const struct policies *policies;
+	/* Runs the call's handler, and ends the call unless its task is suspended. */
+	void (*attempt)(struct control_call *call);
+	struct queued_call *first; /* in the order of arrival */
+	size_t nr;
+};
+
+/* Attempts a call at once, or queues it if it brings a policy. Returns 0, or fail() if the queue is
+ * full. */
+int policy_queue_submit(struct policy_queue *queue, struct control_call *call);
+/* Called in each iteration of the event loop. Attempts the calls whose turn has come. */
+void policy_queue_turn(struct policy_queue *queue);
+/* Fails the queued calls of one service, or all of them if it is NULL, at the next turn. */
+void policy_queue_cancel(struct policy_queue *queue, const struct rpc_service *service);
+
+#endif

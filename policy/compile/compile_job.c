@@ -1,0 +1,441 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Runs the compiler, in a sandbox if the program has enabled them. Has both sides of a full
+ * compile there, and of each later request. */
+#include "compile_job.h"
+#include "sandbox.h"
+#include "util.h"
+#include "policy/language/traffic.h"
+
+/* A request about at most this many vports or addresses has the short time limit. */
+#define FEW_ITEMS 256
+
+/* In the child: its tables, and the part of the address list that came with the latest request. */
+static struct compiled *own_tables;
+static struct address_list own_list;
+
+/* ---- The address list ------------------------------------------------------------------------ */
+
+/* The list of run-time addresses may have millions of entries. A request has only those that the
+ * compiler reads: the ones within the prefixes of its input, see pairs.c. */
+struct excerpt {
+	const struct prefix_list *all;
+	size_t per_prefix;	 /* the most addresses to take from one prefix */
+	struct range_list taken; /* indices into `all` */
+	struct arena arena;
+};
+
+static void take_prefix(struct excerpt *excerpt, const struct dfw_addr *address, uint32_t bits)
+{
+	const struct prefix_list within = prefix_list_within(excerpt->all, address, bits);
+	const uint32_t nr = (uint32_t)MIN(within.nr, excerpt->per_prefix);
+	uint32_t first;
+
+	if (!nr)
+		return;
+	first = (uint32_t)(within.items - excerpt->all->items);
+	*list_push(&excerpt->arena, &excerpt->taken) = (struct range){first, first + nr - 1};
+}
+
+static void take_operands(struct excerpt *excerpt, const struct operand_list *operands)
+{
+	struct model_prefix prefix;
+
+	list_for_each (operand, operands)
+		for (size_t n = 0; operand_prefix(operand, n, &prefix); n++)
+			take_prefix(excerpt, &prefix.address, prefix.bits);
+}
+
+static void take_tier(struct excerpt *excerpt, const struct tier *tier)
+{
+	list_for_each (rule, &tier->rules) {
+		take_operands(excerpt, &(*rule)->from);
+		take_operands(excerpt, &(*rule)->to);
+	}
+}
+
+static void take_policy_prefixes(struct excerpt *excerpt, const struct policy *policy)
+{
+	static const struct dfw_addr all_v6, all_v4 = {.bytes = {[10] = 0xff, 0xff}};
+
+	take_prefix(excerpt, &all_v6, 0);
+	take_prefix(excerpt, &all_v4, DFW_V4_PREFIX_BITS);
+	list_for_each (group, &policy->groups) {
+		take_operands(excerpt, &(*group)->members);
+		take_operands(excerpt, &(*group)->exceptions);
+	}
+	take_tier(excerpt, policy->first);
+	list_for_each (tier, &policy->tiers)
+		take_tier(excerpt, *tier);
+}
+
+static void take_vports_and_members(struct excerpt *excerpt, const struct compile_input *input)
+{
+	for (size_t n = 0; n < input->nr_vports; n++) {
+		const struct policy_vport *vport = &input->vports[n];
+
+		for (size_t i = 0; i < vport->nr_addresses; i++)
+			take_prefix(excerpt, &vport->addresses[i], DFW_ADDR_BITS);
+		for (size_t i = 0; i < vport->nr_prefixes; i++)
+			take_prefix(excerpt, &vport->prefixes[i].address, vport->prefixes[i].bits);
+	}
+	for (size_t i = 0; i < input->nr_members; i++)
+		take_prefix(excerpt, &input->members[i].address, input->members[i].prefix_bits);
+}
+
+/* Encodes the list with only the addresses that were taken, and frees the excerpt. */
+static void encode_excerpt(struct codec *codec, const struct address_list *list,
+			   struct excerpt *excerpt)
+{
+	struct address_list part = *list;
+
+	part.now = (struct prefix_list){};
+	range_list_normalise(&excerpt->taken);
+	list_for_each (range, &excerpt->taken)
+		for (size_t i = range->low; i <= range->high; i++)
+			*list_push(&excerpt->arena, &part.now) = list->now.items[i];
+	codec_address_list(codec, &part);
+	arena_free(&excerpt->arena);
+}
+
+static void decode_excerpt(struct codec *codec)
+{
+	own_list = (struct address_list){};
+	codec_address_list(codec, &own_list);
+}
+
+/* ---- Requests after a compile ---------------------------------------------------------------- */
+
+/* Codes a result of 0, -ENOSPC or -ENOTSUP, and returns whether it is 0. */
+static bool code_status(struct codec *codec, int *r)
+{
+	if (*r == -ENOMEM)
+		out_of_memory();
+	codec_plain(codec, *r);
+	codec_require(codec, *r == 0 || *r == -ENOSPC || *r == -ENOTSUP);
+	return *r == 0;
+}
+
+struct change_job {
+	struct table_change change;
+	struct compile_input before; /* the old vports */
+	struct compile_input after;  /* the new vports, and the members */
+	size_t nr_tombstones;
+	int r;
+};
+
+static void code_change(struct codec *codec, struct change_job *job)
+{
+	codec_vports(codec, &job->before.vports, &job->before.nr_vports);
+	codec_vports_and_members(codec, &job->after);
+	codec_bool(codec, job->change.in);
+	codec_number(codec, job->change.max_purged, SIZE_MAX);
+	codec_bool(codec, job->change.list);
+}
+
+/* A changed prefix gives new classes to the table entries within it, which only the compiler knows.
+ * So it needs all listed addresses of that prefix. */
+static void encode_change_request(struct codec *codec, void *data)
+{
+	struct change_job *job = data;
+	const struct address_list *list = job->change.compiled->remote->list;
+	struct excerpt excerpt = {.all = &list->now, .per_prefix = SIZE_MAX};
+
+	code_change(codec, job);
+	if (list->now.nr) {
+		take_vports_and_members(&excerpt, &job->before);
+		take_vports_and_members(&excerpt, &job->after);
+	}
+	encode_excerpt(codec, list, &excerpt);
+}
+
+static void code_change_reply(struct codec *codec, void *data)
+{
+	struct change_job *job = data;
+
+	if (!code_status(codec, &job->r))
+		return;
+	codec_number(codec, job->nr_tombstones, SIZE_MAX);
+	codec_table_changes(codec, job->change.compiled, job->change.changes);
+}
+
+static bool serve_change(struct codec *request, struct codec *reply)
+{
+	struct compiled_changes changes;
+	struct vports_change vports;
+	struct change_job job = {.change = {own_tables, &changes, .vports = &vports},
+				 .after.policy = own_tables->compiler->policy};
+
+	code_change(request, &job);
+	decode_excerpt(request);
+	vports = (struct vports_change){job.before.vports, job.before.nr_vports, job.after.vports,
+					job.after.nr_vports};
+	job.change.members = job.after.members;
+	job.change.nr_members = job.after.nr_members;
+	job.r = table_change_run(&job.change);
+	job.nr_tombstones = compiled_tombstones(own_tables);
+	code_change_reply(reply, &job);
+	compiled_changes_free(&changes);
+	return true;
+}
+
+static int remote_change(struct table_change *change)
+{
+	static const struct vports_change no_vports;
+	const struct vports_change *vports = change->vports ? change->vports : &no_vports;
+	struct remote_compiler *remote = change->compiled->remote;
+	const size_t nr_items =
+		vports->nr_before + vports->nr_after + change->nr_members + remote->list->next.nr;
+	struct change_job job = {
+		.change = *change,
+		.before = {.vports = vports->before, .nr_vports = vports->nr_before},
+		.after = {remote->policy, vports->after, vports->nr_after, change->members,
+			  change->nr_members},
+	};
+	const struct sandbox_request request = {serve_change, encode_change_request,
+						code_change_reply, &job,
+						.brief = nr_items <= FEW_ITEMS};
+
+	*change->changes = (struct compiled_changes){};
+	if (sandbox_call(remote->sandbox, &request) < 0)
+		return -ENOTSUP;
+	remote->nr_tombstones = job.nr_tombstones;
+	return job.r;
+}
+
+struct fit_job {
+	const struct compiled *compiled;
+	struct compile_input input;
+	struct compiled_vport *fits;
+	int r;
+};
+
+static void code_fit_request(struct codec *codec, void *data)
+{
+	struct fit_job *job = data;
+
+	codec_vports(codec, &job->input.vports, &job->input.nr_vports);
+}
+
+static void code_fit_reply(struct codec *codec, void *data)
+{
+	struct fit_job *job = data;
+
+	if (!code_status(codec, &job->r))
+		return;
+	for (size_t i = 0; i < job->input.nr_vports; i++)
+		codec_vport_fit(codec, job->compiled, job->input.policy, &job->input.vports[i],
+				&job->fits[i]);
+}
+
+static bool serve_fit(struct codec *request, struct codec *reply)
+{
+	struct fit_job job = {.compiled = own_tables};
+
+	code_fit_request(request, &job);
+	job.fits = arena_new(request->arena, struct compiled_vport, job.input.nr_vports);
+	job.r = compiled_fit_vports(own_tables, job.input.vports, job.input.nr_vports, job.fits);
+	code_fit_reply(reply, &job);
+	return true;
+}
+
+static int remote_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
+			     size_t nr, struct compiled_vport *fits)
+{
+	struct fit_job job = {
+		.compiled = compiled,
+		.input = {.policy = compiled->remote->policy, .vports = vports, .nr_vports = nr},
+		.fits = fits,
+	};
+	const struct sandbox_request request = {serve_fit, code_fit_request, code_fit_reply, &job,
+						.brief = nr <= FEW_ITEMS};
+
+	if (sandbox_call(compiled->remote->sandbox, &request) < 0)
+		return -ENOTSUP;
+	return job.r;
+}
+
+struct table_entries {
+	struct compiled_address *items; /* malloc'd */
+	size_t nr;
+	size_t capacity;
+};
+
+static void code_nothing(struct codec *codec, void *data)
+{
+	(void)codec, (void)data;
+}
+
+static void code_entries(struct codec *codec, void *data)
+{
+	struct table_entries *entries = data;
+
+	codec_addresses(codec, &entries->items, &entries->nr);
+}
+
+static int add_table_entry(void *data, const struct dfw_addr *address, uint32_t bits,
+			   uint32_t class)
+{
+	struct table_entries *entries = data;
+
+	*list_push(NULL, entries) = (struct compiled_address){*address, bits, class};
+	return 0;
+}
+
+static bool serve_entries(struct codec *request, struct codec *reply)
+{
+	struct table_entries entries = {};
+
+	(void)request;
+	compiled_each_address(own_tables, add_table_entry, &entries);
+	code_entries(reply, &entries);
+	free(entries.items);
+	return true;
+}
+
+static int remote_each_address(const struct compiled *compiled, address_space_visit *each,
+			       void *data)
+{
+	struct table_entries entries = {};
+	const struct sandbox_request request = {serve_entries, code_nothing, code_entries,
+						.data = &entries};
+	int r = 0;
+
+	if (sandbox_call(compiled->remote->sandbox, &request) < 0)
+		r = -ENOTSUP;
+	for (size_t i = 0; i < entries.nr && r >= 0; i++) {
+		const struct compiled_address *entry = &entries.items[i];
+
+		r = each(data, &entry->address, entry->prefix_bits, entry->class);
+	}
+	free(entries.items);
+	return r;
+}
+
+static void remote_compiler_free(struct compiled *compiled)
+{
+	for (size_t i = 0; i < compiled->nr_rulesets; i++)
+		free(compiled->rulesets[i].chunks);
+	free((void *)compiled->v4_nodes);
+	sandbox_release(compiled->remote->sandbox);
+	free(compiled->remote);
+}
+
+/* ---- Compiling ------------------------------------------------------------------------------- */
+
+static void encode_compile_request(struct codec *codec, void *data)
+{
+	struct compile_job *job = data;
+	struct excerpt excerpt = {.all = &job->list->now,
+				  .per_prefix = pair_scan_limit(job->list) + 1};
+
+	codec_compile_input(codec, &job->input, false);
+	if (job->list->now.nr) {
+		take_policy_prefixes(&excerpt, job->input.policy);
+		take_vports_and_members(&excerpt, &job->input);
+	}
+	encode_excerpt(codec, job->list, &excerpt);
+}
+
+void compile_job_code_reply(struct codec *codec, void *data)
+{
+	struct compile_job *job = data;
+
+	if (codec_policy_errors(codec, job->errors))
+		return;
+	codec->arena = NULL;
+	codec_new(codec, job->compiled, 1);
+	codec_new(codec, job->compiled->remote, 1);
+	if (codec->decoding)
+		*job->compiled->remote = (struct remote_compiler){
+			.policy = job->input.policy,
+			.list = job->list,
+			.change = remote_change,
+			.fit_vports = remote_fit_vports,
+			.each_address = remote_each_address,
+			.release = remote_compiler_free,
+		};
+	codec_tables(codec, job->compiled, &job->input);
+}
+
+static bool serve_compile(struct codec *request, struct codec *reply)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	struct compile_job job = {.list = &own_list, .errors = &errors};
+	const struct compile_input *input = &job.input;
+
+	codec_compile_input(request, &job.input, false);
+	decode_excerpt(request);
+	if (compile_in_this_process(&job) == -ENOMEM)
+		out_of_memory();
+	compile_job_code_reply(reply, &job);
+	if (input->policy->options.measures) {
+		compiled_free(job.compiled);
+		policy_free((struct policy *)input->policy);
+	} else {
+		own_tables = job.compiled;
+	}
+	return errors.nr == 0;
+}
+
+static int compile_in_sandbox(struct compile_job *job)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	const struct sandbox_request request = {
+		.job = serve_compile,
+		.encode = encode_compile_request,
+		.decode = compile_job_code_reply,
+		.data = job,
+		.arena = &scratch,
+		.refusal_is_final = true,
+	};
+	struct sandbox *sandbox = NULL;
+	const int r = sandbox_run(&request, job->input.policy->options.measures ? NULL : &sandbox);
+
+	if (r < 0) {
+		compiled_free(TAKE_PTR(job->compiled));
+		return policy_errors_of_sandbox(r, job->errors);
+	}
+	if (!job->compiled) {
+		sandbox_release(sandbox);
+		return -EINVAL;
+	}
+	job->compiled->remote->sandbox = sandbox;
+	return 0;
+}
+
+bool compiled_has_lost_compiler(const struct compiled *compiled)
+{
+	return compiled->remote && sandbox_has_failed(compiled->remote->sandbox);
+}
+
+int policy_compile_beside(const struct policy *policy, const struct policy_vport *vports,
+			  size_t nr_vports, const struct policy_member *members, size_t nr_members,
+			  const struct address_list *list, struct compiled **compiled,
+			  struct policy_errors *errors)
+{
+	static const struct address_list no_list;
+	struct compile_job job = {
+		.input = {policy, vports, nr_vports, members, nr_members},
+		.list = list ? list : &no_list,
+		.errors = errors,
+	};
+	int r;
+
+	*errors = (struct policy_errors){};
+	if (sandbox_enabled())
+		r = compile_in_sandbox(&job);
+	else
+		r = compile_in_this_process(&job);
+	*compiled = job.compiled;
+	return r;
+}
+
+int policy_admit(struct policy *policy, const struct policy_vport *vports, size_t nr_vports,
+		 const struct policy_member *members, size_t nr_members,
+		 const struct address_list *list, struct compiled **compiled,
+		 struct policy_errors *errors)
+{
+	policy_select_all(policy);
+	return policy_compile_beside(policy, vports, nr_vports, members, nr_members, list, compiled,
+				     errors);
+}

@@ -1,0 +1,314 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Encodes the compiler's input and its tables for another process.
+ *
+ * A compromised compiler may have written the tables. The decoder checks each size, index and
+ * string that user space relies on. Classes and rule bitmaps are only passed on to the datapath,
+ * whose lookups the kernel's verifier has proved to stay within their maps. */
+#include "tables_codec.h"
+#include "policy/language/words.h"
+#include "util.h"
+
+#define BLOCK_BYTES 64
+/* The most spare entries that a map may have, beyond one for each entry in use. */
+#define MAX_SPARE (1U << 20)
+
+/* ---- The input ------------------------------------------------------------------------------- */
+
+static void code_vport(struct codec *codec, struct policy_vport *vport)
+{
+	codec_string(codec, &vport->name);
+	codec_array(codec, vport->tags, vport->nr_tags);
+	for (size_t i = 0; i < vport->nr_tags; i++) {
+		struct policy_tag *tag = (struct policy_tag *)&vport->tags[i];
+
+		codec_string(codec, &tag->key);
+		codec_optional_string(codec, &tag->value);
+	}
+	codec_plain_array(codec, vport->addresses, vport->nr_addresses);
+	codec_plain_array(codec, vport->prefixes, vport->nr_prefixes);
+	codec_optional_string(codec, &vport->profile);
+	codec_bool(codec, vport->here);
+	codec_bool(codec, vport->ambiguous);
+	codec_number(codec, vport->lost_addresses, UINT32_MAX);
+	codec_plain_array(codec, vport->networks, vport->nr_networks);
+	codec_plain_array(codec, vport->spaces, vport->nr_spaces);
+}
+
+void codec_vports(struct codec *codec, const struct policy_vport **vports, size_t *nr)
+{
+	codec_array(codec, *vports, *nr);
+	for (size_t i = 0; i < *nr; i++)
+		code_vport(codec, (struct policy_vport *)&(*vports)[i]);
+}
+
+void codec_vports_and_members(struct codec *codec, struct compile_input *input)
+{
+	codec_vports(codec, &input->vports, &input->nr_vports);
+	codec_array(codec, input->members, input->nr_members);
+	for (size_t i = 0; i < input->nr_members; i++) {
+		struct policy_member *member = (struct policy_member *)&input->members[i];
+		size_t group = codec->decoding ? 0 : member->group->index;
+
+		codec_index(codec, group, input->policy->groups.nr);
+		codec_set(codec, member->group, input->policy->groups.items[group]);
+		codec_plain(codec, member->address);
+		codec_number(codec, member->prefix_bits, DFW_ADDR_BITS);
+		codec_number(codec, member->space, UINT64_MAX);
+	}
+}
+
+void codec_compile_input(struct codec *codec, struct compile_input *input, bool with_clock)
+{
+	struct policy *policy = (struct policy *)input->policy;
+
+	codec_policy(codec, &policy, &(struct model_form){.with_clock = with_clock});
+	codec_compile_options(codec, policy);
+	input->policy = policy;
+	codec_vports_and_members(codec, input);
+}
+
+void codec_address_list(struct codec *codec, struct address_list *list)
+{
+	codec_plain_array(codec, list->now.items, list->now.nr);
+	codec_plain_array(codec, list->next.items, list->next.nr);
+	codec_array(codec, list->classes, list->nr_classes);
+	for (size_t i = 0; i < list->nr_classes; i++) {
+		struct list_class *class = list->classes[i];
+		const size_t nr = codec_count(codec, class ? class->nr_groups : 0);
+
+		if (!class) {
+			class = codec_alloc(codec, 1, sizeof(*class) + nr * sizeof(const char *));
+			class->nr_groups = nr;
+			list->classes[i] = class;
+		}
+		codec_plain(codec, class->id);
+		for (size_t k = 0; k < nr; k++)
+			codec_string(codec, &class->groups[k]);
+	}
+}
+
+/* ---- The tables ------------------------------------------------------------------------------ */
+
+static size_t count_equal_blocks(const uint8_t *first, size_t nr)
+{
+	size_t equal = 1;
+
+	while (equal < nr && memcmp(first, first + equal * BLOCK_BYTES, BLOCK_BYTES) == 0)
+		equal++;
+	return equal;
+}
+
+/* Run-length encoding, for the tables that have megabytes even for a small policy. The decoder's
+ * array is zeroed, and its empty pages stay untouched. */
+static void code_blocks(struct codec *codec, const void *blocks, size_t nr)
+{
+	static const uint8_t empty[BLOCK_BYTES];
+	uint8_t *block = (uint8_t *)blocks;
+	size_t run = 0;
+
+	for (; nr; nr -= run, block += run * BLOCK_BYTES) {
+		if (!codec->decoding)
+			run = count_equal_blocks(block, nr);
+		codec_number(codec, run, nr);
+		codec_require(codec, run > 0);
+		codec_bytes(codec, block, BLOCK_BYTES);
+		if (!codec->decoding || memcmp(block, empty, BLOCK_BYTES) == 0)
+			continue;
+		for (size_t i = 1; i < run; i++)
+			memcpy(block + i * BLOCK_BYTES, block, BLOCK_BYTES);
+	}
+}
+DFW_ASSERT_SIZE(struct dfw_l4_block, BLOCK_BYTES);
+DFW_ASSERT_SIZE(struct dfw_v4_node, BLOCK_BYTES);
+
+static void code_capacity(struct codec *codec, size_t *capacity, size_t nr)
+{
+	codec_number(codec, *capacity, 2 * nr + MAX_SPARE);
+	codec_require(codec, *capacity >= nr);
+}
+
+void codec_addresses(struct codec *codec, struct compiled_address **addresses, size_t *nr)
+{
+	codec_plain_array(codec, *addresses, *nr);
+	for (size_t i = 0; i < *nr; i++)
+		codec_require(codec, (*addresses)[i].prefix_bits <= DFW_ADDR_BITS);
+}
+
+static void code_address_tables(struct codec *codec, struct compiled *tables)
+{
+	size_t nr_prefixes;
+
+	codec_addresses(codec, &tables->exact, &tables->nr_exact);
+	codec_addresses(codec, &tables->prefixes, &tables->nr_prefixes);
+	codec_addresses(codec, &tables->prefixes4, &tables->nr_prefixes4);
+	codec_bool(codec, tables->spaces);
+	codec_plain_array(codec, tables->space_prefixes, tables->nr_space_prefixes);
+	for (size_t i = 0; i < tables->nr_space_prefixes; i++)
+		codec_require(codec, tables->space_prefixes[i].prefix.prefix_bits <= DFW_ADDR_BITS);
+	nr_prefixes = tables->nr_prefixes + tables->nr_prefixes4 + tables->nr_space_prefixes;
+	code_capacity(codec, &tables->capacity_exact, tables->nr_exact);
+	code_capacity(codec, &tables->capacity_prefixes, nr_prefixes);
+
+	codec_number(codec, tables->nr_v4_nodes, UINT32_MAX);
+	codec_require(codec, tables->nr_v4_nodes >= DFW_V4_ROOTS);
+	code_capacity(codec, &tables->capacity_v4_nodes, tables->nr_v4_nodes);
+	codec_new(codec, tables->v4_nodes, tables->capacity_v4_nodes);
+	code_blocks(codec, tables->v4_nodes, tables->nr_v4_nodes);
+}
+
+static bool is_printable(const char *text, size_t bytes)
+{
+	size_t length = 0;
+
+	while (length < bytes - 1 && text[length] >= ' ' && text[length] <= '~')
+		length++;
+	return text[length] == '\0';
+}
+
+static bool rule_info_valid(const struct dfw_rule_info *rule, uint32_t nr_rules)
+{
+	return is_printable(rule->name, sizeof(rule->name)) &&
+	       word_name(action_words, rule->action) &&
+	       word_name(on_change_words, rule->on_change) && rule->next_tier <= nr_rules &&
+	       (rule->next_resolver < nr_rules || rule->next_resolver == DFW_NO_RESOLVER);
+}
+
+static void code_ruleset(struct codec *codec, struct compiled_ruleset *ruleset)
+{
+	const struct dfw_ruleset *header = &ruleset->header;
+
+	codec_plain(codec, ruleset->header);
+	codec_require(codec, header->nr_rules <= DFW_MAX_RULES);
+	codec_require(codec, !header->tables && !header->overridden && !header->serial);
+	codec_new(codec, ruleset->rules, header->nr_rules + 1);
+	for (uint32_t i = 0; i <= header->nr_rules; i++) {
+		codec_plain(codec, ruleset->rules[i]);
+		codec_require(codec, rule_info_valid(&ruleset->rules[i], header->nr_rules));
+	}
+	codec_plain_array(codec, ruleset->refs, ruleset->nr_refs);
+	codec_number(codec, ruleset->nr_chunks, UINT32_MAX);
+	code_capacity(codec, &ruleset->capacity_chunks, ruleset->nr_chunks);
+	codec_new(codec, ruleset->chunks, ruleset->capacity_chunks + 1);
+	codec_bytes(codec, ruleset->chunks, ruleset->nr_chunks * sizeof(*ruleset->chunks));
+}
+
+void codec_vport_fit(struct codec *codec, const struct compiled *tables,
+		     const struct policy *policy, const struct policy_vport *vport,
+		     struct compiled_vport *fit)
+{
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
+		codec_index(codec, fit->ruleset[direction], tables->nr_rulesets);
+	if (codec->decoding && profile_complete(policy, vport->profile, &fit->profile) < 0)
+		codec_reject(codec);
+}
+
+/* The input decides which vports the tables have, so the compiler cannot leave one out. */
+static void code_compiled_vports(struct codec *codec, struct compiled *tables,
+				 const struct compile_input *input)
+{
+	size_t nr = 0;
+
+	for (size_t i = 0; codec->decoding && i < input->nr_vports; i++)
+		if (input->vports[i].here)
+			tables->nr_vports++;
+	codec_new(codec, tables->vports, tables->nr_vports + 1);
+	for (size_t i = 0; i < input->nr_vports; i++) {
+		if (!input->vports[i].here)
+			continue;
+		codec_set(codec, tables->vports[nr].vport, i);
+		codec_vport_fit(codec, tables, input->policy, &input->vports[i],
+				&tables->vports[nr++]);
+	}
+}
+
+/* compiled.compiler and compiled_ruleset.rows stay in the sandbox; compiled.remote leads there. */
+void codec_tables(struct codec *codec, struct compiled *tables, const struct compile_input *input)
+{
+	if (input->policy->options.measures) {
+		codec_plain(codec, tables->use);
+		return;
+	}
+	codec_list(codec, &tables->closed);
+	list_for_each (tier, &tables->closed) {
+		codec_plain(codec, *tier);
+		codec_require(codec, is_printable(tier->name, sizeof(tier->name)));
+		codec_require(codec, is_printable(tier->reason, sizeof(tier->reason)));
+	}
+	code_address_tables(codec, tables);
+	codec_new(codec, tables->l4, DFW_L4_BLOCKS);
+	code_blocks(codec, tables->l4, DFW_L4_BLOCKS);
+	codec_plain(codec, tables->nr_address_classes);
+	codec_plain(codec, tables->nr_l4_classes);
+	codec_plain(codec, tables->nr_source_classes);
+	codec_array(codec, tables->rulesets, tables->nr_rulesets);
+	for (size_t i = 0; i < tables->nr_rulesets; i++)
+		code_ruleset(codec, &tables->rulesets[i]);
+	code_compiled_vports(codec, tables, input);
+	codec_plain(codec, tables->hash);
+}
+
+/* ---- Incremental changes --------------------------------------------------------------------- */
+
+/* The chunks of a new rule bitmap follow those that the rule set has. */
+static void code_row_change(struct codec *codec, struct compiled *tables, struct row_change *change)
+{
+	struct compiled_ruleset *ruleset;
+
+	codec_index(codec, change->ruleset, tables->nr_rulesets);
+	ruleset = &tables->rulesets[change->ruleset];
+	codec_index(codec, change->ref, ruleset->nr_refs);
+	codec_plain(codec, ruleset->refs[change->ref]);
+	codec_set(codec, change->chunk, (uint32_t)ruleset->nr_chunks);
+	codec_number(codec, change->nr_chunks, ruleset->capacity_chunks - change->chunk);
+	codec_bytes(codec, &ruleset->chunks[change->chunk],
+		    change->nr_chunks * sizeof(*ruleset->chunks));
+	codec_set(codec, ruleset->nr_chunks, ruleset->nr_chunks + change->nr_chunks);
+}
+
+static void code_address_changes(struct codec *codec, struct address_changes *changes)
+{
+	codec_list(codec, changes);
+	list_for_each (change, changes) {
+		codec_plain(codec, change->address);
+		codec_number(codec, change->space, UINT64_MAX);
+		codec_number(codec, change->prefix_bits, DFW_ADDR_BITS);
+		codec_number(codec, change->class, UINT32_MAX);
+		codec_number(codec, change->previous, UINT32_MAX);
+		codec_bool(codec, change->listed);
+		codec_bool(codec, change->was_listed);
+	}
+}
+
+static void code_v4_changes(struct codec *codec, struct compiled *tables,
+			    struct v4_changes *changes)
+{
+	struct dfw_v4_node *nodes = (struct dfw_v4_node *)tables->v4_nodes;
+
+	codec_set(codec, changes->first_new, tables->nr_v4_nodes);
+	codec_number(codec, tables->nr_v4_nodes, tables->capacity_v4_nodes);
+	codec_require(codec, tables->nr_v4_nodes >= changes->first_new);
+	code_blocks(codec, &nodes[changes->first_new], tables->nr_v4_nodes - changes->first_new);
+	codec_list(codec, changes);
+	list_for_each (change, changes) {
+		uint32_t *entry;
+
+		codec_index(codec, change->node, changes->first_new);
+		codec_index(codec, change->entry, DFW_V4_ENTRIES);
+		codec_plain(codec, change->value);
+		entry = &nodes[change->node].entries[change->entry];
+		codec_set(codec, change->previous, *entry);
+		codec_set(codec, *entry, change->value);
+	}
+}
+
+void codec_table_changes(struct codec *codec, struct compiled *tables,
+			 struct compiled_changes *changes)
+{
+	codec_plain(codec, tables->nr_address_classes);
+	codec_list(codec, &changes->rows);
+	list_for_each (change, &changes->rows)
+		code_row_change(codec, tables, change);
+	code_address_changes(codec, &changes->pairs);
+	code_v4_changes(codec, tables, &changes->v4);
+	code_address_changes(codec, &changes->addresses);
+}
