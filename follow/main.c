@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfw-follow keeps dfw's vports and policy in sync with a platform: Kubernetes, libvirt or Proxmox
+/* dfw-follow keeps dfw's vports and policy in sync with a platform, such as Kubernetes or Proxmox
  * VE. Each platform has a reader, which reads its configuration. This file parses the command line,
  * and runs the follower as a daemon, once, or from a guest's start hook (--guest). */
 #include <ctype.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Decodes the Docker Engine API. Podman serves it too, but names bridges only in its own API. */
 #include "containers.h"
-#include "import/firewall.h"
+#include "word_list.h"
 
 #define ID_DIGITS 64
 /* Other actions, such as the frequent ones of health checks, change nothing that dfw reads. */

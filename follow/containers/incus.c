@@ -3,7 +3,7 @@
 #include <ctype.h>
 
 #include "containers.h"
-#include "import/firewall.h"
+#include "word_list.h"
 
 #define INSTANCES   "/1.0/instances/"
 #define PROJECT_TAG "project:"

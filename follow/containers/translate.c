@@ -4,7 +4,7 @@
 
 #include "containers.h"
 #include "follow/core/files.h"
-#include "import/firewall.h"
+#include "word_list.h"
 
 #define LEARNING_PROFILE "container-learns"
 /* The types of networks and NICs whose traffic crosses a veth or a tap of the host. */

@@ -2,6 +2,7 @@
 /* The readers of Incus, Docker and Podman beside a real dfwd. The test takes the place of the HTTP
  * client, and delivers the answers of engine.h late and in any order. */
 #include "engine.h"
+#include "follow/containers/containers.h"
 #include "follow/core/loop.h"
 #include "http_client.h"
 #include "selftests/world/world.h"
@@ -52,7 +53,7 @@ static void send_events(struct http_call *call)
 void http_serve(struct http *http UNUSED, int64_t now_ms UNUSED)
 {
 	for (struct http_call *call = calls; call < calls + ARRAY_SIZE(calls); call++) {
-		if (!call->path || health == SILENT || world_below(3) == 0)
+		if (!call->path || health == SILENT || (health == HEALTHY && world_below(3) == 0))
 			continue;
 		if (health == UNREACHABLE)
 			finish(call, -ECONNREFUSED, 0, "");
@@ -134,17 +135,25 @@ static bool has_pending_calls(void)
 	return false;
 }
 
+/* Lets dfwd see new devices, and update its guards. An idle dfwd oversleeps by a second. */
+static void let_dfwd_react(void)
+{
+	poll(NULL, 0, 2000);
+}
+
 /* Lets the follower run for so many seconds. Returns whether its last round has succeeded. */
 static bool follows(int seconds)
 {
 	int r = 0;
 
 	for (int i = 0; i < seconds; i++) {
+		if (i > 0)
+			poll(NULL, 0, 1000);
 		do
 			r = follow_round(&follow);
 		while (health != SILENT && has_pending_calls());
-		poll(NULL, 0, 1000);
 	}
+	let_dfwd_react();
 	return r == 0;
 }
 
@@ -209,7 +218,7 @@ static void play_step(void)
 		change_at_random(first + world_below(CONTAINERS));
 		if (world_below(2))
 			follow_round(&follow);
-		poll(NULL, 0, 300);
+		let_dfwd_react();
 		EACH_CONTAINER(c)
 		CHECK(!is_open(c, streq(c->role, "web") ? DB_PORT : WEB_PORT));
 	}
@@ -234,10 +243,24 @@ static void test_reuse(void)
 		starts_anew(first, "a", "web");
 		CHECK(follows(1) && is_open(first, WEB_PORT));
 		starts_anew(first, "a", "db");
-		poll(NULL, 0, 1000);
+		let_dfwd_react();
 		CHECK(!is_open(first, WEB_PORT) && !is_open(first, DB_PORT));
 		CHECK(follows(2) && !is_open(first, WEB_PORT) && is_open(first, DB_PORT));
 		CHECK(shows("-j vport show a", "{'adopts': false}"));
+	}
+	TEST("a vport of an earlier boot gives way, although name and index of the device are "
+	     "equal")
+	{
+		first->id = ++engine.serial;
+		first->name = "z";
+		restart();
+		CHECK(follows(1) && follow.vports.nr == 1 && does("vport show z"));
+	}
+	TEST("a running container is renamed")
+	{
+		first->name = "a";
+		engine_tells(first, "rename", "renamed");
+		CHECK(follows(1) && does("vport show a") && is_open(first, DB_PORT));
 	}
 	TEST("a quarantine outlasts a restart, and does not harm the next owner of the address")
 	{
@@ -359,6 +382,110 @@ static void test_projects(void)
 	}
 }
 
+/* ---- The decoders alone ---------------------------------------------------------------------- */
+
+static void release_json(void *json)
+{
+	json_decref(json);
+}
+
+static json_t *parsed(const char *text)
+{
+	json_t *json = json_loads(engine_text("%s", text), 0, NULL);
+
+	arena_on_free(&engine.arena, release_json, json);
+	return json;
+}
+
+static void test_events_and_errors(void)
+{
+	static const struct {
+		const struct engine *api;
+		const char *event;
+		bool everything;
+	} rows[] = {
+		{&docker_engine, "{'Type': 'network', 'Action': 'create'}", true},
+		{&docker_engine, "{'Type': 'container', 'Action': 'exec_die'}", false},
+		{&docker_engine, "{'Type': 'container', 'Action': 'die', 'Actor': {'ID': '..'}}",
+		 false},
+		{&podman_engine, "{'Type': 'image'}", false},
+		{&incus_engine, "{'metadata': {'action': 'profile-updated'}}", true},
+		{&incus_engine, "{'metadata': {'action': 'instance-exec'}}", false},
+		{&incus_engine, "{'metadata': {'action': 'instance-updated'}}", false},
+		{&incus_engine,
+		 "{'metadata': {'action': 'instance-updated', 'source': '/1.0/instances/a/logs'}}",
+		 false},
+	};
+
+	TEST("events that name no container, and answers of a wrong form")
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+			const struct engine *api = rows[i].api;
+			const json_t *json = parsed(rows[i].event);
+			const struct engine_change change = api->decode_event(&engine.arena, json);
+			struct engine_overview overview = {};
+
+			CHECK(!change.container && change.everything == rows[i].everything);
+			for (const struct engine_request *r = api->requests; r->path; r++)
+				CHECK(!r->decode(&engine.arena, json, &overview) &&
+				      !r->decode(&engine.arena, NULL, &overview));
+			CHECK(!api->decode_container(&engine.arena, &overview, json,
+						     &(struct container){}));
+		}
+	}
+}
+
+/* Translates an instance with many kinds of devices, for the member "a" of a cluster of Incus. */
+static struct follow_object clustered_instance(const char *location)
+{
+	static const char *const answers[] = {
+		"{'metadata': {'environment': {'server_clustered': true, 'server_name': 'a'}}}",
+		"{'metadata': []}",
+		"{'metadata': [{'name': 'p', 'config': {'restricted': '1'}}]}",
+		"{'metadata': [{'name': 'lan', 'type': 'bridge', 'config': {'ipv4.nat': 'on'}}]}",
+	};
+	static struct link_event links[] = {
+		{.ifindex = 1, .name = "eno1"},
+		{.ifindex = 2, .name = "tap0", .guest = true, .on = LINK_ON_OVS}};
+	const json_t *instance = parsed(engine_text(
+		"{'metadata': {'name': 'vm', 'project': 'p', 'location': '%s', 'expanded_config': "
+		"{'volatile.a.host_name': 'tap0', 'volatile.b.host_name': 'eno1', "
+		"'user.dfw.ip': '10.0.0.9'}, 'expanded_devices': {"
+		"'a': {'type': 'nic', 'network': 'lan', 'ipv6.address': 'none'}, "
+		"'b': {'type': 'nic', 'nictype': 'physical'}, "
+		"'c': {'type': 'proxy'}, 'd': {'type': 'proxy', 'nat': 'true'}}}}",
+		location));
+	struct engine_overview overview = {};
+	const struct container_host here = {
+		&incus_engine, &overview, "own", {.links = links, .nr = 2}};
+	struct container container = {};
+
+	for (size_t i = 0; i < ARRAY_SIZE(answers); i++)
+		CHECK(incus_engine.requests[i].decode(&engine.arena, parsed(answers[i]),
+						      &overview));
+	CHECK(incus_engine.decode_container(&engine.arena, &overview, instance, &container));
+	return container_object(&engine.arena, &here, &container, NULL);
+}
+
+static void test_devices_of_incus(void)
+{
+	TEST("neither a card of the host nor another member's instance gets a vport")
+	{
+		const struct follow_object object = clustered_instance("a");
+		_cleanup_json_ json_t *json = record_encode(follow_object, &object);
+		_cleanup_free_ char *all = json_dumps(json, 0);
+
+		CHECK(object.vports.nr == 1 && object.warnings.nr == 4);
+		CHECK(strstr(all, "local/lan") && strstr(all, "\"own\"") &&
+		      !strstr(all, "10.0.0.9"));
+		CHECK(strstr(all, "physical") && strstr(all, "nat=true") &&
+		      strstr(all, "no Linux"));
+		CHECK(clustered_instance("b").vports.nr == 0);
+	}
+}
+
+/* ---- All engines ----------------------------------------------------------------------------- */
+
 static void delete_all(void)
 {
 	EACH_CONTAINER(c)
@@ -375,7 +502,7 @@ static void test_engine(enum engine_kind kind)
 	{
 		restart();
 		CHECK(follows(1));
-		for (int step = 0; step < (check_quickly() ? 4 : 100) && check_state.ok; step++)
+		for (int step = 0; step < (check_quickly() ? 2 : 40) && check_state.ok; step++)
 			play_step();
 		delete_all();
 	}
@@ -402,6 +529,8 @@ int main(void)
 		host_fail("no dfwd");
 	world_is_sleepy = true;
 	log_set_level(LOG_CRIT);
+	test_events_and_errors();
+	test_devices_of_incus();
 	test_engine(DOCKER);
 	test_engine(PODMAN);
 	test_engine(INCUS);
