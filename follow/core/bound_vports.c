@@ -5,14 +5,6 @@
 #include "api/model/links.h"
 #include "vports.h"
 
-static bool holds_unwanted_address(const struct vport_info *vport, const struct nic *nic)
-{
-	list_for_each (address, &vport->status.settings.ips)
-		if (!string_list_has(nic->wanted.settings.ips, *address))
-			return true;
-	return false;
-}
-
 static bool has_lost_device(const struct vport_pass *pass, const struct vport_info *vport,
 			    const char *id)
 {
@@ -30,7 +22,7 @@ static bool has_lost_device(const struct vport_pass *pass, const struct vport_in
 	return false;
 }
 
-/* Removes the addresses of a quarantined vport. With `dev`, also its MACs and its device. */
+/* Removes the MACs and addresses of a quarantined vport, and replaces its device's name. */
 static int strip_vport(struct vport_pass *pass, const struct vport_info *vport, const char *dev)
 {
 	struct vport_edit_result *result =
@@ -38,7 +30,7 @@ static int strip_vport(struct vport_pass *pass, const struct vport_info *vport, 
 	struct string_list none = {};
 	const struct vport_edit_arguments edit = {
 		.target.name = vport->name,
-		.update = {.dev = dev, .macs = dev ? &none : NULL, .ips = &none},
+		.update = {.dev = dev, .macs = &none, .ips = &none},
 		.forget = strings_of(&pass->arena, "all"),
 	};
 	const int r = follow_query(pass->follow, vport_set, &pass->here->arena, &edit, result);
@@ -51,16 +43,11 @@ static int strip_vport(struct vport_pass *pass, const struct vport_info *vport, 
 static int release_vport(struct vport_pass *pass, const struct vport_info *vport, const char *id)
 {
 	const enum quarantine_owner quarantine = existing_quarantine(vport);
-	const struct nic *nic = dict_get(&pass->nics, id);
 	char guest[SPEC_TAG_BYTES];
 	const char *placeholder;
 
-	if (!has_lost_device(pass, vport, id)) {
-		/* Two NICs that have exchanged their addresses would wait for each other. */
-		if (nic && quarantine != NO_QUARANTINE && holds_unwanted_address(vport, nic))
-			return strip_vport(pass, vport, NULL);
+	if (!has_lost_device(pass, vport, id))
 		return 0;
-	}
 	if (quarantine != OPERATORS_QUARANTINE || !dict_has(&pass->guests, guest_of_id(id, guest)))
 		return existing_delete(pass, vport);
 	/* An operator's quarantine outlasts a restart of the container. */

@@ -4,8 +4,7 @@
 #include "engine.h"
 #include "follow/containers/containers.h"
 #include "follow/core/loop.h"
-#include "http_client.h"
-#include "selftests/world/world.h"
+#include "simulated_http.h"
 
 #define WEB_PORT 80
 #define DB_PORT	 5432
@@ -18,98 +17,36 @@ static struct played_container *const first = engine.containers, *const second =
 static enum { HEALTHY, UNREACHABLE, REFUSING, GARBLING, SILENT } health;
 static const char *failing_path;
 
-static struct http_call {
-	const char *path;   /* NULL: this slot is free */
-	const char *answer; /* as it was when the request began */
-	size_t next_event;
-	bool is_subscribed;
-	http_line *line;
-	http_done *done;
-	void *data;
-} calls[16];
-
-static void finish(struct http_call *call, int error, long status, const char *body)
-{
-	call->path = NULL;
-	call->done(call->data, &(struct http_result){.error = error,
-						     .status = status,
-						     .body = body,
-						     .nr = strlen(body),
-						     .text = "no connection"});
-}
-
+/* A stream's `version` is 0 until it is subscribed, then the number of its next event, from 1. */
 static void send_events(struct http_call *call)
 {
-	if (!call->is_subscribed)
-		call->next_event = engine.events.nr;
-	call->is_subscribed = true;
-	while (call->next_event < engine.events.nr) {
-		const char *event = engine.events.items[call->next_event++];
-
-		call->line(call->data, event, strlen(event));
-	}
+	if (!call->version)
+		call->version = engine.events.nr + 1;
+	for (; call->version <= engine.events.nr; call->version++)
+		send_event(call, engine.events.items[call->version - 1]);
 }
 
-void http_serve(struct http *http UNUSED, int64_t now_ms UNUSED)
+static void serve_call(struct http_call *call)
 {
-	for (struct http_call *call = calls; call < calls + ARRAY_SIZE(calls); call++) {
-		if (!call->path || health == SILENT || (health == HEALTHY && world_below(3) == 0))
-			continue;
-		if (health == UNREACHABLE)
-			finish(call, -ECONNREFUSED, 0, "");
-		else if (health == REFUSING || streq(call->path, failing_path))
-			finish(call, 0, 500, "{}");
-		else if (call->line)
-			send_events(call);
-		else if (health == GARBLING)
-			finish(call, 0, 200, "<html>");
-		else
-			finish(call, 0, call->answer ? 200 : 404, string_or(call->answer, ""));
-	}
-}
+	const char *answer = engine_answer(call->path);
 
-int http_get(struct http *http UNUSED, size_t endpoint UNUSED, const char *path, long ms UNUSED,
-	     http_line *line, http_done *done, void *data, struct http_call **call)
-{
-	for (*call = calls; (*call)->path;)
-		++*call;
-	**call = (struct http_call){path, engine_answer(path), 0, false, line, done, data};
-	return 0;
+	if (health == SILENT || (health == HEALTHY && world_below(3) == 0))
+		return;
+	if (health == UNREACHABLE)
+		finish(call, -ECONNREFUSED, 0, "");
+	else if (health == REFUSING || streq(call->path, failing_path))
+		finish(call, 0, 500, "{}");
+	else if (call->line)
+		send_events(call);
+	else if (health == GARBLING)
+		finish(call, 0, 200, "<html>");
+	else
+		finish(call, 0, answer ? 200 : 404, string_or(answer, ""));
 }
 
 long http_status(const struct http_call *call)
 {
-	return call->is_subscribed ? 200 : 0;
-}
-
-void http_cancel(struct http_call *call)
-{
-	if (call)
-		call->path = NULL;
-}
-
-int http_open(const struct http_config *config UNUSED, struct http **http UNUSED)
-{
-	return 0;
-}
-
-void http_close(struct http *http UNUSED)
-{
-}
-
-int http_fd(const struct http *http UNUSED)
-{
-	return -1;
-}
-
-int64_t http_next(const struct http *http UNUSED)
-{
-	return INT64_MAX;
-}
-
-const char *http_url_error(const char *url UNUSED)
-{
-	return NULL;
+	return call->version ? 200 : 0;
 }
 
 /* ---- The follower ---------------------------------------------------------------------------- */
@@ -130,7 +67,7 @@ static void restart(void)
 static bool has_pending_calls(void)
 {
 	for (const struct http_call *call = calls; call < calls + ARRAY_SIZE(calls); call++)
-		if (call->path && (!call->is_subscribed || call->next_event < engine.events.nr))
+		if (call->path && call->version <= engine.events.nr)
 			return true;
 	return false;
 }
@@ -536,5 +473,6 @@ int main(void)
 	test_engine(INCUS);
 	follow_free(&follow);
 	arena_free(&engine.arena);
+	arena_free(&arena);
 	return host_end();
 }
