@@ -164,6 +164,7 @@ is_blocked() {
     soon inside "$ENGINE" exec "$1" /bin/sh /sbin/calls "$2" 7000 || return 1
     not answers "$2" 7000 && not answers "$2" 7001 || because "$1 is open"
 }
+# shellcheck disable=SC2034
 ROLES='default in drop
 default out allow
 web: allow in to tag "label:role"=web service tcp 7000
