@@ -152,17 +152,27 @@ DFW_STEP int note_remove_part(const struct packet *p, __u32 part)
 
 /* ---- The name and the rules ------------------------------------------------------------------ */
 
-/* Looks the hello's name up in the rule set's policy. Returns whether DNS gave the VM the packet's
- * remote address for that name. */
-static __always_inline bool server_name_resolved(struct packet *p, __u32 ruleset)
+/* Copies the hello's name to `name`, or returns false if it has none. As a global function it is
+ * verified only once, and not for each round of the caller's loop. */
+DFW_STEP bool server_name_copy(struct host_name *name)
 {
-	struct host_name *name = p ? host_name_of(p) : NULL;
 	const struct hello *hello = hello_scratch();
 
 	if (!name || !hello || !hello->name.bytes)
 		return false;
 	__builtin_memcpy(name->text, hello->name.text, sizeof(hello->name.text));
 	name->bytes = hello->name.bytes;
+	return true;
+}
+
+/* Looks the hello's name up in the rule set's policy. Returns whether DNS gave the VM the packet's
+ * remote address for that name. */
+static __always_inline bool server_name_resolved(struct packet *p, __u32 ruleset)
+{
+	struct host_name *name = p ? host_name_of(p) : NULL;
+
+	if (!name || !server_name_copy(name))
+		return false;
 	name_match(name, ruleset, NO_RULESET);
 	return name_resolved(p, name);
 }
