@@ -19,7 +19,7 @@
 #include "lib/util.h"
 #include "api/pins/view_pins.h"
 #include "api/ops/problems.h"
-#include "api/ops/quota.h"
+#include "quotas.h"
 #include "api/ops/vport_view.h"
 
 #define KEEP_NS 1000000000ULL /* the text is cached this long */
@@ -274,27 +274,6 @@ static void print_followers(FILE *out, const char *instance)
 				platform->name, values[k]);
 		}
 	}
-}
-
-/* Measuring compiles each tenant's tier, so the result is kept for this many times as long. */
-#define QUOTA_KEEP_FACTOR 50
-
-static const struct quota_use_list *read_quotas(const char *instance)
-{
-	static struct quota_use_list uses;
-	static uint64_t expires_ns;
-	static struct arena arena;
-	const uint64_t begin_ns = monotonic_ns();
-	_cleanup_json_ json_t *reply = NULL;
-
-	if (begin_ns < expires_ns)
-		return &uses;
-	arena_free(&arena);
-	operation_call(&(struct dfw_context){.instance = instance}, OPERATION(quota), NULL, &reply);
-	if (record_decode(quota_use_list, json_object_get(reply, "result"), &arena, &uses) < 0)
-		uses.nr = 0;
-	expires_ns = begin_ns + QUOTA_KEEP_FACTOR * (monotonic_ns() - begin_ns);
-	return &uses;
 }
 
 static void print_quota(FILE *out, const char *metric, const struct quota_use *use, uint64_t value)

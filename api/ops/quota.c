@@ -9,9 +9,6 @@
 #include "policy/compile/vport_bitmaps.h"
 #include "revisions.h"
 
-RECORD_DEFINE(quota_arguments, QUOTA_ARGUMENTS_FIELDS);
-RECORD_DEFINE(quota_use, QUOTA_USE_FIELDS);
-
 /* ---- One tier -------------------------------------------------------------------------------- */
 
 static size_t node_bytes(struct arena *arena, const struct syntax_node *node)

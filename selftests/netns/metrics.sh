@@ -223,8 +223,14 @@ harmless() {
         [[ $(ctl -j status | jq .ready) == true ]] || because "something has changed"
 }
 it "a stopped or killed exporter changes nothing, and its two processes end together" harmless
+quotas() {
+    begins && apply <<<'tier shop applied-to vport vm1 { web: allow in service tcp 80; }' &&
+        metric 'dfw_quota_used{tier="shop",limit="rules"} 1' &&
+        metric 'dfw_quota_share{tier="shop",limit="rules"} 16384'
+}
+it "a tenant's use and share are exported" quotas
 without_dfwd() {
-    begins && dfwd_end KILL && metric "dfw_daemon_running 0" &&
+    dfwd_end KILL && metric "dfw_daemon_running 0" &&
         metric 'dfw_vport_enforced{vport="vm1"} 1'
 }
 it "metrics go on while dfwd is away, and report that" without_dfwd

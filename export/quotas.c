@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Gets the tenants' use of their shares for the metrics. Measuring it compiles their rules, which
+ * this program never does, so it runs the dfwctl in its own folder. */
+#include <libgen.h>
+#include <spawn.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+
+#include "clock.h"
+#include "quotas.h"
+
+#define KEEP_FACTOR 20 /* a result is kept for so many times as long as it took */
+
+/* Runs `dfwctl quota` with its output in a file. Returns 0 or a negative errno. */
+static int run_dfwctl(struct arena *arena, const char *instance, int output)
+{
+	_cleanup_free_ char *self = realpath("/proc/self/exe", NULL);
+	const char *words[] = {NULL, "-i", instance, "-j", "quota", NULL};
+	posix_spawn_file_actions_t actions;
+	int error, status;
+	pid_t child;
+
+	if (!self)
+		return -errno;
+	words[0] = arena_printf(arena, "%s/dfwctl", dirname(self));
+	posix_spawn_file_actions_init(&actions);
+	error = posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
+	if (error == 0)
+		error = posix_spawn(&child, words[0], &actions, NULL, (char *const *)words,
+				    environ);
+	posix_spawn_file_actions_destroy(&actions);
+	if (error != 0)
+		return -error;
+	if (TEMP_FAILURE_RETRY(waitpid(child, &status, 0)) < 0)
+		return -errno;
+	if (status != 0)
+		return -EIO;
+	return 0;
+}
+
+static int measure_quotas(struct arena *arena, const char *instance, struct quota_use_list *uses)
+{
+	_cleanup_close_ int fd = memfd_create("quota", MFD_CLOEXEC);
+	_cleanup_fclose_ FILE *output = NULL;
+	_cleanup_json_ json_t *rows = NULL;
+	int r;
+
+	if (fd < 0)
+		return -errno;
+	r = run_dfwctl(arena, instance, fd);
+	if (r < 0)
+		return r;
+	output = must_have(fdopen(TAKE_FD(fd), "r"));
+	rewind(output);
+	rows = json_loadf(output, 0, NULL);
+	return record_decode(quota_use_list, rows, arena, uses);
+}
+
+const struct quota_use_list *read_quotas(const char *instance)
+{
+	static struct quota_use_list uses;
+	static uint64_t expires_ns;
+	static struct arena arena;
+	const uint64_t begin_ns = monotonic_ns();
+	int r;
+
+	if (begin_ns < expires_ns)
+		return &uses;
+	arena_free(&arena);
+	r = measure_quotas(&arena, instance, &uses);
+	if (r < 0) {
+		log_errno(r, "cannot run `dfwctl quota`");
+		uses = (struct quota_use_list){};
+	}
+	expires_ns = begin_ns + KEEP_FACTOR * (monotonic_ns() - begin_ns);
+	return &uses;
+}
