@@ -199,6 +199,19 @@ int main(void)
 		}
 		CHECK(entry);
 	}
+	TEST("a user who has filled half of the log adds no more members, but others do")
+	{
+		struct log_entry large = {.who = "ann@h1/1", .bytes = LOG_BYTES_MAX / 2};
+		struct log_entry *items[] = {&large};
+		struct entries set = {.items = items, .nr = 1, .bytes = large.bytes - 1};
+
+		CHECK(entries_user_has_space(&set, "ann@h1/1"));
+		set.bytes++;
+		CHECK(!entries_user_has_space(&set, "ann@h2/1"));
+		CHECK(entries_user_has_space(&set, "an@h1/2"));
+		set.bytes = LOG_BYTES_MAX - LOG_BYTES_MAX / 8;
+		CHECK(!entries_user_has_space(&set, "an@h1/2"));
+	}
 	TEST("two policies of one number are drift")
 	{
 		CHECK(drifted_with("aa") == 0 && drifted_with("bb") == 1);

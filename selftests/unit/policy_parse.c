@@ -102,6 +102,9 @@ static const struct bad bads[] = {
 	 "tier liquid { r: drop out service udp 10 log }\n",
 	 "a.dfw:2:15: rules 'costarring/r' and 'liquid/r' have the same id 2157440268, give one "
 	 "another name\n"},
+	{"a rule cannot have the id of a generated one",
+	 "tier t applied-to tag t { dfw-closed: allow }\n",
+	 "a.dfw:1:27: rule 't/dfw-closed' has the id of a built-in rule, give it another name\n"},
 	{"a rule cannot have the id of a default", "in: allow\n",
 	 "a.dfw:1:1: rule 'default/in' has the id of the policy's default, give it another name\n"},
 	{"a misspelt statement is reported once, its block goes with it",

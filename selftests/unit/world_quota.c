@@ -302,6 +302,41 @@ static void test_floods(void)
 	}
 }
 
+static uint64_t events_lost(void)
+{
+	_cleanup_close_ int map = bpf_obj_get("/sys/fs/bpf/dfw/t/event_losses");
+	uint64_t sum = 0;
+
+	percpu_sum(map, 0, &sum, sizeof(sum));
+	return sum;
+}
+
+static void test_whole_limits(void)
+{
+	TEST("a vport that fills the ring of events leaves space for its neighbour's")
+	{
+		uint64_t lost;
+
+		dfwd_end(SIGKILL);
+		for (int i = 0; i < 20000 && events_lost() < 100; i++) {
+			CHECK(!reaches(20, 1, 6000));
+			poll(NULL, 0, 4);
+		}
+		lost = events_lost();
+		CHECK(lost > 0 && !reaches(20, 2, 6000) && events_lost() == lost);
+		CHECK(dfwd_start());
+	}
+	TEST("the compiler stops at a tier that exceeds a pooled limit by itself, and names it")
+	{
+		const char *groups = text("group acme-a {\n%s}\n%s", repeat(4100, "10.0.0.1\n"),
+					  repeat(4100, "group acme-g@ { acme-a }\n"));
+
+		CHECK(writes(POLICY_FILE,
+			     site(repeat(4100, "r@: drop in from acme-g@\n"), groups)));
+		CHECK(fails("policy apply " POLICY_FILE, 2, "acme: *(limit entries)"));
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -313,6 +348,8 @@ int main(void)
 	test_closing();
 	test_limit_maps();
 	test_floods();
+	if (!check_quickly())
+		test_whole_limits();
 	arena_free(&arena);
 	return host_end();
 }
