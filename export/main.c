@@ -7,7 +7,6 @@
 #include "lib/notify.h"
 #include "lib/privsep.h"
 #include "api/pins/view.h"
-#include "lib/sandbox.h"
 
 static const struct exporter *const exporters[] = {
 	&exporter_metrics,
@@ -107,7 +106,6 @@ int main(int argc, char **argv)
 	const char *instance = DFW_DEFAULT_INSTANCE;
 	const struct exporter *exporter;
 
-	sandbox_init(argv);
 	log_init("dfw-export");
 	log_limit();
 	if (parse_options(argc, argv, &instance) < 0)

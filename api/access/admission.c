@@ -5,6 +5,7 @@
 #include "admission.h"
 #include "api/ops/quota.h"
 #include "api/store/members.h"
+#include "policy/compile/shares.h"
 
 static int admit_tier(const struct quota_state *before, const struct quota_state *after,
 		      const struct tier *old)

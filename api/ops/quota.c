@@ -6,6 +6,7 @@
 #include "api/model/policy_members.h"
 #include "api/store/members.h"
 #include "api/store/vports.h"
+#include "policy/compile/shares.h"
 #include "policy/compile/vport_bitmaps.h"
 #include "revisions.h"
 

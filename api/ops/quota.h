@@ -24,6 +24,10 @@ RECORD_DECLARE(quota_use, QUOTA_USE_FIELDS);
 
 OPERATION_DECLARE(quota, quota_arguments, quota_use_list);
 
+struct db;
+struct policy;
+struct tier;
+
 /* The state in which tiers are measured. */
 struct quota_state {
 	const struct policy *policy; /* parsed with its syntax tree */

@@ -5,6 +5,7 @@
  * the pool runs out, the largest objects get their fallback, too. The result depends only on the
  * objects, so all hosts decide alike. */
 #include "loop.h"
+#include "policy/compile/shares.h"
 #include "policy/language/text_write.h"
 
 #define MAX_LISTED 20 /* `dfwctl quota` shows so many of the largest objects */

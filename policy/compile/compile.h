@@ -15,6 +15,7 @@
 #include "policy/language/model.h"
 #include "policy/policy.h"
 #include "rows.h"
+#include "shares.h"
 #include "hash_table.h"
 #include "v4_tree.h"
 #include "value_classes.h"

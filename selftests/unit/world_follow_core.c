@@ -10,7 +10,7 @@
 #include "dfwd_ctl.h"
 #include "follow/core/loop.h"
 #include "follow/proxmox/pve.h"
-#include "policy/language/model.h"
+#include "policy/compile/shares.h"
 #include "selftests/world/world.h"
 
 #define FIRST_PEER     10
