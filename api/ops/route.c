@@ -150,16 +150,26 @@ struct routing {
 	struct query_outcome_list answers; /* the successful answers, not yet decoded from JSON */
 };
 
+/* Whether dfwd must run the operation, because this process cannot read the pinned maps. A mount
+ * namespace such as that of `ip netns exec` hides them. */
+static bool is_proxied(const struct dfw_context *context, const struct operation *operation)
+{
+	if (!operation->proxied || !context->local || context->remote)
+		return false;
+	if (calls_as_follower)
+		return true;
+	return !bpffs_mounted() && daemon_running(context->instance, DFWD) > 0;
+}
+
 static int run_here(const struct routing *call, const struct operation *operation, json_t **answer)
 {
 	const enum daemon_id daemon = operation->runner == IN_DFWSYNCD ? DFWSYNCD : DFWD;
-	const bool is_proxied = operation->proxied && calls_as_follower && call->context->local;
 
 	if (operation->cluster_only && !call->name) {
 		*answer = operation_returns_array(operation) ? json_array() : json_object();
 		return 0;
 	}
-	if (operation->runner == IN_CALLER && !is_proxied)
+	if (operation->runner == IN_CALLER && !is_proxied(call->context, operation))
 		return operation->run(call->context, call->arguments, answer);
 	return daemon_call(call->context, daemon, operation->name, json_incref(call->arguments),
 			   answer);
