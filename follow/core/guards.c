@@ -90,6 +90,21 @@ static int exempt_earlier_guests(const struct follow *follow, struct arena *aren
 	return r;
 }
 
+/* After a refusal, the next attempt waits for the periodic check, so as not to flood dfwd's
+ * logs. */
+static int send_guards(struct follow *follow, const struct follower_guards *wanted)
+{
+	struct guards_state *state = &follow->guards;
+	int r;
+
+	if (*state->refusal && !follow->once)
+		return fail(-EINVAL, "%s", state->refusal);
+	r = follow_command(follow, guards_follow, wanted);
+	if (r == -EINVAL)
+		snprintf(state->refusal, sizeof(state->refusal), "%s", failure_text(r));
+	return r;
+}
+
 static int update_guards(struct follow *follow, bool adds_first)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -99,9 +114,6 @@ static int update_guards(struct follow *follow, bool adds_first)
 
 	if (r < 0)
 		return r;
-	if (!follow->guards.known)
-		follow->guards.were_absent = active.nr == 0;
-	follow->guards.known = true;
 	if (active.nr == 0 && !adds_first)
 		return 0;
 	wanted.guards = guards_of_objects(follow, &arena);
@@ -115,7 +127,7 @@ static int update_guards(struct follow *follow, bool adds_first)
 		}
 	}
 	if (!same_guards(&wanted.guards, &active))
-		r = follow_command(follow, guards_follow, &wanted);
+		r = send_guards(follow, &wanted);
 	follow->guards.stale = r < 0;
 	return r;
 }

@@ -128,10 +128,9 @@ struct vports_state {
 };
 
 struct guards_state {
-	bool stale;	  /* dfwd may have other guards than the objects want */
-	bool known;	  /* dfwd has been asked for them */
-	bool were_absent; /* dfwd had none when it was first asked */
-	bool inferred;	  /* see follow_infer_guards() */
+	bool stale;	   /* dfwd may have other guards than the objects want */
+	char refusal[200]; /* why dfwd has refused them, as without nftables; or "" */
+	bool inferred;	   /* see follow_infer_guards() */
 };
 
 struct round_state {

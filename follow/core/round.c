@@ -213,6 +213,7 @@ static int reconcile(struct follow *follow)
 		free(follow->host);
 		follow->host = own_host_name(follow->instance);
 		follow->guards.stale = true;
+		follow->guards.refusal[0] = '\0';
 	}
 	/* A failure must not hold up the rules. The second attempt below reports it. */
 	if (follow->guards.stale && !follow->one_guest && follow_existing_guards(follow) < 0)

@@ -54,9 +54,9 @@ follow() {
 }
 set_up() {
     follow --setup >"$TMP/out" 2>&1 && grep -q "systemctl mask --now pve-firewall" "$TMP/out" &&
-        { ctl -j status || :; } | jq -e '.attached == 8 and (.guards | INDEX(.name) |
-            (keys | map(select(startswith("vmbr")))) == ["vmbr0", "vmbr1", "vmbr2"] and
-            (.vmbr0.trust | sort) == ["down1", "down2", "eth0"])' >/dev/null ||
+        { ctl -j status || :; } | jq -e '.attached == 8 and
+            (.guards | map(select(.follower and .name == "*" and .fault == null)) | length) == 2 and
+            all(.unguarded[]; .blocked | not)' >/dev/null && follow --confirm >/dev/null ||
         because "$(cat "$TMP/out"; ctl status)"
 }
 it "one command filters the guests, and guards their bridges" set_up
