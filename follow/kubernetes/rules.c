@@ -87,6 +87,14 @@ static json_t *operands_of_end(struct translation *t, const struct source *sourc
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
+static bool has_domain_names(const json_t *operands)
+{
+	for (size_t i = 0; i < json_array_size(operands); i++)
+		if (json_object_get(json_array_get(operands, i), "fqdn"))
+			return true;
+	return false;
+}
+
 /* Adds a rule, and takes the references of `from`, `to` and `service`. A NULL service means all
  * protocols. */
 static void add_rule(struct translation *t, const struct source *source, const char *suffix,
@@ -96,16 +104,21 @@ static void add_rule(struct translation *t, const struct source *source, const c
 	const struct kube_rule *rule = source->rule;
 	const char *direction = enum_name(&type_kube_direction, rule->direction);
 	char label[48];
+	json_t *json;
 
 	if (policy->tier == KUBE_NAMESPACES && rule->action == KUBE_DROP)
 		snprintf(label, sizeof(label), "isolate-%s", direction);
 	else
 		snprintf(label, sizeof(label), "%s%u%s", direction, rule->index, suffix);
+	json = json_pack("{s:s, s:s, s:o, s:o, s:o*, s:o}", "action",
+			 enum_name(&type_kube_action, rule->action), "direction", direction, "from",
+			 from, "to", to, "service", service, "applied_to",
+			 kube_selected_vports(&policy->subject, source->network));
+	/* Kubernetes accepts every address that a name resolves to. */
+	if (json && rule->action == KUBE_ALLOW && has_domain_names(to))
+		json_object_set_new(json, "private_addresses", json_true());
 	kube_add_rule(t, (struct rule_origin){policy->kind, policy->title}, label, source->network,
-		      json_pack("{s:s, s:s, s:o, s:o, s:o*, s:o}", "action",
-				enum_name(&type_kube_action, rule->action), "direction", direction,
-				"from", from, "to", to, "service", service, "applied_to",
-				kube_selected_vports(&policy->subject, source->network)));
+		      json);
 }
 
 /* Writes one rule for each number that the named ports resolve to in the destination pods. */
