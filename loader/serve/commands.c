@@ -284,7 +284,7 @@ const struct rpc_service dfwd_link_service = {admit_on_link, run_call, audit_wri
 
 static int admit_root(const struct control_call *call)
 {
-	if (served[call->row] && !call->operation->link_only)
+	if (call->operation->proxied || (served[call->row] && !call->operation->link_only))
 		return 0;
 	return rpc_not_offered(call);
 }
