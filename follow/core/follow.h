@@ -152,8 +152,9 @@ void follow_remove(struct follow *follow, const char *name);
  * inputs. Returns true, and keeps the object, if it equals the version of the last call. Otherwise
  * the reader must call follow_put(). */
 bool follow_unchanged(struct follow *follow, const char *name, const char *version);
-/* Removes the objects that neither follow_put() nor follow_unchanged() has named since the last
- * sweep. */
+/* Keeps an object as it is, for a reader that cannot describe it at the moment. */
+void follow_keep(struct follow *follow, const char *name);
+/* Removes the objects that none of the functions above has named since the last sweep. */
 void follow_sweep(struct follow *follow);
 
 /* Returns NULL if this host has the vport of that id as its object wants it, or else the reason. */

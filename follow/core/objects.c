@@ -240,6 +240,11 @@ bool follow_unchanged(struct follow *follow, const char *name, const char *versi
 	return false;
 }
 
+void follow_keep(struct follow *follow, const char *name)
+{
+	keep_object(follow, name);
+}
+
 void follow_remove(struct follow *follow, const char *name)
 {
 	const struct tracked_object *object = dict_get(&follow->objects, name);

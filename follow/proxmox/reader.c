@@ -37,6 +37,7 @@ struct pve {
 	uint64_t addresses_seen_ns; /* when the host last had as many as `addresses` */
 	const char *only;	    /* for a hook: the id of the one guest that is wanted */
 	bool found;
+	bool has_deferred; /* the last pass has left a guest for the next one */
 };
 
 /* The settings of a node that its guests' rules depend on. */
@@ -236,9 +237,17 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 	const char *version = arena_printf(&arena, "%s %lu %lu %s %d", pass->version,
 					   configuration->version, version_of(pass, rules_file),
 					   string_or(facts->network, ""), facts->nftables);
+	const struct platform_file *rules = find_file(pass, rules_file);
 	const struct follow_object *object = NULL;
 
 	pass->pve->found = true;
+	/* While the change of its rules is debounced, a new guest would get those of the destroyed
+	 * one that had its number. */
+	if (rules && rules->held_until_ns) {
+		follow_keep(pass->pve->follow, name);
+		pass->pve->has_deferred = true;
+		return;
+	}
 	if (follow_unchanged(pass->pve->follow, name, version))
 		return;
 	guest.configuration = configuration->text;
@@ -388,8 +397,9 @@ static int pve_read(struct follow *follow, void *state)
 		r = update_addresses(pve);
 	if (r < 0 || !pve->files.changed)
 		return r;
+	pve->has_deferred = false;
 	r = put_objects(pve);
-	pve->files.changed = r < 0;
+	pve->files.changed = r < 0 || pve->has_deferred;
 	return r;
 }
 
