@@ -77,7 +77,7 @@ static const struct exporter *find_exporter(const char *name)
 /* If `address` is NULL or "", uses the exporter's default. */
 static int export(const struct exporter *exporter, const char *instance, const char *address)
 {
-	bool worker;
+	pid_t worker;
 	int fd, monitor, r;
 
 	if (!address || !address[0])
@@ -90,7 +90,7 @@ static int export(const struct exporter *exporter, const char *instance, const c
 	r = privsep_fork("dfwexport", &worker, &monitor);
 	if (r < 0)
 		return r;
-	if (worker)
+	if (worker == 0)
 		return exporter->speak(address, fd, monitor);
 	cleanup_close(&fd);
 	notify("READY=1");

@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The HTTP client of dfwctl, dfw-follow and the etcd store: a wrapper of libcurl. */
+/* The HTTP client of dfwctl, dfw-api, dfw-follow and the etcd store: a wrapper of libcurl. */
 #include <curl/curl.h>
 #include <dlfcn.h>
 #include <errno.h>
+#include <poll.h>
 #include <sodium.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 
+#include "arena.h"
+#include "clock.h"
 #include "file.h"
 #include "http_client.h"
 #include "log.h"
@@ -36,6 +40,7 @@ struct http {
 	long connect_ms;
 	size_t longest;
 	bool use_proxy, no_reuse, websocket;
+	const char *content_type; /* the whole header */
 	const char *stream_accept;
 	const char *unix_socket;
 	struct http_call *calls;
@@ -441,7 +446,7 @@ static int prepare_call(struct http_call *call, size_t endpoint, const char *pat
 	if (http->token && asprintf(&line, "Authorization: %s", http->token) < 0)
 		return -ENOMEM;
 	/* The empty Expect stops libcurl from asking before it sends a large body. */
-	ok = add_header(call, "Content-Type: application/json") && add_header(call, "Expect:") &&
+	ok = add_header(call, http->content_type) && add_header(call, "Expect:") &&
 	     (!line || add_header(call, line));
 	wipe(line);
 	if (ok && call->line && http->stream_accept)
@@ -509,6 +514,46 @@ long http_status(const struct http_call *call)
 
 	curl.easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE, &status);
 	return status;
+}
+
+struct blocking_call {
+	struct arena *arena;
+	struct http_result result;
+	bool done;
+};
+
+static void keep_result(void *data, const struct http_result *result)
+{
+	struct blocking_call *blocking = data;
+
+	blocking->done = true;
+	blocking->result = *result;
+	blocking->result.body =
+		arena_copy(blocking->arena, string_or(result->body, ""), result->nr);
+	blocking->result.text = arena_strdup(blocking->arena, result->text);
+}
+
+struct http_result http_fetch(struct http *http, const char *path, const char *body,
+			      long timeout_ms, struct arena *arena)
+{
+	struct blocking_call blocking = {.arena = arena};
+	struct http_call *call;
+	int r;
+
+	if (body)
+		r = http_post(http, 0, path, strdup(body), timeout_ms, keep_result, &blocking,
+			      &call);
+	else
+		r = http_get(http, 0, path, timeout_ms, NULL, keep_result, &blocking, &call);
+	if (r < 0)
+		return (struct http_result){.error = r, .text = strerror(-r)};
+	while (!blocking.done) {
+		const int64_t wait_ms = MAX(http->timer_ms - http->now_ms, 0);
+
+		poll(&(struct pollfd){http->epoll, POLLIN, 0}, 1, (int)MIN(wait_ms, timeout_ms));
+		http_serve(http, (int64_t)(monotonic_ns() / 1000000));
+	}
+	return blocking.result;
 }
 
 void http_cancel(struct http_call *call)
@@ -657,6 +702,11 @@ int http_open(const struct http_config *config, struct http **out)
 	http->websocket = config->websocket;
 	http->unix_socket = config->unix_socket;
 	http->stream_accept = config->stream_accept;
+	http->content_type = "Content-Type: application/json";
+	if (config->posts_forms)
+		http->content_type = "Content-Type: application/x-www-form-urlencoded";
+	if (config->ca_pem)
+		http->ca = (struct pem){must_have(strdup(config->ca_pem)), strlen(config->ca_pem)};
 	r = open_multi(http);
 	if (r < 0)
 		fail_errno(r, "cannot speak HTTP");
@@ -670,7 +720,7 @@ int http_open(const struct http_config *config, struct http **out)
 		r = fail(-EINVAL, "1 to %d endpoints are needed, not %zu", HTTP_URLS_MAX,
 			 config->nr_urls);
 	for (size_t i = 0; r == 0 && i < config->nr_urls; i++)
-		r = add_url(http, config->urls[i], config->ca_file || config->system_cas);
+		r = add_url(http, config->urls[i], http->ca.bytes || config->system_cas);
 	if (r < 0)
 		http_close(http);
 	else

@@ -22,6 +22,7 @@ struct http_config {
 	bool websocket; /* a stream is a WebSocket, whose messages are its lines; not with https */
 	/* PEM files for https; each may be NULL. https needs `ca_file` or `system_cas`. */
 	const char *ca_file;
+	const char *ca_pem; /* the same as a text, in place of the file */
 	const char *certificate_file;
 	const char *key_file; /* NULL: the key is in the certificate's file */
 	bool system_cas;      /* without `ca_file`, trust the CAs of this machine */
@@ -29,12 +30,14 @@ struct http_config {
 	/* Use a new connection each time, since libcurl resends a request if a reused connection
 	 * breaks. */
 	bool no_reuse;
+	bool posts_forms;	   /* bodies are URL-encoded forms instead of JSON */
 	const char *stream_accept; /* a stream's "Accept: ..." header, not copied; NULL: none */
 	/* connect timeout, including TLS; 0: a default that suits failover */
 	long connect_ms;
 	size_t longest; /* the size limit of a response or a line; 0 selects the defaults above */
 };
 
+struct arena;
 struct http;
 struct http_call;
 
@@ -85,6 +88,10 @@ int http_get(struct http *http, size_t endpoint, const char *path, long timeout_
 	     http_done *done, void *data, struct http_call **call);
 /* Returns the status of an answer that is still arriving, or 0 before its first line. */
 long http_status(const struct http_call *call);
+/* Posts a copy of `body` to the first endpoint, or gets `path` if that is NULL, and blocks until
+ * the call has ended. The texts of the result are allocated from `arena`. */
+struct http_result http_fetch(struct http *http, const char *path, const char *body,
+			      long timeout_ms, struct arena *arena);
 /* Aborts a request without calling its `done` callback. `call` may be NULL. */
 void http_cancel(struct http_call *call);
 

@@ -30,7 +30,7 @@ static int drop_rights(const struct passwd *user, pid_t monitor)
 	return 0;
 }
 
-int privsep_fork(const char *name, bool *worker, int *fd)
+int privsep_fork(const char *name, pid_t *worker, int *fd)
 {
 	const pid_t monitor = getpid();
 	const struct passwd *user = getpwnam(name) ?: getpwnam("nobody");
@@ -42,11 +42,14 @@ int privsep_fork(const char *name, bool *worker, int *fd)
 	child = socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) < 0 ? -1 : fork();
 	if (child < 0)
 		return fail_errno(-errno, "cannot split into two processes");
-	*worker = child == 0;
-	*fd = ends[*worker];
-	close(ends[!*worker]);
-	if (!*worker)
+	*worker = child;
+	if (child > 0) {
+		*fd = ends[0];
+		close(ends[1]);
 		return 0;
+	}
+	*fd = ends[1];
+	close(ends[0]);
 	return drop_rights(user, monitor);
 }
 

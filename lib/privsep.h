@@ -9,8 +9,9 @@
 
 /* Splits the process in two. The worker runs as the user `name`, or else as nobody. It
  * loses its groups and capabilities for good, and ends when the monitor ends. *fd leads to the
- * other process. Both inherit the open descriptors. Returns 0, or fail(). */
-int privsep_fork(const char *name, bool *worker, int *fd);
+ * other process. Both inherit the open descriptors. *worker is set as by fork(2).
+ * Returns 0, or fail(). */
+int privsep_fork(const char *name, pid_t *worker, int *fd);
 
 /* Sends a message of less than 4 GiB. Returns 0 or the socket's negative errno. */
 int privsep_send(int fd, int number, const char *text, size_t bytes);

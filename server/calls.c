@@ -157,6 +157,38 @@ void api_login(const struct api_request *request)
 	answer_json(request->http, 200, json_incref(json_object_get(reply, "result")));
 }
 
+void api_oidc_offer(const struct api_request *request)
+{
+	const struct api_worker *worker = request->http->site->data;
+	const struct oidc_offer offer = {worker->issuer};
+
+	answer_json(request->http, 200, record_encode(oidc_offer, &offer));
+}
+
+void api_oidc_begin(const struct api_request *request)
+{
+	json_t *challenge =
+		monitor_reply(request->http, MONITOR_OIDC_BEGIN, json_incref(request->body));
+
+	if (challenge)
+		answer_json(request->http, 200, challenge);
+}
+
+void api_oidc_finish(const struct api_request *request)
+{
+	json_t *login =
+		monitor_reply(request->http, MONITOR_OIDC_FINISH, json_incref(request->body));
+
+	if (!login)
+		return;
+	/* A browser's scripts never see the session's secret. */
+	if (json_text(request->body, "redirect_uri")) {
+		set_session_cookie(request->http, json_text_or(login, "session", ""));
+		json_object_del(login, "session");
+	}
+	answer_json(request->http, 200, login);
+}
+
 void api_logout(const struct api_request *request)
 {
 	_cleanup_json_ json_t *reply =

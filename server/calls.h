@@ -10,6 +10,9 @@ void api_operation(const struct api_request *request);
 void api_events(const struct api_request *request);
 void api_me(const struct api_request *request);
 void api_login(const struct api_request *request);
+void api_oidc_offer(const struct api_request *request);
+void api_oidc_begin(const struct api_request *request);
+void api_oidc_finish(const struct api_request *request);
 void api_logout(const struct api_request *request);
 
 /* Sets the session cookie. An empty session deletes the cookie. */

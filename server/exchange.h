@@ -24,6 +24,7 @@ struct api_worker {
 	int monitor;
 	int console;		    /* the folder with the web console's files, or -1 */
 	const char *proxy_header;   /* the header in which a proxy names the user, or NULL */
+	const char *issuer;	    /* the OpenID provider, or NULL */
 	enum error_code last_error; /* from the privileged process's latest reply */
 };
 

@@ -35,6 +35,7 @@
 struct api_server {
 	const char *instance, *address, *certificate, *key, *console;
 	struct api_worker worker;
+	struct oidc_config oidc;
 	struct http_site site;
 	int listener, shared;
 	time_t expires;	 /* when the certificate expires */
@@ -54,9 +55,12 @@ struct api_server {
 static int serve_client(struct api_server *server, int fd, const struct sockaddr *peer,
 			socklen_t bytes, const char *name, size_t place)
 {
-	struct api_monitor monitor = {
-		server->instance, name, -1, {.file = server->shared, .place = place}};
-	bool worker;
+	struct api_monitor monitor = {server->instance,
+				      name,
+				      -1,
+				      {.file = server->shared, .place = place},
+				      &server->oidc};
+	pid_t worker;
 	int status = 0;
 
 	close(server->listener);
@@ -64,7 +68,8 @@ static int serve_client(struct api_server *server, int fd, const struct sockaddr
 	if (prctl(PR_SET_PDEATHSIG, SIGTERM) < 0 ||
 	    privsep_fork("dfwapi", &worker, &monitor.worker) < 0)
 		return EXIT_FAILURE;
-	if (worker) {
+	if (worker == 0) {
+		oidc_forget_secret(&server->oidc);
 		close(server->shared);
 		/* All workers run as the same user. Keep them from tracing each other, and from
 		 * forking. */
@@ -79,7 +84,7 @@ static int serve_client(struct api_server *server, int fd, const struct sockaddr
 	close(fd);
 	monitor_serve(&monitor);
 	close(monitor.worker);
-	if (wait(&status) > 0 && status && WTERMSIG(status) != SIGALRM)
+	if (waitpid(worker, &status, 0) > 0 && status && WTERMSIG(status) != SIGALRM)
 		log_error("%s: the worker has failed, with status %#x", name, status);
 	return EXIT_SUCCESS;
 }
@@ -206,6 +211,8 @@ static void print_api_usage(void)
 	     "  --cert FILE            the certificate and its chain, in PEM\n"
 	     "  --key FILE             its key (default: in the certificate's file)\n"
 	     "  --proxy-header NAME    a registered proxy names the user in this header\n"
+	     "  --oidc-issuer URL      people log in at this OpenID provider\n"
+	     "  --oidc-client-id ID    dfw's name there; dfw-api(8) has more options --oidc-*\n"
 	     "  --console DIR          the console's files\n"
 	     "  -V, --version\n"
 	     "  -h, --help");
@@ -219,13 +226,25 @@ static int parse_api_options(int argc, char **argv, struct api_server *server)
 		{"key", required_argument, NULL, 'k'},
 		{"proxy-header", required_argument, NULL, 'p'},
 		{"console", required_argument, NULL, 'd'},
+		{"oidc-issuer", required_argument, NULL, 'I'},
+		{"oidc-client-id", required_argument, NULL, 'C'},
+		{"oidc-secret-file", required_argument, NULL, 'S'},
+		{"oidc-ca-file", required_argument, NULL, 'A'},
+		{"oidc-scopes", required_argument, NULL, 'O'},
+		{"oidc-user-claim", required_argument, NULL, 'U'},
+		{"oidc-groups-claim", required_argument, NULL, 'G'},
 		{"version", no_argument, NULL, 'V'},
 		{"help", no_argument, NULL, 'h'},
 		{},
 	};
-	const char **values[] = {&server->instance, &server->certificate, &server->key,
-				 &server->worker.proxy_header, &server->console};
-	static const char letters[] = "ickpd";
+	struct oidc_config *oidc = &server->oidc;
+	const char **values[] = {&server->instance, &server->certificate,
+				 &server->key,	    &server->worker.proxy_header,
+				 &server->console,  &oidc->issuer,
+				 &oidc->client_id,  &oidc->secret_file,
+				 &oidc->ca_file,    &oidc->scopes,
+				 &oidc->user_claim, &oidc->groups_claim};
+	static const char letters[] = "ickpdICSAOUG";
 
 	for (int option; (option = getopt_long(argc, argv, "i:Vh", options, NULL)) >= 0;) {
 		if (option == 'V')
@@ -242,6 +261,7 @@ static int parse_api_options(int argc, char **argv, struct api_server *server)
 		return fail(-EINVAL, "%s: unexpected argument; see dfw-api --help",
 			    argv[optind + 1]);
 	server->address = string_or(argv[optind], DEFAULT_ADDRESS);
+	server->worker.issuer = oidc->issuer;
 	return instance_name_check(server->instance);
 }
 
@@ -349,7 +369,7 @@ int main(int argc, char **argv)
 	log_limit();
 	libbpf_set_print(NULL);
 	signal(SIGPIPE, SIG_IGN);
-	if (parse_api_options(argc, argv, &server) < 0)
+	if (parse_api_options(argc, argv, &server) < 0 || oidc_prepare(&server.oidc) < 0)
 		return EXIT_USAGE;
 	if (open_server(&server) < 0)
 		return EXIT_FAILURE;

@@ -31,26 +31,27 @@ static int send_json(int worker, int number, const json_t *json)
 	return -EMSGSIZE;
 }
 
-static int identify_request(const char *instance, const json_t *request, struct arena *arena,
-			    struct api_user *user)
+static int identify_request(const struct api_monitor *monitor, const json_t *request,
+			    struct arena *arena, struct api_user *user)
 {
 	const char *hex = json_text(request, "certificate");
 	unsigned char der[CERTIFICATE_BYTES];
 	struct credentials credentials = {.token = json_text(request, "token"),
 					  .session = json_text(request, "session"),
-					  .proxy_user = json_text(request, "proxy_user")};
+					  .proxy_user = json_text(request, "proxy_user"),
+					  .issuer = monitor->oidc->issuer};
 
 	if (hex && sodium_hex2bin(der, sizeof(der), hex, strlen(hex), NULL,
 				  &credentials.certificate_bytes, NULL) == 0)
 		credentials.certificate = der;
-	return access_identify(instance, &credentials, arena, user);
+	return access_identify(monitor->instance, &credentials, arena, user);
 }
 
 static void check_login_again(struct monitor_stream *stream)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct api_user user;
-	int r = identify_request(stream->monitor->instance, stream->request, &arena, &user);
+	int r = identify_request(stream->monitor, stream->request, &arena, &user);
 
 	if (r < 0 || !record_equal(api_user, &user, stream->user))
 		stream->ended = true;
@@ -175,6 +176,45 @@ static int call_for_user(const struct api_monitor *monitor, const struct api_use
 	return refuse_request(reply, 401, "the login has ended or changed during the call");
 }
 
+/* Returns the name under which a user's connections and writes are counted. A person who takes
+ * another's name at the OpenID provider must not use up that person's share. */
+static const char *account_of(struct arena *arena, const struct api_user *user)
+{
+	if (user_is_person(user))
+		return arena_printf(arena, PERSON_NAME_PREFIX "%s", user->id);
+	return user->name;
+}
+
+/* Runs a step of a login by OpenID Connect. Returns an HTTP status, and sets *reply. */
+static int answer_oidc(const struct api_monitor *monitor, int verb, const json_t *request,
+		       json_t **reply)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct oidc_challenge challenge = {};
+	struct oidc_login login = {};
+	int r;
+
+	failure_forget();
+	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
+	if (verb == MONITOR_OIDC_BEGIN)
+		r = oidc_begin(monitor->oidc, request, &arena, &challenge);
+	else
+		r = oidc_finish(monitor->oidc, monitor->instance, request, &arena, &login);
+	log_set_level(LOG_INFO);
+	if (r < 0) {
+		log_warning("%s: no login: %s", monitor->peer, failure_text(r));
+		return refuse_request(reply, http_status_of_login(r), failure_text(r));
+	}
+	if (login.user)
+		log_info("%s: %s (%s) has logged in as %s", monitor->peer, login.user->name,
+			 login.user->id, enum_name(&type_user_role, login.user->role));
+	if (verb == MONITOR_OIDC_BEGIN)
+		*reply = record_encode(oidc_challenge, &challenge);
+	else
+		*reply = record_encode(oidc_login, &login);
+	return 200;
+}
+
 /* Returns an HTTP status, and sets *reply. */
 static int answer_verb(struct api_monitor *monitor, int verb, const json_t *request, json_t **reply)
 {
@@ -186,13 +226,15 @@ static int answer_verb(struct api_monitor *monitor, int verb, const json_t *requ
 
 	failure_forget();
 	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
-	r = identify_request(monitor->instance, request, &arena, user);
-	if (!share_claim(&monitor->share, user->name))
+	r = identify_request(monitor, request, &arena, user);
+	if (!share_claim(&monitor->share, account_of(&arena, user)))
 		r = fail(-EMFILE, "you have too many connections: close one");
 	if (r == 0 && verb == MONITOR_LOGIN)
 		r = session_begin(monitor->instance, user, session);
 	if (r == 0 && verb == MONITOR_LOGOUT && json_text(request, "session"))
 		r = session_end(monitor->instance, json_text(request, "session"));
+	if (r == 0 && verb == MONITOR_LOGOUT && json_text(request, "token"))
+		r = session_end(monitor->instance, json_text(request, "token"));
 	log_set_level(LOG_INFO);
 	if (r < 0 && json_object_size(request))
 		log_warning("%s: no login: %s", monitor->peer, failure_text(r));
@@ -222,7 +264,10 @@ static int answer_next_request(struct api_monitor *monitor)
 		return r;
 	alarm(HTTP_HANDLE_S);
 	request = json_loadb(text, bytes, 0, NULL);
-	r = answer_verb(monitor, verb, request, &reply);
+	if (verb == MONITOR_OIDC_BEGIN || verb == MONITOR_OIDC_FINISH)
+		r = answer_oidc(monitor, verb, request, &reply);
+	else
+		r = answer_verb(monitor, verb, request, &reply);
 	r = send_json(monitor->worker, r, reply);
 	if (r != -EMSGSIZE)
 		return r;

@@ -15,6 +15,7 @@
  */
 
 #include "api/access/access.h"
+#include "oidc/oidc.h"
 #include "share.h"
 
 #define MONITOR_REQUEST_BYTES (32 << 20)
@@ -27,6 +28,9 @@ enum monitor_verb {
 	MONITOR_LOGIN,	  /* also starts a session, whose cookie is "session" in the reply */
 	MONITOR_LOGOUT,
 	MONITOR_CALL,
+	/* The steps of a login by OpenID Connect. The JSON is their record, without credentials. */
+	MONITOR_OIDC_BEGIN,
+	MONITOR_OIDC_FINISH,
 };
 
 #define USER_PROFILE_FIELDS(F)                          \
@@ -39,6 +43,7 @@ struct api_monitor {
 	const char *peer; /* the client's address, for the log */
 	int worker;
 	struct share share;
+	const struct oidc_config *oidc;
 };
 
 /* Answers the worker until it is gone. */

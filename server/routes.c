@@ -9,6 +9,7 @@
 #include "shapes.h"
 
 #define LOGIN_BYTES 1024
+#define PROOF_BYTES 8192 /* the codes of some OpenID providers are long */
 /* Largest request body from a viewer or an editor. Parsed JSON can be 50 times as large. */
 #define LESSER_BYTES (2 << 20)
 #define CONTENT_POLICY                                                              \
@@ -41,6 +42,14 @@ static const struct api_route api_routes[] = {
 	 .flags = ROUTE_LINK | ROUTE_STREAM},
 	{"POST", "/login", "login", "begin a session, and set its cookie", api_login,
 	 .body = {"Login", &type_api_login}, .answer = {"User", &type_user_profile},
+	 .flags = ROUTE_OPEN},
+	{"GET", "/oidc", "oidc", "the server's OpenID provider", api_oidc_offer,
+	 .answer = {"OidcOffer", &type_oidc_offer}, .flags = ROUTE_OPEN},
+	{"POST", "/oidc/begin", "oidc-begin", "begin a login at that provider", api_oidc_begin,
+	 .body = {"OidcStart", &type_oidc_start}, .answer = {"OidcChallenge", &type_oidc_challenge},
+	 .flags = ROUTE_OPEN},
+	{"POST", "/oidc/finish", "oidc-finish", "trade its code for a session", api_oidc_finish,
+	 .body = {"OidcProof", &type_oidc_proof}, .answer = {"OidcLogin", &type_oidc_login},
 	 .flags = ROUTE_OPEN},
 	{"POST", "/logout", "logout", "end the session", .serve = api_logout},
 	{"GET", "/me", "me", "the user that asks", api_me, .answer = {"User", &type_user_profile}},
@@ -182,6 +191,8 @@ void api_admit(struct http_exchange *http)
 		return;
 	}
 	http->max_body = LOGIN_BYTES;
+	if (route && route->serve == api_oidc_finish)
+		http->max_body = PROOF_BYTES;
 	if (flags & ROUTE_OPEN)
 		return;
 	http->state = monitor_reply(http, MONITOR_IDENTIFY, json_incref(credentials));

@@ -18,7 +18,7 @@ declare -A PACKAGES=(
         bison bpftool clang-19 flex gcc libbpf-dev libc6-dev libcurl4-openssl-dev libelf-dev
         libfixbuf-dev libjansson-dev libmicrohttpd-dev libmnl-dev libnanomsg-dev libncurses-dev
         libpcap-dev libsodium-dev libxdp-dev linux-libc-dev llvm-19 make pkg-config zlib1g-dev
-        libexpat1-dev libsqlite3-dev libgnutls28-dev"
+        libexpat1-dev libsqlite3-dev libgnutls28-dev libcjose-dev libssl-dev"
     [deb]="debhelper"
     [demo]="curl iproute2 iputils-ping jq netcat-openbsd procps python3
         dnsmasq-base dropbear-bin nginx postgresql python3-psycopg2 redis-tools util-linux"
@@ -31,7 +31,7 @@ declare -A PACKAGES=(
         python3-jsonschema python3-scapy sip-tester strace tcpdump tmux util-linux valgrind xz-utils
         bind9-dnsutils dhcpcd-base dnsmasq-base isc-dhcp-client keepalived libusrsctp-dev
         busybox-static cpio debian-archive-keyring qemu-system-x86 xdp-tools
-        bc dpkg-dev libssl-dev pahole sqlite3
+        bc dpkg-dev pahole sqlite3
         ipset iptables openssl ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
     [long]="default-jdk-headless git npm

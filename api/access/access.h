@@ -14,6 +14,10 @@
 
 #define SESSION_TEXT_LEN 96 /* buffer size for a session's secret, with the NUL */
 #define SESSION_SECONDS	 (12 * 3600)
+/* A person has logged in by OpenID Connect. The secret of such a session also serves as a bearer
+ * token. The name has a prefix that the name of a token cannot have. */
+#define PERSON_SESSION_PREFIX "dfw-session_"
+#define PERSON_NAME_PREFIX    "oidc:"
 
 /* The credentials of one request. Absent ones are NULL, and the first one present is used. */
 struct credentials {
@@ -24,17 +28,29 @@ struct credentials {
 	/* the user that a reverse proxy has authenticated; ignored unless the certificate has the
 	 * role "proxy" */
 	const char *proxy_user;
+	/* the server's OpenID provider; sessions from any other one are refused */
+	const char *issuer;
 };
 
-#define API_USER_FIELDS(F)                                                  \
-	F(string, name, TENANT, "the user's name in the audit log")         \
-	F(user_role, role, TENANT, "the user's role, which is never proxy") \
-	F(string_list, tiers, TENANT, "the tiers of an editor")             \
-	F(string_list, networks, TENANT, "the networks of an editor")       \
-	F(string, id, TENANT, "the id of the user's token")                 \
-	F(string, expires, TENANT, "the token's end, RFC 3339, UTC")        \
+#define API_USER_FIELDS(F)                                                    \
+	F(string, name, TENANT, "the user's name in the audit log")           \
+	F(user_role, role, TENANT, "the user's role, which is never proxy")   \
+	F(string_list, tiers, TENANT, "the tiers of an editor")               \
+	F(string_list, networks, TENANT, "the networks of an editor")         \
+	F(string, id, TENANT, "the id of the user's token, or of the person") \
+	F(string, expires, TENANT, "the login's end, RFC 3339, UTC")          \
 	F(boolean, read_only, TENANT, "the user is a viewer, or this host is no operator")
 RECORD_DECLARE(api_user, API_USER_FIELDS);
+
+#define OIDC_PERSON_FIELDS(F)                                                            \
+	F(string, issuer, OPERATOR, "the OpenID provider", .required = true)             \
+	F(string, subject, OPERATOR, "its permanent id of the person", .required = true) \
+	F(string, name, OPERATOR, "a name, which the person may be able to change")      \
+	F(string_list, groups, OPERATOR, "the person's groups")
+RECORD_DECLARE(oidc_person, OIDC_PERSON_FIELDS);
+
+/* Whether the user has logged in by OpenID Connect. Then only the id is unique, not the name. */
+bool user_is_person(const struct api_user *user);
 
 /* Finds the user that the credentials log in, and allocates from `arena`. Returns 0, or fail():
  * -EACCES, nobody is logged in; any other error, the tokens cannot be read now. After a failure,
@@ -56,6 +72,12 @@ struct string_list access_operations(struct arena *arena, const struct api_user 
  * user's token, by session_end(), or after SESSION_SECONDS. Returns 0 or fail(). */
 int session_begin(const char *instance, const struct api_user *user,
 		  char session[SESSION_TEXT_LEN]);
+/* Begins a session for a person whom the OpenID provider has authenticated, and fills *user. At
+ * each request, the rights are those that the person's groups still have. Returns 0 or fail();
+ * -EACCES: none of the groups has a role. */
+int session_begin_for_person(const char *instance, const struct oidc_person *person,
+			     struct arena *arena, struct api_user *user,
+			     char session[SESSION_TEXT_LEN]);
 /* Ends a session. An unknown one is no error. Returns 0 or fail(). */
 int session_end(const char *instance, const char *session);
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds the user of a request, and keeps the sessions of browsers. */
+/* Finds the user of a request, and keeps the sessions. */
+#include <ctype.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <sys/file.h>
@@ -18,20 +19,27 @@
 #define SESSIONS_FILE	   "sessions.json"
 #define SESSIONS_PER_TOKEN 32
 #define SESSIONS_MAX	   4096
+#define PERSON_NAME_MAX	   59 /* with its prefix, as long as the name of a token */
 
-#define BROWSER_SESSION_FIELDS(F)                                        \
-	F(string, id, OPERATOR, "the id of the token that has begun it") \
+#define LOGIN_SESSION_FIELDS(F)                                                                \
+	F(string, id, OPERATOR, "the id of the token that has begun it, or of the person")     \
+	F(optional_string, issuer, OPERATOR, "a person's OpenID provider", .omit_empty = true) \
+	F(string, name, OPERATOR, "a person's name", .omit_empty = true)                       \
+	F(string_list, groups, OPERATOR, "the ids of the tokens for a person's groups",        \
+	  .omit_empty = true)                                                                  \
 	F(i64, expires, OPERATOR, "its end, in seconds since 1970")
-RECORD_DECLARE(browser_session, BROWSER_SESSION_FIELDS);
-MAP_DECLARE(browser_session);
+RECORD_DECLARE(login_session, LOGIN_SESSION_FIELDS);
+MAP_DECLARE(login_session);
 
-RECORD_DEFINE(browser_session, BROWSER_SESSION_FIELDS);
-MAP_DEFINE(browser_session);
+RECORD_DEFINE(login_session, LOGIN_SESSION_FIELDS);
+MAP_DEFINE(login_session);
 RECORD_DEFINE(api_user, API_USER_FIELDS);
+RECORD_DEFINE(oidc_person, OIDC_PERSON_FIELDS);
 
 /* One attempt to log in. */
 struct login {
 	const char *instance;
+	const char *issuer; /* the server's OpenID provider, or NULL */
 	struct arena *arena;
 	struct host_tokens known;
 	struct api_user *user; /* the result */
@@ -144,24 +152,90 @@ static int log_in_by_certificate(struct login *login, const struct credentials *
 	return accept_token(login, id);
 }
 
+/* ---- People ---------------------------------------------------------------------------------- */
+
+static bool has_prefix(const char *text, const char *prefix)
+{
+	return text && strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+bool user_is_person(const struct api_user *user)
+{
+	return has_prefix(user->name, PERSON_NAME_PREFIX);
+}
+
+static void add_missing(struct arena *arena, struct string_list *list,
+			const struct string_list *more)
+{
+	list_for_each (name, more)
+		if (!string_list_has(list, *name))
+			*list_push(arena, list) = *name;
+}
+
+/* Logs in a person with the highest role of the groups whose tokens are still valid. */
+static int accept_person(const struct login *login, const struct login_session *session)
+{
+	struct api_user user = {.name = session->name, .id = session->id, .role = USER_PROXY};
+	char until[32];
+
+	list_for_each (id, &session->groups) {
+		const struct stored_token *token = token_find(&login->known.tokens, *id);
+
+		if (!token || token_state(token) != TOKEN_VALID)
+			continue;
+		if (token->role > user.role)
+			user.role = token->role;
+		add_missing(login->arena, &user.tiers, &token->tiers);
+		add_missing(login->arena, &user.networks, &token->networks);
+	}
+	if (user.role == USER_PROXY || !streq(session->issuer, login->issuer))
+		return refuse_login();
+	if (user.role != USER_EDITOR)
+		user.tiers = user.networks = (struct string_list){};
+	user.expires = arena_strdup(login->arena, time_text(session->expires, until));
+	user.read_only = user.role == USER_VIEWER || !login->known.is_operator;
+	*login->user = user;
+	return 0;
+}
+
+/* Returns a person's name for the audit log, with "_" for each unusual byte. */
+static const char *name_of_person(struct arena *arena, const struct oidc_person *person)
+{
+	char *name = arena_printf(arena, PERSON_NAME_PREFIX "%.*s", PERSON_NAME_MAX, person->name);
+
+	for (char *at = name + strlen(PERSON_NAME_PREFIX); *at; at++)
+		if (!isalnum((unsigned char)*at) && !strchr(".-+@", *at))
+			*at = '_';
+	return name;
+}
+
+/* Only the issuer and the subject identify a person (OpenID Connect Core 1.0, 5.7). */
+static const char *id_of_person(struct arena *arena, const struct oidc_person *person)
+{
+	const char *both = arena_printf(arena, "%s#%s", person->issuer, person->subject);
+	char hash[TOKEN_HASH_LEN + 1];
+
+	return arena_copy(arena, token_hash(both, strlen(both), hash), TOKEN_ID_LEN);
+}
+
 /* ---- Sessions -------------------------------------------------------------------------------- */
 
 /* Reads all sessions. A damaged file counts as empty, which logs everybody out. */
-static struct browser_session_map read_sessions(const char *instance, struct arena *arena)
+static struct login_session_map read_sessions(const char *instance, struct arena *arena)
 {
 	char path[PATH_MAX];
 	_cleanup_json_ json_t *json =
 		json_load_file(run_path(instance, SESSIONS_FILE, path), 0, NULL);
-	struct browser_session_map sessions;
+	struct login_session_map sessions;
 
-	if (record_decode(browser_session_map, json, arena, &sessions) < 0)
+	if (record_decode(login_session_map, json, arena, &sessions) < 0)
 		failure_forget();
 	return sessions;
 }
 
-static int write_sessions(const char *instance, const struct browser_session_map *sessions)
+static int write_sessions(const char *instance, const struct login_session_map *sessions)
 {
-	_cleanup_json_ json_t *json = record_encode(browser_session_map, sessions);
+	_cleanup_json_ json_t *json = record_encode(login_session_map, sessions);
 	size_t bytes;
 	_cleanup_free_ char *text = must_have(json_compact(json, &bytes));
 	char path[PATH_MAX];
@@ -183,32 +257,36 @@ static int lock_sessions(const char *instance, int *lock)
 	return 0;
 }
 
+static int accept_session(struct login *login, const struct login_session *session)
+{
+	const int r = read_known_tokens(login, session->issuer ? NULL : session->id);
+
+	if (r < 0)
+		return r;
+	if (session->issuer)
+		return accept_person(login, session);
+	return accept_token(login, session->id);
+}
+
 static int log_in_by_session(struct login *login, const char *secret)
 {
-	const struct browser_session_map sessions = read_sessions(login->instance, login->arena);
+	const struct login_session_map sessions = read_sessions(login->instance, login->arena);
 	char hash[TOKEN_HASH_LEN + 1];
 
 	token_hash(secret, strlen(secret), hash);
-	list_for_each (session, &sessions) {
-		int r;
-
-		if (!streq(session->key, hash) || session->value.expires <= time(NULL))
-			continue;
-		r = read_known_tokens(login, session->value.id);
-		if (r < 0)
-			return r;
-		return accept_token(login, session->value.id);
-	}
+	list_for_each (session, &sessions)
+		if (streq(session->key, hash) && session->value.expires > time(NULL))
+			return accept_session(login, &session->value);
 	return refuse_login();
 }
 
 /* Returns the sessions that stay when the token `id` begins another one. Its own oldest sessions
  * give way, so that nobody can end those of another token. */
-static struct browser_session_map remaining_sessions(const char *instance, struct arena *arena,
-						     const char *id)
+static struct login_session_map remaining_sessions(const char *instance, struct arena *arena,
+						   const char *id)
 {
-	const struct browser_session_map all = read_sessions(instance, arena);
-	struct browser_session_map kept = {};
+	const struct login_session_map all = read_sessions(instance, arena);
+	struct login_session_map kept = {};
 	size_t nr_own = 0;
 
 	list_for_each (session, &all)
@@ -223,34 +301,76 @@ static struct browser_session_map remaining_sessions(const char *instance, struc
 	return kept;
 }
 
-int session_begin(const char *instance, const struct api_user *user, char session[SESSION_TEXT_LEN])
+/* Stores a session under a new secret, which begins with `prefix`. */
+static int add_session(const char *instance, const struct login_session *added, const char *prefix,
+		       char session[SESSION_TEXT_LEN])
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct browser_session_map sessions;
+	struct login_session_map sessions;
 	_cleanup_close_ int lock = -1;
 	char hash[TOKEN_HASH_LEN + 1];
 	int r;
 
-	r = token_random(session, TOKEN_HASH_LEN);
+	r = token_random(stpcpy(session, prefix), TOKEN_HASH_LEN);
 	if (r < 0)
 		return r;
 	r = lock_sessions(instance, &lock);
 	if (r < 0)
 		return r;
-	sessions = remaining_sessions(instance, &arena, user->id);
+	sessions = remaining_sessions(instance, &arena, added->id);
 	if (sessions.nr >= SESSIONS_MAX)
 		return fail(-ENOSPC, "this host has %d sessions already", SESSIONS_MAX);
-	*list_push(&arena, &sessions) = (struct browser_session_entry){
+	*list_push(&arena, &sessions) = (struct login_session_entry){
 		.key = token_hash(session, strlen(session), hash),
-		.value = {.id = user->id, .expires = time(NULL) + SESSION_SECONDS},
+		.value = *added,
 	};
 	return write_sessions(instance, &sessions);
+}
+
+int session_begin(const char *instance, const struct api_user *user, char session[SESSION_TEXT_LEN])
+{
+	const struct login_session added = {.id = user->id,
+					    .expires = time(NULL) + SESSION_SECONDS};
+
+	if (user_is_person(user))
+		return fail(-EACCES, "a session cannot begin another one: log in at the provider");
+	return add_session(instance, &added, "", session);
+}
+
+int session_begin_for_person(const char *instance, const struct oidc_person *person,
+			     struct arena *arena, struct api_user *user,
+			     char session[SESSION_TEXT_LEN])
+{
+	struct login login = {
+		.instance = instance, .issuer = person->issuer, .arena = arena, .user = user};
+	struct login_session added = {
+		.id = id_of_person(arena, person),
+		.issuer = person->issuer,
+		.name = name_of_person(arena, person),
+		.expires = time(NULL) + SESSION_SECONDS,
+	};
+	const int r = read_known_tokens(&login, NULL);
+
+	*user = (struct api_user){};
+	if (r < 0)
+		return r;
+	list_for_each (entry, &login.known.tokens)
+		if (entry->value.login == LOGIN_BY_OIDC &&
+		    string_list_has(&person->groups, entry->value.group))
+			*list_push(arena, &added.groups) = entry->key;
+	if (accept_person(&login, &added) < 0)
+		return fail(
+			-EACCES,
+			"no group of %s has a role here: an operator gives one by `dfwctl token "
+			"add NAME --group GROUP --role ROLE`",
+			added.name);
+	return add_session(instance, &added, PERSON_SESSION_PREFIX, session);
 }
 
 int session_end(const char *instance, const char *session)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct browser_session_map all, kept = {};
+	struct login_session_map all, kept = {};
 	_cleanup_close_ int lock = -1;
 	char hash[TOKEN_HASH_LEN + 1];
 	int r = lock_sessions(instance, &lock);
@@ -270,13 +390,16 @@ int session_end(const char *instance, const char *session)
 int access_identify(const char *instance, const struct credentials *credentials,
 		    struct arena *arena, struct api_user *user)
 {
-	struct login login = {.instance = instance, .arena = arena, .user = user};
+	struct login login = {
+		.instance = instance, .issuer = credentials->issuer, .arena = arena, .user = user};
 	int r;
 
 	*user = (struct api_user){};
 	log_set_level(LOG_CRIT); /* keep fail() from logging */
 	failure_forget();
-	if (credentials->token)
+	if (has_prefix(credentials->token, PERSON_SESSION_PREFIX))
+		r = log_in_by_session(&login, credentials->token);
+	else if (credentials->token)
 		r = log_in_by_token(&login, credentials->token);
 	else if (credentials->session)
 		r = log_in_by_session(&login, credentials->session);

@@ -25,7 +25,7 @@ enum user_role {
 };
 ENUM_DECLARE(user_role);
 
-enum login_method { LOGIN_BY_TOKEN, LOGIN_BY_CERTIFICATE, LOGIN_BY_SSO };
+enum login_method { LOGIN_BY_TOKEN, LOGIN_BY_CERTIFICATE, LOGIN_BY_SSO, LOGIN_BY_OIDC };
 ENUM_DECLARE(login_method);
 
 #define STORED_TOKEN_FIELDS(F)                                                               \
@@ -35,6 +35,7 @@ ENUM_DECLARE(login_method);
 	F(string_list, networks, OPERATOR, "an editor's networks")                           \
 	F(login_method, login, OPERATOR, "how the user logs in", .required = true)           \
 	F(string, hash, OPERATOR, "the SHA-256 of the secret or of the client certificate")  \
+	F(string, group, OPERATOR, "the group at the OpenID provider", .omit_empty = true)   \
 	F(i64, expires, OPERATOR, "its end, in seconds since 1970")                          \
 	F(string, added_by, OPERATOR, "the user that has added it")                          \
 	F(boolean, of_cluster, OPERATOR, "it is valid only while the cluster log has it",    \

@@ -19,6 +19,7 @@
 #define SECONDS_MAX	(3650 * 86400)
 #define SCOPE_NAMES_MAX 64 /* maximum number of tiers, and of networks, in an editor's token */
 #define USER_NAME_MAX	64
+#define GROUP_NAME_MAX	255
 #define SPREAD_MS	3000 /* how long to wait for a change to reach the hosts */
 #define LETTERS		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
@@ -98,6 +99,7 @@ static struct token_info describe_token(struct arena *arena, const char *id,
 		.tiers = token->tiers,
 		.networks = token->networks,
 		.login = token->login,
+		.group = token->group,
 		.expires = arena_strdup(arena, time_text(token->expires, until)),
 		.state = token_state(token),
 		.added_by = token->added_by,
@@ -224,10 +226,12 @@ static bool has_same_login(const struct stored_token *a, const struct stored_tok
 		return false;
 	if (a->login == LOGIN_BY_SSO)
 		return streq(a->name, b->name);
+	if (a->login == LOGIN_BY_OIDC)
+		return streq(a->group, b->group);
 	return streq(a->hash, b->hash);
 }
 
-/* Checks that no valid token has the same client certificate or single sign-on name. Returns 0 or
+/* Checks that no valid token has the same certificate, single sign-on name or group. Returns 0 or
  * fail(). */
 static int check_login_unique(const struct dfw_context *context, struct arena *arena,
 			      const struct stored_token *token)
@@ -280,6 +284,11 @@ static int choose_login(struct arena *arena, const struct token_add_arguments *a
 	int r;
 
 	token->hash = hash;
+	if (arguments->group) {
+		token->login = LOGIN_BY_OIDC;
+		token->group = arguments->group;
+		return 0;
+	}
 	if (arguments->sso) {
 		token->login = LOGIN_BY_SSO;
 		return 0;
@@ -296,11 +305,37 @@ static int choose_login(struct arena *arena, const struct token_add_arguments *a
 	return 0;
 }
 
+static int check_group(const struct token_add_arguments *arguments)
+{
+	const char *group = arguments->group;
+
+	if (!group)
+		return 0;
+	if (arguments->sso || arguments->certificate)
+		return fail(-EINVAL, "a group logs in neither by a certificate nor by a proxy");
+	if (!*group || strlen(group) > GROUP_NAME_MAX)
+		return fail(-EINVAL, "group: must have 1 to %d bytes", GROUP_NAME_MAX);
+	for (; *group; group++)
+		if (iscntrl((unsigned char)*group))
+			return fail(-EINVAL, "group: has a control character");
+	return 0;
+}
+
+static int64_t lifetime_s(const struct token_add_arguments *arguments)
+{
+	if (arguments->for_s.set)
+		return arguments->for_s.value;
+	/* A group's role has no secret that could leak, and the provider ends memberships. */
+	if (arguments->group)
+		return SECONDS_MAX;
+	return DEFAULT_SECONDS;
+}
+
 /* Checks the arguments, and makes *token from them. Returns 0 or fail(). */
 static int make_token(struct arena *arena, const struct token_add_arguments *arguments,
 		      struct stored_token *token, char secret[TOKEN_HASH_LEN + 1])
 {
-	const int64_t seconds = arguments->for_s.set ? arguments->for_s.value : DEFAULT_SECONDS;
+	const int64_t seconds = lifetime_s(arguments);
 	int r;
 
 	if (!is_plain_name(arguments->name, "_.-+@", USER_NAME_MAX))
@@ -311,6 +346,8 @@ static int make_token(struct arena *arena, const struct token_add_arguments *arg
 	if (arguments->sso && arguments->certificate)
 		return fail(-EINVAL, "a certificate and single sign-on exclude each other");
 	r = check_role(arguments);
+	if (r == 0)
+		r = check_group(arguments);
 	if (r < 0)
 		return r;
 	*token = (struct stored_token){

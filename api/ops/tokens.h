@@ -10,31 +10,35 @@
 #include "api/model/tokens.h"
 #include "operation.h"
 
-#define TOKEN_INFO_FIELDS(F)                                                                   \
-	F(string, name, OPERATOR, "the user", .column = "NAME", .format = FORMAT_BOLD)         \
-	F(string, id, OPERATOR, "names the token, also in the audit log; it is no secret",     \
-	  .column = "ID")                                                                      \
-	F(user_role, role, OPERATOR, "the user's role", .column = "ROLE")                      \
-	F(string_list, tiers, OPERATOR, "an editor's tiers", .column = "TIERS")                \
-	F(string_list, networks, OPERATOR, "an editor's networks", .column = "NETWORKS")       \
-	F(login_method, login, OPERATOR, "how the user logs in", .column = "LOGIN")            \
-	F(string, certificate, OPERATOR, "with that login: its SHA-256 fingerprint",           \
-	  .omit_empty = true)                                                                  \
-	F(string, expires, OPERATOR, "its end, RFC 3339, UTC", .column = "EXPIRES")            \
-	F(token_state, state, OPERATOR, "it is void if the host that has added it is revoked", \
-	  .column = "STATE")                                                                   \
+#define TOKEN_INFO_FIELDS(F)                                                                       \
+	F(string, name, OPERATOR, "the user", .column = "NAME", .format = FORMAT_BOLD)             \
+	F(string, id, OPERATOR, "names the token, also in the audit log; it is no secret",         \
+	  .column = "ID")                                                                          \
+	F(user_role, role, OPERATOR, "the user's role", .column = "ROLE")                          \
+	F(string_list, tiers, OPERATOR, "an editor's tiers", .column = "TIERS")                    \
+	F(string_list, networks, OPERATOR, "an editor's networks", .column = "NETWORKS")           \
+	F(login_method, login, OPERATOR, "how the user logs in", .column = "LOGIN")                \
+	F(string, certificate, OPERATOR, "with that login: its SHA-256 fingerprint",               \
+	  .omit_empty = true)                                                                      \
+	F(string, group, OPERATOR, "with the login oidc: the provider's group", .column = "GROUP", \
+	  .omit_empty = true)                                                                      \
+	F(string, expires, OPERATOR, "its end, RFC 3339, UTC", .column = "EXPIRES")                \
+	F(token_state, state, OPERATOR, "it is void if the host that has added it is revoked",     \
+	  .column = "STATE")                                                                       \
 	F(string, added_by, OPERATOR, "the user that has added it")
 RECORD_DECLARE(token_info, TOKEN_INFO_FIELDS);
 OPERATION_DECLARE(token_list, empty, token_info_list);
 
-#define TOKEN_ADD_ARGUMENTS_FIELDS(F)                                                 \
-	F(string, name, OPERATOR, "the user", .required = true)                       \
-	F(user_role, role, OPERATOR, "the user's role", .required = true)             \
-	F(string_list, tiers, OPERATOR, "an editor's tiers")                          \
-	F(string_list, networks, OPERATOR, "an editor's networks, or address spaces") \
-	F(optional_i64, for_s, OPERATOR, "seconds until it expires (90 days)")        \
-	F(optional_string, certificate, OPERATOR,                                     \
-	  "log in by the client certificate of this SHA-256 fingerprint")             \
+#define TOKEN_ADD_ARGUMENTS_FIELDS(F)                                                         \
+	F(string, name, OPERATOR, "the user", .required = true)                               \
+	F(user_role, role, OPERATOR, "the user's role", .required = true)                     \
+	F(string_list, tiers, OPERATOR, "an editor's tiers")                                  \
+	F(string_list, networks, OPERATOR, "an editor's networks, or address spaces")         \
+	F(optional_i64, for_s, OPERATOR, "seconds until it expires (90 days; a group: 3650)") \
+	F(optional_string, certificate, OPERATOR,                                             \
+	  "log in by the client certificate of this SHA-256 fingerprint")                     \
+	F(optional_string, group, OPERATOR,                                                   \
+	  "admit the members of this group of the OpenID provider")                           \
 	F(boolean, sso, OPERATOR, "log in by a proxy that names the user")
 RECORD_DECLARE(token_add_arguments, TOKEN_ADD_ARGUMENTS_FIELDS);
 

@@ -19,7 +19,6 @@
 #define API_DAYS    "825" /* Apple's systems refuse a longer validity */
 #define PLAIN_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 #define API_OPTIONS "/etc/default/dfw-api-"
-#define API_WORDS   12
 
 /* ---- The certificate ------------------------------------------------------------------------- */
 
@@ -163,7 +162,7 @@ static enum exit_status start_api_unit(const char *instance, const char *const *
 	for (; *options; options++) {
 		const size_t used = strlen(text);
 
-		if ((*options)[strspn(*options, PLAIN_BYTES "/:[]+@")])
+		if ((*options)[strspn(*options, PLAIN_BYTES "/:[]+@,")])
 			return input_error("%s: systemd would change these characters", *options);
 		if (is_hidden_from_unit(*options))
 			return input_error("%s: the service cannot read home or temporary "
@@ -203,7 +202,13 @@ static enum exit_status tell_api_url(const struct invocation *call, const char *
 	printf("the API and the console are at %s/\n", url);
 	if (*ca)
 		printf("clients need a copy of %s\n", ca);
-	puts("a login needs a token: `dfwctl token add NAME --role operator`");
+	if (given(call, "--oidc-issuer"))
+		printf("register %s/ as the redirect URI at the OpenID provider\n"
+		       "a group needs a role: `dfwctl token add NAME --group GROUP --role "
+		       "viewer`\n",
+		       url);
+	else
+		puts("a login needs a token: `dfwctl token add NAME --role operator`");
 	return EXIT_DONE;
 }
 
@@ -226,16 +231,42 @@ static enum exit_status launch_api(const struct invocation *call, const char **w
 	return command_error("%s: %s", words[0], strerror(errno));
 }
 
+/* Appends the options that are meant for dfw-api to its command line. */
+static enum exit_status pass_options(const struct invocation *call, struct arena *arena,
+				     struct string_list *words)
+{
+	for (size_t i = 0; i < call->nr_options; i++) {
+		const struct option_spec *spec = call->options[i].spec;
+		const char *value = call->options[i].value;
+		char path[PATH_MAX];
+
+		if (strncmp(spec->name, "--oidc-", 7) != 0 && !streq(spec->name, "--cert") &&
+		    !streq(spec->name, "--key") && !streq(spec->name, "--proxy-header"))
+			continue;
+		if (spec->check == check_file) {
+			if (!realpath(value, path))
+				return input_error("%s: %s", value, strerror(errno));
+			/* An absolute path keeps its symbolic links: a certificate renewal may
+			 * point them to a new file. */
+			if (*value != '/')
+				value = arena_strdup(arena, path);
+		}
+		*list_push(arena, words) = spec->name;
+		*list_push(arena, words) = value;
+	}
+	return EXIT_DONE;
+}
+
 static enum exit_status run_api_start(const struct invocation *call)
 {
-	static const char *const passed[] = {"--cert", "--key", "--proxy-header"};
-	char program[PATH_MAX], files[2][PATH_MAX], ca[PATH_MAX] = "", hostname[256] = "localhost";
+	_cleanup_arena_ struct arena arena = {};
+	char program[PATH_MAX], file[PATH_MAX], ca[PATH_MAX] = "", hostname[256] = "localhost";
 	const char *address = given_argument(call) ?: API_ADDRESS, *port = NULL;
-	const char *words[API_WORDS] = {program, "-i", call->instance, address};
+	const char *const first_words[] = {program, "-i", call->instance, address};
+	struct string_list words = {};
 	_cleanup_free_ char *self = realpath("/proc/self/exe", NULL);
 	char host[ENDPOINT_HOST_LEN];
 	enum exit_status status;
-	size_t nr = 4;
 
 	snprintf(program, sizeof(program), "%s/dfw-api", self ? dirname(self) : ".");
 	if (access(program, X_OK) < 0)
@@ -245,29 +276,21 @@ static enum exit_status run_api_start(const struct invocation *call)
 		return input_error("%s", failure_text(-EINVAL));
 	if (given(call, "--cert") ? given(call, "--name") : given(call, "--key"))
 		return input_error("--key needs --cert, and --name excludes it");
-	for (size_t i = 0; i < ARRAY_SIZE(passed); i++) {
-		const char *value = given_value(call, passed[i]);
-
-		if (!value)
-			continue;
-		words[nr++] = passed[i];
-		words[nr++] = i < ARRAY_SIZE(files) ? realpath(value, files[i]) : value;
-		if (!words[nr - 1])
-			return input_error("%s: %s", value, strerror(errno));
-		/* Do not resolve symbolic links: a certificate renewal may point them to a new
-		 * file. */
-		if (*value == '/')
-			words[nr - 1] = value;
-	}
+	for (size_t i = 0; i < ARRAY_SIZE(first_words); i++)
+		*list_push(&arena, &words) = first_words[i];
+	status = pass_options(call, &arena, &words);
+	if (status != EXIT_DONE)
+		return status;
+	*list_push(&arena, &words) = NULL;
 	gethostname(hostname, sizeof(hostname) - 1);
 	if (given(call, "--cert"))
 		status = EXIT_DONE;
 	else
 		status = issue_api_certificate(
-			call, hostname, state_path(call->instance, "api/server.pem", files[0]), ca);
+			call, hostname, state_path(call->instance, "api/server.pem", file), ca);
 	if (status != EXIT_DONE)
 		return status;
-	return launch_api(call, words,
+	return launch_api(call, words.items,
 			  string_or(given_value(call, "--name"), *host ? host : hostname), port,
 			  ca);
 }
@@ -280,6 +303,13 @@ static const struct option_spec api_start_options[] = {
 	FILE_OPTION("--cert", "your own certificate with its chain, in PEM"),
 	FILE_OPTION("--key", "its key, unless that is in the same file"),
 	TEXT_OPTION("--proxy-header", "NAME", "a registered proxy names the user in this header"),
+	TEXT_OPTION("--oidc-issuer", "URL", "people log in at this OpenID provider"),
+	TEXT_OPTION("--oidc-client-id", "ID", "the client that is registered there for dfw"),
+	FILE_OPTION("--oidc-secret-file", "that client's secret, with mode 0600"),
+	FILE_OPTION("--oidc-ca-file", "the provider's CA, in place of the system's"),
+	TEXT_OPTION("--oidc-scopes", "LIST", "scopes beside openid (profile,email,groups)"),
+	TEXT_OPTION("--oidc-user-claim", "NAME", "names the person (preferred_username)"),
+	TEXT_OPTION("--oidc-groups-claim", "NAME", "lists the person's groups (groups)"),
 	{.name = "--foreground", .help = "run the server here until interrupted, without systemd"},
 };
 

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "api/model/errors.h"
+#include "api/model/tokens.h"
 #include "clock.h"
 #include "http_client.h"
 #include "input.h"
@@ -14,12 +15,14 @@
 #define TOKEN_BYTES	  256
 #define REMOTE_LINE_BYTES (512 << 20)
 #define CONNECT_MS	  20000
-#define POLL_MS		  200 /* how often `watch` checks whether it should stop */
+#define POST_MS		  90000 /* the server may wait for its OpenID provider */
+#define POLL_MS		  200	/* how often `watch` checks whether it should stop */
 
 static struct {
 	struct http *http;
 	const char *url;
 	const char *path; /* the part of `url` after the host and port */
+	int path_length;  /* without a final slash */
 } server;
 
 bool remote_in_use(void)
@@ -79,7 +82,9 @@ static json_t *reply_of_problem(long http, const json_t *problem)
 {
 	const json_t *places = json_object_get(problem, "errors"), *place;
 	json_t *lines = places ? json_array() : NULL;
-	const char *advice = http == 401 ? "; give a token by --token-file or DFW_TOKEN" : "";
+	const char *advice =
+		http == 401 ? "; run `dfwctl login`, or give a token by --token-file or DFW_TOKEN"
+			    : "";
 	const char *detail = json_text(problem, "detail");
 	json_t *error;
 	size_t i;
@@ -153,14 +158,11 @@ static json_t *operation_path(const struct dfw_context *context, const char *nam
 {
 	const char *host = string_or(context->host, "");
 	const char *local = context->local ? "true" : "false";
-	size_t length = strlen(server.path);
 
 	if (strpbrk(host, "&#%+ "))
 		return NULL;
-	if (length && server.path[length - 1] == '/')
-		length--;
-	return json_sprintf("%.*s/api/v1/operations/%s?local=%s%s%s", (int)length, server.path,
-			    name, local, *host ? "&host=" : "", host);
+	return json_sprintf("%.*s/api/v1/operations/%s?local=%s%s%s", server.path_length,
+			    server.path, name, local, *host ? "&host=" : "", host);
 }
 
 static json_t *call_server(const struct dfw_context *context, const char *name,
@@ -216,10 +218,9 @@ static const char *remote_setting(const struct invocation *call, const char *opt
 	return NULL;
 }
 
-/* Reads the API token. It is never given on the command line, which other users can see. */
-static enum exit_status set_remote_token(const struct invocation *call)
+/* Sends the token in `file` with all later calls, or else `given_token`. Both may be NULL. */
+static enum exit_status use_token(const char *file, const char *given_token)
 {
-	const char *file = given_value(call, "--token-file"), *given_token = getenv("DFW_TOKEN");
 	_cleanup_free_ char *token = NULL;
 	char header[sizeof("Bearer ") + TOKEN_BYTES];
 	enum exit_status status;
@@ -240,6 +241,24 @@ static enum exit_status set_remote_token(const struct invocation *call)
 	if (http_authorize(server.http, header) < 0)
 		return no_memory();
 	return EXIT_DONE;
+}
+
+static bool is_set(const char *variable)
+{
+	return *string_or(getenv(variable), "");
+}
+
+/* Chooses the token, or else the session of `dfwctl login`. Neither is ever given on the command
+ * line, which other users can see. */
+static enum exit_status set_remote_token(const struct invocation *call)
+{
+	const char *file = given_value(call, "--token-file");
+	const bool has_credentials = file || is_set("DFW_TOKEN") || is_set("DFW_CERT");
+	char session[PATH_MAX];
+
+	if (!has_credentials && remote_session_file(session) && access(session, F_OK) == 0)
+		file = session;
+	return use_token(file, getenv("DFW_TOKEN"));
 }
 
 static enum exit_status open_client(const struct invocation *call, const char *url)
@@ -272,6 +291,9 @@ static enum exit_status open_client(const struct invocation *call, const char *u
 		return input_error("--server: %s", failure_text(r));
 	server.url = url;
 	server.path = path;
+	server.path_length = (int)strlen(path);
+	if (*path && path[server.path_length - 1] == '/')
+		server.path_length--;
 	return EXIT_DONE;
 }
 
@@ -299,4 +321,73 @@ enum exit_status remote_begin(const struct invocation *call)
 void remote_end(void)
 {
 	http_close(TAKE_PTR(server.http));
+}
+
+/* ---- Sessions -------------------------------------------------------------------------------- */
+
+bool remote_session_file(char path[PATH_MAX])
+{
+	const size_t url_length = (size_t)(server.path + server.path_length - server.url);
+	char hash[TOKEN_HASH_LEN + 1];
+
+	/* Each server has its own file, so that none gets the session of another. */
+	token_hash(server.url, url_length, hash);
+	if (is_set("XDG_STATE_HOME"))
+		snprintf(path, PATH_MAX, "%s/dfw/session-%.32s", getenv("XDG_STATE_HOME"), hash);
+	else if (is_set("HOME"))
+		snprintf(path, PATH_MAX, "%s/.local/state/dfw/session-%.32s", getenv("HOME"), hash);
+	else
+		return false;
+	return true;
+}
+
+static struct http_result post_to_api(const char *path, const json_t *body, struct arena *arena)
+{
+	_cleanup_free_ char *text = json_dumps(body, JSON_COMPACT);
+
+	path = arena_printf(arena, "%.*s/api/v1/%s", server.path_length, server.path, path);
+	return http_fetch(server.http, path, string_or(text, "{}"), POST_MS, arena);
+}
+
+static enum exit_status print_post_failure(const struct http_result *answer)
+{
+	_cleanup_json_ json_t *json = NULL;
+
+	if (answer->error) {
+		json = reply_unreachable(answer->text, answer->untrusted);
+		print_error("%s", json_text_or(json, "error", "no answer"));
+		return EXIT_UNREACHABLE;
+	}
+	json = json_loadb(answer->body, answer->nr, 0, NULL);
+	print_error("%s: %s", server.url, json_text_or(json, "detail", "unexpected answer"));
+	if (answer->status >= 502)
+		return EXIT_UNREACHABLE;
+	return EXIT_FAILED;
+}
+
+enum exit_status remote_post(const char *path, const json_t *body, const struct value_type *type,
+			     struct arena *arena, void *result)
+{
+	const struct http_result answer = post_to_api(path, body, arena);
+	_cleanup_json_ json_t *json = NULL;
+
+	if (!answer.error && answer.status == 200)
+		json = json_loadb(answer.body, answer.nr, 0, NULL);
+	if (!json || value_decode(type, json, NULL, arena, result) < 0)
+		return print_post_failure(&answer);
+	return EXIT_DONE;
+}
+
+enum exit_status remote_end_session(const char *file)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const enum exit_status status = use_token(file, NULL);
+	struct http_result answer;
+
+	if (status != EXIT_DONE)
+		return status;
+	answer = post_to_api("logout", NULL, &arena);
+	if (answer.error || (answer.status != 204 && answer.status != 401))
+		return print_post_failure(&answer);
+	return EXIT_DONE;
 }

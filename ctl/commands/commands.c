@@ -64,6 +64,8 @@
 	X(drops)            \
 	X(top)              \
 	X(trace)            \
+	X(login)            \
+	X(logout)           \
 	X(token_add)        \
 	X(token_list)       \
 	X(token_revoke)     \

@@ -27,21 +27,25 @@ static const struct option_spec token_options[] = {
 	TEXT_OPTION("--tier", "TIER", "an editor's tier", .key = "tiers", .repeats = true),
 	VALUE_OPTION("--network", "NAME", check_network_name,
 		     "an editor's network, or address space", .key = "networks", .repeats = true),
-	DURATION_OPTION("--for", "TIME", "it expires after this time (90d)"),
+	DURATION_OPTION("--for", "TIME", "it expires after this time (90d; a group: 3650d)"),
 	TEXT_OPTION("--certificate", "SHA256",
 		    "no secret: log in by the client certificate with this fingerprint"),
+	TEXT_OPTION("--group", "GROUP", "no secret: admit this group of the OpenID provider"),
 	{.name = "--sso", .help = "no secret: log in by a proxy that names the user"},
 };
 
 const struct command token_add_command = {
 	.name = "token add",
-	.argument = {.name = "NAME", .help = "the user, or a program", .check = check_utf8},
+	.argument = {.name = "NAME", .help = "the user, a program, or a team", .check = check_utf8},
 	OPTIONS(token_options),
 	.details =
 		"It prints the token, which holds on all hosts. dfw keeps only its hash. A name "
 		"may have several tokens.\n"
 		"A viewer reads everything but tokens and the bytes of packets. An operator calls "
 		"every operation. A proxy only names users that have --sso.\n"
+		"With --group, the members of that group get the role when they log in by OpenID "
+		"Connect, see dfw-api(8). A member of several groups gets the highest role, and as "
+		"an editor the tiers and networks of all of them.\n"
 		"An editor changes the rules of the named tiers, and of the tiers that are "
 		"confined "
 		"to the named networks. An editor sees only these tiers, the vports that they are "

@@ -18,7 +18,7 @@ BuildRequires: bison bpftool clang flex gcc libbpf-devel libcurl-devel elfutils-
 BuildRequires: libfixbuf-devel jansson-devel libmicrohttpd-devel libmnl-devel nanomsg-devel
 BuildRequires: ncurses-devel libpcap-devel libsodium-devel libxdp-devel llvm make pkgconfig
 BuildRequires: expat-devel gnutls-devel zlib-devel
-BuildRequires: sqlite-devel
+BuildRequires: cjose-devel openssl-devel sqlite-devel
 Recommends:    nftables
 
 %description

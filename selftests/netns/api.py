@@ -178,8 +178,12 @@ def nothing_without_login():
     "without a login only the login page is served"
     kept = connect()
     for path, methods in DESCRIPTION["paths"].items():
-        for method in methods if path != "/login" else ():
+        for method in methods if not path.startswith(("/login", "/oidc")) else ():
             ask(method.upper(), re.sub(r"\{\w+\}", "x", path[1:]), None, 401, token=None, on=kept)
+    own = {"X-Requested-With": "dfw"}
+    same(ask("GET", "oidc", token=None).data, b'{"issuer":null}')
+    ask("POST", "oidc/begin", {}, 401, own, token=None)
+    ask("POST", "oidc/finish", {"code": "c", "verifier": "v"}, 401, own, token=None)
     for path in "/index.html", "/map.js", "/nosuch", "nosuch":
         ask("GET", path, status=401, token="wrong")
     same(ask("GET", "/", token=None).data, b"login.html\n")
