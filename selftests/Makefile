@@ -156,6 +156,16 @@ $(S)/later/dfwd: $(call later,$(SOURCES_dfwd)) $(S)/later/libdfw.a
 $(S)/later/dfwctl: $(call later,$(SOURCES_dfwctl)) $(S)/later/libdfw.a $(B)/obj/sync.a
 $(S)/later/dfwsyncd: $(call later,$(SOURCES_dfwsyncd)) $(S)/later/libdfw.a $(B)/obj/sync.a
 
+# For selftests/long/api_asan.sh: the programs behind the API, with sanitizers.
+SANITIZED := $(addprefix $(B)/sanitized/,dfwd dfwctl dfw-api)
+$(foreach path,$(SANITIZED),$(eval $(path): $(call san,$(SOURCES_$(notdir $(path))))))
+$(SANITIZED): $(B)/san/libdfw.a $(B)/san/sync.a
+$(call san,$(SOURCES_dfwd)): | $(SKELETONS) $(GENERATED_HEADERS)
+LINKED += $(SANITIZED)
+.PHONY: sanitized
+sanitized: all $(SANITIZED)
+	@ln -sfn ../console $(B)/sanitized/console
+
 BENCH_TOOLS := $(addprefix $(S)/bench/,churn classify inject moves talk)
 $(BENCH_TOOLS): $(S)/bench/%: $(B)/obj/selftests/bench/%.o $(B)/libdfw.a
 $(S)/bench/classify: $(call obj,$(TESTLIB) selftests/bench/dpdk.c) $(B)/obj/loader.a | \
@@ -201,6 +211,11 @@ $(B)/fuzz/request: $(call fuzzed,$(API_WORKER))
 $(S)/fuzz/request: $(call san,$(API_WORKER))
 $(B)/fuzz/request $(S)/fuzz/request: private LDLIBS += \
 	-Wl,--wrap=privsep_send -Wl,--wrap=privsep_receive
+# The fuzzer of operations asks a real dfwd in the simulated kernel.
+$(B)/fuzz/operations: $(call fuzzed,$(KERNEL))
+$(S)/fuzz/operations: $(call san,$(KERNEL))
+$(B)/fuzz/operations $(S)/fuzz/operations: | $(S)/kernel.so $(B)/dfwd
+search-operations: export DFW_BUILD = $(B)
 # A fuzzer would never get past a real signature check, so these fuzzers replace the check.
 $(B)/fuzz/secure_% $(S)/fuzz/secure_%: private LDLIBS += -Wl,--wrap=signature_right
 
@@ -262,6 +277,7 @@ mutants: ## plant faults in a copy of the tree; `make test` must find 9 in 10 (A
 check: all unit-tests $(B)/sim deb ## tests and lint, or those of ARGS, see selftests/run (root)
 	@$(if $(ARGS),,DFW_QUICK=1) selftests/run $(or $(ARGS),-j $$(nproc))
 
+check-long: sanitized
 check-long: all unit-tests $(LONG_TESTS) $(B)/sim deb ## the slow tests, or those of ARGS (root)
 	@selftests/run long $(ARGS)
 

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Fuzzes an editor's changes to the policy. The input is the edited view. If it is accepted, the
- * other tenant's text must be as before, and the new view must be accepted without a change.
+ * other tenant's text must be as before, and the new view must be accepted without a change. All
+ * that must keep to the budget of time and memory.
  */
 #include <stdint.h>
 #include <stdlib.h>
 
 #include "api/access/scope.h"
+#include "budget.h"
 
 #define BEFORE	"group b-db { tag t=b }"
 #define OWN	"; group a-old { 10.0.0.1 }; "
@@ -17,6 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+	_cleanup_(budget_end) struct budget budget = budget_begin(size);
 	const struct api_user user = {.tiers = {.items = (const char *[]){"a"}, .nr = 1}};
 	_cleanup_json_ json_t *reply = json_object();
 	_cleanup_json_ json_t *saved = bundle_of_text(
