@@ -61,6 +61,7 @@ $(call tests,platform_files): $(call san,follow/core/files.c follow/core/values.
 $(call tests,platform_proxmox): $(B)/san/ctl.a $(call san,follow/core/files.c follow/core/values.c \
 	follow/core/records.c $(filter-out %/reader.c,$(wildcard follow/proxmox/*.c)))
 $(call tests,host_queries): $(call san,sync/daemon/queries.c) $(B)/san/sync.a
+$(call tests,api_isolation): $(call san,server/isolation.c)
 $(call tests,id_token): $(call san,server/oidc/id_token.c)
 $(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a
@@ -205,8 +206,8 @@ $(REPLAYS): $(S)/fuzz/%: $(call san,selftests/fuzz/%_fuzz.c selftests/fuzz/repla
 $(addprefix $(B)/fuzz/,datapath hello named): $(call fuzzed,$(HOST)) $(B)/obj/loader.a
 $(addprefix $(S)/fuzz/,datapath hello named): $(call san,$(HOST)) $(B)/obj/loader.a
 # The fuzzer of requests plays the monitor.
-API_WORKER := $(filter-out server/main.c server/monitor.c server/share.c server/oidc/%,\
-	$(SOURCES_dfw-api))
+API_WORKER := $(filter-out server/main.c server/monitor.c server/share.c server/oidc/% \
+	server/isolation.c,$(SOURCES_dfw-api))
 $(B)/fuzz/request: $(call fuzzed,$(API_WORKER))
 $(S)/fuzz/request: $(call san,$(API_WORKER))
 $(B)/fuzz/request $(S)/fuzz/request: private LDLIBS += \
@@ -235,7 +236,7 @@ bench-tools: $(BENCH_TOOLS)
 ##@ Test
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
-ROOT_TESTS := bpf_% ctl_client view_pins
+ROOT_TESTS := api_isolation bpf_% ctl_client view_pins
 SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves policy_classbench \
 	world_lockout world_moves world_quota world_registry
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))

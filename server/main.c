@@ -23,6 +23,7 @@
 #include "api/pins/view.h"
 #include "endpoint.h"
 #include "file.h"
+#include "isolation.h"
 #include "notify.h"
 #include "privsep.h"
 #include "routes.h"
@@ -66,6 +67,7 @@ static int serve_client(struct api_server *server, int fd, const struct sockaddr
 	close(server->listener);
 	cleanup_close(&server->expiry_lock);
 	if (prctl(PR_SET_PDEATHSIG, SIGTERM) < 0 ||
+	    isolate_connection(server->instance, server->worker.console) < 0 ||
 	    privsep_fork("dfwapi", &worker, &monitor.worker) < 0)
 		return EXIT_FAILURE;
 	if (worker == 0) {
@@ -349,7 +351,7 @@ static int open_server(struct api_server *server)
 {
 	int r = geteuid() == 0 ? prepare_tls(server) : fail(-EPERM, "run this as root");
 
-	if (r < 0 || (r = open_console(server)) < 0)
+	if (r < 0)
 		return r;
 	server->shared = memfd_create("shared", MFD_CLOEXEC);
 	if (server->shared < 0 || sodium_init() < 0)
@@ -357,7 +359,15 @@ static int open_server(struct api_server *server)
 	server->listener = endpoint_listen(server->address);
 	if (server->listener < 0)
 		return server->listener;
-	return 0;
+	/* A folder that was opened earlier would lead back to the host's mounts. */
+	r = enter_own_mounts();
+	if (r == 0)
+		r = open_console(server);
+	if (r < 0)
+		return r;
+	if (!kernel_has_landlock())
+		log_warning("this kernel lacks Landlock: backups are not hidden from the server");
+	return isolate_server(server->instance);
 }
 
 int main(int argc, char **argv)
@@ -382,6 +392,8 @@ int main(int argc, char **argv)
 		notify_alive();
 		reap_monitors(&server);
 		log_tell_left_out();
+		if (hide_key_folders(server.instance) < 0)
+			return EXIT_FAILURE;
 		if (ready > 0)
 			accept_client(&server);
 	}

@@ -35,6 +35,21 @@ starts() {
 }
 must "one command makes a certificate, and starts the server" starts
 
+hidden_keys() {
+    local inside=/proc/$API/root$STATE
+    echo key >"$STATE/ca/ca.key" && [[ -e $inside/state.db && ! -e $inside/ca/ca.key ]] &&
+        [[ ! -e $inside/api/api-ca.key ]] && rm -r "$STATE/ca" && mkdir "$STATE/ca" &&
+        echo key >"$STATE/ca/ca.key" && until_true 30 test ! -e "$inside/ca/ca.key" &&
+        rm "$STATE/ca/ca.key"
+}
+it "the server sees no key of a CA, not even one that is made or restored later" hidden_keys
+confined_monitor() {
+    has_filter() { grep -qx $'Seccomp:\t2' "/proc/$(pgrep -nP "$API")/status"; }
+    background idle exec nsenter --net="/run/netns/$HOST" nc -d 127.0.0.1 9443
+    until_true 30 has_filter && { kill "$LAST" || :; }
+}
+it "the root process of a connection is confined" confined_monitor
+
 # ---- dfwctl --server -----------------------------------------------------------------------------
 
 far() { desk "$HOST" "$ID" "$@"; }

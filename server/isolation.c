@@ -1,0 +1,288 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Keeps the keys of the certificate authorities from dfw-api's processes, with or without systemd.
+ * Reading BPF maps needs CAP_SYS_ADMIN, so file permissions cannot do that. Three layers do:
+ *
+ *  - A mount namespace covers the folders of keys. Landlock cannot, since they lie in the state
+ *    folder, and a rule of Landlock has no exceptions.
+ *  - Landlock closes all other files, such as backups and disks, and access to other processes.
+ *  - seccomp refuses the system calls that change mounts, or that reach files without a path.
+ */
+#include <fcntl.h>
+#include <libgen.h>
+#include <linux/bpf.h>
+#include <linux/capability.h>
+#include <linux/landlock.h>
+#include <linux/magic.h>
+#include <sched.h>
+#include <sys/ioctl.h>
+#include <sys/mount.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/vfs.h>
+
+#include "api/model/state_file.h"
+#include "api/ops/instance.h"
+#include "file.h"
+#include "isolation.h"
+#include "log.h"
+#include "seccomp_filter.h"
+
+/* ---- Mounts ---------------------------------------------------------------------------------- */
+
+#define PLAIN_MOUNT (MS_NOSUID | MS_NODEV | MS_NOEXEC)
+#define RUN	    "/run/"
+
+static bool is_covered(const char *path)
+{
+	struct statfs file_system;
+	struct stat folder;
+
+	return stat(path, &folder) == 0 && (folder.st_mode & 0777) == 0 &&
+	       statfs(path, &file_system) == 0 && file_system.f_type == TMPFS_MAGIC &&
+	       file_system.f_flags & ST_RDONLY;
+}
+
+int hide_key_folders(const char *instance)
+{
+	/* The cluster's CA, the CA of the API's certificates, and a restore's copies of both. */
+	static const char *const folders[] = {"ca", "api", "before-restore"};
+	char path[PATH_MAX];
+
+	for (size_t i = 0; i < ARRAY_SIZE(folders); i++) {
+		if (is_covered(state_path(instance, folders[i], path)))
+			continue;
+		if (mount("hidden", path, "tmpfs", PLAIN_MOUNT | MS_RDONLY, "mode=0") < 0 &&
+		    errno != ENOENT)
+			return fail_errno(-errno, "cannot hide %s", path);
+	}
+	return 0;
+}
+
+/* Mounts a folder or a socket of the real /run, which is the working directory, in the new one.
+ * Does nothing if `path` is NULL, missing or elsewhere. Returns 0 or a negative errno. */
+static int keep_in_run(const char *path)
+{
+	char folder[PATH_MAX];
+	struct stat original;
+	int r;
+
+	if (!path || strncmp(path, RUN, strlen(RUN)) != 0 ||
+	    stat(path + strlen(RUN), &original) < 0)
+		return 0;
+	snprintf(folder, sizeof(folder), "%s", path);
+	r = directory_make(S_ISDIR(original.st_mode) ? folder : dirname(folder), 0755);
+	if (r < 0)
+		return r;
+	if (mknod(path, S_IFREG | 0600, 0) < 0 && errno != EEXIST)
+		return -errno;
+	if (mount(path + strlen(RUN), path, NULL, MS_BIND | MS_REC, NULL) < 0)
+		return -errno;
+	return 0;
+}
+
+/* Leaves only what dfw-api needs in /run. The sockets of systemd, libvirt and their like obey every
+ * process of root. */
+static int narrow_run(void)
+{
+	_cleanup_free_ char *resolver = realpath("/etc/resolv.conf", NULL);
+	const char *const kept[] = {CONTROL_RUN_DIR, RUN "netns", getenv("NOTIFY_SOCKET"),
+				    dirname(resolver)};
+
+	mkdir(CONTROL_RUN_DIR, 0755); /* dfwd may start later */
+	if (chdir(RUN) < 0 || mount("run", RUN, "tmpfs", PLAIN_MOUNT, "mode=755,size=64k") < 0)
+		return fail_errno(-errno, "cannot hide " RUN);
+	for (size_t i = 0; i < ARRAY_SIZE(kept); i++) {
+		const int r = keep_in_run(kept[i]);
+
+		if (r < 0)
+			return fail_errno(r, "cannot mount %s", kept[i]);
+	}
+	if (chdir("/") < 0)
+		return fail_errno(-errno, "/");
+	return 0;
+}
+
+/* Keeps only the capabilities that dfw-api@.service explains. */
+static int drop_capabilities(void)
+{
+	static const int needed[] = {CAP_BPF,	 CAP_DAC_OVERRIDE, CAP_KILL,	 CAP_NET_ADMIN,
+				     CAP_SETGID, CAP_SETUID,	   CAP_SYS_ADMIN};
+	struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+	struct __user_cap_data_struct own[_LINUX_CAPABILITY_U32S_3], kept[ARRAY_SIZE(own)] = {};
+
+	if (syscall(SYS_capget, &header, own) < 0)
+		return fail_errno(-errno, "cannot read the capabilities");
+	for (size_t i = 0; i < ARRAY_SIZE(needed); i++) {
+		const int word = CAP_TO_INDEX(needed[i]);
+
+		kept[word].permitted |= own[word].permitted & CAP_TO_MASK(needed[i]);
+		kept[word].effective = kept[word].permitted;
+	}
+	if (syscall(SYS_capset, &header, kept) < 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
+		return fail_errno(-errno, "cannot drop capabilities");
+	return 0;
+}
+
+int enter_own_mounts(void)
+{
+	if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_SLAVE | MS_REC, NULL) < 0)
+		return fail_errno(-errno,
+				  "cannot make the mount namespace that hides the CA's key");
+	return 0;
+}
+
+int isolate_server(const char *instance)
+{
+	char path[PATH_MAX];
+	int r;
+
+	/* Cover the folder before a later `dfwctl cluster init` puts the key there. */
+	mkdir(state_path(instance, "ca", path), 0700);
+	r = hide_key_folders(instance);
+	if (r == 0)
+		r = narrow_run();
+	if (r < 0)
+		return r;
+	return drop_capabilities();
+}
+
+/* ---- Landlock -------------------------------------------------------------------------------- */
+
+#define ALL_ACCESS ((LANDLOCK_ACCESS_FS_MAKE_SYM << 1) - 1) /* those of Linux 5.13 */
+#define FILE_ACCESS \
+	(LANDLOCK_ACCESS_FS_EXECUTE | LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_WRITE_FILE)
+#define READ_ACCESS (LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_READ_DIR)
+#define RUN_ACCESS  (READ_ACCESS | LANDLOCK_ACCESS_FS_EXECUTE)
+#define WRITE_ACCESS                                                                 \
+	(READ_ACCESS | LANDLOCK_ACCESS_FS_WRITE_FILE | LANDLOCK_ACCESS_FS_MAKE_REG | \
+	 LANDLOCK_ACCESS_FS_REMOVE_FILE)
+
+/* clang-format off */
+static const char *const program_paths[] = {
+	"/lib", "/lib64", "/proc/self/exe", "/usr/lib", "/usr/lib64", "/usr/local/lib",
+};
+static const char *const readable_paths[] = {
+	"/dev/urandom", "/proc", "/run", "/sys", "/usr/share",
+	/* the C library: users, names and time */
+	"/etc/gai.conf", "/etc/group", "/etc/host.conf", "/etc/hosts", "/etc/ld.so.cache",
+	"/etc/localtime", "/etc/nsswitch.conf", "/etc/passwd", "/etc/protocols", "/etc/resolv.conf",
+	"/etc/services",
+	/* TLS to the OpenID provider */
+	"/etc/crypto-policies", "/etc/pki/ca-trust", "/etc/pki/tls/certs",
+	"/etc/pki/tls/openssl.cnf", "/etc/ssl/certs", "/etc/ssl/openssl.cnf",
+};
+/* clang-format on */
+
+bool kernel_has_landlock(void)
+{
+	return syscall(SYS_landlock_create_ruleset, NULL, 0, LANDLOCK_CREATE_RULESET_VERSION) > 0;
+}
+
+/* Allows access to a file, or below a folder. After a failure it stays closed. */
+static void allow_fd(int ruleset, int fd, uint64_t access)
+{
+	struct landlock_path_beneath_attr rule = {.allowed_access = access, .parent_fd = fd};
+	struct stat file;
+
+	if (fd < 0 || fstat(fd, &file) < 0)
+		return;
+	if (!S_ISDIR(file.st_mode))
+		rule.allowed_access &= FILE_ACCESS;
+	syscall(SYS_landlock_add_rule, ruleset, LANDLOCK_RULE_PATH_BENEATH, &rule, 0);
+}
+
+static void allow_path(int ruleset, const char *path, uint64_t access)
+{
+	_cleanup_close_ int fd = open(path, O_PATH | O_CLOEXEC);
+
+	allow_fd(ruleset, fd, access);
+}
+
+static int restrict_files(const char *instance, int console)
+{
+	const struct landlock_ruleset_attr handled = {.handled_access_fs = ALL_ACCESS};
+	_cleanup_close_ int ruleset =
+		(int)syscall(SYS_landlock_create_ruleset, &handled, sizeof(handled), 0);
+	char state[PATH_MAX];
+
+	if (ruleset < 0)
+		return fail_errno(-errno, "Landlock");
+	for (size_t i = 0; i < ARRAY_SIZE(program_paths); i++)
+		allow_path(ruleset, program_paths[i], RUN_ACCESS);
+	for (size_t i = 0; i < ARRAY_SIZE(readable_paths); i++)
+		allow_path(ruleset, readable_paths[i], READ_ACCESS);
+	allow_fd(ruleset, console, READ_ACCESS);
+	allow_path(ruleset, "/dev/null", WRITE_ACCESS);
+	allow_path(ruleset, CONTROL_RUN_DIR, WRITE_ACCESS);
+	allow_path(ruleset, state_path(instance, NULL, state), WRITE_ACCESS);
+	if (syscall(SYS_landlock_restrict_self, ruleset, 0) < 0)
+		return fail_errno(-errno, "Landlock");
+	return 0;
+}
+
+/* ---- System calls ---------------------------------------------------------------------------- */
+
+#define FIRST_UNKNOWN_CALL 451 /* later than Linux 6.1; the numbers of x32 are higher, too */
+
+static const struct sock_filter filter[] = {
+	FILTER_START,
+	BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, FIRST_UNKNOWN_CALL, 0, 1),
+	ANSWER(SECCOMP_RET_ERRNO | ENOSYS),
+
+	/* Mounts. */
+	FAIL(fsopen, EPERM),
+	FAIL(fspick, EPERM),
+	FAIL(mount, EPERM),
+	FAIL(mount_setattr, EPERM),
+	FAIL(move_mount, EPERM),
+	FAIL(open_tree, EPERM),
+	FAIL(pivot_root, EPERM),
+	FAIL(umount2, EPERM),
+
+	/* Other ways to files, and to the memory of the kernel and of other processes. */
+	FAIL(fanotify_init, EPERM),
+	FAIL(io_uring_setup, EPERM),
+	FAIL(open_by_handle_at, EPERM),
+	FAIL(perf_event_open, EPERM),
+	FAIL(pidfd_getfd, EPERM),
+	FAIL(process_vm_readv, EPERM),
+	FAIL(process_vm_writev, EPERM),
+	FAIL(ptrace, EPERM),
+	FAIL(swapon, EPERM),
+
+	UNLESS(__NR_bpf, CHECK_OF(1)),
+	LOAD_LOW(0),
+	UNLESS(BPF_PROG_LOAD, 1),
+	REFUSE,
+	ANSWER(SECCOMP_RET_ALLOW),
+
+	/* Devices are inspected in dfwd's network namespace. */
+	UNLESS(__NR_setns, CHECK_OF(1)),
+	LOAD_LOW(1),
+	ALLOW_VALUE(CLONE_NEWNET),
+	REFUSE,
+
+	/* Some file systems hand out any file by ioctl(2). */
+	UNLESS(__NR_ioctl, CHECK_OF(4)),
+	LOAD_LOW(1),
+	ALLOW_VALUE(FIONBIO),
+	ALLOW_VALUE(FIONREAD),
+	ALLOW_VALUE(SIOCGIFINDEX),
+	ALLOW_VALUE(SIOCGIFNAME),
+	REFUSE,
+
+	ANSWER(SECCOMP_RET_ALLOW),
+};
+
+int isolate_connection(const char *instance, int console)
+{
+	const struct sock_fprog program = {ARRAY_SIZE(filter), (struct sock_filter *)filter};
+
+	if (prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) < 0)
+		return fail_errno(-errno, "seccomp");
+	if (!kernel_has_landlock())
+		return 0;
+	return restrict_files(instance, console);
+}

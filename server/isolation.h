@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_SERVER_ISOLATION_H
+#define DFW_SERVER_ISOLATION_H
+
+/* Keeps the keys of the certificate authorities from dfw-api, although parts of it run as root. No
+ * process that reads a client's bytes can open them. The functions return 0 or fail(). */
+
+#include <stdbool.h>
+
+/* Moves the first process into a mount namespace of its own. */
+int enter_own_mounts(void);
+/* Then, once it has read its own key: hides the folders of keys and the sockets of other services,
+ * and drops needless capabilities. */
+int isolate_server(const char *instance);
+
+/* Hides the folders of keys again if they have been replaced, as by `dfwctl restore`. This also
+ * protects the connections that are open. */
+int hide_key_folders(const char *instance);
+
+/* For the process of a connection: forbids it to undo that, and to open files that dfw-api does not
+ * need. `console` is the folder of the console's files, or -1. */
+int isolate_connection(const char *instance, int console);
+
+/* Without Landlock, isolate_connection() cannot limit the files. */
+bool kernel_has_landlock(void);
+
+#endif
