@@ -42,6 +42,8 @@ echo "large: allow in" >>"$TMP/large.dfw"
 try_hold() {
     local pid pids
     until_true 60 one_child || return 1
+    # With dfwd's priority this shell is in time even on a busy machine.
+    renice -20 $$ >/dev/null
     background large exec "$DFWCTL" -i "$ID" policy apply "$TMP/large.dfw"
     APPLY=$LAST HELD=
     while [[ -z $HELD ]] && kill -0 "$APPLY" 2>/dev/null; do
@@ -53,7 +55,8 @@ try_hold() {
                 kill -STOP "$pid" && HELD=$pid
         done 2>/dev/null
     done
-    # A child that has replied already holds up nothing.
+    renice 0 $$ >/dev/null
+    # dfwd lowers the priority of a child that it waits for. One that has replied holds up nothing.
     [[ -n $HELD ]] && timeout 10 "$DFWCTL" -i "$ID" status >/dev/null && nap 0.1 &&
         status_is '.policies_queued == 1' && (($(ps -o ni= -p "$HELD" || echo 1) == 0)) && return
     [[ -z $HELD ]] || kill -CONT "$HELD" 2>/dev/null
