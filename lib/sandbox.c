@@ -13,7 +13,7 @@
 
 #define MS_NS	     1000000ULL
 #define POLL_MS	     100
-#define PATIENCE_NS  (250 * MS_NS) /* how long a task waits for a child while its loop is idle */
+#define PATIENCE_NS  (500 * MS_NS) /* how long a task waits for a child while its loop is idle */
 #define MAX_OUTDATED 3		   /* how often a task repeats a request whose input has changed */
 #define STEP_BYTES   (1U << 20)	   /* the most bytes that one step moves */
 
@@ -33,7 +33,8 @@ struct sandbox {
 	enum sandbox_failure failure;
 	struct transfer out, in;
 	uint64_t limit_ns, spent_ns, stepped_ns;
-	bool used; /* by the current attempt of its task */
+	bool used;     /* by the current attempt of its task */
+	bool is_spare; /* its task needs only its reply, so the process can take the next request */
 };
 
 static bool enabled, is_child;
@@ -259,15 +260,22 @@ static void begin_request(struct sandbox *child, const struct sandbox_request *r
 	child->stepped_ns = monotonic_ns();
 }
 
+/* Takes over the process of `spare`, or starts one if that is NULL. */
 static struct sandbox *start_child(const struct sandbox_request *request, struct encoded *message,
-				   struct sandbox_limits limits)
+				   struct sandbox_limits limits, struct sandbox *spare)
 {
 	struct sandbox *child = must_have(malloc(sizeof(*child)));
 
 	*child = (struct sandbox){.socket = -1, .users = 1, .limits = limits};
 	begin_request(child, request, message);
-	if (!spawn_process(child))
+	if (spare) {
+		child->socket = TAKE_FD(spare->socket);
+		child->pid = spare->pid;
+		spare->pid = 0;
+		spare->is_spare = false;
+	} else if (!spawn_process(child)) {
 		fail_child(child, SANDBOX_NO_START);
+	}
 	return child;
 }
 
@@ -497,6 +505,14 @@ static void drop_outdated(struct sandbox_task *task)
 	task->children.nr = nr_kept;
 }
 
+static struct sandbox *find_spare(const struct sandbox_task *task)
+{
+	list_for_each (child, &task->children)
+		if ((*child)->is_spare)
+			return *child;
+	return NULL;
+}
+
 /* Finds or starts the task's child for a request. Returns 0, -EINPROGRESS or -EBUSY. */
 static int find_child(struct sandbox_task *task, const struct sandbox_request *request,
 		      struct encoded *message, struct sandbox **found)
@@ -513,7 +529,7 @@ static int find_child(struct sandbox_task *task, const struct sandbox_request *r
 	drop_outdated(task);
 	if (task->nr_outdated >= MAX_OUTDATED && task->is_slow && !task->must_finish)
 		return -EBUSY;
-	*found = child = start_child(request, message, task->limits);
+	*found = child = start_child(request, message, task->limits, find_spare(task));
 	*list_push(NULL, &task->children) = child;
 	if (task->nr_outdated >= MAX_OUTDATED)
 		return 0;
@@ -542,9 +558,8 @@ static int run_in_task(const struct sandbox_request *request, struct encoded *me
 	if (r == 0 && kept) {
 		child->users++;
 		*kept = child;
-	} else if (!kept) {
-		end_process(child);
 	}
+	child->is_spare = r == 0 && !kept && child->pid;
 	return r;
 }
 
@@ -562,7 +577,7 @@ int sandbox_run(const struct sandbox_request *request, struct sandbox **kept)
 		child = TAKE_PTR(idle_child);
 		begin_request(child, request, &message);
 	} else {
-		child = start_child(request, &message, usual_limits);
+		child = start_child(request, &message, usual_limits, NULL);
 	}
 	r = finish_request(child, request);
 	free_messages(child);

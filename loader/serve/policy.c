@@ -75,7 +75,8 @@ static int apply_policy(const struct dfwd_request *request, struct arena *arena,
 			const struct policy_write_arguments *arguments,
 			struct written_policy *written)
 {
-	const uint64_t begin_ns = monotonic_ns();
+	const uint64_t waited_ns = request->d->policy_queue.waited_ns;
+	const uint64_t begin_ns = monotonic_ns() - waited_ns;
 	_cleanup_json_ json_t *bundle =
 		value_encode_request(&type_policy_write_arguments, arguments);
 	struct dfwd *d = request->d;
@@ -100,7 +101,7 @@ static int apply_policy(const struct dfwd_request *request, struct arena *arena,
 	written->took_us = arena_new(arena, struct apply_times, 1);
 	*written->took_us = (struct apply_times){
 		.parse = applied.parse_us,
-		.compile = applied.took.compile_us,
+		.compile = applied.took.compile_us + waited_ns / 1000,
 		.make = applied.took.make_us,
 		.put = applied.took.put_us,
 		.settle = applied.took.settle_us,

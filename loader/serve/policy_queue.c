@@ -9,6 +9,7 @@
 #include "loader/change/policies.h"
 #include "sandbox.h"
 #include "api/ops/policy_follow.h"
+#include "clock.h"
 
 #define MAX_QUEUED 64 /* calls of one kind */
 
@@ -28,6 +29,7 @@ struct queued_call {
 	struct queued_call *next;
 	enum call_kind kind;
 	bool cancelled;
+	uint64_t arrived_ns;
 	struct control_call *call;
 	const struct rpc_service *service;
 	struct rpc_request request; /* a copy in `arena` */
@@ -81,6 +83,7 @@ int policy_queue_submit(struct policy_queue *queue, struct control_call *call)
 	*last = queued = must_have(malloc(sizeof(*queued)));
 	*queued = (struct queued_call){
 		.kind = kind,
+		.arrived_ns = monotonic_ns(),
 		.call = call,
 		.service = call->service,
 		.task.interrupt = queue->loop->epoll,
@@ -114,7 +117,9 @@ static bool advance_call(struct policy_queue *queue, struct queued_call *queued)
 	sandbox_task_enter(task);
 	if (call_is_rollback(queue, queued->call))
 		sandbox_task_commit();
+	queue->waited_ns = monotonic_ns() - queued->arrived_ns;
 	queue->attempt(queued->call);
+	queue->waited_ns = 0;
 	sandbox_task_leave();
 	return !task->awaited;
 }

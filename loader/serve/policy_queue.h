@@ -17,6 +17,7 @@ struct policy_queue {
 	void (*attempt)(struct control_call *call);
 	struct queued_call *first; /* in the order of arrival */
 	size_t nr;
+	uint64_t waited_ns; /* during an attempt: how long its call has been in the queue */
 };
 
 /* Attempts a call at once, or queues it if it brings a policy. Returns 0, or fail() if the queue is

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The sandboxes of dfw-api and dfw-follow: they give the results of dfwctl, and contain costly texts.
+# The sandboxes of dfw-api and dfw-follow give the results of dfwctl, and contain costly texts.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 . "$HERE/api_lib.sh"
