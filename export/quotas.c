@@ -51,7 +51,8 @@ static int measure_quotas(struct arena *arena, const char *instance, struct quot
 	if (r < 0)
 		return r;
 	output = must_have(fdopen(TAKE_FD(fd), "r"));
-	rewind(output);
+	if (fseek(output, 0, SEEK_SET) < 0)
+		return -errno;
 	rows = json_loadf(output, 0, NULL);
 	return record_decode(quota_use_list, rows, arena, uses);
 }
