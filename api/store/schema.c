@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the tables of state.db. A record is stored as JSON, so that a new field needs no new
  * schema; only the values that rows are searched by have columns of their own. */
-#include "state_db.h"
+#include "schema.h"
 
-static const char schema[] =
+const char state_db_schema[] =
 	/* The vports of all hosts, their search index, their conflicts, and those that have
 	 * migrated away (vports.c). For a local vport, `handle` is its name and `host` is empty.
 	 * For a remote one, `handle` is its uuid. */
@@ -43,12 +43,3 @@ static const char schema[] =
 	/* The audit logs (audit.c). */
 	"CREATE TABLE audit (host TEXT, failures INTEGER, position INTEGER, entry TEXT,"
 	" PRIMARY KEY (host, failures, position));";
-
-const struct db_format state_db_format = {
-	.name = "state database",
-	.application_id = 0x64667701,
-	.version = 1,
-	.schema = schema,
-	.reserve_bytes = 2 << 20,
-	.on_durable = state_db_mark,
-};

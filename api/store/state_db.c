@@ -9,6 +9,7 @@
 #include "api/model/state_format.h"
 #include "file.h"
 #include "log.h"
+#include "schema.h"
 #include "state_db.h"
 
 #define LOCK_WAIT_MS	30000
@@ -72,6 +73,15 @@ void state_db_mark(struct db *db, const char *path)
 	if (fd >= 0)
 		dprintf(fd, "%20" PRId64 "\n", read_changes(db));
 }
+
+const struct db_format state_db_format = {
+	.name = "state database",
+	.application_id = 0x64667701,
+	.version = 1,
+	.schema = state_db_schema,
+	.reserve_bytes = 2 << 20,
+	.on_durable = state_db_mark,
+};
 
 int state_db_check_mark(const char *directory, struct db *db)
 {
