@@ -34,7 +34,7 @@ static json_t *logged_value(struct arena *arena, const char *key, json_t *value)
 	const char *string = json_string_value(value);
 	char text[ARGUMENT_BYTES + 2] = "";
 
-	if (streq(key, "confirm"))
+	if (streq(key, "confirm") && json_is_object(value))
 		return json_integer(json_number(value, "seconds"));
 	if (streq(key, "members") && string)
 		return json_sprintf("... (%zu in all)", prefix_list_packed(value));
