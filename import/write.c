@@ -103,7 +103,7 @@ static struct side_sets sets_of_side(struct firewall *firewall, const struct imp
 		sets.out[v6] = *ranges_others(&firewall->arena, set, field_highest(field));
 		if (set->group) {
 			sets.named = set->group;
-			sets.named_out = set != &set->group->addresses[v6];
+			sets.named_out = set != &sets.named->addresses[v6];
 		}
 	}
 	for (size_t v6 = 0; v6 < 2; v6++)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef IMPORT_RANGES_H
-#define IMPORT_RANGES_H
+#ifndef DFW_RANGES_H
+#define DFW_RANGES_H
 
 /*
  * Sets of numbers: addresses of one family, ports, protocols, ICMP types. A set is sorted, and its
@@ -27,7 +27,7 @@ struct ranges {
 	size_t capacity;
 	/* Set only for the addresses of a named set, such as an ipset, and for their complement.
 	 * Each points to the named set and to the other, so that the policy can use the name. */
-	struct import_group *group;
+	void *group;
 	const struct ranges *complement;
 };
 
