@@ -342,6 +342,38 @@ static __always_inline bool context_for_others(context_t *ctx)
 	return ctx->pkt_type == 3; /* PACKET_OTHERHOST */
 }
 
+/* Has the device received a unicast frame for its own address? */
+static __always_inline bool context_for_host(context_t *ctx)
+{
+	return ctx->pkt_type == 0; /* PACKET_HOST */
+}
+
+/* Makes context_for_others() true. Returns false if the kernel refuses. */
+static __always_inline bool context_set_for_others(context_t *ctx)
+{
+	return bpf_skb_change_type(ctx, 3) == 0;
+}
+
+/* Is the link-layer header at most this long? __sk_buff does not show the length. But a read
+ * relative to the network header succeeds only within the frame's linear part. */
+static __always_inline bool context_link_within(context_t *ctx, __u32 bytes)
+{
+	__u64 linear = context_data_end(ctx) - context_data(ctx);
+	__u8 byte;
+
+	barrier_var(linear); /* the verifier allows no other arithmetic on the end pointer */
+	return linear <= bytes || bpf_skb_load_bytes_relative(ctx, linear - bytes - 1, &byte, 1,
+							      BPF_HDR_START_NET) == 0;
+}
+
+/* Is IP forwarding enabled on the device? */
+static __always_inline bool context_forwards(context_t *ctx, bool v6)
+{
+	struct bpf_fib_lookup route = {.family = v6 ? 10 : 2, .ifindex = ctx->ifindex};
+
+	return bpf_fib_lookup(ctx, &route, sizeof(route), 0) != BPF_FIB_LKUP_RET_FWD_DISABLED;
+}
+
 /* Would the host forward a packet that has come in for this address? */
 static __always_inline bool context_is_routed(context_t *ctx, bool v6, const struct dfw_addr *to)
 {

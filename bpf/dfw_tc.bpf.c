@@ -4,7 +4,8 @@
  * packets to the VM (egress). They run the fast path, and hand other packets to the slow path:
  * dfw_parse (parse.h, offload.h, spoof.h) and dfw_decide (flow.h, track.h, classify.h, verdict.h).
  * A few go on to dfw_hello (server_name.h) or dfw_dns (dns.h). At an uplink, dfw_wire_in and
- * dfw_wire_out decide nothing; they only serve the bridge bypass (path.h).
+ * dfw_wire_out decide nothing; they only serve the bridge bypass (path.h). dfw_host_in and
+ * dfw_host_out serve the vport that filters the host's own packets on all devices (own_host.h).
  *
  * A vport is the firewall's port of one NIC, and its slot is its index in the maps. Its profile
  * holds its limits and checks. It is held (closed to traffic) while another host may own it, as
@@ -16,6 +17,7 @@
 #include "association.h"
 #include "staged_policy.h"
 #include "challenge.h"
+#include "deferred_drop.h"
 #include "dns_guard.h"
 #include "ethertype.h"
 #include "exchange.h"
@@ -36,6 +38,7 @@
 #include "server_name.h"
 #include "stateless.h"
 #include "track.h"
+#include "transparent.h"
 #include "verdict.h"
 
 /* Has the host turned a frame of the VM back to it? A bridge port in hairpin mode does so when the
@@ -239,7 +242,8 @@ DFW_STEP int decide_new(struct packet *p, const struct dfw_vport_config *config)
 		p->stateless = 1;
 		return STEP_PASS;
 	}
-	if (p->key.protocol == PROTOCOL_TCP && !p->adopted && challenge_due(p, config, false))
+	if (p->key.protocol == PROTOCOL_TCP && !p->adopted && !p->no_ethernet &&
+	    challenge_due(p, config, false))
 		return DFW_REASON_SYN_CHALLENGE;
 	max = info->max_flows;
 	if (max && p->flags & PACKET_QUIET)
@@ -271,13 +275,15 @@ DFW_STEP int decide_new(struct packet *p, const struct dfw_vport_config *config)
  * drop. */
 DFW_STEP int adopt(struct packet *p, const struct dfw_vport_config *config)
 {
-	bool by_vm, by_other;
+	bool adopts, by_vm, by_other;
 
-	if (!p || !config || !(vport_adopts(p) || dfw_vport_monitors(config, p->now_ns)) ||
-	    p->flags & PACKET_STALE || p->tcp_flags & (TCP_SYN | TCP_RST) ||
-	    tombstone_next_incarnation(config, &p->key))
+	if (!p || !config)
 		return DFW_REASON_TCP_NO_FLOW;
-	if (!vport_adopts(p))
+	adopts = p->new_device || vport_adopts(p);
+	if (!(adopts || dfw_vport_monitors(config, p->now_ns)) || p->flags & PACKET_STALE ||
+	    p->tcp_flags & (TCP_SYN | TCP_RST) || tombstone_next_incarnation(config, &p->key))
+		return DFW_REASON_TCP_NO_FLOW;
+	if (!adopts)
 		p->would_drop = DFW_REASON_TCP_NO_FLOW;
 	by_vm = p->key.local_port >= CALLER_PORTS;
 	by_other = p->key.remote_port >= CALLER_PORTS;
@@ -568,8 +574,9 @@ static __always_inline int decide_non_ip(context_t *ctx, struct packet *p,
 	return decide_ethertype(ctx, p);
 }
 
-/* Parses the packet's headers. Returns STEP_GO_ON or a final result. */
-DFW_STEP int parse_packet(context_t *ctx, struct packet *p)
+/* Parses the packet's headers, of which the link layer's has `link_bytes`. Returns STEP_GO_ON or a
+ * final result. */
+DFW_STEP int parse_packet(context_t *ctx, struct packet *p, int link_bytes)
 {
 	struct dfw_vport_config *config;
 	bool held;
@@ -580,7 +587,10 @@ DFW_STEP int parse_packet(context_t *ctx, struct packet *p)
 	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
-	result = parse_frame(ctx, p, config);
+	if (likely(link_bytes == ETHERNET_BYTES))
+		result = parse_frame(ctx, p, config);
+	else
+		result = parse_without_ethernet(ctx, p, link_bytes);
 	if (result)
 		return result;
 	held = config->flags & DFW_VPORT_HELD && !vm_has_come(p, config);
@@ -657,14 +667,14 @@ static __always_inline void packet_take_switches(struct packet *p,
 
 /* Parses the packet, and decides it if that needs no flow lookup. Otherwise returns STEP_GO_ON. */
 static __always_inline int parse_fully(context_t *ctx, struct packet *p,
-				       const struct dfw_vport_config *config)
+				       const struct dfw_vport_config *config, int link_bytes)
 {
 	int result;
 
 	packet_clear(p);
 	p->segments = context_segments(ctx, context_gso_size(ctx), 0);
 	packet_take_switches(p, config);
-	result = parse_packet(ctx, p);
+	result = parse_packet(ctx, p, link_bytes);
 	if (result != STEP_GO_ON)
 		return result;
 	if (!(config->flags & DFW_VPORT_READY))
@@ -680,12 +690,18 @@ static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 static __always_inline bool parse_own(context_t *ctx, struct packet *p,
 				      const struct dfw_vport_config *config)
 {
-	const int owner =
-		config->flags & DFW_VPORT_HOST ? frame_owner(ctx, p, config) : FRAME_OF_HOST;
+	int owner = FRAME_OF_HOST, link_bytes = ETHERNET_BYTES;
+	const struct dfw_host_device *device = NULL;
 
+	if (unlikely(config->flags & DFW_VPORT_HOST)) {
+		link_bytes = link_header_bytes(ctx);
+		owner = frame_owner(ctx, p, config, link_bytes);
+		device = host_device(ctx);
+	}
 	if (owner == FRAME_OF_OTHERS)
 		return false;
-	p->parsed = parse_fully(ctx, p, config);
+	p->parsed = parse_fully(ctx, p, config, link_bytes);
+	p->new_device = device && p->now_ns < device->adopts_until_ns;
 	p->masqueraded = owner == FRAME_MASQUERADED;
 	return true;
 }
@@ -718,11 +734,17 @@ DFW_STEP bool reject_awaits_names(const struct packet *p, const struct dfw_vport
 static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 					const struct dfw_vport_config *config)
 {
-	__u32 reason = p->parsed < 0 ? DFW_REASON_INTERNAL : p->parsed;
+	__u32 reason;
 	int action;
 
+	if (unlikely(config->profile.flags & DFW_PROFILE_TRANSPARENT) &&
+	    transparent_passes(p, config, p->parsed))
+		p->parsed = STEP_PASS;
+	reason = p->parsed < 0 ? DFW_REASON_INTERNAL : p->parsed;
 	if (unlikely(config->flags & (DFW_VPORT_JOINING | DFW_VPORT_MONITOR | DFW_VPORT_HOST))) {
-		if (config->flags & DFW_VPORT_JOINING || p->masqueraded)
+		if (config->flags & DFW_VPORT_JOINING)
+			return TC_ACT_UNSPEC;
+		if (config->flags & DFW_VPORT_HOST && host_lets_go(ctx, p, config))
 			return TC_ACT_UNSPEC;
 		reason = monitor_spare(p, config, reason) ?: reason;
 	}
@@ -736,7 +758,11 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 	if (unlikely(p->would_drop))
 		reason = DFW_REASON_PASSED;
 	action = reason == DFW_REASON_PASSED ? TC_ACT_UNSPEC : TC_ACT_SHOT;
-	if (unlikely(reason == DFW_REASON_REJECTED) && reject_awaits_names(p, config)) {
+	if (unlikely(p->deferred)) {
+		action = TC_ACT_UNSPEC;
+		if (reason == DFW_REASON_REJECTED && ctx->priority != DFW_PRIORITY_REJECTED)
+			reason = DFW_REASON_REJECT_LIMIT;
+	} else if (unlikely(reason == DFW_REASON_REJECTED) && reject_awaits_names(p, config)) {
 		reason = DFW_REASON_REJECT_SILENT;
 	} else if (unlikely(reason == DFW_REASON_REJECTED || p->resets)) {
 		action = reject(ctx, p, config, &reason);
@@ -777,7 +803,7 @@ static __always_inline int handle_upgrading(context_t *ctx, struct packet *p,
 {
 	int action = handle_fully(ctx, p, config);
 
-	if (likely(!(config->flags & DFW_VPORT_UPGRADING)))
+	if (likely(!(config->flags & (DFW_VPORT_UPGRADING | DFW_VPORT_HOST))))
 		return likely(action == TC_ACT_UNSPEC) ? go_on(ctx, p, p->direction)
 						       : packet_leave(action);
 	if (config->flags & DFW_VPORT_LEADING && action == TC_ACT_UNSPEC)
@@ -961,20 +987,26 @@ static __always_inline bool sum_and_offload_ok(context_t *ctx, const struct fast
 	       offload_fast_ok(ctx, p, summed == CHECKSUM_PARTIAL);
 }
 
-static __always_inline int handle(context_t *ctx, const __u32 direction)
+/* Whether the vport's state allows the fast path. That path parses only Ethernet, which a device of
+ * the host may lack. */
+static __always_inline bool fast_path_applies(context_t *ctx, const struct dfw_vport_config *config)
+{
+	const __u32 flags = config->flags & (DFW_VPORT_READY | DFW_VPORT_HELD |
+					     DFW_VPORT_UPGRADING | DFW_VPORT_HOST);
+
+	if (likely(flags == DFW_VPORT_READY))
+		return true;
+	return flags == (DFW_VPORT_READY | DFW_VPORT_HOST) && has_ethernet_header(ctx);
+}
+
+/* Decides a packet for the vport in `slot`. `bridged`: it may take the bridge bypass. */
+static __always_inline int handle_at(context_t *ctx, const __u32 direction, __u32 slot,
+				     const bool bridged)
 {
 	const struct dfw_vport_config *config;
 	struct packet *p;
 	struct fast_path fast;
-	__u32 slot;
 
-	if (unlikely((ctx->mark | 1) == DFW_MARK_PASS))
-		return handle_own(ctx, direction);
-	slot = vport_slot(ctx->ifindex);
-	if (unlikely(slot >= DFW_MAX_VPORTS))
-		return TC_ACT_SHOT;
-	if (direction == DFW_IN && unlikely(path_marked(ctx)))
-		path_learn(ctx, slot);
 	context_begin(ctx);
 	preemption_disable();
 	p = packet_enter(PACKET_INDEX_TRAFFIC, direction, slot);
@@ -983,14 +1015,12 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 	config = vport_config(slot, p->bank);
 	if (unlikely(!config))
 		return drop_unready(ctx, p);
-	if (likely((config->flags & (DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_UPGRADING)) ==
-			   DFW_VPORT_READY &&
-		   fast_parse(ctx, &fast, p, config, direction) &&
+	if (likely(fast_path_applies(ctx, config) && fast_parse(ctx, &fast, p, config, direction) &&
 		   sum_and_offload_ok(ctx, &fast, p, config))) {
 		struct dfw_flow_entry *entry = fast_find(&fast, p, direction);
 
 		if (likely(entry && fast_pass(&fast, p, entry, config, direction)))
-			return go_on(ctx, p, direction);
+			return bridged ? go_on(ctx, p, direction) : packet_leave(TC_ACT_UNSPEC);
 		/* The headers are parsed already, and the packet is neither a fragment nor ICMP. So
 		 * skip dfw_parse, unless one of its checks applies. */
 		if (!dhcp_server_speaks(p) && !(config->flags & DFW_VPORT_HOST) &&
@@ -1004,6 +1034,20 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 	return hand_over(ctx, p, DFW_SLOW_PATH_PARSE);
 }
 
+static __always_inline int handle(context_t *ctx, const __u32 direction)
+{
+	__u32 slot;
+
+	if (unlikely((ctx->mark | 1) == DFW_MARK_PASS))
+		return handle_own(ctx, direction);
+	slot = vport_slot(ctx->ifindex);
+	if (unlikely(slot >= DFW_MAX_VPORTS))
+		return TC_ACT_SHOT;
+	if (direction == DFW_IN && unlikely(path_marked(ctx)))
+		path_learn(ctx, slot);
+	return handle_at(ctx, direction, slot, true);
+}
+
 SEC("tc")
 int dfw_out(struct __sk_buff *skb)
 {
@@ -1014,6 +1058,34 @@ SEC("tc")
 int dfw_in(struct __sk_buff *skb)
 {
 	return handle(skb, DFW_IN);
+}
+
+/* Like handle, for the vport that filters the host's packets on all devices. The device of a routed
+ * guest also has the guest's vport, whose programs then deal with the frames that dfw has made. */
+static __always_inline int handle_for_host(context_t *ctx, const __u32 direction)
+{
+	const struct dfw_host_device *device = host_device(ctx);
+
+	/* The device has taken the programs into another network namespace. */
+	if (!device)
+		return TC_ACT_UNSPEC;
+	if (likely((ctx->mark | 1) != DFW_MARK_PASS))
+		return handle_at(ctx, direction, device->slot, false);
+	if (vport_slot(ctx->ifindex) >= DFW_MAX_VPORTS)
+		ctx->mark = 0;
+	return TC_ACT_UNSPEC;
+}
+
+SEC("tc")
+int dfw_host_out(struct __sk_buff *skb)
+{
+	return handle_for_host(skb, DFW_OUT);
+}
+
+SEC("tc")
+int dfw_host_in(struct __sk_buff *skb)
+{
+	return handle_for_host(skb, DFW_IN);
 }
 
 /* Runs after a vport's hooks during an upgrade. Clears the skb->mark by which the new programs

@@ -9,6 +9,7 @@
 #include <dfw/flow.h>
 #include <dfw/tombstone.h>
 #include <dfw/maps.h>
+#include <dfw/own_host.h>
 #include <dfw/override.h>
 #include <dfw/path.h>
 #include <dfw/vport.h>
@@ -68,6 +69,14 @@ struct {
 	__type(key, __u32);
 	__type(value, __u32);
 } near_slots SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, DFW_MAX_HOST_DEVICES);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, __u32);
+	__type(value, struct dfw_host_device);
+} host_devices SEC(".maps");
 
 DFW_INNER_ARRAY(config_map, struct dfw_vport_config, 1, 0);
 DFW_INNER_ARRAY(state_map, struct dfw_vport_state, 1, 0);

@@ -17,6 +17,14 @@
  *   - A vport that is closed for a migration still drops, since its flows are being transferred.
  */
 
+/* Is the vport closed for a migration? */
+static __always_inline bool vport_is_closed(const struct packet *p,
+					    const struct dfw_vport_config *config)
+{
+	return config->flags & DFW_VPORT_HELD &&
+	       !(config->flags & DFW_VPORT_COPIED && vport_was_seen(p->slot));
+}
+
 /* Lets a packet begin a flow although `reason` denies it. Returns STEP_GO_ON, or the reason. */
 DFW_STEP int monitor_admit(struct packet *p, const struct dfw_vport_config *config, int reason)
 {
@@ -55,8 +63,7 @@ DFW_STEP __u32 monitor_spare(struct packet *p, const struct dfw_vport_config *co
 		return DFW_REASON_PASSED;
 	/* A vport that is closed for a migration must also drop frames with a wrong MAC or VLAN,
 	 * which never got as far as DFW_REASON_MOVING. */
-	if (config->flags & DFW_VPORT_HELD &&
-	    !(config->flags & DFW_VPORT_COPIED && vport_was_seen(p->slot)))
+	if (vport_is_closed(p, config))
 		return DFW_REASON_PASSED;
 	reason = p->would_drop ?: reason;
 	p->would_drop = reason;

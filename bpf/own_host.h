@@ -21,45 +21,81 @@ enum frame_owner {
 	FRAME_MASQUERADED, /* forwarded with the host's address: its answers need a flow */
 };
 
-/* Reads the address at the host's end of an IP frame. */
-static __always_inline bool host_end(context_t *ctx, bool v6, bool out, struct dfw_addr *address)
+/* Reads the address at the host's end of the IP packet that begins at `offset`. */
+static __always_inline bool host_end(context_t *ctx, __u32 offset, bool v6, bool out,
+				     struct dfw_addr *address)
 {
 	__be32 v4;
 
-	if (v6)
-		return context_load(ctx,
-				    ETHERNET_BYTES + (out ? offsetof(struct ip6, source)
-							  : offsetof(struct ip6, destination)),
-				    address, sizeof(*address));
-	if (!context_load(ctx,
-			  ETHERNET_BYTES + (out ? offsetof(struct ip4, source)
-						: offsetof(struct ip4, destination)),
-			  &v4, sizeof(v4)))
+	if (v6) {
+		offset += out ? offsetof(struct ip6, source) : offsetof(struct ip6, destination);
+		return context_load(ctx, offset, address, sizeof(*address));
+	}
+	offset += out ? offsetof(struct ip4, source) : offsetof(struct ip4, destination);
+	if (!context_load(ctx, offset, &v4, sizeof(v4)))
 		return false;
 	addr_from_v4(address, v4);
 	return true;
 }
 
-/* A macvtap's guest sends through the host's NIC, with a MAC of its own. */
-static __always_inline bool is_guest_mac(const struct dfw_vport_config *config, const __u8 *mac)
+/* Whether the link-layer header is as long as Ethernet's. */
+DFW_STEP bool has_ethernet_header(context_t *ctx)
 {
-	__u8 differs = 0, known = 0;
+	return context_link_within(ctx, ETHERNET_BYTES) &&
+	       !context_link_within(ctx, ETHERNET_BYTES - 1);
+}
 
+#define LINK_HEADER_MAX 128
+
+/* Returns the length of the link-layer header: 0 on WireGuard, tun and PPP, and a multiple of 4 on
+ * GRE and InfiniBand. Any other length is that of Ethernet, perhaps with VLAN tags, and gives
+ * ETHERNET_BYTES. Returns -1 if the header is too long. */
+DFW_STEP int link_header_bytes(context_t *ctx)
+{
+	if (has_ethernet_header(ctx))
+		return ETHERNET_BYTES;
+	for (__u32 bytes = 0; bytes <= LINK_HEADER_MAX; bytes += 2)
+		if (context_link_within(ctx, bytes))
+			return bytes % 4 ? ETHERNET_BYTES : bytes;
+	return -1;
+}
+
+static __always_inline const struct dfw_host_device *host_device(const context_t *ctx)
+{
+	const __u32 ifindex = ctx->ifindex;
+
+	return bpf_map_lookup_elem(&host_devices, &ifindex);
+}
+
+/* A macvtap's guest sends through the host's NIC, with a MAC of its own. */
+static __always_inline bool is_guest_mac(const context_t *ctx,
+					 const struct dfw_vport_config *config, const __u8 *mac)
+{
+	const struct dfw_host_device *device = host_device(ctx);
+	__u8 own[6], differs = 0, known = 0;
+
+	__builtin_memcpy(own, config->macs[0].bytes, sizeof(own));
+	if (device)
+		__builtin_memcpy(own, device->mac, sizeof(own));
 	for (int i = 0; i < 6; i++) {
-		differs |= mac[i] ^ config->macs[0].bytes[i];
-		known |= config->macs[0].bytes[i];
+		differs |= mac[i] ^ own[i];
+		known |= own[i];
 	}
 	return known && differs;
 }
 
-/* Returns an enum frame_owner. It overwrites the packet's key. */
-DFW_STEP int frame_owner(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
+/* Returns an enum frame_owner. `link_bytes` is the result of link_header_bytes(). It overwrites the
+ * packet's key. */
+DFW_STEP int frame_owner(context_t *ctx, struct packet *p, const struct dfw_vport_config *config,
+			 int link_bytes)
 {
-	struct ethernet ethernet;
+	struct ethernet ethernet = {.type = ctx->protocol};
 	__u16 type;
 	bool v6;
 
-	if (!p || !config || !context_load(ctx, 0, &ethernet, sizeof(ethernet)))
+	if (!p || !config)
+		return FRAME_OF_HOST;
+	if (link_bytes == ETHERNET_BYTES && !context_load(ctx, 0, &ethernet, sizeof(ethernet)))
 		return FRAME_OF_HOST;
 	/* A VLAN has a device of its own. The stack takes any number of tags with VLAN 0. */
 	if (ctx->vlan_present && ctx->vlan_tci & VLAN_VID_MASK)
@@ -72,7 +108,8 @@ DFW_STEP int frame_owner(context_t *ctx, struct packet *p, const struct dfw_vpor
 	if (type != ETH_P_IP && type != ETH_P_IPV6)
 		return FRAME_OF_OTHERS;
 	v6 = type == ETH_P_IPV6;
-	if (!host_end(ctx, v6, p->direction == DFW_OUT, &p->key.local))
+	if (link_bytes < 0 ||
+	    !host_end(ctx, link_bytes, v6, p->direction == DFW_OUT, &p->key.local))
 		return FRAME_OF_HOST;
 	if (p->direction == DFW_IN) {
 		/* Multicast, broadcast and 0.0.0.0/8 match a default route, but are delivered to
@@ -88,9 +125,21 @@ DFW_STEP int frame_owner(context_t *ctx, struct packet *p, const struct dfw_vpor
 	}
 	if (ctx->ingress_ifindex)
 		return vport_owns(config, &p->key.local) ? FRAME_MASQUERADED : FRAME_OF_OTHERS;
-	return is_guest_mac(config, ethernet.source) && !vport_owns(config, &p->key.local)
-		       ? FRAME_OF_OTHERS
-		       : FRAME_OF_HOST;
+	if (link_bytes != ETHERNET_BYTES || vport_owns(config, &p->key.local))
+		return FRAME_OF_HOST;
+	return is_guest_mac(ctx, config, ethernet.source) ? FRAME_OF_OTHERS : FRAME_OF_HOST;
+}
+
+/* Replaces the Ethernet parser on other devices. Returns STEP_PASS or a reason to drop. */
+static __always_inline int parse_without_ethernet(context_t *ctx, struct packet *p, int link_bytes)
+{
+	p->no_ethernet = true;
+	if (link_bytes < 0)
+		return DFW_REASON_TRUNCATED;
+	p->l3_offset = link_bytes;
+	p->ethertype = bpf_ntohs(ctx->protocol);
+	p->bytes = context_bytes(ctx) - link_bytes;
+	return STEP_PASS;
 }
 
 #endif

@@ -256,6 +256,24 @@ DFW_STEP int event_packet(struct packet *p, __u32 type, __u32 reason, struct dfw
 	return 1;
 }
 
+/* Like event_capture, on a device without Ethernet headers. Readers expect one, so the IP packet is
+ * put behind a header without addresses. */
+static __always_inline void event_capture_ip(struct dfw_packet_event *record, context_t *ctx,
+					     const struct packet *p)
+{
+	const __u32 bytes = context_bytes(ctx) - p->l3_offset;
+	const __u32 max = DFW_EVENT_FRAME_BYTES - ETHERNET_BYTES;
+	__u64 last = (bytes < max ? bytes : max) - 1;
+
+	record->frame_bytes = ETHERNET_BYTES + bytes;
+	record->frame[ETHERNET_BYTES - 2] = p->ethertype >> 8;
+	record->frame[ETHERNET_BYTES - 1] = p->ethertype;
+	barrier_var(last);
+	if (last < max &&
+	    context_load_bytes(ctx, p->l3_offset, record->frame + ETHERNET_BYTES, last + 1) == 0)
+		record->captured = ETHERNET_BYTES + last + 1;
+}
+
 /* Copies as much of the frame's start as fits. */
 static __always_inline void event_capture(struct dfw_packet_event *record, context_t *ctx)
 {
@@ -297,7 +315,10 @@ static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 t
 	record->event.would_drop = !!p->would_drop;
 	if (asked)
 		((struct dfw_query_event *)record)->name = *asked;
-	event_capture(record, ctx);
+	if (unlikely(p->no_ethernet))
+		event_capture_ip(record, ctx, p);
+	else
+		event_capture(record, ctx);
 	/* Not p->source_mac: the fast path has not read it. */
 	__builtin_memcpy(record->event.mac, record->frame + sizeof(record->event.mac),
 			 sizeof(record->event.mac));

@@ -126,6 +126,10 @@ static void connect_parts(struct dfwd *d)
 	d->takeover.object = &d->object;
 	d->takeover.hooks = &d->hooks;
 	d->takeover.vports = &d->vports;
+	d->takeover.host_devices = &d->host_devices;
+	d->host_devices.vports = &d->vports;
+	d->bridge_guard.host.devices = &d->host_devices;
+	d->bridge_guard.host.realised = &d->realised;
 	d->bridges.object = &d->object;
 	d->bridges.vports = &d->vports;
 	d->bridge_guard.instance = &d->instance;
@@ -186,7 +190,9 @@ static int upgrade(struct dfwd *d)
 	r = attach_upgrade(&d->hooks, d->vports.list, d->vports.nr);
 	if (r < 0)
 		return r;
-	r = uplinks_upgrade(&d->uplinks);
+	r = host_devices_restore(&d->host_devices);
+	if (r == 0)
+		r = uplinks_upgrade(&d->uplinks);
 	if (r < 0)
 		attach_go_back(&d->hooks, d->vports.list, d->vports.nr);
 	if (r < 0)
@@ -655,6 +661,7 @@ void daemon_stop(struct dfwd *d)
 	self_check_free(&d->self_check);
 	free(d->editor.endpoints.items);
 	own_host_close(&d->own_host);
+	host_devices_close(&d->host_devices);
 	bridges_close(&d->bridges);
 	bridge_guard_close(&d->bridge_guard);
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)

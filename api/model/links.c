@@ -136,6 +136,7 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 		.ifindex = (uint32_t)info->ifi_index,
 		.gone = header->nlmsg_type == RTM_DELLINK,
 		.ethernet = info->ifi_type == ARPHRD_ETHER,
+		.up = info->ifi_flags & IFF_UP,
 		.tap = strcmp(kind, "tun") == 0,
 		.reversed = strcmp(kind, "macvtap") == 0 || strcmp(kind, "macvlan") == 0,
 		.promiscuous = info->ifi_flags & IFF_PROMISC,

@@ -11,6 +11,8 @@
 
 /* The devices of this network namespace, by rtnetlink. */
 
+#define LOOPBACK_INDEX 1 /* the ifindex of "lo", in every network namespace */
+
 enum link_master {
 	LINK_ALONE,
 	LINK_ON_BRIDGE,
@@ -24,6 +26,7 @@ struct link_event {
 	char kind[16]; /* as `ip -d link` names it; empty: hardware */
 	uint8_t mac[6];
 	bool ethernet;
+	bool up;	   /* IFF_UP */
 	bool tap;	   /* a program such as QEMU is behind it */
 	bool reversed;	   /* ingress goes to the guest and egress comes from it: a macvtap */
 	bool promiscuous;  /* IFF_PROMISC, which a packet capture does not set */

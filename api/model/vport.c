@@ -410,7 +410,7 @@ static bool is_bound_to_other_device(const struct vport_spec *spec, const struct
 
 bool spec_is_named(const struct vport_spec *spec, const struct link_event *link)
 {
-	if (spec->found || strcmp(spec->dev, link->name) != 0 ||
+	if (spec->found || strcmp(spec->dev, link->name) != 0 || spec_has_all_devices(spec) ||
 	    is_bound_to_other_device(spec, link))
 		return false;
 	/* libvirt may have given the name to another guest since. */
@@ -692,6 +692,18 @@ bool spec_is_followed(const struct vport_spec *spec)
 		if (strcmp(spec->tags[i].key, FOLLOW_TAG) == 0)
 			return true;
 	return false;
+}
+
+bool spec_has_all_devices(const struct vport_spec *spec)
+{
+	return spec_is_host(spec) && streq(spec->dev, ALL_DEVICES);
+}
+
+const char *spec_unfit_device(const struct vport_spec *spec, const struct link_event *link)
+{
+	if (spec_is_host(spec) && link->ifindex != LOOPBACK_INDEX)
+		return NULL;
+	return link->unfit;
 }
 
 bool spec_is_host(const struct vport_spec *spec)

@@ -73,7 +73,7 @@
 	ROW(F, TEXT, mode, mode, TENANT, 12, NULL, "--mode", "MODE", MODE, false,                 \
 	    "monitor: record drops, but drop nothing; enforce; '': as the profile says")          \
 	ROW(F, TEXT, type, type, TENANT, 13, NULL, "--type", "TYPE", NOTHING, false,              \
-	    "host: filter the host's own packets on --dev, instead of a VM's")
+	    "host: filter the host's own packets, on --dev or else on all devices")
 
 /* The field number under which learned addresses are sent to other hosts. */
 #define VPORT_WIRE_LEARNED 9
@@ -194,6 +194,10 @@ int spec_quarantine(struct vport_spec *spec, bool on);
 bool spec_is_followed(const struct vport_spec *spec);
 /* Whether the vport filters the host's own packets. */
 bool spec_is_host(const struct vport_spec *spec);
+/* The `dev` of a host's vport that covers every device without a host's vport of its own. */
+#define ALL_DEVICES "*"
+/* Whether this is a host's vport on ALL_DEVICES. */
+bool spec_has_all_devices(const struct vport_spec *spec);
 /* Returns the value of the tag POLICY_HOST, or NULL. */
 const char *spec_host_tag(const struct vport_spec *spec);
 /* Sets the tag POLICY_HOST. Returns as spec_add_tag(). */
@@ -207,6 +211,8 @@ int spec_set_profile(struct vport_spec *spec, const char *profile);
 struct link_event;
 /* Is the device the tap or macvtap of this guest? See link_shows_guest(). */
 bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link);
+/* Returns why the vport cannot filter this kind of device, or NULL if it can. */
+const char *spec_unfit_device(const struct vport_spec *spec, const struct link_event *link);
 /* Is the MAC one of the vport's, or has the vport none? */
 bool spec_takes_mac(const struct vport_spec *spec, const uint8_t mac[6]);
 /* Whether the device has the name that is configured for this vport. */

@@ -70,7 +70,7 @@ static enum filter_role role_of_filter(uint32_t handle)
 {
 	if (handle == FILTER_MAIN_AGAIN)
 		return FILTER_MAIN;
-	if (handle >= FILTER_FRONT && handle <= FILTER_LEAVE)
+	if (handle >= FILTER_FRONT && handle <= FILTER_HOST)
 		return (enum filter_role)handle;
 	return FILTER_FOREIGN;
 }
@@ -375,6 +375,7 @@ static int meet_program(struct side_walk *walk, uint32_t id)
 		[HOOKS_VPORT] = {"dfw_out", "dfw_in"},
 		[HOOKS_REVERSED] = {"dfw_in", "dfw_out"},
 		[HOOKS_UPLINK] = {"dfw_wire_in", "dfw_wire_out"},
+		[HOOKS_HOST] = {"dfw_host_in", "dfw_host_out"},
 	};
 	uint32_t *known = &walk->probe->known[walk->layout][walk->egress];
 	struct program_facts facts = {};
@@ -480,7 +481,7 @@ static int check_hook_side(struct side_walk *walk, uint32_t ifindex,
 	if (*redirect_veth == REDIRECT_VETH_UNKNOWN)
 		*redirect_veth = redirect_veth_exists(ifindex) ? REDIRECT_VETH_PRESENT
 							       : REDIRECT_VETH_ABSENT;
-	if (*redirect_veth == REDIRECT_VETH_PRESENT)
+	if (*redirect_veth == REDIRECT_VETH_PRESENT && walk->layout != HOOKS_HOST)
 		return walk_redirect_veth(walk, ifindex);
 	r = walk_filters(walk, ifindex, &filters);
 	if (r > HOOK_OK && r != HOOK_BLOCKER && ingress_qdisc_of(ifindex) == QDISC_INGRESS)

@@ -34,6 +34,7 @@ enum hook_layout {
 	HOOKS_VPORT,	/* dfw_out (from the VM) at the ingress, dfw_in (to the VM) at the egress */
 	HOOKS_REVERSED, /* the other way round, for a macvtap or a device of the host itself */
 	HOOKS_UPLINK,
+	HOOKS_HOST, /* dfw_host_in and dfw_host_out, which may run beside any of the others */
 	HOOK_LAYOUTS,
 };
 
@@ -79,13 +80,14 @@ enum filter_role {
 	FILTER_BEHIND,	   /* during an upgrade: clears our packet mark, after the old datapath */
 	FILTER_BLOCKER,	   /* drops all frames while no datapath is attached */
 	FILTER_MAIN_AGAIN, /* an alternate handle, which FILTER_MAIN needs to change its position */
-	/* The rest serve the redirect veth. On kernels without tcx, a device's frames can be
+	/* The next four serve the redirect veth. On kernels without tcx, a device's frames can be
 	 * filtered on a veth of ours, which leaves the device's ingress qdisc free for rate
 	 * limits. */
 	FILTER_RETURN,
 	FILTER_ENTER,
 	FILTER_SHORTCUT,
 	FILTER_LEAVE,
+	FILTER_HOST, /* the datapath of the vport that protects the host on all devices */
 };
 
 struct tc_filter {

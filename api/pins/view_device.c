@@ -8,6 +8,8 @@
 
 #include <bpf/bpf.h>
 
+#include <dfw/own_host.h>
+
 #include "arena.h"
 #include "json.h"
 #include "view_device.h"
@@ -254,7 +256,47 @@ struct view_device device_probe_host(struct device_probe *probe, const struct li
 	if (link->on != LINK_ALONE)
 		return open_because(OPEN_UNFIT);
 	reversed.reversed = true;
+	reversed.unfit = NULL;
 	return device_probe_link(probe, &reversed);
+}
+
+struct all_devices {
+	struct device_probe *probe;
+	uint32_t slot;
+	struct view_device result;
+};
+
+/* Examines an element of the map `host_devices`, and updates the struct all_devices. */
+static int examine_host_device(const void *key, const void *value, void *data)
+{
+	const struct dfw_host_device *device = value;
+	const uint32_t ifindex = *(const uint32_t *)key;
+	struct all_devices *all = data;
+	char name[DEVICE_NAME_LEN];
+	int fault;
+
+	if (device->slot != all->slot || all->result.open)
+		return 0;
+	fault = hook_check(&all->probe->hooks, ifindex, HOOKS_HOST);
+	if (fault == HOOK_OK || fault == HOOK_BLOCKER)
+		all->result.state = DEVICE_FILTERED;
+	else if (links_name(ifindex, name))
+		all->result = open_because(reason_of_fault(fault));
+	return 0;
+}
+
+/* Examines a host's vport on all devices. It is open if one of its devices has lost its hooks. */
+static struct view_device probe_all_devices(struct device_probe *probe, uint32_t slot)
+{
+	_cleanup_close_ int map =
+		instance_map_open(probe->instance, "host_devices", sizeof(struct dfw_host_device));
+	struct all_devices all = {probe, slot, {DEVICE_ABSENT, OPEN_NOT}};
+
+	if (slot == DFW_MAX_VPORTS)
+		return open_because(reason_of_fault(HOOK_MISSING));
+	if (map < 0 || map_each(map, examine_host_device, &all) < 0)
+		return open_because(OPEN_UNKNOWN);
+	return all.result;
 }
 
 struct view_device device_probe_vport(struct device_probe *probe, uint32_t slot,
@@ -263,6 +305,8 @@ struct view_device device_probe_vport(struct device_probe *probe, uint32_t slot,
 	struct link_event link;
 	int r = probe->error;
 
+	if (r == 0 && spec && spec_has_all_devices(spec))
+		return probe_all_devices(probe, slot);
 	if (r == 0)
 		r = find_attached(probe, slot, spec ? spec->dev : NULL, &link);
 	if (r == -ENODEV)

@@ -2,6 +2,7 @@
 /* The commands status and version. `status --drift` compares the hosts' kernels with the policy. */
 #include <inttypes.h>
 
+#include "api/model/vport.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "doctor.h"
@@ -43,6 +44,8 @@ static void open_lines(struct table *table, const struct host_status *status)
 	list_for_each (vport, &status->host_vports) {
 		const char *name = vport->vport, *dev = string_or(vport->dev, "?");
 
+		if (streq(dev, ALL_DEVICES))
+			dev = "all devices";
 		if (!vport->enforcing)
 			table_line(table, "this host", COLOR_YELLOW, "vport %s does not protect %s",
 				   name, dev);

@@ -356,10 +356,10 @@ const struct command vport_add_command = {
 		"survives when a host dies. `flow kill` on one ends the flow on all. Each "
 		"vport follows its own policy. TCP sequence numbers may be 16 MiB ahead of "
 		"those that a host has seen.\n"
-		"With --type host the vport filters this host's own packets on --dev, a NIC, a "
-		"bond or a bridge. It takes no --mac, and follows the device's addresses. Bridged "
-		"and routed packets pass unseen. It begins with a commit-confirm, see `vport "
-		"confirm`.",
+		"With --type host the vport filters this host's own packets: on --dev, or else on "
+		"all devices that have no such vport, also later ones. It takes no --mac, and "
+		"follows the devices' addresses. Bridged, routed and translated packets of guests "
+		"pass. It begins with a commit-confirm, see `vport confirm`.",
 	.operation = "vport-add",
 	.run = run_vport_add,
 };

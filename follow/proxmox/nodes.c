@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The firewall of a Proxmox VE node: host.fw, the rules of cluster.fw, and the implicit rules for
- * management and corosync. Each device with an address gets a vport of type "host", which filters
- * the node's own traffic. */
+ * management and corosync. A vport of type "host" filters the node's own traffic on all devices.
+ * Each device that a rule names with "-i" gets another. */
 #include <ctype.h>
+#include <fnmatch.h>
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <netdb.h>
 
 #include "addr.h"
+#include "api/model/links.h"
 #include "file.h"
+#include "hash.h"
 #include "pve.h"
 
 #define PROC_BYTES     4096 /* enough to read the default route, which is listed first */
@@ -101,6 +104,22 @@ int pve_own_addresses(struct arena *arena, struct pve_address_list *addresses)
 	}
 	freeifaddrs(all);
 	return 0;
+}
+
+static void hash_port(const struct link_event *link, void *data)
+{
+	uint64_t *hash = data;
+
+	if (link->host && link->on != LINK_ALONE)
+		*hash = hash_bytes(*hash, link->name, strlen(link->name));
+}
+
+uint64_t pve_hash_ports(void)
+{
+	uint64_t hash = 0;
+
+	links_list(hash_port, &hash);
+	return hash;
 }
 
 struct pve_members pve_read_members(struct arena *arena, const char *text)
@@ -364,40 +383,52 @@ static bool add_device_rules(const struct node_reader *reader, const char *devic
 	return filters;
 }
 
-/* Returns the name by which the rules refer to a device, which may be one of its altnames. */
-static const char *name_in_rules(const struct node_reader *reader, const char *dev)
-{
-	const unsigned int ifindex = if_nametoindex(dev);
-
-	if (!ifindex || dict_has(&reader->devices, dev))
-		return dev;
-	dict_for_each_key (name, &reader->devices)
-		if (if_nametoindex(name) == ifindex)
-			return arena_strdup(reader->arena, name);
-	return dev;
-}
-
-static void add_vport(const struct node_reader *reader, const char *dev)
+/* `named` is the name by which the rules refer to the device, or NULL for ALL_DEVICES. */
+static void add_vport(const struct node_reader *reader, const char *dev, const char *named)
 {
 	struct arena *arena = reader->arena;
 	struct string_map *tags = arena_new(arena, struct string_map, 1);
-	const char *id = arena_printf(arena, "%.40s:%s", reader->node, dev);
+	const char *id = arena_printf(arena, "%.40s:%s", reader->node, named ? dev : "host");
 
 	tags_add(arena, tags, PVE_NODE_TAG, reader->node);
-	tags_add(arena, tags, PVE_DEVICE_TAG, name_in_rules(reader, dev));
+	if (named)
+		tags_add(arena, tags, PVE_DEVICE_TAG, arena_strdup(arena, named));
 	*list_push(arena, &reader->object->vports) = (struct wanted_vport){
 		.id = id,
 		.name = nic_vport_name(arena, id, 0),
 		.place = GUEST_RUNS_HERE,
-		.settings = {.type = "host", .dev = dev, .profile = "pve-open", .tags = tags},
+		.settings = {.type = "host", .dev = dev, .profile = PVE_NODE_PROFILE, .tags = tags},
 	};
+}
+
+/* A device that the rules name gets its vport before it exists, so that its rules hold from its
+ * first packet on. The name may be an altname. The node gets no packets on a bridge's port. */
+static void add_vports(const struct node_reader *reader)
+{
+	_cleanup_dict_ struct string_set with_vport = {};
+
+	dict_for_each_key (named, &reader->devices) {
+		const unsigned int ifindex = if_nametoindex(named);
+		const char *dev = named;
+		struct link_event link;
+
+		if (fnmatch("tap*i*", named, 0) == 0 || fnmatch("veth*i*", named, 0) == 0)
+			continue; /* the guest's vport has the device */
+		if (ifindex && links_get(ifindex, &link) == 0) {
+			if (link.on != LINK_ALONE || ifindex == LOOPBACK_INDEX)
+				continue;
+			dev = link.name;
+		}
+		if (string_set_add(&with_vport, dev))
+			add_vport(reader, arena_strdup(reader->arena, dev), named);
+	}
+	add_vport(reader, ALL_DEVICES, NULL);
 }
 
 struct follow_object *pve_node_object(struct arena *arena, const struct pve_cluster *cluster,
 				      const char *node, const char *rules)
 {
 	struct firewall *scratch = pve_firewall_new(arena);
-	_cleanup_dict_ struct string_set with_vport = {};
 	struct node_reader reader = {
 		.arena = arena,
 		.object = pve_object_new(arena),
@@ -419,9 +450,7 @@ struct follow_object *pve_node_object(struct arena *arena, const struct pve_clus
 	dict_for_each_key (device, &reader.devices)
 		add_device_rules(&reader, device);
 	if (add_device_rules(&reader, "") && cluster->filters_node && streq(node, cluster->node))
-		list_for_each (address, &cluster->addresses)
-			if (string_set_add(&with_vport, address->dev))
-				add_vport(&reader, address->dev);
+		add_vports(&reader);
 	dict_clear(&reader.devices);
 	return reader.object;
 }

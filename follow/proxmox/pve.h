@@ -9,10 +9,11 @@
 #include "import/proxmox.h"
 #include "follow/core/files.h"
 
-#define PVE_MAX_RULES  (DFW_MAX_RULES / 2) /* limit for one guest or node */
-#define PVE_NODE_TAG   "dfw-node"
-#define PVE_DEVICE_TAG "dfw-device"
-#define PVE_ROUTER_TAG "dfw-router" /* vport tag: the node that routes the NIC's packets */
+#define PVE_MAX_RULES	 (DFW_MAX_RULES / 2) /* limit for one guest or node */
+#define PVE_NODE_TAG	 "dfw-node"
+#define PVE_NODE_PROFILE "pve-node"
+#define PVE_DEVICE_TAG	 "dfw-device"
+#define PVE_ROUTER_TAG	 "dfw-router" /* vport tag: the node that routes the NIC's packets */
 
 #define PVE_HOSTS "/etc/hosts"
 
@@ -115,6 +116,8 @@ struct follow_object *pve_tag_access_object(struct arena *arena,
 
 /* Lists this host's addresses. Returns 0 or fail(). */
 int pve_own_addresses(struct arena *arena, struct pve_address_list *addresses);
+/* Returns a number that changes when a device of the node joins or leaves a bridge or a bond. */
+uint64_t pve_hash_ports(void);
 struct pve_members pve_read_members(struct arena *arena, const char *text);
 /* Returns the network of a node's address, which Proxmox VE trusts for management. */
 const char *pve_node_network(struct firewall *scratch, const struct pve_cluster *cluster,

@@ -32,6 +32,7 @@ struct pve {
 	struct platform_files files;
 	struct arena addresses_arena;
 	struct pve_address_list addresses;
+	uint64_t ports; /* the result of pve_hash_ports() */
 	unsigned long addresses_version;
 	uint64_t addresses_due_ns;
 	uint64_t addresses_seen_ns; /* when the host last had as many as `addresses` */
@@ -369,6 +370,7 @@ static int update_addresses(struct pve *pve)
 	_cleanup_arena_ struct arena arena = {};
 	struct pve_address_list now = {};
 	const int r = pve_own_addresses(&arena, &now);
+	const uint64_t ports = pve_hash_ports();
 
 	if (r < 0)
 		return r;
@@ -377,10 +379,12 @@ static int update_addresses(struct pve *pve)
 	if (now.nr < pve->addresses.nr && monotonic_ns() - pve->addresses_seen_ns < RELOAD_NS)
 		return 0;
 	pve->addresses_seen_ns = monotonic_ns();
-	if (pve->addresses_version && record_equal(pve_address_list, &now, &pve->addresses))
+	if (pve->addresses_version && ports == pve->ports &&
+	    record_equal(pve_address_list, &now, &pve->addresses))
 		return 0;
 	arena_free(&pve->addresses_arena);
 	record_copy(pve_address_list, &pve->addresses_arena, &pve->addresses, &now);
+	pve->ports = ports;
 	pve->addresses_version++;
 	pve->files.changed = true;
 	return 0;

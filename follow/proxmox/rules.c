@@ -479,8 +479,9 @@ static json_t *pve_profile(struct arena *arena, const struct proxmox_nic *nic,
 				  guards_addresses, "guard-dhcp", false);
 
 	if (!nic->filtered)
-		json_object_update_new(
-			flags, json_pack("{s:b, s:b}", "strict", false, "ip-options", true));
+		json_object_update_new(flags, json_pack("{s:b, s:b, s:b, s:b}", "strict", false,
+							"ip-options", true, "syn-challenge", false,
+							"transparent", true));
 	return json_pack("{s:s, s:o}", "name", pve_profile_name(arena, nic, guards_addresses),
 			 "flags", flags);
 }
@@ -488,7 +489,9 @@ static json_t *pve_profile(struct arena *arena, const struct proxmox_nic *nic,
 struct follow_object *pve_common_object(struct arena *arena)
 {
 	const struct proxmox_nic unfiltered = {.radv = true, .dhcp = true};
-	json_t *profiles = json_pack("[o]", pve_profile(arena, &unfiltered, false));
+	json_t *profiles =
+		json_pack("[o, {s:s, s:{s:b, s:b}}]", pve_profile(arena, &unfiltered, false),
+			  "name", PVE_NODE_PROFILE, "flags", "strict", false, "ip-options", true);
 	json_t *policy = json_pack("{s:o, s:[o]}", "profiles", profiles, "tiers",
 				   pve_tier("proxmox-unknown", FOLLOW_LAST + 1));
 

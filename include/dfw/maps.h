@@ -16,6 +16,7 @@
  *   port_slots        HASH ifindex -> slot
  *   near_slots        ARRAY[ifindex] slot + 1: a faster port_slots for interface indices below
  *                     DFW_NEAR_SLOTS
+ *   host_devices      HASH ifindex -> struct dfw_host_device
  *   configs, hits     ARRAY_OF_MAPS [slot * 2 + bank]
  *   flows, more_flows, half_open, fragments, limits, counters, states
  *                     ARRAY_OF_MAPS [slot]
@@ -47,9 +48,10 @@
  *   devices           HASH ifindex -> struct dfw_device
  *   uplink_list       ARRAY struct dfw_uplink
  *   path_outcomes         PERCPU_ARRAY struct dfw_outcome_counters
- *   programs/         out, in, sweep, exchange, wire_in, wire_out, reclass
+ *   programs/         out, in, sweep, exchange, wire_in, wire_out, host_in, host_out, reclass
  *   builds/HASH/      the same programs, and their PROG_ARRAY slow_path
  *   uplinks/NAME/     xdp (the program), link_in, link_out
+ *   host/IFINDEX/     link_in, link_out of the vport that protects the host on all devices
  *   vports/NAME/      config, flows, more_flows, half_open, fragments, counters, state, hits,
  *                     limits, rule_totals, link_in, link_out; while it is not in the list on disk,
  *                     a folder `unlisted`
@@ -70,7 +72,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 20
+#define DFW_LAYOUT_VERSION 21
 #endif
 /* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
  * both builds have the same number here; dfwd refuses other pins. */

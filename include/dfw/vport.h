@@ -18,29 +18,30 @@
 
 /* The switches of a profile. X(enumerator, name in the policy language, default, meaning when
  * on) */
-#define DFW_PROFILE_FLAGS(X)                                                                      \
-	X(STRICT_TCP, "strict", 1, "a TCP flow begins with a SYN")                                \
-	X(GUARD_MAC, "guard-mac", 1, "the VM sends from its own MACs only")                       \
-	X(GUARD_ADDRESS, "guard-address", 1,                                                      \
-	  "the VM sends from its own addresses only; ARP and ND alike")                           \
-	X(GUARD_DHCP, "guard-dhcp", 1, "the VM may not act as a DHCP server")                     \
-	X(GUARD_RA, "guard-ra", 1, "the VM may not act as an IPv6 router or multicast querier")   \
-	X(ALLOW_ARP_ND, "arp-nd", 1,                                                              \
-	  "ARP, ND, MLD, IGMP and RARP of its own addresses pass without a rule")                 \
-	X(ALLOW_DHCP, "dhcp", 1, "the DHCP and DHCPv6 client of the VM passes without a rule")    \
-	X(IP_OPTIONS, "ip-options", 0,                                                            \
-	  "IPv4 options other than source routes and record route pass")                          \
-	X(LEARN, "learn-addresses", 0, "addresses are learned from ARP, ND and DHCP")             \
-	X(CHECKSUM, "checksum", 1,                                                                \
-	  "transport checksums that the hardware did not check are checked")                      \
-	X(SYN_CHALLENGE, "syn-challenge", 1,                                                      \
-	  "in a flood of SYNs, their senders must show that they exist")                          \
-	X(UDP6_UNSUMMED, "udp6-unsummed", 0,                                                      \
-	  "UDP over IPv6 passes without a checksum, as tunnels send it (RFC 6935)")               \
-	X(MONITOR, "monitor", 0, "packets are judged, counted and recorded, but none is dropped") \
-	X(LEARN_NAMES, "learn-names", 1,                                                          \
-	  "DNS answers are remembered, also before a rule has a host name")                       \
-	X(GUARD_DNS, "guard-dns", 0, "the VM may ask DNS only for the names that its rules allow")
+#define DFW_PROFILE_FLAGS(X)                                                                       \
+	X(STRICT_TCP, "strict", 1, "a TCP flow begins with a SYN")                                 \
+	X(GUARD_MAC, "guard-mac", 1, "the VM sends from its own MACs only")                        \
+	X(GUARD_ADDRESS, "guard-address", 1,                                                       \
+	  "the VM sends from its own addresses only; ARP and ND alike")                            \
+	X(GUARD_DHCP, "guard-dhcp", 1, "the VM may not act as a DHCP server")                      \
+	X(GUARD_RA, "guard-ra", 1, "the VM may not act as an IPv6 router or multicast querier")    \
+	X(ALLOW_ARP_ND, "arp-nd", 1,                                                               \
+	  "ARP, ND, MLD, IGMP and RARP of its own addresses pass without a rule")                  \
+	X(ALLOW_DHCP, "dhcp", 1, "the DHCP and DHCPv6 client of the VM passes without a rule")     \
+	X(IP_OPTIONS, "ip-options", 0,                                                             \
+	  "IPv4 options other than source routes and record route pass")                           \
+	X(LEARN, "learn-addresses", 0, "addresses are learned from ARP, ND and DHCP")              \
+	X(CHECKSUM, "checksum", 1,                                                                 \
+	  "transport checksums that the hardware did not check are checked")                       \
+	X(SYN_CHALLENGE, "syn-challenge", 1,                                                       \
+	  "in a flood of SYNs, their senders must show that they exist")                           \
+	X(UDP6_UNSUMMED, "udp6-unsummed", 0,                                                       \
+	  "UDP over IPv6 passes without a checksum, as tunnels send it (RFC 6935)")                \
+	X(MONITOR, "monitor", 0, "packets are judged, counted and recorded, but none is dropped")  \
+	X(LEARN_NAMES, "learn-names", 1,                                                           \
+	  "DNS answers are remembered, also before a rule has a host name")                        \
+	X(GUARD_DNS, "guard-dns", 0, "the VM may ask DNS only for the names that its rules allow") \
+	X(TRANSPARENT, "transparent", 0, "a frame that fails a check passes if the rules allow it")
 
 enum dfw_profile_bit {
 #define DFW_PROFILE_BIT(symbol, name, on, help) DFW_PROFILE_BIT_##symbol,

@@ -225,6 +225,31 @@ static int delete_guard_table(const struct guard_table *table, const char *insta
 	return nft_run(run_dir, text, false);
 }
 
+static bool table_is_needed(const struct bridge_guard *guard, size_t i)
+{
+	switch (i) {
+	case HOST_TABLE:
+		return host_has_vport(guard->vports);
+	case HOST_INGRESS_TABLE:
+		/* It lets denied packets go on to HOST_TABLE, so it must not exist without that. */
+		return host_has_vport(guard->vports) && guard->tables[HOST_TABLE].text;
+	case HOST_BOOT_TABLE:
+		return false;
+	default:
+		return guard_table_needed(&guard_tables[i], &guard->scan);
+	}
+}
+
+static void write_boot_script(FILE *file, const struct bridge_guard *guard)
+{
+	for (size_t i = 0; i < HOST_TABLE; i++)
+		if (guard_tables[i].kind != GUARD_OF_OVS && table_is_needed(guard, i))
+			guard_table_write(file, &guard_tables[i], guard->instance->name,
+					  &guard->scan, true);
+	if (guard->host.rules)
+		host_table_write(file, &guard_tables[HOST_BOOT_TABLE], &guard->host);
+}
+
 /* Returns the nft script for one table, or for NULL the boot script with all tables. Returns NULL
  * without memory. */
 static char *guard_text(const struct bridge_guard *guard, const struct guard_table *only)
@@ -236,12 +261,12 @@ static char *guard_text(const struct bridge_guard *guard, const struct guard_tab
 	if (!file)
 		return NULL;
 	fputs("# dfwd writes this: dfwctl(8), GUARDS.\n", file);
-	for (const struct guard_table *table = guard_tables; table < guard_tables + GUARD_TABLES;
-	     table++)
-		if (only ? table == only
-			 : table->kind != GUARD_OF_OVS && table->kind != GUARD_OF_HOST &&
-				    guard_table_needed(table, &guard->scan))
-			guard_table_write(file, table, guard->instance->name, &guard->scan, !only);
+	if (!only)
+		write_boot_script(file, guard);
+	else if (only->kind == GUARD_OF_HOST)
+		host_table_write(file, only, &guard->host);
+	else
+		guard_table_write(file, only, guard->instance->name, &guard->scan, false);
 	if (fclose(file) != 0)
 		return NULL;
 	return text;
@@ -250,7 +275,7 @@ static char *guard_text(const struct bridge_guard *guard, const struct guard_tab
 static int update_guard_table(struct bridge_guard *guard, size_t i, bool quiet)
 {
 	const struct guard_table *table = &guard_tables[i];
-	const bool needed = guard_table_needed(table, &guard->scan);
+	const bool needed = table_is_needed(guard, i);
 	_cleanup_free_ char *text = needed ? guard_text(guard, table) : NULL;
 	int r = 0;
 
@@ -290,16 +315,21 @@ static int update_bridge_table(struct bridge_guard *guard)
 
 static int write_boot_file(struct bridge_guard *guard)
 {
-	_cleanup_free_ char *text = guard_text(guard, NULL);
+	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
-	int r = text ? 0 : -ENOMEM;
+	int r = 0;
 
-	if (text && guard->boot_text && strcmp(text, guard->boot_text) == 0)
+	/* Without the policy, as in `dfwd --guard`, the host's rules would be lost. */
+	if (!guard->host.realised || host_lacks_policy(&guard->host))
+		return 0;
+	host_tables_refresh(&guard->host);
+	text = must_have(guard_text(guard, NULL));
+	if (guard->boot_text && strcmp(text, guard->boot_text) == 0)
 		return 0;
 	state_dir_path(guard->instance, "guard.nft", path);
-	if (!json_object_size(guard->scan.guards))
+	if (!json_object_size(guard->scan.guards) && !guard->host.rules)
 		unlink(path);
-	else if (text)
+	else
 		r = file_replace(path, text, strlen(text));
 	if (r < 0)
 		return fail_errno(r, "%s", path);
@@ -375,13 +405,32 @@ static void publish_drops(struct bridge_guard *guard)
 
 /* ---- Updating -------------------------------------------------------------------------------- */
 
-/* Updates the nftables table for the host's own vports, which needs no device scan. nft may not be
- * installed, so its absence fails no command, and is retried only rarely. */
-static void update_host_table(struct bridge_guard *guard)
+/* Updates the nftables tables for the host's own vports. nft may not be installed, so its absence
+ * fails no command, and is retried only rarely. */
+static void update_host_tables(struct bridge_guard *guard)
 {
-	const int r = update_guard_table(guard, HOST_TABLE, false);
+	int r;
 
+	host_tables_refresh(&guard->host);
+	r = update_guard_table(guard, HOST_TABLE, false);
 	guard->retry_ns = r == -ENOENT ? monotonic_ns() + RETRY_NS : 0;
+	update_guard_table(guard, HOST_INGRESS_TABLE, false);
+	if (r < 0 || host_lacks_policy(&guard->host))
+		return;
+	/* A restart of nftables.service loads the boot script again. */
+	if (guard->host.rules)
+		guard->tables[HOST_BOOT_TABLE].absent = false;
+	update_guard_table(guard, HOST_BOOT_TABLE, false);
+	if (!guard->tables[0].failed && write_boot_file(guard) < 0)
+		guard->failed = true;
+}
+
+void bridge_guard_update_host(struct bridge_guard *guard)
+{
+	if (!guard->scan.guards)
+		return; /* dfwd is starting, and bridge_guard_open() follows */
+	host_devices_update(guard->host.devices);
+	update_host_tables(guard);
 }
 
 /* Updates all nftables tables. One that fails does not hold up the others. */
@@ -444,8 +493,11 @@ void bridge_guard_tick(struct bridge_guard *guard)
 	}
 	if (update)
 		update_guards(guard);
-	if ((due || (dirty && guard->tables[HOST_TABLE].text)) && now_ns >= guard->retry_ns)
-		update_host_table(guard);
+	update = host_devices_tick(guard->host.devices, dirty);
+	if (guard->tables[HOST_TABLE].text && host_tables_outdated(&guard->host))
+		update = true;
+	if ((due || update) && now_ns >= guard->retry_ns)
+		update_host_tables(guard);
 	guard->ask_switches |= due || dirty;
 	ask_switches(guard);
 	if (due)
@@ -486,7 +538,7 @@ static int settle_guards(struct bridge_guard *guard, uint64_t timeout_ns)
 void bridge_guard_configure(struct bridge_guard *guard)
 {
 	settle_guards(guard, LOOK_NS);
-	update_host_table(guard);
+	bridge_guard_update_host(guard);
 }
 
 void bridge_guard_refresh(struct bridge_guard *guard)
@@ -561,6 +613,7 @@ void bridge_guard_close(struct bridge_guard *guard)
 	for (size_t i = 0; i < GUARD_TABLES; i++)
 		free(TAKE_PTR(guard->tables[i].text));
 	free(TAKE_PTR(guard->boot_text));
+	free(TAKE_PTR(guard->host.rules));
 	while (guard->nr_switches)
 		ovs_free(guard->switches[--guard->nr_switches]);
 	free(TAKE_PTR(guard->switches));
@@ -694,14 +747,16 @@ struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct 
 		}
 	}
 	guard->failed |= notice_flush(guard);
-	update_host_table(guard);
-	if (guard->tables[HOST_TABLE].failed)
+	update_host_tables(guard);
+	if (!tables_active(guard, GUARD_OF_HOST))
 		*list_push(arena, &list) = (struct guard_status){
 			.name = "input",
 			.kind = GUARD_OF_HOST,
 			.exists = true,
-			.fault = "nftables lacks its rules, so packets that netfilter "
-				 "redirects to this host pass its vports; install nftables",
+			.fault = "nftables lacks its rules, so new devices and packets that "
+				 "netfilter "
+				 "redirects to this host are not filtered, and forwarded ports are "
+				 "closed; install nftables",
 		};
 	return list;
 }

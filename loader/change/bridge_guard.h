@@ -3,6 +3,7 @@
 #define DFW_LOADER_BRIDGE_GUARD_H
 
 #include "guard_tables.h"
+#include "host_tables.h"
 #include "loader/state/instance.h"
 
 /* A guard blocks each device that no vport filters and that is not trusted, even while dfwd is
@@ -15,8 +16,7 @@
  * loader/kernel/ovs.h drops the frames from its new ports, and nftables hooks each known blocked
  * port.
  *
- * One more table, HOST_TABLE, drops packets that would bypass the vports that protect the host
- * itself. It is not in guard.nft, so a host whose dfwd cannot start stays reachable. */
+ * The tables of host_tables.h, which protect the host itself, are loaded and saved likewise. */
 
 struct bridge_guard {
 	const struct instance *instance;
@@ -33,6 +33,7 @@ struct bridge_guard {
 		bool failed; /* the table in the kernel is out of date */
 	} tables[GUARD_TABLES];
 	char *boot_text;
+	struct host_tables host;
 	struct ovs **switches;
 	size_t nr_switches, capacity_switches;
 	bool ask_switches;    /* the ports of Open vSwitch may have changed */
@@ -53,6 +54,8 @@ void bridge_guard_tick(struct bridge_guard *guard);
 void bridge_guard_refresh(struct bridge_guard *guard);
 /* Updates the guards after the configuration or the uplinks have changed. */
 void bridge_guard_configure(struct bridge_guard *guard);
+/* Updates the devices and the tables of the vports that protect the host. Errors are logged. */
+void bridge_guard_update_host(struct bridge_guard *guard);
 /* Blocks a guarded device before its vport lets go of it. The next tick undoes that if the vport
  * has kept the device. */
 void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex);

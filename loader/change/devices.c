@@ -60,7 +60,7 @@ static void belongs_to_owner(struct enforcer *enforcer, struct vport *owner,
 	int r;
 
 	device_note_name(enforcer->vports, owner, event->name);
-	if (event->unfit)
+	if (spec_unfit_device(owner->spec, event))
 		r = device_refuse(owner, event->unfit);
 	else
 		r = device_attach(enforcer, owner, event->ifindex);

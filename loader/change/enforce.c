@@ -82,7 +82,7 @@ int device_enforce(struct enforcer *enforcer, struct vport *vport)
 	}
 	if (vports_find_owner(enforcer->vports, &link) != vport)
 		return 0;
-	if (link.unfit)
+	if (spec_unfit_device(vport->spec, &link))
 		return device_refuse(vport, link.unfit);
 	return device_attach(enforcer, vport, link.ifindex);
 }
@@ -124,6 +124,8 @@ int device_find(struct enforcer *enforcer, struct vport_spec *spec)
 {
 	int r;
 
+	if (!spec->dev[0] && spec_is_host(spec))
+		strcpy(spec->dev, ALL_DEVICES);
 	if (!spec->dev[0] && !spec->nr_macs)
 		return fail(-EINVAL, "a vport needs the MAC of its VM, or the name of its device");
 	if (!spec->nr_macs || (spec_names_device(spec) && links_index(spec->dev)))
@@ -182,13 +184,14 @@ int device_check_macs(struct enforcer *enforcer, const struct vport_spec *spec)
 
 /* ---- Checking the device --------------------------------------------------------------------- */
 
-int device_check(const char *name)
+int device_check(const struct vport_spec *spec)
 {
+	const char *name = spec->dev;
 	struct link_event link;
 
 	if (links_find(name, &link) < 0)
 		return links_check_name(name);
-	if (!link.unfit)
+	if (!spec_unfit_device(spec, &link))
 		return 0;
 	return fail(-EINVAL, "dev: %s %s: it cannot be a vport's", name, link.unfit);
 }

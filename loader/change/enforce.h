@@ -25,7 +25,8 @@ struct enforcer {
 /* Enforces the vport if its device exists. */
 int device_enforce(struct enforcer *enforcer, struct vport *vport);
 /* Finds the tap by the guest's MAC, unless the device that the operator named exists; see
- * vports_find_owner. Without such a tap, `dev` stays unchanged. Returns 0 or a negative errno. */
+ * vports_find_owner. Without such a tap, `dev` stays unchanged. A host's vport without a device
+ * gets ALL_DEVICES. Returns 0 or a negative errno. */
 int device_find(struct enforcer *enforcer, struct vport_spec *spec);
 /* Returns -EINVAL (logged) if the spec has another guest's tap, or the MAC of a host device. */
 int device_check_macs(struct enforcer *enforcer, const struct vport_spec *spec);
@@ -33,7 +34,7 @@ int device_check_macs(struct enforcer *enforcer, const struct vport_spec *spec);
 void device_note_name(struct vports *vports, struct vport *vport, const char *name);
 /* Returns -EINVAL (logged) if the device exists but is unfit for a vport, or the name is an
  * altname. */
-int device_check(const char *name);
+int device_check(const struct vport_spec *spec);
 /* Says why a vport on this device would lock out the host: it is a bridge, a network card or an
  * uplink. NULL: the device is none of these, or does not exist. */
 const char *device_of_host(const struct vports *vports, const char *name);

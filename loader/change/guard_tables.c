@@ -4,18 +4,11 @@
 #include <limits.h>
 #include <linux/netfilter.h>
 
-#include <dfw/own_host.h>
-
-#include "addr.h"
 #include "guard_tables.h"
 #include "loader/kernel/nft.h"
 
-#define DROP	      "counter name \"" GUARD_COUNTER "\" drop\n"
 #define CHAIN_DEVICES 255 /* the kernel's limit for one chain */
 #define DEVICE_CHAINS 16
-
-/* Unescapes a device name, since nft needs the bytes that the kernel has. */
-#define AS_BYTES(name) device_name_bytes(name, (char[IF_NAMESIZE]){})
 
 const struct guard_table guard_tables[GUARD_TABLES] = {
 	{"bridge", NFPROTO_BRIDGE, GUARD_OF_BRIDGE, {}},
@@ -23,6 +16,8 @@ const struct guard_table guard_tables[GUARD_TABLES] = {
 	{"arp", NFPROTO_ARP, GUARD_OF_ROUTED, {"input", "output"}},
 	{"netdev", NFPROTO_NETDEV, GUARD_OF_OVS, {}},
 	[HOST_TABLE] = {"inet", NFPROTO_INET, GUARD_OF_HOST, {}},
+	[HOST_INGRESS_TABLE] = {"netdev", NFPROTO_NETDEV, GUARD_OF_HOST, {}},
+	[HOST_BOOT_TABLE] = {"inet", NFPROTO_INET, GUARD_OF_HOST, {}},
 };
 
 /* nft's keywords for a frame's input and output device. */
@@ -46,7 +41,13 @@ struct table_writer {
 
 const char *guard_table_name(const struct guard_table *table, const char *instance, char *name)
 {
-	snprintf(name, NAME_MAX, "dfw-%s%s", instance, table->kind == GUARD_OF_HOST ? "/host" : "");
+	const char *suffix = "";
+
+	if (table == &guard_tables[HOST_BOOT_TABLE])
+		suffix = "/boot";
+	else if (table->kind == GUARD_OF_HOST)
+		suffix = "/host";
+	snprintf(name, NAME_MAX, "dfw-%s%s", instance, suffix);
 	return name;
 }
 
@@ -78,12 +79,6 @@ bool guard_table_needed(const struct guard_table *table, const struct guard_scan
 {
 	_cleanup_arena_ struct arena arena = {};
 
-	if (table->kind == GUARD_OF_HOST) {
-		for (size_t i = 0; i < scan->vports->nr; i++)
-			if (spec_is_host(scan->vports->list[i]->spec))
-				return true;
-		return false;
-	}
 	if (table->kind == GUARD_OF_OVS) {
 		for (size_t i = 0; i < scan->table.nr; i++)
 			if (scan->devices[i].ovs)
@@ -208,7 +203,7 @@ static void write_port_guards(const struct table_writer *out, const struct end *
 		}
 		if (!streq(guard->bridge, "*"))
 			write_subject(out, end, guard->bridge);
-		fputs(DROP, out->file);
+		fputs(GUARD_DROP, out->file);
 	}
 }
 
@@ -240,13 +235,15 @@ static void write_judging_chain(const struct table_writer *out, const struct end
 		}
 	}
 	if (out->table->kind == GUARD_OF_ROUTED || out->scan->all_bridges) {
-		fputs("\t\t" DROP "\t}\n", out->file);
+		fputs("\t\t" GUARD_DROP "\t}\n", out->file);
 		return;
 	}
-	fprintf(out->file, "\t\t%s @bridges " DROP "\t\t%s @inner " DROP, end->bridge, end->bridge);
+	fprintf(out->file, "\t\t%s @bridges " GUARD_DROP "\t\t%s @inner " GUARD_DROP, end->bridge,
+		end->bridge);
 	json_object_foreach (out->scan->guards, key, trusted)
 		if (is_prefix_pattern(subject = subject_in(out, key)))
-			fprintf(out->file, "\t\t%s \"%s\" " DROP, end->bridge, AS_BYTES(subject));
+			fprintf(out->file, "\t\t%s \"%s\" " GUARD_DROP, end->bridge,
+				AS_BYTES(subject));
 	fputs("\t}\n", out->file);
 }
 
@@ -317,7 +314,7 @@ static void write_port_chain(const struct table_writer *out, const struct end *e
 
 static void write_port_chains(const struct table_writer *out)
 {
-	fprintf(out->file, "table %s {\n\tchain blocked {\n\t\t" DROP "\t}\n}\n", out->name);
+	fprintf(out->file, "table %s {\n\tchain blocked {\n\t\t" GUARD_DROP "\t}\n}\n", out->name);
 	for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
 		for (size_t chain = 0, next = 0; chain < DEVICE_CHAINS; chain++)
 			write_port_chain(out, &ends[i], chain, &next);
@@ -325,43 +322,6 @@ static void write_port_chains(const struct table_writer *out)
 	for (size_t i = 0; i < out->scan->table.nr; i++)
 		if (is_hooked_port(out->scan, i))
 			fprintf(out->file, "# %u\n", out->scan->table.links[i].ifindex);
-}
-
-/* Drops packets that reach the host's IP stack without passing its vports: those that netfilter has
- * redirected, and those of a new device that dfwd has not attached to yet. Neighbour discovery is
- * accepted, since the host may be a guest's ND proxy. */
-static void write_host_chain(const struct table_writer *out)
-{
-	const struct vports *vports = out->scan->vports;
-	char text[PREFIX_TEXT_LEN];
-	struct dfw_addr address;
-	const json_t *entry;
-	uint32_t bits;
-	size_t i;
-
-	fprintf(out->file,
-		"table %s {\n\tchain input {\n"
-		"\t\ttype filter hook input priority -310; policy accept;\n"
-		"\t\ticmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept\n",
-		out->name);
-	json_array_foreach (vports->instance->config.management, i, entry)
-		if (prefix_parse(json_string_value(entry), &address, &bits) == 0)
-			fprintf(out->file, "\t\t%s saddr %s accept\n",
-				bits >= DFW_V4_PREFIX_BITS && addr_is_v4(&address) ? "ip" : "ip6",
-				prefix_format(&address, bits, text));
-	fprintf(out->file, "\t\tmeta priority %x:0 " DROP, DFW_PRIORITY_ROUTED >> 16);
-	for (i = 0; i < vports->nr; i++) {
-		const struct vport *vport = vports->list[i];
-
-		/* A vport that awaits the operator's confirmation gets no rule: at its deadline it
-		 * must stop dropping packets, even if dfwd is dead. */
-		if (spec_is_host(vport->spec) && !vport->attach_failed &&
-		    !dfw_vport_monitors(&vport->config, UINT64_MAX) &&
-		    nft_can_quote(vport->spec->dev))
-			fprintf(out->file, "\t\tiifname \"%s\" iif != \" %u\" " DROP,
-				AS_BYTES(vport->spec->dev), vport->ifindex);
-	}
-	fputs("\t}\n}\n", out->file);
 }
 
 void guard_table_write(FILE *file, const struct guard_table *table, const char *instance,
@@ -373,14 +333,14 @@ void guard_table_write(FILE *file, const struct guard_table *table, const char *
 	snprintf(out.name, sizeof(out.name), "%.8s %s", table->family,
 		 guard_table_name(table, instance, name));
 	fprintf(file, "table %s {\n\tcounter " GUARD_COUNTER " { }\n", out.name);
-	if (table->kind != GUARD_OF_OVS && table->kind != GUARD_OF_HOST)
+	if (table->kind != GUARD_OF_OVS)
 		fputs("\tset bridges { type ifname; }\n\tset inner { type ifname; }\n"
 		      "\tset trusted { type ifname; }\n"
 		      "\tset open { type iface_index; size 16384; }\n",
 		      file);
 	fprintf(file, "}\nflush table %s\n", out.name);
-	if (table->kind == GUARD_OF_OVS || table->kind == GUARD_OF_HOST) {
-		(table->kind == GUARD_OF_OVS ? write_port_chains : write_host_chain)(&out);
+	if (table->kind == GUARD_OF_OVS) {
+		write_port_chains(&out);
 		return;
 	}
 	write_named_sets(&out);

@@ -10,9 +10,16 @@
  * family has a table dfw-INSTANCE, and the vports that protect the host itself have
  * dfw-INSTANCE/host. A script changes its table in place, so that the drop counter is preserved. */
 
-#define GUARD_TABLES  5
-#define HOST_TABLE    4
-#define GUARD_COUNTER "dropped"
+#define GUARD_TABLES	   7
+#define HOST_TABLE	   4 /* this and the later ones are written by host_tables.h */
+#define HOST_INGRESS_TABLE 5
+#define HOST_BOOT_TABLE	   6
+#define GUARD_COUNTER	   "dropped"
+
+#define GUARD_DROP "counter name \"" GUARD_COUNTER "\" drop\n"
+
+/* Unescapes a device name, since nft needs the bytes that the kernel has. */
+#define AS_BYTES(name) device_name_bytes(name, (char[IF_NAMESIZE]){})
 
 struct guard_table {
 	const char *family;

@@ -30,10 +30,24 @@ uint32_t confirm_clock_s(void)
 /* ---- Following the device -------------------------------------------------------------------- */
 
 struct address_dump {
+	const struct vports *vports;
 	struct vport_spec *spec;
-	uint32_t ifindex;
+	uint32_t ifindex; /* 0 for a vport on all devices */
 	size_t left_out;
 };
+
+/* A vport on all devices leaves out the link-local addresses, since every tap may have one. */
+static bool is_vport_address(const struct address_dump *dump, const struct ifaddrmsg *message)
+{
+	const struct vport *other;
+
+	if (dump->ifindex)
+		return message->ifa_index == dump->ifindex;
+	other = vports_find_ifindex(dump->vports, message->ifa_index);
+	if (other && spec_is_host(other->spec) && !streq(other->spec->name, dump->spec->name))
+		return false;
+	return message->ifa_scope < RT_SCOPE_LINK;
+}
 
 static int take_host_address(const struct nlmsghdr *header, void *data)
 {
@@ -45,7 +59,7 @@ static int take_host_address(const struct nlmsghdr *header, void *data)
 	const struct nlattr *attribute;
 	bool found = false;
 
-	if (message->ifa_index != dump->ifindex || (!v4 && message->ifa_family != AF_INET6))
+	if (!is_vport_address(dump, message) || (!v4 && message->ifa_family != AF_INET6))
 		return MNL_CB_OK;
 	/* If there is an IFA_LOCAL, IFA_ADDRESS is the peer's. */
 	mnl_attr_for_each(attribute, header, sizeof(*message))
@@ -136,13 +150,13 @@ static void keep_absent_addresses(const struct vport_editor *editor, struct vpor
 int follow_host(const struct vport_editor *editor, struct vport_spec *spec)
 {
 	const struct vport_spec before = *spec;
-	struct address_dump dump = {.spec = spec};
+	struct address_dump dump = {.vports = editor->vports, .spec = spec};
 	struct link_event link = {};
 	int r = 0;
 
 	spec->nr_learned = 0;
 	spec_derive_addresses(spec);
-	if (links_find(spec->dev, &link) == 0) {
+	if (spec_has_all_devices(spec) || links_find(spec->dev, &link) == 0) {
 		dump.ifindex = link.ifindex;
 		r = netlink_dump(
 			NETLINK_ROUTE,

@@ -6,6 +6,7 @@
 
 #include "api/model/links.h"
 #include "clock.h"
+#include "hash.h"
 #include "host_spec.h"
 #include "loader/state/vports.h"
 #include "log.h"
@@ -22,7 +23,7 @@ int own_host_confirm(struct vport_editor *editor, struct vport *vport, struct po
 		return fail(-EINVAL, "vport %s: only a host's vport has a commit-confirm", name);
 	if (vport->spec->host.confirmed)
 		return 0;
-	if (!vport->ifindex || dfw_vport_monitors(&vport->config, monotonic_ns()))
+	if (!vport_has_device(vport) || dfw_vport_monitors(&vport->config, monotonic_ns()))
 		return fail(
 			-EINVAL,
 			"vport %s does not enforce now, so nothing has been tried; with a policy "
@@ -80,10 +81,26 @@ static int update_host(struct vport_editor *editor, struct vport *vport, bool co
 	return r;
 }
 
+/* Returns a number that changes when a host's vport gets or leaves a device. That moves addresses
+ * from or to the vport on all devices. */
+static uint64_t hash_of_devices(const struct vports *vports)
+{
+	uint64_t hash = 0;
+
+	for (size_t i = 0; i < vports->nr; i++)
+		if (spec_is_host(vports->list[i]->spec))
+			hash = hash_bytes(hash, &vports->list[i]->ifindex, sizeof(uint32_t));
+	return hash;
+}
+
 void own_host_tick(struct own_host *host, struct vport_editor *editor)
 {
+	const uint64_t devices = hash_of_devices(editor->vports);
 	bool failed = false;
 
+	if (devices != host->devices)
+		host->stale = true;
+	host->devices = devices;
 	if (host->addresses && netlink_read(host->addresses, note_address_change, &host->stale) < 0)
 		host->stale = true;
 	for (size_t i = 0; i < editor->vports->nr; i++) {

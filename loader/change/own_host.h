@@ -3,10 +3,11 @@
 #define DFW_LOADER_OWN_HOST_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /*
  * Vports of the type "host" filter the host's own packets; bpf/own_host.h tells which those are.
- * Their learned addresses are the device's.
+ * Their learned addresses are those of their devices.
  *
  * Invariants:
  *   - Unless the operator confirms it, such a vport enforces only until config.confirm_until_s
@@ -23,7 +24,8 @@ struct vport_editor;
 struct own_host {
 	/* netlink socket for address changes; NULL without a host vport */
 	struct mnl_socket *addresses;
-	bool stale; /* an address may have changed */
+	bool stale;	  /* an address may have changed */
+	uint64_t devices; /* a hash of the devices of the host's vports */
 };
 
 /* Confirms the vport, so that it keeps enforcing beyond its deadline. Returns 0 or fail(). */

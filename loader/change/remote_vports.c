@@ -72,7 +72,7 @@ static int take_remote_changes(struct remote_vports *remote, const struct vport_
 /* Marks the vport as stopped, unless its VM has come meanwhile. */
 static void mark_vm_stopped(struct vports *vports, struct vport *vport)
 {
-	if (!vport || vport->ifindex || vport->config.flags & DFW_VPORT_HELD ||
+	if (!vport || vport_has_device(vport) || vport->config.flags & DFW_VPORT_HELD ||
 	    vport->spec->vm_stopped)
 		return;
 	/* A reload of the network may remove a host's bridge or bond along with its addresses. */
@@ -115,7 +115,7 @@ void remote_vports_note_devices(struct vports *vports)
 	slot_set_foreach (&vports->news.unsent, slot) {
 		struct vport *vport = vports->slots[slot];
 		struct vport_spec *spec = vport->spec;
-		const bool attached = vport->ifindex != 0;
+		const bool attached = vport_has_device(vport);
 
 		if (spec->attached && !attached)
 			vport->vm_stopped_ns = monotonic_ns() + VPORT_LINGER_MS * 1000000ULL;
@@ -153,7 +153,7 @@ static void find_vm_stopped(const struct vport_editor *editor)
 	for (size_t i = 0; i < editor->vports->nr; i++) {
 		struct vport *vport = editor->vports->list[i];
 
-		if (editor->cluster_member || vport->ifindex || vport->attach_failed ||
+		if (editor->cluster_member || vport_has_device(vport) || vport->attach_failed ||
 		    vport->config.flags & DFW_VPORT_HELD ||
 		    (!vport->vm_stopped_ns && !vport->made_ns))
 			vport->vm_stopped_ns = now + VPORT_LINGER_MS * 1000000ULL;

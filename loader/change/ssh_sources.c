@@ -120,7 +120,7 @@ static void add_vports(struct source_search *search, const struct operand *selec
 	for (size_t i = 0; i < local->nr && source.nr_samples < SOURCE_SAMPLES; i++) {
 		const struct policy_vport vport = vport_of_spec(local->list[i]->spec);
 
-		if (local->list[i]->ifindex)
+		if (vport_has_device(local->list[i]))
 			sample_vport(&source, selector, &vport);
 	}
 	for (size_t i = 0; i < remote->nr && source.nr_samples < SOURCE_SAMPLES; i++)

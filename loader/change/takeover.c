@@ -20,6 +20,7 @@
 #include "loader/realise/hits.h"
 #include "loader/state/vports.h"
 #include "log.h"
+#include "host_devices.h"
 #include "takeover.h"
 #include "api/pins/view.h"
 #include "api/pins/view_pins.h"
@@ -438,6 +439,28 @@ static int lead_vport(struct takeover *takeover, struct vport *vport)
 	return switches_write(takeover->object, vport, &next);
 }
 
+/* The host's vport on all devices has not run beside the previous datapath. It is attached now, and
+ * like any new device picks up the connections that have begun since the flows were copied. */
+static int lead_on_all_devices(struct takeover *takeover)
+{
+	struct vport *vport = host_vport_of_all(takeover->vports);
+	const struct vport *theirs;
+	struct dfw_vport_config next;
+	int r;
+
+	if (!vport)
+		return 0;
+	theirs = previous_find(&takeover->previous, vport->spec->name);
+	if (theirs)
+		take_counters(takeover, vport, theirs);
+	next = vport->config;
+	next.led_since_cs = MAX(now_cs(), 1U);
+	r = switches_write(takeover->object, vport, &next);
+	if (r == 0)
+		host_devices_update(takeover->host_devices);
+	return r;
+}
+
 static int run_alone(void *object, struct vport *vport)
 {
 	return switches_set(object, vport, 0, DFW_VPORT_UPGRADING);
@@ -456,6 +479,8 @@ static int lead(struct takeover *takeover)
 	takeover->object->took_over = true;
 	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
 		r = lead_vport(takeover, takeover->vports->list[i]);
+	if (r == 0)
+		r = lead_on_all_devices(takeover);
 	if (r < 0)
 		return r;
 	return previous_retire(takeover->object, &takeover->previous, takeover->hooks,

@@ -12,6 +12,7 @@ struct takeover {
 	struct object *object;
 	struct hooks *hooks;
 	const struct vports *vports;
+	struct host_devices *host_devices;
 
 	struct previous previous; /* another build's datapath beside ours, during an upgrade */
 };

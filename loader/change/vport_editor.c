@@ -127,6 +127,14 @@ static void tell_of_vport(struct vport_editor *editor, const char *what, const s
 		       (struct event_record){.head.vport = vport->spec->name, .change = what});
 }
 
+/* Call this when a vport has changed, and before it leaves its device. A host's vport on all
+ * devices then takes that device over without a gap. */
+static void update_host_firewall(struct vport_editor *editor, const struct vport *vport)
+{
+	if (spec_is_host(vport->spec))
+		bridge_guard_update_host(editor->bridge_guard);
+}
+
 /* ---- Add ------------------------------------------------------------------------------------- */
 
 /* A vport that is being added. `vport` takes ownership of `spec` once it exists. */
@@ -209,7 +217,7 @@ static int check_new(const struct realised *realised, const struct vport_spec *s
 	int r = vports_conflict(realised->vports, spec, NULL);
 
 	if (r == 0)
-		r = device_check(spec->dev);
+		r = device_check(spec);
 	if (r < 0)
 		return r;
 	return check_spec_profile(realised, spec);
@@ -291,6 +299,7 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		if (!new[i].vport->spec->arriving)
 			vport_forget_migrated(editor, NULL, new[i].vport->spec);
+		update_host_firewall(editor, new[i].vport);
 		tell_of_vport(editor, "added", new[i].vport);
 	}
 	return r;
@@ -329,7 +338,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	if (r == 0)
 		r = vports_conflict(editor->vports, *spec, vport);
 	if (r == 0 && moves)
-		r = device_check((*spec)->dev);
+		r = device_check(*spec);
 	if (r == 0)
 		r = check_spec_profile(editor->realised, *spec);
 	if (r == 0)
@@ -350,6 +359,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	r = vports_commit(editor->realised, &transaction, NULL);
 	if (switches_share(editor->object, vport) < 0 && r == 0)
 		r = -EIO;
+	update_host_firewall(editor, vport);
 	if (moves) {
 		int kept;
 
@@ -382,7 +392,7 @@ int vport_try(const struct vport_editor *editor, const struct vport *vport,
 	r = vports_conflict(editor->vports, spec, vport);
 	if (r != 0)
 		return r;
-	r = device_check(spec->dev);
+	r = device_check(spec);
 	if (r != 0)
 		return r;
 	return check_spec_profile(editor->realised, spec);
@@ -413,6 +423,7 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 	events_vport_leaves(editor->events, vport);
 	bridge_guard_blocked(editor->bridge_guard, vport->ifindex);
 	vports_take(editor->vports, vport);
+	update_host_firewall(editor, vport);
 	vport_remove(editor->vports, vport);
 	hand_on_device(editor, ifindex);
 	return 0;

@@ -147,7 +147,7 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 	if (r == 0)
 		r = vports_conflict(realised->vports, plan->spec, plan->vport);
 	if (r == 0)
-		r = device_check(plan->spec->dev);
+		r = device_check(plan->spec);
 	if (r == 0 && !list->request->force && !spec_is_host(plan->spec))
 		r = device_check_guest(realised->vports, plan->spec->dev);
 	return r;

@@ -342,7 +342,7 @@ static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uin
 	scanned->devices = scanned->vport->devices;
 	scanned->rests = false;
 	if (begun < 0 && !scanned->early && !scanned->nameless) {
-		scanned->rests = !scanned->vport->ifindex;
+		scanned->rests = !vport_has_device(scanned->vport);
 		scanned->since_ns = until_ns;
 		return NULL;
 	}
@@ -435,7 +435,7 @@ static bool skips_slot(const struct scan *scan)
 
 	if (!vport || !scanned)
 		return !vport && !scanned;
-	return !scan->vport_scan && scanned->rests && !vport->ifindex &&
+	return !scan->vport_scan && scanned->rests && !vport_has_device(vport) &&
 	       scanned->devices == vport->devices && scanned->made_ns == vport->made_ns;
 }
 

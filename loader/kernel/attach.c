@@ -11,6 +11,7 @@
 #include <bpf/bpf.h>
 
 #include "attach.h"
+#include "file.h"
 #include "filters.h"
 #include "api/model/links.h"
 #include "log.h"
@@ -352,6 +353,50 @@ int attach_upgrade(const struct hooks *hooks, struct vport *const *vports, size_
 	return 0;
 }
 
+/* ---- All devices of the host ----------------------------------------------------------------- */
+
+static const struct hook_side host_sides[HOOK_SIDES] = {
+	{"link_in", offsetof(struct programs, host_in), .egress = false},
+	{"link_out", offsetof(struct programs, host_out), .egress = true},
+};
+
+struct hook_owner attach_host_owner(uint32_t ifindex)
+{
+	struct hook_owner owner = {.sides = host_sides};
+
+	snprintf(owner.folder, sizeof(owner.folder), "host/%u", ifindex);
+	return owner;
+}
+
+int detach_host_device(const char *instance, const char *run_dir, uint32_t ifindex)
+{
+	const struct hook_owner owner = attach_host_owner(ifindex);
+	char path[PATH_MAX];
+	int r = hooks_end_links(pin_path(instance, owner.folder, path), host_sides);
+
+	if (r == 0)
+		r = directory_remove(path);
+	if (r == 0)
+		r = hooks_end_host(run_dir, ifindex);
+	if (r < 0)
+		return fail_errno(r, "cannot detach the host's vport from device %u", ifindex);
+	return 0;
+}
+
+int detach_host_devices(const char *instance, const char *run_dir)
+{
+	_cleanup_close_ int map = -1;
+	uint32_t ifindex, *from = NULL;
+	char path[PATH_MAX];
+	int r = pin_open_optional(pin_path(instance, "host_devices", path), &map);
+
+	while (r == 0 && map >= 0 && bpf_map_get_next_key(map, from, &ifindex) == 0) {
+		r = detach_host_device(instance, run_dir, ifindex);
+		from = &ifindex;
+	}
+	return r;
+}
+
 /* ---- After a daemon that is dead ------------------------------------------------------------- */
 
 int attach_end_all(const char *instance, const char *run_dir, bool front)
@@ -376,5 +421,7 @@ int attach_end_all(const char *instance, const char *run_dir, bool front)
 		r = front ? hooks_end_front(ifindex) : hooks_end_filters(run_dir, ifindex);
 		from = &ifindex;
 	}
+	if (r == 0 && !front)
+		r = detach_host_devices(instance, run_dir);
 	return r;
 }

@@ -65,6 +65,12 @@ int attach_adopts(struct vport *vport);
 int attach_upgrade(const struct hooks *hooks, struct vport *const *vports, size_t nr);
 void attach_go_back(const struct hooks *hooks, struct vport *const *vports, size_t nr);
 
+/* For the vport that protects the host on all devices: the owner of its hooks on one device, and
+ * their removal from one device or from all. Removal needs no running dfwd. */
+struct hook_owner attach_host_owner(uint32_t ifindex);
+int detach_host_device(const char *instance, const char *run_dir, uint32_t ifindex);
+int detach_host_devices(const char *instance, const char *run_dir);
+
 /* Detaches the vports of a previous dfwd of any version: all links pinned under vports/, and our
  * filters on the devices in port_slots. `front` rolls back an upgrade: it removes only the new
  * build's filters, which are in front of the old build's. */

@@ -81,6 +81,8 @@ enum hook_layout hooks_layout(const struct hook_owner *owner)
 	for (size_t i = 0; i < HOOK_SIDES; i++)
 		if (owner->sides[i].program == offsetof(struct programs, in))
 			return owner->sides[i].egress ? HOOKS_VPORT : HOOKS_REVERSED;
+	if (owner->sides[0].program == offsetof(struct programs, host_in))
+		return HOOKS_HOST;
 	return HOOKS_UPLINK;
 }
 
@@ -413,6 +415,8 @@ static enum filter_role role_of_owner(const struct hook_owner *owner)
 {
 	if (owner->front)
 		return FILTER_FRONT;
+	if (hooks_layout(owner) == HOOKS_HOST)
+		return FILTER_HOST;
 	return FILTER_MAIN;
 }
 
@@ -589,7 +593,7 @@ static int attach_filters(const struct hooks *hooks, uint32_t ifindex,
 static int clsact_end(const char *run_dir, uint32_t ifindex, enum filter_role role)
 {
 	const uint32_t veth = ifindex | DFW_REDIRECT_VETH_INDEX;
-	const bool last = role == FILTER_MAIN || role == FILTER_BLOCKER;
+	const bool last = role == FILTER_MAIN || role == FILTER_BLOCKER || role == FILTER_HOST;
 	int r = remove_filter_pair(ifindex, role);
 
 	if (r == 0 && last)
@@ -687,7 +691,7 @@ int hooks_repair(const struct hooks *hooks, const struct hook_owner *owner, uint
 		r = tcx_repair_side(hooks, owner, &owner->sides[i], ifindex);
 	if (r < 0)
 		return r;
-	return clsact_end(hooks->run_dir, ifindex, FILTER_MAIN);
+	return clsact_end(hooks->run_dir, ifindex, role_of_owner(owner));
 }
 
 int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
@@ -1045,6 +1049,11 @@ int hooks_end_filters(const char *run_dir, uint32_t ifindex)
 	if (r < 0)
 		return fail_errno(r, "cannot remove the filters from device %u", ifindex);
 	return 0;
+}
+
+int hooks_end_host(const char *run_dir, uint32_t ifindex)
+{
+	return clsact_end(run_dir, ifindex, FILTER_HOST);
 }
 
 int hooks_end_front(uint32_t ifindex)

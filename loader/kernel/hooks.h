@@ -141,6 +141,8 @@ int hooks_block_end(const char *run_dir, const char *folder, const struct hook_s
  * path), and remove our filters from a device. Errors are logged. */
 int hooks_end_links(const char *folder, const struct hook_side *sides);
 int hooks_end_filters(const char *run_dir, uint32_t ifindex);
+/* Removes only the filters of the vport that protects the host on all devices. */
+int hooks_end_host(const char *run_dir, uint32_t ifindex);
 /* Removes only the filters that an upgrade has put in front of the previous build's. */
 int hooks_end_front(uint32_t ifindex);
 

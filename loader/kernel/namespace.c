@@ -197,6 +197,24 @@ bool namespace_is_ours(const char *instance)
 	return !pinned || (namespace_cookie(&ours) == 0 && pinned == ours);
 }
 
+/* Returns what is attached for the vport that protects the host on all devices. */
+static enum attached host_attached(const char *instance)
+{
+	char path[PATH_MAX], folder[NAME_MAX + 8];
+	_cleanup_folder_ DIR *devices = opendir(pin_path(instance, "host", path));
+	const char *name;
+
+	while ((name = pin_folder_next(devices))) {
+		enum attached attached;
+
+		snprintf(folder, sizeof(folder), "host/%s", name);
+		attached = folder_attached(instance, folder, true);
+		if (attached)
+			return attached;
+	}
+	return ATTACHED_NOTHING;
+}
+
 int namespace_check(const char *instance)
 {
 	_cleanup_close_ int port_slots =
@@ -212,6 +230,8 @@ int namespace_check(const char *instance)
 	if (r < 0 || !pinned || pinned == ours)
 		return r;
 	vports = vports_attached(instance, port_slots);
+	if (!vports)
+		vports = host_attached(instance);
 	uplinks = uplinks_attached(instance, uplink_list);
 	if (vports || uplinks)
 		return refuse_namespace(instance, vports > uplinks ? vports : uplinks);

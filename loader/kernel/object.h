@@ -19,6 +19,7 @@
 	X(active)          \
 	X(port_slots)      \
 	X(near_slots)      \
+	X(host_devices)    \
 	X(staged_rulesets) \
 	X(disagreements)   \
 	X(probes)          \

@@ -26,11 +26,13 @@ struct programs {
 	int exchange;
 	int wire_in; /* an uplink's ingress */
 	int wire_out;
+	int host_in; /* the ingress of any device of the host */
+	int host_out;
 	int reclass;
 	/* the tail call map, held open in case its pin is deleted; -1 if opened from `programs/` */
 	int slow_path;
 };
-#define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1, -1}
+#define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1, -1, -1, -1}
 
 void programs_close(struct programs *programs);
 

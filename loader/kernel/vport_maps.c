@@ -651,7 +651,7 @@ static int check_size(const struct object *object, const struct vport *vport, co
 		return fail_errno(r, "vport %s: %s", vport->spec->name, pin);
 	if (info.max_entries == wanted && size.overflow.pages == overflow)
 		return MAP_SIZE_FITS;
-	if (!vport->ifindex || !(vport->config.flags & DFW_VPORT_READY))
+	if (!vport_has_device(vport) || !(vport->config.flags & DFW_VPORT_READY))
 		return MAP_SIZE_RESIZABLE;
 	log_notice(
 		"vport %s: its %s map keeps its %u entries (the profile says %u) while the device "

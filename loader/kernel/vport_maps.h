@@ -100,6 +100,12 @@ struct vport {
 	struct vport_lookups lookups;
 };
 
+/* Whether packets can reach the vport. A host's vport on all devices has no `ifindex`. */
+static inline bool vport_has_device(const struct vport *vport)
+{
+	return vport->ifindex || spec_has_all_devices(vport->spec);
+}
+
 #define _cleanup_vport_ _cleanup_(vport_cleanup)
 
 /* Frees the memory; the kernel's side stays. */

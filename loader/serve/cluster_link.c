@@ -63,7 +63,7 @@ static json_t *vport_notice_json(const struct dfwd *d, const struct vport *vport
 	_cleanup_json_ json_t *json = spec_to_json(vport->spec);
 	json_t *state = json_pack("{s:I, s:I, s:b, s:s*, s:b, s:b, s:b, s:b, s:b, s:b}", "slot",
 				  (json_int_t)vport->slot, "maps", (json_int_t)vport->maps,
-				  "attached", vport->ifindex != 0, "open",
+				  "attached", vport_has_device(vport), "open",
 				  vport->open ? open_reason_name(vport->open) : NULL, "seen",
 				  vport->seen, "late", vport->late, "asks", vport->answer_ns != 0,
 				  "held", (vport->config.flags & DFW_VPORT_HELD) != 0, "by_pattern",

@@ -139,6 +139,8 @@ static int instance_detach(struct dfwd *d)
 	one = uplinks_detach(&d->uplinks);
 	r = r < 0 ? r : one;
 	if (r == 0)
+		r = detach_host_devices(instance->name, instance->run_dir);
+	if (r == 0)
 		r = bridge_guard_end(instance->name, instance->run_dir);
 	if (r == 0)
 		r = blocker_end(instance->name, instance->run_dir, NULL, NULL);

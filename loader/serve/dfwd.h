@@ -49,6 +49,7 @@ struct dfwd {
 	struct devices devices;
 	struct repair repair;
 	struct own_host own_host;
+	struct host_devices host_devices;
 	struct flow_log flow_log;
 	struct self_check self_check;
 

@@ -27,7 +27,7 @@ static void count_vports(const struct vports *vports, struct dfwd_status *status
 	for (size_t i = 0; i < vports->nr; i++) {
 		struct dfw_vport_state state;
 
-		if (vports->list[i]->ifindex)
+		if (vport_has_device(vports->list[i]))
 			status->attached++;
 		if (map_get(vports->list[i]->state, ONLY_KEY, &state) == 0)
 			status->flows += state.flows;

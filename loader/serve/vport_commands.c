@@ -54,7 +54,7 @@ struct edit {
 
 static void answer_with_vport(struct edit *edit, const struct vport *vport)
 {
-	edit->answer.attached = vport->ifindex != 0;
+	edit->answer.attached = vport_has_device(vport);
 	edit->answer.awaits_cluster = vport->answer_ns != 0;
 }
 
@@ -421,7 +421,7 @@ static int delete_vport(const struct dfwd_request *request, struct arena *arena,
 	if (vport) {
 		if (spec_is_host(vport->spec))
 			result->type = TYPE_HOST;
-		if (vport->ifindex)
+		if (vport_has_device(vport))
 			result->device = arena_strdup(arena, vport->spec->dev);
 		r = delete_checked_vport(request, target, vport);
 	} else if (target->dry_run || !vport_forget_migrated(&d->editor, target->name, NULL)) {
@@ -430,7 +430,8 @@ static int delete_vport(const struct dfwd_request *request, struct arena *arena,
 	if (r < 0)
 		return r;
 	result->deleted = target->name;
-	result->open = device_is_open(&d->bridge_guard, string_or(result->device, ""));
+	result->open = streq(result->device, ALL_DEVICES) ||
+		       device_is_open(&d->bridge_guard, string_or(result->device, ""));
 	return 0;
 }
 DFWD_SERVES(vport_del, delete_vport);
@@ -500,7 +501,8 @@ static int list_inventory(const struct dfwd_request *request, struct arena *aren
 	for (size_t i = 0; i < d->vports.nr; i++) {
 		json_t *spec = spec_to_json(d->vports.list[i]->spec);
 
-		json_object_set_new(spec, "attached", json_boolean(d->vports.list[i]->ifindex));
+		json_object_set_new(spec, "attached",
+				    json_boolean(vport_has_device(d->vports.list[i])));
 		if (json_array_append_new(result->vports, spec) < 0)
 			out_of_memory();
 	}

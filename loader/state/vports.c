@@ -118,6 +118,11 @@ struct view_device vport_examine(const struct vports *vports, struct device_prob
 	struct link_event link;
 	int r = -ENODEV;
 
+	if (spec_has_all_devices(vport->spec)) {
+		if (!probe->instance)
+			device_probe_open(probe, vports->instance->name);
+		return device_probe_vport(probe, vport->slot, vport->spec);
+	}
 	if (vport->ifindex)
 		r = links_get(vport->ifindex, &link);
 	else if (vport->attach_failed)

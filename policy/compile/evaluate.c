@@ -241,3 +241,26 @@ int evaluate_destination(struct evaluator *evaluator, const struct rule *rule,
 	return rule_covers_incoming_port(rule, destination->port) &&
 	       local_end_matches(&subjects, rule, DFW_IN);
 }
+
+int evaluate_incoming_rules(struct evaluator *evaluator, const struct policy_vport *vport,
+			    const struct rule **rules)
+{
+	_cleanup_(subjects_free) struct subjects subjects = {};
+	const struct connection_end local = {.vport = vport}, remote = {};
+	const struct policy *policy = evaluator->policy;
+	const size_t nr_first = policy->first->rules.nr;
+	int nr = 0, r = subjects_init(&subjects, evaluator, &local, &remote);
+
+	if (r < 0)
+		return r;
+	for (size_t i = 0; i < nr_first + policy->nr_rules; i++) {
+		const struct rule *rule =
+			i < nr_first ? policy->first->rules.items[i] : policy->rules[i - nr_first];
+
+		if (rule->direction != RULE_OUT && rule_is_active(evaluator, rule) &&
+		    list_matches(&subjects.vport, &rule->tier->applied_to, false) &&
+		    list_matches(&subjects.vport, &rule->applied_to, false))
+			rules[nr++] = rule;
+	}
+	return nr;
+}

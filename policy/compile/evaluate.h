@@ -47,6 +47,11 @@ int evaluate_packet(struct evaluator *evaluator, enum dfw_direction direction,
 int evaluate_destination(struct evaluator *evaluator, const struct rule *rule,
 			 const struct connection_end *destination);
 
+/* Fills `rules`, which has room for all rules including the built-in ones, with the active rules
+ * for incoming packets that apply to the vport, in their order. Returns their number or -ENOMEM. */
+int evaluate_incoming_rules(struct evaluator *evaluator, const struct policy_vport *vport,
+			    const struct rule **rules);
+
 /* Whether the rule matches incoming packets for this TCP port at some vport. */
 bool rule_covers_incoming_port(const struct rule *rule, uint16_t port);
 

@@ -25,7 +25,7 @@
 #include <bpf/libbpf.h>
 
 #define LOG_STATS      4 /* the kernel's BPF_LOG_STATS: the last lines of the log alone */
-#define MAX_PROGRAMS   16
+#define MAX_PROGRAMS   24
 #define GROWTH_PERCENT 10
 
 /* Processed instructions that a program may take on any kernel. The kernel's limit is 1,000,000,

@@ -230,7 +230,11 @@ static inline bool context_for_others(context_t *ctx __attribute__((unused)))
 	return false;
 }
 
-#define context_is_routed(ctx, v6, to) false
+#define context_is_routed(ctx, v6, to)	false
+#define context_forwards(ctx, v6)	false
+#define context_for_host(ctx)		true
+#define context_set_for_others(ctx)	false
+#define context_link_within(ctx, bytes) ((void)(ctx), (bytes) >= ETHERNET_BYTES)
 
 static inline long bpf_redirect(__u32 ifindex, __u64 flags)
 {

@@ -39,6 +39,7 @@ static inline void host_begin(void)
 	HOST_MAP(active);
 	HOST_MAP(port_slots);
 	HOST_MAP(near_slots);
+	HOST_MAP(host_devices);
 	HOST_OUTER(configs);
 	HOST_OUTER(hits);
 	HOST_OUTER(flows);
@@ -260,7 +261,7 @@ static inline int host_run_fully(uint32_t slot, enum dfw_direction direction, co
 
 	skb->ifindex = HOST_IFINDEX + slot;
 	host_current = skb;
-	p->parsed = parse_fully(skb, p, vport_config(slot, p->bank));
+	p->parsed = parse_fully(skb, p, vport_config(slot, p->bank), ETHERNET_BYTES);
 	if (decide_parsed(skb, p, vport_config(slot, p->bank)))
 		p->parsed = hello_decide(skb, p, vport_config(slot, p->bank));
 	if (p->has_dns)

@@ -143,6 +143,8 @@ static uint64_t call(int32_t helper, const uint64_t r[5])
 	case BPF_FUNC_skb_load_bytes:
 	case BPF_FUNC_xdp_load_bytes:
 		return (uint64_t)frame_bytes(r[1], at(r[2]), r[3], false);
+	case BPF_FUNC_skb_load_bytes_relative: /* to the network header */
+		return (uint64_t)frame_bytes(ETH_HLEN + (uint32_t)r[1], at(r[2]), r[3], false);
 	case BPF_FUNC_skb_store_bytes:
 	case BPF_FUNC_xdp_store_bytes:
 		return (uint64_t)frame_bytes(r[1], at(r[2]), r[3], true);
@@ -163,7 +165,7 @@ static uint64_t call(int32_t helper, const uint64_t r[5])
 	case BPF_FUNC_check_mtu:
 		return 0;
 	case BPF_FUNC_fib_lookup:
-		return BPF_FIB_LKUP_RET_NOT_FWDED;
+		return BPF_FIB_LKUP_RET_FWD_DISABLED;
 	case BPF_FUNC_csum_diff:
 		return (uint64_t)sum_difference(r);
 	case BPF_FUNC_probe_read_kernel:

@@ -18,8 +18,8 @@ echo "${DFW_SHAPES:-}" >"$TMP/chosen"
 PROGRAMS=(bash bridge ethtool ip jq mountpoint nft nsenter sysctl tc "$DFWD" "$DFWCTL" "$TMP/probe"
     "$OVS"/ovs*)
 MODULES=(8021q act_mirred act_police bonding br_netfilter cls_bpf cls_u32 ifb macvtap nft_chain_nat
-    nft_ct nft_fwd_netdev nft_masq nft_meta_bridge nft_nat openvswitch sch_htb sch_ingress sch_tbf
-    tun veth vxlan)
+    nft_ct nft_fwd_netdev nft_masq nft_meta_bridge nft_nat nft_reject_inet openvswitch sch_htb
+    sch_ingress sch_tbf tun veth vxlan)
 # Later kernels have this in nf_tables.
 [[ ${DFW_GUEST_KERNEL:-6.1} != 6.1 ]] || MODULES+=(nft_objref)
 FILES=("$HERE/lib.sh:/dfw/selftests/lib.sh" "$HERE/shapes_lib.sh:/dfw/selftests/shapes_lib.sh"

@@ -326,6 +326,12 @@ static void try_monitor(bool allowed)
 	PASSES_IF(allowed, in(udp(&peer, &vm, false, 4000, 53)), "default");
 }
 
+static void try_transparent(bool allowed)
+{
+	PASSES_IF(allowed, in(tcp(&peer, &vm, (struct tcp_fields){4000, 80, .flags = TH_ACK})),
+		  "tcp-no-flow");
+}
+
 static struct frame udp_saying(const struct side *from, const struct side *to, uint16_t source,
 			       uint16_t destination, const void *payload, size_t bytes)
 {
@@ -385,6 +391,7 @@ static const struct {
 	[DFW_PROFILE_BIT_LEARN_NAMES] = {try_learn_names, true,
 					 NO_RULES "dns: allow out to 10.0.0.1 service dns\n"},
 	[DFW_PROFILE_BIT_GUARD_DNS] = {try_guard_dns, false, ALL_RULES},
+	[DFW_PROFILE_BIT_TRANSPARENT] = {try_transparent, true, ALL_RULES},
 };
 
 static void test_switches(void)

@@ -688,6 +688,26 @@ static void test_without_flow(void)
 
 static void test_edges(void)
 {
+	TEST("under `transparent` the rules decide a frame that fails a check")
+	{
+		const struct frame data = big(&peer, &vm, false, 5000, 4789);
+		const struct frame orphan = frame_fragment(&data, 800, 608, false, 81);
+		struct frame pppoe = data;
+
+		put16(pppoe.bytes + 12, 0x8864);
+		enforce("all: allow\n");
+		CHECK_TEXT(in(pppoe), "ethertype");
+		CHECK_TEXT(in(orphan), "fragment-orphan");
+		enforce("profile default { transparent on }\nall: allow\n");
+		CHECK_TEXT(in(pppoe), "passed");
+		CHECK_TEXT(in(orphan), "passed");
+		enforce("profile default { transparent on }\n"
+			"no: drop from 0.0.0.0/0\nall: allow\n");
+		CHECK_TEXT(in(pppoe), "passed");
+		CHECK_TEXT(in(orphan), "fragment-orphan");
+		enforce("profile default { transparent on }\nall: drop\n");
+		CHECK_TEXT(in(pppoe), "ethertype");
+	}
 	TEST("the default of the largest rule set has a slot for its hits")
 	{
 		CHECK(DFW_MAX_RULES < NO_RULE_SLOT);

@@ -386,7 +386,8 @@ static void check_random_node(void)
 	CHECK(object->vports.nr == (enabled && is_own && cluster.filters_node ? 2 : 0));
 	list_for_each (vport, &object->vports)
 		CHECK(streq(vport->settings.type, "host") &&
-		      streq(string_map_get(vport->settings.tags, PVE_DEVICE_TAG),
+		      streq(string_or(string_map_get(vport->settings.tags, PVE_DEVICE_TAG),
+				      ALL_DEVICES),
 			    vport->settings.dev));
 	CHECK(policy_has(object, in_cluster ? "198.19.0.0/16" : "198.18.0.0/24") == enabled);
 	object = pve_router_object(&arena, &cluster, node,
@@ -405,7 +406,7 @@ static void check_random_node(void)
 
 static void test_node_addresses(void)
 {
-	TEST("a node's addresses decide its vports, its management network and its routed guests")
+	TEST("a node's rules decide its vports, and its addresses its network and routed guests")
 	{
 		for (int i = 0; i < (check_quickly() ? 16 : 60) && check_state.ok; i++)
 			check_random_node();

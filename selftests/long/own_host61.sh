@@ -1,0 +1,20 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# Tests a host's vport on all devices in a guest with Debian's Linux 6.1, which has more kinds of
+# devices. DFW_GUEST_KERNEL chooses another kernel.
+# shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../lib.sh"
+export DFW_BUILD=$BUILD
+GUEST=$HERE/qemu/guest.sh
+reason=$("$GUEST" need) || { (($? == 77)) && skip_all "$reason"; exit 1; }
+command -v nft >/dev/null || skip_all "needs nftables"
+
+PROGRAMS=(bash ip jq mountpoint nc nft nsenter sysctl "$DFWD" "$DFWCTL")
+MODULES=(8021q bridge cls_bpf ip_gre ipip nft_chain_nat nft_ct nft_nat nft_reject_inet sch_ingress
+    veth vrf)
+# Later kernels have this in nf_tables.
+[[ ${DFW_GUEST_KERNEL:-6.1} != 6.1 ]] || MODULES+=(nft_objref)
+"$GUEST" image "$TMP/image" "$HERE/qemu/own_host.guest" "${PROGRAMS[@]/#/-p}" "${MODULES[@]/#/-m}" \
+    -f "$HERE/lib.sh:/dfw/selftests/lib.sh" || exit 1
+
+run_guest "$TMP/image" -m 1024

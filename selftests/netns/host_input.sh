@@ -1,0 +1,35 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# A host's vport on all devices, in brief. long/own_host_devices.sh compares it with nftables.
+# shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../lib.sh"
+need_root
+command -v nft >/dev/null || skip_all "needs nftables"
+host_up
+in_host nft "table inet nat {
+    chain before { type nat hook prerouting priority -100; tcp dport 443 dnat ip to 10.78.0.2:22; }
+    chain unused { reject; }; }" 2>/dev/null || skip_all "nftables lacks NAT or reject"
+
+filters() { opens "$1" "$2" 22 && refused "$1" "$2" 23; }
+begin() {
+    ip -n "$HOST" addr add 10.77.0.100/24 dev br0 && vm_space 1 &&
+        in_host sysctl -qew net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=0 &&
+        listen "$HOST" 22 && listen "$HOST" 23 && listen "${VM[1]}" 22 && dfwd_start &&
+        apply <<<$'ssh: allow in service tcp 22\nrest: reject in' &&
+        opens "$WIRE" 10.77.0.100 23 && ctl vport add me --type host --confirm 0 >/dev/null &&
+        filters "$WIRE" 10.77.0.100
+}
+must "the vport filters the host's bridge" begin
+comes_late() {
+    dfwd_end KILL && ip link add in0 netns "$HOST" up type veth peer name eth0 netns "${VM[1]}" &&
+        ip -n "$HOST" addr add 10.78.0.1/24 dev in0 && ip -n "${VM[1]}" link set eth0 up &&
+        ip -n "${VM[1]}" addr add 10.78.0.2/24 dev eth0 &&
+        ip -n "${VM[1]}" route add default via 10.78.0.1 && filters "${VM[1]}" 10.78.0.1
+}
+must "...and a device that comes while dfwd is dead" comes_late
+it "a forwarded port needs no rule" opens "$WIRE" 10.77.0.100 443
+boots() {
+    in_host nft flush ruleset && opens "${VM[1]}" 10.78.0.1 23 &&
+        in_host nft -f "$STATE/guard.nft" && filters "${VM[1]}" 10.78.0.1
+}
+it "the rules for the boot hold without dfwd" boots
