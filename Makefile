@@ -140,7 +140,7 @@ ifeq ($(CONSOLE_LACKS),)
 		--alias:dagre=$(DAGRE) --alias:codemirror=$(CODEMIRROR)
 	$(Q)cp console/*.svg console/*.html $(@D)
 else
-	@echo "The console is not built; see docs/console.md. Missing: $(CONSOLE_LACKS)" | \
+	@echo "The console is not built; see docs/how-to/console.md. Missing: $(CONSOLE_LACKS)" | \
 		tee $(@D)/login.html >&2
 endif
 

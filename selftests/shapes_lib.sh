@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0
 # shellcheck shell=bash disable=SC2015,SC2119,SC2317
 #
-# The host networks that operators run, shape by check. docs/operating.md has the same table.
+# The host networks that operators run, shape by check. docs/reference/host-networks.md has the same
+# table.
 # Source lib.sh first. PROBE is the program netns/probe.c; OVS is a folder with the programs of Open
 # vSwitch and its schema, and FRR the unpacked package frr. Both may be empty.
 #

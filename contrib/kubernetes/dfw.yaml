@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-# The follower of each node; see docs/kubernetes.md. dfwd runs on the node itself.
+# The follower of each node; see docs/how-to/kubernetes.md. dfwd runs on the node itself.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: dfw-follow, namespace: kube-system}

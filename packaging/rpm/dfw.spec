@@ -57,7 +57,7 @@ dfwctl, or moves a virtual machine with its connections.
 Summary:   Stateful firewall for virtual machines: documentation
 BuildArch: noarch
 %description doc
-The operating guide and the design.
+The manual and the design.
 
 %prep
 %{!?tree:%setup -q}
@@ -68,7 +68,7 @@ make %{?tree:-C %{tree}} %{?_smp_mflags} all
 %install
 make %{?tree:-C %{tree}} install DESTDIR=%{buildroot} PREFIX=/usr UNITDIR=%{_unitdir}
 install -d %{buildroot}/etc/dfw %{buildroot}%{_docdir}/dfw-doc
-(cd %{lists}/../.. && cp $(cat packaging/debian/dfw-doc.docs) %{buildroot}%{_docdir}/dfw-doc/)
+(cd %{lists}/../.. && cp -r $(cat packaging/debian/dfw-doc.docs) %{buildroot}%{_docdir}/dfw-doc/)
 for package in dfw-sync dfw-export dfw-api; do
     install -D -m 0644 %{lists}/$package.sysusers %{buildroot}/usr/lib/sysusers.d/$package.conf
 done

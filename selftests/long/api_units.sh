@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # Tests the units dfw-api@ and dfw-follow@ with the packages, on a machine that systemd boots, and
-# types the commands of docs/api.md there.
+# types the commands of docs/reference/api.md there.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2016,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -17,7 +17,7 @@ reason=$("$HERE/machine/machine.sh" need "$SUITE") || skip_all "$reason"
 . "$HERE/machine/tests.sh"
 API=dfw-api@default
 FOLLOWER=dfw-follow@libvirt
-GUIDE=$ROOT/docs/api.md
+GUIDE=$ROOT/docs/reference/api.md
 
 installed() {
     machine_new "$SUITE" && cp "${PACKAGES[@]}" "$M/root/root/" &&

@@ -32,7 +32,7 @@ same() {
 it "they have the files of the Debian packages" same
 documents() {
     local name
-    for name in CHANGELOG.md SECURITY.md operating.md; do
+    for name in CHANGELOG.md SECURITY.md index.md how-to/upgrade.md; do
         [[ $(rpm -qpl "$BUILD"/rpm/dfw-doc-*.rpm) == *"/$name"* &&
             $(dpkg-deb -c "$BUILD"/deb/dfw-doc_*.deb) == *"/$name"* ]] ||
             because "$name is missing" || return 1

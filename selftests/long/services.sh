@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # services.sh [SERVICE]...: real servers and clients behind `default drop` and the one rule that
-# docs/operating.md gives for each. VM 1 is the server, and VM 2 its client or peer.
+# docs/reference/services.md gives for each. VM 1 is the server, and VM 2 its client or peer.
 #
 # A service has these functions:
 #     NAME_server, NAME_client    start its programs
@@ -316,7 +316,7 @@ policy() {
     {
         printf 'default %s drop\n' in out
         printf 'group %s { vport "%s" }\n' servers vm1 clients vm2 peers 'vm*'
-        sed -n '/^## Rules for common services/,/^|/s/^    //p' "$ROOT/docs/operating.md" |
+        sed -n '1,/^|/s/^    //p' "$ROOT/docs/reference/services.md" |
             grep "$@" "^$SERVICE:"
     } | apply_on a --wait 60
 }

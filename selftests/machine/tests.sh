@@ -68,12 +68,12 @@ END
 
 # typed [--loosely] FILE SECTION: runs that section's commands on the machine
 typed() { /usr/bin/python3 "$HERE/machine/typed.py" "$@" "$MACHINE" in "$M" || ((++FAILED)); }
-readme() { typed "$ROOT/docs/getting-started.md" "$1"; }
-# The network of docs/getting-started.md: a second VM, db1, a router, and behind it an office and a
-# stranger. The file with mistakes is site.dfw with two.
+readme() { typed "$ROOT/docs/tutorial/getting-started.md" "$1"; }
+# The network of docs/tutorial/getting-started.md: a second VM, db1, a router, and behind it an
+# office and a stranger. The file with mistakes is site.dfw with two.
 readme_network() {
     awk '/`site.dfw`:$/ { getline; here = 1; next }
-        here { if (/^[^ ]/) exit; print substr($0, 5) }' "$ROOT/docs/getting-started.md" |
+        here { if (/^[^ ]/) exit; print substr($0, 5) }' "$ROOT/docs/tutorial/getting-started.md" |
         sed 's/service http.*/service tcp 70000/; s/from web to/from wbe to/' |
         on sh -c 'cat >/root/wrong.dfw' || return 1
     # Turn IPv6 off, so that nothing sends unasked.

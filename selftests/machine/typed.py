@@ -3,7 +3,8 @@
 """
 typed.py [--loosely] FILE SECTION COMMAND...: runs the commands that a document shows.
 
-FILE is in Markdown, SECTION the text of a heading. COMMAND runs its further arguments on a machine.
+FILE is in Markdown, SECTION the text of a heading, or empty for the whole page.
+COMMAND runs its further arguments on a machine.
 The script prints a TAP line for each command, and exits with 1 if one fails. It knows three kinds
 of indented blocks:
 
@@ -16,13 +17,16 @@ Output must match the document, except for the spaces and counters of a table, w
 and traffic. A zero must stay zero.
 
 --loosely is for examples that were not made one after the other: a command has to succeed, or to
-fail as shown, and each table to have the columns of one in FILE. Only prompted commands are run.
+fail as shown, and each table to have the columns of one in the manual. Only prompted commands
+are run.
 """
 
 import re
 import subprocess
 import sys
+from pathlib import Path
 
+DOCS = Path(__file__).resolve().parents[2] / "docs"
 # The name of another host may stand before it.
 PROMPT = re.compile(r"(\w*)# (.*)")
 # Optional features: a word in the block, and the program that the block then needs.
@@ -36,7 +40,7 @@ def section(path, heading):
         if line.startswith("    ") or (block and not line):
             block.append(line[4:])
             continue
-        if block and here == heading:
+        if block and heading in ("", here):
             blocks.append((" ".join(text), "\n".join(block).rstrip().split("\n")))
         if block or (ended and line):
             text = []
@@ -158,7 +162,7 @@ class Machine:
 def main():
     loosely = sys.argv[1] == "--loosely"
     path, heading, *enter = sys.argv[1 + loosely :]
-    text = [line.strip() for line in open(path, encoding="utf-8")]
+    text = [line.strip() for page in DOCS.rglob("*.md") for line in page.open(encoding="utf-8")]
     machine = Machine(enter, headers(text) if loosely else None)
     blocks = section(path, heading)
     if not blocks:

@@ -90,7 +90,10 @@ readme "First rule"
 must "they talk" readme_traffic
 readme "See it work"
 must "clients that try forbidden connections" operating_network
-typed --loosely "$ROOT/docs/operating.md" "Day by day"
+for page in how-to/{inspect-traffic,change-policy,test-policy,block} concepts/restarts \
+    reference/pinned-maps how-to/turn-off; do
+    typed --loosely "$ROOT/docs/$page.md" ""
+done
 it "dfwd starts again after the enforcement was ended" starts_again
 
 it "a connection" talk_there

@@ -63,7 +63,7 @@ guide() {
         on && /^    # / { print substr($0, 7) >command; next }
         on && /^          / { print >command; next }
         on && /^    [^.]/ { print substr($0, 5) }
-        /^$/ { on = 0 }' "$ROOT/docs/operating.md" >"$TMP/sample"
+        /^$/ { on = 0 }' "$ROOT/docs/reference/pinned-maps.md" >"$TMP/sample"
     (cd "$PINS" && bash -o pipefail -c "$(sed s/db1/vm1/ "$TMP/command")") >"$TMP/shown" 2>&1 &&
         [[ -s $TMP/sample ]] || because "$(cat "$TMP/command" "$TMP/shown")"
 }

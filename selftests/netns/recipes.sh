@@ -1,17 +1,18 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Types the recipes of docs/operating.md on three hosts, after the mishap that each one is for.
+# Runs the procedures of docs/how-to/recover-cluster.md on three hosts, each after the failure that
+# it deals with.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
-GUIDE=$(realpath "$HERE/../docs/operating.md")
+GUIDE=$(realpath "$HERE/../docs/how-to/recover-cluster.md")
 cd "$TMP" || exit 1
 
 runs() { ctl_on "$@" >out 2>&1 || because "on $*: $(cat out)"; }
 # types HEADING [FIRST [LAST]]: the commands below that heading. The daemons run without systemd.
 types() {
     local lines line words
-    mapfile -t lines < <(awk -v heading="$1" '/^##/ { here = index($0, heading) }
+    mapfile -t lines < <(awk -v heading="$1" '/^#/ { here = index($0, heading) }
         here && /^    [a-z]# /' "$GUIDE" | sed -n "${2:-1},${3:-\$}p")
     ((${#lines[@]})) || because "the guide has no commands below \"$1\"" || return 1
     for line in "${lines[@]}"; do
@@ -68,7 +69,7 @@ secret() {
         refuses 2 "other services" "$DFWSYNCD" -i "${HOST_INSTANCE[d]}" --user nobody
 }
 it "the user nobody can read neither a host's key nor a redirected invitation" secret
-saved() { types "Recipes for a cluster" && [[ $(stat -c %a a.backup) == 600 ]]; }
+saved() { types "Maintain and recover a cluster" && [[ $(stat -c %a a.backup) == 600 ]]; }
 must "the first host is saved" saved
 
 repair() {

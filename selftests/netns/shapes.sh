@@ -13,13 +13,14 @@ cc -O1 -o "$PROBE" "$HERE/netns/probe.c" || exit 1
 OVS= # fetching it takes too long here
 
 in_guide() {
-    grep -Eq "^\| $6 +\| $3 +\| yes +\| $4 +\| $5 +\|" "$ROOT/docs/operating.md" || MISSING+=("$6")
+    grep -Eq "^\| $6 +\| $3 +\| yes +\| $4 +\| $5 +\|" "$ROOT/docs/reference/host-networks.md" ||
+        MISSING+=("$6")
 }
 guide_is_true() {
     MISSING=()
     each_shape in_guide
-    ((${#MISSING[@]} == 0)) || because "docs/operating.md differs for: ${MISSING[*]}"
+    ((${#MISSING[@]} == 0)) || because "host-networks.md differs for: ${MISSING[*]}"
 }
-it "the operating guide has the same table" guide_is_true
+it "the manual has the same table" guide_is_true
 must "dfwd starts" shapes_begin
 each_shape run_shape
