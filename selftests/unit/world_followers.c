@@ -394,10 +394,22 @@ static const char *describe_state(void)
 
 /* ---- The steps ------------------------------------------------------------------------------- */
 
+/* The simulated kernel blocks when a process has ten unread messages about devices, and a change
+ * makes up to two. So dfwd and the follower get a turn before every fourth change. */
+static void before_device_change(void)
+{
+	static unsigned int nr_changes;
+
+	if (++nr_changes % 4 == 0)
+		run_round(1100);
+}
+
 static void stop_guest(struct guest *guest)
 {
-	if (guest->ifindex)
+	if (guest->ifindex) {
+		before_device_change();
 		kernel_remove_device(guest->ifindex);
+	}
 	guest->ifindex = 0;
 	guest->dev = "";
 	guest->is_unreported = false;
@@ -406,6 +418,7 @@ static void stop_guest(struct guest *guest)
 
 static void start_guest(struct guest *guest)
 {
+	before_device_change();
 	guest->dev = platform->device_name(guest);
 	guest->pid = ++engine.serial;
 	if (platform->device_name == numbered_tap)
@@ -514,6 +527,7 @@ static const char *disturb(void)
 	case 4:
 		if (platform->needs_operators_guard)
 			return "nothing happens";
+		before_device_change();
 		kernel_remove_device(uplink);
 		uplink = kernel_add_device_of(text("nic%u", world_below(9)), "veth",
 					      if_nametoindex("br0"));
