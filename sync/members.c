@@ -4,6 +4,9 @@
 
 #include "sync/members.h"
 
+/* Only a forged record brings a host this far. */
+#define LAST_INCARNATION UINT64_MAX
+
 static const struct sync_env *env_of_members(const struct members *members)
 {
 	return members->gossip->env;
@@ -245,7 +248,9 @@ static bool space_for(struct members *members, int64_t now, uint32_t host)
 
 static void refute(struct members *members, uint64_t incarnation)
 {
-	members->self.incarnation = incarnation + 1;
+	members->self.incarnation = incarnation;
+	if (incarnation < LAST_INCARNATION)
+		members->self.incarnation++;
 	members->refutations++;
 	members->cut_off = true;
 	worse_health(members, 1);
@@ -268,6 +273,21 @@ static bool supersedes(const struct member_record *record, const struct member *
 	if (record->incarnation != member->incarnation)
 		return record->incarnation > member->incarnation;
 	return record->state > member->state;
+}
+
+static void replace_record(struct members *members, int64_t now, struct member *member,
+			   const struct member_record *record)
+{
+	member->incarnation = record->incarnation;
+	member->saved &= strcmp(member->address, record->address) == 0 &&
+			 (member->state == MEMBER_LEFT) == (record->state == MEMBER_LEFT);
+	member->nr_accusers = 0;
+	if (record->state == MEMBER_SUSPECT)
+		accuse(members, member, record->by);
+	memcpy(member->address, record->address, sizeof(member->address));
+	set_state(members, now, member, record->state);
+	gossip_tell(members->gossip, &member->rumour);
+	members->changed(members->data, member);
 }
 
 static int apply_member_record(struct members *members, int64_t now,
@@ -305,16 +325,7 @@ static int apply_member_record(struct members *members, int64_t now,
 		return 0;
 	}
 
-	member->incarnation = record->incarnation;
-	member->saved &= strcmp(member->address, record->address) == 0 &&
-			 (member->state == MEMBER_LEFT) == (record->state == MEMBER_LEFT);
-	member->nr_accusers = 0;
-	if (record->state == MEMBER_SUSPECT)
-		accuse(members, member, record->by);
-	memcpy(member->address, record->address, sizeof(member->address));
-	set_state(members, now, member, record->state);
-	gossip_tell(members->gossip, &member->rumour);
-	members->changed(members->data, member);
+	replace_record(members, now, member, record);
 	return 0;
 }
 
@@ -333,6 +344,24 @@ int members_learn(struct members *members, int64_t now, const struct member_reco
 	if (record->state > member->reported)
 		member->reported = record->state;
 	members->suspects_ms = 0;
+	return 0;
+}
+
+/* A host at the last incarnation cannot refute a report with a higher one. From then on, only its
+ * own records and this host's probes decide its state (M8). */
+int members_on_record(struct members *members, int64_t now, uint32_t from,
+		      const struct member_record *record)
+{
+	struct member *member = hostmap_find(&members->map, record->host);
+
+	if (!member || member->incarnation != LAST_INCARNATION)
+		return members_learn(members, now, record);
+	if (from != record->host || record->incarnation != LAST_INCARNATION)
+		return 0;
+	if (record->state != MEMBER_ALIVE)
+		return members_learn(members, now, record);
+	if (member->state != MEMBER_ALIVE || strcmp(member->address, record->address) != 0)
+		replace_record(members, now, member, record);
 	return 0;
 }
 

@@ -468,23 +468,23 @@ static void entry_changed(void *data, const struct entry *entry)
 /* ---- Messages -------------------------------------------------------------------------------- */
 
 /* The messages with a fixed list of fields, and their handlers. H(ENUMERATOR, struct, call) */
-#define HANDLERS(H)                                                                      \
-	H(PING, ping, members_on_ping(&sync->members, from, &message))                   \
-	H(ACK, ack, members_on_ack(&sync->members, sync->now, from, &message))           \
-	H(NACK, nack, members_on_nack(&sync->members, from, &message))                   \
-	H(PING_REQUEST, ping_request,                                                    \
-	  members_on_ping_request(&sync->members, sync->now, from, &message))            \
-	H(MEMBER, member_record, r = members_learn(&sync->members, sync->now, &message)) \
-	H(COMPARE, compare, antientropy_on_compare(sync, from, &message))                \
-	H(FLOWS_ACK, flows_ack, replication_on_ack(sync, from, &message))                \
-	H(FLOWS_DROP, flows_drop, replication_on_drop(sync, from, &message))             \
-	H(MOVE_PREPARE, move_prepare, move_on_prepare(sync, from, &message))             \
-	H(MOVE_ANSWER, move_answer, move_on_answer(sync, from, &message))                \
-	H(MOVE_FINAL, move_final, move_on_final(sync, from, &message))                   \
-	H(MOVE_CLAIMED, move_claimed, move_on_claimed(sync, from, &message))             \
-	H(MOVE_ABORT, move_abort, move_on_abort(sync, from, &message))                   \
-	H(MOVE_PULL, move_pull, move_on_pull(sync, from, &message))                      \
-	H(OBJECT_GET, object_get, policy_on_object_get(sync, from, &message))            \
+#define HANDLERS(H)                                                                                \
+	H(PING, ping, members_on_ping(&sync->members, from, &message))                             \
+	H(ACK, ack, members_on_ack(&sync->members, sync->now, from, &message))                     \
+	H(NACK, nack, members_on_nack(&sync->members, from, &message))                             \
+	H(PING_REQUEST, ping_request,                                                              \
+	  members_on_ping_request(&sync->members, sync->now, from, &message))                      \
+	H(MEMBER, member_record, r = members_on_record(&sync->members, sync->now, from, &message)) \
+	H(COMPARE, compare, antientropy_on_compare(sync, from, &message))                          \
+	H(FLOWS_ACK, flows_ack, replication_on_ack(sync, from, &message))                          \
+	H(FLOWS_DROP, flows_drop, replication_on_drop(sync, from, &message))                       \
+	H(MOVE_PREPARE, move_prepare, move_on_prepare(sync, from, &message))                       \
+	H(MOVE_ANSWER, move_answer, move_on_answer(sync, from, &message))                          \
+	H(MOVE_FINAL, move_final, move_on_final(sync, from, &message))                             \
+	H(MOVE_CLAIMED, move_claimed, move_on_claimed(sync, from, &message))                       \
+	H(MOVE_ABORT, move_abort, move_on_abort(sync, from, &message))                             \
+	H(MOVE_PULL, move_pull, move_on_pull(sync, from, &message))                                \
+	H(OBJECT_GET, object_get, policy_on_object_get(sync, from, &message))                      \
 	H(OBJECT, object, policy_on_object(sync, from, &message))
 
 #define HANDLER_FUNCTION(symbol, name, call)                                             \

@@ -307,18 +307,39 @@ static bool is_believed(uint8_t state, int every_ms, uint64_t incarnation)
 	return believed;
 }
 
+/* Whether all other hosts have host 2 in that state. */
+static bool all_see_state(uint8_t state)
+{
+	for (uint32_t id = 1; id <= HOSTS; id++)
+		if (id != 2 && members_find(&hosts[id].sync->members, 2)->state != state)
+			return false;
+	return true;
+}
+
 static void test_reports(void)
 {
 	TEST("no member's word makes a host dead that answers")
 	{
 		CHECK(!is_believed(MEMBER_DEAD, 5000, 0) && !is_believed(MEMBER_DEAD, 5, 0));
 		CHECK(!is_believed(MEMBER_LEFT, 5, 0));
-		CHECK(!is_believed(MEMBER_DEAD, 20000, UINT64_MAX));
 	}
 	TEST("...but one that is silent")
 	{
 		stop(2);
 		CHECK(is_believed(MEMBER_DEAD, 5000, 0));
+		start(2);
+		run(20000);
+	}
+	TEST("a host refutes a report with the highest incarnation, and its death is still noticed")
+	{
+		CHECK(!is_believed(MEMBER_DEAD, 20000, UINT64_MAX) && all_see_state(MEMBER_ALIVE));
+		stop(2);
+		run(60000);
+		CHECK(all_see_state(MEMBER_DEAD));
+		start(2);
+		run(20000);
+		CHECK(all_see_state(MEMBER_ALIVE));
+		stop(2);
 	}
 }
 
