@@ -220,7 +220,9 @@ static bool steers_terminal(const char *text)
 	return false;
 }
 
-/* Reads an edited view into *edited, and checks it. Returns as scope_merge(). */
+/* Parses `view`, the policy text that a tenant's editor has sent back, into *edited. Checks that it
+ * changes only what `scope` lets that editor change. Returns 0, or a negative errno with a message;
+ * syntax errors go into the context's reply. */
 static int read_edited_view(const struct dfw_context *context, const struct scope *scope,
 			    const json_t *view, struct scope *edited)
 {

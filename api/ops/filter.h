@@ -37,10 +37,12 @@ TYPE_DECLARE(port_or_service, struct port_or_service);
 	F(optional_string, service, TENANT, "only to this service, written as in a rule")
 RECORD_DECLARE(filter_arguments, FILTER_ARGUMENTS_FIELDS);
 
+/* An address or prefix that a filter accepts at one end of a flow. */
 struct end_member {
-	/* an address with its address space; DFW_SPACE_ALL if the user gave a literal address */
+	/* The prefix's address, and the address space in which it counts: tenants can use the same
+	 * address in different spaces. A literal address counts in all (DFW_SPACE_ALL). */
 	struct space_address in;
-	uint32_t bits;
+	uint32_t bits; /* prefix length */
 };
 
 /* The vports or the addresses that one argument names. */

@@ -23,8 +23,10 @@ int run_vport_watch(struct vport_editor *editor, const struct vport_watch *reque
 int run_vport_maps(struct vport_editor *editor, const struct vport_layout *request,
 		   struct control_call *call, struct vport_slot *result);
 
-/* The number of descriptors sent to dfwsyncd with `hello`: the maps changes and change_losses, the
- * program exchange and its map, and the map tombstones. */
+/* When dfwsyncd connects, dfwd passes it the descriptors of the BPF objects that replication needs:
+ * the ring buffer of flow changes, the counters of that ring's losses, the program that reads and
+ * writes flows, that program's buffer, and the map of killed flows. moves_hello_fds() stores them
+ * in this order, and returns their number. `object` still owns them. */
 #define HELLO_FDS 5
 int moves_hello_fds(const struct object *object, int fds[HELLO_FDS]);
 
