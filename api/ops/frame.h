@@ -16,6 +16,9 @@
 #define FRAME_MAX	 DFW_DRY_FRAME_BYTES
 #define TCP_FLAG_LETTERS "FSRPAUEW" /* a letter for each TCP flag, lowest bit first */
 
+#define ICMP_ECHO_REQUEST  8
+#define ICMP6_ECHO_REQUEST 128
+
 struct frame_spec {
 	struct dfw_addr source;
 	struct dfw_addr destination;

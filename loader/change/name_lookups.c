@@ -5,6 +5,7 @@
 #include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
 #include <dfw/mac.h>
@@ -32,21 +33,29 @@
  * refreshed once less than half of that time is left, so there are four tries. */
 #define CHECKS_PER_TIMEOUT 8
 #define QUERIES_PER_CHECK  64
-#define ADOPTED_NAMES	   256
+
+/* The pause between the rounds of a search doubles from 1 s to 64 s, so it lasts for an hour. */
+#define SEARCH_ROUNDS	 62
+#define SEARCH_DOUBLINGS 6
+#define SEARCH_NAMES	 256
+#define FIRST_ROUND	 1 /* asks for all exact names, even if they have an address */
+#define PROBING_ROUND	 2 /* probes the VM even if a route is stored, which may be out of date */
 
 #define DNS_PORT   53
 #define FIRST_PORT 61000 /* lowest source port: above Linux's ephemeral range */
 
-#define ICMP_ECHO_REQUEST  8
-#define ICMP6_ECHO_REQUEST 128
-
 /* ---- A vport's rules ------------------------------------------------------------------------- */
+
+struct exact_name {
+	const char *text;
+	struct dfw_addr hash;
+};
 
 /* The names that a vport's rules allow, and the resolvers that they name. */
 struct rule_peers {
 	struct arena arena;
-	struct hash_table known;     /* all names and patterns */
-	LIST_OF(const char *) exact; /* those without a wildcard */
+	struct hash_table known;	  /* all names and patterns */
+	LIST_OF(struct exact_name) exact; /* those without a wildcard */
 	LIST_OF(const char *) patterns;
 	LIST_OF(const struct rule *) resolver_rules;
 };
@@ -68,7 +77,8 @@ static int note_name(const struct member_part *part, void *data)
 	if (strchr(part->fqdn, '*'))
 		*list_push(&peers->arena, &peers->patterns) = part->fqdn;
 	else
-		*list_push(&peers->arena, &peers->exact) = part->fqdn;
+		*list_push(&peers->arena, &peers->exact) =
+			(struct exact_name){part->fqdn, *part->address};
 	return 0;
 }
 
@@ -183,6 +193,25 @@ static bool uses_names(const struct realised *realised, const struct vport *vpor
 	return realised->policy && (vport->config.flags & needed) == needed;
 }
 
+static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
+{
+	return memcmp(a, b, sizeof(*a)) == 0;
+}
+
+static bool same_scope(const struct dfw_addr *a, const struct dfw_addr *b)
+{
+	return addr_is_v4(a) == addr_is_v4(b) && addr_is_link_local6(a) == addr_is_link_local6(b);
+}
+
+static void add_resolver(struct vport_lookups *state, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < state->nr_resolvers; i++)
+		if (same_address(&state->resolvers[i], address))
+			return;
+	if (state->nr_resolvers < LOOKUP_RESOLVERS)
+		state->resolvers[state->nr_resolvers++] = *address;
+}
+
 /* ---- Addresses that are about to expire ------------------------------------------------------ */
 
 /* The queries of one check. */
@@ -192,7 +221,7 @@ struct sent_queries {
 };
 
 static void refresh_address(const struct vport *vport, const struct resolved *entry,
-			    struct sent_queries *sent)
+			    const struct dfw_resolver_route *route, struct sent_queries *sent)
 {
 	const bool ip4 = addr_is_v4(&entry->address);
 
@@ -203,7 +232,7 @@ static void refresh_address(const struct vport *vport, const struct resolved *en
 		    streq(sent->items[i]->name, entry->name))
 			return;
 	sent->items[sent->nr++] = entry;
-	send_query(vport, &entry->route, entry->name, !ip4);
+	send_query(vport, route, entry->name, !ip4);
 }
 
 static bool may_use_mac(const struct dfw_vport_config *config, const void *mac)
@@ -242,21 +271,6 @@ static bool has_own_route(const struct vport *vport, const struct resolved *entr
 	       may_use_address(&vport->config, &entry->route.local);
 }
 
-/* Removes all entries but those that expire within `within_ms`, and that dfwd can ask for. */
-static void keep_expiring(const struct vport *vport, struct resolved_list *list, int64_t within_ms)
-{
-	size_t nr = 0;
-
-	list_for_each (entry, list) {
-		const bool in_policy = dfw_address_is_name(&entry->known[1]);
-
-		if (entry->left_ms <= within_ms && in_policy && has_own_route(vport, entry) &&
-		    policy_name_valid(entry->name))
-			memmove(&list->items[nr++], entry, sizeof(*entry));
-	}
-	list->nr = nr;
-}
-
 static bool pattern_covers(const struct rule_peers *peers, const char *name)
 {
 	list_for_each (pattern, &peers->patterns)
@@ -265,51 +279,106 @@ static bool pattern_covers(const struct rule_peers *peers, const char *name)
 	return false;
 }
 
-static void refresh_vport(const struct realised *realised, const struct vport *vport,
-			  uint64_t timeout_ns)
+static uint64_t address_timeout_ns(const struct vport *vport)
 {
-	_cleanup_(rule_peers_free) struct rule_peers peers = {};
-	struct sent_queries sent = {};
-	struct resolved_list list;
-	int r = view_resolved(realised->instance->name, vport->spec->name, &list);
+	return vport->config.profile.timeouts_ns[DFW_FLOW_OTHER_REPLIED];
+}
+
+/* The addresses that a VM has resolved. One is fresh while over half of its timeout is left. */
+struct vm_addresses {
+	struct arena arena;
+	struct resolved_list all;
+	int64_t timeout_ms;
+	struct hash_table fresh_names;
+	LIST_OF(const struct resolved *) fresh;
+	LIST_OF(const struct resolved *) expiring; /* the others, if the policy has their name */
+};
+
+static void vm_addresses_free(struct vm_addresses *addresses)
+{
+	free(addresses->all.items);
+	arena_free(&addresses->arena);
+}
+
+static bool has_fresh_address(const struct vm_addresses *addresses,
+			      const struct dfw_addr *name_hash)
+{
+	return table_find(&addresses->fresh_names, name_hash, sizeof(*name_hash)) != NULL;
+}
+
+/* An error is logged, and leaves `addresses` empty. */
+static void read_addresses(const struct realised *realised, const struct vport *vport,
+			   struct vm_addresses *addresses)
+{
+	struct arena *arena = &addresses->arena;
+	int r = view_resolved(realised->instance->name, vport->spec->name, &addresses->all);
 
 	if (r < 0) {
 		log_errno(r, "vport %s: cannot read its resolved names", vport->spec->name);
 		return;
 	}
-	keep_expiring(vport, &list, (int64_t)(timeout_ns / 2 / 1000000));
-	if (list.nr)
-		find_rule_peers(realised->policy, vport, &peers);
+	addresses->timeout_ms = (int64_t)(address_timeout_ns(vport) / 1000000);
+	list_for_each (entry, &addresses->all) {
+		if (entry->left_ms > addresses->timeout_ms / 2) {
+			*list_push(arena, &addresses->fresh) = entry;
+			if (!has_fresh_address(addresses, &entry->known[0]))
+				table_add(arena, &addresses->fresh_names, &entry->known[0],
+					  sizeof(entry->known[0]), entry);
+		} else if (dfw_address_is_name(&entry->known[1]) &&
+			   policy_name_valid(entry->name)) {
+			*list_push(arena, &addresses->expiring) = entry;
+		}
+	}
+}
+
+static bool has_exact_name(const struct rule_peers *peers, const struct resolved *entry)
+{
+	return table_find(&peers->known, &entry->known[0], sizeof(entry->known[0])) != NULL;
+}
+
+/* Whether two checks have brought no address for the entry's name. Then the resolver is down, the
+ * name is gone, or the stored route is of no use to this VM. */
+static bool is_overdue(const struct vm_addresses *addresses, const struct resolved *entry)
+{
+	return entry->left_ms <= addresses->timeout_ms / 4 &&
+	       !has_fresh_address(addresses, &entry->known[0]) &&
+	       !mac_shared((const void *)&entry->route.local_mac);
+}
+
+static void start_search(struct vport *vport, uint8_t round)
+{
+	vport->lookups.round = round - 1;
+	vport->lookups.round_ns = monotonic_ns();
+}
+
+static void refresh_vport(const struct realised *realised, struct vport *vport,
+			  const struct rule_peers *peers)
+{
+	_cleanup_(vm_addresses_free) struct vm_addresses addresses = {};
+	struct sent_queries sent = {};
+
+	read_addresses(realised, vport, &addresses);
 	/* A VM can resolve any number of names below a wildcard, so the exact names come first. */
-	list_for_each (entry, &list)
-		if (table_find(&peers.known, &entry->known[0], sizeof(entry->known[0])))
-			refresh_address(vport, entry, &sent);
-	list_for_each (entry, &list)
-		if (sent.nr < QUERIES_PER_CHECK && pattern_covers(&peers, entry->name))
-			refresh_address(vport, entry, &sent);
-	free(list.items);
-}
-
-/* ---- A VM that is older than its vport ------------------------------------------------------- */
-
-static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
-{
-	return memcmp(a, b, sizeof(*a)) == 0;
-}
-
-static bool same_scope(const struct dfw_addr *a, const struct dfw_addr *b)
-{
-	return addr_is_v4(a) == addr_is_v4(b) && addr_is_link_local6(a) == addr_is_link_local6(b);
-}
-
-static void add_resolver(struct vport_lookups *state, const struct dfw_addr *address)
-{
-	for (size_t i = 0; i < state->nr_resolvers; i++)
-		if (same_address(&state->resolvers[i], address))
+	list_for_each (entry, &addresses.expiring)
+		if (has_exact_name(peers, *entry) && has_own_route(vport, *entry))
+			refresh_address(vport, *entry, &(*entry)->route, &sent);
+	list_for_each (entry, &addresses.expiring)
+		if (sent.nr < QUERIES_PER_CHECK && has_own_route(vport, *entry) &&
+		    pattern_covers(peers, (*entry)->name))
+			refresh_address(vport, *entry, &(*entry)->route, &sent);
+	list_for_each (entry, &addresses.expiring) {
+		if (!is_overdue(&addresses, *entry))
+			continue;
+		if (has_exact_name(peers, *entry) || pattern_covers(peers, (*entry)->name)) {
+			if ((*entry)->has_route)
+				add_resolver(&vport->lookups, &(*entry)->route.resolver);
+			start_search(vport, PROBING_ROUND);
 			return;
-	if (state->nr_resolvers < LOOKUP_RESOLVERS)
-		state->resolvers[state->nr_resolvers++] = *address;
+		}
+	}
 }
+
+/* ---- The search for missing addresses -------------------------------------------------------- */
 
 static int note_resolver(const struct member_part *part, void *state)
 {
@@ -331,8 +400,9 @@ static void find_resolvers(struct realised *realised, const struct rule_peers *p
 
 	list_for_each (rule, &peers->resolver_rules)
 		rule_walk_peers(realised->policy, *rule, DFW_OUT, &walk);
-	/* Listing the cluster's vports takes time, so it is left for rules without an address. */
-	if (state->nr_resolvers ||
+	/* Listing the cluster's vports takes time, so it is left for rules without an address, and
+	 * for the early rounds. */
+	if (state->nr_resolvers || state->round > SEARCH_DOUBLINGS ||
 	    realised_vports(realised, realised->policy, &vports, &walk.nr_vports) < 0)
 		return;
 	walk.vports = vports;
@@ -349,20 +419,72 @@ static const struct dfw_addr *source_for(const struct vport *vport, const struct
 	return NULL;
 }
 
-static void probe_routes(struct realised *realised, struct vport *vport)
+/* What one round asks for. */
+struct missing_names {
+	struct vm_addresses addresses;
+	LIST_OF(const char *) exact;
+	LIST_OF(const struct resolved *) overdue; /* names below a wildcard */
+};
+
+static void missing_names_free(struct missing_names *missing)
 {
-	_cleanup_(rule_peers_free) struct rule_peers peers = {};
+	vm_addresses_free(&missing->addresses);
+}
+
+static void find_missing(const struct realised *realised, const struct vport *vport,
+			 const struct rule_peers *peers, struct missing_names *missing)
+{
+	struct vm_addresses *addresses = &missing->addresses;
+
+	read_addresses(realised, vport, addresses);
+	list_for_each (name, &peers->exact) {
+		if (missing->exact.nr == SEARCH_NAMES)
+			break;
+		if (vport->lookups.round == FIRST_ROUND ||
+		    !has_fresh_address(addresses, &name->hash))
+			*list_push(&addresses->arena, &missing->exact) = name->text;
+	}
+	list_for_each (entry, &addresses->expiring)
+		if (missing->overdue.nr < SEARCH_NAMES && is_overdue(addresses, *entry) &&
+		    pattern_covers(peers, (*entry)->name))
+			*list_push(&addresses->arena, &missing->overdue) = *entry;
+}
+
+static void ask_for_missing(const struct vport *vport, const struct dfw_resolver_route *route,
+			    const struct missing_names *missing)
+{
+	struct sent_queries sent = {};
+
+	list_for_each (name, &missing->exact) {
+		send_query(vport, route, *name, false);
+		send_query(vport, route, *name, true);
+	}
+	list_for_each (entry, &missing->overdue)
+		refresh_address(vport, *entry, route, &sent);
+}
+
+/* Records that this round uses the route. Returns false if it has already, or has used too many. */
+static bool note_route(struct vport_lookups *state, const struct dfw_resolver_route *route)
+{
+	const uint64_t hash = hash_bytes(0, route, sizeof(*route));
+
+	if (state->nr_routes == LOOKUP_ROUTES)
+		return false;
+	for (size_t i = 0; i < state->nr_routes; i++)
+		if (state->routes[i] == hash)
+			return false;
+	state->routes[state->nr_routes++] = hash;
+	return true;
+}
+
+static void probe_routes(struct realised *realised, struct vport *vport,
+			 const struct rule_peers *peers)
+{
 	struct vport_lookups *state = &vport->lookups;
 
-	state->probed = true;
-	find_rule_peers(realised->policy, vport, &peers);
-	if (peers.exact.nr)
-		find_resolvers(realised, &peers, state);
-	if (peers.patterns.nr || peers.exact.nr > ADOPTED_NAMES ||
-	    (peers.exact.nr && !state->nr_resolvers))
-		log_notice("vport %s: not all names of its rules can be looked up: flush the VM's "
-			   "DNS caches",
-			   vport->spec->name);
+	find_resolvers(realised, peers, state);
+	state->awaits_route = true;
+	state->answered = false;
 	for (size_t i = 0; i < state->nr_resolvers; i++) {
 		const struct dfw_addr *local = source_for(vport, &state->resolvers[i]);
 
@@ -371,25 +493,47 @@ static void probe_routes(struct realised *realised, struct vport *vport)
 	}
 }
 
-/* Asks for the vport's exact names by this route, unless it was tried before. */
+/* Asks by the routes of the VM's recent answers. Without one, it probes the VM. */
+static void search_round(struct realised *realised, struct vport *vport,
+			 const struct rule_peers *peers)
+{
+	_cleanup_(missing_names_free) struct missing_names missing = {};
+	struct vport_lookups *state = &vport->lookups;
+	const uint64_t pause_ns = SECOND_NS << MIN(state->round, SEARCH_DOUBLINGS);
+
+	state->round++;
+	state->round_ns = 0;
+	state->nr_routes = 0;
+	state->awaits_route = false;
+	find_missing(realised, vport, peers, &missing);
+	if (!missing.exact.nr && !missing.overdue.nr)
+		return;
+	if (state->round < SEARCH_ROUNDS)
+		state->round_ns = monotonic_ns() + pause_ns;
+	else if (missing.exact.nr)
+		log_notice("vport %s: found no address for %s", vport->spec->name,
+			   missing.exact.items[0]);
+	list_for_each (entry, &missing.addresses.fresh)
+		if (has_own_route(vport, *entry) && note_route(state, &(*entry)->route))
+			ask_for_missing(vport, &(*entry)->route, &missing);
+	if (!state->nr_routes || state->round == PROBING_ROUND)
+		probe_routes(realised, vport, peers);
+}
+
 static void try_route(const struct realised *realised, struct vport *vport,
 		      const struct dfw_resolver_route *route)
 {
+	_cleanup_(missing_names_free) struct missing_names missing = {};
 	_cleanup_(rule_peers_free) struct rule_peers peers = {};
-	const uint64_t hash = hash_bytes(0, route, sizeof(*route));
-	struct vport_lookups *state = &vport->lookups;
 
-	if (state->nr_routes == LOOKUP_ROUTES)
+	if (!note_route(&vport->lookups, route))
 		return;
-	for (size_t i = 0; i < state->nr_routes; i++)
-		if (state->routes[i] == hash)
-			return;
-	state->routes[state->nr_routes++] = hash;
 	find_rule_peers(realised->policy, vport, &peers);
-	for (size_t i = 0; i < peers.exact.nr && i < ADOPTED_NAMES; i++) {
-		send_query(vport, route, peers.exact.items[i], false);
-		send_query(vport, route, peers.exact.items[i], true);
-	}
+	find_missing(realised, vport, &peers, &missing);
+	ask_for_missing(vport, route, &missing);
+	/* By the next round, another VM may have taken over a virtual router's MAC. */
+	if (mac_shared((const void *)&route->local_mac))
+		vport->lookups.round_ns = 0;
 }
 
 static bool is_denial(const struct dfw_event *event)
@@ -408,7 +552,7 @@ static void take_dropped_packet(void *part, const struct event_view *view)
 		event->key.protocol == IPPROTO_ICMP || event->key.protocol == IPPROTO_ICMPV6;
 	struct dfw_resolver_route route = {.vlan = event->key.vlan};
 
-	if (!vport || event->time_ns >= vport->lookups.adopts_until_ns ||
+	if (!vport || !vport->lookups.awaits_route || event->time_ns < vport->made_ns ||
 	    !uses_names(realised, vport))
 		return;
 	if (event->direction != DFW_OUT || !view->packet || view->packet->captured < ETH_HLEN ||
@@ -440,6 +584,84 @@ const struct listener listener_name_lookups = {
 
 /* ---- All vports ------------------------------------------------------------------------------ */
 
+/* Hashes the exact names and the resolvers' addresses, in any order. Returns 0 without a name. */
+static uint64_t hash_rule_peers(const struct policy *policy, const struct rule_peers *peers)
+{
+	struct vport_lookups found = {};
+	const struct member_walk walk = {.each = note_resolver, .data = &found};
+	uint64_t hash = 0;
+
+	if (!peers->exact.nr)
+		return 0;
+	list_for_each (name, &peers->exact)
+		hash += hash_bytes(0, &name->hash, sizeof(name->hash));
+	list_for_each (rule, &peers->resolver_rules)
+		rule_walk_peers(policy, *rule, DFW_OUT, &walk);
+	for (size_t i = 0; i < found.nr_resolvers; i++)
+		hash += hash_bytes(0, &found.resolvers[i], sizeof(found.resolvers[i]));
+	return hash;
+}
+
+/* Whether the VM has recently got its vport while it ran. The map outlasts a restart of dfwd. */
+static bool is_adopting(const struct vport *vport)
+{
+	struct dfw_vport_state state;
+
+	return map_get(vport->state, ONLY_KEY, &state) == 0 &&
+	       monotonic_ns() < state.adopts_until_ns;
+}
+
+/* Starts a search if the VM was already running when it got these rules. */
+static void note_rules(const struct realised *realised, struct vport *vport,
+		       const struct rule_peers *peers)
+{
+	struct vport_lookups *state = &vport->lookups;
+	const uint64_t hash = hash_rule_peers(realised->policy, peers);
+	const bool is_adopted = !state->rules_known && is_adopting(vport);
+	const bool has_changed = state->rules_known && hash != state->rules_hash;
+
+	if (is_adopted && (peers->patterns.nr || peers->exact.nr > SEARCH_NAMES))
+		log_notice("vport %s: not all names of its rules can be looked up: flush the VM's "
+			   "DNS caches",
+			   vport->spec->name);
+	if (is_adopted || has_changed) {
+		state->nr_resolvers = 0;
+		start_search(vport, FIRST_ROUND);
+	}
+	state->rules_known = true;
+	state->spec_changed = false;
+	state->generation = realised->revision.generation;
+	state->rules_hash = hash;
+}
+
+static bool round_is_due(const struct vport_lookups *state, uint64_t now)
+{
+	return state->round_ns && now >= state->round_ns;
+}
+
+/* Returns false if nothing was due. */
+static bool serve_vport(struct realised *realised, struct vport *vport, uint64_t now)
+{
+	_cleanup_(rule_peers_free) struct rule_peers peers = {};
+	struct vport_lookups *state = &vport->lookups;
+	const bool rules_are_current = state->rules_known && !state->spec_changed &&
+				       state->generation == realised->revision.generation;
+	const bool check_is_due =
+		now - state->refreshed_ns >= address_timeout_ns(vport) / CHECKS_PER_TIMEOUT;
+
+	if (rules_are_current && !check_is_due && !round_is_due(state, now))
+		return false;
+	find_rule_peers(realised->policy, vport, &peers);
+	if (check_is_due) {
+		state->refreshed_ns = now;
+		refresh_vport(realised, vport, &peers);
+	}
+	note_rules(realised, vport, &peers);
+	if (round_is_due(state, monotonic_ns()))
+		search_round(realised, vport, &peers);
+	return true;
+}
+
 bool name_lookups_turn(struct name_lookups *lookups)
 {
 	struct realised *realised = lookups->realised;
@@ -447,35 +669,34 @@ bool name_lookups_turn(struct name_lookups *lookups)
 	const uint64_t now = monotonic_ns();
 	bool probed = false;
 
-	if (now < lookups->due_ns && lookups->changes == vports->changes)
+	if (now < lookups->due_ns && lookups->changes == vports->changes &&
+	    lookups->generation == realised->revision.generation)
 		return false;
 	lookups->due_ns = now + SCAN_NS;
 	lookups->changes = vports->changes;
+	lookups->generation = realised->revision.generation;
 	for (size_t i = 0; i < vports->nr; i++) {
 		struct vport *vport = vports->list[lookups->next++ % vports->nr];
 		struct vport_lookups *state = &vport->lookups;
-		const bool needs_probe = !state->probed && now < state->adopts_until_ns;
-		const uint64_t timeout_ns =
-			vport->config.profile.timeouts_ns[DFW_FLOW_OTHER_REPLIED];
 
-		if (!uses_names(realised, vport)) {
-			state->adopts_until_ns = 0;
+		if (!vport->ifindex) {
+			/* A VM that starts has nothing cached. */
+			*state = (struct vport_lookups){};
 			continue;
 		}
-		if (!vport->ifindex || vport->config.flags & DFW_VPORT_HELD) {
-			if (needs_probe && now - vport->made_ns < HOLD_WAIT_NS)
+		if (!uses_names(realised, vport)) {
+			*state = (struct vport_lookups){.rules_known = true, .spec_changed = true};
+			continue;
+		}
+		if (vport->config.flags & DFW_VPORT_HELD) {
+			if (now - vport->made_ns < HOLD_WAIT_NS && is_adopting(vport))
 				lookups->due_ns = now;
 			continue;
 		}
-		if (needs_probe) {
-			probe_routes(realised, vport);
-			probed = true;
-		} else if (now - state->refreshed_ns >= timeout_ns / CHECKS_PER_TIMEOUT) {
-			state->refreshed_ns = now;
-			refresh_vport(realised, vport, timeout_ns);
-		} else {
+		if (!serve_vport(realised, vport, now))
 			continue;
-		}
+		if (state->awaits_route)
+			probed = true;
 		if (monotonic_ns() - now > TURN_NS) {
 			lookups->due_ns = now;
 			break;

@@ -8,7 +8,10 @@
  * Sends DNS queries on a VM's behalf, for addresses that the VM knows and does not ask for again:
  *
  *   - Before an address of an allowed name expires, dfwd repeats the query.
- *   - When a running VM gets its vport, dfwd asks for the exact names in its `allow` rules.
+ *   - If the VM may have addresses that its vport lacks, dfwd searches for them: it finds the VM's
+ *     routes to its resolvers, and asks for the exact names in its `allow` rules, in rounds, until
+ *     each has an address. A search begins when a running VM gets its vport, when these names or
+ *     resolvers change, and when the repeated queries for a name have failed.
  *
  * Invariants:
  *   - dfwd reads no answer and stores no address. A query enters at the VM's device, so the rules,
@@ -22,9 +25,10 @@ struct realised;
 struct name_lookups {
 	struct realised *realised;
 
-	uint64_t due_ns;  /* when to look through the vports again */
-	uint64_t changes; /* vports->changes at the last scan, to notice new vports */
-	size_t next;	  /* the index of the vport to go on with */
+	uint64_t due_ns;     /* when to look through the vports again */
+	uint64_t changes;    /* vports->changes at the last scan, to notice new vports */
+	uint32_t generation; /* of the policy at the last scan */
+	size_t next;	     /* the index of the vport to go on with */
 };
 
 /* Sends what is due; call it in each turn of the loop. Returns true if it has probed a VM, whose

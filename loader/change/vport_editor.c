@@ -356,6 +356,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	}
 	spec_free(vport->spec);
 	vport->spec = TAKE_PTR(*spec);
+	vport->lookups.spec_changed = true;
 	r = vports_commit(editor->realised, &transaction, NULL);
 	if (switches_share(editor->object, vport) < 0 && r == 0)
 		r = -EIO;
@@ -531,6 +532,7 @@ static int force_quarantine(struct vport_editor *editor, struct vport *vport,
 
 	spec_free(vport->spec);
 	vport->spec = TAKE_PTR(*spec);
+	vport->lookups.spec_changed = true;
 	vports_reindex(editor->vports, vport);
 	vports_touch(editor->vports, vport, true);
 	vports_realise_pending(realised);

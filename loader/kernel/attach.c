@@ -110,7 +110,6 @@ int attach_adopts(struct vport *vport)
 		   spec->name, spec->dev, seconds);
 	state.adopts_until_ns = monotonic_ns() + seconds * 1000000000ULL;
 	state.awaits_names_until_ns = monotonic_ns() + AWAIT_NAMES_NS;
-	vport->lookups = (struct vport_lookups){.adopts_until_ns = state.adopts_until_ns};
 	return map_put(vport->state, ONLY_KEY, &state);
 }
 

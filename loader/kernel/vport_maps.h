@@ -36,15 +36,19 @@ struct kept_address {
 /* The state of dfwd's DNS queries on a VM's behalf, see loader/change/name_lookups.h. */
 struct vport_lookups {
 	uint64_t refreshed_ns; /* when the VM's resolved names were last checked for expiry */
-	/* Until when dfwd resolves names for a VM that ran before its vport existed, and so has DNS
-	 * answers that dfw never saw; or 0. */
-	uint64_t adopts_until_ns;
-	/* `resolvers` is filled, and the VM was probed to learn how it reaches them */
-	bool probed;
-	bool answered; /* the VM has replied to such a probe */
+	/* The exact names and the resolvers of its rules, as last read. */
+	bool rules_known;
+	bool spec_changed;   /* since then */
+	uint32_t generation; /* of the policy at that time */
+	uint64_t rules_hash; /* 0: there are no such names */
+	/* The search for missing addresses. */
+	uint64_t round_ns; /* when its next round is due; 0: never */
+	uint8_t round;	   /* the number of the latest round, from 1 */
+	bool awaits_route; /* the VM was probed to learn how it reaches `resolvers` */
+	bool answered;	   /* the VM has replied to such a probe */
 	uint8_t nr_resolvers, nr_routes;
 	struct dfw_addr resolvers[LOOKUP_RESOLVERS];
-	uint64_t routes[LOOKUP_ROUTES]; /* hashes of the routes to resolvers that were tried */
+	uint64_t routes[LOOKUP_ROUTES]; /* hashes of the routes that this round has tried */
 };
 
 /* A vport in the kernel: a folder of pinned maps, and a slot, its index in the maps of maps (outer

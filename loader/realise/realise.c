@@ -511,6 +511,7 @@ static void take_specs(struct revision *revision)
 			continue;
 		spec_free(wanted->vport->spec);
 		wanted->vport->spec = TAKE_PTR(wanted->next);
+		wanted->vport->lookups.spec_changed = true;
 		vports_reindex(vports, wanted->vport);
 	}
 }

@@ -53,6 +53,9 @@ not_adopted() {
 }
 it "a vport that does not adopt asks for nothing" not_adopted
 
+later_rule() { rules "$WIRE_IP6" && reaches 10.77.0.201 && rules "$WIRE_IP"; }
+it "...until a policy changes its names or resolvers" later_rule
+
 ignores_pings() {
     in_vm 1 sysctl -qw net.ipv4.icmp_echo_ignore_all=1 && replace_vport && reaches 10.77.0.201
 }

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/socket.h>
 #include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -180,4 +181,32 @@ REPLACE(syscall, long, long number, ...)
 	va_end(list);
 	return number == SYS_seccomp ? 0
 				     : REAL(syscall)(number, a[0], a[1], a[2], a[3], a[4], a[5]);
+}
+
+/* ---- Packet sockets -------------------------------------------------------------------------- */
+
+void (*world_sends_frame)(const void *frame, size_t bytes);
+
+REPLACE(socket, int, int domain, int type, int protocol)
+{
+	if (domain == AF_PACKET && world_sends_frame)
+		return REAL(socket)(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	return REAL(socket)(domain, type, protocol);
+}
+
+/* A mark would need privileges. */
+REPLACE(setsockopt, int, int fd, int level, int name, const void *value, socklen_t bytes)
+{
+	if (level == SOL_SOCKET && name == SO_MARK)
+		return 0;
+	return REAL(setsockopt)(fd, level, name, value, bytes);
+}
+
+REPLACE(sendto, ssize_t, int fd, const void *data, size_t bytes, int flags,
+	const struct sockaddr *to, socklen_t to_bytes)
+{
+	if (!to || to->sa_family != AF_PACKET)
+		return REAL(sendto)(fd, data, bytes, flags, to, to_bytes);
+	world_sends_frame(data, bytes);
+	return (ssize_t)bytes;
 }

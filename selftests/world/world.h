@@ -109,4 +109,7 @@ void nanomsg_close_all(void);
  * true, their connections are broken, and no new one comes about. */
 extern bool (*world_parts)(const char *one, const char *other);
 
+/* A test sets this to give the hosts packet sockets. It gets each frame that a host sends. */
+extern void (*world_sends_frame)(const void *frame, size_t bytes);
+
 #endif
