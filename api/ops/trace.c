@@ -196,6 +196,25 @@ static bool choose_address(struct end *end, bool v4)
 	return found;
 }
 
+/* Turns an ICMP packet into the service's first ICMPv6 message, or else into an echo request if the
+ * service has that of IPv4. Returns false if it has neither. */
+static bool choose_icmp6(const struct policy *service, struct policy_packet *packet)
+{
+	const struct policy_packet echo4 = {.protocol = IPPROTO_ICMP,
+					    .icmp_type = ICMP_ECHO_REQUEST};
+
+	packet->protocol = IPPROTO_ICMPV6;
+	for (uint32_t message = 0; message <= UINT16_MAX; message++) {
+		packet->icmp_type = (uint8_t)(message >> 8);
+		packet->icmp_code = (uint8_t)message;
+		if (policy_rule_serves(service, SERVICE_RULE, packet))
+			return true;
+	}
+	packet->icmp_type = ICMP6_ECHO_REQUEST;
+	packet->icmp_code = 0;
+	return policy_rule_serves(service, SERVICE_RULE, &echo4);
+}
+
 /* ---- The packet ------------------------------------------------------------------------------ */
 
 /* Appends the packet that the arguments describe to `frames`. Returns 0 or fail(). */
@@ -234,10 +253,9 @@ static int craft_frame(const char *instance, struct arena *arena,
 			"trace: %s and %s have no IP version in common; name one in place of "
 			"the vport",
 			from->given, to->given);
-	if (spec.service.protocol == IPPROTO_ICMP && !v4) {
-		spec.service.protocol = IPPROTO_ICMPV6;
-		spec.service.icmp_type = 128;
-	}
+	if (spec.service.protocol == IPPROTO_ICMP && !v4 && !choose_icmp6(service, &spec.service))
+		return fail_invalid(
+			"trace: \"%s\" exists only in IPv4; for IPv6, name a type of icmp6", text);
 	from->vlan = to->vlan = spec.service.vlan;
 	from->names_vlan = spec.service.names_vlan && vlans_next(&from->vport.vlans, 0);
 	to->names_vlan = spec.service.names_vlan && vlans_next(&to->vport.vlans, 0);

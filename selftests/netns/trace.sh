@@ -58,6 +58,12 @@ six() {
         traced '.[0].frames[0].flow_after.state == "icmp-new"' --from vm1 --to fd77::99 ping
 }
 it "an IPv6 packet is traced" six
+icmp_types() {
+    traced '.[0].frames[0].reason == "icmp-no-flow"' --from vm1 --to fd77::99 \
+        "icmp 0, icmp6 129" && ! ctl trace --from vm1 --to fd77::99 icmp 13 >"$TMP/out" 2>&1 &&
+        grep -q icmp6 "$TMP/out"
+}
+it "...with the service's own ICMPv6 type; a type of IPv4 alone is refused" icmp_types
 
 maps() {
     local map
