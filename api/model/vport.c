@@ -1139,7 +1139,8 @@ int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
 		const struct dfw_addr *address = &spec->addresses[i];
 
 		if (list_has(other->addresses, nr_claimed(other), address))
-			return taken("ip %s belongs to vport %s already",
+			return taken("ip %s belongs to vport %s already; tenants with the same "
+				     "addresses need --network",
 				     addr_format(address, text), other->name);
 		if (shares(other, address))
 			return taken("ip %s is shared by vport %s: give it to both as shared",
