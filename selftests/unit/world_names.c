@@ -124,7 +124,7 @@ static void test_resolvers(void)
 		}
 		CHECK(applies_all(ASK_ANY TRUST "no: drop out to fqdn c.test\n"));
 		CHECK(soon_shows("status", ""));
-		CHECK(applies_all(ASK_ANY REPO) && does("status"));
+		CHECK(applies_all(ASK_ANY REPO) && soon_shows("status", ""));
 	}
 	TEST("a rule that only names the resolver is neither shadowed nor redundant")
 	{
