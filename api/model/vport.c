@@ -960,7 +960,7 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 		~(uint32_t)(DFW_PROFILE_GUARD_MAC | DFW_PROFILE_GUARD_ADDRESS |
 			    DFW_PROFILE_GUARD_DHCP | DFW_PROFILE_GUARD_RA | DFW_PROFILE_LEARN);
 	config->profile.flags |= DFW_PROFILE_ALLOW_ARP_ND;
-	config->flags |= DFW_VPORT_HOST;
+	config->flags |= DFW_VPORT_HOST | DFW_VPORT_REVERSED;
 	if (!spec->host.confirmed)
 		config->flags |= DFW_VPORT_MONITOR;
 	config->confirm_until_s = monitors ? 0 : spec->host.confirm_until_s;

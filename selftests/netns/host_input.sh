@@ -13,13 +13,16 @@ in_host nft "table inet nat {
 filters() { opens "$1" "$2" 22 && refused "$1" "$2" 23; }
 begin() {
     ip -n "$HOST" addr add 10.77.0.100/24 dev br0 && vm_space 1 &&
-        in_host sysctl -qew net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=0 &&
+        in_host sysctl -qew net.ipv4.ip_forward=0 net.bridge.bridge-nf-call-iptables=0 &&
         listen "$HOST" 22 && listen "$HOST" 23 && listen "${VM[1]}" 22 && dfwd_start &&
-        apply <<<$'ssh: allow in service tcp 22\nrest: reject in' &&
+        apply <<<$'ssh: allow in service tcp 22\nrest: reject' &&
         opens "$WIRE" 10.77.0.100 23 && ctl vport add me --type host --confirm 0 >/dev/null &&
         filters "$WIRE" 10.77.0.100
 }
 must "the vport filters the host's bridge" begin
+it "...in both directions" refused "$HOST" "$WIRE_IP" 23
+forwarding() { in_host sysctl -qw net.ipv4.ip_forward=1 && filters "$WIRE" 10.77.0.100; }
+must "...also if the host forwards" forwarding
 comes_late() {
     dfwd_end KILL && ip link add in0 netns "$HOST" up type veth peer name eth0 netns "${VM[1]}" &&
         ip -n "$HOST" addr add 10.78.0.1/24 dev in0 && ip -n "${VM[1]}" link set eth0 up &&
