@@ -11,7 +11,6 @@
 #include "file.h"
 #include "followers.h"
 #include "instance.h"
-#include "quota.h"
 #include "status_records.h"
 
 #define HANGS_AFTER_S 60
@@ -34,7 +33,7 @@ static bool follower_runs(const char *instance, const char *name, time_t *beat)
 	return flock(fd, LOCK_SH | LOCK_NB) < 0 && time(NULL) - *beat < HANGS_AFTER_S;
 }
 
-static json_t *load_report(const char *path)
+json_t *follower_load_report(const char *path)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
@@ -58,7 +57,7 @@ static int64_t setup_deadline(const char *instance, struct arena *arena, const c
 static struct followed_platform read_platform(const char *instance, struct arena *arena,
 					      const char *path)
 {
-	_cleanup_json_ json_t *saved = load_report(path);
+	_cleanup_json_ json_t *saved = follower_load_report(path);
 	time_t since = json_number(saved, "behind_since"), beat;
 	const time_t now = time(NULL);
 	struct followed_platform platform = {};
@@ -89,25 +88,4 @@ struct followed_platform_list followers_read(const char *instance, struct arena 
 		*list_push(arena, &list) = read_platform(instance, arena, found.gl_pathv[i]);
 	globfree(&found);
 	return list;
-}
-
-struct quota_use_list followers_read_quota(const char *instance, struct arena *arena)
-{
-	struct quota_use_list all = {};
-	char pattern[PATH_MAX];
-	glob_t found = {};
-
-	glob(state_path(instance, FOLLOWERS_FOLDER "/*.json", pattern), 0, NULL, &found);
-	for (size_t i = 0; i < found.gl_pathc; i++) {
-		_cleanup_json_ json_t *saved = json_load_file(found.gl_pathv[i], 0, NULL);
-		struct quota_use_list uses;
-
-		if (record_decode(quota_use_list, json_object_get(saved, "quota"), arena, &uses) <
-		    0)
-			continue;
-		list_for_each (use, &uses)
-			*list_push(arena, &all) = *use;
-	}
-	globfree(&found);
-	return all;
 }

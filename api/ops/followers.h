@@ -9,10 +9,16 @@
  * after a reboot. It locks FOLLOWER_LOCK in the run directory, and touches that file every second
  * as a heartbeat. */
 
+#include <jansson.h>
+
 #define FOLLOWERS_FOLDER "follow"
 #define FOLLOWER_LOCK	 "follow-%s" /* name of the lock; %s is the follower's name */
 /* In the state directory: what `dfw-follow --setup` has found, and its deadline. It lies outside
  * FOLLOWERS_FOLDER, since the daemon must not be able to change it. */
 #define FOLLOWER_SETUP_FILE "setup-%s.json"
+
+/* Reads a follower's status file, which is not trusted. Returns NULL if it is damaged, too large or
+ * not a regular file. */
+json_t *follower_load_report(const char *path);
 
 #endif

@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Measures what each tenant's tier uses of the shared limits. The vports of all hosts count as if
  * they ran on one, so every host gives the same answer, and no migration changes it. */
+#include <glob.h>
+
 #include "quota.h"
+#include "followers.h"
+#include "instance.h"
 #include "api/model/bundle_draft.h"
 #include "api/model/policy_members.h"
 #include "api/store/members.h"
@@ -192,10 +196,32 @@ static int add_tiers(const char *instance, struct arena *arena, const struct pol
 	return 0;
 }
 
+/* Returns the use and the shares that this host's followers have reported for their tenants. */
+static struct quota_use_list read_followers(const char *instance, struct arena *arena)
+{
+	struct quota_use_list all = {};
+	char pattern[PATH_MAX];
+	glob_t found = {};
+
+	glob(state_path(instance, FOLLOWERS_FOLDER "/*.json", pattern), 0, NULL, &found);
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		_cleanup_json_ json_t *report = follower_load_report(found.gl_pathv[i]);
+		const json_t *quota = json_object_get(report, "quota");
+		struct quota_use_list uses;
+
+		if (record_decode(quota_use_list, quota, arena, &uses) < 0)
+			continue;
+		list_for_each (use, &uses)
+			*list_push(arena, &all) = *use;
+	}
+	globfree(&found);
+	return all;
+}
+
 static int list_quotas(const struct dfw_context *context, struct arena *arena,
 		       const struct quota_arguments *arguments, struct quota_use_list *result)
 {
-	const struct quota_use_list followed = followers_read_quota(context->instance, arena);
+	const struct quota_use_list followed = read_followers(context->instance, arena);
 	_cleanup_(draft_free) struct policy_draft draft = {};
 	_cleanup_json_ json_t *saved = NULL;
 	int r = revisions_whole_base(context->instance, &saved);

@@ -42,7 +42,4 @@ struct quota_state {
 int quota_of_tier(const struct quota_state *state, const struct tier *tier,
 		  struct quota_amounts stop_at, struct quota_amounts *use);
 
-/* Returns the uses that this host's followers have last reported. */
-struct quota_use_list followers_read_quota(const char *instance, struct arena *arena);
-
 #endif
