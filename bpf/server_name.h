@@ -53,12 +53,32 @@ static __always_inline struct note_part *note_part(struct hello *hello, __u32 ta
 	return tag ? &hello->name_parts[part & 3] : &hello->transcript_parts[part & 7];
 }
 
+/* Returns the offset of the last byte of the name `tag`, or of the transcript for tag 0. */
+static __always_inline __u32 note_last_byte(const struct hello *hello, __u32 tag)
+{
+	if (tag)
+		return hello->name.bytes;
+	return offsetof(struct transcript, symbols) - 1 + hello->transcript.nr;
+}
+
 static __always_inline __u32 note_parts(const struct hello *hello, __u32 tag)
 {
-	return (tag ? hello->name.bytes
-		    : offsetof(struct transcript, symbols) - 1 + hello->transcript.nr) /
-		       DFW_NOTE_BYTES +
-	       1;
+	return note_last_byte(hello, tag) / DFW_NOTE_BYTES + 1;
+}
+
+/* Clears a part from the offset `used` on. All VMs share the scratch space, so those bytes may be
+ * from another VM's hello. */
+DFW_STEP int note_clear_tail(struct note_part *part, __u32 used)
+{
+	volatile __u8 *bytes = (volatile __u8 *)part;
+
+	for (__u32 end = DFW_NOTE_BYTES; part && end > 0; end--) {
+		barrier_var(used); /* keeps the compiler from computing an unbounded offset */
+		if (end <= used)
+			break;
+		bytes[end - 1] = 0;
+	}
+	return 0;
 }
 
 /* Loads one saved part. All parts must have the stamp of the first. Returns false if the part is
@@ -113,6 +133,8 @@ DFW_STEP bool note_write_part(const struct packet *p, struct hello *hello, __u32
 	expect_fill(p, &scratch->flow, tag ? DFW_IN : DFW_OUT, hello->stamp, DFW_HELPER_NONE, 0);
 	scratch->flow.state = tag ? DFW_FLOW_OTHER_REPLIED : DFW_FLOW_OTHER_NEW;
 	*(struct note_part *)scratch->flow.legs = *note_part(hello, tag, part);
+	note_clear_tail((struct note_part *)scratch->flow.legs,
+			note_last_byte(hello, tag) + 1 - part * DFW_NOTE_BYTES);
 	if (!tag)
 		scratch->flow.incarnation = hello->transcript.known;
 	scratch->key = p->key;

@@ -301,8 +301,31 @@ static size_t transcripts(void)
 	return nr;
 }
 
+static void find_stale_bytes(struct dfw_flow_entry *entry, void *found)
+{
+	if (dfw_key_is_note(&entry->key) && memmem(entry->flow.legs, DFW_NOTE_BYTES, "aaaa", 4))
+		*(bool *)found = true;
+}
+
+static bool stores_letters(const char *name)
+{
+	struct connection c;
+	bool found = false;
+
+	begin_with(DNS PAY);
+	c = dial(443, false);
+	greets(&c, hello_for(name));
+	host_flows_each(0, true, find_stale_bytes, &found);
+	return found;
+}
+
 static void test_rules(void)
 {
+	TEST("a stored name or hello has no bytes of an earlier one")
+	{
+		CHECK(stores_letters(letters(200)));
+		CHECK(!stores_letters("api.pay.test"));
+	}
 	TEST("a connection passes with a name of the rule, and ends with another or with none")
 	{
 		struct connection c;
