@@ -10,6 +10,7 @@
 #include "context.h"
 #include "maps.h"
 
+#include "revalidate.h"
 #include "server_name.h"
 #include "staged_policy.h"
 #include "track.h"
@@ -73,8 +74,9 @@ int dfw_judge(struct __sk_buff *skb)
 	if (!addr_v4(&p->key.local))
 		p->flags |= PACKET_V6;
 	reason = revalidate_view(p, config, flow);
+	verdict.slot = revalidate_expected(p, config, flow,
+					   classify_named(p, config, local_is_own(p, config)));
 	verdict.direction = p->direction;
-	verdict.slot = classify_named(p, config, local_is_own(p, config));
 	info = rule_info(config->ruleset[p->direction & 1], verdict.slot);
 	if (!info)
 		return verdict.word;
@@ -82,7 +84,7 @@ int dfw_judge(struct __sk_buff *skb)
 		reason = DFW_REASON_TCP_NO_FLOW; /* the other policy has a shorter timeout */
 	else if (flow_is_kept(flow, info))
 		reason = STEP_PASS;
-	else if (flow->on_change == DFW_ON_CHANGE_KILL)
+	else if (flow_is_killed(flow, config))
 		reason = DFW_REASON_FLOW_KILLED;
 	else if (reason == STEP_PASS)
 		reason = revalidate_verdict(&request->query.entry.key, config, flow, info, &helper,

@@ -35,6 +35,7 @@
 #include "own_host.h"
 #include "path.h"
 #include "reject.h"
+#include "revalidate.h"
 #include "server_name.h"
 #include "stateless.h"
 #include "track.h"
@@ -443,6 +444,7 @@ DFW_STEP int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_v
 
 			revalidate_learn(ctx, p);
 			slot = classify_named(p, config, local_is_own(p, config));
+			slot = revalidate_expected(p, config, &entry->flow, slot);
 			result = revalidate_end(p, entry, slot);
 		}
 		if (result)

@@ -3,6 +3,7 @@
 #define DFW_BPF_STATELESS_H
 
 #include "icmp.h"
+#include "names.h"
 #include "track.h"
 
 /*
@@ -11,15 +12,14 @@
  * a connection, like a load balancer with direct server return.
  */
 
-/* Returns the rule that decides the packet, or NULL if the rule set is missing. */
+/* Returns the rule that decides the packet, or NULL if the rule set is missing. Host names count,
+ * or a stateless rule would outrank an earlier rule that denies a name. */
 static __always_inline struct dfw_rule_info *rule_of_packet(struct packet *p,
 							    const struct dfw_vport_config *config,
 							    int *slot)
 {
-	__u32 ruleset = config->ruleset[p->direction & 1];
-
-	*slot = classify(p, ruleset, local_is_own(p, config));
-	return *slot < 0 ? NULL : rule_info(ruleset, *slot);
+	*slot = classify_named(p, config, local_is_own(p, config));
+	return *slot < 0 ? NULL : rule_info(config->ruleset[p->direction & 1], *slot);
 }
 
 static __always_inline void pass_without_flow(struct packet *p, const struct dfw_rule_info *info,

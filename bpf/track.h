@@ -722,12 +722,23 @@ static __always_inline int revalidate_view(struct packet *p, const struct dfw_vp
 }
 
 /* Does the flow survive because it has `on-change keep`? Only a built-in drop rule, for a blocked
- * address or a quarantined VM, ends such a flow. */
+ * address or a quarantined VM, ends such a flow. One that a confined tier keeps is protected only
+ * from the default. */
 static __always_inline bool flow_is_kept(const struct dfw_flow *flow,
 					 const struct dfw_rule_info *info)
 {
+	if (flow->on_change == DFW_ON_CHANGE_KEEP_UNMATCHED)
+		return info->flags & DFW_RULE_DEFAULT;
 	return flow->on_change == DFW_ON_CHANGE_KEEP &&
 	       !(info->flags & DFW_RULE_BUILT_IN && info->action == DFW_ACTION_DROP);
+}
+
+/* Does the flow end because it has `on-change kill`? A policy that leaves its vport's rules as they
+ * are does not count, or any tenant could end the flows of all others. */
+static __always_inline bool flow_is_killed(const struct dfw_flow *flow,
+					   const struct dfw_vport_config *config)
+{
+	return flow->on_change == DFW_ON_CHANGE_KILL && flow->generation < config->rules_generation;
 }
 
 /* Returns PASSED if the rule keeps the flow, which then gets *helper for the service *port;
@@ -776,7 +787,7 @@ DFW_STEP int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
-	if (flow->on_change == DFW_ON_CHANGE_KILL) {
+	if (flow_is_killed(flow, config)) {
 		p->rule = flow->rule;
 		flow_remove(p, p->flags & PACKET_HALF_OPEN, DFW_REASON_FLOW_KILLED);
 		return DFW_REASON_FLOW_KILLED;
@@ -864,8 +875,9 @@ static __always_inline void revalidate_spare(struct packet *p, const struct dfw_
 	p->on_change = DFW_ON_CHANGE_MONITORED;
 }
 
-/* Applies the rule at `slot`. Returns PASSED if the flow stays; TRACK_RETRY if it is removed but a
- * stateless rule passes its packets; or else the reason why it is removed. */
+/* Applies the rule at `slot` of the direction p->direction. Returns PASSED if the flow stays;
+ * TRACK_RETRY if it is removed but a stateless rule passes its packets; or else the reason why it
+ * is removed. */
 DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int slot)
 {
 	struct dfw_flow *flow;
@@ -879,11 +891,11 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 	if (!p || !entry)
 		return DFW_REASON_INTERNAL;
 	flow = &entry->flow;
+	requester = p->direction;
 	packet_restore_view(p);
 	config = vport_config(p->slot, p->bank);
 	if (!config || slot < 0)
 		return DFW_REASON_INTERNAL;
-	requester = flow_requester(flow);
 	info = rule_info(config->ruleset[requester & 1], slot);
 	if (!info)
 		return DFW_REASON_INTERNAL;

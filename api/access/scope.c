@@ -9,8 +9,6 @@
 #include "policy/followed.h"
 #include "policy/language/words.h"
 
-#define SHARED_PREFIX "shared-"
-
 ENUM_DEFINE(scope_kind, [SCOPE_GROUP] = "group", [SCOPE_SERVICE] = "service", [SCOPE_TIER] = "tier",
 	    [SCOPE_TAG_KEY] = "key");
 
@@ -59,21 +57,15 @@ const struct scope_object *scope_declaration(const struct scope *scope, enum sco
 	return NULL;
 }
 
-/* Whether the name begins with one of the editor's tiers and a dash. The longest tier decides, so
- * "a-b-web" belongs to the tier "a-b", and not to "a". */
+/* Whether the name begins with one of the editor's tiers and a dash. */
 static bool is_named_for_editor(const struct scope *scope, const char *name)
 {
-	if (!name || has_beginning(name, OWN_PREFIX) || has_beginning(name, SHARED_PREFIX))
-		return false;
-	for (size_t length = strnlen(name, MODEL_MAX_NAME); length; length--) {
-		char tier[MODEL_MAX_NAME + 1];
+	const struct tier *tier;
 
-		snprintf(tier, sizeof(tier), "%.*s", (int)length, name);
-		if ((name[length] == '-' || !name[length]) &&
-		    scope_declaration(scope, SCOPE_TIER, tier))
-			return name[length] && scope_find(scope, SCOPE_TIER, tier)->is_own_tier;
-	}
-	return false;
+	if (!name || !scope->draft.policy)
+		return false;
+	tier = policy_tier_of_name(scope->draft.policy, name);
+	return tier && scope_find(scope, SCOPE_TIER, tier->name)->is_own_tier;
 }
 
 static bool is_built_in_service(const char *name)
@@ -118,12 +110,35 @@ static void mark_tag_keys(struct scope *scope, enum mark mark, const struct tag_
 		mark_tag_keys(scope, mark, *child);
 }
 
+/* Records the editor's keys that somebody else's selector uses within a confined tier. */
+static void note_borrowed_keys(struct scope *scope, const struct tier *tier,
+			       const struct tag_expr *expression)
+{
+	struct scope_object *key;
+
+	list_for_each (child, &expression->children)
+		note_borrowed_keys(scope, tier, *child);
+	if (!is_named_for_editor(scope, expression->key))
+		return;
+	key = find_or_add(scope, SCOPE_TAG_KEY, expression->key);
+	list_for_each (known, &key->used_within)
+		if (*known == tier)
+			return;
+	if (key->used_within.nr == 0)
+		*list_push(&scope->arena, &scope->borrowed_keys) = key;
+	*list_push(&scope->arena, &key->used_within) = tier;
+}
+
 static void mark_operands(struct scope *scope, enum mark mark, const struct operand_list *operands)
 {
 	list_for_each (operand, operands) {
 		if (operand->kind == OPERAND_GROUP)
 			mark_object(scope, mark, find_or_add(scope, SCOPE_GROUP, operand->name));
-		if (operand->kind == OPERAND_TAG)
+		if (operand->kind != OPERAND_TAG)
+			continue;
+		if (mark == MARK_FOREIGN && operand->within)
+			note_borrowed_keys(scope, operand->within, operand->tag);
+		else
 			mark_tag_keys(scope, mark, operand->tag);
 	}
 }
@@ -267,7 +282,7 @@ static const struct tier *editors_tier_at(const struct vport_sorting *sorting,
 {
 	const struct tier **tier = sorting->tiers;
 
-	while (*tier && !tier_selects_vport(sorting->scope->draft.policy, *tier, vport))
+	while (*tier && !tier_selects_vport(*tier, vport))
 		tier++;
 	return *tier;
 }
@@ -303,6 +318,15 @@ static void remember_vport(struct scope *scope, const struct vport_spec *spec, b
 		};
 }
 
+/* Makes the keys read-only by which another tier decides at this vport of the editor. */
+static void protect_borrowed_keys(const struct scope *scope, const struct policy_vport *vport)
+{
+	list_for_each (key, &scope->borrowed_keys)
+		list_for_each (tier, &(*key)->used_within)
+			if (tier_selects_vport(*tier, vport))
+				(*key)->foreign = true;
+}
+
 /* Adds a vport to the scope. A trunk is the editor's only if it is so in each of its networks. */
 static void scope_add_vport(const struct vport_sorting *sorting, const struct vport_spec *spec)
 {
@@ -329,6 +353,8 @@ static void scope_add_vport(const struct vport_sorting *sorting, const struct vp
 		may_overlap = is_trunk && !own;
 	if (may_overlap && !scope->overlapping_tier)
 		scope->overlapping_tier = editors_tier_at(sorting, &vport);
+	if (own)
+		protect_borrowed_keys(scope, &vport);
 	remember_vport(scope, spec, own && !is_host);
 }
 

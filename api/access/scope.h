@@ -13,7 +13,6 @@
 #include "word_list.h"
 
 #define SCOPE_TEXT_MAX (1 << 20) /* size limit of an editor's policy text, in bytes */
-#define OWN_PREFIX     "dfw-"	 /* prefix of the names that are reserved for dfw itself */
 
 /* The kinds of named objects in a policy. The keys of tags need no declaration. */
 enum scope_kind { SCOPE_GROUP, SCOPE_SERVICE, SCOPE_TIER, SCOPE_TAG_KEY, SCOPE_KINDS };
@@ -34,6 +33,9 @@ struct scope_object {
 	bool is_own_tier;
 	bool visible; /* the editor may use it */
 	bool foreign; /* the rest of the policy uses it, so the editor cannot change it */
+	/* For a tag's key: the confined tiers in which others use it. It is foreign only if one of
+	 * them applies to a vport of the editor. */
+	LIST_OF(const struct tier *) used_within;
 };
 
 struct scope_vport {
@@ -50,6 +52,7 @@ struct scope {
 	struct policy_draft draft;
 	LIST_OF(struct scope_object *) objects;
 	struct hash_table objects_by_name[SCOPE_KINDS];
+	LIST_OF(struct scope_object *) borrowed_keys; /* those with `used_within` */
 	LIST_OF(struct scope_vport *) vports; /* those that the editor's tiers or networks name */
 	struct db *db;			      /* for looking up the names of all other vports */
 	struct hash_table vports_by_name;

@@ -11,6 +11,7 @@
 #include "json.h"
 #include "log.h"
 #include "naming.h"
+#include "policy/compile/vport_bitmaps.h"
 
 static json_t *encode_port(const void *value)
 {
@@ -73,18 +74,30 @@ static int compare_end_members(const void *a, const void *b)
 	return memcmp(&left->in, &right->in, sizeof(left->in));
 }
 
+/* Returns whether the vport has the tag "K=V", possibly as one of several values. */
+static bool spec_has_tag(const struct vport_spec *spec, const char *text, size_t length)
+{
+	const struct policy_vport vport = vport_of_spec(spec);
+	_cleanup_free_ char *key = must_have(strndup(text, length));
+	struct tag_expr test = {.kind = TAG_EQUALS, .key = key};
+	char *equals = strchr(key, '=');
+
+	if (!equals)
+		return false;
+	*equals = '\0';
+	test.value = equals + 1;
+	return vport_meant(&(struct vport_query){.vport = &vport},
+			   &(struct operand){.kind = OPERAND_TAG, .tag = &test});
+}
+
 /* Returns whether the vport has all tags of "K=V,K=V". */
 static bool spec_has_tags(const struct vport_spec *spec, const char *tags)
 {
 	const size_t length = strcspn(tags, ",");
-	char tag[2 * SPEC_TAG_BYTES];
 
-	for (size_t i = 0; i < spec->nr_tags; i++) {
-		snprintf(tag, sizeof(tag), "%s=%s", spec->tags[i].key, spec->tags[i].value);
-		if (strlen(tag) == length && strncmp(tag, tags, length) == 0)
-			return !tags[length] || spec_has_tags(spec, tags + length + 1);
-	}
-	return false;
+	if (!spec_has_tag(spec, tags, length))
+		return false;
+	return !tags[length] || spec_has_tags(spec, tags + length + 1);
 }
 
 struct end_search {

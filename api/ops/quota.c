@@ -120,7 +120,7 @@ static int list_vports(struct arena *arena, const struct quota_state *state,
 		struct policy_vport vport = vport_of_spec(cursor.spec);
 
 		if (cursor.liveness == LIVENESS_ENDED ||
-		    !tier_selects_vport(state->policy, request->tier, &vport) ||
+		    !tier_selects_vport(request->tier, &vport) ||
 		    !string_set_add(&names, vport.name))
 			continue;
 		if (streq(vport.name, state->retagged))

@@ -121,7 +121,9 @@ static struct active_rule describe_rule(struct arena *arena, enum dfw_direction 
 {
 	const struct dfw_rule_info *info = &pinned->info;
 	const double rate = (double)info->new_flows / MAX(info->limit_seconds, 1);
-	const enum dfw_on_change on_change = info->on_change;
+	const enum dfw_on_change on_change = info->on_change == DFW_ON_CHANGE_KEEP_UNMATCHED
+						     ? DFW_ON_CHANGE_KEEP
+						     : info->on_change;
 	const uint64_t now_ns = monotonic_ns();
 	struct active_rule rule = {
 		.direction = direction,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes, indexes and reads the vports in state.db. */
+#include "policy/tag_values.h"
 #include "vports.h"
 #include "addr.h"
 #include "log.h"
@@ -35,6 +36,8 @@ static void add_address_key(struct string_set *keys, const struct dfw_addr *addr
 	add_key(keys, KEY_ADDRESS "%s" KEY_END, addr_format(address, text));
 }
 
+_Static_assert(TAG_VALUE_BYTES == SPEC_TAG_BYTES, "each value of a tag must fit");
+
 static void list_keys(const struct policy_vport *vport, struct string_set *keys)
 {
 	bool in_default_network = true;
@@ -44,8 +47,14 @@ static void list_keys(const struct policy_vport *vport, struct string_set *keys)
 		add_address_key(keys, &vport->addresses[i]);
 	if (vport->nr_prefixes)
 		add_key(keys, KEY_PREFIXES);
-	for (size_t i = 0; i < vport->nr_tags; i++)
-		add_key(keys, KEY_TAG "%s=%s" KEY_END, vport->tags[i].key, vport->tags[i].value);
+	for (size_t i = 0; i < vport->nr_tags; i++) {
+		const struct policy_tag *tag = &vport->tags[i];
+		char value[TAG_VALUE_BYTES];
+
+		add_key(keys, KEY_TAG "%s=%s" KEY_END, tag->key, tag->value);
+		for (const char *rest = tag_values(tag->value); tag_next_value(&rest, value);)
+			add_key(keys, KEY_TAG "%s=%s" KEY_END, tag->key, value);
+	}
 	for (size_t i = 0; i < vport->nr_networks; i++) {
 		add_key(keys, KEY_NETWORK "%s" KEY_END, vport->networks[i].name);
 		if (!vport->networks[i].vlan)

@@ -194,8 +194,8 @@ struct dfw_rule_info {
 	__u32 id; /* hash of the rule's tier and name, so it survives policy changes */
 	enum dfw_action action;
 	enum dfw_on_change on_change;
-	__u8 flags; /* enum dfw_rule_flag */
-	__u8 tier;
+	__u8 flags;	 /* enum dfw_rule_flag */
+	__u8 confined;	 /* its tier has `applied-to`, so a tenant may have written it */
 	__u16 next_tier; /* DFW_ACTION_PASS: the rule to go on with */
 	/* The first rule, from this one on, whose destinations are trusted DNS resolvers (see
 	 * bpf/resolver.h), or DFW_NO_RESOLVER. */
@@ -208,7 +208,10 @@ struct dfw_rule_info {
 	__u32 limit_seconds;
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS];
 	__u8 public_only; /* against DNS rebinding: a public name matches no private address */
-	__u8 reserved[7];
+	__u8 reserved;
+	__u16 tier; /* the position of its tier in the policy; the default comes after all */
+	/* a hash of the rule's text; 0 if it is built in, or no rule has `on-change kill` */
+	__u32 text_hash;
 };
 DFW_ASSERT_SIZE(struct dfw_rule_info, 120);
 

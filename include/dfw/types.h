@@ -55,10 +55,13 @@ enum DFW_BYTE dfw_action {
 enum DFW_BYTE dfw_on_change {
 	DFW_ON_CHANGE_REVALIDATE = 0, /* the rules decide the next packet again */
 	DFW_ON_CHANGE_KEEP = 1,	      /* the flow lives on under its old verdict */
-	DFW_ON_CHANGE_KILL = 2,	      /* the flow ends, its next packet is dropped */
+	DFW_ON_CHANGE_KILL = 2,	      /* the flow ends if its vport's rules change */
 	/* Like REVALIDATE. Marks a flow that was denied, but passes because the firewall only
 	 * monitors. No rule has this value. */
 	DFW_ON_CHANGE_MONITORED = 3,
+	/* `keep` in a confined tier, which must not outrank other tiers: the flow lives on while
+	 * no rule matches it. */
+	DFW_ON_CHANGE_KEEP_UNMATCHED = 4,
 };
 
 #endif

@@ -210,7 +210,11 @@ struct dfw_vport_config {
 	 * only monitors. In seconds of CLOCK_MONOTONIC. */
 	__u32 confirm_until_s;
 	__u32 limited_rules; /* its rules with `limit` or `max-flows`, in both directions */
-	__u32 reserved[13];
+	/* For `on-change kill`: a hash of the vport's rules, and the last generation of the policy
+	 * that has changed it. */
+	__u32 rules_hash;
+	__u32 rules_generation;
+	__u32 reserved[11];
 	struct dfw_vlans vlans;
 	struct dfw_vport_spaces spaces;
 };

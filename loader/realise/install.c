@@ -8,6 +8,7 @@
 #include <dfw/staged_policy.h>
 
 #include "api/model/errors.h"
+#include "hash.h"
 #include "live.h"
 #include "loader/kernel/limit_map.h"
 #include "loader/kernel/maps.h"
@@ -282,6 +283,7 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 	uint32_t next = 0;
 
 	config->flags |= DFW_VPORT_READY;
+	config->rules_hash = 0;
 	if (vport->profile.flags & DFW_PROFILE_GUARD_DNS)
 		config->flags |= DFW_VPORT_GUARDS_DNS;
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
@@ -304,6 +306,10 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 		for (uint32_t i = 0; i <= ruleset->header.nr_rules; i++) {
 			installed->rules[next++] = (struct dfw_rule_total_key){
 				.rule = ruleset->rules[i].id, .direction = direction};
+			if (ruleset->rules[i].text_hash)
+				config->rules_hash =
+					(uint32_t)hash_mix((uint64_t)config->rules_hash << 32 |
+							   ruleset->rules[i].text_hash);
 			if (ruleset->rules[i].flags & DFW_RULE_HELPERS)
 				config->flags |= DFW_VPORT_EXPECTS;
 			if (ruleset->rules[i].flags & DFW_RULE_NAMES)
@@ -322,6 +328,7 @@ static int fill_config(const struct revision *revision, size_t i,
 		       const struct dfw_vport_config *active, struct installed_vport *installed)
 {
 	const struct vport_spec *spec = revision->wanted.list[i].spec;
+	const bool is_new_policy = revision->generation != revision->realised->revision.generation;
 	struct dfw_vport_config *config = &installed->config;
 	int r = 0;
 
@@ -338,6 +345,11 @@ static int fill_config(const struct revision *revision, size_t i,
 				     revision->of_vport[i], installed);
 	if (r < 0)
 		return fail_errno(r, "vport %s", spec->name);
+	/* Only a new policy counts for `on-change kill`, not a schedule or a change of tags. */
+	if (is_new_policy && config->rules_hash != active->rules_hash)
+		config->rules_generation = revision->generation;
+	else
+		config->rules_generation = MIN(active->rules_generation, revision->generation);
 	return 0;
 }
 

@@ -57,6 +57,8 @@ static int future_config(const struct staged_tables *tables, const struct vport 
 	r = stage_fill_rules(tables->compiled, tables->rulesets, tables->of_slot[vport->slot],
 			     &future);
 	free(future.rules);
+	if (future.config.rules_hash != vport->config.rules_hash)
+		future.config.rules_generation = UINT32_MAX;
 	*config = future.config;
 	return r;
 }

@@ -359,6 +359,8 @@ static bool address_set(struct compiler *compiler, const struct operand *operand
 	} else if (operand->kind == OPERAND_GROUP) {
 		key.group = operand->group;
 	}
+	if (operand->within)
+		text = arena_printf(&compiler->scratch, "@%zu %s", operand->within->index, text);
 	if (table_number(&compiler->scratch, &compiler->address_set_by_key,
 			 text ? (const void *)text : &key, text ? strlen(text) : sizeof(key), id))
 		*list_push(&compiler->arena, &compiler->address_sets) =

@@ -60,7 +60,7 @@ size_t closable_vports(const struct compiler *compiler, const struct tier *tier)
 	for (size_t i = 0; i < compiler->nr_vports; i++) {
 		const struct policy_vport *vport = &compiler->vports[i];
 
-		if (!vport->here || !tier_selects_vport(compiler->policy, tier, vport))
+		if (!vport->here || !tier_selects_vport(tier, vport))
 			continue;
 		if (is_host_vport(vport))
 			return 0;
@@ -79,7 +79,7 @@ bool closed_tier_has_vport(const struct compiled *compiled, const struct policy_
 	list_for_each (tier, &policy->tiers)
 		for (size_t i = 0; i < nr && closed_tiers_have(&compiled->closed, (*tier)->name);
 		     i++)
-			if (tier_selects_vport(policy, *tier, &vports[i]))
+			if (tier_selects_vport(*tier, &vports[i]))
 				return true;
 	return false;
 }
@@ -211,7 +211,7 @@ static const struct tier *choose_tier(struct compiler *compiler, const struct co
 	list_for_each (tier, &compiler->policy->tiers) {
 		size_t nr_vports;
 
-		if (!tier_selects_vport(compiler->policy, *tier, &compiler->vports[vport->vport]))
+		if (!tier_selects_vport(*tier, &compiler->vports[vport->vport]))
 			continue;
 		nr_vports = closable_vports(compiler, *tier);
 		if (nr_vports == 0)

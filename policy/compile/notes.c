@@ -63,8 +63,10 @@ static void look_at_members(struct notes *notes, const struct operand_list *list
 {
 	for (size_t i = 0; i < list->nr; i++) {
 		const struct operand *operand = &list->items[i];
+		struct operand everywhere = *operand;
 
-		if (!means_nobody(notes, operand))
+		everywhere.within = NULL;
+		if (!means_nobody(notes, &everywhere))
 			continue;
 		if (operand->kind == OPERAND_TAG)
 			look_at_tag(notes, &operand->place, operand->tag);
@@ -85,6 +87,27 @@ static bool all_nobody(struct notes *notes, const struct operand_list *list)
 	return list->nr > 0;
 }
 
+/* Warns of each selector that would match more vports outside its confined tier. */
+static void look_at_peers(struct notes *notes, const struct operand_list *list)
+{
+	list_for_each (operand, list) {
+		struct operand everywhere = *operand;
+		const uint64_t *matched, *all;
+
+		if (!operand->within)
+			continue;
+		everywhere.within = NULL;
+		matched = vport_bitmap_of(&notes->vports, operand);
+		all = vport_bitmap_of(&notes->vports, &everywhere);
+		if (memcmp(matched, all, notes->vports.words * sizeof(*all)) != 0)
+			errors_add(
+				notes->errors, &operand->place,
+				"this matches only the vports of the confined tier '%s'; to "
+				"include the others, use a group that is not named after the tier",
+				operand->within->name);
+	}
+}
+
 static void look_at_rule(struct notes *notes, const struct rule *rule)
 {
 	const struct {
@@ -96,6 +119,10 @@ static void look_at_rule(struct notes *notes, const struct rule *rule)
 		{"applied-to", &rule->applied_to},
 	};
 
+	if (rule->direction != RULE_OUT)
+		look_at_peers(notes, &rule->from);
+	if (rule->direction != RULE_IN)
+		look_at_peers(notes, &rule->to);
 	for (size_t i = 0; i < sizeof(clauses) / sizeof(clauses[0]); i++) {
 		look_at_members(notes, clauses[i].list);
 		if (!all_nobody(notes, clauses[i].list))
@@ -184,6 +211,10 @@ static int look_at_policy(void *data)
 	for (size_t i = 0; i < policy->groups.nr; i++)
 		if (!file_is_followed(policy->groups.items[i]->place.file))
 			look_at_members(notes, &policy->groups.items[i]->members);
+	list_for_each (group, &policy->groups) {
+		look_at_peers(notes, &(*group)->members);
+		look_at_peers(notes, &(*group)->exceptions);
+	}
 	for (size_t i = 0; i < policy->tiers.nr; i++) {
 		const struct tier *tier = policy->tiers.items[i];
 

@@ -518,12 +518,16 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 		info->id = rule->id;
 		info->action = rule->action;
 		info->on_change = rule->on_change;
+		info->confined = tier_is_confined(rule->tier);
+		if (info->confined && rule->on_change == DFW_ON_CHANGE_KEEP)
+			info->on_change = DFW_ON_CHANGE_KEEP_UNMATCHED;
+		info->text_hash = rule->text_hash;
 		info->flags = rule_flags(policy, rule);
 		memcpy(info->helpers, rule->traffic->helpers, sizeof(info->helpers));
 		if (rule->server_name)
 			info->helpers[0].kind = DFW_HELPER_HELLO;
 		info->public_only = rule->public_only;
-		info->tier = (uint8_t)rule->tier->index;
+		info->tier = (uint16_t)rule->tier->index;
 		info->next_tier = rule->action == DFW_ACTION_PASS ? (uint16_t)next : 0;
 		info->next_resolver = infos[i + 1].next_resolver;
 		if (rule->resolver && builder->list->direction == DFW_OUT)
@@ -541,7 +545,7 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 	infos[nr].flags = DFW_RULE_DEFAULT;
 	if (fallback->log)
 		infos[nr].flags |= DFW_RULE_LOG;
-	infos[nr].tier = (uint8_t)policy->tiers.nr;
+	infos[nr].tier = (uint16_t)policy->tiers.nr;
 	snprintf(infos[nr].name, sizeof(infos[nr].name), "default %s", in_or_out);
 }
 

@@ -109,23 +109,9 @@ const char *quota_excess_text(enum quota_resource resource, uint64_t allowed,
 
 /* ---- Uses ------------------------------------------------------------------------------------ */
 
-static bool is_named_after(const struct tier *tier, const char *name)
-{
-	const size_t length = strlen(tier->name);
-
-	return strncmp(name, tier->name, length) == 0 && name[length] == '-';
-}
-
 bool quota_tier_pays(const struct policy *policy, const struct tier *tier, const char *name)
 {
-	if (!tier)
-		return true;
-	if (!is_named_after(tier, name))
-		return false;
-	list_for_each (other, &policy->tiers)
-		if (is_named_after(*other, name) && is_named_after(tier, (*other)->name))
-			return false;
-	return true;
+	return !tier || policy_tier_of_name(policy, name) == tier;
 }
 
 static uint64_t count_range_prefixes(const struct operand_list *operands)

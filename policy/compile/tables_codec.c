@@ -169,7 +169,9 @@ static bool rule_info_valid(const struct dfw_rule_info *rule, uint32_t nr_rules)
 {
 	return is_printable(rule->name, sizeof(rule->name)) &&
 	       word_name(action_words, rule->action) &&
-	       word_name(on_change_words, rule->on_change) && rule->next_tier <= nr_rules &&
+	       (word_name(on_change_words, rule->on_change) ||
+		rule->on_change == DFW_ON_CHANGE_KEEP_UNMATCHED) &&
+	       rule->next_tier <= nr_rules &&
 	       (rule->next_resolver < nr_rules || rule->next_resolver == DFW_NO_RESOLVER);
 }
 

@@ -3,6 +3,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "policy/tag_values.h"
 #include "util.h"
 #include "vport_bitmaps.h"
 
@@ -75,9 +76,13 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 		vports->aliases |= strchr(vport->name, POLICY_ALIAS) != NULL;
 		for (size_t j = 0; j < vport->nr_tags; j++) {
 			const struct policy_tag *tag = &vport->tags[j];
+			char value[TAG_VALUE_BYTES];
 
 			index_tag(vports, arena_printf(arena, "%s=%s", tag->key, tag->value), i);
 			index_tag(vports, tag->key, i);
+			for (const char *rest = tag_values(tag->value);
+			     tag_next_value(&rest, value);)
+				index_tag(vports, arena_printf(arena, "%s=%s", tag->key, value), i);
 		}
 	}
 	return NULL;
@@ -119,16 +124,27 @@ static uint64_t *vports_of_pattern(struct vport_bitmaps *vports, const char *pat
 	return table_add_name(vports->arena, &vports->patterns, pattern, bits);
 }
 
+static bool value_matches(const struct tag_expr *expr, const char *value)
+{
+	if (expr->pattern)
+		return fnmatch(expr->value, value, 0) == 0;
+	return !expr->value || strcmp(expr->value, value) == 0;
+}
+
 /* Whether one of the vport's tags matches a leaf of a tag expression. */
 static bool has_tag(const struct policy_vport *vport, const struct tag_expr *expr)
 {
 	for (size_t i = 0; i < vport->nr_tags; i++) {
 		const struct policy_tag *tag = &vport->tags[i];
+		char value[TAG_VALUE_BYTES];
 
-		if (strcmp(tag->key, expr->key) == 0 &&
-		    (!expr->value || (expr->pattern ? fnmatch(expr->value, tag->value, 0)
-						    : strcmp(expr->value, tag->value)) == 0))
+		if (strcmp(tag->key, expr->key) != 0)
+			continue;
+		if (value_matches(expr, tag->value))
 			return true;
+		for (const char *rest = tag_values(tag->value); tag_next_value(&rest, value);)
+			if (value_matches(expr, value))
+				return true;
 	}
 	return false;
 }
@@ -180,7 +196,29 @@ static const uint64_t *vports_of_group(struct vport_bitmaps *vports, const struc
 	return *bits;
 }
 
-const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct operand *operand)
+static const uint64_t *vports_of_tier(struct vport_bitmaps *vports, const struct tier *tier)
+{
+	uint64_t *in = table_find_name(&vports->tiers, tier->name), *out;
+	bool only_negated = true;
+
+	if (in)
+		return in;
+	in = new_bitmap(vports);
+	out = new_bitmap(vports);
+	list_for_each (operand, &tier->applied_to) {
+		vport_bitmaps_add(vports, operand, operand->negated ? out : in);
+		only_negated &= operand->negated;
+	}
+	if (only_negated)
+		memset(in, 0xff, vports->words * sizeof(*in));
+	for (size_t word = 0; word < vports->words; word++)
+		in[word] &= ~out[word];
+	return table_add_name(vports->arena, &vports->tiers, tier->name, in);
+}
+
+/* Like vport_bitmap_of(), regardless of operand->within. */
+static const uint64_t *vports_of_operand(struct vport_bitmaps *vports,
+					 const struct operand *operand)
 {
 	uint64_t *bits;
 
@@ -197,6 +235,20 @@ const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct opera
 									     operand->pattern)});
 	bits = new_bitmap(vports);
 	vport_bitmaps_add(vports, operand, bits);
+	return bits;
+}
+
+const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct operand *operand)
+{
+	const uint64_t *selected = vports_of_operand(vports, operand), *own;
+	uint64_t *bits;
+
+	if (!operand->within)
+		return selected;
+	own = vports_of_tier(vports, operand->within);
+	bits = new_bitmap(vports);
+	for (size_t word = 0; word < vports->words; word++)
+		bits[word] = selected[word] & own[word];
 	return bits;
 }
 
@@ -259,7 +311,8 @@ static bool group_meant(const struct vport_query *query, const struct group *gro
 	return meant;
 }
 
-bool vport_meant(const struct vport_query *query, const struct operand *operand)
+/* Like vport_meant(), regardless of operand->within. */
+static bool operand_selects(const struct vport_query *query, const struct operand *operand)
 {
 	switch (operand->kind) {
 	case OPERAND_ANY:
@@ -282,19 +335,36 @@ bool vport_meant(const struct vport_query *query, const struct operand *operand)
 	return false;
 }
 
-bool tier_selects_vport(const struct policy *policy, const struct tier *tier,
-			const struct policy_vport *vport)
+static bool tier_applies_to(const struct vport_query *query, const struct tier *tier)
 {
-	_cleanup_free_ unsigned char *known = must_have(calloc(policy->groups.nr + 1, 1));
-	bool selected = false, only_negated = true;
+	_cleanup_free_ unsigned char *known = NULL;
+	struct vport_query cached = *query;
+	bool in = false, only_negated = true;
 
 	list_for_each (operand, &tier->applied_to) {
-		const bool meant = vport_meant(&(struct vport_query){vport, known}, operand);
+		bool meant;
 
+		if (operand->kind == OPERAND_GROUP && !cached.known) {
+			known = must_have(calloc(tier->nr_groups, 1));
+			cached.known = known;
+		}
+		meant = operand_selects(&cached, operand);
 		if (operand->negated && meant)
 			return false;
-		selected |= meant;
+		in |= meant;
 		only_negated &= operand->negated;
 	}
-	return selected || only_negated;
+	return in || only_negated;
+}
+
+bool tier_selects_vport(const struct tier *tier, const struct policy_vport *vport)
+{
+	return tier_applies_to(&(struct vport_query){.vport = vport}, tier);
+}
+
+bool vport_meant(const struct vport_query *query, const struct operand *operand)
+{
+	if (!operand_selects(query, operand))
+		return false;
+	return !operand->within || tier_applies_to(query, operand->within);
 }

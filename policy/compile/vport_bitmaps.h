@@ -21,7 +21,8 @@ struct vport_bitmaps {
 	/* some vport's name has an '@' suffix, which patterns ignore, so an exact lookup in
 	 * `by_name` could miss it */
 	bool aliases;
-	uint64_t **groups; /* the cached bitmap of each group; NULL until it is needed */
+	uint64_t **groups;	 /* the cached bitmap of each group; NULL until it is needed */
+	struct hash_table tiers; /* a tier's name -> the bitmap of the vports that it applies to */
 };
 
 /* Returns the first vport that has the name of an earlier one, or NULL. */
@@ -45,8 +46,7 @@ struct vport_query {
 
 bool vport_meant(const struct vport_query *query, const struct operand *operand);
 /* Whether the tier applies to the vport. It may call out_of_memory(). */
-bool tier_selects_vport(const struct policy *policy, const struct tier *tier,
-			const struct policy_vport *vport);
+bool tier_selects_vport(const struct tier *tier, const struct policy_vport *vport);
 
 static inline bool bitmap_test(const uint64_t *bits, size_t index)
 {

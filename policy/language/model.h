@@ -119,6 +119,8 @@ struct operand {
 			struct group *group; /* set by resolve.c */
 		};
 	};
+	/* if set, the selector matches only vports that this confined tier applies to */
+	const struct tier *within;
 	struct place place;
 };
 
@@ -164,6 +166,9 @@ struct group {
 	bool is_unspecific;	/* a member stands for all vports or much of the internet */
 	bool excepts_addresses; /* its exceptions, or those of a nested group, name addresses */
 	bool excepts_vports;
+	/* the confined tier that the group is named after, unless the operator's part of the policy
+	 * uses the group; or NULL */
+	const struct tier *owner;
 };
 
 /* Whether the operand is a group with exceptions, or with such a group in it. */
@@ -277,6 +282,7 @@ struct rule {
 	struct tier *tier;
 	size_t order; /* its position among all rules */
 	uint32_t id;
+	uint32_t text_hash; /* 0 unless some rule of the policy has `on-change kill` */
 	enum dfw_action action;
 	enum rule_direction direction;
 	enum dfw_on_change on_change;
@@ -319,11 +325,18 @@ struct tier {
 	size_t index;
 	/* the vports that the tier is confined to; empty means all */
 	struct operand_list applied_to;
+	size_t nr_groups; /* those of the whole policy, which `applied_to` may use */
 	LIST_OF(struct rule *) rules;
 	/* For a tenant's tier: a generated rule that drops everything. It replaces `rules` on a
 	 * host where they exceed a limit. NULL for other tiers. */
 	struct rule *closing;
 };
+
+/* Whether the tier decides only at some vports. A tenant may be its author. */
+static inline bool tier_is_confined(const struct tier *tier)
+{
+	return tier->applied_to.nr > 0;
+}
 
 #define MODEL_MAX_TIERS 4096 /* including the tiers that have `applied-to` */
 
@@ -393,6 +406,7 @@ struct policy {
 	struct hash_table groups_by_name;
 	LIST_OF(struct service *) services;
 	LIST_OF(struct tier *) tiers;
+	struct hash_table tiers_by_name;
 	LIST_OF(struct profile *) profiles;
 	struct default_rule defaults[DFW_DIRECTIONS];
 	struct rule **rules;	   /* in the order of evaluation, without the built-in ones */
@@ -411,6 +425,12 @@ struct policy {
 	struct compile_options options;
 };
 
+#define OWN_PREFIX    "dfw-"	/* begins the names that are reserved for dfw itself */
+#define SHARED_PREFIX "shared-" /* begins the groups and services that all tenants may use */
+
+/* Returns the tier whose name, with a dash, begins this name of a group, a service or a tag's key;
+ * or NULL. The longest decides, so "a-b-web" belongs to the tier "a-b", and not to "a". */
+const struct tier *policy_tier_of_name(const struct policy *policy, const char *name);
 /* Returns the group's n-th operand, for n < group_size(). The exceptions follow the members. */
 const struct operand *group_operand(const struct group *group, size_t n);
 /* Finds a rule by its id, also a built-in or implied one. NULL: there is none. */

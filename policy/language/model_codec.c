@@ -439,6 +439,7 @@ static void code_rule_options(struct codec *codec, struct rule *rule)
 	codec_number(codec, rule->direction, RULE_OUT);
 	codec_number(codec, rule->on_change, UINT8_MAX);
 	codec_require(codec, word_name(on_change_words, rule->on_change));
+	codec_number(codec, rule->text_hash, UINT32_MAX);
 	codec_bool(codec, rule->log);
 	codec_bool(codec, rule->stateless);
 	codec_bool(codec, rule->server_name);
@@ -642,6 +643,9 @@ static void code_resolved_parts(struct model_codec *model)
 	if (codec->decoding)
 		list_decoded_rules(codec, policy);
 	code_rules_by_id(codec, policy);
+	/* This derives operand.within, group.owner, tier.nr_groups and policy.tiers_by_name. */
+	if (codec->decoding)
+		confine_selectors(policy);
 	if (model->form->with_clock) {
 		codec_plain(codec, policy->now);
 		codec_plain(codec, policy->next);

@@ -81,4 +81,7 @@ void check_wildcards(struct parser *parser);
 void errors_add(struct policy_errors *errors, const struct place *place, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
+/* Limits the selectors of confined tiers to their own vports. The policy must be free of errors. */
+void confine_selectors(struct policy *policy);
+
 #endif

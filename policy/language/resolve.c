@@ -9,6 +9,7 @@
 #include "addr.h"
 #include "policy/followed.h"
 #include "build.h"
+#include "hash.h"
 #include "hash_table.h"
 #include "parser.h"
 #include "traffic.h"
@@ -764,6 +765,24 @@ static void check_tiers(struct resolver *resolver)
 	}
 }
 
+/* `on-change kill` ends a flow only if the rules of its own vport change. The hashes tell that. */
+static void hash_rule_texts(const struct policy *policy)
+{
+	bool kills = false;
+
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		kills |= policy->rules[i]->on_change == DFW_ON_CHANGE_KILL;
+	for (size_t i = 0; kills && i < policy->nr_rules; i++) {
+		struct rule *rule = policy->rules[i];
+		char *text;
+
+		if (policy_rule_text(policy, rule->id, &text) < 0)
+			out_of_memory();
+		rule->text_hash = (uint32_t)hash_bytes(rule->id, text, strlen(text)) | 1;
+		free(text);
+	}
+}
+
 void policy_resolve(struct parser *parser)
 {
 	struct policy *policy = parser->policy;
@@ -782,7 +801,11 @@ void policy_resolve(struct parser *parser)
 	for (size_t i = 0; i < policy->first->rules.nr; i++)
 		resolve_generated_rule(&resolver, policy->first->rules.items[i]);
 	list_for_each (tier, &policy->tiers)
-		if ((*tier)->applied_to.nr && !file_is_followed((*tier)->place.file))
+		if (tier_is_confined(*tier) && !file_is_followed((*tier)->place.file))
 			add_closing_rule(&resolver, *tier);
 	check_wildcards(parser);
+	if (parser->errors->nr > 0 || parser->errors->nr_unreported > 0)
+		return;
+	confine_selectors(policy);
+	hash_rule_texts(policy);
 }

@@ -70,6 +70,8 @@ void installer_config(const struct compiled *compiled, const struct compiled_vpo
 	for (uint32_t i = 0; rulesets && i < compiled->nr_rulesets; i++)
 		rulesets[i] = first + i;
 	installed.config.profile = vport->profile;
+	installed.config.rules_generation =
+		UINT32_MAX; /* each change counts for `on-change kill` */
 	installed.config.flags &= ~DFW_VPORT_MONITOR;
 	if (vport->profile.flags & DFW_PROFILE_MONITOR)
 		installed.config.flags |= DFW_VPORT_MONITOR;

@@ -163,9 +163,9 @@ address() {
 it "an address that a vport loses leaves the groups with it" address
 killed() {
     talk peer-killed "${VM[2]}" "${VM_IP[1]}" 7003 && talks peer-killed &&
-        tags vm3 --tag role=peer && silent peer-killed && opens "${VM[2]}" "${VM_IP[1]}" 7003
+        tags vm3 --tag role=peer && talks peer-killed && opens "${VM[2]}" "${VM_IP[1]}" 7003
 }
-it "on-change kill: a change of membership ends the flow" killed
+it "on-change kill: another vport that joins the group does not end the flow" killed
 removed() {
     talk last "${VM[3]}" "${VM_IP[1]}" 7001 && talks last && ctl vport del vm3 >/dev/null &&
         silent last

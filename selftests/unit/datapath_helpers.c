@@ -1567,6 +1567,83 @@ static void test_slowly(void)
 	}
 }
 
+/* ---- Confined tiers -------------------------------------------------------------------------- */
+
+static void enforce_tenant(const char *providers_rule, const char *tenants_rule)
+{
+	char policy[512];
+
+	snprintf(policy, sizeof(policy),
+		 "tier provider { ask: allow out to 10.1.0.1 service dns\n%s }\n"
+		 "tier tenant applied-to vport vm { %s }\n",
+		 providers_rule, tenants_rule);
+	enforce(policy);
+}
+
+static void test_confined_helpers(bool v6)
+{
+	static const struct {
+		const char *rule;
+		bool passes;
+	} cases[] = {
+		{"", true},
+		{"r: drop service tcp 51211", true},
+		{"r: allow service tcp 51210", true},
+		{"r: pass service tcp 51210; s: drop service tcp 1024-65535", true},
+		{"r: drop service tcp 51210", false},
+		{"r: reject service tcp 1024-65535", false},
+	};
+
+	TEST("a confined tier's helper opens no port that an earlier tier closes")
+	{
+		for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+			struct connection c;
+
+			enforce_tenant(cases[i].rule, CLIENT "rest: drop");
+			c = session(&vm, &peer, v6);
+			CHECK(says(&c, 1, PASSIVE) && says(&c, 0, "PORT 10,0,0,2,200,10\r\n"));
+			CHECK(connects(&vm, 2000, &peer, 51210, v6) == cases[i].passes);
+			CHECK(connects(&peer, 20, &vm, 51210, v6) == cases[i].passes);
+		}
+		enforce_tenant("r: drop in service udp 6000", "r: allow service sip, tftp");
+		CHECK(sends(&vm, 5060, &peer, 5060, v6, INVITE));
+		CHECK(!sends(&peer, 7000, &vm, 6000, v6, "") &&
+		      sends(&peer, 7001, &vm, 6001, v6, ""));
+		CHECK(sends(&peer, 3000, &vm, 69, v6, "") &&
+		      !sends(&vm, 6000, &peer, 3000, v6, ""));
+		CHECK(sends(&peer, 3001, &vm, 69, v6, "") && sends(&vm, 6002, &peer, 3001, v6, ""));
+	}
+}
+
+static void test_confined_tiers(void)
+{
+	TEST("a confined tier keeps a flow beyond its rule, but not against an earlier tier")
+	{
+		struct connection c, data = call(&vm, 2000, &peer, 51210, false);
+
+		enforce_tenant("", "r: allow out service ftp on-change keep");
+		c = session(&vm, &peer, false);
+		CHECK(says(&c, 1, PASSIVE) && opens(&data));
+		enforce_tenant("", "");
+		CHECK(says(&c, 0, "NOOP\r\n") && says(&data, 0, "data"));
+		enforce_tenant("r: drop service tcp 51210", "");
+		CHECK(says(&c, 0, "NOOP\r\n") && !says(&data, 0, "data"));
+		enforce_tenant("r: drop service tcp 21", "");
+		CHECK(!says(&c, 0, "NOOP\r\n"));
+	}
+	TEST("a stateless rule passes nothing that an earlier rule denies by name")
+	{
+		struct connection c = call(&vm, 2000, &server, 443, false);
+
+		enforce_tenant("r: drop to fqdn b.org", "r: allow stateless");
+		host_forget(0);
+		resolve("a.org", "a.org", 5);
+		CHECK(opens(&c) && says(&c, 0, "data"));
+		enforce_tenant("r: drop to fqdn a.org", "r: allow stateless");
+		CHECK(!says(&c, 0, "data"));
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -1591,6 +1668,9 @@ int main(void)
 	test_dns_streams();
 	test_private_addresses();
 	test_short_names();
+	test_confined_helpers(false);
+	test_confined_helpers(true);
+	test_confined_tiers();
 	test_slowly();
 	test_queries_slowly();
 	regfree(&named_hosts);

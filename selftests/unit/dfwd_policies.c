@@ -277,6 +277,64 @@ static void test_vports(void)
 
 /* ---- Changes --------------------------------------------------------------------------------- */
 
+#define KILLING "tier a applied-to vport vm1 { c: allow in service tcp 4 on-change kill }\n"
+
+static void test_tenants(void)
+{
+	TEST("`on-change kill` ends a flow only when the rules of its own vport change")
+	{
+		struct conversation busy = {.vm = 1, .vm_port = 4}, idle = busy;
+
+		CHECK(enforces(KILLING) && handshake(&busy) && handshake(&idle));
+		CHECK(enforces("tier b applied-to vport vm2 { r: drop from tag x }\n" KILLING));
+		CHECK(goes_on(&busy) && does("vport set vm2 --tag +x=y") && goes_on(&busy));
+		CHECK(dfwd_restarts() && does("vport set vm2 --tag -x") && goes_on(&busy));
+		CHECK(enforces(KILLING "tier z { r: drop out service tcp 9 }\n"));
+		CHECK(!goes_on(&busy));
+		CHECK(enforces(KILLING) && dfwd_restarts() && !goes_on(&idle));
+	}
+	TEST("`on-change keep` in a confined tier yields to an earlier tier, as the dry run says")
+	{
+		struct conversation c = {.vm = 1, .vm_port = 3};
+
+		CHECK(enforces("tier a applied-to vport vm1 { k: allow in on-change keep }\n"));
+		CHECK(handshake(&c) && does("-j rules vm1") && strstr(printed, "\"keep\""));
+		CHECK(enforces(KILLING) && goes_on(&c));
+		CHECK(writes(POLICY_FILE, "tier first { r: drop service tcp 3 }\n" KILLING));
+		CHECK(does("-j policy apply --dry-run " POLICY_FILE));
+		CHECK(has_words(printed, "tcp-established*a/k*first/r"));
+		CHECK(does("policy apply " POLICY_FILE) && !goes_on(&c));
+	}
+	TEST("a confined tier selects other vports only through the operator's groups")
+	{
+		CHECK(adds_vport(3, ""));
+		CHECK(enforces(
+			"group a-own { vport \"vm*\" }; group all { vport \"vm*\" }\n"
+			"group a-used { vport \"vm*\" }; group a-two { vport vm1, vport vm2 }\n"
+			"tier z { r: allow in from a-used service tcp 5 }\n"
+			"tier a applied-to a-two {\n"
+			"r1: allow in from vport \"vm*\" service tcp 1\n"
+			"r2: allow in from a-own service tcp 2\n"
+			"r3: allow in from network default service tcp 3\n"
+			"r4: allow in from all service tcp 4\n}\n"));
+		for (uint16_t port = 1; port <= 5; port++)
+			CHECK(reaches(2, 1, port) && reaches(3, 1, port) == (port >= 4));
+		CHECK(has_words(printed, "matches only the vports of the confined tier 'a'"));
+		CHECK(does("vport del vm3"));
+	}
+	TEST("each value of a tag counts, when it is compiled and when it is changed")
+	{
+		const char *policy = "group b { tag os=b }\nb: allow in from b service tcp 1\n"
+				     "c: allow in from tag os=c* service tcp 2\n";
+
+		CHECK(does("vport set vm2 --tag +os=a;b") && enforces(policy));
+		CHECK(reaches(2, 1, 1) && !reaches(2, 1, 2));
+		CHECK(shows("group show b", "vm2") && does("flow list --tag os=a"));
+		CHECK(does("vport set vm2 --tag +os=ab;cd"));
+		CHECK(!reaches(2, 1, 1) && reaches(2, 1, 2) && does("vport set vm2 --tag -os"));
+	}
+}
+
 static void test_changes(void)
 {
 	TEST("a new policy judges flows again, keeps them or kills them, as their rule says")
@@ -500,6 +558,7 @@ int main(void)
 	test_matches();
 	test_guards();
 	test_vports();
+	test_tenants();
 	test_changes();
 	test_hits();
 	test_members();

@@ -46,6 +46,7 @@ struct what {
 	const char *pattern;
 	struct tag *tag;
 	int group;
+	const struct whats *within; /* in a rule: the applied-to of its tier */
 };
 
 struct whats {
@@ -351,8 +352,15 @@ static void random_model(void)
 		if (chance(30))
 			model.confined[tier] = random_applied();
 		model.nr_rules[tier] = (int)below(MAX_RULES + 1);
-		for (int i = 0; i < model.nr_rules[tier]; i++)
-			model.rules[tier][i] = random_rule();
+		for (int i = 0; i < model.nr_rules[tier]; i++) {
+			struct rule *rule = &model.rules[tier][i];
+
+			*rule = random_rule();
+			for (size_t k = 0; k < ARRAY_SIZE(rule->from.list); k++) {
+				rule->from.list[k].within = &model.confined[tier];
+				rule->to.list[k].within = &model.confined[tier];
+			}
+		}
 	}
 }
 
@@ -626,6 +634,7 @@ struct end {
 };
 
 static bool means(const struct what *what, struct end end);
+static bool list_means(const struct whats *whats, struct end end);
 
 /* Whether one of the exceptions among `whats` holds the end, or else one of the others. */
 static bool one_means(const struct whats *whats, bool negated, struct end end)
@@ -661,6 +670,9 @@ static bool means(const struct what *what, struct end end)
 		return true;
 	if (!end.vport || (end.remote && end.vport->ambiguous))
 		return end.vport && end.suspect;
+	if ((what->kind == VPORT || what->kind == TAG) && what->within &&
+	    !list_means(what->within, (struct end){.vport = end.vport}))
+		return false;
 	return what->kind == VPORT ? glob(what->pattern, end.vport->name)
 				   : what->kind != TAG || tag_holds(what->tag, end.vport);
 }

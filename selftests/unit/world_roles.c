@@ -677,15 +677,15 @@ static void test_editor_writes(void)
 		CHECK(!strstr(printed, "acme-old"));
 		CHECK(editor_gets("policy-text", "{}",
 				  "# spies*acme-new*# why*own remark*# stays"));
-		CHECK(soon_shows("group show acme-new", "vm2"));
+		CHECK(soon_shows("group show acme-new", "vm3") && !strstr(printed, "vm2"));
 		CHECK(editor_gets("group-show", "{'name':'acme-new'}", "vm1*vm3*10.77.0.53"));
 		CHECK(editor_gets("group-add", "{'name':'acme-new','members':['10.9.9.9']}",
 				  "{'added':1}"));
 	}
 	TEST("an editor's dry run tells nothing of the vports that the rules name")
 	{
-		CHECK(edits_view("policy-diff", "  web:", "  spy: drop in from acme-new\n  web:") ==
-		      0);
+		CHECK(edits_view("policy-diff",
+				 "  web:", "  spy: drop in from any-vport\n  web:") == 0);
 		CHECK(or_show(has_words(printed, "changes*vm1*flows*10.77.0.2*tcp-established") &&
 				      strstr(printed, "acme/spy") && !tells_of_others() &&
 				      !strstr(printed, "fd77::2"),
