@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Turns the tags of a Proxmox VE guest into those of its vports: "app-web" gives app=web and
- * app-web=yes.
+ * app-web=yes. A key can have several values: "os-a;os-b" matches both `tag os=a` and `tag os=b`.
  *
  * datacenter.cfg decides which tags a guest's owner may add and remove. Those are the free tags,
  * and all others are protected. A free tag never changes, hides or imitates a protected one.
  */
+#include "policy/tag_values.h"
 #include "pve.h"
 
 #define TAG_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_+.-"
@@ -49,11 +50,10 @@ static bool is_protected(const struct pve_tag_access *access, const char *tag)
 
 /* ---- A guest's tags -------------------------------------------------------------------------- */
 
-/* The value of one key. */
+/* The values of one key, from equally protected tags. */
 struct key_value {
-	/* NULL if the key occurs only as a whole tag, which gives KEY=yes */
-	const char *value;
-	const char *conflicting; /* a second value from an equally protected tag, or NULL */
+	/* empty if the key occurs only as a whole tag, which gives KEY=yes */
+	struct string_list values;
 	bool is_protected;
 };
 
@@ -61,7 +61,8 @@ struct key_values {
 	DICT_OF(struct key_value);
 };
 
-static void offer_value(struct key_values *keys, const char *key, const char *value, bool protected)
+static void offer_value(struct arena *arena, struct key_values *keys, const char *key,
+			const char *value, bool protected)
 {
 	struct key_value *known = dict_ensure(keys, key, free);
 
@@ -69,10 +70,9 @@ static void offer_value(struct key_values *keys, const char *key, const char *va
 		return;
 	if (protected && !known->is_protected)
 		*known = (struct key_value){.is_protected = true};
-	if (!known->value)
-		known->value = value;
-	else if (value && !streq(value, known->value))
-		known->conflicting = value;
+	/* With more values the text is too long in any case. */
+	if (value && known->values.nr < TAG_VALUE_BYTES && !string_list_has(&known->values, value))
+		strings_add(arena, &known->values, value);
 }
 
 static void offer_tag(struct arena *arena, const struct pve_tag_access *access,
@@ -83,19 +83,34 @@ static void offer_tag(struct arena *arena, const struct pve_tag_access *access,
 
 	/* The free tag "admin" would match `tag admin=yes`, like a registered "admin-yes". */
 	if (protected || !string_list_has(&access->registered, arena_printf(arena, "%s-yes", tag)))
-		offer_value(keys, tag, NULL, protected);
+		offer_value(arena, keys, tag, NULL, protected);
 	if (!dash || dash == tag)
 		return;
 	/* The free tag "prod-x" would match `tag prod`, like a registered "prod". */
 	key = arena_copy(arena, tag, (size_t)(dash - tag));
 	if (protected || !string_list_has(&access->registered, key))
-		offer_value(keys, key, dash + 1, protected);
+		offer_value(arena, keys, key, dash + 1, protected);
+}
+
+/* Returns the text of a key's values, or NULL if it is too long for a tag. */
+static const char *join_values(struct arena *arena, const struct string_list *values)
+{
+	const char *text;
+
+	if (values->nr == 0)
+		return "yes";
+	text = values->items[0];
+	for (size_t i = 1; i < values->nr; i++) {
+		text = arena_printf(arena, "%s" TAG_VALUE_SEPARATOR "%s", text, values->items[i]);
+		if (strlen(text) >= TAG_VALUE_BYTES)
+			return NULL;
+	}
+	return text;
 }
 
 struct pve_tags pve_read_tags(struct arena *arena, const struct pve_tag_access *access,
 			      const char *text)
 {
-	const bool protects_any = access->only_listed || access->registered.nr > 0;
 	const struct string_list given = split_tags(arena, text);
 	_cleanup_dict_ struct key_values keys = {};
 	struct pve_tags result = {.tags = arena_new(arena, struct string_map, 1)};
@@ -104,18 +119,15 @@ struct pve_tags pve_read_tags(struct arena *arena, const struct pve_tag_access *
 		offer_tag(arena, access, &keys, *tag);
 	dict_for_each (known, &keys) {
 		const char *key = arena_strdup(arena, dict_key(known));
+		const char *values = join_values(arena, &known->values);
 
-		/* A key with two values is left out, so the guest escapes deny rules for either
-		 * value. Quarantine it, unless these are free tags and the datacenter has protected
-		 * ones to rely on. */
-		if (!known->conflicting)
-			tags_add(arena, result.tags, key, string_or(known->value, "yes"));
-		else if (known->is_protected || !protects_any)
-			result.fault = arena_printf(arena,
-						    "its tags give the key %.40s the values %.40s "
-						    "and %.40s: remove one, "
-						    "or register only the one that counts",
-						    key, known->value, known->conflicting);
+		/* Without one of its values, the guest would escape the rules that deny by it. */
+		if (values)
+			tags_add(arena, result.tags, key, values);
+		else
+			result.fault = arena_printf(
+				arena, "its tags give the key %.40s too many values: remove some",
+				key);
 	}
 	return result;
 }

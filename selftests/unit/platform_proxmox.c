@@ -404,12 +404,12 @@ static void check_tag_access(void)
 
 static void test_tenant_values(void)
 {
-	TEST("a protected value wins in any order, and two of equal standing are never guessed")
+	TEST("a protected value wins in any order, and two of equal standing both count")
 	{
 		static const char *const cases[][3] = {
-			{"", "a-1;a-2", "fault"},	 {"", "a;a-1;a-1;-a", "1"},
-			{"a-1", "a-1;a-2;a-3", "1"},	 {"a-1", "a-3;a-2;a-1", "1"},
-			{"a-1;a-2", "a-1;a-2", "fault"}, {"b", "a-1;a-2", "none"}};
+			{"", "a-1;a-2", "1;2"},	       {"", "a;a-1;a-1;-a", "1"},
+			{"a-1", "a-1;a-2;a-3", "1"},   {"a-1", "a-3;a-2;a-1", "1"},
+			{"a-1;a-2", "a-1;a-2", "1;2"}, {"b", "a-1;a-2", "1;2"}};
 
 		for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 			const struct pve_tag_access access =

@@ -738,14 +738,15 @@ static void test_operators_settings(void)
 		CHECK(shows("-j vport show 101", "{'ips': [], 'networks': [], 'share': ''}"));
 		leave_platform();
 	}
-	TEST("two values of a key mean a quarantine, until one of the tags is registered")
+	TEST("two values of a key both count, until one of the tags is registered")
 	{
 		begin_platform(PROXMOX);
 		create_guest(1, 0, "ant");
 		guests[1].app = "web;app-x";
 		write_guest(1);
 		guests[1].app = "web";
-		CHECK(follows(0, "the values web and x") && *quarantine_of(1));
+		CHECK(follows(0, "") && !*quarantine_of(1));
+		CHECK(shows("-j vport show ant", "{'tags': {'app': 'web;x'}}"));
 		start_follower(0);
 		poll(NULL, 0, 2000);
 		put_file("datacenter.cfg", "registered-tags: app-web;port-7000\n");
