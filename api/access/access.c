@@ -22,6 +22,9 @@ struct list_window {
 	size_t skip;
 	size_t left; /* elements that are still wanted */
 	bool at_end;
+	/* only elements whose JSON has this text, or NULL; before the redaction, a search could
+	 * spell out the hidden parts */
+	const char *match;
 };
 
 /* The state of one API call while it is checked, run and redacted. */
@@ -101,9 +104,27 @@ static struct list_window take_window(json_t *arguments)
 	return window;
 }
 
-/* Returns the elements within the window, as a new array. */
-static json_t *cut_window(const struct list_window *window, const json_t *all)
+/* Returns the elements whose JSON contains the text, which may be NULL, as a new array. */
+static json_t *matching_elements(const json_t *all, const char *match)
 {
+	json_t *kept = must_have(json_array()), *element;
+	size_t i;
+
+	json_array_foreach (all, i, element) {
+		_cleanup_free_ char *text = NULL;
+
+		if (match)
+			text = must_have(json_dumps(element, JSON_COMPACT));
+		if (!match || strstr(text, match))
+			json_array_append(kept, element);
+	}
+	return kept;
+}
+
+/* Returns the elements within the window, as a new array. */
+static json_t *cut_window(const struct list_window *window, const json_t *list)
+{
+	_cleanup_json_ json_t *all = matching_elements(list, window->match);
 	const size_t nr = json_array_size(all);
 	json_t *kept = must_have(json_array());
 	size_t first = window->skip;
@@ -222,6 +243,22 @@ static int merge_editors_view(void *data, const struct dfw_context *context, con
 	return admit_policy(&call->scope, *whole);
 }
 
+/* Whether the editor's view of this generation is the present one (policy_view.is_current). */
+static bool is_editors_view_current(void *data, uint32_t generation)
+{
+	const struct user_call *call = data;
+	_cleanup_scope_ struct scope earlier = {.user = call->user};
+	_cleanup_json_ json_t *saved = NULL;
+	const char *then, *now;
+
+	if (generation == 0 || revisions_read(call->given->instance, generation, &saved) < 0 ||
+	    scope_read(&earlier, saved) < 0 ||
+	    scope_view_text(&earlier, &earlier.arena, &then) < 0 ||
+	    scope_view_text(&call->scope, &earlier.arena, &now) < 0)
+		return false;
+	return streq(then, now);
+}
+
 /* Returns 0 if the call may run, or fail(). */
 static int admit_call(const struct dfw_context *context, struct user_call *call, const char *name,
 		      const json_t *given, json_t *arguments)
@@ -254,6 +291,10 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 	/* vport-list is already restricted to the editor's vports, so it can paginate by itself. */
 	if (call->row != OPERATION(vport_list))
 		call->window = take_window(arguments);
+	if (call->row == OPERATION(audit)) {
+		call->window.match = json_text(given, "match");
+		json_object_del(arguments, "match");
+	}
 	return confine_arguments(&call->scope, call->row, arguments);
 }
 
@@ -297,7 +338,8 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 				 .editor = user->role == USER_EDITOR,
 				 .scope.user = user,
 				 .window.left = SIZE_MAX};
-	const struct policy_view view = {&call, make_editors_view, merge_editors_view};
+	const struct policy_view view = {&call, make_editors_view, merge_editors_view,
+					 is_editors_view_current};
 	_cleanup_json_ json_t *given = arguments;
 	_cleanup_json_ json_t *checked = call.row ? operation_arguments(call.row, given) : NULL;
 	enum dfw_status status;

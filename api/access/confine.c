@@ -9,10 +9,13 @@
 #include "addr.h"
 #include "admission.h"
 #include "api/ops/audit.h"
+#include "api/ops/drops.h"
 #include "api/ops/flow_log_records.h"
+#include "api/ops/flows.h"
 #include "api/ops/group_records.h"
 #include "api/ops/naming.h"
 #include "api/ops/quota.h"
+#include "api/ops/trace.h"
 #include "api/ops/vport_records.h"
 #include "policy/language/model.h"
 #include "rights.h"
@@ -185,22 +188,49 @@ static int confine_tags(const struct scope *scope, struct arena *arena,
 	return admit_tags(scope, arguments->target.name, &changes);
 }
 
-static struct string_list own_vport_names(const struct scope *scope, struct arena *arena)
+static struct string_list *own_vport_names(const struct scope *scope, struct arena *arena)
 {
-	struct string_list names = {};
+	struct string_list *names = arena_new(arena, struct string_list, 1);
 
 	list_for_each (vport, &scope->vports)
 		if ((*vport)->own)
-			*list_push(arena, &names) = (*vport)->name;
+			*list_push(arena, names) = (*vport)->name;
 	return names;
+}
+
+/* Whether the list can be sent to other hosts. A longer one is left out, since the result is
+ * redacted in any case. */
+static bool fits_request(const struct string_list *names)
+{
+	size_t bytes = 0;
+
+	list_for_each (name, names)
+		bytes += strlen(*name) + strlen("\"\",");
+	return bytes <= ENDS_BYTES;
+}
+
+/* A host sends only so many flows or drops. Those of other tenants must not use up that number. */
+static void confine_filter(const struct scope *scope, struct arena *arena,
+			   struct filter_arguments *filter)
+{
+	struct string_list *names = own_vport_names(scope, arena);
+
+	if (!filter->vport && fits_request(names))
+		filter->at = names;
+}
+
+/* Leaves out other tenants' vports: whether a packet gets past one would reveal its rules. */
+static void confine_trace(const struct scope *scope, struct arena *arena,
+			  struct trace_arguments *arguments)
+{
+	arguments->at = own_vport_names(scope, arena);
 }
 
 /* Lists only the editor's vports, so that `skip` and `most` count no others. */
 static void confine_listing(const struct scope *scope, struct arena *arena,
 			    struct vport_list_arguments *arguments)
 {
-	arguments->names = arena_new(arena, struct string_list, 1);
-	*arguments->names = own_vport_names(scope, arena);
+	arguments->names = own_vport_names(scope, arena);
 }
 
 /* Restricts a flow log query to the editor's vports, and turns off aggregation, since the sums
@@ -209,17 +239,14 @@ static void confine_ends(const struct scope *scope, struct arena *arena,
 			 struct flow_log_arguments *arguments)
 {
 	struct string_list ends = {};
-	size_t bytes = 0;
 
+	arguments->at = own_vport_names(scope, arena);
 	list_for_each (name, &arguments->selection.ends)
 		if (scope_has_vport(scope, *name))
 			*list_push(arena, &ends) = *name;
 	if (!ends.nr)
-		ends = own_vport_names(scope, arena);
-	/* The result is filtered anyway, so a list that is too long for other hosts is left out. */
-	list_for_each (name, &ends)
-		bytes += strlen(*name) + strlen("\"\",");
-	if (bytes > ENDS_BYTES)
+		ends = *arguments->at;
+	if (!fits_request(&ends))
 		ends.nr = 0;
 	arguments->selection.ends = ends;
 	arguments->selection.sum_by = NULL;
@@ -261,6 +288,12 @@ static int narrow_arguments(const struct scope *scope, const struct operation *r
 		confine_quota(scope, &arena, arguments);
 	else if (type == &type_flow_log_arguments)
 		confine_ends(scope, &arena, arguments);
+	else if (type == &type_flow_list_arguments)
+		confine_filter(scope, &arena, &((struct flow_list_arguments *)arguments)->filter);
+	else if (type == &type_drops_arguments)
+		confine_filter(scope, &arena, &((struct drops_arguments *)arguments)->filter);
+	else if (type == &type_trace_arguments)
+		confine_trace(scope, &arena, arguments);
 	else if (type == &type_vport_list_arguments)
 		confine_listing(scope, &arena, arguments);
 	else if (type == &type_vport_edit_arguments)

@@ -3,6 +3,7 @@
  * (lib/record.h). This file adds the few rules for tenants that a table cannot express, and
  * rewrites their error messages. */
 #include "api/ops/audit.h"
+#include "api/ops/flow_log.h"
 #include "api/ops/policy_records.h"
 #include "api/ops/trace.h"
 #include "api/pins/event_records.h"
@@ -95,7 +96,7 @@ static bool is_for_tenant(const struct scope *scope, const struct value_type *ty
 static void anonymise_end(const struct scope *scope, struct traffic_end *end)
 {
 	if (end->inside && !is_own_end(scope, end))
-		*end = (struct traffic_end){.kind = END_KIND_OUTSIDE, .name = "other vports"};
+		*end = OTHER_VPORTS;
 }
 
 /* Removes the peers from the description of a verdict change: they may be other tenants' vports. */

@@ -244,6 +244,8 @@ static bool filter_selects(const struct flow_filter *flow, const char *vport,
 		filter->naming ? naming_network(filter->naming, vport, key->vlan) : NULL;
 	const uint64_t space = filter->naming ? filter->naming->space : DFW_SPACE_ALL;
 
+	if (filter->at.given && !table_find_name(&filter->at.vports, vport))
+		return false;
 	return (!filter->network ||
 		network_is_in(string_or(network, POLICY_DEFAULT_NETWORK), filter->network)) &&
 	       end_set_has(out ? &filter->from : &filter->to, vport, space, key) &&
@@ -290,6 +292,12 @@ int filter_read(const char *instance, const struct filter_arguments *arguments,
 	int r;
 
 	filter->flow.selects = filter_selects;
+	if (arguments->at) {
+		filter->at.given = true;
+		list_for_each (name, arguments->at)
+			table_add_name(arena, &filter->at.vports, arena_strdup(arena, *name),
+				       filter);
+	}
 	if (arguments->proto) {
 		r = protocol_parse(arguments->proto);
 		if (r < 0)

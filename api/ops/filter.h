@@ -25,6 +25,7 @@ TYPE_DECLARE(port_or_service, struct port_or_service);
  * tenant's values for them. */
 #define FILTER_ARGUMENTS_FIELDS(F)                                                                \
 	F(optional_string, vport, TENANT, "only at this vport", .refers_to = REF_VPORT)           \
+	F(optional_string_list, at, VIEWER, "only at these vports")                               \
 	F(optional_string, proto, TENANT, "only this IP protocol: a name or a number")            \
 	F(optional_string, addr, TENANT, "only with this vport, address or prefix at either end") \
 	F(optional_string, from, TENANT, "only from this vport, address or prefix")               \
@@ -58,7 +59,7 @@ struct end_set {
 struct filter {
 	/* what view_flows() and drop_log_read() take; its callback checks the members below */
 	struct flow_filter flow;
-	struct end_set addr, tag, from, to;
+	struct end_set at, addr, tag, from, to;
 	struct arena arena;
 	const char *network; /* match only this network; NULL: any */
 	/* looks up a packet's network and address space; NULL if no argument depends on them */

@@ -8,6 +8,7 @@
 
 #include "addr.h"
 #include "api/pins/view.h"
+#include "dict.h"
 #include "hash_table.h"
 #include "instance.h"
 
@@ -250,17 +251,49 @@ int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 	return 0;
 }
 
+/* A deleted vport does not count: it may have been another one under the same name. */
+static bool is_among(const struct string_set *vports, const struct traffic_end *end)
+{
+	return end->kind == END_KIND_VPORT && !end->gone && dict_has(vports, end->name);
+}
+
+/* Keeps the rows that were logged at these vports, and hides the names of all others. This precedes
+ * the join, whose sums and order would reveal those names, and the verdicts there. */
+static void keep_rows_at(const struct string_list *names, struct gathered_rows *rows)
+{
+	_cleanup_dict_ struct string_set vports = {};
+	size_t kept = 0;
+
+	list_for_each (name, names)
+		string_set_add(&vports, *name);
+	list_for_each (gathered, rows) {
+		struct traffic_path *path = &gathered->row.path;
+		struct traffic_end *peer = gathered->row.side == DFW_IN ? &path->from : &path->to;
+
+		if (!is_among(&vports, reporting_end(&gathered->row)))
+			continue;
+		if (peer->inside && !is_among(&vports, peer))
+			*peer = OTHER_VPORTS;
+		rows->items[kept++] = *gathered;
+	}
+	rows->nr = kept;
+}
+
 int read_flow_log(const struct dfw_context *context, struct arena *arena,
 		  const struct flow_log_arguments *arguments, int64_t least_s,
 		  struct flow_log_result *result)
 {
-	const struct flow_log_request request = {.query = *arguments};
+	struct flow_log_request request = {.query = *arguments};
 	const size_t limit = arguments->limit ? arguments->limit : DEFAULT_ROWS;
 	struct gathered_log log;
-	int r = gather_flow_log(context, arena, &request, least_s, &log);
+	int r;
 
+	request.query.at = NULL; /* the hosts do not need this list, which may be long */
+	r = gather_flow_log(context, arena, &request, least_s, &log);
 	if (r < 0)
 		return r;
+	if (arguments->at)
+		keep_rows_at(arguments->at, &log.rows);
 	*result = (struct flow_log_result){
 		.sum_by = log.sum_by,
 		.keys = log.keys,

@@ -114,4 +114,7 @@ void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 		     const struct inventory *inventory, struct analysis *diff,
 		     const struct denied_rules *denied, struct past_traffic *past);
 
+/* The end that stands for all vports that a tenant may not see. */
+#define OTHER_VPORTS ((struct traffic_end){.kind = END_KIND_OUTSIDE, .name = "other vports"})
+
 #endif

@@ -45,6 +45,8 @@ RECORD_DECLARE(flow_log_selection, FLOW_LOG_SELECTION_FIELDS);
 	  "how ends outside are summed. \"address\": by host name, or else address; "             \
 	  "\"named\": by the policy's first group, or else likewise; \"group\": like "            \
 	  "\"named\", but all addresses are one end")                                             \
+	F(optional_string_list, at, VIEWER,                                                       \
+	  "only what was logged at these vports; all other vports are one end")                   \
 	F(optional_string, tag, VIEWER, "only with a vport at either end that has this tag: K=V") \
 	F(optional_string, addr, TENANT, "only with this address or prefix at either end")        \
 	F(optional_string, proto, TENANT, "only this IP protocol: a name or a number")            \

@@ -424,23 +424,28 @@ OPERATION_RUNS(flow_list, list_flows);
 struct flow_pairing {
 	struct arena *arena;
 	struct flow_pair_list *pairs;
-	struct hash_table index; /* maps a flow's tuple to its index in `pairs` */
+	struct hash_table index; /* maps an address space and a tuple to their index in `pairs` */
+	struct naming *naming;
 };
 
 /* Adds a flow to the pair of entries that its connection has at the source and destination vports.
- * Both agree on the initiator, and so have the same tuple. */
+ * Both agree on the initiator, and so have the same tuple. Another address space may have that
+ * tuple, too. */
 static int pair_flow(struct active_flow *flow, void *data)
 {
 	struct flow_pairing *pairing = data;
 	struct arena *arena = pairing->arena;
 	struct active_flow *copy = arena_new(arena, struct active_flow, 1);
 	const struct flow_tuple *tuple = &flow->tuple;
-	const char *key = arena_printf(arena, "%s %s %d %s %d %d %d", string_or(tuple->proto, ""),
-				       string_or(tuple->src, ""), (int)tuple->sport.value,
-				       string_or(tuple->dst, ""), (int)tuple->dport.value,
-				       (int)tuple->icmp_type.value, (int)tuple->icmp_id.value);
+	const char *key;
 	uint32_t number;
 
+	naming_network(pairing->naming, flow->vport, flow->vlan);
+	key = arena_printf(arena, "%llx %s %s %d %s %d %d %d",
+			   (unsigned long long)pairing->naming->space, string_or(tuple->proto, ""),
+			   string_or(tuple->src, ""), (int)tuple->sport.value,
+			   string_or(tuple->dst, ""), (int)tuple->dport.value,
+			   (int)tuple->icmp_type.value, (int)tuple->icmp_id.value);
 	record_copy(active_flow, arena, copy, flow);
 	if (table_number(arena, &pairing->index, key, strlen(key), &number))
 		list_push(arena, pairing->pairs)->tuple = copy->tuple;
@@ -461,7 +466,7 @@ static int find_flows(const struct dfw_context *context, struct arena *arena,
 		.expired = arguments->expired,
 	};
 	_cleanup_naming_ struct naming naming = {.instance = context->instance};
-	struct flow_pairing pairing = {.arena = arena, .pairs = result};
+	struct flow_pairing pairing = {.arena = arena, .pairs = result, .naming = &naming};
 	struct flow_merge merge = {
 		.take = pair_flow,
 		.data = &pairing,
@@ -475,7 +480,9 @@ static int find_flows(const struct dfw_context *context, struct arena *arena,
 	if (r < 0 || arguments->numeric)
 		return r;
 	list_for_each (pair, result) {
-		const struct flow_names names = naming_tuple(&naming, NULL, 0, &pair->tuple);
+		const struct active_flow *end = pair->source ? pair->source : pair->destination;
+		const struct flow_names names =
+			naming_tuple(&naming, end->vport, end->vlan, &pair->tuple);
 
 		record_copy(flow_names, arena, &pair->names, &names);
 	}

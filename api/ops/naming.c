@@ -13,6 +13,7 @@
 #include "json.h"
 #include "log.h"
 #include "policy/language/model.h"
+#include "policy/language/text_write.h"
 #include "policy/language/words.h"
 
 #define PORT_KEY_LEN (MODEL_MAX_NAME + 2)
@@ -180,11 +181,13 @@ static int parse_one_text(const char *text, struct policy **policy, struct polic
 int naming_service(const char *instance, const char *text, struct policy **service)
 {
 	_cleanup_policy_ struct policy *active = policy_enforced(instance, 0);
-	_cleanup_free_ char *before = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct policy only_services = {};
 
-	if (active && policy_to_text(active, &before) < 0)
-		return -ENOMEM;
-	return naming_service_in(before, text, service);
+	/* The rules are left out, or one of them could take the id of SERVICE_RULE. */
+	if (active)
+		only_services.services = active->services;
+	return naming_service_in(model_text(&arena, &only_services), text, service);
 }
 
 int naming_service_in(const char *before, const char *text, struct policy **service)
@@ -214,8 +217,12 @@ static void name_ports(struct naming *naming, const struct policy *policy, bool 
 
 	for (size_t i = 0; policy && i < policy->services.nr; i++) {
 		const struct service *service = policy->services.items[i];
+		const struct tier *owner = policy_tier_of_name(policy, service->name);
 		char *name;
 
+		/* A tenant must not choose the name of a port in everybody's lists. */
+		if (owner && tier_is_confined(owner))
+			continue;
 		/* A service of the policy hides the built-in one of its name. */
 		if (service->built_in != built_in || table_find_name(defined, service->name))
 			continue;

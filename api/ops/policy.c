@@ -311,7 +311,18 @@ static int apply_policy(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_RUNS(policy_apply, apply_policy);
 
-/* Applies the given texts if the generation that they were made from is still the active one. */
+/* Whether texts that were made from this generation undo no later change. Other tenants' changes
+ * do not concern an editor. */
+static bool is_current_base(const json_t *active, int64_t generation)
+{
+	if (generation == bundle_generation(active))
+		return true;
+	if (!policy_view || generation < 0 || generation > UINT32_MAX)
+		return false;
+	return policy_view->is_current(policy_view->data, (uint32_t)generation);
+}
+
+/* Applies the given texts, unless the policy has changed since they were made from it. */
 static int apply_edited(const struct dfw_context *context, struct arena *arena,
 			const struct policy_edit_arguments *arguments,
 			struct policy_apply_result *result)
@@ -328,7 +339,7 @@ static int apply_edited(const struct dfw_context *context, struct arena *arena,
 
 	if (r < 0)
 		return r;
-	if (bundle_generation(base) != arguments->base) {
+	if (!is_current_base(base, arguments->base)) {
 		return with_code(
 			CODED(STALE, .generation = bundle_generation(base)),
 			fail(-ESTALE, "%s has made generation %u meanwhile; nothing was changed",

@@ -41,6 +41,8 @@ extern const struct policy_view {
 	 * generation from which the view was extracted. */
 	int (*merge)(void *data, const struct dfw_context *context, const json_t *view,
 		     json_t **whole, const json_t **base);
+	/* Whether the editor's part of this generation equals that of the active one. */
+	bool (*is_current)(void *data, uint32_t generation);
 } *policy_view;
 
 /* Returns `bundle` together with the followers' current files, which is what an apply would

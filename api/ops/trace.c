@@ -29,6 +29,7 @@ struct end {
 	/* the end's vport, without its tags; its name is empty if there is none */
 	struct vport_spec vport;
 	const struct end *other;
+	const struct string_list *candidates; /* the vports that it may be; NULL: all */
 	bool names_vlan; /* the user has chosen `vlan` instead of the vport's default */
 	uint16_t vlan;
 	const char *name; /* the host name that was given, or NULL */
@@ -46,6 +47,8 @@ static int find_end_vport(const struct vport_spec *spec, void *data)
 	const bool exact = end->is_address ? spec_has(spec, &end->address)
 					   : strcmp(spec->name, end->given) == 0;
 
+	if (end->candidates && !string_list_has(end->candidates, spec->name))
+		return 0;
 	if (end->is_address && !vport_in_space(&vport, end->space))
 		return 0;
 	if (exact ||
@@ -463,6 +466,7 @@ static int trace_packet(const struct dfw_context *context, struct arena *arena,
 
 	from.other = &to;
 	to.other = &from;
+	from.candidates = to.candidates = arguments->at;
 	r = find_ends(context->instance, arguments->network, &from, &to);
 	if (r < 0)
 		return r;

@@ -19,6 +19,7 @@
 	F(optional_string, flags, TENANT, "TCP flags, as tcpdump writes them (S)")                 \
 	F(optional_string, query, TENANT, "a host name: the packet is a DNS query for it, by UDP") \
 	F(u32, size, TENANT, "length of the packet in bytes, IP header included")                  \
+	F(optional_string_list, at, VIEWER, "only at these vports; others count as the outside")   \
 	F(optional_string_list, frames, VIEWER,                                                    \
 	  "in place of a service: Ethernet frames in hexadecimal, at the vport of from or "        \
 	  "to")

@@ -46,7 +46,7 @@ ENUM_DECLARE(claim_outcome);
 #define EVENT_HEAD_FIELDS(F)                                                                      \
 	F(string, time, TENANT, "time, RFC 3339, UTC", .omit_empty = true)                        \
 	F(event_kind, kind, TENANT, "the kind of event", .key = "event", .omit_empty = true)      \
-	F(u64, seq, TENANT,                                                                       \
+	F(u64, seq, VIEWER,                                                                       \
 	  "counts the events that the host has published, or the drops that it has recorded",     \
 	  .omit_empty = true)                                                                     \
 	F(string, vport, TENANT, "name of the vport", .omit_empty = true, .refers_to = REF_VPORT, \

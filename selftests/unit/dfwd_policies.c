@@ -3,6 +3,7 @@
 #include <dfw/maps.h>
 
 #include "api/control/control.h"
+#include "api/ops/naming.h"
 #include "dfwd_ctl.h"
 #include "api/pins/view.h"
 
@@ -321,6 +322,13 @@ static void test_tenants(void)
 			CHECK(reaches(2, 1, port) && reaches(3, 1, port) == (port >= 4));
 		CHECK(has_words(printed, "matches only the vports of the confined tier 'a'"));
 		CHECK(does("vport del vm3"));
+	}
+	TEST("a rule cannot take the id of one that dfw itself needs")
+	{
+		CHECK(policy_rule_id("default", "xrCEEk") == policy_rule_id("dfw", "blocked-in"));
+		CHECK(!applies("xrCEEk: allow\n"));
+		CHECK(policy_rule_id("default", "dqaabq") == SERVICE_RULE);
+		CHECK(enforces("dqaabq: allow\n") && does("flow list --service ssh"));
 	}
 	TEST("each value of a tag counts, when it is compiled and when it is changed")
 	{

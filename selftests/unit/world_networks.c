@@ -50,6 +50,15 @@ static void test_tools(void)
 		CHECK(adds_peer(1, "web", "acme") && adds_peer(2, "desk", "beta"));
 		CHECK(tenants_are_apart() && does("flow kill --port 80") && handshake(&www));
 	}
+	TEST("equal tuples of two address spaces are two connections")
+	{
+		struct conversation out = {.vm = 1, .peer = 2, .vm_port = 4000, .peer_port = 7000};
+		struct conversation in = {.vm = 2, .peer = 1, .vm_port = 7000, .peer_port = 4000};
+
+		CHECK(segment(&out, false, TH_SYN, 0) && segment(&in, true, TH_SYN, 0));
+		CHECK(shows("-j flow find --port 4000", "[{'src_name':'vm1','destination':null},{'"
+							"dst_name':'vm2','source':null}]"));
+	}
 	TEST("the dry run and a staged policy judge each packet in its network")
 	{
 		poll(NULL, 0, 2000); /* dfwd hears of desk */
