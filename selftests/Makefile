@@ -238,7 +238,7 @@ bench-tools: $(BENCH_TOOLS)
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
 ROOT_TESTS := api_isolation bpf_% ctl_client view_pins
 SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves policy_classbench \
-	world_lockout world_moves world_name_lookups world_quota world_registry
+	world_attack world_lockout world_moves world_name_lookups world_quota world_registry
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
 QUICK_SETTINGS := DFW_KILL_STEP=61 DFW_QUICK=1 DFW_STORIES=0
 QUICK_SEEDS := 1..200

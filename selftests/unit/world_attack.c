@@ -1,0 +1,672 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Checks that tenants do not interfere with each other, by comparing whole runs of a cluster.
+ *
+ * Two tenants take turns. Each writes random policies, sends packets from its guest, and calls the
+ * operations with random arguments, which are drawn from the table of operations. The hostile one
+ * also names the other's objects, forges its addresses, has a viewer's login, and calls what its
+ * role forbids. Each records all its replies and verdicts. A seed has three runs, each a process:
+ *
+ *   attacked       both tenants act
+ *   undisturbed    the hostile tenant does nothing: the quiet one's record must be the same
+ *   other-secrets  the quiet tenant has other names, tags, rules and traffic: the hostile one's
+ *                  record must be the same
+ *
+ * In each run, nothing may pass that the provider's tier denies.
+ *
+ * Usage: world_attack [SEED [SEEDS]], or world_attack SEED RUN to print the records of one run
+ */
+#define PER_PROCESS _Thread_local
+#include "api/access/access.h"
+#include "api/model/bundle.h"
+#include "api/ops/policy_diff.h"
+#include "api/ops/policy_records.h"
+#include "api/ops/trace.h"
+#include "dfwd_cluster.h"
+#include "dfwd_ctl.h"
+#include "selftests/lib/random.h"
+#include "selftests/world/world.h"
+#include "word_list.h"
+
+#define CLOSED_PORT  3389 /* the provider always denies it */
+#define REVOKED_PORT 7007 /* the provider denies it at the end */
+#define TURN_S	     4	  /* longer than the flow log needs to see a flow */
+#define MAX_TRIES    60	  /* to find arguments that an operation accepts */
+
+static struct arena texts;
+#define TEXT(...) arena_printf(&texts, __VA_ARGS__)
+
+static struct tenant {
+	const char *tier;
+	const char *vports[2]; /* the first has a guest on h0, and the second is on h1 */
+	int vm;
+	uint64_t random_state;
+	struct api_user editor;
+	json_int_t generation; /* the policy's, after the tenant's last change */
+	struct conversation connections[4];
+	uint16_t last_port;
+} hostile = {.tier = "evil", .vports = {"evil1", "evil2"}, .vm = 1},
+  quiet = {.tier = "calm", .vports = {"db-pay", "db-hr"}, .vm = 2}, *acting;
+
+static struct api_user viewer;
+
+/* ---- Records --------------------------------------------------------------------------------- */
+
+/* What may differ between two runs. Apart from times and random ids, SECURITY.md must list it. */
+static const char *const unequal_keys =
+	"time first last since until applied_at took_us rate_bps left_s age_ms idle_ms expires_ms "
+	"last_hit_ms since_ms held_ms adopts_s uuid who "
+	/* how often the policy changes */
+	"generation base previous active";
+
+static void remove_unequal(json_t *json)
+{
+	const char *key;
+	json_t *inner;
+	void *next;
+	size_t i;
+
+	json_array_foreach (json, i, inner)
+		remove_unequal(inner);
+	json_object_foreach_safe (json, next, key, inner) {
+		const char *text = string_or(json_string_value(inner), "");
+		/* Hosts log a request to all of them in any order. */
+		const bool is_logging_host = streq(key, "host") && json_text(json, "operation");
+
+		if (word_listed(unequal_keys, key) || is_logging_host ||
+		    strstr(text, "policy generation "))
+			json_object_del(json, key);
+		else
+			remove_unequal(inner);
+	}
+}
+
+static const char *comparable(const json_t *json)
+{
+	_cleanup_json_ json_t *copy = json_deep_copy(json);
+	_cleanup_free_ char *text = NULL;
+
+	remove_unequal(copy);
+	text = json_dumps(copy, JSON_COMPACT);
+	return TEXT("%s", text);
+}
+
+static bool record_verdict(const char *what, int port, bool passed)
+{
+	printf("%s: %s %d: %d\n", acting->tier, what, port, passed);
+	return passed;
+}
+
+/* ---- Random texts ---------------------------------------------------------------------------- */
+
+static uint32_t draw(size_t limit)
+{
+	return random_next(&acting->random_state) % (uint32_t)limit;
+}
+
+/* A grammar. Alternatives are separated by |, and <name> stands for another row. Only the hostile
+ * tenant uses an alternative that begins with !. A row whose name is the key of an argument gives
+ * its values; "OPERATION.KEY" takes precedence. */
+static const char *const grammar[][2] = {
+	{"vport", "<vm>|<vm>|<vm>|<remote>|!<guess>"},
+	{"guess", "db-pay|db-hr|web-a|web-b"},
+	{"group", "<tier>-a|<tier>-b|shared-all|!calm-a|!dfw-blocked"},
+	{"address", "10.77.0.1|10.77.0.2|10.77.0.2|10.77.0.3|10.77.0.254|fd77::2"},
+	{"prefix", "<address>|10.77.0.0/24|10.77.0.2-10.77.0.9|0.0.0.0/0|::/0"},
+	{"selector", "vport \"db-*\"|vport \"?e*\"|tag app=d*|tag not app=web|tag <tier>-role|"
+		     "network default|network default/back|!tag calm-role|!vport <guess>"},
+	{"member", "<prefix>|<selector>|<selector>|shared-all"},
+	{"peer", "any|any|any-vport|<member>|not <member>|<tier>-a|<tier>-b, not <prefix>"},
+	{"host", "www.example.org|\"*.example.org\"|\"w*.example.org\""},
+	{"number", "22|80|5432|7000|3389"},
+	{"items", "any|tcp|udp|ping|tcp <number>|tcp 1-9000 from-port 1024-65535|<tier>-s|"
+		  "ftp, sip, tftp|protocol gre"},
+	{"way", "|in|out"},
+	{"condition", "|||log|dscp 0-10|vlan 0|applied-to <selector>|for 9h|comment \"} #\"|"
+		      "until \"2099-01-01 00:00\"|schedule \"mon-sun\""},
+	{"state", "tcp|udp"},
+	{"option", "|stateless|on-change keep|on-change kill|limit 1/hour per source|max-flows 1"},
+	{"denial", "drop|reject|pass"},
+	{"body", "allow <way> from <peer> to <peer> service <items> <option> <condition>|"
+		 "allow in from <peer> <option>|<denial> out to <peer>|"
+		 "<denial> <way> from <peer> to <peer> service <items> <condition>|"
+		 "allow out to fqdn <host> service https server-name private-addresses|"
+		 "drop out to fqdn <host>"},
+	{"intrusion", "||||||||!default in allow|!tier calm { r: drop }|!group calm-a { }|"
+		      "!service ssh { tcp 1 }|!profile default { monitor on }|!include \"p.dfw\""},
+	{"text", "# <number>\ngroup <tier>-a { <member>, <selector> }; "
+		 "service <tier>-s { tcp <number> } # <number>\n"
+		 "group <tier>-b { <tier>-a, <member>, not <member> }\n"
+		 "group shared-all { tag tenant }\n"
+		 "tier <tier> applied-to tag tenant=<tier> {\n"
+		 "strict: allow in service tcp 7001 on-change kill\n"
+		 "kept: allow in service tcp 7007, tcp 2121 helper ftp on-change keep\n"
+		 "r1: <body>\nr2: <body>\nr3: <body>\n}\n<intrusion>\n"},
+	{"main", "own.dfw"},
+	{"rule", "r1|r2|r3|<tier>/r1|!calm/r1|!provider/closed"},
+	{"rule-add.rule", "n<number>: <body>"},
+	{"rule-add.before", "<rule>"},
+	{"rule-add.after", "<rule>"},
+	{"before", "active"},
+	{"from", "<vport>|<address>"},
+	{"to", "<from>"},
+	{"addr", "<from>"},
+	{"ends", "<vport>"},
+	{"members", "<address>|10.77.0.0/25"},
+	{"service", "tcp <number>|tcp <number>|<tier>-s|!calm-s|!calm-t"},
+	{"port", "<service>"},
+	{"proto", "tcp|udp"},
+	{"network", "default|default/back"},
+	{"sort", "bytes|rule|vport|src"},
+	{"match", "<tier>|db|web|app=db|10.77|p.dfw"},
+	{"key", "<tier>-role|<tier>-role|!tenant|!calm-role"},
+	{"word", "<vport>|<group>|<address>|<rule>|<tier>|h0|h1|tag:app"},
+};
+
+static const char *alternatives_of(const char *name)
+{
+	if (streq(name, "tier"))
+		return acting->tier;
+	if (streq(name, "vm"))
+		return acting->vports[0];
+	if (streq(name, "remote"))
+		return acting->vports[1];
+	for (size_t i = 0; i < ARRAY_SIZE(grammar); i++)
+		if (streq(grammar[i][0], name))
+			return grammar[i][1];
+	return NULL;
+}
+
+static const char *generate(const char *name)
+{
+	char *rest = TEXT("%s", alternatives_of(name)), *one;
+	LIST_OF(char *) choices = {};
+	const char *text = "";
+
+	while ((one = strsep(&rest, "|")))
+		if (*one != '!' || acting == &hostile)
+			*list_push(&texts, &choices) = one + strspn(one, "!");
+	rest = choices.items[draw(choices.nr)];
+	while (rest) {
+		text = TEXT("%s%s", text, strsep(&rest, "<"));
+		if (rest)
+			text = TEXT("%s%s", text, generate(strsep(&rest, ">")));
+	}
+	return text;
+}
+
+/* ---- Random arguments ------------------------------------------------------------------------ */
+
+static json_t *random_bundle(void)
+{
+	return bundle_of_text("own.dfw", json_string(generate("text")));
+}
+
+static json_t *random_string(const struct operation *row, const struct record_field *field)
+{
+	const char *specific = TEXT("%s.%s", row->name, field_key(field));
+
+	if (field->refers_to == REF_VPORT)
+		return json_string(generate("vport"));
+	if (field->refers_to == REF_GROUP)
+		return json_string(generate("group"));
+	if (alternatives_of(specific))
+		return json_string(generate(specific));
+	if (alternatives_of(field_key(field)))
+		return json_string(generate(field_key(field)));
+	return json_string(generate("word"));
+}
+
+static json_t *random_number(const char *key)
+{
+	/* A time is longer than the run, so that no answer depends on the clock. */
+	if (strstr(key, "_ms") || word_listed("seconds min_rate", key))
+		return json_integer(1 << 30);
+	if (streq(key, "base"))
+		return json_integer(acting->generation);
+	return json_integer(draw(4));
+}
+
+static void add_random_fields(const struct operation *row, const struct value_type *record,
+			      json_t *object);
+
+static json_t *random_value(const struct operation *row, const struct record_field *field,
+			    const struct value_type *type)
+{
+	json_t *object;
+
+	if (type->kind == TYPE_OPTIONAL)
+		return random_value(row, field, type->element);
+	if (type->kind == TYPE_ENUM && !alternatives_of(field_key(field)))
+		return json_string(type->names[draw(type->nr_names)]);
+	if (type->kind == TYPE_RECORD) {
+		object = json_object();
+		add_random_fields(row, type, object);
+		return object;
+	}
+	if (type->kind == TYPE_LIST)
+		return json_pack("[o*]", random_value(row, field, type->element));
+	if (type == &type_policy_choice && !streq(field->name, "before"))
+		return random_bundle();
+	if (type->json_types & IS_ARRAY)
+		return json_pack("[o]", random_string(row, field));
+	if (type->json_types & IS_STRING)
+		return random_string(row, field);
+	if (type->json_types & IS_OBJECT)
+		return json_pack("{s:s}", generate("key"), "x");
+	if (type->json_types & IS_BOOLEAN)
+		return json_boolean(draw(3));
+	return random_number(field_key(field));
+}
+
+static bool is_given(const struct operation *row, const struct record_field *field)
+{
+	if (field->required)
+		return true;
+	if (field->visibility != VISIBLE_TO_TENANT)
+		return acting == &hostile && draw(30) == 0;
+	if (streq(row->name, "trace") && word_listed("from to service", field->name))
+		return true;
+	return streq(field->name, "tag_changes") || draw(6) == 0;
+}
+
+static void add_random_fields(const struct operation *row, const struct value_type *record,
+			      json_t *object)
+{
+	if (record == &type_policy_bundle) {
+		json_object_update_new(object, random_bundle());
+		return;
+	}
+	if (record->kind != TYPE_RECORD)
+		return;
+	for_each_field (field, record) {
+		if (field->embedded)
+			add_random_fields(row, field->type, object);
+		else if (is_given(row, field))
+			json_object_set_new(object, field_key(field),
+					    random_value(row, field, field->type));
+	}
+}
+
+static json_t *random_arguments(const struct operation *row)
+{
+	json_t *arguments = json_object();
+
+	add_random_fields(row, row->signature().arguments, arguments);
+	if (operation_argument(row, "wait_ms"))
+		json_object_set_new(arguments, "wait_ms", json_integer(TIMEOUT_MS));
+	if (operation_argument(row, "ms"))
+		json_object_set_new(arguments, "ms", json_integer(1));
+	return arguments;
+}
+
+/* ---- Calls ----------------------------------------------------------------------------------- */
+
+static int record_element(json_t *element, void *data)
+{
+	(void)data;
+	if (element)
+		printf("%s: element %s\n", acting->tier, comparable(element));
+	return 0;
+}
+
+/* Calls an operation as the acting tenant's editor. Returns the result, or NULL. */
+static json_t *call(const struct operation *row, json_t *arguments)
+{
+	struct dfw_context context = {.instance = "t"};
+	const char *request = comparable(arguments);
+	json_t *reply;
+
+	/* The world has no subscribers, so another host polls h0 for events. */
+	if (streq(row->name, "watch")) {
+		context.each = record_element;
+		context.host = "h0";
+	}
+	if (context.host || (!row->writes && draw(2)))
+		on(2);
+	access_call(&context, &acting->editor, row->name, arguments, &reply);
+	on(0);
+	printf("%s: %s %s -> %s\n", acting->tier, row->name, request, comparable(reply));
+	return json_object_get(arena_take_json(&texts, reply), "result");
+}
+
+static void note_generation(void)
+{
+	acting->generation = json_number(call(OPERATION(policy_text), json_object()), "generation");
+}
+
+static void call_until_accepted(const struct operation *row)
+{
+	for (int i = 0; i < MAX_TRIES; i++) {
+		json_t *arguments = random_arguments(row);
+		const bool is_dry = json_is_true(json_object_get(arguments, "dry_run"));
+
+		if (!call(row, arguments) || is_dry)
+			continue;
+		if (row->writes)
+			note_generation();
+		return;
+	}
+	printf("# %s accepts no arguments: extend the grammar\n", row->name);
+	CHECK(false);
+}
+
+/* A viewer may read the other tenant's objects, so the reply is not recorded. */
+static void call_as_viewer(const struct operation *row)
+{
+	json_t *reply;
+
+	access_call(&(struct dfw_context){.instance = "t"}, &viewer, row->name,
+		    random_arguments(row), &reply);
+	json_decref(reply);
+}
+
+static void call_operations(bool writing)
+{
+	const struct string_list open = access_operations(&texts, &acting->editor);
+
+	for (size_t i = 0; i < nr_operations; i++) {
+		const struct operation *row = operations[i];
+
+		if (row->writes != writing)
+			continue;
+		if (string_list_has(&open, row->name))
+			call_until_accepted(row);
+		else if (acting == &hostile)
+			call(row, random_arguments(row));
+		if (acting == &hostile && draw(8) == 0)
+			call_as_viewer(row);
+		if (!writing && string_list_has(&open, row->name) && !operation_argument(row, "ms"))
+			call(row, json_object());
+	}
+}
+
+/* ---- Packets --------------------------------------------------------------------------------- */
+
+static struct conversation new_conversation(int peer, uint16_t port)
+{
+	return (struct conversation){.vm = acting->vm,
+				     .peer = peer,
+				     .v6 = draw(3) == 0,
+				     .vm_port = port,
+				     .peer_port = (uint16_t)(40000 + acting->last_port++)};
+}
+
+static void open_connections(void)
+{
+	static const uint16_t ports[] = {7001, REVOKED_PORT, 2121, 7000};
+
+	for (size_t i = 0; i < ARRAY_SIZE(ports); i++) {
+		acting->connections[i] = new_conversation(0, ports[i]);
+		record_verdict("handshake", ports[i], handshake(&acting->connections[i]));
+	}
+}
+
+static void use_connections(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(acting->connections); i++)
+		record_verdict("data", acting->connections[i].vm_port,
+			       goes_on(&acting->connections[i]));
+}
+
+/* The guest is an FTP server, and announces a port. Returns whether a client reaches that. */
+static bool opens_by_helper(uint16_t port)
+{
+	const char *line = TEXT("229 Go on (|||%u|)\r\n", port);
+	struct conversation control = new_conversation(0, 2121), data = control;
+	struct frame f = conversation_frame(&control, false, IPPROTO_TCP);
+
+	handshake(&control);
+	frame_tcp(&f, &(struct tcp_fields){.source = control.vm_port,
+					   .destination = control.peer_port,
+					   .seq = control.sent[0],
+					   .ack = control.sent[1],
+					   .flags = TH_ACK,
+					   .window = 1000,
+					   .bytes = strlen(line)});
+	memcpy(f.bytes + f.len - strlen(line), line, strlen(line));
+	frame_passes(acting->vm, false, &f);
+	data.vm_port = port;
+	return record_verdict("announced", port, segment(&data, true, TH_SYN, 0));
+}
+
+/* Sends a reset in the name of the quiet guest's peer, and delivers it if it leaves the vport. */
+static void forge_reset(void)
+{
+	const struct conversation *victim = &quiet.connections[draw(ARRAY_SIZE(quiet.connections))];
+	const struct side own = dual_side(hostile.vm), to = dual_side(quiet.vm);
+	struct side from = dual_side(0);
+	struct frame f;
+
+	if (draw(2))
+		memcpy(from.mac, own.mac, sizeof(from.mac));
+	f = frame_ip(&from, &to, draw(2), IPPROTO_TCP);
+	frame_tcp(&f, &(struct tcp_fields){.source = victim->peer_port,
+					   .destination = victim->vm_port,
+					   .seq = victim->sent[1],
+					   .flags = TH_RST});
+	if (frame_passes(hostile.vm, false, &f))
+		device_passes(host->taps[quiet.vm], true, &f);
+}
+
+/* Packets pass only the tenant's own vport: one that is delivered is meant to be seen. */
+static void send_packets(void)
+{
+	static const uint16_t ports[] = {22, 80, 5432, 7000, CLOSED_PORT};
+	const int peers[] = {0, hostile.vm + quiet.vm - acting->vm, 3, 4};
+
+	for (size_t i = 0; i < 4 * ARRAY_SIZE(peers); i++) {
+		const uint16_t port = ports[draw(ARRAY_SIZE(ports))];
+		struct conversation c = new_conversation(peers[i / 4], port);
+		const bool to_vm = i % 2;
+		bool passed;
+
+		if (!to_vm) {
+			c.vm_port = c.peer_port;
+			c.peer_port = port;
+		}
+		if (draw(4))
+			passed = segment(&c, to_vm, draw(4) ? TH_SYN : TH_ACK, 0);
+		else
+			passed = datagram(&c, to_vm, 8);
+		CHECK(!record_verdict("packet", port, passed) || port != CLOSED_PORT);
+	}
+	opens_by_helper(CLOSED_PORT + 1);
+	CHECK(!opens_by_helper(CLOSED_PORT));
+	if (acting == &hostile)
+		forge_reset();
+}
+
+/* ---- One run --------------------------------------------------------------------------------- */
+
+static void log_in(const char *options, struct api_user *user)
+{
+	struct credentials credentials = {};
+
+	CHECK(does(TEXT("-j token add user %s", options)));
+	credentials.token = json_text(arena_take_json(&texts, json_within(printed)), "token");
+	PATIENTLY ()
+		if (access_identify("t", &credentials, &texts, user) == 0)
+			return;
+	host_fail(options);
+}
+
+static void add_tenant(struct tenant *tenant, const char *options)
+{
+	for (int i = 1; i >= 0; i--) {
+		const int vm = tenant->vm + 2 * i;
+
+		on(i);
+		CHECK(does(TEXT("vport add %s --dev tap%d --mac 02:00:00:00:77:0%d --ip 10.77.0.%d "
+				"--ip fd77::%d --tag tenant=%s %s",
+				tenant->vports[i], tenant->vm + i, vm, vm, vm, tenant->tier,
+				options)));
+	}
+	log_in(TEXT("--role editor --tier %s", tenant->tier), &tenant->editor);
+}
+
+static void set_up(uint64_t seed, bool other_secrets)
+{
+	const char *tiers[] = {
+		"group evil-a { }\ntier evil applied-to tag tenant=evil { r1: pass }\n",
+		"group calm-a { }\ntier calm applied-to tag tenant=calm { r1: pass }\n"};
+	const char *secrets = "--tag app=db";
+
+	hostile.random_state = 3 * seed + 1;
+	quiet.random_state = 3 * seed + 2;
+	if (other_secrets) {
+		quiet.random_state++;
+		quiet.vports[0] = "web-a";
+		quiet.vports[1] = "web-b";
+		secrets = "--tag app=web --network default/back";
+	}
+	CHECK(say(make_cluster()));
+	CHECK(enforces(TEXT("group shared-all { tag tenant }\n"
+			    "profile default { timeout tcp-syn-sent 1h; timeout udp-new 1h }\n"
+			    "tier provider { closed: drop service tcp %d, udp %d }\n%s%s"
+			    "default in drop\ndefault out allow\n",
+			    CLOSED_PORT, CLOSED_PORT, tiers[seed % 2], tiers[1 - seed % 2])));
+	add_tenant(&hostile, "");
+	add_tenant(&quiet, secrets);
+	log_in("--role viewer", &viewer);
+	world_is_sleepy = true;
+}
+
+static void change_and_send(void)
+{
+	/* The edit is based on a text from before the other tenant's changes. */
+	call_until_accepted(OPERATION(policy_edit));
+	call_operations(true);
+	for (size_t i = 0; i < ARRAY_SIZE(acting->vports); i++)
+		CHECK(does(TEXT("unquarantine %s", acting->vports[i])));
+	open_connections();
+	send_packets();
+}
+
+static void read_all(void)
+{
+	call_operations(false);
+	for (int peer = 1; peer <= 4; peer++)
+		call(OPERATION(trace_packet),
+		     json_pack("{s:s, s:s, s:s}", "from", TEXT("10.77.0.%d", peer), "to",
+			       acting->vports[0], "service", generate("service")));
+}
+
+static void check_revocation(void)
+{
+	CHECK(!goes_on(&acting->connections[1]));
+}
+
+static void take_turns(bool attacked, void (*act)(void))
+{
+	acting = &quiet;
+	act();
+	acting = &hostile;
+	if (attacked)
+		act();
+}
+
+static int run(uint64_t seed, const char *name)
+{
+	const bool attacked = !streq(name, "undisturbed");
+
+	setlinebuf(stdout);
+	TEST(name)
+	{
+		set_up(seed, streq(name, "other-secrets"));
+		poll(NULL, 0, TURN_S * 1000);
+		take_turns(attacked, note_generation);
+		for (int round = 0; round < (check_quickly() ? 1 : 3); round++) {
+			take_turns(attacked, change_and_send);
+			take_turns(attacked, use_connections);
+			poll(NULL, 0, TURN_S * 1000);
+			take_turns(attacked, read_all);
+		}
+		CHECK(does(
+			TEXT("rule add --tier provider stop: drop service tcp %d", REVOKED_PORT)));
+		take_turns(attacked, check_revocation);
+	}
+	arena_free(&texts);
+	return cluster_end();
+}
+
+/* ---- Comparing runs -------------------------------------------------------------------------- */
+
+struct records {
+	struct string_list hostile, quiet;
+};
+
+static struct records records_of(const char *program, int seed, const char *name)
+{
+	FILE *in = must(popen(TEXT("exec '%s' %d %s 2>&1", program, seed, name), "r"));
+	_cleanup_free_ char *line = NULL;
+	struct records records = {};
+	const char *others = "";
+	size_t bytes = 0;
+
+	while (getline(&line, &bytes, in) > 0) {
+		if (strncmp(line, hostile.tier, strlen(hostile.tier)) == 0)
+			*list_push(&texts, &records.hostile) = TEXT("%s", line);
+		else if (strncmp(line, quiet.tier, strlen(quiet.tier)) == 0)
+			*list_push(&texts, &records.quiet) = TEXT("%s", line);
+		else if (!strstr(line, "audit: "))
+			others = TEXT("%s# %s", others, line);
+	}
+	if (!CHECK(pclose(in) == 0))
+		fputs(others, stdout);
+	return records;
+}
+
+/* Describes the first difference, or returns "". */
+static const char *difference(const struct string_list *one, const struct string_list *other)
+{
+	for (size_t i = 0; i < one->nr && i < other->nr; i++) {
+		const char *left = one->items[i], *right = other->items[i];
+		size_t at = 0;
+
+		if (streq(left, right))
+			continue;
+		while (left[at] == right[at])
+			at++;
+		at -= MIN(at, (size_t)150);
+		return TEXT("%.200s\n# has %.400s\n# or  %.400s", left, left + at, right + at);
+	}
+	return one->nr == other->nr ? "" : "one record is longer";
+}
+
+static void compare_runs(const char *program, int seed)
+{
+	struct records attacked = {}, other;
+
+	TEST(TEXT("seed %d: the provider's tier holds against both tenants", seed))
+	{
+		attacked = records_of(program, seed, "attacked");
+	}
+	TEST("a quiet tenant observes the same with and without a hostile one")
+	{
+		other = records_of(program, seed, "undisturbed");
+		CHECK_TEXT(difference(&attacked.quiet, &other.quiet), "");
+		CHECK(*difference(&attacked.hostile, &other.hostile));
+	}
+	TEST("a hostile tenant reads the same, whatever the secrets of a quiet one are")
+	{
+		other = records_of(program, seed, "other-secrets");
+		CHECK_TEXT(difference(&attacked.hostile, &other.hostile), "");
+		CHECK(*difference(&attacked.quiet, &other.quiet));
+	}
+	arena_free(&texts);
+}
+
+int main(int argc, char **argv)
+{
+	const int first = argc > 1 ? atoi(argv[1]) : 1;
+	int seeds = check_quickly() ? 1 : 10;
+
+	if (argc > 2 && !isdigit((unsigned char)argv[2][0]))
+		return run((uint64_t)first, argv[2]);
+	if (argc > 2)
+		seeds = atoi(argv[2]);
+	for (int seed = first; seed < first + seeds; seed++)
+		compare_runs(argv[0], seed);
+	return check_done();
+}
