@@ -221,7 +221,7 @@ static void name_ports(struct naming *naming, const struct policy *policy, bool 
 		char *name;
 
 		/* A tenant must not choose the name of a port in everybody's lists. */
-		if (owner && tier_is_confined(owner))
+		if (owner && tier_is_tenant(owner))
 			continue;
 		/* A service of the policy hides the built-in one of its name. */
 		if (service->built_in != built_in || table_find_name(defined, service->name))

@@ -60,6 +60,9 @@ struct tenant_values *tenant_values_new(struct arena *arena, const struct policy
 		else if (!vports[i].ambiguous)
 			table_add_name(arena, &values->operators_vports, vports[i].name, values);
 	}
+	list_for_each (tier, &policy->tiers)
+		if (tier_is_tenant(*tier))
+			return values;
 	if (!values->has_proxmox && !values->has_kubernetes && !values->has_containers)
 		return NULL;
 	return values;

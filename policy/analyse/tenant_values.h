@@ -9,7 +9,8 @@
 
 struct tenant_values;
 
-/* Detects the platforms from the vports' tags. Returns NULL if no platform has tenants. */
+/* Detects the platforms from the vports' tags. Returns NULL if there are no tenants: neither those
+ * of a platform, nor a confined tier. */
 struct tenant_values *tenant_values_new(struct arena *arena, const struct policy *policy,
 					const struct policy_vport *vports, size_t nr_vports);
 

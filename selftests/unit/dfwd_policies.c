@@ -303,7 +303,7 @@ static void test_tenants(void)
 		CHECK(enforces(KILLING) && goes_on(&c));
 		CHECK(writes(POLICY_FILE, "tier first { r: drop service tcp 3 }\n" KILLING));
 		CHECK(does("-j policy apply --dry-run " POLICY_FILE));
-		CHECK(has_words(printed, "tcp-established*a/k*first/r"));
+		CHECK(or_show(has_words(printed, "tcp-established*after*first/r"), "dry run"));
 		CHECK(does("policy apply " POLICY_FILE) && !goes_on(&c));
 	}
 	TEST("a confined tier selects other vports only through the operator's groups")
