@@ -56,12 +56,15 @@ DFW_STEP bool stateless_allows(struct packet *p)
 static __always_inline bool stateless_carries(struct packet *p,
 					      const struct dfw_vport_config *config)
 {
+	const __u32 ruleset = config->ruleset[p->direction & 1];
 	const struct dfw_rule_info *info;
 	int slot;
 
 	p->source_port = p->direction == DFW_OUT ? p->key.local_port : p->key.remote_port;
 	p->destination_port = p->direction == DFW_OUT ? p->key.remote_port : p->key.local_port;
-	info = rule_of_packet(p, config, &slot);
+	/* Host names are left to error_allowed, which decides the error itself. */
+	slot = classify(p, ruleset, local_is_own(p, config));
+	info = slot < 0 ? NULL : rule_info(ruleset, slot);
 	return info && info->action == DFW_ACTION_ALLOW && info->flags & DFW_RULE_STATELESS;
 }
 
