@@ -31,7 +31,7 @@
 #define CLOSED_PORT  3389 /* the provider always denies it */
 #define REVOKED_PORT 7007 /* the provider denies it at the end */
 #define TURN_S	     4	  /* longer than the flow log needs to see a flow */
-#define MAX_TRIES    60	  /* to find arguments that an operation accepts */
+#define MAX_TRIES    2000 /* to find arguments that an operation accepts */
 
 static struct arena texts;
 #define TEXT(...) arena_printf(&texts, __VA_ARGS__)
