@@ -18,7 +18,7 @@ int main(void)
 	TEST("each template names only arguments that exist")
 	{
 		for (size_t code = 1; code < type_error_code.nr_names; code++) {
-			struct coded_error error = {code, {"v", "g", 1, "d"}};
+			struct coded_error error = {code, {"v", "g", "t", 1, "d"}};
 
 			CHECK(!strstr(error_redact(&arena, &error, NULL), "outside your scope"));
 		}
