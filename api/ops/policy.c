@@ -14,7 +14,7 @@
 #include "sandbox_report.h"
 
 #define SLICE_MS 5000 /* the longest wait in a single policy-wait request */
-#define RACES	 20   /* retries of a write that races with dfw-follow's */
+#define RACES	 20   /* retries of a write that races with a follower's or an editor's */
 #define RACE_MS	 100
 
 /* ---- Checking -------------------------------------------------------------------------------- */
@@ -248,7 +248,7 @@ int policy_write(const struct dfw_context *context, struct arena *arena,
 		_cleanup_json_ json_t *texts =
 			must_have(bundle_with_followed(change->bundle, bundle_meant(active)));
 		const bool depends_on_active =
-			change->options->if_match || bundle_nr_followed(bundle_meant(active));
+			policy_view || change->options->if_match || bundle_nr_followed(bundle_meant(active));
 		_cleanup_arena_ struct arena scratch = {};
 		struct policy_change attempt = *change;
 		struct written_policy outcome;

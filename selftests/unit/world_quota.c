@@ -5,6 +5,7 @@
 
 #include "api/access/access.h"
 #include "api/model/bundle.h"
+#include "api/ops/revisions.h"
 #include "api/pins/view_pins.h"
 #include "dfwd_ctl.h"
 #include "selftests/world/world.h"
@@ -193,6 +194,50 @@ static void test_closing(void)
 	}
 }
 
+/* The view of an editor whose first change is merged into a generation that is no longer active. */
+struct overtaken_view {
+	json_t *base;
+	int nr_merges;
+};
+
+static int extract_all(void *data, const json_t *saved, json_t **view)
+{
+	struct overtaken_view *state = data;
+
+	state->base = arena_take_json(&arena, json_deep_copy(saved));
+	*view = json_deep_copy(saved);
+	return 0;
+}
+
+static int merge_late(void *data, const struct dfw_context *context UNUSED, const json_t *view,
+		      json_t **whole, const json_t **base)
+{
+	struct overtaken_view *state = data;
+
+	if (state->nr_merges++ == 0)
+		json_object_set_new(state->base, "generation", json_integer(1));
+	*whole = json_deep_copy(view);
+	*base = state->base;
+	return 0;
+}
+
+static void test_race(void)
+{
+	TEST("an editor's apply is repeated if another tenant's has come first")
+	{
+		json_t *policy = json_string(site("x: allow in service tcp 82\n", ""));
+		struct overtaken_view state = {};
+		const struct policy_view view = {.data = &state, .extract = extract_all, .merge = merge_late};
+		_cleanup_json_ json_t *reply = NULL;
+
+		policy_view = &view;
+		CHECK(operation_call(&(struct dfw_context){.instance = "t"}, OPERATION(policy_apply),
+				     bundle_of_text("p.dfw", policy), &reply) == DFW_DONE);
+		policy_view = NULL;
+		CHECK(state.nr_merges == 2 && reaches(20, 1, 82));
+	}
+}
+
 static int count_entry(const void *key UNUSED, const void *value UNUSED, void *nr)
 {
 	++*(int *)nr;
@@ -346,6 +391,7 @@ int main(void)
 	test_shares();
 	test_products();
 	test_closing();
+	test_race();
 	test_limit_maps();
 	test_floods();
 	if (!check_quickly())
