@@ -4,6 +4,8 @@
 #include "api/model/bundle.h"
 #include "hash.h"
 
+#define REVISIONS_PER_AUTHOR 10
+
 /* ---- Reading --------------------------------------------------------------------------------- */
 
 int saved_generations_read(struct db *db, struct saved_generations *generations)
@@ -143,6 +145,26 @@ int saved_policy_write(struct db *db, const json_t *bundle, enum revision_state 
 	return delete_unused_texts(db);
 }
 
+/* Keeps the newest generations, and up to as many again that are among the latest of their author.
+ * Thus a busy editor or follower does not displace what the operator would roll back to. A user of
+ * the API is known by the id after the slash, since a person can choose another name. */
+static void delete_old_revisions(struct db *db)
+{
+	db_run(db,
+	       "WITH origins AS (SELECT generation, json_extract(description, '$.who') AS who,"
+	       "  json_extract(description, '$.cause') LIKE 'follow %' AS by_follower"
+	       "  FROM revisions WHERE json_valid(description)),"
+	       " ranked AS (SELECT generation, row_number() OVER (PARTITION BY by_follower,"
+	       "  substr(who, instr(who, '/') + 1) ORDER BY generation DESC) AS age FROM origins)"
+	       " DELETE FROM revisions WHERE state = ?1 AND generation NOT IN"
+	       " (SELECT generation FROM revisions ORDER BY generation DESC LIMIT ?2)"
+	       " AND generation NOT IN"
+	       " (SELECT generation FROM ranked WHERE age <= ?3"
+	       "  ORDER BY age, generation DESC LIMIT ?2)",
+	       DB_INT(REVISION_INACTIVE), DB_INT(POLICY_REVISIONS_KEPT),
+	       DB_INT(REVISIONS_PER_AUTHOR));
+}
+
 int saved_policy_activate(struct db *db, uint32_t generation)
 {
 	db_run(db,
@@ -153,10 +175,7 @@ int saved_policy_activate(struct db *db, uint32_t generation)
 	       DB_INT(REVISION_ACTIVE));
 	db_run(db, "UPDATE revisions SET state = ? WHERE generation = ?", DB_INT(REVISION_ACTIVE),
 	       DB_INT(generation));
-	db_run(db,
-	       "DELETE FROM revisions WHERE state = ? AND generation NOT IN"
-	       " (SELECT generation FROM revisions ORDER BY generation DESC LIMIT ?)",
-	       DB_INT(REVISION_INACTIVE), DB_INT(POLICY_REVISIONS_KEPT));
+	delete_old_revisions(db);
 	state_db_count_change(db);
 	return delete_unused_texts(db);
 }

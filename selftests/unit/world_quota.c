@@ -5,6 +5,7 @@
 
 #include "api/access/access.h"
 #include "api/model/bundle.h"
+#include "api/model/state_file.h"
 #include "api/ops/revisions.h"
 #include "api/pins/view_pins.h"
 #include "dfwd_ctl.h"
@@ -238,6 +239,21 @@ static void test_race(void)
 	}
 }
 
+static void test_history(void)
+{
+	TEST("a busy editor displaces only the own generations")
+	{
+		unsigned int own = 0;
+
+		CHECK(enforces(site("", "")) && revisions_active("t", &own) == 0);
+		for (int port = 1; port <= POLICY_REVISIONS_KEPT + 1; port++)
+			CHECK(editor_applies("acme", "", text("x: allow in service tcp %d\n", port)));
+		CHECK(fails(text("policy show %u", own + 1), 2, "does not have it"));
+		CHECK(does(text("policy rollback %u", own)));
+		CHECK(!reaches(20, 1, POLICY_REVISIONS_KEPT + 1) && reaches(20, 1, 80));
+	}
+}
+
 static int count_entry(const void *key UNUSED, const void *value UNUSED, void *nr)
 {
 	++*(int *)nr;
@@ -392,6 +408,8 @@ int main(void)
 	test_products();
 	test_closing();
 	test_race();
+	if (!check_quickly())
+		test_history();
 	test_limit_maps();
 	test_floods();
 	if (!check_quickly())
