@@ -12,12 +12,14 @@ static int admit_tier(const struct quota_state *before, const struct quota_state
 {
 	/* An editor neither adds, removes nor moves a tier. */
 	const struct tier *new = after->policy->tiers.items[old->index];
-	const struct quota_amounts share = quota_tier_share(after->policy);
-	struct quota_amounts allowed, use;
+	struct quota_amounts share, allowed, use;
 	char text[QUOTA_TEXT_LEN], detail[2 * QUOTA_TEXT_LEN];
 	enum quota_resource excess;
-	int r = quota_of_tier(after, new, share, &use);
+	int r = quota_read_share(after, &share);
 
+	if (r < 0)
+		return r;
+	r = quota_of_tier(after, new, share, &use);
 	if (r < 0 || quota_excess(&use, &share) == QUOTA_RESOURCES)
 		return r;
 	r = quota_of_tier(before, old, quota_whole_limits(), &allowed);

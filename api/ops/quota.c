@@ -151,6 +151,17 @@ int quota_of_tier(const struct quota_state *state, const struct tier *tier,
 	return 0;
 }
 
+int quota_read_share(const struct quota_state *state, struct quota_amounts *share)
+{
+	int64_t nr_vports;
+	const int r = store_count_vports(state->db, &nr_vports);
+
+	*share = quota_tier_share(state->policy, (size_t)nr_vports);
+	if (r < 0)
+		return fail_errno(r, "cannot count the vports");
+	return 0;
+}
+
 /* ---- The operation --------------------------------------------------------------------------- */
 
 static bool is_asked_for(const struct quota_arguments *arguments, const char *name, bool is_tenant)
@@ -165,7 +176,6 @@ static bool is_asked_for(const struct quota_arguments *arguments, const char *na
 static int add_tiers(const char *instance, struct arena *arena, const struct policy *policy,
 		     const struct quota_arguments *arguments, struct quota_use_list *result)
 {
-	const struct quota_amounts share = quota_tier_share(policy);
 	_cleanup_(members_close) struct group_members members = {};
 	_cleanup_(db_close) struct db *db = NULL;
 	LIST_OF(const struct tier *) tiers = {};
@@ -184,8 +194,11 @@ static int add_tiers(const char *instance, struct arena *arena, const struct pol
 	list_for_each (tier, &tiers) {
 		const struct quota_state state = {.policy = policy, .db = db, .members = &members};
 		const char *name = arena_strdup(arena, (*tier)->name);
-		struct quota_amounts use;
+		struct quota_amounts share, use;
 
+		r = quota_read_share(&state, &share);
+		if (r < 0)
+			return r;
 		r = quota_of_tier(&state, *tier, quota_whole_limits(), &use);
 		if (r < 0)
 			return r;

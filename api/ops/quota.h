@@ -42,4 +42,7 @@ struct quota_state {
 int quota_of_tier(const struct quota_state *state, const struct tier *tier,
 		  struct quota_amounts stop_at, struct quota_amounts *use);
 
+/* Finds the share of each tenant's tier. Returns 0 or fail(). */
+int quota_read_share(const struct quota_state *state, struct quota_amounts *share);
+
 #endif

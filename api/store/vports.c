@@ -391,6 +391,14 @@ const char *store_vport_host(struct db *db, struct arena *arena, const char *nam
 	return arena_strdup(arena, db_text(&query, 0));
 }
 
+int store_count_vports(struct db *db, int64_t *nr)
+{
+	*nr = 0;
+	if (!db)
+		return 0;
+	return db_get_int(db, nr, "SELECT count(*) FROM vports");
+}
+
 int store_count_named(struct db *db, const char *name)
 {
 	_cleanup_arena_ struct arena arena = {};

@@ -97,6 +97,8 @@ int store_get_vport(struct db *db, const char *name, struct vport_spec **spec);
 int store_vport_names(struct db *db, struct arena *arena, struct string_list *names);
 /* Returns the host that has a vport of this name: "" for this host, which comes first; or NULL. */
 const char *store_vport_host(struct db *db, struct arena *arena, const char *name);
+/* Counts the vports of all hosts. `db` may be NULL. Returns 0 or a negative errno. */
+int store_count_vports(struct db *db, int64_t *nr);
 /* Returns the number of stored vports of this name, or a negative errno. */
 int store_count_named(struct db *db, const char *name);
 /* Returns a number that grows with each change of this host's vports; 0 after an error. */

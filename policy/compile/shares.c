@@ -12,6 +12,9 @@
 #define KI (1ULL << 10)
 #define MI (1ULL << 20)
 
+#define MAX_ROWS (4 * MI) /* that one tier adds to the rule sets of a host */
+#define MIN_CLASSES (4 * KI)
+
 /* A platform's object includes the provider's address sets that it uses, and the addresses of all
  * pods that it selects. So it may have more text and members than an editor. */
 const struct quota_limit quota_limits[QUOTA_RESOURCES] = {
@@ -65,7 +68,18 @@ struct quota_amounts quota_object_share(void)
 	return share;
 }
 
-struct quota_amounts quota_tier_share(const struct policy *policy)
+/* Each rule set of a host has a row for each class of every tenant, and each vport may need two rule
+ * sets. So the share is halved whenever the vports double, down to a minimum. */
+static uint64_t affordable_classes(size_t nr_vports)
+{
+	uint64_t classes = quota_limits[QUOTA_CLASSES].share;
+
+	while (classes > MIN_CLASSES && classes * DFW_DIRECTIONS * nr_vports > MAX_ROWS)
+		classes /= 2;
+	return classes;
+}
+
+struct quota_amounts quota_tier_share(const struct policy *policy, size_t nr_vports)
 {
 	struct quota_amounts share;
 	bool has_platform = false;
@@ -86,6 +100,7 @@ struct quota_amounts quota_tier_share(const struct policy *policy)
 		if (quota_limits[i].pooled && nr_tenants > 0)
 			share.of[i] = MIN(share.of[i], pool / nr_tenants);
 	}
+	share.of[QUOTA_CLASSES] = MIN(share.of[QUOTA_CLASSES], affordable_classes(nr_vports));
 	return share;
 }
 

@@ -21,8 +21,8 @@ extern const struct quota_limit quota_limits[QUOTA_RESOURCES];
 
 /* Returns the limits themselves. */
 struct quota_amounts quota_whole_limits(void);
-/* Returns the share of each tenant's tier in this policy. */
-struct quota_amounts quota_tier_share(const struct policy *policy);
+/* Returns the share of each tenant's tier in this policy, with so many vports on all hosts. */
+struct quota_amounts quota_tier_share(const struct policy *policy, size_t nr_vports);
 /* Returns the share of one object of a followed platform. */
 struct quota_amounts quota_object_share(void);
 /* Returns how much all objects of a followed platform may use together. */

@@ -372,6 +372,21 @@ static uint64_t events_lost(void)
 	return sum;
 }
 
+static void test_many_vports(void)
+{
+	TEST("a tier gets fewer classes where they would enlarge the rule sets of many vports")
+	{
+		const char *rules = repeat(4200, "r@: drop in from 2001:@::1\n");
+
+		CHECK(enforces(site("", "")) && editor_applies("acme", "", rules));
+		CHECK(editor_applies("acme", "", ""));
+		for (int i = 0; i < 256; i++)
+			CHECK(does(text("vport add off%d --dev off%d --mac 02:00:00:00:79:%02x", i, i, i)));
+		CHECK(!editor_applies("acme", "", rules) && acme_exceeds("classes"));
+		CHECK(shows("quota acme", " classes* 4096*field-classes"));
+	}
+}
+
 static void test_whole_limits(void)
 {
 	TEST("a vport that fills the ring of events leaves space for its neighbour's")
@@ -412,8 +427,10 @@ int main(void)
 		test_history();
 	test_limit_maps();
 	test_floods();
-	if (!check_quickly())
+	if (!check_quickly()) {
 		test_whole_limits();
+		test_many_vports();
+	}
 	arena_free(&arena);
 	return host_end();
 }
