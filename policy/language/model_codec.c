@@ -485,7 +485,8 @@ static void code_implied_rule(struct model_codec *model, const struct rule *rule
 	}
 	code_text(codec, &implied->name);
 	codec_require(codec, strlen(implied->name) <= MODEL_MAX_NAME + strlen(".quic"));
-	codec_set(codec, implied->id, policy_rule_id(rule->tier->name, implied->name));
+	codec_plain(codec, implied->id);
+	codec_require(codec, implied->id != 0);
 	code_rule_options(codec, implied);
 	code_rule_services(model, implied);
 }
@@ -495,7 +496,8 @@ static void code_rule(struct model_codec *model, struct rule *rule)
 	struct codec *codec = model->codec;
 
 	code_name(codec, &rule->name);
-	codec_set(codec, rule->id, policy_rule_id(rule->tier->name, rule->name));
+	codec_plain(codec, rule->id);
+	codec_require(codec, rule->id != 0);
 	code_place(model, &rule->place);
 	code_statement(model, &rule->node, SYNTAX_RULE);
 	code_rule_options(codec, rule);

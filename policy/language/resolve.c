@@ -527,6 +527,20 @@ bool rule_has_tcp_port(const struct rule *rule, uint32_t port)
 	return false;
 }
 
+static bool may_have_editor(const struct tier *tier)
+{
+	return tier_is_confined(tier) && !file_is_followed(tier->place.file);
+}
+
+/* Returns the first id after `id` that no rule has. */
+static uint32_t next_free_id(const struct policy *policy, uint32_t id)
+{
+	do
+		id++;
+	while (id == 0 || policy_rule_by_id(policy, id));
+	return id;
+}
+
 #define HTTPS_PORT 443
 
 /* The name in QUIC is encrypted. So a rule with `server-name` for HTTPS implies a rule that rejects
@@ -535,11 +549,15 @@ static void add_quic_rule(struct resolver *resolver, struct rule *rule)
 {
 	struct arena *arena = &resolver->policy->arena;
 	struct rule *quic = arena_copy(arena, rule, sizeof(*rule));
+	const struct rule *other;
 	struct service_item *item;
 
 	quic->name = arena_printf(arena, "%s.quic", rule->name);
 	quic->id = policy_rule_id(rule->tier->name, quic->name);
-	if (policy_rule_by_id(resolver->policy, quic->id))
+	other = policy_rule_by_id(resolver->policy, quic->id);
+	if (other && other->tier != rule->tier)
+		quic->id = next_free_id(resolver->policy, quic->id);
+	else if (other)
 		parser_error(
 			resolver->parser, &rule->place,
 			"rule '%s' implies a rule '%s', whose id is taken: give it another name",
@@ -675,6 +693,33 @@ static void check_ids(struct resolver *resolver, struct rule *const *rules, size
 	}
 }
 
+/* An editor can find a name with the hash of a future rule of the operator or of a follower. That
+ * must not keep their policy from being applied, so the editor's rule gets another id. */
+static void yield_ids(struct policy *policy)
+{
+	struct new_id {
+		struct rule *rule;
+		uint32_t id;
+	};
+	LIST_OF(struct new_id) changes = {};
+	struct rule **sorted = policy->rules_by_id;
+	uint32_t id = 0;
+
+	for (size_t i = 1; i < policy->nr_rules; i++) {
+		struct rule *a = sorted[i - 1], *b = sorted[i];
+
+		if (a->id != b->id || may_have_editor(a->tier) == may_have_editor(b->tier))
+			continue;
+		id = next_free_id(policy, MAX(id, a->id));
+		*list_push(&policy->arena, &changes) =
+			(struct new_id){may_have_editor(a->tier) ? a : b, id};
+	}
+	list_for_each (change, &changes)
+		change->rule->id = change->id;
+	if (changes.nr)
+		qsort(sorted, policy->nr_rules, sizeof(struct rule *), by_id_and_order);
+}
+
 static void resolve_rules(struct resolver *resolver)
 {
 	struct policy *policy = resolver->policy;
@@ -693,6 +738,7 @@ static void resolve_rules(struct resolver *resolver)
 	policy->rules_by_id =
 		arena_copy(&policy->arena, rules.items, rules.nr * sizeof(struct rule *));
 	qsort(policy->rules_by_id, rules.nr, sizeof(struct rule *), by_id_and_order);
+	yield_ids(policy);
 	check_ids(resolver, policy->rules_by_id, rules.nr);
 	for (size_t i = 0; i < rules.nr; i++)
 		if (rules.items[i]->server_name && rule_has_tcp_port(rules.items[i], HTTPS_PORT))
@@ -801,7 +847,7 @@ void policy_resolve(struct parser *parser)
 	for (size_t i = 0; i < policy->first->rules.nr; i++)
 		resolve_generated_rule(&resolver, policy->first->rules.items[i]);
 	list_for_each (tier, &policy->tiers)
-		if (tier_is_confined(*tier) && !file_is_followed((*tier)->place.file))
+		if (may_have_editor(*tier))
 			add_closing_rule(&resolver, *tier);
 	check_wildcards(parser);
 	if (parser->errors->nr > 0 || parser->errors->nr_unreported > 0)

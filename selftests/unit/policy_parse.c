@@ -2,6 +2,7 @@
 /* Tests the errors of the text form: their words and their positions. */
 #include "api/model/bundle.h"
 #include "check.h"
+#include "policy/language/model.h"
 #include "json.h"
 #include "policy_files.h"
 #include "util.h"
@@ -531,6 +532,23 @@ static void test_ids(void)
 	{
 		CHECK(policy_rule_id("", "") == 0x2a0c975e); /* the hash of "/" */
 		CHECK(policy_rule_id("app", "web") != policy_rule_id("web", "app"));
+	}
+	TEST("a rule of a confined tier gives its id up to the operator's, in either order")
+	{
+		/* "costarring" and "liquid" have the same hash. */
+		static const char *const texts[] = {
+			"tier costarring applied-to tag a { r: allow }\ntier liquid { r: drop }",
+			"tier liquid { r: drop }\ntier costarring applied-to tag a { r: allow }",
+		};
+		const uint32_t id = policy_rule_id("liquid", "r");
+
+		for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+			struct policy *both = must_parse(texts[i]);
+
+			CHECK_TEXT(policy_rule_by_id(both, id)->tier->name, "liquid");
+			CHECK_TEXT(policy_rule_by_id(both, id + 1)->tier->name, "costarring");
+			policy_free(both);
+		}
 	}
 	TEST("a rule is shown by its id")
 	{
