@@ -238,7 +238,7 @@ static void write_frontends(struct translation *t, const struct frontends *all)
 			if (t->bytes_left >= 0 && t->work_left >= 0)
 				write_port(t, (struct frontend_port){all, frontend, port}, &chains);
 	}
-	kube_warn_of_undeniable(t, all);
+	kube_warn_of_wide_denial(t, all);
 	if (all->oversized)
 		kube_warn(t,
 			  "its EndpointSlices are too large: delete some, and change the others");

@@ -2,6 +2,7 @@
 /* Finds the endpoints of Services and host ports, together called frontends, and evaluates network
  * policies for them. */
 #include "services.h"
+#include "addr.h"
 
 /* Limit on the ports and external IPs in the rules that deny all of a namespace's
  * Services. */
@@ -329,7 +330,7 @@ static bool denial_takes(const struct kube_service *service, size_t *items_left)
 	return true;
 }
 
-void kube_warn_of_undeniable(struct translation *t, const struct frontends *all)
+void kube_warn_of_wide_denial(struct translation *t, const struct frontends *all)
 {
 	size_t items_left = MAX_DENIED_EXTERNAL, nr = 0;
 
@@ -340,8 +341,76 @@ void kube_warn_of_undeniable(struct translation *t, const struct frontends *all)
 	if (nr > 0)
 		kube_warn(t,
 			  "its Services have more than %d external IPs and ports: where a denial "
-			  "replaces their rules, %zu of those addresses are not denied",
+			  "replaces their rules, it may also block the neighbours "
+"and other ports of %zu addresses",
 			  MAX_DENIED_EXTERNAL, nr);
+}
+
+/* Appends the addresses of one family to `to`. If they are too many, it appends the longest
+ * prefixes that cover them within the limit. */
+static void append_covering(json_t *to, const struct string_list *addresses, bool ipv6)
+{
+	const uint32_t step = ipv6 ? 8 : 2;
+	_cleanup_dict_ struct string_set prefixes = {};
+	_cleanup_arena_ struct arena arena = {};
+	uint32_t bits = DFW_ADDR_BITS;
+	struct string_list sorted;
+
+	do {
+		dict_clear(&prefixes);
+		list_for_each (text, addresses) {
+			char prefix[PREFIX_TEXT_LEN];
+			struct dfw_addr address;
+
+			if (kube_is_ipv6(*text) != ipv6 || addr_parse(*text, &address) < 0)
+				continue;
+			addr_mask(&address, bits);
+			string_set_add(&prefixes, prefix_format(&address, bits, prefix));
+			if (dict_size(&prefixes) > MAX_DENIED_EXTERNAL)
+				break;
+		}
+		bits -= step;
+	} while (dict_size(&prefixes) > MAX_DENIED_EXTERNAL);
+	sorted = dict_sorted_keys(&arena, &prefixes);
+	json_array_extend(to, arena_take_json(&arena, kube_operands("address", &sorted)));
+}
+
+/* The Services for which a denial has no exact rule. One rule of bounded size covers them all. */
+struct denial_rest {
+	struct string_list addresses;
+	struct {
+		uint16_t first, last;
+	} ports[KUBE_SCTP + 1]; /* by protocol; 0: none */
+};
+
+static void add_to_rest(struct arena *arena, struct denial_rest *rest,
+			const struct kube_service *service)
+{
+	if (service->external_ips.nr == 0 || service->ports.nr == 0)
+		return;
+	strings_extend(arena, &rest->addresses, &service->external_ips);
+	list_for_each (port, &service->ports) {
+		uint16_t *first = &rest->ports[port->protocol].first;
+		uint16_t *last = &rest->ports[port->protocol].last;
+
+		if (*last == 0 || port->port < *first)
+			*first = port->port;
+		*last = MAX(*last, port->port);
+	}
+}
+
+static void deny_rest(json_t *rules, const struct denial_rest *rest)
+{
+	_cleanup_json_ json_t *to = json_array(), *ports = json_array();
+
+	append_covering(to, &rest->addresses, false);
+	append_covering(to, &rest->addresses, true);
+	for (enum kube_protocol i = KUBE_TCP; i <= KUBE_SCTP; i++)
+		if (rest->ports[i].last)
+			json_array_append_new(ports, kube_service_item(i, rest->ports[i].first,
+								       rest->ports[i].last));
+	if (json_array_size(to) > 0 && json_array_size(ports) > 0)
+		append_denial(rules, TAKE_PTR(to), TAKE_PTR(ports));
 }
 
 json_t *kube_deny_frontends(const struct frontends *all)
@@ -349,6 +418,7 @@ json_t *kube_deny_frontends(const struct frontends *all)
 	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *node_ports = json_array();
 	struct string_list cluster_ips = {};
+	struct denial_rest rest = {};
 	size_t items_left = MAX_DENIED_EXTERNAL;
 	json_t *rules = json_array();
 
@@ -359,13 +429,16 @@ json_t *kube_deny_frontends(const struct frontends *all)
 		strings_extend(&arena, &cluster_ips, &service->cluster_ips);
 		list_for_each (port, &service->ports)
 			append_port(node_ports, port->protocol, port->node_port);
-		if (!denial_takes(service, &items_left))
+		if (!denial_takes(service, &items_left)) {
+			add_to_rest(&arena, &rest, service);
 			continue;
+		}
 		ports = json_array();
 		list_for_each (port, &service->ports)
 			append_port(ports, port->protocol, port->port);
 		append_denial(rules, kube_operands("address", &service->external_ips), ports);
 	}
+	deny_rest(rules, &rest);
 	if (json_array_size(node_ports) > 0)
 		append_denial(
 			rules,

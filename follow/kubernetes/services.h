@@ -67,11 +67,11 @@ bool kube_target_port(struct translation *t, const struct frontend_port *at,
 json_t *kube_frontend_rule(const struct frontend_port *at, enum frontend_address address,
 			   enum kube_action action, const struct string_list *groups);
 /* Returns rules that block all these frontends. Other ports on the same nodes and external IPs are
- * unaffected. */
+ * unaffected, unless those are too many to list. */
 json_t *kube_deny_frontends(const struct frontends *all);
-/* A denial must be small, since it replaces rules that are too large. Warns if that leaves external
- * IPs out of it. */
-void kube_warn_of_undeniable(struct translation *t, const struct frontends *all);
+/* A denial must be small, since it replaces rules that are too large. Warns if that makes it block
+ * more than the frontends. */
+void kube_warn_of_wide_denial(struct translation *t, const struct frontends *all);
 void kube_schedule_pair(struct translation *t, const char *owner, const char *namespace);
 
 static inline bool kube_is_ipv6(const char *address)

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 
 #include "check.h"
+#include "follow/kubernetes/services.h"
 #include "log.h"
 #include "policy/analyse/lookup.h"
 #include "selftests/kubernetes/translated.h"
@@ -410,13 +411,34 @@ static void test_services(void)
 	{
 		begin_cluster();
 		for (int i = 0; i <= 512; i++) {
-			CHECK(i < 512 || !warns("not denied"));
+			CHECK(i < 512 || !warns("the neighbours"));
 			add("{'kind': 'Service', 'metadata': {'namespace': 'y', 'name': 's%d'},"
 			    "'spec': {'clusterIPs': ['10.97.%d.%d'], 'ports': [{'port': 80}],"
 			    "'externalIPs': ['" OUTSIDE "']}}",
 			    i, i / 256, i % 256);
 		}
-		CHECK(warns("1 of those addresses are not denied"));
+		CHECK(warns("other ports of 1 addresses"));
+	}
+	TEST("a denial covers any number of external IPs with a bounded number of prefixes")
+	{
+		_cleanup_arena_ struct arena arena = {};
+		struct frontends all = {};
+		struct kube_service *service = &list_push(&arena, &all.list)->service;
+		const json_t *rule, *to;
+
+		*list_push(&arena, &service->ports) =
+			(struct kube_service_port){.protocol = KUBE_TCP, .port = 80};
+		strings_add(&arena, &service->external_ips, "2001:db8::1");
+		for (int i = 0; i < 2048; i++)
+			strings_add(&arena, &service->external_ips,
+				    arena_printf(&arena, "198.18.%d.%d", i / 256, i % 256));
+		rule = json_array_get(arena_take_json(&arena, kube_deny_frontends(&all)), 0);
+		to = json_object_get(rule, "to");
+		CHECK(json_array_size(to) == 2048 / 4 + 1);
+		CHECK(streq(json_text(json_array_get(to, 0), "address"), "198.18.0.0/30"));
+		CHECK(streq(json_text(json_array_get(to, 2048 / 4), "address"), "2001:db8::1"));
+		CHECK(json_equal(json_array_get(json_object_get(rule, "service"), 0),
+				 arena_take_json(&arena, kube_service_item(KUBE_TCP, 80, 80))));
 	}
 	TEST("a pod's call to its own Service is subject to ClusterNetworkPolicy alone")
 	{
