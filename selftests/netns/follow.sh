@@ -72,6 +72,12 @@ changed() {
         becomes 'any(.name == "follower-warning")' doctor
 }
 it "a changed file holds, and its wrong line is named and ignored" changed
+has_quota() {
+    becomes 'map(select(.limit == "rules" and .used > 0)) |
+        any(.tier == "proxmox/*" and .share == 49149) and
+        any((.tier | test("^proxmox/.*101")) and .share == 16384)' quota
+}
+it "quota shows the platform's pool, and a guest's use and share" has_quota
 measured() {
     metric() { in_host curl -sf 127.0.0.1:9472/metrics | grep -qx "$1"; }
     background export exec nsenter --net="/run/netns/$HOST" "$BUILD/dfw-export" -i "$ID" metrics \

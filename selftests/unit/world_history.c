@@ -472,6 +472,28 @@ static void test_planted(void)
 	}
 }
 
+static void test_closed_tier(void)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *tiers = "default in allow\ntier acme applied-to vport vm2, vport vm3 {\n";
+
+	/* At vm3, these rules tell too many combinations apart. */
+	for (int i = 1; i <= 300; i++)
+		tiers = arena_printf(&arena, "%sv%d: drop in vlan %d applied-to vport vm3\n", tiers,
+				     i, i);
+	for (int i = 1; i <= 63; i++)
+		tiers = arena_printf(&arena, "%sd%d: drop in dscp %d\n", tiers, i, i);
+	TEST("a host on which a tenant's tier does not build closes it, and follows the cluster")
+	{
+		on(0);
+		CHECK(writes(POLICY_FILE, arena_printf(&arena, "%s}\n", tiers)));
+		CHECK(does("policy apply --wait 30 " POLICY_FILE) && in_step());
+		CHECK(passes_on(0, 20, 81, true) && passes_on(1, 20, 81, true));
+		CHECK(passes_on(2, 20, 7000, false) && fails("status", 1, "tier-closed*acme"));
+		CHECK(opens_port(0, 7001, "") && all_decide(20, 7000, true));
+	}
+}
+
 static void test_long_absence(void)
 {
 	TEST("a host that was away gets as many generations as the others keep")
@@ -543,6 +565,7 @@ int main(void)
 	test_planted();
 	if (getenv("DFW_LONG")) /* selftests/long/in_full.sh */
 		test_long_absence();
+	test_closed_tier();
 	test_revocation();
 	return cluster_end();
 }

@@ -228,12 +228,14 @@ static void test_race(void)
 	{
 		json_t *policy = json_string(site("x: allow in service tcp 82\n", ""));
 		struct overtaken_view state = {};
-		const struct policy_view view = {.data = &state, .extract = extract_all, .merge = merge_late};
+		const struct policy_view view = {
+			.data = &state, .extract = extract_all, .merge = merge_late};
 		_cleanup_json_ json_t *reply = NULL;
 
 		policy_view = &view;
-		CHECK(operation_call(&(struct dfw_context){.instance = "t"}, OPERATION(policy_apply),
-				     bundle_of_text("p.dfw", policy), &reply) == DFW_DONE);
+		CHECK(operation_call(&(struct dfw_context){.instance = "t"},
+				     OPERATION(policy_apply), bundle_of_text("p.dfw", policy),
+				     &reply) == DFW_DONE);
 		policy_view = NULL;
 		CHECK(state.nr_merges == 2 && reaches(20, 1, 82));
 	}
@@ -247,7 +249,8 @@ static void test_history(void)
 
 		CHECK(enforces(site("", "")) && revisions_active("t", &own) == 0);
 		for (int port = 1; port <= POLICY_REVISIONS_KEPT + 1; port++)
-			CHECK(editor_applies("acme", "", text("x: allow in service tcp %d\n", port)));
+			CHECK(editor_applies("acme", "",
+					     text("x: allow in service tcp %d\n", port)));
 		CHECK(fails(text("policy show %u", own + 1), 2, "does not have it"));
 		CHECK(does(text("policy rollback %u", own)));
 		CHECK(!reaches(20, 1, POLICY_REVISIONS_KEPT + 1) && reaches(20, 1, 80));
@@ -381,7 +384,8 @@ static void test_many_vports(void)
 		CHECK(enforces(site("", "")) && editor_applies("acme", "", rules));
 		CHECK(editor_applies("acme", "", ""));
 		for (int i = 0; i < 256; i++)
-			CHECK(does(text("vport add off%d --dev off%d --mac 02:00:00:00:79:%02x", i, i, i)));
+			CHECK(does(text("vport add off%d --dev off%d --mac 02:00:00:00:79:%02x", i,
+					i, i)));
 		CHECK(!editor_applies("acme", "", rules) && acme_exceeds("classes"));
 		CHECK(shows("quota acme", " classes* 4096*field-classes"));
 	}
