@@ -198,7 +198,7 @@ enum dfw_action policy_rule_action(const struct policy *policy, uint32_t id);
 size_t policy_nr_rules(const struct policy *policy);
 
 /* Stable id of a rule: FNV-1a (32 bit) over "tier/name"; 0 is never given. Collisions are an error
- * of policy_parse. */
+ * of policy_parse, unless an implied rule or that of a confined tier can give its id up. */
 uint32_t policy_rule_id(const char *tier, const char *name);
 
 /* ---- Model + vports -> tables ---------------------------------------------------------------- */

@@ -9,7 +9,7 @@
  * Invariants:
  *   - A tenant's use is measured by compiling its rules alone, so no other tenant's text changes
  *     it.
- *   - A tier's share depends only on which tiers exist, which the operator decides.
+ *   - A tier's share depends only on which tiers exist, and on the number of vports.
  *   - The tenants' shares of a pooled limit leave an eighth of it to the operator.
  */
 

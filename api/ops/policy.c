@@ -247,8 +247,8 @@ int policy_write(const struct dfw_context *context, struct arena *arena,
 		_cleanup_json_ json_t *active = read_active(context->instance, change);
 		_cleanup_json_ json_t *texts =
 			must_have(bundle_with_followed(change->bundle, bundle_meant(active)));
-		const bool depends_on_active =
-			policy_view || change->options->if_match || bundle_nr_followed(bundle_meant(active));
+		const bool depends_on_active = policy_view || change->options->if_match ||
+					       bundle_nr_followed(bundle_meant(active));
 		_cleanup_arena_ struct arena scratch = {};
 		struct policy_change attempt = *change;
 		struct written_policy outcome;

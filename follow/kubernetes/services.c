@@ -342,7 +342,7 @@ void kube_warn_of_wide_denial(struct translation *t, const struct frontends *all
 		kube_warn(t,
 			  "its Services have more than %d external IPs and ports: where a denial "
 			  "replaces their rules, it may also block the neighbours "
-"and other ports of %zu addresses",
+			  "and other ports of %zu addresses",
 			  MAX_DENIED_EXTERNAL, nr);
 }
 

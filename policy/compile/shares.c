@@ -12,7 +12,7 @@
 #define KI (1ULL << 10)
 #define MI (1ULL << 20)
 
-#define MAX_ROWS (4 * MI) /* that one tier adds to the rule sets of a host */
+#define MAX_ROWS    (4 * MI) /* that one tier adds to the rule sets of a host */
 #define MIN_CLASSES (4 * KI)
 
 /* A platform's object includes the provider's address sets that it uses, and the addresses of all
@@ -68,8 +68,8 @@ struct quota_amounts quota_object_share(void)
 	return share;
 }
 
-/* Each rule set of a host has a row for each class of every tenant, and each vport may need two rule
- * sets. So the share is halved whenever the vports double, down to a minimum. */
+/* Each rule set of a host has a row for each class of every tenant, and each vport may need two
+ * rule sets. So the share is halved whenever the vports double, down to a minimum. */
 static uint64_t affordable_classes(size_t nr_vports)
 {
 	uint64_t classes = quota_limits[QUOTA_CLASSES].share;
