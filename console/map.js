@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 // The map: applications as cards, and their traffic as lines.
-import {call, query} from './api.js';
+import {query} from './api.js';
 import {fitting, graphOf, kindOf, layout} from './graph.js';
 import {address, change, h, redraw} from './page.js';
 import {action, answer, badge, choice, field, isEditor, may, panel, range, table, to, toggle}
   from './parts.js';
 import {openDraft} from './review.js';
+import {fetchSuggestion} from './suggestion.js';
 import {VERDICTS, endFilter, historyGaps, historyStart, verdictChoice} from './traffic.js';
 import {count, number, rangeMs, service} from './words.js';
 
@@ -176,14 +177,10 @@ function footer(folded, shown, all, start) {
 
 // ---- The selection ------------------------------------------------------------------------------
 
-// Without `ends` the suggestion covers all VMs, including those that have no card.
-function suggest({ago_ms, sum_by}, ends) {
-  return openDraft(async () => {
-    const {result, missing} = await call('policy-suggest', {ago_ms, sum_by, ends});
-    if (missing?.length) throw new Error(`Host ${missing[0].host} does not answer, so rules ` +
-      'for its traffic would be missing.');
-    return result;
-  });
+// Covers the VMs of the cards `ends` that also match the map's filter. Without `ends` it covers all
+// VMs, including those that have no card.
+function suggest({ago_ms, sum_by, tag, addr, ends: [filter] = []}, ends) {
+  return openDraft(() => fetchSuggestion({ago_ms, ends, ends_by: sum_by, tag, addr, filter}));
 }
 
 function selection(chosen, question, allVms) {
@@ -211,8 +208,8 @@ function selection(chosen, question, allVms) {
       action('primary', 'Suggest rules', () =>
         suggest(question, allVms ? undefined : inside.map(node => node.name))),
       h('p.dim', 'The draft allows the traffic of this time range and drops the rest at ' +
-        `${allVms ? 'all' : 'these'} VMs. Existing denials stay in force. ` +
-        'Shift-click to select more.')],
+        `${allVms ? 'all' : 'these'} VMs`, address().filter && ` if they match ${address().filter}`,
+      '. Existing denials stay in force. Shift-click to select more.')],
     part('Incoming', false, true, {From}), part('Outgoing', true, false, {To}),
     part('Within', true, true, {From, To}));
 }

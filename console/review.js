@@ -4,6 +4,7 @@ import {call, query} from './api.js';
 import {editor} from './editor.js';
 import {change, go, h, redraw} from './page.js';
 import {FLOW_COLUMNS, action, answer, badge, may, note, select, table, to} from './parts.js';
+import {fetchSuggestion, suggestionControls} from './suggestion.js';
 import {PAST_COLUMNS, connections, historyGaps, historyStart} from './traffic.js';
 import {count, number, service, some, time} from './words.js';
 
@@ -17,6 +18,7 @@ const UNFOLDED = 3; // remarks beside the editor
 // {base: the generation that it was made from, main, files}. It outlasts a reload and a new login.
 let draft = JSON.parse(sessionStorage.draft ?? null);
 let checked = draft, reviewed = null, timer;
+let suggestion = null; // the one that the draft was made from
 
 export const hasDraft = () => draft !== null;
 const texts = ({main, files}) => ({main, files});
@@ -33,6 +35,7 @@ function keep(next) {
 
 function reset(next) {
   clearTimeout(timer);
+  suggestion = null;
   keep(checked = next);
 }
 
@@ -48,12 +51,23 @@ function firstChange(before, after) {
 
 // Opens make(active texts) as the draft, with its review. The generation is read first, so that a
 // change by another user meanwhile makes the apply fail.
+async function replaceDraft(make) {
+  const {result: active} = await call('policy-text', {to_edit: true});
+  const made = await make(active);
+  reset({base: active.generation ?? 0, ...texts(made)});
+  reviewed = draft;
+  if (made.question) suggestion = made;
+  return firstChange(active.files, draft.files);
+}
+
 export async function openDraft(make) {
   if (draft && !confirm('Replace your draft of the policy?')) return;
-  const {result: active} = await call('policy-text', {to_edit: true});
-  reset({base: active.generation ?? 0, ...texts(await make(active))});
-  reviewed = draft;
-  go({view: 'policy', tab: 'edit', ...firstChange(active.files, draft.files)});
+  go({view: 'policy', tab: 'edit', ...await replaceDraft(make)});
+}
+
+async function reviseSuggestion(question) {
+  if (draft.files !== suggestion.files && !confirm('Discard your changes to the text?')) return;
+  await replaceDraft(() => fetchSuggestion(question));
 }
 
 function edit(from, name, text) {
@@ -216,6 +230,7 @@ export function editTab(values, status) {
         remarks: remarks.filter(remark => remark.line && remark.file === file.name),
         onEdit: text => edit(draft ?? policy, file.name, text)})),
       h('div.steps',
+        suggestion && suggestionControls(suggestion, reviseSuggestion),
         remarkList(remarks, values),
         draft ? draftSteps(check, status) : h('p.dim', 'This is the active policy. ',
           may('policy-edit') && 'Your changes are a draft until you review and apply them.')));

@@ -199,7 +199,7 @@ step "The shop gets a policy made of that traffic, and loses no request"
 ctl_on a policy suggest --since "$(since)" >"$TMP/shop.dfw" || end_demo
 run "a\$ dfwctl policy suggest --since $(since) > shop.dfw" grep -v $'^\t#' "$TMP/shop.dfw"
 words "" "A dry run replays the flow log. Here the replica's rule has lost its source:"
-sed 's/from \(.*\)\(db, \|, db\)\(.*\)to db /from \1\3to db /' "$TMP/shop.dfw" >"$TMP/wrong.dfw"
+sed -E 's/, db2? to db/ to db/' "$TMP/shop.dfw" >"$TMP/wrong.dfw"
 past() { ctl_on a policy apply --dry-run "$1" | sed -n '/have .*blocked/,$p'; }
 run "a\$ dfwctl policy apply --dry-run wrong.dfw | tail" past "$TMP/wrong.dfw"
 run "a\$ dfwctl policy apply shop.dfw --wait" ctl_on a policy apply "$TMP/shop.dfw" --wait 20

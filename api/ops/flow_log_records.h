@@ -84,6 +84,7 @@ ENUM_DECLARE(traffic_end_kind);
 	F(boolean, gone, TENANT, "only for a vport that was deleted", .omit_empty = true)     \
 	F(optional_string, host, TENANT, "a vport's present host, in a cluster",              \
 	  .omit_empty = true)                                                                 \
+	F(string_map, tags, VIEWER, "for a deleted vport: its last tags", .omit_empty = true) \
 	F(u32, vports, TENANT, "for a tag: number of vports that have it now", .omit_empty = true)
 RECORD_DECLARE(traffic_end, TRAFFIC_END_FIELDS);
 

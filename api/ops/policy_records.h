@@ -239,18 +239,6 @@ RECORD_DECLARE(policy_text_result, POLICY_TEXT_RESULT_FIELDS);
 OPERATION_DECLARE(policy_history, policy_history_arguments, policy_revision_list);
 OPERATION_DECLARE(policy_text, policy_show_arguments, policy_text_result);
 
-/* ---- policy-suggest -------------------------------------------------------------------------- */
-
-#define POLICY_SUGGESTION_FIELDS(F)                                                               \
-	F(policy_bundle, bundle, VIEWER, "", .embedded = true)                                    \
-	F(string, text, VIEWER, "the active policy with the suggested rules, as a single file")   \
-	F(u64, flows, VIEWER, "number of answered flows; one between two vports counts once")     \
-	F(string, sum_by, VIEWER, "how the groups were made; by default, by the most useful tag") \
-	F(flow_log_coverage, coverage, VIEWER, "", .embedded = true)
-RECORD_DECLARE(policy_suggestion, POLICY_SUGGESTION_FIELDS);
-
-OPERATION_DECLARE(policy_suggest, flow_log_selection, policy_suggestion);
-
 /* ---- The daemons' steps of a change ---------------------------------------------------------- */
 
 #define FALLBACK_POLICY_FIELDS(F)                                                             \

@@ -169,7 +169,7 @@ static enum exit_status print_flow_history(const struct invocation *call,
 RESULT_PRINTER(flow_history, print_flow_history);
 
 static const struct option_spec flow_history_options[] = {
-	FLOW_LOG_OPTIONS,
+	FLOW_LOG_OPTIONS("sum the vports by vport, tag, tag:KEY, or their first group"),
 	TEXT_OPTION("--outside", "HOW",
 		    "sum the other ends by address (with host names), named (with the policy's "
 		    "groups, too) or group (all nameless addresses are one)"),

@@ -5,6 +5,7 @@
 #include <poll.h>
 
 #include "api/model/followed_files.h"
+#include "api/ops/suggest.h"
 #include "api/ops/policy.h"
 #include "api/ops/policy_model.h"
 #include "api/ops/stage.h"
@@ -459,7 +460,7 @@ static enum exit_status run_policy_rollback(const struct invocation *call)
 static enum exit_status run_policy_suggest(const struct invocation *call)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct flow_log_selection selection;
+	struct suggest_arguments selection;
 	struct policy_suggestion suggestion;
 	enum exit_status status = command_arguments(policy_suggest, call, &arena, &selection);
 
@@ -612,7 +613,15 @@ const struct command policy_rollback_command = {
 };
 
 static const struct option_spec policy_suggest_options[] = {
-	FLOW_LOG_OPTIONS,
+	FLOW_LOG_OPTIONS("group the vports by tag:KEY,KEY..., name, group or vport (auto)"),
+	TEXT_OPTION("--tag", "K=V", "only rules for the vports with this tag"),
+	TEXT_OPTION("--addr", "PREFIX", "only rules for the vports with an address in this prefix"),
+	TEXT_OPTION("--disable", "RULE", "comment this suggested rule out; may repeat",
+		    .repeats = true),
+	TEXT_OPTION("--enable", "RULE", "keep this rule despite weak evidence; may repeat",
+		    .repeats = true),
+	TEXT_OPTION("--trust", "SOURCE", "this vport or address is not a scanner; may repeat",
+		    .repeats = true),
 	DURATION_OPTION("--for", "DURATION", "first wait so long, for more traffic"),
 	{.name = "--from-flows", .help = "has no effect", .rare = true},
 };
@@ -621,21 +630,24 @@ const struct command policy_suggest_command = {
 	.name = "policy suggest",
 	OPTIONS(policy_suggest_options),
 	.details =
-		"Reads the flow log of all hosts, see `flow history`. Groups the vports by "
-		"their most useful tag, and those without it by the first letters of their "
-		"names. Ends outside get the active policy's groups, or their host names. Prints "
-		"a rule for each service that was used, with the evidence in comments. Only "
-		"flows with an answer count; a VM's other datagrams get a rule in a comment. All "
-		"else is dropped, so `policy stage` should come before `policy apply`. A rule is a "
-		"comment, too, if only a host without its vports reports the traffic. The first "
-		"lines name the gaps of the log; less than a week is one, unless --since is "
-		"given.\n"
+		"Reads the flow log of all hosts (see `flow history`) and prints rules that allow "
+		"the answered traffic. Vports are grouped by the tags that explain their traffic, "
+		"such as application, environment and role, then by their names, and by the "
+		"traffic itself where neither helps. Outside addresses become named groups. A "
+		"comment above each rule says how many of the pairs that it opens were seen. All "
+		"other traffic is dropped, so run `policy stage` before `policy apply`.\n"
+		"Port scans and unanswered probes get no rule. Comments list them, the vports with "
+		"missing or odd tags, and the gaps of the flow log; less than a week of history is "
+		"a gap, unless --since is given. A rule is commented out if only a host without "
+		"its vports reports the traffic, or if it is for unanswered UDP, unless at least "
+		"three vports send that to the same vport.\n"
 		"The result is a whole policy. It keeps the groups, services and profiles of the "
 		"active one, and all rules up to the last that drops, rejects or limits traffic. "
 		"The suggested rules come after these and after the tiers of dfw-follow, so they "
 		"never open what a rule denies. They replace the remaining rules. `default allow` "
 		"becomes `default drop`, so a VM that fits no group is closed.\n"
-		"With --only the suggested rules apply to those vports alone, and no rule is "
+		"With --only, --tag or --addr the rules apply to those vports alone, and no rule "
+		"is "
 		"removed. If the default was to allow, a last tier keeps the other existing groups "
 		"open.",
 	.operation = "policy-suggest",

@@ -72,12 +72,11 @@ enum exit_status print_past_traffic(const struct invocation *call, const struct 
 
 /* The options that choose a part of the flow log. */
 /* clang-format off */
-#define FLOW_LOG_OPTIONS                                                                           \
+#define FLOW_LOG_OPTIONS(by_help)                                                                  \
 	DURATION_OPTION("--since", "TIME", "only traffic not older than this: 10m, 2h, 7d",        \
 			.key = "ago_ms"),                                                          \
 	DURATION_OPTION("--before", "TIME", "only traffic older than this"),                       \
-	TEXT_OPTION("--by", "HOW", "sum the vports by vport, tag, tag:KEY, or their first group",  \
-		    .key = "sum_by"),                                                              \
+	TEXT_OPTION("--by", "HOW", by_help, .key = "sum_by"),                                      \
 	TEXT_OPTION("--only", "NAME",                                                              \
 		    "only the traffic of this vport, or of this value of the tag; may repeat",     \
 		    .key = "ends", .repeats = true, .completion = COMPLETE_VPORT),                 \

@@ -274,6 +274,16 @@ static struct end_label *shared_label(struct answering *a, const struct policy_v
 	return label_of(a, kind, name, true, false);
 }
 
+static struct string_map tags_as_map(struct arena *arena, const struct policy_vport *vport)
+{
+	struct string_map tags = {};
+
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		*list_push(arena, &tags) =
+			(struct string_entry){vport->tags[i].key, vport->tags[i].value};
+	return tags;
+}
+
 static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 {
 	struct known_vport *known = table_find(&a->vports, &id, sizeof(id));
@@ -291,6 +301,8 @@ static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 		known->label = label_of(a, END_KIND_VPORT, vport->name, true, !now);
 		if (now)
 			known->label->end.host = string_or(now->host, "");
+		else
+			known->label->end.tags = tags_as_map(&a->arena, vport);
 	}
 	known->recreated = now && memcmp(now->uuid, stored->uuid, sizeof(now->uuid)) != 0;
 	known->chosen = known->label->chosen || table_find_name(&a->chosen, vport->name);

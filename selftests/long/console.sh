@@ -71,6 +71,17 @@ suggests() {
         shows "will be closed" && picture review
 }
 must "the rules suggested for the selection would end no flow" suggests
+drafted() { holds "$1.test(the('.CodeMirror').CodeMirror.getValue())"; }
+revises() {
+    shows 203.0.113.66 .scanners && shows "pairs seen" .rules &&
+        press lb-to-web label && drafted "/# lb-to-web: allow/" &&
+        shows "would have been blocked" .note.bad &&
+        press lb-to-web label && drafted "!/# lb-to-web: allow/" &&
+        click "the('.grouping [name=app]')" && drafted "/grouped by name/" &&
+        click "the('.grouping [name=app]')" && drafted "/grouped by tag:app/" &&
+        shows "No active flow would end" .note.good
+}
+must "the suggestion names the scanner, and its rules and grouping can be changed" revises
 mistake() {
     holds "(window.text = the('.CodeMirror').CodeMirror).focus() ?? text.setCursor(0, 0) ?? 1" &&
         browse type 'group x { wbe }\n' && shows wbe ".CodeMirror .remark.bad" &&
@@ -223,6 +234,12 @@ untiered() {
         press "Discard the draft" && apply_on a --wait 60 <"$TMP/strict"
 }
 it "a suggestion for one card fits into a policy without tiers" untiered
+keeps_filter() {
+    view "map?filter=web1" && press "Select all" && press "Suggest rules" &&
+        shows "Suggestion for 1 VM" .suggestion && drafted '/applied-to vport "web1" {/' &&
+        press "Discard the draft"
+}
+it "a suggestion keeps to the map's filter" keeps_filter
 keeps_denial() {
     printf 'tier security { no: drop from vport app1 to vport db1 }\ndefault allow\n' |
         apply_on a --wait 60 &&

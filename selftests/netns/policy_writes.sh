@@ -164,8 +164,8 @@ suggests() {
         apply_on b --wait && vm_on c 2 && until_true 30 says vm2 vport list || return 1
     opens "${VM[2]}" "${VM_IP[1]}" 7000 && pings "$WIRE" "${VM_IP[2]}" &&
         ctl_on a policy suggest --for 8s >"$TMP/suggest" &&
-        grep -q "allow in from $WIRE_IP to vm service ping" "$TMP/suggest" &&
-        grep -B 1 "from vm to vm service .*7000" "$TMP/suggest" | grep -q "^.# 1 flow," ||
+        grep -q "allow in from host-$WIRE_IP to vm2 service ping" "$TMP/suggest" &&
+        grep -B 1 "from vm2 to vm1 service .*7000" "$TMP/suggest" | grep -q "^.# 1 flow," ||
         because "$(cat "$TMP/suggest")"
 }
 it "suggest knows the ended flows of another host, and counts a connection once" suggests

@@ -313,11 +313,12 @@ static void test_users(void)
 		CHECK(shows("policy suggest", "group web { tag app=web }"));
 		text = suggested_text("");
 		CHECK(or_show(
-			has_words(text, "# 3 flows*allow from web to db service postgres") &&
+			has_words(text, "# 4 flows*from web to db service postgresql, tcp 9008") &&
 				has_words(text, "allow in from office to db service rsync") &&
 				has_words(text, "group office { 10.77.0.16/28 }") &&
-				has_words(text,
-					  "to api.example.org service https private-addresses") &&
+				has_words(
+					text,
+					"to api.example.org service https, * private-addresses") &&
 				!strstr(text, "service telnet"),
 			"policy suggest"));
 		CHECK(dry_run_shows(text, "-j", "{'past':[]}"));
@@ -416,7 +417,7 @@ static void test_harm(void)
 		passes_seconds(25);
 		CHECK(looks_up(3, "\003100\003100\003100\003100") &&
 		      calls(&(struct conversation){.vm = 3, .peer = 80, .peer_port = 9100}));
-		CHECK(shows("policy suggest", "to 10.77.0.80 service") &&
+		CHECK(shows("policy suggest", "to host-10.77.0.80 service") &&
 		      !strstr(printed, "100.100"));
 		on(0);
 		CHECK(does("vport set vm2 --tag version=1.2.3.4"));
@@ -432,7 +433,8 @@ static void test_harm(void)
 		CHECK(shows("-j flow history --addr 10.77.0.100", "{'complete':false}"));
 		CHECK(dry_run_shows("t: drop in service udp 515\n" OPEN, "",
 				    "incomplete: *6 flows are summed with others"));
-		CHECK(shows("policy suggest", "wider than the traffic *from 10.77.0.0/24 to web"));
+		CHECK(shows("policy suggest",
+			    "{ 10.77.0.0/24, *wider than the traffic *from net-10.77.0.0 to web"));
 	}
 }
 
@@ -687,7 +689,7 @@ static void test_forgery(void)
 		for (int by = 0; by < 2; by++) {
 			CHECK(does(by ? "policy suggest --since 1h --by group"
 				      : "policy suggest --since 1h --by tag:app"));
-			CHECK(suggests("tcp 9304\n", true) && suggests("tcp 9301\n", false) &&
+			CHECK(suggests("tcp 9304\n", true) && !strstr(printed, "tcp 9301") &&
 			      suggests("tcp 9302\n", false));
 			CHECK(strstr(printed, "not confirmed: reported only by host h2"));
 		}

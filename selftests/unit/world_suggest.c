@@ -83,10 +83,20 @@ static void write_tiers(FILE *out, const char *prefix)
 	}
 }
 
+static bool follows(const char *text)
+{
+	_cleanup_json_ json_t *reply = NULL;
+
+	return operation_call(&(struct dfw_context){.instance = "t"}, &operation_policy_follow,
+			      json_pack("{s:s, s:s, s:s, s:I}", "name", "f", "text", text,
+					"last_text", "", "base",
+					number_of("-j status", "generation")),
+			      &reply) == DFW_DONE;
+}
+
 /* Sets the tiers of a follower, mostly to none. */
 static bool follows_random_platform(void)
 {
-	_cleanup_json_ json_t *reply = NULL;
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
 	FILE *out = open_memstream(&text, &bytes);
@@ -96,11 +106,7 @@ static bool follows_random_platform(void)
 		write_tiers(out, "platform");
 	}
 	fclose(out);
-	return operation_call(&(struct dfw_context){.instance = "t"}, &operation_policy_follow,
-			      json_pack("{s:s, s:s, s:s, s:I}", "name", "f", "text", text,
-					"last_text", "", "base",
-					number_of("-j status", "generation")),
-			      &reply) == DFW_DONE;
+	return follows(text);
 }
 
 static bool applies_random_policy(void)
@@ -345,6 +351,14 @@ static bool records(const struct connection *connection)
 	return connection->to == OUTSIDER || handshake(&in);
 }
 
+static bool applies_suggestion(const char *options)
+{
+	_cleanup_free_ char *command = host_text("-j policy suggest %s", options);
+	_cleanup_json_ json_t *result = does(command) ? json_within(printed) : NULL;
+
+	return result && enforces(json_text(result, "text"));
+}
+
 int main(int argc, char **argv)
 {
 	const int usual = check_quickly() ? 50 : 500;
@@ -366,11 +380,46 @@ int main(int argc, char **argv)
 		for (size_t i = 0; i < ARRAY_SIZE(recorded); i++)
 			CHECK(records(&recorded[i]));
 	}
+	TEST("the grouping is found from several tags, and can be changed")
+	{
+		CHECK(shows("policy suggest", "group web-prod { tag app=web and env=prod }"));
+		CHECK(shows("-j policy suggest",
+			    "{'sum_by':'tag:app,env','odd_vports':[{'name':'vm5'}]}"));
+		CHECK(shows("policy suggest --by tag:env,app", "from prod-web to prod-db"));
+		CHECK(shows("policy suggest --by tag:app",
+			    "2 of 4 pairs seen*wider than the traffic"));
+		CHECK(shows("policy suggest --by vport", "from vm1 to vm2"));
+		CHECK(fails("policy suggest --by tag:app,none", 2, "no vport has the tag"));
+	}
+	TEST("a disabled rule opens nothing, and an unknown one is refused")
+	{
+		CHECK(applies_suggestion("") && reaches(1, 2, 5432) && !reaches(3, 2, 5432));
+		CHECK(does("policy suggest") && or_show(!strstr(printed, "-2 {"), "again"));
+		CHECK(applies_suggestion("--disable web-prod-to-db-prod") && !reaches(1, 2, 5432) &&
+		      reaches(2, 3, 22));
+		CHECK(fails("policy suggest --disable none", 2, "no suggested rule") &&
+		      enforces("default allow\n"));
+	}
+	TEST("a filter limits the vports that get rules")
+	{
+		CHECK(shows("-j policy suggest --addr 10.77.0.3",
+			    "{'vports':1,'rules':[{'service':'ssh'}]}"));
+		CHECK(fails("policy suggest --only db --tag env=staging", 2, "selection"));
+		CHECK(applies_suggestion("--only web --tag env=staging") && reaches(2, 3, 22) &&
+		      !reaches(2, 3, UNUSED_PORT) && reaches(2, 1, UNUSED_PORT));
+		CHECK(enforces("default allow\n"));
+	}
+	TEST("no suggested group falls to the editor of a tier")
+	{
+		CHECK(enforces("tier web applied-to tag app=web { }\ndefault allow\n"));
+		CHECK(shows("policy suggest", "from web_prod to db-prod") &&
+		      enforces("default allow\n"));
+	}
 	TEST("a helper is suggested only if there is no denial for it to bypass")
 	{
-		CHECK(shows("policy suggest --by tag:app", "to db service ftp"));
+		CHECK(shows("policy suggest --by tag:app", "to db service ftp, postgresql"));
 		CHECK(enforces("no: drop service tcp 6379\ndefault allow\n"));
-		CHECK(shows("policy suggest --by tag:app", "to db service tcp 21"));
+		CHECK(shows("policy suggest --by tag:app", "to db service postgresql, tcp 21"));
 	}
 	TEST("comments, reserved tags, profiles and limits stay")
 	{
@@ -413,6 +462,23 @@ int main(int argc, char **argv)
 		printf("# verdicts: %u denied, %u recorded, %u unselected, %u closed\n",
 		       covered.denied, covered.recorded, covered.unselected, covered.closed);
 		CHECK(covered.denied && covered.recorded && covered.unselected && covered.closed);
+	}
+	TEST("a scanner is named, and gets rules only if it is trusted")
+	{
+		CHECK(follows("") && enforces("default allow\n") &&
+		      records(&(struct connection){OUTSIDER, 1, 7777}));
+		for (uint16_t port = 100; port < 104; port++)
+			CHECK(reaches(OUTSIDER, 1, port));
+		CHECK(shows("policy suggest", "# Scanner, no rule: 10.77.0.20") &&
+		      !strstr(printed, "tcp 7777"));
+		CHECK(shows("policy suggest --trust 10.77.0.20",
+			    "# Unanswered, no rule: 10.77.0.20*tcp 7777"));
+	}
+	TEST("the traffic of a deleted vport counts for the others with its tags")
+	{
+		CHECK(does("vport del vm1") && applies_suggestion("") && !reaches(3, 2, 5432));
+		CHECK(does("vport set vm3 --tag app=web,env=prod"));
+		CHECK(applies_suggestion("") && reaches(3, 2, 5432));
 	}
 	host_remove();
 	return check_done();

@@ -1,0 +1,278 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Builds the traffic graph for `policy suggest`, and finds the port scans in it. A probe is an
+ * attempt to reach a port of a vport that was denied or not answered. */
+#include "segmentation.h"
+#include "addr.h"
+#include "util.h"
+
+#define SCAN_PORTS	 4     /* a source that probes so many ports in vain is a scanner */
+#define SCAN_TARGETS	 6     /* so is one that probes so many vports on a port, mostly in vain */
+#define POLL_FLOWS	 5     /* unless it is a vport that retries so often, as a monitor does */
+#define MAX_PROBE_BYTES	 16384 /* a larger flow is more than a banner grab */
+#define MIN_SHARED_PEERS 6
+
+uint32_t *counter_of(struct arena *arena, struct hash_table *table, uint32_t a, uint32_t b,
+		     uint32_t c)
+{
+	struct keyed_counter {
+		uint32_t key[3], count;
+	} wanted = {{a, b, c}, 0}, *found = table_find(table, wanted.key, sizeof(wanted.key));
+
+	if (!found) {
+		found = arena_copy(arena, &wanted, sizeof(wanted));
+		table_add(arena, table, found->key, sizeof(found->key), found);
+	}
+	return &found->count;
+}
+
+bool is_shared_service(const struct segmentation *graph, uint32_t nr_peers)
+{
+	return nr_peers >= MIN_SHARED_PEERS && nr_peers >= graph->vports.nr / 4;
+}
+
+struct node_group *node_group_new(struct segmentation *graph, struct node_list members)
+{
+	struct node_group *group = arena_new(graph->arena, struct node_group, 1);
+
+	group->id = ++graph->last_id;
+	group->members = members;
+	list_for_each (member, &members)
+		(*member)->group = group;
+	return group;
+}
+
+const char *strings_joined(struct arena *arena, const struct string_list *list,
+			   const char *separator)
+{
+	size_t bytes = 1;
+	char *text, *end;
+
+	list_for_each (item, list)
+		bytes += strlen(*item) + strlen(separator);
+	text = end = arena_alloc(arena, bytes);
+	list_for_each (item, list) {
+		if (item != list->items)
+			end = stpcpy(end, separator);
+		end = stpcpy(end, *item);
+	}
+	return text;
+}
+
+const char *subnet_around(struct arena *arena, const char *address, uint32_t v6_bits)
+{
+	char text[PREFIX_TEXT_LEN];
+	struct dfw_addr prefix;
+	uint32_t bits, wanted = v6_bits;
+
+	if (prefix_parse(address, &prefix, &bits) < 0)
+		return NULL;
+	if (addr_is_v4(&prefix))
+		wanted = DFW_V4_PREFIX_BITS + 24;
+	bits = MIN(bits, wanted);
+	addr_mask(&prefix, bits);
+	return arena_strdup(arena, prefix_format(&prefix, bits, text));
+}
+
+/* ---- Scanners -------------------------------------------------------------------------------- */
+
+enum attempt_counter { PROBES_OF_SERVICE, PROBES_OF_TARGET, ANSWERS_OF_SERVICE };
+
+/* What one source has tried. */
+struct attempts {
+	struct arena *arena;
+	struct hash_table counters;
+	struct edge_list probes, answered;
+	size_t nr_ports, nr_targets; /* of the probes */
+	uint64_t probe_flows;	     /* nine in ten probes were sent at most so often */
+};
+
+static uint32_t *attempts_of(struct attempts *tried, enum attempt_counter counter, uint32_t id)
+{
+	return counter_of(tried->arena, &tried->counters, counter, id, 0);
+}
+
+static int compare_edge_flows(const void *a, const void *b)
+{
+	const struct traffic_edge *x = *(void *const *)a, *y = *(void *const *)b;
+
+	return COMPARE(x->row->flows, y->row->flows);
+}
+
+static void count_attempts(struct attempts *tried, const struct traffic_node *source)
+{
+	list_for_each (item, &source->edges) {
+		struct traffic_edge *edge = *item;
+
+		if (edge->from != source || !edge->to->end.inside)
+			continue;
+		if (edge->kind == EDGE_ANSWERED) {
+			*list_push(tried->arena, &tried->answered) = edge;
+			++*attempts_of(tried, ANSWERS_OF_SERVICE, edge->service);
+			continue;
+		}
+		if (edge->kind == EDGE_ONE_WAY && edge->fan_in > 1)
+			continue; /* other vports send there, too */
+		*list_push(tried->arena, &tried->probes) = edge;
+		if (++*attempts_of(tried, PROBES_OF_SERVICE, edge->service) == 1)
+			tried->nr_ports++;
+		if (++*attempts_of(tried, PROBES_OF_TARGET, edge->to->id) == 1)
+			tried->nr_targets++;
+	}
+	list_sort(&tried->probes, compare_edge_flows);
+	if (tried->probes.nr)
+		tried->probe_flows =
+			tried->probes.items[(tried->probes.nr - 1) * 9 / 10]->row->flows;
+}
+
+static bool is_scan(struct attempts *tried, const struct traffic_node *source)
+{
+	const bool polls = source->end.inside && tried->probe_flows >= POLL_FLOWS;
+	size_t nr_futile_ports = 0;
+	struct hash_table counted = {};
+
+	list_for_each (probe, &tried->probes) {
+		const uint32_t service = (*probe)->service;
+		const uint32_t failures = *attempts_of(tried, PROBES_OF_SERVICE, service);
+
+		if (failures <= *attempts_of(tried, ANSWERS_OF_SERVICE, service))
+			continue;
+		if (failures >= SCAN_TARGETS && !polls)
+			return true;
+		if (++*counter_of(tried->arena, &counted, service, 0, 0) == 1)
+			nr_futile_ports++;
+	}
+	return nr_futile_ports >= SCAN_PORTS;
+}
+
+/* A single outside address that scans gets no rule at all. A vport, or a peer that stands for many
+ * addresses, also has regular traffic, which must not be lost. */
+static bool is_scan_hit(struct attempts *tried, const struct traffic_edge *edge)
+{
+	const struct traffic_end *source = &edge->from->end;
+	const struct flow_log_row *row = edge->row;
+	const bool several_ports_each = tried->probes.nr >= 2 * tried->nr_targets;
+	const size_t answers = *attempts_of(tried, ANSWERS_OF_SERVICE, edge->service);
+
+	if (source->kind == END_KIND_ADDRESS && !strchr(source->name, '/'))
+		return true;
+	if (row->flows > tried->probe_flows || row->bytes / MAX(row->flows, 1) > MAX_PROBE_BYTES)
+		return false;
+	if (several_ports_each && !*attempts_of(tried, PROBES_OF_TARGET, edge->to->id))
+		return false;
+	if (*attempts_of(tried, PROBES_OF_SERVICE, edge->service))
+		return true;
+	/* A port that is open everywhere, as SSH often is, leaves no failed probe. It was tried
+	 * about as often as the other ports. */
+	return tried->nr_ports > 1 && 4 * answers * tried->nr_ports >= 3 * tried->probes.nr;
+}
+
+static void find_scan(const struct segmentation *graph, struct traffic_node *source)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct attempts tried = {.arena = &scratch};
+
+	count_attempts(&tried, source);
+	source->scans =
+		is_scan(&tried, source) && !string_list_has(&graph->trusted, source->end.name);
+	if (!source->scans)
+		return;
+	list_for_each (edge, &tried.answered)
+		if (is_scan_hit(&tried, *edge))
+			(*edge)->kind = EDGE_SCAN_HIT;
+	list_for_each (edge, &tried.probes)
+		if ((*edge)->kind == EDGE_ONE_WAY)
+			(*edge)->kind = EDGE_UNANSWERED;
+}
+
+/* ---- The graph ------------------------------------------------------------------------------- */
+
+static struct traffic_node *node_of_end(struct segmentation *graph, const struct traffic_end *end)
+{
+	const char *key = arena_printf(graph->arena, "%d %d %s", end->kind, end->gone, end->name);
+	struct traffic_node *node = table_find_name(&graph->nodes_by_name, key);
+
+	if (node)
+		return node;
+	node = arena_new(graph->arena, struct traffic_node, 1);
+	node->end = *end;
+	node->end.gone = end->inside; /* unless segmentation_add_vport() says otherwise */
+	node->selected = end->inside;
+	node->id = ++graph->last_id;
+	*list_push(graph->arena, &graph->nodes) = node;
+	return table_add_name(graph->arena, &graph->nodes_by_name, key, node);
+}
+
+struct traffic_node *segmentation_add_vport(struct segmentation *graph, const char *name,
+					    struct string_map tags)
+{
+	const struct traffic_end end = {
+		.kind = END_KIND_VPORT, .name = name, .inside = true, .tags = tags};
+	struct traffic_node *node = node_of_end(graph, &end);
+
+	if (node->end.gone) /* a migrating vport is listed by two hosts */
+		*list_push(graph->arena, &graph->vports) = node;
+	node->end.gone = false;
+	return node;
+}
+
+static enum edge_kind kind_of_row(const struct flow_log_row *row)
+{
+	if (row->verdict == TRAFFIC_DENIED)
+		return EDGE_DENIED;
+	if (row->answered)
+		return EDGE_ANSWERED;
+	if (streq(row->path.proto, "udp") && row->path.dport && row->path.from.inside)
+		return EDGE_ONE_WAY;
+	return EDGE_UNANSWERED;
+}
+
+static void count_fans(struct segmentation *graph)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct hash_table out = {}, in = {};
+
+	list_for_each (item, &graph->edges) {
+		const struct traffic_edge *edge = *item;
+
+		if (edge->to->end.inside)
+			++*counter_of(&scratch, &out, edge->from->id, edge->service, edge->kind);
+		if (edge->from->end.inside)
+			++*counter_of(&scratch, &in, edge->to->id, edge->service, edge->kind);
+	}
+	list_for_each (item, &graph->edges) {
+		struct traffic_edge *edge = *item;
+
+		edge->fan_out =
+			*counter_of(&scratch, &out, edge->from->id, edge->service, edge->kind);
+		edge->fan_in = *counter_of(&scratch, &in, edge->to->id, edge->service, edge->kind);
+	}
+}
+
+void segmentation_add_traffic(struct segmentation *graph, const struct flow_log_row_list *rows)
+{
+	struct arena *arena = graph->arena;
+	struct hash_table services = {};
+
+	list_for_each (row, rows) {
+		const struct traffic_path *path = &row->path;
+		struct traffic_edge *edge = arena_new(arena, struct traffic_edge, 1);
+		const char *service = arena_printf(arena, "%s %u %lld", path->proto, path->dport,
+						   (long long)path->icmp_type.value);
+
+		edge->row = row;
+		edge->kind = kind_of_row(row);
+		edge->from = node_of_end(graph, &path->from);
+		edge->to = node_of_end(graph, &path->to);
+		table_number(arena, &services, service, strlen(service), &edge->service);
+		*list_push(arena, &graph->edges) = edge;
+		*list_push(arena, &edge->from->edges) = edge;
+		if (edge->to != edge->from)
+			*list_push(arena, &edge->to->edges) = edge;
+	}
+	count_fans(graph);
+	list_for_each (node, &graph->nodes)
+		find_scan(graph, *node);
+	list_for_each (edge, &graph->edges)
+		if ((*edge)->kind == EDGE_ANSWERED)
+			(*edge)->from->active = (*edge)->to->active = true;
+}
