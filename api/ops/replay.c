@@ -287,7 +287,7 @@ void note_stateless_rules(const struct dfw_context *context, struct arena *arena
 		unsigned long long packets;
 		const char *name, *note;
 
-		if (!rule->stateless || rule->action != DFW_ACTION_ALLOW)
+		if (rule->disabled || !rule->stateless || rule->action != DFW_ACTION_ALLOW)
 			continue;
 		name = arena_printf(arena, "%s/%s", rule->tier->name, rule->name);
 		if (!may_be_denied(denied, name))

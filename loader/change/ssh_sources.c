@@ -240,7 +240,7 @@ int ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
 	for (size_t i = 0; i < policy->nr_rules; i++) {
 		const struct rule *rule = policy->rules[i];
 
-		if (!allows_ssh(state, rule, hosts, nr))
+		if (rule->disabled || !allows_ssh(state, rule, hosts, nr))
 			continue;
 		if (only_excludes(&rule->from))
 			search.from_anywhere = true;

@@ -181,6 +181,8 @@ static bool scheduled_denial_holds(const struct policy *policy)
 	for (size_t i = 0; i < policy->nr_rules; i++) {
 		const struct rule *rule = policy->rules[i];
 
+		if (rule->disabled)
+			continue;
 		if (rule_denies(rule) && rule->times && rule->times->schedule.nr && !rule->off)
 			return true;
 	}
@@ -291,6 +293,8 @@ static int leave_tier(struct realised *realised, const struct tier *tier, struct
 		struct group_use use = {};
 		bool exempted;
 
+		if (rule->disabled)
+			continue;
 		find_use(&rule->from, groups, &use);
 		find_use(&rule->to, groups, &use);
 		exempted = (use.excludes && !allows) ||
@@ -414,8 +418,9 @@ int overrides_roll_back(struct realised *realised, const struct policy *policy,
 	/* An earlier rollback may have withdrawn a denial that is wanted again. */
 	for (size_t i = 0; i < target->nr_rules && r == 0; i++) {
 		const struct rule *rule = target->rules[i];
+		const struct rule *present = policy_rule_by_id(policy, rule->id);
 
-		if (rule_denies(rule) && !policy_rule_by_id(policy, rule->id))
+		if (rule_denies(rule) && (!present || present->disabled))
 			r = set_rule(realised, DFW_OVERRIDE_WITHDRAWN, rule, false);
 	}
 	for (size_t i = 0; i < policy->nr_rules && r == 0; i++) {

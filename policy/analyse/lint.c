@@ -666,7 +666,8 @@ static void lint_resolvers(struct linter *linter)
 	bool *marked = arena_new(&linter->arena, bool, compiled->nr_rulesets + 1);
 
 	for (size_t i = 0; i < linter->policy->nr_rules; i++)
-		linter->has_names |= linter->policy->rules[i]->names;
+		if (!linter->policy->rules[i]->disabled)
+			linter->has_names |= linter->policy->rules[i]->names;
 	for (size_t i = 0; i < compiled->nr_vports; i++) {
 		const struct compiled_vport *vport = &compiled->vports[i];
 		const struct compiled_ruleset *out = &compiled->rulesets[vport->ruleset[DFW_OUT]];
@@ -860,6 +861,8 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 	char end[UTC_TEXT_LEN];
 	const char *when;
 
+	if (rule->disabled)
+		return;
 	if (rule->server_name)
 		lint_server_name(linter, rule, name);
 	if (rule_end(rule) <= linter->policy->now) {
@@ -901,9 +904,7 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 		add_finding(linter, LINT_REDUNDANT, place, name,
 			    "without it, later rules would decide the same");
 	if (record->conflict)
-		add_finding(linter, LINT_CONFLICT, place, name,
-			    "%s comes before it and decides part of it differently (%s); "
-			    "neither is an exception of the other, so their order matters",
+		add_finding(linter, LINT_CONFLICT, place, name, "partly shadowed by %s (%s)",
 			    record->conflict->name,
 			    word_name(action_words, record->conflict->action));
 	report_unknown_peers(linter, rule, name);

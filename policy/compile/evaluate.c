@@ -162,6 +162,8 @@ static bool rule_denies(const struct rule *rule)
 
 static bool rule_is_active(const struct evaluator *evaluator, const struct rule *rule)
 {
+	if (rule->disabled)
+		return false;
 	if (!evaluator->worst_time || !rule->times)
 		return !rule->off;
 	return rule_denies(rule) && rule_end(rule) > evaluator->policy->now;

@@ -141,7 +141,7 @@ static void look_at_end(struct notes *notes, const struct rule *rule)
 	const int64_t end = rule_end(rule);
 	char text[UTC_TEXT_LEN];
 
-	if (end > notes->policy->now)
+	if (rule->disabled || end > notes->policy->now)
 		return;
 	errors_add(notes->errors, &rule->place, "rule '%s' has ended at %s and is not active%s",
 		   rule->name, utc_text(end, text),
@@ -183,7 +183,7 @@ static void look_at_resolvers(struct notes *notes)
 	for (size_t i = 0; i < policy->nr_rules; i++) {
 		if (policy->rules[i]->resolver)
 			return;
-		if (!by_name && policy->rules[i]->names)
+		if (!by_name && policy->rules[i]->names && !policy->rules[i]->disabled)
 			by_name = policy->rules[i];
 	}
 	if (by_name)
@@ -227,7 +227,7 @@ static int look_at_policy(void *data)
 				   tier->name);
 	}
 	for (size_t i = 0; i < policy->nr_rules; i++)
-		if (!file_is_followed(policy->rules[i]->place.file))
+		if (!policy->rules[i]->disabled && !file_is_followed(policy->rules[i]->place.file))
 			look_at_rule(notes, policy->rules[i]);
 	return 0;
 }

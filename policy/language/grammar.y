@@ -99,7 +99,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 %token AND "and" OR "or"
 %token TCP "tcp" UDP "udp" SCTP "sctp" ICMP "icmp" ICMP6 "icmp6" PROTOCOL "protocol"
 %token FROM_PORT "from-port" HELPER "helper" SERVER_NAME "server-name"
-%token PRIVATE_ADDRESSES "private-addresses"
+%token PRIVATE_ADDRESSES "private-addresses" DISABLED "disabled"
 %token TIMEOUT "timeout" UNTIL "until" FOR "for" SCHEDULE "schedule" COMMENT "comment"
 
 %type <text> name reference value value_or_range setting_value helper
@@ -578,6 +578,11 @@ clause:
 	{
 		once(source, &@1, CLAUSE_STATELESS, "'stateless'");
 		source->rule->stateless = true;
+	}
+| DISABLED
+	{
+		once(source, &@1, CLAUSE_DISABLED, "'disabled'");
+		source->rule->disabled = true;
 	}
 | SERVER_NAME
 	{

@@ -85,6 +85,7 @@ TYPE_DECLARE(form_matches, struct form_matches);
 	  .omit_empty = true)                                                                  \
 	F(boolean, log, TENANT, "it logs its verdicts", .omit_empty = true)                    \
 	F(boolean, stateless, TENANT, "it tracks no flows", .omit_empty = true)                \
+	F(boolean, disabled, TENANT, "it never matches", .omit_empty = true)                   \
 	F(form_on_change, on_change, TENANT, "what a new policy does to its flows",            \
 	  .omit_empty = true)                                                                  \
 	F(form_limit, limit, TENANT, "its rate limit", .omit_empty = true)                     \

@@ -460,8 +460,9 @@ static void read_rule(struct value object, struct tier *tier)
 	if (!is_a(object, JSON_OBJECT))
 		return;
 	CHECK_KEYS(object, "name", "action", "direction", "from", "to", "service", "applied_to",
-		   "log", "stateless", "server_name", "private_addresses", "on_change", "limit",
-		   "max_flows", "until", "for", "schedule", DFW_MATCH_FIELDS(FIELD_KEY) "comment");
+		   "log", "stateless", "disabled", "server_name", "private_addresses", "on_change",
+		   "limit", "max_flows", "until", "for", "schedule",
+		   DFW_MATCH_FIELDS(FIELD_KEY) "comment");
 	rule->place = object.place;
 	rule->name = required_string(object, "name");
 	if (required_string(object, "action"))
@@ -477,6 +478,7 @@ static void read_rule(struct value object, struct tier *tier)
 			     &rule->fields[i]);
 	rule->log = true_at(object, "log");
 	rule->stateless = true_at(object, "stateless");
+	rule->disabled = true_at(object, "disabled");
 	rule->server_name = true_at(object, "server_name");
 	rule->private_addresses = true_at(object, "private_addresses");
 	number_at(object, "max_flows", &rule->max_flows);

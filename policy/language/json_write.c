@@ -142,6 +142,7 @@ static struct form_rule rule_form(struct arena *arena, const struct rule *rule)
 		.private_addresses = rule->private_addresses,
 		.log = rule->log,
 		.stateless = rule->stateless,
+		.disabled = rule->disabled,
 		.on_change = rule->on_change,
 		.limit = limit_form(rule),
 		.max_flows = rule->max_flows,

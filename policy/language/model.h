@@ -288,6 +288,7 @@ struct rule {
 	enum dfw_on_change on_change;
 	bool log;
 	bool stateless;
+	bool disabled; /* it is checked like any rule, but never matches */
 	bool server_name;
 	bool private_addresses;
 	bool limit_per_source;

@@ -442,6 +442,7 @@ static void code_rule_options(struct codec *codec, struct rule *rule)
 	codec_number(codec, rule->text_hash, UINT32_MAX);
 	codec_bool(codec, rule->log);
 	codec_bool(codec, rule->stateless);
+	codec_bool(codec, rule->disabled);
 	codec_bool(codec, rule->server_name);
 	codec_bool(codec, rule->private_addresses);
 	codec_bool(codec, rule->limit_per_source);

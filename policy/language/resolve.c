@@ -612,7 +612,7 @@ static void resolve_rule(struct resolver *resolver, struct rule *rule)
 	check_names(resolver, rule, &rule->to);
 	check_applied_to(resolver, &rule->applied_to);
 	resolve_services(resolver, rule);
-	rule->resolver = names_resolver(rule);
+	rule->resolver = !rule->disabled && names_resolver(rule);
 	if (rule->server_name)
 		check_server_name(resolver, rule);
 	if (rule->private_addresses && (!rule->names || rule->action != DFW_ACTION_ALLOW))

@@ -56,13 +56,10 @@ static const struct word keywords[] = {
 
 /* These are keywords only where no name is expected, since policies have groups of these names. */
 static const struct word clause_words[] = {
-	{"comment", T_COMMENT},
-	{"for", T_FOR},
-	{"private-addresses", T_PRIVATE_ADDRESSES},
-	{"schedule", T_SCHEDULE},
-	{"server-name", T_SERVER_NAME},
-	{"until", T_UNTIL},
-	{NULL, 0},
+	{"comment", T_COMMENT},	  {"disabled", T_DISABLED},
+	{"for", T_FOR},		  {"private-addresses", T_PRIVATE_ADDRESSES},
+	{"schedule", T_SCHEDULE}, {"server-name", T_SERVER_NAME},
+	{"until", T_UNTIL},	  {NULL, 0},
 };
 
 static int compare_keyword(const void *word, const void *keyword)

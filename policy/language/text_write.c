@@ -254,6 +254,8 @@ static void write_rule(FILE *out, const struct rule *rule)
 		fputs(" schedule ", out);
 		write_quoted(out, rule->times->schedule_text);
 	}
+	if (rule->disabled)
+		fputs(" disabled", out);
 	if (rule->comment) {
 		fputs(" comment ", out);
 		write_quoted(out, rule->comment);
@@ -421,6 +423,30 @@ const char *model_rule_text(struct arena *arena, const struct rule *rule)
 	FILE *out = must_have(open_memstream(&text, &bytes));
 
 	write_rule(out, rule);
+	if (finish_text(out, &text) < 0)
+		out_of_memory();
+	return arena_strdup(arena, text);
+}
+
+const char *model_operand_text(struct arena *arena, const struct operand *operand)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	FILE *out = must_have(open_memstream(&text, &bytes));
+
+	write_operand(out, operand);
+	if (finish_text(out, &text) < 0)
+		out_of_memory();
+	return arena_strdup(arena, text);
+}
+
+const char *model_item_text(struct arena *arena, const struct service_item *item)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	FILE *out = must_have(open_memstream(&text, &bytes));
+
+	write_item(out, item);
 	if (finish_text(out, &text) < 0)
 		out_of_memory();
 	return arena_strdup(arena, text);

@@ -11,5 +11,9 @@
 const char *model_text(struct arena *arena, const struct policy *model);
 /* Returns a rule without its name. */
 const char *model_rule_text(struct arena *arena, const struct rule *rule);
+/* Returns one source or destination, such as "not tag env=prod". */
+const char *model_operand_text(struct arena *arena, const struct operand *operand);
+/* Returns one service, such as "tcp 80, 443". */
+const char *model_item_text(struct arena *arena, const struct service_item *item);
 
 #endif
