@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Metrics for Prometheus, in its text format 0.0.4. Labels are vports, networks, directions and
- * reasons: never flows or addresses. */
+/* Metrics for Prometheus, in its text format 0.0.4. Labels are vports, networks, directions,
+ * rules and reasons: never flows or addresses. */
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -44,6 +44,8 @@ enum family {
 	BYTES,
 	DROPS,
 	WOULD_DROPS,
+	RULE_PACKETS,
+	RULE_FLOWS,
 	FAMILIES
 };
 
@@ -79,6 +81,9 @@ static const struct {
 		   "Dropped packets by reason; dfwctl(8) explains the reasons."},
 	[WOULD_DROPS] = {"dfw_vport_would_drop_packets_total", "counter",
 			 "Passed packets that would have been dropped, but for monitor mode."},
+	[RULE_PACKETS] = {"dfw_rule_packets_total", "counter",
+			  "Packets that a rule decided at the vport; absent before the first one."},
+	[RULE_FLOWS] = {"dfw_rule_flows_total", "counter", "Flows that the rule allowed."},
 };
 
 struct samples {
@@ -122,6 +127,40 @@ static void sample_networks(struct samples *samples, const struct vport_spec *sp
 				     spec->networks[i].vlan));
 }
 
+/* The kernel truncates long rule names, so the id keeps the series apart. */
+static void add_rule_sample(struct samples *samples, enum family family, const char *direction,
+			    const struct dfw_rule_info *rule, uint64_t value)
+{
+	json_array_append_new(
+		samples->lines[family],
+		json_sprintf("%s{vport=\"%s\",direction=\"%s\",rule=\"%s\",id=\"%u\"} %" PRIu64
+			     "\n",
+			     families[family].name, samples->vport, direction, rule->name, rule->id,
+			     value));
+}
+
+/* Adds only the rules that have been hit. */
+static void sample_rules(struct samples *samples, enum dfw_direction direction)
+{
+	const char *label = direction_name(direction);
+	_cleanup_free_ struct view_rule *rules = NULL;
+	struct dfw_ruleset header;
+	size_t nr = 0;
+
+	/* The vport may have been deleted meanwhile, or have no policy yet. */
+	if (view_rules(samples->instance, samples->vport, direction, &rules, &nr, &header) < 0)
+		return;
+	for (size_t i = 0; i < nr; i++) {
+		if (!rules[i].hits.packets)
+			continue;
+		add_rule_sample(samples, RULE_PACKETS, label, &rules[i].info,
+				rules[i].hits.packets);
+		if (rules[i].hits.flows)
+			add_rule_sample(samples, RULE_FLOWS, label, &rules[i].info,
+					rules[i].hits.flows);
+	}
+}
+
 static int sample_vport(const struct shown_vport *vport, void *data)
 {
 	const struct dfw_vport_state *state = &vport->view.state;
@@ -159,6 +198,7 @@ static int sample_vport(const struct shown_vport *vport, void *data)
 		add_sample(samples, BYTES, direction, NULL, (int64_t)counters[i].passed.bytes);
 		sample_reasons(samples, DROPS, direction, &counters[i]);
 		sample_reasons(samples, WOULD_DROPS, direction, &spared[i]);
+		sample_rules(samples, i);
 	}
 	return 0;
 }

@@ -43,6 +43,8 @@ counts() {
         "$(value in default)" &&
         metric "dfw_vport_passed_packets_total{vport=\"vm1\",direction=\"in\"}" \
             "$(value in passed)" &&
+        grep -q '^dfw_rule_packets_total{vport="vm1",.*rule="default in".* [1-9][0-9]*$' \
+            "$TMP/metrics" &&
         metric "dfw_policy_generation $(generation)"
 }
 it "the metrics match dfwctl's counters" counts
