@@ -82,6 +82,50 @@ struct audited_request audit_begin(const char *operation, const struct rpc_reque
 	return audited;
 }
 
+static const char *setting_text(struct arena *arena, const json_t *value)
+{
+	_cleanup_free_ char *text = NULL;
+
+	if (!value)
+		return NULL;
+	if (json_is_string(value))
+		return string_or(clipped_text(arena, json_string_value(value), ARGUMENT_BYTES), "");
+	text = must_have(json_dumps(value, JSON_ENCODE_ANY));
+	return clipped_text(arena, text, ARGUMENT_BYTES);
+}
+
+/* Compares two objects, either of which may be NULL. `prefix` is their path, such as "tags.". */
+static void compare_settings(struct audited_request *audited, const char *prefix, json_t *before,
+			     json_t *after)
+{
+	_cleanup_json_ json_t *keys = must_have(json_object());
+	struct audit_change_list *changes = &audited->entry.changes;
+	struct arena *arena = &audited->arena;
+	const char *key;
+	json_t *value;
+
+	json_object_update(keys, before);
+	json_object_update(keys, after);
+	json_object_foreach (keys, key, value) {
+		json_t *old = json_object_get(before, key), *new = json_object_get(after, key);
+
+		if (json_is_object(value))
+			compare_settings(audited, arena_printf(arena, "%s%s.", prefix, key), old,
+					 new);
+		else if (!json_equal(old, new) && changes->nr < MOST_ARGUMENTS)
+			*list_push(arena, changes) = (struct audit_change){
+				.setting = arena_printf(arena, "%s%s", prefix, key),
+				.before = setting_text(arena, old),
+				.after = setting_text(arena, new),
+			};
+	}
+}
+
+void audit_add_changes(struct audited_request *audited, json_t *before, json_t *after)
+{
+	compare_settings(audited, "", before, after);
+}
+
 bool audit_end(struct audited_request *audited, const struct rpc_reply *reply)
 {
 	const json_t *result = reply->result;

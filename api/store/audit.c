@@ -4,6 +4,7 @@
 
 ENUM_DEFINE(audit_outcome, [AUDIT_DONE] = "done", [AUDIT_REFUSED] = "refused",
 	    [AUDIT_FAILED] = "failed");
+RECORD_DEFINE(audit_change, AUDIT_CHANGE_FIELDS);
 RECORD_DEFINE(audit_entry, AUDIT_ENTRY_FIELDS);
 RECORD_DEFINE(audit_batch, AUDIT_BATCH_FIELDS);
 

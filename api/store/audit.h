@@ -20,6 +20,12 @@
 enum audit_outcome { AUDIT_DONE, AUDIT_REFUSED, AUDIT_FAILED };
 ENUM_DECLARE(audit_outcome);
 
+#define AUDIT_CHANGE_FIELDS(F)                                                           \
+	F(string, setting, TENANT, "such as \"mode\", or \"tags.app\" for the tag app")  \
+	F(optional_string, before, TENANT, "the old value, cut to 1 KiB; null: not set") \
+	F(optional_string, after, TENANT, "the new value, likewise")
+RECORD_DECLARE(audit_change, AUDIT_CHANGE_FIELDS);
+
 /* A tenant gets only the entries that its own token has made; api/access/ selects them. */
 #define AUDIT_ENTRY_FIELDS(F)                                                                    \
 	F(string, time, TENANT, "time of the request by the clock of its host, RFC 3339, UTC",   \
@@ -33,6 +39,8 @@ ENUM_DECLARE(audit_outcome);
 	  "name of the operation; log-KIND for a decision of a host that does not answer")       \
 	F(json, arguments, TENANT,                                                               \
 	  "its arguments, each cut to 1 KiB, without the texts of a policy")                     \
+	F(audit_change_list, changes, TENANT,                                                    \
+	  "vport-set: the first 32 settings that have changed", .omit_empty = true)              \
 	F(audit_outcome, outcome, TENANT, "how the request has ended")                           \
 	F(string, error, TENANT, "unless it was done: the reason", .omit_empty = true)           \
 	F(coded_error, coded, TENANT, "", .embedded = true)                                      \

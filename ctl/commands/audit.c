@@ -16,6 +16,7 @@ static void cell_details(struct table *table, const json_t *entry, const char *k
 	_cleanup_json_ json_t *details = json_copy(json_object_get(entry, key));
 	_cleanup_free_ char *text = NULL;
 
+	json_object_set(details, "changes", json_object_get(entry, "changes"));
 	json_object_set(details, "generation", json_object_get(entry, "generation"));
 	json_object_set(details, "error", json_object_get(entry, "error"));
 	text = json_dumps(details, JSON_EMBED);

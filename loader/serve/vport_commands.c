@@ -25,15 +25,22 @@ static int no_such_vport(const char *name)
 	return fail_with(CODED(NO_VPORT, .vport = name));
 }
 
+/* Returns the settings of a vport as the API shows them, as a new reference. */
+static json_t *settings_of_vport(const struct vport *vport)
+{
+	_cleanup_json_ json_t *stored = must_have(spec_to_json(vport->spec));
+
+	return must_have(vport_object(stored));
+}
+
 /* Checks the condition of a write (If-Match, RFC 9110 13.1.1), which may be NULL. */
 static int check_etag(const struct dfwd *d, const struct vport_target *target)
 {
-	_cleanup_json_ json_t *stored = NULL, *present = NULL;
+	_cleanup_json_ json_t *present = NULL;
 	const struct vport *vport = vports_find(&d->vports, target->name);
 
 	if (target->if_match && vport) {
-		stored = must_have(spec_to_json(vport->spec));
-		present = must_have(vport_object(stored));
+		present = settings_of_vport(vport);
 		if (target->tenant_etag)
 			etag_narrow_to_tenant(present, &type_vport_settings);
 	}
@@ -49,6 +56,7 @@ struct edit {
 	const struct vport_edit_arguments *arguments;
 	const json_t *json; /* the same arguments, for spec_read() */
 	struct policy_errors *errors;
+	struct audited_request *audited;
 	struct vport_edit_answer answer;
 };
 
@@ -228,6 +236,7 @@ static int forget_learned(struct vport_spec *spec, const struct string_list *add
 /* Checks a change against the host and the cluster, and makes it unless this is a dry run. */
 static int set_checked_vport(const struct edit *edit, struct vport *vport, struct vport_spec **spec)
 {
+	_cleanup_json_ json_t *before = NULL, *after = NULL;
 	struct dfwd *d = edit->d;
 	int r = vport_may_change(vport, *spec);
 
@@ -241,7 +250,11 @@ static int set_checked_vport(const struct edit *edit, struct vport *vport, struc
 		return r;
 	if (edit->arguments->target.dry_run)
 		return vport_try(&d->editor, vport, *spec);
-	return vport_set(&d->editor, vport, spec, edit->errors);
+	before = settings_of_vport(vport);
+	r = vport_set(&d->editor, vport, spec, edit->errors);
+	after = settings_of_vport(vport);
+	audit_add_changes(edit->audited, before, after);
+	return r;
 }
 
 static int set_vport(struct edit *edit)
@@ -291,6 +304,7 @@ static int serve_edit(struct dfwd *d, const json_t *json, struct reply *reply,
 			    .arena = &arena,
 			    .arguments = &arguments,
 			    .json = json,
+			    .audited = &reply->call->audited,
 			    .errors = &reply->errors};
 	int r = record_decode(vport_edit_arguments, json, &arena, &arguments);
 
