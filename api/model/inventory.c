@@ -5,6 +5,7 @@
  * allow. Vports conflict only within one address space ("space"). */
 #include "addr.h"
 #include "claims.h"
+#include "dict.h"
 #include "inventory.h"
 #include "json.h"
 
@@ -332,4 +333,23 @@ int inventory_for(const struct inventory *inventory, const struct policy *policy
 	*vports = TAKE_PTR(listing.vports);
 	*nr = listing.nr;
 	return r;
+}
+
+void inventory_change_tags(struct arena *arena, struct policy_vport *vport,
+			   const struct string_map *changes)
+{
+	_cleanup_dict_ struct string_set changed = {};
+	LIST_OF(struct policy_tag) tags = {};
+
+	for (size_t i = changes->nr; i-- > 0;) {
+		const struct string_entry *change = &changes->items[i];
+
+		if (string_set_add(&changed, change->key) && change->value)
+			*list_push(arena, &tags) = (struct policy_tag){change->key, change->value};
+	}
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		if (!dict_has(&changed, vport->tags[i].key))
+			*list_push(arena, &tags) = vport->tags[i];
+	vport->tags = tags.items;
+	vport->nr_tags = tags.nr;
 }

@@ -68,4 +68,9 @@ void inventory_free(struct inventory *inventory);
 int inventory_for(const struct inventory *inventory, const struct policy *policy,
 		  struct policy_vport **vports, size_t *nr);
 
+/* Gives a listed vport the tags that it would have after the changes, in the arena. A NULL value
+ * removes a tag, and the last change of a key applies. */
+void inventory_change_tags(struct arena *arena, struct policy_vport *vport,
+			   const struct string_map *changes);
+
 #endif

@@ -12,6 +12,7 @@
 #include "api/model/zones.h"
 #include "api/pins/view.h"
 #include "api/store/members.h"
+#include "dict.h"
 #include "flow_log.h"
 #include "revisions.h"
 #include "hash_table.h"
@@ -19,6 +20,8 @@
 #include "naming.h"
 #include "policy_diff.h"
 #include "analysis.h"
+
+#define MAX_TAG_CHANGES 64
 
 /* ---- Policies -------------------------------------------------------------------------------- */
 
@@ -202,6 +205,29 @@ static int add_ending_flows(const struct dfw_context *context, struct arena *are
 
 /* ---- policy-diff ----------------------------------------------------------------------------- */
 
+/* Changes the tags of the vports that the arguments name, under policy B only. */
+static int retag_vports(struct arena *arena, const struct policy_diff_arguments *arguments,
+			struct analysis *analysis)
+{
+	struct policy_vport *vports = (struct policy_vport *)analysis->inputs[SIDE_AFTER].vports;
+	_cleanup_dict_ struct string_set wanted = {}, found = {};
+
+	if (arguments->tag_changes.nr > MAX_TAG_CHANGES)
+		return fail_invalid("tag_changes: at most %d tags can change", MAX_TAG_CHANGES);
+	list_for_each (name, &arguments->retagged)
+		string_set_add(&wanted, *name);
+	for (size_t i = 0; i < analysis->nr_vports; i++) {
+		if (!dict_has(&wanted, analysis->vports[i].name))
+			continue;
+		inventory_change_tags(arena, &vports[i], &arguments->tag_changes);
+		string_set_add(&found, analysis->vports[i].name);
+	}
+	list_for_each (name, &arguments->retagged)
+		if (!dict_has(&found, *name))
+			return fail_with(CODED(NO_VPORT, .vport = *name));
+	return 0;
+}
+
 /* Reads the two policies of the arguments into `pair`, and compares them. */
 static int read_and_compare(const struct dfw_context *context, struct arena *arena,
 			    const struct policy_diff_arguments *arguments,
@@ -215,6 +241,8 @@ static int read_and_compare(const struct dfw_context *context, struct arena *are
 	if (r < 0)
 		return r;
 	r = read_side(context, inventory, &arguments->after, pair, SIDE_AFTER);
+	if (r == 0)
+		r = retag_vports(arena, arguments, &pair->analysis);
 	if (r < 0)
 		return r;
 	/* `policy history` shows what a generation changed at the time when it was applied. */
@@ -305,7 +333,8 @@ static int run_diff(const struct dfw_context *context, struct arena *arena,
 	/* Flows that would be ended can be found only if the diff starts from the active policy. */
 	if (arguments->before.bundle || arguments->before.generation)
 		return 0;
-	r = add_ending_flows(context, arena, pair.bundles[SIDE_AFTER], result);
+	if (!arguments->retagged.nr)
+		r = add_ending_flows(context, arena, pair.bundles[SIDE_AFTER], result);
 	if (r < 0)
 		return r;
 	add_past_traffic(context, arena, &inventory, &pair, result);

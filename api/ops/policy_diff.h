@@ -8,6 +8,7 @@
 #include "flow_log_records.h"
 #include "operation.h"
 #include "policy/analyse/lint.h"
+#include "vport_records.h"
 
 /* Selects a policy: by its source files, by its generation number, or the active one if both are
  * zero. */
@@ -62,10 +63,15 @@ void ending_flows_finish(const char *instance, struct arena *arena, struct endin
 
 /* ---- policy-diff ----------------------------------------------------------------------------- */
 
-#define POLICY_DIFF_ARGUMENTS_FIELDS(F)                                 \
-	F(policy_choice, before, TENANT,                                \
-	  "policy A: \"active\" (the default), a generation, or texts") \
-	F(policy_choice, after, TENANT, "policy B, likewise", .required = true)
+#define POLICY_DIFF_ARGUMENTS_FIELDS(F)                                                          \
+	F(policy_choice, before, TENANT,                                                         \
+	  "policy A: \"active\" (the default), a generation, or texts")                          \
+	F(policy_choice, after, TENANT, "policy B, likewise", .required = true)                  \
+	F(string_list, retagged, VIEWER,                                                         \
+	  "vports that have other tags under B; active flows are then not judged",               \
+	  .omit_empty = true)                                                                    \
+	F(tag_changes, tag_changes, VIEWER, "the tags to set on these vports; null removes one", \
+	  .omit_empty = true)
 RECORD_DECLARE(policy_diff_arguments, POLICY_DIFF_ARGUMENTS_FIELDS);
 
 #define DECIDING_RULE_FIELDS(F)                     \

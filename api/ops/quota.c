@@ -6,6 +6,7 @@
 #include "quota.h"
 #include "followers.h"
 #include "instance.h"
+#include "api/model/inventory.h"
 #include "api/model/bundle_draft.h"
 #include "api/model/policy_members.h"
 #include "api/store/members.h"
@@ -76,26 +77,6 @@ static void list_members(struct arena *arena, const struct group_members *all,
 	request->nr_members = members.nr;
 }
 
-/* A NULL value removes a tag, and the last change of a key holds. */
-static void change_tags(struct arena *arena, struct policy_vport *vport,
-			const struct string_map *changes)
-{
-	_cleanup_dict_ struct string_set changed = {};
-	LIST_OF(struct policy_tag) tags = {};
-
-	for (size_t i = changes->nr; i-- > 0;) {
-		const struct string_entry *change = &changes->items[i];
-
-		if (string_set_add(&changed, change->key) && change->value)
-			*list_push(arena, &tags) = (struct policy_tag){change->key, change->value};
-	}
-	for (size_t i = 0; i < vport->nr_tags; i++)
-		if (!dict_has(&changed, vport->tags[i].key))
-			*list_push(arena, &tags) = vport->tags[i];
-	vport->tags = tags.items;
-	vport->nr_tags = tags.nr;
-}
-
 static void release_spec(void *spec)
 {
 	spec_free(spec);
@@ -124,7 +105,7 @@ static int list_vports(struct arena *arena, const struct quota_state *state,
 		    !string_set_add(&names, vport.name))
 			continue;
 		if (streq(vport.name, state->retagged))
-			change_tags(arena, &vport, state->tag_changes);
+			inventory_change_tags(arena, &vport, state->tag_changes);
 		*list_push(arena, &vports) = vport;
 		arena_on_free(arena, release_spec, TAKE_PTR(cursor.spec));
 	}

@@ -246,7 +246,7 @@ enum exit_status diff_policies(const struct invocation *call, const char *before
 			       bool file)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct policy_diff_arguments policies;
+	struct policy_diff_arguments policies = {};
 	enum exit_status status = choose_policy(&arena, before, false, &policies.before);
 
 	if (status != EXIT_DONE)
