@@ -50,6 +50,7 @@ static const struct right rights[] = {
 	{.operation = "policy-text", .editor = true},
 	{.operation = "policy-show", .editor = true},
 	{.operation = "policy-check", .editor = true},
+	{.operation = "policy-draft", .editor = true},
 	{.operation = "policy-apply", .editor = true, .changes_tiers = true},
 	{.operation = "policy-edit", .editor = true, .changes_tiers = true},
 	{.operation = "rule-add", .editor = true, .changes_tiers = true},

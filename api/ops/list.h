@@ -77,6 +77,7 @@ DFWSYNCD(record_compare)
 
 /* Policy */
 CALLER(policy_check)
+CALLER(policy_draft)
 CALLER(policy_apply)
 CALLER(policy_edit)
 CALLER(policy_follow)

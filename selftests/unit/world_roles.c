@@ -316,7 +316,7 @@ static bool is_open_to(int role, const struct operation *row)
 	if (role == EDITOR)
 		return word_listed(
 			"service-list stats audit flow-list flow-kill flow-history drops watch "
-			"rules quota "
+			"rules quota policy-draft "
 			"trace vport-list vport-show vport-set quarantine group-list group-show "
 			"group-add group-del policy-text policy-show policy-check policy-apply "
 			"policy-edit rule-add rule-del policy-history policy-diff open-vports",
@@ -1003,6 +1003,75 @@ static void test_cluster(void)
 	}
 }
 
+#define TEXTS(text) "'main':'m','files':[{'name':'m','text':'" text "'}]"
+#define TWO_RULES   TEXTS("tier t {\\n a: drop # why\\n b: allow\\n}\\n")
+#define BY_TAG	    "{" TEXTS("r: allow in to tag open service tcp 9") "}"
+
+static bool operator_gets(const char *name, const char *arguments, const char *part)
+{
+	return or_show(calls(tokens[OPERATOR], name, arguments) == DFW_DONE &&
+			       strstr(printed, part),
+		       arguments);
+}
+
+static bool draft_gives(const char *change, const char *part)
+{
+	_cleanup_free_ char *arguments =
+		host_text("{" TWO_RULES ",'change':{'kind':'rule','tier':'t',%s}}", change);
+
+	return operator_gets("policy-draft", arguments, part);
+}
+
+static void test_drafts(void)
+{
+	TEST("policy-draft changes one rule, and keeps the comments")
+	{
+		CHECK(draft_gives("'verb':'move','name':'a','after':'b'",
+				  "b: allow\\n a: drop # why"));
+		CHECK(draft_gives("'verb':'replace','name':'a','value':'drop disabled'",
+				  "a: drop disabled # why"));
+		CHECK(draft_gives("'verb':'add','name':'c','value':'allow in max-flows 5 log'",
+				  "\"options\":\"max-flows 5\""));
+		CHECK(draft_gives("'verb':'delete','name':'b'", "# why\\n}"));
+		CHECK(draft_gives("'verb':'add','name':'a','value':'allow'", "already exists"));
+		CHECK(draft_gives("'verb':'delete','name':'c'", "no such rule"));
+		CHECK(draft_gives("'verb':'add','name':'c','value':'drop; d: allow'", "read back"));
+	}
+	TEST("a disabled rule decides nothing, and lint does not report it")
+	{
+		CHECK(operator_gets("policy-diff",
+				    "{'before':{" TEXTS("b: allow") "},'after':{" TWO_RULES "}}",
+				    "\"changes\":[{"));
+		CHECK(operator_gets("policy-diff",
+				    "{'before':{" TEXTS("b: allow") "},'after':{" TEXTS(
+					    "a: drop disabled; b: allow") "}}",
+				    "\"changes\":[]"));
+		CHECK(operator_gets("policy-lint", "{'policy':{" TEXTS("a: drop disabled") "}}",
+				    "\"findings\":[]"));
+	}
+	TEST("policy-diff previews a change of tags, but not for an editor")
+	{
+		CHECK(operator_gets("policy-diff",
+				    "{'before':" BY_TAG ",'after':" BY_TAG
+				    ",'retagged':['vm1'],'tag_changes':{'open':'1'}}",
+				    "\"service\":\"tcp 9\""));
+		CHECK(operator_gets("policy-diff",
+				    "{'before':" BY_TAG ",'after':" BY_TAG
+				    ",'retagged':['vm1'],'tag_changes':{'other':'1'}}",
+				    "\"changes\":[]"));
+		CHECK(editor_cannot("policy-diff", "{'after':'active','retagged':['vm2']}"));
+	}
+	TEST("the audit log has the old and the new value of a tag")
+	{
+		CHECK(operator_gets("vport-set", "{'name':'vm1','tag_changes':{'k':'old'}}",
+				    "old"));
+		CHECK(operator_gets("vport-set", "{'name':'vm1','tag_changes':{'k':null}}", "vm1"));
+		CHECK(operator_gets(
+			"audit", "{'operation':'vport-set'}",
+			"[{\"setting\":\"tags.k\",\"before\":\"old\",\"after\":null}]"));
+	}
+}
+
 int main(void)
 {
 	for (int i = HOSTS - 1; i >= 0; i--) {
@@ -1018,6 +1087,7 @@ int main(void)
 	test_editor_messages();
 	test_editor_writes();
 	test_audit();
+	test_drafts();
 	test_error_codes();
 	test_cluster();
 	json_decref(reply);

@@ -465,6 +465,7 @@ static void change_policy(int t)
 	draft = json_pack("{s:O*, s:O*}", "main", json_object_get(result, "main"), "files",
 			  json_object_get(result, "files"));
 	CHECK(call_json(t, "policy-check", json_copy(draft)));
+	CHECK(call_json(t, "policy-draft", json_copy(draft)));
 	CHECK(call_json(t, "policy-diff", json_pack("{s:O}", "after", draft)));
 	CHECK(json_number(result, "ends") ==
 	      (json_int_t)json_array_size(json_object_get(result, "flows")));
