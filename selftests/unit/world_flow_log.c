@@ -434,7 +434,7 @@ static void test_harm(void)
 		CHECK(dry_run_shows("t: drop in service udp 515\n" OPEN, "",
 				    "incomplete: *6 flows are summed with others"));
 		CHECK(shows("policy suggest",
-			    "{ 10.77.0.0/24, *wider than the traffic *from net-10.77.0.0 to web"));
+			    "10.77.0.0/24, *wider than the traffic *from net-10.77.0.0 to web"));
 	}
 }
 
