@@ -226,7 +226,9 @@ LINK_FLAGS = $(if $(filter $(B)/san/%,$^),$(SANITIZE))
 
 ##@ Try
 .PHONY: demo bench bench-tools
-demo: all ## show the main job on real packets (root)
+demo: ## show the main job on real packets, then open the console (root)
+	@mkdir -p $(B)
+	@tools/progress.sh "Building dfw" $(B)/demo-build.log $(MAKE) all
 	@selftests/demo.sh
 
 bench: all ## speed and memory, against no firewall, nftables and 0.3.0 (root; ARGS=--help)

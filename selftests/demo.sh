@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 # Shows the firewall at work, in plain words and with real output: three hosts, six VMs (all
 # namespaces), one policy, a VM that moves with its connections, a host that dies. Then a shop of
-# twelve VMs gets its policy from its own traffic.
+# twelve VMs gets its policy from its own traffic. On a terminal, the demo ends with the console
+# open on that shop, until the user presses Enter.
 # shellcheck source=selftests/shop_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/shop_lib.sh"
 [[ $(id -u) == 0 ]] || { echo "demo: needs root (sudo make demo)" >&2; exit 1; }
@@ -12,6 +13,7 @@ mountpoint -q /sys/fs/bpf || mount -t bpf bpf /sys/fs/bpf
 BOLD="" DIM="" NORMAL=""
 [[ -t 1 ]] && { BOLD=$'\033[1m' DIM=$'\033[2m' NORMAL=$'\033[0m'; }
 STEP=0
+declare -A OUTCOME=([YES]=allowed [NO]=blocked)
 
 step() {
     STEP=$((STEP + 1))
@@ -39,10 +41,9 @@ expect() {
     shift 2
     "$@" >/dev/null 2>&1 && got=YES
     if [[ $got == "$want" ]]; then
-        printf '   %-66s %s\n' "$text" "$([[ $got == YES ]] && echo passes || echo "is stopped")"
+        printf '   %-66s %s\n' "$text" "${OUTCOME[$got]}"
     else
-        printf '   %-66s %s\n' "$text" \
-            "WRONG: $([[ $got == YES ]] && echo "it passes" || echo "it is stopped")"
+        printf '   %-66s %s\n' "$text" "WRONG: ${OUTCOME[$got]}"
         FAILED=$((FAILED + 1))
     fi
 }
@@ -77,12 +78,11 @@ cluster_hosts a b c
 for host in a b c; do dfwd_on $host && syncd_on $host || end_demo; done
 on_host a cluster init --name a --address "${HOST_ADDRESS[a]}"
 for host in b c; do
-    cluster_join a $host || end_demo
-    words "${DIM}a\$ dfwctl cluster invite $host > invitation;" \
+    INVITE=--operator cluster_join a $host || end_demo
+    words "${DIM}a\$ dfwctl cluster invite $host --operator > invitation;" \
         "$host\$ dfwctl cluster join invitation --address ${HOST_ADDRESS[$host]}$NORMAL"
 done
 cluster_whole || end_demo
-on_host c cluster status
 
 step "Six VMs get vports; any host knows them all"
 vport a 1 web1 web
@@ -123,6 +123,7 @@ default out drop
 EOP
 sed 's/^/     | /' "$TMP/policy.dfw"
 run "a\$ dfwctl policy apply policy.dfw --wait" ctl_on a policy apply "$TMP/policy.dfw" --wait 20
+on_host c cluster status
 expect YES "outside opens the web page of web1 (host a)" fetch "$OUT" 10.77.0.1
 expect YES "web1 (host a) opens the database db1 (host b)" reach "$WEB1" 10.77.0.3 5432
 expect YES "web2 (host b) opens the database db2 (host c)" reach "$WEB2" 10.77.0.4 5432
@@ -153,7 +154,7 @@ on_host b migrate start db1
 words "The VM runs on host c and announces itself, as QEMU does:"
 vm_cable c 3
 in_vm 3 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0
-expect YES "the open connection of web1 to db1 goes on" talks session
+expect YES "the open connection of web1 to db1" talks session
 on_host a flow find --port 5432
 expect YES "web2 opens a new connection to db1, where it is now" reach "$WEB2" 10.77.0.3 5432
 expect NO "dev1, now on the same host as db1, opens it" reach "$DEV1" 10.77.0.3 5432
@@ -161,7 +162,7 @@ expect NO "dev1, now on the same host as db1, opens it" reach "$DEV1" 10.77.0.3 
 step "A live change, for all hosts at once: web may no longer reach db"
 sed -i 's/web-db:  allow/web-db:  drop/' "$TMP/policy.dfw"
 run "a\$ dfwctl policy apply policy.dfw --wait" ctl_on a policy apply "$TMP/policy.dfw" --wait 20
-expect NO "the open connection of web1 to db1 goes on" talks_shortly session
+expect NO "the open connection of web1 to db1" talks_shortly session
 sed -i 's/web-db:  drop/web-db:  allow/' "$TMP/policy.dfw"
 run "a\$ dfwctl policy apply policy.dfw --wait    (the drop is an allow again)" ctl_on a policy \
     apply "$TMP/policy.dfw" --wait 20
@@ -170,7 +171,7 @@ expect YES "web1 opens a new connection to db1" talk session2 "$WEB1" 10.77.0.3 
 step "Host a dies: both its daemons are killed (kill -9). No packet is decided differently"
 host_die a
 run "a\$ dfwctl status" ctl_on a status
-expect YES "the open connection of web1 (host a) to db1 goes on" talks session2
+expect YES "the open connection of web1 (host a) to db1" talks session2
 expect YES "outside opens the web page of web1: a new connection" fetch "$OUT" 10.77.0.1
 expect NO "outside opens the database db1" reach "$OUT" 10.77.0.3 5432
 expect NO "dev2 (host a) opens the database db1" reach "$DEV2" 10.77.0.3 5432
@@ -181,7 +182,7 @@ on_host b cluster status
 step "Host a comes back and takes over the state in its kernel"
 host_rise a && until_true 30 sees b a alive || end_demo
 on_host a status
-expect YES "the open connection of web1 to db1 goes on" talks session2
+expect YES "the open connection of web1 to db1" talks session2
 
 step "A shop takes their place: 12 VMs with nginx, PostgreSQL, Redis and more, all open"
 lacking=$(shop_lacks) && FAIL_REASON="$lacking is not installed" && end_demo
@@ -208,6 +209,15 @@ sells() { (($(shop_requests) >= before + 8)); }
 flawless() { until_true 60 sells && (($(shop_failures) == 0)); }
 expect YES "every request of the clients, before and after" flawless
 expect NO "web1 opens the database db1, past the application" reach "${VM[21]}" "${VM_IP[41]}" 5432
+
+if [[ -t 0 && -t 1 ]]; then
+    step "Explore the shop in the console"
+    shop_guards && shop_console "${DFW_CONSOLE:-127.0.0.1:9443}" || end_demo
+    read -r -p "   Press Enter to end the demo and clean up. "
+    pid_end "$CONSOLE_PID" TERM || end_demo
+fi
+
+step "Turning the firewall off"
 shop_close || end_demo
 for host in a b c; do ctl_on $host shutdown --detach >/dev/null; done
 words "${DIM}a\$ dfwctl shutdown --detach    (and so on b and c: enforcement ends)$NORMAL"
@@ -227,13 +237,15 @@ left() {
 gone() { [[ -z $(left) ]]; }
 until_true 5 gone
 LEFT=$(left)
-words "${LEFT:-nothing: no namespace, no process, no file, no pinned map}"
+words "${LEFT:-All namespaces, processes, files and pinned maps of the demo are gone.}" \
+    "What remains is build/ and the Debian packages: the compilers, nginx, and PostgreSQL with" \
+    "its user and default database cluster. /var/log/apt/history.log lists what was installed."
 [[ -z $LEFT ]] || FAILED=$((FAILED + 1))
 
 echo
 if ((FAILED)); then
-    echo "${BOLD}$FAILED of the above did not go as it should.$NORMAL"
+    echo "${BOLD}$FAILED of the checks above failed.$NORMAL"
     exit 1
 fi
-echo "${BOLD}All of it went as it should.$NORMAL"
-echo "To keep the shop running, and open the console on it: ${BOLD}sudo selftests/shop.sh$NORMAL"
+echo "${BOLD}All checks passed.$NORMAL"
+echo "To start only the shop and its console: ${BOLD}sudo selftests/shop.sh$NORMAL"

@@ -146,13 +146,38 @@ shop_close() {
     for pid in "${SHOP_PIDS[@]}"; do pid_end "$pid" TERM || return 1; done
 }
 
-# The cluster is healthy: it has several operators, and trusts the hosts' own cables.
-shop_up() {
+# Guards the hosts' devices and trusts their own cables, so that the health checks pass.
+shop_guards() {
     local host
-    INVITE=--operator cluster_up a b c || return 1
     for host in a b c; do
         { ctl_on $host bridge guard br0 --trust up0 && ctl_on $host routed guard m0 --trust m0; } \
             >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" || return 1
     done
-    shop_open
+}
+
+shop_up() { INVITE=--operator cluster_up a b c && shop_guards && shop_open; }
+
+# shop_console ADDRESS: serves the console in the machine's own network namespace, where a browser
+# can reach it, and prints a login link. Sets CONSOLE_PID.
+shop_console() {
+    local token
+    background api exec "$DFWCTL" -i "${HOST_INSTANCE[a]}" api start --foreground "$1"
+    # shellcheck disable=SC2034
+    CONSOLE_PID=$LAST
+    until_true 60 grep -qs "listening at" "$TMP/api" || because "$(cat "$TMP/api")" || return 1
+    token=$(ctl_on a token add you --role operator 2>"$TMP/out") || because "$(cat "$TMP/out")" ||
+        return 1
+    cat <<END
+
+    console       https://$1/#token=$token
+    token         $token
+    CA            ${HOST_STATE[a]}/api/ca.pem; without it, the browser shows a warning
+    command line  sudo $DFWCTL -i ${HOST_INSTANCE[a]} flow history --by tag --outside group
+
+END
+    # Other users can read a process's arguments, so the browser does not get the token this way.
+    if [[ ${SUDO_USER:-} && ${DISPLAY:-} ]] && command -v xdg-open >/dev/null; then
+        runuser -u "$SUDO_USER" -- setsid -f xdg-open "https://$1/" >/dev/null 2>&1
+    fi
+    return 0
 }

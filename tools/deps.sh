@@ -7,6 +7,8 @@
 #
 # build   compile dfw
 # deb     make Debian packages of it
+# repo    make an apt repository of those
+# site    build the manual as a web site
 # demo    run `make demo`
 # test    run the tests
 # long    run the slow tests, too
@@ -20,6 +22,8 @@ declare -A PACKAGES=(
         libpcap-dev libsodium-dev libxdp-dev linux-libc-dev llvm-19 make pkg-config zlib1g-dev
         libexpat1-dev libsqlite3-dev libgnutls28-dev libcjose-dev libssl-dev"
     [deb]="debhelper"
+    [repo]="apt-utils gpg gpg-agent"
+    [site]="mandoc mkdocs"
     [demo]="curl iproute2 iputils-ping jq netcat-openbsd procps python3
         dnsmasq-base dropbear-bin nginx postgresql python3-psycopg2 redis-tools util-linux"
     # libclang-rt: fuzzers. busybox to xdp-tools: the machine with another kernel,
@@ -48,11 +52,11 @@ die() {
     exit 1
 }
 
-(($#)) || set -- build deb demo test long lint
+(($#)) || set -- build deb repo site demo test long lint
 wanted=()
 for list; do
     [[ -n ${PACKAGES[$list]-} ]] ||
-        die "there is no list \"$list\"; there are: build deb demo test long lint"
+        die "there is no list \"$list\"; there are: build deb repo site demo test long lint"
     read -r -d '' -a packages <<<"${PACKAGES[$list]}" || :
     wanted+=("${packages[@]}")
 done
@@ -94,6 +98,7 @@ choose() {
 chosen=() left_out=()
 # The lists may be missing or old: only then are they fetched.
 if ! possible "${missing[@]}"; then
+    echo "Updating the package lists ..."
     apt-get update -qq
     choose "${missing[@]}"
     missing=("${chosen[@]}")
@@ -119,9 +124,24 @@ without_service() {
     done
 }
 
+# Reads apt's status lines, such as "pmstatus:nginx:42.5:Unpacking nginx", and reports every 10%.
+# shellcheck disable=SC2317
+show_progress() {
+    local -A phases=([dlstatus]=downloading [pmstatus]=installing)
+    local line report shown=
+    while read -r line; do
+        [[ $line =~ ^(dlstatus|pmstatus):.*:([0-9]+)\.[0-9]+: ]] || continue
+        report="${phases[${BASH_REMATCH[1]}]} $((BASH_REMATCH[2] - BASH_REMATCH[2] % 10))%"
+        [[ $report == "$shown" ]] || echo "  $report"
+        shown=$report
+    done
+}
+# shellcheck disable=SC2317 # it is called by the name in `command`
+install_with_progress() { install -o APT::Status-Fd=3 "$@" 3>&1 >/dev/null | show_progress; }
+
 if ((${#missing[@]})); then
-    echo "installing ${missing[*]}"
-    command=(install "${missing[@]}")
+    echo "Installing these packages and their dependencies: ${missing[*]}" | fold -s -w 100
+    command=(install_with_progress "${missing[@]}")
     services='etcd-server|fail2ban|knot-resolver|nginx|postgresql|prometheus|unbound|vsftpd'
     services+='|corosync|frr|nfs-ganesha|rpcbind|samba|strongswan-charon|tgt'
     # A server that the machine had before stays enabled.
@@ -136,8 +156,11 @@ if ((${#missing[@]})); then
     [[ " ${missing[*]} " != *" postgresql "* || -d /etc/postgresql ]] || new_servers+=(postgresql)
     [[ " ${missing[*]} " != *" "@($services)" "* ]] || command=(without_service "${command[@]}")
     # apt's lists may name versions that have been replaced since.
-    "${command[@]}" >/dev/null 2>&1 || { apt-get update -qq && "${command[@]}" >/dev/null; } ||
+    "${command[@]}" 2>/dev/null || { apt-get update -qq && "${command[@]}"; } ||
         die "apt-get cannot install them; see its output above"
+    ((${#new_servers[@]} == 0)) || echo "These new services are disabled: ${new_servers[*]}"
+    echo "The packages stay installed. To remove them:"
+    echo "  sudo apt-get purge --autoremove ${missing[*]}"
 fi
 
 status=0
