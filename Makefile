@@ -4,10 +4,12 @@
 # The packages that a goal needs, by the lists of tools/deps.sh.
 LISTS_deps := build
 LISTS_deb := build deb
+LISTS_repo := build deb repo
+LISTS_site := site
 LISTS_demo := build demo
 LISTS_lint := build deb lint
 LISTS_check := build deb test lint
-LISTS_check-long := build deb demo test long lint
+LISTS_check-long := build deb repo site demo test long lint
 LISTS_conformance := build test
 LISTS_bench := build test
 LISTS := $(sort $(foreach goal,$(MAKECMDGOALS),$(LISTS_$(goal))))
@@ -224,6 +226,14 @@ deb: all ## make Debian packages in build/deb
 		DEB_BUILD_OPTIONS=noautodbgsym \
 		dpkg-buildpackage -b -d -us -uc >../log 2>&1 || { tail -n 30 ../log; exit 1; }
 	@ls $(DEB)/*.deb
+
+.PHONY: repo site
+repo: deb ## make a signed apt repository in build/repo (REPO_KEY)
+	$(Q)tools/repo.sh $(B)/repo $(DEB)/*.deb
+
+site: ## build the manual as a searchable site in build/site
+	$(Q)PYTHONDONTWRITEBYTECODE=1 mkdocs build --site-dir $(B)/site
+	@echo "To read and search it: python3 -m http.server -b 127.0.0.1 -d $(B)/site"
 
 RPM := $(CURDIR)/$(B)/rpm
 SPEC := packaging/rpm/dfw.spec

@@ -36,7 +36,7 @@ must "it has a vport, and nothing listens yet" begin
 
 # ---- The guide -----------------------------------------------------------------------------------
 
-typed "$GUIDE" "Start it"
+typed "$GUIDE" "Start the server"
 must "the server runs" units_start "$API"
 it "its exposure is below 4" confined_there "$API"
 # as_ann: runs the commands of the standard input at her desk

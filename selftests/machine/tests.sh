@@ -131,7 +131,7 @@ readme_traffic() {
     answered() { on ip netns exec db1 sh -c 'ss -tn | grep -q :5432'; }
     until_true 30 answered || because "web1 does not reach db1: $(on cat /run/readme)"
 }
-# Some examples of the operating guide need a policy that is not active yet, and clients that try
+# Some examples of the how-to guides need a policy that is not active yet, and clients that try
 # forbidden connections.
 operating_network() {
     # shellcheck disable=SC2016

@@ -89,11 +89,7 @@ must "two VMs, a router and an office" readme_network
 readme "First rule"
 must "they talk" readme_traffic
 readme "See it work"
-must "clients that try forbidden connections" operating_network
-for page in how-to/{inspect-traffic,change-policy,test-policy,block} concepts/restarts \
-    reference/pinned-maps how-to/turn-off; do
-    typed --loosely "$ROOT/docs/$page.md" ""
-done
+must "the enforcement is ended" saying on dfwctl shutdown --detach
 it "dfwd starts again after the enforcement was ended" starts_again
 
 it "a connection" talk_there

@@ -4,27 +4,12 @@
 # it deals with.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
+# shellcheck source=selftests/manual_lib.sh
+. "$HERE/manual_lib.sh"
 need_root
-GUIDE=$(realpath "$HERE/../docs/how-to/recover-cluster.md")
+PAGE=how-to/recover-cluster.md
 cd "$TMP" || exit 1
 
-runs() { ctl_on "$@" >out 2>&1 || because "on $*: $(cat out)"; }
-# types HEADING [FIRST [LAST]]: the commands below that heading. The daemons run without systemd.
-types() {
-    local lines line words
-    mapfile -t lines < <(awk -v heading="$1" '/^#/ { here = index($0, heading) }
-        here && /^    [a-z]# /' "$GUIDE" | sed -n "${2:-1},${3:-\$}p")
-    ((${#lines[@]})) || because "the guide has no commands below \"$1\"" || return 1
-    for line in "${lines[@]}"; do
-        read -r -a words <<<"${line#*# }"
-        case ${words[*]} in
-        "systemctl stop dfwsyncd dfwd")
-            syncd_end_on "${line:4:1}" TERM && dfwd_end_on "${line:4:1}" TERM ;;
-        "systemctl start dfwd dfwsyncd") host_rise "${line:4:1}" ;;
-        *) runs "${line:4:1}" "${words[@]:1}" ;;
-        esac || return 1
-    done
-}
 status_is() { ctl_on "$1" -j cluster status | jq -e "$2" >/dev/null; }
 soon() { until_true 60 status_is "$@" || because "$1: $(ctl_on "$1" cluster status 2>&1)"; }
 id_of() { ctl_on "$1" -j cluster status | jq '.hosts[0].id'; }
@@ -74,7 +59,7 @@ must "the first host is saved" saved
 
 repair() {
     loses_disk c && host_rise c &&
-        types "A host is in repair" &&
+        types "Repair or replace a host" &&
         soon b '[.hosts[] | select(.host == "c") | .state] == ["alive"]' &&
         cluster_whole && all_have 7001 c && runs a status --drift
 }
@@ -103,7 +88,7 @@ empty_disk() {
     local id
     id=$(id_of a) && listen "${VM[1]}" 7010 && listen "${VM[1]}" 7011 && applies a 7010 &&
         runs a vport set vm1 --tag later=yes && until_true 60 has_later_tag b &&
-        loses_disk a && until_true 60 sees b a dead && types "A host is restored" 2 &&
+        loses_disk a && until_true 60 sees b a dead && types "Restore a host" 2 &&
         grep -q 'vm1: tags.*later' out && has_later_tag a && has_later_tag b &&
         cluster_whole && status_is b '.hosts | length == 3' && [[ $(id_of a) == "$id" ]] &&
         all_have 7010 a && until_true 60 has_blocks a && opens "$WIRE" "${VM_IP[1]}" 7010 &&
@@ -115,7 +100,7 @@ restored() {
     runs a cluster invite unseen --out unseen && vm_on a 2 && listen "${VM[2]}" 7002 &&
         listen "${VM[2]}" 7003 && applies a 7002 || return 1
     unseen=$(jq '.hosts[-1].id' "${HOST_STATE[a]}/ca/hosts.json")
-    types "A host is restored" && cluster_whole && all_have 7002 a b c &&
+    types "Restore a host" && cluster_whole && all_have 7002 a b c &&
         opens "$WIRE" "${VM_IP[2]}" 7002 && closed "$WIRE" "${VM_IP[2]}" 7003 &&
         soon a '.hosts | length == 3' && cluster_join a d || return 1
     until_true 30 sees d a alive && (($(id_of d) > unseen)) || because "d has the id $(id_of d)" ||
@@ -145,7 +130,7 @@ moved() {
         ip -n "${HOST_SPACE[c]}" addr del "${HOST_ADDRESS[c]}/24" dev m0 &&
         until_true 60 sees a c dead && refuses 1,3 "listen on|lost its" ctl_on c cluster status &&
         HOST_ADDRESS[c]=10.99.0.53 && ip -n "${HOST_SPACE[c]}" addr add 10.99.0.53/24 dev m0 &&
-        types "A host gets a new address" &&
+        types "Change a host's address" &&
         soon a 'any(.hosts[]; .address == "10.99.0.53:7472" and .state == "alive" and .version)' &&
         cluster_whole && applies a 7004 && all_have 7004 c
 }
@@ -154,8 +139,8 @@ must "a host outlives the loss of its address, and gets a new one" moved
 split() {
     policy urgent 7005 && part a "b c" && until_true 60 sees b a dead &&
         until_true 60 sees a b dead &&
-        until_true 60 sees a c dead && types "The network splits" 1 2 && applies a 7006 && heal &&
-        all_have 7005 a b c && cluster_whole && policy site 7007 && types "The network splits" 3 &&
+        until_true 60 sees a c dead && types "network partition" 1 2 && applies a 7006 && heal &&
+        all_have 7005 a b c && cluster_whole && policy site 7007 && types "network partition" 3 &&
         all_have 7007 a b c && runs a cluster takeover
 }
 it "the network splits, and both sides apply a policy" split
@@ -184,7 +169,8 @@ renewed() {
 it "a certificate has an end, and is renewed" renewed
 
 lost() {
-    loses_disk a && HOSTS=(b c) && until_true 60 sees c a dead && types "The first host is lost" &&
+    loses_disk a && HOSTS=(b c) && until_true 60 sees c a dead &&
+        types "loss of the first host" &&
         soon b '(.hosts | length == 2) and .writer == "c"' && applies c 7008 && all_have 7008 b &&
         runs c status --drift && host_rise a && cluster_join c a && all_have 7008 a &&
         runs c cluster revoke b && soon c 'any(.hosts[]; .host == "b" and .revoked)'
