@@ -131,7 +131,7 @@ def shape(lines):
 class Machine:
     def __init__(self, path, enter, tables):
         self.path = path
-        self.exports = ""  # the page's `export` commands so far
+        self.prefix = "set -o pipefail; "  # followed by the page's `export` and `cd` commands
         self.enter = enter
         self.tables = tables  # the headers that are enough, or None
         self.failed = 0
@@ -159,9 +159,9 @@ class Machine:
             return
         with open(os.environ.get("DFW_TYPED", os.devnull), "a", encoding="utf-8") as journal:
             print(key(self.path, command), file=journal)
-        status, said = self.run(self.exports + command)
-        if command.startswith("export "):
-            self.exports += command + "; "
+        status, said = self.run(self.prefix + command)
+        if command.startswith(("export ", "cd ")):
+            self.prefix += command.partition(" && ")[0] + "; "
         wrong = []
         if self.tables is not None:
             fails = bool(shown) and shown[0].startswith("dfwctl: ")
