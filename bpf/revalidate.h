@@ -57,8 +57,10 @@ DFW_STEP int revalidate_expected(struct packet *p, const struct dfw_vport_config
 	info = rule_info(config->ruleset[p->direction & 1], own_slot);
 	if (!info)
 		return -1;
-	if (!rule_allows_freely(info) && info->tier < tiers_before_helper(config, flow, slot))
+	if (!rule_allows_freely(info) && info->tier < tiers_before_helper(config, flow, slot)) {
+		p->view.overruled = true;
 		return own_slot;
+	}
 	p->direction = flow_requester(flow);
 	return slot;
 }

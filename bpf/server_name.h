@@ -485,7 +485,7 @@ DFW_STEP int hello_verdict(struct packet *p, const struct dfw_vport_config *conf
 		p->log = info->flags & DFW_RULE_LOG;
 	if (info->action != DFW_ACTION_ALLOW)
 		return server_name_reason();
-	reason = revalidate_verdict(&p->key, config, flow, info, &helper, &port);
+	reason = revalidate_verdict(p, &p->key, config, flow, info, &helper, &port);
 	p->new_flows = first && slot != flow->rule_slot;
 	if (!reason && p->new_flows && (info->max_flows || info->new_flows))
 		reason = flow_limits(p, rule_step_ns(info), info->burst, info->max_flows,

@@ -684,6 +684,7 @@ DFW_STEP int flow_may_begin(context_t *ctx, struct packet *p)
 /* Makes the packet look like the initiator's first packet. packet_restore_view undoes that. */
 static __always_inline void packet_view_from(struct packet *p, __u8 initiator)
 {
+	p->view.overruled = false;
 	p->view.direction = p->direction;
 	p->view.icmp_type = p->icmp_type;
 	p->view.protocol = p->key.protocol;
@@ -744,7 +745,8 @@ static __always_inline bool flow_is_killed(const struct dfw_flow *flow,
 /* Returns PASSED if the rule keeps the flow, which then gets *helper for the service *port;
  * TRACK_RETRY if the rule passes the packets without a flow; or else the reason why the flow
  * ends. */
-static __always_inline int revalidate_verdict(const struct dfw_flow_key *key,
+static __always_inline int revalidate_verdict(const struct packet *p,
+					      const struct dfw_flow_key *key,
 					      const struct dfw_vport_config *config,
 					      const struct dfw_flow *flow,
 					      const struct dfw_rule_info *info, __u8 *helper,
@@ -755,7 +757,8 @@ static __always_inline int revalidate_verdict(const struct dfw_flow_key *key,
 
 	*port = requester == DFW_OUT ? key->remote_port : key->local_port;
 	expected = flow_helper(flow) &&
-		   (requester != flow->initiator || *port != dfw_asked_port(flow));
+		   (requester != flow->initiator || *port != dfw_asked_port(flow) ||
+		    key->protocol != dfw_asked_protocol(key, flow));
 	if (expected)
 		*port = dfw_asked_port(flow);
 	*helper = rule_helper(info, config, dfw_asked_protocol(key, flow), *port, requester);
@@ -767,7 +770,7 @@ static __always_inline int revalidate_verdict(const struct dfw_flow_key *key,
 		return expected ? DFW_REASON_DEFAULT : TRACK_RETRY;
 	if (!expected)
 		return STEP_PASS;
-	if (!*helper)
+	if (p->view.overruled || *helper != control_helper(flow_helper(flow)))
 		return DFW_REASON_DEFAULT;
 	*helper = flow_helper(flow);
 	return STEP_PASS;
@@ -911,7 +914,7 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 	p->rule = info->id;
 	p->action = info->action;
 	p->log = info->flags & DFW_RULE_LOG;
-	reason = revalidate_verdict(&p->key, config, flow, info, &helper, &port);
+	reason = revalidate_verdict(p, &p->key, config, flow, info, &helper, &port);
 	p->on_change = info->on_change;
 	if (reason > STEP_PASS && dfw_vport_monitors(config, p->now_ns)) {
 		revalidate_spare(p, flow, reason);

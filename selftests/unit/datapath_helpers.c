@@ -1592,6 +1592,7 @@ static void test_confined_helpers(bool v6)
 		{"r: pass service tcp 51210; s: drop service tcp 1024-65535", true},
 		{"r: drop service tcp 51210", false},
 		{"r: reject service tcp 1024-65535", false},
+		{"r: allow service tcp 51210 max-flows 1", false},
 	};
 
 	TEST("a confined tier's helper opens no port that an earlier tier closes")
@@ -1617,6 +1618,30 @@ static void test_confined_helpers(bool v6)
 
 static void test_confined_tiers(void)
 {
+	TEST("a confined tier's helper does not get around the limits of an earlier rule")
+	{
+		struct connection c;
+
+		enforce_tenant("r: allow in service ftp, tcp 51210 limit 1/hour", CLIENT);
+		c = session(&vm, &peer, false);
+		CHECK(connects(&peer, 19, &vm, 51210, false));
+		CHECK(says(&c, 0, "PORT 10,0,0,2,200,10\r\n"));
+		CHECK(!connects(&peer, 20, &vm, 51210, false));
+		CHECK(says(&c, 0, "PORT 10,0,0,2,200,11\r\n"));
+		CHECK(connects(&peer, 20, &vm, 51211, false));
+	}
+	TEST("only a helper of the same kind allows an expected flow")
+	{
+		struct connection c, data = call(&vm, 2000, &peer, 51210, false);
+
+		enforce_tenant("", CLIENT);
+		c = session(&vm, &peer, false);
+		CHECK(says(&c, 1, PASSIVE) && opens(&data));
+		enforce_tenant("r: allow out service tcp 21 helper ftp", "");
+		CHECK(says(&data, 0, "data"));
+		enforce_tenant("r: allow out service tcp 21 helper sip", "");
+		CHECK(!says(&data, 0, "data"));
+	}
 	TEST("a confined tier keeps a flow beyond its rule, but not against an earlier tier")
 	{
 		struct connection c, data = call(&vm, 2000, &peer, 51210, false);
