@@ -953,8 +953,19 @@ static void lint_groups(struct linter *linter)
 	}
 }
 
-static const char *tenant_value_of_rule(struct tenant_values *values, const struct rule *rule)
+/* Whether a tier that tenants write, directly or through a platform, comes after this one. */
+static bool precedes_tenant(const struct policy *policy, const struct tier *tier)
 {
+	for (size_t i = tier->index + 1; i < policy->tiers.nr; i++)
+		if (tier_is_confined(policy->tiers.items[i]))
+			return true;
+	return false;
+}
+
+static const char *tenant_value_of_rule(const struct policy *policy, struct tenant_values *values,
+					const struct rule *rule)
+{
+	const bool restricts = rule->limit || rule->max_flows || rule->server_name;
 	const struct operand_list *const lists[] = {&rule->from, &rule->to, &rule->applied_to};
 	const bool denies = rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
 
@@ -967,6 +978,10 @@ static const char *tenant_value_of_rule(struct tenant_values *values, const stru
 	if (rule->names && denies)
 		return "DNS answers, which a guest need not ask for: allow names, and deny the "
 		       "rest";
+	if (rule->names && restricts && !rule->tier->delegated &&
+	    precedes_tenant(policy, rule->tier))
+		return "DNS answers, which a guest need not ask for: a later tier can then allow "
+		       "the flow without this rule's limits or server-name";
 	return NULL;
 }
 
@@ -987,7 +1002,7 @@ static void lint_tenant_values(struct linter *linter)
 			add_finding(linter, LINT_TENANT, &tier->place, tier->name,
 				    "its applied-to rests on %s", text);
 		list_for_each (rule, &tier->rules) {
-			text = tenant_value_of_rule(values, *rule);
+			text = tenant_value_of_rule(linter->policy, values, *rule);
 			if (text)
 				add_finding(linter, LINT_TENANT, &(*rule)->place,
 					    arena_printf(&linter->out->arena, "%s/%s", tier->name,

@@ -436,6 +436,18 @@ static void test_tenant_values(void)
 			{"libvirt",
 			 "tier p { r: drop to fqdn a.example }; tier t applied-to tag a { }", true},
 			{"proxmox", "r: allow out to fqdn a.example", false},
+			{"libvirt",
+			 "tier p { r: allow out to fqdn a.example max-flows 1 }\n"
+			 "tier t applied-to tag a { }",
+			 true},
+			{"libvirt",
+			 "tier p { r: allow out to fqdn a.example service https server-name }\n"
+			 "tier t applied-to tag a { }",
+			 true},
+			{"libvirt",
+			 "tier t applied-to tag a { }\n"
+			 "tier p { r: allow out to fqdn a.example max-flows 1 }",
+			 false},
 			{"kubernetes", "r: drop applied-to tag not \"pod:app\"=web", true},
 			{"kubernetes", "r: drop to vport \"x:web\"", true},
 			{"kubernetes", "r: drop applied-to tag \"ns:team\"=web", false},
