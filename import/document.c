@@ -269,47 +269,8 @@ void document_rules(struct document *document, const char *tier, json_t *rules, 
 	json_decref(rules);
 }
 
-/* Whether the list selects vports by name, tag or network, other than by the item `allowed`. */
-static bool has_other_selector(const json_t *operands, const json_t *allowed)
-{
-	const json_t *operand;
-	size_t i;
-
-	json_array_foreach (operands, i, operand) {
-		const bool is_selector = json_object_get(operand, "vport") ||
-					 json_object_get(operand, "tag") ||
-					 json_object_get(operand, "network");
-
-		if (is_selector && !json_equal(operand, allowed))
-			return true;
-	}
-	return false;
-}
-
-/* Whether it matters if `applied_to` stands at the tier or at its rules. In a confined tier, and in
- * the groups that are named after it, selectors match only the tier's own vports. */
-static bool confinement_matters(const struct document *document, const json_t *tier,
-				const json_t *applied_to)
-{
-	const char *name = json_text(tier, "name");
-	const json_t *own = NULL, *item;
-	size_t i;
-
-	if (json_array_size(applied_to) == 1)
-		own = json_array_get(applied_to, 0);
-	json_array_foreach (json_object_get(tier, "rules"), i, item)
-		if (has_other_selector(json_object_get(item, "from"), own) ||
-		    has_other_selector(json_object_get(item, "to"), own))
-			return true;
-	json_array_foreach (json_object_get(document->root, "groups"), i, item)
-		if (strncmp(json_text(item, "name"), name, strlen(name)) == 0 &&
-		    has_other_selector(json_object_get(item, "members"), own))
-			return true;
-	return false;
-}
-
 /* Moves applied-to from the rules to their tier, if all rules have the same. */
-static void hoist_applied_to(const struct document *document, json_t *tier)
+static void hoist_applied_to(json_t *tier)
 {
 	json_t *rules = json_object_get(tier, "rules"), *rule;
 	json_t *common = json_object_get(json_array_get(rules, 0), "applied_to");
@@ -321,8 +282,6 @@ static void hoist_applied_to(const struct document *document, json_t *tier)
 	json_array_foreach (rules, i, rule)
 		if (!json_equal(json_object_get(rule, "applied_to"), common))
 			return;
-	if (confinement_matters(document, tier, common))
-		return;
 	json_object_set(tier, "applied_to", common);
 	json_array_foreach (rules, i, rule)
 		json_object_del(rule, "applied_to");
@@ -449,12 +408,8 @@ static void take_earlier(struct document *document)
 						"it redefines a built-in service");
 		}
 	json_array_foreach (json_object_get(root, "tiers"), i, item) {
-		const json_t *applied_to = json_object_get(item, "applied_to");
-
-		if (applied_to && confinement_matters(document, item, applied_to))
-			refuse_document(
-				document, "--add-to",
-				"a tier with applied-to selects peers among its own vports");
+		if (json_is_true(json_object_get(item, "delegated")))
+			refuse_document(document, "--add-to", "it has a delegated tier");
 		if (!distribute_applied_to(item))
 			refuse_document(document, "--add-to",
 					"both a tier and one of its rules have applied-to");
@@ -535,7 +490,7 @@ char *document_text(struct document *document, char **error)
 	json_t *tier;
 
 	json_array_foreach (json_object_get(document->root, "tiers"), i, tier) {
-		hoist_applied_to(document, tier);
+		hoist_applied_to(tier);
 		rules += json_array_size(json_object_get(tier, "rules"));
 		if (!json_object_get(tier, "applied_to"))
 			global_tiers++;

@@ -88,7 +88,7 @@ int scope_view(const struct scope *scope, json_t **view)
 /* ---- The way back ---------------------------------------------------------------------------- */
 
 /* Adds an object's declaration, if any, to the policy `model`. The rules of the editor's own tiers
- * are left out, so that comparisons ignore them. */
+ * and their mark `delegated` are left out, so that comparisons ignore them. */
 static void add_declaration(struct arena *arena, struct policy *model,
 			    const struct scope_object *object)
 {
@@ -99,8 +99,10 @@ static void add_declaration(struct arena *arena, struct policy *model,
 	if (object->tier) {
 		struct tier *tier = arena_copy(arena, object->tier, sizeof(*tier));
 
-		if (object->is_own_tier)
+		if (object->is_own_tier) {
 			tier->rules.nr = 0;
+			tier->delegated = false;
+		}
 		*list_push(arena, &model->tiers) = tier;
 	}
 }
@@ -250,6 +252,103 @@ static int read_edited_view(const struct dfw_context *context, const struct scop
 	return check_blocks(edited);
 }
 
+/* ---- Delegation ------------------------------------------------------------------------------ */
+
+static void add_open_selectors(struct arena *arena, struct string_list *texts,
+			       const struct operand_list *operands)
+{
+	list_for_each (operand, operands) {
+		struct group alone = {.name = "g", .members = {.items = operand, .nr = 1}};
+		const struct policy model = {
+			.groups = {.items = (struct group *[]){&alone}, .nr = 1}};
+
+		if (operand_is_selector(operand) && !operand->within)
+			*list_push(arena, texts) = model_text(arena, &model);
+	}
+}
+
+/* Returns a canonical text for each selector in the editor's rules and groups that is open: it may
+ * match the vports of others. */
+static struct string_list open_selectors(struct arena *arena, const struct scope *scope)
+{
+	struct string_list texts = {};
+
+	list_for_each (one, &scope->objects) {
+		const struct scope_object *object = *one;
+
+		if (object->group && scope_owns(scope, SCOPE_GROUP, object->name)) {
+			add_open_selectors(arena, &texts, &object->group->members);
+			add_open_selectors(arena, &texts, &object->group->exceptions);
+		}
+		if (!object->is_own_tier)
+			continue;
+		list_for_each (rule, &object->tier->rules) {
+			add_open_selectors(arena, &texts, &(*rule)->from);
+			add_open_selectors(arena, &texts, &(*rule)->to);
+			add_open_selectors(arena, &texts, &(*rule)->applied_to);
+		}
+	}
+	return texts;
+}
+
+/* Whether the change gives the editor a new selector by which to probe the vports of others. The
+ * editor of a tier without applied-to is trusted with all vports. */
+static bool adds_probe(const struct scope *before, const struct scope *after)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct string_list old = open_selectors(&arena, before);
+	const struct string_list new = open_selectors(&arena, after);
+	struct hash_table known = {};
+
+	list_for_each (object, &before->objects)
+		if ((*object)->is_own_tier && !tier_is_confined((*object)->tier))
+			return false;
+	list_for_each (text, &old)
+		table_add_name(&arena, &known, *text, text);
+	list_for_each (text, &new)
+		if (!table_find_name(&known, *text))
+			return true;
+	return false;
+}
+
+/* Marks the editor's tiers in *after as `delegated`, which limits their selectors to their own
+ * vports: all of them if the editor has written a selector, and else those that had the mark. So
+ * other changes leave an operator's selectors as they are. Returns 0 or fail(). */
+static int delegate_tiers(const struct scope *before, struct scope *after)
+{
+	_cleanup_splices_ struct splices splices = {};
+	const bool probes = adds_probe(before, after);
+
+	list_for_each (old, &before->objects) {
+		const struct tier *tier;
+		struct text_span at;
+
+		if (!(*old)->is_own_tier)
+			continue;
+		tier = scope_find(after, SCOPE_TIER, (*old)->name)->tier;
+		at = (struct text_span){tier->node->head.begin, tier->node->head.begin};
+		if (tier->delegated || !(probes || (*old)->tier->delegated))
+			continue;
+		/* A name in quotes needs no space after it, but the mark does. */
+		if (tier->node->file->text[at.end] == ' ')
+			at.end++;
+		splice_span(&splices, tier->node->file, at, " delegated ");
+	}
+	if (splices.list.nr > 0) {
+		const struct policy_bundle bundle = draft_spliced(&after->draft, &splices);
+		_cleanup_json_ json_t *marked = record_encode(policy_bundle, &bundle);
+
+		if (scope_read(after, marked) < 0)
+			return forbid("cannot mark the tier as delegated; ask an operator");
+	}
+	if (probes && adds_probe(before, after))
+		return forbid("a group that selects by vport, tag or network can be used only in "
+			      "the tier that it is named after");
+	return 0;
+}
+
+/* ---- Merging --------------------------------------------------------------------------------- */
+
 int scope_merge(const struct dfw_context *context, const struct scope *scope, const json_t *view,
 		json_t **whole)
 {
@@ -273,6 +372,9 @@ int scope_merge(const struct dfw_context *context, const struct scope *scope, co
 	    !streq(text_of_rest(&splices.arena, scope), text_of_rest(&splices.arena, &after)))
 		return forbid("the change collides with the rest of the policy; try other "
 			      "names, or ask an operator");
-	*whole = TAKE_PTR(spliced);
+	r = delegate_tiers(scope, &after);
+	if (r < 0)
+		return r;
+	*whole = json_incref(after.saved);
 	return 0;
 }

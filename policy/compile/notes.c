@@ -87,7 +87,7 @@ static bool all_nobody(struct notes *notes, const struct operand_list *list)
 	return list->nr > 0;
 }
 
-/* Warns of each selector that would match more vports outside its confined tier. */
+/* Warns of each selector that would match more vports outside its delegated tier. */
 static void look_at_peers(struct notes *notes, const struct operand_list *list)
 {
 	list_for_each (operand, list) {
@@ -102,7 +102,7 @@ static void look_at_peers(struct notes *notes, const struct operand_list *list)
 		if (memcmp(matched, all, notes->vports.words * sizeof(*all)) != 0)
 			errors_add(
 				notes->errors, &operand->place,
-				"this matches only the vports of the confined tier '%s'; to "
+				"this matches only the vports of the delegated tier '%s'; to "
 				"include the others, use a group that is not named after the tier",
 				operand->within->name);
 	}

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Limits the selectors (`vport`, `tag`, `network`) of a confined tier to that tier's own vports.
+/* Limits the selectors (`vport`, `tag`, `network`) of a delegated tier to that tier's own vports.
  *
- * A tenant may write a confined tier, and the groups that are named after it. If their selectors
+ * A tenant may write a confined tier, and the groups that are named after it. If its selectors
  * matched all vports, the verdicts would tell the tenant the name and the tags of any address. So
- * such a tier reaches other vports only through a group that an operator has defined. The tiers of
- * dfw-follow are exempt: their selectors come from the follower, not from a tenant. */
+ * the API marks the tier as `delegated` when a tenant writes a selector. Such a tier reaches other
+ * vports only through a group that an operator has defined. Selectors elsewhere match all
+ * vports. */
 #include "parser.h"
 #include "policy/followed.h"
 
@@ -31,42 +32,45 @@ const struct tier *policy_tier_of_name(const struct policy *policy, const char *
 	return NULL;
 }
 
-/* Makes the groups in this list, and those nested in them, the operator's. */
-static void disown_groups(const struct operand_list *list)
+/* Returns the tier if its selectors match only its own vports, or else NULL. */
+static const struct tier *if_delegated(const struct tier *tier)
+{
+	if (tier && tier->delegated && tier_is_tenant(tier))
+		return tier;
+	return NULL;
+}
+
+/* Makes the groups in this list the operator's, with those nested in them, unless they belong to
+ * the tier `user`, which may be NULL. */
+static void disown_groups(const struct operand_list *list, const struct tier *user)
 {
 	list_for_each (operand, list) {
-		if (operand->kind != OPERAND_GROUP || !operand->group->owner)
+		if (operand->kind != OPERAND_GROUP || !operand->group->owner ||
+		    operand->group->owner == user)
 			continue;
 		operand->group->owner = NULL;
-		disown_groups(&operand->group->members);
-		disown_groups(&operand->group->exceptions);
+		disown_groups(&operand->group->members, NULL);
+		disown_groups(&operand->group->exceptions, NULL);
 	}
 }
 
-/* A group that the operator's part of the policy uses keeps its full meaning, whatever its name.
- * No tenant can change such a group. */
+/* A group that is used outside its tier keeps its full meaning, whatever its name. So marking one
+ * tier as delegated never changes another. */
 static void find_owners(const struct policy *policy)
 {
+	list_for_each (group, &policy->groups)
+		if (!(*group)->built_in && !file_is_followed((*group)->place.file))
+			(*group)->owner = if_delegated(policy_tier_of_name(policy, (*group)->name));
 	list_for_each (group, &policy->groups) {
-		const struct tier *tier = policy_tier_of_name(policy, (*group)->name);
-
-		if (tier && tier_is_tenant(tier) && !file_is_followed((*group)->place.file))
-			(*group)->owner = tier;
-	}
-	list_for_each (group, &policy->groups) {
-		if ((*group)->owner)
-			continue;
-		disown_groups(&(*group)->members);
-		disown_groups(&(*group)->exceptions);
+		disown_groups(&(*group)->members, (*group)->owner);
+		disown_groups(&(*group)->exceptions, (*group)->owner);
 	}
 	list_for_each (tier, &policy->tiers) {
-		disown_groups(&(*tier)->applied_to);
-		if (tier_is_tenant(*tier))
-			continue;
+		disown_groups(&(*tier)->applied_to, NULL);
 		list_for_each (rule, &(*tier)->rules) {
-			disown_groups(&(*rule)->from);
-			disown_groups(&(*rule)->to);
-			disown_groups(&(*rule)->applied_to);
+			disown_groups(&(*rule)->from, *tier);
+			disown_groups(&(*rule)->to, *tier);
+			disown_groups(&(*rule)->applied_to, *tier);
 		}
 	}
 }
@@ -74,8 +78,7 @@ static void find_owners(const struct policy *policy)
 static void confine_list(struct operand_list *list, const struct tier *tier)
 {
 	list_for_each (operand, list)
-		if (operand->kind == OPERAND_VPORT || operand->kind == OPERAND_TAG ||
-		    operand->kind == OPERAND_NETWORK)
+		if (operand_is_selector(operand))
 			operand->within = tier;
 }
 
@@ -93,7 +96,7 @@ void confine_selectors(struct policy *policy)
 	for (size_t i = 0; i < policy->nr_rules; i++) {
 		struct rule *rule = policy->rules[i];
 
-		if (!tier_is_tenant(rule->tier))
+		if (!if_delegated(rule->tier))
 			continue;
 		confine_list(&rule->from, rule->tier);
 		confine_list(&rule->to, rule->tier);

@@ -477,18 +477,31 @@ tier:
 ;
 
 tier_head:
+  tier_name
+	{
+		source->tier_name_end = @1.span.end;
+		source->tier_applied_to = (struct text_span){0};
+	}
+| tier_name APPLIED_TO whats
+	{
+		source->tier->applied_to = $3;
+		source->tier_name_end = @1.span.end;
+		source->tier_applied_to = @3.span;
+	}
+;
+
+tier_name:
   TIER name
 	{
 		source->tier = build_tier(PARSER, &@2, $2);
-		source->tier_name_end = @2.span.end;
-		source->tier_applied_to = (struct text_span){0};
 	}
-| TIER name APPLIED_TO whats
+| TIER name WORD
 	{
+		/* It is no keyword, so that it remains a valid name. */
+		if (!streq($3, "delegated"))
+			parser_error(PARSER, &@3, "expected 'delegated', 'applied-to' or '{'");
 		source->tier = build_tier(PARSER, &@2, $2);
-		source->tier->applied_to = $4;
-		source->tier_name_end = @2.span.end;
-		source->tier_applied_to = @4.span;
+		source->tier->delegated = true;
 	}
 ;
 

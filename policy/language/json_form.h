@@ -119,6 +119,8 @@ RECORD_DECLARE(form_profile, FORM_PROFILE_FIELDS);
 
 #define FORM_TIER_FIELDS(F)                                                           \
 	F(string, name, TENANT, "its name")                                           \
+	F(boolean, delegated, TENANT, "its selectors match only its own vports",      \
+	  .omit_empty = true)                                                         \
 	F(form_operand_list, applied_to, TENANT, "the vports that it is confined to", \
 	  .omit_empty = true)                                                         \
 	F(form_rule_list, rules, TENANT, "its rules, in their order")

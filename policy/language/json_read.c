@@ -496,11 +496,12 @@ static void read_tier(struct value object, const char *name)
 	struct value rules = member(object, "rules");
 	struct tier *tier;
 
-	CHECK_KEYS(object, "name", "applied_to", "rules");
+	CHECK_KEYS(object, "name", "delegated", "applied_to", "rules");
 	if (!name)
 		return;
 	tier = build_tier(object.parser, &object.place, name);
 	read_operands(member(object, "applied_to"), false, &tier->applied_to);
+	tier->delegated = true_at(object, "delegated");
 	for (size_t i = 0, nr = array_size(rules); i < nr; i++)
 		read_rule(element(rules, i), tier);
 }

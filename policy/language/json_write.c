@@ -173,7 +173,7 @@ static struct form_group group_form(struct arena *arena, const struct group *gro
 
 static struct form_tier tier_form(struct arena *arena, const struct tier *tier)
 {
-	struct form_tier form = {.name = tier->name};
+	struct form_tier form = {.name = tier->name, .delegated = tier->delegated};
 
 	add_operands(arena, &form.applied_to, &tier->applied_to);
 	list_for_each (rule, &tier->rules)

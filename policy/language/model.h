@@ -119,7 +119,7 @@ struct operand {
 			struct group *group; /* set by resolve.c */
 		};
 	};
-	/* if set, the selector matches only vports that this confined tier applies to */
+	/* if set, the selector matches only vports that this delegated tier applies to */
 	const struct tier *within;
 	struct place place;
 };
@@ -166,10 +166,17 @@ struct group {
 	bool is_unspecific;	/* a member stands for all vports or much of the internet */
 	bool excepts_addresses; /* its exceptions, or those of a nested group, name addresses */
 	bool excepts_vports;
-	/* the confined tier that the group is named after, unless the operator's part of the policy
+	/* the delegated tier that the group is named after, unless another part of the policy
 	 * uses the group; or NULL */
 	const struct tier *owner;
 };
+
+/* Whether the operand selects vports by their name, tags or network. */
+static inline bool operand_is_selector(const struct operand *operand)
+{
+	return operand->kind == OPERAND_VPORT || operand->kind == OPERAND_TAG ||
+	       operand->kind == OPERAND_NETWORK;
+}
 
 /* Whether the operand is a group with exceptions, or with such a group in it. */
 static inline bool operand_has_exceptions(const struct operand *operand)
@@ -326,6 +333,7 @@ struct tier {
 	size_t index;
 	/* the vports that the tier is confined to; empty means all */
 	struct operand_list applied_to;
+	bool delegated;	  /* its selectors match only these vports, see confinement.c */
 	size_t nr_groups; /* those of the whole policy, which `applied_to` may use */
 	LIST_OF(struct rule *) rules;
 	/* For a tenant's tier: a generated rule that drops everything. It replaces `rules` on a

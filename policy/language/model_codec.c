@@ -522,6 +522,7 @@ static void code_tier(struct model_codec *model, struct tier *tier)
 	code_place(model, &tier->place);
 	code_statement(model, &tier->node, SYNTAX_TIER);
 	code_operands(model, &tier->applied_to, ANY_NESTING);
+	codec_bool(codec, tier->delegated);
 	codec_list(codec, &tier->rules);
 	list_for_each (rule, &tier->rules) {
 		codec_new(codec, *rule, 1);

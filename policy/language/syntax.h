@@ -31,7 +31,7 @@ struct syntax_node {
 	/* The editable text: for a rule or a default, everything from the action on; for a tier,
 	 * the operands of its `applied-to`. */
 	struct text_span value;
-	struct text_span head; /* for a tier, the text between its name and its '{' */
+	struct text_span head; /* for a tier, the text from its name or `delegated` to its '{' */
 	struct text_span body; /* for a block, the text between its braces */
 	const char *included;  /* the file name of an include */
 	const struct syntax_file *file;

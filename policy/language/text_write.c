@@ -270,17 +270,18 @@ static void write_default(FILE *out, enum dfw_direction direction, const struct 
 }
 
 /* Writes the start of a block, such as "group NAME {". `default` is the only keyword that needs no
- * quotes as NAME. */
-static void write_head(FILE *out, const char *word, const char *name,
-		       const struct operand_list *applied_to)
+ * quotes as NAME. `tier` is NULL for other blocks. */
+static void write_head(FILE *out, const char *word, const char *name, const struct tier *tier)
 {
 	fprintf(out, "%s ", word);
 	if (strcmp(name, "default") == 0)
 		fputs(name, out);
 	else
 		write_name(out, name);
-	if (applied_to)
-		write_operands(out, "applied-to", applied_to);
+	if (tier && tier->delegated)
+		fputs(" delegated", out);
+	if (tier)
+		write_operands(out, "applied-to", &tier->applied_to);
 	fputs(" {\n", out);
 }
 
@@ -323,7 +324,7 @@ static void write_tiers(FILE *out, const struct policy *policy)
 	for (size_t i = 0; i < policy->tiers.nr; i++) {
 		const struct tier *tier = policy->tiers.items[i];
 
-		write_head(out, "tier", tier->name, &tier->applied_to);
+		write_head(out, "tier", tier->name, tier);
 		for (size_t j = 0; j < tier->rules.nr; j++) {
 			fprintf(out, "\t%s: ", tier->rules.items[j]->name);
 			write_rule(out, tier->rules.items[j]);

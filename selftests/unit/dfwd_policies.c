@@ -306,21 +306,22 @@ static void test_tenants(void)
 		CHECK(or_show(has_words(printed, "tcp-established*after*first/r"), "dry run"));
 		CHECK(does("policy apply " POLICY_FILE) && !goes_on(&c));
 	}
-	TEST("a confined tier selects other vports only through the operator's groups")
+	TEST("a delegated tier selects other vports only through the operator's groups")
 	{
 		CHECK(adds_vport(3, ""));
 		CHECK(enforces(
 			"group a-own { vport \"vm*\" }; group all { vport \"vm*\" }\n"
 			"group a-used { vport \"vm*\" }; group a-two { vport vm1, vport vm2 }\n"
-			"tier z { r: allow in from a-used service tcp 5 }\n"
-			"tier a applied-to a-two {\n"
+			"tier z delegated applied-to all { r: allow in from a-used service tcp 5 "
+			"}\n"
+			"tier a delegated applied-to a-two {\n"
 			"r1: allow in from vport \"vm*\" service tcp 1\n"
 			"r2: allow in from a-own service tcp 2\n"
 			"r3: allow in from network default service tcp 3\n"
 			"r4: allow in from all service tcp 4\n}\n"));
 		for (uint16_t port = 1; port <= 5; port++)
 			CHECK(reaches(2, 1, port) && reaches(3, 1, port) == (port >= 4));
-		CHECK(has_words(printed, "matches only the vports of the confined tier 'a'"));
+		CHECK(has_words(printed, "matches only the vports of the delegated tier 'a'"));
 		CHECK(does("vport del vm3"));
 	}
 	TEST("a rule cannot take the id of one that dfw itself needs")
@@ -329,6 +330,13 @@ static void test_tenants(void)
 		CHECK(!applies("xrCEEk: allow\n"));
 		CHECK(policy_rule_id("default", "dqaabq") == SERVICE_RULE);
 		CHECK(enforces("dqaabq: allow\n") && does("flow list --service ssh"));
+	}
+	TEST("the selectors of an operator's confined tier match all vports")
+	{
+		CHECK(enforces("group guard-two { vport vm2 }\ntier guard applied-to vport vm1 {\n"
+			       "r1: drop from vport vm2 service tcp 1\n"
+			       "r2: drop from guard-two service tcp 2\nr3: allow\n}\n"));
+		CHECK(!reaches(2, 1, 1) && !reaches(2, 1, 2) && reaches(2, 1, 3));
 	}
 	TEST("each value of a tag counts, when it is compiled and when it is changed")
 	{

@@ -39,6 +39,7 @@ static const char everything[] =
 	"  e: allow to fqdn dscp service icmp6 comment \"a clause may follow\"\n"
 	"}\n"
 	"tier empty { }\n"
+	"tier delegated delegated applied-to web { }\n"
 	"tier tenant applied-to web, tag a=b, not vport x { r: pass applied-to vport y }\n"
 	"profile default { strict off; guard-ra on; max-flows 100; max-half-open 5; new-per-second "
 	"0\n"

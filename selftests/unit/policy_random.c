@@ -339,6 +339,11 @@ static struct rule random_rule(void)
 	return rule;
 }
 
+static bool is_delegated(int tier)
+{
+	return tier % 2 == 0;
+}
+
 static void random_model(void)
 {
 	memset(&model, 0, sizeof(model));
@@ -356,7 +361,8 @@ static void random_model(void)
 			struct rule *rule = &model.rules[tier][i];
 
 			*rule = random_rule();
-			for (size_t k = 0; k < ARRAY_SIZE(rule->from.list); k++) {
+			for (size_t k = 0; is_delegated(tier) && k < ARRAY_SIZE(rule->from.list);
+			     k++) {
 				rule->from.list[k].within = &model.confined[tier];
 				rule->to.list[k].within = &model.confined[tier];
 			}
@@ -531,7 +537,9 @@ static void write_model(FILE *out)
 	static const char *const actions[] = {"", "allow", "drop", "reject", "pass"};
 
 	for (int tier = 0; tier < model.nr_tiers; tier++) {
-		fprintf(out, "tier t%d%s", tier, model.confined[tier].nr ? " applied-to " : "");
+		fprintf(out, "tier t%d%s", tier, is_delegated(tier) ? " delegated" : "");
+		if (model.confined[tier].nr)
+			fputs(" applied-to ", out);
 		write_whats(out, &model.confined[tier]);
 		fprintf(out, " {\n");
 		for (int i = 0; i < model.nr_rules[tier]; i++) {

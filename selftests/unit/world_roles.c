@@ -12,7 +12,8 @@
 #include "api/pins/event_records.h"
 #include "dfwd_forge.h"
 
-#define ACME_HEAD "tier acme applied-to tag tenant=acme {"
+#define ACME_HEAD   "tier acme applied-to tag tenant=acme {"
+#define MARKED_HEAD "tier acme delegated applied-to tag tenant=acme {"
 /* All that belongs to the other tenant has "globex" in its name, or the vport vm2. */
 #define TENANTS                                                                \
 	"# the operator's remark on globex\n\n"                                \
@@ -147,6 +148,24 @@ static enum dfw_status edits_view(const char *name, const char *old, const char 
 	return calls_in(&(struct dfw_context){.instance = "t"}, tokens[EDITOR], name,
 			strcmp(name, "policy-diff") == 0 ? json_pack("{s:o}", "after", bundle)
 							 : bundle);
+}
+
+enum delegation { NOT_MERGED, UNMARKED, MARKED };
+
+/* Merges the view of an editor of the tiers a and b, and tells what becomes of the tier a. */
+static enum delegation delegation(const char *policy, const char *edited)
+{
+	const struct api_user user = {.tiers = {.items = (const char *[]){"a", "b"}, .nr = 2}};
+	_cleanup_json_ json_t *texts = bundle_of_text("p", json_string(policy));
+	_cleanup_json_ json_t *view = bundle_of_text("v", json_string(edited));
+	_cleanup_json_ json_t *whole = NULL, *errors = json_object();
+	_cleanup_scope_ struct scope scope = {.user = &user};
+
+	CHECK(scope_read(&scope, texts) == 0);
+	if (scope_merge(&(struct dfw_context){.reply = errors}, &scope, view, &whole) < 0)
+		return NOT_MERGED;
+	CHECK(scope_read(&scope, whole) == 0);
+	return scope_find(&scope, SCOPE_TIER, "a")->tier->delegated ? MARKED : UNMARKED;
 }
 
 /* Neither an apply nor a dry run takes the change. */
@@ -735,9 +754,9 @@ static void test_editor_writes(void)
 	}
 	TEST("an editor cannot reach beyond the scope by the policy's text")
 	{
-		CHECK(cannot_edit(ACME_HEAD, "tier acme {"));
-		CHECK(cannot_edit(ACME_HEAD, "tier acme applied-to tag tenant {"));
-		CHECK(cannot_edit(ACME_HEAD, "tier acme2 applied-to tag tenant=acme {"));
+		CHECK(cannot_edit(MARKED_HEAD, "tier acme {"));
+		CHECK(cannot_edit(MARKED_HEAD, "tier acme applied-to tag tenant {"));
+		CHECK(cannot_edit(MARKED_HEAD, "tier acme2 applied-to tag tenant=acme {"));
 		CHECK(cannot_edit("", "tier mine { a: allow }\n"));
 		CHECK(cannot_edit("", "tier globex applied-to tag tenant=acme { }\n"));
 		CHECK(cannot_edit("10.77.0.20", "10.77.0.21"));
@@ -785,6 +804,25 @@ static void test_editor_writes(void)
 		CHECK(scope_read(&scope, texts) == 0);
 		CHECK(scope_merge(&(struct dfw_context){}, &scope, view, &whole) == 0);
 		CHECK(json_equal(whole, wanted));
+	}
+	TEST("a tier becomes delegated when its editor writes a selector, and stays so")
+	{
+		const char *plain = "tier a applied-to tag a { r: drop from tag x }";
+
+		CHECK(delegation(plain,
+				 "tier a applied-to tag a { r: drop from tag x; s: drop }") ==
+		      UNMARKED);
+		CHECK(delegation(plain, "tier a applied-to tag a { r: drop from tag y }") ==
+		      MARKED);
+		CHECK(delegation(plain, "tier \"a\"applied-to tag a { r: drop to network n }") ==
+		      MARKED);
+		CHECK(delegation(plain, "group a-g { vport v }; tier a applied-to tag a { }") ==
+		      MARKED);
+		CHECK(delegation("tier a delegated applied-to tag a { }",
+				 "tier a applied-to tag a { }") == MARKED);
+		CHECK(delegation("tier a applied-to tag a { }; tier b applied-to tag b { }",
+				 "group a-g { vport v }; tier a applied-to tag a { }\n"
+				 "tier b applied-to tag b { r: drop from a-g }") == NOT_MERGED);
 	}
 	TEST("an editor's text cannot steer an operator's terminal, and a comment is short")
 	{
