@@ -84,10 +84,12 @@ watches() {
 }
 it "watch gets events as they come" watches
 editors_flow_log() {
-    local token
-    token=$(ctl token add ed --role editor --tier default 2>/dev/null) &&
-        DFW_TOKEN=$token says_no incomplete far flow history --port 1 &&
-        DFW_TOKEN=$token far flow history --most 1 >out 2>&1 && grep -q '^incomplete' out ||
+    local -x DFW_TOKEN
+    cut_short() { far flow history --most 1 >out 2>&1 && grep -q '^incomplete' out; }
+    DFW_TOKEN=$(ctl token add ed --role editor --tier own 2>/dev/null) &&
+        echo 'tier own applied-to vport vm1 { r: allow in service http }' |
+        ctl policy apply - >out 2>&1 &&
+        says_no incomplete far flow history --port 1 && until_true 30 cut_short ||
         because "$(cat out)"
 }
 it "an editor learns that the flow log is incomplete, although not why" editors_flow_log
