@@ -482,6 +482,9 @@ bool kube_decode_cluster_policy(struct arena *arena, const json_t *object, void 
 				  "its other rules deny";
 	add_cluster_rules(arena, policy, KUBE_INGRESS, spec, valid);
 	add_cluster_rules(arena, policy, KUBE_EGRESS, spec, valid);
+	if (streq(TEXT_AT(object, "metadata", "annotations", "dfw/private-addresses"), "true"))
+		list_for_each (rule, &policy->rules)
+			rule->private_addresses = rule->action == KUBE_ALLOW;
 	digest_egress(arena, policy);
 	return true;
 }

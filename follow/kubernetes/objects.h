@@ -190,6 +190,8 @@ OPTIONAL_DECLARE(kube_port_list);
 	F(u32, tier, VIEWER, "its policy's enum kube_tier", BUILT)                            \
 	F(kube_direction, direction, VIEWER, "its direction", BUILT)                          \
 	F(kube_action, action, VIEWER, "its action", BUILT)                                   \
+	F(boolean, private_addresses, VIEWER, "its public names may have private addresses",  \
+	  BUILT, .omit_empty = true)                                                          \
 	F(optional_kube_peer_list, peers, VIEWER, "the other end", BUILT, .omit_empty = true) \
 	F(optional_kube_port_list, ports, VIEWER, "the destination ports", BUILT,             \
 	  .omit_empty = true)

@@ -114,8 +114,7 @@ static void add_rule(struct translation *t, const struct source *source, const c
 			 enum_name(&type_kube_action, rule->action), "direction", direction, "from",
 			 from, "to", to, "service", service, "applied_to",
 			 kube_selected_vports(&policy->subject, source->network));
-	/* Kubernetes accepts every address that a name resolves to. */
-	if (json && rule->action == KUBE_ALLOW && has_domain_names(to))
+	if (json && rule->private_addresses && has_domain_names(to))
 		json_object_set_new(json, "private_addresses", json_true());
 	kube_add_rule(t, (struct rule_origin){policy->kind, policy->title}, label, source->network,
 		      json);

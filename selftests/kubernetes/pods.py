@@ -524,7 +524,8 @@ def domain_names_take_the_answers_of_a_resolver_behind_a_service():
         "selector": {"name": "a"}, "ports": [{"protocol": "UDP", "port": 53}]})["spec"]["clusterIP"]
     run("dfwctl", "policy", "apply", "--force", "-",
         input=f"dns: allow out to {address} service dns\n")
-    set_policies([{"kind": "ClusterNetworkPolicy", "metadata": {"name": "names"}, "spec": {
+    metadata = {"name": "names", "annotations": {"dfw/private-addresses": "true"}}
+    set_policies([{"kind": "ClusterNetworkPolicy", "metadata": metadata, "spec": {
         "tier": "Admin", "priority": 1, "subject": {"namespaces": {}}, "egress": [
             {"action": "Accept", "to": [{"domainNames": ["*.Example.org."]}]},
             {"action": "Accept", "to": [{"namespaces": {}}], "protocols": [{"udp": {}}]},

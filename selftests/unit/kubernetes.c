@@ -241,6 +241,20 @@ static bool warns(const char *words)
 	return false;
 }
 
+static bool names_accept_private_addresses(const char *annotations)
+{
+	_cleanup_free_ char *text = NULL;
+
+	begin_cluster();
+	add("{'kind': 'ClusterNetworkPolicy', 'metadata': {'name': 'c', 'annotations': {%s}},"
+	    "'spec': {'tier': 'Admin', 'subject': {'namespaces': {}}, 'egress': [{'action':"
+	    "'Accept', 'to': [{'domainNames': ['*.example.org']}]}]}}",
+	    annotations);
+	text = json_dumps(objects(), 0);
+	CHECK(now.compiled && strstr(text, "example.org"));
+	return strstr(text, "\"private_addresses\": true") != NULL;
+}
+
 static void test_network_policies(void)
 {
 	TEST("only a selected pod is isolated, and its node may still call it")
@@ -362,6 +376,12 @@ static void test_cluster_policies(void)
 						 "[{'networks': ['10.0.0.0/8']}]}]");
 		CHECK(passes(WEB, "10.9.0.1", 1) && passes(WEB, OUTSIDE, 1) && !warns(""));
 		CHECK(!passes(WEB, "10.9.0.2", 1) && !passes(WEB, GUEST, 1));
+	}
+	TEST("domainNames accept private addresses only with an annotation")
+	{
+		CHECK(!names_accept_private_addresses(""));
+		CHECK(!names_accept_private_addresses("'dfw/private-addresses': 'false'"));
+		CHECK(names_accept_private_addresses("'dfw/private-addresses': 'true'"));
 	}
 	TEST("a peer of an unknown kind makes an Accept void, and a Pass deny all")
 	{
