@@ -208,6 +208,24 @@ static void read_interface(struct domain_reader *reader, const struct xml_elemen
 	}
 }
 
+static const struct xml_element *domain_metadata(const struct xml_element *domain)
+{
+	return xml_child(xml_child(domain, "metadata"), METADATA);
+}
+
+static bool is_exempt(const struct xml_element *domain)
+{
+	return streq(xml_attribute(domain_metadata(domain), "enforce"), "no");
+}
+
+bool libvirt_domain_is_exempt(const char *xml)
+{
+	_cleanup_arena_ struct arena arena = {};
+
+	/* The search saves parsing most domains. */
+	return strstr(xml, "enforce") && is_exempt(find_top(xml_parse(&arena, xml), "domain"));
+}
+
 static void read_domain(struct domain_reader *reader, const struct xml_element *domain)
 {
 	const char *uuid = xml_child_text(reader->arena, domain, "uuid");
@@ -216,8 +234,8 @@ static void read_domain(struct domain_reader *reader, const struct xml_element *
 	reader->object->guest = string_or(reader->object->guest, uuid);
 	reader->name = string_or(xml_child_text(reader->arena, domain, "name"), "");
 	reader->uuid = string_or(uuid, reader->name);
-	reader->metadata = xml_child(xml_child(domain, "metadata"), METADATA);
-	if (streq(xml_attribute(reader->metadata, "enforce"), "no"))
+	reader->metadata = domain_metadata(domain);
+	if (is_exempt(domain))
 		return;
 	xml_for_each_child (device, xml_child(domain, "devices"))
 		if (streq(device->name, "interface"))

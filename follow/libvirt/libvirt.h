@@ -23,5 +23,7 @@ void libvirt_network(struct arena *arena, struct libvirt_host *host, const char 
  * domain, and `defined` that of its next start; either may be NULL. */
 struct follow_object *libvirt_domain(struct arena *arena, const struct libvirt_host *host,
 				     const char *live, const char *defined);
+/* Whether the domain's metadata has enforce="no", so that it gets no vports. */
+bool libvirt_domain_is_exempt(const char *xml);
 
 #endif

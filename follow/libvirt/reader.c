@@ -27,6 +27,7 @@ static int libvirt_open(struct follow *follow, void **state)
 	struct libvirt *libvirt = must_have(calloc(1, sizeof(*libvirt)));
 
 	*state = libvirt;
+	libvirt->domains.changed = true; /* a host without domains needs its guard, too */
 	libvirt->host.profile = follow_setting(follow, "profile", "default");
 	libvirt->inotify = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
 	follow_wake_on(follow, libvirt->inotify);
@@ -101,6 +102,20 @@ static void put_domain(struct follow *follow, const struct libvirt *libvirt, con
 			   libvirt_domain(&arena, &libvirt->host, xml_of(live), xml_of(defined)));
 }
 
+/* Guards the taps that libvirt names. The guard cannot tell an exempt domain's tap from the others,
+ * so a host with such a domain has none. */
+static void put_guard(struct follow *follow, const struct libvirt *libvirt)
+{
+	struct port_guard guard = {.bridge = "*", .ports = "vnet[0-9]*"};
+	const struct follow_object object = {.guards = {.items = &guard, .nr = 1}};
+
+	dict_for_each (file, &libvirt->domains.by_path)
+		if (libvirt_domain_is_exempt(xml_of(file)))
+			return;
+	/* No domain has a slash in its name. */
+	follow_put(follow, "libvirt/guard", &object);
+}
+
 static int libvirt_read(struct follow *follow, void *state)
 {
 	struct libvirt *libvirt = state;
@@ -124,6 +139,7 @@ static int libvirt_read(struct follow *follow, void *state)
 		return r;
 	dict_for_each_key (path, &libvirt->domains.by_path)
 		put_domain(follow, libvirt, basename(path));
+	put_guard(follow, libvirt);
 	follow_sweep(follow);
 	libvirt->domains.changed = false;
 	return 0;
@@ -155,7 +171,7 @@ static int libvirt_setup(struct follow *follow, void *state)
 	     "flows:\n"
 	     "  ln -s /usr/share/dfw/hooks/libvirt /etc/libvirt/hooks/qemu\n"
 	     "  systemctl restart libvirtd\n"
-	     "Guard the guests' bridges, so that a NIC that is plugged in waits for its vport:\n"
+	     "With Open vSwitch, or taps that are not named vnetN, guard the guests' bridges:\n"
 	     "  dfwctl bridge guard br0 --trust eno1");
 	return 0;
 }

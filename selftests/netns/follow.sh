@@ -249,9 +249,9 @@ it "a VNet is a network with its own addresses and sets" sdn
 outage() {
     kill "$FOLLOWER" && becomes '.problems | any(.name == "follower-down")' status &&
         rm "$PVE"/nodes/n1/qemu-server/10[23].conf && proxmox_start &&
-        becomes 'map(.name) == ["db", "own", "web"]' vport list &&
+        becomes 'map(.name) == ["db", "n1:host", "own", "web"]' vport list &&
         closed "$WIRE" "${VM_IP[2]}" 82 && ip -n "$HOST" link del tap102i0 &&
-        becomes 'map(.name) == ["own", "web"]' vport list
+        becomes 'map(.name) == ["n1:host", "own", "web"]' vport list
 }
 it "after an outage a destroyed guest's vport goes, but only with its device" outage
 as_service() {
@@ -323,6 +323,12 @@ unread() {
         domain f 5 "" && becomes '.quarantined == ["e"]' status
 }
 it "a domain that cannot be read any more is in quarantine" unread
+exempt() {
+    local guarded='any(.guards[]?; .follower == "libvirt")'
+    becomes "$guarded" status && domain g 6 "enforce='no'" && becomes "$guarded | not" status &&
+        rm "$ETC/g.xml" && becomes "$guarded" status
+}
+it "libvirt's taps are guarded, unless that would block an exempt domain" exempt
 # tap N LAST: libvirt's tap vnetN of a guest with the MAC of VM LAST
 tap() {
     ip -n "$HOST" tuntap add "vnet$1" mode tap &&

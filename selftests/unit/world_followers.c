@@ -44,7 +44,6 @@ static const struct platform {
 	 * far. */
 	void (*publish)(const struct guest *guest, const struct guest *before);
 	const char *(*answer)(const char *path); /* returns NULL for "not found" */
-	bool needs_operators_guard;
 	enum engine_kind engine_kind;
 } *platform;
 
@@ -94,6 +93,12 @@ static void publish_vm(const struct guest *guest, const struct guest *before UNU
 		      guest->name, guest->name, guest->address, mac_of(guest)));
 }
 
+/* Without the suffix, dfwd would find the tap by a MAC that simulated devices do not have. */
+static const char *numbered_vnet(const struct guest *guest)
+{
+	return text("vnet%ut", guest->slot);
+}
+
 static void publish_domain(const struct guest *guest, const struct guest *before UNUSED)
 {
 	put_file(text("qemu/%u.xml", guest->slot), guest->serial,
@@ -102,7 +107,7 @@ static void publish_domain(const struct guest *guest, const struct guest *before
 		      "<devices><interface type='bridge'><mac address='%s'/><target dev='%s'/>"
 		      "</interface></devices></domain>",
 		      guest->name, guest->serial, guest->port, guest->address, mac_of(guest),
-		      numbered_tap(guest)));
+		      numbered_vnet(guest)));
 }
 
 /* ---- Kubernetes ------------------------------------------------------------------------------ */
@@ -222,7 +227,7 @@ long http_status(const struct http_call *call)
 
 static const struct platform platforms[] = {
 	{&proxmox_follower, numbered_tap, .publish = publish_vm},
-	{&libvirt_follower, numbered_tap, publish_domain, .needs_operators_guard = true},
+	{&libvirt_follower, numbered_vnet, .publish = publish_domain},
 	{&kubernetes_follower, random_veth, publish_pod, .answer = answer_as_kubernetes},
 	{&incus_follower, random_veth, publish_container, engine_answer, .engine_kind = INCUS},
 	{&docker_follower, short_veth, publish_container, engine_answer, .engine_kind = DOCKER},
@@ -421,7 +426,7 @@ static void start_guest(struct guest *guest)
 	before_device_change();
 	guest->dev = platform->device_name(guest);
 	guest->pid = ++engine.serial;
-	if (platform->device_name == numbered_tap)
+	if (platform->device_name == numbered_tap || platform->device_name == numbered_vnet)
 		guest->ifindex = kernel_add_device(guest->dev);
 	else
 		guest->ifindex = kernel_add_veth(guest->dev, if_nametoindex("br0"), guest->pid);
@@ -525,8 +530,6 @@ static const char *disturb(void)
 		is_away = !is_away;
 		return "the platform's API goes or returns";
 	case 4:
-		if (platform->needs_operators_guard)
-			return "nothing happens";
 		before_device_change();
 		kernel_remove_device(uplink);
 		uplink = kernel_add_device_of(text("nic%u", world_below(9)), "veth",
@@ -582,8 +585,6 @@ static void begin_platform(void)
 	directory_remove(text("%s/platform", host->folder));
 	put_file("firewall/cluster.fw", true,
 		 "[OPTIONS]\nenable: 1\n[ALIASES]\nlocal_network 192.0.2.0/24\n");
-	if (platform->needs_operators_guard)
-		CHECK(does("bridge guard br0 --trust up0 --trust nic*"));
 	stop_follower();
 	create_guest(guests);
 	settle(NULL);
@@ -635,8 +636,6 @@ static void play_platform(int nr_series)
 	for (size_t i = 0; i < GUESTS; i++)
 		stop_guest(&guests[i]);
 	leave_platform();
-	if (platform->needs_operators_guard)
-		CHECK(does("bridge open br0"));
 }
 
 static int number_of_series(void)
