@@ -30,6 +30,21 @@ void container_add_tag(struct arena *arena, struct string_map *tags, const char 
 		 tag_text(arena, "", string_or(value, ""), '\0'));
 }
 
+/* Whether the network's bridge has a guard for guests' devices of any name. */
+static bool guards_all_ports(const struct engine *engine, const struct engine_network *network)
+{
+	return engine->allows_device_names && network->is_managed &&
+	       device_name_valid(network->bridge) && !strpbrk(network->bridge, "\"*\\");
+}
+
+static bool guards_name(const struct engine *engine, const char *device)
+{
+	for (const struct port_guard *guard = engine->guards; guard->ports; guard++)
+		if (device_name_matches(guard->ports, device))
+			return true;
+	return false;
+}
+
 /* ---- Containers ------------------------------------------------------------------------------ */
 
 struct container_draft {
@@ -130,6 +145,7 @@ static void add_nic(struct container_draft *draft, const struct container_nic *n
 	static const struct engine_network unknown = {.type = "bridge"};
 	const struct engine_network *network =
 		keyed_find(&draft->host->overview->networks, nic->network);
+	const struct engine *engine = draft->host->engine;
 	const struct link_event *device;
 	const char *type;
 
@@ -145,6 +161,10 @@ static void add_nic(struct container_draft *draft, const struct container_nic *n
 	if (device && (device->reversed || device->on == LINK_ON_OVS))
 		warn_of_nic(draft, nic,
 			    "is on no Linux bridge, so the follower cannot block it at its start");
+	else if (device && !guards_name(engine, device->name) && !guards_all_ports(engine, network))
+		warn_of_nic(
+			draft, nic,
+			"has a custom device name, so the follower cannot block it at its start");
 	else if (!device && word_listed(TYPES_WITH_DEVICE, type))
 		warn_of_nic(draft, nic,
 			    "has no vport: its device is not on this host, as with a rootless "
@@ -184,11 +204,6 @@ static void release_policy(void *policy)
 	json_decref(policy);
 }
 
-static bool can_be_guarded(const char *bridge)
-{
-	return device_name_valid(bridge) && !strpbrk(bridge, "\"*\\");
-}
-
 struct follow_object engine_object(struct arena *arena, const struct container_host *host)
 {
 	struct follow_object object = {};
@@ -196,8 +211,7 @@ struct follow_object engine_object(struct arena *arena, const struct container_h
 	for (const struct port_guard *guard = host->engine->guards; guard->ports; guard++)
 		*list_push(arena, &object.guards) = *guard;
 	list_for_each (network, &host->overview->networks)
-		if (host->engine->allows_device_names && network->is_managed &&
-		    can_be_guarded(network->bridge))
+		if (guards_all_ports(host->engine, network))
 			*list_push(arena, &object.guards) =
 				(struct port_guard){.bridge = network->bridge, .ports = "*"};
 	if (host->engine->uses_dhcp && !host->profile) {

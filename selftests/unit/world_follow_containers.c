@@ -404,8 +404,31 @@ static struct follow_object clustered_instance(const char *location)
 	return container_object(&engine.arena, &here, &container, NULL);
 }
 
+/* Returns the number of warnings about an instance whose NIC has this device on a Linux bridge. */
+static size_t warnings_for_device(const char *name, bool is_managed)
+{
+	struct engine_network lan = {
+		.name = "lan", .type = "bridge", .bridge = "lan", .is_managed = is_managed};
+	const struct engine_overview overview = {.networks = {.items = &lan, .nr = 1}};
+	struct link_event link = {.ifindex = 2, .guest = true, .on = LINK_ON_BRIDGE};
+	const struct container_host here = {
+		&incus_engine, &overview, "own", {.links = &link, .nr = 1}};
+	struct container_nic nic = {.key = "eth0", .network = "lan", .dev = name, .mac = ""};
+	const struct container container = {
+		.id = "a", .name = "a", .runs = true, .nics = {.items = &nic, .nr = 1}};
+
+	snprintf(link.name, sizeof(link.name), "%s", name);
+	return container_object(&engine.arena, &here, &container, NULL).warnings.nr;
+}
+
 static void test_devices_of_incus(void)
 {
+	TEST("a device that no guard of the follower covers gives a warning")
+	{
+		CHECK(warnings_for_device("web0", false) == 1);
+		CHECK(warnings_for_device("web0", true) == 0);
+		CHECK(warnings_for_device("veth01234567", false) == 0);
+	}
 	TEST("neither a card of the host nor another member's instance gets a vport")
 	{
 		const struct follow_object object = clustered_instance("a");
