@@ -286,6 +286,9 @@ static int prepare_setup(struct setup *setup, struct optional_i64 confirm_s)
 	r = setup_save(setup);
 	if (r == 0 && setup->saved.confirm_until)
 		r = start_timer(follow);
+	/* After a reboot the follower's unit starts the timer, even if this setup breaks off. */
+	if (r == 0 && setup->saved.confirm_until && setup->saved.has_service)
+		r = systemctl("enable", "--quiet", follower_unit(setup));
 	if (r < 0)
 		return r;
 	return remove_if_present(undone_path(follow, path));

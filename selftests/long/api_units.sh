@@ -113,6 +113,13 @@ follows() {
     units_start "$FOLLOWER" && domain "$@" && until_true 60 has_vport "$1" ||
         because "$(on journalctl -q -n 4 -u "$FOLLOWER" | tr '\n' ' ')"
 }
+is_undone() { not has_vport one && not on systemctl -q is-enabled "$FOLLOWER"; }
+unconfirmed() {
+    domain one 01 && saying on dfw-follow libvirt --setup --confirm 1m && has_vport one &&
+        "$MACHINE" off "$M" && boots && saying on hostname hv1 && until_true 180 is_undone ||
+        because "$(on journalctl -q -n 4 -u dfw-follow-confirm@libvirt | tr '\n' ' ')"
+}
+it "an unconfirmed setup is undone after a reboot" unconfirmed
 set_up() { domain one 01 && saying on dfw-follow libvirt --setup && follows two 02; }
 it "--setup starts the follower, which gives a new domain its vport" set_up
 

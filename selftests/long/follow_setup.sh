@@ -42,6 +42,7 @@ begin() {
     cat >"$TMP/bin/systemctl" <<END
 #!/bin/sh
 cd $TMP/units || exit 1
+[ "\$1 \$2" != "\$FAILING_COMMAND" ] || exit 1
 case \$1 in
     is-active) test -e "\$3" ;;
     start | enable) test ! -e "\$3.masked" && touch "\$3" ;;
@@ -81,6 +82,11 @@ expires() {
         talks guest && talks node && not does --confirm && said "has been undone"
 }
 it "a setup that is not confirmed is undone, without a follower" expires
+breaks_off() {
+    FAILING_COMMAND="enable --now" not does --setup && [[ -e $TMP/units/dfw-follow@proxmox ]] &&
+        does --undo && as_before
+}
+it "a setup that breaks off has enabled the unit that undoes it after a reboot" breaks_off
 confirmed() {
     waits() { pgrep -f -- "-i $ID --await-confirmation"; }
     does --setup --take-over && status | grep -q unconfirmed && waits >/dev/null &&
