@@ -4,11 +4,14 @@
  * into files. The first letter selects the platform. 'l': a network, and a running and a defined
  * domain. 'p': cluster.fw, the rules of a guest and of its node or VNet, its configuration,
  * corosync.conf, and SDN's two files. 'c': an event, a container, and the answers that give an
- * engine's overview. 'w': the frames of a WebSocket. The rules of each object must be valid.
+ * engine's overview. 'w': the frames of a WebSocket. 'n': a CNI configuration.
+ * The rules of each object must be valid.
  */
 #include <stdint.h>
 
+#include "file.h"
 #include "follow/containers/containers.h"
+#include "follow/kubernetes/chain.h"
 #include "follow/libvirt/libvirt.h"
 #include "follow/core/loop.h"
 #include "follow/proxmox/pve.h"
@@ -122,6 +125,24 @@ static void fuzz_websocket(const char *bytes, size_t nr)
 		websocket_decode(&socket, bytes + nr / 2, nr - nr / 2);
 }
 
+static void fuzz_cni_chain(const char *text)
+{
+	char folder[] = "/tmp/dfw-fuzz-XXXXXX", path[PATH_MAX];
+	struct cni_chain chain = {.folder = folder, .instance = "default"};
+
+	if (!mkdtemp(folder))
+		abort();
+	snprintf(chain.entry_path, sizeof(chain.entry_path), "%s/entry", folder);
+	snprintf(path, sizeof(path), "%s/10-pods.conf", folder);
+	if (file_replace(path, text, strlen(text)) < 0)
+		abort();
+	/* The later calls read what the first one has written. */
+	if (cni_chain_keep(&chain) == 0 && cni_chain_keep(&chain) == 0)
+		cni_chain_leave(&chain);
+	failure_forget();
+	directory_remove(folder);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
@@ -130,7 +151,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	const char *files[FILES];
 	char *rest;
 
-	if (!bytes || !memchr("lpcw", data[0], 4))
+	if (!bytes || !memchr("lpcwn", data[0], 5))
 		return -1;
 	log_set_level(LOG_CRIT);
 	rest = text = strndup((const char *)data + 1, bytes - 1);
@@ -146,6 +167,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 		fuzz_libvirt(files);
 	} else if (data[0] == 'p') {
 		fuzz_proxmox(files);
+	} else if (data[0] == 'n') {
+		fuzz_cni_chain(files[0]);
 	} else if (data[0] == 'w') {
 		fuzz_websocket((const char *)data + 1, bytes - 1);
 	} else {
