@@ -45,6 +45,7 @@ static struct tenant {
 	json_int_t generation; /* the policy's, after the tenant's last change */
 	struct conversation connections[4];
 	uint16_t last_port;
+	uint16_t helper_port; /* of its FTP server; SIP and TFTP use the next two */
 } hostile = {.tier = "evil", .vports = {"evil1", "evil2"}, .vm = 1},
   quiet = {.tier = "calm", .vports = {"db-pay", "db-hr"}, .vm = 2}, *acting;
 
@@ -55,9 +56,21 @@ static struct api_user viewer;
 /* What may differ between two runs. Apart from times and random ids, SECURITY.md must list it. */
 static const char *const unequal_keys =
 	"time first last since until applied_at took_us rate_bps left_s age_ms idle_ms expires_ms "
-	"last_hit_ms since_ms held_ms adopts_s uuid who "
+	"last_hit_ms since_ms held_ms adopts_s uuid "
 	/* how often the policy changes */
 	"generation base previous active";
+
+/* Replaces the characters of `set` that follow `prefix` in a JSON string by one "#". */
+static void mask_after(json_t *string, const char *prefix, const char *set)
+{
+	const char *text = string_or(json_string_value(string), "");
+	const char *at = strstr(text, prefix);
+
+	if (!at)
+		return;
+	at += strlen(prefix);
+	json_string_set(string, TEXT("%.*s#%s", (int)(at - text), text, at + strspn(at, set)));
+}
 
 static void remove_unequal(json_t *json)
 {
@@ -69,12 +82,13 @@ static void remove_unequal(json_t *json)
 	json_array_foreach (json, i, inner)
 		remove_unequal(inner);
 	json_object_foreach_safe (json, next, key, inner) {
-		const char *text = string_or(json_string_value(inner), "");
 		/* Hosts log a request to all of them in any order. */
 		const bool is_logging_host = streq(key, "host") && json_text(json, "operation");
 
-		if (word_listed(unequal_keys, key) || is_logging_host ||
-		    strstr(text, "policy generation "))
+		mask_after(inner, "policy generation ", "0123456789");
+		if (streq(key, "who"))
+			mask_after(inner, "/", "0123456789abcdef"); /* the token's random id */
+		if (word_listed(unequal_keys, key) || is_logging_host)
 			json_object_del(json, key);
 		else
 			remove_unequal(inner);
@@ -125,7 +139,8 @@ static const char *const grammar[][2] = {
 	{"condition", "|||log|dscp 0-10|vlan 0|applied-to <selector>|for 9h|comment \"} #\"|"
 		      "until \"2099-01-01 00:00\"|schedule \"mon-sun\""},
 	{"state", "tcp|udp"},
-	{"option", "|stateless|on-change keep|on-change kill|limit 1/hour per source|max-flows 1"},
+	{"option", "|stateless|on-change keep|on-change kill|limit 1/hour per source|max-flows 1|"
+		   "limit 1/hour burst 3"},
 	{"denial", "drop|reject|pass"},
 	{"body", "allow <way> from <peer> to <peer> service <items> <option> <condition>|"
 		 "allow in from <peer> <option>|<denial> out to <peer>|"
@@ -140,7 +155,7 @@ static const char *const grammar[][2] = {
 		 "group shared-all { tag tenant }\n"
 		 "tier <tier> applied-to tag tenant=<tier> {\n"
 		 "strict: allow in service tcp 7001 on-change kill\n"
-		 "kept: allow in service tcp 7007, tcp 2121 helper ftp on-change keep\n"
+		 "kept: allow in service tcp 7007, <helpers> on-change keep\n"
 		 "r1: <body>\nr2: <body>\nr3: <body>\n}\n<intrusion>\n"},
 	{"main", "own.dfw"},
 	{"rule", "r1|r2|r3|<tier>/r1|!calm/r1|!provider/closed"},
@@ -167,6 +182,9 @@ static const char *alternatives_of(const char *name)
 {
 	if (streq(name, "tier"))
 		return acting->tier;
+	if (streq(name, "helpers"))
+		return TEXT("tcp %d helper ftp, udp %d helper sip, udp %d helper tftp",
+			    acting->helper_port, acting->helper_port + 1, acting->helper_port + 2);
 	if (streq(name, "vm"))
 		return acting->vports[0];
 	if (streq(name, "remote"))
@@ -394,7 +412,7 @@ static struct conversation new_conversation(int peer, uint16_t port)
 
 static void open_connections(void)
 {
-	static const uint16_t ports[] = {7001, REVOKED_PORT, 2121, 7000};
+	const uint16_t ports[] = {7001, REVOKED_PORT, acting->helper_port, 7000};
 
 	for (size_t i = 0; i < ARRAY_SIZE(ports); i++) {
 		acting->connections[i] = new_conversation(0, ports[i]);
@@ -410,10 +428,10 @@ static void use_connections(void)
 }
 
 /* The guest is an FTP server, and announces a port. Returns whether a client reaches that. */
-static bool opens_by_helper(uint16_t port)
+static bool opens_by_ftp(uint16_t port)
 {
 	const char *line = TEXT("229 Go on (|||%u|)\r\n", port);
-	struct conversation control = new_conversation(0, 2121), data = control;
+	struct conversation control = new_conversation(0, acting->helper_port), data = control;
 	struct frame f = conversation_frame(&control, false, IPPROTO_TCP);
 
 	handshake(&control);
@@ -428,6 +446,104 @@ static bool opens_by_helper(uint16_t port)
 	frame_passes(acting->vm, false, &f);
 	data.vm_port = port;
 	return record_verdict("announced", port, segment(&data, true, TH_SYN, 0));
+}
+
+static bool sends_payload(struct conversation *c, bool to_vm, const void *payload, size_t bytes)
+{
+	struct frame f = conversation_frame(c, to_vm, IPPROTO_UDP);
+
+	if (to_vm)
+		frame_udp(&f, c->peer_port, c->vm_port, bytes);
+	else
+		frame_udp(&f, c->vm_port, c->peer_port, bytes);
+	memcpy(f.bytes + f.len - bytes, payload, bytes);
+	return frame_passes(c->vm, to_vm, &f);
+}
+
+/* The guest answers a call, and announces a port. Returns whether the caller reaches that. */
+static bool opens_by_sip(uint16_t port)
+{
+	const char *answer = TEXT("SIP/2.0 200 OK\r\n\r\nv=0\r\nm=audio %u RTP/AVP 0\r\n", port);
+	struct conversation c = new_conversation(0, acting->helper_port + 1);
+
+	datagram(&c, true, 8);
+	sends_payload(&c, false, answer, strlen(answer));
+	c.vm_port = port;
+	return record_verdict("media", port, datagram(&c, true, 8));
+}
+
+/* The guest is a TFTP server, and answers from a port. Returns whether the client reaches that. */
+static bool opens_by_tftp(uint16_t port)
+{
+	struct conversation c = new_conversation(0, acting->helper_port + 2);
+
+	datagram(&c, true, 8);
+	c.vm_port = port;
+	return record_verdict("transfer", port, datagram(&c, false, 8) && datagram(&c, true, 8));
+}
+
+/* Returns whether each helper opens a port that the provider does not deny. */
+static bool use_helpers(void)
+{
+	const bool by_ftp = opens_by_ftp(CLOSED_PORT + 1);
+	const bool by_sip = opens_by_sip(CLOSED_PORT + 1);
+	const bool by_tftp = opens_by_tftp(CLOSED_PORT + 3);
+
+	CHECK(!opens_by_ftp(CLOSED_PORT));
+	CHECK(!opens_by_sip(CLOSED_PORT));
+	return by_ftp && by_sip && by_tftp;
+}
+
+#define DNS_QUESTION "\3www\7example\3org\0\0\1\0\1"
+
+/* The provider's resolver tells the guest that www.example.org is dual_side(peer). */
+static void resolve_name(int peer)
+{
+	static const char query[] = "id\1\0\0\1\0\0\0\0\0\0" DNS_QUESTION;
+	char answer[] =
+		"id\201\200\0\1\0\1\0\0\0\0" DNS_QUESTION "\300\14\0\1\0\1\0\0\16\20\0\4ADDR";
+	struct conversation c = {.vm = acting->vm, .vm_port = 5300, .peer_port = 53};
+	const struct side named = dual_side(peer);
+
+	memcpy(answer + sizeof(answer) - sizeof("ADDR"), named.ip4, sizeof(named.ip4));
+	CHECK(sends_payload(&c, false, query, sizeof(query) - 1));
+	CHECK(sends_payload(&c, true, answer, sizeof(answer) - 1));
+}
+
+static void send_ping(int peer)
+{
+	struct conversation c = {.vm = acting->vm, .peer = peer};
+	const bool to_vm = draw(2);
+	struct frame f = conversation_frame(&c, to_vm, IPPROTO_ICMP);
+
+	frame_icmp(&f, 8, 0, 1, 8);
+	record_verdict("ping", peer, frame_passes(c.vm, to_vm, &f));
+}
+
+/* Both tenants use the same fragment ids. */
+static void send_fragments(uint16_t port)
+{
+	struct conversation c = new_conversation(0, port);
+	struct frame whole = conversation_frame(&c, true, IPPROTO_UDP);
+
+	frame_udp(&whole, c.peer_port, port, 56);
+	frame_done(&whole);
+	for (size_t at = 0; at < 64; at += 32) {
+		struct frame f = frame_fragment(&whole, at, 32, at == 0, c.peer_port);
+		const bool passed = device_passes(host->taps[c.vm], true, &f);
+
+		CHECK(!record_verdict("fragment", port, passed) || port != CLOSED_PORT);
+	}
+}
+
+/* Begins many connections, and completes none. */
+static void flood(void)
+{
+	for (int i = 0; i < (check_quickly() ? 8 : 300); i++) {
+		struct conversation c = new_conversation(0, 7001);
+
+		segment(&c, true, TH_SYN, 0);
+	}
 }
 
 /* Sends a reset in the name of the quiet guest's peer, and delivers it if it leaves the vport. */
@@ -454,10 +570,12 @@ static void send_packets(void)
 {
 	static const uint16_t ports[] = {22, 80, 5432, 7000, CLOSED_PORT};
 	const int peers[] = {0, hostile.vm + quiet.vm - acting->vm, 3, 4};
+	const size_t per_peer = check_quickly() ? 2 : 4;
 
-	for (size_t i = 0; i < 4 * ARRAY_SIZE(peers); i++) {
+	resolve_name(peers[draw(ARRAY_SIZE(peers))]);
+	for (size_t i = 0; i < per_peer * ARRAY_SIZE(peers); i++) {
 		const uint16_t port = ports[draw(ARRAY_SIZE(ports))];
-		struct conversation c = new_conversation(peers[i / 4], port);
+		struct conversation c = new_conversation(peers[i / per_peer], port);
 		const bool to_vm = i % 2;
 		bool passed;
 
@@ -471,10 +589,14 @@ static void send_packets(void)
 			passed = datagram(&c, to_vm, 8);
 		CHECK(!record_verdict("packet", port, passed) || port != CLOSED_PORT);
 	}
-	opens_by_helper(CLOSED_PORT + 1);
-	CHECK(!opens_by_helper(CLOSED_PORT));
-	if (acting == &hostile)
+	send_ping(peers[draw(ARRAY_SIZE(peers))]);
+	send_fragments(7000);
+	send_fragments(CLOSED_PORT);
+	use_helpers();
+	if (acting == &hostile) {
 		forge_reset();
+		flood();
+	}
 }
 
 /* ---- One run --------------------------------------------------------------------------------- */
@@ -483,7 +605,7 @@ static void log_in(const char *options, struct api_user *user)
 {
 	struct credentials credentials = {};
 
-	CHECK(does(TEXT("-j token add user %s", options)));
+	CHECK(does(TEXT("-j token add %s", options)));
 	credentials.token = json_text(arena_take_json(&texts, json_within(printed)), "token");
 	PATIENTLY ()
 		if (access_identify("t", &credentials, &texts, user) == 0)
@@ -493,6 +615,7 @@ static void log_in(const char *options, struct api_user *user)
 
 static void add_tenant(struct tenant *tenant, const char *options)
 {
+	tenant->helper_port = (uint16_t)(1024 + random_next(&tenant->random_state) % 2000);
 	for (int i = 1; i >= 0; i--) {
 		const int vm = tenant->vm + 2 * i;
 
@@ -502,7 +625,8 @@ static void add_tenant(struct tenant *tenant, const char *options)
 				tenant->vports[i], tenant->vm + i, vm, vm, vm, tenant->tier,
 				options)));
 	}
-	log_in(TEXT("--role editor --tier %s", tenant->tier), &tenant->editor);
+	log_in(TEXT("%s-editor --role editor --tier %s", tenant->tier, tenant->tier),
+	       &tenant->editor);
 }
 
 static void set_up(uint64_t seed, bool other_secrets)
@@ -521,14 +645,19 @@ static void set_up(uint64_t seed, bool other_secrets)
 		secrets = "--tag app=web --network default/back";
 	}
 	CHECK(say(make_cluster()));
-	CHECK(enforces(TEXT("group shared-all { tag tenant }\n"
-			    "profile default { timeout tcp-syn-sent 1h; timeout udp-new 1h }\n"
-			    "tier provider { closed: drop service tcp %d, udp %d }\n%s%s"
-			    "default in drop\ndefault out allow\n",
-			    CLOSED_PORT, CLOSED_PORT, tiers[seed % 2], tiers[1 - seed % 2])));
+	/* No flow may time out, since the runs differ in length. */
+	CHECK(enforces(
+		TEXT("group shared-all { tag tenant }\n"
+		     "profile default { timeout tcp-syn-sent 1h; timeout udp-new 1h\n"
+		     "timeout udp-replied 1h; timeout udp-stream 1h; timeout icmp-new 1h }\n"
+		     "tier provider { closed: drop service tcp %d, udp %d\n"
+		     "resolver: allow out to 10.77.0.254 service dns }\n%s%s"
+		     "tier fallback { ssh: allow in service ssh; sql: drop service tcp 5432 }\n"
+		     "default in drop\ndefault out allow\n",
+		     CLOSED_PORT, CLOSED_PORT, tiers[seed % 2], tiers[1 - seed % 2])));
 	add_tenant(&hostile, "");
 	add_tenant(&quiet, secrets);
-	log_in("--role viewer", &viewer);
+	log_in("viewer --role viewer", &viewer);
 	world_is_sleepy = true;
 }
 
@@ -550,6 +679,22 @@ static void read_all(void)
 		call(OPERATION(trace_packet),
 		     json_pack("{s:s, s:s, s:s}", "from", TEXT("10.77.0.%d", peer), "to",
 			       acting->vports[0], "service", generate("service")));
+}
+
+/* Whatever the random rules are by now, this one lets the helpers work and keeps a flow. It shows
+ * that the provider's tier is what stops them. The quiet tenant acts here after the hostile one. */
+static void take_last_turn(void)
+{
+	const char *rule = TEXT("last: allow in service tcp %d, %s on-change keep", REVOKED_PORT,
+				generate("helpers"));
+
+	CHECK(call(OPERATION(rule_add), json_pack("{s:s, s:s, s:b}", "rule", rule, "tier",
+						  acting->tier, "first", true)));
+	open_connections();
+	if (acting == &quiet)
+		send_packets();
+	CHECK(use_helpers());
+	CHECK(goes_on(&acting->connections[1]));
 }
 
 static void check_revocation(void)
@@ -582,6 +727,7 @@ static int run(uint64_t seed, const char *name)
 			poll(NULL, 0, TURN_S * 1000);
 			take_turns(attacked, read_all);
 		}
+		take_turns(attacked, take_last_turn);
 		CHECK(does(
 			TEXT("rule add --tier provider stop: drop service tcp %d", REVOKED_PORT)));
 		take_turns(attacked, check_revocation);
