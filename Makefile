@@ -130,7 +130,9 @@ ESBUILD ?= esbuild
 PREACT ?= /usr/share/nodejs/preact/src/preact.js
 DAGRE ?= /usr/lib/python3/dist-packages/xstatic/pkg/dagre/data/dagre.js
 CODEMIRROR ?= /usr/share/javascript/codemirror/lib
-CONSOLE_NEEDS := $(or $(shell command -v $(ESBUILD)),$(ESBUILD)) $(PREACT) $(DAGRE) $(CODEMIRROR)
+JSDIFF ?= /usr/share/nodejs/diff/lib/index.mjs
+CONSOLE_NEEDS := $(or $(shell command -v $(ESBUILD)),$(ESBUILD)) $(PREACT) $(DAGRE) $(CODEMIRROR) \
+	$(JSDIFF)
 CONSOLE_LACKS := $(filter-out $(wildcard $(CONSOLE_NEEDS)),$(CONSOLE_NEEDS))
 all: $(B)/console/index.html
 $(B)/console/index.html: $(wildcard console/* $(CONSOLE_NEEDS))
@@ -139,7 +141,7 @@ ifeq ($(CONSOLE_LACKS),)
 	$(call say,BUNDLE,console)
 	$(Q)$(ESBUILD) console/main.js console/login.js console/console.css --outdir=$(@D) \
 		--bundle --format=esm --minify --log-level=error --alias:preact=$(PREACT) \
-		--alias:dagre=$(DAGRE) --alias:codemirror=$(CODEMIRROR)
+		--alias:dagre=$(DAGRE) --alias:codemirror=$(CODEMIRROR) --alias:diff=$(JSDIFF)
 	$(Q)cp console/*.svg console/*.html $(@D)
 else
 	@echo "The console is not built; see docs/how-to/console.md. Missing: $(CONSOLE_LACKS)" | \

@@ -16,7 +16,7 @@ export async function request(path, body, signal) {
     headers: {'Content-Type': 'application/json', 'X-Requested-With': 'dfw'},
     body: body && JSON.stringify(body),
     signal,
-  }).catch(() => Promise.reject(new Error('The server does not answer.')));
+  }).catch(() => Promise.reject(new Error('The server is not responding.')));
   const json = await answer.json().catch(() => null);
   if (answer.ok && !signal?.aborted) return json;
   if (answer.status === 401) location.reload(); // the server then shows the login

@@ -11,7 +11,7 @@ const STYLES = Object.entries({
   bad: words('drop reject'),
   keyword: words('group service tier profile default include in out from to applied-to log not ' +
     'and or tag vport fqdn network any any-vport stateless on-change limit max-flows schedule ' +
-    'for until server-name private-addresses dscp vlan delegated'),
+    'for until server-name private-addresses dscp vlan delegated disabled'),
   number: /^\d/,
 });
 

@@ -26,7 +26,8 @@ const trace = item => change({trace: +Boolean(item), trace_from: item?.src_name 
 function hop({vport, host, open}, frame) {
   return h('section.hop',
     h('h3', badge(frame.would_drop ? 'would drop' : frame.verdict), ' ',
-      frame.direction === 'in' ? 'into ' : 'out of ', vport, host && h('span.dim', ` on ${host}`)),
+      frame.direction === 'in' ? 'inbound to ' : 'outbound from ', vport,
+      host && h('span.dim', ` on ${host}`)),
     open && note('bad', `This vport is open: ${open}`),
     h('ol', frame.steps?.map(({step, said}) => (step !== 'advice' || !byRule(frame)) &&
       h('li', h('span.dim', step), ' ', prose(said)))),
@@ -48,34 +49,35 @@ function remedy(frames) {
       openDraft(async () => (await call('rule-add', {rule, ...place, dry_run: true})).result)));
 }
 
-function tracePanel({trace_from: from, trace_to: to, trace_service: service, ...values}, drop) {
+export function tracePanel({trace_from: from, trace_to: to, trace_service: service, ...values},
+  drop) {
   const steps = hops => [
     remedy(hops.flatMap(({frames}) => frames)),
     hops.map(vport => vport.frames.map(frame => hop(vport, frame)))];
   return panel(drop ? 'Drop' : 'Trace', () => trace(null),
     drop && [facts({Time: time(drop.time), At: `${drop.vport}, ${drop.direction}`,
       Reason: drop.reason, Rule: ruleLink(drop.rule), Advice: !byRule(drop) && prose(drop.advice)}),
-    h('h3', 'A new packet, under the active policy')],
+    h('h3', 'Trace under the active policy')],
     h('div.toolbar', field('trace_from', 'From'), field('trace_to', 'To'),
       field('trace_service', 'Service')),
     from && to && service
       ? answer(query('trace', {from, to, service, network: values.trace_network}, {live: false}),
         steps)
-      : h('p.dim', 'Name both ends and a service, such as web1, db1 and tcp 5432.'));
+      : h('p.dim', 'Enter a source, destination and service, such as web1, db1 and tcp 5432.'));
 }
 
 const traceButton = () => h('button', {onClick: () => trace({})}, 'Trace a packet');
 
 // ---- The tables ---------------------------------------------------------------------------------
 
-const activeFlows = flows => [table(connections(flows), {
+export const activeFlows = flows => [table(connections(flows), {
   Verdict: flow => badge(flow.would_drop ? 'would drop' : 'allowed'),
   ...FLOW_COLUMNS,
   Rule: flow => ruleLink(flow.rule),
   State: flow => flow.state.replace(/^\w+-/, ''),
   '#Bytes': flow => bytes(flow.bytes.orig + flow.bytes.reply),
   '#Age': flow => duration(flow.age_ms),
-}, {empty: 'No active flow matches.', open: trace}), more(flows.length, 'busiest')];
+}, {empty: 'No matching flows.', open: trace}), more(flows.length, 'busiest')];
 
 export function flowsView(values) {
   const past = values.tab === 'history';
@@ -101,23 +103,26 @@ function repeats(drops) {
   return [...found.values()];
 }
 
+const chosen = drop => dropId(drop) === address().drop;
+
+export const dropTable = all => [table(repeats(all), {
+  Time: drop => time(drop.time),
+  Verdict: drop => badge(drop.would_drop ? 'would drop'
+    : drop.action === 'reject' ? 'rejected' : 'dropped'),
+  ...FLOW_COLUMNS,
+  At: drop => `${drop.vport}, ${drop.direction}`,
+  Cause: drop => (byRule(drop) ? ruleLink(drop.rule) : drop.reason),
+  '#Packets': drop => drop.packets,
+}, {empty: 'No matching drops.', open: trace, chosen}), more(all.length, 'newest')];
+
 export function dropsView(values) {
   const drops = query('drops', {...filters(), reason: values.reason, last: most(), advice: true,
     hides: !values.reason, ago_ms: rangeMs(values.last)}, {live: !values.paused});
   const rows = repeats(drops.result ?? []);
-  const chosen = drop => dropId(drop) === values.drop;
   return [h('div.content', heading('Drops', traceButton()),
     filterBar(field('reason', 'Reason'), range(), toggle('paused', 'Pause')),
-    answer(drops, all => [table(rows, {
-      Time: drop => time(drop.time),
-      Verdict: drop => badge(drop.would_drop ? 'would drop'
-        : drop.action === 'reject' ? 'rejected' : 'dropped'),
-      ...FLOW_COLUMNS,
-      At: drop => `${drop.vport}, ${drop.direction}`,
-      Cause: drop => (byRule(drop) ? ruleLink(drop.rule) : drop.reason),
-      '#Packets': drop => drop.packets,
-    }, {empty: 'No drop matches.', open: trace, chosen}), more(all.length, 'newest'),
+    answer(drops, all => [dropTable(all),
     drops.left_out > 0 &&
-      h('p.dim', `${count(drops.left_out, 'more drop')} came too fast to be recorded.`)])),
+      h('p.dim', `${count(drops.left_out, 'more drop')} exceeded the logging rate limit.`)])),
   values.trace && tracePanel(values, rows.find(chosen))];
 }

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 // From the rows of flow-history to cards and lines, and to their places.
 import dagre from 'dagre';
-import {count, service, some} from './words.js';
+import {classifyOutside} from './outside.js';
+import {count, number, service, some} from './words.js';
 
 const MOST_CARDS = 20; // more cannot be read on one screen
 const MOST_LINES = 40;
-const PHONE_CARDS = 8; // a phone draws so many cards of a larger map
+const PHONE_CARDS = 6;
 const FAR = 2; // steps from the seeds; a longer chain would make the cards too small
 const HUB = 8; // a card with more lines leads everywhere
 const COMMON = /^(udp (53|67|123|161|514|547)|tcp (53|9100))$/; // DNS, time, logs, metrics
@@ -14,7 +15,8 @@ const MARGIN = 24;
 const CARD_HEIGHT = 48;
 const LABEL_HEIGHT = 20;
 
-// Returns {nodes: Map by id, edges}. An edge is the traffic of one verdict between two nodes.
+// Returns {nodes: Map by id, edges}. An edge is the traffic from one node to another. It has the
+// `names` of the allowed services, those of the `denied` ones, and the worst verdict.
 export function graphOf(rows) {
   const nodes = new Map(), edges = new Map();
   const node = end => {
@@ -22,13 +24,17 @@ export function graphOf(rows) {
     if (!nodes.has(id)) nodes.set(id, {...end, id, rows: []});
     return nodes.get(id);
   };
-  const all = rows.map(row => ({...row, from: node(row.from), to: node(row.to)}));
+  const all = classifyOutside(rows).map(row => ({...row, from: node(row.from), to: node(row.to)}));
   markInfrastructure(all, [...nodes.values()].filter(({inside}) => inside).length);
   for (const row of all) {
-    const {from, to, verdict, common} = row, id = [from.id, to.id, verdict, common].join(' ');
-    if (!edges.has(id)) edges.set(id, {id, from, to, verdict, common, flows: 0, names: new Set()});
-    edges.get(id).flows += row.flows;
-    edges.get(id).names.add(service(row));
+    const {from, to, verdict} = row, common = Boolean(row.common);
+    const id = [from.id, to.id, common].join(' ');
+    if (!edges.has(id))
+      edges.set(id, {id, from, to, verdict, common, flows: 0, names: new Set(), denied: new Set()});
+    const edge = edges.get(id);
+    edge.flows += row.flows;
+    (verdict === 'allowed' ? edge.names : edge.denied).add(service(row));
+    if (verdict === 'denied' || edge.verdict === 'allowed') edge.verdict = verdict;
     for (const end of new Set([from, to])) end.rows.push(row);
   }
   return {nodes, edges: [...edges.values()]};
@@ -49,12 +55,12 @@ function markInfrastructure(rows, applications) {
 // Returns as many edges as fit: the nearest to the nodes `seeds`, or else to the first edge. Drops
 // and busy lines come first. The way ends at a hub, so the part that is drawn belongs together.
 export function fitting(edges, seeds, upright) {
-  const urgent = edge => edge.verdict !== 'allowed';
+  const urgent = edge => edge.verdict !== 'allowed' && !edge.from.scans;
   const rest = edges.toSorted((a, b) => urgent(b) - urgent(a) || b.flows - a.flows);
   const ends = Map.groupBy(edges.flatMap(edge => [edge.from, edge.to]), node => node);
   const steps = new Map([...seeds].map(node => [node, 0])), cards = new Set(), taken = [];
   const added = edge => !cards.has(edge.from) + !cards.has(edge.to);
-  const large = ends.size > MOST_CARDS, most = large && upright ? PHONE_CARDS : MOST_CARDS;
+  const most = upright ? PHONE_CARDS : MOST_CARDS, large = ends.size > most;
   const leadsOn = node => ends.get(node)?.length <= HUB && !(large && steps.get(node) >= FAR);
   const reach = (node, edge) => (!seeds.has(node) && added(edge) && !leadsOn(node)
     ? Infinity : steps.get(node) ?? Infinity);
@@ -86,8 +92,24 @@ function widthOf(text, font) {
 
 const KINDS = {vport: 'VM', tag: 'VMs', group: 'group', name: 'host name', address: 'address',
   outside: 'other addresses'};
-export const kindOf = node => (node.gone ? 'deleted VM'
-  : node.kind !== 'vport' && node.vports ? count(node.vports, 'VM') : KINDS[node.kind]);
+
+export function kindOf({gone, addresses, kind, vports}) {
+  if (gone) return 'deleted VM';
+  if (addresses?.size === 1) return [...addresses][0];
+  if (addresses) return `${number(addresses.size)} addresses`;
+  return kind !== 'vport' && vports ? count(vports, 'VM') : KINDS[kind];
+}
+
+function labelOf({from, names, denied}) {
+  if (from.scans && names.size) return `${names.size} allowed`;
+  const list = services => cut(some([...services].sort(), services.size > 2 ? 1 : 2));
+  if (names.size && denied.size) return `${list(names)} ✕${denied.size}`;
+  return list(names.size ? names : denied);
+}
+
+const cardWidth = ({name, detail}) =>
+  54 + Math.max(44, widthOf(name, '600 14px'), widthOf(detail, '11px'));
+const labelWidth = ({text}) => widthOf(text, '12px') + 16;
 
 // Traffic within a node is written on its card. Only a drop there gets a line.
 const within = edge => edge.from === edge.to && edge.verdict === 'allowed';
@@ -104,7 +126,7 @@ function shapeOf(edges, hidden, withHosts, upright) {
     upright,
     cards: [...new Set(edges.flatMap(edge => [edge.from, edge.to]))].sort(byId).map(card),
     lines: edges.filter(edge => !within(edge)).sort(byId).map(edge => ({id: edge.id,
-      from: edge.from.id, to: edge.to.id, text: cut(some([...edge.names].sort(), 2))})),
+      from: edge.from.id, to: edge.to.id, text: labelOf(edge)})),
   };
 }
 
@@ -171,13 +193,15 @@ function reordered(list, attempt) {
 
 // Lays out one part of the map, below `top`.
 function placePart(shape, top, attempt) {
-  const ranksep = shape.upright ? 64 : shape.lines.length > 14 ? 120 : 64; // steep lines need more
+  // Width is scarce on each screen. Along the calls that is `ranksep`, across them `nodesep`.
+  const gaps = shape.upright ? {ranksep: 64, nodesep: 12, edgesep: 6}
+    : {ranksep: 60, nodesep: 36, edgesep: 18};
   const graph = new dagre.graphlib.Graph({multigraph: true, compound: true})
-    .setGraph({rankdir: 'LR', nodesep: 22, edgesep: 10, ranksep, marginx: MARGIN});
-  const cards = new Map(shape.cards.map(card => [card.id, {...card, height: CARD_HEIGHT, width:
-    54 + Math.max(44, widthOf(card.name, '600 14px'), widthOf(card.detail, '11px'))}]));
+    .setGraph({rankdir: 'LR', ...gaps, marginx: MARGIN});
+  const cards = new Map(shape.cards.map(card => [card.id, {...card, height: CARD_HEIGHT,
+    width: cardWidth(card)}]));
   const lines = shape.lines.map(line => ({...line, labelpos: 'c', height: LABEL_HEIGHT,
-    width: widthOf(line.text, '12px') + 16}));
+    width: labelWidth(line)}));
   const hosts = new Map(shape.cards.filter(card => card.host)
     .map(({host}) => [`host ${host}`, {name: host}]));
   if (shape.upright) [...cards.values(), ...lines].forEach(mirror);
@@ -232,13 +256,69 @@ function place(shape) {
   return shape.upright ? mirror(places) : places;
 }
 
+// ---- Keeping the layout -------------------------------------------------------------------------
+
+const collide = (a, b) => Math.abs(a.x - b.x) < (a.width + b.width) / 2 + 4 &&
+  Math.abs(a.y - b.y) < (a.height + b.height) / 2 + 4;
+
+// Moves the box to the free spot of the map that is nearest to a point. False if there is none.
+function placeNear(box, point, {width, height, cards, lines}) {
+  const spots = [], taken = [...cards, ...lines];
+  for (let x = box.width / 2; x < width - box.width / 2; x += LABEL_HEIGHT)
+    for (let y = box.height / 2; y < height - box.height / 2; y += LABEL_HEIGHT) spots.push({x, y});
+  const distance = ({x, y}) => Math.hypot(x - point.x, y - point.y);
+  const spot = spots.sort((a, b) => distance(a) - distance(b))
+    .find(next => !taken.some(other => collide({...box, ...next}, other)));
+  Object.assign(box, spot);
+  return Boolean(spot);
+}
+
+// Returns the path of an added line: from card to card through its label.
+function directRoute(boxes, upright) {
+  const [from, label, to] = boxes.map(box => (upright ? mirror({...box}) : box));
+  const sideOf = card => (label.x < card.x ? -1 : 1);
+  const edgeOf = (card, gap) => `${card.x + sideOf(card) * (card.width / 2 + gap)},${card.y}`;
+  return {head: `M${edgeOf(to, 0)}l${8 * sideOf(to)},-4v8z`, path: `M${edgeOf(from, 0)}` +
+    `Q${edgeOf(from, 40)} ${label.x},${label.y}Q${edgeOf(to, 40)} ${edgeOf(to, 6)}`};
+}
+
+// Fits a changed shape into the previous layout, without moving any card or line. Returns null if
+// there is no room.
+function extend(previous, shape) {
+  const find = (list, id) => list.find(item => item.id === id);
+  const update = (kind, measure) => shape[kind].filter(({id}) => find(previous[kind], id))
+    .map(item => ({...find(previous[kind], item.id), ...item, width: measure(item)}));
+  const places = {...previous, cards: update('cards', cardWidth),
+    lines: update('lines', labelWidth)};
+  const added = kind => shape[kind].filter(({id}) => !find(previous[kind], id));
+  for (const card of added('cards')) {
+    const box = {...card, width: cardWidth(card), height: CARD_HEIGHT};
+    const calls = shape.lines.some(line => line.from === card.id);
+    if (!placeNear(box, {x: calls ? 0 : places.width, y: places.height}, places)) return null;
+    places.cards.push(box);
+  }
+  for (const line of added('lines')) {
+    const box = {...line, width: labelWidth(line), height: LABEL_HEIGHT};
+    const from = find(places.cards, line.from), to = find(places.cards, line.to);
+    if (!placeNear(box, {x: (from.x + to.x) / 2, y: (from.y + to.y) / 2}, places)) return null;
+    places.lines.push({...box, ...directRoute([from, box, to], shape.upright)});
+  }
+  return {...places, extended: true};
+}
+
 let kept = {};
 
-// Returns {width, height, cards, lines, hosts}; x and y are centres. Calls run from left to right,
-// or downwards if `upright`. The same object is returned while only the numbers of flows change.
-// A card's `more` counts its edges in `hidden`.
-export function layout(edges, hidden, withHosts, upright) {
+export const forgetLayout = () => (kept = {});
+
+// Returns {width, height, cards, lines, hosts, extended}; x and y are centres. Calls run from left
+// to right, or downwards if `upright`. A card's `more` counts its edges in `hidden`. While `scope`
+// is the same, new traffic moves nothing that is already drawn.
+export function layout(edges, hidden, withHosts, upright, scope) {
   const shape = shapeOf(edges, hidden, withHosts, upright), key = JSON.stringify(shape);
-  if (kept.key !== key) kept = {key, places: place(shape)};
+  if (kept.key !== key) {
+    const stays = kept.scope === scope && !withHosts;
+    kept = {key, places: (stays && extend(kept.places, shape)) || place(shape)};
+  }
+  kept.scope = scope;
   return kept.places;
 }

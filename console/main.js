@@ -2,15 +2,19 @@
 // The frame around the views: navigation, health, and the countdown of a commit-confirm.
 /*! The built console contains libraries under the MIT licence: Preact, (c) Jason Miller; dagre
  * and graphlib, (c) Chris Pettitt; Lo-Dash, (c) The Dojo Foundation; CodeMirror, (c) Marijn
- * Haverbeke and others. The copyright file of dfw's packages has the licence's text. */
+ * Haverbeke and others. It contains jsdiff, (c) Kevin Decker, under the 3-clause BSD licence. The
+ * copyright file of dfw's packages has the licences' texts. */
+import {tokensView} from './access.js';
 import {awaited, call, query, request, session, settleQueries} from './api.js';
-import {auditView, checkUp, hostsView, vmsView} from './fleet.js';
+import {auditView} from './audit.js';
+import {checkUp, hostsView} from './fleet.js';
 import {dropsView, flowsView} from './flows.js';
 import {mapView} from './map.js';
 import {address, h, link, mount, redraw} from './page.js';
 import {action, may, note} from './parts.js';
 import {policyView} from './policy.js';
 import {WAIT_MS, applied} from './review.js';
+import {vmsView} from './vms.js';
 import {count} from './words.js';
 
 // The title of each view, its function, and the operation that a user needs for it.
@@ -22,6 +26,7 @@ const VIEWS = new Map(Object.entries({
   vms: ['VMs', vmsView, 'vport-list'],
   hosts: ['Hosts', hostsView, 'status'],
   audit: ['Audit', auditView, 'audit'],
+  tokens: ['Tokens', tokensView, 'token-list'],
 }));
 
 async function logOut() {
@@ -54,7 +59,7 @@ function topBar(view, problems) {
       h('a', {href: link({view: name}), 'aria-current': name === view ? 'page' : null}, title))),
     h('div.me', health(problems),
       h('span.user', session.me.name, ' ', h('span.dim', session.me.role)),
-      h('button.quiet', {onClick: switchTheme, 'aria-label': 'Light or dark'}, '◐'),
+      h('button.quiet', {onClick: switchTheme, 'aria-label': 'Switch theme'}, '◐'),
       action('quiet', 'Log out', logOut)));
 }
 
@@ -70,9 +75,9 @@ function countdown({result: status, at}) {
   clearTimeout(tick);
   tick = setTimeout(redraw, 1000);
   return h('div.banner.warn.countdown',
-    h('b', {role: 'timer'}, `${Math.floor(left / 60)}:${String(left % 60).padStart(2, 0)}`),
-    h('span', `Generation ${status.generation} is rolled back unless you confirm it. `,
-      h('a', {href: '#drops?last=5m'}, 'Look at the drops'), ' first.'),
+    h('span', `Generation ${status.generation} will be rolled back in `,
+      h('b', {role: 'timer'}, `${Math.floor(left / 60)}:${String(left % 60).padStart(2, 0)}`),
+      ' unless you confirm. ', h('a', {href: '#drops?last=5m'}, 'Check the drops'), ' first.'),
     may('policy-confirm') && [action('primary', 'Confirm', run('policy-confirm')),
       action('', 'Roll back now', run('policy-rollback'))]);
 }
@@ -82,7 +87,7 @@ function gaps(queries) {
   const texts = queries.flatMap(({error, result, missing}) => [
     ...error && result !== undefined ? [`This page is out of date. ${error.message}`] : [],
     ...(missing ?? []).map(({host, error: why}) =>
-      `This page lacks a part. ${host ? `Host ${host}` : 'Other hosts'}: ${why}`)]);
+      `This page is incomplete. ${host ? `Host ${host}` : 'Other hosts'}: ${why}`)]);
   return [...new Set(texts)].filter(text => !texts.some(other => other.startsWith(`${text};`)))
     .slice(0, 4).map(text => h('div.banner.bad', text));
 }

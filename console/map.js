@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 // The map: applications as cards, and their traffic as lines.
 import {query} from './api.js';
-import {fitting, graphOf, kindOf, layout} from './graph.js';
+import {fitting, forgetLayout, graphOf, kindOf, layout} from './graph.js';
 import {address, change, h, redraw} from './page.js';
 import {action, answer, badge, choice, field, isEditor, may, panel, range, table, to, toggle}
   from './parts.js';
 import {openDraft} from './review.js';
 import {fetchSuggestion} from './suggestion.js';
 import {VERDICTS, endFilter, historyGaps, historyStart, verdictChoice} from './traffic.js';
-import {count, number, rangeMs, service} from './words.js';
+import {count, number, rangeMs, service, some} from './words.js';
 
 const TONES = {denied: 'bad', monitored: 'warn'};
 const ICONS = {
@@ -70,9 +70,13 @@ const STEERING = {
   },
 };
 
-// A small map is not enlarged beyond its natural size.
+const MIN_SCALE = 0.75; // below it the labels are unreadable
+
+// A small map is not enlarged beyond its natural size. On a phone a wide one is cut off at the
+// sides rather than shrunk, and can be dragged.
 function viewBox({width, height}) {
-  const wide = Math.max(width, Math.min(innerWidth, 1000)) / camera.zoom;
+  const whole = Math.max(width, Math.min(innerWidth, 1000));
+  const wide = (phone.matches ? Math.min(whole, innerWidth / MIN_SCALE) : whole) / camera.zoom;
   const high = height / camera.zoom;
   return [camera.x + (width - wide) / 2, camera.y + (height - high) / 2, wide, high].join(' ');
 }
@@ -97,8 +101,9 @@ const hostBox = host => h('g.host', box(host, 12), h('text',
 
 function card(place, node, chosen, dimmed) {
   const left = place.x - place.width / 2, side = node.inside ? 'inside' : 'outside';
-  return h('g.node', {key: node.id, class: [side, chosen && 'chosen', dimmed && 'dimmed'],
-    tabindex: 0, role: 'button', 'aria-pressed': String(chosen), 'aria-label': node.name,
+  return h('g.node', {key: node.id,
+    class: [side, node.scans && 'scanner', chosen && 'chosen', dimmed && 'dimmed'],
+    tabindex: 0, role: 'button', 'aria-pressed': String(chosen), 'data-name': node.name,
     onClick: event => dragged > 4 || choose(node.id, event),
     onKeyDown: event => ['Enter', ' '].includes(event.key) && choose(node.id, event)},
   h('title', node.name), box(place, node.inside ? 8 : place.height / 2),
@@ -112,9 +117,12 @@ function card(place, node, chosen, dimmed) {
 }
 
 function line(place, edge, state) {
-  return h('g.edge', {key: edge.id, class: [TONES[edge.verdict], state]},
-    h('title', `${edge.from.name} → ${edge.to.name}: ${number(edge.flows)} ` +
-      `${VERDICTS[edge.verdict]}, ${[...edge.names].join(', ')}`),
+  const list = (verdict, names) => names.size > 0 && `\n${verdict}: ${[...names].join(', ')}`;
+  const mixed = edge.names.size > 0 && edge.denied.size > 0;
+  return h('g.edge', {key: edge.id, class: [TONES[edge.verdict], mixed && 'mixed', state,
+    edge.from.scans && 'scan']},
+    h('title', `${edge.from.name} → ${edge.to.name}: ${count(edge.flows, 'flow')}`,
+      list('allowed', edge.names), list(VERDICTS[edge.verdict], edge.denied)),
     h('g', {transform: phone.matches && 'matrix(0 1 1 0 0 0)'},
       h('path.line', {d: place.path, 'stroke-width': 1 + Math.log10(edge.flows + 1) / 4}),
       h('path.head', {d: place.head})),
@@ -122,9 +130,15 @@ function line(place, edge, state) {
     h('text', {x: place.x, y: place.y + 4}, place.text));
 }
 
+function rearrange() {
+  forgetLayout();
+  look(WHOLE);
+}
+
 // `lit` has the nodes that are chosen or found; null: nothing is dimmed.
 function picture(nodes, edges, hidden, lit, withHosts) {
-  const places = layout(edges, hidden, withHosts, phone.matches);
+  const places = layout(edges, hidden, withHosts, phone.matches,
+    `${location.hash} ${phone.matches}`);
   const byId = new Map(edges.map(edge => [edge.id, edge]));
   const touches = edge => lit.has(edge.from) || lit.has(edge.to);
   const near = lit && new Set(edges.filter(touches).flatMap(edge => [edge.from.id, edge.to.id]));
@@ -136,7 +150,8 @@ function picture(nodes, edges, hidden, lit, withHosts) {
         lit && (touches(byId.get(place.id)) ? 'lit' : 'dimmed')))),
       h('g', places.cards.toSorted((a, b) => a.x - b.x || a.y - b.y).map(place => card(place,
         nodes.get(place.id), focusIds().includes(place.id), near && !near.has(place.id))))),
-    h('div.zoom', button('−', 'Zoom out', () => zoomBy(0.8)),
+    h('div.zoom', places.extended && button('Rearrange', 'Rearrange', rearrange),
+      button('−', 'Zoom out', () => zoomBy(0.8)),
       button('+', 'Zoom in', () => zoomBy(1.25)), button('Fit', 'Fit', () => look(WHOLE))));
 }
 
@@ -172,7 +187,8 @@ function footer(folded, shown, all, start) {
     shown < all && badge(`${shown} of ${count(all, 'line')}: search, or click a card`, 'warn')),
     start && h('span.start', start),
     h('div.links', h('span.key', 'allowed'), h('span.key.bad', 'dropped'),
-      h('span.key.warn', 'would drop'), h('span.key.outside', 'outside')));
+      h('span.key.warn', 'would drop'), h('span.key.scan', 'scan'),
+      h('span.key.outside', 'external')));
 }
 
 // ---- The selection ------------------------------------------------------------------------------
@@ -204,6 +220,7 @@ function selection(chosen, question, allVms) {
       chosen.length === 1 && filter && [to({view: 'flows', ...filter}, 'Flows'),
         to({view: 'drops', ...filter}, 'Drops'),
         to({view: 'vms', find: tag || first.name}, 'VMs')]),
+    chosen.length === 1 && first.addresses && h('p', some([...first.addresses], 20)),
     inside.length > 0 && may('policy-suggest') && may('policy-edit') && [
       action('primary', 'Suggest rules', () =>
         suggest(question, allVms ? undefined : inside.map(node => node.name))),
@@ -217,11 +234,17 @@ function selection(chosen, question, allVms) {
 // ---- The view -----------------------------------------------------------------------------------
 
 let keys = []; // the tags that exist
+// The questions whose answer has no room for each external address. These share one card then.
+const crowded = new Set();
 
 export function mapView(values) {
-  const question = {ago_ms: rangeMs(values.last), outside: 'group', verdict: values.verdict,
+  const question = {ago_ms: rangeMs(values.last), verdict: values.verdict,
     sum_by: values.hosts ? 'vport' : values.by || 'tag', ...endFilter(values.filter)};
-  const history = query('flow-history', question);
+  const key = JSON.stringify(question);
+  const ask = () =>
+    query('flow-history', {...question, outside: crowded.has(key) ? 'group' : 'named'});
+  if (ask().result?.more) crowded.add(key);
+  const history = ask();
   const {nodes, edges} = history.result ? history.result.graph ??= graphOf(history.result.rows)
     : graphOf([]);
   const by = history.result?.sum_by ?? question.sum_by;
@@ -246,13 +269,13 @@ export function mapView(values) {
     return [historyGaps(result), h('div.board',
       hidden.length > 0 && directory(nodes, values.find && found),
       shown.length ? picture(nodes, shown, hidden, (values.find || lit.size) && lit, values.hosts)
-        : h('div.canvas', h('p.empty', 'No traffic in this range of time matches.'))),
+        : h('div.canvas', h('p.empty', 'No matching traffic in this time range.'))),
     footer(edges.filter(edge => !open(edge)), shown.length, wanted.length + (result.more ?? 0),
       historyStart(result))];
   };
   return [h('div.map',
     h('div.toolbar', field('find', 'Search', {instant: true}),
-      field('filter', 'Only', {hint: isEditor() ? 'name, address' : 'name, tag, address'}),
+      field('filter', 'Filter', {hint: isEditor() ? 'name, address' : 'name, tag, address'}),
       !isEditor() && choice('by', 'Cards', [...keys.map(key => [`tag:${key}`, `By tag ${key}`]),
         ['group', 'By group'], ['vport', 'By VM']], by),
       range(), verdictChoice(),

@@ -8,7 +8,7 @@ const TONES = {
   good: ['allow', 'allowed', 'pass', 'enforcing', 'alive', 'done', 'active'],
   bad: ['drop', 'dropped', 'reject', 'rejected', 'open', 'blocked', 'quarantined', 'conflict',
     'duplicate', 'no policy', 'not realised', 'dead', 'error', 'failed', 'refused'],
-  warn: ['would drop', 'monitoring', 'moving', 'suspect', 'warning', 'unused'],
+  warn: ['would drop', 'monitoring', 'moving', 'suspect', 'warning'],
 };
 const toneOf = word => Object.keys(TONES).find(tone => TONES[tone].includes(word));
 
@@ -35,7 +35,7 @@ export const most = () => Math.min(MOST_ROWS, Math.max(PAGE, parseInt(address().
 
 // Ends a list that may have more rows. `kind` says which rows it shows: "newest".
 export const more = (shown, kind) => shown >= most() && h('p.more',
-  h('span.dim', `These are the ${most()} ${kind}. A filter finds the others.`),
+  h('span.dim', `Showing the ${most()} ${kind}. Use a filter to find others.`),
   most() < MOST_ROWS && h('button', {onClick: () => change({rows: most() + PAGE})}, 'Show more'));
 
 // The keyboard goes from a row to its panel, and back.
@@ -47,14 +47,15 @@ function enterPanel(row) {
 }
 
 // columns: {Heading: row => cell}. A heading that begins with # is a column of numbers.
-// `open` is called for a click on a row, or for Enter.
-export function table(rows, columns, {empty = 'Nothing to show.', open, chosen} = {}) {
+// `open` is called for a click on a row, or for Enter. attributes(row) returns further attributes.
+export function table(rows, columns,
+  {empty = 'Nothing to show.', open, chosen, attributes} = {}) {
   const cells = Object.entries(columns).map(([name, cell]) =>
     ({name: name.replace('#', ''), kind: name[0] === '#' && 'number', cell}));
   const opens = row => open && {
     tabIndex: 0,
     class: ['opens', chosen?.(row) && 'chosen'],
-    onClick: event => event.target.closest('a, button') || open(row),
+    onClick: event => event.target.closest('a, button, input') || open(row),
     onKeyDown({key, target}) {
       if (key !== 'Enter' || !target.matches('tr')) return;
       open(row);
@@ -64,8 +65,9 @@ export function table(rows, columns, {empty = 'Nothing to show.', open, chosen} 
   if (!rows.length) return h('p.empty', empty);
   return h('div.table', h('table',
     h('thead', h('tr', cells.map(({name, kind}) => h('th', {class: kind, scope: 'col'}, name)))),
-    h('tbody', rows.map(row => h('tr', {...opens(row)}, cells.map(({name, kind, cell}) =>
-      h('td', {class: kind, 'data-label': name}, h('div', cell(row)))))))));
+    h('tbody', rows.map(row => h('tr', {...opens(row), ...attributes?.(row)},
+      cells.map(({name, kind, cell}) =>
+        h('td', {class: kind, 'data-label': name}, h('div', cell(row)))))))));
 }
 
 // Two lines in a cell: a name, and a detail.
@@ -131,7 +133,7 @@ export const select = (label, options, chosen, choose) =>
 export const choice = (name, label, options, usual = '') =>
   select(label, options, address()[name] ?? usual, value => change({[name]: value}));
 
-export const range = () => choice('last', 'Range of time',
+export const range = () => choice('last', 'Time range',
   Object.entries(RANGES).map(([value, [text]]) => [value, `Last ${text}`]), '1h');
 
 export const toggle = (name, label) => h('label.toggle', h('input', {type: 'checkbox', name,
@@ -139,6 +141,7 @@ export const toggle = (name, label) => h('label.toggle', h('input', {type: 'chec
 label);
 
 // names: {value of "tab": text}. `kept` has the values that all tabs share.
-export const tabs = (names, kept = {}) => h('nav.tabs', Object.entries(names).map(([tab, text]) =>
-  text && h('a', {href: link({...kept, view: address().view, tab}),
+export const tabs = (names, kept = {}) => h('nav.tabs', {'aria-label': 'Tabs'},
+  Object.entries(names).map(([tab, text]) => text && h('a', {
+    href: link({...kept, view: address().view, tab}),
     'aria-current': (address().tab ?? '') === tab ? 'page' : null}, text)));

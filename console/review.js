@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
 // The draft of a policy, and the steps that make a policy active: review, stage and apply.
-import {call, query} from './api.js';
+import {call, query, session} from './api.js';
 import {editor} from './editor.js';
+import {effects} from './effects.js';
+import {mergeFiles, sameFiles, textDiff} from './lines.js';
+import {changedFiles, outlineOf} from './outline.js';
 import {change, go, h, redraw} from './page.js';
 import {FLOW_COLUMNS, action, answer, badge, may, note, select, table, to} from './parts.js';
 import {fetchSuggestion, suggestionControls} from './suggestion.js';
 import {PAST_COLUMNS, connections, historyGaps, historyStart} from './traffic.js';
-import {count, number, service, some, time} from './words.js';
+import {count, number, service, time} from './words.js';
 
 export const WAIT_MS = 20000; // for all hosts to enforce a policy
 const PAUSE_MS = 400; // after the last key, before the text is checked
@@ -15,7 +18,8 @@ const UNFOLDED = 3; // remarks beside the editor
 
 // ---- The draft ----------------------------------------------------------------------------------
 
-// {base: the generation that it was made from, main, files}. It outlasts a reload and a new login.
+// {main, files, base, original}: `base` is the generation that it was made from, and `original` has
+// that generation's files. The draft survives a reload and a new login.
 let draft = JSON.parse(sessionStorage.draft ?? null);
 let checked = draft, reviewed = null, timer;
 let suggestion = null; // the one that the draft was made from
@@ -50,11 +54,11 @@ function firstChange(before, after) {
 }
 
 // Opens make(active texts) as the draft, with its review. The generation is read first, so that a
-// change by another user meanwhile makes the apply fail.
+// change by another user meanwhile is noticed.
 async function replaceDraft(make) {
   const {result: active} = await call('policy-text', {to_edit: true});
   const made = await make(active);
-  reset({base: active.generation ?? 0, ...texts(made)});
+  reset({...draftOf(active), ...texts(made)});
   reviewed = draft;
   if (made.question) suggestion = made;
   return firstChange(active.files, draft.files);
@@ -80,35 +84,47 @@ function edit(from, name, text) {
   redraw();
 }
 
+export const activePolicy = () => query('policy-text', {to_edit: true});
+const draftOf = active =>
+  ({...texts(active), base: active.generation ?? 0, original: active.files});
+
+let conflict = null; // the active policy, if the draft cannot be merged with it
+
+// Merges a change of the active policy into the draft, which must then be reviewed again.
+function followActive(active) {
+  const next = draftOf(active);
+  conflict = null;
+  if (next.base < draft.base) return; // an answer from before the draft was made
+  if (sameFiles(next.files, draft.original)) {
+    draft.base = next.base;
+    return;
+  }
+  // A policy of one file may have been applied under another file name.
+  const renamed = files => (files.length === 1 ? [{...files[0], name: next.main}] : files);
+  const files = mergeFiles(renamed(draft.original), next.files, renamed(draft.files));
+  if (!files) conflict = next;
+  else if (sameFiles(files, next.files)) reset(null);
+  else reset({...next, files, merged: true});
+}
+
+// Returns a query for the draft, or for the active policy in the form of a draft.
+export function workingPolicy() {
+  const active = activePolicy();
+  if (draft && active.result && !session.acting) followActive(active.result);
+  if (draft) return {result: draft};
+  return {...active, result: active.result && draftOf(active.result)};
+}
+
+// Makes changes of policy-draft in a result of workingPolicy(), all or none.
+export async function changeDraft(policy, ...changes) {
+  const next = {...policy};
+  for (const step of changes) next.files = await changedFiles(next, step);
+  reset(sameFiles(next.files, next.original) ? null : next);
+}
+
 // ---- Effects of a change ------------------------------------------------------------------------
 
 const shortened = rows => rows.length > MOST && h('p.dim', `and ${rows.length - MOST} more`);
-const PAST = {allow: 'allowed', drop: 'dropped', reject: 'rejected'};
-
-function verdicts({changes, complete, profiles, queries = [], resolvers = [], nr_vports: all}) {
-  const names = vports =>
-    (vports.length === all && all > 1 ? `all ${all} VMs` : some(vports.toSorted(), 4));
-  const opens = item => item.after.action === 'allow';
-  const list = (items, title) => items.length > 0 && h('details', {open: true},
-    h('summary', count(items.length, 'kind'), ' of traffic ', title),
-    h('ul.changes', items.slice(0, MOST).map(item => h('li',
-      h('b', item.direction === 'in' ? 'Into ' : 'Out of ', names(item.vports)), ' ',
-      item.text ?? `service ${item.service}`,
-      h('div.dim', `${PAST[item.before.action]} by ${item.before.rule}, then `,
-        badge(PAST[item.after.action]), ` by ${item.after.rule}`)))),
-    shortened(items));
-  return [
-    list(changes.filter(opens), 'will be opened'),
-    list(changes.filter(item => !opens(item)), 'will be closed'),
-    !complete && note('warn', 'The policies differ in too much to list all of it.'),
-    profiles.length > 0 && note('warn', `The profile of ${names(profiles)} has other settings.`),
-    resolvers.length > 0 && note('warn', `Other resolvers are trusted for ${names(resolvers)}.`),
-    queries.slice(0, MOST).map(item => note('warn', `DNS queries of ${names(item.vports)} for ` +
-      `${some(item.names ?? [], 4)} will be ${item.refused ? 'refused' : 'allowed'}`,
-    item.except?.length > 0 && `, except ${some(item.except, 4)}`, item.when && ` ${item.when}`)),
-    complete && ![changes, profiles, queries, resolvers].flat().length &&
-      h('p', 'No packet gets another verdict.')];
-}
 
 // Green only if all hosts have answered in full.
 function losses(rows, total, whole, [none, any, why], columns) {
@@ -125,21 +141,27 @@ function activeLosses({flows = [], ends, flows_complete: complete}) {
     {...FLOW_COLUMNS, Then: ({after}) => after.cause ?? `${after.action} by ${after.rule}`});
 }
 
-function pastLosses({past = [], past_complete: complete, past_since: since, past_hosts: hosts,
-  past_notes: notes}) {
+export function pastLosses({past = [], past_complete: complete, past_since: since,
+  past_hosts: hosts, past_notes: notes}) {
   const history = {complete, since, hosts, notes};
   return [losses(past, past.length, complete, ['No past flow would have been blocked.',
     'These past flows would have been blocked.', historyStart(history)], PAST_COLUMNS),
   historyGaps(history)];
 }
 
-// Shows the effects of the policy `after`, and then next(), the controls that make it active.
-export function review(after, next) {
-  const diff = query('policy-diff', {after}, {live: false});
-  return answer(diff, result => h('div.review',
-    h('h2', 'Effect on real traffic'),
-    activeLosses(result), pastLosses(result),
-    h('h2', 'Changes'), verdicts(result), next()));
+// Compares a policy with the active one, and then shows next(), the controls that activate it.
+// A policy from the history also has its `generation`.
+export function review(policy, next, generation) {
+  return answer(activePolicy(), active => {
+    const diff = query('policy-diff', {after: generation ?? texts(policy)},
+      {live: false, version: [active.generation, active.went_back_to]});
+    const before = outlineOf(active), after = outlineOf(policy);
+    const loading = diff.loading || before.loading || after.loading;
+    return answer({...diff, loading}, result => h('div.review',
+      h('div', h('h2', 'Effect on traffic'), effects(result, before.result, after.result),
+        activeLosses(result), pastLosses(result)),
+      h('div', h('h2', 'Text changes'), textDiff(active.files, policy.files), next())));
+  });
 }
 
 // ---- Applying -----------------------------------------------------------------------------------
@@ -156,11 +178,11 @@ export function applied({result, missing}) {
 
 const form = {comment: '', seconds: '120'};
 const COUNTDOWNS = [['30', '30 seconds'], ['120', '2 minutes'], ['600', '10 minutes'],
-  ['', 'never']];
+  ['', 'No automatic rollback']];
 
 // The controls that run a writing operation. `more` has further buttons.
-export function applyForm(text, operation, values, {done, more} = {}) {
-  const confirms = may('policy-confirm');
+export function applyForm(text, operation, values, {done, more, countdown = true} = {}) {
+  const confirms = countdown && may('policy-confirm');
   const run = async () => {
     const reply = await call(operation, {...values, comment: form.comment, wait_ms: WAIT_MS,
       confirm_s: confirms && Number(form.seconds) || null});
@@ -170,9 +192,9 @@ export function applyForm(text, operation, values, {done, more} = {}) {
     return applied(reply);
   };
   return may(operation) && h('div.apply',
-    h('label', 'Comment for the history', h('input', {name: 'comment', value: form.comment,
+    h('label', 'Comment', h('input', {name: 'comment', value: form.comment,
       autocomplete: 'off', onInput: event => (form.comment = event.target.value)})),
-    confirms && h('label', 'Roll back without a confirmation after',
+    confirms && h('label', 'Roll back unless confirmed within',
       select('Countdown', COUNTDOWNS, form.seconds, value => (form.seconds = value))),
     h('div.buttons', action('primary', text, run), more));
 }
@@ -190,23 +212,34 @@ function remarkList(remarks, values) {
   const notes = remarks.slice(0, MOST).map(({tone, file, line, text}) =>
     note(tone, line > 0 && [to({...values, file, line}, `Line ${line}`), ': '], text));
   return [notes.slice(0, UNFOLDED), notes.length > UNFOLDED && h('details',
-    h('summary', count(remarks.length - UNFOLDED, 'more remark')), notes.slice(UNFOLDED),
+    h('summary', count(remarks.length - UNFOLDED, 'more warning')), notes.slice(UNFOLDED),
     shortened(remarks))];
 }
 
+const discardButton = () => action('quiet', 'Discard the draft', () => reset(null));
+const MERGED = 'The active policy has changed, and the change was merged into your draft.';
+const CONFLICT = 'The active policy has changed in the same lines as your draft.';
+
+export const draftBar = () => draft && h('div.banner.draft', {class: conflict ? 'bad' : 'warn'},
+  h('span', 'You are editing a draft. ', conflict ? CONFLICT : draft.merged && MERGED),
+  h('button.primary', {onClick: () => go({view: 'policy', tab: 'review'})}, 'Review the change'),
+  discardButton());
+
 function draftSteps(check, status) {
-  const discard = action('quiet', 'Discard the draft', () => reset(null));
+  const discard = discardButton();
   const stage = async () => {
     if (status?.staged_policy && !confirm('Replace the policy that is staged now?')) return;
     await call('policy-stage', texts(draft));
     go({view: 'policy', tab: 'staged'});
   };
-  const outdated = status && status.generation > draft.base;
-  if (outdated)
-    return [note('bad', `This draft was made from generation ${draft.base}, but generation ` +
-      `${status.generation} is active now. Copy your changes, and discard the draft.`), discard];
+  if (conflict)
+    return [note('bad', CONFLICT, ' Undo your change to those lines, or discard the draft.'),
+      h('h2', 'Their changes'), textDiff(draft.original, conflict.files),
+      h('h2', 'Your changes'), textDiff(draft.original, draft.files), discard];
+  const edited = {...texts(draft), base: draft.base};
+  if (reviewed === draft && check.loading) return answer(check);
   if (reviewed === draft && check.result?.valid)
-    return review(texts(draft), () => applyForm('Apply', 'policy-edit', draft, {
+    return review(draft, () => applyForm('Apply', 'policy-edit', edited, {
       done: () => reset(null),
       more: [may('policy-stage') && action('', 'Stage', stage), discard]}));
   return [check.error && note('bad', check.error.message), h('div.buttons',
@@ -231,20 +264,31 @@ export function editTab(values, status) {
         onEdit: text => edit(draft ?? policy, file.name, text)})),
       h('div.steps',
         suggestion && suggestionControls(suggestion, reviseSuggestion),
-        remarkList(remarks, values),
+        h('div', {key: 'remarks'}, remarkList(remarks, values)),
         draft ? draftSteps(check, status) : h('p.dim', 'This is the active policy. ',
           may('policy-edit') && 'Your changes are a draft until you review and apply them.')));
   };
-  return draft ? show(draft) : answer(query('policy-text', {to_edit: true}),
-    active => show({base: active.generation ?? 0, ...texts(active)}));
+  return answer(workingPolicy(), policy => [policy.merged && note('warn', MERGED), show(policy)]);
+}
+
+export function reviewTab(values, status) {
+  workingPolicy();
+  if (!draft) return h('p.empty', 'There is no draft to review.');
+  reviewed = draft;
+  const check = query('policy-check', texts(draft), {live: false});
+  const lint = may('policy-lint') && check.result?.valid &&
+    query('policy-lint', {policy: texts(draft)}, {live: false});
+  return answer(check, result => [draft.merged && note('warn', MERGED),
+    remarkList(remarksOf(result, lint?.result), {...values, tab: 'edit'}),
+    draftSteps(check, status)]);
 }
 
 function stageReport({staged_at: since, decided, missed, differences}) {
   const verdict = side => [badge(side.allowed ? 'allowed' : 'dropped'), ' ', side.rule];
   const peer = row => row.peer_name ?? row.peer ?? row.query ?? 'others';
-  return [h('h2', 'Beside the active policy'),
-    h('p.dim', `The kernel has judged ${count(decided, 'new connection')} by both policies since ` +
-      `${time(since)}. The staged policy drops nothing.`),
+  return [h('h2', 'Comparison with the active policy'),
+    h('p.dim', `Both policies have evaluated ${count(decided, 'new connection')} since ` +
+      `${time(since)}. The staged policy is not enforced.`),
     missed > 0 && note('warn', `${count(missed, 'packet')} did not fit into the report.`),
     !differences.length ? decided > 0 && note('good', 'Both policies agree on all of them.')
       : table(differences.slice(0, MOST), {
@@ -265,7 +309,7 @@ export function stagedTab(values, status) {
   };
   const promote = staged => applyForm('Apply the staged policy', 'stage-promote', {}, {
     done: () => JSON.stringify(draft?.files) === JSON.stringify(staged.files) && reset(null),
-    more: action('quiet', 'End the staging', discard)});
+    more: action('quiet', 'Discard the staged policy', discard)});
   return answer(query('policy-text', {staged: true}), staged => h('div.workbench',
     h('div.report', answer(query('stage-report'), stageReport), h('h2', 'Text'),
       h('pre.sheet', staged.text)),

@@ -36,7 +36,7 @@ export const endFilter = text => (!text ? {} : text.includes('=') ? {tag: text}
 
 const GAPS = {away: 'dfwd did not run', off: 'it is turned off', silent: 'there is no answer',
   removed: 'it was lost with the removal from the cluster',
-  damaged: 'its file was damaged', folded: 'some flows are summed without their address or port'};
+  damaged: 'its file was damaged', folded: 'some flows were aggregated'};
 
 // Says where the flow log lacks something, other than by its youth. An editor gets no notes.
 export function historyGaps({complete, more: left, hosts = [], notes = []}) {
@@ -64,9 +64,9 @@ const historyTable = question => answer(query('flow-history', {...question, limi
   history => [historyGaps(history), table(history.rows, {
     Verdict: row => badge(VERDICTS[row.verdict]),
     ...PAST_COLUMNS,
-    Rules: row => row.rules.map(name => [ruleLink(name), ' ']),
+    Rules: row => row.rules.map(name => h('div', ruleLink(name))),
     '#Bytes': row => bytes(row.bytes),
-  }, {empty: 'No traffic in this range of time matches.', open: row => change({trace: 1,
+  }, {empty: 'No matching traffic in this time range.', open: row => change({trace: 1,
     trace_from: row.from.name, trace_to: row.to.name, trace_service: port(row),
     trace_network: row.network})}),
   more(history.rows.length, 'busiest'), h('p.dim', historyStart(history))]);

@@ -36,6 +36,8 @@ export function port({proto, dport, icmp_type: type}) {
 }
 
 export const service = item => item.service ?? port(item).replace('protocol ', '');
+// The audit log names a user of the API as NAME@HOST/TOKEN.
+export const userName = who => who?.replace(/@[^@]*\/\w+$/, '') ?? 'dfw';
 export const quoted = name => `"${name.replace(/["\\]/g, '\\$&')}"`;
 
 export const RANGES = {'5m': ['5 minutes', 3e5], '1h': ['hour', 36e5], '24h': ['24 hours', 864e5],

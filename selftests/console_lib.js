@@ -4,11 +4,22 @@
 const all = selector => [...document.querySelectorAll(selector)];
 const the = (selector, text = '') => all(selector).find(({textContent}) =>
   textContent.includes(text));
-const card = name => the(`.node[aria-label="${name}"] > rect`);
-const cards = (state = '') => all(`.node${state}`).map(node => node.ariaLabel).sort().join(' ');
+const card = name => the(`.node[data-name="${name}"] > rect`);
+const cards = (state = '') =>
+  all(`.node${state}`).map(node => node.dataset.name).sort().join(' ');
 const ready = () => Boolean(the('main[aria-busy=false]'));
 const leftToRight = (...names) => names.map(name => card(name).getBBox().x)
   .every((x, i, list) => !i || x > list[i - 1]);
+
+const places = () => all('.node > rect').map(rect => rect.getBBox())
+  .map(({x, y, width}) => `${Math.round(x + width / 2)} ${Math.round(y)}`);
+const rule = name => document.getElementById(`seen/${name}`);
+
+function drag(source, target) {
+  for (const [element, type] of [[source, 'dragstart'], [target, 'dragover'], [target, 'drop']])
+    element.dispatchEvent(new DragEvent(type, {bubbles: true, cancelable: true}));
+  return true;
+}
 
 const inSight = element => element?.getBoundingClientRect().bottom < innerHeight;
 const calls = name => performance.getEntriesByType('resource')

@@ -16,7 +16,7 @@
 set -euo pipefail
 
 declare -A PACKAGES=(
-    [build]="esbuild libjs-codemirror node-preact python3-xstatic-dagre
+    [build]="esbuild libjs-codemirror node-diff node-preact python3-xstatic-dagre
         bison bpftool clang-19 flex gcc libbpf-dev libc6-dev libcurl4-openssl-dev libelf-dev
         libfixbuf-dev libjansson-dev libmicrohttpd-dev libmnl-dev libnanomsg-dev libncurses-dev
         libpcap-dev libsodium-dev libxdp-dev linux-libc-dev llvm-19 make pkg-config zlib1g-dev

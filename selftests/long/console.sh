@@ -21,7 +21,8 @@ chain() {
     holds "leftToRight('clients', 'lb', 'web', 'app', 'db') && card('cache') && card('office')" &&
         shows postgres .edge && shows dns .folded && shows mon .folded &&
         holds "!card('dns') && !card('mon') && card('api.payments.example')" &&
-        shows dropped .key && shows "The flow log begins" footer && picture map-open
+        shows dropped .key && shows "The flow log begins" footer && view map &&
+        picture map-open
 }
 must "the map has the chain of calls from left to right, and folds the infrastructure" chain
 readable() {
@@ -44,11 +45,11 @@ focus() {
 it "a click focuses a card and dims the rest" focus
 narrows() {
     fill filter cache1 && holds "cards() == 'app cache'" &&
-        holds "the('select[aria-label^=Range]').focus() ?? 1" && browse key ArrowUp &&
+        holds "the('select[aria-label^=Time]').focus() ?? 1" && browse key ArrowUp &&
         holds "location.hash == '#map?filter=cache1&last=5m' && ready() && card('cache')" &&
         view map
 }
-it "a filter and a range of time narrow the map, and are in the address" narrows
+it "a filter and a time range narrow the map, and are in the address" narrows
 by_keyboard() {
     browse key / && browse type cach && holds "cards(':not(.dimmed)') == 'app cache'" &&
         view map && holds "the('.canvas svg').focus() ?? (window.wide = the('.node')
@@ -68,7 +69,7 @@ suggests() {
     view map && press "Select all" && press "Suggest rules" &&
         shows "No active flow would end" .note.good &&
         shows "No past flow would have been blocked. The flow log begins" .note.warn &&
-        shows "will be closed" && picture review
+        shows "newly blocked" && picture review
 }
 must "the rules suggested for the selection would end no flow" suggests
 drafted() { holds "$1.test(the('.CodeMirror').CodeMirror.getValue())"; }
@@ -123,6 +124,13 @@ hits() {
         browse size 1440 800 && click "card('db')" && shows dropped .panel && picture map-focus
 }
 it "the rules have hits, and the map has the drop" hits
+stays_put() {
+    view map && holds "card('Scanners') && (window.before = places())" &&
+        knocks_at "${VM[LB1]}" "${VM_IP[41]}" 7009 && shows 7009 .edge &&
+        holds "before.every(place => places().includes(place))" && press Rearrange &&
+        holds "!the('button', 'Rearrange')"
+}
+it "the scanner has its own card, and a new line moves no card" stays_put
 flows() {
     view flows && shows seen/ tbody && picture flows && fill to db1 &&
         holds "location.hash == '#flows?to=db1' && the('tbody') && all('[data-label=To] b')
@@ -131,7 +139,7 @@ flows() {
 }
 it "flows have names, and their filters are in the address" flows
 live() {
-    view "drops?service=7001" && shows "No drop matches" &&
+    view "drops?service=7001" && shows "No matching drops" &&
         knocks_at "${VM[WEB2]}" "${VM_IP[41]}" 7001 && shows web2 tbody &&
         view "flows?from=app1&to=cache1&service=tcp+6379" &&
         holds "window.first = the('tbody').textContent" && holds "the('tbody').textContent != first"
@@ -160,23 +168,23 @@ it "the keyboard alone goes from a drop to a draft, and through the editor" no_m
 allows() {
     view "drops?from=web1&to=db1" && press postgres td && shows web1 .hop &&
         shows 'allow from vport "web1" to vport "db1" service tcp 5432' .remedy && picture drop &&
-        press "Add it to a draft" && shows "will be opened" && press Apply "button.primary" &&
+        press "Add it to a draft" && shows "newly allowed" && press Apply "button.primary" &&
         shows "on 3 hosts" && press Confirm && holds "!the('[role=timer]')" &&
         queries "$WEB1" && barred "$WEB2"
 }
 it "a drop leads to its trace, and to a rule that allows no more" allows
 rolls_back() {
-    view "policy?tab=history" && press "Segment the shop" td && shows "will be closed" .panel &&
-        picture rollback && press "Roll back to it" && shows "on 3 hosts" && press Confirm &&
-        holds "!the('[role=timer]')" && segmented
+    view "policy?tab=history" && press "Segment the shop" td && shows "newly blocked" .panel &&
+        picture rollback && press "Roll back to generation" && shows "on 3 hosts" &&
+        [[ $(ctl_on b -j status | jq .confirm_left_s) == 0 ]] && segmented
 }
-it "the history rolls that back" rolls_back
+it "the history rolls that back, without a countdown that would undo it" rolls_back
 warns() {
     drafts "cut: drop from db to db" && press "Review the change" &&
         shows "would end" .note.bad && shows "past flows would have been blocked" .note.bad &&
         holds "all('.review table').filter(table => /db2.*db1.*postgres/.test(table.textContent))
             .map(table => table.tBodies[0].rows.length) == '1,1'" && shows "1 active flow would" &&
-        shows "dropped by seen/cut" .changes && picture review-losses &&
+        shows "dropped by seen/cut" .effects && picture review-losses &&
         press "Discard the draft"
 }
 it "the review names the active and the past flows that a change would end" warns
@@ -184,35 +192,110 @@ lints() {
     drafts 'one: drop service tcp 7002\ntwo: reject service tcp 7002' &&
         shows "seen/one comes before it" ".CodeMirror .remark.warn" && press "Review the change" &&
         press Apply button.primary && shows "seen/one comes before it" .tier &&
-        view "policy?unused=Infinity" && shows unused .tier && shows shadowed .remark &&
+        view "policy?unused=Infinity" && shows "no hits" .tier && shows shadowed .remark &&
         holds "the('.tier tr', '7002') && !the('.tier tr', 'redis')" && picture lint &&
         press "Roll back now" && holds "!the('[role=timer]') && !the('.tier tr', '7002')"
 }
 it "lint and unused rules are shown, and the countdown can roll back at once" lints
-overtaken() {
-    view "policy?tab=edit" && click "the('.CodeMirror-line')" && browse type ' ' &&
-        press "Review the change" && shows "No packet gets another verdict" &&
-        ctl_on a rule add --tier seen "late: drop service telnet" >/dev/null &&
-        shows "is active now" .note.bad && press "Discard the draft" && shows "the active policy"
+
+# ---- The rule table ------------------------------------------------------------------------------
+
+# enter NAME TEXT: types into that field of the panel
+enter() { click "the('.panel input[name=$1]')" && browse type "$2"; }
+save() { press "Save to draft" && holds "!the('.panel') && ready()"; }
+apply_draft() {
+    press "Review the change" && shows "$1" .review && picture table-review &&
+        press Apply button.primary && shows "on 3 hosts" && press Confirm &&
+        holds "!the('[role=timer]') && ready()"
 }
-it "a draft does not overwrite another user's change" overtaken
+in_policy() { ctl_on a policy show | grep -F "$1" >/dev/null || because "the policy lacks $1"; }
+adds_rule() {
+    view "policy?tab=groups" && press "Add group" && enter name probes && enter members web1 &&
+        holds "the('#options-members option', 'web1')" && press ✕ .close && press "Add group" &&
+        enter name probes && enter members 'vport "web1"' && save && press Rules ".tabs a" &&
+        click "the('.tier > header', 'Tier seen').lastChild" && enter name probe &&
+        fill from probes && fill to db && fill service nonesuch && press "Save to draft" &&
+        shows nonesuch .banner.bad && click "the('.picker .tag', 'nonesuch').lastChild" &&
+        enter service "tcp 5432" && picture rule-form && save && barred "$WEB1" &&
+        apply_draft "probes → db on tcp 5432" && queries "$WEB1" && barred "$WEB2" &&
+        view "policy?tab=groups" && press probes td && shows "${VM_IP[WEB1]}" .panel
+}
+it "forms add a group and a rule, and the review names them" adds_rule
+disables() {
+    view policy && click "rule('probe').querySelector('.switch')" &&
+        apply_draft "No longer allowed by seen/probe" && in_policy "5432 disabled" && barred "$WEB1"
+}
+it "a disabled rule stays in the text, and allows nothing" disables
+reorders() {
+    view policy && holds "rule('probe').focus() ?? (window.index = rule('probe').rowIndex)" &&
+        browse key Shift+ArrowUp &&
+        holds "rule('probe').rowIndex == index - 1 && document.activeElement == rule('probe')" &&
+        holds "drag(rule('probe'), rule('probe').parentNode.firstChild)" &&
+        holds "rule('probe').rowIndex == 1"
+}
+it "a rule moves by keyboard and by dragging" reorders
+merges() {
+    { echo "# a colleague" && ctl_on a policy show; } | apply_on a --wait 60 &&
+        shows "merged into your draft" && apply_draft "No effect on traffic" &&
+        in_policy "# a colleague" && holds "rule('probe').rowIndex == 1"
+}
+it "another user's change is merged into the draft" merges
+conflicts() {
+    view policy && click "rule('probe').querySelector('.switch')" && shows changed .tier &&
+        ctl_on a policy show | sed 's/5432 disabled/5433 disabled/' | apply_on a --wait 60 &&
+        press "Review the change" && shows "Their changes" && holds "!the('button', 'Apply')" &&
+        press "Discard the draft"
+}
+it "a draft does not overwrite another user's change of the same rule" conflicts
+deletes() {
+    view policy && click "rule('probe').querySelector('b')" && press Delete &&
+        apply_draft "No effect on traffic" && holds "!rule('probe')" && view audit &&
+        shows "probe: allow" "td del" &&
+        holds "all('td b').filter(title => title.textContent == 'Stage policy').length == 1"
+}
+it "a rule is deleted, and the audit log has one row for each action, with the diff" deletes
 it "still no request was lost" none_lost
 isolates() {
     view "vms?find=app=app" && holds "all('tbody tr').length == 3" && press app1 td &&
-        press Quarantine && shows quarantined tbody && picture vms &&
-        barred "$APP1" && press "End the quarantine" && shows "out of quarantine" &&
+        press Quarantine && shows quarantined .panel && picture vms &&
+        barred "$APP1" && press Release && shows "out of quarantine" &&
         until_true 30 queries "$APP1" && view "audit?operation=quarantine" && shows ann tbody
 }
 it "a VM goes into quarantine and back, and the audit log names the user" isolates
 tagged() { [[ $(ctl_on c -j vport show mon1 | jq -r .tags.owner) == "$1" ]]; }
 tags() {
-    view "vms?vm=mon1" && fill tag owner=ops && shows owner=ops ".panel .tag" &&
-        shows owner=ops tbody && tagged ops && click "the('.panel .tag', 'owner').lastChild" &&
-        holds "!the('.tag', 'owner')" && tagged null
+    view "vms?vm=mon1" && fill tag owner=ops && shows "No effect on traffic" .preview &&
+        tagged null && press "Apply tag change" && shows owner=ops ".panel .tag" && tagged ops &&
+        click "the('.panel .tag', 'owner').lastChild" && shows "No effect on traffic" .preview &&
+        press "Apply tag change" && holds "!the('.tag', 'owner')" && tagged null && view audit &&
+        shows "tag owner: ops → (none)" td
 }
-it "a tag is set and removed on another host" tags
+it "a tag is set and removed on another host, and the audit log has its old value" tags
+many_vms() {
+    view "vms?find=app=web" && press "Select these 2" && fill tag app=app &&
+        shows postgres .effects.bad && picture tag-preview && press Cancel && barred "$WEB1" &&
+        press "Monitor only" && holds "all('td .badge.warn').length == 2" && press Enforce &&
+        holds "all('td .badge.good').length == 2" && barred "$WEB1"
+}
+it "several VMs get a preview of a tag change, and monitor mode" many_vms
+vm_page() {
+    view "vms?vm=db1" && shows postgres tbody && picture vm && press Flows ".tabs a" &&
+        shows established tbody && press Drops ".tabs a" && shows web1 "[data-label=From]"
+}
+it "the page of a VM has its rules, flows and drops" vm_page
+blocks() {
+    view "policy?tab=blocks" && fill address 192.0.2.99 && shows 192.0.2.99 tbody &&
+        press Unblock && shows "No addresses are blocked"
+}
+it "an address is blocked and unblocked" blocks
+tokens() {
+    view tokens && fill user kim && holds "the('.secret')" &&
+        click "the('tr', 'kim').querySelector('button')" && shows Revoked &&
+        holds "!the('tr', 'kim') && !the('.secret')"
+}
+it "a token is created and revoked" tokens
 health() {
-    view hosts && shows Healthy ".me .badge" && shows "no problem" .note.good &&
+    view hosts && shows Healthy ".me .badge" && shows "No problems" .note.good &&
         ctl_on c vport set mon1 --mode monitor >/dev/null 2>&1 && shows "mon1 on host c" .note &&
         shows "1 warning" ".me .badge" && picture health &&
         ctl_on c vport set mon1 --mode enforce >/dev/null && shows Healthy ".me .badge"
@@ -268,12 +351,13 @@ narrow() {
     local name
     browse size 390 800 && browse scheme dark || return 1
     for name in "${VIEWS[@]}" "map?focus=tag:db" "vms?vm=db1" "policy?tab="{edit,history} \
+        "policy?tab="{groups,services,blocks} tokens \
         "flows?trace=1&trace_from=web1&trace_to=db1&trace_service=5432"; do
         view "$name" && holds "fitsWidth() && !overlaps()" && picture "phone-${name//[?=&:]/-}" ||
             return 1
     done
     view "map?focus=tag:db" && holds "card('db').getBoundingClientRect().height >= 24" &&
-        view "vms?find=web1" && press web1 td && press Drops ".panel a" && shows postgres tbody
+        view "vms?find=web1" && press web1 td && press Drops ".tabs a" && shows postgres tbody
 }
 it "each view and each panel fits a phone" narrow
 dark() {
@@ -329,10 +413,10 @@ editor() {
         view map && holds "card('web1') && !card('db1') && !the('nav a', 'Hosts')" &&
         picture editor-role && drafts "own: allow in from any service tcp 7003" &&
         holds "!the('.CodeMirror', 'postgres')" && press "Review the change" &&
-        shows "will be opened" && press Apply button.primary &&
+        shows "newly allowed" && press Apply button.primary &&
         shows 7003 .tier && listen "${VM[WEB1]}" 7003 && opens "$WIRE" "${VM_IP[WEB1]}" 7003
 }
-it "an editor sees only his part, and changes it" editor
+it "an editor sees only their part, and changes it" editor
 # A shorter pause is no gap, unless it loses a flow.
 gaps() {
     dfwd_end_on b TERM && nap 32 && dfwd_on b || return 1

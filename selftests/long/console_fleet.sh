@@ -13,7 +13,7 @@
 # and BADGES to those until health and lint are drawn, too. Any error on the page fails.
 load() {
     view "$1" && READY=$SAID &&
-        holds "the('.me .badge') && !the('.badge', 'Lint runs') && performance.now() | 0" &&
+        holds "the('.me .badge') && !the('.badge', 'Lint is') && performance.now() | 0" &&
         BADGES=$SAID && holds "the('main .note.bad, .banner.bad')?.textContent ?? true" || return 1
     [[ $SAID == true ]] || because "$1: $SAID"
 }

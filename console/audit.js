@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: GPL-2.0
+// The audit log. Each host logs its own part of an action, and this view joins those entries into
+// one row. The row's details list all of them.
+import {query} from './api.js';
+import {textDiff} from './lines.js';
+import {change, h} from './page.js';
+import {answer, badge, facts, field, heading, isEditor, more, most, panel, table, toggle}
+  from './parts.js';
+import {duration, some, time, userName} from './words.js';
+
+const SAME_ACTION_MS = 10000; // the longest time between two entries of one action
+const INLINE_DIFFS = 5; // the newest policy changes show their diff in the table
+
+function asText(value) {
+  if (Array.isArray(value)) return value.map(asText).join(', ');
+  if (value === null || typeof value !== 'object') return String(value);
+  return Object.entries(value).map(([key, inner]) => `${key}=${asText(inner)}`).join(', ');
+}
+
+const idOf = entry => `${entry.time} ${entry.host ?? ''}`.trim();
+
+export const outcomeOf = entry =>
+  [badge(entry.outcome), entry.error && h('div.remark.bad', entry.error)];
+
+const TITLES = new Map(Object.entries({
+  'policy-apply': 'Apply policy',
+  'policy-revert': 'Roll back unconfirmed policy',
+  'stage-prepare': 'Stage policy',
+  'stage-finish': 'Stage policy',
+  'stage-discard': 'Discard staged policy',
+  'vport-add': 'Add VM',
+  'vport-set': 'Change VM',
+  'vport-del': 'Delete VM',
+  'group-add': 'Add to group',
+  'group-del': 'Remove from group',
+  'token-add': 'Create token',
+  'token-revoke': 'Revoke token',
+  'change-publish': 'Publish to cluster',
+  quarantine: 'Quarantine VM',
+  unquarantine: 'Release VM',
+}));
+
+function titleOf({operation, arguments: values}) {
+  if (operation === 'policy-apply' && values.confirms) return 'Confirm policy';
+  if (operation === 'policy-apply' && values.cause?.startsWith('rollback'))
+    return 'Roll back policy';
+  if (operation === 'stage-finish' && !values.stage) return 'Abort staging';
+  if (operation === 'group-add' && values.name === 'dfw-blocked') return 'Block address';
+  if (operation === 'group-del' && values.name === 'dfw-blocked') return 'Unblock address';
+  return TITLES.get(operation) ?? operation;
+}
+
+// Whether the entry is a further step of the action: on another host, or for another VM.
+function continues(action, entry) {
+  const [first] = action;
+  const step = ({host, operation, arguments: values}) => [host, operation, values.name].join();
+  const request = ({operation, arguments: values}) =>
+    JSON.stringify(operation === 'vport-set' ? {...values, name: null} : values);
+  const isRecent = Date.parse(entry.time) - Date.parse(action.at(-1).time) < SAME_ACTION_MS;
+  if (!isRecent || entry.outcome !== first.outcome) return false;
+  if (action.some(other => step(other) === step(entry))) return false;
+  if (entry.operation === 'stage-discard' && first.arguments.cause === 'promote') return true;
+  if (titleOf(entry) !== titleOf(first) || entry.generation !== first.generation) return false;
+  return first.operation.startsWith('stage-') || request(entry) === request(first);
+}
+
+// Whether `publication` is the entry that sends a change of a group or token to the other hosts.
+function publishes(publication, entry) {
+  const {groups, tokens} = publication.arguments;
+  if (publication.operation !== 'change-publish' || publication.outcome !== entry.outcome)
+    return false;
+  if (Math.abs(Date.parse(entry.time) - Date.parse(publication.time)) > SAME_ACTION_MS)
+    return false;
+  if (entry.operation.startsWith('group-'))
+    return asText(groups ?? '').includes(entry.arguments.name);
+  const ids = entry.operation === 'token-add' ? Object.keys(tokens?.added ?? {}) : tokens?.revoked;
+  return Boolean(ids?.includes(entry.arguments.id));
+}
+
+// Returns a list of entries for each action, the newest action first.
+function actionsOf(entries) {
+  const actions = [], latestByUser = new Map();
+  for (const logged of entries) {
+    const entry = {...logged, arguments: logged.arguments ?? {}};
+    const latest = latestByUser.get(entry.who);
+    if (latest?.length === 1 && publishes(latest[0], entry)) {
+      latest.unshift(entry);
+    } else if (latest && (continues(latest, entry) || publishes(entry, latest[0]))) {
+      latest.push(entry);
+    } else {
+      actions.push([entry]);
+      latestByUser.set(entry.who, actions.at(-1));
+    }
+  }
+  return actions.reverse();
+}
+
+function objectOf(action) {
+  const [{generation, arguments: values}] = action;
+  if (generation) return `generation ${values.confirms || generation}`;
+  const names = action.map(entry => entry.arguments.name ?? entry.arguments.vport).filter(Boolean);
+  return some([...new Set(names.map(asText))], 3);
+}
+
+const changesPolicy = ([{operation, generation, arguments: values}]) =>
+  operation === 'policy-apply' && generation > 0 && !values.confirms && !isEditor();
+
+function policyDiff(generation) {
+  const textOf = number => query('policy-text', {generation: number}, {live: false, late: true});
+  return answer(query('policy-history', {}, {late: true}), history => {
+    const find = number => history.find(row => row.generation === number);
+    const previous = find(generation)?.previous;
+    if (!find(generation) || (generation > 1 && !find(previous)))
+      return h('span.dim', 'The policy history no longer has these texts.');
+    const before = previous ? textOf(previous) : {result: {files: []}}, after = textOf(generation);
+    return answer(before, old => answer(after, now => textDiff(old.files, now.files)));
+  });
+}
+
+function settingChanges(action) {
+  const changes = action.flatMap(entry =>
+    (entry.changes ?? []).map(own => ({...own, name: entry.arguments.name})));
+  const groups = Map.groupBy(changes, own => JSON.stringify([own.setting, own.before, own.after]));
+  return [...groups.values()].map(own => h('div', own[0].setting.replace(/^tags\./, 'tag '), ': ',
+    h('code', own[0].before ?? '(none)'), ' → ', h('code', own[0].after ?? '(none)'),
+    own.length < action.length && h('span.dim', ` on ${some(own.map(({name}) => name), 3)}`)));
+}
+
+function changeOf(action, withDiff) {
+  const [{operation, generation, changes, arguments: values}] = action;
+  if (changes) return settingChanges(action);
+  if (changesPolicy(action))
+    return [values.comment && h('div', values.comment),
+      withDiff ? policyDiff(generation) : h('span.dim', 'Open the row for the diff.')];
+  if (/^(policy|stage)-/.test(operation)) return values.comment;
+  if (values.token?.role) return `role ${values.token.role}, id ${values.id}`;
+  if (values.members)
+    return [asText(values.members),
+      values.seconds > 0 && ` for ${duration(values.seconds * 1000)}`];
+  return Object.entries(values).filter(([key, value]) => key !== 'name' && value)
+    .map(([key, value]) => [h('span.dim', key), ' ', asText(value), ' ']);
+}
+
+const details = action => panel(titleOf(action[0]), () => change({entry: null}),
+  facts({Time: action[0].time, User: action[0].who, Object: objectOf(action)}),
+  changeOf(action, true), h('h3', 'Log entries'),
+  action.map(entry => h('details', h('summary', entry.operation, entry.host && ` on ${entry.host}`),
+    h('pre', JSON.stringify(entry, null, 1)))));
+
+export function auditView(values) {
+  const log = query('audit', {last: most(), match: values.find, who: values.user,
+    operation: values.operation, failed: values.failed && true});
+  const actions = actionsOf(log.result ?? []);
+  const withDiff = actions.filter(changesPolicy).slice(0, INLINE_DIFFS);
+  const chosen = actions.find(([entry]) => idOf(entry) === values.entry);
+  return [h('div.content', heading('Audit log'),
+    h('div.toolbar', field('find', 'Search'), !isEditor() && field('user', 'User'),
+      field('operation', 'Operation'), toggle('failed', 'Only refused or failed')),
+    answer(log, entries => [table(actions, {
+      Time: ([entry]) => time(entry.time),
+      User: ([entry]) => userName(entry.who),
+      Action: ([entry]) => h('b', titleOf(entry)),
+      Object: objectOf,
+      Change: action => h('div.long', changeOf(action, withDiff.includes(action))),
+      Outcome: ([entry]) => outcomeOf(entry),
+    }, {empty: 'No matching entries.', open: ([entry]) => change({entry: idOf(entry)}),
+      chosen: action => action === chosen}), more(entries.length, 'newest log entries')])),
+  chosen && details(chosen)];
+}

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: GPL-2.0
+// The outline of a policy: its tiers, rules, groups and services, as the server has parsed them.
+import {call, query} from './api.js';
+import {sameFiles} from './lines.js';
+import {h} from './page.js';
+import {quoted} from './words.js';
+
+let changed = null; // the result of the last change, which saves a request and a flicker
+
+// Returns a query for the outline of {main, files}.
+export function outlineOf({main, files}) {
+  if (changed && sameFiles(changed.files, files)) return {result: changed};
+  return query('policy-draft', {main, files}, {live: false});
+}
+
+// Returns the files after one change of policy-draft. Throws if the server refuses it.
+export async function changedFiles({main, files}, change) {
+  const {result} = await call('policy-draft', {main, files, change});
+  if (result.errors.length) throw new Error(result.errors.join('\n'));
+  changed = result;
+  return result.files;
+}
+
+// Returns a Map of all rules by TIER/NAME.
+export const rulesByName = outline => new Map((outline?.tiers ?? []).flatMap(tier =>
+  tier.rules.map(rule => [`${tier.name}/${rule.name}`, rule])));
+
+// Returns a rule of the outline in the policy language, without its name.
+export function ruleText(rule) {
+  const clause = (keyword, items) => items.length > 0 && `${keyword} ${items.join(', ')}`;
+  return [rule.action, rule.direction, clause('from', rule.from), clause('to', rule.to),
+    clause('service', rule.service), clause('applied-to', rule.applied_to), rule.log && 'log',
+    rule.options.trim(), rule.disabled && 'disabled',
+    rule.comment && `comment ${quoted(rule.comment)}`].filter(Boolean).join(' ');
+}
+
+const MAX_CHIPS = 12;
+
+export function chips(items, none = 'any') {
+  if (!items?.length) return h('span.dim', none);
+  return [items.slice(0, MAX_CHIPS).map(item => h('span.tag', item)),
+    items.length > MAX_CHIPS && h('span.dim', `and ${items.length - MAX_CHIPS} more`)];
+}
