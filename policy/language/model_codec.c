@@ -498,7 +498,7 @@ static void code_rule(struct model_codec *model, struct rule *rule)
 
 	code_name(codec, &rule->name);
 	codec_plain(codec, rule->id);
-	codec_require(codec, rule->id != 0);
+	codec_require(codec, rule->id != 0 || model->form->is_fragment);
 	code_place(model, &rule->place);
 	code_statement(model, &rule->node, SYNTAX_RULE);
 	code_rule_options(codec, rule);
