@@ -445,10 +445,11 @@ static void take_module(struct option_reader *reader)
 		"iprange state conntrack comment set addrtype pkttype physdev rt "
 		"limit hashlimit connlimit recent rpfilter";
 	const char *name = reader->values[0];
+	const bool is_icmp6 = strcmp(name, "icmpv6") == 0 || strcmp(name, "ipv6-icmp") == 0;
 	struct module *module = &reader->module;
 
 	finish_module(reader);
-	load_module(reader, word_listed("icmpv6 ipv6-icmp", name) ? "icmp6" : name);
+	load_module(reader, is_icmp6 ? "icmp6" : name);
 	module->name = name;
 	module->counts = word_listed("limit hashlimit connlimit", name);
 	if (word_listed("limit", name))
