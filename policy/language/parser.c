@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "build.h"
+#include "hash.h"
 #include "parser.h"
 #include "util.h"
 
@@ -150,6 +151,24 @@ void parser_file(struct parser *parser, const char *from, const char *name,
 	}
 }
 
+/* `on-change kill` ends a flow only if the rules of its own vport change. The hashes tell that. */
+static void hash_rule_texts(const struct policy *policy)
+{
+	bool kills = false;
+
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		kills |= policy->rules[i]->on_change == DFW_ON_CHANGE_KILL;
+	for (size_t i = 0; kills && i < policy->nr_rules; i++) {
+		struct rule *rule = policy->rules[i];
+		char *text;
+
+		if (policy_rule_text(policy, rule->id, &text) < 0)
+			out_of_memory();
+		rule->text_hash = (uint32_t)hash_bytes(rule->id, text, strlen(text)) | 1;
+		free(text);
+	}
+}
+
 static int parse_policy(void *data)
 {
 	struct parser *parser = data;
@@ -159,6 +178,8 @@ static int parse_policy(void *data)
 		policy_resolve(parser);
 	if (parser->errors->nr || parser->errors->nr_unreported)
 		return -EINVAL;
+	if (!parser->incomplete && !parser->is_fragment)
+		hash_rule_texts(parser->policy);
 	return 0;
 }
 

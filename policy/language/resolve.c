@@ -811,24 +811,6 @@ static void check_tiers(struct resolver *resolver)
 	}
 }
 
-/* `on-change kill` ends a flow only if the rules of its own vport change. The hashes tell that. */
-static void hash_rule_texts(const struct policy *policy)
-{
-	bool kills = false;
-
-	for (size_t i = 0; i < policy->nr_rules; i++)
-		kills |= policy->rules[i]->on_change == DFW_ON_CHANGE_KILL;
-	for (size_t i = 0; kills && i < policy->nr_rules; i++) {
-		struct rule *rule = policy->rules[i];
-		char *text;
-
-		if (policy_rule_text(policy, rule->id, &text) < 0)
-			out_of_memory();
-		rule->text_hash = (uint32_t)hash_bytes(rule->id, text, strlen(text)) | 1;
-		free(text);
-	}
-}
-
 void policy_resolve(struct parser *parser)
 {
 	struct policy *policy = parser->policy;
@@ -853,5 +835,4 @@ void policy_resolve(struct parser *parser)
 	if (parser->errors->nr > 0 || parser->errors->nr_unreported > 0)
 		return;
 	confine_selectors(policy);
-	hash_rule_texts(policy);
 }

@@ -128,6 +128,7 @@ has_hits() { (($(all_hits) >= $1)); }
 # ---- Running it ----------------------------------------------------------------------------------
 
 EVIDENCE='s/[0-9T:-]{16} to [0-9T:-]{16} UTC/TIME/g' # in a suggested policy
+EVIDENCE+='; s/starts at [0-9T:-]{19}Z/starts at TIME/g'
 # Removes from a text the names of hosts, and all that differs from run to run.
 plain_text() {
     awk '!NF { from = 0 }

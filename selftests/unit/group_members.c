@@ -153,7 +153,8 @@ static void test_database(void)
 		CHECK(saved_members_change(db, DB_NO_SYNC, "long", &list, true) == 0);
 		before = number_from("SELECT total_changes()");
 		CHECK(change_one("long", nth_prefix(25000), false) == 0);
-		CHECK(number_from("SELECT total_changes()") == before + 2);
+		/* The chunk is deleted and inserted, and the change is counted. */
+		CHECK(number_from("SELECT total_changes()") == before + 3);
 		CHECK(number_from("SELECT max(length(chunk)) FROM members") < 4000);
 	}
 	TEST("a chunk that is cut, out of order, or has an impossible length is refused")

@@ -6,7 +6,6 @@
 #include <time.h>
 
 #include "addr.h"
-#include "api/model/policy_members.h"
 #include "api/ops/group_records.h"
 #include "api/model/group_members.h"
 #include "api/model/policy_members.h"
