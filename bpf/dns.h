@@ -447,7 +447,7 @@ DFW_STEP bool dns_expand_name(struct host_name *name, __u32 position)
 }
 
 /* Sets name->whole to the pseudo-address of the name at this position, or to zero. */
-DFW_STEP int dns_hash_name(struct host_name *name, __u32 position)
+static __always_inline int dns_hash_name(struct host_name *name, __u32 position)
 {
 	if (dns_expand_name(name, position))
 		name_match(name, NO_RULESET, NO_RULESET);
@@ -508,7 +508,7 @@ static __always_inline __u64 dns_until(const struct packet *p, __u32 ttl)
 }
 
 /* Refuses an AAAA record within the range of pseudo-addresses that represent names. */
-DFW_STEP bool dns_is_address(const struct dfw_addr *address)
+static __always_inline bool dns_is_address(const struct dfw_addr *address)
 {
 	return address && (addr_half(address, 0) || addr_half(address, 1)) &&
 	       !dfw_address_is_name(address);
@@ -614,8 +614,9 @@ DFW_STEP bool dns_read_question(const struct packet *p, struct dns *dns, struct 
 
 /* Prepares the entry that records the VM's pending query. Returns false if no answer to it would be
  * stored. */
-DFW_STEP bool dns_note_question(const struct packet *p, const struct dfw_vport_config *config,
-				struct host_name *name, __u32 id)
+static __always_inline bool dns_note_question(const struct packet *p,
+					      const struct dfw_vport_config *config,
+					      struct host_name *name, __u32 id)
 {
 	bool of_service;
 

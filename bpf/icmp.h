@@ -176,7 +176,7 @@ static __always_inline bool icmp_error_of_group(const struct packet *p)
 }
 
 /* Returns the initiate tag of a quoted SCTP INIT, or 0. */
-DFW_STEP __u32 icmp_quoted_init(context_t *ctx, __u32 at, __u32 end)
+static __always_inline __u32 icmp_quoted_init(context_t *ctx, __u32 at, __u32 end)
 {
 	struct {
 		__u8 chunk;
