@@ -153,7 +153,8 @@ DFW_STEP bool dns_note_store(const struct packet *p, const struct dns_stream *st
 }
 
 /* Reads a part of the unfinished message back into the buffer. Returns false if it is lost. */
-DFW_STEP bool dns_part_load(const struct packet *p, struct dns_stream *stream, __u32 part)
+static __always_inline bool dns_part_load(const struct packet *p, struct dns_stream *stream,
+					  __u32 part)
 {
 	const struct dfw_flow_entry *note = scratch_entry();
 	__u32 needed = (part + 1) * DFW_NOTE_BYTES;

@@ -264,8 +264,8 @@ static __always_inline bool offload_hidden_ok(context_t *ctx, const struct packe
 }
 
 /* The check of the slow path, for a frame of any kind whose headers are parsed. */
-DFW_STEP bool offload_ok(context_t *ctx, const struct packet *p,
-			 const struct dfw_vport_config *config)
+static __always_inline bool offload_ok(context_t *ctx, const struct packet *p,
+				       const struct dfw_vport_config *config)
 {
 	const bool partial = context_ip_summed(ctx) == CHECKSUM_PARTIAL;
 

@@ -237,7 +237,7 @@ DFW_STEP __u32 server_name_leading_labels(const struct hello *hello, struct host
 }
 
 /* Returns the position of the dot before the name's last label. */
-static __always_inline __u32 name_last_label(const struct host_name *name)
+DFW_STEP __u32 name_last_label(const struct host_name *name)
 {
 	for (__u32 i = 1; name && i <= NAME_SLACK; i++)
 		if (name_byte(name, name->bytes - i) == '.')
@@ -246,7 +246,7 @@ static __always_inline __u32 name_last_label(const struct host_name *name)
 }
 
 /* Is the name below `local`, as those of Kubernetes are? */
-static __always_inline bool name_is_local(const struct host_name *name)
+DFW_STEP bool name_is_local(const struct host_name *name)
 {
 	const __u32 bytes = sizeof(".local") - 1;
 	__u64 suffix = 0;
@@ -261,7 +261,7 @@ static __always_inline bool name_is_local(const struct host_name *name)
 /* Can the hello's name be `name` without its search domain? If so, looks `name` up in the policy.
  * A short name with dots might be another public site, as in other.org.example.com. So no wildcard
  * covers it, except below `local`, and a top-level domain is not taken for a search domain. */
-static __always_inline bool server_name_abbreviates(struct host_name *name, __u32 ruleset)
+DFW_STEP bool server_name_abbreviates(struct host_name *name, __u32 ruleset)
 {
 	const struct hello *hello = hello_scratch();
 	const __u32 labels = server_name_leading_labels(hello, name);
