@@ -122,7 +122,8 @@ static __always_inline __u32 crc32c_byte(__u32 crc, __u8 byte)
 
 /* Continues a CRC over min(`bytes`, CRC32C_PART) bytes at `at` in the scratch buffer. As a global
  * function it is verified once, and not for each part of a packet. */
-DFW_STEP __u32 crc32c_part(const struct scratch *scratch, __u32 at, __u32 bytes, __u32 crc)
+static __always_inline __u32 crc32c_part(const struct scratch *scratch, __u32 at, __u32 bytes,
+					 __u32 crc)
 {
 	if (!scratch)
 		return crc;

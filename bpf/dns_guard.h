@@ -185,7 +185,7 @@ DFW_STEP bool dns_read_name(context_t *ctx, struct host_name *name, __u32 offset
 }
 
 /* Returns the whole length of the EDNS option at `offset`, or 0 if it is not allowed. */
-DFW_STEP __u32 dns_plain_option(context_t *ctx, __u32 offset)
+static __always_inline __u32 dns_plain_option(context_t *ctx, __u32 offset)
 {
 	struct dns_option option;
 
@@ -323,7 +323,7 @@ DFW_STEP bool dns_segment_in_place(struct packet *p)
 }
 
 /* Reads the next message of a segment, of which name->read bytes are done. */
-DFW_STEP bool dns_read_next(context_t *ctx, struct packet *p, struct host_name *name)
+static __always_inline bool dns_read_next(context_t *ctx, struct packet *p, struct host_name *name)
 {
 	__u32 offset;
 	__be16 length;

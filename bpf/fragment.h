@@ -111,7 +111,7 @@ DFW_STEP int fragment_first_seen(struct packet *p)
 #define FRAGMENT_AGE(step) \
 	((step) + 1 < FRAGMENT_AGES ? DFW_FRAGMENT_SECONDS * NS_PER_SECOND >> 5 * (step) : 0)
 
-DFW_STEP bool fragment_is_old(const struct dfw_fragment *record, __u64 before_ns)
+static __always_inline bool fragment_is_old(const struct dfw_fragment *record, __u64 before_ns)
 {
 	return record && (__s64)(before_ns - record->first_seen_ns) >= 0;
 }

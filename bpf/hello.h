@@ -334,7 +334,7 @@ DFW_STEP int http_byte(struct hello *hello, __u32 byte)
 /* ---- The stream ------------------------------------------------------------------------------ */
 
 /* Fills the window from the segment's byte `at` on. The skb need not be linear. */
-DFW_STEP bool hello_load(context_t *ctx, struct hello *hello, __u32 at)
+static __always_inline bool hello_load(context_t *ctx, struct hello *hello, __u32 at)
 {
 	__u32 left, last;
 
