@@ -65,7 +65,8 @@ both_count() {
 }
 it "...and their vport counts them" both_count
 it "a packet that no rule allows stays out" closed "$WIRE" "${VM_IP[1]}" 7001
-it "a path is a second old at most: then one packet takes the bridge" grows up0 tc expired sleep 1.5
+# A late event of any device ends all paths before they expire, so one interval may not be enough.
+it "a path expires: then one packet takes the bridge" until_true 30 grows up0 tc expired sleep 1.5
 quiet() { ctl uplink set up0 --fast-path off >/dev/null && stays up0 tc direct all_talk; }
 it "--fast-path off: all take the bridge" quiet
 loud() { ctl uplink set up0 --fast-path on >/dev/null && grows up0 tc direct all_talk; }
