@@ -30,7 +30,6 @@ QUIET = 4000   # bytes a second: a host that sends less has no rumours left
 PATIENCE = 120
 AT_REST = 12   # seconds until dfwd has read its new vports back
 LIMIT = 1.5    # against the release; a fleet's figures vary by a third from run to run
-INDEXED = ("vport show", "rules", "group show", "trace")  # they read only the vports they show
 # The UDP port that an address reaches, by the role of its vport. None: it has no vport.
 PORTS = {"red": 7001, "blue": 7002, None: 7003}
 TUNSETIFF, TUNSETPERSIST, TAP = 0x400454CA, 0x400454CB, 0x1002
@@ -380,37 +379,6 @@ def commands(fleet):
     return rows
 
 
-def reading_ms(fleet):
-    """The wall time of each command that only reads, by its name."""
-    host, times = fleet.hosts[0], {}
-    one, other = fleet.hosts[3].vports[1].name, fleet.hosts[5].vports[2].name
-    for name, arguments in (("status", []), ("vport show", [one]), ("rules", [one]),
-                            ("group show", ["blue"]), ("flow list", []), ("doctor", []),
-                            ("trace", ["--from", one, "--to", other, "ssh"]), ("stats", []),
-                            ("policy lint", [host.file("policy.dfw", policy_text())]),
-                            ("policy suggest", [])):
-        begin = time.monotonic()
-        child = host.begin(*name.split(), *arguments)
-        errors = child.communicate()[1]
-        times[name] = 1000 * (time.monotonic() - begin)
-        place.CHILDREN.remove(child)
-        if child.returncode not in (0, 1):  # 1 also stands for findings and for a denied packet
-            raise RuntimeError(f"{name}: {errors.strip()[-500:]}")
-    return times
-
-
-def reading_rows(large, small):
-    """Rows that compare those commands in two fleets, which take turns."""
-    rounds = [(reading_ms(large), reading_ms(small)) for _ in range(5)]
-    rows = []
-    for name in rounds[0][0]:
-        many, few = (statistics.median(one[i][name] for one in rounds) for i in (0, 1))
-        rows += [row(f"{large.size:,}: {name}", many, "ms"),
-                 row(f"{large.size:,} / {small.size}: {name}", many / few, "times",
-                     3 if name in INDEXED else None)]
-    return rows
-
-
 def at_scale(options, wanted, changes):
     each = max(1000 // options.shrink, 2 * LIVE)
     large = Fleet("l", place.BUILD, 10, 10 * each, each // 10)
@@ -429,7 +397,6 @@ def at_scale(options, wanted, changes):
             rows += [row(f"{fleet.size:,}: {name}", figure(fleet), "ms") for fleet in fleets]
             rows.append(row(f"{large.size:,} / 100: {name}", figure(large) / figure(fleets[1]),
                             "times", 2))
-        rows += reading_rows(*fleets)
         fleets[1].end()
     if "starts" in wanted:
         single = statistics.median(large.delays)

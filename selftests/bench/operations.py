@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: GPL-2.0
+"""Rows of an operator's commands in a cluster of 10,000 vports on 10 hosts.
+
+Three clusters take turns: that one, one of the same size that runs the release, and one of 100
+vports. A row compares the medians of two of them. All hosts share the machine's processors, so a
+command that asks all hosts takes as long as their work together."""
+import collections
+import statistics
+import time
+import place
+from changes import release_build
+from fleet import AT_REST, LIVE, Fleet, cpu_ms, policy_text
+from frames import progress
+
+HOSTS = 10
+PAUSE = 0.1  # seconds in which the daemons finish their work after a command
+
+Fleets = collections.namedtuple("Fleets", "large small release")
+Times = collections.namedtuple("Times", "wall daemons")  # in ms; the latter is processor time
+
+
+def timed(fleet, work):
+    def daemons_ms():
+        return sum(cpu_ms(fleet.hosts, "dfwd") + cpu_ms(fleet.hosts, "dfwsyncd"))
+
+    before, begin = daemons_ms(), time.monotonic()
+    work(fleet)
+    wall = 1000 * (time.monotonic() - begin)
+    time.sleep(PAUSE)
+    return Times(wall, daemons_ms() - before)
+
+
+def in_turns(fleets, work, rounds):
+    """Calls work(fleet) for each fleet in turn. Returns each one's median Times."""
+    runs = [[timed(fleet, work) for fleet in fleets] for _ in range(rounds)]
+    return [Times(*map(statistics.median, zip(*times))) for times in zip(*runs)]
+
+
+def release_row(name, ms, release_ms, limit):
+    return {"name": "at scale, " + name, "figure": ms, "unit": "ms", "limit": limit,
+            "release": release_ms, "ratio": ms / release_ms}
+
+
+def ratio_row(name, ratio, limit):
+    return {"name": "at scale, " + name, "figure": ratio, "unit": "times", "limit": limit}
+
+
+# ---- Commands that only read ---------------------------------------------------------------------
+
+def reader(command):
+    """Returns a function that runs the command on the first host of a fleet."""
+    def run(fleet):
+        host = fleet.hosts[0]
+        one, other = fleet.hosts[3].vports[1].name, fleet.hosts[5].vports[2].name
+        arguments = {"vport show": [one], "rules": [one], "group show": ["g3"],
+                     "trace": ["--from", one, "--to", other, "ssh"],
+                     "policy lint": [host.work + "/linted.dfw"]}
+        child = host.begin(*command.split(), *arguments.get(command, []))
+        out, errors = child.communicate()
+        place.CHILDREN.remove(child)
+        # These two exit with 1 for a denied packet, and for findings.
+        is_verdict = command in ("trace", "policy lint") and child.returncode == 1 and out
+        if child.returncode and not is_verdict:
+            raise RuntimeError(f"{command}: {(errors or out).strip()[-500:]}")
+    return run
+
+
+def reading_rows(fleets, rounds):
+    rows = []
+    for fleet in fleets:
+        fleet.hosts[0].file("linted.dfw", policy_text())
+    for command in ("status", "vport show", "rules", "group show", "trace", "flow list",
+                    "policy lint", "policy suggest"):
+        large, small, release = in_turns(fleets, reader(command), rounds)
+        rows += [release_row(command, large.wall, release.wall, None),
+                 ratio_row(f"{command} / at 100 vports", large.wall / small.wall, 3)]
+    for command in ("doctor", "stats", "vport list"):
+        large, release = in_turns((fleets.large, fleets.release), reader(command), rounds)
+        rows.append(release_row(command, large.wall, release.wall, 0.25))
+    return rows
+
+
+# Each takes the Fleets and the number of rounds, and returns rows. --only selects by these names.
+SECTIONS = {
+    "reads": reading_rows,
+}
+
+
+def operation_rows(options):
+    vports = HOSTS * max(1000 // options.shrink, LIVE)
+    fleets = Fleets(release=Fleet("o", options.against or release_build(), HOSTS, vports),
+                    large=Fleet("l", place.BUILD, HOSTS, vports),
+                    small=Fleet("s", place.BUILD, HOSTS, HOSTS * LIVE))
+    fleets.large.settle()
+    time.sleep(AT_REST / options.shrink)
+    wanted = set(options.only.split(",")) & set(SECTIONS) or set(SECTIONS)
+    rows = []
+    for name, section in SECTIONS.items():
+        if name in wanted:
+            progress(f"operations at {vports:,} vports: {name}")
+            rows += section(fleets, min(options.rounds, 5))
+    return rows
