@@ -46,7 +46,7 @@ view() {
 }
 LOADS=0
 
-send_token() { holds "the('.login button:enabled')" && fill token "$1"; }
+send_token() { holds "the('.login button:enabled', 'Log in')" && fill token "$1"; }
 # log_in NAME OPTIONS: makes a token, and types it into the form
 log_in() {
     local token
