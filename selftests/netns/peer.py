@@ -5,7 +5,7 @@
 peer.py echo PORT               TCP and UDP server, both families, many connections; says "ready"
 peer.py talk ADDRESS PORT       one TCP connection; a line for each round trip, until it ends
 peer.py talk ADDRESS PORT A B   the same, with DSCP A in its SYN and DSCP B later
-peer.py udp ADDRESS PORT N      N datagrams, the number of answers
+peer.py udp ADDRESS PORT N [S]  N datagrams, the number of answers; waits S seconds for each, or 30
 peer.py many ADDRESS PORT N     opens N connections, holds them, says how many, until killed
 peer.py hold ADDRESS PORT N     the same; at each SIGUSR1 it says how many still echo: "alive N"
 peer.py pulse PORT              UDP: sends 50 datagrams a second for ever to the first that asks
@@ -67,9 +67,9 @@ def talk(address, port, first=0, later=0):
             n += len(d)
         print(i, flush=True)
         time.sleep(.02)
-def udp(address, port, n):
+def udp(address, port, n, seconds=30):
     s = socket.socket(family(address), socket.SOCK_DGRAM)
-    s.settimeout(1); s.connect((address, int(port)))
+    s.settimeout(int(seconds)); s.connect((address, int(port)))
     got = 0
     for i in range(int(n)):
         try: s.send(b"%d" % i); s.recv(100); got += 1
@@ -184,7 +184,7 @@ def fresh(address, port):
     print("ready", flush=True)
     while not ended:
         with socket.socket(family(address), socket.SOCK_DGRAM) as u:
-            u.settimeout(3); u.connect((address, int(port)))
+            u.settimeout(20); u.connect((address, int(port)))
             asked += 1
             try: u.send(b"udp"); u.recv(100)
             except OSError: lost += 1

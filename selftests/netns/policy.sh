@@ -24,6 +24,7 @@ EOP
 }
 begin() { dfwd_start && vport_add 1 && swap 10.77.0.201 7001; }
 must "a vport and a policy" begin
+arrives() { until_true 30 grep -qx "first $1" "$TMP/count" || because "nothing arrives at $1"; }
 whole() {
     local all=(10.77.0.201/7001 10.77.0.202/7002 10.77.0.201/7002 10.77.0.202/7001) count flood
     background count in_wire /usr/bin/python3 "$HERE/netns/peer.py" count "${all[@]}"
@@ -32,7 +33,8 @@ whole() {
     background flood in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" flood "${all[@]}"
     flood=$LAST
     for _ in 1 2 3 4 5 6 7 8 9 10; do
-        swap 10.77.0.202 7002 && swap 10.77.0.201 7001 || return 1
+        swap 10.77.0.202 7002 && arrives 10.77.0.202/7002 && swap 10.77.0.201 7001 &&
+            arrives 10.77.0.201/7001 || return 1
     done
     sleep 0.2
     kill "$flood"
@@ -66,7 +68,7 @@ udp() {
     [[ $(in_wire /usr/bin/python3 "$HERE/netns/peer.py" udp "${VM_IP[1]}" 7000 3) == 3 ]] ||
         { because "no UDP before"; return 1; }
     apply_open 7001
-    [[ $(in_wire /usr/bin/python3 "$HERE/netns/peer.py" udp "${VM_IP[1]}" 7000 1) == 0 ]] ||
+    [[ $(in_wire /usr/bin/python3 "$HERE/netns/peer.py" udp "${VM_IP[1]}" 7000 1 1) == 0 ]] ||
         because "UDP still answered"
 }
 it "UDP likewise" udp

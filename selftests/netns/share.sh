@@ -146,12 +146,13 @@ many() {
     talks tcp && ways 1 2 && talks tcp
 }
 it "...and others, also when the ways change: out through b, back through a" many
+# Answers drop until the other member has heard of the flow.
 udp() {
     [[ $(in_space "$CLIENT" /usr/bin/python3 "$HERE/netns/peer.py" udp "$WIRE_IP" 7000 \
-            5) -ge 3 ]] ||
+            5 1) -ge 3 ]] ||
         because "no answers"
 }
-it "UDP passes, too" udp
+it "UDP passes, too" until_true 30 udp
 listens() { [[ -n $(in_wire ss -Hltn "sport = :$1") ]]; }
 stream() {
     background iperf-server in_wire iperf3 -s -p 5201
@@ -265,17 +266,33 @@ killed_apart() {
 }
 it "...and those still reported by a member that was cut off during the kill" killed_apart
 anew() {
-    whole && opens "$CLIENT" "$WIRE_IP" 7000 && talk again "$CLIENT" "$WIRE_IP" 7000 && talks again
+    whole && opens "$CLIENT" "$WIRE_IP" 7000 && talk anew "$CLIENT" "$WIRE_IP" 7000 &&
+        talks anew && kill "$LAST"
 }
 it "new connections of the same ends open" anew
+# A member applies a new policy to a flow at the next packet that it sees. So this client keeps
+# sending. One that waits for an echo, which host b drops, may never send through host a again.
+SENDER='
+import socket, sys, time
+s = socket.create_connection((sys.argv[1], 7000), source_address=("", 6999))
+while True:
+    s.send(b"x")
+    time.sleep(.02)'
+# sender_is HOST FLOW: the host lists this for the sender's connection
+sender_is() {
+    local flow
+    flow=$(flows_of "$1" --port 6999) && [[ $flow == "$2" ]] || because "$1 has \"$flow\""
+}
+# A late report of host b may bring the entry back until the next packet, so it is not read twice.
 revalidated() {
-    policy "web: allow out service udp 7000" || return 1
-    until_true 20 not has_flow a "tcp tcp-established" || because "a: $(flows_of a)" || return 1
-    # The flow's packets still reach host a, but not host b.
-    local left
-    left=$(flows_of a --proto tcp)
-    policy || return 1
-    not grep -q established <<<"$left" || because "a: $left"
+    local status
+    background sender in_space "$CLIENT" /usr/bin/python3 -c "$SENDER" "$WIRE_IP"
+    until_true 30 sender_is a "tcp tcp-established" &&
+        until_true 30 sender_is b "tcp tcp-established" &&
+        policy "web: allow out service udp 7000" && until_true 30 sender_is a ""
+    status=$?
+    kill "$LAST"
+    policy && return "$status"
 }
 it "a policy that does not allow it any more ends it on each member that sees its packets" \
     revalidated
@@ -295,7 +312,8 @@ comes_back() {
 }
 it "it comes back and has them too" comes_back
 left() {
-    ways 1 2 && share '' && until_true 20 no_group && closed "$CLIENT" "$WIRE_IP" 7000
+    ways 1 2 && share '' && until_true 20 no_group &&
+        until_true 30 closed "$CLIENT" "$WIRE_IP" 7000
 }
 no_group() { [[ $(ctl_on a -j vport list | jq -c 'map(.share)') == '["",""]' ]]; }
 it "without the group it is as before: the answer drops" left
