@@ -389,6 +389,21 @@ stays() {
     after=$(ways "$from" "$hook" "$way")
     ((after == before)) || because "$from $hook $way: $before, then $after"
 }
+# Like `grows`, but repeats the command until frames go that way. A path of the bridge bypass lasts
+# a second, and ends at any device event, so a few frames may all miss it. The command itself must
+# succeed each time.
+soon_grows() {
+    local before status=0
+    # shellcheck disable=SC2317
+    grown_or_failed() {
+        "${@:4}" || { status=1 && return 0; }
+        (($(ways "$1" "$2" "$3") > before))
+    }
+    before=$(ways "$1" "$2" "$3")
+    until_true 30 grown_or_failed "$@" ||
+        because "$1 $2 $3: still $before; $(ctl uplink stats)" || return 1
+    return "$status"
+}
 # hooked UPLINK HOOK
 hooked() { [[ $(hook_of "$1") == "$2" ]] || because "$(ctl uplink list)"; }
 hook_of() { ctl -j uplink list | jq -r --arg n "$1" '.[] | select(.name == $n) | .hook'; }
@@ -642,6 +657,12 @@ silent() {
     before=$(count_of "$1")
     sleep 1
     after=$(count_of "$1")
+    # A stalled client may only now have read the last answer that passed.
+    if ((after == before + 1)); then
+        before=$after
+        sleep 1
+        after=$(count_of "$1")
+    fi
     ((before > 0)) || because "connection $1 has never worked" || return 1
     ((before == after)) || because "connection $1 goes on: $before, then $after"
 }

@@ -21,12 +21,12 @@ calls() {
         -i "$3" -mi "$3" -p 5070 -mp 8000 -m 1 -nostdin "${@:4}" >"$TMP/uac" 2>&1) ||
         because "$(tail -c 600 "$TMP/uac")"
 }
-# stream ADDRESS: a datagram from the VM to the port that the answer has named comes back
+# stream ADDRESS [SECONDS]: a datagram from the VM to the port that the answer has named comes back
 stream() {
-    ip netns exec "${VM[1]}" /usr/bin/python3 - "$1" <<'EOS' ||
+    ip netns exec "${VM[1]}" /usr/bin/python3 - "$1" "${2:-30}" <<'EOS' ||
 import socket, sys
 s = socket.socket(socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET, socket.SOCK_DGRAM)
-s.settimeout(2)
+s.settimeout(int(sys.argv[2]))
 s.connect((sys.argv[1], 6000))
 for i in range(3):
     s.send(b"\x80\x00" + bytes([0, i]) + b"sound")
@@ -36,4 +36,4 @@ EOS
         because "nothing comes back"
 }
 # no_stream ADDRESS: the datagram is sent, and its answer times out
-no_stream() { refuses 1 "timed out" stream "$1"; }
+no_stream() { refuses 1 "timed out" stream "$1" 2; }

@@ -85,6 +85,8 @@ called() {
 }
 it "...and for the address that others send to" called
 forgets() {
+    # The VM's next neighbour solicitation would teach an address again.
+    ip -n "${VM[2]}" addr flush dev eth0 && has "${VM_IP6[2]}" || return 1
     ctl vport set vm2 --forget "${VM_IP6[2]}" >/dev/null && not has "${VM_IP6[2]}" &&
         refuses_to "not learned" ctl vport set vm2 --forget 10.77.0.99 &&
         ctl vport set vm2 --forget all >/dev/null && [[ -z $(learned) ]] ||

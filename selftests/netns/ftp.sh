@@ -102,8 +102,13 @@ else
 fi
 
 closed_without() {
+    local seconds
     apply <<<"get: allow out service tcp 21, 2121" || return 1
-    not got "${VM[1]}" "$1" -m 2 -v || because "the data came" || return 1
-    grep -q '^< 22[79] ' "$TMP/said" || because "no port for data is named: $(cat "$TMP/said")"
+    # A slow server may need more time to name the port.
+    for seconds in 2 30; do
+        not got "${VM[1]}" "$1" -m "$seconds" -v || because "the data came" || return 1
+        grep -q '^< 22[79] ' "$TMP/said" && return 0
+    done
+    because "no port for data is named: $(cat "$TMP/said")"
 }
 it "a rule without a helper opens nothing for data" closed_without "$WIRE_IP"

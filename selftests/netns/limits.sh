@@ -8,6 +8,7 @@ host_up
 vm_up 1
 vm_up 2
 
+# small [TIMEOUT]: that of established connections
 small() {
     apply <<EOP
 profile small {
@@ -18,7 +19,7 @@ profile small {
     timeout udp-stream 2s
     timeout tcp-closed 1s
     timeout tcp-time-wait 1s
-    timeout tcp-established 3s
+    timeout tcp-established ${1:-3s}
 }
 default in drop
 default out drop
@@ -60,7 +61,7 @@ swept() {
 }
 it "expired flows are not shown, and dfwd sweeps them" swept
 half() {
-    talk lives "${VM[1]}" "$WIRE_IP" 7000 && talks lives || return 1
+    small 1h && talk lives "${VM[1]}" "$WIRE_IP" 7000 && talks lives || return 1
     # No machine has 10.77.0.199, so every SYN stays half-open.
     ip -n "${VM[1]}" neigh replace 10.77.0.199 lladdr 02:00:00:00:77:c7 dev eth0
     in_vm 1 /usr/bin/python3 -c "

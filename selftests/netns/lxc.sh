@@ -61,7 +61,8 @@ leave() {
     cleanup
 }
 trap leave EXIT
-enforced() { opens "$HOST" 10.77.0.1 7000 && closed "$HOST" 10.77.0.1 7001; }
+# A container that has just started may not listen yet.
+enforced() { until_true 30 opens "$HOST" 10.77.0.1 7000 && closed "$HOST" 10.77.0.1 7001; }
 guarded() {
     ctl vport on "$(device_of "$C"1)" --wait 10 | grep -q "$C"1 ||
         because "$(device_of "$C"1): $(ctl vport list)"

@@ -36,13 +36,17 @@ value() {
             '.[0][$d] | if $r == "passed" then .passed.packets
                 else (.reasons[] | select(.reason == $r) | .packets) end'
 }
+# ARP and MLD change the counters at any time, so each try reads them from dfwctl anew.
+same_counts() {
+    local labels='vport="vm1",direction="in"'
+    served "dfw_vport_dropped_packets_total{$labels,reason=\"default\"} $(value in default)" &&
+        served "dfw_vport_passed_packets_total{$labels} $(value in passed)" ||
+        because "$(ctl stats vm1; grep "packets_total{$labels" "$TMP/metrics")"
+}
 counts() {
     in_wire ping -c 3 -i 0.2 -W 5 "${VM_IP[1]}" >/dev/null || because "no ping" || return 1
     closed "$WIRE" "${VM_IP[1]}" 81
-    metric "dfw_vport_dropped_packets_total{vport=\"vm1\",direction=\"in\",reason=\"default\"}" \
-        "$(value in default)" &&
-        metric "dfw_vport_passed_packets_total{vport=\"vm1\",direction=\"in\"}" \
-            "$(value in passed)" &&
+    until_true 30 same_counts &&
         grep -q '^dfw_rule_packets_total{vport="vm1",.*rule="default in".* [1-9][0-9]*$' \
             "$TMP/metrics" &&
         metric "dfw_policy_generation $(generation)"
@@ -62,10 +66,12 @@ it "...and count the problems, such as a member of a cluster without its dfwsync
 damaged() {
     local losses='dfw_flow_log_losses_total{reason="damaged"}'
     local problem='dfw_problems{problem="flow-log",severity="warning"}'
-    metric "$losses 0" && metric "$problem 0" && seq 1000 >"$STATE/flows.db" || return 1
+    metric "$losses 0" && metric "$problem 0" || return 1
+    # A write that is under way could undo the damage. A query waits for it, and defers the next.
+    until_true 60 ctl flow history && seq 1000 >"$STATE/flows.db" || return 1
     ctl flow history >/dev/null 2>&1
     metric "$losses 1" && metric "$problem 1" && rm "$STATE/flows.db.damaged" &&
-        ctl flow history >/dev/null && metric "$problem 0"
+        until_true 60 ctl flow history && metric "$problem 0"
 }
 it "...and the losses of the flow log" damaged
 

@@ -176,6 +176,12 @@ it "a restart of dfwd does not trigger on-change" without_dfwd
 
 # ---- flow kill -----------------------------------------------------------------------------------
 
+# Flows of earlier steps may expire meanwhile, so the count is compared with the list, too.
+counts_at_most() {
+    local count
+    count=$(ctl -j vport show vm1 | jq .flows | as_number) &&
+        ((count <= $1 && count == $(flows --vport vm1)))
+}
 kill_one() {
     local before
     members && talk k1 "$WIRE" "${VM_IP[1]}" 7001 && talk k2 "${VM[2]}" "${VM_IP[1]}" 7001 &&
@@ -183,7 +189,7 @@ kill_one() {
     before=$(ctl -j vport show vm1 | jq .flows)
     KILLED=$(ctl -j flow kill --vport vm1 --addr "$WIRE_IP" --port 7001 | jq .killed)
     ((KILLED >= 1)) && silent k1 && talks k2 &&
-        (($(ctl -j vport show vm1 | jq .flows) == before - KILLED)) &&
+        until_true 30 counts_at_most $((before - KILLED)) &&
         closed_event flow-killed 7001 ||
         because "${FAIL_REASON:-killed $KILLED of $before, $(ctl -j vport show vm1 |
             jq .flows) left}"

@@ -99,24 +99,24 @@ includes() {
         shows "$TMP/7001" --file 7000 && shows "$TMP/main" --file main &&
         says . policy apply "$TMP/7000"
 }
-# in_status PATTERN COMMANDS...
+# in_status PATTERN COMMANDS...: `status` fails until all hosts have reported the last change.
 in_status() {
     local command
     # shellcheck disable=SC2086
-    for command in "${@:2}"; do says "$1" $command || return 1; done
+    for command in "${@:2}"; do until_true 60 says "$1" $command || return 1; done
 }
 # promoted COMMANDS...: those that show the status
 promoted() {
     local before
     before=$(generation_of b)
-    says_no "staged" ctl_on b "${@: -1}" && says . policy stage "$TMP/7001" &&
+    until_true 60 says_no "staged" ctl_on b "${@: -1}" && says . policy stage "$TMP/7001" &&
         in_status "^staged policy .*/7001" "$@" && shows "$TMP/7001" --staged &&
         says "rolled back in 1h unless" stage promote --confirm 1h &&
         in_status "^unconfirmed .* is rolled back in" "$@" &&
         refuses 1 "no policy is staged" ctl_on b stage show &&
         refuses 2 "waits for its confirmation" ctl_on b rule add drop out &&
         says "rolled back in 1s unless" rule add drop out --confirm 1s &&
-        until_true 60 in_status "not confirmed: the policy of generation $before is active" "$@" &&
+        in_status "not confirmed: the policy of generation $before is active" "$@" &&
         says "^$before \*" policy history && shows "$TMP/7000" && shows "$TMP/7000" "$before"
 }
 # changes WHERE HOSTS COMMANDS...
@@ -152,7 +152,8 @@ joins() {
 }
 must "a cluster" joins
 first() {
-    says "on 3 of 3" policy apply --wait "$TMP/7001" && holds '.writer == "a"' cluster status
+    says "on 3 of 3" policy apply --wait "$TMP/7001" &&
+        until_true 60 holds '.writer == "a"' cluster status
 }
 it "the cluster's first policy finds its way to the writer" first
 changes "cluster" "a b" "cluster status" status
@@ -179,7 +180,7 @@ no_operator() {
     refuses 2 "written on host a.*operator" ctl_on c rule add allow &&
         refuses 2 "written on host a.*operator" ctl_on c policy rollback &&
         refuses 1,2 "operator" ctl_on c policy stage "$TMP/7000" &&
-        holds '.staged_policy == null' status && shows "$TMP/large"
+        until_true 60 holds '.staged_policy == null' status && shows "$TMP/large"
 }
 it "the writer refuses a host that is no operator's" no_operator
 no_writer() {

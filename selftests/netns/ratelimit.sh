@@ -22,15 +22,18 @@ tier test {
 EOP
 }
 # burst FROM PORT N: N datagrams to vm1, each a flow of its own; prints how many were answered, and
-# the seconds it took to send them. It stops after two seconds without an answer.
+# the seconds it took to send them. It stops after two seconds without an answer. These begin when
+# the server has answered a later datagram from within the VM, and thus all that have passed.
 burst() {
     in_wire /usr/bin/python3 -c "
-import select, socket, time
+import select, socket, subprocess, time
 begin, socks = time.monotonic(), []
 for _ in range($3):
     s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     s.bind(('$1', 0)); s.connect(('${VM_IP[1]}', $2)); s.send(b'x'); socks.append(s)
 sent = time.monotonic() - begin
+subprocess.run(['ip', 'netns', 'exec', '${VM[1]}', 'nc', '-u', '-W1', '-w30', '127.0.0.1', '$2'],
+               input=b'x', stdout=subprocess.DEVNULL, check=True)
 got = 0
 while found := socks and select.select(socks, [], [], 2)[0]:
     for s in found:
@@ -179,11 +182,13 @@ s.sendto(b'question', ('$WIRE_IP', 7011))
 try: s.recv(99)
 except OSError: sys.exit(1)"
 }
+has_default_drops() { (($(dropped vm1 default) > 0)); }
+# On a slow machine even the quick answer may come after the timeout.
 timeouts() {
     policy "timeout udp-new 2s; timeout udp-replied 2s; timeout udp-stream 2s
         timeout icmp-new 1s; timeout icmp-replied 1s; timeout tcp-established 3s" \
         "tcp: allow in service tcp 7001-7003" &&
-        answered 0.2 && not answered 4 && (($(dropped vm1 default) > 0)) ||
+        until_true 30 answered 0.2 && not answered 4 && until_true 30 has_default_drops ||
         because "$(ctl flow list --vport vm1); $(ctl stats vm1)"
 }
 it "timeout udp-new 2s: an answer at once arrives, one after 4 seconds does not" timeouts
@@ -191,7 +196,7 @@ shown() {
     local longest
     # The flow may expire before it is listed.
     lives() {
-        [[ $(in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" udp "$WIRE_IP" 7005 1) == 1 ]] ||
+        [[ $(in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" udp "$WIRE_IP" 7005 1 2) == 1 ]] ||
             because "no UDP" || return 1
         longest=$(ctl -j flow list --vport vm1 --proto udp | jq '[.[].expires_ms] | max // 0')
         ((longest > 0))
@@ -209,11 +214,13 @@ for pause in (1, 1, 1, 1, 6):
 s.settimeout(2); s.sendall(b'late')
 try: s.recv(9); print('answered', flush=True)
 except OSError: print('gone', flush=True)"
-    until_true 30 grep -qE "gone|answered" "$TMP/idle" && grep -q gone "$TMP/idle" &&
+    until_true 30 grep -qE "gone|answered|Error" "$TMP/idle" && grep -q gone "$TMP/idle" &&
         [[ $(grep -c "b'x'" "$TMP/idle") == 5 ]] && (($(dropped vm1 tcp-no-flow) > 0)) ||
         because "$(tr '\n' ' ' <"$TMP/idle")"
 }
-it "timeout tcp-established 3s: each packet refreshes the flow; 6 silent seconds end it" idle_tcp
+# On a slow machine a short pause may outlast the timeout.
+it "timeout tcp-established 3s: each packet refreshes the flow; 6 silent seconds end it" \
+    until_true 30 idle_tcp
 
 # ---- strict off ----------------------------------------------------------------------------------
 

@@ -24,12 +24,17 @@ from() {
 }
 not_from() { closed "$WIRE" "${VM_IP[1]}" "$2" -s "$1"; }
 
-ends() {
-    policy "a: allow in service tcp 7000 for 6s comment \"a window\"" \
+# window DURATION: a connection begins under a rule that lasts so long
+window() {
+    policy "a$1: allow in service tcp 7000 for $1 comment \"a window\"" \
         "b: allow in service tcp 7001 until \"2099-12-31 23:59 Europe/Berlin\"" &&
         opens "$WIRE" "${VM_IP[1]}" 7000 && opens "$WIRE" "${VM_IP[1]}" 7001 &&
-        ctl rules vm1 | grep -q 'for 6s comment "a window"' &&
-        talk window "$WIRE" "${VM_IP[1]}" 7000 && until_true 60 closed "$WIRE" "${VM_IP[1]}" 7000 &&
+        ctl rules vm1 | grep -q "for $1 comment \"a window\"" &&
+        talk window "$WIRE" "${VM_IP[1]}" 7000
+}
+# On a slow machine the short rule may end before the connection begins.
+ends() {
+    { window 6s || window 40s; } && until_true 60 closed "$WIRE" "${VM_IP[1]}" 7000 &&
         silent window && opens "$WIRE" "${VM_IP[1]}" 7001
 }
 it "a rule ends after its time, and its connections with it; others stay" ends

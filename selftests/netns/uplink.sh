@@ -54,8 +54,9 @@ talk in "$WIRE" "${VM_IP[1]}" 7000 && talk out "${VM[1]}" "$WIRE_IP" 7000 &&
     talk across "${VM[2]}" "${VM_IP6[1]}" 7000 || exit 1
 both_talk() { talks in && talks out; }
 all_talk() { talks in && talks out && talks across; }
-it "established packets from the wire go straight to their vport" grows up0 tc direct talks in
-it "...those of a VM straight to the wire, or to another VM" grows vports tc direct talks across
+it "established packets from the wire go straight to their vport" soon_grows up0 tc direct talks in
+it "...those of a VM straight to the wire, or to another VM" \
+    soon_grows vports tc direct talks across
 both_count() {
     local before after
     before=$(ctl -j stats vm1 | jq '.[0].in.passed.packets')
@@ -66,10 +67,10 @@ both_count() {
 it "...and their vport counts them" both_count
 it "a packet that no rule allows stays out" closed "$WIRE" "${VM_IP[1]}" 7001
 # A late event of any device ends all paths before they expire, so one interval may not be enough.
-it "a path expires: then one packet takes the bridge" until_true 30 grows up0 tc expired sleep 1.5
+it "a path expires: then one packet takes the bridge" soon_grows up0 tc expired sleep 1.5
 quiet() { ctl uplink set up0 --fast-path off >/dev/null && stays up0 tc direct all_talk; }
 it "--fast-path off: all take the bridge" quiet
-loud() { ctl uplink set up0 --fast-path on >/dev/null && grows up0 tc direct all_talk; }
+loud() { ctl uplink set up0 --fast-path on >/dev/null && soon_grows up0 tc direct all_talk; }
 it "--fast-path on: packets bypass the bridge again" loud
 
 # ---- back to the bridge --------------------------------------------------------------------------
@@ -93,7 +94,7 @@ moves() {
 it "a station that moves to a bridge port without dfw is followed" moves
 mtu() {
     ip -n "$HOST" link set tap1 mtu 1400 || return 1
-    talks in && grows up0 tc mtu no_big_ping && talks in || return 1
+    talks in && soon_grows up0 tc mtu no_big_ping && talks in || return 1
     ip -n "$HOST" link set tap1 mtu 1500
     in_wire ping -n -q -c 2 -W 10 -i 0.2 -s 1450 "${VM_IP[1]}" >/dev/null ||
         because "no large ping with the large MTU"
@@ -132,7 +133,7 @@ stream() {
     background iperf in_vm 1 iperf3 -c "$WIRE_IP" -p 5201 -t 4 -J
     local client=$LAST
     sleep 1
-    dfwd_start && grows up0 tc direct talks in || return 1
+    dfwd_start && soon_grows up0 tc direct talks in || return 1
     wait "$client"
     (($(jq '.end.sum_received.bytes // 0' "$TMP/iperf") > 1000000)) ||
         because "$(jq -c "[.error, .end.sum_received, [.intervals[].sum.bytes]]" "$TMP/iperf")"
@@ -155,10 +156,10 @@ native() {
     [[ $(strips) == off ]] || because "rx-vlan-offload: $(strips): tags that XDP does not see"
 }
 must "--mode native: a program at the driver, which sees VLAN tags" native
-it "established packets go from the driver straight to the vport" grows up0 xdp direct talks in
+it "established packets go from the driver straight to the vport" soon_grows up0 xdp direct talks in
 it "...and connections of all kinds go on" both_talk
 to_the_other() { talk wire2 "$WIRE" "${VM_IP[2]}" 7000 && talks wire2; }
-it "a vport whose device takes no frames from XDP gets them from tc" grows up0 xdp no-xmit \
+it "a vport whose device takes no frames from XDP gets them from tc" soon_grows up0 xdp no-xmit \
     to_the_other
 flood() {
     in_wire /usr/bin/python3 -c '
@@ -166,26 +167,28 @@ import socket, time
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 for i in range(500): s.sendto(b"%d" % i, ("'"${VM_IP[1]}"'", 7001)); time.sleep(.0005)'
 }
-denied() {
+counts_flood() {
     local before after
     before=$(dropped vm1 default)
     grows up0 xdp dropped flood || return 1
     after=$(dropped vm1 default)
     ((after == before + 500)) || because "500 datagrams, $((after - before)) counted as dropped"
 }
+# The MLD reports of a new device are denied, too, so the count is exact only after them.
+denied() { until_true 30 counts_flood; }
 it "a packet that a rule denies is dropped at the driver, and counted by its vport" denied
 partial() {
     in_wire ethtool -K w0 tx on >/dev/null
-    grows up0 xdp not-plain talks in && talks out || return 1
+    soon_grows up0 xdp not-plain talks in && talks out || return 1
     in_wire ethtool -K w0 tx off >/dev/null
-    grows up0 xdp direct talks in
+    soon_grows up0 xdp direct talks in
 }
 it "a frame with a partial checksum is left to tc" partial
 lost_gro() {
     in_vm 1 ethtool -K eth0 gro off
-    talks in && grows up0 xdp no-xmit talks in || return 1
+    talks in && soon_grows up0 xdp no-xmit talks in || return 1
     in_vm 1 ethtool -K eth0 gro on
-    until_true 20 grows up0 xdp direct talks in
+    soon_grows up0 xdp direct talks in
 }
 it "a device that stops taking frames from XDP is noticed" lost_gro
 moves_native() {
@@ -217,7 +220,7 @@ returns() {
     ip -n "$WIRE" addr add "$WIRE_IP/24" dev w0
     ip -n "$WIRE" link set w0 up
     in_wire ethtool -K w0 tx off >/dev/null
-    until_true 30 hooked up0 native && grows up0 xdp direct talks in
+    until_true 30 hooked up0 native && soon_grows up0 xdp direct talks in
 }
 it "a device that goes and comes back gets the XDP program again" returns
 generic() {
@@ -246,12 +249,12 @@ it "uplink del: all take the bridge, connections go on, nothing stays" deleted
 configured() {
     printf '[uplinks "up0"]\nmode = native\n[uplinks "eth77"]\nfast-path = off\n' >"$TMP/dfwd.conf"
     dfwd_end TERM && dfwd_start -c "$TMP/dfwd.conf" && hooked up0 native && hooked eth77 none &&
-        grows up0 xdp direct talks in &&
+        soon_grows up0 xdp direct talks in &&
         refuses 2 "made by .*dfwd.conf" ctl uplink del up0 || return 1
     printf '[daemon]\nfast-path = off\n[uplinks "up0"]\n' >"$TMP/dfwd.conf"
     kill -HUP "$DFWD_PID"
-    until_true 30 hooked up0 tc && [[ -z $(hook_of eth77) ]] && stays up0 tc direct both_talk ||
-        because "$FAIL_REASON $(ctl uplink list)"
+    until_true 30 hooked up0 tc && until_true 30 hooked eth77 "" &&
+        stays up0 tc direct both_talk || because "$FAIL_REASON $(ctl uplink list)"
 }
 it "the configuration makes uplinks, and takes them away again" configured
 detached() {
