@@ -28,12 +28,26 @@ static const char *clipped_text(struct arena *arena, const char *text, size_t mo
 	return arena_printf(arena, "%.*s...", (int)most, text);
 }
 
+/* Returns a copy of a token, or of an update of tokens, without the hashes of their secrets. */
+static json_t *without_hashes(struct arena *arena, const json_t *value)
+{
+	json_t *copy = arena_take_json(arena, must_have(json_deep_copy(value))), *token;
+	const char *id;
+
+	json_object_del(copy, "hash");
+	json_object_foreach (json_object_get(copy, "added"), id, token)
+		json_object_del(token, "hash");
+	return copy;
+}
+
 /* Returns an argument as the log shows it. Of a long one, that is the start of its JSON. */
 static json_t *logged_value(struct arena *arena, const char *key, json_t *value)
 {
 	const char *string = json_string_value(value);
 	char text[ARGUMENT_BYTES + 2] = "";
 
+	if (streq(key, "token") || streq(key, "tokens"))
+		value = without_hashes(arena, value);
 	if (streq(key, "confirm") && json_is_object(value))
 		return json_integer(json_number(value, "seconds"));
 	if (streq(key, "members") && string)

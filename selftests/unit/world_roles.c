@@ -964,6 +964,15 @@ static void test_cluster(void)
 {
 	char token[128];
 
+	TEST("the audit log has a new token's role, but not the hash of its secret")
+	{
+		char hash[TOKEN_HASH_LEN + 1];
+
+		on(0);
+		CHECK(makes_token("hugo --role viewer", token));
+		CHECK(soon_shows("-j audit", "token-add*hugo*viewer"));
+		CHECK(!strstr(printed, token_hash(token + 21, 64, hash)) && does("token revoke hugo"));
+	}
 	TEST("the API of a host that is no operator reads, and says why it does not write")
 	{
 		on(1);
