@@ -108,7 +108,7 @@ void sandbox_ask(codec_function *question, codec_function *answer, void *data, s
 struct sandbox_task {
 	struct sandbox_limits limits;
 	int interrupt; /* a descriptor that is readable when the loop has other work */
-	/* If a slow request differs in each attempt: finally wait for it, instead of -EBUSY. */
+	/* Without this, a slow request gets -EBUSY as soon as the task is starved. */
 	bool must_finish;
 
 	struct sandbox *awaited; /* the child that a suspended task waits for */
@@ -132,6 +132,9 @@ struct pollfd sandbox_task_pollfd(const struct sandbox_task *task);
 /* Serves the child of a suspended task without blocking. Call it on these events, and several times
  * a second. Returns whether the next attempt is due. */
 bool sandbox_task_step(struct sandbox_task *task);
+/* Whether several replies were outdated when they arrived. The loop should then keep the task's
+ * input stable, since a task whose input goes on changing ends with -EBUSY. */
+bool sandbox_task_is_starved(const struct sandbox_task *task);
 void sandbox_task_free(struct sandbox_task *task);
 
 #endif

@@ -516,7 +516,7 @@ static void handle_signals(struct dfwd *d)
 static void consume(struct dfwd *d)
 {
 	events_consume(&d->events);
-	if (learn_tick(&d->learn))
+	if (!policy_queue_defers_changes(&d->policy_queue) && learn_tick(&d->learn))
 		discover_addresses(&d->learn);
 }
 
@@ -545,7 +545,8 @@ static void handle_tick(struct dfwd *d)
 	recovery_tick(&d->vports);
 	remote_vports_tick(&d->editor);
 	own_host_tick(&d->own_host, &d->editor);
-	groups_tick(&d->realised);
+	if (!policy_queue_defers_changes(&d->policy_queue))
+		groups_tick(&d->realised);
 	policies_follow_time(&d->policies);
 	policies_retry(&d->policies);
 	link_macs_update(&d->enforcer.link_macs);

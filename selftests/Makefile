@@ -62,6 +62,7 @@ $(call tests,platform_proxmox): $(B)/san/ctl.a $(call san,follow/core/files.c fo
 	follow/core/records.c $(filter-out %/reader.c,$(wildcard follow/proxmox/*.c)))
 $(call tests,host_queries): $(call san,sync/daemon/queries.c) $(B)/san/sync.a
 $(call tests,api_isolation): $(call san,server/isolation.c)
+$(call tests,policy_queue): $(call san,loader/serve/policy_queue.c)
 $(call tests,id_token): $(call san,server/oidc/id_token.c)
 $(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a

@@ -430,7 +430,16 @@ uint32_t sync_policy_prepared(const struct sync *sync)
 	return sync->policy.prepared;
 }
 
-int sync_policy_propose(struct sync *sync, const struct generation *next)
+/* Whether some host has yet to prepare or activate the manifest's generation. */
+static bool rollout_runs(const struct sync *sync)
+{
+	const struct policy_state *policy = &sync->policy;
+
+	return policy->manifest.prepared.number || !is_realised(policy, &policy->manifest.active) ||
+	       !all_reported(sync);
+}
+
+int sync_policy_propose(struct sync *sync, const struct generation *next, bool is_rollback)
 {
 	struct policy_state *policy = &sync->policy;
 	struct manifest manifest = policy->manifest;
@@ -438,14 +447,19 @@ int sync_policy_propose(struct sync *sync, const struct generation *next)
 
 	if (!policy->is_writer)
 		return -EPERM;
-	if (manifest.prepared.number && sync->now < policy->stuck_ms)
+	if (manifest.prepared.number && sync->now < policy->stuck_ms && !is_rollback)
 		return -EAGAIN;
 	if (next->number <= newest(&manifest) || next->nr_objects > GENERATION_OBJECTS)
 		return -EINVAL;
 	for (size_t i = 0; i < next->nr_objects; i++)
 		if (!sync->env->object_get(sync->env->data, &next->objects[i], &nr))
 			return -ENOENT;
-	manifest.prepared = *next;
+	/* A host prepares a generation only when it has the active one. A rollback must not wait
+	 * for that, so it becomes the active one at once. */
+	if (is_rollback && rollout_runs(sync))
+		manifest = (struct manifest){.term = manifest.term, .active = *next};
+	else
+		manifest.prepared = *next;
 	if (!manifest.term)
 		manifest.term = 1;
 	return write_manifest(sync, &manifest);

@@ -311,8 +311,9 @@ int sync_move_status(const struct sync *sync, struct uuid vport, struct sync_mov
  *   - -EPERM: this host is not the writer.
  *   - -EAGAIN: the previous generation is still being prepared.
  *   - -EINVAL: the number is not above all known ones.
- *   - -ENOENT: an object is not here. */
-int sync_policy_propose(struct sync *sync, const struct generation *next);
+ *   - -ENOENT: an object is not here.
+ * A rollback never gets -EAGAIN: it replaces the generation that is being distributed. */
+int sync_policy_propose(struct sync *sync, const struct generation *next, bool is_rollback);
 
 /* Restores the manifest that the callback policy_keep last saved. Call it before sync_start. */
 int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint32_t writer);

@@ -158,7 +158,10 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 	r = sandbox_check_call();
 	if (r < 0)
 		return r;
-	r = preflight_policy(context, arena, change->bundle, !request.force.value, &blockers);
+	/* A rollback does not wait for the other hosts, which may be busy with a tenant's text. */
+	if (change->origin != POLICY_FROM_ROLLBACK)
+		r = preflight_policy(context, arena, change->bundle, !request.force.value,
+				     &blockers);
 	if (r < 0)
 		return r;
 	r = operation_invoke(policy_publish, context, arena, &request, &reply);
@@ -404,7 +407,8 @@ static int roll_back(const struct dfw_context *context, struct arena *arena,
 		     const struct policy_rollback_arguments *arguments,
 		     struct policy_rollback_result *result)
 {
-	struct policy_change change = {.origin = POLICY_FROM_SAVED, .options = &arguments->options};
+	struct policy_change change = {.origin = POLICY_FROM_ROLLBACK,
+				       .options = &arguments->options};
 	const struct optional_i64 wanted = arguments->generation;
 	_cleanup_json_ json_t *base = NULL, *bundle = NULL;
 	int r = 0;

@@ -14,7 +14,8 @@
 
 enum policy_origin {
 	POLICY_FROM_USER,  /* new files, which may be empty or invalid by mistake */
-	POLICY_FROM_SAVED, /* derived from the active, an earlier or the staged policy */
+	POLICY_FROM_SAVED, /* derived from the active or the staged policy */
+	POLICY_FROM_ROLLBACK,
 	/* `policy confirm`: the same files as `base`, without the rollback timer */
 	POLICY_FROM_CONFIRMATION,
 	POLICY_FROM_FOLLOWER,

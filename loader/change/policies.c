@@ -116,13 +116,6 @@ static int begin_confirm(const json_t *given, json_t **bundle)
 			     "{\"main\", \"files\"}}");
 }
 
-bool cause_is_rollback(const char *cause)
-{
-	unsigned int generation;
-
-	return cause && sscanf(cause, "rollback to %9u", &generation) == 1;
-}
-
 static int parse_bundle(const json_t *bundle, bool is_rollback, struct policy **policy,
 			struct policy_errors *errors)
 {

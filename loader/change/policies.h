@@ -43,7 +43,12 @@ struct applied {
 };
 
 /* Whether a generation with this cause, which may be NULL, restores an earlier one. */
-bool cause_is_rollback(const char *cause);
+static inline bool cause_is_rollback(const char *cause)
+{
+	unsigned int generation;
+
+	return cause && sscanf(cause, "rollback to %9u", &generation) == 1;
+}
 
 /* Applies a bundle as a new generation. store_prepare() describes the bundle. */
 int policies_apply(struct policies *policies, const json_t *bundle, const char *cause,

@@ -2,16 +2,20 @@
 /* Holds the requests whose policy a sandbox is compiling, and limits how many do so at once. */
 #include "policy_queue.h"
 #include "api/model/errors.h"
+#include "api/model/policy_members.h"
 #include "api/ops/link.h"
 #include "api/ops/policy_diff.h"
 #include "api/ops/policy_records.h"
 #include "api/ops/preflight.h"
 #include "loader/change/policies.h"
+#include "word_list.h"
 #include "sandbox.h"
 #include "api/ops/policy_follow.h"
 #include "clock.h"
 
 #define MAX_QUEUED 64 /* calls of one kind */
+#define RESERVED 8 /* the last places, which users of the API do not get */
+#define USER_SHARE 8 /* the most for one user of the API; only one once half are taken */
 
 /* No call waits for one of another kind, so a viewer's dry runs never delay an apply. */
 enum call_kind {
@@ -19,15 +23,17 @@ enum call_kind {
 	CALL_PROBE, /* another host asks whether this one can parse a policy */
 	CALL_APPLY,
 	CALL_ROLLOUT, /* the steps of a cluster's generation, which must keep their order */
+	CALL_DEFERRED, /* a change that would make a starved compile start over */
 	CALL_NOT_QUEUED,
 };
 
 static const size_t max_running[] = {
-	[CALL_DRY_RUN] = 1, [CALL_PROBE] = 1, [CALL_APPLY] = 2, [CALL_ROLLOUT] = 1};
+	[CALL_DRY_RUN] = 1, [CALL_PROBE] = 1, [CALL_APPLY] = 2, [CALL_ROLLOUT] = 1, [CALL_DEFERRED] = 1};
 
 struct queued_call {
 	struct queued_call *next;
 	enum call_kind kind;
+	const char *user; /* of the API; NULL for root, a follower and dfwsyncd */
 	bool cancelled;
 	uint64_t arrived_ns;
 	struct control_call *call;
@@ -64,22 +70,157 @@ static bool call_is_rollback(const struct policy_queue *queue, const struct cont
 	       cause_is_rollback(json_text(json_object_get(arguments, "bundle"), "cause"));
 }
 
-int policy_queue_submit(struct policy_queue *queue, struct control_call *call)
-{
-	const enum call_kind kind = kind_of_call(call->operation);
-	const bool overtakes = kind == CALL_APPLY && call_is_rollback(queue, call);
-	struct queued_call **last = &queue->first, *queued;
-	size_t nr_of_kind = 0;
+/* ---- Shares ---------------------------------------------------------------------------------- */
 
-	if (kind == CALL_NOT_QUEUED || overtakes || !sandbox_enabled()) {
-		queue->attempt(call);
-		return 0;
+/* Returns the name of the API's user who has sent the call, or NULL. Only such a user appears as
+ * NAME@HOST/TOKEN. */
+static const char *user_of_call(struct arena *arena, const struct control_call *call)
+{
+	const char *who = call->request->by, *host;
+
+	if (call->operation == OPERATION(link_policy_check))
+		who = json_text(json_object_get(call->request->arguments, "bundle"), "who");
+	host = strrchr(string_or(who, ""), '@');
+	if (!host || !strchr(host, '/'))
+		return NULL;
+	return arena_printf(arena, "%.*s", (int)(host - who), who);
+}
+
+static bool has_place(const struct policy_queue *queue, const struct control_call *call,
+		      enum call_kind kind)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *user = user_of_call(&arena, call);
+	size_t nr_of_kind = 0, nr_of_user = 0;
+
+	for (const struct queued_call *queued = queue->first; queued; queued = queued->next) {
+		if (queued->kind != kind)
+			continue;
+		nr_of_kind++;
+		if (streq(queued->user, user))
+			nr_of_user++;
 	}
-	for (; *last; last = &(*last)->next)
-		if ((*last)->kind == kind)
-			nr_of_kind++;
-	if (nr_of_kind == MAX_QUEUED)
-		return fail_with(CODED(BUSY));
+	if (!user)
+		return nr_of_kind < MAX_QUEUED;
+	if (nr_of_user == 0)
+		return nr_of_kind < MAX_QUEUED - RESERVED;
+	return nr_of_kind < MAX_QUEUED / 2 && nr_of_user < USER_SHARE;
+}
+
+static bool have_same_share(const struct queued_call *a, const struct queued_call *b)
+{
+	return a->user && a->kind == b->kind && streq(a->user, b->user);
+}
+
+/* A user's calls of one kind run one at a time. */
+static bool waits_for_own_call(const struct policy_queue *queue, const struct queued_call *call)
+{
+	for (const struct queued_call *queued = queue->first; queued != call; queued = queued->next)
+		if (have_same_share(queued, call))
+			return true;
+	return false;
+}
+
+/* Users take turns: when a call ends, its user's other calls move to the end of the queue. */
+static void pass_turn(struct queued_call *ended)
+{
+	struct queued_call *moved = NULL, **moved_end = &moved, **link = &ended->next;
+
+	while (*link) {
+		struct queued_call *queued = *link;
+
+		if (!have_same_share(queued, ended)) {
+			link = &queued->next;
+			continue;
+		}
+		*link = TAKE_PTR(queued->next);
+		*moved_end = queued;
+		moved_end = &queued->next;
+	}
+	*link = moved;
+}
+
+/* ---- Deferred changes ------------------------------------------------------------------------ */
+
+bool policy_queue_defers_changes(const struct policy_queue *queue)
+{
+	for (const struct queued_call *queued = queue->first; queued; queued = queued->next)
+		if (sandbox_task_is_starved(&queued->task))
+			return true;
+	return false;
+}
+
+/* Whether the call changes the compiler's input, and is not urgent. */
+static bool may_be_deferred(const struct control_call *call)
+{
+	const json_t *arguments = call->request->arguments, *update;
+	const json_t *groups = json_object_get(arguments, "groups");
+	const char *name = call->operation->name;
+	size_t i;
+
+	if (word_listed("members-add members-del", name))
+		return !members_are_blocks(json_text_or(arguments, "name", ""));
+	if (!streq(name, "link-change"))
+		return word_listed("apply-here link-remote-vports vport-add vport-del vport-set", name);
+	json_array_foreach (groups, i, update)
+		if (members_are_blocks(json_text_or(update, "group", "")))
+			return false;
+	return json_array_size(groups) > 0;
+}
+
+static void run_deferred(struct policy_queue *queue, struct control_call *call)
+{
+	/* The call's object may have another owner by now. */
+	const int r = call->service->admit(call);
+
+	if (r < 0)
+		control_failed_errno(call, r);
+	else
+		queue->attempt(call);
+}
+
+/* Unlinks and frees a call that has ended. */
+static void remove_call(struct policy_queue *queue, struct queued_call **link)
+{
+	struct queued_call *queued = *link;
+
+	pass_turn(queued);
+	*link = queued->next;
+	if (queued->kind != CALL_DEFERRED)
+		queue->nr--;
+	sandbox_task_free(&queued->task);
+	arena_free(&queued->arena);
+	free(queued);
+	loop_wake(queue->loop, queue->loop->now_ms);
+}
+
+/* The steps of a migration or a recovery rely on the news of other hosts' vports that dfwsyncd has
+ * sent before them. Runs such news now, if it is deferred. */
+static void keep_link_in_order(struct policy_queue *queue, const struct operation *next)
+{
+	struct queued_call **link = &queue->first;
+
+	if (!next->link_only || !(strstr(next->name, "vport") || strstr(next->name, "recovery")))
+		return;
+	while (*link) {
+		if ((*link)->cancelled || (*link)->call->operation != OPERATION(link_remote_vports)) {
+			link = &(*link)->next;
+			continue;
+		}
+		queue->attempt((*link)->call);
+		failure_forget();
+		remove_call(queue, link);
+	}
+}
+
+/* ---- Submitting ------------------------------------------------------------------------------ */
+
+static void append_call(struct policy_queue *queue, struct control_call *call, enum call_kind kind)
+{
+	struct queued_call **last = &queue->first, *queued;
+
+	while (*last)
+		last = &(*last)->next;
 	*last = queued = must_have(malloc(sizeof(*queued)));
 	*queued = (struct queued_call){
 		.kind = kind,
@@ -92,9 +233,41 @@ int policy_queue_submit(struct policy_queue *queue, struct control_call *call)
 	};
 	record_copy(rpc_request, &queued->arena, &queued->request, call->request);
 	call->request = &queued->request;
-	queue->nr++;
+	queued->user = user_of_call(&queued->arena, call);
+	if (kind != CALL_DEFERRED)
+		queue->nr++;
+}
+
+/* A cluster's rollback replaces the generation that is being compiled. */
+static void cancel_rollout(struct policy_queue *queue)
+{
+	for (struct queued_call *queued = queue->first; queued; queued = queued->next)
+		if (queued->kind == CALL_ROLLOUT)
+			queued->cancelled = true;
+}
+
+int policy_queue_submit(struct policy_queue *queue, struct control_call *call)
+{
+	enum call_kind kind = kind_of_call(call->operation);
+	const bool overtakes = kind == CALL_APPLY && call_is_rollback(queue, call);
+
+	keep_link_in_order(queue, call->operation);
+	if (policy_queue_defers_changes(queue) && may_be_deferred(call) &&
+	    has_place(queue, call, CALL_DEFERRED))
+		kind = CALL_DEFERRED;
+	if (kind == CALL_NOT_QUEUED || overtakes || !sandbox_enabled()) {
+		queue->attempt(call);
+		return 0;
+	}
+	if (!has_place(queue, call, kind))
+		return fail_with(CODED(BUSY));
+	if (call->operation == OPERATION(link_policy_prepare) && call_is_rollback(queue, call))
+		cancel_rollout(queue);
+	append_call(queue, call, kind);
 	return 0;
 }
+
+/* ---- Running --------------------------------------------------------------------------------- */
 
 /* A child's socket only has to wake the loop, which then calls policy_queue_turn(). */
 static void wake_loop(void *data, uint32_t events)
@@ -110,6 +283,10 @@ static bool advance_call(struct policy_queue *queue, struct queued_call *queued)
 	failure_forget();
 	if (queued->cancelled) {
 		control_failed_errno(queued->call, fail_with(CODED(BUSY)));
+		return true;
+	}
+	if (queued->kind == CALL_DEFERRED) {
+		run_deferred(queue, queued->call);
 		return true;
 	}
 	if (task->awaited && !sandbox_task_step(task))
@@ -138,6 +315,13 @@ static bool advance_and_watch(struct policy_queue *queue, struct queued_call *qu
 	return false;
 }
 
+static bool must_wait(const struct policy_queue *queue, const struct queued_call *queued)
+{
+	if (queued->kind == CALL_DEFERRED)
+		return policy_queue_defers_changes(queue);
+	return waits_for_own_call(queue, queued);
+}
+
 void policy_queue_turn(struct policy_queue *queue)
 {
 	size_t nr_running[ARRAY_SIZE(max_running)] = {};
@@ -145,21 +329,17 @@ void policy_queue_turn(struct policy_queue *queue)
 
 	while (*link) {
 		struct queued_call *queued = *link;
-		const bool is_due =
-			queued->cancelled || nr_running[queued->kind] < max_running[queued->kind];
+		const bool may_run = nr_running[queued->kind] < max_running[queued->kind] &&
+				     !must_wait(queue, queued);
+		const bool is_due = may_run || queued->cancelled;
 
 		/* A call that ends still counts, so that other work comes before the next one. */
-		nr_running[queued->kind]++;
-		if (!is_due || !advance_and_watch(queue, queued)) {
+		if (is_due)
+			nr_running[queued->kind]++;
+		if (is_due && advance_and_watch(queue, queued))
+			remove_call(queue, link);
+		else
 			link = &queued->next;
-			continue;
-		}
-		*link = queued->next;
-		queue->nr--;
-		sandbox_task_free(&queued->task);
-		arena_free(&queued->arena);
-		free(queued);
-		loop_wake(queue->loop, queue->loop->now_ms);
 	}
 }
 

@@ -3,7 +3,9 @@
 #define DFWD_POLICY_QUEUE_H
 
 /* The requests that bring a new policy. Each is a task of lib/sandbox.h, so dfwd serves other
- * requests while its policy is parsed and compiled. */
+ * requests while its policy is parsed and compiled. A change of vports or members makes such a
+ * compile start over. Once that has happened several times, these changes are deferred until the
+ * request has ended. Quarantines, blocks, rollbacks and migrations are never deferred. */
 
 #include "api/ops/server.h"
 #include "loop.h"
@@ -16,13 +18,15 @@ struct policy_queue {
 	/* Runs the call's handler, and ends the call unless its task is suspended. */
 	void (*attempt)(struct control_call *call);
 	struct queued_call *first; /* in the order of arrival */
-	size_t nr;
-	uint64_t waited_ns; /* during an attempt: how long its call has been in the queue */
+	size_t nr;		   /* without the deferred changes */
+	uint64_t waited_ns;	   /* during an attempt: how long its call has been in the queue */
 };
 
-/* Attempts a call at once, or queues it if it brings a policy. Returns 0, or fail() if the queue is
- * full. */
+/* Attempts a call at once, or queues it if it brings a policy. Returns 0, or fail() if the queue or
+ * the user's share of it is full. */
 int policy_queue_submit(struct policy_queue *queue, struct control_call *call);
+/* Whether changes of the compiler's input should wait, unless they are urgent. */
+bool policy_queue_defers_changes(const struct policy_queue *queue);
 /* Called in each iteration of the event loop. Attempts the calls whose turn has come. */
 void policy_queue_turn(struct policy_queue *queue);
 /* Fails the queued calls of one service, or all of them if it is NULL, at the next turn. */

@@ -268,7 +268,7 @@ void apply_next(struct world *world)
 		return;
 	next.objects[0] = object_name(next.number);
 	host->objects[next.number] = true;
-	if (sync_policy_propose(host->sync, &next) == 0) {
+	if (sync_policy_propose(host->sync, &next, false) == 0) {
 		world->generation = next.number;
 		world_log(world, "generation %u is applied", next.number);
 	}

@@ -153,7 +153,9 @@ static void test_children(void)
 		task.is_slow = true;
 		CHECK(attempt(&task, ECHO, 4) == -EBUSY);
 		task.must_finish = true;
-		CHECK(attempt(&task, ECHO, 4) == 4);
+		for (uint32_t number = 4; number <= 12; number++)
+			CHECK(attempt(&task, ECHO, number) == -EINPROGRESS);
+		CHECK(attempt(&task, ECHO, 12) == 12 && attempt(&task, ECHO, 13) == -EBUSY);
 		sandbox_task_free(&task);
 	}
 	TEST("a task repeats neither a refused request nor a failed one")

@@ -41,6 +41,7 @@ struct syncd {
 	struct loop loop;
 	struct dfwd_link dfwd;
 	struct rpc_socket control;
+	struct rpc_socket followers;
 	struct disk disk;
 	struct cluster cluster;
 	struct local_vports vports;

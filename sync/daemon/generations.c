@@ -66,6 +66,10 @@ static void on_generation_prepared(void *data, int status, const struct dfwd_rep
 	struct syncd *d = data;
 	struct policy_step *step = &d->generations.prepare;
 
+	if (step->nr_replaced) {
+		step->nr_replaced--;
+		return;
+	}
 	if (status < 0)
 		remember_error(d, step->generation, reply);
 	else
@@ -130,8 +134,11 @@ static int step_begin(struct policy_step *step, uint32_t generation, struct dige
 {
 	if (r < 0)
 		return r;
-	*step = (struct policy_step){
-		.generation = generation, .object = object, .state = STEP_ASKED};
+	if (step->state == STEP_ASKED)
+		step->nr_replaced++;
+	step->generation = generation;
+	step->object = object;
+	step->state = STEP_ASKED;
 	return -EINPROGRESS;
 }
 
@@ -142,10 +149,14 @@ int generations_prepare(struct syncd *d, const struct generation *generation)
 	struct numbered_policy policy = {.generation = generation->number};
 	char object[DIGEST_TEXT_LEN];
 	int r = step_result(step, generation->number, &generation->objects[0]);
+	const bool prepares_earlier = r == -EINPROGRESS && step->generation < generation->number;
 
-	if (r != -EBADR)
+	if (r != -EBADR && !prepares_earlier)
 		return r;
 	bundle = stored_bundle(d, generation);
+	/* Only a rollback makes dfwd cancel the earlier request. */
+	if (prepares_earlier && !bundle_rolled_back_to(bundle))
+		return r;
 	if (!json_is_object(bundle))
 		return -EBADMSG;
 	digest_format(&generation->objects[0], object);
@@ -248,6 +259,7 @@ struct wait {
 	uint32_t generation;
 	bool all;      /* wait for all live hosts, instead of only this one */
 	bool takeover; /* it waits for the cluster log instead, and then takes over */
+	bool replaced; /* a rollback has overtaken the generation */
 	int64_t deadline_ms;
 	json_t *result; /* the reply so far; for a takeover, its arguments */
 	struct wait *next;
@@ -395,6 +407,11 @@ static bool wait_look(struct syncd *d, struct wait *wait)
 
 	if (!d->cluster.sync) {
 		control_failed(wait->call, "this host has left the cluster");
+		json_decref(wait->result);
+		return true;
+	}
+	if (wait->replaced) {
+		control_failed(wait->call, "a rollback has replaced the policy during its rollout");
 		json_decref(wait->result);
 		return true;
 	}
@@ -593,6 +610,29 @@ static int keep_starts(const struct apply *apply, const struct generation *activ
 	return 0;
 }
 
+static bool is_rollback(const struct apply *apply)
+{
+	return bundle_rolled_back_to(apply->object) != 0;
+}
+
+/* Whether this is a rollback from the policy that this host enforces, while dfwd still compiles the
+ * next one. It then counts as earlier than the apply of that policy. */
+static bool overtakes_rollout(const struct apply *apply)
+{
+	const struct generations *generations = &apply->d->generations;
+
+	return is_rollback(apply) && generations->flip.state == STEP_ASKED &&
+	       streq(json_text(apply->request, "base_object"), generations->dfwd_object);
+}
+
+/* Marks the commands that wait for a generation which this host has not activated yet. */
+static void mark_waits_replaced(struct generations *generations)
+{
+	for (struct wait *wait = generations->waits; wait; wait = wait->next)
+		if (wait->generation > generations->dfwd_generation)
+			wait->replaced = true;
+}
+
 /* Whether the request was made from another generation than the store's active one. Before its
  * first generation a cluster has the writer's own policy. */
 static bool is_stale(const struct apply *apply, const struct generation *active)
@@ -603,6 +643,8 @@ static bool is_stale(const struct apply *apply, const struct generation *active)
 		return false;
 	if (!active->number)
 		return json_number(apply->request, "base") != apply->d->generations.dfwd_generation;
+	if (overtakes_rollout(apply))
+		return false;
 	return strcmp(json_text_or(apply->request, "base_object", ""),
 		      digest_format(&active->objects[0], object)) != 0;
 }
@@ -656,7 +698,9 @@ static int write_generation(struct apply *apply, const struct generation *active
 	r = keep_object(d, apply->object, &apply->next.objects[0]);
 	if (r < 0)
 		return r;
-	r = sync_policy_propose(d->cluster.sync, &apply->next);
+	r = sync_policy_propose(d->cluster.sync, &apply->next, is_rollback(apply));
+	if (r == 0 && is_rollback(apply))
+		mark_waits_replaced(&d->generations);
 	if (r == -EPERM)
 		return refuse_writing(d);
 	if (r < 0 && r != -EAGAIN)

@@ -31,6 +31,7 @@ struct policy_step {
 	struct digest object;
 	enum step_state state;
 	int result;
+	unsigned int nr_replaced; /* earlier requests, whose replies come first and do not count */
 };
 
 struct generations {
