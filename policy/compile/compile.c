@@ -1024,7 +1024,7 @@ static int measure_policy(void *data)
 	return 0;
 }
 
-/* Returns -EAGAIN if it has closed a tier. */
+/* Returns -EAGAIN if it has closed a tier, or -E2BIG as check_class_limit(). */
 static int compile_policy(void *data)
 {
 	struct compiler *compiler = data;
@@ -1050,6 +1050,8 @@ static int compile_policy(void *data)
 	build_sets(compiler);
 	build_classes(compiler);
 	r = check_field_limit(compiler);
+	if (r == 0)
+		r = check_class_limit(compiler);
 	if (r < 0)
 		return r;
 	build_rulesets(compiler);
@@ -1064,6 +1066,7 @@ static void release_inputs(struct compiler *compiler)
 	compiler->members = NULL;
 	compiler->errors = NULL;
 	compiler->closed = NULL;
+	compiler->class_limit = NULL;
 	compiler->addresses.meter = NULL;
 	compiler->matches = NULL;
 	compiler->address_set_by_key = (struct hash_table){};
@@ -1165,6 +1168,43 @@ static int close_oversized_tiers(void *data)
 	return 0;
 }
 
+static int measure_classes(const struct compiler *plan)
+{
+	uint64_t *of_tier = must_have(calloc(plan->policy->tiers.nr, sizeof(*of_tier)));
+
+	plan->class_limit->of_tier = of_tier;
+	list_for_each (tier, &plan->policy->tiers) {
+		struct compiler until_rulesets = *plan;
+		struct meter meter;
+		int r;
+
+		if (closable_vports(plan, *tier) == 0)
+			continue;
+		/* The classes are known before the rule sets, which need not be built in full. */
+		until_rulesets.meter.stop_at.of[QUOTA_TABLE_BYTES] =
+			quota_limits[QUOTA_TABLE_BYTES].share;
+		r = measure_tier(until_rulesets, *tier, &meter);
+		if (r < 0)
+			return r;
+		of_tier[(*tier)->index] = meter.use.of[QUOTA_CLASSES];
+	}
+	return 0;
+}
+
+/* Closes tiers after a run with too many classes, or else lifts that limit. `data` is the plan.
+ * Returns -EAGAIN for the next run. */
+static int reduce_classes(void *data)
+{
+	struct compiler *plan = data;
+	const int r = plan->class_limit->of_tier ? 0 : measure_classes(plan);
+
+	if (r < 0)
+		return r;
+	if (!close_for_classes(plan))
+		plan->class_limit = NULL;
+	return -EAGAIN;
+}
+
 static bool has_tenants(const struct policy *policy)
 {
 	list_for_each (tier, &policy->tiers)
@@ -1178,6 +1218,7 @@ static bool has_tenants(const struct policy *policy)
 static int compile_and_close(struct compiler *plan, bool is_limited, struct compiled **compiled,
 			     struct meter *meter)
 {
+	struct class_limit class_limit = {};
 	int r;
 
 	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++) {
@@ -1185,9 +1226,15 @@ static int compile_and_close(struct compiler *plan, bool is_limited, struct comp
 
 		plan->meter.stop_at.of[i] = stops ? quota_limits[i].limit : UINT64_MAX;
 	}
-	do
+	if (has_tenants(plan->policy))
+		plan->class_limit = &class_limit;
+	do {
 		r = run_compiler(plan, compiled, meter);
-	while (r == -EAGAIN);
+		if (r == -E2BIG)
+			r = arena_try(reduce_classes, plan);
+	} while (r == -EAGAIN);
+	plan->class_limit = NULL;
+	free(class_limit.of_tier);
 	return r;
 }
 

@@ -129,6 +129,9 @@ struct ruleset_rows {
 
 void ruleset_rows_free(struct ruleset_rows *rows);
 
+/* Returns about how many bytes the rule set will need to refer to the row of each class. */
+uint64_t ruleset_class_bytes(const struct rule_match *matches, const struct classes *classes,
+			     const struct rule_list *list);
 /* The caller owns the contents of *ruleset, also after out_of_memory(), and frees `scratch`. */
 void ruleset_build(const struct policy *policy, const struct rule_match *matches,
 		   const struct classes *classes, const struct rule_list *list,
@@ -179,6 +182,7 @@ struct compiler {
 	bool built_in_groups;
 	struct policy_errors *errors;
 	struct closed_tiers *closed; /* grows from one attempt at a compile to the next */
+	struct class_limit *class_limit;
 	struct meter meter;
 	bool measures;		       /* this run only fills the meter */
 	const struct tier *only_tier;  /* the tier to measure; NULL: all */
@@ -277,6 +281,19 @@ const char *vport_excess(struct compiler *compiler, const struct compiled_vport 
 /* These return 0, -EAGAIN after closing a tier, or -EINVAL after adding an error. */
 int check_vport_limits(struct compiler *compiler);
 int check_field_limit(struct compiler *compiler);
+
+/* Each rule set has a row for each class of the host, so all tenants' classes multiply with the
+ * number of rule sets. This is the state of the limit on that product, across a compile's runs. */
+struct class_limit {
+	uint64_t nr_classes; /* in the last run */
+	uint64_t nr_allowed;
+	uint64_t *of_tier; /* by index: a closable tier's classes. malloc'd; NULL until measured */
+};
+
+/* Returns 0, or -E2BIG after setting the numbers in compiler->class_limit, unless that is NULL. */
+int check_class_limit(struct compiler *compiler);
+/* Closes the tiers with the most classes. Returns false if the tenants are not the cause. */
+bool close_for_classes(const struct compiler *plan);
 
 /* ---- change.c -------------------------------------------------------------------------------- */
 

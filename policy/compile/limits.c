@@ -5,7 +5,8 @@
  * rules, and the compiler starts over.
  *
  * Invariant: a tier is closed only if it exceeds a limit by itself, or together with the other
- * rules of one of its vports. The rules of other vports never close it.
+ * rules of one of its vports. The rules of other vports close it only if the host has too many
+ * classes, and no open tier has more of them.
  */
 #include <errno.h>
 
@@ -303,4 +304,65 @@ int check_field_limit(struct compiler *compiler)
 		return r;
 	limit_error(compiler->errors, NULL, text);
 	return -EINVAL;
+}
+
+/* ---- The classes of all tenants -------------------------------------------------------------- */
+
+/* With the rows themselves and the encoded reply, this fits into a sandbox's default memory. */
+#define MAX_CLASS_BYTES (256ULL << 20)
+#define ASSURED_CLASSES 64 /* a tier with no more than these is never closed for them */
+
+int check_class_limit(struct compiler *compiler)
+{
+	const struct compiled *out = compiler->out;
+	struct class_limit *limit = compiler->class_limit;
+	uint64_t bytes = 0;
+
+	if (!limit)
+		return 0;
+	list_for_each (list, &compiler->lists)
+		bytes += ruleset_class_bytes(compiler->matches, &compiler->classes, *list);
+	if (bytes <= MAX_CLASS_BYTES)
+		return 0;
+	limit->nr_classes =
+		compiler->addresses.classes.nr + out->nr_l4_classes + out->nr_source_classes;
+	limit->nr_allowed = limit->nr_classes * MAX_CLASS_BYTES / bytes;
+	return -E2BIG;
+}
+
+/* Among equals, returns the last tier. */
+static size_t tier_with_most_classes(const struct compiler *plan)
+{
+	const uint64_t *of_tier = plan->class_limit->of_tier;
+	size_t most = 0;
+
+	for (size_t i = 1; i < plan->policy->tiers.nr; i++)
+		if (of_tier[i] >= of_tier[most])
+			most = i;
+	return most;
+}
+
+bool close_for_classes(const struct compiler *plan)
+{
+	const struct class_limit *limit = plan->class_limit;
+	const uint64_t excess = limit->nr_classes - limit->nr_allowed;
+	char reason[sizeof(plan->closed->items->reason)], text[QUOTA_TEXT_LEN];
+	uint64_t nr_closable = 0, nr_freed = 0;
+
+	for (size_t i = 0; i < plan->policy->tiers.nr; i++)
+		if (limit->of_tier[i] > ASSURED_CLASSES)
+			nr_closable += limit->of_tier[i];
+	if (nr_closable <= limit->nr_classes / 4)
+		return false;
+	snprintf(reason, sizeof(reason), "it is among the largest of tiers that together have %s",
+		 quota_excess_text(QUOTA_CLASSES, limit->nr_allowed, text));
+	/* A closed tier's vports also need fewer rule sets, so the next run may fit already. */
+	do {
+		const size_t index = tier_with_most_classes(plan);
+
+		close_tier(plan->closed, plan->policy->tiers.items[index], reason);
+		nr_freed += limit->of_tier[index];
+		limit->of_tier[index] = 0;
+	} while (nr_freed < MIN(excess / 4, nr_closable));
+	return true;
 }

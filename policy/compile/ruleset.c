@@ -590,6 +590,49 @@ static void build_dimension(struct builder *builder, enum dfw_dimension dimensio
 	}
 }
 
+/* Whether the rule set needs a row for each class of the dimension. */
+static bool uses_dimension(const struct builder *builder, enum dfw_dimension dimension)
+{
+	bool has_all = false, has_none = false;
+
+	if (dimension == DFW_DIM_LOCAL_FOREIGN && same_local_rows(builder->list))
+		return false;
+	for (size_t rule = 0; rule < builder->list->nr; rule++) {
+		struct address_term term;
+
+		if (dimension >= DFW_DIM_L4) {
+			if (match_of(builder, rule)->values[dimension - DFW_DIM_L4] != ANY_SET)
+				return true;
+			continue;
+		}
+		term = address_term(builder, rule, dimension);
+		if (term.nothing || (!term.all && term.match->in.nr == 0))
+			has_none = true;
+		else if (term.all && term.match->out.nr == 0)
+			has_all = true;
+		else
+			return true;
+	}
+	return has_all && has_none;
+}
+
+uint64_t ruleset_class_bytes(const struct rule_match *matches, const struct classes *classes,
+			     const struct rule_list *list)
+{
+	const struct builder builder = {.matches = matches, .list = list};
+	uint64_t nr = 0;
+
+	for (enum dfw_dimension dimension = 0; dimension < DFW_DIMENSIONS; dimension++) {
+		if (!uses_dimension(&builder, dimension))
+			continue;
+		if (dimension < DFW_DIM_L4)
+			nr += classes->capacity_addresses;
+		else
+			nr += classes->values[dimension - DFW_DIM_L4].nr;
+	}
+	return nr * sizeof(struct dfw_row_ref);
+}
+
 void ruleset_rows_free(struct ruleset_rows *rows)
 {
 	if (!rows)

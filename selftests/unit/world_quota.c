@@ -391,6 +391,51 @@ static void test_many_vports(void)
 	}
 }
 
+/* Compiles for the vports v0, which is bolt's, and v1 and onwards, which are acme's. */
+static struct compiled *compile_crowd(const struct policy *policy, size_t nr_vports)
+{
+	static const struct policy_tag acme = {"tenant", "acme"}, bolt = {"tenant", "bolt"};
+	struct policy_vport *vports = arena_new(&arena, struct policy_vport, nr_vports);
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	struct compiled *compiled;
+
+	for (size_t i = 0; i < nr_vports; i++)
+		vports[i] = (struct policy_vport){.name = text("v%zu", i),
+						  .tags = i ? &acme : &bolt,
+						  .nr_tags = 1,
+						  .here = true};
+	if (policy_compile_with(policy, vports, nr_vports, NULL, 0, &compiled, &errors) < 0)
+		host_fail("the policy does not compile");
+	return compiled;
+}
+
+static void test_classes_of_all(void)
+{
+	TEST("if the classes of all tenants are too many, only the tier with the most is closed")
+	{
+		const char *acme = text(
+			"%s%s", repeat(4000, "r@: drop in from 2001:@::1 applied-to vport v1\n"),
+			repeat(1400, "v@: drop from ::2 to ::2 applied-to vport v@\n"));
+		const char *bolt = repeat(3000, "r@: drop in from 2002:@::1\n");
+		_cleanup_json_ json_t *bundle =
+			bundle_of_text("p.dfw", json_sprintf("%s%s", tier_text("acme", acme),
+							     tier_text("bolt", bolt)));
+		_cleanup_(policy_errors_free) struct policy_errors errors = {};
+		_cleanup_policy_ struct policy *policy = NULL;
+		struct compiled *few, *many;
+
+		CHECK(bundle_parse(bundle, &policy, &errors) == 0);
+		few = compile_crowd(policy, 10);
+		many = compile_crowd(policy, 1400);
+		CHECK(few->closed.nr == 0 && many->closed.nr == 1);
+		CHECK(compiled_refuse_closing(many, few, &errors) == -EINVAL &&
+		      streq(errors.list[0].file, "acme") &&
+		      strstr(errors.list[0].text, "limit classes"));
+		compiled_free(few);
+		compiled_free(many);
+	}
+}
+
 static void test_whole_limits(void)
 {
 	TEST("a vport that fills the ring of events leaves space for its neighbour's")
@@ -434,6 +479,7 @@ int main(void)
 	if (!check_quickly()) {
 		test_whole_limits();
 		test_many_vports();
+		test_classes_of_all();
 	}
 	arena_free(&arena);
 	return host_end();
