@@ -2,8 +2,8 @@
 /* Applies the quotas of policy/quota.h to the platform's objects (guests, namespaces and the like).
  * An object that exceeds its share gets its fallback policy, which blocks its guests. A platform
  * has no bound on the number of its objects, so their shares may add up to more than its pool. If
- * the pool runs out, the largest objects get their fallback, too. The result depends only on the
- * objects, so all hosts decide alike. */
+ * the pool runs out, the largest tenants' largest objects get their fallback, too. The result
+ * depends only on the objects, so all hosts decide alike. */
 #include "loop.h"
 #include "policy/compile/shares.h"
 #include "policy/language/text_write.h"
@@ -134,7 +134,8 @@ static void reserve(struct account *account, const struct tracked_object *object
 struct applicant {
 	const char *name;
 	struct tracked_object *object;
-	uint64_t weight; /* its largest share of any pool, out of WHOLE */
+	uint64_t weight;	/* its largest share of any pool, out of WHOLE */
+	uint64_t tenant_weight; /* the same, plus the weights of its tenant's lighter objects */
 };
 
 static int lightest_first(const void *left, const void *right)
@@ -144,6 +145,31 @@ static int lightest_first(const void *left, const void *right)
 	if (a->weight != b->weight)
 		return COMPARE(a->weight, b->weight);
 	return strcmp(a->name, b->name);
+}
+
+static int lightest_tenant_first(const void *left, const void *right)
+{
+	const struct applicant *a = left, *b = right;
+
+	if (a->tenant_weight != b->tenant_weight)
+		return COMPARE(a->tenant_weight, b->tenant_weight);
+	return lightest_first(left, right);
+}
+
+/* Admission by these weights is max-min fair: a tenant gains nothing by spreading its rules over
+ * many small objects. */
+static void weigh_tenants(struct applicant *sorted, size_t nr)
+{
+	DICT_OF(uint64_t) sums = {};
+
+	for (size_t i = 0; i < nr; i++) {
+		const char *tenant = string_or(sorted[i].object->given.tenant, sorted[i].name);
+		uint64_t *sum = dict_ensure(&sums, tenant, free);
+
+		*sum += sorted[i].weight;
+		sorted[i].tenant_weight = *sum;
+	}
+	dict_clear(&sums);
 }
 
 static struct applicant weigh(const struct account *account, const char *name,
@@ -187,7 +213,7 @@ static void admit_or_deny(struct follow *follow, struct account *account,
 		const uint64_t total = account->used.of[i] - refund.of[i] + price.of[i];
 
 		if (adds_up(i) && total > quota_platform_pool(i)) {
-			deny(follow, object, "it and all smaller objects have", i,
+			deny(follow, object, "its tenant and all smaller ones have", i,
 			     quota_platform_pool(i));
 			return;
 		}
@@ -255,10 +281,13 @@ void follow_share_limits(struct follow *follow)
 		if (object->fallback)
 			*list_push(&arena, &applicants) = weigh(&account, dict_key(object), object);
 	list_sort(&applicants, lightest_first);
+	weigh_tenants(applicants.items, applicants.nr);
+	list_sort(&applicants, lightest_tenant_first);
 
 	follow->tiers.lacks_members = false;
 	list_for_each (applicant, &applicants)
 		admit_or_deny(follow, &account, applicant->object);
+	list_sort(&applicants, lightest_first);
 	deny_suspects(&follow->tiers, applicants.items, applicants.nr);
 	list_uses(follow, &account, applicants.items, applicants.nr);
 

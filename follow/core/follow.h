@@ -64,6 +64,7 @@ MAP_DECLARE(followed_addresses);
  *
  * guest     Identifies the guest. A vport that an operator has quarantined is kept as long as its
  *           guest exists, so that the guest's next NIC inherits the quarantine.
+ * tenant    Objects with the same tenant count together when capacity runs out.
  * policy    "groups", "services", "profiles" and "tiers" in the JSON form of dfw-policy(5). It must
  *           be valid on its own, and the same on all hosts. Definitions with the same name in
  *           several objects must be equal. Tiers with the same name are concatenated in the order
@@ -78,6 +79,7 @@ MAP_DECLARE(followed_addresses);
  */
 #define FOLLOW_OBJECT_FIELDS(F)                                                                   \
 	F(optional_string, guest, VIEWER, "the start of its vports' ids", .omit_empty = true)     \
+	F(optional_string, tenant, VIEWER, "its owner, if that has others", .omit_empty = true)   \
 	F(wanted_vport_list, vports, VIEWER, "one for each NIC")                                  \
 	F(json, policy, VIEWER, "its part of the policy", .omit_empty = true)                     \
 	F(json, fallback, VIEWER, "a small policy that denies its guests", .omit_empty = true)    \

@@ -218,6 +218,8 @@ void follow_put(struct follow *follow, const char *name, const struct follow_obj
 		note_changed_vports(follow, object);
 	if (!record_equal(port_guard_list, &before->guards, &given->guards))
 		follow->guards.stale = true;
+	if (!streq(before->tenant, given->tenant))
+		follow->tiers.stale = true;
 	if (take_members(object, &given->members))
 		follow->members.stale = true;
 	if (!same_policy(before->policy, given->policy) ||

@@ -17,17 +17,28 @@
 /* Each NIC takes two of the datapath's rule sets, one per direction, and two more during a policy
  * update. An eighth of the capacity is left for the operator. */
 #define PVE_MAX_NICS (DFW_MAX_RULESETS / 4 * 7 / 8)
+/* Even a denied guest takes a rule for each NIC, so a resource pool's guests are limited. */
+#define POOL_GUESTS 1024
 
-static const char *const pve_patterns[] = {
-	".members",	      "corosync.conf",		 "firewall/*.fw",
-	"nodes/*/",	      "nodes/*/host.fw",	 "nodes/*/qemu-server/*.conf",
-	"nodes/*/lxc/*.conf", "sdn/.running-config",	 "sdn/*nets.cfg",
-	"sdn/firewall/*.fw",  "sdn/pve-ipam-state.json", "datacenter.cfg"};
+static const char *const pve_patterns[] = {".members",
+					   "corosync.conf",
+					   "firewall/*.fw",
+					   "nodes/*/",
+					   "nodes/*/host.fw",
+					   "nodes/*/qemu-server/*.conf",
+					   "nodes/*/lxc/*.conf",
+					   "sdn/.running-config",
+					   "sdn/*nets.cfg",
+					   "sdn/firewall/*.fw",
+					   "sdn/pve-ipam-state.json",
+					   "datacenter.cfg",
+					   "user.cfg"};
 
 struct pve {
 	struct follow *follow;
 	struct arena arena;
 	const char *folder;
+	uint64_t max_guests; /* of one resource pool */
 	const char *patterns[ARRAY_SIZE(pve_patterns) + 3];
 	struct platform_files files;
 	struct arena addresses_arena;
@@ -47,6 +58,12 @@ struct node_facts {
 	bool nftables;
 };
 
+/* A guest's place in a resource pool, which stands for its tenant. */
+struct pool_member {
+	const char *pool;
+	bool is_surplus;
+};
+
 /* One pass over the files. */
 struct pass {
 	struct pve *pve;
@@ -54,12 +71,14 @@ struct pass {
 	struct pve_cluster cluster;
 	const char *version; /* changes with the files that all objects depend on */
 	DICT_OF(struct node_facts) nodes;
+	DICT_OF(struct pool_member) pool_members; /* by the guests' ids */
 };
 
 static int pve_open(struct follow *follow, void **state)
 {
 	struct pve *pve = must_have(calloc(1, sizeof(*pve)));
 	const char *nics = follow_setting(follow, "max-nics", NULL);
+	const char *guests = follow_setting(follow, "max-pool-guests", NULL);
 	uint64_t max = PVE_MAX_NICS;
 	size_t i;
 
@@ -72,6 +91,9 @@ static int pve_open(struct follow *follow, void **state)
 		return fail(-EINVAL, "rules: give all, guests or none");
 	if (nics && (plain_number(nics, PVE_MAX_NICS, &max) < 0 || !max))
 		return fail(-EINVAL, "max-nics: give a number from 1 to %d", PVE_MAX_NICS);
+	pve->max_guests = POOL_GUESTS;
+	if (guests && (plain_number(guests, UINT32_MAX, &pve->max_guests) < 0 || !pve->max_guests))
+		return fail(-EINVAL, "max-pool-guests: give a number from 1");
 	if (strcmp(follow_setting(follow, "rules", "all"), "none") != 0)
 		follow_limit_nics(follow, max);
 	pve->files.debounce_ns = EDITOR_MS * (SECOND_NS / 1000);
@@ -166,6 +188,32 @@ static const struct pve_sdn *read_sdn(struct pass *pass)
 		       import_text(&pass->scratch, "%s\n%s", vnets, subnets), ipam);
 }
 
+/* Reads the lines "pool:NAME:COMMENT:ID,ID:..." of user.cfg. A nested pool, "A/B", counts as A. */
+static void read_pools(struct pass *pass)
+{
+	char *rest = arena_strdup(&pass->scratch.arena, text_of(pass, "user.cfg")), *line;
+	DICT_OF(uint64_t) sizes = {};
+
+	while ((line = strsep(&rest, "\n"))) {
+		char *kind = strsep(&line, ":"), *path = strsep(&line, ":"), *ids, *id;
+		const char *pool;
+		uint64_t *size;
+
+		strsep(&line, ":");
+		ids = strsep(&line, ":");
+		if (!streq(kind, "pool") || !has_text(ids))
+			continue;
+		pool = printable_text(&pass->scratch, strsep(&path, "/"));
+		size = dict_ensure(&sizes, pool, free);
+		while ((id = strsep(&ids, ","))) {
+			++*size;
+			*dict_ensure(&pass->pool_members, id, free) =
+				(struct pool_member){pool, *size > pass->pve->max_guests};
+		}
+	}
+	dict_clear(&sizes);
+}
+
 /* Reads the files that concern all objects. Returns 0, or fail() if they cannot be trusted. */
 static int begin_pass(struct pass *pass)
 {
@@ -196,14 +244,17 @@ static int begin_pass(struct pass *pass)
 	cluster->sdn = read_sdn(pass);
 	cluster->tag_access =
 		pve_read_tag_access(&pass->scratch, shared_text(pass, "datacenter.cfg"));
-	if (!streq(rules, "none"))
+	if (!streq(rules, "none")) {
 		cluster->rules = shared_text(pass, "firewall/cluster.fw");
+		read_pools(pass);
+	}
 	return 0;
 }
 
 static void end_pass(struct pass *pass)
 {
 	dict_clear(&pass->nodes);
+	dict_clear(&pass->pool_members);
 	firewall_free(&pass->scratch);
 }
 
@@ -228,6 +279,23 @@ static const struct node_facts *facts_of(struct pass *pass, const char *node)
 	return facts;
 }
 
+/* Returns the guest's object with its tenant. A surplus guest has a quarantine instead of rules. */
+static const struct follow_object *in_pool(struct arena *arena, const struct follow_object *guest,
+					   const struct pool_member *member)
+{
+	struct follow_object *object = arena_copy(arena, guest, sizeof(*guest));
+
+	object->tenant = arena_printf(arena, "pool %s", member->pool);
+	if (!member->is_surplus || !object->policy)
+		return object;
+	object->policy = object->fallback = NULL;
+	object->members.nr = 0;
+	list_for_each (vport, &object->vports)
+		vport->fault = arena_printf(arena, "%s has too many guests (limit max-pool-guests)",
+					    object->tenant);
+	return object;
+}
+
 static void put_guest(struct pass *pass, struct pve_guest guest,
 		      const struct platform_file *configuration)
 {
@@ -239,9 +307,13 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 					   configuration->version, version_of(pass, rules_file),
 					   string_or(facts->network, ""), facts->nftables);
 	const struct platform_file *rules = find_file(pass, rules_file);
+	const struct pool_member *member = dict_get(&pass->pool_members, guest.id);
 	const struct follow_object *object = NULL;
 
 	pass->pve->found = true;
+	if (member)
+		version =
+			arena_printf(&arena, "%s %s %d", version, member->pool, member->is_surplus);
 	/* While the change of its rules is debounced, a new guest would get those of the destroyed
 	 * one that had its number. */
 	if (rules && rules->held_until_ns) {
@@ -257,6 +329,8 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 	guest.nftables = facts->nftables;
 	if (guest.configuration)
 		object = pve_guest_object(&arena, &pass->cluster, &guest);
+	if (object && member)
+		object = in_pool(&arena, object, member);
 	follow_put(pass->pve->follow, name, object);
 }
 
@@ -445,7 +519,7 @@ static int pve_setup(struct follow *follow, void *state)
 
 const struct follow_reader proxmox_follower = {
 	.name = "proxmox",
-	.settings = "folder node rules profile max-nics",
+	.settings = "folder node rules profile max-nics max-pool-guests",
 	.open = pve_open,
 	.read = pve_read,
 	.close = pve_close,

@@ -64,3 +64,20 @@ guest_rules() {
         because "$(jq -c '.["guest 102"]' "$TMP/out")"
 }
 it "a guest's rules have the names of /etc/services and /etc/protocols, and a warning" guest_rules
+pools() {
+    local n
+    for n in 3 4; do
+        echo "net0: virtio=${VM_MAC[n]},bridge=br0,firewall=1" \
+            >"$TMP/pve/nodes/n1/qemu-server/10$n.conf"
+        printf '%s\n' "[OPTIONS]" "enable: 1" "[RULES]" "IN ACCEPT -p tcp -dport 710$n" \
+            >"$TMP/pve/firewall/10$n.fw"
+    done
+    printf '%s\n' "pool:acme::102::" "pool:acme/more:text:103::" "pool:bolt::104::" \
+        >"$TMP/pve/user.cfg"
+    in_host "$BUILD/dfw-follow" -i "$ID" --once proxmox "folder=$TMP/pve" node=n1 rules=guests \
+        max-pool-guests=1 2>"$TMP/out" && grep -q "103.*pool acme has too many" "$TMP/out" &&
+        ctl -j vport list | jq -e 'map(select(.tags["dfw-quarantine"]).dev) == ["tap103i0"]' &&
+        ctl -j policy show >"$TMP/shown" && grep -qw 7104 "$TMP/shown" &&
+        not grep -qw 7103 "$TMP/shown" || because "$(cat "$TMP/out")"
+}
+it "a resource pool's surplus guest gets a quarantine instead of rules" pools

@@ -300,8 +300,31 @@ static void share_one_budget(enum quota_resource resource, int64_t limit)
 	}
 }
 
+/* Whether an object is denied beside many smaller ones of this tenant, which fill the pool. */
+static bool is_crowded_out(const char *tenant)
+{
+	_cleanup_(follow_free) struct follow sharing = FOLLOW_INIT;
+	const struct policy_fragment small = {.tiers_cost.of[QUOTA_RULES] = 2000}, fallback = {};
+	const struct policy_fragment large = {.tiers_cost.of[QUOTA_RULES] = 8000};
+	struct tracked_object crowd[APPLICANTS], quiet = {.policy = &large, .fallback = &fallback};
+
+	sharing.reader = &reader;
+	dict_put(&sharing.objects, "quiet", &quiet);
+	for (int i = 0; i < APPLICANTS; i++) {
+		crowd[i] = (struct tracked_object){
+			.given.tenant = tenant, .policy = &small, .fallback = &fallback};
+		dict_put(&sharing.objects, text("%02d", i), &crowd[i]);
+	}
+	follow_share_limits(&sharing);
+	return has_text(quiet.denial);
+}
+
 static void test_budget(void)
 {
+	TEST("the many small objects of one tenant displace no other tenant's object")
+	{
+		CHECK(!is_crowded_out("pool acme") && is_crowded_out(NULL));
+	}
 	TEST("the limits are shared as the twin shares them")
 	{
 		for (int i = 0; i < 60 && check_state.ok; i++) {
