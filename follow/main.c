@@ -20,6 +20,7 @@
 #include "follow/core/loop.h"
 #include "notify.h"
 #include "policy/language/words.h"
+#include "privileges.h"
 #include "setup.h"
 #include "sandbox.h"
 
@@ -135,6 +136,8 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 		return setup_await_confirmation(follow);
 	if (task == FOLLOW)
 		r = follow_lock(follow);
+	if (r == 0 && follow->drops_privileges)
+		r = follow_drop_privileges(follow);
 	if (r == 0)
 		r = open_reader(follow, guest);
 	if (r < 0)
@@ -174,6 +177,7 @@ static int follow_usage(FILE *out, int status)
 	      "      --print          only print the objects, as JSON\n"
 	      "      --guest GUEST    for hooks: only this guest, which starts here\n"
 	      "      --take-over      also follow other vports that have a guest's MAC\n"
+	      "      --confined       for the service: drop the privileges that are not needed\n"
 	      "      --leave          delete the follower's guards, vports and tiers\n\n"
 	      "Platforms, and their keys:\n",
 	      out);
@@ -300,21 +304,15 @@ static int log_failure(int r, int exit_status)
 
 int main(int argc, char **argv)
 {
-	static const struct option options[] = {{"instance", 1, NULL, 'i'},
-						{"verbose", 0, NULL, 'v'},
-						{"help", 0, NULL, 'h'},
-						{"version", 0, NULL, 'V'},
-						{"once", 0, NULL, ONCE},
-						{"print", 0, NULL, PRINT},
-						{"setup", 0, NULL, SETUP},
-						{"check", 0, NULL, CHECK},
-						{"confirm", 2, NULL, 'c'},
-						{"await-confirmation", 0, NULL, AWAIT_CONFIRMATION},
-						{"undo", 0, NULL, UNDO},
-						{"leave", 0, NULL, LEAVE},
-						{"guest", 1, NULL, 'g'},
-						{"take-over", 0, NULL, 't'},
-						{}};
+	static const struct option options[] = {
+		{"instance", 1, NULL, 'i'}, {"verbose", 0, NULL, 'v'},
+		{"help", 0, NULL, 'h'},	    {"version", 0, NULL, 'V'},
+		{"once", 0, NULL, ONCE},    {"print", 0, NULL, PRINT},
+		{"setup", 0, NULL, SETUP},  {"check", 0, NULL, CHECK},
+		{"confirm", 2, NULL, 'c'},  {"await-confirmation", 0, NULL, AWAIT_CONFIRMATION},
+		{"undo", 0, NULL, UNDO},    {"leave", 0, NULL, LEAVE},
+		{"guest", 1, NULL, 'g'},    {"take-over", 0, NULL, 't'},
+		{"confined", 0, NULL, 'd'}, {}};
 	_cleanup_(follow_free) struct follow follow = FOLLOW_INIT;
 	enum task_kind task = FOLLOW;
 	const char *guest = NULL, *confirm = NULL;
@@ -334,6 +332,8 @@ int main(int argc, char **argv)
 			confirm = optional_time(argv);
 		else if (option == 't')
 			follow.take_over = true;
+		else if (option == 'd')
+			follow.drops_privileges = true;
 		else if (option == 'h')
 			return follow_usage(stdout, 0);
 		else if (option == 'V')
@@ -348,6 +348,8 @@ int main(int argc, char **argv)
 	else if (confirm && task != SETUP)
 		return follow_usage(stderr, EXIT_USAGE);
 	if (optind == argc || (guest && task > PRINT))
+		return follow_usage(stderr, EXIT_USAGE);
+	if (follow.drops_privileges && (task != FOLLOW || guest || follow.take_over))
 		return follow_usage(stderr, EXIT_USAGE);
 	log_set_level(follow.log_level);
 	signal(SIGPIPE, SIG_IGN);

@@ -96,7 +96,8 @@ static int setup_open(struct setup *setup, struct follow *follow)
 {
 	_cleanup_json_ json_t *json = NULL;
 	char folder[PATH_MAX];
-	int r = directory_make(state_path(follow->instance, FOLLOWERS_FOLDER, folder), 0700);
+	int r = directory_make(state_path(follow->instance, FOLLOWERS_FOLDER, folder),
+			       FOLLOWERS_FOLDER_MODE);
 
 	*setup = (struct setup){.follow = follow, .lock = -1};
 	if (r < 0)

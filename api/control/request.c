@@ -17,6 +17,7 @@
 #include "audit_log.h"
 #include "control.h"
 #include "envelope.h"
+#include "follower_socket.h"
 #include "util.h"
 
 #define POLL_MS	       10  /* interval between attempts to connect */
@@ -44,17 +45,18 @@ static const struct daemon {
 	const char *name;
 	const char *lock;
 	const char *socket;
+	const char *follower_socket;
 } daemons[] = {
-	[DFWD] = {"dfwd", "dfwd.lock", "control.sock"},
-	[DFWSYNCD] = {"dfwsyncd", "sync.lock", "sync-control.sock"},
+	[DFWD] = {"dfwd", "dfwd.lock", "control.sock", FOLLOWER_SOCKET},
+	[DFWSYNCD] = {"dfwsyncd", "sync.lock", "sync-control.sock", FOLLOWER_SYNC_SOCKET},
 };
 
 bool calls_as_follower;
 
 static const char *socket_file(enum daemon_id daemon)
 {
-	if (calls_as_follower && daemon == DFWD)
-		return FOLLOWER_SOCKET;
+	if (calls_as_follower)
+		return daemons[daemon].follower_socket;
 	return daemons[daemon].socket;
 }
 

@@ -57,24 +57,18 @@ static int write_followed(const struct dfw_context *context, struct arena *arena
 			  const struct policy_follow_arguments *arguments,
 			  struct written_policy *result)
 {
-	_cleanup_json_ json_t *base = NULL, *bundle = NULL;
-	struct policy_change change = {
-		.origin = POLICY_FROM_FOLLOWER,
-		.cause = arena_printf(arena, "follow %s", arguments->name),
-		.options = &(struct write_options){},
-	};
+	struct policy_write_result reply;
 	int r;
 
 	if (!in_cluster(context->instance))
 		return operation_invoke(follower_write, context, arena, arguments, result);
-	r = revisions_base(context->instance, &base);
-	if (r == 0)
-		r = replace_followed_files(base, arguments, &bundle);
+	r = operation_invoke(follower_publish, context, arena, arguments, &reply);
 	if (r < 0)
 		return r;
-	change.bundle = bundle;
-	change.base = base;
-	return policy_write_texts(context, arena, &change, result);
+	if (reply.stale)
+		return fail(-ESTALE, "the policy has changed meanwhile");
+	*result = reply.written;
+	return 0;
 }
 OPERATION_RUNS(policy_follow, write_followed);
 
@@ -109,4 +103,19 @@ const struct operation operation_follower_write = {
 	.audited_as = "policy-follow",
 	.writes = true,
 	.runner = IN_DFWD,
+};
+
+const struct operation operation_follower_publish = {
+	.name = "follower-publish",
+	.signature = signature_of_follower_publish,
+	.audited_as = "policy-follow",
+	.writes = true,
+	.runner = IN_DFWSYNCD,
+};
+
+const struct operation operation_follower_merge = {
+	.name = "follower-merge",
+	.signature = signature_of_follower_merge,
+	.runner = IN_DFWD,
+	.link_only = true,
 };

@@ -8,7 +8,7 @@
 #include "api/control/request.h"
 #include "loop.h"
 
-/* Whether the follower uses dfwd's restricted socket. A hook, the setup and --take-over also change
+/* Whether the follower uses the restricted sockets. A hook, the setup and --take-over also change
  * what belongs to the operator, and need root's socket. */
 static bool is_restricted(const struct follow *follow)
 {

@@ -59,6 +59,9 @@ struct tracked_object {
 	char denial[256];    /* why it gets its fallback for lack of space, or "" */
 };
 
+/* A follower that is not root writes its report there through the group. */
+#define FOLLOWERS_FOLDER_MODE 0770
+
 #define OBJECT_WARNING_FIELDS(F)                        \
 	F(string, object, VIEWER, "name of the object") \
 	F(string, text, VIEWER, "what is wrong with it")
@@ -156,6 +159,7 @@ struct follow {
 	bool hook_only;
 	bool leaves; /* remove the follower's vports, apart from those in `spared` */
 	struct string_list spared;
+	bool drops_privileges;
 	bool differs_from_service; /* this run has another instance or settings than the service */
 	int log_level;
 	int lock;     /* descriptor of the daemon's lock file; -1 if not running as the daemon */

@@ -7,7 +7,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
-#include "api/control/request.h"
+#include "api/control/follower_socket.h"
 #include "api/ops/followers.h"
 #include "api/ops/policy_follow.h"
 #include "api/ops/instance.h"
@@ -90,11 +90,18 @@ static int save_report(const struct follow *follow, const struct follow_report *
 	size_t bytes;
 	_cleanup_free_ char *text = must_have(json_compact(json, &bytes));
 	char path[PATH_MAX];
-	const int r = directory_make(state_path(follow->instance, FOLLOWERS_FOLDER, path), 0700);
+	_cleanup_prepared_ struct prepared_file file = {};
+	int r = directory_make(state_path(follow->instance, FOLLOWERS_FOLDER, path),
+			       FOLLOWERS_FOLDER_MODE);
 
+	if (r == 0)
+		r = file_prepare(follow_report_path(follow, path), text, bytes, &file);
 	if (r < 0)
 		return r;
-	return file_replace(follow_report_path(follow, path), text, bytes);
+	/* dfwd has no capability to read another user's file. The folder keeps others out. */
+	if (geteuid() != 0 && chmod(file.temporary, 0644) < 0)
+		return -errno;
+	return file_commit(&file);
 }
 
 void follow_report(struct follow *follow, const char *why, bool away, bool saves)
@@ -204,7 +211,7 @@ static int reconcile(struct follow *follow)
 	if (!follow_dfwd_runs(follow))
 		return fail(-ECONNREFUSED, "dfwd of instance '%s' does not run", follow->instance);
 	/* Keep a guest's start hook and the daemon from creating vports at the same time. */
-	lock = open(run_path(follow->instance, FOLLOWER_RUN_FOLDER "/vports.lock", path),
+	lock = open(run_path(follow->instance, FOLLOWER_VPORTS_LOCK, path),
 		    O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
 	if (lock < 0 || flock(lock, LOCK_EX) < 0)
 		return fail_errno(-errno, "%s", path);

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 
 #include "api/control/request.h"
+#include "api/ops/followers.h"
 #include "api/ops/instance.h"
 #include "vports.h"
 
@@ -87,10 +88,12 @@ static bool has_rate_limits(const struct vport_pass *pass)
 
 /* Creates the flag file that tells dfwd that the platform rate-limits some NIC. Before Linux 6.6,
  * dfwd must know that before it attaches to the NIC's device. */
-static void announce_rate_limits(const char *instance)
+static void announce_rate_limits(const struct follow *follow)
 {
+	const char *name =
+		follow->drops_privileges ? FOLLOWERS_FOLDER "/rate-limits" : "rate-limits";
 	char path[PATH_MAX];
-	_cleanup_close_ int fd = open(state_path(instance, "rate-limits", path),
+	_cleanup_close_ int fd = open(state_path(follow->instance, name, path),
 				      O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
 
 	if (fd < 0)
@@ -299,7 +302,7 @@ int follow_vports(struct follow *follow)
 	list_nics(&pass);
 	yield_shared_addresses(&pass);
 	if (has_rate_limits(&pass))
-		announce_rate_limits(follow->instance);
+		announce_rate_limits(follow);
 	if (follow->vports.max_nics && follow->tiers.equal)
 		remember_ruled_macs(&pass);
 

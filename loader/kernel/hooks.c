@@ -345,16 +345,24 @@ static const char *rate_limits_mark(const struct hooks *hooks, char *path)
 	return path;
 }
 
+/* A follower that is not root leaves the mark in the followers' folder. */
+static bool has_rate_limits_mark(const struct hooks *hooks)
+{
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/follow/rate-limits", hooks->state_dir);
+	return access(path, F_OK) == 0 || access(rate_limits_mark(hooks, path), F_OK) == 0;
+}
+
 bool hooks_expect_rate_limits(const struct hooks *hooks)
 {
 	struct link_event open_vswitch;
-	char path[PATH_MAX];
 
 	if (hooks->rate_limits != RATE_LIMITS_AUTO)
 		return hooks->rate_limits == RATE_LIMITS_ON;
 	/* Expect rate limits if Open vSwitch runs: it adds them at any time, and does not report a
 	 * failure. */
-	return (hooks->state_dir && access(rate_limits_mark(hooks, path), F_OK) == 0) ||
+	return (hooks->state_dir && has_rate_limits_mark(hooks)) ||
 	       links_find("ovs-system", &open_vswitch) == 0;
 }
 

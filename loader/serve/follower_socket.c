@@ -2,7 +2,9 @@
 /* Serves the socket for followers: dfw-follow processes, which mirror a platform such as
  * Kubernetes. They parse what tenants write, so they get only the operations that they need, and
  * change only the vports, groups and policy files of followers. */
-#include "api/control/request.h"
+#include <fcntl.h>
+
+#include "api/control/follower_socket.h"
 #include "api/model/followed_files.h"
 #include "api/model/policy_members.h"
 #include "api/model/valid_names.h"
@@ -94,16 +96,25 @@ int follower_folders_remove(const char *run_dir)
 
 int follower_socket_open(struct rpc_socket *socket, const char *run_dir)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(folders); i++) {
-		char path[PATH_MAX];
-		int r;
+	_cleanup_close_ int lock = -1;
+	char path[PATH_MAX];
+	int r;
 
+	for (size_t i = 0; i < ARRAY_SIZE(folders); i++) {
 		snprintf(path, sizeof(path), "%s/%s", run_dir, folders[i]);
 		r = directory_make(path, 0700);
 		if (r < 0)
 			return fail_errno(r, "%s", path);
 	}
-	return rpc_socket_open(socket, run_dir, FOLLOWER_SOCKET);
+	/* A follower that is not root cannot create this file. */
+	snprintf(path, sizeof(path), "%s/" FOLLOWER_VPORTS_LOCK, run_dir);
+	lock = open(path, O_RDONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	if (lock < 0 && errno != EEXIST)
+		log_errno(-errno, "%s", path);
+	r = rpc_socket_open(socket, run_dir, FOLLOWER_SOCKET);
+	if (r == 0)
+		follower_socket_permit(run_dir, FOLLOWER_SOCKET);
+	return r;
 }
 
 /* ---- What a follower reads ------------------------------------------------------------------- */

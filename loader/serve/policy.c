@@ -145,27 +145,40 @@ static int write_policy(const struct dfwd_request *request, struct arena *arena,
 DFWD_SERVES(policy_write, write_policy);
 
 /* Replaces the files of a follower (dfw-follow), which may not send a whole policy. */
-static int write_followed_files(const struct dfwd_request *request, struct arena *arena,
+static int merge_followed_files(const struct dfwd_request *request, struct arena *arena,
 				const struct policy_follow_arguments *arguments,
-				struct written_policy *written)
+				struct policy_write_arguments *whole)
 {
 	_cleanup_json_ json_t *base = NULL, *bundle = NULL;
-	struct policy_write_arguments whole = {
-		.force = SOME_BOOLEAN(true),
-		.cause = arena_printf(arena, "follow %s", arguments->name),
-		.who = request->reply->call->request->by,
-		.by_follower = true,
-	};
-	int r = refuse_in_cluster(request->d);
+	int r = revisions_base(request->d->instance.name, &base);
 
-	if (r == 0)
-		r = revisions_base(request->d->instance.name, &base);
 	if (r == 0)
 		r = replace_followed_files(base, arguments, &bundle);
 	if (r == 0)
 		r = sandbox_check_call();
+	if (r < 0)
+		return r;
+	*whole = (struct policy_write_arguments){
+		.force = SOME_BOOLEAN(true),
+		.cause = arena_printf(arena, "follow %s", arguments->name),
+		.who = request->reply->call->request->by,
+		.base = SOME_I64(bundle_generation(base)),
+		.base_object = arena_strdup(arena, json_text_or(base, "object", "")),
+		.by_follower = true,
+	};
+	return record_decode(policy_bundle, bundle, arena, &whole->bundle);
+}
+DFWD_SERVES(follower_merge, merge_followed_files);
+
+static int write_followed_files(const struct dfwd_request *request, struct arena *arena,
+				const struct policy_follow_arguments *arguments,
+				struct written_policy *written)
+{
+	struct policy_write_arguments whole;
+	int r = refuse_in_cluster(request->d);
+
 	if (r == 0)
-		r = record_decode(policy_bundle, bundle, arena, &whole.bundle);
+		r = merge_followed_files(request, arena, arguments, &whole);
 	if (r < 0)
 		return r;
 	return apply_policy(request, arena, &whole, written);

@@ -14,21 +14,24 @@
 #include "clock.h"
 
 #define MAX_QUEUED 64 /* calls of one kind */
-#define RESERVED 8 /* the last places, which users of the API do not get */
-#define USER_SHARE 8 /* the most for one user of the API; only one once half are taken */
+#define RESERVED   8  /* the last places, which users of the API do not get */
+#define USER_SHARE 8  /* the most for one user of the API; only one once half are taken */
 
 /* No call waits for one of another kind, so a viewer's dry runs never delay an apply. */
 enum call_kind {
 	CALL_DRY_RUN,
 	CALL_PROBE, /* another host asks whether this one can parse a policy */
 	CALL_APPLY,
-	CALL_ROLLOUT, /* the steps of a cluster's generation, which must keep their order */
+	CALL_ROLLOUT,  /* the steps of a cluster's generation, which must keep their order */
 	CALL_DEFERRED, /* a change that would make a starved compile start over */
 	CALL_NOT_QUEUED,
 };
 
-static const size_t max_running[] = {
-	[CALL_DRY_RUN] = 1, [CALL_PROBE] = 1, [CALL_APPLY] = 2, [CALL_ROLLOUT] = 1, [CALL_DEFERRED] = 1};
+static const size_t max_running[] = {[CALL_DRY_RUN] = 1,
+				     [CALL_PROBE] = 1,
+				     [CALL_APPLY] = 2,
+				     [CALL_ROLLOUT] = 1,
+				     [CALL_DEFERRED] = 1};
 
 struct queued_call {
 	struct queued_call *next;
@@ -50,7 +53,7 @@ static enum call_kind kind_of_call(const struct operation *operation)
 	if (operation == OPERATION(policy_probe))
 		return CALL_PROBE;
 	if (operation == OPERATION(policy_write) || operation == OPERATION(follower_write) ||
-	    operation == OPERATION(link_policy_check))
+	    operation == OPERATION(follower_merge) || operation == OPERATION(link_policy_check))
 		return CALL_APPLY;
 	if (operation == OPERATION(link_policy_prepare) || operation == OPERATION(link_policy_flip))
 		return CALL_ROLLOUT;
@@ -161,7 +164,8 @@ static bool may_be_deferred(const struct control_call *call)
 	if (word_listed("members-add members-del", name))
 		return !members_are_blocks(json_text_or(arguments, "name", ""));
 	if (!streq(name, "link-change"))
-		return word_listed("apply-here link-remote-vports vport-add vport-del vport-set", name);
+		return word_listed("apply-here link-remote-vports vport-add vport-del vport-set",
+				   name);
 	json_array_foreach (groups, i, update)
 		if (members_are_blocks(json_text_or(update, "group", "")))
 			return false;
@@ -203,7 +207,8 @@ static void keep_link_in_order(struct policy_queue *queue, const struct operatio
 	if (!next->link_only || !(strstr(next->name, "vport") || strstr(next->name, "recovery")))
 		return;
 	while (*link) {
-		if ((*link)->cancelled || (*link)->call->operation != OPERATION(link_remote_vports)) {
+		if ((*link)->cancelled ||
+		    (*link)->call->operation != OPERATION(link_remote_vports)) {
 			link = &(*link)->next;
 			continue;
 		}

@@ -69,7 +69,7 @@ make %{?tree:-C %{tree}} %{?_smp_mflags} all
 make %{?tree:-C %{tree}} install DESTDIR=%{buildroot} PREFIX=/usr UNITDIR=%{_unitdir}
 install -d %{buildroot}/etc/dfw %{buildroot}%{_docdir}/dfw-doc
 (cd %{lists}/../.. && cp -r $(cat packaging/debian/dfw-doc.docs) %{buildroot}%{_docdir}/dfw-doc/)
-for package in dfw-sync dfw-export dfw-api; do
+for package in dfw dfw-sync dfw-export dfw-api; do
     install -D -m 0644 %{lists}/$package.sysusers %{buildroot}/usr/lib/sysusers.d/$package.conf
 done
 # Manuals are compressed later.
@@ -87,6 +87,7 @@ sed 's|"$1" = remove|"$1" = 0|; s|purge the package, or run|run|
 %preun -f preun
 
 %post
+systemd-sysusers dfw.conf || :
 if [ "$1" = 1 ]; then
     rm -rf /var/lib/dfw/.removed
     systemctl preset dfwd.service dfw-guard.service dfw-guard-ovs.service || :
@@ -130,6 +131,7 @@ systemctl try-restart 'dfw-api@*.service' || :
 
 %files -f dfw.files
 %dir /etc/dfw
+/usr/lib/sysusers.d/dfw.conf
 
 %files sync -f dfw-sync.files
 /usr/lib/sysusers.d/dfw-sync.conf

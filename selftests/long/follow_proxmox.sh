@@ -11,7 +11,7 @@ declare -A FOLLOWERS=()
 follow_on() { on "$1" "$BUILD/dfw-follow" -i "${HOST_INSTANCE[$1]}" proxmox "node=$1" "${@:2}"; }
 # follower_on HOST [FOLDER]
 follower_on() {
-    background "follower-$1" follow_on "$1" -v "folder=${2:-$PVE}" rules=guests
+    background "follower-$1" follow_on "$1" -v --confined "folder=${2:-$PVE}" rules=guests
     FOLLOWERS[$1]=$LAST
 }
 rules() {
@@ -48,6 +48,22 @@ begin() {
         opens "$WIRE" "${VM_IP[1]}" 7001
 }
 must "two nodes follow, and the guest has its vport where it runs" begin
+# as_follower COMMAND..: with the user and the capability that the follower of host a has
+as_follower() {
+    local status
+    status=/proc/$(cat "/run/dfw/${HOST_INSTANCE[a]}"/follow/*proxmox.lock)/status
+    grep -qE '^CapPrm:.0{15}4$' "$status" &&
+        setpriv --reuid "$(awk '/^Uid/ { print $2 }' "$status")" --clear-groups \
+            --regid "$(awk '/^Gid/ { print $2 }' "$status")" --inh-caps +dac_read_search \
+            --ambient-caps +dac_read_search "$@"
+}
+connects() { as_follower nc -zU "/run/dfw/${HOST_INSTANCE[a]}/$1" 2>/dev/null; }
+confined() {
+    connects follow-socket/dfwd.sock && connects sync-follower.sock && not connects control.sock &&
+        not connects sync-control.sock && not connects sync.sock &&
+        not setpriv --reuid 65534 nc -zU "/run/dfw/${HOST_INSTANCE[a]}/sync-follower.sock"
+}
+it "a follower reaches only the sockets for followers, and another user none" confined
 one_writer() {
     for port in 7002 7003 7004; do
         rules "7001,$port" && has_port b $port || return 1

@@ -458,13 +458,12 @@ static void test_socket(void)
 	{
 		for (size_t i = 0; i < nr_operations; i++) {
 			const char *name = operations[i]->name;
-			const bool is_needed =
-				strncmp(name, "follower-", 9) == 0 ||
-				word_listed(
-					"followed-guards guards-follow "
-					"vport-add vport-del vport-list vport-read-back vport-set "
-					"unquarantine",
-					name);
+			const bool is_needed = word_listed(
+				"follower-changes follower-files follower-groups follower-write "
+				"followed-guards guards-follow "
+				"vport-add vport-del vport-list vport-read-back vport-set "
+				"unquarantine",
+				name);
 
 			CHECK(is_closed_to_followers(name, "'name': 'nothing'") == !is_needed);
 		}

@@ -2,6 +2,8 @@
 /* Checks users' logins and roles, on a lone host and then in a cluster whose only operator is h0.
  * The test calls api/access/ as dfw-api does. */
 #define PER_PROCESS _Thread_local
+#include "api/control/request.h"
+#include "word_list.h"
 #include "api/ops/audit.h"
 #include "api/ops/policy_records.h"
 #include "api/access/access.h"
@@ -964,6 +966,25 @@ static void test_cluster(void)
 {
 	char token[128];
 
+	TEST("dfwsyncd's socket for followers has only their operations")
+	{
+		static const char needed[] =
+			"follower-publish migrate-status migrate-wait registry-list";
+
+		on(0);
+		calls_as_follower = true;
+		for (size_t i = 0; i < nr_operations; i++) {
+			const char *name = operations[i]->name;
+			json_t *elsewhere = json_pack("{s:s, s:s}", "vport", "none", "to", "h2");
+			_cleanup_json_ json_t *answer = NULL;
+
+			CHECK(daemon_request(host->instance, DFWSYNCD, name, elsewhere, &answer) ==
+			      0);
+			CHECK(json_is_true(json_object_get(answer, "rejected")) !=
+			      word_listed(needed, name));
+		}
+		calls_as_follower = false;
+	}
 	TEST("the audit log has a new token's role, but not the hash of its secret")
 	{
 		char hash[TOKEN_HASH_LEN + 1];
@@ -971,7 +992,8 @@ static void test_cluster(void)
 		on(0);
 		CHECK(makes_token("hugo --role viewer", token));
 		CHECK(soon_shows("-j audit", "token-add*hugo*viewer"));
-		CHECK(!strstr(printed, token_hash(token + 21, 64, hash)) && does("token revoke hugo"));
+		CHECK(!strstr(printed, token_hash(token + 21, 64, hash)) &&
+		      does("token revoke hugo"));
 	}
 	TEST("the API of a host that is no operator reads, and says why it does not write")
 	{

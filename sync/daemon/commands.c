@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "api/control/follower_socket.h"
 #include "api/ops/problems.h"
 #include "api/ops/vport_view.h"
 #include "api/pins/event_text.h"
@@ -13,6 +14,7 @@
 #include "sync/daemon/commands.h"
 #include "sync/daemon/counters.h"
 #include "sync/daemon/daemon.h"
+#include "sync/daemon/followers.h"
 #include "sync/daemon/forward.h"
 #include "sync/daemon/tokens.h"
 
@@ -246,17 +248,30 @@ static void on_request(void *socket, uint32_t events)
 			return;
 }
 
-int syncd_control_open(struct syncd *d)
+static int open_socket(struct syncd *d, struct rpc_socket *socket,
+		       const struct rpc_service *service, const char *name)
 {
-	static const struct rpc_service service = {admit_root, run_or_forward, audit_write};
 	int r;
 
-	d->control = (struct rpc_socket){.service = &service, .daemon = d};
-	r = rpc_socket_open(&d->control, d->run_dir, "sync-control.sock");
+	*socket = (struct rpc_socket){.service = service, .daemon = d};
+	r = rpc_socket_open(socket, d->run_dir, name);
 	if (r < 0)
 		return r;
-	r = loop_add(&d->loop, d->control.fd, EPOLLIN, on_request, &d->control);
+	r = loop_add(&d->loop, socket->fd, EPOLLIN, on_request, socket);
 	if (r < 0)
-		return fail_errno(r, "cannot watch the control socket");
+		return fail_errno(r, "cannot watch %s", name);
 	return 0;
+}
+
+int syncd_control_open(struct syncd *d)
+{
+	static const struct rpc_service for_root = {admit_root, run_or_forward, audit_write};
+	static const struct rpc_service for_followers = {syncd_admit_follower, run_or_forward,
+							 audit_write};
+	const int r = open_socket(d, &d->followers, &for_followers, FOLLOWER_SYNC_SOCKET);
+
+	if (r < 0)
+		return r;
+	follower_socket_permit(d->run_dir, FOLLOWER_SYNC_SOCKET);
+	return open_socket(d, &d->control, &for_root, "sync-control.sock");
 }
