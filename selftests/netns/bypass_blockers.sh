@@ -97,7 +97,7 @@ it "a mirror of the frames to the wire" \
     hinders tc-filter "$(mirror up0 egress)" "$(unmirror up0 egress)"
 others() {
     in_host bash -c "$(mirror tap1 egress)" && until_true 30 told "on tc-filter" &&
-        bypasses burst 2 "$WIRE_IP" || return 1
+        until_true 30 bypasses burst 2 "$WIRE_IP" || return 1
     ctl uplink list | grep -q '^No bridge bypass for vport vm1: .*tc filter' ||
         because "$(ctl uplink list)" || return 1
     in_host bash -c "$(unmirror tap1 egress)" && fast

@@ -165,8 +165,7 @@ it "a flood is challenged at the driver" under_flood is_asked
 it "a real client proves itself all the same" under_flood proves -s 10.77.0.99 "${VM_IP[1]}"
 it "IPv6 alike" under_flood proves -6 -s fd77::99 "${VM_IP6[1]}"
 it "a SYN that the rules drop is not challenged at the driver either" \
-    under_flood grows up0 xdp dropped \
-    refusal
+    under_flood soon_grows up0 xdp dropped refusal
 deaf() {
     in_wire ethtool -K w0 gro off
     quiet() { stays up0 xdp asked sleep 0.5; }

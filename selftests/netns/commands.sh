@@ -374,6 +374,8 @@ on_hosts it "lists that are longer than a request between hosts arrive whole" lo
 
 of_cluster() {
     local words host
+    # `status` and `doctor` fail until all hosts have reported the last change.
+    until_true 60 works c status || return 1
     while read -ra words; do
         RUN[${words[0]}]=1 RUN[${words[*]:0:2}]=1 host=c
         # The API of a host that is no operator only reads.
@@ -398,9 +400,10 @@ END
     works a vport grant vm3 && works a cluster takeover --host b
 }
 it "the commands of a cluster work" of_cluster
+knows_token() { works c token list && grep -q ann out; }
 of_people() {
     RUN[token add]=1 RUN[token list]=1 RUN[token revoke]=1
-    works a token add ann --role editor --tier shop && works c token list && grep -q ann out &&
+    works a token add ann --role editor --tier shop && until_true 30 knows_token &&
         works b token revoke ann
 }
 it "a token of one host is known on all" of_people

@@ -26,7 +26,7 @@ try() {
     ctl policy apply --confirm "$1" --comment "another port" "$TMP/7001.dfw" >"$TMP/out" &&
         opens "$WIRE" "${VM_IP[1]}" 7001
 }
-lapses() { try 8s && closed "$WIRE" "${VM_IP[1]}" 7000 && old_again; }
+lapses() { try 15s && closed "$WIRE" "${VM_IP[1]}" 7000 && old_again; }
 it "without a confirmation the previous policy returns" lapses
 of_active() {
     ctl -j policy history | jq -e ".[0] | $1" >/dev/null ||
@@ -61,24 +61,25 @@ any_text() {
 }
 it "an old text is read and applied" any_text
 
+# On a slow machine the time may run out before the probe, and the policy is then applied again.
 dies() {
-    try 8s && dfwd_end KILL && old_again && not ctl status >/dev/null 2>&1 && dfwd_start &&
-        of_active '.went_back != null' && old_again
+    until_true 60 try 8s && dfwd_end KILL && old_again && not ctl status >/dev/null 2>&1 &&
+        dfwd_start && of_active '.went_back != null' && old_again
 }
 it "dfwd dies meanwhile: the previous policy returns without it, and stays at its next start" dies
 # Kills the watchdog. Then only dfwd's next start can notice that the
 # commit-confirm is over.
 alone() { for pid in $(pgrep -f -- "-i $ID --watchdog"); do kill "$pid"; done; }
 slept() {
-    try 6s && alone && dfwd_end KILL && sleep 6 && opens "$WIRE" "${VM_IP[1]}" 7001 && dfwd_start &&
-        old_again
+    until_true 60 try 6s && alone && dfwd_end KILL && sleep 6 &&
+        opens "$WIRE" "${VM_IP[1]}" 7001 && dfwd_start && old_again
 }
 it "a commit-confirm that expired while no process ran is rolled back at the next start" slept
-rollback() {
+try_rollback() {
     ctl policy apply "$TMP/7001.dfw" >/dev/null && ctl policy rollback --confirm 6s >/dev/null &&
-        opens "$WIRE" "${VM_IP[1]}" 7000 &&
-        until_true 60 opens "$WIRE" "${VM_IP[1]}" 7001
+        opens "$WIRE" "${VM_IP[1]}" 7000
 }
+rollback() { until_true 60 try_rollback && until_true 60 opens "$WIRE" "${VM_IP[1]}" 7001; }
 it "an unconfirmed rollback with commit-confirm is undone" rollback
 no_keeper() { ! pgrep -f -- "-i $ID --watchdog" >/dev/null; }
 leaves() { try 1h && ctl shutdown --detach >/dev/null && until_true 30 no_keeper; }

@@ -56,7 +56,10 @@ it "the first packet to an address passes as soon as the VM has its answer" gets
 it "...by IPv6" gets a.repo.test -6
 it "...of a single name" gets single.test
 it "an alias gives the name that was asked for" gets alias.repo.test
-it "other names open nothing" fails evil.test
+# A slow resolver may use up curl's second before it connects.
+resolved_in_time() { fails "$1" || not grep -q "Resolving timed out" "$TMP/err"; }
+other_name() { until_true 30 resolved_in_time evil.test && grep -qi "connect.*time" "$TMP/err"; }
+it "other names open nothing" other_name
 # A browser asks by itself, for HTTPS records, too. A new vport knows nothing.
 browses() {
     ctl vport del vm1 >/dev/null && vport_add 1 && fails 10.77.0.201 || return 1

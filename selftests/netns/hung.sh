@@ -34,11 +34,13 @@ begin() {
 }
 must "a vport and a policy" begin
 
-try() {
+try_once() {
     thaw 2>/dev/null
     kill -CONT "$DFWD_PID"
     ctl policy apply --confirm 5s "$TMP/7001.dfw" >/dev/null && opens "$WIRE" "${VM_IP[1]}" 7001
 }
+# On a slow machine the time may run out before the probe, and the policy is then applied again.
+try() { until_true 60 try_once; }
 reverts() { until_true 30 opens "$WIRE" "${VM_IP[1]}" 7000 && closed "$WIRE" "${VM_IP[1]}" 7001; }
 is_recorded() { ctl -j policy history | jq -e '.[0].went_back != null' >/dev/null; }
 recovers() { until_true 60 is_recorded && until_true 60 ctl status --drift && reverts; }

@@ -7,17 +7,20 @@
 . "$(dirname "$0")/../import_lib.sh"
 
 # begin_flows PORT N PAUSE [SOURCE]: prints how long it took, in ms. It does not catch up after an
-# overlong pause.
+# overlong pause. Such a pause counts as half a second, after which the limit's bucket is full.
 FLOWS='
 import socket, sys, time
 to, port, source = sys.argv[1], int(sys.argv[2]), sys.argv[5]
-since = time.monotonic()
+last, took = time.monotonic(), 0
 for i in range(int(sys.argv[3])):
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
         s.bind((source, 20000 + i))
         s.sendto(b"x", (to, port))
     time.sleep(float(sys.argv[4]))
-print(round(1000 * (time.monotonic() - since)))'
+    now = time.monotonic()
+    took += min(now - last, .5)
+    last = now
+print(round(1000 * took))'
 # came SPACE: counts the flows that have arrived since the last call
 came() {
     ip netns exec "$1" nft -j reset counters table inet came | jq '.nftables[1].counter.packets'

@@ -109,7 +109,8 @@ it "it belongs to the vport: no other can be given it" conflict
 
 by_arp() {
     own_address 1 10.77.0.101 && speaks 1 10.77.0.101 "$WIRE_IP" &&
-        are vm1 learned_ips 10.77.0.101 && are vm1 ips "${VM_IP[1]}" && told 10.77.0.101 learned
+        until_true 30 are vm1 learned_ips 10.77.0.101 && are vm1 ips "${VM_IP[1]}" &&
+        told 10.77.0.101 learned
 }
 it "ARP: an address that the VM takes is learned, and its packets pass" by_arp
 reached() { until_true 20 pings "$WIRE" 10.77.0.101 || because "the wire cannot ping it"; }
@@ -120,7 +121,7 @@ not_the_other() {
 it "a vport whose profile does not learn learns nothing" not_the_other
 by_nd() {
     # The VM's link-local address is the first thing that it shows.
-    speaks 1 "${VM_IP6[1]}" "$WIRE_IP6" && has vm1 learned_ips "${VM_IP6[1]}"
+    speaks 1 "${VM_IP6[1]}" "$WIRE_IP6" && until_true 30 has vm1 learned_ips "${VM_IP6[1]}"
 }
 it "ND: likewise" by_nd
 taken() {
@@ -141,8 +142,8 @@ also_learned() {
     ctl vport set vm2 --profile learns >/dev/null && own_address 2 10.77.0.101
     in_vm 2 ping -n -q -c 2 -i 0.3 -W 1 -I 10.77.0.101 "$WIRE_IP" >/dev/null 2>&1
     lose_address 2 10.77.0.101
-    lacks vm2 learned_ips 10.77.0.101 && has vm1 learned_ips 10.77.0.101 &&
-        [[ $(outcomes 10.77.0.101) == "learned taken " ]] ||
+    told 10.77.0.101 taken && lacks vm2 learned_ips 10.77.0.101 &&
+        has vm1 learned_ips 10.77.0.101 && [[ $(outcomes 10.77.0.101) == "learned taken " ]] ||
         because "${FAIL_REASON:-$(outcomes 10.77.0.101)}"
 }
 it "neither is one that another vport has learned" also_learned

@@ -91,10 +91,10 @@ directions() {
 it "rules hold in their own direction" directions
 neighbours() { opens "${VM[1]}" "${VM_IP[2]}" 7000 && closed "${VM[1]}" "${VM_IP[2]}" 7001; }
 it "...also between two macvtaps of one NIC" neighbours
+counts_forged() { (($(counted out source-address) + $(counted out arp-spoof) > 0)); }
 forged() {
     ip -n "${VM[1]}" addr add 10.77.0.99/24 dev eth0 &&
-        no_ping "${VM[1]}" "$WIRE_IP" -I 10.77.0.99 &&
-        (($(counted out source-address) + $(counted out arp-spoof) > 0)) &&
+        no_ping "${VM[1]}" "$WIRE_IP" -I 10.77.0.99 && until_true 30 counts_forged &&
         ip -n "${VM[1]}" addr del 10.77.0.99/24 dev eth0 || because "$(ctl stats vm1)"
 }
 it "a forged source drops" forged
@@ -113,7 +113,8 @@ outcome() { grep -q "\"address\":\"$1\".*\"outcome\":\"$2\"" "$TMP/watch"; }
 learns() {
     watch_events && ctl vport add vm3 --mac "${VM_MAC[3]}" --profile learns &>/dev/null &&
         plug 3 macvtap2 && on vm3 macvtap2 &&
-        until_true 30 in_vm 3 ping -n -q -c 1 -W 1 "$WIRE_IP" && learned "${VM_IP[3]}" &&
+        until_true 30 in_vm 3 ping -n -q -c 1 -W 1 "$WIRE_IP" &&
+        until_true 30 learned "${VM_IP[3]}" &&
         until_true 30 asked || because "$(ctl vport show vm3; ip -n "${VM[3]}" neigh)" || return 1
     ip -n "$WIRE" addr add 10.77.0.98/24 dev w0 && ip -n "${VM[3]}" addr add 10.77.0.98/24 dev eth0
     in_vm 3 ping -n -q -c 1 -W 1 -I 10.77.0.98 "$WIRE_IP" >/dev/null

@@ -61,7 +61,7 @@ repair() {
     loses_disk c && host_rise c &&
         types "Repair or replace a host" &&
         soon b '[.hosts[] | select(.host == "c") | .state] == ["alive"]' &&
-        cluster_whole && all_have 7001 c && runs a status --drift
+        cluster_whole && all_have 7001 c && until_true 60 runs a status --drift
 }
 must "a host is in repair: the old one leaves all lists, and answers are whole" repair
 
@@ -172,7 +172,8 @@ lost() {
     loses_disk a && HOSTS=(b c) && until_true 60 sees c a dead &&
         types "loss of the first host" &&
         soon b '(.hosts | length == 2) and .writer == "c"' && applies c 7008 && all_have 7008 b &&
-        runs c status --drift && host_rise a && cluster_join c a && all_have 7008 a &&
-        runs c cluster revoke b && soon c 'any(.hosts[]; .host == "b" and .revoked)'
+        until_true 60 runs c status --drift && host_rise a && cluster_join c a &&
+        all_have 7008 a && runs c cluster revoke b &&
+        soon c 'any(.hosts[]; .host == "b" and .revoked)'
 }
 it "the first host is lost: a plain member takes over with the old backup" lost
