@@ -369,6 +369,36 @@ static void check_answer(context_t *skb, uint32_t direction)
 	      "an answer is counted");
 }
 
+static bool is_bare_reset(const context_t *skb)
+{
+	const struct strict_options how = {.trust_checksum = skb->ip_summed == CHECKSUM_PARTIAL};
+	const struct strict s = strict_look(skb->bytes, skb->len, &how);
+	const size_t ip_bytes = s.v6 ? sizeof(struct ip6) : sizeof(struct ip4);
+
+	return !s.wrong && s.protocol == 6 && s.tcp_flags & TH_RST &&
+	       skb->len == ETHERNET_BYTES + ip_bytes + sizeof(struct tcp);
+}
+
+/* Whether the tc action fits the counted reason. `skb` is the frame after the verdict. */
+static bool action_fits(int action, uint32_t reason, const context_t *skb)
+{
+	switch (reason) {
+	case DFW_REASON_PASSED:
+		return action == TC_ACT_UNSPEC;
+	case DFW_REASON_REJECTED:
+		return action == TC_ACT_REDIRECT;
+	/* The segment of a lost flow may be replaced by a RST. */
+	case DFW_REASON_TCP_NO_FLOW:
+		return action == TC_ACT_SHOT || is_bare_reset(skb);
+	case DFW_REASON_TCP_ACK:
+	case DFW_REASON_TCP_STATE:
+	case DFW_REASON_TCP_WINDOW:
+		return action == TC_ACT_SHOT || (action == TC_ACT_REDIRECT && is_bare_reset(skb));
+	default:
+		return action == TC_ACT_SHOT;
+	}
+}
+
 /* Sends a frame and checks the outcome. Returns whether it passed. */
 static bool send_frame(const uint8_t *bytes, size_t nr, uint8_t op, uint8_t arg)
 {
@@ -425,10 +455,8 @@ static bool send_frame(const uint8_t *bytes, size_t nr, uint8_t op, uint8_t arg)
 	HOLDS(reason != DFW_REASON_INTERNAL && reason != DFW_REASON_FLOW_BUSY &&
 		      reason != DFW_REASON_NOT_READY && reason != DFW_REASON_NO_VPORT,
 	      "reason %s", host_reason_names[reason]);
-	HOLDS(action == (reason == DFW_REASON_PASSED	 ? TC_ACT_UNSPEC
-			 : reason == DFW_REASON_REJECTED ? TC_ACT_REDIRECT
-							 : TC_ACT_SHOT),
-	      "action %d for %s", action, host_reason_names[reason]);
+	HOLDS(action_fits(action, reason, &skb), "action %d for %s", action,
+	      host_reason_names[reason]);
 	if (s.wrong)
 		HOLDS(reason != DFW_REASON_PASSED, "passed: %s", s.wrong);
 	if (op & OP_TAG && arg & 0x80)
@@ -575,6 +603,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	host_ring_full = false;
 	nr_syns = 0;
 	memset(tcp_ends, 0, sizeof(tcp_ends));
+	memset(lost_segments, 0, sizeof(lost_segments));
 	if (bank)
 		flip();
 	for (int i = 0; i < MAX_STEPS && (bytes = step_bytes(data, size, at)); i++) {
