@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <sys/stat.h>
 
+#include "clock.h"
 #include "hash_table.h"
 #include "api/control/request.h"
 #include "api/model/bundle.h"
@@ -20,6 +21,8 @@
 /* an ACME client would have renewed the certificate by then */
 #define API_EXPIRES_SOON_S (14 * DAY_S)
 #define LAGS_AFTER_MS	   15000
+#define CATCH_UP_MS	   1000 /* time for a change, and the news of it, to reach all hosts */
+#define CATCH_UP_POLL_MS   100
 #define REPORTED_MAX	   100 /* maximum number of problems of one kind reported to another host */
 
 #define PROBLEM_KIND(id, ...) [PROBLEM_##id] = {__VA_ARGS__},
@@ -432,6 +435,34 @@ static void judge_missing_report(struct findings at, const struct query_outcome 
 			    string_or(entry->error, "?"));
 }
 
+/* Whether a working host seems to lack a change, and names no reason for it. */
+static bool is_change_under_way(const struct cluster_status *cluster)
+{
+	list_for_each (host, &cluster->hosts) {
+		const bool works = member_has_answered(host) && host->health.dfwd && !host->error;
+
+		if (is_member(host) && works && (host->behind || host->cluster_log_lags))
+			return true;
+	}
+	return false;
+}
+
+/* Runs cluster-status. Hosts learn of each other's progress by gossip, so a change that is still
+ * under way gets a moment to end before it counts as lag. Returns as dfw_run(). */
+static int read_cluster(const struct dfw_context *context, struct arena *arena,
+			struct cluster_status *cluster)
+{
+	const uint64_t end_ns = monotonic_ns() + CATCH_UP_MS * 1000000ULL;
+
+	for (;;) {
+		const int r = operation_invoke(cluster_status, context, arena, NULL, cluster);
+
+		if (r < 0 || !is_change_under_way(cluster) || monotonic_ns() >= end_ns)
+			return r;
+		sleep_ms(CATCH_UP_POLL_MS);
+	}
+}
+
 /* Adds the problems of the cluster and of the other hosts. Returns as dfw_run(). */
 static int ask_cluster(const struct dfw_context *context, struct findings here, bool warnings)
 {
@@ -440,7 +471,7 @@ static int ask_cluster(const struct dfw_context *context, struct findings here, 
 	const struct ask_arguments request = {.command = "host-problems", .arguments = encoded};
 	struct query_outcome_list outcomes;
 	struct cluster_status cluster;
-	int r = operation_invoke(cluster_status, context, here.arena, NULL, &cluster);
+	int r = read_cluster(context, here.arena, &cluster);
 
 	if (r < 0)
 		return r;

@@ -335,6 +335,14 @@ static void test_problems(void)
 	{
 		CHECK(is_soon_green() && shows("doctor", "single-operator*advice invite"));
 	}
+	TEST("the status is green at once after a change that all hosts have confirmed")
+	{
+		for (int i = 0; i < 2 * HOSTS; i++) {
+			CHECK(applies_everywhere(i % 2 ? BASE : SSH));
+			on(i % HOSTS);
+			CHECK(does("status"));
+		}
+	}
 	TEST("a dead dfwsyncd is an error on its host and on the others")
 	{
 		on(2);
