@@ -253,8 +253,7 @@ static bool names_add_one(struct host_names *names, const struct operand *operan
 
 static void names_add_list(struct host_names *names, const struct operand_list *list)
 {
-	for (const struct operand *operand = list->items; operand < list->items + list->nr;
-	     operand++) {
+	list_for_each (operand, list) {
 		if (operand->kind != OPERAND_PREFIX || !operand->fqdn ||
 		    !names_add_one(names, operand))
 			continue;

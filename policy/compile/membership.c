@@ -196,10 +196,11 @@ static int walk_member(const struct operand *operand, const struct member_walk *
 		return r;
 	}
 	if (operand->kind != OPERAND_GROUP) {
-		for (part.vport = walk->vports;
-		     r == 0 && part.vport < walk->vports + walk->nr_vports; part.vport++)
+		for (size_t i = 0; r == 0 && i < walk->nr_vports; i++) {
+			part.vport = &walk->vports[i];
 			if (vport_meant(&(struct vport_query){.vport = part.vport}, operand))
 				r = walk->each(&part, walk->data);
+		}
 		return r;
 	}
 	if (seen[2 * operand->group->index + excepted])
