@@ -197,8 +197,8 @@ enum dfw_action policy_rule_action(const struct policy *policy, uint32_t id);
 /* The number of rules in the policy's text, without defaults and built-in rules. */
 size_t policy_nr_rules(const struct policy *policy);
 
-/* Stable id of a rule: FNV-1a (32 bit) over "tier/name"; 0 is never given. Collisions are an error
- * of policy_parse, unless an implied rule or that of a confined tier can give its id up. */
+/* The stable id of an operator's rule: FNV-1a (32 bit) over "tier/name", but never 0. A collision
+ * is an error of policy_parse. Confined and followed tiers get other ids: language/rule_ids.c. */
 uint32_t policy_rule_id(const char *tier, const char *name);
 
 /* ---- Model + vports -> tables ---------------------------------------------------------------- */

@@ -58,7 +58,7 @@ struct joined_policy {
 	struct policy first, last;     /* the two files, in parsed form */
 	LIST_OF(struct joined_tier) tiers;
 	struct hash_table tier_numbers;
-	struct hash_table rule_ids;
+	struct hash_table rule_names;
 };
 
 static const char *definition_key(struct arena *arena, const char *kind, const char *name)
@@ -110,28 +110,28 @@ static int by_order_and_name(const void *left, const void *right)
 	return strcmp(a->tier.name, b->tier.name);
 }
 
-/* The datapath knows a rule by a hash of its name. Returns false if that hash is taken. */
-static bool claim_rule_id(struct joined_policy *joined, const char *tier, const char *name)
+/* Returns false if the tier has a rule of this name already. */
+static bool claim_rule_name(struct joined_policy *joined, const char *tier, const char *name)
 {
-	const uint32_t id = policy_rule_id(tier, name);
+	const char *key = arena_printf(&joined->arena, "%s/%s", tier, name);
 	uint32_t number;
 
-	return table_number(&joined->arena, &joined->rule_ids, &id, sizeof(id), &number);
+	return table_number(&joined->arena, &joined->rule_names, key, strlen(key), &number);
 }
 
-/* Replaces each rule whose id is taken by a copy whose name has a suffix. */
-static void make_ids_unique(struct joined_policy *joined, struct tier *tier)
+/* Replaces each rule whose name is taken by a copy whose name has a suffix. */
+static void make_names_unique(struct joined_policy *joined, struct tier *tier)
 {
 	list_for_each (rule, &tier->rules) {
 		char name[DFW_RULE_NAME_LEN + 16];
 		unsigned int suffix = 2;
 
-		if (claim_rule_id(joined, tier->name, (*rule)->name))
+		if (claim_rule_name(joined, tier->name, (*rule)->name))
 			continue;
 		do
 			snprintf(name, sizeof(name), "%.*s_%u", RULE_STEM_BYTES, (*rule)->name,
 				 suffix++);
-		while (!claim_rule_id(joined, tier->name, name));
+		while (!claim_rule_name(joined, tier->name, name));
 		*rule = arena_copy(&joined->arena, *rule, sizeof(**rule));
 		(*rule)->name = arena_strdup(&joined->arena, name);
 	}
@@ -142,7 +142,7 @@ static void place_tiers(struct joined_policy *joined)
 {
 	list_sort(&joined->tiers, by_order_and_name);
 	list_for_each (one, &joined->tiers) {
-		make_ids_unique(joined, &one->tier);
+		make_names_unique(joined, &one->tier);
 		if (one->order < FOLLOW_LAST)
 			*list_push(&joined->arena, &joined->first.tiers) = &one->tier;
 		else

@@ -190,6 +190,9 @@ DFW_ASSERT_SIZE(struct dfw_helper_ports, 4);
 
 #define DFW_NO_RESOLVER 0xffff
 
+/* The ids of a confined tier's rules form a block: they agree in all bits from this one up. */
+#define DFW_RULE_BLOCK_SHIFT 18
+
 struct dfw_rule_info {
 	__u32 id; /* hash of the rule's tier and name, so it survives policy changes */
 	enum dfw_action action;

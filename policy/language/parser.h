@@ -73,6 +73,10 @@ void json_read(struct parser *parser, const char *file, const char *text, size_t
 /* Links names to their definitions, and runs the checks that need the whole policy. */
 void policy_resolve(struct parser *parser);
 
+/* Gives each rule its id, and fills policy.rules_by_id. Records an error for a name that occurs
+ * twice in a tier, and for two rules of the operator whose names have the same hash. */
+void assign_rule_ids(struct parser *parser);
+
 /* Checks the host name patterns in parser->names. Records an error if the datapath might need too
  * many steps to match a name, or if a tenant's patterns might hide the operator's. */
 void check_wildcards(struct parser *parser);

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Resolves a parsed policy's names, checks it as a whole, and adds the built-in rules. */
 #include <errno.h>
-#include <inttypes.h>
 #include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
@@ -389,20 +388,6 @@ static void walk_service(struct resolver *resolver, struct service *service,
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
-uint32_t policy_rule_id(const char *tier, const char *name)
-{
-	const char *parts[] = {tier, "/", name};
-	uint32_t hash = 2166136261U;
-
-	for (size_t i = 0; i < 3; i++)
-		for (const char *c = parts[i]; *c; c++)
-			hash = (hash ^ (unsigned char)*c) * 16777619U;
-	/* 0 stands for "no rule" in the datapath. */
-	if (hash == 0)
-		return 1;
-	return hash;
-}
-
 static void resolve_operands(struct resolver *resolver, struct operand_list *list)
 {
 	for (size_t i = 0; i < list->nr; i++)
@@ -532,15 +517,6 @@ static bool may_have_editor(const struct tier *tier)
 	return tier_is_confined(tier) && !file_is_followed(tier->place.file);
 }
 
-/* Returns the first id after `id` that no rule has. */
-static uint32_t next_free_id(const struct policy *policy, uint32_t id)
-{
-	do
-		id++;
-	while (id == 0 || policy_rule_by_id(policy, id));
-	return id;
-}
-
 #define HTTPS_PORT 443
 
 /* The name in QUIC is encrypted. So a rule with `server-name` for HTTPS implies a rule that rejects
@@ -549,19 +525,9 @@ static void add_quic_rule(struct resolver *resolver, struct rule *rule)
 {
 	struct arena *arena = &resolver->policy->arena;
 	struct rule *quic = arena_copy(arena, rule, sizeof(*rule));
-	const struct rule *other;
 	struct service_item *item;
 
 	quic->name = arena_printf(arena, "%s.quic", rule->name);
-	quic->id = policy_rule_id(rule->tier->name, quic->name);
-	other = policy_rule_by_id(resolver->policy, quic->id);
-	if (other && other->tier != rule->tier)
-		quic->id = next_free_id(resolver->policy, quic->id);
-	else if (other)
-		parser_error(
-			resolver->parser, &rule->place,
-			"rule '%s' implies a rule '%s', whose id is taken: give it another name",
-			rule->name, quic->name);
 	quic->action = DFW_ACTION_REJECT;
 	quic->on_change = DFW_ON_CHANGE_REVALIDATE;
 	quic->server_name = quic->limit_per_source = false;
@@ -604,7 +570,6 @@ static void resolve_rule(struct resolver *resolver, struct rule *rule)
 {
 	struct parser *parser = resolver->parser;
 
-	rule->id = policy_rule_id(rule->tier->name, rule->name);
 	resolve_operands(resolver, &rule->from);
 	resolve_operands(resolver, &rule->to);
 	resolve_operands(resolver, &rule->applied_to);
@@ -629,97 +594,6 @@ static void resolve_rule(struct resolver *resolver, struct rule *rule)
 			     rule->name);
 }
 
-static int by_id_and_order(const void *a, const void *b)
-{
-	const struct rule *left = *(struct rule *const *)a, *right = *(struct rule *const *)b;
-
-	if (left->id != right->id) {
-		if (left->id < right->id)
-			return -1;
-		return 1;
-	}
-	return COMPARE(left->order, right->order);
-}
-
-static int compare_id(const void *id, const void *rule)
-{
-	const uint32_t left = *(const uint32_t *)id, right = (*(struct rule *const *)rule)->id;
-
-	return COMPARE(left, right);
-}
-
-struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id)
-{
-	struct rule **found = bsearch(&id, policy->rules_by_id, policy->nr_rules,
-				      sizeof(struct rule *), compare_id);
-
-	for (size_t i = 0; !found && i < policy->first->rules.nr; i++)
-		if (policy->first->rules.items[i]->id == id)
-			return policy->first->rules.items[i];
-	for (size_t i = 0; !found && i < policy->implied.nr; i++)
-		if (policy->implied.items[i]->id == id)
-			return policy->implied.items[i];
-	if (!found)
-		return NULL;
-	return *found;
-}
-
-static void check_ids(struct resolver *resolver, struct rule *const *rules, size_t nr)
-{
-	const uint32_t default_ids[] = {policy_rule_id("default", "in"),
-					policy_rule_id("default", "out")};
-
-	for (size_t i = 0; i < nr; i++) {
-		const struct rule *rule = rules[i], *other = i ? rules[i - 1] : NULL;
-
-		if (rule->id == default_ids[0] || rule->id == default_ids[1])
-			parser_error(
-				resolver->parser, &rule->place,
-				"rule '%s/%s' has the id of the policy's default, give it another "
-				"name",
-				rule->tier->name, rule->name);
-		if (!other || other->id != rule->id)
-			continue;
-		/* A duplicate tier is reported once, not again for each of its rules. */
-		if (strcmp(rule->name, other->name) == 0 && rule->tier == other->tier)
-			twice(resolver, &rule->place, "rule", rule->name, &other->place);
-		else if (strcmp(rule->name, other->name) != 0 ||
-			 strcmp(rule->tier->name, other->tier->name) != 0)
-			parser_error(resolver->parser, &rule->place,
-				     "rules '%s/%s' and '%s/%s' have the same id %" PRIu32
-				     ", give one another name",
-				     other->tier->name, other->name, rule->tier->name, rule->name,
-				     rule->id);
-	}
-}
-
-/* An editor can find a name with the hash of a future rule of the operator or of a follower. That
- * must not keep their policy from being applied, so the editor's rule gets another id. */
-static void yield_ids(struct policy *policy)
-{
-	struct new_id {
-		struct rule *rule;
-		uint32_t id;
-	};
-	LIST_OF(struct new_id) changes = {};
-	struct rule **sorted = policy->rules_by_id;
-	uint32_t id = 0;
-
-	for (size_t i = 1; i < policy->nr_rules; i++) {
-		struct rule *a = sorted[i - 1], *b = sorted[i];
-
-		if (a->id != b->id || may_have_editor(a->tier) == may_have_editor(b->tier))
-			continue;
-		id = next_free_id(policy, MAX(id, a->id));
-		*list_push(&policy->arena, &changes) =
-			(struct new_id){may_have_editor(a->tier) ? a : b, id};
-	}
-	list_for_each (change, &changes)
-		change->rule->id = change->id;
-	if (changes.nr)
-		qsort(sorted, policy->nr_rules, sizeof(struct rule *), by_id_and_order);
-}
-
 static void resolve_rules(struct resolver *resolver)
 {
 	struct policy *policy = resolver->policy;
@@ -735,29 +609,9 @@ static void resolve_rules(struct resolver *resolver)
 		}
 	policy->rules = rules.items;
 	policy->nr_rules = rules.nr;
-	policy->rules_by_id =
-		arena_copy(&policy->arena, rules.items, rules.nr * sizeof(struct rule *));
-	qsort(policy->rules_by_id, rules.nr, sizeof(struct rule *), by_id_and_order);
-	yield_ids(policy);
-	check_ids(resolver, policy->rules_by_id, rules.nr);
 	for (size_t i = 0; i < rules.nr; i++)
 		if (rules.items[i]->server_name && rule_has_tcp_port(rules.items[i], HTTPS_PORT))
 			add_quic_rule(resolver, rules.items[i]);
-}
-
-/* A written rule with the id of one of dfw's would get its name into the records of all vports. */
-static void resolve_generated_rule(struct resolver *resolver, struct rule *rule)
-{
-	const struct policy *policy = resolver->policy;
-	struct rule **other;
-
-	resolve_rule(resolver, rule);
-	other = bsearch(&rule->id, policy->rules_by_id, policy->nr_rules, sizeof(struct rule *),
-			compare_id);
-	if (other)
-		parser_error(resolver->parser, &(*other)->place,
-			     "rule '%s/%s' has the id of a built-in rule, give it another name",
-			     (*other)->tier->name, (*other)->name);
 }
 
 /* On the VM's side `any` means only the VM's own addresses, so the rule takes the list of all
@@ -776,7 +630,7 @@ static void add_closing_rule(struct resolver *resolver, struct tier *tier)
 		.from = everything,
 		.to = everything,
 	};
-	resolve_generated_rule(resolver, tier->closing);
+	resolve_rule(resolver, tier->closing);
 	*list_push(&policy->arena, &policy->implied) = tier->closing;
 }
 
@@ -827,10 +681,11 @@ void policy_resolve(struct parser *parser)
 			     &policy->services.items[i]->place);
 	resolve_rules(&resolver);
 	for (size_t i = 0; i < policy->first->rules.nr; i++)
-		resolve_generated_rule(&resolver, policy->first->rules.items[i]);
+		resolve_rule(&resolver, policy->first->rules.items[i]);
 	list_for_each (tier, &policy->tiers)
 		if (may_have_editor(*tier))
 			add_closing_rule(&resolver, *tier);
+	assign_rule_ids(parser);
 	check_wildcards(parser);
 	if (parser->errors->nr > 0 || parser->errors->nr_unreported > 0)
 		return;

@@ -522,6 +522,25 @@ static void test_bundles(void)
 	policy_free(policy);
 }
 
+#define TENANT_RULES 1500 /* enough for several collisions within one block of ids */
+
+static struct policy *two_tenants(const char *neighbour, int neighbours_rules)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	FILE *out = open_memstream(&text, &bytes);
+
+	fprintf(out, "tier %s applied-to tag a {\n", neighbour);
+	for (int i = 0; i < neighbours_rules; i++)
+		fprintf(out, "r%d: drop\n", i);
+	fputs("}\ntier liquid applied-to tag b {\n", out);
+	for (int i = 0; i < TENANT_RULES; i++)
+		fprintf(out, "r%d: drop\n", i);
+	fputs("}\n", out);
+	fclose(out);
+	return must_parse(text);
+}
+
 static void test_ids(void)
 {
 	struct policy *policy = must_parse("tier app { web: allow in service https log }\n"
@@ -546,8 +565,27 @@ static void test_ids(void)
 			struct policy *both = must_parse(texts[i]);
 
 			CHECK_TEXT(policy_rule_by_id(both, id)->tier->name, "liquid");
-			CHECK_TEXT(policy_rule_by_id(both, id + 1)->tier->name, "costarring");
+			CHECK(both->rules[0]->id != both->rules[1]->id);
 			policy_free(both);
+		}
+	}
+	TEST("no rule of another confined tier takes or moves a rule's id")
+	{
+		/* The first name has the same hash as "liquid", and the second the same block. */
+		static const char *const neighbours[] = {"costarring", "t190"};
+
+		for (size_t i = 0; i < ARRAY_SIZE(neighbours); i++) {
+			_cleanup_policy_ struct policy *few = two_tenants(neighbours[i], 0);
+			_cleanup_policy_ struct policy *many =
+				two_tenants(neighbours[i], TENANT_RULES);
+
+			if (!CHECK(few && many))
+				break;
+			for (size_t k = 0; k < TENANT_RULES; k++)
+				CHECK(few->rules[k]->id == many->rules[TENANT_RULES + k]->id);
+			for (size_t k = 0; k < many->nr_rules; k++)
+				CHECK(policy_rule_by_id(many, many->rules[k]->id) ==
+				      many->rules[k]);
 		}
 	}
 	TEST("a rule is shown by its id")
