@@ -427,7 +427,7 @@ DFW_STEP int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_v
 
 		if (config->flags & DFW_VPORT_EXPECTS &&
 		    (p->key.protocol == PROTOCOL_UDP || packet_is_syn(p)))
-			changed = expected_begin(p);
+			changed = expected_begin(ctx, p);
 		else if (unlikely(p->key.protocol == PROTOCOL_SCTP))
 			changed = association_search(ctx, p);
 		return decide_step(changed ? DECIDE_AGAIN : DECIDE_GO_ON, TRACK_RESTART);
@@ -478,7 +478,8 @@ DFW_STEP int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_v
 		return decide_step(reclaim(p) ? DECIDE_AGAIN : DECIDE_OVER, DFW_REASON_FLOW_LIMIT);
 	if (result == TRACK_RESTART && !(p->flags & PACKET_HALF_OPEN)) {
 		p->flags |= PACKET_STALE;
-		if (config->flags & DFW_VPORT_EXPECTS && packet_is_syn(p) && expected_begin(p)) {
+		if (config->flags & DFW_VPORT_EXPECTS && packet_is_syn(p) &&
+		    expected_begin(ctx, p)) {
 			flow_remove(p, false, DFW_REASON_PASSED);
 			return decide_step(DECIDE_AGAIN, result);
 		}

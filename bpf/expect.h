@@ -118,7 +118,7 @@ DFW_STEP bool expected(const struct packet *p)
 }
 
 /* Like `expected`, and begins the flow on a match. The rules have yet to decide the flow. */
-DFW_STEP bool expected_begin(struct packet *p)
+DFW_STEP bool expected_begin(context_t *ctx, struct packet *p)
 {
 	struct dfw_flow_entry *scratch = scratch_entry(), *entry;
 	const struct dfw_vport_config *config;
@@ -133,7 +133,11 @@ DFW_STEP bool expected_begin(struct packet *p)
 	entry = expectation_find(p, config, &scratch->key, &hash);
 	if (!entry || flow_hold(entry, &scratch->key) != STEP_PASS)
 		return false;
-	p->fields = dfw_flow_fields(&entry->flow);
+	packet_read_fields(ctx, p);
+	if (p->direction == entry->flow.initiator)
+		p->fields = dfw_fields_pair(dfw_flow_fields(&entry->flow), p->fields);
+	else
+		p->fields = dfw_flow_fields(&entry->flow);
 	expect_fill(p, &scratch->flow, entry->flow.initiator, entry->flow.rule,
 		    flow_helper(&entry->flow), dfw_asked_port(&entry->flow));
 	scratch->flow.leg_flags[DFW_ORIG] = entry->flow.leg_flags[DFW_ORIG];

@@ -10,7 +10,7 @@
  *
  * An expected flow is decided like its control flow. But a tenant may write a confined tier, and
  * its guest can announce any port. So if such a tier allows the control flow, the earlier tiers
- * also judge the expected flow by its own ports.
+ * also judge the expected flow by its own ports and DSCP.
  */
 
 /* Would the rule let any new flow pass that it matches? */
@@ -53,7 +53,9 @@ DFW_STEP int revalidate_expected(struct packet *p, const struct dfw_vport_config
 		return slot;
 	packet_restore_view(p);
 	packet_view_from(p, flow->initiator & 1);
+	p->fields = dfw_fields_swap(p->fields);
 	own_slot = classify_named(p, config, local_is_own(p, config));
+	p->fields = dfw_fields_swap(p->fields);
 	info = rule_info(config->ruleset[p->direction & 1], own_slot);
 	if (!info)
 		return -1;

@@ -70,6 +70,26 @@ DFW_INLINE _Bool dfw_fields_known(__u16 word)
 	return word & (0xffff >> DFW_FIELD_BITS);
 }
 
+#define DFW_FIELDS_MASK (0xffff & ~(0xffff >> DFW_FIELD_BITS))
+
+/* Returns the word of a flow that a helper has expected. It has the fields of the control flow. The
+ * bits after the terminator say where the flow's `own` fields differ, as far as they fit. */
+DFW_INLINE __u16 dfw_fields_pair(__u16 control, __u16 own)
+{
+	const __u32 difference = (control ^ own) & DFW_FIELDS_MASK;
+
+	if (!dfw_fields_known(control))
+		return own;
+	return (__u16)((control & DFW_FIELDS_MASK) | dfw_fields_word(0) |
+		       difference >> (DFW_FIELD_BITS + 1));
+}
+
+/* Exchanges the two sets of fields in a word of dfw_fields_pair(). */
+DFW_INLINE __u16 dfw_fields_swap(__u16 word)
+{
+	return (__u16)(word ^ (word << (DFW_FIELD_BITS + 1) & DFW_FIELDS_MASK));
+}
+
 /* Returns the classifier's table index for a word of header fields and a VLAN. */
 DFW_INLINE __u32 dfw_fields_value(__u16 word, __u16 vlan)
 {

@@ -236,6 +236,37 @@ static void test_expected(void)
 	}
 }
 
+#define CALLS "tier tenant applied-to vport vm { calls: allow in service sip @ 0 }"
+
+/* The peer calls, and the VM announces port 5000 for the media. */
+static void announce_media(void)
+{
+	const char *answer = "SIP/2.0 200 OK\r\n\r\nv=0\r\nm=audio 5000 RTP/AVP 0\r\n";
+	struct frame f = marked(&vm, 17, 0);
+
+	CHECK(gets_through(datagram(&peer, ++port, 5060, 0)));
+	frame_udp(&f, 5060, port, strlen(answer));
+	memcpy(f.bytes + f.len - strlen(answer), answer, strlen(answer));
+	frame_done(&f);
+	CHECK(gets_through(f));
+}
+
+static void test_expected_in_confined_tier(void)
+{
+	for (uint32_t value = 0; value <= 2; value += 2) {
+		rules("tier provider { r: drop service udp 5000 @ 2 }\n" CALLS);
+		announce_media();
+		CHECK(begins(value) == (value != 2));
+	}
+	rules("tier provider { r: drop service udp 5000 @ 0 }\n" CALLS);
+	announce_media();
+	CHECK(begins(2) && answers(0));
+	rules("tier provider { again: drop service udp 5000 @ 0 }\n" CALLS);
+	CHECK(answers(0));
+	rules("tier provider { r: drop in service udp 5000 @ 2 }\n" CALLS);
+	CHECK(!answers(0));
+}
+
 static void test_fragments(void)
 {
 	rules("r: allow in @ 1");
@@ -285,6 +316,8 @@ int main(void)
 		{"...but its VLAN is known", test_unknown_with_vlan},
 		{"...and takes them from its initiator when it is decided again", test_learning},
 		{"an expected flow has the fields of its control flow", test_expected},
+		{"...but the tiers before a confined one judge it by its own",
+		 test_expected_in_confined_tier},
 		{"the first fragment decides", test_fragments},
 		{"a stateless rule judges each packet by its own fields", test_stateless},
 		{"members of a share group agree on the fields", test_merge},
