@@ -82,15 +82,15 @@ int dfw_judge(struct __sk_buff *skb)
 		return verdict.word;
 	if (flow_expired(config, flow, p->now_ns))
 		reason = DFW_REASON_TCP_NO_FLOW; /* the other policy has a shorter timeout */
-	else if (flow_is_kept(flow, info))
+	else if (flow_is_kept(flow, config, info))
 		reason = STEP_PASS;
 	else if (flow_is_killed(flow, config))
 		reason = DFW_REASON_FLOW_KILLED;
 	else if (reason == STEP_PASS)
 		reason = revalidate_verdict(p, &request->query.entry.key, config, flow, info,
 					    &helper, &port);
-	if (reason == STEP_PASS && !flow_is_kept(flow, info) && dfw_rule_has_server_name(info) &&
-	    !dfw_hello_undecided(dfw_flow_hello(flow))) {
+	if (reason == STEP_PASS && !flow_is_kept(flow, config, info) &&
+	    dfw_rule_has_server_name(info) && !dfw_hello_undecided(dfw_flow_hello(flow))) {
 		const __u32 ruleset = config->ruleset[DFW_OUT];
 		int slot;
 

@@ -722,14 +722,24 @@ static __always_inline int revalidate_view(struct packet *p, const struct dfw_vp
 	return flow->on_change == DFW_ON_CHANGE_KEEP ? STEP_PASS : spoof_flow_addresses(p, config);
 }
 
+/* Does the confined tier that has, or had, the rule with this id apply to the vport? */
+static __always_inline bool tier_of_rule_applies(const struct dfw_vport_config *config, __u32 rule)
+{
+	for (int i = 0; i < DFW_VPORT_TIER_BLOCKS; i++)
+		if (config->tier_blocks[i] == rule >> DFW_RULE_BLOCK_SHIFT)
+			return true;
+	return false;
+}
+
 /* Does the flow survive because it has `on-change keep`? Only a built-in drop rule, for a blocked
  * address or a quarantined VM, ends such a flow. One that a confined tier keeps is protected only
- * from the default. */
+ * from the default, and only while the vport is in that tier. */
 static __always_inline bool flow_is_kept(const struct dfw_flow *flow,
+					 const struct dfw_vport_config *config,
 					 const struct dfw_rule_info *info)
 {
 	if (flow->on_change == DFW_ON_CHANGE_KEEP_UNMATCHED)
-		return info->flags & DFW_RULE_DEFAULT;
+		return info->flags & DFW_RULE_DEFAULT && tier_of_rule_applies(config, flow->rule);
 	return flow->on_change == DFW_ON_CHANGE_KEEP &&
 	       !(info->flags & DFW_RULE_BUILT_IN && info->action == DFW_ACTION_DROP);
 }
@@ -902,7 +912,7 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 	info = rule_info(config->ruleset[requester & 1], slot);
 	if (!info)
 		return DFW_REASON_INTERNAL;
-	if (flow_is_kept(flow, info)) {
+	if (flow_is_kept(flow, config, info)) {
 		reason = flow_hold(entry, &p->key);
 		if (reason)
 			return reason;

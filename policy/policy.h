@@ -438,6 +438,7 @@ struct compiled_vport {
 	size_t vport;			/* index in the list of vports given */
 	size_t ruleset[DFW_DIRECTIONS]; /* index in compiled.rulesets */
 	struct dfw_profile profile;
+	uint16_t tier_blocks[DFW_VPORT_TIER_BLOCKS]; /* see struct dfw_vport_config */
 };
 
 struct compiled_address {

@@ -60,7 +60,7 @@ enum DFW_BYTE dfw_on_change {
 	 * monitors. No rule has this value. */
 	DFW_ON_CHANGE_MONITORED = 3,
 	/* `keep` in a confined tier, which must not outrank other tiers: the flow lives on while
-	 * no rule matches it. */
+	 * no rule matches it and the tier applies to its vport. */
 	DFW_ON_CHANGE_KEEP_UNMATCHED = 4,
 };
 

@@ -177,6 +177,8 @@ struct dfw_vport_spaces {
 };
 DFW_ASSERT_SIZE(struct dfw_vport_spaces, 168);
 
+#define DFW_VPORT_TIER_BLOCKS 4
+
 /* A vport as the datapath sees it: the only value of its `config` map. Only the switches in
  * `flags`, a single word, change in place. Any other change makes a new map and swaps it into the
  * outer map, so that no packet sees half of the change. The members that packets of known flows
@@ -214,7 +216,10 @@ struct dfw_vport_config {
 	 * that has changed it. */
 	__u32 rules_hash;
 	__u32 rules_generation;
-	__u32 reserved[11];
+	/* For `on-change keep`: the blocks of rule ids (DFW_RULE_BLOCK_SHIFT) of the last confined
+	 * tiers that apply to the vport. 0: none. */
+	__u16 tier_blocks[DFW_VPORT_TIER_BLOCKS];
+	__u32 reserved[9];
 	struct dfw_vlans vlans;
 	struct dfw_vport_spaces spaces;
 };

@@ -284,6 +284,7 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 
 	config->flags |= DFW_VPORT_READY;
 	config->rules_hash = 0;
+	memcpy(config->tier_blocks, vport->tier_blocks, sizeof(config->tier_blocks));
 	if (vport->profile.flags & DFW_PROFILE_GUARD_DNS)
 		config->flags |= DFW_VPORT_GUARDS_DNS;
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {

@@ -263,6 +263,14 @@ static int fit_vport(const struct compiled *compiled, const struct policy_vport 
 				 &fit->ruleset[direction]);
 	if (r < 0)
 		return r;
+	memset(fit->tier_blocks, 0, sizeof(fit->tier_blocks));
+	list_for_each (tier, &compiler->policy->tiers) {
+		const struct vport_match match =
+			match_vport(compiler, &query, &(*tier)->applied_to);
+
+		if (tier_is_tenant(*tier) && match.in && !match.out)
+			note_tenant_tier(fit, *tier);
+	}
 	return arena_try(check_fit, &(struct vport_fit){compiled->compiler, fit});
 }
 

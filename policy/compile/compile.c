@@ -304,6 +304,34 @@ static void build_lists(struct compiler *compiler)
 				    &builder.lists[i * DFW_DIRECTIONS + (size_t)direction]);
 }
 
+void note_tenant_tier(struct compiled_vport *vport, const struct tier *tier)
+{
+	uint16_t *blocks = vport->tier_blocks;
+
+	memmove(blocks + 1, blocks, (DFW_VPORT_TIER_BLOCKS - 1) * sizeof(*blocks));
+	blocks[0] = (uint16_t)(tier->closing->id >> DFW_RULE_BLOCK_SHIFT);
+}
+
+static void note_tenant_tiers(struct compiler *compiler)
+{
+	const size_t words = compiler->vport_index.words + 1;
+	struct vports_match match = {.in = arena_new(&compiler->scratch, uint64_t, words),
+				     .out = arena_new(&compiler->scratch, uint64_t, words)};
+
+	list_for_each (tier, &compiler->policy->tiers) {
+		if (!tier_is_tenant(*tier))
+			continue;
+		match_vports(compiler, &(*tier)->applied_to, &match);
+		for (size_t i = 0; i < compiler->out->nr_vports; i++) {
+			struct compiled_vport *vport = &compiler->out->vports[i];
+
+			if (bitmap_test(match.in, vport->vport) &&
+			    !bitmap_test(match.out, vport->vport))
+				note_tenant_tier(vport, *tier);
+		}
+	}
+}
+
 /* ---- Sets ------------------------------------------------------------------------------------ */
 
 /* The hash key of an address set that is neither a pattern nor a tag expression. It has no padding,
@@ -1042,6 +1070,7 @@ static int compile_policy(void *data)
 	build_groups(compiler);
 	list_rules(compiler);
 	build_lists(compiler);
+	note_tenant_tiers(compiler);
 	if (compiler->errors->nr || compiler->errors->nr_unreported)
 		return -EINVAL;
 	r = check_vport_limits(compiler);

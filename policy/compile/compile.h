@@ -243,6 +243,8 @@ static inline size_t list_key_words(const struct compiler *compiler)
 /* Returns the list with these entries that suits the vport, or NULL. */
 struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
 			    enum dfw_direction direction, const struct vport_query *query);
+/* Records that a tenant's tier applies to the vport. Call it in the order of the tiers. */
+void note_tenant_tier(struct compiled_vport *vport, const struct tier *tier);
 /* Sets `listed` for the groups to which single addresses were added at run time. */
 void groups_note_list(struct compiler *compiler);
 /* Whether the group can gain members without a full compile. Its first address changes which vports

@@ -200,6 +200,7 @@ void codec_vport_fit(struct codec *codec, const struct compiled *tables,
 {
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
 		codec_index(codec, fit->ruleset[direction], tables->nr_rulesets);
+	codec_plain(codec, fit->tier_blocks);
 	if (codec->decoding && profile_complete(policy, vport->profile, &fit->profile) < 0)
 		codec_reject(codec);
 }

@@ -306,6 +306,27 @@ static void test_tenants(void)
 		CHECK(or_show(has_words(printed, "tcp-established*after*first/r"), "dry run"));
 		CHECK(does("policy apply " POLICY_FILE) && !goes_on(&c));
 	}
+	TEST("`on-change keep` in a confined tier ends when the vport leaves that tier")
+	{
+		static const char *const changes[] = {"vport set vm1 --tag +owner=b",
+						      "vport set vm1 --tag -owner",
+						      "vport set vm1 --tag +overdue=yes"};
+
+		for (size_t i = 0; i < ARRAY_SIZE(changes); i++) {
+			struct conversation c = {.vm = 1, .vm_port = 3};
+
+			CHECK(enforces(
+				"tier first { r: drop applied-to tag overdue }\n"
+				"tier a applied-to tag owner=a { k: allow in on-change keep }\n"
+				"tier b applied-to tag owner=b { }\n"));
+			CHECK(does("vport set vm1 --tag +owner=a") && handshake(&c));
+			CHECK(does("rule del a/k") && goes_on(&c));
+			CHECK(does("vport set vm1 --tag +x=y") && goes_on(&c));
+			CHECK(does(changes[i]) && !goes_on(&c));
+			CHECK(does("vport set vm1 --tag -x"));
+		}
+		CHECK(does("vport set vm1 --tag -overdue --tag -owner"));
+	}
 	TEST("a delegated tier selects other vports only through the operator's groups")
 	{
 		CHECK(adds_vport(3, ""));
