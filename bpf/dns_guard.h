@@ -67,7 +67,7 @@ DFW_STEP __u32 name_class(__u32 tables, const struct dfw_addr *address, __u32 in
 
 /* One step of name_allowed: examines the next rule between the VM's address and a pattern that
  * covers the name. name->slot iterates over the patterns and directions, and name->slot_rank over
- * the rules. Returns 1 at an `allow` rule with names, or at the end. */
+ * the rules. Returns 1 at a rule that allows the query, or at the end. */
 DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 {
 	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
@@ -107,7 +107,7 @@ DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 		name->slot_rank = 0;
 		return 0;
 	}
-	name->wanted = info->flags & DFW_RULE_NAMES && info->action == DFW_ACTION_ALLOW;
+	name->wanted = info->allows_queries;
 	return name->wanted;
 }
 

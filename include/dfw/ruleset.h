@@ -210,8 +210,8 @@ struct dfw_rule_info {
 	/* the period of `new_flows`; at least 1 if there is a limit */
 	__u32 limit_seconds;
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS];
-	__u8 public_only; /* against DNS rebinding: a public name matches no private address */
-	__u8 reserved;
+	__u8 public_only;    /* against DNS rebinding: a public name matches no private address */
+	__u8 allows_queries; /* under `guard-dns`, the VM may ask for the rule's names */
 	__u16 tier; /* the position of its tier in the policy; the default comes after all */
 	/* a hash of the rule's text; 0 if it is built in, or no rule has `on-change kill` */
 	__u32 text_hash;

@@ -82,7 +82,7 @@ static bool add_times(const struct requesters *all, size_t side, const struct df
 	uint64_t times[TIMELINE_MAX_WORDS], more = 0;
 
 	queries_spend(all->work, timeline_words(timeline));
-	if (rule->action != DFW_ACTION_ALLOW || !(rule->flags & DFW_RULE_NAMES))
+	if (!rule->allows_queries)
 		return false;
 	timeline_rows(timeline, side, rule->id, false, times);
 	for (size_t word = 0; word < timeline_words(timeline); word++) {

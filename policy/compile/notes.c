@@ -193,6 +193,33 @@ static void look_at_resolvers(struct notes *notes)
 			by_name->name);
 }
 
+static bool some_profile_guards_dns(const struct policy *policy)
+{
+	list_for_each (profile, &policy->profiles)
+		if ((*profile)->flags & (*profile)->flags_given & DFW_PROFILE_GUARD_DNS)
+			return true;
+	return false;
+}
+
+/* Warns at each confined tier's first rule that allows names, since `guard-dns` ignores them. */
+static void look_at_guarded_names(struct notes *notes)
+{
+	const struct tier *warned = NULL;
+
+	for (size_t i = 0; i < notes->policy->nr_rules; i++) {
+		const struct rule *rule = notes->policy->rules[i];
+		const bool allows_names = rule->names && rule->action == DFW_ACTION_ALLOW;
+
+		if (!allows_names || !tier_is_tenant(rule->tier) || rule->tier == warned)
+			continue;
+		warned = rule->tier;
+		errors_add(notes->errors, &rule->place,
+			   "guard-dns passes queries for the names of tier '%s' only if a tier "
+			   "without applied-to allows them, too",
+			   warned->name);
+	}
+}
+
 static int look_at_policy(void *data)
 {
 	struct notes *notes = data;
@@ -202,6 +229,8 @@ static int look_at_policy(void *data)
 		look_at_end(notes, policy->rules[i]);
 	look_at_defaults(notes);
 	look_at_resolvers(notes);
+	if (some_profile_guards_dns(policy))
+		look_at_guarded_names(notes);
 	if (!notes->given)
 		return 0;
 	if (vport_bitmaps_init(&notes->vports, &notes->arena, policy, notes->given,

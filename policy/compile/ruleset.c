@@ -499,6 +499,20 @@ static uint8_t rule_flags(const struct policy *policy, const struct rule *rule)
 	return flags;
 }
 
+/* Whether `guard-dns` passes queries for the names at the rule's remote end. The guard is the
+ * operator's setting, and a tenant could tunnel through any name that it may choose. */
+static bool allows_queries(const struct rule *rule, enum dfw_direction direction)
+{
+	const struct operand_list *remote = direction == DFW_IN ? &rule->from : &rule->to;
+
+	if (!rule->names || rule->action != DFW_ACTION_ALLOW || tier_is_tenant(rule->tier))
+		return false;
+	list_for_each (operand, remote)
+		if (operand->fqdn || (operand->kind == OPERAND_GROUP && operand->group->has_names))
+			return true;
+	return false;
+}
+
 static void build_infos(struct builder *builder, const struct policy *policy)
 {
 	const struct default_rule *fallback = &policy->defaults[builder->list->direction];
@@ -527,6 +541,7 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 		if (rule->server_name)
 			info->helpers[0].kind = DFW_HELPER_HELLO;
 		info->public_only = rule->public_only;
+		info->allows_queries = allows_queries(rule, builder->list->direction);
 		info->tier = (uint16_t)rule->tier->index;
 		info->next_tier = rule->action == DFW_ACTION_PASS ? (uint16_t)next : 0;
 		info->next_resolver = infos[i + 1].next_resolver;

@@ -1656,6 +1656,15 @@ static void test_confined_tiers(void)
 		enforce_tenant("r: drop service tcp 21", "");
 		CHECK(!says(&c, 0, "NOOP\r\n"));
 	}
+	TEST("a confined tier's names do not widen `guard-dns`")
+	{
+		enforce("profile default { guard-dns on }\ngroup mixed { fqdn a.org, vport vm }\n"
+			"tier provider { " ASKS "r: allow to mixed service https }\n"
+			"tier tenant applied-to vport vm { r: allow out to fqdn b.org\n"
+			"s: allow in from fqdn c.org; t: drop out to fqdn d.org }\n");
+		CHECK(asks("a.org") == PASSED && asks("b.org") == ns_r_nxdomain);
+		CHECK(asks("c.org") == ns_r_nxdomain && asks("d.org") == ns_r_nxdomain);
+	}
 	TEST("a stateless rule passes nothing that an earlier rule denies by name")
 	{
 		struct connection c = call(&vm, 2000, &server, 443, false);

@@ -60,6 +60,13 @@ static void test_diff(void)
 			"{'queries':[]}"));
 		CHECK(differs(GUARD GET("repo", "\"*.repo.test\" server-name"), "{'queries':[]}"));
 	}
+	TEST("nor does a name in a confined tier, and the check says so")
+	{
+		CHECK(differs("profile default { guard-dns on }\ntier first {\n" REPO "}\n"
+			      "tier t applied-to vport vm1 { r: allow out to fqdn b.test }\n",
+			      "{'queries':[]}"));
+		CHECK(shows("policy check " POLICY_FILE, "the names of tier 't' only if"));
+	}
 }
 
 static void test_lint(void)
