@@ -235,7 +235,8 @@ static int check_and_write(const struct vport_task *task, const struct vport_inf
 {
 	struct wanted_vport wanted = task->nic->wanted;
 	const bool finds_device_by_mac = task->vport && !has_text(wanted.settings.dev);
-	const char *fault = mac_fault(task, own);
+	const char *fault = mac_fault(task, own), *warning = NULL;
+	int r;
 
 	if (!fault)
 		fault = rules_fault(task);
@@ -245,7 +246,12 @@ static int check_and_write(const struct vport_task *task, const struct vport_inf
 		wanted.fault = fault;
 	if (task->runs && !wanted.fault)
 		take_mac_from_stopped_nic(task);
-	return vport_task_write(task, &wanted);
+	if (wanted.ips_optional)
+		warning = remove_taken_addresses(task, own, &wanted.settings);
+	r = vport_task_write(task, &wanted);
+	if (r == 0 && warning)
+		return fail(-ECANCELED, "%s", warning);
+	return r;
 }
 
 /* ---- Live migration -------------------------------------------------------------------------- */

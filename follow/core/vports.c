@@ -48,36 +48,6 @@ static void list_nics(struct vport_pass *pass)
 	}
 }
 
-/* Returns "NETWORK ADDRESS", since the same address may exist in several networks. */
-static const char *address_key(struct vport_pass *pass, const struct nic *nic, const char *address)
-{
-	const char *network = strings_first(nic->wanted.settings.networks);
-
-	return arena_printf(&pass->arena, "%s %s", string_or(network, ""), address);
-}
-
-/* Resolves conflicts between one NIC's shared_ips and another's exclusive ips, which dfwd would
- * refuse. The former can send only from its shared addresses, so the latter gives up its ips. */
-static void yield_shared_addresses(struct vport_pass *pass)
-{
-	_cleanup_dict_ struct nic_dict sharers = {};
-
-	dict_for_each (nic, &pass->nics) {
-		const struct string_list *shared = nic->wanted.settings.shared_ips;
-
-		for (size_t i = 0; i < strings_size(shared); i++)
-			dict_put(&sharers, address_key(pass, nic, shared->items[i]), nic);
-	}
-	dict_for_each (nic, &pass->nics) {
-		const struct string_list *ips = nic->wanted.settings.ips;
-
-		for (size_t i = 0; i < strings_size(ips) && !nic->yields_to; i++)
-			nic->yields_to = dict_get(&sharers, address_key(pass, nic, ips->items[i]));
-		if (nic->yields_to)
-			nic->wanted.settings.ips = strings_new(&pass->arena);
-	}
-}
-
 static bool has_rate_limits(const struct vport_pass *pass)
 {
 	dict_for_each (nic, &pass->nics)
@@ -170,8 +140,7 @@ static bool is_unchanged(const struct vport_pass *pass, const struct nic *nic)
 {
 	const struct vport_outcome *previous = dict_get(&pass->previous, nic->wanted.id);
 
-	return previous && previous->vports_serial == nic->vports_serial && !nic->same_mac &&
-	       !nic->yields_to;
+	return previous && previous->vports_serial == nic->vports_serial && !nic->same_mac;
 }
 
 /* Updates one NIC's vport. Returns 0, or fail() if dfwd is unreachable. Any other failure becomes a
@@ -189,17 +158,14 @@ static int reconcile_one(struct vport_pass *pass, const struct nic *nic)
 	if (r == 0 && nic->same_mac)
 		r = fail(-ECANCELED, "%s has its MAC %s, too", nic->same_mac->object,
 			 first_mac(&nic->wanted.settings));
-	if (r == 0 && nic->yields_to)
-		r = fail(-ECANCELED, "%s has its address, too; its vport does without",
-			 nic->yields_to->object);
 	record_outcome(pass, nic, r);
 	return 0;
 }
 
 /* A NIC in processing order. Running guests come first, so that they win conflicts over MACs,
- * addresses and names, but vports that release an address precede even those. */
+ * addresses and names. */
 struct queued_nic {
-	enum { GIVES_UP_ADDRESS, RUNNING, STOPPED } rank;
+	enum { RUNNING, STOPPED } rank;
 	const struct nic *nic;
 };
 
@@ -217,9 +183,7 @@ static int reconcile_all(struct vport_pass *pass)
 	dict_for_each (nic, &pass->nics) {
 		struct queued_nic queued = {STOPPED, nic};
 
-		if (nic->yields_to && dict_has(&pass->here->by_id, nic->wanted.id))
-			queued.rank = GIVES_UP_ADDRESS;
-		else if (nic_runs_here(nic))
+		if (nic_runs_here(nic))
 			queued.rank = RUNNING;
 		*list_push(&pass->arena, &queue) = queued;
 	}
@@ -300,7 +264,6 @@ int follow_vports(struct follow *follow)
 	int r;
 
 	list_nics(&pass);
-	yield_shared_addresses(&pass);
 	if (has_rate_limits(&pass))
 		announce_rate_limits(follow);
 	if (follow->vports.max_nics && follow->tiers.equal)

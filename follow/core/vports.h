@@ -39,9 +39,6 @@ struct nic {
 	const char *object;
 	uint64_t vports_serial;	    /* changes whenever a NIC of `object` changes */
 	const struct nic *same_mac; /* another NIC that has its MAC, or NULL */
-	/* Another NIC that lists one of this NIC's addresses as shared, or NULL. If set, this NIC
-	 * gives up its exclusive addresses. */
-	const struct nic *yields_to;
 };
 
 struct nic_dict {
@@ -119,6 +116,13 @@ static inline bool filters_host(const struct vport_update *settings)
 {
 	return has_text(settings->type);
 }
+
+/* ---- addresses.c ----------------------------------------------------------------------------- */
+
+/* Removes the addresses that belong to others from the settings of the task's NIC. `own` is its
+ * vport on any host, or NULL. Returns a warning, or NULL if the NIC keeps all its addresses. */
+const char *remove_taken_addresses(const struct vport_task *task, const struct vport_info *own,
+				   struct vport_update *settings);
 
 /* ---- vport_write.c --------------------------------------------------------------------------- */
 

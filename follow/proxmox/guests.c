@@ -81,14 +81,18 @@ static void add_address(struct arena *arena, struct string_list *ips, const char
 static struct string_list *read_addresses(const struct guest_reader *reader, unsigned int nic,
 					  const char *net, const char *mac)
 {
-	const struct string_list *assigned = dict_get(&reader->cluster->sdn->addresses, mac);
+	const char *key =
+		arena_printf(reader->arena, "%s %s", reader->guest->id, string_or(mac, ""));
+	const struct string_list *assigned = dict_get(&reader->cluster->sdn->addresses, key);
 	const char *cloud_init = numbered_setting(reader, "ipconfig", nic);
 	struct string_list *ips = strings_new(reader->arena);
 
-	add_address(reader->arena, ips, option(reader, net, "ip"));
-	add_address(reader->arena, ips, option(reader, net, "ip6"));
-	add_address(reader->arena, ips, option(reader, cloud_init, "ip"));
-	add_address(reader->arena, ips, option(reader, cloud_init, "ip6"));
+	if (!reader->cluster->only_ipam) {
+		add_address(reader->arena, ips, option(reader, net, "ip"));
+		add_address(reader->arena, ips, option(reader, net, "ip6"));
+		add_address(reader->arena, ips, option(reader, cloud_init, "ip"));
+		add_address(reader->arena, ips, option(reader, cloud_init, "ip6"));
+	}
 	for (size_t i = 0; i < strings_size(assigned); i++)
 		add_address(reader->arena, ips, assigned->items[i]);
 	return ips;
@@ -276,6 +280,29 @@ static bool node_routes_for(const struct guest_reader *reader, const char *net)
 	return false;
 }
 
+/* Chooses the vport's profile, and the addresses that it may send from. */
+static void set_spoof_guard(const struct guest_reader *reader, const struct nic_job *job,
+			    struct vport_update *settings)
+{
+	struct proxmox_nic options = job->options;
+	bool guards_addresses = true;
+
+	settings->shared_ips = strings_new(reader->arena);
+	if (reader->cluster->only_ipam) {
+		/* The guest's owner cannot switch these checks off. */
+		options.filtered = true;
+		options.macfilter = true;
+		options.radv = false;
+	} else if (job->guarded_ips) {
+		/* The ipfilters of several NICs may have one address, as for VRRP. */
+		settings->shared_ips = job->guarded_ips;
+		settings->ips = strings_new(reader->arena);
+	} else {
+		guards_addresses = false;
+	}
+	settings->profile = pve_profile_name(reader->arena, &options, guards_addresses);
+}
+
 /* Adds the NIC's firewall rules to the guest's policy, and picks the vport profile for its firewall
  * options. Returns whether Proxmox VE leaves the NIC unfiltered. */
 static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport *vport,
@@ -302,14 +329,7 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 	else
 		refuse_nic(reader->arena, &job, "the file is too long");
 	options = job.options;
-	/* An ipfilter limits this NIC to its addresses, but does not reserve them: other NICs may
-	 * use them too. */
-	settings->shared_ips = job.guarded_ips;
-	settings->profile = pve_profile_name(reader->arena, &options, settings->shared_ips != NULL);
-	if (settings->shared_ips)
-		settings->ips = strings_new(reader->arena);
-	else
-		settings->shared_ips = strings_new(reader->arena);
+	set_spoof_guard(reader, &job, settings);
 	if (options.ips && cluster->masked)
 		vport->fault = "`ips: 1` needs pve-firewall, which is masked";
 	if (cluster->nftables && node_routes_for(reader, net))
@@ -345,7 +365,8 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		.name = nic_vport_name(arena, name, nic),
 		.fault = tags.fault,
 		.limited = strtod(option(reader, net, "rate"), NULL) > 0,
-		.ips_optional = true, /* Proxmox VE allows two guests to have the same address. */
+		/* Proxmox VE allows two owners to choose the same address. */
+		.ips_optional = !cluster->only_ipam,
 		.settings.dev = arena_printf(arena, "%s%si%u", guest->container ? "veth" : "tap",
 					     guest->id, nic),
 		.settings.macs = strings_of(arena, mac),
@@ -354,6 +375,12 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		.settings.tags = tags.tags,
 		.settings.profile = cluster->profile,
 	};
+	/* A vport without addresses may send from any. It gives its MAC up, too, which the owner
+	 * may have copied from another guest. */
+	if (cluster->only_ipam && vport.settings.ips->nr == 0) {
+		vport.fault = "the IPAM has no address for it";
+		vport.settings.macs = strings_new(arena);
+	}
 	if (streq(guest->node, cluster->node))
 		vport.place = GUEST_DEFINED_HERE;
 	unfiltered = cluster->rules && add_nic_rules(reader, &vport, nic, net);

@@ -41,7 +41,7 @@ RECORD_DECLARE(pve_address, PVE_ADDRESS_FIELDS);
 struct pve_sdn {
 	DICT_OF(const char) networks;  /* by VNet: its name in dfw */
 	struct string_lists subnets;   /* by VNet */
-	struct string_lists addresses; /* by MAC: those that the IPAM has assigned */
+	struct string_lists addresses; /* by "VMID MAC": those that the IPAM has assigned */
 	const char *sets;	       /* the SDN's IP sets, in the syntax of cluster.fw */
 };
 
@@ -65,6 +65,7 @@ struct pve_cluster {
 	const char *rules;   /* cluster.fw; NULL: rules are not followed */
 	const char *profile; /* the profile of all vports if rules are not followed */
 	bool filters_node;   /* create vports that filter this node's own traffic */
+	bool only_ipam; /* a NIC has, and sends from, only the addresses that the IPAM assigns */
 	const struct pve_sdn *sdn;
 	struct pve_members members;
 	struct pve_tag_access tag_access;

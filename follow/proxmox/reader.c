@@ -89,6 +89,8 @@ static int pve_open(struct follow *follow, void **state)
 		return fail(-EINVAL, "folder=%s: it has an odd name", pve->folder);
 	if (!word_listed("all guests none", follow_setting(follow, "rules", "all")))
 		return fail(-EINVAL, "rules: give all, guests or none");
+	if (!word_listed("all ipam", follow_setting(follow, "addresses", "all")))
+		return fail(-EINVAL, "addresses: give all or ipam");
 	if (nics && (plain_number(nics, PVE_MAX_NICS, &max) < 0 || !max))
 		return fail(-EINVAL, "max-nics: give a number from 1 to %d", PVE_MAX_NICS);
 	pve->max_guests = POOL_GUESTS;
@@ -234,6 +236,7 @@ static int begin_pass(struct pass *pass)
 
 	cluster->profile = follow_setting(pve->follow, "profile", "default");
 	cluster->filters_node = streq(rules, "all");
+	cluster->only_ipam = streq(follow_setting(pve->follow, "addresses", "all"), "ipam");
 	cluster->corosync = text_of(pass, "corosync.conf");
 	cluster->addresses = pve->addresses;
 	cluster->nftables = some_node_has_nftables(pass);
@@ -519,7 +522,7 @@ static int pve_setup(struct follow *follow, void *state)
 
 const struct follow_reader proxmox_follower = {
 	.name = "proxmox",
-	.settings = "folder node rules profile max-nics max-pool-guests",
+	.settings = "folder node rules profile max-nics max-pool-guests addresses",
 	.open = pve_open,
 	.read = pve_read,
 	.close = pve_close,

@@ -128,6 +128,7 @@ static void add_subnet(struct sdn_reader *reader, const char *id, const struct s
 static void add_assignment(struct sdn_reader *reader, const char *address, const json_t *entry)
 {
 	const char *guest = json_text(entry, "vmid");
+	const char *nic;
 	char mac[MAC_TEXT_LEN];
 	uint8_t bytes[6];
 
@@ -135,8 +136,8 @@ static void add_assignment(struct sdn_reader *reader, const char *address, const
 		return;
 	if (!guest)
 		guest = arena_printf(reader->arena, "%lld", json_number(entry, "vmid"));
-	strings_add(reader->arena, string_lists_at(&reader->sdn->addresses, mac_format(bytes, mac)),
-		    address);
+	nic = arena_printf(reader->arena, "%s %s", guest, mac_format(bytes, mac));
+	strings_add(reader->arena, string_lists_at(&reader->sdn->addresses, nic), address);
 	add_to_set(reader, "guest-ipam", guest, address);
 }
 

@@ -423,6 +423,75 @@ static void configure(int n, int node, int mac, int ip)
 		      mac, ip));
 }
 
+static void filter_on_first_address(int n)
+{
+	put_file(text("firewall/10%d.fw", n),
+		 "[OPTIONS]\nenable: 1\n[IPSET ipfilter-net0]\n10.77.0.1\n");
+}
+
+static bool shares_first_address(int n)
+{
+	return vport_has(n, text("{'shared_ips': ['10.77.0.1', 'fe80::ff:fe00:770%d']}", n));
+}
+
+static bool sends_from(int n, uint8_t last_byte)
+{
+	struct side from = host_side(n);
+	const struct side to = host_side(0);
+	struct frame frame;
+
+	from.ip4[3] = last_byte;
+	frame = frame_ip(&from, &to, false, IPPROTO_UDP);
+	frame_udp(&frame, 4000, 9, 8);
+	frame_done(&frame);
+	on(guests[n].node);
+	return device_passes(guests[n].tap, false, &frame);
+}
+
+static void test_address_claims(void)
+{
+	TEST("an ipfilter shares another's address only with equal tags, or an operator's consent")
+	{
+		begin_platform(PROXMOX);
+		create_guest(1, 0, "ant");
+		filter_on_first_address(1);
+		CHECK(follows(0, ""));
+		create_guest(2, 1, "bee");
+		create_guest(3, 1, "cat");
+		guests[3].app = "db";
+		write_guest(3);
+		start_guest(3);
+		filter_on_first_address(2);
+		filter_on_first_address(3);
+		configure(4, 1, 4, 1);
+		CHECK(follows(0, "") && follower_ends(1, "--guest 103", 0, ""));
+		CHECK(follows(1, "guest 103: ip 10.77.0.1 belongs to vport"));
+		CHECK(shares_first_address(1) && shares_first_address(2));
+		CHECK(!shares_first_address(3) && !sends_from(3, 1) && vport_has(4, "{'ips': []}"));
+		CHECK(does("vport set cat --shared-ip +10.77.0.1"));
+		CHECK(follows(1, "") && sends_from(3, 1));
+		leave_platform();
+	}
+	TEST("with addresses=ipam, an owner neither chooses nor forges an address")
+	{
+		begin_platform(PROXMOX);
+		put_file("sdn/pve-ipam-state.json",
+			 "{\"zones\": {\"z\": {\"subnets\": {\"10.77.0.0/24\": {\"ips\": "
+			 "{\"10.77.0.7\": {\"mac\": \"02:00:00:00:77:01\", \"vmid\": 101}}}}}}}");
+		configure(1, 0, 1, 1);
+		start_guest(1);
+		CHECK(follows(0, "") && sends_from(1, 2));
+		settings = "addresses=ipam";
+		configure(2, 0, 1, 2);
+		CHECK(follows(0, "guest 102: the IPAM has no address") && *quarantine_of(2));
+		CHECK(sends_from(1, 7) && !sends_from(1, 1) && !sends_from(1, 2));
+		filter_on_first_address(1);
+		CHECK(follows(0, "") && !sends_from(1, 1));
+		CHECK(vport_has(1, "{'ips': ['10.77.0.7'], 'shared_ips': []}"));
+		leave_platform();
+	}
+}
+
 static void test_conflicts(void)
 {
 	TEST("a copied MAC means quarantine on any host, and a copied address is left out")
@@ -442,9 +511,9 @@ static void test_conflicts(void)
 		CHECK(follows(0, "") && !*quarantine_of(1));
 		put_file("firewall/104.fw",
 			 "[OPTIONS]\nenable: 1\n[IPSET ipfilter-net0]\n10.77.0.1\n");
-		CHECK(follows(0, "guest 101: guest 104 has its address"));
-		CHECK(vport_has(1, "{'ips': []}") &&
-		      vport_has(4, "{'shared_ips': ['10.77.0.1', 'fe80::ff:fe00:7704']}"));
+		CHECK(follows(0, "guest 104: ip 10.77.0.1 belongs to vport 101"));
+		CHECK(vport_has(1, "{'ips': ['10.77.0.1']}") &&
+		      vport_has(4, "{'shared_ips': ['fe80::ff:fe00:7704']}"));
 		leave_platform();
 	}
 	TEST("an operator's vport stays until --take-over; a new MAC ends monitor mode")
@@ -978,6 +1047,7 @@ int main(void)
 		play_history(LIBVIRT, check_quickly() ? 10 : 30);
 	}
 	test_conflicts();
+	test_address_claims();
 	test_limits_and_setup();
 	test_duplicates();
 	test_hooks_and_moves();

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps a guest's owner from claiming the address of another vport, on a platform where owners
+ * choose addresses. An address has the tags of its vports, so a claim would change the verdicts of
+ * others.
+ *
+ * A vport keeps each address for as long as its NIC lists it. Another NIC gets that address only
+ * if both share it and have the same tags, or if an operator gives it to the second vport. */
+#include "vports.h"
+
+struct address_claim {
+	const struct vport_task *task;
+	const struct vport_update *settings;
+	const char *address;
+	bool is_shared;
+};
+
+/* A network's name begins with its address space, as in "SPACE/NAME". */
+static bool is_in_claims_space(const struct address_claim *claim,
+			       const struct string_list *networks)
+{
+	const char *a = string_or(strings_first(claim->settings->networks), POLICY_DEFAULT_NETWORK);
+	const char *b = string_or(strings_first(networks), POLICY_DEFAULT_NETWORK);
+	const size_t length = strcspn(a, "/");
+
+	return length == strcspn(b, "/") && strncmp(a, b, length) == 0;
+}
+
+static bool lists_address(const struct string_list *list, const struct address_claim *claim)
+{
+	return list && string_list_has(list, claim->address);
+}
+
+static bool holds_address(const struct vport_info *vport, const struct address_claim *claim)
+{
+	const struct vport_settings *settings = &vport->status.settings;
+
+	return (lists_address(&settings->ips, claim) ||
+		lists_address(&settings->shared_ips, claim)) &&
+	       is_in_claims_space(claim, &settings->networks);
+}
+
+/* Whether `all` has each of these tags, apart from dfw's own. */
+static bool includes_tags(const struct string_map *all, const struct string_map *tags)
+{
+	list_for_each (tag, tags)
+		if (strncmp(tag->key, "dfw-", strlen("dfw-")) != 0 &&
+		    !streq(tag->value, string_map_get(all, tag->key)))
+			return false;
+	return true;
+}
+
+/* Whether a vport that holds the address stands in the way of the claim. */
+static bool opposes_claim(const struct vport_info *holder, const struct address_claim *claim)
+{
+	const struct vport_pass *pass = claim->task->pass;
+	const struct nic *nic = dict_get(&pass->nics, existing_id(pass->here, holder));
+	const struct vport_settings *held = &holder->status.settings;
+
+	/* A restored copy takes the place of a stopped guest, with its MAC. */
+	if (nic == claim->task->nic || streq(existing_mac(holder), first_mac(claim->settings)))
+		return false;
+	if (nic && !lists_address(nic->wanted.settings.ips, claim) &&
+	    !lists_address(nic->wanted.settings.shared_ips, claim))
+		return false;
+	if (!claim->is_shared || lists_address(&held->ips, claim))
+		return true;
+	return !includes_tags(&held->tags, claim->settings->tags) ||
+	       !includes_tags(claim->settings->tags, &held->tags);
+}
+
+/* Returns the vport or the object that has a better right to the address, or NULL. */
+static const char *find_rival(const struct address_claim *claim)
+{
+	struct vport_pass *pass = claim->task->pass;
+	const struct vport_index *indexes[] = {pass->here, vports_elsewhere(pass)};
+	bool is_held = false;
+
+	for (size_t i = 0; i < ARRAY_SIZE(indexes); i++) {
+		dict_for_each (vport, &indexes[i]->by_name) {
+			if (!holds_address(vport, claim))
+				continue;
+			if (opposes_claim(vport, claim))
+				return arena_printf(claim->task->arena, "vport %s", vport->name);
+			is_held = true;
+		}
+	}
+	if (is_held || !claim->is_shared)
+		return NULL;
+	/* Of two new claims, the exclusive one wins. */
+	dict_for_each (nic, &pass->nics)
+		if (lists_address(nic->wanted.settings.ips, claim) &&
+		    is_in_claims_space(claim, nic->wanted.settings.networks))
+			return nic->object;
+	return NULL;
+}
+
+/* Returns the addresses that the NIC may have. Sets *warning if it leaves one out. */
+static struct string_list *free_addresses(struct address_claim claim, const struct vport_info *own,
+					  const struct string_list *wanted, const char **warning)
+{
+	struct arena *arena = claim.task->arena;
+	struct string_list *kept = strings_new(arena);
+
+	list_for_each (address, wanted) {
+		/* A prefix gives no tags to the addresses of other vports within it. */
+		const bool is_prefix = strchr(*address, '/');
+		const char *rival = NULL;
+
+		claim.address = *address;
+		if (!is_prefix && !(own && holds_address(own, &claim)))
+			rival = find_rival(&claim);
+		if (rival)
+			*warning =
+				arena_printf(arena, "ip %s belongs to %s; its vport does without",
+					     *address, rival);
+		else
+			strings_add(arena, kept, *address);
+	}
+	return kept;
+}
+
+const char *remove_taken_addresses(const struct vport_task *task, const struct vport_info *own,
+				   struct vport_update *settings)
+{
+	struct address_claim claim = {.task = task, .settings = settings};
+	const char *warning = NULL;
+
+	if (settings->ips)
+		settings->ips = free_addresses(claim, own, settings->ips, &warning);
+	claim.is_shared = true;
+	if (settings->shared_ips)
+		settings->shared_ips = free_addresses(claim, own, settings->shared_ips, &warning);
+	return warning;
+}
