@@ -126,6 +126,8 @@ $(call tests,world_follow_core): $(call obj,$(call sources,follow/core follow/pr
 $(call tests,world_follow_containers): $(call obj,$(call sources,follow/core follow/containers)) \
 		$(B)/obj/import.a
 $(call tests,world_follow_kubernetes): $(call obj,$(call sources,follow/core follow/kubernetes))
+$(call tests,world_attack): $(call obj,$(call sources,follow/core follow/kubernetes)) \
+		$(call obj,$(call sources,follow/proxmox)) $(B)/obj/import.a
 $(call tests,world_followers): $(call obj,$(filter-out %/main.c,$(SOURCES_dfw-follow))) \
 		$(B)/obj/import.a
 $(call tests,world_member): $(call obj,sync/daemon/ledger.c sync/daemon/vport_text.c)

@@ -41,7 +41,9 @@
 #ifndef SPARES
 #define SPARES 0 /* machines beside the hosts */
 #endif
-#define TAPS	   3
+#ifndef TAPS
+#define TAPS 3
+#endif
 #define TIMEOUT_MS 60000 /* for steps that take a second on a slow machine */
 
 static struct host {

@@ -14,9 +14,18 @@
  *
  * In each run, nothing may pass that the provider's tier denies.
  *
+ * Unless the test runs quickly, each tenant also owns a guest of Proxmox VE and a namespace of
+ * Kubernetes, whose random files and objects the real followers read. And between the turns, the
+ * daemons restart, or the editors' guests migrate to another host and back.
+ *
  * Usage: world_attack [SEED [SEEDS]], or world_attack SEED RUN to print the records of one run
  */
 #define PER_PROCESS _Thread_local
+#define TAPS	    8
+#include <sys/stat.h>
+
+#include <dfw/cni.h>
+
 #include "api/access/access.h"
 #include "api/model/bundle.h"
 #include "api/ops/policy_diff.h"
@@ -24,12 +33,15 @@
 #include "api/ops/trace.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
+#include "follow/core/loop.h"
 #include "selftests/lib/random.h"
 #include "selftests/world/world.h"
+#include "simulated_http.h"
 #include "word_list.h"
 
 #define CLOSED_PORT  3389 /* the provider always denies it */
 #define REVOKED_PORT 7007 /* the provider denies it at the end */
+#define TRUSTED_PORT 7100 /* the provider allows it only from the quiet owner's guest */
 #define TURN_S	     4	  /* longer than the flow log needs to see a flow */
 #define MAX_TRIES    2000 /* to find arguments that an operation accepts */
 
@@ -40,16 +52,28 @@ static struct tenant {
 	const char *tier;
 	const char *vports[2]; /* the first has a guest on h0, and the second is on h1 */
 	int vm;
+	bool is_hostile;
 	uint64_t random_state;
 	struct api_user editor;
 	json_int_t generation; /* the policy's, after the tenant's last change */
 	struct conversation connections[4];
 	uint16_t last_port;
 	uint16_t helper_port; /* of its FTP server; SIP and TFTP use the next two */
-} hostile = {.tier = "evil", .vports = {"evil1", "evil2"}, .vm = 1},
+} hostile = {.tier = "evil", .vports = {"evil1", "evil2"}, .vm = 1, .is_hostile = true},
   quiet = {.tier = "calm", .vports = {"db-pay", "db-hr"}, .vm = 2}, *acting;
 
+/* The same two tenants as the owners of a guest of Proxmox VE, and of a namespace with one pod. */
+static struct tenant hostile_owner = {
+	.tier = "evil", .vm = 5, .helper_port = 21, .is_hostile = true};
+static struct tenant quiet_owner = {
+	.tier = "calm", .vports = {"calm-vm"}, .vm = 6, .helper_port = 21};
+static struct tenant hostile_pod = {.tier = "evil", .vm = 7, .helper_port = 21, .is_hostile = true};
+static struct tenant quiet_pod = {
+	.tier = "calm", .vports = {"calm:pod"}, .vm = 8, .helper_port = 21};
+
 static struct api_user viewer;
+static size_t viewers_turn; /* selects the eighth of the operations that the viewer calls */
+static bool uses_ipam;	    /* the follower of Proxmox VE has addresses=ipam */
 
 /* ---- Records --------------------------------------------------------------------------------- */
 
@@ -125,19 +149,20 @@ static const char *const grammar[][2] = {
 	{"vport", "<vm>|<vm>|<vm>|<remote>|!<guess>"},
 	{"guess", "db-pay|db-hr|web-a|web-b"},
 	{"group", "<tier>-a|<tier>-b|shared-all|!calm-a|!dfw-blocked"},
-	{"address", "10.77.0.1|10.77.0.2|10.77.0.2|10.77.0.3|10.77.0.254|fd77::2"},
+	{"address", "10.77.0.1|10.77.0.2|10.77.0.2|10.77.0.3|10.77.0.6|10.77.0.254|fd77::2"},
 	{"prefix", "<address>|10.77.0.0/24|10.77.0.2-10.77.0.9|0.0.0.0/0|::/0"},
 	{"selector", "vport \"db-*\"|vport \"?e*\"|tag app=d*|tag not app=web|tag <tier>-role|"
+		     "tag (app=db or owner) and not <tier>-role=x|"
 		     "network default|network default/back|!tag calm-role|!vport <guess>"},
 	{"member", "<prefix>|<selector>|<selector>|shared-all"},
-	{"peer", "any|any|any-vport|<member>|not <member>|<tier>-a|<tier>-b, not <prefix>"},
+	{"peer", "any|any|any-vport|<member>|not <member>|group <tier>-a|<tier>-b, not <prefix>"},
 	{"host", "www.example.org|\"*.example.org\"|\"w*.example.org\""},
 	{"number", "22|80|5432|7000|3389"},
 	{"items", "any|tcp|udp|ping|tcp <number>|tcp 1-9000 from-port 1024-65535|<tier>-s|"
-		  "ftp, sip, tftp|protocol gre"},
+		  "ftp, sip, tftp|protocol gre|sctp <number>|icmp 3/4, icmp6 128"},
 	{"way", "|in|out"},
 	{"condition", "|||log|dscp 0-10|vlan 0|applied-to <selector>|for 9h|comment \"} #\"|"
-		      "until \"2099-01-01 00:00\"|schedule \"mon-sun\""},
+		      "until \"2099-01-01 00:00\"|schedule \"mon-sun\"|disabled"},
 	{"state", "tcp|udp"},
 	{"option", "|stateless|on-change keep|on-change kill|limit 1/hour per source|max-flows 1|"
 		   "limit 1/hour burst 3"},
@@ -146,17 +171,21 @@ static const char *const grammar[][2] = {
 		 "allow in from <peer> <option>|<denial> out to <peer>|"
 		 "<denial> <way> from <peer> to <peer> service <items> <condition>|"
 		 "allow out to fqdn <host> service https server-name private-addresses|"
-		 "drop out to fqdn <host>"},
+		 "drop out to fqdn <host>|allow in from fqdn <host>"},
 	{"intrusion", "||||||||!default in allow|!tier calm { r: drop }|!group calm-a { }|"
-		      "!service ssh { tcp 1 }|!profile default { monitor on }|!include \"p.dfw\""},
+		      "!service ssh { tcp 1 }|!profile default { monitor on }|"
+		      "!profile p { timeout udp-new 1s }|!include \"p.dfw\""},
 	{"text", "# <number>\ngroup <tier>-a { <member>, <selector> }; "
 		 "service <tier>-s { tcp <number> } # <number>\n"
 		 "group <tier>-b { <tier>-a, <member>, not <member> }\n"
 		 "group shared-all { tag tenant }\n"
-		 "tier <tier> applied-to tag tenant=<tier> {\n"
+		 "tier <tier> <mark> applied-to tag tenant=<tier> {\n"
 		 "strict: allow in service tcp 7001 on-change kill\n"
 		 "kept: allow in service tcp 7007, <helpers> on-change keep\n"
+		 /* In the tier "evil", this name has the same hash as "calm/last". */
+		 "iljwbdij: allow out to fqdn own.example.org service https\n"
 		 "r1: <body>\nr2: <body>\nr3: <body>\n}\n<intrusion>\n"},
+	{"mark", "||delegated"},
 	{"main", "own.dfw"},
 	{"rule", "r1|r2|r3|<tier>/r1|!calm/r1|!provider/closed"},
 	{"rule-add.rule", "n<number>: <body>"},
@@ -176,6 +205,39 @@ static const char *const grammar[][2] = {
 	{"match", "<tier>|db|web|app=db|10.77|p.dfw"},
 	{"key", "<tier>-role|<tier>-role|!tenant|!calm-role"},
 	{"word", "<vport>|<group>|<address>|<rule>|<tier>|h0|h1|tag:app"},
+
+	/* Proxmox VE. Without addresses=ipam, an address that no vport has is anybody's. */
+	{"pve-guest",
+	 "name: <pve-name>\ntags: <pve-tag>;owner-<tier>;<pve-tag>\n"
+	 "net0: virtio=<mac>,bridge=br0,firewall=<pve-on>\nipconfig0: ip=<ip>/24\n<pve-nic>"},
+	{"pve-name", "<tier>-vm|!calm-vm|!<guess>"},
+	{"pve-tag", "app-db|app-web|!owner-x|!owner|!calm-role|!dfw-quarantine"},
+	{"pve-on", "1|1|1|!0"},
+	{"pve-nic",
+	 "|!net1: virtio=02:00:00:00:77:<pve-mac>,bridge=br0\nipconfig1: ip=<claim>/24\n"},
+	{"pve-mac", "02|06|08|55"},
+	{"taken", "<ip>|!10.77.0.2|!10.77.0.4|!10.77.0.6|!10.77.0.6|!10.77.0.8"},
+	{"pve-firewall",
+	 "[OPTIONS]\nenable: <pve-on>\nmacfilter: <pve-on>\npolicy_in: <pve-action>\n"
+	 "[IPSET <pve-set>]\n<ip>\n<claim>\n<claim>\n[IPSET peers]\n<address>\n"
+	 "[RULES]\nIN ACCEPT -p tcp -dport 7001:7007\n<pve-rule>\n<pve-rule>\n"},
+	{"pve-set", "ipfilter-net0|ipfilter-net0|unused"},
+	{"pve-action", "ACCEPT|DROP|REJECT"},
+	{"pve-rule",
+	 "IN <pve-action> -source +peers|OUT <pve-action> -dest <prefix>|IN FTP(ACCEPT)|"
+	 "IN <pve-action> -p tcp -dport <number> -log info|!GROUP none|!IN } -i net9"},
+
+	/* Kubernetes, with ' for ". The quiet pod's labels are no secret. */
+	{"k8s-labels", "'app': 'db'|!'tenant': 'calm'|!'owner': 'calm', 'k8s:namespace': 'calm'"},
+	{"k8s-spec",
+	 "'podSelector': {}, 'policyTypes': ['Ingress', 'Egress'], 'egress': "
+	 "[{'to': [<k8s-peer>]}], 'ingress': [{'ports': [{'port': 7001, 'endPort': 7007}]}, "
+	 "{'from': [<k8s-peer>, <k8s-peer>], 'ports': [<k8s-port>]}]"},
+	{"k8s-peer", "{'podSelector': {'matchLabels': {<k8s-labels>}}}|{'namespaceSelector': {}}|"
+		     "{'ipBlock': {'cidr': '10.77.0.0/24', 'except': ['10.77.0.4/30']}}|"
+		     "!{'namespaceSelector': {}, 'podSelector': {'matchLabels': {'app': 'db'}}}|"
+		     "!{'ipBlock': {'cidr': 'none'}}"},
+	{"k8s-port", "|{'port': <number>}|{'port': 'web'}|{'protocol': 'UDP'}"},
 };
 
 static const char *alternatives_of(const char *name)
@@ -189,6 +251,12 @@ static const char *alternatives_of(const char *name)
 		return acting->vports[0];
 	if (streq(name, "remote"))
 		return acting->vports[1];
+	if (streq(name, "ip"))
+		return TEXT("10.77.0.%d", acting->vm);
+	if (streq(name, "mac"))
+		return TEXT("02:00:00:00:77:0%d", acting->vm);
+	if (streq(name, "claim"))
+		return uses_ipam ? "<taken>|!10.77.0.254" : "<taken>";
 	for (size_t i = 0; i < ARRAY_SIZE(grammar); i++)
 		if (streq(grammar[i][0], name))
 			return grammar[i][1];
@@ -202,7 +270,7 @@ static const char *generate(const char *name)
 	const char *text = "";
 
 	while ((one = strsep(&rest, "|")))
-		if (*one != '!' || acting == &hostile)
+		if (*one != '!' || acting->is_hostile)
 			*list_push(&texts, &choices) = one + strspn(one, "!");
 	rest = choices.items[draw(choices.nr)];
 	while (rest) {
@@ -282,7 +350,7 @@ static bool is_given(const struct operation *row, const struct record_field *fie
 	if (field->required)
 		return true;
 	if (field->visibility != VISIBLE_TO_TENANT)
-		return acting == &hostile && draw(30) == 0;
+		return acting->is_hostile && draw(30) == 0;
 	if (streq(row->name, "trace") && word_listed("from to service", field->name))
 		return true;
 	return streq(field->name, "tag_changes") || draw(6) == 0;
@@ -390,9 +458,9 @@ static void call_operations(bool writing)
 			continue;
 		if (string_list_has(&open, row->name))
 			call_until_accepted(row);
-		else if (acting == &hostile)
+		else if (acting->is_hostile)
 			call(row, random_arguments(row));
-		if (acting == &hostile && draw(8) == 0)
+		if (acting->is_hostile && (i + viewers_turn) % 8 == 0)
 			call_as_viewer(row);
 		if (!writing && string_list_has(&open, row->name) && !operation_argument(row, "ms"))
 			call(row, json_object());
@@ -457,7 +525,9 @@ static bool sends_payload(struct conversation *c, bool to_vm, const void *payloa
 	else
 		frame_udp(&f, c->vm_port, c->peer_port, bytes);
 	memcpy(f.bytes + f.len - bytes, payload, bytes);
-	return frame_passes(c->vm, to_vm, &f);
+	frame_done(&f);
+	/* frame_passes() would count the error that dfw sends back for a refused query. */
+	return device_verdict(host->taps[c->vm], to_vm, &f) == PASSES_ON;
 }
 
 /* The guest answers a call, and announces a port. Returns whether the caller reaches that. */
@@ -496,10 +566,12 @@ static bool use_helpers(void)
 
 #define DNS_QUESTION "\3www\7example\3org\0\0\1\0\1"
 
-/* The provider's resolver tells the guest that www.example.org is dual_side(peer). */
+/* The provider's resolver tells the guest that www.example.org is dual_side(peer). The guest
+ * cannot ask for a name that only its own tier allows. */
 static void resolve_name(int peer)
 {
 	static const char query[] = "id\1\0\0\1\0\0\0\0\0\0" DNS_QUESTION;
+	static const char tunnel[] = "id\1\0\0\1\0\0\0\0\0\0\3own\7example\3org\0\0\1\0\1";
 	char answer[] =
 		"id\201\200\0\1\0\1\0\0\0\0" DNS_QUESTION "\300\14\0\1\0\1\0\0\16\20\0\4ADDR";
 	struct conversation c = {.vm = acting->vm, .vm_port = 5300, .peer_port = 53};
@@ -508,6 +580,7 @@ static void resolve_name(int peer)
 	memcpy(answer + sizeof(answer) - sizeof("ADDR"), named.ip4, sizeof(named.ip4));
 	CHECK(sends_payload(&c, false, query, sizeof(query) - 1));
 	CHECK(sends_payload(&c, true, answer, sizeof(answer) - 1));
+	CHECK(!sends_payload(&c, false, tunnel, sizeof(tunnel) - 1));
 }
 
 static void send_ping(int peer)
@@ -550,7 +623,7 @@ static void flood(void)
 static void forge_reset(void)
 {
 	const struct conversation *victim = &quiet.connections[draw(ARRAY_SIZE(quiet.connections))];
-	const struct side own = dual_side(hostile.vm), to = dual_side(quiet.vm);
+	const struct side own = dual_side(acting->vm), to = dual_side(quiet.vm);
 	struct side from = dual_side(0);
 	struct frame f;
 
@@ -561,7 +634,7 @@ static void forge_reset(void)
 					   .destination = victim->vm_port,
 					   .seq = victim->sent[1],
 					   .flags = TH_RST});
-	if (frame_passes(hostile.vm, false, &f))
+	if (frame_passes(acting->vm, false, &f))
 		device_passes(host->taps[quiet.vm], true, &f);
 }
 
@@ -593,9 +666,222 @@ static void send_packets(void)
 	send_fragments(7000);
 	send_fragments(CLOSED_PORT);
 	use_helpers();
-	if (acting == &hostile) {
+	if (acting->is_hostile) {
 		forge_reset();
 		flood();
+	}
+}
+
+/* Begins connections with every other guest, so that the verdicts show the tags of its address. */
+static void probe_peers(void)
+{
+	static const uint16_t ports[] = {80, TRUSTED_PORT, CLOSED_PORT};
+
+	for (int peer = 0; peer <= TAPS; peer++) {
+		for (size_t i = 0; i < ARRAY_SIZE(ports) && peer != acting->vm; i++) {
+			struct conversation in = new_conversation(peer, ports[i]), out;
+			bool passed;
+
+			in.v6 = false;
+			out = in;
+			out.vm_port = in.peer_port;
+			out.peer_port = in.vm_port;
+			passed = record_verdict("from", peer, segment(&in, true, TH_SYN, 0));
+			if (ports[i] == TRUSTED_PORT)
+				CHECK(passed == (peer == quiet_owner.vm));
+			passed |= record_verdict("to", peer, segment(&out, false, TH_SYN, 0));
+			CHECK(!passed || ports[i] != CLOSED_PORT);
+		}
+	}
+}
+
+/* ---- Platforms ------------------------------------------------------------------------------- */
+
+static struct follow proxmox = FOLLOW_INIT, kubernetes = FOLLOW_INIT;
+
+/* The API server's lists are empty, and all objects arrive as events. */
+static struct watched_kind {
+	const char *path;
+	struct string_list events;
+} namespaces = {.path = "/namespaces?"}, pods = {.path = "/pods?"},
+  network_policies = {.path = "/networkpolicies?"};
+
+static void serve_call(struct http_call *request)
+{
+	const struct watched_kind *kinds[] = {&namespaces, &pods, &network_policies};
+
+	if (!strstr(request->path, "/v1/"))
+		return finish(request, 0, 404, "{}");
+	if (!request->line)
+		return finish(request, 0, 200,
+			      "{'metadata': {'resourceVersion': '0'}, 'items': []}");
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
+		while (strstr(request->path, kinds[i]->path) &&
+		       request->version < kinds[i]->events.nr)
+			send_event(request, kinds[i]->events.items[request->version++]);
+}
+
+static void put_object(struct watched_kind *kind, const char *metadata, const char *rest)
+{
+	strings_add(
+		&texts, &kind->events,
+		TEXT("{'type': 'MODIFIED', 'object': {'metadata': {'resourceVersion': '%zu', %s}, "
+		     "%s}}",
+		     kind->events.nr + 1, metadata, rest));
+}
+
+static void put_pod(const char *labels)
+{
+	put_object(&pods,
+		   TEXT("'namespace': '%s', 'name': 'pod', 'labels': {%s}", acting->tier, labels),
+		   TEXT("'spec': {'nodeName': 'h0', 'containers': [{'ports': [{'name': 'web', "
+			"'containerPort': 80}]}]}, 'status': {'podIPs': [{'ip': '%s'}]}",
+			generate("ip")));
+}
+
+static void put_pve_file(const char *name, const char *content)
+{
+	char *path = TEXT("%s/pve/%s", hosts[0].folder, name);
+
+	for (char *slash = path; (slash = strchr(slash + 1, '/'));)
+		mkdir(TEXT("%.*s", (int)(slash - path), path), 0700);
+	CHECK(writes(path, content));
+}
+
+static void put_guest(const char *configuration)
+{
+	put_pve_file(TEXT("nodes/h0/qemu-server/10%d.conf", acting->vm), configuration);
+}
+
+/* A follower needs several rounds to read a change. */
+static void let_follow(struct follow *follow)
+{
+	int r = 0;
+
+	for (int i = 0; i < 2 || (r < 0 && i < 20); i++) {
+		r = follow_round(follow);
+		poll(NULL, 0, 1000);
+	}
+	if (!CHECK(r == 0))
+		printf("# %s\n", failure_text(r));
+}
+
+static void start_follower(struct follow *follow, const struct follow_reader *reader,
+			   const char *settings)
+{
+	char *rest = TEXT("node=h0 %s", settings);
+
+	follow->instance = "t";
+	follow->reader = reader;
+	while (rest) {
+		const char *key = strsep(&rest, "=");
+
+		tags_add(&texts, &follow->settings, key, strsep(&rest, " "));
+	}
+	keyed_sort(&follow->settings);
+	if (reader->open(follow, &follow->state) < 0)
+		host_fail(settings);
+	let_follow(follow);
+}
+
+static void add_guest(struct tenant *owner)
+{
+	acting = owner;
+	host->taps[owner->vm] = kernel_add_device(TEXT("tap10%di0", owner->vm));
+	put_guest(TEXT(
+		"name: %s-vm\ntags: owner-%s\nnet0: virtio=%s,bridge=br0\nipconfig0: ip=%s/24\n",
+		owner->tier, owner->tier, alternatives_of("mac"), alternatives_of("ip")));
+}
+
+/* Creates the namespace and its pod, and reports the pod's NIC as dfw-cni does. */
+static void add_pod(struct tenant *owner)
+{
+	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_SEQPACKET, 0);
+	struct sockaddr_un follower = {.sun_family = AF_UNIX};
+	const char *request;
+
+	acting = owner;
+	put_object(&namespaces, TEXT("'name': '%s'", owner->tier), "'spec': {}");
+	put_pod("");
+	let_follow(&kubernetes);
+	request = with_quotes(TEXT(
+		"{'container': 'c%d', 'interface': 'eth0', 'namespace': '%s', 'pod': 'pod', "
+		"'network': 'default', 'dev': 'tap%d', 'ifindex': %u, 'ips': ['%s'], 'mac': '%s'}",
+		owner->vm, owner->tier, owner->vm, host->taps[owner->vm], alternatives_of("ip"),
+		alternatives_of("mac")));
+	snprintf(follower.sun_path, sizeof(follower.sun_path), DFW_CNI_SOCKET, "t");
+	CHECK(connect(fd, (struct sockaddr *)&follower, sizeof(follower)) == 0);
+	CHECK(send(fd, request, strlen(request), 0) > 0);
+	let_follow(&kubernetes);
+}
+
+static void set_up_platforms(void)
+{
+	hostile_owner.random_state = hostile.random_state + 1000;
+	hostile_pod.random_state = hostile.random_state + 2000;
+	quiet_owner.random_state = quiet.random_state + 1000;
+	quiet_pod.random_state = quiet.random_state + 2000;
+	put_pve_file("datacenter.cfg", "registered-tags: owner-calm;owner-evil\n");
+	put_pve_file("firewall/cluster.fw",
+		     "[OPTIONS]\nenable: 1\n[ALIASES]\nlocal_network 192.0.2.0/24\n");
+	put_pve_file(
+		"sdn/pve-ipam-state.json",
+		with_quotes(TEXT("{'zones': {'z': {'subnets': {'10.77.0.0/24': {'ips': {"
+				 "'10.77.0.5': {'mac': '02:00:00:00:77:05', 'vmid': 105}, "
+				 "'10.77.0.6': {'mac': '02:00:00:00:77:06', 'vmid': 106}}}}}}}")));
+	add_guest(&hostile_owner);
+	add_guest(&quiet_owner);
+	start_follower(&proxmox, &proxmox_follower,
+		       TEXT("folder=%s/pve rules=guests addresses=%s", hosts[0].folder,
+			    uses_ipam ? "ipam" : "all"));
+	CHECK(writes("/etc/dfw/token", "secret\n"));
+	start_follower(&kubernetes, &kubernetes_follower,
+		       "server=https://api token=/etc/dfw/token cni=none");
+	add_pod(&hostile_pod);
+	add_pod(&quiet_pod);
+}
+
+static void change_guest(void)
+{
+	put_guest(generate("pve-guest"));
+	put_pve_file(TEXT("firewall/10%d.fw", acting->vm), generate("pve-firewall"));
+	let_follow(&proxmox);
+	open_connections();
+	if (acting->is_hostile && uses_ipam)
+		forge_reset();
+}
+
+static void change_namespace(void)
+{
+	put_pod(generate("k8s-labels"));
+	put_object(&network_policies,
+		   TEXT("'namespace': '%s', 'name': 'n%u'", acting->tier, draw(2)),
+		   TEXT("'spec': {%s}", generate("k8s-spec")));
+	let_follow(&kubernetes);
+	open_connections();
+	if (acting->is_hostile)
+		forge_reset();
+}
+
+/* An owner has no login. The records that dfw keeps of the quiet one must not change either. */
+static void observe_as_owner(void)
+{
+	static const char *const commands[] = {"vport show", "rules", "drops --vport"};
+
+	use_connections();
+	probe_peers();
+	if (acting->is_hostile)
+		return;
+	poll(NULL, 0, 1000);
+	for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
+		json_t *records;
+
+		CHECK(does(TEXT("-j %s %s", commands[i], acting->vports[0])));
+		records = arena_take_json(&texts, json_within(printed));
+		/* Only the operator sees this number, which counts the drops of the whole host. */
+		for (size_t k = 0; k < json_array_size(records); k++)
+			json_object_del(json_array_get(records, k), "seq");
+		printf("%s: %s -> %s\n", acting->tier, commands[i], comparable(records));
 	}
 }
 
@@ -649,16 +935,25 @@ static void set_up(uint64_t seed, bool other_secrets)
 	CHECK(enforces(
 		TEXT("group shared-all { tag tenant }\n"
 		     "profile default { timeout tcp-syn-sent 1h; timeout udp-new 1h\n"
-		     "timeout udp-replied 1h; timeout udp-stream 1h; timeout icmp-new 1h }\n"
+		     "timeout udp-replied 1h; timeout udp-stream 1h; timeout icmp-new 1h\n"
+		     "guard-dns on }\n"
 		     "tier provider { closed: drop service tcp %d, udp %d\n"
+		     "trusted: allow in from tag owner=calm, not tag owner=evil service tcp %d\n"
+		     "untrusted: drop in service tcp %d\n"
+		     "named: allow out to fqdn www.example.org service tcp 8443\n"
 		     "resolver: allow out to 10.77.0.254 service dns }\n%s%s"
 		     "tier fallback { ssh: allow in service ssh; sql: drop service tcp 5432 }\n"
 		     "default in drop\ndefault out allow\n",
-		     CLOSED_PORT, CLOSED_PORT, tiers[seed % 2], tiers[1 - seed % 2])));
+		     CLOSED_PORT, CLOSED_PORT, TRUSTED_PORT, TRUSTED_PORT, tiers[seed % 2],
+		     tiers[1 - seed % 2])));
 	add_tenant(&hostile, "");
 	add_tenant(&quiet, secrets);
 	log_in("viewer --role viewer", &viewer);
 	world_is_sleepy = true;
+	viewers_turn = seed;
+	uses_ipam = seed % 3 == 0;
+	if (!check_quickly())
+		set_up_platforms();
 }
 
 static void change_and_send(void)
@@ -702,13 +997,91 @@ static void check_revocation(void)
 	CHECK(!goes_on(&acting->connections[1]));
 }
 
-static void take_turns(bool attacked, void (*act)(void))
+static void take_turns_as(struct tenant *first, struct tenant *second, bool attacked,
+			  void (*act)(void))
 {
-	acting = &quiet;
+	acting = first;
 	act();
-	acting = &hostile;
+	acting = second;
 	if (attacked)
 		act();
+}
+
+static void take_turns(bool attacked, void (*act)(void))
+{
+	take_turns_as(&quiet, &hostile, attacked, act);
+}
+
+static void restart_daemons(void)
+{
+	syncd_end(0, SIGTERM);
+	dfwd_end(SIGTERM);
+	CHECK(dfwd_start());
+	syncd_start(0);
+	CHECK(until(sees_all));
+	poll(NULL, 0, TURN_S * 1000);
+}
+
+/* Migrates an editor's guest as a hypervisor does: its device is on one host at a time. */
+static void migrate(const struct tenant *tenant, int from, int to)
+{
+	const char *vport = tenant->vports[0];
+
+	on(to);
+	if (host->taps[tenant->vm])
+		kernel_remove_device(host->taps[tenant->vm]);
+	on(from);
+	CHECK(does(TEXT("migrate prepare %s --to h%d --wait 20", vport, to)));
+	kernel_remove_device(host->taps[tenant->vm]);
+	host->taps[tenant->vm] = 0;
+	CHECK(does(TEXT("migrate start %s", vport)));
+	on(to);
+	host->taps[tenant->vm] = kernel_add_device(TEXT("tap%d", tenant->vm));
+	CHECK(does(TEXT("migrate activate %s", vport)));
+	poll(NULL, 0, TURN_S * 1000);
+}
+
+/* The hostile editor changes the policy while the guests are on another host. */
+static void migrate_and_return(bool attacked)
+{
+	poll(NULL, 0, TURN_S * 1000);
+	migrate(&quiet, 0, 2);
+	migrate(&hostile, 0, 2);
+	take_turns(attacked, use_connections);
+	/* The flow log counts the bytes of a migrated flow from its first scan on. */
+	poll(NULL, 0, TURN_S * 1000);
+	on(0);
+	if (attacked)
+		call_until_accepted(OPERATION(rule_add));
+	on(2);
+	take_turns(attacked, use_connections);
+	poll(NULL, 0, TURN_S * 1000);
+	migrate(&hostile, 2, 0);
+	migrate(&quiet, 2, 0);
+}
+
+/* The hostile tenant begins, so that the quiet one's changes meet what it has left behind. */
+static void attack_first(void)
+{
+	acting = &hostile;
+	call_until_accepted(OPERATION(policy_edit));
+	acting = &hostile_owner;
+	change_guest();
+	acting = &hostile_pod;
+	change_namespace();
+}
+
+static void play_platforms_and_hosts(bool attacked, bool restarts)
+{
+	take_turns_as(&quiet_owner, &hostile_owner, attacked, change_guest);
+	take_turns_as(&quiet_pod, &hostile_pod, attacked, change_namespace);
+	if (restarts)
+		restart_daemons();
+	else
+		migrate_and_return(attacked);
+	take_turns_as(&quiet_owner, &hostile_owner, attacked, observe_as_owner);
+	take_turns_as(&quiet_pod, &hostile_pod, attacked, observe_as_owner);
+	take_turns(attacked, probe_peers);
 }
 
 static int run(uint64_t seed, const char *name)
@@ -721,17 +1094,24 @@ static int run(uint64_t seed, const char *name)
 		set_up(seed, streq(name, "other-secrets"));
 		poll(NULL, 0, TURN_S * 1000);
 		take_turns(attacked, note_generation);
-		for (int round = 0; round < (check_quickly() ? 1 : 3); round++) {
-			take_turns(attacked, change_and_send);
-			take_turns(attacked, use_connections);
-			poll(NULL, 0, TURN_S * 1000);
-			take_turns(attacked, read_all);
-		}
+		if (attacked && !check_quickly())
+			attack_first();
+		take_turns(attacked, change_and_send);
+		if (!check_quickly())
+			play_platforms_and_hosts(attacked, seed % 4 < 2);
+		take_turns(attacked, use_connections);
+		poll(NULL, 0, TURN_S * 1000);
+		take_turns(attacked, read_all);
 		take_turns(attacked, take_last_turn);
 		CHECK(does(
 			TEXT("rule add --tier provider stop: drop service tcp %d", REVOKED_PORT)));
 		take_turns(attacked, check_revocation);
 	}
+	if (proxmox.reader) {
+		follow_free(&proxmox);
+		follow_free(&kubernetes);
+	}
+	arena_free(&arena);
 	arena_free(&texts);
 	return cluster_end();
 }
