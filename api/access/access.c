@@ -259,6 +259,13 @@ static bool is_editors_view_current(void *data, uint32_t generation)
 	return streq(then, now);
 }
 
+static bool is_editors_vport(void *data, const char *name)
+{
+	const struct user_call *call = data;
+
+	return scope_has_vport(&call->scope, name);
+}
+
 /* Returns 0 if the call may run, or fail(). */
 static int admit_call(const struct dfw_context *context, struct user_call *call, const char *name,
 		      const json_t *given, json_t *arguments)
@@ -339,7 +346,7 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 				 .scope.user = user,
 				 .window.left = SIZE_MAX};
 	const struct policy_view view = {&call, make_editors_view, merge_editors_view,
-					 is_editors_view_current};
+					 is_editors_view_current, is_editors_vport};
 	_cleanup_json_ json_t *given = arguments;
 	_cleanup_json_ json_t *checked = call.row ? operation_arguments(call.row, given) : NULL;
 	enum dfw_status status;

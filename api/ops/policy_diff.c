@@ -18,6 +18,7 @@
 #include "hash_table.h"
 #include "instance.h"
 #include "naming.h"
+#include "policy/compile/vport_bitmaps.h"
 #include "policy_diff.h"
 #include "analysis.h"
 
@@ -228,6 +229,31 @@ static int retag_vports(struct arena *arena, const struct policy_diff_arguments 
 	return 0;
 }
 
+/* The diff describes times by the conditions of any rule. So for an editor, this removes them from
+ * the confined tiers that decide at none of its vports. */
+static void hide_foreign_conditions(struct arena *arena, const struct compile_input *input)
+{
+	LIST_OF(const struct policy_vport *) own = {};
+
+	for (size_t i = 0; i < input->nr_vports; i++)
+		if (policy_view->has_vport(policy_view->data, input->vports[i].name))
+			*list_push(arena, &own) = &input->vports[i];
+	list_for_each (tier, &input->policy->tiers) {
+		bool is_foreign = tier_is_confined(*tier);
+
+		for (size_t i = 0; i < own.nr && is_foreign; i++)
+			is_foreign = !tier_selects_vport(*tier, own.items[i]);
+		if (!is_foreign)
+			continue;
+		list_for_each (rule, &(*tier)->rules) {
+			(*rule)->times = NULL;
+			(*rule)->private_addresses = false;
+			if ((*rule)->implies)
+				(*rule)->implies->times = NULL;
+		}
+	}
+}
+
 /* Reads the two policies of the arguments into `pair`, and compares them. */
 static int read_and_compare(const struct dfw_context *context, struct arena *arena,
 			    const struct policy_diff_arguments *arguments,
@@ -252,6 +278,8 @@ static int read_and_compare(const struct dfw_context *context, struct arena *are
 		policy_set_time(pair->policies[SIDE_BEFORE], &host_zones, 0, applied_at);
 		policy_set_time(pair->policies[SIDE_AFTER], &host_zones, 0, applied_at);
 	}
+	for (int side = 0; policy_view && side < SIDES; side++)
+		hide_foreign_conditions(arena, &pair->analysis.inputs[side]);
 	pair->analysis.refuses_closing = arguments->after.bundle != NULL;
 	r = analysis_diff(&pair->analysis, arena, result);
 	return report_errors(context, r, &pair->analysis.errors);

@@ -43,6 +43,8 @@ extern const struct policy_view {
 		     json_t **whole, const json_t **base);
 	/* Whether the editor's part of this generation equals that of the active one. */
 	bool (*is_current)(void *data, uint32_t generation);
+	/* Whether the vport of this name is the editor's. */
+	bool (*has_vport)(void *data, const char *name);
 } *policy_view;
 
 /* Returns `bundle` together with the followers' current files, which is what an apply would

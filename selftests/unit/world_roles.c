@@ -712,6 +712,16 @@ static void test_editor_writes(void)
 				      !strstr(printed, "fd77::2"),
 			      "diff"));
 	}
+	TEST("nor does it describe a time by another tenant's schedule")
+	{
+		CHECK(calls(tokens[OPERATOR], "rule-add",
+			    "{'rule':'t: drop schedule \\'sat-sun\\'','tier':'acme-globex'}") ==
+		      DFW_DONE);
+		CHECK(edits_view("policy-diff", "tcp 22", "tcp 22 schedule \"mon-fri\"") == 0);
+		CHECK(or_show(strstr(printed, "outside mon-fri") && !strstr(printed, "sat-sun"),
+			      "diff"));
+		CHECK(calls(tokens[OPERATOR], "rule-del", "{'rule':'acme-globex/t'}") == DFW_DONE);
+	}
 	TEST("an editor learns that the flow log is young, but no count and no reporter")
 	{
 		CHECK(or_show(has_json(printed, "{'result':{'past_complete':false,'past_hosts':"
