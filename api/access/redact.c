@@ -107,8 +107,35 @@ static void shorten_change_text(struct arena *arena, struct verdict_change *chan
 		change->text = arena_printf(arena, "%s, %s", change->text, change->when);
 }
 
-static void count_own_flows(const struct scope *scope, struct policy_diff_result *diff)
+static int by_visible_fields(const void *left, const void *right)
 {
+	const struct verdict_change *a = left, *b = right;
+	const char *const texts[][2] = {
+		{a->after.rule, b->after.rule},
+		{a->before.rule, b->before.rule},
+		{a->text, b->text},
+		{a->source_ports, b->source_ports},
+		{a->fields, b->fields},
+	};
+
+	if (a->direction != b->direction)
+		return COMPARE(a->direction, b->direction);
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
+		if (!streq(texts[i][0], texts[i][1]))
+			return strcmp(texts[i][0], texts[i][1]);
+	for (size_t i = 0; i < a->vports.nr && i < b->vports.nr; i++)
+		if (!streq(a->vports.items[i], b->vports.items[i]))
+			return strcmp(a->vports.items[i], b->vports.items[i]);
+	if (a->vports.nr != b->vports.nr)
+		return COMPARE(a->vports.nr, b->vports.nr);
+	return COMPARE(a->own, b->own);
+}
+
+/* Counts only the tenant's flows. Sorts the changes, since the analysis finds them in an order that
+ * depends on the addresses and names in other tenants' rules. */
+static void rewrite_diff(const struct scope *scope, struct policy_diff_result *diff)
+{
+	list_sort(&diff->changes, by_visible_fields);
 	diff->ends = (struct optional_i64){};
 	if (!diff->flows)
 		return;
@@ -173,7 +200,7 @@ static void rewrite_for_tenant(const struct scope *scope, const struct value_typ
 	else if (type == &type_verdict_change)
 		shorten_change_text(arena, value);
 	else if (type == &type_policy_diff_result)
-		count_own_flows(scope, value);
+		rewrite_diff(scope, value);
 	else if (type == &type_trace_hop)
 		rewrite_steps(scope, arena, value);
 	else if (type == &type_audit_entry)

@@ -703,16 +703,7 @@ static void test_editor_writes(void)
 		CHECK(editor_gets("group-add", "{'name':'acme-new','members':['10.9.9.9']}",
 				  "{'added':1}"));
 	}
-	TEST("an editor's dry run tells nothing of the vports that the rules name")
-	{
-		CHECK(edits_view("policy-diff",
-				 "  web:", "  spy: drop in from any-vport\n  web:") == 0);
-		CHECK(or_show(has_words(printed, "changes*vm1*flows*10.77.0.2*tcp-established") &&
-				      strstr(printed, "acme/spy") && !tells_of_others() &&
-				      !strstr(printed, "fd77::2"),
-			      "diff"));
-	}
-	TEST("nor does it describe a time by another tenant's schedule")
+	TEST("an editor's dry run describes no time by another tenant's schedule")
 	{
 		CHECK(calls(tokens[OPERATOR], "rule-add",
 			    "{'rule':'t: drop schedule \\'sat-sun\\'','tier':'acme-globex'}") ==
@@ -721,6 +712,15 @@ static void test_editor_writes(void)
 		CHECK(or_show(strstr(printed, "outside mon-fri") && !strstr(printed, "sat-sun"),
 			      "diff"));
 		CHECK(calls(tokens[OPERATOR], "rule-del", "{'rule':'acme-globex/t'}") == DFW_DONE);
+	}
+	TEST("an editor's dry run tells nothing of the vports that the rules name")
+	{
+		CHECK(edits_view("policy-diff",
+				 "  web:", "  spy: drop in from any-vport\n  web:") == 0);
+		CHECK(or_show(has_words(printed, "changes*vm1*flows*10.77.0.2*tcp-established") &&
+				      strstr(printed, "acme/spy") && !tells_of_others() &&
+				      !strstr(printed, "fd77::2"),
+			      "diff"));
 	}
 	TEST("an editor learns that the flow log is young, but no count and no reporter")
 	{
