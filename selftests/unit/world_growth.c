@@ -7,18 +7,20 @@
  */
 #include <ftw.h>
 #include <malloc.h>
+#include <sys/param.h>
 
 #include "api/ops/operation.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 
-#define CHECKPOINTS	       4
+#define CHECKPOINTS	       7
 #define CHECKPOINT_INTERVAL    4096
 #define RECORDS_PER_ROUND      125
 #define VPORTS_PER_BATCH       40
 #define RELEASE_MS	       150000	 /* a deleted vport's state is kept for two minutes */
 #define VPORT_SLACK_BYTES      2560UL	 /* the simulated kernel keeps about 1,400 for its maps */
-#define CHECKPOINT_SLACK_BYTES (1 << 20) /* 43 bytes per entry and host */
+#define CHECKPOINT_SLACK_BYTES (1 << 20) /* 30 bytes per entry and host */
+#define WAL_MAX_BYTES	       (12 << 20)
 #define SYNC_FOLDER	       "/var/lib/dfw/t/sync"
 
 extern bool world_is_sleepy;
@@ -79,9 +81,12 @@ static bool churns(void)
 	return done;
 }
 
+/* A write-ahead log keeps its largest size so far, which depends on timing. So it has a limit of
+ * its own, and -1 is returned if it exceeds that. */
 static int add_file_size(const char *path, const struct stat *file, int type)
 {
-	(void)path;
+	if (strstr(path, ".db-wal"))
+		return file->st_size > WAL_MAX_BYTES ? -1 : 0;
 	if (type == FTW_F)
 		disk_bytes += (size_t)file->st_size;
 	return 0;
@@ -129,15 +134,16 @@ static void test_checkpoints(void)
 {
 	TEST("memory and files return to the same size after each checkpoint")
 	{
-		/* The second interval is the first of full length. */
-		struct usage after[CHECKPOINTS] = {}, *steady = &after[1],
-			     *last = &after[CHECKPOINTS - 1];
+		struct usage after[CHECKPOINTS] = {}, *last = &after[CHECKPOINTS - 1], steady = {};
 
 		for (int i = 0; i < CHECKPOINTS; i++)
 			CHECK(passes_checkpoint(&after[i]));
+		/* The sizes rise until the third checkpoint, and then vary by about a megabyte. */
+		steady.heap_bytes = MAX(after[2].heap_bytes, after[3].heap_bytes);
+		steady.disk_bytes = MAX(after[2].disk_bytes, after[3].disk_bytes);
 		CHECK(last->entries < CHECKPOINT_INTERVAL);
-		CHECK(last->heap_bytes < steady->heap_bytes + CHECKPOINT_SLACK_BYTES);
-		CHECK(last->disk_bytes < steady->disk_bytes + CHECKPOINT_SLACK_BYTES);
+		CHECK(last->heap_bytes < steady.heap_bytes + CHECKPOINT_SLACK_BYTES);
+		CHECK(last->disk_bytes < steady.disk_bytes + CHECKPOINT_SLACK_BYTES);
 	}
 }
 
