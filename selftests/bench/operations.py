@@ -5,11 +5,16 @@ Three clusters take turns: that one, one of the same size that runs the release,
 vports. A row compares the medians of two of them. All hosts share the machine's processors, so a
 command that asks all hosts takes as long as their work together."""
 import collections
+import concurrent.futures
+import http.client
+import json
+import ssl
 import statistics
+import subprocess
 import time
 import place
 from changes import release_build
-from fleet import AT_REST, LIVE, Fleet, cpu_ms, policy_text
+from fleet import AT_REST, LIVE, Fleet, cpu_ms, policy_text, until
 from frames import progress
 
 HOSTS = 10
@@ -51,7 +56,7 @@ def reader(command):
     """Returns a function that runs the command on the first host of a fleet."""
     def run(fleet):
         host = fleet.hosts[0]
-        one, other = fleet.hosts[3].vports[1].name, fleet.hosts[5].vports[2].name
+        one, other = fleet.hosts[1].vports[1].name, fleet.hosts[-1].vports[2].name
         arguments = {"vport show": [one], "rules": [one], "group show": ["g3"],
                      "trace": ["--from", one, "--to", other, "ssh"],
                      "policy lint": [host.work + "/linted.dfw"]}
@@ -80,9 +85,80 @@ def reading_rows(fleets, rounds):
     return rows
 
 
+# ---- The console ---------------------------------------------------------------------------------
+
+class Console:
+    """Sends the console's requests to a dfw-api on the first host of a fleet."""
+
+    def __init__(self, fleet):
+        self.host = host = fleet.hosts[0]
+        self.operator = host.ctl("token", "add", "olga", "--role", "operator").strip()
+        self.trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        with host.inside():
+            place.CHILDREN.append(subprocess.Popen(
+                [host.build + "/dfwctl", "-i", host.instance, "api", "start", "--foreground"],
+                stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+        until("dfw-api answers", self.answers)
+
+    def answers(self):
+        try:
+            self.trust.load_verify_locations(f"/var/lib/dfw/{self.host.instance}/api/ca.pem")
+            return self.call("policy-text", {})
+        except OSError:
+            return False
+
+    def call(self, operation, arguments, token=None):
+        client = http.client.HTTPSConnection("127.0.0.1", 9443, timeout=120, context=self.trust)
+        with self.host.inside():
+            client.connect()
+        client.request("POST", "/api/v1/operations/" + operation, json.dumps(arguments),
+                       {"Authorization": "Bearer " + (token or self.operator),
+                        "Content-Type": "application/json"})
+        reply = json.load(client.getresponse())
+        client.close()
+        if "result" not in reply or "missing" in reply:
+            raise RuntimeError(f"{operation}: {str(reply)[-500:]}")
+        return reply["result"]
+
+    def review(self):
+        """Goes from the map through a suggestion for one group to its review."""
+        self.call("flow-history", {"sum_by": "tag:app", "outside": "group"})
+        active = self.call("policy-text", {})
+        suggestion = self.call("policy-suggest", {"sum_by": "tag:app", "ends": ["a3"]})
+        if "files" in suggestion:
+            draft = {"main": suggestion["main"], "files": suggestion["files"]}
+        else:  # the release suggests only the new text
+            text = suggestion["text"] + active["files"][0]["text"]
+            draft = {"main": "draft", "files": [{"name": "draft", "text": text}]}
+        self.call("policy-check", draft)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            lint = pool.submit(self.call, "policy-lint", {"policy": draft})
+            self.call("policy-diff", {"after": draft})
+            lint.result()
+
+    def page_ms(self, fleet, token):
+        def get(_):
+            if len(self.call("vport-list", {"most": 100}, token)) != 100:
+                raise RuntimeError("a page lacks vports")
+        return timed(fleet, get).wall
+
+
+def console_rows(fleets, rounds):
+    """The times leave out the browser. The editor owns all vports, which is the worst case."""
+    consoles = {fleet: Console(fleet) for fleet in (fleets.large, fleets.release)}
+    own = consoles[fleets.large]
+    editor = own.host.ctl("token", "add", "ed", "--role", "editor", "--network", "default").strip()
+    pages = [own.page_ms(fleets.large, editor) / own.page_ms(fleets.large, own.operator)
+             for _ in range(rounds)]
+    large, release = in_turns(consoles, lambda fleet: consoles[fleet].review(), min(rounds, 3))
+    return [release_row("from the map to a review", large.wall, release.wall, 0.2),
+            ratio_row("an editor's page / an operator's", statistics.median(pages), 1)]
+
+
 # Each takes the Fleets and the number of rounds, and returns rows. --only selects by these names.
 SECTIONS = {
     "reads": reading_rows,
+    "console": console_rows,
 }
 
 
