@@ -40,7 +40,7 @@ declare -A PACKAGES=(
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
     [long]="default-jdk-headless git npm
         ansible-core firefox-esr gnutls-bin ipxe mmdebstrap ovmf qemu-system-arm rpm
-        systemd-container
+        systemd-container wireguard-tools
         corosync frr libcharon-extra-plugins libnfs-utils libstrongswan-standard-plugins
         nfs-ganesha nfs-ganesha-vfs ngtcp2-client ngtcp2-server qemu-block-extra qemu-utils rpcbind
         samba smbclient strongswan-charon strongswan-swanctl tgt"
