@@ -128,9 +128,15 @@ static int setup_save(const struct setup *setup)
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
+static bool host_has_systemd(void)
+{
+	return access("/run/systemd/system", F_OK) == 0;
+}
+
+/* Whether the follower's service would run with the settings of this command. */
 static bool uses_systemd(const struct follow *follow)
 {
-	return !follow->differs_from_service && access("/run/systemd/system", F_OK) == 0;
+	return !follow->differs_from_service && host_has_systemd();
 }
 
 static int systemctl(const char *verb, const char *option, const char *unit)
@@ -259,7 +265,7 @@ static int note_earlier_state(struct setup *setup, bool *is_followed)
 			(struct earlier_vport){vport->name, vport->status.settings};
 	}
 	while ((unit = strsep(&units, " ")))
-		if (*unit && uses_systemd(follow) && unit_is_active(unit))
+		if (*unit && host_has_systemd() && unit_is_active(unit))
 			strings_add(&setup->arena, &setup->saved.firewall_units, unit);
 	return 0;
 }
@@ -287,9 +293,6 @@ static int prepare_setup(struct setup *setup, struct optional_i64 confirm_s)
 	r = setup_save(setup);
 	if (r == 0 && setup->saved.confirm_until)
 		r = start_timer(follow);
-	/* After a reboot the follower's unit starts the timer, even if this setup breaks off. */
-	if (r == 0 && setup->saved.confirm_until && setup->saved.has_service)
-		r = systemctl("enable", "--quiet", follower_unit(setup));
 	if (r < 0)
 		return r;
 	return remove_if_present(undone_path(follow, path));

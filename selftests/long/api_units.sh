@@ -117,7 +117,7 @@ is_undone() { not has_vport one && not on systemctl -q is-enabled "$FOLLOWER"; }
 unconfirmed() {
     domain one 01 && saying on dfw-follow libvirt --setup --confirm 1m && has_vport one &&
         "$MACHINE" off "$M" && boots && saying on hostname hv1 && until_true 180 is_undone ||
-        because "$(on journalctl -q -n 4 -u dfw-follow-confirm@libvirt | tr '\n' ' ')"
+        because "$(on journalctl -q -n 4 -u dfw-follow-confirm | tr '\n' ' ')"
 }
 it "an unconfirmed setup is undone after a reboot" unconfirmed
 set_up() { domain one 01 && saying on dfw-follow libvirt --setup && follows two 02; }

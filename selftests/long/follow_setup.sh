@@ -83,10 +83,14 @@ expires() {
 }
 it "a setup that is not confirmed is undone, without a follower" expires
 breaks_off() {
-    FAILING_COMMAND="enable --now" not does --setup && [[ -e $TMP/units/dfw-follow@proxmox ]] &&
+    FAILING_COMMAND="enable --now" not does --setup && status | grep -q unconfirmed &&
         does --undo && as_before
 }
-it "a setup that breaks off has enabled the unit that undoes it after a reboot" breaks_off
+it "a setup that breaks off still waits for its confirmation" breaks_off
+other_settings() {
+    does --setup rules=guests && mv "$TMP"/units/pve-firewall{,.masked} && does --undo && as_before
+}
+it "--undo restarts the platform's firewall after a setup with other settings, too" other_settings
 confirmed() {
     waits() { pgrep -f -- "-i $ID --await-confirmation"; }
     does --setup --take-over && status | grep -q unconfirmed && waits >/dev/null &&
