@@ -564,6 +564,14 @@ static int fd_of(const struct mnl_socket *socket)
 	return mnl_socket_get_fd(socket);
 }
 
+static void read_repairs(struct dfwd *d)
+{
+	repair_read(&d->repair);
+	if (d->repair.guards_suspect)
+		bridge_guard_repair(&d->bridge_guard);
+	d->repair.guards_suspect = false;
+}
+
 struct watched {
 	struct dfwd *d;
 	int fd;
@@ -582,7 +590,7 @@ static void handle_ready(void *data, uint32_t events __attribute__((unused)))
 	else if (fd == d->devices.links.fd)
 		devices_read(&d->devices);
 	else if (fd == fd_of(d->repair.tc) || fd == fd_of(d->repair.nftables))
-		repair_read(&d->repair);
+		read_repairs(d);
 	else if (fd == fd_of(d->bridges.socket))
 		bridges_read(&d->bridges);
 	else if (fd == fd_of(d->bridges.netfilter.socket))

@@ -230,8 +230,10 @@ static bool table_is_needed(const struct bridge_guard *guard, size_t i)
 	switch (i) {
 	case HOST_TABLE:
 		return host_has_vport(guard->vports);
+	case HOST_IP4_TABLE:
+	case HOST_IP6_TABLE:
 	case HOST_INGRESS_TABLE:
-		/* It lets denied packets go on to HOST_TABLE, so it must not exist without that. */
+		/* They complete HOST_TABLE. Without it, the last would let denied packets in. */
 		return host_has_vport(guard->vports) && guard->tables[HOST_TABLE].text;
 	case HOST_BOOT_TABLE:
 		return false;
@@ -338,6 +340,15 @@ static int write_boot_file(struct bridge_guard *guard)
 	return 0;
 }
 
+/* Whether the table has neither been flushed, nor been replaced by that of the boot script. */
+static bool table_is_intact(const struct guard_table *table, const char *name)
+{
+	if (!nft_has_rules(table->protocol, name))
+		return false;
+	return table->kind == GUARD_OF_HOST ||
+	       nft_has_counter(table->protocol, name, GUARD_COMPLETE);
+}
+
 /* Forgets the tables that another program has flushed. Returns whether there is one. */
 static bool notice_flush(struct bridge_guard *guard)
 {
@@ -346,7 +357,7 @@ static bool notice_flush(struct bridge_guard *guard)
 
 	for (size_t i = 0; i < GUARD_TABLES; i++) {
 		guard_table_name(&guard_tables[i], guard->instance->name, name);
-		if (!guard->tables[i].text || nft_has_rules(guard_tables[i].protocol, name))
+		if (!guard->tables[i].text || table_is_intact(&guard_tables[i], name))
 			continue;
 		log_warning("somebody has flushed the guard's table %s %s: dfwd restores it",
 			    guard_tables[i].family, name);
@@ -414,6 +425,8 @@ static void update_host_tables(struct bridge_guard *guard)
 	host_tables_refresh(&guard->host);
 	r = update_guard_table(guard, HOST_TABLE, false);
 	guard->retry_ns = r == -ENOENT ? monotonic_ns() + RETRY_NS : 0;
+	update_guard_table(guard, HOST_IP4_TABLE, false);
+	update_guard_table(guard, HOST_IP6_TABLE, false);
 	update_guard_table(guard, HOST_INGRESS_TABLE, false);
 	if (r < 0 || host_lacks_policy(&guard->host))
 		return;
@@ -464,6 +477,14 @@ static int update_guards(struct bridge_guard *guard)
 		r = one;
 	guard->failed = r < 0;
 	return r;
+}
+
+void bridge_guard_repair(struct bridge_guard *guard)
+{
+	if (!notice_flush(guard))
+		return;
+	update_guards(guard);
+	update_host_tables(guard);
 }
 
 /* Queries the Open vSwitch bridges. A disconnected one is retried at each tick, since it loses its

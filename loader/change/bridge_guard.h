@@ -50,6 +50,8 @@ int bridge_guard_open(struct bridge_guard *guard);
 void bridge_guard_close(struct bridge_guard *guard);
 /* Many times a second: tells the kernel which devices are open, if that has changed. */
 void bridge_guard_tick(struct bridge_guard *guard);
+/* Restores the nftables tables that another program has flushed. */
+void bridge_guard_repair(struct bridge_guard *guard);
 /* Brings the guards and the reports up to date with the devices and with nftables. */
 void bridge_guard_refresh(struct bridge_guard *guard);
 /* Updates the guards after the configuration or the uplinks have changed. */

@@ -16,6 +16,8 @@ const struct guard_table guard_tables[GUARD_TABLES] = {
 	{"arp", NFPROTO_ARP, GUARD_OF_ROUTED, {"input", "output"}},
 	{"netdev", NFPROTO_NETDEV, GUARD_OF_OVS, {}},
 	[HOST_TABLE] = {"inet", NFPROTO_INET, GUARD_OF_HOST, {}},
+	[HOST_IP4_TABLE] = {"ip", NFPROTO_IPV4, GUARD_OF_HOST, {}},
+	[HOST_IP6_TABLE] = {"ip6", NFPROTO_IPV6, GUARD_OF_HOST, {}},
 	[HOST_INGRESS_TABLE] = {"netdev", NFPROTO_NETDEV, GUARD_OF_HOST, {}},
 	[HOST_BOOT_TABLE] = {"inet", NFPROTO_INET, GUARD_OF_HOST, {}},
 };
@@ -333,6 +335,8 @@ void guard_table_write(FILE *file, const struct guard_table *table, const char *
 	snprintf(out.name, sizeof(out.name), "%.8s %s", table->family,
 		 guard_table_name(table, instance, name));
 	fprintf(file, "table %s {\n\tcounter " GUARD_COUNTER " { }\n", out.name);
+	if (!boot)
+		fputs("\tcounter " GUARD_COMPLETE " { }\n", file);
 	if (table->kind != GUARD_OF_OVS)
 		fputs("\tset bridges { type ifname; }\n\tset inner { type ifname; }\n"
 		      "\tset trusted { type ifname; }\n"

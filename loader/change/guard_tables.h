@@ -10,11 +10,15 @@
  * family has a table dfw-INSTANCE, and the vports that protect the host itself have
  * dfw-INSTANCE/host. A script changes its table in place, so that the drop counter is preserved. */
 
-#define GUARD_TABLES	   7
+#define GUARD_TABLES	   9
 #define HOST_TABLE	   4 /* this and the later ones are written by host_tables.h */
-#define HOST_INGRESS_TABLE 5
-#define HOST_BOOT_TABLE	   6
+#define HOST_IP4_TABLE	   5
+#define HOST_IP6_TABLE	   6
+#define HOST_INGRESS_TABLE 7
+#define HOST_BOOT_TABLE	   8
 #define GUARD_COUNTER	   "dropped"
+/* An unused counter that the boot script lacks. It shows that a table lists the allowed devices. */
+#define GUARD_COMPLETE "complete"
 
 #define GUARD_DROP "counter name \"" GUARD_COUNTER "\" drop\n"
 

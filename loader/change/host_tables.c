@@ -264,6 +264,17 @@ static void write_ingress_table(FILE *file, const char *name, const struct host_
 	fputs("}\n", file);
 }
 
+/* The chain runs just after that of HOST_TABLE, and so normally sees no denied packet. */
+static void write_backup_table(FILE *file, const char *family, const char *name)
+{
+	fprintf(file, "table %s %s\nflush table %s %s\n", family, name, family, name);
+	fprintf(file,
+		"table %s %s {\n\tchain input {\n"
+		"\t\ttype filter hook input priority -309; policy accept;\n"
+		"\t\tmeta priority " DEFERRED " drop\n\t}\n}\n",
+		family, name);
+}
+
 void host_table_write(FILE *file, const struct guard_table *table, const struct host_tables *tables)
 {
 	char name[NAME_MAX];
@@ -271,6 +282,10 @@ void host_table_write(FILE *file, const struct guard_table *table, const struct 
 	guard_table_name(table, tables->realised->instance->name, name);
 	if (table == &guard_tables[HOST_INGRESS_TABLE]) {
 		write_ingress_table(file, name, tables->devices);
+		return;
+	}
+	if (table == &guard_tables[HOST_IP4_TABLE] || table == &guard_tables[HOST_IP6_TABLE]) {
+		write_backup_table(file, table->family, name);
 		return;
 	}
 	fprintf(file, "table inet %s {\n\tcounter " GUARD_COUNTER " { }\n}\n", name);

@@ -11,6 +11,8 @@
  *   - HOST_TABLE drops the packets that the datapath has passed only for forwarding. On a device to
  *     which the datapath is not attached, it applies the fallback rules (host_rules.h).
  *   - HOST_INGRESS_TABLE lets denied packets reach DNAT, see bpf/deferred_drop.h.
+ *   - HOST_IP4_TABLE and HOST_IP6_TABLE drop those packets if HOST_TABLE has been deleted. They are
+ *     in other families, so that no single command removes both and leaves HOST_INGRESS_TABLE.
  *   - HOST_BOOT_TABLE applies the fallback rules from the boot until dfwd has started.
  *
  * Invariant: fallback rules come only from confirmed vports and a confirmed policy. Nothing could
@@ -34,7 +36,7 @@ bool host_tables_outdated(const struct host_tables *tables);
 bool host_lacks_policy(const struct host_tables *tables);
 /* Brings `rules` up to date. */
 void host_tables_refresh(struct host_tables *tables);
-/* Writes the nft commands that create or update one of the three tables. */
+/* Writes the nft commands that create or update one of these tables. */
 void host_table_write(FILE *file, const struct guard_table *table,
 		      const struct host_tables *tables);
 

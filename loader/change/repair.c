@@ -397,9 +397,13 @@ static int hear_nftables_change(const struct nlmsghdr *message, void *data)
 				    ? ""
 				    : netlink_text(all, NFTA_TABLE_NAME);
 	const size_t prefix = strlen(REDIRECT_VETH_TABLE_PREFIX);
+	struct repair *repair = data;
 
+	if (NFNL_MSG_TYPE(message->nlmsg_type) == NFT_MSG_DELTABLE &&
+	    strncmp(table, "dfw-", strlen("dfw-")) == 0)
+		repair->guards_suspect = true;
 	if (strncmp(table, REDIRECT_VETH_TABLE_PREFIX, prefix) == 0)
-		suspect_device(data, (uint32_t)strtoul(table + prefix, NULL, 10));
+		suspect_device(repair, (uint32_t)strtoul(table + prefix, NULL, 10));
 	return MNL_CB_OK;
 }
 
@@ -418,8 +422,10 @@ void repair_read(struct repair *repair)
 		look_for_redirection(repair);
 		suspect_all(repair);
 	}
-	if (repair->nftables && netlink_read(repair->nftables, hear_nftables_change, repair) < 0)
+	if (repair->nftables && netlink_read(repair->nftables, hear_nftables_change, repair) < 0) {
+		repair->guards_suspect = true;
 		suspect_all(repair);
+	}
 	examine_suspects(repair, monotonic_ns() + TURN_NS);
 }
 
@@ -480,8 +486,8 @@ int repair_open(struct repair *repair)
 	r = hook_probe_init(&repair->probe, repair->instance->name);
 	if (r == 0)
 		r = netlink_watch(NETLINK_ROUTE, RTMGRP_TC | links, &repair->tc);
-	/* Errors are ignored: a kernel without nftables has no redirect veths either. */
-	if (r == 0 && repair->hooks->hook == HOOK_CLSACT)
+	/* Errors are ignored: a kernel without nftables has no tables to repair. */
+	if (r == 0)
 		netlink_watch(NETLINK_NETFILTER, 1U << (NFNLGRP_NFTABLES - 1), &repair->nftables);
 	if (r < 0)
 		return fail_errno(r, "cannot watch the hooks of devices");

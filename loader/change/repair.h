@@ -25,11 +25,12 @@ struct repair {
 
 	struct hook_probe probe;
 	struct mnl_socket *tc;
-	/* reports nftables changes; NULL with tcx hooks */
+	/* reports nftables changes; NULL if the kernel has no nftables */
 	struct mnl_socket *nftables;
 	struct hook_health *health;		   /* indexed by vport slot; the uplinks follow */
 	size_t next_hook, next_folder, next_whole; /* round-robin indices in the list of vports */
 	bool any_suspect;
+	bool guards_suspect; /* a guard's table may be gone; the caller clears this */
 	bool ask_limits;     /* check again whether the host uses tc rate limits */
 	bool expects_limits; /* the result of the last such check */
 	bool filters_gone;   /* tc filters changed: check whether any still redirects frames */

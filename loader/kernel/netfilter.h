@@ -47,8 +47,7 @@ struct netfilter {
 int netfilter_open(struct netfilter *netfilter);
 void netfilter_close(struct netfilter *netfilter);
 
-/* Subscribes to nftables notifications, or unsubscribes. nftables commits faster without a
- * listener. */
+/* Subscribes to nftables notifications, or unsubscribes. */
 int netfilter_listen(struct netfilter *netfilter, bool on);
 /* Reads the pending messages. Returns true if a chain or a rule may have changed. */
 bool netfilter_news(struct netfilter *netfilter);

@@ -124,6 +124,11 @@ bool nft_has_rules(uint8_t family, const char *table)
 	return ask_nft(NFT_MSG_GETRULE, family, table, NULL).found;
 }
 
+bool nft_has_counter(uint8_t family, const char *table, const char *counter)
+{
+	return ask_nft(NFT_MSG_GETOBJ, family, table, counter).found;
+}
+
 uint64_t nft_packets(uint8_t family, const char *table, const char *counter)
 {
 	return ask_nft(NFT_MSG_GETOBJ, family, table, counter).packets;

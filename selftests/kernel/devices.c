@@ -197,13 +197,17 @@ static void answer_namespace_id(const struct mnl_socket *mnl, const struct nlmsg
 	answer(mnl, message, request->nlmsg_seq);
 }
 
-/* Only the family bridge has a table. The request itself stands for the table or for a rule. */
+/* Only the family bridge has a table. The request itself stands for a table, rule or counter. */
 static int answer_nftables(const struct mnl_socket *mnl, const struct nlmsghdr *request)
 {
 	const struct nfgenmsg *message = mnl_nlmsg_get_payload(request);
+	bool exists = message->nfgen_family == NFPROTO_BRIDGE && kernel_has_table();
 	char buffer[MESSAGE_BYTES];
 
-	if (message->nfgen_family != NFPROTO_BRIDGE || !kernel_has_table())
+	/* These rules count as present, or dfwd would run nft for them each second. */
+	if (message->nfgen_family == NFPROTO_IPV4 || message->nfgen_family == NFPROTO_IPV6)
+		exists = NFNL_MSG_TYPE(request->nlmsg_type) == NFT_MSG_GETRULE;
+	if (!exists)
 		return -ENOENT;
 	answer(mnl, memcpy(buffer, request, request->nlmsg_len), request->nlmsg_seq);
 	return 0;
@@ -323,6 +327,7 @@ ssize_t mnl_socket_sendto(const struct mnl_socket *mnl, const void *request, siz
 	} else if (header->nlmsg_type == RTM_GETQDISC && header->nlmsg_flags & NLM_F_ECHO) {
 		error = answer_qdisc(mnl, header);
 	} else if (header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETTABLE) ||
+		   header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETOBJ) ||
 		   header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETRULE)) {
 		error = answer_nftables(mnl, header);
 	} else if ((header->nlmsg_flags & NLM_F_DUMP) != NLM_F_DUMP) {

@@ -147,11 +147,16 @@ asymmetric() {
 }
 it "a reply may come in by another device" asymmetric
 
+one_family() {
+    dfwd_end KILL && in_host nft flush ruleset inet && closed "$WIRE" "$HOST_IP" 81 &&
+        closed "$WIRE" "$HOST_IP6" 81 && closed "$PEER" 10.79.0.1 81 && opens "$PEER" 10.79.0.1 22
+}
+it "the loss of the input chain opens nothing, even without dfwd" one_family
 flushed() {
-    dfwd_end KILL && in_host nft flush ruleset && closed "$WIRE" "$HOST_IP" 81 &&
+    in_host nft flush ruleset && closed "$WIRE" "$HOST_IP" 81 &&
         closed "$PEER" 10.79.0.1 81 && opens "$PEER" 10.79.0.1 22 && load "$NAT" && start
 }
-must "a flush of nftables opens nothing, even without dfwd" flushed
+must "...nor does a flush of all tables" flushed
 is_judged_by() {
     local before
     before=$(dropped "$1" rejected)

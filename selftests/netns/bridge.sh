@@ -97,6 +97,12 @@ it "after a boot, dfwd never started: all VMs are blocked, the host speaks" boot
 with_dfwd() { dfwd_start && until_true 20 pings "$WIRE" "${VM_IP[1]}" && speaks 1 && speaks 3; }
 it "with dfwd their traffic passes" with_dfwd
 
+reloaded() {
+    in_host nft -f - <<<"flush ruleset; include \"$STATE/guard.nft\"" &&
+        until_true 30 pings "$WIRE" "${VM_IP[1]}"
+}
+it "...also after a reload of nftables has put the rules for the boot in place" reloaded
+
 flushed() {
     in_host nft flush ruleset && vm_up 4 && until_true 20 no_ping "$WIRE" "${VM_IP[4]}" &&
         silent_vm 4
