@@ -35,10 +35,13 @@ enum task_kind { FOLLOW, ONCE, PRINT, CHECK, SETUP, CONFIRM, AWAIT_CONFIRMATION,
 
 /* ---- The tasks ------------------------------------------------------------------------------- */
 
-static void device_changed(const struct link_event *event, void *follow)
+static void device_changed(const struct link_event *event, void *data)
 {
-	(void)event;
-	((struct follow *)follow)->vports.stale = true;
+	struct follow *follow = data;
+
+	follow->vports.stale = true;
+	if (streq(event->kind, "openvswitch"))
+		follow->guards.stale = true;
 }
 
 static int run_as_daemon(struct follow *follow)

@@ -367,6 +367,30 @@ shape_evpn() {
 }
 also_evpn() { until_true 30 has_route "$WIRE" "${VM_MAC[1]}" || because "no route to VM 1"; }
 
+follow() {
+    nsenter --net="/run/netns/$HOST" "$BUILD/dfw-follow" -i "$ID" libvirt "etc=$TMP/libvirt" \
+        run=/nonexistent "$@" >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")"
+}
+# defines TYPE BRIDGE: VM 3 becomes a domain of libvirt, and then loses its vport
+defines() {
+    mkdir -p "$TMP/libvirt/qemu" && echo "<domain><name>vm3</name><devices><interface type='$1'>
+        <mac address='${VM_MAC[3]}'/><source bridge='$2'/><target dev='tap3'/></interface>
+        </devices></domain>" >"$TMP/libvirt/qemu/vm3.xml" && follow --once && did vport del vm3
+}
+check_follower() {
+    case $1 in
+        bridge) defines bridge br0 ;;
+        routed) defines ethernet "" ;;
+        ovs)
+            defines bridge other &&
+                status_has 'any(.guards[]; .fault // "" | test("tap3 is on"))' &&
+                defines bridge ovs0
+            ;;
+    esac && shut && without_dfwd comes_again && until_true 30 names '[["tap3", true]]' &&
+        status_has 'all(.guards[]; .fault == null)' && vport_add 3 && third filtered &&
+        did vport del vm3 && follow --leave && third open
+}
+
 shape_ovs() { PLUG=on_ovs && ovs_up system; }
 on_ovs() { vsctl --if-exists del-port "tap$1" -- add-port ovs0 "tap$1" && vm_addresses "$1"; }
 ovs_guards() {
@@ -628,6 +652,8 @@ check_shape() {
     [[ $verdicts == no ]] ||
         it "$title: the bridge bypass changes no verdict; frames take it: $fast" check_fast "$fast"
     [[ $guard == no ]] || it "$title: without the guard that device is open again" check_opened
+    [[ -z ${DFW_FOLLOWED:-} || ! $name =~ ^(bridge|routed|ovs)$ ]] ||
+        it "$title: a follower guards a tap with a chosen name" check_follower "$name"
 }
 
 run_shape() {

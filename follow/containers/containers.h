@@ -24,6 +24,7 @@ struct container_nic {
 	const char *network; /* the name of the engine's network or of the host's bridge, or "" */
 	const char *type;    /* such as "macvlan"; NULL: that of its network */
 	const char *dev;     /* the device on the host; NULL: the engine does not name it */
+	const char *chosen_dev; /* the name that an operator has configured for it, or NULL */
 	const char *mac;
 	struct string_list ips;
 	struct string_list vlans;
@@ -47,6 +48,7 @@ struct engine_network {
 	const char *bridge; /* NULL: it is no bridge */
 	bool is_local;	    /* its addresses have a meaning only on this host */
 	bool is_managed;    /* the engine has made the bridge */
+	bool is_used;	    /* an instance or a profile of Incus names it */
 };
 
 struct engine_project {

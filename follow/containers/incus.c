@@ -102,6 +102,7 @@ static bool decode_networks(struct arena *arena, const json_t *answer,
 			.type = TEXT_AT(json, "type"),
 			.is_local = is_true(TEXT_AT(json, "config", "ipv4.nat")),
 			.is_managed = json_is_true(JSON_AT(json, "managed")),
+			.is_used = json_array_size(JSON_AT(json, "used_by")) > 0,
 		};
 
 		if (streq(network.type, "bridge"))
@@ -138,6 +139,7 @@ static struct container_nic decode_nic(struct arena *arena, const json_t *config
 		.network = json_text_or(device, "network", TEXT_AT(device, "parent")),
 		.type = json_text(device, "nictype"),
 		.dev = volatile_value(arena, config, key, "host_name"),
+		.chosen_dev = json_text(device, "host_name"),
 		.mac = json_text_or(device, "hwaddr", volatile_value(arena, config, key, "hwaddr")),
 		.vlans = *strings_split(arena, json_text(device, "vlan.tagged")),
 	};
@@ -238,6 +240,10 @@ static bool decode_container(struct arena *arena, const struct engine_overview *
 	container->runs = is_here && !streq(TEXT_AT(instance, "status"), "Stopped");
 	EACH_MEMBER (device, JSON_AT(instance, "expanded_devices"))
 		decode_device(arena, config, KEY_OF(device), device, container);
+	/* A tenant must not be able to block the device of another program by naming it. */
+	if (project->is_restricted || !is_here)
+		list_for_each (nic, &container->nics)
+			nic->chosen_dev = NULL;
 	record_copy(string_map, arena, &container->tags, &project->tags);
 	add_user_keys(arena, &container->tags, LABEL_TAG, config);
 	container_add_tag(arena, &container->tags, CONTAINER_TAG, "name", name);

@@ -140,6 +140,24 @@ static void warn_of_nic(struct container_draft *draft, const struct container_ni
 		    arena_printf(draft->arena, "its NIC \"%.64s\" %s", nic->key, text));
 }
 
+/* Guards a NIC in advance, so that this also holds for a container that is stopped. */
+static void guard_nic(struct container_draft *draft, const struct container_nic *nic)
+{
+	if (streq(nic->type, "bridged"))
+		strings_add(draft->arena, &draft->object.bridges, nic->network);
+	if (nic->chosen_dev)
+		follow_guard_device(draft->arena, &draft->object, nic->chosen_dev,
+				    word_listed("routed p2p", nic->type));
+}
+
+static bool has_own_guard(const struct container_draft *draft, const char *device)
+{
+	list_for_each (guard, &draft->object.guards)
+		if (streq(guard->ports, device))
+			return true;
+	return false;
+}
+
 static void add_nic(struct container_draft *draft, const struct container_nic *nic)
 {
 	static const struct engine_network unknown = {.type = "bridge"};
@@ -158,10 +176,11 @@ static void add_nic(struct container_draft *draft, const struct container_nic *n
 	if (device)
 		add_vport(draft, nic, network, device);
 
-	if (device && (device->reversed || device->on == LINK_ON_OVS))
+	if (device && device->reversed)
 		warn_of_nic(draft, nic,
 			    "is on no Linux bridge, so the follower cannot block it at its start");
-	else if (device && !guards_name(engine, device->name) && !guards_all_ports(engine, network))
+	else if (device && !guards_name(engine, device->name) &&
+		 !guards_all_ports(engine, network) && !has_own_guard(draft, device->name))
 		warn_of_nic(
 			draft, nic,
 			"has a custom device name, so the follower cannot block it at its start");
@@ -187,6 +206,8 @@ struct follow_object container_object(struct arena *arena, const struct containe
 		.object.guest = container->id,
 	};
 
+	list_for_each (nic, &container->nics)
+		guard_nic(&draft, nic);
 	if (!container->runs)
 		return draft.object;
 	if (container->pid)
@@ -210,10 +231,13 @@ struct follow_object engine_object(struct arena *arena, const struct container_h
 
 	for (const struct port_guard *guard = host->engine->guards; guard->ports; guard++)
 		*list_push(arena, &object.guards) = *guard;
-	list_for_each (network, &host->overview->networks)
+	list_for_each (network, &host->overview->networks) {
+		if (network->is_used)
+			strings_add(arena, &object.bridges, network->bridge);
 		if (guards_all_ports(host->engine, network))
 			*list_push(arena, &object.guards) =
 				(struct port_guard){.bridge = network->bridge, .ports = "*"};
+	}
 	if (host->engine->uses_dhcp && !host->profile) {
 		object.policy = json_pack("{s:[{s:s, s:{s:b}}]}", "profiles", "name",
 					  LEARNING_PROFILE, "flags", "learn-addresses", true);

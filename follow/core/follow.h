@@ -76,6 +76,8 @@ MAP_DECLARE(followed_addresses);
  *           filled before any rule uses it.
  * guards    Name the guests' devices, which the kernel then blocks until they have a vport. Several
  *           objects may list the same guard.
+ * bridges   Those that the guests' devices join. The guards for all bridges ("*") cover a bridge
+ *           of Open vSwitch only if it is listed here.
  */
 #define FOLLOW_OBJECT_FIELDS(F)                                                                   \
 	F(optional_string, guest, VIEWER, "the start of its vports' ids", .omit_empty = true)     \
@@ -86,8 +88,14 @@ MAP_DECLARE(followed_addresses);
 	F(followed_addresses_map, members, VIEWER, "by group: all run-time members on this host", \
 	  .omit_empty = true)                                                                     \
 	F(port_guard_list, guards, VIEWER, "devices that wait for a vport", .omit_empty = true)   \
+	F(string_list, bridges, VIEWER, "bridges for guests", .omit_empty = true)                 \
 	F(string_list, warnings, VIEWER, "texts for `dfwctl status`")
 RECORD_DECLARE(follow_object, FOLLOW_OBJECT_FIELDS);
+
+/* Guards a device whose name the operator has chosen: on any bridge, and with `is_routed` also
+ * outside of one. Returns false if no guard can have that name. */
+bool follow_guard_device(struct arena *arena, struct follow_object *object, const char *name,
+			 bool is_routed);
 
 /* Tiers with at least this "order" go at the end of the policy, after the operator's own tiers. */
 #define FOLLOW_LAST 1000000

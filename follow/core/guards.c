@@ -10,6 +10,23 @@ void follow_infer_guards(struct follow *follow)
 	follow->guards.inferred = true;
 }
 
+static bool is_literal_name(const char *name)
+{
+	return device_name_valid(name) && !strpbrk(name, "\"*?[\\%");
+}
+
+bool follow_guard_device(struct arena *arena, struct follow_object *object, const char *name,
+			 bool is_routed)
+{
+	if (!is_literal_name(name))
+		return false;
+	*list_push(arena, &object->guards) = (struct port_guard){.bridge = "*", .ports = name};
+	if (is_routed)
+		*list_push(arena, &object->guards) =
+			(struct port_guard){.bridge = "", .ports = name};
+	return true;
+}
+
 static const struct port_guard *find_guard(const struct port_guard_list *list,
 					   const struct port_guard *like)
 {
@@ -28,6 +45,48 @@ static struct port_guard_list guards_of_objects(const struct follow *follow, str
 			if (!find_guard(&list, guard))
 				*list_push(arena, &list) = *guard;
 	return list;
+}
+
+static const struct port_guard *guard_on(const struct port_guard_list *list, const char *bridge)
+{
+	list_for_each (guard, list)
+		if (streq(guard->bridge, bridge))
+			return guard;
+	return NULL;
+}
+
+/* A bridge that is absent, as during a boot, keeps the guard that it has. */
+static bool needs_own_guard(const struct port_guard_list *active, const char *bridge)
+{
+	struct link_event link;
+
+	/* OVN's controller owns the OpenFlow rules of its integration bridge. */
+	if (!is_literal_name(bridge) || streq(bridge, "br-int"))
+		return false;
+	if (links_find(bridge, &link) < 0)
+		return guard_on(active, bridge) != NULL;
+	return streq(link.kind, "openvswitch");
+}
+
+/* Extends the guards for all bridges to the platform's bridges of Open vSwitch. dfwd applies all of
+ * them to such a bridge as soon as one guard names it. */
+static void guard_ovs_bridges(const struct follow *follow, struct arena *arena,
+			      const struct port_guard_list *active, struct port_guard_list *wanted)
+{
+	_cleanup_dict_ struct string_set bridges = {};
+	const char *ports = NULL;
+
+	/* Prefer a pattern to the name of one guest's device. */
+	list_for_each (guard, wanted)
+		if (streq(guard->bridge, "*") && (!ports || is_literal_name(ports)))
+			ports = guard->ports;
+	dict_for_each (object, &follow->objects)
+		list_for_each (bridge, &object->given.bridges)
+			string_set_add(&bridges, *bridge);
+	dict_for_each_key (bridge, &bridges)
+		if (ports && !guard_on(wanted, bridge) && needs_own_guard(active, bridge))
+			*list_push(arena, wanted) = (struct port_guard){
+				.bridge = arena_strdup(arena, bridge), .ports = ports};
 }
 
 static bool same_guards(const struct port_guard_list *a, const struct port_guard_list *b)
@@ -117,6 +176,7 @@ static int update_guards(struct follow *follow, bool adds_first)
 	if (active.nr == 0 && !adds_first)
 		return 0;
 	wanted.guards = guards_of_objects(follow, &arena);
+	guard_ovs_bridges(follow, &arena, &active, &wanted.guards);
 	if (follow->guards.inferred) {
 		if (wanted.guards.nr == 0)
 			record_copy(port_guard_list, &arena, &wanted.guards, &active);

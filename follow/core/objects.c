@@ -216,7 +216,8 @@ void follow_put(struct follow *follow, const char *name, const struct follow_obj
 		return;
 	if (!record_equal(wanted_vport_list, &before->vports, &given->vports))
 		note_changed_vports(follow, object);
-	if (!record_equal(port_guard_list, &before->guards, &given->guards))
+	if (!record_equal(port_guard_list, &before->guards, &given->guards) ||
+	    !strings_equal(&before->bridges, &given->bridges))
 		follow->guards.stale = true;
 	if (!streq(before->tenant, given->tenant))
 		follow->tiers.stale = true;

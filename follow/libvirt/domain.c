@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Derives the vports of a libvirt domain from its interfaces, and from dfw's part of its
  * metadata. */
+#include "device_name.h"
 #include "import/firewall.h"
 #include "libvirt.h"
 #include "xml.h"
@@ -33,6 +34,7 @@ void libvirt_network(struct arena *arena, struct libvirt_host *host, const char 
 	const char *bridge = xml_attribute(xml_child(network, "bridge"), "name");
 	const char *mode = xml_attribute(xml_child(network, "forward"), "mode"), *name;
 
+	strings_add(arena, &host->bridges, bridge);
 	/* A network without <forward> is isolated, and the mode is NAT unless it is given. */
 	if (!bridge || (mode && !streq(mode, "nat")))
 		return;
@@ -181,11 +183,46 @@ static const char *next_id(struct domain_reader *reader, const char *mac)
 	return arena_printf(reader->arena, "%s/%s/%u", reader->uuid, mac, nr_before);
 }
 
+static const char *type_of(const struct xml_element *interface)
+{
+	const struct xml_element *actual = xml_child(interface, "actual");
+
+	return xml_attribute(actual ? actual : interface, "type");
+}
+
+static bool has_tap(const struct xml_element *interface)
+{
+	return !word_listed("direct " TYPES_WITHOUT_DEVICE, type_of(interface));
+}
+
+/* Returns the name that the operator has given to the tap, or NULL if libvirt names it. */
+static const char *chosen_name(const struct xml_element *interface)
+{
+	const char *name = xml_attribute(xml_child(interface, "target"), "dev");
+
+	if (!has_text(name) || device_name_matches(LIBVIRT_TAPS, name))
+		return NULL;
+	return name;
+}
+
+/* Guards the interface's device. Returns false if it can pass traffic before it has a vport. */
+static bool guard_interface(struct domain_reader *reader, const struct xml_element *interface)
+{
+	if (!has_tap(interface))
+		return false;
+	strings_add(reader->arena, &reader->object->bridges,
+		    xml_attribute(actual_child(interface, "source"), "bridge"));
+	if (!chosen_name(interface))
+		return true;
+	return follow_guard_device(reader->arena, reader->object, chosen_name(interface),
+				   streq(type_of(interface), "ethernet"));
+}
+
 static void read_interface(struct domain_reader *reader, const struct xml_element *interface,
 			   unsigned int nic)
 {
-	const struct xml_element *actual = xml_child(interface, "actual");
-	const char *type = xml_attribute(actual ? actual : interface, "type");
+	const bool is_guarded = guard_interface(reader, interface);
+	const char *type = type_of(interface);
 	const char *mac = xml_attribute(xml_child(interface, "mac"), "address");
 	const char *id = next_id(reader, string_or(mac, ""));
 	struct arena *arena = reader->arena;
@@ -197,6 +234,12 @@ static void read_interface(struct domain_reader *reader, const struct xml_elemen
 			    arena_printf(arena, "%s has a NIC of type %s, which dfw cannot filter",
 					 reader->name, type));
 	} else if (mac) {
+		if (!is_guarded && !reader->host->has_hook)
+			strings_add(arena, &reader->object->warnings,
+				    arena_printf(arena,
+						 "no guard can block its NIC %s until that has a "
+						 "vport: install the hook",
+						 mac));
 		*list_push(arena, &reader->object->vports) = (struct wanted_vport){
 			.id = id,
 			.name = nic_vport_name(arena, reader->name, nic),
@@ -218,12 +261,24 @@ static bool is_exempt(const struct xml_element *domain)
 	return streq(xml_attribute(domain_metadata(domain), "enforce"), "no");
 }
 
-bool libvirt_domain_is_exempt(const char *xml)
+struct libvirt_taps libvirt_domain_taps(const char *xml)
 {
 	_cleanup_arena_ struct arena arena = {};
+	const struct xml_element *domain;
+	struct libvirt_taps taps = {};
 
 	/* The search saves parsing most domains. */
-	return strstr(xml, "enforce") && is_exempt(find_top(xml_parse(&arena, xml), "domain"));
+	if (!strstr(xml, "enforce") && !strstr(xml, "ethernet"))
+		return taps;
+	domain = find_top(xml_parse(&arena, xml), "domain");
+	xml_for_each_child (device, xml_child(domain, "devices")) {
+		if (!streq(device->name, "interface") || !has_tap(device) || chosen_name(device))
+			continue;
+		taps.exempt = is_exempt(domain);
+		if (streq(type_of(device), "ethernet"))
+			taps.routed = true;
+	}
+	return taps;
 }
 
 static void read_domain(struct domain_reader *reader, const struct xml_element *domain)

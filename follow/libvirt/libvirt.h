@@ -7,6 +7,8 @@
 
 #include "follow/core/files.h"
 
+#define LIBVIRT_TAPS "vnet[0-9]*" /* the names that libvirt itself gives */
+
 /* What all domains of a host have in common. */
 struct libvirt_host {
 	const char *profile; /* the vport profile for NICs whose metadata specifies none */
@@ -14,16 +16,24 @@ struct libvirt_host {
 	 * dfw's name for each, by its libvirt name and by its bridge. */
 	struct string_map local_by_name;
 	struct string_map local_by_bridge;
+	struct string_list bridges; /* those of all networks */
+	bool has_hook;		    /* dfw's hook holds a starting guest until it is filtered */
 };
 
-/* Adds a network to the host, if it is isolated or behind NAT. */
+/* Adds a network to the host. */
 void libvirt_network(struct arena *arena, struct libvirt_host *host, const char *xml);
 
 /* Returns the object of a domain, or NULL if it cannot be read. `live` is the XML of the running
  * domain, and `defined` that of its next start; either may be NULL. */
 struct follow_object *libvirt_domain(struct arena *arena, const struct libvirt_host *host,
 				     const char *live, const char *defined);
-/* Whether the domain's metadata has enforce="no", so that it gets no vports. */
-bool libvirt_domain_is_exempt(const char *xml);
+
+/* The kinds of taps that a domain has among those which libvirt names. */
+struct libvirt_taps {
+	bool exempt; /* its metadata has enforce="no", so that they get no vports */
+	bool routed; /* of type "ethernet", which libvirt puts on no bridge */
+};
+
+struct libvirt_taps libvirt_domain_taps(const char *xml);
 
 #endif

@@ -13,6 +13,8 @@ struct libvirt {
 	char patterns[LIBVIRT_FOLDERS][PATH_MAX + 8];
 	struct platform_files domains;
 	struct platform_files networks;
+	char hook_patterns[2][PATH_MAX];
+	struct platform_files hooks;
 	struct arena host_arena;
 	struct libvirt_host host;
 	unsigned long host_version;
@@ -37,6 +39,8 @@ static int libvirt_open(struct follow *follow, void **state)
 		snprintf(libvirt->folders[i], PATH_MAX, "%s/%s", roots[i % 2], below[i]);
 		snprintf(libvirt->patterns[i], PATH_MAX + 8, "%s/%s/*.xml", roots[i % 2], below[i]);
 	}
+	snprintf(libvirt->hook_patterns[0], PATH_MAX, "%s/hooks/qemu", roots[0]);
+	snprintf(libvirt->hook_patterns[1], PATH_MAX, "%s/hooks/qemu.d/*", roots[0]);
 	return 0;
 }
 
@@ -46,6 +50,7 @@ static void libvirt_close(void *state)
 
 	platform_files_free(&libvirt->domains);
 	platform_files_free(&libvirt->networks);
+	platform_files_free(&libvirt->hooks);
 	arena_free(&libvirt->host_arena);
 	if (libvirt->inotify >= 0)
 		close(libvirt->inotify);
@@ -68,6 +73,24 @@ static int read_networks(struct libvirt *libvirt)
 	libvirt->networks.changed = false;
 	libvirt->domains.changed = true;
 	return 0;
+}
+
+/* A hook counts as dfw's if it mentions dfw, so that it may be a wrapper. */
+static void look_for_hook(struct libvirt *libvirt)
+{
+	const char *const patterns[] = {libvirt->hook_patterns[0], libvirt->hook_patterns[1], NULL};
+	bool has_hook = false;
+
+	if (platform_files_scan(&libvirt->hooks, patterns) < 0)
+		failure_forget();
+	dict_for_each (file, &libvirt->hooks.by_path)
+		if (file->text && strstr(file->text, "dfw"))
+			has_hook = true;
+	if (has_hook == libvirt->host.has_hook)
+		return;
+	libvirt->host.has_hook = has_hook;
+	libvirt->host_version++;
+	libvirt->domains.changed = true;
 }
 
 static const struct platform_file *domain_file(const struct libvirt *libvirt,
@@ -103,15 +126,31 @@ static void put_domain(struct follow *follow, const struct libvirt *libvirt, con
 }
 
 /* Guards the taps that libvirt names. The guard cannot tell an exempt domain's tap from the others,
- * so a host with such a domain has none. */
+ * so a host with such a tap gets a warning instead. */
 static void put_guard(struct follow *follow, const struct libvirt *libvirt)
 {
-	struct port_guard guard = {.bridge = "*", .ports = "vnet[0-9]*"};
-	const struct follow_object object = {.guards = {.items = &guard, .nr = 1}};
+	_cleanup_arena_ struct arena arena = {};
+	struct port_guard guards[] = {{.bridge = "*", .ports = LIBVIRT_TAPS},
+				      {.bridge = "", .ports = LIBVIRT_TAPS}};
+	struct follow_object object = {.guards = {.items = guards, .nr = 1},
+				       .bridges = libvirt->host.bridges};
 
-	dict_for_each (file, &libvirt->domains.by_path)
-		if (libvirt_domain_is_exempt(xml_of(file)))
-			return;
+	dict_for_each (file, &libvirt->domains.by_path) {
+		const struct libvirt_taps taps = libvirt_domain_taps(xml_of(file));
+
+		if (taps.routed)
+			object.guards.nr = ARRAY_SIZE(guards);
+		if (!taps.exempt)
+			continue;
+		object.guards.nr = 0;
+		strings_add(
+			&arena, &object.warnings,
+			arena_printf(&arena,
+				     "no tap vnetN waits for its vport, since %s has enforce='no': "
+				     "give that domain's taps other names with <target dev='..'/>",
+				     basename(dict_key(file))));
+		break;
+	}
 	/* No domain has a slash in its name. */
 	follow_put(follow, "libvirt/guard", &object);
 }
@@ -131,8 +170,10 @@ static int libvirt_read(struct follow *follow, void *state)
 		inotify_add_watch(libvirt->inotify, libvirt->folders[i],
 				  IN_MOVE | IN_DELETE | IN_CLOSE_WRITE);
 	r = read_networks(libvirt);
-	if (r == 0)
-		r = platform_files_scan(&libvirt->domains, patterns);
+	if (r < 0)
+		return r;
+	look_for_hook(libvirt);
+	r = platform_files_scan(&libvirt->domains, patterns);
 	if (r == 0 && access(libvirt->folders[DEFINED], X_OK) < 0)
 		return fail_errno(-errno, "%s", libvirt->folders[DEFINED]);
 	if (r < 0 || !libvirt->domains.changed)
@@ -157,6 +198,7 @@ static int libvirt_guest(struct follow *follow, void *state, const char *guest)
 
 	if (r < 0)
 		return r;
+	libvirt->host.has_hook = true;
 	object = libvirt_domain(&arena, &libvirt->host, xml, NULL);
 	if (!object || strlen(xml) != bytes)
 		return fail(-EINVAL, "standard input has no XML of a domain");
@@ -170,9 +212,7 @@ static int libvirt_setup(struct follow *follow, void *state)
 	puts("Install the hook, so that a guest runs only when it is filtered, and moves with its "
 	     "flows:\n"
 	     "  ln -s /usr/share/dfw/hooks/libvirt /etc/libvirt/hooks/qemu\n"
-	     "  systemctl restart libvirtd\n"
-	     "With Open vSwitch, or taps that are not named vnetN, guard the guests' bridges:\n"
-	     "  dfwctl bridge guard br0 --trust eno1");
+	     "  systemctl restart libvirtd");
 	return 0;
 }
 

@@ -71,7 +71,7 @@ static int add_switches(struct bridge_guard *guard, const char *instance,
 		struct ovs *ovs;
 
 		if (strcmp(link->kind, "openvswitch") != 0 || find_switch(guard, link->name) ||
-		    (guards && !guard_covering(guards, false, link->name)))
+		    (guards && !guard_of_ovs(guards, link->name)))
 			continue;
 		if (ARRAY_GROW(&guard->switches, guard->nr_switches, &guard->capacity_switches, 4) <
 		    0)
@@ -111,7 +111,7 @@ static int scan_guards(struct bridge_guard *guard, const json_t *guarded, struct
 
 static bool switch_is_guarded(const struct bridge_guard *guard, const struct ovs *ovs)
 {
-	return guard_covering(guard->scan.guards, false, ovs->name);
+	return guard_of_ovs(guard->scan.guards, ovs->name);
 }
 
 /* Whether an Open vSwitch port may pass traffic. One without a device is a tunnel or patch port. */
@@ -185,7 +185,7 @@ static void note_switch_faults(const struct bridge_guard *guard, struct guard_sc
 
 	for (size_t i = 0; i < guard->nr_switches; i++) {
 		const struct ovs *ovs = guard->switches[i];
-		const char *key = guard_covering(scan->guards, false, ovs->name);
+		const char *key = guard_of_ovs(scan->guards, ovs->name);
 
 		if (ovs->error == -EPROTO)
 			guard_note_fault(scan, key,
@@ -729,8 +729,41 @@ static struct guard_status describe_guard(const struct bridge_guard *guard, stru
 	return status;
 }
 
+/* Returns why Open vSwitch lacks the rules of a guard, or NULL. */
+static const char *switch_fault(const struct bridge_guard *guard, struct arena *arena,
+				const char *bridge)
+{
+	_cleanup_json_ json_t *faults = json_object();
+	struct guard_scan scan = {.guards = guard->scan.guards, .faults = faults};
+	const char *key = guard_of_ovs(scan.guards, bridge);
+
+	note_switch_faults(guard, &scan, true);
+	if (!json_text(faults, key))
+		return NULL;
+	return arena_strdup(arena, json_text(faults, key));
+}
+
+/* Returns a text if a guest's device is on an unguarded bridge of Open vSwitch, or else NULL. */
+static const char *uncovered_port_fault(const struct guard_scan *scan, struct arena *arena,
+					const struct port_guard *ports)
+{
+	for (size_t i = 0; scan->devices && i < scan->table.nr; i++) {
+		const struct link_event *link = &scan->table.links[i];
+
+		if (link->on == LINK_ON_OVS && link->guest && !scan->devices[i].ovs &&
+		    device_name_matches(ports->ports, link->name))
+			return arena_printf(
+				arena,
+				"%s is on Open vSwitch, where a guest is open until it "
+				"has its vport: run `dfwctl bridge guard` for that bridge",
+				link->name);
+	}
+	return NULL;
+}
+
 static struct guard_status describe_port_guard(const struct bridge_guard *guard,
-					       const char *platform, const struct port_guard *ports)
+					       struct arena *arena, const char *platform,
+					       const struct port_guard *ports)
 {
 	struct guard_status status = {.name = ports->ports,
 				      .kind = GUARD_OF_ROUTED,
@@ -745,6 +778,12 @@ static struct guard_status describe_port_guard(const struct bridge_guard *guard,
 	for (size_t i = 0; i < guard->scan.table.nr; i++)
 		if (device_name_matches(status.name, guard->scan.table.links[i].name))
 			status.exists = true;
+	if (find_switch(guard, ports->bridge)) {
+		status.kind = GUARD_OF_OVS;
+		status.fault = switch_fault(guard, arena, ports->bridge);
+	} else if (streq(ports->bridge, "*") || !*ports->bridge) {
+		status.fault = uncovered_port_fault(&guard->scan, arena, ports);
+	}
 	if (!tables_active(guard, status.kind))
 		status.fault = LACKS_RULES;
 	return status;
@@ -762,7 +801,8 @@ struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct 
 
 		if (platform) {
 			record_decode(string_list, trusted, arena, &ports.trust);
-			*list_push(arena, &list) = describe_port_guard(guard, platform, &ports);
+			*list_push(arena, &list) =
+				describe_port_guard(guard, arena, platform, &ports);
 		} else {
 			*list_push(arena, &list) = describe_guard(guard, arena, key);
 		}

@@ -44,6 +44,19 @@ const char *guard_covering(const json_t *guards, bool routed, const char *name)
 	return NULL;
 }
 
+const char *guard_of_ovs(const json_t *guards, const char *name)
+{
+	const char *key = guard_covering(guards, false, name);
+	json_t *trusted;
+
+	if (key)
+		return key;
+	json_object_foreach ((json_t *)guards, key, trusted)
+		if (port_guard_names_bridge(key, name))
+			return key;
+	return NULL;
+}
+
 /* Whether the device may pass traffic without a vport. A trusted name applies to all guards, and a
  * trusted pattern only to the guard that lists it. `under` is the name of the device's guarded
  * switch, its own if it is routed, or NULL. */
@@ -115,7 +128,7 @@ static const char *ovs_of_port(const struct guard_scan *scan, struct ovs *const 
 	for (size_t i = 0; i < nr; i++)
 		for (size_t k = 0; k < switches[i]->ports.nr; k++)
 			if (strcmp(switches[i]->ports.list[k].name, link->name) == 0 &&
-			    guard_covering(scan->guards, false, switches[i]->name))
+			    guard_of_ovs(scan->guards, switches[i]->name))
 				return switches[i]->name;
 	return NULL;
 }
@@ -126,6 +139,12 @@ static bool is_routed(const struct link_event *link)
 	return link->on != LINK_ON_BRIDGE && link->on != LINK_ON_OVS && !link->reversed;
 }
 
+/* Whether an operator guards the device's bridge of Open vSwitch, and so all of its ports. */
+static bool is_on_operators_ovs(const struct guard_scan *scan, const struct scanned_device *device)
+{
+	return device->ovs && guard_covering(scan->guards, false, device->ovs);
+}
+
 static void place_device(const struct guard_scan *scan, const struct link_event *link)
 {
 	const struct scanned_device *bridge = guard_scan_find(scan, link->bridge);
@@ -134,7 +153,7 @@ static void place_device(const struct guard_scan *scan, const struct link_event 
 	if (bridge && bridge->behind) {
 		device->kind = GUARD_OF_BRIDGE;
 		device->under = bridge->behind;
-	} else if (device->ovs) {
+	} else if (is_on_operators_ovs(scan, device)) {
 		device->kind = GUARD_OF_OVS;
 		device->under = device->ovs;
 	} else if (is_routed(link) && guard_covering(scan->guards, true, link->name)) {
@@ -158,7 +177,8 @@ static const struct link_event *far_end(const struct guard_scan *scan,
 
 	if (peer && !is_routed(link) && !is_routed(peer))
 		return peer;
-	if (link_is(link, "openvswitch") && link->bridge && scanned(scan, link)->ovs)
+	if (link_is(link, "openvswitch") && link->bridge &&
+	    is_on_operators_ovs(scan, scanned(scan, link)))
 		return link;
 	return NULL;
 }
@@ -233,17 +253,29 @@ static void judge_device(struct guard_scan *scan, const struct link_event *link)
 	}
 }
 
-/* Whether the rule that nftables has for a follower's guard matches the device. */
+/* Whether the rule that the kernel has for a follower's guard matches the device. */
 static bool port_rule_matches(const struct guard_scan *scan, const struct port_guard *guard,
 			      const struct link_event *link)
 {
 	const struct link_event *bridge = link_table_find(&scan->table, link->bridge);
+	const char *ovs = scanned(scan, link)->ovs;
 
 	if (strncmp(guard->ports, link->name, (size_t)port_guard_prefix(guard)) != 0)
 		return false;
+	if (port_guard_is_exact(guard) && !streq(guard->ports, link->name))
+		return false;
 	if (!*guard->bridge)
 		return is_routed(link);
+	if (link->on == LINK_ON_OVS && ovs)
+		return guard_covers(guard->bridge, false, ovs);
 	return bridge && guard_covers(guard->bridge, false, bridge->name);
+}
+
+static enum guard_kind guard_kind_for(const struct link_event *link)
+{
+	if (link->on == LINK_ON_OVS)
+		return GUARD_OF_OVS;
+	return is_routed(link) ? GUARD_OF_ROUTED : GUARD_OF_BRIDGE;
 }
 
 /* Applies the followers' guards to a device that no operator's guard covers. */
@@ -252,14 +284,17 @@ static void judge_by_port_guards(const struct guard_scan *scan,
 				 const struct link_event *link)
 {
 	struct scanned_device *device = scanned(scan, link);
+	const bool is_infrastructure = link->host || far_end(scan, link);
 
 	if (device->kind)
 		return;
+	if (device->ovs)
+		device->open = true;
 	list_for_each (guard, guards) {
 		if (!port_rule_matches(scan, guard, link))
 			continue;
-		device->kind = *guard->bridge ? GUARD_OF_BRIDGE : GUARD_OF_ROUTED;
-		device->open = device->filtered || device->trusted || link->host ||
+		device->kind = guard_kind_for(link);
+		device->open = device->filtered || device->trusted || is_infrastructure ||
 			       !device_name_matches(guard->ports, link->name);
 		if (!device->open)
 			return;

@@ -51,6 +51,8 @@ const struct scanned_device *guard_scan_find(const struct guard_scan *scan, uint
 bool guard_covers(const char *key, bool routed, const char *name);
 /* The key of the first guard that covers a switch, or a routed device; NULL: none does. */
 const char *guard_covering(const json_t *guards, bool routed, const char *name);
+/* Like guard_covering() for a bridge of Open vSwitch, but followers' guards count, too. */
+const char *guard_of_ovs(const json_t *guards, const char *name);
 /* Returns the name or pattern in a key of `guards`, or NULL if its kind does not match `routed`. */
 const char *guard_subject(const char *key, bool routed);
 /* Records why a guard is ineffective or harmful, unless a reason is recorded already. */

@@ -104,6 +104,23 @@ static void add_set_name(const struct table_writer *out, const char *set, const 
 			AS_BYTES(name));
 }
 
+/* Whether a follower's guard is an element of the set `guests`, and needs no rule of its own. */
+static bool is_in_guest_set(const struct port_guard *guard)
+{
+	return port_guard_is_exact(guard) && (streq(guard->bridge, "*") || !*guard->bridge);
+}
+
+static void write_guest_set(const struct table_writer *out)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct port_guard_list guards = port_guards_in(&arena, out->table, out->scan);
+
+	empty_set(out, "guests");
+	list_for_each (guard, &guards)
+		if (is_in_guest_set(guard))
+			add_set_name(out, "guests", guard->ports);
+}
+
 static void write_named_sets(const struct table_writer *out)
 {
 	const struct guard_scan *scan = out->scan;
@@ -187,18 +204,27 @@ static const char *subject_in(const struct table_writer *out, const char *key)
 	return NULL;
 }
 
-/* Writes a rule for each guard of a follower. It matches the start of a device's name. */
+/* Writes the rules for the followers' guards. Of a pattern, they match only the literal prefix. */
 static void write_port_guards(const struct table_writer *out, const struct end *end)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const struct port_guard_list guards = port_guards_in(&arena, out->table, out->scan);
+	bool has_set_rule = false;
 
 	list_for_each (guard, &guards) {
 		const int prefix = port_guard_prefix(guard);
 
+		if (is_in_guest_set(guard) && has_set_rule)
+			continue;
 		fputs("\t\t", out->file);
-		if (prefix > 0)
+		if (is_in_guest_set(guard)) {
+			fprintf(out->file, "%s @guests ", end->name);
+			has_set_rule = true;
+		} else if (port_guard_is_exact(guard)) {
+			fprintf(out->file, "%s \"%s\" ", end->name, AS_BYTES(guard->ports));
+		} else if (prefix > 0) {
 			fprintf(out->file, "%s \"%.*s*\" ", end->name, prefix, guard->ports);
+		}
 		if (out->table->kind == GUARD_OF_ROUTED) {
 			fprintf(out->file, "%s != @open jump %s\n", end->index, end->chain);
 			continue;
@@ -339,7 +365,7 @@ void guard_table_write(FILE *file, const struct guard_table *table, const char *
 		fputs("\tcounter " GUARD_COMPLETE " { }\n", file);
 	if (table->kind != GUARD_OF_OVS)
 		fputs("\tset bridges { type ifname; }\n\tset inner { type ifname; }\n"
-		      "\tset trusted { type ifname; }\n"
+		      "\tset trusted { type ifname; }\n\tset guests { type ifname; }\n"
 		      "\tset open { type iface_index; size 16384; }\n",
 		      file);
 	fprintf(file, "}\nflush table %s\n", out.name);
@@ -348,6 +374,7 @@ void guard_table_write(FILE *file, const struct guard_table *table, const char *
 		return;
 	}
 	write_named_sets(&out);
+	write_guest_set(&out);
 	if (!boot)
 		write_device_sets(&out);
 	fprintf(file, "table %s {\n", out.name);

@@ -8,7 +8,7 @@
 #include "log.h"
 #include "port_guards.h"
 
-#define MAX_PORT_GUARDS 1024 /* for each follower */
+#define MAX_PORT_GUARDS 8192 /* for each follower */
 
 const char *port_guard_parse(struct arena *arena, const char *key, struct port_guard *guard)
 {
@@ -22,6 +22,22 @@ const char *port_guard_parse(struct arena *arena, const char *key, struct port_g
 	*guard = (struct port_guard){.bridge = string_or(strsep(&rest, ":"), "")};
 	guard->ports = string_or(rest, "");
 	return platform;
+}
+
+bool port_guard_names_bridge(const char *key, const char *bridge)
+{
+	const size_t length = strlen(bridge);
+	const char *colon;
+
+	if (strncmp(key, PORT_GUARD_KEY, strlen(PORT_GUARD_KEY)) != 0)
+		return false;
+	colon = strchr(key + strlen(PORT_GUARD_KEY), ':');
+	return colon && strncmp(colon + 1, bridge, length) == 0 && colon[1 + length] == ':';
+}
+
+bool port_guard_is_exact(const struct port_guard *guard)
+{
+	return nft_can_quote(guard->ports) && !strpbrk(guard->ports, "?[");
 }
 
 int port_guard_prefix(const struct port_guard *guard)
@@ -38,13 +54,13 @@ static bool port_guard_valid(const struct port_guard *guard)
 	if (!device_name_valid(guard->ports))
 		return false;
 	/* nftables needs room for an asterisk behind the prefix. */
-	if (port_guard_prefix(guard) >= IF_NAMESIZE - 1)
+	if (!port_guard_is_exact(guard) && port_guard_prefix(guard) >= IF_NAMESIZE - 1)
 		return false;
 	list_for_each (name, &guard->trust)
 		if (!device_name_valid(*name) || !nft_can_quote(*name))
 			return false;
 	if (streq(guard->bridge, "") || streq(guard->bridge, "*"))
-		return port_guard_prefix(guard) > 0;
+		return port_guard_is_exact(guard) || port_guard_prefix(guard) > 0;
 	return device_name_valid(guard->bridge) && nft_can_match(guard->bridge);
 }
 

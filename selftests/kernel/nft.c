@@ -94,13 +94,15 @@ static bool name_matches(const char *rule, const char *keyword, const char *name
 	return fnmatch(pattern, name, 0) == 0;
 }
 
-/* Whether the line is a rule that drops the frames from a device. */
+/* Whether the line is a rule or a set's element that drops the frames from a device. */
 static bool drops_sender(const char *line, const struct device *device)
 {
 	const struct device *bridge = device_of(device->bridge);
 
-	if (!bridge || !strstr(line, " drop\n") || strstr(line, "oifname") ||
-	    strstr(line, "obrname"))
+	if (bridge && strstr(line, " guests { \""))
+		return name_matches(line, "{", device->name);
+	if (!bridge || strstr(line, "@guests") || !strstr(line, " drop\n") ||
+	    strstr(line, "oifname") || strstr(line, "obrname"))
 		return false;
 	return name_matches(line, "iifname", device->name) &&
 	       name_matches(line, "ibrname", bridge->name);

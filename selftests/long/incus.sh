@@ -100,6 +100,14 @@ other_devices() {
 }
 it "a routed NIC and one with a chosen name wait for their vports, too" other_devices
 
+has_guard() { { ctl -j status || :; } | jq -e "any(.guards[]; .ports == \"$1\")"; }
+chosen_in_advance() {
+    incus stop --force far && incus config device set far eth0 host_name=far-0 &&
+        soon has_guard far-0 && follower_stop && incus start far && is_blocked far 10.83.0.11 &&
+        follower_start && allows_only 10.83.0.11 7001 && not status_says "custom device name"
+}
+it "...and so does one with a chosen name outside the networks of Incus" chosen_in_advance
+
 engine_restarts() {
     engine_stop && soon status_says "cannot be read" && allows_only $WEB 7000 && engine_start &&
         incus admin waitready && incus config set shop user.dfw.tag=env=prod &&

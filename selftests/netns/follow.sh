@@ -326,7 +326,9 @@ it "a domain that cannot be read any more is in quarantine" unread
 exempt() {
     local guarded='any(.guards[]?; .follower == "libvirt")'
     becomes "$guarded" status && domain g 6 "enforce='no'" && becomes "$guarded | not" status &&
-        rm "$ETC/g.xml" && becomes "$guarded" status
+        becomes 'any(.followers[0].warnings[]; .text | test("g.xml has enforce"))' status &&
+        domain g 6 "enforce='no'" "<target dev='own6'/>" && becomes "$guarded" status &&
+        rm "$ETC/g.xml"
 }
 it "libvirt's taps are guarded, unless that would block an exempt domain" exempt
 # tap N LAST: libvirt's tap vnetN of a guest with the MAC of VM LAST

@@ -388,7 +388,8 @@ static struct follow_object clustered_instance(const char *location)
 		"{'metadata': {'name': 'vm', 'project': 'p', 'location': '%s', 'expanded_config': "
 		"{'volatile.a.host_name': 'tap0', 'volatile.b.host_name': 'eno1', "
 		"'user.dfw.ip': '10.0.0.9'}, 'expanded_devices': {"
-		"'a': {'type': 'nic', 'network': 'lan', 'ipv6.address': 'none'}, "
+		"'a': {'type': 'nic', 'network': 'lan', 'ipv6.address': 'none', "
+		"'host_name': 'tap0'}, "
 		"'b': {'type': 'nic', 'nictype': 'physical'}, "
 		"'c': {'type': 'proxy'}, 'd': {'type': 'proxy', 'nat': 'true'}}}}",
 		location));
@@ -439,7 +440,8 @@ static void test_devices_of_incus(void)
 		CHECK(strstr(all, "local/lan") && strstr(all, "\"own\"") &&
 		      !strstr(all, "10.0.0.9"));
 		CHECK(strstr(all, "physical") && strstr(all, "nat=true") &&
-		      strstr(all, "no Linux"));
+		      strstr(all, "custom device name"));
+		CHECK(object.guards.nr == 0); /* a tenant has chosen the name */
 		CHECK(clustered_instance("b").vports.nr == 0);
 	}
 }
