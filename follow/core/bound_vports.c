@@ -70,8 +70,7 @@ int bound_vports_release(struct vport_pass *pass)
 	return r;
 }
 
-/* Whether an active guard blocks a bridge port of this name while it has no vport. */
-static bool is_guarded(const struct follow *follow, const char *dev)
+bool device_is_guarded(const struct follow *follow, const char *dev)
 {
 	if (follow->guards.stale)
 		return false;
@@ -92,5 +91,5 @@ bool bound_vport_is_renamed(const struct vport_task *task)
 	if (streq(existing_tag(task->vport, key), string_map_get(wanted->settings.tags, key)))
 		return false;
 	return !streq(task->vport->name, wanted->name) &&
-	       is_guarded(task->pass->follow, wanted->settings.dev);
+	       device_is_guarded(task->pass->follow, wanted->settings.dev);
 }

@@ -157,6 +157,18 @@ static const char *mac_fault(const struct vport_task *task, const struct vport_i
 			    holder->name, holder->status.host);
 }
 
+/* Whether dfwd has attached a stopped guest's vport to this NIC's tap, which has the same MAC. That
+ * happens when libvirt starts a guest without the hook. */
+static bool has_borrowed_vport(const struct vport_task *task, const struct vport_info *holder)
+{
+	const struct nic *owner =
+		dict_get(&task->pass->nics, existing_id(task->pass->here, holder));
+	const char *dev = task->nic->wanted.settings.dev;
+
+	return owner && !nic_runs_here(owner) && holder->status.attached &&
+	       streq(holder->status.settings.dev, dev);
+}
+
 /* Takes the NIC's MAC from the vport of a stopped guest on this host, as when a backup is restored
  * beside the original. If that fails, dfwd refuses the MAC, which quarantines the running NIC. */
 static void take_mac_from_stopped_nic(const struct vport_task *task)
@@ -165,15 +177,17 @@ static void take_mac_from_stopped_nic(const struct vport_task *task)
 	struct vport_info *holder =
 		dict_get(&pass->here->by_mac, first_mac(&task->nic->wanted.settings));
 	const char *dev;
+	bool may_leave_tap;
 
 	if (!holder || holder == task->vport || !existing_id(pass->here, holder))
 		return;
 	/* All NICs of a starting guest count as running, although they have no device yet. */
 	if (pass->follow->one_guest && dict_has(&pass->nics, existing_id(pass->here, holder)))
 		return;
-	if (!existing_is_idle(pass->follow, holder))
-		return;
 	dev = holder->status.settings.dev;
+	may_leave_tap = has_borrowed_vport(task, holder) && device_is_guarded(pass->follow, dev);
+	if (!may_leave_tap && !existing_is_idle(pass->follow, holder))
+		return;
 	if (device_is_found_by_mac(dev)) {
 		/* Such a vport cannot exist without its MAC. */
 		if (existing_quarantine(holder) != OPERATORS_QUARANTINE)

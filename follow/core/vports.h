@@ -150,6 +150,8 @@ void note_device_absent(struct follow *follow, const struct vport_info *vport);
 /* Frees the device names, MACs and addresses of the vports that are bound to a device which is
  * gone. Returns 0 or fail(). */
 int bound_vports_release(struct vport_pass *pass);
+/* Whether an active guard blocks a bridge port of this name while it has no vport. */
+bool device_is_guarded(const struct follow *follow, const char *dev);
 /* Whether the task's container has a new name, and a guard allows replacing its vport at once. */
 bool bound_vport_is_renamed(const struct vport_task *task);
 

@@ -72,6 +72,15 @@ unhooked() { hooks_are true && aborted; }
 it "without a hook, a migration that is aborted leaves the vports on its source" unhooked
 it "...and one that ends takes them along" migrates b a
 it "...and so does the way back" migrates a b
+restored() {
+    guest b broken 02 && becomes b '.macs != []' vport show broken && guest b copy 02 &&
+        starts b copy && is_served copy && stops b copy && starts b broken && is_served broken &&
+        stops b broken && tells b undefine broken && tells b undefine copy
+}
+is_served() {
+    becomes b '.state == "enforcing" and .tags["dfw-quarantine"] == null' vport show "$1"
+}
+it "without a hook, a restored guest and its original run in turn with one MAC" restored
 hooks_are "$ROOT/contrib/hooks/libvirt"
 twice() {
     stops b web && vports_are '["web b no device"]' &&

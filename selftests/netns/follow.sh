@@ -347,10 +347,12 @@ second_tap() {
 it "a second tap with the MAC of an operator's vport is in quarantine" second_tap
 borrowed_vport() {
     tap 3 5 && UUID=g domain g 5 "" "<target dev='vnet3'/>" &&
-        becomes '[.dev, .tags["dfw-quarantine"]] == ["vnet3", "fault"]' vport show f &&
-        ip -n "$HOST" link del vnet3 && rm "$ETC/g.xml" && becomes '.quarantined == ["e"]' status
+        becomes '[.dev, .attached, .tags["dfw-quarantine"]] == ["vnet3", true, null]' \
+            vport show g && ip -n "$HOST" link del vnet3 && rm "$ETC/g.xml" &&
+        becomes ".macs == [\"${VM_MAC[5]}\"]" vport show f &&
+        becomes '.quarantined == ["e"]' status
 }
-it "a guest with the MAC of a stopped one does not get that one's rights" borrowed_vport
+it "a guest with the MAC of a stopped one gets a vport of its own, without a hook" borrowed_vport
 twin_nic() {
     local second="</interface><interface><mac address='${VM_MAC[7]}'/><target dev='vnet5'/>"
     tap 4 7 && tap 5 7 && domain h 7 "" "<target dev='vnet4'/>$second" &&
