@@ -18,7 +18,10 @@
 
 #define MAX_PRINTED 12	/* maximum number of diagnostics of each severity on stderr */
 #define MAX_IN_HEAD 100 /* the same limit for the policy's header comment */
-#define FAMILY_HINT "# The peer 0.0.0.0/0 limits a rule to IPv4, and ::/0 to IPv6.\n"
+#define FAMILY_HINT                                                    \
+	"# 0.0.0.0/0 limits a rule to IPv4, and ::/0 to IPv6. On the " \
+	"VM's side (in to, out from) they\n"                           \
+	"# also match addresses that are not the VM's own, such as broadcasts.\n"
 /* a diagnostic with up to this many locations is repeated in full for each */
 #define FEW_PLACES 3
 
