@@ -101,7 +101,8 @@ def set_policies(wanted):
         api("DELETE", one["kind"], one["metadata"].get("namespace"), one["metadata"]["name"])
     policies[:] = wanted
     for one in policies:
-        create(one["kind"], one["metadata"].get("namespace"), one["metadata"]["name"], one["spec"])
+        create(one["kind"], one["metadata"].get("namespace"), one["metadata"]["name"], one["spec"],
+               annotations=one["metadata"].get("annotations"))
 
 
 def isolation(namespace, **spec):

@@ -172,12 +172,12 @@ too_large() {
         far $n && large $n $((83000 + n)) || return 1
     done
     change && kill -CONT "$FOLLOWER" && holds &&
-        denied "too many bytes" '["guest 102", "guest 113"]' &&
+        denied text-bytes '["guest 102", "guest 113"]' &&
         closed "$WIRE" "${VM_IP[2]}" 80
 }
 it "guests that are too large together: the largest are denied, and the others go on" too_large
 mended() {
-    rm "$PVE"/nodes/n2/qemu-server/11[123].conf && denied "too many" '[]' &&
+    rm "$PVE"/nodes/n2/qemu-server/11[123].conf && denied text-bytes '[]' &&
         becomes '.followers[0].why == null' status && opens "$WIRE" "${VM_IP[2]}" 80
 }
 it "a denied guest has its rules again when they fit" mended

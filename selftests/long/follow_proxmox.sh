@@ -102,12 +102,14 @@ migrates() {
         closed "$WIRE" "${VM_IP[1]}" 7009 && generations $((BEFORE + 4))
 }
 must "a live migration keeps its connection, and makes no generation" migrates
+# The guest speaks when it has booted. The guard would drop an earlier announcement.
 cold() {
     on b ip link del tap100i0 && mv "$PVE"/nodes/{b,a}/qemu-server/100.conf && cable_to a &&
-        runs_on a && announces &&
+        runs_on a &&
         becomes b 'map([.name, .host, .state]) == [["web", "a", "enforcing"]]' vport list &&
-        opens "$WIRE" "${VM_IP[1]}" 7001
+        until_true 60 is_found && opens "$WIRE" "${VM_IP[1]}" 7001
 }
+is_found() { announces && in_wire nc -z -w 1 "${VM_IP[1]}" 7001; }
 it "a guest that starts on another node has its vport there" cold
 
 # dfwd of b remembers the vport, and is first to see the tap.
