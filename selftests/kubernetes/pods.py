@@ -616,7 +616,11 @@ def an_api_server_that_goes_away_changes_no_verdict():
     assert "API server" in plug(pods[2], "net1", "x/lan", "172.16.0.4", wait=1)
     pods[2].ip_command("link del net1")
     with open(os.environ["LOGS"] + "/api-server.log", "a") as log:
-        subprocess.Popen(["api-server"], stdout=log, stderr=log)
+        # It exits if its start takes too long. On a real node, kubelet then starts it again.
+        subprocess.Popen(["sh", "-c", "for _ in 1 2 3 4; do api-server; done"], stdout=log,
+                         stderr=log)
+    ready = ["kubectl", "get", "--raw", "/readyz"]
+    until(lambda: subprocess.run(ready, capture_output=True).returncode == 0, "no API server", 480)
     until(lambda: not follower()["away"], follower, 240)
     holds(verdicts())
     assert ctl("status")["generation"] == before
