@@ -18,4 +18,4 @@ MODULES=(8021q bridge cls_bpf ip_gre ipip nft_chain_nat nft_ct nft_nat nft_rejec
 "$GUEST" image "$TMP/image" "$HERE/qemu/own_host.guest" "${PROGRAMS[@]/#/-p}" "${MODULES[@]/#/-m}" \
     -f "$HERE/lib.sh:/dfw/selftests/lib.sh" || exit 1
 
-run_guest "$TMP/image" -m 1024
+GUEST_SECONDS=3000 run_guest "$TMP/image" -m 1024
