@@ -120,13 +120,10 @@ static __always_inline __u32 crc32c_byte(__u32 crc, __u8 byte)
 
 #define CRC32C_PART 16
 
-/* Continues a CRC over min(`bytes`, CRC32C_PART) bytes at `at` in the scratch buffer. As a global
- * function it is verified once, and not for each part of a packet. */
+/* Continues a CRC over min(`bytes`, CRC32C_PART) bytes at `at` in the scratch buffer. */
 static __always_inline __u32 crc32c_part(const struct scratch *scratch, __u32 at, __u32 bytes,
 					 __u32 crc)
 {
-	if (!scratch)
-		return crc;
 	at &= SCRATCH_BYTES - CRC32C_PART;
 	for (__u32 i = 0; i < CRC32C_PART && i < bytes; i++)
 		crc = crc32c_byte(crc, scratch->bytes[at + i]);
@@ -135,12 +132,12 @@ static __always_inline __u32 crc32c_part(const struct scratch *scratch, __u32 at
 
 /* Checks the CRC of an SCTP packet. Packets of SCRATCH_BYTES or more pass unchecked. Packets that
  * change state are smaller, except COOKIE ECHO, and a forged one lacks the verification tag. */
-DFW_STEP bool checksum_sctp_ok(context_t *ctx, struct packet *p)
+static __always_inline bool checksum_sctp_ok(context_t *ctx, struct packet *p)
 {
 	__u32 zero = 0, crc = 0xffffffff, found;
 	struct scratch *scratch = bpf_map_lookup_elem(&scratches, &zero);
 
-	if (!p || !scratch)
+	if (!scratch)
 		return false;
 	__u32 bytes = p->l4_bytes;
 

@@ -440,7 +440,8 @@ static __always_inline bool context_is_gso(context_t *ctx)
 }
 
 /* Marks a global BPF function. The verifier checks it once and on its own, whereas it checks
- * inlined code again for each state of each caller. */
+ * inlined code again for each state of each caller. Its pointer arguments count as possibly NULL.
+ * Use it only where that saves work: a program may have at most 256 functions. */
 #define DFW_STEP __attribute__((noinline))
 
 enum protocol {

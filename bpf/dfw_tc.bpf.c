@@ -955,7 +955,8 @@ int dfw_parse(struct __sk_buff *skb)
 
 /* The whole slow path in one program, for kernels that preempt BPF programs. Tail calls are not
  * allowed while preemption is disabled, so this program parses the packet again and decides it to
- * the end. Linux 6.18 allows a program 256 functions (BPF_MAX_SUBPROGS), and this one is close. */
+ * the end. It is close to the kernel's limit of 256 functions, which the test bpf_verifier_stats
+ * checks. */
 SEC("?tc")
 int dfw_full(struct __sk_buff *skb)
 {

@@ -198,12 +198,10 @@ static __always_inline void dns_take_address(struct dns *dns)
 
 /* Notes the position of the current record's target, if it refers to another name as CNAME and SRV
  * do. */
-DFW_STEP int dns_take_target(struct dns *dns, __u32 ttl)
+static __always_inline void dns_take_target(struct dns *dns, __u32 ttl)
 {
 	__u32 index, before_name;
 
-	if (!dns)
-		return 0;
 	switch (dns->type) {
 	case DNS_CNAME:
 		before_name = 0;
@@ -217,14 +215,14 @@ DFW_STEP int dns_take_target(struct dns *dns, __u32 ttl)
 		before_name = 6; /* priority, weight, port (RFC 2782) */
 		break;
 	default:
-		return 0;
+		return;
 	}
 	index = dns->nr_targets;
 	if (dns->left <= before_name)
-		return 0;
+		return;
 	if (index >= DNS_TARGETS) {
 		dns->overflows = true;
-		return 0;
+		return;
 	}
 	dns->nr_targets++;
 	barrier_var(index);
@@ -233,7 +231,6 @@ DFW_STEP int dns_take_target(struct dns *dns, __u32 ttl)
 		dns->has_service = true;
 	if (ttl > dns->target_ttl)
 		dns->target_ttl = ttl;
-	return 0;
 }
 
 /* Are there more records that can have an address? */
@@ -372,16 +369,15 @@ static long dns_each(__u64 index __attribute__((unused)), void *data)
 }
 
 /* Reads the records from dns->at on. */
-DFW_STEP int dns_read_records(const struct packet *p, struct dns *dns)
+static __always_inline void dns_read_records(const struct packet *p, struct dns *dns)
 {
 	struct dns_walk walk = {.dns = dns};
 
-	if (!dns || !dns_has_more(dns))
-		return 0;
+	if (!dns_has_more(dns))
+		return;
 	bpf_loop(DNS_MESSAGE_BYTES, dns_each, &walk, 0);
 	if (dns_has_more(dns) || dns->overflows)
 		dns_count_unread(p);
-	return 0;
 }
 
 /* ---- Referrals ------------------------------------------------------------------------------- */
@@ -447,13 +443,12 @@ DFW_STEP bool dns_expand_name(struct host_name *name, __u32 position)
 }
 
 /* Sets name->whole to the pseudo-address of the name at this position, or to zero. */
-static __always_inline int dns_hash_name(struct host_name *name, __u32 position)
+static __always_inline void dns_hash_name(struct host_name *name, __u32 position)
 {
 	if (dns_expand_name(name, position))
 		name_match(name, NO_RULESET, NO_RULESET);
-	else if (name)
+	else
 		name->whole = (struct dfw_addr){};
-	return 0;
 }
 
 DFW_STEP bool dns_has_target(const struct dns *dns, const struct dfw_addr *hash)
@@ -484,11 +479,11 @@ static __always_inline void dns_read_targets(struct dns *dns, struct host_name *
 }
 
 /* If the question is for _service._protocol.DOMAIN (RFC 2782, RFC 9460 2.3), reads DOMAIN. */
-DFW_STEP bool dns_read_domain(const struct dns *dns, struct host_name *name)
+static __always_inline bool dns_read_domain(const struct dns *dns, struct host_name *name)
 {
 	__u32 position = DNS_HEADER_BYTES;
 
-	if (!dns || !dns->has_service)
+	if (!dns->has_service)
 		return false;
 	for (int i = 0; i < 2; i++) {
 		const __u8 *label = dns_at(dns, position);
@@ -510,19 +505,19 @@ static __always_inline __u64 dns_until(const struct packet *p, __u32 ttl)
 /* Refuses an AAAA record within the range of pseudo-addresses that represent names. */
 static __always_inline bool dns_is_address(const struct dfw_addr *address)
 {
-	return address && (addr_half(address, 0) || addr_half(address, 1)) &&
-	       !dfw_address_is_name(address);
+	return (addr_half(address, 0) || addr_half(address, 1)) && !dfw_address_is_name(address);
 }
 
 /* Fills name->entry with the route by which this answer came, so that dfwd can query the name
  * again. Returns false if that entry exists already. */
-DFW_STEP bool dns_note_route(context_t *ctx, const struct packet *p, struct host_name *name)
+static __always_inline bool dns_note_route(context_t *ctx, const struct packet *p,
+					   struct host_name *name)
 {
 	struct dfw_resolver_route *route;
 	__u64 macs[2] = {};
 	bool known;
 
-	if (!p || !name || context_load_bytes(ctx, 0, &macs[0], 6) < 0 ||
+	if (context_load_bytes(ctx, 0, &macs[0], 6) < 0 ||
 	    context_load_bytes(ctx, 6, &macs[1], 6) < 0)
 		return false;
 	known = known_load(p, name, name->wanted ? &name->whole : &name->none, 0, DFW_NAME_ROUTE);
@@ -593,11 +588,12 @@ DFW_STEP bool dns_next_name(const struct packet *p, const struct dfw_vport_confi
 
 /* Reads the message's header and question. Returns false if it is neither a standard query of the
  * VM nor a successful answer. */
-DFW_STEP bool dns_read_question(const struct packet *p, struct dns *dns, struct host_name *name)
+static __always_inline bool dns_read_question(const struct packet *p, struct dns *dns,
+					      struct host_name *name)
 {
 	struct dns_header header;
 
-	if (!p || !dns || !name || dns->stream.size <= sizeof(header))
+	if (dns->stream.size <= sizeof(header))
 		return false;
 	__builtin_memset(dns, 0, offsetof(struct dns, addresses));
 	__builtin_memcpy(&header, dns->stream.message, sizeof(header));
@@ -620,8 +616,6 @@ static __always_inline bool dns_note_question(const struct packet *p,
 {
 	bool of_service;
 
-	if (!p || !config || !name)
-		return false;
 	/* The query also matters if its name is the target of a name that the policy covers. */
 	name->until_ns = name_long_ago(p);
 	if (!name->wanted && config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY))
@@ -641,7 +635,7 @@ DFW_STEP bool dns_look(context_t *ctx, struct packet *p, const struct dfw_vport_
 	struct host_name *name = p ? host_name_of(p) : NULL;
 	struct dns *dns = dns_message();
 
-	if (!name || !dns || !dns_stream_next(ctx, p, &dns->stream) ||
+	if (!config || !name || !dns || !dns_stream_next(ctx, p, &dns->stream) ||
 	    !dns_read_question(p, dns, name) || !p->key.local_port)
 		return false;
 	name_weigh(p, config, name);

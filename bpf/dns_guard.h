@@ -166,13 +166,12 @@ DFW_STEP bool name_allowed(const struct packet *p, const struct dfw_vport_config
 /* ---- Queries --------------------------------------------------------------------------------- */
 
 /* Parses the question's name into `text` and `bytes`. Returns false if it is invalid or empty. */
-DFW_STEP bool dns_read_name(context_t *ctx, struct host_name *name, __u32 offset, __u32 bytes)
+static __always_inline bool dns_read_name(context_t *ctx, struct host_name *name, __u32 offset,
+					  __u32 bytes)
 {
 	struct name_walk walk = {.name = name};
 	__u32 last = (bytes < NAME_CAPACITY ? bytes : NAME_CAPACITY) - 1;
 
-	if (!name)
-		return false;
 	name->pass.at = name->bytes = 0;
 	barrier_var(last); /* the verifier must see the bound on this register */
 	if (last >= NAME_CAPACITY)
@@ -205,7 +204,8 @@ static __always_inline __u32 dns_plain_option(context_t *ctx, __u32 offset)
 }
 
 /* Are the `bytes` after the question nothing, or an OPT record with allowed options? */
-DFW_STEP bool dns_rest_plain(context_t *ctx, __u32 offset, __u32 bytes, __u32 additionals)
+static __always_inline bool dns_rest_plain(context_t *ctx, __u32 offset, __u32 bytes,
+					   __u32 additionals)
 {
 	struct dns_opt opt;
 	__u32 used = 0;
@@ -328,8 +328,6 @@ static __always_inline bool dns_read_next(context_t *ctx, struct packet *p, stru
 	__u32 offset;
 	__be16 length;
 
-	if (!p || !name)
-		return false;
 	offset = p->l4_offset + name->read;
 	if (p->key.protocol == PROTOCOL_UDP) {
 		name->read = p->l4_bytes;

@@ -47,11 +47,10 @@ DFW_STEP int dns_mask_byte(__u32 at, __u32 bytes)
 	return 1;
 }
 
-static __always_inline int dns_mask_fill(struct dns_stream *buffer)
+static __always_inline void dns_mask_fill(struct dns_stream *buffer)
 {
-	for (__u32 i = 0; buffer && i < DFW_NAME_MAX && i < buffer->size; i++)
+	for (__u32 i = 0; i < DFW_NAME_MAX && i < buffer->size; i++)
 		buffer->message[i] = dns_mask_byte(i, buffer->size);
-	return 0;
 }
 
 DFW_STEP bool dns_is_mask(const struct dns_stream *buffer)

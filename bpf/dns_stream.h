@@ -159,7 +159,7 @@ static __always_inline bool dns_part_load(const struct packet *p, struct dns_str
 	const struct dfw_flow_entry *note = scratch_entry();
 	__u32 needed = (part + 1) * DFW_NOTE_BYTES;
 
-	if (!p || !stream || !note || !dns_note_load(p, p->direction, part))
+	if (!note || !dns_note_load(p, p->direction, part))
 		return false;
 	if (needed > stream->stored)
 		needed = stream->stored;
@@ -329,12 +329,11 @@ static __always_inline void dns_stream_advance(struct dns_stream *stream, __u32 
 }
 
 /* Appends the packet's next bytes to the message, up to its end. */
-DFW_STEP int dns_stream_append(context_t *ctx, struct dns_stream *stream, __u32 direction)
+static __always_inline void dns_stream_append(context_t *ctx, struct dns_stream *stream,
+					      __u32 direction)
 {
 	__u32 offset, bytes, at, last;
 
-	if (!stream)
-		return 0;
 	offset = stream->offset;
 	at = dns_buffered(stream, direction);
 	bytes = DNS_LENGTH_BYTES + stream->position.length - stream->position.got;
@@ -343,14 +342,13 @@ DFW_STEP int dns_stream_append(context_t *ctx, struct dns_stream *stream, __u32 
 	dns_stream_advance(stream, bytes);
 	stream->size = dns_buffered(stream, direction);
 	if (stream->size == at)
-		return 0;
+		return;
 	last = stream->size - at - 1;
 	barrier_var(at); /* the verifier must see both bounds */
 	barrier_var(last);
 	if (context_load_bytes(ctx, offset, stream->message + (at & (DNS_MESSAGE_BYTES - 1)),
 			       (last & (DNS_MESSAGE_BYTES - 1)) + 1) < 0)
 		stream->incomplete = true;
-	return 0;
 }
 
 /* Reads the packet's payload up to the end of the next message. Returns true if the buffer then
@@ -386,18 +384,15 @@ DFW_STEP bool dns_stream_next(context_t *ctx, const struct packet *p, struct dns
 }
 
 /* Clears the bytes after the unfinished message, which may be another VM's, before it is stored. */
-DFW_STEP int dns_stream_trim(struct dns_stream *stream, __u32 direction)
+static __always_inline void dns_stream_trim(struct dns_stream *stream, __u32 direction)
 {
 	__u32 end;
 
-	if (!stream)
-		return 0;
 	end = dns_buffered(stream, direction);
 	stream->size = stream->incomplete ? 0 : end;
 	barrier_var(end);
 	if (end < DNS_MESSAGE_BYTES)
 		__builtin_memset(stream->message + end, 0, DFW_NOTE_BYTES);
-	return 0;
 }
 
 /* Saves the position and any unfinished message for the next segment. If this segment had too many

@@ -113,7 +113,7 @@ DFW_STEP int fragment_first_seen(struct packet *p)
 
 static __always_inline bool fragment_is_old(const struct dfw_fragment *record, __u64 before_ns)
 {
-	return record && (__s64)(before_ns - record->first_seen_ns) >= 0;
+	return (__s64)(before_ns - record->first_seen_ns) >= 0;
 }
 
 static long fragment_forget(void *map, const void *key, void *record, void *before_ns)

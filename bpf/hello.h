@@ -338,8 +338,6 @@ static __always_inline bool hello_load(context_t *ctx, struct hello *hello, __u3
 {
 	__u32 left, last;
 
-	if (!hello)
-		return false;
 	left = hello->bytes - at;
 	last = (left < HELLO_WINDOW ? left : HELLO_WINDOW) - 1;
 	barrier_var(last); /* the verifier must see the bound on this register */

@@ -269,8 +269,6 @@ static __always_inline bool offload_ok(context_t *ctx, const struct packet *p,
 {
 	const bool partial = context_ip_summed(ctx) == CHECKSUM_PARTIAL;
 
-	if (!p || !config)
-		return false;
 	if (!partial && !context_is_gso(ctx))
 		return true;
 	/* The host may use any offload that its NIC has. */

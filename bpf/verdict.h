@@ -73,14 +73,12 @@ static __always_inline void count_reason(struct packet *p, __u32 reason)
 
 /* Counts a new flow, so that dfwd knows how many its flow log has missed: see
  * loader/flowlog/scan.h. */
-DFW_STEP int count_new_flow(const struct packet *p)
+static __always_inline void count_new_flow(const struct packet *p)
 {
-	struct dfw_direction_counters *of_direction =
-		p ? vport_counters(p->slot, p->direction) : NULL;
+	struct dfw_direction_counters *of_direction = vport_counters(p->slot, p->direction);
 
 	if (of_direction)
 		of_direction->begun.flows++;
-	return 0;
 }
 
 /* Returns the vport's map of hits by rule. */

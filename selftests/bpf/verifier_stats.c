@@ -6,7 +6,7 @@
  *	compares with the file EXPECTED. No program may exceed the budget. Growth of more than a
  *	tenth fails on the kernel release that the file names. Other releases count differently, so
  *	growth is only reported there. Defaults: the objects in DFW_BUILD (build), and
- *	verifier.expected beside this source.
+ *	verifier.expected beside this source. Also counts the functions of the largest program.
  * verifier_stats --write [OBJECT EXPECTED]
  *	writes that file.
  * verifier_stats --table OBJECT..
@@ -24,6 +24,8 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
+#include <dfw/maps.h>
+
 #define LOG_STATS      4 /* the kernel's BPF_LOG_STATS: the last lines of the log alone */
 #define MAX_PROGRAMS   24
 #define GROWTH_PERCENT 10
@@ -31,6 +33,9 @@
 /* Processed instructions that a program may take on any kernel. The kernel's limit is 1,000,000,
  * and a later release may count the same program several times as high. */
 #define BUDGET 150000
+
+/* The kernel's limit for a program, including its main function (BPF_MAX_SUBPROGS). */
+#define MAX_FUNCTIONS 256
 
 /* Linux 7.3 writes a line for each function, and refuses a load whose log has no space. */
 #define LOG_BYTES 65536
@@ -112,6 +117,79 @@ static int borrow_maps(struct bpf_object *object, const struct bpf_object *loade
 	return r;
 }
 
+/* Makes the object load only the program of that name, and returns that program. */
+static struct bpf_program *select_program(struct bpf_object *object, const char *name)
+{
+	struct bpf_program *program;
+
+	bpf_object__for_each_program(program, object)
+	{
+		bpf_program__set_autoload(program, strcmp(bpf_program__name(program), name) == 0);
+	}
+	return bpf_object__find_program_by_name(object, name);
+}
+
+/* Counts the functions of a linked program: the main one, and those that it calls or passes to a
+ * helper. */
+static size_t count_functions(const struct bpf_program *program)
+{
+	const struct bpf_insn *code = bpf_program__insns(program);
+	const size_t length = bpf_program__insn_cnt(program);
+	bool *counted = calloc(length, sizeof(*counted));
+	size_t functions = 1;
+
+	if (!counted)
+		abort();
+	for (size_t i = 0; i < length; i++) {
+		const bool call =
+			code[i].code == (BPF_JMP | BPF_CALL) && code[i].src_reg == BPF_PSEUDO_CALL;
+		const bool callback =
+			code[i].code == (BPF_LD | BPF_DW) && code[i].src_reg == BPF_PSEUDO_FUNC;
+		const size_t target = i + 1 + code[i].imm;
+
+		if ((call || callback) && target < length && !counted[target]) {
+			counted[target] = true;
+			functions++;
+		}
+	}
+	free(counted);
+	return functions;
+}
+
+/* Does the slow path of real-time kernels keep the limit on functions? Prints that TAP test. */
+static bool functions_fit(const char *path, size_t test_number)
+{
+	struct bpf_object *object = open_object(path);
+	struct bpf_program *program;
+	size_t unlinked_length, functions;
+	bool linked, fits;
+
+	if (!object)
+		return false;
+	program = select_program(object, DFW_SLOW_PATH_NESTED);
+	unlinked_length = bpf_program__insn_cnt(program);
+	/* libbpf links only during a load. With invalid flags, that ends before the verifier. */
+	bpf_program__set_flags(program, ~0U);
+	libbpf_set_print(NULL);
+	bpf_object__load(object);
+	libbpf_set_print(quiet);
+	linked = bpf_program__insn_cnt(program) > unlinked_length;
+	functions = count_functions(program);
+	bpf_object__close(object);
+
+	fits = linked && functions <= MAX_FUNCTIONS;
+	printf("%sok %zu - %s has at most %d functions\n", fits ? "" : "not ", test_number,
+	       DFW_SLOW_PATH_NESTED, MAX_FUNCTIONS);
+	if (!linked)
+		printf("# libbpf cannot link it\n");
+	else if (fits)
+		printf("# it has %zu\n", functions);
+	else
+		printf("# it has %zu, so real-time kernels refuse it: inline a DFW_STEP\n",
+		       functions);
+	return fits;
+}
+
 /* Loads the program of that name alone. 0, or a negative errno when it cannot be tried. */
 static int measure_program(const char *path, const struct bpf_object *loaded, struct stats *stats)
 {
@@ -122,13 +200,7 @@ static int measure_program(const char *path, const struct bpf_object *loaded, st
 
 	if (!object)
 		return -errno;
-	bpf_object__for_each_program(program, object)
-	{
-		bool measured = strcmp(bpf_program__name(program), stats->name) == 0;
-
-		bpf_program__set_autoload(program, measured);
-	}
-	program = bpf_object__find_program_by_name(object, stats->name);
+	program = select_program(object, stats->name);
 	bpf_program__set_log_level(program, LOG_STATS);
 	bpf_program__set_log_buf(program, log, sizeof(log));
 	log[0] = '\0';
@@ -240,7 +312,6 @@ static int compare(const char *expected, const struct utsname *host, const struc
 		       same ? "" : " # SKIP another kernel, whose verifier counts otherwise");
 		failures += !within + (same && more);
 	}
-	printf("1..%zu\n", 2 * nr);
 	return failures;
 }
 
@@ -276,7 +347,7 @@ int main(int argc, char **argv)
 	struct stats now[MAX_PROGRAMS] = {};
 	struct utsname host;
 	size_t nr = 0;
-	int r = 0;
+	int r = 0, failures;
 
 	libbpf_set_print(quiet);
 	if (argc > 2 && strcmp(argv[1], "--table") == 0)
@@ -311,5 +382,10 @@ int main(int argc, char **argv)
 	}
 	if (write)
 		return write_expected(expected, &host, now, nr) < 0;
-	return compare(expected, &host, now, nr) > 0;
+	failures = compare(expected, &host, now, nr);
+	snprintf(object, sizeof(object), "%s/bpf/dfw_tc.bpf.o", build ? build : "build");
+	if (!functions_fit(object, 2 * nr + 1))
+		failures++;
+	printf("1..%zu\n", 2 * nr + 1);
+	return failures > 0;
 }
