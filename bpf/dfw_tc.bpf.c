@@ -683,9 +683,15 @@ static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 	if (!(config->flags & DFW_VPORT_READY))
 		return decide_unready(ctx, p);
 	result = decide_before_flow(ctx, p, config);
-	if (result == STEP_GO_ON && dns_guarded(p, config) && !(p->flags & PACKET_ERROR))
+	if (result != STEP_GO_ON || p->flags & PACKET_ERROR)
+		return result;
+	/* A real-time kernel must not allocate later, while a DNS message is being rewritten. */
+	if (packets_nest() && dns_masks(p, config) &&
+	    frame_make_writable(ctx, p, LENGTH_UNCHANGED) != 0)
+		return DFW_REASON_INTERNAL;
+	if (dns_guarded(p, config))
 		return dns_guard(ctx, p, config);
-	return result;
+	return STEP_GO_ON;
 }
 
 /* Parses the frame into p->parsed. Returns false if the frame only crosses the device and does not
@@ -718,6 +724,15 @@ static __always_inline bool decide_parsed(context_t *ctx, struct packet *p,
 		return false;
 	p->parsed = decide_packet(ctx, p, config);
 	return unlikely(p->hello) && p->parsed == STEP_PASS;
+}
+
+/* Reads the DNS messages of a packet that passes, and restores the answers to masked queries. */
+static __always_inline void inspect_dns(context_t *ctx, struct packet *p,
+					const struct dfw_vport_config *config)
+{
+	dns_look_all(ctx, p, config);
+	dns_restore_answers(ctx, p, config);
+	p->has_dns = false;
 }
 
 /* When a running VM gets its vport, dfwd needs a moment to look up the names that the VM may have
@@ -934,9 +949,7 @@ int dfw_dns(struct __sk_buff *skb)
 
 	if (!config)
 		return TC_ACT_SHOT;
-	dns_look_all(skb, p, config);
-	dns_restore_answers(skb, p, config);
-	p->has_dns = false;
+	inspect_dns(skb, p, config);
 	return hand_over(skb, p, DFW_SLOW_PATH_DECIDE);
 }
 
@@ -975,7 +988,7 @@ int dfw_full(struct __sk_buff *skb)
 	if (decide_parsed(skb, p, config))
 		p->parsed = hello_decide(skb, p, config);
 	if (p->has_dns)
-		dns_look_all(skb, p, config);
+		inspect_dns(skb, p, config);
 	return handle_upgrading(skb, p, config);
 }
 

@@ -149,12 +149,12 @@ DFW_STEP bool dns_mask_recall(const struct packet *p, struct dns_stream *buffer,
 	return true;
 }
 
-/* Can the vport's queries be masked? Writing to a frame may sleep on a real-time kernel. */
+/* Does the packet belong to a connection whose refused queries are masked? */
 static __always_inline bool dns_masks(const struct packet *p, const struct dfw_vport_config *config)
 {
 	const __u32 needed = DFW_VPORT_GUARDS_DNS | DFW_VPORT_NAMES;
 
-	return !packets_nest() && p->key.protocol == PROTOCOL_TCP &&
+	return p->key.protocol == PROTOCOL_TCP && p->key.remote_port == DNS_PORT &&
 	       (config->flags & (needed | DFW_VPORT_JOINING)) == needed;
 }
 

@@ -276,16 +276,22 @@ DFW_STEP int refusal_write(context_t *ctx, struct packet *p)
 #define REJECT_BYTES_MAX \
 	(ETHERNET_BYTES + sizeof(struct ip6) + sizeof(struct icmp) + REJECT_QUOTE_BYTES)
 
-/* Makes the frame linear, private and long enough for any answer, so that reject_write allocates
- * nothing. This may sleep, and other packets may use `p` meanwhile. It is static, because a global
- * function cannot enable its caller's preemption. Returns 0 or a negative errno. */
-static __noinline long reject_allocate(context_t *ctx, struct packet *p)
+enum frame_length { LENGTH_UNCHANGED, LENGTH_OF_ANY_ANSWER };
+
+/* Makes the frame linear and private, so that writing to it allocates nothing. This may sleep, and
+ * of the per-CPU data only `p` survives that. It is static, because a global function cannot enable
+ * its caller's preemption. Returns 0 or a negative errno. */
+static __noinline long frame_make_writable(context_t *ctx, struct packet *p,
+					   enum frame_length length)
 {
 	struct packet kept = *p;
 	long r;
 
 	preemption_enable();
-	r = bpf_skb_change_tail(ctx, REJECT_BYTES_MAX, 0);
+	if (length == LENGTH_UNCHANGED)
+		r = bpf_skb_pull_data(ctx, context_bytes(ctx));
+	else
+		r = bpf_skb_change_tail(ctx, REJECT_BYTES_MAX, 0);
 	preemption_disable();
 	barrier();
 	*p = kept;
@@ -294,7 +300,7 @@ static __noinline long reject_allocate(context_t *ctx, struct packet *p)
 
 static __always_inline bool reject_answer(context_t *ctx, struct packet *p)
 {
-	if (packets_nest() && reject_allocate(ctx, p) != 0)
+	if (packets_nest() && frame_make_writable(ctx, p, LENGTH_OF_ANY_ANSWER) != 0)
 		return false;
 	if (has_inner_checksum(ctx, p)) {
 		if (context_is_gso(ctx) && cancel_tunnel_gso(ctx, p) != 0)

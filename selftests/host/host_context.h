@@ -222,6 +222,8 @@ static inline long bpf_skb_change_tail(context_t *ctx, __u32 bytes, __u64 flags)
 	return 0;
 }
 
+#define bpf_skb_pull_data(ctx, bytes) 0 /* these frames are always writable */
+
 /* As on a kernel that cannot cancel the segmentation of a tunnel. */
 #define bpf_skb_adjust_room(ctx, bytes, mode, flags) ((void)(bytes), (void)(flags), -22)
 

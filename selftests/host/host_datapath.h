@@ -265,7 +265,7 @@ static inline int host_run_fully(uint32_t slot, enum dfw_direction direction, co
 	if (decide_parsed(skb, p, vport_config(slot, p->bank)))
 		p->parsed = hello_decide(skb, p, vport_config(slot, p->bank));
 	if (p->has_dns)
-		dns_look_all(skb, p, vport_config(slot, p->bank));
+		inspect_dns(skb, p, vport_config(slot, p->bank));
 	return handle_fully(skb, p, vport_config(slot, p->bank));
 }
 
