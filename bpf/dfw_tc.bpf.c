@@ -511,7 +511,7 @@ DFW_STEP int decide_after_flow(context_t *ctx, struct packet *p,
 	if (result < 0)
 		return DFW_REASON_FLOW_BUSY;
 	if (result != STEP_PASS) {
-		p->resets = lost_flow_needs_reset(p, config, result);
+		reset_lost_flow(p, config, result);
 		return result;
 	}
 	if (likely(needs_only_tracking(p)))
@@ -745,7 +745,7 @@ DFW_STEP bool reject_awaits_names(const struct packet *p, const struct dfw_vport
 		return false;
 	state = vport_state(p->slot);
 	return state && p->now_ns < state->awaits_names_until_ns &&
-	       !segment_is_retransmitted(p, config);
+	       count_retransmission(p, config) == 0;
 }
 
 /* The end of the slow path: counts, reports and answers the decided packet. */

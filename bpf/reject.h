@@ -300,8 +300,6 @@ static __noinline long frame_make_writable(context_t *ctx, struct packet *p,
 
 static __always_inline bool reject_answer(context_t *ctx, struct packet *p)
 {
-	if (packets_nest() && frame_make_writable(ctx, p, LENGTH_OF_ANY_ANSWER) != 0)
-		return false;
 	if (has_inner_checksum(ctx, p)) {
 		if (context_is_gso(ctx) && cancel_tunnel_gso(ctx, p) != 0)
 			return false;
@@ -321,6 +319,54 @@ static __always_inline int send_back(context_t *ctx, const struct dfw_vport_conf
 	return bpf_redirect(ctx->ifindex, direction == at_egress ? BPF_F_INGRESS : 0);
 }
 
+/* Swaps two adjacent fields of the frame, each of at most 16 bytes. No checksum changes. */
+static __always_inline bool frame_swap(context_t *ctx, __u32 offset, const __u32 bytes)
+{
+	__u8 both[2 * sizeof(struct dfw_addr)];
+
+	return context_load_bytes(ctx, offset, both, 2 * bytes) == 0 &&
+	       bpf_skb_store_bytes(ctx, offset, both + bytes, bytes, 0) == 0 &&
+	       bpf_skb_store_bytes(ctx, offset + bytes, both, bytes, 0) == 0;
+}
+
+/* Readdresses the frame, which is a RST now, to the original's receiver. Returns the tc action. */
+DFW_STEP int send_onward(context_t *ctx, const struct packet *p)
+{
+	__u32 l4_offset;
+	bool swapped;
+
+	if (!p)
+		return TC_ACT_SHOT;
+	l4_offset = ETHERNET_BYTES + answer_ip_bytes(p);
+	if (context_bytes(ctx) != l4_offset + sizeof(struct tcp))
+		return TC_ACT_SHOT;
+	if (p->flags & PACKET_V6)
+		swapped = frame_swap(ctx, ETHERNET_BYTES + offsetof(struct ip6, source), 16);
+	else
+		swapped = frame_swap(ctx, ETHERNET_BYTES + offsetof(struct ip4, source), 4);
+	if (!swapped || !frame_swap(ctx, 0, 6) || !frame_swap(ctx, l4_offset, sizeof(__be16)))
+		return TC_ACT_SHOT;
+	return TC_ACT_UNSPEC;
+}
+
+/* Turns the frame into its answer and sends it. Returns the tc action: TC_ACT_SHOT on failure. */
+DFW_STEP int write_and_send(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
+{
+	if (!p || !config || !reject_answer(ctx, p))
+		return TC_ACT_SHOT;
+	if (p->resets_receiver)
+		return send_onward(ctx, p);
+	return send_back(ctx, config, p->direction);
+}
+
+static __always_inline int send_answer(context_t *ctx, struct packet *p,
+				       const struct dfw_vport_config *config)
+{
+	if (packets_nest() && frame_make_writable(ctx, p, LENGTH_OF_ANY_ANSWER) != 0)
+		return TC_ACT_SHOT;
+	return write_and_send(ctx, p, config);
+}
+
 /* Answers a SYN during a flood with a challenge ACK, or a refused DNS query with an error. Neither
  * needs a rate limit. The SYN gets one short answer, whereas the VM would send and repeat a
  * SYN,ACK. The DNS error goes only to the VM, is no longer than its query, and is a normal step
@@ -328,11 +374,9 @@ static __always_inline int send_back(context_t *ctx, const struct dfw_vport_conf
 static __always_inline int answer_always(context_t *ctx, struct packet *p,
 					 const struct dfw_vport_config *config)
 {
-	__u8 direction = p->direction;
-
-	if (!answerable(p) || !reject_answer(ctx, p))
+	if (!answerable(p))
 		return TC_ACT_SHOT;
-	return send_back(ctx, config, direction);
+	return send_answer(ctx, p, config);
 }
 
 /* Answers the packet if that is allowed. Returns the tc action. If a rule rejects the packet and it
@@ -342,18 +386,18 @@ static __always_inline int reject(context_t *ctx, struct packet *p,
 {
 	struct dfw_vport_state *state = vport_state(p->slot);
 	__u32 per_second = config->profile.reject_per_second, why = DFW_REASON_REJECT_SILENT;
-	__u8 direction = p->direction;
+	int action = TC_ACT_SHOT;
 
 	if (answerable(p)) {
 		if (!state || !per_second ||
 		    !bucket_take(&state->bucket_reject_ns, p->now_ns, per_second, per_second))
 			why = DFW_REASON_REJECT_LIMIT;
-		else if (reject_answer(ctx, p))
-			return send_back(ctx, config, direction);
+		else
+			action = send_answer(ctx, p, config);
 	}
-	if (*reason == DFW_REASON_REJECTED)
+	if (action == TC_ACT_SHOT && *reason == DFW_REASON_REJECTED)
 		*reason = why;
-	return TC_ACT_SHOT;
+	return action;
 }
 
 #endif

@@ -35,18 +35,21 @@ static inline bool frame_passes(struct frame *f, const struct side *from, const 
 				size_t bytes)
 {
 	context_t skb = {0};
+	bool passes;
 	int action;
 
 	memcpy(f->bytes + f->len - bytes, payload, bytes);
 	frame_done(f);
 	host_skb_put(&skb, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
 	action = host_run(0, from == &vm ? DFW_OUT : DFW_IN, &skb);
-	if (action == TC_ACT_UNSPEC) {
+	/* A shorter frame is the RST that a dropped segment has become. */
+	passes = action == TC_ACT_UNSPEC && skb.len == f->len;
+	if (passes) {
 		last_passed = *f;
 		memcpy(last_passed.bytes, skb.bytes, f->len);
 	}
 	host_skb_drop(&skb);
-	return action == TC_ACT_UNSPEC;
+	return passes;
 }
 
 /* Has the last TCP segment that passed this payload, and the right checksum? */

@@ -31,7 +31,8 @@ static void enforce(const char *text)
 	enforce_for(vports, text);
 }
 
-static bool answered; /* the last frame was turned into an answer to its sender */
+static bool answered;	       /* the last frame was turned into an answer to its sender */
+static struct frame forwarded; /* what its receiver has got; the length is 0 for nothing */
 
 /* Sends a frame and returns the one reason that is counted for it. */
 static const char *send(enum dfw_direction direction, const struct frame *f)
@@ -41,9 +42,13 @@ static const char *send(enum dfw_direction direction, const struct frame *f)
 					*now = (void *)host_counters(0, direction);
 	enum dfw_reason reason = DFW_REASON_COUNT;
 	context_t skb = {0};
+	int action;
 
 	host_skb_put(&skb, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
-	answered = host_run(0, direction, &skb) == TC_ACT_REDIRECT;
+	action = host_run(0, direction, &skb);
+	answered = action == TC_ACT_REDIRECT;
+	forwarded.len = action == TC_ACT_UNSPEC ? skb.len : 0;
+	memcpy(forwarded.bytes, skb.bytes, forwarded.len);
 	host_skb_drop(&skb);
 	for (uint32_t i = 0; i < DFW_REASON_COUNT; i++)
 		if (now[i].packets != then[i].packets) {
@@ -730,7 +735,7 @@ static bool retransmission_is_reset(enum dfw_direction direction, struct frame f
 {
 	for (int copy = 0; copy < 2; copy++) {
 		CHECK_TEXT(send(direction, &f), "tcp-no-flow");
-		CHECK(!answered);
+		CHECK(!answered && !forwarded.len);
 	}
 	host_now_ns += NS_PER_SECOND / 5;
 	CHECK_TEXT(send(direction, &f), "tcp-no-flow");
@@ -766,6 +771,35 @@ static void test_lost_flows(void)
 				resets++;
 		}
 		CHECK(resets >= 9 && resets <= 11);
+	}
+	enforce("default in drop\ndefault out drop\nweb: allow in service http\n"
+		"yes: allow out service tcp 41000\nno: reject out service tcp 41001\n");
+	host_now_ns += 2 * NS_PER_SECOND;
+	TEST("a late response resets the client that waits for it, and then the server")
+	{
+		for (int v6 = 0; v6 < 2; v6++) {
+			const struct frame late = tcp(&vm, &peer, v6, 80, 41000, TH_ACK | TH_PSH);
+			const size_t l4 = late.l3 + (v6 ? 40 : 20);
+			const size_t addresses = late.l3 + (v6 ? 8 : 12);
+
+			CHECK(!retransmission_is_reset(DFW_OUT, late));
+			CHECK(forwarded.len == l4 + 20 && forwarded.bytes[l4 + 13] == TH_RST);
+			/* The MACs, addresses, ports and sequence number are the response's. */
+			CHECK(memcmp(forwarded.bytes, late.bytes, late.l3) == 0);
+			CHECK(memcmp(forwarded.bytes + addresses, late.bytes + addresses,
+				     l4 + 8 - addresses) == 0);
+			CHECK_TEXT(out(late), "tcp-no-flow");
+			CHECK(answered);
+		}
+	}
+	TEST("no RST travels onward against the rules, to a server, or for a bare ACK")
+	{
+		const uint8_t data = TH_ACK | TH_PSH;
+
+		CHECK(retransmission_is_reset(DFW_OUT, tcp(&vm, &peer, false, 80, 41001, data)));
+		CHECK(retransmission_is_reset(DFW_OUT, tcp(&vm, &peer, false, 80, 41002, data)));
+		CHECK(retransmission_is_reset(DFW_IN, tcp(&peer, &vm, false, 41003, 80, data)));
+		CHECK(retransmission_is_reset(DFW_OUT, tcp(&vm, &peer, false, 80, 41000, TH_ACK)));
 	}
 }
 
