@@ -64,7 +64,8 @@ serve() {
         "zonefile: $TMP/zone" 'for-downstream: no' >"$TMP/upstream.conf"
     background upstream in_wire unbound -d -c "$TMP/upstream.conf"
     UPSTREAM=$LAST
-    until_true 30 grep -q 'start of service' "$TMP/upstream" || because "$(cat "$TMP/upstream")"
+    until_true 120 grep -q 'start of service' "$TMP/upstream" ||
+        because "unbound does not start: $(cat "$TMP/upstream")"
 }
 
 # move_alias [shared]: the allowed name's target gets a new ADDRESS. The forbidden name has another
