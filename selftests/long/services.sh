@@ -318,7 +318,7 @@ policy() {
         printf 'group %s { vport "%s" }\n' servers vm1 clients vm2 peers 'vm*'
         sed -n '1,/^|/s/^    //p' "$ROOT/docs/reference/services.md" |
             grep "$@" "^$SERVICE:"
-    } | apply_on a --wait 60
+    } >"$TMP/rules" && apply_on a --wait 60 <"$TMP/rules"
 }
 explain() {
     { tail -n 6 "$TMP"/*.log && ctl_on a stats; } | sed 's/^/# /'
