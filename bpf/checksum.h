@@ -120,10 +120,12 @@ static __always_inline __u32 crc32c_byte(__u32 crc, __u8 byte)
 
 #define CRC32C_PART 16
 
-/* Continues a CRC over min(`bytes`, CRC32C_PART) bytes at `at` in the scratch buffer. */
-static __always_inline __u32 crc32c_part(const struct scratch *scratch, __u32 at, __u32 bytes,
-					 __u32 crc)
+/* Continues a CRC over min(`bytes`, CRC32C_PART) bytes at `at` in the scratch buffer. As a global
+ * function it is verified once, and not for each part of a packet. */
+DFW_STEP __u32 crc32c_part(const struct scratch *scratch, __u32 at, __u32 bytes, __u32 crc)
 {
+	if (!scratch)
+		return crc;
 	at &= SCRATCH_BYTES - CRC32C_PART;
 	for (__u32 i = 0; i < CRC32C_PART && i < bytes; i++)
 		crc = crc32c_byte(crc, scratch->bytes[at + i]);

@@ -184,7 +184,7 @@ static __always_inline bool dns_read_name(context_t *ctx, struct host_name *name
 }
 
 /* Returns the whole length of the EDNS option at `offset`, or 0 if it is not allowed. */
-static __always_inline __u32 dns_plain_option(context_t *ctx, __u32 offset)
+DFW_STEP __u32 dns_plain_option(context_t *ctx, __u32 offset)
 {
 	struct dns_option option;
 
