@@ -173,7 +173,8 @@ class RealHost(Host):
         self.name, self.space = name, f"{ID}{name}"
         self.vports, self.vm, self.wire = {"s": 0}, f"{ID}{name}v", f"{ID}{name}w"
         for space in (self.space, self.vm, self.wire):
-            space_make(space)
+            if space not in SPACES:  # a member of a cluster has its namespace already
+                space_make(space)
         self.bridge()
         for far, device, near, mac, address in (
             (self.wire, "w0", "up0", OUTSIDE, "10.98.0.254"),
@@ -217,12 +218,23 @@ def nft(host, rules):
         f"  {f'ip saddr {source} ' if source else ''}{proto} dport {port} accept"
         for source, proto, port in rules
     )
+    nft_forward(host, "  ct state invalid drop\n  ct state established,related accept\n" + lines)
+
+
+def nft_set(host, rules):
+    """The same rules as one set, so that their number hardly matters."""
+    members = ", ".join(f"{source or '0.0.0.0/0'} . {proto} . {port}"
+                        for source, proto, port in rules)
+    nft_forward(host, "  ct state vmap { established : accept, related : accept, invalid : drop }\n"
+                f"  ip saddr . ip protocol . th dport {{ {members} }} accept")
+
+
+def nft_forward(host, lines):
+    """Filters the bridge's packets with a chain of these lines."""
     sh(f"ip netns exec {host.space} sysctl -qw net.bridge.bridge-nf-call-iptables=1")
     sh(f"ip netns exec {host.space} nft -f -", f"""
 table inet fw {{
  chain forward {{ type filter hook forward priority 0; policy drop;
-  ct state invalid drop
-  ct state established,related accept
 {lines}
  }}
 }}

@@ -60,7 +60,8 @@ class Real:
         for host in self.hosts.values():
             host.serve(TOOLS + "/talk", "serve", str(TALK))
 
-    def stream(self, host):
+    @staticmethod
+    def stream(host, size=STREAM_BYTES):
         """Returns the Gbit/s of a new connection with cubic, which does not pace."""
         server = subprocess.Popen(
             ["nsenter", "--net=/run/netns/" + host.vm, "iperf3", "-s", "-1", "-p", str(STREAM)],
@@ -81,7 +82,7 @@ class Real:
                     "-p",
                     str(STREAM),
                     "-n",
-                    STREAM_BYTES,
+                    size,
                     "-C",
                     "cubic",
                     "-J",

@@ -10,6 +10,8 @@
  *                                     and waits for the answer; prints queries a second
  * talk ask ADDRESS PORT SECONDS       exchanges a byte in a loop on one connection; prints the
  *                                     median and the 99th percentile in us
+ * talk steady ADDRESS PORT NUMBER     opens that many connections and prints a line; then
+ *                                     exchanges a byte a second on each, until it is killed
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -19,12 +21,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
 #define ASKED_MAX   4000000
 #define MESSAGE_MAX 4096
+#define FILES_MAX   16384
 
 static char message[MESSAGE_MAX] = "x";
 static ssize_t message_bytes = 1;
@@ -185,9 +189,37 @@ static int ask(const char *address, int port, double seconds)
 	return 0;
 }
 
+static _Noreturn void steady(const char *address, int port, int nr)
+{
+	static int fds[FILES_MAX];
+
+	for (int i = 0; i < nr; i++) {
+		fds[i] = dial(address, port, SOCK_STREAM);
+		there_and_back(fds[i]);
+	}
+	puts("open");
+	fflush(stdout);
+	for (;;) {
+		struct timespec next;
+
+		clock_gettime(CLOCK_MONOTONIC, &next);
+		next.tv_sec++;
+		for (int i = 0; i < nr; i++)
+			if (send(fds[i], message, 1, 0) != 1)
+				fail("the connection broke");
+		for (int i = 0; i < nr; i++)
+			if (recv(fds[i], message, 1, 0) != 1)
+				fail("the connection broke");
+		clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &next, NULL);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	signal(SIGPIPE, SIG_IGN);
+	setrlimit(RLIMIT_NOFILE, &(struct rlimit){FILES_MAX, FILES_MAX});
+	if (argc == 5 && strcmp(argv[1], "steady") == 0 && atoi(argv[4]) < FILES_MAX)
+		steady(argv[2], atoi(argv[3]), atoi(argv[4]));
 	if (argc == 3 && strcmp(argv[1], "serve") == 0)
 		serve(atoi(argv[2]));
 	if (argc == 5 && strcmp(argv[1], "connect") == 0)
@@ -199,6 +231,7 @@ int main(int argc, char **argv)
 	}
 	if (argc == 5 && strcmp(argv[1], "ask") == 0)
 		return ask(argv[2], atoi(argv[3]), atof(argv[4]));
-	fprintf(stderr, "usage: talk serve PORT | connect|hello|query|ask ADDRESS PORT SECONDS\n");
+	fprintf(stderr, "usage: talk serve PORT | connect|hello|query|ask ADDRESS PORT SECONDS | "
+			"steady ADDRESS PORT NUMBER\n");
 	return 2;
 }
