@@ -147,15 +147,14 @@ asymmetric() {
 }
 it "a reply may come in by another device" asymmetric
 
-one_family() {
-    dfwd_end KILL && in_host nft flush ruleset inet && closed "$WIRE" "$HOST_IP" 81 &&
-        closed "$WIRE" "$HOST_IP6" 81 && closed "$PEER" 10.79.0.1 81 && opens "$PEER" 10.79.0.1 22
+# UDP matters here: the datapath would still drop the answer to a SYN that has got in.
+stays_closed() {
+    says_no open probe "$WIRE" 81 "$HOST_IP" "$HOST_IP6" &&
+        says_no open probe "$PEER" 81 10.79.0.1 fd79::1 && opens "$PEER" 10.79.0.1 22
 }
+one_family() { dfwd_end KILL && in_host nft flush ruleset inet && stays_closed; }
 it "the loss of the input chain opens nothing, even without dfwd" one_family
-flushed() {
-    in_host nft flush ruleset && closed "$WIRE" "$HOST_IP" 81 &&
-        closed "$PEER" 10.79.0.1 81 && opens "$PEER" 10.79.0.1 22 && load "$NAT" && start
-}
+flushed() { in_host nft flush ruleset && stays_closed && load "$NAT" && start; }
 must "...nor does a flush of all tables" flushed
 is_judged_by() {
     local before
