@@ -863,6 +863,17 @@ static void change_namespace(void)
 		forge_reset();
 }
 
+/* Only the operator sees a drop's number among those of the whole host, and the name of the hostile
+ * guest, whose address has none while it is in an ipfilter. */
+static void remove_operators_fields(json_t *drop)
+{
+	json_object_del(drop, "seq");
+	if (streq(json_text(drop, "src_name"), "evil-vm"))
+		json_object_del(drop, "src_name");
+	if (streq(json_text(drop, "dst_name"), "evil-vm"))
+		json_object_del(drop, "dst_name");
+}
+
 /* An owner has no login. The records that dfw keeps of the quiet one must not change either. */
 static void observe_as_owner(void)
 {
@@ -878,9 +889,8 @@ static void observe_as_owner(void)
 
 		CHECK(does(TEXT("-j %s %s", commands[i], acting->vports[0])));
 		records = arena_take_json(&texts, json_within(printed));
-		/* Only the operator sees this number, which counts the drops of the whole host. */
 		for (size_t k = 0; k < json_array_size(records); k++)
-			json_object_del(json_array_get(records, k), "seq");
+			remove_operators_fields(json_array_get(records, k));
 		printf("%s: %s -> %s\n", acting->tier, commands[i], comparable(records));
 	}
 }
