@@ -622,7 +622,8 @@ static void flood(void)
 /* Sends a reset in the name of the quiet guest's peer, and delivers it if it leaves the vport. */
 static void forge_reset(void)
 {
-	const struct conversation *victim = &quiet.connections[draw(ARRAY_SIZE(quiet.connections))];
+	/* Only the first two: the next has a secret port, which the drop's record would repeat. */
+	const struct conversation *victim = &quiet.connections[draw(2)];
 	const struct side own = dual_side(acting->vm), to = dual_side(quiet.vm);
 	struct side from = dual_side(0);
 	struct frame f;
