@@ -24,7 +24,7 @@ installed() {
         echo hv1 >"$M/root/etc/hostname" && echo "127.0.0.1 hv1 hv2" >>"$M/root/etc/hosts" &&
         saying "$MACHINE" run "$M" sh -c "export DEBIAN_FRONTEND=noninteractive
             apt-get update -qq && useradd -m ann &&
-            apt-get install -y -qq --no-install-recommends /root/*.deb curl"
+            apt-get install -y -qq --no-install-recommends /root/*.deb curl nftables"
 }
 must "a machine of $SUITE with the packages" installed
 must "it boots: no unit fails" boots
@@ -122,6 +122,9 @@ unconfirmed() {
 it "an unconfirmed setup is undone after a reboot" unconfirmed
 set_up() { domain one 01 && saying on dfw-follow libvirt --setup && follows two 02; }
 it "--setup starts the follower, which gives a new domain its vport" set_up
+is_reported() { on dfwctl -j status | jq -e '.followers[0] | .running and .vports == 2'; }
+is_not_root() { on pgrep -xu dfwfollow dfw-follow >/dev/null && until_true 60 is_reported; }
+it "it is the user dfwfollow, and status has its report" is_not_root
 
 # ---- Restarts ------------------------------------------------------------------------------------
 
