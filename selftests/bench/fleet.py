@@ -190,6 +190,15 @@ def cpu_ms(hosts, daemon, since=itertools.repeat(0)):
             for host, before in zip(hosts, since)]
 
 
+def work_ms(pid):
+    """The processor time of a daemon and of its sandboxes, living or ended."""
+    with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as file:
+        processes = [pid, *map(int, file.read().split())]
+    with open(f"/proc/{pid}/stat", encoding="ascii") as file:
+        ended = sum(map(int, file.read().split()[15:17])) / os.sysconf("SC_CLK_TCK")
+    return 1000 * (ended + sum(time.clock_gettime(~one << 3 | 2) for one in processes))
+
+
 def enforced(wanted):
     """Waits until each (host, source) passes by the source's role. Returns that time."""
     begin = time.monotonic()
@@ -297,6 +306,15 @@ class Fleet:
         late = [(host, vport) for host, vport in wanted if not host.passes(vport, vport.role)]
         return 1000 * ((enforced(late) if late else end) - last), last - begin
 
+    def restart(self):
+        """Restarts the last host's daemons, and waits until it enforces a change that it missed."""
+        host, vport = self.hosts[-1], self.hosts[0].vports[LIVE - 1]
+        host.stop()
+        vport.role = "blue" if vport.role == "red" else "red"
+        vport.host.ctl("vport", "set", vport.name, *vport.tags())
+        host.start()
+        return enforced([(host, vport)])
+
     def end(self):
         for host in self.hosts:
             host.end()
@@ -361,17 +379,10 @@ def commands(fleet):
     def listed():
         return len(json.loads(host.ctl("-j", "vport", "list"))) == fleet.size
 
-    def restart():
-        vport = fleet.hosts[0].vports[LIVE - 1]
-        host.stop()
-        vport.role = "blue" if vport.role == "red" else "red"
-        vport.host.ctl("vport", "set", vport.name, *vport.tags())
-        host.start()
-        return enforced([(host, vport)])
-
     for name, work in (("vport list", listed),
                        ("cluster status", lambda: host.ctl("cluster", "status")),
-                       ("a restart, until in step", restart), ("vport list after it", listed)):
+                       ("a restart, until in step", fleet.restart),
+                       ("vport list after it", listed)):
         begin = time.monotonic()
         if not work():
             raise RuntimeError(f"{name}: vports are missing")

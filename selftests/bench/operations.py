@@ -7,6 +7,7 @@ command that asks all hosts takes as long as their work together."""
 import collections
 import concurrent.futures
 import http.client
+import itertools
 import json
 import ssl
 import statistics
@@ -14,7 +15,7 @@ import subprocess
 import time
 import place
 from changes import release_build
-from fleet import AT_REST, LIVE, Fleet, cpu_ms, policy_text, until
+from fleet import AT_REST, LIVE, Fleet, policy_text, until, work_ms
 from frames import progress
 
 HOSTS = 10
@@ -26,7 +27,7 @@ Times = collections.namedtuple("Times", "wall daemons")  # in ms; the latter is 
 
 def timed(fleet, work):
     def daemons_ms():
-        return sum(cpu_ms(fleet.hosts, "dfwd") + cpu_ms(fleet.hosts, "dfwsyncd"))
+        return sum(work_ms(daemon.pid) for host in fleet.hosts for daemon in host.daemons.values())
 
     before, begin = daemons_ms(), time.monotonic()
     work(fleet)
@@ -155,10 +156,40 @@ def console_rows(fleets, rounds):
             ratio_row("an editor's page / an operator's", statistics.median(pages), 1)]
 
 
+# ---- A changed rule, and a restart ---------------------------------------------------------------
+
+def applying_rows(fleets, rounds):
+    ports = itertools.count(2000)
+
+    def change_rule(*options):
+        def run(fleet):
+            host, text = fleet.hosts[0], policy_text().replace("tcp 1007", f"tcp {next(ports)}")
+            host.ctl("policy", "apply", host.file("changed.dfw", text), *options)
+        return in_turns((fleets.large, fleets.release), run, rounds)
+
+    large, release = change_rule("--wait", "120")
+    large_dry, release_dry = change_rule("--dry-run")
+    return [release_row("policy apply", large.wall, release.wall, 0.1),
+            release_row("policy apply: the daemons", large.daemons, release.daemons, 0.1),
+            release_row("policy apply --dry-run", large_dry.wall, release_dry.wall, 0.1)]
+
+
+def restart_rows(fleets, rounds):
+    def restart_ms(fleet):
+        wall = timed(fleet, Fleet.restart).wall
+        fleet.settle()
+        return wall
+
+    runs = [(restart_ms(fleets.large), restart_ms(fleets.release)) for _ in range(rounds)]
+    return [release_row("a restart", *map(statistics.median, zip(*runs)), 0.25)]
+
+
 # Each takes the Fleets and the number of rounds, and returns rows. --only selects by these names.
 SECTIONS = {
     "reads": reading_rows,
     "console": console_rows,
+    "apply": applying_rows,
+    "restart": restart_rows,
 }
 
 

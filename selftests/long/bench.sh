@@ -26,6 +26,8 @@ it "the bench measures a small fleet" has_rows "fleet --shrink 50 --changes 6" \
 it "the bench measures an operator's commands" has_rows "operations --shrink 100" \
     "at scale, status / at 100 vports" "at scale, vport list" \
     "at scale, from the map to a review"
+it "the bench measures a change in Kubernetes" has_rows "kubernetes --shrink 100" \
+    "Kubernetes, one of many policies"
 it "the bench measures a long list" has_rows lists "list, memory of dfwd" "list, block --file / nft"
 it "the bench measures rules by server name" has_rows names "connections under server-name" \
     "a DNS query, more with learn-names on"
