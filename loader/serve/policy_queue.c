@@ -153,23 +153,25 @@ bool policy_queue_defers_changes(const struct policy_queue *queue)
 	return false;
 }
 
-/* Whether the call changes the compiler's input, and is not urgent. */
+/* A follower quarantines a vport by its tags. */
+static bool sets_quarantine(const json_t *arguments)
+{
+	return json_text(json_object_get(arguments, "tags"), POLICY_QUARANTINE) ||
+	       json_text(json_object_get(arguments, "tag_changes"), POLICY_QUARANTINE);
+}
+
+/* Whether the call changes the compiler's input, and is not urgent. link-change never waits:
+ * dfwsyncd sends one at a time, and the next may be a block. */
 static bool may_be_deferred(const struct control_call *call)
 {
-	const json_t *arguments = call->request->arguments, *update;
-	const json_t *groups = json_object_get(arguments, "groups");
+	const json_t *arguments = call->request->arguments;
 	const char *name = call->operation->name;
-	size_t i;
 
 	if (word_listed("members-add members-del", name))
 		return !members_are_blocks(json_text_or(arguments, "name", ""));
-	if (!streq(name, "link-change"))
-		return word_listed("apply-here link-remote-vports vport-add vport-del vport-set",
-				   name);
-	json_array_foreach (groups, i, update)
-		if (members_are_blocks(json_text_or(update, "group", "")))
-			return false;
-	return json_array_size(groups) > 0;
+	if (word_listed("vport-add vport-set", name))
+		return !sets_quarantine(arguments);
+	return word_listed("apply-here link-remote-vports vport-del", name);
 }
 
 static void run_deferred(struct policy_queue *queue, struct control_call *call)

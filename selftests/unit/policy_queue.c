@@ -134,7 +134,11 @@ static void test_urgency(void)
 		submits("member", "members-add", json_pack("{s:s}", "name", "web"));
 		submits("quarantine", "quarantine", NULL);
 		submits("block", "members-add", json_pack("{s:s}", "name", POLICY_BLOCKED));
-		CHECK(streq(drain(), "qbavm"));
+		submits("follower", "vport-set",
+			json_pack("{s:{s:s}}", "tag_changes", POLICY_QUARANTINE, "fault"));
+		submits("cluster", "link-change",
+			json_pack("{s:[{s:s}]}", "groups", "group", "web"));
+		CHECK(streq(drain(), "qbfcavm"));
 	}
 	TEST("...nor does a migration, which still comes after the earlier news of vports")
 	{
