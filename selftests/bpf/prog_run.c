@@ -947,6 +947,8 @@ static void test_watched(void)
 		CHECK(nr_changes == 0);
 		expect(DFW_IN, &g, "passed");
 		expect(DFW_OUT, &f, "passed");
+		/* After two seconds the flow becomes a stream, and then keeps that state. */
+		usleep(2100000);
 		expect(DFW_IN, &g, "passed");
 		read_ring("changes", on_change);
 		CHECK(nr_changes == 1 && changes[0].slot == VPORT_VM &&
@@ -959,7 +961,7 @@ static void test_watched(void)
 		cells[1].key.local_port++;
 		CHECK(run_exchange(VPORT_VM, 2) == 1);
 		CHECK(cells[0].result == DFW_EXCHANGE_DONE);
-		CHECK(cells[0].flow.state == DFW_FLOW_UDP_REPLIED);
+		CHECK(cells[0].flow.state == DFW_FLOW_UDP_STREAM);
 		CHECK(cells[0].flow.legs[DFW_ORIG].packets == 2);
 		CHECK(cells[1].result == DFW_EXCHANGE_NONE);
 		expect(DFW_OUT, &f, "passed");
