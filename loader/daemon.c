@@ -62,9 +62,13 @@ static void see(void *part, const struct event_view *view)
 	struct vports *vports = part;
 	struct vport *vport = vports->slots[view->event->slot];
 
+	/* The event may be from an earlier vport in this slot. Its time is coarse, so that is
+	 * certain only while the present one has no device. */
+	if (!vport || (!vport_has_device(vport) && view->event->time_ns < vport->made_ns))
+		return;
 	/* If the vport was re-created for a returning VM, another VM may have reused its device's
 	 * name. */
-	if (vport && (!vport->returned || spec_takes_mac(vport->spec, view->event->mac)))
+	if (!vport->returned || spec_takes_mac(vport->spec, view->event->mac))
 		moves_seen(vports, vport);
 }
 
