@@ -307,6 +307,8 @@ int64_t peer_lag_ms(const struct sync *sync, const struct core_vport *vport,
 		    const struct peer *peer);
 /* Destination: passes the flows that are already here to the datapath. */
 void vport_feed(struct sync *sync, struct core_vport *vport);
+/* Whether only replica hosts read the vport's log, so that new flows and light traffic may wait. */
+bool replicates_lazily(const struct core_vport *vport);
 uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without, uint32_t *hosts,
 		    uint32_t capacity);
 void replication_tick(struct sync *sync, struct core_vport *vport);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 
 #include "sync/flows.h"
 #include "sorted.h"
@@ -274,52 +275,141 @@ struct flow_entry *flows_next(const struct flow_table *table, const struct flow_
 	return NULL;
 }
 
-/* ---- Young flows ----------------------------------------------------------------------------- */
+/* ---- Flows that wait for the log ------------------------------------------------------------- */
+
+static void waiting_append(struct waiting_flows *list, struct flow_entry *entry)
+{
+	entry->older = list->last;
+	entry->younger = NULL;
+	if (list->last)
+		list->last->younger = entry;
+	else
+		list->first = entry;
+	list->last = entry;
+}
+
+static void waiting_remove(struct waiting_flows *list, struct flow_entry *entry)
+{
+	if (entry->older)
+		entry->older->younger = entry->younger;
+	else
+		list->first = entry->younger;
+	if (entry->younger)
+		entry->younger->older = entry->older;
+	else
+		list->last = entry->older;
+	entry->older = entry->younger = NULL;
+}
 
 static void young_enter(struct flow_table *table, struct flow_entry *entry)
 {
-	entry->older = table->young_last;
-	entry->younger = NULL;
-	if (table->young_last)
-		table->young_last->younger = entry;
-	else
-		table->young_first = entry;
-	table->young_last = entry;
+	waiting_append(&table->young_list, entry);
 	table->young++;
 }
 
 static void young_leave(struct flow_table *table, struct flow_entry *entry)
 {
-	if (entry->older)
-		entry->older->younger = entry->younger;
-	else
-		table->young_first = entry->younger;
-	if (entry->younger)
-		entry->younger->older = entry->older;
-	else
-		table->young_last = entry->older;
-	entry->older = entry->younger = NULL;
+	waiting_remove(&table->young_list, entry);
 	table->young--;
 }
 
-static int64_t born_ms(const struct flow_entry *entry)
+static void deferred_leave(struct flow_table *table, struct flow_entry *entry)
 {
-	return entry->changed_ms - (int64_t)entry->record.age_ms;
+	if (entry->deferred_bytes)
+		waiting_remove(&table->deferred_list, entry);
+	entry->deferred_bytes = 0;
+}
+
+/* Returns the bytes that have passed between two records of a flow. Returns 0 if the records differ
+ * in more than counters, TCP windows and times, or are of two connections with the same key. */
+static uint64_t traffic_between(const struct flow_record *old, const struct flow_record *new)
+{
+	struct flow_record advanced = *old;
+	uint64_t bytes = 0;
+
+	for (int leg = 0; leg < DFW_LEGS; leg++) {
+		const struct dfw_leg *from = &old->legs[leg], *to = &new->legs[leg];
+
+		if (to->saved != from->saved || to->bytes < from->bytes)
+			return 0;
+		/* Sequence numbers advance further than the counter if segments were lost. */
+		bytes += MAX(to->bytes - from->bytes, (uint64_t)(to->end - from->end));
+		advanced.legs[leg] = *to;
+	}
+	if (old->flags != new->flags || old->epoch != new->epoch ||
+	    !flow_record_same(&advanced, new, false))
+		return 0;
+	return bytes;
+}
+
+/* A deferred flow is logged once in each period. The key's hash shifts the periods, so that flows
+ * which began together are not sent in one burst. */
+static int64_t defer_period(const struct flow_entry *entry, int64_t ms)
+{
+	return (ms + entry->spread) / FLOW_DEFER_MS;
+}
+
+bool flows_defer(struct flow_table *table, int64_t now, struct flow_entry *entry,
+		 const struct flow_record *record)
+{
+	const bool was_idle =
+		now - entry->changed_ms >= FLOW_IDLE_MS || entry->record.idle_ms >= FLOW_IDLE_MS;
+	const bool is_due = defer_period(entry, now) != defer_period(entry, entry->logged_ms);
+	const uint32_t earlier_bytes = entry->deferred_bytes;
+	const uint64_t bytes = traffic_between(&entry->record, record);
+
+	if (!entry->sequence || was_idle || is_due)
+		return false;
+	if (bytes == 0 || bytes > FLOW_DEFER_BYTES - earlier_bytes)
+		return false;
+	flows_rewrite(table, entry, record);
+	deferred_leave(table, entry);
+	entry->changed_ms = now;
+	entry->deferred_bytes = earlier_bytes + (uint32_t)bytes;
+	waiting_append(&table->deferred_list, entry);
+	return true;
+}
+
+static int64_t young_due_ms(const struct flow_table *table, int64_t min_age_ms)
+{
+	const struct flow_entry *entry = table->young_list.first;
+
+	if (!entry)
+		return INT64_MAX;
+	return entry->changed_ms - (int64_t)entry->record.age_ms + min_age_ms;
+}
+
+static int64_t deferred_due_ms(const struct flow_table *table, int64_t min_age_ms)
+{
+	const struct flow_entry *entry = table->deferred_list.first;
+
+	if (!entry)
+		return INT64_MAX;
+	if (min_age_ms == FLOWS_ADMIT_ALL)
+		return entry->changed_ms;
+	return entry->changed_ms + FLOW_IDLE_MS;
 }
 
 int64_t flows_admit_ms(const struct flow_table *table, int64_t min_age_ms)
 {
-	return table->young_first ? born_ms(table->young_first) + min_age_ms : INT64_MAX;
+	return MIN(young_due_ms(table, min_age_ms), deferred_due_ms(table, min_age_ms));
 }
 
 int flows_admit(struct flow_table *table, int64_t now, int64_t min_age_ms)
 {
 	while (flows_admit_ms(table, min_age_ms) <= now) {
-		struct flow_entry *entry = table->young_first;
+		struct flow_entry *entry;
 
 		if (log_reserve(table))
 			return -ENOMEM;
-		young_leave(table, entry);
+		if (young_due_ms(table, min_age_ms) <= now) {
+			entry = table->young_list.first;
+			young_leave(table, entry);
+		} else {
+			entry = table->deferred_list.first;
+			deferred_leave(table, entry);
+			log_leave(table, entry);
+		}
 		log_enter(table, now, entry);
 	}
 	return 0;
@@ -360,6 +450,7 @@ void flows_remove(struct flow_table *table, struct flow_entry *entry)
 		at = &(*at)->next;
 	*at = entry->next;
 	account(table, entry, -1);
+	deferred_leave(table, entry);
 	if (entry->sequence)
 		log_leave(table, entry);
 	else
@@ -407,6 +498,7 @@ int flows_put_found(struct flow_table *table, int64_t now, const struct flow_rec
 			young_enter(table, entry);
 	} else {
 		account(table, entry, -1);
+		deferred_leave(table, entry);
 		/* A flow that is already in the log stays there, however young it is. */
 		if (entry->sequence) {
 			log_leave(table, entry);

@@ -7,7 +7,17 @@
 /* The flows of one vport, and the log of their changes for replication. The log is compacted: each
  * flow appears once, at its last change. A deleted flow stays as a tombstone until the peers have
  * learned of it. A young flow is one that is kept out of the log until it reaches a minimum age.
- * The owner, its replica hosts and the destination of a migration all use this table. */
+ * The owner, its replica hosts and the destination of a migration all use this table.
+ *
+ * A deferred flow has light, steady traffic. The owner's table has its latest record, but the flow
+ * keeps its old position in the log, so the peers keep an earlier record. That record has the same
+ * state, and lags by at most FLOW_DEFER_BYTES and FLOW_DEFER_MS. */
+
+#define FLOW_DEFER_BYTES 65536 /* a small part of DFW_RESYNC_WINDOW, which a failover tolerates */
+#define FLOW_DEFER_MS	 120000
+/* A flow without a report for this long is idle. Its copies must then become exact, since a copy
+ * can relearn its TCP windows only shortly after a failover. */
+#define FLOW_IDLE_MS 3000
 
 struct flow_entry {
 	/* next entry in the hash bucket; placed near the key, since a lookup reads both */
@@ -23,8 +33,14 @@ struct flow_entry {
 	size_t index; /* index in the log */
 	int64_t changed_ms;
 	int64_t logged_ms;	  /* when it was last appended to the log */
-	struct flow_entry *older; /* list of the flows too young to be replicated, by age */
+	struct flow_entry *older; /* links of the list of young flows, or of deferred flows */
 	struct flow_entry *younger;
+	uint32_t deferred_bytes; /* traffic since logged_ms; 0: the flow is not deferred */
+};
+
+struct waiting_flows {
+	struct flow_entry *first;
+	struct flow_entry *last;
 };
 
 struct flow_log_item {
@@ -41,9 +57,9 @@ struct flow_table {
 	size_t log_begin;
 	size_t log_end;
 	size_t log_capacity;
-	struct flow_entry *young_first;
-	struct flow_entry *young_last;
-	uint64_t head; /* the last sequence number that was assigned */
+	struct waiting_flows young_list;    /* by age */
+	struct waiting_flows deferred_list; /* by changed_ms */
+	uint64_t head;			    /* the last sequence number that was assigned */
 	/* Tombstones up to this sequence number are discarded, so a peer that is further behind
 	 * needs a full resync. */
 	uint64_t floor;
@@ -94,6 +110,10 @@ int flows_put(struct flow_table *table, int64_t now, const struct flow_record *r
 /* Like flows_put, but the caller passes the result of flows_find in *entry. */
 int flows_put_found(struct flow_table *table, int64_t now, const struct flow_record *record,
 		    uint64_t key_hash, bool young, struct flow_entry **entry);
+/* Stores a newer record of the entry's flow without logging it, if the flow can be deferred.
+ * Otherwise returns false, and changes nothing. */
+bool flows_defer(struct flow_table *table, int64_t now, struct flow_entry *entry,
+		 const struct flow_record *record);
 /* Replaces an entry's record without moving it in the log. */
 void flows_rewrite(struct flow_table *table, struct flow_entry *entry,
 		   const struct flow_record *record);
@@ -104,9 +124,11 @@ struct flow_entry *flows_after(const struct flow_table *table, uint64_t sequence
 /* Returns the entry after `entry`, which must be in the log, or NULL. */
 struct flow_entry *flows_next(const struct flow_table *table, const struct flow_entry *entry);
 
-/* Moves young flows of at least that age into the log. Returns 0 or -ENOMEM. */
+#define FLOWS_ADMIT_ALL INT32_MIN
+/* Logs the young flows of at least that age, and the deferred flows that have become idle. The age
+ * FLOWS_ADMIT_ALL logs all flows of both kinds. Returns 0 or -ENOMEM. */
 int flows_admit(struct flow_table *table, int64_t now, int64_t min_age_ms);
-/* When the next young flow will have that age, INT64_MAX when there is none. */
+/* Returns when flows_admit will log the next flow, or INT64_MAX if none waits. */
 int64_t flows_admit_ms(const struct flow_table *table, int64_t min_age_ms);
 
 /* Drops tombstones up to `sequence`. */

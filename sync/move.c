@@ -410,7 +410,7 @@ static void unpause(struct sync *sync, struct core_vport *vport)
  * destination and is the migration's commit point. */
 static int paused(struct sync *sync, struct core_vport *vport)
 {
-	int r = flows_admit(&vport->flows, sync->now, INT32_MIN);
+	int r = flows_admit(&vport->flows, sync->now, FLOWS_ADMIT_ALL);
 
 	if (r == 0 && !offer_is_intended(vport))
 		r = write_ledger(sync, vport, VPORT_HANDOVER, vport->epoch);
@@ -449,7 +449,7 @@ static int offer_vport(struct sync *sync, struct core_vport *vport)
 static void resume_offer(struct sync *sync, struct core_vport *vport)
 {
 	vport->move.state = MOVE_OFFERED;
-	if (flows_admit(&vport->flows, sync->now, INT32_MIN))
+	if (flows_admit(&vport->flows, sync->now, FLOWS_ADMIT_ALL))
 		sync->counters.no_memory++;
 	peer_add(sync, vport, vport->move.peer, true);
 	vport->move.send_ms = sync->now;
@@ -535,7 +535,7 @@ static void release_vport(struct sync *sync, struct core_vport *vport, uint64_t 
 		owe_ledger(sync, vport);
 	/* This host may now serve as a replica, and only logged flows are streamed. So log the
 	 * flows that were too new to be replicated. */
-	if (flows_admit(&vport->flows, sync->now, INT32_MIN))
+	if (flows_admit(&vport->flows, sync->now, FLOWS_ADMIT_ALL))
 		vport_clear_flows(sync, vport);
 	vport->role = VPORT_RELEASED;
 	vport->nr_peers = 0;
@@ -837,6 +837,22 @@ static bool is_behind(const struct sync *sync, const struct core_vport *vport)
 	       env_of(sync)->vport_missed_packets(env_of(sync)->data, vport->id);
 }
 
+/* A replica host's record may be older than its flow's last packet, since the owner defers light
+ * traffic. Shortens the idle times by the most that they can be too long, so that no flow expires
+ * early. */
+static void allow_for_deferred_traffic(struct core_vport *vport)
+{
+	const uint64_t lag_ms = FLOW_DEFER_MS + FLOW_IDLE_MS;
+
+	for (struct flow_entry *entry = flows_after(&vport->flows, 0); entry;
+	     entry = flows_next(&vport->flows, entry)) {
+		struct flow_record *record = &entry->record;
+
+		if (!(record->flags & FLOW_HALF_OPEN))
+			record->idle_ms = higher(record->idle_ms, lag_ms) - lag_ms;
+	}
+}
+
 static void announce(struct sync *sync, struct core_vport *vport)
 {
 	publish_vport(sync, vport);
@@ -865,6 +881,8 @@ static void claim_vport(struct sync *sync, struct core_vport *vport)
 		return;
 	}
 	if (behind) {
+		if (vport->move.unannounced && !has_owners_word(vport))
+			allow_for_deferred_traffic(vport);
 		write_anew(vport, epoch, true);
 		vport_feed(sync, vport);
 	}
@@ -1557,7 +1575,7 @@ static void outbid(struct sync *sync, struct core_vport *vport)
 
 	vport->yields_ms = sync->now + CYCLE_MS;
 	if (epoch < vport->fence || epoch > INT64_MAX ||
-	    flows_admit(&vport->flows, sync->now, INT32_MIN) ||
+	    flows_admit(&vport->flows, sync->now, FLOWS_ADMIT_ALL) ||
 	    write_ledger(sync, vport, VPORT_ACTIVE, epoch) < 0)
 		return;
 	sync->counters.reclaimed++;

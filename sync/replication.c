@@ -799,8 +799,8 @@ void replication_tick(struct sync *sync, struct core_vport *vport)
 		choose_peers(sync, vport, NULL, 0);
 	vport->chooses = false;
 	if (vport->role == VPORT_ACTIVE) {
-		bool waits = vport->move.state == MOVE_IDLE && !vport->share[0];
-		int64_t min_age = waits ? (int64_t)sync->config.min_age_ms : INT32_MIN;
+		bool waits = replicates_lazily(vport);
+		int64_t min_age = waits ? (int64_t)sync->config.min_age_ms : FLOWS_ADMIT_ALL;
 
 		if (flows_admit(&vport->flows, sync->now, min_age))
 			sync->counters.no_memory++;

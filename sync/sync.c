@@ -173,20 +173,25 @@ static bool known_as_it_is(const struct flow_entry *old, const struct flow_recor
 	       flow_record_same(&old->record, record, false);
 }
 
+bool replicates_lazily(const struct core_vport *vport)
+{
+	return !vport->share[0] && vport->move.state == MOVE_IDLE;
+}
+
 static int put_report(struct sync *sync, struct core_vport *vport, const struct flow_record *record,
 		      uint64_t key_hash, struct flow_entry **entry)
 {
 	/* New flows are normally replicated only after a minimum age. Not so in a share group,
 	 * where another member may see the next packet, nor for auxiliary entries, on which an
 	 * older flow may depend. */
-	bool young = !vport->share[0] && vport->move.state == MOVE_IDLE &&
-		     record->age_ms < sync->config.min_age_ms &&
+	bool young = replicates_lazily(vport) && record->age_ms < sync->config.min_age_ms &&
 		     !dfw_key_is_auxiliary(&record->key);
 
 	return flows_put_found(&vport->flows, sync->now, record, key_hash, young, entry);
 }
 
-static int flow_report(struct sync *sync, struct core_vport *vport, struct flow_record *record)
+static int flow_report(struct sync *sync, struct core_vport *vport, struct flow_record *record,
+		       bool may_defer)
 {
 	uint64_t key_hash = flow_key_hash(&record->key);
 	struct flow_entry *old = flows_find_hashed(&vport->flows, &record->key, key_hash);
@@ -204,7 +209,10 @@ static int flow_report(struct sync *sync, struct core_vport *vport, struct flow_
 		sync->counters.stale_flows++;
 		return -ESTALE;
 	}
-	r = put_report(sync, vport, record, key_hash, &old);
+	if (may_defer && old && flows_defer(&vport->flows, sync->now, old, record))
+		r = 0;
+	else
+		r = put_report(sync, vport, record, key_hash, &old);
 	if (old)
 		old->stream = vport->scan;
 	vport_wake(sync, vport, sync->now);
@@ -216,7 +224,8 @@ static bool is_half_open_flow(const struct flow_record *record)
 	return record->flags & FLOW_HALF_OPEN && !dfw_key_is_auxiliary(&record->key);
 }
 
-int sync_flow_update(struct sync *sync, struct uuid id, const struct flow_record *record)
+static int update_flow(struct sync *sync, struct uuid id, const struct flow_record *record,
+		       bool may_defer)
 {
 	struct core_vport *vport = vport_find(sync, id);
 	struct flow_record mine = *record;
@@ -229,7 +238,17 @@ int sync_flow_update(struct sync *sync, struct uuid id, const struct flow_record
 		return sync_flow_remove(sync, id, &record->key, record->version);
 	mine.epoch = vport->epoch;
 	mine.flags &= (uint8_t)~FLOW_GONE;
-	return flow_report(sync, vport, &mine);
+	return flow_report(sync, vport, &mine, may_defer && replicates_lazily(vport));
+}
+
+int sync_flow_update(struct sync *sync, struct uuid id, const struct flow_record *record)
+{
+	return update_flow(sync, id, record, false);
+}
+
+int sync_flow_update_lazily(struct sync *sync, struct uuid id, const struct flow_record *record)
+{
+	return update_flow(sync, id, record, true);
 }
 
 bool sync_flow_confirmed(const struct sync *sync, struct uuid id, const struct dfw_flow_key *key)
@@ -252,7 +271,8 @@ static int flow_end(struct sync *sync, struct uuid id, const struct dfw_flow_key
 						 .epoch = vport->epoch,
 						 .version = version,
 						 .incarnation = incarnation,
-						 .flags = flags});
+						 .flags = flags},
+			   false);
 }
 
 int sync_flow_remove(struct sync *sync, struct uuid id, const struct dfw_flow_key *key,
@@ -275,7 +295,7 @@ static int tombstone_unseen(struct sync *sync, struct core_vport *vport, uint64_
 	struct flow_entry *entry, *next;
 	int r = 0;
 
-	for (entry = vport->flows.young_first; entry; entry = next) {
+	for (entry = vport->flows.young_list.first; entry; entry = next) {
 		next = entry->younger;
 		if (entry->stream != vport->scan)
 			flows_remove(&vport->flows, entry);

@@ -196,6 +196,8 @@ bool sync_vport_followed(const struct sync *sync, struct uuid vport);
 /* Reports a new or changed flow. -ESTALE: the version is not above the known one. -ENOENT: the
  * vport is not active here. */
 int sync_flow_update(struct sync *sync, struct uuid vport, const struct flow_record *record);
+/* Like sync_flow_update, but the replica hosts may learn of light traffic later (sync/flows.h). */
+int sync_flow_update_lazily(struct sync *sync, struct uuid vport, const struct flow_record *record);
 int sync_flow_remove(struct sync *sync, struct uuid vport, const struct dfw_flow_key *key,
 		     uint64_t version);
 

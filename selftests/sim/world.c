@@ -623,7 +623,7 @@ void flow_change(struct world *world, struct sim_host *host, uint32_t vport)
 	if (!is_read(world, host, vport))
 		return;
 	record = shared_record(world, key, flow);
-	r = sync_flow_update(host->sync, world->vports[vport].id, &record);
+	r = sync_flow_update_lazily(host->sync, world->vports[vport].id, &record);
 	if (r)
 		world_fail(world, "host %u refused its own datapath's report on vport %u: %d",
 			   host->id, vport, r);

@@ -89,6 +89,82 @@ static void young_flows_wait(void)
 	}
 }
 
+/* Reports that a flow has carried `bytes`. Returns whether the report was deferred. */
+static bool carries(struct flow_table *table, int64_t now, struct flow_record *record,
+		    uint32_t bytes)
+{
+	struct flow_entry *entry = flows_find(table, &record->key);
+
+	record->version++;
+	record->legs[DFW_ORIG].bytes += bytes;
+	record->legs[DFW_ORIG].end += bytes;
+	if (entry && flows_defer(table, now, entry, record))
+		return true;
+	CHECK(flows_put(table, now, record, false, NULL) == 0);
+	return false;
+}
+
+static void check_lag(const struct flow_entry *own, const struct flow_entry *copy, int64_t now)
+{
+	CHECK(copy->record.state == own->record.state);
+	CHECK(own->record.legs[DFW_ORIG].end - copy->record.legs[DFW_ORIG].end <= FLOW_DEFER_BYTES);
+	CHECK(own->changed_ms - copy->changed_ms <= FLOW_DEFER_MS);
+	if (now - own->changed_ms >= FLOW_IDLE_MS)
+		CHECK(flow_record_same(&own->record, &copy->record, true));
+}
+
+static void light_traffic_waits(void)
+{
+	TEST("a flow with light, steady traffic is logged once in a period")
+	{
+		struct flow_table table = {0};
+		struct flow_record record = flow(1, 1, 0);
+
+		for (int64_t now = 0; now <= 3 * FLOW_DEFER_MS; now += 2000) {
+			flows_admit(&table, now, 2000);
+			carries(&table, now, &record, 300);
+		}
+		CHECK(table.head == 1 + 3);
+		flows_free(&table);
+	}
+	TEST("a copy has each flow's state, lags within bounds, and is exact if idle or in a move")
+	{
+		struct flow_table owner = {0}, copy = {0};
+		struct flow_record records[KEYS];
+		uint64_t random = 1, position = 0, deferred = 0;
+
+		for (uint32_t key = 0; key < KEYS; key++)
+			records[key] = flow(key, 0, 0);
+		for (int64_t now = 0; now < 4 * FLOW_DEFER_MS; now += 1000) {
+			const bool moves = now == 3 * FLOW_DEFER_MS;
+			struct flow_entry *entry;
+
+			/* A higher key has more pauses, more changes and more traffic. */
+			for (uint32_t key = 0; key < KEYS; key++) {
+				random = sync_hash_mix(random);
+				if (random % 100 < key)
+					continue;
+				if ((random >> 16) % 1000 < key)
+					records[key].state++;
+				if ((random >> 32) % 1000 < key)
+					records[key].legs[DFW_ORIG].end = (uint32_t)random;
+				if (carries(&owner, now, &records[key], 1 + 8 * key * key))
+					deferred++;
+			}
+			CHECK(flows_admit(&owner, now, moves ? FLOWS_ADMIT_ALL : 2000) == 0);
+			for (; (entry = flows_after(&owner, position)); position = entry->sequence)
+				flows_put(&copy, now, &entry->record, false, NULL);
+			for (entry = flows_after(&owner, 0); entry;
+			     entry = flows_next(&owner, entry))
+				check_lag(entry, flows_find(&copy, &entry->record.key), now);
+			CHECK(!moves || copy.hash == owner.hash);
+		}
+		CHECK(deferred > owner.head);
+		flows_free(&owner);
+		flows_free(&copy);
+	}
+}
+
 static void no_tombstone(void)
 {
 	TEST("a flow that dies young leaves no tombstone")
@@ -132,6 +208,7 @@ int main(void)
 {
 	readers_follow();
 	young_flows_wait();
+	light_traffic_waits();
 	no_tombstone();
 	hash_of_a_set();
 	return check_done();

@@ -290,6 +290,52 @@ static void test_first_scan(const struct ledger *ledger)
 	}
 }
 
+static void replica_host_offers(const struct flow_record *records, size_t nr)
+{
+	struct move_final offer = {.vport = id,
+				   .move = vport_find(sync, id)->move.id,
+				   .epoch = epoch,
+				   .incarnation = 1,
+				   .stream = 1,
+				   .sequence = nr,
+				   .count = nr};
+	uint8_t bytes[WIRE_DATAGRAM];
+	struct writer packet;
+
+	tell(REPLICA_HOST, 1, 0, records, nr, nr);
+	for (size_t i = 0; i < nr; i++)
+		offer.hash += flow_record_hash(&records[i]);
+	packet_begin(&packet, bytes, sizeof(bytes));
+	put_move_final(&packet, &offer);
+	sync_on_message(sync, now, REPLICA_HOST, bytes, writer_used(&packet));
+}
+
+static void test_idle_times(const struct ledger *ledger)
+{
+	TEST("a failover does not count the time of deferred traffic as idle")
+	{
+		struct flow_record copies[2];
+
+		active = false;
+		begin_with_flows(ledger, 0);
+		/* The owner starts over, and falls silent. */
+		tell(OWNER, 2, 0, NULL, 0, 4);
+		for (int i = 0; i < 2000 && asked != REPLICA_HOST; i++) {
+			run(20);
+			meet(REPLICA_HOST);
+		}
+		CHECK(asked == REPLICA_HOST && !active);
+		copies[0] = flow(0, false);
+		copies[0].idle_ms = FLOW_DEFER_MS;
+		copies[1] = flow(1, false);
+		copies[1].idle_ms = 10 * FLOW_DEFER_MS;
+		replica_host_offers(copies, 2);
+		CHECK(active && confirmed[0].used && confirmed[0].idle_ms == 0);
+		CHECK(confirmed[1].idle_ms > 8 * FLOW_DEFER_MS);
+		sync_free(sync);
+	}
+}
+
 static void test_half_open(const struct ledger *ledger)
 {
 	struct sync_flows flows;
@@ -448,5 +494,6 @@ int main(void)
 	test_first_scan(&released);
 	test_half_open(&released);
 	test_owner(&released);
+	test_idle_times(&released);
 	return check_done();
 }

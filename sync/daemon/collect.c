@@ -29,6 +29,7 @@
 /* Limit on the addresses that keep_foreign() stores for one move. Any more count as refused flows,
  * which fail the move. */
 #define FOREIGN_MAX (1 << 20)
+#define DNS_PORT    53
 
 struct queued_key {
 	struct dfw_flow_key key;
@@ -196,6 +197,17 @@ static struct report report_begin(struct syncd *d, struct datapath_vport *vport)
 	return report;
 }
 
+/* May a copy of the flow lag by a little traffic? Not if its payload is inspected, since helpers
+ * and the checks of server names and DNS queries depend on its exact position. */
+static bool copy_may_lag(const struct dfw_flow_key *key, const struct dfw_flow *flow)
+{
+	const uint8_t leg_flags = flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY];
+
+	if (dfw_key_is_auxiliary(key) || key->remote_port == DNS_PORT)
+		return false;
+	return !(flow->flags & DFW_FLOW_HELPER) && !(leg_flags & DFW_LEG_LINE);
+}
+
 static void report_flow(const struct report *report, const struct dfw_flow_key *key,
 			const struct dfw_flow *flow, bool half_open)
 {
@@ -203,7 +215,10 @@ static void report_flow(const struct report *report, const struct dfw_flow_key *
 
 	flow_to_record(key, flow, half_open, report->now_ns, &record);
 	record.version = next_version(report->d, report->vport);
-	sync_flow_update(report->d->cluster.sync, report->vport->id, &record);
+	if (copy_may_lag(key, flow))
+		sync_flow_update_lazily(report->d->cluster.sync, report->vport->id, &record);
+	else
+		sync_flow_update(report->d->cluster.sync, report->vport->id, &record);
 }
 
 static void report_index(const struct report *report, const struct dfw_exchange *cell)
