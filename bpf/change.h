@@ -66,4 +66,20 @@ static __always_inline bool change_note(struct dfw_flow *flow, __u32 kind)
 	return true;
 }
 
+/* Sets the dirty flags of the packet's flow, which is about to enter the confirmed flows. */
+static __always_inline void change_note_confirmed(const struct packet *p, struct dfw_flow *flow)
+{
+	flow->flags |= DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED;
+	if (p->key.protocol == PROTOCOL_TCP && !(p->flags & PACKET_SHARED))
+		flow->flags |= DFW_FLOW_UNCOLLECTED;
+}
+
+/* Reports that flow once it has entered them. */
+static __always_inline void change_tell_confirmed(const struct packet *p,
+						  const struct dfw_flow *flow)
+{
+	change_tell(&p->key, p->slot,
+		    flow->flags & DFW_FLOW_UNCOLLECTED ? DFW_CHANGE_OPENED : DFW_CHANGE_STATE, 0);
+}
+
 #endif

@@ -405,12 +405,12 @@ static __always_inline int flow_copy(struct packet *p, const struct dfw_flow_ent
 		copy->flow.flags |= DFW_FLOW_OVER;
 	count_flow(p, &copy->flow);
 	if (p->flags & PACKET_WATCHED)
-		copy->flow.flags |= DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED;
+		change_note_confirmed(p, &copy->flow);
 	r = flow_put(p->slot, copy, p->hash, 0);
 	if (r == 0) {
 		vport_flows_add(p, 1, over);
 		if (p->flags & PACKET_WATCHED)
-			change_tell(&p->key, p->slot, DFW_CHANGE_STATE, 0);
+			change_tell_confirmed(p, &copy->flow);
 		event_flow(p, DFW_EVENT_FLOW_CONFIRMED, DFW_REASON_PASSED, &copy->flow);
 	} else {
 		uncount_flow(p, &copy->flow);

@@ -14,6 +14,11 @@
  * not found. Half-open flows are reported only by vports that share their flows, such as those of
  * two routers.
  *
+ * Most TCP connections close before a copy of them would be of use. So outside share groups a
+ * connection has DFW_FLOW_UNCOLLECTED from its confirmation until it is first collected. Meanwhile
+ * it reports only that it has opened or closed, or was killed. The reader may wait before it
+ * collects an open one, and may leave a closed one to a later scan of all flows.
+ *
  * Table entries that are not flows, such as expectations and resolved DNS names, have no dirty
  * flag. Each write, removal and eviction of one is reported, before the change of any flow that
  * depends on it. */
@@ -22,7 +27,13 @@ enum dfw_change_kind {
 	DFW_CHANGE_TOUCHED = 0, /* only its TCP windows, counters or timestamp changed */
 	DFW_CHANGE_STATE = 1,	/* the flow was confirmed, changed its state, or is gone */
 	DFW_CHANGE_KILLED = 2,	/* the flow was killed, as by the operator */
+	DFW_CHANGE_OPENED = 3,	/* an uncollected connection was confirmed, or outlived a RST */
+	DFW_CHANGE_CLOSED = 4,	/* an uncollected connection has closed */
 };
+
+#define DFW_FLOW_UNCOLLECTED (1 << 4)
+/* The flags that collecting a flow clears. */
+#define DFW_FLOW_DIRTY (DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED | DFW_FLOW_UNCOLLECTED)
 
 /* One record of `changes`. `change_losses` counts overflows; the reader must then scan all
  * flows. */

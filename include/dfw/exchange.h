@@ -11,6 +11,7 @@
  * The holder of the two descriptors needs no capability, and can do only this:
  *
  *	collect	copies a flow under its lock and clears its dirty flags (see <dfw/change.h>).
+ *		With `known_only`, a flow with DFW_FLOW_UNCOLLECTED counts as absent.
  *	put	creates or replaces a flow in a held vport. The flow must have an address of the
  *		vport. It has no verdict: the active policy decides its next packet. In a share
  *		group's vport that is not held, the flow is merged with an existing one
@@ -52,11 +53,12 @@ enum dfw_exchange_result {
 
 struct dfw_exchange {
 	struct dfw_flow_key key;
-	__u8 op;	/* enum dfw_exchange_op */
-	__u8 half_open; /* the flow is in `half_open`; collect sets this */
-	__u8 result;	/* enum dfw_exchange_result */
-	__u8 killed;	/* for remove: the flow was killed on another host, and must not return */
-	__u8 zero[4];
+	__u8 op;	 /* enum dfw_exchange_op */
+	__u8 half_open;	 /* the flow is in `half_open`; collect sets this */
+	__u8 result;	 /* enum dfw_exchange_result */
+	__u8 killed;	 /* for remove: the flow was killed on another host, and must not return */
+	__u8 known_only; /* for collect, see above */
+	__u8 zero[3];
 	struct dfw_flow flow;
 };
 DFW_ASSERT_SIZE(struct dfw_exchange, 48 + sizeof(struct dfw_flow));

@@ -925,6 +925,52 @@ static void test_shared(struct dfw_exchange *cells)
 	set_switches(VPORT_VM, 0);
 }
 
+static void expect_change(uint32_t kind)
+{
+	read_ring("changes", on_change);
+	CHECK(nr_changes == 1 && changes[0].kind == kind);
+}
+
+static void expect_segment(bool out, uint8_t flags, uint32_t seq, uint32_t ack, size_t bytes)
+{
+	struct frame f = tcp(out, 7150, 80, flags, seq, ack, bytes);
+
+	expect(out ? DFW_OUT : DFW_IN, &f, "passed");
+}
+
+static void test_uncollected(struct dfw_exchange *cells)
+{
+	TEST("short connections on one port report only that they open and close")
+	{
+		for (int i = 0; i < 2; i++) {
+			expect_segment(true, TH_SYN, 100, 0, 0);
+			expect_segment(false, TH_SYN | TH_ACK, 500, 101, 0);
+			expect_segment(true, TH_ACK, 101, 501, 0);
+			expect_change(DFW_CHANGE_OPENED);
+			expect_segment(true, TH_RST, 101, 0, 0);
+			expect_change(DFW_CHANGE_CLOSED);
+		}
+	}
+	TEST("a connection that outlives its RST is reported as open again")
+	{
+		expect_segment(true, TH_ACK, 101, 501, 10);
+		expect_segment(false, TH_ACK, 501, 111, 0);
+		expect_change(DFW_CHANGE_OPENED);
+	}
+	TEST("a connection is known once it is collected, and then reports each change")
+	{
+		cells[0] = (struct dfw_exchange){.key = changes[0].key, .known_only = 1};
+		cells[1] = (struct dfw_exchange){.key = changes[0].key};
+		cells[2] = cells[0];
+		CHECK(run_exchange(VPORT_VM, 3) == 2 && cells[0].result == DFW_EXCHANGE_NONE);
+		expect_segment(true, TH_RST, 111, 0, 0);
+		expect_change(DFW_CHANGE_STATE);
+		expect_segment(true, TH_SYN, 9000, 0, 0);
+		expect_change(DFW_CHANGE_STATE);
+		CHECK(kill_flow(&cells[0].key) == 1);
+	}
+}
+
 static void test_watched(void)
 {
 	struct dfw_exchange *cells = mmap(NULL, DFW_EXCHANGE_MAX * sizeof(*cells),
@@ -984,6 +1030,7 @@ static void test_watched(void)
 		CHECK(nr_changes == 1 && changes[0].kind == DFW_CHANGE_KILLED);
 		CHECK(run_exchange(VPORT_VM, 1) == 0 && cells[0].result == DFW_EXCHANGE_NONE);
 	}
+	test_uncollected(cells);
 	test_shared(cells);
 	TEST("a held vport drops everything, and reports once that its VM sends")
 	{

@@ -179,8 +179,74 @@ static void test_lost_address(void)
 	}
 }
 
+/* Opens a connection to the VM, and resets it unless it `stays`. Returns the client's port. */
+static uint16_t open_connection(bool stays)
+{
+	struct tcp_fields in = new_syn(7000), out = in;
+
+	out.source = in.destination;
+	out.destination = in.source;
+	out.flags = TH_SYN | TH_ACK;
+	out.ack = in.seq + 1;
+	CHECK(tcp_passes(VM, true, in) && tcp_passes(VM, false, out));
+	in.seq = in.ack = out.ack;
+	in.flags = TH_ACK;
+	CHECK(tcp_passes(VM, true, in));
+	in.flags = TH_RST;
+	CHECK(stays || tcp_passes(VM, true, in));
+	return in.source;
+}
+
+static void talk_for(int seconds)
+{
+	for (int i = 0; i < seconds; i++) {
+		poll(NULL, 0, 1000);
+		CHECK(goes_on_at_home());
+	}
+}
+
+/* The VM turns up on another host while its owner's dfwsyncd is dead. */
+static void fail_over(void)
+{
+	syncd_end(home, SIGKILL);
+	syncds[home] = 0;
+	unplug();
+	home = (home + 1) % HOSTS;
+	on(home);
+	host->taps[VM] = kernel_add_device("tap1");
+	CHECK(say(ctl("vport add vm1 --dev tap1 --moved --mac 02:00:00:00:77:01")));
+	CHECK(until(has_policy));
+}
+
+static void test_lazy_copies(void)
+{
+	uint16_t closed, silent;
+
+	TEST("a move carries closed and new connections, and the latest traffic")
+	{
+		talk_for(5);
+		closed = open_connection(false);
+		talk_for(1);
+		silent = open_connection(true);
+		CHECK(say(move()) && until(has_policy) && goes_on_at_home());
+		CHECK(lists_flow(closed) && lists_flow(silent));
+	}
+	TEST("a failover keeps busy and silent connections, but none that closed at once")
+	{
+		talk_for(3);
+		closed = open_connection(false);
+		silent = open_connection(true);
+		talk_for(8);
+		fail_over();
+		CHECK(goes_on_at_home());
+		CHECK(lists_flow(silent));
+		CHECK(!lists_flow(closed));
+	}
+}
+
 int main(void)
 {
+	kernel_polls_changes = true;
 	cluster_begin();
 	test_lagging_host();
 	test_half_open();
@@ -193,5 +259,6 @@ int main(void)
 	{
 		CHECK(each_call(1));
 	}
+	test_lazy_copies();
 	return cluster_end();
 }

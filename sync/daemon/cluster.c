@@ -19,8 +19,7 @@
 
 #define LOOK_MS		 1000
 #define ADDRESS_MS	 200
-#define LEAVE_MS	 1200 /* how long this host keeps announcing its departure */
-#define MIN_AGE_MS	 2000
+#define LEAVE_MS	 1200	 /* how long this host keeps announcing its departure */
 #define REPLICA_CAPACITY 4000000 /* flows kept for other hosts */
 #define OVERTAKES_MAX	 3
 /* Peers' reports of a higher incarnation than this are ignored, since they could exhaust the

@@ -7,15 +7,16 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "api/pins/flow_table.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/datapath.h"
+#include "sync/hash.h"
 #include "api/pins/view_pins.h"
 #include "util.h"
 
-#define RING_MS		10   /* changes wait this long to be batched */
 #define RING_AT_ONCE	8192 /* records per iteration of the event loop */
 #define COLLECT_AT_ONCE 4096
 #define SCAN_AT_ONCE	4    /* batches of FLOW_WALK_PART flows per iteration */
@@ -36,6 +37,8 @@ struct queued_key {
 	int64_t at_ms;
 	uint32_t incarnation; /* the incarnation of the flow that was killed, or must end */
 	bool killed;
+	bool known_only; /* a new connection that has the key by now is not collected */
+	bool closed;	 /* in the queue `opened`: the connection need not be collected */
 };
 
 void datapath_wake(struct syncd *d, struct datapath_vport *vport)
@@ -76,6 +79,7 @@ struct dfw_flow_key key_queue_first(const struct key_queue *queue, uint32_t *inc
 void key_queue_drop(struct key_queue *queue, size_t nr)
 {
 	queue->begin += nr;
+	queue->dropped += (uint32_t)nr;
 	if (queue->begin < queue->end && queue->begin < queue->capacity / 2)
 		return;
 	memmove(queue->keys, queue->keys + queue->begin,
@@ -90,8 +94,21 @@ static void queue_free(struct key_queue *queue)
 	*queue = (struct key_queue){};
 }
 
-void collect_forget(struct datapath_vport *vport)
+static void set_eager(struct syncd *d, struct datapath_vport *vport, bool eager)
 {
+	if (vport->eager == eager)
+		return;
+	vport->eager = eager;
+	if (eager)
+		d->datapath.nr_eager++;
+	else
+		d->datapath.nr_eager--;
+}
+
+void collect_forget(struct syncd *d, struct datapath_vport *vport)
+{
+	set_eager(d, vport, false);
+	queue_free(&vport->opened);
 	queue_free(&vport->urgent);
 	queue_free(&vport->touched);
 	queue_free(&vport->unended);
@@ -259,24 +276,118 @@ static void report_indices(const struct report *report, const struct queued_key 
 	}
 }
 
+/* ---- New connections ------------------------------------------------------------------------- */
+
+static uint32_t *opened_hint(struct syncd *d, const struct dfw_change *change)
+{
+	const uint64_t hash = sync_hash_bytes(&change->key, sizeof(change->key), change->slot);
+
+	return &d->datapath.opened_hints[hash % OPENED_HINTS];
+}
+
+/* Returns the queued connection at `index` if it is open and has the key, or else NULL. */
+static struct queued_key *opened_at(const struct key_queue *opened, size_t index,
+				    const struct dfw_flow_key *key)
+{
+	struct queued_key *queued;
+
+	if (index >= opened->end - opened->begin)
+		return NULL;
+	queued = &opened->keys[opened->begin + index];
+	if (queued->closed || memcmp(&queued->key, key, sizeof(*key)) != 0)
+		return NULL;
+	return queued;
+}
+
+static void note_opened(struct syncd *d, struct datapath_vport *vport,
+			const struct dfw_change *change)
+{
+	struct key_queue *opened = &vport->opened;
+
+	*opened_hint(d, change) = opened->dropped + (uint32_t)(opened->end - opened->begin);
+	if (queue_changed(opened, &change->key, d->loop.now_ms) < 0)
+		vport->scan_wanted = true;
+}
+
+/* Cancels the collection of a connection that has closed before its minimum age. */
+static void note_closed(struct syncd *d, struct datapath_vport *vport,
+			const struct dfw_change *change)
+{
+	struct key_queue *opened = &vport->opened;
+	const uint32_t index = *opened_hint(d, change) - opened->dropped;
+	struct queued_key *queued = opened_at(opened, index, &change->key);
+
+	if (!queued || vport->eager)
+		return;
+	queued->closed = vport->omits_closed = true;
+	while (opened->end > opened->begin && opened->keys[opened->end - 1].closed)
+		opened->end--;
+}
+
+/* Queues the connections for collection that have stayed open long enough. */
+static void release_opened(struct datapath_vport *vport, int64_t now_ms)
+{
+	struct key_queue *opened = &vport->opened;
+	size_t nr = 0;
+
+	for (; opened->begin + nr < opened->end; nr++) {
+		const struct queued_key *queued = &opened->keys[opened->begin + nr];
+
+		if (queued->closed)
+			continue;
+		if (!vport->eager && now_ms < queued->at_ms + MIN_AGE_MS)
+			break;
+		if (queue_put(&vport->urgent, *queued) < 0)
+			vport->scan_wanted = true;
+	}
+	if (nr)
+		key_queue_drop(opened, nr);
+}
+
 /* ---- The ring -------------------------------------------------------------------------------- */
 
-static void on_flow_change(void *data, const struct dfw_change *change)
-{
-	struct syncd *d = data;
-	struct datapath_vport *vport =
-		change->slot < DFW_MAX_VPORTS ? d->datapath.by_slot[change->slot] : NULL;
-	struct key_queue *queue;
+struct ring_reading {
+	struct syncd *d;
+	int wait_ms; /* until the next reading; 0: there was no record */
+};
 
-	if (!vport || vport->watch == WATCH_OFF)
-		return;
-	datapath_wake(d, vport);
-	queue = change->kind == DFW_CHANGE_TOUCHED ? &vport->touched : &vport->urgent;
+static void note_changed(struct syncd *d, struct datapath_vport *vport,
+			 const struct dfw_change *change)
+{
+	struct key_queue *queue =
+		change->kind == DFW_CHANGE_TOUCHED ? &vport->touched : &vport->urgent;
+
 	if (queue_put(queue, (struct queued_key){.key = change->key,
 						 .at_ms = d->loop.now_ms,
 						 .incarnation = change->incarnation,
-						 .killed = change->kind == DFW_CHANGE_KILLED}) < 0)
+						 .killed = change->kind == DFW_CHANGE_KILLED,
+						 .known_only = true}) < 0)
 		vport->scan_wanted = d->datapath.tombstones_wanted = true;
+}
+
+static void on_flow_change(void *data, const struct dfw_change *change)
+{
+	struct ring_reading *reading = data;
+	struct syncd *d = reading->d;
+	struct datapath_vport *vport =
+		change->slot < DFW_MAX_VPORTS ? d->datapath.by_slot[change->slot] : NULL;
+
+	if (!reading->wait_ms)
+		reading->wait_ms = d->datapath.nr_eager ? RING_MS : RING_LAZY_MS;
+	if (!vport || vport->watch == WATCH_OFF)
+		return;
+	datapath_wake(d, vport);
+	switch (change->kind) {
+	case DFW_CHANGE_OPENED:
+		note_opened(d, vport, change);
+		break;
+	case DFW_CHANGE_CLOSED:
+		note_closed(d, vport, change);
+		break;
+	default:
+		note_changed(d, vport, change);
+		reading->wait_ms = RING_MS;
+	}
 }
 
 /* A change that the ring lost is still marked in its flow, so a scan finds it. */
@@ -298,13 +409,17 @@ static void check_losses(struct syncd *d)
 	}
 }
 
-void collect_ring(struct syncd *d)
+int collect_ring(struct syncd *d)
 {
+	struct ring_reading reading = {.d = d};
+
 	if (!d->datapath.open)
-		return;
-	while (change_ring_read(&d->datapath.ring, RING_AT_ONCE, on_flow_change, d) == RING_AT_ONCE)
+		return 0;
+	while (change_ring_read(&d->datapath.ring, RING_AT_ONCE, on_flow_change, &reading) ==
+	       RING_AT_ONCE)
 		;
 	check_losses(d);
+	return reading.wait_ms;
 }
 
 static void on_tombstone(void *data, const struct dfw_tombstone_key *key, uint32_t incarnation)
@@ -337,7 +452,7 @@ void collect_tombstones(struct syncd *d)
 static size_t collect_keys(struct syncd *d, struct datapath_vport *vport, struct key_queue *queue,
 			   size_t max, int64_t before_ms)
 {
-	struct dfw_flow_key keys[DFW_EXCHANGE_MAX];
+	struct wanted_flow wanted[DFW_EXCHANGE_MAX];
 	struct queued_key queued[DFW_EXCHANGE_MAX];
 	struct report report;
 	size_t done = 0;
@@ -355,11 +470,12 @@ static size_t collect_keys(struct syncd *d, struct datapath_vport *vport, struct
 		while (nr < DFW_EXCHANGE_MAX && done + nr < max &&
 		       queue->keys[queue->begin + nr].at_ms <= before_ms) {
 			queued[nr] = queue->keys[queue->begin + nr];
-			keys[nr] = queued[nr].key;
+			wanted[nr].key = queued[nr].key;
+			wanted[nr].known_only = queued[nr].known_only && !vport->eager;
 			nr++;
 		}
 		key_queue_drop(queue, nr);
-		r = flow_exchange_collect(&d->datapath.exchange, vport->slot, keys, nr);
+		r = flow_exchange_collect(&d->datapath.exchange, vport->slot, wanted, nr);
 		if (r < 0) {
 			log_errno(r, "cannot collect changed flows");
 			vport->scan_wanted = d->datapath.tombstones_wanted = true;
@@ -402,6 +518,10 @@ void collect_due(struct syncd *d, struct datapath_vport *vport, bool all)
 	int64_t now = d->loop.now_ms;
 	bool hurry = all || in_a_hurry(d, vport);
 
+	set_eager(d, vport, hurry || sync_vport_share(d->cluster.sync, vport->id)[0]);
+	if (vport->eager && vport->omits_closed)
+		vport->scan_wanted = true;
+	release_opened(vport, now);
 	datapath_flush(d);
 	if (!d->datapath.open || vport->slot >= DFW_MAX_VPORTS || is_ending(vport))
 		return;
@@ -414,7 +534,7 @@ void collect_due(struct syncd *d, struct datapath_vport *vport, bool all)
 			     now - touched_ms(d, vport));
 }
 
-int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport)
+static int64_t changes_due_ms(const struct syncd *d, const struct datapath_vport *vport)
 {
 	const struct key_queue *touched = &vport->touched;
 	int64_t now = d->loop.now_ms, due;
@@ -433,6 +553,16 @@ int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport)
 	return due > now + RING_MS ? due : now + RING_MS;
 }
 
+int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport)
+{
+	const struct key_queue *opened = &vport->opened;
+	int64_t opened_ms = INT64_MAX;
+
+	if (opened->begin < opened->end)
+		opened_ms = opened->keys[opened->begin].at_ms + MIN_AGE_MS;
+	return MIN(opened_ms, changes_due_ms(d, vport));
+}
+
 /* ---- Scans ----------------------------------------------------------------------------------- */
 
 /* Reports a flow found by a scan. If it is marked as changed, the ring may have lost its record;
@@ -447,8 +577,7 @@ static void report_walked(const struct report *report, const struct dfw_flow_ent
 	    sync_flow_confirmed(report->d->cluster.sync, report->vport->id, &entry->key))
 		return;
 	report_flow(report, &entry->key, &entry->flow, report->half_open);
-	if (entry->flow.flags & (DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED) &&
-	    report->vport->watch != WATCH_OFF &&
+	if (entry->flow.flags & DFW_FLOW_DIRTY && report->vport->watch != WATCH_OFF &&
 	    queue_changed(&report->vport->urgent, &entry->key, report->d->loop.now_ms) < 0)
 		report->vport->scan_wanted = true;
 }
@@ -517,7 +646,7 @@ void collect_scan(struct syncd *d, struct datapath_vport *vport)
 	if (vport->flows_map < 0 || is_ending(vport))
 		return;
 	if (!vport->scanning) {
-		vport->scan_wanted = false;
+		vport->scan_wanted = vport->omits_closed = false;
 		if (scan_begin(d, vport) < 0)
 			return;
 	}

@@ -22,7 +22,6 @@
 #include "api/pins/view_pins.h"
 #include "uuid.h"
 
-#define RING_MS	    10	  /* changes wait this long to be batched */
 #define PREPARED_MS 10000 /* timeout for a prepared vport whose migration never began */
 #define RECHECK_MS  1000  /* delay from activation to the scan that verifies the flows */
 /* how long a VM that has come back waits for the vport's owner to hand it over */
@@ -145,7 +144,7 @@ static void forget_vport(struct syncd *d, struct datapath_vport *vport)
 
 	put_to_rest(vport);
 	leave_slot(d, vport);
-	collect_forget(vport);
+	collect_forget(d, vport);
 	close_maps(vport);
 	clear_failures(vport);
 	json_decref(vport->final);
@@ -317,7 +316,7 @@ static void follow_watch(struct syncd *d, struct datapath_vport *vport)
 	if (!wanted && vport->watch == WATCH_ON) {
 		ask_about_vport(d, vport, link_vport_watch, ignore_answer, .on = false);
 		vport->watch = WATCH_OFF;
-		collect_forget(vport);
+		collect_forget(d, vport);
 	}
 }
 
@@ -587,7 +586,7 @@ void datapath_release(void *data, struct uuid id)
 	vport->left_over_ms = 0;
 	vport->copied = false;
 	json_decref(TAKE_PTR(vport->final));
-	collect_forget(vport);
+	collect_forget(d, vport);
 	follow_release(d, vport);
 }
 
@@ -952,7 +951,7 @@ static void on_ring(void *data, uint32_t events)
 	struct syncd *d = data;
 
 	(void)events;
-	/* Stop polling the ring until it is read, or each change would wake us. */
+	/* Stop polling the ring until it is found empty, or each change would wake us. */
 	d->datapath.ring_ms = d->loop.now_ms + RING_MS;
 	loop_change(&d->loop, d->datapath.ring.fd, 0);
 }
@@ -1022,9 +1021,9 @@ void datapath_on_link_lost(struct syncd *d)
 }
 
 /* Resets a vport whose maps were replaced, or that was created again with the same id. */
-static void begin_anew(struct datapath_vport *vport)
+static void begin_anew(struct syncd *d, struct datapath_vport *vport)
 {
-	collect_forget(vport);
+	collect_forget(d, vport);
 	close_maps(vport);
 	vport->watch = WATCH_OFF;
 	vport->copied = false;
@@ -1048,7 +1047,7 @@ void datapath_on_vport(struct syncd *d, const struct local_vport *local)
 	vport->returned = json_is_true(json_object_get(local->json, "returned"));
 	vport->was_active = (uint64_t)json_number(local->json, "epoch");
 	if (vport->maps != maps)
-		begin_anew(vport);
+		begin_anew(d, vport);
 	vport->maps = maps;
 	take_slot(d, vport, json_number(local->json, "slot"));
 }
@@ -1060,7 +1059,7 @@ void datapath_on_gone(struct syncd *d, struct uuid id)
 	if (!vport)
 		return;
 	vport->here = false;
-	begin_anew(vport);
+	begin_anew(d, vport);
 	if (vport->prepare == PREPARE_NONE && vport->pause == PAUSE_NONE)
 		forget_vport(d, vport);
 }
@@ -1134,13 +1133,15 @@ static void read_ring(struct syncd *d)
 
 	if (!datapath->open || !datapath->ring_ms)
 		return;
-	if (d->loop.now_ms < datapath->ring_ms) {
-		loop_wake(&d->loop, datapath->ring_ms);
-		return;
+	if (d->loop.now_ms >= datapath->ring_ms) {
+		const int wait_ms = collect_ring(d);
+
+		datapath->ring_ms = wait_ms ? d->loop.now_ms + wait_ms : 0;
 	}
-	datapath->ring_ms = 0;
-	collect_ring(d);
-	loop_change(&d->loop, datapath->ring.fd, EPOLLIN);
+	if (datapath->ring_ms)
+		loop_wake(&d->loop, datapath->ring_ms);
+	else
+		loop_change(&d->loop, datapath->ring.fd, EPOLLIN);
 }
 
 /* After a restart during a handover: takes the vport back if its VM runs here and the offer may
@@ -1214,7 +1215,7 @@ static bool has_no_work(const struct syncd *d, const struct datapath_vport *vpor
 {
 	if ((vport->here && vport->held) || vport->epoch || vport->release_wanted || vport->went ||
 	    vport->left_over_ms || vport->prepare != PREPARE_NONE || vport->pause != PAUSE_NONE ||
-	    collect_queued(vport) ||
+	    collect_queued(vport) || vport->opened.begin < vport->opened.end ||
 	    sync_vport_role(d->cluster.sync, vport->id, NULL) == VPORT_HANDOVER)
 		return false;
 	if (!needs_watch(d, vport) || !dfwd_connected(d))
@@ -1267,7 +1268,7 @@ void datapath_stop(struct syncd *d)
 	for (size_t i = 0; i < d->datapath.nr_vports; i++) {
 		struct datapath_vport *vport = d->datapath.vports[i];
 
-		collect_forget(vport);
+		collect_forget(d, vport);
 		vport->pause = PAUSE_NONE;
 		vport->prepare = PREPARE_NONE;
 		vport->epoch = 0;

@@ -21,6 +21,8 @@ struct syncd;
  *
  *   - If the core does not call a vport active, the kernel holds it or dfwd was asked to.
  *   - No change goes unseen: a vport is first watched, then activated, then scanned.
+ *   - The core gets each TCP connection that stays open for MIN_AGE_MS. In a move or a share group
+ *     it gets all flows without that wait, and a scan finds those that were left out before.
  *
  * The core is the cluster's state machine (sync/sync.h), which does no I/O itself. A held vport
  * blocks its VM's traffic, for example during a migration. A watched vport reports its flow changes
@@ -28,6 +30,12 @@ struct syncd;
  * epoch is a fencing token that rises with each change of owner. A share group is a set of vports
  * that share their flows, such as a VRRP pair. A flow's incarnation counts the reuses of its
  * key. */
+
+#define MIN_AGE_MS 2000 /* replica hosts get only flows of at least this age */
+#define RING_MS	   10	/* changes wait this long to be batched */
+/* The same while new connections are the only news. The ring holds those of 600,000 a second. */
+#define RING_LAZY_MS 50
+#define OPENED_HINTS (1 << 16)
 
 enum watch_state {
 	WATCH_OFF = 0,
@@ -53,6 +61,7 @@ enum prepare_state {
 struct key_queue {
 	struct queued_key *keys;
 	size_t begin, end, capacity;
+	uint32_t dropped; /* counts the keys that have left, and so numbers the first one */
 };
 
 /* Requests that are repeated until dfwd grants them. */
@@ -113,6 +122,9 @@ struct datapath_vport {
 	bool walks_auxiliary;
 	struct key_queue urgent;  /* flows whose state has changed */
 	struct key_queue touched; /* flows that have only seen traffic */
+	struct key_queue opened;  /* TCP connections that are younger than MIN_AGE_MS */
+	bool eager;		  /* a move or a share group needs all its flows without delay */
+	bool omits_closed; /* since the last scan began, a connection has closed uncollected */
 	/* Flows that could not be removed because another CPU had locked them. No changes are
 	 * collected until they are gone. */
 	struct key_queue unended;
@@ -141,8 +153,12 @@ struct datapath {
 	struct flow_exchange exchange;
 	struct dfw_exchange collected[DFW_EXCHANGE_MAX];
 	struct change_ring ring;
-	int tombstones; /* descriptor of the map of killed flows */
-	bool open;	/* the exchange buffer, ring and tombstone map are open */
+	/* By the hash of a connection's key: its number in its vport's queue `opened`. After a
+	 * collision the connection is collected even if it closes. */
+	uint32_t opened_hints[OPENED_HINTS];
+	size_t nr_eager; /* the number of eager vports */
+	int tombstones;	 /* descriptor of the map of killed flows */
+	bool open;	 /* the exchange buffer, ring and tombstone map are open */
 	/* `tombstones` must be read, since the ring may have lost a kill */
 	bool tombstones_wanted;
 	bool adding;		  /* the core is adding a vport that dfwd already has */
@@ -191,8 +207,9 @@ struct datapath_vport *datapath_find(const struct syncd *d, struct uuid id);
 void datapath_wake(struct syncd *d, struct datapath_vport *vport);
 /* Writes all pending flow changes from the core into the kernel. */
 void datapath_flush(struct syncd *d);
-/* Reads the ring into the queues. */
-void collect_ring(struct syncd *d);
+/* Reads the ring into the queues. Returns the ms until it should be read again, or 0 if it was
+ * empty. */
+int collect_ring(struct syncd *d);
 /* Reports the kernel's tombstones to the core, if `tombstones_wanted` is set. */
 void collect_tombstones(struct syncd *d);
 /* Queues a flow that must end unless its incarnation is above `incarnation`. */
@@ -213,7 +230,8 @@ static inline size_t collect_queued(const struct datapath_vport *vport)
 	return vport->urgent.end - vport->urgent.begin + vport->touched.end - vport->touched.begin +
 	       vport->unended.end - vport->unended.begin;
 }
-void collect_forget(struct datapath_vport *vport); /* empties the queues, ends the scan */
+/* Empties the queues, and ends the scan. */
+void collect_forget(struct syncd *d, struct datapath_vport *vport);
 /* Returns when the next queued flow changes must be collected. */
 int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport);
 

@@ -305,7 +305,7 @@ int flow_exchange_join(struct flow_exchange *exchange, uint32_t slot,
 }
 
 int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
-			  const struct dfw_flow_key *keys, size_t nr)
+			  const struct wanted_flow *wanted, size_t nr)
 {
 	int r = exchange->nr ? flow_exchange_flush(exchange) : 0;
 
@@ -314,7 +314,8 @@ int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
 	exchange->slot = slot;
 	exchange->nr = nr;
 	for (size_t i = 0; i < nr; i++) {
-		exchange->cells[i].key = keys[i];
+		exchange->cells[i].key = wanted[i].key;
+		exchange->cells[i].known_only = wanted[i].known_only;
 		exchange->cells[i].op = DFW_EXCHANGE_COLLECT;
 		exchange->cells[i].half_open = 0;
 		exchange->cells[i].result = DFW_EXCHANGE_BUSY;

@@ -56,10 +56,15 @@ int flow_exchange_join(struct flow_exchange *exchange, uint32_t slot,
 		       const struct flow_record *record, uint64_t now_ns);
 int flow_exchange_flush(struct flow_exchange *exchange);
 
+struct wanted_flow {
+	struct dfw_flow_key key;
+	bool known_only; /* a connection that was never collected counts as gone */
+};
+
 /* Reads the flows of at most DFW_EXCHANGE_MAX keys into `cells`. Each `result` is DONE (`flow` is
  * valid), NONE (the flow is gone) or BUSY (it is still flagged as changed; try again). */
 int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
-			  const struct dfw_flow_key *keys, size_t nr);
+			  const struct wanted_flow *wanted, size_t nr);
 
 /* ---- Tombstones ------------------------------------------------------------------------------ */
 
