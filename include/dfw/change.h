@@ -31,7 +31,6 @@ enum dfw_change_kind {
 	DFW_CHANGE_CLOSED = 4,	/* an uncollected connection has closed */
 };
 
-#define DFW_FLOW_UNCOLLECTED (1 << 4)
 /* The flags that collecting a flow clears. */
 #define DFW_FLOW_DIRTY (DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED | DFW_FLOW_UNCOLLECTED)
 

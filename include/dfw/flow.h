@@ -162,6 +162,8 @@ enum dfw_flow_flag {
 	DFW_FLOW_CHANGED = 1 << 2, /* the state has changed */
 	/* the connection has ended: it counts towards no limit, and may be evicted */
 	DFW_FLOW_OVER = 1 << 3,
+	/* a replicated TCP connection that user space has not read yet, see <dfw/change.h> */
+	DFW_FLOW_UNCOLLECTED = 1 << 4,
 };
 
 /* Helpers for protocols whose answers use another flow. The highest bits of a flow's `flags` hold
