@@ -413,7 +413,8 @@ static void put_bloated(struct writer *packet, const struct identity *thief, uin
 /* Adds such entries to the registry of h0, whose dfwsyncd must be stopped. */
 static bool bloats(void)
 {
-	static uint8_t frame[WIRE_FRAME];
+	enum { MAC_BYTES = 32 }; /* the MAC is wrong, so h0 verifies the signatures */
+	static uint8_t frame[WIRE_FRAME + MAC_BYTES];
 	_cleanup_identity_ struct identity *thief = NULL;
 	_cleanup_db_ struct db *db = NULL;
 
@@ -426,11 +427,11 @@ static bool bloats(void)
 	for (uint32_t number = 0; number < BLOATED;) {
 		struct writer packet;
 
-		packet_begin(&packet, frame, sizeof(frame));
+		packet_begin(&packet, frame, WIRE_FRAME);
 		for (int i = 0; i < 100; i++)
 			put_bloated(&packet, thief, number++);
 		if (db_run(db, "INSERT INTO registry (frame) VALUES (?)",
-			   DB_BLOB(frame, writer_used(&packet))) < 0)
+			   DB_BLOB(frame, writer_used(&packet) + MAC_BYTES)) < 0)
 			return false;
 	}
 	return sync_db_set(db, DB_WRITE, SYNC_REGISTRY_WHOLE, DB_INT(true)) == 0;

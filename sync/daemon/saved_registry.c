@@ -1,11 +1,44 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Saves other hosts' registry entries, so that they are known at once after a restart. */
+#include <sodium.h>
+
 #include "log.h"
 #include "sync/daemon/daemon.h"
 
 #define SLACK_BYTES (256U << 10)
 #define REFILL_MS   10000 /* time after the start by which every live host has been heard */
 #define RETRY_MS    10000 /* after a failed write */
+
+/* Each saved frame ends with a MAC under the host's secret key (keyed BLAKE2b, RFC 7693). It proves
+ * that this host has verified the frame's signatures, which would take most of a start's time. */
+#define MAC_BYTES 32
+
+static void compute_frame_mac(const struct syncd *d, const uint8_t *frame, size_t nr,
+			      uint8_t mac[MAC_BYTES])
+{
+	static const uint8_t purpose[crypto_generichash_blake2b_PERSONALBYTES] = "dfw registry 1";
+
+	crypto_generichash_blake2b_salt_personal(mac, MAC_BYTES, frame, nr,
+						 d->cluster.identity->secret.bytes, SECRET_BYTES,
+						 NULL, purpose);
+}
+
+/* Returns 0, or a negative errno if an entry is damaged or its certificate is refused. After a
+ * change of the host's key the MAC differs, and each signature is verified again. */
+static int load_frame(struct syncd *d, const uint8_t *frame, size_t bytes)
+{
+	uint8_t mac[MAC_BYTES];
+	int r;
+
+	if (bytes < MAC_BYTES || bytes > WIRE_FRAME + MAC_BYTES)
+		return -EBADMSG;
+	bytes -= MAC_BYTES;
+	compute_frame_mac(d, frame, bytes, mac);
+	d->signatures.reloading = sodium_memcmp(mac, frame + bytes, MAC_BYTES) == 0;
+	r = sync_load(d->cluster.sync, frame, bytes);
+	d->signatures.reloading = false;
+	return r;
+}
 
 void saved_registry_open(struct syncd *d)
 {
@@ -25,8 +58,7 @@ void saved_registry_open(struct syncd *d)
 		size_t nr;
 		const void *frame = db_blob(&query, 0, &nr);
 
-		/* Entries are refused if they are damaged, or their certificate is revoked. */
-		if (nr > WIRE_FRAME || sync_load(d->cluster.sync, frame, nr) < 0)
+		if (load_frame(d, frame, nr) < 0)
 			saved->whole = false;
 	}
 	if (query.error < 0) {
@@ -44,7 +76,7 @@ static int save_changes(struct syncd *d, bool became_whole)
 	struct saved_registry *saved = &d->saved_registry;
 	const bool compacts = saved->bytes >= saved->compact_at;
 	struct db *db = d->disk.db;
-	uint8_t frame[WIRE_FRAME];
+	uint8_t frame[WIRE_FRAME + MAC_BYTES];
 	size_t nr = sync_save(d->cluster.sync, compacts, frame);
 	int r;
 
@@ -59,7 +91,9 @@ static int save_changes(struct syncd *d, bool became_whole)
 		saved->bytes = 0;
 	}
 	for (; nr > 0; nr = sync_save(d->cluster.sync, false, frame)) {
-		db_run(db, "INSERT INTO registry (frame) VALUES (?)", DB_BLOB(frame, nr));
+		compute_frame_mac(d, frame, nr, frame + nr);
+		db_run(db, "INSERT INTO registry (frame) VALUES (?)",
+		       DB_BLOB(frame, nr + MAC_BYTES));
 		saved->bytes += nr;
 	}
 	if (compacts)

@@ -15,6 +15,8 @@ struct syncd;
  * over it. */
 struct signatures {
 	struct hostmap certificates; /* the origins' certificates, from their entries */
+	/* While this is set, the entries are from this host's disk, and it has verified them. */
+	bool reloading;
 };
 
 int signatures_sign(void *data, const void *bytes, size_t nr, uint8_t signature[ENTRY_SIGNATURE]);
