@@ -510,7 +510,8 @@ static uint64_t hash_of_found(const struct found_vport *found)
 		sync_hash_mix(entry->epoch) ^
 			(entry->duplicate << 2 | found->duplicate_claim << 1 | entry->ended));
 
-	if (found->previous_start)
+	/* A restart changes nothing else for dfwd; see mark_stale_addresses(). */
+	if (found->previous_start && vport_has_learned_addresses(entry->description))
 		hash = sync_hash_mix(hash);
 	if (found->grant)
 		json_dump_callback(found->grant, hash_text, &hash, JSON_COMPACT);

@@ -288,6 +288,18 @@ bool vport_value_is_open(struct slice slice)
 	return state >> VPORT_OPEN_SHIFT;
 }
 
+bool vport_has_learned_addresses(struct slice slice)
+{
+	struct reader reader, value;
+	uint8_t number;
+
+	reader_init(&reader, slice.bytes, slice.nr);
+	while (next_value(&reader, &number, &value))
+		if (number == VPORT_WIRE_LEARNED)
+			return true;
+	return false;
+}
+
 static json_t *empty_value(const struct vport_field *field)
 {
 	if (!field->kind)

@@ -17,5 +17,6 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice value, json_t 
 
 /* Whether the encoded vport is open, that is, passes traffic unfiltered. */
 bool vport_value_is_open(struct slice slice);
+bool vport_has_learned_addresses(struct slice slice);
 
 #endif
