@@ -3,11 +3,17 @@
  * count for it: those that it has not lost in a conflict with another vport. An address that counts
  * for no running VM is ambiguous: it matches every group in rules that deny, and none in rules that
  * allow. Vports conflict only within one address space ("space"). */
+#include <sodium.h>
+
 #include "addr.h"
 #include "claims.h"
 #include "dict.h"
 #include "inventory.h"
 #include "json.h"
+#include "policy/compile/tables_codec.h"
+
+#define BASE64		   sodium_base64_VARIANT_ORIGINAL
+#define MAX_UNPACKED_BYTES (1UL << 30)
 
 /* ---- The list of vports ---------------------------------------------------------------------- */
 
@@ -135,15 +141,17 @@ static struct candidate local_candidate(const struct vport_spec *spec, struct re
 	return candidate;
 }
 
-/* Fills `vports` and `candidates` in parallel, and returns their number, or -ENOMEM. */
-static ssize_t list_candidates(const struct vport_spec *const *specs, size_t nr_specs,
-			       const struct remote_vports *remote, struct policy_vport *vports,
-			       struct candidate *candidates)
+/* Lists the vports with their conflicts unresolved. Returns 0 or -ENOMEM. */
+static int list_candidates(struct listing *listing, const struct vport_spec *const *specs,
+			   size_t nr_specs, const struct remote_vports *remote)
 {
 	_cleanup_free_ bool *moves = calloc(remote->nr + 1, sizeof(*moves));
+	struct policy_vport *vports = calloc(nr_specs + remote->nr + 1, sizeof(*vports));
+	struct candidate *candidates = calloc(nr_specs + remote->nr + 1, sizeof(*candidates));
 	size_t nr;
 
-	if (!moves)
+	*listing = (struct listing){.vports = vports, .candidates = candidates};
+	if (!moves || !vports || !candidates)
 		return -ENOMEM;
 	for (nr = 0; nr < nr_specs; nr++) {
 		struct remote_vport *twin = remote_vports_find(remote, specs[nr]->uuid);
@@ -167,7 +175,8 @@ static ssize_t list_candidates(const struct vport_spec *const *specs, size_t nr_
 						      .nr_learned = vport->nr_learned,
 						      .liveness = vport->liveness};
 	}
-	return (ssize_t)nr;
+	listing->nr = listing->nr_candidates = nr;
+	return 0;
 }
 
 void listing_free(struct listing *listing)
@@ -207,38 +216,33 @@ static void add_all_as_ambiguous(struct listing *listing)
 	};
 }
 
-/* Fills the listing, and resolves its conflicts. All addresses of a vport are ambiguous if its
+/* Resolves the conflicts in a list of candidates. All addresses of a vport are ambiguous if its
  * liveness is below `least`, which thus decides whether stopped VMs keep theirs. */
-static int listing_make(struct listing *listing, const struct policy *policy,
-			const struct vport_spec *const *specs, size_t nr_specs,
-			struct remote_vports *remote, enum liveness least)
+static int resolve_listing(struct listing *listing, const struct policy *policy,
+			   enum liveness least)
 {
 	static const struct policy_tag quarantine = {POLICY_QUARANTINE, "yes"};
 	size_t nr_prefixes = 0, nr_ambiguous = 0, most_ambiguous = 0, capacity;
 	struct policy_prefix *prefixes;
 	struct space_address *ambiguous;
-	ssize_t r;
+	struct policy_vport *grown;
+	int r;
 
-	for (size_t i = 0; i < nr_specs + remote->nr; i++) {
-		const struct policy_vport vport =
-			i < nr_specs ? vport_of_spec(specs[i]) : remote->list[i - nr_specs]->vport;
+	for (size_t i = 0; i < listing->nr; i++) {
+		const struct policy_vport *vport = &listing->vports[i];
 
-		nr_prefixes += vport.nr_prefixes;
+		nr_prefixes += vport->nr_prefixes;
 		/* Upper bound: it takes two vports, or one trunk, to make an address ambiguous. */
-		most_ambiguous += (nr_claims(&vport) - 2) * (vport_nr_spaces(&vport) > 1 ? 2 : 1);
+		most_ambiguous += (nr_claims(vport) - 2) * (vport_nr_spaces(vport) > 1 ? 2 : 1);
 	}
 	most_ambiguous = most_ambiguous / 2 + 1;
-	capacity = nr_specs + remote->nr + most_ambiguous;
-	listing->vports =
-		calloc(1, capacity * sizeof(*listing->vports) + nr_prefixes * sizeof(*prefixes) +
-				  most_ambiguous * sizeof(*ambiguous));
-	listing->candidates = calloc(nr_specs + remote->nr + 1, sizeof(*listing->candidates));
-	if (!listing->vports || !listing->candidates)
+	capacity = listing->nr + most_ambiguous;
+	grown = realloc(listing->vports, capacity * sizeof(*grown) +
+						 nr_prefixes * sizeof(*prefixes) +
+						 most_ambiguous * sizeof(*ambiguous));
+	if (!grown)
 		return -ENOMEM;
-	r = list_candidates(specs, nr_specs, remote, listing->vports, listing->candidates);
-	if (r < 0)
-		return (int)r;
-	listing->nr = listing->nr_candidates = (size_t)r;
+	listing->vports = grown;
 	prefixes = (struct policy_prefix *)(listing->vports + capacity);
 	ambiguous = (struct space_address *)(prefixes + nr_prefixes);
 	for (size_t i = 0; i < listing->nr; i++) {
@@ -248,18 +252,16 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 		listing->vports[i].ambiguous = listing->candidates[i].liveness < least;
 	}
 	r = claims_resolve(listing->candidates, listing->nr, ambiguous, &nr_ambiguous);
-	for (size_t i = 0; i < nr_specs; i++)
-		if (listing->candidates[i].blocked) {
+	for (size_t i = 0; i < listing->nr; i++)
+		if (listing->candidates[i].blocked && !listing->candidates[i].remote) {
 			listing->vports[i].tags = &quarantine;
 			listing->vports[i].nr_tags = 1;
 		}
 	if (r >= 0 && nr_prefixes)
 		r = resolve_prefixes(listing, prefixes);
 	add_ambiguous(listing, ambiguous, nr_ambiguous);
-	if (remote->unknown)
-		add_all_as_ambiguous(listing);
 	if (r < 0)
-		return (int)r;
+		return r;
 	return 0;
 }
 
@@ -267,54 +269,151 @@ int inventory_list(struct listing *listing, const struct policy *policy,
 		   const struct vport_spec *const *specs, size_t nr_specs,
 		   struct remote_vports *remote)
 {
-	return listing_make(listing, policy, specs, nr_specs, remote, LIVENESS_NO_DEVICE);
+	int r = list_candidates(listing, specs, nr_specs, remote);
+
+	if (r == 0)
+		r = resolve_listing(listing, policy, LIVENESS_NO_DEVICE);
+	if (r == 0 && remote->unknown)
+		add_all_as_ambiguous(listing);
+	return r;
 }
 
 /* ---- Outside dfwd ---------------------------------------------------------------------------- */
 
+/* Codes what resolve_listing() reads of a vport's entry in the cluster's list. It reads the JSON
+ * only to compare a vport with its grant. */
+static void code_cluster_entry(struct codec *codec, struct remote_vport *entry)
+{
+	const char *json = NULL;
+
+	codec_bool(codec, entry->learned_stale);
+	codec_bool(codec, entry->plain);
+	codec_bool(codec, entry->duplicate_claim);
+	codec_bool(codec, entry->over_quota);
+	if (json_object_get(entry->json, "grant"))
+		json = must_have(json_dumps(entry->json, JSON_COMPACT));
+	codec_optional_string(codec, &json);
+	if (!codec->decoding)
+		free((char *)json);
+	else if (json)
+		entry->json = arena_take_json(codec->arena, json_loads(json, 0, NULL));
+}
+
+static void code_candidate(struct codec *codec, struct candidate *candidate,
+			   const struct policy_vport *vport)
+{
+	bool is_remote = candidate->remote;
+
+	codec_require(codec, vport->nr_addresses <= DFW_VPORT_ADDRESSES &&
+				     vport->nr_prefixes <= DFW_VPORT_ADDRESSES &&
+				     vport->nr_spaces <= VPORT_SPACES);
+	codec_new(codec, candidate->uuid, sizeof(candidate->entry->uuid));
+	codec_bytes(codec, candidate->uuid, sizeof(candidate->entry->uuid));
+	codec_string(codec, &candidate->share);
+	codec_number(codec, candidate->epoch, UINT64_MAX);
+	codec_number(codec, candidate->nr_learned, vport->nr_addresses);
+	codec_number(codec, candidate->liveness, LIVENESS_DEVICE);
+	if (!codec_optional(codec, candidate->entry))
+		return;
+	code_cluster_entry(codec, candidate->entry);
+	codec_bool(codec, is_remote);
+	if (codec->decoding && is_remote) {
+		candidate->remote = candidate->entry;
+		candidate->remote->vport = *vport;
+		memcpy(candidate->remote->uuid, candidate->uuid, sizeof(candidate->remote->uuid));
+	}
+}
+
+static void code_candidates(struct codec *codec, void *data)
+{
+	struct listing *listing = data;
+	const struct policy_vport *vports = listing->vports;
+
+	codec_vports(codec, &vports, &listing->nr);
+	codec_set(codec, listing->vports, (struct policy_vport *)vports);
+	codec_new(codec, listing->candidates, listing->nr);
+	for (size_t i = 0; i < listing->nr; i++)
+		code_candidate(codec, &listing->candidates[i], &vports[i]);
+}
+
+const char *inventory_pack(struct arena *arena, const struct vport_spec *const *specs,
+			   size_t nr_specs, const struct remote_vports *remote)
+{
+	_cleanup_(listing_free) struct listing listing = {};
+	_cleanup_(encoded_free) struct encoded message = {};
+	size_t size;
+
+	if (list_candidates(&listing, specs, nr_specs, remote) < 0 ||
+	    codec_encode(code_candidates, &listing, &message) < 0)
+		out_of_memory();
+	size = sodium_base64_encoded_len(message.bytes, BASE64);
+	return sodium_bin2base64(arena_alloc(arena, size), size, message.data, message.bytes,
+				 BASE64);
+}
+
+static int unpack_candidates(struct inventory *inventory, const char *text)
+{
+	const size_t length = strlen(text);
+	_cleanup_(encoded_free) struct encoded message = {.data = must_have(malloc(length + 1))};
+
+	if (sodium_base642bin(message.data, length, text, length, NULL, &message.bytes, NULL,
+			      BASE64))
+		return -EBADMSG;
+	return codec_decode(code_candidates, &inventory->unresolved, &message, &inventory->arena,
+			    MAX_UNPACKED_BYTES);
+}
+
+/* Returns a malloc'd copy of an array, which may be empty. */
+static void *copy_of_array(const void *items, size_t nr, size_t item_bytes)
+{
+	void *copy = must_have(malloc(nr * item_bytes + 1));
+
+	return nr ? memcpy(copy, items, nr * item_bytes) : copy;
+}
+
+/* Like inventory_for(), but always resolves the conflicts. `policy` may be NULL. */
+static int resolve_inventory(const struct inventory *inventory, const struct policy *policy,
+			     struct policy_vport **vports, size_t *nr)
+{
+	const struct listing *given = &inventory->unresolved;
+	_cleanup_(listing_free) struct listing listing = {
+		.vports = copy_of_array(given->vports, given->nr, sizeof(*given->vports)),
+		.candidates =
+			copy_of_array(given->candidates, given->nr, sizeof(*given->candidates)),
+		.nr_candidates = given->nr,
+		.nr = given->nr,
+	};
+	const enum liveness least = inventory->as_is ? LIVENESS_NO_DEVICE : LIVENESS_VM_STOPPED;
+	const int r = resolve_listing(&listing, policy, least);
+
+	for (size_t i = 0; i < listing.nr_candidates; i++)
+		listing.vports[i].here = true;
+	*vports = TAKE_PTR(listing.vports);
+	*nr = listing.nr;
+	return r;
+}
+
 int inventory_read(struct inventory *inventory, const json_t *answer)
 {
-	const json_t *specs = json_object_get(answer, "vports");
-	_cleanup_(listing_free) struct listing listing = {};
-	int r = 0;
+	int r;
 
-	*inventory = (struct inventory){
-
-		.management = json_incref(json_object_get(answer, "management")),
-		.specs = calloc(json_array_size(specs) + 1, sizeof(struct vport_spec *)),
-	};
-	if (!inventory->specs)
-		return -ENOMEM;
-	for (size_t i = 0; i < json_array_size(specs) && r == 0; i++) {
-		const json_t *json = json_array_get(specs, i);
-
-		r = spec_from_json(json, &inventory->specs[inventory->nr_specs++]);
-	}
-	if (r == 0)
-		r = remote_vports_put(&inventory->remote, json_object_get(answer, "remote"));
-	if (r >= 0)
-		r = listing_make(&listing, NULL, (const struct vport_spec *const *)inventory->specs,
-				 inventory->nr_specs, &inventory->remote, LIVENESS_VM_STOPPED);
-	inventory->vports = TAKE_PTR(listing.vports);
-	inventory->nr = listing.nr_candidates;
-	for (size_t i = 0; i < inventory->nr; i++) {
-		inventory->vports[i].here = true;
-		inventory->any_stopped |= listing.candidates[i].liveness == LIVENESS_VM_STOPPED;
-	}
+	*inventory = (struct inventory){.management =
+						json_incref(json_object_get(answer, "management"))};
+	r = unpack_candidates(inventory, json_text_or(answer, "vports", ""));
 	if (r < 0)
 		return r;
-	return 0;
+	inventory->nr = inventory->unresolved.nr;
+	for (size_t i = 0; i < inventory->nr; i++)
+		if (inventory->unresolved.candidates[i].liveness == LIVENESS_VM_STOPPED)
+			inventory->any_stopped = true;
+	return resolve_inventory(inventory, NULL, &inventory->vports,
+				 &inventory->nr_with_ambiguous);
 }
 
 void inventory_free(struct inventory *inventory)
 {
-	if (!inventory->specs)
-		return;
-	for (size_t i = 0; i < inventory->nr_specs; i++)
-		spec_free(inventory->specs[i]);
-	free(inventory->specs);
 	free(inventory->vports);
-	remote_vports_free(&inventory->remote);
+	arena_free(&inventory->arena);
 	json_decref(inventory->management);
 	members_close(&inventory->members);
 }
@@ -322,17 +421,11 @@ void inventory_free(struct inventory *inventory)
 int inventory_for(const struct inventory *inventory, const struct policy *policy,
 		  struct policy_vport **vports, size_t *nr)
 {
-	_cleanup_(listing_free) struct listing listing = {};
-	struct remote_vports remote = inventory->remote;
-	int r = listing_make(&listing, policy, (const struct vport_spec *const *)inventory->specs,
-			     inventory->nr_specs, &remote,
-			     inventory->as_is ? LIVENESS_NO_DEVICE : LIVENESS_VM_STOPPED);
-
-	for (size_t i = 0; i < listing.nr_candidates; i++)
-		listing.vports[i].here = true;
-	*vports = TAKE_PTR(listing.vports);
-	*nr = listing.nr;
-	return r;
+	if (inventory->as_is || policy_group(policy, POLICY_RESERVED))
+		return resolve_inventory(inventory, policy, vports, nr);
+	*nr = inventory->nr_with_ambiguous;
+	*vports = copy_of_array(inventory->vports, *nr, sizeof(**vports));
+	return 0;
 }
 
 void inventory_change_tags(struct arena *arena, struct policy_vport *vport,

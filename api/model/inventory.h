@@ -50,11 +50,15 @@ struct inventory {
 	bool as_is; /* treat the addresses of stopped VMs as ambiguous, as dfwd does */
 	struct group_members members;
 	json_t *management; /* the addresses of POLICY_MANAGEMENT: an array of strings, or NULL */
-	struct vport_spec **specs;
-	size_t nr_specs;
-	struct remote_vports remote;
+	size_t nr_with_ambiguous;  /* the length of `vports` with the placeholders at its end */
+	struct listing unresolved; /* in `arena` */
+	struct arena arena;
 };
 
+/* Returns the vports for the answer to the request "inventory": base64 of a message of lib/codec.h,
+ * in the arena. As JSON objects they would take longer to read than to analyse. */
+const char *inventory_pack(struct arena *arena, const struct vport_spec *const *specs,
+			   size_t nr_specs, const struct remote_vports *remote);
 /* Reads dfwd's answer to the request "inventory". The caller adds the `members`.
  * Returns 0 or a negative errno. Call inventory_free() in both cases. */
 int inventory_read(struct inventory *inventory, const json_t *answer);
@@ -63,8 +67,8 @@ void inventory_free(struct inventory *inventory);
 #define _cleanup_inventory_ _cleanup_(inventory_free)
 
 /* Lists the vports to compile this policy for: those of the inventory in their order, and then
- * placeholders for the ambiguous addresses. Conflicts are resolved again, since the policy may
- * reserve names, tags and addresses. The caller frees *vports. Returns 0 or -ENOMEM. */
+ * placeholders for the ambiguous addresses. Conflicts are resolved again if the policy
+ * reserves names, tags or addresses. The caller frees *vports. Returns 0 or -ENOMEM. */
 int inventory_for(const struct inventory *inventory, const struct policy *policy,
 		  struct policy_vport **vports, size_t *nr);
 

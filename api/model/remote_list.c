@@ -279,16 +279,6 @@ void remote_vports_free(struct remote_vports *remote)
 	*remote = (struct remote_vports){};
 }
 
-json_t *remote_vports_json(const struct remote_vports *remote)
-{
-	_cleanup_json_ json_t *list = json_array();
-
-	for (size_t i = 0; i < remote->nr; i++)
-		if (json_array_append(list, remote->list[i]->json) < 0)
-			return NULL;
-	return json_incref(list);
-}
-
 /* ---- Conflicts with the vports of this host -------------------------------------------------- */
 
 /* Whether the address is configured for the vport, as its own or as a shared one. */

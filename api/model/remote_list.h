@@ -86,8 +86,6 @@ struct remote_vports {
 
 /* Frees the list's contents. */
 void remote_vports_free(struct remote_vports *remote);
-/* Returns the array of all vports. NULL: no memory. */
-json_t *remote_vports_json(const struct remote_vports *remote);
 
 /* Adds or replaces the vports of an array in dfwsyncd's form, and keeps references to them. An
  * invalid one is logged and left out. Returns the number of changes, or -ENOMEM. */

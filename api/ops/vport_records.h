@@ -369,12 +369,9 @@ OPERATION_DECLARE(registry_list, registry_query, registry_listing);
 
 /* ---- The inventory --------------------------------------------------------------------------- */
 
-/* All vports of the cluster, for the analysis of a policy. They are in their stored forms,
- * which inventory_read() takes. */
+/* All vports of the cluster, for the analysis of a policy; see inventory_read(). */
 #define INVENTORY_RESULT_FIELDS(F)                                                        \
-	F(json, vports, OPERATOR,                                                         \
-	  "those of this host, as they are stored, and whether each is attached")         \
-	F(json, remote, OPERATOR, "those of the other hosts")                             \
+	F(string, vports, OPERATOR, "those of all hosts, packed")                         \
 	F(json, management, OPERATOR, "the management addresses of dfwd's configuration", \
 	  .omit_empty = true)
 RECORD_DECLARE(inventory_result, INVENTORY_RESULT_FIELDS);

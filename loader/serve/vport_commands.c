@@ -509,18 +509,12 @@ static int list_inventory(const struct dfwd_request *request, struct arena *aren
 			  const struct empty *arguments, struct inventory_result *result)
 {
 	const struct dfwd *d = request->d;
+	const struct vport_spec **specs = arena_new(arena, const struct vport_spec *, d->vports.nr);
 
 	(void)arguments;
-	result->vports = arena_take_json(arena, must_have(json_array()));
-	for (size_t i = 0; i < d->vports.nr; i++) {
-		json_t *spec = spec_to_json(d->vports.list[i]->spec);
-
-		json_object_set_new(spec, "attached",
-				    json_boolean(vport_has_device(d->vports.list[i])));
-		if (json_array_append_new(result->vports, spec) < 0)
-			out_of_memory();
-	}
-	result->remote = arena_take_json(arena, must_have(remote_vports_json(&d->realised.remote)));
+	for (size_t i = 0; i < d->vports.nr; i++)
+		specs[i] = d->vports.list[i]->spec;
+	result->vports = inventory_pack(arena, specs, d->vports.nr, &d->realised.remote);
 	result->management = d->instance.config.management;
 	return 0;
 }

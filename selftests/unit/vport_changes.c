@@ -440,6 +440,16 @@ static void test_stale_addresses(void)
 
 /* ---- The database ---------------------------------------------------------------------------- */
 
+static json_t *remote_vports_json(const struct remote_vports *vports)
+{
+	_cleanup_json_ json_t *list = json_array();
+
+	for (size_t i = 0; i < vports->nr; i++)
+		if (json_array_append(list, vports->list[i]->json) < 0)
+			return NULL;
+	return json_incref(list);
+}
+
 static bool database_is_current(void)
 {
 	_cleanup_(remote_vports_free) struct remote_vports read = {};
