@@ -329,7 +329,9 @@ bool policies_active(const struct policies *policies, const json_t *bundle, stru
 
 /* ---- In a cluster ---------------------------------------------------------------------------- */
 
-int policies_check(struct policies *policies, json_t *bundle, struct policy_errors *errors)
+/* Like policies_check(). The caller frees *parsed, also after an error. */
+static int check_generation(struct policies *policies, json_t *bundle, struct policy **parsed,
+			    struct policy_errors *errors)
 {
 	struct realised *realised = policies->realised;
 	_cleanup_revision_ struct revision *revision = NULL;
@@ -339,6 +341,7 @@ int policies_check(struct policies *policies, json_t *bundle, struct policy_erro
 	const bool rolls_back = cause_is_rollback(json_text(bundle, "cause"));
 	int r = parse_bundle(bundle, rolls_back, &policy, errors);
 
+	*parsed = policy;
 	if (r < 0)
 		return r;
 	/* In a cluster, the host that wrote a generation has set its rules' start times. */
@@ -352,8 +355,14 @@ int policies_check(struct policies *policies, json_t *bundle, struct policy_erro
 	if (r == 0 && !rolls_back && !is_decided)
 		r = refuse_closing(realised, revision_tables(revision), errors);
 	leave_out_again(realised);
-	policy_free(policy);
 	return r;
+}
+
+int policies_check(struct policies *policies, json_t *bundle, struct policy_errors *errors)
+{
+	_cleanup_policy_ struct policy *policy = NULL;
+
+	return check_generation(policies, bundle, &policy, errors);
 }
 
 void policies_unstage(struct policies *policies)
@@ -372,9 +381,7 @@ int policies_prepare(struct policies *policies, uint32_t generation, const json_
 	int r = begin_confirm(given, &bundle);
 
 	if (r == 0)
-		r = policies_check(policies, bundle, errors);
-	if (r == 0)
-		r = parse_bundle(bundle, cause_is_rollback(cause), &policy, errors);
+		r = check_generation(policies, bundle, &policy, errors);
 	if (r == 0)
 		r = sandbox_task_commit();
 	if (r < 0)
