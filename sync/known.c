@@ -168,6 +168,23 @@ void sync_each_vport(const struct sync *sync,
 	}
 }
 
+void sync_each_vport_named(const struct sync *sync, const char *name,
+			   void (*each)(void *data, const struct sync_vport *vport), void *data)
+{
+	for (const struct entry *entry = registry_named(&sync->registry, name); entry;
+	     entry = entry->next_by_name) {
+		char text[WIRE_TEXT_LEN];
+		struct sync_vport vport;
+
+		if (vport_text(entry_value(entry), VPORT_NAME, text) < 0 || strcmp(text, name) != 0)
+			continue;
+		/* Several hosts may have an entry for the vport, but only one describes it. */
+		if (sync_vport_find(sync, entry->id, &vport) == 0 &&
+		    vport.description.bytes == entry->value)
+			each(data, &vport);
+	}
+}
+
 void sync_each_vport_of(const struct sync *sync, uint32_t host,
 			void (*each)(void *data, const struct sync_vport *vport), void *data)
 {

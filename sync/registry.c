@@ -55,11 +55,48 @@ static struct entry **bucket_of(const struct registry *registry, struct uuid id)
 	return &registry->buckets[sync_hash_bytes(&id, sizeof(id), 0) & (registry->nr_buckets - 1)];
 }
 
+static struct entry **bucket_of_name(const struct registry *registry, const char *name)
+{
+	struct entry **by_name = registry->buckets + registry->nr_buckets;
+
+	return &by_name[sync_hash_bytes(name, strlen(name), 0) & (registry->nr_buckets - 1)];
+}
+
+const struct entry *registry_named(const struct registry *registry, const char *name)
+{
+	return *bucket_of_name(registry, name);
+}
+
+static void index_name(struct registry *registry, struct entry *entry)
+{
+	char name[WIRE_TEXT_LEN];
+
+	vport_text(entry_value(entry), VPORT_NAME, name);
+	entry->link_by_name = bucket_of_name(registry, name);
+	entry->next_by_name = *entry->link_by_name;
+	*entry->link_by_name = entry;
+	if (entry->next_by_name)
+		entry->next_by_name->link_by_name = &entry->next_by_name;
+}
+
+static void unindex_name(struct entry *entry)
+{
+	*entry->link_by_name = entry->next_by_name;
+	if (entry->next_by_name)
+		entry->next_by_name->link_by_name = entry->link_by_name;
+}
+
+/* Returns both tables with `nr` empty buckets each, or NULL. */
+static struct entry **new_buckets(size_t nr)
+{
+	return calloc(2 * nr, sizeof(struct entry *));
+}
+
 static void grow_buckets(struct registry *registry)
 {
 	struct entry **old = registry->buckets;
 	size_t nr_old = registry->nr_buckets;
-	struct entry **buckets = calloc(2 * nr_old, sizeof(struct entry *));
+	struct entry **buckets = new_buckets(2 * nr_old);
 
 	if (!buckets)
 		return; /* a failed resize only makes the hash chains longer */
@@ -72,6 +109,7 @@ static void grow_buckets(struct registry *registry)
 			next = entry->next_in_bucket;
 			entry->next_in_bucket = *bucket;
 			*bucket = entry;
+			index_name(registry, entry);
 		}
 	}
 	free(old);
@@ -92,6 +130,8 @@ static void index_entry(struct registry *registry, struct entry *entry)
 	chain = entry_chain(registry, entry->origin, entry->kind, entry->id);
 	entry->next_in_bucket = *chain;
 	*chain = entry;
+	if (entry->kind == ENTRY_VPORT)
+		index_name(registry, entry);
 }
 
 static void unindex_entry(struct registry *registry, struct entry *entry)
@@ -101,8 +141,10 @@ static void unindex_entry(struct registry *registry, struct entry *entry)
 	while (*at != entry)
 		at = &(*at)->next_in_bucket;
 	*at = entry->next_in_bucket;
-	if (entry->kind == ENTRY_VPORT)
+	if (entry->kind == ENTRY_VPORT) {
+		unindex_name(entry);
 		registry->nr_vports--;
+	}
 }
 
 static struct entry *find_entry(const struct registry *registry, struct origin *origin,
@@ -659,7 +701,7 @@ int registry_init(struct registry *registry, struct gossip *gossip, uint32_t hos
 	gossip->put[RUMOUR_ENTRY] = put_registry_rumour;
 	registry->last_version = registry->base_version = base_version;
 	registry->nr_buckets = 16;
-	registry->buckets = calloc(registry->nr_buckets, sizeof(struct entry *));
+	registry->buckets = new_buckets(registry->nr_buckets);
 	if (!registry->buckets)
 		return -ENOMEM;
 	registry->own = origin_get(registry, host);

@@ -20,6 +20,9 @@ struct entry {
 	struct rumour rumour;
 	struct origin *origin;
 	struct entry *next_in_bucket; /* in the table of vports, or in its origin's `others` */
+	/* A vport's place in the table of names. The chain is doubly linked, since a faulty host
+	 * may give all its vports one name. */
+	struct entry *next_by_name, **link_by_name;
 	uint64_t version;
 	uint64_t previous; /* the origin has no live entry between this version and `version` */
 	uint64_t epoch;
@@ -63,8 +66,9 @@ struct registry {
 	unsigned int unproven_overtakes; /* republications on the mere word of a peer */
 	uint64_t base_version;		 /* this run of the daemon numbers its entries from here */
 	uint64_t last_version;		 /* the last version assigned to an entry of this host */
+	/* The vports' entries in two hash tables, one after the other: by id, and by name. */
 	struct entry **buckets;
-	size_t nr_buckets; /* a power of two */
+	size_t nr_buckets; /* of each table; a power of two */
 	size_t nr_vports;
 	int64_t now_ms; /* the time to record in `runs_ms`; 0 during the initial synchronisation */
 	bool news;	/* an entry was written or received; anti-entropy clears it */
@@ -130,6 +134,8 @@ const struct entry *registry_get(const struct registry *registry, uint32_t host,
 const struct entry *registry_owner(const struct registry *registry, struct uuid vport);
 /* Returns the chain `next_in_bucket` that has all entries of the vport, among others. */
 const struct entry *registry_bucket(const struct registry *registry, struct uuid vport);
+/* Returns the chain `next_by_name` that has all entries of vports with this name, among others. */
+const struct entry *registry_named(const struct registry *registry, const char *name);
 /* Returns the highest epoch in which an owner has removed the vport, or 0. */
 uint64_t registry_ended(const struct registry *registry, struct uuid vport);
 

@@ -137,6 +137,9 @@ int sync_vport_find(const struct sync *sync, struct uuid vport, struct sync_vpor
 /* Calls `each` with the owner's entry of every vport in the registry, local ones too. */
 void sync_each_vport(const struct sync *sync,
 		     void (*each)(void *data, const struct sync_vport *vport), void *data);
+/* Like sync_each_vport(), for the vports of this name. It looks at no others. */
+void sync_each_vport_named(const struct sync *sync, const char *name,
+			   void (*each)(void *data, const struct sync_vport *vport), void *data);
 /* Calls `each` with every vport entry of one host, whoever owns the vport now. */
 void sync_each_vport_of(const struct sync *sync, uint32_t host,
 			void (*each)(void *data, const struct sync_vport *vport), void *data);

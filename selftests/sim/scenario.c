@@ -344,6 +344,22 @@ static void heal(struct world *world, struct trouble *trouble, bool all)
 
 /* ---- The end --------------------------------------------------------------------------------- */
 
+static void count_vport(void *nr, const struct sync_vport *vport)
+{
+	(void)vport;
+	++*(size_t *)nr;
+}
+
+static size_t count_namesakes(const struct sync *sync, const struct sync_vport *vport)
+{
+	char name[WIRE_TEXT_LEN];
+	size_t nr = 0;
+
+	vport_text(vport->description, VPORT_NAME, name);
+	sync_each_vport_named(sync, name, count_vport, &nr);
+	return nr;
+}
+
 static const char *vport_unsettled(const struct world *world, uint32_t index)
 {
 	const struct sim_vport *vport = &world->vports[index];
@@ -372,6 +388,8 @@ static const char *vport_unsettled(const struct world *world, uint32_t index)
 		if (sync_vport_find(host->sync, vport->id, &found) || found.host != owner->id ||
 		    found.epoch != epoch)
 			return "the registry names another owner";
+		if (count_namesakes(host->sync, &found) != 1)
+			return "the registry does not find the vport once by its name";
 	}
 	nr = sync_lag(owner->sync, vport->id, lag, 8);
 	if (!world->shares &&

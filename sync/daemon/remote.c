@@ -146,7 +146,6 @@ struct collection {
 	struct found_vport *list;
 	size_t nr;
 	size_t capacity;
-	const char *name; /* the vport name that collect_if_named() searches for */
 	bool failed;
 };
 
@@ -384,7 +383,13 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 	_cleanup_json_ json_t *list = json_array();
 	_cleanup_arena_ struct arena arena = {};
 
-	sync_each_vport(d->cluster.sync, query->open ? collect_if_open : collect_remote, &all);
+	if (query->open)
+		sync_each_vport(d->cluster.sync, collect_if_open, &all);
+	else if (!query->selection.names)
+		sync_each_vport(d->cluster.sync, collect_remote, &all);
+	else
+		dict_for_each_key (name, &page.names)
+			sync_each_vport_named(d->cluster.sync, name, collect_remote, &all);
 	if (all.failed)
 		return NULL;
 	for (size_t i = 0; i < all.nr; i++) {
@@ -414,21 +419,12 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 	return json_incref(list);
 }
 
-static void collect_if_named(void *data, const struct sync_vport *entry)
-{
-	const struct collection *collection = data;
-	char name[WIRE_TEXT_LEN];
-
-	if (vport_text(entry->description, VPORT_NAME, name) == 0 && streq(name, collection->name))
-		collect_remote(data, entry);
-}
-
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport)
 {
-	_cleanup_(collection_free) struct collection named = {.d = d, .name = name};
+	_cleanup_(collection_free) struct collection named = {.d = d};
 	const struct sync_vport *best = NULL;
 
-	sync_each_vport(d->cluster.sync, collect_if_named, &named);
+	sync_each_vport_named(d->cluster.sync, name, collect_remote, &named);
 	for (size_t i = 0; i < named.nr; i++) {
 		const struct sync_vport *entry = &named.list[i].entry;
 
@@ -469,13 +465,22 @@ static json_int_t count_oversized(const struct syncd *d)
 	return nr;
 }
 
+static void note_dead_host(void *any_dead, const struct member_record *member)
+{
+	if (member->state == MEMBER_DEAD)
+		*(bool *)any_dead = true;
+}
+
 void remote_count(const struct syncd *d, struct optional_i64 resolved,
 		  struct cluster_status *status)
 {
 	_cleanup_(collection_free) struct collection all = {.d = d};
 	uint64_t conflicts = (uint64_t)resolved.value, lost = 0;
+	bool any_dead = false;
 
-	sync_each_vport(d->cluster.sync, collect_remote, &all);
+	sync_each_member(d->cluster.sync, note_dead_host, &any_dead);
+	if (any_dead || cluster_log_records(d, RECORD_REMOVAL))
+		sync_each_vport(d->cluster.sync, collect_remote, &all);
 	for (size_t i = 0; i < all.nr; i++) {
 		conflicts += all.list[i].removed;
 		lost += all.list[i].host->dead;
