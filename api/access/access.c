@@ -7,6 +7,7 @@
 #include "api/ops/audit.h"
 #include "api/ops/policy_records.h"
 #include "api/ops/revisions.h"
+#include "api/ops/vport_records.h"
 #include "api/pins/view.h"
 #include "clock.h"
 #include "confine.h"
@@ -34,6 +35,7 @@ struct user_call {
 	const struct operation *row;
 	const struct api_user *user;
 	bool editor;
+	bool is_repeated; /* a first attempt with a part of the scope was not enough */
 	struct scope scope;
 	uint64_t read_ns; /* when the scope was read, by CLOCK_MONOTONIC */
 	struct list_window window;
@@ -266,6 +268,33 @@ static bool is_editors_vport(void *data, const char *name)
 	return scope_has_vport(&call->scope, name);
 }
 
+/* Returns how many of the editor's vports the call needs if it asks for a page of them, or else 0,
+ * which means all. */
+static size_t vports_for_page(const struct operation *row, const json_t *arguments)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_list_arguments page;
+
+	if (row != OPERATION(vport_list) ||
+	    record_decode(vport_list_arguments, arguments, &arena, &page) < 0)
+		return 0;
+	if (page.match || page.on || page.most <= 0 || page.skip < 0 ||
+	    page.skip > INT32_MAX - page.most)
+		return 0;
+	return (size_t)(page.skip + page.most);
+}
+
+/* Whether the reply may lack vports, because some of those in a partial scope were not the editor's
+ * or were not listed. */
+static bool is_page_short(const struct user_call *call, const json_t *arguments,
+			  const json_t *reply)
+{
+	const json_t *page = json_object_get(reply, "result");
+
+	return call->scope.is_partial && page &&
+	       json_array_size(page) < (size_t)json_number(arguments, "most");
+}
+
 /* Returns 0 if the call may run, or fail(). */
 static int admit_call(const struct dfw_context *context, struct user_call *call, const char *name,
 		      const json_t *given, json_t *arguments)
@@ -292,7 +321,11 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 		return fail_invalid("watch needs a stream: GET /api/v1/events");
 	if (r < 0 || !call->editor)
 		return r;
-	r = scope_read_active(&call->scope, context->instance);
+	if (call->is_repeated)
+		r = scope_read_active(&call->scope, context->instance);
+	else
+		r = scope_read_first(&call->scope, context->instance,
+				     vports_for_page(call->row, arguments));
 	if (r < 0)
 		return r;
 	/* vport-list is already restricted to the editor's vports, so it can paginate by itself. */
@@ -335,6 +368,34 @@ static enum dfw_status explain_failed_sandbox(const struct user_call *call, enum
 	return DFW_FAILED;
 }
 
+/* Sets *reply to the refusal, or to the operation's reply with a redacted result. */
+static enum dfw_status admit_and_run(struct dfw_context *context, struct user_call *call,
+				     const char *name, const json_t *given, json_t **reply)
+{
+	const struct policy_view view = {call, make_editors_view, merge_editors_view,
+					 is_editors_view_current, is_editors_vport};
+	_cleanup_json_ json_t *checked = call->row ? operation_arguments(call->row, given) : NULL;
+	enum dfw_status status;
+	int r;
+
+	context->reply = *reply = json_object();
+	log_set_level(LOG_CRIT); /* keep fail() from logging */
+	failure_forget();
+	r = admit_call(context, call, name, given, checked);
+	log_set_level(LOG_INFO);
+	if (r < 0) {
+		json_object_set_new(*reply, "status", json_integer(status_of(r)));
+		reply_set_failure(*reply, r);
+		return status_of(r);
+	}
+	json_decref(*reply);
+	policy_view = call->editor ? &view : NULL;
+	status = operation_call(context, call->row, json_incref(checked), reply);
+	policy_view = NULL;
+	redact_result(call, *reply);
+	return status;
+}
+
 enum dfw_status access_call(const struct dfw_context *context, const struct api_user *user,
 			    const char *name, json_t *arguments, json_t **reply)
 {
@@ -345,35 +406,21 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 				 .editor = user->role == USER_EDITOR,
 				 .scope.user = user,
 				 .window.left = SIZE_MAX};
-	const struct policy_view view = {&call, make_editors_view, merge_editors_view,
-					 is_editors_view_current, is_editors_vport};
 	_cleanup_json_ json_t *given = arguments;
-	_cleanup_json_ json_t *checked = call.row ? operation_arguments(call.row, given) : NULL;
 	enum dfw_status status;
-	int r;
 
 	caller.instance = caller.instance ?: DFW_DEFAULT_INSTANCE;
 	own = caller;
 	own.each = caller.each ? pass_element : NULL;
 	own.data = &call;
-	own.reply = *reply = json_object();
 	audit_act_as(user->name, user->id);
-	log_set_level(LOG_CRIT); /* keep fail() from logging */
-	failure_forget();
 	sandbox_forget_failure();
 	sandbox_reuse(call.row != OPERATION(watch));
-	r = admit_call(&own, &call, name, given, checked);
-	log_set_level(LOG_INFO);
-	status = status_of(r);
-	if (r < 0) {
-		json_object_set_new(*reply, "status", json_integer(status));
-		reply_set_failure(*reply, r);
-	} else {
+	status = admit_and_run(&own, &call, name, given, reply);
+	if (is_page_short(&call, given, *reply)) {
 		json_decref(*reply);
-		policy_view = call.editor ? &view : NULL;
-		status = operation_call(&own, call.row, json_incref(checked), reply);
-		policy_view = NULL;
-		redact_result(&call, *reply);
+		call.is_repeated = true;
+		status = admit_and_run(&own, &call, name, given, reply);
 	}
 	sandbox_reuse(false);
 	if (sandbox_any_failed())

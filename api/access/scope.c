@@ -274,6 +274,7 @@ int scope_read(struct scope *scope, json_t *saved)
 struct vport_sorting {
 	struct scope *scope;
 	const struct tier **tiers; /* the editor's tiers that have applied-to; NULL-terminated */
+	size_t limit;		   /* see scope_read_first() */
 };
 
 /* Returns one of the editor's tiers whose applied-to selects the vport, or NULL. */
@@ -363,10 +364,13 @@ static int add_selected(const struct vport_sorting *sorting,
 {
 	_cleanup_cursor_ struct vport_cursor cursor =
 		store_select_vports(sorting->scope->db, selection);
+	size_t nr = 0;
 
-	while (vport_cursor_next(&cursor))
+	for (; vport_cursor_next(&cursor); nr++)
 		if (cursor.liveness != LIVENESS_ENDED)
 			scope_add_vport(sorting, cursor.spec);
+	if (selection->limit && nr == selection->limit)
+		sorting->scope->is_partial = true;
 	return cursor.query.error;
 }
 
@@ -396,6 +400,7 @@ static int add_candidates(const struct vport_sorting *sorting)
 		if (names_only_exceptions(*tier))
 			candidates.all = true;
 	}
+	candidates.limit = sorting->limit;
 	r = add_selected(sorting, &candidates);
 	if (r < 0)
 		return r;
@@ -406,7 +411,7 @@ static int add_candidates(const struct vport_sorting *sorting)
 }
 
 /* Fills scope->vports. Returns 0 or a negative errno. */
-static int sort_vports(struct scope *scope, const char *instance)
+static int sort_vports(struct scope *scope, const char *instance, size_t limit)
 {
 	const struct policy *policy = scope->draft.policy;
 	_cleanup_free_ const struct tier **tiers =
@@ -421,7 +426,7 @@ static int sort_vports(struct scope *scope, const char *instance)
 		if (policy->tiers.items[i]->applied_to.nr &&
 		    scope_owns(scope, SCOPE_TIER, policy->tiers.items[i]->name))
 			tiers[nr++] = policy->tiers.items[i];
-	return add_candidates(&(struct vport_sorting){scope, tiers});
+	return add_candidates(&(struct vport_sorting){scope, tiers, limit});
 }
 
 struct scope_vport *scope_find_vport(const struct scope *scope, const char *name)
@@ -445,6 +450,11 @@ bool scope_hides_vport(const struct scope *scope, const char *name)
 
 int scope_read_active(struct scope *scope, const char *instance)
 {
+	return scope_read_first(scope, instance, 0);
+}
+
+int scope_read_first(struct scope *scope, const char *instance, size_t limit)
+{
 	_cleanup_json_ json_t *saved = NULL;
 	int r = revisions_whole_base(instance, &saved);
 
@@ -452,7 +462,7 @@ int scope_read_active(struct scope *scope, const char *instance)
 		return r;
 	r = scope_read(scope, saved);
 	if (r == 0)
-		r = sort_vports(scope, instance);
+		r = sort_vports(scope, instance, limit);
 	if (r == 0)
 		return 0;
 	scope_free(scope);

@@ -56,6 +56,7 @@ struct scope {
 	LIST_OF(struct scope_vport *) vports; /* those that the editor's tiers or networks name */
 	struct db *db;			      /* for looking up the names of all other vports */
 	struct hash_table vports_by_name;
+	bool is_partial; /* scope_read_first() may have left out vports */
 	/* A tier of the editor that also applies to a host's own vport, or to a trunk with another
 	 * tenant's network; or NULL. While there is one, the editor cannot change rules. */
 	const struct tier *overlapping_tier;
@@ -71,6 +72,10 @@ void scope_free(struct scope *scope);
 int scope_read(struct scope *scope, json_t *saved);
 /* Like scope_read(), for the active policy and with its vports. Returns 0 or fail(). */
 int scope_read_active(struct scope *scope, const char *instance);
+/* Like scope_read_active(), but examines only `limit` vports, the first by name; 0 means all. The
+ * others count as not the editor's. Such a scope is only for listing vports, since any vport may
+ * restrict what the editor can change. */
+int scope_read_first(struct scope *scope, const char *instance, size_t limit);
 
 /* Returns the object, or NULL if there is none. `name` may be NULL. */
 struct scope_object *scope_find(const struct scope *scope, enum scope_kind kind, const char *name);

@@ -290,31 +290,45 @@ int store_open_vports(const char *instance, struct db **db)
 	return r;
 }
 
+/* The keys `k` that begin with one of a list of prefixes. No UTF-8 text has the byte 0xff, so
+ * PREFIX || 0xff is an upper bound. */
+#define MATCHING_KEYS                                   \
+	"json_each(?) AS p CROSS JOIN vport_keys AS k " \
+	"ON k.key >= p.value || '' AND k.key < p.value || x'ff' "
+#define ALL_MATCHES "SELECT k.vport FROM " MATCHING_KEYS
+#define FIRST_MATCHES                                                                             \
+	"SELECT vport FROM vport_keys INDEXED BY keys_of_vport WHERE vport IN (" ALL_MATCHES ") " \
+	"AND key > '" KEY_NAME "' AND key < '" KEY_NAME "' || x'ff' ORDER BY key LIMIT ?"
+/* The plus signs keep SQLite from using the index on `remote`. */
+#define SELECT_AMONG(ids) \
+	SELECT_VPORTS "WHERE id IN (" ids ") AND +remote <= ? ORDER BY +remote, handle"
+
 struct vport_cursor store_select_vports(struct db *db, const struct vport_selection *selection)
 {
 	const bool with_remote = !selection->only_own;
 	_cleanup_arena_ struct arena arena = {};
 	struct vport_cursor cursor = {};
-	struct string_list prefixes;
+	struct string_list prefixes = {};
 
 	if (!db)
 		return cursor;
-	if (selection->all) {
+	if (selection->all && !selection->limit) {
 		cursor.query =
 			db_query(db, SELECT_VPORTS "WHERE remote <= ? ORDER BY remote, handle",
 				 DB_INT(with_remote));
 		return cursor;
 	}
-	/* A prefix search: no UTF-8 text has the byte 0xff, so PREFIX || 0xff is an upper bound.
-	 * The plus signs keep SQLite from using the index on `remote`. */
-	prefixes = dict_sorted_keys(&arena, &selection->key_prefixes);
-	cursor.query =
-		db_query(db,
-			 SELECT_VPORTS "WHERE id IN (SELECT k.vport FROM json_each(?) AS p "
-				       "CROSS JOIN vport_keys AS k "
-				       "ON k.key >= p.value || '' AND k.key < p.value || x'ff') "
-				       "AND +remote <= ? ORDER BY +remote, handle",
-			 DB_RECORD(string_list, &prefixes), DB_INT(with_remote));
+	if (selection->all)
+		*list_push(&arena, &prefixes) = KEY_NAME;
+	else
+		prefixes = dict_sorted_keys(&arena, &selection->key_prefixes);
+	if (selection->limit)
+		cursor.query =
+			db_query(db, SELECT_AMONG(FIRST_MATCHES), DB_RECORD(string_list, &prefixes),
+				 DB_INT(selection->limit), DB_INT(with_remote));
+	else
+		cursor.query = db_query(db, SELECT_AMONG(ALL_MATCHES),
+					DB_RECORD(string_list, &prefixes), DB_INT(with_remote));
 	return cursor;
 }
 

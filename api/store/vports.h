@@ -37,6 +37,8 @@ struct vport_selection {
 	struct string_set key_prefixes;
 	bool all;
 	bool only_own; /* leaves out the vports of other hosts */
+	/* If not 0, only so many of the selected vports: the first in the order of their names. */
+	size_t limit;
 };
 
 #define _cleanup_selection_ _cleanup_(vport_selection_free)

@@ -198,6 +198,48 @@ static void test_work(void)
 	}
 }
 
+/* The index finds the second tier's vports by their tag, and many of those are not the editor's. */
+#define PAGED_RULES                                    \
+	RULES "tier many applied-to tag app=web { }\n" \
+	      "group some { tag app=web, not vport \"p1*\" }\ntier sparse applied-to some { }\n"
+
+static json_t *page_of_editor(const char *tier, int skip, int most)
+{
+	const struct api_user editor = {
+		.name = "ed", .id = "0", .role = USER_EDITOR, .tiers = {&tier, 1, 1}};
+	_cleanup_json_ json_t *reply = NULL;
+
+	access_call(&(struct dfw_context){.instance = "t"}, &editor, "vport-list",
+		    json_pack("{s:i, s:i}", "skip", skip, "most", most), &reply);
+	return json_incref(json_object_get(reply, "result"));
+}
+
+static void check_pages(const char *tier, int nr_own)
+{
+	_cleanup_json_ json_t *all = page_of_editor(tier, 0, 0);
+	_cleanup_json_ json_t *joined = json_array();
+
+	CHECK((int)json_array_size(all) == nr_own);
+	for (int skip = 0; skip <= nr_own; skip += 11) {
+		_cleanup_json_ json_t *page = page_of_editor(tier, skip, 11);
+
+		CHECK(json_array_extend(joined, page) == 0);
+	}
+	CHECK(json_equal(joined, all));
+}
+
+static void test_pages(void)
+{
+	TEST("an editor's pages add up to the editor's list")
+	{
+		on(0);
+		CHECK(writes(POLICY_FILE, PAGED_RULES) &&
+		      does("policy apply --wait 30 " POLICY_FILE));
+		check_pages("many", MANY);
+		check_pages("sparse", MANY - 11);
+	}
+}
+
 /* Takes most of dfwsyncd's reserved space, as some thousand blocks would. */
 static bool uses_up_reserve(void)
 {
@@ -234,6 +276,7 @@ int main(void)
 	test_disk();
 	test_conflicts();
 	test_work();
+	test_pages();
 	if (!check_quickly())
 		test_flood();
 	return cluster_end();
