@@ -1,24 +1,28 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Parses and formats UUIDs. */
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "uuid.h"
+
+static const char hex[] = "0123456789abcdef";
 
 const char *uuid_format(const uint8_t uuid[16], char text[UUID_TEXT_LEN])
 {
 	char *end = text;
 
-	for (int i = 0; i < 16; i++)
-		end += sprintf(end, "%s%02x", i == 4 || i == 6 || i == 8 || i == 10 ? "-" : "",
-			       uuid[i]);
+	for (int i = 0; i < 16; i++) {
+		if (i == 4 || i == 6 || i == 8 || i == 10)
+			*end++ = '-';
+		*end++ = hex[uuid[i] >> 4];
+		*end++ = hex[uuid[i] & 15];
+	}
+	*end = '\0';
 	return text;
 }
 
 int uuid_parse(const char *text, uint8_t uuid[16])
 {
-	static const char hex[] = "0123456789abcdef";
 	int digits = 0;
 
 	for (; text && *text && digits < 32; text++) {

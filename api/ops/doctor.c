@@ -53,7 +53,7 @@ static int run_checks(const struct dfw_context *context, struct arena *arena,
 
 		add_problem(here, silent ? PROBLEM_DFWD_SILENT : PROBLEM_DFWD_DOWN, "%s",
 			    failure_text(r));
-		status_read_back(context->instance, arena, &status);
+		status_read_back(context->instance, NULL, arena, &status);
 		status.problems = problems_find(context->instance, arena, &status, &no_drift,
 						status_scope(context, &asked));
 	}

@@ -62,9 +62,13 @@ struct reported_problem_list problems_report(struct arena *arena,
 					     bool warnings);
 /* Whether the list has a problem of this kind on the host, which is NULL outside a cluster. */
 bool problems_have(const struct found_problem_list *list, enum problem kind, const char *host);
+
+struct spec_dict;
 /* Adds to a status what can be read without a daemon: the state of each vport's device, the
- * followers, and the expiry of the API's certificate. Returns 0 or a negative errno. */
-int status_read_back(const char *instance, struct arena *arena, struct host_status *status);
+ * followers, and the expiry of the API's certificate. `known` has the specs that the caller has in
+ * memory, or is NULL. Returns 0 or a negative errno. */
+int status_read_back(const char *instance, const struct spec_dict *known, struct arena *arena,
+		     struct host_status *status);
 /* Returns a sentence for each secret of the instance that other users can read. */
 struct string_list secrets_readable(const char *instance, struct arena *arena);
 

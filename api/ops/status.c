@@ -110,7 +110,8 @@ static void read_api_expiry(const char *instance, struct host_status *status)
 		status->api_certificate_expires = strtoll(text, NULL, 10);
 }
 
-int status_read_back(const char *instance, struct arena *arena, struct host_status *status)
+int status_read_back(const char *instance, const struct spec_dict *known, struct arena *arena,
+		     struct host_status *status)
 {
 	struct status_reader reader = {arena, status};
 	int r;
@@ -120,7 +121,7 @@ int status_read_back(const char *instance, struct arena *arena, struct host_stat
 	/* Count the attached vports from the devices themselves, instead of trusting dfwd's
 	 * count. */
 	status->dfwd.attached = 0;
-	r = vports_each_device(instance, count_device, &reader);
+	r = vports_each_device(instance, known, count_device, &reader);
 	/* The kernel's vports have been examined even if the database is damaged. */
 	if (r == -ENOENT || r == -EBADMSG)
 		return 0;
@@ -136,7 +137,7 @@ static int dfwd_dead_fail(const char *instance, struct arena *arena)
 	struct dfw_revision revision;
 	struct dfw_layout layout;
 
-	status_read_back(instance, arena, &status);
+	status_read_back(instance, NULL, arena, &status);
 	fail(r, "dfwd of instance '%s' does not run", instance);
 	if (view_active(instance, &layout, &revision) == 0)
 		fail(r, "%s; the kernel goes on enforcing policy generation %u", failure_text(r),
@@ -220,7 +221,7 @@ static int read_host_status(const struct dfw_context *context, struct arena *are
 	result->dfwd = report.status;
 	result->cluster = read_membership(instance);
 	saved_policies_read(instance, arena, &result->policies);
-	r = status_read_back(instance, arena, result);
+	r = status_read_back(instance, NULL, arena, result);
 	if (r < 0)
 		return pins_fail(instance, NULL, r);
 	result->problems = problems_find(instance, arena, result, &report.drifted,

@@ -10,7 +10,7 @@
 #include "policy/language/words.h"
 #include "revisions.h"
 #include "suggest_text.h"
-#include "vport_records.h"
+#include "vport_view.h"
 
 RECORD_DEFINE(suggest_arguments, SUGGEST_ARGUMENTS_FIELDS);
 RECORD_DEFINE(suggested_rule, SUGGESTED_RULE_FIELDS);
@@ -286,6 +286,17 @@ static int select_vports(struct suggest_request *request, struct string_list *se
 	return 0;
 }
 
+/* A suggestion does not depend on the state of the vports' devices. */
+static int read_vports(const struct dfw_context *context, struct arena *arena,
+		       struct vport_info_list *vports)
+{
+	const struct vport_list_arguments all = {};
+
+	if (context->local)
+		return operation_invoke(vport_list, context, arena, &all, vports);
+	return vport_list_read(context, arena, &all, TRUST_REGISTRY, vports);
+}
+
 static int suggest_policy(const struct dfw_context *context, struct arena *arena,
 			  const struct suggest_arguments *arguments,
 			  struct policy_suggestion *result)
@@ -301,12 +312,12 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	};
 	_cleanup_json_ json_t *active = NULL;
 	struct string_list selection = {};
-	struct vport_info_list vports;
+	struct vport_info_list vports = {};
 	int r = parse_suggest_arguments(&request);
 
 	if (r < 0)
 		return r;
-	r = operation_invoke(vport_list, context, arena, NULL, &vports);
+	r = read_vports(context, arena, &vports);
 	if (r < 0)
 		return r;
 	r = revisions_base(context->instance, &active);

@@ -13,7 +13,8 @@
 #include "status_records.h"
 #include "vport_view.h"
 
-#define POLL_MS 10
+#define POLL_MS	    10
+#define PAGE_VPORTS 500 /* for a longer listing, all devices are read at once */
 
 /* ---- vport-list ------------------------------------------------------------------------------ */
 
@@ -84,6 +85,17 @@ static int list_own_vports(const char *instance, const char *host, struct arena 
 	return 0;
 }
 
+/* Reads a vport without its spec, and returns whether that was enough. The spec is needed only for
+ * a host's vport, and to find a device that the datapath does not filter. */
+static bool read_filtered_guest(struct vport_reader *reader, const struct vport_info *info,
+				struct shown_vport *vport)
+{
+	if (!info->status.attached || streq(info->status.settings.type, TYPE_HOST))
+		return false;
+	return vport_read(reader, info->name, NULL, vport) == 0 &&
+	       vport->device.state == DEVICE_FILTERED;
+}
+
 /* Inspects the devices of the vports of this host, whose name is `own`. The cluster's registry has
  * only dfwd's last report, and a filter may have been removed since. */
 static void inspect_own_devices(const char *instance, const char *own,
@@ -91,18 +103,25 @@ static void inspect_own_devices(const char *instance, const char *own,
 {
 	_cleanup_reader_ struct vport_reader reader = {};
 	_cleanup_db_ struct db *db = NULL;
+	_cleanup_transaction_ struct db_transaction snapshot = {};
 
 	store_open_vports(instance, &db);
+	if (db)
+		db_begin(db, DB_READ, &snapshot);
 	vport_reader_open(&reader, instance, false);
+	if (vports->nr > PAGE_VPORTS)
+		device_probe_read_all(&reader.probe);
 	list_for_each (info, vports) {
 		_cleanup_spec_ struct vport_spec *spec = NULL;
 		struct shown_vport vport;
 
 		if (!streq(info->status.host, own))
 			continue;
-		store_get_vport(db, info->name, &spec);
-		if (vport_read(&reader, info->name, spec, &vport) < 0)
-			continue;
+		if (!read_filtered_guest(&reader, info, &vport)) {
+			store_get_vport(db, info->name, &spec);
+			if (vport_read(&reader, info->name, spec, &vport) < 0)
+				continue;
+		}
 		if (vport_is_monitoring(&vport))
 			info->status.monitoring = true;
 		vport_describe_device(&vport.device, &info->status);
@@ -117,8 +136,9 @@ const struct operation operation_registry_list = {
 
 /* Lists the cluster's vports from the registry, of which each host has a full copy. No other host
  * is asked, so a dead one does not delay the hooks that start VMs. */
-static int list_vports(const struct dfw_context *context, struct arena *arena,
-		       const struct vport_list_arguments *arguments, struct vport_info_list *result)
+int vport_list_read(const struct dfw_context *context, struct arena *arena,
+		    const struct vport_list_arguments *arguments, enum device_check check,
+		    struct vport_info_list *result)
 {
 	struct registry_query query = {.selection = *arguments, .host = context->host};
 	_cleanup_free_ char *own = NULL;
@@ -144,11 +164,18 @@ static int list_vports(const struct dfw_context *context, struct arena *arena,
 	}
 
 	*result = registry.vports;
-	inspect_own_devices(context->instance, own, result);
+	if (check == INSPECT_DEVICES)
+		inspect_own_devices(context->instance, own, result);
 	list_for_each (vport, result)
 		vport_update_state(&vport->status, STATUS_FROM_REGISTRY);
 	add_conflicts(context->instance, arena, result->items, result->nr, STATUS_FROM_REGISTRY);
 	return 0;
+}
+
+static int list_vports(const struct dfw_context *context, struct arena *arena,
+		       const struct vport_list_arguments *arguments, struct vport_info_list *result)
+{
+	return vport_list_read(context, arena, arguments, INSPECT_DEVICES, result);
 }
 OPERATION_RUNS(vport_list, list_vports);
 

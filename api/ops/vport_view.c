@@ -98,7 +98,8 @@ static int add_kernel_names(const char *instance, struct arena *arena, struct st
 }
 
 /* Implements vports_each_shown(), and without `reads_state` vports_each_device(). */
-static int walk_shown_vports(const char *instance, struct vport_page *page, bool reads_state,
+static int walk_shown_vports(const char *instance, struct vport_page *page,
+			     const struct spec_dict *known, bool reads_state,
 			     int (*each)(const struct shown_vport *vport, void *data), void *data)
 {
 	_cleanup_reader_ struct vport_reader reader = {};
@@ -116,17 +117,22 @@ static int walk_shown_vports(const char *instance, struct vport_page *page, bool
 	if (r < 0)
 		return r;
 	vport_reader_open(&reader, instance, reads_state);
+	if (!page)
+		device_probe_read_all(&reader.probe);
 	if (!reads_state)
 		reader.configs.devices = device_probe_slots(&reader.probe);
 	for (size_t i = 0; r == 0 && i < names.nr; i++) {
 		const char *name = names.items[i];
-		_cleanup_spec_ struct vport_spec *spec = NULL;
+		const struct vport_spec *spec = dict_get(known, name);
+		_cleanup_spec_ struct vport_spec *stored = NULL;
 		struct shown_vport vport;
 
 		if (page && !vport_page_wants(page, name, page->own_host))
 			continue;
-		if (store_error == 0)
-			store_error = store_get_vport(db, name, &spec);
+		if (!spec && store_error == 0) {
+			store_error = store_get_vport(db, name, &stored);
+			spec = stored;
+		}
 		r = vport_read(&reader, name, spec, &vport);
 		if (r == 0)
 			r = each(&vport, data);
@@ -145,13 +151,13 @@ static int walk_shown_vports(const char *instance, struct vport_page *page, bool
 int vports_each_shown(const char *instance, struct vport_page *page,
 		      int (*each)(const struct shown_vport *vport, void *data), void *data)
 {
-	return walk_shown_vports(instance, page, true, each, data);
+	return walk_shown_vports(instance, page, NULL, true, each, data);
 }
 
-int vports_each_device(const char *instance,
+int vports_each_device(const char *instance, const struct spec_dict *known,
 		       int (*each)(const struct shown_vport *vport, void *data), void *data)
 {
-	return walk_shown_vports(instance, NULL, false, each, data);
+	return walk_shown_vports(instance, NULL, known, false, each, data);
 }
 
 bool vport_is_monitoring(const struct shown_vport *vport)

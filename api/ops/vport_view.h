@@ -57,6 +57,11 @@ void vport_describe_device(const struct view_device *device, struct vport_status
 
 struct vport_page;
 
+/* Specs by the names of their vports. */
+struct spec_dict {
+	DICT_OF(struct vport_spec);
+};
+
 /* Calls `each` for this host's vports, whether in the kernel or in state.db, sorted by name.
  * `page`, unless NULL, selects among them. `each` returns 0 to continue, 1 to stop, or a negative
  * errno. Returns 0 or the first error. If state.db cannot be read, the walk covers the kernel's
@@ -64,13 +69,24 @@ struct vport_page;
 int vports_each_shown(const char *instance, struct vport_page *page,
 		      int (*each)(const struct shown_vport *vport, void *data), void *data);
 /* Like vports_each_shown() without a page, but faster: `view.state` is not read, and the
- * configuration of a vport without a device may predate the latest policy switch. */
-int vports_each_device(const char *instance,
+ * configuration of a vport without a device may predate the latest policy switch. The specs in
+ * `known`, which may be NULL, are not read from state.db. */
+int vports_each_device(const char *instance, const struct spec_dict *known,
 		       int (*each)(const struct shown_vport *vport, void *data), void *data);
 
 /* Returns the names of the vports that have a device in the kernel, as the keys of an object. NULL:
  * they cannot be read. */
 json_t *vports_with_devices(const char *instance);
+
+enum device_check {
+	INSPECT_DEVICES,
+	TRUST_REGISTRY, /* faster, but the state of this host's vports may be out of date */
+};
+
+/* Implements the operation vport-list. Returns 0 or fail(). */
+int vport_list_read(const struct dfw_context *context, struct arena *arena,
+		    const struct vport_list_arguments *arguments, enum device_check check,
+		    struct vport_info_list *result);
 
 /* The state of filtering and paging a sorted sequence of vports by the arguments of vport-list. */
 struct vport_page {

@@ -86,7 +86,7 @@ void device_probe_close(struct device_probe *probe)
 	cleanup_close(&probe->home);
 	cleanup_close(&probe->port_slots);
 	link_table_free(&probe->table);
-	dict_clear(&probe->names);
+	dict_clear(&probe->by_name);
 	free(probe->devices);
 	*probe = (struct device_probe){};
 }
@@ -136,10 +136,13 @@ struct view_device device_probe_link(struct device_probe *probe, const struct li
 	const enum hook_layout layout = link->reversed ? HOOKS_REVERSED : HOOKS_VPORT;
 	int fault = probe->error;
 	enum open_reason bypass;
+	struct link_event now;
 
 	if (fault == 0)
 		fault = hook_check(&probe->hooks, link->ifindex, layout);
-	if (fault == -ENODEV)
+	/* Without tcx, a device that has gone since it was read seems to have lost its filters. */
+	if (fault == -ENODEV ||
+	    (fault == HOOK_MISSING && links_get(link->ifindex, &now) == -ENODEV))
 		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
 	if (fault != HOOK_OK && fault != HOOK_BLOCKER)
 		return open_because(link->unfit ? OPEN_UNFIT : reason_of_fault(fault));
@@ -152,14 +155,6 @@ struct view_device device_probe_link(struct device_probe *probe, const struct li
 
 /* ---- A vport's device ------------------------------------------------------------------------ */
 
-/* Like links_find(). Once all devices are read, a missing one costs no request. */
-static int find_named(const struct device_probe *probe, const char *name, struct link_event *link)
-{
-	if (probe->has_table && !probe->table.error && !dict_has(&probe->names, name))
-		return -ENODEV;
-	return links_find(name, link);
-}
-
 /* Reads all devices, unless that is done. */
 static void read_all_devices(struct device_probe *probe)
 {
@@ -168,7 +163,43 @@ static void read_all_devices(struct device_probe *probe)
 	link_table_read(&probe->table);
 	probe->has_table = true;
 	for (size_t i = 0; i < probe->table.nr; i++)
-		string_set_add(&probe->names, probe->table.links[i].name);
+		dict_put(&probe->by_name, probe->table.links[i].name, &probe->table.links[i]);
+}
+
+/* Like links_find(). Once all devices are read, it costs no request. */
+static int find_named(const struct device_probe *probe, const char *name, struct link_event *link)
+{
+	const struct link_event *known = dict_get(&probe->by_name, name);
+
+	if (!probe->has_table || probe->table.error)
+		return links_find(name, link);
+	if (!known)
+		return -ENODEV;
+	*link = *known;
+	return 0;
+}
+
+int device_probe_get(const struct device_probe *probe, uint32_t ifindex, struct link_event *link)
+{
+	const struct link_event *known = link_table_find(&probe->table, ifindex);
+
+	if (!known)
+		return links_get(ifindex, link);
+	*link = *known;
+	return 0;
+}
+
+void device_probe_read_all(struct device_probe *probe)
+{
+	/* If devices change too often for a dump, they can still be examined one by one. */
+	if (probe->error || probe->table.error)
+		return;
+	read_all_devices(probe);
+	if (!probe->table.error)
+		return;
+	link_table_free(&probe->table);
+	dict_clear(&probe->by_name);
+	probe->has_table = false;
 }
 
 /* Enters an element of `port_slots` into the array of devices by slot. */
@@ -207,7 +238,7 @@ static int find_attached(struct device_probe *probe, uint32_t slot, const char *
 		return probe->error;
 	if (!probe->devices[slot])
 		return -ENODEV;
-	return links_get(probe->devices[slot], link);
+	return device_probe_get(probe, probe->devices[slot], link);
 }
 
 /* Whether no vport but that of `slot` has the device. */

@@ -20,8 +20,6 @@ enum device_state {
 
 struct view_device {
 	enum device_state state;
-	/* Skip link-local addresses except on bridges. Every tap has one, but receives no packets
-	 * for it. */
 	enum open_reason open;
 };
 
@@ -33,9 +31,9 @@ struct device_probe {
 	int port_slots;
 	struct hook_probe hooks;
 	struct link_table table;
-	bool has_table;		 /* `table` has been read */
-	struct string_set names; /* the names of its devices */
-	uint32_t *devices;	 /* the ifindex of each slot's device; NULL: not read yet */
+	bool has_table;			    /* `table` has been read */
+	DICT_OF(struct link_event) by_name; /* its devices */
+	uint32_t *devices; /* the ifindex of each slot's device; NULL: not read yet */
 };
 
 /* Enters the network namespace of the instance's devices until device_probe_close(). If that or a
@@ -44,6 +42,12 @@ void device_probe_open(struct device_probe *probe, const char *instance);
 /* Returns to the caller's network namespace. */
 void device_probe_close(struct device_probe *probe);
 #define _cleanup_probe_ _cleanup_(device_probe_close)
+
+/* Reads all devices with one request, unless that is done. Call it before examining most of them:
+ * the probe otherwise asks for each one. */
+void device_probe_read_all(struct device_probe *probe);
+/* Like links_get(), but needs no request for a device that has been read. */
+int device_probe_get(const struct device_probe *probe, uint32_t ifindex, struct link_event *link);
 
 /* Returns the index of each slot's device, or NULL if they cannot be read. */
 const uint32_t *device_probe_slots(struct device_probe *probe);

@@ -56,13 +56,19 @@ struct table *table_new(const struct column *columns, size_t nr, bool color)
 	return table;
 }
 
+static void print_spaces(int nr)
+{
+	for (int i = 0; i < nr; i++)
+		putchar_unlocked(' ');
+}
+
 static void print_cell(const struct table *table, size_t column, const char *text, enum color color)
 {
 	const int padding = (int)(table->widths[column] - screen_width(text));
 	const bool right = table->columns[column].right;
 
 	if (right)
-		printf("%*s", padding, "");
+		print_spaces(padding);
 	if (table->color && color != COLOR_NONE)
 		printf("%s%s\033[0m", color_codes[color], text);
 	else
@@ -70,7 +76,7 @@ static void print_cell(const struct table *table, size_t column, const char *tex
 	if (column + 1 == table->nr_columns)
 		putchar('\n');
 	else
-		printf("%*s", (right ? 0 : padding) + GAP, "");
+		print_spaces((right ? 0 : padding) + GAP);
 }
 
 static void print_rows(struct table *table)
@@ -98,7 +104,10 @@ void table_cell(struct table *table, enum color color, const char *format, ...)
 		return;
 	column = table->nr_cells % table->nr_columns;
 	va_start(args, format);
-	if (vasprintf(&text, format, args) < 0)
+	/* Most cells are plain text, and a listing may have 100,000 of them. */
+	if (strcmp(format, "%s") == 0)
+		text = strdup(string_or(va_arg(args, const char *), "-"));
+	else if (vasprintf(&text, format, args) < 0)
 		text = NULL;
 	va_end(args);
 	table->lost |= !text;

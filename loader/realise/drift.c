@@ -244,6 +244,8 @@ int drift_check(struct realised *realised, struct arena *arena, struct host_drif
 		.object = realised->policy_object,
 		.vports = realised->vports->nr,
 	};
+	device_probe_open(&probe, realised->instance->name);
+	device_probe_read_all(&probe);
 	if (realised_lags(realised))
 		add_difference(&drift, "*", "the kernel lacks the wanted state");
 	else

@@ -2,8 +2,10 @@
 /* Finds this host's problems for `status`, within a budget of time. */
 #include "self_check.h"
 #include "api/ops/problems.h"
+#include "api/ops/vport_view.h"
 #include "clock.h"
 #include "loader/realise/realised.h"
+#include "loader/state/vports.h"
 
 #define STEP_NS (SECOND_NS / 10)
 
@@ -35,12 +37,23 @@ static void forget_problems(struct self_check *check)
 	check->judged = false;
 }
 
+static int read_vports_back(const struct realised *realised, struct arena *arena,
+			    struct host_status *status)
+{
+	const struct vports *vports = realised->vports;
+	_cleanup_dict_ struct spec_dict specs = {};
+
+	for (size_t i = 0; i < vports->nr; i++)
+		dict_put(&specs, vports->list[i]->spec->name, vports->list[i]->spec);
+	return status_read_back(realised->instance->name, &specs, arena, status);
+}
+
 int self_check_judge(struct self_check *check, const struct dfwd_status *dfwd, uint64_t begin_ns)
 {
 	const struct findings here = {.arena = &check->arena, .list = &check->problems};
 	_cleanup_arena_ struct arena arena = {};
 	struct host_status status = {.dfwd = *dfwd};
-	const int r = status_read_back(check->realised->instance->name, &arena, &status);
+	const int r = read_vports_back(check->realised, &arena, &status);
 	struct vport_drift_list drifted;
 
 	time_budget_charge(&check->problems_time, begin_ns);

@@ -124,7 +124,7 @@ struct view_device vport_examine(const struct vports *vports, struct device_prob
 		return device_probe_vport(probe, vport->slot, vport->spec);
 	}
 	if (vport->ifindex)
-		r = links_get(vport->ifindex, &link);
+		r = device_probe_get(probe, vport->ifindex, &link);
 	else if (vport->attach_failed)
 		r = links_find(vport->spec->dev, &link);
 
