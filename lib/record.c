@@ -543,10 +543,12 @@ int value_decode(const struct value_type *type, const json_t *json, const struct
 
 /* ---- Copying --------------------------------------------------------------------------------- */
 
-/* Replaces all that *value points to by copies in `arena`. */
+/* Replaces all that *value points to by copies in `arena`. A NULL `string` becomes "". */
 static void detach(const struct value_type *type, struct arena *arena, void *value)
 {
-	if (type->kind == TYPE_SCALAR && type->detach) {
+	if (type == &type_string && !pointer_at(value)) {
+		set_pointer(value, "");
+	} else if (type->kind == TYPE_SCALAR && type->detach) {
 		type->detach(arena, value);
 	} else if (type->kind == TYPE_RECORD) {
 		for_each_field (field, type)

@@ -41,10 +41,10 @@ enum runner {
 };
 
 /* Implements an operation: computes this host's answer, or builds the whole result by calling other
- * operations. `arguments` is a validated JSON object. Returns 0 and sets *result, or returns
- * fail(), with -EINVAL for invalid input. */
-typedef int operation_run(const struct dfw_context *context, const json_t *arguments,
-			  json_t **result);
+ * operations. `arguments` is a validated JSON object. Returns 0 and fills the zeroed *result from
+ * `arena`, or returns fail(), with -EINVAL for invalid input. */
+typedef int operation_run(const struct dfw_context *context, struct arena *arena,
+			  const json_t *arguments, void *result);
 
 /* Where and when an answer was given. */
 struct answer_origin {
@@ -167,9 +167,20 @@ struct operation {
 		return r;                                                                     \
 	}                                                                                     \
 	extern const struct operation operation_##name
-/* Defines stub_NAME, the `run` of an operation that runs in the caller. */
-#define OPERATION_RUNS(name, handler) \
-	OPERATION_STUB(stub_##name, name, const struct dfw_context *, handler)
+/* Defines stub_NAME, the `run` of an operation that runs in the caller, from such a handler. */
+#define OPERATION_RUNS(name, handler)                                                       \
+	static int stub_##name(const struct dfw_context *context, struct arena *arena,      \
+			       const json_t *request, void *result)                         \
+	{                                                                                   \
+		arguments_of_##name *arguments = arena_new(arena, arguments_of_##name, 1);  \
+		int r = value_decode(signature_of_##name().arguments, request, NULL, arena, \
+				     arguments);                                            \
+                                                                                            \
+		if (r < 0)                                                                  \
+			return r;                                                           \
+		return handler(context, arena, arguments, (result_of_##name *)result);      \
+	}                                                                                   \
+	extern const struct operation operation_##name
 
 /*
  * Defines merge_of_NAME, the `merge` of an operation, from
@@ -230,6 +241,14 @@ void schema_add(json_t *schema, const struct operation *row);
  * this links only the operations that it refers to. */
 enum dfw_status operation_call(const struct dfw_context *context, const struct operation *operation,
 			       json_t *arguments, json_t **reply);
+/* Like operation_call(), with records as in operation_invoke(). After a success, the "result" in
+ * *reply is an empty object. */
+enum dfw_status operation_call_typed(const struct dfw_context *context,
+				     const struct operation *operation, struct arena *arena,
+				     const void *arguments, void *result, json_t **reply);
+/* Calls the operation's `run` in this process. Returns 0 and sets *answer, or returns fail(). */
+int operation_answer(const struct dfw_context *context, const struct operation *operation,
+		     const json_t *arguments, json_t **answer);
 /* Runs an operation as a part of another: like dfw_call(), and takes the reference of `arguments`.
  * Missing hosts are added to the context's reply. To ask one host, pass a copy of the context.
  * Returns 0 and sets *result, or returns fail(): -EINVAL, wrong input; -EHOSTUNREACH, no host has

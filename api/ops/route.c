@@ -161,6 +161,26 @@ static bool is_proxied(const struct dfw_context *context, const struct operation
 	return !bpffs_mounted() && daemon_running(context->instance, DFWD) > 0;
 }
 
+static const struct value_type *answer_type(const struct operation *operation)
+{
+	if (operation->answer)
+		return operation->answer;
+	return operation->signature().result;
+}
+
+int operation_answer(const struct dfw_context *context, const struct operation *operation,
+		     const json_t *arguments, json_t **answer)
+{
+	const struct value_type *type = answer_type(operation);
+	_cleanup_arena_ struct arena arena = {};
+	void *result = arena_alloc(&arena, type->size);
+	const int r = operation->run(context, &arena, arguments, result);
+
+	if (r >= 0)
+		*answer = value_encode(type, result, NULL);
+	return r;
+}
+
 static int run_here(const struct routing *call, const struct operation *operation, json_t **answer)
 {
 	const enum daemon_id daemon = operation->runner == IN_DFWSYNCD ? DFWSYNCD : DFWD;
@@ -170,7 +190,7 @@ static int run_here(const struct routing *call, const struct operation *operatio
 		return 0;
 	}
 	if (operation->runner == IN_CALLER && !is_proxied(call->context, operation))
-		return operation->run(call->context, call->arguments, answer);
+		return operation_answer(call->context, operation, call->arguments, answer);
 	return daemon_call(call->context, daemon, operation->name, json_incref(call->arguments),
 			   answer);
 }
@@ -390,8 +410,8 @@ static int collect_answers(struct routing *call)
 	return answer_at_owner(call, vport);
 }
 
-/* Runs the operation where it belongs, and fills call->answers. Takes `arguments`. */
-static int run_on_hosts(struct routing *call, json_t *arguments)
+/* Checks the arguments, and completes *call. Takes `arguments`. */
+static int begin_routing(struct routing *call, json_t *arguments)
 {
 	_cleanup_free_ char *name = own_host_name(call->context->instance);
 	_cleanup_json_ json_t *given = arguments;
@@ -404,6 +424,16 @@ static int run_on_hosts(struct routing *call, json_t *arguments)
 	if (name)
 		call->name = arena_strdup(call->arena, name);
 	call->arguments = arena_take_json(call->arena, operation_arguments(call->operation, given));
+	return 0;
+}
+
+/* Runs the operation where it belongs, and fills call->answers. Takes `arguments`. */
+static int run_on_hosts(struct routing *call, json_t *arguments)
+{
+	const int r = begin_routing(call, arguments);
+
+	if (r < 0)
+		return r;
 	return collect_answers(call);
 }
 
@@ -412,10 +442,8 @@ static int run_on_hosts(struct routing *call, json_t *arguments)
 static int decode_answer(const struct routing *call, const struct query_outcome *outcome,
 			 struct arena *arena, struct any_answer *answer)
 {
-	const struct value_type *type = call->operation->answer;
+	const struct value_type *type = answer_type(call->operation);
 
-	if (!type)
-		type = call->operation->signature().result;
 	answer->origin = (struct answer_origin){NULL, outcome->took_us, outcome->at_us};
 	if (outcome->host)
 		answer->origin.host = arena_strdup(arena, outcome->host);
@@ -508,6 +536,26 @@ int gather_row(const struct dfw_context *context, const struct operation *operat
 	return r;
 }
 
+/* Whether the result comes from this process alone, so that it need not be encoded. */
+static bool is_plain_call(const struct dfw_context *context, const struct operation *operation)
+{
+	return operation->runner == IN_CALLER && operation->route == ROUTE_HERE &&
+	       operation->allowed_hosts == NO_OTHER_HOST && !operation->merge &&
+	       !operation->cluster_only && !context->others && !is_proxied(context, operation);
+}
+
+static int call_plainly(const struct routing *call, struct arena *arena, void *result)
+{
+	const struct value_type *type = answer_type(call->operation);
+	void *own = arena_alloc(call->arena, type->size);
+	const int r = call->operation->run(call->context, call->arena, call->arguments, own);
+
+	if (r < 0)
+		return r;
+	value_copy(type, arena, result, own);
+	return 0;
+}
+
 int invoke_row(const struct dfw_context *context, const struct operation *operation,
 	       struct arena *arena, const void *arguments, void *result)
 {
@@ -515,9 +563,14 @@ int invoke_row(const struct dfw_context *context, const struct operation *operat
 	_cleanup_arena_ struct arena scratch = {};
 	struct routing call = {.context = context, .operation = operation, .arena = &scratch};
 	struct any_answers answers = {};
-	int r = run_on_hosts(&call, operation_encode_arguments(operation, arguments));
+	int r = begin_routing(&call, operation_encode_arguments(operation, arguments));
 
 	value_clear(type, result);
+	if (r < 0)
+		return r;
+	if (is_plain_call(context, operation))
+		return call_plainly(&call, arena, result);
+	r = collect_answers(&call);
 	if (r == 0)
 		r = decode_answers(&call, arena, &answers);
 	if (r < 0 || !answers.nr)
@@ -532,35 +585,69 @@ int invoke_row(const struct dfw_context *context, const struct operation *operat
 	return r;
 }
 
+/* ---- Calls from outside ---------------------------------------------------------------------- */
+
+/* Fills *own, the context of an outermost call, with a new reply. Returns 0 or fail(). */
+static int begin_outer_call(const struct dfw_context *context, const struct operation *operation,
+			    struct dfw_context *own)
+{
+	*own = (struct dfw_context){.instance = context->instance ?: DFW_DEFAULT_INSTANCE,
+				    .host = context->host,
+				    .local = context->local,
+				    .each = context->each,
+				    .data = context->data,
+				    .reply = json_object()};
+	log_set_level(LOG_CRIT); /* keep fail() from logging */
+	failure_forget();
+	if (!own->reply)
+		return -ENOMEM;
+	if (own->local && own->host)
+		return fail_invalid("--local and --host exclude each other");
+	if (operation->runner == IN_CALLER && !operation->run)
+		return fail_invalid("there is no operation \"%s\"", operation->name);
+	return 0;
+}
+
+/* Completes the reply with the error `r`, or else with `result`, which may be NULL. */
+static enum dfw_status end_outer_call(json_t *reply, int r, json_t *result)
+{
+	enum dfw_status status = status_of(r);
+
+	log_set_level(LOG_INFO);
+	if (r == 0 && json_object_get(reply, "missing"))
+		status = DFW_INCOMPLETE;
+	json_object_set_new(reply, "status", json_integer(status));
+	if (r == 0)
+		json_object_set_new(reply, "result", result ? json_incref(result) : json_object());
+	else
+		reply_set_failure(reply, r);
+	return status;
+}
+
 enum dfw_status operation_call(const struct dfw_context *context, const struct operation *operation,
 			       json_t *arguments, json_t **reply)
 {
-	const struct dfw_context own = {.instance = context->instance ?: DFW_DEFAULT_INSTANCE,
-					.host = context->host,
-					.local = context->local,
-					.each = context->each,
-					.data = context->data,
-					.reply = *reply = json_object()};
 	_cleanup_json_ json_t *given = arguments, *result = NULL;
-	enum dfw_status status;
-	int r;
+	struct dfw_context own;
+	int r = begin_outer_call(context, operation, &own);
 
-	log_set_level(LOG_CRIT); /* keep fail() from logging */
-	failure_forget();
-	if (!own.reply)
-		r = -ENOMEM;
-	else if (own.local && own.host)
-		r = fail_invalid("--local and --host exclude each other");
-	else if (operation->runner == IN_CALLER && !operation->run)
-		r = fail_invalid("there is no operation \"%s\"", operation->name);
-	else
-		r = dfw_run(&own, operation, json_incref(given), &result);
-	log_set_level(LOG_INFO);
-	status = r == 0 && json_object_get(own.reply, "missing") ? DFW_INCOMPLETE : status_of(r);
-	json_object_set_new(own.reply, "status", json_integer(status));
+	*reply = own.reply;
 	if (r == 0)
-		json_object_set_new(own.reply, "result", result ? TAKE_PTR(result) : json_object());
+		r = dfw_run(&own, operation, json_incref(given), &result);
+	return end_outer_call(own.reply, r, result);
+}
+
+enum dfw_status operation_call_typed(const struct dfw_context *context,
+				     const struct operation *operation, struct arena *arena,
+				     const void *arguments, void *result, json_t **reply)
+{
+	struct dfw_context own;
+	int r = begin_outer_call(context, operation, &own);
+
+	*reply = own.reply;
+	if (r == 0)
+		r = invoke_row(&own, operation, arena, arguments, result);
 	else
-		reply_set_failure(own.reply, r);
-	return status;
+		value_clear(operation->signature().result, result);
+	return end_outer_call(own.reply, r, NULL);
 }

@@ -5,6 +5,7 @@
 #include "dict.h"
 #include "error_output.h"
 #include "output.h"
+#include "sandbox.h"
 #include "value.h"
 
 /* Converts a command-line word that has passed `check` to the JSON value of the argument `name`.
@@ -204,8 +205,9 @@ enum exit_status call_operation(const struct invocation *call, const char *name,
 	return take_call_reply(call, reply, result);
 }
 
-enum exit_status call_row(const struct invocation *call, const struct operation *row,
-			  struct arena *arena, const void *arguments, void *result)
+static enum exit_status call_row_at_server(const struct invocation *call,
+					   const struct operation *row, struct arena *arena,
+					   const void *arguments, void *result)
 {
 	_cleanup_json_ json_t *json = NULL;
 	enum exit_status status =
@@ -215,6 +217,19 @@ enum exit_status call_row(const struct invocation *call, const struct operation 
 	if (status != EXIT_DONE)
 		return status;
 	return decode_result(row->signature().result, json, arena, result);
+}
+
+enum exit_status call_row(const struct invocation *call, const struct operation *row,
+			  struct arena *arena, const void *arguments, void *result)
+{
+	const struct dfw_context context = context_of(call);
+	_cleanup_json_ json_t *reply = NULL, *empty = NULL;
+
+	if (remote_in_use())
+		return call_row_at_server(call, row, arena, arguments, result);
+	sandbox_forget_failure();
+	operation_call_typed(&context, row, arena, arguments, result, &reply);
+	return take_call_reply(call, reply, &empty);
 }
 
 enum exit_status call_command(const struct invocation *call, json_t **result)

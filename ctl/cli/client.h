@@ -63,6 +63,28 @@ enum exit_status decode_result(const struct value_type *type, const json_t *json
 	}                                                                                          \
 	extern const struct operation operation_##name
 
+/* Defines run_FUNCTION, the `run` of a command with a long result. It does the same as a
+ * RESULT_PRINTER(), but the result becomes JSON only for -j. */
+#define RESULT_RUNNER(name, function)                                                         \
+	static enum exit_status run_##function(const struct invocation *call)                 \
+	{                                                                                     \
+		_cleanup_arena_ struct arena arena = {};                                      \
+		arguments_of_##name arguments;                                                \
+		result_of_##name result;                                                      \
+		enum exit_status status;                                                      \
+                                                                                              \
+		if (call->json)                                                               \
+			return run_operation(                                                 \
+				call, given_arguments(call, call->command->operation), NULL); \
+		status = command_arguments(name, call, &arena, &arguments);                   \
+		if (status == EXIT_DONE)                                                      \
+			status = command_invoke(name, call, &arena, &arguments, &result);     \
+		if (status != EXIT_DONE)                                                      \
+			return status;                                                        \
+		return function(call, &result);                                               \
+	}                                                                                     \
+	extern const struct operation operation_##name
+
 bool answer_was_incomplete(void);
 /* Makes the next call report the hosts that do not answer, even if they were reported before. */
 void forget_missing_hosts(void);

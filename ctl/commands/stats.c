@@ -52,7 +52,7 @@ static enum exit_status print_stats(const struct invocation *call,
 	}
 	return finish_table(table);
 }
-RESULT_PRINTER(stats, print_stats);
+RESULT_RUNNER(stats, print_stats);
 
 const struct command stats_command = {
 	.name = "stats",
@@ -62,5 +62,5 @@ const struct command stats_command = {
 		     .completion = COMPLETE_VPORT,
 		     .optional = true},
 	.operation = "stats",
-	.print = print_stats_stub,
+	.run = run_print_stats,
 };

@@ -11,16 +11,17 @@
 static void list_cell(struct table *table, const struct string_list *list)
 {
 	_cleanup_free_ char *text = NULL;
-	const char *separator = "";
-	size_t bytes;
-	FILE *out = must_have(open_memstream(&text, &bytes));
+	size_t bytes = 1;
+	char *end;
 
+	list_for_each (item, list)
+		bytes += strlen(*item) + strlen(", ");
+	end = text = must_have(calloc(1, bytes));
 	list_for_each (item, list) {
-		fprintf(out, "%s%s", separator, *item);
-		separator = ", ";
+		if (item != list->items)
+			end = stpcpy(end, ", ");
+		end = stpcpy(end, *item);
 	}
-	if (fclose(out) != 0)
-		out_of_memory();
 	text_cell(table, text);
 }
 
@@ -152,7 +153,7 @@ static enum exit_status print_vports(const struct invocation *call,
 		list_row(table, &with, vport);
 	return finish_table(table);
 }
-RESULT_PRINTER(vport_list, print_vports);
+RESULT_RUNNER(vport_list, print_vports);
 
 /* ---- vport show ------------------------------------------------------------------------------ */
 
@@ -259,7 +260,7 @@ const struct command vport_list_command = {
 		"it has none for 4 s, or two running VMs have it, the address gets no group's "
 		"allowance and every group's denial.",
 	.operation = "vport-list",
-	.print = print_vports_stub,
+	.run = run_print_vports,
 };
 
 const struct command vport_show_command = {

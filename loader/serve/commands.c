@@ -218,7 +218,8 @@ static int run_handler(struct dfwd *d, const struct control_call *call, struct r
 
 	if (served[call->row])
 		return served[call->row](d, call->request->arguments, reply);
-	return call->operation->run(&context, call->request->arguments, &reply->result);
+	return operation_answer(&context, call->operation, call->request->arguments,
+				&reply->result);
 }
 
 /* Runs the handler and ends the call, unless it waits for a sandbox; see policy_queue.h. */
