@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Encodes and decodes the numbers, strings and arrays of a sandbox's messages. */
+#include <string.h>
+
 #include "codec.h"
-#include "json.h"
-#include "record.h"
 #include "util.h"
 
 /* Numbers are in LEB128: seven bits in each byte, the lowest first. */
@@ -115,30 +115,6 @@ void codec_optional_string(struct codec *codec, const char **text)
 {
 	if (codec_value(codec, *text != NULL, 1))
 		codec_string(codec, text);
-}
-
-/* What a byte of JSON costs of the budget: about the size of the tree that it is parsed into. */
-#define JSON_COST 16
-
-void codec_record(struct codec *codec, const struct value_type *type, void *value)
-{
-	const char *text = NULL;
-	json_t *json;
-
-	if (!codec->decoding) {
-		json = value_encode(type, value, NULL);
-		text = must_have(json_dumps(json, JSON_COMPACT));
-		json_decref(json);
-		codec_string(codec, &text);
-		free((char *)text);
-		return;
-	}
-	codec_string(codec, &text);
-	codec_require(codec, strlen(text) <= codec->budget / JSON_COST);
-	codec->budget -= strlen(text) * JSON_COST;
-	json = arena_take_json(codec->arena, json_loads(text, 0, NULL));
-	if (!json || value_decode(type, json, NULL, codec->arena, value) < 0)
-		codec_reject(codec);
 }
 
 struct coding {

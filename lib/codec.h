@@ -87,7 +87,7 @@ void codec_string(struct codec *codec, const char **text);
 void codec_optional_string(struct codec *codec, const char **text);
 
 struct value_type;
-/* A value of lib/record.h, as JSON. The decoder needs an arena. */
+/* A value of lib/record.h, see record_packed.c. The decoder needs an arena. */
 void codec_record(struct codec *codec, const struct value_type *type, void *value);
 
 /* Returns zeroed memory from the decoder's budget. It is NULL if `nr` is 0. */

@@ -6,12 +6,14 @@
 #include "stats.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
+#include "record_packed.h"
 
 RECORD_DEFINE(stats_arguments, STATS_ARGUMENTS_FIELDS);
 RECORD_DEFINE(packet_count, PACKET_COUNT_FIELDS);
 RECORD_DEFINE(reason_count, REASON_COUNT_FIELDS);
 RECORD_DEFINE(direction_stats, DIRECTION_STATS_FIELDS);
 RECORD_DEFINE(vport_stats, VPORT_STATS_FIELDS);
+PACKED_DEFINE(vport_stats_list);
 RECORD_DEFINE(drop_total, DROP_TOTAL_FIELDS);
 RECORD_DEFINE(vport_totals, VPORT_TOTALS_FIELDS);
 
@@ -182,7 +184,8 @@ static int read_host_counters(const struct dfw_context *context, struct arena *a
 OPERATION_RUNS(host_counters, read_host_counters);
 
 CLUSTER_OPERATION(CALLER, stats, READS, "stats", "packets passed, and dropped by reason",
-		  .returns = "An array of objects, even for one vport:", .vport = "vport");
+		  .returns = "An array of objects, even for one vport:", .vport = "vport",
+		  .answer = &type_packed_vport_stats_list);
 
 const struct operation operation_host_counters = {
 	.name = "host-counters",

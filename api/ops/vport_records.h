@@ -7,7 +7,7 @@
 #include "api/model/open_reason.h"
 #include "api/model/vport.h"
 #include "operation.h"
-#include "operation.h"
+#include "record_packed.h"
 
 /* ---- The fields that an operator sets -------------------------------------------------------- */
 
@@ -175,6 +175,8 @@ void vport_update_state(struct vport_status *status, enum vport_status_source so
 	F(string, name, TENANT, "name of the vport", .refers_to = REF_VPORT, .subject = true) \
 	F(vport_status, status, TENANT, "", .embedded = true, .omit_empty = true)
 RECORD_DECLARE(vport_info, VPORT_INFO_FIELDS);
+PACKED_DECLARE(vport_info);
+LIST_DECLARE(packed_vport_info);
 
 /* ---- Reading vports -------------------------------------------------------------------------- */
 
@@ -197,7 +199,7 @@ RECORD_DECLARE(registry_query, REGISTRY_QUERY_FIELDS);
 
 #define REGISTRY_LISTING_FIELDS(F)                         \
 	F(string, host, OPERATOR, "the name of this host") \
-	F(vport_info_list, vports, OPERATOR, "sorted by name; they have no state yet")
+	F(packed_vport_info_list, vports, OPERATOR, "sorted by name; they have no state yet")
 RECORD_DECLARE(registry_listing, REGISTRY_LISTING_FIELDS);
 
 #define VPORT_SHOW_ARGUMENTS_FIELDS(F) \

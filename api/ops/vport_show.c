@@ -163,7 +163,8 @@ int vport_list_read(const struct dfw_context *context, struct arena *arena,
 		return list_own_vports(context->instance, own, arena, arguments, result);
 	}
 
-	*result = registry.vports;
+	result->items = registry.vports.items;
+	result->nr = result->capacity = registry.vports.nr;
 	if (check == INSPECT_DEVICES)
 		inspect_own_devices(context->instance, own, result);
 	list_for_each (vport, result)

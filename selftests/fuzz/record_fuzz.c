@@ -3,8 +3,10 @@
  * Fuzzes the decoder of typed records, with the types of all operations. An input is an operation's
  * name, a newline, and JSON, which is decoded both as its arguments and as its result. Whatever is
  * accepted must survive a copy, and must be accepted again once it has been encoded.
+ * Bytes that are no JSON are decoded as the binary form of the result.
  */
 #include "api/ops/operation.h"
+#include "codec.h"
 
 static bool sees_short_names(const void *data, int kind, const char *name)
 {
@@ -13,6 +15,29 @@ static bool sees_short_names(const void *data, int kind, const char *name)
 }
 
 static const struct audience tenant = {.role = VISIBLE_TO_TENANT, .may_see = sees_short_names};
+
+struct binary {
+	const struct value_type *type;
+	void *value;
+};
+
+static void code_binary(struct codec *codec, void *data)
+{
+	const struct binary *binary = data;
+
+	codec_record(codec, binary->type, binary->value);
+}
+
+/* Returns the JSON of a value in its binary form, or NULL if that is refused. */
+static json_t *json_of_binary(const struct value_type *type, const struct encoded *message)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct binary binary = {type, arena_alloc(&arena, type->size)};
+
+	if (codec_decode(code_binary, &binary, message, &arena, 256 << 20) < 0)
+		return NULL;
+	return value_encode(type, binary.value, NULL);
+}
 
 static void try_type(const struct value_type *type, const json_t *json,
 		     const struct audience *author)
@@ -45,14 +70,20 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 {
 	_cleanup_free_ char *text = must_have(strndup((const char *)data, bytes));
 	_cleanup_json_ json_t *json = NULL;
+	struct encoded message = {};
 	char *rest = text;
 	const struct operation *operation = operation_find(strsep(&rest, "\n"));
 
-	if (operation && rest)
-		json = json_loads(rest, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
-	if (!json)
+	if (!operation || !rest)
 		return -1;
 	log_set_level(LOG_CRIT);
+	message.data = (uint8_t *)data + (rest - text);
+	message.bytes = bytes - (size_t)(rest - text);
+	json = json_loads(rest, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
+	if (!json)
+		json = json_of_binary(operation->signature().result, &message);
+	if (!json)
+		return 0;
 	try_type(operation->signature().arguments, json, NULL);
 	try_type(operation->signature().arguments, json, &tenant);
 	try_type(operation->signature().result, json, NULL);

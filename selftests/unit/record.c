@@ -2,7 +2,9 @@
 /* Checks the encoder, the decoder and the schema of typed records, and the fields' visibility. */
 #include "record.h"
 #include "check.h"
+#include "codec.h"
 #include "log.h"
+#include "record_packed.h"
 
 enum link_state { LINK_UNKNOWN, LINK_UP, LINK_DOWN };
 ENUM_DECLARE(link_state);
@@ -31,6 +33,18 @@ RECORD_DEFINE(traffic, TRAFFIC_FIELDS);
 	F(json, secret, OPERATOR, "secret", .omit_empty = true)
 RECORD_DECLARE(port, PORT_FIELDS);
 RECORD_DEFINE(port, PORT_FIELDS);
+
+/* Another version of `port`: it has lost most fields, has another order, and a new field. */
+#define LATER_PORT_FIELDS(F)              \
+	F(u32, vlan, TENANT, "VLAN")      \
+	F(string, owner, TENANT, "owner") \
+	F(string, name, TENANT, "name")
+RECORD_DECLARE(later_port, LATER_PORT_FIELDS);
+RECORD_DEFINE(later_port, LATER_PORT_FIELDS);
+PACKED_DECLARE(port);
+PACKED_DEFINE(port);
+PACKED_DECLARE(later_port);
+PACKED_DEFINE(later_port);
 
 #define FULL_PORT                                                                                  \
 	"{'name':'my1','state':'up','packets':3,'rate':0.5,'peer':'your1','bond':['your2','my2']," \
@@ -196,11 +210,75 @@ static void test_schema(void)
 	}
 }
 
+static void code_port(struct codec *codec, void *port)
+{
+	codec_record(codec, &type_port, port);
+}
+
+/* Returns whether the message is accepted. Its JSON must be accepted then, too. */
+static bool unpacks(const struct encoded *message)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct port port;
+
+	if (codec_decode(code_port, &port, message, &scratch, 4096) < 0)
+		return false;
+	CHECK(record_decode(port, arena_take_json(&scratch, record_encode(port, &port)), &scratch,
+			    &port) == 0);
+	return true;
+}
+
+static void test_packing(void)
+{
+	struct port port, read;
+	struct later_port later;
+	json_t *packed;
+
+	record_decode(port, parse(FULL_PORT SECRET), &arena, &port);
+	TEST("each kind of value survives packing, at any length")
+	{
+		struct port named = port;
+
+		for (int length = 0; length < 300; length++) {
+			named.name = arena_printf(&arena, "%*s", length, "");
+			named.slot = SOME_I64(-length);
+			packed = arena_take_json(&arena, record_encode(packed_port, &named));
+			CHECK(record_decode(packed_port, packed, &arena, &read) == 0);
+			CHECK(record_equal(port, &named, &read));
+		}
+	}
+	TEST("another version reads the packed fields that it knows, within their ranges")
+	{
+		packed = arena_take_json(&arena, record_encode(packed_port, &port));
+		CHECK(record_decode(packed_later_port, packed, &arena, &later) == 0);
+		CHECK(later.vlan == 7 && streq(later.name, "my1") && streq(later.owner, ""));
+		later.vlan = 65536;
+		packed = arena_take_json(&arena, record_encode(packed_later_port, &later));
+		CHECK(record_decode(packed_port, packed, &arena, &read) == -EINVAL);
+	}
+	TEST("a packed value that is cut is refused, and a changed one is refused or valid")
+	{
+		_cleanup_(encoded_free) struct encoded message = {};
+
+		log_set_level(LOG_CRIT);
+		CHECK(codec_encode(code_port, &port, &message) == 0 && unpacks(&message));
+		for (size_t i = 0; i < message.bytes; i++) {
+			CHECK(!unpacks(&(struct encoded){.data = message.data, .bytes = i}));
+			for (int bit = 0; bit < 8; bit++) {
+				message.data[i] ^= 1U << bit;
+				unpacks(&message);
+				message.data[i] ^= 1U << bit;
+			}
+		}
+	}
+}
+
 int main(void)
 {
 	test_conversion();
 	test_visibility();
 	test_schema();
+	test_packing();
 	arena_free(&arena);
 	return check_done();
 }

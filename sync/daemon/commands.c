@@ -95,7 +95,7 @@ static int syncd_leave_now(struct syncd *d, struct control_call *call, const jso
 
 /* ---- registry-list --------------------------------------------------------------------------- */
 
-/* remote_list() makes JSON, which is passed on without being decoded. */
+/* remote_list() has encoded the vports already. */
 static int list_registry(struct syncd *d, struct control_call *call, struct arena *arena,
 			 const struct registry_query *query)
 {

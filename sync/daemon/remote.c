@@ -266,15 +266,21 @@ static void mark_stale_addresses(json_t *vport, const struct found_vport *found)
 		json_object_set_new(vport, "learned_stale", json_null());
 }
 
-/* Adds the vport's bytes to `share`, and returns them. Errors: -EBADMSG for the entry of a faulty
- * host, -ENOSPC if the share is full, -ENOMEM. */
-static int append_found(const struct syncd *d, json_t *list, const struct found_vport *found,
-			struct host_share *share)
+static void set_vport_member(json_t *vport, const char *key, json_t *value)
+{
+	if (json_object_set_new_nocheck(vport, key, value) < 0)
+		out_of_memory();
+}
+
+/* Sets *vport to the entry as JSON, with all that the cluster knows about it. Errors: -EBADMSG for
+ * the entry of a faulty host, -ENOSPC if the host's share is full, -ENOMEM. */
+static int describe_found(const struct syncd *d, const struct found_vport *found,
+			  const struct host_share *share, json_t **vport)
 {
 	const struct sync_vport *entry = &found->entry;
+	const char *host = found->host->name;
 	char other[WIRE_TEXT_LEN];
 	json_t *json;
-	size_t bytes;
 	int r;
 
 	if (!share)
@@ -289,11 +295,15 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 	if (entry->duplicate)
 		json_object_set_new(json, "duplicate",
 				    json_string(cluster_host_name(d, entry->duplicate, other)));
-	r = json_object_update_new(
-		json, json_pack("{s:s, s:o*, s:o*, s:o*, s:O*}", "host", found->host->name, "ended",
-				entry->ended ? json_true() : NULL, "lost",
-				found->host->dead ? json_true() : NULL, "plain",
-				found->host->plain ? json_true() : NULL, "grant", found->grant));
+	set_vport_member(json, "host", record_encode(string, &host));
+	if (entry->ended)
+		set_vport_member(json, "ended", json_true());
+	if (found->host->dead)
+		set_vport_member(json, "lost", json_true());
+	if (found->host->plain)
+		set_vport_member(json, "plain", json_true());
+	if (found->grant)
+		set_vport_member(json, "grant", json_incref(found->grant));
 	if (found->duplicate_claim)
 		json_object_set_new(json, "duplicate_claim", json_true());
 	if (found->host->over_quota)
@@ -301,8 +311,22 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 	if (found->removed)
 		json_object_set_new(json, "removed", json_true());
 	mark_stale_addresses(json, found);
+	*vport = json;
+	return 0;
+}
+
+/* Adds the vport's bytes to `share`, and returns them, or an error of describe_found(). */
+static int append_found(const struct syncd *d, json_t *list, const struct found_vport *found,
+			struct host_share *share)
+{
+	json_t *json;
+	size_t bytes;
+	const int r = describe_found(d, found, share, &json);
+
+	if (r < 0)
+		return r;
 	bytes = json_dumpb(json, NULL, 0, JSON_COMPACT);
-	if (json_array_append_new(list, json) < 0 || r < 0)
+	if (json_array_append_new(list, json) < 0)
 		return -ENOMEM;
 	share->bytes += bytes;
 	return (int)bytes;
@@ -344,15 +368,20 @@ static void mark_operators_decision(const struct syncd *d, const struct found_vp
 	json_object_set_new(vport, "conflict_text", json_string(text));
 }
 
-/* Appends a vport to `list`, if it matches the query's filter and falls on the requested page. */
-static void offer_vport(struct vport_page *page, json_t *vport, json_t *list)
+/* Appends a vport to `list` in its packed form, if it matches the query's filter and falls on the
+ * requested page. It is charged to `share` in any case, which also bounds the work. */
+static void offer_vport(struct vport_page *page, const json_t *vport, struct host_share *share,
+			json_t *list)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct vport_info info = {};
+	_cleanup_json_ json_t *packed = NULL;
+	struct vport_info info;
 
-	if (page->arguments->match && record_decode(vport_info, vport, &arena, &info) < 0)
+	if (record_decode(vport_info, vport, &arena, &info) < 0)
 		return;
-	if (vport_page_takes(page, &info) && json_array_append(list, vport) < 0)
+	packed = record_encode(packed_vport_info, &info);
+	share->bytes += json_string_length(packed);
+	if (vport_page_takes(page, &info) && json_array_append(list, packed) < 0)
 		out_of_memory();
 }
 
@@ -402,19 +431,20 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 		qsort(all.list, all.nr, sizeof(*all.list), by_name_and_host);
 	for (size_t i = 0; i < all.nr && page.left; i++) {
 		const struct found_vport *found = &all.list[i];
-		_cleanup_json_ json_t *one = NULL;
+		_cleanup_json_ json_t *vport = NULL;
+		struct host_share *share;
 		int r;
 
 		if (!vport_page_wants(&page, found->name, found->host->name))
 			continue;
-		one = json_array();
-		r = append_found(d, one, found, share_of_host(&shares, found->entry.host));
+		share = share_of_host(&shares, found->entry.host);
+		r = describe_found(d, found, share, &vport);
 		if (r == -ENOMEM)
 			return NULL;
 		if (r < 0)
 			continue;
-		mark_operators_decision(d, found, json_array_get(one, 0));
-		offer_vport(&page, json_array_get(one, 0), list);
+		mark_operators_decision(d, found, vport);
+		offer_vport(&page, vport, share, list);
 	}
 	return json_incref(list);
 }

@@ -54,7 +54,7 @@ void remote_free(struct remote *remote);
 
 struct registry_query;
 /* Returns the cluster's vports that the query selects, local ones too, as the JSON of a struct
- * vport_info_list. NULL: no memory. */
+ * packed_vport_info_list. NULL: no memory. */
 json_t *remote_list(const struct syncd *d, const struct registry_query *query);
 /* Whether an operator has removed the vport, and it has not changed owner since. */
 bool vport_is_removed(const struct syncd *d, const struct sync_vport *vport);
