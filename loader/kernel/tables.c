@@ -12,6 +12,7 @@
 #include <bpf/libbpf.h>
 
 #include "addr.h"
+#include "arena.h"
 #include "log.h"
 #include "maps.h"
 #include "hash.h"
@@ -21,19 +22,41 @@
 
 /* ---- Arrays ---------------------------------------------------------------------------------- */
 
+/* The table of ports has megabytes, nearly all of them zero. So arrays are copied and hashed by
+ * pages, and the empty pages are skipped. */
+#define PAGE_BYTES 4096
+
+static bool is_empty_page(const void *page, size_t bytes)
+{
+	static const uint8_t empty[PAGE_BYTES];
+
+	return memcmp(page, empty, bytes) == 0;
+}
+
+/* Copies into memory that is zeroed. */
+static void copy_pages(uint8_t *to, const uint8_t *from, size_t bytes)
+{
+	for (size_t at = 0; at < bytes; at += PAGE_BYTES) {
+		const size_t length = MIN(PAGE_BYTES, bytes - at);
+
+		if (!is_empty_page(from + at, length))
+			memcpy(to + at, from + at, length);
+	}
+}
+
+/* Writes the first `nr` elements of a new array. */
 static int fill_array(int map, const struct map_shape *shape, const void *values, size_t nr)
 {
 	const size_t bytes = nr * shape->value_bytes;
 	_cleanup_free_ uint32_t *keys = NULL;
 
-	/* One memcpy() suffices: these values are multiples of 8 bytes, so the kernel adds no
-	 * padding. */
+	/* These values are multiples of 8 bytes, so the kernel adds no padding. */
 	if (nr && shape->flags & BPF_F_MMAPABLE) {
 		void *memory = map_mmap(map, bytes);
 
 		if (!memory)
 			return -errno;
-		memcpy(memory, values, bytes);
+		copy_pages(memory, values, bytes);
 		munmap(memory, bytes);
 		return 0;
 	}
@@ -308,11 +331,10 @@ uint64_t compiled_ruleset_hash(const struct compiled_ruleset *ruleset)
 
 /* ---- Hashes of rows and tables --------------------------------------------------------------- */
 
-/* Hashes an array, which may have megabytes. Four independent hash states let the CPU overlap the
- * multiplications. */
-static uint64_t hash_values(uint64_t hash, const void *values, size_t bytes, size_t capacity)
+/* Four independent hash states let the CPU overlap the multiplications. */
+static uint64_t hash_page(uint64_t hash, const void *values, size_t bytes)
 {
-	uint64_t chains[4] = {hash, MAX(capacity, 1), bytes, 0}, words[4];
+	uint64_t chains[4] = {hash, 1, bytes, 0}, words[4];
 	const uint8_t *at = values;
 
 	for (; bytes >= sizeof(words); bytes -= sizeof(words), at += sizeof(words)) {
@@ -325,11 +347,53 @@ static uint64_t hash_values(uint64_t hash, const void *values, size_t bytes, siz
 	return hash_bytes(hash_bytes(0, chains, sizeof(chains)), at, bytes);
 }
 
+static uint64_t hash_pages(uint64_t hash, const uint8_t *values, size_t bytes)
+{
+	for (size_t at = 0; at < bytes; at += PAGE_BYTES) {
+		const size_t length = MIN(PAGE_BYTES, bytes - at);
+
+		if (is_empty_page(values + at, length))
+			hash = hash_word(hash, length);
+		else
+			hash = hash_page(hash, values + at, length);
+	}
+	return hash;
+}
+
+/* Hashes a compiled array, as hash_array() hashes its map of `capacity` elements. */
+static uint64_t hash_values(uint64_t hash, const void *values, size_t bytes, size_t capacity)
+{
+	return hash_pages(hash_word(hash, MAX(capacity, 1)), values, bytes);
+}
+
+/* A batch of elements ends at a page boundary whatever their size, and fits into the CPU's cache. */
+#define HASH_BATCH PAGE_BYTES
+
+static int hash_elements(int map, size_t nr, size_t value_bytes, uint64_t *hash)
+{
+	_cleanup_free_ uint8_t *values = must_have(malloc(HASH_BATCH * value_bytes));
+	uint32_t keys[HASH_BATCH], cursor;
+
+	for (size_t done = 0; done < nr; done += HASH_BATCH) {
+		const uint32_t wanted = (uint32_t)MIN(HASH_BATCH, nr - done);
+		uint32_t got = wanted;
+		const int r = bpf_map_lookup_batch(map, done ? &cursor : NULL, &cursor, keys,
+						   values, &got, NULL);
+
+		/* -ENOENT only means that the end of the map was reached. */
+		if (r < 0 && r != -ENOENT)
+			return r;
+		if (got != wanted)
+			return -ENOENT;
+		*hash = hash_pages(*hash, values, got * value_bytes);
+	}
+	return 0;
+}
+
 /* Hashes only the first `nr` elements; packets never read the others. */
 static int hash_array(const struct outer_map *outer, uint32_t index, size_t nr, uint64_t *hash)
 {
 	_cleanup_close_ int map = map_open_inner(outer->fd, index);
-	_cleanup_free_ void *read = NULL;
 	struct bpf_map_info info;
 	int r;
 
@@ -338,12 +402,8 @@ static int hash_array(const struct outer_map *outer, uint32_t index, size_t nr, 
 	r = map_info(map, &info);
 	if (r < 0)
 		return r;
-	if (nr > info.max_entries)
-		nr = info.max_entries;
-	r = nr ? map_read_array(map, (uint32_t)nr, outer->inner.value_bytes, &read) : 0;
-	if (r == 0)
-		*hash = hash_values(*hash, read, nr * outer->inner.value_bytes, info.max_entries);
-	return r;
+	*hash = hash_word(*hash, info.max_entries);
+	return hash_elements(map, MIN(nr, info.max_entries), outer->inner.value_bytes, hash);
 }
 
 int rows_hash(const struct object *object, uint32_t index, const struct compiled_ruleset *like,
