@@ -192,21 +192,26 @@ static void restore_vport_pins(struct repair *repair, const struct vport *vport)
 		       (struct event_record){.head.vport = vport->spec->name});
 }
 
+/* Returns a folder's ctime in ns, or 0 if the folder is missing. */
+static uint64_t folder_changed_ns(const char *path)
+{
+	struct stat folder;
+
+	if (stat(path, &folder) < 0)
+		return 0;
+	return (uint64_t)folder.st_ctim.tv_sec * SECOND_NS + (uint64_t)folder.st_ctim.tv_nsec;
+}
+
 /* Checks a vport's pins if their folder's ctime has changed. The ctime is coarse and may hide a
  * second change, so the pins are checked once more at the next visit. */
 static void visit_folder(struct repair *repair, const struct vport *vport)
 {
 	struct hook_health *health = &repair->health[vport->slot];
 	char path[PATH_MAX];
-	struct stat folder;
-	uint64_t changed_ns = 0;
-	bool same;
+	const uint64_t changed_ns = folder_changed_ns(
+		pin_vport_path(repair->instance->name, vport->spec->name, NULL, path));
+	const bool same = changed_ns && changed_ns == health->folder_ns;
 
-	if (stat(pin_vport_path(repair->instance->name, vport->spec->name, NULL, path), &folder) ==
-	    0)
-		changed_ns = (uint64_t)folder.st_ctim.tv_sec * SECOND_NS +
-			     (uint64_t)folder.st_ctim.tv_nsec;
-	same = changed_ns && changed_ns == health->folder_ns;
 	if (!same || !health->folder_whole)
 		restore_vport_pins(repair, vport);
 	health->folder_ns = changed_ns;
@@ -447,9 +452,27 @@ void repair_tick(struct repair *repair)
 		visit_folder(repair, vports->list[repair->next_folder++ % vports->nr]);
 }
 
+#define PINS_RECHECK_S 16
+
+/* Whether to check the instance's pins: after a change of one of their folders, and now and then
+ * anyway, since a ctime is coarse and a repair can fail. */
+static bool pins_are_due(struct repair *repair)
+{
+	char build[NAME_MAX], path[PATH_MAX];
+	const char *const folders[] = {NULL, "programs", build};
+	const uint64_t before = repair->pins_ctimes;
+
+	snprintf(build, sizeof(build), "builds/%s", repair->object->build);
+	repair->pins_ctimes = 0;
+	for (size_t i = 0; i < ARRAY_SIZE(folders); i++)
+		repair->pins_ctimes +=
+			folder_changed_ns(pin_path(repair->instance->name, folders[i], path));
+	return repair->pins_visits++ % PINS_RECHECK_S == 0 || repair->pins_ctimes != before;
+}
+
 void repair_pins(struct repair *repair)
 {
-	if (object_restore_pins(repair->object) > 0) {
+	if (pins_are_due(repair) && object_restore_pins(repair->object) > 0) {
 		log_warning("pins of the instance were deleted, and are restored");
 		events_publish(repair->events, EVENT_KIND_PINS, (struct event_record){});
 	}

@@ -29,6 +29,8 @@ struct repair {
 	struct mnl_socket *nftables;
 	struct hook_health *health;		   /* indexed by vport slot; the uplinks follow */
 	size_t next_hook, next_folder, next_whole; /* round-robin indices in the list of vports */
+	uint64_t pins_ctimes; /* the sum of the ctimes of the folders of pins */
+	uint64_t pins_visits;
 	bool any_suspect;
 	bool guards_suspect; /* a guard's table may be gone; the caller clears this */
 	bool ask_limits;     /* check again whether the host uses tc rate limits */
