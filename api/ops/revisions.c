@@ -212,18 +212,23 @@ int64_t saved_policies_read(const char *instance, struct arena *arena,
 			    struct saved_policies *policies)
 {
 	_cleanup_json_ json_t *base = NULL, *staged = NULL;
+	_cleanup_db_ struct db *db = NULL;
 	int64_t left_s, staged_at;
+	unsigned int active;
 	char at[32];
 
 	*policies = (struct saved_policies){};
-	if (read_staged(instance, &staged, &staged_at) == 0) {
+	if (state_db_read(instance, &db) < 0)
+		return 0;
+	if (saved_stage_read(db, &staged, &staged_at) == 0) {
 		struct staged_policy_info *info = arena_new(arena, struct staged_policy_info, 1);
 
 		info->main = arena_strdup(arena, json_text_or(staged, "main", "?"));
 		info->staged_at = arena_strdup(arena, time_text(staged_at, at));
 		policies->staged_policy = info;
 	}
-	revisions_base(instance, &base);
+	if (revisions_active(instance, &active) == 0 && active)
+		saved_policy_read(db, active, &base);
 	if (bundle_went_back_to(base))
 		policies->went_back_to = SOME_I64(bundle_went_back_to(base));
 	if (!bundle_unconfirmed(base))

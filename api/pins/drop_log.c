@@ -59,7 +59,17 @@ static int compare_positions(const void *a, const void *b)
 static struct drop_position *sorted_positions(const struct drop_file *file)
 {
 	struct drop_position *positions = must_have(calloc(DROP_LOG_RECORDS, sizeof(*positions)));
+	const uint64_t last = file->last;
 
+	/* Until the file is full, only its first `last` positions are used, in their order. */
+	if (last < DROP_LOG_RECORDS) {
+		const size_t unused = DROP_LOG_RECORDS - last;
+
+		for (uint16_t i = 0; i < DROP_LOG_RECORDS; i++)
+			positions[(unused + i) % DROP_LOG_RECORDS] =
+				(struct drop_position){i < last ? i + 1U : 0, i};
+		return positions;
+	}
 	for (uint16_t i = 0; i < DROP_LOG_RECORDS; i++)
 		positions[i] = (struct drop_position){
 			__atomic_load_n(&file->records[i].sequence, __ATOMIC_ACQUIRE), i};
