@@ -161,7 +161,7 @@ static long put_batch(struct handle *map, union bpf_attr *attr)
 }
 
 /* dfwd often reads large arrays back, so this looks up only the first element. */
-static void get_array_range(struct handle *map, uint32_t first, uint32_t nr, uint8_t *keys,
+static void get_array_range(struct handle *map, int fd, uint32_t first, uint32_t nr, uint8_t *keys,
 			    uint8_t *values)
 {
 	const size_t stride = map_value_stride(map->object), bytes = user_bytes(map);
@@ -169,8 +169,10 @@ static void get_array_range(struct handle *map, uint32_t first, uint32_t nr, uin
 
 	for (uint32_t i = 0; i < nr; i++)
 		memcpy(keys + i * sizeof(i), &(uint32_t){first + i}, sizeof(i));
+	/* Unlike the mapping, the file gives its holes without allocating them. */
 	if (bytes == stride) {
-		memcpy(values, from, nr * bytes);
+		if (pread(fd, values, nr * bytes, from - map->data) < 0)
+			abort();
 		return;
 	}
 	for (uint32_t i = 0; i < nr; i++)
@@ -186,7 +188,7 @@ static long get_batch(struct handle *map, union bpf_attr *attr)
 
 	if (!has_slots(map) && index < map->max_entries) {
 		got = MIN(wanted, map->max_entries - index);
-		get_array_range(map, index, got, keys, values);
+		get_array_range(map, (int)attr->batch.map_fd, index, got, keys, values);
 		index += got;
 	}
 	for (; got < wanted; got++) {

@@ -38,7 +38,9 @@ const char *kernel_path(const char *path, char *buffer)
 		return "/nonexistent";
 	for (size_t i = 0; folder && i < NR_FOLDERS; i++)
 		if (strncmp(path, folders[i], strlen(folders[i])) == 0) {
-			snprintf(buffer, PATH_MAX, "%s%s", folder, path);
+			if (strlen(folder) + strlen(path) >= PATH_MAX)
+				return "/nonexistent";
+			strcpy(stpcpy(buffer, folder), path);
 			return buffer;
 		}
 	return path;

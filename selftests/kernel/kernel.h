@@ -139,7 +139,12 @@ void kernel_unlock(void);
 /* ---- Objects: negative errnos ---------------------------------------------------------------- */
 
 /* Does the instruction load a map, or a value in a map? Then its `imm` is the map's id. */
-bool insn_names_map(const struct bpf_insn *insn);
+static inline bool insn_names_map(const struct bpf_insn *insn)
+{
+	return insn->code == (BPF_LD | BPF_IMM | BPF_DW) &&
+	       (insn->src_reg == BPF_PSEUDO_MAP_FD || insn->src_reg == BPF_PSEUDO_MAP_VALUE);
+}
+
 /* Makes the object's file and returns an fd. */
 int object_make(const struct object *object, uint64_t data_bytes);
 int object_open(const char *path); /* opens a pin */

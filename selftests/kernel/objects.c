@@ -148,11 +148,12 @@ struct handle *object_of(int fd, enum object_kind kind)
 
 int object_open_id(uint32_t id, enum object_kind kind)
 {
-	struct object object;
 	char path[PATH_MAX];
 	int fd = object_open(object_path(id, path));
 
-	if (fd >= 0 && (!read_object(fd, &object) || object.kind != kind)) {
+	if ((size_t)fd < sizeof(ids) / sizeof(ids[0]))
+		ids[fd] = id;
+	if (fd >= 0 && !object_of(fd, kind)) {
 		close(fd);
 		fd = -ENOENT;
 	}
@@ -205,12 +206,6 @@ static void mark_inner(struct handle *map, uint8_t *marked)
 		return;
 	for (uint32_t i = 0; i < map->max_entries; i++)
 		mark(*(uint32_t *)(map->data + i * map_value_stride(map->object)), marked);
-}
-
-bool insn_names_map(const struct bpf_insn *insn)
-{
-	return insn->code == (BPF_LD | BPF_IMM | BPF_DW) &&
-	       (insn->src_reg == BPF_PSEUDO_MAP_FD || insn->src_reg == BPF_PSEUDO_MAP_VALUE);
 }
 
 static void mark_used(struct handle *program, uint8_t *marked)

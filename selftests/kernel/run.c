@@ -205,27 +205,36 @@ static bool load_bound(uint64_t address, uint64_t *to)
 	return true;
 }
 
-static size_t size_of(uint8_t code)
+/* Assumes a little-endian machine, as all of dfw does. Copies of a constant size need no call. */
+static inline void copy_operand(uint8_t code, void *to, const void *from)
 {
-	static const uint8_t sizes[] = {
-		[BPF_B >> 3] = 1, [BPF_H >> 3] = 2, [BPF_W >> 3] = 4, [BPF_DW >> 3] = 8};
-
-	return sizes[BPF_SIZE(code) >> 3];
+	switch (BPF_SIZE(code)) {
+	case BPF_B:
+		memcpy(to, from, 1);
+		break;
+	case BPF_H:
+		memcpy(to, from, 2);
+		break;
+	case BPF_W:
+		memcpy(to, from, 4);
+		break;
+	default:
+		memcpy(to, from, 8);
+	}
 }
 
-/* Assumes a little-endian machine, as all of dfw does. */
 static uint64_t load(uint8_t code, uint64_t address)
 {
 	uint64_t value = 0;
 
 	if (BPF_SIZE(code) != BPF_W || !load_bound(address, &value))
-		memcpy(&value, at(address), size_of(code));
+		copy_operand(code, &value, at(address));
 	return value;
 }
 
-static void store(uint8_t code, uint64_t address, uint64_t value)
+static inline void store(uint8_t code, uint64_t address, uint64_t value)
 {
-	memcpy(at(address), &value, size_of(code));
+	copy_operand(code, at(address), &value);
 }
 
 #define ATOMIC(type)                                                                             \
@@ -279,13 +288,16 @@ static uint64_t swap(const struct bpf_insn *insn, uint64_t value)
 	return swaps ? __builtin_bswap64(value) : value;
 }
 
-static uint64_t calculate(uint8_t op, uint64_t a, uint64_t b, bool wide)
+static inline uint64_t calculate(uint8_t op, uint64_t a, uint64_t b, bool wide)
 {
 	const unsigned int bits = b & (wide ? 63 : 31);
 
-	switch (op) {
-	case BPF_ADD:
+	/* These two are most of all instructions. */
+	if (op == BPF_MOV)
+		return b;
+	if (op == BPF_ADD)
 		return a + b;
+	switch (op) {
 	case BPF_SUB:
 		return a - b;
 	case BPF_MUL:
@@ -306,13 +318,11 @@ static uint64_t calculate(uint8_t op, uint64_t a, uint64_t b, bool wide)
 		return a >> bits;
 	case BPF_ARSH:
 		return wide ? (uint64_t)((int64_t)a >> bits) : (uint64_t)((int32_t)a >> bits);
-	case BPF_NEG:
-		return -a;
 	}
-	return b; /* BPF_MOV */
+	return -a; /* BPF_NEG */
 }
 
-static bool compare(uint8_t op, uint64_t a, uint64_t b, bool wide)
+static inline bool compare(uint8_t op, uint64_t a, uint64_t b, bool wide)
 {
 	const int64_t x = wide ? (int64_t)a : (int32_t)a, y = wide ? (int64_t)b : (int32_t)b;
 

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/statfs.h>
@@ -111,6 +112,50 @@ REPLACE(main, int, int argc, char **argv)
 	status = REAL(main)(argc, argv);
 	printf("# trace %016" PRIx64 "\n", trace_hash);
 	return status;
+}
+
+/* ---- Signatures ------------------------------------------------------------------------------ */
+
+/* All hosts sign in this process, so most valid signatures are known and need no arithmetic. Any
+ * other combination of signature, digest and key is verified by libsodium. */
+struct signed_digest {
+	uint8_t signature[crypto_sign_BYTES], key[crypto_sign_PUBLICKEYBYTES];
+	uint8_t digest[crypto_generichash_BYTES_MAX];
+	size_t bytes;
+};
+
+static struct signed_digest *slot_of_signature(const uint8_t *signature)
+{
+	static struct signed_digest made[16][256];
+
+	return &made[signature[0] % 16][signature[1]];
+}
+
+REPLACE(crypto_sign_detached, int, uint8_t *signature, unsigned long long *length,
+	const uint8_t *digest, unsigned long long bytes, const uint8_t *secret)
+{
+	const int r = REAL(crypto_sign_detached)(signature, length, digest, bytes, secret);
+	struct signed_digest *slot = slot_of_signature(signature);
+
+	if (r == 0 && bytes <= sizeof(slot->digest)) {
+		memcpy(slot->signature, signature, sizeof(slot->signature));
+		crypto_sign_ed25519_sk_to_pk(slot->key, secret);
+		memcpy(slot->digest, digest, bytes);
+		slot->bytes = bytes;
+	}
+	return r;
+}
+
+REPLACE(crypto_sign_verify_detached, int, const uint8_t *signature, const uint8_t *digest,
+	unsigned long long bytes, const uint8_t *key)
+{
+	const struct signed_digest *slot = slot_of_signature(signature);
+
+	if (bytes && slot->bytes == bytes && memcmp(slot->digest, digest, bytes) == 0 &&
+	    memcmp(slot->signature, signature, sizeof(slot->signature)) == 0 &&
+	    memcmp(slot->key, key, sizeof(slot->key)) == 0)
+		return 0;
+	return REAL(crypto_sign_verify_detached)(signature, digest, bytes, key);
 }
 
 /* ---- Helper threads run at once, to their end ------------------------------------------------ */
