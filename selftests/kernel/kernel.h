@@ -35,8 +35,8 @@
 
 #define PAGE	     4096UL
 #define MAX_KERNELS  8 /* that a test may make */
-#define MAX_DEVICES  16
-#define MAX_ATTACHED 128
+#define MAX_DEVICES  72
+#define MAX_ATTACHED 192
 #define CPUS	     1 /* CPUs that run programs; per-CPU maps have space for all CPUs */
 
 struct device {

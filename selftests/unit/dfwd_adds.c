@@ -89,7 +89,10 @@ static void check_against_restart(void)
 	static struct picture before, after;
 
 	take_picture(&before);
+	/* A real kernel would finish a BPF program that dfwd has started. */
+	kernel_lock();
 	dfwd_end(SIGKILL);
+	kernel_unlock();
 	CHECK(dfwd_start());
 	take_picture(&after);
 	CHECK(memcmp(before.configs, after.configs, sizeof(after.configs)) == 0);
@@ -123,7 +126,12 @@ static unsigned int change(const char *command, json_t *arguments, const char *f
 
 static unsigned int add(const char *fields)
 {
-	return change("vport-add", host_vport(++nr_vms), fields);
+	_cleanup_free_ char *device = host_text("tap%d", ++nr_vms);
+
+	/* Without a device, the VM would leave its groups after a second. */
+	if (!if_nametoindex(device))
+		CHECK(kernel_add_device(device));
+	return change("vport-add", host_vport(nr_vms), fields);
 }
 
 static unsigned int set(int vm, const char *fields)
