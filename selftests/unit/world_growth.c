@@ -92,11 +92,14 @@ static int add_file_size(const char *path, const struct stat *file, int type)
 	return 0;
 }
 
+/* Leaves out SQLite's page caches, which fill slowly up to their limit of 2 MB each. */
 static size_t heap_in_use(void)
 {
 	const struct mallinfo2 heap = mallinfo2();
+	int cached, peak;
 
-	return heap.uordblks + heap.hblkhd;
+	sqlite3_status(SQLITE_STATUS_PAGECACHE_OVERFLOW, &cached, &peak, false);
+	return heap.uordblks + heap.hblkhd - (size_t)cached;
 }
 
 /* Runs rounds until the cluster log shrinks, and then measures. */
