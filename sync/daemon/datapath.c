@@ -669,6 +669,9 @@ static void follow_prepare(struct syncd *d, struct datapath_vport *vport)
 		vport->prepare = PREPARE_NONE;
 		vport->release_wanted |= made && role != VPORT_ACTIVE && role != VPORT_HANDOVER;
 	}
+	/* A report of dfwd that has crossed the vport's activation may have started the timer. */
+	if (!vport->arriving)
+		vport->left_over_ms = 0;
 	if (vport->left_over_ms && now >= vport->left_over_ms) {
 		log_notice(
 			"vport %s: released; it belongs to a move that was abandoned before this "
