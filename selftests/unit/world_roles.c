@@ -972,6 +972,26 @@ static void test_audit(void)
 	}
 }
 
+/* Lets h2's dfwsyncd and the others run in turns, so that each message takes long. Returns h2's
+ * first final answer to the token. */
+static int logs_in_on_slow_network(const char *token, const char *name)
+{
+	int r = -EAGAIN;
+
+	for (int turn = 0; turn < 25 && r != 0 && r != -EACCES; turn++) {
+		kill(syncds[0], SIGSTOP);
+		kill(syncds[1], SIGSTOP);
+		poll(NULL, 0, 600);
+		r = logs_in(token, name);
+		kill(syncds[2], SIGSTOP);
+		kill(syncds[0], SIGCONT);
+		kill(syncds[1], SIGCONT);
+		poll(NULL, 0, 50);
+		kill(syncds[2], SIGCONT);
+	}
+	return r;
+}
+
 static void test_cluster(void)
 {
 	char token[128];
@@ -1041,12 +1061,19 @@ static void test_cluster(void)
 		CHECK(makes_token("tim --role viewer", token));
 		on(2);
 		CHECK(logs_in(token, "tim") == 0);
+		poll(NULL, 0, 2000); /* until it has saved the heads */
 		syncd_end(2, SIGKILL);
 		CHECK(logs_in(token, "tim") == -ECONNREFUSED);
 		on(0);
 		CHECK(fails("token revoke tim", 4, "h2*accepts the token until"));
+		poll(NULL, 0, 3000); /* until the gossip about it has ended */
+		/* A starting host greets its peers. So h2 learns that h0 lives while it still has
+		 * h0's old log head. */
+		syncd_end(0, SIGKILL);
+		syncd_start(0);
 		on(2);
 		syncd_start(2);
+		CHECK(logs_in_on_slow_network(token, "tim") != 0);
 		CHECK(settles_on(token, "tim", -EACCES) && logs_in(tokens[VIEWER], "vera") == 0);
 	}
 	TEST("each host saves the tokens, and a revocation holds there even without dfwd")

@@ -676,8 +676,11 @@ static void compare_heads(struct syncd *d)
 	if (d->loop.now_ms < log->alone_ms)
 		log->look_ms = sooner_of(log->look_ms, log->alone_ms);
 	log->caught_up = !scan.unheard && d->loop.now_ms >= log->alone_ms;
-	log->informed |=
-		log->caught_up && (scan.living || dict_size(cluster_log_records(d, "host")) <= 1);
+	/* Until the registry has matched a peer's, the heads may be those from this host's disk. */
+	if (scan.living)
+		log->informed |= log->caught_up && sync_in_step(d->cluster.sync);
+	else
+		log->informed |= log->caught_up && dict_size(cluster_log_records(d, "host")) <= 1;
 	if (log->pulling || !(log->expected || scan.chosen))
 		return;
 	log->pulling = log->expected ?: scan.chosen;
