@@ -104,8 +104,7 @@ static void read_wiring(struct attributes link, struct link_event *event)
 	event->switchdev = !event->kind[0] && netlink_find(link, IFLA_PHYS_SWITCH_ID);
 }
 
-/* Returns the packets that have come from the guest. */
-static uint64_t received_packets(struct attributes link, bool reversed)
+static void read_packet_counters(struct attributes link, struct link_event *event)
 {
 	const struct nlattr *attribute = netlink_find(link, IFLA_STATS64);
 	struct rtnl_link_stats64 stats = {};
@@ -113,7 +112,8 @@ static uint64_t received_packets(struct attributes link, bool reversed)
 
 	if (attribute && mnl_attr_get_payload_len(attribute) >= bytes)
 		memcpy(&stats, mnl_attr_get_payload(attribute), bytes);
-	return reversed ? stats.tx_packets : stats.rx_packets;
+	event->received = event->reversed ? stats.tx_packets : stats.rx_packets;
+	event->delivered = event->reversed ? stats.rx_packets : stats.tx_packets;
 }
 
 /* Fills in *event. Returns false for a message that dfw ignores. */
@@ -153,7 +153,7 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	/* A veth whose peer is in this namespace only joins two bridges. */
 	event->guest = event->tap || strcmp(kind, "macvtap") == 0 || (!kind[0] && !event->host) ||
 		       (strcmp(kind, "veth") == 0 && netlink_find(link, IFLA_LINK_NETNSID));
-	event->received = received_packets(link, event->reversed);
+	read_packet_counters(link, event);
 	read_wiring(link, event);
 	return true;
 }

@@ -26,16 +26,17 @@ struct link_event {
 	char kind[16]; /* as `ip -d link` names it; empty: hardware */
 	uint8_t mac[6];
 	bool ethernet;
-	bool up;	   /* IFF_UP */
-	bool tap;	   /* a program such as QEMU is behind it */
-	bool reversed;	   /* ingress goes to the guest and egress comes from it: a macvtap */
-	bool promiscuous;  /* IFF_PROMISC, which a packet capture does not set */
-	bool xdp;	   /* it has an XDP program */
-	bool switchdev;	   /* a port of a switch in hardware */
-	bool guest;	   /* a VM or a container may be behind it */
-	const char *unfit; /* why the device cannot have a vport; NULL: it can */
-	const char *host;  /* why it carries the host's own frames, or NULL */
-	uint64_t received; /* packets received from the guest; may be 0 after links_list() */
+	bool up;	    /* IFF_UP */
+	bool tap;	    /* a program such as QEMU is behind it */
+	bool reversed;	    /* ingress goes to the guest and egress comes from it: a macvtap */
+	bool promiscuous;   /* IFF_PROMISC, which a packet capture does not set */
+	bool xdp;	    /* it has an XDP program */
+	bool switchdev;	    /* a port of a switch in hardware */
+	bool guest;	    /* a VM or a container may be behind it */
+	const char *unfit;  /* why the device cannot have a vport; NULL: it can */
+	const char *host;   /* why it carries the host's own frames, or NULL */
+	uint64_t received;  /* packets received from the guest; may be 0 after links_list() */
+	uint64_t delivered; /* packets sent to the guest; likewise */
 	enum link_master on;
 	uint32_t master;    /* ifindex, or 0 */
 	uint32_t bridge;    /* the master if that is a Linux bridge, or 0 */

@@ -15,6 +15,7 @@
 #include "api/model/inventory.h"
 #include "api/ops/frame.h"
 #include "api/pins/resolved.h"
+#include "api/pins/view.h"
 #include "clock.h"
 #include "hash.h"
 #include "loader/kernel/ask.h"
@@ -602,16 +603,32 @@ static uint64_t hash_rule_peers(const struct policy *policy, const struct rule_p
 	return hash;
 }
 
-/* Whether the VM has recently got its vport while it ran. The map outlasts a restart of dfwd. */
+/* Whether the VM has recently got its vport, and may have resolved names before that. The map
+ * outlasts a restart of dfwd. */
 static bool is_adopting(const struct vport *vport)
 {
 	struct dfw_vport_state state;
 
-	return map_get(vport->state, ONLY_KEY, &state) == 0 &&
+	return map_get(vport->state, ONLY_KEY, &state) == 0 && state.awaits_names_until_ns &&
 	       monotonic_ns() < state.adopts_until_ns;
 }
 
-/* Starts a search if the VM was already running when it got these rules. */
+/* Whether the VM can have asked a resolver by now: before it had its vport, on another host, or by
+ * a flow of this vport. If that is unknown, it can. */
+static bool may_have_asked(const struct realised *realised, const struct vport *vport)
+{
+	struct dfw_direction_counters counters[DFW_DIRECTIONS];
+	struct dfw_vport_state state;
+
+	if (!vport->made_ns || vport->arrived_ns)
+		return true;
+	if (map_get(vport->state, ONLY_KEY, &state) != 0 || state.awaits_names_until_ns)
+		return true;
+	return view_counters(realised->instance->name, vport->spec->name, counters) < 0 ||
+	       counters[DFW_OUT].begun.flows > 0;
+}
+
+/* Starts a search if the VM may have resolved names before it got these rules. */
 static void note_rules(const struct realised *realised, struct vport *vport,
 		       const struct rule_peers *peers)
 {
@@ -624,7 +641,7 @@ static void note_rules(const struct realised *realised, struct vport *vport,
 		log_notice("vport %s: not all names of its rules can be looked up: flush the VM's "
 			   "DNS caches",
 			   vport->spec->name);
-	if (is_adopted || has_changed) {
+	if (is_adopted || (has_changed && may_have_asked(realised, vport))) {
 		state->nr_resolvers = 0;
 		start_search(vport, FIRST_ROUND);
 	}

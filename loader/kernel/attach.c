@@ -92,6 +92,19 @@ static bool is_in_use(const char *device)
 	return link.received > 0;
 }
 
+/* A DNS lookup takes two packets each way: one to find the next hop, and one for the name. */
+#define LOOKUP_PACKETS 2
+
+/* A guest whose link has just come up announces itself, but has had no answer from anybody. */
+static bool may_have_resolved_names(const char *device)
+{
+	struct link_event link;
+
+	if (links_find(device, &link) < 0)
+		return true;
+	return link.received >= LOOKUP_PACKETS && link.delivered >= LOOKUP_PACKETS;
+}
+
 /* time for dfwd to resolve the host names in the rules of an already running VM */
 #define AWAIT_NAMES_NS (2 * SECOND_NS)
 
@@ -109,7 +122,8 @@ int attach_adopts(struct vport *vport)
 		   "if the policy allows them",
 		   spec->name, spec->dev, seconds);
 	state.adopts_until_ns = monotonic_ns() + seconds * 1000000000ULL;
-	state.awaits_names_until_ns = monotonic_ns() + AWAIT_NAMES_NS;
+	if (spec->adopt_seconds != ADOPT_IF_BUSY || may_have_resolved_names(spec->dev))
+		state.awaits_names_until_ns = monotonic_ns() + AWAIT_NAMES_NS;
 	return map_put(vport->state, ONLY_KEY, &state);
 }
 

@@ -45,6 +45,19 @@ adopts() {
 it "its new vport allows the addresses of its rules' names, and no other" adopts
 it "another VM's names are not asked for" not grep -q theirs.test "$TMP/dns"
 
+# VM 2 sends on a device outside the bridge, so nothing answers. dfwd serves the vports in turn:
+# once it has resolved the name for a later vport, it has seen that of VM 2.
+never_answered() {
+    vm_space 2 && ip link add eth0 netns "${VM[2]}" address "${VM_MAC[2]}" up type veth \
+        peer name tap2 netns "$HOST" && in_host sysctl -qw net.ipv6.conf.tap2.disable_ipv6=1 &&
+        ip -n "$HOST" link set tap2 up && ip -n "${VM[2]}" addr add "${VM_IP[2]}/24" dev eth0 &&
+        in_vm 2 /usr/bin/python3 -S "$HERE/netns/peer.py" announce eth0 && vport_add 2 &&
+        ip -n "$HOST" link set tap2 master br0 && replace_vport && reaches 10.77.0.201 &&
+        refused "${VM[2]}" 10.77.0.201 8000 && not grep -q "from ${VM_IP[2]}$" "$TMP/dns" &&
+        ctl vport del vm2 >/dev/null
+}
+it "a name stays closed to a VM that has only announced itself" never_answered
+
 by_ip6() { rules "$WIRE_IP6" 'guard-dns on' && replace_vport && until_true 30 knows fd77::201; }
 it "...by IPv6 and under guard-dns" by_ip6
 
@@ -53,8 +66,11 @@ not_adopted() {
 }
 it "a vport that does not adopt asks for nothing" not_adopted
 
-later_rule() { rules "$WIRE_IP6" && reaches 10.77.0.201 && rules "$WIRE_IP"; }
-it "...until a policy changes its names or resolvers" later_rule
+later_rule() {
+    in_vm 1 nc -z -w 30 "$WIRE_IP" 53 && rules "$WIRE_IP6" && reaches 10.77.0.201 &&
+        rules "$WIRE_IP"
+}
+it "...until the VM has used DNS, and a policy changes its names or resolvers" later_rule
 
 ignores_pings() {
     in_vm 1 sysctl -qw net.ipv4.icmp_echo_ignore_all=1 && replace_vport && reaches 10.77.0.201

@@ -118,9 +118,17 @@ static bool applies_all(const char *policy)
 
 static void test_unseen_answers(void)
 {
-	TEST("the rule comes after the vport")
+	TEST("a new rule causes no query for a VM that has never asked")
 	{
 		CHECK(applies_all(NO_NAMES));
+		idle(1);
+		CHECK(applies_all(NAMES));
+		idle(2);
+		CHECK(nr_queries == 0 && !may_connect(VM, 'a'));
+	}
+	TEST("the rule comes after the VM's query")
+	{
+		CHECK(applies_all(NO_NAMES) && resolves(VM, "a.test", "10.77.0.97"));
 		idle(1);
 		CHECK(applies_all(NAMES));
 		idle(4);
