@@ -9,6 +9,7 @@ BUILD=${DFW_BUILD:-$HERE/../build}
 for source in "$HERE"/{unit,bpf}/*.c; do
     grep -Eq 'check_quickly|DFW_LONG' "$source" || continue
     name=$(basename "$source" .c)
+    [[ $name != world_attack ]] || continue # see attack.sh
     [[ $source != "$HERE"/bpf/* ]] || name=bpf_$name
     "$BUILD/selftests/unit/$name" || status=1
 done

@@ -16,7 +16,8 @@
  *
  * Unless the test runs quickly, each tenant also owns a guest of Proxmox VE and a namespace of
  * Kubernetes, whose random files and objects the real followers read. And between the turns, the
- * daemons restart, or the editors' guests migrate to another host and back.
+ * daemons restart, or the editors' guests migrate to another host and back. All that is then
+ * repeated for several rounds.
  *
  * Usage: world_attack [SEED [SEEDS]], or world_attack SEED RUN to print the records of one run
  */
@@ -27,6 +28,7 @@
 #include <dfw/cni.h>
 
 #include "api/access/access.h"
+#include "api/access/rights.h"
 #include "api/model/bundle.h"
 #include "api/ops/policy_diff.h"
 #include "api/ops/policy_records.h"
@@ -44,6 +46,21 @@
 #define TRUSTED_PORT 7100 /* the provider allows it only from the quiet owner's guest */
 #define TURN_S	     4	  /* longer than the flow log needs to see a flow */
 #define MAX_TRIES    2000 /* to find arguments that an operation accepts */
+#define ROUNDS	     3
+#define SEEDS	     12 /* each order of tiers and of events, with and without addresses=ipam */
+
+/* The operations that tenants may call. All others must refuse them. Before you add one, give the
+ * grammar hostile values for its arguments. */
+static const char *const editors_operations =
+	"audit drops flow-history flow-kill flow-list group-add group-del group-list group-show "
+	"open-vports policy-apply policy-check policy-diff policy-draft policy-edit policy-history "
+	"policy-show policy-text quarantine quota rule-add rule-del rules service-list stats trace "
+	"vport-list vport-set vport-show watch";
+/* A viewer also has those of an editor that only read. */
+static const char *const viewers_operations =
+	"cluster-status dfwd-status doctor drift flow-find host-counters host-flows host-rules "
+	"migrate-status policy-lint policy-suggest stage-report status sync-counters sync-status "
+	"uplink-list uplink-stats vport-on";
 
 static struct arena texts;
 #define TEXT(...) arena_printf(&texts, __VA_ARGS__)
@@ -72,7 +89,7 @@ static struct tenant quiet_pod = {
 	.tier = "calm", .vports = {"calm:pod"}, .vm = 8, .helper_port = 21};
 
 static struct api_user viewer;
-static size_t viewers_turn; /* selects the eighth of the operations that the viewer calls */
+static size_t viewers_turn; /* selects the eighth of the operations that a quick viewer calls */
 static bool uses_ipam;	    /* the follower of Proxmox VE has addresses=ipam */
 
 /* ---- Records --------------------------------------------------------------------------------- */
@@ -84,16 +101,18 @@ static const char *const unequal_keys =
 	/* how often the policy changes */
 	"generation base previous active";
 
-/* Replaces the characters of `set` that follow `prefix` in a JSON string by one "#". */
+/* Replaces the characters of `set` that follow each `prefix` in a JSON string by one "#". */
 static void mask_after(json_t *string, const char *prefix, const char *set)
 {
 	const char *text = string_or(json_string_value(string), "");
-	const char *at = strstr(text, prefix);
 
-	if (!at)
-		return;
-	at += strlen(prefix);
-	json_string_set(string, TEXT("%.*s#%s", (int)(at - text), text, at + strspn(at, set)));
+	for (const char *at = text; (at = strstr(at, prefix));) {
+		const int kept = (int)(at + strlen(prefix) - text);
+
+		text = TEXT("%.*s#%s", kept, text, text + kept + strspn(text + kept, set));
+		json_string_set(string, text);
+		at = text + kept;
+	}
 }
 
 static void remove_unequal(json_t *json)
@@ -110,6 +129,8 @@ static void remove_unequal(json_t *json)
 		const bool is_logging_host = streq(key, "host") && json_text(json, "operation");
 
 		mask_after(inner, "policy generation ", "0123456789");
+		/* a time of the simulated clock, such as the end of a rule with `for` */
+		mask_after(inner, "2027-01-", "0123456789: ");
 		if (streq(key, "who"))
 			mask_after(inner, "/", "0123456789abcdef"); /* the token's random id */
 		if (word_listed(unequal_keys, key) || is_logging_host)
@@ -437,32 +458,41 @@ static void call_until_accepted(const struct operation *row)
 	CHECK(false);
 }
 
+static bool is_for_viewers(const struct operation *row)
+{
+	return word_listed(viewers_operations, row->name) ||
+	       (word_listed(editors_operations, row->name) && !row->writes);
+}
+
 /* A viewer may read the other tenant's objects, so the reply is not recorded. */
 static void call_as_viewer(const struct operation *row)
 {
-	json_t *reply;
+	const int tries = is_for_viewers(row) && !check_quickly() ? 3 : 1;
 
-	access_call(&(struct dfw_context){.instance = "t"}, &viewer, row->name,
-		    random_arguments(row), &reply);
-	json_decref(reply);
+	for (int i = 0; i < tries; i++) {
+		_cleanup_json_ json_t *reply = NULL;
+
+		access_call(&(struct dfw_context){.instance = "t"}, &viewer, row->name,
+			    random_arguments(row), &reply);
+		CHECK(is_for_viewers(row) || !json_object_get(reply, "result"));
+	}
 }
 
 static void call_operations(bool writing)
 {
-	const struct string_list open = access_operations(&texts, &acting->editor);
-
 	for (size_t i = 0; i < nr_operations; i++) {
 		const struct operation *row = operations[i];
+		const bool is_open = word_listed(editors_operations, row->name);
 
 		if (row->writes != writing)
 			continue;
-		if (string_list_has(&open, row->name))
+		if (is_open)
 			call_until_accepted(row);
 		else if (acting->is_hostile)
-			call(row, random_arguments(row));
-		if (acting->is_hostile && (i + viewers_turn) % 8 == 0)
+			CHECK(!call(row, random_arguments(row)));
+		if (acting->is_hostile && (!check_quickly() || (i + viewers_turn) % 8 == 0))
 			call_as_viewer(row);
-		if (!writing && string_list_has(&open, row->name) && !operation_argument(row, "ms"))
+		if (!writing && is_open && !operation_argument(row, "ms"))
 			call(row, json_object());
 	}
 }
@@ -1095,6 +1125,16 @@ static void play_platforms_and_hosts(bool attacked, bool restarts)
 	take_turns(attacked, probe_peers);
 }
 
+static void play_round(bool attacked, bool restarts)
+{
+	take_turns(attacked, change_and_send);
+	if (!check_quickly())
+		play_platforms_and_hosts(attacked, restarts);
+	take_turns(attacked, use_connections);
+	poll(NULL, 0, TURN_S * 1000);
+	take_turns(attacked, read_all);
+}
+
 static int run(uint64_t seed, const char *name)
 {
 	const bool attacked = !streq(name, "undisturbed");
@@ -1107,12 +1147,8 @@ static int run(uint64_t seed, const char *name)
 		take_turns(attacked, note_generation);
 		if (attacked && !check_quickly())
 			attack_first();
-		take_turns(attacked, change_and_send);
-		if (!check_quickly())
-			play_platforms_and_hosts(attacked, seed % 4 < 2);
-		take_turns(attacked, use_connections);
-		poll(NULL, 0, TURN_S * 1000);
-		take_turns(attacked, read_all);
+		for (uint64_t round = 0; round < (check_quickly() ? 1 : ROUNDS); round++)
+			play_round(attacked, (seed / 2 + round) % 2 == 0);
 		take_turns(attacked, take_last_turn);
 		CHECK(does(
 			TEXT("rule add --tier provider stop: drop service tcp %d", REVOKED_PORT)));
@@ -1194,15 +1230,33 @@ static void compare_runs(const char *program, int seed)
 	arena_free(&texts);
 }
 
+static void check_lists(void)
+{
+	TEST("the attack lists exactly the operations that are open to tenants")
+	{
+		for (size_t i = 0; i < nr_operations; i++) {
+			const struct operation *row = operations[i];
+			const struct right *right = right_find(row->name);
+			const bool admits_editors = right && right->editor;
+			const bool admits_viewers = right && !right->secret && !row->writes;
+
+			if (!CHECK(admits_editors == word_listed(editors_operations, row->name)) ||
+			    !CHECK(admits_viewers == is_for_viewers(row)))
+				printf("# %s\n", row->name);
+		}
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const int first = argc > 1 ? atoi(argv[1]) : 1;
-	int seeds = check_quickly() ? 1 : 10;
+	int seeds = check_quickly() ? 1 : SEEDS;
 
 	if (argc > 2 && !isdigit((unsigned char)argv[2][0]))
 		return run((uint64_t)first, argv[2]);
 	if (argc > 2)
 		seeds = atoi(argv[2]);
+	check_lists();
 	for (int seed = first; seed < first + seeds; seed++)
 		compare_runs(argv[0], seed);
 	return check_done();
