@@ -139,10 +139,10 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 		return setup_await_confirmation(follow);
 	if (task == FOLLOW)
 		r = follow_lock(follow);
-	if (r == 0 && follow->drops_privileges)
-		r = follow_drop_privileges(follow);
 	if (r == 0)
 		r = open_reader(follow, guest);
+	if (r == 0 && follow->drops_privileges)
+		r = follow_drop_privileges(follow);
 	if (r < 0)
 		return r;
 	if (task == FOLLOW)

@@ -1,20 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Drops the privileges of a follower that runs as a service.
  *
- * A follower that only reads a platform's files becomes the user dfwfollow, and keeps the right to
- * read. Connecting to a socket takes the right to write, so root's control sockets are closed to
- * it. The other followers stay root, since an engine's socket and the folder of CNI configurations
+ * A follower that only reads a platform's files becomes the user dfwfollow, without capabilities.
+ * A broker (lib/broker.h) opens those files for it, and the daemons' sockets for followers. File
+ * modes cannot do that, since /etc/pve has fixed ones, and its group also reads private keys.
+ *
+ * The other followers stay root, since an engine's socket and the folder of CNI configurations
  * give root's power to whoever can write to them. */
 #include <grp.h>
 #include <linux/capability.h>
-#include <linux/securebits.h>
 #include <pwd.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
+#include "api/control/control.h"
+#include "api/control/follower_socket.h"
 #include "api/ops/followers.h"
 #include "api/ops/instance.h"
+#include "broker.h"
 #include "file.h"
 #include "follow/core/loop.h"
 #include "privileges.h"
@@ -22,14 +26,48 @@
 #define FOLLOW_USER "dfwfollow"
 #define SPARE_ID    65528 /* the user and group ID if that user does not exist */
 
-static int keep_only(unsigned int capability)
+static int keep_only(uint32_t capabilities)
 {
 	struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
 	struct __user_cap_data_struct kept[_LINUX_CAPABILITY_U32S_3] = {
-		{.effective = CAP_TO_MASK(capability), .permitted = CAP_TO_MASK(capability)}};
+		{.effective = capabilities, .permitted = capabilities}};
 
 	if (syscall(SYS_capset, &header, kept) < 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
 		return fail_errno(-errno, "cannot drop capabilities");
+	return 0;
+}
+
+static int confine_broker(void)
+{
+	return keep_only(CAP_TO_MASK(CAP_DAC_READ_SEARCH));
+}
+
+static int start_broker(const struct follow *follow)
+{
+	static const char *const run_files[] = {"dfwd.lock", "sync.lock", FOLLOWER_VPORTS_LOCK,
+						FOLLOWER_SOCKET, FOLLOWER_SYNC_SOCKET};
+	_cleanup_arena_ struct arena arena = {};
+	LIST_OF(const char *) patterns = {};
+	char path[PATH_MAX];
+
+	for (const char *const *file = follow->reader->files(follow->state); *file; file++)
+		*list_push(&arena, &patterns) = *file;
+	for (size_t i = 0; i < ARRAY_SIZE(run_files); i++)
+		*list_push(&arena, &patterns) =
+			arena_strdup(&arena, run_path(follow->instance, run_files[i], path));
+	/* It has the host's name, and no secret. */
+	*list_push(&arena, &patterns) = state_path(follow->instance, CONTROL_CLUSTER_FILE, path);
+	*list_push(&arena, &patterns) = NULL;
+	return broker_start(patterns.items, confine_broker);
+}
+
+/* Lets all users traverse the folder. The files in it are protected by their own modes. */
+static int allow_traversal(const char *folder)
+{
+	struct stat status;
+
+	if (stat(folder, &status) < 0 || chmod(folder, (status.st_mode & 07777) | 0111) < 0)
+		return fail_errno(-errno, "%s", folder);
 	return 0;
 }
 
@@ -37,15 +75,18 @@ static int keep_only(unsigned int capability)
 static int share_files(const struct follow *follow, gid_t group)
 {
 	char folder[PATH_MAX];
-	const int r = directory_make(state_path(follow->instance, FOLLOWERS_FOLDER, folder),
-				     FOLLOWERS_FOLDER_MODE);
+	int r = directory_make(state_path(follow->instance, FOLLOWERS_FOLDER, folder),
+			       FOLLOWERS_FOLDER_MODE);
 
 	if (r < 0)
 		return fail_errno(r, "%s", folder);
 	if (chown(folder, 0, group) < 0 || fchown(follow->lock, 0, group) < 0 ||
 	    fchmod(follow->lock, 0660) < 0)
 		return fail_errno(-errno, "cannot give the follower's files to " FOLLOW_USER);
-	return 0;
+	r = allow_traversal(CONTROL_STATE_DIR);
+	if (r < 0)
+		return r;
+	return allow_traversal(state_path(follow->instance, NULL, folder));
 }
 
 int follow_drop_privileges(const struct follow *follow)
@@ -55,14 +96,14 @@ int follow_drop_privileges(const struct follow *follow)
 	const gid_t gid = user ? user->pw_gid : SPARE_ID;
 	int r;
 
-	if (follow->reader != &libvirt_follower && follow->reader != &proxmox_follower)
-		return keep_only(CAP_DAC_OVERRIDE);
+	if (!follow->reader->files)
+		return keep_only(CAP_TO_MASK(CAP_DAC_OVERRIDE));
 	r = share_files(follow, gid);
+	if (r == 0)
+		r = start_broker(follow);
 	if (r < 0)
 		return r;
-	/* With this bit the capabilities outlast the change of user, and count for access(2). */
-	if (prctl(PR_SET_SECUREBITS, SECBIT_NO_SETUID_FIXUP, 0, 0, 0) < 0 ||
-	    setgroups(0, NULL) < 0 || setresgid(gid, gid, gid) < 0 || setresuid(uid, uid, uid) < 0)
+	if (setgroups(0, NULL) < 0 || setresgid(gid, gid, gid) < 0 || setresuid(uid, uid, uid) < 0)
 		return fail_errno(-errno, "cannot become the user " FOLLOW_USER);
-	return keep_only(CAP_DAC_READ_SEARCH);
+	return keep_only(0);
 }

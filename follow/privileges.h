@@ -5,7 +5,7 @@
 struct follow;
 
 /* Gives up the privileges that the follower's platform does not need. Call it with the follower's
- * lock held, and before any thread starts. Returns 0 or fail(). */
+ * lock held and its reader open, and before any thread starts. Returns 0 or fail(). */
 int follow_drop_privileges(const struct follow *follow);
 
 #endif

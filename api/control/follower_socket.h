@@ -14,7 +14,7 @@
 #define FOLLOWER_VPORTS_LOCK FOLLOWER_RUN_FOLDER "/vports.lock"
 
 /* Opens a socket to whoever can enter the run directory, whose mode is 0700: root, and a follower
- * by CAP_DAC_READ_SEARCH. After a failure only root can connect. */
+ * through its broker (lib/broker.h). After a failure only root can connect. */
 static inline void follower_socket_permit(const char *run_dir, const char *name)
 {
 	char path[PATH_MAX];

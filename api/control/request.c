@@ -7,7 +7,6 @@
 #include <signal.h>
 #include <sys/file.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 #include <time.h>
 
 #include <nanomsg/nn.h>
@@ -15,6 +14,7 @@
 
 #include "request.h"
 #include "audit_log.h"
+#include "broker.h"
 #include "control.h"
 #include "envelope.h"
 #include "follower_socket.h"
@@ -64,16 +64,14 @@ static const char *socket_file(enum daemon_id daemon)
 static int dial_daemon(const char *instance, enum daemon_id daemon)
 {
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	char path[PATH_MAX];
+	int r;
 
 	if (fd < 0)
 		return -errno;
-	if (strlen(run_path(instance, socket_file(daemon), path)) >= sizeof(address.sun_path))
-		return -ENAMETOOLONG;
-	strcpy(address.sun_path, path);
-	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
-		return -errno;
+	r = broker_connect(fd, run_path(instance, socket_file(daemon), path));
+	if (r < 0)
+		return r;
 	return TAKE_FD(fd);
 }
 
@@ -87,19 +85,18 @@ static bool daemon_listens(const char *instance, enum daemon_id daemon)
 int daemon_running(const char *instance, enum daemon_id daemon)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int fd =
-		open(run_path(instance, daemons[daemon].lock, path), O_RDONLY | O_CLOEXEC);
+	_cleanup_close_ int fd = broker_open(run_path(instance, daemons[daemon].lock, path), 0);
 	pid_t pid;
 
 	if (fd < 0) {
 		/* A follower in a container sees nothing of dfwd but its socket. */
-		if (errno == ENOENT && calls_as_follower)
+		if (fd == -ENOENT && calls_as_follower)
 			return daemon_listens(instance, daemon);
-		if (errno == ENOENT || errno == ENOTDIR)
+		if (fd == -ENOENT || fd == -ENOTDIR)
 			return 0;
-		if (errno == EACCES)
+		if (fd == -EACCES)
 			return -EPERM;
-		return -errno;
+		return fd;
 	}
 	/* Check the pid first: probing the lock could make a starting daemon give up. */
 	pid = owner(fd);
@@ -119,8 +116,7 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 pid_t daemon_pid(const char *instance, enum daemon_id daemon)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int fd =
-		open(run_path(instance, daemons[daemon].lock, path), O_RDONLY | O_CLOEXEC);
+	_cleanup_close_ int fd = broker_open(run_path(instance, daemons[daemon].lock, path), 0);
 
 	if (fd < 0)
 		return 0;

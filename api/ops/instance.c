@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads an instance's state from its pinned maps and files, without the daemons. */
+#include <fcntl.h>
 #include <limits.h>
 #include <linux/magic.h>
 #include <sys/vfs.h>
@@ -12,6 +13,7 @@
 #include "api/store/policies.h"
 #include "instance.h"
 #include "json.h"
+#include "broker.h"
 #include "log.h"
 
 const char *state_path(const char *instance, const char *file, char *path)
@@ -63,13 +65,14 @@ bool bpffs_mounted(void)
 int state_json(const char *instance, const char *file, json_t **json)
 {
 	char path[PATH_MAX];
-	_cleanup_fclose_ FILE *in = fopen(state_path(instance, file, path), "re");
+	const int fd = broker_open(state_path(instance, file, path), 0);
+	_cleanup_fclose_ FILE *in = NULL;
 
-	if (!in) {
-		if (errno == EACCES)
-			return -EPERM;
-		return -errno;
-	}
+	if (fd == -EACCES)
+		return -EPERM;
+	if (fd < 0)
+		return fd;
+	in = must_have(fdopen(fd, "r"));
 	*json = json_loadf(in, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
 	if (*json)
 		return 0;
@@ -79,8 +82,10 @@ int state_json(const char *instance, const char *file, json_t **json)
 bool in_cluster(const char *instance)
 {
 	char path[PATH_MAX];
+	_cleanup_close_ int fd =
+		broker_open(state_path(instance, CONTROL_CLUSTER_FILE, path), O_PATH);
 
-	return path_exists(state_path(instance, CONTROL_CLUSTER_FILE, path));
+	return fd != -ENOENT && fd != -ENOTDIR;
 }
 
 char *own_host_name(const char *instance)

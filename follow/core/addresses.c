@@ -4,7 +4,8 @@
  * others.
  *
  * A vport keeps each address for as long as its NIC lists it. Another NIC gets that address only
- * if both share it and have the same tags, or if an operator gives it to the second vport. */
+ * if both share it and have the same owners and tags, or if an operator gives it to the second
+ * vport. Equal tags alone prove nothing, since an owner can copy them. */
 #include "vports.h"
 
 struct address_claim {
@@ -55,6 +56,7 @@ static bool opposes_claim(const struct vport_info *holder, const struct address_
 	const struct vport_pass *pass = claim->task->pass;
 	const struct nic *nic = dict_get(&pass->nics, existing_id(pass->here, holder));
 	const struct vport_settings *held = &holder->status.settings;
+	const char *holders_owners = nic ? nic->wanted.owners : NULL;
 
 	/* A restored copy takes the place of a stopped guest, with its MAC. */
 	if (nic == claim->task->nic || streq(existing_mac(holder), first_mac(claim->settings)))
@@ -63,6 +65,8 @@ static bool opposes_claim(const struct vport_info *holder, const struct address_
 	    !lists_address(nic->wanted.settings.shared_ips, claim))
 		return false;
 	if (!claim->is_shared || lists_address(&held->ips, claim))
+		return true;
+	if (!streq(string_or(holders_owners, ""), string_or(claim->task->nic->wanted.owners, "")))
 		return true;
 	return !includes_tags(&held->tags, claim->settings->tags) ||
 	       !includes_tags(claim->settings->tags, &held->tags);

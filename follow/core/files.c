@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the texts of a platform's configuration files, and finds their changes by polling. */
 #include <ctype.h>
-#include <glob.h>
 #include <sys/stat.h>
 #include <time.h>
 
+#include "broker.h"
 #include "clock.h"
 #include "file.h"
 #include "files.h"
@@ -30,6 +30,7 @@ static bool holds_back(struct platform_files *files, struct platform_file *file)
 /* Sets *text, which is malloc'd, or NULL if the file is too long. Returns 0 or a negative errno. */
 static int read_text(const char *path, const struct stat *status, char **text)
 {
+	_cleanup_close_ int fd = -1;
 	size_t bytes;
 	int r;
 
@@ -37,7 +38,12 @@ static int read_text(const char *path, const struct stat *status, char **text)
 		*text = must_have(strdup(""));
 		return 0;
 	}
-	r = file_read(path, PLATFORM_FILE_BYTES, text, &bytes);
+	if (status->st_size > PLATFORM_FILE_BYTES)
+		return 0;
+	fd = broker_open(path, 0);
+	if (fd < 0)
+		return fd;
+	r = file_read_stream(fd, PLATFORM_FILE_BYTES, text, &bytes);
 	if (r == -EFBIG)
 		return 0;
 	if (r < 0)
@@ -60,26 +66,31 @@ static struct platform_file *new_file(struct platform_files *files, const char *
 	return file;
 }
 
-/* Enters a file into `found`. Returns 0 or a negative errno. */
-static int scan_file(struct platform_files *files, struct platform_file_dict *found,
-		     const char *path)
+struct scan {
+	struct platform_files *files;
+	struct platform_file_dict *found;
+};
+
+/* Enters a file into the scan's `found`. Returns 0 or fail(). */
+static int scan_file(const char *path, const struct stat *status, void *data)
 {
+	const struct scan *scan = data;
+	struct platform_files *files = scan->files;
 	struct platform_file *file = dict_get(&files->by_path, path);
 	_cleanup_counted_ struct platform_file *replacement = NULL;
 	_cleanup_free_ char *text = NULL;
 	char stamp[sizeof(file->stamp)];
-	struct stat status;
 
-	if (stat(path, &status) < 0)
-		return -errno;
-	snprintf(stamp, sizeof(stamp), "%lld %llu %lld.%d", (long long)status.st_size,
-		 (unsigned long long)status.st_ino, (long long)status.st_mtime,
-		 (int)status.st_mtim.tv_nsec);
+	snprintf(stamp, sizeof(stamp), "%lld %llu %lld.%d", (long long)status->st_size,
+		 (unsigned long long)status->st_ino, (long long)status->st_mtime,
+		 (int)status->st_mtim.tv_nsec);
 	if (!file || !streq(file->stamp, stamp)) {
-		const int r = read_text(path, &status, &text);
+		const int r = read_text(path, status, &text);
 
+		if (r == -ENOENT)
+			return 0;
 		if (r < 0)
-			return r;
+			return fail_errno(r, "%s", path);
 		if (file && streq(file->text, text))
 			file->held_until_ns = 0;
 		else if (!file || !holds_back(files, file))
@@ -87,33 +98,11 @@ static int scan_file(struct platform_files *files, struct platform_file_dict *fo
 	}
 	/* Virtual files of Proxmox VE's cluster file system, such as .members, have no mtime, so
 	 * they are always reread. */
-	if (status.st_mtime && time(NULL) - status.st_mtime > FRESH_S && !file->held_until_ns)
+	if (status->st_mtime && time(NULL) - status->st_mtime > FRESH_S && !file->held_until_ns)
 		strcpy(file->stamp, stamp);
 	else
 		file->stamp[0] = '\0';
-	dict_put_counted(found, path, file);
-	return 0;
-}
-
-static int stops_glob(const char *path, int error)
-{
-	(void)path;
-	return error != ENOENT && error != ENOTDIR;
-}
-
-static int scan_pattern(struct platform_files *files, struct platform_file_dict *found,
-			const char *pattern)
-{
-	_cleanup_(globfree) glob_t paths = {};
-	int r = glob(pattern, 0, stops_glob, &paths);
-
-	if (r != 0 && r != GLOB_NOMATCH)
-		return fail(-EIO, "cannot list %s", pattern);
-	for (size_t i = 0; i < paths.gl_pathc; i++) {
-		r = scan_file(files, found, paths.gl_pathv[i]);
-		if (r < 0 && r != -ENOENT)
-			return fail_errno(r, "%s", paths.gl_pathv[i]);
-	}
+	dict_put_counted(scan->found, path, file);
 	return 0;
 }
 
@@ -138,10 +127,11 @@ int platform_files_scan(struct platform_files *files, const char *const *pattern
 
 		files->has_held_files = false;
 		for (size_t i = 0; patterns[i]; i++) {
-			const int r = scan_pattern(files, &found, patterns[i]);
+			const int r =
+				broker_list(patterns[i], scan_file, &(struct scan){files, &found});
 
 			if (r < 0)
-				return r;
+				return fail_errno(r, "cannot list %s", patterns[i]);
 		}
 		if (commit_scan(files, &found))
 			return 0;

@@ -43,6 +43,8 @@ ENUM_DECLARE(guest_place);
 	F(boolean, limited, VIEWER, "the platform limits the rate at which the guest sends") \
 	F(boolean, ips_optional, VIEWER, "if dfwd refuses the vport, try it without ips",    \
 	  .omit_empty = true)                                                                \
+	F(optional_string, owners, VIEWER, "only NICs with equal owners share an address",   \
+	  .omit_empty = true)                                                                \
 	F(optional_i64, adopt, VIEWER, "seconds in which a new vport adopts connections",    \
 	  .omit_empty = true)                                                                \
 	F(u64, ifindex, VIEWER, "binds the vport to this device, see bound_vports.c",        \
@@ -119,6 +121,9 @@ struct follow_reader {
 	 * platform is unreachable. The core changes nothing unless the result is 0. */
 	int (*read)(struct follow *follow, void *state);
 	void (*close)(void *state);
+	/* Optional, for a reader that needs no privilege but to read files: returns all patterns
+	 * that it gives to platform_files_scan(), with a NULL after the last. */
+	const char *const *(*files)(void *state);
 	/* Optional: called after each `read` and the resulting updates, whose outcome
 	 * follow_vport_fault() reports. */
 	void (*after_round)(struct follow *follow, void *state);

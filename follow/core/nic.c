@@ -7,7 +7,6 @@
 #include "addr.h"
 #include "api/model/links.h"
 #include "api/model/valid_names.h"
-#include "api/ops/instance.h"
 #include "api/ops/migration_records.h"
 #include "vports.h"
 
@@ -277,7 +276,7 @@ static bool prepare_arrival(struct follow *follow, const char *name)
 		.vport = name, .to = follow->host, .wait_ms = SOME_I64(PREPARE_MS)};
 
 	follow_command(follow, migrate_prepare, &arguments);
-	if (!vport_is_here(follow->instance, name))
+	if (follow_command(follow, vport_read_back, &(struct vport_name_arguments){name}) < 0)
 		return false;
 	log_notice("vport %s arrives", name);
 	string_set_add(&follow->vports.with_device, name);

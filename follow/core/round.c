@@ -11,6 +11,7 @@
 #include "api/ops/followers.h"
 #include "api/ops/policy_follow.h"
 #include "api/ops/instance.h"
+#include "broker.h"
 #include "clock.h"
 #include "file.h"
 #include "lock.h"
@@ -211,9 +212,10 @@ static int reconcile(struct follow *follow)
 	if (!follow_dfwd_runs(follow))
 		return fail(-ECONNREFUSED, "dfwd of instance '%s' does not run", follow->instance);
 	/* Keep a guest's start hook and the daemon from creating vports at the same time. */
-	lock = open(run_path(follow->instance, FOLLOWER_VPORTS_LOCK, path),
-		    O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
-	if (lock < 0 || flock(lock, LOCK_EX) < 0)
+	lock = broker_open(run_path(follow->instance, FOLLOWER_VPORTS_LOCK, path), O_CREAT);
+	if (lock < 0)
+		return fail_errno(lock, "%s", path);
+	if (flock(lock, LOCK_EX) < 0)
 		return fail_errno(-errno, "%s", path);
 	if (checks_all) {
 		follow->round.next_check_ns = monotonic_ns() + CHECK_NS;

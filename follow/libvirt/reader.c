@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <sys/inotify.h>
 
+#include "broker.h"
 #include "libvirt.h"
 
 enum libvirt_folder { DEFINED, RUNNING, NETWORKS_DEFINED, NETWORKS_RUNNING, LIBVIRT_FOLDERS };
@@ -15,11 +16,20 @@ struct libvirt {
 	struct platform_files networks;
 	char hook_patterns[2][PATH_MAX];
 	struct platform_files hooks;
+	const char *all_patterns[LIBVIRT_FOLDERS + 4];
 	struct arena host_arena;
 	struct libvirt_host host;
 	unsigned long host_version;
 	int inotify;
 };
+
+/* The events only wake the follower. A folder that it may not watch is still polled. */
+static void watch_folders(const struct libvirt *libvirt)
+{
+	for (size_t i = 0; i < LIBVIRT_FOLDERS; i++)
+		inotify_add_watch(libvirt->inotify, libvirt->folders[i],
+				  IN_MOVE | IN_DELETE | IN_CLOSE_WRITE);
+}
 
 static int libvirt_open(struct follow *follow, void **state)
 {
@@ -41,7 +51,21 @@ static int libvirt_open(struct follow *follow, void **state)
 	}
 	snprintf(libvirt->hook_patterns[0], PATH_MAX, "%s/hooks/qemu", roots[0]);
 	snprintf(libvirt->hook_patterns[1], PATH_MAX, "%s/hooks/qemu.d/*", roots[0]);
+	watch_folders(libvirt);
 	return 0;
+}
+
+static const char *const *libvirt_files(void *state)
+{
+	struct libvirt *libvirt = state;
+	const char **next = libvirt->all_patterns;
+
+	for (size_t i = 0; i < LIBVIRT_FOLDERS; i++)
+		*next++ = libvirt->patterns[i];
+	for (size_t i = 0; i < ARRAY_SIZE(libvirt->hook_patterns); i++)
+		*next++ = libvirt->hook_patterns[i];
+	*next = libvirt->folders[DEFINED];
+	return libvirt->all_patterns;
 }
 
 static void libvirt_close(void *state)
@@ -155,6 +179,20 @@ static void put_guard(struct follow *follow, const struct libvirt *libvirt)
 	follow_put(follow, "libvirt/guard", &object);
 }
 
+static int note_folder(const char *path, const struct stat *status, void *exists)
+{
+	(void)path;
+	*(bool *)exists = S_ISDIR(status->st_mode);
+	return 0;
+}
+
+static bool folder_exists(const char *path)
+{
+	bool exists = false;
+
+	return broker_list(path, note_folder, &exists) == 0 && exists;
+}
+
 static int libvirt_read(struct follow *follow, void *state)
 {
 	struct libvirt *libvirt = state;
@@ -163,19 +201,16 @@ static int libvirt_read(struct follow *follow, void *state)
 	char events[4096];
 	int r;
 
-	/* The events only wake the follower. The watches are renewed, since a folder may be new. */
 	while (read(libvirt->inotify, events, sizeof(events)) > 0)
 		;
-	for (size_t i = 0; i < LIBVIRT_FOLDERS; i++)
-		inotify_add_watch(libvirt->inotify, libvirt->folders[i],
-				  IN_MOVE | IN_DELETE | IN_CLOSE_WRITE);
+	watch_folders(libvirt); /* a folder may be new */
 	r = read_networks(libvirt);
 	if (r < 0)
 		return r;
 	look_for_hook(libvirt);
 	r = platform_files_scan(&libvirt->domains, patterns);
-	if (r == 0 && access(libvirt->folders[DEFINED], X_OK) < 0)
-		return fail_errno(-errno, "%s", libvirt->folders[DEFINED]);
+	if (r == 0 && !folder_exists(libvirt->folders[DEFINED]))
+		return fail_errno(-ENOENT, "%s", libvirt->folders[DEFINED]);
 	if (r < 0 || !libvirt->domains.changed)
 		return r;
 	dict_for_each_key (path, &libvirt->domains.by_path)
@@ -222,6 +257,7 @@ const struct follow_reader libvirt_follower = {
 	.open = libvirt_open,
 	.read = libvirt_read,
 	.close = libvirt_close,
+	.files = libvirt_files,
 	.guest = libvirt_guest,
 	.setup = libvirt_setup,
 };

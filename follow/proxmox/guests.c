@@ -5,6 +5,7 @@
 #include "addr.h"
 #include "pve.h"
 #include "import/netdb_names.h"
+#include "policy/analyse/tenant_values.h"
 #include "sandbox.h"
 
 #define GUARDED_ENTRIES 256 /* limit on ipfilter entries, since each costs a pass over the set */
@@ -367,6 +368,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		.limited = strtod(option(reader, net, "rate"), NULL) > 0,
 		/* Proxmox VE allows two owners to choose the same address. */
 		.ips_optional = !cluster->only_ipam,
+		.owners = guest->owners,
 		.settings.dev = arena_printf(arena, "%s%si%u", guest->container ? "veth" : "tap",
 					     guest->id, nic),
 		.settings.macs = strings_of(arena, mac),
@@ -375,6 +377,8 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		.settings.tags = tags.tags,
 		.settings.profile = cluster->profile,
 	};
+	if (cluster->only_ipam)
+		tags_add(arena, vport.settings.tags, PVE_IPAM_TAG, "yes");
 	/* A vport without addresses may send from any. It gives its MAC up, too, which the owner
 	 * may have copied from another guest. */
 	if (cluster->only_ipam && vport.settings.ips->nr == 0) {

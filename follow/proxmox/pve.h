@@ -83,6 +83,7 @@ struct pve_guest {
 	const char *configuration;
 	const char *rules;   /* the text of its VMID.fw; NULL if that file is too long */
 	const char *network; /* the management network of the guest's node */
+	const char *owners;  /* its resource pool and those with permissions on it; or NULL */
 	bool nftables;	     /* the guest's node uses the nftables firewall */
 };
 

@@ -72,6 +72,8 @@ struct pass {
 	const char *version; /* changes with the files that all objects depend on */
 	DICT_OF(struct node_facts) nodes;
 	DICT_OF(struct pool_member) pool_members; /* by the guests' ids */
+	DICT_OF(const char *) owners;		  /* likewise: see struct pve_guest */
+	bool has_tenants; /* some user has permissions on a single guest or pool */
 };
 
 static int pve_open(struct follow *follow, void **state)
@@ -104,6 +106,13 @@ static int pve_open(struct follow *follow, void **state)
 	pve->patterns[i] = PVE_UNIT;
 	pve->patterns[i + 1] = PVE_HOSTS;
 	return 0;
+}
+
+static const char *const *pve_files(void *state)
+{
+	const struct pve *pve = state;
+
+	return pve->patterns;
 }
 
 static void pve_close(void *state)
@@ -216,6 +225,40 @@ static void read_pools(struct pass *pass)
 	dict_clear(&sizes);
 }
 
+static void add_owner(struct pass *pass, const char *id, const char *owner)
+{
+	const char **owners = dict_ensure(&pass->owners, id, free);
+
+	*owners = import_text(&pass->scratch, "%s%s;", string_or(*owners, ""),
+			      printable_text(&pass->scratch, owner));
+}
+
+/* Reads who owns each guest from the pools of user.cfg, and from its lines
+ * "acl:PROPAGATE:PATH,PATH:USERS:ROLES:". */
+static void read_owners(struct pass *pass)
+{
+	char *rest = arena_strdup(&pass->scratch.arena, text_of(pass, "user.cfg")), *line;
+
+	while ((line = strsep(&rest, "\n"))) {
+		char *fields[4], *item, id[16];
+
+		for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
+			fields[i] = strsep(&line, ":");
+		if (!has_text(fields[3]))
+			continue;
+		while (streq(fields[0], "pool") && (item = strsep(&fields[3], ",")))
+			add_owner(pass, item, fields[1]);
+		while (streq(fields[0], "acl") && (item = strsep(&fields[2], ","))) {
+			const bool is_guest = sscanf(item, "/vms/%15[0-9]", id) == 1;
+
+			if (is_guest)
+				add_owner(pass, id, fields[3]);
+			if (is_guest || strncmp(item, "/pool/", strlen("/pool/")) == 0)
+				pass->has_tenants = true;
+		}
+	}
+}
+
 /* Reads the files that concern all objects. Returns 0, or fail() if they cannot be trusted. */
 static int begin_pass(struct pass *pass)
 {
@@ -247,6 +290,7 @@ static int begin_pass(struct pass *pass)
 	cluster->sdn = read_sdn(pass);
 	cluster->tag_access =
 		pve_read_tag_access(&pass->scratch, shared_text(pass, "datacenter.cfg"));
+	read_owners(pass);
 	if (!streq(rules, "none")) {
 		cluster->rules = shared_text(pass, "firewall/cluster.fw");
 		read_pools(pass);
@@ -257,6 +301,7 @@ static int begin_pass(struct pass *pass)
 static void end_pass(struct pass *pass)
 {
 	dict_clear(&pass->nodes);
+	dict_clear(&pass->owners);
 	dict_clear(&pass->pool_members);
 	firewall_free(&pass->scratch);
 }
@@ -311,9 +356,14 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 					   string_or(facts->network, ""), facts->nftables);
 	const struct platform_file *rules = find_file(pass, rules_file);
 	const struct pool_member *member = dict_get(&pass->pool_members, guest.id);
+	const char **owners = dict_get(&pass->owners, guest.id);
 	const struct follow_object *object = NULL;
 
 	pass->pve->found = true;
+	if (owners) {
+		guest.owners = *owners;
+		version = arena_printf(&arena, "%s %s", version, *owners);
+	}
 	if (member)
 		version =
 			arena_printf(&arena, "%s %s %d", version, member->pool, member->is_surplus);
@@ -419,6 +469,20 @@ static void put_guards(struct follow *follow)
 		   &(struct follow_object){.guards = {.items = guards, .nr = ARRAY_SIZE(guards)}});
 }
 
+/* Warns while tenants choose their addresses, unless the operator has asked for that. */
+static void put_address_warning(struct pass *pass)
+{
+	struct follow *follow = pass->pve->follow;
+	struct follow_object object = {};
+
+	if (!pass->has_tenants || follow_setting(follow, "addresses", NULL))
+		return;
+	strings_add(&pass->scratch.arena, &object.warnings,
+		    "the owners of guests can claim and forge addresses: give the follower "
+		    "addresses=ipam, or addresses=all if you trust them");
+	follow_put(follow, "permissions", &object);
+}
+
 static int put_objects(struct pve *pve)
 {
 	_cleanup_(end_pass) struct pass pass = {.pve = pve};
@@ -438,6 +502,7 @@ static int put_objects(struct pve *pve)
 			put_links(&pass);
 	}
 	put_guards(pve->follow);
+	put_address_warning(&pass);
 	follow_sweep(pve->follow);
 	return 0;
 }
@@ -526,6 +591,7 @@ const struct follow_reader proxmox_follower = {
 	.open = pve_open,
 	.read = pve_read,
 	.close = pve_close,
+	.files = pve_files,
 	.guest = pve_one_guest,
 	.setup = pve_setup,
 	.check = pve_check,

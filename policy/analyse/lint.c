@@ -985,6 +985,27 @@ static const char *tenant_value_of_rule(const struct policy *policy, struct tena
 	return NULL;
 }
 
+/* Reports only the first such rule, since one setting mends them all. */
+static void lint_forged_peers(struct linter *linter, const struct tenant_values *values)
+{
+	list_for_each (tier, &linter->policy->tiers) {
+		if (file_is_followed((*tier)->place.file) ||
+		    strncmp((*tier)->name, OWN_PREFIX, strlen(OWN_PREFIX)) == 0)
+			continue;
+		list_for_each (rule, &(*tier)->rules) {
+			if (!tenant_can_forge_peer(values, *rule))
+				continue;
+			add_finding(linter, LINT_TENANT, &(*rule)->place,
+				    arena_printf(&linter->out->arena, "%s/%s", (*tier)->name,
+						 (*rule)->name),
+				    "like every rule that selects peers, it rests on addresses, "
+				    "which a guest's owner can claim and forge: follow Proxmox VE "
+				    "with addresses=ipam");
+			return;
+		}
+	}
+}
+
 /* Finds the rules and tiers whose scope a tenant can enter or leave at will, for example by setting
  * a tag. Of the tiers that dfw-follow generates, only k8s-admin is meant to bind tenants. */
 static void lint_tenant_values(struct linter *linter)
@@ -992,6 +1013,8 @@ static void lint_tenant_values(struct linter *linter)
 	struct tenant_values *values = tenant_values_new(&linter->arena, linter->policy,
 							 linter->vports, linter->nr_vports);
 
+	if (values)
+		lint_forged_peers(linter, values);
 	for (size_t i = 0; values && i < linter->policy->tiers.nr; i++) {
 		const struct tier *tier = linter->policy->tiers.items[i];
 		const char *text = tenant_value_in(values, &tier->applied_to);

@@ -4,6 +4,7 @@
  * its host. */
 #include <fnmatch.h>
 
+#include "addr.h"
 #include "policy/followed.h"
 #include "tenant_values.h"
 #include "util.h"
@@ -18,6 +19,7 @@ struct group_result {
 struct tenant_values {
 	struct arena *arena;
 	bool has_proxmox;
+	bool owners_choose_addresses; /* on Proxmox VE */
 	bool has_kubernetes;
 	bool has_containers;
 	bool has_incus; /* the only container engine with users other than root */
@@ -48,10 +50,14 @@ struct tenant_values *tenant_values_new(struct arena *arena, const struct policy
 	values->groups = arena_new(arena, struct group_result, policy->groups.nr + 1);
 	for (size_t i = 0; i < nr_vports; i++) {
 		const char *platform = tag_of(&vports[i], FOLLOW_TAG);
+		const bool is_proxmox_guest =
+			streq(platform, "proxmox") && !tag_of(&vports[i], POLICY_HOST);
 
 		if (tag_of(&vports[i], CONTAINER_TAG "name"))
 			values->has_containers = true;
-		if (streq(platform, "proxmox") && !tag_of(&vports[i], POLICY_HOST))
+		if (is_proxmox_guest && !tag_of(&vports[i], PVE_IPAM_TAG))
+			values->owners_choose_addresses = true;
+		if (is_proxmox_guest)
 			values->has_proxmox = true;
 		else if (streq(platform, "kubernetes"))
 			values->has_kubernetes = true;
@@ -197,4 +203,29 @@ const char *tenant_value_in(struct tenant_values *values, const struct operand_l
 			return text;
 	}
 	return NULL;
+}
+
+/* ---- Addresses ------------------------------------------------------------------------------- */
+
+/* Whether the operands tell some addresses of a family from others. */
+static bool selects_addresses(const struct operand_list *operands)
+{
+	list_for_each (operand, operands) {
+		if (operand->kind == OPERAND_ANY || operand->fqdn)
+			continue;
+		if (operand->kind != OPERAND_PREFIX || operand->range)
+			return true;
+		if (operand->prefix_bits > (addr_is_v4(&operand->address) ? DFW_V4_PREFIX_BITS : 0))
+			return true;
+	}
+	return false;
+}
+
+bool tenant_can_forge_peer(const struct tenant_values *values, const struct rule *rule)
+{
+	if (!values->owners_choose_addresses || rule->disabled)
+		return false;
+	if (rule->direction != RULE_OUT && selects_addresses(&rule->from))
+		return true;
+	return rule->direction != RULE_IN && selects_addresses(&rule->to);
 }

@@ -7,6 +7,9 @@
 
 #include "policy/language/model.h"
 
+/* Marks a guest of Proxmox VE that is held to the addresses that the IPAM has assigned to it. */
+#define PVE_IPAM_TAG "dfw-ipam"
+
 struct tenant_values;
 
 /* Detects the platforms from the vports' tags. Returns NULL if there are no tenants: neither those
@@ -17,5 +20,8 @@ struct tenant_values *tenant_values_new(struct arena *arena, const struct policy
 /* Describes the first value in the operands or their groups that a tenant chooses, with a remedy.
  * Returns NULL if there is none. */
 const char *tenant_value_in(struct tenant_values *values, const struct operand_list *operands);
+
+/* Whether the rule identifies a peer by its address, while some tenant can take any address. */
+bool tenant_can_forge_peer(const struct tenant_values *values, const struct rule *rule);
 
 #endif

@@ -48,22 +48,22 @@ begin() {
         opens "$WIRE" "${VM_IP[1]}" 7001
 }
 must "two nodes follow, and the guest has its vport where it runs" begin
-# as_follower COMMAND..: with the user and the capability that the follower of host a has
+# as_follower COMMAND..: with the user of host a's follower, which has no capability
 as_follower() {
     local status
     status=/proc/$(cat "/run/dfw/${HOST_INSTANCE[a]}"/follow/*proxmox.lock)/status
-    grep -qE '^CapPrm:.0{15}4$' "$status" &&
+    grep -qE '^CapPrm:.0{16}$' "$status" &&
         setpriv --reuid "$(awk '/^Uid/ { print $2 }' "$status")" --clear-groups \
-            --regid "$(awk '/^Gid/ { print $2 }' "$status")" --inh-caps +dac_read_search \
-            --ambient-caps +dac_read_search "$@"
+            --regid "$(awk '/^Gid/ { print $2 }' "$status")" "$@"
 }
-connects() { as_follower nc -zU "/run/dfw/${HOST_INSTANCE[a]}/$1" 2>/dev/null; }
 confined() {
-    connects follow-socket/dfwd.sock && connects sync-follower.sock && not connects control.sock &&
-        not connects sync-control.sock && not connects sync.sock &&
-        not setpriv --reuid 65534 nc -zU "/run/dfw/${HOST_INSTANCE[a]}/sync-follower.sock"
+    local file report=${HOST_STATE[a]}/follow/proxmox.json
+    until_true 60 as_follower test -r "$report" || return 1
+    while read -r file; do
+        not as_follower test -r "$file" -o -w "$file" || because "it can open $file" || return 1
+    done < <(find "${HOST_STATE[a]}" "/run/dfw/${HOST_INSTANCE[a]}" ! -type d ! -path "$report*")
 }
-it "a follower reaches only the sockets for followers, and another user none" confined
+it "the follower's user can open its report, but no key, store or socket" confined
 one_writer() {
     for port in 7002 7003 7004; do
         rules "7001,$port" && has_port b $port || return 1

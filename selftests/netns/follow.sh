@@ -288,11 +288,17 @@ defined() {
             "</network>" && domain a 4 "ip='10.0.0.4' tag='app=web'" "<source network='n'/>" &&
         domain b 5 "ip='10.0.0.999'" "<vlan trunk='yes'><tag id='5'/><tag id='6'/></vlan>" &&
         domain c 9 "tag='app=web'" && put "$ETC/d.xml" "<domain" &&
-        background follower follow libvirt "etc=$TMP/etc" "run=$TMP/run" &&
+        background follower follow libvirt --confined "etc=$TMP/etc" "run=$TMP/run" &&
         becomes '[.ips, .networks, .tags.app] == [["10.0.0.4"], ["local/virbr0"], "web"]' \
             vport show a
 }
 it "a domain of libvirt gets its vport, in the network of its NAT" defined
+unprivileged() {
+    local status
+    status=/proc/$(cat "/run/dfw/$ID"/follow/*libvirt.lock)/status
+    grep -qE '^CapPrm:.0{16}$' "$status" && not grep -qE '^(Uid|Gid|Groups):.*\<0\>' "$status"
+}
+it "its follower is not root, and has no capability" unprivileged
 bad() {
     becomes '.followers[0].warnings | map(.object) | sort == ["b", "c", "d"]' status &&
         becomes '.quarantined == ["b"]' status && becomes '.tags == {}' vport show own &&

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* A platform's file that an editor is writing keeps its old text. */
+/* A platform's file that an editor is writing keeps its old text, and a broker hands out only the
+ * files of its patterns. */
+#include <fcntl.h>
 #include <unistd.h>
 
+#include "broker.h"
 #include "check.h"
 #include "clock.h"
 #include "file.h"
@@ -22,6 +25,47 @@ static const char *scanned(void)
 static void end_debounce(void)
 {
 	dict_get(&files.by_path, path)->held_until_ns = 1;
+}
+
+static int keep_privileges(void)
+{
+	return 0;
+}
+
+static int open_below(const char *name)
+{
+	char whole[128];
+
+	snprintf(whole, sizeof(whole), "%s/%s", folder, name);
+	return broker_open(whole, 0);
+}
+
+static void test_broker(void)
+{
+	char in_subfolders[64];
+
+	snprintf(in_subfolders, sizeof(in_subfolders), "%s/*/*.fw", folder);
+	TEST("a broker reads the files of its patterns")
+	{
+		const char *const patterns[] = {path, in_subfolders, folder, NULL};
+
+		CHECK(broker_start(patterns, keep_privileges) == 0);
+		CHECK(file_replace(path, "through", 7) == 0);
+		CHECK_TEXT(scanned(), "through");
+		CHECK(open_below("a/101.fw") == -ENOENT);
+	}
+	TEST("it refuses other files, other patterns, folders and writes")
+	{
+		_cleanup_close_ int fd = broker_open(path, O_RDWR);
+
+		CHECK(fd >= 0 && write(fd, "x", 1) < 0);
+		CHECK(open_below("a/node.key") == -EACCES);
+		CHECK(open_below("a/priv/101.fw") == -EACCES);
+		CHECK(open_below("../101.fw") == -EACCES);
+		CHECK(broker_open(folder, 0) == -EINVAL);
+		CHECK(platform_files_scan(&files, (const char *[]){"/*", NULL}) == -EACCES);
+	}
+	unlink(path);
 }
 
 int main(void)
@@ -58,6 +102,7 @@ int main(void)
 		end_debounce();
 		CHECK_TEXT(scanned(), "(none)");
 	}
+	test_broker();
 	platform_files_free(&files);
 	rmdir(folder);
 	return check_done();

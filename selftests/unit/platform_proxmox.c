@@ -421,6 +421,23 @@ static void test_tenant_values(void)
 			CHECK_TEXT(tags.fault ? "fault" : value, cases[i][2]);
 		}
 	}
+	TEST("lint warns of a rule that selects peers, unless the IPAM assigns the addresses")
+	{
+		static const char *const rules[] = {"r: allow in from 10.0.0.1",
+						    "r: drop to tag dfw-id=\"100.net0\""};
+		struct string_map assigned = {};
+
+		tags_add(&arena, &assigned, PVE_IPAM_TAG, "yes");
+		for (size_t i = 0; i < ARRAY_SIZE(rules); i++) {
+			set_tags("proxmox", &assigned);
+			compile(rules[i]);
+			CHECK(!lint_warns());
+			set_tags("proxmox", &(struct string_map){});
+			CHECK(lint_warns());
+		}
+		compile("r: drop to 0.0.0.0/0, ::/0");
+		CHECK(!lint_warns());
+	}
 	TEST("lint warns of names, labels and denials by DNS, also in groups and tiers")
 	{
 		static const struct {
@@ -430,7 +447,7 @@ static void test_tenant_values(void)
 			{"proxmox", "group g { vport \"db-*\" }\nr: allow from g", true},
 			{"libvirt", "group g { vport \"db-*\" }\nr: allow from g", false},
 			{"proxmox", "tier t applied-to tag a=b {\nr: drop\n}", true},
-			{"proxmox", "r: drop to tag dfw-id=\"100.net0\"", false},
+			{"proxmox", "r: drop in to tag dfw-id=\"100.net0\"", false},
 			{"proxmox", "r: drop out to fqdn a.example", true},
 			{"libvirt", "tier p { r: drop to fqdn a.example }", false},
 			{"libvirt",

@@ -472,6 +472,24 @@ static void test_address_claims(void)
 		CHECK(follows(1, "") && sends_from(3, 1));
 		leave_platform();
 	}
+	TEST("copied tags give no share in the address of another owner's guest")
+	{
+		begin_platform(PROXMOX);
+		put_file("user.cfg", "pool:acme::101,102,104::\npool:bolt::103::\n"
+				     "acl:1:/vms/104:eve@pve:PVEVMAdmin:\n");
+		create_guest(1, 0, "ant");
+		filter_on_first_address(1);
+		CHECK(follows(0, "permissions: the owners of guests can claim and forge"));
+		for (int n = 2; n <= 4; n++) {
+			create_guest(n, 1, text("copy%d", n));
+			filter_on_first_address(n);
+		}
+		CHECK(follows(0, "") && follower_ends(1, "--guest 103", 0, ""));
+		CHECK(follows(1, "guest 103: ip 10.77.0.1 belongs to vport"));
+		CHECK(shares_first_address(1) && shares_first_address(2));
+		CHECK(!shares_first_address(3) && !shares_first_address(4));
+		leave_platform();
+	}
 	TEST("with addresses=ipam, an owner neither chooses nor forges an address")
 	{
 		begin_platform(PROXMOX);
