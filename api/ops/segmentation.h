@@ -11,7 +11,8 @@
  *
  *   - Each existing vport is in exactly one group.
  *   - Each answered edge of a selected vport is covered by a rule, unless it is part of a scan.
- *   - A rule connects two groups on a service only if an edge does.
+ *   - A rule connects two groups on a service only if an edge does, or if they are unidentified
+ *     and appear to be replicas of groups that an edge connects.
  */
 
 #include "flow_log_records.h"
@@ -46,6 +47,7 @@ struct node_group {
 	const char *name; /* a proposal, which may be neither valid nor unique */
 	struct node_list members;
 	size_t nr_active;
+	bool unidentified; /* its members have neither a grouping tag nor a meaningful name */
 	/* Tags that select only members; a NULL value demands that the tag is absent. */
 	struct string_map tags;
 	struct node_list listed; /* the members that `tags` does not select */

@@ -566,6 +566,7 @@ static void describe_group(const struct grouper *grouper, struct node_group *gro
 	list_for_each (member, &group->members)
 		if (!by_tags || (*member)->tag_problem || grouper->untidy[(*member)->id])
 			*list_push(arena, &group->listed) = *member;
+	group->unidentified = !values.nr && !stem_is_telling(stem);
 	if (by_tags)
 		group->name = strings_joined(arena, &values, "-");
 	else if (stem_is_telling(stem) && replicated && grouper->graph->grouping != GROUP_BY_VPORT)

@@ -2,7 +2,8 @@
 /* Derives the rules of `policy suggest` from grouped vports and their traffic.
  *
  * It begins with a rule for each source group, destination group and service that have an edge.
- * Rules that differ in only one of the three are then merged, which opens nothing more. */
+ * Rules that differ in only one of the three are then merged, which opens nothing more.
+ * Only merge_client_samples() widens rules, for vports that neither tags nor names identify. */
 #include <netinet/in.h>
 
 #include "addr.h"
@@ -11,11 +12,12 @@
 #include "segmentation.h"
 #include "util.h"
 
-#define FIRST_HIGH_PORT 1024
-#define MAX_HIGH_PORTS	8 /* more unnamed ones between two groups become a range */
-#define MIN_SENDERS	3 /* so many vports make one-way UDP to a vport a service */
-#define MIN_SAMPLES	6 /* rules that are needed to estimate the density of the traffic */
-#define DENSE		0.8
+#define FIRST_HIGH_PORT	   1024
+#define MAX_HIGH_PORTS	   8 /* more unnamed ones between two groups become a range */
+#define MIN_SENDERS	   3 /* so many vports make one-way UDP to a vport a service */
+#define MIN_SAMPLES	   6 /* rules that are needed to estimate the density of the traffic */
+#define MIN_CLIENT_SAMPLES 3
+#define DENSE		   0.8
 
 enum dimension { SOURCES, DESTINATIONS, SERVICES, NR_DIMENSIONS };
 
@@ -256,6 +258,117 @@ static struct rule_drafts merge_rules(struct arena *arena, struct rule_drafts ru
 	return merged;
 }
 
+/* Whether a vport's group rests on nothing but its traffic. */
+static bool is_unidentified(const struct traffic_node *vport)
+{
+	return vport->group && vport->group->unidentified;
+}
+
+/* Whether a rule leads to unidentified vports, from others or from one external subnet. */
+static bool may_be_sample(struct arena *arena, const struct rule_edges *rule)
+{
+	const char *subnet = subnet_around(arena, rule->items[0]->edge->from->end.name, 64);
+
+	list_for_each (item, rule) {
+		const struct traffic_node *from = (*item)->edge->from;
+
+		if (!is_unidentified((*item)->edge->to))
+			return false;
+		if (is_unidentified(from))
+			continue;
+		if (!subnet || !streq(subnet_around(arena, from->end.name, 64), subnet))
+			return false;
+	}
+	return true;
+}
+
+/* Follows a union-find forest to its root. */
+static uint32_t root_of(uint32_t *parents, uint32_t index)
+{
+	while (parents[index] != index) {
+		parents[index] = parents[parents[index]];
+		index = parents[index];
+	}
+	return index;
+}
+
+/* Whether a rule has at least half of the clients, and no vport among them that no other rule has.
+ * `uses` counts the rules of each client. A client of its own suggests a separate application. */
+static bool is_sample(struct arena *arena, const struct rule_edges *rule, struct hash_table *uses)
+{
+	struct hash_table clients = {};
+
+	list_for_each (item, rule) {
+		const struct traffic_node *from = (*item)->edge->from;
+
+		if (from->end.inside && *counter_of(arena, uses, from->id, 0, 0) == 1)
+			return false;
+		++*counter_of(arena, &clients, from->id, 0, 0);
+	}
+	return 2 * clients.nr >= uses->nr;
+}
+
+/* Appends rules that have one service and overlapping clients to *result. The samples among them
+ * become one rule. */
+static void add_client_samples(struct arena *arena, const struct rule_drafts *rules,
+			       struct rule_drafts *result)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct hash_table uses = {}, counted = {};
+	struct rule_edges merged = {};
+
+	for (uint32_t i = 0; i < rules->nr; i++)
+		list_for_each (item, &rules->items[i])
+			if (++*counter_of(&scratch, &counted, (*item)->edge->from->id, i, 0) == 1)
+				++*counter_of(&scratch, &uses, (*item)->edge->from->id, 0, 0);
+	list_for_each (rule, rules) {
+		if (rules->nr < MIN_CLIENT_SAMPLES || !is_sample(&scratch, rule, &uses)) {
+			*list_push(arena, result) = *rule;
+			continue;
+		}
+		list_for_each (item, rule)
+			*list_push(arena, &merged) = *item;
+	}
+	if (merged.nr)
+		*list_push(arena, result) = merged;
+}
+
+/* If the traffic is incomplete, replicas without common tags or names each see a different sample
+ * of the same clients, and would each get a rule of their own. This merges such rules. */
+static struct rule_drafts merge_client_samples(struct arena *arena, struct rule_drafts rules)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct rule_drafts *related = arena_new(&scratch, struct rule_drafts, rules.nr);
+	uint32_t *parents = arena_new(&scratch, uint32_t, rules.nr);
+	struct hash_table last_rules = {}; /* by client and service: a rule's index plus one */
+	struct rule_drafts result = {};
+
+	for (uint32_t i = 0; i < rules.nr; i++) {
+		parents[i] = i;
+		if (!may_be_sample(&scratch, &rules.items[i]))
+			continue;
+		list_for_each (item, &rules.items[i]) {
+			uint32_t *last = counter_of(&scratch, &last_rules, (*item)->at[SOURCES],
+						    (*item)->at[SERVICES], (*item)->flags);
+
+			if (*last)
+				parents[root_of(parents, *last - 1)] = i;
+			*last = i + 1;
+		}
+	}
+	for (uint32_t i = 0; i < rules.nr; i++) {
+		struct rule_drafts *own = &related[root_of(parents, i)];
+
+		*list_push(&scratch, own) = rules.items[i];
+	}
+	for (size_t i = 0; i < rules.nr; i++)
+		if (related[i].nr == 1)
+			*list_push(arena, &result) = related[i].items[0];
+		else
+			add_client_samples(arena, &related[i], &result);
+	return result;
+}
+
 /* Estimates how likely a pair of vports is to be seen if their groups talk to each other. Returns
  * 0 if there is too little traffic to tell. */
 static double traffic_density(const struct segmentation *graph, const struct rule_drafts *rules)
@@ -452,8 +565,11 @@ void segmentation_find_rules(struct segmentation *graph)
 	rules = merge_rules(arena, rules, NR_DIMENSIONS);
 	if (graph->grouping == GROUP_AUTOMATICALLY)
 		density = traffic_density(graph, &rules);
-	for (enum dimension dimension = 0; dimension < NR_DIMENSIONS; dimension++)
-		rules = merge_rules(arena, rules, dimension);
+	rules = merge_rules(arena, rules, SOURCES);
+	rules = merge_rules(arena, rules, DESTINATIONS);
+	if (graph->grouping == GROUP_AUTOMATICALLY)
+		rules = merge_client_samples(arena, rules);
+	rules = merge_rules(arena, rules, SERVICES);
 	list_for_each (rule, &rules)
 		*list_push(arena, &graph->rules) = finish_rule(arena, rule, density);
 	list_sort(&graph->rules, compare_derived_rules);

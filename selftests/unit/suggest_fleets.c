@@ -466,6 +466,37 @@ static void test_internet(void)
 	policy_free(policy);
 }
 
+/* Three servers each see seven of a subnet's nine clients, and a fourth sees only two. Each of
+ * the three has its own database, and two backup servers connect to all databases. */
+static void test_client_samples(void)
+{
+	static const struct shape anonymous = {.naming = NAMES_OPAQUE, .seen = 100};
+	_cleanup_arena_ struct arena arena = {};
+	struct fleet fleet = {.arena = &arena, .shape = &anonymous};
+	enum { NR_CLIENTS = 9, WEB = NR_CLIENTS, ADMIN = WEB + 3, DB };
+	struct policy_suggestion result = {};
+	struct compiled *compiled = NULL;
+	struct policy *policy = NULL;
+
+	add_outsiders(&fleet, "198.51.100", NR_CLIENTS);
+	fleet.vms = add_vms(&fleet, "shop", "prod", "web", 30);
+	list_for_each (machine, &fleet.machines)
+		machine->end.tags.nr = 0;
+	for (size_t i = 0; i < 3; i++) {
+		add_rule(&fleet, (struct span){i, 7}, (struct span){WEB + i, 1}, 443, 1);
+		add_rule(&fleet, (struct span){WEB + i, 1}, (struct span){DB + i, 1}, 5432, 1);
+	}
+	add_rule(&fleet, (struct span){DB + 3, 2}, (struct span){DB, 3}, 5432, 1);
+	add_rule(&fleet, (struct span){0, 2}, (struct span){ADMIN, 1}, 443, 1);
+	if (CHECK(suggests(&fleet, &result) && compiles(&fleet, result.text, &policy, &compiled))) {
+		CHECK(passes(&fleet, compiled, (struct triple){8, WEB, 443}));
+		CHECK(!passes(&fleet, compiled, (struct triple){8, ADMIN, 443}));
+		CHECK(!passes(&fleet, compiled, (struct triple){WEB, DB + 1, 5432}));
+	}
+	compiled_free(compiled);
+	policy_free(policy);
+}
+
 int main(int argc, char **argv)
 {
 	const unsigned int first_seed = argc > 1 ? (unsigned int)atoi(argv[1]) : 1;
@@ -473,6 +504,8 @@ int main(int argc, char **argv)
 	const unsigned int nr_fleets = argc > 2 ? (unsigned int)atoi(argv[2]) : usual;
 
 	for (size_t i = 0; i < ARRAY_SIZE(shapes); i++) {
+		if (check_selection() && !strstr(shapes[i].title, check_selection()))
+			continue;
 		TEST(shapes[i].title)
 		{
 			test_shape(&shapes[i], first_seed, nr_fleets);
@@ -481,6 +514,10 @@ int main(int argc, char **argv)
 	TEST("the internet excludes scanners and VMs")
 	{
 		test_internet();
+	}
+	TEST("servers with mostly the same external clients share a rule, and nothing else")
+	{
+		test_client_samples();
 	}
 	TEST("a large fleet gets no more rules than it needs")
 	{
