@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-// The audit log. Each host logs its own part of an action, and this view joins those entries into
-// one row. The row's details list all of them.
+// The audit log, with one row for each action. A row's details list the log entries of all hosts.
 import {query} from './api.js';
 import {textDiff} from './lines.js';
 import {change, h} from './page.js';
@@ -8,7 +7,6 @@ import {answer, badge, facts, field, heading, isEditor, more, most, panel, table
   from './parts.js';
 import {duration, some, time, userName} from './words.js';
 
-const SAME_ACTION_MS = 10000; // the longest time between two entries of one action
 const INLINE_DIFFS = 5; // the newest policy changes show their diff in the table
 
 function asText(value) {
@@ -25,8 +23,11 @@ export const outcomeOf = entry =>
 const TITLES = new Map(Object.entries({
   'policy-apply': 'Apply policy',
   'policy-revert': 'Roll back unconfirmed policy',
-  'stage-prepare': 'Stage policy',
-  'stage-finish': 'Stage policy',
+  'policy-confirm': 'Confirm policy',
+  'policy-rollback': 'Roll back policy',
+  'policy-stage': 'Stage policy',
+  'stage-abort': 'Abort staging',
+  'stage-promote': 'Apply staged policy',
   'stage-discard': 'Discard staged policy',
   'vport-add': 'Add VM',
   'vport-set': 'Change VM',
@@ -40,60 +41,15 @@ const TITLES = new Map(Object.entries({
   unquarantine: 'Release VM',
 }));
 
-function titleOf({operation, arguments: values}) {
-  if (operation === 'policy-apply' && values.confirms) return 'Confirm policy';
-  if (operation === 'policy-apply' && values.cause?.startsWith('rollback'))
-    return 'Roll back policy';
-  if (operation === 'stage-finish' && !values.stage) return 'Abort staging';
-  if (operation === 'group-add' && values.name === 'dfw-blocked') return 'Block address';
-  if (operation === 'group-del' && values.name === 'dfw-blocked') return 'Unblock address';
-  return TITLES.get(operation) ?? operation;
+function titleOf({action, arguments: values}) {
+  if (action === 'group-add' && values.name === 'dfw-blocked') return 'Block address';
+  if (action === 'group-del' && values.name === 'dfw-blocked') return 'Unblock address';
+  return TITLES.get(action) ?? action;
 }
 
-// Whether the entry is a further step of the action: on another host, or for another VM.
-function continues(action, entry) {
-  const [first] = action;
-  const step = ({host, operation, arguments: values}) => [host, operation, values.name].join();
-  const request = ({operation, arguments: values}) =>
-    JSON.stringify(operation === 'vport-set' ? {...values, name: null} : values);
-  const isRecent = Date.parse(entry.time) - Date.parse(action.at(-1).time) < SAME_ACTION_MS;
-  if (!isRecent || entry.outcome !== first.outcome) return false;
-  if (action.some(other => step(other) === step(entry))) return false;
-  if (entry.operation === 'stage-discard' && first.arguments.cause === 'promote') return true;
-  if (titleOf(entry) !== titleOf(first) || entry.generation !== first.generation) return false;
-  return first.operation.startsWith('stage-') || request(entry) === request(first);
-}
-
-// Whether `publication` is the entry that sends a change of a group or token to the other hosts.
-function publishes(publication, entry) {
-  const {groups, tokens} = publication.arguments;
-  if (publication.operation !== 'change-publish' || publication.outcome !== entry.outcome)
-    return false;
-  if (Math.abs(Date.parse(entry.time) - Date.parse(publication.time)) > SAME_ACTION_MS)
-    return false;
-  if (entry.operation.startsWith('group-'))
-    return asText(groups ?? '').includes(entry.arguments.name);
-  const ids = entry.operation === 'token-add' ? Object.keys(tokens?.added ?? {}) : tokens?.revoked;
-  return Boolean(ids?.includes(entry.arguments.id));
-}
-
-// Returns a list of entries for each action, the newest action first.
-function actionsOf(entries) {
-  const actions = [], latestByUser = new Map();
-  for (const logged of entries) {
-    const entry = {...logged, arguments: logged.arguments ?? {}};
-    const latest = latestByUser.get(entry.who);
-    if (latest?.length === 1 && publishes(latest[0], entry)) {
-      latest.unshift(entry);
-    } else if (latest && (continues(latest, entry) || publishes(entry, latest[0]))) {
-      latest.push(entry);
-    } else {
-      actions.push([entry]);
-      latestByUser.set(entry.who, actions.at(-1));
-    }
-  }
-  return actions.reverse();
-}
+// Returns all log entries of an action. The first one describes it.
+const entriesOf = ({steps = [], ...first}) =>
+  [first, ...steps].map(entry => ({...entry, arguments: entry.arguments ?? {}}));
 
 function objectOf(action) {
   const [{generation, arguments: values}] = action;
@@ -150,13 +106,13 @@ const details = action => panel(titleOf(action[0]), () => change({entry: null}),
 export function auditView(values) {
   const log = query('audit', {last: most(), match: values.find, who: values.user,
     operation: values.operation, failed: values.failed && true});
-  const actions = actionsOf(log.result ?? []);
+  const actions = (log.result ?? []).map(entriesOf).reverse();
   const withDiff = actions.filter(changesPolicy).slice(0, INLINE_DIFFS);
   const chosen = actions.find(([entry]) => idOf(entry) === values.entry);
   return [h('div.content', heading('Audit log'),
     h('div.toolbar', field('find', 'Search'), !isEditor() && field('user', 'User'),
       field('operation', 'Operation'), toggle('failed', 'Only refused or failed')),
-    answer(log, entries => [table(actions, {
+    answer(log, () => [table(actions, {
       Time: ([entry]) => time(entry.time),
       User: ([entry]) => userName(entry.who),
       Action: ([entry]) => h('b', titleOf(entry)),
@@ -164,6 +120,6 @@ export function auditView(values) {
       Change: action => h('div.long', changeOf(action, withDiff.includes(action))),
       Outcome: ([entry]) => outcomeOf(entry),
     }, {empty: 'No matching entries.', open: ([entry]) => change({entry: idOf(entry)}),
-      chosen: action => action === chosen}), more(entries.length, 'newest log entries')])),
+      chosen: action => action === chosen}), more(actions.length, 'most recent actions')])),
   chosen && details(chosen)];
 }

@@ -19,6 +19,7 @@
 #define SUBMIT_ATTEMPTS 5
 
 RECORD_DEFINE(audit_arguments, AUDIT_ARGUMENTS_FIELDS);
+RECORD_DEFINE(audit_action, AUDIT_ACTION_FIELDS);
 RECORD_DEFINE(host_audit, HOST_AUDIT_FIELDS);
 
 /* ---- One host's logs ------------------------------------------------------------------------- */
@@ -28,6 +29,7 @@ struct audit_search {
 	const struct audit_arguments *arguments;
 	char since[EVENT_TIME_LEN];    /* the oldest timestamp wanted; "": no limit */
 	struct audit_entry_list found; /* the newest first */
+	size_t nr_counted; /* the entries that were found when the actions were last counted */
 	size_t bytes_left;
 	bool more; /* further entries match, but exceed the size limit */
 };
@@ -49,6 +51,22 @@ static bool begins_with(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
+/* Whether the search has found more than the wanted number of actions, so that these are complete.
+ * They are counted only when the number of entries has doubled, which keeps the search linear. */
+static bool has_enough_actions(struct audit_search *search)
+{
+	const uint64_t wanted = search->arguments->last;
+	_cleanup_arena_ struct arena scratch = {};
+	struct audit_entry_list entries = {};
+
+	if (!wanted || search->found.nr <= wanted || search->found.nr < 2 * search->nr_counted)
+		return false;
+	search->nr_counted = search->found.nr;
+	for (size_t i = search->found.nr; i > 0; i--)
+		*list_push(&scratch, &entries) = search->found.items[i - 1];
+	return audit_actions_of(&scratch, &entries).nr > wanted;
+}
+
 /* Adds an entry to the search if it matches. Returns false if the search has enough. */
 static bool consider_entry(const struct audit_entry *entry, const char *text, void *data)
 {
@@ -59,7 +77,10 @@ static bool consider_entry(const struct audit_entry *entry, const char *text, vo
 	/* An entry that is too old does not end the search: the clock may have jumped. */
 	if (strcmp(entry->time, search->since) < 0 ||
 	    !begins_with(string_or(entry->who, ""), arguments->who) ||
-	    !begins_with(entry->operation, arguments->operation) || !strstr(text, arguments->match))
+	    !strstr(text, arguments->match))
+		return true;
+	if (!begins_with(entry->operation, arguments->operation) &&
+	    !begins_with(audit_action_name(entry), arguments->operation))
 		return true;
 	if (bytes > search->bytes_left) {
 		search->more = true;
@@ -67,7 +88,7 @@ static bool consider_entry(const struct audit_entry *entry, const char *text, vo
 	}
 	search->bytes_left -= bytes;
 	record_copy(audit_entry, search->arena, list_push(search->arena, &search->found), entry);
-	return search->found.nr != arguments->last;
+	return !has_enough_actions(search);
 }
 
 static int compare_times(const void *a, const void *b)
@@ -239,12 +260,13 @@ static void explain_missing_hosts(const struct dfw_context *context)
 				     json_text_or(missing, "error", "?")));
 }
 
-struct audit_entry_list audit_merge(const struct dfw_context *context, struct arena *arena,
-				    const struct audit_arguments *arguments,
-				    const struct host_audit_answers *answers)
+struct audit_action_list audit_merge(const struct dfw_context *context, struct arena *arena,
+				     const struct audit_arguments *arguments,
+				     const struct host_audit_answers *answers)
 {
 	const bool asks_all_hosts = !context->local && !context->host;
 	struct audit_entry_list all = {};
+	struct audit_action_list actions;
 
 	explain_missing_hosts(context);
 	list_for_each (answer, answers) {
@@ -261,15 +283,16 @@ struct audit_entry_list audit_merge(const struct dfw_context *context, struct ar
 	if (asks_all_hosts && !arguments->failed)
 		add_absent_decisions(context->instance, arena, arguments, answers, &all);
 	list_sort(&all, compare_times);
-	if (arguments->last && all.nr > arguments->last) {
-		all.items += all.nr - arguments->last;
-		all.nr = all.capacity = arguments->last;
+	actions = audit_actions_of(arena, &all);
+	if (arguments->last && actions.nr > arguments->last) {
+		actions.items += actions.nr - arguments->last;
+		actions.nr = actions.capacity = arguments->last;
 	}
-	return all;
+	return actions;
 }
 
 static int search_cluster(const struct dfw_context *context, struct arena *arena,
-			  const struct audit_arguments *arguments, struct audit_entry_list *result)
+			  const struct audit_arguments *arguments, struct audit_action_list *result)
 {
 	struct host_audit_answers answers;
 	int r = operation_gather(host_audit, context, arena, arguments, &answers);
@@ -285,7 +308,7 @@ const struct operation operation_audit = {
 	.name = "audit",
 	.help = "the changes on all hosts, with their users and times",
 	.signature = signature_of_audit,
-	.returns = "An array of objects, the oldest first:",
+	.returns = "An array with an object for each action, oldest first:",
 	.run = stub_audit,
 };
 

@@ -7,16 +7,26 @@
 #include "api/store/audit.h"
 #include "operation.h"
 
-#define AUDIT_ARGUMENTS_FIELDS(F)                                                  \
-	F(u64, last, TENANT, "only the newest so many")                            \
-	F(i64, ago_ms, TENANT, "only entries that are not older than this")        \
-	F(string, who, TENANT, "only entries whose \"who\" begins so")             \
-	F(string, operation, TENANT, "only entries whose \"operation\" begins so") \
-	F(string, match, TENANT, "only entries whose JSON contains this text")     \
+#define AUDIT_ARGUMENTS_FIELDS(F)                                              \
+	F(u64, last, TENANT, "only this many of the most recent actions")      \
+	F(i64, ago_ms, TENANT, "only entries that are not older than this")    \
+	F(string, who, TENANT, "only entries whose \"who\" has this prefix")   \
+	F(string, operation, TENANT,                                           \
+	  "only entries whose \"operation\" or \"action\" has this prefix")    \
+	F(string, match, TENANT, "only entries whose JSON contains this text") \
 	F(boolean, failed, TENANT, "only requests that failed or were refused")
 RECORD_DECLARE(audit_arguments, AUDIT_ARGUMENTS_FIELDS);
 
-OPERATION_DECLARE(audit, audit_arguments, audit_entry_list);
+/* One action of a user: the log entry that describes it, and the other entries that it caused. */
+#define AUDIT_ACTION_FIELDS(F)                                                                 \
+	F(audit_entry, entry, TENANT, "", .embedded = true)                                    \
+	F(string, name, TENANT,                                                                \
+	  "what the user did: the operation, or a more specific name such as policy-rollback", \
+	  .key = "action")                                                                     \
+	F(audit_entry_list, steps, TENANT,                                                     \
+	  "the action's other log entries, such as those of other hosts", .omit_empty = true)
+RECORD_DECLARE(audit_action, AUDIT_ACTION_FIELDS);
+OPERATION_DECLARE(audit, audit_arguments, audit_action_list);
 
 #define HOST_AUDIT_FIELDS(F)                                                             \
 	F(audit_entry_list, entries, VIEWER, "the host's own entries, the oldest first") \
@@ -34,10 +44,16 @@ OPERATION_DECLARE(audit_keep, audit_batch, empty);
  * cannot be stored. */
 void audit_submit(const char *instance, struct audit_entry *entry);
 
+/* Returns the name of the action that has caused an entry, such as "policy-confirm". */
+const char *audit_action_name(const struct audit_entry *entry);
+/* Groups entries, which must be sorted by time, into actions. Both lists have the oldest first. */
+struct audit_action_list audit_actions_of(struct arena *arena,
+					  const struct audit_entry_list *entries);
+
 /* Joins the hosts' answers into the result of `audit`. The context's reply names each host whose
  * entries are incomplete. */
-struct audit_entry_list audit_merge(const struct dfw_context *context, struct arena *arena,
-				    const struct audit_arguments *arguments,
-				    const struct host_audit_answers *answers);
+struct audit_action_list audit_merge(const struct dfw_context *context, struct arena *arena,
+				     const struct audit_arguments *arguments,
+				     const struct host_audit_answers *answers);
 
 #endif

@@ -1,59 +1,143 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command `audit`: lists the changes that were made on all hosts. */
+#include <inttypes.h>
+
+#include "api/ops/audit.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
+#include "word_list.h"
 
-#define USUAL_ENTRIES 50
+#define USUAL_ACTIONS	 50
+#define MAX_HOSTS_NAMED	 4
+#define MAX_VPORTS_NAMED 10
 
-static void cell_second(struct table *table, const json_t *entry, const char *key)
+/* Returns `text` with another part after the separator. */
+static const char *appended(struct arena *arena, const char *text, const char *separator,
+			    const char *part)
 {
-	table_cell(table, COLOR_NONE, "%.19sZ", json_text_or(entry, key, "?"));
+	if (!text[0])
+		return part;
+	return arena_printf(arena, "%s%s%s", text, separator, part);
 }
 
-static void cell_details(struct table *table, const json_t *entry, const char *key)
+static const char *hosts_text(struct arena *arena, const struct audit_action *action)
 {
-	_cleanup_json_ json_t *details = json_copy(json_object_get(entry, key));
-	_cleanup_free_ char *text = NULL;
+	struct string_list hosts = {};
+	const char *text = action->entry.host;
 
-	json_object_set(details, "changes", json_object_get(entry, "changes"));
-	json_object_set(details, "generation", json_object_get(entry, "generation"));
-	json_object_set(details, "error", json_object_get(entry, "error"));
-	text = json_dumps(details, JSON_EMBED);
-	table_cell(table, COLOR_NONE, "%s", string_or(text, ""));
+	*list_push(arena, &hosts) = action->entry.host;
+	list_for_each (step, &action->steps)
+		if (!string_list_has(&hosts, step->host))
+			*list_push(arena, &hosts) = step->host;
+	if (hosts.nr > MAX_HOSTS_NAMED)
+		return arena_printf(arena, "%zu hosts", hosts.nr);
+	for (size_t i = 1; i < hosts.nr; i++)
+		text = appended(arena, text, ",", hosts.items[i]);
+	return text;
 }
 
-static enum exit_status print_audit(const struct invocation *call, const json_t *entries)
+/* Returns the vport's name, and the old and the new value of each setting that has changed. */
+static const char *changes_text(struct arena *arena, const struct audit_entry *entry)
 {
-	static const struct json_column columns[] = {
-		LEFT_COLUMN("TIME", "time", cell_second),
-		HOST_COLUMN,
-		TEXT_COLUMN("USER", "who"),
-		TEXT_COLUMN("FROM", "from"),
-		TEXT_COLUMN("OPERATION", "operation"),
-		TEXT_COLUMN("OUTCOME", "outcome"),
-		LEFT_COLUMN("DETAILS", "arguments", cell_details),
-		{},
+	const char *text = "";
+
+	list_for_each (change, &entry->changes)
+		text = appended(arena, text, ", ",
+				arena_printf(arena, "%s %s -> %s", change->setting,
+					     string_or(change->before, "(none)"),
+					     string_or(change->after, "(none)")));
+	return arena_printf(arena, "%s: %s", json_text_or(entry->arguments, "name", "?"), text);
+}
+
+/* Whether an argument tells the reader something. Most arguments of a change of the policy are
+ * internal to the protocol between the hosts. */
+static bool is_shown(const struct audit_entry *entry, const char *key, const json_t *value)
+{
+	if (word_listed("policy-apply stage-prepare stage-finish", entry->operation))
+		return word_listed("cause comment confirm", key);
+	return !json_is_false(value);
+}
+
+static const char *entry_text(struct arena *arena, const struct audit_entry *entry)
+{
+	const char *text = "", *key;
+	json_t *value;
+
+	if (entry->changes.nr)
+		return changes_text(arena, entry);
+	if (entry->generation)
+		text = arena_printf(arena, "generation %" PRIu64, entry->generation);
+	json_object_foreach (entry->arguments, key, value) {
+		_cleanup_free_ char *json = must_have(json_dumps(value, JSON_ENCODE_ANY));
+
+		if (is_shown(entry, key, value))
+			text = appended(arena, text, ", ", arena_printf(arena, "%s %s", key, json));
+	}
+	if (entry->error[0])
+		text = appended(arena, text, ": ", entry->error);
+	return text;
+}
+
+static void add_details_cell(struct table *table, const struct audit_action *action)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *text = entry_text(&arena, &action->entry);
+	const size_t nr_shown = MIN(action->steps.nr, MAX_VPORTS_NAMED - 1);
+
+	if (streq(action->name, "vport-set")) {
+		for (size_t i = 0; i < nr_shown; i++)
+			text = appended(&arena, text, "; ",
+					entry_text(&arena, &action->steps.items[i]));
+		if (action->steps.nr > nr_shown)
+			text = arena_printf(&arena, "%s; and %zu more", text,
+					    action->steps.nr - nr_shown);
+	}
+	text_cell(table, text);
+}
+
+static enum exit_status print_audit(const struct invocation *call,
+				    const struct audit_action_list *actions)
+{
+	static const struct column columns[] = {
+		COLUMN("HOST"),	  COLUMN("TIME"),    COLUMN("USER"),	COLUMN("FROM"),
+		COLUMN("ACTION"), COLUMN("OUTCOME"), COLUMN("DETAILS"),
 	};
+	const bool in_cluster = actions->nr && actions->items[0].entry.host[0];
+	struct table *table = host_table_new(call, columns, ARRAY_SIZE(columns), in_cluster);
 
-	return print_rows_of(call, columns, entries);
+	list_for_each (action, actions) {
+		_cleanup_arena_ struct arena arena = {};
+
+		if (in_cluster)
+			text_cell(table, hosts_text(&arena, action));
+		table_cell(table, COLOR_NONE, "%.19sZ", action->entry.time);
+		text_cell(table, action->entry.who);
+		text_cell(table, action->entry.from);
+		text_cell(table, action->name);
+		text_cell(table, enum_name(&type_audit_outcome, action->entry.outcome));
+		add_details_cell(table, action);
+	}
+	return finish_table(table);
 }
+RESULT_PRINTER(audit, print_audit);
 
 static enum exit_status run_audit(const struct invocation *call)
 {
 	json_t *arguments = given_arguments(call, "audit");
 
 	if (!given(call, "--last") && !given(call, "--since"))
-		json_object_set_new(arguments, "last", json_integer(USUAL_ENTRIES));
-	return run_operation(call, arguments, print_audit);
+		json_object_set_new(arguments, "last", json_integer(USUAL_ACTIONS));
+	return run_operation(call, arguments, print_audit_stub);
 }
 
 static const struct option_spec audit_options[] = {
 	COUNT_OPTION("--last", "only the newest N (50; with --since all)"),
 	DURATION_OPTION("--since", "TIME", "only entries not older than this: 90s, 10m, 2h, 3d",
 			.key = "ago"),
-	TEXT_OPTION("--user", "NAME", "only users whose name begins so: ann@", .key = "who"),
-	TEXT_OPTION("--operation", "NAME", "only operations whose name begins so: vport, policy"),
+	TEXT_OPTION("--user", "NAME", "only users with this prefix, such as ann@", .key = "who"),
+	TEXT_OPTION("--operation", "NAME",
+		    "only actions with this prefix, such as vport or policy"),
 	TEXT_OPTION("--match", "TEXT",
 		    "only entries with this text, such as a vport or an address"),
 	{.name = "--failed", .help = "only requests that failed or were refused"},
@@ -63,16 +147,18 @@ static const struct option_spec audit_options[] = {
 const struct command audit_command = {
 	.name = "audit",
 	OPTIONS(audit_options),
-	.details =
-		"Each host records the requests for changes that it carries out or refuses. This "
-		"command joins the hosts' records by time. FROM is proven by a certificate; USER "
-		"is the claim of that host. Dry runs, and requests that change nothing, are left "
-		"out.\n"
-		"For a host that does not answer, it lists only that host's decisions from "
-		"the cluster log, and says that its other changes are missing.\n"
-		"A host keeps 4 to 8 MiB of changes, at least 20,000 ordinary ones, and as much "
-		"of failures. Each entry also goes to dfwd's log, after the word \"audit:\". Root "
-		"can alter the records of its own host, so forward that log if you need proof.",
+	.details = "Each host logs the changes that it carries out or refuses, except dry runs and "
+		   "requests that change nothing. This command merges the logs into one row for "
+		   "each action of a user; -j also shows the underlying entries. A change of a "
+		   "vport shows the old and new values, and `policy history GENERATION` shows a "
+		   "change of the policy. FROM is authenticated by the host's certificate; USER is "
+		   "as reported by that host.\n"
+		   "The changes of an unreachable host are taken from another host's copy, which "
+		   "may lack the most recent ones.\n"
+		   "A host keeps 4 to 8 MiB of changes (at least 20,000 typical entries), and the "
+		   "same amount of failed requests. Each entry is also written to dfwd's log with "
+		   "the prefix \"audit:\". Root can alter the log of its own host, so forward it "
+		   "to a log server if you need evidence.",
 	.operation = "audit",
 	.run = run_audit,
 };

@@ -202,7 +202,9 @@ reads() {
     done
 }
 # The entries of the audit log that name a user of the API, and a token.
-by_user() { ctl_on a -j audit --last 9999 | jq 'map(select(.who // "" | test("^root@.*/")))'; }
+by_user() {
+    ctl_on a -j audit --last 9999 | jq 'map(., .steps[]? | select(.who // "" | test("^root@.*/")))'
+}
 changes() {
     local before
     step "$@" || return 0

@@ -222,6 +222,15 @@ static void test_members(void)
 	}
 }
 
+static size_t count_actions(void)
+{
+	_cleanup_json_ json_t *actions = NULL;
+
+	CHECK(does("-j audit --last 999"));
+	actions = json_loads(printed, 0, NULL);
+	return json_array_size(actions);
+}
+
 static void test_audit(void)
 {
 	TEST("each change is in the audit log, which is the same on all hosts")
@@ -295,6 +304,34 @@ static void test_audit(void)
 		CHECK(shows("-j audit --local --failed --match gone",
 			    "[{'arguments':{'name':'gone'}}]"));
 		CHECK(shows("-j audit --local --operation vport-set", "[{'outcome':'done'}]"));
+	}
+	TEST("each command is one row of the audit log, also if it is repeated")
+	{
+		static const char *const commands[][2] = {
+			{"policy stage " POLICY_FILE, "h*,h*,h* policy-stage done"},
+			{"stage promote --confirm 1m --wait", "stage-promote done generation"},
+			{"policy confirm --wait", "policy-confirm done"},
+			{"policy rollback --wait", "policy-rollback done"},
+			{"block 192.0.2.7", "group-add done*192.0.2.7"},
+			{"block 192.0.2.8", "group-add done*192.0.2.8"},
+			{"unblock 192.0.2.7 192.0.2.8", "group-del done"},
+			{"token add kim --role viewer", "token-add done*kim"},
+			{"token revoke kim", "token-revoke done*kim"},
+			{"flow kill --port 9", "h*,h*,h* flow-kill done"},
+			{"flow kill --port 9", "h*,h*,h* flow-kill done"},
+			{"vport set vm2 --tag app=db", "vm2: tags.app web -> db"},
+		};
+
+		on(0);
+		CHECK(until(sees_all));
+		CHECK(writes(POLICY_FILE, BASE "# staged\n"));
+		for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
+			const size_t before = count_actions();
+
+			passes_seconds(1);
+			CHECK(does(commands[i][0]) && shows("audit --last 1", commands[i][1]));
+			CHECK(or_show(count_actions() == before + 1, commands[i][0]));
+		}
 	}
 }
 
