@@ -151,6 +151,8 @@ joins() {
         says . cluster join "$TMP/invitation" --address "${HOST_ADDRESS[b]}" && cluster_whole
 }
 must "a cluster" joins
+it "before the first policy, each host names the founder as the writer" \
+    holds '.writer == "a"' cluster status
 first() {
     says "on 3 of 3" policy apply --wait "$TMP/7001" &&
         until_true 60 holds '.writer == "a"' cluster status

@@ -304,8 +304,8 @@ static int begin_status(struct syncd *d, struct control_call *call, struct arena
 	status = must_have(malloc(sizeof(*status)));
 	*status = (struct status_call){.d = d, .call = call, .pending = 2};
 	sync_policy_manifest(d->cluster.sync, &status->manifest, &status->writer);
-	if (!status->writer && d->cluster.config.writer)
-		status->writer = d->cluster.host;
+	/* Until the first policy is written, the manifest names no writer. */
+	status->writer = election_writer(d);
 	add_self(status);
 	sync_each_member(d->cluster.sync, add_member_status, status);
 	r = query_gather(d, 0, query_request("host", json_object()), ASK_MS, on_dfwsyncds, status);
