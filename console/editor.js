@@ -31,6 +31,7 @@ class Editor extends preact.Component {
     this.editor = CodeMirror(this.base, {mode: 'dfw', lineNumbers: true, lineWrapping: true,
       tabSize: 4, indentUnit: 4, screenReaderLabel: 'The text of the policy',
       extraKeys: {Tab: false, 'Shift-Tab': false}});
+    this.editor.getScrollerElement().tabIndex = 0; // for scrolling with the keyboard
     this.editor.on('change', (editor, {origin}) =>
       origin === 'setValue' || this.props.onEdit(editor.getValue()));
     this.marks = [];

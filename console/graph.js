@@ -11,6 +11,7 @@ const FAR = 2; // steps from the seeds; a longer chain would make the cards too 
 const HUB = 8; // a card with more lines leads everywhere
 const COMMON = /^(udp (53|67|123|161|514|547)|tcp (53|9100))$/; // DNS, time, logs, metrics
 const ATTEMPTS = 4; // to draw a part of the map without crossings
+const KEPT_LAYOUTS = 8;
 const MARGIN = 24;
 const CARD_HEIGHT = 48;
 const LABEL_HEIGHT = 20;
@@ -283,7 +284,7 @@ function directRoute(boxes, upright) {
 }
 
 // Fits a changed shape into the previous layout, without moving any card or line. Returns null if
-// there is no room.
+// there is no room, or if so much is new that a fresh layout is easier to read.
 function extend(previous, shape) {
   const find = (list, id) => list.find(item => item.id === id);
   const update = (kind, measure) => shape[kind].filter(({id}) => find(previous[kind], id))
@@ -291,6 +292,10 @@ function extend(previous, shape) {
   const places = {...previous, cards: update('cards', cardWidth),
     lines: update('lines', labelWidth)};
   const added = kind => shape[kind].filter(({id}) => !find(previous[kind], id));
+  const kept = [...places.cards, ...places.lines];
+  const isMuchNew = added('cards').length + added('lines').length > kept.length / 2;
+  const overlaps = kept.some((box, i) => kept.slice(0, i).some(other => collide(box, other)));
+  if (isMuchNew || overlaps) return null;
   for (const card of added('cards')) {
     const box = {...card, width: cardWidth(card), height: CARD_HEIGHT};
     const calls = shape.lines.some(line => line.from === card.id);
@@ -306,19 +311,31 @@ function extend(previous, shape) {
   return {...places, extended: true};
 }
 
-let kept = {};
+// The most recent layouts as {scope, key, places}, newest first. They name VMs, so they are kept in
+// the tab's session storage, which a logout clears.
+let layouts = JSON.parse(sessionStorage.layouts ?? '[]');
 
-export const forgetLayout = () => (kept = {});
+function remember(next) {
+  layouts = [next, ...layouts.filter(({scope}) => scope !== next.scope)].slice(0, KEPT_LAYOUTS);
+  try {
+    sessionStorage.layouts = JSON.stringify(layouts);
+  } catch {
+    sessionStorage.removeItem('layouts'); // the storage is full: they last until a reload
+  }
+}
+
+// Forgets the layout that is on the screen, in all scopes that share it.
+export const forgetLayout = () => (layouts = layouts.filter(({key}) => key !== layouts[0].key));
 
 // Returns {width, height, cards, lines, hosts, extended}; x and y are centres. Calls run from left
-// to right, or downwards if `upright`. A card's `more` counts its edges in `hidden`. While `scope`
-// is the same, new traffic moves nothing that is already drawn.
+// to right, or downwards if `upright`. A card's `more` counts its edges in `hidden`. Within one
+// `scope`, neither new traffic nor a reload moves anything that is already drawn.
 export function layout(edges, hidden, withHosts, upright, scope) {
   const shape = shapeOf(edges, hidden, withHosts, upright), key = JSON.stringify(shape);
-  if (kept.key !== key) {
-    const stays = kept.scope === scope && !withHosts;
-    kept = {key, places: (stays && extend(kept.places, shape)) || place(shape)};
-  }
-  kept.scope = scope;
-  return kept.places;
+  if (layouts[0]?.key === key && layouts[0].scope === scope) return layouts[0].places;
+  const previous = layouts.find(kept => kept.scope === scope);
+  let places = [layouts[0], previous].find(kept => kept?.key === key)?.places;
+  if (!places && previous && !withHosts) places = extend(previous.places, shape);
+  remember({scope, key, places: places ?? place(shape)});
+  return layouts[0].places;
 }

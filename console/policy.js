@@ -14,14 +14,30 @@ import {time, userName} from './words.js';
 // After a missed confirmation, an earlier policy is in force under the newest number.
 const inForce = status => status?.went_back_to || status?.generation;
 
+// A confirmation reaches the hosts as a new generation with the same text. It shares a row with the
+// change that it confirms.
+function joinConfirmations(rows) {
+  const joined = new Map(rows.map(row => [row.generation, row]));
+  for (const confirmation of rows) {
+    const {cause, generation} = confirmation;
+    const appliedAs = Number(cause?.match(/^confirm (\d+)$/)?.[1]), applied = joined.get(appliedAs);
+    if (!applied || applied.went_back) continue;
+    joined.delete(appliedAs);
+    joined.set(generation, {...applied, generation, appliedAs, confirmation});
+  }
+  return [...joined.values()];
+}
+
 const historyTab = values => answer(query('policy-history'), rows => {
   const active = inForce(rows.find(row => row.active));
-  return table(rows.toSorted((a, b) => b.generation - a.generation), {
-    Generation: row => [h('b', row.generation), ' ', row.generation === active && badge('active'),
+  return table(joinConfirmations(rows).sort((a, b) => b.generation - a.generation), {
+    Generation: row => [h('b', row.appliedAs && `${row.appliedAs}–`, row.generation), ' ',
+      row.generation === active && badge('active'),
       row.went_back && badge('not confirmed', 'warn')],
     Applied: row => row.applied_at && time(row.applied_at),
     By: row => userName(row.who),
-    Cause: row => row.error ?? row.cause,
+    Cause: row => [row.error ?? row.cause, row.confirmation &&
+      h('span.dim', `, confirmed by ${userName(row.confirmation.who)}`)],
     Comment: row => row.comment,
   }, {open: !isEditor() && (row => change({generation: row.generation})),
     chosen: row => String(row.generation) === values.generation});

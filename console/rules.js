@@ -13,9 +13,10 @@ import {count, duration, number, some} from './words.js';
 function joinDirections(rows) {
   const rules = new Map();
   for (const row of rows) {
-    const other = rules.get(row.name) ?? {flows: 0, packets: 0, idle: Infinity};
+    const other = rules.get(row.name) ?? {flows: 0, packets: 0, idle: Infinity, age: 0};
     rules.set(row.name, {...row,
       flows: Math.max(row.flows, other.flows), packets: Math.max(row.packets, other.packets),
+      age: Math.max(row.since_ms ?? 0, other.age),
       idle: Math.min(row.last_hit_ms ?? Infinity, other.idle)});
   }
   return rules;
@@ -163,6 +164,10 @@ function rowsOf(policy, outline, hits, findings) {
   }));
 }
 
+// A rule must have existed for the whole period to count as unused. Infinity asks for the rules
+// that have never been hit, whatever their age.
+const isUnusedFor = (hits, ms) => hits?.idle >= ms && (ms === Infinity || hits.age >= ms);
+
 export function rulesTab({find = '', unused}, {policy, outline}) {
   // Lint compiles the policy for all vports, so the table does not wait for it.
   const lint = may('policy-lint') ? query('policy-lint',
@@ -172,7 +177,7 @@ export function rulesTab({find = '', unused}, {policy, outline}) {
   const hits = joinDirections(counters.result ?? []);
   const all = rowsOf(policy, outline, hits, findings), ids = new Set(all.map(row => row.id));
   const rows = all.filter(row => `${row.id} ${ruleText(row)}`.includes(find) &&
-    (!unused || row.hits?.idle >= Number(unused)));
+    (!unused || isUnusedFor(row.hits, Number(unused))));
   const byTier = Map.groupBy(rows.slice(0, most()), row => row.tier);
   const isShown = tier => byTier.has(tier.name) || !(tier.rules.length || find || unused);
   return [

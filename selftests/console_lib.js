@@ -72,3 +72,14 @@ function crossings() {
 // Whether nothing must be scrolled sideways.
 const fitsWidth = () => all('html, .content, .table, .panel, .top nav')
   .every(box => box.scrollWidth <= box.clientWidth + 1);
+
+// Runs axe-core. When it is done, `violations` lists the serious and critical ones, or is "none".
+function startAxe() {
+  const describe = ({id, nodes}) => `${id} at ${nodes.slice(0, 3).map(node => node.target)}`;
+  window.violations = null;
+  axe.run({resultTypes: ['violations'], preload: false})
+    .then(result => result.violations.filter(({impact}) => /serious|critical/.test(impact)))
+    .then(serious => serious.map(describe).join('; ') || 'none', String)
+    .then(text => (window.violations = text));
+  return true;
+}

@@ -68,9 +68,15 @@ drafts() {
     view "policy?tab=edit" && holds "intoTier()" && browse type "\\n$1"
 }
 no_errors() { browse errors && [[ $SAID == '[]' ]] || because "$SAID"; }
+# check_accessibility NAME: adds what axe-core finds on this screen to $TMP/violations
+check_accessibility() {
+    browse run "$AXE" && browse until "startAxe()" && browse until "window.violations" || return 1
+    [[ $SAID == '"none"' ]] || echo "$1: $SAID" >>"$TMP/violations"
+}
+# picture NAME: keeps a screenshot if DFW_PICTURES is set, and checks the screen if AXE is
 picture() {
-    [[ -z ${DFW_PICTURES:-} ]] || {
-        browse until "!the('.loading') && !document.getAnimations().length" &&
-            browse picture "$DFW_PICTURES/$1.png"
-    }
+    [[ ${DFW_PICTURES:-}${AXE:-} ]] || return 0
+    browse until "!the('.loading') && !document.getAnimations().length" || return 1
+    [[ -z ${AXE:-} ]] || check_accessibility "$1" || return 1
+    [[ -z ${DFW_PICTURES:-} ]] || browse picture "$DFW_PICTURES/$1.png"
 }

@@ -3,9 +3,16 @@
 # A user segments the shop in the console, with mouse and keyboard, and no request is lost.
 # shellcheck source=selftests/console_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../console_lib.sh"
+command -v npm >/dev/null || skip_all "needs npm"
 
 must "the shop runs under an open policy" shop_up
 must "a browser opens the console" console_up
+installs_axe() {
+    cp -r "$HERE/long/axe" "$TMP/" && AXE=$TMP/axe/node_modules/axe-core/axe.min.js &&
+        (cd "$TMP/axe" && npm ci --ignore-scripts --no-audit) >"$TMP/out" 2>&1 ||
+        because "$(tail "$TMP/out")"
+}
+must "npm installs axe-core" installs_axe
 begin=$SECONDS
 
 login() {
@@ -119,18 +126,21 @@ it "the application reaches the database, and the web server does not" segmented
 
 hits() {
     view policy && holds "/[1-9].* ago/.test(the('.tier tr', 'postgres').textContent)" &&
-        picture policy && view map && shows postgres .edge.bad && readable 5 && picture map &&
+        picture policy && holds "delete sessionStorage.layouts" && view map &&
+        shows postgres .edge.bad && readable 5 && picture map &&
         browse size 1280 540 && view "map?last=1h" && shows Healthy .badge && picture readme &&
         browse size 1440 800 && click "card('db')" && shows dropped .panel && picture map-focus
 }
 it "the rules have hits, and the map has the drop" hits
 stays_put() {
+    local drawn
     view map && holds "card('Scanners') && (window.before = places())" &&
         knocks_at "${VM[LB1]}" "${VM_IP[41]}" 7009 && shows 7009 .edge &&
-        holds "before.every(place => places().includes(place))" && press Rearrange &&
+        holds "before.every(place => places().includes(place)) && places()" && drawn=$SAID &&
+        view map && holds "$drawn.every(place => places().includes(place))" && press Rearrange &&
         holds "!the('button', 'Rearrange')"
 }
-it "the scanner has its own card, and a new line moves no card" stays_put
+it "the scanner has its own card, and neither a new line nor a reload moves a card" stays_put
 flows() {
     view flows && shows seen/ tbody && picture flows && fill to db1 &&
         holds "location.hash == '#flows?to=db1' && the('tbody') && all('[data-label=To] b')
@@ -174,7 +184,8 @@ allows() {
 }
 it "a drop leads to its trace, and to a rule that allows no more" allows
 rolls_back() {
-    view "policy?tab=history" && press "Segment the shop" td && shows "newly blocked" .panel &&
+    view "policy?tab=history" && shows "promote, confirmed by ann" td &&
+        press "Segment the shop" td && shows "newly blocked" .panel &&
         picture rollback && press "Roll back to generation" && shows "on 3 hosts" &&
         [[ $(ctl_on b -j status | jq .confirm_left_s) == 0 ]] && segmented
 }
@@ -192,6 +203,7 @@ lints() {
     drafts 'one: drop service tcp 7002\ntwo: reject service tcp 7002' &&
         shows "seen/one comes before it" ".CodeMirror .remark.warn" && press "Review the change" &&
         press Apply button.primary && shows "seen/one comes before it" .tier &&
+        view "policy?unused=86400000" && holds "!the('.tier tr', '7002')" &&
         view "policy?unused=Infinity" && shows "no hits" .tier && shows shadowed .remark &&
         holds "the('.tier tr', '7002') && !the('.tier tr', 'redis')" && picture lint &&
         press "Roll back now" && holds "!the('[role=timer]') && !the('.tier tr', '7002')"
@@ -433,4 +445,11 @@ host_away() {
         shows "no answer on host c" .note.warn && view hosts && shows dead tbody && picture hosts
 }
 it "a host that does not answer is named" host_away
+accessible() { [[ ! -s $TMP/violations ]] || because "$(cat "$TMP/violations")"; }
+it "axe-core finds no serious or critical violation on any screen" accessible
+finds_violation() {
+    holds "the('main').appendChild(document.createElement('button'))" && check_accessibility test &&
+        grep -q '^test: .*button-name' "$TMP/violations"
+}
+it "it does find a button without a name" finds_violation
 it "no script has failed, broken the content security policy, or asked another server" no_errors

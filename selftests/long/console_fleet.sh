@@ -111,7 +111,8 @@ link_holds() {
 must "the daemons keep their link, also after a restart of dfwsyncd" link_holds
 it "each view shows them" measure "$VPORTS" 7
 finds() {
-    view map && shows "lines: search" footer && holds "!overlaps() && the('.node .more')" &&
+    holds "delete sessionStorage.layouts" &&
+        view map && shows "lines: search" footer && holds "!overlaps() && the('.node .more')" &&
         holds "crossings() < 2 && card('app14').getBoundingClientRect().height >= 36" &&
         holds "all('.directory option').length > 192 && the('.directory option.bad', 'app14')" &&
         click "the('.directory option', 'app60')" && holds "card('app30') && card('app121')" &&

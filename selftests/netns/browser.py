@@ -6,6 +6,7 @@ open URL            "ok"
 until EXPRESSION    waits up to 200 seconds until this JavaScript is true; prints its value as JSON,
                     or "not yet"
 load FILE           runs this JavaScript in each page that is opened later
+run FILE            runs this JavaScript in the current page
 click EXPRESSION    waits for this element, and clicks its middle with the mouse
 type TEXT           types into the element that has the focus; \\n is a new line
 key NAME            presses a key: Tab, Enter, Escape, ArrowUp, a letter; Shift+NAME with Shift
@@ -129,6 +130,9 @@ class Browser:
         elif word == "load":
             with open(rest, encoding="utf-8") as file:
                 self.call("Page.addScriptToEvaluateOnNewDocument", source=file.read())
+        elif word == "run":
+            with open(rest, encoding="utf-8") as file:
+                self.call("Runtime.evaluate", expression=file.read())
         elif word == "click":
             return self.click(rest)
         elif word == "type":
